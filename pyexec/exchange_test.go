@@ -98,6 +98,8 @@ func (h *scriptHost) Cancel(r CancelRequest, reply func(error)) {
 
 func (h *scriptHost) State(_ StateRequest, reply func(StateReply, error)) { reply(StateReply{}, nil) }
 
+func (h *scriptHost) KeepLimits(_ bool, reply func(error)) { reply(nil) }
+
 func (h *scriptHost) Label(labels map[string]string, reply func(error)) {
 	h.record("label %v", labels)
 	reply(nil)

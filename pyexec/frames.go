@@ -61,6 +61,7 @@ var handlers = map[string]messageHandler{
 	"select":           {request: true, code: "select_error", handle: onSelect},
 	"cancel":           {request: true, code: "cancel_error", handle: onCancel},
 	"label":            {request: true, code: "label_error", handle: onLabel},
+	"keep_limits":      {request: true, code: "keep_limits_error", handle: onKeepLimits},
 	"state":            {request: true, code: "state_error", handle: onState},
 	"submit_input":     {request: true, code: "input_error", handle: onInput},
 	"await_event":      {request: true, code: "event_error", handle: onEvent(Caller.AwaitEvent)},
@@ -261,6 +262,20 @@ func onLabel(x *execution, id int64, params json.RawMessage) error {
 	slot := x.exec.replies.ordered(id, "label_error")
 	x.call(func(h Caller) {
 		h.Label(req.Labels, func(err error) { slot.reply(struct{}{}, err) })
+	})
+	return nil
+}
+
+func onKeepLimits(x *execution, id int64, params json.RawMessage) error {
+	var req struct {
+		Keep bool `json:"keep"`
+	}
+	if err := parse(params, &req); err != nil {
+		return err
+	}
+	slot := x.exec.replies.ordered(id, "keep_limits_error")
+	x.call(func(h Caller) {
+		h.KeepLimits(req.Keep, func(err error) { slot.reply(struct{}{}, err) })
 	})
 	return nil
 }

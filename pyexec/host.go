@@ -25,6 +25,7 @@ type Caller interface {
 	Select(req SelectRequest, reply func(*Outcome, error)) // a nil Outcome means there was no winner
 	Cancel(req CancelRequest, reply func(error))
 	Label(labels map[string]string, reply func(error)) // "" removes a label
+	KeepLimits(keep bool, reply func(error))           // before the function starts, if it has the option
 	Input(req InputRequest, reply func(InputReply, error))
 	AwaitEvent(req EventRequest, reply func(EventReply, error))
 	ConsumeEvent(req EventRequest, reply func(EventReply, error))

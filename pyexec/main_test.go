@@ -340,6 +340,8 @@ func (h *testHost) Suspend(_ SuspendRequest, reply func(error)) {
 
 func (h *testHost) State(_ StateRequest, reply func(StateReply, error)) { reply(StateReply{}, nil) }
 
+func (h *testHost) KeepLimits(_ bool, reply func(error)) { reply(nil) }
+
 func (h *testHost) Label(_ map[string]string, reply func(error)) { reply(nil) }
 
 func (h *testHost) SaveCheckpoints(_ CheckpointUpdate, done func()) { done() }

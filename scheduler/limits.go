@@ -31,6 +31,8 @@ type Limits struct {
 	// another start, or 0 if there is none.
 	reopensAt    int64
 	fingerprints map[state.Class]int64 // cache, by untagged class
+	keepers      map[limitKey]*keepers // cache, filled on demand
+	allocations  Allocations           // nil until a kept limit may have lapsed
 }
 
 // Bound is the effective concurrency and rate limit for a name.
@@ -52,26 +54,36 @@ type limitKey struct{ workspace, name string }
 
 // NewLimits returns the limits in v and counts the executions that hold them. now is log time.
 func NewLimits(v *state.View, now int64) *Limits {
-	l := &Limits{view: v, now: now, targets: map[state.Class][]state.DeclaredLimit{}, declared: map[string][]state.DeclaredLimit{},
-		running: map[limitKey]int{}, bounds: map[limitKey]*Bound{}, starts: map[limitKey]*state.RecentStarts{}, fingerprints: map[state.Class]int64{}}
-	for s := range v.Sessions() {
-		if s.State == state.SessionLost {
-			continue
-		}
-		for _, t := range s.Targets {
-			if len(t.Limits) > 0 {
-				l.declare(t.Class(s.Workspace), t.Limits)
-			}
-			for name := range t.Resources {
-				l.addResourceNeed(t.Class(s.Workspace), name)
-			}
-		}
-	}
-	l.declareSent()
+	l := newDeclaredLimits(v, now)
 	for h := range v.Holds() {
 		l.acquire(h.Workspace, h.Limits())
 	}
 	return l
+}
+
+// newDeclaredLimits returns the limits in v without their usage.
+func newDeclaredLimits(v *state.View, now int64) *Limits {
+	l := &Limits{view: v, now: now, targets: map[state.Class][]state.DeclaredLimit{}, declared: map[string][]state.DeclaredLimit{},
+		running: map[limitKey]int{}, bounds: map[limitKey]*Bound{}, starts: map[limitKey]*state.RecentStarts{}, fingerprints: map[state.Class]int64{}}
+	for s := range v.Sessions() {
+		if s.State != state.SessionLost {
+			l.declareTargets(s)
+		}
+	}
+	l.declareSent()
+	return l
+}
+
+// declareTargets adds the limits and resources of a session's targets.
+func (l *Limits) declareTargets(s *state.Session) {
+	for _, t := range s.Targets {
+		if len(t.Limits) > 0 {
+			l.declare(t.Class(s.Workspace), t.Limits)
+		}
+		for name := range t.Resources {
+			l.addResourceNeed(t.Class(s.Workspace), name)
+		}
+	}
 }
 
 // declare adds the limits that one session declares for a target. If nodes have different code, the
@@ -169,9 +181,12 @@ func ConfiguredConcurrency(s *state.Limit) int {
 // Full reports whether the named limit prevents another execution from starting now.
 func (l *Limits) Full(workspace, name string) bool {
 	key, bound := limitKey{workspace, name}, l.Bound(workspace, name)
-	if l.running[key]+l.reserved.permits[key] >= bound.MaxConcurrency {
-		return true
-	}
+	return l.used(key)+l.reserved.permits[key] >= bound.MaxConcurrency || l.rateExhausted(workspace, name)
+}
+
+// rateExhausted reports whether the rate of the named limit prevents another start now.
+func (l *Limits) rateExhausted(workspace, name string) bool {
+	key, bound := limitKey{workspace, name}, l.Bound(workspace, name)
 	at := l.NextStart(workspace, name)
 	if n := l.reserved.tokens[key]; n > 0 {
 		if n >= bound.Rate.Count {
@@ -206,6 +221,9 @@ func (l *Limits) NamesFor(e *state.Execution) (names []string) {
 // closed reports whether a full limit that applies to the whole class prevents all its executions
 // from starting.
 func (l *Limits) closed(c state.Class) bool {
+	if c.KeepsLimits {
+		return false
+	}
 	for _, d := range l.targets[c.Untagged()] {
 		if len(d.Params) == 0 && l.Full(c.Workspace, d.Name) {
 			return true
@@ -218,16 +236,6 @@ func (l *Limits) closed(c state.Class) bool {
 func (l *Limits) gateClosed(c state.Class) bool {
 	applies := func(d state.DeclaredLimit) bool { return Covers(d.Name, c.BlockedBy) }
 	return c.BlockedBy != "" && slices.ContainsFunc(l.targets[c.Untagged()], applies) && l.Full(c.Workspace, c.BlockedBy)
-}
-
-// firstFull returns the first of names whose limit is full, or "" if there is none.
-func (l *Limits) firstFull(workspace string, names []string) string {
-	for _, name := range names {
-		if l.Full(workspace, name) {
-			return name
-		}
-	}
-	return ""
 }
 
 // placeholderPattern matches a placeholder for an argument value in a limit name.
@@ -297,7 +305,7 @@ func (b *batch) releaseHolds() {
 		if e.Result == nil || !processesExited(v, b.Soft, e) {
 			continue
 		}
-		if b.try(func(d *decision) error { d.Delete(h); return nil }) != nil {
+		if b.try(func(d *decision) error { d.releaseHold(h, id); return nil }) != nil {
 			b.out.More = true
 			return
 		}

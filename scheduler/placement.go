@@ -54,6 +54,7 @@ func (b *batch) place() {
 		}
 		if err == nil && m.gate == nil {
 			p.recordMove(m)
+			b.out.More = b.out.More || len(m.taken) > 0 // their steps have failed or changed queues
 		}
 	}
 }
@@ -69,7 +70,11 @@ func (d *decision) assign(m move) error {
 	if d.isBeingCancelled(e) {
 		return refuse(CodeCancelled, "execution %s is being cancelled", e.ID())
 	}
+	if len(e.KeptLimits) > 0 && len(d.Execution(e.ID()).KeptLimits) == 0 {
+		return refuse(CodeCancelled, "execution %s has lost its limits in this batch", e.ID())
+	}
 	assigned := *e
+	d.dropKeptLimits(&assigned)
 	assigned.Session, assigned.Node, assigned.AssignedAt = s.ID, s.Node, d.now
 	recordFiles(&assigned, s)
 	d.Put(&assigned)
@@ -89,6 +94,12 @@ func (d *decision) assign(m move) error {
 	}
 	if m.passedGate != nil {
 		d.Put(m.passedGate) // moves this gate behind those of the other limit names
+	}
+	for _, k := range m.taken {
+		d.takeLapsedLimit(k, e)
+	}
+	if len(e.KeptLimits) == 0 {
+		d.warnIfResumedWithoutLimits(&assigned, m.names)
 	}
 	d.emit(EventAssigned, s.ID, e.ID())
 	return nil
@@ -111,8 +122,10 @@ func (c *candidate) canTake(e *state.Execution) bool {
 	return c.free() && !c.atRootLimit(e)
 }
 
+// atRootLimit reports whether the agent has too many roots to take e. A root that keeps limits is
+// exempt, because the others may be waiting for them.
 func (c *candidate) atRootLimit(e *state.Execution) bool {
-	return e.Tier == state.TierRoot && c.soft.Roots >= RootsPerSlot*c.session.Slots
+	return e.Tier == state.TierRoot && len(e.KeptLimits) == 0 && c.soft.Roots >= RootsPerSlot*c.session.Slots
 }
 
 // serves reports whether the agent can run a class, regardless of tags.
@@ -168,6 +181,8 @@ type move struct {
 	names      []string              // limits that apply to it
 	hold       *state.Hold           // nil if it needs nothing
 	starts     []*state.RecentStarts // updated rows of its rate limits
+	taken      []*state.KeptLimit    // lapsed limits that it takes from other steps
+	losers     []*state.Execution    // the attempts that kept them
 	gate       *state.Gate
 	passedGate *state.Gate // the gate it waited behind
 	backlog    bool        // its lane has more executions
@@ -332,6 +347,8 @@ func (p *placer) next() (m move, ok bool) {
 			p.queue.drop(l)
 		case !p.earlierAttemptsExited(e):
 			p.queue.advance(l)
+		case p.limits.keeperMustWait(e):
+			p.queue.advance(l)
 		default:
 			m = p.newMove(memDemand, a)
 			// Moving to another gate would forfeit the execution's place at its current gate.
@@ -356,7 +373,7 @@ func (p *placer) nextOvercommitted() (m move, ok bool) {
 		return cmp.Or(cmp.Compare(waitingSince(b.Execution), waitingSince(a.Execution)), cmp.Compare(b.Step, a.Step))
 	})
 	for _, u := range p.unplaced {
-		if a, _ := p.choose(u.eligible, u.demand, true); a != nil && !p.limits.closed(u.Class()) && p.earlierAttemptsExited(u.Execution) {
+		if a, _ := p.choose(u.eligible, u.demand, true); a != nil && !p.limits.closed(u.Class()) && !p.limits.keeperMustWait(u.Execution) && p.earlierAttemptsExited(u.Execution) {
 			p.unplaced, p.more = nil, true // more executions may be overcommitted on other nodes
 			p.queue.takeTurn(u.Execution)
 			return p.newMove(u.demand, a), true
@@ -384,11 +401,14 @@ func (p *placer) newMove(memDemand demand, a *candidate) move {
 		granted.expectedMemory = bytes
 	}
 	m.hold = granted.hold(e, a.session.ID, m.names)
-	if name := p.limits.firstFull(e.Workspace, m.names); name != "" {
+	if name := p.limits.firstFull(e, m.names); name != "" {
 		m.gate = p.limits.gate(e.Class().Untagged(), name)
 		return m
 	}
-	m.starts = p.limits.start(e.Workspace, m.names)
+	m.starts, m.taken = p.limits.start(e.Workspace, m.names), p.limits.lapsedToTake(e, m.names)
+	for _, k := range m.taken {
+		m.losers = append(m.losers, keeperOf(p.view, k))
+	}
 	if e.BlockedBy != "" {
 		m.passedGate = p.limits.gate(e.Class().Untagged(), e.BlockedBy)
 	}
@@ -499,6 +519,10 @@ func (p *placer) recordMove(m move) {
 		m.to.soft.Roots++
 	}
 	p.limits.acquire(m.execution.Workspace, m.names)
+	p.limits.forgetKeeper(m.execution)
+	for _, e := range m.losers {
+		p.limits.forgetKeeper(e)
+	}
 	if p.capacity != nil {
 		p.capacity.add(m.hold)
 		p.capacity.reserved = nil // the overdue execution may have started

@@ -304,6 +304,7 @@ func (d *decision) supersede(old, next *state.Execution) {
 	}
 	d.closeEventWaits(old, nil)
 	d.end(old, &state.Result{Type: state.ResultAbandoned, Reason: "the step was repaired", Retry: next.Attempt}, nil, 0)
+	d.passLimits(old, next, true)
 	if next.Repair != nil && next.Repair.ResultProvided {
 		d.cancelDescendants(d.resumedFrom(old).ID(), old.Attempt)
 	}

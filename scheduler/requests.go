@@ -125,6 +125,7 @@ var kinds = []struct {
 	{122, "cancel_calls", func() Request { return &CancelCalls{} }},            // connections.go
 	{123, "close_connection", func() Request { return &CloseConnection{} }},    // connections.go
 	{132, "move_run", func() Request { return &MoveRun{} }},                    // move.go
+	{133, "keep_limits", func() Request { return &KeepLimits{} }},              // limits_kept.go
 }
 
 // Name returns the name of a request, for logs.
@@ -145,6 +146,8 @@ func IsDeferrable(r Request) bool {
 	switch r := r.(type) {
 	case *RegisterGroup, *AddDependency, *ExtendLease, *EndLease:
 		return true
+	case *KeepLimits:
+		return !r.Keep // otherwise the function waits for the reply
 	case *SaveCheckpoints:
 		return len(r.Writes) > 0 || r.Observed != nil // an empty request checks whether earlier ones are stored
 	}

@@ -58,6 +58,7 @@ func samples() []Request {
 		&RemoveMember{ID: "N", Retired: true},
 		&RerunStep{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Step: "R:1", SameVersion: true, KeepFailures: new(true), AcceptChanges: true, Reuse: []string{"R:2"}},
 		&MoveRun{Workspace: "W", Run: "R"},
+		&KeepLimits{Session: "S", Execution: "R:1:1", Keep: true},
 		&UpdateWorkspace{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Name: "n", Rebase: true, Base: "B"},
 		&PauseWorkspace{RequestID: "01HF7YAT00000000000000000A", Workspace: "W"},
 		&ResumeWorkspace{RequestID: "01HF7YAT00000000000000000A", Workspace: "W"},

@@ -68,7 +68,11 @@ func (r *RerunStep) decide(d *decision) (Response, error) {
 			return Response{}, err
 		}
 	}
+	var unfinished *state.Execution
 	for e := range d.Attempts(id) {
+		if e.Workspace == r.Workspace && e.Result == nil {
+			unfinished = e
+		}
 		if e.Workspace == r.Workspace && (e.Result == nil || d.spawned(e) != nil && Outcome(&d.View, e.ID()) == nil) {
 			d.cancelCall(e, "the step was rerun")
 		} else if e.Workspace == r.Workspace {
@@ -104,6 +108,9 @@ func (r *RerunStep) decide(d *decision) (Response, error) {
 		break
 	}
 	d.queue(e, 0) // a rerun starts immediately
+	if unfinished != nil {
+		d.passLimits(unfinished, e, true)
+	}
 	d.followInFirstRun(e)
 	d.recordResponse(r.RequestID, e.ID().String())
 	return Response{RunID: id.Run, StepID: r.Step, ExecutionID: e.ID().String(), Module: step.Module, Target: step.Target}, nil

@@ -37,7 +37,8 @@ func (r *capacity) planReservation(limits *Limits, e *state.Execution, usable fu
 		readyAt = max(readyAt, limits.NextStart(e.Workspace, name))
 	}
 	plan := &reservation{execution: e, session: r.closestSession(e, usable)}
-	if plan.session == nil || slices.ContainsFunc(names, func(name string) bool { return !r.willHavePermit(limits, e.Workspace, name) }) {
+	permits := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return slices.Contains(e.KeptLimits, name) })
+	if plan.session == nil || slices.ContainsFunc(permits, func(name string) bool { return !r.willHavePermit(limits, e.Workspace, name) }) {
 		return nil
 	}
 	for _, name := range names {
@@ -48,7 +49,7 @@ func (r *capacity) planReservation(limits *Limits, e *state.Execution, usable fu
 		}
 	}
 	if readyAt-r.now <= reserveAfter {
-		plan.permits, plan.needs = names, needsOf(plan.session, e.Class())
+		plan.permits, plan.needs = permits, needsOf(plan.session, e.Class())
 	}
 	return plan
 }
@@ -66,10 +67,11 @@ func (r *capacity) mayNotRelease(h *state.Hold) bool {
 
 // willHavePermit reports whether a concurrency limit will have room if nothing else starts.
 func (r *capacity) willHavePermit(limits *Limits, workspace, name string) bool {
-	remaining := limits.Bound(workspace, name).MaxConcurrency
-	if limits.running[limitKey{workspace, name}] < remaining {
+	key, remaining := limitKey{workspace, name}, limits.Bound(workspace, name).MaxConcurrency
+	if limits.used(key) < remaining {
 		return true
 	}
+	remaining -= len(limits.keepersOf(key).active) // they may need the reserved capacity to resume
 	for h := range r.view.Holds() {
 		if h.Workspace == workspace && slices.Contains(h.Limits(), name) && r.mayNotRelease(h) {
 			remaining--

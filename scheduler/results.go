@@ -114,6 +114,7 @@ func (d *decision) finish(e *state.Execution, result *state.Result) {
 	}
 	d.closeEventWaits(e, next)
 	d.end(e, result, next, delay)
+	d.passLimitsAfterResult(e, next, result, delay)
 	if reportedType == state.ResultAbandoned && result.Type != reportedType && e.Session != "" { // the abandonment was turned into an error
 		d.emit(EventAbort, e.Session, e.ID())
 	}
@@ -144,6 +145,7 @@ func (d *decision) end(e *state.Execution, result *state.Result, next *state.Exe
 			d.Put(&served)
 		}
 	}
+	d.dropKeptLimits(&done)
 	d.settleStreams(&done)
 	d.settleVariables(&done)
 	d.Put(&done)

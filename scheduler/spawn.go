@@ -11,6 +11,7 @@ import (
 // not it is waiting, and a workflow call becomes a separate run.
 func (d *decision) onDue(id state.ExecutionID) {
 	e := d.Execution(id)
+	d.putKeptLimits(e)
 	if id.Attempt == 1 && e.DueAndUnassigned() && e.CacheKey != "" {
 		d.useCache(e)
 		e = d.Execution(id)

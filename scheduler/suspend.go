@@ -82,9 +82,10 @@ func (r *Suspend) decide(d *decision) (Response, error) {
 	if e.Result != nil { // keep the value that refers to the streams
 		d.emit(EventAbort, e.Session, e.ID())
 		d.queue(next, delay)
-		return Response{}, nil
+	} else {
+		d.end(e, &state.Result{Type: state.ResultSuspended, Retry: next.Attempt}, next, delay)
 	}
-	d.end(e, &state.Result{Type: state.ResultSuspended, Retry: next.Attempt}, next, delay)
+	d.passLimits(e, next, r.Replays && delay == 0 && len(r.Handles) == 0 && r.Stream == "")
 	return Response{}, nil
 }
 

@@ -149,6 +149,10 @@ func (d *decision) waitFor(e *state.Execution, lock *state.VariableLock) (Respon
 		return Response{}, refuse(CodeBadRequest, "waiting for state %s would deadlock: %s has the lock first, and cannot resume while this run uses up the concurrency limit '%s'. "+
 			"Remove the limit, because the lock already serializes the runs, or set durable=True", lock.Name, describeRun(&d.View, predecessor.Run), limit)
 	}
+	if predecessor != nil && keepsLimits(e) {
+		return Response{}, refuse(CodeBadRequest, "waiting for state %s would deadlock: %s has the lock first, and cannot resume while this run keeps the concurrency limit '%s'. "+
+			"Remove keep_limits=True, because the lock already serializes the runs", lock.Name, describeRun(&d.View, predecessor.Run), limit)
+	}
 	return Response{Variable: &VariableResponse{Wait: lock.Handle, Suspend: predecessor != nil}}, nil
 }
 
@@ -181,7 +185,7 @@ func (d *decision) blockedByLimit(e *state.Execution, lock *state.VariableLock) 
 		}
 		if root := lockRoot(&d.View, predecessor); root != nil && root.Session == "" {
 			for _, name := range limits.NamesFor(root) {
-				if slices.Contains(exhausted, name) {
+				if slices.Contains(exhausted, name) && !slices.Contains(root.KeptLimits, name) {
 					return root, name
 				}
 			}

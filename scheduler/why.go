@@ -57,21 +57,21 @@ func (ex *Explainer) queuedReason(e *state.Execution) (reason, name string) {
 	if ex.limits == nil {
 		ex.limits = NewLimits(ex.view, ex.view.Time())
 	}
-	if name := ex.limits.firstFull(e.Workspace, ex.limits.NamesFor(e)); name != "" {
-		return ex.limitReachedReason(e.Workspace, name)
+	if name := ex.limits.firstFull(e, ex.limits.NamesFor(e)); name != "" {
+		return ex.limitReachedReason(e.Workspace, name, slices.Contains(e.KeptLimits, name))
 	}
 	return ex.earlierAttemptAlive(e), ""
 }
 
 // limitReachedReason returns the reason why the named limit prevents executions from starting.
-// limitName is set if a running execution must end first.
-func (ex *Explainer) limitReachedReason(workspace, name string) (reason, limitName string) {
+// limitName is set if a running execution must end first. kept reports that they keep the limit.
+func (ex *Explainer) limitReachedReason(workspace, name string, kept bool) (reason, limitName string) {
 	b := ex.limits.Bound(workspace, name)
 	switch {
 	case b.MaxConcurrency == 0:
 		return fmt.Sprintf("the limit '%s' was set to 0, so nothing that needs it can start until it is changed with 'coflux concurrency set' or 'clear'", name), name
-	case ex.limits.running[limitKey{workspace, name}] >= b.MaxConcurrency:
-		return fmt.Sprintf("the concurrency limit '%s' has been reached: executions that need it can run at most %d at a time (change it with 'coflux concurrency set')", name, b.MaxConcurrency), name
+	case !kept && ex.limits.used(limitKey{workspace, name}) >= b.MaxConcurrency:
+		return fmt.Sprintf("the concurrency limit '%s' has been reached: executions that need it can run at most %d at a time (change it with 'coflux concurrency set')", name, b.MaxConcurrency) + ex.keptSuffix(workspace, name), name
 	}
 	n, _, per := splitPeriod(b.Rate)
 	if n != 1 {
@@ -193,6 +193,7 @@ func (ex *Explainer) Causes(id state.ExecutionID, now int64) (causes []Cause) {
 			found = []Cause{ex.cause(e, now)}
 		}
 		for _, c := range found {
+			c.Reason += keepsSuffix(e)
 			if i, exists := indexByReason[c.Reason]; exists {
 				causes[i].Others++
 				continue
@@ -299,8 +300,8 @@ func (ex *Explainer) cause(e *state.Execution, now int64) Cause {
 	return c
 }
 
-// findHolders returns the started executions that hold the named limit or the resources that e
-// waits for.
+// findHolders returns the executions that hold or keep the named limit, or hold the resources that
+// e waits for.
 func (ex *Explainer) findHolders(e *state.Execution, name string, isHolder func(*state.Hold) bool) (ids []string, deadlocked bool) {
 	waiting, _ := transitiveWaiters(ex.view, e)
 	deadlocked = true
@@ -309,6 +310,13 @@ func (ex *Explainer) findHolders(e *state.Execution, name string, isHolder func(
 			ids = append(ids, h.Execution)
 			id, _ := state.ParseExecutionID(h.Execution)
 			deadlocked = deadlocked && ex.blocked(id) && (waiting[id] || name != "" && ex.waitsForLimit(id, name))
+		}
+	}
+	if name != "" {
+		for _, k := range ex.limits.keepersOf(limitKey{e.Workspace, name}).active {
+			if id, _ := state.ParseExecutionID(k.Execution); id != e.ID() {
+				ids, deadlocked = append(ids, k.Execution), deadlocked && ex.waitsForLimit(id, name)
+			}
 		}
 	}
 	return ids, deadlocked && len(ids) > 0
@@ -327,7 +335,7 @@ func (ex *Explainer) waitsForLimit(id state.ExecutionID, name string) bool {
 			continue
 		}
 		seen[current] = true
-		if e.Session == "" && e.Result == nil && slices.Contains(ex.limits.NamesFor(e), name) {
+		if e.Session == "" && e.Result == nil && slices.Contains(ex.limits.NamesFor(e), name) && !slices.Contains(e.KeptLimits, name) {
 			return true
 		}
 		awaitedIDs, _ := ex.waitsFor(e)

@@ -188,7 +188,7 @@ func (ex *Explainer) reservedReason(e *state.Execution) string {
 		}
 		ex.limits.reserved.add(r.reservation)
 		subject := ""
-		if name := ex.limits.firstFull(e.Workspace, names); name != "" {
+		if name := ex.limits.firstFull(e, names); name != "" {
 			subject = fmt.Sprintf("the free capacity of '%s' is", name)
 		} else if len(sessions) > 0 && !slices.ContainsFunc(sessions, func(s *state.Session) bool {
 			return !ex.limits.reserved.blocks(ex.capacity.Allocations, s, needsOf(s, e.Class()))

@@ -103,6 +103,11 @@ type Execution struct {
 	AcceptChanges bool `codec:"~~k,omitempty"`
 	// Reuse lists the steps whose results a user has chosen for the calls that differ, in order.
 	Reuse []string `codec:"~~r,omitempty"`
+	// KeepLimits is the keep_limits option of its code, or nil if there is none.
+	KeepLimits *bool `codec:"~~l,omitempty"`
+	// KeptLimits names the concurrency limits that it has from an earlier attempt. It is cleared when
+	// the execution is assigned or finishes.
+	KeptLimits []string `codec:"~~n,omitempty"`
 	// Warnings describe where a replay may have repeated or dropped a call.
 	Warnings []string `codec:"~w,omitempty"`
 	// Job determines the execution's lane in the queue. It is cleared when the execution finishes.
@@ -155,6 +160,8 @@ type Class struct {
 	Requires string
 	// BlockedBy is the name of the limit that the class is waiting for, or "" for none.
 	BlockedBy string
+	// KeepsLimits reports that its executions have KeptLimits, so a full limit need not block them.
+	KeepsLimits bool
 }
 
 // targetPrefix returns the key prefix of the classes of c's target.
@@ -166,16 +173,28 @@ func (c Class) targetPrefix() string {
 // target, so that one seek skips them.
 const blockedMark = "\xfe"
 
+// keepsMark sorts the classes that keep limits after those of their target that do not.
+const keepsMark = "\xfd"
+
+// unblockedPrefix returns the key prefix of the classes that differ from c only in Requires, if it
+// is not waiting for a limit.
+func (c Class) unblockedPrefix() string {
+	if c.KeepsLimits {
+		return c.targetPrefix() + keepsMark
+	}
+	return c.targetPrefix()
+}
+
 func (c Class) key() string {
 	if c.BlockedBy != "" {
 		return c.targetPrefix() + blockedMark + join(c.BlockedBy, c.Requires)
 	}
-	return c.targetPrefix() + join(c.Requires)
+	return c.unblockedPrefix() + join(c.Requires)
 }
 
 // Untagged returns the class with only its target and code, which is what sessions declare.
 func (c Class) Untagged() Class {
-	c.Requires, c.BlockedBy = "", ""
+	c.Requires, c.BlockedBy, c.KeepsLimits = "", "", false
 	return c
 }
 
@@ -183,9 +202,12 @@ func (c Class) Untagged() Class {
 func (c Class) Next() string { return c.key() + "\xff" }
 
 // PositionAfter returns the position in the queues after all classes of c's target whose Requires
-// has the given prefix.
+// has the given prefix. Unless the prefix is empty, it covers only those with c's KeepsLimits.
 func (c Class) PositionAfter(requires string) string {
-	return c.targetPrefix() + requires + "\xff"
+	if requires == "" {
+		return c.targetPrefix() + "\xff"
+	}
+	return c.unblockedPrefix() + requires + "\xff"
 }
 
 // PositionAfterTarget returns the position in the queues after all classes of c's target,
@@ -196,7 +218,7 @@ func (c Class) PositionAfterTarget() string {
 
 // Class returns the execution's class.
 func (e *Execution) Class() Class {
-	return Class{e.Workspace, e.Module, e.Target, e.Type, e.Code, e.Requires, e.BlockedBy}
+	return Class{e.Workspace, e.Module, e.Target, e.Type, e.Code, e.Requires, e.BlockedBy, len(e.KeptLimits) > 0}
 }
 
 // priorityHeadStart is the head start, in milliseconds of waiting time, that each level of priority

@@ -153,6 +153,13 @@ func schema2Rows() []Row {
 	}
 }
 
+func schema4Rows() []Row {
+	return []Row{
+		&Execution{Run: "R1", Step: 1, Attempt: 2, KeepLimits: new(false), KeptLimits: []string{"a", "b"}},
+		&KeptLimit{Workspace: "W1", Name: "a", Execution: "R1:1:2", QueuedAt: 3},
+	}
+}
+
 func golden(t *testing.T, name, got string) string {
 	t.Helper()
 	path := filepath.Join("testdata", name)
@@ -175,7 +182,7 @@ func TestGoldenRows(t *testing.T) {
 	t.Parallel()
 	var got strings.Builder
 	tables := map[Table]bool{TableMeta: true} // written only by Apply
-	for _, r := range slices.Concat(goldenRows(), schema2Rows(), schema3Rows()) {
+	for _, r := range slices.Concat(goldenRows(), schema2Rows(), schema3Rows(), schema4Rows()) {
 		body, err := encode(r)
 		if err != nil {
 			t.Fatal(err)
@@ -188,7 +195,7 @@ func TestGoldenRows(t *testing.T) {
 			t.Errorf("no golden row for %v", s.number)
 		}
 	}
-	rows := slices.Concat(goldenRows(), schema2Rows(), schema3Rows())
+	rows := slices.Concat(goldenRows(), schema2Rows(), schema3Rows(), schema4Rows())
 	for i, line := range strings.Split(strings.TrimSpace(golden(t, "rows.golden", got.String())), "\n") {
 		body, _ := hex.DecodeString(strings.Fields(line)[2])
 		r, err := Effect{Table: rows[i].table(), Row: body}.row()

@@ -126,6 +126,10 @@ var Introduced = Formats{
 	{Schema: 4, Release: "0.3.0", Feature: "--reuse", Table: TableExecutions, Field: "Reuse"},
 	{Schema: 4, Release: "0.3.0", Feature: "--reuse", Table: TableSteps, Field: "Reuses"},
 	{Schema: 4, Release: "0.3.0", Feature: "moving a run to the current code", Request: "move_run"},
+	{Schema: 4, Release: "0.3.0", Feature: "keep_limits=", Request: "keep_limits"},
+	{Schema: 4, Release: "0.3.0", Feature: "keep_limits=", Table: TableExecutions, Field: "KeepLimits"},
+	{Schema: 4, Release: "0.3.0", Feature: "keeping a limit between attempts", Table: TableExecutions, Field: "KeptLimits"},
+	{Schema: 4, Release: "0.3.0", Feature: "keeping a limit between attempts", Table: TableKeptLimits},
 }
 
 // Format is something that nodes write to the log or send to each other, and that older versions do

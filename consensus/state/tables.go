@@ -62,6 +62,7 @@ const (
 	TableSentEvents      Table = 57
 	TableVariableCounts  Table = 58
 	TableConnections     Table = 59
+	TableKeptLimits      Table = 60
 )
 
 // spec describes one table: its number, its name, a constructor for an empty row, and its secondary
@@ -263,6 +264,7 @@ var specs = []spec{
 	{TableConnections, "connections", func() Row { return &Connection{} }, []index{
 		newIndex("expiry", func(c *Connection) (string, bool) { return be8(c.ExpiresAt) + c.Run, true }),
 	}, 0},
+	{TableKeptLimits, "kept_limits", func() Row { return &KeptLimit{} }, nil, 0},
 }
 
 // maxIndexes is the maximum number of indexes of a table, including "id".

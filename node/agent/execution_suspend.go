@@ -53,6 +53,26 @@ func (e *execution) suspendLocked(r *scheduler.Suspend, done func(refusal *sched
 	})
 }
 
+// KeepLimits records the keep_limits option. The function waits for the leader only if it relies on
+// its limits: a mesh that refuses the option releases them anyway.
+func (e *execution) KeepLimits(keep bool, reply func(error)) {
+	e.do(func() {
+		r := &scheduler.KeepLimits{Execution: e.id, Keep: keep}
+		if !keep {
+			e.sendRequest(r, nil)
+			reply(nil)
+			return
+		}
+		e.sendRequest(r, func(p scheduler.Reply) {
+			if p.Err != nil {
+				reply(&pyexec.RequestError{Code: "keep_limits_error", Message: p.Err.Message})
+				return
+			}
+			reply(nil)
+		})
+	})
+}
+
 // suspendLocked ends a wait that has timed out by suspending the execution until one of the handles
 // is final. If one becomes final in the meantime, the next attempt receives it. The caller must
 // hold mu.

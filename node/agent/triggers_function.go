@@ -197,6 +197,7 @@ func (*functionPoll) GetAsset(_ string, reply func(pyexec.AssetEntries, error)) 
 }
 
 func (*functionPoll) Cancel(_ pyexec.CancelRequest, reply func(error))   { reply(errNoRun) }
+func (*functionPoll) KeepLimits(_ bool, reply func(error))               { reply(errNoRun) }
 func (*functionPoll) Label(_ map[string]string, reply func(error))       { reply(errNoRun) }
 func (*functionPoll) Suspend(_ pyexec.SuspendRequest, reply func(error)) { reply(errNoRun) }
 func (*functionPoll) Flush(reply func(error))                            { reply(errNoRun) }

@@ -60,6 +60,11 @@ func newLimitsDoc(v *state.View, workspace string) map[string]*apitype.Limit {
 			d.Running = append(d.Running, apitype.RunningLimit{ExecutionID: h.Execution, Module: e.Module, Target: e.Target, AssignedAt: e.AssignedAt})
 		}
 	}
+	for k := range v.KeptLimits(workspace) {
+		id, _ := state.ParseExecutionID(k.Execution)
+		d, e := entryFor(k.Name), v.Execution(id)
+		d.Running = append(d.Running, apitype.RunningLimit{ExecutionID: k.Execution, Module: e.Module, Target: e.Target, AssignedAt: e.CreatedAt})
+	}
 	countWaiting(v, workspace, limits, entryFor)
 	for _, d := range doc {
 		slices.SortFunc(d.Declared, func(a, b apitype.DeclaredLimit) int {
@@ -101,7 +106,9 @@ func countWaiting(v *state.View, workspace string, limits *scheduler.Limits, ent
 				return
 			}
 			for _, name := range limits.NamesFor(e) {
-				entryFor(name).Waiting++
+				if !slices.Contains(e.KeptLimits, name) {
+					entryFor(name).Waiting++
+				}
 			}
 		}
 	}

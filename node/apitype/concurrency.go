@@ -41,7 +41,8 @@ type SetLimit struct {
 	Bound Bound `json:"-"`
 }
 
-// RunningLimit is a running execution that counts toward the limit.
+// RunningLimit is an execution that counts toward the limit. If it has not started, but keeps the
+// limit from an earlier attempt, AssignedAt is the time at which it was created.
 type RunningLimit struct {
 	ExecutionID string `json:"executionId"`
 	Module      string `json:"module"`

@@ -23,7 +23,7 @@ var optionsBaseSource string
 var (
 	commonOptions = []string{
 		`name="renamed_$"`, `wait=True`, `cache=True`, `retries=1`, `recurrent=True`, `defer=True`, `delay=0.05`, `memo=True`,
-		`requires={"zone": "a"}`, `timeout="10m"`, `concurrency={"$": 1}`, `rate={"$": "100/s"}`, `needs={"seat_$": 1}`,
+		`requires={"zone": "a"}`, `timeout="10m"`, `concurrency={"$": 1}`, `keep_limits=True, concurrency={"$": 1}`, `rate={"$": "100/s"}`, `needs={"seat_$": 1}`,
 		`limits={"files": 500}`, `linger=10`, `lease=30`, `secrets="PASSWORD"`, `reuse_process=True`, `streams=Streams(buffer=1)`,
 	}
 	taskOptions     = []string{`same_node=True`, `restart=False`}

@@ -114,6 +114,7 @@ def task(
     same_node: bool = False,
     timeout: Duration = 0,
     concurrency: Concurrency | None = None,
+    keep_limits: bool | None = None,
     rate: Rates | None = None,
     needs: Needs | None = None,
     limits: Limits | None = None,
@@ -150,6 +151,9 @@ def task(
         `{"warehouse": 3}`. All tasks and workflows that use a name share its limit.
         `{"customer:{customer_id}": 1}` is a separate limit for each value of the parameter
         customer_id.
+    keep_limits: True keeps the concurrency limits while the task waits without a process, as in
+        `suspense` or before a retry. Use it if a limit is a lock. False releases them, as does the
+        default, but without a warning.
     rate: named rate limits on starts: `{"api": "10/m"}` or `{"api": "100/15m"}`, with s, m, h or d.
         Names work as for concurrency.
     needs: the resources that an execution reserves on its node, for example
@@ -199,6 +203,7 @@ def task(
         shared=(concurrency, rate),
         needs=needs,
         reuse=reuse_process,
+        keep_limits=keep_limits,
     )
 
 
@@ -216,6 +221,7 @@ def workflow(
     requires: Tags | None = None,
     timeout: Duration = 0,
     concurrency: Concurrency | None = None,
+    keep_limits: bool | None = None,
     rate: Rates | None = None,
     needs: Needs | None = None,
     limits: Limits | None = None,
@@ -262,6 +268,9 @@ def workflow(
     requires: tags that the node must provide.
     timeout: the time after which an attempt is terminated; 0 means no timeout.
     concurrency: named limits on the number of concurrent calls, as for a task.
+    keep_limits: True keeps the concurrency limits while the workflow waits without a process, as in
+        a long sleep, a wait for an event, or before a retry. Use it if a limit is a lock. False
+        releases them. By default they are released, and a durable run gets a warning.
     rate: named rate limits on starts, as for a task.
     needs: the resources that an execution reserves on its node, as for a task.
     limits: resource limits for each process, as for a task.
@@ -353,6 +362,7 @@ def workflow(
         reuse_process,
         share,
         strict,
+        keep_limits,
     )
     return decorator if on is None else _triggers.with_trigger(on, decorator, calendar_settings)
 
@@ -426,7 +436,12 @@ def _decorator(
     reuse: bool | int = False,
     share: Names = (),
     strict: bool = False,
+    keep_limits: bool | None = None,
 ) -> Decorator:
+    if keep_limits is not None and not isinstance(keep_limits, bool):
+        raise TypeError(f"keep_limits must be True or False, not {keep_limits!r}")
+    if keep_limits is not None and not shared[0]:
+        raise TypeError('keep_limits applies to concurrency limits: add concurrency={"name": 1}')
     groups = _sharing.groups(share)
     calls_per_process = max_calls(reuse)
     process_limits, resources = _limits.parse(limits), _limits.resources(needs)
@@ -444,6 +459,7 @@ def _decorator(
             groups,
             bool(strict),
         )
+        target.keep_limits = keep_limits
         target.schedule, target.watch = (
             schedule,
             _schedules.alert_settings(*alerting, target.module),

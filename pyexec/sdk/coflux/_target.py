@@ -74,6 +74,7 @@ class Target(Generic[P, T, C]):
     watch: dict[str, object] | None  # alerting options
     share: list[str]  # the groups that may start it at the desk
     strict: bool  # a durable run fails if its replay diverges
+    keep_limits: bool | None = None  # whether it keeps its concurrency limits through long waits
     reuse: int  # max calls per process; 0 disables reuse
     linger: float | None  # seconds that threads may run after the result; None is the node default
     original: Target[P, T] | None  # set on copies made by with_...

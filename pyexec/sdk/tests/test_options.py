@@ -28,6 +28,16 @@ class OptionsTest(unittest.TestCase):
             ):
                 cf.task(reuse_process=invalid)
 
+    def test_keep_limits(self):
+        for decorator in (cf.task, cf.workflow):
+            for value in (None, True, False):
+                target = decorator(concurrency={"a": 1}, keep_limits=value)(lambda: None)
+                self.assertIs(target.keep_limits, value)
+            with self.assertRaisesRegex(TypeError, "must be True or False, not 'yes'"):
+                decorator(concurrency={"a": 1}, keep_limits="yes")
+            with self.assertRaisesRegex(TypeError, "add concurrency="):
+                decorator(rate={"a": "1/s"}, keep_limits=True)
+
     def test_wire(self):
         minute = datetime.timedelta(minutes=1)
         for options, want in [

@@ -172,6 +172,8 @@ def run_job(
         _context.enter(context)
         if target.kind == "workflow":
             context.is_workflow, context.workflow = True, None if is_poll else target
+        if target.keep_limits is not None and not is_poll:
+            context.request("keep_limits", {"keep": target.keep_limits})
         if job.history is not None:
             _replay.begin(context, target, job.history)
         try:

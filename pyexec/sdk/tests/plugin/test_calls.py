@@ -374,6 +374,32 @@ def test_deadlock_fails(coflux_mesh):
         coflux_mesh.run(outer)
 
 
+@pytest.mark.parametrize(
+    "keep, results", [(True, ["paid", "refused"]), (False, ["paid", "paid"])], ids=str
+)
+def test_keep_limits(coflux_mesh, keep, results):
+    payments = []
+
+    @task
+    def balance():
+        return 100 - sum(payments)
+
+    @task
+    def pay():
+        payments.append(100)
+
+    @workflow(durable=True, concurrency={"account": 1}, keep_limits=keep)
+    def withdraw():
+        if balance() < 100:
+            return "refused"
+        coflux.sleep("1h")
+        pay()
+        return "paid"
+
+    runs = [coflux_mesh.submit(withdraw) for _ in results]
+    assert [run.result() for run in runs] == results
+
+
 @pytest.mark.parametrize("repetition", range(3))
 def test_tests_are_isolated(coflux_mesh, repetition):
     @task(cache=True, rate={"api": "1/d"})
