@@ -47,6 +47,7 @@ func newSimExecution(a *simAgent, id string) *simExecution {
 	b.checkpointRNG = rand.New(rand.NewPCG(binary.BigEndian.Uint64(arguments[1:]), uint64(3000+e.Attempt)))
 	b.inputUser = inputUser{rng: rand.New(rand.NewPCG(binary.BigEndian.Uint64(arguments[1:]), uint64(1000+e.Attempt))), remaining: 2}
 	b.variableRNG = rand.New(rand.NewPCG(binary.BigEndian.Uint64(arguments[1:]), uint64(5000+e.Attempt)))
+	b.declareKeepLimits(e, binary.BigEndian.Uint64(arguments[1:]))
 	if b.depth > 0 && (e.Attempt <= 3 || b.durable && e.Attempt <= 6) { // a history must terminate
 		b.callsLeft = b.rng.IntN(3) + int(b.depth/3)
 	}

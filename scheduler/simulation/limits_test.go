@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
+	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler"
@@ -17,7 +18,8 @@ func simKey(limit int) state.DeclaredLimit {
 // simLimiter changes limits while work is running.
 type simLimiter struct {
 	*sim
-	rng *rand.Rand
+	rng     *rand.Rand
+	changed bool // it has set a limit
 }
 
 func (l *simLimiter) act() {
@@ -36,13 +38,14 @@ func (l *simLimiter) act() {
 					l.send(&scheduler.SetLimit{Workspace: id, Name: override.Name, Clear: true}, nil)
 				}
 			}
+		case l.provokeLapse(id):
 		case l.rng.IntN(100) < 4:
 			name := []string{"shared", "key:1", "{any}"}[l.rng.IntN(3)]
 			change := &scheduler.SetLimit{Workspace: id, Name: name, Most: l.rng.IntN(4), Clear: l.rng.IntN(2) == 0}
 			if l.rng.IntN(2) == 0 {
 				change.Rate = &state.Rate{Count: 1 + l.rng.IntN(5), Period: simPeriod}
 			}
-			l.inbox = append(l.inbox, pendingRequest{change, nil})
+			l.inbox, l.changed = append(l.inbox, pendingRequest{change, nil}), true
 		}
 	}
 }
@@ -114,8 +117,8 @@ func (s *sim) limitHolders(v *state.View, workspace, name string) (ids map[strin
 	return ids
 }
 
-// checkLimits fails if an assignment exceeded a limit.
-func (s *sim) checkLimits(t *turn) {
+// checkRates fails if an assignment exceeded a rate limit.
+func (s *sim) checkRates(t *turn) {
 	v := s.view()
 	for _, ev := range t.out.Events {
 		if ev.Kind != scheduler.EventAssigned {
@@ -123,9 +126,6 @@ func (s *sim) checkLimits(t *turn) {
 		}
 		e := v.Execution(ev.Execution)
 		for _, name := range requiredLimits(v, e) {
-			if holders, limit := s.limitHolders(v, e.Workspace, name), maxConcurrent(v, e.Workspace, name); name != "" && len(holders) > limit {
-				s.failf("after assigning %s, running executions %v need %s, exceeding its limit of %d", ev.Execution, holders, name, limit)
-			}
 			rate := effectiveRate(v, e.Workspace, name)
 			if rate == nil || name == "" {
 				continue
@@ -185,8 +185,12 @@ func (o *oracle) blockedByLimit(t *turn, v *state.View, e *state.Execution) bool
 			n[fmt.Sprint(h.Workspace, name)]++
 		}
 	}
+	for k := range v.KeptLimits(e.Workspace) {
+		n[fmt.Sprint(k.Workspace, k.Name)]++
+	}
 	for _, name := range requiredLimits(v, e) {
-		if name == "" || n[fmt.Sprint(e.Workspace, name)] >= maxConcurrent(v, e.Workspace, name) {
+		limit := maxConcurrent(v, e.Workspace, name)
+		if name == "" || limit == 0 || n[fmt.Sprint(e.Workspace, name)] >= limit && !slices.Contains(e.KeptLimits, name) {
 			return true
 		}
 		// A start may count against the rate limit for up to 1% of the period longer than

@@ -104,6 +104,7 @@ type oracleExec struct {
 	once, wasLost           bool        // once: it is not called again after a loss; wasLost: it was lost
 	replays                 *oracleExec // the interrupted attempt whose failed calls stay failed
 	aborted                 bool        // its agent received an abort event because it is suspended
+	keeper                  oracleKeeper
 }
 
 func newOracle() *oracle {
@@ -184,6 +185,8 @@ func (o *oracle) checkReply(r scheduler.Request, reply scheduler.Reply, now int6
 		return o.report(r, reply, now)
 	case *scheduler.Suspend:
 		return o.recordSuspension(r, reply, now)
+	case *scheduler.KeepLimits:
+		return o.recordKeepLimits(r, reply)
 	case *scheduler.Cancel:
 		e := o.execs[r.Execution]
 		if known := e != nil && e.workspace == r.Workspace && o.live(r.Workspace); known != (reply.Err == nil) {

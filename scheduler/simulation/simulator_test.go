@@ -306,10 +306,11 @@ func (s *sim) apply(t *turn) {
 		s.tracef("   event %d %s %s", e.Kind, e.Session, e.Execution)
 	}
 	s.packer.refreshPacked()
-	s.checkLimits(t)
+	s.checkRates(t)
 	if err := s.oracle.check(t, s.view()); err != nil {
 		s.failf("entry %d: %w", index, err)
 	}
+	s.checkConcurrency(t)
 	s.checkResources(t)
 }
 

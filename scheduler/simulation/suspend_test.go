@@ -17,7 +17,9 @@ const maxSimSuspensions = 6
 // finishes.
 func (b *simExecution) suspend() {
 	r := &scheduler.Suspend{Session: b.session, Execution: b.id}
-	switch b.rng.IntN(4) {
+	switch b.rng.IntN(5) {
+	case 4:
+		r.Replays = true // as in a drain
 	case 0:
 		r.Delay = int64(b.rng.IntN(300))
 	case 1:
@@ -92,7 +94,8 @@ func (o *oracle) recordSuspension(r *scheduler.Suspend, reply scheduler.Reply, n
 		due := max(now, now+r.Delay, r.ExecuteAfter)
 		next := o.addAttempt(e, e.workspace, now, due)
 		next.previous, e.retry, next.latestDue, next.notBefore = e, next, due, earliestStart(now, due-now)
-		if len(r.Handles) > 0 && o.runDurable[runOf(e.id)] {
+		e.keeper.drained = r.Replays
+		if (r.Replays || len(r.Handles) > 0) && o.runDurable[runOf(e.id)] {
 			next.replays = e
 		}
 		if e.durable {
