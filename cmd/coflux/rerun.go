@@ -155,11 +155,11 @@ func (a *app) printRerunWarnings(ctx context.Context, c *client.Client, workspac
 }
 
 func (o *runsRerunOptions) rerun(ctx context.Context, c *client.Client, workspace, step string) (client.Rerun, error) {
-	return c.RerunWith(ctx, workspace, step, o.rerunOptions())
+	return c.RerunReusing(ctx, workspace, step, o.rerunOptions(), o.reuse)
 }
 
 func (o *runsRerunOptions) rerunOptions() client.RerunOptions {
-	opts := client.RerunOptions{SameVersion: o.sameVersion, AcceptChanges: o.acceptChanges, Reuse: o.reuse}
+	opts := client.RerunOptions{SameVersion: o.sameVersion, AcceptChanges: o.acceptChanges}
 	if o.flags.Changed("keep-failures") {
 		opts.KeepFailures = &o.keepFailures
 	}

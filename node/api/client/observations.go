@@ -21,13 +21,16 @@ type RerunOptions struct {
 	// AcceptChanges lets a strict run make calls that differ from those of its earlier attempts, even
 	// if they repeat a call that has succeeded.
 	AcceptChanges bool
-	// Reuse lists the IDs of successful steps. Each gives its result to the next new call at which a
-	// strict run would stop.
-	Reuse []string
 }
 
 // RerunWith is like RerunStep, with options.
 func (c *Client) RerunWith(ctx context.Context, workspace, step string, o RerunOptions) (out Rerun, err error) {
-	req := apitype.RerunStepRequest{WorkspaceID: workspace, StepID: step, SameVersion: o.SameVersion, KeepFailures: o.KeepFailures, AcceptChanges: o.AcceptChanges, Reuse: o.Reuse}
+	return c.RerunReusing(ctx, workspace, step, o, nil)
+}
+
+// RerunReusing is like RerunWith. reuse lists the IDs of successful steps, each of which gives its
+// result to the next new call at which a strict run would stop.
+func (c *Client) RerunReusing(ctx context.Context, workspace, step string, o RerunOptions, reuse []string) (out Rerun, err error) {
+	req := apitype.RerunStepRequest{WorkspaceID: workspace, StepID: step, SameVersion: o.SameVersion, KeepFailures: o.KeepFailures, AcceptChanges: o.AcceptChanges, Reuse: reuse}
 	return out, c.change(ctx, "/api/rerun_step", req, &out)
 }
