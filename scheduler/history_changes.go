@@ -25,6 +25,8 @@ type ChangedCall struct {
 	// Exclusive means that any new call may be a repetition of this one, and not only a new call of
 	// these targets. Its target is gone, or it or a nested call has restart=False.
 	Exclusive bool `codec:"x,omitempty"`
+	// Failed means that it has no result to reuse.
+	Failed bool `codec:"f,omitempty"`
 	// Gone means that its target no longer exists.
 	Gone bool `codec:"g,omitempty"`
 	// Unrunnable means that it has not finished, and that no node has its target any more.
@@ -148,6 +150,9 @@ func (c *changedCalls) list(v *state.View, e *state.Execution) (list []ChangedCa
 		}
 		changed := newChangedCall(call.Step, effects, gone[t])
 		latest := v.LatestAttempt(call.ID())
+		if last := Outcome(v, latest.ID()); last != nil {
+			changed.Failed = last.Type != state.ResultValue
+		}
 		changed.Unrunnable = gone[t] && outcome == nil && latest.Session == "" && latest.Code == ""
 		list = append(list, changed)
 	}

@@ -9,6 +9,8 @@ import (
 
 // retryPolicy determines what a retry, a rerun or a repair keeps of the history.
 type retryPolicy struct {
+	// keepUnusedTime is set after a stop on changed code, which no clock reading has caused.
+	keepUnusedTime bool
 	// keepHandledFailures keeps the failures that were followed by calls.
 	keepHandledFailures bool
 	// keepEventTimeouts keeps the timeouts of events that were followed by calls.
@@ -23,6 +25,7 @@ func (r *replay) policyFor(prev, next *state.Execution) retryPolicy {
 		keepHandledFailures: keepsFailures(next, r.strict),
 		keepEventTimeouts:   !next.ForgetFailures,
 		renewLastTimeout:    next.ForgetFailures || timedOut(prev),
+		keepUnusedTime:      prev.Result != nil && prev.Result.Reason == ReasonChangedCode,
 	}
 }
 
@@ -47,7 +50,9 @@ func (r *replay) retry(p retryPolicy) {
 	if discardFrom >= 0 {
 		r.truncate(discardFrom, f)
 	}
-	r.discard(r.isUnusedTime)
+	if !p.keepUnusedTime {
+		r.discard(r.isUnusedTime)
+	}
 	// Failed calls and calls without a memo key are made again. They return new handles, so calls
 	// that take those handles get new arguments.
 	r.calls = slices.DeleteFunc(r.calls, func(c positionedCall) bool {

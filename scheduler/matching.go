@@ -39,6 +39,8 @@ var lookups = []func(*decision, *stepCall) *state.Execution{
 	(*decision).matchPreviousKey,
 	// A task with restart=False that was stopped halfway is not started again.
 	(*decision).matchUnknownOutcome,
+	// A map item that has left its batch does not repeat the calls that it made there.
+	(*decision).matchCallInBatch,
 	// Repeating a call that another step has cancelled would undo that step, which is not repeated.
 	(*decision).matchRevoked,
 	// Without a key, only a step that a user has repaired is reused.

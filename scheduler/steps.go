@@ -161,6 +161,11 @@ func (d *decision) startCall(c *stepCall) (Response, error) {
 		return existingExecutionResponse(c.item.Batch, r), nil
 	}
 	replaces := d.replacedStep(parent, c.key)
+	if replaces == 0 {
+		if e := d.callInBatch(c); e != nil {
+			replaces = e.Step
+		}
+	}
 	c.replaces = replaces
 	isNew := replaces == 0 && c.item == nil
 	repeats := c.key == "" && parent.ReplayFrom != 1 // memo=False runs again after a retry or suspend()

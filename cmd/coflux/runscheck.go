@@ -1,8 +1,8 @@
 package main
 
 import (
-	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -132,11 +132,15 @@ func (a *app) checkRuns(ctx context.Context, c *client.Client, workspace string,
 	for i, run := range runs {
 		workers.Go(func() (err error) {
 			checks[i], err = c.CheckRun(ctx, workspace, run, client.CheckOptions{})
+			latest := continuesAs(err)
+			if latest != "" && !onlyDurable {
+				checks[i], err = c.CheckRun(ctx, workspace, latest, client.CheckOptions{})
+			}
 			var refusal *client.Error
 			switch {
 			case !errors.As(err, &refusal):
 				return err
-			case onlyDurable && (refusal.Code == "not_durable" || bytes.Contains(refusal.Details, []byte(`"continuesAs"`))):
+			case onlyDurable && (refusal.Code == "not_durable" || latest != ""):
 			case slices.Contains([]string{"not_durable", "bad_request", "cancelled"}, refusal.Code):
 				checks[i] = client.RunCheck{RunID: run, Status: checkUnknown, Message: refusal.Message}
 			default:
@@ -153,6 +157,15 @@ func (a *app) checkRuns(ctx context.Context, c *client.Client, workspace string,
 		a.logf("Skipped %s without durable=True, or after continue_as_new().", human.Count(skipped, "run"))
 	}
 	return checks, nil
+}
+
+// continuesAs returns the latest run of a workflow if err says that it has continued as new, or "".
+func continuesAs(err error) string {
+	var details struct{ ContinuesAs string }
+	if refusal := (*client.Error)(nil); errors.As(err, &refusal) {
+		_ = json.Unmarshal(refusal.Details, &details) // other refusals may have no details
+	}
+	return details.ContinuesAs
 }
 
 func (a *app) printChecks(checks []client.RunCheck) {

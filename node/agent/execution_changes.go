@@ -114,7 +114,7 @@ func (c *changedCalls) oldest(filter func(scheduler.ChangedCall) bool) (first sc
 // describeRepetition explains why a strict execution has stopped, and how to continue.
 func (e *execution) describeRepetition(earlier scheduler.ChangedCall, recorded, actual scheduler.Call) string {
 	// The result of a call with other items, or of a task that has made the call, is not a substitute.
-	reusable := !slices.Contains(earlier.Nested, actual.Target) && (earlier.Items <= 1 || earlier.Target != actual.Target)
+	reusable := !earlier.Failed && !slices.Contains(earlier.Nested, actual.Target) && !hasOtherItems(earlier, actual.Target)
 	reason, choices := "", e.describeChoices(earlier.Step, reusable)
 	switch {
 	case earlier.Unrunnable:
@@ -122,7 +122,7 @@ func (e *execution) describeRepetition(earlier scheduler.ChangedCall, recorded, 
 		choices = "To make the new call instead, run 'coflux runs cancel " + e.stepName(earlier.Step) + "', and then 'coflux runs rerun --accept-changes " + e.run + "'."
 	case earlier.Target == actual.Target && earlier.Items > 1:
 		reason = fmt.Sprintf("The earlier call is a batch of %d items of a map. If one item differs, all of them run again, and so may later batches. "+
-			"To correct a failed item instead, restore the items and use 'coflux runs repair' on its step.\n", earlier.Items)
+			"To correct a failed item instead, restore the items and use 'coflux runs repair %s'.\n", earlier.Items, e.run)
 	case earlier.Target == actual.Target:
 	case includesTarget(earlier, actual.Target):
 		reason = fmt.Sprintf("%s has already called %s.\n", earlier.Target, actual.Target)
@@ -134,6 +134,11 @@ func (e *execution) describeRepetition(earlier scheduler.ChangedCall, recorded, 
 	return fmt.Sprintf("%s was stopped: its code has changed, and a new call may repeat an earlier one.\n%s%s"+
 		"The new call was not started. To continue with the old code, %s. %s",
 		e.assign.Target, compareCalls(recorded, actual), reason, e.describeOldCode(e.run), choices)
+}
+
+// hasOtherItems reports whether an earlier batch can differ from a new call of target only in its items.
+func hasOtherItems(earlier scheduler.ChangedCall, target string) bool {
+	return earlier.Items > 1 && earlier.Target == target && !earlier.Gone
 }
 
 // describeOldCode explains how to continue a run with the code that made its earlier calls.

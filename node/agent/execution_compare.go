@@ -38,7 +38,7 @@ func compareCalls(recorded, actual scheduler.Call) string {
 	if before, now := len(recorded.Arguments), len(actual.Arguments); before != now && recorded.Module != "" {
 		msg += fmt.Sprintf("The number of arguments was %d, and is now %d.\n", before, now)
 	} else if recorded.Module == actual.Module {
-		msg += "The arguments are equal, so the memo option or the number of equal calls differs.\n"
+		msg += "The arguments are equal, but the call has moved, or its memo option or the number of equal calls differs.\n"
 	}
 	return msg
 }

@@ -201,11 +201,12 @@ func (e *execution) releaseLocked() {
 }
 
 // reuseForHeld gives the first held call the result of the next reusable call, and reports whether
-// it did so. A batch needs a result with as many items. It is called only from the effects queue.
+// it did so. A batch needs a result for the same items. It is called only from the effects queue.
 func (e *execution) reuseForHeld() bool {
 	e.a.mu.Lock()
 	h := e.history
-	if len(h.held) == 0 || h.inflight > 0 || len(h.reusable) == 0 || h.reusable[0].Items != h.held[0].Items {
+	if len(h.held) == 0 || h.inflight > 0 || len(h.reusable) == 0 || h.reusable[0].Items != h.held[0].Items ||
+		hasOtherItems(h.changed.unmatched[h.reusable[0].Step], h.held[0].Target) {
 		e.a.mu.Unlock()
 		return false
 	}

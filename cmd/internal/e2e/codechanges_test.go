@@ -137,6 +137,8 @@ var codeChanges = []codeChange{
 		"    if i: [None, check, ship][i](log)\n    coflux.continue_as_new(log, i + 1)", stops: "before: chained", effects: "check"},
 	{name: "continues_early", source: "@workflow(durable=True, strict=True)\ndef NAME(log, i=0):\n    charge(log, i); <charge(log, 1); ship(log)|i or coflux.continue_as_new(log, 1)>",
 		stops: `(?s)before: charge\(.*, 1\).*now: +continue_as_new`, effects: "charge 0, charge 1"},
+	{name: "item_calls", source: strictWorkflow + "pay_and_ship.map([log] * 2, [1, 2], chunksize=2)\n@task\ndef pay_and_ship(log, n):\n    transfer(log, 0); n == 1 or inner_ship(log)\n" +
+		"@task\ndef inner_ship(log):\n    charge(log, 1); ship(log)", effects: "transfer 0, transfer 0, charge 1, ship post"},
 	{name: "event_key", source: strictWorkflow + "coflux.send_event('<sent|shipped>', 1); ship(log)", check: `(?s)differs.*send_event\("sent"\)`, effects: "ship post"},
 	{name: "before_checkpoint", source: strictWorkflow + "charge(log, <1|2>); count_to_two(log); ship(log)", stops: "before: charge", effects: "charge 1, reserve 0, reserve 1", warning: "Checkpoint"},
 	{name: "after_checkpoint", source: strictWorkflow + "charge(log, 1); count_to_two(log); ship(log); reserve(log)", effects: "charge 1, reserve 0, reserve 1, ship post, reserve sofa", warning: "Checkpoint"},

@@ -130,7 +130,7 @@ func (m *mesh) restartWithEdits(t *testing.T, programs []*generatedProgram, tria
 	}
 	for _, r := range trials {
 		r.mayStop = r.program.scenario.mayStop && (r.ledger.count("effect")["c"] > 0 || r.fault == fault{"kill-node", "c", 1})
-		r.affected = r.fault.kind == "outage" || len(r.ledger.find("parked"))+len(r.ledger.find("interrupted")) > 0
+		r.affected = len(r.ledger.find("waiting"))+len(r.ledger.find("parked"))+len(r.ledger.find("interrupted")) > 0
 		r.record(t, "interrupted", r.fault.site)
 	}
 	for _, g := range programs {
@@ -144,7 +144,7 @@ func (m *mesh) restartWithEdits(t *testing.T, programs []*generatedProgram, tria
 func (r *trial) resume(t *testing.T) {
 	n := r.m.nodes[0]
 	switch {
-	case r.fault.kind == "outage":
+	case r.affected && r.fault.kind == "outage":
 		n.expectCLI("", "events", "send", strings.Join(r.ledger.find("waiting")[0], " "), "true")
 	case r.affected && (r.fault.kind == "rerun" || r.program.scenario.name == noRestartScenario) && !r.result(t).OK():
 		r.operate(t, "runs", "rerun", r.run, "--no-wait")
