@@ -9,6 +9,8 @@ import (
 //go:embed testdata/loops/loops.py
 var loopsModule string
 
+var checkpointWarning = regexp.MustCompile(`^This durable workflow uses a Checkpoint, .*\n?`)
+
 // TestCheckpointedLoops runs kinds of loops that the generator of TestLedger does not produce.
 func TestCheckpointedLoops(t *testing.T) {
 	slow(t)
@@ -22,7 +24,7 @@ func TestCheckpointedLoops(t *testing.T) {
 		t.Fatal("loops.py has no cases")
 	}
 	for _, c := range cases {
-		if o := n.cli("submit", "loops/"+c[1]); o.status != 0 || o.stderr != "" {
+		if o := n.cli("submit", "loops/"+c[1]); o.status != 0 || checkpointWarning.ReplaceAllString(o.stderr, "") != "" {
 			t.Errorf("%s: %s", c[1], o)
 		}
 	}

@@ -459,7 +459,8 @@ def _decorator(
             groups,
             bool(strict),
         )
-        target.keep_limits = keep_limits
+        if keep_limits is not None:  # a new attribute would change the cache keys of sent code
+            target.keep_limits = keep_limits
         target.schedule, target.watch = (
             schedule,
             _schedules.alert_settings(*alerting, target.module),
