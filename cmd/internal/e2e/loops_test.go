@@ -9,7 +9,7 @@ import (
 //go:embed testdata/loops/loops.py
 var loopsModule string
 
-var checkpointWarning = regexp.MustCompile(`^This durable workflow uses a Checkpoint, .*\n?`)
+var checkpointWarning = regexp.MustCompile(`(?m)^This durable workflow uses a Checkpoint, .*\n?`)
 
 // TestCheckpointedLoops runs kinds of loops that the generator of TestLedger does not produce.
 func TestCheckpointedLoops(t *testing.T) {
