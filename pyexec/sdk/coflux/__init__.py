@@ -17,6 +17,7 @@ from coflux._errors import ExecutionError as ExecutionError
 from coflux._errors import ExecutionTerminated as ExecutionTerminated
 from coflux._errors import ExecutionTimeout as ExecutionTimeout
 from coflux._errors import InputDismissed as InputDismissed
+from coflux._errors import Interrupted as Interrupted
 from coflux._errors import NondeterminismError as NondeterminismError
 from coflux._errors import StateError as StateError
 from coflux._errors import StreamSuperseded as StreamSuperseded

@@ -110,6 +110,13 @@ class StreamSuperseded(ExecutionTerminated):
         super().__init__(message)
 
 
+class Interrupted(KeyboardInterrupt):
+    """Raised in a task or workflow that was cancelled or has timed out, so that it can clean up.
+
+    `except Exception` does not catch it. Catching it does not change the outcome.
+    """
+
+
 class StateError(RuntimeError):
     """A use of State was refused, for example because it would deadlock. It is never retried."""
 
