@@ -108,7 +108,9 @@ type Execution struct {
 	// KeptLimits names the concurrency limits that it has from an earlier attempt. It is cleared when
 	// the execution is assigned or finishes.
 	KeptLimits []string `codec:"~~n,omitempty"`
-	// Warnings describe where a replay may have repeated or dropped a call.
+	// NodeLoss is nil unless its node failed while running it.
+	NodeLoss *NodeLoss `codec:"~~x,omitempty"`
+	// Warnings describe problems, such as where a replay may have repeated or dropped a call.
 	Warnings []string `codec:"~w,omitempty"`
 	// Job determines the execution's lane in the queue. It is cleared when the execution finishes.
 	Job Job `codec:"~~j,omitempty"`
@@ -256,6 +258,8 @@ type TargetHistory struct {
 	PeakSource *PeakSource `codec:"~l,omitempty"`
 	// Turns records which owners and jobs were served recently, oldest first.
 	Turns []Turn `codec:"~t,omitempty"`
+	// Suspect is the target's latest call under which several nodes were lost, or nil.
+	Suspect *Suspect `codec:"~~s,omitempty"`
 }
 
 // PeakSource describes the origin of a target's memory peaks.

@@ -89,6 +89,8 @@ type Session struct {
 	// Drained means that the session is draining only because an operator has drained its machine.
 	// Its agent is not notified, and keeps running.
 	Drained bool `codec:"dr,omitempty"`
+	// Failed means that the session was lost while it was open, not during a drain or a shutdown.
+	Failed bool `codec:"~~f,omitempty"`
 }
 
 // OpenOrDrained reports whether the session is open, or would be if its machine were not drained.

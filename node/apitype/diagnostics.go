@@ -6,6 +6,9 @@ type Diagnostics struct {
 	// Stuck lists up to 20 runs that have waited for ten minutes for something that needs a user's
 	// action, in the workspaces that the caller may see. It has one run for each task and cause.
 	Stuck []StuckRun `json:"stuck"`
+	// Suspects lists up to 20 calls under which a node was lost for at least the second time in the
+	// last 24 hours, newest first. It has one call for each task.
+	Suspects []SuspectCall `json:"suspects,omitempty"`
 }
 
 // NodeDiagnostics is what a node reports about itself.
@@ -33,6 +36,17 @@ type StuckRun struct {
 	RunID     string `json:"runId"`
 	Since     int64  `json:"since"` // ms
 	Reason    string `json:"reason"`
+}
+
+// SuspectCall is a call that may have caused the failure of the nodes that ran it.
+type SuspectCall struct {
+	Workspace string   `json:"workspace"` // name
+	RunID     string   `json:"runId"`
+	StepID    string   `json:"stepId"`
+	Module    string   `json:"module"`
+	Target    string   `json:"target"`
+	Nodes     []string `json:"nodes"`  // names, in the order of their loss
+	LostAt    int64    `json:"lostAt"` // the time of the last loss, in ms
 }
 
 // Support holds the settings and recent logs of all nodes. Known kinds of credentials are masked.

@@ -16,6 +16,7 @@ type (
 	NodeDiagnostics   = apitype.NodeDiagnostics
 	NodeSupport       = apitype.NodeSupport
 	StuckRun          = apitype.StuckRun
+	SuspectCall       = apitype.SuspectCall
 	Support           = apitype.Support
 	Awaited           = apitype.Awaited
 	BatchItem         = apitype.BatchItem
