@@ -106,4 +106,5 @@ type Retries struct {
 	Limit        *int   `json:"limit,omitempty"`
 	BackoffMinMS Millis `json:"backoff_min_ms,omitempty"`
 	BackoffMaxMS Millis `json:"backoff_max_ms,omitempty"`
+	Exponential  bool   `json:"exponential,omitempty"`
 }

@@ -27,6 +27,9 @@ func normalizeRetries(r *state.Retries) (*state.Retries, error) {
 			return nil, refuse(CodeBadRequest, "the retry backoff is %d ms: it must be between 0 and 100 years", ms)
 		}
 	}
+	if r.Exponential && (r.BackoffMin == 0 || r.BackoffMax <= r.BackoffMin) {
+		return nil, refuse(CodeBadRequest, "exponential backoff requires a minimum delay above 0 and a larger maximum, not %d and %d ms", r.BackoffMin, r.BackoffMax)
+	}
 	if r.Limit != nil && *r.Limit == 0 {
 		return nil, nil
 	}
@@ -50,7 +53,7 @@ func (d *decision) retry(e *state.Execution, result *state.Result) (next *state.
 	next.RecurrenceStart = e.RecurrenceStart
 	next.ExecuteAfter = d.now // shown even if the retry has no delay
 	jitter := 0.0
-	if step.Retries.Limit == nil {
+	if step.Retries.Limit == nil || step.Retries.Exponential {
 		jitter = d.random.Float64()
 	}
 	result.Retry = next.Attempt
@@ -64,9 +67,15 @@ func retriesLeft(s *state.Step, e *state.Execution) bool {
 }
 
 // retryDelay returns the delay before the next attempt, in milliseconds, given the number of
-// failures before the current one. If retries are unlimited, jitter, from 0 to 1, selects the
-// delay.
+// failures before the current one. If retries are unlimited or exponential, jitter, from 0 to 1,
+// selects the delay.
 func retryDelay(r *state.Retries, failures int, jitter float64) int64 {
+	if r.Exponential {
+		// The range is capped, not the delay, so that retries at the maximum are still spread out.
+		longest := min(math.Ldexp(float64(r.BackoffMin), failures+1), float64(r.BackoffMax))
+		shortest := max(longest/2, float64(r.BackoffMin))
+		return int64(math.Round(shortest + jitter*(longest-shortest)))
+	}
 	fraction := jitter
 	if r.Limit != nil {
 		fraction = float64(failures) / float64(max(*r.Limit-1, 1))

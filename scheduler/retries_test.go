@@ -286,7 +286,7 @@ func TestInvalidRetries(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.startRoot()
-	for i, bad := range []*state.Retries{limitedRetries(-1), limitedRetries(maxRetries + 1), {BackoffMin: -1}, {BackoffMax: maxBackoff + 1}} {
+	for i, bad := range []*state.Retries{limitedRetries(-1), limitedRetries(maxRetries + 1), {BackoffMin: -1}, {BackoffMax: maxBackoff + 1}, exponentialRetries(0, 5), exponentialRetries(5, 5)} {
 		c := call("S1", root, int64(i+1))
 		c.Retries = bad
 		r.refused(CodeBadRequest, c)

@@ -130,6 +130,13 @@ var Introduced = Formats{
 	{Schema: 4, Release: "0.3.0", Feature: "keep_limits=", Table: TableExecutions, Field: "KeepLimits"},
 	{Schema: 4, Release: "0.3.0", Feature: "keeping a limit between attempts", Table: TableExecutions, Field: "KeptLimits"},
 	{Schema: 4, Release: "0.3.0", Feature: "keeping a limit between attempts", Table: TableKeptLimits},
+	{Schema: 4, Release: "0.3.0", Feature: "exponential backoff", Request: "submit_run", Field: "Retries.Exponential"},
+	{Schema: 4, Release: "0.3.0", Feature: "exponential backoff", Request: "submit_step", Field: "Retries.Exponential"},
+	{Schema: 4, Release: "0.3.0", Feature: "exponential backoff", Request: "submit_calls", Field: "Calls.Retries.Exponential"},
+	{Schema: 4, Release: "0.3.0", Feature: "exponential backoff", Request: "register_manifests", Field: "Modules.Workflows.Options.Retries.Exponential"},
+	{Schema: 4, Release: "0.3.0", Feature: "exponential backoff", Request: "deploy", Field: "Modules.Workflows.Options.Retries.Exponential"},
+	{Schema: 4, Release: "0.3.0", Feature: "exponential backoff", Table: TableSteps, Field: "Retries.Exponential"},
+	{Schema: 4, Release: "0.3.0", Feature: "exponential backoff", Table: TableWorkflows, Field: "Options.Retries.Exponential"},
 }
 
 // Format is something that nodes write to the log or send to each other, and that older versions do

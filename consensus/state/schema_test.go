@@ -36,6 +36,9 @@ func TestIntroducedIsComplete(t *testing.T) {
 func hasField(row Row, path string) bool {
 	field := reflect.ValueOf(row).Elem()
 	for name := range strings.SplitSeq(path, ".") {
+		if field.Kind() == reflect.Pointer {
+			field = reflect.Zero(field.Type().Elem())
+		}
 		if field = field.FieldByName(name); !field.IsValid() {
 			return false
 		}

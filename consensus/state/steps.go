@@ -130,6 +130,8 @@ type Retries struct {
 	// between them.
 	BackoffMin int64 `codec:"a,omitempty"`
 	BackoffMax int64 `codec:"z,omitempty"`
+	// Exponential makes the delay double with each failure instead, with jitter.
+	Exponential bool `codec:"~e,omitempty"`
 }
 
 func (*Step) table() Table { return TableSteps }

@@ -50,7 +50,8 @@ func (o *options) fill(r *scheduler.SubmitStep) (err error) {
 		r.Streams = string(o.Streams)
 	}
 	if o.Retries != nil {
-		r.Retries = &state.Retries{Limit: o.Retries.Limit, BackoffMin: int64(o.Retries.BackoffMinMS), BackoffMax: int64(o.Retries.BackoffMaxMS)}
+		r.Retries = &state.Retries{Limit: o.Retries.Limit, BackoffMin: int64(o.Retries.BackoffMinMS), BackoffMax: int64(o.Retries.BackoffMaxMS),
+			Exponential: o.Retries.Exponential}
 	}
 	if r.Memo, err = parseMemo(o.Memo); err != nil {
 		return err

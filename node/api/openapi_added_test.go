@@ -92,6 +92,9 @@ func tableProblems(table compat.Table, known, current map[string][]string) (prob
 	for route, rows := range table {
 		for _, row := range rows {
 			name := strings.TrimSuffix(row.Name, ".*")
+			if call, _, found := strings.Cut(name, ".options."); found {
+				name = call + ".options" // the OpenAPI document does not describe the options of a call
+			}
 			switch {
 			case !slices.Contains(current[route], name):
 				problems = append(problems, fmt.Sprintf("%s: %q in compat.Added is not a field of the route in the OpenAPI document", route, row.Name))

@@ -91,6 +91,8 @@ func TestBadBodies(t *testing.T) {
 		{"retries of the wrong type", "submit_workflow", submitBody(`,"retries":2`), 400, "bad_request", details{"retries": "invalid"}},
 		{"retries with a non-integer literal", "submit_workflow", submitBody(`,"retries":{"limit":-1,"backoffMin":-5,"backoffMax":1e13}`), 400, "bad_request",
 			details{"retries": "invalid"}},
+		{"exponential backoff from zero", "submit_workflow", submitBody(`,"retries":{"backoffMax":5,"exponential":true}`), 400, "bad_request",
+			details{"retries.exponential": "invalid"}},
 		{"negative retries", "submit_workflow", submitBody(`,"retries":{"limit":-1,"backoffMin":-5,"backoffMax":9999999999999}`), 400, "bad_request",
 			details{"retries.limit": "invalid", "retries.backoffMin": "invalid", "retries.backoffMax": "invalid"}},
 		{"requires", "submit_workflow", submitBody(`,"requires":{"g p":true}`), 400, "bad_request", details{"requires": "invalid"}},

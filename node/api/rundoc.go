@@ -141,7 +141,7 @@ func newRetries(r *state.Retries) *apitype.Retries {
 	if r == nil {
 		return nil
 	}
-	return &apitype.Retries{Limit: r.Limit, BackoffMin: r.BackoffMin, BackoffMax: r.BackoffMax}
+	return &apitype.Retries{Limit: r.Limit, BackoffMin: r.BackoffMin, BackoffMax: r.BackoffMax, Exponential: r.Exponential}
 }
 
 func newExecutionDoc(v *state.View, e *state.Execution) *apitype.ExecutionDoc {

@@ -59,6 +59,7 @@ func TestSubmitWithRetries(t *testing.T) {
 	s, w := m.server(nil)
 	for retries, want := range map[string]*state.Retries{
 		`null`: nil, `{"limit":0,"backoffMin":5}`: nil, `{}`: {}, `{"limit":null,"backoffMin":1000,"backoffMax":60000}`: {BackoffMin: 1000, BackoffMax: 60000},
+		`{"backoffMin":5,"backoffMax":60,"exponential":true}`: {BackoffMin: 5, BackoffMax: 60, Exponential: true},
 		`{"limit":2}`: {Limit: ptr(2)}, `{"limit":1,"backoffMin":5,"backoffMax":6}`: {Limit: ptr(1), BackoffMin: 5, BackoffMax: 6},
 	} {
 		got := submit(t, s, map[string]any{"workspaceId": w, "module": "m", "target": "t", "arguments": [][]string{}, "retries": json.RawMessage(retries)})

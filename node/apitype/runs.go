@@ -80,9 +80,10 @@ type BatchItem struct {
 
 // Retries is the retry policy of a step. A nil Limit means unlimited retries.
 type Retries struct {
-	Limit      *int  `json:"limit"`
-	BackoffMin int64 `json:"backoffMin"` // ms
-	BackoffMax int64 `json:"backoffMax"` // ms
+	Limit       *int  `json:"limit"`
+	BackoffMin  int64 `json:"backoffMin"`            // ms
+	BackoffMax  int64 `json:"backoffMax"`            // ms
+	Exponential bool  `json:"exponential,omitempty"` // the delay doubles with each failure, with jitter
 }
 
 // Execution is one attempt of a step.

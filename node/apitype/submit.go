@@ -52,9 +52,10 @@ type DeferOptions struct {
 
 // RetryOptions is a [Retries] in a request.
 type RetryOptions struct {
-	Limit      *int  `json:"limit,omitempty"`      // maximum number of retries; unlimited if omitted
-	BackoffMin int64 `json:"backoffMin,omitempty"` // minimum delay, ms
-	BackoffMax int64 `json:"backoffMax,omitempty"` // maximum delay, ms
+	Limit       *int  `json:"limit,omitempty"`       // maximum number of retries; unlimited if omitted
+	BackoffMin  int64 `json:"backoffMin,omitempty"`  // minimum delay, ms
+	BackoffMax  int64 `json:"backoffMax,omitempty"`  // maximum delay, ms
+	Exponential bool  `json:"exponential,omitempty"` // double the delay with each failure, with jitter
 }
 
 // SubmitWorkflowResponse is the response of POST /api/submit_workflow.

@@ -17,6 +17,7 @@ func (s *sim) randomRetries() *state.Retries {
 	if s.chance(50) {
 		r.BackoffMin = int64(s.rng.IntN(100))
 		r.BackoffMax = r.BackoffMin + int64(s.rng.IntN(300))
+		r.Exponential = r.BackoffMin%3 == 1 && r.BackoffMax > r.BackoffMin
 	}
 	return r
 }
@@ -57,7 +58,13 @@ func (o *oracle) recordFailure(e *oracleExec, r *state.Result, now int64) {
 	if id, _ := state.ParseExecutionID(next.id); o.view.Execution(id) != nil {
 		next.notBefore = o.view.Execution(id).ExecuteAfter // checked against the allowed range later
 	}
-	if policy.Limit != nil {
+	if policy.Exponential {
+		longest := policy.BackoffMin
+		for range streak + 1 {
+			longest = min(2*longest, policy.BackoffMax)
+		}
+		next.due, next.latestDue = now+max(longest/2, policy.BackoffMin), now+longest
+	} else if policy.Limit != nil {
 		fraction := big.NewRat(0, 1)
 		if *policy.Limit > 1 {
 			fraction = big.NewRat(int64(streak), int64(*policy.Limit-1))

@@ -18,6 +18,13 @@ var Added = Table{
 		{Name: "priority", Flag: "--priority", Probe: since4ed3e10},
 		{Name: "labels.*", Flag: "--label", Probe: since9a33083f},
 		{Name: "workspace", Ignorable: true}, // older nodes reject a request without workspaceId
+		{Name: "retries.exponential"},
+	},
+	"POST /api/submit_calls": {
+		{Name: "calls.*.options.retries.exponential"},
+	},
+	"POST /api/submit_code": {
+		{Name: "call.options.retries.exponential"},
 	},
 	"POST /api/rerun_step": {
 		{Name: "acceptChanges", Flag: "--accept-changes"},
@@ -54,6 +61,7 @@ var Added = Table{
 		{Name: "manifests.*.*.trigger.timezone"},
 		{Name: "manifests.*.*.trigger.calendar"},
 		{Name: "manifests.*.*.trigger.freeDay"},
+		{Name: "manifests.*.*.retries.exponential"},
 		// These two are derived from the signature; older nodes just validate less.
 		{Name: "manifests.*.*.parameters.*.optional", Ignorable: true},
 		{Name: "manifests.*.*.parameters.*.schema", Ignorable: true},

@@ -41,7 +41,11 @@ func newRetryOptions(b *fields.Object, r *apitype.Retries) *state.Retries {
 	if r.Limit != nil && (*r.Limit < 0 || *r.Limit > maxRetries) {
 		b.Invalid("retries.limit", fmt.Sprintf("0 to %d", maxRetries))
 	}
-	return &state.Retries{Limit: r.Limit, BackoffMin: b.CheckMillis("retries.backoffMin", r.BackoffMin), BackoffMax: b.CheckMillis("retries.backoffMax", r.BackoffMax)}
+	if r.Exponential && (r.BackoffMin <= 0 || r.BackoffMax <= r.BackoffMin) {
+		b.Invalid("retries.exponential", "a backoffMin above 0 and a larger backoffMax")
+	}
+	return &state.Retries{Limit: r.Limit, BackoffMin: b.CheckMillis("retries.backoffMin", r.BackoffMin), BackoffMax: b.CheckMillis("retries.backoffMax", r.BackoffMax),
+		Exponential: r.Exponential}
 }
 
 // newDeferOptions returns the arguments that must match for a later submission to replace this one,

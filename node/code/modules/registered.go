@@ -119,7 +119,7 @@ func newDefinition(t pyexec.Target) apitype.Definition {
 		w.Defer = &apitype.Defer{Params: t.Defer.Params}
 	}
 	if r := t.Retries; r != nil {
-		w.Retries = &apitype.Retries{Limit: r.Limit, BackoffMin: int64(r.BackoffMinMS), BackoffMax: int64(r.BackoffMaxMS)}
+		w.Retries = &apitype.Retries{Limit: r.Limit, BackoffMin: int64(r.BackoffMinMS), BackoffMax: int64(r.BackoffMaxMS), Exponential: r.Exponential}
 	}
 	return w
 }

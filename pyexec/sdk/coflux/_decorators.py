@@ -79,6 +79,8 @@ _SAME_NODE_ERROR = (
 # Hints for options from other workflow engines.
 _FOREIGN_OPTIONS = {
     "retry_delay_seconds": "use retries=Retries(3, backoff=(10, 10))",
+    "retry_backoff": "use retries=Retries(8, backoff=(1, 300), exponential=True)",
+    "retry_exponential_backoff": "use retries=Retries(8, backoff=(1, 300), exponential=True)",
     "log_prints": "omit it, because all printed output is logged",
     "cache_policy": (
         "use cache=True, or cache=Cache(code=True) to invalidate results when the code changes"

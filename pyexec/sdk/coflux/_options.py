@@ -128,13 +128,16 @@ class Retries(_Frozen):
     limit: the maximum number of retries; None means forever.
     backoff: the minimum and maximum delay. With a limit, the delay grows from the minimum to the
         maximum. Without one, each delay is random within that range.
+    exponential: whether the delay doubles instead, with jitter. With `backoff=(1, 300)`, it is 1 to
+        2 seconds, then 2 to 4, and so on, up to 150 to 300.
     when: an exception class, a tuple of them, or a function that takes the exception and returns
         whether to retry. None retries every failure.
     """
 
-    __slots__ = ("limit", "backoff", "when")
+    __slots__ = ("limit", "backoff", "exponential", "when")
     limit: int | None
     backoff: tuple[Duration, Duration]
+    exponential: bool
     when: When | None
 
     def __init__(
@@ -142,6 +145,7 @@ class Retries(_Frozen):
         limit: int | None = None,
         *,
         backoff: tuple[Duration, Duration] = (1, 60),
+        exponential: bool = False,
         when: When | None = None,
     ) -> None:
         if limit is not None and (
@@ -151,9 +155,17 @@ class Retries(_Frozen):
                 f"Retries: limit must be None or a non-negative integer, not {limit!r}"
             )
         min_delay, max_delay = backoff
-        if milliseconds("backoff", min_delay) > milliseconds("backoff", max_delay):
+        min_ms, max_ms = milliseconds("backoff", min_delay), milliseconds("backoff", max_delay)
+        if min_ms > max_ms:
             raise ValueError(
                 f"Retries: in backoff={backoff!r}, the minimum must not exceed the maximum"
+            )
+        if not isinstance(exponential, bool):
+            raise TypeError(f"Retries: exponential must be True or False, not {exponential!r}")
+        if exponential and not 0 < min_ms < max_ms:
+            raise ValueError(
+                f"Retries: with backoff={backoff!r}, the delay cannot double: exponential=True"
+                " requires a minimum above 0 and a larger maximum, such as backoff=(1, 300)"
             )
         classes = when if isinstance(when, tuple) else (when,)
         if (
@@ -162,7 +174,16 @@ class Retries(_Frozen):
             and not all(_is_exception(entry) for entry in classes)
         ):
             raise TypeError(f"Invalid 'when' argument: {when!r}")
-        self._set(limit=limit, backoff=(min_delay, max_delay), when=when)
+        self._set(limit=limit, backoff=(min_delay, max_delay), exponential=exponential, when=when)
+
+    def _values(self) -> dict[str, object]:
+        values = super()._values()
+        if not self.exponential:
+            del values["exponential"]  # older versions read the pickle, and cache keys hash it
+        return values
+
+    def __setstate__(self, state: dict[str, object]) -> None:
+        super().__setstate__({"exponential": False, **state})
 
     def wire(self) -> dict[str, object]:
         out: dict[str, object] = {}
@@ -171,6 +192,8 @@ class Retries(_Frozen):
         for key, bound in zip(("backoff_min_ms", "backoff_max_ms"), self.backoff):
             if milliseconds("backoff", bound):
                 out[key] = milliseconds("backoff", bound)
+        if self.exponential:
+            out["exponential"] = True
         return out
 
     def accepts(self, exc: Exception) -> bool | None:

@@ -212,8 +212,34 @@ class OptionsTest(unittest.TestCase):
             lambda: cf.Retries(-1),
             lambda: cf.Retries(backoff=(2, 1)),
             lambda: cf.Retries(True),
+            lambda: cf.Retries(backoff=(0, 1), exponential=True),
+            lambda: cf.Retries(backoff=(60, "1m"), exponential=True),
         ):
             self.assertRaises(ValueError, make)
+
+    def test_exponential_backoff(self):
+        import pickle
+
+        linear, exponential = cf.Retries(2), cf.Retries(2, exponential=True)
+        self.assertEqual(exponential.wire(), {**linear.wire(), "exponential": True})
+        self.assertNotEqual(linear, exponential)
+        self.assertRaisesRegex(TypeError, "True or False", cf.Retries, exponential=2)
+        self.assertEqual(list(linear.__getstate__()), ["limit", "backoff", "when"])
+        for retries in (linear, exponential):
+            self.assertEqual(pickle.loads(pickle.dumps(retries)), retries)
+
+    def test_item_of_a_batch_continues_its_exponential_backoff(self):
+        from coflux._parallel._batching import with_one_fewer_retry
+
+        @cf.task
+        def fetch(): ...
+
+        for maximum, minimum in ((300, 20), (30, 15), (15, 10)):
+            target = fetch.with_retries(cf.Retries(3, backoff=(10, maximum), exponential=True))
+            self.assertEqual(
+                with_one_fewer_retry(target).options.retries,
+                cf.Retries(2, backoff=(minimum, maximum), exponential=True),
+            )
 
     def test_when(self):
         for when, want in [

@@ -49,6 +49,7 @@ ADDED: dict[str, dict[str, str]] = {
         "manifests.*.*.trigger.timezone": "",
         "manifests.*.*.trigger.calendar": "",
         "manifests.*.*.trigger.freeDay": "",
+        "manifests.*.*.retries.exponential": "",
     },
     "POST /api/repair_step": {
         "resultValue": "",
@@ -65,12 +66,19 @@ ADDED: dict[str, dict[str, str]] = {
     "POST /api/set_history": {
         "archiveAfterMs": "/api/remove_deployment",
     },
+    "POST /api/submit_calls": {
+        "calls.*.options.retries.exponential": "",
+    },
+    "POST /api/submit_code": {
+        "call.options.retries.exponential": "",
+    },
     "POST /api/submit_workflow": {
         "at": "/api/remove_deployment",
         "lease": "/api/remove_deployment",
         "namedArguments.*": "/api/remove_deployment",
         "priority": "/api/remove_deployment",
         "labels.*": "/api/repair_step",
+        "retries.exponential": "",
     },
     "POST /api/update_schedule": {
         "calendar": "/api/repair_step",

@@ -51,16 +51,19 @@ def unbatchable_reason(target: Target[..., Any]) -> str:
 
 def with_one_fewer_retry(target: Target[..., Any]) -> Target[..., Any]:
     """Returns the target for a call that has used up its first attempt."""
-    from coflux._options import Retries
+    from coflux._options import Retries, milliseconds
 
     retries = target.options.retries
     if retries is None:
         return target
-    delayed = target._with(delay=retries.backoff[0])
-    if retries.limit is None:
-        return delayed
-    return delayed._with(
-        retries=Retries(retries.limit - 1, backoff=retries.backoff, when=retries.when)
+    backoff = retries.backoff
+    if retries.exponential:  # continue with the range of the second delay
+        min_ms, max_ms = (milliseconds("backoff", bound) for bound in backoff)
+        backoff = (max(min_ms, min(2 * min_ms, max_ms // 2)) / 1000, backoff[1])
+    limit = None if retries.limit is None else retries.limit - 1
+    return target._with(
+        delay=retries.backoff[0],
+        retries=Retries(limit, backoff=backoff, exponential=retries.exponential, when=retries.when),
     )
 
 
