@@ -25,6 +25,9 @@ func (b *batch) place() {
 		if p.remeasure && (b.out.RecheckAt == 0 || b.out.RecheckAt > b.Now+remeasureInterval) {
 			b.out.RecheckAt = b.Now + remeasureInterval
 		}
+		if p.nonVoterDeadline != 0 && (b.out.RecheckAt == 0 || b.out.RecheckAt > p.nonVoterDeadline) {
+			b.out.RecheckAt = p.nonVoterDeadline
+		}
 	}()
 	for _, change := range p.gates {
 		if b.try(change) != nil {
@@ -171,6 +174,8 @@ type placer struct {
 	now   int64
 	// remeasure reports that an execution may fit in the measured free memory later.
 	remeasure bool
+	// nonVoterDeadline is the earliest time at which a wait for a non-voter ends, or 0.
+	nonVoterDeadline int64
 }
 
 // move is the placement decision for a queued execution: it is assigned to an agent or waits behind
@@ -350,6 +355,10 @@ func (p *placer) next() (m move, ok bool) {
 		case p.limits.keeperMustWait(e):
 			p.queue.advance(l)
 		default:
+			if a = p.avoidVoters(a, memDemand, false); a == nil {
+				p.queue.advance(l)
+				continue
+			}
 			m = p.newMove(memDemand, a)
 			// Moving to another gate would forfeit the execution's place at its current gate.
 			keepsGate := m.gate != nil && e.BlockedBy != "" && p.reserve(l)
@@ -374,6 +383,9 @@ func (p *placer) nextOvercommitted() (m move, ok bool) {
 	})
 	for _, u := range p.unplaced {
 		if a, _ := p.choose(u.eligible, u.demand, true); a != nil && !p.limits.closed(u.Class()) && !p.limits.keeperMustWait(u.Execution) && p.earlierAttemptsExited(u.Execution) {
+			if a = p.avoidVoters(a, u.demand, true); a == nil {
+				continue
+			}
 			p.unplaced, p.more = nil, true // more executions may be overcommitted on other nodes
 			p.queue.takeTurn(u.Execution)
 			return p.newMove(u.demand, a), true

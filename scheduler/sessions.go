@@ -153,6 +153,7 @@ func (d *decision) loseSession(old *state.Session, reason string) {
 	}
 	s := *old
 	s.State, s.Reason = state.SessionLost, reason
+	s.Failed = old.State == state.SessionOpen
 	d.Put(&s)
 	d.Put(&state.Sweep{ID: "session " + s.ID, Kind: state.SweepSession, Subject: s.ID, Reason: reason})
 	d.emit(EventSessionLost, s.ID, state.ExecutionID{})

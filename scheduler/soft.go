@@ -20,6 +20,8 @@ type Soft struct {
 	// Visibility reports whether a session can access the directories of a file trigger. If it is
 	// nil, all sessions can.
 	Visibility func(t *state.Trigger, session string) Visibility
+	// IsVoter reports whether a node is a Raft voter. If it is nil, all nodes are.
+	IsVoter func(node string) bool
 }
 
 // working returns Working, or its default as of the current state.

@@ -291,6 +291,7 @@ func (ex *Explainer) cause(e *state.Execution, now int64) Cause {
 		if reason == "" {
 			c.Kind = CauseSlot
 			reason, c.Holders, c.Ahead = ex.slotWaitReason(e)
+			reason += nonVoterSuffix(ex.view, e, now)
 		}
 		c.Reason, c.Order = "is queued: "+reason, ex.Order(e)
 		if isHolder != nil {

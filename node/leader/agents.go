@@ -104,6 +104,7 @@ func (a *agents) Soft() scheduler.Soft {
 		sinceContact, _ := a.timeSinceContact(session)
 		return sinceContact.Milliseconds()
 	}}
+	soft.IsVoter = a.isVoter
 	for id, k := range a.conns {
 		soft.Sessions[id] = scheduler.SoftSession{Running: k.running, Roots: k.roots, Serves: k.classes, Memory: k.memory}
 	}
@@ -112,6 +113,16 @@ func (a *agents) Soft() scheduler.Soft {
 		break
 	}
 	return soft
+}
+
+// isVoter implements scheduler.Soft.IsVoter.
+func (a *agents) isVoter(node string) bool {
+	for _, s := range a.l.Host.Servers() {
+		if s.ID == node {
+			return s.Voter
+		}
+	}
+	return false // a worker
 }
 
 // recordMemoryReport stores an agent's memory report, unless it is nil.

@@ -29,6 +29,7 @@ type RaftHost interface {
 	LeaderContext(id string) context.Context
 	LeadershipEvents() <-chan bool
 	IsSoleVoter() bool
+	Servers() []consensus.Server
 }
 
 var (
