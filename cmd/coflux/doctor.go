@@ -126,6 +126,9 @@ func (a *app) printDoctorReport(report health.Report) error {
 		for _, f := range r.Findings {
 			fmt.Fprintf(a.stdout, "         %s\n           remedy: %s\n", printable(f.Problem), printable(f.Remedy))
 		}
+		for _, f := range r.Notes {
+			fmt.Fprintf(a.stdout, "         note: %s\n           remedy: %s\n", printable(f.Problem), printable(f.Remedy))
+		}
 	}
 	return nil
 }

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"net/http"
 	"slices"
 	"time"
@@ -47,7 +48,30 @@ func (s *Server) diagnose(w http.ResponseWriter, r *http.Request, nodes []apityp
 		doc.Stuck = append(doc.Stuck, apitype.StuckRun{Workspace: visible[e.Workspace].Name, RunID: e.Run, Since: max(e.CreatedAt, e.ExecuteAfter),
 			Reason: e.Module + "/" + e.Target + " " + c.Reason})
 	}
+	doc.Suspects = suspectCalls(snap.View, visible, time.Now())
 	return doc, nil
+}
+
+// Limits of apitype.Diagnostics.Suspects.
+const (
+	maxSuspects   = 20
+	maxSuspectAge = 24 * time.Hour
+)
+
+// suspectCalls returns the recent calls that may have crashed their machines, newest first.
+func suspectCalls(v *state.View, workspaces map[string]apitype.Workspace, now time.Time) (calls []apitype.SuspectCall) {
+	for id, ws := range workspaces {
+		for t := range v.TargetHistories(id) {
+			if s := t.Suspect; s != nil && now.Sub(time.UnixMilli(s.At)) < maxSuspectAge {
+				calls = append(calls, apitype.SuspectCall{Workspace: ws.Name, RunID: state.ExtractRunID(s.Step), StepID: s.Step,
+					Module: t.Module, Target: t.Target, Nodes: s.NodeNames, LostAt: s.At})
+			}
+		}
+	}
+	slices.SortFunc(calls, func(a, b apitype.SuspectCall) int {
+		return cmp.Or(cmp.Compare(b.LostAt, a.LostAt), cmp.Compare(a.StepID, b.StepID))
+	})
+	return calls[:min(len(calls), maxSuspects)]
 }
 
 // checkHealth runs the health checks on what the caller may see.

@@ -35,6 +35,8 @@ type CheckResult struct {
 	Status   string    `json:"status"`
 	Summary  string    `json:"summary,omitempty"`
 	Findings []Finding `json:"findings"`
+	// Notes are possible problems. They do not affect Status.
+	Notes []Finding `json:"notes,omitempty"`
 	// Unreported names the nodes that could not be checked. They do not affect Status.
 	Unreported []string `json:"unreported,omitempty"`
 }
@@ -398,6 +400,15 @@ func (c checker) runs(r *CheckResult) {
 		r.addFor(&Subject{Workspace: s.Workspace, RunID: s.RunID, Reason: s.Reason, Since: s.Since},
 			fmt.Sprintf("see 'coflux why %s%s', then remove the cause or cancel the run", s.RunID, workspaceFlag(s.Workspace)),
 			"run %s has been stuck since %s: %s", s.RunID, c.formatTime(s.Since), s.Reason)
+	}
+	for _, s := range c.Diagnostics.Suspects {
+		r.Notes = append(r.Notes, Finding{
+			Problem: fmt.Sprintf("%s/%s may be crashing its machines: step %s was running each time a node was lost (%s), most recently at %s",
+				s.Module, s.Target, s.StepID, strings.Join(s.Nodes, ", then "), c.formatTime(s.LostAt)),
+			Remedy: fmt.Sprintf("check the system logs of these machines. If it is the cause, run 'coflux runs cancel %s%s', and limit its memory with limits=",
+				s.RunID, workspaceFlag(s.Workspace)),
+			Subject: &Subject{Workspace: s.Workspace, RunID: s.RunID},
+		})
 	}
 }
 

@@ -131,3 +131,17 @@ func TestUnreportedNodesAreListed(t *testing.T) {
 		t.Errorf("unreported: %q, Healthy = %t", got, report.Healthy)
 	}
 }
+
+func TestSuspectCallIsOnlyANote(t *testing.T) {
+	t.Parallel()
+	f := healthySnapshot()
+	f.Diagnostics.Suspects = []apitype.SuspectCall{{Workspace: "prod", RunID: "R1", StepID: "R1:2", Nodes: []string{"a", "b"}}}
+	report := Check(f, Options{MaxBackupAge: 7 * day})
+	var notes []Finding
+	for _, r := range report.Checks {
+		notes = append(notes, r.Notes...)
+	}
+	if !report.Healthy || len(notes) != 1 || !strings.Contains(notes[0].Remedy, "'coflux runs cancel R1 -w prod'") {
+		t.Errorf("Healthy = %t, notes = %+v", report.Healthy, notes)
+	}
+}
