@@ -98,7 +98,9 @@ func (d *decision) endLease(old *state.Execution, reason string) {
 	if d.isBeingCancelled(&e) {
 		result = &state.Result{Type: state.ResultCancelled, Reason: "an ancestor was cancelled"}
 	}
+	e.NodeLoss = d.nodeLoss(old)
 	d.finish(&e, result)
+	d.reportSuspect(&e)
 }
 
 // RecordContact records when a session went out of contact, or that it is back in contact.
