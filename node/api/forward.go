@@ -85,6 +85,9 @@ func (s *Server) forward(w http.ResponseWriter, r *http.Request, cause error) er
 		s.Logger.Warn("failed to forward a request to another node", "path", r.URL.Path, "error", err)
 		var op *net.OpError
 		reached := !errors.As(err, &op) || op.Op != "dial"
+		if reached {
+			requestWriteRecord(r).mayBeApplied = true
+		}
 		if reached && importsCode[r.URL.Path] { // the import may have crashed that node, so the client must not retry on another
 			return &apitype.Error{Code: apitype.CodeImportFailed, Message: "the node that the request was forwarded to did not respond: " + err.Error(), Hint: "'coflux nodes' shows whether it is alive, and its log shows what happened"}
 		}

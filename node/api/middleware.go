@@ -184,5 +184,5 @@ func (s *Server) recoverPanic(w http.ResponseWriter, r *http.Request) {
 	}
 	s.Logger.Error("request panicked", "method", r.Method, "path", r.URL.Path, "panic", p, "stack", string(debug.Stack()))
 	requestAuditRecord(r).setErrorCode(scheduler.CodeInternal)
-	writeJSON(w, http.StatusInternalServerError, asError(fmt.Errorf("panic: %v", p)))
+	writeJSON(w, http.StatusInternalServerError, errorWithOutcome(r, &apitype.UnknownOutcomeError{Err: fmt.Errorf("panic: %v", p)}))
 }

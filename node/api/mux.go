@@ -80,6 +80,7 @@ func dispatch(methods map[string]handler) handler {
 // serve adapts h to an http.Handler that responds with the error that h returns.
 func (s *Server) serve(h handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		r = withWriteRecord(r)
 		err := h(s, w, r)
 		if needsForwarding(err) {
 			err = s.forward(w, r, err)
@@ -92,7 +93,7 @@ func (s *Server) serve(h handler) http.Handler {
 
 // refuse writes an error reply. Internal errors are logged, because the reply hides their cause.
 func (s *Server) refuse(w http.ResponseWriter, r *http.Request, err error) {
-	e := asError(err)
+	e := errorWithOutcome(r, err)
 	requestAuditRecord(r).setErrorCode(e.Code)
 	if redirectToDesk(w, r, e) {
 		return

@@ -24,7 +24,8 @@ curl 'http://localhost:7777/api/await_run?workspaceId=Wb3k&runId=RUN'  # its res
 
 * **Bodies** are JSON objects, sent with ` + "`Content-Type: application/json`" + `. Timestamps are in milliseconds since the Unix epoch, and durations are in milliseconds.
 * **Writes** are safe to retry if they include a ` + "`requestId`" + `: within ten minutes, the mesh applies each write only once. The ID is a
-  [ULID](https://github.com/ulid/spec), for which most languages have a library. Generate a new ID for each write.
+  [ULID](https://github.com/ulid/spec), for which most languages have a library. Generate a new ID for each write. An [error](#errors) does not always mean
+  that nothing was written.
 * **Reads** reflect every previously acknowledged write, whichever node handled it. Without a quorum (a majority of the voting nodes), reads are refused
   unless they specify ` + "`?consistency=stale`" + `.
 * **Live updates**: on endpoints that support them, a request with ` + "`Accept: text/event-stream`" + ` receives the current state and then each change, as server-sent events.
@@ -43,7 +44,19 @@ var explainedFields = []string{"consistency", "requestId"}
 
 const errorsHead = `## Errors
 
-A refused request changes nothing. The response has a status of 400 or higher, and its body describes the error:
+**A write that fails may still be applied**, for example if the leader loses its majority while it replicates the write. The error says so:
+
+| response to a write | meaning | what to do |
+|---|---|---|
+| ` + "`outcome: unknown`" + `, with any status | it may have been applied, or may be applied later | retry with the error's ` + "`requestId`" + `. If there is none, check first |
+| ` + "`outcome: not_applied`" + `, or a 4xx status without ` + "`outcome`" + ` | it was refused and changed nothing | fix the cause, and retry |
+| no response, or a 5xx status without ` + "`outcome`" + `, as from a proxy or a node before version 0.3.0 | unknown | retry with the ` + "`requestId`" + ` that you sent |
+
+A response describes only its own request: if a retry is refused, the outcome of the first attempt is still unknown. After ten minutes, a retry can be
+refused with ` + "`expired`" + `. Check whether the write was applied before you use a new ID. Uploads are always safe to repeat, and
+[webhooks](webhooks.md#response-status-codes) have their own rules.
+
+An error has a status of 400 or higher, and this body:
 
 `
 

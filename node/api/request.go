@@ -47,9 +47,11 @@ func (s *Server) decideAsCaller(w http.ResponseWriter, r *http.Request, req sche
 		req = &scheduler.Authenticated{By: PrincipalFromContext(ctx), Request: req}
 	}
 	reply, err := s.State.Decide(ctx, req)
+	if err == nil && reply.Err == nil || errors.Is(err, context.DeadlineExceeded) || errors.As(err, new(*apitype.UnknownOutcomeError)) {
+		requestWriteRecord(r).mayBeApplied = true
+	}
 	if errors.Is(err, context.DeadlineExceeded) && r.Context().Err() == nil {
-		return scheduler.Response{}, &apitype.Error{Code: apitype.CodeNoQuorum, Message: "a majority of the voting nodes did not decide on this request in time; it may still be decided",
-			Hint: "retry it with the same requestId"}
+		return scheduler.Response{}, &apitype.Error{Code: apitype.CodeNoQuorum, Message: "a majority of the voting nodes did not decide on this request in time"}
 	}
 	if err != nil {
 		return scheduler.Response{}, err
@@ -66,6 +68,7 @@ func (s *Server) decideAsCaller(w http.ResponseWriter, r *http.Request, req sche
 // supplied no id, the node generates one. Log time can differ so much from the local clock that a
 // fresh id counts as expired; in that case the node generates another id from log time.
 func (s *Server) decideOnce(w http.ResponseWriter, r *http.Request, req scheduler.Request, id *string) (scheduler.Response, error) {
+	defer func() { requestWriteRecord(r).requestID = *id }()
 	if *id != "" {
 		return s.decideAsCaller(w, r, req)
 	}

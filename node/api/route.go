@@ -118,6 +118,7 @@ func post[Req any](path string, required permission, h func(*Server, http.Respon
 		}
 		var req Req
 		b.Decode(&req)
+		requestWriteRecord(r).requestID = suppliedRequestID(&req)
 		return h(s, w, r, b, &req)
 	}, summary).withBody(zero[Req]())
 }

@@ -11,8 +11,8 @@ import (
 // State is the replicated state of the mesh.
 type State interface {
 	// Decide sends a request to the leader and waits for the decision. It retries with the same id
-	// until ctx is done. A refusal is returned in the reply; an error means that the request could
-	// not be submitted to a leader (NoQuorum, Overloaded).
+	// until ctx is done. A refusal is returned in the reply; an error means that no leader
+	// decided the request (NoQuorum, Overloaded), unless it is an apitype.UnknownOutcomeError.
 	Decide(ctx context.Context, r scheduler.Request) (scheduler.Reply, error)
 	// Read returns a view that reflects everything acknowledged before the call or, if stale is
 	// set, the current local replica. A node's views never go back in time. After an error with

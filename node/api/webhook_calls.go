@@ -91,7 +91,7 @@ func (s *Server) callWebhook(w http.ResponseWriter, r *http.Request) error {
 	if details, ok := e.Details.(map[string]string); ok && details["retryAfter"] != "" {
 		w.Header().Set("Retry-After", details["retryAfter"])
 	}
-	undecided := needsForwarding(err) || e.Code == apitype.CodeNoQuorum // not a refusal
+	undecided := needsForwarding(err) || e.Code == apitype.CodeNoQuorum || requestWriteRecord(r).mayBeApplied // not a refusal
 	if refusalReq := (&scheduler.NoteRefusal{Webhook: h.ID, Why: truncate.Middle(e.Message, maxRefusalLength), Proven: authenticated}); !undecided && refusalReq.ShouldRecord(h, now) {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), readTimeout)
 		defer cancel()

@@ -1,12 +1,15 @@
 package apitype
 
-// Error is a refused request. Code is stable, Message is one sentence, and Hint suggests what to
+// Error is a failed request. Code is stable, Message is one sentence, and Hint suggests what to
 // do.
 type Error struct {
 	Code    string `json:"error"`             // machine-readable; one of the codes below
 	Message string `json:"message"`           // one human-readable sentence
 	Hint    string `json:"hint,omitempty"`    // what to do
 	Details any    `json:"details,omitempty"` // for bad_request, usually the invalid fields, each with the reason
+
+	Outcome   string `json:"outcome,omitempty"`   // unknown: the write may have been applied, or may be applied later. not_applied: this request changed nothing, although its status is 500 or higher
+	RequestID string `json:"requestId,omitempty"` // if the outcome is unknown, the requestId with which a retry is safe
 
 	ForwardTo string `json:"-"` // id of a node that can serve the request, to which it is forwarded
 }

@@ -359,13 +359,13 @@ func (l *leader) processBatch(batch []*pending) (more bool, err error) {
 	}
 	err = l.Host.Propose(l.ctx, data)
 	switch {
-	case errors.Is(err, consensus.ErrRefused), errors.Is(err, consensus.ErrUnknown):
-		// The batch was, or may have been, decided on a different state, so decide it again on the
-		// committed state. The scheduler detects duplicates, so requests that were committed get
-		// their replies without being executed twice.
+	case errors.Is(err, consensus.ErrRefused):
+		// The batch was decided on a different state, so decide it again on the committed state.
 		l.requeue(decided)
 		return true, l.Host.Barrier(l.ctx)
 	case err != nil:
+		// An unknown outcome ends the term, so resume fails and the callers get an error. Deciding
+		// the batch again here could refuse a request that was committed.
 		l.requeue(decided)
 		return false, err
 	}

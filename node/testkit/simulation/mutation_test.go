@@ -86,4 +86,6 @@ var mutations = []mutation.Bug{
 	{"a refused delivery is acknowledged", "SimWebhooks", "scheduler/webhooks.go", "err != nil {\n\t\treturn Response{}, err\n\t}\n\tsubmit :=", "err != nil {\n\t\treturn Response{RunID: h.Run}, nil\n\t}\n\tsubmit :="},
 	{"a forwarded delivery without an id runs twice", "SimWebhooks", "scheduler/webhooks.go", `run != "" || err != nil {`, `err != nil {`},
 	{"a full stream is kept", "SimSlowAgent", "node/leader/serve.go", "\t\tcase <-conn.Done():\n\t\t\tcancel()\n", ""},
+	{"a lost majority is reported as a refusal", "SimRefusals", "node/mesh/peers/outcome.go", "case unknown && err != nil:", "case false:"},
+	{"a refused retry hides an attempt without a reply", "SimRefusals", "node/mesh/peers/outcome.go", "case unknown && reply.Err != nil:", "case false:"},
 }
