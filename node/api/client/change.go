@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -13,8 +12,8 @@ import (
 	"github.com/oklog/ulid/v2"
 )
 
-// change sends a request that must not be executed twice. It retries with the same request id (a
-// new ULID, unless the body has one) until it gets a response or the context is done.
+// change sends a request that must not be executed twice. It retries with the same request id (from
+// its Operation, unless the body has one) until it gets a response or the context is done.
 func (c *Client) change(ctx context.Context, path string, req, out any) error {
 	return c.changeWith(ctx, call{path: path, idempotent: true, untilDone: true}, req, out)
 }
@@ -25,20 +24,22 @@ func (c *Client) changeWith(ctx context.Context, cl call, req, out any) error {
 	if err != nil {
 		return fmt.Errorf("encode the body of %s: %w", cl.path, err)
 	}
-	start := time.Now()
+	start, op := time.Now(), operationFrom(ctx)
+	w := op.begin(subjectOf(cl.path, body))
 	_, callerSetID := body["requestId"]
 	if !callerSetID {
-		body["requestId"] = ulid.MustNew(ulid.Timestamp(start), rand.Reader).String()
+		body["requestId"] = w.requestID()
 	}
-	cl.body = body
+	cl.body, cl.hasRequestID = body, true
 	err = c.post(ctx, cl, out)
-	if meshTime, ok := logTime(err); ok && !callerSetID && time.Since(start) < time.Minute {
+	if meshTime, ok := logTime(err); ok && !callerSetID && !op.resumed && time.Since(start) < time.Minute {
 		// The id was just generated, so the clocks must be skewed. The request was not executed;
 		// retry it with an id generated from the mesh's time.
-		body["requestId"] = ulid.MustNew(meshTime, rand.Reader).String()
+		w = op.restart(w, meshTime)
+		body["requestId"] = w.requestID()
 		err = c.post(ctx, cl, out)
 	}
-	return err
+	return op.finish(w, !callerSetID, err)
 }
 
 // logTime returns the mesh's time, in milliseconds, from the refusal of an expired id.
@@ -62,7 +63,11 @@ func (c *Client) post(ctx context.Context, cl call, out any) error {
 		return err
 	}
 	if err := json.Unmarshal(rep.body, out); err != nil {
-		return fmt.Errorf("decode the reply to %s: %w", cl.path, err)
+		err = fmt.Errorf("decode the reply to %s: %w", cl.path, err)
+		if cl.isWrite() {
+			err = markUnknown(err, "")
+		}
+		return err
 	}
 	return nil
 }

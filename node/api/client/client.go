@@ -151,6 +151,7 @@ type call struct {
 	idempotent   bool              // may be retried after an unknown outcome
 	untilDone    bool              // retried until the context is done, even after a 503
 	mayCrashNode bool              // not retried if the node does not respond
+	hasRequestID bool              // changeWith records it in its operation
 }
 
 // LostError reports that a node exited, or that the connection broke, before the node responded to
@@ -158,10 +159,11 @@ type call struct {
 type LostError struct {
 	Node string // base URL
 	Err  error
+	outcome
 }
 
 func (e *LostError) Error() string {
-	return fmt.Sprintf("%s exited, or the connection to it broke, before it responded: %v", e.Node, e.Err)
+	return e.annotate(fmt.Sprintf("%s exited, or the connection to it broke, before it responded: %v", e.Node, e.Err))
 }
 
 func (e *LostError) Unwrap() error { return e.Err }
@@ -176,6 +178,16 @@ type reply struct {
 // withRetries sends a call until a node responds or the call cannot be retried. A refusal is
 // returned as an *Error.
 func (c *Client) withRetries(ctx context.Context, cl call) (*reply, error) {
+	if !cl.isWrite() || cl.hasRequestID {
+		return c.retryLoop(ctx, cl)
+	}
+	op := operationFrom(ctx)
+	w := op.begin(cl.path)
+	rep, err := c.retryLoop(ctx, cl)
+	return rep, op.finish(w, cl.isRepeatable(), err)
+}
+
+func (c *Client) retryLoop(ctx context.Context, cl call) (_ *reply, err error) {
 	payload, err := encodeBody(cl.body)
 	if err != nil {
 		return nil, fmt.Errorf("encode the body of %s: %w", cl.path, err)
@@ -184,22 +196,27 @@ func (c *Client) withRetries(ctx context.Context, cl call) (*reply, error) {
 	var apiErr *Error      // the last refusal from a node
 	failovers := 0         // number of consecutive nodes that could not serve the call
 	maybeExecuted := false // an attempt may have been executed, although it failed
+	defer func() {
+		if err != nil && maybeExecuted {
+			err = markUnknown(err, "")
+		}
+	}()
 	for attempt := 1; ; attempt++ {
 		cl.node = c.node()
-		rep, err := c.attemptOnce(ctx, cl, payload)
+		rep, unknown, err := c.attemptTracked(ctx, cl, payload)
 		if err == nil {
 			c.Mesh.markReached()
 			return rep, nil
 		}
-		if errors.As(err, &apiErr) && maybeExecuted && apiErr.isUnsupported() {
-			apiErr.Message += "; an earlier attempt got no response and may have been executed"
+		if latest, ok := errors.AsType[*Error](err); ok {
+			apiErr = latest
 		}
-		maybeExecuted = maybeExecuted || cl.method != http.MethodGet && outcomeUnknown(err)
+		maybeExecuted = maybeExecuted || unknown
 		if !isDial(err) {
 			reached = true
 		}
 		if cl.mayCrashNode && !isDial(err) && !errors.As(err, new(*Error)) && ctx.Err() == nil {
-			return nil, &LostError{cl.node, err}
+			return nil, &LostError{Node: cl.node, Err: err}
 		}
 		if shouldFailOver(ctx, err) {
 			failovers++
@@ -286,7 +303,7 @@ func (c *Client) attemptOnce(ctx context.Context, cl call, payload []byte) (*rep
 	}
 	if timeout > 0 {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeoutCause(ctx, timeout, &SilentError{cl.node, timeout})
+		ctx, cancel = context.WithTimeoutCause(ctx, timeout, &SilentError{Base: cl.node, For: timeout})
 		defer cancel()
 	}
 	if cl.timeout == 0 && c.OnSilence != nil {
@@ -397,14 +414,6 @@ func encodeBody(body any) ([]byte, error) {
 func isDial(err error) bool {
 	var op *net.OpError
 	return errors.As(err, &op) && op.Op == "dial"
-}
-
-// outcomeUnknown reports whether a change may have been made although its request failed with err.
-func outcomeUnknown(err error) bool {
-	if apiErr, ok := errors.AsType[*Error](err); ok {
-		return apiErr.Code == CodeNoQuorum || apiErr.Status == http.StatusBadGateway || apiErr.Status == http.StatusGatewayTimeout
-	}
-	return !isDial(err)
 }
 
 func headerInt(h http.Header, name string) (int64, bool) {

@@ -48,10 +48,10 @@ func TestNodeReplacedByOlderBuild(t *testing.T) {
 }
 
 func TestFailoverToOlderNode(t *testing.T) {
-	for code, outcomeUnknown := range map[string]bool{"behind": false, CodeNoQuorum: true} {
+	for reported, outcomeUnknown := range map[string]bool{"not_applied": false, "unknown": true} {
 		first := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			w.WriteHeader(http.StatusServiceUnavailable)
-			_, _ = w.Write([]byte(`{"error":"` + code + `"}`))
+			_, _ = w.Write([]byte(`{"error":"behind","outcome":"` + reported + `"}`))
 		}))
 		t.Cleanup(first.Close)
 		var executed atomic.Int32
@@ -59,8 +59,8 @@ func TestFailoverToOlderNode(t *testing.T) {
 		c := &Client{Base: first.URL, Mesh: NewMesh(first.URL, older)}
 		_, err := c.Submit(t.Context(), labeledRequest)
 		if !IsCode(err, CodeUpgradeNeeded) || !strings.Contains(err.Error(), older) || executed.Load() != 0 ||
-			strings.Contains(err.Error(), "may have been executed") != outcomeUnknown {
-			t.Errorf("after %s: got %v, and %d submissions were executed", code, err, executed.Load())
+			strings.Contains(err.Error(), "may have been applied") != outcomeUnknown {
+			t.Errorf("after %s: got %v, and %d submissions were executed", reported, err, executed.Load())
 		}
 	}
 }

@@ -1,7 +1,6 @@
 package client
 
 import (
-	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -26,7 +25,7 @@ const (
 	CodeUpgradeNeeded = "upgrade_needed"
 )
 
-// Error is a refusal by the node.
+// Error is an error response from a node. It is a refusal, unless [UnknownOutcome] reports otherwise.
 type Error struct {
 	Status     int             // HTTP status
 	Code       string          // as in the "error" field; empty if the body was not an error document
@@ -34,6 +33,9 @@ type Error struct {
 	Hint       string          // suggested fix, or empty
 	Details    json.RawMessage // or nil
 	RetryAfter time.Duration   // from the header, or 0
+
+	reportedOutcome string // the "outcome" field of the response
+	outcome
 }
 
 // Error returns "<code>: <message>", followed by the details if there are any.
@@ -52,10 +54,11 @@ func (e *Error) Error() string {
 type SilentError struct {
 	Base string        // base URL of the node
 	For  time.Duration // the timeout
+	outcome
 }
 
 func (e *SilentError) Error() string {
-	return fmt.Sprintf("the node at %s did not respond within %s: its process is hung, suspended or very busy", e.Base, e.For)
+	return e.annotate(fmt.Sprintf("the node at %s did not respond within %s: its process is hung, suspended or very busy", e.Base, e.For))
 }
 
 // IsCode reports whether err is a refusal with this code.
@@ -70,11 +73,6 @@ func unsupportedError(node string, cause *compat.Error) *Error {
 	return &Error{Status: http.StatusConflict, Code: CodeUpgradeNeeded, Message: cause.Message("the node at " + node), Hint: compat.Hint, Details: details}
 }
 
-// isUnsupported reports whether the request was refused because a node does not support a field.
-func (e *Error) isUnsupported() bool {
-	return e.Code == CodeUpgradeNeeded && bytes.Contains(e.Details, []byte(compat.DetailsKey))
-}
-
 func decodeError(res *http.Response, body []byte) *Error {
 	e := &Error{Status: res.StatusCode}
 	var doc struct {
@@ -82,9 +80,11 @@ func decodeError(res *http.Response, body []byte) *Error {
 		Message string          `json:"message"`
 		Hint    string          `json:"hint"`
 		Details json.RawMessage `json:"details"`
+		Outcome string          `json:"outcome"`
 	}
 	if json.Unmarshal(body, &doc) == nil && doc.Error != "" {
 		e.Code, e.Message, e.Hint, e.Details = doc.Error, doc.Message, doc.Hint, doc.Details
+		e.reportedOutcome = doc.Outcome
 	} else {
 		e.Message = strings.TrimSpace(string(body))
 	}
