@@ -36,8 +36,9 @@ type app struct {
 	opts                 globalOptions
 	file                 fileSettings
 	saved                savedContexts
-	activeClient         *client.Client // client for the configured nodes; nil until needed
-	pauseMessage         string         // message shown when the workspace is paused; "" otherwise
+	activeClient         *client.Client    // client for the configured nodes; nil until needed
+	operation            *client.Operation // the command's writes; nil until it runs
+	pauseMessage         string            // message shown when the workspace is paused; "" otherwise
 }
 
 // styled reports whether output is colored. NO_COLOR disables color (https://no-color.org).
@@ -93,7 +94,7 @@ func (a *app) newClient(token string, baseURLs ...string) *client.Client {
 	}
 	c.OnRetry = func(err error) {
 		retryOnce.Do(func() {
-			text := fmt.Sprintf("not accepted yet, retrying for up to %s: %s", wait.RequestTimeout, clierr.Message(err))
+			text := fmt.Sprintf("not confirmed yet, retrying for up to %s: %s", wait.RequestTimeout, clierr.Message(err))
 			if !errors.As(err, new(*client.Error)) { // if no node has ever responded, the client gives up soon
 				text = fmt.Sprintf("no response yet, retrying: %s", clierr.Message(err))
 			}

@@ -82,15 +82,18 @@ type errorDocument struct {
 	Message string          `json:"message"`
 	Hint    string          `json:"hint,omitempty"`
 	Details json.RawMessage `json:"details,omitempty"`
+
+	Outcome  string `json:"outcome,omitempty"`  // "unknown" if the command may have changed something
+	RetryKey string `json:"retryKey,omitempty"` // for --retry-key
 }
 
 // errorCodes maps exit statuses to error codes, for errors that were not returned by a node.
 var errorCodes = map[int]string{statusFailed: "failed", statusUsage: "wrong_call", statusNoResponse: "no_answer"}
 
 func (a *app) printError(err error) {
-	text, hint := clierr.Message(err), hintFor(err)
+	doc := errorDocument{Error: errorCodes[exitStatus(err)], Message: clierr.Message(err), Hint: hintFor(err)}
+	a.addOutcome(&doc, err)
 	if a.json() {
-		doc := errorDocument{Error: errorCodes[exitStatus(err)], Message: text, Hint: hint}
 		if apiErr := (*client.Error)(nil); errors.As(err, &apiErr) && apiErr.Code != "" {
 			doc.Error, doc.Details = apiErr.Code, apiErr.Details
 		}
@@ -99,9 +102,9 @@ func (a *app) printError(err error) {
 			return
 		}
 	}
-	a.logf("%s", text)
-	if hint != "" {
-		a.logf("hint: %s", hint)
+	a.logf("%s", doc.Message)
+	if doc.Hint != "" {
+		a.logf("hint: %s", doc.Hint)
 	}
 }
 

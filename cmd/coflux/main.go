@@ -64,7 +64,7 @@ func Main() int {
 func (a *app) main(ctx context.Context, args []string) int {
 	err := a.dispatch(ctx, args)
 	a.refreshNodeURLs(ctx)
-	if err != nil && !errors.Is(err, errQuiet) && !errors.As(err, new(*exitError)) {
+	if err != nil && (!errors.Is(err, errQuiet) || a.operation.Status().Unknown) && !errors.As(err, new(*exitError)) {
 		a.printError(err)
 	}
 	return exitStatus(err)
@@ -135,6 +135,9 @@ func (a *app) dispatch(ctx context.Context, args []string) error {
 		return err
 	}
 	if err := a.resolve(globals); err != nil && !(cmd.offline && errors.As(err, new(settingsError))) {
+		return err
+	}
+	if ctx, err = a.beginOperation(ctx); err != nil {
 		return err
 	}
 	if err := opts.run(ctx, a, args); err != nil {

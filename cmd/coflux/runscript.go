@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -58,7 +57,7 @@ func (o *runScriptOptions) run(ctx context.Context, a *app, args []string) error
 	if err == nil {
 		err = o.submit.run(ctx, a, append([]string{p.Name + "/" + workflow}, arguments...))
 	}
-	if err != nil && !o.submit.submitted && !errors.As(err, new(*client.LostError)) && d.Changed && d.Version == 1 {
+	if err != nil && !o.submit.submitted && !a.operation.Status().Unknown && a.opts.retryKey == "" && d.Changed && d.Version == 1 {
 		_ = c.RemoveDeployment(ctx, workspace, p.Name) // otherwise nodes would serve code that never ran until it is evicted
 	}
 	return err

@@ -22,6 +22,7 @@ import (
 // globalOptions holds the flags common to all commands and the settings derived from them.
 type globalOptions struct {
 	config, host, project, token, workspace, output string
+	retryKey                                        string
 	flagToken                                       string // from --token, which is refused
 	secure                                          *bool  // nil = depends on the host
 	workspaceSet                                    bool   // by a flag, the environment or the config file
@@ -35,6 +36,7 @@ func (g *globalOptions) flags() *pflag.FlagSet {
 	f.StringVarP(&g.workspace, "workspace", "w", "default", "use the workspace `NAME`")
 	f.StringVarP(&g.output, "output", "o", "", "print a single `json` document to stdout")
 	f.StringVar(&g.project, "project", "", "use the project `ID`")
+	f.StringVar(&g.retryKey, "retry-key", "", "safely repeat a command whose outcome is unknown, with the `KEY` from its error")
 	f.StringVar(&g.flagToken, "token", "", "")
 	_ = f.MarkHidden("token") // cannot fail: the flag was just defined
 	f.BoolVarP(&g.help, "help", "h", false, "show help for the command")

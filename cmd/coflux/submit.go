@@ -208,7 +208,7 @@ func (o *submitOptions) submit(ctx context.Context, a *app, c *client.Client, mo
 	}
 	submitted, err := o.send(ctx, c, client.SubmitRequest{Workspace: a.opts.workspace, Module: module, Target: target, Arguments: args, Named: named, Typed: true, Options: options})
 	var apiErr *client.Error
-	if !errors.As(err, &apiErr) || apiErr.Status < 400 || apiErr.Status > 499 {
+	if !errors.As(err, &apiErr) || apiErr.Status < 400 || apiErr.Status > 499 || a.operation.Status().Unknown {
 		return submitted, err
 	}
 	workspace, err := a.workspaceID(ctx, c)

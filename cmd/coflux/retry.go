@@ -1,0 +1,48 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"strings"
+
+	"github.com/coflux-mesh/coflux/node/api/client"
+)
+
+// mayBeApplied is how nodes and the client word an unknown outcome.
+const mayBeApplied = "the change may have been applied, or may be applied later"
+
+// beginOperation groups all writes of the command under one retry key.
+func (a *app) beginOperation(ctx context.Context) (_ context.Context, err error) {
+	a.operation = &client.Operation{}
+	if a.opts.retryKey != "" {
+		a.operation, err = client.ResumeOperation(a.opts.retryKey)
+	}
+	return client.WithOperation(ctx, a.operation), err
+}
+
+// addOutcome reports in doc that a failed command may have changed something, and how to retry it.
+// It relies on the operation, because commands reword and combine the errors of their writes.
+func (a *app) addOutcome(doc *errorDocument, err error) {
+	status := a.operation.Status()
+	_, unknown := client.UnknownOutcome(err)
+	// Scripts retry after this exit status, even if only a read after the write has failed.
+	interrupted := status.MayHaveWritten && exitStatus(err) == statusNoResponse
+	if !unknown && !status.Unknown && !interrupted {
+		return
+	}
+	doc.Outcome, doc.RetryKey = "unknown", status.RetryKey
+	if !strings.Contains(doc.Message, mayBeApplied) {
+		doc.Message += "; " + mayBeApplied
+	}
+	advice := "check whether it was applied before you repeat the command"
+	if status.RetryKey != "" {
+		advice = "to retry safely, repeat the command within ten minutes with --retry-key " + status.RetryKey
+	} else if a.opts.retryKey != "" {
+		advice += " without --retry-key"
+	}
+	// A node's advice on retries is meant for HTTP clients.
+	if apiErr, ok := errors.AsType[*client.Error](err); doc.Hint != "" && (!ok || doc.Hint != apiErr.Hint) {
+		advice = doc.Hint + "; " + advice
+	}
+	doc.Hint = advice
+}
