@@ -1,6 +1,7 @@
 // Client for the HTTP API of the node that served the web UI.
 
 import { loginRequired, markReachable, markUnreachable, staleFor } from "./connection.js";
+import { markUnknown, mayBeApplied, recordWrite, unresolvedID } from "./outcome.js";
 
 /** An error response from the node. code is stable; message is for display. */
 export class APIError extends Error {
@@ -10,6 +11,7 @@ export class APIError extends Error {
     this.code = body.error ?? "";
     this.hint = body.hint ?? "";
     this.details = body.details;
+    this.outcome = body.outcome;
   }
 }
 
@@ -122,27 +124,41 @@ export async function post(path, body) {
     headers: { "Content-Type": "application/json" },
     body: content,
     keepalive: content.length < 10_000,
+  }).catch((error) => {
+    throw mayBeApplied(path, error) ? markUnknown(error) : error;
   });
   return text ? parse(text) : null;
 }
 
 /**
  * Like post, for requests that must not take effect twice. Adds a request ID that the mesh uses for
- * deduplication, and retries if there is no response.
+ * deduplication, and retries if there is no response. If the outcome stays unknown, the next equal
+ * call reuses the ID.
  */
 export async function postIdempotent(path, body) {
   const startedAt = Date.now();
-  const rest = (typeof body === "string" ? body : JSON.stringify(body)).slice(1);
-  let id = ulid(startedAt);
+  const content = typeof body === "string" ? body : JSON.stringify(body);
+  const earlierID = unresolvedID(path, content);
+  let id = earlierID ?? ulid(startedAt);
+  let unknown = Boolean(earlierID);
   for (let attempt = 1; ; attempt++) {
     try {
-      return await post(path, `{"requestId":"${id}",${rest}`);
+      const reply = await post(path, `{"requestId":"${id}",${content.slice(1)}`);
+      recordWrite(path, content);
+      return reply;
     } catch (error) {
-      const expired =
-        error.code === "expired" && error.details?.logTime && Date.now() - startedAt < 60_000;
-      if (attempt === 4 || (!expired && error.status !== 0 && error.status !== 503)) throw error;
+      unknown ||= error.outcome === "unknown";
+      const expired = error.code === "expired" && error.details?.logTime;
+      const skewed = expired && !earlierID && Date.now() - startedAt < 60_000;
+      if (attempt === 4 || (!skewed && error.status !== 0 && error.status !== 503)) {
+        if (!unknown) throw error;
+        if (expired) error.message = "the first attempt is too old to retry safely";
+        const retryID = expired ? undefined : id;
+        recordWrite(path, content, retryID);
+        throw markUnknown(error, retryID);
+      }
       // Clock skew: the request had no effect, so retry with the mesh's time.
-      if (expired) id = ulid(Number(error.details.logTime));
+      if (skewed) id = ulid(Number(error.details.logTime));
       else await new Promise((resolve) => setTimeout(resolve, 500 * attempt));
     }
   }

@@ -39,7 +39,8 @@ export function undoable(text, action) {
       action().then(
         () => resolve(true),
         (error) => {
-          showToast("Failed", `${text}. ${errorMessage(error)}`);
+          const title = error.outcome === "unknown" ? "Not confirmed" : "Failed";
+          showToast(title, `${text}. ${errorMessage(error)}`);
           resolve(false);
         },
       );

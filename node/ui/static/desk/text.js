@@ -171,7 +171,13 @@ function encodeLine(field, line, defaults) {
 }
 
 /** Rewords an API error for the desk. */
-export function friendlyError({ status, code, message, hint }) {
+export function friendlyError({ status, code, message, hint, outcome, requestId }) {
+  if (outcome === "unknown") {
+    const advice = requestId
+      ? "Try again within ten minutes, without changing or reloading this page: it will not run twice."
+      : "Check whether it did before you try again.";
+    return `There was no confirmation, but this may have worked. ${advice}`;
+  }
   if (status === 0 || status === 502 || status === 504) {
     return "There is no connection right now. Try again in a moment.";
   }
