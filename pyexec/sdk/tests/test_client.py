@@ -19,7 +19,7 @@ import warnings
 from unittest import mock
 
 import coflux as cf
-from coflux._client import _client, _credentials, _runs, _transport, _values
+from coflux._client import _credentials, _runs, _transport, _values
 
 Point = collections.namedtuple("Point", "x y")
 
@@ -360,8 +360,8 @@ class ClientTest(unittest.TestCase):
     def test_clock_skew(self):
         mesh, client = self.mesh()
         self.assertEqual(client.submit("m/late", 7).result(30), 7)
-        self.assertEqual([key[:10] for key in mesh.runs], [_client._ulid(1000)[:10]])
-        self.assertGreater(mesh.expired_id, _client._ulid(1000))
+        self.assertEqual([key[:10] for key in mesh.runs], ["00000000Z8"])
+        self.assertGreater(mesh.expired_id, "00000000Z9")
 
     def test_another_thread_resets_the_workspace_id(self):
         """Simulates an API error in another thread, at the worst possible moment."""

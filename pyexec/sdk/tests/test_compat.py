@@ -137,4 +137,4 @@ class CompatTest(unittest.TestCase):
             self.message,
         )
         self.send("gateway 4ed3e10 4ed3e10", SUBMIT, LABELED)
-        self.assertIn("may have been executed", self.message)
+        self.assertIn("may have been applied", self.message)

@@ -13,7 +13,7 @@ from collections.abc import Sequence
 from typing import Any, overload
 
 from coflux import _context, _costs, _state
-from coflux._client import _cost_report, _credentials, _values
+from coflux._client import _cost_report, _credentials, _outcome, _values
 from coflux._client._runs import Run, RunPoller
 from coflux._client._transport import Call, Mesh, Refusal, parse
 from coflux._generic import P, T
@@ -41,7 +41,10 @@ class Client:
     workspace: the name of the workspace. The first submission creates it if necessary.
     project: the id of the project.
     token: the authentication token.
-    patience: the timeout, in seconds, for reaching a node or a mesh that has a quorum.
+    patience: the timeout, in seconds, for reaching a node or a mesh that has a quorum. It is
+        checked between attempts, so a node that hangs can hold a request for longer.
+    timeout: how long a request may make no progress, in seconds, including its retries. It does not
+        limit a transfer that makes progress, or the wait for a result.
     """
 
     def __init__(
@@ -52,7 +55,10 @@ class Client:
         project: str | None = None,
         token: str | None = None,
         patience: float = 30.0,
+        timeout: float | None = None,
     ) -> None:
+        if timeout is not None and not timeout > 0:
+            raise ValueError(f"timeout must be a positive number of seconds or None, not {timeout}")
         settings, logins = _settings(), _credentials.logins()
         hosts = address or settings.get("host")
         others: list[str] = []
@@ -88,7 +94,7 @@ class Client:
             headers["Authorization"] = f"Bearer {token}"
         if project:
             headers["X-Project"] = project
-        self._mesh = Mesh(nodes, headers, patience, mesh_fingerprint, map(parse, others))
+        self._mesh = Mesh(nodes, headers, patience, mesh_fingerprint, map(parse, others), timeout)
         self._workspace = (
             workspace
             or settings.get("workspace")
@@ -97,6 +103,7 @@ class Client:
         )
         self._workspace_id = ""
         self._key: str | None = None
+        self._retry: _outcome.Retry | None = None
         self._priority: int | None = None
         self._labels: dict[str, str] = {}
         self._poller = RunPoller(self)
@@ -115,7 +122,7 @@ class Client:
         It returns once a majority of the mesh has stored the run. The workflow starts only once,
         even if the request is retried. It raises LookupError if the workflow is not registered,
         TypeError if the arguments do not match or cannot be sent, and ConnectionError if no node
-        responds.
+        responds. If the run may start anyway, the exception is also an OutcomeUnknown.
 
         workflow: "module/name", or the workflow itself. Overridden options, as in
             ship.with_retries(3), apply to the run. If the workflow takes *args, pass the workflow
@@ -259,6 +266,19 @@ class Client:
         client._key = key
         return client
 
+    def with_retry_key(self, key: str | None) -> Client:
+        """Returns a client for repeating one call that has raised OutcomeUnknown.
+
+        The change is applied only once, even if the retry comes from another process. Pass the
+        same arguments: if the first attempt was applied, the new ones are ignored.
+
+        key: the exception's `retry_key`, which is valid for ten minutes after the first attempt.
+            None raises ValueError, because no retry is safe then.
+        """
+        client = copy.copy(self)
+        client._retry = _outcome.Retry(key)
+        return client
+
     def with_priority(self, priority: int) -> Client:
         """Returns a client that submits with a priority: `client.with_priority(8).submit(ship, 7)`.
 
@@ -373,39 +393,58 @@ class Client:
         try:
             return self._mesh.request(method, path, body, **options)
         except Refusal as refusal:
-            # The workspace may have been archived and its name reused.
-            self._workspace_id = ""
+            if refusal.status < 500:
+                # The workspace may have been archived and its name reused.
+                self._workspace_id = ""
             error_type: type[Exception] = RuntimeError
+            message = str(refusal)
             if refusal.code == "no_quorum":
-                raise ConnectionError(
-                    f"{refusal.message}: a majority must be up; 'coflux nodes' shows which nodes"
-                    " are missing"
-                ) from refusal
-            if refusal.code == "not_found":
+                error_type = ConnectionError
+                message = (
+                    f"{refusal.message.removesuffix(f'; {_outcome.MAY_BE_APPLIED}')}: a majority"
+                    " must be up; 'coflux nodes' shows which nodes are missing"
+                )
+            elif refusal.code == "not_found":
                 error_type = LookupError
             elif isinstance(refusal.details, dict) and any(
                 "rguments" in field for field in refusal.details
             ):
                 error_type = TypeError
-            raise error_type(str(refusal)) from refusal
+            raise _outcome.error(error_type, message, refusal.unknown) from refusal
 
     def _post_once(self, path: str, body: dict[str, Any]) -> Any:
         """Sends an idempotent POST: the mesh deduplicates it by request id."""
-        body["requestId"] = _ulid(time.time_ns() // 1_000_000)
+        if retry := self._retry:
+            if retry.succeeded:  # the mesh would drop another write as a duplicate
+                raise ValueError("the retry has succeeded: use the original client for other calls")
+            reply = self._post_with_key(path, body, retry.key)
+            retry.succeeded = path != "/api/create_workspace"  # which precedes the actual write
+            return reply
+        started_at = time.time()
         try:
-            return self._request("POST", path, body)
+            return self._post_with_key(path, body, _outcome.new_key(int(started_at * 1000)))
         except RuntimeError as exc:
-            refusal = exc.__cause__
+            mesh_time = _expired_at(exc)
             if (
-                not isinstance(refusal, Refusal)
-                or refusal.code != "expired"
-                or not isinstance(refusal.details, dict)
+                mesh_time is None
+                or isinstance(exc, _outcome.OutcomeUnknown)
+                and time.time() - started_at > 60
             ):
                 raise
             # A fresh id expired, so the clocks differ. Nothing was executed; retry with the mesh's
             # time.
-            body["requestId"] = _ulid(int(refusal.details["logTime"]))
-            return self._request("POST", path, body)
+            return self._post_with_key(path, body, _outcome.new_key(mesh_time))
+
+    def _post_with_key(self, path: str, body: dict[str, Any], key: str) -> Any:
+        body["requestId"] = _outcome.request_id(key, path, body)
+        try:
+            return self._request("POST", path, body, unknown=self._retry is not None)
+        except _outcome.OutcomeUnknown as exc:
+            if _expired_at(exc) is None:
+                exc.retry_key = key
+            else:
+                exc.args = ("the retry key has expired, so check the first attempt's outcome",)
+            raise
 
     def _find_workspace(self, create: bool = False) -> str:
         """Returns the id of the workspace, and discovers the other nodes."""
@@ -508,8 +547,13 @@ def _settings() -> dict[str, Any]:
     return settings
 
 
-def _ulid(milliseconds: int) -> str:
-    number = milliseconds << 80 | int.from_bytes(os.urandom(10), "big")
-    return "".join(
-        "0123456789ABCDEFGHJKMNPQRSTVWXYZ"[number >> shift & 31] for shift in range(125, -1, -5)
-    )
+def _expired_at(exc: Exception) -> int | None:
+    """Returns the mesh's time in milliseconds, if it has refused a request id as expired."""
+    refusal = exc.__cause__
+    if (
+        isinstance(refusal, Refusal)
+        and refusal.code == "expired"
+        and isinstance(refusal.details, dict)
+    ):
+        return int(refusal.details["logTime"])
+    return None

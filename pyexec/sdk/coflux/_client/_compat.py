@@ -29,12 +29,10 @@ class Unsupported(Exception):
     def __init__(self, fields: Iterable[str]) -> None:
         self.fields = list(fields)
 
-    def document(self, node: str, maybe_executed: bool) -> dict[str, Any]:
-        """Returns the error document. undecided: an earlier attempt may have been executed."""
+    def document(self, node: str) -> dict[str, Any]:
+        """Returns the error document."""
         names = ", ".join(name.removeprefix("?").removesuffix(".*") for name in self.fields)
         message = f"the node at {node} runs an older version that does not support {names}"
-        if maybe_executed:
-            message += "; an earlier attempt got no response and may have been executed"
         return {
             "error": "upgrade_needed",
             "message": message,

@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple, NoReturn
 from coflux import _files, _json, _plain_calls, _wire
 from coflux._client import _values
 from coflux._client._local_modules import LocalModules
+from coflux._client import _outcome
 from coflux._client._transport import Refusal
 from coflux._client._uploads import Uploads
 from coflux._serialization import _by_value, _cloudpickle, _fragments, _package_versions
@@ -91,10 +92,14 @@ def explaining_refusals() -> Iterator[None]:
     except (LookupError, RuntimeError) as exc:
         refusal = exc.__cause__
         if isinstance(refusal, Refusal) and refusal.code == "forbidden":
-            raise PermissionError(f"cannot send code to the mesh: {refusal}") from None
+            raise _outcome.reword(
+                exc, PermissionError, f"cannot send code to the mesh: {refusal}"
+            ) from None
         if isinstance(refusal, Refusal) and refusal.message.startswith('path "/api/'):
-            raise RuntimeError(
-                "sending code requires version 0.2.0 or newer on every node: upgrade the mesh"
+            raise _outcome.reword(
+                exc,
+                RuntimeError,
+                "sending code requires version 0.2.0 or newer on every node: upgrade the mesh",
             ) from None
         raise
 

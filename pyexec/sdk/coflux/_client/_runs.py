@@ -274,7 +274,7 @@ class RunPoller:
                     chunk, POLL_TIMEOUT if len(ids) <= MAX_RUNS_PER_POLL else 0.1, self._call
                 )
             else:
-                statuses = self._client._run_statuses(chunk)
+                statuses = self._client._run_statuses(chunk, call=Call())  # never aborted
             self._update(statuses, runs)
         self._client._mesh.discover_nodes()
 

@@ -7,17 +7,17 @@ import functools
 import http.client
 import ipaddress
 import os
-import shutil
 import socket
 import threading
 import time
 import urllib.parse
 import urllib.request
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from coflux import _json
-from coflux._client import _compat, _credentials
+from coflux._client import _compat, _credentials, _outcome
+from coflux._client._timeout import IdleTimeout
 
 if TYPE_CHECKING:
     import ssl
@@ -29,7 +29,13 @@ CONNECT_TIMEOUT, REPLY_TIMEOUT, FILE_TIMEOUT = 5.0, 15.0, 75.0
 # In seconds. The timeout for the first contact is short, so that a wrong URL is reported quickly.
 FIRST_CONTACT_TIMEOUT, DISCOVERY_INTERVAL = 1.0, 60.0
 
-CHUNK_SIZE = 1 << 20  # bytes
+CHUNK_SIZE = 1 << 16  # bytes; small, because a socket's timeout applies to each write as a whole
+
+# In bytes per second. A node is silent while it replicates an upload, which is not a lack of progress.
+MIN_REPLICATION_RATE = 1 << 20
+
+# A healthy node responds slowly to this path while another node hangs.
+NODES_PATH = "/api/nodes"
 
 # Statuses that trigger a failover: bad gateway, no quorum, timeout, disk full.
 FAILOVER_STATUSES = (502, 503, 504, 507)
@@ -50,12 +56,18 @@ class Node(NamedTuple):
 class Refusal(Exception):
     """An error response from the API. The code is stable; the message is not."""
 
+    unknown = False  # the request is a write, and this or an earlier attempt may be applied
+
     def __init__(self, status: int, document: Mapping[str, Any]) -> None:
         self.status = status
         self.code = str(document.get("error") or f"HTTP {status}")
         self.details = document.get("details")
         self.message, hint = document.get("message") or self.code, document.get("hint")
         super().__init__(f"{self.message}: {hint}" if hint else self.message)
+
+    def __str__(self) -> str:
+        # The hint is omitted, because a node's advice on retries is meant for HTTP clients.
+        return _outcome.annotate(self.message) if self.unknown else super().__str__()
 
 
 class Call:
@@ -136,6 +148,7 @@ class Mesh:
         retry_timeout: float,
         fingerprint: bytes = b"",
         others: Iterable[Node] = (),
+        timeout: float | None = None,
     ) -> None:
         self._configured = list(nodes)
         self._fingerprint = fingerprint  # the CA fingerprint from the token
@@ -143,6 +156,7 @@ class Mesh:
         self._pinned: ssl.SSLContext | None = None  # valid for all nodes of the mesh
         self._headers = {"Accept": "application/json", **headers}
         self._retry_timeout = retry_timeout
+        self._timeout = timeout
         self._lock = threading.Lock()
         self._nodes = [*self._configured, *others]
         self._discovered_at = 0.0  # time of the last node discovery
@@ -159,6 +173,7 @@ class Mesh:
         wait: float = 0,
         retry_timeout: float | None = None,
         call: Call | None = None,
+        unknown: bool = False,
     ) -> Any:
         """Sends a request and returns the decoded reply.
 
@@ -170,50 +185,58 @@ class Mesh:
         wait: the long-poll time in seconds. Long polls are retried as long as any node responds,
             even without a quorum.
         retry_timeout: how long to retry, in seconds. Overrides the default, also for a long poll.
+        call: identifies a background poll. The client's timeout applies to neither these nor long
+            polls.
+        unknown: the request repeats a write whose outcome is unknown.
         """
         data = body if body is None or isinstance(body, memoryview) else _json.dumps(body)
         waits_for_quorum = wait and retry_timeout is None
         retry_timeout = self._retry_timeout if retry_timeout is None else retry_timeout
         last_response, backoff, refusal = time.monotonic(), 0.05, None
         required = _compat.required(method, path, None if data is body else body)
-        maybe_executed = False  # a failed attempt may still have been executed
+        is_write = _outcome.is_write(method, path)
+        timeout = IdleTimeout(None if wait or call else self._timeout)
+        failures: dict[Node, str] = {}
         while True:
-            failures = []
             for node in list(self._nodes):
+                if timeout.expired:
+                    break
                 attempt = call or Call()
                 send = functools.partial(
-                    self._send_once, node, method, path, data, file, output, wait, attempt
+                    self._send_once, node, method, path, data, file, output, wait, attempt, timeout
                 )
-                probe = functools.partial(self._probe, node, attempt)
+                probe = functools.partial(self._probe, node, attempt, timeout)
                 try:
                     status, _, reply = _compat.send(send, probe, path, required)
                 except _compat.Unsupported as exc:
-                    raise Refusal(
-                        409, exc.document(str(node), maybe_executed and method != "GET")
-                    ) from None
+                    refusal = Refusal(409, exc.document(str(node)))
+                    refusal.unknown = unknown
+                    raise refusal from None
                 except (OSError, http.client.HTTPException) as exc:
                     if attempt.aborted:
                         raise Aborted from None
-                    maybe_executed = maybe_executed or attempt.connected
-                    failures.append(f"{node} ({_reason(exc)})")
+                    unknown = unknown or is_write and attempt.connected
+                    failures[node] = f"{node} ({_reason(exc)})"
+                    if timeout.expired and path != NODES_PATH:
+                        self._avoid(node)
                     continue
                 self._reached = True
                 if status < 300:
                     self._prefer(node)
                     return _json.loads(reply or b"null")
-                refusal = Refusal(status, _parse_error_response(reply))
+                document = _parse_error_response(reply)
+                unknown = unknown or is_write and _outcome.may_be_applied(status, document)
+                refusal = Refusal(status, document)
+                refusal.unknown = unknown
                 if status == 421 and node not in self._configured:
                     # The node rejects the host name that its peers advertise for it.
                     continue
                 if status not in FAILOVER_STATUSES:
                     self._prefer(node)
                     raise refusal
-                maybe_executed = (
-                    maybe_executed or status in (502, 504) or refusal.code == "no_quorum"
-                )
                 if waits_for_quorum:
                     last_response = time.monotonic()
-            if time.monotonic() - last_response > (
+            if timeout.expired or time.monotonic() - last_response > (
                 retry_timeout if self._reached else min(FIRST_CONTACT_TIMEOUT, retry_timeout)
             ):
                 hint = (
@@ -224,10 +247,17 @@ class Mesh:
                         " client's address"
                     )
                 )
-                raise refusal or ConnectionError(
-                    f"no node of the mesh responds; tried {', '.join(failures)}{hint}"
+                if refusal:
+                    refusal.unknown = unknown
+                    raise refusal
+                problem = (
+                    f"no response within the timeout of {self._timeout:g} s"
+                    if timeout.expired
+                    else "no node of the mesh responds"
                 )
-            time.sleep(backoff)
+                message = f"{problem}; tried {', '.join(failures.values())}{hint}"
+                raise _outcome.error(ConnectionError, message, unknown)
+            time.sleep(timeout.limit(backoff))
             backoff = min(2 * backoff, 1.0)
 
     @property
@@ -247,9 +277,11 @@ class Mesh:
             return  # behind a TLS proxy, only the configured URL is safe
         self._discovered_at = time.monotonic()
         try:
-            node_list = self.request("GET", "/api/nodes", retry_timeout=0)["nodes"]
+            node_list = self.request("GET", NODES_PATH, retry_timeout=0)["nodes"]
         except (OSError, Refusal):
             return  # keep the known nodes
+        # A failover should not begin with another address of the same node.
+        node_list.sort(key=lambda node: bool(node.get("self")))
         discovered = [
             parse(node["http"], secure)
             for node in node_list
@@ -263,7 +295,12 @@ class Mesh:
             with self._lock:
                 self._nodes = [node, *(other for other in self._nodes if other != node)]
 
-    def _context(self, node: Node) -> ssl.SSLContext | None:
+    def _avoid(self, node: Node) -> None:
+        """Makes the next request try a node last, because this one had no time to fail over."""
+        with self._lock:
+            self._nodes = [*(other for other in self._nodes if other != node), node]
+
+    def _context(self, node: Node, timeout: IdleTimeout) -> ssl.SSLContext | None:
         """Returns the TLS context for a node, or None to use the system's trust store."""
         if node.scheme != "https" or not self._fingerprint:
             return None
@@ -275,7 +312,9 @@ class Mesh:
                 path: str, context: ssl.SSLContext
             ) -> tuple[http.client.HTTPConnection, str, dict[str, str]]:
                 headers: dict[str, str] = {}
-                return *_connection(node, path, headers, context), headers
+                connection, target = _connection(node, path, headers, context)
+                connection.timeout = timeout.limit(CONNECT_TIMEOUT)
+                return connection, target, headers
 
             tls_context, is_mesh_node = _credentials.context(self._fingerprint, connect)
             self._contexts[node] = tls_context
@@ -283,8 +322,10 @@ class Mesh:
                 self._pinned = tls_context
         return self._contexts[node]
 
-    def _probe(self, node: Node, call: Call, path: str, version: str) -> _compat.Response:
-        return self._send_once(node, "GET", path, None, "", "", 0, call, version)
+    def _probe(
+        self, node: Node, call: Call, timeout: IdleTimeout, path: str, version: str
+    ) -> _compat.Response:
+        return self._send_once(node, "GET", path, None, "", "", 0, call, timeout, version)
 
     def _send_once(
         self,
@@ -296,45 +337,65 @@ class Mesh:
         output: str,
         wait: float,
         call: Call,
+        timeout: IdleTimeout,
         version: str,
     ) -> _compat.Response:
         headers = {"X-API-Version": version, **self._headers}
         is_binary = isinstance(data, memoryview)
         if data is not None and not is_binary:
             headers["Content-Type"] = "application/json"
-        connection, path = _connection(node, path, headers, self._context(node))
+        connection, path = _connection(node, path, headers, self._context(node, timeout))
+        connection.timeout = timeout.limit(CONNECT_TIMEOUT)
         call.connection = connection
         try:
             connection.connect()
             call.connected = True
-            is_transfer = file or output or is_binary
-            connection.sock.settimeout(wait + (FILE_TIMEOUT if is_transfer else REPLY_TIMEOUT))
+            sock = connection.sock
+            max_silence = wait + (FILE_TIMEOUT if file or output or is_binary else REPLY_TIMEOUT)
+            sock.settimeout(timeout.limit(max_silence))
             if call.aborted:
                 raise Aborted
-            if file:
-                with open(file, "rb") as content:
-                    headers["Content-Length"] = str(os.path.getsize(file))
-                    connection.request(method, path, content, headers)
-            elif isinstance(data, memoryview):
-                # In chunks, because the timeout applies to each write as a whole.
-                chunks = (
-                    data[start : start + CHUNK_SIZE] for start in range(0, len(data), CHUNK_SIZE)
-                )
-                connection.request(
-                    method, path, chunks, {**headers, "Content-Length": str(len(data))}
-                )
+            size = os.path.getsize(file) if file else len(data or b"")
+            if file or size > CHUNK_SIZE:
+                headers["Content-Length"] = str(size)
+                connection.request(method, path, _chunks(file, data, timeout), headers)
             else:
                 connection.request(method, path, data, headers)
+            # Before a download, the node may have to fetch a file of any size from another node.
+            extra = FILE_TIMEOUT if output else size / MIN_REPLICATION_RATE
+            sock.settimeout(timeout.limit(max_silence, extra))
+            timeout.start_transfer()
             reply = connection.getresponse()
             if not output or reply.status != 200:
                 return reply.status, reply.headers, reply.read()
+            timeout.record_progress()
+            if not reply.isclosed():
+                sock.settimeout(timeout.limit(max_silence))
             with open(output, "wb") as target:
-                shutil.copyfileobj(reply, target, CHUNK_SIZE)
+                while chunk := reply.read(CHUNK_SIZE):
+                    target.write(chunk)
+                    timeout.record_progress()
             if reply.length:  # only a full read() would detect this
                 raise http.client.IncompleteRead(b"", reply.length)
             return reply.status, reply.headers, b""
         finally:
             connection.close()
+
+
+def _chunks(
+    file: str, data: bytes | memoryview | None, timeout: IdleTimeout
+) -> Iterator[bytes | memoryview]:
+    """Yields the content of a file or data, and records each chunk as progress once it is sent."""
+    timeout.start_transfer()
+    if file:
+        with open(file, "rb") as content:
+            while chunk := content.read(CHUNK_SIZE):
+                yield chunk
+                timeout.record_progress()
+    elif data:
+        for start in range(0, len(data), CHUNK_SIZE):
+            yield data[start : start + CHUNK_SIZE]
+            timeout.record_progress()
 
 
 def _connection(
