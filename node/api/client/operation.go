@@ -28,10 +28,10 @@ type Operation struct {
 	resumed bool // the caller supplied the key, which is never replaced
 
 	mu        sync.Mutex // guards the fields below
-	key       ulid.ULID
+	key       string
 	createdAt time.Time      // of key
 	counts    map[string]int // the number of writes with key, by subject
-	usedKey   ulid.ULID      // the key of the writes that may have been applied
+	usedKey   string         // the key of the writes that may have been applied
 	unsafe    bool           // usedKey does not cover all of them
 	unknown   bool
 }
@@ -41,10 +41,10 @@ type Operation struct {
 func ResumeOperation(retryKey string) (*Operation, error) {
 	text, hasPrefix := strings.CutPrefix(retryKey, retryKeyPrefix)
 	key, err := ulid.ParseStrict(text)
-	if err != nil || !hasPrefix || key.IsZero() {
+	if err != nil || !hasPrefix {
 		return nil, fmt.Errorf("%q is not a retry key: use the key from the error of the earlier attempt", retryKey)
 	}
-	op := &Operation{resumed: true, usedKey: key}
+	op := &Operation{resumed: true, usedKey: key.String()}
 	op.setKey(key)
 	return op, nil
 }
@@ -82,20 +82,20 @@ func (op *Operation) Status() OperationStatus {
 	}
 	op.mu.Lock()
 	defer op.mu.Unlock()
-	status := OperationStatus{MayHaveWritten: !op.usedKey.IsZero(), Unknown: op.unknown}
+	status := OperationStatus{MayHaveWritten: op.usedKey != "", Unknown: op.unknown}
 	if status.MayHaveWritten && !op.unsafe && time.Since(op.createdAt) < retryWindow {
-		status.RetryKey = retryKeyPrefix + op.usedKey.String()
+		status.RetryKey = retryKeyPrefix + op.usedKey
 	}
 	return status
 }
 
 func (op *Operation) setKey(key ulid.ULID) {
-	op.key, op.createdAt, op.counts = key, time.Now(), map[string]int{}
+	op.key, op.createdAt, op.counts = key.String(), time.Now(), map[string]int{}
 }
 
 // write identifies one write of an operation.
 type write struct {
-	key     ulid.ULID
+	key     string
 	subject string
 	number  int // among the writes with this subject
 }
@@ -103,7 +103,7 @@ type write struct {
 // requestID must match request_id in the Python package.
 func (w write) requestID() string {
 	sum := sha256.Sum256(fmt.Appendf(nil, "%s\n%s\n%d", w.key, w.subject, w.number))
-	id := w.key
+	id := ulid.MustParse(w.key)
 	copy(id[6:], sum[:]) // keep the timestamp
 	return id.String()
 }
@@ -152,7 +152,7 @@ func (op *Operation) finish(w write, retryable bool, err error) error {
 	unknown = unknown || expired && op.resumed
 	op.mu.Lock()
 	if err == nil || unknown {
-		op.unsafe = op.unsafe || !retryable || expired || !op.usedKey.IsZero() && op.usedKey != w.key
+		op.unsafe = op.unsafe || !retryable || expired || op.usedKey != "" && op.usedKey != w.key
 		op.usedKey, op.unknown = w.key, op.unknown || unknown
 	} else if op.key == w.key && op.counts[w.subject] == w.number {
 		op.counts[w.subject]-- // refusals do not count, because a retry may not get them
