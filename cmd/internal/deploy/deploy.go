@@ -67,6 +67,9 @@ func explainError(err error, name string) error {
 	case client.CodeModuleServed:
 		return clierr.WithHint(errors.New(apiErr.Message), "rename your module, or move it into a package. To replace the existing module for new runs, add --replace")
 	case client.CodeImportFailed:
+		if _, unknown := client.UnknownOutcome(err); unknown {
+			return fmt.Errorf("%sfailed to deploy %s: %w", details.Traceback, name, err)
+		}
 		if details.Traceback != "" {
 			return clierr.WithHint(fmt.Errorf("%s\n%s\nNothing was changed", strings.TrimRight(details.Traceback, "\n"), apiErr.Message), apiErr.Hint)
 		}

@@ -103,6 +103,11 @@ func (rot *Rotator) Rotate(ctx context.Context) (firstToken string, err error) {
 	if err != nil {
 		return "", err
 	}
+	defer func() {
+		if err != nil { // some nodes may have the new secret
+			err = &apitype.UnknownOutcomeError{Err: err}
+		}
+	}()
 	for i, step := range steps {
 		if i == len(steps)-1 {
 			if firstToken, err = rot.replaceFirstToken(ctx); err != nil {

@@ -76,8 +76,7 @@ type peerError struct{ msg string }
 func (e *peerError) Error() string { return e.msg }
 
 // Call posts body and decodes the response. It returns errPeerNotLeader if the peer is not the
-// leader, in which case the request had no effect. After any other error except a peerError, the
-// outcome is unknown.
+// leader, or is no longer. After any error except leader.ErrOverloaded, the outcome is unknown.
 func (p *Client) Call(ctx context.Context, id, path string, body []byte, response any) error {
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, peerURL(id, path, nil), bytes.NewReader(body))
 	if err != nil {

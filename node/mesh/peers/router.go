@@ -44,7 +44,7 @@ type Router struct {
 }
 
 // Decide submits a request and waits for the reply. It retries until a leader responds; the
-// scheduler deduplicates retries.
+// scheduler deduplicates retries. Its errors are those of DecideWith.
 func (r *Router) Decide(ctx context.Context, req scheduler.Request) (scheduler.Reply, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
@@ -52,16 +52,13 @@ func (r *Router) Decide(ctx context.Context, req scheduler.Request) (scheduler.R
 	if err != nil {
 		return scheduler.Reply{}, err
 	}
-	var reply scheduler.Reply
-	err = r.retryOnLeader(ctx, func(ctx context.Context, id string, self bool) (err error) {
-		reply = scheduler.Reply{}
+	return r.DecideWith(ctx, func(ctx context.Context, id string, self bool) (reply scheduler.Reply, err error) {
 		if self {
-			reply, err = r.Local.Decide(ctx, req)
-			return err
+			return r.Local.Decide(ctx, req)
 		}
-		return r.Client.Call(ctx, id, pathRequest, body, &reply)
+		err = r.Client.Call(ctx, id, pathRequest, body, &reply)
+		return reply, err
 	})
-	return reply, err
 }
 
 // ReadIndex returns an index such that a read at or after it sees everything that was acknowledged

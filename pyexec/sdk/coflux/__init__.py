@@ -44,6 +44,7 @@ if TYPE_CHECKING:
     from coflux._checkpoints import Checkpoint as Checkpoint
     from coflux._checkpoints import flush as flush
     from coflux._client._client import Client as Client
+    from coflux._client._outcome import OutcomeUnknown as OutcomeUnknown
     from coflux._client._runs import Run as Run
     from coflux._connect._connection import Connection as Connection
     from coflux._connect._connection import connect as connect
@@ -92,6 +93,7 @@ else:
         "flush": "_checkpoints",
         "State": "_state",
         "Client": "_client._client",
+        "OutcomeUnknown": "_client._outcome",
         "Connection": "_connect._connection",
         "connect": "_connect._connection",
         "register_joblib": "_connect._connection",

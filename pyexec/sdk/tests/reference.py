@@ -60,7 +60,7 @@ SECTIONS = {
         "MetricGroup",
         "MetricScale",
     ],
-    "From other programs": ["Client", "Run", "Cost"],
+    "From other programs": ["Client", "Run", "Cost", "OutcomeUnknown"],
     "From notebooks and scripts": ["connect", "Connection", "Executor", "register_joblib"],
     "Testing with pytest": ["Mesh", "MeshRun", "StuckError", "ReplayError"],
 }
@@ -70,6 +70,7 @@ UNEXPORTED = {
     "continue_as_new": "_continuation",
     "current": "_current",
     "Call": "_current",
+    "OutcomeUnknown": "_client._outcome",
     "Target": "_target",
     "Handle": "_handles",
     "Mesh": "_testing._mesh",

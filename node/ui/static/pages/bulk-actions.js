@@ -24,7 +24,9 @@ export async function tryEachRun(runs, action) {
       try {
         await action(run);
       } catch (error) {
-        errors.push(`${run.runId}: ${error.message}`);
+        // Only the first message is shown.
+        if (error.outcome === "unknown") errors.unshift(`${run.runId}: ${error.message}`);
+        else errors.push(`${run.runId}: ${error.message}`);
       }
     }
   };
