@@ -29,16 +29,19 @@ type execution struct {
 
 	cpus float64 // CPUs that the target needs; 0 if unspecified
 
-	childOOM   atomic.Bool // the OOM kill of a subprocess was logged
-	killed     atomic.Bool // the host receives no more calls except the final one
-	fenced     atomic.Bool // the last call to the host is Lost
-	timedOut   atomic.Bool
-	suspension atomic.Pointer[slot] // the reply to its suspend request, unless that was refused
-	timer      *time.Timer
-	startedAt  time.Time // when it got its process
+	childOOM    atomic.Bool // the OOM kill of a subprocess was logged
+	killed      atomic.Bool // the host receives no more calls except the final one
+	fenced      atomic.Bool // the last call to the host is Lost
+	timedOut    atomic.Bool
+	interrupted atomic.Bool          // its function is unwinding, so its output is logged even if it was killed
+	suspension  atomic.Pointer[slot] // the reply to its suspend request, unless that was refused
+	timer       *time.Timer
+	startedAt   time.Time // when it got its process
 
 	mu            sync.Mutex
 	done          bool            // the host has the result
+	ended         bool            // its process has exited
+	batchResult   *Result         // the result of a batch in which a call has timed out
 	files         map[string]bool // working directory files not to log; see leftover_files.go
 	createdAssets bool            // it has created assets from files
 	workDirClean  bool            // its working directory is unchanged
@@ -61,7 +64,15 @@ func (x *execution) call(f func(Caller)) {
 
 // output logs a line captured from a descriptor.
 func (x *execution) output(level int, line string) {
-	x.call(func(h Caller) { h.Log(level, &line, nil) })
+	x.sendLog(level, &line, nil)
+}
+
+func (x *execution) sendLog(level int, template *string, values map[string]Value) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if !x.killed.Load() || x.interrupted.Load() && !x.fenced.Load() && !x.ended {
+		x.host.Log(level, template, values)
+	}
 }
 
 // deliver forwards the result after all output that preceded it. The process is then reused or
@@ -101,13 +112,6 @@ func (x *execution) finished() bool {
 	return x.done
 }
 
-// expire ends the execution when it times out. The host is notified once the process has exited,
-// after all its output.
-func (x *execution) expire() {
-	x.timedOut.Store(true)
-	x.exec.stop(x, x.exec.terminate)
-}
-
 func (x *execution) stopTimer() {
 	if x.timer != nil {
 		x.timer.Stop()
@@ -125,6 +129,7 @@ func (x *execution) kill(fence bool) {
 	case e == nil:
 	case fence:
 		e.stop(x, e.kill)
+	case x.interrupted.Load(): // its grace period has begun
 	case suspension != nil:
 		suspension.reply(struct{}{}, nil) // the leader's abort may arrive before its reply
 		e.stop(x, e.closeInput)
@@ -142,8 +147,13 @@ func (x *execution) end(r Result) {
 	x.logLeftoverFiles() // including files written after the result
 	if !x.done && !x.killed.Load() {
 		x.done = true
+		if x.batchResult != nil {
+			r = *x.batchResult
+			r.Release = x.exec.hold(r.Value)
+		}
 		x.host.Result(r)
 	}
+	x.ended = true
 	lost := !x.done && x.fenced.Load()
 	x.killed.Store(true)
 	x.mu.Unlock()

@@ -32,6 +32,7 @@ type process interface {
 	Alive() bool
 	Kill()
 	Terminate()
+	Interrupt()
 	KillStrays() error
 	Lease(extra time.Duration)
 	Confine(memory int64, cpus float64) error
@@ -221,7 +222,7 @@ func (e *executor) onLine(line []byte) {
 	e.mu.Lock()
 	ready, x := e.ready, e.execution
 	e.mu.Unlock()
-	if len(printed) > 0 && x != nil {
+	if len(printed) > 0 && x != nil && !x.interrupted.Load() { // an interruption may truncate a message
 		e.onOutput(1, printed)
 	}
 	if m.Method == "" {
@@ -260,7 +261,7 @@ func parseLine(line []byte) (m message, printed []byte) {
 }
 
 func (e *executor) dispatch(x *execution, m message) {
-	if x.killed.Load() || x.finished() && !x.streams.anyOpen() {
+	if !x.accepts(m) {
 		return
 	}
 	f, ok := handlers[m.Method]

@@ -55,6 +55,7 @@ var handlers = map[string]messageHandler{
 	"execution_result": {handle: onResult},
 	"continue_as_new":  {handle: onContinue},
 	"execution_error":  {handle: onError},
+	"item_timeout":     {handle: onItemTimeout},
 	"log":              {handle: onLog},
 	"register_group":   {handle: onGroup},
 	"submit_execution": {request: true, code: "submit_error", handle: onSubmit},

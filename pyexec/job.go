@@ -80,6 +80,7 @@ func (e *executor) executeLine(x *execution) ([]byte, error) {
 		Snapshot    string  `json:"snapshot,omitempty"`
 		FromClient  bool    `json:"outside,omitempty"`
 		Linger      int64   `json:"linger_ms,omitempty"`
+		Grace       int64   `json:"grace_ms,omitempty"`
 		Timeout     int64   `json:"timeout_ms,omitempty"`
 		ScheduledAt int64   `json:"scheduled_at,omitempty"`
 		Zone        string  `json:"zone,omitempty"`
@@ -141,7 +142,7 @@ func (e *executor) executeLine(x *execution) ([]byte, error) {
 		p.Secrets, p.Environment, p.Items, p.Memo = job.Secrets, job.Environment, job.Items, job.Memo
 		p.CPUs, p.Poll, p.History = x.cpus, job.Poll, job.History
 		p.Key, p.KeysByIndex, p.URL, p.ItemProgress = job.Key, job.KeysByIndex, job.URL, job.ItemProgress
-		p.Reuse, p.Offset = x.kind.maxCalls > 0, job.ZoneOffset
+		p.Reuse, p.Offset, p.Grace = x.kind.maxCalls > 0, job.ZoneOffset, e.pool.cfg.KillGrace.Milliseconds()
 	}
 	line, err := json.Marshal(struct {
 		Method string `json:"method"`

@@ -49,7 +49,7 @@ func (x *execution) log(m logMessage) {
 		line = nil
 	}
 	if m.Open == nil || m.Template == nil {
-		x.call(func(h Caller) { h.Log(m.Level, m.Template, m.Values) })
+		x.sendLog(m.Level, m.Template, m.Values)
 		for _, v := range m.Values {
 			x.exec.removeValueFiles(v)
 		}

@@ -39,6 +39,8 @@ var mutations = []mutation.Bug{
 	{"fencing waits for the grace period", "FenceEndsGracePeriods", "pyexec/supervisor/server.go", "\ts.grace.removeAll()\n", ""},
 	{"the supervisor does not check leases", "LeasesExpireIndividually", "pyexec/supervisor/leases.go", "leased := len(s.leases) > 0", "leased := false"},
 	{"there is no grace period", "GracePeriodIsHonored", "pyexec/termination.go", "{ e.proc.Terminate() }", "{ e.proc.Kill() }"},
+	{"a swallowed interruption is not raised again", "InterruptUnwinds", "pyexec/sdk/coflux/_runtime/_unwind.py", "    _reraise.watch(frames, Interrupted)\n", ""},
+	{"an interruption ignores the user's SIGTERM handler", "InterruptUnwinds", "pyexec/supervisor/interrupt.go", "if signals.handlesSIGTERM() {", "if false {"},
 	{"the grace period never expires", "GracePeriodExpires", "pyexec/supervisor/grace.go", "func() { s.kill(id) })\n\t\t\tunix.Kill(-pid", "func() {})\n\t\t\tunix.Kill(-pid"},
 	{"the process group gets no grace period", "GracePeriodIsHonored", "pyexec/supervisor/reap.go", "tracked && !s.grace.active(id) &&", "tracked &&"},
 	{"signals are ignored in executors", "SubprocessesCanBeTerminated", "pyexec/supervisor/main.go", "signal.Notify(make(chan os.Signal, 1), ", "signal.Ignore("},

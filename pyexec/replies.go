@@ -117,7 +117,7 @@ func (r *replies) send(line []byte) {
 
 // push writes or queues a line. r.mu must be held.
 func (r *replies) push(line []byte) {
-	if r.closed {
+	if r.closed || r.closeWhenDrained {
 		return
 	}
 	if r.sink != nil {

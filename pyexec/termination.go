@@ -12,8 +12,8 @@ const exitTimeout = 5 * time.Second
 
 func (e *executor) kill() { e.proc.Kill() }
 
-// terminate stops the process of an execution that was cancelled or timed out, with SIGTERM and,
-// after Config.KillGrace, SIGKILL.
+// terminate stops a process without unwinding its function, with SIGTERM and, after
+// Config.KillGrace, SIGKILL.
 func (e *executor) terminate() { e.proc.Terminate() }
 
 // closeInput stops a process that is waiting to exit, such as the process of a suspended execution.

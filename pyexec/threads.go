@@ -45,6 +45,7 @@ type thread struct {
 func NewThreads(cfg ThreadsConfig) *Threads {
 	pool := &Pool{
 		codebase: codebase{py: &python{}, code: newCodeStore(cfg.Dir)},
+		cfg:      Config{KillGrace: exitTimeout},
 		log:      cfg.Logger,
 		warned:   map[string]bool{},
 		running:  map[*execution]*executor{},
@@ -134,6 +135,13 @@ func (ts *Threads) Kill(executionID string) {
 	}
 }
 
+// Interrupt is like Kill, but raises Interrupted in the function.
+func (ts *Threads) Interrupt(executionID string) {
+	if t := ts.find(executionID); t != nil {
+		t.execution.cancel()
+	}
+}
+
 // KillExpired kills executions and reports them as lost.
 func (ts *Threads) KillExpired(executionIDs []string) {
 	for _, id := range executionIDs {
@@ -168,6 +176,7 @@ func (*Threads) Memory(string, bool) (int64, bool) { return 0, false }
 
 func (t *thread) Kill()      { t.send([]byte(`{"method":"kill"}` + "\n")) }
 func (t *thread) Terminate() { t.Kill() }
+func (t *thread) Interrupt() { t.Kill() }
 
 // A thread has no lease, limits or resource usage of its own.
 

@@ -2,6 +2,7 @@ package supervisor
 
 import (
 	"fmt"
+	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -17,9 +18,14 @@ import (
 // A grace period applies only when a single execution ends. Everything that leases depend on (lease
 // expiry, the node's exit, killall, quit) kills immediately and ends all grace periods
 // (../../node/RULES.md 5).
-type gracePeriods struct{ timers map[uint64]*time.Timer }
+type gracePeriods struct {
+	timers   map[uint64]*time.Timer
+	signaled map[uint64]map[int]bool // the pids to which interrupt has sent SIGTERM
+}
 
-func newGracePeriods() gracePeriods { return gracePeriods{timers: map[uint64]*time.Timer{}} }
+func newGracePeriods() gracePeriods {
+	return gracePeriods{timers: map[uint64]*time.Timer{}, signaled: map[uint64]map[int]bool{}}
+}
 
 func (s gracePeriods) active(id uint64) bool {
 	_, ok := s.timers[id]
@@ -31,6 +37,7 @@ func (s gracePeriods) remove(id uint64) {
 		t.Stop()
 	}
 	delete(s.timers, id)
+	delete(s.signaled, id)
 }
 
 func (s gracePeriods) removeAll() {
@@ -78,9 +85,11 @@ const settleTime = 500 * time.Millisecond
 // Their own children are discovered later and are not listed.
 func (s *server) awaitLeftovers(id uint64, pgid int) (commands []string) {
 	s.mu.Lock()
-	cancelled := s.grace.timers[id] != nil // its group was already signaled
-	s.mu.Unlock()
+	cancelled := s.grace.timers[id] != nil
+	groupSignaled := cancelled && s.grace.signaled[id] == nil
 	signaled, listed := map[int]bool{}, false
+	maps.Copy(signaled, s.grace.signaled[id])
+	s.mu.Unlock()
 	pause := time.Millisecond
 	for start := time.Now(); s.inGracePeriod(id) && s.hasLeftovers(id, pgid); time.Sleep(pause) {
 		pause = min(2*pause, 25*time.Millisecond) // most exit soon; each poll costs system calls per process
@@ -94,7 +103,7 @@ func (s *server) awaitLeftovers(id uint64, pgid int) (commands []string) {
 				continue
 			}
 			signaled[pid] = true
-			if group, err := unix.Getpgid(pid); cancelled && err == nil && group == pgid {
+			if group, err := unix.Getpgid(pid); groupSignaled && err == nil && group == pgid {
 				continue
 			}
 			if s.Grace > 0 {

@@ -167,6 +167,8 @@ func (s *server) handle(m message, fds []int) {
 		s.kill(m.ID)
 	case "end":
 		s.terminate(m.ID)
+	case "interrupt":
+		go s.interrupt(m.ID) // it reads /proc, which must not delay the expiry of leases
 	case "lease":
 		s.lease(m.ID, time.Duration(m.Extra))
 	case "confine":

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import sys
+import time
 from _thread import (  # threading would cost every process a millisecond
     RLock,
     allocate_lock,
@@ -11,13 +12,17 @@ from _thread import (  # threading would cost every process a millisecond
 )
 
 from coflux import _json
+from coflux._errors import Interrupted
 
 TYPE_CHECKING = False
 
 if TYPE_CHECKING:
     from _thread import LockType
     from collections.abc import Callable
-    from typing import Any, BinaryIO
+    from typing import Any, BinaryIO, NoReturn
+
+# The last message to an execution that was cancelled or has timed out. A signal accompanies it.
+_INTERRUPT = b'{"method":"interrupt","params":{}}\n'
 
 
 class RequestFailed(Exception):
@@ -41,6 +46,11 @@ class Channel:
     write and send on the same thread; its lines are queued in _deferred. Of the threads that wait
     for replies, one reads and wakes the others after each line. _state guards their shared state.
     """
+
+    # Set once the execution is unwinding. It is called in place of each request, with its method,
+    # and in place of each wait, with "".
+    refuse: Callable[[str], NoReturn] | None = None
+    _interrupted = False  # _INTERRUPT has been read
 
     def __init__(self, read_fd: int, write_fd: int) -> None:
         self._initialize(os.fdopen(read_fd, "rb", 65536), write_fd)
@@ -97,6 +107,8 @@ class Channel:
 
     def request(self, method: str, params: dict[str, object]) -> int:
         """Sends a request and returns its id without waiting."""
+        if self.refuse is not None:
+            self.refuse(method)
         with self._write:
             self._last_request_id += 1
             request_id = self._last_request_id
@@ -145,7 +157,7 @@ class Channel:
     def _read_in_background(self) -> None:
         try:
             self.read_until(self._all_notified)
-        except RuntimeError:  # EOF: wait() raises the error for each request
+        except (RuntimeError, Interrupted):  # wait() raises the error for each request
             with self._state:
                 self._has_reader_thread = False
                 pending, self._callbacks = self._callbacks, {}
@@ -163,6 +175,8 @@ class Channel:
         done() is called between messages.
         """
         while True:
+            if self._interrupted or self.refuse is not None:
+                self._refuse_wait()
             waiter = None
             with self._state:
                 if done():
@@ -174,11 +188,24 @@ class Channel:
                 self._reading = True
             if waiter is not None:
                 waiter.acquire()
-            elif not self._read():
+            elif not self._read() and not self._interrupted and self.refuse is None:
                 raise Disconnected
+
+    def _refuse_wait(self) -> NoReturn:
+        """Raises once the signal has been handled, which must not interrupt the clean-up."""
+        import _signal  # type: ignore[import-not-found]
+
+        deadline = time.monotonic() + 1
+        while self.refuse is None:
+            if time.monotonic() > deadline and _signal.getsignal(_signal.SIGTERM):
+                raise Interrupted  # the caller may be the user's handler, which delays ours
+            time.sleep(0.005)
+        self.refuse("")
 
     def read_pending(self) -> None:
         """Reads one message if one is available, without blocking."""
+        if self._interrupted or self.refuse is not None:
+            self._refuse_wait()
         with self._state:
             if self._reading or not _ready(self._in.fileno()):
                 return
@@ -188,7 +215,7 @@ class Channel:
     def command(self) -> dict[str, Any] | None:
         """Returns the next message, or None at EOF."""
         line = self._in.readline()
-        return _json.loads(line) if line else None
+        return _json.loads(line) if line and line != _INTERRUPT else None
 
     def _read(self) -> bool:
         """Reads and dispatches one message. Returns False at EOF."""
@@ -200,6 +227,8 @@ class Channel:
             with self._state:
                 self._reading = False
                 waiters, self._waiters = self._waiters, []
+                if line == _INTERRUPT or self.refuse is not None:  # the line may be incomplete
+                    self._interrupted, line = True, b""
                 if line:
                     reply = _json.loads(line)
                     if "id" in reply:
@@ -221,7 +250,7 @@ class Channel:
         while True:
             try:
                 self.wait(0)  # no request has this id
-            except RuntimeError:
+            except (RuntimeError, Interrupted):
                 return
 
     def _send(self, message: dict[str, object]) -> None:
@@ -238,6 +267,9 @@ class Channel:
             self._write_all(line)
             while self._deferred:
                 self._write_all(self._deferred.pop(0))
+        except Interrupted:
+            self._write_all(b"\n")  # the line may be incomplete
+            raise
         finally:
             self._writing = False
 

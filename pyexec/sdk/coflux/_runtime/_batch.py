@@ -75,6 +75,7 @@ def _records_progress(context: Context) -> bool:
 
 class _BatchRunner:
     _progress: Progress  # set by resume()
+    _expired = False
 
     def __init__(
         self, context: Context, target: _target.Target[..., Any], first: int, timeout: float | None
@@ -155,7 +156,7 @@ class _BatchRunner:
         except NeedsOwnStep:
             failure = {"status": "alone"}
         except BaseException as exc:
-            if os.getpid() != self._context.channel.pid:
+            if os.getpid() != self._context.channel.pid or self._context.channel.refuse:
                 raise
             if (
                 not isinstance(exc, SystemExit)
@@ -170,9 +171,12 @@ class _BatchRunner:
             _shutdown.exit_process()
         if failure is not None:
             self._context.abandon()
+        if self._context.channel.refuse is not None:  # user code has handled SIGTERM
+            self._context.channel.refuse("")
         with self._lock:
             if self._timeout and self._remaining() <= 0:  # a test's clock may have jumped
                 self._expire()
+                self._context.exit()
             if failure is not None:
                 self._failures[len(self._results)] = failure
             self._results.append(value)
@@ -263,13 +267,14 @@ class _BatchRunner:
         )
 
     def _enforce_timeout(self) -> None:
-        """Exits the process when a call times out, after sending the results so far."""
+        """Waits until a call times out or the batch has finished."""
         assert self._timeout is not None
         while True:
             with self._lock:
                 remaining = self._timeout if self._call_started_at is None else self._remaining()
                 if remaining <= 0:
                     self._expire()
+                    return
             if self._finished.acquire(timeout=remaining):
                 return
 
@@ -283,10 +288,13 @@ class _BatchRunner:
         return {"status": "timeout", "error": {"message": reason}}
 
     def _expire(self) -> None:
+        """Sends the results so far. The node then interrupts the current call."""
+        if self._expired:
+            return
+        self._expired = True
         self._failures[len(self._results)] = self._timeout_failure()
         self._results.append(None)
-        self._context.end("execution_result", {"result": self._wire()}, _shutdown.MIN_LINGER)
-        self._context.exit()
+        self._context.end("item_timeout", {"result": self._wire()}, 0)
 
 
 def _isolate(value: Any) -> tuple[Any, int]:

@@ -11,7 +11,15 @@ from coflux._channel import Channel
 from coflux._code import _snapshot
 from coflux._durable import _replay
 from coflux._parameters import unwrapped
-from coflux._runtime import _loader, _missing_paths, _output, _preload, _shutdown, _version_guard
+from coflux._runtime import (
+    _interrupt,
+    _loader,
+    _missing_paths,
+    _output,
+    _preload,
+    _shutdown,
+    _version_guard,
+)
 from coflux._runtime._execution import Context
 from coflux._runtime._job import Job
 from coflux._serialization._codec import deserialize
@@ -46,12 +54,16 @@ def main() -> int:
     """The entry point of an executor that was not forked."""
     _missing_paths.install()
     _version_guard.install()
+    _interrupt.install()
     return serve(Channel.from_environment())
 
 
 def serve(channel: Channel) -> int:
     """Runs executions and exits the process. Returns an exit status if none was received."""
-    code = run(channel)
+    try:
+        code = run(channel)
+    except _errors.Interrupted:  # while the outcome was being sent
+        os._exit(1)
     if code is not None:
         return code
     _shutdown.exit_process(_context.entered())
@@ -80,6 +92,7 @@ def execute(channel: Channel, job: Job) -> bool:
     context = Context(channel, job.execution_id, job.values_dir or _TMPDIR or "/tmp")
     configure(context, job)
     _output.install(context)
+    _interrupt.current = context, job
     if job.program is not None:
         from coflux._runtime import _sent
 
@@ -205,6 +218,8 @@ def run_job(
         if os.getpid() != channel.pid:
             # A child forked by user code has returned from the function. It is not the execution.
             _shutdown.exit_process()
+        if channel.refuse is not None:
+            channel.refuse("")
         if not context.open_stream_count:  # otherwise its stream has only just started
             context.explain(None)
         result = value if job.items else context.serialize(value, f"{target.name}() returned")
@@ -212,6 +227,10 @@ def run_job(
     except BaseException as exc:
         if os.getpid() != channel.pid:
             raise
+        if channel.refuse is not None:
+            from coflux._runtime import _unwind
+
+            _unwind.finish(context, exc)
         from coflux._runtime import _traceback
 
         _shutdown.flush()

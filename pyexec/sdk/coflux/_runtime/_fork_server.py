@@ -43,9 +43,10 @@ _RECORD_SIZE = 5  # an index in a batch, and a pid
 
 
 def main(snapshot: str = "", names: list[str] | None = None) -> int:
-    from coflux._runtime import _execute, _preload
+    from coflux._runtime import _execute, _interrupt, _preload
 
     _preload.load()
+    _interrupt.install()
     try:
         server = _Server(snapshot, names or [])
     except _fork_safety.NotForkable as exc:

@@ -30,7 +30,7 @@ def _import_modules() -> None:
     from coflux import _failures, _streams, _wire  # noqa: F401
     from coflux._durable import _iterations  # noqa: F401
     from coflux._parallel import _map  # noqa: F401
-    from coflux._runtime import _batch, _error_hints, _reuse, _traceback  # noqa: F401
+    from coflux._runtime import _batch, _error_hints, _reuse, _traceback, _unwind  # noqa: F401
     from coflux._serialization import _canonical, _fragments, _package_versions  # noqa: F401
     from coflux._signatures import _conversion  # noqa: F401
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 import os
 
 from coflux import _channel, _context, _json, task, workflow
-from coflux._runtime import _execute, _output
+from coflux._runtime import _execute, _interrupt, _output
 
 # Bytecode specialization has settled after this many runs.
 RUNS = 12
@@ -75,6 +75,7 @@ def _run(messages: bytes) -> bytes:
         return os.read(output_pipe[0], 65536)
     finally:
         _context.leave()
+        _interrupt.current = None
         _output.install(None)
         channel.close()
         for fd in output_pipe:

@@ -54,6 +54,7 @@ class ThreadChannel(Channel):
         self.waiting: set[int] = set()  # the threads that are blocked until the next message
         self.unwinding: set[int] = set()  # the threads in which unwind() has been called
         self.killed = False
+        self.error = Killed  # the exception that unwinds the threads
         self.closed = False  # the node will send no more messages
 
     def deliver(self, message: dict[str, Any]) -> None:
@@ -92,7 +93,7 @@ class ThreadChannel(Channel):
         if _unwinds.get() > _MAX_UNWINDS and (frame := user_frame(sys._getframe())):
             self._park(frame)
         if not _context.in_event_loop() or asyncio.current_task() is None:
-            raise Killed
+            raise self.error()
         # Killed would leave the event loop with pending tasks. The garbage collector could then run
         # their finally blocks outside of the execution.
         for task in asyncio.all_tasks() if is_first else ():

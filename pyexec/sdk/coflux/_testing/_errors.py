@@ -2,6 +2,10 @@
 
 from __future__ import annotations
 
+import threading
+
+from coflux._errors import Interrupted
+
 
 class StuckError(AssertionError):
     """A run cannot finish, or has exceeded a limit. The message describes what it is waiting for."""
@@ -20,3 +24,16 @@ class Killed(SystemExit):
 
     def __init__(self) -> None:
         super().__init__("the execution has ended")
+
+
+class Cancelled(Killed, Interrupted):
+    """Replaces Killed where a node would raise Interrupted."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        vars(threading.current_thread())["_coflux_cleaning_up"] = True
+
+
+def is_cleaning_up(thread: threading.Thread) -> bool:
+    """Reports whether Cancelled has reached a thread, which a blocking call can delay."""
+    return "_coflux_cleaning_up" in vars(thread)

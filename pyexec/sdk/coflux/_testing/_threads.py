@@ -172,7 +172,7 @@ class Threads:
             if _is_interruptible(frame):
                 self._interrupted.add(ident)
                 ctypes.pythonapi.PyThreadState_SetAsyncExc(
-                    ctypes.c_ulong(ident), ctypes.py_object(Killed)
+                    ctypes.c_ulong(ident), ctypes.py_object(self._channel.error)
                 )
         return bool(alive)
 

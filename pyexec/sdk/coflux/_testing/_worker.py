@@ -12,14 +12,14 @@ from contextlib import ExitStack
 from typing import Any, NoReturn, Protocol
 
 from coflux import _context, _local
-from coflux._runtime import _execute
+from coflux._runtime import _execute, _unwind
 from coflux._runtime._job import Job
 from coflux._runtime._execution import Context
 from coflux._target import Target
 from coflux._testing import _moved_clock, _process_state
 from coflux._testing._channel import ThreadChannel
 from coflux._testing._clock import Clock, real_time
-from coflux._testing._errors import Killed
+from coflux._testing._errors import Cancelled, Killed, is_cleaning_up
 from coflux._testing._questions import Question
 from coflux._testing._replay_check import Attempt
 from coflux._testing._threads import Threads
@@ -124,6 +124,11 @@ class Worker(Context):
     # Messages from the node.
 
     def deliver(self, message: dict[str, Any]) -> None:
+        if message.get("method") == "interrupt":
+            if not self.channel.killed:
+                self.channel.error = Cancelled
+            self.release(kill=True)
+            return
         if message.get("method") in ("kill", "eof"):
             self.release(kill=message["method"] == "kill" or not self.finished)
             return
@@ -169,8 +174,10 @@ class Worker(Context):
         self._mark_stopped()
 
     def _is_unwinding(self) -> bool:
-        """Reports whether the main thread is running, as opposed to blocked in a system call."""
-        return self._thread.is_alive() and not self.threads.is_main_asleep()
+        """Reports whether the main thread is running or cleaning up, and not just blocked."""
+        return self._thread.is_alive() and (
+            is_cleaning_up(self._thread) or not self.threads.is_main_asleep()
+        )
 
     def _mark_stopped(self) -> None:
         with self._lock:
@@ -231,6 +238,8 @@ class Worker(Context):
         )
 
     def serve(self, target: Target[..., Any]) -> None:
+        if self.channel.error is Cancelled:
+            _logger.warning("%s", _unwind.describe_refusal(self))
         self.channel.raise_if_killed()
         try:
             self._host.serve(target)
@@ -238,7 +247,8 @@ class Worker(Context):
             self.abort(exc)
 
     def log(self, level: int, template: str | None, values: dict[str, object]) -> None:
-        self.channel.raise_if_killed()
+        if self.channel.error is not Cancelled:
+            self.channel.raise_if_killed()
         template = template or ""
         others = [f"{key}={value}" for key, value in values.items() if f"{{{key}}}" not in template]
         text = " ".join([_local.fill_template(template, values), *others]).strip()

@@ -9,6 +9,7 @@ import re
 import signal
 import textwrap
 from collections.abc import Callable, Iterator
+from pathlib import Path
 from typing import Any
 
 import nbformat
@@ -255,6 +256,30 @@ def test_interrupt_cancels_calls(kernel: Kernel, mesh: Mesh, gate: Gate, wait: s
     # These wait for the outstanding calls, which the gate would hold forever.
     kernel.run("pool.shutdown(); connection.close(); connection = coflux.connect()")
     kernel.run("gc.enable()")
+
+
+def test_interrupt_unwinds_calls(kernel: Kernel, gate: Gate, tmp_path: Path) -> None:
+    def interrupt() -> None:
+        wait_for(gate.nodes)
+        os.kill(kernel.pid, signal.SIGINT)
+
+    kernel.run(
+        """
+        @coflux.task
+        def stubborn(path):
+            try:
+                while True:
+                    try:
+                        gate.wait()
+                    except:
+                        pass
+            finally:
+                open(path, "w").close()
+        """
+    )
+    marker = tmp_path / "cleaned"
+    kernel.run_while(interrupt, f"stubborn({str(marker)!r})", fails=True)
+    wait_for(marker.exists)
 
 
 def test_hint_html_and_a_run_that_outlives_the_kernel(mesh: Mesh, project: Project) -> None:

@@ -1,0 +1,99 @@
+package pyexec
+
+import "encoding/json"
+
+// TimeoutHost is implemented by a Host that may suspend an execution on its own.
+type TimeoutHost interface {
+	// TimedOut is called when the grace period of a timeout begins, possibly during another call.
+	// The host must not suspend the execution from then on. It reports whether it has already
+	// begun to, in which case the function is not unwound.
+	TimedOut() (suspending bool)
+}
+
+// Interrupt is like Kill, but for a call that will not continue elsewhere: the function is unwound
+// during the grace period, and the host still receives its output.
+func (p *Pool) Interrupt(executionID string) {
+	p.mu.Lock()
+	x := p.executions[executionID]
+	e := p.running[x]
+	p.mu.Unlock()
+	if e == nil {
+		p.Kill(executionID)
+		return
+	}
+	x.cancel()
+}
+
+// cancel ends an execution that has a process, without a result.
+func (x *execution) cancel() {
+	if !x.canUnwind() {
+		x.kill(false)
+		return
+	}
+	x.exec.stop(x, func() {
+		first := !x.interrupted.Swap(true)
+		x.killed.Store(true)
+		if first {
+			x.exec.interrupt()
+		}
+	})
+}
+
+// expire ends the execution when it times out. The host gets the result once the process has
+// exited, after all its output.
+func (x *execution) expire() {
+	x.timedOut.Store(true)
+	x.exec.stop(x, func() {
+		host, ok := x.host.(TimeoutHost)
+		if !x.canUnwind() || ok && host.TimedOut() {
+			x.exec.terminate()
+		} else if !x.interrupted.Swap(true) {
+			x.exec.interrupt()
+		}
+	})
+}
+
+func (x *execution) canUnwind() bool {
+	return x.interrupted.Load() ||
+		x.pool.cfg.KillGrace > 0 && !x.exec.server.py.thirdParty && !x.killed.Load() && x.suspension.Load() == nil
+}
+
+// interrupt starts the grace period. The message ends the waits of all threads. No reply follows
+// it, so the function cannot mistake the cancellation of its calls for their failure.
+func (e *executor) interrupt() {
+	e.replies.send([]byte(`{"method":"interrupt","params":{}}` + "\n"))
+	e.replies.finish()
+	e.proc.Interrupt()
+}
+
+// accepts reports whether a message from the process is still handled.
+func (x *execution) accepts(m message) bool {
+	if !x.interrupted.Load() {
+		return !x.killed.Load() && (!x.finished() || x.streams.anyOpen())
+	}
+	switch m.Method {
+	case "log", "define_metric", "metric":
+		return true
+	case "checkpoint_update": // the retry of a timeout must not replay what the clean-up observed
+		var update struct{ Observations []json.RawMessage }
+		return parse(m.Params, &update) == nil && len(update.Observations) == 0
+	}
+	return false
+}
+
+// onItemTimeout handles the timeout of one call in a batch. The message has the batch's result,
+// which is held back until the process has exited, so that a retry of the call waits.
+func onItemTimeout(x *execution, _ int64, params json.RawMessage) error {
+	defer x.expire()
+	var p struct {
+		Result      *Value `json:"result"`
+		FailedItems int    `json:"failed_items"`
+	}
+	if err := parse(params, &p); err != nil {
+		return err
+	}
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.batchResult = &Result{Value: p.Result, FailedItems: p.FailedItems}
+	return nil
+}

@@ -1,0 +1,37 @@
+"""Receives the signals for a cancellation or a timeout. See supervisor/interrupt.go."""
+
+from __future__ import annotations
+
+import _signal  # type: ignore[import-not-found]  # signal imports enum, which is slow
+
+TYPE_CHECKING = False
+
+if TYPE_CHECKING:
+    from types import FrameType
+
+    from coflux._context import Context
+    from coflux._runtime._job import Job
+
+UNWIND = 55  # replaces SIGTERM
+ENDED = 56  # follows a SIGTERM that user code handles
+
+current: tuple[Context, Job] | None = None  # the latest execution of this process
+
+
+def install() -> None:
+    """Installs the handlers. Executors inherit them from their fork server."""
+    _signal.signal(UNWIND, _handle)
+    _signal.signal(ENDED, _handle)
+
+
+def _handle(number: int, frame: FrameType | None) -> None:
+    if current is None:
+        _signal.raise_signal(_signal.SIGKILL)
+        return
+    from coflux._runtime import _unwind
+
+    context, job = current
+    if number == ENDED:
+        _unwind.refuse_requests(context)
+    else:
+        _unwind.begin(context, job.grace_ms / 1000, frame, number)

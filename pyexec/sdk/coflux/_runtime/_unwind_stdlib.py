@@ -1,0 +1,67 @@
+"""Adjusts the parts of the standard library that would obstruct or spoil a clean-up.
+
+These changes are made only in a process that is about to exit. If Python renames one of the private
+names, that change has no effect, and a test in pyexec/interrupt_test.go fails.
+"""
+
+from __future__ import annotations
+
+import sys
+
+from coflux._errors import Interrupted
+
+TYPE_CHECKING = False
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+    from types import FrameType
+    from typing import Any
+
+
+def _do_nothing(*args: object, **kwargs: object) -> None:
+    pass
+
+
+def spare_subprocess(frames: list[FrameType], seconds: float) -> None:
+    """Makes subprocess.run or call wait up to seconds for its child, and then leave it running.
+
+    They would kill it after a quarter of a second, although it is still in its grace period.
+    """
+    for frame in frames:
+        module = frame.f_globals
+        if module.get("__name__") == "subprocess" and frame.f_code.co_name in ("run", "call"):
+            for value in frame.f_locals.values():
+                if hasattr(value, "_sigint_wait_secs"):
+                    value._sigint_wait_secs = seconds
+                    value.kill = value.wait = _do_nothing
+
+
+def stop_pools() -> None:
+    """Keeps the end of a pool's with block from waiting for work that has not started."""
+    if (pool := sys.modules.get("multiprocessing.pool")) and hasattr(pool, "Pool"):
+        # It waits for a lock that an idle worker held when SIGTERM killed it.
+        pool.Pool._help_stuff_finish = _do_nothing
+    queues = getattr(sys.modules.get("concurrent.futures.thread"), "_threads_queues", {})
+    for queue in {*queues.copy().values()}:
+        items = []
+        try:
+            while True:
+                items.append(queue.get_nowait())
+        except sys.modules["queue"].Empty:
+            pass
+        for item in items:
+            if hasattr(item, "future"):
+                item.future.cancel()
+            queue.put(item)
+
+
+def silence_hooks() -> None:
+    """Omits the traceback when Interrupted ends a thread or a finalizer."""
+
+    def silence(hook: Callable[[Any], object]) -> Callable[[Any], object]:
+        return lambda failure: failure.exc_type is Interrupted or hook(failure)
+
+    sys.unraisablehook = silence(sys.unraisablehook)
+    threading: Any = sys.modules.get("threading")
+    if hasattr(threading, "excepthook"):
+        threading.excepthook = silence(threading.excepthook)

@@ -1,0 +1,100 @@
+package supervisor
+
+import (
+	"os"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// The real-time signals that sdk/coflux/_runtime/_interrupt.py handles.
+const (
+	sigUnwind syscall.Signal = 55 // replaces SIGTERM, and raises an exception in the function
+	sigEnded  syscall.Signal = 56 // follows a SIGTERM that user code handles
+)
+
+// interrupt is like terminate, but an executor that SIGTERM would kill gets sigUnwind instead.
+func (s *server) interrupt(id uint64) {
+	pid := s.pidOf(id)
+	if pid == 0 {
+		return
+	}
+	signals := readSignals(pid)
+	if !signals.caught.has(sigUnwind) || !signals.caught.has(sigEnded) || s.childList < 0 {
+		s.terminate(id)
+		return
+	}
+	if signals.handlesSIGTERM() {
+		s.terminate(id)
+		unix.Tgkill(pid, pid, sigEnded)
+		return
+	}
+	// The list is taken first, so that it has none of the processes that the clean-up starts.
+	others := s.subprocesses(id, pid)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.procs[pid] != id || s.grace.active(id) || s.fencing.Load() || s.leases[id] == leaseExpired {
+		return
+	}
+	s.grace.timers[id] = time.AfterFunc(s.Grace, func() { s.kill(id) })
+	s.grace.signaled[id] = map[int]bool{}
+	unix.Tgkill(pid, pid, sigUnwind) // before the function can see a subprocess fail
+	for _, other := range others {
+		s.grace.signaled[id][other] = true
+		unix.Kill(other, unix.SIGTERM)
+	}
+}
+
+// pidOf returns the pid of a process, or 0 if it has been reaped.
+func (s *server) pidOf(id uint64) int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for pid, owner := range s.procs {
+		if owner == id {
+			return pid
+		}
+	}
+	return 0
+}
+
+// subprocesses lists, parents first, the processes that terminate would signal besides the
+// executor: its children, its orphans, and the rest of its process group.
+func (s *server) subprocesses(id uint64, leader int) (pids []int) {
+	queue := append(s.signalStrays(id, 0), childrenIn(procDir(leader))...)
+	roots := len(queue)
+	for i := 0; i < min(len(queue), maxTreeSize); i++ {
+		if group, err := unix.Getpgid(queue[i]); err == nil && (i < roots || group == leader) {
+			pids = append(pids, queue[i])
+		}
+		queue = append(queue, childrenIn(procDir(queue[i]))...)
+	}
+	return pids
+}
+
+type signalSet uint64
+
+func (s signalSet) has(signal syscall.Signal) bool { return s>>(signal-1)&1 != 0 }
+
+// signalState describes how a process treats signals.
+type signalState struct{ blocked, ignored, caught signalSet }
+
+// readSignals returns the signal state of a process, which is empty if it cannot be read.
+func readSignals(pid int) signalState {
+	status, _ := os.ReadFile(procDir(pid) + "status")
+	field := func(name string) signalSet {
+		_, rest, _ := strings.Cut(string(status), "\n"+name+":\t")
+		digits, _, _ := strings.Cut(rest, "\n")
+		set, _ := strconv.ParseUint(digits, 16, 64)
+		return signalSet(set)
+	}
+	return signalState{blocked: field("SigBlk"), ignored: field("SigIgn"), caught: field("SigCgt")}
+}
+
+// handlesSIGTERM reports whether the process catches, ignores or blocks SIGTERM. Blocking all
+// signals does not count, because a process does that briefly to start a thread or a subprocess.
+func (s signalState) handlesSIGTERM() bool {
+	return (s.caught | s.ignored).has(unix.SIGTERM) || s.blocked.has(unix.SIGTERM) && !s.blocked.has(sigUnwind)
+}
