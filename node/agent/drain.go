@@ -227,7 +227,7 @@ func (a *Agent) moveLocked() (running, stuck []string, computing bool) {
 // the drain can run nowhere else, and neither can calls with same_node=True. The caller must hold
 // mu.
 func (e *execution) movableLocked() bool {
-	if !e.assign.StepDurable || !e.blockedLocked() || len(e.writes) > 0 || e.a.drainAckedAt > 0 && e.acceptedAt >= e.a.drainAckedAt {
+	if !e.assign.StepDurable || e.aborted || e.timedOut || !e.blockedLocked() || len(e.writes) > 0 || e.a.drainAckedAt > 0 && e.acceptedAt >= e.a.drainAckedAt {
 		return false
 	}
 	for _, q := range e.selects {

@@ -211,7 +211,7 @@ func (a *agents) attach(hello *wire.Hello, s wire.Conn, welcome *wire.Welcome) b
 		if mayKeepRunning(view, id, name) {
 			continue
 		}
-		s.Send(&wire.Frame{Abort: &wire.Abort{Execution: name}})
+		s.Send(abortFrame(view, name))
 	}
 	a.conns[id] = k
 	a.replaceReadPositionsLocked(view, id, hello.Demand)

@@ -23,7 +23,7 @@ func (a *agents) sendEvents(events []scheduler.Event) {
 			a.handleFinishedLocked(view, e.Execution)
 		case scheduler.EventAbort:
 			if k := a.conns[e.Session]; k != nil {
-				k.conn.Send(&wire.Frame{Abort: &wire.Abort{Execution: e.Execution.String()}})
+				k.conn.Send(abortFrame(view, e.Execution.String()))
 			}
 		case scheduler.EventSessionLost:
 			if k := a.conns[e.Session]; k != nil {

@@ -214,6 +214,9 @@ type Secret struct {
 // Abort instructs the agent to kill a process.
 type Abort struct {
 	Execution string `codec:"e"`
+	// Unwind reports that the call will not continue elsewhere, so its function may clean up. Older
+	// agents ignore it.
+	Unwind bool `codec:"u,omitempty"`
 }
 
 // Outcome is the final result that an execution's waiters see, or the response to an input. Unknown

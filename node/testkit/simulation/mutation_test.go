@@ -47,7 +47,7 @@ var mutations = []mutation.Bug{
 	{"assignments of running executions are not deduplicated", "SimKnown", "node/agent/execution.go", "a.executions[w.Execution] != nil || ", ""},
 	{"work is placed on disconnected agents", "SimPlaces", "node/leader/agents.go", "	return soft\n}", "\tfor s := range a.l.Store.View().Sessions() {\n\t\tif _, ok := soft.Sessions[s.ID]; !ok {\n\t\t\tsoft.Sessions[s.ID] = scheduler.SoftSession{Serves: servedClasses(s)}\n\t\t}\n\t}\n\treturn soft\n}"},
 	{"lost assignments are not resent", "SimFrozenLeaderHolds|SimNemesis", "node/leader/agents.go", "if !known[name] {", "if false {"},
-	{"stale executions on an agent are not aborted", "SimCancel", "node/leader/agents.go", "		s.Send(&wire.Frame{Abort: &wire.Abort{Execution: name}})\n", ""},
+	{"stale executions on an agent are not aborted", "SimCancel", "node/leader/agents.go", "		s.Send(abortFrame(view, name))\n", ""},
 	{"processes that may be alive are not counted", "SimAttempts", "node/leader/agents.go", "return k == nil || k.held[execution] != nil", "return k == nil && false"},
 	{"blocked callers keep their slots", "SimFifty", "node/leader/agents.go", "			e.blocked = true\n			k.running--", "			e.blocked = false"},
 	{"completed waits wake later waits", "SimCompletedWaitsHoldNoSlot", "node/leader/agents.go", "\ta.removeWaitLocked(w, e)\n\tif e.blocked && len(e.waits) == 0 {", "	if e.blocked {"},

@@ -123,6 +123,8 @@ func (r *simRunner) Kill(execution string) {
 	}
 }
 
+func (r *simRunner) Interrupt(execution string) { r.Kill(execution) }
+
 // KillAll fences the node. It blocks while the node is frozen.
 func (r *simRunner) KillAll() {
 	if r.node.c.simNet.waitThawed(r.node.exited, r.node.name) {
