@@ -37,13 +37,19 @@ func TestNewRowsWithPostgresDrivers(t *testing.T) {
 
 func TestNewRowsWithMariaDB(t *testing.T) {
 	t.Parallel()
-	install, mariadbd := realProgram(t, "mariadb-install-db"), realProgram(t, "mariadbd")
+	port := startMariaDB(t, realProgram(t, "mariadb-install-db"), realProgram(t, "mariadbd"))
+	runServerScript(t, "rows.py", "pymysql", port)
+}
+
+// startMariaDB starts a server, and returns its port.
+func startMariaDB(t *testing.T, install, mariadbd string) string {
+	t.Helper()
 	s := newRealServer(t)
 	data := "--datadir=" + filepath.Join(s.dir, "data")
 	s.run(install, "--no-defaults", data, "--auth-root-authentication-method=normal", "--skip-name-resolve")
 	s.start(syscall.SIGKILL, mariadbd, "--no-defaults", data, "--bind-address=127.0.0.1", "--port="+strconv.Itoa(s.port),
 		"--socket="+filepath.Join(s.dir, "socket"), "--skip-name-resolve", "--innodb-flush-log-at-trx-commit=0")
-	runServerScript(t, "rows.py", "pymysql", strconv.Itoa(s.port))
+	return strconv.Itoa(s.port)
 }
 
 // The documentation example starts one run per order, while transactions commit out of order and
