@@ -28,6 +28,8 @@ import (
 type Runner interface {
 	Run(job pyexec.Job, host pyexec.Caller) error
 	Kill(executionID string)
+	// Interrupt is like Kill, but lets the function clean up.
+	Interrupt(executionID string)
 	KillAll()
 	// KillExpired kills executions whose leases have expired, and reports them as lost.
 	KillExpired(executionIDs []string)
@@ -425,7 +427,7 @@ func (a *Agent) handleFrame(f *wire.Frame) {
 	case f.Assign != nil:
 		a.handleAssign(f.Assign)
 	case f.Abort != nil:
-		a.abort(f.Abort.Execution)
+		a.handleAbort(f.Abort.Execution, f.Abort.Unwind)
 	case f.Check != nil:
 		a.handleCheck(f)
 	case f.Poll != nil:

@@ -236,6 +236,8 @@ func (r checkRunner) Run(job pyexec.Job, host pyexec.Caller) error {
 
 func (r checkRunner) Kill(string) { r.Runner.Kill(r.id) }
 
+func (r checkRunner) Interrupt(string) { r.Runner.Interrupt(r.id) }
+
 // checkConn is the connection of a private agent, which only sends.
 type checkConn struct{ *wire.FrameQueue }
 

@@ -64,6 +64,7 @@ type execution struct {
 	// suspending reports that a suspension has been requested.
 	suspending  bool
 	migrating   bool            // a suspension has been requested because the node is stopping
+	timedOut    bool            // its function is unwinding after a timeout
 	sameNode    map[string]bool // calls that only this node may run, by execution ID
 	calls       int             // task calls that are awaiting the leader's response
 	reported    bool            // a result was submitted to the leader
@@ -231,12 +232,16 @@ func (e *execution) fail(message string) {
 }
 
 // abort kills an execution whose result the leader has decided.
-func (a *Agent) abort(id string) {
+func (a *Agent) abort(id string) { a.handleAbort(id, false) }
+
+// handleAbort is like abort. If unwind is set, the function may clean up first.
+func (a *Agent) handleAbort(id string, unwind bool) {
 	a.mu.Lock()
 	e := a.executions[id]
 	running := e != nil && !e.ended
 	var replies []func(*pyexec.Outcome, error)
 	if e != nil {
+		unwind = unwind && !e.suspending
 		replies = e.abandonWaitsLocked()
 		e.aborted = true
 		e.cancel() // values in transfer are no longer needed
@@ -246,7 +251,9 @@ func (a *Agent) abort(id string) {
 	for _, reply := range replies {
 		reply(nil, nil)
 	}
-	if running {
+	if running && unwind {
+		a.Runner.Interrupt(id)
+	} else if running {
 		a.Runner.Kill(id)
 	}
 }

@@ -41,7 +41,7 @@ func (e *execution) Select(req pyexec.SelectRequest, reply func(*pyexec.Outcome,
 		q := &pendingSelect{e: e, request: req, handles: handles, reply: reply, polling: true, found: map[int]*wire.Outcome{}}
 		e.a.mu.Lock()
 		defer e.a.mu.Unlock()
-		if e.ended || q.resolveLocked() {
+		if e.ended || e.timedOut || q.resolveLocked() {
 			return
 		}
 		q.polling = q.needsPoll()

@@ -38,6 +38,8 @@ func (r *slowRunner) Run(job pyexec.Job, caller pyexec.Caller) error {
 	return nil
 }
 
+func (r *slowRunner) Interrupt(id string) { r.Kill(id) }
+
 func (r *slowRunner) Kill(id string) {
 	r.mu.Lock()
 	caller := r.callers[id]

@@ -35,6 +35,7 @@ class Job:
     reuse = False
     linger_ms = 0
     timeout_ms = 0
+    grace_ms = 0
 
     scheduled_at: int | None = None
     zone: str | None = None
