@@ -5,6 +5,8 @@ import "github.com/coflux-mesh/coflux/consensus/state"
 // Cancel is an external request to cancel an execution and all its descendants.
 type Cancel struct {
 	Workspace, Execution string
+	// Force ends workflows without a clean-up, or during it.
+	Force bool `codec:",omitempty"`
 }
 
 func (r *Cancel) decide(d *decision) (Response, error) {
@@ -19,7 +21,8 @@ func (r *Cancel) decide(d *decision) (Response, error) {
 	if !ok || e == nil || e.Workspace != r.Workspace {
 		return Response{}, refuse(CodeNotFound, "execution %s does not exist in this workspace", r.Execution)
 	}
-	d.cancel(e, d.cancelReason())
+	d.cancelCall(e, d.cancelReason(), r.Force)
+	d.cancelContinuation(e, d.cancelReason(), r.Force)
 	return Response{ExecutionID: r.Execution}, nil
 }
 
@@ -66,22 +69,31 @@ func (r *CancelHandles) decide(d *decision) (Response, error) {
 // treats them as cancelled, and the sweep records that row by row (RULES.md 3). Attempts linked by
 // retries count as one call: cancelling any of them ends the last attempt, along with everything
 // that any of them called. A run that the call spawned is also cancelled, but a call that has
-// superseded this one is not.
+// superseded this one is not. A workflow with the cleanup option is interrupted instead.
 func (d *decision) cancel(e *state.Execution, reason string) {
-	d.cancelCall(e, reason)
-	d.cancelContinuation(e, reason)
+	d.cancelCall(e, reason, false)
+	d.cancelContinuation(e, reason, false)
 }
 
 // cancelCall is like cancel, but ignores the other runs of a workflow that continues as new.
-func (d *decision) cancelCall(e *state.Execution, reason string) {
+func (d *decision) cancelCall(e *state.Execution, reason string, force bool) {
 	last := lastAttempt(&d.View, e)
+	if cleansUp(last) && !force {
+		d.startCleanup(last, state.ResultCancelled, reason)
+		return
+	}
 	if last.Result == nil {
 		d.finish(last, &state.Result{Type: state.ResultCancelled, Reason: reason})
 	}
 	d.cancelStreams(last, reason)
 	if root := d.spawned(last); root != nil {
-		d.cancelRun(root, reason)
+		d.cancelRun(root, reason, force)
 	}
+	d.cancelDescendants(d.firstCaller(e).ID(), last.Attempt, force)
+}
+
+// firstCaller returns the earliest attempt whose calls are cancelled together with e.
+func (d *decision) firstCaller(e *state.Execution) *state.Execution {
 	first := firstAttempt(&d.View, e)
 	// After a rerun, the execution reuses steps that earlier attempts called. A workflow call has
 	// no such steps.
@@ -93,34 +105,40 @@ func (d *decision) cancelCall(e *state.Execution, reason string) {
 			first = earlier
 		}
 	}
-	d.cancelDescendants(first.ID(), last.Attempt)
+	return first
 }
 
 // cancelRun cancels the run of a called workflow's root, using a separate sweep. It cancels
 // whichever attempt is unfinished in the root's workspace, and everything that any attempt called.
-func (d *decision) cancelRun(root *state.Execution, reason string) {
-	d.cancelOneRun(root, reason)
-	d.cancelContinuation(root, reason)
+func (d *decision) cancelRun(root *state.Execution, reason string, force bool) {
+	d.cancelOneRun(root, reason, force)
+	d.cancelContinuation(root, reason, force)
 }
 
-func (d *decision) cancelOneRun(root *state.Execution, reason string) {
+func (d *decision) cancelOneRun(root *state.Execution, reason string, force bool) {
 	last := root.Attempt
 	for e := range d.Attempts(root.ID().StepID()) {
+		if cleansUp(e) && e.Workspace == root.Workspace && !force {
+			d.startCleanup(e, state.ResultCancelled, reason)
+			return
+		}
 		if last = e.Attempt; e.Result == nil && e.Workspace == root.Workspace {
 			d.finish(e, &state.Result{Type: state.ResultCancelled, Reason: reason})
 		} else if e.Workspace == root.Workspace {
 			d.cancelStreams(e, reason)
 		}
 	}
-	d.cancelDescendants(root.ID(), last)
+	d.cancelDescendants(root.ID(), last, force)
 }
 
 // cancelDescendants marks for cancellation any descendants of an execution and of the later
 // attempts of its step, up to and including attempt number through.
-func (d *decision) cancelDescendants(first state.ExecutionID, through int) {
+func (d *decision) cancelDescendants(first state.ExecutionID, through int, force bool) {
 	sweep := &state.Sweep{ID: "cancel " + first.String(), Kind: state.SweepCancel, Subject: first.String(), NextStep: first.Step + 1}
-	if running := d.Sweep(sweep.ID); running != nil { // the running sweep is replaced, so its range must not shrink
+	sweep.Force = force && d.Schema() >= cleanupSchema // before that, no workflow has cleaned up
+	if running := d.Sweep(sweep.ID); running != nil {  // the running sweep is replaced, so its range must not shrink
 		through = max(through, running.LastAttempt)
+		sweep.Force = sweep.Force || running.Force
 	}
 	if through > first.Attempt {
 		sweep.LastAttempt = through
@@ -151,7 +169,8 @@ type cancelTargets map[cancelTarget][][2]int
 
 type cancelTarget struct {
 	state.StepID
-	workspace string
+	workspace     string
+	sparesCleanup bool
 }
 
 // with returns s with the targets of a sweep added.
@@ -161,14 +180,14 @@ func (s cancelTargets) with(v *state.View, sweep *state.Sweep) cancelTargets {
 	}
 	id, _ := state.ParseExecutionID(sweep.Subject)
 	if e := v.Execution(id); e != nil {
-		key := cancelTarget{id.StepID(), e.Workspace}
+		key := cancelTarget{id.StepID(), e.Workspace, sweep.SparesCleanup}
 		s[key] = append(s[key], [2]int{id.Attempt, max(id.Attempt, sweep.LastAttempt)})
 	}
 	return s
 }
 
-func (s cancelTargets) has(e *state.Execution) bool {
-	for _, r := range s[cancelTarget{e.ID().StepID(), e.Workspace}] {
+func (s cancelTargets) has(e *state.Execution, sparesCleanup bool) bool {
+	for _, r := range s[cancelTarget{e.ID().StepID(), e.Workspace, sparesCleanup}] {
 		if r[0] <= e.Attempt && e.Attempt <= r[1] {
 			return true
 		}
@@ -180,8 +199,11 @@ func (s cancelTargets) has(e *state.Execution) bool {
 // stops at the workspace boundary, because a cancellation does not reach into other workspaces.
 // seen caches the result for steps whose executions in that workspace were already checked.
 func covered(v *state.View, e *state.Execution, targets cancelTargets, seen map[state.StepID]bool) bool {
-	if targets.has(e) {
+	if targets.has(e, false) {
 		return true
+	}
+	if e.CleanupTimeout > 0 {
+		return false // it continues until the sweep of its caller interrupts it
 	}
 	id := e.ID().StepID()
 	if cached, ok := seen[id]; ok {
@@ -189,7 +211,7 @@ func covered(v *state.View, e *state.Execution, targets cancelTargets, seen map[
 	}
 	isCovered := false
 	if parent := parentOf(v, id); parent != nil && parent.Workspace == e.Workspace {
-		isCovered = covered(v, parent, targets, seen)
+		isCovered = covered(v, parent, targets, seen) || targets.has(parent, true) && !v.Step(id).Cleanup
 	}
 	seen[id] = isCovered
 	return isCovered

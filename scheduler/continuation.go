@@ -158,7 +158,7 @@ func (d *decision) busyRuns(first, ending *state.Run) []string {
 
 // cancelContinuation cancels all runs of a workflow that has continued as new, if e is the root of
 // any of them.
-func (d *decision) cancelContinuation(e *state.Execution, reason string) {
+func (d *decision) cancelContinuation(e *state.Execution, reason string, force bool) {
 	run := d.Run(e.Run)
 	if e.Step != 1 || run == nil || e.Workspace != run.Workspace {
 		return
@@ -169,7 +169,7 @@ func (d *decision) cancelContinuation(e *state.Execution, reason string) {
 	}
 	for _, id := range append([]string{first.Continuation.Next, first.ID}, first.Continuation.Busy...) {
 		if d.Run(id) != nil {
-			d.cancelOneRun(d.Execution(state.ExecutionID{Run: id, Step: 1, Attempt: 1}), reason)
+			d.cancelOneRun(d.Execution(state.ExecutionID{Run: id, Step: 1, Attempt: 1}), reason, force)
 		}
 	}
 }

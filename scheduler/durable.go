@@ -49,6 +49,7 @@ func (d *decision) resume(e *state.Execution, result *state.Result) (next *state
 	next = d.newAttempt(step, e.Workspace, d.LatestAttempt(step.ID()).Attempt+1, e.Tier)
 	next.Failures, next.Losses, next.RecurrenceStart = e.Failures, losses, e.RecurrenceStart
 	markReplay(e, next)
+	inheritCleanup(e, next)
 	next.DeferKey = "" // already started, so a newer call does not supersede it
 	result.Retry = next.Attempt
 	return next, 0

@@ -185,6 +185,7 @@ type EmitEvent struct {
 	EventCall
 	Value          state.Value
 	IdempotencyKey string // as in SendEvent
+	Cleanup        bool   `codec:",omitempty"` // as in CallOptions
 }
 
 func (r *EmitEvent) session() *string { return &r.Session }
@@ -198,6 +199,9 @@ func (r *EmitEvent) decide(d *decision) (Response, error) {
 		Key: r.Key, Digest: argumentsKey("", "", Params{All: true}, []state.Value{r.Value})[:16]}
 	if earlier := d.SentEvent(sent.Run, sent.Workspace, sent.Call); earlier != nil {
 		return Response{Event: earlier.Number, Stale: earlier.Digest != sent.Digest}, nil
+	}
+	if caller.Interruption != nil && !r.Cleanup {
+		return Response{}, refuse(CodeInterrupted, "execution %s has to clean up", r.Execution)
 	}
 	resp, err := d.sendEvent(state.Event{Workspace: caller.Workspace, Key: r.Key, Value: r.Value, Sender: r.Execution}, r.IdempotencyKey)
 	if err != nil {

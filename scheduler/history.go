@@ -163,7 +163,7 @@ func (r *replay) add(e *state.Execution) {
 		if s.Reuses != 0 {
 			r.replace(s.Reuses)
 		}
-		if at := (position{e.Attempt, s.Request}); s.Item == nil { // whether an item gets a step depends on timing
+		if at := (position{e.Attempt, s.Request}); s.Item == nil && !wasNotStarted(r.v, e, s) { // whether these get a step depends on timing
 			r.calls, r.effects = append(r.calls, positionedCall{s, at}), append(r.effects, at)
 		}
 	}

@@ -36,6 +36,9 @@ func timedOut(e *state.Execution) bool {
 
 // retry discards the history from the first unsuccessful step onward, so that the step runs again.
 func (r *replay) retry(p retryPolicy) {
+	if i := slices.IndexFunc(r.observed, func(o positionedObservation) bool { return o.Kind == state.ObservedInterrupt }); i >= 0 {
+		r.truncate(i, failures{}) // an interruption is never kept
+	}
 	r.pinEventTimeouts(p.keepEventTimeouts)
 	f := r.classifyFailures(p)
 	discardFrom := slices.IndexFunc(r.observed, func(o positionedObservation) bool {

@@ -19,7 +19,7 @@ func (r *MoveRun) decide(d *decision) (Response, error) {
 		return Response{}, refuse(CodeNotFound, "run %s does not exist in this workspace", r.Run)
 	case e.Result != nil:
 		return Response{}, &Error{Code: CodeBadRequest, Message: "run " + r.Run + " has finished", Hint: "'coflux runs rerun' resumes it with the current code"}
-	case d.isBeingCancelled(e):
+	case d.isBeingCancelled(e) || e.CleaningUp():
 		return Response{}, refuse(CodeCancelled, "run %s is being cancelled", r.Run)
 	case d.runsCurrentCode(e):
 		return Response{RunID: r.Run, ExecutionID: e.ID().String()}, nil

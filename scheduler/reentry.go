@@ -36,7 +36,11 @@ func (d *decision) reenter(c *stepCall) (*state.Execution, error) {
 		}
 	}
 	switch {
-	case !compensated(&d.View, inner):
+	case d.wasUndone(inner) && keepFailures:
+		d.warn(parent, step.Target+" has cleaned up after a cancellation or a timeout, and that outcome is kept. "+
+			"'coflux runs rerun --keep-failures=false' restarts it from scratch.")
+		return firstAttempt(&d.View, call), nil
+	case !d.wasUndone(inner) && !compensated(&d.View, inner):
 	case keepFailures:
 		d.warn(parent, step.Target+" made calls after the failure that ended it, and that failure is kept, so it will fail again. "+
 			"'coflux runs rerun --keep-failures=false' restarts it from scratch.")

@@ -174,6 +174,9 @@ func (r *RepairStep) check(d *decision, chain []*state.Execution) error {
 		count = max(count, a.Index+1)
 	}
 	for i, e := range chain {
+		if err := d.checkCleanup(e, i == 0 && r.Result != nil); err != nil {
+			return err
+		}
 		if state.IsSent(e.Code) && (i > 0 || r.Result == nil) {
 			if err := d.checkSentPackages(e.Workspace, d.withCurrentPackages(e.Workspace, e.Code)); err != nil {
 				return err
@@ -289,6 +292,7 @@ func (d *decision) newManualAttempt(s *state.Step, latest *state.Execution) *sta
 	d.useCurrentCode(e)
 	if latest.Result == nil {
 		e.Failures = latest.Failures
+		inheritCleanup(latest, e)
 	} else {
 		e.Failures = failuresAfter(latest)
 	}
@@ -306,7 +310,7 @@ func (d *decision) supersede(old, next *state.Execution) {
 	d.end(old, &state.Result{Type: state.ResultAbandoned, Reason: "the step was repaired", Retry: next.Attempt}, nil, 0)
 	d.passLimits(old, next, true)
 	if next.Repair != nil && next.Repair.ResultProvided {
-		d.cancelDescendants(d.resumedFrom(old).ID(), old.Attempt)
+		d.cancelDescendants(d.resumedFrom(old).ID(), old.Attempt, false)
 	}
 }
 

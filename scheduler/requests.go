@@ -126,6 +126,7 @@ var kinds = []struct {
 	{123, "close_connection", func() Request { return &CloseConnection{} }},    // connections.go
 	{132, "move_run", func() Request { return &MoveRun{} }},                    // move.go
 	{133, "keep_limits", func() Request { return &KeepLimits{} }},              // limits_kept.go
+	{134, "sync_cleanup", func() Request { return &SyncCleanup{} }},            // cleanup.go
 }
 
 // Name returns the name of a request, for logs.
@@ -178,6 +179,9 @@ type Response struct {
 	Asset *state.Reference `codec:"as,omitempty"`
 	// Lease is the lease of an execution, in milliseconds.
 	Lease int64 `codec:"l,omitempty"`
+	// Interruption is that of a workflow, or nil. Ready reports that its clean-up can begin.
+	Interruption *state.Interruption `codec:"ir,omitempty"`
+	Ready        bool                `codec:"iy,omitempty"`
 	// Version is the version of a deployment.
 	Version int `codec:"v,omitempty"`
 	// Stream is the stream that was opened, Length its number of items, and Ended whether it has

@@ -68,13 +68,20 @@ func (r *RerunStep) decide(d *decision) (Response, error) {
 			return Response{}, err
 		}
 	}
+	for previous := range earlierAttempts(&d.View, &state.Execution{Run: id.Run, Step: id.Number, Attempt: latest.Attempt + 1, Workspace: r.Workspace}) {
+		if err := d.checkCleanup(previous, r.KeepFailures != nil && !*r.KeepFailures); err != nil {
+			return Response{}, err
+		}
+		break
+	}
+	resumes := run.Durable && (id.Number == 1 || step.Type == state.TypeTask) // so nothing must be undone
 	var unfinished *state.Execution
 	for e := range d.Attempts(id) {
 		if e.Workspace == r.Workspace && e.Result == nil {
 			unfinished = e
 		}
 		if e.Workspace == r.Workspace && (e.Result == nil || d.spawned(e) != nil && Outcome(&d.View, e.ID()) == nil) {
-			d.cancelCall(e, "the step was rerun")
+			d.cancelCall(e, "the step was rerun", resumes)
 		} else if e.Workspace == r.Workspace {
 			d.cancelStreams(e, "the step was rerun")
 		}
@@ -106,6 +113,9 @@ func (r *RerunStep) decide(d *decision) (Response, error) {
 	for earlier := range earlierAttempts(&d.View, e) { // with its current result
 		e.Failures = failuresAfter(earlier)
 		break
+	}
+	if unfinished != nil {
+		inheritCleanup(unfinished, e)
 	}
 	d.queue(e, 0) // a rerun starts immediately
 	if unfinished != nil {

@@ -31,6 +31,10 @@ func (r *ReportResult) decide(d *decision) (Response, error) {
 		d.finish(e, &state.Result{Type: state.ResultCancelled, Reason: "an ancestor was cancelled"})
 		return Response{}, nil
 	}
+	if r.Continue != nil && e.Interruption != nil {
+		d.finish(e, &state.Result{Type: state.ResultValue})
+		return Response{}, nil
+	}
 	if r.Continue != nil {
 		return Response{}, d.continueAsNew(e, r.Continue.Arguments)
 	}
@@ -57,7 +61,7 @@ func (r *ReportResult) decide(d *decision) (Response, error) {
 	}
 	d.finish(e, &result)
 	if result.Type == state.ResultTimeout || result.Type == state.ResultCancelled {
-		d.cancelDescendants(d.resumedFrom(e).ID(), e.Attempt) // other results do not affect the children
+		d.cancelDescendants(d.resumedFrom(e).ID(), e.Attempt, false) // other results do not affect the children
 	}
 	return Response{}, nil
 }
@@ -91,6 +95,10 @@ func (d *decision) resumedFrom(e *state.Execution) *state.Execution {
 
 // finish records the only result of an execution and queues the next attempt, if any.
 func (d *decision) finish(e *state.Execution, result *state.Result) {
+	if e.Interruption != nil {
+		d.finishCleanup(e, result)
+		return
+	}
 	reportedType := result.Type
 	if result.Type == state.ResultAbandoned && result.Reason != "" && d.lacksLossPolicy(e) {
 		result.Reason += "; with retries=, or durable=True on the workflow, it would have been retried"

@@ -69,6 +69,10 @@ func (t rewinder) rewindRow(old state.Row) (state.Row, bool) {
 		if original.CreatedAt > t.to && !scheduled && original.ExecuteAfter > t.to { // otherwise the time came from a correct clock
 			row.ExecuteAfter, changed = t.shift(original.ExecuteAfter), true
 		}
+		if i := original.Interruption; i != nil && i.At > last {
+			row.Interruption, changed = new(*i), true
+			row.Interruption.At, row.Interruption.Deadline = last, last+i.Deadline-i.At
+		}
 	case *state.TargetHistory:
 		changed = clamp(&row.At, t.to) || changed
 		row.Turns = slices.Clone(row.Turns)

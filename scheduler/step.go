@@ -93,6 +93,8 @@ const (
 	EventStreamDemand
 	// EventLocked means that the run with the handle Lock now holds that lock, and continues.
 	EventLocked
+	// EventInterrupted means that the execution, which runs on Session, has to clean up.
+	EventInterrupted
 )
 
 // Event is a message to be sent to agents.
@@ -115,6 +117,7 @@ type decision struct {
 	requester *Principal
 	sizes     Sizes
 	formats   state.Formats
+	soft      *Soft
 }
 
 func (d *decision) emit(kind EventKind, session string, e state.ExecutionID) {
@@ -139,6 +142,7 @@ func Step(scratch *state.Scratch, in Input) Output {
 	b.fireTimers()
 	b.fireEventTimers()
 	b.expireConnections()
+	b.expireCleanups()
 	b.replan()
 	b.fireSchedules()
 	b.expireRequests()
@@ -200,7 +204,7 @@ func (b *batch) try(decide func(*decision) error) error {
 func (b *batch) tryOnce(decide func(*decision) error) error {
 	var events []Event
 	err := b.scratch.Try(func(tx *state.Tx) error {
-		d := &decision{Tx: tx, now: b.Now, random: b.Random, sizes: b.Sizes, formats: b.scratch.Formats()}
+		d := &decision{Tx: tx, now: b.Now, random: b.Random, sizes: b.Sizes, formats: b.scratch.Formats(), soft: &b.Soft}
 		err := decide(d)
 		events = d.events
 		return err

@@ -53,6 +53,8 @@ type CallOptions struct {
 	Items int `json:"items" codec:"Items"`
 	// SameNode restricts the call to the node of Parent.
 	SameNode bool `json:"same_node" codec:",omitempty"`
+	// Cleanup reports that the call is part of the clean-up of Parent.
+	Cleanup bool `json:"cleanup" codec:",omitempty"`
 }
 
 // maxStreamSettingsBytes is the maximum length of SubmitStep.Streams, in bytes.
@@ -180,7 +182,8 @@ func (d *decision) startCall(c *stepCall) (Response, error) {
 			return Response{}, err
 		}
 	}
-	if c.own && !failureApplies {
+	tooLate := parent.Interruption != nil && !r.Cleanup
+	if c.own && !failureApplies && !tooLate {
 		reentered, err := d.reenter(c)
 		if err != nil {
 			return Response{}, err
@@ -195,6 +198,9 @@ func (d *decision) startCall(c *stepCall) (Response, error) {
 	}
 	if first := d.newAttempt(step, parent.Workspace, 1, state.TierChild); failureApplies {
 		d.recordFailure(c.item, first)
+	} else if tooLate {
+		first.Wait = state.WaitNone
+		d.end(first, &state.Result{Type: state.ResultCancelled, Reason: reasonNotStarted}, nil, 0)
 	} else {
 		d.queue(first, step.Delay)
 	}
@@ -212,7 +218,7 @@ func (d *decision) createStep(c *stepCall) (*state.Step, error) {
 		Run: run.ID, Number: run.Steps, Module: r.Module, Target: r.Target, Type: r.Type, Parent: c.caller.ID().String(),
 		Request: r.Number, Group: r.Group, Arguments: c.resolved, CreatedAt: d.now, Requires: c.requires, Item: c.item.row(),
 		MemoKey: c.key.String(), Alias: c.alias.String(), Once: r.Once, Items: r.Items, Streams: r.Streams, Memo: r.Options.Memo, Sent: r.Sent,
-		Durable: !r.Once && (run.Durable || r.Durable && r.Type == state.TypeWorkflow), Reuses: r.Replay.Reuse,
+		Durable: !r.Once && (run.Durable || r.Durable && r.Type == state.TypeWorkflow), Reuses: r.Replay.Reuse, Cleanup: r.Cleanup,
 	}
 	step.Key, step.Unmatched = d.newStepKey(c), d.unmatchedFor(c)
 	if c.caller.Session == state.ClientSession && r.Type == state.TypeWorkflow {

@@ -70,6 +70,9 @@ func (r *Suspend) decide(d *decision) (Response, error) {
 			next.Losses = e.Losses
 		}
 	}
+	if inheritCleanup(e, next); e.Interruption != nil {
+		delay, waits = 0, nil
+	}
 	next.Wait = state.WaitNone // the first attempt already waited for the arguments
 	for _, w := range waits {
 		w.Execution, next.Wait = next.ID().String(), state.WaitAny

@@ -104,7 +104,7 @@ func (d *decision) sweepCancel(s *state.Sweep, limit int) (used int, done bool) 
 		}
 		reason := "its ancestor " + s.Subject + " was cancelled"
 		if changed++; root != nil {
-			d.cancelRun(root, reason)
+			d.cancelRun(root, reason, s.Force)
 		} else if e.Result != nil {
 			d.cancelStreams(e, reason)
 		} else {

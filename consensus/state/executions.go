@@ -110,6 +110,10 @@ type Execution struct {
 	KeptLimits []string `codec:"~~n,omitempty"`
 	// NodeLoss is nil unless its node failed while running it.
 	NodeLoss *NodeLoss `codec:"~~x,omitempty"`
+	// CleanupTimeout is the cleanup option of a workflow that has started, in milliseconds, or 0.
+	CleanupTimeout int64 `codec:"~~t,omitempty"`
+	// Interruption is set once such a workflow has been cancelled or has timed out.
+	Interruption *Interruption `codec:"~~u,omitempty"`
 	// Warnings describe problems, such as where a replay may have repeated or dropped a call.
 	Warnings []string `codec:"~w,omitempty"`
 	// Job determines the execution's lane in the queue. It is cleared when the execution finishes.

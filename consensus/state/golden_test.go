@@ -156,6 +156,7 @@ func schema2Rows() []Row {
 func schema4Rows() []Row {
 	return []Row{
 		&Execution{Run: "R1", Step: 1, Attempt: 2, KeepLimits: new(false), KeptLimits: []string{"a", "b"}},
+		&Execution{Run: "R1", Step: 1, Attempt: 3, CleanupTimeout: 5, Interruption: &Interruption{Outcome: ResultCancelled, Reason: "r", At: 1, Deadline: 6, Raised: true}},
 		&KeptLimit{Workspace: "W1", Name: "a", Execution: "R1:1:2", QueuedAt: 3},
 	}
 }

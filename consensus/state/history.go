@@ -57,6 +57,8 @@ const (
 	ObservedPeek ObservationKind = "peek"
 	// ObservedFailure: the step saw the handle or stream Key fail, or cancelled it.
 	ObservedFailure ObservationKind = "failure"
+	// ObservedInterrupt: an Interruption ended the wait Key, after the step had made Value calls.
+	ObservedInterrupt ObservationKind = "interrupt"
 	// ObservedUncaught: the step ended without handling the failure of Key. The calls after that
 	// failure came from other threads or coroutines.
 	ObservedUncaught ObservationKind = "uncaught"

@@ -137,6 +137,14 @@ var Introduced = Formats{
 	{Schema: 4, Release: "0.3.0", Feature: "exponential backoff", Request: "deploy", Field: "Modules.Workflows.Options.Retries.Exponential"},
 	{Schema: 4, Release: "0.3.0", Feature: "exponential backoff", Table: TableSteps, Field: "Retries.Exponential"},
 	{Schema: 4, Release: "0.3.0", Feature: "exponential backoff", Table: TableWorkflows, Field: "Options.Retries.Exponential"},
+	{Schema: 4, Release: "0.3.0", Feature: "cleanup=", Request: "sync_cleanup"},
+	{Schema: 4, Release: "0.3.0", Feature: "cleanup=", Request: "submit_step", Field: "Cleanup"},
+	{Schema: 4, Release: "0.3.0", Feature: "cleanup=", Request: "emit_event", Field: "Cleanup"},
+	{Schema: 4, Release: "0.3.0", Feature: "cleanup=", Table: TableExecutions, Field: "CleanupTimeout"},
+	{Schema: 4, Release: "0.3.0", Feature: "cleanup=", Table: TableExecutions, Field: "Interruption"},
+	{Schema: 4, Release: "0.3.0", Feature: "cleanup=", Table: TableSteps, Field: "Cleanup"},
+	{Schema: 4, Release: "0.3.0", Feature: "cleanup=", Table: TableSweeps, Field: "SparesCleanup"},
+	{Schema: 4, Release: "0.3.0", Feature: "cleanup=", Table: TableSweeps, Field: "Force"},
 }
 
 // Format is something that nodes write to the log or send to each other, and that older versions do

@@ -88,6 +88,8 @@ type Step struct {
 	// Unmatched lists calls that the step's callers made with different code, and had not made again
 	// when it was called. In a strict run, it must not call their targets.
 	Unmatched []UnmatchedCall `codec:"~~u,omitempty"`
+	// Cleanup means that its caller made the call while it was cleaning up.
+	Cleanup bool `codec:"~~v,omitempty"`
 }
 
 // UnmatchedCall is a step that has called Target, or is itself a call of it.

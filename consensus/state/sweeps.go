@@ -37,6 +37,10 @@ type Sweep struct {
 	Reason   string `codec:"r,omitempty"`
 	// Held means that the sweep is on hold, so no rows are processed yet.
 	Held bool `codec:"h,omitempty"`
+	// SparesCleanup means that a cancellation covers neither its subject nor its clean-up calls.
+	SparesCleanup bool `codec:"~c,omitempty"`
+	// Force means that a cancellation ends called workflows without a clean-up.
+	Force bool `codec:"~f,omitempty"`
 }
 
 func (*Sweep) table() Table  { return TableSweeps }

@@ -145,6 +145,7 @@ var specs = []spec{
 		newIndex("open", func(e *Execution) (string, bool) { return join(e.Workspace) + e.key(), e.Result == nil }),
 		newIndex("ended", func(e *Execution) (string, bool) { return be8(e.CompletedAt) + e.key(), e.Step == 1 && e.Result != nil }),
 		newIndex("sent", (*Execution).sentKey),
+		newIndex("cleanup", (*Execution).cleanupKey),
 	}, 0},
 	{TableDependencies, "dependencies", func() Row { return &Dependency{} }, []index{
 		newIndex("input", func(d *Dependency) (string, bool) {
@@ -268,7 +269,7 @@ var specs = []spec{
 }
 
 // maxIndexes is the maximum number of indexes of a table, including "id".
-const maxIndexes = 11
+const maxIndexes = 12
 
 // tables holds specs by table number. trees is the total number of indexes.
 type tables struct {
