@@ -100,6 +100,10 @@ func (h *scriptHost) State(_ StateRequest, reply func(StateReply, error)) { repl
 
 func (h *scriptHost) KeepLimits(_ bool, reply func(error)) { reply(nil) }
 
+func (h *scriptHost) Cleanup(CleanupRequest, func(CleanupReply, error)) {}
+func (h *scriptHost) AwaitInterruption(func(Interruption))              {}
+func (h *scriptHost) StartCleanup()                                     {}
+
 func (h *scriptHost) Label(labels map[string]string, reply func(error)) {
 	h.record("label %v", labels)
 	reply(nil)

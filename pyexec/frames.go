@@ -76,6 +76,9 @@ var handlers = map[string]messageHandler{
 	"define_metric":    {handle: onDefineMetric},
 	"metric":           {handle: onMetric},
 
+	"cleanup":            {request: true, code: "cleanup_error", handle: onCleanup},
+	"await_interruption": {request: true, code: "cleanup_error", handle: onAwaitInterruption},
+
 	"checkpoint_update": {handle: onCheckpoints},
 	"flush":             {request: true, code: "flush_error", handle: onFlush},
 

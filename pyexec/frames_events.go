@@ -22,9 +22,10 @@ type EventRequest struct {
 	// Input is as in scheduler.ConsumeEvent.
 	Input string `json:"input"`
 
-	// Value and IdempotencyKey are as in scheduler.EmitEvent.
+	// Value, IdempotencyKey and Cleanup are as in scheduler.EmitEvent.
 	Value          Value  `json:"value"`
 	IdempotencyKey string `json:"idempotency_key"`
+	Cleanup        bool   `json:"cleanup"`
 }
 
 // EventReply identifies the input of a wait, or the event that was sent.

@@ -26,6 +26,10 @@ type Caller interface {
 	Cancel(req CancelRequest, reply func(error))
 	Label(labels map[string]string, reply func(error)) // "" removes a label
 	KeepLimits(keep bool, reply func(error))           // before the function starts, if it has the option
+	// After a successful Cleanup, a timeout calls StartCleanup instead of ending the process.
+	Cleanup(req CleanupRequest, reply func(CleanupReply, error))
+	AwaitInterruption(reply func(Interruption))
+	StartCleanup()
 	Input(req InputRequest, reply func(InputReply, error))
 	AwaitEvent(req EventRequest, reply func(EventReply, error))
 	ConsumeEvent(req EventRequest, reply func(EventReply, error))
@@ -139,6 +143,8 @@ type SelectRequest struct {
 	CancelRemaining bool     `json:"cancel_remaining"`
 	// Pinned prevents a drain from migrating the execution during this wait.
 	Pinned bool `json:"pinned"`
+	// Interruptible makes the wait fail once there is an Interruption.
+	Interruptible bool `json:"interruptible"`
 }
 
 // CancelRequest cancels executions (cancel).

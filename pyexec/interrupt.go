@@ -42,6 +42,10 @@ func (x *execution) cancel() {
 // expire ends the execution when it times out. The host gets the result once the process has
 // exited, after all its output.
 func (x *execution) expire() {
+	if x.cleansUp.Load() {
+		x.call(Caller.StartCleanup)
+		return
+	}
 	x.timedOut.Store(true)
 	x.exec.stop(x, func() {
 		host, ok := x.host.(TimeoutHost)

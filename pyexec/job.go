@@ -18,6 +18,7 @@ type Job struct {
 	Arguments   []Value
 	FromClient  bool          // the arguments came from a client, so annotations determine their types
 	Timeout     time.Duration // wall clock time from when the process gets the job; 0 for none
+	Cleanup     time.Duration // the cleanup option of an earlier attempt, in case the code has lost it
 	// Secrets are environment variables for this execution only. They are set after its module is
 	// imported.
 	Secrets map[string]string
@@ -82,6 +83,7 @@ func (e *executor) executeLine(x *execution) ([]byte, error) {
 		Linger      int64   `json:"linger_ms,omitempty"`
 		Grace       int64   `json:"grace_ms,omitempty"`
 		Timeout     int64   `json:"timeout_ms,omitempty"`
+		Cleanup     int64   `json:"cleanup_ms,omitempty"`
 		ScheduledAt int64   `json:"scheduled_at,omitempty"`
 		Zone        string  `json:"zone,omitempty"`
 		Offset      int     `json:"zone_offset,omitempty"` // seconds, for machines without a time zone database
@@ -143,6 +145,7 @@ func (e *executor) executeLine(x *execution) ([]byte, error) {
 		p.CPUs, p.Poll, p.History = x.cpus, job.Poll, job.History
 		p.Key, p.KeysByIndex, p.URL, p.ItemProgress = job.Key, job.KeysByIndex, job.URL, job.ItemProgress
 		p.Reuse, p.Offset, p.Grace = x.kind.maxCalls > 0, job.ZoneOffset, e.pool.cfg.KillGrace.Milliseconds()
+		p.Cleanup = job.Cleanup.Milliseconds()
 	}
 	line, err := json.Marshal(struct {
 		Method string `json:"method"`

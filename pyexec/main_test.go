@@ -342,6 +342,10 @@ func (h *testHost) State(_ StateRequest, reply func(StateReply, error)) { reply(
 
 func (h *testHost) KeepLimits(_ bool, reply func(error)) { reply(nil) }
 
+func (h *testHost) Cleanup(CleanupRequest, func(CleanupReply, error)) {}
+func (h *testHost) AwaitInterruption(func(Interruption))              {}
+func (h *testHost) StartCleanup()                                     {}
+
 func (h *testHost) Label(_ map[string]string, reply func(error)) { reply(nil) }
 
 func (h *testHost) SaveCheckpoints(_ CheckpointUpdate, done func()) { done() }

@@ -428,6 +428,8 @@ func (a *Agent) handleFrame(f *wire.Frame) {
 		a.handleAssign(f.Assign)
 	case f.Abort != nil:
 		a.handleAbort(f.Abort.Execution, f.Abort.Unwind)
+	case f.Interrupt != nil:
+		a.handleInterrupt(f.Interrupt)
 	case f.Check != nil:
 		a.handleCheck(f)
 	case f.Poll != nil:

@@ -44,6 +44,7 @@ type execution struct {
 	promptCounts map[string]int
 	// history is nil unless its run is durable and the mesh records observations.
 	history *history
+	cleanup cleanup
 	// saveErr records why checkpoints were not saved, and is cleared once the process has been
 	// notified. It is accessed only from the effects queue.
 	saveErr error
@@ -139,7 +140,7 @@ func (e *execution) start() {
 	job := pyexec.Job{ExecutionID: e.id, Items: e.assign.Items, Run: e.run, Memo: e.assign.Memo, Streams: json.RawMessage(e.assign.Streams), Code: e.assign.Code,
 		Module: e.assign.Module, Target: e.assign.Target, FromClient: e.assign.Root || e.assign.Edited,
 		Timeout: time.Duration(e.assign.TimeoutMS) * time.Millisecond, ScheduledAt: e.assign.ScheduledAt, Zone: e.assign.Zone,
-		ZoneOffset: zoneOffset(e.assign.Zone, e.assign.ScheduledAt), Environment: e.a.gpuEnvironment(e.assign.GPUs)}
+		ZoneOffset: zoneOffset(e.assign.Zone, e.assign.ScheduledAt), Environment: e.a.gpuEnvironment(e.assign.GPUs), Cleanup: wire.Millis(e.assign.CleanupMS)}
 	for i, v := range e.assign.Arguments {
 		arg, err := e.loadValue(e.ctx, &v)
 		if err != nil {
@@ -313,7 +314,7 @@ func (e *execution) Result(r pyexec.Result) {
 			result.Error.Location = e.location()
 		}
 		if result.Type == state.ResultTimeout {
-			result.Reason = fmt.Sprintf("%s took longer than its timeout of %s", e.assign.Target, time.Duration(e.assign.TimeoutMS)*time.Millisecond)
+			result.Reason = e.timeoutReason()
 		}
 		e.a.mu.Lock()
 		e.failedItems = r.FailedItems

@@ -83,7 +83,7 @@ func (e *execution) evictOutcome(handle string) {
 func (e *execution) SendEvent(req pyexec.EventRequest, reply func(pyexec.EventReply, error)) {
 	e.do(func() {
 		call, err := e.eventCall(&req, "send", "Sending the event ")
-		r := &scheduler.EmitEvent{EventCall: call, IdempotencyKey: req.IdempotencyKey}
+		r := &scheduler.EmitEvent{EventCall: call, IdempotencyKey: req.IdempotencyKey, Cleanup: req.Cleanup}
 		if err == nil {
 			r.Value, err = e.storeValue(e.ctx, &req.Value)
 		}
@@ -131,6 +131,9 @@ func eventCallNames(req *pyexec.EventRequest, verb string) (name, counter string
 }
 
 func eventError(refusal *scheduler.Error) error {
+	if refusal.Code == scheduler.CodeInterrupted {
+		return errInterrupted
+	}
 	message := refusal.Message
 	if refusal.Hint != "" {
 		message += "; " + refusal.Hint

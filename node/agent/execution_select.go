@@ -17,6 +17,7 @@ type pendingSelect struct {
 	polling bool
 	// suspending reports that the wait has timed out and the execution is being suspended.
 	suspending bool
+	cleansUp   bool                  // the workflow has the cleanup option
 	found      map[int]*wire.Outcome // by handle index
 	timer      Timer
 	reply      func(*pyexec.Outcome, error) // nil once the wait has ended
@@ -34,11 +35,14 @@ func (e *execution) Select(req pyexec.SelectRequest, reply func(*pyexec.Outcome,
 		if err == nil && len(handles) == 0 && (req.Timeout == nil || req.Suspend) {
 			err = &pyexec.RequestError{Code: "select_error", Message: "select needs at least one handle"}
 		}
+		if req.Interruptible && e.cleanup.interruption != nil {
+			err = errInterrupted
+		}
 		if err != nil {
 			reply(nil, err)
 			return
 		}
-		q := &pendingSelect{e: e, request: req, handles: handles, reply: reply, polling: true, found: map[int]*wire.Outcome{}}
+		q := &pendingSelect{e: e, request: req, handles: handles, reply: reply, polling: true, cleansUp: e.cleanup.timeoutMS > 0, found: map[int]*wire.Outcome{}}
 		e.a.mu.Lock()
 		defer e.a.mu.Unlock()
 		if e.ended || e.timedOut || q.resolveLocked() {
@@ -157,7 +161,7 @@ func (q *pendingSelect) respond(winner int, o *wire.Outcome, reply func(*pyexec.
 		reply(nil, &pyexec.RequestError{Code: "select_error", Message: err.Error()})
 		return
 	}
-	if q.e.history != nil {
+	if q.e.history != nil || q.cleansUp {
 		out.At = o.At
 	}
 	q.e.a.Trace.Record(o.Execution, "outcome_delivered")

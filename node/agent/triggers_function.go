@@ -211,3 +211,9 @@ func (*functionPoll) DefineMetric(string, pyexec.MetricDefinition)       {}
 func (*functionPoll) Metric(string, float64, *float64)                   {}
 func (*functionPoll) ReportUsage(pyexec.Usage)                           {}
 func (*functionPoll) WarnOnce(string)                                    {}
+
+func (*functionPoll) Cleanup(_ pyexec.CleanupRequest, reply func(pyexec.CleanupReply, error)) {
+	reply(pyexec.CleanupReply{}, errNoRun)
+}
+func (*functionPoll) AwaitInterruption(func(pyexec.Interruption)) {}
+func (*functionPoll) StartCleanup()                               {}

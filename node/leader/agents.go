@@ -202,6 +202,7 @@ func (a *agents) attach(hello *wire.Hello, s wire.Conn, welcome *wire.Welcome) b
 		if !known[name] {
 			s.Send(a.assign(view, e))
 		}
+		k.sendInterruption(e)
 		delete(known, name)
 	}
 	for name := range known {

@@ -25,6 +25,10 @@ func (a *agents) sendEvents(events []scheduler.Event) {
 			if k := a.conns[e.Session]; k != nil {
 				k.conn.Send(abortFrame(view, e.Execution.String()))
 			}
+		case scheduler.EventInterrupted:
+			if k := a.conns[e.Session]; k != nil {
+				k.sendInterruption(view.Execution(e.Execution))
+			}
 		case scheduler.EventSessionLost:
 			if k := a.conns[e.Session]; k != nil {
 				k.conn.Send(&wire.Frame{Fenced: &wire.Fenced{Reason: "the leader declared the session lost"}})
@@ -54,6 +58,13 @@ func (a *agents) handleAssignedLocked(view *state.View, e scheduler.Event) {
 	a.l.Trace.Record(e.Execution.String(), "assign_sent")
 }
 
+// sendInterruption notifies the agent if an execution, which may be nil, has to clean up.
+func (k *agentConn) sendInterruption(e *state.Execution) {
+	if e != nil && e.CleaningUp() {
+		k.conn.Send(&wire.Frame{Interrupt: &wire.Interrupt{Execution: e.ID().String(), Interruption: *e.Interruption}})
+	}
+}
+
 // assign returns the frame that assigns an execution to its agent, including the secrets that it
 // requests.
 func (a *agents) assign(view *state.View, e *state.Execution) *wire.Frame {
@@ -63,7 +74,8 @@ func (a *agents) assign(view *state.View, e *state.Execution) *wire.Frame {
 }
 
 func AssignFrame(view *state.View, e *state.Execution) *wire.Frame {
-	a := &wire.Assign{Execution: e.ID().String(), Workspace: e.Workspace, Code: e.Code, FilesDiffer: e.FilesDiffer, Module: e.Module, Target: e.Target, Root: e.Tier == state.TierRoot}
+	a := &wire.Assign{Execution: e.ID().String(), Workspace: e.Workspace, Code: e.Code, FilesDiffer: e.FilesDiffer, Module: e.Module, Target: e.Target, Root: e.Tier == state.TierRoot,
+		CleanupMS: e.CleanupTimeout}
 	if s := view.Step(e.ID().StepID()); s != nil {
 		a.Arguments, a.TimeoutMS, a.StepDurable, a.Items, a.Streams = s.Arguments, s.Timeout, s.Durable, s.Items, s.Streams
 		a.Edited, a.Recurrent, a.Sent = s.Edited, s.Recurrent, s.Sent

@@ -304,6 +304,9 @@ func (l *leader) nextWork() (due bool, wait time.Duration) {
 	if e := view.NextDue(); e != nil {
 		wait = min(wait, time.Duration(e.ExecuteAfter-l.LogTime())*time.Millisecond)
 	}
+	if e := view.NextCleanupDeadline(); e != nil {
+		wait = min(wait, time.Duration(e.Interruption.Deadline-l.LogTime())*time.Millisecond)
+	}
 	if at := scheduler.NextEventTimer(view); at > 0 {
 		wait = min(wait, time.Duration(at-l.LogTime())*time.Millisecond)
 	}

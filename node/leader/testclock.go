@@ -25,6 +25,9 @@ func (l *leader) NextTimer() int64 {
 	if e := view.NextDue(); e != nil {
 		next = Earliest(next, e.ExecuteAfter)
 	}
+	if e := view.NextCleanupDeadline(); e != nil {
+		next = Earliest(next, e.Interruption.Deadline)
+	}
 	if in := view.NextEventTimeout(); in != nil {
 		next = Earliest(next, in.Event.Deadline)
 	}

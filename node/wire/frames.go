@@ -37,6 +37,7 @@ type Frame struct {
 	Welcome    *Welcome    `codec:"w,omitempty"`  // response to Hello
 	Assign     *Assign     `codec:"a,omitempty"`  // run an execution
 	Abort      *Abort      `codec:"b,omitempty"`  // kill an execution
+	Interrupt  *Interrupt  `codec:"ir,omitempty"` // a workflow has to clean up
 	Response   *Response   `codec:"n,omitempty"`  // response to Request
 	Outcome    *Outcome    `codec:"o,omitempty"`  // the final result of an execution, or the response to an input
 	SelectDone *SelectDone `codec:"z,omitempty"`  // response to a polling Select
@@ -164,6 +165,8 @@ type Assign struct {
 	Arguments   []state.Value `codec:"a,omitempty"`
 	TimeoutMS   int64         `codec:"o,omitempty"`
 	Root        bool          `codec:"r,omitempty"`
+	// CleanupMS is the cleanup option of the attempt that this one continues, or 0.
+	CleanupMS int64 `codec:"cl,omitempty"`
 	// Edited indicates that a user has overridden arguments. Every node that supports repairs
 	// recognizes the field.
 	Edited bool `codec:"ed,omitempty"`
@@ -217,6 +220,13 @@ type Abort struct {
 	// Unwind reports that the call will not continue elsewhere, so its function may clean up. Older
 	// agents ignore it.
 	Unwind bool `codec:"u,omitempty"`
+}
+
+// Interrupt instructs the agent to start the clean-up of a workflow. All nodes support it once a
+// workflow has declared the option.
+type Interrupt struct {
+	Execution    string             `codec:"e"`
+	Interruption state.Interruption `codec:"i"`
 }
 
 // Outcome is the final result that an execution's waiters see, or the response to an input. Unknown

@@ -40,6 +40,10 @@ caller: contextvars.ContextVar[Caller | None] = contextvars.ContextVar(
 connection: Caller | None = None
 
 
+class RequestInterrupted(Exception):
+    """The node has refused a request, because the workflow has to clean up."""
+
+
 def set_local_loader(load: Callable[[], Local]) -> None:
     """Registers the function that imports and returns the context for code outside of a run."""
     global _load_local

@@ -222,6 +222,7 @@ def workflow(
     memo: bool | None = None,
     requires: Tags | None = None,
     timeout: Duration = 0,
+    cleanup: Duration = 0,
     concurrency: Concurrency | None = None,
     keep_limits: bool | None = None,
     rate: Rates | None = None,
@@ -269,6 +270,9 @@ def workflow(
         it.
     requires: tags that the node must provide.
     timeout: the time after which an attempt is terminated; 0 means no timeout.
+    cleanup: how long the workflow may call tasks after a cancellation or a timeout, such as "5m".
+        Its current wait raises Interrupted, or CancelledError in an async function, so its
+        `except` and `finally` blocks can undo its work. With 0, such calls are refused.
     concurrency: named limits on the number of concurrent calls, as for a task.
     keep_limits: True keeps the concurrency limits while the workflow waits without a process, as in
         a long sleep, a wait for an event, or before a retry. Use it if a limit is a lock. False
@@ -365,6 +369,7 @@ def workflow(
         share,
         strict,
         keep_limits,
+        cleanup,
     )
     return decorator if on is None else _triggers.with_trigger(on, decorator, calendar_settings)
 
@@ -439,11 +444,15 @@ def _decorator(
     share: Names = (),
     strict: bool = False,
     keep_limits: bool | None = None,
+    cleanup: Duration = 0,
 ) -> Decorator:
     if keep_limits is not None and not isinstance(keep_limits, bool):
         raise TypeError(f"keep_limits must be True or False, not {keep_limits!r}")
     if keep_limits is not None and not shared[0]:
         raise TypeError('keep_limits applies to concurrency limits: add concurrency={"name": 1}')
+    cleanup_ms = milliseconds("cleanup", cleanup)
+    if cleanup_ms and reuse:
+        raise TypeError("a workflow with cleanup= needs its own process: remove reuse_process")
     groups = _sharing.groups(share)
     calls_per_process = max_calls(reuse)
     process_limits, resources = _limits.parse(limits), _limits.resources(needs)
@@ -463,6 +472,8 @@ def _decorator(
         )
         if keep_limits is not None:  # a new attribute would change the cache keys of sent code
             target.keep_limits = keep_limits
+        if cleanup_ms:
+            target._allow_cleanup(cleanup_ms)
         target.schedule, target.watch = (
             schedule,
             _schedules.alert_settings(*alerting, target.module),

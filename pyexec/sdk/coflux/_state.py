@@ -98,7 +98,7 @@ class State(Generic[T]):
             if "wait" not in reply:
                 return reply
             lock = [("lock", reply["wait"])]
-            if reply.get("suspend"):
+            if reply.get("suspend") and not context.is_interrupted():
                 context.suspend_until(lock)
             elif not context.select(lock, _context.suspense_timeout_ms.get(), True):
                 raise TimeoutError("the wait ended without an outcome")

@@ -372,6 +372,7 @@ class StreamIterator(Generic[T_co]):
         dispatcher.subscriptions += 1
         self._inbox = self._inboxes[self._subscription_id] = _Inbox()
         self._consumed = self._acked = 0
+        self._is_async = False  # a thread reads it on behalf of a coroutine
         self._last: int | None = None  # the sequence number of the latest item
         self._suspense_timeout_ms = _context.suspense_timeout_ms.get()
         self._cursor = None if self._suspense_timeout_ms is None else _cursor(dispatcher, source)
@@ -429,6 +430,14 @@ class StreamIterator(Generic[T_co]):
             return self._context.deserialize(value)  # type: ignore[no-any-return]
         self.close()
         assert inbox.end is not None
+        if (cleanup := self._context.cleanup) is not None and cleanup.hides_stream_end(
+            self._source.id, inbox.end
+        ):
+            raise (
+                _context.RequestInterrupted
+                if self._is_async
+                else cleanup.interrupt(self._source.id)
+            )
         if (
             self._context.history is not None
             and (inbox.end.get("reason") or "complete") != "complete"
@@ -448,7 +457,7 @@ class StreamIterator(Generic[T_co]):
                 "suspend": False,
             },
         )
-        if ready is None:
+        if ready is None and not self._context.is_interrupted():
             self.close()
             self._context.suspend(None, None, {"stream_id": source.id, "sequence": item})
 
@@ -503,7 +512,9 @@ async def _async_items(items: Iterator[T_co], name: str) -> AsyncIterator[T_co]:
     from coflux._durable import _event_order
 
     sentinel: Any = object()
-    cursor = items._cursor if isinstance(items, StreamIterator) else None
+    cursor = cleanup = None
+    if isinstance(items, StreamIterator):
+        cursor, cleanup, items._is_async = items._cursor, items._context.cleanup, True
     thread = ThreadPoolExecutor(1, "stream")
     try:
         while True:
@@ -514,7 +525,14 @@ async def _async_items(items: Iterator[T_co], name: str) -> AsyncIterator[T_co]:
                 )
                 if wait is not None:
                     wait.set_name(name)
+                if wait is not None or cleanup is not None:
                     await asyncio.wait([next_item])
+                if (
+                    cleanup is not None
+                    and type(next_item.exception()) is _context.RequestInterrupted
+                ):
+                    await cleanup.park(name, wait)
+                if wait is not None:
                     await wait.turn()
                 item = await next_item
             if item is sentinel:

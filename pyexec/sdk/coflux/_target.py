@@ -75,6 +75,7 @@ class Target(Generic[P, T, C]):
     share: list[str]  # the groups that may start it at the desk
     strict: bool  # a durable run fails if its replay diverges
     keep_limits: bool | None = None  # whether it keeps its concurrency limits through long waits
+    cleanup_ms = 0  # how long it may clean up after a cancellation or a timeout
     reuse: int  # max calls per process; 0 disables reuse
     linger: float | None  # seconds that threads may run after the result; None is the node default
     original: Target[P, T] | None  # set on copies made by with_...
@@ -127,6 +128,14 @@ class Target(Generic[P, T, C]):
             _importable[self.module, self.name] = self  # the last definition wins, as in Python
         elif _context.active():
             self.defined_in_run = True
+
+    def _allow_cleanup(self, timeout_ms: int) -> None:
+        if _is_generator_function(self.fn):
+            raise TypeError(
+                f"{self.name}: a workflow with yield cannot have cleanup=, because it finishes as"
+                " soon as its stream is open. Write the stream in a task"
+            )
+        self.cleanup_ms = timeout_ms
 
     @property
     def definition(self) -> dict[str, object]:
@@ -756,6 +765,8 @@ def run(fn: Callable[..., Any], args: Sequence[object], kwargs: Mapping[str, obj
     """
     value = fn(*args, **kwargs)
     if hasattr(type(value), "cr_await") and not _context.in_event_loop():  # a coroutine
+        if _context.active() and (cleanup := _context.current().cleanup) is not None:
+            value = cleanup.run_coroutine(value)
         if _context.active() and _context.current().history is not None:
             from coflux._durable import _event_loop
 

@@ -42,14 +42,18 @@ def sleep(duration: Duration | datetime) -> None:
 
 def sleep_until(end: float) -> None:
     """Waits until the given time, in epoch seconds."""
-    if _context.active() and not _context.in_event_loop() and can_resume():
-        _suspend_until(end, _context.suspense_timeout_ms.get())
-    while (remaining := end - _context.clock().time()) > 0:
-        if _context.active():
-            context = _context.current()
-            context.finish(_start_timer(context, remaining))
-        else:
+    if not _context.active():
+        while (remaining := end - _context.clock().time()) > 0:
             time.sleep(remaining)
+        return
+    context = _context.current()
+    if not _context.in_event_loop() and can_resume():
+        _suspend_until(end, _context.suspense_timeout_ms.get())
+    while (remaining := end - context.clock.time()) > 0:
+        if not _finish_timer(context, _start_timer(context, remaining)):
+            break
+    if context.cleanup is not None:
+        context.cleanup.after_sleep(end)
 
 
 async def asleep(duration: Duration | datetime) -> None:
@@ -76,7 +80,10 @@ async def asleep(duration: Duration | datetime) -> None:
         while (remaining := end - _context.clock().time()) > 0:
             request_id = _start_timer(context, remaining)
             await context.reply_future(request_id)
-            context.finish(request_id)
+            if not _finish_timer(context, request_id):
+                break
+        if context.cleanup is not None:
+            await context.cleanup.after_async_sleep(end, wait)
         if wait is not None:
             await wait.turn()
 
@@ -101,10 +108,23 @@ def _wake_time(duration: Duration | datetime, blocking: bool) -> tuple[float, st
 
 def _start_timer(context: _context.Context, seconds: float) -> int:
     # A drain may move a workflow to another node, but not a task, which would repeat its work.
-    return context.start(
-        "select",
-        {"handles": [], "timeout_ms": int(seconds * 1000) + 1, "pinned": not context.is_workflow},
-    )
+    params = {
+        "handles": [],
+        "timeout_ms": int(seconds * 1000) + 1,
+        "pinned": not context.is_workflow,
+    }
+    if context.cleanup is not None:
+        params["interruptible"] = not context.cleanup.is_cleaning_up()
+    return context.start("select", params)
+
+
+def _finish_timer(context: _context.Context, request_id: int) -> bool:
+    """Waits for a timer. Returns False if it was interrupted."""
+    try:
+        context.finish(request_id)
+    except _context.RequestInterrupted:
+        return False
+    return True
 
 
 def can_resume() -> bool:
@@ -121,6 +141,7 @@ def _suspend_until(end: float, suspense_ms: int | None) -> None:
     if (
         context.history is None
         or context.open_stream_count
+        or context.is_interrupted()
         or not context.history.is_worth_replaying()
     ):
         return

@@ -39,6 +39,7 @@ SECTIONS = {
     "Errors": [
         "ExecutionError",
         "NondeterminismError",
+        "Interrupted",
         "ExecutionTerminated",
         "ExecutionCancelled",
         "ExecutionTimeout",
@@ -67,6 +68,7 @@ SECTIONS = {
 # Names that are not in __all__. coflux.pytest_plugin exports the _testing names.
 UNEXPORTED = {
     "NondeterminismError": "_errors",
+    "Interrupted": "_errors",
     "continue_as_new": "_continuation",
     "current": "_current",
     "Call": "_current",

@@ -24,6 +24,9 @@ ADDED: dict[str, dict[str, str]] = {
         "deliveryId": "",
         "event": "",
     },
+    "POST /api/cancel_execution": {
+        "force": "",
+    },
     "POST /api/create_schedule": {
         "calendar": "/api/repair_step",
         "freeDay": "/api/repair_step",

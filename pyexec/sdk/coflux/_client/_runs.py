@@ -116,15 +116,19 @@ class Run(concurrent.futures.Future[T]):
         self._client._poller.retain(self)
         super().add_done_callback(fn)
 
-    def cancel(self) -> bool:
+    def cancel(self, *, force: bool = False) -> bool:
         """Cancels the run and everything it has called, so that result() raises ExecutionCancelled.
 
         Returns False if it has already finished.
+
+        force: whether to end workflows that have `cleanup=` without a clean-up, or during it.
         """
         status = self._fetch_status()
         if status.get("result") is not None:
             return False
         body = {"workspaceId": self._client._find_workspace(), "executionId": status["executionId"]}
+        if force:
+            body["force"] = True
         self._client._request("POST", "/api/cancel_execution", body)
         return True
 

@@ -112,6 +112,7 @@ class Wait(_Event):
         self.wake_at: float | None = None  # the end of a sleep that may release the process
         self.suspend: Callable[[], None] = lambda: None
         self.pending_at = 0.0  # a log time at which the handle had no outcome
+        self.is_parked = False
 
     def set_name(self, name: str) -> None:
         self.name = name
@@ -129,6 +130,11 @@ class Wait(_Event):
             self.arrived_at = deadlines.now() + remaining * 1000
             if remaining <= 0:
                 self.set_expired(self.arrived_at)
+
+    def park(self) -> None:
+        """Marks the wait as one that the workflow's interruption will end."""
+        self.is_parked = True
+        self._order.schedule()
 
     async def turn(self) -> None:
         """Returns when the coroutine may see the awaited result."""
@@ -285,6 +291,8 @@ class Order:
             and oldest.handle.cancelled()
         ):
             self._remove(oldest)
+        if self._waits and self._approach_interruption():
+            return
         if self.history.events and self._waits and self._replay():
             return
         if (overdue := self._overdue()) is not None:
@@ -292,9 +300,26 @@ class Order:
                 self._deliver_new(event)
         elif self._arrived:
             self._deliver_new(next(iter(self._arrived)))
-        elif not _asyncio_internals.is_stopping(self.loop):
+        elif not _asyncio_internals.is_stopping(self.loop) and not self._context.is_interrupted():
             self._suspend_if_asleep()
             self._suspend_if_due()
+
+    def _approach_interruption(self) -> bool:
+        """Delivers what precedes a pending interruption, and then cancels the workflow.
+
+        Returns False if no interruption is pending.
+        """
+        cleanup, events = self._context.cleanup, self.history.events
+        if cleanup is None or cleanup.interruption is None or cleanup.callers.main_interrupted:
+            return False
+        if events and events[0]["id"] < cleanup.point.first_id and self._replay():
+            return True
+        if result := next((event for event in self._arrived if event.kind == "result"), None):
+            self._deliver_new(result)
+        elif all(wait.is_parked for wait in self._waits):
+            if cleanup.has_replayed() or not self._has_own_work():
+                cleanup.cancel_main()
+        return True
 
     def _deliver_new(self, event: _Event) -> None:
         """Delivers an event that is not replayed, and records it if another could have come."""
@@ -388,7 +413,7 @@ class Order:
         unknown = [wait for wait in waiting if wait.key and wait.pending_at < overdue.due]
         if unknown and self.deadlines is not None:
             now = max(self.deadlines.now(), overdue.due)
-            if self._context.select([wait.key for wait in unknown if wait.key], 0, False):
+            if self._context.plain_select([wait.key for wait in unknown if wait.key], 0, False):
                 return None
             for wait in unknown:
                 wait.pending_at = now

@@ -23,10 +23,10 @@ _CALLERS = (
 )
 
 
-def stack() -> list[FrameType]:
+def stack(top: FrameType | None = None) -> list[FrameType]:
     """Returns the frames of the current thread's job or asyncio task, the innermost first."""
     frames = []
-    frame: FrameType | None = sys._getframe(1)
+    frame: FrameType | None = top or sys._getframe(1)
     while frame is not None and (module := str(frame.f_globals.get("__name__"))) not in _CALLERS:
         if not module.startswith("coflux._") and not frame.f_code.co_filename.startswith("<frozen"):
             frames.append(frame)

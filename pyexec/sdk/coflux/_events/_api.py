@@ -99,7 +99,14 @@ def send_event(key: str, value: object = None, *, idempotency_key: str | None = 
         "value": context.serialize(value, f"the event {key!r} was given", keyed=True),
         "idempotency_key": idempotency_key or "",
     }
-    if context.request("send_event", params).get("stale"):
+    if context.cleanup is not None:
+        params["cleanup"] = context.cleanup.is_cleaning_up()
+    try:
+        reply = context.request("send_event", params)
+    except _context.RequestInterrupted:
+        assert context.cleanup is not None
+        raise context.cleanup.interrupt("send_event") from None
+    if reply.get("stale"):
         context.log(
             _WARNING,
             "An earlier attempt already sent the event {key} with a different value. It was not"

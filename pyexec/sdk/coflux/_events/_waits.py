@@ -327,7 +327,7 @@ def _eligible(context: Context, keys: list[Key], events: Sequence[EventHandle[An
 
 def _first_in_time(context: Context, keys: list[Key], deadline: int) -> Key | None:
     """Returns the first key whose outcome had arrived by a deadline, or None."""
-    while keys and (selected := context.select(keys, 0, False)) is not None:
+    while keys and (selected := context.plain_select(keys, 0, False)) is not None:
         index, outcome = selected
         if outcome.get("at", 0) <= deadline:
             return keys[index]

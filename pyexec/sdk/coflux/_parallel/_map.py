@@ -548,7 +548,7 @@ class ParallelMap:
             if part.unbatched or part.handle is None or self._failed.full:
                 continue
             try:
-                if _has_ended(part.handle, deadline - time.monotonic()):
+                if _has_ended(part.handle, deadline - time.monotonic(), interruptible=False):
                     self._report(part, _peek(part.handle)["failures"])
             except Disconnected:
                 raise
@@ -650,9 +650,11 @@ class ParallelMap:
             _context.current().cancel([handle._key for handle in handles])
 
 
-def _has_ended(handle: Execution[Any], seconds: float) -> bool:
+def _has_ended(handle: Execution[Any], seconds: float, interruptible: bool = True) -> bool:
     """Waits for a step. Unlike with poll(), a durable run does not record the outcome."""
-    return _context.current().select([handle._key], max(0, int(seconds * 1000)), False) is not None
+    context = _context.current()
+    select = context.select if interruptible or not _context.active() else context.plain_select
+    return select([handle._key], max(0, int(seconds * 1000)), False) is not None
 
 
 def _peek(handle: Execution[Any]) -> Any:

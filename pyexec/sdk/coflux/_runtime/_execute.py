@@ -187,6 +187,10 @@ def run_job(
             context.is_workflow, context.workflow = True, None if is_poll else target
         if target.keep_limits is not None and not is_poll:
             context.request("keep_limits", {"keep": target.keep_limits})
+        if context.workflow is not None and (cleanup_ms := target.cleanup_ms or job.cleanup_ms):
+            from coflux._cleanup import _watcher
+
+            _watcher.begin(context, cleanup_ms, job)
         if job.history is not None:
             _replay.begin(context, target, job.history)
         try:
@@ -203,6 +207,8 @@ def run_job(
                 run, call = _batch.run, (context, target, *arguments)
             else:
                 call = (target.fn, *target.parameters.unpack(target.name, arguments))
+                if context.cleanup is not None:
+                    run, call = context.cleanup.run, (run, *call)
             value = run(*call) if process is None else process.run(run, *call)
         except SystemExit as exc:
             if os.getpid() != channel.pid or exc.code or isinstance(exc, _errors.ExecutionError):

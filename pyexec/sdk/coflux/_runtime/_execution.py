@@ -10,6 +10,7 @@ from itertools import count
 
 from coflux import _identity
 from coflux._channel import Channel, RequestFailed
+from coflux._context import RequestInterrupted
 from coflux._runtime import _loader
 from coflux._serialization import _codec
 from coflux._serialization._engine_paths import EnginePaths
@@ -20,6 +21,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
     from typing import Any, NoReturn, Protocol
 
+    from coflux._cleanup._workflow import Cleanup
     from coflux._context import Key
     from coflux._durable._event_order import Wait
     from coflux._durable._history import History
@@ -115,6 +117,7 @@ class Context:
     durable_run = False  # later attempts match this attempt's calls by key
     history: History | None = None  # set for a step of a durable run
     no_history_reason = ""  # why a durable step has no history
+    cleanup: Cleanup | None = None  # set for a workflow with the cleanup option
     is_workflow = False
     workflow: Target[..., Any] | None = None  # the target, if it is a workflow
     next_arguments: list[dict[str, object]] | None = None  # set by continue_as_new()
@@ -154,6 +157,10 @@ class Context:
             thread for thread in threading.enumerate() if not thread.daemon
         ] == [threading.current_thread()]
 
+    def is_interrupted(self) -> bool:
+        """Reports whether the workflow has to clean up. It then keeps its process."""
+        return self.cleanup is not None and self.cleanup.interruption is not None
+
     def serve(self, target: Target[..., Any]) -> None:
         """Prepares a target to be called. A node has already discovered its targets."""
 
@@ -169,6 +176,8 @@ class Context:
             params["scope"] = _identity.call_key(self)
         elif self.checkpoints_read and self.history is None:
             params["checkpoints"] = self.checkpoint_position()
+        if self.cleanup is not None:
+            params["cleanup"] = self.cleanup.is_cleaning_up()
         number = self.start("submit_execution", params)
         submission = Submission(self, number)
         self._submissions[number] = submission
@@ -200,11 +209,26 @@ class Context:
         self, keys: list[Key], timeout_ms: int | None, suspend: bool, cancel_remaining: bool = False
     ) -> tuple[int, dict[str, Any]] | None:
         """Returns the index and outcome of the first handle that finishes, or None on timeout."""
+        if self.cleanup is not None:
+            return self.cleanup.select(keys, timeout_ms, suspend, cancel_remaining)
+        return self.plain_select(keys, timeout_ms, suspend, cancel_remaining)
+
+    def plain_select(
+        self,
+        keys: list[Key],
+        timeout_ms: int | None,
+        suspend: bool,
+        cancel_remaining: bool = False,
+        interruptible: bool = False,
+    ) -> tuple[int, dict[str, Any]] | None:
+        """Like select(), but starts no clean-up. If interruptible, it may raise RequestInterrupted."""
         first = self.cached_outcome(keys[0])
         if first is not None and (len(keys) == 1 or not cancel_remaining):
             return 0, first
-        reply = self.finish(self._start_select(keys, timeout_ms, suspend, cancel_remaining))
-        return None if reply is None else self._cache_outcome(keys, reply)
+        reply = self.finish(
+            self.start_select(keys, timeout_ms, suspend, cancel_remaining, interruptible)
+        )
+        return None if reply is None else self.cache_outcome(keys, reply)
 
     async def outcome(
         self, key: Key, timeout_ms: int | None, wait: Wait | None = None
@@ -217,8 +241,14 @@ class Context:
                 wait.suspend_at, timeout_ms = self.clock.monotonic() + timeout_ms / 1000, None
             wait.key = key
             wait.set_name(key[1])
+        if self.cleanup is not None:
+            if not self.cleanup.is_cleaning_up() and not await self.cleanup.fetch(
+                key, timeout_ms, wait
+            ):
+                return None
+            timeout_ms = None  # the outcome is cached, or the workflow is cleaning up
         number = (
-            None if self.cached_outcome(key) else self._start_select([key], timeout_ms, True, False)
+            None if self.cached_outcome(key) else self.start_select([key], timeout_ms, True, False)
         )
         if number is not None:
             await self.reply_future(number)
@@ -230,7 +260,7 @@ class Context:
         if number is None:
             return self.cached_outcome(key)
         reply = self.finish(number)
-        return None if reply is None else self._cache_outcome([key], reply)[1]
+        return None if reply is None else self.cache_outcome([key], reply)[1]
 
     def reply_future(self, number: int) -> Future[None]:
         """Returns an asyncio future that completes once finish(number) would not block."""
@@ -252,8 +282,13 @@ class Context:
         self.channel.on_reply(number, notify_loop)
         return reply
 
-    def _start_select(
-        self, keys: list[Key], timeout_ms: int | None, suspend: bool, cancel_remaining: bool
+    def start_select(
+        self,
+        keys: list[Key],
+        timeout_ms: int | None,
+        suspend: bool,
+        cancel_remaining: bool,
+        interruptible: bool = False,
     ) -> int:
         if suspend and timeout_ms is not None:
             self.require_own_step()
@@ -262,15 +297,17 @@ class Context:
             params["timeout_ms"] = timeout_ms
         if cancel_remaining:
             params["cancel_remaining"] = True
+        if interruptible:
+            params["interruptible"] = True
         return self.start("select", params)
 
     def suspend_until(self, keys: list[Key]) -> None:
         """Suspends until one of the handles has finished. Returns if one already has."""
-        if self.finish(self._start_select(keys, 0, True, False)) is None:
+        if self.finish(self.start_select(keys, 0, True, False)) is None:
             self.channel.drain()  # other waits may have received replies, but must not resume
             self.exit()
 
-    def _cache_outcome(self, keys: list[Key], reply: dict[str, Any]) -> tuple[int, dict[str, Any]]:
+    def cache_outcome(self, keys: list[Key], reply: dict[str, Any]) -> tuple[int, dict[str, Any]]:
         winner: int = reply["winner"]
         return winner, self._outcomes.setdefault(keys[winner], reply)
 
@@ -298,6 +335,8 @@ class Context:
         replays: whether the next attempt replays the events that this attempt observed.
         """
         self.require_own_step()
+        if self.cleanup is not None and not replays and stream_wait is None:
+            self.cleanup.before_restart()
         for stream in (sys.stdout, sys.stderr):
             stream.flush()
         params: dict[str, object] = (
@@ -420,6 +459,8 @@ class Context:
         try:
             return self.channel.wait(number)
         except RequestFailed as exc:
+            if self.cleanup is not None and str(exc).startswith("interrupted:"):
+                raise RequestInterrupted from None
             # NotImplementedError is a RuntimeError, so callers can catch either.
             kind = NotImplementedError if "not supported yet" in str(exc) else RuntimeError
             raise kind(str(exc)) from None

@@ -36,6 +36,7 @@ class Job:
     linger_ms = 0
     timeout_ms = 0
     grace_ms = 0
+    cleanup_ms = 0
 
     scheduled_at: int | None = None
     zone: str | None = None

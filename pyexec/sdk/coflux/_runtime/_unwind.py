@@ -127,7 +127,7 @@ def refuse_requests(context: Context) -> None:
 def describe_refusal(context: Context) -> str:
     """Returns the warning for a call that is made while the function unwinds."""
     text = "a call was refused, because this execution was cancelled or has timed out"
-    if context.is_workflow:
+    if context.is_workflow and context.cleanup is None:
         text += '. To give the workflow time to call tasks then, use @workflow(cleanup="5m")'
     return text
 

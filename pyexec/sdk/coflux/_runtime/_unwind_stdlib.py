@@ -13,7 +13,7 @@ from coflux._errors import Interrupted
 TYPE_CHECKING = False
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Iterator
     from types import FrameType
     from typing import Any
 
@@ -27,13 +27,25 @@ def spare_subprocess(frames: list[FrameType], seconds: float) -> None:
 
     They would kill it after a quarter of a second, although it is still in its grace period.
     """
+    for child in _awaited_children(frames):
+        child._sigint_wait_secs = seconds
+        child.kill = child.wait = _do_nothing
+
+
+def terminate_subprocess(frames: list[FrameType], seconds: float) -> None:
+    """Sends SIGTERM to the child of subprocess.run or call, which then kills it after seconds."""
+    for child in _awaited_children(frames):
+        child._sigint_wait_secs = seconds
+        child.terminate()
+
+
+def _awaited_children(frames: list[FrameType]) -> Iterator[Any]:
     for frame in frames:
         module = frame.f_globals
         if module.get("__name__") == "subprocess" and frame.f_code.co_name in ("run", "call"):
             for value in frame.f_locals.values():
                 if hasattr(value, "_sigint_wait_secs"):
-                    value._sigint_wait_secs = seconds
-                    value.kill = value.wait = _do_nothing
+                    yield value
 
 
 def stop_pools() -> None:

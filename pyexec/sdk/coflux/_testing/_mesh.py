@@ -59,9 +59,12 @@ class MeshRun(Generic[T]):
         self._mesh.wait_until_idle()
         return self._run._fetch_status()["result"] is not None
 
-    def cancel(self) -> bool:
-        """Cancels the run and everything it has called. Returns False if it already finished."""
-        return self._run.cancel()
+    def cancel(self, *, force: bool = False) -> bool:
+        """Cancels the run and everything it has called. Returns False if it already finished.
+
+        force: same as in Run.cancel().
+        """
+        return self._run.cancel(force=force)
 
     def __repr__(self) -> str:
         return f"<MeshRun {self.id} {self._name}>"

@@ -1,0 +1,91 @@
+package agent
+
+import (
+	"fmt"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/wire"
+	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/scheduler"
+)
+
+// cleanup is the state of a workflow with the cleanup option. It is accessed only from the
+// effects queue.
+type cleanup struct {
+	timeoutMS    int64
+	interruption *pyexec.Interruption
+	notify       func(pyexec.Interruption) // nil unless the process awaits the interruption
+}
+
+// errInterrupted refuses the requests of a workflow that has to clean up.
+var errInterrupted = &pyexec.RequestError{Code: scheduler.CodeInterrupted, Message: "the workflow was cancelled or has timed out"}
+
+// Cleanup records the cleanup option, and replies with the state of the clean-up.
+func (e *execution) Cleanup(req pyexec.CleanupRequest, reply func(pyexec.CleanupReply, error)) {
+	e.do(func() {
+		e.cleanup.timeoutMS = int64(req.Timeout)
+		e.sendRequest(&scheduler.SyncCleanup{Execution: e.id, Timeout: int64(req.Timeout), Raised: req.Started}, func(p scheduler.Reply) {
+			if p.Err != nil {
+				reply(pyexec.CleanupReply{}, &pyexec.RequestError{Code: "cleanup_error", Message: p.Err.Message})
+				return
+			}
+			e.do(func() {
+				e.interrupt(p.Response.Interruption)
+				reply(pyexec.CleanupReply{Ready: p.Response.Ready}, nil)
+			})
+		})
+	})
+}
+
+// AwaitInterruption replies once the workflow has to clean up.
+func (e *execution) AwaitInterruption(reply func(pyexec.Interruption)) {
+	e.do(func() {
+		if e.cleanup.notify = reply; e.cleanup.interruption != nil {
+			reply(*e.cleanup.interruption)
+		}
+	})
+}
+
+// StartCleanup starts the clean-up of a workflow that has exceeded its timeout.
+func (e *execution) StartCleanup() {
+	e.do(func() {
+		e.sendRequest(&scheduler.SyncCleanup{Execution: e.id, Timeout: e.cleanup.timeoutMS, TimedOut: e.timeoutReason()}, nil)
+	})
+}
+
+func (e *execution) timeoutReason() string {
+	return fmt.Sprintf("%s took longer than its timeout of %s", e.assign.Target, wire.Millis(e.assign.TimeoutMS))
+}
+
+func (a *Agent) handleInterrupt(f *wire.Interrupt) {
+	a.mu.Lock()
+	e := a.executions[f.Execution]
+	a.mu.Unlock()
+	if e != nil {
+		e.do(func() { e.interrupt(&f.Interruption) })
+	}
+}
+
+// interrupt notifies the process once, and then ends its interruptible waits. It ignores nil. It is
+// called only from the effects queue, so the notification precedes every errInterrupted.
+func (e *execution) interrupt(i *state.Interruption) {
+	if i == nil || e.cleanup.interruption != nil {
+		return
+	}
+	if e.cleanup.interruption = (&pyexec.Interruption{Reason: i.Reason, At: i.At}); e.cleanup.notify != nil {
+		e.cleanup.notify(*e.cleanup.interruption)
+	}
+	var replies []func(*pyexec.Outcome, error)
+	e.a.mu.Lock()
+	for _, q := range e.selects {
+		if q.request.Interruptible && !e.suspending { // otherwise the next attempt is interrupted
+			replies = append(replies, q.reply)
+			e.withdrawLocked(q)
+			e.a.sendLocked(&wire.Frame{Unblock: &wire.Unblock{Execution: e.id, Number: q.request.Number}})
+		}
+	}
+	e.a.mu.Unlock()
+	for _, reply := range replies {
+		reply(nil, errInterrupted)
+	}
+}

@@ -1,0 +1,1 @@
+"""@workflow(cleanup=): interrupts the function, and lets it make calls while it unwinds."""
