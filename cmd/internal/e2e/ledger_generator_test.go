@@ -45,16 +45,27 @@ func generate(seed int) *generatedProgram {
 }
 
 func generateProgram(seed int, strict bool, scenario *changeScenario) *generatedProgram {
+	s := startProgram(seed, strict, scenario)
+	s.mainBody()
+	s.emit(`return "main"`)
+	return s.generatedProgram
+}
+
+// startProgram returns the scope of a new program's workflow.
+func startProgram(seed int, strict bool, scenario *changeScenario, options ...string) scope {
 	first := seed % len(constructs())
 	g := &generatedProgram{seed: seed, strict: strict, scenario: scenario, sites: map[string]site{}, rand: rand.New(rand.NewPCG(uint64(seed), 0))}
 	root := scope{generatedProgram: g, want: &g.want, times: 1, visits: 1}
-	s := root.function("main", g.mainDecorator(), constructs()[first].requires&inAsync != 0 || g.chance(3))
+	decorator := strings.Join(append([]string{strings.TrimSuffix(g.mainDecorator(), ")")}, options...), ", ") + ")"
+	s := root.function("main", decorator, constructs()[first].requires&inAsync != 0 || g.chance(3))
 	s.emit(`note_process(ledger, "attempt", "main")`)
-	s.statement(constructs()[first])
+	return s
+}
+
+func (s scope) mainBody() {
+	s.statement(constructs()[s.seed%len(constructs())])
 	s.body(2)
 	s.writeScenario()
-	s.emit(`return "main"`)
-	return g
 }
 
 func (g *generatedProgram) module() string { return fmt.Sprintf("program%d", g.seed) }

@@ -28,7 +28,7 @@ var (
 	}
 	taskOptions     = []string{`same_node=True`, `restart=False`}
 	workflowOptions = []string{
-		`durable=False`, `strict=True`, `priority=7`, `share="office"`, `on=finished("upstream")`, `on_failure="handler"`,
+		`durable=False`, `strict=True`, `cleanup="5m"`, `priority=7`, `share="office"`, `on=finished("upstream")`, `on_failure="handler"`,
 		`late_after="1h"`, `deadline="1h"`, `every="300d"`, leapDaySchedule,
 		`timezone="Asia/Tokyo", ` + leapDaySchedule, `calendar="office", ` + leapDaySchedule, `free_day="after", calendar="office", ` + leapDaySchedule,
 		`overlap="queue", ` + leapDaySchedule, `catch_up="all", ` + leapDaySchedule, `jitter="1m", ` + leapDaySchedule,

@@ -90,6 +90,11 @@ def point(ledger: str, name: str) -> None:
         raise Injected(name)
 
 
+def crash_during_cleanup(ledger: str) -> None:
+    if find(ledger, "crash", "cleanup") and note(ledger, "crashed", "cleanup") == 1:
+        os.kill(os.getpid(), signal.SIGKILL)
+
+
 def fails(ledger: str, name: str) -> bool:
     """Reports whether an unreliable task fails: only once, and only before the interruption."""
     return not interrupted(ledger) and note(ledger, "tried", name) == 1

@@ -1,0 +1,131 @@
+package e2e
+
+import (
+	"cmp"
+	_ "embed"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/coflux-mesh/coflux/node/api/client"
+)
+
+//go:embed testdata/ledger/cleanups.py
+var cleanupsModule string
+
+// cleanupRun is a run of a workflow in cleanups.py.
+type cleanupRun struct {
+	*testing.T
+	m      *mesh
+	id     string
+	ledger ledger
+}
+
+func startCleanupMesh(t *testing.T) *mesh {
+	m := newMesh(t)
+	m.write("world.py", worldModule)
+	m.write("cleanups.py", cleanupsModule)
+	m.add("--repo", "cleanups", "--concurrency", "4", "--kill-grace", "1m")
+	m.ready()
+	return m
+}
+
+// startCleanupRun starts a run. A strict one is killed in the middle of its clean-up.
+func (m *mesh) startCleanupRun(t *testing.T, workflow, wait string) *cleanupRun {
+	r := &cleanupRun{T: t, m: m, ledger: ledger(filepath.Join(m.dir, "ledger-"+workflow+"-"+wait))}
+	if strings.HasPrefix(workflow, "strict") {
+		if err := r.ledger.record("crash", "cleanup"); err != nil {
+			t.Fatal(err)
+		}
+	}
+	submitted, err := m.nodes[0].client.Submit(t.Context(), client.SubmitRequest{WorkspaceID: m.workspace, Module: "cleanups", Target: workflow, Arguments: arguments(r.ledger, wait)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.id = submitted.RunID
+	return r
+}
+
+func (r *cleanupRun) awaitParked(times int) {
+	r.Helper()
+	await(r.T, waitTimeout, func() string {
+		if len(r.ledger.find("parked")) < times {
+			return "the run has not parked:\n" + r.ledger.text()
+		}
+		return ""
+	})
+}
+
+func (r *cleanupRun) cancel() {
+	r.Helper()
+	r.awaitParked(1)
+	if err := r.m.nodes[0].client.CancelExecution(r.Context(), r.m.workspace, r.id+":1:1"); err != nil {
+		r.Fatal(err)
+	}
+}
+
+// expect checks the result, the effects in order, and a part of the warnings, or "" for none.
+func (r *cleanupRun) expect(result, effects, warning string) {
+	r.Helper()
+	got, err := awaitResult(r.Context(), r.m.nodes[0], r.m.workspace, r.id, waitTimeout)
+	if err != nil {
+		r.Fatalf("%v\n%s", err, r.ledger.text())
+	}
+	var names []string
+	for _, line := range r.ledger.find("effect") {
+		names = append(names, line[0])
+	}
+	warnings := strings.Join(r.m.warnings(r.T, r.id), "\n")
+	if got.Type != result || strings.Join(names, " ") != effects || !strings.Contains(warnings, warning) || warning == "" && warnings != "" {
+		r.Errorf("got %s, effects %v and warnings %q, want %s, [%s] and %q", got.Type, names, warnings, result, effects, warning)
+	}
+}
+
+func TestCleanupAtEachWait(t *testing.T) {
+	slow(t)
+	t.Parallel()
+	const usual = "start save stop"
+	special := map[string]string{
+		"unwinding": "start unwound save stop",
+		"program":   "start unwound save stop",
+		"child":     "start inner-start inner-save inner-stop save stop",
+		"gather":    "start branch save stop",
+	}
+	const blocking, async = "call unwinding select poll map stream pool own-loop child sleep event question own-code program", "call blocking gather wait-for stream sleep event own-code"
+	m := startCleanupMesh(t)
+	for workflow, waits := range map[string]string{"plain": blocking, "strict": blocking + " suspense suspend", "plain_async": async, "strict_async": async} {
+		for wait := range strings.FieldsSeq(waits) {
+			t.Run(workflow+"/"+wait, func(t *testing.T) {
+				r := m.startCleanupRun(t, workflow, wait)
+				r.cancel()
+				r.expect(client.ResultCancelled, cmp.Or(special[wait], usual), "")
+			})
+		}
+	}
+	t.Run("swallowed", func(t *testing.T) {
+		r := m.startCleanupRun(t, "plain", "swallow")
+		r.cancel()
+		r.expect(client.ResultCancelled, "start", "resumed its work")
+	})
+	t.Run("timeout", func(t *testing.T) { m.startCleanupRun(t, "timed", "call").expect("timeout", "stop", "") })
+}
+
+// A clean-up survives the loss of its node, shows in the CLI, and ends with --force.
+func TestCleanupCommands(t *testing.T) {
+	slow(t)
+	t.Parallel()
+	m := startCleanupMesh(t)
+	n, r := m.nodes[0], m.startCleanupRun(t, "stuck", "call")
+	r.awaitParked(1)
+	n.expectCLI("is cleaning up", "runs", "cancel", r.id)
+	r.awaitParked(2)
+	n.hardKill()
+	n.awaitNoExecutors()
+	n.start()
+	m.ready()
+	r.awaitParked(3)
+	n.expectCLI("cleaning up", "runs", "list")
+	n.expectCLI("Cleaning up", "runs", "inspect", "--no-wait", r.id)
+	n.expectCLI("Execution cancelled", "runs", "cancel", "--force", r.id)
+	r.expect(client.ResultCancelled, "save", "did not finish")
+}
