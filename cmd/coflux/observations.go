@@ -61,6 +61,8 @@ func formatObservation(o client.Observation) string {
 		return fmt.Sprintf("%s had no result in %s", name, human.Count(int(o.Count), "poll"))
 	case "failure":
 		return name + " failed or was cancelled"
+	case "interrupt":
+		return "the clean-up began at " + name
 	case "uncaught":
 		return "the failure of " + name + " was not handled"
 	case "result":

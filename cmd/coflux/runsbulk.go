@@ -197,11 +197,38 @@ cancels that execution and everything that it started. With flags instead of an 
 matching unfinished runs, asks for confirmation, and cancels them:
 
   coflux runs cancel --workflow forecast --since 1h
+
+A workflow with cleanup= first cleans up. --force ends it immediately.
 `
 
 // runsCancelOptions implements 'coflux runs cancel', which cancels a run, an execution or several
 // runs.
-type runsCancelOptions struct{ bulkOptions }
+type runsCancelOptions struct {
+	bulkOptions
+	force bool
+}
+
+func (o *runsCancelOptions) AddFlags(f *pflag.FlagSet) {
+	o.bulkOptions.AddFlags(f)
+	f.BoolVar(&o.force, "force", false, "end workflows without a clean-up, or during it")
+}
+
+func (o *runsCancelOptions) cancel(ctx context.Context, c *client.Client, workspace, execution string) error {
+	if o.force {
+		return c.ForceCancelExecution(ctx, workspace, execution)
+	}
+	return c.CancelExecution(ctx, workspace, execution)
+}
+
+// isCleaningUp reports whether the workflow of a cancelled execution is known to be cleaning up.
+func isCleaningUp(ctx context.Context, c *client.Client, workspace string, e execution) bool {
+	doc, err := c.Run(ctx, workspace, e.run)
+	if err != nil {
+		return false
+	}
+	x, err := e.find(&doc.Value)
+	return err == nil && x.CleanupDeadline != 0
+}
 
 func (o *runsCancelOptions) run(ctx context.Context, a *app, args []string) error {
 	if len(args) == 0 && !o.isSet() {
@@ -209,7 +236,7 @@ func (o *runsCancelOptions) run(ctx context.Context, a *app, args []string) erro
 	}
 	if len(args) == 0 {
 		return o.bulkOptions.run(ctx, a, "cancel %s", "cancelled", openStatuses, openStatuses, func(c *client.Client, workspace string, run client.RunSummary) error {
-			return c.CancelExecution(ctx, workspace, run.ExecutionID)
+			return o.cancel(ctx, c, workspace, run.ExecutionID)
 		})
 	}
 	if o.isSet() {
@@ -240,13 +267,15 @@ func (o *runsCancelOptions) run(ctx context.Context, a *app, args []string) erro
 		}
 	}
 	if !nothingToCancel { // its child steps may still be running after it has finished
-		if err := c.CancelExecution(ctx, workspace, x.ExecutionID); err != nil {
+		if err := o.cancel(ctx, c, workspace, x.ExecutionID); err != nil {
 			return fmt.Errorf("failed to cancel execution: %w", err)
 		}
 	}
 	switch {
 	case a.json():
 		return a.printJSONValue(map[string]bool{"cancelled": !nothingToCancel})
+	case !finished && isCleaningUp(ctx, c, workspace, e):
+		fmt.Fprintf(a.stdout, "Execution cancelled. The workflow is cleaning up; 'coflux runs cancel --force %s' ends it immediately.\n", e.run)
 	case !finished:
 		fmt.Fprintln(a.stdout, "Execution cancelled.")
 	case nothingToCancel:

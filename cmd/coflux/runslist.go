@@ -180,6 +180,9 @@ func runRows(runs []client.RunSummary) [][]string {
 		if r.Event != "" && r.Question == "" {
 			status = "awaiting event"
 		}
+		if r.CleanupDeadline != 0 {
+			status = "cleaning up"
+		}
 		if r.Writes && r.CompletedAt != nil {
 			status += ", writing a stream"
 		}

@@ -81,7 +81,7 @@ func (o *workerOptions) AddFlags(f *pflag.FlagSet) {
 	f.StringVar(&o.runAs, "run-as", "", "run Python as this `USER`; the worker must be root, or have the capabilities CAP_SETUID, CAP_SETGID and CAP_KILL")
 	f.StringVar(&o.name, "name", "", "display `NAME` of this worker; defaults to the hostname and the process ID")
 	f.StringSliceVar(&o.limits, "limit", nil, "set a resource limit for each process of an execution, `NAME=VALUE`: memory=2G, cpu=60 (seconds of CPU time), files=1024 (repeatable or comma-separated)")
-	f.DurationVar(&o.grace, "kill-grace", 5*time.Second, "send SIGTERM to an execution that is cancelled or timed out, and to programs that a function has left running, and kill them after this `DURATION`; 0s kills them immediately")
+	f.DurationVar(&o.grace, "kill-grace", 5*time.Second, "interrupt an execution that is cancelled or timed out, send SIGTERM to programs that a function has left running, and kill them after this `DURATION`; 0s kills them immediately")
 	f.DurationVar(&o.linger, "linger", 5*time.Minute, "let an execution's threads and exit handlers keep running for this `DURATION` after it has returned a value, at most until its timeout; the execution keeps its slot in the meantime")
 	f.DurationVar(&o.drain, "drain-timeout", 2*time.Minute, "when the worker stops, wait up to this `DURATION` for running work; 0s waits indefinitely")
 	f.StringVar(&o.logLevel, "log-level", "", "log `LEVEL` for stderr: debug, info, warn, error; defaults to info")

@@ -27,6 +27,7 @@ var statuses = map[string]int{
 	scheduler.CodeCancelled:        http.StatusConflict,
 	scheduler.CodeConnectionClosed: http.StatusConflict,
 	scheduler.CodeWouldRepeat:      http.StatusConflict,
+	scheduler.CodeCleanedUp:        http.StatusConflict,
 	scheduler.CodeTooLarge:         http.StatusRequestEntityTooLarge,
 	scheduler.CodeInternal:         http.StatusInternalServerError,
 	apitype.CodeMethod:             http.StatusMethodNotAllowed,

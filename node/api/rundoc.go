@@ -144,12 +144,21 @@ func newRetries(r *state.Retries) *apitype.Retries {
 	return &apitype.Retries{Limit: r.Limit, BackoffMin: r.BackoffMin, BackoffMax: r.BackoffMax, Exponential: r.Exponential}
 }
 
+// cleanupDeadline returns when the clean-up of e, which may be nil, expires, or 0 if there is none.
+func cleanupDeadline(e *state.Execution) int64 {
+	if e == nil || !e.CleaningUp() {
+		return 0
+	}
+	return e.Interruption.Deadline
+}
+
 func newExecutionDoc(v *state.View, e *state.Execution) *apitype.ExecutionDoc {
 	doc := &apitype.ExecutionDoc{
 		ExecutionID: e.ID().String(), WorkspaceID: e.Workspace, Node: nodeName(v, e.Node), SilentSince: contactLostAt(v, e), CreatedAt: e.CreatedAt, CreatedBy: newActor(v, e.CreatedBy),
 		ExecuteAfter: timeOrNil(e.ExecuteAfter), AssignedAt: timeOrNil(e.AssignedAt), CompletedAt: timeOrNil(e.CompletedAt),
 		Groups: map[string]*string{}, Assets: executionAssets(v, e.ID()), Dependencies: map[string]any{},
 		Children: []apitype.Child{}, Inputs: submittedInputs(v, e.ID()), Result: newResultDoc(v, e.Result), Metrics: map[string]any{}, Used: newUsageDoc(e), FailedItems: e.FailedItems, Warnings: e.Warnings, Repair: newRepairDoc(e.Repair),
+		CleanupDeadline: cleanupDeadline(e),
 	}
 	if deployment, version := v.DeploymentByCode(e.Workspace, state.DeployedCode(e.Code)); version != nil {
 		doc.Deployment = &apitype.Deployed{Name: deployment.Name, Version: version.Number, By: version.By, At: version.At}

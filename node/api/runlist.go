@@ -276,7 +276,7 @@ func (w waitingRuns) summary(v *state.View, run *state.Run) apitype.RunSummary {
 		row.CompletedAt = last.CompletedAt
 	}
 	summary := newRunSummary(row)
-	summary.Status, summary.Priority = status, runPriority(run)
+	summary.Status, summary.Priority, summary.CleanupDeadline = status, runPriority(run), cleanupDeadline(last)
 	if root != nil {
 		summary.ExecutionID, summary.StartsAt = root.ID().String(), startsAt(root)
 	}

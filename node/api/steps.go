@@ -211,14 +211,16 @@ func isRepeatedCall(v *state.View, s *state.Step) bool {
 
 func newShortAttempt(v *state.View, e *state.Execution, queueReasons reasons) apitype.ShortAttempt {
 	doc := apitype.ShortAttempt{Number: e.Attempt, FailedItems: e.FailedItems, Warnings: e.Warnings, CreatedAt: e.CreatedAt, AssignedAt: e.AssignedAt, CompletedAt: e.CompletedAt, StartsAt: startsAt(e), SilentSince: contactLostAt(v, e),
-		Repair: newRepairDoc(e.Repair), Reason: queueReasons.forExecution(e), Assets: executionAssets(v, e.ID()), By: archive.Creator(v, e.CreatedBy), Answered: answeredInputs(v, e.ID())}
+		Repair: newRepairDoc(e.Repair), Reason: queueReasons.forExecution(e), Assets: executionAssets(v, e.ID()), By: archive.Creator(v, e.CreatedBy), Answered: answeredInputs(v, e.ID()),
+		CleanupDeadline: cleanupDeadline(e)}
 	if node := nodeName(v, e.Node); node != nil {
 		doc.Node = *node
 	}
 	result := e.Result
 	if result != nil && result.Link != "" {
 		result = scheduler.Outcome(v, e.ID()) // nil while the linked execution is still running
-		if last := scheduler.Last(v, e.ID()); last != nil && last.CompletedAt > e.CompletedAt {
+		last := scheduler.Last(v, e.ID())
+		if doc.CleanupDeadline = cleanupDeadline(last); last != nil && last.CompletedAt > e.CompletedAt {
 			doc.ResultAt = last.CompletedAt
 		}
 	}

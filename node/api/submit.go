@@ -111,7 +111,7 @@ func (s *Server) cancelExecution(w http.ResponseWriter, r *http.Request, req *ap
 	if err := s.checkWorkspace(ctx, r, workspace); err != nil {
 		return nil, err
 	}
-	if _, err := s.decideAsCaller(w, r, &scheduler.Cancel{Workspace: workspace, Execution: execution}); err != nil {
+	if _, err := s.decideAsCaller(w, r, &scheduler.Cancel{Workspace: workspace, Execution: execution, Force: req.Force}); err != nil {
 		return nil, err
 	}
 	return &struct{}{}, nil

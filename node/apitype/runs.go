@@ -115,6 +115,9 @@ type Execution struct {
 	Files      string    `json:"files"`
 	// Warnings report where a durable run may have repeated or dropped a call.
 	Warnings []string `json:"warnings"`
+	// CleanupDeadline is set while a workflow cleans up after a cancellation or a timeout. It is the
+	// time at which it will be ended, ms.
+	CleanupDeadline int64 `json:"cleanupDeadline,omitempty"`
 }
 
 // ExecutionDoc is the server's form of [Execution].
@@ -151,6 +154,9 @@ type ExecutionDoc struct {
 	Repair *Repair `json:"repair,omitempty"`
 	// Warnings report where a durable run may have repeated or dropped a call.
 	Warnings []string `json:"warnings,omitempty"`
+	// CleanupDeadline is set while a workflow cleans up after a cancellation or a timeout. It is the
+	// time at which it will be ended, ms.
+	CleanupDeadline int64 `json:"cleanupDeadline,omitempty"`
 }
 
 // Dependency is something that an execution waits for, or has waited for. Status applies to inputs,
@@ -264,6 +270,9 @@ type RunSummary struct {
 	Question    string            `json:"question,omitempty"` // the first line of the question that the run waits for
 	Event       string            `json:"event,omitempty"`    // the key of an event that the run waits for
 	Priority    *int              `json:"priority,omitempty"` // 0 to 9; omitted for the default, 5, and for archived runs
+	// CleanupDeadline is set while a workflow cleans up after a cancellation or a timeout. It is the
+	// time at which it will be ended, ms.
+	CleanupDeadline int64 `json:"cleanupDeadline,omitempty"`
 	// ExecutionID is the latest attempt of the workflow, which is used to cancel an unfinished run.
 	// Archived runs have none.
 	ExecutionID string `json:"executionId,omitempty"`

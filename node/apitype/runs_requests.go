@@ -11,6 +11,7 @@ type AwaitRunsRequest struct {
 type CancelExecutionRequest struct {
 	WorkspaceID string `json:"workspaceId" check:"text"`
 	ExecutionID string `json:"executionId" check:"text,200"` // RUN:1:1 is the whole run
+	Force       bool   `json:"force,omitempty"`              // end workflows without a clean-up, or during it
 }
 
 // RerunStepRequest is the body of POST /api/rerun_step.

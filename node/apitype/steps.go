@@ -78,6 +78,9 @@ type ShortAttempt struct {
 	Repair *Repair `json:"repair,omitempty"`
 	// Warnings report where a durable run may have repeated or dropped a call.
 	Warnings []string `json:"warnings,omitempty"`
+	// CleanupDeadline is set while a workflow cleans up after a cancellation or a timeout. It is the
+	// time at which it will be ended, ms.
+	CleanupDeadline int64 `json:"cleanupDeadline,omitempty"`
 	// Answered lists the attempt's questions that have been answered or dismissed.
 	Answered []AnsweredInput `json:"answered,omitempty"`
 

@@ -198,6 +198,8 @@ func Annotation(e *client.Execution, now time.Time) string {
 		return "Due in " + human.FormatElapsed(time.UnixMilli(*e.ExecuteAfter).Sub(now))
 	case Stuck(e, now):
 		return "Queued: " + e.Reason
+	case e != nil && e.CleanupDeadline != 0 && e.SilentSince == nil:
+		return "Cleaning up..."
 	case e == nil || e.Result == nil && e.AssignedAt == nil:
 		return "Queued"
 	case e.Result == nil && e.SilentSince != nil:

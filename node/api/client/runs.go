@@ -76,7 +76,15 @@ func (c *Client) RerunSameVersion(ctx context.Context, workspace, step string) (
 
 // CancelExecution cancels an execution and all of its descendants.
 func (c *Client) CancelExecution(ctx context.Context, workspace, execution string) error {
-	body := apitype.CancelExecutionRequest{WorkspaceID: workspace, ExecutionID: execution}
+	return c.cancel(ctx, apitype.CancelExecutionRequest{WorkspaceID: workspace, ExecutionID: execution})
+}
+
+// ForceCancelExecution is like CancelExecution, but ends workflows without a clean-up, or during it.
+func (c *Client) ForceCancelExecution(ctx context.Context, workspace, execution string) error {
+	return c.cancel(ctx, apitype.CancelExecutionRequest{WorkspaceID: workspace, ExecutionID: execution, Force: true})
+}
+
+func (c *Client) cancel(ctx context.Context, body apitype.CancelExecutionRequest) error {
 	return c.post(ctx, call{path: "/api/cancel_execution", body: body, idempotent: true}, nil)
 }
 

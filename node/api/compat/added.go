@@ -26,6 +26,9 @@ var Added = Table{
 	"POST /api/submit_code": {
 		{Name: "call.options.retries.exponential"},
 	},
+	"POST /api/cancel_execution": {
+		{Name: "force", Flag: "--force"},
+	},
 	"POST /api/rerun_step": {
 		{Name: "acceptChanges", Flag: "--accept-changes"},
 		{Name: "keepFailures", Flag: "--keep-failures"},

@@ -37,11 +37,13 @@ export function Actions({ workspace, run, path, model, selected }) {
     await action().catch((error) => setProblem(errorMessage(error)));
     setBusy(false);
   };
+  const force = Boolean(root.last.cleanupDeadline);
   const cancel = perform(() =>
     undoable(`Cancelling ${model.name}`, () =>
       post("/api/cancel_execution", {
         workspaceId: workspace,
         executionId: `${run}:1:${root.last.number}`,
+        ...(force && { force }),
       }),
     ),
   );
@@ -130,7 +132,7 @@ export function Actions({ workspace, run, path, model, selected }) {
     <div class="actions">
       ${
         !root.finished &&
-        html`<button disabled=${busy || denied !== ""} title=${denied} onClick=${cancel}>Cancel</button>`
+        html`<button disabled=${busy || denied !== ""} title=${denied} onClick=${cancel}>${force ? "Force cancel" : "Cancel"}</button>`
       }
       <a
         class="button"

@@ -22,6 +22,10 @@ function Status({ model }) {
   const step = model.root;
   const waited = step.waitedMs ?? 0;
   const elapsed = (step.to || now.value) - model.from - waited;
+  const { cleanupDeadline } = step.last;
+  const cleanup =
+    cleanupDeadline &&
+    html`<b>Cleaning up</b> for at most ${duration(Math.max(0, cleanupDeadline - now.value))}`;
   const text =
     step.state === "waiting"
       ? html`<b>Waiting for an answer</b>`
@@ -40,7 +44,7 @@ function Status({ model }) {
                 ? html`<b>Waiting for</b> ${duration(now.value - model.lastActivityAt)}`
                 : html`<b>${STATE_LABELS[step.state] ?? step.state}</b> ${duration(elapsed)}`;
   return html`
-    <span>${text}</span>
+    <span>${cleanup ?? text}</span>
     ${
       waited >= 1000 &&
       html`
