@@ -115,7 +115,7 @@ func (m *Mesh) newNode(i int, p ports) *Node {
 }
 
 func (m *Mesh) argv(n *Node, p ports, join string) []string {
-	argv := []string{"coflux", "node", "--pause-schedules", "--name", n.Name, "--data-dir", filepath.Join(m.Dir, n.Name),
+	argv := []string{"coflux", "node", "--pause-schedules", "--name", n.Name, "--data-dir", m.dataDir(n),
 		"--bind", loopback, "--advertise", loopback, "--http-port", strconv.Itoa(p.http),
 		"--gossip-port", strconv.Itoa(p.gossip), "--peer-port", strconv.Itoa(p.peer), "--drain-timeout", m.cfg.DrainTimeout.String()}
 	for _, r := range m.cfg.Repos {
@@ -185,6 +185,15 @@ func (m *Mesh) checkProcesses() error {
 	return nil
 }
 
+// dataDir returns the data directory of a node. Each restart gets a new one, because exiting Python
+// processes may still write to the previous one, or create it again.
+func (m *Mesh) dataDir(n *Node) string {
+	if m.restarts == 0 {
+		return filepath.Join(m.Dir, n.Name)
+	}
+	return filepath.Join(m.Dir, fmt.Sprintf("%s.%d", n.Name, m.restarts))
+}
+
 // restart kills all processes and starts the mesh on other ports. The mesh has not been used yet.
 func (m *Mesh) restart() error {
 	for _, n := range m.Nodes {
@@ -192,15 +201,8 @@ func (m *Mesh) restart() error {
 		<-n.done
 	}
 	for _, n := range m.Nodes {
-		for _, path := range []string{n.LogFile, filepath.Join(m.Dir, n.Name)} {
-			err := os.RemoveAll(path)
-			for tries := 0; tries < 50 && errors.Is(err, syscall.ENOTEMPTY); tries++ { // exiting Python processes may still write there
-				time.Sleep(100 * time.Millisecond)
-				err = os.RemoveAll(path)
-			}
-			if err != nil {
-				return fmt.Errorf("start the mesh on other ports: %w", err)
-			}
+		if err := os.Remove(n.LogFile); err != nil {
+			return fmt.Errorf("start the mesh on other ports: %w", err)
 		}
 	}
 	m.Nodes = nil
