@@ -216,7 +216,7 @@ func (a *Agent) Declare(targets []state.DeclaredTarget, manifests []scheduler.Mo
 	acked := make(chan struct{})
 	// A workflow that has since been archived is restored only if its code has changed.
 	a.registerLocked(slices.DeleteFunc(slices.Clone(manifests), func(m scheduler.ModuleManifest) bool {
-		return slices.ContainsFunc(previous, func(old scheduler.ModuleManifest) bool { return reflect.DeepEqual(m, old) })
+		return containsManifest(previous, m)
 	}))
 	a.sendRequestLocked(&scheduler.UpdateSession{Session: a.session, Targets: targets, Draining: a.draining}, func(scheduler.Reply) { close(acked) })
 	return acked
@@ -226,12 +226,36 @@ func (a *Agent) Declare(targets []state.DeclaredTarget, manifests []scheduler.Mo
 // not block the others. The caller must hold mu.
 func (a *Agent) registerLocked(manifests []scheduler.ModuleManifest) {
 	for _, m := range manifests {
-		a.sendRequestLocked(&scheduler.RegisterManifests{Session: a.session, Modules: []scheduler.ModuleManifest{m}, PauseSchedules: a.PauseSchedules}, func(r scheduler.Reply) {
-			if r.Err != nil && r.Err.Code != scheduler.CodeFenced {
-				a.Log.Error("failed to register a module's workflows", "module", m.Module, "reason", r.Err.Message)
-			}
-		})
+		a.registerModuleLocked(m, false)
 	}
+}
+
+// registerRetryInterval is how often a module is registered again while it needs newer nodes.
+const registerRetryInterval = 10 * time.Second
+
+func (a *Agent) registerModuleLocked(m scheduler.ModuleManifest, isRetry bool) {
+	a.sendRequestLocked(&scheduler.RegisterManifests{Session: a.session, Modules: []scheduler.ModuleManifest{m}, PauseSchedules: a.PauseSchedules}, func(r scheduler.Reply) {
+		if r.Err == nil || r.Err.Code == scheduler.CodeFenced {
+			return
+		}
+		needsUpgrade := r.Err.Code == scheduler.CodeUpgradeNeeded
+		if !isRetry || !needsUpgrade {
+			a.Log.Error("failed to register a module's workflows", "module", m.Module, "reason", r.Err.Message)
+		}
+		if needsUpgrade {
+			a.AfterFunc(registerRetryInterval, func() {
+				a.mu.Lock()
+				defer a.mu.Unlock()
+				if containsManifest(a.manifests, m) {
+					a.registerModuleLocked(m, true)
+				}
+			})
+		}
+	})
+}
+
+func containsManifest(list []scheduler.ModuleManifest, m scheduler.ModuleManifest) bool {
+	return slices.ContainsFunc(list, func(other scheduler.ModuleManifest) bool { return reflect.DeepEqual(m, other) })
 }
 
 // SlotUsage returns the number of slots in use and the total number of slots.

@@ -19,6 +19,7 @@ type leaderEnd struct {
 	t       *testing.T
 	streams chan wire.Conn
 	conn    wire.Conn
+	refusal *scheduler.Error // the reply to all requests, or nil to accept them
 }
 
 // hello accepts the next stream and returns its first frame.
@@ -41,6 +42,9 @@ func (l *leaderEnd) nextRequests(n int) (out []scheduler.Request) {
 			l.t.Fatal(err)
 		}
 		for _, f := range frames {
+			if f.Renew != nil {
+				l.conn.Send(&wire.Frame{Renewed: f.Renew})
+			}
 			if f.Request == nil {
 				continue
 			}
@@ -49,7 +53,7 @@ func (l *leaderEnd) nextRequests(n int) (out []scheduler.Request) {
 				l.t.Fatal(err)
 			}
 			out = append(out, r)
-			l.conn.Send(&wire.Frame{Response: &wire.Response{ID: f.Request.ID}})
+			l.conn.Send(&wire.Frame{Response: &wire.Response{ID: f.Request.ID, Reply: scheduler.Reply{Err: l.refusal}}})
 		}
 	}
 	return out
@@ -115,6 +119,12 @@ func TestAgentRegistersBeforeItDeclares(t *testing.T) {
 			t.Errorf("after a refusal, session %s was requested after %s; the previous session was %s", third.Open.Session, waited, second.Open.Session)
 		}
 		l.conn.Send(&wire.Frame{Welcome: &wire.Welcome{Term: 1, Workspace: "W2", LeaseMS: 60_000}})
+		l.refusal = &scheduler.Error{Code: scheduler.CodeUpgradeNeeded}
 		checkDeclaration(third.Open.Session)
+		l.refusal = nil
+		again := []scheduler.Request{&scheduler.RegisterManifests{Session: third.Open.Session, Modules: manifests}}
+		if diff := cmp.Diff(again, l.nextRequests(1)); diff != "" {
+			t.Errorf("after a registration that needed newer nodes: %s", diff)
+		}
 	})
 }
