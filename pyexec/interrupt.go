@@ -1,6 +1,10 @@
 package pyexec
 
-import "encoding/json"
+import (
+	"encoding/json"
+
+	"github.com/coflux-mesh/coflux/pyexec/supervisor"
+)
 
 // TimeoutHost is implemented by a Host that may suspend an execution on its own.
 type TimeoutHost interface {
@@ -49,7 +53,9 @@ func (x *execution) expire() {
 	x.timedOut.Store(true)
 	x.exec.stop(x, func() {
 		host, ok := x.host.(TimeoutHost)
-		if !x.canUnwind() || ok && host.TimedOut() {
+		// A handler may still make requests, for example to flush a checkpoint. A batch must stop.
+		hasHandler := x.job.Items == 0 && supervisor.HandlesSIGTERM(x.exec.proc.PID())
+		if !x.canUnwind() || hasHandler || ok && host.TimedOut() {
 			x.exec.terminate()
 		} else if !x.interrupted.Swap(true) {
 			x.exec.interrupt()

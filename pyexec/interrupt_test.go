@@ -81,7 +81,6 @@ func interruptUnwinds(t *testing.T, setMode func(*Config)) {
 		"run_detached_child":    "True",
 		"system":                "unlocked",
 		"own_handler":           "stopped",
-		"call_in_own_handler":   "(a call was refused.*)?unlocked",
 	} {
 		t.Run(target, func(t *testing.T) {
 			t.Parallel()
@@ -160,4 +159,16 @@ func interruptIsBounded(t *testing.T, setMode func(*Config)) {
 		e.pool.AliveUntil(supervisor.Boottime())
 		h.expectEnd(t, "lost", "ready,finally")
 	})
+}
+
+func TestRequestsFromOwnHandler(t *testing.T) { forEachMode(t, requestsFromOwnHandler) }
+
+func requestsFromOwnHandler(t *testing.T, setMode func(*Config)) {
+	e := newUnwindingEngine(t, setMode, time.Hour)
+	cancelled := e.startReady(t, Job{Target: "call_in_own_handler"})
+	e.pool.Interrupt(cancelled.id)
+	cancelled.expectEnd(t, "terminated", "ready,(a call was refused.*)?unlocked")
+	timedOut := e.startReady(t, Job{Target: "flush_in_own_handler"})
+	e.timeOut(timedOut.id)
+	timedOut.expectEnd(t, "terminated timeout", "ready,flushed")
 }

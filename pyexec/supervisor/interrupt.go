@@ -74,6 +74,9 @@ func (s *server) subprocesses(id uint64, leader int) (pids []int) {
 	return pids
 }
 
+// HandlesSIGTERM reports whether a process has taken over the handling of SIGTERM.
+func HandlesSIGTERM(pid int) bool { return readSignals(pid).handlesSIGTERM() }
+
 type signalSet uint64
 
 func (s signalSet) has(signal syscall.Signal) bool { return s>>(signal-1)&1 != 0 }

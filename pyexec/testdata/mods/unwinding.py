@@ -333,6 +333,18 @@ def own_handler():
 
 
 @task
+def flush_in_own_handler():
+    from coflux import flush
+
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit())
+    try:
+        block()
+    finally:
+        flush()
+        print("flushed")
+
+
+@task
 def call_in_own_handler():
     signal.signal(signal.SIGTERM, lambda *_: forever())
     with lock():
