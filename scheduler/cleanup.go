@@ -99,17 +99,20 @@ func inheritCleanup(e, next *state.Execution) {
 // cannot redo what it undoes. It waits for them for at most half of its time.
 func (d *decision) isReadyToCleanUp(root *state.Execution) bool {
 	i := root.Interruption
-	return d.now >= (i.At+i.Deadline)/2 || d.hasCleanupCalls(root) || d.hasStopped(root.Run, root.Workspace, 2)
+	return d.now >= (i.At+i.Deadline)/2 || d.hasStopped(root.Run, root.Workspace, 2)
 }
 
-// hasStopped reports whether the steps of a run from a number on, and the runs that they have
-// called, have ended and have no processes.
+// hasStopped reports whether the cancelled steps of a run from a number on, and the runs that they
+// have called, have ended and have no processes.
 func (d *decision) hasStopped(run, workspace string, fromStep int) bool {
 	for e := range d.RunExecutions(run, fromStep) {
 		if e.Workspace != workspace {
 			continue
 		}
-		if e.Result == nil || e.Result.Type == state.ResultCancelled && !processesExited(&d.View, *d.soft, e) {
+		if e.CleaningUp() || Outcome(&d.View, e.ID()) == nil && d.isBeingCancelled(e) {
+			return false
+		}
+		if e.Result != nil && e.Result.Type == state.ResultCancelled && !processesExited(&d.View, *d.soft, e) {
 			return false
 		}
 		if root := d.spawned(e); root != nil && !d.hasStopped(root.Run, workspace, 1) {
@@ -119,21 +122,24 @@ func (d *decision) hasStopped(run, workspace string, fromStep int) bool {
 	return true
 }
 
-// hasCleanupCalls reports whether e, or an attempt that it continues, has made a clean-up call.
-func (d *decision) hasCleanupCalls(e *state.Execution) bool {
-	for last := e.Interruption; e != nil && e.Interruption != nil && e.Interruption.At == last.At; e = predecessorOf(&d.View, e) {
+// cleanupCalls returns the clean-up calls of an interrupted workflow, in all attempts that lead to e.
+func (d *decision) cleanupCalls(e *state.Execution) (calls []*state.Step) {
+	if e.Interruption == nil {
+		return nil
+	}
+	for start := e.RecurrenceStart; e != nil && e.RecurrenceStart == start; e = predecessorOf(&d.View, e) {
 		for s := range d.Children(e.ID()) {
 			if s.Cleanup {
-				return true
+				calls = append(calls, s)
 			}
 		}
 	}
-	return false
+	return calls
 }
 
 // wasUndone reports whether another attempt would reuse results that e's clean-up may have undone.
 func (d *decision) wasUndone(e *state.Execution) bool {
-	return d.hasCleanupCalls(e) && (d.Run(e.Run).Durable || d.Run(e.Run).Memo)
+	return len(d.cleanupCalls(e)) > 0 && (d.Run(e.Run).Durable || d.Run(e.Run).Memo)
 }
 
 // wasNotStarted reports whether a step is a call that its interrupted caller could no longer start.
@@ -162,10 +168,10 @@ func (d *decision) finishCleanup(e *state.Execution, result *state.Result) {
 		if result.Type != state.ResultCancelled {
 			result = &state.Result{Type: e.Interruption.Outcome, Reason: e.Interruption.Reason}
 		}
-		if !d.wasUndone(e) {
+		if len(d.cleanupCalls(e)) == 0 {
 			next, delay = d.retry(e, result)
 		} else if result.Type.Failed() && retriesLeft(d.Step(e.ID().StepID()), e) {
-			warnings = append(warnings, e.Target+" is not retried, because it would reuse results that its clean-up may have undone.")
+			warnings = append(warnings, e.Target+" is not retried, because it would reuse the results or idempotency keys of calls that its clean-up may have undone.")
 		}
 	}
 	d.closeEventWaits(e, next)
@@ -176,35 +182,36 @@ func (d *decision) finishCleanup(e *state.Execution, result *state.Result) {
 	}
 }
 
-// cleanupProblem returns a warning if a clean-up that ends with the result is incomplete, or "".
+// cleanupProblem returns a warning if a clean-up that ends with the result may be incomplete, or "".
 func (d *decision) cleanupProblem(e *state.Execution, result *state.Result) string {
-	switch {
-	case result.Type == state.ResultValue && e.Interruption.Raised:
-		if s := d.cancelledCall(e); s != nil && !d.hasCleanupCalls(e) { // it may have been its teardown
-			return fmt.Sprintf("%s made no clean-up call after its call of %s (step %s) was cancelled.", e.Target, s.Target, s.ID())
+	calls := d.cleanupCalls(e)
+	switch returned, raised := result.Type == state.ResultValue, e.Interruption.Raised; {
+	case returned && !raised:
+		return e.Target + " had finished its work before it could be interrupted."
+	case !raised:
+		return fmt.Sprintf("%s ended before it could be interrupted, so it may not have cleaned up: %s", e.Target, describeFailure(result))
+	case !returned:
+		return fmt.Sprintf("The clean-up of %s did not finish: %s", e.Target, describeFailure(result))
+	case len(calls) == 0:
+		return e.Target + " made no clean-up call. If it was interrupted during its teardown, put that in 'with coflux.shield():'."
+	}
+	for _, s := range calls {
+		switch last := Last(&d.View, d.LatestAttempt(s.ID()).ID()); {
+		case last == nil:
+		case last.Result == nil:
+			return fmt.Sprintf("%s did not wait for its clean-up call %s (step %s).", e.Target, s.Target, s.ID())
+		case last.Result.Type != state.ResultValue && last.CompletedAt >= e.Interruption.At:
+			return fmt.Sprintf("The clean-up call %s (step %s) did not succeed: %s", s.Target, s.ID(), describeFailure(last.Result))
 		}
-		return ""
-	case result.Type == state.ResultValue:
-		return e.Target + " did not clean up: it returned before it could be interrupted."
 	}
-	cause := result.Reason
-	if result.Error != nil {
-		cause = result.Error.Type + ": " + result.Error.Message
-	}
-	if !e.Interruption.Raised {
-		return fmt.Sprintf("The clean-up of %s did not start: %s", e.Target, cause)
-	}
-	return fmt.Sprintf("The clean-up of %s did not finish: %s", e.Target, cause)
+	return ""
 }
 
-// cancelledCall returns the first step that the interruption of a workflow has cancelled, or nil.
-func (d *decision) cancelledCall(root *state.Execution) *state.Step {
-	for e := range d.RunExecutions(root.Run, 2) {
-		if e.Workspace == root.Workspace && e.Result != nil && e.Result.Type == state.ResultCancelled && e.CompletedAt >= root.Interruption.At {
-			return d.Step(e.ID().StepID())
-		}
+func describeFailure(r *state.Result) string {
+	if r.Error != nil {
+		return r.Error.Type + ": " + r.Error.Message
 	}
-	return nil
+	return r.Reason
 }
 
 // expireCleanups ends the clean-ups whose deadline has passed.

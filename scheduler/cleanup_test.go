@@ -92,8 +92,8 @@ func TestEndsOfCleanup(t *testing.T) {
 		end              func(*cleanupRig)
 		results, warning string
 	}{
-		"returns":   {func(r *cleanupRig) { r.ok(reportValue("S1", r.root, "1")) }, "cancelled none", ""},
-		"continues": {func(r *cleanupRig) { r.ok(&ReportResult{Session: "S1", Execution: r.root, Continue: &ContinueAsNew{}}) }, "cancelled none", ""},
+		"returns":   {func(r *cleanupRig) { r.ok(reportValue("S1", r.root, "1")) }, "cancelled none", "did not wait"},
+		"continues": {func(r *cleanupRig) { r.ok(&ReportResult{Session: "S1", Execution: r.root, Continue: &ContinueAsNew{}}) }, "cancelled none", "did not wait"},
 		"raises":    {report(state.Result{Type: state.ResultError, Error: &state.Error{Type: "E", Message: "boom"}}), "cancelled none", "did not finish: E: boom"},
 		"is lost":   {report(state.Result{Type: state.ResultAbandoned, Reason: "gone"}), "cancelled none", "did not finish: gone"},
 		"is forced": {func(r *cleanupRig) { r.cancel(true) }, "cancelled cancelled", "did not finish"},
@@ -105,7 +105,7 @@ func TestEndsOfCleanup(t *testing.T) {
 			undo := r.startCleanup()
 			c.end(r)
 			r.expectResults(c.results, r.root, undo)
-			if got := strings.Join(r.latest().Warnings, "\n"); r.latest().Attempt != 1 || !strings.Contains(got, c.warning) || c.warning == "" && got != "" {
+			if got := strings.Join(r.latest().Warnings, "\n"); r.latest().Attempt != 1 || !strings.Contains(got, c.warning) {
 				t.Errorf("attempt %d has the warnings %q, want attempt 1 and %q", r.latest().Attempt, got, c.warning)
 			}
 		})
@@ -153,7 +153,7 @@ func TestRetryAfterCleanup(t *testing.T) {
 		durable, undoes, cancelled bool
 		results                    string
 	}{
-		"from scratch":        {undoes: true, results: "timeout none"},
+		"would reuse keys":    {undoes: true, results: "timeout timeout"},
 		"nothing was undone":  {durable: true, results: "timeout none"},
 		"would reuse results": {durable: true, undoes: true, results: "timeout timeout"},
 		"cancelled meanwhile": {cancelled: true, results: "cancelled cancelled"},
@@ -213,7 +213,22 @@ func TestCancelledTeardownIsReported(t *testing.T) {
 	r.cancel(false)
 	r.isReady()
 	r.ok(reportValue("S1", r.root, "null"))
-	if got := strings.Join(r.latest().Warnings, ""); !strings.Contains(got, "no clean-up call after its call of task") {
+	if got := strings.Join(r.latest().Warnings, ""); !strings.Contains(got, "no clean-up call") {
+		t.Errorf("the warnings are %q", got)
+	}
+}
+
+func TestShieldedCallSurvivesInterruption(t *testing.T) {
+	t.Parallel()
+	r := newCleanupRig(t, state.Options{})
+	shielded := r.ok(r.cleanupCall()).ExecutionID
+	r.cancel(false)
+	if r.expectResults("cancelled none", r.work, shielded); !r.isReady() {
+		t.Error("the clean-up waits for a call that was not cancelled")
+	}
+	r.ok(&ReportResult{Session: "S1", Execution: shielded, Result: state.Result{Type: state.ResultError, Error: &state.Error{Type: "E", Message: "boom"}}})
+	r.ok(reportValue("S1", r.root, "null"))
+	if got := strings.Join(r.latest().Warnings, ""); !strings.Contains(got, "did not succeed: E: boom") {
 		t.Errorf("the warnings are %q", got)
 	}
 }

@@ -34,7 +34,11 @@ func (r *MoveRun) decide(d *decision) (Response, error) {
 	if err := d.checkSentPackages(moved.Workspace, moved.Code); err != nil {
 		return Response{}, err
 	}
+	if moved.ReplayFrom > 0 { // replay it now, so that the new code declares its cleanup option
+		moved.Due, moved.ExecuteAfter, moved.Wait = true, 0, state.WaitNone
+	}
 	d.Put(&moved)
+	d.onDue(moved.ID())
 	return Response{RunID: r.Run, ExecutionID: moved.ID().String()}, nil
 }
 

@@ -68,10 +68,12 @@ func (r *RerunStep) decide(d *decision) (Response, error) {
 			return Response{}, err
 		}
 	}
+	undone := false
 	for previous := range earlierAttempts(&d.View, &state.Execution{Run: id.Run, Step: id.Number, Attempt: latest.Attempt + 1, Workspace: r.Workspace}) {
 		if err := d.checkCleanup(previous, r.KeepFailures != nil && !*r.KeepFailures); err != nil {
 			return Response{}, err
 		}
+		undone = len(d.cleanupCalls(previous)) > 0
 		break
 	}
 	resumes := run.Durable && (id.Number == 1 || step.Type == state.TypeTask) // so nothing must be undone
@@ -96,6 +98,9 @@ func (r *RerunStep) decide(d *decision) (Response, error) {
 	}
 	if e.Reuse = r.Reuse; len(e.Reuse) > 0 {
 		e.Warnings = []string{d.reuseWarning(step.Target, e.Reuse)}
+	}
+	if undone {
+		e.Warnings = append(e.Warnings, step.Target+" was rerun after its clean-up, so it reuses the results or idempotency keys of calls that may have been undone.")
 	}
 	if !r.SameVersion {
 		d.useCurrentCode(e)

@@ -264,6 +264,9 @@ func (ex *Explainer) cause(e *state.Execution, now int64) Cause {
 		c.Kind, c.Reason = CauseRunning, "is open for more calls from its notebook or script"
 	case e.Session != "":
 		c.Kind, c.Reason = CauseRunning, "is running on "+ex.nodeName(e)
+		if e.CleaningUp() {
+			c.Reason = "is cleaning up on " + ex.nodeName(e)
+		}
 		for i, s := range streams {
 			c.Reason += []string{" and reading", " and"}[min(i, 1)] + ex.describeStream(s)
 		}

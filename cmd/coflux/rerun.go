@@ -239,7 +239,7 @@ func (a *app) waitStep(ctx context.Context, c *client.Client, workspace string, 
 		a.printFailure(x.Result)
 		return errQuiet
 	}
-	if root := rootResult(doc, e.run); root != nil && !root.OK() && !isConnection(doc, e.run) {
+	if root := rootResult(doc, e.run); root != nil && !root.OK() && root.Type != client.ResultCancelled && !isConnection(doc, e.run) {
 		a.logf("Step %d succeeded, but its workflow had already failed. 'coflux runs rerun %s:1' reruns the workflow; finished steps are reused only if the run is durable or memoized.", e.step, e.run)
 	}
 	return nil

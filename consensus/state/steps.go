@@ -88,7 +88,7 @@ type Step struct {
 	// Unmatched lists calls that the step's callers made with different code, and had not made again
 	// when it was called. In a strict run, it must not call their targets.
 	Unmatched []UnmatchedCall `codec:"~~u,omitempty"`
-	// Cleanup means that its caller made the call while it was cleaning up.
+	// Cleanup means that its caller made the call while it was cleaning up, or inside shield().
 	Cleanup bool `codec:"~~v,omitempty"`
 }
 

@@ -226,7 +226,7 @@ func (h *history) batchesLocked(list []state.Observation) (batches []*scheduler.
 func (e *execution) warn(msg string) {
 	msg = e.mask.Load().Text(msg)
 	e.Log(levelWarning, &msg, nil)
-	if e.history != nil {
+	if e.history != nil || e.cleanup.timeoutMS > 0 {
 		e.sendRequest(&scheduler.SaveCheckpoints{Execution: e.id, Observed: &scheduler.Observed{Warning: msg}}, nil)
 	}
 }

@@ -62,6 +62,9 @@ func (r *cleanupRun) cancel() {
 	if err := r.m.nodes[0].client.CancelExecution(r.Context(), r.m.workspace, r.id+":1:1"); err != nil {
 		r.Fatal(err)
 	}
+	if err := r.ledger.record("interrupted", "-"); err != nil {
+		r.Fatal(err)
+	}
 }
 
 // expect checks the result, the effects in order, and a part of the warnings, or "" for none.
@@ -86,19 +89,27 @@ func TestCleanupAtEachWait(t *testing.T) {
 	t.Parallel()
 	const usual = "start save stop"
 	special := map[string]string{
-		"unwinding": "start unwound save stop",
-		"program":   "start unwound save stop",
-		"child":     "start inner-start inner-save inner-stop save stop",
-		"gather":    "start branch save stop",
+		"unwinding":  "start unwound save stop",
+		"program":    "start unwound save stop",
+		"shield":     "start first second save stop",
+		"exit-stack": "start second save stop",
+		"child":      "start inner-start inner-save inner-stop save stop",
+		"gather":     "start branch save stop",
 	}
-	const blocking, async = "call unwinding select poll map stream pool own-loop child sleep event question own-code program", "call blocking gather wait-for stream sleep event own-code"
+	const blocking, async = "call unwinding select poll map stream pool own-loop child sleep event question own-code program shield exit-stack", "call shield blocking gather wait-for stream sleep event own-code"
 	m := startCleanupMesh(t)
 	for workflow, waits := range map[string]string{"plain": blocking, "strict": blocking + " suspense suspend", "plain_async": async, "strict_async": async} {
 		for wait := range strings.FieldsSeq(waits) {
 			t.Run(workflow+"/"+wait, func(t *testing.T) {
 				r := m.startCleanupRun(t, workflow, wait)
 				r.cancel()
-				r.expect(client.ResultCancelled, cmp.Or(special[wait], usual), "")
+				warning := ""
+				if wait == "exit-stack" {
+					warning = "leaving a `with` block"
+				} else if strings.HasPrefix(workflow, "strict") && (wait == "own-code" || wait == "program") {
+					warning = "in its own code"
+				}
+				r.expect(client.ResultCancelled, cmp.Or(special[wait], usual), warning)
 			})
 		}
 	}

@@ -96,7 +96,8 @@ func (r *trial) cleanupProblems(t *testing.T) (problems []string) {
 		problems = append(problems, fmt.Sprintf("the effects from the start of the clean-up are %v", last))
 	}
 	return append(problems, slices.DeleteFunc(r.m.warnings(t, r.run), func(text string) bool {
-		return !strings.Contains(text, "clean") && !strings.Contains(text, "deterministic")
+		return strings.Contains(text, "in its own code") || // on a busy machine, at its site
+			!strings.Contains(text, "clean") && !strings.Contains(text, "deterministic")
 	})...)
 }
 

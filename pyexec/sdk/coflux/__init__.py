@@ -68,6 +68,7 @@ if TYPE_CHECKING:
     from coflux._metrics import progress as progress
     from coflux._models import ModelSchema as ModelSchema
     from coflux._prompt import Prompt as Prompt
+    from coflux._shield import shield as shield
     from coflux._skipped import Skipped as Skipped
     from coflux._sources._database import new_rows as new_rows
     from coflux._sources._mail import new_mail as new_mail
@@ -126,6 +127,7 @@ else:
         "Mail": "_mail",
         "new_mail": "_sources._mail",
         "new_rows": "_sources._database",
+        "shield": "_shield",
         "Skipped": "_skipped",
     }
 

@@ -450,6 +450,8 @@ def _decorator(
         raise TypeError(f"keep_limits must be True or False, not {keep_limits!r}")
     if keep_limits is not None and not shared[0]:
         raise TypeError('keep_limits applies to concurrency limits: add concurrency={"name": 1}')
+    if cleanup is True:
+        raise TypeError('cleanup must be a duration, such as "5m", not True')
     cleanup_ms = milliseconds("cleanup", cleanup)
     if cleanup_ms and reuse:
         raise TypeError("a workflow with cleanup= needs its own process: remove reuse_process")

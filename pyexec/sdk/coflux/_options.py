@@ -154,6 +154,10 @@ class Retries(_Frozen):
             raise ValueError(
                 f"Retries: limit must be None or a non-negative integer, not {limit!r}"
             )
+        if isinstance(backoff, (int, float)):
+            raise TypeError(
+                f"Retries: backoff must be a minimum and a maximum, such as (1, 300), not {backoff}"
+            )
         min_delay, max_delay = backoff
         min_ms, max_ms = milliseconds("backoff", min_delay), milliseconds("backoff", max_delay)
         if min_ms > max_ms:

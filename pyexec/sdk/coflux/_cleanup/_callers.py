@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import sys
 import threading
+from contextvars import ContextVar
 from typing import TYPE_CHECKING, Any
 
 from coflux import _context
@@ -11,6 +12,9 @@ from coflux._errors import Interrupted
 
 if TYPE_CHECKING:
     from asyncio import Task
+
+# Identifies the shield() block that the caller is in, or in which it was started.
+current_shield: ContextVar[object] = ContextVar("coflux_shield", default=None)
 
 
 def current_task() -> Task[Any] | None:
@@ -41,6 +45,7 @@ class Callers:
         self.main_task: Task[Any] | None = None
         self.any_interrupted = self.main_interrupted = False
         self.cleaning_tasks: set[Task[Any]] = set()
+        self.shields: set[object] = set()  # the blocks that have not ended
         self._main_thread = threading.get_ident()
         self._earlier_tasks: set[Task[Any]] = set()
         self._earlier_threads: list[threading.Thread] = []
@@ -49,6 +54,9 @@ class Callers:
 
     def on_main_thread(self) -> bool:
         return threading.get_ident() == self._main_thread
+
+    def is_shielded(self) -> bool:
+        return current_shield.get() in self.shields
 
     def is_main(self) -> bool:
         return self.on_main_thread() and current_task() is self.main_task
@@ -72,13 +80,18 @@ class Callers:
         if not self.main_interrupted:
             self._local.is_earlier = True
         if not self.any_interrupted:
-            return False
+            return self.is_shielded()
         if self.is_main():
             if is_unwinding():  # a future may have passed the exception on
                 self.mark_interrupted(True)
-            return self.main_interrupted
+            return self.main_interrupted or self.is_shielded()
         task = current_task() if self.on_main_thread() else None
-        cleaning = is_unwinding() or self.main_interrupted and not self._is_earlier(task)
+        cleaning = (
+            self.is_shielded()
+            or is_unwinding()
+            or self.main_interrupted
+            and not self._is_earlier(task)
+        )
         if cleaning and task is not None:
             self.cleaning_tasks.add(task)
         return cleaning

@@ -8,9 +8,16 @@ from typing import TYPE_CHECKING, Any
 if TYPE_CHECKING:
     from coflux._context import Context, Key
 
+# The prefix of the name of an interruption outside of a wait.
+LINES = "lines"
+
 _MOVED = (
     "The workflow was replayed during its clean-up, and did not return to the point at which it had"
     " been interrupted. The clean-up may be incomplete."
+)
+_INEXACT = (
+    "The workflow was interrupted in its own code, and replayed during its clean-up. The replay"
+    " stopped when it first reached that line, so its variables may differ. Move that code to a task."
 )
 
 
@@ -46,6 +53,8 @@ class Point:
         self._is_found = self._is_found or not self.recorded.isdisjoint(names)
         if is_main and self.recorded and not self._is_found:
             history.warn_once(_MOVED)
+        elif self._is_found and names[0].startswith(LINES):
+            history.warn_once(_INEXACT)
         for name in names:
             if name not in self.recorded:
                 history.add("interrupt", name, history.call_count)

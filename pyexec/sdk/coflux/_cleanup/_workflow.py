@@ -9,13 +9,14 @@ from __future__ import annotations
 import os
 import sys
 import threading
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable, Coroutine, Iterator
+from contextlib import contextmanager
 from types import FrameType
 from typing import TYPE_CHECKING, Any
 
 from coflux import _context
 from coflux._cleanup import _callers
-from coflux._cleanup._point import Point, sleep_name
+from coflux._cleanup._point import LINES, Point, sleep_name
 from coflux._durable._stack import frame_location, stack
 from coflux._errors import Interrupted
 
@@ -31,7 +32,15 @@ _PROPAGATION_STEPS = 100
 
 _SWALLOWED = (
     "the workflow has caught the interruption and resumed its work, so it was ended. Use"
-    " `except Exception:` instead of `except:`, or raise the exception again"
+    " `except Exception:` instead of `except:`, or put a clean-up loop in `with shield():`"
+)
+_EARLIER_THREAD = (
+    "A call was not started, because its thread predates the clean-up. If it is part of the"
+    " clean-up, make it inside `with coflux.shield():`."
+)
+_INTERRUPTED_EXIT = (
+    "The workflow was interrupted while it was leaving a `with` block, so that teardown is"
+    " incomplete. Put it in `with coflux.shield():`."
 )
 
 
@@ -44,6 +53,7 @@ class Cleanup:
         self.is_running = False  # the function has started, and has not ended
         self._location: list[str] = []  # the stack at which the function was interrupted
         self._parked: dict[Future[None], str] = {}  # the names of waits that have no outcome
+        self._warnings: set[str] = set()
         self._start_lock = threading.Lock()
         self._notification = context.start("await_interruption", {})
         self._refresh()
@@ -87,11 +97,35 @@ class Cleanup:
         if not self.callers.is_cleaning_up():
             return False
         if self._location and self._location == _describe(stack()) and self.callers.is_main():
-            if not _callers.is_unwinding():
+            if not (_callers.is_unwinding() or self.callers.is_shielded() or _is_in_exit(stack())):
                 error = self._context.describe_error(RuntimeError(_SWALLOWED))
                 self._context.end("execution_error", {"error": error}, 0)
                 self._context.exit()
         return True
+
+    def is_cleanup_call(self) -> bool:
+        """Like is_cleaning_up(), but warns about a call that may have been meant as one."""
+        cleaning = self.is_cleaning_up()
+        if not cleaning and self.callers.main_interrupted and not self.callers.on_main_thread():
+            self._warn(_EARLIER_THREAD)
+        return cleaning
+
+    def _warn(self, text: str) -> None:
+        if text not in self._warnings:
+            self._warnings.add(text)
+            self._context.notify("checkpoint_update", {"warnings": [text]})
+
+    @contextmanager
+    def shield(self) -> Iterator[None]:
+        """Implements coflux.shield."""
+        block = object()
+        self.callers.shields.add(block)
+        token = _callers.current_shield.set(block)
+        try:
+            yield
+        finally:
+            self.callers.shields.remove(block)
+            _callers.current_shield.reset(token)
 
     # Blocking waits.
 
@@ -148,8 +182,6 @@ class Cleanup:
     def interrupt(self, name: str) -> BaseException:
         """Returns the exception that interrupts the calling thread or task at the named wait."""
         task, is_main = _callers.current_task(), self.callers.is_main()
-        if self.callers.main_interrupted and not self.callers.on_main_thread():
-            self._log("A thread that predates the clean-up is interrupted", stack())
         reason = self._start([name], stack(), is_main)
         if task is None:
             return Interrupted(reason)
@@ -162,13 +194,15 @@ class Cleanup:
     def _start(self, names: list[str], frames: list[FrameType], is_main: bool) -> str:
         """Records the interrupted waits, waits for the cancelled calls, and returns the reason."""
         self.point.record(names, is_main)
+        if _is_in_exit(frames):
+            self._warn(_INTERRUPTED_EXIT)
         with self._start_lock:
             if not self.callers.any_interrupted:
                 delay_ms = 10
                 while not self._refresh(started=True):
                     self._context.request("select", {"handles": [], "timeout_ms": delay_ms})
                     delay_ms = min(2 * delay_ms, 1000)
-                self._log("Cleaning up: the workflow is interrupted", frames)
+                self._log_start(frames)
             self.callers.mark_interrupted(is_main)
         if is_main:
             self._location = _describe(frames)
@@ -176,7 +210,8 @@ class Cleanup:
         assert self.interruption is not None
         return str(self.interruption["reason"])
 
-    def _log(self, text: str, frames: list[FrameType]) -> None:
+    def _log_start(self, frames: list[FrameType]) -> None:
+        text = "Cleaning up: the workflow is interrupted"
         for frame in frames:
             if str(frame.f_globals.get("__name__")).partition(".")[0] in sys.stdlib_module_names:
                 continue
@@ -233,7 +268,7 @@ class Cleanup:
 
     def cancel_main(self) -> None:
         """Interrupts the function from a callback of its event loop, once."""
-        if self.callers.main_interrupted:
+        if self.callers.main_interrupted or self.callers.shields:
             return
         task, frames = self.callers.main_task, self.main_frames()
         reason = self._start([*self._parked.values()] or [line_name(frames)], frames, True)
@@ -270,7 +305,11 @@ def is_internal(frame: FrameType) -> bool:
 def line_name(frames: list[FrameType]) -> str:
     """Names an interruption outside of a wait, by the active lines of the outermost frame's file."""
     lines = [frame.f_lineno for frame in frames if frame.f_globals is frames[-1].f_globals]
-    return f"lines {lines}"
+    return f"{LINES} {lines}"
+
+
+def _is_in_exit(frames: list[FrameType]) -> bool:
+    return any(frame.f_code.co_name in ("__exit__", "__aexit__") for frame in frames)
 
 
 def _describe(frames: list[FrameType]) -> list[str]:

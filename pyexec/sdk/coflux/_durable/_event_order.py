@@ -307,10 +307,12 @@ class Order:
     def _approach_interruption(self) -> bool:
         """Delivers what precedes a pending interruption, and then cancels the workflow.
 
-        Returns False if no interruption is pending.
+        Returns False if no interruption is pending, or a shield delays it.
         """
         cleanup, events = self._context.cleanup, self.history.events
         if cleanup is None or cleanup.interruption is None or cleanup.callers.main_interrupted:
+            return False
+        if cleanup.callers.shields:
             return False
         if events and events[0]["id"] < cleanup.point.first_id and self._replay():
             return True

@@ -188,9 +188,9 @@ def run_job(
         if target.keep_limits is not None and not is_poll:
             context.request("keep_limits", {"keep": target.keep_limits})
         if context.workflow is not None and (cleanup_ms := target.cleanup_ms or job.cleanup_ms):
-            from coflux._cleanup import _watcher
+            from coflux._runtime import _cleanup_watcher
 
-            _watcher.begin(context, cleanup_ms, job)
+            _cleanup_watcher.begin(context, cleanup_ms, job)
         if job.history is not None:
             _replay.begin(context, target, job.history)
         try:

@@ -177,7 +177,7 @@ class Context:
         elif self.checkpoints_read and self.history is None:
             params["checkpoints"] = self.checkpoint_position()
         if self.cleanup is not None:
-            params["cleanup"] = self.cleanup.is_cleaning_up()
+            params["cleanup"] = self.cleanup.is_cleanup_call()
         number = self.start("submit_execution", params)
         submission = Submission(self, number)
         self._submissions[number] = submission

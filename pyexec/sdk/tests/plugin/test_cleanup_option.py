@@ -62,3 +62,20 @@ def test_timeout(coflux_mesh):
 @pytest.mark.parametrize("target", [rent, rent_async])
 def test_check_replay(coflux_mesh, target):
     coflux_mesh.check_replay(target)
+
+
+@pytest.mark.parametrize("options", [dict(cleanup=True), dict(cleanup=5, reuse_process=True)])
+def test_invalid_options(options):
+    with pytest.raises(TypeError, match="cleanup"):
+        workflow(**options)
+
+
+@workflow
+def shields_without_option():
+    with coflux.shield():
+        pass
+
+
+def test_shield_needs_the_option(coflux_mesh):
+    with pytest.raises(RuntimeError, match="cleanup="):
+        coflux_mesh.submit(shields_without_option).result()

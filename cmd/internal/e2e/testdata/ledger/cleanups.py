@@ -6,7 +6,7 @@ import subprocess
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-from world import crash_during_cleanup, note
+from world import crash_during_cleanup, interrupted, note
 
 import coflux
 from coflux import task, workflow
@@ -31,6 +31,14 @@ def stop_slowly(ledger):
     finally:
         time.sleep(0.5)
         note(ledger, "effect", "unwound")
+
+
+@task
+def outlast(ledger):
+    note(ledger, "parked", "-")
+    while not interrupted(ledger):
+        time.sleep(0.01)
+    note(ledger, "effect", "first")
 
 
 @task
@@ -70,7 +78,7 @@ def poll(ledger):
 def in_pool(ledger):
     with ThreadPoolExecutor(1) as pool:
         futures = [pool.submit(hang, ledger), pool.submit(do, ledger, "too-late")]
-        futures[0].result()
+        futures[1].result()
 
 
 def in_suspense(ledger):
@@ -82,6 +90,19 @@ def run_program(ledger):
     script = """trap 'sleep 0.5; echo effect unwound >>"$0"; exit' TERM
     echo parked - >>"$0"; while :; do sleep 0.1; done"""
     subprocess.run(["sh", "-c", script, ledger])
+
+
+def shielded(ledger):
+    with coflux.shield():
+        outlast(ledger)
+        coflux.sleep(0.01)
+        do(ledger, "second")
+
+
+def in_exit_stack(ledger):
+    with contextlib.ExitStack() as stack:
+        stack.callback(do, ledger, "second")
+        stack.callback(hang, ledger)
 
 
 def swallow(ledger):
@@ -108,6 +129,8 @@ WAITS = {
     "pool": in_pool,
     "suspense": in_suspense,
     "program": run_program,
+    "shield": shielded,
+    "exit-stack": in_exit_stack,
     "swallow": swallow,
     "own-loop": lambda ledger: asyncio.run(await_call(ledger)),
     "child": lambda ledger: child(ledger),
@@ -131,12 +154,20 @@ async def read_stream(ledger):
         pass
 
 
+async def shielded_branch(ledger):
+    with coflux.shield():
+        await outlast.submit(ledger)
+        await asyncio.sleep(0.01)
+        await do.submit(ledger, "second")
+
+
 async def blocking_call(ledger):
     hang(ledger)
 
 
 ASYNC_WAITS = {
     "call": await_call,
+    "shield": lambda ledger: asyncio.gather(shielded_branch(ledger), coflux.asleep(600)),
     "blocking": blocking_call,
     "gather": lambda ledger: asyncio.gather(
         branch(ledger), coflux.asleep(600), return_exceptions=True

@@ -11,6 +11,7 @@ from types import FrameType
 from typing import TYPE_CHECKING, Any
 
 from coflux._channel import Disconnected
+from coflux._cleanup._point import LINES
 from coflux._cleanup._workflow import Cleanup, is_internal, line_name
 from coflux._durable._stack import stack
 from coflux._errors import Interrupted
@@ -41,7 +42,7 @@ class _Watcher:
         if threading.current_thread() is threading.main_thread():  # it is not under pytest
             self._signal = signal.SIGRTMAX - 1
             signal.signal(self._signal, self._on_signal)
-            if any(name.startswith("lines") for name in self._cleanup.point.recorded):
+            if any(name.startswith(LINES) for name in self._cleanup.point.recorded):
                 sys.settrace(self._trace)
         started = threading.Event()
         self._context.start_thread(self._watch, started)
@@ -54,7 +55,9 @@ class _Watcher:
             context.channel.read_until(lambda: cleanup.interruption is not None)
             since, pause = time.monotonic(), threading.Event()
             while not cleanup.callers.main_interrupted and not context.finished:
-                if cleanup.is_running and time.monotonic() - since >= self._delay():
+                if cleanup.callers.shields:
+                    since = time.monotonic()
+                elif cleanup.is_running and time.monotonic() - since >= self._delay():
                     self._interrupt()
                 pause.wait(_POLL_INTERVAL)
                 context.channel.read_until(lambda: True)  # raises if the execution has been ended
