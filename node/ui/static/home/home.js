@@ -243,7 +243,11 @@ function Running({ overview: { running, runningCount, queued, queuedCount } }) {
   const nodeLabel = (name) =>
     mesh?.nodes.some((n) => n.name === name && n.state !== "alive") ? `${name} (offline)` : name;
   const location = ({ run, nodes, reason }) => {
-    const blocker = run.event ? `waiting for the event ${run.event}` : reason;
+    const blocker = run.cleanupDeadline
+      ? "cleaning up"
+      : run.event
+        ? `waiting for the event ${run.event}`
+        : reason;
     return html`
       ${nodes.map(nodeLabel).join(", ") || (!blocker && html`<span class="muted">suspended</span>`)}
       ${blocker && html`<span class="wait clamp" title=${blocker}>${blocker}</span>`}

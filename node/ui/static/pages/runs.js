@@ -201,7 +201,7 @@ function Row({ run, median, selected, onSelect }) {
         <span
           class=${`run-detail ${run.question || run.event ? "wait" : run.status === "cancelled" ? "muted" : "bad"}`}
         >
-          ${run.question ?? run.error ?? (run.event ? `Waiting for the event ${run.event}` : "")}
+          ${(run.cleanupDeadline && "Cleaning up") ?? run.question ?? run.error ?? (run.event ? `Waiting for the event ${run.event}` : "")}
           ${run.call && html` <span class="muted" title=${run.call}>in ${run.call}</span>`}
         </span>
         ${
@@ -217,7 +217,7 @@ function Row({ run, median, selected, onSelect }) {
                   class="duration muted"
                   title=${`Created or rerun ${duration(elapsed)} ago`}
                 >
-                  ${run.event && !run.question ? "awaiting event" : run.status}
+                  ${run.cleanupDeadline ? "cleaning up" : run.event && !run.question ? "awaiting event" : run.status}
                 </span>
               `
               : html`

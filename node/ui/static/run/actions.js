@@ -39,7 +39,7 @@ export function Actions({ workspace, run, path, model, selected }) {
   };
   const force = Boolean(root.last.cleanupDeadline);
   const cancel = perform(() =>
-    undoable(`Cancelling ${model.name}`, () =>
+    undoable(`${force ? "Ending the clean-up of" : "Cancelling"} ${model.name}`, () =>
       post("/api/cancel_execution", {
         workspaceId: workspace,
         executionId: `${run}:1:${root.last.number}`,
