@@ -65,6 +65,9 @@ func errorWithOutcome(r *http.Request, err error) *apitype.Error {
 		e.Hint = "if this was a retry, check whether an earlier attempt was applied before you use a new ID; if the ID was new, the client's clock is off by more than ten minutes"
 	case statuses[e.Code] >= 500:
 		e.Outcome = apitype.OutcomeNotApplied // explicit, because older nodes never report an outcome
+		if e.Code == apitype.CodeNoQuorum {
+			e.Hint = "nothing was changed: retry once a majority of the voting nodes is up"
+		}
 	}
 	return &e
 }
