@@ -2,24 +2,37 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from contextlib import contextmanager, nullcontext
+from contextlib import ExitStack
+from typing import Any
 
 from coflux import _context
 
 
-@contextmanager
-def shield() -> Iterator[None]:
+class shield:
     """Lets the block of `with shield():` finish, even if the workflow is cancelled or times out.
 
-    Its calls are clean-up calls: only the end of the clean-up time or a forced cancellation stops
-    them. The interruption is raised at the first wait after the block. The workflow needs the
-    `cleanup` option.
+    The calls that it makes are clean-up calls, which continue until the clean-up time ends. The
+    interruption is raised at the first wait after the block. The workflow needs the `cleanup` option.
     """
-    cleanup = _context.current().cleanup if _context.active() else None
-    if cleanup is None and _context.active():
-        raise RuntimeError(
-            'shield() can only be used in a @workflow(cleanup="5m"), not in a task or another workflow'
-        )
-    with nullcontext() if cleanup is None else cleanup.shield():
-        yield
+
+    def __init__(self) -> None:
+        self._stack = ExitStack()
+
+    def __enter__(self) -> None:
+        if not _context.active():
+            return
+        if (cleanup := _context.current().cleanup) is None:
+            raise RuntimeError(
+                'shield() can only be used in a @workflow(cleanup="5m"), not in a task or in a'
+                " workflow without that option"
+            )
+        self._stack.enter_context(cleanup.shield())
+
+    def __exit__(self, *exc_info: Any) -> None:
+        self._stack.__exit__(*exc_info)
+
+    async def __aenter__(self) -> None:
+        self.__enter__()
+
+    async def __aexit__(self, *exc_info: Any) -> None:
+        self.__exit__(*exc_info)

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import sys
 import threading
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
 from contextvars import ContextVar
 from typing import TYPE_CHECKING, Any
 
@@ -14,7 +16,7 @@ if TYPE_CHECKING:
     from asyncio import Task
 
 # Identifies the shield() block that the caller is in, or in which it was started.
-current_shield: ContextVar[object] = ContextVar("coflux_shield", default=None)
+_current_shield: ContextVar[object] = ContextVar("coflux_shield", default=None)
 
 
 def current_task() -> Task[Any] | None:
@@ -45,7 +47,8 @@ class Callers:
         self.main_task: Task[Any] | None = None
         self.any_interrupted = self.main_interrupted = False
         self.cleaning_tasks: set[Task[Any]] = set()
-        self.shields: set[object] = set()  # the blocks that have not ended
+        # The open blocks. One that also covers new threads has the threads that predate it.
+        self.shields: dict[object, list[threading.Thread] | None] = {}
         self._main_thread = threading.get_ident()
         self._earlier_tasks: set[Task[Any]] = set()
         self._earlier_threads: list[threading.Thread] = []
@@ -55,8 +58,24 @@ class Callers:
     def on_main_thread(self) -> bool:
         return threading.get_ident() == self._main_thread
 
+    @contextmanager
+    def shield(self) -> Iterator[None]:
+        # In an event loop or a secondary thread, a new thread may belong to another branch.
+        covers_threads = self.on_main_thread() and not _context.in_event_loop()
+        block = object()
+        self.shields[block] = threading.enumerate() if covers_threads else None
+        token = _current_shield.set(block)
+        try:
+            yield
+        finally:
+            del self.shields[block]
+            _current_shield.reset(token)
+
     def is_shielded(self) -> bool:
-        return current_shield.get() in self.shields
+        return _current_shield.get() in self.shields or any(
+            earlier is not None and _is_one_of({*threading.enumerate()} - {*earlier})
+            for earlier in [*self.shields.values()]
+        )
 
     def is_main(self) -> bool:
         return self.on_main_thread() and current_task() is self.main_task
@@ -99,7 +118,8 @@ class Callers:
     def _is_earlier(self, task: Task[Any] | None) -> bool:
         if task is not None:
             return task in self._earlier_tasks
-        return hasattr(self._local, "is_earlier") or any(
-            thread.ident == threading.get_ident() and thread.is_alive()
-            for thread in self._earlier_threads
-        )
+        return hasattr(self._local, "is_earlier") or _is_one_of(self._earlier_threads)
+
+
+def _is_one_of(threads: Iterable[threading.Thread]) -> bool:
+    return any(thread.ident == threading.get_ident() and thread.is_alive() for thread in threads)

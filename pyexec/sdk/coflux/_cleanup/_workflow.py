@@ -36,7 +36,11 @@ _SWALLOWED = (
 )
 _EARLIER_THREAD = (
     "A call was not started, because its thread predates the clean-up. If it is part of the"
-    " clean-up, make it inside `with coflux.shield():`."
+    " clean-up, use `with coflux.shield():` in the thread's own function."
+)
+_BROKEN_SHIELD = (
+    "A shield() block did not finish: either asyncio has cancelled its task, or it has waited for a"
+    " thread that needs its own shield()."
 )
 _INTERRUPTED_EXIT = (
     "The workflow was interrupted while it was leaving a `with` block, so that teardown is"
@@ -118,14 +122,13 @@ class Cleanup:
     @contextmanager
     def shield(self) -> Iterator[None]:
         """Implements coflux.shield."""
-        block = object()
-        self.callers.shields.add(block)
-        token = _callers.current_shield.set(block)
         try:
-            yield
-        finally:
-            self.callers.shields.remove(block)
-            _callers.current_shield.reset(token)
+            with self.callers.shield():
+                yield
+        except BaseException as exc:
+            if _callers.is_interruption(exc):
+                self._warn(_BROKEN_SHIELD)
+            raise
 
     # Blocking waits.
 
@@ -309,7 +312,12 @@ def line_name(frames: list[FrameType]) -> str:
 
 
 def _is_in_exit(frames: list[FrameType]) -> bool:
-    return any(frame.f_code.co_name in ("__exit__", "__aexit__") for frame in frames)
+    """Reports whether a context manager is exiting. Task groups and pools only wait there."""
+    return any(
+        frame.f_code.co_name in ("__exit__", "__aexit__")
+        and not str(frame.f_globals.get("__name__")).startswith(("asyncio.", "concurrent."))
+        for frame in frames
+    )
 
 
 def _describe(frames: list[FrameType]) -> list[str]:

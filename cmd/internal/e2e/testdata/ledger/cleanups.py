@@ -93,8 +93,8 @@ def run_program(ledger):
 
 
 def shielded(ledger):
-    with coflux.shield():
-        outlast(ledger)
+    with coflux.shield(), ThreadPoolExecutor() as pool:
+        pool.submit(outlast, ledger).result()
         coflux.sleep(0.01)
         do(ledger, "second")
 
@@ -155,7 +155,7 @@ async def read_stream(ledger):
 
 
 async def shielded_branch(ledger):
-    with coflux.shield():
+    async with coflux.shield():
         await outlast.submit(ledger)
         await asyncio.sleep(0.01)
         await do.submit(ledger, "second")
