@@ -90,8 +90,8 @@ func TestMinority(t *testing.T) {
 		if r.status != http.StatusServiceUnavailable || !strings.Contains(r.body, `"error":"no_quorum"`) {
 			t.Errorf("status %d: %s", r.status, r.body)
 		}
-		if !strings.Contains(r.body, "?consistency=stale") {
-			t.Errorf("no hint in %s", r.body)
+		if strings.Contains(r.body, `"outcome":`) == strings.Contains(r.body, "?consistency=stale") {
+			t.Errorf("want either the outcome of a write or the hint for a read in %s", r.body)
 		}
 		if r.elapsed > noQuorumTimeout {
 			t.Errorf("refusing the request took %s", r.elapsed)
