@@ -44,6 +44,8 @@ type Job struct {
 	KeysByIndex bool
 	// ItemProgress is a scheduler.ItemProgress.
 	ItemProgress string
+	// Layouts allows the execution to write values with layouts (state.Layout).
+	Layouts bool
 	// Streams holds the call's stream settings, which apply unless the code specifies them:
 	// {"buffer": n or null, "timeout_ms"?: ms}.
 	Streams json.RawMessage
@@ -103,6 +105,7 @@ func (e *executor) executeLine(x *execution) ([]byte, error) {
 		URL         string `json:"url,omitempty"`
 
 		ItemProgress string `json:"item_progress,omitempty"`
+		Layouts      bool   `json:"layouts,omitempty"`
 
 		Secrets     map[string]string `json:"secrets,omitempty"`
 		Environment map[string]string `json:"environment,omitempty"`
@@ -145,7 +148,7 @@ func (e *executor) executeLine(x *execution) ([]byte, error) {
 		p.CPUs, p.Poll, p.History = x.cpus, job.Poll, job.History
 		p.Key, p.KeysByIndex, p.URL, p.ItemProgress = job.Key, job.KeysByIndex, job.URL, job.ItemProgress
 		p.Reuse, p.Offset, p.Grace = x.kind.maxCalls > 0, job.ZoneOffset, e.pool.cfg.KillGrace.Milliseconds()
-		p.Cleanup = job.Cleanup.Milliseconds()
+		p.Cleanup, p.Layouts = job.Cleanup.Milliseconds(), job.Layouts
 	}
 	line, err := json.Marshal(struct {
 		Method string `json:"method"`

@@ -46,7 +46,7 @@ func questionOperation(template string, placeholders []state.Placeholder, names 
 	o := Operation{Kind: OperationAsk, Subject: strings.ToValidUTF8(template[:min(len(template), maxShownBytes)], "")}
 	o.Names = slices.DeleteFunc(names, func(name string) bool { return name == "" })
 	for _, p := range placeholders {
-		if len(p.Value.Data) > 0 && len(p.Value.Data) <= maxShownBytes && len(p.Value.References) == 0 {
+		if references, _ := p.Value.SplitExtras(); len(p.Value.Data) > 0 && len(p.Value.Data) <= maxShownBytes && len(references) == 0 {
 			o.Values = append(o.Values, p.Value)
 		}
 	}

@@ -286,7 +286,8 @@ func limitNamePart(v state.Value) string {
 	if strings.HasPrefix(text, `"`) {
 		_ = json.Unmarshal(v.Data, &text)
 	}
-	plain := v.BlobKey == "" && v.Sealed == nil && len(v.References) == 0 && len(text) <= maxLimitNamePartBytes
+	references, _ := v.SplitExtras()
+	plain := v.BlobKey == "" && v.Sealed == nil && len(references) == 0 && len(text) <= maxLimitNamePartBytes
 	if !plain || strings.ContainsFunc(text, unicode.IsControl) {
 		return argumentsKey("", "", Params{All: true}, []state.Value{v})[:16]
 	}

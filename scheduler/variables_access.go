@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
@@ -145,7 +146,10 @@ func sameValue(a, b *state.Value) bool {
 		return a == b
 	}
 	key := func(v *state.Value) string { return argumentsKey("", "", Params{All: true}, []state.Value{*v}) }
-	return key(a) == key(b) && a.Pickle == b.Pickle
+	_, extrasA := a.SplitExtras()
+	_, extrasB := b.SplitExtras()
+	return key(a) == key(b) && a.Pickle == b.Pickle &&
+		slices.EqualFunc(extrasA, extrasB, func(x, y state.Reference) bool { return x.BlobKey == y.BlobKey })
 }
 
 // outdatedVariable returns the name of a variable that a new attempt of the finished workflow e

@@ -165,7 +165,7 @@ func (e *execution) start() {
 		e.fail(err.Error())
 		return
 	}
-	job.History, job.ItemProgress = e.historyForPython(), string(e.assign.ItemProgress)
+	job.History, job.ItemProgress, job.Layouts = e.historyForPython(), string(e.assign.ItemProgress), e.assign.Layouts
 	if job.Key, job.KeysByIndex = e.assign.Key, e.assign.KeysByIndex; e.a.RunURL != nil && e.assign.WorkspaceName != "" {
 		job.URL = e.a.RunURL(e.run, e.assign.WorkspaceName)
 	}

@@ -268,6 +268,8 @@ var sections = []section{
 		raw("PUT", "/blobs/{key...}", permSubmit, (*Server).putBlob,
 			"store a blob; its key is the SHA-256 of its content").
 			withBody(content("application/octet-stream")),
+		get("/api/value_formats", permRead, (*Server).valueFormats,
+			"the formats in which a Python client may send values"),
 		raw("PUT", "/api/upload_file", permDesk, (*Server).uploadFile,
 			"upload a file for use as an argument").
 			withQuery(apitype.UploadFileQuery{}).withBody(content("application/octet-stream")).withReply(apitype.File{}).

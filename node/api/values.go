@@ -2,12 +2,21 @@ package api
 
 import (
 	"encoding/json"
+	"net/http"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
+
+func (s *Server) valueFormats(_ http.ResponseWriter, r *http.Request) (apitype.ValueFormats, error) {
+	read, err := s.State.Read(r.Context(), false)
+	if err != nil {
+		return apitype.ValueFormats{}, err
+	}
+	return apitype.ValueFormats{Layouts: scheduler.LayoutsSupported(read.View)}, nil
+}
 
 // newActor returns the actor for a creator: the holder of a token, a webhook, or a user
 // authenticated by an issuer. It returns nil if there was no token.

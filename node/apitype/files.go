@@ -29,3 +29,8 @@ type UploadFileQuery struct {
 type BlobQuery struct {
 	Page string `json:"page,omitempty"` // if present, the content is sent as a sandboxed HTML page
 }
+
+// ValueFormats is the reply of GET /api/value_formats.
+type ValueFormats struct {
+	Layouts bool `json:"layouts"` // fragments may have layouts, because every node and worker supports them
+}

@@ -80,7 +80,7 @@ func AssignFrame(view *state.View, e *state.Execution) *wire.Frame {
 		a.Arguments, a.TimeoutMS, a.StepDurable, a.Items, a.Streams = s.Arguments, s.Timeout, s.Durable, s.Items, s.Streams
 		a.Edited, a.Recurrent, a.Sent = s.Edited, s.Recurrent, s.Sent
 		a.Key, a.KeysByIndex = scheduler.IdempotencyKey(view, e), s.Items > 0 && scheduler.CalledByClient(view, s)
-		a.ItemProgress = scheduler.ItemProgressOf(view, s, e)
+		a.ItemProgress, a.Layouts = scheduler.ItemProgressOf(view, s, e), scheduler.WritesLayouts(view, s, e)
 	}
 	a.Checkpoints, a.History = scheduler.Checkpoints(view, e), scheduler.HistoryOf(view, e)
 	if w := view.Workspace(e.Workspace); w != nil {

@@ -202,6 +202,8 @@ type Assign struct {
 	KeysByIndex bool   `codec:"ix,omitempty"`
 	// ItemProgress is set for a batch of a strict run. An older leader sends none.
 	ItemProgress scheduler.ItemProgress `codec:"ip,omitempty"`
+	// Layouts allows the execution to write values with layouts. Older agents ignore it.
+	Layouts bool `codec:"ly,omitempty"`
 	// Sent is copied from the step. Only an agent that offers to run sent code receives it.
 	Sent *state.SentCode `codec:"sn,omitempty"`
 }
