@@ -62,17 +62,18 @@ type executor struct {
 	tryReuse           func(*execution, leftovers) bool // the reuse method; avoids an initialization cycle with handlers
 	exited             chan struct{}
 
-	mu           sync.Mutex
-	ready        bool
-	nextProtocol bool // it uses the newer protocol version
-	execution    *execution
-	dead         bool
-	heldResults  int      // results whose files are still being read
-	cleanup      func()   // removes the process's files once it has exited and heldResults is 0
-	shared       []string // node files shared with the process; see shared_files.go
-	tail         []byte
-	timer        *time.Timer
-	history      processHistory
+	mu            sync.Mutex
+	ready         bool
+	nextProtocol  bool // it uses the newer protocol version
+	execution     *execution
+	dead          bool
+	heldResults   int      // results whose files are still being read
+	cleanup       func()   // removes the process's files once it has exited and heldResults is 0
+	shared        []string // node files shared with the process; see shared_files.go
+	expiredShared []string // shared files that are removed once heldResults is 0
+	tail          []byte
+	timer         *time.Timer
+	history       processHistory
 }
 
 // startExecutor starts a process, forking it if serverID identifies a fork server, and returns
@@ -409,7 +410,6 @@ func (e *executor) onExit(s supervisor.ExitStatus) {
 	if !ready {
 		e.signalReady(startError(s, tail))
 	}
-	e.removeShared()
 	e.pool.onExit(e, s)
 	if jobUnread { // the process exited between two calls
 		x.mu.Lock()
@@ -421,6 +421,7 @@ func (e *executor) onExit(s supervisor.ExitStatus) {
 		x.recordExitUsage(s)
 		x.end(x.outcome(s))
 	}
+	e.removeShared()
 	e.mu.Lock()
 	e.cleanup = func() {
 		if _, err := statDir(e.valuesDir); !errors.Is(err, os.ErrNotExist) { // most executors have none

@@ -59,6 +59,7 @@ func (e *executor) hold(result *Value, others ...Value) (release func()) {
 		cleanup := e.cleanup
 		last := e.heldResults == 0
 		e.mu.Unlock()
+		e.removeExpiredShared()
 		if last && cleanup != nil {
 			cleanup()
 		}

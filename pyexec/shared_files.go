@@ -127,13 +127,24 @@ func (e *executor) shareFile(path string) (string, error) {
 	return link, nil
 }
 
-// removeShared removes the shared files. It is called when the process has exited.
+// removeShared removes the files that were shared with an execution that has ended. They remain
+// while a result is held, because its files may be symbolic links to them.
 func (e *executor) removeShared() {
 	e.mu.Lock()
-	shared := e.shared
+	e.expiredShared = append(e.expiredShared, e.shared...)
 	e.shared = nil
 	e.mu.Unlock()
-	for _, path := range shared {
+	e.removeExpiredShared()
+}
+
+func (e *executor) removeExpiredShared() {
+	var paths []string
+	e.mu.Lock()
+	if e.heldResults == 0 {
+		paths, e.expiredShared = e.expiredShared, nil
+	}
+	e.mu.Unlock()
+	for _, path := range paths {
 		os.Remove(path)
 	}
 }

@@ -22,6 +22,13 @@ func (d dirBlobs) Put(_ context.Context, r io.Reader) (string, int64, error) {
 	return key, int64(len(content)), os.WriteFile(filepath.Join(string(d), key), content, 0o600)
 }
 
+func (d dirBlobs) PutFile(ctx context.Context, f *os.File, _ int) (string, int64, error) {
+	if _, err := f.Seek(0, io.SeekStart); err != nil {
+		return "", 0, err
+	}
+	return d.Put(ctx, f)
+}
+
 func (d dirBlobs) Path(_ context.Context, key string) (string, error) {
 	path := filepath.Join(string(d), key)
 	_, err := os.Stat(path)

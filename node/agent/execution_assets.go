@@ -93,7 +93,7 @@ func (e *execution) upload(path string) (string, error) {
 		return "", fmt.Errorf("cannot read the file: %w", err)
 	}
 	defer f.Close()
-	key, size, err := e.a.Values.Blobs.Put(e.ctx, f)
+	key, size, err := e.a.Values.Blobs.PutFile(e.ctx, f, blob.NoAdoption)
 	if err != nil {
 		return "", fmt.Errorf("store %s: %w", path, err)
 	}

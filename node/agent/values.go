@@ -7,11 +7,13 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"os"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/pyexec/confine"
+	"golang.org/x/sync/errgroup"
 )
 
 // defaultInline is the default maximum size, in bytes, of a value stored in the state; larger
@@ -34,6 +36,9 @@ const (
 type BlobStore interface {
 	// Put stores a blob on enough nodes before it returns.
 	Put(ctx context.Context, r io.Reader) (key string, size int64, err error)
+	// PutFile is like Put for a whole file. It may adopt a file that the user with the ID owner has
+	// offered, instead of copying it.
+	PutFile(ctx context.Context, f *os.File, owner int) (key string, size int64, err error)
 	// Path returns the path of a local read-only file with the blob's content, fetching it if
 	// necessary.
 	Path(ctx context.Context, key string) (string, error)
@@ -81,14 +86,61 @@ func (v Values) toState(ctx context.Context, in *pyexec.Value) (out state.Value,
 	if len(in.Key) > maxKey || len(in.Canonical) > maxKey || len(in.Pickled) > maxPickled {
 		return state.Value{}, fmt.Errorf("a value's key exceeds %d bytes, or its pickled form exceeds %d bytes", maxKey, maxPickled)
 	}
-	for i, raw := range in.References {
-		ref, err := v.parseReference(ctx, raw)
+	isFragment := func(raw json.RawMessage) bool { return bytes.HasPrefix(raw, []byte(`["fragment"`)) }
+	out.References, err = convertReferences(ctx, in.References, isFragment, func(ctx context.Context, i int) (state.Reference, error) {
+		ref, err := v.parseReference(ctx, in.References[i])
 		if err != nil {
-			return state.Value{}, fmt.Errorf("reference %d: %w", i, err)
+			return ref, fmt.Errorf("reference %d: %w", i, err)
 		}
-		out.References = append(out.References, ref)
+		return ref, nil
+	})
+	if err != nil {
+		return state.Value{}, err
+	}
+	if n := len(out.References); n > 0 && out.References[n-1].Layout().Graph {
+		out.Pickle = "" // it was sent only to be checked for secrets
 	}
 	return out, nil
+}
+
+// maxParallelFragments is the number of a value's fragments that are stored or fetched concurrently.
+const maxParallelFragments = 8
+
+// convertReferences calls convert with the index of each reference, and returns the results in
+// order. The calls are concurrent if there are several fragments, since those wait for I/O.
+func convertReferences[In, Out any](ctx context.Context, in []In, isFragment func(In) bool, convert func(context.Context, int) (Out, error)) (_ []Out, err error) {
+	if len(in) == 0 {
+		return nil, nil
+	}
+	out := make([]Out, len(in))
+	var fragments []int
+	for i := range in {
+		if len(in) > 1 && isFragment(in[i]) {
+			fragments = append(fragments, i)
+		} else if out[i], err = convert(ctx, i); err != nil {
+			return nil, err
+		}
+	}
+	if len(fragments) == 0 {
+		return out, nil
+	}
+	group, ctx := errgroup.WithContext(ctx)
+	group.SetLimit(maxParallelFragments)
+	for _, i := range fragments {
+		group.Go(func() (err error) {
+			out[i], err = convert(ctx, i)
+			return err
+		})
+	}
+	return out, group.Wait()
+}
+
+// owner returns the ID of the user that owns the files of executions.
+func (v Values) owner() int {
+	if v.User == nil {
+		return os.Geteuid()
+	}
+	return v.User.UID
 }
 
 func (v Values) storeFile(ctx context.Context, path string) (state.Value, error) {
@@ -105,7 +157,7 @@ func (v Values) storeFile(ctx context.Context, path string) (state.Value, error)
 	if err != nil {
 		return state.Value{}, fmt.Errorf("read a value's file: %w", err)
 	}
-	key, size, err := v.Blobs.Put(ctx, io.MultiReader(bytes.NewReader(head[:n]), f))
+	key, size, err := v.Blobs.PutFile(ctx, f, v.owner())
 	if err != nil {
 		return state.Value{}, fmt.Errorf("store a value: %w", err)
 	}
@@ -135,7 +187,7 @@ func (v Values) storeFragment(ctx context.Context, in pyexec.Fragment) (state.Re
 		return state.Reference{}, fmt.Errorf("open a fragment's file: %w", err)
 	}
 	defer f.Close()
-	key, size, err := v.Blobs.Put(ctx, f)
+	key, size, err := v.Blobs.PutFile(ctx, f, v.owner())
 	if err != nil {
 		return state.Reference{}, fmt.Errorf("store a fragment: %w", err)
 	}
@@ -184,13 +236,14 @@ func (v Values) toPython(ctx context.Context, in *state.Value) (pyexec.Value, er
 		out = pyexec.Value{Type: "file", Format: "json", Path: path}
 	}
 	out.Pickled = in.Pickle
-	for _, r := range in.References {
-		raw, err := v.referenceToPython(ctx, r)
-		if err != nil {
-			return pyexec.Value{}, err
-		}
-		out.References = append(out.References, raw)
+	isFragment := func(r state.Reference) bool { return r.Kind == "fragment" }
+	references, err := convertReferences(ctx, in.References, isFragment, func(ctx context.Context, i int) (json.RawMessage, error) {
+		return v.referenceToPython(ctx, in.References[i])
+	})
+	if err != nil {
+		return pyexec.Value{}, err
 	}
+	out.References = references
 	return out, nil
 }
 

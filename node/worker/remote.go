@@ -101,6 +101,16 @@ func (r remoteBlobs) Put(ctx context.Context, _, key string, open func() (io.Rea
 	return err
 }
 
+// retainTimeout limits the wait for a node that is searching unresponsive nodes for a blob.
+const retainTimeout = time.Second
+
+// Retain reports whether the mesh has enough copies of a blob, and leases them.
+func (r remoteBlobs) Retain(ctx context.Context, _, key string) bool {
+	ctx, cancel := context.WithTimeout(ctx, retainTimeout)
+	defer cancel()
+	return r.client.HoldBlobs(ctx, []string{key}) == nil
+}
+
 // Get fetches a blob.
 func (r remoteBlobs) Get(ctx context.Context, _, key string) (io.ReadCloser, error) {
 	body, err := r.client.OpenBlob(ctx, key)

@@ -12,7 +12,10 @@ import (
 	"github.com/coflux-mesh/coflux/node/storage/blob/maintenance"
 )
 
-const pathBlob = "/v1/blob/" // GET, PUT a blob by key
+const (
+	pathBlob   = "/v1/blob/"        // GET, PUT a blob by key
+	pathRetain = "/v1/retain-blob/" // POST a key instead of putting a blob that the node has
+)
 
 // ServeBlobs returns the routes for the blobs on this node's disk.
 func ServeBlobs(local *blob.Local, jobs *maintenance.Jobs) Routes {
@@ -38,6 +41,11 @@ func ServeBlobs(local *blob.Local, jobs *maintenance.Jobs) Routes {
 		},
 		"PUT " + pathBlob + "{key}": func(w http.ResponseWriter, r *http.Request) {
 			if err := local.PutKey(r.Context(), r.PathValue("key"), r.Body); err != nil {
+				blobError(w, err)
+			}
+		},
+		"POST " + pathRetain + "{key}": func(w http.ResponseWriter, r *http.Request) {
+			if err := local.Retain(r.Context(), r.PathValue("key")); err != nil {
 				blobError(w, err)
 			}
 		},
@@ -100,6 +108,13 @@ func (b Blobs) Put(ctx context.Context, node, key string, open func() (io.ReadCl
 		return err
 	}
 	return respBody.Close()
+}
+
+// Retain reports whether a node has a blob, and leases it there. An older node responds with 404,
+// as if it did not have the blob.
+func (b Blobs) Retain(ctx context.Context, node, key string) bool {
+	body, err := b.Post(ctx, node, pathRetain+key, nil)
+	return err == nil && body.Close() == nil
 }
 
 // Get fetches a blob from a node.

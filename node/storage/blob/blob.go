@@ -7,9 +7,17 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"hash"
 	"io"
+	"math"
 	"regexp"
+)
+
+const (
+	// largeSize is the size from which avoiding a copy, a hash or a transfer is worth extra system
+	// calls or a request.
+	largeSize = 1 << 20
+	// maxOffset is beyond the end of any file.
+	maxOffset = math.MaxInt64
 )
 
 var (
@@ -59,39 +67,4 @@ func notFound(key string) error { return fmt.Errorf("%w: %s", ErrNotFound, key) 
 
 func hashMismatchError(key, got string) error {
 	return fmt.Errorf("%w: the content of %s has hash %s", ErrHashMismatch, key, got)
-}
-
-// copyHash copies r to w until EOF or until ctx is done, and returns the key and size of the
-// content.
-func copyHash(ctx context.Context, w io.Writer, r io.Reader) (key string, size int64, err error) {
-	h := sha256.New()
-	size, err = io.Copy(&tee{w, h}, &contextReader{ctx, r})
-	if err != nil {
-		return "", size, err
-	}
-	return hex.EncodeToString(h.Sum(nil)), size, nil
-}
-
-type tee struct {
-	w io.Writer
-	h hash.Hash
-}
-
-func (t *tee) Write(b []byte) (int, error) {
-	n, err := t.w.Write(b)
-	t.h.Write(b[:n]) // never fails
-	return n, err
-}
-
-// contextReader fails once its context is done. It deliberately hides the other methods of r.
-type contextReader struct {
-	ctx context.Context
-	r   io.Reader
-}
-
-func (r *contextReader) Read(b []byte) (int, error) {
-	if err := r.ctx.Err(); err != nil {
-		return 0, err
-	}
-	return r.r.Read(b)
 }

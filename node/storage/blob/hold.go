@@ -76,7 +76,7 @@ func (m *Mesh) rereplicate(ctx context.Context, key string, noCopies bool) error
 		return err
 	}
 	_ = r.Close() // nothing was written
-	return m.replicate(ctx, key, size)
+	return m.replicate(ctx, source{key: key, size: size})
 }
 
 func (m *Mesh) holdOn(ctx context.Context, holdRemote MissingFunc, node string, keys []string) ([]string, error) {

@@ -2,8 +2,6 @@ package blob
 
 import (
 	"context"
-	"crypto/rand"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
@@ -20,7 +18,8 @@ type Local struct {
 	dir        string
 	leases     *leases
 	checkSpace SpaceCheck
-	verified   verifiedFiles
+	hashed     hashedFiles
+	verifying  locks[string] // by key
 
 	mu         sync.Mutex      // guards syncedDirs, and is held while directories are made durable
 	syncedDirs map[string]bool // directories whose entries have been synced to disk
@@ -64,7 +63,7 @@ func Open(dir string, checkSpace SpaceCheck) (*Local, error) {
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("cannot prepare the blob directory %s: %w", abs, err), root.Close())
 	}
-	return &Local{root: root, dir: abs, syncedDirs: map[string]bool{}, leases: newLeases(), checkSpace: checkSpace}, nil
+	return &Local{root: root, dir: abs, syncedDirs: map[string]bool{}, leases: newLeases(), hashed: newHashedFiles(), checkSpace: checkSpace}, nil
 }
 
 // Close releases the directory.
@@ -78,7 +77,7 @@ func blobPath(key string) (dir, file string) {
 
 // Put stores content, which is on disk when Put returns.
 func (l *Local) Put(ctx context.Context, r io.Reader) (string, int64, error) {
-	return l.put(ctx, "", l.withSpaceCheck(r, true))
+	return l.put(ctx, "", l.withSpaceCheck(r, true), noReplication)
 }
 
 // PutKey stores content that must have the given key.
@@ -86,61 +85,70 @@ func (l *Local) PutKey(ctx context.Context, key string, r io.Reader) error {
 	if err := CheckKey(key); err != nil {
 		return err
 	}
-	_, _, err := l.put(ctx, key, l.withSpaceCheck(r, false))
+	_, _, err := l.put(ctx, key, l.withSpaceCheck(r, false), noReplication)
 	return err
 }
 
 // putFetched is like PutKey, for content that this node needs to read.
 func (l *Local) putFetched(ctx context.Context, key string, r io.Reader) error {
-	_, _, err := l.put(ctx, key, l.withSpaceCheck(r, true))
+	_, _, err := l.put(ctx, key, l.withSpaceCheck(r, true), noReplication)
 	return err
 }
 
-func (l *Local) put(ctx context.Context, want string, r io.Reader) (key string, size int64, err error) {
-	name, f, err := l.createTemp()
-	if err != nil {
-		return "", 0, wrapDiskFull(err)
+// put stores content, which must have the key want unless that is empty.
+func (l *Local) put(ctx context.Context, want string, r io.Reader, replicate replicateFunc) (key string, size int64, err error) {
+	if want != "" && l.Retain(ctx, want) == nil {
+		defer l.leases.renew(want) // the content may arrive slowly
+		return copyChecked(ctx, want, io.Discard, r)
 	}
-	defer func() {
-		_ = f.Close() // already closed, unless there was an error
-		_ = l.root.Remove(name)
-	}()
-	key, size, err = copyHash(ctx, f, r)
+	p, err := l.createPending()
+	if err != nil {
+		return "", 0, err
+	}
+	defer p.close()
+	if want != "" {
+		p.onLarge = func() { replicate(want, p) }
+	}
+	if key, size, err = copyChecked(ctx, want, p, r); err != nil {
+		return "", 0, err
+	}
+	if size < largeSize {
+		return key, size, p.commit(ctx, key, nil)
+	}
+	p.publish(size, true)
+	if want == "" {
+		replicate(key, p)
+	}
+	info, err := p.f.Stat()
+	if err != nil {
+		return "", 0, fmt.Errorf("cannot store blob %s: %w", key, err)
+	}
+	return key, size, p.commit(ctx, key, info)
+}
+
+// copyChecked is like copyHash, for content that must have the key want unless that is empty.
+func copyChecked(ctx context.Context, want string, w io.Writer, r io.Reader) (string, int64, error) {
+	key, size, err := copyHash(ctx, w, r)
 	if err != nil {
 		return "", 0, wrapDiskFull(fmt.Errorf("cannot store a blob: %w", err))
 	}
 	if want != "" && key != want {
 		return "", 0, hashMismatchError(want, key)
 	}
-	dir, file := blobPath(key)
-	l.leases.renew(key) // before the check, so that the blob cannot be removed after it
-	if l.verify(ctx, key) == nil {
-		return key, size, l.syncRename(dir) // the writer that renamed it may not have synced the directory yet
-	}
-	err = errors.Join(f.Chmod(0o400), f.Sync(), f.Close())
-	if err == nil {
-		err = l.makeDir(dir)
-	}
-	if err == nil {
-		err = l.root.Rename(name, file)
-	}
-	if err != nil {
-		return "", 0, wrapDiskFull(fmt.Errorf("cannot store blob %s: %w", key, err))
-	}
-	return key, size, l.syncRename(dir)
+	return key, size, nil
 }
 
-func (l *Local) createTemp() (string, *os.File, error) {
-	raw := make([]byte, 12)
-	if _, err := rand.Read(raw); err != nil {
-		return "", nil, fmt.Errorf("cannot generate a temporary name for a blob: %w", err)
+// Retain leases a blob. It returns nil if the blob is intact and on disk, as it is after Put.
+func (l *Local) Retain(ctx context.Context, key string) error {
+	if err := CheckKey(key); err != nil {
+		return err
 	}
-	name := filepath.Join(tmpDir, hex.EncodeToString(raw))
-	f, err := l.root.OpenFile(name, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
-	if err != nil {
-		return "", nil, fmt.Errorf("cannot create a temporary file for a blob: %w", err)
+	l.leases.renew(key) // before the check, so that the blob cannot be removed after it
+	if err := l.verify(ctx, key); err != nil {
+		return err
 	}
-	return name, f, nil
+	dir, _ := blobPath(key)
+	return l.syncRename(dir) // the writer that renamed it may not have synced the directory yet
 }
 
 // makeDir creates dir so that every element of its path survives a power failure. Each element is
@@ -187,7 +195,7 @@ func (l *Local) verify(ctx context.Context, key string) error {
 	return f.Close()
 }
 
-// open opens a blob after reading the whole file once, so that no unverified byte is returned.
+// open opens a blob after verifying the whole file, so that no unverified byte is returned.
 func (l *Local) open(ctx context.Context, key string) (*os.File, int64, error) {
 	if err := CheckKey(key); err != nil {
 		return nil, 0, err
@@ -200,17 +208,37 @@ func (l *Local) open(ctx context.Context, key string) (*os.File, int64, error) {
 	if err != nil {
 		return nil, 0, fmt.Errorf("cannot open blob %s: %w", key, err)
 	}
-	got, size, err := copyHash(ctx, io.Discard, f)
-	if err == nil && got != key {
-		err = hashMismatchError(key, got)
-	}
+	info, err := f.Stat()
 	if err == nil {
-		_, err = f.Seek(0, io.SeekStart)
+		err = l.verifyFile(ctx, key, f, info)
 	}
 	if err != nil {
 		return nil, 0, errors.Join(fmt.Errorf("cannot read blob %s: %w", key, err), f.Close())
 	}
-	return f, size, nil
+	return f, info.Size(), nil
+}
+
+// verifyFile hashes a blob's file, unless it is large and was hashed recently.
+func (l *Local) verifyFile(ctx context.Context, key string, f *os.File, info fs.FileInfo) error {
+	isLarge := info.Size() >= largeSize
+	if isLarge {
+		unlock, err := l.verifying.lock(ctx, key)
+		if err != nil {
+			return err
+		}
+		defer unlock()
+		if l.hashed.isVerified(key, info) {
+			return nil
+		}
+	}
+	got, _, err := copyHash(ctx, io.Discard, fromStart(f))
+	if err == nil && got != key {
+		err = hashMismatchError(key, got)
+	}
+	if err == nil && isLarge {
+		l.hashed.addStored(key, f, info)
+	}
+	return err
 }
 
 // Open verifies a blob and returns its content.
@@ -263,18 +291,9 @@ func (l *Local) Has(_ context.Context, key string) (bool, error) {
 
 // Path verifies a blob and returns the path of its file, for a process that only reads it.
 func (l *Local) Path(ctx context.Context, key string) (string, error) {
-	if err := CheckKey(key); err != nil {
+	if err := l.verify(ctx, key); err != nil {
 		return "", err
 	}
 	_, file := blobPath(key)
-	info, statErr := l.root.Stat(file) // verify reports an error
-	if statErr != nil || !l.verified.has(key, info) {
-		if err := l.verify(ctx, key); err != nil {
-			return "", err
-		}
-		if statErr == nil {
-			l.verified.add(key, info)
-		}
-	}
 	return filepath.Join(l.dir, file), nil
 }

@@ -34,6 +34,9 @@ type Peers interface {
 	// Put returns nil only after the node has the content on disk. open may be called again for a
 	// retry.
 	Put(ctx context.Context, node, key string, open func() (io.ReadCloser, error)) error
+	// Retain reports whether the node already has the blob as it would after Put, with a new lease.
+	// It returns false if that is unknown.
+	Retain(ctx context.Context, node, key string) bool
 	// Get returns an error that wraps ErrNotFound if the node responds that it does not have the
 	// blob.
 	Get(ctx context.Context, node, key string) (io.ReadCloser, error)
@@ -64,6 +67,8 @@ type Config struct {
 // Mesh is a Store over all nodes: it writes to enough of them and reads from any.
 type Mesh struct {
 	Config
+	storing locks[fileID]
+
 	mu       sync.Mutex // guards fetching
 	fetching map[string]*fetch
 }
@@ -110,11 +115,9 @@ func Rank(key string, nodes []string) []string {
 // Put stores content locally and on min(3, live) nodes, but never on fewer than a majority of the
 // voters. It waits for them until ctx is done, and then returns ErrUnderReplicated with the reason.
 func (m *Mesh) Put(ctx context.Context, r io.Reader) (string, int64, error) {
-	key, size, err := m.Local.Put(ctx, r)
-	if err != nil {
-		return "", 0, err
-	}
-	return key, size, m.replicate(ctx, key, size)
+	return m.write(ctx, func(replicate replicateFunc) (string, int64, error) {
+		return m.Local.put(ctx, "", m.Local.withSpaceCheck(r, true), replicate)
+	})
 }
 
 // PutKey is like Put, for content that must have the given key.
@@ -122,11 +125,10 @@ func (m *Mesh) PutKey(ctx context.Context, key string, r io.Reader) error {
 	if err := CheckKey(key); err != nil {
 		return err
 	}
-	got, size, err := m.Local.put(ctx, key, m.Local.withSpaceCheck(r, false))
-	if err != nil {
-		return err
-	}
-	return m.replicate(ctx, got, size)
+	_, _, err := m.write(ctx, func(replicate replicateFunc) (string, int64, error) {
+		return m.Local.put(ctx, key, m.Local.withSpaceCheck(r, false), replicate)
+	})
+	return err
 }
 
 // Open reads a blob from the local store, falling back to its holders and then to any member. It

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -34,6 +35,7 @@ type fakeMesh struct {
 	stores map[string]*Local
 	faults map[string]error
 	gets   int
+	puts   atomic.Int64
 	voters int
 }
 
@@ -103,12 +105,18 @@ func (m *fakeMesh) Put(ctx context.Context, node, key string, open func() (io.Re
 	if err != nil {
 		return err
 	}
+	m.puts.Add(1)
 	r, err := open()
 	if err != nil {
 		return err
 	}
 	defer r.Close()
 	return l.PutKey(ctx, key, r)
+}
+
+func (m *fakeMesh) Retain(ctx context.Context, node, key string) bool {
+	l, err := m.dial(ctx, node)
+	return err == nil && l.Retain(ctx, key) == nil
 }
 
 func (m *fakeMesh) Get(ctx context.Context, node, key string) (io.ReadCloser, error) {

@@ -130,7 +130,7 @@ func (m *Mesh) repairOne(ctx context.Context, key string, holders []string, lack
 		}
 		checkedExternal = true
 		copyCtx, cancel := context.WithTimeout(ctx, time.Hour)
-		err := m.copyTo(copyCtx, node, key)
+		err := m.copyTo(copyCtx, node, source{key: key})
 		cancel()
 		if err != nil {
 			r.Failed, r.Err = r.Failed+1, fmt.Errorf("node %s: %w", node, err)

@@ -11,18 +11,53 @@ import (
 	"github.com/coflux-mesh/coflux/node/internal/clock"
 )
 
+// source is a blob to copy to other nodes.
+type source struct {
+	key     string
+	size    int64    // of a stored blob
+	pending *pending // set instead of size for a large blob that is still being stored
+}
+
+// awaitSize returns the blob's size once all its content has arrived, or 0 if ctx is done first.
+func (s source) awaitSize(ctx context.Context) int64 {
+	if s.pending == nil {
+		return s.size
+	}
+	size, _ := s.pending.await(ctx, maxOffset)
+	return size
+}
+
+// write calls store to write a blob locally, and replicates it: concurrently if store calls its
+// argument, and otherwise afterward.
+func (m *Mesh) write(ctx context.Context, store func(replicateFunc) (string, int64, error)) (string, int64, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	var replicated chan error
+	key, size, err := store(func(key string, p *pending) {
+		replicated = make(chan error, 1)
+		go func() { replicated <- m.replicate(ctx, source{key: key, pending: p}) }()
+	})
+	switch {
+	case err != nil:
+		return "", 0, err
+	case replicated != nil:
+		return key, size, <-replicated
+	}
+	return key, size, m.replicate(ctx, source{key: key, size: size})
+}
+
 // replicate copies a local blob to enough nodes. It falls back to other nodes if some fail, and
 // starts over when the membership changes.
-func (m *Mesh) replicate(ctx context.Context, key string, size int64) error {
+func (m *Mesh) replicate(ctx context.Context, src source) error {
 	have := map[string]bool{m.Self: true}
 	warned := false
 	for backoff := minRetryDelay; ; backoff = min(2*backoff, maxRetryDelay) {
-		roundErr := m.replicateRound(ctx, key, size, have)
+		roundErr := m.replicateRound(ctx, src, have)
 		if roundErr == nil || errors.Is(roundErr, ErrFull) {
 			return roundErr // full disks may stay full for a long time
 		}
 		if !warned && ctx.Err() == nil {
-			m.Log.Warn("blob is waiting for more copies", "blob", key, "error", roundErr)
+			m.Log.Warn("blob is waiting for more copies", "blob", src.key, "error", roundErr)
 			warned = true
 		}
 		if !clock.Sleep(ctx, backoff) {
@@ -40,25 +75,27 @@ type copyResult struct {
 	err  error
 }
 
-// A copy that takes longer than hedgeAfter is hedged with a copy to another node. minTransferRate
-// is the rate, in bytes per second, below which a peer counts as stuck.
+// A copy that takes hedgeAfter longer than it would at normalTransferRate is hedged with a copy to
+// another node. Below minTransferRate, a peer counts as stuck. Rates are in bytes per second.
 const (
-	hedgeAfter      = 500 * time.Millisecond
-	minTransferRate = 1 << 20
+	hedgeAfter         = 500 * time.Millisecond
+	normalTransferRate = 32 << 20
+	minTransferRate    = 1 << 20
 )
+
+func transferTime(size, rate int64) time.Duration { return time.Duration(size/rate) * time.Second }
 
 // replicateRound copies a blob concurrently to the highest-ranked nodes for key, and to the next
 // node for each one that fails or is slow. If there are too few copies, it returns the reason.
-func (m *Mesh) replicateRound(ctx context.Context, key string, size int64, have map[string]bool) error {
-	ctx, cancel := context.WithTimeout(ctx, 2*peerTimeout+time.Duration(size/minTransferRate)*time.Second)
-	defer cancel()
-	hedge := time.NewTicker(hedgeAfter)
-	defer hedge.Stop()
+func (m *Mesh) replicateRound(ctx context.Context, src source, have map[string]bool) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	key := src.key
 	live, required := m.targets(key)
 	results := make(chan copyResult, len(live))
 	next, inFlight, copies, hedges := 0, 0, 0, 0
 	var failed, fullErrs []error
-	for copies < required {
+	startCopies := func() {
 		for next < len(live) && copies+inFlight < required+hedges {
 			node := live[next]
 			next++
@@ -67,9 +104,18 @@ func (m *Mesh) replicateRound(ctx context.Context, key string, size int64, have 
 				continue
 			}
 			inFlight++
-			go func() { results <- copyResult{node, m.copyTo(ctx, node, key)} }()
+			go func() { results <- copyResult{node, m.copyTo(ctx, node, src)} }()
 		}
-		if inFlight == 0 {
+	}
+	startCopies()
+	size := src.awaitSize(ctx) // a slow upload does not count against the peers
+	timeout := time.AfterFunc(2*peerTimeout+transferTime(size, minTransferRate), func() { cancel(context.DeadlineExceeded) })
+	defer timeout.Stop()
+	hedgeFrom := time.Now().Add(transferTime(size, normalTransferRate))
+	hedge := time.NewTicker(hedgeAfter)
+	defer hedge.Stop()
+	for copies < required {
+		if startCopies(); inFlight == 0 {
 			break
 		}
 		select {
@@ -88,7 +134,9 @@ func (m *Mesh) replicateRound(ctx context.Context, key string, size int64, have 
 			have[res.node] = true
 			copies++
 		case <-hedge.C:
-			hedges++
+			if time.Now().After(hedgeFrom) {
+				hedges++
+			}
 			current, _ := m.targets(key) // an unresponsive node may have been marked as gone by now
 			required = requiredCopies(len(current)-len(fullErrs), m.Peers.VotersMajority())
 		}
@@ -123,9 +171,16 @@ func (m *Mesh) targets(key string) (live []string, required int) {
 	return live, requiredCopies(len(live), m.Peers.VotersMajority())
 }
 
-func (m *Mesh) copyTo(ctx context.Context, node, key string) error {
-	return m.Peers.Put(ctx, node, key, func() (io.ReadCloser, error) {
-		r, _, err := m.Local.Open(ctx, key)
+// copyTo copies a blob to a node, unless the blob is large and the node has it.
+func (m *Mesh) copyTo(ctx context.Context, node string, src source) error {
+	if (src.pending != nil || src.size >= largeSize) && m.Peers.Retain(ctx, node, src.key) {
+		return nil
+	}
+	return m.Peers.Put(ctx, node, src.key, func() (io.ReadCloser, error) {
+		if src.pending != nil {
+			return src.pending.open(ctx, src.key)
+		}
+		r, _, err := m.Local.Open(ctx, src.key)
 		return r, err
 	})
 }

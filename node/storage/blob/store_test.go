@@ -269,9 +269,9 @@ func TestPartialFilesAreRemovedOnOpen(t *testing.T) {
 		if err != nil || len(entries) != 0 {
 			t.Errorf("leftover temporary files: %v %v", entries, err)
 		}
-		_, f, err := l.createTemp()
+		p, err := l.createPending()
 		must(t, err)
-		must(t, f.Close())
+		must(t, p.f.Close())
 		key, _, err := l.Put(t.Context(), strings.NewReader("kept"))
 		must(t, err)
 		_, err = l.Path(t.Context(), key)

@@ -15,7 +15,7 @@ func TestPathVerifiesALargeBlobAgainOnlyIfItsFileHasChanged(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	key, _, err := l.Put(t.Context(), bytes.NewReader(make([]byte, minVerifyCacheSize)))
+	key, _, err := l.Put(t.Context(), bytes.NewReader(make([]byte, largeSize)))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -27,7 +27,7 @@ func TestPathVerifiesALargeBlobAgainOnlyIfItsFileHasChanged(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	corrupt := bytes.Repeat([]byte{1}, minVerifyCacheSize)
+	corrupt := bytes.Repeat([]byte{1}, largeSize)
 	for _, age := range []time.Duration{0, time.Second} {
 		err := errors.Join(os.Chmod(path, 0o600), os.WriteFile(path, corrupt, 0), os.Chtimes(path, time.Time{}, info.ModTime().Add(age)))
 		if err != nil {
