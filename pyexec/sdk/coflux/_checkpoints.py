@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import sys
 from _thread import get_ident
 
 from coflux import _context
 from coflux._durable import _history
-from coflux._errors import StateError
+from coflux._errors import ClassChanged, StateError
 from coflux._generic import Generic, T
 
 TYPE_CHECKING = False
@@ -89,9 +90,7 @@ class Checkpoint(Generic[T]):
         """
         values = _values()
         if _context.active():
-            wire_value = _context.current().serialize(
-                value, f"the checkpoint {self._name!r} was given"
-            )
+            wire_value = _serialize(value, f"the checkpoint {self._name!r} was given")
             _change(values, self._name, wire_value, value, self._default)
         values[self._name] = _Decoded(value)
 
@@ -306,11 +305,16 @@ def resend(names: set[str]) -> None:
     context = _context.current()
     _send(
         {
-            name: context.serialize(_read(context.checkpoints, name, None))
+            name: _serialize(_read(context.checkpoints, name, None))
             for name in names
             if name in context.checkpoints
         }
     )
+
+
+def _serialize(value: object, source: str = "") -> dict[str, object]:
+    origins = sys.modules.get("coflux._serialization._origins")
+    return _context.current().serialize(origins.attach(value) if origins else value, source)
 
 
 def _is_same(old: object, new: object) -> bool:
@@ -343,7 +347,10 @@ def _read(values: dict[str, Any], name: str, default: Any) -> Any:
     if stored is None:
         return default
     if not isinstance(stored, _Decoded):
-        stored = values[name] = _Decoded(_context.current().deserialize(stored))
+        try:
+            stored = values[name] = _Decoded(_context.current().deserialize(stored))
+        except ClassChanged as exc:
+            raise exc.about(f"the checkpoint {name!r}", "start a new run") from None
     return stored.value
 
 

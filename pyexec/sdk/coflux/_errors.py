@@ -121,6 +121,21 @@ class StateError(RuntimeError):
     """A use of State was refused, for example because it would deadlock. It is never retried."""
 
 
+class ClassChanged(ValueError):
+    """A stored object does not fit the current definition of its class."""
+
+    def __init__(self, problem: str, remedy: str, subject: str = "a stored value") -> None:
+        super().__init__(f"{subject} cannot be read: {problem}. {remedy}")
+        self.problem, self.remedy, self.subject = problem, remedy, subject
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return ClassChanged, (self.problem, self.remedy, self.subject)
+
+    def about(self, subject: str, alternative: str) -> ClassChanged:
+        """Returns a copy that says which value it is, and adds a remedy."""
+        return ClassChanged(self.problem, f"{self.remedy}, or {alternative}", subject)
+
+
 class InputDismissed(Exception):
     """The user declined to answer."""
 

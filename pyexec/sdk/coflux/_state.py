@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from coflux import _context
 from coflux._channel import RequestFailed
-from coflux._errors import StateError
+from coflux._errors import ClassChanged, StateError
 from coflux._generic import Generic, T
 from coflux._wire import is_exact
 
@@ -115,7 +115,11 @@ class State(Generic[T]):
             raise (StateError if code == "state_refused" else RuntimeError)(message) from None
         if "value" in reply:
             reply["from_client"] = reply.get("from_client") and not is_exact(reply["value"])
-            reply["value"] = context.deserialize(reply["value"])
+            try:
+                reply["value"] = context.deserialize(reply["value"])
+            except ClassChanged as exc:
+                remedy = f"replace the value with 'coflux state set {self._name} VALUE'"
+                raise exc.about(f"state {self._name}", remedy) from None
         return dict(reply)
 
     def _decode(self, reply: dict[str, Any]) -> T:

@@ -240,7 +240,10 @@ class EventHandle(_handles.Handle[T_co]):
 
     def _convert(self, outcome: dict[str, Any]) -> T_co:
         if "decoded" not in outcome:
-            outcome["decoded"] = _context.current().deserialize(outcome.get("value"))
+            try:
+                outcome["decoded"] = _context.current().deserialize(outcome.get("value"))
+            except _errors.ClassChanged as exc:
+                raise exc.about(f"the event {self.key!r}", "send it again to a new run") from None
         return _types.convert(self.key, outcome["decoded"], self._type)  # type: ignore[no-any-return]
 
     def __eq__(self, other: object) -> bool:

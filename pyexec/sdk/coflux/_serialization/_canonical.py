@@ -105,6 +105,7 @@ class _Walker:
         self._depth: int | None = None  # the remaining depth while a sort key is computed
         self._immutable: dict[type, bool] = {}
         self._override = _fragments.Pickler(io.BytesIO()).reducer_override
+        self._origins = sys.modules.get("coflux._serialization._origins")
 
     def encode(self, value: Any) -> bytes:
         kind = type(value)
@@ -211,7 +212,9 @@ class _Walker:
         if id(value) in self._classes:
             self._mutables += 1
             return _node("class again", self._classes[id(value)][0])
-        reduced = self._override(value)
+        reduced = self._origins.reduce(value) if self._origins else NotImplemented
+        if reduced is NotImplemented:
+            reduced = self._override(value)
         if isinstance(value, type) and reduced is not NotImplemented and len(reduced) == 6:
             # It is sent by value, and its methods may refer to it.
             self._classes[id(value)] = len(self._classes), value

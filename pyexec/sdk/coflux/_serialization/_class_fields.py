@@ -1,17 +1,32 @@
-"""Records the field names of the classes whose pickles contain only the values of their fields.
+"""Describes the fields of classes, and records them in a header in front of each pickle.
 
-The names precede the pickle, as a string that unpicklers discard. Keys do not include it.
+The header is a string that unpicklers discard. Keys do not include it.
 """
 
 from __future__ import annotations
 
+import copyreg
 import sys
 
 TYPE_CHECKING = False
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
-    from typing import Any, BinaryIO
+    from typing import Any, BinaryIO, TypeAlias
+
+    # How the instances of a class are pickled, and the names of their fields.
+    Shape: TypeAlias = tuple[str, tuple[str, ...]]
+
+# The styles of pickling. Headers contain these names.
+TUPLE = "tuple"  # named tuples: the values are the arguments of __new__
+LIST = "list"  # frozen dataclasses with slots: the state is a list of values
+ATTRS = "attrs"  # attrs classes with slots: the state is a dict
+MODEL = "model"  # pydantic models
+DICT = "dict"  # pickle's default for classes without slots
+SLOTS = "slots"  # pickle's default for classes with slots
+
+# By the module that defines __getstate__ and __setstate__.
+_STYLES = {"dataclasses": LIST, "attr._make": ATTRS, "pydantic.main": MODEL}
 
 # The opcodes around the string: PROTO 4 and BINUNICODE, and POP.
 _START, _END = b"\x80\x04X", b"0"
@@ -23,23 +38,61 @@ def name_of(kind: type) -> str:
     return f"{kind.__module__}.{kind.__qualname__}"
 
 
-def positional_fields(kind: Any) -> tuple[str, ...] | None:
-    """Returns the fields of a named tuple or of a frozen dataclass with slots, or else None."""
-    if issubclass(kind, tuple):
-        fields = getattr(kind, "_fields", None)
-        module = getattr(getattr(kind, "__getnewargs__", None), "__module__", None)
-        return fields if module == "collections" and type(fields) is tuple else None
-    if getattr(getattr(kind, "__getstate__", None), "__module__", None) == "dataclasses":
-        return tuple(field.name for field in sys.modules["dataclasses"].fields(kind))
-    return None
+def shape_of(kind: Any) -> Shape | None:
+    """Returns the shape of a class, or None if it declares no fields or has its own pickling."""
+    style = _style(kind)
+    if style is None:
+        return None
+    if style == TUPLE:
+        return style, tuple(kind._fields)
+    if style == MODEL:
+        return style, (*kind.model_fields, *kind.__private_attributes__)
+    if hasattr(kind, "__attrs_attrs__"):
+        return style, tuple(field.name for field in kind.__attrs_attrs__)
+    if hasattr(kind, "__dataclass_fields__") and "dataclasses" in sys.modules:
+        return style, tuple(field.name for field in sys.modules["dataclasses"].fields(kind))
+    return (style, slots_of(kind)) if style == SLOTS else None
+
+
+def _style(kind: Any) -> str | None:
+    if (
+        kind.__reduce_ex__ is not object.__reduce_ex__
+        or kind.__reduce__ is not object.__reduce__
+        or kind in copyreg.dispatch_table
+        or hasattr(kind, "__getnewargs_ex__")
+    ):
+        return None
+    getter, setter = _defined_in(kind, "__getstate__"), _defined_in(kind, "__setstate__")
+    if arguments := _defined_in(kind, "__getnewargs__"):
+        is_named_tuple = arguments == "collections" and issubclass(kind, tuple)
+        return TUPLE if is_named_tuple and not getter and not setter else None
+    if not getter and not setter:
+        return SLOTS if slots_of(kind) else DICT
+    style = _STYLES.get(getter) if getter == setter else None
+    return None if style == MODEL and not hasattr(kind, "model_fields") else style  # pydantic 1
+
+
+def _defined_in(kind: type, name: str) -> str:
+    """Returns the module with the code of a method, or "" if the class has at most the default."""
+    method = getattr(kind, name, None)
+    if method is getattr(object, name, None):
+        return ""
+    return str(getattr(method, "__globals__", {}).get("__name__", "builtins"))
+
+
+def slots_of(kind: type) -> tuple[str, ...]:
+    """Returns the slots of a class and its bases."""
+    if not hasattr(kind, "__slots__"):
+        return ()
+    return tuple(copyreg._slotnames(kind))  # type: ignore[attr-defined]
 
 
 def header(classes: Iterable[type]) -> bytes:
     """Returns the bytes to put in front of a pickle that refers to these classes."""
     lines = {
-        f"{name_of(kind)}:{' '.join(fields)}"
+        f"{name_of(kind)}\t" + "\t".join((shape[0], *shape[1]))
         for kind in classes
-        if (fields := positional_fields(kind)) is not None
+        if (shape := shape_of(kind)) is not None
     }
     if not lines:
         return b""
@@ -47,8 +100,8 @@ def header(classes: Iterable[type]) -> bytes:
     return _START + len(text).to_bytes(4, "little") + text + _END
 
 
-def read_header(file: BinaryIO) -> dict[str, tuple[str, ...]]:
-    """Returns the recorded fields by class name, and moves to the start of the pickle."""
+def read_header(file: BinaryIO) -> dict[str, Shape]:
+    """Returns the recorded shapes by class name, and moves to the start of the pickle."""
     position = file.tell()
     start = file.read(len(_START) + 4 + len(_TITLE))
     if not (start.startswith(_START) and start.endswith(_TITLE)):
@@ -56,5 +109,5 @@ def read_header(file: BinaryIO) -> dict[str, tuple[str, ...]]:
         return {}
     size = int.from_bytes(start[len(_START) : -len(_TITLE)], "little") - len(_TITLE)
     text = file.read(size + len(_END))[:size].decode()
-    lines = (line.rpartition(":") for line in text.split("\n"))
-    return {name: tuple(fields.split()) for name, _, fields in lines}
+    lines = (line.split("\t") for line in text.split("\n"))
+    return {line[0]: (line[1], tuple(line[2:])) for line in lines if len(line) > 1}

@@ -1,0 +1,132 @@
+"""Finds the values for the fields that a stored object lacks."""
+
+from __future__ import annotations
+
+import sys
+from types import MemberDescriptorType
+
+TYPE_CHECKING = False
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+    from typing import Any, TypeAlias
+
+    # It receives the object, with the fields that are set so far.
+    Factory: TypeAlias = Callable[[Any], Any]
+
+
+def factory(kind: Any, name: str) -> Factory | None:
+    """Returns the function that creates the default of a field, or None if there is no default."""
+    if issubclass(kind, tuple):
+        # _field_defaults lacks those that were assigned to __new__ later.
+        record: Any = kind
+        defaults = dict(zip(record._fields[::-1], (kind.__new__.__defaults__ or ())[::-1]))
+        defaults = record._field_defaults or defaults
+        return _constant(defaults[name]) if name in defaults else None
+    if name in (fields := _pydantic_fields(kind)):
+        return _pydantic_factory(fields[name])
+    if hasattr(kind, "__attrs_attrs__"):
+        return _attrs_factory(_declaration(kind, name))
+    if field := _declaration(kind, name):
+        missing = sys.modules["dataclasses"].MISSING
+        if field.default_factory is not missing:
+            return lambda _: field.default_factory()
+        return None if field.default is missing else _constant(field.default)
+    return _slot_factory(kind, name)
+
+
+def is_argument(kind: Any, name: str) -> bool:
+    """Reports whether a field is an argument of a generated constructor, which always sets it."""
+    if issubclass(kind, tuple):
+        return True
+    if name in _pydantic_fields(kind):
+        return not name.startswith("_")
+    field, code = _declaration(kind, name), getattr(kind.__init__, "__code__", None)
+    return bool(field and field.init and code and code.co_filename.startswith("<"))
+
+
+def is_initialized(kind: Any, name: str) -> bool:
+    """Reports whether new objects appear to have a field from the start."""
+    methods = ("__init__", "__post_init__", "__attrs_post_init__", "model_post_init")
+    for method in (vars(base).get(method) for base in kind.__mro__ for method in methods):
+        code = getattr(getattr(method, "__wrapped__", method), "__code__", None)
+        if code and name in (*code.co_names, *code.co_consts, *code.co_varnames):
+            return True
+    return is_argument(kind, name)
+
+
+def is_managed(kind: type, name: str) -> bool:
+    """Reports whether a descriptor provides a field, such as a column in SQLAlchemy."""
+    attribute = next((vars(base)[name] for base in kind.__mro__ if name in vars(base)), None)
+    return (
+        hasattr(type(attribute), "__set__")
+        and not isinstance(attribute, MemberDescriptorType)
+        and not issubclass(kind, tuple)
+    )
+
+
+def _constant(value: object) -> Factory:
+    return lambda _: value
+
+
+def _declaration(kind: Any, name: str) -> Any:
+    """Returns the field of a dataclass or an attrs class, or None."""
+    if hasattr(kind, "__attrs_attrs__"):
+        return getattr(kind.__attrs_attrs__, name)
+    return getattr(kind, "__dataclass_fields__", {}).get(name)
+
+
+def _pydantic_fields(kind: Any) -> dict[str, Any]:
+    if hasattr(kind, "__private_attributes__"):
+        return {**kind.model_fields, **kind.__private_attributes__}
+    return getattr(kind, "__pydantic_fields__", {})
+
+
+def _pydantic_factory(field: Any) -> Factory | None:
+    if getattr(field, "default_factory_takes_validated_data", False):
+        return lambda obj: field.default_factory(dict(vars(obj)))
+    if field.default_factory is not None:
+        return lambda _: field.default_factory()
+    if field.default is sys.modules["pydantic_core"].PydanticUndefined:
+        return None
+    return lambda _: field.get_default()  # a copy
+
+
+def _attrs_factory(field: Any) -> Factory | None:
+    attr, default, converter = sys.modules["attr"], field.default, field.converter
+
+    def create(obj: Any) -> Any:
+        value = default
+        if isinstance(default, attr.Factory):
+            value = default.factory(obj) if default.takes_self else default.factory()
+        if isinstance(converter, getattr(attr, "Converter", ())):
+            extra = [obj] * converter.takes_self + [field] * converter.takes_field
+            return converter.converter(value, *extra)
+        return value if converter is None else converter(value)
+
+    return None if default is attr.NOTHING else create
+
+
+def _slot_factory(kind: Any, name: str) -> Factory | None:
+    """Finds `self.name = parameter` in __init__, where the parameter has a default."""
+    import dis
+
+    init = kind.__init__
+    if (code := getattr(init, "__code__", None)) is None or not code.co_argcount:
+        return None
+    positional = code.co_varnames[: code.co_argcount]
+    defaults = dict(zip(positional[::-1], (init.__defaults__ or ())[::-1]))
+    defaults.update(init.__kwdefaults__ or {})
+    loaded: list[str] = []  # the variables that the previous instructions have loaded
+    found = []
+    for step in dis.get_instructions(code):
+        names = step.argval if type(step.argval) is tuple else (step.argval,)
+        if step.is_jump_target:
+            loaded = []
+        if step.opname.startswith("STORE_FAST"):
+            defaults = {key: value for key, value in defaults.items() if key not in names}
+        if step.opname == "STORE_ATTR" and step.argval == name:
+            is_direct = len(loaded) == 2 and loaded[0] in defaults and loaded[1] == positional[0]
+            found.append(_constant(defaults[loaded[0]]) if is_direct else None)
+        loaded = [*loaded, *names] if step.opname.startswith("LOAD_FAST") else []
+    return found[0] if len(found) == 1 else None

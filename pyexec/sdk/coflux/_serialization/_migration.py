@@ -1,0 +1,195 @@
+"""Loads a pickle whose classes have changed, by matching fields by name.
+
+It extends the unpickler that is written in Python. Each object is migrated as soon as its state is
+read, so it is complete before a set or a dict hashes it, and cycles need no special handling.
+"""
+
+from __future__ import annotations
+
+import pickle
+import sys
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, Any, BinaryIO
+
+from coflux._errors import ClassChanged
+from coflux._serialization import (
+    _class_fields,
+    _field_defaults,
+    _headerless,
+    _object_state,
+    _origins,
+)
+from coflux._serialization._class_fields import ATTRS, DICT, LIST, MODEL, TUPLE
+
+if TYPE_CHECKING:
+    from coflux._serialization._class_fields import Shape
+    from coflux._serialization._unpickler import Unpickler
+
+_HANDLERS: dict[int, Any] = pickle._Unpickler.dispatch
+
+_warnings: set[str] = set()  # those that this process has printed
+
+
+class Migrator(pickle._Unpickler):
+    """reader has tried to load the same pickle. It finds classes and resolves references."""
+
+    stack: list[Any]
+
+    def __init__(
+        self, file: BinaryIO, buffers: Sequence[Any] | None, reader: Unpickler, shown: object
+    ) -> None:
+        super().__init__(file, buffers=buffers)
+        self._reader, self._shown = reader, shown
+        self._changes: dict[type, _Change | None] = {}
+        self._without_state: dict[int, tuple[_Change, Any]] = {}  # by the id of the object
+
+    def load(self) -> Any:
+        value = super().load()
+        for change, obj in self._without_state.values():
+            change.restore(obj, DICT, None)
+        return value
+
+    def find_class(self, module: str, name: str) -> Any:
+        return self._reader.look_up(module, name)
+
+    def persistent_load(self, index: int) -> Any:
+        return self._reader.persistent_load(index)
+
+    def _change(self, kind: type) -> _Change | None:
+        if kind not in self._changes:
+            declared, suspects = _headerless.declared_class(kind), self._reader.suspects
+            self._changes[kind] = (
+                _Change(kind, suspects[declared], self._shown) if declared in suspects else None
+            )
+        return self._changes[kind]
+
+    def _create(self) -> None:
+        kind, arguments = self.stack[-2:]
+        if (change := self._change(kind)) is None:
+            _HANDLERS[pickle.NEWOBJ[0]](self)
+            return
+        if change.style == TUPLE:
+            obj = change.create_tuple(arguments)
+        elif arguments:
+            change.restore(obj := kind.__new__(kind), TUPLE, arguments)
+        else:
+            obj = kind.__new__(kind)
+            self._without_state[id(obj)] = change, obj
+        self.stack[-2:] = [obj]
+
+    def _build(self) -> None:
+        obj, state = self.stack[-2:]
+        change, _ = self._without_state.pop(id(obj), (None, None))
+        if change is None or (style := _object_state.style_of(state)) is None:
+            _HANDLERS[pickle.BUILD[0]](self)
+        else:
+            change.restore(obj, style, self.stack.pop())
+
+    dispatch = {**_HANDLERS, pickle.NEWOBJ[0]: _create, pickle.BUILD[0]: _build}
+
+
+class _Change:
+    """Migrates the objects of one class. recorded is its shape in the pickle's header."""
+
+    def __init__(self, kind: Any, recorded: Shape | None, shown: object) -> None:
+        self._kind, self._recorded, self._shown = kind, recorded, shown
+        self._name = _class_fields.name_of(kind)
+        self.style, self._fields = _class_fields.shape_of(kind) or (DICT, ())
+        self._slots = _class_fields.slots_of(kind)
+        self._stored_fields = recorded[1] if recorded else None
+        # The fields that a stored object may need a value for.
+        self._factories = {
+            name: _field_defaults.factory(kind, name)
+            for name in self._fields
+            if self._needs_value(name)
+        }
+        if recorded:
+            self._check_renames(*recorded)
+
+    def _needs_value(self, name: str) -> bool:
+        kind = self._kind
+        if self._recorded is None:
+            return _headerless.is_expected(kind, name)
+        if _field_defaults.is_managed(kind, name):
+            return False
+        return _field_defaults.factory(kind, name) is not None or (
+            name not in self._recorded[1] and _field_defaults.is_initialized(kind, name)
+        )
+
+    def _check_renames(self, style: str, stored: Sequence[str]) -> None:
+        """Reports a field that has taken the place of another. Its default could hide a loss."""
+        for old, new in zip(stored, self._fields):
+            if old in self._fields or new in stored:
+                continue
+            problem = f"the class {self._name} has the field {new!r} in place of the stored {old!r}"
+            if style in (TUPLE, LIST) or self._factories.get(new, True) is None:
+                raise ClassChanged(problem, f"Keep {old!r}, and give {new!r} a default")
+            if new in self._factories and problem not in _warnings:
+                _warnings.add(problem)
+                print(f"warning: {problem}, so {new!r} gets its default", file=sys.stderr)
+
+    def create_tuple(self, arguments: tuple[Any, ...]) -> Any:
+        if self._recorded and self._recorded[0] != TUPLE:
+            raise ClassChanged(
+                f"the class {self._name} has become a named tuple", "Restore its former definition"
+            )
+        stored = self._stored_values(TUPLE, arguments)
+        added = {name: self._default(name, None) for name in self._fields if name not in stored}
+        values = {**stored, **added}
+        obj = self._kind.__new__(self._kind, *(values[name] for name in self._fields))
+        dropped = [name for name in stored if name not in self._fields]
+        _origins.record(obj, TUPLE, self._stored_fields or (), arguments, added, dropped)
+        return obj
+
+    def restore(self, obj: Any, style: str, state: Any) -> None:
+        """Fills a new object from a state that was pickled in the given style."""
+        stored = self._stored_values(style, state)
+        if self.style == MODEL:
+            given = state[_object_state.FIELDS_SET] if style == MODEL else stored
+            _object_state.prepare_model(obj, set(given))
+        elif self.style == ATTRS:
+            obj.__setstate__({})  # initializes the cache of its hash
+        added = {}
+        for name in self._fields:
+            if name not in stored and name in self._factories:
+                added[name] = self._default(name, obj)
+            if name in stored or name in added:
+                value = stored[name] if name in stored else added[name]
+                _object_state.assign(obj, self.style, self._slots, name, value)
+        dropped = [
+            name
+            for name, value in stored.items()
+            if name not in self._fields and not self._keep(obj, name, value)
+        ]
+        _origins.record(obj, style, self._stored_fields or (), state, added, dropped)
+
+    def _keep(self, obj: Any, name: str, value: Any) -> bool:
+        """Keeps a value that is not a field, if the object has a place for it."""
+        if self.style != MODEL:
+            return _object_state.assign(obj, self.style, self._slots, name, value)
+        if obj.__pydantic_extra__ is None or name.startswith("_") or hasattr(self._kind, name):
+            obj.__pydantic_fields_set__.discard(name)
+            return False
+        obj.__pydantic_extra__[name] = value
+        return True
+
+    def _stored_values(self, style: str, state: Any) -> dict[str, Any]:
+        if style in (TUPLE, LIST) and self._stored_fields is None:
+            self._stored_fields = _headerless.stored_fields(
+                self._kind, self._fields, state, self._shown
+            )
+            if self._stored_fields is None:
+                raise ClassChanged(
+                    f"the class {self._name} has the fields ({', '.join(self._fields)}), but an"
+                    f" older version of coflux stored {len(state)} without their names",
+                    "Restore the former fields",
+                )
+        return _object_state.values(style, self._stored_fields or (), state)
+
+    def _default(self, name: str, obj: Any) -> Any:
+        if (create := self._factories.get(name)) is None:
+            raise ClassChanged(
+                f"the class {self._name} has the field {name!r}, which the stored object lacks",
+                f"Give {name!r} a default",
+            )
+        return create(obj)

@@ -1,0 +1,155 @@
+"""Remembers the stored form of migrated objects, from which their canonical keys are computed.
+
+A call that is given such an object then matches the call that was recorded before its class changed.
+Stored checkpoints refer to _restore by name.
+"""
+
+from __future__ import annotations
+
+import copyreg
+import io
+import sys
+from collections.abc import Sequence
+from typing import Any, NamedTuple
+
+from coflux._serialization import _canonical, _fragments, _object_state
+from coflux._serialization._class_fields import LIST, MODEL, SLOTS, TUPLE
+
+_MIN_PRUNED_SIZE = 64
+
+
+class _Origin(NamedTuple):
+    style: str
+    sections: tuple[tuple[str, ...] | None, ...]  # the names in each part of the state
+    added: dict[str, object]  # the fingerprints of the defaults
+    dropped: dict[str, Any]  # the values of the fields that no longer exist
+    dropped_given: tuple[str, ...]  # those among them that pydantic listed as explicitly set
+
+
+# By id. Tuples and objects with slots have no weak references, so _prune() frees them instead.
+_objects: dict[int, tuple[object, _Origin]] = {}
+_prune_at = _MIN_PRUNED_SIZE
+
+
+def record(
+    obj: object,
+    style: str,
+    fields: Sequence[str],
+    state: Any,
+    added: dict[str, Any],
+    dropped: Sequence[str],
+) -> None:
+    """Remembers the state from which an object was migrated."""
+    sections = _object_state.sections(style, fields, state)
+    given = state[_object_state.FIELDS_SET] if style == MODEL else ()
+    origin = _Origin(
+        style,
+        tuple(None if section is None else tuple(section) for section in sections),
+        {name: _fingerprint(value) for name, value in added.items()},
+        {name: part[name] for name in dropped for part in sections if part and name in part},
+        tuple(name for name in dropped if name in given),
+    )
+    _objects[id(obj)] = obj, origin
+    if len(_objects) >= _prune_at:
+        _prune()
+
+
+def _prune() -> None:
+    """Forgets the objects that nothing else refers to."""
+    global _prune_at
+    probe = (object(),)
+    unused = sys.getrefcount(probe[0])
+    for key, entry in list(_objects.items()):
+        if sys.getrefcount(entry[0]) <= unused:
+            _objects.pop(key, None)
+    _prune_at = max(_MIN_PRUNED_SIZE, 2 * len(_objects))
+
+
+def _fingerprint(value: Any) -> object:
+    kind = type(value)
+    if value is None or kind in (str, int, float, bool) or kind in (list, dict, set) and not value:
+        return repr(value)
+    return _canonical.key(value, (), None)
+
+
+def reduce(obj: Any) -> Any:
+    """Returns the reduce tuple that a migrated object would have with its former class.
+
+    It has the object's current values, and includes new fields only if they have been modified.
+    Other objects yield NotImplemented.
+    """
+    if id(obj) not in _objects:
+        return NotImplemented
+    origin = _objects[id(obj)][1]
+    values = {**origin.dropped, **_object_state.current_values(obj)}
+    sections: list[Any] = [
+        None if names is None else {name: values.pop(name) for name in names if name in values}
+        for names in origin.sections
+    ]
+    new = {
+        name: value
+        for name, value in values.items()
+        if name not in origin.added or origin.added[name] != _fingerprint(value)
+    }
+    arguments, (state, *items) = (type(obj),), obj.__reduce_ex__(4)[2:]
+    if origin.style == TUPLE:
+        arguments = (*arguments, *sections[0].values(), *new.items())
+        state = state if isinstance(obj, tuple) else None
+    elif origin.style == LIST:
+        state = [*sections[0].values(), *new.items()]
+    else:
+        state = _named_state(obj, origin, sections, new)
+    return copyreg.__newobj__, arguments, state, *items  # type: ignore[attr-defined]
+
+
+def _named_state(obj: Any, origin: _Origin, sections: list[Any], new: dict[str, Any]) -> Any:
+    if new:
+        index = 1 if origin.style == SLOTS and not type(obj).__dictoffset__ else 0
+        sections[index] = {**(sections[index] or {}), **new}
+    if origin.style != MODEL:
+        return tuple(sections) if origin.style == SLOTS else sections[0]
+    given = {*getattr(obj, _object_state.FIELDS_SET, sections[0]), *origin.dropped_given}
+    return {
+        "__dict__": sections[0],
+        _object_state.EXTRA: sections[1],
+        _object_state.FIELDS_SET: _fragments._SortedNameSet(given),
+        _object_state.PRIVATE: sections[2],
+    }
+
+
+def attach(value: Any) -> Any:
+    """Returns what to store in a checkpoint, so that the next attempt computes the same keys."""
+    found = []
+
+    class Finder(_fragments.Pickler):
+        def reducer_override(self, obj: Any) -> Any:
+            if id(obj) in _objects:
+                found.append((obj, tuple(_objects[id(obj)][1])))
+            return super().reducer_override(obj)
+
+    try:
+        Finder(io.BytesIO(), 5, buffer_callback=lambda _: None).dump(value)
+    except Exception:  # the serializer reports it
+        return value
+    return _WithOrigins([value, found]) if found else value
+
+
+class _WithOrigins(list[Any]):
+    """Loads as its first item. As a list, it lets the encoder find handles and files."""
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return _restore, tuple(self)
+
+
+def _restore(value: Any, origins: list[tuple[object, tuple[Any, ...]]]) -> Any:
+    for obj, parts in origins:
+        origin = _Origin(*parts)
+        if id(obj) in _objects:  # its class has changed again
+            later = _objects[id(obj)][1]
+            origin = origin._replace(
+                added={**later.added, **origin.added},
+                dropped={**later.dropped, **origin.dropped},
+                dropped_given=later.dropped_given + origin.dropped_given,
+            )
+        _objects[id(obj)] = obj, origin
+    return value
