@@ -104,6 +104,10 @@ func (h *scriptHost) Cleanup(CleanupRequest, func(CleanupReply, error)) {}
 func (h *scriptHost) AwaitInterruption(func(Interruption))              {}
 func (h *scriptHost) StartCleanup()                                     {}
 
+func (h *scriptHost) RejectCached(_ RejectRequest, reply func(RejectReply, error)) {
+	reply(RejectReply{}, nil)
+}
+
 func (h *scriptHost) Label(labels map[string]string, reply func(error)) {
 	h.record("label %v", labels)
 	reply(nil)

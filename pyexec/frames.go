@@ -62,6 +62,7 @@ var handlers = map[string]messageHandler{
 	"select":           {request: true, code: "select_error", handle: onSelect},
 	"cancel":           {request: true, code: "cancel_error", handle: onCancel},
 	"label":            {request: true, code: "label_error", handle: onLabel},
+	"reject_cached":    {request: true, code: "cache_error", handle: onRejectCached},
 	"keep_limits":      {request: true, code: "keep_limits_error", handle: onKeepLimits},
 	"state":            {request: true, code: "state_error", handle: onState},
 	"submit_input":     {request: true, code: "input_error", handle: onInput},
@@ -266,6 +267,18 @@ func onLabel(x *execution, id int64, params json.RawMessage) error {
 	slot := x.exec.replies.ordered(id, "label_error")
 	x.call(func(h Caller) {
 		h.Label(req.Labels, func(err error) { slot.reply(struct{}{}, err) })
+	})
+	return nil
+}
+
+func onRejectCached(x *execution, id int64, params json.RawMessage) error {
+	var req RejectRequest
+	if err := parse(params, &req); err != nil {
+		return err
+	}
+	slot := x.exec.replies.unordered(id, "cache_error")
+	x.call(func(h Caller) {
+		h.RejectCached(req, func(r RejectReply, err error) { slot.reply(r, err) })
 	})
 	return nil
 }

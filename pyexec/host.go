@@ -24,6 +24,7 @@ type Caller interface {
 	Submit(req SubmitRequest, reply func(SubmitReply, error))
 	Select(req SelectRequest, reply func(*Outcome, error)) // a nil Outcome means there was no winner
 	Cancel(req CancelRequest, reply func(error))
+	RejectCached(req RejectRequest, reply func(RejectReply, error))
 	Label(labels map[string]string, reply func(error)) // "" removes a label
 	KeepLimits(keep bool, reply func(error))           // before the function starts, if it has the option
 	// After a successful Cleanup, a timeout calls StartCleanup instead of ending the process.
@@ -247,3 +248,17 @@ func (m *Millis) UnmarshalJSON(b []byte) error {
 
 // Duration returns m as a time.Duration.
 func (m Millis) Duration() time.Duration { return time.Duration(m) * time.Millisecond }
+
+// RejectRequest reports that the value of a handle cannot be loaded. See scheduler.RejectCached.
+type RejectRequest struct {
+	Handle      string `json:"handle"`
+	Reason      string `json:"reason"`
+	ListSimilar bool   `json:"list_similar"`
+}
+
+// RejectReply is the reply to a RejectRequest.
+type RejectReply struct {
+	// Replacement is the execution that provides a new value, or "" if there is none.
+	Replacement string   `json:"replacement"`
+	Similar     []string `json:"similar,omitempty"`
+}

@@ -346,6 +346,10 @@ func (h *testHost) Cleanup(CleanupRequest, func(CleanupReply, error)) {}
 func (h *testHost) AwaitInterruption(func(Interruption))              {}
 func (h *testHost) StartCleanup()                                     {}
 
+func (h *testHost) RejectCached(_ RejectRequest, reply func(RejectReply, error)) {
+	reply(RejectReply{}, nil)
+}
+
 func (h *testHost) Label(_ map[string]string, reply func(error)) { reply(nil) }
 
 func (h *testHost) SaveCheckpoints(_ CheckpointUpdate, done func()) { done() }

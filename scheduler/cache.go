@@ -43,9 +43,17 @@ const maxCandidates = 100
 // cache key. That execution must be in the same workspace or one that it inherits from, and must
 // have returned a value recently enough or have no result yet.
 func (d *decision) useCache(e *state.Execution) {
+	if result, _ := d.findCached(e); result != nil && !d.replacesRejectedHit(e) {
+		d.finish(e, result)
+	}
+}
+
+// findCached returns the result that links e to the newest entry for its key, and the time at which
+// that entry was created. The result is nil if there is none.
+func (d *decision) findCached(e *state.Execution) (*state.Result, int64) {
 	step := d.Step(e.ID().StepID())
 	if step.Cache == nil {
-		return
+		return nil, 0
 	}
 	keys := []string{e.CacheKey}
 	if slices.ContainsFunc(step.Arguments, hasCanonical) {
@@ -64,9 +72,7 @@ func (d *decision) useCache(e *state.Execution) {
 			result, newest = &state.Result{Type: state.ResultCached, Link: k.Execution, Value: &k.Value}, k.CreatedAt
 		}
 	}
-	if result != nil {
-		d.finish(e, result)
-	}
+	return result, newest
 }
 
 // cacheCandidate returns the newest execution in a workspace that e may reuse, or nil if there is

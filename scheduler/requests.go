@@ -127,6 +127,7 @@ var kinds = []struct {
 	{132, "move_run", func() Request { return &MoveRun{} }},                    // move.go
 	{133, "keep_limits", func() Request { return &KeepLimits{} }},              // limits_kept.go
 	{134, "sync_cleanup", func() Request { return &SyncCleanup{} }},            // cleanup.go
+	{135, "reject_cached", func() Request { return &RejectCached{} }},          // cache_misses.go
 }
 
 // Name returns the name of a request, for logs.

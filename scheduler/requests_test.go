@@ -60,6 +60,7 @@ func samples() []Request {
 		&MoveRun{Workspace: "W", Run: "R"},
 		&KeepLimits{Session: "S", Execution: "R:1:1", Keep: true},
 		&SyncCleanup{Session: "S", Execution: "R:1:1", Timeout: 1000, TimedOut: "too slow", Raised: true},
+		&RejectCached{Session: "S", Execution: "R:1:1", Handle: "R:2:1", Reason: "changed", ListSimilar: true},
 		&UpdateWorkspace{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Name: "n", Rebase: true, Base: "B"},
 		&PauseWorkspace{RequestID: "01HF7YAT00000000000000000A", Workspace: "W"},
 		&ResumeWorkspace{RequestID: "01HF7YAT00000000000000000A", Workspace: "W"},

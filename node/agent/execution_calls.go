@@ -180,6 +180,24 @@ func (e *execution) cancelChunk(handles []string, done func(error)) {
 	})
 }
 
+// RejectCached turns a cache hit into a miss.
+func (e *execution) RejectCached(req pyexec.RejectRequest, reply func(pyexec.RejectReply, error)) {
+	e.do(func() {
+		r := &scheduler.RejectCached{Execution: e.id, Handle: req.Handle, Reason: e.mask.Load().Text(req.Reason), ListSimilar: req.ListSimilar}
+		e.sendRequest(r, func(p scheduler.Reply) {
+			if p.Err != nil {
+				reply(pyexec.RejectReply{}, &pyexec.RequestError{Code: "cache_error", Message: p.Err.Message})
+				return
+			}
+			out := pyexec.RejectReply{Replacement: p.Response.ExecutionID}
+			if similar := p.Response.Executions; similar != nil {
+				out.Similar = similar.IDs
+			}
+			reply(out, nil)
+		})
+	})
+}
+
 // Group names a group of calls.
 func (e *execution) Group(id int, name string) {
 	e.do(func() {

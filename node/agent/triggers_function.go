@@ -217,3 +217,7 @@ func (*functionPoll) Cleanup(_ pyexec.CleanupRequest, reply func(pyexec.CleanupR
 }
 func (*functionPoll) AwaitInterruption(func(pyexec.Interruption)) {}
 func (*functionPoll) StartCleanup()                               {}
+
+func (*functionPoll) RejectCached(_ pyexec.RejectRequest, reply func(pyexec.RejectReply, error)) {
+	reply(pyexec.RejectReply{}, errNoRun)
+}

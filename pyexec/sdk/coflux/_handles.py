@@ -210,7 +210,13 @@ class Execution(Handle[T_co]):
             await self._submission.wait_for_reply()
 
     def _decode(self, value: dict[str, Any] | None) -> T_co:
-        return _context.current().deserialize(value)  # type: ignore[no-any-return]
+        try:
+            return _context.current().deserialize(value)  # type: ignore[no-any-return]
+        except _errors.ClassChanged as exc:
+            from coflux import _cache_misses
+
+            outcome = _cache_misses.replace(self, exc)
+        return self._value(outcome)
 
     def __reduce__(self) -> tuple[object, ...]:
         return Execution, (self.id, self._module, self._target)
