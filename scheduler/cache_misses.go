@@ -4,8 +4,9 @@ import "github.com/coflux-mesh/coflux/consensus/state"
 
 // RejectCached turns a cache hit into a miss, because an execution cannot load its value.
 //
-// The hit becomes a suspension, which is the only case in which a result is replaced. So its
-// handle, and every replay, leads to the next attempt, whose value is the newest for the cache key.
+// The hit becomes a suspension, so that its handle and every replay lead to the next attempt, whose
+// value is the newest for the cache key.
+//
 // The response has that attempt as its ExecutionID, or "" if the value has to stay. The request is
 // idempotent.
 type RejectCached struct {

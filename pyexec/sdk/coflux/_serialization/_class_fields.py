@@ -40,6 +40,13 @@ def name_of(kind: type) -> str:
 
 def shape_of(kind: Any) -> Shape | None:
     """Returns the shape of a class, or None if it declares no fields or has its own pickling."""
+    try:
+        return _shape(kind)
+    except Exception:  # a metaclass may raise anything for a missing attribute
+        return None
+
+
+def _shape(kind: Any) -> Shape | None:
     style = _style(kind)
     if style is None:
         return None

@@ -99,7 +99,7 @@ def _attrs_factory(field: Any) -> Factory | None:
         value = default
         if isinstance(default, attr.Factory):
             value = default.factory(obj) if default.takes_self else default.factory()
-        if isinstance(converter, getattr(attr, "Converter", ())):
+        if hasattr(converter, "takes_field"):
             extra = [obj] * converter.takes_self + [field] * converter.takes_field
             return converter.converter(value, *extra)
         return value if converter is None else converter(value)
@@ -108,7 +108,7 @@ def _attrs_factory(field: Any) -> Factory | None:
 
 
 def _slot_factory(kind: Any, name: str) -> Factory | None:
-    """Finds `self.name = parameter` in __init__, where the parameter has a default."""
+    """Finds an unconditional `self.name = x` in __init__, where x is a constant or has a default."""
     import dis
 
     init = kind.__init__
@@ -117,16 +117,22 @@ def _slot_factory(kind: Any, name: str) -> Factory | None:
     positional = code.co_varnames[: code.co_argcount]
     defaults = dict(zip(positional[::-1], (init.__defaults__ or ())[::-1]))
     defaults.update(init.__kwdefaults__ or {})
-    loaded: list[str] = []  # the variables that the previous instructions have loaded
-    found = []
+    operands: list[Any] = []  # what was just loaded: names of variables, and factories of constants
+    found, branch_end = [], -1
     for step in dis.get_instructions(code):
         names = step.argval if type(step.argval) is tuple else (step.argval,)
-        if step.is_jump_target:
-            loaded = []
+        if step.is_jump_target and operands:
+            operands = [None]
+        if step.opcode in dis.hasjrel or step.opcode in dis.hasjabs:
+            branch_end = max(branch_end, step.argval)
         if step.opname.startswith("STORE_FAST"):
             defaults = {key: value for key, value in defaults.items() if key not in names}
         if step.opname == "STORE_ATTR" and step.argval == name:
-            is_direct = len(loaded) == 2 and loaded[0] in defaults and loaded[1] == positional[0]
-            found.append(_constant(defaults[loaded[0]]) if is_direct else None)
-        loaded = [*loaded, *names] if step.opname.startswith("LOAD_FAST") else []
-    return found[0] if len(found) == 1 else None
+            is_direct = operands[1:] == [positional[0]] and step.offset > branch_end
+            source = operands[0] if is_direct else None
+            found.append(_constant(defaults[source]) if source in defaults else source)
+        if step.opname in ("LOAD_CONST", "LOAD_SMALL_INT", "LOAD_COMMON_CONSTANT"):
+            operands.append(_constant(step.argval))
+        else:
+            operands = [*operands, *names] if step.opname.startswith("LOAD_FAST") else []
+    return found[0] if len(found) == 1 and callable(found[0]) else None

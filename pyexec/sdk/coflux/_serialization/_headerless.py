@@ -37,12 +37,16 @@ def is_intact(reader: Unpickler, shown: object) -> bool:
         if type(obj) in indexes:
             indexes[type(obj)].append(index)
     for kind, found in indexes.items():
-        style, fields = _class_fields.shape_of(kind) or (TUPLE, ())
+        style, fields = _class_fields.shape_of(kind) or (DICT, ())
         if style == LIST:
             state = memo.get(found[0] + 1)  # it follows its object
             if type(state) is not list or stored_fields(kind, fields, state, shown) != fields:
                 return False
-        elif style != TUPLE and not _are_complete([memo[i] for i in found], style, fields):
+        elif style == TUPLE:
+            arguments = memo.get(found[0] - 1)  # they precede their object
+            if type(arguments) is not tuple or len(arguments) != len(fields):
+                return False
+        elif not _are_complete([memo[i] for i in found], style, fields):
             return False
     return True
 

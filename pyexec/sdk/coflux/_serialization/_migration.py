@@ -9,7 +9,7 @@ from __future__ import annotations
 import pickle
 import sys
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Any, BinaryIO
+from typing import TYPE_CHECKING, Any, BinaryIO, ClassVar
 
 from coflux._errors import ClassChanged
 from coflux._serialization import (
@@ -85,7 +85,7 @@ class Migrator(pickle._Unpickler):
         else:
             change.restore(obj, style, self.stack.pop())
 
-    dispatch = {**_HANDLERS, pickle.NEWOBJ[0]: _create, pickle.BUILD[0]: _build}
+    dispatch: ClassVar[Any] = {**_HANDLERS, pickle.NEWOBJ[0]: _create, pickle.BUILD[0]: _build}
 
 
 class _Change:

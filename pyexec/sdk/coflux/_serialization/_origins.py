@@ -91,7 +91,8 @@ def reduce(obj: Any) -> Any:
         for name, value in values.items()
         if name not in origin.added or origin.added[name] != _fingerprint(value)
     }
-    arguments, (state, *items) = (type(obj),), obj.__reduce_ex__(4)[2:]
+    arguments: tuple[Any, ...] = (type(obj),)
+    state, *items = obj.__reduce_ex__(4)[2:]
     if origin.style == TUPLE:
         arguments = (*arguments, *sections[0].values(), *new.items())
         state = state if isinstance(obj, tuple) else None
