@@ -310,12 +310,21 @@ func (r *trial) report(problems ...string) string {
 
 func (r *trial) result(t *testing.T) *client.Result {
 	t.Helper()
-	result, err := awaitResult(t.Context(), r.m.nodes[0], r.m.workspace, r.run, waitTimeout)
-	if err != nil {
-		t.Fatal(r.report("the run did not finish: " + err.Error()))
+	// After a restart, all trials resume at once. A run that still makes progress is not stuck.
+	for round := 1; ; round++ {
+		before := r.ledger.text()
+		result, err := awaitResult(t.Context(), r.m.nodes[0], r.m.workspace, r.run, waitTimeout)
+		if err == nil {
+			return result
+		}
+		if round == maxWaitRounds || r.ledger.text() == before {
+			t.Fatal(r.report("the run did not finish: " + err.Error()))
+		}
 	}
-	return result
 }
+
+// maxWaitRounds ends the wait for a run that loops forever, in multiples of waitTimeout.
+const maxWaitRounds = 10
 
 // recover waits for an injected failure, and continues the run as an operator would.
 func (r *trial) recover(t *testing.T) {
