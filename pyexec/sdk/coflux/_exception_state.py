@@ -2,9 +2,17 @@
 
 from __future__ import annotations
 
+import copyreg
 import io
 import pickle
+from types import MemberDescriptorType
 from typing import Any
+
+# The attribute with the exception's own pickle, if only that can restore some attributes.
+OWN_PICKLE = "_coflux_pickle"
+
+# The attribute with the names of those that were too large, or could not be pickled.
+OMITTED = "_coflux_omitted"
 
 
 class _Probe(pickle.Pickler):
@@ -19,9 +27,9 @@ def reduce_exception(exc: BaseException) -> tuple[Any, ...]:
     arguments, state = _picklable_parts(exc)
     kind = getattr(type(exc), "_coflux_original", type(exc))
     kind = vars(kind).get("_coflux_pickled_as", kind)
-    if kind.__setattr__ is BaseException.__setattr__:
+    if kind.__setattr__ is BaseException.__setattr__ and OWN_PICKLE not in state:
         return _revived, (kind, arguments, {}), state
-    return _revived, (kind, arguments, state)  # for frozen classes
+    return _revived, (kind, arguments, state)  # pickle cannot set these attributes
 
 
 def _revived(
@@ -39,7 +47,7 @@ _revived.__module__ = "coflux._failures"
 
 def _picklable_parts(exc: BaseException) -> tuple[tuple[Any, ...], dict[str, Any]]:
     """Returns the picklable arguments and attributes, including the cause."""
-    arguments, attributes = parts(exc)
+    arguments, attributes = portable_parts(exc)
     state = {name: value for name, value in attributes.items() if _is_picklable(value)}
     if exc.__cause__ is not None:
         state["__cause__"] = exc.__cause__
@@ -64,7 +72,46 @@ def parts(exc: BaseException) -> tuple[tuple[Any, ...], dict[str, Any]]:
     reduced: Any = _builtin_base(type(exc)).__reduce__(exc)
     state = dict(reduced[2]) if len(reduced) > 2 and reduced[2] else {}
     state.pop("_coflux_message", None)
+    state.pop(OMITTED, None)
+    for base in type(exc).__mro__:
+        for name, member in vars(base).items() if "__slots__" in vars(base) else ():
+            if type(member) is MemberDescriptorType and hasattr(exc, name):
+                state[name] = getattr(exc, name)
     return tuple(reduced[1]), state
+
+
+def portable_parts(exc: BaseException) -> tuple[tuple[Any, ...], dict[str, Any]]:
+    """Like parts, with what the class's own pickling makes of the unpicklable attributes."""
+    arguments, attributes = parts(exc)
+    kind = getattr(type(exc), "_coflux_original", type(exc))
+    if not has_reducer(kind) and kind not in copyreg.dispatch_table:
+        return arguments, attributes
+    if lost := [name for name, value in attributes.items() if not _is_picklable(value)]:
+        try:
+            data = pickle.dumps(revive(kind, arguments, attributes), 4)  # reducers may modify it
+            restored = parts(pickle.loads(data))[1]
+        except Exception:
+            return arguments, attributes
+        for name, value in restored.items():
+            if name in lost or name not in attributes:
+                attributes.update({name: value} if _is_picklable(value) else {OWN_PICKLE: data})
+    return arguments, attributes
+
+
+def has_reducer(kind: Any) -> bool:
+    """Reports whether the class customizes pickling."""
+    return (
+        kind.__reduce_ex__ is not object.__reduce_ex__
+        or kind.__reduce__ is not _builtin_base(kind).__reduce__
+    )
+
+
+def _with_own_pickle(attributes: dict[str, Any]) -> dict[str, Any]:
+    others = {name: value for name, value in attributes.items() if name != OWN_PICKLE}
+    try:
+        return {**parts(pickle.loads(attributes[OWN_PICKLE]))[1], **others}
+    except Exception:
+        return others
 
 
 def _truncate(value: Any, limit: int) -> Any:
@@ -91,6 +138,8 @@ def revive(
             pass
     except Exception:
         return None
+    if OWN_PICKLE in attributes:
+        attributes = _with_own_pickle(attributes)
     if not instance.args:
         attributes = {"args": arguments, **attributes}
     for name, value in attributes.items():

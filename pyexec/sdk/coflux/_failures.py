@@ -13,10 +13,13 @@ from typing import Any
 
 from coflux import _errors
 from coflux._exception_state import (
-    _builtin_base,
+    OMITTED,
+    OWN_PICKLE,
     _truncate,
     _picklable_parts,
+    has_reducer,
     parts,
+    portable_parts,
     reduce_exception,
     revive,
 )
@@ -27,6 +30,7 @@ _revived.__module__ = __name__
 
 # The max size of an exception's arguments and attributes together, and of any single string in them.
 MAX_STATE_BYTES, MAX_STRING = 8192, 2048
+MAX_OMITTED_NAMES = 32
 
 
 # Reducers for dict views.
@@ -129,22 +133,15 @@ class _LenientPickler(Pickler):
             arguments, state = _picklable_parts(obj)
             if isinstance(obj.__cause__, RemoteTraceback):
                 del state["__cause__"]  # already part of the outer traceback
-            return _nested, (_errors.type_name(obj), text(obj), arguments, {}), state
+            early = {OWN_PICKLE: state.pop(OWN_PICKLE)} if OWN_PICKLE in state else {}
+            return _nested, (_errors.type_name(obj), text(obj), arguments, early), state
         return NotImplemented
-
-
-def _has_reducer(kind: Any) -> bool:
-    """Reports whether the class customizes pickling."""
-    return (
-        kind.__reduce_ex__ is not object.__reduce_ex__
-        or kind.__reduce__ is not _builtin_base(kind).__reduce__
-    )
 
 
 def is_native(kind: type) -> bool:
     """Reports whether only native code can create instances, as in pydantic's errors."""
     new_owner = getattr(kind.__new__, "__self__", None)
-    return new_owner is not None and new_owner.__module__ != "builtins" and _has_reducer(kind)
+    return new_owner is not None and new_owner.__module__ != "builtins" and has_reducer(kind)
 
 
 def text(exc: BaseException) -> str:
@@ -158,7 +155,7 @@ def pack(exc: BaseException) -> str:
     """Encodes an exception's arguments and attributes, if they are picklable and small enough."""
     if is_native(type(exc)):
         return _encode(((_Truncated(exc),), {}))
-    arguments, attributes = parts(exc)
+    arguments, attributes = portable_parts(exc)
     if "<locals>" in type(exc).__qualname__:
         attributes[BASES] = _bases(type(exc))
     if classes := sys.modules.get("coflux._serialization._classes"):
@@ -173,12 +170,14 @@ def pack(exc: BaseException) -> str:
         # A placeholder preserves the positions of the other arguments.
         packed_arguments.append(value if size else _truncate(repr(value), 200))
         budget -= size
-    state = {}
+    state: dict[str, Any] = {}
     for name, value in attributes.items():
-        value, size = _fit(value, budget)
+        value, size = _fit(bytearray(value) if name == OWN_PICKLE else value, budget)
         if size:
             state[name] = value
             budget -= size
+    if omitted := [name for name in attributes if name not in state and name != "__cause__"]:
+        state[OMITTED] = omitted[:MAX_OMITTED_NAMES]
     return _encode((tuple(packed_arguments), state))
 
 
@@ -355,6 +354,16 @@ def proxy_class(error_type: str, original: type[BaseException]) -> type[BaseExce
     return _classes[error_type, original]
 
 
+def _explain_missing(exc: BaseException, name: str) -> Any:
+    if name not in vars(exc).get(OMITTED, ()):
+        return object.__getattribute__(exc, name)  # raises the usual error
+    raise AttributeError(
+        f"the attribute {name!r} of this {type(exc).__name__} was not sent from the call that raised"
+        f" it, because it cannot be pickled or exceeds {MAX_STATE_BYTES} bytes. Catch the error in"
+        " that call, and return what you need"
+    )
+
+
 def _combine(error_type: str, original: type[BaseException]) -> type[BaseException] | None:
     if issubclass(original, _errors.ExecutionError):
         return None
@@ -369,6 +378,8 @@ def _combine(error_type: str, original: type[BaseException]) -> type[BaseExcepti
         "error_type": error_type,
         "error_message": _Message(),
     }
+    if not hasattr(original, "__getattr__"):
+        body["__getattr__"] = _explain_missing
     meta: Any = (
         _ProxyMeta if type(original) is type else type("_Meta", (_ProxyMeta, type(original)), {})
     )
