@@ -17,6 +17,7 @@ if TYPE_CHECKING:
     from coflux._runtime._execution import Clock
     from coflux._runtime._execution import Context as Context
     from coflux._runtime._execution import Submission as Submission
+    from coflux._serialization._writer import Item
 
     Key: TypeAlias = tuple[str, str]  # kind of handle, id
 
@@ -25,6 +26,11 @@ group_id: contextvars.ContextVar[int | None] = contextvars.ContextVar("coflux_gr
 # How long a wait may take before the execution is suspended. None means forever.
 suspense_timeout_ms: contextvars.ContextVar[int | None] = contextvars.ContextVar(
     "coflux_suspense_timeout", default=None
+)
+
+# Set while none of the user's code runs between calls. It caches their large arguments.
+unchanged: contextvars.ContextVar[dict[object, Item] | None] = contextvars.ContextVar(
+    "coflux_unchanged", default=None
 )
 
 _current: Context | None = None

@@ -51,10 +51,8 @@ def continue_as_new(*args: Any, **kwargs: Any) -> NoReturn:
                 f"{target.name} cannot call continue_as_new() while it writes a stream, or after it"
                 " has returned. Write the stream in a task"
             )
-        context.next_arguments = [
-            context.serialize(value, "continue_as_new() was given", keyed=True, canonical=True)
-            for value in target.parameters.pack(target.name, args, kwargs)
-        ]
+        packed = target.parameters.pack(target.name, args, kwargs)
+        context.next_arguments = context.serialize_call(packed, "continue_as_new() was given", True)
     raise ContinueAsNew(args, kwargs)
 
 

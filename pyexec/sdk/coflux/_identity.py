@@ -32,7 +32,7 @@ def hash_arguments(arguments: Iterable[dict[str, Any]]) -> str:
 
 def hash_values(context: Context, values: Iterable[object], canonical: bool) -> str:
     """Returns hash_arguments() of values that are not serialized yet."""
-    return hash_arguments(context.serialize(v, keyed=True, canonical=canonical) for v in values)
+    return hash_arguments(context.serialize_call(list(values), "", canonical))
 
 
 def _content(wire: dict[str, Any]) -> bytes:
@@ -51,8 +51,14 @@ def _content(wire: dict[str, Any]) -> bytes:
 
 
 def _hash_file(path: str) -> bytes:
+    blob = getattr(path, "blob", None)  # of a _blobs.Link
+    if blob is not None and blob.digest:
+        return bytes(blob.digest)
     with open(path, "rb") as file:
-        return b"".join(sha256(part).encode() for part in iter(lambda: file.read(1 << 18), b""))
+        digest = b"".join(sha256(part).encode() for part in iter(lambda: file.read(1 << 18), b""))
+    if blob is not None:
+        blob.digest = digest
+    return digest
 
 
 def checkpoint_position(context: Context) -> str:

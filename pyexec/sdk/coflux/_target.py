@@ -184,12 +184,8 @@ class Target(Generic[P, T, C]):
         label = f"{self.name}() was given"
         packed = self.parameters.pack(self.name, args, kwargs)
         canonical = self._needs_canonical_key(context)
-        serialize = self.stub and context.serialize_for_stub or context.serialize
-        return self._send(
-            context,
-            [serialize(value, label, keyed=True, canonical=canonical) for value in packed],
-            **extra,
-        )
+        serialize = self.stub and context.serialize_for_stub or context.serialize_call
+        return self._send(context, serialize(packed, label, canonical), **extra)
 
     def _submit_batch(
         self, calls: list[tuple[Any, ...]], settings: dict[str, object], part: dict[str, object]
@@ -200,11 +196,8 @@ class Target(Generic[P, T, C]):
             packed: list[Any] = [value for (value,) in calls]
         else:
             packed = [self.parameters.pack(self.name, args, {}) for args in calls]
-        serialized = context.serialize(
-            packed,
-            f"{self.name}() was given",
-            keyed=True,
-            canonical=self._needs_canonical_key(context),
+        (serialized,) = context.serialize_call(
+            [packed], f"{self.name}() was given", self._needs_canonical_key(context)
         )
         if part["index"] == 0 and "name" not in part and _context.active():
             first = packed[:1] if settings.get("single") else packed[0]
@@ -367,12 +360,18 @@ class Target(Generic[P, T, C]):
         return_exceptions: whether to return exceptions as results. Otherwise, map() raises the
             first one.
         """
-        results = self.imap(*iterables, chunksize=chunksize, return_exceptions=return_exceptions)
+        from coflux._parallel import _map
+
+        token = _context.unchanged.set({} if _map.runs_no_user_code(iterables) else None)
         try:
-            return list(results)
+            return list(
+                self.imap(*iterables, chunksize=chunksize, return_exceptions=return_exceptions)
+            )
         except Exception as exc:
             hide_frames(exc)
             raise
+        finally:
+            _context.unchanged.reset(token)
 
     if TYPE_CHECKING:
 

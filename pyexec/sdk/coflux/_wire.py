@@ -13,6 +13,9 @@ if TYPE_CHECKING:
     from collections.abc import Iterable
     from typing import Any
 
+# Content of this size is stored once, however often it is sent.
+LARGE_BYTES = 1 << 20
+
 _file_counter = count(1)
 
 
@@ -29,7 +32,7 @@ def ordered(values: Iterable[Any]) -> list[Any]:
     return sorted(values, key=None if set(map(type, values)) == {str} else repr)
 
 
-def sha256(data: bytes | bytearray) -> str:
+def sha256(data: bytes | bytearray | memoryview) -> str:
     """Returns the hex digest.
 
     Importing hashlib takes a millisecond, which pays off only for large data.
@@ -42,15 +45,24 @@ def sha256(data: bytes | bytearray) -> str:
     return str(module.sha256(data).hexdigest())
 
 
-def write_file(data: bytes | bytearray, directory: str, suffix: str) -> str:
-    """Writes a new file. The engine takes ownership of it when the value is sent."""
-    if not os.path.isdir(directory):  # created on first use
+def new_path(directory: str, suffix: str) -> str:
+    """Returns an unused path in a directory, which is created on first use."""
+    if not os.path.isdir(directory):
         os.makedirs(directory, 0o700, exist_ok=True)
-    path = os.path.join(
+    return os.path.join(
         directory, f"coflux_{os.getpid()}_{next(_file_counter)}_{os.urandom(4).hex()}{suffix}"
     )
+
+
+def write_file(data: bytes | bytearray, directory: str, suffix: str) -> str:
+    """Writes a new file. The engine takes ownership of it when the value is sent."""
+    return write_chunks([data], directory, suffix)
+
+
+def write_chunks(chunks: Iterable[Any], directory: str, suffix: str) -> str:
+    path = new_path(directory, suffix)
     with open(path, "xb", opener=_open_private) as file:
-        file.write(data)
+        file.writelines(chunks)
     return path
 
 
@@ -58,10 +70,16 @@ def _open_private(path: str, flags: int) -> int:
     return os.open(path, flags, 0o600)
 
 
+def layout(reference: list[Any]) -> dict[str, Any]:
+    """Returns the layout of a reference: see "Formats" in pyexec/DESIGN.md."""
+    is_fragment = len(reference) > 4 and reference[0] == "fragment"
+    return is_fragment and reference[4] and reference[4].get("layout") or {}
+
+
 def is_exact(value: dict[str, Any]) -> bool:
-    """Reports whether a wire value has a lossless pickle attached."""
-    references = value.get("references") or [[]]
-    return "exact" in value or references[-1][:2] == ["fragment", "exact"]
+    """Reports whether a wire value has a pickle for types that its JSON does not express."""
+    last = (value.get("references") or [[]])[-1]
+    return "exact" in value or last[:2] == ["fragment", "exact"] and "json" not in layout(last)
 
 
 def plain(value: dict[str, Any] | None) -> Any:

@@ -58,13 +58,14 @@ class LocalModulesTest(unittest.TestCase):
 class UploadsTest(unittest.TestCase):
     def test_array_that_changes_while_it_is_hashed(self):
         uploads, array = _uploads.Uploads(mock.Mock()), bytearray(b"old")
-        uploads.store_array(memoryview(array))
+        for _ in range(_uploads.COPY_AFTER - 1):
+            uploads.store_array(memoryview(array))
 
-        def hash_then_change(data, sha256=hashlib.sha256):
+        def hash_then_change(data, sha256=_uploads._hash):
             digest = sha256(data)
             array[:] = b"new"
             return digest
 
-        with mock.patch.object(hashlib, "sha256", hash_then_change):
+        with mock.patch.object(_uploads, "_hash", hash_then_change):
             uploads.store_array(memoryview(array))
         self.assertEqual(uploads.store_array(memoryview(array)), hashlib.sha256(b"new").hexdigest())

@@ -7,6 +7,7 @@ Never regenerate it with a later version.
 import base64
 import copy
 import hashlib
+import io
 import json
 import os
 import pickletools
@@ -17,7 +18,7 @@ import unittest
 import coflux
 from coflux import _failures
 from coflux._code import _hash
-from coflux._serialization import _codec, _fragments
+from coflux._serialization import _class_fields, _codec, _copies, _fragments, _unpickler
 
 VERSION = "%d.%d" % sys.version_info[:2]
 
@@ -69,12 +70,22 @@ def keys(value):
     """Returns a digest of all the inputs to an argument's cache key."""
     with tempfile.TemporaryDirectory() as directory:
         wire = _codec.serialize(value, directory, keyed=True)
-        parts = [wire.get("key"), wire["value"], wire.get("exact")]
+        parts = [
+            wire.get("key"),
+            wire["value"],
+            wire.get("exact") and without_header(wire["exact"]),
+        ]
         for reference in wire["references"]:
             if reference[0] == "fragment":
                 with open(reference[2], "rb") as file:
                     parts.append(file.read().hex())
     return hashlib.sha256(json.dumps(parts).encode()).hexdigest()[:16]
+
+
+def without_header(exact):
+    file = io.BytesIO(base64.b64decode(exact))
+    _class_fields.read_header(file)
+    return base64.b64encode(file.read()).decode()
 
 
 def hashed_names(public):
@@ -84,6 +95,10 @@ def hashed_names(public):
     hasher = _hash._Hasher()
     hasher.visit(values)
     return [line for line in hasher.lines if line.startswith("coflux.")]
+
+
+def load(data):
+    return _unpickler.load(io.BytesIO(data))
 
 
 def strings(data):
@@ -111,18 +126,18 @@ class StoredDataTest(unittest.TestCase):
         for name, value in samples().items():
             if name != "closure":
                 with self.subTest(name):
-                    loaded = _fragments.round_trip(value)[0]
-                    old = _fragments._load(base64.b64decode(self.stored["pickles"][name]))
+                    loaded = _copies.Copier(None).copy(value)[0]
+                    old = load(base64.b64decode(self.stored["pickles"][name]))
                     self.assertIs(type(old), type(loaded))
                     self.assertEqual(state(old), state(loaded))
 
     def test_old_closure_loads_in_its_python_version(self):
         data = base64.b64decode(self.stored["pickles"]["closure"])
         if VERSION == "3.10":
-            self.assertEqual(_fragments._load(data)(1), 3)
+            self.assertEqual(load(data)(1), 3)
         else:
             with self.assertRaisesRegex(ValueError, "comes from Python 3.10"):
-                _fragments._load(data)
+                load(data)
 
     def test_new_pickles_have_the_old_names(self):
         """Older nodes read new pickles during an upgrade."""
@@ -141,7 +156,7 @@ class StoredDataTest(unittest.TestCase):
         for name in self.stored["names"]:
             with self.subTest(name):
                 module, _, attribute = name.rpartition(".")
-                resolved = _fragments._load(f"c{module}\n{attribute}\n.".encode())
+                resolved = load(f"c{module}\n{attribute}\n.".encode())
                 self.assertEqual(resolved.__name__, attribute)
 
     def test_keys_are_unchanged(self):

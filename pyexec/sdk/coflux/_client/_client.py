@@ -16,6 +16,7 @@ from coflux import _context, _costs, _state
 from coflux._client import _cost_report, _credentials, _outcome, _values
 from coflux._client._runs import Run, RunPoller
 from coflux._client._transport import Call, Mesh, Refusal, parse
+from coflux._client._uploads import Uploads
 from coflux._generic import P, T
 from coflux._labels import encode_labels
 from coflux._options import priority as _checked_priority
@@ -154,18 +155,18 @@ class Client:
                 for key, value in kwargs.items()
             }
         with _values.embedding():
-            body = {
-                **options,
-                "workspaceId": workspace,
-                "module": module,
-                "target": name,
-                "arguments": [_values.send(self._mesh, workspace, value, source) for value in args],
-                "namedArguments": {
-                    key: _values.send(self._mesh, workspace, value, source)
-                    for key, value in kwargs.items()
-                },
-                "idempotencyKey": self._key,
-            }
+            values = [*args, *kwargs.values()]
+            texts = _values.send_all(self._mesh, workspace, values, source, Uploads(self))
+        arguments = [["value", text] for text in texts]
+        body = {
+            **options,
+            "workspaceId": workspace,
+            "module": module,
+            "target": name,
+            "arguments": arguments[: len(args)],
+            "namedArguments": dict(zip(kwargs, arguments[len(args) :])),
+            "idempotencyKey": self._key,
+        }
         return Run(self, self._post_once("/api/submit_workflow", body)["runId"])
 
     def _submit_code(self, workflow: Target[..., Any], args: Any, kwargs: Any) -> Run[Any]:
@@ -188,10 +189,11 @@ class Client:
         deployment = remote.deployment if (remote := _context.remote()) else None
         parameters = workflow.definition["parameters"]
         assert isinstance(parameters, list)
-        arguments = [
-            packer.value(_values.with_files(value, spec.get("schema") or {}), f"{name}() was given")
+        values = [
+            _values.with_files(value, spec.get("schema") or {})
             for value, spec in zip(workflow.parameters.pack(name, args, kwargs), parameters)
         ]
+        arguments = packer.arguments(values, f"{name}() was given")
         options = {"module": workflow.module, "target": name, "type": "workflow", **workflow.wire()}
         body = {
             **_packer.runtime(deployment),
@@ -239,7 +241,7 @@ class Client:
         body = {
             "workspaceId": workspace,
             "key": key,
-            "pythonValue": _values.send(self._mesh, workspace, value, source)[1],
+            "pythonValue": _values.send(self._mesh, workspace, value, source, Uploads(self))[1],
             "idempotencyKey": idempotency_key or self._key,
         }
         return str(self._post_once("/api/send_event", body)["eventId"])
@@ -334,7 +336,9 @@ class Client:
         """
         _state.check_name(name)
         workspace = self._find_workspace(create=True)
-        _, encoded = _values.send(self._mesh, workspace, value, f"the state {name!r} was given")
+        _, encoded = _values.send(
+            self._mesh, workspace, value, f"the state {name!r} was given", Uploads(self)
+        )
         self._post_once(
             "/api/set_state", {"workspaceId": workspace, "name": name, "pythonValue": encoded}
         )

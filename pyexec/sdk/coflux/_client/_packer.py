@@ -112,20 +112,18 @@ class Packer:
         self._client = client
         self.uploads = Uploads(client)
 
-    def value(self, value: object, source: str, keyed: bool = True, stub: bool = False) -> Argument:
-        """Encodes an argument. If stub is true, the argument is passed to code that the nodes serve."""
+    def arguments(
+        self, values: Sequence[object], source: str, keyed: bool = True, stub: bool = False
+    ) -> list[Argument]:
+        """Encodes a call's arguments. stub: they are passed to code that the nodes serve."""
         arrays = Arrays(self.uploads.store_array)
-        dependencies, blobs = Dependencies(arrays, is_argument=True), []
-
-        def upload(path: str) -> str:
-            blobs.append(self.uploads.store_file(path))
-            return blobs[-1]
-
+        dependencies = Dependencies(arrays, is_argument=True)
+        blobs: list[str] = []
         mesh, workspace = self._client._mesh, self._client._find_workspace(create=True)
-        value = value if stub else _separate_large_items(value)
+        values = values if stub else [*map(_separate_large_items, values)]
         with _values.embedding() if stub else dependencies.collecting():
-            _, text = _values.send(mesh, workspace, value, source, keyed=keyed, upload=upload)
-        return Argument(text, dependencies, arrays, blobs)
+            texts = _values.send_all(mesh, workspace, values, source, self.uploads, keyed, blobs)
+        return [Argument(text, dependencies, arrays, blobs) for text in texts]
 
     def code(self, target: Target[..., Any], argument_definitions: Sequence[object]) -> Code:
         """Pickles a target and the definitions that its arguments need, with their globals."""

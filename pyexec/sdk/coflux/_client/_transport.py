@@ -88,6 +88,16 @@ class Call:
                 pass  # already closed
 
 
+class Binary:
+    """A request body that consists of several buffers."""
+
+    def __init__(self, parts: Iterable[bytes | bytearray | memoryview]) -> None:
+        self.parts = [memoryview(part) for part in parts]
+
+    def __len__(self) -> int:
+        return sum(map(len, self.parts))
+
+
 class Aborted(Exception):
     """Another thread aborted the call."""
 
@@ -169,7 +179,7 @@ class Mesh:
         body: Any = None,
         *,
         file: str = "",
-        output: str = "",
+        output: str | memoryview = "",
         wait: float = 0,
         retry_timeout: float | None = None,
         call: Call | None = None,
@@ -179,9 +189,9 @@ class Mesh:
 
         The request may be delivered more than once.
 
-        body: sent as JSON, or unchanged if it is a memoryview.
+        body: sent as JSON, or unchanged if it is Binary.
         file: a file to send instead.
-        output: a file that receives the raw reply.
+        output: a file, or memory of the right size, that receives the raw reply.
         wait: the long-poll time in seconds. Long polls are retried as long as any node responds,
             even without a quorum.
         retry_timeout: how long to retry, in seconds. Overrides the default, also for a long poll.
@@ -189,7 +199,7 @@ class Mesh:
             polls.
         unknown: the request repeats a write whose outcome is unknown.
         """
-        data = body if body is None or isinstance(body, memoryview) else _json.dumps(body)
+        data = body if body is None or isinstance(body, Binary) else _json.dumps(body)
         waits_for_quorum = wait and retry_timeout is None
         retry_timeout = self._retry_timeout if retry_timeout is None else retry_timeout
         last_response, backoff, refusal = time.monotonic(), 0.05, None
@@ -332,16 +342,16 @@ class Mesh:
         node: Node,
         method: str,
         path: str,
-        data: bytes | memoryview | None,
+        data: bytes | Binary | None,
         file: str,
-        output: str,
+        output: str | memoryview,
         wait: float,
         call: Call,
         timeout: IdleTimeout,
         version: str,
     ) -> _compat.Response:
         headers = {"X-API-Version": version, **self._headers}
-        is_binary = isinstance(data, memoryview)
+        is_binary = isinstance(data, Binary)
         if data is not None and not is_binary:
             headers["Content-Type"] = "application/json"
         connection, path = _connection(node, path, headers, self._context(node, timeout))
@@ -356,7 +366,7 @@ class Mesh:
             if call.aborted:
                 raise Aborted
             size = os.path.getsize(file) if file else len(data or b"")
-            if file or size > CHUNK_SIZE:
+            if file or size > CHUNK_SIZE or isinstance(data, Binary):
                 headers["Content-Length"] = str(size)
                 connection.request(method, path, _chunks(file, data, timeout), headers)
             else:
@@ -371,10 +381,7 @@ class Mesh:
             timeout.record_progress()
             if not reply.isclosed():
                 sock.settimeout(timeout.limit(max_silence))
-            with open(output, "wb") as target:
-                while chunk := reply.read(CHUNK_SIZE):
-                    target.write(chunk)
-                    timeout.record_progress()
+            _receive(reply, output, timeout)
             if reply.length:  # only a full read() would detect this
                 raise http.client.IncompleteRead(b"", reply.length)
             return reply.status, reply.headers, b""
@@ -382,8 +389,24 @@ class Mesh:
             connection.close()
 
 
+def _receive(
+    reply: http.client.HTTPResponse, output: str | memoryview, timeout: IdleTimeout
+) -> None:
+    if isinstance(output, str):
+        with open(output, "wb") as target:
+            while chunk := reply.read(CHUNK_SIZE):
+                target.write(chunk)
+                timeout.record_progress()
+        return
+    while output:
+        if not (count := reply.readinto(output[: 16 * CHUNK_SIZE])):
+            raise http.client.IncompleteRead(b"", len(output))
+        output = output[count:]
+        timeout.record_progress()
+
+
 def _chunks(
-    file: str, data: bytes | memoryview | None, timeout: IdleTimeout
+    file: str, data: bytes | Binary | None, timeout: IdleTimeout
 ) -> Iterator[bytes | memoryview]:
     """Yields the content of a file or data, and records each chunk as progress once it is sent."""
     timeout.start_transfer()
@@ -393,9 +416,10 @@ def _chunks(
                 yield chunk
                 timeout.record_progress()
     elif data:
-        for start in range(0, len(data), CHUNK_SIZE):
-            yield data[start : start + CHUNK_SIZE]
-            timeout.record_progress()
+        for part in data.parts if isinstance(data, Binary) else [memoryview(data)]:
+            for start in range(0, len(part), CHUNK_SIZE):
+                yield part[start : start + CHUNK_SIZE]
+                timeout.record_progress()
 
 
 def _connection(

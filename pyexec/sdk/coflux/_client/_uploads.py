@@ -3,14 +3,20 @@
 from __future__ import annotations
 
 import hashlib
-import mmap
+import logging
+import tempfile
 import threading
 import time
+import weakref
 from collections.abc import Iterable
-from typing import TYPE_CHECKING
+from typing import IO, TYPE_CHECKING
+
+from coflux._client._transport import Binary, Refusal
+from coflux._serialization import _blobs
 
 if TYPE_CHECKING:
     from coflux._client._client import Client
+    from coflux._serialization._blobs import Chunks
 
 # Seconds for which a stored blob is assumed to exist. The mesh keeps an unused one for an hour.
 HOLD_INTERVAL = 1200.0
@@ -21,6 +27,26 @@ MIN_CHECKED_BYTES = 1 << 18
 MAX_BLOB_BYTES = 5 << 30
 MAX_KEYS = 10_000  # in one request, and in the record of stored blobs
 MAX_COPY_BYTES = 2 << 30  # the total size of the copies in Uploads
+MAX_COPIES = 64
+COPY_AFTER = 4  # the number of hashes that take about as long as making a copy
+
+LAYOUT_CHECK_INTERVAL = 10.0  # seconds
+
+_log = logging.getLogger("coflux")
+
+
+class Uploaded(str):
+    """The key of a stored blob, in place of the path of a file."""
+
+    size: int
+
+    def __new__(cls, key: str, size: int) -> Uploaded:
+        blob = super().__new__(cls, key)
+        blob.size = size
+        return blob
+
+    def link(self) -> str:
+        return self
 
 
 class Uploads:
@@ -30,20 +56,38 @@ class Uploads:
         self._client = client
         self._lock = threading.Lock()
         self._stored_at: dict[str, float] = {}  # by key, oldest first
-        self._copies: dict[str, bytes] = {}  # copies of repeatedly sent arrays, by key
+        self._copies_lock = threading.Lock()
+        self._copies: dict[Uploaded, IO[bytes]] = {}  # temporary files with repeatedly sent content
+        self._sent: dict[str, int] = {}  # how often large content was hashed, by key
+        weakref.finalize(self, _close_all, self._copies)
+        self._layouts, self._next_layout_check = False, 0.0
+        self._warnings: set[str] = set()
+
+    def allows_layouts(self) -> bool:
+        if time.monotonic() >= self._next_layout_check:
+            try:
+                self._layouts = self._client._mesh.request("GET", "/api/value_formats")["layouts"]
+            except Refusal as refusal:
+                if refusal.status >= 500:
+                    raise ConnectionError(str(refusal)) from None
+                self._layouts = False  # an older node
+            self._next_layout_check = time.monotonic() + LAYOUT_CHECK_INTERVAL
+        return self._layouts
+
+    def warn_once(self, text: str) -> None:
+        if text not in self._warnings:
+            self._warnings.add(text)
+            _log.warning("%s", text)
 
     def store(self, data: bytes | memoryview, key: str = "") -> str:
         """Stores a blob, and returns its key."""
-        if len(data) > MAX_BLOB_BYTES:
-            raise ValueError(
-                f"a value of {len(data) / (1 << 30):.1f} GiB cannot be sent: the limit is"
-                f" {MAX_BLOB_BYTES >> 30} GiB. Split it, or put it on storage that the nodes share"
-            )
-        key = key or hashlib.sha256(data).hexdigest()
+        return self._store(Binary([data]), key or _hash([data]))
+
+    def _store(self, data: Binary, key: str) -> str:
         if time.monotonic() - self._stored_at.get(key, -HOLD_INTERVAL * 2) < HOLD_INTERVAL:
             return key
         if len(data) < MIN_CHECKED_BYTES or not self._exists(key):
-            self._client._request("PUT", f"/blobs/{key}", memoryview(data))
+            self._client._request("PUT", f"/blobs/{key}", data)
         with self._lock:
             self._stored_at.pop(key, None)
             self._stored_at[key] = time.monotonic()
@@ -53,34 +97,57 @@ class Uploads:
 
     def store_file(self, path: str) -> str:
         with open(path, "rb") as file:
-            if file.seek(0, 2) < MIN_CHECKED_BYTES:
-                file.seek(0)
-                return self.store(file.read())
-            return self.store(memoryview(mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ)))
+            return self.store(file.read())
+
+    def store_blob(self, chunks: Chunks) -> Uploaded:
+        """Like store(), but faster for large content that many calls share.
+
+        It may have changed since the last call, so it is checked each time. Comparing it with a
+        copy is several times faster than hashing it.
+        """
+        data = Binary(chunks)
+        blob = self._find_copy(data)
+        if blob is None:
+            blob = Uploaded(_hash(chunks), len(data))
+            self._sent[blob] = self._sent.get(blob, 0) + 1
+            if self._sent[blob] >= COPY_AFTER and blob.size <= MAX_COPY_BYTES:
+                self._add_copy(data)
+        self._store(data, blob)
+        return blob
 
     def store_array(self, memory: memoryview) -> str:
-        """Like store(), but faster for an array that many calls share.
+        return str(self.store_blob([memory]))
 
-        The array may have changed since the last call, so its content is checked each time.
-        Comparing it with a copy is several times faster than hashing it.
-        """
-        for key, copy in list(self._copies.items()):
-            if len(copy) == len(memory) and copy.startswith(memory):
-                return self.store(copy, key)
-        key = hashlib.sha256(memory).hexdigest()
-        if key in self._stored_at and len(memory) <= MAX_COPY_BYTES:
-            copy = bytes(memory)
-            key = hashlib.sha256(copy).hexdigest()  # another thread may have changed the array
-            with self._lock:
-                while sum(map(len, self._copies.values())) + len(copy) > MAX_COPY_BYTES:
-                    del self._copies[next(iter(self._copies))]
-                self._copies[key] = copy
-            return self.store(copy, key)
-        return self.store(memory, key)
+    def _find_copy(self, data: Binary) -> Uploaded | None:
+        size = len(data)
+        with self._copies_lock:
+            for blob, file in reversed(self._copies.items()):
+                if blob.size == size and _blobs.has_content(file, data.parts):
+                    return blob
+        return None
+
+    def _add_copy(self, data: Binary) -> None:
+        try:
+            file = tempfile.TemporaryFile()
+            file.writelines(data.parts)
+            file.seek(0)
+        except OSError:
+            return  # without temporary space, the content is hashed each time
+        digest = hashlib.sha256()  # another thread may have changed the content
+        while block := file.read(1 << 18):
+            digest.update(block)
+        with self._copies_lock:
+            self._copies[Uploaded(digest.hexdigest(), len(data))] = file
+            while (
+                len(self._copies) > MAX_COPIES
+                or sum(blob.size for blob in self._copies) > MAX_COPY_BYTES
+            ):
+                self._copies.pop(next(iter(self._copies))).close()
 
     def drop_copies(self) -> None:
-        with self._lock:
-            self._copies.clear()
+        with self._copies_lock:
+            _close_all(self._copies)
+            self._sent.clear()
 
     def hold(self, keys: Iterable[str]) -> None:
         """Protects blobs from garbage collection for another hour."""
@@ -93,6 +160,24 @@ class Uploads:
     def _exists(self, key: str) -> bool:
         try:
             self.hold([key])
-        except LookupError:
+        except (LookupError, RuntimeError):  # also if the node or the token cannot hold blobs
             return False
         return True
+
+
+def _hash(chunks: Chunks) -> str:
+    """Returns the key of a blob, or raises if it is too large."""
+    if (size := sum(map(len, chunks))) > MAX_BLOB_BYTES:
+        raise ValueError(
+            f"a value of {size / (1 << 30):.1f} GiB cannot be sent: the limit is"
+            f" {MAX_BLOB_BYTES >> 30} GiB. Split it, or put it on storage that the nodes share"
+        )
+    digest = hashlib.sha256()
+    for chunk in chunks:
+        digest.update(chunk)
+    return digest.hexdigest()
+
+
+def _close_all(copies: dict[Uploaded, IO[bytes]]) -> None:
+    while copies:
+        copies.popitem()[1].close()

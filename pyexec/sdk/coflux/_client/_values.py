@@ -5,19 +5,21 @@ from __future__ import annotations
 import contextlib
 import functools
 import hashlib
+import mmap
 import os
 import pathlib
 import shutil
 import tempfile
 import threading
 import urllib.parse
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from types import FunctionType
 from typing import Any
 
-from coflux import _errors, _failures, _files, _json, _local
+from coflux import _errors, _failures, _files, _json, _local, _wire
 from coflux._assets import Asset, AssetMetadata
 from coflux._client._transport import Mesh
+from coflux._client._uploads import Uploaded, Uploads
 from coflux._serialization import _codec
 
 # The long-poll timeout for the next item of a stream, in seconds.
@@ -40,43 +42,80 @@ def send(
     workspace: str,
     value: object,
     source: str,
-    *,
+    uploads: Uploads | None = None,
     keyed: bool = True,
-    upload: Callable[[str], str] | None = None,
 ) -> list[str]:
-    """Encodes an argument for a submission.
+    """Encodes a single value, as send_all does."""
+    return ["value", send_all(mesh, workspace, [value], source, uploads, keyed)[0]]
+
+
+def send_all(
+    mesh: Mesh,
+    workspace: str,
+    values: Sequence[object],
+    source: str,
+    uploads: Uploads | None = None,
+    keyed: bool = True,
+    blobs: list[str] | None = None,
+) -> list[str]:
+    """Encodes the arguments of a call.
 
     source: the prefix of error messages.
     keyed: adds the keys that caches and memos use.
-    upload: stores a file as a blob, and returns its key.
+    blobs: receives the keys of their blobs.
     """
-    upload = upload or functools.partial(_upload, mesh)
+
+    def upload(location: str) -> Uploaded:
+        if not isinstance(location, Uploaded):
+            key = _upload(mesh, location) if uploads is None else uploads.store_file(location)
+            location = Uploaded(key, os.path.getsize(location))
+        if blobs is not None:
+            blobs.append(location)
+        return location
+
     upload_once = functools.cache(lambda path: _upload_file(mesh, workspace, path))
     with _scratch_directory() as directory, _files.uploading(upload_once):
-        wire = _codec.serialize(value, directory, source=source, keyed=keyed, canonical=keyed)
-        document: dict[str, object] = {
-            "exact": wire.get("exact", ""),
-            "cacheKey": wire.get("key", ""),
-        }
-        if "canonical" in wire:
-            document["canonicalKey"] = wire["canonical"]
-        if wire["type"] == "file":
-            document.update(key=upload(str(wire["path"])), size=os.path.getsize(str(wire["path"])))
-        else:
-            document["data"] = wire["value"]
-        references = []
-        for kind, *parts in wire["references"]:  # type: ignore[attr-defined]
-            if kind == "fragment":
-                parts[1] = upload(parts[1])
-            elif str(parts[0]).startswith("local:"):
-                alternative = "the bytes of its files" if kind == "asset" else "its result()"
-                raise TypeError(
-                    f"{source} the {kind} {parts[0]}, which exists only in this process: pass"
-                    f" {alternative} instead"
-                )
-            references.append({"type": kind, **dict(zip(_REFERENCES[kind], parts))})
-        document["references"] = references
-        return ["value", _json.dumps(document).decode()]
+        wires = _codec.serialize_all(
+            values,
+            directory,
+            source=source,
+            keyed=keyed,
+            canonical=keyed,
+            storage=uploads,
+            is_call=True,
+        )
+        return [_json.dumps(_document(wire, source, upload)).decode() for wire in wires]
+
+
+def _document(
+    wire: dict[str, Any], source: str, upload: Callable[[str], Uploaded]
+) -> dict[str, object]:
+    """Returns a wire value in the format of the HTTP API."""
+    has_graph = wire["references"] and _wire.layout(wire["references"][-1]).get("graph")
+    document: dict[str, object] = {
+        "exact": "" if has_graph else wire.get("exact", ""),
+        "cacheKey": wire.get("key", ""),
+    }
+    if "canonical" in wire:
+        document["canonicalKey"] = wire["canonical"]
+    if wire["type"] == "file":
+        blob = upload(wire["path"])
+        document.update(key=blob, size=blob.size)
+    else:
+        document["data"] = wire["value"]
+    references = []
+    for kind, *parts in wire["references"]:
+        if kind == "fragment":
+            parts[1] = upload(parts[1])
+        elif str(parts[0]).startswith("local:"):
+            alternative = "the bytes of its files" if kind == "asset" else "its result()"
+            raise TypeError(
+                f"{source} the {kind} {parts[0]}, which exists only in this process: pass"
+                f" {alternative} instead"
+            )
+        references.append({"type": kind, **dict(zip(_REFERENCES[kind], parts))})
+    document["references"] = references
+    return document
 
 
 def embedding() -> contextlib.AbstractContextManager[None]:
@@ -150,15 +189,11 @@ def receive(mesh: Mesh, run: dict[str, Any], workspace: str) -> Any:
     return _value(mesh, document, run.get("exact"))
 
 
-def _value(mesh: Mesh, document: dict[str, Any], exact: str | None) -> Any:
+def _value(
+    mesh: Mesh, document: dict[str, Any], exact: str | None, graphs: dict[Any, Any] | None = None
+) -> Any:
     with _scratch_directory() as directory:
-
-        def download(key: str) -> str:
-            os.makedirs(directory, 0o700, exist_ok=True)
-            path = os.path.join(directory, key)
-            mesh.request("GET", f"/blobs/{key}", output=path)
-            return path
-
+        download = functools.partial(_Download, mesh, directory)
         wire = {
             "type": "inline",
             "value": document.get("data"),
@@ -167,18 +202,39 @@ def _value(mesh: Mesh, document: dict[str, Any], exact: str | None) -> Any:
         if exact:
             wire["exact"] = exact
         elif document["type"] == "blob":
-            wire.update(type="file", path=download(document["key"]))
-        return _codec.deserialize(wire)
+            wire.update(type="file", path=download(document["key"], 0))
+        return _codec.deserialize(wire, graphs)
+
+
+class _Download:
+    """A blob that is downloaded when it is opened as a path, or requested as memory."""
+
+    def __init__(self, mesh: Mesh, directory: str, key: str, size: int) -> None:
+        self._mesh, self._directory, self._key, self._size = mesh, directory, key, size
+
+    def __fspath__(self) -> str:
+        path = os.path.join(self._directory, self._key)
+        if not os.path.exists(path):
+            os.makedirs(self._directory, 0o700, exist_ok=True)
+            self._mesh.request("GET", f"/blobs/{self._key}", output=path)
+        return path
+
+    def memory(self) -> mmap.mmap:
+        memory = mmap.mmap(-1, self._size, access=mmap.ACCESS_COPY)
+        with contextlib.suppress(AttributeError, OSError):
+            memory.madvise(mmap.MADV_HUGEPAGE)  # saves most page faults
+        self._mesh.request("GET", f"/blobs/{self._key}", output=memoryview(memory))
+        return memory
 
 
 def _references(
-    mesh: Mesh, documents: list[dict[str, Any]], download: Callable[[str], str]
+    mesh: Mesh, documents: list[dict[str, Any]], download: Callable[[str, int], _Download]
 ) -> list[list[Any]]:
     references = []
     for document in documents:
         document = {**document, **document.get("asset", {})}
         if document["type"] == "fragment":
-            document["blobKey"] = download(document["blobKey"])
+            document["blobKey"] = download(document["blobKey"], document.get("size", 0))
         elif document["type"] == "asset":
             _local.context.remote_assets[document["assetId"]] = mesh
         references.append(

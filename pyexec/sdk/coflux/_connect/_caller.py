@@ -11,7 +11,7 @@ import os
 import threading
 import warnings
 import weakref
-from collections.abc import Callable, Iterable, Iterator, Sized
+from collections.abc import Callable, Iterable, Iterator, Sequence, Sized
 from typing import TYPE_CHECKING, Any
 
 from coflux import _context, _errors, _local
@@ -170,13 +170,18 @@ class _Group(Caller):
     def submit(self, target: Target[..., Any], args: Any, kwargs: Any) -> RemoteExecution[Any]:
         return target._submit(args, kwargs)  # type: ignore[return-value]
 
-    def serialize(
-        self, value: object, source: str = "", keyed: bool = False, canonical: bool = False
-    ) -> _packer.Argument:
-        return self.dispatcher.packer.value(value, source, canonical)
+    def serialize(self, value: object) -> _packer.Argument:
+        return self.serialize_call([value], "", False)[0]
 
-    def serialize_for_stub(self, value: object, source: str, **_: bool) -> _packer.Argument:
-        return self.dispatcher.packer.value(value, source, stub=True)
+    def serialize_call(
+        self, arguments: Sequence[object], source: str, canonical: bool
+    ) -> list[_packer.Argument]:
+        return self.dispatcher.packer.arguments(arguments, source, canonical)
+
+    def serialize_for_stub(
+        self, arguments: Sequence[object], source: str, canonical: bool
+    ) -> list[_packer.Argument]:
+        return self.dispatcher.packer.arguments(arguments, source, stub=True)
 
     def send(self, target: Target[..., Any], params: dict[str, Any]) -> Execution[Any]:
         if self._closed or self._aborts != self.dispatcher.aborts:

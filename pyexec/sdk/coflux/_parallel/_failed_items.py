@@ -108,7 +108,7 @@ def submit(
     """Submits a call as Target.submit does, with more parameters for the node."""
     context, source = _context.current(), f"{target.name}() was given"
     packed = target.parameters.pack(target.name, args, {})
-    arguments = [context.serialize(value, source, keyed=True) for value in packed]
+    arguments = context.serialize_call(packed, source, False)
     part = {"index": params["item"]["index"]}  # type: ignore[index]
     if context.durable_run:  # the batch has used canonical keys
         part["hash"] = _identity.hash_values(context, packed, True)

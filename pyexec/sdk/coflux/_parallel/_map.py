@@ -21,7 +21,7 @@ import time
 from _queue import Empty, SimpleQueue
 from _thread import allocate_lock
 from collections import deque
-from itertools import count
+from itertools import count, repeat
 
 from coflux import _context, _errors, _identity
 from coflux._channel import Disconnected
@@ -691,6 +691,12 @@ def suggest_connect(name: str) -> None:
             " call coflux.connect() first.",
             file=sys.stderr,
         )
+
+
+def runs_no_user_code(iterables: tuple[Iterable[Any], ...]) -> bool:
+    """Reports whether map() runs nothing in this process that could change an item."""
+    is_remote = _context.active() or _context.remote() is not None
+    return is_remote and all(type(items) in (list, tuple, range, repeat) for items in iterables)
 
 
 def warn_if_uneven(name: str, iterables: tuple[object, ...]) -> None:

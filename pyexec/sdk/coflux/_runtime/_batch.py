@@ -19,6 +19,7 @@ from coflux._parallel._batching import MAX_REFERENCES, is_reference
 from coflux._runtime import _loader, _missing_paths, _shutdown
 from coflux._runtime._execution import NeedsOwnStep
 from coflux._serialization import _encoder
+from coflux._serialization._copies import Copier
 
 TYPE_CHECKING = False
 
@@ -83,6 +84,7 @@ class _BatchRunner:
         self._context, self._target, self._first, self._timeout = context, target, first, timeout
         self._results: list[object] = []
         self._failures: dict[int, dict[str, Any]] = {}
+        self._argument_copier, self._result_copier = Copier(context, True), Copier(context)
         self.size = 0  # approximate bytes of the results
         self._root = self._directory = os.getcwd()
         self._clean_stamp: tuple[int, int] | None = None  # the stamp of the empty directory
@@ -145,14 +147,14 @@ class _BatchRunner:
         try:
             if needs_own_step:
                 raise NeedsOwnStep
-            packed = [_isolate(argument)[0] for argument in packed]
+            packed = _isolate_arguments(self._argument_copier, packed)
             value = copy_context().run(
                 _target.run,
                 self._target.fn,
                 *self._target.parameters.unpack(self._target.name, packed),
             )
             self._context.settle()
-            value, size = _isolate_result(value)
+            value, size = _isolate_result(self._result_copier, value)
         except NeedsOwnStep:
             failure = {"status": "alone"}
         except BaseException as exc:
@@ -297,36 +299,49 @@ class _BatchRunner:
         self._context.end("item_timeout", {"result": self._wire()}, 0)
 
 
-def _isolate(value: Any) -> tuple[Any, int]:
+def _isolate_arguments(copier: Copier, arguments: Sequence[Any]) -> list[Any]:
+    """Returns copies of a call's arguments, which share the objects that they would in a step."""
+    if len(arguments) > 1:
+        mutable = [value for value in arguments if type(value) not in _IMMUTABLE]
+        if len(mutable) > 1 and not all(map(_is_json, mutable)):
+            copies = iter(_isolate(copier, mutable)[0])
+            return [value if type(value) in _IMMUTABLE else next(copies) for value in arguments]
+    return [_isolate(copier, argument)[0] for argument in arguments]
+
+
+def _is_json(value: Any, depth: int = 0) -> bool:
+    if type(value) not in (list, tuple, dict, set) or depth > 50:
+        return type(value) in _IMMUTABLE or is_reference(value)
+    items = value.values() if type(value) is dict else value
+    return _IMMUTABLE.issuperset(map(type, items)) or all(_is_json(i, depth + 1) for i in items)
+
+
+def _isolate(copier: Copier, value: Any) -> tuple[Any, int]:
     """Returns a copy of a mutable value, so that calls share no objects, and its size in bytes."""
     if type(value) in _IMMUTABLE:
         return value, sys.getsizeof(value)
     if is_reference(value):
         return value, MAX_RESULT_BYTES // MAX_REFERENCES
-    from coflux._serialization import _fragments
-
     try:
-        return _fragments.round_trip(value)
+        return copier.copy(value)
     except Exception:  # unpicklable values are rejected when the results are sent
         return value, sys.getsizeof(value)
 
 
-def _isolate_result(value: Any) -> tuple[Any, int]:
+def _isolate_result(copier: Copier, value: Any) -> tuple[Any, int]:
     """Like _isolate, but also uploads Files, whose paths may name other files after later calls."""
     files = sys.modules.get("coflux._files")
     if files is None or type(value) in _IMMUTABLE:
-        return _isolate(value)
+        return _isolate(copier, value)
     if is_reference(value) and not isinstance(value, files.File):
-        return _isolate(value)
-    from coflux._serialization import _fragments
-
+        return _isolate(copier, value)
     try:
         with files.pinning() as pinned:
-            copy, size = _fragments.round_trip(value)
+            copy, size = copier.copy(value)
         return copy, size + len(pinned) * (MAX_RESULT_BYTES // MAX_REFERENCES)
-    except OSError:  # a missing file fails the call
-        raise
-    except Exception:  # as in _isolate
+    except Exception as exc:  # as in _isolate
+        if isinstance(exc.__cause__, OSError):  # a missing file fails the call
+            raise exc.__cause__ from None
         return value, sys.getsizeof(value)
 
 

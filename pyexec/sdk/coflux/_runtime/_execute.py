@@ -22,7 +22,6 @@ from coflux._runtime import (
 )
 from coflux._runtime._execution import Context
 from coflux._runtime._job import Job
-from coflux._serialization._codec import deserialize
 from coflux._serialization._engine_paths import EnginePaths
 from coflux._version import API_VERSION
 from coflux._wire import is_exact
@@ -105,7 +104,7 @@ def configure(context: Context, job: Job) -> None:
     context.scheduled_at = job.scheduled_at
     context.zone, context.zone_offset = job.zone, job.zone_offset
     context.checkpoints = job.checkpoints or {}
-    context.memo = job.memo
+    context.memo, context.layouts = job.memo, job.layouts
     context.key, context.keys_by_index, context.url = job.key, job.keys_by_index, job.url
     context.durable_run = job.history is not None
     context.paths = EnginePaths(job.working_dir, job.temp_dir, _DEPLOYED)
@@ -164,7 +163,7 @@ def run_job(
                 has_assets = has_assets or bool(reference) and reference[0] == "asset"
         if has_assets or "coflux._files" in sys.modules:
             _context.enter(context)  # files are downloaded during deserialization
-        arguments = [*map(deserialize, wire_arguments)]
+        arguments = [*map(context.deserialize, wire_arguments, [{}] * len(wire_arguments))]
         if (
             target.on is not None
             and arguments

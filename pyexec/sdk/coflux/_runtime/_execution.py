@@ -14,6 +14,7 @@ from coflux._context import RequestInterrupted
 from coflux._runtime import _loader
 from coflux._serialization import _codec
 from coflux._serialization._engine_paths import EnginePaths
+from coflux._wire import LARGE_BYTES
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -26,6 +27,8 @@ if TYPE_CHECKING:
     from coflux._durable._event_order import Wait
     from coflux._durable._history import History
     from coflux._handles import Execution
+    from coflux._serialization._blobs import BlobFile, BlobFiles, Chunks
+    from coflux._serialization._reader import Graphs
     from coflux._target import Target
 
     class Clock(Protocol):
@@ -84,8 +87,8 @@ class Context:
 
     # Submits a call in place of submit(), if the execution's code was sent (_sent.py).
     send: Callable[[Target[..., Any], dict[str, object]], Execution[Any]] | None = None
-    # Replaces serialize() for the arguments of stubs, if the execution's code was sent.
-    serialize_for_stub: Callable[..., dict[str, object]] | None = None
+    # Replaces serialize_call() for the arguments of stubs, if the execution's code was sent.
+    serialize_for_stub: Callable[..., list[dict[str, object]]] | None = None
 
     # These are class attributes because each attribute that __init__ sets slows every execution.
     # The final message was sent. Later ones are ignored unless a stream is open.
@@ -122,6 +125,9 @@ class Context:
     workflow: Target[..., Any] | None = None  # the target, if it is a workflow
     next_arguments: list[dict[str, object]] | None = None  # set by continue_as_new()
     written_state = ""  # the name of a state that this attempt has set
+    layouts = False  # as in the job
+    _files: BlobFiles | None = None
+    _warnings: tuple[str, ...] = ()
 
     def __init__(self, channel: Channel, execution_id: str, directory: str) -> None:
         self.channel = channel
@@ -400,18 +406,54 @@ class Context:
         display_only: bool = False,
         canonical: bool = False,
     ) -> dict[str, object]:
-        return _codec.serialize(
-            value,
+        return _codec.serialize_all(
+            (value,),
             self.directory,
             source=source,
             keyed=keyed,
             display_only=display_only,
             canonical=canonical,
             paths=self.paths,
+            storage=None if display_only else self,
+        )[0]
+
+    def serialize_call(
+        self, arguments: Sequence[object], source: str, canonical: bool
+    ) -> list[dict[str, object]]:
+        return _codec.serialize_all(
+            arguments,
+            self.directory,
+            source=source,
+            keyed=True,
+            canonical=canonical,
+            paths=self.paths,
+            storage=self,
+            is_call=True,
         )
 
-    def deserialize(self, value: dict[str, Any] | None) -> Any:
-        return _codec.deserialize(value)
+    def deserialize(self, value: dict[str, Any] | None, graphs: Graphs | None = None) -> Any:
+        for reference in value and value.get("references") or ():
+            if len(reference) > 3 and reference[0] == "fragment" and reference[3] >= LARGE_BYTES:
+                self._blob_files().add_received(reference[2], reference[3])
+        return _codec.deserialize(value, graphs)
+
+    def allows_layouts(self) -> bool:
+        return self.layouts
+
+    def store_blob(self, chunks: Chunks) -> BlobFile:
+        return self._blob_files().store(chunks)
+
+    def _blob_files(self) -> BlobFiles:
+        from coflux._serialization import _blobs
+
+        with _blobs.creation_lock:
+            self._files = self._files or _blobs.BlobFiles(self.directory)
+        return self._files
+
+    def warn_once(self, text: str) -> None:
+        if text not in self._warnings:
+            self._warnings += (text,)
+            self.log(4, text, {})
 
     def describe_error(self, exc: BaseException) -> dict[str, object]:
         from coflux._runtime import _traceback

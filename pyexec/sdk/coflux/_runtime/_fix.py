@@ -36,7 +36,11 @@ class _FixDirectory:
             return json.load(file)
 
     def request(
-        self, method: str, path: str, output: str | None = None, file: str | None = None
+        self,
+        method: str,
+        path: str,
+        output: str | memoryview | None = None,
+        file: str | None = None,
     ) -> Any:
         name = path.rpartition("/")[2]
         if file is not None:
@@ -46,11 +50,19 @@ class _FixDirectory:
             return shutil.copyfile(file, os.path.join(self._path, "blobs", name))
         if output is None:
             return self.read("assets.json")[name]
+        if isinstance(output, memoryview):
+            with open(os.path.join(self._path, "blobs", name), "rb") as blob:
+                return blob.readinto(output)
         return shutil.copyfile(os.path.join(self._path, "blobs", name), output)
 
     def value(self, document: dict[str, Any]) -> Any:
         mesh: Any = self
         return _values._value(mesh, document["value"], document.get("exact"))
+
+    def arguments(self, documents: list[dict[str, Any]]) -> list[Any]:
+        mesh: Any = self
+        graphs: dict[Any, Any] = {}
+        return [_values._value(mesh, one["value"], one.get("exact"), graphs) for one in documents]
 
     def state(self, record: dict[str, Any]) -> dict[str, Any]:
         """Returns the state value that the run read, in the format that _local_state uses."""
@@ -67,7 +79,7 @@ class _FixDirectory:
         encoded = ""
         try:
             if not problem:
-                encoded = _values.send(mesh, "", value, "it has")[1]
+                encoded = _values.send(mesh, "", value, "it has", keyed=False)[1]
         except Exception as exc:
             problem = str(exc)
         with open(os.path.join(self._path, "result.json"), "w", encoding="utf-8") as file:
@@ -161,7 +173,7 @@ def _run(folder: str) -> tuple[str, Any]:
             call
         )
 
-    arguments = _handles.retype(function, [fix_dir.value(value) for value in step["arguments"]])
+    arguments = _handles.retype(function, fix_dir.arguments(step["arguments"]))
     exact = [_is_exact(value) for value in step["arguments"]]
     if step["items"]:
         items, settings = arguments
@@ -201,7 +213,7 @@ def _is_exact(document: dict[str, Any]) -> bool:
 
 def _formats(document: dict[str, Any]) -> list[list[Any]]:
     return [
-        [reference["type"], reference.get("format")]
+        [reference["type"], reference.get("format"), "", 0, reference.get("metadata")]
         for reference in document["value"]["references"]
     ]
 
@@ -250,7 +262,7 @@ class _RecordedCalls:
             self._unpack_batches()
             for index, call in enumerate(self.calls):
                 if "values" not in call:
-                    call["values"] = [self._fix_dir.value(value) for value in call["arguments"]]
+                    call["values"] = self._fix_dir.arguments(call["arguments"])
                 if _matches(call["values"], arguments):
                     del self.calls[index]
                     return [

@@ -25,6 +25,7 @@ class Job:
     keys_by_index = False
     item_progress = ""
     url = ""
+    layouts = False
 
     working_dir = ""
     values_dir = ""

@@ -31,7 +31,7 @@ def _import_modules() -> None:
     from coflux._durable import _iterations  # noqa: F401
     from coflux._parallel import _map  # noqa: F401
     from coflux._runtime import _batch, _error_hints, _reuse, _traceback, _unwind  # noqa: F401
-    from coflux._serialization import _canonical, _fragments, _package_versions  # noqa: F401
+    from coflux._serialization import _copies, _reader  # noqa: F401
     from coflux._signatures import _conversion  # noqa: F401
 
     _wire.sha256(b"")  # imports the hash function for the idempotency keys of map items

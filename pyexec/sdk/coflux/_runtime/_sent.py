@@ -12,7 +12,7 @@ import os
 import pickle
 import re
 import sys
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 from types import ModuleType
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -82,11 +82,13 @@ class Program:
             params["sent"] = _manifest.declaration(target)
         return Execution(None, target.module, target.name, _submission=self._context.submit(params))
 
-    def _serialize_for_stub(self, value: object, source: str, **options: bool) -> dict[str, object]:
+    def _serialize_for_stub(
+        self, arguments: Sequence[object], source: str, canonical: bool
+    ) -> list[dict[str, object]]:
         from coflux._serialization import _embedded
 
         with _embedded.embedding():
-            return self._context.serialize(value, source, **options)
+            return self._context.serialize_call(arguments, source, canonical)
 
 
 def _send_by_value(classes: Collection[Any]) -> None:

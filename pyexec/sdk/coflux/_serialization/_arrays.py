@@ -1,4 +1,6 @@
-"""Stores large arrays as separate blobs, which calls share and executors map into memory.
+"""Stores the large arrays of sent code as blobs of its program, which executors map into memory.
+
+Arguments use it only where they cannot have parts (_writer.py), and for their keys.
 
 Stored pickles refer to _ndarray and _arrow_buffer by name.
 """
@@ -6,9 +8,10 @@ Stored pickles refer to _ndarray and _arrow_buffer by name.
 from __future__ import annotations
 
 import importlib
-import mmap
 from collections.abc import Callable
 from typing import Any
+
+from coflux._serialization import _blobs, _buffers
 
 MIN_BYTES = 1 << 20
 
@@ -50,8 +53,8 @@ class Arrays:
         return self._reduced[id(obj)][1]
 
     def _reduce_ndarray(self, array: Any) -> tuple[Any, ...]:
-        order = "F" if array.flags.fnc else "C"
-        key = self._add(memoryview(array.ravel(order).view("u1")))
+        memory, order = _buffers.ndarray_memory(array)
+        key = self._add(memory)
         return _ndarray, (key, array.shape, array.dtype, order)
 
     def _reduce_arrow_buffer(self, buffer: Any) -> tuple[Any, ...]:
@@ -71,11 +74,10 @@ def _arrow_buffer(key: str) -> Any:
     return importlib.import_module("pyarrow").py_buffer(_map(key))
 
 
-def _map(key: str) -> mmap.mmap:
+def _map(key: str) -> Any:
     """Maps an array's file into memory. Writes to it affect only this mapping."""
     if key not in files:
         raise LookupError(
             "the value has a large array that can only be loaded by the execution it was sent to"
         )
-    with open(files[key], "rb") as file:
-        return mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_COPY)
+    return _blobs.map_file(files[key])

@@ -14,7 +14,7 @@ import sys
 from types import FunctionType
 
 from coflux import _wire
-from coflux._serialization import _fragments
+from coflux._serialization import _buffers, _fragments
 
 TYPE_CHECKING = False
 
@@ -224,7 +224,13 @@ class _Walker:
             if (parts := self._stable_parts(value)) is not None:
                 return _node("parts", self.encode(kind), *parts)
             registered = copyreg.dispatch_table.get(kind)
-            reduced = registered(value) if registered else value.__reduce_ex__(4)
+            if not registered and _buffers.is_large_ndarray(value):
+                data = b"%d" % id(value)  # stands for the copy of its memory
+                digest = _wire.sha256(_buffers.ndarray_memory(value)[0])
+                self._constants[id(data)] = _node("bytes", digest), data
+                reduced = _buffers.reduce_ndarray_as_protocol_4(value, data)
+            else:
+                reduced = registered(value) if registered else value.__reduce_ex__(4)
         if isinstance(reduced, str):
             return self._global(getattr(value, "__module__", None) or kind.__module__, reduced)
         constructor, arguments, state, items, pairs, setter = (*reduced, None, None, None, None)[:6]

@@ -7,23 +7,32 @@ import sys
 from coflux import _json
 from coflux._parameters import DEFAULT
 from coflux._serialization._encoder import Encoder
-from coflux._wire import is_exact, parse_temporal, plain, write_file
+from coflux._wire import LARGE_BYTES, is_exact, layout, parse_temporal, plain, write_file
 
 TYPE_CHECKING = False
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Sequence
     from typing import Any
 
+    from coflux._serialization._blobs import Storage
     from coflux._serialization._encoder import References
     from coflux._serialization._engine_paths import EnginePaths
+    from coflux._serialization._reader import Graphs
 
 # A larger payload is written to a file.
 INLINE_LIMIT = 65536
 
+_SCALARS = frozenset((str, int, float, bool, bytes, type(None)))
 
-def serialize(
-    value: object,
+
+def serialize(value: object, directory: str, **options: Any) -> dict[str, object]:
+    """Returns the wire value. It takes the options of serialize_all."""
+    return serialize_all((value,), directory, **options)[0]
+
+
+def serialize_all(
+    values: Sequence[object],
     directory: str,
     *,
     source: str = "",
@@ -31,21 +40,52 @@ def serialize(
     display_only: bool = False,
     canonical: bool = False,
     paths: EnginePaths | None = None,
-) -> dict[str, object]:
-    """Returns the wire value. Fragments and large payloads are written to new files in directory.
+    storage: Storage | None = None,
+    is_call: bool = False,
+) -> list[dict[str, object]]:
+    """Returns wire values that keep the objects which they share.
 
+    directory: where fragments and large payloads are written.
     source: the prefix of error messages, for example "rows() returned".
     keyed: adds the key that a cache uses to match equal values.
     display_only: unpicklable values are replaced by their repr.
     canonical: adds a canonical key if the regular key is unstable or contains one of paths.
+    storage: takes large content. Without it, every fragment is a self-contained file.
+    is_call: the values are arguments. They are compared with stored ones only if canonical is set.
     """
     files = sys.modules.get("coflux._files")
     if files is not None and not display_only and files.uploader.get() is None:
         with files.uploading():
-            return serialize(
-                value, directory, source=source, keyed=keyed, canonical=canonical, paths=paths
+            return serialize_all(
+                values,
+                directory,
+                source=source,
+                keyed=keyed,
+                canonical=canonical,
+                paths=paths,
+                storage=storage,
+                is_call=is_call,
             )
-    encoder = Encoder(value, directory, source, keyed, display_only)
+    has_siblings = len(values) > 1 and sum(type(value) not in _SCALARS for value in values) > 1
+    encoders, wires, has_pickles = [], [], False
+    for value in values:
+        encoder = Encoder(value, directory, storage, source, keyed, display_only)
+        if is_call:
+            encoder.is_argument, encoder.compared = True, canonical
+            encoder.has_siblings = has_siblings
+        encoders.append(encoder)
+        wires.append(_encode(encoder, canonical, paths))
+        if encoder.items or encoder.classes or encoder.shared:
+            has_pickles = True
+    if has_pickles and not display_only:
+        from coflux._serialization import _graph
+
+        _graph.complete(encoders, wires)
+    return wires
+
+
+def _encode(encoder: Encoder, canonical: bool, paths: EnginePaths | None) -> dict[str, object]:
+    """Returns a wire value with its JSON and keys."""
     try:
         encoded = encoder.encode_top()
         text = _json.dumps(encoded)
@@ -57,20 +97,14 @@ def serialize(
         "value": encoded,
         "references": encoder.references,
     }
-    if (encoder.classes or encoder.shared) and not display_only:
-        from coflux._serialization import _fragments
-
-        _fragments.add_exact(wire, value, encoder)
-    if keyed and (
+    if encoder.keyed and (
         encoder.classes or encoder.reordered or encoder.key_bytes or encoder.notes or encoder.shared
     ):
         wire["key"] = encoder.key(encoded)
     if canonical and (
         encoder.unstable() or paths is not None and paths.occur_in(encoder.key_bytes or text)
     ):
-        from coflux._serialization import _canonical
-
-        if result := _canonical.key(value, () if encoder.key_bytes else encoder.referred, paths):
+        if result := _canonical_key(encoder, paths):
             wire["canonical"], wire["local"] = result
     if encoder.notes:  # annotations are not part of the key
         for reference, notes in encoder.notes:
@@ -78,12 +112,29 @@ def serialize(
         text = _json.dumps(encoded)
     if len(text) > INLINE_LIMIT:
         del wire["value"]
-        wire.update(type="file", path=write_file(text, directory, ".json"))
+        if len(text) >= LARGE_BYTES and encoder.storage is not None:
+            wire.update(type="file", path=encoder.storage.store_blob([text]).link())
+        else:
+            wire.update(type="file", path=write_file(text, encoder.directory, ".json"))
     return wire
 
 
-def deserialize(value: dict[str, Any] | None) -> Any:
-    """Returns the Python value of a wire value. Unknown kinds become None."""
+def _canonical_key(encoder: Encoder, paths: EnginePaths | None) -> tuple[str, bool] | None:
+    from coflux._serialization import _canonical
+
+    pickled = () if encoder.key_bytes else encoder.referred
+    item = encoder.items.get(0)
+    if item is None or item.value is not encoder.top:
+        return _canonical.key(encoder.top, pickled, paths)
+    item.canonical = item.canonical or _canonical.key(encoder.top, pickled, paths)
+    return item.canonical
+
+
+def deserialize(value: dict[str, Any] | None, graphs: Graphs | None = None) -> Any:
+    """Returns the Python value of a wire value. Unknown kinds become None.
+
+    graphs: the same, initially empty, dict for all arguments of a call.
+    """
     if value is None or value.get("type") not in ("inline", "file"):
         return None
     if value.get("format", "json") != "json":
@@ -91,15 +142,15 @@ def deserialize(value: dict[str, Any] | None) -> Any:
 
         return _fragments.decode_legacy(value)
     references = value.get("references") or []
-    if is_exact(value):
-        from coflux._serialization import _fragments
+    if is_exact(value) or references and layout(references[-1]).get("json") == "types":
+        from coflux._serialization import _reader
 
         notes = notes_in(plain(value))
-        return _fragments.decode_exact(
+        return _reader.load_exact(
             value,
-            references,
             notes,
             lambda index: decode(notes.get(index) or {"type": "ref", "index": index}, references),
+            {} if graphs is None else graphs,
         )
     return decode(plain(value), references)
 
@@ -139,9 +190,9 @@ def _ref(value: dict[str, Any], references: References) -> Any:
     kind, *parts = references[index]
     parts += [None] * 4
     if kind == "fragment":
-        from coflux._serialization import _fragments
+        from coflux._serialization import _reader
 
-        return _fragments.decode(parts[0], parts[1], parts[3] or {}, provenance=value.get("made"))
+        return _reader.load_fragment(references, index, value.get("made"))
     from coflux import _handles
 
     if kind == "execution":

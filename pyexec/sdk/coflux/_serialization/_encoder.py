@@ -6,13 +6,16 @@ import os
 import sys
 
 from coflux import _json
-from coflux._wire import Unpicklable, ordered, sha256, write_file
+from coflux._wire import Unpicklable, ordered, sha256
 
 TYPE_CHECKING = False
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
     from typing import Any, TypeAlias
+
+    from coflux._serialization._blobs import Storage
+    from coflux._serialization._writer import Item, Writer
 
     References: TypeAlias = list[list[Any]]
 
@@ -44,12 +47,26 @@ class Encoder:
     pickle for Python. Everything else becomes a reference.
     """
 
+    # These are class attributes because most values never change them.
+    is_argument = False
+    has_siblings = False  # it may share objects with other arguments
+    compared = True  # its key, if it has one, is compared with those of earlier versions
+    _writer: Writer | None = None
+
     def __init__(
-        self, top: object, directory: str, source: str, keyed: bool, display_only: bool
+        self,
+        top: object,
+        directory: str,
+        storage: Storage | None,
+        source: str,
+        keyed: bool,
+        display_only: bool,
     ) -> None:
         self.top = top
         self.directory = directory
+        self.storage = storage
         self.source = source
+        self.items: dict[int, Item] = {}  # by the index of their reference
         self.references: References = []
         # By id: the index of an object's reference, and the object.
         self.referred: dict[int, tuple[int, object]] = {}
@@ -60,16 +77,24 @@ class Encoder:
         self.notes: list[tuple[dict[str, object], dict[str, object]]] = []
         self.shared = False  # a list, dict or set occurs more than once
         self.frozen = False  # the value has a frozenset, which cannot be sorted by repr
-        self._seen: set[int] = set()  # ids of the containers encoded so far
-        self._keyed = keyed
+        self.containers: set[int] = set()  # the ids of the containers encoded so far
+        self.keyed = keyed
         self._serialize_for_display = display_only
         self.small_fragments = 0  # the number of small fragments
         self._by_value_class_count = 0  # the number of objects whose class was pickled with them
-        self.items = 0  # the total length of all containers
+        self._length = 0  # the total length of all containers
         self.key_bytes = b""  # the key material of a value that is pickled as a whole
         self._plain = False  # key_bytes is the same in every process
         self._non_finite_refs: dict[str, dict[str, object]] = {}
         self._in_progress: set[int] = set()  # the dataclasses whose fields are being encoded, by id
+
+    @property
+    def writer(self) -> Writer:
+        if self._writer is None:
+            from coflux._serialization._writer import Writer
+
+            self._writer = Writer(self.storage, self.keyed, self.keyed and self.compared)
+        return self._writer
 
     def encode(self, value: Any) -> object:
         kind = type(value)
@@ -84,7 +109,7 @@ class Encoder:
         if typed:
             return typed
         # Keys are computed from the object itself.
-        display_form = value if self._keyed else _display_form(value)
+        display_form = value if self.keyed else _display_form(value)
         return (
             self._reference(value)
             if display_form is value
@@ -119,32 +144,35 @@ class Encoder:
         Its handles and assets are still listed as references.
         """
         for reference in self.references:
-            if reference[0] == "fragment":
+            if reference[0] == "fragment" and os.path.lexists(reference[2]):
                 os.unlink(reference[2])
         self.references.clear()
         self.referred.clear()
+        self.items.clear()
+        self.containers.clear()
         self._in_progress.clear()
         self.shared = False
         self.classes, self.reordered, self.notes, self.small_fragments = [], [], [], 0
-        return self._reference(self.top, self._pickle_all)
+        return self._reference(self.top, whole=True)
 
-    def _pickle_all(self, value: Any, directory: str) -> tuple[str, str, dict[str, str]]:
-        from coflux._serialization import _fragments
+    def _pickle_all(self, value: Any) -> list[Any]:
+        from coflux._serialization import _fragments, _writer
 
-        format, path, metadata = _fragments.pickled(value, directory, self._reduce_reference)
-        if not self._keyed or self._serialize_for_display:
-            return format, path, metadata
-        self.key_bytes, self._plain = _fragments.key_bytes(value)
-        return "exact", path, metadata  # "exact" fragments are not part of the key
-
-    def _reduce_reference(self, value: Any) -> Any:
-        """Reduces a handle or an asset, and adds a reference to it."""
-        self.references.append(self._make_reference(value))
-        return value.__reduce_ex__(4)
+        items = self.writer.large_items(value) if self.is_argument else ()
+        item = self.writer.dump_around(value, items, self.has_siblings, _writer.MAX_BUFFERS)
+        self.references += map(self._make_reference, item.handles)
+        if self._serialize_for_display:
+            self.writer.add_key(item)
+        reference = self._fragment(item)
+        needs_key = self.keyed and (self.compared or not item.is_reformatted)
+        if needs_key and not self._serialize_for_display:
+            self.key_bytes, self._plain = _fragments.key_bytes(value)
+            reference[1] = "exact"  # "exact" fragments are not part of the key
+        return reference
 
     def _count_items(self, items: int) -> None:
-        self.items += items
-        if self.items > MAX_ITEMS and not self._serialize_for_display:
+        self._length += items
+        if self._length > MAX_ITEMS and not self._serialize_for_display:
             raise PickleWhole
 
     def key(self, encoded: object) -> str:
@@ -169,7 +197,7 @@ class Encoder:
 
     def mark_lossy(self, value: Any) -> None:
         """Records that the JSON does not fully describe the value."""
-        if not self._keyed or self._serialize_for_display:
+        if not self.keyed or self._serialize_for_display:
             self.classes = [b""]
             return
         from coflux._serialization import _fragments
@@ -186,9 +214,9 @@ class Encoder:
             raise PickleWhole
 
     def _track_sharing(self, value: object) -> None:
-        if id(value) in self._seen:
+        if id(value) in self.containers:
             self.shared = True
-        self._seen.add(id(value))
+        self.containers.add(id(value))
 
     def _str(self, value: str) -> str:
         return str.__str__(value)
@@ -227,7 +255,7 @@ class Encoder:
         self._track_sharing(value)
         wrapper: dict[str, object] = {"type": "dict", "items": []}
         if (
-            not self._keyed
+            not self.keyed
             or "collections" in sys.modules
             and isinstance(value, sys.modules["collections"].OrderedDict)
         ):
@@ -301,7 +329,7 @@ class Encoder:
             text = value.model_dump_json(warnings=False)
         except Exception:  # pydantic v1, or a field that is not JSON-serializable
             return None
-        data = _json.loads(text.encode()) if len(text) <= MAX_DISPLAY_SIZE or self._keyed else None
+        data = _json.loads(text.encode()) if len(text) <= MAX_DISPLAY_SIZE or self.keyed else None
         if not data:
             return None
         self.mark_lossy(value)
@@ -326,26 +354,15 @@ class Encoder:
         """Encodes NaN and the infinities, which JSON lacks, as one shared fragment each."""
         name = repr(value)
         if name not in self._non_finite_refs:
-            from coflux._serialization import _fragments
-
-            self._non_finite_refs[name] = self._add_reference(
-                self._fragment(*_fragments.pickled(value, self.directory))
-            )
+            reference = self._fragment(self.writer.item(value, tracks=False))
+            self._non_finite_refs[name] = self._add_reference(reference)
         return self._non_finite_refs[name]
 
-    def _reference(
-        self,
-        value: Any,
-        pickled: Callable[[Any, str], tuple[str, str, dict[str, str]]] | None = None,
-    ) -> object:
+    def _reference(self, value: Any, whole: bool = False) -> object:
         if id(value) in self.referred and self._has_identity(value):
             raise PickleWhole
         try:
-            reference = (
-                self._make_reference(value)
-                if pickled is None
-                else self._fragment(*pickled(value, self.directory))
-            )
+            reference = self._pickle_all(value) if whole else self._make_reference(value)
         except Unpicklable as exc:
             if self._serialize_for_display:
                 return repr(value)
@@ -357,7 +374,7 @@ class Encoder:
         self.referred[id(value)] = len(self.references), value
         wrapper = self._add_reference(reference)
         if reference[0] == "fragment" and reference[1] in ("pickle", "exact"):
-            self._annotate(wrapper, value, reference[3])
+            self._annotate(wrapper, value, _key_size(self.items[len(self.references) - 1]))
         return wrapper
 
     def _annotate(self, wrapper: dict[str, object], value: Any, size: int) -> None:
@@ -366,7 +383,7 @@ class Encoder:
         notes: dict[str, object] = {}
         if size <= MAX_REPR_BYTES and (text := short_repr(value)):
             notes["text"] = text
-        if not self._keyed and type(value).__module__.partition(".")[0] in DATAFRAME_PACKAGES:
+        if not self.keyed and str(type(value).__module__).partition(".")[0] in DATAFRAME_PACKAGES:
             from coflux._serialization import _dataframe_preview
 
             if table := _dataframe_preview.preview(value):
@@ -382,7 +399,7 @@ class Encoder:
         if (
             self._serialize_for_display
             or kind.__eq__ is not object.__eq__
-            or isinstance(value, (type, type(write_file)))
+            or isinstance(value, (type, type(ordered)))
         ):
             return False
         return not ("enum" in sys.modules and isinstance(value, sys.modules["enum"].Enum))
@@ -402,12 +419,11 @@ class Encoder:
         if isinstance(value, (bytes, bytearray)):
             if type(value) not in (bytes, bytearray):
                 self.mark_lossy(value)
-            metadata = {"type": "bytearray"} if isinstance(value, bytearray) else {}
-            return self._fragment("bytes", write_file(value, self.directory, ".bin"), metadata)
-        from coflux._serialization import _fragments
-
-        self._count_by_value_class(value)
-        return self._fragment(*_fragments.pickled(value, self.directory))
+                value = (bytes if isinstance(value, bytes) else bytearray)(memoryview(value))
+        else:
+            self._count_by_value_class(value)
+        tracks = (self.has_siblings or value is not self.top) and not self._serialize_for_display
+        return self._fragment(self.writer.item(value, tracks))
 
     def _add_reference(self, reference: list[Any]) -> dict[str, object]:
         self.references.append(reference)
@@ -415,10 +431,16 @@ class Encoder:
             raise PickleWhole
         return {"type": "ref", "index": len(self.references) - 1}
 
-    def _fragment(self, format: str, path: str, metadata: dict[str, str]) -> list[Any]:
-        size = os.path.getsize(path)
-        self.small_fragments += size < SMALL_FRAGMENT_BYTES
-        return ["fragment", format, path, size, metadata]
+    def _fragment(self, item: Item) -> list[Any]:
+        """Returns the reference for an item, which must be the next one that is added."""
+        self.items[len(self.references)] = item
+        self.small_fragments += _key_size(item) < SMALL_FRAGMENT_BYTES
+        return item.fragment.reference(self.directory, self.storage)
+
+
+def _key_size(item: Item) -> int:
+    """Returns the size of an item for decisions that affect keys."""
+    return item.key_size or item.fragment.total_size
 
 
 # The built-in base types, with their encoders. float also matches numpy.float64.
@@ -444,7 +466,7 @@ def short_repr(value: Any) -> str:
         return f"{kind.__name__}.{value.name}"
     if "pathlib" in sys.modules and isinstance(value, sys.modules["pathlib"].PurePath):
         return str(value) if len(str(value)) <= 2 * MAX_REPR_LENGTH else ""
-    if kind.__module__.partition(".")[0] not in sys.stdlib_module_names and not hasattr(
+    if str(kind.__module__).partition(".")[0] not in sys.stdlib_module_names and not hasattr(
         kind, "__dataclass_fields__"
     ):
         return ""

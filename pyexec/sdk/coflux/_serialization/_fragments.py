@@ -2,27 +2,18 @@
 
 from __future__ import annotations
 
-import binascii
-import copyreg
 import io
 import pickle
 import sys
 from _operator import getitem
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any
 
 from coflux import _failures, _json, _wire
-from coflux._package import MOVED
+from coflux._serialization import _class_fields, _unpickler
 
 if TYPE_CHECKING:
     from coflux._serialization._encoder import Encoder
-
-# Returns the value of the reference at a given index.
-Resolver = Callable[[int], Any]
-
-
-# A lossless pickle up to this size is inlined in the message. A larger one is written to a file.
-EXACT_LIMIT = 2048
 
 _PLAIN = frozenset((dict, list, tuple, set, bool, bytes))
 
@@ -104,24 +95,14 @@ def _is_model(value: object) -> bool:
     return model is not None and isinstance(value, model)
 
 
-def _dumps(value: Any, reducer: Callable[[Any], Any] | None = None) -> bytes:
-    # Protocol 5 avoids copying a DataFrame. Cache keys depend on this choice.
-    protocol = 5 if type(value).__name__ == "DataFrame" else 4
+def protocol(value: object) -> int:
+    """Returns the protocol of a value's self-contained pickle. Keys depend on this choice."""
+    return 5 if type(value).__name__ == "DataFrame" else 4
+
+
+def _dumps(value: Any) -> bytes:
     out = io.BytesIO()
-    pickler = (Pickler if "pydantic" in sys.modules else _failures.Pickler)(out, protocol)
-    if reducer is not None:
-        kinds = (
-            ("coflux._handles", "Execution"),
-            ("coflux._handles", "Input"),
-            ("coflux._assets", "Asset"),
-        )
-        named_types = {
-            getattr(sys.modules[module], name): reducer
-            for module, name in kinds
-            if module in sys.modules
-        }
-        pickler.dispatch_table = {**copyreg.dispatch_table, **named_types}
-    pickler.dump(value)
+    (Pickler if "pydantic" in sys.modules else _failures.Pickler)(out, protocol(value)).dump(value)
     return out.getvalue()
 
 
@@ -167,6 +148,12 @@ class _ExactPickler(Pickler):
     """Pickles a value, using the references of its JSON as persistent ids."""
 
     referred: dict[int, tuple[int, object]]
+    classes: list[type]
+
+    def reducer_override(self, obj: Any) -> Any:
+        if isinstance(obj, type):
+            self.classes.append(obj)
+        return super().reducer_override(obj)
 
     def persistent_id(self, obj: object) -> int | None:
         entry = self.referred.get(id(obj))
@@ -176,23 +163,16 @@ class _ExactPickler(Pickler):
         return entry[0]
 
 
-def add_exact(wire: dict[str, Any], value: Any, encoder: Encoder) -> None:
-    """Attaches a lossless pickle to a wire value whose JSON is lossy."""
+def dump_exact(encoder: Encoder) -> tuple[list[bytes], pickle.Pickler]:
+    """Returns the header and the lossless pickle of a value whose JSON is lossy, and its pickler."""
     out = io.BytesIO()
     pickler = _ExactPickler(out)
-    pickler.referred = encoder.referred
+    pickler.referred, pickler.classes = encoder.referred, []
     try:
-        pickler.dump(value)
+        pickler.dump(encoder.top)
     except Exception as exc:
-        raise TypeError(f"{encoder.source or 'this is'} {unpicklable(value, exc)}") from None
-    data = out.getvalue()
-    if len(data) <= EXACT_LIMIT:
-        wire["exact"] = binascii.b2a_base64(data, newline=False).decode()
-        return
-    path = _wire.write_file(data, encoder.directory, ".pickle")
-    encoder.references.append(
-        ["fragment", "exact", path, len(data), {"type": type(value).__name__}]
-    )
+        raise TypeError(f"{encoder.source or 'this is'} {unpicklable(encoder.top, exc)}") from None
+    return [_class_fields.header(pickler.classes), out.getvalue()], pickler
 
 
 class _ByValuePickler(pickle.Pickler):
@@ -238,81 +218,10 @@ def subclass_state(value: Any) -> bytes:
         raise TypeError(str(unpicklable(value, exc))) from None
 
 
-class _Unpickler(pickle.Unpickler):
-    """Reads the pickles of all supported versions of Python and of this package."""
-
-    resolve: Resolver | None = None
-
-    def find_class(self, module: str, name: str) -> Any:
-        if module == "pathlib._local":  # its name in Python 3.13
-            module = "pathlib"
-        return super().find_class(MOVED.get((module, name), module), name)
-
-    def persistent_load(self, index: int) -> Any:
-        return None if self.resolve is None else self.resolve(index)
-
-
-def decode_exact(
-    value: dict[str, Any],
-    references: list[list[Any]],
-    notes: dict[int, dict[str, Any]],
-    resolve: Resolver,
-) -> Any:
-    """Loads the lossless pickle that is attached to a wire value."""
-    if "exact" in value:
-        return _load(binascii.a2b_base64(value["exact"]), resolve=resolve)
-    provenance = (notes.get(len(references) - 1) or {}).get("made")
-    return decode("pickle", references[-1][2], references[-1][4] or {}, provenance, resolve)
-
-
-def _load(data: bytes, kind: str = "", resolve: Resolver | None = None) -> Any:
-    reader = _Unpickler(io.BytesIO(data))
-    reader.resolve = resolve
-    try:
-        return reader.load()
-    except Exception as exc:
-        subject = f"a value of type {kind}" if kind else "a value"
-        raise ValueError(f"{subject} cannot be read here: {type(exc).__name__}: {exc}") from exc
-
-
-def pickled(
-    value: Any, directory: str, reducer: Callable[[Any], Any] | None = None
-) -> tuple[str, str, dict[str, str]]:
-    """Writes a pickle and returns its format, file and metadata, or raises Unpicklable.
-
-    reducer is applied to handles and assets.
-    """
-    try:
-        data = _dumps(value, reducer)
-    except Exception as exc:
-        raise unpicklable(value, exc) from exc
-    kind = vars(type(value)).get("_coflux_pickled_as", type(value))  # call keys include the name
-    return "pickle", _wire.write_file(data, directory, ".pickle"), {"type": kind.__name__}
-
-
-def round_trip(value: Any) -> tuple[Any, int]:
-    """Returns a copy of the value as another process would get it, and the size of its pickle."""
-    if create := _failures.by_value_default:
-        from coflux._serialization import _classes
-
-        with _failures.sending_by_value(lambda: _classes.by_id_or(create())):
-            data = _dumps(value)
-    else:
-        data = _dumps(value)
-    return _load(data), len(data)
-
-
 def decode(
-    format: str,
-    path: str | None,
-    metadata: dict[str, Any],
-    provenance: list[Any] | None = None,
-    resolve: Resolver | None = None,
+    format: str, path: str | None, metadata: dict[str, Any], parts: Sequence[object] | None = None
 ) -> Any:
-    """Loads a fragment, or returns None if it has no file or an unknown format.
-
-    provenance identifies the package version that created the fragment.
-    """
+    """Loads a fragment, or returns None if it has no file or an unknown format."""
     if not path or format not in ("bytes", "pickle", "json", "parquet"):
         return None
     if format == "parquet":
@@ -320,16 +229,11 @@ def decode(
 
         return pandas.read_parquet(path)
     with open(path, "rb") as file:
+        if format == "pickle":
+            return _unpickler.load(file, str(metadata.get("type") or ""), buffers=parts)
         data = file.read()
     if format == "bytes":
         return bytearray(data) if metadata.get("type") == "bytearray" else data
-    if format == "pickle":
-        kind = str(metadata.get("type") or "")
-        if not provenance:
-            return _load(data, kind, resolve)
-        from coflux._serialization import _package_versions
-
-        return _package_versions.read(lambda: _load(data, kind, resolve), provenance, kind)
     if metadata.get("model"):
         return _resolve(metadata["model"]).model_validate_json(data)
     return _json.loads(data)

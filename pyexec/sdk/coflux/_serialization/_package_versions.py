@@ -25,7 +25,7 @@ def provenance(value: Any) -> list[object] | None:
     for _ in range(10):
         if type(item) in (list, tuple, dict) and item:
             item = next(iter(item.values() if type(item) is dict else item))
-    package = type(item).__module__.partition(".")[0]
+    package = str(type(item).__module__).partition(".")[0]
     version = _version(package)
     return (
         [package, version, os.environ.get("COFLUX_NODE", ""), _shape(value, package)]
