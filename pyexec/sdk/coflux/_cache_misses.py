@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from coflux import _context
 from coflux._errors import ClassChanged
-from coflux._handles import Execution
+
+if TYPE_CHECKING:
+    from coflux._handles import Execution
 
 
 def replace(handle: Execution[Any], error: ClassChanged) -> dict[str, Any]:

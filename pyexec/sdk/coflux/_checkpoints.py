@@ -313,8 +313,11 @@ def resend(names: set[str]) -> None:
 
 
 def _serialize(value: object, source: str = "") -> dict[str, object]:
-    origins = sys.modules.get("coflux._serialization._origins")
-    return _context.current().serialize(origins.attach(value) if origins else value, source)
+    if "coflux._serialization._origins" in sys.modules:  # an object has been migrated
+        from coflux._serialization import _fragments, _origins
+
+        value = _origins.attach(value, _fragments.Pickler)
+    return _context.current().serialize(value, source)
 
 
 def _is_same(old: object, new: object) -> bool:

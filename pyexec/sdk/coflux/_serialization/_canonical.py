@@ -212,9 +212,7 @@ class _Walker:
         if id(value) in self._classes:
             self._mutables += 1
             return _node("class again", self._classes[id(value)][0])
-        reduced = self._origins.reduce(value) if self._origins else NotImplemented
-        if reduced is NotImplemented:
-            reduced = self._override(value)
+        reduced = self._reduce(value)
         if isinstance(value, type) and reduced is not NotImplemented and len(reduced) == 6:
             # It is sent by value, and its methods may refer to it.
             self._classes[id(value)] = len(self._classes), value
@@ -252,6 +250,16 @@ class _Walker:
             and self._sequence("pairs", [part for pair in pairs for part in pair]),
             setter is not None and self._function(setter),
         )
+
+    def _reduce(self, value: Any) -> Any:
+        """Like reducer_override. A migrated object is reduced as before its class changed."""
+        if self._origins is not None:
+            former = self._origins.reduce(
+                value, lambda part: key(part, (), None), _fragments._SortedNameSet
+            )
+            if former is not NotImplemented:
+                return former
+        return self._override(value)
 
     def _function(self, function: Any) -> bytes:
         """Encodes a function that rebuilds objects. Unlike an argument, it has no identity."""

@@ -6,13 +6,14 @@ Stored checkpoints refer to _restore by name.
 
 from __future__ import annotations
 
+import copy
 import copyreg
 import io
 import sys
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import Any, NamedTuple
 
-from coflux._serialization import _canonical, _fragments, _object_state
+from coflux._serialization import _object_state
 from coflux._serialization._class_fields import LIST, MODEL, SLOTS, TUPLE
 
 _MIN_PRUNED_SIZE = 64
@@ -21,7 +22,7 @@ _MIN_PRUNED_SIZE = 64
 class _Origin(NamedTuple):
     style: str
     sections: tuple[tuple[str, ...] | None, ...]  # the names in each part of the state
-    added: dict[str, object]  # the fingerprints of the defaults
+    added: dict[str, object]  # copies of the defaults
     dropped: dict[str, Any]  # the values of the fields that no longer exist
     dropped_given: tuple[str, ...]  # those among them that pydantic listed as explicitly set
 
@@ -45,7 +46,7 @@ def record(
     origin = _Origin(
         style,
         tuple(None if section is None else tuple(section) for section in sections),
-        {name: _fingerprint(value) for name, value in added.items()},
+        {name: _snapshot(value) for name, value in added.items()},
         {name: part[name] for name in dropped for part in sections if part and name in part},
         tuple(name for name in dropped if name in given),
     )
@@ -65,18 +66,18 @@ def _prune() -> None:
     _prune_at = max(_MIN_PRUNED_SIZE, 2 * len(_objects))
 
 
-def _fingerprint(value: Any) -> object:
-    kind = type(value)
-    if value is None or kind in (str, int, float, bool) or kind in (list, dict, set) and not value:
-        return repr(value)
-    return _canonical.key(value, (), None)
+def _snapshot(value: object) -> object:
+    try:
+        return copy.deepcopy(value)
+    except Exception:  # such as a lock, with which the object cannot be passed on
+        return None
 
 
-def reduce(obj: Any) -> Any:
+def reduce(obj: Any, key: Callable[[Any], object], name_set: type) -> Any:
     """Returns the reduce tuple that a migrated object would have with its former class.
 
     It has the object's current values, and includes new fields only if they have been modified.
-    Other objects yield NotImplemented.
+    Other objects yield NotImplemented. key compares values, and name_set wraps pydantic's sets.
     """
     if id(obj) not in _objects:
         return NotImplemented
@@ -89,7 +90,8 @@ def reduce(obj: Any) -> Any:
     new = {
         name: value
         for name, value in values.items()
-        if name not in origin.added or origin.added[name] != _fingerprint(value)
+        if name not in origin.added
+        or (origin.added[name] is not value and key(origin.added[name]) != key(value))
     }
     arguments: tuple[Any, ...] = (type(obj),)
     state, *items = obj.__reduce_ex__(4)[2:]
@@ -99,11 +101,13 @@ def reduce(obj: Any) -> Any:
     elif origin.style == LIST:
         state = [*sections[0].values(), *new.items()]
     else:
-        state = _named_state(obj, origin, sections, new)
+        state = _named_state(obj, origin, sections, new, name_set)
     return copyreg.__newobj__, arguments, state, *items  # type: ignore[attr-defined]
 
 
-def _named_state(obj: Any, origin: _Origin, sections: list[Any], new: dict[str, Any]) -> Any:
+def _named_state(
+    obj: Any, origin: _Origin, sections: list[Any], new: dict[str, Any], name_set: type
+) -> Any:
     if new:
         index = 1 if origin.style == SLOTS and not type(obj).__dictoffset__ else 0
         sections[index] = {**(sections[index] or {}), **new}
@@ -113,16 +117,16 @@ def _named_state(obj: Any, origin: _Origin, sections: list[Any], new: dict[str, 
     return {
         "__dict__": sections[0],
         _object_state.EXTRA: sections[1],
-        _object_state.FIELDS_SET: _fragments._SortedNameSet(given),
+        _object_state.FIELDS_SET: name_set(given),
         _object_state.PRIVATE: sections[2],
     }
 
 
-def attach(value: Any) -> Any:
+def attach(value: Any, pickler: Any) -> Any:
     """Returns what to store in a checkpoint, so that the next attempt computes the same keys."""
     found = []
 
-    class Finder(_fragments.Pickler):
+    class Finder(pickler):  # type: ignore[misc]
         def reducer_override(self, obj: Any) -> Any:
             if id(obj) in _objects:
                 found.append((obj, tuple(_objects[id(obj)][1])))
