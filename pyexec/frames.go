@@ -236,7 +236,7 @@ func onSelect(x *execution, id int64, params json.RawMessage) error {
 				}
 			}
 			if wire.Value != nil {
-				*wire.Value, err = x.exec.shareValue(*wire.Value)
+				*wire.Value, err = x.exec.deliverValue(*wire.Value)
 			}
 			slot.reply(wire, err)
 		})

@@ -40,7 +40,7 @@ func onState(x *execution, id int64, params json.RawMessage) error {
 	x.call(func(h Caller) {
 		h.State(req, func(r StateReply, err error) {
 			if r.Value != nil {
-				*r.Value, err = x.exec.shareValue(*r.Value)
+				*r.Value, err = x.exec.deliverValue(*r.Value)
 			}
 			if req.Value != nil {
 				x.exec.removeValueFiles(*req.Value)

@@ -121,12 +121,12 @@ func (e *executor) executeLine(x *execution) ([]byte, error) {
 	p.Arguments = make([]Value, len(job.Arguments))
 	for i, v := range job.Arguments {
 		var err error
-		if p.Arguments[i], err = e.shareValue(v); err != nil {
+		if p.Arguments[i], err = e.deliverValue(v); err != nil {
 			return nil, err
 		}
 	}
 	if job.Sent != nil {
-		program, err := e.shareValue(job.Sent.Program)
+		program, err := e.deliverValue(job.Sent.Program)
 		if err != nil {
 			return nil, err
 		}
@@ -137,7 +137,7 @@ func (e *executor) executeLine(x *execution) ([]byte, error) {
 	}
 	for name, v := range job.Checkpoints {
 		var err error
-		if p.Checkpoints[name], err = e.shareValue(v); err != nil {
+		if p.Checkpoints[name], err = e.deliverValue(v); err != nil {
 			return nil, err
 		}
 	}

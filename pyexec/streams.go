@@ -73,7 +73,7 @@ func (s streamWriter) Close(index int, reason string) {
 func (s streamWriter) Items(subscription int64, items []StreamItem) error {
 	for i := range items {
 		var err error
-		if items[i].Value, err = s.execution.exec.shareValue(items[i].Value); err != nil {
+		if items[i].Value, err = s.execution.exec.deliverValue(items[i].Value); err != nil {
 			return err
 		}
 	}

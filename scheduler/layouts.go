@@ -1,6 +1,11 @@
 package scheduler
 
-import "github.com/coflux-mesh/coflux/consensus/state"
+import (
+	"fmt"
+	"slices"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+)
 
 // layoutsSchema is the schema number of the nodes that compute the keys of values with layouts
 // (state.Layout). Older versions of the Python package can read such values, so writing them does
@@ -32,4 +37,46 @@ func WritesLayouts(v *state.View, s *state.Step, e *state.Execution) bool {
 		}
 	}
 	return true
+}
+
+func sharesObjects(v state.Value) bool { return v.SharesObjects() }
+
+// warnIfSharingIsLost warns if an older agent, which has connected since the call was made, gets
+// arguments that share objects.
+func (d *decision) warnIfSharingIsLost(e *state.Execution, s *state.Session) {
+	if s.Schema < layoutsSchema && slices.ContainsFunc(d.Step(e.ID().StepID()).Arguments, sharesObjects) {
+		d.warn(e, fmt.Sprintf("The arguments of %s share objects, but %s runs an older version, which gives each argument its own copy of them. Upgrade it, and rerun the step", e.Target, s.NodeName))
+	}
+}
+
+// sharingWarnings returns a warning if a repair of step s, which may be nil, has replaced only some
+// of the arguments that share objects.
+func sharingWarnings(s *state.Step, repair *state.Repair) []string {
+	if repair == nil || !slices.ContainsFunc(s.Arguments, sharesObjects) {
+		return nil
+	}
+	for _, a := range repair.OldArguments {
+		if a.Value.SharesObjects() {
+			return []string{fmt.Sprintf("Argument %d of %s shared objects with other arguments, which keep the old objects and do not see the new value. If they must, fix the caller and rerun it instead", a.Index+1, s.Target)}
+		}
+	}
+	return nil
+}
+
+// contentSize returns the size of a value in bytes, without the extras that only repeat its content.
+func contentSize(v *state.Value) int64 {
+	size := int64(len(v.Data)+len(v.Pickle)) + v.Size
+	own, _ := v.SplitExtras()
+	isPart := map[int]bool{}
+	for _, r := range v.References {
+		for _, i := range r.Layout().Parts {
+			isPart[i] = true
+		}
+	}
+	for i, r := range v.References {
+		if i < len(own) || isPart[i] {
+			size += r.Size
+		}
+	}
+	return size
 }

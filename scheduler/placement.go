@@ -104,6 +104,7 @@ func (d *decision) assign(m move) error {
 	if len(e.KeptLimits) == 0 {
 		d.warnIfResumedWithoutLimits(&assigned, m.names)
 	}
+	d.warnIfSharingIsLost(&assigned, s)
 	d.emit(EventAssigned, s.ID, e.ID())
 	return nil
 }
@@ -459,9 +460,10 @@ func processesExited(v *state.View, soft Soft, e *state.Execution) bool {
 
 // choose returns the least loaded agent among those that accept the execution and have the
 // resources for it. It prefers an agent that has the run's files, then one on a different node than
-// the one where the previous attempt failed. Ties are spread by rendezvous hashing. If there is no
-// such agent, noMemory reports whether memory is the reason. If overcommit is set, choose may
-// return an agent whose memory is held by waiting executions.
+// the one where the previous attempt failed. Ties go to the node with the call's data, or are
+// spread by rendezvous hashing. If there is no such agent, noMemory reports whether memory is the
+// reason. If overcommit is set, choose may return an agent whose memory is held by waiting
+// executions.
 func (p *placer) choose(candidates []*candidate, memDemand demand, overcommit bool) (best *candidate, noMemory bool) {
 	if memDemand.expected > 0 && p.capacity == nil {
 		p.capacity = newCapacity(p.view, p.now)
@@ -473,9 +475,10 @@ func (p *placer) choose(candidates []*candidate, memDemand demand, overcommit bo
 		}
 		break
 	}
+	holder := dataHolder(p.view, e, candidates)
 	var withoutMemory []*candidate // candidates that lack memory
 	for _, c := range p.filterByVisibility(candidates, e) {
-		if !c.canTake(e) || best != nil && !c.preferredTo(best, e, avoid) {
+		if !c.canTake(e) || best != nil && !c.preferredTo(best, e, avoid, holder) {
 			continue
 		}
 		if c.isDraining() {
@@ -508,16 +511,19 @@ func (p *placer) choose(candidates []*candidate, memDemand demand, overcommit bo
 	return nil, true
 }
 
-func (c *candidate) preferredTo(other *candidate, e *state.Execution, avoid string) bool {
+func (c *candidate) preferredTo(other *candidate, e *state.Execution, avoid, holder string) bool {
 	if hasFiles := c.hasFiles(e); hasFiles != other.hasFiles(e) {
 		return hasFiles
 	}
 	if avoided, otherAvoided := c.session.Node == avoid, other.session.Node == avoid; avoided != otherAvoided {
 		return otherAvoided
 	}
-	load, otherLoad := c.soft.Running*other.session.Slots, other.soft.Running*c.session.Slots
+	load, otherLoad := c.runningFor(holder)*other.session.Slots, other.runningFor(holder)*c.session.Slots
 	if load != otherLoad {
 		return load < otherLoad
+	}
+	if holds := c.session.Node == holder; holds != (other.session.Node == holder) {
+		return holds
 	}
 	return rendezvousHash(e, c.session.ID) > rendezvousHash(e, other.session.ID)
 }

@@ -112,8 +112,12 @@ func (h *streamTracer) mayRefer(v *state.Value) bool {
 		return false
 	}
 	pickled, err := base64.StdEncoding.DecodeString(v.Pickle)
+	references := v.References
+	if bytes.HasPrefix(v.Data, []byte(`{"type":"ref"`)) {
+		references, _ = v.SplitExtras() // its graph yields the same object as its fragment
+	}
 	return err != nil || v.BlobKey != "" || v.Sealed != nil ||
-		slices.ContainsFunc(v.References, func(r state.Reference) bool { return r.Format == state.FormatValuePickle || h.results[r.ID] }) ||
+		slices.ContainsFunc(references, func(r state.Reference) bool { return r.Format == state.FormatValuePickle || h.results[r.ID] }) ||
 		slices.ContainsFunc(h.names, func(name []byte) bool { return bytes.Contains(v.Data, name) || bytes.Contains(pickled, name) })
 }
 

@@ -76,6 +76,7 @@ func (r *RepairStep) decide(d *decision) (Response, error) {
 		d.Put(&step)
 		e := d.newManualAttempt(&step, old)
 		e.Repair = repair
+		e.Warnings = append(e.Warnings, sharingWarnings(&step, repair)...)
 		switch {
 		case i == 0 && r.Result != nil:
 			e.CacheKey, e.DeferKey, e.Wait = "", "", state.WaitNone // not computed by the code, so other runs must not reuse it

@@ -93,10 +93,9 @@ func (d *decision) changeVariable(requestID, workspace, name string, value *stat
 
 // checkVariable returns an error if the variable cannot be set to value.
 func (d *decision) checkVariable(workspace, name string, value *state.Value) error {
-	size := int64(len(value.Data)+len(value.Pickle)) + value.Size
+	size := contentSize(value)
 	transient := len(streamsIn([]state.Value{*value})) > 0
 	for _, ref := range value.References {
-		size += ref.Size
 		transient = transient || ref.Kind != "fragment"
 	}
 	switch {

@@ -15,6 +15,7 @@ import (
 	"github.com/coflux-mesh/coflux/cmd/internal/download"
 	"github.com/coflux-mesh/coflux/consensus/atomicfile"
 	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/pyexec/parts"
 )
 
 // blobsGetOptions implements 'coflux blobs get'.
@@ -36,11 +37,17 @@ func (o *blobsGetOptions) run(ctx context.Context, a *app, c *client.Client, arg
 	defer content.Close()
 	sum := sha256.New()
 	reader := io.TeeReader(content, sum)
+	verify := func() error {
+		if _, joined := parts.ParseKey(args[0]); joined {
+			return nil // the key is not the hash of the content; the node verifies each part
+		}
+		return download.VerifyChecksum(args[0], sum.Sum(nil))
+	}
 	if o.file == "" {
 		if _, err := io.Copy(a.stdout, reader); err != nil {
 			return fmt.Errorf("read blob %s: %w", args[0], err)
 		}
-		return download.VerifyChecksum(args[0], sum.Sum(nil))
+		return verify()
 	}
 	tmp, err := atomicfile.Create(o.file, atomicfile.Options{Prefix: "." + filepath.Base(o.file) + "."})
 	if err != nil {
@@ -48,7 +55,7 @@ func (o *blobsGetOptions) run(ctx context.Context, a *app, c *client.Client, arg
 	}
 	defer tmp.Discard()
 	if _, err = io.Copy(tmp, reader); err == nil {
-		err = download.VerifyChecksum(args[0], sum.Sum(nil))
+		err = verify()
 	}
 	if err == nil {
 		err = tmp.Commit()

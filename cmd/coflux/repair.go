@@ -180,6 +180,9 @@ func (o *continueOptions) continueRun(ctx context.Context, a *app, c *client.Cli
 	default:
 		a.logf("%s", strings.TrimSpace(summary+" Its caller has not failed, so it is not rerun."))
 	}
+	if e, err := parseExecution(repaired.ExecutionID); err == nil && len(r.Arguments) > 0 && (o.noWait || !a.stdoutTTY) {
+		a.printWarnings(reqCtx, c, workspace, e, e.attempt)
+	}
 	if o.noWait && a.json() {
 		return a.printJSONValue(repaired)
 	}

@@ -139,9 +139,13 @@ func (o *runsRerunOptions) run(ctx context.Context, a *app, args []string) error
 // printRerunWarnings prints the warnings of a step from an attempt on, unless the output of the wait
 // has included them.
 func (a *app) printRerunWarnings(ctx context.Context, c *client.Client, workspace string, e execution, from int) {
-	if a.stdoutTTY || a.json() {
-		return
+	if !a.stdoutTTY && !a.json() {
+		a.printWarnings(ctx, c, workspace, e, from)
 	}
+}
+
+// printWarnings prints the warnings of a step from an attempt on.
+func (a *app) printWarnings(ctx context.Context, c *client.Client, workspace string, e execution, from int) {
 	run, err := c.Run(ctx, workspace, e.run)
 	if err != nil || run.Value.Steps[e.stepID()] == nil {
 		return

@@ -29,7 +29,7 @@ func (f Values) redact(m *mask.Masker, v pyexec.Value) (redacted pyexec.Value, f
 	if string(masked) == string(data) && !secretInPickle {
 		return v, false, nil
 	}
-	redacted = pyexec.Inline(masked)
+	redacted, v = pyexec.Inline(masked), splitExtras(v).own
 	redacted.References = slices.Clone(v.References)
 	if last, ok := pickleFragment(&v); ok && last.Path != "" {
 		redacted.References = redacted.References[:len(redacted.References)-1]
@@ -131,38 +131,49 @@ type sealed struct {
 // value and tasks receive an encrypted copy.
 func (e *execution) storeValue(ctx context.Context, v *pyexec.Value) (state.Value, error) {
 	m := e.mask.Load()
-	redacted, found, err := e.a.Values.redact(m, *v)
-	if err != nil {
-		return state.Value{}, err
-	}
-	if !found {
+	if m == nil {
 		return e.a.Values.toState(ctx, v)
 	}
-	valueJSON, err := e.a.Values.readJSON(v)
+	visible, found, err := e.a.Values.redact(m, *v)
 	if err != nil {
 		return state.Value{}, err
 	}
-	payload := sealed{Text: valueJSON, Exact: v.Pickled, Secrets: m.Secrets()}
-	if f, ok := pickleFragment(v); ok {
-		pickled, err := e.a.Values.read(f.Path)
+	split := splitExtras(*v)
+	if !found {
+		exposed, err := e.a.Values.graphExposesSecret(m, split)
 		if err != nil {
 			return state.Value{}, err
 		}
-		payload.Exact = base64.StdEncoding.EncodeToString(pickled)
+		if !exposed {
+			return e.a.Values.toState(ctx, v)
+		}
+		visible = split.own // with its keys, which must not depend on other arguments
+	}
+	payload := sealed{Secrets: m.Secrets()}
+	if payload.Text, err = e.a.Values.readJSON(v); err != nil {
+		return state.Value{}, err
+	}
+	if payload.Exact, err = e.a.Values.exactPickle(split); err != nil {
+		return state.Value{}, err
 	}
 	data, err := json.Marshal(payload)
 	if err != nil {
 		return state.Value{}, err
 	}
-	out, err := e.a.Values.toState(ctx, &redacted)
+	out, err := e.a.Values.toState(ctx, &visible)
+	if err == nil {
+		err = e.a.Values.appendExtras(ctx, &out, split)
+	}
 	if err != nil {
 		return state.Value{}, err
 	}
 	vault := e.a.vault.Load()
 	inner, err := e.a.Values.StoreJSON(ctx, vault.Seal("", "value", string(data)))
-	out.Sealed, out.Key = &inner, vault.Digest(v.Key+string(valueJSON))
-	if v.Canonical != "" {
-		out.Canonical, out.Local = vault.Digest(v.Canonical), v.Local
+	if out.Sealed = &inner; found {
+		out.Key = vault.Digest(v.Key + string(payload.Text))
+		if v.Canonical != "" {
+			out.Canonical, out.Local = vault.Digest(v.Canonical), v.Local
+		}
 	}
 	return out, err
 }

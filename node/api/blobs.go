@@ -12,6 +12,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/node/storage/blob"
+	"github.com/coflux-mesh/coflux/pyexec/parts"
 )
 
 // Blobs is the blob store of the mesh. Its methods return the errors of package blob (ErrNotFound,
@@ -33,6 +34,9 @@ const (
 
 func (s *Server) getBlob(w http.ResponseWriter, r *http.Request) error {
 	key := r.PathValue("key")
+	if plan, ok := parts.ParseKey(key); ok {
+		return s.sendJoined(w, r, plan)
+	}
 	if blob.CheckKey(key) != nil {
 		return notFound("blob", key)
 	}
@@ -66,6 +70,9 @@ func (s *Server) sendBlob(w http.ResponseWriter, r *http.Request, key string, he
 
 func (s *Server) headBlob(w http.ResponseWriter, r *http.Request) error {
 	key := r.PathValue("key")
+	if plan, ok := parts.ParseKey(key); ok {
+		return s.sendJoined(w, r, plan)
+	}
 	if blob.CheckKey(key) != nil {
 		return notFound("blob", key)
 	}

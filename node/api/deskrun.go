@@ -98,7 +98,8 @@ func (s *Server) loadDeskRun(w http.ResponseWriter, r *http.Request, id string, 
 // that are not files.
 func (s *Server) deskValue(ctx context.Context, v *state.View, in *state.Value) (doc apitype.DeskValue, err error) {
 	doc = apitype.DeskValue{Data: rawJSON(in.Data), Key: in.BlobKey, Size: in.Size, References: []apitype.DeskFiles{}}
-	for _, ref := range in.References {
+	references, _ := in.SplitExtras()
+	for _, ref := range references {
 		files := apitype.DeskFiles{Files: []apitype.DeskFile{}}
 		switch a := v.Asset(ref.ID); {
 		case ref.Kind == "fragment" && ref.Format == "bytes":

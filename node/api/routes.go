@@ -261,7 +261,8 @@ var sections = []section{
 			withQuery(apitype.ReadQuery{}),
 		raw("GET", "/blobs/{key...}", permRead, (*Server).getBlob,
 			"the content of a blob").
-			withQuery(apitype.BlobQuery{}).withReply(content("application/octet-stream")),
+			withQuery(apitype.BlobQuery{}).withReply(content("application/octet-stream")).
+			withNotes("The key may also be the joinedKey of a fragment. The reply is then a pickle that includes the fragment's parts, such as the data of its arrays."),
 		raw("HEAD", "/blobs/{key...}", permRead, (*Server).headBlob,
 			"whether a blob exists").
 			withReply(content("")),

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"context"
 	"encoding/json"
 	"net/http"
 
@@ -11,7 +12,9 @@ import (
 )
 
 func (s *Server) valueFormats(_ http.ResponseWriter, r *http.Request) (apitype.ValueFormats, error) {
-	read, err := s.State.Read(r.Context(), false)
+	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
+	defer cancel()
+	read, err := s.State.Read(ctx, false)
 	if err != nil {
 		return apitype.ValueFormats{}, err
 	}
@@ -59,6 +62,7 @@ func newValueDoc(v *state.View, in *state.Value) *apitype.ValueDoc {
 	for _, ref := range in.References {
 		out.References = append(out.References, newReference(v, ref))
 	}
+	describeParts(in.References, out.References)
 	return out
 }
 

@@ -41,6 +41,7 @@ type Reference struct {
 	BlobKey     string          `json:"blobKey,omitempty"`
 	Size        int64           `json:"size,omitempty"`
 	Metadata    json.RawMessage `json:"metadata,omitempty"`
+	JoinedKey   string          `json:"joinedKey,omitempty"` // for a pickle with separately stored parts: use it in place of blobKey to download a complete pickle
 }
 
 // ExecutionReference is the variant of [Reference] for an execution.
@@ -74,11 +75,13 @@ type LogAsset struct {
 // FragmentReference is the variant of [Reference] for binary data that is stored in a blob, outside
 // the JSON of a value.
 type FragmentReference struct {
-	Type     string          `json:"type"`
-	Format   string          `json:"format"`
-	BlobKey  string          `json:"blobKey"`
-	Size     int64           `json:"size"`
-	Metadata json.RawMessage `json:"metadata"`
+	Type      string          `json:"type"`
+	Format    string          `json:"format"`
+	BlobKey   string          `json:"blobKey"`
+	Size      int64           `json:"size"`
+	Metadata  json.RawMessage `json:"metadata"`
+	JoinedKey string          `json:"joinedKey,omitempty"` // for a pickle with separately stored parts: use it in place of blobKey to download a complete pickle
+	TotalSize int64           `json:"totalSize,omitempty"` // the size of such a pickle and its parts
 }
 
 // AssetSummary holds the details of an asset that are available without reading its list of files.

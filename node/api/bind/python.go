@@ -67,5 +67,8 @@ func FromPython(text string) (Argument, bool) {
 		}
 		out.Extra.References = append(out.Extra.References, ref)
 	}
+	if n := len(out.Extra.References); n > 0 && out.Extra.References[n-1].Layout().Graph {
+		out.Extra.Pickle = "" // it would be loaded instead of the graph
+	}
 	return out, true
 }

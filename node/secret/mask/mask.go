@@ -3,8 +3,10 @@
 package mask
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/json"
+	"io"
 	"maps"
 	"slices"
 	"strings"
@@ -80,6 +82,28 @@ func (m *Masker) Text(text string) string {
 
 // ContainsSecret reports whether text contains a secret.
 func (m *Masker) ContainsSecret(text string) bool { return m != nil && m.Text(text) != text }
+
+// scanChunk is the number of bytes that Scan reads at a time.
+const scanChunk = 64 << 10
+
+// Scan is like ContainsSecret for content of any size.
+func (m *Masker) Scan(r io.Reader) (found bool, err error) {
+	if m == nil {
+		return false, nil
+	}
+	buffer := make([]byte, scanChunk+len(m.forms[0]))
+	for kept := 0; ; kept = copy(buffer, buffer[scanChunk:]) {
+		n, err := io.ReadFull(r, buffer[kept:])
+		switch {
+		case slices.ContainsFunc(m.forms, func(form string) bool { return bytes.Contains(buffer[:kept+n], []byte(form)) }):
+			return true, nil
+		case err == io.EOF || err == io.ErrUnexpectedEOF:
+			return false, nil
+		case err != nil:
+			return false, err
+		}
+	}
+}
 
 // JSON masks the secrets in a JSON document and keeps it valid: if a secret appears as a number,
 // the whole value is replaced.

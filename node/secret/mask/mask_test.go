@@ -100,3 +100,14 @@ func TestNoSecretsToMask(t *testing.T) {
 		t.Error(m.Secrets())
 	}
 }
+
+func TestScanFindsSecretAcrossChunks(t *testing.T) {
+	m := New("correct-horse")
+	for offset := 2*scanChunk - 20; offset < 2*scanChunk+len(m.forms[0])+2; offset++ {
+		for text, want := range map[string]bool{"correct-horse": true, "correct-house": false} {
+			if got, err := m.Scan(strings.NewReader(strings.Repeat(" ", offset) + text)); got != want || err != nil {
+				t.Fatalf("%s at offset %d: got %v, %v", text, offset, got, err)
+			}
+		}
+	}
+}

@@ -82,7 +82,7 @@ function formatReference(ref) {
     case "input":
       return `<input ${ref.inputId}>`;
     case "fragment":
-      return `<${ref.metadata?.type ?? ref.format}, ${bytes(ref.size)}>`;
+      return `<${ref.metadata?.type ?? ref.format}, ${bytes(ref.totalSize ?? ref.size)}>`;
   }
   return "<reference>";
 }

@@ -207,14 +207,14 @@ func (r *Renderer) fragment(ref apitype.Reference, printed string) string {
 			return Quoted(name)
 		}
 	}
-	parts := []string{member("blob", ref.BlobKey), member("format", ref.Format)}
+	parts := []string{member("blob", cmp.Or(ref.JoinedKey, ref.BlobKey)), member("format", ref.Format)}
 	if kind := cmp.Or(metadata.Type, metadata.Model); kind != "" {
 		parts = append(parts, member("type", kind))
 	}
 	if printed != "" {
 		parts = append(parts, member("text", printed))
 	}
-	return enclose("{", append(parts, member("bytes", ref.Size)), "}")
+	return enclose("{", append(parts, member("bytes", cmp.Or(ref.TotalSize, ref.Size))), "}")
 }
 
 // nonFiniteName returns the name of the non-finite float at the end of a pickle, or "" if the float
