@@ -24,6 +24,7 @@ from coflux._exception_state import (
     revive,
 )
 from coflux._exception_state import _revived as _revived
+from coflux._serialization import _class_fields, _unpickler
 
 # Pickle encodes a repeated string differently if it is the same object, and keys are pickle hashes.
 _revived.__module__ = __name__
@@ -128,7 +129,11 @@ class Pickler(pickle.Pickler):
 class _LenientPickler(Pickler):
     """Pickles nested exceptions so that they load as ExecutionError if their class is missing."""
 
+    classes: tuple[type, ...] = ()
+
     def reducer_override(self, obj: Any) -> Any:
+        if isinstance(obj, type):
+            self.classes += (obj,)
         if isinstance(obj, BaseException) and not is_native(type(obj)):
             arguments, state = _picklable_parts(obj)
             if isinstance(obj.__cause__, RemoteTraceback):
@@ -238,8 +243,9 @@ def _fit(value: Any, budget: int) -> tuple[Any, int]:
 
 def _dumps(value: Any) -> bytes:
     out = io.BytesIO()
-    _LenientPickler(out, 4).dump(value)
-    return out.getvalue()
+    pickler = _LenientPickler(out, 4)
+    pickler.dump(value)
+    return _class_fields.header(pickler.classes) + out.getvalue()
 
 
 def _nested(
@@ -253,8 +259,11 @@ def _nested(
 def unpack(packed: str | None, message: str) -> tuple[tuple[Any, ...], dict[str, Any]]:
     """Decodes the result of pack. Other adapters send only the message."""
     try:
-        return pickle.loads(binascii.a2b_base64(packed)) if packed else ((message,), {})
-    except Exception:  # a class cannot be imported here
+        data = binascii.a2b_base64(packed or "")
+        return _unpickler.load(io.BytesIO(data)) if data else ((message,), {})
+    except Exception as exc:  # a class has changed, or cannot be imported here
+        if isinstance(exc, _errors.ClassChanged):
+            print(f"warning: an exception has lost its attributes, because {exc}", file=sys.stderr)
         return (message,), {}
 
 

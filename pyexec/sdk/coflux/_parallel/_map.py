@@ -437,6 +437,8 @@ class ParallelMap:
         except Disconnected:
             raise
         except Exception as exc:
+            if type(exc) is _errors.ClassChanged:
+                raise  # the items have succeeded, so they must not be retried or reported as failed
             retried = self._is_retried(part, exc)
             self._close(part)
             if retried:

@@ -11,6 +11,7 @@ from coflux._channel import Channel
 from coflux._code import _snapshot
 from coflux._durable import _replay
 from coflux._parameters import unwrapped
+from coflux._errors import ClassChanged
 from coflux._runtime import (
     _interrupt,
     _loader,
@@ -163,7 +164,10 @@ def run_job(
                 has_assets = has_assets or bool(reference) and reference[0] == "asset"
         if has_assets or "coflux._files" in sys.modules:
             _context.enter(context)  # files are downloaded during deserialization
-        arguments = [*map(context.deserialize, wire_arguments, [{}] * len(wire_arguments))]
+        try:
+            arguments = [*map(context.deserialize, wire_arguments, [{}] * len(wire_arguments))]
+        except ClassChanged as changed:
+            raise changed.about(f"an argument of {target.name}", "start a new run") from None
         if (
             target.on is not None
             and arguments

@@ -145,9 +145,10 @@ def deserialize(value: dict[str, Any] | None, graphs: Graphs | None = None) -> A
     if is_exact(value) or references and layout(references[-1]).get("json") == "types":
         from coflux._serialization import _reader
 
-        notes = notes_in(plain(value))
+        notes = notes_in(shown := plain(value))
         return _reader.load_exact(
             value,
+            shown,
             notes,
             lambda index: decode(notes.get(index) or {"type": "ref", "index": index}, references),
             {} if graphs is None else graphs,

@@ -5,6 +5,8 @@ from __future__ import annotations
 import os
 import sys
 
+from coflux._errors import ClassChanged
+
 TYPE_CHECKING = False
 
 if TYPE_CHECKING:
@@ -42,6 +44,8 @@ def read(load: Callable[[], Any], origin: list[Any], kind: str) -> Any:
     except Exception as exc:
         if _version(package) in ("", version):
             raise
+        if isinstance(exc, ClassChanged):
+            raise exc.about(exc.subject, f"install {package} {version}") from None
         raise ValueError(
             f"{_describe_mismatch(origin, kind)}. {str(exc)[:1].upper()}{str(exc)[1:]}. Install the same"
             " version on both"

@@ -45,11 +45,12 @@ def load_fragment(references: References, index: int, provenance: list[Any] | No
 
 def load_exact(
     value: dict[str, Any],
+    shown: object,
     notes: dict[int, dict[str, Any]],
     resolve: Callable[[int], Any],
     graphs: Graphs,
 ) -> Any:
-    """Loads the lossless pickle or the graph of a wire value."""
+    """Loads the lossless pickle or the graph of a wire value, whose JSON is shown."""
     references = value.get("references") or [[]]
     last, kind = references[-1], ""
     file: BinaryIO
@@ -61,7 +62,7 @@ def load_exact(
         if file.read(len(MAGIC)) == MAGIC:
             return _load_graph(file, kind, notes, resolve, graphs)
         file.seek(0)
-        load = functools.partial(_unpickler.load, file, kind, functools.cache(resolve))
+        load = functools.partial(_unpickler.load, file, kind, resolve, shown=shown)
         provenance = "exact" not in value and (notes.get(len(references) - 1) or {}).get("made")
         return _package_versions.read(load, provenance, kind) if provenance else load()
 

@@ -1,0 +1,292 @@
+"""Stored objects are migrated when their class has changed."""
+
+import contextlib
+import importlib.util
+import io
+import itertools
+import sys
+import tempfile
+import types
+import unittest
+import weakref
+from unittest import mock
+
+from coflux import _failures
+from coflux._errors import ClassChanged
+from coflux._serialization import _class_fields, _codec, _fragments, _migration, _origins
+
+# The first lines of each kind of class.
+KINDS = {
+    "dataclass": "@dataclass(unsafe_hash=True)\nclass Price:",
+    "slots": "@dataclass(unsafe_hash=True, slots=True)\nclass Price:",
+    "frozen slots": "@dataclass(frozen=True, slots=True)\nclass Price:",
+    "named tuple": "class Price(NamedTuple):",
+}
+if importlib.util.find_spec("attrs"):
+    KINDS["attrs"] = "import attrs\n@attrs.frozen(cache_hash=True)\nclass Price:"
+    KINDS["attrs without slots"] = "import attrs\n@attrs.frozen(slots=False)\nclass Price:"
+if importlib.util.find_spec("pydantic"):
+    KINDS["pydantic"] = "import pydantic\nclass Price(pydantic.BaseModel, frozen=True):"
+    KINDS["pydantic dataclass"] = (
+        "import pydantic\n@pydantic.dataclasses.dataclass(frozen=True)\nclass Price:"
+    )
+
+OLD = "net: int; tax: int"
+SEEN = "seen: list = field(default_factory=list)"
+
+
+class Case(unittest.TestCase):
+    def setUp(self):
+        directory = tempfile.TemporaryDirectory()
+        self.addCleanup(directory.cleanup)
+        self.addCleanup(sys.modules.pop, "prices", None)
+        self.directory = directory.name
+
+    def define(self, kind, body):
+        """Replaces the module, and returns its class."""
+        module = sys.modules["prices"] = types.ModuleType("prices")
+        imports = "import uuid\nfrom dataclasses import *\nfrom typing import *"
+        exec(f"{imports}\n{KINDS.get(kind, kind)}\n {body}", vars(module))
+        return getattr(module, "Price", None)
+
+    def store(self, value, **options):
+        return _codec.serialize(value, self.directory, **options)
+
+    def stored_price(self, kind, **options):
+        return self.store(self.define(kind, OLD)(net=100, tax=19), **options)
+
+    def key(self, value):
+        return self.store(value, keyed=True, canonical=True)["canonical"]
+
+    def assert_refused(self, stored, pattern):
+        with self.assertRaisesRegex(ClassChanged, pattern):
+            _codec.deserialize(stored)
+
+    def assert_not_migrated(self, stored):
+        with mock.patch.object(_migration, "Migrator", None):
+            return _codec.deserialize(stored)
+
+
+class Migration(Case):
+    def test_fields_match_by_name_and_keys_stay(self):
+        changes = {
+            OLD + "; discount: int = 5": {"net": 100, "tax": 19},
+            "discount: int = 5; net: int = 0; tax: int = 0": {"net": 100, "tax": 19},
+            "tax: int; net: int": {"net": 100, "tax": 19},
+            "tax: int": {"tax": 19},
+        }
+        for kind, (body, fields) in itertools.product(KINDS, changes.items()):
+            with self.subTest(kind=kind, body=body):
+                price = self.define(kind, OLD)(net=100, tax=19)
+                stored = self.store([price, {price: 1}, {price}])
+                key = self.key(_codec.deserialize(stored))
+                want = self.define(kind, body)(**fields)
+                got = _codec.deserialize(stored)
+                self.assertEqual(got, [want, {want: 1}, {want}])
+                self.assertEqual(self.key(got), key)
+                self.assertEqual(self.assert_not_migrated(self.store(got)), got)
+
+    def test_kind_of_class_changes(self):
+        for old, new in itertools.permutations(KINDS, 2):
+            with self.subTest(old=old, new=new):
+                stored = self.stored_price(old)
+                want = self.define(new, "tax: int; net: int")(net=100, tax=19)
+                if new == "named tuple":
+                    self.assert_refused(stored, "has become a named tuple")
+                else:
+                    self.assertEqual(_codec.deserialize(stored), want)
+
+    def test_field_without_default(self):
+        for kind in KINDS:
+            with self.subTest(kind):
+                stored = self.stored_price(kind)
+                self.define(kind, "discount: int; " + OLD)
+                self.assert_refused(stored, "prices.Price .*'discount'.* Give 'discount' a default")
+                self.define(kind, "net: int; vat: int")
+                self.assert_refused(stored, "'vat' in place of the stored 'tax'")
+
+    def test_renamed_field_with_default(self):
+        stored = self.stored_price("named tuple")
+        self.define("named tuple", "net: int; vat: int = 0")
+        self.assert_refused(stored, "'vat' in place of the stored 'tax'")
+        stored = self.stored_price("dataclass")
+        self.define("dataclass", "net: int; vat: int = 0")
+        with contextlib.redirect_stderr(io.StringIO()) as output:
+            self.assertEqual(vars(_codec.deserialize(stored)), {"net": 100, "vat": 0, "tax": 19})
+        self.assertIn("'vat' gets its default", output.getvalue())
+
+    def test_renamed_class(self):
+        stored = self.stored_price("named tuple")
+        self.define("class Cost(NamedTuple):", "tax: int; net: int")
+        self.assert_refused(stored, "prices.Price no longer exists")
+        self.define("class Cost(NamedTuple):", "tax: int; net: int\nPrice = Cost")
+        self.assertEqual(_codec.deserialize(stored), (19, 100))
+
+    def test_cycles_and_factories(self):
+        kind = self.define("slots", "other: object")
+        first = kind(kind(None))
+        first.other.other = first
+        stored = self.store(first)
+        self.define("slots", "other: object; " + SEEN)
+        got = _codec.deserialize(stored)
+        self.assertIs(got.other.other, got)
+        self.assertIsNot(got.seen, got.other.seen)
+
+    def test_first_field(self):
+        for kind in KINDS:
+            with self.subTest(kind):
+                stored = self.store(self.define(kind, "pass")())
+                self.define(kind, "net: int = 1")
+                self.assertEqual(_codec.deserialize(stored).net, 1)
+
+    def test_computed_field(self):
+        stored, body = self.stored_price("dataclass"), OLD + "; total: int = field(init=False)"
+        self.define("dataclass", body)
+        self.assertFalse(hasattr(_codec.deserialize(stored), "total"))
+        self.define("dataclass", body + "\n def __post_init__(self): self.total = self.net")
+        self.assert_refused(stored, "'total'")
+
+    def test_plain_slots(self):
+        def define(slots, parameters, body):
+            init = f"def __init__(self, net, {parameters}):\n  self.net = net\n  {body}"
+            return self.define("class Price:", f"__slots__ = {slots.split()}\n {init}")
+
+        stored = self.store(define("net old unset", "", "self.old = 1")(100))
+        define("tax net lazy a b", "rate=19", "self.tax = rate; self.a = None; self.b = 0")
+        got = _codec.deserialize(stored)
+        self.assertEqual((got.net, got.tax, got.a, got.b), (100, 19, None, 0))
+        self.assertFalse(hasattr(got, "lazy"))
+        for body in (
+            "self.tax = tax or []",
+            "tax += 1; self.tax = tax",
+            "self.tax = net or tax",
+            "if net: self.tax = tax",
+        ):
+            define("net tax", "tax=0", body)
+            self.assert_refused(stored, "'tax'")
+
+    def test_own_pickling_is_left_alone(self):
+        stored = self.stored_price("dataclass")
+        self.define("dataclass", "vat: int\n def __setstate__(self, s): self.vat = s['tax']")
+        self.assertEqual(vars(self.assert_not_migrated(stored)), {"vat": 19})
+
+    def test_object_in_an_exception(self):
+        packed = _failures.pack(ValueError(self.define("named tuple", OLD)(100, 19)))
+        self.define("named tuple", "tax: int; net: int")
+        self.assertEqual(_failures.unpack(packed, "")[0][0].net, 100)
+        self.define("named tuple", "discount: int; " + OLD)
+        with contextlib.redirect_stderr(io.StringIO()) as output:
+            self.assertEqual(_failures.unpack(packed, "message"), (("message",), {}))
+        self.assertIn("'discount'", output.getvalue())
+
+    def test_arguments(self):
+        storage = types.SimpleNamespace(allows_layouts=lambda: True)
+        for kind in KINDS:
+            with self.subTest(kind):
+                price = self.define(kind, OLD)(net=100, tax=19)
+                stored, key = self.store(price, keyed=True, storage=storage), self.key(price)
+                want = self.define(kind, "tax: int; net: int; a: int = 0")(net=100, tax=19)
+                got = _codec.deserialize(stored)
+                self.assertEqual((got, self.key(got)), (want, key))
+
+    def test_metaclass_that_raises(self):
+        meta = "class Meta(type):\n def __getattr__(cls, name): raise KeyError(name)\n"
+        kind = self.define(meta + "class Price(metaclass=Meta):", "pass")
+        self.assertEqual(_class_fields.header([kind]), b"")
+
+    def test_incomplete_object_of_unchanged_class(self):
+        price = self.define("dataclass", OLD)(100, 19)
+        del price.tax
+        self.assertEqual(vars(self.assert_not_migrated(self.store(price))), {"net": 100})
+
+    @unittest.skipUnless("pydantic" in KINDS, "needs pydantic")
+    def test_generic_model_with_extra_and_private_attributes(self):
+        model = (
+            "import pydantic\nT = TypeVar('T')\n"
+            "class Price(pydantic.BaseModel, Generic[T], extra='allow'):"
+        )
+        price = self.define(model, "net: T")[int](net=100, tax=19, note="a")
+        stored, key = self.store(price), self.key(price)
+        kind = self.define(model, "net: T; tax: int; tags: list = []; _hits: int = 0")
+        got = _codec.deserialize(stored)
+        self.assertEqual(got, kind[int](net=100, tax=19, note="a"))
+        self.assertEqual(self.key(got), key)
+        self.assertIsNot(got.tags, _codec.deserialize(stored).tags)
+
+    @unittest.skipUnless("attrs" in KINDS, "needs attrs")
+    def test_attrs_factory_and_converter(self):
+        stored = self.stored_price("attrs")
+        default = "attrs.Factory(lambda p: p.net + p.tax, takes_self=True)"
+        self.define("attrs", f"{OLD}; total: str = attrs.field(default={default}, converter=str)")
+        self.assertEqual(_codec.deserialize(stored).total, "119")
+
+
+class Keys(Case):
+    def test_key_follows_modifications_but_not_random_defaults(self):
+        kind = self.define("dataclass", OLD)
+        stored, keys = self.store(kind(100, 19)), [self.key(kind(net, 19)) for net in (100, 101)]
+        self.define("dataclass", f"{OLD}; {SEEN}; id: object = field(default_factory=uuid.uuid4)")
+        got = _codec.deserialize(stored)
+        self.assertEqual(self.key(got), keys[0])
+        got.net += 1
+        self.assertEqual(self.key(got), keys[1])
+        got.seen.append(1)
+        self.assertNotIn(self.key(got), keys)
+
+    def test_key_survives_a_checkpoint_and_another_change(self):
+        for kind in KINDS:
+            with self.subTest(kind):
+                stored = self.stored_price(kind)
+                key = self.key([_codec.deserialize(stored)])
+                self.define(kind, OLD + "; discount: int = 0")
+                checkpoint = self.store(
+                    _origins.attach([_codec.deserialize(stored)], _fragments.Pickler)
+                )
+                self.assertEqual(self.key(_codec.deserialize(checkpoint)), key)
+                self.define(kind, "tax: int; discount: int = 0; unit: str = ''")
+                self.assertEqual(self.key(_codec.deserialize(checkpoint)), key)
+
+    def test_only_unused_objects_are_forgotten(self):
+        stored = self.stored_price("dataclass")
+        self.define("dataclass", f"{OLD}; {SEEN}")
+        kept, dropped = _codec.deserialize(stored), weakref.ref(_codec.deserialize(stored))
+        key = self.key(kept)
+        _origins._prune()
+        self.assertEqual((dropped(), self.key(kept)), (None, key))
+
+
+class WithoutHeader(Case):
+    def store(self, value, **options):
+        with mock.patch.object(_class_fields, "header", return_value=b""):
+            return super().store(value, **options)
+
+    def test_unchanged_appended_and_required_fields(self):
+        for kind in KINDS:
+            with self.subTest(kind):
+                stored = self.stored_price(kind)
+                key = self.key(self.assert_not_migrated(stored))
+                want = self.define(kind, OLD + "; discount: int = 5")(net=100, tax=19)
+                got = _codec.deserialize(stored)
+                self.assertEqual((got, self.key(got)), (want, key))
+                self.define(kind, "discount: int; " + OLD)
+                self.assert_refused(stored, "prices.Price .*discount")
+
+    def test_names_come_from_the_json(self):
+        stored = self.stored_price("frozen slots")
+        for body in ("tax: int; net: int", "tax: int", "a: int = 0; net: int = 0; tax: int = 0"):
+            self.define("frozen slots", body)
+            self.assertEqual(_codec.deserialize(stored).tax, 19)
+        self.define("frozen slots", "net: int; vat: int")
+        self.assertEqual(_codec.deserialize(stored).vat, 19)
+
+    def test_positions_are_not_guessed(self):
+        stored = self.stored_price("frozen slots", keyed=True)
+        for body in ("tax: int", "a: int = 0; net: int = 0; tax: int = 0"):
+            self.define("frozen slots", body)
+            self.assert_refused(stored, "stored 2 without their names")
+
+    def test_each_object_is_checked(self):
+        kind = self.define("dataclass", f"{OLD}; {SEEN}")
+        prices = [kind(1, 2), kind(3, 4)]
+        del prices[1].seen
+        self.assertEqual(_codec.deserialize(self.store(prices))[1].seen, [])
