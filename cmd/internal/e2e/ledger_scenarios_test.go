@@ -27,7 +27,7 @@ func scenarios() []changeScenario {
 		return func(s scope) { s.editedCall(definition, call) }
 	}
 	return []changeScenario{
-		{name: "comment", write: edit(pay+"  # <old|new>", `pay(ledger, "c")`)},
+		{name: "classes and a comment", write: scope.changedClasses},
 		{name: "task body", write: edit(strings.Replace(pay, "name)", "name<|, amount>)", 1), `pay(ledger, "c")`)},
 		{name: "keyword", write: edit(pay, `pay(ledger, "c", <|amount=>1)`)},
 		{name: "add", write: func(s scope) { s.optionalCall("<pass|%s>"); s.editedCall(pay, `pay(ledger, "c")`) }},
