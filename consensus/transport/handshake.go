@@ -108,7 +108,7 @@ func identify(state tls.ConnectionState, secrets []acceptedSecret) (node string,
 
 // newPeerConn turns a TLS connection that has completed its handshake into a peerConn. It verifies
 // the certificate again, because the secrets may have been replaced in the meantime.
-func (c *Credentials) newPeerConn(conn *tls.Conn, raw net.Conn) (*peerConn, error) {
+func (c *Credentials) newPeerConn(conn *tls.Conn, raw *coalescingConn) (*peerConn, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	node, secret, err := identify(conn.ConnectionState(), c.accepted)
@@ -145,11 +145,18 @@ func (c *Credentials) config(check func(node string) error, protocols ...string)
 
 // peerConn is a connection between two nodes after its handshake.
 type peerConn struct {
-	net.Conn          // encrypted
-	raw      net.Conn // the underlying connection
-	node     string   // the peer's node ID
-	secret   Secret   // the secret that authenticated it
+	net.Conn                 // encrypted
+	raw      *coalescingConn // the underlying connection
+	node     string          // the peer's node ID
+	secret   Secret          // the secret that authenticated it
 	creds    *Credentials
+}
+
+func (c *peerConn) Write(b []byte) (int, error) {
+	if len(b) <= maxRecordSize {
+		return c.Conn.Write(b)
+	}
+	return c.raw.coalesce(c.Conn, b)
 }
 
 // Close closes the underlying connection. A TLS close would first send an alert, and block on a
@@ -190,10 +197,11 @@ func (d Dialer) DialHTTP(ctx context.Context, node, addr string) (net.Conn, erro
 func (d Dialer) dial(ctx context.Context, node, addr, proto string) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
-	raw, err := d.Network.Dial(ctx, addr)
+	dialed, err := d.Network.Dial(ctx, addr)
 	if err != nil {
 		return nil, fmt.Errorf("connect to the peer port at %s: %w", addr, err)
 	}
+	raw := &coalescingConn{Conn: dialed}
 	conn := tls.Client(raw, d.config(func(peer string) error {
 		if peer != node {
 			return fmt.Errorf("node %s responded instead", peer)

@@ -186,7 +186,8 @@ func (m *Mux) handshake(c net.Conn) (net.Conn, string, error) {
 		return &presignedConn{Conn: c, request: bytes.NewReader(request)}, protoHTTP, err
 	case tlsHandshakeByte:
 		node := ""
-		conn := tls.Server(&peekedConn{Conn: c, first: first[:]}, m.creds.config(func(caller string) error { node = caller; return nil }, protoRaft, protoRPC, protoHTTP))
+		raw := &coalescingConn{Conn: &peekedConn{Conn: c, first: first[:]}}
+		conn := tls.Server(raw, m.creds.config(func(caller string) error { node = caller; return nil }, protoRaft, protoRPC, protoHTTP))
 		if err := conn.Handshake(); err != nil {
 			return nil, "", err
 		}
@@ -194,7 +195,7 @@ func (m *Mux) handshake(c net.Conn) (net.Conn, string, error) {
 		if proto != protoRPC && m.isRemoved(node) {
 			return nil, "", fmt.Errorf("node %s was removed from the mesh", node)
 		}
-		peer, err := m.creds.newPeerConn(conn, c)
+		peer, err := m.creds.newPeerConn(conn, raw)
 		return peer, proto, err
 	}
 	return nil, "", errUnknownCaller

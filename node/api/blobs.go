@@ -61,9 +61,26 @@ func (s *Server) sendBlob(w http.ResponseWriter, r *http.Request, key string, he
 	}
 	maps.Copy(h, headers)
 	w.WriteHeader(http.StatusOK)
-	out := &idleTimeoutWriter{w, http.NewResponseController(w)}
-	if n, err := io.Copy(out, body); err != nil || n != size {
+	if copyBlob(w, body, size) != nil {
 		panic(http.ErrAbortHandler) // the client must not mistake a truncated body for a complete one
+	}
+	return nil
+}
+
+// blobChunkSize is how much of a blob a client must accept within blobIdleTimeout.
+const blobChunkSize = 256 << 10
+
+// copyBlob sends a blob in a way that lets net/http use sendfile.
+func copyBlob(w http.ResponseWriter, body io.Reader, size int64) error {
+	if z, ok := w.(gzipResponse); ok {
+		w = z.Unwrap() // the wrapper hides io.ReaderFrom
+	}
+	control := http.NewResponseController(w)
+	for ; size > 0; size -= blobChunkSize {
+		_ = control.SetWriteDeadline(time.Now().Add(blobIdleTimeout))
+		if _, err := io.CopyN(w, body, min(size, blobChunkSize)); err != nil {
+			return err
+		}
 	}
 	return nil
 }

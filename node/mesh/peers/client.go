@@ -35,6 +35,7 @@ func NewClient(dialer transport.Dialer, lookup func(id string) (string, bool)) *
 		Transport: &http.Transport{
 			DialContext: p.dial, MaxIdleConnsPerHost: 32, IdleConnTimeout: time.Minute, DisableCompression: true,
 			ResponseHeaderTimeout: 30 * time.Second,
+			WriteBufferSize:       40 << 10, // holds a 32 KiB chunk of a blob with its framing
 		},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
