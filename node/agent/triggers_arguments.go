@@ -13,6 +13,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/storage/asset"
+	"github.com/coflux-mesh/coflux/node/storage/blob"
 	"github.com/coflux-mesh/coflux/node/storage/filescan"
 	"github.com/coflux-mesh/coflux/node/storage/s3"
 	"github.com/coflux-mesh/coflux/scheduler"
@@ -108,7 +109,13 @@ func (f *filesPoll) copy(file filescan.File) (*state.Reference, error) {
 		return nil, err
 	}
 	defer content.Close()
-	key, size, err := f.a.Values.Blobs.Put(f.ctx, content)
+	var key string
+	var size int64
+	if local, ok := content.(*os.File); ok {
+		key, size, err = f.a.Values.Blobs.PutFile(f.ctx, local, blob.NoAdoption)
+	} else {
+		key, size, err = f.a.Values.Blobs.Put(f.ctx, content)
+	}
 	if err != nil || size != file.Size || !unchanged() {
 		return nil, err
 	}

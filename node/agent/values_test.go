@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"encoding/hex"
 	"encoding/json"
+	"errors"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -144,5 +146,40 @@ func TestLostExecutionOutcomeHasReason(t *testing.T) {
 	out, err := new(execution).outcome(0, &state.Result{Type: state.ResultAbandoned, Reason: "node c died"})
 	if err != nil || out.Status != pyexec.StatusAbandoned || out.Error == nil || out.Error.Message != "node c died" {
 		t.Errorf("the outcome is %+v, %v", out, err)
+	}
+}
+
+func TestFragmentsKeepTheirOrderAndAGraphReplacesTheInlinePickle(t *testing.T) {
+	t.Parallel()
+	v, dir := Values{Blobs: dirBlobs(t.TempDir())}, t.TempDir()
+	in := pyexec.Value{Type: "inline", Pickled: "gASILg=="}
+	const count = 3 * maxParallelFragments
+	for i := range count {
+		f := pyexec.Fragment{Format: "bytes", Path: filepath.Join(dir, strconv.Itoa(i/2))}
+		if i == count-1 {
+			f.Format, f.Metadata = state.FormatValuePickle, []byte(`{"layout":{"extra":true,"graph":true}}`)
+		}
+		raw, err := f.Reference()
+		if err := errors.Join(err, os.WriteFile(f.Path, make([]byte, i/2), 0o600)); err != nil {
+			t.Fatal(err)
+		}
+		in.References = append(in.References, raw)
+	}
+	stored, err := v.toState(t.Context(), &in)
+	if err != nil || stored.Pickle != "" {
+		t.Fatalf("pickle %q, error %v", stored.Pickle, err)
+	}
+	out, err := v.toPython(t.Context(), &stored)
+	if err != nil || len(out.References) != count {
+		t.Fatal(out, err)
+	}
+	for i, raw := range out.References {
+		if f, _ := pyexec.ParseFragment(raw); f.Size != int64(i/2) {
+			t.Errorf("reference %d is %s", i, raw)
+		}
+	}
+	os.Remove(filepath.Join(dir, "3"))
+	if _, err := v.toState(t.Context(), &in); !errors.Is(err, os.ErrNotExist) {
+		t.Errorf("with a missing file: %v", err)
 	}
 }

@@ -217,3 +217,19 @@ func TestConcurrentPutsOfAFileTransferItOnce(t *testing.T) {
 		t.Errorf("%d transfers, want 2", puts)
 	}
 }
+
+func TestReflinkIsIndependentOfItsSource(t *testing.T) {
+	t.Parallel()
+	l, content := newTestLocal(t), largeContent(0)
+	f := openWritable(t, offer(t, content))
+	key, _, err := l.putClone(t.Context(), f, noReplication)
+	if err == errMustCopy {
+		t.Skip("this file system has no reflinks; set TMPDIR to a directory on XFS or Btrfs")
+	}
+	_, writeErr := f.WriteString("changed")
+	got, readErr := ReadAll(t.Context(), l, key, maxOffset)
+	must(t, errors.Join(err, writeErr, readErr))
+	if key != KeyOf(content) || !bytes.Equal(got, content) {
+		t.Error("the blob has other content")
+	}
+}
