@@ -26,6 +26,14 @@ Runs workloads whose tasks do nothing, so that only the engine's overhead is mea
   w8  stream   50,000 small items from one task to another, through the mesh
   w5  memory   of the nodes and their Python processes, idle and after the other workloads
 
+These workloads run only on request, and measure the CPU time, elapsed time, bytes written and peak
+memory for large values. Each has the variants -numpy, -pandas, -arrow and -polars, as in w9-arrow,
+and needs that library, NumPy and cloudpickle:
+
+  w9   round trip  a client passes 400 MB to a task, which returns another 400 MB
+  w10  pipeline    five steps over 200 MB
+  w11  broadcast   a client passes 200 MB to 40 calls
+
 Without --host, the command starts N nodes on this machine, as dev does, with 8 slots in total.
 It then also shows what one call costs the nodes and their Python processes: CPU time, page
 faults, read and write system calls, and Raft commits. Python process startup, fork and fdatasync
@@ -53,8 +61,9 @@ type benchOptions struct {
 func (o *benchOptions) AddFlags(f *pflag.FlagSet) {
 	o.flags = f
 	f.IntVar(&o.Nodes, "nodes", 1, "start `N` nodes on this machine")
-	f.StringSliceVar(&o.Workloads, "workload", nil, "run only these workloads, `w1,w2,..`; by default, all except w1-reused, w4-reused, the numbered variants and the w6 workloads")
+	f.StringSliceVar(&o.Workloads, "workload", nil, "run only these workloads, `w1,w2,..`; by default, all except w1-reused, w4-reused, the numbered variants, the w6 workloads and w9 to w11")
 	f.IntVar(&o.Queued, "queued", 100_000, "for w6: queue `N` runs that no node can run")
+	f.Float64Var(&o.Scale, "scale", 1, "for w9 to w11: multiply the size of the values by `FACTOR`")
 	f.StringVar(&o.against, "against", "", "compare with the version whose binaries are in `DIRECTORY`")
 	f.StringVar(&o.costAgainst, "cost-against", "", "compare the cost of a call with the version whose binaries are in `DIRECTORY`")
 	f.BoolVar(&o.Trace, "trace", false, "show the latency of one child call, broken down by stage")
@@ -69,6 +78,9 @@ func (o *benchOptions) run(ctx context.Context, a *app, args []string) error {
 	}
 	if o.Queued < 1 || o.Queued > 1_000_000 {
 		return fmt.Errorf("--queued %d is out of range: use 1 to 1000000", o.Queued)
+	}
+	if !(o.Scale >= 0.001 && o.Scale <= 10) {
+		return fmt.Errorf("--scale %v is out of range: use 0.001 to 10", o.Scale)
 	}
 	names, err := bench.Workloads(o.Workloads)
 	if err != nil {

@@ -12,6 +12,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/coflux-mesh/coflux/node/api/client"
@@ -36,27 +37,31 @@ func WriteModule(dir string) error {
 // The names of the default workloads and of all workloads, in the order in which they run.
 var (
 	defaultWorkloads = []string{"w1", "w2", "w2-reused", "w3", "w3-reused", "w4", "w7", "w8", "w5"}
-	allWorkloads     = []string{"w1", "w1-reused", "w2", "w2-reused", "w3", "w3-reused", "w3-5000", "w3-10000", "w3-reused-10000", "w4", "w4-reused", "w6", "w6-limit", "w6-keys", "w7", "w8", "w5"}
+	allWorkloads     = append([]string{"w1", "w1-reused", "w2", "w2-reused", "w3", "w3-reused", "w3-5000", "w3-10000", "w3-reused-10000", "w4", "w4-reused", "w6", "w6-limit", "w6-keys", "w7", "w8", "w5"}, largeWorkloads...)
 )
 
 // Workloads validates names and returns them in the order in which they run. If names is empty, it
-// returns the defaults.
+// returns the defaults. The number of a large-value workload selects it for every library.
 func Workloads(names []string) ([]string, error) {
 	if len(names) == 0 {
 		return defaultWorkloads, nil
 	}
 	for _, n := range names {
-		if !slices.Contains(allWorkloads, n) {
+		if !slices.ContainsFunc(allWorkloads, func(w string) bool { return selects(n, w) }) {
 			return nil, fmt.Errorf("unknown workload %q: valid workloads are %v", n, allWorkloads)
 		}
 	}
 	var ordered []string
 	for _, n := range allWorkloads {
-		if slices.Contains(names, n) {
+		if slices.ContainsFunc(names, func(name string) bool { return selects(name, n) }) {
 			ordered = append(ordered, n)
 		}
 	}
 	return ordered, nil
+}
+
+func selects(name, workload string) bool {
+	return name == workload || slices.Contains(largeWorkloads, workload) && strings.HasPrefix(workload, name+"-")
 }
 
 // Bench runs workloads on a mesh that serves Module.

@@ -21,7 +21,11 @@ func TestWorkloads(t *testing.T) {
 	if got, err := Workloads(nil); err != nil || len(got) != 9 {
 		t.Errorf("%v, %v", got, err)
 	}
-	if _, err := Workloads([]string{"w9"}); err == nil {
+	got, err = Workloads([]string{"w11-arrow", "w9", "w1"})
+	if diff := cmp.Diff([]string{"w1", "w9-numpy", "w9-pandas", "w9-arrow", "w9-polars", "w11-arrow"}, got); diff != "" {
+		t.Error(diff, err)
+	}
+	if _, err := Workloads([]string{"w0"}); err == nil {
 		t.Error("an unknown workload was accepted")
 	}
 }

@@ -86,3 +86,16 @@ def limited(n):
 @workflow(concurrency={"coflux_bench:{n}": 1})
 def keyed(n):
     return n
+
+
+@workflow()
+def export_environment(directory: str) -> None:
+    """Links to the node's interpreter and Python package, for a client of the same version."""
+    import os
+    import sys
+
+    import coflux
+
+    os.mkdir(directory)
+    os.symlink(sys.executable, os.path.join(directory, "python"))
+    os.symlink(os.path.dirname(coflux.__file__), os.path.join(directory, "coflux"))

@@ -135,18 +135,31 @@ func (o *Runner) Compare(ctx context.Context, dir string) ([]Comparison, error) 
 	if len(names) == 0 {
 		names = compareWorkloads
 	}
+	if names, err = Workloads(names); err != nil {
+		return nil, err
+	}
+	names, large := splitLarge(names)
 	args := []string{"bench", "-o", "json", "--nodes", strconv.Itoa(o.Nodes), "--workload", strings.Join(names, ",")}
 	if o.Python != "" {
 		args = append(args, "--python", o.Python)
 	}
+	measure := func(program string) (results []Result, err error) {
+		if len(names) > 0 {
+			if results, err = runProgram(ctx, program, args); err != nil {
+				return nil, err
+			}
+		}
+		largeResults, err := o.measureLarge(ctx, program, large)
+		return append(results, largeResults...), err
+	}
 	var comparisons []Comparison
 	for round := range compareRounds {
 		o.Progress(fmt.Sprintf("round %d of %d", round+1, compareRounds))
-		thisResults, err := runProgram(ctx, self, args)
+		thisResults, err := measure(self)
 		if err != nil {
 			return nil, fmt.Errorf("measure this version: %w", err)
 		}
-		otherResults, err := runProgram(ctx, other, args)
+		otherResults, err := measure(other)
 		if err != nil {
 			return nil, fmt.Errorf("measure %s: %w", other, err)
 		}

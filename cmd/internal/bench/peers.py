@@ -5,9 +5,16 @@
 
 It prints the median of each cell. The other systems get their calls from the client, without a
 parent task, which is the fastest way to use them.
+
+    pip install ray 'dask[distributed]' cloudpickle numpy pandas pyarrow polars
+    python peers.py large ROUNDS DIRECTORY [--scale FACTOR] [--workload NAME...]
+
+runs the large-value workloads, w9 to w11, on coflux-node, Ray and Dask.
 """
 
+import argparse
 import contextlib
+import functools
 import json
 import os
 import socket
@@ -16,21 +23,24 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from typing import Any, NamedTuple
 
-import celery
+import large_values
 
 UNITS = ("W1 ms", "W2 ms", "W3 tasks/s", "W4 runs/s")
-
-app = celery.Celery("peers", broker=os.getenv("REDIS_URL"), backend=os.getenv("REDIS_URL"))
+LARGE_UNITS = {"CPU": "s", "wall": "s", "written": "MB", "peak": "MB", "process peak": "MB"}
 
 
 def identity(value: object) -> object:
     return value
 
 
-celery_task = app.task(name="identity")(identity)
+if sys.argv[1:2] not in (["large"], ["large-peer"]):  # a Celery worker imports this module
+    import celery
+
+    app = celery.Celery("peers", broker=os.getenv("REDIS_URL"), backend=os.getenv("REDIS_URL"))
+    celery_task = app.task(name="identity")(identity)
 
 
 class Workloads(NamedTuple):
@@ -175,9 +185,86 @@ def main(rounds: int, newest: str, *older: str) -> None:
         }
         for name, values in row.items():
             results.setdefault(name, []).append(values)
-    print("".ljust(32), *(unit.rjust(11) for unit in UNITS))
+    print_medians(UNITS, results)
+
+
+def print_medians(headings: Iterable[str], results: dict[str, list[list[float]]]) -> None:
+    print("".ljust(32), *(heading.rjust(15) for heading in headings))
     for name, rows in results.items():
-        print(name.ljust(32), *(f"{statistics.median(column):11.1f}" for column in zip(*rows)))
+        print(name.ljust(32), *(f"{statistics.median(column):15.2f}" for column in zip(*rows)))
+
+
+@contextlib.contextmanager
+def large_ray() -> Iterator[large_values.System]:
+    os.environ["RAY_USAGE_STATS_ENABLED"] = "0"
+    os.environ["RAY_ENABLE_WINDOWS_OR_OSX_CLUSTER"] = "0"  # keeps it on loopback
+    import ray
+
+    remote = functools.cache(ray.remote)
+
+    def submit(function: Any, *args: object) -> Any:
+        return remote(function).remote(*args)
+
+    def broadcast(function: Any, value: object, indexes: range) -> Any:
+        shared = ray.put(value)
+        return ray.get([submit(function, shared, index) for index in indexes])
+
+    with ray.init(
+        "local",
+        include_dashboard=False,
+        object_store_memory=2 * 10**9,
+        _node_ip_address="127.0.0.1",
+    ):
+        yield large_values.System(submit, ray.get, ray.put, broadcast)
+
+
+@contextlib.contextmanager
+def large_dask() -> Iterator[large_values.System]:
+    from distributed import Client
+
+    # The threads of one worker share values without copying them.
+    with Client(n_workers=1, host="127.0.0.1", dashboard_address=None) as client:
+        submit = functools.partial(client.submit, pure=False)
+
+        def put(value: object) -> Any:
+            return client.scatter([value], hash=False)[0]
+
+        def broadcast(function: Any, value: object, indexes: range) -> Any:
+            shared = put(value)
+            return client.gather([submit(function, shared, index) for index in indexes])
+
+        yield large_values.System(submit, client.gather, put, broadcast)
+
+
+LARGE_PEERS = {"Ray": large_ray, "Dask": large_dask}
+
+
+def measure_large_peer(name: str, workload: str, scale: str) -> list[float]:
+    with contextlib.redirect_stdout(sys.stderr), LARGE_PEERS[name]() as system:
+        usage = large_values.measure(system, workload, float(scale))
+    return [usage[metric] for metric in LARGE_UNITS]
+
+
+def main_large(arguments: list[str]) -> None:
+    parser = argparse.ArgumentParser(prog="peers.py large")
+    parser.add_argument("rounds", type=int)
+    parser.add_argument("directory")
+    parser.add_argument("--scale", default="1")
+    parser.add_argument("--workload", nargs="+", choices=large_values.WORKLOADS)
+    options = parser.parse_args(arguments)
+    bench = [os.path.join(options.directory, "coflux"), "bench", "-o", "json"]
+    bench += ["--python", sys.executable, "--scale", options.scale]
+    peer = [sys.executable, os.path.abspath(__file__), "large-peer"]
+    results: dict[str, list[list[float]]] = {}
+    for workload in (options.workload or large_values.WORKLOADS) * options.rounds:
+        report = output(*bench, "--workload", workload)
+        row = {
+            "coflux-node": [metric["value"] for metric in report["workloads"]],
+            **{name: output(*peer, name, workload, options.scale) for name in LARGE_PEERS},
+        }
+        for name, values in row.items():
+            results.setdefault(f"{workload}, {name}", []).append(values)
+    print_medians(map(" ".join, LARGE_UNITS.items()), results)
 
 
 if __name__ == "__main__":
@@ -185,6 +272,10 @@ if __name__ == "__main__":
         with contextlib.redirect_stdout(sys.stderr):
             values = PEERS[sys.argv[1]]()
         print(json.dumps(values))
+    elif sys.argv[1:2] == ["large"]:
+        main_large(sys.argv[2:])
+    elif sys.argv[1:2] == ["large-peer"]:
+        print(json.dumps(measure_large_peer(*sys.argv[2:])))
     elif len(sys.argv) > 2 and sys.argv[1].isdigit():
         main(int(sys.argv[1]), *sys.argv[2:])
     else:

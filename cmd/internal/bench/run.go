@@ -24,7 +24,8 @@ type Runner struct {
 	Nodes              int      // number of nodes to start on this machine
 	Workloads          []string // empty for the default set
 	Python             string
-	Queued             int // runs in the backlog of W6
+	Queued             int     // runs in the backlog of W6
+	Scale              float64 // multiplies the size of the values of W9 to W11
 	Trace              bool
 	Workspace, Project string // used by the nodes that are started
 	Progress           func(string)
@@ -49,6 +50,9 @@ func (o *Runner) NewReport(ctx context.Context, dir string, names []string) (rep
 
 // MeasureRemote measures a running mesh.
 func (o *Runner) MeasureRemote(ctx context.Context, c *client.Client, workspace string, names []string, report *Report) error {
+	if _, large := splitLarge(names); len(large) > 0 {
+		return fmt.Errorf("%s measures the processes of local nodes: omit --host", large[0])
+	}
 	doc, err := c.Nodes(ctx)
 	if err != nil {
 		return fmt.Errorf("failed to list nodes: %w", err)
@@ -73,8 +77,21 @@ func (o *Runner) MeasureRemote(ctx context.Context, c *client.Client, workspace 
 	return o.measure(ctx, b, names, report)
 }
 
-// MeasureLocal starts nodes, measures them and stops them. For W6 it also starts a control mesh.
-func (o *Runner) MeasureLocal(ctx context.Context, dir string, names []string, report *Report) (err error) {
+// MeasureLocal starts nodes, measures them and stops them.
+func (o *Runner) MeasureLocal(ctx context.Context, dir string, names []string, report *Report) error {
+	names, large := splitLarge(names)
+	if len(names) > 0 || o.Trace {
+		if err := o.measureOnOneMesh(ctx, dir, names, report); err != nil {
+			return err
+		}
+	}
+	results, err := o.measureLarge(ctx, "", large)
+	report.Results = append(report.Results, results...)
+	return err
+}
+
+// measureOnOneMesh runs workloads that share a mesh. For W6 it also starts a control mesh.
+func (o *Runner) measureOnOneMesh(ctx context.Context, dir string, names []string, report *Report) (err error) {
 	if err := WriteModule(dir); err != nil {
 		return err
 	}
