@@ -65,7 +65,7 @@ func (e *executor) writeJoined(plan parts.Plan) (path string, size int64, err er
 	if err != nil {
 		return "", 0, err
 	}
-	if err = plan.Write(file, openWithSize); err == nil {
+	if err = plan.Write(file, parts.OpenFile); err == nil {
 		size, err = file.Seek(0, io.SeekCurrent)
 	}
 	if err == nil && e.pool.area.user != nil {
@@ -79,13 +79,4 @@ func (e *executor) writeJoined(plan parts.Plan) (path string, size int64, err er
 	}
 	e.shared = append(e.shared, path)
 	return path, size, nil
-}
-
-func openWithSize(path string) (io.ReadCloser, int64, error) {
-	info, err := os.Stat(path)
-	if err != nil {
-		return nil, 0, err
-	}
-	file, err := os.Open(path)
-	return file, info.Size(), err
 }

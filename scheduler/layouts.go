@@ -49,8 +49,8 @@ func (d *decision) warnIfSharingIsLost(e *state.Execution, s *state.Session) {
 	}
 }
 
-// sharingWarnings returns a warning if a repair of step s, which may be nil, has replaced only some
-// of the arguments that share objects.
+// sharingWarnings returns a warning if a repair, which may be nil, has replaced only some of the
+// arguments of step s that share objects.
 func sharingWarnings(s *state.Step, repair *state.Repair) []string {
 	if repair == nil || !slices.ContainsFunc(s.Arguments, sharesObjects) {
 		return nil
@@ -67,8 +67,9 @@ func sharingWarnings(s *state.Step, repair *state.Repair) []string {
 func contentSize(v *state.Value) int64 {
 	size := int64(len(v.Data)+len(v.Pickle)) + v.Size
 	own, _ := v.SplitExtras()
-	isPart := map[int]bool{}
+	isPart, largest := map[int]bool{}, int64(0)
 	for _, r := range v.References {
+		largest = max(largest, r.Size)
 		for _, i := range r.Layout().Parts {
 			isPart[i] = true
 		}
@@ -78,5 +79,5 @@ func contentSize(v *state.Value) int64 {
 			size += r.Size
 		}
 	}
-	return size
+	return max(size, largest) // the graph may hold what the JSON omits
 }

@@ -160,9 +160,15 @@ func (e *execution) storeValue(ctx context.Context, v *pyexec.Value) (state.Valu
 	if err != nil {
 		return state.Value{}, err
 	}
+	if found {
+		split.dropWholePickle(payload.Text)
+	}
 	out, err := e.a.Values.toState(ctx, &visible)
 	if err == nil {
 		err = e.a.Values.appendExtras(ctx, &out, split)
+	}
+	if err == nil && found {
+		err = e.a.Values.joinParts(ctx, &out)
 	}
 	if err != nil {
 		return state.Value{}, err

@@ -12,12 +12,14 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/secret/mask"
 	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/parts"
 )
 
 // splitValue is a value without its extras (state.Layout), and those extras.
 type splitValue struct {
 	own    pyexec.Value
 	extras []json.RawMessage // without the graph
+	start  int               // the index of the first of them
 	graph  string            // the path of the graph, or "" if there is none
 	shared bool              // the graph also holds other arguments
 }
@@ -34,9 +36,28 @@ func splitExtras(v pyexec.Value) (s splitValue) {
 			s.graph, s.shared, end = f.Path, layout.Shared, end-1
 		}
 	}
-	s.own, s.extras = v, v.References[start:end]
+	s.own, s.extras, s.start = v, v.References[start:end], start
 	s.own.References = v.References[:start:start]
 	return s
+}
+
+// minGraphPartBytes is the size below which a graph repeats a fragment instead of referring to it
+// (_Group.MIN_BYTES in _writer.py).
+const minGraphPartBytes = 4096
+
+// dropWholePickle removes the first extra if it is a small pickle of the whole value, whose JSON is
+// text. Without a graph it would be the exact pickle, which is sealed.
+func (s *splitValue) dropWholePickle(text []byte) {
+	var ref struct {
+		Type  string
+		Index int
+	}
+	if s.graph == "" || len(s.extras) == 0 || json.Unmarshal(text, &ref) != nil || ref.Type != "ref" || ref.Index != s.start {
+		return
+	}
+	if f, _ := pyexec.ParseFragment(s.extras[0]); f.Size < minGraphPartBytes && !parts.NeedsJoin(f.Metadata) {
+		s.extras, s.start = s.extras[1:], s.start+1
+	}
 }
 
 // graphExposesSecret reports whether the graph of a value that needs no redaction would expose the
@@ -88,9 +109,53 @@ func (f Values) appendExtras(ctx context.Context, out *state.Value, s splitValue
 	if empty.BlobKey, _, err = f.Blobs.Put(ctx, bytes.NewReader(nil)); err != nil {
 		return fmt.Errorf("store a fragment: %w", err)
 	}
-	if len(out.References) < len(s.own.References) {
+	for len(out.References) < s.start {
 		out.References = append(out.References, empty)
 	}
 	out.References = append(append(out.References, extras.References...), empty)
 	return nil
+}
+
+// joinParts makes the fragments of a redacted value self-contained. Clients do not get its graph,
+// without which older ones cannot load parts.
+func (f Values) joinParts(ctx context.Context, v *state.Value) error {
+	fragments := make([]parts.Fragment, len(v.References))
+	for i, r := range v.References {
+		fragments[i] = parts.Fragment{Format: r.Format, Source: r.BlobKey, Metadata: r.Metadata}
+	}
+	own, _ := v.SplitExtras()
+	for i := range own {
+		r := &own[i]
+		layout, metadata := state.SplitLayout(r.Metadata)
+		if len(layout.Parts) == 0 {
+			continue
+		}
+		plan, err := parts.NewPlan(fragments, i)
+		if err != nil {
+			return err
+		}
+		if r.BlobKey, r.Size, err = f.storeJoined(ctx, plan); err != nil {
+			return fmt.Errorf("store a fragment: %w", err)
+		}
+		if metadata = metadata[:len(metadata)-1]; bytes.ContainsRune(metadata, ':') {
+			metadata = append(metadata, ',')
+		}
+		key, _ := json.Marshal(layout.Key)
+		r.Metadata = fmt.Appendf(metadata, `"layout":{"key":%s}}`, key)
+	}
+	return nil
+}
+
+func (f Values) storeJoined(ctx context.Context, plan parts.Plan) (key string, size int64, err error) {
+	open := func(key string) (io.ReadCloser, int64, error) {
+		path, err := f.Blobs.Path(ctx, key)
+		if err != nil {
+			return nil, 0, err
+		}
+		return parts.OpenFile(path)
+	}
+	r, w := io.Pipe()
+	defer r.Close()
+	go func() { w.CloseWithError(plan.Write(w, open)) }()
+	return f.Blobs.Put(ctx, r)
 }

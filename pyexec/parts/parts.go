@@ -20,7 +20,6 @@ type metadata struct {
 	Type   any
 	Layout struct {
 		Parts []int
-		Extra bool
 	}
 }
 
@@ -31,13 +30,9 @@ func parseMetadata(text []byte) (m metadata) {
 	return m
 }
 
-// NeedsJoin reports whether a fragment with this metadata has parts, and is not itself an extra.
+// NeedsJoin reports whether a fragment with this metadata has parts.
 func NeedsJoin(metadata []byte) bool {
-	if !bytes.Contains(metadata, []byte(`"parts"`)) {
-		return false
-	}
-	layout := parseMetadata(metadata).Layout
-	return len(layout.Parts) > 0 && !layout.Extra
+	return bytes.Contains(metadata, []byte(`"parts"`)) && len(parseMetadata(metadata).Layout.Parts) > 0
 }
 
 // Plan lists the objects that a joined pickle builds. The last one is its result.

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"io"
+	"os"
 )
 
 // Opcodes of pickle protocol 5, named as in Python's pickletools.
@@ -28,6 +29,16 @@ const (
 
 // Opener returns the content of a source, and its size.
 type Opener func(source string) (content io.ReadCloser, size int64, err error)
+
+// OpenFile is the Opener for sources that are paths.
+func OpenFile(path string) (io.ReadCloser, int64, error) {
+	info, err := os.Stat(path)
+	if err != nil {
+		return nil, 0, err
+	}
+	file, err := os.Open(path)
+	return file, info.Size(), err
+}
 
 // Write streams the joined pickle to w. Loading it needs only the standard library, and the
 // packages of the pickled objects.

@@ -44,6 +44,7 @@ const (
 	from5e4fd66 = iota
 	from4ed3e10
 	from9a33083f
+	from71f8ef24
 )
 
 func checkOptions(t *testing.T, program string, generation int) {

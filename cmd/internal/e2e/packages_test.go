@@ -40,6 +40,7 @@ func TestPackages(t *testing.T) {
 		venv := install(t, source)
 		checkSameFiles(t, filepath.Join(source, "coflux"), venv)
 		runScript(t, adapter(venv))
+		checkAdapterReadsParts(t, adapter(venv))
 	})
 	t.Run("published", func(t *testing.T) {
 		t.Parallel()
@@ -47,6 +48,7 @@ func TestPackages(t *testing.T) {
 		for _, version := range publishedPackages {
 			flags := adapter(install(t, version))
 			runScript(t, flags)
+			checkAdapterReadsParts(t, flags)
 			nodes = append(nodes, flags)
 		}
 		runScript(t, nodes...)

@@ -77,7 +77,7 @@ var allowedImports = map[string][]string{
 	// Makes scheduling decisions and dispatches them to the agents.
 	"node/leader": {"node/wire", "node/telemetry/trace", "node/internal/panics", "node/storage/archive", "node/secret/vault", "node/internal/clock", "scheduler", "consensus", "consensus/state", "scheduler/timezones"},
 	// Runs the executions that the leader assigns.
-	"node/agent": {"pyexec/stack", "node/storage/filescan", "node/storage/s3", "node/value/preview", "node/wire", "node/telemetry/trace", "node/internal/panics", "node/storage/asset", "node/storage/blob", "node/internal/clock", "node/telemetry/journal", "node/secret/mask", "node/internal/dedupe", "node/value/schema", "node/secret/vault", "scheduler", "consensus/state", "pyexec", "pyexec/confine", "scheduler/timezones", "node/apitype", "consensus/atomicfile"},
+	"node/agent": {"pyexec/parts", "pyexec/stack", "node/storage/filescan", "node/storage/s3", "node/value/preview", "node/wire", "node/telemetry/trace", "node/internal/panics", "node/storage/asset", "node/storage/blob", "node/internal/clock", "node/telemetry/journal", "node/secret/mask", "node/internal/dedupe", "node/value/schema", "node/secret/vault", "scheduler", "consensus/state", "pyexec", "pyexec/confine", "scheduler/timezones", "node/apitype", "consensus/atomicfile"},
 	// The protocol between agents and the leader.
 	"node/wire": {"consensus/state", "scheduler", "node/apitype"},
 	// The health checks of a mesh.

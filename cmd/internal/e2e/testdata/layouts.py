@@ -1,0 +1,121 @@
+"""Workflows for layouts_test.go. Every version of the package can run them."""
+
+import collections
+import os
+
+from coflux import task, workflow
+from flows import effect, wait_for_gate
+
+try:
+    import numpy
+    import pandas
+except ImportError:
+    numpy = None
+
+SIZE = 2 << 20
+
+Login = collections.namedtuple("Login", "token data")
+
+
+class Box:
+    def __init__(self, content):
+        self.content = content
+
+    def __repr__(self):
+        return "Box"
+
+
+def samples():
+    """Returns values that have parts."""
+    box = Box(b"x" * SIZE)
+    if numpy is None:
+        return [[box, box]]
+    array = numpy.arange(SIZE // 8)
+    return [[box, box], array, pandas.DataFrame({"a": array}), Login("", {"b": array.copy()})]
+
+
+def sample():
+    return samples()[0 if numpy is None else 1]
+
+
+def is_intact(value):
+    if isinstance(value, list):
+        return value[0] is value[1] and value[0].content == b"x" * SIZE
+    if isinstance(value, Login):
+        value = value.data["b"]
+    return bool((numpy.ravel(value) == numpy.arange(SIZE // 8)).all())
+
+
+@workflow()
+def make():
+    return sample()
+
+
+@task(cache=True)
+def cached(first, second=None):
+    effect("start", "cached")
+
+
+@task()
+def recorded(first, second=None):
+    effect("start", "recorded")
+
+
+@workflow(durable="strict", secrets="TOKEN")
+def compare(gate):
+    box, large = Box([]), Box(sample())
+    calls = [(value,) for value in samples()]
+    calls += [(box, Box(box)), (large, Box(large)), (Login("y" * 5000, box), box)]
+    calls += [(Login(os.environ["TOKEN"] * count, large), large) for count in (1, 500)]
+    for arguments in calls:
+        cached(*arguments)
+        recorded(*arguments)
+    effect("start", gate)
+    wait_for_gate(gate)
+    return len(calls)
+
+
+@task(requires={"reader": True})
+def read(value):
+    return is_intact(value)
+
+
+@task(requires={"reader": True})
+def read_shared(model, optimizer):
+    return model.content == optimizer.content.content
+
+
+@workflow()
+def to_reader():
+    model = Box([1])
+    calls = [read.submit(value) for value in samples()] + [read_shared.submit(model, Box(model))]
+    effect("start", "submitted")
+    return all(call.result() for call in calls)
+
+
+@task()
+def train(model, optimizer):
+    assert model == 7
+    return optimizer.content.content
+
+
+@workflow(durable=True)
+def broken():
+    model = Box("old")
+    return train(model, Box(model))
+
+
+@task()
+def log_in(login, box):
+    print(login[0])
+    return len(login[0]) > 8 and login[1] is box and (not box.content or is_intact(box.content[0]))
+
+
+@workflow(secrets="TOKEN")
+def with_secret():
+    token, small, large = os.environ["TOKEN"], Box([]), Box([sample()])
+    assert log_in([token, small], small)
+    assert log_in([token, small, small], small)  # pickled as a whole
+    assert log_in(Login(token, large), large)
+    assert log_in(Login(token * 500, large), large)  # its lossless pickle is not inline
+    return [token, Box(sample())]
