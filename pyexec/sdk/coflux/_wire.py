@@ -71,7 +71,7 @@ def _open_private(path: str, flags: int) -> int:
 
 
 def layout(reference: list[Any]) -> dict[str, Any]:
-    """Returns the layout of a reference: see "Formats" in pyexec/DESIGN.md."""
+    """Returns the layout of a reference: see "Layouts" in pyexec/DESIGN.md."""
     is_fragment = len(reference) > 4 and reference[0] == "fragment"
     return is_fragment and reference[4] and reference[4].get("layout") or {}
 
