@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+import os
 from _thread import get_ident
 
 from coflux import _context, _json
-from coflux._wire import sha256
+from coflux._wire import layout, sha256
 
 TYPE_CHECKING = False
 
@@ -32,7 +33,12 @@ def hash_arguments(arguments: Iterable[dict[str, Any]]) -> str:
 
 def hash_values(context: Context, values: Iterable[object], canonical: bool) -> str:
     """Returns hash_arguments() of values that are not serialized yet."""
-    return hash_arguments(context.serialize_call(list(values), "", canonical))
+    wires: list[Any] = context.serialize_call(list(values), "", canonical)
+    digest = hash_arguments(wires)
+    paths = {r[2] for wire in wires for r in wire["references"] if r[0] == "fragment"}
+    for path in paths.union(wire["path"] for wire in wires if "path" in wire):
+        os.unlink(path)  # the node removes only the files that it is sent
+    return digest
 
 
 def _content(wire: dict[str, Any]) -> bytes:
@@ -45,9 +51,18 @@ def _content(wire: dict[str, Any]) -> bytes:
     for reference in wire["references"]:
         if reference[0] != "fragment":
             parts.append(_json.dumps(reference[:2]))
-        elif reference[1] != "exact":  # the key covers it
-            parts.append(_hash_file(reference[2]))
+        elif reference[1] != "exact" and not layout(reference).get(
+            "extra"
+        ):  # as in the node's keys
+            parts.append(_hash_fragment(reference, wire["references"]))
     return b" ".join(parts)
+
+
+def _hash_fragment(reference: list[Any], references: list[list[Any]]) -> bytes:
+    if key := layout(reference).get("key"):
+        return str(key).encode()
+    parts = (_hash_fragment(references[i], references) for i in layout(reference).get("parts", ()))
+    return b"".join((_hash_file(reference[2]), *parts))
 
 
 def _hash_file(path: str) -> bytes:

@@ -1,6 +1,7 @@
 """Values keep their shared objects, and large ones are written once, with unchanged keys."""
 
 import base64
+import collections
 import glob
 import hashlib
 import importlib.util
@@ -16,12 +17,16 @@ from unittest import mock
 
 from object_graphs import Node, generate, numpy, structure
 
-from coflux import _wire
+from coflux import _identity, _wire
+from coflux._client import _packer
+from coflux._runtime import _batch
 from coflux._runtime._execution import Context
-from coflux._serialization import _blobs, _buffers, _codec
+from coflux._serialization import _blobs, _buffers, _codec, _copies
 
 SEEDS = range(int(os.environ.get("COFLUX_VALUE_SEEDS", 120)))
 MIB = 1 << 20
+
+Wide = collections.namedtuple("Wide", [f"{'setting_' * 8}{n}" for n in range(50)])
 
 
 def needs(*packages):
@@ -146,8 +151,48 @@ class SharedObjectsTest(LayoutTest):
             for reference in wire["references"][:-1]:
                 self.assertFalse(b"s3cret" in Path(reference[2]).read_bytes())
 
+    def test_small_pickle_stays_inline_where_the_node_looks_for_secrets(self):
+        wire = self.sender.serialize(Wide(*range(50)))
+        self.assertLessEqual(len(wire["exact"]), 4096)
+        self.assertIn(b"setting_49", Path(wire["references"][-1][2]).read_bytes())
+
+    def test_dict_that_a_client_splits(self):
+        rows = {"rows": list(range(10_000))}
+        wires = _codec.serialize_all(
+            [rows, Node(rows)],
+            self.sender.directory,
+            storage=self.sender,
+            is_call=True,
+            prepare=_packer._separate_large_items,
+        )
+        got, node = self.receive(wires)
+        self.assertIs(node.children, got)
+
+    def test_batch_shares_what_a_step_shares(self):
+        rows = [[1]]
+        for other in (Node([]), Node(rows), Node(rows[0]), {}):
+            arguments = [rows, rows, other]
+            copies = _batch._isolate_arguments(_copies.Copier(None), arguments)
+            self.assertEqual(structure(copies), structure(self.call(*arguments)))
+
+    def test_identity_does_not_depend_on_the_order_of_a_large_dict(self):
+        rows = {str(number): number for number in range(130_000)}
+        hashes = {
+            _identity.hash_values(self.sender, [{"rows": value}], False)
+            for value in (rows, dict(reversed(rows.items())))
+        }
+        self.assertEqual(len(hashes), 1)
+        self.sender.files.close()
+        self.assertEqual(os.listdir(self.sender.directory), [])
+
 
 class WrittenOnceTest(LayoutTest):
+    def test_items_that_refer_to_one_large_object(self):
+        owner = Node([os.urandom(MIB)])
+        first = Node([owner])
+        self.call([first, first, *(Node([owner, number]) for number in range(14))])
+        self.assertLess(self.written(self.sender), 3.5 * MIB)
+
     def test_any_type(self):
         forest = Node([os.urandom(1024) for _ in range(2048)])
         for value in (os.urandom(2 * MIB), os.urandom(MIB).hex(), forest):
@@ -217,6 +262,12 @@ class ArrayTest(LayoutTest):
         self.assertLess(self.written(self.receiver), 4096)
         array[-1] = 2
         self.assertEqual(_codec.deserialize(self.receiver.serialize(array))[-1], 2)
+
+    def test_copy_with_a_full_disk(self):
+        array = numpy.ones(MIB)
+        with mock.patch.object(self.sender, "store_blob", side_effect=OSError("no space")):
+            copy, _ = _batch._isolate(_copies.Copier(self.sender), array)
+        self.assertFalse(numpy.shares_memory(copy, array))
 
     def test_no_copy_in_memory(self):
         array = numpy.ones(2 * MIB)

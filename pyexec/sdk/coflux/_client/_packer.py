@@ -120,9 +120,15 @@ class Packer:
         dependencies = Dependencies(arrays, is_argument=True)
         blobs: list[str] = []
         mesh, workspace = self._client._mesh, self._client._find_workspace(create=True)
-        values = values if stub else [*map(_separate_large_items, values)]
+
+        def prepare(value: object) -> object:
+            arrays.start_value()
+            return value if stub else _separate_large_items(value)
+
         with _values.embedding() if stub else dependencies.collecting():
-            texts = _values.send_all(mesh, workspace, values, source, self.uploads, keyed, blobs)
+            texts = _values.send_all(
+                mesh, workspace, values, source, self.uploads, keyed, blobs, prepare
+            )
         return [Argument(text, dependencies, arrays, blobs) for text in texts]
 
     def code(self, target: Target[..., Any], argument_definitions: Sequence[object]) -> Code:

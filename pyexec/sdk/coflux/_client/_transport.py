@@ -29,6 +29,7 @@ CONNECT_TIMEOUT, REPLY_TIMEOUT, FILE_TIMEOUT = 5.0, 15.0, 75.0
 # In seconds. The timeout for the first contact is short, so that a wrong URL is reported quickly.
 FIRST_CONTACT_TIMEOUT, DISCOVERY_INTERVAL = 1.0, 60.0
 
+LAYOUT_CHECK_INTERVAL = 10.0  # seconds
 CHUNK_SIZE = 1 << 16  # bytes; small, because a socket's timeout applies to each write as a whole
 
 # In bytes per second. A node is silent while it replicates an upload, which is not a lack of progress.
@@ -171,6 +172,7 @@ class Mesh:
         self._nodes = [*self._configured, *others]
         self._discovered_at = 0.0  # time of the last node discovery
         self._reached = False
+        self._layouts, self._next_layout_check = False, 0.0
 
     def request(
         self,
@@ -274,6 +276,18 @@ class Mesh:
     def url(self) -> str:
         """The URL of the node that responded most recently."""
         return str(self._nodes[0])
+
+    def allows_layouts(self) -> bool:
+        """Reports whether every node supports fragments with a layout."""
+        if time.monotonic() >= self._next_layout_check:
+            try:
+                self._layouts = self.request("GET", "/api/value_formats")["layouts"]
+            except Refusal as refusal:
+                if refusal.status >= 500:
+                    raise ConnectionError(str(refusal)) from None
+                self._layouts = False  # an older node
+            self._next_layout_check = time.monotonic() + LAYOUT_CHECK_INTERVAL
+        return self._layouts
 
     def discover_nodes(self) -> None:
         """Fetches the list of nodes, unless that was done recently."""

@@ -11,7 +11,7 @@ import weakref
 from collections.abc import Iterable
 from typing import IO, TYPE_CHECKING
 
-from coflux._client._transport import Binary, Refusal
+from coflux._client._transport import Binary
 from coflux._serialization import _blobs
 
 if TYPE_CHECKING:
@@ -29,8 +29,6 @@ MAX_KEYS = 10_000  # in one request, and in the record of stored blobs
 MAX_COPY_BYTES = 2 << 30  # the total size of the copies in Uploads
 MAX_COPIES = 64
 COPY_AFTER = 4  # the number of hashes that take about as long as making a copy
-
-LAYOUT_CHECK_INTERVAL = 10.0  # seconds
 
 _log = logging.getLogger("coflux")
 
@@ -60,19 +58,10 @@ class Uploads:
         self._copies: dict[Uploaded, IO[bytes]] = {}  # temporary files with repeatedly sent content
         self._sent: dict[str, int] = {}  # how often large content was hashed, by key
         weakref.finalize(self, _close_all, self._copies)
-        self._layouts, self._next_layout_check = False, 0.0
         self._warnings: set[str] = set()
 
     def allows_layouts(self) -> bool:
-        if time.monotonic() >= self._next_layout_check:
-            try:
-                self._layouts = self._client._mesh.request("GET", "/api/value_formats")["layouts"]
-            except Refusal as refusal:
-                if refusal.status >= 500:
-                    raise ConnectionError(str(refusal)) from None
-                self._layouts = False  # an older node
-            self._next_layout_check = time.monotonic() + LAYOUT_CHECK_INTERVAL
-        return self._layouts
+        return self._client._mesh.allows_layouts()
 
     def warn_once(self, text: str) -> None:
         if text not in self._warnings:

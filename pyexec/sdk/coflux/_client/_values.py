@@ -57,12 +57,14 @@ def send_all(
     uploads: Uploads | None = None,
     keyed: bool = True,
     blobs: list[str] | None = None,
+    prepare: Callable[[Any], object] | None = None,
 ) -> list[str]:
     """Encodes the arguments of a call.
 
     source: the prefix of error messages.
     keyed: adds the keys that caches and memos use.
     blobs: receives the keys of their blobs.
+    prepare: as in serialize_all.
     """
 
     def upload(location: str) -> Uploaded:
@@ -83,6 +85,7 @@ def send_all(
             canonical=keyed,
             storage=uploads,
             is_call=True,
+            prepare=prepare,
         )
         return [_json.dumps(_document(wire, source, upload)).decode() for wire in wires]
 
@@ -216,7 +219,8 @@ class _Download:
         path = os.path.join(self._directory, self._key)
         if not os.path.exists(path):
             os.makedirs(self._directory, 0o700, exist_ok=True)
-            self._mesh.request("GET", f"/blobs/{self._key}", output=path)
+            self._mesh.request("GET", f"/blobs/{self._key}", output=path + ".partial")
+            os.rename(path + ".partial", path)
         return path
 
     def memory(self) -> mmap.mmap:

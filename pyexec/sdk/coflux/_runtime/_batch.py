@@ -18,7 +18,7 @@ from coflux import _errors, _target
 from coflux._parallel._batching import MAX_REFERENCES, is_reference
 from coflux._runtime import _loader, _missing_paths, _shutdown
 from coflux._runtime._execution import NeedsOwnStep
-from coflux._serialization import _encoder
+from coflux._serialization import _codec, _encoder
 from coflux._serialization._copies import Copier
 
 TYPE_CHECKING = False
@@ -301,19 +301,41 @@ class _BatchRunner:
 
 def _isolate_arguments(copier: Copier, arguments: Sequence[Any]) -> list[Any]:
     """Returns copies of a call's arguments, which share the objects that they would in a step."""
-    if len(arguments) > 1:
-        mutable = [value for value in arguments if type(value) not in _IMMUTABLE]
-        if len(mutable) > 1 and not all(map(_is_json, mutable)):
-            copies = iter(_isolate(copier, mutable)[0])
-            return [value if type(value) in _IMMUTABLE else next(copies) for value in arguments]
-    return [_isolate(copier, argument)[0] for argument in arguments]
+    if len(arguments) < 2 or len(linked := _linked_positions(copier, arguments)) < 2:
+        return [_isolate(copier, argument)[0] for argument in arguments]
+    copies = dict(zip(linked, _isolate(copier, [arguments[i] for i in linked])[0]))
+    return [
+        copies[position] if position in copies else _isolate(copier, argument)[0]
+        for position, argument in enumerate(arguments)
+    ]
 
 
-def _is_json(value: Any, depth: int = 0) -> bool:
-    if type(value) not in (list, tuple, dict, set) or depth > 50:
-        return type(value) in _IMMUTABLE or is_reference(value)
-    items = value.values() if type(value) is dict else value
-    return _IMMUTABLE.issuperset(map(type, items)) or all(_is_json(i, depth + 1) for i in items)
+def _linked_positions(copier: Copier, arguments: Sequence[Any]) -> list[int]:
+    """Returns the positions of the arguments that must be copied together."""
+    mutable = [i for i, value in enumerate(arguments) if type(value) not in _IMMUTABLE]
+    if len(mutable) < 2:
+        return []
+    containers: dict[int, set[int]] = {i: set() for i in mutable}
+    pickled = [i for i in mutable if not _is_json(arguments[i], containers[i])]
+    if not pickled or len(mutable) - len(pickled) < 2:
+        return pickled and mutable
+    objects = copier.objects([arguments[i] for i in pickled])
+    return [i for i in mutable if i in pickled or not containers[i].isdisjoint(objects)]
+
+
+def _is_json(value: Any, containers: set[int]) -> bool:
+    """Reports whether a value is plain data, and collects the ids of its containers."""
+    pending = [value]
+    while pending:
+        part = pending.pop()
+        if type(part) not in (list, tuple, dict, set):
+            if str(type(part).__module__) not in _codec.SCALAR_MODULES:
+                return False
+        elif id(part) not in containers:
+            containers.add(id(part))
+            items = part.values() if type(part) is dict else part
+            pending += (item for item in items if type(item) not in _IMMUTABLE)
+    return True
 
 
 def _isolate(copier: Copier, value: Any) -> tuple[Any, int]:

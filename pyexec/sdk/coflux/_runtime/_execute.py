@@ -84,6 +84,8 @@ def run(channel: Channel) -> int | None:
         return 1
     while message is not None and execute(channel, Job(message["params"])):
         message = channel.command()
+        if (previous := _context.entered()) is not None and previous.files is not None:
+            previous.files.close()
     return None
 
 

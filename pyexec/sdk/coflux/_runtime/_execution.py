@@ -126,7 +126,7 @@ class Context:
     next_arguments: list[dict[str, object]] | None = None  # set by continue_as_new()
     written_state = ""  # the name of a state that this attempt has set
     layouts = False  # as in the job
-    _files: BlobFiles | None = None
+    files: BlobFiles | None = None
     _warnings: tuple[str, ...] = ()
 
     def __init__(self, channel: Channel, execution_id: str, directory: str) -> None:
@@ -447,8 +447,8 @@ class Context:
         from coflux._serialization import _blobs
 
         with _blobs.creation_lock:
-            self._files = self._files or _blobs.BlobFiles(self.directory)
-        return self._files
+            self.files = self.files or _blobs.BlobFiles(self.directory)
+        return self.files
 
     def warn_once(self, text: str) -> None:
         if text not in self._warnings:

@@ -28,13 +28,17 @@ files: dict[str, str] = {}
 
 
 class Arrays:
-    """The large arrays of one value. store saves a blob and returns its key."""
+    """The large arrays of some values. store saves a blob and returns its key."""
 
     def __init__(self, store: Callable[[memoryview], str]) -> None:
         self._store = store
         self.sizes: dict[str, int] = {}  # by blob key
         # By id. A value is pickled several times if it needs keys.
         self._reduced: dict[int, tuple[object, Any]] = {}
+
+    def start_value(self) -> None:
+        """Starts the next argument, whose key must not depend on the earlier ones."""
+        self._reduced.clear()
 
     def reduce(self, obj: Any) -> Any:
         """Returns the reduce tuple of a large array, or NotImplemented."""

@@ -105,6 +105,12 @@ class BlobFiles:
         self._written: dict[str, ref[BlobFile]] = {}
         self._remove_unused()  # of earlier executions in this process
 
+    def close(self) -> None:
+        """Removes the files that the node has read."""
+        with self._lock:
+            self._recent.clear()
+            self._remove_unused()
+
     def add_received(self, path: str, size: int) -> None:
         if not os.path.islink(path):
             self._touch(BlobFile(path, size, self._directory))

@@ -24,6 +24,7 @@ if TYPE_CHECKING:
 INLINE_LIMIT = 65536
 
 _SCALARS = frozenset((str, int, float, bool, bytes, type(None)))
+SCALAR_MODULES = ("datetime", "decimal", "uuid", "coflux._parameters", "coflux._handles")
 
 
 def serialize(value: object, directory: str, **options: Any) -> dict[str, object]:
@@ -42,6 +43,7 @@ def serialize_all(
     paths: EnginePaths | None = None,
     storage: Storage | None = None,
     is_call: bool = False,
+    prepare: Callable[[Any], object] | None = None,
 ) -> list[dict[str, object]]:
     """Returns wire values that keep the objects which they share.
 
@@ -52,6 +54,7 @@ def serialize_all(
     canonical: adds a canonical key if the regular key is unstable or contains one of paths.
     storage: takes large content. Without it, every fragment is a self-contained file.
     is_call: the values are arguments. They are compared with stored ones only if canonical is set.
+    prepare: returns what to encode in place of a value.
     """
     files = sys.modules.get("coflux._files")
     if files is not None and not display_only and files.uploader.get() is None:
@@ -65,11 +68,14 @@ def serialize_all(
                 paths=paths,
                 storage=storage,
                 is_call=is_call,
+                prepare=prepare,
             )
-    has_siblings = len(values) > 1 and sum(type(value) not in _SCALARS for value in values) > 1
+    has_siblings = len(values) > 1 and sum(map(_may_share, values)) > 1
     encoders, wires, has_pickles = [], [], False
     for value in values:
         encoder = Encoder(value, directory, storage, source, keyed, display_only)
+        if prepare is not None:
+            encoder.original, encoder.top = value, prepare(value)
         if is_call:
             encoder.is_argument, encoder.compared = True, canonical
             encoder.has_siblings = has_siblings
@@ -82,6 +88,11 @@ def serialize_all(
 
         _graph.complete(encoders, wires)
     return wires
+
+
+def _may_share(value: object) -> bool:
+    kind = type(value)
+    return kind not in _SCALARS and kind.__module__ not in SCALAR_MODULES
 
 
 def _encode(encoder: Encoder, canonical: bool, paths: EnginePaths | None) -> dict[str, object]:

@@ -32,8 +32,18 @@ class Copier(Writer):
             self._mapped[id(array)] = array, super().array_buffer(array, memory)
         return self._mapped[id(array)][1]
 
+    def objects(self, value: object) -> dict[int, object]:
+        """Returns the objects in a value, by id."""
+        return self.dump(value, True, MAX_BUFFERS).objects
+
     def copy(self, value: object) -> tuple[Any, int]:
         """Returns a copy, and its size in bytes."""
+        try:
+            return self._copy(value)
+        except OSError:  # such as a full disk
+            return Copier(None)._copy(value)
+
+    def _copy(self, value: object) -> tuple[Any, int]:
         if create := _failures.by_value_default:
             from coflux._serialization import _classes
 

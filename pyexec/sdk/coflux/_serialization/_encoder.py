@@ -49,6 +49,7 @@ class Encoder:
 
     # These are class attributes because most values never change them.
     is_argument = False
+    original: object = None  # the argument, if top is a prepared copy of it
     has_siblings = False  # it may share objects with other arguments
     compared = True  # its key, if it has one, is compared with those of earlier versions
     _writer: Writer | None = None
@@ -144,7 +145,7 @@ class Encoder:
         Its handles and assets are still listed as references.
         """
         for reference in self.references:
-            if reference[0] == "fragment" and os.path.lexists(reference[2]):
+            if reference[0] == "fragment" and reference[2].startswith(self.directory):
                 os.unlink(reference[2])
         self.references.clear()
         self.referred.clear()
@@ -164,9 +165,8 @@ class Encoder:
         if self._serialize_for_display:
             self.writer.add_key(item)
         reference = self._fragment(item)
-        needs_key = self.keyed and (self.compared or not item.is_reformatted)
-        if needs_key and not self._serialize_for_display:
-            self.key_bytes, self._plain = _fragments.key_bytes(value)
+        if self.keyed and not self._serialize_for_display:
+            self.key_bytes, self._plain = _fragments.key_bytes(value, not self.compared)
             reference[1] = "exact"  # "exact" fragments are not part of the key
         return reference
 

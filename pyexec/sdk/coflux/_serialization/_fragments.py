@@ -10,7 +10,7 @@ from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any
 
 from coflux import _failures, _json, _wire
-from coflux._serialization import _class_fields, _unpickler
+from coflux._serialization import _buffers, _class_fields, _unpickler
 
 if TYPE_CHECKING:
     from coflux._serialization._encoder import Encoder
@@ -133,10 +133,36 @@ class _KeyPickler(Pickler):
         return None
 
 
-def key_bytes(value: Any) -> tuple[bytes, bool]:
-    """Returns bytes that are equal for equal values, and whether that holds across processes."""
+class _ShortKeyPickler(_KeyPickler):
+    """Replaces large arrays and bytes with their hashes, instead of copying each occurrence."""
+
+    def __init__(self, file: io.BytesIO) -> None:
+        super().__init__(file)
+        self._digests: dict[int, tuple[str, object]] = {}
+
+    def persistent_id(self, obj: Any) -> object:
+        kind = type(obj)
+        if kind is str or kind is int or kind is float:
+            return None
+        if id(obj) not in self._digests:
+            if kind is bytes and len(obj) >= _wire.LARGE_BYTES:
+                digest = _wire.sha256(obj)
+            elif kind not in _PLAIN and _buffers.is_large_ndarray(obj):
+                memory, order = _buffers.ndarray_memory(obj)
+                digest = f"{obj.dtype} {obj.shape} {order} {_wire.sha256(memory)}"
+            else:
+                return super().persistent_id(obj)
+            self._digests[id(obj)] = digest, obj
+        return self._digests[id(obj)][0]
+
+
+def key_bytes(value: Any, short: bool = False) -> tuple[bytes, bool]:
+    """Returns bytes that are equal for equal values, and whether that holds across processes.
+
+    short: they need not equal those of earlier versions.
+    """
     out = io.BytesIO()
-    pickler = _KeyPickler(out)
+    pickler = (_ShortKeyPickler if short else _KeyPickler)(out)
     try:
         pickler.dump(value)
     except (ValueError, RecursionError):  # it contains itself

@@ -29,7 +29,7 @@ MAGIC = b"\x80\x05\x8c\x0ccoflux.graph0"
 
 # A lossless pickle up to this size is inlined in the message. A larger one is written to a file.
 EXACT_LIMIT = 2048
-_MAX_INLINE_HEADER = 1000
+_MAX_INLINE_BYTES = 3072  # with its header; the node's limit
 
 _NOT_SHARED = (
     "{source} objects that refer to each other, but they arrive as separate copies, because a node"
@@ -46,14 +46,19 @@ def complete(encoders: Sequence[Encoder], wires: Sequence[dict[str, Any]]) -> No
         if is_shared and needs_layouts and not encoder.writer.allows_layouts():
             if encoder.storage is not None:
                 encoder.storage.warn_once(_NOT_SHARED.format(source=encoder.source or "there are"))
-            is_shared = False
-        graph = _pickle_graph(members) if is_shared or members[0].has_parts() else None
-        positions = [values.index(member) for member in members]
-        for member, position in zip(members, positions):
-            member.add_layouts()
-            if graph is not None:
-                member.add_graph(graph, positions, position, is_shared)
-            member.add_exact(has_graph=graph is not None)
+            for member in members:
+                _complete_group([member], [values.index(member)], False)
+        else:
+            _complete_group(members, [*map(values.index, members)], is_shared)
+
+
+def _complete_group(members: list[_Value], positions: list[int], is_shared: bool) -> None:
+    graph = _pickle_graph(members) if is_shared or members[0].needs_graph() else None
+    for member, position in zip(members, positions):
+        member.add_layouts()
+        if graph is not None:
+            member.add_graph(graph, positions, position, is_shared)
+        member.add_exact(has_graph=graph is not None)
 
 
 def _groups(values: list[_Value]) -> list[tuple[list[_Value], bool]]:
@@ -88,10 +93,17 @@ def _pickle_graph(members: list[_Value]) -> Fragment:
     ]
     try:
         # It has no buffers of its own, because the node encrypts only the graph for a secret.
-        tops = tuple(member.encoder.top for member in members)
+        tops = tuple(_top(member.encoder, members) for member in members)
         return encoder.writer.dump_around(tops, items, False, 0).fragment
     except _wire.Unpicklable as exc:
         raise TypeError(f"{encoder.source or 'this is'} {exc}") from None
+
+
+def _top(encoder: Encoder, members: list[_Value]) -> object:
+    """Returns the encoded value, or its original if an object refers to that."""
+    tables = (objects for member in members for objects in member.pickled_objects())
+    is_needed = encoder.original is not None and any(id(encoder.original) in t for t in tables)
+    return encoder.original if is_needed else encoder.top
 
 
 class _Value:
@@ -115,9 +127,15 @@ class _Value:
         """Returns the ids of the mutable objects that are sent without a pickle."""
         items = self.encoder.items.values()
         ids = {id(item.value) for item in items if type(item.value) is bytearray}
+        if type(self.encoder.original) is dict:
+            ids.add(id(self.encoder.original))
         return ids if self.encoder.classes else ids | self.encoder.containers
 
-    def has_parts(self) -> bool:
+    def needs_graph(self) -> bool:
+        """Reports whether the value has parts, or a header that does not fit inline."""
+        header, data = self._exact.chunks if self._exact else (b"", b"")
+        if len(data) <= EXACT_LIMIT and len(header) + len(data) > _MAX_INLINE_BYTES:
+            return not self.encoder.keyed or self.encoder.writer.allows_layouts()
         return bool(self.hidden) or any(item.fragment.parts for item in self.encoder.items.values())
 
     def add_layouts(self) -> None:
@@ -147,7 +165,8 @@ class _Value:
         if self._exact is None:
             return
         header, data = self._exact.chunks
-        if len(data) <= EXACT_LIMIT and len(header) <= _MAX_INLINE_HEADER:
+        if len(data) <= EXACT_LIMIT:
+            header = header if len(header) + len(data) <= _MAX_INLINE_BYTES else b""
             encoded = binascii.b2a_base64(b"".join((header, data)), newline=False)
             self._wire["exact"] = encoded.decode()
         elif not has_graph:

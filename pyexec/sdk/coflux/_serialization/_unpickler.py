@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import io
 import pickle
 import sys
 
@@ -43,6 +44,8 @@ class Unpickler(pickle.Unpickler):
 
     def look_up(self, module: str, name: str) -> Any:
         """Imports a class or function, and updates suspects."""
+        if (module, name) == ("pickle", "loads"):  # the node has joined a fragment with its parts
+            return lambda data, buffers=None: load(io.BytesIO(data), buffers=buffers)
         recorded = self._header.get(f"{module}.{name}")
         if module == "pathlib._local":  # its name in Python 3.13
             module = "pathlib"
@@ -80,7 +83,7 @@ def load(
     """
     try:
         return _load(file, resolve, buffers, shown)
-    except ClassChanged:
+    except (ClassChanged, ConnectionError):  # a client downloads references on demand
         raise
     except Exception as exc:
         subject = f"a value of type {kind}" if kind else "a value"
@@ -105,7 +108,7 @@ def _load(
             return value
         del value
     except Exception as exc:
-        if not reader.suspects or isinstance(exc, ClassChanged):
+        if not reader.suspects or isinstance(exc, (ClassChanged, ConnectionError)):
             raise
     from coflux._serialization import _migration
 

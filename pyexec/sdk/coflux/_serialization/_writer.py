@@ -280,15 +280,23 @@ class Writer:
                     level.append(child)
                 elif len(child) >= LARGE_BYTES if kind in (str, bytes) else _may_be_large(child):
                     found[id(child)] = child
-        items = []
+        items: list[Item] = []
+        seen: list[Item] = []
         for child in islice(found.values(), _MAX_SEARCHED):
+            if any(id(child) in item.objects for item in seen):
+                continue
             try:
                 item = self.item(child)
             except _wire.Unpicklable:
                 continue  # pickling the whole value reports it
+            if item.is_large and not self.allows_layouts():
+                return []
+            seen.append(item)
             if item.is_large and not item.handles:
+                if any(any(_shared_objects.common(item.objects, i.objects)) for i in items):
+                    return [*items, item]  # each further one may repeat the same large object
                 items.append(item)
-        return items if items and self.allows_layouts() else []
+        return items
 
     def dump_around(
         self, value: object, items: Iterable[Item], tracks: bool, max_buffers: int
