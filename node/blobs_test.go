@@ -81,6 +81,12 @@ func TestBlobCollectionOverNetwork(t *testing.T) {
 			t.Fatal(ctx.Err())
 		}
 	}
+	part, _, err := first.blobs.Put(ctx, strings.NewReader("a part, which only an extra reference keeps"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	extra := state.Reference{Kind: "fragment", Format: "bytes", BlobKey: part, Metadata: []byte(`{"layout":{"extra":true}}`)}
+	submitArgument(ctx, t, first, state.Value{Data: []byte("null"), References: []state.Reference{extra}})
 	key, _, err := first.blobs.Put(ctx, bytes.NewReader([]byte("unreferenced")))
 	if err != nil {
 		t.Fatal(err)
@@ -168,6 +174,13 @@ func blobArgument(t *testing.T, n *Node, data []byte) state.Value {
 	if err != nil {
 		t.Fatal(err)
 	}
+	submitArgument(ctx, t, n, value)
+	return value
+}
+
+// submitArgument submits a run with one argument.
+func submitArgument(ctx context.Context, t *testing.T, n *Node, value state.Value) {
+	t.Helper()
 	workspace := ""
 	testkit.Eventually(t, 30*time.Second, "the workspace exists", func() bool {
 		if w := n.store.View().WorkspaceByName("default", "default"); w != nil {
@@ -179,7 +192,6 @@ func blobArgument(t *testing.T, n *Node, data []byte) state.Value {
 	if err != nil || reply.Err != nil {
 		t.Fatal(err, reply.Err)
 	}
-	return value
 }
 
 // readBlob reads a blob through a node.

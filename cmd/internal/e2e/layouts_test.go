@@ -12,7 +12,12 @@ import (
 	"testing"
 )
 
-// These tests use NumPy and pandas if COFLUX_TEST_PYTHON is set.
+func needLibraries(t *testing.T) {
+	t.Helper()
+	if librariesPython() == "" {
+		t.Skip("set COFLUX_TEST_PYTHON to an interpreter with NumPy and pandas")
+	}
+}
 
 const layoutsSecret = "correct-horse-battery"
 
@@ -89,6 +94,7 @@ func (n *node) expectParts(run string, want bool) {
 func TestLayouts(t *testing.T) {
 	t.Parallel()
 	slow(t)
+	needLibraries(t)
 	m, n := startLayoutsNode(t, filepath.Join(bin, "coflux-node"), "--archive-after", "1s")
 	current := programs{source: repository(t)}
 	made := n.runLayouts("make")
@@ -138,9 +144,7 @@ func TestLayouts(t *testing.T) {
 func TestLayoutsWithOlderVersion(t *testing.T) {
 	t.Parallel()
 	slow(t)
-	if librariesPython() == "" {
-		t.Skip("set COFLUX_TEST_PYTHON to an interpreter with NumPy and pandas")
-	}
+	needLibraries(t)
 	old := buildCommit(t, baseline(t)[from71f8ef24])
 	m, n := startLayoutsNode(t, old.node())
 	inFlight := n.submitLayouts("compare", `"first"`)
@@ -195,14 +199,13 @@ class Box:
     def __init__(self):
         self.content = b"x" * (2 << 20)
 
-@task(requires={"role": "writer"})
-def make():
-    return [Box()] * 2
+@task(requires={"role": "reader"})
+def read(boxes):
+    return boxes[0] is boxes[1] and boxes[0].content == Box().content
 
-@workflow(requires={"role": "reader"})
-def read():
-    first, second = make()
-    return first is second and first.content == Box().content
+@workflow(requires={"role": "writer"})
+def write():
+    return read([Box()] * 2)
 `
 
 // checkAdapterReadsParts passes a value with parts to a node that has the given adapter flags.
@@ -211,9 +214,9 @@ func checkAdapterReadsParts(t *testing.T, flags []string) {
 	m := newMesh(t)
 	m.write("layouts.py", adapterPartsModule)
 	n := m.add("--repo", "layouts", "--provides", "role:writer")
-	m.add(append([]string{"--repo", "layouts", "--provides", "role:reader"}, flags...)...)
 	m.ready()
-	run := n.runLayouts("read")
+	m.add(append([]string{"--repo", "layouts", "--provides", "role:reader"}, flags...)...)
+	run := n.runLayouts("write")
 	n.expectCLI("true", "runs", "result", run)
 	n.expectParts(run, true)
 }

@@ -3,14 +3,10 @@
 import collections
 import os
 
+import numpy
+import pandas
 from coflux import task, workflow
 from flows import effect, wait_for_gate
-
-try:
-    import numpy
-    import pandas
-except ImportError:
-    numpy = None
 
 SIZE = 2 << 20
 
@@ -28,14 +24,12 @@ class Box:
 def samples():
     """Returns values that have parts."""
     box = Box(b"x" * SIZE)
-    if numpy is None:
-        return [[box, box]]
     array = numpy.arange(SIZE // 8)
     return [[box, box], array, pandas.DataFrame({"a": array}), Login("", {"b": array.copy()})]
 
 
 def sample():
-    return samples()[0 if numpy is None else 1]
+    return samples()[1]
 
 
 def is_intact(value):
