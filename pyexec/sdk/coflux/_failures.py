@@ -238,6 +238,12 @@ def _fit(value: Any, budget: int) -> tuple[Any, int]:
         size = len(_dumps(value))
     except Exception:
         return value, 0
+    if size > budget and type(value) is dict:  # such as the diagnostics of a database
+        value = {
+            key: _truncate(item, MAX_STRING) if isinstance(item, (str, bytes)) else item
+            for key, item in value.items()
+        }
+        size = len(_dumps(value))
     return value, size if size <= budget else 0
 
 
@@ -335,6 +341,8 @@ def _rebuild_typed(error_type: str, error_message: str, packed: str | None) -> B
     if instance is None:
         return revive(original, arguments, attributes)
     vars(instance)["_coflux_message"] = error_message
+    if not packed:
+        vars(instance)[OMITTED] = None  # all of them
     return instance
 
 
@@ -364,12 +372,13 @@ def proxy_class(error_type: str, original: type[BaseException]) -> type[BaseExce
 
 
 def _explain_missing(exc: BaseException, name: str) -> Any:
-    if name not in vars(exc).get(OMITTED, ()):
+    omitted = vars(exc).get(OMITTED, ())
+    if omitted is not None and name not in omitted:
         return object.__getattribute__(exc, name)  # raises the usual error
     raise AttributeError(
         f"the attribute {name!r} of this {type(exc).__name__} was not sent from the call that raised"
-        f" it, because it cannot be pickled or exceeds {MAX_STATE_BYTES} bytes. Catch the error in"
-        " that call, and return what you need"
+        f" it, because it cannot be pickled or exceeds {MAX_STATE_BYTES} bytes, or the error"
+        " contains a secret. Catch the error in that call, and return what you need"
     )
 
 

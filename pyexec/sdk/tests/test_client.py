@@ -46,6 +46,8 @@ class FakeMesh:
     def handle(self, node, method, path, body):
         if path == "/topics/workspaces":
             return 200, {"W1": {"name": "default", "state": "active"}}
+        if path == "/api/value_formats":
+            return 404, {"error": "not_found"}
         if path == "/api/nodes":
             return 200, {
                 "nodes": [

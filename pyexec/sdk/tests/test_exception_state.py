@@ -71,3 +71,12 @@ class ExceptionStateTest(unittest.TestCase):
             raised(error).rows
         with self.assertRaisesRegex(AttributeError, "has no attribute 'other'"):
             raised(error).other
+
+    def test_long_diagnostics_are_shortened(self):
+        error = KeyError("a")
+        error.info = {"detail": b"x" * 10_000, "constraint": b"users_pkey"}
+        self.assertEqual(raised(error).info["constraint"], b"users_pkey")
+
+    def test_state_that_the_node_has_dropped(self):
+        with self.assertRaisesRegex(AttributeError, "contains a secret"):
+            _failures.rebuild("builtins.KeyError", "***").info

@@ -201,6 +201,17 @@ class WrittenOnceTest(LayoutTest):
                 context.serialize_call([value, index], "", False)
             self.assertLess(self.written(context), 2.4 * MIB)
 
+    def test_sweep_with_a_small_object_that_varies(self):
+        settings = {}
+        forest = Node([settings, *(os.urandom(1024) for _ in range(2048))])
+        model = Node([os.urandom(2 * MIB)])
+        for rate in range(5):
+            got, trial = self.call(forest, Node([settings, rate]))
+            self.assertIs(got.children[0], trial.children[0])
+            got, optimizer = self.call(model, Node([model, rate]))
+            self.assertIs(got, optimizer.children[0])
+        self.assertLess(self.written(self.sender), 6.5 * MIB)  # the forest also with its settings
+
     def test_batches(self):
         forest = Node([os.urandom(2 * MIB)])
         for first in range(5):
@@ -293,6 +304,19 @@ class ArrayTest(LayoutTest):
         self.assertTrue(load_as_older_version(wires[0]).equals(frame))
         got.loc[0, "a"] = -1
         self.assertEqual(column[0], 0)
+
+    @needs("pandas")
+    def test_frames_with_a_common_column_stay_independent(self):
+        import pandas
+
+        for dtype in ("category", "Int64"):
+            frame, settings = pandas.DataFrame({"a": [1, 2]}, dtype=dtype), {}
+            arguments = Node([frame, settings]), Node([frame.assign(b=1), settings, frame])
+            batched = _batch._isolate_arguments(_copies.Copier(None), arguments)
+            for first, second in (self.call(*arguments), batched):
+                first.children[0].loc[0, "a"] = 2
+                self.assertEqual(second.children[0].a.tolist(), [1, 2])
+                self.assertIs(first.children[0], second.children[2])
 
     @needs("pyarrow")
     def test_arrow_slice_stores_only_its_rows(self):

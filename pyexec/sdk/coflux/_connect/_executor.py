@@ -11,6 +11,7 @@ import re
 import sys
 import threading
 import time
+import types
 import weakref
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING, Any, TypeVar
@@ -23,6 +24,7 @@ from coflux._connect._dispatcher import Call, Dispatcher
 from coflux._generic import P
 from coflux._parallel._map import ParallelMap
 from coflux._plain_calls import Function
+from coflux._serialization import _shared_objects
 from coflux._target import Target
 
 if TYPE_CHECKING:
@@ -119,6 +121,8 @@ class Executor(concurrent.futures.Executor):
 
         fn: the function. A task keeps its own options.
         """
+        if _shares_state(fn, (*args, *kwargs.values())):  # so it must be sent as an argument
+            return self._submit(_call_first(), (fn, *args), kwargs, fn)
         return self._submit(fn, args, kwargs, fn)
 
     def _submit(
@@ -161,7 +165,10 @@ class Executor(concurrent.futures.Executor):
             self._check_open()
             if not columns:
                 return iter(())
-            calls = self._link.imap(self._as_target(fn, fn), columns, chunksize, True, _FullMap)
+            body = fn
+            if _shares_state(fn, tuple(column[0] for column in columns)):
+                body, columns = _call_first(), ((fn,) * len(columns[0]), *columns)
+            calls = self._link.imap(self._as_target(body, fn), columns, chunksize, True, _FullMap)
             self._maps.add(calls)
             results: queue.SimpleQueue[tuple[bool, Any]] = queue.SimpleQueue()
             self._link.dispatcher.start_producer(functools.partial(_collect, calls, results))
@@ -222,6 +229,20 @@ class Executor(concurrent.futures.Executor):
         ):
             target.name += "_fn"  # it may call the task that has its name
         return target
+
+
+def _call_first() -> Callable[..., Any]:
+    """Returns a function that calls its first argument. It is sent by value, for older nodes."""
+    return lambda fn, /, *args, **kwargs: fn(*args, **kwargs)
+
+
+def _shares_state(fn: object, arguments: tuple[object, ...]) -> bool:
+    """Reports whether a method, partial or callable object refers to an argument's objects."""
+    return (
+        not isinstance(fn, (types.FunctionType, type, Target))
+        and not all(isinstance(value, (str, int, float)) for value in arguments)
+        and _shared_objects.share_objects(fn, arguments)
+    )
 
 
 def _shorten(name: str) -> str:

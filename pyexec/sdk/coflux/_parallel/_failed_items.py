@@ -8,6 +8,7 @@ failed, without running it. If the caller was retried, rerun or repaired since, 
 from __future__ import annotations
 
 from coflux import _checkpoints, _context, _handles, _identity
+from coflux._parallel import _snapshots
 
 TYPE_CHECKING = False
 
@@ -107,7 +108,7 @@ def submit(
 ) -> _handles.Execution[Any]:
     """Submits a call as Target.submit does, with more parameters for the node."""
     context, source = _context.current(), f"{target.name}() was given"
-    packed = target.parameters.pack(target.name, args, {})
+    packed = target.parameters.pack(target.name, _snapshots.restore(args), {})
     arguments = context.serialize_call(packed, source, False)
     part = {"index": params["item"]["index"]}  # type: ignore[index]
     if context.durable_run:  # the batch has used canonical keys

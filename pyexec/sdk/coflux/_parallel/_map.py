@@ -21,13 +21,13 @@ import time
 from _queue import Empty, SimpleQueue
 from _thread import allocate_lock
 from collections import deque
-from itertools import count, repeat
+from itertools import count
 
 from coflux import _context, _errors, _identity
 from coflux._channel import Disconnected
 from coflux._durable import _history
 from coflux._handles import hide_frames
-from coflux._parallel import _batching, _failed_items
+from coflux._parallel import _batching, _failed_items, _snapshots
 from coflux._parallel._batch_sizes import MAX_BATCHED_MAPS, Sizes
 
 TYPE_CHECKING = False
@@ -103,6 +103,7 @@ class ParallelMap:
         context.run(_context.suspense_timeout_ms.set, None)
         self._target, self._context = target, _context.current()
         self._items = self._context.map_items(target, context.run(lambda: zip(*iterables)))
+        self._generated = _snapshots.generated_positions(iterables)
         self._return_exceptions = return_exceptions
         self._location: dict[str, object] = {"map": next(_numbers)}
         if _context.active() and (name := _identity.map_name(self._context, target)):
@@ -210,6 +211,8 @@ class ParallelMap:
             with self._lock:
                 if item is not None:
                     size = sum(map(_batching.estimate_size, item)) + (size if self._pending else 0)
+                    if self._generated and self._size > 1:
+                        item = _snapshots.take(item, self._generated)
                     self._pending.append(item)
                 if (
                     item is None
@@ -375,9 +378,10 @@ class ParallelMap:
     def _start(self, part: _Part, target: Target[..., Any] | None = None) -> _Part:
         self._open.add(part)
         location = {**self._location, "index": part.first}
+        items = [*map(_snapshots.restore, part.items)] if self._generated else part.items
         if len(part.items) == 1 and (target is not None or not self._batch_single_items):
             part.unbatched = True
-            part.handle = (target or self._target)._submit(part.items[0], {}, part=location)
+            part.handle = (target or self._target)._submit(items[0], {}, part=location)
             part.items = [()]  # free the arguments
             return part
         options = self._target.options
@@ -404,7 +408,7 @@ class ParallelMap:
                     else limit + BATCH_OVERRUN_FACTOR * part.seconds
                 )
             )
-        part.handle = target._submit_batch(part.items, settings, location)
+        part.handle = target._submit_batch(items, settings, location)
         return part
 
     # Results. These methods run in the consumer's thread.
@@ -698,7 +702,7 @@ def suggest_connect(name: str) -> None:
 def runs_no_user_code(iterables: tuple[Iterable[Any], ...]) -> bool:
     """Reports whether map() runs nothing in this process that could change an item."""
     is_remote = _context.active() or _context.remote() is not None
-    return is_remote and all(type(items) in (list, tuple, range, repeat) for items in iterables)
+    return is_remote and not _snapshots.generated_positions(iterables)
 
 
 def warn_if_uneven(name: str, iterables: tuple[object, ...]) -> None:

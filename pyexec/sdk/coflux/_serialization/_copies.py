@@ -20,6 +20,8 @@ class Copier(Writer):
     constant: the originals never change.
     """
 
+    separates_frames = True
+
     def __init__(self, storage: _blobs.Storage | None, constant: bool = False) -> None:
         super().__init__(storage)
         self._constant = constant
@@ -57,6 +59,8 @@ class Copier(Writer):
 def _load(fragment: Fragment) -> Any:
     if isinstance(fragment.blob, _blobs.BlobFile):
         return _blobs.map_file(fragment.blob.path)
+    if fragment.format == "bytes":
+        return fragment.chunks[0]
     parts = [_load(part) for part in fragment.parts]
     if fragment.layout.get("polars"):
         return _buffers.load_polars(parts[0])

@@ -91,6 +91,7 @@ def _pickle_graph(members: list[_Value]) -> Fragment:
     items = [
         item for member in members for item in (*member.encoder.items.values(), *member.hidden)
     ]
+    encoder.writer.separates_frames = True
     try:
         # It has no buffers of its own, because the node encrypts only the graph for a secret.
         tops = tuple(_top(member.encoder, members) for member in members)

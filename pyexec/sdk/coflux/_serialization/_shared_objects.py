@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import pickle
-from types import BuiltinFunctionType, CodeType, FunctionType, ModuleType
+from types import BuiltinFunctionType, CodeType, FunctionType, ModuleType, SimpleNamespace
 
 from coflux._serialization import _canonical
 
@@ -59,6 +59,29 @@ def has_identity(obj: Any) -> bool:
 def common(first: Objects, second: Objects) -> Iterator[int]:
     """Yields the ids of the objects with an identity that are in both."""
     return (key for key in first.keys() & second.keys() if has_identity(first[key]))
+
+
+class _Probe(pickle.Pickler):
+    """Visits the objects in a value, without its code and without copying its arrays."""
+
+    def __init__(self) -> None:
+        super().__init__(SimpleNamespace(write=id), 5, buffer_callback=lambda _: None)
+
+    def persistent_id(self, obj: object) -> int | None:
+        return 0 if isinstance(obj, (type, FunctionType, ModuleType)) else None
+
+
+def share_objects(first: object, second: object) -> bool:
+    """Reports whether two values have an object with an identity in common."""
+    tables = []
+    for value in (first, second):
+        probe = _Probe()
+        try:
+            probe.dump(value)
+        except Exception:  # another pickler may support it
+            pass
+        tables.append(pickled(probe, value))
+    return any(common(*tables))
 
 
 def connected(nodes: Sequence[T], objects_of: Callable[[T], Objects]) -> list[list[T]]:

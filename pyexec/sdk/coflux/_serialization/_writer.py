@@ -32,7 +32,7 @@ _MIN_LARGE_LENGTH = 10_000  # of a container
 
 _MAX_UNCHANGED = 64  # entries in _context.unchanged
 
-_HANDLE = -1
+_HANDLE, _PANDAS_FRAME = -1, -2
 _HANDLE_CLASSES = ("coflux._handles.Execution", "coflux._handles.Input", "coflux._assets.Asset")
 
 # polars.read_ipc_stream(buffers[0]). Our own reader uses _buffers.load_polars instead.
@@ -100,6 +100,8 @@ class _StorageError(Exception):
 
 
 def _classify(kind: type) -> int:
+    if issubclass(kind, getattr(sys.modules.get("pandas.core.generic"), "NDFrame", ())):
+        return _PANDAS_FRAME
     name = f"{kind.__module__}.{kind.__name__}"
     return _HANDLE if name in _HANDLE_CLASSES else _buffers.classify(kind)
 
@@ -107,24 +109,55 @@ def _classify(kind: type) -> int:
 class _Output:
     """A file that keeps what is written. Picklers pass large buffers without copying them."""
 
-    def __init__(self) -> None:
+    def __init__(self, writer: Writer, max_parts: int) -> None:
         self.chunks: list[Any] = []
+        self.parts: list[Fragment] = []
+        self._writer, self._max_parts = writer, max_parts
+        # Placeholders stand for the parts, because a read-only buffer would stay read-only.
+        self._placeholders: dict[int, tuple[object, Fragment]] = {}
+
+    @property
+    def has_room(self) -> bool:
+        return len(self.parts) < self._max_parts
 
     def write(self, data: Any) -> None:
+        if type(data) is bytes and len(data) >= LARGE_BYTES and self._separate(data):
+            return
         self.chunks.append(data.raw() if type(data) is pickle.PickleBuffer else data)
+
+    def _separate(self, data: bytes) -> bool:
+        """Makes a part of a bytes object, which is written after its opcode, outside of frames."""
+        opcode = pickle.BINBYTES + (len(data) % (1 << 32)).to_bytes(4, "little")
+        is_object = self.chunks and self.chunks[-1][-len(opcode) :] == opcode
+        if not (is_object and self.has_room and self._writer.allows_layouts()):
+            return False
+        self.chunks[-1] = self.chunks[-1][: -len(opcode)] + pickle.NEXT_BUFFER
+        self.parts.append(Fragment("bytes", [data]))
+        return True
+
+    def placeholder(self, part: Fragment) -> pickle.PickleBuffer:
+        placeholder = pickle.PickleBuffer(bytearray(1))
+        self._placeholders[id(placeholder)] = placeholder, part
+        return placeholder
+
+    def is_in_band(self, buffer: pickle.PickleBuffer) -> bool:
+        if id(buffer) in self._placeholders:
+            self.parts.append(self._placeholders[id(buffer)][1])
+        return id(buffer) not in self._placeholders
 
 
 class _Pickler(_fragments.Pickler):
     """Pickles as keys expect, unless the value has large arrays."""
 
-    def __init__(self, writer: Writer, protocol: int, **options: Any) -> None:
-        self.output = _Output()
-        super().__init__(self.output, protocol, **options)
+    def __init__(self, writer: Writer, protocol: int, max_parts: int) -> None:
+        self.output = _Output(writer, max_parts)
+        callback = self.output.is_in_band if protocol == 5 else None
+        super().__init__(self.output, protocol, buffer_callback=callback)
         self.writer = writer
         self.classes: list[type] = []
         self.handles: list[object] = []
         self.samples: list[object] = []
-        self.parts: list[Fragment] = []
+        self._has_frame = False
         self._kinds: dict[int, int] = {}  # the results of _classify, by the id of the class
         self._array_bytes = 0
         base = _fragments.Pickler if "pydantic" in sys.modules else _failures.Pickler
@@ -138,6 +171,13 @@ class _Pickler(_fragments.Pickler):
             kind = self._kinds[id(type(obj))] = _classify(type(obj))
         if kind == _HANDLE:
             self.handles.append(obj)
+        elif kind == _PANDAS_FRAME:
+            # Frames that share a column would load without pandas' copy-on-write protection.
+            if self._has_frame and self.writer.separates_frames:
+                copy = obj.copy()
+                if type(copy) is type(obj):
+                    return copy.__reduce_ex__(4)
+            self._has_frame = True
         elif kind and (reduced := self.reduce_array(kind, obj)):
             return reduced
         reduced = self._reduce_other(self, obj)
@@ -161,21 +201,8 @@ class _Pickler(_fragments.Pickler):
 class _BufferPickler(_Pickler):
     """Pickles with protocol 5, and makes parts of large buffers."""
 
-    def __init__(self, writer: Writer, max_parts: int) -> None:
-        # Placeholders stand for the parts, because a read-only buffer would stay read-only.
-        placeholders: dict[int, tuple[object, Fragment]] = {}
-        parts: list[Fragment] = []
-
-        def is_in_band(buffer: pickle.PickleBuffer) -> bool:
-            if id(buffer) in placeholders:
-                parts.append(placeholders[id(buffer)][1])
-            return id(buffer) not in placeholders
-
-        super().__init__(writer, 5, buffer_callback=is_in_band)
-        self.parts, self._placeholders, self._max_parts = parts, placeholders, max_parts
-
     def reduce_array(self, kind: int, obj: Any) -> Any:
-        has_room = len(self._placeholders) < self._max_parts
+        has_room = self.output.has_room
         if kind == _buffers.NDARRAY:
             is_flat = _buffers.is_flat(obj)
             if not (is_flat and has_room and obj.nbytes >= LARGE_BYTES):
@@ -184,24 +211,19 @@ class _BufferPickler(_Pickler):
                 is_default = not is_same and self._reduce_other(self, obj) is NotImplemented
                 return obj.__reduce__() if is_default else None
             memory, order = _buffers.ndarray_memory(obj)
-            part = self._placeholder(self.writer.array_buffer(obj, memory))
+            part = self.output.placeholder(self.writer.array_buffer(obj, memory))
             return type(obj), (obj.shape, obj.dtype, part, 0, None, order)
         if kind == _buffers.ARROW_BUFFER and has_room and obj.size >= LARGE_BYTES:
             buffer = self.writer.buffer([memoryview(obj).cast("B")], "bytearray")
-            return sys.modules["pyarrow"].py_buffer, (self._placeholder(buffer),)
+            return sys.modules["pyarrow"].py_buffer, (self.output.placeholder(buffer),)
         if kind == _buffers.ARROW_ARRAY and (copy := _buffers.compact(obj)) is not None:
             return copy.__reduce__()
         if kind == _buffers.POLARS_FRAME and has_room and (stream := _buffers.polars_stream(obj)):
             self._reduce_other(self, obj)  # records the package as a dependency
             frame = Fragment("pickle", [_POLARS_PICKLE], parts=[self.writer.buffer(stream)])
             frame.layout["polars"] = True
-            return getitem, ((self._placeholder(frame),), 0)
+            return getitem, ((self.output.placeholder(frame),), 0)
         return None
-
-    def _placeholder(self, part: Fragment) -> pickle.PickleBuffer:
-        placeholder = pickle.PickleBuffer(bytearray(1))
-        self._placeholders[id(placeholder)] = placeholder, part
-        return placeholder
 
 
 class Writer:
@@ -210,6 +232,8 @@ class Writer:
     keyed: the node computes a key of the value.
     compared: that key must equal the one that earlier versions computed.
     """
+
+    separates_frames = False  # set for pickles that combine items, on which no key depends
 
     def __init__(
         self, storage: Storage | None, keyed: bool = False, compared: bool = False
@@ -307,7 +331,7 @@ class Writer:
         value refers into it.
         """
         groups = [
-            _Group(members)
+            self._group(members)
             for members in _shared_objects.connected(
                 list({id(item.value): item for item in items}.values()), lambda item: item.objects
             )
@@ -327,24 +351,40 @@ class Writer:
                 result.objects.update(item.objects)
         return result
 
+    def _group(self, items: list[Item]) -> _Group:
+        """Returns connected items as a part, or only one of them if the others add little to it.
+
+        Calls that differ in the others then have the same part.
+        """
+        large = [item for item in items if item.is_large]
+        if len(items) == 1 or not large:
+            return _Group(items)
+        ids = {id(item.value) for item in large}
+        base = min(large, key=lambda item: len(item.objects.keys() & ids))
+        trial = _Group([base])
+        for item in items:
+            if item is not base:
+                trial.add_entries(item.objects)
+        rest = self.dump([item.value for item in items], False, MAX_BUFFERS, [trial])
+        return _Group(items if rest.is_large else [base])
+
     def dump(
         self, value: object, tracks: bool, max_buffers: int, groups: Sequence[_Group] = ()
     ) -> Item:
         """Pickles a value, or raises Unpicklable. tracks: sets Item.objects."""
         try:
             try:
-                return _dump(_Pickler(self, _fragments.protocol(value)), value, tracks, groups)
+                protocol = _fragments.protocol(value)
+                return _dump(_Pickler(self, protocol, max_buffers), value, tracks, groups)
             except _NeedsBuffers:
                 pass
-            item = _dump(_BufferPickler(self, max_buffers), value, tracks, groups)
+            return _dump(_BufferPickler(self, 5, max_buffers), value, tracks, groups)
         except _StorageError as exc:
             raise exc.args[0] from None
         except ConnectionError:
             raise
         except Exception as exc:
             raise _fragments.unpicklable(value, exc) from exc
-        item.is_reformatted = True
-        return item
 
 
 def _record_dependencies(item: Item) -> None:
@@ -375,9 +415,10 @@ def _dump(pickler: _Pickler, value: object, tracks: bool, groups: Sequence[_Grou
     if header := _class_fields.header(pickler.classes):
         chunks.insert(0, header)
     kind = vars(type(value)).get("_coflux_pickled_as", type(value))  # call keys include the name
-    item = Item(value, Fragment("pickle", chunks, kind.__name__, pickler.parts))
+    item = Item(value, Fragment("pickle", chunks, kind.__name__, pickler.output.parts))
     item.handles, item.samples, item.header_size = pickler.handles, pickler.samples, len(header)
-    if type(pickler) is _Pickler:
+    item.is_reformatted = type(pickler) is not _Pickler or bool(pickler.output.parts)
+    if not item.is_reformatted:
         item.key_size = key_size
     if tracks:
         item.objects = _shared_objects.pickled(pickler, value)

@@ -53,3 +53,44 @@ def test_map_items_stay_independent(mesh, project):
         assert [weights[-1] for weights in results] == [2, 1, 1, 1, 1, 1]
         """,
     )
+
+
+def test_method_and_its_arguments(mesh, project):
+    project.run(
+        mesh,
+        """
+        import types
+
+        import coflux
+
+        class Model:
+            def fit(self, optimizer):
+                return optimizer.model is self
+
+        optimizer = types.SimpleNamespace(model=Model())
+        with coflux.Executor(progress=False) as pool:
+            assert pool.submit(optimizer.model.fit, optimizer).result()
+            assert all(pool.map(optimizer.model.fit, [optimizer] * 2))
+            assert not pool.submit(Model().fit, optimizer).result()
+        """,
+    )
+
+
+def test_generator_that_reuses_its_row(mesh, project):
+    project.run(
+        mesh,
+        """
+        import coflux
+
+        @coflux.task
+        def first(row):
+            return row[0]
+
+        def rows(row):
+            for row[0] in range(7):
+                yield row
+
+        with coflux.connect(progress=False):
+            assert first.map(rows({}), chunksize=3) == list(range(7))
+        """,
+    )
