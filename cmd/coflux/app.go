@@ -75,7 +75,8 @@ func (a *app) client() (*client.Client, error) {
 func (a *app) newClient(token string, baseURLs ...string) *client.Client {
 	base := baseURLs[0]
 	c := &client.Client{
-		Base: base, Mesh: client.NewMesh(baseURLs...), Project: a.opts.project, Token: token,
+		JoinedKeys: true,
+		Base:       base, Mesh: client.NewMesh(baseURLs...), Project: a.opts.project, Token: token,
 		HTTPClient: &http.Client{Transport: client.TransportFor(token)}, DialPatience: time.Second, Patience: wait.RequestTimeout,
 	}
 	c.OnStale = func(age time.Duration) {

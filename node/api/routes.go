@@ -58,7 +58,8 @@ var sections = []section{
 			"the values that a step needs to run on another machine").
 			withQuery(apitype.ReadQuery{}),
 		getQuery("/api/await_run", permRead, (*Server).awaitRun,
-			"wait until a run has finished"),
+			"wait until a run has finished").
+			withNotes("If the result has pickles with separately stored parts, the node stores complete copies for two hours, and returns their keys. Send the header `Coflux-Joined-Keys: true` to get a joinedKey instead, which needs no copy."),
 		getQuery("/api/read_stream", permRead, (*Server).readStream,
 			"wait for the next items of a stream that a task writes").
 			withNotes("The caller counts as a reader of the stream, so a task that is waiting for its readers continues."),

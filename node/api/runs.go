@@ -96,6 +96,9 @@ func (s *Server) awaitRun(w http.ResponseWriter, r *http.Request, params *apityp
 	if !doc.Done {
 		doc = apitype.AwaitedDoc{Index: v.Index(), Reasons: newReasons(v).forRun(id), Questions: awaitedInputs(v, id)}
 	}
+	if result, ok := doc.Result.(apitype.ValueResult); ok && r.Header.Get(apitype.JoinedKeysHeader) == "" {
+		s.storeJoined(r.Context(), result.Value)
+	}
 	return &doc, nil
 }
 

@@ -72,6 +72,9 @@ type LogAsset struct {
 	TotalSize  int64   `json:"totalSize"`
 }
 
+// JoinedKeysHeader is the request header with which a client says that it reads joinedKey.
+const JoinedKeysHeader = "Coflux-Joined-Keys"
+
 // FragmentReference is the variant of [Reference] for binary data that is stored in a blob, outside
 // the JSON of a value.
 type FragmentReference struct {

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
 func needLibraries(t *testing.T) {
@@ -125,6 +127,12 @@ func TestLayouts(t *testing.T) {
 	}
 	n.expectCLI("", "blobs", "get", shown.Blob, "-o", filepath.Join(m.code, "download"))
 	n.expectIntact(current, "pickle.load(open('download', 'rb'))")
+	// A program that knows only blobKey also gets a complete pickle.
+	plain := client.Client{Base: n.client.Base}
+	awaited, err := plain.AwaitRun(t.Context(), m.workspace, made, 0)
+	m.must(err)
+	n.expectCLI("", "blobs", "get", awaited.Result.Value.References[0].BlobKey, "-o", filepath.Join(m.code, "complete"))
+	n.expectIntact(current, "pickle.load(open('complete', 'rb'))")
 	for _, part := range []string{strings.Repeat("0", 64), "x"} {
 		if o := n.cli("blobs", "get", part+shown.Blob[64:]); !strings.Contains(o.stderr, "blob not found") {
 			t.Errorf("with the missing part %s: %s", part, o)

@@ -110,7 +110,7 @@ func (m *Mesh) newNode(i int, p ports) *Node {
 	return &Node{
 		Name: name, HTTP: address, Gossip: net.JoinHostPort(loopback, strconv.Itoa(p.gossip)),
 		LogFile: filepath.Join(m.Dir, name+".log"),
-		Client:  &client.Client{Base: "http://" + address, HTTPClient: m.http, Project: m.cfg.Project, DialPatience: time.Nanosecond},
+		Client:  &client.Client{Base: "http://" + address, HTTPClient: m.http, Project: m.cfg.Project, DialPatience: time.Nanosecond, JoinedKeys: true},
 	}
 }
 

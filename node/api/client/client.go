@@ -19,6 +19,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/trust"
 	"github.com/coflux-mesh/coflux/node/api/compat"
+	"github.com/coflux-mesh/coflux/node/apitype"
 )
 
 // APIVersion is the API version that this client uses. A node with a different API version refuses
@@ -64,6 +65,10 @@ type Client struct {
 	// Patience is the failover timeout: how long reads and streams keep retrying while no node
 	// responds, provided that one has responded before. Zero means a few attempts.
 	Patience time.Duration
+
+	// JoinedKeys says that the caller downloads a reference's JoinedKey if it has one. AwaitRun then
+	// does not make the node store a complete copy of a large result.
+	JoinedKeys bool
 
 	// Stale makes reads use the node's local replica without contacting the leader.
 	Stale bool
@@ -362,6 +367,9 @@ func (c *Client) setHeaders(h http.Header) {
 	h.Set("X-API-Version", APIVersion)
 	if c.Project != "" {
 		h.Set("X-Project", c.Project)
+	}
+	if c.JoinedKeys {
+		h.Set(apitype.JoinedKeysHeader, "true")
 	}
 	if c.Token != "" {
 		h.Set("Authorization", "Bearer "+c.Token)
