@@ -69,3 +69,11 @@ class UploadsTest(unittest.TestCase):
         with mock.patch.object(_uploads, "_hash", hash_then_change):
             uploads.store_array(memoryview(array))
         self.assertEqual(uploads.store_array(memoryview(array)), hashlib.sha256(b"new").hexdigest())
+
+    def test_change_after_a_copy_was_made(self):
+        for kind in (bytes, bytearray):
+            uploads = _uploads.Uploads(mock.Mock())
+            for last in [b"a"] * (_uploads.COPY_AFTER + 1) + [b"b"]:
+                chunks = [b"head", b"", kind(bytes(100_000) + last)]
+                key = hashlib.sha256(b"".join(chunks)).hexdigest()
+                self.assertEqual(uploads.store_blob(chunks), key)

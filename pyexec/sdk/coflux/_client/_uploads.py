@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import hashlib
 import logging
+import mmap
 import tempfile
 import threading
 import time
-import weakref
 from collections.abc import Iterable
-from typing import IO, TYPE_CHECKING
+from typing import TYPE_CHECKING
 
 from coflux._client._transport import Binary
 from coflux._serialization import _blobs
@@ -54,10 +54,8 @@ class Uploads:
         self._client = client
         self._lock = threading.Lock()
         self._stored_at: dict[str, float] = {}  # by key, oldest first
-        self._copies_lock = threading.Lock()
-        self._copies: dict[Uploaded, IO[bytes]] = {}  # temporary files with repeatedly sent content
+        self._copies: dict[Uploaded, mmap.mmap] = {}  # temporary files with repeatedly sent content
         self._sent: dict[str, int] = {}  # how often large content was hashed, by key
-        weakref.finalize(self, _close_all, self._copies)
         self._warnings: set[str] = set()
 
     def allows_layouts(self) -> bool:
@@ -109,33 +107,31 @@ class Uploads:
 
     def _find_copy(self, data: Binary) -> Uploaded | None:
         size = len(data)
-        with self._copies_lock:
-            for blob, file in reversed(self._copies.items()):
-                if blob.size == size and _blobs.has_content(file, data.parts):
-                    return blob
+        for blob, copy in reversed(list(self._copies.items())):
+            if blob.size == size and _equals(copy, data):
+                return blob
         return None
 
     def _add_copy(self, data: Binary) -> None:
         try:
-            file = tempfile.TemporaryFile()
-            file.writelines(data.parts)
-            file.seek(0)
+            with tempfile.TemporaryFile() as file:
+                _blobs.write(file, data.parts, durable=False)
+                file.flush()
+                copy = mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_COPY)
         except OSError:
             return  # without temporary space, the content is hashed each time
-        digest = hashlib.sha256()  # another thread may have changed the content
-        while block := file.read(1 << 18):
-            digest.update(block)
-        with self._copies_lock:
-            self._copies[Uploaded(digest.hexdigest(), len(data))] = file
+        key = hashlib.sha256(copy).hexdigest()  # another thread may have changed the content
+        with self._lock:
+            self._copies[Uploaded(key, len(copy))] = copy
             while (
                 len(self._copies) > MAX_COPIES
                 or sum(blob.size for blob in self._copies) > MAX_COPY_BYTES
             ):
-                self._copies.pop(next(iter(self._copies))).close()
+                del self._copies[next(iter(self._copies))]
 
     def drop_copies(self) -> None:
-        with self._copies_lock:
-            _close_all(self._copies)
+        with self._lock:
+            self._copies.clear()
             self._sent.clear()
 
     def hold(self, keys: Iterable[str]) -> None:
@@ -167,6 +163,22 @@ def _hash(chunks: Chunks) -> str:
     return digest.hexdigest()
 
 
-def _close_all(copies: dict[Uploaded, IO[bytes]]) -> None:
-    while copies:
-        copies.popitem()[1].close()
+def _equals(copy: mmap.mmap, data: Binary) -> bool:
+    start = 0
+    for part in data.parts:
+        if not _memory_equals(memoryview(copy)[start : start + len(part)], part):
+            return False
+        start += len(part)
+    return True
+
+
+def _memory_equals(first: memoryview, second: memoryview) -> bool:
+    """Compares memory of equal size. The == of memoryviews is slower than a hash."""
+    try:
+        import ctypes
+
+        view = (ctypes.c_char * len(first)).from_buffer
+        return not ctypes.CDLL(None).memcmp(view(first), view(second), ctypes.c_size_t(len(first)))
+    except (ImportError, AttributeError, OSError, TypeError):  # also for read-only memory
+        blocks = (slice(start, start + (1 << 16)) for start in range(0, len(first), 1 << 16))
+        return all(bytes(first[block]).startswith(second[block]) for block in blocks)

@@ -168,7 +168,10 @@ class Executor(concurrent.futures.Executor):
             body = fn
             if _shares_state(fn, tuple(column[0] for column in columns)):
                 body, columns = _call_first(), ((fn,) * len(columns[0]), *columns)
-            calls = self._link.imap(self._as_target(body, fn), columns, chunksize, True, _FullMap)
+            variables = contextvars.copy_context()
+            variables.run(_context.unchanged.set, {})  # a large item is pickled once
+            target = self._as_target(body, fn)
+            calls = variables.run(self._link.imap, target, columns, chunksize, True, _FullMap)
             self._maps.add(calls)
             results: queue.SimpleQueue[tuple[bool, Any]] = queue.SimpleQueue()
             self._link.dispatcher.start_producer(functools.partial(_collect, calls, results))

@@ -12,7 +12,7 @@ from coflux import _wire
 TYPE_CHECKING = False
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Iterator, Sequence
     from typing import Any, Protocol, TypeAlias
 
     Chunks: TypeAlias = Sequence[bytes | bytearray | memoryview]
@@ -39,6 +39,7 @@ MAX_FILES, MAX_WRITTEN_BYTES = 1024, 4 << 30
 
 _BLOCK_BYTES = 1 << 18  # fits into the CPU cache
 _SAMPLE_BYTES = 256
+_WRITEBACK_BYTES = 16 << 20
 
 # Before Python 3.13, each mapping keeps a file descriptor open.
 _MAP_OPTIONS: dict[str, Any] = (
@@ -79,17 +80,44 @@ class BlobFile:
         return self._sample.startswith(start)
 
 
-def has_content(file: Any, chunks: Chunks) -> bool:
+def _blocks(chunks: Chunks) -> Iterator[memoryview]:
+    for chunk in chunks:
+        for start in range(0, len(chunk), _BLOCK_BYTES):
+            yield memoryview(chunk)[start : start + _BLOCK_BYTES]
+
+
+def write(file: Any, chunks: Chunks, durable: bool) -> None:
+    """Writes in blocks, which the page cache allocates faster than one large write.
+
+    durable: the file will be synced, so the disk starts writing immediately.
+    """
+    dirty = 0
+    for block in _blocks(chunks):
+        dirty += file.write(block)
+        if durable and dirty >= _WRITEBACK_BYTES:
+            _start_writeback(file.fileno())
+            dirty = 0
+
+
+def _start_writeback(descriptor: int) -> None:
+    try:
+        import ctypes
+
+        whole_file, without_waiting = ctypes.c_int64(0), 2
+        ctypes.CDLL(None).sync_file_range(descriptor, whole_file, whole_file, without_waiting)
+    except (ImportError, AttributeError, OSError):
+        pass  # it is only an optimization
+
+
+def _has_content(file: Any, chunks: Chunks) -> bool:
     """Reports whether a file starts with the chunks. This is several times faster than a hash."""
     block = bytearray(_BLOCK_BYTES)
     view = memoryview(block)
     file.seek(0)
-    for chunk in chunks:
-        for start in range(0, len(chunk), _BLOCK_BYTES):
-            part = memoryview(chunk)[start : start + _BLOCK_BYTES]
-            if file.readinto(view[: len(part)]) != len(part) or not block.startswith(part):
-                return False
-    return True
+    return all(
+        file.readinto(view[: len(part)]) == len(part) and block.startswith(part)
+        for part in _blocks(chunks)
+    )
 
 
 class BlobFiles:
@@ -123,7 +151,7 @@ class BlobFiles:
             self._written[blob.path] = ref(blob)
             # The node moves a read-only file into its store without copying it.
             with open(os.open(blob.path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o400), "wb") as out:
-                out.writelines(chunks)
+                write(out, chunks, durable=True)
         self._touch(blob)
         return blob
 
@@ -135,7 +163,7 @@ class BlobFiles:
                 if blob.size != size or not blob.starts_with(start):
                     continue
                 with open(blob.path, "rb") as file:
-                    if has_content(file, chunks):
+                    if _has_content(file, chunks):
                         return blob
             except OSError:
                 continue  # the node has removed it
