@@ -241,6 +241,13 @@ class Target(Generic[P, T, C]):
         if self.kind == "workflow":  # omitted options default to the registered ones
             params.update(dict.fromkeys(self.changed))
         params.update(self.wire())
+        for argument in arguments:
+            if "migrated" in argument:
+                from coflux._serialization import _migrated_calls
+
+                is_recorded = context.durable_run or context.memo or self.options.memo
+                _migrated_calls.separate_cache_key(params, bool(is_recorded))
+                break
         if context.send is not None:
             return context.send(self, params)
         return Execution(None, self.module, self.name, _submission=context.submit(params))

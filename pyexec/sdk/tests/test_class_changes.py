@@ -13,7 +13,14 @@ from unittest import mock
 
 from coflux import _failures
 from coflux._errors import ClassChanged
-from coflux._serialization import _class_fields, _codec, _fragments, _migration, _origins
+from coflux._serialization import (
+    _class_fields,
+    _codec,
+    _fragments,
+    _migrated_calls,
+    _migration,
+    _origins,
+)
 
 # The first lines of each kind of class.
 KINDS = {
@@ -32,6 +39,7 @@ if importlib.util.find_spec("pydantic"):
     )
 
 OLD = "net: int; tax: int"
+HOOK = "\n def __post_init__(self):\n  "
 SEEN = "seen: list = field(default_factory=list)"
 
 
@@ -67,7 +75,104 @@ class Case(unittest.TestCase):
             return _codec.deserialize(stored)
 
 
-class Migration(Case):
+class AnyFormat:
+    """Tests for pickles with and without a header."""
+
+    def test_key_survives_new_order_removal_and_kind(self):
+        kinds = [kind for kind in KINDS if kind != "named tuple"]
+        changes = [(kind, kind, "net: int") for kind in kinds]
+        changes += [(old, new, "net: int = 0; tax: int = 0") for old in kinds for new in kinds]
+        for old, new, body in changes:
+            if old != new and not {old, new} <= {"dataclass", "slots", "pydantic"}:
+                continue
+            with self.subTest(old=old, new=new, body=body):
+                prices = [self.define(old, "tax: int; net: int")(net=100, tax=19)]
+                stored, key = self.store(prices), self.key(prices)
+                self.define(new, body)
+                got = _codec.deserialize(stored)
+                self.assertEqual((got[0].net, self.key(got)), (100, key))
+
+    def test_placeholder_of_computed_field(self):
+        hooks = {
+            "dataclass": "self.total = self.net",
+            "frozen slots": "object.__setattr__(self, 'total', self.net)",
+        }
+        defaults = ("None", "field(init=False)", "field(init=False, default=0)")
+        for (kind, hook), default in itertools.product(hooks.items(), defaults):
+            with self.subTest(kind=kind, default=default):
+                stored = self.stored_price(kind)
+                self.define(kind, f"{OLD}; total: int = {default}{HOOK}{hook}")
+                self.assert_refused(stored, "computes the field 'total'")
+
+    def test_adjusted_default_warns(self):
+        stored = self.stored_price("dataclass")
+        self.define("dataclass", f"{OLD}; unit: str = 'EUR'{HOOK}self.unit = self.unit.upper()")
+        _migration._warnings.clear()
+        with contextlib.redirect_stderr(io.StringIO()) as output:
+            self.assertEqual(_codec.deserialize(stored).unit, "EUR")
+        self.assertIn("adjusts its new field 'unit'", output.getvalue())
+
+    def test_unchanged_class_that_sometimes_computes_a_field(self):
+        for hook in (
+            "if self.net: self.a = 1",
+            "if not self.net: return\n  self.a = 1",
+            "try: self.a = 1 / self.net\n  except Exception: pass",
+        ):
+            kind = self.define(
+                "dataclass", f"{OLD}; a: int = field(init=False, default=0){HOOK}{hook}"
+            )
+            self.assertEqual(self.assert_not_migrated(self.store(kind(0, 0))).a, 0)
+
+    def test_cache_key_covers_new_fields(self):
+        options = {"keyed": True, "canonical": True, "is_call": True}
+        paths = types.SimpleNamespace(occur_in=lambda _: False)
+
+        def call(price, is_recorded, params=True):
+            argument = self.store(price, paths=paths, **options)
+            call = {"arguments": [argument], "cache": {"params": params}}
+            _migrated_calls.separate_cache_key(call, is_recorded)
+            return call["arguments"][0]["canonical"], call["cache"].get("version")
+
+        for kind in KINDS:
+            with self.subTest(kind):
+                stored, keys = self.stored_price(kind), set()
+                former = self.key(_codec.deserialize(stored))
+                for default in (20, 30, 30):
+                    self.define(kind, f"{OLD}; vat: int = {default}")
+                    price = _codec.deserialize(stored)
+                    keys |= {call(price, True), call(price, False)}
+                    self.assertEqual(call(price, True)[0], former)
+                    self.assertEqual(call(price, True, [1]), (former, None))
+                    from_client = self.store(price, **options)["canonical"]
+                    self.assertEqual(from_client, call(price, False)[0])
+                self.assertEqual(len(keys), 4)
+
+
+class Migration(Case, AnyFormat):
+    def test_removed_field_does_not_hide_a_class_attribute(self):
+        stored = self.stored_price("dataclass")
+        key = self.key(_codec.deserialize(stored))
+        for tax in ("tax: ClassVar[int] = 7", "tax = functools.cached_property(lambda _: 7)"):
+            self.define("import functools\n" + KINDS["dataclass"], "net: int; " + tax)
+            got = _codec.deserialize(stored)
+            self.assertEqual((self.key(got), got.tax), (key, 7))
+
+    @unittest.skipUnless("pydantic" in KINDS, "needs pydantic")
+    def test_validated_default(self):
+        body = OLD + "; a: int = pydantic.Field(%r, validate_default=True)"
+        for kind in ("pydantic", "pydantic dataclass"):
+            stored = self.stored_price(kind)
+            self.define(kind, body % "3")
+            self.assertEqual(_codec.deserialize(stored).a, 3)
+            self.define(kind, body % "x")
+            self.assert_refused(stored, "'a', whose default fails validation")
+
+    @unittest.skipUnless("pydantic" in KINDS, "needs pydantic")
+    def test_empty_generic_model(self):
+        model = "import pydantic\nT = TypeVar('T')\nclass Price(pydantic.BaseModel, Generic[T]):"
+        price = self.define(model, "net: T")[int].model_construct()
+        self.assertEqual(vars(self.assert_not_migrated(self.store(price))), {})
+
     def test_fields_match_by_name_and_keys_stay(self):
         changes = {
             OLD + "; discount: int = 5": {"net": 100, "tax": 19},
@@ -255,7 +360,7 @@ class Keys(Case):
         self.assertEqual((dropped(), self.key(kept)), (None, key))
 
 
-class WithoutHeader(Case):
+class WithoutHeader(Case, AnyFormat):
     def store(self, value, **options):
         with mock.patch.object(_class_fields, "header", return_value=b""):
             return super().store(value, **options)
@@ -276,8 +381,8 @@ class WithoutHeader(Case):
         for body in ("tax: int; net: int", "tax: int", "a: int = 0; net: int = 0; tax: int = 0"):
             self.define("frozen slots", body)
             self.assertEqual(_codec.deserialize(stored).tax, 19)
-        self.define("frozen slots", "net: int; vat: int")
-        self.assertEqual(_codec.deserialize(stored).vat, 19)
+        self.define("frozen slots", "net: int; discount: int = 0")
+        self.assert_refused(stored, "'discount' in place of the stored 'tax'")
 
     def test_positions_are_not_guessed(self):
         stored = self.stored_price("frozen slots", keyed=True)

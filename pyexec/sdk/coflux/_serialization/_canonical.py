@@ -14,7 +14,7 @@ import sys
 from types import FunctionType
 
 from coflux import _wire
-from coflux._serialization import _buffers, _fragments
+from coflux._serialization import _buffers, _class_fields, _fragments
 
 TYPE_CHECKING = False
 
@@ -58,11 +58,26 @@ def key(
     mutable objects affect the key only within those parts. Returns None for a value that cannot be
     walked, such as a deeply nested one; its regular key is used instead.
     """
+    found = keys(value, pickled, paths)
+    return found[:2] if found else None
+
+
+def keys(
+    value: object, pickled: Container[int], paths: EnginePaths | None
+) -> tuple[str, bool, str] | None:
+    """Like key, and adds the key for caches if the value has migrated objects, or else "".
+
+    The first key describes such objects as they were stored. The last also covers what they are now.
+    """
     walker = _Walker(pickled, paths)
     try:
-        return _wire.sha256(walker.encode(value)), walker.local
+        stored = current = walker.encode(value)
+        if walker.has_migrated:
+            current = _Walker(pickled, paths, as_stored=False).encode(value)
     except Exception:
         return None
+    cache_key = "" if current == stored else _wire.sha256(stored + current)
+    return _wire.sha256(stored), walker.local, cache_key
 
 
 def _node(tag: str, *parts: Any) -> bytes:
@@ -91,8 +106,12 @@ def _is_immutable(kind: Any) -> bool:
 class _Walker:
     """Encodes one value."""
 
-    def __init__(self, pickled: Container[int], paths: EnginePaths | None) -> None:
+    def __init__(
+        self, pickled: Container[int], paths: EnginePaths | None, as_stored: bool = True
+    ) -> None:
         self.local = False
+        self.has_migrated = False
+        self._as_stored = as_stored
         self._pickled = pickled
         self._paths = paths
         self._in_pickle = False
@@ -234,6 +253,9 @@ class _Walker:
         constructor, arguments, state, items, pairs, setter = (*reduced, None, None, None, None)[:6]
         if kind.__module__.startswith("pandas."):
             state = _without_cache(state)
+        elif defaults := _class_defaults(value):
+            self.has_migrated = True
+            state = state if self._as_stored else (state, defaults)
         if (
             pairs is not None
             and not self._in_pickle
@@ -253,11 +275,12 @@ class _Walker:
 
     def _reduce(self, value: Any) -> Any:
         """Like reducer_override. A migrated object is reduced as before its class changed."""
-        if self._origins is not None:
+        if self._origins is not None and self._as_stored:
             former = self._origins.reduce(
                 value, lambda part: key(part, (), None), _fragments._SortedNameSet
             )
             if former is not NotImplemented:
+                self.has_migrated = True
                 return former
         return self._override(value)
 
@@ -296,6 +319,25 @@ class _Walker:
                 *map(self._content, columns),
             ]
         return None
+
+
+def _class_defaults(value: Any) -> dict[str, Any] | None:
+    """Returns the new fields that a dataclass provides to an object from an older version."""
+    kind = type(value)
+    fields = vars(kind).get("__dataclass_fields__")
+    if not fields or not kind.__dictoffset__ or vars(value).keys() >= fields.keys():
+        return None
+    style, names = _class_fields.shape_of(kind) or ("", ())
+    missing = [name for name in names if name not in vars(value) and hasattr(kind, name)]
+    if style != _class_fields.DICT or not missing:
+        return None
+    from coflux._serialization import _field_defaults
+
+    return {
+        name: getattr(kind, name)
+        for name in missing
+        if _field_defaults.is_argument(kind, name) and not _field_defaults.is_managed(kind, name)
+    }
 
 
 def _without_cache(state: Any) -> Any:

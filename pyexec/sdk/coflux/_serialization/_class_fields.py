@@ -38,6 +38,11 @@ def name_of(kind: type) -> str:
     return f"{kind.__module__}.{kind.__qualname__}"
 
 
+def declared_class(kind: Any) -> Any:
+    """Returns the class that a pickle names: Page for pydantic's Page[int]."""
+    return (vars(kind).get("__pydantic_generic_metadata__") or {}).get("origin") or kind
+
+
 def shape_of(kind: Any) -> Shape | None:
     """Returns the shape of a class, or None if it declares no fields or has its own pickling."""
     try:
@@ -98,7 +103,7 @@ def header(classes: Iterable[type]) -> bytes:
     """Returns the bytes to put in front of a pickle that refers to these classes."""
     lines = {
         f"{name_of(kind)}\t" + "\t".join((shape[0], *shape[1]))
-        for kind in classes
+        for kind in map(declared_class, classes)
         if (shape := shape_of(kind)) is not None
     }
     if not lines:

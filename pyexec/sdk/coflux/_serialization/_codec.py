@@ -12,7 +12,7 @@ from coflux._wire import LARGE_BYTES, is_exact, layout, parse_temporal, plain, w
 TYPE_CHECKING = False
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable, Collection, Sequence
     from typing import Any
 
     from coflux._serialization._blobs import Storage
@@ -116,7 +116,10 @@ def _encode(encoder: Encoder, canonical: bool, paths: EnginePaths | None) -> dic
         encoder.unstable() or paths is not None and paths.occur_in(encoder.key_bytes or text)
     ):
         if result := _canonical_key(encoder, paths):
-            wire["canonical"], wire["local"] = result
+            wire["canonical"], wire["local"], cache_key = result
+            if cache_key and encoder.is_argument:
+                # Only executions have paths, and recorded calls to match. See _migrated_calls.py.
+                wire["canonical" if paths is None else "migrated"] = cache_key
     if encoder.notes:  # annotations are not part of the key
         for reference, notes in encoder.notes:
             reference.update(notes)
@@ -130,15 +133,23 @@ def _encode(encoder: Encoder, canonical: bool, paths: EnginePaths | None) -> dic
     return wire
 
 
-def _canonical_key(encoder: Encoder, paths: EnginePaths | None) -> tuple[str, bool] | None:
+def _canonical_key(encoder: Encoder, paths: EnginePaths | None) -> tuple[str, bool, str] | None:
     from coflux._serialization import _canonical
 
-    pickled = () if encoder.key_bytes else encoder.referred
     item = encoder.items.get(0)
-    if item is None or item.value is not encoder.top:
-        return _canonical.key(encoder.top, pickled, paths)
-    item.canonical = item.canonical or _canonical.key(encoder.top, pickled, paths)
-    return item.canonical
+    if item is not None and item.value is not encoder.top:
+        item = None
+    if item is not None and item.canonical:
+        return *item.canonical, ""
+    pickled: Collection[int] = ()
+    if not encoder.key_bytes:
+        pickled = encoder.referred
+        if origins := sys.modules.get("coflux._serialization._origins"):
+            pickled = origins.formerly_pickled(encoder.top, pickled)
+    keys = _canonical.keys(encoder.top, pickled, paths)
+    if item is not None and keys and not keys[2]:
+        item.canonical = keys[:2]
+    return keys
 
 
 def deserialize(value: dict[str, Any] | None, graphs: Graphs | None = None) -> Any:

@@ -35,6 +35,24 @@ def factory(kind: Any, name: str) -> Factory | None:
     return _slot_factory(kind, name)
 
 
+def validate(obj: Any, name: str, default: Any) -> Any:
+    """Returns the default of a field, validated if pydantic's validate_default applies to it."""
+    kind = type(obj)
+    field = _pydantic_fields(kind).get(name)
+    if field is None or name.startswith("_"):
+        return default
+    config = getattr(kind, "model_config", None) or getattr(kind, "__pydantic_config__", {})
+    enabled = field.validate_default
+    if not (config.get("validate_default") if enabled is None else enabled):
+        return default
+    if field.frozen or not hasattr(kind, "model_copy"):  # an assignment could be refused
+        adapter = sys.modules["pydantic"].TypeAdapter(field.rebuild_annotation())
+        return adapter.validate_python(default)
+    copy = obj.model_copy(deep=True)  # model validators may change other fields
+    kind.__pydantic_validator__.validate_assignment(copy, name, default)
+    return getattr(copy, name)
+
+
 def is_argument(kind: Any, name: str) -> bool:
     """Reports whether a field is an argument of a generated constructor, which always sets it."""
     if issubclass(kind, tuple):

@@ -6,8 +6,8 @@ import sys
 from collections import deque
 from operator import attrgetter
 
-from coflux._serialization import _class_fields, _field_defaults
-from coflux._serialization._class_fields import DICT, LIST, MODEL, TUPLE
+from coflux._serialization import _class_fields, _computed_fields, _field_defaults, _object_state
+from coflux._serialization._class_fields import ATTRS, DICT, LIST, MODEL, TUPLE
 
 TYPE_CHECKING = False
 
@@ -20,18 +20,13 @@ if TYPE_CHECKING:
 _SCALARS = (str, int, bool, type(None))
 
 
-def declared_class(kind: Any) -> Any:
-    """Returns the class that a pickle names: Page for pydantic's Page[int]."""
-    return (vars(kind).get("__pydantic_generic_metadata__") or {}).get("origin") or kind
-
-
 def is_intact(reader: Unpickler, shown: object) -> bool:
     """Reports whether the objects that a reader has loaded are complete."""
     memo: dict[int, Any] = reader.memo.copy()  # type: ignore[attr-defined,unused-ignore]
     indexes: dict[type, list[int]] = {
         kind: []
         for kind in set(map(type, memo.values()))
-        if declared_class(kind) in reader.suspects
+        if _class_fields.declared_class(kind) in reader.suspects
     }
     for index, obj in memo.items():
         if type(obj) in indexes:
@@ -48,14 +43,40 @@ def is_intact(reader: Unpickler, shown: object) -> bool:
                 return False
         elif not _are_complete([memo[i] for i in found], style, fields):
             return False
+        elif not _has_stored_layout(memo, found[0], style):
+            return False
+    return True
+
+
+def _has_stored_layout(memo: dict[int, Any], index: int, style: str) -> bool:
+    """Reports whether an object would be pickled with the state it had. Keys depend on that."""
+    obj, state = memo[index], memo.get(index + 1)
+    if type(state) is not dict or style == MODEL:
+        return True
+    if style == DICT:  # the state of slots is the second item of a pair
+        return not any(
+            type(o) is tuple and len(o) == 2 and o[0] is None and o[1] is state
+            for o in memo.values()
+        )
+    if style == ATTRS or not type(obj).__dictoffset__:
+        return list(state) == list(_object_state.current_values(obj))
     return True
 
 
 def is_expected(kind: type, name: str) -> bool:
     """Reports whether an object can lack a field only because its class has gained it."""
     return not _field_defaults.is_managed(kind, name) and (
-        _field_defaults.is_argument(kind, name) or _field_defaults.factory(kind, name) is not None
+        _field_defaults.is_argument(kind, name)
+        or _field_defaults.factory(kind, name) is not None
+        or _computed_fields.is_always_assigned(kind, name)
     )
+
+
+def is_computed(kind: type, name: str) -> bool:
+    """Reports whether a hook assigns a field, and an object that lacks it must predate it."""
+    if _field_defaults.is_argument(kind, name) or name in _class_fields.slots_of(kind):
+        return _computed_fields.is_assigned(kind, name)
+    return _computed_fields.is_always_assigned(kind, name)
 
 
 def _are_complete(objects: list[Any], style: str, fields: Sequence[str]) -> bool:
@@ -69,7 +90,9 @@ def _are_complete(objects: list[Any], style: str, fields: Sequence[str]) -> bool
     elif style == DICT:
         # The class provides plain defaults. Such objects stay as they are, because the oldest runs
         # match their calls by the bytes of their pickles.
-        names = {name for name in names if not hasattr(kind, name)}
+        names = {name for name in names if not hasattr(kind, name) or is_computed(kind, name)}
+        if _object_state.FIELDS_SET in vars(objects[0]):  # it was a pydantic model
+            return False
     if style in (MODEL, DICT):
         return not names or all(vars(obj).keys() >= names for obj in objects)
     try:
@@ -100,11 +123,7 @@ def stored_fields(
             return fields
         if not set(names).isdisjoint(fields):
             candidates.add(names)
-    if len(candidates) != 1:
-        return same_length
-    (names,) = candidates
-    moved = any(old != new and (old in fields or new in names) for old, new in zip(names, fields))
-    return names if moved else same_length or names
+    return candidates.pop() if len(candidates) == 1 else same_length
 
 
 def _matching_keys(shown: object, values: Sequence[Any]) -> Iterator[tuple[str, ...]]:

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any, BinaryIO, ClassVar
 from coflux._errors import ClassChanged
 from coflux._serialization import (
     _class_fields,
+    _computed_fields,
     _field_defaults,
     _headerless,
     _object_state,
@@ -28,6 +29,12 @@ if TYPE_CHECKING:
 _HANDLERS: dict[int, Any] = pickle._Unpickler.dispatch
 
 _warnings: set[str] = set()  # those that this process has printed
+
+
+def _warn(message: str) -> None:
+    if message not in _warnings:
+        _warnings.add(message)
+        print(f"warning: {message}", file=sys.stderr)
 
 
 class Migrator(pickle._Unpickler):
@@ -57,7 +64,7 @@ class Migrator(pickle._Unpickler):
 
     def _change(self, kind: type) -> _Change | None:
         if kind not in self._changes:
-            declared, suspects = _headerless.declared_class(kind), self._reader.suspects
+            declared, suspects = _class_fields.declared_class(kind), self._reader.suspects
             self._changes[kind] = (
                 _Change(kind, suspects[declared], self._shown) if declared in suspects else None
             )
@@ -103,8 +110,20 @@ class _Change:
             for name in self._fields
             if self._needs_value(name)
         }
+        self._computed = set(filter(self._is_computed, self._factories))
+        # The computed fields whose default is an input of the hook, and so may be right.
+        self._adjusted = {
+            name
+            for name in self._computed
+            if _field_defaults.is_argument(kind, name) and _computed_fields.is_read(kind, name)
+        }
         if recorded:
             self._check_renames(*recorded)
+
+    def _is_computed(self, name: str) -> bool:
+        if self._recorded is None:
+            return _headerless.is_computed(self._kind, name)
+        return name not in self._recorded[1] and _computed_fields.is_assigned(self._kind, name)
 
     def _needs_value(self, name: str) -> bool:
         kind = self._kind
@@ -113,7 +132,8 @@ class _Change:
         if _field_defaults.is_managed(kind, name):
             return False
         return _field_defaults.factory(kind, name) is not None or (
-            name not in self._recorded[1] and _field_defaults.is_initialized(kind, name)
+            name not in self._recorded[1]
+            and (_field_defaults.is_initialized(kind, name) or self._is_computed(name))
         )
 
     def _check_renames(self, style: str, stored: Sequence[str]) -> None:
@@ -124,9 +144,8 @@ class _Change:
             problem = f"the class {self._name} has the field {new!r} in place of the stored {old!r}"
             if style in (TUPLE, LIST) or self._factories.get(new, True) is None:
                 raise ClassChanged(problem, f"Keep {old!r}, and give {new!r} a default")
-            if new in self._factories and problem not in _warnings:
-                _warnings.add(problem)
-                print(f"warning: {problem}, so {new!r} gets its default", file=sys.stderr)
+            if new in self._factories:
+                _warn(f"{problem}, so {new!r} gets its default")
 
     def create_tuple(self, arguments: tuple[Any, ...]) -> Any:
         if self._recorded and self._recorded[0] != TUPLE:
@@ -156,6 +175,9 @@ class _Change:
             if name in stored or name in added:
                 value = stored[name] if name in stored else added[name]
                 _object_state.assign(obj, self.style, self._slots, name, value)
+        for name in added:
+            added[name] = self._validate(obj, name, added[name])
+            _object_state.assign(obj, self.style, self._slots, name, added[name])
         dropped = [
             name
             for name, value in stored.items()
@@ -163,9 +185,22 @@ class _Change:
         ]
         _origins.record(obj, style, self._stored_fields or (), state, added, dropped)
 
+    def _validate(self, obj: Any, name: str, default: Any) -> Any:
+        try:
+            return _field_defaults.validate(obj, name, default)
+        except Exception as exc:
+            raise ClassChanged(
+                f"the class {self._name} has the new field {name!r}, whose default fails"
+                f" validation for the stored object ({exc})",
+                f"Give {name!r} a valid default",
+            ) from exc
+
     def _keep(self, obj: Any, name: str, value: Any) -> bool:
         """Keeps a value that is not a field, if the object has a place for it."""
         if self.style != MODEL:
+            was_field = name in (self._stored_fields or ())
+            if was_field and name not in self._slots and hasattr(self._kind, name):
+                return False  # it would hide the attribute of the class
             return _object_state.assign(obj, self.style, self._slots, name, value)
         if obj.__pydantic_extra__ is None or name.startswith("_") or hasattr(self._kind, name):
             obj.__pydantic_fields_set__.discard(name)
@@ -184,12 +219,23 @@ class _Change:
                     f" older version of coflux stored {len(state)} without their names",
                     "Restore the former fields",
                 )
+            self._check_renames(style, self._stored_fields)
         return _object_state.values(style, self._stored_fields or (), state)
 
     def _default(self, name: str, obj: Any) -> Any:
+        if name in self._computed and name not in self._adjusted:
+            raise ClassChanged(
+                f"the class {self._name} computes the field {name!r}, which the stored object lacks",
+                f"Make {name!r} a property or compute it in __setstate__",
+            )
         if (create := self._factories.get(name)) is None:
             raise ClassChanged(
                 f"the class {self._name} has the field {name!r}, which the stored object lacks",
                 f"Give {name!r} a default",
+            )
+        if name in self._adjusted:
+            _warn(
+                f"the class {self._name} adjusts its new field {name!r} when an object is created,"
+                " but a stored object gets the plain default. If that is wrong, define __setstate__"
             )
         return create(obj)

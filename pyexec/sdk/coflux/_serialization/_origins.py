@@ -8,9 +8,10 @@ from __future__ import annotations
 
 import copy
 import copyreg
+import importlib
 import io
 import sys
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from typing import Any, NamedTuple
 
 from coflux._serialization import _object_state
@@ -120,6 +121,36 @@ def _named_state(
         _object_state.FIELDS_SET: name_set(given),
         _object_state.PRIVATE: sections[2],
     }
+
+
+def formerly_pickled(value: object, pickled: Iterable[int]) -> set[int]:
+    """Corrects the ids of a value's pickled parts for objects whose kind of class has changed.
+
+    Keys depend on them, and named tuples and most pydantic models are sent as JSON instead.
+    """
+    result, pending = set(pickled), [value]
+    while pending:
+        part = pending.pop()
+        if isinstance(part, (list, tuple, set, frozenset, dict)):
+            pending += [*part, *part.values()] if isinstance(part, dict) else part
+        elif id(part) in _objects:
+            style = _objects[id(part)][1].style
+            if style not in (MODEL, TUPLE):
+                result.add(id(part))
+            elif style == TUPLE or (
+                not hasattr(part, _object_state.FIELDS_SET) and _has_json(part)
+            ):
+                result.discard(id(part))
+    return result
+
+
+def _has_json(obj: object) -> bool:
+    """Reports whether a pydantic model with the values of an object would be sent as JSON."""
+    try:
+        importlib.import_module("pydantic_core").to_json(_object_state.current_values(obj))
+    except Exception as exc:
+        return isinstance(exc, ImportError)
+    return True
 
 
 def attach(value: Any, pickler: Any) -> Any:
