@@ -40,7 +40,7 @@ python_env() {
 # Python package and the examples work with.
 libraries_env() {
   python_env libraries 'ruff==0.17.*' mypy pydantic pandas pyarrow matplotlib scikit-learn openpyxl chardet \
-    cloudpickle pytest pytest-xdist polars attrs
+    cloudpickle pytest pytest-xdist
 }
 
 # tests_matching PATTERN PATH... prints an argument for -run that selects the tests whose bodies match.

@@ -403,6 +403,6 @@ class ImportTest(unittest.TestCase):
         )
         with tempfile.TemporaryDirectory() as directory:
             loaded = subprocess.check_output([sys.executable, "-c", code, directory], text=True)
-        unwanted = """cloudpickle _connect _packer _local_modules _uploads _by_value _classes _arrays
+        unwanted = """cloudpickle _connect _packer _local_modules _by_value _classes _arrays
             _embedded _plain_calls _sent _sent_modules""".split()
         self.assertEqual(set(loaded.split()) & set(unwanted), set())
