@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/coder/websocket"
@@ -75,25 +76,50 @@ func portOf(address string) string {
 
 // remoteBlobs is a worker's view of the mesh's blobs: they are all behind one node, which
 // replicates them to the others.
-type remoteBlobs struct{ client *client.Client }
+type remoteBlobs struct {
+	client *client.Client
 
-var _ blob.Peers = remoteBlobs{}
+	mu       sync.Mutex
+	verified map[string]time.Time // when the node last accepted or served each blob
+}
+
+var _ blob.Peers = &remoteBlobs{}
+
+// These constants limit remoteBlobs.verified.
+const (
+	maxVerified    = 10_000
+	maxVerifiedAge = 10 * time.Minute
+)
+
+// setVerified records whether the node has just verified a blob.
+func (r *remoteBlobs) setVerified(key string, ok bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.verified == nil || len(r.verified) == maxVerified {
+		r.verified = map[string]time.Time{}
+	}
+	delete(r.verified, key)
+	if ok {
+		r.verified[key] = time.Now()
+	}
+}
 
 // Live returns a placeholder name for the single node.
-func (remoteBlobs) Live() []string { return []string{"the node"} }
+func (*remoteBlobs) Live() []string { return []string{"the node"} }
 
 // VotersMajority returns 2: the worker's own copy and the node's. The node responds once the mesh
 // has enough copies.
-func (remoteBlobs) VotersMajority() int { return 2 }
+func (*remoteBlobs) VotersMajority() int { return 2 }
 
 // Put uploads a blob. The node responds once a majority of the voters has it.
-func (r remoteBlobs) Put(ctx context.Context, _, key string, open func() (io.ReadCloser, error)) error {
+func (r *remoteBlobs) Put(ctx context.Context, _, key string, open func() (io.ReadCloser, error)) error {
 	body, err := open()
 	if err != nil {
 		return err
 	}
 	defer body.Close()
 	err = r.client.UploadBlob(ctx, key, body)
+	r.setVerified(key, err == nil)
 	var apiErr *client.Error
 	if errors.As(err, &apiErr) && apiErr.Status == http.StatusInsufficientStorage {
 		err = fmt.Errorf("%w on the node: %w", blob.ErrFull, err)
@@ -104,16 +130,24 @@ func (r remoteBlobs) Put(ctx context.Context, _, key string, open func() (io.Rea
 // retainTimeout limits the wait for a node that is searching unresponsive nodes for a blob.
 const retainTimeout = time.Second
 
-// Retain reports whether the mesh has enough copies of a blob, and leases them.
-func (r remoteBlobs) Retain(ctx context.Context, _, key string) bool {
+// Retain reports whether the mesh has enough copies of a blob, and leases them. A hold does not
+// detect corruption, so a blob that was not transferred recently is uploaded again.
+func (r *remoteBlobs) Retain(ctx context.Context, _, key string) bool {
+	r.mu.Lock()
+	verifiedAt := r.verified[key]
+	r.mu.Unlock()
+	if time.Since(verifiedAt) > maxVerifiedAge {
+		return false
+	}
 	ctx, cancel := context.WithTimeout(ctx, retainTimeout)
 	defer cancel()
 	return r.client.HoldBlobs(ctx, []string{key}) == nil
 }
 
 // Get fetches a blob.
-func (r remoteBlobs) Get(ctx context.Context, _, key string) (io.ReadCloser, error) {
+func (r *remoteBlobs) Get(ctx context.Context, _, key string) (io.ReadCloser, error) {
 	body, err := r.client.OpenBlob(ctx, key)
+	r.setVerified(key, err == nil)
 	var apiErr *client.Error
 	if errors.As(err, &apiErr) && apiErr.Status == http.StatusNotFound {
 		return nil, blob.ErrNotFound

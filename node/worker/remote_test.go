@@ -2,9 +2,13 @@ package worker
 
 import (
 	"context"
+	"io"
+	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 
+	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/storage/blob"
 	"github.com/hashicorp/go-hclog"
 )
@@ -34,7 +38,7 @@ func TestWorkerTrimsItsCopies(t *testing.T) {
 	}
 	checkTrimmed(0)
 	local.Age(blob.Lease)
-	if _, err := (workerBlobs{Mesh: blob.NewMesh(blob.Config{Self: "w", Local: local, Peers: remoteBlobs{}, Log: hclog.NewNullLogger()}), local: local}).Path(t.Context(), used); err != nil {
+	if _, err := (workerBlobs{Mesh: blob.NewMesh(blob.Config{Self: "w", Local: local, Peers: &remoteBlobs{}, Log: hclog.NewNullLogger()}), local: local}).Path(t.Context(), used); err != nil {
 		t.Fatal(err)
 	}
 	idle = false
@@ -46,4 +50,22 @@ func TestWorkerTrimsItsCopies(t *testing.T) {
 			t.Errorf("%s exists: %t, %v", key, has, err)
 		}
 	}
+}
+
+func TestOnlyTransferredBlobsAreRetained(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusNoContent) }))
+	defer server.Close()
+	remote, key := &remoteBlobs{client: &client.Client{Base: server.URL}}, blob.KeyOf([]byte("x"))
+	if remote.Retain(t.Context(), "", key) {
+		t.Error("the upload of a blob that may be corrupt on the node is skipped")
+	}
+	if err := remote.Put(t.Context(), "", key, func() (io.ReadCloser, error) { return io.NopCloser(strings.NewReader("x")), nil }); err != nil {
+		t.Fatal(err)
+	}
+	for range 30 { // on a busy machine, it may time out
+		if remote.Retain(t.Context(), "", key) {
+			return
+		}
+	}
+	t.Error("a blob is uploaded twice")
 }

@@ -115,7 +115,7 @@ func New(cfg Config, logger hclog.Logger) (_ *Worker, err error) {
 	session.Schema = state.Introduced.MaxSchema()
 	w.logs = logs.NewRemoteQueue(logs.LineBatchDelay, cfg.Client.PostLogs, isRejected, logger)
 	w.metrics = logs.NewRemoteQueue(logs.MetricBatchDelay, cfg.Client.PostMetrics, isRejected, logger)
-	blobs := workerBlobs{blob.NewMesh(blob.Config{Self: w.id, Local: w.local, Peers: remoteBlobs{cfg.Client}, Log: logger}), w.local, cfg.Client}
+	blobs := workerBlobs{blob.NewMesh(blob.Config{Self: w.id, Local: w.local, Peers: &remoteBlobs{client: cfg.Client}, Log: logger}), w.local, cfg.Client}
 	w.agent = agent.New(agent.Config{
 		Open:        session,
 		Runner:      w.pool,
