@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import concurrent.futures
+import contextlib
 import contextvars
+import copy
 import functools
 import os
 import queue
@@ -167,7 +169,9 @@ class Executor(concurrent.futures.Executor):
                 return iter(())
             body = fn
             if _shares_state(fn, tuple(column[0] for column in columns)):
-                body, columns = _call_first(), ((fn,) * len(columns[0]), *columns)
+                with contextlib.suppress(TypeError):  # submitting reports what is unpicklable
+                    body, columns = copy.deepcopy((fn, columns))  # items are pickled later
+                body, columns = _call_first(), ((body,) * len(columns[0]), *columns)
             variables = contextvars.copy_context()
             variables.run(_context.unchanged.set, {})  # a large item is pickled once
             target = self._as_target(body, fn)

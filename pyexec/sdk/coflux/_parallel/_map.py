@@ -211,7 +211,7 @@ class ParallelMap:
             with self._lock:
                 if item is not None:
                     size = sum(map(_batching.estimate_size, item)) + (size if self._pending else 0)
-                    if self._generated and self._size > 1:
+                    if self._generated and not self._unbatched:
                         item = _snapshots.take(item, self._generated)
                     self._pending.append(item)
                 if (
