@@ -11,6 +11,7 @@ import os
 import pickle
 import tempfile
 import tracemalloc
+import typing
 import unittest
 from pathlib import Path
 from unittest import mock
@@ -19,6 +20,7 @@ from object_graphs import Node, generate, numpy, structure
 
 from coflux import _identity, _wire
 from coflux._client import _packer
+from coflux._parallel import _snapshots
 from coflux._runtime import _batch
 from coflux._runtime._execution import Context
 from coflux._serialization import _blobs, _buffers, _codec, _copies
@@ -112,6 +114,11 @@ class SharedObjectsTest(LayoutTest):
                 for wire, value in zip(wires, values):
                     if has_graph(wire):
                         self.assertEqual(structure(load_as_older_version(wire)), structure(value))
+
+    def test_sending_a_class_does_not_modify_it(self):
+        before = set(vars(typing.SupportsRound))
+        self.call(Node([typing.SupportsRound]))
+        self.assertEqual(set(vars(typing.SupportsRound)), before)
 
     def test_json_is_copied(self):
         rows = [{"a": 1}, bytearray(3)]
@@ -317,6 +324,28 @@ class ArrayTest(LayoutTest):
                 first.children[0].loc[0, "a"] = 2
                 self.assertEqual(second.children[0].a.tolist(), [1, 2])
                 self.assertIs(first.children[0], second.children[2])
+
+    @needs("pandas")
+    def test_column_and_index_of_a_large_frame_stay_independent(self):
+        import pandas
+
+        for rows in (2, MIB):
+            frame = pandas.DataFrame({"a": numpy.arange(rows) % 2}, dtype="category")
+            edited, column, indexed = self.call(
+                Node(frame), Node(frame.a), Node(frame.set_index("a"))
+            )
+            edited.children.iloc[0, 0] = 1
+            self.assertEqual((column.children.iloc[0], indexed.children.index[0]), (0, 0))
+
+    def test_generator_that_reuses_a_large_buffer_gets_a_warning(self):
+        array = numpy.zeros(MIB)
+        item = _snapshots.take((Node(array),), [0])
+        with mock.patch("coflux._context.current", return_value=self.sender):
+            _snapshots.restore(item)
+            self.sender.log.assert_not_called()
+            array[0] = 1
+            _snapshots.restore(item)
+            self.sender.log.assert_called_once()
 
     @needs("pyarrow")
     def test_arrow_slice_stores_only_its_rows(self):

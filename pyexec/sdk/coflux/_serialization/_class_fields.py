@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import copyreg
 import sys
+from types import SimpleNamespace
 
 TYPE_CHECKING = False
 
@@ -96,7 +97,9 @@ def slots_of(kind: type) -> tuple[str, ...]:
     """Returns the slots of a class and its bases."""
     if not hasattr(kind, "__slots__"):
         return ()
-    return tuple(copyreg._slotnames(kind))  # type: ignore[attr-defined]
+    # Given the class itself, copyreg would add an attribute to it, which changes a Protocol.
+    stand_in = SimpleNamespace(__slots__=(), __mro__=kind.__mro__)
+    return tuple(copyreg._slotnames(stand_in))  # type: ignore[attr-defined]
 
 
 def header(classes: Iterable[type]) -> bytes:

@@ -157,7 +157,7 @@ class _Pickler(_fragments.Pickler):
         self.classes: list[type] = []
         self.handles: list[object] = []
         self.samples: list[object] = []
-        self._has_frame = False
+        self.may_have_frame = False
         self._kinds: dict[int, int] = {}  # the results of _classify, by the id of the class
         self._array_bytes = 0
         base = _fragments.Pickler if "pydantic" in sys.modules else _failures.Pickler
@@ -173,11 +173,12 @@ class _Pickler(_fragments.Pickler):
             self.handles.append(obj)
         elif kind == _PANDAS_FRAME:
             # Frames that share a column would load without pandas' copy-on-write protection.
-            if self._has_frame and self.writer.separates_frames:
+            if self.may_have_frame and self.writer.separates_frames:
                 copy = obj.copy()
+                copy.index = obj.index.copy(deep=True)
                 if type(copy) is type(obj):
                     return copy.__reduce_ex__(4)
-            self._has_frame = True
+            self.may_have_frame = True
         elif kind and (reduced := self.reduce_array(kind, obj)):
             return reduced
         reduced = self._reduce_other(self, obj)
@@ -409,7 +410,7 @@ def _dump(pickler: _Pickler, value: object, tracks: bool, groups: Sequence[_Grou
         # The pickle starts by putting the objects of its parts into the memo.
         memo: dict[int, tuple[int, object]] = {}
         chunks.append(b"\x80\x05" + b"".join(group.memoize(memo) for group in groups))
-        pickler.memo = memo
+        pickler.memo, pickler.may_have_frame = memo, True
     pickler.dump(value)
     key_size = sum(map(len, chunks))
     if header := _class_fields.header(pickler.classes):
