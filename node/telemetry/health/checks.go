@@ -68,6 +68,11 @@ func (r *CheckResult) addFor(subject *Subject, remedy, format string, args ...an
 	r.Status, r.Findings = Failed, append(r.Findings, Finding{fmt.Sprintf(format, args...), remedy, subject})
 }
 
+// note adds a possible problem, which does not fail the check. subject may be nil.
+func (r *CheckResult) note(subject *Subject, remedy, format string, args ...any) {
+	r.Notes = append(r.Notes, Finding{fmt.Sprintf(format, args...), remedy, subject})
+}
+
 // DefaultMaxBackupAge is the default for Options.MaxBackupAge.
 const DefaultMaxBackupAge = 7 * 24 * time.Hour
 
@@ -402,13 +407,11 @@ func (c checker) runs(r *CheckResult) {
 			"run %s has been stuck since %s: %s", s.RunID, c.formatTime(s.Since), s.Reason)
 	}
 	for _, s := range c.Diagnostics.Suspects {
-		r.Notes = append(r.Notes, Finding{
-			Problem: fmt.Sprintf("%s/%s may be crashing its machines: step %s was running each time a node was lost (%s), most recently at %s",
-				s.Module, s.Target, s.StepID, strings.Join(s.Nodes, ", then "), c.formatTime(s.LostAt)),
-			Remedy: fmt.Sprintf("check the system logs of these machines. If it is the cause, run 'coflux runs cancel %s%s', and limit its memory with limits=",
+		r.note(&Subject{Workspace: s.Workspace, RunID: s.RunID},
+			fmt.Sprintf("check the system logs of these machines. If it is the cause, run 'coflux runs cancel %s%s', and limit its memory with limits=",
 				s.RunID, workspaceFlag(s.Workspace)),
-			Subject: &Subject{Workspace: s.Workspace, RunID: s.RunID},
-		})
+			"%s/%s may be crashing its machines: step %s was running each time a node was lost (%s), most recently at %s",
+			s.Module, s.Target, s.StepID, strings.Join(s.Nodes, ", then "), c.formatTime(s.LostAt))
 	}
 }
 
