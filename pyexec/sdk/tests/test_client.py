@@ -322,6 +322,14 @@ class ClientTest(unittest.TestCase):
         ):
             client.submit("m/echo", 7)
 
+    def test_full_disks_are_not_reported_as_missing_nodes(self):
+        mesh, client = self.mesh(patience=0)
+        client._find_workspace()
+        error = {"error": "no_quorum", "message": "n1 is full", "details": {"fullDisks": ["n1"]}}
+        mesh.nodes[0].error = 503, error
+        with self.assertRaisesRegex(ConnectionError, "^n1 is full: free up disk space"):
+            client.submit("m/echo", 7)
+
     def test_api_errors_become_builtin_exceptions(self):
         mesh, client = self.mesh()
         for workflow, arguments, error_type, message in [

@@ -404,10 +404,11 @@ class Client:
             message = str(refusal)
             if refusal.code == "no_quorum":
                 error_type = ConnectionError
-                message = (
-                    f"{refusal.message.removesuffix(f'; {_outcome.MAY_BE_APPLIED}')}: a majority"
-                    " must be up; 'coflux nodes' shows which nodes are missing"
-                )
+                remedy = "a majority must be up; 'coflux nodes' shows which nodes are missing"
+                if isinstance(refusal.details, dict) and refusal.details.get("fullDisks"):
+                    remedy = "free up disk space there, and the mesh resumes automatically"
+                cause = refusal.message.removesuffix(f"; {_outcome.MAY_BE_APPLIED}")
+                message = f"{cause}: {remedy}"
             elif refusal.code == "not_found":
                 error_type = LookupError
             elif isinstance(refusal.details, dict) and any(

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+import errno
 import functools
 import http.client
 import ipaddress
@@ -227,6 +228,9 @@ class Mesh:
                 except (OSError, http.client.HTTPException) as exc:
                     if attempt.aborted:
                         raise Aborted from None
+                    local_path = file or (output if isinstance(output, str) else "")
+                    if isinstance(exc, OSError) and _is_file_error(exc, local_path):
+                        raise OSError(exc.errno, exc.strerror, local_path) from None
                     unknown = unknown or is_write and attempt.connected
                     failures[node] = f"{node} ({_reason(exc)})"
                     if timeout.expired and path != NODES_PATH:
@@ -382,7 +386,12 @@ class Mesh:
             size = os.path.getsize(file) if file else len(data or b"")
             if file or size > CHUNK_SIZE or isinstance(data, Binary):
                 headers["Content-Length"] = str(size)
-                connection.request(method, path, _chunks(file, data, timeout), headers)
+                try:
+                    connection.request(method, path, _chunks(file, data, timeout), headers)
+                except OSError as exc:
+                    # A node that refuses an upload responds and disconnects without reading it.
+                    if isinstance(exc, TimeoutError) or _is_file_error(exc, file):
+                        raise
             else:
                 connection.request(method, path, data, headers)
             # Before a download, the node may have to fetch a file of any size from another node.
@@ -401,6 +410,15 @@ class Mesh:
             return reply.status, reply.headers, b""
         finally:
             connection.close()
+
+
+def _is_file_error(exc: OSError, path: str) -> bool:
+    """Reports whether a transfer has failed because of the local file at path, if there is one."""
+    disk_errors = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG, errno.EIO)
+    # The errno of an SSLError, which is a subclass, has a different meaning.
+    return bool(path) and (
+        exc.filename == path or type(exc) is OSError and exc.errno in disk_errors
+    )
 
 
 def _receive(

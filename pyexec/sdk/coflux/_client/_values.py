@@ -19,7 +19,7 @@ from typing import Any
 from coflux import _errors, _failures, _files, _json, _local, _wire
 from coflux._assets import Asset, AssetMetadata
 from coflux._client._transport import Mesh
-from coflux._client._uploads import Uploaded, Uploads
+from coflux._client._uploads import MAX_BLOB_BYTES, Uploaded, Uploads
 from coflux._serialization import _codec
 
 # The long-poll timeout for the next item of a stream, in seconds.
@@ -146,6 +146,8 @@ def _scratch_directory() -> Iterator[str]:
 
 
 def _upload_file(mesh: Mesh, workspace: str, path: pathlib.Path) -> Asset:
+    if path.stat().st_size > MAX_BLOB_BYTES:
+        raise ValueError(f"{path} is larger than the maximum of {MAX_BLOB_BYTES >> 30} GiB")
     query = urllib.parse.urlencode(
         {"workspaceId": workspace, "name": path.name}, errors="surrogateescape"
     )
