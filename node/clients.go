@@ -49,6 +49,7 @@ func newAPI(n *Node) *api.Server {
 		ParseCall:            agent.ClientCall,
 		RegisterStreamReader: n.notifyStreamRead,
 		TriggerPoller:        n.poller,
+		FullDisks:            n.fullDisks,
 		CheckRun:             n.checkRun,
 		AttachWorker:         n.attachWorker,
 		Trace:                n.trace.Events,

@@ -88,6 +88,9 @@ func (n nodes) List(ctx context.Context) apitype.Nodes {
 		out.Nodes[i].Leaving = health.Leaving[out.Nodes[i].ID]
 	}
 	out.Faults = n.queryLoad(ctx, out.Nodes)
+	if !out.Quorum && slices.ContainsFunc(out.Nodes, func(node apitype.Node) bool { return node.DiskFull }) {
+		out.FullDisks = n.fullDisks(ctx)
+	}
 	return out
 }
 
@@ -212,13 +215,16 @@ func (n nodes) Ready(ctx context.Context) (bool, string) {
 	id, _, isLeader := n.host.Leader()
 	switch {
 	case id == "":
-		return false, "no leader is known"
+		return false, n.withDiskStatus("no leader is known")
 	case isLeader && n.coord.Leader() == nil:
 		return false, "this node is becoming the leader"
 	}
 	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
 	view, err := n.router.LinearizableView(ctx)
+	if errors.Is(err, peers.ErrNoQuorum) {
+		return false, n.withDiskStatus(apitype.NoQuorum().Message)
+	}
 	var apiErr *apitype.Error
 	if errors.As(err, &apiErr) {
 		return false, apiErr.Message
@@ -227,4 +233,13 @@ func (n nodes) Ready(ctx context.Context) (bool, string) {
 		return false, "the mesh is being created"
 	}
 	return err == nil, "this node is not serving reads in time"
+}
+
+// withDiskStatus prefixes the reason why this node is not ready with its full disk, if it has one.
+// It does not query other nodes, because readiness checks are frequent and unauthenticated.
+func (n nodes) withDiskStatus(reason string) string {
+	if n.disk.CheckSpace(false) != nil {
+		return "the disk is full, and " + reason
+	}
+	return reason
 }

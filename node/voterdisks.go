@@ -2,7 +2,9 @@ package node
 
 import (
 	"context"
+	"slices"
 	"sync"
+	"time"
 
 	"github.com/coflux-mesh/coflux/node/leader"
 	"github.com/coflux-mesh/coflux/node/mesh/members"
@@ -35,4 +37,28 @@ func (n *Node) voterDisks(ctx context.Context) leader.VoterDisks {
 	}
 	wg.Wait()
 	return d
+}
+
+// fullDisksTimeout is how long an unreachable voter may delay the error for a missing quorum.
+const fullDisksTimeout = 500 * time.Millisecond
+
+// fullDisks returns the sorted names of the voters whose full disks explain a missing quorum.
+func (n *Node) fullDisks(ctx context.Context) (names []string) {
+	ctx, cancel := context.WithTimeout(ctx, fullDisksTimeout)
+	defer cancel()
+	self := ""
+	for _, s := range n.host.Servers() {
+		if s.Voter && s.ID == n.dir.Identity().NodeID {
+			self = s.ID
+		}
+	}
+	for _, id := range n.voterDisks(ctx).BlockingQuorum(self) {
+		name := id
+		if member := n.store.View().Member(id); member != nil {
+			name = member.Name
+		}
+		names = append(names, name)
+	}
+	slices.Sort(names)
+	return names
 }

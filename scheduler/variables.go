@@ -9,8 +9,8 @@ import (
 
 // Limits on variables, which the user-facing API calls state.
 const (
-	// maxVariableBytes is the maximum size of a value, including its blobs.
-	maxVariableBytes = 16 << 20
+	// MaxVariableBytes is the maximum size of a value, including its blobs.
+	MaxVariableBytes = 16 << 20
 	// maxVariables is the maximum number of variables with a value in a workspace.
 	maxVariables = 10_000
 	// maxVariableVersions is the number of versions retained per variable.
@@ -72,7 +72,7 @@ func (d *decision) changeVariable(requestID, workspace, name string, value *stat
 	}
 	if holder := d.VariableHolder(workspace, name); holder != nil {
 		err := refuse(CodeLocked, "state %s is locked by %s, which would overwrite the change", name, describeRun(&d.View, holder.Run))
-		err.Hint = "try again when the run has ended, or cancel it with 'coflux runs cancel " + holder.Run + "'"
+		err.Hint = "the lock is held until the run ends: first wait for it with 'coflux runs inspect --wait " + holder.Run + "', or cancel it with 'coflux runs cancel " + holder.Run + "'"
 		return Response{}, err
 	}
 	if value != nil {
@@ -101,8 +101,8 @@ func (d *decision) checkVariable(workspace, name string, value *state.Value) err
 	switch {
 	case transient:
 		return refuse(CodeBadRequest, "state %s cannot hold a handle, a stream, a file or an asset, because those are deleted with their run: store the result or the bytes instead", name)
-	case size > maxVariableBytes:
-		return refuse(CodeTooLarge, "the value of state %s is %d bytes: the maximum is %d MiB. Store the data elsewhere, and its location in the state", name, size, maxVariableBytes>>20)
+	case size > MaxVariableBytes:
+		return refuse(CodeTooLarge, "the value of state %s is %d bytes: the maximum is %d MiB. Store the data elsewhere, and its location in the state", name, size, MaxVariableBytes>>20)
 	case storedSize(*value) > maxUncommittedBytes:
 		return refuse(CodeTooLarge, "the value of state %s has %d separately stored parts, such as bytes or arrays, which is too many: combine them", name, len(value.References))
 	}

@@ -366,7 +366,7 @@ func TestVariableLimits(t *testing.T) {
 	for _, name := range []string{"", "a b", "..", "a/b", "a\x00", strings.Repeat("a", 201)} {
 		r.refused(CodeBadRequest, r.set(name, "1"))
 	}
-	r.refused(CodeTooLarge, &SetVariable{Workspace: r.w, Name: "a", Value: state.Value{BlobKey: "k", Size: maxVariableBytes + 1}})
+	r.refused(CodeTooLarge, &SetVariable{Workspace: r.w, Name: "a", Value: state.Value{BlobKey: "k", Size: MaxVariableBytes + 1}})
 	r.refused(CodeBadRequest, r.set("a", `{"type":"stream","id":"R:1_0"}`))
 
 	// The writes of the largest accepted run fit in the log entry that commits them.

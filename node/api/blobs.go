@@ -26,11 +26,8 @@ type Blobs interface {
 	Hold(ctx context.Context, keys []string) error
 }
 
-const (
-	// maxBlobSize is the maximum size of a blob. blobIdleTimeout is how long a transfer may stall.
-	maxBlobSize     = 5 << 30
-	blobIdleTimeout = 30 * time.Second
-)
+// blobIdleTimeout is how long a transfer may stall.
+const blobIdleTimeout = 30 * time.Second
 
 func (s *Server) getBlob(w http.ResponseWriter, r *http.Request) error {
 	key := r.PathValue("key")
@@ -109,8 +106,11 @@ func (s *Server) putBlob(w http.ResponseWriter, r *http.Request) error {
 	if err := blob.CheckKey(key); err != nil {
 		return err
 	}
+	if r.ContentLength > apitype.MaxBlobSize {
+		return bodyTooLarge(apitype.MaxBlobSize)
+	}
 	control := http.NewResponseController(w)
-	body := http.MaxBytesReader(w, r.Body, maxBlobSize)
+	body := http.MaxBytesReader(w, r.Body, apitype.MaxBlobSize)
 	err := s.Blobs.PutKey(r.Context(), key, &idleTimeoutReader{body, control})
 	_ = control.SetWriteDeadline(time.Now().Add(replyTimeout)) // also needed to send an error
 	if err != nil {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"strings"
 	"syscall"
 
 	"github.com/coflux-mesh/coflux/node/api/compat"
@@ -75,6 +76,24 @@ func BehindError(diskErr error) *apitype.Error {
 	return &apitype.Error{Code: apitype.CodeBehind, Message: "this node is behind the others and is still catching up", Hint: "use another node, or try again in a moment"}
 }
 
+// attributeToDisks rewords a no_quorum error if the full disks of the given nodes have caused it.
+// The code stays the same, because it makes clients keep waiting or fall back to stale reads.
+func attributeToDisks(e *apitype.Error, nodes []string) {
+	if len(nodes) == 0 {
+		return
+	}
+	names := strings.Join(nodes, ", ")
+	e.Message = "the disk is full on " + names + ", so the mesh cannot store changes"
+	e.Details = map[string][]string{"fullDisks": nodes}
+	switch e.Outcome {
+	case apitype.OutcomeUnknown:
+		e.Message += "; " + apitype.MayBeApplied
+	case apitype.OutcomeNotApplied:
+		e.Hint = "nothing was changed"
+	}
+	e.Hint = strings.TrimSuffix("free up disk space on "+names+"; "+e.Hint, "; ")
+}
+
 // upgradeNeeded returns the error for a request with fields that a node does not support.
 func upgradeNeeded(node string, cause *compat.Error) *apitype.Error {
 	return &apitype.Error{Code: scheduler.CodeUpgradeNeeded, Message: cause.Message(node), Hint: compat.Hint, Details: cause.Details()}
@@ -108,11 +127,10 @@ func asError(err error) *apitype.Error {
 		}
 		return out
 	case errors.As(err, &tooLarge):
-		return &apitype.Error{Code: scheduler.CodeTooLarge, Message: "the body is too large", Hint: "store large values as blobs",
-			Details: map[string]int64{"limit": tooLarge.Limit}}
+		return bodyTooLarge(tooLarge.Limit)
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
 		return &apitype.Error{Code: apitype.CodeTimeout, Message: "the request took too long, so the node aborted it", Hint: "try again, or use another node"}
-	case errors.Is(err, syscall.ENOSPC):
+	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
 		return &apitype.Error{Code: scheduler.CodeDiskFull, Message: "this node's disk is full", Hint: "free some disk space on this node, or use another node"}
 	case errors.Is(err, blob.ErrFull):
 		return &apitype.Error{Code: scheduler.CodeDiskFull, Message: err.Error(), Hint: "free some disk space on that node, or use another node"}

@@ -34,11 +34,11 @@ func (s *Server) uploadFile(w http.ResponseWriter, r *http.Request) error {
 	if name == "" || name == "." || name == ".." || len(name) > maxFileName || !utf8.ValidString(name) || strings.Contains(name, "/") || strings.ContainsFunc(name, unicode.IsControl) {
 		return invalid("name", "invalid", fmt.Sprintf("a file name must be 1 to %d bytes long, with no slashes or control characters: rename %s", maxFileName, fields.Quote(name)))
 	}
-	if r.ContentLength > maxBlobSize {
-		return &apitype.Error{Code: scheduler.CodeTooLarge, Message: fmt.Sprintf("%s is larger than %d GiB, which is the maximum file size", name, maxBlobSize>>30)}
+	if r.ContentLength > apitype.MaxBlobSize {
+		return &apitype.Error{Code: scheduler.CodeTooLarge, Message: fmt.Sprintf("%s is larger than %d GiB, which is the maximum file size", name, apitype.MaxBlobSize>>30)}
 	}
 	control := http.NewResponseController(w)
-	key, size, err := s.Blobs.Put(r.Context(), &idleTimeoutReader{http.MaxBytesReader(w, r.Body, maxBlobSize), control})
+	key, size, err := s.Blobs.Put(r.Context(), &idleTimeoutReader{http.MaxBytesReader(w, r.Body, apitype.MaxBlobSize), control})
 	_ = control.SetWriteDeadline(time.Now().Add(replyTimeout + decideTimeout))
 	if err != nil {
 		return err

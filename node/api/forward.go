@@ -82,6 +82,9 @@ func (s *Server) forward(w http.ResponseWriter, r *http.Request, cause error) er
 		if unsupported, ok := errors.AsType[*compat.Error](err); ok {
 			return upgradeNeeded("the request was forwarded to "+s.nodeName(ctx, target)+", which", unsupported)
 		}
+		if errors.As(err, new(*http.MaxBytesError)) {
+			return err
+		}
 		s.Logger.Warn("failed to forward a request to another node", "path", r.URL.Path, "error", err)
 		var op *net.OpError
 		reached := !errors.As(err, &op) || op.Op != "dial"

@@ -23,10 +23,9 @@ const (
 	fullVersion = "0.11.0"
 )
 
-// maxBody limits the size of JSON bodies, bodyTimeout the time to receive one, and replyTimeout the
-// time to write a regular response.
+// bodyTimeout limits the time to receive a JSON body, and replyTimeout the time to write a regular
+// response.
 const (
-	maxBody      = 1 << 20
 	bodyTimeout  = 10 * time.Second
 	replyTimeout = 30 * time.Second
 )
@@ -75,7 +74,7 @@ func (s *Server) withGuards(next http.Handler) http.Handler {
 			return
 		}
 		if r.Method == http.MethodPost && !isHook(r) { // a webhook has its own limit
-			r.Body = http.MaxBytesReader(w, r.Body, maxBody)
+			r.Body = limitBody(w, r)
 		}
 		next.ServeHTTP(negotiateGzip(w, r), r)
 	})

@@ -94,6 +94,9 @@ func (s *Server) serve(h handler) http.Handler {
 // refuse writes an error reply. Internal errors are logged, because the reply hides their cause.
 func (s *Server) refuse(w http.ResponseWriter, r *http.Request, err error) {
 	e := errorWithOutcome(r, err)
+	if e.Code == apitype.CodeNoQuorum && s.FullDisks != nil {
+		attributeToDisks(e, s.FullDisks(r.Context()))
+	}
 	requestAuditRecord(r).setErrorCode(e.Code)
 	if redirectToDesk(w, r, e) {
 		return

@@ -23,6 +23,8 @@ curl 'http://localhost:7777/api/await_run?workspaceId=Wb3k&runId=RUN'  # its res
 ` + "```" + `
 
 * **Bodies** are JSON objects, sent with ` + "`Content-Type: application/json`" + `. Timestamps are in milliseconds since the Unix epoch, and durations are in milliseconds.
+* **Size limits**: a JSON body can be at most 1 MiB, except that a [state](state.md#limits) can be 16 MiB, in a body of up to 32 MiB. An uploaded file or blob
+  can be 5 GiB. A larger request gets status 413. The same limits apply to the CLI, the web UI and the Go client. The Python client uploads large values as blobs.
 * **Writes** are safe to retry if they include a ` + "`requestId`" + `: within ten minutes, the mesh applies each write only once. The ID is a
   [ULID](https://github.com/ulid/spec), for which most languages have a library. Generate a new ID for each write. An [error](#errors) does not always mean
   that nothing was written.
@@ -55,6 +57,9 @@ const errorsHead = `## Errors
 A response describes only its own request: if a retry is refused, the outcome of the first attempt is still unknown. After ten minutes, a retry can be
 refused with ` + "`expired`" + `. Check whether the write was applied before you use a new ID. Uploads are always safe to repeat, and
 [webhooks](webhooks.md#response-status-codes) have their own rules.
+
+A node whose disk is nearly full refuses uploads with ` + "`disk_full`" + `, and so does the mesh for new runs if most voters are in that state. If their disks fill up
+completely, the error is ` + "`no_quorum`, and `details.fullDisks`" + ` names those nodes.
 
 An error has a status of 400 or higher, and this body:
 

@@ -19,6 +19,9 @@ import (
 // readBody reads the JSON object in a request body.
 func readBody(w http.ResponseWriter, r *http.Request) (*fields.Object, error) {
 	data, err := io.ReadAll(r.Body)
+	if len(data) > maxBody { // receiving it may have used up the deadline
+		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(replyTimeout))
+	}
 	var tooLarge *http.MaxBytesError
 	switch {
 	case errors.As(err, &tooLarge):

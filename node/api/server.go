@@ -52,6 +52,8 @@ type Config struct {
 	// same error as for RegisterStreamReader.
 	TriggerPoller func() (Poller, error)
 	CheckRun      CheckFunc
+	// FullDisks, if set, returns the names of the voters whose full disks explain a missing quorum.
+	FullDisks func(context.Context) []string
 	// AttachWorker serves the connection of an agent-only process until the connection closes or
 	// ctx is done.
 	AttachWorker func(ctx context.Context, project string, conn *websocket.Conn)

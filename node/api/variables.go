@@ -133,7 +133,7 @@ func (s *Server) setVariable(w http.ResponseWriter, r *http.Request, b *fields.O
 		return &apitype.Error{Code: scheduler.CodeForbidden, Message: "the value is a Python object, which can run arbitrary code when it is read: this also requires the permissions of the role worker, but " + principal.String() + " has the role " + principal.Role,
 			Hint: "pass a value that JSON can represent, or use a token with the admin role"}
 	}
-	value, err := s.storeArgument(ctx, a)
+	value, err := s.storeArgument(r.Context(), a)
 	if err != nil {
 		return err
 	}

@@ -140,7 +140,7 @@ func lazyHookBody(w http.ResponseWriter, r *http.Request, h *state.Webhook, src 
 	return sync.OnceValues(func() ([]byte, error) {
 		controller := http.NewResponseController(w)
 		_ = controller.SetReadDeadline(time.Now().Add(replyTimeout))
-		data, err := io.ReadAll(http.MaxBytesReader(w, src, h.Terms.MaxSize))
+		data, err := io.ReadAll(&limitedBody{http.MaxBytesReader(w, src, h.Terms.MaxSize), r.Body})
 		_ = controller.SetWriteDeadline(time.Now().Add(replyTimeout))
 		switch {
 		case errors.As(err, new(*http.MaxBytesError)):

@@ -98,3 +98,22 @@ func TestWebhookWithUnknownOutcome(t *testing.T) {
 		t.Errorf("the delivery was recorded as refused: %s", refusal)
 	}
 }
+
+func TestFullDisksKeepTheWriteOutcome(t *testing.T) {
+	t.Parallel()
+	m := newMemoryNode(t)
+	s, _ := m.server(nil)
+	s.FullDisks = func(context.Context) []string { return []string{"n1", "n2"} }
+	check := func(outcome, advice string) {
+		t.Helper()
+		e := checkWriteOutcome(t, s, "/api/send_event", eventWithID(ulid.Make().String()), 503, outcome)
+		if e.Code != apitype.CodeNoQuorum || !strings.HasPrefix(e.Message, "the disk is full on n1, n2") ||
+			!strings.Contains(e.Hint, advice) || strings.Contains(e.Hint, "majority") {
+			t.Errorf("outcome %s: got %+v", outcome, e)
+		}
+	}
+	s.State = lossyState{m, apitype.NoQuorum()}
+	check("unknown", "requestId")
+	s.State, m.noQuorum = m, true
+	check("not_applied", "nothing was changed")
+}

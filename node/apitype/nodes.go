@@ -36,6 +36,8 @@ type Nodes struct {
 	Survives int    `json:"survives"`
 	Standing string `json:"standing"`
 	Nodes    []Node `json:"nodes"`
+	// FullDisks names the voters whose disks are full, if that is why there is no quorum.
+	FullDisks []string `json:"fullDisks,omitempty"`
 	// Faults lists problems with machines and their network that do not stop the mesh from working.
 	Faults []Fault `json:"faults,omitempty"`
 	// Drains lists, by name, the nodes and workers that a user has drained, which accept no new

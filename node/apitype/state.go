@@ -36,7 +36,7 @@ type StateVersion struct {
 type SetStateRequest struct {
 	WorkspaceID string          `json:"workspaceId" check:"text"`
 	Name        string          `json:"name"`
-	Value       json.RawMessage `json:"value,omitempty"`       // any JSON; Python converts it to the type of the state variable
+	Value       json.RawMessage `json:"value,omitempty"`       // any JSON, up to 16 MiB; Python converts it to the type of the state variable
 	PythonValue string          `json:"pythonValue,omitempty"` // alternative to value: a value as the Python client encodes it
 	Idempotent
 }

@@ -256,3 +256,6 @@ func (r *Result) OK() bool {
 	}
 	return false
 }
+
+// MaxBlobSize is the maximum size of an uploaded blob or file, in bytes.
+const MaxBlobSize int64 = 5 << 30

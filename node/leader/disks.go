@@ -45,6 +45,28 @@ func (d VoterDisks) full() bool {
 	return d.Voters-fullCount < d.Voters/2+1
 }
 
+// BlockingQuorum returns the IDs of the voters with full disks, if they explain a missing quorum: a
+// majority responds, but too few of those have free space. self is this node's ID if it is a voter,
+// and otherwise "".
+func (d VoterDisks) BlockingQuorum(self string) (full []string) {
+	responding := len(d.Others)
+	if self != "" {
+		responding++
+		if d.Self.Full {
+			full = append(full, self)
+		}
+	}
+	for id, l := range d.Others {
+		if l.Full {
+			full = append(full, id)
+		}
+	}
+	if majority := d.Voters/2 + 1; responding < majority || responding-len(full) >= majority {
+		return nil
+	}
+	return full
+}
+
 // bestCandidate returns the voter that should lead instead of this node: the one with the fastest
 // appends among those with free disk space, or "" if there is none.
 func (d VoterDisks) bestCandidate() (id string) {

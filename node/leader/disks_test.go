@@ -1,6 +1,7 @@
 package leader
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -94,6 +95,29 @@ func TestConnectionRequestsThatStartNewWork(t *testing.T) {
 	} {
 		if got := startsNewWork(&scheduler.Authenticated{Request: r}); got != want {
 			t.Errorf("startsNewWork(%T) = %v, want %v", r, got, want)
+		}
+	}
+}
+
+func TestDisksBlockingQuorum(t *testing.T) {
+	t.Parallel()
+	type loads = map[string]wire.Load
+	full, free := wire.Load{Full: true}, wire.Load{}
+	for name, tt := range map[string]struct {
+		disks VoterDisks
+		self  string
+		want  []string
+	}{
+		"single node":        {VoterDisks{Voters: 1, Self: full}, "a", []string{"a"}},
+		"full minority":      {VoterDisks{Voters: 3, Self: full, Others: loads{"b": free, "c": free}}, "a", nil},
+		"full majority":      {VoterDisks{Voters: 3, Others: loads{"b": full, "c": full}}, "a", []string{"b", "c"}},
+		"one full, one down": {VoterDisks{Voters: 3, Others: loads{"b": full}}, "a", []string{"b"}},
+		"majority down":      {VoterDisks{Voters: 3, Self: full}, "a", nil},
+		"full non-voter":     {VoterDisks{Voters: 3, Self: full, Others: loads{"b": free}}, "", nil},
+	} {
+		got := tt.disks.BlockingQuorum(tt.self)
+		if slices.Sort(got); !slices.Equal(got, tt.want) {
+			t.Errorf("%s: got %v, want %v", name, got, tt.want)
 		}
 	}
 }

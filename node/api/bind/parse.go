@@ -52,7 +52,7 @@ func Parse(b *fields.Object, field string, pair []string) Argument {
 	switch err {
 	case nil:
 	case errTooDeep:
-		b.Reject(field, "too_deep", field+" is nested too deeply")
+		b.Reject(field, "too_deep", field+" is nested too deeply: the maximum is "+strconv.Itoa(maxDepth)+" levels")
 	default:
 		b.Reject(field, "not_json", field+" is not JSON")
 	}

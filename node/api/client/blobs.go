@@ -7,9 +7,14 @@ import (
 	"errors"
 	"net/http"
 	"net/url"
+
+	"github.com/coflux-mesh/coflux/node/apitype"
 )
 
-// Blob reads a blob.
+// MaxBlobSize is the maximum size of an uploaded blob or file, in bytes.
+const MaxBlobSize = apitype.MaxBlobSize
+
+// Blob reads a blob into memory, within AttemptTimeout. Use OpenBlob for a large one.
 func (c *Client) Blob(ctx context.Context, key string) ([]byte, error) {
 	rep, err := c.withRetries(ctx, call{method: http.MethodGet, path: "/blobs/" + url.PathEscape(key), accept: "*/*", idempotent: true})
 	if err != nil {

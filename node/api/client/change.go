@@ -84,7 +84,7 @@ func requestFields(req any) (map[string]any, error) {
 	}
 	result := map[string]any{}
 	for _, part := range parts {
-		encoded, err := json.Marshal(part)
+		encoded, err := marshal(part)
 		if err != nil {
 			return nil, err
 		}

@@ -36,8 +36,10 @@ const (
 	// its context.
 	readAttempts = 3
 	// maxBody limits the size of a response that is buffered in memory; run documents are the
-	// largest.
+	// largest. It does not apply to blobs.
 	maxBody = 256 << 20
+	// timeoutPerMiB extends the default timeout of a large JSON request.
+	timeoutPerMiB = 4 * time.Second
 )
 
 // Client calls one node. The zero value of every field but Base is usable; a Client is safe for
@@ -54,7 +56,8 @@ type Client struct {
 	HTTPClient *http.Client
 
 	// AttemptTimeout is the timeout for each attempt of a call that is not a long poll, so that a
-	// hung node fails only one attempt and not the whole call. Zero means 15 s.
+	// hung node fails only one attempt and not the whole call. Zero means 15 s, plus 4 s for each
+	// MiB of a JSON request.
 	AttemptTimeout time.Duration
 
 	// DialPatience is the dial timeout: how long a call keeps dialing a node that it has never
@@ -305,6 +308,9 @@ func (c *Client) attemptOnce(ctx context.Context, cl call, payload []byte) (*rep
 	}
 	if timeout == 0 {
 		timeout = 15 * time.Second
+		if cl.method == http.MethodPost {
+			timeout += time.Duration(len(payload)>>20) * timeoutPerMiB
+		}
 	}
 	if timeout > 0 {
 		var cancel context.CancelFunc
@@ -329,7 +335,14 @@ func (c *Client) exchange(ctx context.Context, cl call, payload []byte) (*reply,
 		return nil, err
 	}
 	defer func() { _ = res.Body.Close() }()
-	body, err := io.ReadAll(io.LimitReader(res.Body, maxBody))
+	if !strings.HasPrefix(cl.path, "/blobs/") {
+		res.Body = http.MaxBytesReader(nil, res.Body, maxBody)
+	}
+	body, err := io.ReadAll(res.Body)
+	if _, tooLarge := errors.AsType[*http.MaxBytesError](err); tooLarge {
+		return nil, &Error{Status: http.StatusRequestEntityTooLarge, Code: CodeTooLarge,
+			Message: fmt.Sprintf("the reply to %s is larger than the client's maximum of %d MiB", cl.path, maxBody>>20)}
+	}
 	if err != nil {
 		return nil, fmt.Errorf("request failed: read the reply to %s: %w", cl.path, err)
 	}
@@ -415,7 +428,17 @@ func encodeBody(body any) ([]byte, error) {
 	case []byte:
 		return b, nil
 	}
-	return json.Marshal(body)
+	return marshal(body)
+}
+
+// marshal is like json.Marshal, but does not escape HTML. Nodes store values verbatim, so escapes
+// would count toward their size limits.
+func marshal(v any) ([]byte, error) {
+	var out bytes.Buffer
+	encoder := json.NewEncoder(&out)
+	encoder.SetEscapeHTML(false)
+	err := encoder.Encode(v)
+	return bytes.TrimSuffix(out.Bytes(), []byte("\n")), err
 }
 
 // isDial reports whether err means that no byte of the request was sent.

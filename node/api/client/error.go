@@ -21,6 +21,7 @@ const (
 	CodeImporting    = "importing"
 	CodeNotSupported = "not_supported"
 	CodeUnauthorized = "unauthorized"
+	CodeTooLarge     = "too_large"
 	// CodeUpgradeNeeded means that a node is too old for an option of the request.
 	CodeUpgradeNeeded = "upgrade_needed"
 )

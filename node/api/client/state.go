@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"encoding/json"
+	"errors"
 
 	"github.com/coflux-mesh/coflux/node/apitype"
 )
@@ -18,10 +19,14 @@ func (c *Client) State(ctx context.Context, workspace, name string) (Document[St
 	return read[State](ctx, c, topic("workspaces", workspace, "state", name), nil)
 }
 
-// SetState sets a state variable to a JSON value. SetState and DeleteState fail with the code
-// "locked" while a run holds the lock.
+// SetState sets a state variable to a JSON value of up to 16 MiB. SetState and DeleteState fail
+// with the code "locked" while a run holds the lock.
 func (c *Client) SetState(ctx context.Context, workspace, name string, value json.RawMessage) error {
-	return c.change(ctx, "/api/set_state", apitype.SetStateRequest{WorkspaceID: workspace, Name: name, Value: value}, nil)
+	err := c.change(ctx, "/api/set_state", apitype.SetStateRequest{WorkspaceID: workspace, Name: name, Value: value}, nil)
+	if e, ok := errors.AsType[*Error](err); ok && e.Message == "the body is too large" { // up to version 0.2.0
+		e.Message, e.Hint = "the node runs an older version, which accepts at most 1 MiB of JSON", "upgrade it, or set the state with the Python client"
+	}
+	return err
 }
 
 // DeleteState deletes the workspace's own value of a state variable.

@@ -76,13 +76,16 @@ func WriteKeys(out, dataDir string) (files []string, err error) {
 		path := filepath.Join(out, f.name)
 		file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, f.mode)
 		if err == nil {
+			files = append(files, path)
 			_, err = file.Write(f.text)
 			err = errors.Join(err, file.Close())
 		}
 		if err != nil {
+			for _, created := range files { // an incomplete set would block the next attempt
+				_ = os.Remove(created)
+			}
 			return nil, fmt.Errorf("cannot write the keys: %w", err)
 		}
-		files = append(files, path)
 	}
 	return files, nil
 }

@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"hash"
 	"io"
+	"io/fs"
 	"strings"
 
 	"github.com/klauspost/compress/zstd"
@@ -62,7 +63,12 @@ type reader struct {
 	sum   hash.Hash
 }
 
+// corruptError returns the error for a part that cannot be read. File system errors are returned
+// unchanged, because they say nothing about the backup's content.
 func corruptError(part string, err error) error {
+	if errors.As(err, new(*fs.PathError)) {
+		return err
+	}
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 		return fmt.Errorf("%w: it is truncated", ErrCorrupt)
 	}

@@ -44,6 +44,9 @@ export function parse(text) {
 /** The request timeout in milliseconds, so that a hung node does not appear healthy. */
 const REQUEST_TIMEOUT = 12_000;
 
+/** The upload rate that the timeout allows for, in characters per millisecond. */
+const MIN_UPLOAD_RATE = 250;
+
 /**
  * Returns the relative URL for a path on the node. A proxy may serve the web UI under a path
  * prefix, and the desk is one level deeper.
@@ -124,6 +127,7 @@ export async function post(path, body) {
     headers: { "Content-Type": "application/json" },
     body: content,
     keepalive: content.length < 10_000,
+    signal: AbortSignal.timeout(REQUEST_TIMEOUT + Math.floor(content.length / MIN_UPLOAD_RATE)),
   }).catch((error) => {
     throw mayBeApplied(path, error) ? markUnknown(error) : error;
   });

@@ -185,9 +185,12 @@ function StatusBanner({ mesh, workspace }) {
         : staleFor.value < 0
           ? "No data is available, because this node has never contacted a leader"
           : `The data shown is ${duration(staleFor.value)} old`;
+    const cause = mesh.fullDisks
+      ? `The disk is full on ${mesh.fullDisks.join(", ")}`
+      : "A majority of the voting nodes is unreachable";
     return html`
       <p id="status-banner" role="status">
-        A majority of the voting nodes is unreachable, so nothing can be started. ${age}.${" "}
+        ${cause}, so nothing can be started. ${age}.${" "}
         <${OtherNodes} mesh=${mesh} />
       </p>
     `;

@@ -106,9 +106,10 @@ export function Nodes({ workspace }) {
 /** Shows how many node failures the mesh can tolerate. mesh.standing is its health summary. */
 function FaultTolerance({ mesh }) {
   if (!mesh.quorum) {
-    return html`
-      <p class="health bad"><b>This node cannot reach a majority of the voting nodes.</b></p>
-    `;
+    const problem = mesh.fullDisks
+      ? `The disk is full on ${mesh.fullDisks.join(", ")}. Free up space to resume work.`
+      : "This node cannot reach a majority of the voting nodes.";
+    return html`<p class="health bad"><b>${problem}</b></p>`;
   }
   const text = mesh.standing ? mesh.standing[0].toUpperCase() + mesh.standing.slice(1) : "";
   return html`

@@ -1,0 +1,57 @@
+package api
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/scheduler"
+)
+
+func TestStateSizeLimit(t *testing.T) {
+	t.Parallel()
+	s, workspace := newMemoryNode(t).server(nil)
+	server := httptest.NewServer(s.Handler())
+	defer server.Close()
+	c := &client.Client{Base: server.URL}
+	set := func(size int) error { // json.Marshal would turn each "<" into six bytes
+		return c.SetState(t.Context(), workspace, "seen", []byte(`"`+strings.Repeat("<", size-2)+`"`))
+	}
+	if err := set(scheduler.MaxVariableBytes); err != nil {
+		t.Error(err)
+	}
+	if err := set(scheduler.MaxVariableBytes + 1); !client.IsCode(err, client.CodeTooLarge) || !strings.Contains(err.Error(), "16 MiB") {
+		t.Errorf("got %v, want a refusal that names the limit", err)
+	}
+}
+
+func TestOversizedBodiesNameTheLimit(t *testing.T) {
+	t.Parallel()
+	s, workspace := newMemoryNode(t).server(nil)
+	for _, tt := range []struct {
+		method, path string
+		size         int64
+		want         string
+	}{
+		{"POST", "/api/send_event", maxBody + 1, "1 MiB"},
+		{"POST", "/api/submit_workflow", 3 * maxBody, "1 MiB"},
+		{"POST", setStatePath, maxStateBody + 1, "16 MiB"},
+		{"PUT", "/blobs/" + strings.Repeat("a", 64), apitype.MaxBlobSize + 1, "5 GiB"},
+		{"PUT", "/api/upload_file?name=a&workspaceId=" + workspace, apitype.MaxBlobSize + 1, "5 GiB"},
+	} {
+		body := strings.NewReader("") // uploads are refused by their declared size
+		if tt.method == "POST" {
+			body.Reset(strings.Repeat(" ", int(tt.size)))
+		}
+		r, w := httptest.NewRequest(tt.method, "http://localhost"+tt.path, body), httptest.NewRecorder()
+		r.ContentLength = tt.size
+		r.Header.Set("Content-Type", "application/json")
+		s.Handler().ServeHTTP(w, r)
+		if w.Code != http.StatusRequestEntityTooLarge || !strings.Contains(w.Body.String(), tt.want) || body.Len() > 0 {
+			t.Errorf("%s: got %d %s with %d bytes unread, want 413 and %s", tt.path, w.Code, w.Body, body.Len(), tt.want)
+		}
+	}
+}
