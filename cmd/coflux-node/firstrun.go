@@ -48,6 +48,8 @@ func execDevMesh() {
 	}
 	if _, err := os.Stat(helloFile); errors.Is(err, fs.ErrNotExist) {
 		if err := os.WriteFile(helloFile, hello, 0o644); err != nil {
+			_ = os.Remove(helloFile) // the next start would import a truncated file
+			fmt.Fprintln(os.Stderr, "cannot write the example workflow:", err)
 			return
 		}
 		fmt.Printf("Wrote %s, an example workflow.\n", helloFile)

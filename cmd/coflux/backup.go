@@ -9,12 +9,12 @@ import (
 	"io"
 	"io/fs"
 	"path"
-	"path/filepath"
 	"time"
 
 	"github.com/spf13/pflag"
 
 	"github.com/coflux-mesh/coflux/cmd/internal/human"
+	"github.com/coflux-mesh/coflux/cmd/internal/output"
 	"github.com/coflux-mesh/coflux/consensus/atomicfile"
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/storage/backup"
@@ -133,14 +133,10 @@ func uploadBaseKeys(ctx context.Context, c *client.Client, file string) (info ba
 
 // writeBackupFile writes stream to file, which appears only once it is complete and synced to disk.
 func (a *app) writeBackupFile(_ context.Context, stream io.Reader, file string) (contents backup.Contents, err error) {
-	tmp, err := atomicfile.Create(file, atomicfile.Options{Sync: atomicfile.SyncAll, Prefix: "." + filepath.Base(file) + "."})
-	if err != nil {
-		return contents, fmt.Errorf("cannot create a temporary file next to %s: %w", file, err)
-	}
-	defer tmp.Discard()
-	if contents, err = a.verifyBackup(io.TeeReader(stream, tmp)); err == nil {
-		err = tmp.Commit()
-	}
+	err = output.WriteFile(file, atomicfile.SyncAll, func(w io.Writer) (err error) {
+		contents, err = a.verifyBackup(io.TeeReader(stream, w))
+		return err
+	})
 	if err != nil {
 		return contents, fmt.Errorf("failed to save: %w", err)
 	}

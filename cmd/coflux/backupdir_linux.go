@@ -26,9 +26,17 @@ func (o *backupSaveOptions) saveOffline(ctx context.Context, a *app, file string
 		a.logf("%d of %d values, files and archived runs have no copy in %s and are omitted", stopped.Missing, stopped.Blobs, o.dataDir)
 	}
 	r, w := io.Pipe()
-	go func() { _ = w.CloseWithError(stopped.Backup(ctx, w, version.String())) }() // nil means EOF
+	produced := make(chan error, 1)
+	go func() {
+		err := stopped.Backup(ctx, w, version.String())
+		_ = w.CloseWithError(err) // nil means EOF
+		produced <- err
+	}()
 	err = a.saveBackup(ctx, r, file)
 	_ = r.CloseWithError(io.ErrClosedPipe) // also stops the writer
+	if cause := <-produced; cause != nil && errors.Is(err, cause) {
+		return fmt.Errorf("failed to save: %w", cause)
+	}
 	return err
 }
 

@@ -7,12 +7,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/http"
 	"os"
-	"path/filepath"
 
 	"github.com/spf13/pflag"
 
 	"github.com/coflux-mesh/coflux/cmd/internal/download"
+	"github.com/coflux-mesh/coflux/cmd/internal/output"
 	"github.com/coflux-mesh/coflux/consensus/atomicfile"
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/pyexec/parts"
@@ -36,34 +37,19 @@ func (o *blobsGetOptions) run(ctx context.Context, a *app, c *client.Client, arg
 	}
 	defer content.Close()
 	sum := sha256.New()
-	reader := io.TeeReader(content, sum)
-	verify := func() error {
+	copyTo := func(w io.Writer) error {
+		if _, err := io.Copy(w, io.TeeReader(content, sum)); err != nil {
+			return fmt.Errorf("read blob %s: %w", args[0], err)
+		}
 		if _, joined := parts.ParseKey(args[0]); joined {
 			return nil // the key is not the hash of the content; the node verifies each part
 		}
 		return download.VerifyChecksum(args[0], sum.Sum(nil))
 	}
 	if o.file == "" {
-		if _, err := io.Copy(a.stdout, reader); err != nil {
-			return fmt.Errorf("read blob %s: %w", args[0], err)
-		}
-		return verify()
+		return copyTo(a.stdout)
 	}
-	tmp, err := atomicfile.Create(o.file, atomicfile.Options{Prefix: "." + filepath.Base(o.file) + "."})
-	if err != nil {
-		return fmt.Errorf("cannot create a temporary file next to %s: %w", o.file, err)
-	}
-	defer tmp.Discard()
-	if _, err = io.Copy(tmp, reader); err == nil {
-		err = verify()
-	}
-	if err == nil {
-		err = tmp.Commit()
-	}
-	if err != nil {
-		return fmt.Errorf("write %s: %w", o.file, err)
-	}
-	return nil
+	return output.WriteFile(o.file, atomicfile.SyncNone, copyTo)
 }
 
 // putBlob stores a file.
@@ -73,6 +59,11 @@ func putBlob(ctx context.Context, a *app, c *client.Client, args []string) error
 		return fmt.Errorf("cannot read %s: %w", args[0], err)
 	}
 	defer file.Close()
+	if info, err := file.Stat(); err == nil && info.Size() > client.MaxBlobSize { // refuse it before reading it twice
+		return &client.Error{Status: http.StatusRequestEntityTooLarge, Code: client.CodeTooLarge,
+			Message: fmt.Sprintf("%s is larger than the maximum of %d GiB", args[0], client.MaxBlobSize>>30),
+			Details: fmt.Appendf(nil, `{"limit":%d}`, client.MaxBlobSize)}
+	}
 	sum := sha256.New()
 	size, err := io.Copy(sum, file)
 	if err == nil {

@@ -14,6 +14,7 @@ import (
 	"syscall"
 
 	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
+	"github.com/coflux-mesh/coflux/cmd/internal/output"
 	"github.com/coflux-mesh/coflux/consensus/trust"
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
@@ -70,10 +71,38 @@ func exitStatus(err error) int {
 			return statusUsage
 		}
 		return statusFailed
+	case errors.As(err, new(*output.Error)), isOutOfSpace(err):
+		return statusFailed
 	case errors.As(err, new(*client.SilentError)), errors.As(err, new(*client.LostError)), errors.As(err, &netErr), errors.Is(err, context.DeadlineExceeded):
 		return statusNoResponse
 	}
 	return statusUsage
+}
+
+// isOutOfSpace reports whether a full disk on this machine caused err.
+func isOutOfSpace(err error) bool {
+	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
+}
+
+// withOutputError returns the error of a command, given the first error in writing to stdout. If
+// the command has also failed for another reason, that reason determines the exit status.
+func (a *app) withOutputError(err, writeErr error) error {
+	switch {
+	case writeErr == nil:
+		return err
+	case err == nil, errors.Is(err, writeErr), errors.Is(err, context.Canceled), errors.Is(err, errQuiet):
+		return writeErr
+	case !a.json(): // with -o json, stderr has a single error document
+		a.logf("%s", writeErr)
+	}
+	return err
+}
+
+// isBlockedByDisks reports whether err says that full disks leave the mesh without a quorum.
+func isBlockedByDisks(err error) bool {
+	var details struct{ FullDisks []string }
+	apiErr, ok := errors.AsType[*client.Error](err)
+	return ok && json.Unmarshal(apiErr.Details, &details) == nil && len(details.FullDisks) > 0
 }
 
 // errorDocument is the form in which -o json prints an error on stderr.
@@ -121,6 +150,10 @@ func hintFor(err error) string {
 		return fmt.Sprintf("the usage is 'coflux %s'; see 'coflux help %s' for details", strings.TrimSpace(usage.cmd.name+" "+usage.cmd.args), usage.cmd.name)
 	case errors.As(err, new(*client.SilentError)):
 		return "try another node with --host or COFLUX_HOST; if this node does not recover, restart it"
+	case isOutOfSpace(err):
+		return "free up disk space on this machine, or write to another location"
+	case isBlockedByDisks(err):
+		return "free up disk space there, and the mesh resumes automatically"
 	case client.IsCode(err, client.CodeNoQuorum):
 		return "a majority of the voting nodes must be up; 'coflux nodes' shows which are missing"
 	case errors.As(err, &authorityErr):

@@ -17,6 +17,7 @@ import (
 	"github.com/coflux-mesh/coflux/cmd/internal/deploy"
 	"github.com/coflux-mesh/coflux/cmd/internal/fix"
 	"github.com/coflux-mesh/coflux/cmd/internal/human"
+	"github.com/coflux-mesh/coflux/cmd/internal/output"
 	"github.com/coflux-mesh/coflux/cmd/internal/runview"
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/text/escape"
@@ -136,7 +137,7 @@ func (a *app) debugStep(folder *fix.Folder) error {
 	if folder.HashSeed != 0 && os.Getenv("PYTHONHASHSEED") == "" {
 		cmd.Env = append(os.Environ(), fmt.Sprint("PYTHONHASHSEED=", folder.HashSeed))
 	}
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = a.stdin, a.stdout, a.stderr
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = a.stdin, output.Unwrap(a.stdout), a.stderr
 	if a.password != nil { // stdin is a terminal
 		cmd.Args, cmd.Stdin, cmd.Stdout, cmd.Stderr = append(cmd.Args, "--pdb"), os.Stdin, os.Stdout, os.Stderr
 	}

@@ -19,6 +19,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
 	"github.com/coflux-mesh/coflux/cmd/internal/flaghint"
+	"github.com/coflux-mesh/coflux/cmd/internal/output"
 	"github.com/coflux-mesh/coflux/pyexec/interpreter"
 )
 
@@ -62,8 +63,11 @@ func Main() int {
 
 // main runs one command line.
 func (a *app) main(ctx context.Context, args []string) int {
-	err := a.dispatch(ctx, args)
+	stdout := output.Stdout(a.stdout)
+	a.stdout = stdout
+	err := a.dispatch(ctx, args, stdout)
 	a.refreshNodeURLs(ctx)
+	err = a.withOutputError(err, stdout.Err())
 	if err != nil && (!errors.Is(err, errQuiet) || a.operation.Status().Unknown) && !errors.As(err, new(*exitError)) {
 		a.printError(err)
 	}
@@ -72,7 +76,7 @@ func (a *app) main(ctx context.Context, args []string) int {
 
 // dispatch finds the command in args and runs it. Flags may appear before, between and after the
 // command's words.
-func (a *app) dispatch(ctx context.Context, args []string) error {
+func (a *app) dispatch(ctx context.Context, args []string, stdout *output.Writer) error {
 	globals := a.opts.flags()
 	words, rest, err := commandWords(args)
 	if err != nil {
@@ -139,6 +143,10 @@ func (a *app) dispatch(ctx context.Context, args []string) error {
 	}
 	if ctx, err = a.beginOperation(ctx); err != nil {
 		return err
+	}
+	// Other commands continue without their output, so that they leave no change half done.
+	if follow, _ := flags.GetBool("follow"); follow {
+		ctx, stdout.OnError = context.WithCancelCause(ctx)
 	}
 	if err := opts.run(ctx, a, args); err != nil {
 		return a.addNameSuggestion(ctx, cmd, args, err)

@@ -68,7 +68,9 @@ func (o *nodesOptions) run(ctx context.Context, a *app, c *client.Client, _ []st
 	if slices.ContainsFunc(doc.Value.Nodes, func(n client.Node) bool { return n.Divided }) {
 		a.logf("the state replicas have diverged, and no state is shared by a majority of the voters: save a backup ('coflux backup save') and report this as a bug")
 	}
-	if !doc.Value.Quorum {
+	if full := doc.Value.FullDisks; len(full) > 0 {
+		a.logf("no quorum: the disk is full on %s", strings.Join(full, ", "))
+	} else if !doc.Value.Quorum {
 		a.logf("no quorum: this node cannot reach a majority of the voters")
 	}
 	return nil

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"strings"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/output"
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
@@ -25,8 +26,8 @@ func (a *app) beginOperation(ctx context.Context) (_ context.Context, err error)
 func (a *app) addOutcome(doc *errorDocument, err error) {
 	status := a.operation.Status()
 	_, unknown := client.UnknownOutcome(err)
-	// Scripts retry after this exit status, even if only a read after the write has failed.
-	interrupted := status.MayHaveWritten && exitStatus(err) == statusNoResponse
+	// Scripts retry after these errors, even if only a read or the output has failed after the write.
+	interrupted := status.MayHaveWritten && (exitStatus(err) == statusNoResponse || errors.As(err, new(*output.Error)))
 	if !unknown && !status.Unknown && !interrupted {
 		return
 	}

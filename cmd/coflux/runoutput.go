@@ -12,8 +12,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/text/escape"
 )
 
-// output buffers a run's log and print output until it is displayed.
-type output struct {
+// runOutput buffers a run's log and print output until it is displayed.
+type runOutput struct {
 	client *client.Client
 	stop   func()          // stops follow; nil if follow was not called
 	mu     sync.Mutex      // guards the fields below
@@ -28,13 +28,13 @@ type outputLine struct {
 	text      string
 }
 
-func newOutput(c *client.Client, workspace, run string) *output {
-	return &output{client: c, query: client.LogQuery{Run: run, Workspaces: []string{workspace}}}
+func newOutput(c *client.Client, workspace, run string) *runOutput {
+	return &runOutput{client: c, query: client.LogQuery{Run: run, Workspaces: []string{workspace}}}
 }
 
 // follow reads new lines until stop is called or ctx is done. A failure to follow the log does not
 // affect the run's outcome.
-func (o *output) follow(ctx context.Context) {
+func (o *runOutput) follow(ctx context.Context) {
 	ctx, cancel := context.WithCancel(ctx)
 	done := make(chan struct{})
 	go func() {
@@ -47,7 +47,7 @@ func (o *output) follow(ctx context.Context) {
 	}
 }
 
-func (o *output) add(ctx context.Context, page client.LogPage) error {
+func (o *runOutput) add(ctx context.Context, page client.LogPage) error {
 	lines := make([]outputLine, 0, len(page.Logs))
 	for _, e := range page.Logs {
 		text, err := formatLogEntry(ctx, o.client, e)
@@ -72,7 +72,7 @@ const outputTimeout = 15 * time.Second
 // read stops following, fetches the remaining lines, and calls onPage, if not nil, after each page.
 // An execution's output is stored before its result, but the followed stream may lag behind. The
 // error explains why lines may be missing.
-func (o *output) read(ctx context.Context, onPage func()) error {
+func (o *runOutput) read(ctx context.Context, onPage func()) error {
 	if o.stop != nil {
 		o.stop()
 	}
@@ -95,7 +95,7 @@ func missingOutputWarning(run string, err error) string {
 	return fmt.Sprintf("some output lines are missing because the node did not send them: %v. 'coflux logs %s' shows the full output", err, run)
 }
 
-func (o *output) readPage(ctx context.Context, q client.LogQuery) (more bool, err error) {
+func (o *runOutput) readPage(ctx context.Context, q client.LogQuery) (more bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, outputTimeout)
 	defer cancel()
 	page, err := o.client.Logs(ctx, q)
@@ -106,7 +106,7 @@ func (o *output) readPage(ctx context.Context, q client.LogQuery) (more bool, er
 }
 
 // take removes and returns the lines that have not been shown yet.
-func (o *output) take() []outputLine {
+func (o *runOutput) take() []outputLine {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	lines := o.lines

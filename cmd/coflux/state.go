@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/spf13/pflag"
 
@@ -27,7 +28,7 @@ history' shows who changed it, and when.`
 
 const stateSetHelp = `Sets a coflux.State to a JSON value, or to the JSON on stdin if VALUE is -. Python converts the
 value to the type of the state: a string to a datetime, or an object to a dataclass. The command
-fails while a run holds the lock.
+fails while a run holds the lock. A value can be at most 16 MiB.
 
   coflux state set last_id 4711
   coflux state set since --string 2026-01-31T00:00:00Z
@@ -143,7 +144,8 @@ func (o *stateSetOptions) run(ctx context.Context, a *app, c *client.Client, id 
 	if !json.Valid([]byte(text)) {
 		return clierr.WithHint(errors.New("the value is not valid JSON"), "if it is a string, such as a date, add --string")
 	}
-	ctx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
+	uploadTime := time.Duration(len(text)>>20) * 4 * time.Second // see client.Client.AttemptTimeout
+	ctx, cancel := context.WithTimeout(ctx, wait.RequestTimeout+uploadTime)
 	defer cancel()
 	before, readErr := c.State(ctx, id, name)
 	if err := c.SetState(ctx, id, name, json.RawMessage(text)); err != nil {

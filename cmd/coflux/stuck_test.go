@@ -24,7 +24,7 @@ func TestStuckSteps(t *testing.T) {
 	}
 	doc := &client.Run{Steps: map[string]*client.Step{"R1:1": step(1, ""), "R1:2": step(2, noNodeReason), "R1:3": step(3, noNodeReason)}}
 	var out bytes.Buffer
-	lines := &devLineView{run: "R1", out: &out, live: &liveRun{questions: &questions{}, output: &output{}}, start: time.Now(), printed: map[string]string{}}
+	lines := &devLineView{run: "R1", out: &out, live: &liveRun{questions: &questions{}, output: &runOutput{}}, start: time.Now(), printed: map[string]string{}}
 	for _, c := range []struct {
 		after time.Duration
 		want  string

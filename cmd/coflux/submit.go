@@ -130,7 +130,7 @@ func (o *submitOptions) run(ctx context.Context, a *app, args []string) error {
 	case !a.json() && !a.stdoutTTY:
 		fmt.Fprintln(a.stdout, submitted.RunID)
 	}
-	var output *output
+	var output *runOutput
 	if !a.json() { // the caller reads only the JSON document
 		output = newOutput(c, workspace, submitted.RunID)
 	}

@@ -17,11 +17,11 @@ import (
 type liveRun struct {
 	progress  *runview.Progress
 	questions *questions
-	output    *output // may be nil
+	output    *runOutput // may be nil
 }
 
 // follow starts following a run until stop is called.
-func (a *app) follow(ctx context.Context, c *client.Client, workspace, run string, output *output) (l *liveRun, stop func()) {
+func (a *app) follow(ctx context.Context, c *client.Client, workspace, run string, output *runOutput) (l *liveRun, stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	l = &liveRun{questions: a.newQuestions(c), output: output}
 	var waitProgress func()

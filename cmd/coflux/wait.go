@@ -30,7 +30,7 @@ type runView interface {
 // waitRun waits for a run as submit does. On a terminal it shows a live tree; otherwise it prints
 // only essential messages and the run's output. If output is nil, the run's output is omitted. If
 // the run fails, waitRun reports that on stderr and returns errQuiet.
-func (a *app) waitRun(ctx context.Context, c *client.Client, workspace, run string, output *output) error {
+func (a *app) waitRun(ctx context.Context, c *client.Client, workspace, run string, output *runOutput) error {
 	if a.stdoutTTY && !a.json() {
 		return a.waitTree(ctx, c, workspace, run, output)
 	}
@@ -83,7 +83,7 @@ func (a *app) printOutcome(ctx context.Context, c *client.Client, workspace, run
 
 // awaitRoot waits for the final outcome of the run's root step. On stderr it prints the run's
 // output, its questions and, once each, the reasons why no node can run a queued step.
-func (a *app) awaitRoot(ctx context.Context, c *client.Client, workspace, run string, output *output) (*client.Result, error) {
+func (a *app) awaitRoot(ctx context.Context, c *client.Client, workspace, run string, output *runOutput) (*client.Result, error) {
 	discoverNodes(ctx, c)
 	reported, questions := map[string]bool{}, a.newQuestions(c)
 	waited := time.Duration(0)
@@ -111,7 +111,7 @@ func (a *app) awaitRoot(ctx context.Context, c *client.Client, workspace, run st
 		}
 		if c.Stale && !(err == nil && status.Done) && !reported[client.CodeNoQuorum] {
 			reported[client.CodeNoQuorum] = true
-			a.logf("waiting for the mesh to regain quorum, because no run can finish without it: 'coflux nodes' shows which nodes are missing")
+			a.logf("waiting for the mesh to regain quorum, because no run can finish without it: 'coflux nodes' shows which nodes are missing or have a full disk")
 		}
 		switch {
 		case err != nil && ctx.Err() != nil:
@@ -141,7 +141,7 @@ func detachedError(ctx context.Context, run string, err error) error {
 }
 
 // waitTree shows the live tree until every step's latest attempt has a result.
-func (a *app) waitTree(ctx context.Context, c *client.Client, workspace, run string, output *output) error {
+func (a *app) waitTree(ctx context.Context, c *client.Client, workspace, run string, output *runOutput) error {
 	discoverNodes(ctx, c)
 	live, stop := a.follow(ctx, c, workspace, run, output)
 	defer stop()

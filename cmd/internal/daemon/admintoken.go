@@ -73,7 +73,7 @@ func adminTokenMain(program string, args []string, env func(string) (string, boo
 		return exitFailed
 	}
 	if o.json {
-		_ = json.NewEncoder(stdout).Encode(map[string]string{"token": token}) // fails only if the reader has closed the pipe
+		_ = json.NewEncoder(stdout).Encode(map[string]string{"token": token}) // Main reports write errors
 		return 0
 	}
 	fmt.Fprintln(stdout, token)

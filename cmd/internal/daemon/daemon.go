@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/coflux-mesh/coflux/cmd/internal/flaghelp"
+	"github.com/coflux-mesh/coflux/cmd/internal/output"
 	"github.com/coflux-mesh/coflux/cmd/internal/version"
 	"github.com/coflux-mesh/coflux/consensus"
 	"github.com/coflux-mesh/coflux/consensus/logstore"
@@ -92,8 +93,11 @@ func Main(program string, args []string, environment func(string) (string, bool)
 		value, set := environment(name)
 		return decode.Value(value), set
 	}
+	out := output.Stdout(stdout)
+	out.OnError = func(err error) { fmt.Fprintln(stderr, err) }
+	stdout = out
 	if len(args) > 0 && commands[args[0]] != nil {
-		return commands[args[0]](program+" "+args[0], args[1:], env, stdout, stderr)
+		return commandStatus(commands[args[0]](program+" "+args[0], args[1:], env, stdout, stderr), out)
 	}
 	s := newSettings()
 	err := s.parse(args, env)
@@ -101,10 +105,10 @@ func Main(program string, args []string, environment func(string) (string, bool)
 	case err != nil:
 	case s.help:
 		s.printHelp(stdout)
-		return 0
+		return commandStatus(0, out)
 	case s.version:
 		fmt.Fprintf(stdout, "coflux-node version %s\n", version.String())
-		return 0
+		return commandStatus(0, out)
 	default:
 		err = s.check()
 	}
@@ -149,6 +153,15 @@ func Main(program string, args []string, environment func(string) (string, bool)
 		// This is a container, and its runtime would restart the node regardless of the exit
 		// status.
 		awaitStop(func() { fmt.Fprintln(stderr, "This container will stay idle until it is stopped.") })
+	}
+	return status
+}
+
+// commandStatus turns the success of a command into a failure if its output was lost. It does not
+// apply to a running node, whose output is not its result.
+func commandStatus(status int, stdout *output.Writer) int {
+	if status == 0 && stdout.Err() != nil {
+		return exitFailed
 	}
 	return status
 }

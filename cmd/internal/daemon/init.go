@@ -87,7 +87,7 @@ func initMain(program string, args []string, _ func(string) (string, bool), stdo
 		return exitFailed
 	}
 	if o.json {
-		_ = json.NewEncoder(stdout).Encode(map[string][]string{"files": files}) // fails only if the reader has closed the pipe
+		_ = json.NewEncoder(stdout).Encode(map[string][]string{"files": files}) // Main reports write errors
 		return 0
 	}
 	fmt.Fprintf(stdout, "Wrote %s.\nPass the first file to each node: coflux-node --secret-file %s ...\n", strings.Join(files, ", "), filepath.Base(files[0]))
@@ -100,7 +100,7 @@ func installSecret(o *initOptions, stdout, stderr io.Writer) int {
 		return exitFailed
 	}
 	if o.json {
-		_ = json.NewEncoder(stdout).Encode(map[string][]string{"files": {filepath.Join(o.dir, keys.SecretFile)}}) // fails only if the reader has closed the pipe
+		_ = json.NewEncoder(stdout).Encode(map[string][]string{"files": {filepath.Join(o.dir, keys.SecretFile)}}) // Main reports write errors
 		return 0
 	}
 	fmt.Fprintf(stdout, "The node in %s now has the secret from %s. Do the same on all machines of its mesh, then start them.\n", o.dir, o.secret)

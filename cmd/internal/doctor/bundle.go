@@ -10,7 +10,7 @@ import (
 	"fmt"
 	"regexp"
 
-	"github.com/coflux-mesh/coflux/consensus/atomicfile"
+	"github.com/coflux-mesh/coflux/cmd/internal/output"
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/telemetry/health"
 	"github.com/coflux-mesh/coflux/node/telemetry/support"
@@ -58,7 +58,7 @@ func WriteBundle(ctx context.Context, c *client.Client, path, version string, sn
 	if err := errors.Join(err, archive.Close(), compressed.Close()); err != nil {
 		return nil, fmt.Errorf("pack the bundle: %w", err)
 	}
-	return missing, atomicfile.Write(path, out.Bytes(), atomicfile.Options{})
+	return missing, output.WriteBytes(path, out.Bytes())
 }
 
 // maskedJSON encodes v with credentials masked in all of its strings, which may quote errors.

@@ -15,6 +15,7 @@ import (
 	"sync"
 
 	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
+	"github.com/coflux-mesh/coflux/cmd/internal/output"
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
@@ -103,7 +104,9 @@ func (d *Dir) Fetch(ctx context.Context, paths []string, entries map[string]clie
 		}
 	})
 	for i, path := range paths {
-		if err := <-results[i]; err != nil {
+		if err := <-results[i]; errors.As(err, new(*fs.PathError)) {
+			return &output.Error{Name: filepath.Join(d.root.Name(), path), Err: err}
+		} else if err != nil {
 			return fmt.Errorf("%s: %w", path, err)
 		}
 		done(path)

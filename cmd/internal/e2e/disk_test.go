@@ -174,3 +174,33 @@ func TestFullDisks(t *testing.T) {
 	m.settle(waitTimeout)
 	m.verify(true)
 }
+
+// Disks that are too full for the log cost the mesh its quorum, although all nodes are up.
+func TestFullDisksAreNamedWithoutQuorum(t *testing.T) {
+	slow(t)
+	t.Parallel()
+	m := newMesh(t)
+	for i := range 3 {
+		m.mountSmallDisk(fmt.Sprint("n", i+1), 100)
+		m.add("--repo", "flows", "--disk-reserve", "20MiB")
+	}
+	m.ready()
+	for _, n := range m.nodes {
+		n.fillDisk(0)
+	}
+	for range 1000 { // the log has some unused pages
+		o := m.nodes[0].cli("events", "send", "paid", strings.Repeat("x", 4000))
+		if o.status == 0 {
+			continue
+		}
+		if o.status != 3 || !strings.Contains(o.stderr, "the disk is full on n1, n2, n3") {
+			t.Error(o)
+		}
+		for _, n := range m.nodes {
+			n.freeDisk()
+		}
+		m.ready()
+		return
+	}
+	t.Error("all events were accepted")
+}

@@ -1,12 +1,15 @@
 package flaghelp
 
 import (
+	"io"
 	"os"
 	"regexp"
 	"strings"
 	"unicode/utf8"
 
 	"golang.org/x/term"
+
+	"github.com/coflux-mesh/coflux/cmd/internal/output"
 )
 
 // DefaultWidth is the width of help that is not written to a terminal. It is also the maximum
@@ -14,8 +17,8 @@ import (
 const DefaultWidth = 100
 
 // Width returns the width for help written to out, which may be a terminal.
-func Width(out any) int {
-	file, ok := out.(*os.File)
+func Width(out io.Writer) int {
+	file, ok := output.Unwrap(out).(*os.File)
 	if !ok {
 		return DefaultWidth
 	}

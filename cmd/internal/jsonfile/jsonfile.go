@@ -6,7 +6,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/coflux-mesh/coflux/consensus/atomicfile"
+	"github.com/coflux-mesh/coflux/cmd/internal/output"
 )
 
 // Write atomically replaces file with document encoded as JSON. Only the owner can read the file.
@@ -18,5 +18,5 @@ func Write(file string, document any) error {
 	if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
 		return err
 	}
-	return atomicfile.Write(file, append(data, '\n'), atomicfile.Options{Prefix: "." + filepath.Base(file) + "-"})
+	return output.WriteBytes(file, append(data, '\n'))
 }

@@ -33,7 +33,8 @@ var allowedImports = map[string][]string{
 	// Cancellable sleep and shared timeouts.
 	"cmd/internal/wait": nil,
 	// Writes private JSON files atomically.
-	"cmd/internal/jsonfile": {"consensus/atomicfile"},
+	"cmd/internal/jsonfile": {"cmd/internal/output"},
+	"cmd/internal/output":   {"consensus/atomicfile"},
 	// Parses and formats times, sizes and values.
 	"cmd/internal/human": {"node/api/client", "node/value/render"},
 	// Styled lines, tables and redrawing.
@@ -41,12 +42,12 @@ var allowedImports = map[string][]string{
 	// Renders a run as a tree.
 	"cmd/internal/runview": {"cmd/internal/human", "cmd/internal/term", "cmd/internal/wait", "node/api/client", "node/value/render", "node/text/truncate", "node/text/bytesize"},
 	// Writes blobs to files.
-	"cmd/internal/download": {"cmd/internal/clierr", "node/api/client"},
+	"cmd/internal/download": {"cmd/internal/output", "cmd/internal/clierr", "node/api/client"},
 	// Packs a project and deploys it.
 	"cmd/internal/deploy": {"cmd/internal/clierr", "cmd/internal/human", "cmd/internal/jsonfile", "cmd/internal/wait", "node/api/client", "node/code/bundle", "node/code/environment", "node/text/bytesize", "node/text/escape"},
 	// The local directory in which a failed step is debugged.
 	"cmd/internal/fix":    {"cmd/internal/clierr", "cmd/internal/deploy", "cmd/internal/download", "cmd/internal/jsonfile", "cmd/internal/runview", "node/api/client", "node/code/bundle", "node/code/environment", "pyexec/interpreter", "pyexec/sdk"},
-	"cmd/internal/doctor": {"consensus/atomicfile", "node/api/client", "node/telemetry/health", "node/telemetry/support"},
+	"cmd/internal/doctor": {"cmd/internal/output", "node/api/client", "node/telemetry/health", "node/telemetry/support"},
 	// Parses crontabs and imports them as schedules.
 	"cmd/internal/crontab": {"cmd/internal/clierr", "cmd/internal/human", "cmd/internal/wait", "node/api/client", "node/text/decode", "scheduler/cron", "scheduler/timezones"},
 	// Runs and compares benchmarks.

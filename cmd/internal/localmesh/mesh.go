@@ -174,6 +174,9 @@ func (m *Mesh) checkProcesses() error {
 				m.restarts++
 				return m.restart()
 			}
+			if err := n.checkLogWritable(); err != nil {
+				return fmt.Errorf("node %s exited: %w", n.Name, err)
+			}
 			status := "exited"
 			if n.err != nil {
 				status = "exited with " + n.err.Error()

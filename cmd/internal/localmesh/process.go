@@ -128,6 +128,17 @@ func (s *starter) start(n *Node, program string, argv []string) error {
 	return nil
 }
 
+// checkLogWritable returns an error if the node's log cannot be written, in which case the log does
+// not say why the node has exited.
+func (n *Node) checkLogWritable() error {
+	log, err := os.OpenFile(n.LogFile, os.O_APPEND|os.O_WRONLY, 0)
+	if err != nil {
+		return err
+	}
+	_, err = log.WriteString("\n")
+	return errors.Join(err, log.Close())
+}
+
 // stop sends SIGTERM to the process and kills it after grace. It returns an error if the process
 // was running and did not exit cleanly.
 func (n *Node) stop(ctx context.Context, grace time.Duration) error {
