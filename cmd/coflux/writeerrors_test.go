@@ -22,7 +22,7 @@ func TestLostOutputIsAFailure(t *testing.T) {
 	n := newFakeNode()
 	defer n.Close()
 	const submit = `submit --no-wait example1.repo/my_workflow "Joe"`
-	for _, line := range []string{"", "help", "version", "completion bash", "nodes", "nodes -o json", "runs result Rgood", "logs --follow Rgood", "blobs get " + blobKey, submit} {
+	for _, line := range []string{"", "help", "version", "completion bash", "nodes", "nodes -o json", "runs result Rgood", "logs Rgood", "blobs get " + blobKey, submit} {
 		a, _, stderr := terminalApp(n, 24)
 		a.stdout, a.stdoutTTY, a.stderrTTY = fullWriter{}, false, false
 		status := a.main(t.Context(), strings.Fields(line))
