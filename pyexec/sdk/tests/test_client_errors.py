@@ -41,8 +41,8 @@ class TransferErrorTest(unittest.TestCase):
     def test_refusal_before_the_end_of_an_upload(self):
         with tempfile.NamedTemporaryFile() as file:
             file.truncate(64 << 20)
-            with self.assertRaisesRegex(_transport.Refusal, "the disk is full"):
-                self.mesh.request("PUT", "/blobs/key", file=file.name)
+            with self.assertRaisesRegex(RuntimeError, "the disk is full"):
+                _values._upload_file(self.mesh, "W1", pathlib.Path(file.name))
 
     def test_oversized_file(self):
         with tempfile.NamedTemporaryFile() as file:

@@ -18,7 +18,7 @@ from typing import Any
 
 from coflux import _errors, _failures, _files, _json, _local, _wire
 from coflux._assets import Asset, AssetMetadata
-from coflux._client._transport import Mesh
+from coflux._client._transport import Mesh, Refusal
 from coflux._client._uploads import MAX_BLOB_BYTES, Uploaded, Uploads
 from coflux._serialization import _codec
 
@@ -151,10 +151,12 @@ def _upload_file(mesh: Mesh, workspace: str, path: pathlib.Path) -> Asset:
     query = urllib.parse.urlencode(
         {"workspaceId": workspace, "name": path.name}, errors="surrogateescape"
     )
-    return Asset(
-        mesh.request("PUT", f"/api/upload_file?{query}", file=str(path))["asset"],
-        AssetMetadata(path.name, 1, path.stat().st_size),
-    )
+    try:
+        reply = mesh.request("PUT", f"/api/upload_file?{query}", file=str(path))
+    except Refusal as refusal:
+        error_type = ConnectionError if refusal.code == "no_quorum" else RuntimeError
+        raise error_type(f"cannot upload {path}: {refusal}") from refusal
+    return Asset(reply["asset"], AssetMetadata(path.name, 1, path.stat().st_size))
 
 
 def may_be_path(value: object) -> bool:
