@@ -294,7 +294,7 @@ func (n *Node) load() (l wire.Load) {
 	l.Full, l.Divided, l.Copying = n.disk.CheckSpace(false) != nil, n.host.Diverged(), n.blobJobs.NeedsRepair()
 	l.Append, _ = n.host.AppendLatency()
 	l.Stopping = n.stopping.Load()
-	l.Machine = n.machine.Usage()
+	l.Machine, l.Forecast = n.machine.Usage(), n.disk.Forecast()
 	l.TimeZones = timezones.Version()
 	l.Wall, l.Faults = time.Now().UnixMilli(), n.faults.List()
 	return l

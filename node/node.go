@@ -122,7 +122,7 @@ func (n *Node) Start(ctx context.Context) error {
 				n.log.Warn("searches will repeatedly reread archive files", "reason", err)
 			}
 		},
-		n.machine.Watch,
+		n.machine.Watch, n.disk.Watch,
 		func(ctx context.Context) { n.logs.PruneDeletedRuns(ctx, n.router.LinearizableView) },
 		func(ctx context.Context) { n.metrics.PruneDeletedRuns(ctx, n.router.LinearizableView) },
 	}

@@ -176,7 +176,7 @@ func (n nodes) queryLoad(ctx context.Context, list []apitype.Node) []apitype.Fau
 				}
 			}
 			info.Used, info.Slots, info.DiskFull, info.Divided = &l.Used, &l.Slots, l.Full, l.Divided
-			info.Machine = l.Machine
+			info.Machine, info.DiskForecast = l.Machine, l.Forecast
 			mu.Lock()
 			defer mu.Unlock()
 			faults[info.ID] = l.Faults

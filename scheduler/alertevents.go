@@ -35,6 +35,8 @@ type EvaluateAlerts struct {
 	FullDisks []string
 	// Faults are the machine and network problems that nodes have observed.
 	Faults []NodeFault `codec:",omitempty"`
+	// FillingDisks maps the names of the nodes whose disks will soon be full to their forecasts.
+	FillingDisks map[string]string `codec:",omitempty"`
 }
 
 // NodeFault is a node problem that does not stop the mesh from working. Text is a message that
@@ -173,6 +175,7 @@ func (w *alertEvaluator) collectEvents(includeConditions bool) {
 	}{
 		{AlertMissed, w.findPausedSchedules}, {AlertMissed, w.findUnschedulableRuns}, {AlertMissed, w.failingTriggers}, {AlertMissed, w.overdueTriggers},
 		{AlertQuestion, w.findUnansweredQuestions}, {AlertNode, w.findUnreachableNodes}, {AlertNode, w.findFaults}, {AlertDisk, w.findFullDisks},
+		{AlertSkipped, w.findStalledSchedules}, {AlertQuota, w.findUsedQuotas}, {AlertDiskForecast, w.findFillingDisks},
 	} {
 		if w.subscribesTo(finder.kind) {
 			finder.find(w.now-cmp.Or(w.After, AlertKinds[finder.kind]), active)

@@ -12,19 +12,22 @@ import (
 
 // The kinds of events that an alert can report.
 const (
-	AlertFailed        = "failed"       // a run has failed permanently, after its retries
-	AlertRecovered     = "recovered"    // a run succeeded after a failed run of its schedule or, if unscheduled, its workflow
-	AlertMissed        = "missed"       // a schedule started no run at a due time, and will not catch up
-	AlertTrigger       = "trigger"      // a trigger cannot poll; rules select it with "missed"
-	AlertNotStarted    = "not-started"  // a run has not started in time
-	AlertNotFinished   = "not-finished" // a run has not finished in time
-	AlertQuestion      = "question"     // a question has been unanswered for too long
-	AlertNode          = "node"         // a node has been unreachable from all others for too long
-	AlertNodeRecovered = "back"         // a node that an alert reported is reachable again
-	AlertFault         = "fault"        // a node or its network has a fault; rules select it with "node"
-	AlertDisk          = "disk"         // the disk of a node is full
-	AlertAlive         = "alive"        // a periodic heartbeat: the mesh is working
-	AlertTest          = "test"         // a user is testing the alert
+	AlertFailed        = "failed"        // a run has failed permanently, after its retries
+	AlertRecovered     = "recovered"     // a run succeeded after a failed run of its schedule or, if unscheduled, its workflow
+	AlertMissed        = "missed"        // a schedule started no run at a due time, and will not catch up
+	AlertTrigger       = "trigger"       // a trigger cannot poll; rules select it with "missed"
+	AlertNotStarted    = "not-started"   // a run has not started in time
+	AlertNotFinished   = "not-finished"  // a run has not finished in time
+	AlertQuestion      = "question"      // a question has been unanswered for too long
+	AlertNode          = "node"          // a node has been unreachable from all others for too long
+	AlertNodeRecovered = "back"          // a node that an alert reported is reachable again
+	AlertFault         = "fault"         // a node or its network has a fault; rules select it with "node"
+	AlertDisk          = "disk"          // the disk of a node is full
+	AlertDiskForecast  = "disk-forecast" // the disk of a node will be full within a week
+	AlertSkipped       = "skipped"       // one run has blocked several due times of its schedule
+	AlertQuota         = "quota"         // a quota of a workspace is nearly or completely used
+	AlertAlive         = "alive"         // a periodic heartbeat: the mesh is working
+	AlertTest          = "test"          // a user is testing the alert
 )
 
 // AlertKinds maps each kind that a rule may select to its default minimum duration, in
@@ -32,11 +35,11 @@ const (
 // workflow's code specifies (state.AlertSettings).
 var AlertKinds = map[string]int64{
 	AlertFailed: 0, AlertRecovered: 0, AlertMissed: 0, AlertNotStarted: 0, AlertNotFinished: 0, AlertQuestion: 60 * 60 * 1000, AlertNode: UnreachableAfter, AlertDisk: 0,
-	AlertAlive: 5 * 60 * 1000,
+	AlertAlive: 5 * 60 * 1000, AlertSkipped: 0, AlertQuota: 0, AlertDiskForecast: 0,
 }
 
-// meshAlertKinds are the kinds that belong to no workspace.
-var meshAlertKinds = []string{AlertNode, AlertDisk, AlertAlive}
+// nonWorkflowAlertKinds are the kinds that belong to no workflow.
+var nonWorkflowAlertKinds = []string{AlertNode, AlertDisk, AlertDiskForecast, AlertQuota, AlertAlive}
 
 // PutAlert creates a rule.
 type PutAlert struct {
@@ -64,8 +67,8 @@ func (r *PutAlert) decide(d *decision) (Response, error) {
 	if err := r.Check(); err != nil {
 		return Response{}, err
 	}
-	if slices.Contains(r.On, AlertAlive) {
-		if err := d.allow(aliveAlertFormat); err != nil {
+	for _, kind := range r.On {
+		if err := d.allow(alertFormats[kind]); err != nil {
 			return Response{}, err
 		}
 	}
@@ -89,10 +92,10 @@ func (r *PutAlert) Check() error {
 		_, known := AlertKinds[kind]
 		switch {
 		case !known:
-			return refuse(CodeBadRequest, "unknown event %q: valid events are failed, recovered, missed, not-started, not-finished, question, node, disk and alive", kind)
+			return refuse(CodeBadRequest, "unknown event %q: valid events are failed, recovered, missed, skipped, not-started, not-finished, question, quota, node, disk, disk-forecast and alive", kind)
 		case kind == AlertAlive && len(r.On) > 1:
 			return refuse(CodeBadRequest, "the alive event requires a separate alert: a heartbeat receiver must not get any other events")
-		case r.Workflow != "" && slices.Contains(meshAlertKinds, kind):
+		case r.Workflow != "" && slices.Contains(nonWorkflowAlertKinds, kind):
 			return refuse(CodeBadRequest, "%s is not a workflow event: create a separate alert for it", kind)
 		}
 	}

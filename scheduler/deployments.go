@@ -190,7 +190,7 @@ func (d *decision) claimModules(target *state.Deployment, modules []string, repl
 		}
 		switch {
 		case owner == "":
-		case !replace && !(other != nil && other.Script && !target.Script && !d.scheduledModules(target.Workspace)[module]):
+		case !replace && !(other != nil && other.Script && !target.Script && !scheduledModules(&d.View, target.Workspace)[module]):
 			return &Error{Code: CodeModuleServed, Message: "module " + module + " is already served by " + owner, Details: map[string]string{"module": module},
 				Hint: "deploy with --replace to take it over for new runs, or rename the module"}
 		case other != nil:

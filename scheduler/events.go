@@ -106,7 +106,7 @@ func (d *decision) sendEvent(e state.Event, idempotencyKey string) (resp Respons
 		return Response{}, &Error{Code: CodeTooManyEvents,
 			Message: fmt.Sprintf("no run is waiting for %q, and the workspace already has %d unconsumed events in %d MiB: the maximum is %d events or %d MiB",
 				e.Key, counters.Pending, counters.Bytes>>20, d.sizes.PendingEvents, maxPendingBytes>>20),
-			Hint: "list them with 'coflux events list', and remove unneeded events with 'coflux events delete'"}
+			Hint: "'coflux doctor' names the largest key; remove unneeded events with 'coflux events delete --key KEY'"}
 	}
 	if idempotencyKey != "" {
 		d.Put(&state.Request{Kind: state.RequestEvent, Workspace: e.Workspace, ID: id, Result: formatEventResponse(resp), ExpiresAt: d.now + EventRetention})

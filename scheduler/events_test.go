@@ -94,6 +94,30 @@ func TestDeleteEvent(t *testing.T) {
 	}
 }
 
+func TestDeleteEventsByKey(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	for range maxEventDeletions + 1 {
+		r.ok(r.sendEventRequest("paid:7", "0"))
+	}
+	r.ok(r.sendEventRequest("paid:70", "1"))
+	r.ok(r.sendEventRequest("paid", "2"))
+	check := func(request *DeleteEvents, want EventDeletion, pending int) {
+		t.Helper()
+		got := *r.ok(request).Deletion
+		if left := r.store.View().EventCounters(r.workspace()).Pending; got != want || left != pending {
+			t.Errorf("got %+v with %d events left, want %+v with %d", got, left, want, pending)
+		}
+	}
+	byKey := &DeleteEvents{RequestID: ulidAt(r.now), Workspace: r.workspace(), Key: "paid:7"}
+	check(byKey, EventDeletion{maxEventDeletions, false}, 3)
+	r.ok(r.sendEventRequest("paid:7", "3")) // newer than the request
+	check(byKey, EventDeletion{maxEventDeletions + 1, true}, 3)
+	check(byKey, EventDeletion{maxEventDeletions + 1, true}, 3)
+	check(&DeleteEvents{RequestID: ulidAt(r.now), Workspace: r.workspace(), Key: "paid:", Prefix: true}, EventDeletion{2, true}, 1)
+	r.refused(CodeBadRequest, &DeleteEvents{RequestID: ulidAt(r.now), Workspace: r.workspace(), Prefix: true})
+}
+
 func TestEventsKeepTheirBlobs(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)

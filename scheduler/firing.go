@@ -13,6 +13,8 @@ const (
 	maxLateness = 60_000
 	// skippedMissed is the skip reason for a due time at which the mesh was down.
 	skippedMissed = "missed"
+	// skippedOverlap is the skip reason for a due time at which a run was in progress.
+	skippedOverlap = "the previous run had not finished"
 	// maxScheduleHistory is the number of outcomes that a schedule retains.
 	maxScheduleHistory = 20
 	// maxTrackedRuns is the number of possibly unfinished runs that a schedule tracks.
@@ -157,7 +159,7 @@ func (f *firing) fire(at int64) error {
 	case f.Plan.Overlap == state.OverlapQueue, freed, len(f.Waiting) == 0 && !f.unfinished():
 		f.wait(at)
 	default:
-		f.skip(at, 0, "the previous run had not finished")
+		f.skip(at, 0, skippedOverlap)
 	}
 	return nil
 }
@@ -246,7 +248,7 @@ func (f *firing) busy() bool {
 }
 
 func (f *firing) alive(run string) bool {
-	return f.anyExecution(run, func(e *state.Execution) bool {
+	return anyExecution(&f.View, run, func(e *state.Execution) bool {
 		return e.Result == nil || e.Session != "" && !processesExited(&f.View, f.soft, e)
 	})
 }
@@ -256,23 +258,23 @@ func (f *firing) alive(run string) bool {
 // their node.
 func (f *firing) unfinished() bool {
 	return slices.ContainsFunc(f.Runs, func(run string) bool {
-		return f.anyExecution(run, func(e *state.Execution) bool { return e.Result == nil })
+		return anyExecution(&f.View, run, func(e *state.Execution) bool { return e.Result == nil })
 	})
 }
 
 // anyExecution reports whether match is true for any execution of the run, or of a run that it
 // called.
-func (f *firing) anyExecution(run string, match func(*state.Execution) bool) bool {
-	for e := range f.RunExecutions(run, 0) {
+func anyExecution(v *state.View, run string, match func(*state.Execution) bool) bool {
+	for e := range v.RunExecutions(run, 0) {
 		if match(e) {
 			return true
 		}
-		if root := f.spawned(e); root != nil && f.anyExecution(root.Run, match) {
+		if root := spawnedRoot(v, e); root != nil && anyExecution(v, root.Run, match) {
 			return true
 		}
 	}
-	if hasContinued(&f.View, run) {
-		return slices.ContainsFunc(f.Run(run).Continuation.Busy, func(busy string) bool { return f.anyExecution(busy, match) })
+	if hasContinued(v, run) {
+		return slices.ContainsFunc(v.Run(run).Continuation.Busy, func(busy string) bool { return anyExecution(v, busy, match) })
 	}
 	return false
 }

@@ -26,6 +26,8 @@ var ignorableFields = map[string]string{
 	"read_calls Run":        "it is only sent after a refusal that older leaders do not make",
 	"submit_step Identity":  "the step has no idempotency key, and reading it raises an error",
 
+	"look_for_alerts FillingDisks": "the leader makes this request itself",
+
 	"cancel Force": "no workflow cleans up under an older leader",
 
 	"submit_input Alias":         "the question is matched by its regular key only, as before",

@@ -128,6 +128,7 @@ var kinds = []struct {
 	{133, "keep_limits", func() Request { return &KeepLimits{} }},              // limits_kept.go
 	{134, "sync_cleanup", func() Request { return &SyncCleanup{} }},            // cleanup.go
 	{135, "reject_cached", func() Request { return &RejectCached{} }},          // cache_misses.go
+	{145, "delete_events", func() Request { return &DeleteEvents{} }},          // eventdeletion.go
 }
 
 // Name returns the name of a request, for logs.
@@ -206,6 +207,8 @@ type Response struct {
 	Stale bool  `codec:"es,omitempty"`
 	// Wait is the response to AwaitEvent.
 	Wait *WaitResponse `codec:"ew,omitempty"`
+	// Deletion is the response to DeleteEvents.
+	Deletion *EventDeletion `codec:"ed,omitempty"`
 	// Calls is the response to ReadCalls.
 	Calls *Calls `codec:"cl,omitempty"`
 	// Variable is the response to ReadVariable and WriteVariable.

@@ -19,6 +19,14 @@ var (
 	nodeIDFormat            = state.Format{Schema: 2, Release: "0.1.0", Feature: "a schedule that targets a node ID"}
 )
 
+// alertFormats holds the formats of the alert kinds that are newer than alerts.
+var alertFormats = map[string]state.Format{
+	AlertAlive:        aliveAlertFormat,
+	AlertSkipped:      {Schema: 4, Release: "0.3.0", Feature: "an alert on skipped"},
+	AlertQuota:        {Schema: 4, Release: "0.3.0", Feature: "an alert on quota"},
+	AlertDiskForecast: {Schema: 4, Release: "0.3.0", Feature: "an alert on disk-forecast"},
+}
+
 // RaiseSchema raises the committed schema number to the one that every node has supported for long
 // enough. The leader issues it when SchemaDue returns a number. It is idempotent.
 type RaiseSchema struct{}

@@ -89,10 +89,12 @@ func (d *decision) createCalledRun(caller *state.Run, e *state.Execution, call *
 
 // spawned returns the root execution of the run that a workflow call started, or nil if e started
 // none.
-func (d *decision) spawned(e *state.Execution) *state.Execution {
+func (d *decision) spawned(e *state.Execution) *state.Execution { return spawnedRoot(&d.View, e) }
+
+func spawnedRoot(v *state.View, e *state.Execution) *state.Execution {
 	if e.Result == nil || e.Result.Type != state.ResultSpawned {
 		return nil
 	}
 	id, _ := state.ParseExecutionID(e.Result.Link)
-	return d.Execution(id)
+	return v.Execution(id)
 }

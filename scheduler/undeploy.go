@@ -74,12 +74,10 @@ func (d *decision) makeRoom(workspace string) error {
 	if len(all) < maxDeployments {
 		return nil
 	}
-	uses := d.CodeInUse(workspace)
-	scheduled := d.scheduledModules(workspace)
+	evictable := evictableScripts(&d.View, workspace)
 	var oldest *state.Deployment
 	for _, deployment := range all {
-		needed := slices.ContainsFunc(deployment.Versions, func(v state.DeployedVersion) bool { return uses[v.Code] > 0 }) || slices.ContainsFunc(deployment.ServedModules, func(m string) bool { return scheduled[m] })
-		if deployment.Script && !needed && (oldest == nil || deployment.Current().At < oldest.Current().At) {
+		if evictable(deployment) && (oldest == nil || deployment.Current().At < oldest.Current().At) {
 			oldest = deployment
 		}
 	}
@@ -90,13 +88,23 @@ func (d *decision) makeRoom(workspace string) error {
 	return d.undeploy(oldest)
 }
 
+// evictableScripts returns a function that reports whether a deployment is a script that no
+// execution, schedule or trigger needs.
+func evictableScripts(v *state.View, workspace string) func(*state.Deployment) bool {
+	uses, scheduled := v.CodeInUse(workspace), scheduledModules(v, workspace)
+	return func(d *state.Deployment) bool {
+		return d.Script && !slices.ContainsFunc(d.Versions, func(v state.DeployedVersion) bool { return uses[v.Code] > 0 }) &&
+			!slices.ContainsFunc(d.ServedModules, func(m string) bool { return scheduled[m] })
+	}
+}
+
 // scheduledModules returns the modules with a workflow that a schedule or a trigger starts.
-func (d *decision) scheduledModules(workspace string) map[string]bool {
+func scheduledModules(v *state.View, workspace string) map[string]bool {
 	modules := map[string]bool{}
-	for s := range d.Schedules(workspace) {
+	for s := range v.Schedules(workspace) {
 		modules[s.Plan.Module] = modules[s.Plan.Module] || !s.Removed
 	}
-	for t := range d.Triggers(workspace) {
+	for t := range v.Triggers(workspace) {
 		modules[t.Module] = modules[t.Module] || !t.Removed
 	}
 	return modules

@@ -30,11 +30,14 @@ Events:
   recovered     a schedule or workflow succeeded again
   missed        a schedule or trigger could not start a run, or its run is waiting for something
                 that no node provides
+  skipped       a schedule has skipped or queued three runs because one run has not finished
   not-started   a run did not start within --after, or within its workflow's late_after
   not-finished  a run did not finish within --after, or within its workflow's deadline
   question      a question has been unanswered for an hour
+  quota         the workspace has used 80% or all of its quota of events, states or deployments
   node          a node has been unreachable for a minute
   disk          a disk is full
+  disk-forecast a disk will be full within a week at its recent rate
   alive         a heartbeat for an external monitor, sent every five minutes or every --after
 
 Destinations: https://... receives JSON. Slack, Teams and Discord are detected automatically, or can

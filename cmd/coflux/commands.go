@@ -142,7 +142,7 @@ func controlCommands() []command {
 		{name: "inputs dismiss", args: "INPUT", short: "Decline to answer a question", min: 1, max: 1, run: dismissInput},
 		{name: "events send", args: "KEY [VALUE]", short: "Send an event to a run that is waiting for it or will wait for it", min: 1, max: 2, long: eventsSendHelp,
 			make: func() options { return &eventsSendOptions{} }},
-		{name: "events delete", args: "EVENT...", short: "Remove unconsumed events", min: 1, max: -1, run: inWorkspace(deleteEvents)},
+		{name: "events delete", args: "[EVENT...]", short: "Remove unconsumed events", max: -1, make: func() options { return &eventsDeleteOptions{} }},
 		{name: "workspaces list", short: "List the workspaces", run: withClient(listWorkspaces)},
 		{name: "workspaces inspect", args: "WORKSPACE", short: "Show a workspace", min: 1, max: 1, run: withClient(inspectWorkspace)},
 		{name: "workspaces create", args: "NAME", short: "Create a workspace", min: 1, max: 1,

@@ -23,8 +23,9 @@ import (
 )
 
 const doctorHelp = `The checks are quorum, nodes, modules, drains, network, disks, clocks, timezones, versions,
-certificates, runs, triggers and backups. Each finding comes with a remedy. The exit status is 0 if
-the mesh is healthy, 1 if there are findings, and 3 if it has no majority or no node responds.
+certificates, runs, triggers, backups, schedules and quotas. Each finding comes with a remedy. The
+exit status is 0 if the mesh is healthy, 1 if there are findings, and 3 if it has no majority or no
+node responds. Notes point out possible problems, and do not affect the exit status.
 
 --wait is for rolling upgrades. It waits until the quorum, nodes and modules checks pass, so that it
 is safe to restart the next node. It then exits with 0, and prints the other findings.
@@ -81,6 +82,9 @@ func (o *doctorOptions) run(ctx context.Context, a *app, c *client.Client, _ []s
 		a.logf("Wrote %s. Credentials in common formats are masked, but error messages may contain sensitive data: review the bundle before you share it.", o.bundle)
 	}
 	switch {
+	case !report.Quorum && health.BlockedByFullDisks(snapshot.Mesh):
+		return clierr.WithHint(&client.Error{Status: http.StatusServiceUnavailable, Code: client.CodeNoQuorum, Message: "too few voters have free disk space"},
+			"free space on the full disks")
 	case !report.Quorum:
 		return &client.Error{Status: http.StatusServiceUnavailable, Code: client.CodeNoQuorum, Message: "the mesh has no majority"}
 	case o.wait && report.RestartBlocker() != "":
@@ -122,7 +126,11 @@ func (a *app) printDoctorReport(report health.Report) error {
 		return a.printJSONValue(report)
 	}
 	for _, r := range report.Checks {
-		fmt.Fprintln(a.stdout, strings.TrimRight(fmt.Sprintf("%-7s  %-12s  %s", r.Status, r.Name, printable(r.Summary)), " "))
+		status := r.Status
+		if status == health.OK && len(r.Notes) > 0 {
+			status = "note"
+		}
+		fmt.Fprintln(a.stdout, strings.TrimRight(fmt.Sprintf("%-7s  %-12s  %s", status, r.Name, printable(r.Summary)), " "))
 		for _, f := range r.Findings {
 			fmt.Fprintf(a.stdout, "         %s\n           remedy: %s\n", printable(f.Problem), printable(f.Remedy))
 		}

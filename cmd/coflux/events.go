@@ -112,8 +112,40 @@ func eventRows(events client.Events) [][]string {
 	return rows
 }
 
-// deleteEvents removes unconsumed events.
-func deleteEvents(ctx context.Context, a *app, c *client.Client, workspace string, ids []string) error {
+// eventsDeleteOptions implements 'coflux events delete'.
+type eventsDeleteOptions struct{ key, prefix string }
+
+func (o *eventsDeleteOptions) AddFlags(f *pflag.FlagSet) {
+	f.StringVar(&o.key, "key", "", "remove all unconsumed events with this `KEY`")
+	f.StringVar(&o.prefix, "prefix", "", "remove all unconsumed events whose keys start with `TEXT`")
+}
+
+func (o *eventsDeleteOptions) run(ctx context.Context, a *app, ids []string) error {
+	key := cmp.Or(o.key, o.prefix)
+	if (key == "") == (len(ids) == 0) || o.key != "" && o.prefix != "" {
+		return clierr.WithHint(errors.New("specify exactly one of: event IDs, --key or --prefix"), "'coflux events list' shows the IDs and keys")
+	}
+	c, workspace, err := a.workspace(ctx)
+	if err != nil {
+		return err
+	}
+	if len(ids) > 0 {
+		return deleteEventsByID(ctx, a, c, workspace, ids)
+	}
+	remove := c.DeleteEventsByKey
+	if o.prefix != "" {
+		remove = c.DeleteEventsByPrefix
+	}
+	ctx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
+	defer cancel()
+	count, err := remove(ctx, workspace, key)
+	if err != nil {
+		return err
+	}
+	return a.report(map[string]int{"count": count}, "Deleted %s.\n", human.Count(count, "event"))
+}
+
+func deleteEventsByID(ctx context.Context, a *app, c *client.Client, workspace string, ids []string) error {
 	for _, id := range ids {
 		deleteCtx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 		err := c.DeleteEvent(deleteCtx, workspace, id)

@@ -256,7 +256,7 @@ func newFakeNode() *fakeNode {
 	})
 	for _, path := range []string{"update_workspace", "pause_workspace", "resume_workspace", "archive_workspace", "rerun_step",
 		"register_manifests", "archive_module", "remove_deployment", "set_secret", "delete_secret", "revoke_token", "set_concurrency", "clear_concurrency", "forget_memory",
-		"send_event", "delete_event", "set_state", "delete_state", "create_schedule", "update_schedule", "pause_schedule", "resume_schedule", "delete_schedule"} {
+		"send_event", "delete_event", "delete_events", "set_state", "delete_state", "create_schedule", "update_schedule", "pause_schedule", "resume_schedule", "delete_schedule"} {
 		mux.HandleFunc("POST /api/"+path, n.recordChange)
 	}
 	mux.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) { refuse(w, 404, `{"error":"not_found","message":""}`) })
@@ -394,6 +394,8 @@ func (n *fakeNode) recordChange(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case r.URL.Path == "/api/send_event" && body["key"] == "paid:7":
 		_, _ = io.WriteString(w, `{"eventId":"E3","runId":"Rwait"}`)
+	case r.URL.Path == "/api/delete_events":
+		_, _ = io.WriteString(w, `{"count":5}`)
 	case r.URL.Path == "/api/send_event":
 		_, _ = fmt.Fprintf(w, `{"eventId":"E3","repeated":%t}`, body["idempotencyKey"] == "used")
 	case r.URL.Path == "/api/archive_workspace" && body["workspaceId"] == "W1":

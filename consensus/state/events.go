@@ -48,6 +48,11 @@ func (v *View) EventsByKey(workspace, key string) iter.Seq[*Event] {
 	return walk[*Event](v, TableEvents, "key", join(workspace, key), "")
 }
 
+// EventsByPrefix walks the pending events whose keys start with prefix, by key.
+func (v *View) EventsByPrefix(workspace, prefix string) iter.Seq[*Event] {
+	return walk[*Event](v, TableEvents, "key", join(workspace)+prefix, "")
+}
+
 // NextExpiringEvent returns the pending event that expires first, or nil if there is none.
 func (v *View) NextExpiringEvent() *Event { return firstRow[*Event](v, TableEvents, "expiry", "") }
 

@@ -95,3 +95,8 @@ func (v *View) Inherits(id, ancestor string) bool {
 	}
 	return false
 }
+
+// WorkspacesOfAllProjects walks the workspaces of the mesh, including archived ones.
+func (v *View) WorkspacesOfAllProjects() iter.Seq[*Workspace] {
+	return walk[*Workspace](v, TableWorkspaces, "id", "", "")
+}

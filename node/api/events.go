@@ -92,6 +92,30 @@ func (s *Server) deleteEvent(w http.ResponseWriter, r *http.Request, req *apityp
 	return err
 }
 
+// deleteEvents removes the unconsumed events with a key, in as many log entries as that takes.
+func (s *Server) deleteEvents(w http.ResponseWriter, r *http.Request, req *apitype.DeleteEventsRequest) (*apitype.DeletedEvents, error) {
+	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
+	defer cancel()
+	if err := cmp.Or(scheduler.CheckEventKey(req.Key), s.checkWorkspace(ctx, r, req.WorkspaceID)); err != nil {
+		return nil, err
+	}
+	if req.Prefix {
+		requestAuditRecord(r).addSubject("prefix", req.Key)
+	} else {
+		requestAuditRecord(r).addSubject("key", req.Key)
+	}
+	q := &scheduler.DeleteEvents{RequestID: req.RequestID, Workspace: req.WorkspaceID, Key: req.Key, Prefix: req.Prefix}
+	for {
+		reply, err := s.decideOnce(w, r, q, &q.RequestID)
+		if err != nil {
+			return nil, err
+		}
+		if reply.Deletion.Done {
+			return &apitype.DeletedEvents{Count: reply.Deletion.Count}, nil
+		}
+	}
+}
+
 // listEvents lists the unconsumed events and the open waits of a workspace.
 func (s *Server) listEvents(w http.ResponseWriter, r *http.Request, params *apitype.EventsQuery) (*apitype.Events, error) {
 	workspace := r.PathValue("workspace")

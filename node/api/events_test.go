@@ -3,10 +3,12 @@ package api
 import (
 	"bytes"
 	"net/http"
+	"strings"
 	"testing"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/oklog/ulid/v2"
 )
 
 // Loading a pickle runs code on a node, so sending one requires a more privileged role than sending
@@ -52,5 +54,30 @@ func TestEventWebhookNeedsNoToken(t *testing.T) {
 	e := m.store.View().Event(workspace, 1)
 	if e == nil || e.Key != "paid:7" || e.CreatedBy != scheduler.WebhookCreator("paid") || !bytes.HasPrefix(e.Value.Data, []byte(`{"type":"dict"`)) {
 		t.Errorf("unexpected event: %+v", e)
+	}
+}
+
+func TestFullEventQueueIsReportedAndCanBeEmptied(t *testing.T) {
+	t.Parallel()
+	m := newMemoryNode(t)
+	open, workspace := m.server(nil)
+	s := m.serve(Config{Logger: open.Logger, NeedsToken: true})
+	value := state.Value{Data: bytes.Repeat([]byte("1"), 28<<10)}
+	for range 2100 { // more than one log entry deletes
+		m.must(&scheduler.SendEvent{RequestID: ulid.Make().String(), Workspace: workspace, Key: "flood", Value: value})
+	}
+	owner, _ := m.token(scheduler.RoleSubmit, 0, "*")
+	outsider, _ := m.token(scheduler.RoleSubmit, 0, "other")
+	deletion := `{"workspaceId":"` + workspace + `","key":"flood"}`
+	for _, step := range []struct{ token, method, path, body, want string }{
+		{outsider, "GET", "/api/diagnostics", "", `"quotas":[]`},
+		{outsider, "POST", "/api/delete_events", deletion, `"error"`},
+		{owner, "GET", "/api/diagnostics", "", `"consumer":"flood"`},
+		{owner, "POST", "/api/delete_events", deletion, `{"count":2100}`},
+		{owner, "GET", "/api/diagnostics", "", `"quotas":[]`},
+	} {
+		if resp := doRequest(s, step.method, step.path, step.body, "Authorization", "Bearer "+step.token); !strings.Contains(resp.Body.String(), step.want) {
+			t.Errorf("%s returned %s, want %s", step.path, resp.Body, step.want)
+		}
 	}
 }

@@ -242,6 +242,9 @@ var sections = []section{
 			"the unconsumed events and the pending event waits"),
 		action("/api/delete_event", permSubmit, (*Server).deleteEvent,
 			"remove an unconsumed event"),
+		call("/api/delete_events", permSubmit, (*Server).deleteEvents,
+			"remove all unconsumed events with a key or a key prefix").
+			withNotes("Events that are sent in the meantime are kept. If the request is interrupted, a retry with the same requestId removes the rest."),
 	}},
 	{"Logs and metrics", []route{
 		raw("GET", "/logs", permRead, (*Server).logs,

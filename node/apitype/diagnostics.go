@@ -6,6 +6,11 @@ type Diagnostics struct {
 	// Stuck lists up to 20 runs that have waited for ten minutes for something that needs a user's
 	// action, in the workspaces that the caller may see. It has one run for each task and cause.
 	Stuck []StuckRun `json:"stuck"`
+	// Stalled lists up to 20 schedules of each workspace that one unfinished run has blocked at
+	// least three times. Quotas lists the quotas that are at least 80% used. Both are omitted if the
+	// node is not ready, or too old.
+	Stalled []StalledSchedule `json:"stalled,omitzero"`
+	Quotas  []Quota           `json:"quotas,omitzero"`
 	// Suspects lists up to 20 calls under which a node was lost for at least the second time in the
 	// last 24 hours, newest first. It has one call for each task.
 	Suspects []SuspectCall `json:"suspects,omitempty"`
@@ -36,6 +41,36 @@ type StuckRun struct {
 	RunID     string `json:"runId"`
 	Since     int64  `json:"since"` // ms
 	Reason    string `json:"reason"`
+}
+
+// StalledSchedule is a schedule that starts no runs because one of its runs does not finish.
+type StalledSchedule struct {
+	Workspace string `json:"workspace"` // name
+	Name      string `json:"name"`
+	RunID     string `json:"runId"`
+	Since     int64  `json:"since"` // when the run was created, in ms
+	Text      string `json:"text"`  // a description, phrased to follow "the schedule"
+}
+
+// Quota is the usage of one of a workspace's limits.
+type Quota struct {
+	Workspace string `json:"workspace"` // name
+	Kind      string `json:"kind"`      // events, states or deployments
+	Used      int    `json:"used"`
+	Limit     int    `json:"limit"`
+	InBytes   bool   `json:"inBytes,omitempty"` // used and limit are sizes, not counts
+	// Consumer has the largest share: an event key, the workflow or client that has set the states,
+	// or the client that has deployed. It is omitted for anonymous clients.
+	Consumer string `json:"consumer,omitempty"`
+	IsPrefix bool   `json:"isPrefix,omitempty"` // the consumer is the start of several event keys
+	Text     string `json:"text"`               // a description, phrased to follow "the workspace"
+}
+
+// DiskForecast predicts when a node's disk will be full.
+type DiskForecast struct {
+	BytesPerDay int64  `json:"bytesPerDay"` // the recent growth
+	FullInMs    int64  `json:"fullInMs"`    // the time until only --disk-reserve is free
+	Text        string `json:"text"`        // a description, phrased to follow "the disk"
 }
 
 // SuspectCall is a call that may have caused the failure of the nodes that ran it.

@@ -27,6 +27,19 @@ type DeleteEventRequest struct {
 	Idempotent
 }
 
+// DeleteEventsRequest is the body of POST /api/delete_events.
+type DeleteEventsRequest struct {
+	WorkspaceID string `json:"workspaceId" check:"text"`
+	Key         string `json:"key"`
+	Prefix      bool   `json:"prefix,omitempty"` // match all keys that start with key
+	Idempotent
+}
+
+// DeletedEvents is the response of POST /api/delete_events.
+type DeletedEvents struct {
+	Count int `json:"count"`
+}
+
 // EventsQuery is the query of GET /topics/workspaces/{workspace}/events.
 type EventsQuery struct {
 	Key string `json:"key,omitempty"` // only events and waits with this key

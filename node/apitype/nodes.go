@@ -101,6 +101,8 @@ type Node struct {
 	Used     *int   `json:"used"`  // slots in use
 	// DiskFull indicates that the node accepts no more values, files or log lines.
 	DiskFull bool `json:"diskFull,omitempty"`
+	// DiskForecast is set if the disk will be full within a week at its recent rate.
+	DiskForecast *DiskForecast `json:"diskForecast,omitempty"`
 	// Divided indicates that, from this node's point of view, the replicas of the state have
 	// diverged and no majority agrees on one.
 	Divided bool `json:"divided,omitempty"`

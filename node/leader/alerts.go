@@ -95,10 +95,10 @@ func (l *leader) sendNotification(n *state.Notification, d *delivery) {
 	d.inFlight, d.next, d.backoff = false, time.Now().Add(d.backoff), min(2*d.backoff, maxDeliveryBackoff)
 }
 
-// alertRequest returns the request to evaluate alerts, with the full disks and faults that the
+// alertRequest returns the request to evaluate alerts, with the disk problems and faults that the
 // voters report.
 func (l *leader) alertRequest() *scheduler.EvaluateAlerts {
-	req := &scheduler.EvaluateAlerts{}
+	req := &scheduler.EvaluateAlerts{FillingDisks: map[string]string{}}
 	if l.Disks == nil {
 		return req
 	}
@@ -109,6 +109,8 @@ func (l *leader) alertRequest() *scheduler.EvaluateAlerts {
 		faults[id] = load.Faults
 		if m := l.Store.View().Member(id); m != nil && load.Full {
 			req.FullDisks = append(req.FullDisks, m.Name)
+		} else if m != nil && load.Forecast != nil {
+			req.FillingDisks[m.Name] = "the disk " + load.Forecast.Text
 		}
 	}
 	for _, f := range wire.MergeFaults(faults) {

@@ -18,4 +18,6 @@ type Load struct {
 	TimeZones   string              // the version of its time zone rules; "" if unknown
 	Faults      []Fault             // the faults that it has detected
 	Machine     *apitype.MachineUse // nil if unknown
+
+	Forecast *apitype.DiskForecast `json:",omitempty"` // nil unless the disk will soon be full
 }

@@ -70,7 +70,7 @@ var allowedImports = map[string][]string{
 	// The Python code that a node serves.
 	"node/code/modules": {"node/mesh/members", "node/agent", "node/mesh/gossip", "node/storage/blob", "node/code/bundle", "node/internal/panics", "node/storage/disk", "node/code/environment", "scheduler", "consensus/state", "pyexec", "pyexec/confine", "node/apitype", "node/code/definition"},
 	// Reserves disk space for the state.
-	"node/storage/disk": {"node/storage/blob", "node/internal/clock"},
+	"node/storage/disk": {"node/storage/blob", "node/internal/clock", "node/apitype", "node/text/bytesize", "consensus/atomicfile"},
 	// Backup, restore, and recovery from the loss of quorum.
 	"node/mesh/recovery": {"node/mesh/peers", "node/mesh/keys", "node/storage/archive", "node/storage/backup", "node/storage/blob", "node/storage/blob/maintenance", "node/internal/clock", "scheduler", "consensus", "consensus/transport", "consensus/state", "node/apitype", "consensus/atomicfile"},
 	// The mesh secret, tokens, certificates, joining.

@@ -16,6 +16,8 @@ type (
 	NodeDiagnostics   = apitype.NodeDiagnostics
 	NodeSupport       = apitype.NodeSupport
 	StuckRun          = apitype.StuckRun
+	StalledSchedule   = apitype.StalledSchedule
+	Quota             = apitype.Quota
 	SuspectCall       = apitype.SuspectCall
 	Support           = apitype.Support
 	Awaited           = apitype.Awaited
@@ -71,6 +73,7 @@ type (
 	LogEntry          = apitype.LogEntry
 	LogPage           = apitype.LogPage
 	Look              = apitype.Look
+	DiskForecast      = apitype.DiskForecast
 	MachineUse        = apitype.MachineUse
 	MetricDefinition  = apitype.MetricDefinition
 	MetricPage        = apitype.MetricPage

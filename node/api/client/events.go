@@ -35,3 +35,20 @@ func (c *Client) Events(ctx context.Context, workspace, key string) (Document[Ev
 func (c *Client) DeleteEvent(ctx context.Context, workspace, id string) error {
 	return c.change(ctx, "/api/delete_event", apitype.DeleteEventRequest{WorkspaceID: workspace, EventID: id}, nil)
 }
+
+// DeleteEventsByKey removes the unconsumed events with a key, and returns their number.
+func (c *Client) DeleteEventsByKey(ctx context.Context, workspace, key string) (int, error) {
+	return c.deleteEvents(ctx, apitype.DeleteEventsRequest{WorkspaceID: workspace, Key: key})
+}
+
+// DeleteEventsByPrefix removes the unconsumed events whose keys start with a non-empty prefix, and
+// returns their number.
+func (c *Client) DeleteEventsByPrefix(ctx context.Context, workspace, prefix string) (int, error) {
+	return c.deleteEvents(ctx, apitype.DeleteEventsRequest{WorkspaceID: workspace, Key: prefix, Prefix: true})
+}
+
+func (c *Client) deleteEvents(ctx context.Context, req apitype.DeleteEventsRequest) (int, error) {
+	var deleted apitype.DeletedEvents
+	err := c.change(ctx, "/api/delete_events", req, &deleted)
+	return deleted.Count, err
+}

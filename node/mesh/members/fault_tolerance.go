@@ -69,7 +69,8 @@ func (ft *FaultTolerance) Current(ctx context.Context) apitype.Standing {
 		tolerance, err = ft.fetchFromLeader(ctx, leader)
 	}
 	if err != nil {
-		tolerance = withoutLeader(Describe(ft.localHealth(), ft.Name, NodeReports{}))
+		full := ft.collectReports(context.WithoutCancel(ctx)).Full
+		tolerance = withoutLeader(Describe(ft.localHealth(full), ft.Name, NodeReports{Full: full}))
 	}
 	ft.last, ft.computedAt, ft.config = tolerance, time.Now(), servers
 	return tolerance
@@ -108,12 +109,12 @@ func (ft *FaultTolerance) fetchFromLeader(ctx context.Context, leader string) (t
 }
 
 // localHealth returns the voters known to this node, with their gossip state. It is used when there
-// is no leader.
-func (ft *FaultTolerance) localHealth() (s consensus.Health) {
+// is no leader, so a voter whose disk is full counts as unable to vote.
+func (ft *FaultTolerance) localHealth(full map[string]bool) (s consensus.Health) {
 	for _, server := range ft.Host.Servers() {
 		m, ok := ft.Gossip.Lookup(server.ID)
 		s.Servers = append(s.Servers, consensus.ServerHealth{ID: server.ID, Voter: server.Voter, Duration: time.Hour,
-			Alive: true, Healthy: server.ID == ft.Self || ok && m.State == gossip.Alive})
+			Alive: true, Healthy: !full[server.ID] && (server.ID == ft.Self || ok && m.State == gossip.Alive)})
 	}
 	return s
 }
@@ -149,7 +150,7 @@ func (ft *FaultTolerance) collectReports(ctx context.Context) NodeReports {
 // Describe returns how many more node failures the mesh can tolerate, and why. It is the only place
 // where this is computed.
 func Describe(s consensus.Health, name func(id string) string, reports NodeReports) apitype.Standing {
-	voters, online, spare := 0, 0, 0
+	voters, online, spare, full := 0, 0, 0, 0
 	var stopping []string
 	var missing []consensus.ServerHealth
 	for _, srv := range s.Servers {
@@ -165,6 +166,9 @@ func Describe(s consensus.Health, name func(id string) string, reports NodeRepor
 			}
 		default:
 			voters, missing = voters+1, append(missing, srv)
+			if reports.Full[srv.ID] {
+				full++
+			}
 		}
 	}
 	out := apitype.Standing{Survives: online - (voters/2 + 1)}
@@ -172,13 +176,18 @@ func Describe(s consensus.Health, name func(id string) string, reports NodeRepor
 	if margin > 0 {
 		out.Survives = max(0, margin-len(stopping))
 	}
-	count := fmt.Sprintf("%d of %d voters are online", online, voters)
-	if online == 1 {
+	count := fmt.Sprintf("%d of %d voters are online", online+full, voters)
+	if online+full == 1 {
 		count = fmt.Sprintf("1 of %d voters is online", voters)
+	}
+	if full > 0 {
+		count += fmt.Sprintf(", %d with a full disk", full)
 	}
 	switch {
 	case voters == 0:
 		out.Text = "has not started: this node is still looking for the other nodes"
+	case out.Survives < 0 && out.Survives+full >= 0: // nothing is lost, and a recovery could discard changes
+		out.Text = fmt.Sprintf("cannot store changes: %s; %s", count, restoreAdvice(missing, name, reports.Full, " and "))
 	case out.Survives < 0:
 		out.Text = fmt.Sprintf("has no majority: %s; %s, or if they are permanently lost, see 'coflux-node recover --help'", count, restoreAdvice(missing, name, reports.Full, " or "))
 	case out.Survives > 0:

@@ -1,10 +1,11 @@
-// Package disk reserves space on a node's disk for the state.
+// Package disk reserves space on a node's disk for the state, and forecasts when it will be full.
 package disk
 
 import (
 	"context"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/coflux-mesh/coflux/node/internal/clock"
@@ -26,6 +27,8 @@ type Disk struct {
 	mu         sync.Mutex // guards the next two fields
 	freeBytes  int64
 	measuredAt time.Time
+
+	trend atomic.Pointer[[]sample] // nil unless the samples predict a full disk
 }
 
 // New returns a Disk that monitors the file system containing dir.

@@ -49,14 +49,16 @@ type Finding struct {
 	Subject *Subject `json:"subject,omitempty"`
 }
 
-// Subject identifies what a finding is about: a workspace, or a run, trigger or deployment in it.
+// Subject identifies what a finding is about: a workspace, or something in it.
 type Subject struct {
 	Workspace  string `json:"workspace"` // name
 	RunID      string `json:"runId,omitempty"`
 	Trigger    string `json:"trigger,omitempty"`
 	Deployment string `json:"deployment,omitempty"`
+	Schedule   string `json:"schedule,omitempty"`
+	Quota      string `json:"quota,omitempty"`  // events, states or deployments
 	Kind       string `json:"kind,omitempty"`   // what is wrong with the trigger: paused, failing or overdue
-	Reason     string `json:"reason,omitempty"` // the cause, for a run or a trigger
+	Reason     string `json:"reason,omitempty"` // the cause, for a run, a schedule or a trigger
 	Since      int64  `json:"since,omitempty"`  // when the run got stuck, in ms
 }
 
@@ -115,6 +117,8 @@ var checks = []struct {
 	{"runs", checker.runs, false},
 	{"triggers", checker.triggers, false},
 	{"backups", checker.backups, false},
+	{"schedules", checker.schedules, false},
+	{"quotas", checker.quotas, false},
 }
 
 // Names returns the names of all checks.
@@ -174,28 +178,6 @@ func (c checker) unavailable(r *CheckResult, needsQuorum, needsDiagnostics bool)
 	return r.Status == Unknown
 }
 
-func (c checker) quorum(r *CheckResult) {
-	if !c.Mesh.Quorum {
-		r.add("start the voters that are offline, or check the network; if a majority is permanently lost, see 'coflux-node recover --help'",
-			"this node cannot reach a majority of the voters")
-		return
-	}
-	voters := 0
-	for _, n := range c.Mesh.Nodes {
-		if n.Role == "voter" || n.Role == "leader" {
-			voters++
-		}
-	}
-	if c.Mesh.Survives < (voters-1)/2 {
-		r.add("start the voters that are offline, and wait until they have caught up", "the mesh %s", c.Mesh.Standing)
-	} else {
-		r.Summary = "the mesh " + c.Mesh.Standing
-	}
-	if slices.ContainsFunc(c.Mesh.Nodes, func(n apitype.Node) bool { return n.Divided }) {
-		r.add("save a backup with 'coflux backup save', and report this as a bug", "the state replicas have diverged, and no majority of the voters agrees on one")
-	}
-}
-
 const waitRemedy = "wait; if this persists, check the node's log"
 
 func (c checker) nodes(r *CheckResult) {
@@ -208,6 +190,8 @@ func (c checker) nodes(r *CheckResult) {
 			name = n.ID
 		}
 		switch d := c.nodeDiagnostics(n); {
+		case n.DiskFull && (n.SilentSince != nil || d.NotReady != "" && c.Mesh.Quorum):
+			r.add("free space on that disk", "%s is online, but not ready, and its disk is full", name)
 		case n.State == "gone" || n.SilentSince != nil:
 			r.add(fmt.Sprintf("start it; if it is permanently lost, run 'coflux nodes remove %s'", escape.ShellQuote(name)), "%s is offline", name)
 		case n.State != "alive" || n.Slots == nil:
@@ -346,6 +330,9 @@ func (c checker) disks(r *CheckResult) {
 	var unreported []string
 	defer func() { r.noteUnreported(unreported) }()
 	for _, n := range c.Mesh.Nodes {
+		if f := n.DiskForecast; f != nil {
+			r.note(nil, remedy, "the disk of %s %s", n.Name, f.Text)
+		}
 		switch m := n.Machine; {
 		case n.DiskFull:
 			r.add(remedy, "the disk of %s is full, so it refuses values, files and log lines", n.Name)

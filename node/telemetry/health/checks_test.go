@@ -1,6 +1,7 @@
 package health
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -13,7 +14,7 @@ const day = 24 * time.Hour
 var now = time.Date(2026, 12, 1, 12, 0, 0, 0, time.UTC)
 
 func healthySnapshot() Snapshot {
-	f := Snapshot{Now: now, Mesh: apitype.Nodes{Quorum: true}, Diagnostics: &apitype.Diagnostics{}}
+	f := Snapshot{Now: now, Mesh: apitype.Nodes{Quorum: true, Survives: 1}, Diagnostics: &apitype.Diagnostics{Quotas: []apitype.Quota{}}}
 	w := Workspace{Name: "prod", Sessions: map[string]apitype.Session{}}
 	for _, name := range []string{"a", "b"} {
 		f.Mesh.Nodes = append(f.Mesh.Nodes, apitype.Node{ID: "id-" + name, Name: name, Role: "voter", State: "alive", Version: "0.2.0", Slots: new(4), Workspace: "prod",
@@ -50,7 +51,7 @@ func TestChecks(t *testing.T) {
 		{"modules", "b has not announced", true, func(f *Snapshot) { f.Mesh.Nodes[1].Workspace, f.Mesh.Nodes[1].Modules = "", nil }},
 		{"modules", "b is still importing module ml", true, func(f *Snapshot) { f.Mesh.Nodes[1].Importing = []string{"ml"} }},
 		{"quorum", "the mesh is catching up", true, func(f *Snapshot) {
-			f.Mesh.Standing, f.Mesh.Nodes = "is catching up", append(f.Mesh.Nodes, f.Mesh.Nodes[1])
+			f.Mesh.Survives, f.Mesh.Standing, f.Mesh.Nodes = 0, "is catching up", append(f.Mesh.Nodes, f.Mesh.Nodes[1])
 		}},
 		{"modules", "b can no longer import module shop: x", true, func(f *Snapshot) { f.Diagnostics.Nodes[1].ImportErrors = map[string]string{"shop": "x"} }},
 		{"drains", "'coflux workspaces resume -w prod'", false, func(f *Snapshot) { f.Workspaces[0].Paused = true }},
@@ -76,6 +77,10 @@ func TestChecks(t *testing.T) {
 		{"certificates", "of a expired", false, func(f *Snapshot) { f.Diagnostics.Nodes[0].CertificateExpires = now.Add(-day).UnixMilli() }},
 		{"runs", "'coflux why R1 -w prod'", false, func(f *Snapshot) { f.Diagnostics.Stuck = []apitype.StuckRun{{Workspace: "prod", RunID: "R1"}} }},
 		{"triggers", "trigger t is failing: refused", false, func(f *Snapshot) { f.Workspaces[0].Triggers = map[string]apitype.Trigger{"t": {Trouble: "refused"}} }},
+		{"quotas", "coflux events delete --key 'a b' -w prod", false, func(f *Snapshot) {
+			f.Diagnostics.Quotas = []apitype.Quota{{Workspace: "prod", Kind: "events", Used: 10, Limit: 10, Consumer: "a b"}}
+		}},
+		{"", "", false, func(f *Snapshot) { f.Diagnostics.Quotas = nil }}, // an older node
 		{"backups", "the last backup was saved", false, func(f *Snapshot) { f.Diagnostics.Nodes[1].LastBackup = now.Add(-8 * day).UnixMilli() }},
 		{"backups", "no node has a record", false, func(f *Snapshot) { f.Diagnostics.Nodes[1].LastBackup = 0 }},
 	} {
@@ -132,16 +137,64 @@ func TestUnreportedNodesAreListed(t *testing.T) {
 	}
 }
 
-func TestSuspectCallIsOnlyANote(t *testing.T) {
+func TestNotesDoNotFailChecks(t *testing.T) {
 	t.Parallel()
-	f := healthySnapshot()
-	f.Diagnostics.Suspects = []apitype.SuspectCall{{Workspace: "prod", RunID: "R1", StepID: "R1:2", Nodes: []string{"a", "b"}}}
-	report := Check(f, Options{MaxBackupAge: 7 * day})
-	var notes []Finding
-	for _, r := range report.Checks {
-		notes = append(notes, r.Notes...)
+	for want, mutate := range map[string]func(*Snapshot){
+		"'coflux runs cancel R1 -w prod'": func(f *Snapshot) {
+			f.Diagnostics.Suspects = []apitype.SuspectCall{{Workspace: "prod", RunID: "R1", StepID: "R1:2", Nodes: []string{"a", "b"}}}
+		},
+		"'coflux runs cancel R2 -w prod'": func(f *Snapshot) {
+			f.Diagnostics.Stalled = []apitype.StalledSchedule{{Workspace: "prod", Name: "nightly", RunID: "R2"}}
+		},
+		"coflux events delete --prefix paid-": func(f *Snapshot) {
+			f.Diagnostics.Quotas = []apitype.Quota{{Kind: "events", Used: 9, Limit: 10, Consumer: "paid-", IsPrefix: true}}
+		},
+		"the disk of b will be full": func(f *Snapshot) { f.Mesh.Nodes[1].DiskForecast = &apitype.DiskForecast{Text: "will be full"} },
+		"its only node; if you need high availability": func(f *Snapshot) {
+			f.Mesh.Nodes, f.Mesh.Survives, f.Mesh.Standing = f.Mesh.Nodes[1:], 0, "does not survive the loss of its only node; start two more"
+		},
+	} {
+		f := healthySnapshot()
+		mutate(&f)
+		report := Check(f, Options{MaxBackupAge: 7 * day})
+		var notes []Finding
+		for _, r := range report.Checks {
+			notes = append(notes, r.Notes...)
+		}
+		if !report.Healthy || len(notes) != 1 || !strings.Contains(notes[0].Problem+"; "+notes[0].Remedy, want) {
+			t.Errorf("Healthy = %t, notes = %+v, want %q", report.Healthy, notes, want)
+		}
 	}
-	if !report.Healthy || len(notes) != 1 || !strings.Contains(notes[0].Remedy, "'coflux runs cancel R1 -w prod'") {
-		t.Errorf("Healthy = %t, notes = %+v", report.Healthy, notes)
+}
+
+func TestFullDisksAreNotReportedAsOfflineVoters(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		voters         string // # has a full disk, ! is offline
+		quorum         bool
+		want, unwanted string
+	}{
+		{"###", false, "free disk space on a, b, c", "offline"},
+		{"###", true, "free disk space on a, b, c", "offline"},
+		{"#", false, "free disk space on a", "recover"},
+		{"..#", true, "free disk space on c", "offline"},
+		{".#!", false, "free disk space on b", "recover"},
+		{"#!!", false, "recover", "a is offline"},
+	} {
+		f := healthySnapshot()
+		f.Mesh = apitype.Nodes{Quorum: c.quorum}
+		for i, symbol := range c.voters {
+			n := apitype.Node{Name: "abc"[i : i+1], Role: "voter", State: "alive", Slots: new(1)}
+			switch symbol {
+			case '#':
+				n.DiskFull, n.SilentSince = true, new(int64(1))
+			case '!':
+				n.State, n.Slots = "gone", nil
+			}
+			f.Mesh.Nodes = append(f.Mesh.Nodes, n)
+		}
+		if got := fmt.Sprint(Check(f, Options{})); !strings.Contains(got, c.want) || strings.Contains(got, c.unwanted) {
+			t.Errorf("%s: want %q and not %q in %s", c.voters, c.want, c.unwanted, got)
+		}
 	}
 }

@@ -128,7 +128,7 @@ func dialFirst(host string, ports []string) gomail.DialContextFunc {
 
 // message builds the email for an alert.
 func (e envelope) message(n scheduler.NotificationContent) *gomail.Msg {
-	return e.compose(n.ID, n.CreatedAt, "[coflux] "+Title(n), strings.Join(formatLines(n), "\n")+"\n")
+	return e.compose(n.ID, n.CreatedAt, "[coflux] "+mailSubject(n), mailBody(n))
 }
 
 // compose builds an email. Its Message-ID is the ID of the notification, so that duplicates can be

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -115,6 +116,9 @@ func (a Address) Deliver(ctx context.Context, content []byte) error {
 	if err := json.Unmarshal(content, &notification); err != nil {
 		return fmt.Errorf("decode the notification: %w", err)
 	}
+	if a.kind != "json" {
+		stripColors(notification.Events)
+	}
 	notification = sanitize(notification)
 	ctx, cancel := context.WithTimeout(ctx, deliveryTimeout)
 	defer cancel()
@@ -122,6 +126,17 @@ func (a Address) Deliver(ctx context.Context, content []byte) error {
 		return a.send(ctx, a.mail.message(notification))
 	}
 	return a.post(ctx, notification)
+}
+
+// colorCodes matches a color code, the "erase line" code that GCC and grep add to it, and the start
+// of a code at the end of a truncated line.
+var colorCodes = regexp.MustCompile(`\x1b(?:\[[0-9;:]*[mK]|\[?[0-9;:]*(…))`)
+
+// stripColors removes the color codes from events, in place.
+func stripColors(events []scheduler.AlertEvent) {
+	for i, e := range events {
+		events[i].Text, events[i].Output = colorCodes.ReplaceAllString(e.Text, "$1"), colorCodes.ReplaceAllString(e.Output, "$1")
+	}
 }
 
 // sanitize puts each user-supplied string on one line, and escapes invisible characters.

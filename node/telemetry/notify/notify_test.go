@@ -22,12 +22,36 @@ import (
 )
 
 var sampleNotification = scheduler.NotificationContent{ID: "A1", Alert: "ops", CreatedAt: 1_700_000_000_000, Count: 3, Events: []scheduler.AlertEvent{
-	{Kind: scheduler.AlertFailed, At: 1_700_000_000_000, Workspace: "default", Workflow: "shop/ship", Run: "R1", Text: "ValueError: no store"},
+	{Kind: scheduler.AlertFailed, At: 1_700_000_000_000, Workspace: "default", Workflow: "shop/ship", Run: "R1", Text: "ValueError: \x1b[1mno store",
+		Call: "pack(7), step R1:2", Link: "https://example.com/#/run/R1", Output: "[\x1b[31m\x1b[KERROR\x1b[0m] \x1b[2J\ntruncated\x1b[3…"},
 	{Kind: scheduler.AlertFailed, At: 1_700_000_001_000, Workspace: "default", Workflow: "shop/ship", Run: "R2"},
 }}
 
-const sampleMailBody = "2023-11-14 22:13:20 UTC  failed  default  shop/ship  R1  ValueError: no store\n" +
-	"2023-11-14 22:13:21 UTC  failed  default  shop/ship  R2\nand 1 more"
+const sampleMailBody = `== a run of shop/ship failed ==
+
+Error: ValueError: no store
+Call: pack(7), step R1:2
+Workflow: shop/ship
+Workspace: default
+Run: R1
+Time: 2023-11-14 22:13:20 UTC
+
+https://example.com/#/run/R1
+
+Last output:
+    [ERROR] \x1b[2J
+    truncated…
+
+== a run of shop/ship failed ==
+
+Workflow: shop/ship
+Workspace: default
+Run: R2
+Time: 2023-11-14 22:13:21 UTC
+
+... and 1 more.
+
+Sent by the alert "ops".`
 
 func deliver(t *testing.T, target string) error {
 	t.Helper()
@@ -132,9 +156,30 @@ func TestMail(t *testing.T) {
 		t.Fatal(err)
 	}
 	body, _ := io.ReadAll(quotedprintable.NewReader(m.Body))
-	if m.Header.Get("Subject") != "[coflux] 3 runs failed" || m.Header.Get("Message-ID") != "<A1@coflux>" || m.Header.Get("Auto-Submitted") != "auto-generated" || strings.Join(box.to, " ") != "a@example.com b@example.com" ||
+	if m.Header.Get("Subject") != "[coflux] 3 runs failed (shop/ship, ...)" || m.Header.Get("Message-ID") != "<A1@coflux>" || m.Header.Get("Auto-Submitted") != "auto-generated" || strings.Join(box.to, " ") != "a@example.com b@example.com" ||
 		strings.TrimSpace(strings.ReplaceAll(string(body), "\r", "")) != sampleMailBody {
 		t.Errorf("to %v: %s", box.to, box.data)
+	}
+}
+
+func TestMailSubjectNamesTheWorkflows(t *testing.T) {
+	t.Parallel()
+	for runs, want := range map[string]string{
+		"m/a":                         "a run of m/a failed",
+		"m/a m/a":                     "2 runs failed (m/a)",
+		"m/a m/b m/c m/d":             "4 runs failed (m/a, m/b, m/c, ...)",
+		"m/a@nightly":                 "a run of schedule nightly failed (m/a)",
+		"coflux.shell/run@backup":     "a run of schedule backup failed",
+		"coflux.shell/run@backup m/a": "2 runs failed (backup, m/a)",
+	} {
+		var n scheduler.NotificationContent
+		for run := range strings.FieldsSeq(runs) {
+			workflow, schedule, _ := strings.Cut(run, "@")
+			n.Count, n.Events = n.Count+1, append(n.Events, scheduler.AlertEvent{Kind: scheduler.AlertFailed, Workflow: workflow, Schedule: schedule})
+		}
+		if got := mailSubject(n); got != want {
+			t.Errorf("the subject is %q, want %q", got, want)
+		}
 	}
 }
 

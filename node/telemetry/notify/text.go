@@ -23,6 +23,9 @@ var titleFormats = map[string][2]string{
 	scheduler.AlertNodeRecovered: {"node %s is back", "%d nodes are back"},
 	scheduler.AlertFault:         {"something is wrong with node %s", "something is wrong with %d nodes"},
 	scheduler.AlertDisk:          {"the disk of node %s is full", "the disks of %d nodes are full"},
+	scheduler.AlertDiskForecast:  {"the disk of node %s is filling up", "the disks of %d nodes are filling up"},
+	scheduler.AlertSkipped:       {"%s is blocked by an unfinished run", "%d schedules are blocked by unfinished runs"},
+	scheduler.AlertQuota:         {"workspace %s is at or near a quota", "%d quotas are nearly or completely used"},
 	scheduler.AlertAlive:         {"the mesh is working%s", "%d heartbeats"},
 	scheduler.AlertTest:          {"a test%s", "%d tests"},
 }
@@ -62,6 +65,9 @@ func subject(e scheduler.AlertEvent) string {
 	if hasNamedSchedule(e) {
 		return "schedule " + e.Schedule
 	}
+	if e.Kind == scheduler.AlertQuota {
+		return e.Workspace
+	}
 	return e.Workflow + e.Node
 }
 
@@ -71,7 +77,9 @@ func hasNamedSchedule(e scheduler.AlertEvent) bool {
 	return e.Schedule != "" && e.Schedule != e.Workflow
 }
 
-// formatLines formats the events, one per line.
+func formatTime(ms int64) string { return time.UnixMilli(ms).UTC().Format("2006-01-02 15:04:05 UTC") }
+
+// formatLines formats the events for a chat message, one per line.
 func formatLines(n scheduler.NotificationContent) (lines []string) {
 	for _, e := range n.Events {
 		schedule := ""
@@ -82,7 +90,7 @@ func formatLines(n scheduler.NotificationContent) (lines []string) {
 		if e.Call != "" {
 			call = "in " + e.Call
 		}
-		parts := []string{time.UnixMilli(e.At).UTC().Format("2006-01-02 15:04:05 UTC"), e.Kind, e.Workspace, e.Workflow, schedule, e.Node, e.Run, e.Text, call, e.Link}
+		parts := []string{formatTime(e.At), e.Kind, e.Workspace, e.Workflow, schedule, e.Node, e.Run, e.Text, call, e.Link}
 		lines = append(lines, escape.Text(strings.Join(slices.DeleteFunc(parts, func(p string) bool { return p == "" }), "  ")))
 		if e.Output != "" {
 			for line := range strings.SplitSeq(e.Output, "\n") {

@@ -17,6 +17,13 @@ const stuck = (workspace) =>
   check("runs", "R1 is stuck", { workspace, runId: "R1", reason: "no GPU" });
 const trigger = (kind, reason) =>
   check("triggers", "any wording", { workspace: "prod", trigger: "t", kind, reason });
+const noted = (name, subject) => ({
+  checks: [{ name, findings: [], notes: [{ problem: "a note", remedy: "fix it", subject }] }],
+});
+const stalled = (workspace) =>
+  noted("schedules", { workspace, schedule: "nightly", runId: "R1", reason: "has skipped 3 runs" });
+const skipped = schedule({ past: [{ at: NOW, skipped: "the previous run had not finished" }] });
+const quota = { workspace: "prod", quota: "states" };
 const refused = { name: "paid", calledAt: null, refusedAt: NOW - MINUTE, refusal: "no body" };
 
 /** Returns "LIST NAME VIEW: TEXT" for each item. */
@@ -27,6 +34,12 @@ const report = (docs) =>
 
 for (const [docs, ...want] of [
   [{}],
+  [{ health: stalled("prod"), ...skipped }, "late nightly run: Has skipped 3 runs"],
+  [{ health: stalled("test") }, "advice Schedules run: a note"],
+  [{ health: noted("disks") }, "advice Disks nodes: a note"],
+  [{ health: noted("quotas", quota) }, "advice Quotas state: a note"],
+  [{ health: check("quotas", "exhausted", quota) }, "health Quotas state: exhausted"],
+  [{ health: noted("quorum") }],
   [
     { overview: { failing: [{ run: run("R1", { error: "OSError", call: "f(1)" }), count: 2 }] } },
     "failing sync run: OSError in f(1)",

@@ -14,6 +14,7 @@ const LATE_REASONS = {
 
 // The page that each health check links to. The default is the nodes page.
 const CHECK_PAGES = { backups: { url: "docs/recovering" } };
+const QUOTA_VIEWS = { events: "events", states: "state", deployments: "deployments" };
 
 const runLink = (id) => ({ view: "run", parts: [id] });
 const scheduleLink = (name) => ({ view: "schedules", query: { name } });
@@ -52,7 +53,8 @@ function lateSchedule(name, s, hasCaughtUp) {
   return { ...item, text, since: last.at };
 }
 
-function findingLink(check, { workspace, runId, trigger, deployment } = {}) {
+function findingLink(check, { workspace, runId, trigger, deployment, quota } = {}) {
+  if (quota) return { view: QUOTA_VIEWS[quota], query: { workspace } };
   if (runId) return { ...runLink(runId), query: { workspace } };
   if (trigger) return { view: "triggers", query: { workspace, name: trigger } };
   if (workspace) return { view: deployment ? "deployments" : "schedules", query: { workspace } };
@@ -60,6 +62,16 @@ function findingLink(check, { workspace, runId, trigger, deployment } = {}) {
 }
 
 const capitalize = (text) => text.charAt(0).toUpperCase() + text.slice(1);
+
+function checkItem(check, { problem, remedy, subject }, workspace) {
+  return {
+    name: check === "drains" ? "Maintenance" : capitalize(check),
+    note: subject?.workspace === workspace ? undefined : subject?.workspace,
+    text: problem,
+    remedy: capitalize(remedy),
+    link: findingLink(check, subject),
+  };
+}
 
 /** Returns the schedules, triggers and webhooks that a user has paused. */
 function pausedItems({ schedules, triggers, webhooks }) {
@@ -98,8 +110,22 @@ export function assess(docs, workspace, now) {
   const knownRuns = [overview?.running, overview?.queued, overview?.failing].flatMap(
     (list) => list?.map((entry) => entry.run) ?? [],
   );
+  const stalled = new Set();
   for (const check of health?.checks ?? []) {
-    for (const { problem, remedy, subject } of check.findings) {
+    if (check.name === "quorum") continue; // running a single node is a choice
+    for (const note of check.notes ?? []) {
+      const { schedule: name, reason, since, runId } = note.subject ?? {};
+      if (name && note.subject.workspace === workspace) {
+        stalled.add(name);
+        addLate({ name, note: "schedule", text: capitalize(reason), since, link: runLink(runId) });
+      } else {
+        result.advice.push(checkItem(check.name, note, workspace));
+      }
+    }
+  }
+  for (const check of health?.checks ?? []) {
+    for (const finding of check.findings) {
+      const { subject } = finding;
       const link = findingLink(check.name, subject);
       const isLocal = subject?.workspace === workspace;
       if (isLocal && subject.runId) {
@@ -114,13 +140,7 @@ export function assess(docs, workspace, now) {
         list.push({ name: subject.trigger, note: "trigger", text, since, link });
       } else {
         const isAdvice = check.name === "backups" || (subject && !isLocal);
-        result[isAdvice ? "advice" : "health"].push({
-          name: check.name === "drains" ? "Maintenance" : capitalize(check.name),
-          note: isLocal ? undefined : subject?.workspace,
-          text: problem,
-          remedy: capitalize(remedy),
-          link,
-        });
+        result[isAdvice ? "advice" : "health"].push(checkItem(check.name, finding, workspace));
       }
     }
   }
@@ -130,7 +150,7 @@ export function assess(docs, workspace, now) {
       result.failing.push({ name, note: "backfill", text, link: scheduleLink(name) });
     }
     const item = lateSchedule(name, s, overview?.caughtUp?.includes(name));
-    if (item) addLate(item);
+    if (item && !stalled.has(name)) addLate(item);
   }
   for (const hook of webhooks ?? []) {
     if (hook.pausedAt) continue;

@@ -29,6 +29,7 @@ export function Events({ workspace, query }) {
           <${Waits} waits=${value.waits} total=${value.waitCount} />
           <${Pending}
             workspace=${workspace}
+            eventKey=${query.key}
             events=${value.pending}
             total=${value.pendingCount}
             done=${refresh}
@@ -63,7 +64,7 @@ function Waits({ waits, total }) {
   `;
 }
 
-function Pending({ workspace, events, total, done }) {
+function Pending({ workspace, eventKey, events, total, done }) {
   const [problem, setProblem] = useState("");
   const denied = useDeniedReason("submit");
   const remove = (e) =>
@@ -72,9 +73,26 @@ function Pending({ workspace, events, total, done }) {
       done,
       (error) => setProblem(errorMessage(error)),
     );
+  const removeAll = () =>
+    confirm(`Delete all unconsumed events with the key ${eventKey}?`) &&
+    postIdempotent("/api/delete_events", { workspaceId: workspace, key: eventKey }).then(
+      done,
+      (error) => setProblem(errorMessage(error)),
+    );
   return html`
     <section>
       <h2>Unconsumed events</h2>
+      ${
+        eventKey &&
+        total > 1 &&
+        html`
+          <p>
+            <button disabled=${denied !== ""} title=${denied} onClick=${removeAll}>
+              Delete all ${count(total, "event")}
+            </button>
+          </p>
+        `
+      }
       ${problem && html`<p class="problem" role="alert">${problem}</p>`}
       ${total === 0 && html`<p class="muted">There are no unconsumed events.</p>`}
       <${Table}

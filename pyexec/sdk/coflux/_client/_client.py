@@ -257,6 +257,18 @@ class Client:
         """
         return await asyncio.to_thread(self.send_event, key, value, idempotency_key=idempotency_key)
 
+    def delete_events(self, key: str, *, prefix: bool = False) -> int:
+        """Deletes the unconsumed events with a key, and returns their number.
+
+        key: as for send_event().
+        prefix: whether to match all keys that start with key.
+        """
+        from coflux._events._api import check_key
+
+        check_key(key)
+        body = {"workspaceId": self._find_workspace(), "key": key, "prefix": prefix}
+        return int(self._post_once("/api/delete_events", body)["count"])
+
     def with_key(self, key: str) -> Client:
         """Returns a client with an idempotency key.
 

@@ -70,6 +70,15 @@ def test_timeout(coflux_mesh, method, subject, arguments):
         getattr(coflux_mesh, method)(subject, *arguments)
 
 
+def test_client_deletes_events_by_key(coflux_mesh):
+    client = coflux.Client()
+    for key in ["paid:7", "paid:7", "paid:70", "other"]:
+        client.send_event(key)
+    assert client.delete_events("paid:") == 0
+    assert client.delete_events("paid:7") == 2
+    assert client.delete_events("paid:", prefix=True) == 1
+
+
 def test_missing_event_fails_and_can_still_be_sent(coflux_mesh):
     coflux_mesh.send_event("other")
     start, run = coflux_mesh.now(), coflux_mesh.submit(payments)

@@ -1,0 +1,46 @@
+package api
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/scheduler"
+)
+
+// maxStalled is the maximum number of stalled schedules that are listed for a workspace.
+const maxStalled = 20
+
+func stalledSchedules(v *state.View, workspaces map[string]apitype.Workspace, now time.Time) []apitype.StalledSchedule {
+	list, explainer := []apitype.StalledSchedule{}, scheduler.NewExplainer(v)
+	for _, id := range slices.Sorted(maps.Keys(workspaces)) {
+		limit := len(list) + maxStalled
+		for s := range v.Schedules(id) {
+			if stall := scheduler.FindStall(v, s); stall != nil {
+				list = append(list, apitype.StalledSchedule{Workspace: workspaces[id].Name, Name: s.Name, RunID: stall.Run.ID,
+					Since: stall.Run.CreatedAt, Text: explainer.Stalled(stall, max(v.Time(), now.UnixMilli()))})
+			}
+			if len(list) == limit {
+				break
+			}
+		}
+	}
+	return list
+}
+
+func usedQuotas(v *state.View, workspaces map[string]apitype.Workspace) []apitype.Quota {
+	list := []apitype.Quota{}
+	for _, id := range slices.Sorted(maps.Keys(workspaces)) {
+		if workspaces[id].State == state.WorkspaceArchived {
+			continue
+		}
+		for _, q := range scheduler.Quotas(v, id, scheduler.QuotaWarningPercent) {
+			largest := q.LargestConsumer(v)
+			list = append(list, apitype.Quota{Workspace: workspaces[id].Name, Kind: q.Kind, Used: q.Used, Limit: q.Limit, InBytes: q.InBytes,
+				Consumer: largest.Name, IsPrefix: largest.IsPrefix, Text: q.Describe(largest)})
+		}
+	}
+	return list
+}
