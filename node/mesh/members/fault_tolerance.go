@@ -153,12 +153,15 @@ func Describe(s consensus.Health, name func(id string) string, reports NodeRepor
 	voters, online, spare, full := 0, 0, 0, 0
 	var stopping []string
 	var missing []consensus.ServerHealth
+	outOfSpace := lacksSpace(s, reports.Full)
 	for _, srv := range s.Servers {
 		switch {
 		case !srv.Voter:
 			if srv.Healthy && !srv.Leaving {
 				spare++
 			}
+		case outOfSpace && reports.Full[srv.ID]: // it responds to heartbeats even if it cannot append
+			voters, full, missing = voters+1, full+1, append(missing, srv)
 		case srv.Alive && (srv.Healthy || srv.Responded && srv.Duration < voterGracePeriod): // a node that stops announces it through gossip
 			voters, online = voters+1, online+1
 			if reports.Stopping[srv.ID] {
@@ -187,7 +190,7 @@ func Describe(s consensus.Health, name func(id string) string, reports NodeRepor
 	case voters == 0:
 		out.Text = "has not started: this node is still looking for the other nodes"
 	case out.Survives < 0 && out.Survives+full >= 0: // nothing is lost, and a recovery could discard changes
-		out.Text = fmt.Sprintf("cannot store changes: %s; %s", count, restoreAdvice(missing, name, reports.Full, " and "))
+		out.Text = fmt.Sprintf("cannot start runs: %s; %s", count, restoreAdvice(missing, name, reports.Full, " and "))
 	case out.Survives < 0:
 		out.Text = fmt.Sprintf("has no majority: %s; %s, or if they are permanently lost, see 'coflux-node recover --help'", count, restoreAdvice(missing, name, reports.Full, " or "))
 	case out.Survives > 0:
@@ -214,6 +217,20 @@ func Describe(s consensus.Health, name func(id string) string, reports NodeRepor
 	}
 	out.Survives = max(out.Survives, 0)
 	return out
+}
+
+// lacksSpace reports whether a mesh has several voters, and no majority with free disk space.
+func lacksSpace(s consensus.Health, full map[string]bool) bool {
+	voters, free := 0, 0
+	for _, srv := range s.Servers {
+		if !srv.Voter {
+			continue
+		}
+		if voters++; !full[srv.ID] {
+			free++
+		}
+	}
+	return voters > 1 && free <= voters/2
 }
 
 func formatNodeCount(n int) string {

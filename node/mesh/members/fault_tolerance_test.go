@@ -38,8 +38,10 @@ func TestFaultToleranceSummary(t *testing.T) {
 		{"A B C!38 d-", false, 0, "does not survive the loss of a voter: 2 of 3 voters are online; restart c or check the network, or start another node with --join"},
 		{"A B C!-", false, 0, "does not survive the loss of a voter: 2 of 3 voters are online; start another node with --join"},
 		{"A B C!#", false, 0, "does not survive the loss of a voter: 3 of 3 voters are online, 1 with a full disk; free up disk space on c, or start another node with --join"},
-		{"A B!# C!", false, 0, "cannot store changes: 2 of 3 voters are online, 1 with a full disk; restart c or check the network and free up disk space on b"},
-		{"A!# B!# C!#", false, 0, "cannot store changes: 3 of 3 voters are online, 3 with a full disk; free up disk space on a and b and c"},
+		{"A B!# C!", false, 0, "cannot start runs: 2 of 3 voters are online, 1 with a full disk; restart c or check the network and free up disk space on b"},
+		{"A B C#", false, 1, "survives the loss of any one node"},
+		{"A B# C#", false, 0, "cannot start runs: 3 of 3 voters are online, 2 with a full disk; free up disk space on b and c"},
+		{"A!# B!# C!#", false, 0, "cannot start runs: 3 of 3 voters are online, 3 with a full disk; free up disk space on a and b and c"},
 		{"A B! C! d", true, 0, "has no majority: 1 of 3 voters is online; restart b or c or check the network, or if they are permanently lost, see 'coflux-node recover --help'"},
 	} {
 		health, reports := consensus.Health{Target: 5}, NodeReports{Copying: c.copying, Full: map[string]bool{}, Stopping: map[string]bool{}}
