@@ -25,6 +25,10 @@ func writeJSON(w http.ResponseWriter, status int, doc any) {
 	if err != nil {
 		status, body = http.StatusInternalServerError, []byte(`{"error":"internal","message":"failed to encode the response"}`+"\n")
 	}
+	writeEncoded(w, status, body)
+}
+
+func writeEncoded(w http.ResponseWriter, status int, body []byte) {
 	body = maybeGzip(w, body)
 	h := w.Header()
 	h.Set("Content-Type", "application/json; charset=utf-8")

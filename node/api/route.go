@@ -47,7 +47,7 @@ func get[Reply any](path string, required permission, h func(*Server, http.Respo
 	return raw(http.MethodGet, path, required, func(s *Server, w http.ResponseWriter, r *http.Request) error {
 		reply, err := h(s, w, r)
 		if err == nil {
-			writeJSON(w, http.StatusOK, reply)
+			s.writeReply(w, r, reply)
 		}
 		return err
 	}, summary).withReply(zero[Reply]())
@@ -92,7 +92,7 @@ func callUnchecked[Req, Reply any](path string, required permission, h func(*Ser
 	return post(path, required, func(s *Server, w http.ResponseWriter, r *http.Request, b *fields.Object, req *Req) error {
 		reply, err := h(s, w, r, b, req)
 		if err == nil {
-			writeJSON(w, http.StatusOK, reply)
+			s.writeReply(w, r, reply)
 		}
 		return err
 	}, summary).withReply(zero[Reply]())

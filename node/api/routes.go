@@ -54,12 +54,11 @@ var sections = []section{
 		get("/topics/workspaces/{workspace}/runs/{run}/steps/{step}/observations", permRead, (*Server).stepObservations,
 			"the observations that a step of a durable run replays").
 			withQuery(apitype.ReadQuery{}),
-		get("/topics/workspaces/{workspace}/runs/{run}/steps/{step}/values", permRead, (*Server).stepValues,
+		get(stepValuesPath, permRead, (*Server).stepValues,
 			"the values that a step needs to run on another machine").
 			withQuery(apitype.ReadQuery{}),
 		getQuery("/api/await_run", permRead, (*Server).awaitRun,
-			"wait until a run has finished").
-			withNotes("If the result has pickles with separately stored parts, the node stores complete copies for two hours, and returns their keys. Send the header `Coflux-Joined-Keys: true` to get a joinedKey instead, which needs no copy."),
+			"wait until a run has finished"),
 		getQuery("/api/read_stream", permRead, (*Server).readStream,
 			"wait for the next items of a stream that a task writes").
 			withNotes("The caller counts as a reader of the stream, so a task that is waiting for its readers continues."),
@@ -266,7 +265,7 @@ var sections = []section{
 		raw("GET", "/blobs/{key...}", permRead, (*Server).getBlob,
 			"the content of a blob").
 			withQuery(apitype.BlobQuery{}).withReply(content("application/octet-stream")).
-			withNotes("The key may also be the joinedKey of a fragment. The reply is then a pickle that includes the fragment's parts, such as the data of its arrays."),
+			withNotes("The key may also be the joinedKey of a fragment. The reply is then a pickle that includes the fragment's parts, such as the data of its arrays. If you request a document with the header `Coflux-Joined-Keys: true`, its blobKeys may be such keys, and the node need not store complete copies."),
 		raw("HEAD", "/blobs/{key...}", permRead, (*Server).headBlob,
 			"whether a blob exists").
 			withReply(content("")),

@@ -67,7 +67,7 @@ func (s *Server) run(w http.ResponseWriter, r *http.Request) error {
 	}
 	doc := newRunDoc(v, run.viewedFrom, run.ID)
 	addMetricDefinitions(s.Metrics.Definitions(r.Context(), run.ID), doc.Steps)
-	writeJSON(w, http.StatusOK, doc)
+	s.writeReply(w, r, doc)
 	return nil
 }
 
@@ -95,9 +95,6 @@ func (s *Server) awaitRun(w http.ResponseWriter, r *http.Request, params *apityp
 	}
 	if !doc.Done {
 		doc = apitype.AwaitedDoc{Index: v.Index(), Reasons: newReasons(v).forRun(id), Questions: awaitedInputs(v, id)}
-	}
-	if result, ok := doc.Result.(apitype.ValueResult); ok && r.Header.Get(apitype.JoinedKeysHeader) == "" {
-		s.storeJoined(r.Context(), result.Value)
 	}
 	return &doc, nil
 }

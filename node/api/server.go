@@ -122,6 +122,8 @@ type Server struct {
 
 	outcomesCache *lru.Cache[string, *archivedOutcomes] // by workspace
 	archiveScans  singleflight.Group
+
+	copiedPickles *lru.Cache[string, string] // blob keys, by joined key
 }
 
 // New returns a new Server.
@@ -139,6 +141,7 @@ func New(c Config) *Server {
 		s.hosts[name] = true
 	}
 	s.stopCtx, s.cancelStop = context.WithCancel(context.Background())
+	s.copiedPickles, _ = lru.New[string, string](maxKnownCopies)
 	s.outcomesCache, _ = lru.New[string, *archivedOutcomes](maxCachedOutcomes) // fails only if the size is not positive
 	s.providers = openid.New(s.stopCtx)
 	s.handler = s.withAudit(s.withGuards(s.mux()))

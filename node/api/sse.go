@@ -124,7 +124,7 @@ func (e *eventWriter) sendWithCursor(cursor string, doc any) error {
 		return err
 	}
 	b.WriteByte('\n')
-	return e.write(b.Bytes())
+	return e.write(withCompletePickles(b.Bytes(), nil))
 }
 
 // keepAlive writes a comment.

@@ -1,7 +1,6 @@
 package api
 
 import (
-	"context"
 	"io"
 	"net/http"
 	"slices"
@@ -38,36 +37,8 @@ func describeParts(references []state.Reference, docs []any) {
 			return
 		}
 		doc.JoinedKey = plan.Key()
-		doc.TotalSize = state.SizeWithParts(references, i, func(r state.Reference) (int64, []byte) { return r.Size, r.Metadata })
+		doc.TotalSize = plan.Overhead() + state.SizeWithParts(references, i, func(r state.Reference) (int64, []byte) { return r.Size, r.Metadata })
 		docs[i], keyBytes = doc, keyBytes+len(doc.JoinedKey)
-	}
-}
-
-// joinTimeout leaves time to reply before the Go client's request times out.
-const joinTimeout = 8 * time.Second
-
-// storeJoined gives each pickle with parts the blobKey of a complete pickle, for a client that does
-// not know joinedKey. That blob lasts as long as its lease. If it cannot be stored in time, the
-// reference stays as it is, and loading its blob fails.
-func (s *Server) storeJoined(ctx context.Context, value *apitype.ValueDoc) {
-	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
-	defer cancel()
-	open := func(key string) (io.ReadCloser, int64, error) { return s.Blobs.Open(ctx, key) }
-	for i, reference := range value.References {
-		doc, _ := reference.(apitype.FragmentReference)
-		plan, ok := parts.ParseKey(doc.JoinedKey)
-		layout, metadata := state.SplitLayout(doc.Metadata)
-		if !ok || layout.Extra {
-			continue
-		}
-		r, w := io.Pipe()
-		go func() { w.CloseWithError(plan.Write(w, open)) }()
-		key, size, err := s.Blobs.Put(ctx, r)
-		r.Close()
-		if err != nil {
-			return
-		}
-		value.References[i] = apitype.FragmentReference{Type: doc.Type, Format: doc.Format, BlobKey: key, Size: size, Metadata: metadata}
 	}
 }
 

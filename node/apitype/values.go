@@ -41,7 +41,7 @@ type Reference struct {
 	BlobKey     string          `json:"blobKey,omitempty"`
 	Size        int64           `json:"size,omitempty"`
 	Metadata    json.RawMessage `json:"metadata,omitempty"`
-	JoinedKey   string          `json:"joinedKey,omitempty"` // for a pickle with separately stored parts: use it in place of blobKey to download a complete pickle
+	JoinedKey   string          `json:"joinedKey,omitempty"` // for a pickle with separately stored parts: a key that downloads the complete pickle for as long as the value exists
 }
 
 // ExecutionReference is the variant of [Reference] for an execution.
@@ -72,7 +72,8 @@ type LogAsset struct {
 	TotalSize  int64   `json:"totalSize"`
 }
 
-// JoinedKeysHeader is the request header with which a client says that it reads joinedKey.
+// JoinedKeysHeader is the request header with which a client says that it accepts a joinedKey as a
+// blobKey ("true"), or that it loads the parts of pickles itself ("parts").
 const JoinedKeysHeader = "Coflux-Joined-Keys"
 
 // FragmentReference is the variant of [Reference] for binary data that is stored in a blob, outside
@@ -83,7 +84,7 @@ type FragmentReference struct {
 	BlobKey   string          `json:"blobKey"`
 	Size      int64           `json:"size"`
 	Metadata  json.RawMessage `json:"metadata"`
-	JoinedKey string          `json:"joinedKey,omitempty"` // for a pickle with separately stored parts: use it in place of blobKey to download a complete pickle
+	JoinedKey string          `json:"joinedKey,omitempty"` // for a pickle with separately stored parts: a key that downloads the complete pickle for as long as the value exists
 	TotalSize int64           `json:"totalSize,omitempty"` // the size of such a pickle and its parts
 }
 

@@ -2,6 +2,7 @@ package parts
 
 import (
 	"bufio"
+	"bytes"
 	"encoding/binary"
 	"fmt"
 	"io"
@@ -55,6 +56,13 @@ func (p Plan) Write(w io.Writer, open Opener) error {
 	}
 	out.WriteString(opStop)
 	return out.Flush()
+}
+
+// Overhead returns the size of the joined pickle without the content of its sources.
+func (p Plan) Overhead() int64 {
+	var out bytes.Buffer
+	_ = p.Write(&out, func(string) (io.ReadCloser, int64, error) { return io.NopCloser(&bytes.Reader{}), 0, nil }) // cannot fail
+	return int64(out.Len())
 }
 
 // write writes the opcodes that push the object. For a pickle, they evaluate

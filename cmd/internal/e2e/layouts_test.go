@@ -1,17 +1,17 @@
 package e2e
 
 import (
+	"bufio"
 	"io"
 	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strconv"
 	"strings"
 	"syscall"
 	"testing"
-
-	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
 func needLibraries(t *testing.T) {
@@ -91,6 +91,45 @@ func (n *node) expectParts(run string, want bool) {
 	}
 }
 
+// expectCompletePickles checks that each document of a run has the blobKey of its complete result.
+func (n *node) expectCompletePickles(run string) {
+	m := n.m
+	get := func(path, header, value string) string {
+		r, err := http.NewRequestWithContext(m.t.Context(), http.MethodGet, "http://"+n.host()+path, nil)
+		m.must(err)
+		r.Header.Set(header, value)
+		resp, err := m.transport.RoundTrip(r)
+		m.must(err)
+		defer resp.Body.Close()
+		lines := bufio.NewScanner(resp.Body)
+		for lines.Scan() && !strings.Contains(lines.Text(), "blobKey") {
+		}
+		return lines.Text()
+	}
+	topic := "/topics/workspaces/" + m.workspace + "/runs/" + run
+	for _, c := range []struct {
+		doc    string
+		copied bool
+	}{
+		{get(topic, "Accept", "*/*"), true},
+		{get("/api/await_run?workspaceId="+m.workspace+"&runId="+run, "Accept", "*/*"), true},
+		{get(topic, "Coflux-Joined-Keys", "true"), false},
+		{get(topic, "Accept", "text/event-stream"), false},
+		{compact(n.expectCLI("", "runs", "inspect", run, "-o", "json")), false},
+	} {
+		match := regexp.MustCompile(`"blobKey":"(.*?)".*?"size":(\d+)`).FindStringSubmatch(c.doc)
+		if match == nil || (len(match[1]) == 64) != c.copied {
+			m.t.Fatalf("want the key of a copy: %v, got %s", c.copied, c.doc)
+		}
+		file := filepath.Join(m.code, "complete")
+		n.expectCLI("", "blobs", "get", match[1], "-o", file) // verifies the hash of a copy
+		if info, err := os.Stat(file); err != nil || strconv.FormatInt(info.Size(), 10) != match[2] {
+			m.t.Errorf("want %s bytes, got %v (%v)", match[2], info, err)
+		}
+		n.expectIntact(programs{source: repository(m.t)}, "pickle.load(open('complete', 'rb'))")
+	}
+}
+
 // TestLayouts downloads a value with parts from the archive, repairs an argument that shares objects,
 // and searches the disk for a secret that such arguments contained.
 func TestLayouts(t *testing.T) {
@@ -127,12 +166,7 @@ func TestLayouts(t *testing.T) {
 	}
 	n.expectCLI("", "blobs", "get", shown.Blob, "-o", filepath.Join(m.code, "download"))
 	n.expectIntact(current, "pickle.load(open('download', 'rb'))")
-	// A program that knows only blobKey also gets a complete pickle.
-	plain := client.Client{Base: n.client.Base}
-	awaited, err := plain.AwaitRun(t.Context(), m.workspace, made, 0)
-	m.must(err)
-	n.expectCLI("", "blobs", "get", awaited.Result.Value.References[0].BlobKey, "-o", filepath.Join(m.code, "complete"))
-	n.expectIntact(current, "pickle.load(open('complete', 'rb'))")
+	n.expectCompletePickles(made)
 	for _, part := range []string{strings.Repeat("0", 64), "x"} {
 		if o := n.cli("blobs", "get", part+shown.Blob[64:]); !strings.Contains(o.stderr, "blob not found") {
 			t.Errorf("with the missing part %s: %s", part, o)

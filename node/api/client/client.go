@@ -69,8 +69,8 @@ type Client struct {
 	// responds, provided that one has responded before. Zero means a few attempts.
 	Patience time.Duration
 
-	// JoinedKeys says that the caller downloads a reference's JoinedKey if it has one. AwaitRun then
-	// does not make the node store a complete copy of a large result.
+	// JoinedKeys says that a reference's BlobKey need not be the hash of its content. The node then
+	// does not store complete copies of the large pickles in its replies.
 	JoinedKeys bool
 
 	// Stale makes reads use the node's local replica without contacting the leader.

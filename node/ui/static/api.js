@@ -67,6 +67,7 @@ async function request(path, options) {
     response = await fetch(nodeURL(path), {
       signal: AbortSignal.timeout(REQUEST_TIMEOUT),
       ...options,
+      headers: { "Coflux-Joined-Keys": "true", ...options?.headers },
     });
     text = await response.text();
   } catch {

@@ -166,7 +166,7 @@ class Mesh:
         self._fingerprint = fingerprint  # the CA fingerprint from the token
         self._contexts: dict[Node, ssl.SSLContext] = {}
         self._pinned: ssl.SSLContext | None = None  # valid for all nodes of the mesh
-        self._headers = {"Accept": "application/json", **headers}
+        self._headers = {"Accept": "application/json", "Coflux-Joined-Keys": "parts", **headers}
         self._retry_timeout = retry_timeout
         self._timeout = timeout
         self._lock = threading.Lock()
