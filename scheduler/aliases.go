@@ -3,6 +3,7 @@ package scheduler
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
@@ -23,10 +24,24 @@ func canonical(values []state.Value, local bool) []state.Value {
 	values = slices.Clone(values)
 	for i, v := range values {
 		if hasCanonical(v) && (local || !v.Local) {
-			values[i] = state.Value{Key: "canonical " + v.Canonical}
+			key, _ := state.SplitCanonical(v.Canonical)
+			values[i] = state.Value{Key: "canonical " + key}
 		}
 	}
 	return values
+}
+
+// canonicalForCache is like canonical, but the keys also cover the new fields of migrated objects,
+// and optionally the names of positional fields.
+func canonicalForCache(values []state.Value, withNames bool) []state.Value {
+	out := canonical(values, false)
+	for i, v := range values {
+		_, fields := state.SplitCanonical(v.Canonical)
+		if fields != "" && !v.Local && (withNames || strings.HasPrefix(fields, state.MigratedPrefix)) {
+			out[i].Key += " " + fields
+		}
+	}
+	return out
 }
 
 // CanonicalCallKey is like CallKey but uses the canonical keys of the arguments. It returns "" if

@@ -92,6 +92,10 @@ func TestCacheMatchesEntriesByEitherKey(t *testing.T) {
 	}{
 		{"canonical key", valueWithKeys("a", "X"), valueWithKeys("b", "X"), true},
 		{"entry from an older version", valueWithKeys("a", ""), valueWithKeys("a", "X"), true},
+		{"same field names", valueWithKeys("a", "X f"), valueWithKeys("b", "X f"), true},
+		{"other field names", valueWithKeys("a", "X f"), valueWithKeys("a", "X g"), false},
+		{"migrated value", valueWithKeys("a", "X"), valueWithKeys("b", "X migrated-f"), false},
+		{"entry without field names", valueWithKeys("a", "X"), valueWithKeys("b", "X f"), true},
 		{"different value", valueWithKeys("a", "X"), valueWithKeys("b", "Y"), false},
 		{"local path", localPath("a"), localPath("b"), false},
 	} {
@@ -102,6 +106,16 @@ func TestCacheMatchesEntriesByEitherKey(t *testing.T) {
 			t.Errorf("%s: cache hit = %t", tt.name, hit)
 		}
 		r.wantSchema(state.Baseline)
+	}
+}
+
+func TestRecordedCallsIgnoreFieldNames(t *testing.T) {
+	t.Parallel()
+	key := func(canonical string) string {
+		return CanonicalCallKey(&SubmitStep{Arguments: []state.Value{valueWithKeys("a", canonical)}})
+	}
+	if key("X") != key("X f") {
+		t.Error("a call does not match the one that an older version recorded")
 	}
 }
 

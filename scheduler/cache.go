@@ -27,7 +27,7 @@ func cacheKey(s *state.Step) (string, error) {
 	if c.MaxAge != nil && *c.MaxAge < 0 {
 		return "", refuse(CodeBadRequest, "cache: the maximum age is %d ms: use at least 0, or omit it to allow any age", *c.MaxAge)
 	}
-	return cacheKeyWithArguments(s, canonical(s.Arguments, false)), nil
+	return cacheKeyWithArguments(s, canonicalForCache(s.Arguments, true)), nil
 }
 
 func cacheKeyWithArguments(s *state.Step, arguments []state.Value) string {
@@ -57,8 +57,8 @@ func (d *decision) findCached(e *state.Execution) (*state.Result, int64) {
 	}
 	keys := []string{e.CacheKey}
 	if slices.ContainsFunc(step.Arguments, hasCanonical) {
-		// Older versions store their entries under the regular keys of the arguments.
-		keys = slices.Compact(append(keys, cacheKeyWithArguments(step, step.Arguments)))
+		// Older versions store their entries without field names, or under the regular keys.
+		keys = slices.Compact(append(keys, cacheKeyWithArguments(step, canonicalForCache(step.Arguments, false)), cacheKeyWithArguments(step, step.Arguments)))
 	}
 	var result *state.Result
 	var newest int64

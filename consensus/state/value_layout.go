@@ -3,6 +3,7 @@ package state
 import (
 	"bytes"
 	"encoding/json"
+	"strings"
 )
 
 // Layout describes how a fragment relates to the other references of its value. It is the last
@@ -80,4 +81,14 @@ func SizeWithParts[R any](references []R, index int, describe func(R) (size int6
 		}
 	}
 	return total
+}
+
+// MigratedPrefix starts the second part of a canonical key if it covers the values of new fields.
+const MigratedPrefix = "migrated-"
+
+// SplitCanonical returns the two parts of a Value.Canonical, which a space separates. The optional
+// second one is a hash of the fields or field names that the first omits, and only caches use it.
+func SplitCanonical(canonical string) (key, fields string) {
+	key, fields, _ = strings.Cut(canonical, " ")
+	return key, fields
 }

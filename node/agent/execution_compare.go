@@ -23,7 +23,8 @@ func compareCalls(recorded, actual scheduler.Call) string {
 		msg += fmt.Sprintf("It was in module %s, and is now in %s.\n", recorded.Module, actual.Module)
 	}
 	key := func(v state.Value) string {
-		return cmp.Or(v.Canonical, scheduler.CallKey(&scheduler.SubmitStep{Arguments: []state.Value{v}}))
+		canonical, _ := state.SplitCanonical(v.Canonical)
+		return cmp.Or(canonical, scheduler.CallKey(&scheduler.SubmitStep{Arguments: []state.Value{v}}))
 	}
 	for i := range min(len(recorded.Arguments), len(actual.Arguments)) {
 		if key(recorded.Arguments[i]) == key(actual.Arguments[i]) {

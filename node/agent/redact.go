@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"slices"
+	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/secret/mask"
@@ -178,7 +179,11 @@ func (e *execution) storeValue(ctx context.Context, v *pyexec.Value) (state.Valu
 	if out.Sealed = &inner; found {
 		out.Key = vault.Digest(v.Key + string(payload.Text))
 		if v.Canonical != "" {
-			out.Canonical, out.Local = vault.Digest(v.Canonical), v.Local
+			key, fields := state.SplitCanonical(v.Canonical)
+			if hash, ok := strings.CutPrefix(fields, state.MigratedPrefix); ok { // it covers the secret too
+				fields = state.MigratedPrefix + vault.Digest(hash)
+			}
+			out.Canonical, out.Local = strings.TrimSpace(vault.Digest(key)+" "+fields), v.Local
 		}
 	}
 	return out, err

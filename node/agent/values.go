@@ -83,7 +83,7 @@ func (v Values) toState(ctx context.Context, in *pyexec.Value) (out state.Value,
 		return state.Value{}, err
 	}
 	out.Key, out.Pickle, out.Canonical, out.Local = in.Key, in.Pickled, in.Canonical, in.Local
-	if len(in.Key) > maxKey || len(in.Canonical) > maxKey || len(in.Pickled) > maxPickled {
+	if len(in.Key) > maxKey || len(in.Canonical) > 2*maxKey || len(in.Pickled) > maxPickled {
 		return state.Value{}, fmt.Errorf("a value's key exceeds %d bytes, or its pickled form exceeds %d bytes", maxKey, maxPickled)
 	}
 	isFragment := func(raw json.RawMessage) bool { return bytes.HasPrefix(raw, []byte(`["fragment"`)) }

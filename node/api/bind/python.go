@@ -43,7 +43,7 @@ const maxMetadata = 4 << 10
 func FromPython(text string) (Argument, bool) {
 	var in pythonValue
 	if json.Unmarshal([]byte(text), &in) != nil || (in.Data == nil) == (in.Key == "") || in.Key != "" && blob.CheckKey(in.Key) != nil ||
-		len(in.Exact) > maxMetadata || len(in.CacheKey) > 64 || len(in.Canonical) > 64 || in.Size < 0 {
+		len(in.Exact) > maxMetadata || len(in.CacheKey) > 64 || len(in.Canonical) > 128 || in.Size < 0 {
 		return Argument{}, false
 	}
 	out := Argument{Text: in.Data, Key: in.CacheKey, Extra: state.Value{BlobKey: in.Key, Size: in.Size, Pickle: in.Exact, Canonical: in.Canonical}}

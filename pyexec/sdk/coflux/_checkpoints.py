@@ -320,6 +320,14 @@ def _serialize(value: object, source: str = "") -> dict[str, object]:
     return _context.current().serialize(value, source)
 
 
+def _with_origins(stored: tuple[Any, Any], index: int) -> Any:
+    """Loads the result of _origins.attach(). Stored checkpoints refer to this function by name."""
+    from coflux._serialization import _origins
+
+    _origins.restore(stored[1])
+    return stored[index]
+
+
 def _is_same(old: object, new: object) -> bool:
     try:
         return bool(old == new)

@@ -170,8 +170,10 @@ def pack(exc: BaseException) -> str:
         attributes["__cause__"] = exc.__cause__
     budget = MAX_STATE_BYTES
     packed_arguments: list[Any] = []
-    for value in arguments:
+    for position, value in enumerate(arguments):
         value, size = _fit(value, budget)
+        if not size:
+            _warn_if_too_large(exc, f"args[{position}]", value)
         # A placeholder preserves the positions of the other arguments.
         packed_arguments.append(value if size else _truncate(repr(value), 200))
         budget -= size
@@ -181,9 +183,21 @@ def pack(exc: BaseException) -> str:
         if size:
             state[name] = value
             budget -= size
+        elif name != "__cause__":  # the traceback shows it
+            _warn_if_too_large(exc, "pickled state" if name == OWN_PICKLE else name, value)
     if omitted := [name for name in attributes if name not in state and name != "__cause__"]:
         state[OMITTED] = omitted[:MAX_OMITTED_NAMES]
     return _encode((tuple(packed_arguments), state))
+
+
+def _warn_if_too_large(exc: BaseException, name: str, omitted: object) -> None:
+    if _fit(omitted, sys.maxsize)[1]:
+        print(
+            f"warning: the caller gets this {type(exc).__name__} without its {name}, because an"
+            f" exception keeps at most {MAX_STATE_BYTES} bytes. If the caller needs that, catch the"
+            " error here and return it",
+            file=sys.stderr,
+        )
 
 
 def _bases(kind: type) -> list[str]:

@@ -43,7 +43,7 @@ def hash_values(context: Context, values: Iterable[object], canonical: bool) -> 
 
 def _content(wire: dict[str, Any]) -> bytes:
     if "canonical" in wire:
-        return str(wire["canonical"]).encode()
+        return str(wire["canonical"]).partition(" ")[0].encode()  # the rest is for caches
     if "key" in wire:
         parts = [wire["key"].encode()]
     else:

@@ -246,7 +246,7 @@ class Target(Generic[P, T, C]):
                 from coflux._serialization import _migrated_calls
 
                 is_recorded = context.durable_run or context.memo or self.options.memo
-                _migrated_calls.separate_cache_key(params, bool(is_recorded))
+                _migrated_calls.separate_cache_key(params, bool(is_recorded), context.layouts)
                 break
         if context.send is not None:
             return context.send(self, params)

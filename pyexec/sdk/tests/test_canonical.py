@@ -14,8 +14,10 @@ import tempfile
 import unittest
 from unittest import mock
 
+import wire_values
+
 import coflux
-from coflux._serialization import _codec, _encoder
+from coflux._serialization import _encoder
 from coflux._serialization._engine_paths import EnginePaths
 
 try:
@@ -74,7 +76,7 @@ if pydantic is not None:
 def key(value, paths=None):
     """Returns the canonical key and whether it is local, or None if the regular key is enough."""
     with tempfile.TemporaryDirectory() as directory:
-        wire = _codec.serialize(value, directory, keyed=True, canonical=True, paths=paths)
+        wire = wire_values.serialize(value, directory, keyed=True, canonical=True, paths=paths)
     return (wire["canonical"], wire["local"]) if "canonical" in wire else None
 
 

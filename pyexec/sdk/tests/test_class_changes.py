@@ -11,7 +11,9 @@ import unittest
 import weakref
 from unittest import mock
 
-from coflux import _failures
+import wire_values
+
+from coflux import _checkpoints, _failures, _identity
 from coflux._errors import ClassChanged
 from coflux._serialization import (
     _class_fields,
@@ -58,7 +60,7 @@ class Case(unittest.TestCase):
         return getattr(module, "Price", None)
 
     def store(self, value, **options):
-        return _codec.serialize(value, self.directory, **options)
+        return wire_values.serialize(value, self.directory, **options)
 
     def stored_price(self, kind, **options):
         return self.store(self.define(kind, OLD)(net=100, tax=19), **options)
@@ -69,6 +71,13 @@ class Case(unittest.TestCase):
     def assert_refused(self, stored, pattern):
         with self.assertRaisesRegex(ClassChanged, pattern):
             _codec.deserialize(stored)
+
+    def assert_warns(self, stored, pattern):
+        _migration._warnings.clear()
+        with contextlib.redirect_stderr(io.StringIO()) as output:
+            value = _codec.deserialize(stored)
+        self.assertRegex(output.getvalue(), pattern)
+        return value
 
     def assert_not_migrated(self, stored):
         with mock.patch.object(_migration, "Migrator", None):
@@ -130,7 +139,7 @@ class AnyFormat:
         def call(price, is_recorded, params=True):
             argument = self.store(price, paths=paths, **options)
             call = {"arguments": [argument], "cache": {"params": params}}
-            _migrated_calls.separate_cache_key(call, is_recorded)
+            _migrated_calls.separate_cache_key(call, is_recorded, True)
             return call["arguments"][0]["canonical"], call["cache"].get("version")
 
         for kind in KINDS:
@@ -351,6 +360,31 @@ class Keys(Case):
                 self.define(kind, "tax: int; discount: int = 0; unit: str = ''")
                 self.assertEqual(self.key(_codec.deserialize(checkpoint)), key)
 
+    def test_older_versions_read_a_checkpoint(self):
+        stored = self.stored_price("dataclass")
+        want = self.define("dataclass", f"{OLD}; {SEEN}")(100, 19)
+        checkpoint = self.store(_origins.attach(_codec.deserialize(stored), _fragments.Pickler))
+        with mock.patch.dict(vars(_checkpoints)), mock.patch.dict(sys.modules):
+            del _checkpoints._with_origins
+            sys.modules[_origins.__name__] = None
+            self.assertEqual(_codec.deserialize(checkpoint), want)
+
+    def test_cache_key_covers_the_names_of_positional_fields(self):
+        storage = types.SimpleNamespace(allows_layouts=lambda: True)
+        options = {"keyed": True, "canonical": True, "is_call": True, "storage": storage}
+        for kind in ("frozen slots", "named tuple"):
+            first, swapped = (
+                self.store([self.define(kind, body)(100, 0)], **options)
+                for body in (OLD, "tax: int; net: int")
+            )
+            self.assertNotEqual(first["canonical"], swapped["canonical"])
+            self.assertEqual(_identity.hash_arguments([first]), _identity.hash_arguments([swapped]))
+
+    def test_workflow_that_may_have_a_cache(self):
+        call = {"type": "workflow", "arguments": [{"canonical": "old names", "migrated": "new"}]}
+        _migrated_calls.separate_cache_key(call, True, True)
+        self.assertEqual(call["arguments"], [{"canonical": "old migrated-new"}])
+
     def test_only_unused_objects_are_forgotten(self):
         stored = self.stored_price("dataclass")
         self.define("dataclass", f"{OLD}; {SEEN}")
@@ -374,14 +408,27 @@ class WithoutHeader(Case, AnyFormat):
                 got = _codec.deserialize(stored)
                 self.assertEqual((got, self.key(got)), (want, key))
                 self.define(kind, "discount: int; " + OLD)
-                self.assert_refused(stored, "prices.Price .*discount")
+                if kind in ("frozen slots", "named tuple"):
+                    self.assert_refused(stored, "prices.Price .*discount")
+                else:
+                    self.assertEqual(self.assert_warns(stored, "'discount'.* stays unset").tax, 19)
+
+    @unittest.skipUnless("pydantic" in KINDS, "needs pydantic")
+    def test_model_without_a_required_field(self):
+        price = self.define("pydantic", OLD).model_construct(net=100)
+        got = self.assert_warns(self.store(price), "'tax'.* stays unset")
+        options = {"keyed": True, "canonical": True, "is_call": True}
+        self.assertEqual(got, price)
+        self.assertEqual(*(self.store(p, **options)["canonical"] for p in (got, price)))
 
     def test_names_come_from_the_json(self):
         stored = self.stored_price("frozen slots")
         for body in ("tax: int; net: int", "tax: int", "a: int = 0; net: int = 0; tax: int = 0"):
             self.define("frozen slots", body)
             self.assertEqual(_codec.deserialize(stored).tax, 19)
-        self.define("frozen slots", "net: int; discount: int = 0")
+        self.define("frozen slots", "net: int; vat: int")
+        self.assertEqual(self.assert_warns(stored, r"stored values of \(net, tax\)").vat, 19)
+        self.define("frozen slots", "net: int; discount: int = 0; unit: str = ''")
         self.assert_refused(stored, "'discount' in place of the stored 'tax'")
 
     def test_positions_are_not_guessed(self):

@@ -18,6 +18,8 @@ import uuid
 import zoneinfo
 from unittest import mock
 
+import wire_values
+
 import coflux as cf
 from coflux import _json, _wire
 from coflux._serialization import _codec, _encoder, _fragments
@@ -154,7 +156,7 @@ class CodecTest(unittest.TestCase):
         self.directory = directory.name
 
     def round_trip(self, value):
-        wire = _codec.serialize(value, self.directory)
+        wire = wire_values.serialize(value, self.directory)
         return wire, _codec.deserialize(json.loads(json.dumps(wire)))
 
     def test_vectors(self):
@@ -177,7 +179,7 @@ class CodecTest(unittest.TestCase):
                 if "json" in vector:
                     self.assertEqual(json.loads(vector["json"]), value)
                     self.assertEqual(
-                        _codec.serialize(value, self.directory, keyed=True).get("key"),
+                        wire_values.serialize(value, self.directory, keyed=True).get("key"),
                         vector.get("key"),
                     )
 
@@ -185,8 +187,8 @@ class CodecTest(unittest.TestCase):
         self.assertEqual(self.round_trip("\ud800")[1], "\ud800")
 
     def test_large_values_are_written_to_files(self):
-        self.assertEqual(_codec.serialize("x" * (65536 - 2), self.directory)["type"], "inline")
-        wire = _codec.serialize("x" * 65536, self.directory)
+        self.assertEqual(wire_values.serialize("x" * (65536 - 2), self.directory)["type"], "inline")
+        wire = wire_values.serialize("x" * 65536, self.directory)
         self.assertEqual(wire["type"], "file")
         self.assertEqual(os.path.dirname(wire["path"]), self.directory)
         self.assertEqual(_codec.deserialize(wire), "x" * 65536)
@@ -216,7 +218,7 @@ class CodecTest(unittest.TestCase):
             (len, "<built-in function len>"),
             (os.path.join, None),
         ]:
-            wire = _codec.serialize(value, self.directory, keyed=True)
+            wire = wire_values.serialize(value, self.directory, keyed=True)
             self.assertEqual(
                 wire["value"], {"type": "ref", "index": 0, **({"text": text} if text else {})}
             )
@@ -224,7 +226,7 @@ class CodecTest(unittest.TestCase):
                 wire.get("key"),
                 hashlib.sha256(b'{"type":"ref","index":0}').hexdigest() if text else None,
             )
-        wire = _codec.serialize([pathlib.Path("b.csv")], self.directory)
+        wire = wire_values.serialize([pathlib.Path("b.csv")], self.directory)
         self.assertEqual(
             (wire["value"], _codec.deserialize(wire)), (["b.csv"], [pathlib.Path("b.csv")])
         )
@@ -236,7 +238,7 @@ class CodecTest(unittest.TestCase):
             self.assertEqual((type(got), list(got)), (type(view), list(view)))
             self.assertEqual(len(wire["value"]), 2)
             self.assertEqual(
-                list(_codec.deserialize(_codec.serialize(view, self.directory, keyed=True))),
+                list(_codec.deserialize(wire_values.serialize(view, self.directory, keyed=True))),
                 list(view),
             )
 
@@ -244,17 +246,17 @@ class CodecTest(unittest.TestCase):
         """For compatibility, a shared list has the same key as two separate but equal lists."""
         for shared in ([1], {"a": 1}, {1}):
             for keyed in (False, True):
-                wire = _codec.serialize([shared, shared], self.directory, keyed=keyed)
+                wire = wire_values.serialize([shared, shared], self.directory, keyed=keyed)
                 first, second = _codec.deserialize(wire)
                 self.assertTrue(first is second and first == shared)
                 if keyed:
                     text = _json.dumps(
-                        _codec.serialize(
+                        wire_values.serialize(
                             [shared, type(shared)(shared)], self.directory, keyed=True
                         )["value"]
                     )
                     self.assertEqual(wire["key"], hashlib.sha256(text).hexdigest())
-        self.assertNotIn("exact", _codec.serialize([[1], [1]], self.directory, keyed=True))
+        self.assertNotIn("exact", wire_values.serialize([[1], [1]], self.directory, keyed=True))
 
     def test_subclasses_of_built_in_types(self):
         """Subclasses round-trip losslessly, and have the same JSON as the built-in type."""
@@ -278,7 +280,7 @@ class CodecTest(unittest.TestCase):
             for keyed in (False, True):
                 with self.subTest(value=value, keyed=keyed):
                     wire = json.loads(
-                        json.dumps(_codec.serialize(value, self.directory, keyed=keyed))
+                        json.dumps(wire_values.serialize(value, self.directory, keyed=keyed))
                     )
                     got = _codec.deserialize(wire)
                     self.assertEqual((got, type(got), repr(got)), (value, type(value), repr(value)))
@@ -311,7 +313,7 @@ class CodecTest(unittest.TestCase):
             for keyed in (False, True):
                 with self.subTest(value=value, keyed=keyed):
                     wire = json.loads(
-                        json.dumps(_codec.serialize(value, self.directory, keyed=keyed))
+                        json.dumps(wire_values.serialize(value, self.directory, keyed=keyed))
                     )
                     got = _codec.deserialize(wire)
                     self.assertEqual((got, type(got)), (value, type(value)))
@@ -319,7 +321,7 @@ class CodecTest(unittest.TestCase):
                         wire["value"] == want, not keyed or want == {"type": "ref", "index": 0}
                     )
         self.assertEqual(
-            _codec.serialize(secret, self.directory, display_only=True)["value"],
+            wire_values.serialize(secret, self.directory, display_only=True)["value"],
             {"type": "dict", "items": ["name", "Joe"]},
         )
         got = self.round_trip(cyclic)[1]
@@ -354,14 +356,16 @@ class CodecTest(unittest.TestCase):
     )
     def test_values_are_not_probed_for_attributes(self):
         for keyed in (False, True):
-            got = _codec.deserialize(_codec.serialize(AttrDict(a=1), self.directory, keyed=keyed))
+            got = _codec.deserialize(
+                wire_values.serialize(AttrDict(a=1), self.directory, keyed=keyed)
+            )
             self.assertEqual((type(got), got.a), (AttrDict, 1))
 
     def test_keys(self):
         """Keys are equal if and only if the arguments are, regardless of dict order."""
 
         def key(value):
-            wire = _codec.serialize(value, self.directory, keyed=True)
+            wire = wire_values.serialize(value, self.directory, keyed=True)
             return wire.get("key") or hashlib.sha256(_json.dumps(wire["value"])).hexdigest()
 
         equal = [
@@ -392,27 +396,29 @@ class CodecTest(unittest.TestCase):
         nodes = [types.SimpleNamespace(), Node(), Node()]
         for keyed in (False, True):
             got = _codec.deserialize(
-                _codec.serialize({"nodes": nodes, "start": nodes[2]}, self.directory, keyed=keyed)
+                wire_values.serialize(
+                    {"nodes": nodes, "start": nodes[2]}, self.directory, keyed=keyed
+                )
             )
             self.assertEqual(got["nodes"].index(got["start"]), 2)
             keys = [
-                _codec.serialize(value, self.directory, keyed=True)["key"]
+                wire_values.serialize(value, self.directory, keyed=True)["key"]
                 for value in (got, {**got, "start": got["nodes"][1]})
             ]
             self.assertNotEqual(*keys)
         self.assertEqual(
             keys[0],
-            _codec.serialize({"start": nodes[2], "nodes": nodes}, self.directory, keyed=True)[
+            wire_values.serialize({"start": nodes[2], "nodes": nodes}, self.directory, keyed=True)[
                 "key"
             ],
         )
-        self.assertEqual(len(_codec.serialize([Node, Node], self.directory)["references"]), 2)
+        self.assertEqual(len(wire_values.serialize([Node, Node], self.directory)["references"]), 2)
 
     def test_many_objects_are_pickled_into_one_file(self):
         handle = cf.Execution("R:2:1", "m", "t")
         value = [[Thing(n), handle if n == 500 else b"x"] for n in range(1000)]
         for keyed in (False, True):
-            wire = _codec.serialize(value, self.directory, keyed=keyed)
+            wire = wire_values.serialize(value, self.directory, keyed=keyed)
             self.assertEqual(
                 [reference[0] for reference in wire["references"]], ["execution", "fragment"]
             )
@@ -433,7 +439,8 @@ class CodecTest(unittest.TestCase):
                 ["execution", "asset", "fragment"],
             )
             self.assertEqual(
-                len(_codec.serialize(value, self.directory, display_only=True)["references"]), 2
+                len(wire_values.serialize(value, self.directory, display_only=True)["references"]),
+                2,
             )
             value["set"] = {"a", "b"}
             equal = {
@@ -442,7 +449,7 @@ class CodecTest(unittest.TestCase):
                 "rows": [{"text": str(n), "n": n} for n in range(100)],
             }
             wires = [
-                _codec.serialize(variant, self.directory, keyed=True)
+                wire_values.serialize(variant, self.directory, keyed=True)
                 for variant in (value, equal, {**value, "set": {"a"}})
             ]
             self.assertEqual([_codec.deserialize(wire) for wire in wires[:2]], [value, value])
@@ -453,7 +460,7 @@ class CodecTest(unittest.TestCase):
                 TypeError,
                 "returned a list, which cannot be sent to another process: it cannot be pickled .*generator",
             ):
-                _codec.serialize(
+                wire_values.serialize(
                     [*range(300), (n for n in "")], self.directory, source="rows() returned"
                 )
 
@@ -478,9 +485,11 @@ class CodecTest(unittest.TestCase):
         ]:
             for keyed in (False, True):
                 with self.subTest(message), self.assertRaisesRegex(TypeError, message):
-                    _codec.serialize(value, self.directory, source="rows() returned", keyed=keyed)
+                    wire_values.serialize(
+                        value, self.directory, source="rows() returned", keyed=keyed
+                    )
         for value in (threading.Lock(), collections.defaultdict(threading.Lock().acquire)):
-            wire = _codec.serialize([value], self.directory, keyed=keyed, display_only=True)
+            wire = wire_values.serialize([value], self.directory, keyed=keyed, display_only=True)
             self.assertEqual(
                 _codec.deserialize(wire), [{} if isinstance(value, dict) else repr(value)]
             )
@@ -511,11 +520,13 @@ class CodecTest(unittest.TestCase):
         )
         self.assertEqual(self.round_trip(clamp)[1](2), 2)
         self.assertEqual(self.round_trip(lambda items: items[1:3])[1]([1, 2, 3, 4]), [2, 3])
-        wires = [_codec.serialize(make_functions(limit), self.directory) for limit in (5, 5, 6)]
+        wires = [
+            wire_values.serialize(make_functions(limit), self.directory) for limit in (5, 5, 6)
+        ]
         contents = [pathlib.Path(wire["references"][0][2]).read_bytes() for wire in wires]
         self.assertTrue(contents[0] == contents[1] != contents[2])
         with mock.patch.object(sys, "version_info", (3, 9)):
-            wire = _codec.serialize(clamp, self.directory)
+            wire = wire_values.serialize(clamp, self.directory)
         with self.assertRaisesRegex(ValueError, "comes from Python 3.9, but this is Python 3"):
             _codec.deserialize(wire)
 

@@ -1,6 +1,8 @@
 import tempfile
 import unittest
 
+import wire_values
+
 from coflux._serialization import _codec, _dataframe_preview
 
 try:
@@ -20,7 +22,7 @@ class PreviewTest(unittest.TestCase):
             }
         )
         with tempfile.TemporaryDirectory() as directory:
-            wire = _codec.serialize({"sales": frame}, directory)
+            wire = wire_values.serialize({"sales": frame}, directory)
             table = wire["value"]["items"][1]["table"]
             self.assertEqual(table["columns"], ["region", "revenue", "day"])
             self.assertEqual(
@@ -33,7 +35,7 @@ class PreviewTest(unittest.TestCase):
             )
             self.assertEqual(_codec.deserialize(wire)["sales"].shape, (1200, 3))
             # Arguments get no preview.
-            self.assertNotIn("table", _codec.serialize(frame, directory, keyed=True)["value"])
+            self.assertNotIn("table", wire_values.serialize(frame, directory, keyed=True)["value"])
 
     def test_meaningful_index_is_shown(self):
         frame = pandas.DataFrame({"a": ["x", "y"], "b": [1, 2], "c": [3.5, float("inf")]})

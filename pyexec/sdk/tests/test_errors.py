@@ -8,6 +8,8 @@ import tempfile
 import threading
 import unittest
 
+import wire_values
+
 import coflux as cf
 from coflux import _failures
 from coflux._runtime import _traceback
@@ -65,7 +67,7 @@ def as_remote_error(exc):
 
 def round_trip(value):
     with tempfile.TemporaryDirectory() as directory:
-        return _codec.deserialize(json.loads(json.dumps(_codec.serialize(value, directory))))
+        return _codec.deserialize(json.loads(json.dumps(wire_values.serialize(value, directory))))
 
 
 class ErrorsAreValuesTest(unittest.TestCase):

@@ -1,8 +1,12 @@
 """An exception keeps whatever its own pickling keeps."""
 
+import contextlib
+import io
 import tempfile
 import threading
 import unittest
+
+import wire_values
 
 from coflux import _errors, _failures
 from coflux._serialization import _codec
@@ -48,7 +52,7 @@ def wrapped(exc):
 
 def returned(exc):
     with tempfile.TemporaryDirectory() as directory:
-        return _codec.deserialize(_codec.serialize(exc, directory))
+        return _codec.deserialize(wire_values.serialize(exc, directory))
 
 
 class ExceptionStateTest(unittest.TestCase):
@@ -71,6 +75,13 @@ class ExceptionStateTest(unittest.TestCase):
             raised(error).rows
         with self.assertRaisesRegex(AttributeError, "has no attribute 'other'"):
             raised(error).other
+
+    def test_large_state_gets_a_warning(self):
+        error = KeyError(list(range(10_000)))
+        error.rows = error.args[0]
+        with contextlib.redirect_stderr(io.StringIO()) as output:
+            raised(error)
+        self.assertRegex(output.getvalue(), r"without its args\[0\].*\n.*without its rows")
 
     def test_long_diagnostics_are_shortened(self):
         error = KeyError("a")

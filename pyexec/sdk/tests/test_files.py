@@ -9,6 +9,8 @@ from decimal import Decimal
 from pathlib import Path
 from typing import Annotated, NamedTuple, TypedDict
 
+import wire_values
+
 from coflux import File, _sharing, asset, workflow
 from coflux._client import _values
 from coflux._serialization import _codec
@@ -47,7 +49,7 @@ class FileTest(unittest.TestCase):
         self.path.write_bytes(CONTENT)
 
     def round_trip(self, value, keyed=False):
-        return _codec.deserialize(_codec.serialize(value, self.directory, keyed=keyed))
+        return _codec.deserialize(wire_values.serialize(value, self.directory, keyed=keyed))
 
     def check(self, file, content=CONTENT):
         self.assertIsInstance(file, File)

@@ -11,6 +11,7 @@ import threading
 import time
 import unittest
 
+import wire_values
 from fake_engine import EngineTest, Refusal, outcome
 
 import coflux as cf
@@ -157,7 +158,11 @@ class MapTest(EngineTest):
             "failures": failures,
             "seconds": self.item_seconds * len(results),
         }
-        return {"winner": 0, "status": "ok", "value": _codec.serialize(batch, self.directory.name)}
+        return {
+            "winner": 0,
+            "status": "ok",
+            "value": wire_values.serialize(batch, self.directory.name),
+        }
 
     def batches(self):
         return [call for call in self.calls.values() if "items" in call]
@@ -363,7 +368,7 @@ class MapTest(EngineTest):
 
     def test_sizes_without_an_owner_are_found(self):
         self.context.checkpoints = {
-            "_maps0": _codec.serialize({0: ((64, 17), 96)}, self.directory.name)
+            "_maps0": wire_values.serialize({0: ((64, 17), 96)}, self.directory.name)
         }
         double.map(range(64 + 34))
         self.assertEqual([call["items"] for call in self.batches()], [17, 17])
@@ -385,7 +390,7 @@ class MapTest(EngineTest):
         )
         _map.BATCH_SECONDS = 0.01
         self.context.checkpoints = {
-            "_maps0": _codec.serialize({0: ((64, 17), 96)}, self.directory.name)
+            "_maps0": wire_values.serialize({0: ((64, 17), 96)}, self.directory.name)
         }
         self.assertEqual(len(list(double.imap(items()))), 98)
         self.assertEqual([call["items"] for call in self.batches()], [17, 17])

@@ -7,9 +7,10 @@ import unittest
 
 from test_errors import as_remote_error, round_trip
 
+import wire_values
+
 import coflux as cf
 from coflux import _failures
-from coflux._serialization import _codec
 
 
 def stopped():
@@ -41,7 +42,7 @@ class NondeterminismErrorTest(unittest.TestCase):
         self.assertEqual(pickle.dumps(stopped()), pickle.dumps(earlier))
         with tempfile.TemporaryDirectory() as directory:
             new, old = (
-                _codec.serialize(error, directory, keyed=True, canonical=True)
+                wire_values.serialize(error, directory, keyed=True, canonical=True)
                 for error in (stopped(), earlier)
             )
         for value in (new, old):

@@ -7,6 +7,8 @@ import types
 import unittest
 from unittest import mock
 
+import wire_values
+
 from coflux._serialization import _codec, _encoder, _package_versions
 
 tables = types.ModuleType("tables")
@@ -44,7 +46,7 @@ class PackageVersionsTest(unittest.TestCase):
     def round_trip(self, value, version):
         with mock.patch.dict(os.environ, COFLUX_NODE="a"):
             wires = [
-                _codec.serialize(value, self.directory, keyed=keyed) for keyed in (False, True)
+                wire_values.serialize(value, self.directory, keyed=keyed) for keyed in (False, True)
             ]
         with (
             mock.patch.object(tables, "__version__", version),

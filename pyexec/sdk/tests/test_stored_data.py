@@ -15,10 +15,12 @@ import sys
 import tempfile
 import unittest
 
+import wire_values
+
 import coflux
 from coflux import _failures
 from coflux._code import _hash
-from coflux._serialization import _class_fields, _codec, _copies, _fragments, _unpickler
+from coflux._serialization import _class_fields, _copies, _fragments, _unpickler
 
 VERSION = "%d.%d" % sys.version_info[:2]
 
@@ -69,7 +71,7 @@ def samples():
 def keys(value):
     """Returns a digest of all the inputs to an argument's cache key."""
     with tempfile.TemporaryDirectory() as directory:
-        wire = _codec.serialize(value, directory, keyed=True)
+        wire = wire_values.serialize(value, directory, keyed=True)
         parts = [
             wire.get("key"),
             wire["value"],

@@ -398,7 +398,8 @@ class ImportTest(unittest.TestCase):
         code = (
             "import sys, coflux, coflux._runtime._execute, coflux._runtime._batch\n"
             "import coflux._runtime._traceback, coflux._parallel._map\n"
-            "coflux.Client, coflux._serialization._codec.serialize(1j, sys.argv[1], keyed=True)\n"
+            "coflux.Client\n"
+            "coflux._serialization._codec.serialize_all([1j], sys.argv[1], keyed=True)\n"
             "print(*(name.rpartition('.')[2] for name in sys.modules))"
         )
         with tempfile.TemporaryDirectory() as directory:

@@ -11,6 +11,8 @@ import tempfile
 import typing
 import unittest
 
+import wire_values
+
 from coflux._serialization import _codec, _fragments
 from coflux._signatures import _schemas
 
@@ -67,7 +69,7 @@ if pydantic is not None:
 class ThirdPartyValuesTest(unittest.TestCase):
     def round_trip(self, value, keyed=False):
         with tempfile.TemporaryDirectory() as directory:
-            wire = _codec.serialize(value, directory, keyed=keyed)
+            wire = wire_values.serialize(value, directory, keyed=keyed)
             return wire["references"], _codec.deserialize(wire)
 
     @unittest.skipIf(pydantic is None, "pydantic is not installed")
@@ -94,19 +96,19 @@ class ThirdPartyValuesTest(unittest.TestCase):
 
     @unittest.skipIf(pydantic is None, "pydantic is not installed")
     def test_models_are_displayed_as_json(self):
-        wire = _codec.serialize(Order(lines=[Order.Line(count=2)]), "")
+        wire = wire_values.serialize(Order(lines=[Order.Line(count=2)]), "")
         self.assertEqual(
             wire["value"],
             {"type": "dict", "items": ["lines", [{"type": "dict", "items": ["count", 2]}]]},
         )
-        self.assertIn("*****", str(_codec.serialize(Job(), "")["value"]))
+        self.assertIn("*****", str(wire_values.serialize(Job(), "")["value"]))
 
     @unittest.skipIf(pydantic is None, "pydantic is not installed")
     def test_model_keys(self):
         """Equal models have equal keys in every process, and different models do not."""
         code = (
-            f"import {__name__} as t; from coflux._serialization import _codec; import tempfile; d = tempfile.mkdtemp();"
-            "print([_codec.serialize(v, d, keyed=True).get('key') for v in"
+            f"import {__name__} as t; import wire_values; import tempfile; d = tempfile.mkdtemp();"
+            "print([wire_values.serialize(v, d, keyed=True).get('key') for v in"
             " (t.Job(cents=5, hidden=1, theName=2), t.Job(theName=2, hidden=1, cents=5), t.Job(theName=2, hidden=2, cents=5))])"
         )
         path = os.pathsep.join(sys.path)
@@ -195,7 +197,7 @@ class ThirdPartyValuesTest(unittest.TestCase):
             with tempfile.TemporaryDirectory() as directory:
                 contents = []
                 for _ in range(3):
-                    wire = _codec.serialize(value, directory, keyed=True)
+                    wire = wire_values.serialize(value, directory, keyed=True)
                     contents.append(pathlib.Path(wire["references"][0][2]).read_bytes())
                     value = _codec.deserialize(wire)
                 self.assertEqual(contents[1:], contents[:-1])

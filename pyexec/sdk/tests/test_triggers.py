@@ -10,6 +10,8 @@ from pathlib import Path
 from typing import Any
 from unittest import mock
 
+import wire_values
+
 from coflux import File, _context, finished, new_files, task, trigger, workflow
 from coflux._runtime import _poll
 from coflux._serialization import _codec
@@ -131,7 +133,7 @@ class FakeNode:
 
     def serialize(self, value: object, source: str) -> Any:
         _context.leave()
-        return _codec.serialize(value, self.directory, source=source)
+        return wire_values.serialize(value, self.directory, source=source)
 
     def submit(self, params: dict[str, Any]) -> None:
         self.events.append(_codec.deserialize(params["arguments"][0]))

@@ -48,7 +48,7 @@ def key(wire):
         )
         for r in references
     ]
-    return wire.get("key"), _wire.plain(wire), wire.get("canonical"), parts
+    return wire.get("key"), _wire.plain(wire), wire.get("canonical", "").partition(" ")[0], parts
 
 
 def load_as_older_version(wire):
@@ -337,15 +337,20 @@ class ArrayTest(LayoutTest):
             edited.children.iloc[0, 0] = 1
             self.assertEqual((column.children.iloc[0], indexed.children.index[0]), (0, 0))
 
-    def test_generator_that_reuses_a_large_buffer_gets_a_warning(self):
-        array = numpy.zeros(MIB)
-        item = _snapshots.take((Node(array),), [0])
-        with mock.patch("coflux._context.current", return_value=self.sender):
-            _snapshots.restore(item)
-            self.sender.log.assert_not_called()
-            array[0] = 1
-            _snapshots.restore(item)
-            self.sender.log.assert_called_once()
+    def test_generator_that_reuses_a_large_buffer(self):
+        class Local:
+            pass
+
+        row, snapshots, items = Local(), _snapshots.Snapshots([0]), []
+        row.array, row.function = numpy.zeros(MIB), lambda: None
+        for row.array[-1] in range(3):
+            items.append(snapshots.take((row,)))
+        restored = [_snapshots.restore(item)[0] for item in items]
+        self.assertEqual([copy.array[-1] for copy in restored], [0, 1, 2])
+        self.assertIs(restored[2], row)
+        self.assertEqual([*map(_snapshots.needs_large_copy, items)], [True, True, False])
+        blocks = {id(block): len(block) for item in items for block in item.blocks}
+        self.assertLess(sum(blocks.values()), 1.1 * row.array.nbytes)
 
     @needs("pyarrow")
     def test_arrow_slice_stores_only_its_rows(self):

@@ -58,9 +58,12 @@ class Run(concurrent.futures.Future[T]):
         outcome: Any = self._outcome(super().result, timeout)
         with self._decode_lock:
             if not self._decoded:
-                self._decoded.append(
-                    _values.receive(self._client._mesh, outcome, self._client._find_workspace())
-                )
+                mesh, workspace = self._client._mesh, self._client._find_workspace()
+                try:
+                    self._decoded.append(_values.receive(mesh, outcome, workspace))
+                except _errors.ClassChanged as exc:
+                    remedy = f"compute it again with 'coflux runs rerun {self.id}'"
+                    raise exc.about(f"the result of run {self.id}", remedy) from None
         return self._decoded[0]
 
     def exception(self, timeout: float | None = None) -> BaseException | None:

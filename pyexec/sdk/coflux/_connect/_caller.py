@@ -7,6 +7,7 @@ import concurrent.futures
 import contextlib
 import contextvars
 import itertools
+import logging
 import os
 import threading
 import warnings
@@ -27,6 +28,8 @@ if TYPE_CHECKING:
     from coflux._target import Target
 
 _keys = itertools.count(1)
+_log = logging.getLogger("coflux")
+_replacing = threading.Lock()
 
 # The HTTP API reports a crash as an error that has this text, and no Python class.
 _CRASHED = "EOF: the process ended without a result"
@@ -39,6 +42,9 @@ class RemoteExecution(_local.FutureExecution[T_co]):
         super().__init__(None, target.module, target.name)
         self.call, self.future, self._dispatcher = call, call.future, dispatcher
         self._name = f"call:{next(_keys)}"  # unlike the id, it is known immediately
+        # What it takes to repeat a cached call.
+        self._cached = (call.packed, target) if target.options.cache else None
+        self._replacement: RemoteExecution[T_co] | None = None
 
     @property
     def id(self) -> str:
@@ -53,9 +59,30 @@ class RemoteExecution(_local.FutureExecution[T_co]):
 
     def result(self) -> T_co:
         with self._dispatcher.cancelling_on_interrupt():
-            return self._read(self.future.result())
+            return self._read_or_repeat(self.future.result())
 
-    def _read(self, outcome: Outcome) -> T_co:
+    def _read_or_repeat(self, outcome: Outcome) -> T_co:
+        try:
+            return self.read(outcome)
+        except _errors.ClassChanged as exc:
+            if (replacement := self.replacement(exc)) is None:
+                raise
+        return replacement.result()
+
+    def replacement(self, error: _errors.ClassChanged) -> RemoteExecution[T_co] | None:
+        """Repeats a cached call whose value cannot be loaded, only once and without the cache."""
+        with _replacing:
+            (packed, target), self._cached = self._cached or (None, None), None
+            if packed and target and self.future.result()["result"]["type"] == "value":
+                _log.warning("A cached result of %s was not used: %s.", self.target, error.problem)
+                options = {**packed.options, "cache": {**packed.options["cache"], "max_age_ms": 0}}
+                call = Call(packed._replace(options=options))
+                self._replacement = RemoteExecution(self._dispatcher, call, target)
+                self._replacement._cached = None
+                self._dispatcher.submit(call)
+        return self._replacement
+
+    def read(self, outcome: Outcome) -> T_co:
         if outcome["result"] is None:
             raise LookupError(*outcome["reasons"])
         if (error := _values.failure(outcome)) is not None:
@@ -70,10 +97,10 @@ class RemoteExecution(_local.FutureExecution[T_co]):
 
     async def _await_result(self) -> T_co:
         outcome = await asyncio.shield(asyncio.wrap_future(self.future))
-        return await asyncio.to_thread(self._read, outcome)
+        return await asyncio.to_thread(self._read_or_repeat, outcome)
 
     def cancel(self) -> None:
-        self._dispatcher.cancel([self.call])
+        self._dispatcher.cancel([(self._replacement or self).call])
 
     def __repr__(self) -> str:
         return f"<Execution {self.call.id or '(being submitted)'} {self.module}/{self.target}>"

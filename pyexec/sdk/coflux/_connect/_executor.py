@@ -168,7 +168,7 @@ class Executor(concurrent.futures.Executor):
             if not columns:
                 return iter(())
             body = fn
-            if _shares_state(fn, tuple(column[0] for column in columns)):
+            if _shares_state(fn, *columns):
                 with contextlib.suppress(TypeError):  # submitting reports what is unpicklable
                     body, columns = copy.deepcopy((fn, columns))  # items are pickled later
                 body, columns = _call_first(), ((body,) * len(columns[0]), *columns)
@@ -243,12 +243,12 @@ def _call_first() -> Callable[..., Any]:
     return lambda fn, /, *args, **kwargs: fn(*args, **kwargs)
 
 
-def _shares_state(fn: object, arguments: tuple[object, ...]) -> bool:
+def _shares_state(fn: object, *columns: tuple[object, ...]) -> bool:
     """Reports whether a method, partial or callable object refers to an argument's objects."""
     return (
         not isinstance(fn, (types.FunctionType, type, Target))
-        and not all(isinstance(value, (str, int, float)) for value in arguments)
-        and _shared_objects.share_objects(fn, arguments)
+        and not all(isinstance(value, (str, int, float)) for column in columns for value in column)
+        and _shared_objects.share_objects(fn, columns)
     )
 
 
@@ -264,19 +264,26 @@ class _Future(concurrent.futures.Future[T]):
         super().__init__()
         self._dispatcher = dispatcher
         self._handle: RemoteExecution[T] | None = handle  # None once it is done
+        self._follow(handle)
+
+    def _follow(self, handle: RemoteExecution[T]) -> None:
+        self._handle = handle
         unsettled = [self]  # a future keeps its callbacks, and must not keep this result
         handle.future.add_done_callback(lambda _: unsettled.pop()._settle())
 
     def _settle(self) -> None:
         assert self._handle is not None
-        token = _in_callback.set(True)
+        token, replacement = _in_callback.set(True), None
         try:
             if _is_cancellation(self._handle):
                 super().cancel()
                 self.set_running_or_notify_cancel()
                 return
             try:
-                value = self._handle.result()
+                value = self._handle.read(self._handle.future.result())
+            except _errors.ClassChanged as exc:
+                if (replacement := self._handle.replacement(exc)) is None:
+                    self.set_exception(_failures.unwrap(exc))
             except BaseException as exc:
                 self.set_exception(_failures.unwrap(exc))
             else:
@@ -284,6 +291,8 @@ class _Future(concurrent.futures.Future[T]):
         finally:
             self._handle = None  # frees the encoded result
             _in_callback.reset(token)
+        if replacement is not None:
+            self._follow(replacement)
 
     def cancel(self) -> bool:
         if (handle := self._handle) is not None and not self.done():

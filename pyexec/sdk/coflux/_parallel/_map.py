@@ -104,6 +104,7 @@ class ParallelMap:
         self._target, self._context = target, _context.current()
         self._items = self._context.map_items(target, context.run(lambda: zip(*iterables)))
         self._generated = _snapshots.generated_positions(iterables)
+        self._snapshots = _snapshots.Snapshots(self._generated)
         self._return_exceptions = return_exceptions
         self._location: dict[str, object] = {"map": next(_numbers)}
         if _context.active() and (name := _identity.map_name(self._context, target)):
@@ -212,7 +213,7 @@ class ParallelMap:
                 if item is not None:
                     size = sum(map(_batching.estimate_size, item)) + (size if self._pending else 0)
                     if self._generated and not self._unbatched:
-                        item = _snapshots.take(item, self._generated)
+                        item, size = self._with_snapshot(item, size)
                     self._pending.append(item)
                 if (
                     item is None
@@ -224,6 +225,19 @@ class ParallelMap:
                     if item is None:
                         self._end(None)
                     return
+
+    def _with_snapshot(self, item: tuple[Any, ...], size: int) -> tuple[tuple[Any, ...], int]:
+        """Protects an item from its generator. size is that of the step, including the item."""
+        if not self._pending:
+            self._snapshots.start_batch()
+            is_alone = self._size == 1 or size > _batching.MAX_BATCH_BYTES
+            is_decided = self._submitted or self._sizes is None
+            if is_alone and is_decided and not self._batch_single_items:
+                return item, size  # it is serialized immediately, and only once
+        elif len(self._pending).bit_count() == 1:  # checking every item would be slow
+            if _snapshots.needs_large_copy(self._pending[0]):
+                size += _batching.MAX_BATCH_BYTES
+        return self._snapshots.take(item), size
 
     def _submit_pending(self) -> None:
         """Submits the pending items as a step."""

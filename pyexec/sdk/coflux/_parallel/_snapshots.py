@@ -2,24 +2,27 @@
 
 from __future__ import annotations
 
+import io
 import pickle
 from itertools import repeat
+from types import FunctionType, ModuleType, SimpleNamespace
 
-from coflux import _context
+from coflux._failures import _VIEWS
 from coflux._parallel._batching import MAX_BATCH_BYTES, is_reference
 
 TYPE_CHECKING = False
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Callable, Iterable
     from typing import Any
 
 _IMMUTABLE = frozenset((str, int, float, bool, bytes, type(None)))
 
-_CHANGED = (
-    "An item of a map has changed since its generator yielded it, and its call gets the changed"
-    " value. Yield a new object each time, or pass chunksize=1"
-)
+# Snapshots refer to these objects instead of copying them, because they need one of our picklers.
+_KEPT = type, FunctionType, ModuleType, BaseException
+
+# Snapshots share their equal blocks, so an object that many items contain is copied once.
+_BLOCK_BYTES, _MIN_SHARED_BYTES, _PREFIX_BYTES = 1 << 18, 1 << 12, 32
 
 
 def generated_positions(iterables: tuple[Iterable[Any], ...]) -> list[int]:
@@ -33,46 +36,117 @@ class _Taken(tuple):  # type: ignore[type-arg]
     """The arguments of a call, with a pickle of those at some positions."""
 
     positions: list[int]
-    data: bytes | int  # only a hash of its beginning, if it is too large
+    blocks: list[bytes]
+    kept: list[object]
 
 
-def take(item: tuple[Any, ...], generated: list[int]) -> tuple[Any, ...]:
-    """Returns the item, with a snapshot of its mutable generated arguments."""
-    positions = [
-        i for i in generated if type(item[i]) not in _IMMUTABLE and not is_reference(item[i])
-    ]
-    if not positions or not (data := _dumps(item, positions)):
-        return item
-    taken = _Taken(item)
-    taken.positions, taken.data = positions, data
-    return taken
+class Snapshots:
+    """Takes the snapshots of one map."""
+
+    def __init__(self, generated: list[int]) -> None:
+        self._generated = generated
+        # The blocks of this batch and the previous one, by their position and prefix.
+        self._current: dict[tuple[int, bytes], bytes] = {}
+        self._previous: dict[tuple[int, bytes], bytes] = {}
+
+    def start_batch(self) -> None:
+        self._previous, self._current = self._current, {}
+
+    def take(self, item: tuple[Any, ...]) -> tuple[Any, ...]:
+        """Returns the item, with a snapshot of its mutable generated arguments."""
+        positions = [
+            i
+            for i in self._generated
+            if type(item[i]) not in _IMMUTABLE and not is_reference(item[i])
+        ]
+        if not positions:
+            return item
+        taken = _Taken(item)
+        blocks: list[bytes] = []
+        taken.positions, taken.blocks = positions, blocks
+        try:
+            taken.kept = _dump(taken, lambda data: blocks.append(self._copy(len(blocks), data)))
+        except MemoryError:
+            raise
+        except Exception:  # submitting it reports that
+            return item
+        return taken
+
+    def _copy(self, position: int, data: bytes | memoryview) -> bytes:
+        if len(data) < _MIN_SHARED_BYTES:
+            return bytes(data)
+        key = position, bytes(data[:_PREFIX_BYTES])
+        known = self._current.get(key) or self._previous.get(key, b"")
+        block = self._current[key] = known if _equals(known, data) else bytes(data)
+        return block
 
 
 def restore(item: tuple[Any, ...]) -> tuple[Any, ...]:
     """Returns an item as it was taken. Unchanged objects are kept, because keys depend on them."""
-    if type(item) is not _Taken or _dumps(item, item.positions) == item.data:
+    if type(item) is not _Taken or not _has_changed(item):
         return tuple(item)
-    if isinstance(item.data, int):
-        _context.current().log(4, _CHANGED, {})
-        return tuple(item)
-    copies = dict(zip(item.positions, pickle.loads(item.data)))
+    reader = _Unpickler(io.BytesIO(b"".join(item.blocks)))
+    reader.kept = item.kept
+    copies = dict(zip(item.positions, reader.load()))
     return tuple(copies.get(position, value) for position, value in enumerate(item))
 
 
-class _LimitedFile(bytearray):
-    def write(self, data: Any) -> None:
-        self.extend(pickle.PickleBuffer(data).raw()[: MAX_BATCH_BYTES - len(self)])
-        if len(self) == MAX_BATCH_BYTES:
-            raise OverflowError
+def needs_large_copy(item: tuple[Any, ...]) -> bool:
+    """Reports whether restoring an item takes more memory than a batch should."""
+    return (
+        type(item) is _Taken and sum(map(len, item.blocks)) > MAX_BATCH_BYTES and _has_changed(item)
+    )
 
 
-def _dumps(item: tuple[Any, ...], positions: list[int]) -> bytes | int:
-    """Returns _Taken.data, or b"" for arguments that need one of our picklers."""
-    out = _LimitedFile()
+def _has_changed(item: _Taken) -> bool:
+    blocks = iter(item.blocks)
+
+    def compare(data: bytes | memoryview) -> None:
+        if not _equals(next(blocks, b""), data):
+            raise ValueError
+
     try:
-        pickle.dump([item[i] for i in positions], out, 5)
-    except OverflowError:
-        return hash(bytes(out))
+        return [*map(id, _dump(item, compare))] != [*map(id, item.kept)]
     except Exception:
-        return b""
-    return bytes(out)
+        return True
+
+
+def _equals(block: bytes, data: bytes | memoryview) -> bool:
+    return len(block) == len(data) and block.startswith(data)  # faster than a memoryview's ==
+
+
+def _dump(item: _Taken, consume: Callable[[bytes | memoryview], None]) -> list[object]:
+    """Passes on the blocks of an item's pickle, and returns the objects that it refers to."""
+
+    def write(data: Any) -> None:
+        if type(data) is bytes and len(data) <= _BLOCK_BYTES:
+            return consume(data)
+        memory = pickle.PickleBuffer(data).raw()
+        for start in range(0, len(memory), _BLOCK_BYTES):
+            consume(memory[start : start + _BLOCK_BYTES])
+
+    pickler = _Pickler(SimpleNamespace(write=write), 5)
+    pickler.kept = []
+    pickler.dump([item[i] for i in item.positions])
+    return pickler.kept
+
+
+class _Pickler(pickle.Pickler):
+    kept: list[object]
+
+    def reducer_override(self, obj: Any) -> Any:
+        if reduce_view := _VIEWS.get(type(obj)):
+            return reduce_view(obj)
+        if obj is _Unpickler or not (isinstance(obj, _KEPT) or is_reference(obj)):
+            return NotImplemented
+        self.kept.append(obj)
+        return _Unpickler, (len(self.kept) - 1,)
+
+
+class _Unpickler(pickle.Unpickler):
+    """In a pickle, this class stands for the function that returns a kept object."""
+
+    kept: list[object]
+
+    def find_class(self, module: str, name: str) -> Any:
+        return self.kept.__getitem__ if module == __name__ else super().find_class(module, name)

@@ -83,9 +83,12 @@ def run(channel: Channel) -> int | None:
         print(f"expected execute, got {message.get('method')}", file=sys.stderr)
         return 1
     while message is not None and execute(channel, Job(message["params"])):
+        files = getattr(_context.entered(), "files", None)  # set if it had large values
+        if files and (pool := getattr(sys.modules.get("pyarrow"), "default_memory_pool", None)):
+            pool().release_unused()  # an idle process would keep that memory
         message = channel.command()
-        if (previous := _context.entered()) is not None and previous.files is not None:
-            previous.files.close()
+        if files:
+            files.close()
     return None
 
 

@@ -64,10 +64,11 @@ def key(
 
 def keys(
     value: object, pickled: Container[int], paths: EnginePaths | None
-) -> tuple[str, bool, str] | None:
-    """Like key, and adds the key for caches if the value has migrated objects, or else "".
+) -> tuple[str, bool, str, str] | None:
+    """Like key, and adds two keys for caches, each of which may be "".
 
-    The first key describes such objects as they were stored. The last also covers what they are now.
+    The first key describes migrated objects as they were stored, and the third also covers what
+    they are now. The last covers the names of the fields that are pickled by position.
     """
     walker = _Walker(pickled, paths)
     try:
@@ -77,7 +78,7 @@ def keys(
     except Exception:
         return None
     cache_key = "" if current == stored else _wire.sha256(stored + current)
-    return _wire.sha256(stored), walker.local, cache_key
+    return _wire.sha256(stored), walker.local, cache_key, walker.field_names()
 
 
 def _node(tag: str, *parts: Any) -> bytes:
@@ -101,6 +102,11 @@ def _is_immutable(kind: Any) -> bool:
     return any(
         _is_subclass(kind, module, name) for module, names in _IMMUTABLE.items() for name in names
     )
+
+
+def _is_positional(kind: type) -> bool:
+    shape = _class_fields.shape_of(kind) if kind.__module__ != "builtins" else None
+    return shape is not None and shape[0] in (_class_fields.TUPLE, _class_fields.LIST)
 
 
 class _Walker:
@@ -146,6 +152,11 @@ class _Walker:
         if self._mutables == mutables_before:
             self._constants[id(value)] = encoded, value
         return encoded
+
+    def field_names(self) -> str:
+        """Returns a hash of the field names that the encodings so far have omitted, or ""."""
+        header = _class_fields.header(filter(_is_positional, self._immutable))
+        return _wire.sha256(header)[:16] if header else ""
 
     def _mutable(self, value: Any) -> bytes:
         self._mutables += 1

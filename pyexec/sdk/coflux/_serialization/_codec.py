@@ -27,11 +27,6 @@ _SCALARS = frozenset((str, int, float, bool, bytes, type(None)))
 SCALAR_MODULES = ("datetime", "decimal", "uuid", "coflux._parameters", "coflux._handles")
 
 
-def serialize(value: object, directory: str, **options: Any) -> dict[str, object]:
-    """Returns the wire value. It takes the options of serialize_all."""
-    return serialize_all((value,), directory, **options)[0]
-
-
 def serialize_all(
     values: Sequence[object],
     directory: str,
@@ -116,7 +111,9 @@ def _encode(encoder: Encoder, canonical: bool, paths: EnginePaths | None) -> dic
         encoder.unstable() or paths is not None and paths.occur_in(encoder.key_bytes or text)
     ):
         if result := _canonical_key(encoder, paths):
-            wire["canonical"], wire["local"], cache_key = result
+            wire["canonical"], wire["local"], cache_key, field_names = result
+            if field_names and encoder.is_argument and encoder.writer.allows_layouts():
+                wire["canonical"] = f"{result[0]} {field_names}"  # see state.SplitCanonical
             if cache_key and encoder.is_argument:
                 # Only executions have paths, and recorded calls to match. See _migrated_calls.py.
                 wire["canonical" if paths is None else "migrated"] = cache_key
@@ -133,14 +130,16 @@ def _encode(encoder: Encoder, canonical: bool, paths: EnginePaths | None) -> dic
     return wire
 
 
-def _canonical_key(encoder: Encoder, paths: EnginePaths | None) -> tuple[str, bool, str] | None:
+def _canonical_key(
+    encoder: Encoder, paths: EnginePaths | None
+) -> tuple[str, bool, str, str] | None:
     from coflux._serialization import _canonical
 
     item = encoder.items.get(0)
     if item is not None and item.value is not encoder.top:
         item = None
     if item is not None and item.canonical:
-        return *item.canonical, ""
+        return item.canonical
     pickled: Collection[int] = ()
     if not encoder.key_bytes:
         pickled = encoder.referred
@@ -148,7 +147,7 @@ def _canonical_key(encoder: Encoder, paths: EnginePaths | None) -> tuple[str, bo
             pickled = origins.formerly_pickled(encoder.top, pickled)
     keys = _canonical.keys(encoder.top, pickled, paths)
     if item is not None and keys and not keys[2]:
-        item.canonical = keys[:2]
+        item.canonical = keys
     return keys
 
 

@@ -11,7 +11,7 @@ from typing import Any
 from coflux import _wire
 
 
-def separate_cache_key(call: dict[str, Any], is_recorded: bool) -> None:
+def separate_cache_key(call: dict[str, Any], is_recorded: bool, layouts: bool) -> None:
     """Updates the parameters of a submission. is_recorded: it is durable or memoized."""
     arguments = call["arguments"] = [dict(argument) for argument in call["arguments"]]
     keys = {i: value.pop("migrated") for i, value in enumerate(arguments) if "migrated" in value}
@@ -24,3 +24,7 @@ def separate_cache_key(call: dict[str, Any], is_recorded: bool) -> None:
         if used := [key for index, key in keys.items() if selected is True or index in selected]:
             version = _wire.sha256(repr((cache.get("version"), used)).encode())
             call["cache"] = {**cache, "version": f"migrated-{version}"}
+    elif layouts and call["type"] == "workflow":  # it may be registered with a cache
+        for index, key in keys.items():
+            recorded = arguments[index]["canonical"].partition(" ")[0]
+            arguments[index]["canonical"] = f"{recorded} migrated-{key[:32]}"

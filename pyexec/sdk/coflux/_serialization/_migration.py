@@ -171,6 +171,13 @@ class _Change:
         added = {}
         for name in self._fields:
             if name not in stored and name in self._factories:
+                if self._may_stay_unset(style, name):
+                    _warn(
+                        f"the class {self._name} has the field {name!r}, which a stored object"
+                        f" lacks, so it stays unset. If {name!r} is new, give it a default, or"
+                        " change the version of the cache that has the object"
+                    )
+                    continue
                 added[name] = self._default(name, obj)
             if name in stored or name in added:
                 value = stored[name] if name in stored else added[name]
@@ -184,6 +191,15 @@ class _Change:
             if name not in self._fields and not self._keep(obj, name, value)
         ]
         _origins.record(obj, style, self._stored_fields or (), state, added, dropped)
+
+    def _may_stay_unset(self, style: str, name: str) -> bool:
+        """Without a header, a new field looks like one that model_construct() or del left out."""
+        return (
+            self._recorded is None
+            and style not in (TUPLE, LIST)
+            and self._factories[name] is None
+            and name not in self._computed
+        )
 
     def _validate(self, obj: Any, name: str, default: Any) -> Any:
         try:
@@ -219,6 +235,13 @@ class _Change:
                     f" older version of coflux stored {len(state)} without their names",
                     "Restore the former fields",
                 )
+            if _headerless.is_renaming(self._stored_fields, self._fields):
+                _warn(
+                    f"the class {self._name} has the fields ({', '.join(self._fields)}), which get"
+                    f" the stored values of ({', '.join(self._stored_fields)}). If they were not"
+                    " just renamed, replace the stored value, or change the version of its cache"
+                )
+                self._stored_fields = self._fields
             self._check_renames(style, self._stored_fields)
         return _object_state.values(style, self._stored_fields or (), state)
 

@@ -1,15 +1,16 @@
 """Remembers the stored form of migrated objects, from which their canonical keys are computed.
 
 A call that is given such an object then matches the call that was recorded before its class changed.
-Stored checkpoints refer to _restore by name.
 """
 
 from __future__ import annotations
 
 import copy
 import copyreg
+import functools
 import importlib
 import io
+import operator
 import sys
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any, NamedTuple
@@ -174,10 +175,20 @@ class _WithOrigins(list[Any]):
     """Loads as its first item. As a list, it lets the encoder find handles and files."""
 
     def __reduce__(self) -> tuple[Any, ...]:
-        return _restore, tuple(self)
+        module = _Call(importlib.import_module, "coflux._checkpoints")
+        # Older versions lack that function, and just take the item.
+        return _Call(getattr, module, "_with_origins", operator.getitem), (tuple(self), 0)
 
 
-def _restore(value: Any, origins: list[tuple[object, tuple[Any, ...]]]) -> Any:
+class _Call(functools.partial[Any]):
+    """Loads as the result of the call."""
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return self.func, self.args
+
+
+def restore(origins: list[tuple[object, tuple[Any, ...]]]) -> None:
+    """Remembers the origins that attach() has stored."""
     for obj, parts in origins:
         origin = _Origin(*parts)
         if id(obj) in _objects:  # its class has changed again
@@ -188,4 +199,3 @@ def _restore(value: Any, origins: list[tuple[object, tuple[Any, ...]]]) -> Any:
                 dropped_given=later.dropped_given + origin.dropped_given,
             )
         _objects[id(obj)] = obj, origin
-    return value

@@ -80,7 +80,7 @@ class Item:
     key_size = 0  # the size of the pickle in keys, if it is known
     handles: Sequence[object] = ()  # the handles and assets in it
     samples: Sequence[object] = ()  # its code, and an instance of each of its classes
-    canonical: tuple[str, bool] | None = None  # its canonical key, if it was computed
+    canonical: tuple[str, bool, str, str] | None = None  # its keys, if they were computed
 
     def __init__(self, value: object, fragment: Fragment) -> None:
         self.value, self.fragment = value, fragment

@@ -71,6 +71,8 @@ def test_method_and_its_arguments(mesh, project):
         with coflux.Executor(progress=False) as pool:
             assert pool.submit(optimizer.model.fit, optimizer).result()
             assert all(pool.map(optimizer.model.fit, [optimizer] * 2))
+            rows = [types.SimpleNamespace(model=None), optimizer]
+            assert list(pool.map(optimizer.model.fit, rows)) == [False, True]
             assert not pool.submit(Model().fit, optimizer).result()
         """,
     )
@@ -80,6 +82,8 @@ def test_generator_that_reuses_its_row(mesh, project):
     project.run(
         mesh,
         """
+        import collections
+
         import coflux
 
         @coflux.task
@@ -92,5 +96,7 @@ def test_generator_that_reuses_its_row(mesh, project):
 
         with coflux.connect(progress=False):
             assert first.map(rows({}), chunksize=3) == list(range(7))
+            large = collections.UserDict(data=bytearray(2 << 20))
+            assert first.map(rows(large), chunksize=3) == list(range(7))
         """,
     )

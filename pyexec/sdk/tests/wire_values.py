@@ -1,0 +1,7 @@
+"""Serializes values without an execution."""
+
+from coflux._serialization import _codec
+
+
+def serialize(value, directory, **options):
+    return _codec.serialize_all((value,), directory, **options)[0]
