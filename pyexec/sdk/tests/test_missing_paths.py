@@ -12,6 +12,7 @@ import unittest
 from unittest import mock
 
 from coflux._runtime import _missing_paths
+from coflux._serialization import _blobs
 
 NAMES = ("stat", "lstat", "access", "listdir", "scandir")
 
@@ -27,6 +28,10 @@ class MissingPathsTest(unittest.TestCase):
         _missing_paths.install()
         _missing_paths.begin()
         self.addCleanup(_missing_paths.end)
+
+    def test_directory_for_large_values_is_not_reported(self):
+        _blobs.BlobFiles("/tmp/coflux-run-77/x7-values").close()
+        self.assertEqual(_missing_paths.end(), {})
 
     def test_reports_paths_that_are_still_missing(self):
         os.path.exists("data/a.csv")

@@ -8,6 +8,7 @@ from _thread import allocate_lock
 from _weakref import ref
 
 from coflux import _wire
+from coflux._runtime import _missing_paths
 
 TYPE_CHECKING = False
 
@@ -202,7 +203,10 @@ class BlobFiles:
             os.unlink(path)
 
     def _list(self, suffix: str) -> list[str]:
-        names = os.listdir(self._directory) if os.path.isdir(self._directory) else ()
+        try:
+            names = _missing_paths.listdir(self._directory)
+        except FileNotFoundError:
+            return []
         return [
             os.path.join(self._directory, name)
             for name in names
