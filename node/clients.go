@@ -51,6 +51,7 @@ func newAPI(n *Node) *api.Server {
 		TriggerPoller:        n.poller,
 		FullDisks:            n.fullDisks,
 		CheckRun:             n.checkRun,
+		Retention:            n.leaderRetention,
 		AttachWorker:         n.attachWorker,
 		Trace:                n.trace.Events,
 		Backup: func(ctx context.Context, w io.Writer, q apitype.BackupQuery) error {

@@ -110,6 +110,8 @@ type Config struct {
 	// repairGrace is how long the set of live nodes must be stable before missing copies are
 	// created. Zero means the default. For tests.
 	repairGrace time.Duration
+	// readerGrace is how long unreferenced blobs stay. Zero means the default. For tests.
+	readerGrace time.Duration
 	// syncInterval is how often blobs are copied to the buckets. Zero means the default. For tests.
 	syncInterval time.Duration
 	// stableFor is how long a node must be healthy before it may vote. Zero means the default. For

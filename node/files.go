@@ -2,7 +2,9 @@ package node
 
 import (
 	"context"
+	"fmt"
 	"path/filepath"
+	"sync/atomic"
 
 	"github.com/coflux-mesh/coflux/node/api/audit"
 	"github.com/coflux-mesh/coflux/node/mesh/members"
@@ -11,6 +13,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/storage/blob"
 	"github.com/coflux-mesh/coflux/node/storage/blob/maintenance"
 	"github.com/coflux-mesh/coflux/node/storage/disk"
+	"github.com/coflux-mesh/coflux/node/storage/retention"
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
 	"github.com/coflux-mesh/coflux/node/telemetry/logs"
 	"github.com/coflux-mesh/coflux/node/telemetry/machine"
@@ -33,6 +36,7 @@ type files struct {
 	buckets       *maintenance.Buckets // nil if no buckets are configured
 	blobJobs      *maintenance.Jobs
 	archive       *archive.Reader
+	retention     atomic.Pointer[retention.Manager] // nil unless this node is the leader
 }
 
 // killLeftoverProcesses kills the processes left by earlier starts.
@@ -67,6 +71,7 @@ func (n *Node) openFiles() error {
 	if n.local, err = blob.Open(n.dir.Path(), n.disk.CheckSpace); err != nil {
 		return err
 	}
+	n.local.RecordUploads()
 	cfg := blob.Config{
 		Self:    n.members.Self,
 		Local:   n.local,
@@ -127,26 +132,45 @@ func (b meshBlobs) Hold(ctx context.Context, keys []string) error {
 // openBlobJobs creates the blob maintenance jobs.
 func (n *Node) openBlobJobs() {
 	n.blobJobs = maintenance.New(maintenance.Config{
-		Node:         n.members.Self,
-		Local:        n.local,
-		Mesh:         n.blobs.Mesh,
-		State:        n.store,
-		Buckets:      n.buckets,
-		Logger:       n.log,
-		Call:         n.peers.Call,
-		Get:          n.peers.Get,
-		Read:         n.router.LinearizableView,
-		LiveNodes:    n.members.LiveNodes,
-		Holders:      n.members.Holders,
-		LeavingNodes: func() map[string]int64 { return members.LeavingNodes(n.store.View()) },
-		Changed:      n.gossip.Subscribe,
-		ArchiveRefs:  n.archive.References,
-		LogRefs:      n.logs.References,
-		DeleteAssets: n.deleteAssets,
-		RepairGrace:  n.cfg.repairGrace,
-		SyncInterval: n.cfg.syncInterval,
+		Node:            n.members.Self,
+		Local:           n.local,
+		Mesh:            n.blobs.Mesh,
+		State:           n.store,
+		Buckets:         n.buckets,
+		Logger:          n.log,
+		Call:            n.peers.Call,
+		Get:             n.peers.Get,
+		Read:            n.router.LinearizableView,
+		LiveNodes:       n.members.LiveNodes,
+		Holders:         n.members.Holders,
+		LeavingNodes:    func() map[string]int64 { return members.LeavingNodes(n.store.View()) },
+		Changed:         n.gossip.Subscribe,
+		ArchiveRefs:     n.archive.References,
+		LogRefs:         n.logs.References,
+		DeleteAssets:    n.deleteAssets,
+		LogTime:         n.logTime,
+		FlushReferences: n.flushBlobReferences,
+		ReaderGrace:     n.cfg.readerGrace,
+		RepairGrace:     n.cfg.repairGrace,
+		SyncInterval:    n.cfg.syncInterval,
 	})
 	n.blobs.findMissing = n.blobJobs.Hold
+}
+
+// logTime returns the log time, which advances between entries only on the leader.
+func (n *Node) logTime() int64 {
+	if l := n.coord.Leader(); l != nil {
+		return l.LogTime()
+	}
+	return n.store.View().Time()
+}
+
+// flushBlobReferences implements maintenance.Config.FlushReferences.
+func (n *Node) flushBlobReferences(ctx context.Context) error {
+	if n.agent != nil && n.agent.Results.Pending() || !n.logs.Drain(ctx) {
+		return fmt.Errorf("node %s has undelivered results or log lines", n.cfg.Name)
+	}
+	return nil
 }
 
 // deleteAssets submits a request to the leader, which is this node.

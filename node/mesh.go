@@ -126,7 +126,7 @@ func (n *Node) openLeader() {
 		ValuesKeys:         func() []byte { return bytes.Join(n.keys.Secrets().Keys("values"), nil) },
 		HashSeed:           n.hashSeed,
 		Jobs: func() []func(context.Context) {
-			return []func(context.Context){n.removal.Run, n.blobJobs.Collect, n.blobJobs.Sync}
+			return []func(context.Context){n.removal.Run, n.blobJobs.Collect, n.blobJobs.Sync, n.runRetention}
 		},
 	})
 	n.members.Coord = n.coord
@@ -196,7 +196,7 @@ func (n *Node) targetVoters() int {
 // initialRequests returns the requests that each new leader submits first.
 func (n *Node) initialRequests() []scheduler.Request {
 	n.warnUndecryptableSecrets()
-	return slices.Concat(n.members.PendingUpdates(), n.firstTokenRequests(), modules.MigrateOptions(n.store.View()), []scheduler.Request{
+	return slices.Concat(n.members.PendingUpdates(), n.firstTokenRequests(), n.defaultDiskLimit(), modules.MigrateOptions(n.store.View()), []scheduler.Request{
 		&scheduler.EraseLeftovers{},
 		&scheduler.CreateWorkspace{Project: n.cfg.Project, Name: n.cfg.Workspace, Ensure: true, Seed: true},
 		&scheduler.PutSetting{Name: state.SettingVoters, Value: int64(n.cfg.Voters), Seed: true},

@@ -123,6 +123,8 @@ func (n *Node) Start(ctx context.Context) error {
 			}
 		},
 		n.machine.Watch, n.disk.Watch,
+		func(ctx context.Context) { n.logs.EraseDeletedRuns(ctx, n.store) },
+		func(ctx context.Context) { n.metrics.EraseDeletedRuns(ctx, n.store) },
 		func(ctx context.Context) { n.logs.PruneDeletedRuns(ctx, n.router.LinearizableView) },
 		func(ctx context.Context) { n.metrics.PruneDeletedRuns(ctx, n.router.LinearizableView) },
 	}

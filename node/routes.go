@@ -15,6 +15,7 @@ const (
 	pathAudit       = "/v1/audit"       // POST a query of this node's audit log
 	pathDiagnostics = "/v1/diagnostics" // GET this node's diagnostics
 	pathSupport     = "/v1/support"     // GET this node's settings and recent log
+	pathLogUsage    = "/v1/log-usage"   // GET the size of each run's logs on this node
 )
 
 func (n *Node) routes() peers.Routes {
@@ -31,6 +32,7 @@ func (n *Node) routes() peers.Routes {
 		"POST " + pathAudit:      peers.PostJSONHandler(func(_ context.Context, q audit.Query) (any, error) { return n.localAudit(q) }),
 		"GET " + pathDiagnostics: peers.GetJSONHandler(func(r *http.Request) (any, error) { return n.localDiagnostics(r.Context()), nil }),
 		"GET " + pathSupport:     peers.GetJSONHandler(func(r *http.Request) (any, error) { return n.localSupport(r.Context()), nil }),
+		"GET " + pathLogUsage:    n.serveLogUsage,
 		// Client requests forwarded by another node, which has already checked their Host header.
 		"/": func(w http.ResponseWriter, r *http.Request) {
 			if !api.HasForwardedHeader(r) {

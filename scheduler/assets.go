@@ -177,6 +177,9 @@ func (d *decision) asset(workspace, id string) (state.Reference, error) {
 // It refuses a value that refers to an asset that does not exist, or to an input that does not
 // exist for the workspace.
 func (d *decision) resolve(workspace string, value state.Value) (state.Value, error) {
+	if value.Expired() {
+		return value, refuse(CodeBadRequest, "the value has expired under the retention settings: provide it again")
+	}
 	cloned := false // copy on write: the request's value must not change
 	for i, r := range value.References {
 		switch r.Kind {

@@ -93,10 +93,11 @@ func (d *decision) connectionRoot(workspace, run string) *state.Execution {
 	return root
 }
 
-// checkRepeatable refuses another attempt of the root of a connection.
+// checkRepeatable refuses another attempt of the root of a connection, or of a step whose values
+// have expired.
 func (d *decision) checkRepeatable(id state.StepID) error {
 	if first := d.Execution(state.ExecutionID{Run: id.Run, Step: id.Number, Attempt: 1}); first == nil || first.Session != state.ClientSession {
-		return nil
+		return d.checkValuesKept(id)
 	}
 	return &Error{Code: CodeBadRequest, Message: "run " + id.Run + " was started by a notebook or script, which the mesh cannot run again",
 		Hint: "run the notebook or script again, or rerun one of its steps"}

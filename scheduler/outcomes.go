@@ -22,6 +22,9 @@ func Last(v *state.View, id state.ExecutionID) *state.Execution {
 		if target == nil && e.Result.Value != nil {
 			return withLinkedValue(e)
 		}
+		if target == nil && IsDeleted(v, next.Run) {
+			return withDeletedLink(e)
+		}
 		e = target
 	}
 	return nil

@@ -129,6 +129,8 @@ var kinds = []struct {
 	{134, "sync_cleanup", func() Request { return &SyncCleanup{} }},            // cleanup.go
 	{135, "reject_cached", func() Request { return &RejectCached{} }},          // cache_misses.go
 	{145, "delete_events", func() Request { return &DeleteEvents{} }},          // eventdeletion.go
+	{146, "evict_cached", func() Request { return &EvictCached{} }},            // retention.go
+	{147, "rewrite_pack", func() Request { return &RewritePack{} }},            // retention.go
 }
 
 // Name returns the name of a request, for logs.

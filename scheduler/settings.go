@@ -16,6 +16,8 @@ type PutSetting struct {
 	Seed bool
 }
 
+var diskLimitFormat = state.Format{Schema: 4, Release: "0.3.0", Feature: "a limit on disk space or on the age of values"}
+
 // settingRanges holds the valid range of each setting. Other settings are refused.
 var settingRanges = map[string][2]int64{
 	state.SettingVoters:     {1, 9},
@@ -25,17 +27,19 @@ var settingRanges = map[string][2]int64{
 	// still being notified.
 	state.SettingArchiveAfter: {1_000, 365 * 24 * 60 * 60 * 1000},
 	// At least the window of idempotency keys, which refer to runs.
-	state.SettingKeepAge:   {IdempotencyWindow, 1000 * 365 * 24 * 60 * 60 * 1000},
-	state.SettingKeepRuns:  {0, 1 << 50},
-	state.SettingKeepBytes: {0, 1 << 60},
-	state.SettingPaused:    {0, 1},
+	state.SettingKeepAge:    {IdempotencyWindow, 1000 * 365 * 24 * 60 * 60 * 1000},
+	state.SettingKeepRuns:   {0, 1 << 50},
+	state.SettingKeepBytes:  {0, 1 << 60},
+	state.SettingKeepDisk:   {0, 1 << 60},
+	state.SettingKeepValues: {0, 1000 * 365 * 24 * 60 * 60 * 1000},
+	state.SettingPaused:     {0, 1},
 }
 
 // Check returns an error if the setting's name or value is invalid.
 func (r *PutSetting) Check() error {
 	name, _, scoped := strings.Cut(r.Name, " ")
 	limit, ok := settingRanges[name]
-	if !ok || scoped && !strings.HasPrefix(name, "keep_") {
+	if !ok || scoped && (!strings.HasPrefix(name, "keep_") || name == state.SettingKeepDisk) {
 		return refuse(CodeBadRequest, "unknown setting %q", r.Name)
 	}
 	if r.Value < limit[0] || r.Value > limit[1] {
@@ -48,13 +52,19 @@ func (r *PutSetting) decide(d *decision) (Response, error) {
 	if err := r.Check(); err != nil {
 		return Response{}, err
 	}
-	_, scope, scoped := strings.Cut(r.Name, " ")
+	name, scope, scoped := strings.Cut(r.Name, " ")
 	workspace, _, _ := strings.Cut(scope, " ")
 	if scoped && d.Workspace(workspace) == nil {
 		return Response{}, refuse(CodeNotFound, "workspace %s does not exist", workspace)
 	}
 	if r.Seed && d.Setting(r.Name, -1) >= 0 {
 		return Response{}, nil
+	}
+	// The default of a new mesh does not keep older nodes from joining.
+	if (name == state.SettingKeepDisk || name == state.SettingKeepValues) && r.Value > 0 && !r.Seed {
+		if err := d.allow(diskLimitFormat); err != nil {
+			return Response{}, err
+		}
 	}
 	d.Put(&state.Setting{Name: r.Name, Value: r.Value})
 	return Response{}, nil

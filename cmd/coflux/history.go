@@ -18,11 +18,21 @@ import (
 	"github.com/coflux-mesh/coflux/node/text/bytesize"
 )
 
-// showHistory shows the size of the archive and the retention settings.
+// showHistory shows the size of the archive, the retention settings and the disk usage.
 func showHistory(ctx context.Context, a *app, c *client.Client, _ []string) error {
 	doc, err := c.History(ctx)
 	if err != nil {
 		return fmt.Errorf("failed to get history: %w", err)
+	}
+	var usage *client.DiskUsage
+	if !doc.Stale { // only the leader measures it
+		usage = a.diskUsage(ctx, c)
+	}
+	if a.json() && usage != nil {
+		return a.printJSONValue(struct {
+			client.History
+			Disk *client.DiskUsage `json:"disk"`
+		}{doc.Value, usage})
 	}
 	if a.json() {
 		return a.printJSON(doc.Raw)
@@ -34,12 +44,23 @@ func showHistory(ctx context.Context, a *app, c *client.Client, _ []string) erro
 		if w.Oldest != nil {
 			oldest = human.FormatTime(*w.Oldest)
 		}
+		keptFor := human.FormatDuration(w.KeepMs)
+		if w.KeepValuesMs > 0 {
+			keptFor += ", values " + human.FormatDuration(w.KeepValuesMs)
+		}
 		rows = append(rows, []string{w.Name, strconv.Itoa(w.Runs), strconv.Itoa(w.Packs), bytesize.Format(float64(w.Bytes)), oldest, strconv.Itoa(w.Removed),
-			human.FormatDuration(w.KeepMs), fmt.Sprintf("%d runs, %s", w.KeepRuns, bytesize.Format(float64(w.KeepBytes)))})
+			keptFor, fmt.Sprintf("%d runs, %s", w.KeepRuns, bytesize.Format(float64(w.KeepBytes)))})
 		for _, name := range slices.Sorted(maps.Keys(w.Workflows)) {
 			age, maxRuns := "", ""
 			if k := w.Workflows[name].KeepMs; k != nil {
 				age = human.FormatDuration(*k)
+			}
+			if k := w.Workflows[name].KeepValuesMs; k != nil {
+				values := "as long as runs"
+				if *k > 0 {
+					values = human.FormatDuration(*k)
+				}
+				age = strings.TrimPrefix(age+", values "+values, ", ")
 			}
 			if k := w.Workflows[name].KeepRuns; k != nil {
 				maxRuns = fmt.Sprintf("%d runs", *k)
@@ -51,12 +72,17 @@ func showHistory(ctx context.Context, a *app, c *client.Client, _ []string) erro
 		return err
 	}
 	_, err = fmt.Fprintf(a.stdout, "Finished runs are moved from memory to the archive after %s.\n", human.FormatDuration(doc.Value.ArchiveAfterMs))
-	return err
+	if err != nil || usage == nil {
+		return err
+	}
+	return a.printDiskUsage(usage)
 }
 
 // historySetOptions implements 'coflux history set', which changes the retention settings.
 type historySetOptions struct {
 	archiveAfter, keep, keepBytes string
+	keepDisk, keepValues          string
+	yes, dryRun                   bool
 	keepRuns                      int64
 	mesh                          bool
 	workflow                      string
@@ -69,9 +95,13 @@ func (o *historySetOptions) AddFlags(f *pflag.FlagSet) {
 	flaghint.Alias(f, "pack-after", "archive-after")
 	f.StringVar(&o.keep, "keep", "", "remove runs `TIME` after they finish (36h, 90d); at least a day")
 	f.Int64Var(&o.keepRuns, "keep-runs", 0, "keep the newest `N` runs")
-	f.StringVar(&o.keepBytes, "keep-bytes", "", "keep the newest runs, up to a total of `SIZE` (500M, 20G)")
+	f.StringVar(&o.keepBytes, "keep-bytes", "", "keep the newest runs, up to `SIZE` (500M, 20G) of archived records; larger values, files and logs do not count: see --keep-disk")
+	f.StringVar(&o.keepDisk, "keep-disk", "", "limit the values, files, assets, logs and records of finished runs to `SIZE` (50G), or off; this always applies to the whole mesh")
+	f.StringVar(&o.keepValues, "keep-values", "", "remove large values, files and assets `TIME` after their runs finish (12h, 7d), or off")
+	f.BoolVar(&o.dryRun, "dry-run", false, "show what --keep-disk and --keep-values would remove, and change nothing")
+	f.BoolVarP(&o.yes, "yes", "y", false, "do not prompt on a terminal if --keep-disk or --keep-values removes something")
 	f.BoolVar(&o.mesh, "mesh", false, "apply to all workspaces that do not have their own setting, instead of to one workspace")
-	f.StringVar(&o.workflow, "workflow", "", "apply --keep and --keep-runs to the workflow `MODULE/TARGET` only")
+	f.StringVar(&o.workflow, "workflow", "", "apply --keep, --keep-runs and --keep-values to the workflow `MODULE/TARGET` only")
 }
 
 func (o *historySetOptions) run(ctx context.Context, a *app, _ []string) error {
@@ -83,17 +113,63 @@ func (o *historySetOptions) run(ctx context.Context, a *app, _ []string) error {
 	if err != nil {
 		return err
 	}
-	if !o.mesh && (change.KeepMs != nil || change.KeepRuns != nil || change.KeepBytes != nil) {
+	if !o.mesh && (change.KeepMs != nil || change.KeepRuns != nil || change.KeepBytes != nil || change.KeepValuesMs != nil) {
 		if c, change.Workspace, err = a.workspace(ctx); err != nil {
 			return err
 		}
+	}
+	result := map[string]any{"changed": !o.dryRun}
+	if isLimit(change.KeepDisk) || isLimit(change.KeepValuesMs) || o.dryRun {
+		if result["removes"], err = o.preview(ctx, a, c, change); err != nil {
+			return err
+		}
+	}
+	if o.dryRun {
+		return a.report(result, "Nothing was changed.\n")
 	}
 	ctx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 	defer cancel()
 	if err := c.SetHistory(ctx, change); err != nil {
 		return err
 	}
-	return a.report(map[string]bool{"changed": true}, "History settings changed.\n")
+	return a.report(result, "History settings changed.\n")
+}
+
+func isLimit(setting *int64) bool { return setting != nil && *setting > 0 }
+
+// preview shows what a change removes, and asks for confirmation on a terminal.
+func (o *historySetOptions) preview(ctx context.Context, a *app, c *client.Client, change client.HistoryChange) (client.RetentionPreview, error) {
+	p, err := c.PreviewHistory(ctx, change)
+	if err != nil {
+		return p, err
+	}
+	a.printRetentionPreview(p)
+	if p.ExpiredRuns+p.DeletedRuns == 0 || o.yes || o.dryRun || a.terminalInput() == nil {
+		return p, nil
+	}
+	return p, a.confirmAction("remove this permanently")
+}
+
+// minKeepDisk catches a size without its unit, which would delete every run.
+const minKeepDisk = 1 << 20
+
+// limit returns the value of a flag that accepts "off" as 0, or nil if the flag is not set.
+func (o *historySetOptions) limit(name string, parse func(string) (int64, error), minimum int64, minimumText string) (*int64, error) {
+	f := o.flags.Lookup(name)
+	if !f.Changed {
+		return nil, nil
+	}
+	if strings.EqualFold(f.Value.String(), "off") {
+		return new(int64), nil
+	}
+	value, err := parse(f.Value.String())
+	if err != nil {
+		return nil, fmt.Errorf("--%s: %w; use off for no limit", name, err)
+	}
+	if value < minimum {
+		return nil, fmt.Errorf("--%s must be at least %s, or off for no limit", name, minimumText)
+	}
+	return &value, nil
 }
 
 // change returns the change that the flags specify.
@@ -121,8 +197,19 @@ func (o *historySetOptions) change() (h client.HistoryChange, err error) {
 		}
 		h.KeepBytes = &bytes
 	}
-	if h.ArchiveAfterMs == nil && h.KeepMs == nil && h.KeepRuns == nil && h.KeepBytes == nil {
-		return h, errors.New("nothing to change: pass --archive-after, --keep, --keep-runs or --keep-bytes")
+	if h.KeepDisk, err = o.limit("keep-disk", bytesize.ParseBinary, minKeepDisk, "1M"); err != nil {
+		return h, err
+	}
+	if h.KeepValuesMs, err = o.limit("keep-values", human.ParseDuration, 1000, "1s"); err != nil {
+		return h, err
+	}
+	switch limitsRecords := h.KeepMs != nil || h.KeepRuns != nil || h.KeepBytes != nil; {
+	case h.KeepDisk != nil && o.workflow != "":
+		return h, errors.New("--keep-disk applies to the whole mesh: for one workflow, use --keep-values")
+	case o.dryRun && limitsRecords:
+		return h, errors.New("--dry-run applies only to --keep-disk and --keep-values")
+	case h.ArchiveAfterMs == nil && h.KeepDisk == nil && h.KeepValuesMs == nil && !limitsRecords:
+		return h, errors.New("nothing to change: pass --keep-disk, --keep-values, --keep, --keep-runs, --keep-bytes or --archive-after")
 	}
 	return h, nil
 }

@@ -135,6 +135,14 @@ func outermost(runs []client.RunSummary) []client.RunSummary {
 
 // confirm lists the runs and asks whether to change them.
 func (a *app) confirm(action string, runs []client.RunSummary) error {
+	if err := a.listSelected(runs); err != nil {
+		return err
+	}
+	return a.confirmAction(action)
+}
+
+// listSelected lists the first of the runs on stderr.
+func (a *app) listSelected(runs []client.RunSummary) error {
 	stderrApp := *a
 	stderrApp.stdout = a.stderr
 	if err := stderrApp.table(runRows(runs[:min(len(runs), maxBulkListed)])); err != nil {
@@ -143,7 +151,7 @@ func (a *app) confirm(action string, runs []client.RunSummary) error {
 	if more := len(runs) - maxBulkListed; more > 0 {
 		a.logf("... and %d more", more)
 	}
-	return a.confirmAction(action)
+	return nil
 }
 
 // confirmAction returns an error unless the user confirms action.

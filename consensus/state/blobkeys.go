@@ -52,7 +52,7 @@ func walkKeys(v reflect.Value, yield func(string) bool) bool {
 		for i := range v.NumField() {
 			f := v.Field(i)
 			if name := t.Field(i).Name; name == "BlobKey" || name == "RefsKey" {
-				if f.String() != "" && !yield(f.String()) {
+				if key := f.String(); key != "" && key != ExpiredKey && !yield(key) {
 					return false
 				}
 				continue

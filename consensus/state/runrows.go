@@ -47,6 +47,26 @@ func (v *View) RunRows(run string) iter.Seq[Row] {
 	}
 }
 
+// RowsOutsideRuns walks the rows that belong to no run, and the runs' own rows.
+func (v *View) RowsOutsideRuns() iter.Seq[Row] {
+	return func(yield func(Row) bool) {
+		inRun := map[Table]bool{}
+		for _, t := range runTables {
+			inRun[t.table] = true
+		}
+		for _, s := range specs {
+			if inRun[s.number] {
+				continue
+			}
+			for r := range walk[Row](v, s.number, "id", "", "") {
+				if !yield(r) {
+					return
+				}
+			}
+		}
+	}
+}
+
 // EncodeRow returns the effect that puts a row.
 func EncodeRow(r Row) (Effect, error) {
 	body, err := encode(r)

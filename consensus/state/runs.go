@@ -53,6 +53,8 @@ type Run struct {
 	OriginSchedule  string `codec:"~s,omitempty"`
 	// Continuation is nil unless its workflow has called continue_as_new().
 	Continuation *Continuation `codec:"~~c,omitempty"`
+	// ValuesExpiredAt is the log time at which retention removed its large values, or 0.
+	ValuesExpiredAt int64 `codec:"~~e,omitempty"`
 }
 
 // Continuation records what follows a run that has continued as new. The Parent of every later run

@@ -147,6 +147,9 @@ var Introduced = Formats{
 	{Schema: 4, Release: "0.3.0", Feature: "cleanup=", Table: TableSweeps, Field: "Force"},
 	{Schema: 4, Release: "0.3.0", Feature: "deleting events by key", Request: "delete_events"},
 	{Schema: 4, Release: "0.3.0", Feature: "replacing a cached value whose class has changed", Request: "reject_cached"},
+	{Schema: 4, Release: "0.3.0", Feature: "deleting runs and values", Request: "evict_cached"},
+	{Schema: 4, Release: "0.3.0", Feature: "deleting runs and values", Request: "rewrite_pack"},
+	{Schema: 4, Release: "0.3.0", Feature: "deleting runs and values", Table: TableRuns, Field: "ValuesExpiredAt"},
 }
 
 // Format is something that nodes write to the log or send to each other, and that older versions do

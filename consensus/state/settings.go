@@ -34,6 +34,10 @@ const (
 	SettingKeepAge   = "keep_ms"
 	SettingKeepRuns  = "keep_runs"
 	SettingKeepBytes = "keep_bytes"
+	// SettingKeepDisk limits the bytes that all finished runs of the mesh keep. SettingKeepValues is
+	// how many milliseconds they keep their large values, and may be scoped. 0 means no limit.
+	SettingKeepDisk   = "keep_disk"
+	SettingKeepValues = "keep_values_ms"
 	// SettingPaused is 1 while nothing is started anywhere in the mesh, from when it is recovered
 	// or restored until an operator resumes it.
 	SettingPaused = "paused"

@@ -119,6 +119,8 @@ type Agent struct {
 	term           uint64        // highest term seen; older leaders are refused (node/RULES.md 3)
 	conn           wire.Conn     // nil while disconnected
 	lastRequestID  uint64
+	answered       uint64       // no request up to this ID is pending
+	endedClaims    []endedClaim // in the order of their last requests
 	requests       map[uint64]*pendingRequest
 	window         requestWindow // requests sent on the current connection
 	executions     map[string]*execution

@@ -12,6 +12,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/internal/panics"
 	"github.com/coflux-mesh/coflux/node/secret/mask"
+	"github.com/coflux-mesh/coflux/node/storage/blob"
 	"github.com/coflux-mesh/coflux/node/value/preview"
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/pyexec"
@@ -50,7 +51,8 @@ type execution struct {
 	saveErr error
 	ctx     context.Context // cancelled when the process exits or the agent stops
 	cancel  context.CancelFunc
-	series  *series // the execution's metric series
+	claim   blob.Claim // protects the blobs that it stores and reads
+	series  *series    // the execution's metric series
 	// mask redacts the secrets available to the process. Only Log accesses lines.
 	mask  atomic.Pointer[mask.Masker]
 	lines mask.Lines
@@ -100,7 +102,8 @@ func (a *Agent) handleAssign(w *wire.Assign) {
 	}
 	e := &execution{a: a, id: w.Execution, run: id.Run, assign: w, selects: map[int64]*pendingSelect{}, files: newAssetFiles(), acceptedAt: a.Clock(),
 		reads: map[int64]*subscription{}, idleWaits: map[int64]bool{}, backlog: semaphore.NewWeighted(maxBacklog)}
-	e.ctx, e.cancel = context.WithCancel(a.Ctx)
+	e.claim.CoversReads = true
+	e.ctx, e.cancel = context.WithCancel(e.claim.Context(a.Ctx))
 	e.history = newHistory(w.History, w.Checkpoints)
 	e.series = newSeries(e.storeMetric, e.warnMetric)
 	a.executions[e.id] = e
@@ -274,6 +277,7 @@ func (a *Agent) removeIfDoneLocked(e *execution) {
 	}
 	delete(a.executions, e.id)
 	a.recentlyEnded.Add(e.id)
+	a.endClaimLocked(&e.claim)
 	if unreported := e.unreportedUsageLocked(); (e.extended || len(e.writes) > 0 || unreported != nil) && !e.sessionLost {
 		a.sendRequestLocked(&scheduler.EndLease{Session: a.session, Execution: e.id, Used: unreported}, nil)
 	}

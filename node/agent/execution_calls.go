@@ -235,7 +235,7 @@ func (e *execution) Log(level int, template *string, values map[string]pyexec.Va
 	line := journal.Entry{RunID: e.run, ExecutionID: e.id, WorkspaceID: e.assign.Workspace, Timestamp: time.Now().UnixMilli(),
 		Level: level, Template: template}
 	if len(values) > 0 {
-		ctx, cancel := context.WithTimeout(e.a.Ctx, logStoreTimeout) // a cancelled function may still log
+		ctx, cancel := context.WithTimeout(e.claim.Context(e.a.Ctx), logStoreTimeout) // a cancelled function may still log
 		defer cancel()
 		line.Values = map[string]journal.Value{}
 		for name, v := range values {

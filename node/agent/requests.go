@@ -130,6 +130,7 @@ func (a *Agent) handleResponse(response *wire.Response) {
 		}
 		a.window.inflight--
 		a.window.bytes -= len(q.body)
+		a.releaseClaimsLocked()
 		a.flushRequestsLocked()
 	}
 	a.mu.Unlock()

@@ -50,6 +50,12 @@ func (r *results) drop(session string, id uint64) {
 	r.files.do(func() { _ = os.Remove(r.path(session, id)) }) // a leftover file is delivered again, which is harmless
 }
 
+// Pending reports whether any saved result has yet to be delivered.
+func (r *results) Pending() bool {
+	entries, err := os.ReadDir(r.dir)
+	return err != nil || len(entries) > 0
+}
+
 // flush waits for earlier writes and removals to finish.
 func (r *results) flush() {
 	done := make(chan struct{})

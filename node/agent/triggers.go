@@ -44,7 +44,7 @@ type triggerPoll struct {
 func (a *Agent) poll(request *wire.Poll) {
 	tp := &triggerPoll{request: request, assets: map[string]scheduler.PersistAsset{}, pollResult: wire.PollResult{ID: request.ID}}
 	tp.execution = &execution{a: a, id: "poll-" + request.ID, assign: &wire.Assign{Secrets: request.Secrets}, files: newAssetFiles()}
-	tp.ctx, tp.cancel = context.WithTimeout(a.Ctx, pollTimeout)
+	tp.ctx, tp.cancel = context.WithTimeout(tp.claim.Context(a.Ctx), pollTimeout)
 	a.mu.Lock()
 	session, conn := a.session, a.conn
 	a.mu.Unlock()
@@ -65,6 +65,9 @@ func (a *Agent) poll(request *wire.Poll) {
 		if panicErr := panics.Call(a.Log, "a poll of trigger "+request.Module+"/"+request.Target, func() { err = tp.run(session) }); panicErr != nil {
 			err = errors.New(bugMessage + panicErr.Error())
 		}
+		a.mu.Lock()
+		a.endClaimLocked(&tp.claim)
+		a.mu.Unlock()
 		tp.mu.Lock()
 		result := tp.pollResult
 		tp.mu.Unlock()

@@ -17,7 +17,7 @@ func newRunSummary(run archive.Run) apitype.RunSummary {
 func runNotFound(v *state.View, workspace, id string) error {
 	if p := scheduler.VisiblePack(v, workspace, id); p != nil && p.HasRemoved(id) {
 		return &apitype.Error{Code: scheduler.CodeNotFound, Message: "the record of run " + id + " was removed",
-			Hint: "finished runs are kept only as long as the retention settings allow"}
+			Hint: "finished runs are kept only as long as the retention settings allow, or until they are deleted"}
 	}
 	return notFound("run", id)
 }

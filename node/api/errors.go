@@ -134,7 +134,7 @@ func asError(err error) *apitype.Error {
 		return &apitype.Error{Code: scheduler.CodeDiskFull, Message: "this node's disk is full", Hint: "free some disk space on this node, or use another node"}
 	case errors.Is(err, blob.ErrFull):
 		return &apitype.Error{Code: scheduler.CodeDiskFull, Message: err.Error(), Hint: "free some disk space on that node, or use another node"}
-	case errors.Is(err, blob.ErrNotFound):
+	case errors.Is(err, blob.ErrNotFound), errors.Is(err, blob.ErrExpired):
 		return &apitype.Error{Code: scheduler.CodeNotFound, Message: err.Error()}
 	case errors.Is(err, blob.ErrBadKey):
 		return &apitype.Error{Code: apitype.CodeInvalidKey, Message: err.Error()}

@@ -26,9 +26,9 @@ func (s *Server) history(w http.ResponseWriter, r *http.Request) (*apitype.Histo
 func newHistoryDoc(v *state.View, access scope) *apitype.History {
 	retention := func(workspace string) apitype.Keep {
 		return apitype.Keep{KeepMs: v.ScopedSetting(state.SettingKeepAge, workspace, "", archive.DefaultKeepAge), KeepRuns: v.ScopedSetting(state.SettingKeepRuns, workspace, "", archive.DefaultKeepRuns),
-			KeepBytes: v.ScopedSetting(state.SettingKeepBytes, workspace, "", archive.DefaultKeepBytes)}
+			KeepBytes: v.ScopedSetting(state.SettingKeepBytes, workspace, "", archive.DefaultKeepBytes), KeepValuesMs: v.ScopedSetting(state.SettingKeepValues, workspace, "", 0)}
 	}
-	doc := &apitype.History{ArchiveAfterMs: v.Setting(state.SettingArchiveAfter, 0), Keep: retention(""), Workspaces: map[string]*apitype.WorkspaceRecord{}}
+	doc := &apitype.History{ArchiveAfterMs: v.Setting(state.SettingArchiveAfter, 0), KeepDisk: v.Setting(state.SettingKeepDisk, 0), Keep: retention(""), Workspaces: map[string]*apitype.WorkspaceRecord{}}
 	for range v.OldestCachedValues() {
 		doc.Values++
 	}
@@ -47,16 +47,19 @@ func newHistoryDoc(v *state.View, access scope) *apitype.History {
 				rec.Oldest = &first
 			}
 		}
-		for _, name := range []string{state.SettingKeepAge, state.SettingKeepRuns} {
+		for _, name := range []string{state.SettingKeepAge, state.SettingKeepRuns, state.SettingKeepValues} {
 			prefix := state.ScopedName(name, w.ID, "") + " "
 			for setting := range v.SettingsWithPrefix(prefix) {
 				workflow := setting.Name[len(prefix):]
 				if rec.Workflows[workflow] == nil {
 					rec.Workflows[workflow] = &apitype.WorkflowKeep{}
 				}
-				if value := setting.Value; name == state.SettingKeepAge {
+				switch value := setting.Value; name {
+				case state.SettingKeepAge:
 					rec.Workflows[workflow].KeepMs = &value
-				} else {
+				case state.SettingKeepValues:
+					rec.Workflows[workflow].KeepValuesMs = &value
+				default:
 					rec.Workflows[workflow].KeepRuns = &value
 				}
 			}
@@ -72,6 +75,20 @@ func newHistoryDoc(v *state.View, access scope) *apitype.History {
 // retention, which applies to the mesh, a workspace or one of its workflows. If any setting is
 // invalid, the whole request is refused.
 func (s *Server) setHistory(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.SetHistoryRequest) (*apitype.OKResponse, error) {
+	puts, err := s.historySettings(r, b, req)
+	if err != nil {
+		return nil, err
+	}
+	for _, put := range puts {
+		if _, err := s.decideAsCaller(w, r, put); err != nil {
+			return nil, err
+		}
+	}
+	return &apitype.OKResponse{OK: true}, nil
+}
+
+// historySettings returns the valid settings of a request. Those that the mesh may refuse come first.
+func (s *Server) historySettings(r *http.Request, b *fields.Object, req *apitype.SetHistoryRequest) ([]*scheduler.PutSetting, error) {
 	workspace, workflow := req.WorkspaceID, req.Workflow
 	for _, field := range []string{"workspaceId", "workflow"} {
 		if string(b.Raw(field)) == "false" { // as for required strings
@@ -85,6 +102,8 @@ func (s *Server) setHistory(w http.ResponseWriter, r *http.Request, b *fields.Ob
 		field, setting string
 		value          *int64
 	}{
+		{"keepDisk", state.SettingKeepDisk, req.KeepDisk},
+		{"keepValuesMs", state.SettingKeepValues, req.KeepValuesMs},
 		{"archiveAfterMs", state.SettingArchiveAfter, req.ArchiveAfterMs},
 		{"keepMs", state.SettingKeepAge, req.KeepMs},
 		{"keepRuns", state.SettingKeepRuns, req.KeepRuns},
@@ -99,13 +118,15 @@ func (s *Server) setHistory(w http.ResponseWriter, r *http.Request, b *fields.Ob
 		switch {
 		case f.setting == state.SettingKeepBytes && workflow != "":
 			b.Reject(f.field, "not_scoped", f.field+" applies to a whole workspace, not to a single workflow")
-		case f.setting != state.SettingArchiveAfter && workspace != "":
+		case f.setting == state.SettingKeepDisk && workflow != "":
+			b.Reject(f.field, "not_scoped", f.field+" applies to the whole mesh, not to a single workflow")
+		case f.setting != state.SettingArchiveAfter && f.setting != state.SettingKeepDisk && workspace != "":
 			put.Name = state.ScopedName(f.setting, workspace, workflow)
 		}
 		puts = append(puts, put)
 	}
 	if len(puts) == 0 {
-		b.Reject("archiveAfterMs", "required", "nothing to change: set archiveAfterMs, keepMs, keepRuns or keepBytes")
+		b.Reject("archiveAfterMs", "required", "nothing to change: set archiveAfterMs, keepMs, keepRuns, keepBytes, keepDisk or keepValuesMs")
 	}
 	if err := b.Err(); err != nil {
 		return nil, err
@@ -120,10 +141,5 @@ func (s *Server) setHistory(w http.ResponseWriter, r *http.Request, b *fields.Ob
 			return nil, err
 		}
 	}
-	for _, put := range puts {
-		if _, err := s.decideAsCaller(w, r, put); err != nil {
-			return nil, err
-		}
-	}
-	return &apitype.OKResponse{OK: true}, nil
+	return puts, nil
 }

@@ -82,6 +82,9 @@ func (s *Server) serve(h handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		r = withWriteRecord(r)
 		err := h(s, w, r)
+		if record := requestWriteRecord(r); err == nil && record.mayBeApplied { // rows now refer to its blobs
+			record.claim.Release()
+		}
 		if needsForwarding(err) {
 			err = s.forward(w, r, err)
 		}

@@ -318,7 +318,15 @@ var sections = []section{
 			withQuery(apitype.ReadQuery{}),
 		callUnchecked("/api/set_history", permAdmin, (*Server).setHistory,
 			"change when finished runs are archived, and how long they are kept").
-			withNotes("At least one of the last four fields is required."),
+			withNotes("At least one setting is required."),
+		callUnchecked("/api/preview_history", permAdmin, (*Server).previewHistory,
+			"what keepDisk and keepValuesMs would remove, without changing them"),
+		get("/api/disk_usage", permRead, (*Server).diskUsage,
+			"the disk space of finished runs by workspace, workflow and kind, and the largest runs").
+			withQuery(apitype.ReadQuery{}),
+		call("/api/delete_runs", permAdmin, (*Server).deleteRuns,
+			"delete finished runs with their values and logs").
+			withNotes("The request is safe to repeat. Runs that cannot be deleted are listed in the response, and do not affect the others."),
 		get("/topics/workspaces/{workspace}/concurrency", permRead, (*Server).concurrency,
 			"the concurrency limits, by name").
 			withQuery(apitype.ReadQuery{}),

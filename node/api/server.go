@@ -54,6 +54,8 @@ type Config struct {
 	CheckRun      CheckFunc
 	// FullDisks, if set, returns the names of the voters whose full disks explain a missing quorum.
 	FullDisks func(context.Context) []string
+	// Retention is available only on the leader, like TriggerPoller.
+	Retention func() (Retention, error)
 	// AttachWorker serves the connection of an agent-only process until the connection closes or
 	// ctx is done.
 	AttachWorker func(ctx context.Context, project string, conn *websocket.Conn)

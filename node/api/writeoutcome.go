@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/storage/blob"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -15,12 +16,18 @@ import (
 type writeRecord struct {
 	mayBeApplied bool
 	requestID    string // deduplicates a retry; empty if the route has none
+	claim        blob.Claim
 }
 
 type writeRecordKey struct{}
 
 func withWriteRecord(r *http.Request) *http.Request {
-	return r.WithContext(context.WithValue(r.Context(), writeRecordKey{}, &writeRecord{}))
+	record := &writeRecord{}
+	ctx := context.WithValue(r.Context(), writeRecordKey{}, record)
+	if r.Method == http.MethodPost && r.URL.Path != "/api/hold_blobs" { // other requests store blobs for later ones
+		ctx = record.claim.Context(ctx)
+	}
+	return r.WithContext(ctx)
 }
 
 func requestWriteRecord(r *http.Request) *writeRecord {

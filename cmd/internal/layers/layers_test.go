@@ -136,9 +136,11 @@ var allowedImports = map[string][]string{
 	"node/storage/s3":        nil,
 	"node/storage/s3/s3test": nil,
 	// Content-addressed values and files.
-	"node/storage/blob": {"node/internal/clock"},
+	"node/storage/blob": {"consensus/atomicfile", "node/internal/clock"},
 	// Finished runs on disk.
-	"node/storage/archive": {"consensus/state", "scheduler", "node/value/preview", "node/internal/clock", "consensus/atomicfile"},
+	"node/storage/archive": {"node/storage/asset", "node/storage/blob", "consensus/state", "scheduler", "node/value/preview", "node/internal/clock", "consensus/atomicfile"},
+	// The disk space of finished runs.
+	"node/storage/retention": {"node/storage/archive", "node/telemetry/journal", "node/apitype", "node/internal/clock", "scheduler", "consensus/state"},
 	// Aggregated resource usage of runs.
 	"node/telemetry/costs": {"node/storage/archive", "node/apitype"},
 	// One-line previews of values and calls.

@@ -163,3 +163,14 @@ func Raised(frames []Frame) *Frame { return apitype.Raised(frames) }
 // WithoutTargets returns a hint for a module that has no tasks and no workflows. functions lists
 // the module's functions as MODULE/FUNCTION.
 func WithoutTargets(functions []string) string { return apitype.WithoutTargets(functions) }
+
+// Disk usage and deletion.
+type (
+	DeletedRuns        = apitype.DeletedRuns
+	DiskSizes          = apitype.DiskSizes
+	DiskUsage          = apitype.DiskUsage
+	RetentionPreview   = apitype.RetentionPreview
+	RunDiskUsage       = apitype.RunDiskUsage
+	WorkflowDiskUsage  = apitype.WorkflowDiskUsage
+	WorkspaceDiskUsage = apitype.WorkspaceDiskUsage
+)

@@ -82,6 +82,8 @@ var Added = Table{
 	},
 	"POST /api/set_history": {
 		{Name: "archiveAfterMs", Flag: "--archive-after", Probe: since4ed3e10},
+		{Name: "keepDisk", Flag: "--keep-disk"},
+		{Name: "keepValuesMs", Flag: "--keep-values"},
 	},
 	"POST /api/test_alert": {
 		{Name: "timeoutMs", Ignorable: true}, // older nodes respond immediately, without an outcome

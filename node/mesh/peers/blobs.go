@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/url"
 	"strconv"
 
 	"github.com/coflux-mesh/coflux/node/storage/blob"
@@ -15,6 +16,8 @@ import (
 const (
 	pathBlob   = "/v1/blob/"        // GET, PUT a blob by key
 	pathRetain = "/v1/retain-blob/" // POST a key instead of putting a blob that the node has
+
+	paramReserve = "reserve" // of a PUT: see blob.WithReserve
 )
 
 // ServeBlobs returns the routes for the blobs on this node's disk.
@@ -40,7 +43,11 @@ func ServeBlobs(local *blob.Local, jobs *maintenance.Jobs) Routes {
 			_, _ = io.Copy(w, body) // the receiver detects a truncated body by its hash
 		},
 		"PUT " + pathBlob + "{key}": func(w http.ResponseWriter, r *http.Request) {
-			if err := local.PutKey(r.Context(), r.PathValue("key"), r.Body); err != nil {
+			ctx := r.Context()
+			if r.URL.Query().Has(paramReserve) {
+				ctx = blob.WithReserve(ctx)
+			}
+			if err := local.PutKey(ctx, r.PathValue("key"), r.Body); err != nil {
 				blobError(w, err)
 			}
 		},
@@ -52,6 +59,9 @@ func ServeBlobs(local *blob.Local, jobs *maintenance.Jobs) Routes {
 		"POST " + maintenance.PathMissing: missingHandler(local.Missing),
 		"POST " + maintenance.PathHold:    missingHandler(local.Hold),
 		"GET " + maintenance.PathUnleased: jobs.ServeUnleased,
+		"GET " + maintenance.PathStored:   jobs.ServeStored,
+		"GET " + maintenance.PathClaimed:  jobs.ServeClaimed,
+		"POST " + maintenance.PathMark:    func(w http.ResponseWriter, _ *http.Request) { writeResult(w, local.Mark(), nil) },
 		"GET " + maintenance.PathLogRefs:  jobs.ServeLogRefs,
 		"POST " + maintenance.PathCollect: func(w http.ResponseWriter, r *http.Request) {
 			var c maintenance.CollectRequest
@@ -100,7 +110,11 @@ func (b Blobs) Put(ctx context.Context, node, key string, open func() (io.ReadCl
 		return err
 	}
 	defer body.Close()
-	respBody, err := b.do(ctx, http.MethodPut, node, pathBlob+key, nil, body)
+	var query url.Values
+	if blob.UsesReserve(ctx) {
+		query = url.Values{paramReserve: {"true"}}
+	}
+	respBody, err := b.do(ctx, http.MethodPut, node, pathBlob+key, query, body)
 	if errors.Is(err, errPeerFull) {
 		return fmt.Errorf("%w on the peer: %w", blob.ErrFull, err)
 	}

@@ -62,6 +62,9 @@ func (s *Saver) Save(ctx context.Context, w io.Writer, q apitype.BackupQuery) er
 			excluded[key] = true
 		}
 	}
+	var claim blob.Claim
+	defer claim.Release()
+	ctx = claim.Context(ctx)
 	frozen, view, keys, err := s.freezeAndLease(ctx)
 	if err != nil {
 		return err

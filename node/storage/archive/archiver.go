@@ -57,13 +57,14 @@ type Config struct {
 type Archiver struct {
 	Config
 	ctx     context.Context  // cancelled when the term ends
+	writing chan struct{}    // holds a token while files are written; guards blocked
 	blocked map[string]int64 // runs that could not be archived, with the log time of their next check
 	restoreTracker
 }
 
 // NewArchiver returns an Archiver for a term that ends when ctx is done.
 func NewArchiver(ctx context.Context, cfg Config) *Archiver {
-	return &Archiver{Config: cfg, ctx: ctx, blocked: map[string]int64{},
+	return &Archiver{Config: cfg, ctx: ctx, writing: make(chan struct{}, 1), blocked: map[string]int64{},
 		restoreTracker: restoreTracker{waiting: map[string][]func(error){}, restored: map[string]time.Duration{}}}
 }
 
@@ -71,15 +72,15 @@ func NewArchiver(ctx context.Context, cfg Config) *Archiver {
 func (p *Archiver) Run() {
 	lastRetention := p.Clock()
 	for clock.Sleep(p.ctx, archiveInterval) {
-		p.try("cannot move stream items out of memory right now", func() error { return p.mergeItems(p.ctx) })
+		p.try("cannot move stream items out of memory right now", p.mergeItems)
 		if p.Clock()-lastRetention >= retentionInterval {
 			lastRetention = p.Clock()
-			p.try("cannot scan the archive right now; keeping all archived runs", func() error { return cmp.Or(p.merge(p.ctx), p.applyRetention(p.ctx)) })
+			p.try("cannot scan the archive right now; keeping all archived runs", func(ctx context.Context) error { return cmp.Or(p.merge(ctx), p.applyRetention(ctx)) })
 		}
 		for more := true; more && p.ctx.Err() == nil; {
 			more = false
-			p.try("cannot archive finished runs right now; keeping them in memory", func() (err error) {
-				more, err = p.Round(p.ctx)
+			p.try("cannot archive finished runs right now; keeping them in memory", func(ctx context.Context) (err error) {
+				more, err = p.Round(ctx)
 				return err
 			})
 		}
@@ -88,8 +89,8 @@ func (p *Archiver) Run() {
 
 // try calls fn and logs warning if it fails. It recovers from panics, because the same runs would
 // crash the next leader too.
-func (p *Archiver) try(warning string, fn func() error) {
-	err := state.Recover(fn)
+func (p *Archiver) try(warning string, fn func(context.Context) error) {
+	err := state.Recover(func() error { return p.exclusively(p.ctx, fn) })
 	if err == nil || p.ctx.Err() != nil {
 		return
 	}
@@ -268,6 +269,9 @@ func summarize(v *state.View, run *state.Run) Summary {
 
 // cacheableResults returns the results of a run that later calls may reuse by their cache keys.
 func (p *Archiver) cacheableResults(ctx context.Context, v *state.View, run string) (results []scheduler.PackedCacheEntry) {
+	if v.Run(run).ValuesExpiredAt != 0 {
+		return nil // those that are still valid were cached when it was first archived
+	}
 	for e := range v.RunExecutions(run, 0) {
 		if e.CacheKey == "" || e.Result.Type != state.ResultValue || e.Result.Value == nil || scheduler.HasTruncatedStream(v, e) {
 			continue

@@ -113,7 +113,7 @@ func (p *Reader) updateIndexes(ctx context.Context, v *state.View) {
 			continue
 		}
 		name := pack.BlobKey + indexFormat
-		liveIndexes[name] = true
+		liveIndexes[name], liveIndexes[pack.BlobKey+inventoryFormat] = true, true
 		if _, err := os.Stat(filepath.Join(p.indexDir, name)); errors.Is(err, fs.ErrNotExist) {
 			_, _ = p.index(ctx, v, pack.BlobKey) // failures are retried later
 		}

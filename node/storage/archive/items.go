@@ -163,6 +163,9 @@ func (p *Archiver) mergeItems(ctx context.Context) error {
 			if failed[last.Stream] != nil || v.Run(id.Run) == nil { // a run without a row is being archived or restored, so some chunks are missing
 				continue
 			}
+			if v.Run(id.Run).ValuesExpiredAt != 0 {
+				continue
+			}
 			if err := p.mergeChunks(ctx, v, last); err != nil {
 				failed[last.Stream] = err
 				continue

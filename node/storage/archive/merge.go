@@ -52,25 +52,15 @@ func (p *Archiver) merge(ctx context.Context) error {
 func (p *Archiver) mergeFiles(ctx context.Context, v *state.View, packs []*state.Pack) error {
 	w, request := NewWriter(p.Reader.References), &scheduler.MergePacks{}
 	for _, old := range packs {
-		merged := scheduler.MergedPack{Pack: old.ID}
-		for run := range old.RunIDs() {
-			r, err := p.Reader.read(ctx, v, run)
-			if err == nil {
-				err = w.Add(ctx, r.summary, r.rows)
-			}
-			if err != nil {
-				return err
-			}
-			merged.Runs = append(merged.Runs, run)
+		merged, err := p.copyRuns(ctx, v, w, old, nil)
+		if err != nil {
+			return err
 		}
 		request.From = append(request.From, merged)
 	}
-	request.File = w.row
-	if w.bytes > 0 {
-		var err error
-		if request.File, err = w.Store(ctx, p.Reader.blobs); err != nil {
-			return err
-		}
+	var err error
+	if request.File, err = w.Store(ctx, p.Reader.blobs); err != nil {
+		return err
 	}
 	reply, err := p.Do(ctx, request)
 	if err == nil && reply.Err != nil {

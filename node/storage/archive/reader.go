@@ -32,6 +32,8 @@ type Reader struct {
 	lists *lru.Cache[string, []Run]
 	// runs caches recently read runs, by file key and run, because a stream is read in many parts.
 	runs *lru.Cache[[2]string, *archivedRun]
+	// listed caches what the files of assets and streams refer to, by key.
+	listed *lru.Cache[string, Contents]
 
 	mu     sync.Mutex   // guards the fields below
 	recent []recentFile // most recently read last
@@ -43,7 +45,8 @@ type Reader struct {
 func NewReader(blobs Blobs, indexDir string) *Reader {
 	lists, _ := lru.New[string, []Run](maxCachedLists) // it fails only for sizes below 1
 	runs, _ := lru.New[[2]string, *archivedRun](maxCachedRuns)
-	return &Reader{blobs: blobs, indexDir: indexDir, lists: lists, runs: runs}
+	listed, _ := lru.New[string, Contents](maxCachedContents)
+	return &Reader{blobs: blobs, indexDir: indexDir, lists: lists, runs: runs, listed: listed}
 }
 
 type recentFile struct {
@@ -91,13 +94,17 @@ func (p *Reader) open(ctx context.Context, key string) (*file, error) {
 	return reader, nil
 }
 
-// References reads a stored list of the blobs referenced by rows that were moved out of the tables.
-func (p *Reader) References(ctx context.Context, key string) (keys []string, err error) {
+func (p *Reader) readBlob(ctx context.Context, key string) ([]byte, error) {
 	path, err := p.blobs.Path(ctx, key)
 	if err != nil {
 		return nil, err
 	}
-	data, err := os.ReadFile(path)
+	return os.ReadFile(path)
+}
+
+// References reads a stored list of the blobs referenced by rows that were moved out of the tables.
+func (p *Reader) References(ctx context.Context, key string) (keys []string, err error) {
+	data, err := p.readBlob(ctx, key)
 	if err != nil {
 		return nil, err
 	}

@@ -57,8 +57,9 @@ func (w *Writer) Add(ctx context.Context, s Summary, rows []state.Effect) error 
 }
 
 // Store stores the file as one blob, and the list of blobs that its runs reference as another.
+// Without runs, it stores nothing.
 func (w *Writer) Store(ctx context.Context, blobs Blobs) (scheduler.PackFile, error) {
-	if err := w.writer.Close(); err != nil {
+	if err := w.writer.Close(); err != nil || len(w.targets) == 0 {
 		return w.row, err
 	}
 	if len(w.targets) <= maxTargets {

@@ -20,9 +20,14 @@ const (
 	maxOffset = math.MaxInt64
 )
 
+// ExpiredKey replaces the key of a blob that retention has removed. It equals state.ExpiredKey.
+const ExpiredKey = "0000000000000000000000000000000000000000000000000000000000000000"
+
 var (
 	// ErrNotFound means that all nodes responded and none has the blob.
 	ErrNotFound = errors.New("blob not found")
+	// ErrExpired is the error for reading ExpiredKey.
+	ErrExpired = errors.New("the value has expired: it was removed under the retention settings ('coflux history'), and only a new run can compute it again")
 	// ErrUnavailable means that no responding node has the blob, and some nodes did not respond.
 	ErrUnavailable = errors.New("blob is currently unavailable")
 	// ErrBadKey means that a key is not 64 lowercase hexadecimal digits.

@@ -1,10 +1,13 @@
 package blob
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
 	"syscall"
+
+	"golang.org/x/sys/unix"
 )
 
 // spaceCheckBytes is the number of bytes read between two checks of free disk space.
@@ -30,12 +33,33 @@ func (r *spaceCheckReader) Read(b []byte) (int, error) {
 }
 
 // withSpaceCheck wraps r so that reads fail once the disk has no space.
-func (l *Local) withSpaceCheck(r io.Reader, forLocalUse bool) io.Reader {
+func (l *Local) withSpaceCheck(ctx context.Context, r io.Reader, forLocalUse bool) io.Reader {
 	if l.checkSpace == nil {
 		return r
 	}
-	return &spaceCheckReader{r: r, checkSpace: func() error { return l.checkSpace(forLocalUse) }}
+	return &spaceCheckReader{r: r, checkSpace: func() error {
+		err := l.checkSpace(forLocalUse)
+		var s unix.Statfs_t
+		if err != nil && UsesReserve(ctx) && unix.Statfs(l.dir, &s) == nil && int64(s.Bavail)*s.Bsize >= minFreeBytes {
+			return nil
+		}
+		return err
+	}}
 }
+
+// minFreeBytes is the part of the reserve that no blob may use.
+const minFreeBytes = 8 << 20
+
+type reserveKey struct{}
+
+// WithReserve returns a context whose writes may use the space that is reserved for the state. It
+// is for the small files that must be written before runs can be deleted from a full disk.
+func WithReserve(ctx context.Context) context.Context {
+	return context.WithValue(ctx, reserveKey{}, true)
+}
+
+// UsesReserve reports whether ctx derives from WithReserve.
+func UsesReserve(ctx context.Context) bool { return ctx.Value(reserveKey{}) != nil }
 
 // wrapDiskFull wraps err in ErrFull if a full disk caused it.
 func wrapDiskFull(err error) error {

@@ -34,7 +34,7 @@ func (m *Mesh) PutFile(ctx context.Context, f *os.File, owner int) (string, int6
 		return "", 0, fmt.Errorf("cannot store a blob: %w", err)
 	}
 	defer unlock()
-	return m.write(ctx, func(replicate replicateFunc) (string, int64, error) {
+	return m.write(ctx, func(ctx context.Context, replicate replicateFunc) (string, int64, error) {
 		return m.Local.putFile(ctx, f, info, owner, replicate)
 	})
 }
@@ -102,7 +102,7 @@ func (l *Local) putCopy(ctx context.Context, f *os.File, size int64, replicate r
 			return key, size, nil
 		}
 	}
-	return l.put(ctx, "", l.withSpaceCheck(fromStart(f), true), replicate)
+	return l.put(ctx, "", l.withSpaceCheck(ctx, fromStart(f), true), replicate)
 }
 
 // hashAndCommit stores a file that already has all its content, and writes it to disk while hashing

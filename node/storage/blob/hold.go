@@ -18,6 +18,9 @@ func (m *Mesh) Hold(ctx context.Context, holdRemote MissingFunc, keys []string) 
 			return err
 		}
 	}
+	ctx, done := m.Local.asWriter(ctx)
+	defer done()
+	m.Local.claim(ctx, keys...)
 	for batch := range slices.Chunk(keys, keyBatchSize) {
 		if err := m.holdBatch(ctx, holdRemote, batch); err != nil {
 			return err

@@ -2,6 +2,7 @@ package blob
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -21,6 +22,7 @@ const Lease = 2 * time.Hour
 type leases struct {
 	mu       sync.Mutex // guards the fields below, and is held while a blob is removed
 	now      func() time.Time
+	process  string // distinguishes the marks of this process
 	start    time.Time
 	written  map[string]time.Time
 	prunedAt time.Time
@@ -28,7 +30,7 @@ type leases struct {
 
 func newLeases() *leases {
 	now := time.Now()
-	return &leases{now: time.Now, start: now, written: map[string]time.Time{}, prunedAt: now}
+	return &leases{now: time.Now, process: rand.Text(), start: now, written: map[string]time.Time{}, prunedAt: now}
 }
 
 // renew starts a new lease on a blob.
@@ -48,8 +50,9 @@ func (l *leases) renew(key string) {
 	}
 }
 
-// Age ages all leases by d, as if that time had passed. It is for tests.
+// Age ages all leases and claims by d, as if that time had passed. It is for tests.
 func (l *Local) Age(d time.Duration) {
+	l.claims.age(d)
 	l.leases.mu.Lock()
 	defer l.leases.mu.Unlock()
 	l.leases.start = l.leases.start.Add(-d)
@@ -91,12 +94,37 @@ func (l *Local) Unleased() iter.Seq2[string, error] {
 // Remove removes an unreferenced blob unless it is leased, because a request may be about to
 // reference a leased blob. Readers that have it open can continue.
 func (l *Local) Remove(_ context.Context, key string) (removed bool, err error) {
+	return l.removeIf(key, func() bool { return l.leases.expired(key) })
+}
+
+// Mark is a point in the lifetime of a store.
+type Mark struct {
+	Process string        `json:"process"`
+	Uptime  time.Duration `json:"uptime"`
+}
+
+// Mark returns the current point.
+func (l *Local) Mark() Mark {
+	l.leases.mu.Lock()
+	defer l.leases.mu.Unlock()
+	return Mark{l.leases.process, l.leases.now().Sub(l.leases.start)}
+}
+
+// RemoveUnusedSince is like Remove, but ignores a lease that started before mark.
+func (l *Local) RemoveUnusedSince(key string, mark Mark) (removed bool, err error) {
+	return l.removeIf(key, func() bool {
+		since := l.leases.start.Add(mark.Uptime)
+		return mark.Process == l.leases.process && l.leases.now().Sub(since) < Lease && l.leases.written[key].Before(since)
+	})
+}
+
+func (l *Local) removeIf(key string, isUnused func() bool) (removed bool, err error) {
 	if err := CheckKey(key); err != nil {
 		return false, err
 	}
 	l.leases.mu.Lock()
 	defer l.leases.mu.Unlock()
-	if !l.leases.expired(key) {
+	if !isUnused() {
 		return false, nil
 	}
 	_, file := blobPath(key)

@@ -17,6 +17,7 @@ type Local struct {
 	root       *os.Root
 	dir        string
 	leases     *leases
+	claims     *claims
 	checkSpace SpaceCheck
 	hashed     hashedFiles
 	verifying  locks[string] // by key
@@ -63,7 +64,7 @@ func Open(dir string, checkSpace SpaceCheck) (*Local, error) {
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("cannot prepare the blob directory %s: %w", abs, err), root.Close())
 	}
-	return &Local{root: root, dir: abs, syncedDirs: map[string]bool{}, leases: newLeases(), hashed: newHashedFiles(), checkSpace: checkSpace}, nil
+	return &Local{root: root, dir: abs, syncedDirs: map[string]bool{}, leases: newLeases(), claims: newClaims(), hashed: newHashedFiles(), checkSpace: checkSpace}, nil
 }
 
 // Close releases the directory.
@@ -77,7 +78,7 @@ func blobPath(key string) (dir, file string) {
 
 // Put stores content, which is on disk when Put returns.
 func (l *Local) Put(ctx context.Context, r io.Reader) (string, int64, error) {
-	return l.put(ctx, "", l.withSpaceCheck(r, true), noReplication)
+	return l.put(ctx, "", l.withSpaceCheck(ctx, r, true), noReplication)
 }
 
 // PutKey stores content that must have the given key.
@@ -85,13 +86,13 @@ func (l *Local) PutKey(ctx context.Context, key string, r io.Reader) error {
 	if err := CheckKey(key); err != nil {
 		return err
 	}
-	_, _, err := l.put(ctx, key, l.withSpaceCheck(r, false), noReplication)
+	_, _, err := l.put(ctx, key, l.withSpaceCheck(ctx, r, false), noReplication)
 	return err
 }
 
 // putFetched is like PutKey, for content that this node needs to read.
 func (l *Local) putFetched(ctx context.Context, key string, r io.Reader) error {
-	_, _, err := l.put(ctx, key, l.withSpaceCheck(r, true), noReplication)
+	_, _, err := l.put(ctx, key, l.withSpaceCheck(ctx, r, true), noReplication)
 	return err
 }
 
@@ -143,6 +144,7 @@ func (l *Local) Retain(ctx context.Context, key string) error {
 	if err := CheckKey(key); err != nil {
 		return err
 	}
+	l.claim(ctx, key)
 	l.leases.renew(key) // before the check, so that the blob cannot be removed after it
 	if err := l.verify(ctx, key); err != nil {
 		return err

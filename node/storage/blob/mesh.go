@@ -115,8 +115,8 @@ func Rank(key string, nodes []string) []string {
 // Put stores content locally and on min(3, live) nodes, but never on fewer than a majority of the
 // voters. It waits for them until ctx is done, and then returns ErrUnderReplicated with the reason.
 func (m *Mesh) Put(ctx context.Context, r io.Reader) (string, int64, error) {
-	return m.write(ctx, func(replicate replicateFunc) (string, int64, error) {
-		return m.Local.put(ctx, "", m.Local.withSpaceCheck(r, true), replicate)
+	return m.write(ctx, func(ctx context.Context, replicate replicateFunc) (string, int64, error) {
+		return m.Local.put(ctx, "", m.Local.withSpaceCheck(ctx, r, true), replicate)
 	})
 }
 
@@ -125,8 +125,8 @@ func (m *Mesh) PutKey(ctx context.Context, key string, r io.Reader) error {
 	if err := CheckKey(key); err != nil {
 		return err
 	}
-	_, _, err := m.write(ctx, func(replicate replicateFunc) (string, int64, error) {
-		return m.Local.put(ctx, key, m.Local.withSpaceCheck(r, false), replicate)
+	_, _, err := m.write(ctx, func(ctx context.Context, replicate replicateFunc) (string, int64, error) {
+		return m.Local.put(ctx, key, m.Local.withSpaceCheck(ctx, r, false), replicate)
 	})
 	return err
 }
@@ -150,6 +150,9 @@ func (m *Mesh) Open(ctx context.Context, key string) (io.ReadCloser, int64, erro
 
 // Path is like Open, but returns the path of a read-only file, for a process on this node.
 func (m *Mesh) Path(ctx context.Context, key string) (string, error) {
+	if c := claimFrom(ctx); c != nil && c.CoversReads {
+		m.Local.claims.add(c, key)
+	}
 	for attempt := 1; ; attempt++ {
 		path, err := m.Local.Path(ctx, key)
 		if err == nil {
@@ -210,6 +213,9 @@ func (m *Mesh) hasExternal(ctx context.Context, key string) (bool, error) {
 // fetchShared fetches a copy after reading the local one has failed with cause. Concurrent callers
 // for the same key share one fetch.
 func (m *Mesh) fetchShared(ctx context.Context, key string, cause error) error {
+	if key == ExpiredKey {
+		return ErrExpired
+	}
 	if errors.Is(cause, ErrBadKey) || ctx.Err() != nil {
 		return cause
 	}

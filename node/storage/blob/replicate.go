@@ -29,11 +29,14 @@ func (s source) awaitSize(ctx context.Context) int64 {
 
 // write calls store to write a blob locally, and replicates it: concurrently if store calls its
 // argument, and otherwise afterward.
-func (m *Mesh) write(ctx context.Context, store func(replicateFunc) (string, int64, error)) (string, int64, error) {
+func (m *Mesh) write(ctx context.Context, store func(context.Context, replicateFunc) (string, int64, error)) (string, int64, error) {
+	ctx, done := m.Local.asWriter(ctx)
+	defer done()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var replicated chan error
-	key, size, err := store(func(key string, p *pending) {
+	key, size, err := store(ctx, func(key string, p *pending) {
+		m.Local.claim(ctx, key)
 		replicated = make(chan error, 1)
 		go func() { replicated <- m.replicate(ctx, source{key: key, pending: p}) }()
 	})
@@ -41,9 +44,12 @@ func (m *Mesh) write(ctx context.Context, store func(replicateFunc) (string, int
 	case err != nil:
 		return "", 0, err
 	case replicated != nil:
-		return key, size, <-replicated
+		err = <-replicated
+	default:
+		err = m.replicate(ctx, source{key: key, size: size})
 	}
-	return key, size, m.replicate(ctx, source{key: key, size: size})
+	m.Local.claim(ctx, key) // again, because the write may have taken long
+	return key, size, err
 }
 
 // replicate copies a local blob to enough nodes. It falls back to other nodes if some fail, and

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+
+	"github.com/tidwall/gjson"
 )
 
 // maxBlobKeys is how many keys a segment's index holds; a segment with more is read again by
@@ -96,8 +98,14 @@ func mayHaveBlobs(data []byte) bool {
 
 // recordBlobKeys returns the blob keys in a record.
 func recordBlobKeys(payload []byte) (keys []string) {
+	forEachBlob(payload, func(key string, _ int64) { keys = append(keys, key) })
+	return keys
+}
+
+// forEachBlob calls visit for each blob in a record.
+func forEachBlob(payload []byte, visit func(key string, size int64)) {
 	if !mayHaveBlobs(payload) {
-		return nil
+		return
 	}
 	var b struct {
 		Entries []struct {
@@ -105,19 +113,18 @@ func recordBlobKeys(payload []byte) (keys []string) {
 		} `json:"entries"`
 	}
 	if json.Unmarshal(payload, &b) != nil {
-		return nil // no query can read it either
+		return // no query can read it either
 	}
 	for _, e := range b.Entries {
-		keys = append(keys, valueBlobKeys(e.Values)...)
+		forEachValueBlob(e.Values, visit)
 	}
-	return keys
 }
 
-// valueBlobKeys returns the blob keys in the values of an entry.
-func valueBlobKeys(values map[string]Value) (keys []string) {
+// forEachValueBlob calls visit for each blob in the values of an entry.
+func forEachValueBlob(values map[string]Value, visit func(key string, size int64)) {
 	for _, v := range values {
 		if v.Type == "blob" && v.Key != "" {
-			keys = append(keys, v.Key)
+			visit(v.Key, v.Size)
 		}
 		if !bytes.Contains(v.References, blobMarkers[1]) {
 			continue
@@ -128,11 +135,10 @@ func valueBlobKeys(values map[string]Value) (keys []string) {
 		}
 		for _, r := range refs {
 			if key := fragmentBlob(r); key != "" {
-				keys = append(keys, key)
+				visit(key, gjson.GetBytes(r, "3").Int())
 			}
 		}
 	}
-	return keys
 }
 
 // fragmentBlob returns the key in ["fragment", format, key, size, metadata], or "" for any other

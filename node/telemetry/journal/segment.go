@@ -14,8 +14,8 @@ import (
 
 const shards = 16
 
-// span is the byte range of one run's records in a segment.
-type span struct{ first, end int64 }
+// span is the byte range of one run's records in a segment, and their total size.
+type span struct{ first, end, bytes int64 }
 
 // segment is one append-only file. Segment numbers increase across all shards and are never reused.
 // Each process writes to its own segments, so a position stays valid across restarts.
@@ -116,7 +116,7 @@ func indexRecord(index map[uint64]span, run uint64, off, size int64) {
 	if !ok {
 		s.first = off
 	}
-	s.end = off + size
+	s.end, s.bytes = off+size, s.bytes+size
 	index[run] = s
 }
 

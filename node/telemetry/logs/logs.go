@@ -115,7 +115,7 @@ const localDrainTimeout = 300 * time.Millisecond
 func (l *Journals) QueryLocal(ctx context.Context, q journal.Query) (journal.Page, error) {
 	drainCtx, cancel := context.WithTimeout(ctx, localDrainTimeout)
 	defer cancel()
-	l.drain(drainCtx)
+	l.Drain(drainCtx)
 	return l.Journal.Query(ctx, q)
 }
 

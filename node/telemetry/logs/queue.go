@@ -165,14 +165,14 @@ func (l *Queue) Flush(ctx context.Context) {
 	l.mu.Lock()
 	l.markGapsLocked()
 	l.mu.Unlock()
-	if !l.drain(ctx) {
+	if !l.Drain(ctx) {
 		l.logger.Warn("log lines were lost: no node accepted them before shutdown")
 	}
 }
 
-// drain waits until the currently queued entries are delivered. It returns false if ctx is done
+// Drain waits until the currently queued entries are delivered. It returns false if ctx is done
 // first.
-func (l *Queue) drain(ctx context.Context) bool {
+func (l *Queue) Drain(ctx context.Context) bool {
 	l.mu.Lock()
 	last := l.sent + len(l.pending)
 	for l.sent < last {

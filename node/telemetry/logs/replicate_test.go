@@ -122,7 +122,7 @@ func (m *logMesh) logLines(id string, from, to int) {
 	}
 	ctx, cancel := context.WithTimeout(m.t.Context(), 8*time.Second)
 	defer cancel()
-	if !m.nodes[id].drain(ctx) {
+	if !m.nodes[id].Drain(ctx) {
 		m.t.Fatal("the lines were not delivered")
 	}
 }

@@ -29,13 +29,24 @@ func (r References) forEachAssetBlob(ctx context.Context, a *state.Asset, visit 
 	return nil
 }
 
-// deleteUnusedAssets removes the rows of assets that were unreferenced in v, unless they have been
-// used since.
-func (c *collector) deleteUnusedAssets(ctx context.Context, v *state.View, unused []string) error {
+// readWithTime returns a view with every decision that was made before the log time readAt. The
+// time of the view itself does not advance while the mesh is idle.
+func (c *collector) readWithTime(ctx context.Context) (v *state.View, readAt int64, err error) {
+	readAt = c.logTime()
+	if err := c.deleteAssets(ctx, &scheduler.DeleteAssets{}); err != nil { // waits for earlier decisions
+		return nil, 0, err
+	}
+	v, err = c.read(ctx)
+	return v, readAt, err
+}
+
+// deleteUnusedAssets removes the rows of assets that were unreferenced at the log time readAt,
+// unless they have been used since.
+func (c *collector) deleteUnusedAssets(ctx context.Context, readAt int64, unused []string) error {
 	if len(unused) == 0 {
 		return nil
 	}
-	cutoff := scheduler.AssetGCCutoff(v.Meta().Time)
+	cutoff := scheduler.AssetGCCutoff(readAt)
 	for batch := range slices.Chunk(unused, deleteAssetsBatchSize) {
 		if err := c.deleteAssets(ctx, &scheduler.DeleteAssets{Assets: batch, Before: cutoff}); err != nil {
 			return fmt.Errorf("cannot remove unreferenced assets yet: %w", err)

@@ -8,15 +8,12 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/internal/clock"
 	"github.com/coflux-mesh/coflux/node/storage/asset"
 	"github.com/coflux-mesh/coflux/node/storage/blob"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
 const (
-	// gcInterval is how often the leader checks for unreferenced blobs.
-	gcInterval = 10 * time.Minute
 	// maxKeysPerRound limits the blobs that one round examines on each node.
 	maxKeysPerRound = 100_000
 	// BatchSize limits the number of keys in one request to another node.
@@ -28,6 +25,8 @@ const (
 type CollectRequest struct {
 	Index uint64   `json:"index"`
 	Keys  []string `json:"keys"`
+	// UnusedSince is set if no writer has claimed the blobs, so that earlier leases do not count.
+	UnusedSince *blob.Mark `json:"unusedSince,omitempty"`
 }
 
 // blobHolder sends the collector's requests to a node.
@@ -46,8 +45,13 @@ type collector struct {
 	members      func() (nodes []string, complete bool)
 	read         func(ctx context.Context) (*state.View, error)
 	deleteAssets func(ctx context.Context, r *scheduler.DeleteAssets) error
+	logTime      func() int64
 	peers        blobHolder
+	claims       claimHolder
+	grace        time.Duration
 }
+
+var errNodeOffline = errors.New("a node of the mesh is offline, so the blobs that its logs reference are unknown; garbage collection resumes when it is back online, is removed ('coflux nodes remove') or has been offline for a day")
 
 // References reads the references to blobs that are stored outside the rows of the state.
 type References struct {
@@ -66,11 +70,12 @@ func (r References) Referenced(ctx context.Context, v *state.View, nodes []strin
 	return referenced, err
 }
 
-// round removes unreferenced blobs. It returns how many copies were removed.
+// round removes the unreferenced blobs whose leases have expired. It returns how many copies were
+// removed.
 func (c *collector) round(ctx context.Context) (removed int, err error) {
 	nodes, complete := c.members()
 	if !complete {
-		return 0, errors.New("a node of the mesh is offline, so the blobs that its logs reference are unknown; garbage collection resumes when it is back online, is removed ('coflux nodes remove') or has been offline for a day")
+		return 0, errNodeOffline
 	}
 	candidates := map[string][]string{} // nodes by key
 	for _, node := range nodes {
@@ -93,9 +98,14 @@ func (c *collector) round(ctx context.Context) (removed int, err error) {
 	if err != nil {
 		return 0, err
 	}
-	if err := c.deleteUnusedAssets(ctx, view, unused); err != nil { // their files are removed in a later round
+	if err := c.deleteUnusedAssets(ctx, view.Time(), unused); err != nil { // their files are removed in a later round
 		return 0, err
 	}
+	return c.removeAll(ctx, candidates, view.Index(), nil)
+}
+
+// removeAll instructs the nodes to remove blobs that are unreferenced at index.
+func (c *collector) removeAll(ctx context.Context, candidates map[string][]string, index uint64, marks map[string]*blob.Mark) (removed int, err error) {
 	perNode := map[string][]string{}
 	for key, holders := range candidates {
 		for _, node := range holders {
@@ -104,7 +114,7 @@ func (c *collector) round(ctx context.Context) (removed int, err error) {
 	}
 	for node, keys := range perNode {
 		for batch := range slices.Chunk(keys, BatchSize) {
-			n, err := c.peers.collect(ctx, node, CollectRequest{view.Index(), batch})
+			n, err := c.peers.collect(ctx, node, CollectRequest{index, batch, marks[node]})
 			if removed += n; err != nil {
 				return removed, err
 			}
@@ -167,25 +177,6 @@ func (r References) forEachReference(ctx context.Context, v *state.View, nodes [
 	return unused, ctx.Err()
 }
 
-// CollectOnce runs one round of garbage collection. It returns how many copies were removed.
-func (j *Jobs) CollectOnce(ctx context.Context) (removed int, err error) {
-	c := &collector{References: j.references(), members: j.LiveNodes, read: j.Read, deleteAssets: j.DeleteAssets, peers: j}
-	return c.round(ctx)
-}
-
-// Collect removes unreferenced blobs every ten minutes until ctx is done. It runs on the leader.
-func (j *Jobs) Collect(ctx context.Context) {
-	for clock.Sleep(ctx, gcInterval) {
-		removed, err := j.CollectOnce(ctx)
-		switch {
-		case err != nil && ctx.Err() == nil:
-			j.Logger.Info("cannot remove unreferenced blobs right now", "removed", removed, "reason", err)
-		case removed > 0:
-			j.Logger.Info("removed unreferenced blobs", "copies", removed)
-		}
-	}
-}
-
 // Remove removes blobs from this node, once it has applied the state up to the leader's index in c.
 func (j *Jobs) Remove(ctx context.Context, c CollectRequest) (removed int, err error) {
 	return remove(ctx, j.Local, j.State, c)
@@ -196,7 +187,12 @@ func remove(ctx context.Context, local *blob.Local, store *state.Store, c Collec
 		return 0, err
 	}
 	for _, key := range c.Keys {
-		ok, err := local.Remove(ctx, key)
+		var ok bool
+		if c.UnusedSince != nil {
+			ok, err = local.RemoveUnusedSince(key, *c.UnusedSince)
+		} else {
+			ok, err = local.Remove(ctx, key)
+		}
 		if err != nil {
 			return removed, err
 		}

@@ -4,12 +4,12 @@
 // blobs once a day. It waits for a minute after the set of live nodes has changed, because a
 // restarting node is back by then. It does not wait while a node is being removed.
 //
-// Garbage collection: every ten minutes, the leader queries all nodes for blobs whose lease has
-// expired. It then reads the state, and instructs the nodes to remove the blobs that no row,
-// archived run or log line references. The order matters: a blob that is written again after its
-// node was queried has a new lease, and a node checks the lease again before it removes anything. A
-// node also waits until it has applied everything that the leader had applied. While a member is
-// offline, nothing is removed, because its log lines are unknown.
+// Garbage collection: every ten minutes, and promptly after runs or values were removed, the leader
+// instructs the nodes to remove the blobs that no row, archived run or log line references, and
+// that no writer has claimed (../../../RULES.md 14). While the claims of a node are unknown, it
+// removes only blobs whose leases have expired (../../../RULES.md 11). A node first waits until it
+// has applied everything that the leader had applied. While a member is offline, nothing is
+// removed, because its log lines are unknown.
 //
 // Bucket sync: the leader copies every blob that the state or a log references to the buckets
 // (--blob-store and --blob-archive), under the cluster ID, so that several meshes can share a

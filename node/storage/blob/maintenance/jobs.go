@@ -44,20 +44,26 @@ type Config struct {
 	LogRefs func() ([]string, error)
 	// DeleteAssets submits a request to remove the rows of unreferenced assets.
 	DeleteAssets func(ctx context.Context, r *scheduler.DeleteAssets) error
+	// LogTime returns the leader's log time, in milliseconds.
+	LogTime func() int64
+	// FlushReferences waits until the references that no claim covers are in the state or in a
+	// journal: those of queued log lines, and of results that were saved before a restart.
+	FlushReferences func(context.Context) error
 
-	// RepairGrace and SyncInterval are shortened in tests. Zero means the default.
-	RepairGrace, SyncInterval time.Duration
+	// These are shortened in tests. Zero means the default.
+	ReaderGrace, RepairGrace, SyncInterval time.Duration
 }
 
 // Jobs holds the maintenance jobs of one node.
 type Jobs struct {
 	Config
-	repairs repairs
+	repairs     repairs
+	collections collections
 }
 
 // New returns the jobs without starting them. Repair, Collect and Sync run them.
 func New(cfg Config) *Jobs {
-	return &Jobs{Config: cfg, repairs: repairs{wake: make(chan struct{}, 1)}}
+	return &Jobs{Config: cfg, repairs: repairs{wake: make(chan struct{}, 1)}, collections: collections{wake: make(chan struct{}, 1)}}
 }
 
 // references returns a reader of the blob references in the state and the logs.

@@ -21,6 +21,9 @@ const (
 	PathUnleased = "/v1/unleased" // GET the keys of blobs whose lease has expired
 	PathLogRefs  = "/v1/logged"   // GET the keys of blobs that the node's log lines refer to
 	PathCollect  = "/v1/collect"  // POST a CollectRequest
+	PathStored   = "/v1/stored"   // GET the keys of all blobs
+	PathMark     = "/v1/mark"     // POST: returns the current blob.Mark
+	PathClaimed  = "/v1/claimed"  // GET the keys that the node's writers have claimed
 )
 
 // Missing queries a node and returns the keys of the blobs that it does not have.
@@ -76,26 +79,75 @@ func (j *Jobs) collect(ctx context.Context, node string, c CollectRequest) (remo
 	return removed, j.Call(ctx, node, PathCollect, body, &removed)
 }
 
+func (j *Jobs) stored(ctx context.Context, node string, visit func(key string)) error {
+	if node != j.Node {
+		return j.visitKeys(ctx, node, PathStored, nil, visit)
+	}
+	for key, err := range j.Local.Keys() {
+		if err != nil {
+			return err
+		}
+		visit(key)
+	}
+	return nil
+}
+
+func (j *Jobs) mark(ctx context.Context, node string) (mark blob.Mark, err error) {
+	if node == j.Node {
+		return j.Local.Mark(), nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	err = j.Call(ctx, node, PathMark, nil, &mark)
+	return mark, err
+}
+
+func (j *Jobs) claimed(ctx context.Context, node string, visit func(key string)) error {
+	if node != j.Node {
+		return j.visitKeys(ctx, node, PathClaimed, nil, visit)
+	}
+	keys, err := j.localClaims(ctx)
+	for _, key := range keys {
+		visit(key)
+	}
+	return err
+}
+
+func (j *Jobs) localClaims(ctx context.Context) ([]string, error) {
+	keys, complete := j.Local.Claimed()
+	if !complete {
+		return nil, fmt.Errorf("node %s was upgraded or restored recently", j.State.View().NodeName(j.Node))
+	}
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	return keys, j.FlushReferences(ctx) // afterward, to include the log lines of released claims
+}
+
 // fetchKeys reads a list of keys from a node.
 func (j *Jobs) fetchKeys(ctx context.Context, node, path string, query url.Values) (keys []string, err error) {
+	err = j.visitKeys(ctx, node, path, query, func(key string) { keys = append(keys, key) })
+	return keys, err
+}
+
+func (j *Jobs) visitKeys(ctx context.Context, node, path string, query url.Values, visit func(key string)) error {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Minute)
 	defer cancel()
 	rc, err := j.Get(ctx, node, path, query)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer rc.Close()
 	dec := json.NewDecoder(rc)
 	for {
 		var key string
 		if err := dec.Decode(&key); err == nil && key == endOfKeys {
-			return keys, nil
+			return nil
 		} else if errors.Is(err, io.EOF) {
-			return nil, io.ErrUnexpectedEOF // a truncated list must not be mistaken for a complete one
+			return io.ErrUnexpectedEOF // a truncated list must not be mistaken for a complete one
 		} else if err != nil {
-			return nil, err
+			return err
 		}
-		keys = append(keys, key)
+		visit(key)
 	}
 }
 
@@ -135,6 +187,20 @@ func (j *Jobs) ServeUnleased(w http.ResponseWriter, r *http.Request) {
 // ServeLogRefs handles the requests sent by Jobs.logged.
 func (j *Jobs) ServeLogRefs(w http.ResponseWriter, _ *http.Request) {
 	keys, err := j.LogRefs()
+	writeKeys(w, keys, err)
+}
+
+// ServeStored handles the requests sent by stored.
+func (j *Jobs) ServeStored(w http.ResponseWriter, r *http.Request) {
+	enc := json.NewEncoder(w) // the caller detects an incomplete list
+	if j.stored(r.Context(), j.Node, func(key string) { _ = enc.Encode(key) }) == nil {
+		_ = enc.Encode(endOfKeys)
+	}
+}
+
+// ServeClaimed handles the requests sent by claimed.
+func (j *Jobs) ServeClaimed(w http.ResponseWriter, r *http.Request) {
+	keys, err := j.localClaims(r.Context())
 	writeKeys(w, keys, err)
 }
 

@@ -20,10 +20,8 @@ const (
 	// leader starts after firstSyncDelay, so that a misconfiguration shows up quickly.
 	syncInterval   = 5 * time.Minute
 	firstSyncDelay = 10 * time.Second
-	// listInterval is how often the leader lists the bucket and removes unreferenced blobs that are
-	// older than removeAge.
+	// listInterval is how often the leader lists the bucket.
 	listInterval = 6 * time.Hour
-	removeAge    = 24 * time.Hour
 	// maxStateAge is how soon after reading the state the sync must act on it. See bucketSync.
 	maxStateAge = 10 * time.Minute
 	// maxFailed is the number of failed copies that ends a round.
@@ -74,26 +72,29 @@ type storeHolders interface {
 // syncStats counts the actions of one round.
 type syncStats struct{ copied, removed, dropped int }
 
-// round copies the missing blobs, and evicts the nodes' copies of blobs that are in a store. Every
-// six hours, it also removes unreferenced blobs from the bucket.
+// round removes unreferenced blobs from the bucket, copies the missing ones, and evicts the nodes'
+// copies of blobs that are in a store.
 func (k *bucketSync) round(ctx context.Context) (stats syncStats, err error) {
 	b, err := k.bucket.open()
 	if err != nil {
 		return stats, err
 	}
 	if k.known == nil || k.now().Sub(k.listedAt) >= listInterval {
-		old, err := k.list(ctx, b)
-		if err != nil {
+		if err := k.list(ctx, b); err != nil {
 			k.known = nil
 			return stats, err
 		}
-		if stats.removed, err = k.remove(ctx, b, old); err != nil {
-			return stats, err
-		}
 	}
-	referenced, _, _, err := k.referenced(ctx)
+	removeCtx, cancel := context.WithTimeout(ctx, maxStateAge)
+	defer cancel()
+	referenced, _, complete, err := k.referenced(ctx)
 	if err != nil {
 		return stats, err
+	}
+	if complete {
+		var removeErr error // which must not prevent copies
+		stats.removed, removeErr = k.remove(removeCtx, b, referenced)
+		defer func() { err = errors.Join(err, removeErr) }()
 	}
 	if stats.copied, err = k.copyAll(ctx, b, referenced); k.holders == nil {
 		return stats, err
@@ -123,35 +124,24 @@ func (k *bucketSync) copyAll(ctx context.Context, b *s3.Bucket, referenced map[s
 	return copied, errors.Join(failed...)
 }
 
-// list records which blobs are in the bucket, and returns those that are old enough to be removed.
-func (k *bucketSync) list(ctx context.Context, b *s3.Bucket) (old []string, err error) {
+// list records which blobs are in the bucket.
+func (k *bucketSync) list(ctx context.Context, b *s3.Bucket) error {
 	k.known = map[string]bool{}
 	for o, err := range b.Keys(ctx) {
 		if err != nil {
-			return nil, err
+			return err
 		}
-		key := strings.ReplaceAll(o.Key, "/", "")
-		if blob.CheckKey(key) != nil || objectKey(key) != o.Key {
-			continue // not a blob
-		}
-		k.known[key] = true
-		if k.now().Sub(o.LastModified) >= removeAge {
-			old = append(old, key)
+		if key := strings.ReplaceAll(o.Key, "/", ""); blob.CheckKey(key) == nil && objectKey(key) == o.Key {
+			k.known[key] = true
 		}
 	}
 	k.listedAt = k.now()
-	return old, nil
+	return nil
 }
 
-// remove removes the unreferenced blobs among old from the bucket.
-func (k *bucketSync) remove(ctx context.Context, b *s3.Bucket, old []string) (removed int, err error) {
-	ctx, cancel := context.WithTimeout(ctx, maxStateAge)
-	defer cancel()
-	referenced, _, complete, err := k.referenced(ctx)
-	if err != nil || !complete {
-		return 0, err
-	}
-	for _, key := range old {
+// remove removes the unreferenced blobs from the bucket.
+func (k *bucketSync) remove(ctx context.Context, b *s3.Bucket, referenced map[string]bool) (removed int, err error) {
+	for key := range k.known {
 		if referenced[key] {
 			continue
 		}
@@ -211,7 +201,7 @@ func (k *bucketSync) drop(ctx context.Context, b *s3.Bucket) (dropped int, err e
 	for node, keys := range perNode {
 		keys = slices.DeleteFunc(keys, func(key string) bool { return !stored[key] })
 		for batch := range slices.Chunk(keys, BatchSize) {
-			n, err := k.holders.collect(ctx, node, CollectRequest{index, batch})
+			n, err := k.holders.collect(ctx, node, CollectRequest{Index: index, Keys: batch})
 			if dropped += n; err != nil {
 				return dropped, err
 			}

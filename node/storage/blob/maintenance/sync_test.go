@@ -60,12 +60,9 @@ func TestArchiveHasReferencedBlobs(t *testing.T) {
 	}
 	removedKey := blob.KeyOf([]byte("two"))
 	delete(referenced, removedKey)
-	syncer.known = nil
-	round(0, 0) // unreferenced, but recent
-	syncer.now = func() time.Time { return time.Now().Add(removeAge + time.Minute) }
 	syncer.known, complete = nil, false
 	round(0, 0) // the logs of a node may reference it
-	syncer.known, complete = nil, true
+	complete = true
 	round(0, 1)
 	if got := s3test.Objects(t, store); len(got) != 3 || slices.Contains(got, "some/where/C/"+objectKey(removedKey)) {
 		t.Errorf("%q", got)

@@ -1,0 +1,104 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
+	"github.com/coflux-mesh/coflux/cmd/internal/human"
+	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/text/bytesize"
+)
+
+const (
+	diskUsageTimeout = 30 * time.Second
+	// maxListedWorkflows is the number of workflows whose disk usage is shown for each workspace.
+	maxListedWorkflows = 10
+)
+
+func formatBytes(n int64) string { return bytesize.Format(float64(n)) }
+
+// diskUsage returns the disk usage of finished runs, or nil if the mesh cannot report it.
+func (a *app) diskUsage(ctx context.Context, c *client.Client) *client.DiskUsage {
+	ctx, cancel := context.WithTimeout(ctx, diskUsageTimeout)
+	defer cancel()
+	doc, err := c.DiskUsage(ctx)
+	switch {
+	case err == nil:
+		return &doc.Value
+	case ctx.Err() != nil:
+		a.logf("note: disk usage has not been measured yet: try again in a few minutes")
+	case !client.IsCode(err, client.CodeNotFound) && !client.IsCode(err, client.CodeUpgradeNeeded): // from older nodes
+		a.logf("note: disk usage is not available: %s", clierr.Message(err))
+	}
+	return nil
+}
+
+func (a *app) printDiskUsage(usage *client.DiskUsage) error {
+	limit := "; there is no limit (see --keep-disk)"
+	if usage.KeepDisk > 0 {
+		limit = " of at most " + formatBytes(usage.KeepDisk)
+	}
+	fmt.Fprintf(a.stdout, "\nFinished runs use %s%s. Unfinished runs, states and events need another %s.\n", formatBytes(usage.Bytes), limit, formatBytes(usage.InUseBytes))
+	defer a.warnCollectionDelay(usage.Delay)
+	row := func(name string, s client.DiskSizes) []string {
+		return []string{name, strconv.Itoa(s.Runs), formatBytes(s.Bytes), formatBytes(s.ValueBytes), formatBytes(s.FileBytes), formatBytes(s.LogBytes), formatBytes(s.RecordBytes)}
+	}
+	workspaces := [][]string{{"Disk usage", "Runs", "Total", "Values", "Files and assets", "Logs", "Records"}}
+	for _, w := range usage.Workspaces {
+		workspaces = append(workspaces, row(w.Name, w.DiskSizes))
+		for i, workflow := range w.Workflows {
+			if i == maxListedWorkflows {
+				workspaces = append(workspaces, []string{fmt.Sprintf("  ... and %d more", len(w.Workflows)-i), "", "", "", "", "", ""})
+				break
+			}
+			workspaces = append(workspaces, row("  "+cmp.Or(workflow.Workflow, "(cached results)"), workflow.DiskSizes))
+		}
+	}
+	runs := [][]string{{"Largest runs", "Workspace", "Workflow", "Size", "Finished"}}
+	for _, run := range usage.LargestRuns {
+		finished := "in use"
+		if !run.InUse {
+			finished = human.FormatTime(run.FinishedAt)
+		}
+		runs = append(runs, []string{run.RunID, run.Workspace, run.Workflow, formatBytes(run.Bytes), finished})
+	}
+	for _, rows := range [][][]string{workspaces, runs} {
+		if len(rows) == 1 {
+			continue
+		}
+		fmt.Fprintln(a.stdout)
+		if err := a.table(rows); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (a *app) warnCollectionDelay(reason string) {
+	if reason != "" {
+		a.logf("warning: freeing disk space is delayed: %s", reason)
+	}
+}
+
+// printRetentionPreview shows what new limits remove.
+func (a *app) printRetentionPreview(p client.RetentionPreview) {
+	out := a.stdout
+	if a.json() {
+		out = a.stderr
+	}
+	if p.ExpiredRuns+p.DeletedRuns == 0 {
+		fmt.Fprintf(out, "Finished runs use %s. The limits on disk space and values remove nothing now.\n", formatBytes(p.Bytes))
+		return
+	}
+	fmt.Fprintf(out, "Finished runs use %s. The limits on disk space and values remove %s now:\n", formatBytes(p.Bytes), formatBytes(p.FreedBytes))
+	if p.ExpiredRuns > 0 {
+		fmt.Fprintf(out, "  the large values, files and assets of %s, finished by %s\n", human.Count(p.ExpiredRuns, "run"), human.FormatTime(p.ExpiredUntil))
+	}
+	if p.DeletedRuns > 0 {
+		fmt.Fprintf(out, "  %s with values and logs, finished by %s\n", human.Count(p.DeletedRuns, "whole run"), human.FormatTime(p.DeletedUntil))
+	}
+}

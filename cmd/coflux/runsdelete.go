@@ -1,0 +1,156 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/spf13/pflag"
+
+	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
+	"github.com/coflux-mesh/coflux/cmd/internal/human"
+	"github.com/coflux-mesh/coflux/node/api/client"
+)
+
+const runsDeleteHelp = `A deleted run cannot be restored. Its cached results are deleted too. No schedule, trigger, webhook
+or idempotency key starts it again. Runs that an unfinished run, a state or a queued event needs
+are not deleted. This command requires the admin role.
+
+  coflux runs delete R7xKp2m
+  coflux runs delete --workflow train --until 30d
+  coflux runs delete --label customer=4711 --with-called
+`
+
+// runsDeleteOptions implements 'coflux runs delete'.
+type runsDeleteOptions struct {
+	runSelection
+	yes, dryRun, withCalled bool
+	flags                   *pflag.FlagSet
+}
+
+func (o *runsDeleteOptions) AddFlags(f *pflag.FlagSet) {
+	o.flags = f
+	o.runSelection.AddFlags(f)
+	f.BoolVar(&o.withCalled, "with-called", false, "also delete the runs of the workflows that the runs have called")
+	f.BoolVar(&o.dryRun, "dry-run", false, "show what would be deleted, and change nothing")
+	f.BoolVarP(&o.yes, "yes", "y", false, "do not prompt; required without a terminal")
+}
+
+func (o *runsDeleteOptions) run(ctx context.Context, a *app, ids []string) error {
+	query, err := o.validate(a, ids)
+	if err != nil {
+		return err
+	}
+	c, workspace, err := a.workspace(ctx)
+	if err != nil {
+		return err
+	}
+	var listed []client.RunSummary
+	if o.isSet() {
+		if listed, err = listAllRuns(ctx, c, workspace, query); err != nil {
+			return err
+		}
+		for _, run := range listed {
+			ids = append(ids, run.RunID)
+		}
+	}
+	result, err := c.DeleteRuns(ctx, workspace, ids, true)
+	if err == nil && o.withCalled && len(result.Called) > 0 {
+		result, err = c.DeleteRuns(ctx, workspace, append(ids, result.Called...), true)
+	}
+	if err != nil {
+		return err
+	}
+	if len(result.Deleted) == 0 {
+		return o.report(a, result)
+	}
+	if err := o.preview(a, listed, result); err != nil {
+		return err
+	}
+	if !o.dryRun {
+		failed := result.Failed
+		if result, err = c.DeleteRuns(ctx, workspace, result.Deleted, false); err != nil {
+			a.logf("Some runs may have been deleted. It is safe to repeat the command.")
+			return err
+		}
+		maps.Copy(result.Failed, failed)
+	}
+	return o.report(a, result)
+}
+
+// validate checks the command line, and returns the query of its flags.
+func (o *runsDeleteOptions) validate(a *app, ids []string) (query client.RunQuery, err error) {
+	switch {
+	case len(ids) == 0 && !o.isSet():
+		return query, errNoRun
+	case len(ids) > 0 && o.isSet():
+		return query, errors.New("pass either run IDs or flags that select runs, not both; to select by words, use --search")
+	}
+	for _, id := range ids {
+		if !bareName.MatchString(id) {
+			return query, fmt.Errorf("%q is not a run ID: only whole runs can be deleted; to select by words, use --search", id)
+		}
+	}
+	for _, name := range []string{"workflow", "search", "since", "until", "status"} {
+		if f := o.flags.Lookup(name); f.Changed && strings.Trim(f.Value.String(), "[] ") == "" { // such as an unset "$ID"
+			return query, fmt.Errorf("--%s is empty", name)
+		}
+	}
+	for _, status := range o.statuses {
+		if slices.Contains(openStatuses, status) {
+			return query, fmt.Errorf("runs that are %s cannot be deleted: cancel them first with 'coflux runs cancel'", status)
+		}
+	}
+	return o.query(a.now())
+}
+
+// preview shows what will be deleted, and asks for confirmation if necessary.
+func (o *runsDeleteOptions) preview(a *app, listed []client.RunSummary, plan client.DeletedRuns) error {
+	listed = slices.DeleteFunc(listed, func(run client.RunSummary) bool { return plan.Failed[run.RunID] != "" })
+	if len(listed) > 0 && (o.dryRun || !o.yes) {
+		if err := a.listSelected(listed); err != nil {
+			return err
+		}
+	}
+	if n := len(plan.Called); n > 0 {
+		a.logf("note: called workflows have runs of their own, which stay without --with-called: %s (%s)", human.Count(n, "run"), strings.Join(plan.Called[:min(n, maxBulkListed)], " "))
+	}
+	if plan.Dependents > 0 {
+		a.logf("warning: this also removes results that %s used, which may prevent reruns", human.Count(plan.Dependents, "other finished run"))
+	}
+	if o.dryRun || o.yes {
+		return nil
+	}
+	return a.confirmAction(fmt.Sprintf("permanently delete %s with values and logs (%s)", human.Count(len(plan.Deleted), "run"), formatBytes(plan.FreedBytes)))
+}
+
+func (o *runsDeleteOptions) report(a *app, result client.DeletedRuns) error {
+	deleted := human.Count(len(result.Deleted), "run")
+	switch {
+	case a.json():
+		if err := a.printJSONValue(result); err != nil {
+			return err
+		}
+	case len(result.Deleted)+len(result.Failed) == 0:
+		fmt.Fprintln(a.stdout, "No runs found.")
+	case len(result.Deleted) == 0:
+	case o.dryRun:
+		fmt.Fprintf(a.stdout, "This would delete %s, and free %s.\n", deleted, formatBytes(result.FreedBytes))
+	default:
+		fmt.Fprintf(a.stdout, "%s deleted. %s will be freed within minutes, except for recent uploads.\n", deleted, formatBytes(result.FreedBytes))
+		fmt.Fprintln(a.stdout, "Existing backups still contain the data. For what else remains, see \"Erase personal data\" in the documentation.")
+		a.warnCollectionDelay(result.Delay)
+	}
+	if len(result.Failed) == 0 {
+		return nil
+	}
+	for _, id := range slices.Sorted(maps.Keys(result.Failed)) {
+		if !a.json() {
+			a.logf("%s: %s", id, result.Failed[id])
+		}
+	}
+	return clierr.Failed(fmt.Errorf("%s cannot be deleted", human.Count(len(result.Failed), "run")))
+}

@@ -1,0 +1,89 @@
+package maintenance
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"github.com/coflux-mesh/coflux/node/internal/clock"
+)
+
+const (
+	// gcInterval is how often the leader checks for unreferenced blobs.
+	gcInterval = 10 * time.Minute
+	// followUpInterval replaces it for one gcInterval after runs or values were removed, because
+	// log lines, assets and writers release their blobs later.
+	followUpInterval = 30 * time.Second
+	// gcPauseFactor is how many times as long as a round took the leader pauses after it.
+	gcPauseFactor = 10
+)
+
+// collections schedules the rounds of garbage collection.
+type collections struct {
+	wake    chan struct{} // capacity 1
+	delayed atomic.Value  // a string: see CollectionDelay
+}
+
+// CollectSoon starts the next round of garbage collection promptly.
+func (j *Jobs) CollectSoon() {
+	select {
+	case j.collections.wake <- struct{}{}:
+	default:
+	}
+}
+
+// CollectionDelay returns why the last round had to leave unreferenced blobs, or "".
+func (j *Jobs) CollectionDelay() string {
+	if _, complete := j.LiveNodes(); !complete {
+		return errNodeOffline.Error()
+	}
+	reason, _ := j.collections.delayed.Load().(string)
+	return reason
+}
+
+// Collect removes unreferenced blobs until ctx is done. It runs on the leader.
+func (j *Jobs) Collect(ctx context.Context) {
+	var followUpUntil time.Time
+	for interval := 2 * time.Minute; ; { // the previous leader may have just removed runs
+		select {
+		case <-j.collections.wake:
+			followUpUntil = time.Now().Add(gcInterval)
+		case <-time.After(interval):
+		case <-ctx.Done():
+			return
+		}
+		start := time.Now()
+		removed, err := j.CollectOnce(ctx)
+		switch {
+		case err != nil && ctx.Err() == nil:
+			j.Logger.Info("cannot remove unreferenced blobs right now", "removed", removed, "reason", err)
+		case removed > 0:
+			j.Logger.Info("removed unreferenced blobs", "copies", removed)
+		}
+		if interval = gcInterval; removed >= maxKeysPerRound || time.Now().Before(followUpUntil) {
+			interval = followUpInterval
+		}
+		clock.Sleep(ctx, min(gcPauseFactor*(time.Since(start)-readerGrace), gcInterval))
+	}
+}
+
+// CollectOnce runs one round of garbage collection. It returns how many copies were removed. While
+// the claims of a node are unknown, it removes only blobs whose leases have expired.
+func (j *Jobs) CollectOnce(ctx context.Context) (removed int, err error) {
+	c := &collector{References: j.references(), members: j.LiveNodes, read: j.Read, logTime: j.LogTime, deleteAssets: j.DeleteAssets,
+		peers: j, claims: j, grace: readerGrace}
+	if j.ReaderGrace > 0 {
+		c.grace = j.ReaderGrace
+	}
+	if removed, err = c.reclaim(ctx); err == nil {
+		j.collections.delayed.Store("")
+		return removed, nil
+	}
+	reason := "values stay for two hours after their last use, because " + err.Error()
+	unleased, err := c.round(ctx)
+	if err != nil {
+		reason = err.Error()
+	}
+	j.collections.delayed.Store(reason)
+	return removed + unleased, err
+}

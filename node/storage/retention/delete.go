@@ -1,0 +1,86 @@
+package retention
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/internal/clock"
+	"github.com/coflux-mesh/coflux/node/storage/archive"
+	"github.com/coflux-mesh/coflux/scheduler"
+)
+
+// deleteAttempts is how often Delete tries runs that have only just finished, or that have moved to
+// another archive file.
+const deleteAttempts = 4
+
+// Delete deletes finished runs of a workspace. It is idempotent.
+func (m *Manager) Delete(ctx context.Context, req *apitype.DeleteRunsRequest) (doc *apitype.DeletedRuns, err error) {
+	choose := func(s *survey) actions {
+		planned, current := s.planDeletion(req)
+		if doc != nil {
+			doc.Deleted, doc.Failed = current.Deleted, current.Failed
+		} else {
+			doc = current
+		}
+		if req.DryRun {
+			return nil
+		}
+		return planned
+	}
+	remains := func(id string) bool { return !req.DryRun && !scheduler.IsDeleted(m.State.View(), id) }
+	for attempt := 1; ; attempt++ {
+		if err := m.exclusively(ctx, func() error { return m.apply(ctx, choose) }); err != nil {
+			return nil, err
+		}
+		if attempt == deleteAttempts || !slices.ContainsFunc(doc.Deleted, remains) {
+			break
+		}
+		clock.Sleep(ctx, archive.MinArchiveAge*time.Millisecond)
+	}
+	doc.Deleted = slices.DeleteFunc(doc.Deleted, func(id string) bool {
+		if remains(id) {
+			doc.Failed[id] = "an unfinished run is using one of its results"
+		}
+		return doc.Failed[id] != ""
+	})
+	doc.Delay = m.CollectionDelay()
+	return doc, nil
+}
+
+// planDeletion returns the actions for a request, and its response if they all succeed.
+func (s *survey) planDeletion(req *apitype.DeleteRunsRequest) (actions, *apitype.DeletedRuns) {
+	planned := actions{}
+	doc := &apitype.DeletedRuns{Deleted: []string{}, Failed: map[string]string{}, Called: []string{}}
+	for _, id := range req.RunIDs {
+		switch {
+		case s.view.RunWorkspace(id) != req.WorkspaceID:
+			doc.Failed[id] = "it does not exist in this workspace"
+		case s.protected[id] != "" && !scheduler.IsDeleted(s.view, id):
+			doc.Failed[id] = s.protected[id]
+		case planned[id] == archive.Keep:
+			planned[id], doc.Deleted = archive.Delete, append(doc.Deleted, id)
+		}
+	}
+	calls := map[string][]string{}
+	for _, r := range s.runs {
+		if r.Contents == nil || len(r.Contents.Needs) == 0 {
+			continue
+		}
+		calls[r.Run] = r.Contents.Calls
+		if planned[r.Run] == archive.Keep && slices.ContainsFunc(r.Contents.Needs, func(id string) bool { return planned[id] == archive.Delete }) {
+			doc.Dependents++
+		}
+	}
+	seen := map[string]bool{}
+	for queue := slices.Clone(doc.Deleted); len(queue) > 0; queue = queue[1:] {
+		for _, id := range calls[queue[0]] {
+			if !seen[id] && planned[id] == archive.Keep && s.view.RunWorkspace(id) == req.WorkspaceID && !scheduler.IsDeleted(s.view, id) {
+				seen[id], queue, doc.Called = true, append(queue, id), append(doc.Called, id)
+			}
+		}
+	}
+	doc.FreedBytes = s.bytesAfter(nil) - s.bytesAfter(planned)
+	return planned, doc
+}

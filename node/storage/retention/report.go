@@ -1,0 +1,114 @@
+package retention
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/storage/archive"
+)
+
+// maxLargestRuns is the number of runs that Usage lists.
+const maxLargestRuns = 10
+
+// withSurvey calls fn with a new survey.
+func (m *Manager) withSurvey(ctx context.Context, fn func(*survey)) error {
+	return m.exclusively(ctx, func() error {
+		s, err := m.survey(ctx)
+		if err == nil {
+			fn(s)
+		}
+		return err
+	})
+}
+
+// Usage returns the disk usage of the mesh, with details for the given workspaces, which are names
+// by ID.
+func (m *Manager) Usage(ctx context.Context, workspaces map[string]string) (doc *apitype.DiskUsage, err error) {
+	err = m.withSurvey(ctx, func(s *survey) {
+		doc = s.usage(workspaces)
+		lastError, _ := m.lastError.Load().(string)
+		doc.Delay = cmp.Or(lastError, m.CollectionDelay())
+	})
+	return doc, err
+}
+
+func addSizes(doc *apitype.DiskSizes, r *run, s sizes) {
+	if !r.deleted {
+		doc.Runs++
+	}
+	doc.Bytes += s.total()
+	doc.ValueBytes += s[archive.KindValue]
+	doc.FileBytes += s[archive.KindFile]
+	doc.LogBytes += s[archive.KindLog]
+	doc.RecordBytes += s[archive.KindRecord]
+}
+
+func (s *survey) usage(names map[string]string) *apitype.DiskUsage {
+	c, inUse := s.countInUse()
+	doc := &apitype.DiskUsage{KeepDisk: s.view.Setting(state.SettingKeepDisk, 0), InUseBytes: inUse,
+		Workspaces: []*apitype.WorkspaceDiskUsage{}, LargestRuns: []apitype.RunDiskUsage{}}
+	workspaces, workflows := map[string]*apitype.WorkspaceDiskUsage{}, map[[2]string]*apitype.WorkflowDiskUsage{}
+	list := func(r *run, bytes int64) {
+		i, _ := slices.BinarySearchFunc(doc.LargestRuns, bytes, func(other apitype.RunDiskUsage, bytes int64) int { return cmp.Or(cmp.Compare(bytes, other.Bytes), -1) })
+		if i < maxLargestRuns && bytes > 0 && !r.deleted && names[r.workspace] != "" {
+			entry := apitype.RunDiskUsage{RunID: r.Run, WorkspaceID: r.workspace, Workspace: names[r.workspace], Workflow: r.Workflow, Bytes: bytes, InUse: s.protected[r.Run] != ""}
+			if !entry.InUse {
+				entry.FinishedAt = r.FinishedAt
+			}
+			doc.LargestRuns = slices.Insert(doc.LargestRuns, i, entry)[:min(len(doc.LargestRuns)+1, maxLargestRuns)]
+		}
+	}
+	for _, r := range s.inUse {
+		list(r, counter{}.remaining(r, archive.Keep).total())
+	}
+	for _, r := range s.runs {
+		counted := c.remaining(r, archive.Keep)
+		if addSizes(&doc.DiskSizes, r, counted); names[r.workspace] == "" {
+			continue
+		}
+		w := workspaces[r.workspace]
+		if w == nil {
+			w = &apitype.WorkspaceDiskUsage{WorkspaceID: r.workspace, Name: names[r.workspace]}
+			workspaces[r.workspace], doc.Workspaces = w, append(doc.Workspaces, w)
+		}
+		key := [2]string{r.workspace, r.Workflow}
+		if workflows[key] == nil {
+			workflows[key] = &apitype.WorkflowDiskUsage{Workflow: r.Workflow}
+			w.Workflows = append(w.Workflows, workflows[key])
+		}
+		addSizes(&w.DiskSizes, r, counted)
+		addSizes(&workflows[key].DiskSizes, r, counted)
+		list(r, counted.total())
+	}
+	slices.SortFunc(doc.Workspaces, func(a, b *apitype.WorkspaceDiskUsage) int {
+		return cmp.Or(cmp.Compare(b.Bytes, a.Bytes), strings.Compare(a.Name, b.Name))
+	})
+	for _, w := range doc.Workspaces {
+		slices.SortFunc(w.Workflows, func(a, b *apitype.WorkflowDiskUsage) int {
+			return cmp.Or(cmp.Compare(b.Bytes, a.Bytes), strings.Compare(a.Workflow, b.Workflow))
+		})
+	}
+	return doc
+}
+
+// Preview returns what the limits would remove after changes to the settings, by name.
+func (m *Manager) Preview(ctx context.Context, changes map[string]int64) (*apitype.RetentionPreview, error) {
+	doc := &apitype.RetentionPreview{}
+	return doc, m.withSurvey(ctx, func(s *survey) {
+		planned, _ := s.plan(changes)
+		doc.Bytes = s.bytesAfter(nil)
+		doc.FreedBytes = doc.Bytes - s.bytesAfter(planned)
+		for _, r := range s.runs {
+			switch {
+			case planned[r.Run] == archive.Delete && !r.deleted:
+				doc.DeletedRuns, doc.DeletedUntil = doc.DeletedRuns+1, max(doc.DeletedUntil, r.FinishedAt)
+			case planned[r.Run] != archive.Keep:
+				doc.ExpiredRuns, doc.ExpiredUntil = doc.ExpiredRuns+1, max(doc.ExpiredUntil, r.FinishedAt)
+			}
+		}
+	})
+}

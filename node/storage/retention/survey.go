@@ -1,0 +1,212 @@
+package retention
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/storage/archive"
+	"github.com/coflux-mesh/coflux/node/telemetry/journal"
+	"github.com/coflux-mesh/coflux/scheduler"
+)
+
+// run is a run and what it keeps on disk.
+type run struct {
+	archive.Inventory
+	*location
+	logBytes int64
+}
+
+// location is where runs are stored.
+type location struct {
+	workspace string
+	pack      string // "" for a run in the tables
+	deleted   bool   // only cached values of the run remain
+}
+
+func (r *run) blobs() []archive.Blob {
+	if r.Contents == nil {
+		return nil
+	}
+	return r.Contents.Blobs
+}
+
+func (r *run) addBlobs(blobs ...archive.Blob) {
+	if len(blobs) > 0 {
+		r.Contents = cmp.Or(r.Contents, &archive.Contents{})
+		r.Contents.Blobs = append(r.Contents.Blobs, blobs...)
+	}
+}
+
+// survey is the disk usage of the mesh at one time.
+type survey struct {
+	view *state.View
+	now  int64
+	// runs are the finished runs that nothing needs, newest first.
+	runs []*run
+	// inUse holds the other runs, and rows such as states and events.
+	inUse []*run
+	// protected holds the reason why each run of inUse must stay.
+	protected map[string]string
+}
+
+func (m *Manager) survey(ctx context.Context) (*survey, error) {
+	logs := m.LogUsage(ctx)
+	s := &survey{view: m.State.View(), now: m.LogTime(), protected: map[string]string{}}
+	if err := s.addArchived(ctx, m.Reader); err != nil {
+		return nil, err
+	}
+	if err := s.addUnarchived(ctx, m.Reader); err != nil {
+		return nil, err
+	}
+	if err := s.addCached(ctx, m.Reader); err != nil {
+		return nil, err
+	}
+	for _, r := range slices.Concat(s.runs, s.inUse) {
+		if !r.deleted {
+			r.addLogs(logs)
+		}
+	}
+	s.protectNeeded()
+	slices.SortFunc(s.runs, func(a, b *run) int {
+		return cmp.Or(cmp.Compare(b.FinishedAt, a.FinishedAt), strings.Compare(b.Run, a.Run))
+	})
+	return s, nil
+}
+
+func (r *run) addLogs(logs journal.Usage) {
+	bytes, blobs := logs.Of(r.Run)
+	r.logBytes = bytes
+	for key, size := range blobs {
+		r.addBlobs(archive.Blob{ID: archive.BlobID(key), Size: size, Kind: archive.KindLog})
+	}
+}
+
+func (s *survey) addArchived(ctx context.Context, reader *archive.Reader) error {
+	for pack := range s.view.Packs() {
+		if pack.Runs == "" {
+			continue
+		}
+		inventories, err := reader.Inventories(ctx, s.view, pack)
+		if err != nil {
+			return err
+		}
+		at := &location{workspace: pack.Workspace, pack: pack.ID}
+		all := len(inventories) == pack.Count()
+		for _, inventory := range inventories {
+			if all || pack.Has(inventory.Run) {
+				s.runs = append(s.runs, &run{Inventory: inventory, location: at})
+			}
+		}
+	}
+	return nil
+}
+
+func (s *survey) addUnarchived(ctx context.Context, reader *archive.Reader) error {
+	for row := range s.view.RowsOutsideRuns() {
+		rows, r, finished := []state.Row{row}, &run{location: &location{}}, false
+		switch row := row.(type) {
+		case *state.CachedValue, *state.Request, *state.Asset:
+			continue
+		case *state.Run:
+			rows, r.workspace = slices.Collect(s.view.RunRows(row.ID)), row.Workspace
+			if finished = isFinished(s.view, row.ID); !finished {
+				s.protected[row.ID] = "it has not finished"
+			}
+		}
+		var err error
+		if r.Inventory, err = reader.Inventory(ctx, s.view, rows); err != nil {
+			return err
+		}
+		if finished {
+			s.runs = append(s.runs, r)
+		} else if r.Run != "" || r.Contents != nil {
+			r.Workflow = cmp.Or(r.Workflow, describe(row))
+			s.inUse = append(s.inUse, r)
+		}
+	}
+	return nil
+}
+
+func isFinished(v *state.View, run string) bool {
+	for e := range v.RunExecutions(run, 0) {
+		if e.Result == nil || e.Lease > 0 || e.Result.Link != "" && scheduler.Outcome(v, e.ID()) == nil {
+			return false
+		}
+	}
+	return true
+}
+
+// describe names a row that belongs to no run.
+func describe(row state.Row) string {
+	switch row := row.(type) {
+	case *state.Variable:
+		return "a version of the state " + row.Name
+	case *state.Event:
+		return "a queued event"
+	}
+	return "a schedule or trigger"
+}
+
+// addCached adds cached values to their runs, which they may have outlived.
+func (s *survey) addCached(ctx context.Context, reader *archive.Reader) error {
+	cached := map[string]*run{}
+	for k := range s.view.OldestCachedValues() {
+		inventory, err := reader.Inventory(ctx, s.view, []state.Row{k})
+		if err != nil {
+			return err
+		}
+		if inventory.Contents == nil {
+			continue
+		}
+		id := state.ExtractRunID(k.Execution)
+		if cached[id] == nil {
+			cached[id] = &run{Inventory: archive.Inventory{Run: id}, location: &location{workspace: k.Workspace, deleted: true}}
+		}
+		cached[id].FinishedAt = max(cached[id].FinishedAt, k.CompletedAt)
+		cached[id].addBlobs(inventory.Contents.Blobs...)
+	}
+	for _, r := range slices.Concat(s.runs, s.inUse) {
+		if c := cached[r.Run]; c != nil {
+			r.addBlobs(c.blobs()...)
+			delete(cached, r.Run)
+		}
+	}
+	for _, r := range cached {
+		s.runs = append(s.runs, r)
+	}
+	return nil
+}
+
+// protectNeeded moves the runs that anything in use can read, directly or indirectly, to inUse.
+func (s *survey) protectNeeded() {
+	needs := map[string][]string{}
+	for _, r := range s.runs {
+		if r.Contents != nil && len(r.Contents.Needs) > 0 {
+			needs[r.Run] = r.Contents.Needs
+		}
+	}
+	for _, user := range s.inUse {
+		if user.Contents == nil {
+			continue
+		}
+		reason := user.Workflow + " refers to it"
+		if user.Run != "" {
+			reason = "the unfinished run " + user.Run + " needs it"
+		}
+		for queue := slices.Clone(user.Contents.Needs); len(queue) > 0; queue = queue[1:] {
+			if id := queue[0]; s.protected[id] == "" {
+				s.protected[id] = reason
+				queue = append(queue, needs[id]...)
+			}
+		}
+	}
+	s.runs = slices.DeleteFunc(s.runs, func(r *run) bool {
+		if s.protected[r.Run] != "" {
+			s.inUse = append(s.inUse, r)
+		}
+		return s.protected[r.Run] != ""
+	})
+}
