@@ -44,10 +44,13 @@ const minDefaultDiskLimit = 1 << 30
 func (n *Node) defaultDiskLimit() []scheduler.Request {
 	v := n.store.View()
 	free, err := n.disk.Free()
-	if err != nil || v.Setting(state.SettingVoters, 0) != 0 || v.HasRuns() || len(n.cfg.BlobStores) > 0 {
+	if err != nil || v.Setting(state.SettingVoters, 0) != 0 || v.HasRuns() {
 		return nil
 	}
 	limit := max(free/2/minDefaultDiskLimit, 1) * minDefaultDiskLimit
+	if len(n.cfg.BlobStores) > 0 {
+		limit = 0
+	}
 	return []scheduler.Request{&scheduler.PutSetting{Name: state.SettingKeepDisk, Value: limit, Seed: true}}
 }
 

@@ -42,6 +42,7 @@ func (s *Server) diagnose(w http.ResponseWriter, r *http.Request, nodes []apityp
 	if err != nil {
 		return nil, err
 	}
+	doc.KeepDisk, doc.KeepDiskUnset = snap.View.Setting(state.SettingKeepDisk, 0), snap.View.Setting(state.SettingKeepDisk, -1) < 0
 	visible := workspacesDoc(snap.View, access)
 	for _, c := range scheduler.NewExplainer(snap.View).Stuck(max(snap.View.Time(), time.Now().UnixMilli()), func(id string) bool { _, ok := visible[id]; return ok }) {
 		e := c.Execution

@@ -3,6 +3,10 @@ package apitype
 // Diagnostics holds information about the health of the mesh that no other document provides.
 type Diagnostics struct {
 	Nodes []NodeDiagnostics `json:"nodes"`
+	// KeepDisk is the limit on the bytes of finished runs, if there is one.
+	KeepDisk int64 `json:"keepDisk,omitempty"`
+	// KeepDiskUnset means that the limit was neither set nor turned off.
+	KeepDiskUnset bool `json:"keepDiskUnset,omitempty"`
 	// Stuck lists up to 20 runs that have waited for ten minutes for something that needs a user's
 	// action, in the workspaces that the caller may see. It has one run for each task and cause.
 	Stuck []StuckRun `json:"stuck"`

@@ -11,6 +11,8 @@ type Run struct {
 	Parent    *ExecRef            `json:"parent"`
 	Requires  map[string][]string `json:"requires"`
 	Steps     map[string]*Step    `json:"steps"` // by step id
+	// ValuesExpiredAt is when retention removed the large values, files and assets of the run.
+	ValuesExpiredAt int64 `json:"valuesExpiredAt,omitempty"`
 }
 
 // RunDoc is the server's form of [Run].
@@ -22,6 +24,8 @@ type RunDoc struct {
 	Parent    *ExecRef            `json:"parent"`   // the calling execution; null for a submitted run
 	Requires  map[string][]string `json:"requires"` // tags that nodes must provide, for all steps
 	Steps     map[string]*StepDoc `json:"steps"`    // by id; step 1 is the workflow itself
+	// ValuesExpiredAt is when retention removed the large values, files and assets of the run.
+	ValuesExpiredAt int64 `json:"valuesExpiredAt,omitempty"`
 }
 
 // Step is a step of a run.

@@ -326,6 +326,7 @@ const (
 )
 
 func (c checker) disks(r *CheckResult) {
+	defer c.diskLimit(r)
 	const remedy = "free space on that disk, or keep less history with 'coflux history set'"
 	var unreported []string
 	defer func() { r.noteUnreported(unreported) }()
