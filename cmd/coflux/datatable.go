@@ -34,7 +34,7 @@ func (a *app) printReadable(ctx context.Context, c *client.Client, header string
 	for r.Result != nil {
 		r = r.Result
 	}
-	if !a.stdoutTTY || a.json() || r.Value == nil {
+	if !a.stdoutTTY || a.json() || r.Value == nil || r.Value.Key == client.ExpiredKey {
 		return false, nil
 	}
 	renderer, data, err := human.NewRenderer(ctx, c, r.Value)

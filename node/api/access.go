@@ -232,7 +232,7 @@ func (c scope) input(v *state.View, id string) (*state.Input, error) {
 func (c scope) asset(v *state.View, id string) (*state.Asset, error) {
 	a := v.Asset(id)
 	if a == nil || !a.VisibleTo(c.project) {
-		return nil, notFound("asset", id)
+		return nil, assetNotFound(id)
 	}
 	if c.principal.CanAccessAll(c.project) {
 		return a, nil

@@ -83,3 +83,9 @@ func (s *Server) assetFiles(ctx context.Context, key string) (doc apitype.Asset,
 	}
 	return doc, err
 }
+
+func assetNotFound(id string) *apitype.Error {
+	err := notFound("asset", id)
+	err.Hint = "an asset is removed when its run is deleted, or when the values of its run expire"
+	return err
+}

@@ -62,6 +62,10 @@ func newValueDoc(v *state.View, in *state.Value) *apitype.ValueDoc {
 	for _, ref := range in.References {
 		out.References = append(out.References, newReference(v, ref))
 	}
+	if in.Expired() { // clients of every version then fail to load it, and the web UI shows the rest
+		out.Type, out.Key = "blob", apitype.ExpiredKey
+		return out
+	}
 	describeParts(in.References, out.References)
 	return out
 }

@@ -77,3 +77,7 @@ type DeletedRuns struct {
 	Dependents int               `json:"dependents"`      // the number of remaining runs that refer to deleted results
 	Delay      string            `json:"delay,omitempty"` // why space is currently freed late
 }
+
+// ExpiredKey is the blob key of a value that retention has removed. Downloading it fails with an
+// error that says so.
+const ExpiredKey = "6578706972656400000000000000000000000000000000000000000000000000"

@@ -30,7 +30,7 @@ func ValueJSON(ctx context.Context, c *client.Client, v *client.Value) (string, 
 func NewRenderer(ctx context.Context, c *client.Client, v *client.Value) (r *render.Renderer, data []byte, err error) {
 	load := func(key string) ([]byte, error) {
 		data, err := c.Blob(ctx, key)
-		if err != nil {
+		if err != nil && key != client.ExpiredKey {
 			err = fmt.Errorf("failed to load blob %s: %w", key, err)
 		}
 		return data, err

@@ -174,3 +174,6 @@ type (
 	WorkflowDiskUsage  = apitype.WorkflowDiskUsage
 	WorkspaceDiskUsage = apitype.WorkspaceDiskUsage
 )
+
+// ExpiredKey is the Key of a Value that retention has removed.
+const ExpiredKey = apitype.ExpiredKey

@@ -21,7 +21,7 @@ const (
 )
 
 // ExpiredKey replaces the key of a blob that retention has removed. It equals state.ExpiredKey.
-const ExpiredKey = "0000000000000000000000000000000000000000000000000000000000000000"
+const ExpiredKey = "6578706972656400000000000000000000000000000000000000000000000000"
 
 var (
 	// ErrNotFound means that all nodes responded and none has the blob.

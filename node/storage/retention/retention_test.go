@@ -1,0 +1,224 @@
+package retention
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/storage/archive"
+	"github.com/coflux-mesh/coflux/node/storage/blob"
+	"github.com/coflux-mesh/coflux/scheduler"
+)
+
+func TestExpiredKeysAgree(t *testing.T) {
+	if keys := []string{state.ExpiredKey, blob.ExpiredKey, apitype.ExpiredKey}; len(slices.Compact(keys)) != 1 {
+		t.Error(keys)
+	}
+}
+
+func TestDiskLimitExpiresOldestValues(t *testing.T) {
+	f := newFixture(t)
+	for i, name := range []string{"a", "b", "c", "d", "a"} {
+		if run := f.finished(value(name)); i%2 == 0 {
+			f.check(f.m.ArchiveNow(t.Context(), []string{run}))
+		}
+	}
+	if u := f.usage(); u.ValueBytes != 4*mib || u.Runs != 5 || u.Workspaces[0].Workflows[0].Bytes != u.Bytes {
+		t.Errorf("shared content must count once: %+v", u)
+	}
+	preview, err := f.m.Preview(t.Context(), map[string]int64{state.SettingKeepDisk: 2.5 * mib})
+	if err != nil || preview.ExpiredRuns != 2 || preview.DeletedRuns != 0 || preview.FreedBytes != 2*mib {
+		t.Errorf("%+v, %v", preview, err)
+	}
+	f.limit(state.SettingKeepBytes, mib)
+	f.expectKept("abcd")
+	f.limit(state.SettingKeepDisk, 2.5*mib)
+	f.expectKept("ad")
+	if u := f.usage(); u.ValueBytes != 2*mib || u.Runs != 5 {
+		t.Errorf("%+v", u)
+	}
+}
+
+func TestOversizedRunDisplacesNoOther(t *testing.T) {
+	f := newFixture(t)
+	f.finished(value("a"))
+	huge := value("b")
+	huge.Size = 1 << 62
+	f.finished(huge)
+	f.now -= 2*minute - 5000
+	f.limit(state.SettingKeepDisk, 2*mib)
+	f.expectKept("ab") // its client may still be downloading it
+	f.now += minute
+	f.limit(state.SettingKeepDisk, 2*mib)
+	f.expectKept("a")
+}
+
+func TestNeededRunsAndValuesStay(t *testing.T) {
+	f := newFixture(t)
+	indirect := f.finished(value("a"))
+	parent := f.start(state.Options{}, handle(f.finished(handle(indirect))), value("b"))
+	child := f.finish(f.call(parent), value("c"))
+	inState, inEvent, streaming := f.finished(value("d")), f.finished(value("e")), f.finished(value("f"))
+	f.do(&scheduler.SetVariable{RequestID: f.requestID(), Workspace: f.workspace, Name: "model", Value: handle(inState)})
+	f.do(&scheduler.SendEvent{RequestID: f.requestID(), Workspace: f.workspace, Key: "k", Value: handle(inEvent)})
+	f.start(state.Options{}, state.Value{Data: []byte(`[{"type":"stream","id":"` + streaming + `:1_0"}]`)})
+	f.finished(value("b"))
+	f.finished(value("g"))
+	f.limit(state.SettingKeepValues, 1)
+	f.limit(state.SettingKeepDisk, 1)
+	f.expectKept("abcdef")
+	for run, want := range map[string]string{indirect: parent, child: parent, parent: "not finished", inState: "state model", inEvent: "event", "Rnone": "does not exist"} {
+		if doc := f.delete(run); len(doc.Deleted) > 0 || !strings.Contains(doc.Failed[run], want) {
+			t.Errorf("%+v, want %q", doc, want)
+		}
+	}
+	f.finish(parent, null)
+	f.limit(state.SettingKeepDisk, 1)
+	f.expectKept("def")
+}
+
+func TestRemovedResultIsACacheMiss(t *testing.T) {
+	cached := state.Options{Cache: &state.Cache{All: true}}
+	for name, remove := range map[string]func(*fixture, string){
+		"deleted": func(f *fixture, run string) { f.delete(run) },
+		"expired": func(f *fixture, _ string) {
+			f.limit(state.ScopedName(state.SettingKeepValues, f.workspace, "m/t"), minute)
+		},
+		"expired and restored": func(f *fixture, run string) {
+			f.limit(state.SettingKeepValues, minute)
+			f.rerun(run)
+		},
+		"expired and archived again": func(f *fixture, run string) {
+			f.limit(state.SettingKeepValues, minute)
+			f.rerun(run)
+			f.check(f.m.ArchiveNow(f.Context(), []string{run}))
+		},
+		"outlived its run": func(f *fixture, run string) {
+			f.check(f.m.ArchiveNow(f.Context(), []string{run}))
+			f.do(&scheduler.DeletePackedRuns{Pack: f.store.View().PackByRun(run).ID, Runs: []string{run}})
+			f.limit(state.SettingKeepDisk, mib/2)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newFixture(t)
+			remove(f, f.finish(f.start(cached), value("a")))
+			f.expectKept("")
+			run := f.start(cached)
+			if result := f.store.View().LatestAttempt(state.StepID{Run: run, Number: 1}).Result; result != nil {
+				t.Errorf("%+v", result)
+			}
+		})
+	}
+}
+
+func TestRerunWithoutValuesIsRefused(t *testing.T) {
+	expire := func(f *fixture, _ string) { f.limit(state.SettingKeepValues, minute) }
+	deleteRun := func(f *fixture, run string) { f.delete(run) }
+	large := value("a")
+	for name, c := range map[string]struct {
+		durable         bool
+		argument, child state.Value
+		remove          func(f *fixture, child string)
+		refused         bool
+	}{
+		"its own value":         {true, large, null, expire, true},
+		"a called run's result": {true, null, large, expire, true},
+		"a called run":          {true, null, null, deleteRun, true},
+		"nothing large":         {true, null, null, expire, false},
+		"it repeats every call": {false, null, large, deleteRun, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newFixture(t)
+			parent := f.start(state.Options{Durable: c.durable}, c.argument)
+			child := f.finish(f.call(parent), c.child)
+			f.end(parent, state.Result{Type: state.ResultError, Error: &state.Error{Type: "ValueError"}})
+			c.remove(f, child)
+			if err := f.rerun(parent); (err != nil) != c.refused || err != nil && !strings.Contains(err.Message, "expired") {
+				t.Fatal(err)
+			}
+			if !c.refused {
+				return
+			}
+			if err := f.try(&scheduler.RepairStep{RequestID: f.requestID(), Workspace: f.workspace, Step: parent + ":1"}).Err; err == nil || !strings.Contains(err.Message, "expired") {
+				t.Errorf("repair: %v", err)
+			}
+			if doc := f.delete(parent); len(doc.Deleted) != 1 {
+				t.Errorf("the restored run must count as finished: %+v", doc)
+			}
+		})
+	}
+}
+
+func TestDeleteErasesEveryArchivedVersion(t *testing.T) {
+	f := newFixture(t)
+	submit := &scheduler.SubmitRun{RequestID: f.requestID(), Workspace: f.workspace, Module: "m", Target: "t", IdempotencyKey: "order 1"}
+	run := f.do(submit).RunID
+	child := f.finish(f.call(run), value("c"))
+	f.check(f.m.ArchiveNow(t.Context(), []string{f.finish(run, value("a")), f.finished(value("b"))}))
+	if err := f.rerun(run); err != nil {
+		t.Fatal(err)
+	}
+	f.finish(run, value("d"))
+	if doc := f.delete(run, run); len(doc.Deleted) != 1 || doc.FreedBytes != 2*mib || !slices.Equal(doc.Called, []string{child}) {
+		t.Errorf("%+v", doc)
+	}
+	f.expectKept("bc")
+	if doc := f.delete(run); len(doc.Deleted) != 1 {
+		t.Errorf("a repeated request: %+v", doc)
+	}
+	submit.RequestID = f.requestID()
+	if again := f.do(submit).RunID; again != run || f.store.View().Run(run) != nil {
+		t.Errorf("the idempotency key has started %s", again)
+	}
+}
+
+func TestOlderNodePreventsRemoval(t *testing.T) {
+	f := newFixture(t)
+	f.do(&scheduler.RecordMember{ID: "old", Name: "old", Schema: 3})
+	run := f.finished(value("a"))
+	f.do(&scheduler.PutSetting{Name: state.SettingKeepDisk, Value: 1, Seed: true})
+	_, deleteErr := f.m.Delete(t.Context(), &apitype.DeleteRunsRequest{WorkspaceID: f.workspace, RunIDs: []string{run}})
+	for _, err := range []any{deleteErr, f.m.enforce(t.Context(), &lastRound{}), f.try(&scheduler.PutSetting{Name: state.SettingKeepValues, Value: 1}).Err} {
+		if !strings.Contains(fmt.Sprint(err), "older version") {
+			t.Error(err)
+		}
+	}
+	f.expectKept("a")
+}
+
+// A plan meets the limit, and deletes no run while records use at most half of it.
+func TestRandomPlans(t *testing.T) {
+	for seed := range uint64(500) {
+		random := rand.New(rand.NewPCG(seed, 0))
+		blobs := make([]archive.Blob, 30)
+		for i := range blobs {
+			blobs[i] = archive.Blob{ID: uint64(i), Size: random.Int64N(30)}
+			if i%2 == 0 {
+				blobs[i].Size, blobs[i].Large = 50+random.Int64N(500), true
+			}
+		}
+		s, withoutValues := &survey{view: state.New().View()}, actions{}
+		for i := range 20 {
+			r := &run{Inventory: archive.Inventory{Run: fmt.Sprint(i), RecordBytes: 1}, location: &location{}, logBytes: random.Int64N(100)}
+			for range random.IntN(4) {
+				r.addBlobs(blobs[random.IntN(len(blobs))])
+			}
+			s.runs, withoutValues[r.Run] = append(s.runs, r), archive.Expire
+		}
+		s.inUse, s.runs = s.runs[:2], s.runs[2:]
+		limit := 1 + random.Int64N(5000)
+		planned, _ := s.plan(map[string]int64{state.SettingKeepDisk: limit})
+		if after := s.bytesAfter(planned); after > limit || s.bytesAfter(nil) <= limit && len(planned) > 0 {
+			t.Fatalf("seed %d: %d of %d bytes remain, with a limit of %d", seed, after, s.bytesAfter(nil), limit)
+		}
+		for id, action := range planned {
+			if action == archive.Delete && s.bytesAfter(withoutValues) <= limit/2 {
+				t.Fatalf("seed %d: run %s is deleted", seed, id)
+			}
+		}
+	}
+}
