@@ -89,8 +89,9 @@ func awaitPath(t *testing.T, path string) {
 // is cut off.
 func TestValuesInUseSurviveDeletion(t *testing.T) {
 	slow(t)
+	vnet := newVirtualNetwork(t, 3)
 	t.Parallel()
-	vnet, m := newVirtualNetwork(t, 3), newMesh(t)
+	m := newMesh(t)
 	m.write("kept.py", retentionFlows)
 	secret := filepath.Join(m.dir, "n1", "mesh-secret")
 	for i, join := range []string{"--new-mesh", "--secret-file=" + secret, "--secret-file=" + secret} {

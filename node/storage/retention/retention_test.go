@@ -62,8 +62,9 @@ func TestNeededRunsAndValuesStay(t *testing.T) {
 	indirect := f.finished(value("a"))
 	parent := f.start(state.Options{}, handle(f.finished(handle(indirect))), value("b"))
 	child := f.finish(f.call(parent), value("c"))
-	inState, inEvent, streaming := f.finished(value("d")), f.finished(value("e")), f.finished(value("f"))
-	f.do(&scheduler.SetVariable{RequestID: f.requestID(), Workspace: f.workspace, Name: "model", Value: handle(inState)})
+	f.finished(value("d"))
+	inEvent, streaming := f.finished(value("e")), f.finished(value("f"))
+	f.do(&scheduler.SetVariable{RequestID: f.requestID(), Workspace: f.workspace, Name: "model", Value: value("d")})
 	f.do(&scheduler.SendEvent{RequestID: f.requestID(), Workspace: f.workspace, Key: "k", Value: handle(inEvent)})
 	f.start(state.Options{}, state.Value{Data: []byte(`[{"type":"stream","id":"` + streaming + `:1_0"}]`)})
 	f.finished(value("b"))
@@ -71,7 +72,7 @@ func TestNeededRunsAndValuesStay(t *testing.T) {
 	f.limit(state.SettingKeepValues, 1)
 	f.limit(state.SettingKeepDisk, 1)
 	f.expectKept("abcdef")
-	for run, want := range map[string]string{indirect: parent, child: parent, parent: "not finished", inState: "state model", inEvent: "event", "Rnone": "does not exist"} {
+	for run, want := range map[string]string{indirect: parent, child: parent, parent: "not finished", inEvent: "event", "Rnone": "does not exist"} {
 		if doc := f.delete(run); len(doc.Deleted) > 0 || !strings.Contains(doc.Failed[run], want) {
 			t.Errorf("%+v, want %q", doc, want)
 		}

@@ -123,7 +123,6 @@ func (s *survey) addUnarchived(ctx context.Context, reader *archive.Reader) erro
 		if finished {
 			s.runs = append(s.runs, r)
 		} else if r.Run != "" || r.Contents != nil {
-			r.Workflow = cmp.Or(r.Workflow, describe(row))
 			s.inUse = append(s.inUse, r)
 		}
 	}
@@ -137,17 +136,6 @@ func isFinished(v *state.View, run string) bool {
 		}
 	}
 	return true
-}
-
-// describe names a row that belongs to no run.
-func describe(row state.Row) string {
-	switch row := row.(type) {
-	case *state.Variable:
-		return "a version of the state " + row.Name
-	case *state.Event:
-		return "a queued event"
-	}
-	return "a schedule or trigger"
 }
 
 // addCached adds cached values to their runs, which they may have outlived.
@@ -192,7 +180,7 @@ func (s *survey) protectNeeded() {
 		if user.Contents == nil {
 			continue
 		}
-		reason := user.Workflow + " refers to it"
+		reason := "a queued event, a schedule or a trigger refers to it"
 		if user.Run != "" {
 			reason = "the unfinished run " + user.Run + " needs it"
 		}

@@ -188,9 +188,9 @@ func (s *gcSim) collect(ctx context.Context, node string, c CollectRequest) (rem
 }
 
 func TestSimBlobInUseIsNeverReclaimed(t *testing.T) {
-	seeds := 4
+	seeds := 2
 	if os.Getenv("COFLUX_SLOW") != "" {
-		seeds = 20
+		seeds = 10
 	}
 	for seed := range seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

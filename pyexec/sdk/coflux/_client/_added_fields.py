@@ -68,6 +68,8 @@ ADDED: dict[str, dict[str, str]] = {
     },
     "POST /api/set_history": {
         "archiveAfterMs": "/api/remove_deployment",
+        "keepDisk": "",
+        "keepValuesMs": "",
     },
     "POST /api/submit_calls": {
         "calls.*.options.retries.exponential": "",
