@@ -87,7 +87,7 @@ func (d *decision) cacheCandidate(e *state.Execution, workspace, key string, max
 		switch {
 		case x.Run == e.Run && x.Step == e.Step, HasTruncatedStream(&d.View, x):
 		case d.Run(x.Run) == nil: // being archived
-		case d.Run(x.Run).ValuesExpiredAt != 0:
+		case d.Run(x.Run).ValuesExpiredAt != 0, x.Result != nil && holdsDeletedHandle(&d.View, x.Result.Value):
 		case x.Result != nil && maxAge != nil && (*maxAge == 0 || d.now-x.CompletedAt > *maxAge):
 		case x.Result == nil && (d.isOutOfContact(x) || d.archived(x.Workspace) || x.CleaningUp() || d.isBeingCancelled(x) || d.waitsFor(x, e)):
 		default:

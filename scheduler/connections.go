@@ -97,7 +97,7 @@ func (d *decision) connectionRoot(workspace, run string) *state.Execution {
 // have expired.
 func (d *decision) checkRepeatable(id state.StepID) error {
 	if first := d.Execution(state.ExecutionID{Run: id.Run, Step: id.Number, Attempt: 1}); first == nil || first.Session != state.ClientSession {
-		return d.checkValuesKept(id)
+		return d.checkValuesKept(id, map[string]bool{})
 	}
 	return &Error{Code: CodeBadRequest, Message: "run " + id.Run + " was started by a notebook or script, which the mesh cannot run again",
 		Hint: "run the notebook or script again, or rerun one of its steps"}

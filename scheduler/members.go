@@ -127,7 +127,7 @@ func (r *RemoveMember) decide(d *decision) (Response, error) {
 	}
 	if !old.Removed && (old.LeavingAt > 0 || !r.Retired) {
 		m := *old
-		m.Removed = true
+		m.Removed, m.RemovedAt = true, d.now
 		d.Put(&m)
 		d.loseNode(r.ID, "node "+m.Name+" was removed from the mesh")
 		d.reassignSchedules(r.ID, m.Name)

@@ -231,6 +231,9 @@ func (d *decision) findCachedValue(e *state.Execution, key string, maxAge *int64
 			if maxAge != nil && (*maxAge == 0 || d.now-k.CompletedAt > *maxAge) || d.refersToRemovedStream(k) {
 				continue
 			}
+			if holdsDeletedHandle(&d.View, &k.Value) {
+				continue
+			}
 			if newest == nil || k.CreatedAt > newest.CreatedAt {
 				newest = k
 			}

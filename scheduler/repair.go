@@ -208,6 +208,9 @@ func (r *RepairStep) countRepeatedCalls(d *decision, chain []*state.Execution) m
 		if i == 0 && r.Result != nil {
 			continue
 		}
+		if i == 0 && outcomeWasDeleted(&d.View, e) {
+			counts[e.Target]++
+		}
 		if spawned := d.spawned(e); i == 0 && spawned != nil { // it becomes a new run, which reuses nothing
 			for s := range d.Steps(spawned.Run) {
 				if last := d.LatestAttempt(s.ID()); last != nil && last.Result != nil && last.Result.Type == state.ResultValue {
@@ -222,7 +225,7 @@ func (r *RepairStep) countRepeatedCalls(d *decision, chain []*state.Execution) m
 		}
 		for s := range d.Children(e.ID()) {
 			outcome := Outcome(&d.View, d.LatestAttempt(s.ID()).ID())
-			if !inChain[s.ID()] && s.MemoKey == "" && (outcome == nil || outcome.Type == state.ResultValue) {
+			if !inChain[s.ID()] && s.MemoKey == "" && (outcome == nil || outcome.Type == state.ResultValue || outcome.Reason == deletedReason) {
 				counts[s.Target] += max(s.Items, 1)
 			}
 		}

@@ -54,21 +54,32 @@ func IsDeleted(v *state.View, run string) bool {
 // Without an outcome, the run of e would appear to be unfinished forever.
 func withDeletedLink(e *state.Execution) *state.Execution {
 	resolved := *e
-	resolved.Result = &state.Result{Type: state.ResultValue, Value: &state.Value{BlobKey: state.ExpiredKey}}
-	if e.Result.Type != state.ResultCached { // it may have failed
-		resolved.Result = &state.Result{Type: state.ResultAbandoned, Reason: deletedReason}
-	}
+	resolved.Result = &state.Result{Type: state.ResultAbandoned, Reason: deletedReason}
 	return &resolved
 }
 
 const deletedReason = "its outcome is no longer known, because the run that provided it was deleted"
 
+// outcomeWasDeleted reports whether e has the outcome of a deleted run, which may have succeeded.
+func outcomeWasDeleted(v *state.View, e *state.Execution) bool {
+	outcome := Outcome(v, e.ID())
+	return outcome != nil && outcome.Reason == deletedReason
+}
+
+// holdsDeletedHandle reports whether a value has the handle of a deleted run. value may be nil.
+func holdsDeletedHandle(v *state.View, value *state.Value) bool {
+	return value != nil && slices.ContainsFunc(value.References, func(r state.Reference) bool {
+		return r.Kind == state.KindExecution && IsDeleted(v, state.ExtractRunID(r.ID))
+	})
+}
+
 const submitAgainHint = "submit a new run instead, which repeats all steps; 'coflux history' shows how long values are kept"
 
 // checkValuesKept refuses another attempt of a step that could repeat calls because their arguments
 // or results are gone (RULES.md 19).
-func (d *decision) checkValuesKept(id state.StepID) error {
+func (d *decision) checkValuesKept(id state.StepID, checked map[string]bool) error {
 	run := d.Run(id.Run)
+	checked[id.Run] = true
 	if run.ValuesExpiredAt != 0 {
 		return &Error{Code: CodeBadRequest, Message: "the large values of run " + id.Run + " have expired, so its steps cannot run again", Hint: submitAgainHint}
 	}
@@ -78,14 +89,16 @@ func (d *decision) checkValuesKept(id state.StepID) error {
 			d.LatestAttempt(step).Attempt != e.Attempt || !d.descendsFrom(step, id) {
 			continue
 		}
-		linked := state.ExtractRunID(e.Result.Link)
-		switch outcome := Outcome(&d.View, e.ID()); {
-		case outcome == nil:
+		last := Last(&d.View, e.ID()) // in another run than the link if that has continued as new
+		if last == nil || last.Result == nil {
+			continue
+		}
+		switch outcome := last.Result; {
 		case outcome.Value.Expired(), outcome.Reason == deletedReason:
 			return &Error{Code: CodeBadRequest, Hint: submitAgainHint,
-				Message: "step " + id.String() + " cannot run again: the result of step " + step.String() + " came from run " + linked + ", and was deleted or has expired"}
-		case outcome.Type != state.ResultValue && e.Result.Type == state.ResultSpawned && d.Run(linked) != nil: // it would be resumed
-			if err := d.checkValuesKept(state.StepID{Run: linked, Number: 1}); err != nil {
+				Message: "step " + id.String() + " cannot run again: the result of step " + step.String() + " came from run " + state.ExtractRunID(e.Result.Link) + ", and was deleted or has expired"}
+		case outcome.Type != state.ResultValue && e.Result.Type == state.ResultSpawned && !checked[last.Run] && d.Run(last.Run) != nil: // it would be resumed
+			if err := d.checkValuesKept(state.StepID{Run: last.Run, Number: 1}, checked); err != nil {
 				return err
 			}
 		}

@@ -25,6 +25,8 @@ type Member struct {
 	// LeavingAt is when an operator requested its removal. The leader sets Removed once the mesh no
 	// longer needs it.
 	LeavingAt int64 `codec:"l,omitempty"`
+	// RemovedAt is when Removed was set, or 0 if an older version has set it.
+	RemovedAt int64 `codec:"~r,omitempty"`
 	// Destroyed means that an operator has declared its data lost, so that nothing waits for it.
 	Destroyed bool `codec:"d,omitempty"`
 }

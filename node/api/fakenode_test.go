@@ -72,6 +72,7 @@ func (m *memoryNode) serve(c Config) *Server {
 	c.CheckRun = func(_ context.Context, q scheduler.RunCheck) (*apitype.RunCheck, error) {
 		return &apitype.RunCheck{RunID: q.Run, Status: "matches"}, nil
 	}
+	c.Retention = func() (Retention, error) { return emptyRetention{}, nil }
 	c.TriggerPoller = func() (Poller, error) { return emptyPoller{}, nil }
 	c.ReplaceSecret = func(context.Context) (string, error) { return "cflx_new", nil }
 	c.Trace = func(id string) []apitype.TraceEvent {
@@ -223,4 +224,23 @@ func (emptyPoller) PollStatuses(string) map[string]wire.PollStatus { return nil 
 func (emptyPoller) PollSoon(string, string)                        {}
 func (emptyPoller) TestPoll(context.Context, *state.Trigger) (wire.PollStatus, error) {
 	return wire.PollStatus{At: 1}, nil
+}
+
+// emptyRetention is the Retention of a mesh whose runs use no disk space.
+type emptyRetention struct{}
+
+func (emptyRetention) Usage(_ context.Context, workspaces map[string]string) (*apitype.DiskUsage, error) {
+	doc := &apitype.DiskUsage{Workspaces: []*apitype.WorkspaceDiskUsage{}, LargestRuns: []apitype.RunDiskUsage{}}
+	for id, name := range workspaces {
+		doc.Workspaces = append(doc.Workspaces, &apitype.WorkspaceDiskUsage{WorkspaceID: id, Name: name, Workflows: []*apitype.WorkflowDiskUsage{}})
+	}
+	return doc, nil
+}
+
+func (emptyRetention) Preview(context.Context, map[string]int64) (*apitype.RetentionPreview, error) {
+	return &apitype.RetentionPreview{}, nil
+}
+
+func (emptyRetention) Delete(_ context.Context, req *apitype.DeleteRunsRequest) (*apitype.DeletedRuns, error) {
+	return &apitype.DeletedRuns{Deleted: req.RunIDs, Failed: map[string]string{}, Called: []string{}}, nil
 }

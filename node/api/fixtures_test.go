@@ -159,6 +159,7 @@ var routeOverrides = map[string]fieldValues{
 	"POST /api/delete_calendar":  {"name": "bank"},
 	"POST /api/set_concurrency":  {"limit": 1},
 	"POST /api/desk/mail":        {"to": "ann@example.com"},
+	"POST /api/preview_history":  {"keepValuesMs": 1},
 	"POST /api/set_history":      {"keepRuns": 1},
 	"POST /api/add_issuer":       {"audiences": []any{"mesh"}, "keys": json.RawMessage(issuerKey), "url": "https://localhost/new"},
 	"POST /api/set_secret":       {"value": "correct horse"},

@@ -152,13 +152,13 @@ func TestFieldsAreDescribed(t *testing.T) {
 }
 
 // TestRequiredFields checks that a request is refused if it omits a field that the OpenAPI document
-// marks as required. (set_history requires any one of its fields.)
+// marks as required. (set_history and preview_history require any one of their fields.)
 func TestRequiredFields(t *testing.T) {
 	t.Parallel()
 	s, _ := newMemoryNode(t).server(nil)
 	for _, sec := range sections {
 		for _, e := range sec.routes {
-			if _, raw := e.body.(content); raw || e.body == nil || e.name() == "POST /api/set_history" || !strings.HasPrefix(e.name(), "POST ") {
+			if _, raw := e.body.(content); raw || e.body == nil || strings.HasSuffix(e.name(), "_history") || !strings.HasPrefix(e.name(), "POST ") {
 				continue
 			}
 			w := doRequest(s, "POST", strings.TrimPrefix(e.name(), "POST "), "{}")

@@ -24,9 +24,10 @@ var projectlessRoutes = map[string]string{
 	"POST /api/create_token": "applies to the whole mesh, unless a project is named: TestProjectScopedTokens", "POST /api/revoke_token": "likewise", "GET /topics/tokens": "likewise",
 	"POST /api/add_issuer": "likewise: TestProjectScopedIssuers", "POST /api/remove_issuer": "likewise", "GET /topics/issuers": "likewise",
 	"GET /api/logins": "requested before login", "GET /login/start": "likewise", "GET /login/done": "likewise",
-	"POST /hooks/{webhook}": "its URL identifies the project",
-	"POST /api/open_link":   "tokens belong to the whole mesh",
-	"POST /api/set_history": "the mesh's own settings have no project; for workspace settings, see TestHistoryOfOtherProjects",
+	"POST /hooks/{webhook}":     "its URL identifies the project",
+	"POST /api/open_link":       "tokens belong to the whole mesh",
+	"POST /api/preview_history": "like set_history",
+	"POST /api/set_history":     "the mesh's own settings have no project; for workspace settings, see TestHistoryOfOtherProjects",
 }
 
 // TestRoutesIsolateProjects requests one project's objects from every route, both from another

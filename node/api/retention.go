@@ -61,6 +61,9 @@ func (s *Server) previewHistory(w http.ResponseWriter, r *http.Request, b *field
 	if err != nil {
 		return nil, err
 	}
+	if caller := PrincipalFromContext(r.Context()); (req.WorkspaceID == "" || req.KeepDisk != nil) && !caller.CanAccessAll("") {
+		return nil, caller.OutOfScope("the whole mesh")
+	}
 	changes := map[string]int64{}
 	for _, put := range puts {
 		changes[put.Name] = put.Value

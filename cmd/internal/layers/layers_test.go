@@ -140,7 +140,7 @@ var allowedImports = map[string][]string{
 	// Finished runs on disk.
 	"node/storage/archive": {"node/storage/asset", "node/storage/blob", "consensus/state", "scheduler", "node/value/preview", "node/internal/clock", "consensus/atomicfile"},
 	// The disk space of finished runs.
-	"node/storage/retention": {"node/storage/archive", "node/telemetry/journal", "node/apitype", "node/internal/clock", "scheduler", "consensus/state"},
+	"node/storage/retention": {"node/storage/blob", "node/storage/archive", "node/telemetry/journal", "node/apitype", "node/internal/clock", "scheduler", "consensus/state"},
 	// Aggregated resource usage of runs.
 	"node/telemetry/costs": {"node/storage/archive", "node/apitype"},
 	// One-line previews of values and calls.

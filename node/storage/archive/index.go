@@ -121,6 +121,7 @@ func (p *Reader) updateIndexes(ctx context.Context, v *state.View) {
 			return
 		}
 	}
+	p.forget(func(key string) bool { return !liveIndexes[key+indexFormat] })
 	entries, _ := os.ReadDir(p.indexDir)
 	for _, e := range entries {
 		if !liveIndexes[e.Name()] {

@@ -46,9 +46,9 @@ func BlobID(key string) uint64 { return xxhash.Sum64String(key) }
 // Contents lists what rows refer to.
 type Contents struct {
 	Blobs []Blob
-	// Needs lists the runs whose results, inputs or streams the rows can read. Calls lists those
-	// among them that were called as workflows.
-	Needs, Calls []string
+	// Needs lists the runs whose results, inputs or streams the rows can read. Links lists those
+	// whose outcomes they share, and Calls those that they have called as workflows.
+	Needs, Links, Calls []string
 }
 
 // Inventory describes what a run keeps on disk.
@@ -120,7 +120,7 @@ func (p *Reader) Inventory(ctx context.Context, v *state.View, rows []state.Row)
 	slices.Sort(s.Needs)
 	needs := slices.DeleteFunc(slices.Compact(s.Needs), func(id string) bool { return id == run.Run })
 	if len(s.Blobs)+len(needs) > 0 {
-		run.Contents = &Contents{s.Blobs, slices.Clone(needs), s.Calls}
+		run.Contents = &Contents{s.Blobs, slices.Clone(needs), s.Links, s.Calls}
 	}
 	if s.err != nil {
 		return run, s.err
@@ -144,7 +144,8 @@ func (s *scanner) addRow(row state.Row) {
 	state.ForEachValue(row, s.addValue)
 	switch row := row.(type) {
 	case *state.Execution:
-		if r := row.Result; r != nil && r.Link != "" && r.Value == nil {
+		if r := row.Result; r != nil && r.Link != "" && r.Value == nil && state.ExtractRunID(r.Link) != row.Run {
+			s.Links = append(s.Links, state.ExtractRunID(r.Link))
 			if s.need(r.Link); r.Type == state.ResultSpawned {
 				s.Calls = append(s.Calls, state.ExtractRunID(r.Link))
 			}
@@ -153,6 +154,8 @@ func (s *scanner) addRow(row state.Row) {
 		if s.addAsset(&row.BlobKey); row.BlobKey == "" {
 			s.need(row.On)
 		}
+	case *state.TriggerEvent:
+		s.need(row.ResultOf)
 	case *state.PersistedAsset:
 		s.addAsset(&row.BlobKey)
 	case *state.Chunk:
@@ -269,7 +272,7 @@ func (s *scanner) chunkContents(chunk *state.Chunk) (Contents, error) {
 	id, _ := state.ParseStreamID(chunk.Stream)
 	inner := scanner{Reader: s.Reader, ctx: s.ctx, view: s.view}
 	inner.addBlob(&chunk.BlobKey, int64(len(data)), KindValue)
-	for next := chunk.First; next < chunk.Next() && chunk.RefsKey != ""; {
+	for next := chunk.First; next < chunk.Next(); {
 		items, err := readItems(bytes.NewReader(data), int64(len(data)), id, next)
 		if err != nil {
 			return Contents{}, fmt.Errorf("cannot read the items of stream %s: %w", chunk.Stream, err)

@@ -94,6 +94,21 @@ func (p *Reader) open(ctx context.Context, key string) (*file, error) {
 	return reader, nil
 }
 
+// forget drops the files that have been replaced from the caches.
+func (p *Reader) forget(isReplaced func(key string) bool) {
+	for _, key := range p.lists.Keys() {
+		if isReplaced(key) {
+			p.lists.Remove(key)
+		}
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.recent, p.bytes = slices.DeleteFunc(p.recent, func(f recentFile) bool { return isReplaced(f.key) }), 0
+	for _, f := range p.recent {
+		p.bytes += f.size
+	}
+}
+
 func (p *Reader) readBlob(ctx context.Context, key string) ([]byte, error) {
 	path, err := p.blobs.Path(ctx, key)
 	if err != nil {

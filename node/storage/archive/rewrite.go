@@ -2,7 +2,6 @@ package archive
 
 import (
 	"context"
-	"maps"
 	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
@@ -52,7 +51,7 @@ const MinArchiveAge = 1000
 // ArchiveNow archives finished runs ahead of time, together with the runs that share their
 // outcomes. It skips those that are still needed.
 func (p *Archiver) ArchiveNow(ctx context.Context, runs []string) error {
-	return p.exclusively(blob.WithReserve(ctx), func(ctx context.Context) error {
+	return p.exclusively(ctx, func(ctx context.Context) error {
 		for progress := true; progress; {
 			progress = false
 			v, cutoff := p.State.View(), p.LogTime()-MinArchiveAge
@@ -99,18 +98,23 @@ func (p *Archiver) CheckRewritable(ctx context.Context) error {
 	return p.request(ctx, &scheduler.EvictCached{})
 }
 
-// EvictCached removes the cached values that actions remove from runs that are not in the tables.
+// EvictCached removes the cached values that actions remove from archived runs, or that hold handles
+// to those runs.
 func (p *Archiver) EvictCached(ctx context.Context, actions map[string]Action) error {
 	v := p.State.View()
 	var entries []scheduler.PackedCacheEntry
 	for k := range v.OldestCachedValues() {
 		run := state.ExtractRunID(k.Execution)
-		if actions[run] == Keep || v.Run(run) != nil {
-			continue
+		action := actions[run]
+		if v.Run(run) != nil {
+			action = Keep
 		}
 		s := scanner{Reader: p.Reader, ctx: ctx, view: v}
-		s.addRow(k)
-		if actions[run] == Delete || s.err != nil || len(s.Needs) > 0 || slices.Contains(slices.Collect(maps.Values(s.large)), true) {
+		if s.addValue(&k.Value); s.err != nil {
+			return s.err
+		}
+		if action == Delete || action == Expire && slices.ContainsFunc(s.Blobs, func(b Blob) bool { return b.Large }) ||
+			slices.ContainsFunc(s.Needs, func(needed string) bool { return actions[needed] != Keep }) {
 			entries = append(entries, scheduler.PackedCacheEntry{Workspace: k.Workspace, Key: k.Key, Execution: k.Execution})
 		}
 	}
@@ -125,7 +129,7 @@ func (p *Archiver) EvictCached(ctx context.Context, actions map[string]Action) e
 // Rewrite replaces the file of a pack with one that has only its current runs, after applying
 // actions to them. It does nothing if the pack has been replaced.
 func (p *Archiver) Rewrite(ctx context.Context, id string, actions map[string]Action) error {
-	return p.exclusively(blob.WithReserve(ctx), func(ctx context.Context) error {
+	return p.exclusively(ctx, func(ctx context.Context) error {
 		v := p.State.View()
 		pack := v.Pack(id)
 		if pack == nil || pack.Runs == "" {

@@ -10,6 +10,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/internal/clock"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
+	"github.com/coflux-mesh/coflux/node/storage/blob"
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
 )
 
@@ -23,6 +24,13 @@ const (
 	// resultGrace is how many milliseconds a finished run is exempt from the limits, so that its
 	// client can download the result. A shorter --archive-after shortens it.
 	resultGrace = 60 * 1000
+	// maxPlanAge is the age, in milliseconds, from which a plan is compared with the state again.
+	maxPlanAge = 500
+	// compactInterval is the minimum time between compactions, because the oldest file of a
+	// workspace may lose runs continually.
+	compactInterval = 3 * time.Minute
+	// While replaced files are not collected, both intervals are longer by delayedFactor.
+	delayedFactor = 10
 )
 
 // Config connects a Manager to the leader.
@@ -40,9 +48,10 @@ type Manager struct {
 	Config
 	lastError atomic.Value // a string: why the last round failed
 
-	busy       chan struct{}  // holds a token during a survey and its use; guards the fields below
-	fileRuns   map[string]int // the number of runs in each archive file, by key
-	removedIDs int            // the total length of the IDs of deleted runs, at the last round
+	busy        chan struct{}  // holds a token during a survey and its use; guards the fields below
+	fileRuns    map[string]int // the number of runs in each archive file, by key
+	compactedAt int64          // the log time of the last compaction
+	removedIDs  int            // the total length of the IDs of deleted runs, at the last round
 }
 
 // New returns a Manager. Run applies the limits.
@@ -78,7 +87,7 @@ func (m *Manager) Run(ctx context.Context) {
 			continue
 		}
 		last = lastRound{limits: limits(v), index: v.Index()}
-		err := m.exclusively(ctx, func() error { return errors.Join(m.enforce(ctx, &last), m.compact(ctx)) })
+		err := m.exclusively(ctx, func() error { return m.round(ctx, &last) })
 		message := ""
 		if err != nil {
 			message, last.notBefore, last.due = err.Error(), m.LogTime()+time.Minute.Milliseconds(), 0
@@ -87,6 +96,20 @@ func (m *Manager) Run(ctx context.Context) {
 			m.Logger.Warn("cannot apply the retention settings right now", "error", err)
 		}
 	}
+}
+
+func (m *Manager) round(ctx context.Context, round *lastRound) error {
+	err, interval := m.enforce(ctx, round), compactInterval.Milliseconds()
+	now := m.LogTime()
+	if m.CollectionDelay() != "" {
+		interval *= delayedFactor
+		round.notBefore = max(round.notBefore, now+delayedFactor*checkInterval.Milliseconds())
+	}
+	if m.compactedAt <= now && now < m.compactedAt+interval {
+		round.due = min(round.due, m.compactedAt+interval)
+		return err
+	}
+	return errors.Join(err, m.compact(ctx))
 }
 
 // limits describes the settings that this package applies, or returns "" if there are none.
@@ -115,7 +138,7 @@ func (m *Manager) enforce(ctx context.Context, round *lastRound) error {
 			round.due = 0
 		}
 		for _, r := range s.runs {
-			if r.FinishedAt+grace > s.now {
+			if r.usedAt+grace > s.now {
 				delete(planned, r.Run)
 			}
 		}
@@ -132,6 +155,7 @@ func (m *Manager) enforce(ctx context.Context, round *lastRound) error {
 
 // apply carries out the actions that choose returns. It skips runs that change in the meantime.
 func (m *Manager) apply(ctx context.Context, choose func(*survey) actions) error {
+	ctx = blob.WithReserve(ctx)
 	s, err := m.survey(ctx)
 	if err != nil {
 		return err
@@ -157,10 +181,17 @@ func (m *Manager) apply(ctx context.Context, choose func(*survey) actions) error
 		return err
 	}
 	var errs []error
-	done := map[archive.Action]int{}
+	done, checkedAt := map[archive.Action]int{}, s.now
+	m.compactedAt = 0 // other files may have earlier versions of the runs
 	for pack, runs := range s.byPack(planned) {
 		if pack == "" {
 			continue
+		}
+		if m.LogTime()-checkedAt > maxPlanAge {
+			if err := m.spareNeeded(ctx, s, planned); err != nil {
+				return err
+			}
+			checkedAt = m.LogTime()
 		}
 		if err := m.Rewrite(ctx, pack, planned); err != nil {
 			errs = append(errs[:0], err) // the other files still free their space
@@ -205,6 +236,7 @@ func (m *Manager) compact(ctx context.Context) (lastErr error) {
 			n = len(inventories)
 		}
 		if fileRuns[pack.BlobKey] = n; n > pack.Count() {
+			m.compactedAt = m.LogTime()
 			if err := m.Rewrite(ctx, pack.ID, nil); err != nil {
 				lastErr = err
 			}

@@ -115,10 +115,10 @@ func (s *survey) plan(changes map[string]int64) (planned actions, nextExpiry int
 		if !slices.ContainsFunc(r.blobs(), func(b archive.Blob) bool { return b.Large }) {
 			continue
 		}
-		if age := config.keepValues(r); age > 0 && r.FinishedAt+age <= s.now {
+		if age := config.keepValues(r); age > 0 && r.usedAt+age <= s.now {
 			planned[r.Run] = archive.Expire
 		} else if age > 0 {
-			nextExpiry = min(nextExpiry, r.FinishedAt+age)
+			nextExpiry = min(nextExpiry, r.usedAt+age)
 		}
 	}
 	limit := config.first(state.SettingKeepDisk)

@@ -177,6 +177,60 @@ func TestDeleteErasesEveryArchivedVersion(t *testing.T) {
 	}
 }
 
+func TestRepairCountsDeletedCalls(t *testing.T) {
+	f := newFixture(t)
+	parent := f.start(state.Options{})
+	child := f.finish(f.call(parent), null)
+	f.end(parent, state.Result{Type: state.ResultError, Error: &state.Error{Type: "ValueError"}})
+	f.delete(child)
+	if err := f.try(&scheduler.RepairStep{RequestID: f.requestID(), Workspace: f.workspace, Step: parent + ":1"}).Err; err == nil || err.Code != scheduler.CodeWouldRepeat {
+		t.Error(err)
+	}
+}
+
+func TestCalledRunAgesWithItsCaller(t *testing.T) {
+	f := newFixture(t)
+	parent := f.start(state.Options{})
+	f.finish(f.call(parent), value("a"))
+	f.now += 60 * minute
+	f.finish(parent, null)
+	f.limit(state.SettingKeepValues, 10*minute)
+	f.expectKept("a")
+	f.now += 10 * minute
+	f.limit(state.SettingKeepValues, 10*minute)
+	f.expectKept("")
+}
+
+func TestRunThatBecomesNeededIsSpared(t *testing.T) {
+	f := newFixture(t)
+	run := f.finished(value("a"))
+	f.check(f.m.ArchiveNow(t.Context(), []string{run}))
+	f.check(f.m.apply(t.Context(), func(*survey) actions {
+		f.start(state.Options{}, handle(run))
+		f.now += minute
+		return actions{run: archive.Delete}
+	}))
+	f.expectKept("a")
+}
+
+func TestCachedHandleOfRemovedRunIsAMiss(t *testing.T) {
+	cached := state.Options{Cache: &state.Cache{All: true}}
+	for _, archived := range []bool{false, true} {
+		f := newFixture(t)
+		target := f.finished(value("a"))
+		if holder := f.finish(f.start(cached), handle(target)); archived {
+			f.check(f.m.ArchiveNow(t.Context(), []string{holder}))
+			f.limit(state.SettingKeepValues, minute)
+		} else {
+			f.delete(target)
+		}
+		run := f.start(cached)
+		if result := f.store.View().LatestAttempt(state.StepID{Run: run, Number: 1}).Result; result != nil {
+			t.Errorf("archived=%v: %+v", archived, result)
+		}
+	}
+}
+
 func TestOlderNodePreventsRemoval(t *testing.T) {
 	f := newFixture(t)
 	f.do(&scheduler.RecordMember{ID: "old", Name: "old", Schema: 3})

@@ -8,6 +8,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
+	"github.com/coflux-mesh/coflux/node/storage/blob"
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
@@ -17,6 +18,8 @@ type run struct {
 	archive.Inventory
 	*location
 	logBytes int64
+	// usedAt is when it finished, or the last run that shares its outcome. Its age counts from then.
+	usedAt int64
 }
 
 // location is where runs are stored.
@@ -53,6 +56,7 @@ type survey struct {
 }
 
 func (m *Manager) survey(ctx context.Context) (*survey, error) {
+	ctx = blob.WithReserve(ctx) // archive files may have to be fetched
 	logs := m.LogUsage(ctx)
 	s := &survey{view: m.State.View(), now: m.LogTime(), protected: map[string]string{}}
 	if err := s.addArchived(ctx, m.Reader); err != nil {
@@ -70,10 +74,58 @@ func (m *Manager) survey(ctx context.Context) (*survey, error) {
 		}
 	}
 	s.protectNeeded()
-	slices.SortFunc(s.runs, func(a, b *run) int {
-		return cmp.Or(cmp.Compare(b.FinishedAt, a.FinishedAt), strings.Compare(b.Run, a.Run))
-	})
+	s.sortByAge()
 	return s, nil
+}
+
+func (s *survey) sortByAge() {
+	linked := map[string]*run{}
+	for _, r := range s.runs {
+		r.usedAt = r.FinishedAt
+		for _, id := range r.links() {
+			linked[id] = nil
+		}
+	}
+	for _, r := range s.runs {
+		if _, ok := linked[r.Run]; ok {
+			linked[r.Run] = r
+		}
+	}
+	var propagate func(*run)
+	propagate = func(r *run) {
+		for _, id := range r.links() {
+			if other := linked[id]; other != nil && other.usedAt < r.usedAt {
+				other.usedAt = r.usedAt
+				propagate(other)
+			}
+		}
+	}
+	for _, r := range s.runs {
+		propagate(r)
+	}
+	slices.SortFunc(s.runs, func(a, b *run) int {
+		return cmp.Or(cmp.Compare(b.usedAt, a.usedAt), cmp.Compare(b.FinishedAt, a.FinishedAt), strings.Compare(b.Run, a.Run))
+	})
+}
+
+func (r *run) links() []string {
+	if r.Contents == nil {
+		return nil
+	}
+	return r.Contents.Links
+}
+
+// spareNeeded drops the actions for runs that something has come to need since the survey.
+func (m *Manager) spareNeeded(ctx context.Context, s *survey, planned actions) error {
+	current := &survey{view: m.State.View(), runs: slices.Clone(s.runs), protected: map[string]string{}}
+	if err := current.addUnarchived(ctx, m.Reader); err != nil {
+		return err
+	}
+	current.protectNeeded()
+	for id := range current.protected {
+		delete(planned, id)
+	}
+	return nil
 }
 
 func (r *run) addLogs(logs journal.Usage) {

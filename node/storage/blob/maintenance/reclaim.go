@@ -1,6 +1,7 @@
 package maintenance
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -104,7 +105,7 @@ func checkClaimsKnown(v *state.View, queried map[string]*blob.Mark, now int64) e
 		case queried[m.ID] != nil && m.SchemaAt > m.JoinedAt && isRecent(m.SchemaAt):
 			return errors.New("node " + m.Name + " was upgraded in the last two hours")
 		case queried[m.ID] != nil:
-		case isRecent(max(m.LeavingAt, m.UnreachableSince)), !m.Removed && m.UnreachableSince == 0:
+		case isRecent(cmp.Or(m.UnreachableSince, m.RemovedAt, m.LeavingAt)), !m.Removed && m.UnreachableSince == 0:
 			return errors.New("node " + m.Name + " has joined or left the mesh in the last two hours")
 		}
 	}

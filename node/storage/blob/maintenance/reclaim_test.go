@@ -240,7 +240,7 @@ func TestReclaimWaitsForUnknownClaims(t *testing.T) {
 		"new mesh":         {state.Member{ID: "a", JoinedAt: recently, SchemaAt: recently}, true},
 		"upgraded":         {state.Member{ID: "a", JoinedAt: longAgo, SchemaAt: recently}, false},
 		"joined meanwhile": {state.Member{ID: "x", JoinedAt: now}, false},
-		"just removed":     {state.Member{ID: "x", Removed: true, LeavingAt: recently}, false},
+		"just removed":     {state.Member{ID: "x", Removed: true, LeavingAt: longAgo, RemovedAt: recently}, false},
 		"removed long ago": {state.Member{ID: "x", Removed: true, LeavingAt: longAgo}, true},
 		"long offline":     {state.Member{ID: "x", UnreachableSince: longAgo}, true},
 	} {

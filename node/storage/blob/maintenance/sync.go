@@ -53,7 +53,9 @@ type bucketSync struct {
 	open       func(ctx context.Context, key string) (io.ReadCloser, int64, error)
 	openRemote func(ctx context.Context, key string) (io.ReadCloser, error) // from another node
 	holders    storeHolders                                                 // nil for an archive
-	now        func() time.Time
+	// claimed calls visit for the blobs that a backup or a writer may be about to fetch. It may be nil.
+	claimed func(ctx context.Context, visit func(key string))
+	now     func() time.Time
 
 	known    map[string]bool // the blobs in the bucket; nil until the bucket has been listed
 	listedAt time.Time
@@ -141,10 +143,16 @@ func (k *bucketSync) list(ctx context.Context, b *s3.Bucket) error {
 
 // remove removes the unreferenced blobs from the bucket.
 func (k *bucketSync) remove(ctx context.Context, b *s3.Bucket, referenced map[string]bool) (removed int, err error) {
+	unused := map[string]bool{}
 	for key := range k.known {
-		if referenced[key] {
-			continue
+		if !referenced[key] {
+			unused[key] = true
 		}
+	}
+	if len(unused) > 0 && k.claimed != nil {
+		k.claimed(ctx, func(key string) { delete(unused, key) })
+	}
+	for key := range unused {
 		delete(k.known, key) // even if the request fails, because it may have taken effect
 		if err := b.Remove(ctx, objectKey(key)); err != nil {
 			return removed, err
@@ -267,7 +275,7 @@ func (j *Jobs) Sync(ctx context.Context) {
 // syncBucket syncs one bucket. holders is nil for an archive.
 func (j *Jobs) syncBucket(ctx context.Context, bucket *meshBucket, holders storeHolders) {
 	others := slices.DeleteFunc(j.Buckets.all(), func(p *meshBucket) bool { return p == bucket })
-	k := &bucketSync{bucket: bucket, otherBuckets: others, referenced: j.allReferenced, hasLocal: j.Local.Has, open: j.Mesh.Open, openRemote: j.Mesh.OpenRemote, holders: holders, now: time.Now}
+	k := &bucketSync{bucket: bucket, otherBuckets: others, referenced: j.allReferenced, hasLocal: j.Local.Has, open: j.Mesh.Open, openRemote: j.Mesh.OpenRemote, holders: holders, claimed: j.knownClaims, now: time.Now}
 	for wait := firstSyncDelay; clock.Sleep(ctx, cmp.Or(j.SyncInterval, wait)); wait = syncInterval {
 		stats, err := k.round(ctx)
 		switch {
@@ -292,6 +300,14 @@ func (j *Jobs) allReferenced(ctx context.Context) (referenced map[string]bool, i
 	}
 	referenced, err = j.Referenced(ctx, view, nodes)
 	return referenced, view.Index(), complete, err
+}
+
+// knownClaims calls visit for the claims of the nodes that report them.
+func (j *Jobs) knownClaims(ctx context.Context, visit func(key string)) {
+	nodes, _ := j.LiveNodes()
+	for _, node := range nodes {
+		_ = j.claimed(ctx, node, visit) // a writer that does not find its blob gets an error
+	}
 }
 
 // Droppable implements storeHolders.
