@@ -42,7 +42,7 @@ func startNode(t *testing.T, name string, configure func(*Config)) *Node {
 	cfg := Default()
 	cfg.Name, cfg.DataDir = name, filepath.Join(t.TempDir(), name)
 	cfg.GossipPort, cfg.PeerPort, cfg.HTTPPort, cfg.Concurrency = 0, 0, 0, 4
-	cfg.DrainTimeout = 2 * time.Second
+	cfg.DrainTimeout, cfg.readerGrace = 2*time.Second, 100*time.Millisecond
 	configure(&cfg)
 	n, err := New(cfg, hclog.New(&hclog.LoggerOptions{Name: name, Output: testWriter{t}, Level: hclog.Debug}))
 	if err != nil {

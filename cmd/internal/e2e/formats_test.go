@@ -244,6 +244,7 @@ func (f *format) timesRun(name string) int {
 
 // checkFinishedRuns checks the runs that had finished, in archive files and in the tables.
 func (f *format) checkFinishedRuns() {
+	f.awaitOutput("history", "there is no limit") // an upgrade deletes nothing
 	f.t.Helper()
 	for _, storage := range []string{"archived ", "live "} {
 		f.expectOutput(`"sum": 5,\s+"square": 16,\s+"text": "für alle",\s+"large": "`+strings.Repeat("x", 20_000)+`"`, "runs", "result", f.runs[storage+"finished"])

@@ -48,9 +48,15 @@ func payloadKey(letter string) string {
 	return fmt.Sprintf("%x", sha256.Sum256(bytes.Repeat([]byte(letter), 1<<20)))
 }
 
+func (n *node) submitDetached(args ...string) (run string) {
+	n.m.t.Helper()
+	_, run, _ = strings.Cut(n.expectCLI("run: ", append([]string{"submit", "--no-wait"}, args...)...), "run: ")
+	return strings.TrimRight(run, ").\n")
+}
+
 func (n *node) runPayload(letter string) (run string) {
 	n.m.t.Helper()
-	run = strings.TrimSpace(n.expectCLI("^R", "submit", "--no-wait", "kept/payload", letter))
+	run = n.submitDetached("kept/payload", letter)
 	n.m.awaitValue(n, run)
 	return run
 }
@@ -90,7 +96,6 @@ func awaitPath(t *testing.T, path string) {
 func TestValuesInUseSurviveDeletion(t *testing.T) {
 	slow(t)
 	vnet := newVirtualNetwork(t, 3)
-	t.Parallel()
 	m := newMesh(t)
 	m.write("kept.py", retentionFlows)
 	secret := filepath.Join(m.dir, "n1", "mesh-secret")
@@ -114,7 +119,7 @@ func TestValuesInUseSurviveDeletion(t *testing.T) {
 	if err := notebook.Start(); err != nil {
 		t.Fatal(err)
 	}
-	late := strings.TrimSpace(n1.expectCLI("^R", "submit", "--no-wait", "--retries", "2", "kept/late", "p"))
+	late := n1.submitDetached("--retries", "2", "kept/late", "p")
 	awaitPath(t, filepath.Join(m.code, "notebook.waiting"))
 	awaitPath(t, filepath.Join(m.code, "late.waiting"))
 	if o := n2.cli("runs", "delete", "--yes", late); o.status != 1 || !strings.Contains(o.stderr, "has not finished") {

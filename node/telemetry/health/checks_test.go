@@ -149,6 +149,8 @@ func TestNotesDoNotFailChecks(t *testing.T) {
 		"coflux events delete --prefix paid-": func(f *Snapshot) {
 			f.Diagnostics.Quotas = []apitype.Quota{{Kind: "events", Used: 9, Limit: 10, Consumer: "paid-", IsPrefix: true}}
 		},
+		"has no limit":               func(f *Snapshot) { f.Diagnostics.KeepDiskUnset = true },
+		"finished runs may keep":     func(f *Snapshot) { f.Diagnostics.KeepDisk = 1 << 50 },
 		"the disk of b will be full": func(f *Snapshot) { f.Mesh.Nodes[1].DiskForecast = &apitype.DiskForecast{Text: "will be full"} },
 		"its only node; if you need high availability": func(f *Snapshot) {
 			f.Mesh.Nodes, f.Mesh.Survives, f.Mesh.Standing = f.Mesh.Nodes[1:], 0, "does not survive the loss of its only node; start two more"

@@ -1,0 +1,47 @@
+package node
+
+import (
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/storage/blob"
+	"github.com/coflux-mesh/coflux/node/storage/s3/s3test"
+	"github.com/coflux-mesh/coflux/node/testkit"
+	"github.com/coflux-mesh/coflux/scheduler"
+)
+
+func TestDeletedRunLeavesDiskAndBucket(t *testing.T) {
+	s3test.New(t)
+	n := startNode(t, "one", func(c *Config) { c.BlobStores, c.syncInterval = []string{"s3://bucket"}, 50*time.Millisecond })
+	ctx := t.Context()
+	var claim blob.Claim
+	key, size, err := n.blobs.Put(claim.Context(ctx), strings.NewReader(`"personal data"`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	submitArgument(ctx, t, n, state.Value{BlobKey: key, Size: size})
+	claim.Release()
+	testkit.Eventually(t, time.Minute, "the value is in the bucket", func() bool {
+		stored, _ := n.buckets.Retains(ctx, key)
+		return stored
+	})
+	v := n.store.View()
+	if limit := v.Setting(state.SettingKeepDisk, -1); limit != 0 {
+		t.Errorf("a mesh that stores its values in S3 has the limit %d", limit)
+	}
+	for run := range v.RunsByWorkspace(v.WorkspaceByName("default", "default").ID, 0, "") {
+		_, cancelErr := decideWithRetry(ctx, n, &scheduler.Cancel{Workspace: run.Workspace, Execution: run.ID + ":1:1"})
+		doc, err := n.retention.Load().Delete(ctx, &apitype.DeleteRunsRequest{WorkspaceID: run.Workspace, RunIDs: []string{run.ID}})
+		if err := errors.Join(cancelErr, err); err != nil || len(doc.Deleted) != 1 {
+			t.Fatal(doc, err)
+		}
+	}
+	testkit.Eventually(t, 2*time.Minute, "the value is gone", func() bool {
+		exists, err := n.blobs.Has(ctx, key)
+		return !exists && err == nil
+	})
+}
