@@ -95,6 +95,9 @@ func awaitPath(t *testing.T, path string) {
 // is cut off.
 func TestValuesInUseSurviveDeletion(t *testing.T) {
 	slow(t)
+	if librariesPython() == "" {
+		t.Skip("needs COFLUX_TEST_PYTHON with cloudpickle")
+	}
 	vnet := newVirtualNetwork(t, 3)
 	m := newMesh(t)
 	m.write("kept.py", retentionFlows)
@@ -112,13 +115,13 @@ func TestValuesInUseSurviveDeletion(t *testing.T) {
 	m.ready()
 	runs := []string{n1.runPayload("n"), n1.runPayload("u"), n1.runPayload("p"), n1.runPayload("x")}
 
-	var output bytes.Buffer
 	sdk, _ := filepath.Abs("../../../pyexec/sdk")
-	notebook := exec.CommandContext(t.Context(), "python3", "-B", "-c", retentionNotebook)
-	notebook.Dir, notebook.Env, notebook.Stderr = m.code, append(environment(), "COFLUX_HOST=http://"+n1.host(), "PYTHONPATH="+sdk), &output
+	notebook := exec.CommandContext(t.Context(), librariesPython(), "-B", "-c", retentionNotebook)
+	notebook.Dir, notebook.Env, notebook.Stderr = m.code, append(environment(), "COFLUX_HOST=http://"+n1.host(), "PYTHONPATH="+sdk), t.Output()
 	if err := notebook.Start(); err != nil {
 		t.Fatal(err)
 	}
+	t.Cleanup(func() { _ = notebook.Wait() })
 	late := n1.submitDetached("--retries", "2", "kept/late", "p")
 	awaitPath(t, filepath.Join(m.code, "notebook.waiting"))
 	awaitPath(t, filepath.Join(m.code, "late.waiting"))
@@ -150,7 +153,7 @@ func TestValuesInUseSurviveDeletion(t *testing.T) {
 	}
 	m.write("notebook", "")
 	if err := notebook.Wait(); err != nil {
-		t.Errorf("%v: %s", err, &output)
+		t.Error(err)
 	}
 	n1.expectCLI("delete_runs.*"+runs[3], "audit")
 	await(t, reclaimTimeout, func() string {
