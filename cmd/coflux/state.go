@@ -20,6 +20,7 @@ import (
 	"github.com/coflux-mesh/coflux/cmd/internal/wait"
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/text/decode"
+	"github.com/coflux-mesh/coflux/node/value/render"
 )
 
 const stateGetHelp = `Prints the committed value of a coflux.State as JSON, without waiting for its lock. It fails if
@@ -96,6 +97,9 @@ func getState(ctx context.Context, a *app, c *client.Client, id string, args []s
 	if err != nil {
 		return err
 	}
+	if render.HasPlaceholder(text) {
+		a.logf("JSON cannot represent all of state %s, so this output cannot restore it. Use get_state of the Python client.", args[0])
+	}
 	_, err = fmt.Fprintln(a.stdout, printable(text))
 	return err
 }
@@ -143,6 +147,10 @@ func (o *stateSetOptions) run(ctx context.Context, a *app, c *client.Client, id 
 	}
 	if !json.Valid([]byte(text)) {
 		return clierr.WithHint(errors.New("the value is not valid JSON"), "if it is a string, such as a date, add --string")
+	}
+	if render.HasPlaceholder(text) {
+		return clierr.WithHint(fmt.Errorf(`state %s was not changed: the value contains {"blob": ...} or {"asset": ...}, which only describes data that JSON cannot represent`, name),
+			"copy the value with get_state and set_state of the Python client")
 	}
 	uploadTime := time.Duration(len(text)>>20) * 4 * time.Second // see client.Client.AttemptTimeout
 	ctx, cancel := context.WithTimeout(ctx, wait.RequestTimeout+uploadTime)

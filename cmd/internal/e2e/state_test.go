@@ -191,6 +191,7 @@ func TestStateValues(t *testing.T) {
 		n.expectOutcome(n.startCounter("misuse", misuse), want)
 	}
 	n.expectFailure("has no value", "state", "get", "count")
+	n.expectFailure("JSON cannot represent", "state", "set", "count", `{"blob": "`+payloadKey("a")+`", "format": "pickle", "bytes": 9}`)
 	n.expectFailure("add --string", "state", "set", "count", "seven")
 	n.expectCLI("^Set", "state", "set", "count", "--string", "seven")
 	n.expectOutcome(n.startCounter("increment"), "'seven', which cannot be converted to int")
