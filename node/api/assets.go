@@ -15,12 +15,13 @@ import (
 // the details stored in ref.
 func newAssetReference(v *state.View, ref state.Reference) apitype.AssetReference {
 	doc := apitype.AssetReference{Type: state.KindAsset, AssetID: ref.ID, Asset: apitype.AssetSummary{Name: apitype.OrNil(ref.Name), TotalCount: ref.Count, TotalSize: ref.Size}}
+	doc.Asset.Expired = ref.BlobKey == state.ExpiredKey
 	a := v.Asset(ref.ID)
 	if a == nil {
 		return doc
 	}
-	doc.Asset = apitype.AssetSummary{Name: apitype.OrNil(a.Name), TotalCount: a.Count, TotalSize: a.Size}
-	if e := a.Entry; e != nil {
+	doc.Asset.Name, doc.Asset.TotalCount, doc.Asset.TotalSize = apitype.OrNil(a.Name), a.Count, a.Size
+	if e := a.Entry; e != nil && !doc.Asset.Expired {
 		doc.Asset.Entry = &apitype.AssetEntry{Path: e.Path, BlobKey: e.BlobKey, Size: e.Size, Metadata: metadataJSON(e.Metadata)}
 	}
 	return doc
@@ -37,7 +38,7 @@ func metadataJSON(data []byte) json.RawMessage {
 func executionAssets(v *state.View, e state.ExecutionID) map[string]apitype.AssetSummary {
 	docs := map[string]apitype.AssetSummary{}
 	for p := range v.PersistedBy(e) {
-		docs[p.Asset] = newAssetReference(v, state.Reference{ID: p.Asset}).Asset
+		docs[p.Asset] = newAssetReference(v, state.Reference{ID: p.Asset, BlobKey: p.BlobKey}).Asset
 	}
 	return docs
 }

@@ -102,6 +102,8 @@ func (s *Server) deskValue(ctx context.Context, v *state.View, in *state.Value) 
 	for _, ref := range references {
 		files := apitype.DeskFiles{Files: []apitype.DeskFile{}}
 		switch a := v.Asset(ref.ID); {
+		case ref.BlobKey == state.ExpiredKey:
+			files.Expired = true
 		case ref.Kind == "fragment" && ref.Format == "bytes":
 			files.Files = append(files.Files, apitype.DeskFile{Path: "result.bin", Key: ref.BlobKey, Size: ref.Size})
 		case ref.Kind != state.KindAsset:

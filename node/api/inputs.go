@@ -141,7 +141,7 @@ func latestRunAssets(v *state.View, in *state.Input) (files []apitype.AssetRefer
 			continue
 		}
 		for p := range v.PersistedBy(e.ID()) {
-			files = append(files, newAssetReference(v, state.Reference{ID: p.Asset}))
+			files = append(files, newAssetReference(v, state.Reference{ID: p.Asset, BlobKey: p.BlobKey}))
 		}
 		files = files[max(0, len(files)-maxQuestionFiles):]
 	}

@@ -13,7 +13,7 @@ import (
 func newDependency(v *state.View, d *state.Dependency) any {
 	targetID := d.On
 	if d.BlobKey != "" {
-		return newAssetReference(v, state.Reference{ID: targetID})
+		return newAssetReference(v, state.Reference{ID: targetID, BlobKey: d.BlobKey})
 	}
 	if id, ok := state.ParseInputID(targetID); ok {
 		doc := apitype.InputDependency{Type: "input", InputID: targetID}

@@ -60,6 +60,9 @@ func (s *Server) streamRun(w http.ResponseWriter, r *http.Request, format runStr
 		if v, err = s.Archive.WithRelated(ctx, v, id); err != nil {
 			return nil // the client reconnects
 		}
+		if current := v.Run(id); current == nil || current.ValuesExpiredAt != run.ValuesExpiredAt {
+			return nil // the client reconnects, and gets an error or a new snapshot
+		}
 		start = time.Now()
 		steps, changed = watch.scan(v)
 		switch {

@@ -54,8 +54,9 @@ type DeskValue struct {
 
 // DeskFiles lists the files of an asset. It is empty for other references.
 type DeskFiles struct {
-	Files []DeskFile `json:"files"`
-	More  int        `json:"more,omitempty"` // number of files not listed
+	Files   []DeskFile `json:"files"`
+	More    int        `json:"more,omitempty"`    // number of files not listed
+	Expired bool       `json:"expired,omitempty"` // retention has removed the content
 }
 
 // DeskFile is a file of a desk run.

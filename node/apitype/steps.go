@@ -22,6 +22,8 @@ type RunInfo struct {
 	Resumes bool `json:"resumes"`
 	// Priority ranges from 0 to 9. It is omitted for the default, 5.
 	Priority *int `json:"priority,omitempty"`
+	// ValuesExpiredAt is when retention removed the large values, files and assets of the run.
+	ValuesExpiredAt int64 `json:"valuesExpiredAt,omitempty"`
 }
 
 // ShortStep is a step in short form.

@@ -91,9 +91,10 @@ type FragmentReference struct {
 // AssetSummary holds the details of an asset that are available without reading its list of files.
 type AssetSummary struct {
 	Name       *string     `json:"name"`
-	TotalCount int         `json:"totalCount"` // number of files
-	TotalSize  int64       `json:"totalSize"`  // bytes
-	Entry      *AssetEntry `json:"entry"`      // the file, if there is just one
+	TotalCount int         `json:"totalCount"`        // number of files
+	TotalSize  int64       `json:"totalSize"`         // bytes
+	Entry      *AssetEntry `json:"entry"`             // the file, if there is just one
+	Expired    bool        `json:"expired,omitempty"` // retention has removed the files; the name, count and size may be missing too
 }
 
 // ExecRef identifies an execution and its target.
