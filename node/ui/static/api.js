@@ -102,20 +102,20 @@ function withStaleRead(path) {
  * Fetches a response body. Without a quorum, it falls back to the node's local state, and the
  * layout shows a banner.
  */
-export async function getText(path) {
+export async function getText(path, options) {
   try {
-    return (await request(path)).text;
+    return (await request(path, options)).text;
   } catch (error) {
     if (error.code !== "no_quorum") throw error;
-    const { response, text } = await request(withStaleRead(path));
+    const { response, text } = await request(withStaleRead(path), options);
     staleFor.value = Number(response.headers.get("Coflux-Stale-For"));
     return text;
   }
 }
 
-/** Fetches a JSON document. */
-export async function get(path) {
-  const text = await getText(path);
+/** Fetches a JSON document. options are passed to fetch. */
+export async function get(path, options) {
+  const text = await getText(path, options);
   return text ? parse(text) : null;
 }
 

@@ -17,6 +17,7 @@ import { Runs } from "./pages/runs.js";
 import { Schedules } from "./pages/schedules.js";
 import { Alerts, Deployments, Limits, Secrets, Tokens } from "./pages/settings.js";
 import { State } from "./pages/state.js";
+import { Storage } from "./pages/storage.js";
 import { Triggers } from "./pages/triggers.js";
 import { Webhooks } from "./pages/webhooks.js";
 import { Workflows } from "./pages/workflows.js";
@@ -46,6 +47,7 @@ const views = {
   tokens: Tokens,
   alerts: Alerts,
   limits: Limits,
+  storage: Storage,
 };
 
 /** Prevents an error in one view from breaking the sidebar. */

@@ -56,6 +56,7 @@ export const sections = [
       { name: "tokens", title: "Tokens", keywords: "access api keys roles users" },
       { name: "alerts", title: "Alerts", keywords: "notifications email slack" },
       { name: "limits", title: "Limits", keywords: "concurrency rate" },
+      { name: "storage", title: "Storage", keywords: "disk space retention expired delete" },
     ],
   },
 ];

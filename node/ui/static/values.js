@@ -5,6 +5,18 @@ import { bytes, count } from "./format.js";
 
 const MAX_WIDTH = 88; // longer values get one line per item
 
+/** The blob key of a value that retention has removed. It equals apitype.ExpiredKey. */
+export const EXPIRED_KEY = "6578706972656400000000000000000000000000000000000000000000000000";
+
+/** Returns whether retention has removed a value, or a part of it. Small data remains. */
+export const isExpired = (value) => value?.key === EXPIRED_KEY;
+
+/** Formats a value without loading its blob, which appears as blobText. */
+export function valueText(v, blobText) {
+  if (isExpired(v)) return v.data ? pretty(v.data, v.references) : "<expired>";
+  return v.type === "blob" ? blobText : pretty(v.data, v.references);
+}
+
 /** Formats encoded data like Python's repr. references is the value's list of references. */
 export function pretty(data, references = [], indent = "") {
   if (data === null || data === undefined) return "None";
@@ -69,8 +81,9 @@ function formatList(items, open, close, indent) {
 }
 
 /** Summarizes an asset without fetching it. */
-export function assetSummary({ name, totalCount, totalSize }) {
-  return `${name ? `"${name}"` : "(untitled)"} (${count(Number(totalCount), "file")}, ${bytes(Number(totalSize))})`;
+export function assetSummary({ name, totalCount, totalSize, expired }) {
+  if (expired && !totalCount) return "(expired files)";
+  return `${name ? `"${name}"` : "(untitled)"} (${count(Number(totalCount), "file")}, ${bytes(Number(totalSize))}${expired ? ", expired" : ""})`;
 }
 
 function formatReference(ref) {
@@ -82,7 +95,7 @@ function formatReference(ref) {
     case "input":
       return `<input ${ref.inputId}>`;
     case "fragment":
-      return `<${ref.metadata?.type ?? ref.format}, ${bytes(ref.totalSize ?? ref.size)}>`;
+      return `<${ref.metadata?.type ?? ref.format}, ${bytes(ref.totalSize ?? ref.size)}${ref.blobKey === EXPIRED_KEY ? ", expired" : ""}>`;
   }
   return "<reference>";
 }
@@ -105,11 +118,7 @@ function formatFrame(f) {
 
 /** Formats a value for interpolation into text. */
 export function inlineValue(v) {
-  return v.type === "blob"
-    ? `<${v.size} bytes>`
-    : typeof v.data === "string"
-      ? v.data
-      : pretty(v.data, v.references);
+  return typeof v.data === "string" ? v.data : valueText(v, `<${v.size} bytes>`);
 }
 
 /** Formats a log entry: fills in its placeholders and appends the remaining values. */

@@ -5,6 +5,7 @@ import { bytes, count } from "../format.js";
 import { Markdown } from "../markdown.js";
 import { Table, asTable } from "../run/data.js";
 import { Preview, isImage } from "../run/preview.js";
+import { EXPIRED_KEY } from "../values.js";
 import { html, useEffect, useState } from "../view.js";
 import { apiPath } from "./router.js";
 import { friendlyError, title } from "./text.js";
@@ -186,13 +187,14 @@ export function Result({ run }) {
   const { data, key, size, references } = run.result;
   const [loaded, setLoaded] = useState(key ? {} : { data });
   useEffect(() => {
-    if (key && size <= MAX_VALUE_BYTES) {
+    if (key && key !== EXPIRED_KEY && size <= MAX_VALUE_BYTES) {
       get(filePath(run, key)).then(
         (value) => setLoaded({ data: value }),
         (error) => setLoaded({ error }),
       );
     }
   }, [key]);
+  if (key === EXPIRED_KEY) return html`<p>The result has expired, and has been deleted.</p>`;
   if (key && size > MAX_VALUE_BYTES) {
     return html`
       <p>The result is too large to display.</p>
@@ -205,6 +207,10 @@ export function Result({ run }) {
     loaded.data !== null &&
     html`
       <h2>Result</h2>
+      ${
+        references.some((r) => r.expired) &&
+        html`<p>Large files and data in this result have expired, and have been deleted.</p>`
+      }
       <${ResultValue}
         run=${run}
         data=${loaded.data}
@@ -218,15 +224,17 @@ export function Result({ run }) {
 /** The values that the user submitted. */
 export function Inputs({ run }) {
   const format = ({ data, key, references }) => {
+    if (key === EXPIRED_KEY) return "(expired)";
     const files = references.flatMap((r) => r.files);
     if (files.length === 0) return key ? "(too long to display)" : toText(data, references);
-    return files.map(
+    const links = files.map(
       (file) => html`
         <div>
           <a href=${nodeURL(filePath(run, file.key))} download=${fileName(file)}>${file.path}</a>
         </div>
       `,
     );
+    return [links, references.some((r) => r.expired) && "(other files have expired)"];
   };
   const inputs = run.given.filter(
     (value) => value.data?.type !== "default" && format(value) !== "",

@@ -36,6 +36,7 @@ export function toText(data, references) {
   if (data.type === "duration") return `${toText(data.value)} seconds`;
   if (data.type === "datetime") return data.value.replace("T", " ");
   if (typeof data.value === "string") return data.value;
+  if (references[data.index]?.expired) return data.text ?? "(expired)";
   return (
     data.text ??
     (references[data.index]?.files.map((file) => file.path).join(", ") ||

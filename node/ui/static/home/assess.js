@@ -1,6 +1,7 @@
 // Decides what needs attention in a workspace, and summarizes it in one line.
 
 import { count, dueTime, duration, runName } from "../format.js";
+import { stripColors } from "../log/ansi.js";
 
 const MAX_QUEUE_TIME = 10 * 60_000;
 const REFUSAL_WINDOW = 24 * 3_600_000; // a stray request must not be reported forever
@@ -29,7 +30,7 @@ function failedRuns(group) {
   const { run, count: failures, since, trigger, webhook } = group;
   const isNamed = run.schedule && run.schedule !== `${run.module}/${run.target}`;
   const isList = (trigger || webhook) && failures > 1;
-  const error = (run.error ?? run.status) + (run.call ? ` in ${run.call}` : "");
+  const error = stripColors(run.error ?? run.status ?? "") + (run.call ? ` in ${run.call}` : "");
   return {
     name: isNamed ? run.schedule : run.target,
     note: failures > 1 ? `${count(failures, "run")} failed` : (run.labels?.file ?? run.arguments),

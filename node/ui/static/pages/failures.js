@@ -2,6 +2,7 @@
 
 import { now } from "../connection.js";
 import { isoDate, timeAgo, timestamp } from "../format.js";
+import { stripColors } from "../log/ansi.js";
 import { html, useState } from "../view.js";
 
 const MIN_GROUP_SIZE = 3;
@@ -72,7 +73,7 @@ function FailureGroup({ type, runs, more, selected, onSelect, row }) {
           </span>
         </span>
         <span class="run-detail bad">
-          ${messages.size === 1 ? newest.error : type}
+          ${stripColors((messages.size === 1 ? newest.error : type) ?? "")}
           ${newest.call && html` <span class="muted">in ${newest.call.split("(")[0]}</span>`}
         </span>
         <span class="duration muted">${open ? "Hide" : "Show all"}</span>

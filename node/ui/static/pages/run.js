@@ -4,7 +4,7 @@ import { get } from "../api.js";
 import { now } from "../connection.js";
 import { useLive } from "../live.js";
 import { Log } from "../log/log.js";
-import { pageTitle, updateQuery } from "../router.js";
+import { href, pageTitle, updateQuery } from "../router.js";
 import { Actions } from "../run/actions.js";
 import { outcome, useDetails } from "../run/details.js";
 import { Files } from "../run/files.js";
@@ -59,12 +59,16 @@ export function Run({ workspace, parts: [run], query }) {
     select(model.reveal(representative(item, model, now.peek())));
     changed.value++;
   }, [tab]);
-  if (!step) {
+  if (!step || problem) {
     return html`
       <div class="page">
         ${
           problem
-            ? html`<h1>${run}</h1><p class="problem">${problem}</p>`
+            ? html`
+              <h1>${run}</h1>
+              <p class="problem" role="alert">${problem}</p>
+              <p><a href=${href("runs")}>Go to runs</a></p>
+            `
             : html`<p class="muted">Loading…</p>`
         }
       </div>
@@ -128,7 +132,7 @@ export function Run({ workspace, parts: [run], query }) {
           onSelectStep=${revealStep}
         />
       </div>
-      <div class=${`middle ${{ metrics: "one-column", files: "two-columns", streams: "two-columns" }[tab] ?? ""}`}>
+      <div key=${step.valuesExpiredAt} class=${`middle ${{ metrics: "one-column", files: "two-columns", streams: "two-columns" }[tab] ?? ""}`}>
         ${
           tab === "graph"
             ? html`

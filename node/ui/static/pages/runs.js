@@ -5,6 +5,7 @@ import { now } from "../connection.js";
 import { parseFilter, toParams } from "../filter.js";
 import { dueTime, duration, runName, timeAgo, timestamp } from "../format.js";
 import { useLive } from "../live.js";
+import { stripColors } from "../log/ansi.js";
 import { PageHeader } from "../page-header.js";
 import { href } from "../router.js";
 import { html, useEffect, useMemo, useRef, useState } from "../view.js";
@@ -201,7 +202,7 @@ function Row({ run, median, selected, onSelect }) {
         <span
           class=${`run-detail ${run.question || run.event ? "wait" : run.status === "cancelled" ? "muted" : "bad"}`}
         >
-          ${(run.cleanupDeadline && "Cleaning up") ?? run.question ?? run.error ?? (run.event ? `Waiting for the event ${run.event}` : "")}
+          ${(run.cleanupDeadline && "Cleaning up") ?? run.question ?? (run.error && stripColors(run.error)) ?? (run.event ? `Waiting for the event ${run.event}` : "")}
           ${run.call && html` <span class="muted" title=${run.call}>in ${run.call}</span>`}
         </span>
         ${

@@ -9,8 +9,8 @@ import { Table } from "../table.js";
 import { html } from "../view.js";
 
 /**
- * A list of settings from the document at path. row returns the cells of an item. commands maps
- * descriptions to CLI commands, and role is the role that they require.
+ * A list of settings from the document at path. row returns the cells of an item. commands and
+ * role are passed to ChangeCommands.
  */
 function SettingsPage({
   path,
@@ -24,7 +24,6 @@ function SettingsPage({
   children,
 }) {
   const { value, problem } = useLive(path, 5000);
-  const denied = useDeniedReason(role);
   const items = Array.isArray(value)
     ? value.map((item) => [item.name, item])
     : Object.entries(value ?? {}).map(([key, item]) => [item.name ?? key, item]);
@@ -37,14 +36,22 @@ function SettingsPage({
       ${value && items.length === 0 && html`<p>${emptyText}</p>`}
       <${Table} headings=${headings} rows=${items.map(([name, item]) => row(name, item))} />
       ${children}
-      <h2>Make changes from the command line</h2>
-      <dl class="cli">
-        ${Object.entries(commands).map(
-          ([text, command]) => html`<dt>${text}</dt><dd><code>${command}</code></dd>`,
-        )}
-      </dl>
-      ${denied && html`<p class="muted">${denied}</p>`}
+      <${ChangeCommands} role=${role} commands=${commands} />
     </div>
+  `;
+}
+
+/** commands maps descriptions to CLI commands, and role is the role that they require. */
+export function ChangeCommands({ role, commands }) {
+  const denied = useDeniedReason(role);
+  return html`
+    <h2>Make changes from the command line</h2>
+    <dl class="cli">
+      ${Object.entries(commands).map(
+        ([text, command]) => html`<dt>${text}</dt><dd><code>${command}</code></dd>`,
+      )}
+    </dl>
+    ${denied && html`<p class="muted">${denied}</p>`}
   `;
 }
 

@@ -7,6 +7,7 @@ import { useDeniedReason } from "../permissions.js";
 import { plainJSON } from "../plain-json.js";
 import { href } from "../router.js";
 import { showToast } from "../toasts.js";
+import { isExpired } from "../values.js";
 import { html, useEffect, useLayoutEffect, useRef, useState } from "../view.js";
 import { Commands } from "./commands.js";
 import { NewSchedule } from "./new-schedule.js";
@@ -125,6 +126,7 @@ function Form({ workspace, module, target, parameters, previous, recurring }) {
         (initial === "" ? original : undefined) ??
         p.default ??
         (p.optional ? "the default" : undefined),
+      expired: isExpired(previous[i]),
       unsupported: previous[i] && value === undefined && previous[i].data?.type !== "default",
     };
   });
@@ -208,8 +210,11 @@ function Form({ workspace, module, target, parameters, previous, recurring }) {
               f.unsupported &&
               html`
                 <small class="wait">
-                  In the earlier run, this was a file or a Python object, which cannot be entered as
-                  text.
+                  ${
+                    f.expired
+                      ? "The value from the earlier run has expired."
+                      : "In the earlier run, this was a file or a Python object, which cannot be entered as text."
+                  }
                 </small>
               `
             }

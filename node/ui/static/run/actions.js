@@ -48,7 +48,9 @@ export function Actions({ workspace, run, path, model, selected }) {
     ),
   );
 
-  const retry = root.finished &&
+  const canRerun = !model.metadata.valuesExpiredAt;
+  const retry = canRerun &&
+    root.finished &&
     root.state !== "completed" &&
     !root.client && {
       label: canResume(model) ? "Retry from failure" : "Retry",
@@ -68,12 +70,13 @@ export function Actions({ workspace, run, path, model, selected }) {
       href: href("workflows", [root.module, root.name], { like: run }),
     };
   const similar = model.cause?.similar ?? [];
-  const rerunFailed = similar.length > 1 && {
-    label: `Run ${count(similar.length, "failed step")} again`,
-    hint: "The workflow's own outcome does not change",
-    denied,
-    onClick: perform(() => rerunSteps(workspace, run, similar)),
-  };
+  const rerunFailed = canRerun &&
+    similar.length > 1 && {
+      label: `Run ${count(similar.length, "failed step")} again`,
+      hint: "The workflow's own outcome does not change",
+      denied,
+      onClick: perform(() => rerunSteps(workspace, run, similar)),
+    };
   const stopped = retry && wasStopped(model);
   const oldCode = stopped && {
     label: "Retry with the old code",
@@ -122,7 +125,7 @@ export function Actions({ workspace, run, path, model, selected }) {
   ];
   const runActions = [oldCode, reuse, accept, rerunFailed, retry && newRun].filter(Boolean);
   const sections = [{ title: "This run", actions: runActions }];
-  if (selected && !selected.replacedBy && !selected.client) {
+  if (canRerun && selected && !selected.replacedBy && !selected.client) {
     sections.push({
       title: `Step ${selected.number}: ${selected.call}`,
       actions: stepActions(selected).filter(Boolean),

@@ -34,7 +34,7 @@ export function useDetails(steps, step) {
   const path = step && `${steps}/${step.number}`;
   const version =
     step &&
-    `${step.attempts.length} ${step.state} ${step.waitsFor} ${Object.values(step.streams).join(" ")}`;
+    `${step.attempts.length} ${step.state} ${step.waitsFor} ${step.valuesExpiredAt} ${Object.values(step.streams).join(" ")}`;
   useEffect(() => {
     if (!path) return undefined;
     let cancelled = false;

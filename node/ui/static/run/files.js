@@ -22,6 +22,7 @@ export function listAssets(steps) {
 
 export function Files({ model, version, tabs }) {
   const assets = useMemo(() => listAssets(model.steps), [model, version]);
+  const firstKept = assets.findIndex(({ asset }) => !asset.expired);
   const [selected, onSelect] = useState(null); // { path, entry }
   return html`
     <div class="timeline">
@@ -43,7 +44,7 @@ export function Files({ model, version, tabs }) {
               id=${id}
               step=${step}
               asset=${asset}
-              first=${i === 0}
+              first=${i === firstKept}
               selected=${selected}
               onSelect=${onSelect}
             />
@@ -82,7 +83,7 @@ function Asset({ id, step, asset, first, selected, onSelect }) {
   const [files, setFiles] = useState(asset.entry && { [asset.entry.path]: asset.entry });
   const [problem, setProblem] = useState("");
   useEffect(() => {
-    if (!files) {
+    if (!files && !asset.expired) {
       get(topic("asset", id)).then(
         ({ entries }) => setFiles(entries),
         (error) => setProblem(errorMessage(error)),
@@ -99,6 +100,7 @@ function Asset({ id, step, asset, first, selected, onSelect }) {
       <h3>
         ${asset.name ?? "Files"} <span class="muted">from ${step.name}, step ${step.number}</span>
       </h3>
+      ${asset.expired && html`<p class="muted">These files have expired.</p>`}
       ${problem && html`<p class="problem">${problem}</p>`}
       ${paths.slice(0, MAX_LISTED).map(
         (path) => html`

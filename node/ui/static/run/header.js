@@ -4,7 +4,7 @@ import { now } from "../connection.js";
 import { withTerm } from "../filter.js";
 import { count, dueTime, duration, timestamp } from "../format.js";
 import { href } from "../router.js";
-import { pretty } from "../values.js";
+import { valueText } from "../values.js";
 import { html } from "../view.js";
 import { countStates } from "./calls.js";
 import { repairText } from "./repair.js";
@@ -92,9 +92,10 @@ export function Header({ run, model, version, root, onToggleFailures, children }
   const retried = called.filter((s) => s.retried).length;
   const failed = model.failures.includes(step) ? 0 : model.failedCalls;
   const argumentsText = root?.arguments
-    .map((v) => (v.type === "blob" ? "…" : pretty(v.data, v.references).replace(/\s+/g, " ")))
+    .map((v) => valueText(v, "…").replace(/\s+/g, " "))
     .join(", ");
-  const { parent, createdAt, createdBy, schedule, labels, priority } = model.metadata;
+  const { parent, createdAt, createdBy, schedule, labels, priority, valuesExpiredAt } =
+    model.metadata;
   return html`
     <header>
       <p class="crumb">
@@ -187,6 +188,16 @@ export function Header({ run, model, version, root, onToggleFailures, children }
         }
         ${retried > 0 && html`<span>${retried.toLocaleString("en")} retried</span>`}
       </p>
+      ${
+        valuesExpiredAt &&
+        html`
+          <p class="muted run-warning" role="status">
+            Large values and files expired at ${timestamp(valuesExpiredAt)},${" "}
+            so this run cannot be rerun or repaired.${" "}
+            <a class="inline" href=${href("storage")}>Storage settings</a>
+          </p>
+        `
+      }
       ${[...warnings]
         .slice(0, 5)
         .map((text) => html`<p key=${text} class="wait run-warning" role="status">${text}</p>`)}

@@ -77,6 +77,7 @@ export function Inspector({ run, path, model, item, step }) {
         step.state === "failed" &&
         !step.replacedBy &&
         !step.sent &&
+        !step.valuesExpiredAt &&
         html`
           <h3>Debug it on your machine</h3>
           <${Copyable} text=${`coflux fix ${run}:${step.number}`} />

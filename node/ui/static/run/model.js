@@ -122,6 +122,7 @@ export class Model {
       const known = Boolean(step);
       if (!known) this.steps.set(Number(number), (step = new Step(Number(number))));
       step.update(summary);
+      step.valuesExpiredAt = this.metadata?.valuesExpiredAt;
       step.groups = null; // a restart changes which of its calls are current
       const replaced = this.steps.get(summary.replaces);
       if (replaced) replaced.replacedBy = step.number;

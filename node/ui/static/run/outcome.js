@@ -185,9 +185,10 @@ function Cause({ step, similarCount, total, model, onSelectStep }) {
               <span class="good">${count(recovered, "step")} succeeded later.</span> The workflow
               had already ended, so the run stays
               failed.${
-                model.metadata.resumes
+                !model.metadata.valuesExpiredAt &&
+                (model.metadata.resumes
                   ? " Use Retry from failure to complete the run."
-                  : " Retrying reruns all of its steps."
+                  : " Retrying reruns all of its steps.")
               }
             </p>
           `

@@ -192,7 +192,7 @@ export function Attachments({ assets }) {
             ({ entries }) => Object.entries(entries).map(([path, entry]) => ({ ...entry, path })),
             () => [],
           );
-    Promise.all(assets.map(listFiles)).then((all) => {
+    Promise.all(assets.filter(({ asset }) => !asset.expired).map(listFiles)).then((all) => {
       const previewable = all.flat().filter(({ path }) => isImage(path) || /\.[ct]sv$/i.test(path));
       if (!cancelled) {
         setFiles(

@@ -4,7 +4,7 @@ import { errorMessage, get, topic } from "../api.js";
 import { bytes, count } from "../format.js";
 import { live, useLive } from "../live.js";
 import { updateQuery } from "../router.js";
-import { pretty } from "../values.js";
+import { valueText } from "../values.js";
 import { html, useEffect, useLayoutEffect, useRef, useState } from "../view.js";
 import { Failure, Value } from "./value.js";
 
@@ -183,7 +183,7 @@ export function Items({ workspace, id }) {
 /** An item on one line, expandable if it does not fit. */
 function Item({ number, value }) {
   const [open, setOpen] = useState(false);
-  const text = value.type === "blob" ? bytes(value.size) : pretty(value.data, value.references);
+  const text = valueText(value, bytes(value.size));
   const line = text
     .replace(/([[{(])\n\s*/g, "$1")
     .replace(/,?\n\s*([\]})])/g, "$1")

@@ -3,8 +3,9 @@
 import { get, parse, topic } from "../api.js";
 import { Copy } from "../copy.js";
 import { bytes, count } from "../format.js";
+import { stripColors } from "../log/ansi.js";
 import { href } from "../router.js";
-import { assetSummary, findStreams, traceback } from "../values.js";
+import { assetSummary, findStreams, isExpired, traceback } from "../values.js";
 import { html, useEffect, useState } from "../view.js";
 import { Data } from "./data.js";
 
@@ -26,9 +27,15 @@ export function Value({ value: v, eager }) {
     }
   };
   useEffect(() => {
-    if (eager && v?.key && v.size <= MAX_LOAD_BYTES) load();
+    if (eager && v?.key && !isExpired(v) && v.size <= MAX_LOAD_BYTES) load();
   }, [eager, v?.key]);
   if (!v) return html`<pre>None</pre>`;
+  if (isExpired(v)) {
+    return html`
+      ${v.data && html`<${Data} data=${v.data} references=${v.references} />`}
+      <p class="muted">${v.data ? "The full value has expired." : "This value has expired."}</p>
+    `;
+  }
   if (v.type !== "blob") {
     return html`
       <${Data} data=${v.data} references=${v.references} />
@@ -118,9 +125,10 @@ function Frame({ file, line, name, code }) {
 
 /** Returns the last line of a traceback, or only the message if no exception caused the error. */
 export function errorText({ type, message }) {
-  return type === "internal" && message
-    ? message
-    : `${type.replace(/^builtins\./, "")}${message ? `: ${message}` : ""}`;
+  const text = stripColors(message ?? "");
+  return type === "internal" && text
+    ? text
+    : `${type.replace(/^builtins\./, "")}${text ? `: ${text}` : ""}`;
 }
 
 export function shortFile(file) {
@@ -142,6 +150,7 @@ function Asset({ id, asset }) {
       ({ entries }) => setFiles(entries),
       (error) => setProblem(`Could not list the files: ${error.message}.`),
     );
+  if (asset.expired) return html`<div class="asset muted">${assetSummary(asset)}</div>`;
   const paths = Object.keys(files ?? {}).sort();
   return html`
     <div class="asset" data-asset=${id}>

@@ -1,0 +1,179 @@
+// The disk space that runs use, and the retention limits. The CLI changes them.
+
+import { errorMessage, get } from "../api.js";
+import { now } from "../connection.js";
+import { withTerm } from "../filter.js";
+import { bytes, count, duration, timestamp } from "../format.js";
+import { useLive } from "../live.js";
+import { PageHeader } from "../page-header.js";
+import { href } from "../router.js";
+import { Table } from "../table.js";
+import { html, useEffect, useState } from "../view.js";
+import { ChangeCommands } from "./settings.js";
+
+const USAGE_TIMEOUT = 5 * 60_000;
+const MAX_WORKFLOWS = 20;
+const SIZES = {
+  Total: "bytes",
+  Values: "valueBytes",
+  Files: "fileBytes",
+  Logs: "logBytes",
+  Records: "recordBytes",
+};
+const SIZE_HEADINGS = ["Runs", ...Object.keys(SIZES)];
+const COMMANDS = {
+  "Limit disk usage": "coflux history set --keep-disk 50G --dry-run",
+  "Expire large values": "coflux history set --keep-values 7d --dry-run",
+  "Limit the age of runs": "coflux history set --keep 30d",
+  "Delete a run": "coflux runs delete RUN",
+};
+
+/** Loads the disk usage once, and again on request. It is too expensive to poll. */
+function useDiskUsage() {
+  const [state, setState] = useState({ loading: true });
+  const refresh = async () => {
+    setState({ ...state, loading: true });
+    try {
+      const usage = await get("/api/disk_usage", { signal: AbortSignal.timeout(USAGE_TIMEOUT) });
+      setState({ usage, measuredAt: now.peek() });
+    } catch (error) {
+      const unsupported = "The leader runs an older version. Upgrade all nodes to see disk usage.";
+      setState({ problem: error.status === 404 ? unsupported : errorMessage(error) });
+    }
+  };
+  useEffect(() => {
+    refresh();
+  }, []);
+  return { ...state, refresh };
+}
+
+export function Storage() {
+  const { usage, measuredAt, loading, problem, refresh } = useDiskUsage();
+  const history = useLive("/api/history", 60_000);
+  const refreshAll = () => {
+    if (loading) return; // a disabled button would lose the focus
+    refresh();
+    history.refresh();
+  };
+  return html`
+    <div class="page settings storage">
+      <${PageHeader}>
+        <button aria-disabled=${loading} onClick=${refreshAll}>Refresh</button>
+      <//>
+      <p class="muted">
+        The disk space of one copy of the mesh's runs.${" "}
+        <span role="status">
+          ${loading ? "Measuring…" : usage && `Measured at ${timestamp(measuredAt)}.`}
+        </span>${" "}
+        <a class="inline" href="docs/retention">Learn more</a>
+      </p>
+      ${
+        (problem || history.problem) &&
+        html`<p class="problem" role="alert">${problem || history.problem}</p>`
+      }
+      ${usage && html`<${Summary} usage=${usage} /><${Details} usage=${usage} />`}
+      <${Section}
+        title="Retention"
+        headings=${["Applies to", "Runs kept for", "Values kept for", "Max runs", "Max records"]}
+        rows=${Object.values(history.value?.workspaces ?? {})
+          .sort((a, b) => a.name.localeCompare(b.name))
+          .flatMap(retentionRows)}
+      />
+      <${ChangeCommands} role="admin" commands=${COMMANDS} />
+      <p class="muted">Leave out <code>--dry-run</code> to apply a limit.</p>
+    </div>
+  `;
+}
+
+function Summary({ usage }) {
+  const { keepDisk, inUseBytes, delay } = usage;
+  const kinds = Object.entries(SIZES)
+    .slice(1)
+    .map(([name, field]) => `${name.toLowerCase()} ${bytes(usage[field])}`);
+  return html`
+    <h2>
+      ${bytes(usage.bytes)} ${keepDisk ? `of ${bytes(keepDisk)} used` : "used, with no disk limit"}
+    </h2>
+    ${keepDisk > 0 && html`<meter aria-label="Disk usage" max=${keepDisk} value=${usage.bytes} />`}
+    <p>
+      ${
+        usage.runs > 0 || usage.bytes > 0
+          ? `${count(usage.runs, "finished run")}: ${kinds.join(", ")}.`
+          : "No finished runs use disk space."
+      }
+    </p>
+    ${
+      inUseBytes > 0 &&
+      html`
+        <p>
+          Another ${bytes(inUseBytes)} is in use by unfinished runs, states and queued events. It is
+          never removed, and does not count toward the limit.
+        </p>
+      `
+    }
+    ${delay && html`<p class="wait" role="status">Freeing disk space is delayed: ${delay}.</p>`}
+  `;
+}
+
+function Details({ usage: { workspaces, largestRuns } }) {
+  const workflows = workspaces
+    .flatMap((w) => w.workflows.map((sizes) => ({ ...sizes, workspace: w.name })))
+    .sort((a, b) => b.bytes - a.bytes);
+  return html`
+    <${Section}
+      title="Workspaces"
+      headings=${["Workspace", ...SIZE_HEADINGS]}
+      rows=${workspaces.map((w) => [w.name, ...sizeCells(w)])}
+    />
+    <${Section}
+      title=${workflows.length > MAX_WORKFLOWS ? `The ${MAX_WORKFLOWS} largest workflows` : "Workflows"}
+      headings=${["Workflow", "Workspace", ...SIZE_HEADINGS]}
+      rows=${workflows.slice(0, MAX_WORKFLOWS).map(workflowRow)}
+    />
+    <${Section}
+      title="Largest runs"
+      headings=${["Run", "Workflow", "Workspace", "Size", "Finished"]}
+      rows=${largestRuns.map((run) => [
+        html`<a href=${href("run", [run.runId], { workspace: run.workspace })}>${run.runId}</a>`,
+        run.workflow,
+        run.workspace,
+        bytes(run.bytes),
+        run.inUse ? "in use" : timestamp(run.finishedAt),
+      ])}
+    />
+  `;
+}
+
+function Section({ title, headings, rows }) {
+  return rows.length > 0 && html`<h2>${title}</h2><${Table} headings=${headings} rows=${rows} />`;
+}
+
+function sizeCells(sizes) {
+  return [sizes.runs.toLocaleString("en"), ...Object.values(SIZES).map((f) => bytes(sizes[f]))];
+}
+
+function workflowRow({ workflow, workspace, ...sizes }) {
+  const runs = href("runs", [], { workspace, q: withTerm("", "workflow", workflow) });
+  const name = workflow ? html`<a href=${runs}>${workflow}</a>` : "Cached results of removed runs";
+  return [name, workspace, ...sizeCells(sizes)];
+}
+
+/** Returns a row for a workspace, and one for each of its workflows that has its own limits. */
+function retentionRows(workspace) {
+  const row = (name, own) => {
+    const limit = (field) => own[field] ?? workspace[field];
+    return [
+      name,
+      duration(limit("keepMs")),
+      limit("keepValuesMs") ? duration(limit("keepValuesMs")) : "no age limit",
+      limit("keepRuns").toLocaleString("en"),
+      own === workspace ? bytes(workspace.keepBytes) : "shared",
+    ];
+  };
+  return [
+    row(workspace.name, workspace),
+    ...Object.entries(workspace.workflows ?? {}).map(([name, own]) =>
+      row(`${name} in ${workspace.name}`, own),
+    ),
+  ];
+}
