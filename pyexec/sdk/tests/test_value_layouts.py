@@ -337,6 +337,37 @@ class ArrayTest(LayoutTest):
             edited.children.iloc[0, 0] = 1
             self.assertEqual((column.children.iloc[0], indexed.children.index[0]), (0, 0))
 
+    @needs("pandas")
+    def test_index_of_a_column_stays_independent(self):
+        import pandas
+
+        for dtype in ("str", "Int64", "category", "int64", "datetime64[ns, UTC]"):
+            frame = pandas.DataFrame({"a": [10, 20]}).astype(dtype)
+            index = pandas.Index(frame.a)
+            levels = pandas.MultiIndex([index], [[0, 1]])
+            for other in (index, frame.set_index("a").index, levels):
+                for step in (1, -1):
+                    pair = (Node(frame), Node(other))[::step]
+                    batched = _batch._isolate_arguments(_copies.Copier(None), pair)
+                    for received in (self.call(*pair), self.call(pair)[0], batched):
+                        edited, got = (node.children for node in received[::step])
+                        edited.loc[0, "a"] = edited.loc[1, "a"]
+                        pandas.testing.assert_index_equal(got, other)
+
+    def test_repeated_containers_keep_their_stored_keys(self):
+        for count, expected in (
+            (3, None),
+            (2000, "c2d033c06cbf1c520b1f963365ca6f4ba3bf4c8b832653c7d5d63fe6c7e8baa6"),
+        ):
+            (wire,) = self.sender.serialize_call([[{"a": [1]}] * count], "", True)
+            self.assertEqual(wire.get("canonical"), expected)
+
+    def test_generator_that_yields_more_than_the_window(self):
+        row = {}
+        with mock.patch.object(_snapshots, "_WINDOW_BYTES", 0):
+            items = list(_snapshots.zip_as_yielded(((row for row[0] in range(5)), range(5))))
+        self.assertEqual(items, [({0: n}, n) for n in range(5)])
+
     def test_generator_that_reuses_a_large_buffer(self):
         class Local:
             pass

@@ -24,6 +24,7 @@ from coflux._connect import _link
 from coflux._connect._caller import Map, RemoteExecution
 from coflux._connect._dispatcher import Call, Dispatcher
 from coflux._generic import P
+from coflux._parallel import _snapshots
 from coflux._parallel._map import ParallelMap
 from coflux._plain_calls import Function
 from coflux._serialization import _shared_objects
@@ -162,7 +163,7 @@ class Executor(concurrent.futures.Executor):
         if buffersize is not None:
             return super().map(fn, *iterables, timeout=timeout, buffersize=buffersize)  # type: ignore[call-arg,unused-ignore]
         deadline = None if timeout is None else time.monotonic() + timeout
-        columns = tuple(zip(*zip(*iterables)))
+        columns = tuple(zip(*_snapshots.zip_as_yielded(iterables)))
         with self._lock:
             self._check_open()
             if not columns:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import io
 import pickle
+from collections import deque
 from itertools import repeat
 from types import FunctionType, ModuleType, SimpleNamespace
 
@@ -13,7 +14,7 @@ from coflux._parallel._batching import MAX_BATCH_BYTES, is_reference
 TYPE_CHECKING = False
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable
+    from collections.abc import Callable, Iterable, Iterator
     from typing import Any
 
 _IMMUTABLE = frozenset((str, int, float, bool, bytes, type(None)))
@@ -23,6 +24,9 @@ _KEPT = type, FunctionType, ModuleType, BaseException
 
 # Snapshots share their equal blocks, so an object that many items contain is copied once.
 _BLOCK_BYTES, _MIN_SHARED_BYTES, _PREFIX_BYTES = 1 << 18, 1 << 12, 32
+
+# zip_as_yielded keeps this much in snapshots, or two of them. The items may not fit into memory.
+_WINDOW_BYTES = 256 << 20
 
 
 def generated_positions(iterables: tuple[Iterable[Any], ...]) -> list[int]:
@@ -91,11 +95,32 @@ def restore(item: tuple[Any, ...]) -> tuple[Any, ...]:
     return tuple(copies.get(position, value) for position, value in enumerate(item))
 
 
+def zip_as_yielded(iterables: tuple[Iterable[Any], ...]) -> Iterator[tuple[Any, ...]]:
+    """Like zip, but replaces the items that a generator has changed with their earlier state."""
+    generated = generated_positions(iterables)
+    if not generated:
+        yield from zip(*iterables)
+        return
+    snapshots, size = Snapshots(generated), 0
+    window: deque[tuple[Any, ...]] = deque()
+    for item in zip(*iterables):
+        snapshots.start_batch()
+        window.append(snapshots.take(item))
+        size += _size(window[-1])
+        while size > _WINDOW_BYTES and len(window) > 2:
+            size -= _size(window[0])
+            yield restore(window.popleft())
+    while window:
+        yield restore(window.popleft())
+
+
+def _size(item: tuple[Any, ...]) -> int:
+    return sum(map(len, item.blocks)) if type(item) is _Taken else 0
+
+
 def needs_large_copy(item: tuple[Any, ...]) -> bool:
     """Reports whether restoring an item takes more memory than a batch should."""
-    return (
-        type(item) is _Taken and sum(map(len, item.blocks)) > MAX_BATCH_BYTES and _has_changed(item)
-    )
+    return type(item) is _Taken and _size(item) > MAX_BATCH_BYTES and _has_changed(item)
 
 
 def _has_changed(item: _Taken) -> bool:

@@ -193,7 +193,16 @@ class Encoder:
         pickled = any(
             reference[0] == "fragment" and reference[1] != "bytes" for reference in self.references
         )
-        return pickled or self.frozen or bool(self.classes)
+        return pickled or self.frozen or bool(self.classes) or self._has_large_exact()
+
+    def _has_large_exact(self) -> bool:
+        """Reports whether the lossless pickle needs a file. Stored keys count that as unstable."""
+        if not self.shared or self._serialize_for_display:
+            return False
+        from coflux._serialization import _fragments, _graph
+
+        (_, data), _ = _fragments.dump_exact(self)
+        return len(data) > _graph.EXACT_LIMIT
 
     def mark_lossy(self, value: Any) -> None:
         """Records that the JSON does not fully describe the value."""

@@ -32,7 +32,7 @@ _MIN_LARGE_LENGTH = 10_000  # of a container
 
 _MAX_UNCHANGED = 64  # entries in _context.unchanged
 
-_HANDLE, _PANDAS_FRAME = -1, -2
+_HANDLE, _PANDAS_FRAME, _PANDAS_INDEX = -1, -2, -3
 _HANDLE_CLASSES = ("coflux._handles.Execution", "coflux._handles.Input", "coflux._assets.Asset")
 
 # polars.read_ipc_stream(buffers[0]). Our own reader uses _buffers.load_polars instead.
@@ -102,6 +102,8 @@ class _StorageError(Exception):
 def _classify(kind: type) -> int:
     if issubclass(kind, getattr(sys.modules.get("pandas.core.generic"), "NDFrame", ())):
         return _PANDAS_FRAME
+    if issubclass(kind, getattr(sys.modules.get("pandas.core.indexes.base"), "Index", ())):
+        return _PANDAS_INDEX
     name = f"{kind.__module__}.{kind.__name__}"
     return _HANDLE if name in _HANDLE_CLASSES else _buffers.classify(kind)
 
@@ -158,6 +160,7 @@ class _Pickler(_fragments.Pickler):
         self.handles: list[object] = []
         self.samples: list[object] = []
         self.may_have_frame = False
+        self._first_index: object = None  # of the first frame
         self._kinds: dict[int, int] = {}  # the results of _classify, by the id of the class
         self._array_bytes = 0
         base = _fragments.Pickler if "pydantic" in sys.modules else _failures.Pickler
@@ -171,20 +174,29 @@ class _Pickler(_fragments.Pickler):
             kind = self._kinds[id(type(obj))] = _classify(type(obj))
         if kind == _HANDLE:
             self.handles.append(obj)
-        elif kind == _PANDAS_FRAME:
-            # Frames that share a column would load without pandas' copy-on-write protection.
-            if self.may_have_frame and self.writer.separates_frames:
-                copy = obj.copy()
-                copy.index = obj.index.copy(deep=True)
-                if type(copy) is type(obj):
-                    return copy.__reduce_ex__(4)
-            self.may_have_frame = True
+        elif kind in (_PANDAS_FRAME, _PANDAS_INDEX):
+            if self.writer.separates_frames and (reduced := self._reduce_pandas(kind, obj)):
+                return reduced
         elif kind and (reduced := self.reduce_array(kind, obj)):
             return reduced
         reduced = self._reduce_other(self, obj)
         if self._reduce_by_value and (is_first or callable(obj) or reduced is not NotImplemented):
             self.samples.append(obj)
         return reduced
+
+    def _reduce_pandas(self, kind: int, obj: Any) -> Any:
+        """Copies frames and indexes, except for the first frame and its index.
+
+        Those that share an array would load without pandas' copy-on-write protection.
+        """
+        if kind == _PANDAS_FRAME and not self.may_have_frame:
+            self.may_have_frame, self._first_index = True, obj.index
+        elif obj is not self._first_index:
+            # The levels of a MultiIndex are indexes. A deep copy would also copy their elements.
+            copy = obj.copy(deep=not isinstance(obj, sys.modules["pandas"].MultiIndex))
+            if type(copy) is type(obj):
+                return copy.__reduce_ex__(4)
+        return None
 
     def reduce_array(self, kind: int, obj: Any) -> Any:
         if kind == _buffers.NDARRAY:

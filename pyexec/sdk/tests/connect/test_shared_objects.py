@@ -98,5 +98,7 @@ def test_generator_that_reuses_its_row(mesh, project):
             assert first.map(rows({}), chunksize=3) == list(range(7))
             large = collections.UserDict(data=bytearray(2 << 20))
             assert first.map(rows(large), chunksize=3) == list(range(7))
+        with coflux.Executor(progress=False) as pool:
+            assert list(pool.map(lambda row: row[0], rows({}))) == list(range(7))
         """,
     )
