@@ -8,7 +8,6 @@ from _thread import allocate_lock
 from _weakref import ref
 
 from coflux import _wire
-from coflux._runtime import _missing_paths
 
 TYPE_CHECKING = False
 
@@ -203,8 +202,9 @@ class BlobFiles:
             os.unlink(path)
 
     def _list(self, suffix: str) -> list[str]:
+        listdir = getattr(os.listdir, "__wrapped__", os.listdir)  # not recorded as a missing path
         try:
-            names = _missing_paths.listdir(self._directory)
+            names = listdir(self._directory)
         except FileNotFoundError:
             return []
         return [
