@@ -69,7 +69,7 @@ var mutations = []mutation.Bug{
 	{"reclaim ignores claims", "SimBlobInUse", "node/storage/blob/maintenance/reclaim.go", "claimed(ctx, node, keep)", "claimed(ctx, node, func(string) {})"},
 	{"reclaim ignores new rows", "SimBlobInUse", "node/storage/blob/maintenance/reclaim.go", "view, nodes, keep)", "view, nodes, func(string) {})"},
 	{"reclaim ignores new leases", "SimBlobInUse", "node/storage/blob/lease.go", " && l.leases.written[key].Before(since)", ""},
-	{"reclaim accepts a mark from before a restart", "SimBlobInUse", "node/storage/blob/lease.go", "mark.Process == l.leases.process && ", ""},
+	{"reclaim accepts a mark from before a restart", "MarkFromBeforeARestart", "node/storage/blob/lease.go", "mark.Process == l.leases.process && ", ""},
 	{"reclaim forgets uploads at a restart", "SimBlobInUse", "node/storage/blob/uploadlog.go", "t.add(nil, strings.Fields(string(content))...)", ""},
 	{"another bucket's content is not checked", "StoresAreRead", "node/storage/blob/maintenance/sync.go", "blob.NewVerifyingReader(key, r)", "r"},
 	{"an unreachable bucket is treated as empty", "StoresAreRead", "node/storage/blob/maintenance/buckets.go", "if len(failed) > 0 {", "if false {"},

@@ -272,3 +272,16 @@ func TestClaimsOfAnOlderVersionAreUnknownForOneLease(t *testing.T) {
 		}
 	}
 }
+
+// The restart has erased the lease that would have protected the blob.
+func TestMarkFromBeforeARestartRemovesNothing(t *testing.T) {
+	h, _ := newGCFixture(t)
+	s := &gcSim{gcFixture: h, dirs: map[string]string{"a": t.TempDir()}}
+	s.start("a")
+	mark := h.locals["a"].Mark()
+	key := h.put("written after the mark")
+	s.start("a")
+	if removed, err := h.locals["a"].RemoveUnusedSince(key, mark); removed || err != nil {
+		t.Error(removed, err)
+	}
+}
