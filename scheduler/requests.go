@@ -131,6 +131,7 @@ var kinds = []struct {
 	{145, "delete_events", func() Request { return &DeleteEvents{} }},          // eventdeletion.go
 	{146, "evict_cached", func() Request { return &EvictCached{} }},            // retention.go
 	{147, "rewrite_pack", func() Request { return &RewritePack{} }},            // retention.go
+	{148, "release_uploads", func() Request { return &ReleaseUploads{} }},      // uploads.go
 }
 
 // Name returns the name of a request, for logs.

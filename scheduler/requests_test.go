@@ -61,6 +61,7 @@ func samples() []Request {
 		&KeepLimits{Session: "S", Execution: "R:1:1", Keep: true},
 		&SyncCleanup{Session: "S", Execution: "R:1:1", Timeout: 1000, TimedOut: "too slow", Raised: true},
 		&RejectCached{Session: "S", Execution: "R:1:1", Handle: "R:2:1", Reason: "changed", ListSimilar: true},
+		&ReleaseUploads{Assets: []string{"A"}},
 		&EvictCached{Entries: []PackedCacheEntry{{Workspace: "W", Key: "k", Execution: "R:2:1"}}},
 		&RewritePack{File: PackFile{ID: "P2"}, From: MergedPack{Pack: "P1", Runs: []string{"R1"}}, Deleted: []string{"R2"}},
 		&UpdateWorkspace{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Name: "n", Rebase: true, Base: "B"},

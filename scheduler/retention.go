@@ -6,6 +6,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
+var retentionFormat = state.Format{Schema: 4, Release: "0.3.0", Feature: "deleting runs and values"}
+
 // EvictCached removes cached values of packed runs. The leader issues it before RewritePack.
 type EvictCached struct {
 	Entries []PackedCacheEntry // their values are ignored
@@ -42,6 +44,16 @@ func (r *RewritePack) decide(d *decision) (Response, error) {
 		return Response{}, err
 	}
 	return (&MergePacks{File: r.File, From: []MergedPack{r.From}}).decide(d)
+}
+
+// CheckRetentionSupported returns an error while a node is too old for deleting runs and values.
+func CheckRetentionSupported(v *state.View) error {
+	if f := retentionFormat; v.Schema() < f.Schema {
+		if outdated := outdatedNodes(v, f.Schema); len(outdated) > 0 {
+			return upgradeNeeded(f.Feature, f.Release, outdated)
+		}
+	}
+	return nil
 }
 
 // IsDeleted reports whether a user or the retention settings have removed a run.

@@ -16,8 +16,6 @@ type PutSetting struct {
 	Seed bool
 }
 
-var diskLimitFormat = state.Format{Schema: 4, Release: "0.3.0", Feature: "a limit on disk space or on the age of values"}
-
 // settingRanges holds the valid range of each setting. Other settings are refused.
 var settingRanges = map[string][2]int64{
 	state.SettingVoters:     {1, 9},
@@ -62,7 +60,7 @@ func (r *PutSetting) decide(d *decision) (Response, error) {
 	}
 	// The default of a new mesh does not keep older nodes from joining.
 	if (name == state.SettingKeepDisk || name == state.SettingKeepValues) && r.Value > 0 && !r.Seed {
-		if err := d.allow(diskLimitFormat); err != nil {
+		if err := d.allow(retentionFormat); err != nil {
 			return Response{}, err
 		}
 	}

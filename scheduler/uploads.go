@@ -29,3 +29,19 @@ func (r *KeepUpload) decide(d *decision) (Response, error) {
 	ref := a.Reference()
 	return Response{Asset: &ref}, nil
 }
+
+// ReleaseUploads ends the UploadWindow of assets, so that they are kept only if a row refers to them.
+type ReleaseUploads struct {
+	Assets []string
+}
+
+func (r *ReleaseUploads) decide(d *decision) (Response, error) {
+	for _, id := range r.Assets {
+		if a := d.Asset(id); a != nil && a.UsedAt > d.now {
+			updated := *a
+			updated.UsedAt = d.now
+			d.Put(&updated)
+		}
+	}
+	return Response{}, nil
+}

@@ -241,6 +241,7 @@ func nodeAdminCommands() []command {
 		{name: "history", hasListAlias: true, short: "Show the disk usage of finished runs, and how long they are kept", run: withClient(showHistory)},
 		{name: "history set", short: "Change when finished runs are archived, and how long they are kept",
 			make: func() options { return &historySetOptions{} }},
+		{name: "history prune", short: "Remove the uploaded files that no run uses, instead of keeping them for a day", run: withClient(pruneUploads)},
 		{name: "backup save", args: "FILE", short: "Back up the whole mesh while it is running, to a file or stdout (-)", long: backupSaveHelp, min: 1, max: 1,
 			make: func() options { return &backupSaveOptions{} }},
 		{name: "backup inspect", args: "FILE", short: "Verify a backup and show its contents, without contacting a node", min: 1, max: 1,

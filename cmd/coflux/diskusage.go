@@ -9,6 +9,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
 	"github.com/coflux-mesh/coflux/cmd/internal/human"
+	"github.com/coflux-mesh/coflux/cmd/internal/wait"
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/text/bytesize"
 )
@@ -43,6 +44,10 @@ func (a *app) printDiskUsage(usage *client.DiskUsage) error {
 		limit = " of at most " + formatBytes(usage.KeepDisk)
 	}
 	fmt.Fprintf(a.stdout, "\nFinished runs use %s%s. Unfinished runs, states and events need another %s.\n", formatBytes(usage.Bytes), limit, formatBytes(usage.InUseBytes))
+	a.printUploadedFiles(usage.UploadedFileBytes)
+	if usage.UploadedValueBytes > 0 {
+		fmt.Fprintf(a.stdout, "Uploaded values that no run keeps use %s, until two hours after their upload.\n", formatBytes(usage.UploadedValueBytes))
+	}
 	defer a.warnCollectionDelay(usage.Delay)
 	row := func(name string, s client.DiskSizes) []string {
 		return []string{name, strconv.Itoa(s.Runs), formatBytes(s.Bytes), formatBytes(s.ValueBytes), formatBytes(s.FileBytes), formatBytes(s.LogBytes), formatBytes(s.RecordBytes)}
@@ -76,6 +81,22 @@ func (a *app) printDiskUsage(usage *client.DiskUsage) error {
 		}
 	}
 	return nil
+}
+
+func (a *app) printUploadedFiles(bytes int64) {
+	if bytes > 0 {
+		fmt.Fprintf(a.stdout, "Uploaded files that no run keeps use %s, until a day after their upload. 'coflux history prune' removes them.\n", formatBytes(bytes))
+	}
+}
+
+// pruneUploads implements 'coflux history prune'.
+func pruneUploads(ctx context.Context, a *app, c *client.Client, _ []string) error {
+	ctx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
+	defer cancel()
+	if err := c.ReleaseUploads(ctx); err != nil {
+		return err
+	}
+	return a.report(map[string]bool{"changed": true}, "Uploaded files will be removed in about six minutes, unless a run uses them by then.\n")
 }
 
 func (a *app) warnCollectionDelay(reason string) {

@@ -118,6 +118,11 @@ func (o *historySetOptions) run(ctx context.Context, a *app, _ []string) error {
 			return err
 		}
 	}
+	if o.workflow != "" {
+		if _, _, err := a.resolveWorkflow(ctx, o.workflow); client.IsCode(err, client.CodeNotFound) || !strings.Contains(o.workflow, "/") {
+			a.logf("warning: no current workflow is named %s: the setting applies only to runs with exactly this MODULE/TARGET", o.workflow)
+		}
+	}
 	result := map[string]any{"changed": !o.dryRun}
 	if isLimit(change.KeepDisk) || isLimit(change.KeepValuesMs) || o.dryRun {
 		if result["removes"], err = o.preview(ctx, a, c, change); err != nil {

@@ -140,8 +140,9 @@ func (o *runsDeleteOptions) report(a *app, result client.DeletedRuns) error {
 	case o.dryRun:
 		fmt.Fprintf(a.stdout, "This would delete %s, and free %s.\n", deleted, formatBytes(result.FreedBytes))
 	default:
-		fmt.Fprintf(a.stdout, "%s deleted. %s will be freed within minutes, except for recent uploads.\n", deleted, formatBytes(result.FreedBytes))
-		fmt.Fprintln(a.stdout, "Existing backups still contain the data. For what else remains, see \"Erase personal data\" in the documentation.")
+		fmt.Fprintf(a.stdout, "%s deleted. %s will be freed within minutes, except for values uploaded in the last two hours.\n", deleted, formatBytes(result.FreedBytes))
+		a.printUploadedFiles(result.UploadedFileBytes)
+		fmt.Fprintln(a.stdout, "Existing backups still contain the data, and those of the next ten minutes its files. For what else remains, see \"Erase personal data\" in the documentation.")
 		a.warnCollectionDelay(result.Delay)
 	}
 	if len(result.Failed) == 0 {

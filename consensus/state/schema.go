@@ -149,6 +149,7 @@ var Introduced = Formats{
 	{Schema: 4, Release: "0.3.0", Feature: "replacing a cached value whose class has changed", Request: "reject_cached"},
 	{Schema: 4, Release: "0.3.0", Feature: "deleting runs and values", Request: "evict_cached"},
 	{Schema: 4, Release: "0.3.0", Feature: "deleting runs and values", Request: "rewrite_pack"},
+	{Schema: 4, Release: "0.3.0", Feature: "releasing uploads", Request: "release_uploads"},
 	{Schema: 4, Release: "0.3.0", Feature: "deleting runs and values", Table: TableRuns, Field: "ValuesExpiredAt"},
 }
 

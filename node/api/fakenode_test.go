@@ -244,3 +244,5 @@ func (emptyRetention) Preview(context.Context, map[string]int64) (*apitype.Reten
 func (emptyRetention) Delete(_ context.Context, req *apitype.DeleteRunsRequest) (*apitype.DeletedRuns, error) {
 	return &apitype.DeletedRuns{Deleted: req.RunIDs, Failed: map[string]string{}, Called: []string{}}, nil
 }
+
+func (emptyRetention) ReleaseUploads(context.Context) error { return nil }

@@ -2,6 +2,7 @@ package api
 
 import (
 	"net/http"
+	"strconv"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
@@ -124,6 +125,7 @@ func (s *Server) historySettings(r *http.Request, b *fields.Object, req *apitype
 			put.Name = state.ScopedName(f.setting, workspace, workflow)
 		}
 		puts = append(puts, put)
+		requestAuditRecord(r).addSubject(f.field, strconv.FormatInt(put.Value, 10))
 	}
 	if len(puts) == 0 {
 		b.Reject("archiveAfterMs", "required", "nothing to change: set archiveAfterMs, keepMs, keepRuns, keepBytes, keepDisk or keepValuesMs")

@@ -26,6 +26,7 @@ var projectlessRoutes = map[string]string{
 	"GET /api/logins": "requested before login", "GET /login/start": "likewise", "GET /login/done": "likewise",
 	"POST /hooks/{webhook}":     "its URL identifies the project",
 	"POST /api/open_link":       "tokens belong to the whole mesh",
+	"POST /api/release_uploads": "it applies to the whole mesh",
 	"POST /api/preview_history": "like set_history",
 	"POST /api/set_history":     "the mesh's own settings have no project; for workspace settings, see TestHistoryOfOtherProjects",
 }

@@ -18,10 +18,20 @@ type Retention interface {
 	Usage(ctx context.Context, workspaces map[string]string) (*apitype.DiskUsage, error)
 	Preview(ctx context.Context, changes map[string]int64) (*apitype.RetentionPreview, error)
 	Delete(ctx context.Context, req *apitype.DeleteRunsRequest) (*apitype.DeletedRuns, error)
+	ReleaseUploads(ctx context.Context) error
 }
 
 // withRetention calls fn, which may take long, on the leader.
 func withRetention[T any](s *Server, w http.ResponseWriter, r *http.Request, fn func(context.Context, Retention) (*T, error)) (*T, error) {
+	if r.Method == http.MethodPost { // an older leader would only report an unknown route
+		snap, err := s.read(w, r)
+		if err == nil {
+			err = scheduler.CheckRetentionSupported(snap.View)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
 	retention, err := s.Retention()
 	if err != nil {
 		return nil, err
@@ -91,9 +101,17 @@ func (s *Server) deleteRuns(w http.ResponseWriter, r *http.Request, req *apitype
 	}
 	return withRetention(s, w, r, func(ctx context.Context, retention Retention) (*apitype.DeletedRuns, error) {
 		doc, err := retention.Delete(ctx, req)
-		if err != nil && !req.DryRun && asError(err).Code != scheduler.CodeUpgradeNeeded {
+		if err != nil && !req.DryRun {
 			requestWriteRecord(r).mayBeApplied = true
 		}
 		return doc, err
 	})
+}
+
+func (s *Server) releaseUploads(w http.ResponseWriter, r *http.Request, _ *struct{}) error {
+	_, err := withRetention(s, w, r, func(ctx context.Context, retention Retention) (*struct{}, error) {
+		requestWriteRecord(r).mayBeApplied = true
+		return nil, retention.ReleaseUploads(ctx)
+	})
+	return err
 }

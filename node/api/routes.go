@@ -324,6 +324,8 @@ var sections = []section{
 		get("/api/disk_usage", permRead, (*Server).diskUsage,
 			"the disk space of finished runs by workspace, workflow and kind, and the largest runs").
 			withQuery(apitype.ReadQuery{}),
+		action("/api/release_uploads", permAdminMesh, (*Server).releaseUploads,
+			"remove the uploaded files that no run uses, instead of keeping them for a day"),
 		call("/api/delete_runs", permAdmin, (*Server).deleteRuns,
 			"delete finished runs with their values and logs").
 			withNotes("The request is safe to repeat. Runs that cannot be deleted are listed in the response, and do not affect the others."),

@@ -17,10 +17,16 @@ type DiskUsage struct {
 	KeepDisk int64 `json:"keepDisk"` // the limit on bytes, or 0 for none
 	// InUseBytes is what unfinished runs, states and queued events need. It does not count toward the
 	// limit.
-	InUseBytes  int64                 `json:"inUseBytes"`
-	Workspaces  []*WorkspaceDiskUsage `json:"workspaces"`      // largest first
-	LargestRuns []RunDiskUsage        `json:"largestRuns"`     // largest first
-	Delay       string                `json:"delay,omitempty"` // why space is currently freed late
+	InUseBytes int64 `json:"inUseBytes"`
+	// UploadedFileBytes is the size of the files that no run keeps, and that stay for a day after their
+	// upload.
+	UploadedFileBytes int64 `json:"uploadedFileBytes"`
+	// UploadedValueBytes is the size of the values that no run keeps, and that stay for two hours after
+	// their upload. It is measured on the leader's disk, at least every ten minutes.
+	UploadedValueBytes int64                 `json:"uploadedValueBytes"`
+	Workspaces         []*WorkspaceDiskUsage `json:"workspaces"`      // largest first
+	LargestRuns        []RunDiskUsage        `json:"largestRuns"`     // largest first
+	Delay              string                `json:"delay,omitempty"` // why space is currently freed late
 }
 
 // WorkspaceDiskUsage is the disk usage of a workspace's finished runs.
@@ -70,12 +76,13 @@ type DeleteRunsRequest struct {
 
 // DeletedRuns is the response to POST /api/delete_runs.
 type DeletedRuns struct {
-	Deleted    []string          `json:"deleted"`         // including runs that were deleted before
-	Failed     map[string]string `json:"failed"`          // why the other runs stay, by ID
-	FreedBytes int64             `json:"freedBytes"`      // without content that other runs share
-	Called     []string          `json:"called"`          // the remaining runs that the deleted ones have called
-	Dependents int               `json:"dependents"`      // the number of remaining runs that refer to deleted results
-	Delay      string            `json:"delay,omitempty"` // why space is currently freed late
+	Deleted           []string          `json:"deleted"`           // including runs that were deleted before
+	Failed            map[string]string `json:"failed"`            // why the other runs stay, by ID
+	FreedBytes        int64             `json:"freedBytes"`        // without content that other runs share
+	UploadedFileBytes int64             `json:"uploadedFileBytes"` // freed a day after the upload, or by release_uploads
+	Called            []string          `json:"called"`            // the remaining runs that the deleted ones have called
+	Dependents        int               `json:"dependents"`        // the number of remaining runs that refer to deleted results
+	Delay             string            `json:"delay,omitempty"`   // why space is currently freed late
 }
 
 // ExpiredKey is the blob key of a value that retention has removed. Downloading it fails with an

@@ -96,6 +96,9 @@ func Fetch(ctx context.Context, c *client.Client, r Request) (_ *Folder, err err
 	showProgress("fetching the code")
 	// Request the values first, because the node refuses the request if the step cannot run on this
 	// machine.
+	if doc, err := c.Run(ctx, f.workspace, f.run); err == nil && doc.Value.ValuesExpiredAt != 0 {
+		return nil, fmt.Errorf("the large values of run %s have expired, so its steps cannot run again: submit a new run instead", f.run)
+	}
 	values, err := c.StepValues(ctx, f.workspace, f.run, strconv.Itoa(f.step.StepNumber))
 	if err != nil {
 		return nil, fmt.Errorf("failed to get the values of the step: %w", err)

@@ -59,7 +59,7 @@ func (c *Client) DiskUsage(ctx context.Context) (Document[DiskUsage], error) {
 
 // DeleteRuns deletes finished runs with their values and logs, or only reports what that would do.
 // After an error, it returns the runs that are known to be deleted, and is safe to repeat.
-func (c *Client) DeleteRuns(ctx context.Context, workspace string, runs []string, dryRun bool) (DeletedRuns, error) {
+func (c *Client) DeleteRuns(ctx context.Context, workspace string, runs []string, dryRun bool) (all DeletedRuns, err error) {
 	all, listed := DeletedRuns{Deleted: []string{}, Failed: map[string]string{}, Called: []string{}}, map[string]bool{}
 	for _, id := range runs {
 		listed[id] = true
@@ -73,6 +73,7 @@ func (c *Client) DeleteRuns(ctx context.Context, workspace string, runs []string
 		maps.Copy(all.Failed, out.Failed)
 		all.Deleted, all.Delay = append(all.Deleted, out.Deleted...), out.Delay
 		all.FreedBytes, all.Dependents = all.FreedBytes+out.FreedBytes, all.Dependents+out.Dependents
+		all.UploadedFileBytes += out.UploadedFileBytes
 		for _, id := range out.Called {
 			if !listed[id] {
 				listed[id], all.Called = true, append(all.Called, id)
@@ -80,4 +81,9 @@ func (c *Client) DeleteRuns(ctx context.Context, workspace string, runs []string
 		}
 	}
 	return all, nil
+}
+
+// ReleaseUploads removes the uploaded files that no run uses, instead of keeping them for a day.
+func (c *Client) ReleaseUploads(ctx context.Context) error {
+	return c.change(ctx, "/api/release_uploads", struct{}{}, nil)
 }

@@ -93,11 +93,6 @@ func withLinkingRuns(v *state.View, runs []string) map[string][]readyRun {
 	return out
 }
 
-// CheckRewritable returns an error while a node is too old for Rewrite.
-func (p *Archiver) CheckRewritable(ctx context.Context) error {
-	return p.request(ctx, &scheduler.EvictCached{})
-}
-
 // EvictCached removes the cached values that actions remove from archived runs, or that hold handles
 // to those runs.
 func (p *Archiver) EvictCached(ctx context.Context, actions map[string]Action) error {

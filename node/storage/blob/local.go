@@ -291,6 +291,19 @@ func (l *Local) Has(_ context.Context, key string) (bool, error) {
 	return info.Mode().IsRegular(), nil
 }
 
+// Size returns the size of a blob, or 0 if it is not stored.
+func (l *Local) Size(key string) int64 {
+	if CheckKey(key) != nil {
+		return 0
+	}
+	_, file := blobPath(key)
+	info, err := l.root.Lstat(file)
+	if err != nil {
+		return 0
+	}
+	return info.Size()
+}
+
 // Path verifies a blob and returns the path of its file, for a process that only reads it.
 func (l *Local) Path(ctx context.Context, key string) (string, error) {
 	if err := l.verify(ctx, key); err != nil {

@@ -81,6 +81,33 @@ func (s *survey) planDeletion(req *apitype.DeleteRunsRequest) (actions, *apitype
 			}
 		}
 	}
-	doc.FreedBytes = s.bytesAfter(nil) - s.bytesAfter(planned)
+	before, bytesBefore := s.countAfter(nil)
+	after, bytesAfter := s.countAfter(planned)
+	doc.UploadedFileBytes = s.uploadedBytes(after) - s.uploadedBytes(before)
+	doc.FreedBytes = bytesBefore - bytesAfter - doc.UploadedFileBytes
 	return planned, doc
+}
+
+// releaseBatchSize is the number of assets in one request, whose rows must fit in a log entry.
+const releaseBatchSize = 100
+
+// ReleaseUploads lets garbage collection remove the uploaded files that no run refers to.
+func (m *Manager) ReleaseUploads(ctx context.Context) error {
+	defer m.Collect()
+	var uploads []string
+	for a := range m.State.View().Assets() {
+		if a.UsedAt > m.LogTime() {
+			uploads = append(uploads, a.ID)
+		}
+	}
+	for batch := range slices.Chunk(uploads, releaseBatchSize) {
+		reply, err := m.Do(ctx, &scheduler.ReleaseUploads{Assets: batch})
+		if err != nil {
+			return err
+		}
+		if reply.Err != nil {
+			return reply.Err
+		}
+	}
+	return nil
 }

@@ -40,7 +40,8 @@ func newFixture(t *testing.T) *fixture {
 	f := &fixture{T: t, session: "S", store: state.New(), now: 1_800_000_000_000, random: rand.New(rand.NewPCG(1, 2))}
 	archiver := archive.NewArchiver(t.Context(), archive.Config{Reader: archive.NewReader(local, t.TempDir()), State: f.store, Do: f.decide,
 		LogTime: func() int64 { return f.now }, Clock: func() time.Duration { return 0 }, Logger: hclog.NewNullLogger()})
-	f.m = New(Config{Archiver: archiver, LogUsage: func(context.Context) journal.Usage { return journal.Usage{} }, Collect: func() {}, CollectionDelay: func() string { return "" }})
+	f.m = New(Config{Archiver: archiver, LogUsage: func(context.Context) journal.Usage { return journal.Usage{} },
+		ClaimedBytes: func() int64 { return 0 }, Collect: func() {}, CollectionDelay: func() string { return "" }})
 	f.workspace = f.do(&scheduler.CreateWorkspace{Project: "default", Name: "default", Ensure: true}).WorkspaceID
 	f.do(&scheduler.OpenSession{Session: f.session, Project: "default", Workspace: "default", Node: "n", Boot: "1", Slots: 10})
 	served := state.Class{Workspace: f.workspace, Module: "m", Target: "t", Type: state.TypeWorkflow}

@@ -12,6 +12,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/node/storage/blob"
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
+	"github.com/coflux-mesh/coflux/scheduler"
 )
 
 const (
@@ -41,6 +42,8 @@ type Config struct {
 	// Collect requests garbage collection. CollectionDelay returns why it is delayed, or "".
 	Collect         func()
 	CollectionDelay func() string
+	// ClaimedBytes returns the size of the blobs that only their writers keep.
+	ClaimedBytes func() int64
 }
 
 // Manager applies the limits on disk space and on the age of values during one term of the leader.
@@ -164,7 +167,7 @@ func (m *Manager) apply(ctx context.Context, choose func(*survey) actions) error
 	if len(planned) == 0 {
 		return nil
 	}
-	if err := m.CheckRewritable(ctx); err != nil {
+	if err := scheduler.CheckRetentionSupported(s.view); err != nil {
 		return err
 	}
 	if unarchived := s.byPack(planned)[""]; len(unarchived) > 0 {

@@ -72,12 +72,17 @@ func (s *survey) countInUse() (c counter, bytes int64) {
 }
 
 // bytesAfter returns the size of the finished runs after the actions.
-func (s *survey) bytesAfter(planned actions) (bytes int64) {
-	c, _ := s.countInUse()
+func (s *survey) bytesAfter(planned actions) int64 {
+	_, bytes := s.countAfter(planned)
+	return bytes
+}
+
+func (s *survey) countAfter(planned actions) (c counter, bytes int64) {
+	c, _ = s.countInUse()
 	for _, r := range s.runs {
 		bytes += c.remaining(r, planned[r.Run]).total()
 	}
-	return bytes
+	return c, bytes
 }
 
 // settings are those of a view, with changes that are being previewed.
@@ -99,9 +104,17 @@ func (s settings) first(names ...string) int64 {
 	return 0
 }
 
+// maxCallers limits how many levels of called workflows inherit a setting.
+const maxCallers = 100
+
+// keepValues returns the setting of the run's workflow, or else that of its nearest caller.
 func (s settings) keepValues(r *run) int64 {
 	const name = state.SettingKeepValues
-	return s.first(state.ScopedName(name, r.workspace, r.Workflow), state.ScopedName(name, r.workspace, ""), name)
+	var names []string
+	for caller := r; caller != nil && len(names) < maxCallers; caller = caller.caller {
+		names = append(names, state.ScopedName(name, r.workspace, caller.Workflow))
+	}
+	return s.first(append(names, state.ScopedName(name, r.workspace, ""), name)...)
 }
 
 // plan returns what the settings remove, and the log time at which the next value expires.
@@ -149,7 +162,7 @@ func (s *survey) fit(c counter, planned actions, p part, budget int64) (used int
 		}
 		counted, added := c.count(r, p)
 		bytes := counted.total()
-		if bytes == 0 || !full && used+bytes <= budget {
+		if bytes == 0 && p == largeValues || !full && used+bytes <= budget {
 			used += bytes
 			continue
 		}

@@ -31,9 +31,24 @@ func (m *Manager) Usage(ctx context.Context, workspaces map[string]string) (doc 
 	err = m.withSurvey(ctx, func(s *survey) {
 		doc = s.usage(workspaces)
 		lastError, _ := m.lastError.Load().(string)
+		doc.UploadedValueBytes = m.ClaimedBytes()
 		doc.Delay = cmp.Or(lastError, m.CollectionDelay())
 	})
 	return doc, err
+}
+
+// uploadedBytes returns the size of the recently uploaded files that c has not counted.
+func (s *survey) uploadedBytes(c counter) (bytes int64) {
+	for a := range s.view.Assets() {
+		if a.UsedAt <= s.now || a.Entry == nil {
+			continue
+		}
+		id := archive.BlobID(a.Entry.BlobKey)
+		if _, counted := c[id]; !counted {
+			c[id], bytes = struct{}{}, bytes+a.Entry.Size
+		}
+	}
+	return bytes
 }
 
 func addSizes(doc *apitype.DiskSizes, r *run, s sizes) {
@@ -84,6 +99,7 @@ func (s *survey) usage(names map[string]string) *apitype.DiskUsage {
 		addSizes(&workflows[key].DiskSizes, r, counted)
 		list(r, counted.total())
 	}
+	doc.UploadedFileBytes = s.uploadedBytes(c)
 	slices.SortFunc(doc.Workspaces, func(a, b *apitype.WorkspaceDiskUsage) int {
 		return cmp.Or(cmp.Compare(b.Bytes, a.Bytes), strings.Compare(a.Name, b.Name))
 	})

@@ -201,6 +201,40 @@ func TestCalledRunAgesWithItsCaller(t *testing.T) {
 	f.expectKept("")
 }
 
+func TestCalledRunInheritsItsCallersSetting(t *testing.T) {
+	parent := &run{Inventory: archive.Inventory{Run: "P", Workflow: "m/order", Contents: &archive.Contents{Links: []string{"C"}, Calls: []string{"C"}}}, location: &location{workspace: "W"}}
+	child := &run{Inventory: archive.Inventory{Run: "C", Workflow: "m/pay"}, location: parent.location}
+	child.addBlobs(archive.Blob{Size: mib, Large: true})
+	s := &survey{view: state.New().View(), now: 10, runs: []*run{child, parent}}
+	s.sortByAge()
+	changes := map[string]int64{state.SettingKeepValues: 1, state.ScopedName(state.SettingKeepValues, "W", "m/order"): 100}
+	if planned, next := s.plan(changes); len(planned) > 0 || next != 100 {
+		t.Error(planned, next)
+	}
+	changes[state.ScopedName(state.SettingKeepValues, "W", "m/pay")] = 5
+	if planned, _ := s.plan(changes); planned["C"] != archive.Expire {
+		t.Error(planned)
+	}
+}
+
+func TestUploadOutlivesItsRunUntilReleased(t *testing.T) {
+	f := newFixture(t)
+	ref := f.do(&scheduler.KeepUpload{Workspace: f.workspace, BlobKey: value("list").BlobKey, Entry: state.AssetEntry{Path: "a", BlobKey: value("a").BlobKey, Size: mib}}).Asset
+	run := f.finish(f.start(state.Options{}, state.Value{Data: null.Data, References: []state.Reference{*ref}}), null)
+	if u := f.usage(); u.FileBytes != mib || u.UploadedFileBytes != 0 {
+		t.Errorf("%+v", u)
+	}
+	if doc := f.delete(run); doc.FreedBytes != 0 || doc.UploadedFileBytes != mib || f.usage().UploadedFileBytes != mib {
+		t.Errorf("%+v", doc)
+	}
+	for _, kept := range []string{"a", ""} {
+		f.now += 6 * minute
+		f.do(&scheduler.DeleteAssets{Assets: []string{ref.ID}, Before: scheduler.AssetGCCutoff(f.now)})
+		f.expectKept(kept)
+		f.check(f.m.ReleaseUploads(t.Context()))
+	}
+}
+
 func TestRunThatBecomesNeededIsSpared(t *testing.T) {
 	f := newFixture(t)
 	run := f.finished(value("a"))

@@ -20,6 +20,7 @@ type run struct {
 	logBytes int64
 	// usedAt is when it finished, or the last run that shares its outcome. Its age counts from then.
 	usedAt int64
+	caller *run // nil unless a finished run has called it
 }
 
 // location is where runs are stored.
@@ -101,7 +102,14 @@ func (s *survey) sortByAge() {
 		}
 	}
 	for _, r := range s.runs {
-		propagate(r)
+		if propagate(r); r.Contents == nil {
+			continue
+		}
+		for _, id := range r.Contents.Calls {
+			if called := linked[id]; called != nil {
+				called.caller = r
+			}
+		}
 	}
 	slices.SortFunc(s.runs, func(a, b *run) int {
 		return cmp.Or(cmp.Compare(b.usedAt, a.usedAt), cmp.Compare(b.FinishedAt, a.FinishedAt), strings.Compare(b.Run, a.Run))

@@ -66,7 +66,7 @@ var mutations = []mutation.Bug{
 	{"nodes drop unreferenced blobs", "NodesDropBlobsThatAreInStore", "node/storage/blob/maintenance/sync.go", "if referenced[key] && len(toCheck)", "if len(toCheck)"},
 	{"nodes drop blobs that are missing from the store", "NodesDropBlobsThatAreInStore", "node/storage/blob/maintenance/sync.go", "case has:", "case has || err == nil:"},
 	{"a store deletes blobs that logs may reference", "ArchiveHasReferencedBlobs", "node/storage/blob/maintenance/sync.go", "if complete {", "if _ = complete; true {"},
-	{"reclaim ignores claims", "SimBlobInUse", "node/storage/blob/maintenance/reclaim.go", "claimed(ctx, node, keep)", "claimed(ctx, node, func(string) {})"},
+	{"reclaim ignores claims", "SimBlobInUse", "node/storage/blob/maintenance/reclaim.go", "\t\tkeep(key)\n", ""},
 	{"reclaim ignores new rows", "SimBlobInUse", "node/storage/blob/maintenance/reclaim.go", "view, nodes, keep)", "view, nodes, func(string) {})"},
 	{"reclaim ignores new leases", "SimBlobInUse", "node/storage/blob/lease.go", " && l.leases.written[key].Before(since)", ""},
 	{"reclaim accepts a mark from before a restart", "MarkFromBeforeARestart", "node/storage/blob/lease.go", "mark.Process == l.leases.process && ", ""},

@@ -48,6 +48,7 @@ type collector struct {
 	logTime      func() int64
 	peers        blobHolder
 	claims       claimHolder
+	onClaimed    func(key string) // called for each blob that only a claim keeps; may be nil
 	grace        time.Duration
 }
 

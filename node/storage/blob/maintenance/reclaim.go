@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/maphash"
+	"slices"
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
@@ -47,8 +48,14 @@ func (c *collector) reclaim(ctx context.Context) (removed int, err error) {
 		marks[node] = &mark
 	}
 	keep := func(key string) { delete(candidates, key) }
+	keepClaimed := func(key string) {
+		if candidates[key] != nil && c.onClaimed != nil {
+			c.onClaimed(key)
+		}
+		keep(key)
+	}
 	for _, node := range nodes { // after all marks, which protect the blobs of later writers
-		if err := c.claims.claimed(ctx, node, keep); err != nil {
+		if err := c.claims.claimed(ctx, node, keepClaimed); err != nil {
 			return 0, err
 		}
 	}
@@ -59,7 +66,7 @@ func (c *collector) reclaim(ctx context.Context) (removed int, err error) {
 	if err != nil {
 		return 0, err
 	}
-	if err := checkClaimsKnown(view, marks, c.logTime()); err != nil {
+	if err := checkClaimsKnown(view, nodes, c.logTime()); err != nil {
 		return 0, err
 	}
 	if _, err := c.forEachReference(ctx, view, nodes, keep); err != nil {
@@ -98,13 +105,13 @@ func (c *collector) unreferenced(ctx context.Context, nodes []string) (map[strin
 }
 
 // checkClaimsKnown returns an error if a writer may rely on a node whose claims were not read.
-func checkClaimsKnown(v *state.View, queried map[string]*blob.Mark, now int64) error {
+func checkClaimsKnown(v *state.View, queried []string, now int64) error {
 	isRecent := func(at int64) bool { return at > 0 && now-at < blob.Lease.Milliseconds() }
 	for m := range v.Members() {
 		switch {
-		case queried[m.ID] != nil && m.SchemaAt > m.JoinedAt && isRecent(m.SchemaAt):
+		case slices.Contains(queried, m.ID) && m.SchemaAt > m.JoinedAt && isRecent(m.SchemaAt):
 			return errors.New("node " + m.Name + " was upgraded in the last two hours")
-		case queried[m.ID] != nil:
+		case slices.Contains(queried, m.ID):
 		case isRecent(cmp.Or(m.UnreachableSince, m.RemovedAt, m.LeavingAt)), !m.Removed && m.UnreachableSince == 0:
 			return errors.New("node " + m.Name + " has joined or left the mesh in the last two hours")
 		}

@@ -246,7 +246,7 @@ func TestReclaimWaitsForUnknownClaims(t *testing.T) {
 	} {
 		h, _ := newGCFixture(t)
 		h.putRows(&c.member)
-		if err := checkClaimsKnown(h.store.View(), map[string]*blob.Mark{"a": {}}, now); (err == nil) != c.known {
+		if err := checkClaimsKnown(h.store.View(), []string{"a"}, now); (err == nil) != c.known {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

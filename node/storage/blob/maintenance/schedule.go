@@ -2,6 +2,7 @@ package maintenance
 
 import (
 	"context"
+	"errors"
 	"sync/atomic"
 	"time"
 
@@ -20,8 +21,9 @@ const (
 
 // collections schedules the rounds of garbage collection.
 type collections struct {
-	wake    chan struct{} // capacity 1
-	delayed atomic.Value  // a string: see CollectionDelay
+	wake         chan struct{} // capacity 1
+	delayed      atomic.Value  // a string: see CollectionDelay
+	claimedBytes atomic.Int64
 }
 
 // CollectSoon starts the next round of garbage collection promptly.
@@ -32,10 +34,19 @@ func (j *Jobs) CollectSoon() {
 	}
 }
 
-// CollectionDelay returns why the last round had to leave unreferenced blobs, or "".
+// ClaimedBytes returns the size of the local blobs that only a claim kept in the last round.
+func (j *Jobs) ClaimedBytes() int64 { return j.collections.claimedBytes.Load() }
+
+const leasesApply = "values stay for two hours after their last use, because "
+
+// CollectionDelay returns why unreferenced blobs are not removed promptly, or "".
 func (j *Jobs) CollectionDelay() string {
-	if _, complete := j.LiveNodes(); !complete {
+	nodes, complete := j.LiveNodes()
+	if !complete {
 		return errNodeOffline.Error()
+	}
+	if err := checkClaimsKnown(j.State.View(), nodes, j.LogTime()); err != nil {
+		return leasesApply + err.Error()
 	}
 	reason, _ := j.collections.delayed.Load().(string)
 	return reason
@@ -75,13 +86,18 @@ func (j *Jobs) CollectOnce(ctx context.Context) (removed int, err error) {
 	if j.ReaderGrace > 0 {
 		c.grace = j.ReaderGrace
 	}
+	var claimedBytes int64
+	c.onClaimed = func(key string) { claimedBytes += j.Local.Size(key) }
+	defer func() { j.collections.claimedBytes.Store(claimedBytes) }()
 	if removed, err = c.reclaim(ctx); err == nil {
 		j.collections.delayed.Store("")
 		return removed, nil
 	}
-	reason := "values stay for two hours after their last use, because " + err.Error()
+	reason := leasesApply + err.Error()
 	unleased, err := c.round(ctx)
-	if err != nil {
+	if errors.Is(err, errNodeOffline) {
+		reason = "" // CollectionDelay checks whether that still holds
+	} else if err != nil {
 		reason = err.Error()
 	}
 	j.collections.delayed.Store(reason)

@@ -87,6 +87,7 @@ export function Storage() {
 
 function Summary({ usage }) {
   const { keepDisk, inUseBytes, delay } = usage;
+  const uploaded = usage.uploadedFileBytes + usage.uploadedValueBytes;
   const kinds = Object.entries(SIZES)
     .slice(1)
     .map(([name, field]) => `${name.toLowerCase()} ${bytes(usage[field])}`);
@@ -108,6 +109,15 @@ function Summary({ usage }) {
         <p>
           Another ${bytes(inUseBytes)} is in use by unfinished runs, states and queued events. It is
           never removed, and does not count toward the limit.
+        </p>
+      `
+    }
+    ${
+      uploaded > 0 &&
+      html`
+        <p>
+          Uploads that no run keeps use ${bytes(uploaded)}. Values stay for two hours, and files for
+          a day, or until you run <code>coflux history prune</code>.
         </p>
       `
     }
