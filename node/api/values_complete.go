@@ -110,7 +110,7 @@ func (s *Server) storeCopies(ctx context.Context, doc []byte) map[string]string 
 	if total > maxCopiedBytes {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
+	ctx, cancel := context.WithTimeout(blob.AsUpload(ctx), joinTimeout)
 	defer cancel()
 	for joined := range copies {
 		if ctx.Err() == nil {

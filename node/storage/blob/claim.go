@@ -25,6 +25,9 @@ func (c *Claim) Context(ctx context.Context) context.Context {
 	return context.WithValue(ctx, claimKey{}, c)
 }
 
+// AsUpload returns a context whose writes are uploads, even if ctx has a Claim.
+func AsUpload(ctx context.Context) context.Context { return (*Claim)(nil).Context(ctx) }
+
 // claimFrom returns the claim of a context, or nil for an upload.
 func claimFrom(ctx context.Context) *Claim {
 	c, _ := ctx.Value(claimKey{}).(*Claim)
