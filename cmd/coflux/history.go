@@ -119,7 +119,9 @@ func (o *historySetOptions) run(ctx context.Context, a *app, _ []string) error {
 		}
 	}
 	if o.workflow != "" {
-		if _, _, err := a.resolveWorkflow(ctx, o.workflow); client.IsCode(err, client.CodeNotFound) || !strings.Contains(o.workflow, "/") {
+		module, target, _ := strings.Cut(o.workflow, "/")
+		doc, err := c.Manifests(ctx, change.Workspace)
+		if _, exists := doc.Value[module][target]; err == nil && !exists {
 			a.logf("warning: no current workflow is named %s: the setting applies only to runs with exactly this MODULE/TARGET", o.workflow)
 		}
 	}

@@ -140,7 +140,11 @@ func (o *runsDeleteOptions) report(a *app, result client.DeletedRuns) error {
 	case o.dryRun:
 		fmt.Fprintf(a.stdout, "This would delete %s, and free %s.\n", deleted, formatBytes(result.FreedBytes))
 	default:
-		fmt.Fprintf(a.stdout, "%s deleted. %s will be freed within minutes, except for values uploaded in the last two hours.\n", deleted, formatBytes(result.FreedBytes))
+		when := "within minutes, except for values uploaded in the last two hours"
+		if result.Delay != "" {
+			when = "later"
+		}
+		fmt.Fprintf(a.stdout, "%s deleted. %s will be freed %s.\n", deleted, formatBytes(result.FreedBytes), when)
 		a.printUploadedFiles(result.UploadedFileBytes)
 		fmt.Fprintln(a.stdout, "Existing backups still contain the data, and those of the next ten minutes its files. For what else remains, see \"Erase personal data\" in the documentation.")
 		a.warnCollectionDelay(result.Delay)

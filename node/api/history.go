@@ -110,6 +110,7 @@ func (s *Server) historySettings(r *http.Request, b *fields.Object, req *apitype
 		{"keepRuns", state.SettingKeepRuns, req.KeepRuns},
 		{"keepBytes", state.SettingKeepBytes, req.KeepBytes},
 	}
+	requestAuditRecord(r).addSubject("workflow", workflow)
 	var puts []*scheduler.PutSetting
 	for _, f := range settings {
 		if !b.Has(f.field) {

@@ -58,6 +58,7 @@ func (b *tab) login(user, port string) {
 	b.awaitText("Log in with localhost:" + port)
 	b.eval(`[...document.querySelectorAll("button")].find((b) => b.innerText.startsWith("Log in with")).click()`)
 	b.awaitText("Username:")
+	b.awaitEval("complete", "document.readyState")
 	b.eval(`username.value = "` + user + `"; password.value = "verysecure"; document.querySelector("button").click()`)
 }
 

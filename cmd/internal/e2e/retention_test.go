@@ -180,6 +180,12 @@ func TestDiskLimitFreesFullDisks(t *testing.T) {
 	n := m.nodes[1]
 	deleted, expired, newest := n.runPayload("a"), n.runPayload("b"), n.runPayload("c")
 	n.expectCLI(`(?s)use 3.0MiB of at most 1.0GiB.*kept/payload +3 +3.0MiB.*`+newest, "history")
+	for workflow, warns := range map[string]bool{"kept/payload": false, "kept/paylod": true} {
+		if o := n.cli("history", "set", "--keep-values", "1d", "--workflow", workflow); o.status != 0 || strings.Contains(o.stderr, "no current workflow") != warns {
+			t.Error(o)
+		}
+	}
+	n.expectCLI("keepValuesMs=86400000.*workflow=kept/payload", "audit")
 	for _, n := range m.nodes {
 		n.fillDisk(24 << 20)
 	}

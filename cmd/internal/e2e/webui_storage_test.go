@@ -77,7 +77,10 @@ func TestWebUIShowsRetention(t *testing.T) {
 	n.expectCLI("", "runs", "delete", "--yes", report)
 	page.awaitText("the record of run " + report + " was removed")
 
-	open("/#/storage", "1 finished run:")
+	upload := "/api/upload_file?name=unused&workspaceId=" + m.workspace
+	page.eval(`void fetch("` + upload + `", { method: "PUT", body: "unused" }).then((r) => (window.uploadStatus = r.status))`)
+	page.awaitEval("200", "window.uploadStatus")
+	open("/#/storage", "1 finished run:", "coflux history prune")
 	page.eval(`const realFetch = fetch; window.fetch = (url, options) => realFetch(url.replace("disk_usage", "unknown"), options)`)
 	page.fillAndClick("Refresh")
 	page.awaitText("The leader runs an older version", "90 days")
