@@ -124,7 +124,7 @@ func largestKeyOrPrefix(byKey map[string]int) Consumer {
 	return prefix
 }
 
-// Describe returns a text that continues a sentence that starts with the workspace's name.
+// Describe returns a phrase that continues a sentence that starts with the workspace's name.
 func (q Quota) Describe(largest Consumer) string {
 	noun, consumer := q.Kind, cmp.Or(largest.Name, "an anonymous client")
 	if q.Kind == QuotaEvents {
