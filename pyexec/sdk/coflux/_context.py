@@ -10,7 +10,8 @@ import time
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable
-    from typing import TypeAlias
+    from contextlib import AbstractContextManager
+    from typing import Any, TypeAlias
 
     from coflux._connect._caller import Caller
     from coflux._local import Local
@@ -44,6 +45,10 @@ caller: contextvars.ContextVar[Caller | None] = contextvars.ContextVar(
     "coflux_caller", default=None
 )
 connection: Caller | None = None
+
+# Context manager factories that the runtime enters around each call of a user's function, in the
+# calling thread: steps, items of a batch, and trigger polls. The first one is the outermost.
+call_hooks: list[Callable[[], AbstractContextManager[object]]] = []
 
 
 class RequestInterrupted(Exception):
@@ -105,6 +110,16 @@ def current() -> Context:
     if context is None or context.channel.pid != os.getpid():
         return caller.get() or local()  # type: ignore[return-value]
     return context
+
+
+def with_hooks(function: Callable[..., Any], *args: Any) -> Any:
+    """Calls a function inside of the call hooks."""
+    from contextlib import ExitStack
+
+    with ExitStack() as stack:
+        for hook in list(call_hooks):
+            stack.enter_context(hook())
+        return function(*args)
 
 
 def clock() -> Clock:

@@ -94,6 +94,39 @@ def reraise():
     cf.Execution("R:9:1", "m", "t").result()
 """
 
+HOOKED = """
+import contextlib
+import coflux as cf
+from coflux import _context
+
+def record(event):
+    with open(__file__ + ".events", "a") as file:
+        file.write(f"{event} ")
+
+@contextlib.contextmanager
+def hook():
+    record("enter")
+    try:
+        yield
+    finally:
+        record("exit")
+
+_context.call_hooks.append(hook)
+
+@cf.task()
+async def invert(x):
+    record(x)
+    return 1 / x
+
+@cf.trigger(every="1m")
+def source():
+    record("poll")
+
+@cf.workflow(on=source)
+def triggered(event):
+    pass
+"""
+
 
 def inline(value, *references):
     return {"type": "inline", "format": "json", "value": value, "references": list(references)}
@@ -105,6 +138,9 @@ class ExecuteTest(unittest.TestCase):
         self.addCleanup(directory.cleanup)
         with open(os.path.join(directory.name, "subject.py"), "w") as file:
             file.write(MODULE)
+        self.hooked = os.path.join(directory.name, "hooked.py")
+        with open(self.hooked, "w") as file:
+            file.write(HOOKED)
         work = os.path.join(directory.name, "work")
         os.mkdir(work)
         package = os.path.dirname(os.path.dirname(coflux.__file__))
@@ -159,6 +195,25 @@ class ExecuteTest(unittest.TestCase):
     def test_target_is_found_by_its_name(self):
         self.execute("named", inline(7))
         self.assertEqual(self.final_message(), inline(7))
+
+    def hook_events(self):
+        while self.read()["method"] not in ("execution_result", "execution_error"):
+            pass
+        with open(self.hooked + ".events") as file:
+            return file.read().strip()
+
+    def test_call_hook_surrounds_a_failing_call(self):
+        self.execute("invert", inline(0), module="hooked")
+        self.assertEqual(self.hook_events(), "enter 0 exit")
+
+    def test_call_hook_surrounds_each_item_of_a_batch(self):
+        settings = inline({"type": "dict", "items": ["single", True]})
+        self.execute("invert", inline([1, 2]), settings, module="hooked", items=2)
+        self.assertEqual(self.hook_events(), "enter 1 exit enter 2 exit")
+
+    def test_call_hook_surrounds_a_poll(self):
+        self.execute("triggered", module="hooked", look=True)
+        self.assertEqual(self.hook_events(), "enter poll exit")
 
     def test_module_that_cannot_be_imported(self):
         self.execute("x", module="absent")

@@ -14,7 +14,7 @@ import time
 from _contextvars import copy_context
 from _thread import allocate_lock, start_new_thread
 
-from coflux import _errors, _target
+from coflux import _context, _errors, _target
 from coflux._parallel._batching import MAX_REFERENCES, is_reference
 from coflux._runtime import _loader, _missing_paths, _shutdown
 from coflux._runtime._execution import NeedsOwnStep
@@ -82,6 +82,7 @@ class _BatchRunner:
         self, context: Context, target: _target.Target[..., Any], first: int, timeout: float | None
     ) -> None:
         self._context, self._target, self._first, self._timeout = context, target, first, timeout
+        self._run: Callable[..., Any] = _run_with_hooks if _context.call_hooks else _target.run
         self._results: list[object] = []
         self._failures: dict[int, dict[str, Any]] = {}
         self._argument_copier, self._result_copier = Copier(context, True), Copier(context)
@@ -149,7 +150,7 @@ class _BatchRunner:
                 raise NeedsOwnStep
             packed = _isolate_arguments(self._argument_copier, packed)
             value = copy_context().run(
-                _target.run,
+                self._run,
                 self._target.fn,
                 *self._target.parameters.unpack(self._target.name, packed),
             )
@@ -297,6 +298,10 @@ class _BatchRunner:
         self._failures[len(self._results)] = self._timeout_failure()
         self._results.append(None)
         self._context.end("item_timeout", {"result": self._wire()}, 0)
+
+
+def _run_with_hooks(*call: Any) -> Any:
+    return _context.with_hooks(_target.run, *call)
 
 
 def _isolate_arguments(copier: Copier, arguments: Sequence[Any]) -> list[Any]:

@@ -215,6 +215,8 @@ def run_job(
                 run, call = _batch.run, (context, target, *arguments)
             else:
                 call = (target.fn, *target.parameters.unpack(target.name, arguments))
+                if _context.call_hooks:
+                    run, call = _context.with_hooks, (run, *call)
                 if context.cleanup is not None:
                     run, call = context.cleanup.run, (run, *call)
             value = run(*call) if process is None else process.run(run, *call)

@@ -39,7 +39,7 @@ def run(context: _context.Context, target: _target.Target[..., Any]) -> None:
     state = copy.deepcopy(previous)
     _context.leave()
     try:
-        events = _call_trigger(source, state)
+        events = _context.with_hooks(_call_trigger, source, state)
     finally:
         _context.enter(context)
     if not source.has_state:
