@@ -58,6 +58,7 @@ func (p *Pool) Load(ctx context.Context, code Code) (Discovery, error) {
 	if err := py.setExecutor(cfg.Executor); err != nil {
 		return Discovery{}, err
 	}
+	py = py.forProject(p.log, code.Dir)
 	py.dir, py.env = code.Dir, append(py.env, "COFLUX_DEPLOYED="+code.Dir) // for hints
 	c := &codebase{name: code.Name, modules: code.Modules, py: py, code: newCodeStore(p.code.dir), moduleStates: map[string]Module{}}
 	p.mu.Lock()

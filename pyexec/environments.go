@@ -3,14 +3,17 @@ package pyexec
 import (
 	"fmt"
 	"os"
+	"slices"
 
 	"github.com/coflux-mesh/coflux/pyexec/interpreter"
+	"github.com/coflux-mesh/coflux/pyexec/project"
 )
 
-// findPythons finds the interpreter of each module. Modules without their own environment share
-// one.
+// findPythons finds the interpreter of each module. Modules share one if they have the same
+// environment and the same project settings.
 func findPythons(cfg Config, scratchArea area) (pythons []*python, byModule map[string]*python, err error) {
 	byEnv := map[string]*python{}
+	variants := map[string][]*python{} // by environment
 	byModule = map[string]*python{}
 	names := cfg.Modules
 	if len(names) == 0 {
@@ -37,9 +40,14 @@ func findPythons(cfg Config, scratchArea area) (pythons []*python, byModule map[
 				return nil, nil, err
 			}
 			byEnv[env] = py
-			pythons = append(pythons, py)
 		}
-		byModule[name] = byEnv[env]
+		py := byEnv[env].forProject(cfg.Logger, project.ModuleDirs(name, byEnv[env].path)...)
+		if i := slices.IndexFunc(variants[env], py.sameProject); i >= 0 {
+			py = variants[env][i]
+		} else {
+			variants[env], pythons = append(variants[env], py), append(pythons, py)
+		}
+		byModule[name] = py
 	}
 	return pythons, byModule, nil
 }

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/coflux-mesh/coflux/pyexec/interpreter"
+	"github.com/coflux-mesh/coflux/pyexec/project"
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
 )
 
@@ -23,6 +24,11 @@ type python struct {
 	thirdParty bool // a third-party adapter, which uses stdin and stdout; our SDK uses descriptors 3 and 4
 	path       []string
 	probe      interpreter.Probe // empty for an adapter
+
+	// project holds the settings of the modules' project. Projects with different settings never
+	// share a *python, and so never share a process.
+	project      project.Settings
+	projectError string // why the settings are invalid
 }
 
 // launcher starts the SDK with a search path that does not depend on the current directory, and

@@ -17,6 +17,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/code/bundle"
 	"github.com/coflux-mesh/coflux/node/code/environment"
+	"github.com/coflux-mesh/coflux/pyexec/project"
 )
 
 // isCurrent reports whether the project, with the given environment, is the current version of a
@@ -38,6 +39,7 @@ type Project struct {
 
 // Settings holds a project's settings from pyproject.toml.
 type Settings struct {
+	Import  project.Settings `toml:"-"` // the settings that nodes read
 	Project struct{ Name string }
 	Tool    struct {
 		Coflux struct {
@@ -85,11 +87,12 @@ func ReadSettings(dir string) (s Settings, err error) {
 		return s, fmt.Errorf("read %s: %w", file, err)
 	}
 	for _, key := range meta.Undecoded() {
-		if len(key) == 3 && key[0] == "tool" && key[1] == "coflux" {
-			return s, fmt.Errorf("%s has an unknown setting %s in [tool.coflux]: valid settings are name, modules, include and packages", file, key[2])
+		if len(key) == 3 && key[0] == "tool" && key[1] == "coflux" && key[2] != "setup" && key[2] != "secrets" {
+			return s, fmt.Errorf("%s has an unknown setting %s in [tool.coflux]: valid settings are name, modules, include, packages, setup and secrets", file, key[2])
 		}
 	}
-	return s, nil
+	s.Import, err = project.Read(dir)
+	return s, err
 }
 
 // Stamp returns a value that changes whenever a file of the project changes.
@@ -141,6 +144,9 @@ func ReadProject(dir, name string, maxSize int64) (*Project, error) {
 	}
 	if p.Modules, p.Misnamed, err = bundle.Modules(dir, p.Bundle.Files); err != nil {
 		return nil, err
+	}
+	if len(p.Modules) == 0 && s.Import.Setup != "" {
+		p.Modules = []string{s.Import.SetupModule()}
 	}
 	if len(p.Modules) == 0 && len(p.Misnamed) > 0 {
 		first := p.Misnamed[0]

@@ -44,7 +44,7 @@ var allowedImports = map[string][]string{
 	// Writes blobs to files.
 	"cmd/internal/download": {"cmd/internal/output", "cmd/internal/clierr", "node/api/client"},
 	// Packs a project and deploys it.
-	"cmd/internal/deploy": {"cmd/internal/clierr", "cmd/internal/human", "cmd/internal/jsonfile", "cmd/internal/wait", "node/api/client", "node/code/bundle", "node/code/environment", "node/text/bytesize", "node/text/escape"},
+	"cmd/internal/deploy": {"pyexec/project", "cmd/internal/clierr", "cmd/internal/human", "cmd/internal/jsonfile", "cmd/internal/wait", "node/api/client", "node/code/bundle", "node/code/environment", "node/text/bytesize", "node/text/escape"},
 	// The local directory in which a failed step is debugged.
 	"cmd/internal/fix":    {"cmd/internal/clierr", "cmd/internal/deploy", "cmd/internal/download", "cmd/internal/jsonfile", "cmd/internal/runview", "node/api/client", "node/code/bundle", "node/code/environment", "pyexec/interpreter", "pyexec/sdk"},
 	"cmd/internal/doctor": {"cmd/internal/output", "node/api/client", "node/telemetry/health", "node/telemetry/support"},
@@ -202,13 +202,15 @@ var allowedImports = map[string][]string{
 	// The state tables.
 	"consensus/state": nil,
 	// Runs Python functions in separate processes.
-	"pyexec": {"pyexec/parts", "pyexec/stack", "pyexec/interpreter", "pyexec/sdk", "pyexec/supervisor", "pyexec/confine", "consensus/atomicfile"},
+	"pyexec": {"pyexec/project", "pyexec/parts", "pyexec/stack", "pyexec/interpreter", "pyexec/sdk", "pyexec/supervisor", "pyexec/confine", "consensus/atomicfile"},
 	// Starts and stops task processes, and outlives a node that hangs.
 	"pyexec/supervisor": {"pyexec/confine"},
 	// Confines task processes: their user and resource limits.
 	"pyexec/confine": nil,
 	// Finds Python and installs the SDK for it.
 	"pyexec/interpreter": {"pyexec/sdk"},
+	// Reads the import settings in pyproject.toml.
+	"pyexec/project": nil,
 	// Joins a pickle and its parts.
 	"pyexec/parts": nil,
 	// The Python SDK.

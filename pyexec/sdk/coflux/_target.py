@@ -651,6 +651,10 @@ class Target(Generic[P, T, C]):
         )
 
 
+# True while the project's setup function runs. Every process repeats it, as it does an import.
+setting_up = False
+
+
 def find(module: str, name: str) -> Target[..., Any] | None:
     """Returns the target that the module defined under this name at import time."""
     return _importable.get((module, name))
@@ -685,7 +689,7 @@ def _defining_module(fn: Any) -> tuple[str, bool]:
         if _is_importing(name):
             return name, True
         frame = frame.f_back
-    return fn.__module__, False
+    return fn.__module__, setting_up
 
 
 def _is_importing(module: Any) -> TypeGuard[str]:

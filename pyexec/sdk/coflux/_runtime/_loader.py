@@ -7,27 +7,43 @@ import sys
 import time
 
 from coflux._code import _snapshot
+from coflux._runtime import _setup
 
 TYPE_CHECKING = False
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
     from typing import Any
 
 _arguments: list[str] = []  # the sys.argv given to the last module
 _directory = ""  # see directory()
 _seconds = 0.0  # see seconds()
+_is_set_up = False
 
 
 def load(name: str) -> None:
-    """Imports a module.
+    """Imports a module, after the project's setup.
 
     Any changes that it makes to sys.argv and the working directory apply to its functions.
     """
-    global _directory
     if sys.argv == _arguments or not _arguments:
         sys.argv[:] = _arguments[:] = [_file(name)]
-    if name in sys.modules:
-        return
+    if not _is_set_up:
+        set_up()
+    if name not in sys.modules:
+        _track_directory(lambda: __import__(name))
+
+
+def set_up() -> None:
+    """Calls the project's setup function, unless this process or its fork server already has."""
+    global _is_set_up
+    if not _is_set_up:
+        _track_directory(_setup.run)
+        _is_set_up = True
+
+
+def _track_directory(run: Callable[[], object]) -> None:
+    global _directory
     original_chdir, visited = os.chdir, [os.getcwd()]
 
     def record_chdir(path: Any) -> None:
@@ -36,7 +52,7 @@ def load(name: str) -> None:
 
     os.chdir = record_chdir
     try:
-        __import__(name)
+        run()
     finally:
         if os.chdir is record_chdir:
             os.chdir = original_chdir

@@ -1,0 +1,134 @@
+// Package project reads the settings in a project's pyproject.toml that apply whenever its modules
+// are imported.
+package project
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/BurntSushi/toml"
+)
+
+// FileName is the name of the file that holds a project's settings.
+const FileName = "pyproject.toml"
+
+// Settings holds the import settings in the [tool.coflux] table.
+type Settings struct {
+	Dir     string   // the directory of pyproject.toml; "" if no file has any of these settings
+	Setup   string   // "module:function", called before the project's modules are imported
+	Secrets []string // the names of the secrets that imports can read, sorted
+}
+
+// SetupModule returns the module of the setup function, or "".
+func (s Settings) SetupModule() string {
+	module, _, _ := strings.Cut(s.Setup, ":")
+	return module
+}
+
+// Equal reports whether two settings are the same.
+func (s Settings) Equal(other Settings) bool {
+	return s.Dir == other.Dir && s.Setup == other.Setup && slices.Equal(s.Secrets, other.Secrets)
+}
+
+// ErrUnreadable is wrapped by the error for a file that cannot be read or parsed, unless the file
+// appears to have one of the settings. Such a file may be meant only for other tools.
+var ErrUnreadable = errors.New("its settings are ignored")
+
+const dottedName = `[\p{L}_][\p{L}\p{N}_]*(\.[\p{L}_][\p{L}\p{N}_]*)*`
+
+var (
+	setupValue = regexp.MustCompile(`^` + dottedName + `:` + dottedName + `$`)
+	secretName = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*$`)
+	hasSetting = regexp.MustCompile(`(?ms)^\s*\[tool\.coflux\b.*^\s*(setup|secrets)\s*=`)
+)
+
+// Find returns the settings of the first directory that has any. A directory named src also stands
+// for its parent.
+func Find(dirs ...string) (Settings, error) {
+	for _, dir := range Candidates(dirs...) {
+		if s, err := Read(dir); err != nil || s.Dir != "" {
+			return s, err
+		}
+	}
+	return Settings{}, nil
+}
+
+// Candidates returns the directories that Find reads, in order.
+func Candidates(dirs ...string) []string {
+	var candidates []string
+	for _, dir := range dirs {
+		if candidates = append(candidates, dir); filepath.Base(dir) == "src" {
+			candidates = append(candidates, filepath.Dir(dir))
+		}
+	}
+	return candidates
+}
+
+// ModuleDirs returns the directory of a search path that holds a module. For any other module, such
+// as an installed one, it returns the whole path.
+func ModuleDirs(module string, path []string) []string {
+	top, _, _ := strings.Cut(module, ".")
+	for _, name := range []string{strings.ReplaceAll(module, ".", "/"), top} {
+		for _, suffix := range []string{"/__init__.py", ".py", ""} {
+			for _, dir := range path {
+				if _, err := os.Stat(filepath.Join(dir, name+suffix)); err == nil && name != "" {
+					return []string{dir}
+				}
+			}
+		}
+	}
+	return path
+}
+
+// Read returns the settings in the pyproject.toml of a directory. A missing file has none.
+func Read(dir string) (Settings, error) {
+	file := filepath.Join(dir, FileName)
+	if info, err := os.Stat(dir); err == nil && !info.IsDir() { // such as a zip file on the search path
+		return Settings{}, nil
+	}
+	text, err := os.ReadFile(file)
+	if errors.Is(err, fs.ErrNotExist) {
+		return Settings{}, nil
+	}
+	var document struct {
+		Tool struct{ Coflux struct{ Setup, Secrets any } }
+	}
+	if err == nil {
+		err = toml.Unmarshal(text, &document)
+	}
+	if err != nil && hasSetting.Match(text) {
+		return Settings{}, fmt.Errorf("cannot read %s: %w", file, err)
+	}
+	if err != nil {
+		return Settings{}, fmt.Errorf("cannot read %s, so %w: %w", file, ErrUnreadable, err)
+	}
+	var s Settings
+	table := document.Tool.Coflux
+	if table.Setup != nil {
+		if s.Setup, _ = table.Setup.(string); !setupValue.MatchString(s.Setup) {
+			return Settings{}, fmt.Errorf(`%s has an invalid setup %#v in [tool.coflux]: name a module and a function, such as setup = "shop.config:setup"`, file, table.Setup)
+		}
+	}
+	items, isList := table.Secrets.([]any)
+	if !isList && table.Secrets != nil {
+		items = []any{table.Secrets}
+	}
+	for _, item := range items {
+		name, _ := item.(string)
+		if !secretName.MatchString(name) {
+			return Settings{}, fmt.Errorf(`%s has an invalid secret name %#v in [tool.coflux]: list the names of environment variables, such as secrets = ["DATABASE_URL"]`, file, item)
+		}
+		s.Secrets = append(s.Secrets, name)
+	}
+	slices.Sort(s.Secrets)
+	if s.Secrets = slices.Compact(s.Secrets); s.Setup != "" || len(s.Secrets) > 0 {
+		s.Dir = dir
+	}
+	return s, nil
+}
