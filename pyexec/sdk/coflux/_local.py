@@ -10,12 +10,14 @@ import concurrent.futures
 import contextvars
 import itertools
 import json
+import logging
 import os
 import shutil
 import sys
 import tempfile
 import threading
 import time
+import weakref
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, NoReturn
 
@@ -31,6 +33,23 @@ if TYPE_CHECKING:
 
 _ids = itertools.count(1)
 _pool = concurrent.futures.ThreadPoolExecutor(thread_name_prefix="coflux")
+_log = logging.getLogger("coflux")
+_warned: set[str] = set()  # the workflows whose local submission has been reported
+
+_LOCAL_SUBMIT_HINT = (
+    "Outside of a run, submit() calls the function in a thread of this process, without retries."
+    " To start a workflow on the mesh, use Client.submit: coflux.Client().submit(workflow, ...)"
+)
+
+
+def _replace_pool() -> None:
+    """Replaces the pool in a forked process, where it would queue calls for dead threads."""
+    global _pool
+    _pool = concurrent.futures.ThreadPoolExecutor(thread_name_prefix="coflux")
+
+
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=_replace_pool)
 
 
 class FutureExecution(Execution[T_co]):
@@ -47,21 +66,22 @@ class FutureExecution(Execution[T_co]):
         return self.result() if done else default
 
 
-class LocalExecution(FutureExecution[T_co]):
-    """A call that runs in a thread of this process."""
+class _ThreadCall:
+    """The state of a LocalExecution. It does not refer to the handle, which can thus be finalized."""
 
-    future: concurrent.futures.Future[T_co]
-
-    def __init__(self, module: str, target: str, function: Callable[[], T_co]) -> None:
-        super().__init__(f"local:{next(_ids)}", module, target)
-        self._function = function
+    def __init__(self, name: str, function: Callable[[], Any], is_workflow: bool) -> None:
+        self._name, self._function = name, function
         self._context = contextvars.copy_context()
-        self._started = threading.Lock()
-        self.future = concurrent.futures.Future()
-        _pool.submit(self._run)
+        self._pid = os.getpid()
+        # A workflow may start another one without waiting for it, on a mesh as well.
+        self._expects_mesh = is_workflow and context.call.get(None) is None
+        self.started = threading.Lock()
+        self.future: concurrent.futures.Future[Any] = concurrent.futures.Future()
+        self.awaited = False  # the program has waited for it
+        self.retrieved = False  # the program has received its outcome, or has cancelled it
 
-    def _run(self) -> None:
-        if not self._started.acquire(blocking=False) or self.future.done():
+    def run(self) -> None:
+        if not self.started.acquire(blocking=False) or self.future.done():
             return
         try:
             value, error = self._context.run(self._function), None
@@ -69,32 +89,73 @@ class LocalExecution(FutureExecution[T_co]):
             value, error = None, exc
         try:
             if error is None:
-                self.future.set_result(value)  # type: ignore[arg-type]
+                self.future.set_result(value)
             else:
                 self.future.set_exception(error)
         except concurrent.futures.InvalidStateError:
             pass  # the call was cancelled in the meantime
 
+    def finalize(self) -> None:
+        """Reports what would go unnoticed, once the handle is unreachable or the program exits."""
+        if self.retrieved or self._pid != os.getpid():
+            return
+        if self._expects_mesh and not self.awaited and self._name not in _warned:
+            _warned.add(self._name)
+            _log.warning("%s.submit() did not start a run. %s", self._name, _LOCAL_SUBMIT_HINT)
+        self.future.add_done_callback(self._report_exception)
+
+    def _report_exception(self, future: concurrent.futures.Future[Any]) -> None:
+        if (error := future.exception()) is not None:
+            _log.error(
+                "the exception of %s.submit() was never retrieved with result(). %s",
+                self._name,
+                _LOCAL_SUBMIT_HINT,
+                exc_info=error,
+            )
+
+
+class LocalExecution(FutureExecution[T_co]):
+    """A call that runs in a thread of this process."""
+
+    future: concurrent.futures.Future[T_co]
+
+    def __init__(
+        self, module: str, target: str, function: Callable[[], T_co], is_workflow: bool
+    ) -> None:
+        super().__init__(f"local:{next(_ids)}", module, target)
+        self._call = _ThreadCall(target, function, is_workflow)
+        self.future = self._call.future
+        _pool.submit(self._call.run)
+        weakref.finalize(self, self._call.finalize)
+
     def begin(self) -> None:
         """Runs a queued call in its own thread, as the pool may be full of calls waiting for it."""
-        if not self._started.locked():
-            threading.Thread(target=self._run, daemon=True).start()
+        self._call.awaited = True
+        if not self._call.started.locked():
+            threading.Thread(target=self._call.run, daemon=True).start()
 
     def result(self) -> T_co:
         self.begin()
-        return self.future.result()
+        try:
+            return self.future.result()
+        finally:
+            self._call.retrieved = self.future.done()
 
     async def _await_result(self) -> T_co:
         import asyncio
 
         self.begin()
-        return await asyncio.shield(asyncio.wrap_future(self.future))
+        try:
+            return await asyncio.shield(asyncio.wrap_future(self.future))
+        finally:
+            self._call.retrieved = self.future.done()
 
     def cancel(self) -> None:
         """Makes result() raise ExecutionCancelled.
 
         A running thread cannot be stopped, and continues.
         """
+        self._call.retrieved = True
         try:
             self.future.set_exception(_errors.ExecutionCancelled())
         except concurrent.futures.InvalidStateError:

@@ -165,7 +165,8 @@ class Target(Generic[P, T, C]):
     def submit(self, *args: P.args, **kwargs: P.kwargs) -> Execution[T]:
         """Starts a call and returns its handle immediately.
 
-        Outside of a run and without connect(), the function runs in a thread.
+        Outside of a run and without connect(), the function runs in a thread of this process, and
+        an exception that is never retrieved is logged. Client.submit() starts a run instead.
         """
         if not _context.active():
             if (remote := _context.remote()) is not None:
@@ -173,7 +174,9 @@ class Target(Generic[P, T, C]):
             from coflux import _local
 
             call: Any = self
-            return _local.LocalExecution(self.module, self.name, lambda: call(*args, **kwargs))
+            return _local.LocalExecution(
+                self.module, self.name, lambda: call(*args, **kwargs), self.kind == "workflow"
+            )
         return self._submit(args, kwargs)
 
     def _submit(self, args: Any, kwargs: Any, **extra: object) -> Execution[T]:
@@ -560,6 +563,13 @@ class Target(Generic[P, T, C]):
     def __repr__(self) -> str:
         return f"<{self.kind} {self.module}/{self.name}>"
 
+    if not TYPE_CHECKING:  # type checkers would accept any attribute
+
+        def __getattr__(self, name):
+            if name in ("delay", "apply_async"):
+                raise AttributeError(_celery_hint(self, name))
+            return object.__getattribute__(self, name)  # raises the usual error
+
     def with_cache(self, cache: bool | Duration | Cache) -> Self:
         """Returns a copy with a different cache: `build.with_cache(3600)(part)`.
 
@@ -709,6 +719,18 @@ def _blank() -> Target[..., Any]:
 def _imported(module: str, name: str) -> Target[..., Any]:
     __import__(module)
     return _importable[module, name]
+
+
+def _celery_hint(target: Target[..., Any], method: str) -> str:
+    """Returns the error message for one of Celery's methods."""
+    name = target.name
+    hint = f"the {target.kind} {name} has no {method}(). To start a run, as from a view, "
+    if target.kind == "task":
+        hint += "mark it with @workflow and "
+    hint += f"write coflux.Client().submit({name}, ...). Inside a run, write {name}.submit(...)"
+    if method == "apply_async":
+        hint += f". For a countdown, use {name}.with_delay(seconds) in place of {name}"
+    return hint
 
 
 def _location(fn: Any) -> str:

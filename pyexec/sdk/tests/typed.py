@@ -128,6 +128,7 @@ def check(model: type[cf.ModelSchema]) -> None:
     cf.workflow(schedule="0 2 * * *", overlap="skipp")  # type: ignore[call-overload]
     cf.workflow(schedule="0 2 * * *", free_day=str(input()))
     cf.no_such_name  # type: ignore[attr-defined]
+    add.delay  # type: ignore[attr-defined]
 
 
 async def check_async() -> None:
