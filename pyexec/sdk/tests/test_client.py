@@ -377,7 +377,7 @@ class ClientTest(unittest.TestCase):
         """Simulates an API error in another thread, at the worst possible moment."""
         mesh, client = self.mesh()
         with mock.patch.object(
-            client._mesh, "discover_nodes", lambda: setattr(client, "_workspace_id", "")
+            client._mesh, "discover_nodes", lambda: setattr(client._mesh, "workspace_id", "")
         ):
             client.submit("m/echo", 7)
         self.assertEqual([body["workspaceId"] for _, body in mesh.runs.values()], ["W1"])
@@ -481,9 +481,9 @@ class ClientTest(unittest.TestCase):
     def test_unreferenced_runs_are_not_polled(self):
         _, client = self.mesh()
         with mock.patch.object(_runs, "POLL_TIMEOUT", 0.01):
-            client.submit("m/slow", 1)
+            client.submit("m/slow", 1).done()
             deadline = time.monotonic() + 30
-            while client._poller._thread is not None:
+            while client._poller._process.get()._thread is not None:
                 self.assertLess(time.monotonic(), deadline)
                 time.sleep(0.01)
 

@@ -30,8 +30,8 @@ class Client:
         value = client.submit("shop.flows/ship", 7, who="Joe").result()
 
     Arguments that are None are read from COFLUX_HOST, COFLUX_WORKSPACE, COFLUX_PROJECT and
-    COFLUX_TOKEN, then from coflux.toml, then from `coflux login`, as in the CLI. A
-    client is thread-safe.
+    COFLUX_TOKEN, then from coflux.toml, then from `coflux login`, as in the CLI. Threads,
+    event loops and forked processes can share one client.
 
     A client and the mesh trust each other, because both unpickle the values that they receive. A
     token also identifies its mesh, so it is sent to no other server. Sending objects that JSON
@@ -102,7 +102,6 @@ class Client:
             or _credentials.token_workspace(logins, token)
             or "default"
         )
-        self._workspace_id = ""
         self._key: str | None = None
         self._retry: _outcome.Retry | None = None
         self._priority: int | None = None
@@ -320,7 +319,7 @@ class Client:
 
         run_id: its id.
         """
-        return Run(self, run_id)
+        return Run(self, str(run_id))  # another type would fail the poll for all runs
 
     def get_state(self, name: str, default: Any = None) -> Any:
         """Returns the committed value of a State, without waiting for its lock.
@@ -411,7 +410,7 @@ class Client:
         except Refusal as refusal:
             if refusal.status < 500:
                 # The workspace may have been archived and its name reused.
-                self._workspace_id = ""
+                self._mesh.workspace_id = ""
             error_type: type[Exception] = RuntimeError
             message = str(refusal)
             if refusal.code == "no_quorum":
@@ -465,7 +464,7 @@ class Client:
 
     def _find_workspace(self, create: bool = False) -> str:
         """Returns the id of the workspace, and discovers the other nodes."""
-        workspace_id = self._workspace_id  # another thread may reset it at any time
+        workspace_id = self._mesh.workspace_id  # another thread may reset it at any time
         if not workspace_id:
             workspace_id = self._existing_workspace()
             if not workspace_id and create:
@@ -481,7 +480,7 @@ class Client:
                         raise
             if not workspace_id:
                 raise LookupError(f"workspace {self._workspace} does not exist")
-            self._workspace_id = workspace_id
+            self._mesh.workspace_id = workspace_id
             self._mesh.discover_nodes()
         return workspace_id
 

@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 from coflux import _costs, _errors, _local
 from coflux._client import _cost_report, _values
+from coflux._client._per_process import PerProcess
 from coflux._client._transport import Call, Aborted
 from coflux._serialization import _codec
 
@@ -27,6 +28,10 @@ O = TypeVar("O")
 
 # The long-poll timeout in seconds, and the max number of runs in one request.
 POLL_TIMEOUT, MAX_RUNS_PER_POLL = 5.0, 1000
+
+# Max seconds until a new run is polled without a waiter. A view usually drops its run sooner, and
+# so makes no request besides the submission.
+POLL_DELAY = 0.05
 
 _log = logging.getLogger("coflux")
 
@@ -40,14 +45,38 @@ class Run(concurrent.futures.Future[T]):
     """
 
     def __init__(self, client: Client, run_id: str) -> None:
+        self._conditions = PerProcess(threading.Condition)
+        self._polled_by = os.getpid()  # the process whose poller has the run; see _condition
         super().__init__()
         self.id = run_id
-        self._client = client
+        self._client, self._poller = client, client._poller
         self._logged_reasons: set[str] = set()  # reasons for being queued
-        self._decode_lock = threading.Lock()
+        self._decode_lock = PerProcess(threading.Lock)
         self._decoded: list[T] = []  # the value, once decoded
+        self._callbacks_pid = os.getpid()
         self.set_running_or_notify_cancel()
-        client._poller.add(self)
+        self._polled_by = 0
+        self._poller.add_later(self)
+
+    @property
+    def _condition(self) -> threading.Condition:
+        """The lock of the future. Its first use in each process starts polling.
+
+        This is the only hook that concurrent.futures.wait and as_completed offer.
+        """
+        condition = self._conditions.get()
+        if self._polled_by != (pid := os.getpid()):
+            with condition:
+                if self._callbacks_pid != pid:  # the parent process calls its own
+                    self._callbacks_pid = pid
+                    vars(self).update(_done_callbacks=[], _waiters=[])
+            self._polled_by = pid
+            self._poller.add(self)
+        return condition
+
+    @_condition.setter
+    def _condition(self, _: threading.Condition) -> None:
+        """Ignores the lock that Future.__init__ creates."""
 
     def result(self, timeout: float | None = None) -> T:
         """Waits for the run to finish, and returns the workflow's result or raises its exception.
@@ -56,7 +85,7 @@ class Run(concurrent.futures.Future[T]):
             and the run continues.
         """
         outcome: Any = self._outcome(super().result, timeout)
-        with self._decode_lock:
+        with self._decode_lock.get():
             if not self._decoded:
                 mesh, workspace = self._client._mesh, self._client._find_workspace()
                 try:
@@ -74,7 +103,6 @@ class Run(concurrent.futures.Future[T]):
         return self._outcome(super().exception, timeout)
 
     def _outcome(self, wait: Callable[[float | None], O], timeout: float | None) -> O:
-        self._client._poller.add(self)  # a forked process has no poller thread yet
         try:
             return wait(timeout)
         except concurrent.futures.TimeoutError:
@@ -116,7 +144,7 @@ class Run(concurrent.futures.Future[T]):
             raise TypeError(
                 "asyncio.wait takes tasks: pass asyncio.ensure_future(run) for each run"
             )
-        self._client._poller.retain(self)
+        self._poller.retain(self)
         super().add_done_callback(fn)
 
     def cancel(self, *, force: bool = False) -> bool:
@@ -207,6 +235,25 @@ def format_line(entry: dict[str, Any]) -> str:
 
 
 class RunPoller:
+    """Completes the runs of a client. A forked process polls only the runs that it uses."""
+
+    def __init__(self, client: Client) -> None:
+        self._process = PerProcess(lambda: _ProcessPoller(client))
+
+    def add(self, run: Run[Any]) -> None:
+        """Starts polling a run."""
+        self._process.get().add(run)
+
+    def add_later(self, run: Run[Any]) -> None:
+        """Starts polling a run after POLL_DELAY, if the program still references it."""
+        self._process.get().add_later(run)
+
+    def retain(self, run: Run[Any]) -> None:
+        """Polls a run until it has finished, even if the program no longer references it."""
+        self._process.get().add(run, retain=True)
+
+
+class _ProcessPoller:
     """Polls, in a single thread, the runs that the program still references.
 
     The thread exits when no runs remain.
@@ -214,35 +261,42 @@ class RunPoller:
 
     def __init__(self, client: Client) -> None:
         self._client = client
-        self._reset()
-
-    def _reset(self) -> None:
-        self._pid = os.getpid()
-        self._lock = threading.Lock()
+        self._lock = threading.Lock()  # never held while the lock of a run is acquired
         self._runs: weakref.WeakSet[Run[Any]] = weakref.WeakSet()
         self._retained: set[Run[Any]] = set()  # strong references to runs with callbacks
+        self._delayed: list[weakref.ref[Run[Any]]] = []  # not empty while _add_delayed is due
         self._thread: threading.Thread | None = None
         self._call = Call()
 
-    def add(self, run: Run[Any]) -> None:
-        if self._pid != os.getpid():  # threads do not survive a fork
-            self._reset()
+    def add(self, run: Run[Any], retain: bool = False) -> None:
         with self._lock:
-            if run.done() or run in self._runs:
+            if run._state != "RUNNING":
+                return
+            if retain:
+                self._retained.add(run)
+            if run in self._runs:
                 return
             self._runs.add(run)
             if self._thread is None:
-                self._thread = threading.Thread(
-                    target=self._poll_loop, name="coflux-client", daemon=True
-                )
-                self._thread.start()
+                self._thread = _start_thread(self._poll_loop)
             self._call.abort()  # restart the poll to include this run
 
-    def retain(self, run: Run[Any]) -> None:
-        self.add(run)
+    def add_later(self, run: Run[Any]) -> None:
         with self._lock:
-            if run in self._runs:
-                self._retained.add(run)
+            if not self._delayed:
+                try:
+                    _start_thread(self._add_delayed)
+                except RuntimeError:
+                    return  # the interpreter is exiting, which must not fail a submission
+            self._delayed.append(weakref.ref(run))
+
+    def _add_delayed(self) -> None:
+        time.sleep(POLL_DELAY)
+        with self._lock:
+            delayed, self._delayed = self._delayed, []
+        for reference in delayed:
+            if (run := reference()) is not None:
+                self.add(run)
 
     def _poll_loop(self) -> None:
         blocking = True
@@ -308,3 +362,9 @@ class RunPoller:
         with self._lock:
             self._runs.discard(run)
             self._retained.discard(run)
+
+
+def _start_thread(function: Callable[[], None]) -> threading.Thread:
+    thread = threading.Thread(target=function, name="coflux-client", daemon=True)
+    thread.start()
+    return thread

@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from coflux import _json
 from coflux._client import _compat, _credentials, _outcome
+from coflux._client._per_process import PerProcess
 from coflux._client._timeout import IdleTimeout
 
 if TYPE_CHECKING:
@@ -82,10 +83,11 @@ class Call:
 
     def abort(self) -> None:
         self.aborted = True
-        connection = self.connection
-        if connection is not None and connection.sock is not None:
+        # Read once, because the requesting thread clears it when it closes the connection.
+        sock = self.connection.sock if self.connection is not None else None
+        if sock is not None:
             try:
-                connection.sock.shutdown(socket.SHUT_RDWR)
+                sock.shutdown(socket.SHUT_RDWR)
             except OSError:
                 pass  # already closed
 
@@ -169,7 +171,8 @@ class Mesh:
         self._headers = {"Accept": "application/json", "Coflux-Joined-Keys": "parts", **headers}
         self._retry_timeout = retry_timeout
         self._timeout = timeout
-        self._lock = threading.Lock()
+        self.workspace_id = ""  # cached here, so that the copies of a client share it
+        self._lock = PerProcess(threading.Lock)
         self._nodes = [*self._configured, *others]
         self._discovered_at = 0.0  # time of the last node discovery
         self._reached = False
@@ -315,17 +318,17 @@ class Mesh:
             for node in node_list
             if node["http"] and node["state"] != "gone" and node["role"] != "other mesh"
         ]
-        with self._lock:
+        with self._lock.get():
             self._nodes = list(dict.fromkeys([self._nodes[0], *discovered, *self._configured]))
 
     def _prefer(self, node: Node) -> None:
         if self._nodes[0] != node:
-            with self._lock:
+            with self._lock.get():
                 self._nodes = [node, *(other for other in self._nodes if other != node)]
 
     def _avoid(self, node: Node) -> None:
         """Makes the next request try a node last, because this one had no time to fail over."""
-        with self._lock:
+        with self._lock.get():
             self._nodes = [*(other for other in self._nodes if other != node), node]
 
     def _context(self, node: Node, timeout: IdleTimeout) -> ssl.SSLContext | None:

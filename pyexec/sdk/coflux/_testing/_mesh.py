@@ -402,13 +402,15 @@ class _NoPoller(RunPoller):
     def add(self, run: Run[Any]) -> None:
         pass
 
+    add_later = retain = add
+
 
 class _Client(Client):
     """A client for the test's workspace."""
 
     def __init__(self, workspace_id: str) -> None:
         super().__init__()
-        self._workspace_id = self._known_workspace_id = workspace_id
+        self._mesh.workspace_id = self._known_workspace_id = workspace_id
         self._poller = _NoPoller(self)
         self._scheduled_at: int | None = None
 

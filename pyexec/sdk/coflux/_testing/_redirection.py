@@ -68,7 +68,6 @@ def redirecting_clients(
     connection = {
         "_mesh": test_client._mesh,
         "_workspace": test_client._workspace,
-        "_workspace_id": test_client._workspace_id,
         "_poller": RunPoller(test_client),
     }
     with ExitStack() as stack:

@@ -57,7 +57,7 @@ def test_existing_client_uses_the_test_workspace(
 def test_client_settings_are_restored_afterwards(other_mesh):
     listener, client = other_mesh
     assert [node.port for node in client._mesh._nodes] == [listener.getsockname()[1]]
-    assert (client._workspace, client._workspace_id) == ("production", "")
+    assert (client._workspace, client._mesh.workspace_id) == ("production", "")
 
 
 def test_node_requires_its_token(coflux_mesh):
