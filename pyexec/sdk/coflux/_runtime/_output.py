@@ -1,6 +1,7 @@
 """Captures sys.stdout and sys.stderr: complete lines become log messages, in order with requests.
 
 Python's logging also writes here, at level INFO and above unless user code sets another level.
+Its records keep their levels, as do those of loguru and structlog.
 
 The engine captures all other output (subprocesses, C code, raw writes) at descriptors 1 and 2.
 Messages from forked children, and messages logged after the result, are captured there too.
@@ -21,6 +22,7 @@ from coflux._package import ROOT
 TYPE_CHECKING = False
 
 if TYPE_CHECKING:
+    from types import FrameType
     from typing import Any, BinaryIO, TextIO
 
     from coflux._context import Context
@@ -37,6 +39,12 @@ PROGRESS_INTERVAL = 10.0
 
 # The prefix of a traceback line for a file in this package.
 _PACKAGE_FRAME = f'  File "{ROOT}'
+
+# The engine's levels, by the name of structlog's method.
+_STRUCTLOG_LEVELS = {
+    "debug": 0, "info": 2, "msg": 2, "warn": 4, "warning": 4, "err": 5, "error": 5, "exception": 5,
+    "critical": 5, "fatal": 5, "failure": 5,
+}  # fmt: skip
 
 _outputs: list["Output"] = []
 _fork_hook_installed = False
@@ -170,15 +178,20 @@ class Output(io.TextIOBase):
             _write_all(self._real.fileno(), text.encode("utf-8", "backslashreplace"))
             return len(text)
         length = len(text)
-        if _PACKAGE_FRAME in text:
-            text = _without_own_frames(text)
         level = self._level
         values: dict[str, object] = {}
-        record = None
+        record: object = None
         caller = sys._getframe().f_back  # None when the interpreter itself writes
-        if caller is not None and caller.f_code.co_name == "emit":
+        if type(text) is not str and (record := _loguru_level(text)) is not None:
+            level = record
+        elif caller is not None and caller.f_code.co_name == "emit":
             record = caller.f_locals.get("record")
             level, values = self._record_metadata(record, text)
+        elif caller is not None and caller.f_code.co_name == "msg":
+            if (record := _structlog_level(caller)) is not None:
+                level = record
+        if _PACKAGE_FRAME in text:
+            text = _without_own_frames(text)
         with self._lock:
             if record is not None and "\r" in self._partial_line:
                 self._send_partial_line(final=True)  # do not append the record to the progress bar
@@ -219,10 +232,9 @@ class Output(io.TextIOBase):
         number, name = getattr(record, "levelno", None), getattr(record, "name", None)
         if not isinstance(number, int) or not isinstance(name, str):
             return self._level, {}
-        level = 5 if number >= 40 else 4 if number >= 30 else 2 if number >= 20 else 0
         # "{logger}" would be mistaken for a placeholder.
         redundant = name == "root" or name in text or "{logger}" in text
-        return level, {} if redundant else {"logger": name}
+        return _level(number), {} if redundant else {"logger": name}
 
     def _send_partial_line(self, final: bool = False) -> None:
         with self._lock:
@@ -262,6 +274,30 @@ class Output(io.TextIOBase):
         if messages and not complete:
             messages[-1]["open"] = self._open = True
         context.send_logs(messages)
+
+
+def _level(number: int) -> int:
+    """Converts a level of the logging module to a level of the engine."""
+    return 5 if number >= 40 else 4 if number >= 30 else 2 if number >= 20 else 0
+
+
+def _loguru_level(text: Any) -> int | None:
+    """Returns the level of a string that loguru has formatted, which carries its record."""
+    try:
+        return _level(text.record["level"].no)
+    except (AttributeError, LookupError, TypeError):
+        return None
+
+
+def _structlog_level(writer: FrameType) -> int | None:
+    """Returns the level of the record that a structlog logger is writing in this frame.
+
+    All methods of such a logger are one function, so only its caller has the method's name.
+    """
+    caller = writer.f_back
+    if caller is None or caller.f_globals.get("__package__") != "structlog":
+        return None
+    return _STRUCTLOG_LEVELS.get(caller.f_locals.get("method_name", ""))
 
 
 def _without_own_frames(text: str) -> str:
