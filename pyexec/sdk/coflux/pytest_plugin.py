@@ -31,7 +31,7 @@ _mesh: Mesh | None = None  # the running test's mesh
 
 
 @pytest.fixture
-def coflux_mesh() -> Iterator[Mesh]:
+def coflux_mesh(request: pytest.FixtureRequest) -> Iterator[Mesh]:
     """Runs workflows on a temporary node, with their functions in the test's process."""
     global _node, _mesh
     from bdb import BdbQuit
@@ -39,6 +39,9 @@ def coflux_mesh() -> Iterator[Mesh]:
     from coflux._testing._mesh import Mesh
     from coflux._testing._node import Node
 
+    # pytest-django must empty the database after the executions have stopped, not before.
+    if "_django_db_helper" in request.fixturenames:
+        request.getfixturevalue("_django_db_helper")
     if _node is not None and not _node.is_usable():
         pytest_unconfigure()
     if _node is None:

@@ -15,6 +15,10 @@ class ReplayError(AssertionError):
     """A resumed workflow has repeated, dropped or changed a call, or had a different outcome."""
 
 
+class IsolationError(AssertionError):
+    """An execution has opened a database connection that is outside of the test's transaction."""
+
+
 class Killed(SystemExit):
     """Unwinds a thread whose execution has ended, where a node would kill the process.
 

@@ -19,6 +19,7 @@ from coflux._parameters import unwrapped
 from coflux._target import Target
 from coflux._testing import _moved_clock, _process_state, _replay_check, _targets, _threads
 from coflux._testing._clock import Clock, real_time
+from coflux._testing._django_connections import DjangoConnections
 from coflux._testing._errors import StuckError
 from coflux._testing._node import Node
 from coflux._testing._questions import Question, Questions
@@ -69,6 +70,8 @@ class Session:
         self._closed = False
         self._patches = ExitStack()
         self._patches.enter_context(_threads.propagate_ownership())
+        self._django_connections = DjangoConnections()
+        self._patches.callback(self._django_connections.close)
         node.on_message = self._on_message
 
     def close(self) -> None:
@@ -176,6 +179,9 @@ class Session:
     def original_error(self, exc: BaseException) -> BaseException | None:
         """Returns the exception from which the node's copy was made, with its real frames."""
         return self.errors.get(_error_key(exc))
+
+    def on_main_thread_end(self) -> None:
+        self._django_connections.close_unused()
 
     def on_exit(self, worker: Worker) -> None:
         if worker.will_resume:

@@ -50,6 +50,7 @@ class Host(Protocol):
     def prepare(self, worker: Worker) -> Target[..., Any]: ...
     def on_question(self, input_id: str, question: Question) -> None: ...
     def on_error(self, worker: Worker, exc: BaseException) -> None: ...
+    def on_main_thread_end(self) -> None: ...
     def on_exit(self, worker: Worker) -> None: ...
     def fail(self, exc: BaseException) -> None: ...
 
@@ -97,7 +98,10 @@ class Worker(Context):
         # This is a daemon thread, but the threads that it starts must not inherit the flag.
         vars(self._thread)["_daemonic"] = False
         try:
-            self.threads.run(self._run)
+            try:
+                self.threads.run(self._run)
+            finally:
+                self._host.on_main_thread_end()
         except BaseException as exc:
             if not self.channel.killed and not isinstance(exc, Killed):
                 self._host.fail(exc)

@@ -146,7 +146,8 @@ def test_clock_is_paused_at_a_breakpoint(project):
 
 
 def test_documentation_examples(project, tmp_path):
-    module, *tests = re.findall(r"^```python.*?\n(.*?)^```", DOC_PATH.read_text(), re.M | re.S)
+    text = DOC_PATH.read_text().partition("## Django")[0]  # .ci/web runs that example
+    module, *tests = re.findall(r"^```python.*?\n(.*?)^```", text, re.M | re.S)
     (tmp_path / "shop.py").write_text(module)
     count = sum(block.count("def test_") for block in tests)
     assert f"{count} passed" in assert_passes(project("\n".join(tests)))
