@@ -44,18 +44,24 @@ class Unsupported(Exception):
 def required(method: str, path: str, body: Any) -> dict[str, str]:
     """Returns the added fields that a request sets, each with its probe route."""
     path, _, query = path.partition("?")
+    parameters = urllib.parse.parse_qs(query) if query else {}  # omits empty ones
+    return {
+        name: probe
+        for name, probe in _added_fields(method, path).items()
+        if (name[1:] in parameters if name[0] == "?" else _is_set(body, name))
+    }
+
+
+def _added_fields(method: str, path: str) -> Mapping[str, str]:
+    if (fields := ADDED.get(f"{method} {path}")) is not None:
+        return fields
     request = f"{method} {path}".split("/")
     for route, fields in ADDED.items():
         pattern = route.split("/")
         if len(pattern) == len(request) and all(
             a == b or a.startswith("{") for a, b in zip(pattern, request)
         ):
-            parameters = urllib.parse.parse_qs(query)  # omits empty ones
-            return {
-                name: probe
-                for name, probe in fields.items()
-                if (name[1:] in parameters if name[0] == "?" else _is_set(body, name))
-            }
+            return fields
     return {}
 
 

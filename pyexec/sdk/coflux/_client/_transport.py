@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+import encodings.idna  # noqa: F401 (a fork during its import by the first request would deadlock)
 import errno
 import functools
 import http.client
@@ -143,13 +144,17 @@ def proxy_for(scheme: str, host: str, proxies: Mapping[str, str]) -> str | None:
     proxies has the form of urllib.request.getproxies(). Loopback and private addresses, names
     without a dot and hosts in NO_PROXY bypass the proxy.
     """
-    try:
-        is_private = not ipaddress.ip_address(host.partition("%")[0]).is_global
-    except ValueError:
-        is_private = "." not in host or host.endswith(".localhost")
-    if is_private or urllib.request.proxy_bypass_environment(host, dict(proxies)):  # type: ignore[attr-defined]
+    if _is_private(host) or urllib.request.proxy_bypass_environment(host, dict(proxies)):  # type: ignore[attr-defined]
         return None
     return proxies.get(scheme) or proxies.get("all")
+
+
+@functools.lru_cache
+def _is_private(host: str) -> bool:
+    try:
+        return not ipaddress.ip_address(host.partition("%")[0]).is_global
+    except ValueError:
+        return "." not in host or host.endswith(".localhost")
 
 
 class Mesh:
@@ -464,7 +469,9 @@ def _connection(
     connection_class: Callable[..., http.client.HTTPConnection] = http.client.HTTPConnection
     if node.scheme == "https":
         connection_class = functools.partial(http.client.HTTPSConnection, context=context)
-    proxy = proxy_for(node.scheme, node.host, urllib.request.getproxies())
+    # Reading the environment would be a tenth of the CPU time of a request.
+    proxies = {} if _is_private(node.host) else urllib.request.getproxies()
+    proxy = proxy_for(node.scheme, node.host, proxies)
     if proxy is None:
         if node.host.endswith(".localhost"):  # not every system resolves these
             headers["Host"] = f"{node.host}:{node.port}"
