@@ -104,6 +104,9 @@ func (h *scriptHost) Cleanup(CleanupRequest, func(CleanupReply, error)) {}
 func (h *scriptHost) AwaitInterruption(func(Interruption))              {}
 func (h *scriptHost) StartCleanup()                                     {}
 
+func (h *scriptHost) StartRun(_ StartRunRequest, reply func(string, error)) { reply("R", nil) }
+func (h *scriptHost) Workspace() string                                     { return "default" }
+
 func (h *scriptHost) RejectCached(_ RejectRequest, reply func(RejectReply, error)) {
 	reply(RejectReply{}, nil)
 }

@@ -62,6 +62,8 @@ var handlers = map[string]messageHandler{
 	"select":           {request: true, code: "select_error", handle: onSelect},
 	"cancel":           {request: true, code: "cancel_error", handle: onCancel},
 	"label":            {request: true, code: "label_error", handle: onLabel},
+	"start_run":        {request: true, code: "submit_error", handle: onStartRun},
+	"workspace":        {request: true, code: "workspace_error", handle: onWorkspace},
 	"reject_cached":    {request: true, code: "cache_error", handle: onRejectCached},
 	"keep_limits":      {request: true, code: "keep_limits_error", handle: onKeepLimits},
 	"state":            {request: true, code: "state_error", handle: onState},

@@ -22,6 +22,8 @@ import (
 // then exactly one of Terminated and Lost, and nothing after that.
 type Caller interface {
 	Submit(req SubmitRequest, reply func(SubmitReply, error))
+	StartRun(req StartRunRequest, reply func(run string, err error))
+	Workspace() string                                     // its name
 	Select(req SelectRequest, reply func(*Outcome, error)) // a nil Outcome means there was no winner
 	Cancel(req CancelRequest, reply func(error))
 	RejectCached(req RejectRequest, reply func(RejectReply, error))

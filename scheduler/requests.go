@@ -132,6 +132,7 @@ var kinds = []struct {
 	{146, "evict_cached", func() Request { return &EvictCached{} }},            // retention.go
 	{147, "rewrite_pack", func() Request { return &RewritePack{} }},            // retention.go
 	{148, "release_uploads", func() Request { return &ReleaseUploads{} }},      // uploads.go
+	{149, "start_run", func() Request { return &StartRun{} }},                  // startrun.go
 }
 
 // Name returns the name of a request, for logs.

@@ -120,6 +120,8 @@ func samples() []Request {
 		&WriteStream{Session: "S", Execution: "R:1:1", Index: 1, First: 2, Items: []state.Value{value}, Ending: &state.StreamEnd{Reason: "errored", Error: &state.Error{Type: "E", Message: "m"}}},
 		&MergeChunks{Stream: "R:2_0", First: 1, Next: 3, BlobKey: "ab", RefsKey: "cd", Size: 4},
 		&LabelRun{Session: "S", Execution: "R:1:1", Labels: state.Labels{"customer": "4711"}},
+		&StartRun{Session: "S", Execution: "R:1:1", Module: "m", Target: "t", Arguments: []state.Value{value}, IdempotencyKey: "k", Priority: &limit,
+			Requires: &state.Tags{}, At: 1, Labels: state.Labels{"a": "b"}},
 		&DrainNode{Node: "n", Back: true},
 		&PauseTrigger{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Name: "m/t", Resume: true},
 		&ResetTrigger{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Name: "m/t"},

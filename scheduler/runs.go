@@ -44,13 +44,7 @@ func (r *SubmitRun) decide(d *decision) (Response, error) {
 	if id, err := r.existingRun(d); id != "" || err != nil {
 		return d.existingRunResponse(r.Workspace, id, err)
 	}
-	if r.At < 0 || r.At > d.now+maxScheduleAhead {
-		return Response{}, refuse(CodeBadRequest, "a run must start immediately or within the next 100 years")
-	}
-	if err := CheckPriority(r.Priority); err != nil {
-		return Response{}, err
-	}
-	if err := CheckLabels(r.Labels); err != nil {
+	if err := r.check(d); err != nil {
 		return Response{}, err
 	}
 	run, err := r.start(d, nil)
@@ -59,6 +53,14 @@ func (r *SubmitRun) decide(d *decision) (Response, error) {
 	}
 	r.recordRun(d, run)
 	return rootResponse(run, r.Module, r.Target), nil
+}
+
+// check validates the start time, the priority and the labels.
+func (r *SubmitRun) check(d *decision) error {
+	if r.At < 0 || r.At > d.now+maxScheduleAhead {
+		return refuse(CodeBadRequest, "a run must start immediately or within the next 100 years")
+	}
+	return cmp.Or(CheckPriority(r.Priority), CheckLabels(r.Labels))
 }
 
 // CheckPriority returns an error if a priority is invalid. A nil priority is valid.
@@ -126,14 +128,23 @@ func (r *SubmitRun) existingRun(d *decision) (run string, err error) {
 	if run, err = d.recordedResponse(r.RequestID); run != "" || err != nil || r.IdempotencyKey == "" {
 		return run, err
 	}
+	return r.runWithKey(d), nil
+}
+
+// runWithKey returns the run that the idempotency key has created, or "".
+func (r *SubmitRun) runWithKey(d *decision) string {
 	if k := d.Request(state.RequestIdempotency, r.Workspace, r.IdempotencyKey); k != nil && k.ExpiresAt > d.now {
-		return k.Result, nil
+		return k.Result
 	}
-	return "", nil
+	return ""
 }
 
 func (r *SubmitRun) recordRun(d *decision, run string) {
 	d.recordResponse(r.RequestID, run)
+	r.recordKey(d, run)
+}
+
+func (r *SubmitRun) recordKey(d *decision, run string) {
 	if r.IdempotencyKey != "" {
 		d.Put(&state.Request{Kind: state.RequestIdempotency, Workspace: r.Workspace, ID: r.IdempotencyKey, Result: run,
 			ExpiresAt: d.now + IdempotencyWindow})

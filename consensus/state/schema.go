@@ -147,6 +147,7 @@ var Introduced = Formats{
 	{Schema: 4, Release: "0.3.0", Feature: "cleanup=", Table: TableSweeps, Field: "Force"},
 	{Schema: 4, Release: "0.3.0", Feature: "deleting events by key", Request: "delete_events"},
 	{Schema: 4, Release: "0.3.0", Feature: "replacing a cached value whose class has changed", Request: "reject_cached"},
+	{Schema: 4, Release: "0.3.0", Feature: "enqueueing a job from a run", Request: "start_run"},
 	{Schema: 4, Release: "0.3.0", Feature: "deleting runs and values", Request: "evict_cached"},
 	{Schema: 4, Release: "0.3.0", Feature: "deleting runs and values", Request: "rewrite_pack"},
 	{Schema: 4, Release: "0.3.0", Feature: "releasing uploads", Request: "release_uploads"},

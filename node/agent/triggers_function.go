@@ -168,6 +168,12 @@ func (*functionPoll) Select(_ pyexec.SelectRequest, reply func(*pyexec.Outcome, 
 	reply(nil, errNoRun)
 }
 
+func (*functionPoll) StartRun(_ pyexec.StartRunRequest, reply func(string, error)) {
+	reply("", errNoRun)
+}
+
+func (*functionPoll) Workspace() string { return "" }
+
 func (*functionPoll) Input(_ pyexec.InputRequest, reply func(pyexec.InputReply, error)) {
 	reply(pyexec.InputReply{}, errNoRun)
 }

@@ -35,7 +35,7 @@ if TYPE_CHECKING:
 _CALLS = frozenset(("submit_execution", "submit_input", "await_event", "send_event"))
 
 # The requests that act on what was observed.
-EFFECTS = _CALLS | {"cancel", "label", "suspend"}
+EFFECTS = _CALLS | {"cancel", "label", "start_run", "suspend"}
 
 # The key prefix of a sleep after which a checkpointed loop continues with its next iteration.
 _LAST_SLEEP_PREFIX = "last "

@@ -1,0 +1,42 @@
+package agent
+
+import (
+	"fmt"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/scheduler"
+)
+
+// StartRun starts a run that is independent of the execution.
+func (e *execution) StartRun(req pyexec.StartRunRequest, reply func(string, error)) {
+	e.do(func() {
+		r := &scheduler.StartRun{Execution: e.id, Module: req.Module, Target: req.Target, IdempotencyKey: req.IdempotencyKey,
+			Priority: req.Priority, At: req.At, Labels: state.Labels{}}
+		if req.Requires != nil {
+			r.Requires = new(state.Tags(req.Requires))
+		}
+		m := e.mask.Load()
+		for name, value := range req.Labels {
+			r.Labels[m.Text(name)] = m.Text(value)
+		}
+		for i, v := range req.Arguments {
+			argument, err := e.storeValue(e.ctx, &v)
+			if err != nil {
+				reply("", fmt.Errorf("argument %d: %w", i, err))
+				return
+			}
+			r.Arguments = append(r.Arguments, argument)
+		}
+		e.sendRequest(r, func(p scheduler.Reply) {
+			if p.Err != nil {
+				reply("", &pyexec.RequestError{Code: p.Err.Code, Message: p.Err.Message})
+				return
+			}
+			reply(p.Response.RunID, nil)
+		})
+	})
+}
+
+// Workspace returns the name of the execution's workspace, or "" under an older leader.
+func (e *execution) Workspace() string { return e.assign.WorkspaceName }

@@ -1,0 +1,53 @@
+package scheduler
+
+import "github.com/coflux-mesh/coflux/consensus/state"
+
+// StartRun starts a run on behalf of a running execution, in its workspace. Unlike a called
+// workflow, the run inherits nothing from the execution and is not cancelled with it. It shares
+// idempotency keys with SubmitRun, so a client and an execution that race start only one run. It
+// sets Response.RunID.
+type StartRun struct {
+	Session, Execution string
+	Module, Target     string
+	Arguments          []state.Value
+	IdempotencyKey     string // required: it also identifies duplicate requests
+	// Priority and Requires replace the registered options, if they are not nil.
+	Priority *int
+	Requires *state.Tags
+	At       int64 // as in SubmitRun
+	Labels   state.Labels
+}
+
+const maxIdempotencyKeyBytes = 200
+
+func (r *StartRun) session() *string { return &r.Session }
+
+func (r *StartRun) decide(d *decision) (Response, error) {
+	caller, err := d.liveExecution(r.Session, r.Execution)
+	if err != nil {
+		return Response{}, err
+	}
+	if r.IdempotencyKey == "" || len(r.IdempotencyKey) > maxIdempotencyKeyBytes {
+		return Response{}, refuse(CodeBadRequest, "the idempotency key must have 1 to %d bytes", maxIdempotencyKeyBytes)
+	}
+	submit := &SubmitRun{Workspace: caller.Workspace, Module: r.Module, Target: r.Target, Arguments: r.Arguments,
+		Options: state.Options{Priority: r.Priority}, IdempotencyKey: r.IdempotencyKey, At: r.At, Labels: r.Labels}
+	if r.Requires != nil {
+		submit.Requires, submit.Given = *r.Requires, []string{"Requires"}
+	}
+	if run := submit.runWithKey(d); run != "" {
+		return Response{RunID: run}, nil
+	}
+	if d.Workflow(caller.Workspace, r.Module, r.Target) == nil {
+		return Response{}, refuse(CodeNotFound, "workflow %s/%s is not registered in this workspace", r.Module, r.Target)
+	}
+	if err := submit.check(d); err != nil {
+		return Response{}, err
+	}
+	run, err := submit.start(d, nil)
+	if err != nil {
+		return Response{}, err
+	}
+	submit.recordKey(d, run)
+	return Response{RunID: run}, nil
+}
