@@ -49,6 +49,8 @@ class ImportRulesTest(unittest.TestCase):
             "coflux._client": (
                 "coflux._client",
                 "coflux._connect",
+                "coflux._outbox",
+                "coflux.django",
                 "coflux._runtime._fix",
                 "coflux._testing",
             ),

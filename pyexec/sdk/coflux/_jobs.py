@@ -1,0 +1,120 @@
+"""Jobs: calls of workflows with JSON arguments, which a client or an execution starts as runs.
+
+A job's run is the same whoever starts it. It inherits nothing from an execution, and is not
+cancelled with it. Starting one needs only the submit role.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+import json
+import os
+import time
+from collections.abc import Mapping, Sequence
+from typing import TYPE_CHECKING, Any
+
+from coflux import _context, _target
+
+if TYPE_CHECKING:
+    from coflux._client._client import Client
+
+
+@dataclasses.dataclass(frozen=True)
+class Job:
+    """What to run. Outboxes store its JSON, so fields are never renamed or removed."""
+
+    module: str
+    target: str
+    arguments: list[Any]  # one for each parameter, as Parameters.pack() returns them
+    priority: int | None = None  # None keeps the registered priority
+    requires: dict[str, list[str]] | None = None  # None keeps the registered tags
+    at: int = 0  # the earliest start, in epoch milliseconds
+    labels: dict[str, str] = dataclasses.field(default_factory=dict)
+
+    @classmethod
+    def of(
+        cls, workflow: _target.Target[..., Any], args: Sequence[Any], kwargs: Mapping[str, Any]
+    ) -> Job:
+        """Returns the job for a call. It raises TypeError if the arguments do not match."""
+        if workflow.kind != "workflow":
+            raise TypeError(f"{workflow.name} is a task: mark it with @workflow to enqueue it")
+        arguments = workflow.parameters.pack(workflow.name, args, kwargs)
+        return cls(workflow.module, workflow.name, as_json(workflow.name, arguments))
+
+    @classmethod
+    def loads(cls, text: str) -> Job:
+        return cls(**json.loads(text))
+
+    def dumps(self) -> str:
+        return json.dumps(vars(self))
+
+    @property
+    def name(self) -> str:
+        return f"{self.module}/{self.target}"
+
+
+def now_ms() -> int:
+    return time.time_ns() // 10**6
+
+
+def new_id() -> str:
+    """Returns 32 unique hex digits. The first 12 are the current time."""
+    return f"{now_ms():012x}{os.urandom(10).hex()}"
+
+
+def as_json(function: str, value: Any) -> Any:
+    """Returns a copy of a function's arguments, as they are after a round trip through JSON."""
+    try:
+        return json.loads(json.dumps(value, allow_nan=False))
+    except (TypeError, ValueError) as exc:
+        raise TypeError(f"{function}() was given an argument that is not JSON: {exc}") from None
+
+
+def submit(client: Client, job: Job, key: str | None = None) -> str:
+    """Starts a job with one HTTP request, and returns its run ID. It raises as Client.submit().
+
+    key: an idempotency key.
+    """
+    body: dict[str, Any] = {
+        "workspaceId": client._find_workspace(create=True),
+        "module": job.module,
+        "target": job.target,
+        "arguments": [["json", json.dumps(argument)] for argument in job.arguments],
+        "namedArguments": {},  # makes the node refuse a workflow that is not registered
+        "idempotencyKey": key,
+    }
+    options = {
+        "priority": job.priority,
+        "requires": job.requires,
+        "at": job.at or None,
+        "labels": job.labels or None,
+    }
+    body.update({name: value for name, value in options.items() if value is not None})
+    return str(client._post_once("/api/submit_workflow", body)["runId"])
+
+
+def start(job: Job, key: str) -> str:
+    """Starts a job from the current execution, in its workspace, and returns its run ID.
+
+    It raises LookupError if no run has the idempotency key and the workflow is not registered.
+    """
+    context = _context.current()
+    if (workflow := _target.find(job.module, job.target)) is not None:
+        context.serve(workflow)
+    arguments = context.serialize_call(job.arguments, f"{job.target}() was given", False)
+    try:
+        reply = context.request("start_run", {**vars(job), "arguments": arguments, "key": key})
+    except RuntimeError as exc:
+        code, _, message = str(exc).partition(": ")
+        if code == "not_found":
+            raise LookupError(message) from None
+        raise
+    return str(reply["run_id"])
+
+
+def current_workspace() -> str:
+    """Returns the name of the current execution's workspace."""
+    name: str = _context.current().request("workspace", {})["name"]
+    if not name:
+        raise RuntimeError("a run can use jobs only if every node has version 0.3.0: upgrade them")
+    return name
