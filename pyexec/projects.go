@@ -26,7 +26,7 @@ func (py *python) forProject(log hclog.Logger, dirs ...string) *python {
 	}
 	// Empty values override those of a node that another node's task has started.
 	c.env = append(slices.Clone(py.env), "COFLUX_SETUP="+c.project.Setup, "COFLUX_PROJECT_ERROR="+c.projectError,
-		"COFLUX_PROJECT_SECRETS="+strings.Join(c.project.Secrets, ","))
+		"COFLUX_PROJECT_DIR="+c.project.Dir, "COFLUX_PROJECT_SECRETS="+strings.Join(c.project.Secrets, ","))
 	return &c
 }
 
