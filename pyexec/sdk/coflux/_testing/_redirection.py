@@ -8,7 +8,7 @@ from contextlib import ExitStack, contextmanager
 from typing import Any
 from unittest import mock
 
-from coflux import _context, _target
+from coflux import _context, _jobs, _target
 from coflux._client._client import Client
 from coflux._client._runs import Run, RunPoller
 from coflux._target import Target
@@ -44,7 +44,7 @@ def redirecting_clients(
 
     serve: called with each workflow that a client submits.
     """
-    submit = Client.submit
+    submit, submit_job = Client.submit, _jobs.submit
 
     def serve_and_submit(client: Client, workflow: Any, /, *args: Any, **kwargs: Any) -> Run[Any]:
         resolved = workflow
@@ -54,6 +54,11 @@ def redirecting_clients(
         if isinstance(resolved, Target):
             serve(resolved)
         return submit(client, workflow, *args, **kwargs)
+
+    def serve_and_submit_job(client: Client, job: _jobs.Job, key: str | None = None) -> str:
+        if (workflow := _target.find(job.module, job.target)) is not None:
+            serve(workflow)
+        return submit_job(client, job, key)
 
     def override(name: str, value: object) -> property:
         """Returns a property that shadows an attribute, and lets only __init__ set it."""
@@ -72,6 +77,7 @@ def redirecting_clients(
     }
     with ExitStack() as stack:
         stack.enter_context(mock.patch.object(Client, "submit", serve_and_submit))
+        stack.enter_context(mock.patch.object(_jobs, "submit", serve_and_submit_job))
         for name, value in connection.items():
             stack.enter_context(mock.patch.object(Client, name, override(name, value), create=True))
         yield
