@@ -63,6 +63,7 @@ SECTIONS = {
         "MetricScale",
     ],
     "From other programs": ["Client", "Run", "Cost", "OutcomeUnknown"],
+    "SQLAlchemy": ["Outbox"],
     "From notebooks and scripts": ["connect", "Connection", "Executor", "register_joblib"],
     "Testing with pytest": ["Mesh", "MeshRun", "StuckError", "ReplayError"],
 }
@@ -75,6 +76,7 @@ UNEXPORTED = {
     "current": "_current",
     "Call": "_current",
     "OutcomeUnknown": "_client._outcome",
+    "Outbox": "sqlalchemy",
     "Target": "_target",
     "Handle": "_handles",
     "Mesh": "_testing._mesh",

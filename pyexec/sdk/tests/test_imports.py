@@ -50,6 +50,7 @@ class ImportRulesTest(unittest.TestCase):
                 "coflux._client",
                 "coflux._connect",
                 "coflux._outbox",
+                "coflux.sqlalchemy",
                 "coflux.django",
                 "coflux._runtime._fix",
                 "coflux._testing",

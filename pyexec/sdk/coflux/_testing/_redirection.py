@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import dataclasses
 import os
 from collections.abc import Callable, Container, Iterator
 from contextlib import ExitStack, contextmanager
@@ -42,7 +43,7 @@ def redirecting_clients(
 ) -> Iterator[None]:
     """Makes every Client use the test client's connection, regardless of when it was created.
 
-    serve: called with each workflow that a client submits.
+    serve: called with each workflow that a client submits, also as a job.
     """
     submit, submit_job = Client.submit, _jobs.submit
 
@@ -58,7 +59,9 @@ def redirecting_clients(
     def serve_and_submit_job(client: Client, job: _jobs.Job, key: str | None = None) -> str:
         if (workflow := _target.find(job.module, job.target)) is not None:
             serve(workflow)
-        return submit_job(client, job, key)
+        return submit_job(
+            client, dataclasses.replace(job, requires={}), key
+        )  # the node has no tags
 
     def override(name: str, value: object) -> property:
         """Returns a property that shadows an attribute, and lets only __init__ set it."""

@@ -261,6 +261,8 @@ class Worker(Context):
     def start(self, method: str, params: dict[str, object]) -> int:
         if method == "submit_execution":
             params.pop("requires", None)  # the node has no tags
+        elif method == "start_run":
+            params["requires"] = {}
         elif method == "suspend":
             wake_at = params.pop("execute_after", None)
             if isinstance(wake_at, int) and "delay" not in params:

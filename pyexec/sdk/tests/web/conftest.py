@@ -3,21 +3,17 @@
 from __future__ import annotations
 
 import glob
-import itertools
 import os
 import shutil
 import signal
 import subprocess
 import tempfile
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from pathlib import Path
 
-import psycopg
 import pytest
 from harness import Mesh, Project, wait_for
 from recipes import running_mesh
-
-_databases = itertools.count()
 
 
 @pytest.fixture(scope="session")
@@ -59,16 +55,3 @@ def postgres() -> Iterator[str]:
                 yield directory
             finally:
                 server.send_signal(signal.SIGQUIT)
-
-
-@pytest.fixture
-def create_database(postgres: str) -> Callable[[], str]:
-    """A function that creates a PostgreSQL database, and returns its name."""
-
-    def create() -> str:
-        name = f"db{next(_databases)}"
-        with psycopg.connect(host=postgres, user="test", dbname="postgres", autocommit=True) as db:
-            db.execute(f"create database {name}")
-        return name
-
-    return create
