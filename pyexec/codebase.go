@@ -79,7 +79,7 @@ func (p *Pool) Load(ctx context.Context, code Code) (Discovery, error) {
 	err = p.discover(ctx, c, func(d Discovery, _ []string) { last = d })
 	for _, m := range last.Modules {
 		if err == nil && m.Error != "" {
-			err = &ImportError{Module: m.Name, Reason: m.Error, Traceback: m.Traceback}
+			err = &ImportError{Module: m.Name, Reason: m.Error, Traceback: m.Traceback, Failed: last.failed()}
 		}
 	}
 	if err != nil {
@@ -89,6 +89,9 @@ func (p *Pool) Load(ctx context.Context, code Code) (Discovery, error) {
 	waitCtx, cancel := context.WithTimeout(ctx, 2*time.Since(start)+forkServerGracePeriod) // an import may hang the second time
 	defer cancel()
 	p.awaitServers(waitCtx, c)
+	if err := p.writes.watch(code.Dir); err != nil {
+		p.log.Warn("files that tasks write beside deployed code may not be reported", "error", err)
+	}
 	return last, nil
 }
 
@@ -122,7 +125,10 @@ func (p *Pool) awaitServers(ctx context.Context, c *codebase) {
 }
 
 // ImportError reports that a module of deployed code cannot be imported.
-type ImportError struct{ Module, Reason, Traceback string }
+type ImportError struct {
+	Module, Reason, Traceback string
+	Failed                    []string // all modules that cannot be imported
+}
 
 func (e *ImportError) Error() string {
 	return fmt.Sprintf("module %s cannot be imported: %s", e.Module, e.Reason)
@@ -141,6 +147,7 @@ func (p *Pool) Unload(name string) bool {
 		return c == nil
 	}
 	delete(p.deployed, name)
+	p.writes.forget(c.py.dir)
 	var removable []string
 	for _, code := range c.code.good {
 		removable = append(removable, code.snapshot)

@@ -29,6 +29,7 @@ type manifest struct {
 	} `json:"errors"`
 	Files       []string `json:"files"`
 	Refused     []string `json:"refused"`
+	Warnings    []string `json:"warnings"`
 	Undecorated []string `json:"plain"`
 }
 

@@ -25,7 +25,7 @@ type execution struct {
 	kind     reuseKey       // determines which executions may share a process
 	group    *warmGroup     // nil unless its task reuses processes
 	held     bool           // waiting for a warm process; guarded by the pool's mu
-	warning  string         // written to the run's log
+	warnings []string       // written to the run's log
 
 	cpus float64 // CPUs that the target needs; 0 if unspecified
 
@@ -99,6 +99,7 @@ func (x *execution) reportResult(r Result) {
 	defer x.mu.Unlock()
 	if !x.done && !x.killed.Load() && !x.timedOut.Load() {
 		x.logLeftoverFiles()
+		x.logDeployedWrites()
 		x.done = true
 		x.stopTimer()
 		x.host.Result(r)
@@ -146,6 +147,9 @@ func (x *execution) end(r Result) {
 	x.mu.Lock()
 	x.stopTimer()
 	x.logLeftoverFiles() // including files written after the result
+	if !x.done {
+		x.logDeployedWrites()
+	}
 	if !x.done && !x.killed.Load() {
 		x.done = true
 		if x.batchResult != nil {

@@ -183,8 +183,8 @@ func (e *executor) assign(x *execution) bool {
 		x.kill(true)
 		return true
 	}
-	if x.warning != "" {
-		x.call(func(h Caller) { h.WarnOnce(x.warning) })
+	for _, warning := range x.warnings {
+		x.call(func(h Caller) { h.WarnOnce(warning) })
 	}
 	line, err := e.executeLine(x)
 	if err != nil {

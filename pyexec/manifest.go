@@ -2,6 +2,7 @@ package pyexec
 
 import (
 	"encoding/json"
+	"slices"
 
 	"github.com/coflux-mesh/coflux/pyexec/confine"
 )
@@ -14,6 +15,28 @@ type Discovery struct {
 	Importing  []string // still being imported; also in Modules if previously imported
 }
 
+// Warnings returns the distinct warnings of all modules.
+func (d Discovery) Warnings() (all []string) {
+	for _, m := range d.Modules {
+		for _, warning := range m.Warnings {
+			if !slices.Contains(all, warning) {
+				all = append(all, warning)
+			}
+		}
+	}
+	return all
+}
+
+// failed returns the names of the modules that have an error.
+func (d Discovery) failed() (names []string) {
+	for _, m := range d.Modules {
+		if m.Error != "" {
+			names = append(names, m.Name)
+		}
+	}
+	return names
+}
+
 // Module describes one entry of Config.Modules.
 type Module struct {
 	Name      string   `json:"name"`
@@ -21,6 +44,7 @@ type Module struct {
 	Error     string   `json:"error,omitempty"`     // one-line import error message
 	Traceback string   `json:"traceback,omitempty"` // as formatted by Python
 	Refused   []string `json:"refused,omitempty"`   // one error message for each target that cannot be served
+	Warnings  []string `json:"warnings,omitempty"`  // values that the import has read, and that are wrong for runs
 	// Files is a digest of the sources of the module and of its imports from the search path,
 	// including their locations there. It is equal on all machines that have the same sources.
 	Files       string   `json:"files,omitempty"`
@@ -50,7 +74,8 @@ type Target struct {
 	Reuse       int                 `json:"reuse_process,omitempty"` // max consecutive calls in one process
 	Secrets     []string            `json:"secrets,omitempty"`       // names of the environment variables that its executions get
 	Concurrency []SharedLimit       `json:"concurrency,omitempty"`
-	Needs       map[string]float64  `json:"needs,omitempty"` // resource requests: node resources reserved for each execution
+	Needs       map[string]float64  `json:"needs,omitempty"`    // resource requests: node resources reserved for each execution
+	Warnings    []string            `json:"warnings,omitempty"` // those of Module.Warnings that affect this target
 	IsStub      bool                `json:"is_stub,omitempty"`
 	Instruction string              `json:"instruction,omitempty"`
 	Share       []string            `json:"share,omitempty"`    // the groups that may start it from the desk

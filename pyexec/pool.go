@@ -51,6 +51,8 @@ type Pool struct {
 	temp  *TempDir // set by Start; temps creates directories in it
 	temps workDirs
 
+	writes writeWatcher // for the directories of deployed code
+
 	mu            sync.Mutex
 	state         int
 	supervisor    *supervisor.Client
@@ -267,6 +269,7 @@ func (p *Pool) Stop(ctx context.Context) error {
 		err = fmt.Errorf("the executors did not exit in time and were killed along with their supervisor: %w", ctx.Err())
 	}
 	p.null.Close()
+	p.writes.close()
 	p.dirs.drop()
 	p.temp.Remove()
 	return err

@@ -2,6 +2,9 @@ package pyexec
 
 import (
 	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -18,6 +21,7 @@ func (py *python) forProject(log hclog.Logger, dirs ...string) *python {
 		return py
 	}
 	c := *py
+	c.projectError = ""
 	var err error
 	if c.project, err = project.Find(dirs...); errors.Is(err, project.ErrUnreadable) {
 		log.Warn(err.Error())
@@ -33,4 +37,26 @@ func (py *python) forProject(log hclog.Logger, dirs ...string) *python {
 // sameProject reports whether two interpreters import modules with the same project settings.
 func (py *python) sameProject(other *python) bool {
 	return py.project.Equal(other.project) && py.projectError == other.projectError
+}
+
+// warnIfProjectsChanged logs the modules whose project settings differ from those that the pool
+// started with. It reads the files only if they have changed since stamp was set.
+func (p *Pool) warnIfProjectsChanged(stamp *string) {
+	var current string
+	for _, dir := range project.Candidates(p.py.path...) {
+		if info, err := os.Stat(filepath.Join(dir, project.FileName)); err == nil {
+			current += fmt.Sprintln(dir, info.Size(), info.ModTime().UnixNano())
+		}
+	}
+	if current += "read"; current == *stamp {
+		return
+	}
+	*stamp = current
+	changed := slices.DeleteFunc(slices.Clone(p.cfg.Modules), func(name string) bool {
+		py := p.pythonOf(name)
+		return py.sameProject(py.forProject(hclog.NewNullLogger(), project.ModuleDirs(name, py.path)...))
+	})
+	if len(changed) > 0 {
+		p.log.Warn("setup or secrets have changed in "+project.FileName+": restart this program to apply them", "modules", strings.Join(changed, ", "))
+	}
 }

@@ -1,9 +1,14 @@
 package pyexec
 
 import (
+	"bytes"
 	"context"
+	"fmt"
+	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/hashicorp/go-hclog"
 )
 
 const setupConfig = "[tool.coflux]\nsetup = 'boot:setup'\n"
@@ -110,5 +115,111 @@ func TestSetupErrors(t *testing.T) {
 		if want := cases[strings.TrimPrefix(m.Name, "shop_")].want; !strings.Contains(m.Error, want) || want == "" && m.Error != "" {
 			t.Errorf("%s: got error %q, want %q", m.Name, m.Error, want)
 		}
+	}
+}
+
+// A module is imported after the module through which it was found, even if that prevents forking.
+// The entry module's seed does not make the tasks of other modules draw the same numbers.
+func TestEntryModuleIsAlwaysImported(t *testing.T) {
+	t.Parallel()
+	const draw = "import os, random, coflux\nassert os.environ['READY']\n@coflux.task()\ndef draw(): return random.random()\n"
+	dir := source(t, map[string]string{
+		"entry.py":    "import os, random, socket\nos.environ['READY'] = '1'\ns = socket.socket()\nimport seed, seeded, unseeded",
+		"seed.py":     "import random\nrandom.seed(42)",
+		"seeded.py":   "import seed\n" + draw,
+		"unseeded.py": draw,
+	})
+	e := newEngine(t, func(c *Config) { c.Path, c.Modules, c.Warm = []string{dir}, []string{"entry"}, 0 })
+	if _, err := e.pool.Discover(context.Background()); err != nil {
+		t.Fatal(err)
+	}
+	const first = "0.6394267984578837" // after seed(42)
+	e.expect(Job{Module: "seeded", Target: "draw"}, first)
+	if h := e.start(Job{Module: "unseeded", Target: "draw"}).wait(t); h.res.Error != nil || string(h.value) == first {
+		t.Errorf("got %s", h.summary())
+	}
+	if errs := e.pool.ImportErrors(); len(errs) > 0 {
+		t.Error(errs)
+	}
+}
+
+func TestChangedProjectNeedsRestart(t *testing.T) {
+	t.Parallel()
+	dir := source(t, map[string]string{"src/shop.py": "", "pyproject.toml": setupConfig})
+	scratchDir, python := scratch(t)
+	p, err := New(Config{Path: []string{filepath.Join(dir, "src")}, Modules: []string{"shop"}, Scratch: scratchDir, Python: python})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var logged bytes.Buffer
+	var stamp string
+	p.log = hclog.New(&hclog.LoggerOptions{Output: &logged})
+	for _, step := range []struct {
+		config   string
+		warnings int
+	}{{setupConfig, 0}, {setupConfig + "name = 'shop'", 0}, {"", 1}} {
+		write(t, filepath.Join(dir, "pyproject.toml"), step.config)
+		p.warnIfProjectsChanged(&stamp)
+		p.warnIfProjectsChanged(&stamp)
+		if got := strings.Count(logged.String(), "restart"); got != step.warnings {
+			t.Errorf("after %q, the log is %q", step.config, logged.String())
+		}
+	}
+}
+
+// Each line that ends with a comment must cause a warning with that text, and no other line may.
+func TestImportWarnings(t *testing.T) {
+	t.Parallel()
+	const shop = `import datetime, logging, os, time, coflux, library
+from os import getenv
+from time import time as clock
+os.environ["COPIED"] = "1"; environment = dict(os.environ)
+A = os.environ.get("A", "fallback") # reads A
+B = getenv("B") # reads B
+C = "C" in os.environ # reads C
+D = library.connect() # reads D
+os.getenv("PROJECT_SECRET"), os.getenv("NOT_A_SECRET")
+TODAY = datetime.date.today() # calls date.today()
+START = clock() # calls time.time()
+YEAR = time.strftime("%Y") # calls time.strftime()
+NOW = library.now() # calls library.now()
+time.strftime("%Y", time.gmtime(0)), time.monotonic(), datetime.datetime(2020, 1, 1).time()
+class Formatter(logging.Formatter):
+    def format(self, record): return str(datetime.datetime.now())
+logging.basicConfig(level="INFO")
+logging.root.handlers[0].setFormatter(Formatter())
+logging.info("imported")
+@coflux.task(secrets=["A", "B", "C", "D", "COPIED", "PROJECT_SECRET", "UNREAD"])
+def report(until=datetime.datetime.now()): # calls datetime.now()
+    return time.time() > 0
+`
+	dir := source(t, map[string]string{
+		"shop.py":        shop,
+		"pyproject.toml": "[tool.coflux]\nsecrets = ['PROJECT_SECRET']",
+		"site-packages/library.py": `import datetime, os, time
+LOADED = time.time()
+def now(): return datetime.datetime.now()
+def connect(): return os.getenv("D"), time.time(), now()
+`,
+	})
+	e := newEngine(t, func(c *Config) {
+		c.Executor, c.Path, c.Modules, c.Warm = "spawn", []string{dir, filepath.Join(dir, "site-packages")}, []string{"shop"}, 0
+	})
+	d, err := e.pool.Discover(context.Background())
+	if err != nil {
+		t.Fatal(err)
+	}
+	warnings, logs := strings.Join(d.Warnings(), "\n"), strings.Join(e.expect(Job{Module: "shop", Target: "report"}, "true").logs, "\n")
+	expected := 0
+	for i, line := range strings.Split(shop, "\n") {
+		if _, text, found := strings.Cut(line, " # "); found {
+			expected++
+			if want := fmt.Sprintf("shop.py, line %d %s during", i+1, text); !strings.Contains(warnings, want) || !strings.Contains(logs, want) {
+				t.Errorf("missing warning %q", want)
+			}
+		}
+	}
+	if t.Failed() || len(d.Warnings()) != expected {
+		t.Errorf("got these warnings, want %d:\n%s\nThe log:\n%s", expected, warnings, logs)
 	}
 }

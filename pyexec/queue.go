@@ -37,9 +37,12 @@ func (p *Pool) Run(job Job, host Caller) error {
 	p.checkPackages(p.selectServer(x).py)
 	x.server = p.selectServer(x)
 	if fs := p.moduleServer(x); fs != nil && fs.unforkableReason != "" {
-		x.warning = fmt.Sprintf("each step imports module %s separately, because %s", fs.name, fs.unforkableReason)
+		x.warnings = []string{fmt.Sprintf("each step imports module %s separately, because %s", fs.name, fs.unforkableReason)}
 	}
 	target := cb.code.find(job.Module, job.Target)
+	if job.Sent == nil {
+		x.warnings = append(x.warnings, target.Warnings...)
+	}
 	if job.Poll { // the workflow's options do not apply to a poll
 		target = &Target{Reuse: pollsPerProcess}
 	} else if job.Sent != nil {

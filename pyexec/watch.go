@@ -45,6 +45,7 @@ func (p *Pool) Watch(ctx context.Context, onDiscovery func(Discovery)) {
 	defer scan.Stop()
 	events, errs := s.channels()
 	var firstChangeAt time.Time // time of the first pending change
+	var projectsStamp string
 	var refreshWaiters []chan struct{}
 	disc := p.newDiscoverer(ctx)
 	defer func() { disc.stop() }()
@@ -68,6 +69,7 @@ func (p *Pool) Watch(ctx context.Context, onDiscovery func(Discovery)) {
 			changed = s.isRelevant(ev)
 		case <-scan.C:
 			changed = s.scan()
+			p.warnIfProjectsChanged(&projectsStamp)
 		case <-debounce.C:
 			firstChangeAt = time.Time{}
 			disc.start()

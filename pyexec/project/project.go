@@ -74,16 +74,26 @@ func Candidates(dirs ...string) []string {
 // as an installed one, it returns the whole path.
 func ModuleDirs(module string, path []string) []string {
 	top, _, _ := strings.Cut(module, ".")
-	for _, name := range []string{strings.ReplaceAll(module, ".", "/"), top} {
-		for _, suffix := range []string{"/__init__.py", ".py", ""} {
-			for _, dir := range path {
-				if _, err := os.Stat(filepath.Join(dir, name+suffix)); err == nil && name != "" {
-					return []string{dir}
-				}
-			}
+	for _, name := range []string{module, top} {
+		if i := slices.IndexFunc(path, func(dir string) bool { return HasModule(dir, name) }); i >= 0 {
+			return path[i : i+1]
 		}
 	}
 	return path
+}
+
+// HasModule reports whether a directory has the file of a module, or the directory of a package
+// with Python files.
+func HasModule(dir, module string) bool {
+	if module == "" {
+		return false
+	}
+	name := filepath.Join(dir, strings.ReplaceAll(module, ".", "/"))
+	if _, err := os.Stat(name + ".py"); err == nil {
+		return true
+	}
+	entries, _ := os.ReadDir(name)
+	return slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return strings.HasSuffix(e.Name(), ".py") })
 }
 
 // Read returns the settings in the pyproject.toml of a directory. A missing file has none.

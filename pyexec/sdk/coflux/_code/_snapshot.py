@@ -7,11 +7,14 @@ __file__ and tracebacks are unaffected.
     <n>.code    marshalled code object
     <n>.py      source text
     index.json  {"version": string, "modules": {name: [file, is_package, n, time]},
-                 "places": {search path entry: directory}}
+                 "places": {search path entry: directory},
+                 "entries": {module: [entry module, [RNG module, ...]]}}
 
 time is the file's mtime before it was read, so a touched file counts as changed, and a change
 during the import goes into the next snapshot. places maps symlinked search path entries to
 their targets, because a deployment may switch a link while an execution is importing.
+entries has the modules with targets that were found through another module. The RNGs are those that
+the entry module seeds, and that the module would leave unseeded if it were imported alone.
 """
 
 from __future__ import annotations
@@ -53,6 +56,7 @@ class Recorder:
         _resolve(self.places)
         self.roots = tuple(os.path.join(real, "") for real in real_paths.values())
         self.modules: dict[str, list[Any]] = {}
+        self.entries: dict[str, list[Any]] = {}
         self.imports: set[str] = set()  # the names in their import statements
 
     def find_spec(
@@ -89,7 +93,12 @@ class Recorder:
     def finish(self) -> None:
         while self._record_deferred():
             pass
-        index = {"version": _VERSION, "modules": self.modules, "places": self.places}
+        index = {
+            "version": _VERSION,
+            "modules": self.modules,
+            "places": self.places,
+            "entries": self.entries,
+        }
         with open(os.path.join(self.directory, "index.json"), "wb") as out:
             out.write(_json.dumps(index))
 
@@ -162,6 +171,7 @@ class Finder:
         with open(os.path.join(directory, "index.json"), "rb") as file:
             index = _json.loads(file.read())
         self.modules = index["modules"] if index["version"] == _VERSION else {}
+        self.entries: dict[str, list[Any]] = index["entries"]
         _resolve(index["places"])
 
     def find_spec(
@@ -233,6 +243,11 @@ def file(name: str) -> str:
     return (
         _installed.modules[name][0] if _installed is not None and name in _installed.modules else ""
     )
+
+
+def entry(name: str) -> list[Any] | None:
+    """Returns the item of a module in the snapshot's entries, if it has one."""
+    return _installed.entries.get(name) if _installed is not None else None
 
 
 def serves(directory: str) -> bool:

@@ -18,8 +18,11 @@ from coflux._code._snapshot import Recorder
 def load(recorder: Recorder) -> None:
     tried: set[str] = set()
     while True:
+        profiler = sys.getprofile()
+        sys.setprofile(None)  # it observes imports, and would only slow down the search
         recorder.finish()
         names = _missing(recorder) - tried
+        sys.setprofile(profiler)
         if not names:
             return
         for name in sorted(names):
@@ -33,14 +36,33 @@ def load(recorder: Recorder) -> None:
         tried |= names
 
 
+def closure(recorder: Recorder, module: str) -> set[str]:
+    """Returns a module, and the user modules that it may import directly or indirectly."""
+    found: set[str] = set()
+    pending = [module]
+    while pending:
+        name = pending.pop()
+        if name and name not in found:
+            found.add(name)
+            pending.append(name.rpartition(".")[0])
+            if name in recorder.modules:
+                pending += _imported_names(*_parse(recorder, name))
+    return found
+
+
+def _parse(recorder: Recorder, name: str) -> tuple[ast.AST, str]:
+    """Returns the syntax tree of a recorded module, and the package for its relative imports."""
+    _, package, number, _ = recorder.modules[name]
+    with open(os.path.join(recorder.directory, f"{number}.py"), "rb") as file:
+        return ast.parse(file.read()), name if package else name.rpartition(".")[0]
+
+
 def _missing(recorder: Recorder) -> set[str]:
     """Returns the unloaded user modules that are imported lazily and that depend on coflux."""
     imports_by_module: dict[str, set[str]] = {}
     lazy_imports = {*_lazy_imports.pending()}
-    for name, (_, package, number, _) in recorder.modules.items():
-        with open(os.path.join(recorder.directory, f"{number}.py"), "rb") as file:
-            tree = ast.parse(file.read())
-        parent_package = name if package else name.rpartition(".")[0]
+    for name in recorder.modules:
+        tree, parent_package = _parse(recorder, name)
         imports_by_module[name] = set(_imported_names(tree, parent_package))
         if name in sys.modules:
             for node in ast.walk(tree):

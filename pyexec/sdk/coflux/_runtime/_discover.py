@@ -14,9 +14,11 @@ from coflux._code import _snapshot
 from coflux._runtime import (
     _deferred_imports,
     _error_hints,
+    _import_warnings,
     _install_hints,
     _loader,
     _seeds,
+    _setup,
     _traceback,
     _write_guard,
 )
@@ -24,6 +26,12 @@ from coflux._signatures._manifest import describe_target
 
 # The max number of undecorated functions in a manifest.
 MAX_UNDECORATED = 1000
+
+# Django imports these modules itself, when it needs them.
+_DJANGO_MODULES = ("asgi", "wsgi", "settings", "migrations")
+
+# For each module with targets, the served module or submodule that imported it first.
+_found_through: dict[str, str] = {}
 
 
 def main(names: list[str]) -> int:
@@ -37,16 +45,25 @@ def main(names: list[str]) -> int:
         seeds = _seeds.Seeds()
     errors: list[dict[str, Any]] = []
     guard = _write_guard.WriteGuard()
+    observer = _import_warnings.Observer(recorder.covers if recorder else lambda file: False)
     loaded = load(names, errors)
     if recorder is not None:
         _deferred_imports.load(recorder)
+    observer.stop()
     guard.end()
     # A node that serves a module also serves its callees, so include the targets of all imported
     # modules.
     targets = _target.importable() if loaded else []
-    manifest: dict[str, Any] = {
-        "targets": [describe_target(target) for target in targets if not target.refusal]
-    }
+    manifest: dict[str, Any] = {"targets": []}
+    warnings = observer.for_clock()
+    for target in targets:
+        if not target.refusal:
+            manifest["targets"].append(description := describe_target(target))
+            if own := observer.for_secrets(target.secrets) + observer.for_clock(target.module):
+                description["warnings"] = own
+                warnings += own
+    if warnings:
+        manifest["warnings"] = list(dict.fromkeys(warnings))
     refused = [target.problem() for target in targets if target.refusal]
     if refused:
         manifest["refused"] = refused
@@ -57,6 +74,7 @@ def main(names: list[str]) -> int:
         manifest["errors"] = errors
     if recorder is not None:
         seeds.write(recorder.directory)
+        _record_entries(recorder, seeds, names, {target.module for target in targets})
         files = {entry[0] for entry in recorder.modules.values()}
         files.update(error["file"] for error in errors if error.get("file"))
         manifest["files"] = sorted(files)
@@ -67,6 +85,19 @@ def main(names: list[str]) -> int:
     out.write(json.dumps(manifest) + "\n")
     out.flush()
     os._exit(0)  # do not wait for threads that a module has started
+
+
+def _record_entries(
+    recorder: _snapshot.Recorder, seeds: _seeds.Seeds, names: list[str], modules: set[str]
+) -> None:
+    """Records the entry module of each of the modules that is not itself served by name."""
+    for module in sorted(modules):
+        if not any(f"{module}.".startswith(f"{name}.") for name in names):
+            imported = _deferred_imports.closure(recorder, module) if seeds.importers else set()
+            foreign = [name for name, by in seeds.importers.items() if not by & {"", *imported}]
+            recorder.entries[module] = [_found_through.get(module, names[0]), foreign]
+    if recorder.entries:
+        recorder.finish()
 
 
 def load(names: list[str], errors: list[dict[str, Any]]) -> set[str]:
@@ -88,8 +119,11 @@ def _load(name: str, loaded: set[str], errors: list[dict[str, Any]]) -> None:
         errors.append(_describe_error(name, exc))
         return
     loaded.add(name)
+    for target in _target.importable():
+        _found_through.setdefault(target.module, name)
+    skipped = _DJANGO_MODULES if _setup.configured() and "django.apps" in sys.modules else ()
     for submodule in _submodules(module):
-        if not submodule.startswith("_"):
+        if not submodule.startswith("_") and submodule not in skipped:
             _load(f"{name}.{submodule}", loaded, errors)
 
 
@@ -158,6 +192,7 @@ def _hint(name: str, exc: BaseException) -> str:
     if not _error_hints.unset_variable(exc):
         return ""
     return (
-        " is not set in the environment. Modules are imported without secrets: if it is a secret, list"
-        f" it in @task(secrets=({exc.args[0]!r},)) and read it inside the function"
+        " is not set in the environment. Set it with 'coflux env set'. If it is a secret, list it in"
+        f" @task(secrets=({exc.args[0]!r},)) and read it inside the function, or list it in"
+        f' pyproject.toml: [tool.coflux] secrets = ["{exc.args[0]}"]'
     )

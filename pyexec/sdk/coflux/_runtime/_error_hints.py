@@ -21,6 +21,13 @@ _PASS_FILE_HINT = (
     " the other."
 )
 
+_SQLITE_ACCESS_ERRORS = ("unable to open database file", "attempt to write a readonly database")
+
+_WRITE_HINT = (
+    " The next deploy would also drop the files there. Write to a directory outside of the project,"
+    " or to the working directory and return coflux.asset(path)."
+)
+
 
 def hint(exc: BaseException | None, file: str, node_dir: str) -> str:
     """Returns a hint for an error, or "".
@@ -43,6 +50,8 @@ def hint(exc: BaseException | None, file: str, node_dir: str) -> str:
             )
         if isinstance(exc, FileNotFoundError):
             return _missing_file_hint(exc, file, node_dir)
+        if found := _for_denied_write(exc):
+            return found
         if type(exc).__module__ == "sqlite3" and str(exc) == "unable to open database file":
             return (
                 "A relative database path is resolved against this execution's working directory,"
@@ -56,6 +65,44 @@ def hint(exc: BaseException | None, file: str, node_dir: str) -> str:
                     return hint
         exc = exc.__cause__ or exc.__context__
     return ""
+
+
+def _for_denied_write(exc: BaseException) -> str:
+    """Like hint, for a write to deployed code that belongs to another user (--run-as)."""
+    deployed = os.environ.get("COFLUX_DEPLOYED")
+    if not deployed or os.access(deployed, os.W_OK):
+        return ""
+    deployed = os.path.realpath(deployed)
+    if isinstance(exc, PermissionError):
+        for name in (exc.filename2, exc.filename):
+            if isinstance(name, (str, bytes, os.PathLike)):
+                path = os.path.realpath(os.fsdecode(name))
+                if path.startswith(deployed + os.sep):
+                    return (
+                        f"{os.path.relpath(path, deployed)} cannot be written, because deployed code"
+                        f" is read-only on this node.{_WRITE_HINT}"
+                    )
+    if type(exc).__name__ == "CalledProcessError" and deployed in _subprocess_arguments(exc):
+        return (
+            "The program uses the directory of the deployed code, which is read-only on this node."
+            f" It may have tried to write logs or results there.{_WRITE_HINT}"
+        )
+    if type(exc).__module__ == "sqlite3" and str(exc) in _SQLITE_ACCESS_ERRORS:
+        return (
+            "If the database is beside the deployed code, it cannot be written, because that"
+            f" directory is read-only on this node.{_WRITE_HINT}"
+        )
+    return ""
+
+
+def _subprocess_arguments(exc: BaseException) -> str:
+    """Returns the command of a failed subprocess and its working directory, as one string."""
+    text, entry = f"{getattr(exc, 'cmd', '')} {os.getcwd()}", exc.__traceback__
+    while entry is not None:
+        if entry.tb_frame.f_globals.get("__name__") == "subprocess":
+            text += f" {entry.tb_frame.f_locals.get('kwargs', {}).get('cwd')}"
+        entry = entry.tb_next
+    return text
 
 
 def _failed_on_missing_file(exc: BaseException) -> bool:

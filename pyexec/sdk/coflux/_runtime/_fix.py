@@ -131,6 +131,9 @@ def _run(folder: str) -> tuple[str, Any]:
         "'coflux fix' does not have the step's idempotency key, and a new key could repeat its"
         " effect. Deploy your change, and use 'coflux runs rerun'"
     )
+    os.environ["COFLUX_SETUP"] = layout.get("setup", "")
+    if layout.get("entry"):
+        _loader.load(layout["entry"])
     _loader.load(step["module"])
     target = _target.find(step["module"], step["target"])
     if target is None:

@@ -22,10 +22,15 @@ _is_set_up = False
 
 
 def load(name: str) -> None:
-    """Imports a module, after the project's setup.
+    """Imports a module, after the project's setup and the module through which it was found.
 
     Any changes that it makes to sys.argv and the working directory apply to its functions.
     """
+    if (found := _snapshot.entry(name)) and found[0] not in sys.modules:
+        entry, seeded = found
+        load(entry)
+        for generator in seeded:  # the tasks of this module would all draw the same numbers
+            sys.modules[generator].seed()
     if sys.argv == _arguments or not _arguments:
         sys.argv[:] = _arguments[:] = [_file(name)]
     if not _is_set_up:

@@ -18,7 +18,7 @@ TYPE_CHECKING = False
 
 if TYPE_CHECKING:
     from collections.abc import Callable
-    from types import ModuleType
+    from types import FrameType, ModuleType
     from typing import Any
 
 _SETTERS = {"random": ("seed", "setstate"), "numpy.random": ("seed", "set_state")}
@@ -31,6 +31,8 @@ class Seeds:
     def __init__(self) -> None:
         self.checksums: dict[str, list[str]] = {}  # the CRC-32 of each seed, by module
         self.call_sites: dict[str, str] = {}  # the call site of the last seed
+        # The modules whose import has set a seed; "" stands for the project's setup.
+        self.importers: dict[str, set[str]] = {}
         self._undo: list[tuple[ModuleType, str, Any, Any]] = []
         self._watcher = _import_hooks.Watcher(_SETTERS, self._watch)
 
@@ -51,6 +53,7 @@ class Seeds:
             self.checksums[name].append(str(crc32(repr(values).encode())) if values else "")
             caller = sys._getframe(1)
             self.call_sites[name] = f"{caller.f_code.co_filename}, line {caller.f_lineno}"
+            self.importers.setdefault(name, set()).add(_importing_module(caller))
             return real(*args, **kwargs)
 
         return seed
@@ -74,3 +77,10 @@ class Seeds:
             for name, checksums in self.checksums.items()
             if checksums and checksums[-1] and checksums[-1] in seen.get(name, ())
         ]
+
+
+def _importing_module(frame: FrameType | None) -> str:
+    while frame is not None and frame.f_code.co_name != "<module>":
+        frame = frame.f_back
+    name = frame.f_globals.get("__name__", "") if frame else ""
+    return "" if name == "__main__" else name

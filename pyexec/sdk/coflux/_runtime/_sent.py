@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from coflux import _failures, _plain_calls, _target, _wire
 from coflux._handles import Execution
-from coflux._runtime import _sent_modules
+from coflux._runtime import _loader, _sent_modules
 from coflux._serialization import _arrays, _by_value, _classes, _fragments
 
 if TYPE_CHECKING:
@@ -58,6 +58,8 @@ class Program:
         if not _sent_modules.names:
             _sent_modules.install(modules, os.path.join(self._context.directory, "modules"))
             sys.argv[:] = [""]  # as in an interactive interpreter
+        if "COFLUX_DEPLOYED" in os.environ:  # code without a deployment belongs to no project
+            _loader.set_up()
         for package, version in header["versions"].items():
             _check_version(package, version)
         # Each call gets its own copy of the globals and classes, as it would in a new process.
