@@ -35,6 +35,8 @@ The deployment contains the files that Git tracks or does not ignore. .venv, cof
   modules = ["shop.flows"]     # default: all modules that import coflux
   include = ["models/*.bin"]   # files to add even though they are ignored
   packages = false             # the nodes already have the packages
+  setup = "shop.config:setup"  # a function to call before the modules are imported
+  secrets = ["DATABASE_URL"]   # secrets that the modules read when they are imported
 
 If the project has uv.lock, requirements.txt or dependencies in pyproject.toml, or declares its
 packages for Poetry, pipenv or setuptools, the command resolves and downloads them for the platforms
@@ -120,6 +122,9 @@ func (o *deployOptions) deployOnce(ctx context.Context, a *app, dir string) erro
 	}
 	for _, m := range p.Misnamed {
 		a.logf("warning: skipped the workflows and tasks in %s: its name is not a valid Python module name. Rename it to %s", m.File, m.Suggested)
+	}
+	if p.NeedsDjangoSetup {
+		a.logf("note: %s", deploy.DjangoHint)
 	}
 	c, workspace, err := a.ensureWorkspace(ctx)
 	if err != nil {
@@ -222,7 +227,13 @@ func (o *deployOptions) deploy(ctx context.Context, a *app, c *client.Client, wo
 			return o.activate(ctx, a, c, workspace, send)
 		},
 	}
-	return d.Deploy(ctx, p)
+	result, err := d.Deploy(ctx, p)
+	if result != nil {
+		for _, warning := range result.Warnings {
+			a.logf("warning: %s", printable(warning))
+		}
+	}
+	return result, err
 }
 
 // seenVersions loads the versions that this user has seen, which are stored next to the logins.

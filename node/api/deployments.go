@@ -21,6 +21,8 @@ type Modules interface {
 	// module manifests and the bundle size. The code stays imported until release is called. If
 	// other nodes run the workspace's code, the error names one of them.
 	TryCode(ctx context.Context, workspace *state.Workspace, code apitype.DeploymentCode) (modules []scheduler.ModuleManifest, size int64, release func(), err error)
+	// ImportWarnings returns the warnings from this node's import of the given code.
+	ImportWarnings(code string) []string
 	// CodeHosts returns the live nodes that serve a workspace's deployments, each with the error,
 	// if any, that prevents it from serving the given code.
 	CodeHosts(workspace *state.Workspace, code string) []apitype.DeploymentHost
@@ -182,5 +184,9 @@ func (s *Server) deployVersion(w http.ResponseWriter, r *http.Request, q *schedu
 	if err := s.waitApplied(r.Context(), w); err != nil {
 		return nil, err
 	}
-	return &apitype.Deployed{Name: q.Name, Version: reply.Version}, nil
+	deployed := &apitype.Deployed{Name: q.Name, Version: reply.Version}
+	if warnings := s.Modules.ImportWarnings(state.CodeID(q.Name, q.BlobKey, q.Imports, q.Environment)); len(warnings) > 0 {
+		deployed.Warnings = &warnings
+	}
+	return deployed, nil
 }

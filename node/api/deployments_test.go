@@ -119,6 +119,8 @@ func (m *fakeModules) TryCode(_ context.Context, _ *state.Workspace, c apitype.D
 	return modules, 7, func() {}, nil
 }
 
+func (m *fakeModules) ImportWarnings(string) []string { return nil }
+
 func (m *fakeModules) CodeHosts(*state.Workspace, string) []apitype.DeploymentHost {
 	return []apitype.DeploymentHost{{ID: "n1", Name: "alpha", Python: "3.12", Slots: 4}, {ID: "n2", Name: "beta", Python: "3.12", ImportError: "no numpy"}}
 }

@@ -10,6 +10,9 @@ type Deployed struct {
 	// are set only in run documents.
 	By string `json:"by,omitempty"`
 	At int64  `json:"at,omitempty"`
+	// Warnings describe values that the import has read, and that are wrong for runs, such as the
+	// current time. They are set only in the response to a deploy or a rollback.
+	Warnings *[]string `json:"warnings,omitempty"` // a pointer, so that Deployed stays comparable
 }
 
 // Deployment is code that the mesh distributes to the nodes of a workspace.

@@ -159,6 +159,9 @@ type NodeModule struct {
 	Targets int     `json:"targets"`
 	Error   *string `json:"error"`
 	Serving bool    `json:"serving"`
+	// Provides lists the other modules whose targets the node serves because this module imports or
+	// contains them.
+	Provides []string `json:"provides,omitempty"`
 	// Refused holds an error message for each target of the module that cannot be served.
 	Refused []string `json:"refused,omitempty"`
 	// Plain lists the undecorated functions, as MODULE/FUNCTION, of a module that has no tasks or

@@ -32,6 +32,7 @@ type Result struct {
 	Nodes       map[string]string `json:"nodes"` // maps each node to the reason it lacks the version, or to "" if it has it
 	Unmet       []string          `json:"unmet"` // requirements of targets that no node meets
 	Changed     bool              `json:"changed"`
+	Warnings    []string          `json:"warnings,omitempty"` // about skipped modules, and those of Deployed
 	Triggers    *TriggerChanges   `json:"triggers,omitempty"`
 }
 
@@ -165,14 +166,20 @@ func (deployer *Deployer) Deploy(ctx context.Context, p *Project) (*Result, erro
 		if err := StoreBlob(ctx, c, p.Bundle.Key, p.Bundle.Content); err != nil {
 			return nil, err
 		}
-		result.Changed = true
 		result.Triggers, err = deployer.Activate(func(renames client.Renames) (err error) {
-			progress("a node is importing " + strings.Join(p.Modules, ", ") + " (times out after 10 minutes)")
 			defer progress("")
-			result.Deployed, err = c.Deploy(ctx, workspace, client.Deploy{Name: p.Name, Bundle: p.Bundle.Key, Modules: p.Modules, Environment: spec,
-				Expects: current.Version, Replace: deployer.Replace, Script: deployer.Script, Repair: deployer.Repair, Renames: renames})
-			return err
+			for {
+				progress("a node is importing " + strings.Join(p.Modules, ", ") + " (times out after 10 minutes)")
+				result.Deployed, err = c.Deploy(ctx, workspace, client.Deploy{Name: p.Name, Bundle: p.Bundle.Key, Modules: p.Modules, Environment: spec,
+					Expects: current.Version, Replace: deployer.Replace, Script: deployer.Script, Repair: deployer.Repair, Renames: renames})
+				warning := p.skipFailedModules(err, current)
+				if warning == "" {
+					return err
+				}
+				result.Warnings = append(result.Warnings, warning)
+			}
 		})
+		result.Changed, result.Modules = result.Version != current.Version, p.Modules
 		if conflicting := conflictingDeployment(ctx, c, workspace, p.Name, err); p.isCurrent(conflicting, spec) {
 			result.Deployed, result.Changed, err = client.Deployed{Name: p.Name, Version: conflicting.Version}, false, nil
 		}
@@ -182,6 +189,9 @@ func (deployer *Deployer) Deploy(ctx context.Context, p *Project) (*Result, erro
 			}
 			return nil, explainError(err, p.Name)
 		}
+	}
+	if result.Deployed.Warnings != nil {
+		result.Warnings = append(result.Warnings, *result.Deployed.Warnings...)
 	}
 	seen.Record(workspace, p.Name, result.Version)
 	if p.singleFile { // one node has the version, and the run need not wait for the others

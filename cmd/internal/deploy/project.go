@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strings"
 
 	"github.com/BurntSushi/toml"
 
@@ -35,6 +34,12 @@ type Project struct {
 	Bundle     *bundle.Bundle
 	packages   *environment.Source // nil if the project needs no packages
 	singleFile bool                // a single file rather than a project
+
+	// NeedsDjangoSetup is set for a Django project that has no setup.
+	NeedsDjangoSetup bool
+	// optional lists the Modules that are not expected to define targets, such as a view that uses
+	// the client. They are skipped, with a warning, if they cannot be imported.
+	optional []string
 }
 
 // Settings holds a project's settings from pyproject.toml.
@@ -48,6 +53,14 @@ type Settings struct {
 			Packages         *bool // false if the nodes already have the packages
 		}
 	}
+}
+
+// include returns the patterns of the files to pack even if they are ignored.
+func (s Settings) include() []string {
+	if s.Import.Dir != "" { // the nodes read it
+		return append(slices.Clone(s.Tool.Coflux.Include), project.FileName)
+	}
+	return s.Tool.Coflux.Include
 }
 
 // stringList is a list of strings, which may also be written as a single string.
@@ -101,7 +114,7 @@ func Stamp(dir string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return bundle.Fingerprint(dir, bundle.Options{Include: s.Tool.Coflux.Include})
+	return bundle.Fingerprint(dir, bundle.Options{Include: s.include()})
 }
 
 // ReadProject packs the project in a directory. An empty name defaults to the project's name, or
@@ -125,7 +138,7 @@ func ReadProject(dir, name string, maxSize int64) (*Project, error) {
 		return nil, clierr.WithHint(fmt.Errorf("%q is not a valid deployment name: it must have at most 63 letters, digits, dots, _ and -, and start with a letter or a digit", p.Name),
 			"set another name with --name, or in pyproject.toml: [tool.coflux] name = \"shop\"")
 	}
-	if p.Bundle, err = bundle.Pack(dir, bundle.Options{Include: s.Tool.Coflux.Include, MaxSize: maxSize}); err != nil {
+	if p.Bundle, err = bundle.Pack(dir, bundle.Options{Include: s.include(), MaxSize: maxSize}); err != nil {
 		var tooLarge *bundle.TooLargeError
 		if errors.As(err, &tooLarge) {
 			err = clierr.WithHint(err, "exclude files with .gitignore, or raise the limit with --max-size")
@@ -139,22 +152,12 @@ func ReadProject(dir, name string, maxSize int64) (*Project, error) {
 		}
 		return nil, err
 	}
-	if len(p.Modules) > 0 {
-		return p, nil
-	}
-	if p.Modules, p.Misnamed, err = bundle.Modules(dir, p.Bundle.Files); err != nil {
-		return nil, err
-	}
-	if len(p.Modules) == 0 && s.Import.Setup != "" {
-		p.Modules = []string{s.Import.SetupModule()}
-	}
-	if len(p.Modules) == 0 && len(p.Misnamed) > 0 {
-		first := p.Misnamed[0]
-		return nil, clierr.WithHint(fmt.Errorf("no module can be deployed: %s imports coflux, but its name is not a valid Python module name", first.File), "rename it to "+first.Suggested)
-	}
+	p.NeedsDjangoSetup = s.Import.Setup == "" && isDjango(dir)
 	if len(p.Modules) == 0 {
-		return nil, clierr.WithHint(fmt.Errorf("no module in %s imports coflux, so there is nothing to run", dir), strings.TrimSpace(`
-specify the directory of your project: coflux deploy DIR. Or list the modules in its pyproject.toml: [tool.coflux] modules = ["shop.flows"]`))
+		err = p.findModules(s.Import)
+	}
+	if err != nil {
+		return nil, err
 	}
 	return p, nil
 }

@@ -23,6 +23,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/code/bundle"
 	"github.com/coflux-mesh/coflux/node/code/environment"
 	"github.com/coflux-mesh/coflux/pyexec/interpreter"
+	"github.com/coflux-mesh/coflux/pyexec/project"
 	"github.com/coflux-mesh/coflux/pyexec/sdk"
 )
 
@@ -107,8 +108,19 @@ func Fetch(ctx context.Context, c *client.Client, r Request) (_ *Folder, err err
 	if err != nil {
 		return nil, err
 	}
+	settings, err := project.Find(f.CodeDir())
+	if err != nil && !errors.Is(err, project.ErrUnreadable) {
+		return nil, err
+	}
+	node := f.findNode(ctx)
+	f.Setup, f.Entry = settings.Setup, f.findEntry(node)
+	for _, name := range settings.Secrets {
+		if _, set := os.LookupEnv(name); !set {
+			f.addDifference("the project's secret %s is missing. The mesh does not reveal secrets, so set it in your environment", name)
+		}
+	}
 	showProgress("installing the packages")
-	if err := f.fetchPython(ctx, r.Python, spec); err != nil {
+	if err := f.fetchPython(ctx, node, r.Python, spec); err != nil {
 		return nil, err
 	}
 	showProgress("fetching the values")
@@ -192,15 +204,34 @@ func (f *fetcher) fetchCode(ctx context.Context, current bool) (json.RawMessage,
 	return v.Environment, err
 }
 
-// fetchPython selects an interpreter that matches the node's, and installs the deployment's
-// packages for it.
-func (f *fetcher) fetchPython(ctx context.Context, requested string, spec json.RawMessage) error {
-	var node client.Node
+// findNode returns the node that ran the step, or the zero value if it is unknown.
+func (f *fetcher) findNode(ctx context.Context) client.Node {
 	if nodes, err := f.c.Nodes(ctx); err == nil && f.execution.Node != nil { // on error, only the comparison is skipped
 		if i := slices.IndexFunc(nodes.Value.Nodes, func(n client.Node) bool { return n.Name == *f.execution.Node }); i >= 0 {
-			node = nodes.Value.Nodes[i]
+			return nodes.Value.Nodes[i]
 		}
 	}
+	return client.Node{}
+}
+
+// findEntry returns the module through which a node has found the step's module, or "" if the node
+// serves that module by name or the folder lacks the entry module.
+func (f *fetcher) findEntry(node client.Node) (entry string) {
+	for _, m := range node.Modules {
+		if strings.HasPrefix(f.step.Module+".", m.Name+".") {
+			return ""
+		}
+		inFolder := slices.ContainsFunc(bundle.SearchPath(f.CodeDir()), func(dir string) bool { return project.HasModule(dir, m.Name) })
+		if entry == "" && inFolder && slices.Contains(m.Provides, f.step.Module) {
+			entry = m.Name
+		}
+	}
+	return entry
+}
+
+// fetchPython selects an interpreter that matches the node's, and installs the deployment's
+// packages for it.
+func (f *fetcher) fetchPython(ctx context.Context, node client.Node, requested string, spec json.RawMessage) error {
 	base, _, err := interpreter.Choose(exec.CommandContext, requested, nil)
 	if parts := strings.Split(node.Python, "."); requested == "" && len(parts) > 2 {
 		if minor := parts[0] + "." + parts[1]; err != nil || !strings.HasPrefix(base.Release(), minor+".") && (spec != nil || base.Venv == "") {

@@ -64,6 +64,10 @@ type Folder struct {
 	// if the code was fetched.
 	Code string   `json:"code"`
 	Path []string `json:"path"`
+	// Setup is the project's setup function, and Entry is the module through which the node has
+	// found the step's module. Either may be "".
+	Setup string `json:"setup,omitempty"`
+	Entry string `json:"entry,omitempty"`
 	// Deployment is "" if the nodes have their own copy of the code. Bundle is the bundle that the
 	// folder is based on, and Files holds the digests of its files.
 	Deployment  string            `json:"deployment"`

@@ -46,7 +46,7 @@ var allowedImports = map[string][]string{
 	// Packs a project and deploys it.
 	"cmd/internal/deploy": {"pyexec/project", "cmd/internal/clierr", "cmd/internal/human", "cmd/internal/jsonfile", "cmd/internal/wait", "node/api/client", "node/code/bundle", "node/code/environment", "node/text/bytesize", "node/text/escape"},
 	// The local directory in which a failed step is debugged.
-	"cmd/internal/fix":    {"cmd/internal/clierr", "cmd/internal/deploy", "cmd/internal/download", "cmd/internal/jsonfile", "cmd/internal/runview", "node/api/client", "node/code/bundle", "node/code/environment", "pyexec/interpreter", "pyexec/sdk"},
+	"cmd/internal/fix":    {"cmd/internal/clierr", "cmd/internal/deploy", "cmd/internal/download", "cmd/internal/jsonfile", "cmd/internal/runview", "node/api/client", "node/code/bundle", "node/code/environment", "pyexec/interpreter", "pyexec/project", "pyexec/sdk"},
 	"cmd/internal/doctor": {"cmd/internal/output", "node/api/client", "node/telemetry/health", "node/telemetry/support"},
 	// Parses crontabs and imports them as schedules.
 	"cmd/internal/crontab": {"cmd/internal/clierr", "cmd/internal/human", "cmd/internal/wait", "node/api/client", "node/text/decode", "scheduler/cron", "scheduler/timezones"},

@@ -25,6 +25,8 @@ func SearchPath(dir string) []string {
 
 var (
 	importsCoflux    = regexp.MustCompile(`(?m)^\s*(from\s+coflux(\.\w+)*\s+import|import\s+(\w[\w. ]*,\s*)*coflux)\b`)
+	usesDecorators   = regexp.MustCompile(`@[\w.]*\b(task|workflow)\b|\b(task|workflow)\s*\(|\bcoflux[\w.]*\s+import\s+(\([^)]*|.*)(\b(task|workflow)\b|\*)`)
+	usesClient       = regexp.MustCompile(`\b[Cc]lient\b`)
 	identifier       = regexp.MustCompile(`^[\p{L}_][\p{L}\p{N}_]*$`)
 	invalidNameChars = regexp.MustCompile(`[^\p{L}\p{N}_]+`)
 	testNames        = []string{"conftest", "test", "tests", "setup"}
@@ -36,8 +38,16 @@ type MisnamedFile struct {
 	Suggested string // a valid path to rename it to
 }
 
+// Module is a module whose source imports coflux.
+type Module struct {
+	Name           string
+	IsPackage      bool
+	UsesDecorators bool // its source mentions the decorator task or workflow
+	UsesClient     bool // its source mentions a client
+}
+
 // Modules returns the modules among a project's files whose source imports coflux, excluding tests.
-func Modules(dir string, files []string) (modules []string, misnamed []MisnamedFile, err error) {
+func Modules(dir string, files []string) (modules []Module, misnamed []MisnamedFile, err error) {
 	hasSrcLayout := len(SearchPath(dir)) > 1
 	for _, file := range files {
 		name, isPython := strings.CutSuffix(file, ".py")
@@ -63,11 +73,11 @@ func Modules(dir string, files []string) (modules []string, misnamed []MisnamedF
 		case slices.ContainsFunc(parts, func(part string) bool { return !identifier.MatchString(part) }):
 			misnamed = append(misnamed, MisnamedFile{file, importablePath(file)})
 		default:
-			modules = append(modules, strings.Join(parts, "."))
+			modules = append(modules, Module{strings.Join(parts, "."), path.Base(file) == "__init__.py", usesDecorators.Match(source), usesClient.Match(source)})
 		}
 	}
-	slices.Sort(modules)
-	return slices.Compact(modules), misnamed, nil
+	slices.SortStableFunc(modules, func(a, b Module) int { return strings.Compare(a.Name, b.Name) })
+	return slices.CompactFunc(modules, func(a, b Module) bool { return a.Name == b.Name }), misnamed, nil
 }
 
 // skipName reports whether a file or directory is a test, an entry point or hidden.

@@ -17,7 +17,11 @@ func TestModulesThatImportCoflux(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	got, misnamed, err := Modules(dir, b.Files)
+	found, misnamed, err := Modules(dir, b.Files)
+	var got []string
+	for _, m := range found {
+		got = append(got, m.Name)
+	}
 	if want := []string{"a", "b", "c", "shop", "shop.flows", "within"}; err != nil || !slices.Equal(got, want) {
 		t.Errorf("%v %v, want %v", got, err, want)
 	}
@@ -29,5 +33,23 @@ func TestModulesThatImportCoflux(t *testing.T) {
 	}
 	if dir := project(t, map[string]string{"src/__init__.py": "import coflux"}); len(SearchPath(dir)) != 1 {
 		t.Errorf("src is a package, not a source root: %v", SearchPath(dir))
+	}
+}
+
+// Deploy may skip a broken module that uses a client, so every form of the decorators must be found.
+func TestModulesThatUseDecorators(t *testing.T) {
+	for source, want := range map[string]bool{
+		"import coflux\n@coflux.task\ndef f(): pass":             true,
+		"import coflux as cf\nf = cf.workflow (g)":               true,
+		"from coflux import Client, workflow as flow":            true,
+		"from coflux import (\n    Client,\n    task as job,\n)": true,
+		"from coflux import *":                                   true,
+		"import coflux\ntask = Task.objects.get()":               false,
+		"from coflux import Client\nfrom shop import workflow":   false,
+	} {
+		found, _, err := Modules(project(t, map[string]string{"m.py": source}), []string{"m.py"})
+		if err != nil || len(found) != 1 || found[0].UsesDecorators != want {
+			t.Errorf("%q: %+v, %v", source, found, err)
+		}
 	}
 }

@@ -102,6 +102,9 @@ func (d *deployments) load(ctx context.Context, name string, code apitype.Deploy
 	if c.err == nil {
 		d.guard.markServed(name)
 		d.mods.Log.Info("serving deployed code", "code", name)
+		for _, warning := range c.discovery.Warnings() {
+			d.mods.Log.Warn(warning, "code", name)
+		}
 		d.mods.declare()
 	}
 }

@@ -25,6 +25,8 @@ type manifest struct {
 	Platform  string           `json:"platform,omitempty"`  // see interpreter.Probe
 	// Deployed maps the modules of deployed code to their number of targets.
 	Deployed map[string]int `json:"deployed,omitempty"`
+	// Provides maps the modules of deployed code to the other modules that have their targets.
+	Provides map[string][]string `json:"provides,omitempty"`
 	// Errors maps deployed code to the reason why it cannot be served.
 	Errors map[string]string `json:"troubles,omitempty"`
 	// Suspects maps deployed code that was being imported when the node died to the time until
@@ -115,14 +117,25 @@ func Describe(content []byte, node *apitype.Node) {
 		node.Project, node.Workspace, node.Python, node.Platform = man.Project, man.Workspace, man.Python, man.Platform
 		node.Importing = man.Importing
 		for _, mod := range man.Modules {
-			doc := apitype.NodeModule{Name: mod.Name, Targets: len(mod.Targets), Error: apitype.OrNil(mod.Error), Serving: len(mod.Targets) > 0, Refused: mod.Refused}
+			doc := apitype.NodeModule{Name: mod.Name, Targets: len(mod.Targets), Error: apitype.OrNil(mod.Error), Serving: len(mod.Targets) > 0, Refused: mod.Refused, Provides: provided(mod.Name, mod.Targets)}
 			if !doc.Serving {
 				doc.Plain = mod.Plain
 			}
 			node.Modules = append(node.Modules, doc)
 		}
 		for _, name := range slices.Sorted(maps.Keys(man.Deployed)) {
-			node.Modules = append(node.Modules, apitype.NodeModule{Name: name, Targets: man.Deployed[name], Serving: true})
+			node.Modules = append(node.Modules, apitype.NodeModule{Name: name, Targets: man.Deployed[name], Serving: true, Provides: man.Provides[name]})
 		}
 	}
+}
+
+// provided returns the modules that define the targets, except for the given one.
+func provided(module string, targets []pyexec.Target) (names []string) {
+	for _, t := range targets {
+		if t.Module != module {
+			names = append(names, t.Module)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
 }

@@ -183,6 +183,9 @@ func LogDiscovery(log hclog.Logger, d pyexec.Discovery) {
 		if !m.Fresh {
 			continue
 		}
+		for _, warning := range m.Warnings {
+			log.Warn(warning, "module", m.Name)
+		}
 		for _, reason := range m.Refused {
 			log.Warn("target is not served", "module", m.Name, "reason", reason)
 		}

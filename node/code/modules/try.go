@@ -7,6 +7,7 @@ import (
 	"iter"
 	"math/rand/v2"
 	"slices"
+	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
@@ -25,7 +26,7 @@ func (mods *Modules) TryCode(ctx context.Context, workspace *state.Workspace, co
 	if err != nil {
 		var importErr *pyexec.ImportError
 		if errors.As(err, &importErr) {
-			err = &apitype.Error{Code: apitype.CodeImportFailed, Message: err.Error(), Details: map[string]string{"traceback": importErr.Traceback}}
+			err = &apitype.Error{Code: apitype.CodeImportFailed, Message: err.Error(), Details: map[string]string{"traceback": importErr.Traceback, "modules": strings.Join(importErr.Failed, " ")}}
 		}
 		return nil, 0, nil, err
 	}
@@ -35,6 +36,17 @@ func (mods *Modules) TryCode(ctx context.Context, workspace *state.Workspace, co
 		return nil, 0, nil, err
 	}
 	return modules, c.size, release, nil
+}
+
+// ImportWarnings implements api.Modules.
+func (mods *Modules) ImportWarnings(code string) []string {
+	d := mods.deployments
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if c := d.codes[code]; c != nil && c.isReady() {
+		return c.discovery.Warnings()
+	}
+	return nil
 }
 
 // checkCanServe refuses code that this node would not serve. The error names a node that would

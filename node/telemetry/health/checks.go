@@ -231,7 +231,7 @@ func (c checker) modules(r *CheckResult) {
 		}
 		failures := c.nodeDiagnostics(n).ImportErrors
 		for _, name := range slices.Sorted(maps.Keys(failures)) {
-			r.add("fix or reinstall the packages that have changed on that machine", "%s can no longer import module %s: %s", n.Name, name, failures[name])
+			r.add("the import has worked before, so check what has changed on that machine: a package, or a file, setting or server that the import uses", "%s can no longer import module %s: %s", n.Name, name, failures[name])
 		}
 		for _, name := range n.Importing {
 			r.add(waitRemedy, "%s is still importing module %s", n.Name, name)
@@ -242,7 +242,7 @@ func (c checker) modules(r *CheckResult) {
 				r.add("fix the code or install what is missing; 'coflux nodes' shows the whole error", "%s cannot import module %s: %s", n.Name, m.Name, truncate.Runes(strings.Join(strings.Fields(*m.Error), " "), 300, "…"))
 			case len(m.Refused) > 0:
 				r.add("fix the definition", "%s does not serve all of module %s: %s", n.Name, m.Name, m.Refused[0])
-			case !m.Serving && len(m.Plain) == 0 || m.Targets > 0 && c.Mesh.Quorum && !c.connected(n, m.Name):
+			case !m.Serving && len(m.Plain) == 0 || m.Targets > 0 && c.Mesh.Quorum && !c.connected(n, m):
 				r.add(waitRemedy, "%s is not serving module %s yet", n.Name, m.Name)
 			}
 		}
@@ -261,14 +261,16 @@ func (c checker) modules(r *CheckResult) {
 	}
 }
 
-// connected reports whether the leader can send the node work for a module.
-func (c checker) connected(n apitype.Node, module string) bool {
+// connected reports whether the leader can send the node work for a module, or for those that it
+// provides.
+func (c checker) connected(n apitype.Node, m apitype.NodeModule) bool {
 	for _, w := range c.Workspaces {
 		if w.Name != n.Workspace {
 			continue
 		}
 		for _, s := range w.Sessions {
-			if s.Node == n.Name && s.Connected && len(s.Targets[module]) > 0 {
+			declared := func(module string) bool { return len(s.Targets[module]) > 0 }
+			if s.Node == n.Name && s.Connected && (declared(m.Name) || slices.ContainsFunc(m.Provides, declared)) {
 				return true
 			}
 		}

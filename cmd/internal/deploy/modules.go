@@ -1,0 +1,101 @@
+package deploy
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
+	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/code/bundle"
+	"github.com/coflux-mesh/coflux/pyexec/project"
+)
+
+// DjangoHint is the advice for a Django project without a setup.
+const DjangoHint = `this is a Django project. To set up Django before its modules are imported, add to pyproject.toml: [tool.coflux] setup = "coflux.django:setup"`
+
+// isDjango reports whether a project has Django's manage.py.
+func isDjango(dir string) bool {
+	return slices.ContainsFunc(bundle.SearchPath(dir), func(dir string) bool {
+		text, err := os.ReadFile(filepath.Join(dir, "manage.py"))
+		return err == nil && strings.Contains(strings.ToLower(string(text)), "django")
+	})
+}
+
+// isDjangoModule reports whether a module is one that Django or a web server loads when needed.
+func isDjangoModule(name string) bool {
+	return slices.ContainsFunc(strings.Split(name, "."), func(part string) bool {
+		return slices.Contains([]string{"manage", "settings", "migrations", "wsgi", "asgi"}, part)
+	})
+}
+
+// findModules selects the modules to import for a project that does not list them.
+func (p *Project) findModules(s project.Settings) error {
+	found, misnamed, err := bundle.Modules(p.Dir, p.Bundle.Files)
+	if err != nil {
+		return err
+	}
+	p.Misnamed = misnamed
+	django := isDjango(p.Dir) || s.SetupModule() == "coflux.django"
+	for _, m := range found {
+		loadedByDjango := django && isDjangoModule(m.Name) && !m.UsesDecorators
+		if loadedByDjango && s.Setup != "" {
+			continue
+		}
+		p.Modules = append(p.Modules, m.Name)
+		if loadedByDjango || m.UsesClient && !m.UsesDecorators && !m.IsPackage {
+			p.optional = append(p.optional, m.Name)
+		}
+	}
+	if s.Setup != "" && len(p.optional) == len(p.Modules) && !slices.Contains(p.Modules, s.SetupModule()) {
+		p.Modules = append(p.Modules, s.SetupModule())
+	}
+	switch {
+	case len(p.Modules) > 0:
+		return nil
+	case len(misnamed) > 0:
+		return clierr.WithHint(fmt.Errorf("no module can be deployed: %s imports coflux, but its name is not a valid Python module name", misnamed[0].File), "rename it to "+misnamed[0].Suggested)
+	}
+	hint := `specify the directory of your project: coflux deploy DIR. Or list the modules in its pyproject.toml: [tool.coflux] modules = ["shop.flows"]`
+	if django {
+		hint = DjangoHint
+	}
+	return clierr.WithHint(fmt.Errorf("no module in %s imports coflux, so there is nothing to run", p.Dir), hint)
+}
+
+var failedModulePattern = regexp.MustCompile(`^module (\S+) cannot be imported`)
+
+// skipFailedModules removes the modules that a node could not import, and returns a warning, or
+// "" if it removes none. It removes only optional modules that have no targets in the current
+// version.
+func (p *Project) skipFailedModules(refusal error, current client.Deployment) (warning string) {
+	var apiErr *client.Error
+	if !errors.As(refusal, &apiErr) || apiErr.Code != client.CodeImportFailed {
+		return ""
+	}
+	var details struct{ Modules string }
+	_ = json.Unmarshal(apiErr.Details, &details)
+	failed := strings.Fields(details.Modules)
+	if match := failedModulePattern.FindStringSubmatch(apiErr.Message); len(failed) == 0 && match != nil {
+		failed = match[1:] // older nodes report only the first module
+	}
+	required := func(name string) bool {
+		return !slices.Contains(p.optional, name) || !slices.Contains(p.Modules, name) || slices.Contains(current.Modules, name)
+	}
+	// If a required module has failed too, the next attempt reports its error.
+	if len(failed) == 0 || required(failed[0]) {
+		return ""
+	}
+	failed = slices.DeleteFunc(failed, required)
+	if len(failed) == len(p.Modules) {
+		return ""
+	}
+	p.Modules = slices.DeleteFunc(slices.Clone(p.Modules), func(name string) bool { return slices.Contains(failed, name) })
+	return fmt.Sprintf(`skipped %s, in which no @task or @workflow was found: %s. To choose the modules, list them in pyproject.toml: [tool.coflux] modules = ["%s"]`,
+		strings.Join(failed, ", "), strings.TrimRight(apiErr.Message, "."), strings.Join(p.Modules, `", "`))
+}
