@@ -132,6 +132,7 @@ def _run(folder: str) -> tuple[str, Any]:
         " effect. Deploy your change, and use 'coflux runs rerun'"
     )
     os.environ["COFLUX_SETUP"] = layout.get("setup", "")
+    os.environ["COFLUX_PROJECT_DIR"] = os.getcwd()
     if layout.get("entry"):
         _loader.load(layout["entry"])
     _loader.load(step["module"])
