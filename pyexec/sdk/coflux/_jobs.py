@@ -18,6 +18,9 @@ from coflux import _context, _target
 if TYPE_CHECKING:
     from coflux._client._client import Client
 
+# Larger arguments are uploaded first. A request may have 1 MiB, and escaping can double their size.
+MAX_INLINE_BYTES = 256 << 10
+
 
 @dataclasses.dataclass(frozen=True)
 class Job:
@@ -75,11 +78,19 @@ def submit(client: Client, job: Job, key: str | None = None) -> str:
 
     key: an idempotency key.
     """
+    workspace = client._find_workspace(create=True)
+    arguments = [["json", json.dumps(argument)] for argument in job.arguments]
+    if sum(len(text) for _, text in arguments) > MAX_INLINE_BYTES:
+        from coflux._client import _values
+
+        source = f"{job.target}() was given"
+        texts = _values.send_all(client._mesh, workspace, job.arguments, source)
+        arguments = [["value", text] for text in texts]
     body: dict[str, Any] = {
-        "workspaceId": client._find_workspace(create=True),
+        "workspaceId": workspace,
         "module": job.module,
         "target": job.target,
-        "arguments": [["json", json.dumps(argument)] for argument in job.arguments],
+        "arguments": arguments,
         "namedArguments": {},  # makes the node refuse a workflow that is not registered
         "idempotencyKey": key,
     }

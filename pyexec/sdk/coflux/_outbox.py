@@ -11,7 +11,9 @@ row that is older than its key is held for an operator (resolve) instead of bein
 from __future__ import annotations
 
 import dataclasses
+import hashlib
 import logging
+import re
 import time
 import urllib.parse
 from collections.abc import Callable, Sequence
@@ -77,7 +79,7 @@ class Store(Protocol):
 
 
 def is_id(text: str) -> bool:
-    return len(text) == 32 and not text.strip("0123456789abcdef")
+    return re.fullmatch("0[1-9a-f][0-9a-f]{30}", text) is not None
 
 
 def created_at(row_id: str) -> int:
@@ -148,10 +150,11 @@ def make_relay(
 
     def outbox_rows(state: dict[str, Any]) -> list[int]:
         now = now_ms()
-        first = [[row.id, row.attempts] for store in stores() for row in store.due(now, 1, None)]
-        if not first or first == state.get("first") and now - state["at"] < RELAY_TIMEOUT:
+        due = [(r.id, r.attempts) for store in stores() for r in store.due(now, BATCH_SIZE, None)]
+        digest = hashlib.sha256(repr(due).encode()).hexdigest()
+        if not due or digest == state.get("digest") and now - state["at"] < RELAY_TIMEOUT:
             return []
-        state.update(first=first, at=now)
+        state.update(digest=digest, at=now)
         return [now]
 
     def relay_outbox() -> int:

@@ -49,6 +49,7 @@ class ImportRulesTest(unittest.TestCase):
             "coflux._client": (
                 "coflux._client",
                 "coflux._connect",
+                "coflux._jobs",
                 "coflux._outbox",
                 "coflux.sqlalchemy",
                 "coflux.django",

@@ -1,0 +1,108 @@
+"""The backend for django.tasks."""
+
+from __future__ import annotations
+
+import dataclasses
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from django.core import checks
+from django.core.exceptions import ImproperlyConfigured
+from django.db import connections, transaction
+
+from coflux import _context, _jobs
+from coflux.django import _api, _calls, _databases, _registry
+from coflux.django._config import Config
+
+
+class Backend(_api.BaseTaskBackend):  # type: ignore[misc]
+    """Runs each Django task as a workflow of a mesh."""
+
+    supports_defer = True
+    supports_async_task = True
+    supports_get_result = True
+    supports_priority = True
+
+    def __init__(self, alias: str, params: Mapping[str, Any]) -> None:
+        super().__init__(alias, params)
+        self.config = Config(alias, self.options)
+
+    def check(self, **kwargs: Any) -> list[Any]:
+        try:
+            self.config.require_outbox_app()
+        except ImproperlyConfigured as exc:
+            return [checks.Error(str(exc), id="coflux.E001")]
+        return []
+
+    def validate_task(self, task: Any) -> None:
+        super().validate_task(task)
+        try:
+            _registry.register(task, self.config, type(self))
+        except (TypeError, ValueError) as exc:
+            raise _api.InvalidTask(f"{task.module_path}: {exc}") from None
+
+    def enqueue(self, task: Any, args: Sequence[Any], kwargs: Mapping[str, Any]) -> Any:
+        self.validate_task(task)
+        if _context.entered() is not None and not _context.active():
+            raise RuntimeError(
+                f"{task.name} cannot be enqueued in a process that a task has forked: enqueue it"
+                " in the task's own process"
+            )
+        entry = _registry.register(task, self.config, type(self))
+        args, kwargs = _jobs.as_json(task.name, _api.normalize_json([args, kwargs]))
+        envelope = {**_calls.overrides(task, entry.task), "database": _databases.vendor()}
+        call = _calls.Call(list(args), dict(kwargs), {**envelope, "enqueued_at": _jobs.now_ms()})
+        job = entry.job(task, self.config, call)
+        is_durable = _context.active() and _context.current().durable_run
+        if self.config.outbox is not None and (self._in_transaction() or not is_durable):
+            return self._write_to_outbox(task, job, call)
+        if is_durable:
+            run_id = entry.enqueue_step(call.args, call.kwargs, envelope)
+        elif _context.active():
+            run_id = _jobs.start(job, f"enqueue {_jobs.new_id()}")
+        else:
+            run_id = _jobs.submit(self.config.client(), job)
+        result = _calls.new_result(task, run_id, call)
+        _api.signals.task_enqueued.send(type(self), task_result=result)
+        return result
+
+    def _in_transaction(self) -> bool:
+        """Reports whether the outbox's database has a transaction. It raises if only others do."""
+        alias = self.config.outbox
+        if connections[alias].in_atomic_block:
+            return True
+        if not connections[alias].get_autocommit():
+            raise self.config.error("outbox needs transaction.atomic() while autocommit is off")
+        for other in connections.all(initialized_only=True):
+            if other.in_atomic_block:
+                raise self.config.error(
+                    f"the outbox is in the database {alias!r}, but the transaction is in"
+                    f' {other.alias!r}. Add a backend with "outbox": "{other.alias}", and enqueue'
+                    " with task.using(backend=...)"
+                )
+        return False
+
+    def _write_to_outbox(self, task: Any, job: _jobs.Job, call: _calls.Call) -> Any:
+        self.config.require_outbox_app()
+        from coflux.django import _results, _store
+
+        assert self.config.outbox is not None
+        store, sender = _store.Store(self.config.outbox), self.config.sender()
+        result = _calls.new_result(task, _jobs.new_id(), call)
+        *arguments, envelope = job.arguments
+        job = dataclasses.replace(job, arguments=[*arguments, {**envelope, "id": result.id}])
+        row = sender.new_row(job, result.id)
+        store.insert(row)
+
+        def send() -> None:
+            if run_id := sender.deliver(store, row):
+                _results.remember(row.id, run_id)
+            _api.signals.task_enqueued.send_robust(type(self), task_result=result)
+
+        transaction.on_commit(send, using=store.alias)
+        return result
+
+    def get_result(self, result_id: str) -> Any:
+        from coflux.django import _results
+
+        return _results.fetch(self.config, str(result_id))

@@ -1,0 +1,119 @@
+"""Manages database connections around calls, and refuses databases that would lose data."""
+
+from __future__ import annotations
+
+import atexit
+import os
+import sys
+import urllib.parse
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+from django import db
+from django.core.exceptions import ImproperlyConfigured
+
+from coflux import _context
+
+_ADVICE = (
+    "If the settings fall back to SQLite when a variable is missing, set it with 'coflux env set',"
+    " or list it under secrets in [tool.coflux] of pyproject.toml"
+)
+
+_inherited: list[object] = []  # connections of the parent process, which must never be closed here
+
+
+def manage() -> None:
+    """Closes what the setup has opened, and treats each later call like a request."""
+    _close_all()
+    if _request not in _context.call_hooks:
+        _context.call_hooks.append(_request)
+        atexit.register(_close_all)
+        os.register_at_fork(after_in_child=_forget_inherited)
+
+
+@contextmanager
+def _request() -> Iterator[None]:
+    # Not request_started and request_finished, whose other receivers expect an HTTP request.
+    _clean_up()
+    try:
+        yield
+    finally:
+        _clean_up()
+
+
+def _clean_up() -> None:
+    _clean_up_thread()
+    # The thread in which a coroutine's queries run.
+    sync_to_async = getattr(sys.modules.get("asgiref.sync"), "SyncToAsync", None)
+    executor = getattr(sync_to_async, "single_thread_executor", None)
+    if executor is not None and any(thread.is_alive() for thread in executor._threads):
+        executor.submit(_clean_up_thread).result()
+
+
+def _clean_up_thread() -> None:
+    db.reset_queries()
+    db.close_old_connections()
+    if (cache := sys.modules.get("django.core.cache")) is not None:
+        cache.close_caches()
+
+
+def _close_all() -> None:
+    db.connections.close_all()
+    for connection in db.connections.all(initialized_only=True):
+        if connection.alias in getattr(connection, "_connection_pools", ()):
+            connection.close_pool()
+
+
+def _forget_inherited() -> None:
+    """Makes a forked process open its own connections."""
+    for connection in db.connections.all(initialized_only=True):
+        if connection.connection is not None:
+            _inherited.append(connection)
+            del db.connections[connection.alias]
+        if pools := getattr(connection, "_connection_pools", None):
+            _inherited.append(dict(pools))
+            pools.clear()
+
+
+def vendor() -> str:
+    return str(db.connections[db.DEFAULT_DB_ALIAS].vendor)
+
+
+def check_same_vendor(enqueued_with: str | None) -> None:
+    """Refuses to use SQLite for a job of an application that has a database server."""
+    if enqueued_with not in (None, "sqlite", "unknown") and vendor() == "sqlite":
+        name = db.connections[db.DEFAULT_DB_ALIAS].settings_dict["NAME"]
+        raise ImproperlyConfigured(
+            f"this task was enqueued by an application that uses {enqueued_with}, but on this node"
+            f' DATABASES["default"] is the SQLite file {name}. {_ADVICE}'
+        )
+
+
+def check_sqlite_files() -> None:
+    """Refuses writable SQLite files that the web application cannot be using."""
+    deployed = os.environ.get("COFLUX_DEPLOYED")
+    for connection in db.connections.all():
+        path = str(connection.settings_dict["NAME"])
+        if connection.vendor != "sqlite" or connection.creation.is_in_memory_db(path):
+            continue
+        if path.startswith("file:"):
+            url = urllib.parse.urlsplit(path)
+            if {"mode=ro", "immutable=1"} & {*url.query.split("&")}:
+                continue
+            path = urllib.parse.unquote(url.path)
+        if not os.path.isabs(path):
+            problem = "a relative path, but each call has its own working directory"
+        elif deployed and os.path.realpath(path).startswith(
+            os.path.join(os.path.realpath(deployed), "")
+        ):
+            path = os.path.relpath(os.path.realpath(path), os.path.realpath(deployed))
+            problem = (
+                "inside the deployed code. The web application would not see its rows, and the next"
+                " deploy would drop them"
+            )
+        else:
+            continue
+        raise ImproperlyConfigured(
+            f'DATABASES["{connection.alias}"] is the SQLite file {path}, which is {problem}.'
+            f" {_ADVICE}. To use SQLite, give it an absolute path outside of the deployed code"
+        )

@@ -1,0 +1,103 @@
+"""The workflows of the Django tasks that have been imported. Names are only ever looked up here."""
+
+from __future__ import annotations
+
+import dataclasses
+import functools
+import math
+from collections.abc import Callable
+from typing import Any
+
+from django.utils import timezone
+from django.utils.module_loading import autodiscover_modules
+
+from coflux import _jobs, _target
+from coflux._current import current
+from coflux._decorators import task as coflux_task
+from coflux._decorators import workflow
+from coflux._options import Cache, Defer, tags
+from coflux.django import _calls, _options
+from coflux.django._config import Config
+from coflux.django._runner import Runner
+
+
+class Entry:
+    """A Django task, and the targets that stand for it."""
+
+    def __init__(self, task: Any, config: Config, sender: type) -> None:
+        self.task = task
+        runner = Runner(task, sender)
+        self.signature = runner.signature
+        options = {**config.defaults, **_options.declared(task.func)}
+        self._own_tags = tags(options.get("requires"))
+        options.update(requires=self._tags(task, config), priority=_priority(task.priority))
+        name = task.func.__qualname__.replace(".", "-")
+        self.workflow: _target.Target[..., Any] = workflow(name=name, **options)(runner)
+        self._ignore_envelope()
+
+        def enqueue(args: list[Any], kwargs: dict[str, Any], envelope: dict[str, Any]) -> str:
+            used = _calls.with_overrides(task, envelope)
+            call = _calls.Call(args, kwargs, {**envelope, "enqueued_at": _jobs.now_ms()})
+            job = self.job(used, used.get_backend().config, call)
+            return _jobs.start(job, f"enqueue {current().idempotency_key}")
+
+        # A durable run enqueues through this step, so that a replay does not enqueue again.
+        enqueue.__module__ = self.workflow.module
+        self.enqueue_step = coflux_task(name=f"enqueue-{name}")(enqueue)
+
+    def _ignore_envelope(self) -> None:
+        """Makes cache= and defer= compare only the task's own arguments."""
+        options, names = self.workflow.options, self.signature.names
+        if (cache := options.cache) is not None and cache.params is None:
+            options.cache = Cache(
+                cache.max_age, params=names, namespace=cache.namespace, version=cache.version
+            )
+        if options.defer is not None and options.defer.params is None:
+            options.defer = Defer(params=names)
+
+    def _tags(self, task: Any, config: Config) -> dict[str, list[str]]:
+        return {**config.queue_tags(task.queue_name), **self._own_tags}
+
+    def job(self, task: Any, config: Config, call: _calls.Call) -> _jobs.Job:
+        """Returns the job for a call of the task, or of a copy that task.using() has made."""
+        job = _jobs.Job(self.workflow.module, self.workflow.name, self.signature.pack(call))
+        changes: dict[str, Any] = {}
+        if task.priority != self.task.priority:
+            changes["priority"] = _priority(task.priority)
+        if task.queue_name != self.task.queue_name or task.backend != self.task.backend:
+            changes["requires"] = self._tags(task, config)
+        if task.queue_name != "default":
+            changes["labels"] = {"queue": task.queue_name}
+        if (start := task.run_after) is not None:
+            start = start if timezone.is_aware(start) else timezone.make_aware(start)
+            changes["at"] = max(math.ceil(start.timestamp() * 1000), 0)
+        return dataclasses.replace(job, **changes)
+
+
+_by_function: dict[Callable[..., Any], Entry] = {}
+_by_name: dict[tuple[str, str], Entry] = {}
+
+
+def register(task: Any, config: Config, sender: type) -> Entry:
+    """Returns the entry of a task's function. The first call, by @task, creates it."""
+    if task.func not in _by_function:
+        entry = _by_function[task.func] = Entry(task, config, sender)
+        _by_name[entry.workflow.module, entry.workflow.name] = entry
+    return _by_function[task.func]
+
+
+def find(module: str, name: str) -> Entry | None:
+    if (module, name) not in _by_name:
+        _import_tasks()
+    return _by_name.get((module, name))
+
+
+@functools.cache
+def _import_tasks() -> None:
+    """Imports the modules that setup() does, which a web process may not have needed yet."""
+    autodiscover_modules("tasks")
+
+
+def _priority(priority: int) -> int:
+    """Maps -100..100 to 0..9. Only the default maps to the default."""
+    return 5 + math.ceil(priority / 25) if priority >= 0 else 5 - math.ceil(-priority / 20)

@@ -1,0 +1,55 @@
+"""The outbox's table, through Django's ORM."""
+
+from __future__ import annotations
+
+import dataclasses
+from typing import Any
+
+from coflux._outbox import Row
+from coflux.django import _api
+from coflux.django._config import Config
+from coflux.django.models import OutboxJob
+
+_FIELDS = [field.name for field in dataclasses.fields(Row)]
+
+
+class Store:
+    """Implements _outbox.Store. It names its database, so that no router picks a replica."""
+
+    def __init__(self, alias: str) -> None:
+        self.alias = alias
+
+    def _select(self, **conditions: Any) -> Any:
+        return OutboxJob.objects.using(self.alias).filter(**conditions)
+
+    def insert(self, row: Row) -> None:
+        self._select().create(**vars(row))
+
+    def get(self, row_id: str) -> Row | None:
+        return next((Row(*row) for row in self._select(id=row_id).values_list(*_FIELDS)), None)
+
+    def all(self) -> list[Row]:
+        return [Row(*row) for row in self._select().order_by("id").values_list(*_FIELDS)]
+
+    def due(self, now: int, limit: int, workspace: str | None) -> list[Row]:
+        rows = self._select(due_at__lte=now).order_by("due_at", "id")
+        if workspace is not None:
+            rows = rows.filter(workspace=workspace)
+        return [Row(*row) for row in rows.values_list(*_FIELDS)[:limit]]
+
+    def update(self, row: Row, **changes: Any) -> bool:
+        return bool(self._select(id=row.id, attempts=row.attempts).update(**changes))
+
+    def delete(self, row: Row) -> None:
+        self._select(id=row.id).delete()
+
+
+def configs() -> list[Config]:
+    """Returns the options of the backends that have an outbox."""
+    found = (getattr(backend, "config", None) for backend in _api.tasks.task_backends.all())
+    return [config for config in found if isinstance(config, Config) and config.outbox]
+
+
+def configured() -> list[Store]:
+    """Returns the outbox of each database that has one."""
+    return [Store(alias) for alias in sorted({config.outbox or "" for config in configs()})]
