@@ -90,9 +90,10 @@ def main(names: list[str]) -> int:
 def _record_entries(
     recorder: _snapshot.Recorder, seeds: _seeds.Seeds, names: list[str], modules: set[str]
 ) -> None:
-    """Records the entry module of each of the modules that is not itself served by name."""
+    """Records the entry module of each module that neither its name nor the setup imports."""
     for module in sorted(modules):
-        if not any(f"{module}.".startswith(f"{name}.") for name in names):
+        by_name = any(f"{module}.".startswith(f"{name}.") for name in names)
+        if not by_name and module not in _setup.modules:
             imported = _deferred_imports.closure(recorder, module) if seeds.importers else set()
             foreign = [name for name, by in seeds.importers.items() if not by & {"", *imported}]
             recorder.entries[module] = [_found_through.get(module, names[0]), foreign]

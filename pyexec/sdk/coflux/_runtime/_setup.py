@@ -13,6 +13,9 @@ if TYPE_CHECKING:
     from typing import Any
 
 
+modules: set[str] = set()  # the modules that had targets when the setup returned
+
+
 class SetupError(Exception):
     """The project's settings are invalid, or do not name a function that can be called."""
 
@@ -38,6 +41,7 @@ def run() -> None:
         raise _error(setting, f"it must be a function without arguments: {exc}") from None
     finally:
         _target.setting_up = False
+    modules.update(target.module for target in _target.importable())
     if hasattr(result, "cr_await"):
         result.close()
         raise _error(setting, "it is async. Write a plain function, which may call asyncio.run()")
