@@ -18,6 +18,7 @@ import (
 type codeStore struct {
 	dir        string
 	generation int
+	shared     bool                // see shareCode
 	good       map[string]goodCode // configured module -> the code being served
 	byModule   map[string]string   // module with targets -> configured module that provides its code
 	refCounts  map[string]int      // snapshot -> number of executions using it
@@ -30,6 +31,7 @@ type goodCode struct {
 	files    string // see Module.Files
 	sources  []importedFile
 	targets  []Target
+	covered  []Target // instead of targets, if another module's code serves all of them
 }
 
 func newCodeStore(dir string) codeStore {
@@ -83,6 +85,9 @@ func (c *codeStore) replace(updated map[string]goodCode) []string {
 		}
 		c.good[name] = code
 	}
+	if c.shared {
+		c.shareCode()
+	}
 	c.assign()
 	var removable []string
 	for _, s := range old {
@@ -98,7 +103,9 @@ func (c *codeStore) replace(updated map[string]goodCode) []string {
 func (c *codeStore) assign() {
 	clear(c.byModule)
 	for _, name := range slices.Sorted(maps.Keys(c.good)) {
-		c.byModule[name] = name
+		if c.good[name].covered == nil {
+			c.byModule[name] = name
+		}
 		for _, t := range c.good[name].targets {
 			prev, known := c.byModule[t.Module]
 			if !known || within(t.Module, name) && (!within(t.Module, prev) || len(name) > len(prev)) {

@@ -3,6 +3,7 @@ package pyexec
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -37,6 +38,33 @@ func (py *python) forProject(log hclog.Logger, dirs ...string) *python {
 // sameProject reports whether two interpreters import modules with the same project settings.
 func (py *python) sameProject(other *python) bool {
 	return py.project.Equal(other.project) && py.projectError == other.projectError
+}
+
+// shareCode serves a configured module from the code of another one that has all its targets, so
+// that they need only one fork server. It is for deployed code with a setup, which typically imports
+// a whole application for each module.
+func (c *codeStore) shareCode() {
+	all := func(name string) []Target { return slices.Concat(c.good[name].targets, c.good[name].covered) }
+	names := slices.Sorted(maps.Keys(c.good))
+	slices.SortStableFunc(names, func(a, b string) int { return len(all(b)) - len(all(a)) })
+	var served []map[[2]string]bool // the targets of each module that keeps its code
+	for _, name := range names {
+		code, targets := c.good[name], all(name)
+		hasAll := func(set map[[2]string]bool) bool {
+			return !slices.ContainsFunc(targets, func(t Target) bool { return !set[[2]string{t.Module, t.Name}] })
+		}
+		if slices.ContainsFunc(served, hasAll) {
+			code.targets, code.covered = nil, targets
+		} else {
+			code.targets, code.covered = targets, nil
+			set := map[[2]string]bool{}
+			for _, t := range targets {
+				set[[2]string{t.Module, t.Name}] = true
+			}
+			served = append(served, set)
+		}
+		c.good[name] = code
+	}
 }
 
 // warnIfProjectsChanged logs the modules whose project settings differ from those that the pool

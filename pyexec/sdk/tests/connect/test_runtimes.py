@@ -84,6 +84,39 @@ def test_packages_of_a_deployment(start_mesh, bare_python, project, monkeypatch)
     script.wait()
 
 
+def test_setup_of_a_deployment(start_mesh, bare_python, project):
+    mesh = start_mesh(1, bare_python)
+    project.write("site/pyproject.toml", "[tool.coflux]\nsetup = 'flows:setup'")
+    project.write(
+        "site/flows.py",
+        """
+        import os, coflux
+
+        def setup():
+            os.environ["SETUPS"] = os.environ.get("SETUPS", "") + "x"
+
+        @coflux.task
+        def noop(): pass
+        """,
+    )
+    mesh.cli("deploy", cwd=project.directory / "site")
+    project.run(
+        mesh,
+        """
+        import os, coflux
+
+        @coflux.task
+        def setups():
+            return os.environ.get("SETUPS")
+
+        with coflux.connect(deployment="site"):
+            assert setups() == setups() == "x"
+        with coflux.connect():
+            assert setups() is None
+        """,
+    )
+
+
 def test_other_python_version(start_mesh, other_python, project):
     mesh = start_mesh(1, other_python)
     project.write("served/flows.py", "import coflux\n@coflux.workflow\ndef call(f): return f()")
