@@ -176,6 +176,8 @@ class FakeNode:
         self.drop_paths, self.error, self.connections = set(), None, set()
 
         class Handler(http.server.BaseHTTPRequestHandler):
+            protocol_version, disable_nagle_algorithm = "HTTP/1.1", True
+
             def do_GET(handler):
                 path = handler.path
                 body = handler.rfile.read(int(handler.headers["Content-Length"] or 0))

@@ -126,6 +126,30 @@ class SharingTest(unittest.TestCase):
         paths = [call.args[2] for call in handle.call_args_list]
         self.assertEqual(paths, ["/api/submit_workflow"] * 3)
 
+    def test_writes_reuse_a_connection_of_their_own_process(self):
+        connections = self.mesh.nodes[0].connections
+        with mock.patch.object(_runs, "POLL_DELAY", 3600):
+            self.client.submit("m/echo", 1)
+            before = len(connections)
+            self.client.submit("m/echo", 1)
+            self.assertEqual(len(connections), before)
+            self.assertEqual(fork(lambda: len(self.client.submit("m/echo", 1).id))(), 2)
+            self.client.submit("m/echo", 1)
+            self.assertEqual(len(connections), before + 1)
+
+    def test_closed_connection_does_not_make_an_outcome_unknown(self):
+        client = cf.Client(self.mesh.nodes[0].address, patience=0)
+        client.submit("m/echo", 1)
+        self.mesh.close()
+        with self.assertRaises(ConnectionError) as raised:
+            client.submit("m/echo", 1)
+        self.assertNotIsInstance(raised.exception, cf.OutcomeUnknown)
+
+    def test_process_of_a_node_keeps_no_socket(self):
+        with mock.patch.dict(os.environ, COFLUX_NODE="a"):
+            self.client.submit("m/echo", 1)
+        self.assertIsNone(self.client._mesh._idle.get().take(self.client._mesh._nodes[0]))
+
     def test_run_finishes_without_a_waiter(self):
         run, deadline = self.client.submit("m/echo", 7), time.monotonic() + 60
         while run._state == "RUNNING":

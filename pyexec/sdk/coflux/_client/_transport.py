@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from coflux import _json
 from coflux._client import _compat, _credentials, _outcome
+from coflux._client._keep_alive import IdleConnections
 from coflux._client._per_process import PerProcess
 from coflux._client._timeout import IdleTimeout
 
@@ -178,6 +179,7 @@ class Mesh:
         self._timeout = timeout
         self.workspace_id = ""  # cached here, so that the copies of a client share it
         self._lock = PerProcess(threading.Lock)
+        self._idle = PerProcess(IdleConnections)
         self._nodes = [*self._configured, *others]
         self._discovered_at = 0.0  # time of the last node discovery
         self._reached = False
@@ -380,11 +382,17 @@ class Mesh:
         is_binary = isinstance(data, Binary)
         if data is not None and not is_binary:
             headers["Content-Type"] = "application/json"
+        # Only a successful write keeps its connection. Other requests may be aborted, or may be
+        # repeated to reach another node through a load balancer.
+        idle = self._idle.get() if _outcome.is_write(method, path) else None
         connection, path = _connection(node, path, headers, self._context(node, timeout))
+        connection = idle and idle.take(node) or connection
         connection.timeout = timeout.limit(CONNECT_TIMEOUT)
         call.connection = connection
+        is_reusable = False
         try:
-            connection.connect()
+            if connection.sock is None:
+                connection.connect()
             call.connected = True
             sock = connection.sock
             max_silence = wait + (FILE_TIMEOUT if file or output or is_binary else REPLY_TIMEOUT)
@@ -408,7 +416,9 @@ class Mesh:
             timeout.start_transfer()
             reply = connection.getresponse()
             if not output or reply.status != 200:
-                return reply.status, reply.headers, reply.read()
+                content = reply.read()
+                is_reusable = reply.status < 300
+                return reply.status, reply.headers, content
             timeout.record_progress()
             if not reply.isclosed():
                 sock.settimeout(timeout.limit(max_silence))
@@ -417,7 +427,10 @@ class Mesh:
                 raise http.client.IncompleteRead(b"", reply.length)
             return reply.status, reply.headers, b""
         finally:
-            connection.close()
+            if idle is not None and is_reusable:
+                idle.put(node, connection)
+            else:
+                connection.close()
 
 
 def _is_file_error(exc: OSError, path: str) -> bool:
