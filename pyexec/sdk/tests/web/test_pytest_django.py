@@ -56,10 +56,25 @@ def add(a, b):
     return a + b
 """
 
-TESTS = """
-import accounts, pytest
+JOBS = """
 from django.contrib.auth.models import User
-from django.db import connection
+from django.tasks import task
+
+@task
+def welcome(pk):
+    greet.using(queue_name="mail").enqueue(pk)
+    return User.objects.get(pk=pk).username
+
+@task(queue_name="mail")
+async def greet(pk):
+    await User.objects.filter(pk=pk).aupdate(first_name="greeted")
+"""
+
+TESTS = """
+import datetime
+import accounts, jobs, pytest
+from django.contrib.auth.models import User
+from django.db import transaction
 from django.test import TestCase
 
 WRITERS = [accounts.sign_up, accounts.sign_up_async, accounts.sign_up_in_thread]
@@ -104,6 +119,31 @@ def test_many_calls(coflux_mesh):
     assert coflux_mesh.run(accounts.count_often) == 0
 
 @pytest.mark.django_db(transaction=True)
+@pytest.mark.parametrize("backend", ["default", "outbox"])
+def test_backend(coflux_mesh, backend):
+    user = User.objects.create(username="joe")
+    with transaction.atomic():
+        result = jobs.welcome.using(backend=backend).enqueue(user.pk)
+    coflux_mesh.wait_until_idle()
+    result.refresh()
+    assert (result.return_value, User.objects.get().first_name) == ("joe", "greeted")
+
+@pytest.mark.django_db(transaction=True)
+def test_backend_run_after(coflux_mesh):
+    later = jobs.greet.using(run_after=coflux_mesh.now() + datetime.timedelta(hours=1))
+    later.enqueue(User.objects.create(username="joe").pk)
+    coflux_mesh.advance("59m")
+    assert User.objects.get().first_name == ""
+    coflux_mesh.advance("2m")
+    assert User.objects.get().first_name == "greeted"
+
+@pytest.mark.django_db
+def test_backend_refused_in_a_transaction(coflux_mesh):
+    jobs.welcome.enqueue(1)
+    with pytest.raises(AssertionError, match="welcome uses the database"):
+        coflux_mesh.wait_until_idle()
+
+@pytest.mark.django_db(transaction=True)
 def test_last():
     pass
 """
@@ -118,11 +158,14 @@ def test_isolation(engine, project, request):
         "settings.py",
         f"""
         SECRET_KEY = "test"
-        INSTALLED_APPS = ["django.contrib.contenttypes", "django.contrib.auth"]
+        INSTALLED_APPS = ["django.contrib.contenttypes", "django.contrib.auth", "coflux.django"]
+        BACKEND = {{"BACKEND": "coflux.django.Backend", "QUEUES": ["default", "mail"]}}
+        TASKS = {{"default": BACKEND, "outbox": {{**BACKEND, "OPTIONS": {{"outbox": True}}}}}}
         DATABASES = {{"default": {database!r}}}
         """,
     )
     project.write("accounts.py", ACCOUNTS)
+    project.write("jobs.py", JOBS)
     project.write("test_suite.py", TESTS)
     copy_blocks(project, "testing.md", "test_accounts.py")
     result = subprocess.run(
@@ -138,4 +181,4 @@ def test_isolation(engine, project, request):
         timeout=TIMEOUT,
     )
     # A test database that cannot be dropped is a warning.
-    assert re.search(r"^12 passed in ", result.stdout, re.M), result.stdout + result.stderr
+    assert re.search(r"^16 passed in ", result.stdout, re.M), result.stdout + result.stderr
