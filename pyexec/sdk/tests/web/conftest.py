@@ -50,7 +50,15 @@ def postgres() -> Iterator[str]:
         command = [f"{programs}/postgres", *data, "-F", "-k", directory, "-h", ""]
         with subprocess.Popen(command, user=user, cwd=directory) as server:
             try:
-                is_ready = [f"{programs}/pg_isready", "-q", "-h", directory]
+                is_ready = [
+                    f"{programs}/pg_isready",
+                    "-qh",
+                    directory,
+                    "-U",
+                    "test",
+                    "-d",
+                    "postgres",
+                ]
                 wait_for(lambda: subprocess.call(is_ready) == 0, "PostgreSQL to start")
                 yield directory
             finally:

@@ -58,14 +58,14 @@ def add(a, b):
 
 JOBS = """
 from django.contrib.auth.models import User
-from django.tasks import task
+from coflux.django._api import tasks  # django.tasks, or its backport before Django 6
 
-@task
+@tasks.task
 def welcome(pk):
     greet.using(queue_name="mail").enqueue(pk)
     return User.objects.get(pk=pk).username
 
-@task(queue_name="mail")
+@tasks.task(queue_name="mail")
 async def greet(pk):
     await User.objects.filter(pk=pk).aupdate(first_name="greeted")
 """
