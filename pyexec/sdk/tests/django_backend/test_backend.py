@@ -126,6 +126,18 @@ def test_cache_ignores_the_envelope():
     assert value(shop.cached.enqueue(unique())) and notes(key) == 1
 
 
+def test_deferred_task_gets_the_newest_result():
+    first = shop.debounced.using(run_after=timezone.now() + timedelta(days=1)).enqueue()
+    newest = shop.debounced.enqueue()
+    assert value(first) == value(newest) == newest.id
+
+
+def test_rerun(mesh):
+    result = finish(shop.flaky.enqueue(3))
+    mesh.cli("runs", "rerun", result.id)
+    assert (value(result), result.attempts, len(result.errors)) == (4, 4, 3)
+
+
 def test_async():
     async def main():
         result = await shop.count_async.aenqueue(unique())

@@ -70,6 +70,12 @@ def cached(key):
 
 
 @task
+@options(defer=True)
+def debounced():
+    return coflux.current().run_id
+
+
+@task
 @options(schedule="0 0 1 1 *")
 def yearly(text="scheduled", unused=UNSET):
     return text
