@@ -126,10 +126,12 @@ def test_cache_ignores_the_envelope():
     assert value(shop.cached.enqueue(unique())) and notes(key) == 1
 
 
-def test_deferred_task_gets_the_newest_result():
-    first = shop.debounced.using(run_after=timezone.now() + timedelta(days=1)).enqueue()
-    newest = shop.debounced.enqueue()
-    assert value(first) == value(newest) == newest.id
+def test_deferred_task_shares_the_outcome_of_the_last_one(mesh):
+    last = shop.debounced.using(run_after=timezone.now() + timedelta(days=1)).enqueue()
+    deferred = shop.debounced.enqueue()
+    assert shop.debounced.get_result(deferred.id).status == "READY"
+    mesh.cli("runs", "cancel", last.id)
+    assert finish(deferred).errors[0].exception_class is coflux.ExecutionCancelled
 
 
 def test_rerun(mesh):

@@ -1,6 +1,7 @@
 """coflux.django:setup on real nodes."""
 
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -87,6 +88,13 @@ def test_fallback_to_sqlite_is_never_silent(databases, project, tmp_path, monkey
         assert "uses postgresql, but on this node" in error.traceback
     finally:
         other.nodes[0].kill()
+
+
+def test_package_is_embedded_completely():
+    root = harness.SDK
+    patterns = re.search(r"//go:embed (.*)", (root / "embed.go").read_text())[1].split()
+    embedded = {path for pattern in patterns for path in root.glob(pattern)}
+    assert set((root / "coflux").rglob("*.py")) <= embedded
 
 
 def test_migrations_match_the_model(databases):

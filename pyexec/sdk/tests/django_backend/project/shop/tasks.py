@@ -72,7 +72,7 @@ def cached(key):
 @task
 @options(defer=True)
 def debounced():
-    return coflux.current().run_id
+    pass
 
 
 @task
