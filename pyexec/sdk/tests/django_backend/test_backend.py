@@ -4,6 +4,7 @@ import asyncio
 import http.client
 import json
 import signal
+import socket
 import threading
 from datetime import timedelta
 from unittest import mock
@@ -206,15 +207,18 @@ def test_task_that_is_not_deployed():
         tasks.task(undeployed).enqueue()
 
 
-def test_each_thread_needs_only_one_request():
+def test_each_thread_needs_one_request_on_a_kept_connection():
     shop.note.enqueue("first")
     spy = {"autospec": True, "side_effect": http.client.HTTPConnection.getresponse}
-    with mock.patch.object(http.client.HTTPConnection, "getresponse", **spy) as responses:
+    with (
+        mock.patch.object(http.client.HTTPConnection, "getresponse", **spy) as responses,
+        mock.patch.object(socket, "create_connection", wraps=socket.create_connection) as connects,
+    ):
         for _ in range(3):
             thread = threading.Thread(target=shop.note.enqueue, args=["again"])
             thread.start()
             thread.join()
-    assert responses.call_count == 3
+    assert responses.call_count == 3 and connects.call_count < 3  # an idle one may be replaced
 
 
 def test_wait_is_bounded(mesh):
