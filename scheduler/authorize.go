@@ -298,6 +298,8 @@ func requiredAccess(v *state.View, r Request) (role string, scopes []accessScope
 		return RoleWorker, workspaceScopes(q.Workspace) // its code runs on the nodes
 	case *RemoveDeployment:
 		return RoleWorker, workspaceScopes(q.Workspace)
+	case *ChangeEnv:
+		return RoleWorker, workspaceScopes(q.Workspace) // a variable can select the code that runs
 	case *SetSecret:
 		return RoleOperate, workspaceScopes(q.Workspace)
 	case *DeleteSecret:

@@ -101,7 +101,7 @@ func (d *decision) mayHaveUsed(e, hit *state.Execution) bool {
 		if earlier.CompletedAt < hit.CompletedAt {
 			break
 		}
-		if earlier.Code != e.Code || earlier.Files != e.Files {
+		if earlier.Code != e.Code || earlier.Files != e.Files || earlier.EnvRevision != e.EnvRevision {
 			return true
 		}
 	}

@@ -57,6 +57,9 @@ type Deploy struct {
 	CarryOver      bool `codec:",omitempty"`
 	// PauseSchedules is as in RegisterManifests.
 	PauseSchedules bool `codec:",omitempty"`
+	// HasSetup reports that the project has a setup function or secrets, which older nodes would
+	// ignore.
+	HasSetup bool `codec:",omitempty"`
 }
 
 // HasSchedules reports whether the version would activate any schedule or trigger.
@@ -103,6 +106,7 @@ func (r *Deploy) decide(d *decision) (Response, error) {
 	}
 	removed := slices.DeleteFunc(slices.Clone(next.ServedModules), func(m string) bool { return slices.Contains(version.Modules, m) })
 	next.ServedModules, next.Versions = version.Modules, d.pruneVersions(r.Workspace, append(slices.Clone(next.Versions), version))
+	next.EnvRevision = d.EnvRevision(r.Workspace)
 	d.Put(&next)
 	d.resetEstimatesForVersion(r.Workspace, version)
 	modules := slices.Clone(r.Modules)

@@ -44,9 +44,10 @@ func recordFiles(e *state.Execution, s *state.Session) {
 	}
 }
 
-// useCurrentCode assigns the current code to an execution that starts new work. Sent code does not
-// change, but it gets the current packages of its deployment.
+// useCurrentCode assigns the current code and environment variables to an execution that starts new
+// work. Sent code does not change, but it gets the current packages of its deployment.
 func (d *decision) useCurrentCode(e *state.Execution) {
+	e.EnvRevision = d.EnvRevision(e.Workspace)
 	if state.IsSent(e.Code) {
 		e.Code = d.withCurrentPackages(e.Workspace, e.Code)
 		return

@@ -33,9 +33,10 @@ type ChangedCall struct {
 	Unrunnable bool `codec:"u,omitempty"`
 }
 
-// codeDiffers reports whether two attempts of a step run different code.
+// codeDiffers reports whether two attempts of a step run different code, or the same code with
+// different environment variables.
 func codeDiffers(prev, next *state.Execution) bool {
-	return prev.Code != next.Code || prev.Files != next.Files && next.Files != "" && prev.Files != ""
+	return prev.Code != next.Code || prev.EnvRevision != next.EnvRevision || prev.Files != next.Files && next.Files != "" && prev.Files != ""
 }
 
 // changedCalls collects the calls from before the last change of a step's code. Its methods do

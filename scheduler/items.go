@@ -91,7 +91,7 @@ func (d *decision) previousMemoKey(c *stepCall) matchKey {
 	}
 	run, settings := d.Run(parent.Run), timeoutSetting.ReplaceAll(r.Arguments[1].Data, nil)
 	for e := range earlierAttempts(&d.View, parent) {
-		if e.Code == parent.Code && e.Files == parent.Files {
+		if e.Code == parent.Code && e.Files == parent.Files && e.EnvRevision == parent.EnvRevision {
 			continue // skipped so that a plain resume requires no search
 		}
 		for s := range d.Children(e.ID()) {
@@ -139,7 +139,7 @@ func (d *decision) recordFailure(i *batchItem, e *state.Execution) {
 		failure.Location += ", step " + e.ID().StepID().String()
 		result.Error = &failure
 	}
-	e.Node, e.Code, e.Files = i.batch.Node, i.batch.Code, i.batch.Files
+	e.Node, e.Code, e.Files, e.EnvRevision = i.batch.Node, i.batch.Code, i.batch.Files, i.batch.EnvRevision
 	d.end(e, &result, nil, 0)
 }
 

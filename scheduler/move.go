@@ -56,7 +56,7 @@ const CodeNotDurable = "not_durable"
 // runsCurrentCode reports whether a new attempt would get the same code as e.
 func (d *decision) runsCurrentCode(e *state.Execution) bool {
 	current := *e
-	if d.useCurrentCode(&current); current.Code != e.Code {
+	if d.useCurrentCode(&current); current.Code != e.Code || current.EnvRevision != e.EnvRevision {
 		return false
 	}
 	session := d.Session(e.Session)

@@ -84,6 +84,9 @@ func (d *decision) newAttemptForCaller(caller *state.Execution, s *state.Step, l
 	if d.useCurrentCode(e); s.Sent == nil && d.codeHasModule(caller, s.Module) {
 		e.Code = state.DeployedCode(caller.Code)
 	}
+	if caller.Workspace == e.Workspace && caller.Session != state.ClientSession {
+		e.EnvRevision = caller.EnvRevision
+	}
 	return e
 }
 

@@ -133,6 +133,8 @@ var kinds = []struct {
 	{147, "rewrite_pack", func() Request { return &RewritePack{} }},            // retention.go
 	{148, "release_uploads", func() Request { return &ReleaseUploads{} }},      // uploads.go
 	{149, "start_run", func() Request { return &StartRun{} }},                  // startrun.go
+	{150, "change_env", func() Request { return &ChangeEnv{} }},                // env.go
+	{151, "redefine_code", func() Request { return &RedefineCode{} }},          // env.go
 }
 
 // Name returns the name of a request, for logs.

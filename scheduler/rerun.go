@@ -105,13 +105,13 @@ func (r *RerunStep) decide(d *decision) (Response, error) {
 	if !r.SameVersion {
 		d.useCurrentCode(e)
 	} else if before := attemptBeforeStop(&d.View, latest); before != latest && latest.Workspace == r.Workspace {
-		e.Code, e.Files = before.Code, before.Files
+		e.Code, e.Files, e.EnvRevision = before.Code, before.Files, before.EnvRevision
 	}
 	if err := d.checkSentPackages(e.Workspace, e.Code); err != nil {
 		return Response{}, err
 	}
 	if r.SameVersion {
-		if err := d.reactivateCode(e); err != nil {
+		if err := cmp.Or(d.checkEnvRetained(e), d.reactivateCode(e)); err != nil {
 			return Response{}, err
 		}
 	}

@@ -207,7 +207,7 @@ func (d *decision) newAttempt(s *state.Step, workspace string, attempt int, tier
 		Code: d.codeFor(s, workspace, attempt), Job: state.Job{Owner: cmp.Or(run.CreatedBy, run.OriginCreatedBy)},
 	}
 	d.inheritJob(e, cmp.Or(s.Parent, run.Parent))
-	e.Files = d.preferredFiles(e, s)
+	e.Files, e.EnvRevision = d.preferredFiles(e, s), d.envFor(e, cmp.Or(s.Parent, run.Parent))
 	if len(s.WaitFor) > 0 {
 		e.Wait = state.WaitAll
 	}

@@ -21,6 +21,8 @@ type Deployment struct {
 	// Script marks a single file that was uploaded only to be run. Its schedules do not start, and
 	// it is evicted when other deployments need space.
 	Script bool `codec:"x,omitempty"`
+	// EnvRevision identifies the environment variables with which its workflows were registered.
+	EnvRevision int64 `codec:"~e,omitempty"`
 }
 
 // DeployedVersion is one version of a deployment.

@@ -114,6 +114,8 @@ type Execution struct {
 	CleanupTimeout int64 `codec:"~~t,omitempty"`
 	// Interruption is set once such a workflow has been cancelled or has timed out.
 	Interruption *Interruption `codec:"~~u,omitempty"`
+	// EnvRevision identifies the environment variables that it gets (EnvVersion).
+	EnvRevision int64 `codec:"~~v,omitempty"`
 	// Warnings describe problems, such as where a replay may have repeated or dropped a call.
 	Warnings []string `codec:"~w,omitempty"`
 	// Job determines the execution's lane in the queue. It is cleared when the execution finishes.

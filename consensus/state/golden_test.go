@@ -158,6 +158,9 @@ func schema4Rows() []Row {
 		&Execution{Run: "R1", Step: 1, Attempt: 2, KeepLimits: new(false), KeptLimits: []string{"a", "b"}},
 		&Execution{Run: "R1", Step: 1, Attempt: 3, CleanupTimeout: 5, Interruption: &Interruption{Outcome: ResultCancelled, Reason: "r", At: 1, Deadline: 6, Raised: true}},
 		&KeptLimit{Workspace: "W1", Name: "a", Execution: "R1:1:2", QueuedAt: 3},
+		&EnvVersion{Workspace: "W1", Revision: 3, First: 1, Next: 5, Vars: []EnvVar{{Name: "A", Value: "b", SetAt: 4, SetBy: "ann"}}},
+		&Execution{Run: "R1", Step: 1, Attempt: 2, EnvRevision: 3},
+		&Deployment{Workspace: "W1", Name: "shop", EnvRevision: 3},
 	}
 }
 

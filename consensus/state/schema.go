@@ -152,6 +152,12 @@ var Introduced = Formats{
 	{Schema: 4, Release: "0.3.0", Feature: "deleting runs and values", Request: "rewrite_pack"},
 	{Schema: 4, Release: "0.3.0", Feature: "releasing uploads", Request: "release_uploads"},
 	{Schema: 4, Release: "0.3.0", Feature: "deleting runs and values", Table: TableRuns, Field: "ValuesExpiredAt"},
+	{Schema: 4, Release: "0.3.0", Feature: "an environment variable", Table: TableEnvVersions},
+	{Schema: 4, Release: "0.3.0", Feature: "an environment variable", Table: TableExecutions, Field: "EnvRevision"},
+	{Schema: 4, Release: "0.3.0", Feature: "an environment variable", Table: TableDeployments, Field: "EnvRevision"},
+	{Schema: 4, Release: "0.3.0", Feature: "an environment variable", Request: "change_env"},
+	{Schema: 4, Release: "0.3.0", Feature: "a project with setup or secrets", Request: "deploy", Field: "HasSetup"},
+	{Schema: 4, Release: "0.3.0", Feature: "a project with setup or secrets", Request: "redefine_code"},
 }
 
 // Format is something that nodes write to the log or send to each other, and that older versions do

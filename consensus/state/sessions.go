@@ -23,6 +23,9 @@ type DeclaredTarget struct {
 	Type   TargetType `codec:"y"`
 	// Secrets are the space-separated names of the secrets that its executions receive.
 	Secrets string `codec:"s,omitempty"`
+	// ProjectSecrets are those that its project lists, which its trigger receives too. If an older
+	// leader drops them, the executions fail.
+	ProjectSecrets string `codec:"~p,omitempty"`
 	// Limits are the named concurrency limits that apply to its executions.
 	Limits []DeclaredLimit `codec:"l,omitempty"`
 	// Code is the deployed code that contains the target, or "" for the node's local code.

@@ -18,6 +18,8 @@ func (s *Setting) key() string { return s.Name }
 const (
 	// SettingSchema is the committed schema number (schema.go). Only the leader raises it.
 	SettingSchema = "schema"
+	// SettingEnvRevision is the number of the latest change of environment variables (env.go).
+	SettingEnvRevision = "env_revision"
 	// SettingVoters is the desired number of voting nodes.
 	SettingVoters = "voters"
 	// SettingShortLease and SettingLease are how long an execution may be out of contact, in

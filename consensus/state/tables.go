@@ -63,6 +63,7 @@ const (
 	TableVariableCounts  Table = 58
 	TableConnections     Table = 59
 	TableKeptLimits      Table = 60
+	TableEnvVersions     Table = 61
 )
 
 // spec describes one table: its number, its name, a constructor for an empty row, and its secondary
@@ -266,6 +267,7 @@ var specs = []spec{
 		newIndex("expiry", func(c *Connection) (string, bool) { return be8(c.ExpiresAt) + c.Run, true }),
 	}, 0},
 	{TableKeptLimits, "kept_limits", func() Row { return &KeptLimit{} }, nil, 0},
+	{TableEnvVersions, "env_versions", func() Row { return &EnvVersion{} }, nil, 0},
 }
 
 // maxIndexes is the maximum number of indexes of a table, including "id".
