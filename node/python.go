@@ -6,10 +6,13 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/agent"
 	"github.com/coflux-mesh/coflux/node/code/modules"
 	"github.com/coflux-mesh/coflux/node/internal/clock"
+	"github.com/coflux-mesh/coflux/node/leader"
 	"github.com/coflux-mesh/coflux/node/telemetry/machine"
+	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/hashicorp/go-hclog"
@@ -33,20 +36,27 @@ func (n *Node) hashSeed() uint32 { return pyexec.DeriveHashSeed(n.host.ClusterID
 // other nodes.
 func (n *Node) newModules() *modules.Modules {
 	return &modules.Modules{
-		Settings: n.cfg.Settings,
-		Self:     n.dir.Identity().NodeID,
-		Dir:      n.dir.Path(),
-		Store:    n.store,
-		Gossip:   n.gossip,
-		Members:  n.members,
-		Pool:     n.pool,
-		Agent:    n.agent,
-		Blobs:    n.blobs,
-		Disk:     n.disk,
-		Log:      n.log,
-		Halt:     n.halt,
-		Lifetime: n.lifetimeCtx,
+		Settings:      n.cfg.Settings,
+		Self:          n.dir.Identity().NodeID,
+		Dir:           n.dir.Path(),
+		Store:         n.store,
+		Gossip:        n.gossip,
+		Members:       n.members,
+		Pool:          n.pool,
+		Agent:         n.agent,
+		Blobs:         n.blobs,
+		Disk:          n.disk,
+		Leader:        n.router,
+		ResolveSecret: n.resolveSecret,
+		Log:           n.log,
+		Halt:          n.halt,
+		Lifetime:      n.lifetimeCtx,
 	}
+}
+
+// resolveSecret decrypts a secret as the leader does.
+func (n *Node) resolveSecret(v *state.View, workspace, name string) wire.Secret {
+	return leader.Config{Vault: n.keys.Vault}.ResolveSecret(v, workspace, name)
 }
 
 // openAgent creates the components that run Python. If the machine has no Python, a node with no

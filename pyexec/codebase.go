@@ -18,7 +18,7 @@ import (
 // codebase is a search path with the modules served from it: either the pool's own or deployed
 // code. This lets several versions of a module run side by side. All codebases share the
 // supervisor, because its report that no process is alive must cover all of them. The pool's mu
-// guards code and moduleStates; the other fields are immutable.
+// guards code, envs and moduleStates; the other fields are immutable.
 type codebase struct {
 	name         string             // selected by jobs; "" for the pool's own
 	modules      []string           // to import
@@ -26,7 +26,8 @@ type codebase struct {
 	environments map[string]*python // for modules with their own environment
 	discoveryMu  sync.Mutex         // one discovery at a time
 	code         codeStore
-	moduleStates map[string]Module // the last reported state of each module
+	envs         map[string]moduleEnv // by configured module
+	moduleStates map[string]Module    // the last reported state of each module
 }
 
 // Code is deployed code.
@@ -77,7 +78,7 @@ func (p *Pool) Load(ctx context.Context, code Code) (Discovery, error) {
 	p.mu.Unlock()
 	var last Discovery
 	start := time.Now()
-	err = p.discover(ctx, c, func(d Discovery, _ []string) { last = d })
+	err = p.discover(ctx, c, c.modules, func(d Discovery, _ []string) { last = d })
 	for _, m := range last.Modules {
 		if err == nil && m.Error != "" {
 			err = &ImportError{Module: m.Name, Reason: m.Error, Traceback: m.Traceback, Failed: last.failed()}

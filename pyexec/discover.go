@@ -20,6 +20,9 @@ import (
 // imported modules are served, and each remaining module is served as soon as its import finishes.
 const slowImportThreshold = 5 * time.Second
 
+// StillServingSuffix ends the error of a module whose previous code is still served.
+const StillServingSuffix = "; the last good code keeps serving"
+
 // Discover imports each module in a temporary process and starts serving those that succeed. A
 // module that fails is reported with its name and the reason, and its previous code, if any, is
 // still served.
@@ -33,15 +36,15 @@ func (p *Pool) Discover(ctx context.Context) (Discovery, error) {
 // onDiscovery with the current discovery each time some modules have been imported, and returns
 // once all have been imported.
 func (p *Pool) DiscoverEach(ctx context.Context, onDiscovery func(Discovery)) error {
-	return p.discover(ctx, &p.codebase, func(d Discovery, _ []string) { onDiscovery(d) })
+	return p.discover(ctx, &p.codebase, p.modules, func(d Discovery, _ []string) { onDiscovery(d) })
 }
 
 // discover calls report with the discovery when all modules are imported, and earlier if some are
 // slow. Each call also receives the files of the modules imported since the previous call.
-func (p *Pool) discover(ctx context.Context, c *codebase, report func(Discovery, []string)) error {
+func (p *Pool) discover(ctx context.Context, c *codebase, modules []string, report func(Discovery, []string)) error {
 	c.discoveryMu.Lock()
 	defer c.discoveryMu.Unlock()
-	importing := slices.Clone(c.modules)
+	importing := slices.Clone(modules)
 	results := make(chan discoveredModule, len(importing))
 	sem := make(chan struct{}, runtime.NumCPU())
 	for _, name := range importing {
@@ -115,7 +118,7 @@ func (p *Pool) adoptCode(c *codebase, results []discoveredModule, importing []st
 			updated[f.name] = goodCode{snapshot: f.snapshot, digest: f.digest, files: f.filesDigest, sources: f.sources, targets: f.manifest.Targets}
 		case served:
 			m.Targets, m.Files = last.targets, last.files
-			m.Error += "; the last good code keeps serving"
+			m.Error += StillServingSuffix
 			removable = append(removable, f.snapshot)
 		default:
 			removable = append(removable, f.snapshot)
@@ -162,7 +165,12 @@ func (p *Pool) adoptCode(c *codebase, results []discoveredModule, importing []st
 func (p *Pool) importModule(ctx context.Context, c *codebase, name string) discoveredModule {
 	f := discoveredModule{name: name}
 	py := c.pythonOf(name)
-	env := py.env
+	importEnv := p.currentEnv(ctx, c, name)
+	if p.useEnv(c, name, importEnv); importEnv.err != "" {
+		f.reason = importEnv.err
+		return f
+	}
+	env := slices.Concat(importEnv.list(), py.env)
 	if !py.thirdParty {
 		p.mu.Lock()
 		p.seq++
@@ -173,9 +181,10 @@ func (p *Pool) importModule(ctx context.Context, c *codebase, name string) disco
 			return f
 		}
 		roots := strings.Join(py.path, string(os.PathListSeparator))
-		env = append(slices.Clone(env), "COFLUX_SNAPSHOT="+f.snapshot, "COFLUX_CODE_ROOTS="+roots)
+		env = append(env, "COFLUX_SNAPSHOT="+f.snapshot, "COFLUX_CODE_ROOTS="+roots)
 	}
 	out, errText, status, err := p.runDiscover(ctx, py, name, env)
+	errText = p.redact(importEnv.ImportEnv, errText) // before lines are taken from it
 	switch {
 	case err != nil:
 		f.reason = err.Error()
@@ -193,6 +202,10 @@ func (p *Pool) importModule(ctx context.Context, c *codebase, name string) disco
 		f.parseManifest(out, errText)
 		f.reason += py.probe.ShadowingHint(name, f.reason)
 		f.validateTargets(p.cfg.Check)
+		p.protectSecrets(&f, importEnv.ImportEnv)
+		for i := range f.manifest.Targets {
+			f.manifest.Targets[i].ProjectSecrets = py.project.Secrets
+		}
 		_ = confine.AsOwner(f.snapshot, func() error { // without a digest, the module is treated as changed
 			f.digest, f.filesDigest, f.sources = f.computeDigest(), f.computeFilesDigest(), f.readSources()
 			return nil

@@ -39,7 +39,7 @@ func (d *discoverer) start() {
 	d.done, d.cancel = done, cancel
 	go func() {
 		defer close(done)
-		d.pool.discover(ctx, &d.pool.codebase, func(discovery Discovery, files []string) { // fails only if ctx is done
+		d.pool.discover(ctx, &d.pool.codebase, d.pool.modules, func(discovery Discovery, files []string) { // fails only if ctx is done
 			select {
 			case d.reports <- discoveryReport{discovery, files}:
 			case <-ctx.Done():

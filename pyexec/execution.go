@@ -21,6 +21,8 @@ type execution struct {
 	limits   confine.Limits // the node's and the target's limits combined
 	codebase *codebase      // contains its module
 	snapshot string         // the code it runs; empty for the live files
+	env      ImportEnv      // the variables that its import sees
+	envKey   string         // env.key()
 	server   *forkServer    // source of its executor; guarded by the pool's mu
 	kind     reuseKey       // determines which executions may share a process
 	group    *warmGroup     // nil unless its task reuses processes

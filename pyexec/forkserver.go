@@ -46,9 +46,10 @@ const (
 // Each module has its own process because two modules may need a shared helper in different states,
 // and so that a slow or broken module affects only itself.
 type forkServer struct {
-	py               *python // the executors' interpreter
-	snapshot         string  // the imported code; "" for a plain server (SDK only)
-	name             string  // the configured module
+	py               *python   // the executors' interpreter
+	snapshot         string    // the imported code; "" for a plain server (SDK only)
+	env              ImportEnv // empty for a plain server
+	name             string    // the configured module
 	modules          []string
 	state            forkServerState
 	closed           bool   // the code was replaced
@@ -68,6 +69,10 @@ type forkServer struct {
 	parts         map[string]*forkServer // by module; they replace a server that cannot be forked
 }
 
+// serverKey identifies the fork server of a module. Runs keep their variables, so one snapshot may be
+// imported with several environments.
+type serverKey struct{ snapshot, env string }
+
 // newPlainServer returns the plain fork server for an interpreter.
 func newPlainServer(py *python) *forkServer {
 	fs := &forkServer{py: py, packages: newPackages(py)}
@@ -77,10 +82,13 @@ func newPlainServer(py *python) *forkServer {
 	return fs
 }
 
-// moduleServer returns the fork server for an execution's module, in any state, or nil. p.mu must
-// be held.
+// moduleServer returns the fork server for an execution's module, in any state, or nil. It adds
+// one if the execution is the first with its environment. p.mu must be held.
 func (p *Pool) moduleServer(x *execution) *forkServer {
-	fs := p.forkServers[x.snapshot]
+	fs := p.forkServers[serverKey{x.snapshot, x.envKey}]
+	if code := &x.codebase.code; fs == nil && x.snapshot != "" && code.serves(x.job.Module, x.snapshot) {
+		fs = p.addServer(x.codebase, code.byModule[x.job.Module], x.env)
+	}
 	if fs != nil && fs.parts != nil {
 		return fs.parts[x.job.Module]
 	}
@@ -198,33 +206,43 @@ func (fs *forkServer) canStart() bool {
 // syncServers reconciles the fork servers with the code being served. Running executors of replaced
 // code are children of the supervisor and run to completion. p.mu must be held.
 func (p *Pool) syncServers() {
-	current := map[string]bool{}
+	current := map[*forkServer]bool{}
 	for _, c := range p.codebases() {
 		for _, name := range slices.Sorted(maps.Keys(c.code.good)) {
-			code, py := c.code.good[name], c.pythonOf(name)
-			if !py.fork {
-				continue
-			}
-			current[code.snapshot] = true
-			if p.forkServers[code.snapshot] == nil && len(code.targets) > 0 {
-				fs := &forkServer{py: py, snapshot: code.snapshot, name: name, modules: modulesToImport(name, code.targets), state: serverCold}
-				fs.targetModules = slices.DeleteFunc(slices.Clone(fs.modules), func(module string) bool {
-					return !slices.ContainsFunc(code.targets, func(t Target) bool { return t.Module == module })
-				})
-				p.forkServers[code.snapshot] = fs
-				p.recent = append(p.recent, fs)
+			if env := c.envs[name]; env.err == "" {
+				current[p.addServer(c, name, env.ImportEnv)] = true
 			}
 		}
 	}
-	for snapshot, fs := range p.forkServers {
-		if !current[snapshot] {
-			delete(p.forkServers, snapshot)
+	for key, fs := range p.forkServers {
+		if !current[fs] { // one with another environment is added again if an execution needs it
+			delete(p.forkServers, key)
 			p.closeServer(fs)
 		}
 	}
 	p.dropReusable(func(e *executor) bool { return !p.isCurrent(e.history.kind) })
 	p.startRecent()
 	p.reassign()
+}
+
+// addServer returns the fork server that imports a configured module with an environment, and adds
+// it if necessary. It returns nil if the module needs none. p.mu must be held.
+func (p *Pool) addServer(c *codebase, name string, env ImportEnv) *forkServer {
+	code, py := c.code.good[name], c.pythonOf(name)
+	if !py.fork || len(code.targets) == 0 {
+		return nil
+	}
+	key := serverKey{code.snapshot, env.key()}
+	if fs := p.forkServers[key]; fs != nil {
+		return fs
+	}
+	fs := &forkServer{py: py, snapshot: code.snapshot, env: env, name: name, modules: modulesToImport(name, code.targets), state: serverCold}
+	fs.targetModules = slices.DeleteFunc(slices.Clone(fs.modules), func(module string) bool {
+		return !slices.ContainsFunc(code.targets, func(t Target) bool { return t.Module == module })
+	})
+	p.forkServers[key] = fs
+	p.recent = append(p.recent, fs)
+	return fs
 }
 
 // startRecent starts the cold fork servers among the most recently used. p.mu must be held.
@@ -258,7 +276,7 @@ func (p *Pool) markUnforkable(fs *forkServer, reason string) {
 		p.closeServer(fs)
 		fs.parts = map[string]*forkServer{}
 		for _, name := range fs.targetModules {
-			fs.parts[name] = &forkServer{py: fs.py, snapshot: fs.snapshot, name: name, modules: []string{name}, state: serverCold}
+			fs.parts[name] = &forkServer{py: fs.py, snapshot: fs.snapshot, env: fs.env, name: name, modules: []string{name}, state: serverCold}
 			p.recent = append(p.recent, fs.parts[name])
 		}
 		p.startRecent()
@@ -302,11 +320,11 @@ func (p *Pool) startServer(fs *forkServer) {
 	}
 	sup := p.supervisor
 	var id uint64
-	id, err := sup.StartForkServer(fs.py.command(args...), p.environment(fs.py), fs.py.dir, func(event supervisor.ForkServerEvent, text string) {
+	id, err := sup.StartForkServer(fs.py.command(args...), append(fs.env.list(), p.environment(fs.py)...), fs.py.dir, func(event supervisor.ForkServerEvent, text string) {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		if p.supervisor == sup && fs.id == id {
-			p.onServerEvent(fs, event, text)
+			p.onServerEvent(fs, event, p.redact(fs.env, text))
 		}
 	})
 	if err != nil {

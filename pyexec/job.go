@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"time"
 )
 
@@ -19,8 +20,10 @@ type Job struct {
 	FromClient  bool          // the arguments came from a client, so annotations determine their types
 	Timeout     time.Duration // wall clock time from when the process gets the job; 0 for none
 	Cleanup     time.Duration // the cleanup option of an earlier attempt, in case the code has lost it
+	// Vars are the environment variables of the workspace. They are set before the import.
+	Vars map[string]string
 	// Secrets are environment variables for this execution only. They are set after its module is
-	// imported.
+	// imported, except for those that its project lists.
 	Secrets map[string]string
 	// Environment holds variables that are set before the import, because libraries read variables
 	// such as CUDA_VISIBLE_DEVICES at import time.
@@ -145,6 +148,10 @@ func (e *executor) executeLine(x *execution) ([]byte, error) {
 		p.ValuesDir, p.TempDir, p.FromClient = e.valuesDir, e.temp.path, job.FromClient
 		p.Linger, p.Timeout, p.ScheduledAt, p.Zone = e.pool.cfg.Linger.Milliseconds(), job.Timeout.Milliseconds(), job.ScheduledAt, job.Zone
 		p.Secrets, p.Environment, p.Items, p.Memo = job.Secrets, job.Environment, job.Items, job.Memo
+		if x.envKey != "" && e.server.snapshot == "" { // a module's fork server already has them
+			p.Environment = x.env.merged()
+			maps.Copy(p.Environment, job.Environment)
+		}
 		p.CPUs, p.Poll, p.History = x.cpus, job.Poll, job.History
 		p.Key, p.KeysByIndex, p.URL, p.ItemProgress = job.Key, job.KeysByIndex, job.URL, job.ItemProgress
 		p.Reuse, p.Offset, p.Grace = x.kind.maxCalls > 0, job.ZoneOffset, e.pool.cfg.KillGrace.Milliseconds()

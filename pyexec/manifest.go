@@ -82,6 +82,8 @@ type Target struct {
 	Schedule    json.RawMessage     `json:"schedule,omitempty"` // parsed by node/api
 	Watch       json.RawMessage     `json:"watch,omitempty"`    // parsed by node/api
 	Trigger     json.RawMessage     `json:"trigger,omitempty"`  // parsed by node/api
+
+	ProjectSecrets []string `json:"-"` // the secrets that its project lists
 }
 
 // SharedLimit is a named concurrency or rate limit. {x} in the name is a placeholder for the value

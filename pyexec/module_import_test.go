@@ -315,7 +315,7 @@ func TestReloadReplacesForkServers(t *testing.T) {
 	server := func(name string) (string, uint64) {
 		r.pool.mu.Lock()
 		defer r.pool.mu.Unlock()
-		fs := r.pool.forkServers[r.pool.code.good[name].snapshot]
+		fs := r.pool.forkServers[serverKey{snapshot: r.pool.code.good[name].snapshot}]
 		return fs.snapshot, fs.id
 	}
 	if n := r.pool.generation(); n != 1 {

@@ -58,11 +58,12 @@ type Pool struct {
 	supervisor    *supervisor.Client
 	seq           uint64
 	starting      int
-	plainServers  []*forkServer          // one for each interpreter
-	forkServers   map[string]*forkServer // by snapshot
-	recent        []*forkServer          // forkServers, or their parts, most recently used first
-	reusable      []*executor            // idle after a call, most recently used last
-	trimScheduled bool                   // see trimReusable
+	plainServers  []*forkServer // one for each interpreter
+	forkServers   map[serverKey]*forkServer
+	envSource     EnvSource     // immutable after Start; may be nil
+	recent        []*forkServer // forkServers, or their parts, most recently used first
+	reusable      []*executor   // idle after a call, most recently used last
+	trimScheduled bool          // see trimReusable
 	warmGroups    map[reuseKey]*warmGroup
 	waiting       []*execution          // waiting for an executor, oldest first
 	executions    map[string]*execution // by execution ID
@@ -126,7 +127,7 @@ func New(cfg Config) (*Pool, error) {
 		area:              scratchArea,
 		dirs:              workDirs{root: scratchArea.dir, area: scratchArea},
 		temps:             workDirs{area: scratchArea},
-		forkServers:       map[string]*forkServer{},
+		forkServers:       map[serverKey]*forkServer{},
 		warmGroups:        map[reuseKey]*warmGroup{},
 		executions:        map[string]*execution{},
 		running:           map[*execution]*executor{},

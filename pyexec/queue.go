@@ -31,6 +31,9 @@ func (p *Pool) Run(job Job, host Caller) error {
 	if err != nil {
 		return err
 	}
+	if err := x.takeImportEnv(cb); err != nil {
+		return err
+	}
 	if x.codebase = cb; job.Sent == nil {
 		x.snapshot = cb.code.acquire(job.Module)
 	}

@@ -81,8 +81,8 @@ func (p *Pool) reuseKeyOf(x *execution, t *Target) reuseKey {
 	if x.job.Poll { // all triggers of a module share processes
 		r.target = ""
 	}
-	if len(x.job.Secrets)+len(x.job.Environment) > 0 {
-		r.envVars = fmt.Sprintf("%q %q", x.job.Secrets, x.job.Environment) // sorted by name
+	if len(x.job.Secrets)+len(x.job.Environment)+len(x.envKey) > 0 {
+		r.envVars = fmt.Sprintf("%q %q %q", x.job.Secrets, x.job.Environment, x.envKey) // sorted by name
 	}
 	return r
 }

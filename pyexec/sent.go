@@ -29,6 +29,6 @@ func (p *Pool) sentReuseKey(x *execution) reuseKey {
 		key.maxCalls = sent.Target.Reuse
 	}
 	// A process applies these settings once, before its first call. Maps are printed in key order.
-	key.envVars = fmt.Sprintf("%q %q %v %v", x.job.Secrets, x.job.Environment, x.limits, sent.Target.Needs)
+	key.envVars = fmt.Sprintf("%q %q %q %v %v", x.job.Secrets, x.job.Environment, x.envKey, x.limits, sent.Target.Needs)
 	return key
 }

@@ -25,6 +25,7 @@ var meshReaders = map[string]meshReader{
 	"schedules NAME": readSchedules, "alerts NAME": readAlerts, "secrets NAME": readSecrets, "TOKEN-ID": readTokens, "DEPLOYMENT": readDeployments,
 	"TRIGGER":       readTriggers,
 	"webhooks NAME": readWebhooks,
+	"env NAME":      readEnv,
 	"state NAME":    readStates,
 	"CALENDAR":      readCalendars,
 }
@@ -266,6 +267,11 @@ func readCalendars(ctx context.Context, _ *completer, api *client.Client, _ stri
 func readStates(ctx context.Context, _ *completer, api *client.Client, workspace string) []candidate {
 	doc, err := api.States(ctx, workspace)
 	return readNamed(doc, err, func(client.State) string { return "" })
+}
+
+func readEnv(ctx context.Context, _ *completer, api *client.Client, workspace string) []candidate {
+	doc, err := api.Env(ctx, workspace)
+	return readNamed(doc, err, func(client.EnvVar) string { return "" })
 }
 
 func readSecrets(ctx context.Context, _ *completer, api *client.Client, workspace string) []candidate {

@@ -168,6 +168,10 @@ func (e *execution) start() {
 		e.fail(err.Error())
 		return
 	}
+	if job.Vars = e.assign.Env; e.assign.EnvExpired {
+		e.fail("the environment variables that this run started with are no longer stored: rerun it with the current ones")
+		return
+	}
 	job.History, job.ItemProgress, job.Layouts = e.historyForPython(), string(e.assign.ItemProgress), e.assign.Layouts
 	if job.Key, job.KeysByIndex = e.assign.Key, e.assign.KeysByIndex; e.a.RunURL != nil && e.assign.WorkspaceName != "" {
 		job.URL = e.a.RunURL(e.run, e.assign.WorkspaceName)

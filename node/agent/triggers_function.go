@@ -30,7 +30,7 @@ type functionPoll struct {
 // pollFunction runs the trigger's function.
 func (tp *triggerPoll) pollFunction(secrets map[string]string) error {
 	job := pyexec.Job{ExecutionID: tp.id, Poll: true, Code: tp.request.Code, Module: tp.request.Module, Target: tp.request.Target, Timeout: wire.Millis(tp.request.Source.Timeout),
-		Secrets: secrets, Checkpoints: map[string]pyexec.Value{}}
+		Vars: tp.request.Env, Secrets: secrets, Checkpoints: map[string]pyexec.Value{}}
 	for _, m := range tp.request.State {
 		if filescan.IsPart(m.Name) {
 			continue

@@ -28,6 +28,9 @@ type Modules interface {
 	CodeHosts(workspace *state.Workspace, code string) []apitype.DeploymentHost
 	// Missing returns what the nodes report about a workflow that is not registered.
 	Missing(v *state.View, workflow state.Class) apitype.MissingWorkflow
+	// AwaitEnv waits briefly until this node has imported the code of a workspace with its current
+	// variables and secrets, and describes the imports that have failed.
+	AwaitEnv(ctx context.Context, workspace string) (warnings []string)
 	// ReloadIfChanged reimports a module on this node if its files have changed; a submission waits
 	// for this. It reports whether newer code is now served and, if not, the reason why the older
 	// code is still served.
@@ -85,7 +88,7 @@ func newDeploymentDoc(v *state.View, d *state.Deployment, executionCounts map[st
 func (s *Server) deploy(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.DeployRequest) (*apitype.Deployed, error) {
 	q := &scheduler.Deploy{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name,
 		BlobKey: req.Bundle, By: PrincipalFromContext(r.Context()).Label(), Expects: req.Expects, Imports: req.Modules, Environment: req.Environment,
-		Replace: req.Replace, Script: req.Script, Repair: req.Repair, ConfirmRenames: req.ConfirmRenames, CarryOver: req.CarryOver}
+		Replace: req.Replace, Script: req.Script, Repair: req.Repair, HasSetup: req.HasSetup, ConfirmRenames: req.ConfirmRenames, CarryOver: req.CarryOver}
 	if len(q.Imports) == 0 {
 		b.Missing("modules")
 	}

@@ -67,6 +67,7 @@ func newMemoryNode(t testing.TB) *memoryNode {
 // serve returns the API of the node.
 func (m *memoryNode) serve(c Config) *Server {
 	c.State, c.Archive, c.Nodes, c.Modules, c.Logs, c.Metrics, c.Blobs, c.Secrets = m, m.archive, m.nodes, m.modules, m.logs, m.metrics, m.blobs, m.secrets
+	c.ResolveSecret = func(_ *state.View, _, name string) apitype.WorkerSecret { return apitype.WorkerSecret{Name: name} }
 	c.Project, c.StoreValue, c.RegisterStreamReader = "default", m.storeValue, m.registerStreamReader
 	c.ParseCall = agent.ClientCall
 	c.CheckRun = func(_ context.Context, q scheduler.RunCheck) (*apitype.RunCheck, error) {

@@ -351,6 +351,12 @@ var sections = []section{
 		action("/api/delete_state", permOperate, (*Server).deleteVariable,
 			"delete the value of a state variable").
 			withNotes("The request is refused with the error code locked while a run holds the lock."),
+		get("/topics/workspaces/{workspace}/env", permRead, (*Server).env,
+			"the environment variables of a workspace by name, including inherited ones").
+			withQuery(apitype.ReadQuery{}),
+		call("/api/change_env", permWorker, (*Server).changeEnv,
+			"set and delete environment variables of a workspace").
+			withNotes("The change applies to new runs. A variable can select the code that runs, so this requires the worker role."),
 		get("/topics/workspaces/{workspace}/secrets", permRead, (*Server).secrets,
 			"the secrets of a workspace by name, without their values").
 			withQuery(apitype.ReadQuery{}),
@@ -462,6 +468,9 @@ var sections = []section{
 		raw("GET", "/api/worker", permWorker, (*Server).worker,
 			"attach an agent-only process over a WebSocket").
 			withReply(content("websocket")),
+		call("/api/worker_secrets", permWorker, (*Server).workerSecrets,
+			"the secrets with which a worker imports its modules").
+			withNotes("The response contains their values, as the assignments of a worker do. Each request is audited."),
 		actionUnchecked("/api/worker_died", permWorker, (*Server).workerDied,
 			"report that a worker has died, along with everything that it was running"),
 		actionUnchecked("/api/hold_blobs", permWorker, (*Server).holdBlobs,

@@ -63,7 +63,11 @@ func (s *Server) setSecret(w http.ResponseWriter, r *http.Request, b *fields.Obj
 		return err
 	}
 	q.Sealed = s.Secrets.Seal(q.Workspace, q.Name, req.Value)
-	return s.changeWorkspace(w, r, q.Workspace, q, &q.RequestID)
+	if err := s.changeWorkspace(w, r, q.Workspace, q, &q.RequestID); err != nil {
+		return err
+	}
+	s.Modules.AwaitEnv(r.Context(), q.Workspace) // a module that lacked the secret can then be submitted
+	return nil
 }
 
 func (s *Server) deleteSecret(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.DeleteSecretRequest) error {

@@ -34,6 +34,8 @@ type Config struct {
 	Metrics Metrics
 	Blobs   Blobs
 	Secrets Secrets
+	// ResolveSecret returns a secret as an execution would get it.
+	ResolveSecret func(v *state.View, workspace, name string) apitype.WorkerSecret
 	// Project is the default project for requests that do not specify one.
 	Project string
 	// HashSeed returns the PYTHONHASHSEED of the mesh. It may be nil.

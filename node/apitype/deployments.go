@@ -73,6 +73,7 @@ type DeployRequest struct {
 	Replace     bool            `json:"replace,omitempty"`       // for new runs, take over modules that another deployment serves, or that a node serves outside any deployment
 	Script      bool            `json:"script,omitempty"`        // a single file uploaded only to be run: its schedules do not start, and it is removed when the workspace has 100 deployments
 	Repair      bool            `json:"repair,omitempty"`        // the code is a repair that the project may lack; 'coflux deploy' warns before undoing it
+	HasSetup    bool            `json:"hasSetup,omitempty"`      // the project has setup or secrets in [tool.coflux]: refuse it while any node is too old to apply them
 	RenameOptions
 	Idempotent
 }

@@ -86,6 +86,8 @@ func AssignFrame(view *state.View, e *state.Execution) *wire.Frame {
 	if w := view.Workspace(e.Workspace); w != nil {
 		a.WorkspaceName = w.Name
 	}
+	env, retained := view.Env(e.Workspace, e.EnvRevision)
+	a.Env, a.EnvExpired = env, !retained
 	if h := view.Hold(e); h != nil {
 		a.GPUs = h.GPUs
 	}

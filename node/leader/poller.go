@@ -228,7 +228,11 @@ func (p *poller) sendLocked(view *state.View, t *state.Trigger, op *openPoll) {
 		}
 	}
 	for _, name := range t.Source.Secrets {
-		poll.Secrets = append(poll.Secrets, p.l.resolveSecret(view, t.Workspace, name))
+		poll.Secrets = append(poll.Secrets, p.l.ResolveSecret(view, t.Workspace, name))
+	}
+	if t.Source.Kind != state.SourceFiles { // it imports the project
+		poll.Env, _ = view.Env(t.Workspace, view.EnvRevision(t.Workspace))
+		poll.Secrets = append(poll.Secrets, p.l.resolveSecrets(view, t.Workspace, projectSecrets(op.session, poll.Code, t.Module))...)
 	}
 	p.open[poll.ID] = op
 	op.conn.Send(&wire.Frame{Poll: poll})

@@ -11,34 +11,49 @@ import (
 // DefaultWorkspace is the workspace of requests and nodes that do not specify one.
 const DefaultWorkspace = "default"
 
-// secretsFor returns the secrets that an execution's target requests, as declared by its session or
-// by its sent code.
+// secretsFor returns the secrets that an execution's target and its project request, as declared by
+// its session or by its sent code.
 func (c Config) secretsFor(view *state.View, e *state.Execution) (secrets []wire.Secret) {
+	session := view.Session(e.Session)
 	if declared, sent := state.SentDeclaration(e.Code); sent {
+		if code := state.DeployedCode(e.Code); code != "" && session != nil {
+			declared.Secrets += " " + projectSecrets(session, code, "")
+		}
 		return c.resolveSecrets(view, e.Workspace, declared.Secrets)
 	}
-	session := view.Session(e.Session)
 	if session == nil {
 		return nil
 	}
 	for _, t := range session.Targets {
-		if t.Secrets == "" || t.Class(e.Workspace) != e.Class().Untagged() {
+		if t.Secrets == "" && t.ProjectSecrets == "" || t.Class(e.Workspace) != e.Class().Untagged() {
 			continue
 		}
-		secrets = append(secrets, c.resolveSecrets(view, e.Workspace, t.Secrets)...)
+		secrets = append(secrets, c.resolveSecrets(view, e.Workspace, t.Secrets+" "+t.ProjectSecrets)...)
 	}
 	return secrets
+}
+
+// projectSecrets returns the names of the secrets that a project lists. A project is deployed code
+// or, if code is "", that of a local module.
+func projectSecrets(s *state.Session, code, module string) string {
+	for _, t := range s.Targets {
+		if t.Code == code && (code != "" || t.Module == module) {
+			return t.ProjectSecrets
+		}
+	}
+	return ""
 }
 
 // resolveSecrets returns the secrets with the given space-separated names.
 func (c Config) resolveSecrets(view *state.View, workspace, names string) (secrets []wire.Secret) {
 	for name := range strings.FieldsSeq(names) {
-		secrets = append(secrets, c.resolveSecret(view, workspace, name))
+		secrets = append(secrets, c.ResolveSecret(view, workspace, name))
 	}
 	return secrets
 }
 
-func (c Config) resolveSecret(view *state.View, workspace, name string) wire.Secret {
+// ResolveSecret returns the value of a secret, or the reason why it has none.
+func (c Config) ResolveSecret(view *state.View, workspace, name string) wire.Secret {
 	scope, command := "workspace "+workspace, "coflux secrets set "+name
 	if w := view.Workspace(workspace); w != nil {
 		scope = "workspace " + w.Name

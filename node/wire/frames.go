@@ -204,6 +204,10 @@ type Assign struct {
 	ItemProgress scheduler.ItemProgress `codec:"ip,omitempty"`
 	// Layouts allows the execution to write values with layouts. Older agents ignore it.
 	Layouts bool `codec:"ly,omitempty"`
+	// Env holds the workspace's variables as of the start of the run. It is empty until all nodes
+	// support it. EnvExpired reports that they are no longer stored.
+	Env        map[string]string `codec:"ev,omitempty"`
+	EnvExpired bool              `codec:"ex,omitempty"`
 	// Sent is copied from the step. Only an agent that offers to run sent code receives it.
 	Sent *state.SentCode `codec:"sn,omitempty"`
 }
@@ -274,6 +278,9 @@ func (f *Frame) size() int {
 		}
 		for _, s := range f.Assign.Secrets {
 			n += len(s.Value)
+		}
+		for name, value := range f.Assign.Env {
+			n += len(name) + len(value)
 		}
 		for _, c := range f.Assign.Checkpoints {
 			n += len(c.Value.Data)

@@ -15,6 +15,8 @@ type Poll struct {
 	Version int64                    `codec:"v"`
 	State   []state.TriggerStatePart `codec:"me,omitempty"`
 	Secrets []Secret                 `codec:"se,omitempty"`
+	// Env holds the current variables of the workspace.
+	Env map[string]string `codec:"ev,omitempty"`
 	// Now is the log time in milliseconds.
 	Now int64 `codec:"n"`
 	// DryRun makes the poll commit nothing, and only report what it would find.

@@ -64,6 +64,7 @@ type Worker struct {
 	temp  *pyexec.TempDir // all its files
 	local *blob.Local
 	pool  *pyexec.Pool
+	env   *remoteEnv
 	agent *agent.Agent
 	logs  *logs.Queue
 	// metrics queues the metrics of its executions for the node.
@@ -101,6 +102,8 @@ func New(cfg Config, logger hclog.Logger) (_ *Worker, err error) {
 	if w.pool, err = cfg.Pool(w.temp.Path, w.id+"/"+strconv.Itoa(os.Getpid()), logger, nil); err != nil {
 		return nil, err
 	}
+	w.env = &remoteEnv{client: cfg.Client, workspaceName: cfg.Workspace}
+	w.pool.SetEnvSource(modules.EnvSource(w.env.read))
 	// An adapter may assume that workflows can be submitted as soon as an executor starts.
 	startWarm := w.pool.DeferWarm()
 	w.up = make(chan struct{})
@@ -142,11 +145,13 @@ func (w *Worker) Start(ctx context.Context) error {
 	if err := w.pool.Start(ctx); err != nil {
 		return err
 	}
+	w.env.refresh(ctx)
 	s := modules.Serving{Pool: w.pool, Reload: w.cfg.Reload, OnDiscovery: w.handleDiscovery, CheckFatal: modules.CheckHasTargets, Halt: w.halt}
 	if err := s.Start(ctx, w.runCtx, &w.wg); err != nil {
 		return err
 	}
 	w.agent.Start()
+	w.wg.Go(func() { w.env.follow(w.runCtx, s.ApplyEnv) })
 	return nil
 }
 

@@ -171,7 +171,7 @@ func (deployer *Deployer) Deploy(ctx context.Context, p *Project) (*Result, erro
 			for {
 				progress("a node is importing " + strings.Join(p.Modules, ", ") + " (times out after 10 minutes)")
 				result.Deployed, err = c.Deploy(ctx, workspace, client.Deploy{Name: p.Name, Bundle: p.Bundle.Key, Modules: p.Modules, Environment: spec,
-					Expects: current.Version, Replace: deployer.Replace, Script: deployer.Script, Repair: deployer.Repair, Renames: renames})
+					Expects: current.Version, Replace: deployer.Replace, Script: deployer.Script, Repair: deployer.Repair, HasSetup: p.hasSetup, Renames: renames})
 				warning := p.skipFailedModules(err, current)
 				if warning == "" {
 					return err

@@ -33,6 +33,7 @@ type Project struct {
 	Misnamed   []bundle.MisnamedFile
 	Bundle     *bundle.Bundle
 	packages   *environment.Source // nil if the project needs no packages
+	hasSetup   bool                // it has a setup function or secrets
 	singleFile bool                // a single file rather than a project
 
 	// NeedsDjangoSetup is set for a Django project that has no setup.
@@ -128,7 +129,7 @@ func ReadProject(dir, name string, maxSize int64) (*Project, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &Project{Dir: dir, Name: name, Modules: s.Tool.Coflux.Modules}
+	p := &Project{Dir: dir, Name: name, Modules: s.Tool.Coflux.Modules, hasSetup: s.Import.Dir != ""}
 	for _, fallback := range []string{s.Tool.Coflux.Name, s.Project.Name, invalidNameChars.ReplaceAllString(filepath.Base(dir), "-")} {
 		if p.Name == "" {
 			p.Name = fallback

@@ -119,6 +119,9 @@ func Fetch(ctx context.Context, c *client.Client, r Request) (_ *Folder, err err
 			f.addDifference("the project's secret %s is missing. The mesh does not reveal secrets, so set it in your environment", name)
 		}
 	}
+	if err := f.fetchEnv(ctx); err != nil {
+		return nil, err
+	}
 	showProgress("installing the packages")
 	if err := f.fetchPython(ctx, node, r.Python, spec); err != nil {
 		return nil, err
@@ -134,6 +137,23 @@ func Fetch(ctx context.Context, c *client.Client, r Request) (_ *Folder, err err
 		return nil, err
 	}
 	return f.Folder, nil
+}
+
+// fetchEnv reads the current variables of the workspace, which a rerun would get too.
+func (f *fetcher) fetchEnv(ctx context.Context) error {
+	doc, err := f.c.Env(ctx, f.workspace)
+	if client.IsCode(err, client.CodeNotFound) { // an older node
+		return nil
+	} else if err != nil {
+		return fmt.Errorf("failed to get the environment variables: %w", err)
+	}
+	f.Env = map[string]string{}
+	for _, name := range slices.Sorted(maps.Keys(doc.Value)) {
+		if f.Env[name] = doc.Value[name].Value; doc.Value[name].SetAt > f.execution.CreatedAt {
+			f.addDifference("the variable %s was set after the step ran", name)
+		}
+	}
+	return nil
 }
 
 func (f *fetcher) addDifference(format string, args ...any) {

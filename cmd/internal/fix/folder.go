@@ -60,6 +60,8 @@ type Folder struct {
 	Workspace string `json:"workspace"`
 	Python    string `json:"python"`
 	HashSeed  int64  `json:"hashSeed,omitempty"` // the PYTHONHASHSEED of the mesh; 0 if unknown
+	// Env holds the variables of the workspace at the time of the fetch.
+	Env map[string]string `json:"env,omitempty"`
 	// Code is the project directory, and Path is its module search path. Both are relative to Dir
 	// if the code was fetched.
 	Code string   `json:"code"`

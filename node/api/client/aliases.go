@@ -103,6 +103,9 @@ type (
 	RunningLimit      = apitype.RunningLimit
 	Schedule          = apitype.Schedule
 	ScheduleOutcome   = apitype.ScheduleOutcome
+	EnvChanged        = apitype.EnvChanged
+	EnvVar            = apitype.EnvVar
+	WorkerSecret      = apitype.WorkerSecret
 	Secret            = apitype.Secret
 	State             = apitype.State
 	StateRead         = apitype.StateRead

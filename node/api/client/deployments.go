@@ -25,6 +25,9 @@ type Deploy struct {
 	Script bool `json:"script,omitempty"`
 	// Repair indicates that 'coflux fix' created the version, so the project may lack its changes.
 	Repair bool `json:"repair,omitempty"`
+	// HasSetup indicates that the project has setup or secrets in [tool.coflux]. It is then refused
+	// while any node is too old to apply them.
+	HasSetup bool `json:"hasSetup,omitempty"`
 	// Renames controls what happens if a trigger appears to have been renamed.
 	Renames Renames `json:"-"`
 }
@@ -54,7 +57,7 @@ const (
 // as the import.
 func (c *Client) Deploy(ctx context.Context, workspace string, d Deploy) (out Deployed, err error) {
 	req := apitype.DeployRequest{WorkspaceID: workspace, Name: d.Name, Bundle: d.Bundle, Modules: d.Modules, Expects: d.Expects,
-		Environment: d.Environment, Replace: d.Replace, Script: d.Script, Repair: d.Repair, RenameOptions: d.Renames.options()}
+		Environment: d.Environment, Replace: d.Replace, Script: d.Script, Repair: d.Repair, HasSetup: d.HasSetup, RenameOptions: d.Renames.options()}
 	err = c.changeWith(ctx, importCall("/api/deploy"), req, &out)
 	return out, err
 }

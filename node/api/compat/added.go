@@ -39,6 +39,7 @@ var Added = Table{
 		{Name: "resultValue", Flag: "--use-local-result"},
 	},
 	"POST /api/deploy": {
+		{Name: "hasSetup", Flag: "setup or secrets in [tool.coflux]"},
 		{Name: "repair", Ignorable: true},         // only affects a warning in the next deployment
 		{Name: "confirmRenames", Ignorable: true}, // older nodes start a renamed trigger without state, which is the default
 		{Name: "carryOver", Flag: "--carry-over"},

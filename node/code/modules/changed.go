@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/pyexec"
 )
 
 // importTimeout is how long a submission waits for the import of code that was just saved.
@@ -113,7 +114,7 @@ func (mods *Modules) importError(module string) string {
 	}
 	for _, m := range mods.localModules.Modules {
 		if m.Error != "" && matches(m.Name) {
-			return strings.TrimSuffix(m.Error, "; the last good code keeps serving")
+			return strings.TrimSuffix(m.Error, pyexec.StillServingSuffix)
 		}
 	}
 	return ""

@@ -17,7 +17,9 @@ type deployedCode struct {
 	refs        int    // reference count: requests that are testing the code, plus the node itself while it waits for the import
 	cancel      func() // cancels the import
 	abandoned   bool   // cancelled because no waiters were left
-	// The remaining fields are set before ready is closed.
+	redefined   bool   // a reimport has changed its workflows; only followEnv uses it
+	// The remaining fields are set before ready is closed. A reimport replaces discovery, under the
+	// mutex of deployments.
 	discovery pyexec.Discovery
 	size      int64
 	err       error
@@ -30,6 +32,23 @@ func (c *deployedCode) isReady() bool {
 	default:
 		return false
 	}
+}
+
+// loaded returns code that has been imported, or nil.
+func (d *deployments) loaded(name string) *deployedCode {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if c := d.codes[name]; c != nil && c.isReady() {
+		return c
+	}
+	return nil
+}
+
+// discoveryOf returns the result of the latest import of loaded code.
+func (d *deployments) discoveryOf(c *deployedCode) pyexec.Discovery {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return c.discovery
 }
 
 // acquire imports code, unless the import is done or in progress, and waits for the result. The
@@ -106,5 +125,6 @@ func (d *deployments) load(ctx context.Context, name string, code apitype.Deploy
 			d.mods.Log.Warn(warning, "code", name)
 		}
 		d.mods.declare()
+		d.mods.requestEnvPass()
 	}
 }

@@ -75,12 +75,17 @@ func (d *deployments) fetchAndImport(ctx context.Context, name string, code apit
 	if err != nil {
 		_ = os.RemoveAll(dir) // the next attempt removes it too
 	}
+	return discovery, size, d.relativeToProject(name, err)
+}
+
+// relativeToProject removes the directory of deployed code from the file names in an import error.
+func (d *deployments) relativeToProject(name string, err error) error {
 	var importErr *pyexec.ImportError
-	if errors.As(err, &importErr) { // show file names relative to the project
+	if dir := filepath.Join(d.dir, name); errors.As(err, &importErr) {
 		importErr.Reason = strings.ReplaceAll(importErr.Reason, dir+"/", "")
 		importErr.Traceback = strings.ReplaceAll(importErr.Traceback, dir+"/", "")
 	}
-	return discovery, size, err
+	return err
 }
 
 // environment builds the Python environment that code requires and returns its interpreter, or ""

@@ -13,6 +13,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/mesh/gossip"
 	"github.com/coflux-mesh/coflux/node/mesh/members"
 	"github.com/coflux-mesh/coflux/node/storage/disk"
+	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/hashicorp/go-hclog"
@@ -22,24 +23,34 @@ import (
 // is something to run.
 type Modules struct {
 	Settings
-	Self     string // the node's ID
-	Dir      string // the node's data directory
-	Pool     *pyexec.Pool
-	Agent    *agent.Agent
-	Store    *state.Store
-	Gossip   *gossip.Gossip
-	Members  *members.Table
-	Blobs    Blobs
-	Disk     *disk.Disk
-	Log      hclog.Logger
-	Halt     func(error)     // stops the node
-	Lifetime context.Context // the node's lifetime
+	Self    string // the node's ID
+	Dir     string // the node's data directory
+	Pool    *pyexec.Pool
+	Agent   *agent.Agent
+	Store   *state.Store
+	Gossip  *gossip.Gossip
+	Members *members.Table
+	Blobs   Blobs
+	Disk    *disk.Disk
+	Leader  Leader
+	// ResolveSecret decrypts a secret of a workspace.
+	ResolveSecret func(v *state.View, workspace, name string) wire.Secret
+	Log           hclog.Logger
+	Halt          func(error)     // stops the node
+	Lifetime      context.Context // the node's lifetime
 
 	deployments *deployments
 	work        sync.WaitGroup
 
 	startMu sync.Mutex // serializes the start of Pool and Agent; guards started
 	started struct{ pool, agent bool }
+
+	caughtUp       chan struct{} // closed once the state has been current
+	envFingerprint string        // only followEnv uses it
+
+	envMu       sync.Mutex    // guards the two fields below
+	nextEnvPass chan struct{} // closed at the end of followEnv's next pass
+	wakeEnv     func()        // starts that pass; may be nil
 
 	declareMu sync.Mutex // guards the fields below
 	// localModules holds the node's own modules, and registered holds their manifests.
@@ -52,6 +63,12 @@ type Modules struct {
 	failedFingerprints map[string]string
 }
 
+// Leader sends requests to the leader. peers.Router implements it.
+type Leader interface {
+	ReadIndex(ctx context.Context) (uint64, error)
+	Decide(ctx context.Context, req scheduler.Request) (scheduler.Reply, error)
+}
+
 // Blobs reads the blobs of the mesh.
 type Blobs interface {
 	Open(ctx context.Context, key string) (io.ReadCloser, int64, error)
@@ -62,6 +79,10 @@ func (mods *Modules) Open() error {
 	guard, err := openImportGuard(filepath.Join(mods.Dir, "takeovers"), machineBootID())
 	if err != nil {
 		return err
+	}
+	mods.caughtUp, mods.nextEnvPass = make(chan struct{}), make(chan struct{})
+	if mods.Pool != nil {
+		mods.Pool.SetEnvSource(EnvSource(mods.readEnv))
 	}
 	mods.failedFingerprints = map[string]string{}
 	mods.deployments = &deployments{mods: mods, dir: filepath.Join(mods.Dir, "scratch", "deployed"), guard: guard, codes: map[string]*deployedCode{}, loadErrors: map[string]*loadError{}}
@@ -80,6 +101,7 @@ func (mods *Modules) Announce() {
 func (mods *Modules) Follow(ctx context.Context) {
 	var wg sync.WaitGroup
 	wg.Go(func() { mods.offerSentCode(ctx) })
+	wg.Go(func() { mods.followEnv(ctx) })
 	mods.deployments.reconcileLoop(ctx)
 	wg.Wait()
 }
@@ -104,26 +126,29 @@ func (mods *Modules) Stop(ctx context.Context) error {
 // Wait blocks until no code is being imported.
 func (mods *Modules) Wait() { mods.work.Wait() }
 
-// Start imports the node's own modules, if any, and connects to the leader. A node that has been a
-// member of a mesh stays up even if no module can be imported, because its role as a voter must not
-// depend on user code.
+// Start imports the node's own modules, if any. Follow then connects to the leader. A node that has
+// been a member of a mesh stays up even if no module can be imported, because its role as a voter
+// must not depend on user code.
 func (mods *Modules) Start(ctx, runCtx context.Context, wasMember bool) error {
+	mods.work.Go(func() { mods.catchUp(runCtx) })
 	if len(mods.Repos) == 0 {
 		return nil
 	}
 	if err := mods.startPool(ctx); err != nil {
 		return err
 	}
-	checkFatal := importFailure
-	if mods.Reload || wasMember {
-		checkFatal = func(pyexec.Discovery) error { return nil }
+	s := mods.serving()
+	s.CheckFatal = func(d pyexec.Discovery) error {
+		if err := importFailure(d); err != nil && !mods.Reload && !wasMember && !mods.mayNeedEnv(runCtx) {
+			return err
+		}
+		return nil
 	}
-	s := Serving{Pool: mods.Pool, Reload: mods.Reload, OnDiscovery: mods.onDiscovery, CheckFatal: checkFatal, Halt: mods.Halt}
-	if err := s.Start(ctx, runCtx, &mods.work); err != nil {
-		return err
-	}
-	mods.startAgent()
-	return nil
+	return s.Start(ctx, runCtx, &mods.work)
+}
+
+func (mods *Modules) serving() Serving {
+	return Serving{Pool: mods.Pool, Reload: mods.Reload, OnDiscovery: mods.onDiscovery, Halt: mods.Halt}
 }
 
 // startPool starts Python, once.

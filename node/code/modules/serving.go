@@ -54,6 +54,16 @@ func (s Serving) Start(ctx, runCtx context.Context, wg *sync.WaitGroup) error {
 	}
 }
 
+// ApplyEnv imports the modules again if their variables or secrets have changed.
+func (s Serving) ApplyEnv(ctx context.Context) {
+	// Both calls fail only when ctx is done.
+	if stale := s.Pool.StaleModules(ctx, ""); len(stale) > 0 && s.Reload {
+		_ = s.Pool.Refresh(ctx)
+	} else if len(stale) > 0 {
+		_ = s.Pool.Reimport(ctx, "", stale, s.OnDiscovery)
+	}
+}
+
 // importFailure returns an error if no module could be imported. It returns nil if some were
 // imported, or if imports are still in progress.
 func importFailure(d pyexec.Discovery) error {

@@ -30,7 +30,7 @@ func (mods *Modules) TryCode(ctx context.Context, workspace *state.Workspace, co
 		}
 		return nil, 0, nil, err
 	}
-	modules, err = deployableManifests(c.discovery)
+	modules, err = deployableManifests(mods.deployments.discoveryOf(c))
 	if err != nil {
 		release()
 		return nil, 0, nil, err

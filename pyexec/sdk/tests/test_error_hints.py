@@ -109,7 +109,7 @@ class ErrorHintsTest(unittest.TestCase):
             (lambda: {}["DB_URL"], ""),
             (
                 lambda: os.environ["DB_URL"],
-                "DB_URL is not set in the environment. If it is a secret, list it in @task(secrets=('DB_URL',)).",
+                "DB_URL is not set in the environment. If it is a secret, list it in @task(secrets=('DB_URL',)). Otherwise, set it with 'coflux env set'.",
             ),
         ):
             with self.subTest(want):

@@ -33,6 +33,7 @@ ADDED: dict[str, dict[str, str]] = {
         "labels.*": "/api/repair_step",
     },
     "POST /api/deploy": {
+        "hasSetup": "",
         "carryOver": "",
     },
     "POST /api/register_manifests": {

@@ -162,7 +162,7 @@ def for_unset_variable(exc: BaseException | None) -> str:
         return ""
     return (
         f"{name} is not set in the environment. If it is a secret, list it in"
-        f" @task(secrets=({name!r},))."
+        f" @task(secrets=({name!r},)). Otherwise, set it with 'coflux env set'."
     )
 
 

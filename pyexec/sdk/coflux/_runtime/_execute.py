@@ -130,6 +130,8 @@ def run_job(
             # Set before the import, because libraries read the environment only once.
             if job.environment:
                 os.environ.update(job.environment)
+                if "TZ" in job.environment:
+                    time.tzset()
             if job.processors:
                 from coflux._runtime import _thread_limits
 

@@ -131,6 +131,12 @@ def _run(folder: str) -> tuple[str, Any]:
         "'coflux fix' does not have the step's idempotency key, and a new key could repeat its"
         " effect. Deploy your change, and use 'coflux runs rerun'"
     )
+    for name, value in layout.get("env", {}).items():
+        if os.environ.setdefault(name, value) != value:
+            print(
+                f"differs from the node: your environment overrides the variable {name}",
+                file=sys.stderr,
+            )
     os.environ["COFLUX_SETUP"] = layout.get("setup", "")
     os.environ["COFLUX_PROJECT_DIR"] = os.getcwd()
     if layout.get("entry"):

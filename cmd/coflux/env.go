@@ -1,0 +1,134 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
+	"github.com/coflux-mesh/coflux/cmd/internal/human"
+	"github.com/coflux-mesh/coflux/cmd/internal/wait"
+	"github.com/coflux-mesh/coflux/node/api/client"
+)
+
+const envSetHelp = `Sets environment variables in the workspace. They are present when modules are imported, and apply
+to new runs without a deploy. A run keeps the variables that it started with. Workspaces based on
+this one inherit them.
+
+  coflux env set DB_NAME shop
+  coflux env set DB_HOST=10.0.0.5 DB_USER=web     # no run sees one without the other
+
+Everyone who can read the workspace can read the values, so use 'coflux secrets set' for passwords.
+Variables can change what code does, so this command requires the worker or admin role.`
+
+// looksSecret matches the variables, written as NAME=VALUE, that usually hold a credential.
+var looksSecret = regexp.MustCompile(`(?i)^(\w*_)?(PASSWORD|PASSWD|SECRET|SECRET_KEY|API_KEY|ACCESS_KEY|PRIVATE_KEY|TOKEN)=.|=\w[\w+]*://[^/@:]*:[^/@]+@`)
+
+// setEnv implements 'coflux env set'.
+func setEnv(ctx context.Context, a *app, args []string) error {
+	vars, err := parseEnvArguments(args)
+	if err != nil {
+		return err
+	}
+	if err := a.changeEnv(ctx, vars, nil); err != nil {
+		return err
+	}
+	for _, name := range slices.Sorted(maps.Keys(vars)) {
+		if looksSecret.MatchString(name + "=" + vars[name]) {
+			a.logf("warning: everyone who can read the workspace can read %s. If it holds a credential, delete it, run 'coflux secrets set %[1]s', and list it in pyproject.toml: [tool.coflux] secrets = [%[1]q]", name)
+		}
+	}
+	return nil
+}
+
+// parseEnvArguments parses NAME VALUE, or any number of NAME=VALUE.
+func parseEnvArguments(args []string) (map[string]string, error) {
+	if len(args) == 2 && !strings.Contains(args[0], "=") {
+		return map[string]string{args[0]: args[1]}, nil
+	}
+	vars := map[string]string{}
+	for _, arg := range args {
+		name, value, ok := strings.Cut(arg, "=")
+		if !ok {
+			return nil, clierr.WithHint(fmt.Errorf("%q has no value", arg), "use 'coflux env set NAME VALUE' or 'coflux env set NAME=VALUE...', and quote a value that contains spaces")
+		}
+		if _, repeated := vars[name]; repeated {
+			return nil, fmt.Errorf("%s is specified twice", name)
+		}
+		vars[name] = value
+	}
+	return vars, nil
+}
+
+// deleteEnv implements 'coflux env delete'.
+func deleteEnv(ctx context.Context, a *app, args []string) error { return a.changeEnv(ctx, nil, args) }
+
+// changeEnv either sets or deletes variables, and prints the outcome.
+func (a *app) changeEnv(ctx context.Context, set map[string]string, remove []string) error {
+	c, workspace, err := a.workspace(ctx)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
+	defer cancel()
+	changed, err := c.ChangeEnv(ctx, workspace, set, remove)
+	if err != nil {
+		return err
+	}
+	verb, names := "Deleted", remove
+	if len(set) > 0 {
+		verb, names = "Set", slices.Sorted(maps.Keys(set))
+	}
+	err = a.report(map[string][]string{"names": names, "warnings": changed.Warnings}, "%s %s in workspace '%s'. This applies to new runs.\n", verb, strings.Join(names, ", "), printable(a.opts.workspace))
+	for _, warning := range changed.Warnings {
+		a.logf("warning: %s", warning)
+	}
+	return err
+}
+
+// getEnv implements 'coflux env get'.
+func getEnv(ctx context.Context, a *app, c *client.Client, workspace string, args []string) error {
+	doc, err := c.Env(ctx, workspace)
+	if err != nil {
+		return err
+	}
+	v, ok := doc.Value[args[0]]
+	if !ok {
+		return clierr.WithHint(fmt.Errorf("the workspace has no variable %s", args[0]), "'coflux env list' lists its variables")
+	}
+	if a.stdoutTTY && !a.json() {
+		v.Value = printable(v.Value)
+	}
+	return a.report(v, "%s\n", v.Value)
+}
+
+// listEnv implements 'coflux env list'.
+func listEnv(ctx context.Context, a *app, c *client.Client, workspace string, _ []string) error {
+	doc, err := c.Env(ctx, workspace)
+	if err != nil {
+		return err
+	}
+	if a.json() {
+		return a.printJSON(doc.Raw)
+	}
+	if len(doc.Value) == 0 {
+		fmt.Fprintln(a.stdout, "No variables found.")
+		return nil
+	}
+	workspaces, err := c.Workspaces(ctx)
+	if err != nil {
+		return err
+	}
+	rows := [][]string{{"Name", "Value", "Set", "By", "Workspace"}}
+	for _, name := range slices.Sorted(maps.Keys(doc.Value)) {
+		v, by := doc.Value[name], "-"
+		if v.SetBy != nil {
+			by = *v.SetBy
+		}
+		rows = append(rows, []string{name, v.Value, human.FormatTime(v.SetAt), by, workspaces.Value[v.WorkspaceID].Name})
+	}
+	return a.table(rows)
+}

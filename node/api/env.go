@@ -1,0 +1,70 @@
+package api
+
+import (
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/scheduler"
+)
+
+func (s *Server) env(w http.ResponseWriter, r *http.Request) (map[string]apitype.EnvVar, error) {
+	id := r.PathValue("workspace")
+	snap, err := s.readWorkspace(w, r, id)
+	if err != nil {
+		return nil, err
+	}
+	doc := map[string]apitype.EnvVar{}
+	for workspace := range snap.View.Lineage(id) {
+		for _, v := range snap.View.LatestEnv(workspace.ID).Vars {
+			if _, overridden := doc[v.Name]; !overridden {
+				doc[v.Name] = apitype.EnvVar{Value: v.Value, WorkspaceID: workspace.ID, SetAt: v.SetAt, SetBy: apitype.OrNil(v.SetBy)}
+			}
+		}
+	}
+	return doc, nil
+}
+
+func (s *Server) changeEnv(w http.ResponseWriter, r *http.Request, req *apitype.ChangeEnvRequest) (*apitype.EnvChanged, error) {
+	q := &scheduler.ChangeEnv{RequestID: req.RequestID, Workspace: req.WorkspaceID, Delete: req.Delete}
+	names := slices.Sorted(maps.Keys(req.Set))
+	for _, name := range names {
+		q.Set = append(q.Set, state.EnvVar{Name: name, Value: req.Set[name]})
+	}
+	requestAuditRecord(r).addNames("set", names)
+	requestAuditRecord(r).addNames("delete", req.Delete)
+	if err := s.changeWorkspace(w, r, q.Workspace, q, &q.RequestID); err != nil {
+		return nil, err
+	}
+	return &apitype.EnvChanged{Warnings: apitype.OrEmpty(s.Modules.AwaitEnv(r.Context(), q.Workspace))}, nil
+}
+
+// workerSecrets returns the secrets that a worker's project lists. A worker can get the same values
+// by declaring them for a task.
+func (s *Server) workerSecrets(w http.ResponseWriter, r *http.Request, req *apitype.WorkerSecretsRequest) ([]apitype.WorkerSecret, error) {
+	requestAuditRecord(r).addNames("names", req.Names)
+	snap, err := s.readWorkspace(w, r, req.WorkspaceID)
+	if err != nil {
+		return nil, err
+	}
+	secrets := []apitype.WorkerSecret{}
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(req.Names))) {
+		if !scheduler.ValidSecret(name) {
+			return nil, &apitype.Error{Code: scheduler.CodeBadRequest, Message: "a secret's name must consist of letters, digits and _, and must not start with a digit"}
+		}
+		secrets = append(secrets, s.ResolveSecret(snap.View, req.WorkspaceID, name))
+	}
+	return secrets, nil
+}
+
+// addNames records the valid variable names in a list as a subject of the request.
+func (rec *auditRecord) addNames(subject string, names []string) {
+	const maxBytes = 1000
+	list := strings.Join(slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !scheduler.ValidSecret(name) }), ",")
+	if rec != nil && list != "" {
+		rec.About[subject] = list[:min(len(list), maxBytes)]
+	}
+}

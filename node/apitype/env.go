@@ -1,0 +1,38 @@
+package apitype
+
+// EnvVar is an environment variable of a workspace.
+type EnvVar struct {
+	Value string `json:"value"`
+	// WorkspaceID is where the variable was set: this workspace, or the nearest one that it inherits
+	// from.
+	WorkspaceID string  `json:"workspaceId"`
+	SetAt       int64   `json:"setAt"`
+	SetBy       *string `json:"setBy"`
+}
+
+// ChangeEnvRequest is the body of POST /api/change_env.
+type ChangeEnvRequest struct {
+	WorkspaceID string            `json:"workspaceId" check:"text"`
+	Set         map[string]string `json:"set,omitempty"`    // the variables to set, by name
+	Delete      []string          `json:"delete,omitempty"` // the names of the variables to delete
+	Idempotent
+}
+
+// EnvChanged is the response of POST /api/change_env.
+type EnvChanged struct {
+	// Warnings describe the code that the node cannot import with the new variables.
+	Warnings []string `json:"warnings"`
+}
+
+// WorkerSecretsRequest is the body of POST /api/worker_secrets.
+type WorkerSecretsRequest struct {
+	WorkspaceID string   `json:"workspaceId" check:"text"`
+	Names       []string `json:"names"` // the secrets that the worker's project lists
+}
+
+// WorkerSecret is a secret with which a worker imports its modules.
+type WorkerSecret struct {
+	Name    string `json:"name"`
+	Value   string `json:"value,omitempty"`
+	Missing string `json:"missing,omitempty"` // why there is no value, and what to do
+}

@@ -1,0 +1,295 @@
+package modules
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/secret/mask"
+	"github.com/coflux-mesh/coflux/node/wire"
+	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/scheduler"
+)
+
+// Every execution gets its variables and secrets from the leader, so what it sees never depends on
+// this file. The imports that discover targets need them too, because a module may fail without
+// them, or compute its schedule from them. They are repeated after each change.
+
+const (
+	// catchUpWait is how long a node that has just started waits for the state before it concludes
+	// that a secret or a variable is missing.
+	catchUpWait = 5 * time.Second
+	// reimportWait is how long a change waits for the imports that it causes.
+	reimportWait = 5 * time.Second
+	// envRetryInterval is the delay after a failure to reach the leader.
+	envRetryInterval = time.Second
+)
+
+// EnvSource implements pyexec.EnvSource with a function that reads from the mesh.
+type EnvSource func(ctx context.Context, code string, secrets []string) (map[string]string, []wire.Secret, error)
+
+func (read EnvSource) ImportEnv(ctx context.Context, code string, names []string) (env pyexec.ImportEnv, err error) {
+	vars, secrets, err := read(ctx, code, names)
+	if err != nil {
+		return env, err
+	}
+	env.Vars = vars
+	env.Secrets, err = wire.SecretValues(secrets, os.Getenv)
+	return env, err
+}
+
+func (EnvSource) Redact(text string, secrets []string) string { return mask.New(secrets...).Text(text) }
+
+// readEnv is the node's EnvSource. Code that only earlier runs need gets the variables of one of
+// them, because the current ones may no longer suit it.
+func (mods *Modules) readEnv(ctx context.Context, code string, names []string) (vars map[string]string, secrets []wire.Secret, err error) {
+	if len(names) > 0 {
+		mods.awaitCatchUp(ctx)
+	}
+	v := mods.Store.View()
+	workspace := mods.ServedWorkspace(v)
+	revision := v.EnvRevision(workspace)
+	if deployment, _ := v.DeploymentByCode(workspace, code); revision != 0 && deployment != nil && deployment.Current().Code != code {
+		for e := range v.Unfinished(workspace) {
+			if state.DeployedCode(e.Code) == code {
+				revision = e.EnvRevision
+				break
+			}
+		}
+	}
+	vars, _ = v.Env(workspace, revision) // the revisions of unfinished executions are retained
+	for _, name := range names {
+		secret := mods.ResolveSecret(v, workspace, name)
+		if workspace == "" {
+			secret.Missing = fmt.Sprintf("workspace %s has no secret %s, or this node has not reached its mesh yet", mods.Workspace, name)
+		}
+		secrets = append(secrets, secret)
+	}
+	return vars, secrets, nil
+}
+
+// catchUp closes caughtUp once the node's state is current. It does not wait forever for a node that
+// has a leader but lags behind it, because such a node can still run executions.
+func (mods *Modules) catchUp(ctx context.Context) {
+	defer close(mods.caughtUp)
+	const maxLaggingAttempts = 3
+	for lagging := 0; ctx.Err() == nil && lagging < maxLaggingAttempts; {
+		index, err := mods.Leader.ReadIndex(ctx)
+		waitCtx, cancel := context.WithTimeout(ctx, envRetryInterval)
+		if err != nil {
+			<-waitCtx.Done()
+		} else if err = mods.Store.WaitIndex(waitCtx, index); err != nil {
+			lagging++
+		}
+		if cancel(); err == nil {
+			return
+		}
+	}
+}
+
+func (mods *Modules) awaitCatchUp(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, catchUpWait)
+	defer cancel()
+	select {
+	case <-mods.caughtUp:
+	case <-ctx.Done():
+	}
+}
+
+// mayNeedEnv reports whether setting a variable or a secret may fix an import. The node must then
+// keep running, or there might be no node on which to set it.
+func (mods *Modules) mayNeedEnv(ctx context.Context) bool {
+	if mods.Pool.HasSetup() {
+		return true
+	}
+	mods.awaitCatchUp(ctx)
+	v := mods.Store.View()
+	return v.EnvRevision(mods.ServedWorkspace(v)) != 0
+}
+
+// followEnv imports modules again whenever their variables or secrets change, until ctx is done. It
+// connects a node with its own modules to the leader after the first pass, so that the node does not
+// register workflows that were defined with outdated variables.
+func (mods *Modules) followEnv(ctx context.Context) {
+	<-mods.caughtUp
+	for ctx.Err() == nil {
+		mods.envMu.Lock()
+		done := mods.nextEnvPass
+		mods.nextEnvPass = make(chan struct{})
+		waitCtx, cancel := context.WithCancel(ctx)
+		mods.wakeEnv = cancel
+		mods.envMu.Unlock()
+
+		view := mods.Store.View().Watching()
+		workspace := mods.ServedWorkspace(view)
+		if fingerprint := envFingerprint(view, workspace); fingerprint != mods.envFingerprint {
+			mods.envFingerprint = fingerprint
+			mods.deployments.retryNow(ctx, workspace)
+		}
+		if len(mods.Repos) > 0 {
+			slowImport := time.AfterFunc(reimportWait, mods.startAgent) // it must not block the other modules
+			mods.serving().ApplyEnv(ctx)
+			slowImport.Stop()
+			mods.startAgent()
+		}
+		if err := mods.deployments.applyEnv(ctx, view, workspace); err != nil {
+			time.AfterFunc(envRetryInterval, cancel)
+		}
+		close(done)
+		_ = view.Changed().Wait(waitCtx)
+		cancel()
+	}
+}
+
+// envFingerprint returns a string that changes with the variables and secrets of a workspace.
+func envFingerprint(v *state.View, workspace string) string {
+	var b strings.Builder
+	fmt.Fprint(&b, v.EnvRevision(workspace))
+	for w := range v.Lineage(workspace) {
+		for s := range v.Secrets(w.ID) {
+			fmt.Fprint(&b, " ", s.Name, s.SetAt)
+		}
+	}
+	return b.String()
+}
+
+// requestEnvPass makes followEnv run again, and returns a channel that is closed when it has.
+func (mods *Modules) requestEnvPass() <-chan struct{} {
+	mods.envMu.Lock()
+	defer mods.envMu.Unlock()
+	if mods.wakeEnv != nil {
+		mods.wakeEnv()
+	}
+	return mods.nextEnvPass
+}
+
+// AwaitEnv implements api.Modules.
+func (mods *Modules) AwaitEnv(ctx context.Context, workspace string) (warnings []string) {
+	v := mods.Store.View()
+	if mods.Pool == nil || mods.ServedWorkspace(v) != workspace {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, reimportWait)
+	defer cancel()
+	select {
+	case <-mods.requestEnvPass():
+	case <-ctx.Done():
+		return nil
+	}
+	mods.declareMu.Lock()
+	local, acked := mods.localModules.Modules, mods.acked
+	mods.declareMu.Unlock()
+	for _, m := range local {
+		if m.Error != "" {
+			warnings = append(warnings, fmt.Sprintf("node %s cannot import module %s: %s", mods.Name, m.Name, strings.TrimSuffix(m.Error, pyexec.StillServingSuffix)))
+		}
+	}
+	if len(mods.Repos) > 0 && acked != nil { // so that a module that has just been fixed can be submitted
+		select {
+		case <-acked:
+		case <-ctx.Done():
+		}
+	}
+	for deployment := range v.Deployments(workspace) {
+		if c := mods.deployments.loaded(deployment.Current().Code); c != nil {
+			if err := mods.deployments.importError(deployment.Current().Code, mods.deployments.discoveryOf(c)); err != nil {
+				warnings = append(warnings, fmt.Sprintf("new runs of deployment %s will fail: %v", deployment.Name, err))
+			}
+		}
+	}
+	return warnings
+}
+
+// applyEnv imports the current code of each deployment again if its environment has changed, and
+// registers the workflows that it then defines. It returns an error if it should be retried.
+func (d *deployments) applyEnv(ctx context.Context, view *state.View, workspace string) (err error) {
+	revision := view.EnvRevision(workspace)
+	for deployment := range view.Deployments(workspace) {
+		code := deployment.Current().Code
+		c := d.loaded(code)
+		if c == nil {
+			continue // load requests another pass
+		}
+		d.reimport(ctx, code, c)
+		discovery := d.discoveryOf(c)
+		if !c.redefined && deployment.EnvRevision == revision || d.importError(code, discovery) != nil {
+			continue
+		}
+		modules, refusal := deployableManifests(discovery)
+		if refusal == nil {
+			for _, module := range deployment.ServedModules { // it may have no targets any more
+				if !slices.ContainsFunc(modules, func(m scheduler.ModuleManifest) bool { return m.Module == module }) {
+					modules = append(modules, scheduler.ModuleManifest{Module: module})
+				}
+			}
+			reply, failure := d.mods.Leader.Decide(ctx, &scheduler.RedefineCode{Workspace: workspace, Code: code, EnvRevision: revision, Modules: modules, PauseSchedules: d.mods.PauseSchedules})
+			if failure != nil {
+				err = errors.Join(err, failure)
+				continue
+			}
+			if reply.Err != nil {
+				refusal = reply.Err
+			}
+		}
+		if c.redefined = false; refusal != nil {
+			d.mods.Log.Error("cannot register the workflows that deployed code defines with the current variables", "code", code, "reason", refusal)
+		}
+	}
+	return err
+}
+
+// reimport imports code again if its environment has changed.
+func (d *deployments) reimport(ctx context.Context, name string, c *deployedCode) {
+	stale := d.mods.Pool.StaleModules(ctx, name)
+	if len(stale) == 0 {
+		return
+	}
+	before := DeclaredTargets(d.discoveryOf(c))
+	manifestsBefore, _ := deployableManifests(d.discoveryOf(c))
+	var after pyexec.Discovery
+	if d.mods.Pool.Reimport(ctx, name, stale, func(discovery pyexec.Discovery) { after = discovery }) != nil {
+		return // the node is stopping, or the code was unloaded
+	}
+	d.mu.Lock()
+	c.discovery = after
+	d.mu.Unlock()
+	if manifests, _ := deployableManifests(after); !reflect.DeepEqual(manifests, manifestsBefore) {
+		c.redefined = true
+	}
+	if err := d.importError(name, after); err != nil {
+		d.mods.Log.Error("deployed code cannot be imported with the current variables and secrets, so its new runs will fail", "code", name, "reason", err)
+	}
+	if !reflect.DeepEqual(before, DeclaredTargets(after)) {
+		d.mods.declare()
+	}
+}
+
+// importError returns the error of the first module of deployed code that could not be imported.
+func (d *deployments) importError(name string, discovery pyexec.Discovery) error {
+	for _, m := range discovery.Modules {
+		if m.Error != "" {
+			return d.relativeToProject(name, &pyexec.ImportError{Module: m.Name, Reason: strings.TrimSuffix(m.Error, pyexec.StillServingSuffix), Traceback: m.Traceback})
+		}
+	}
+	return nil
+}
+
+// retryNow ends the backoff of code that could not be imported.
+func (d *deployments) retryNow(ctx context.Context, workspace string) {
+	d.mu.Lock()
+	failed := slices.Collect(maps.Values(d.loadErrors))
+	for _, loadErr := range failed {
+		loadErr.retryAt = time.Time{}
+	}
+	d.mu.Unlock()
+	if len(failed) > 0 {
+		d.fetch(ctx, d.mods.Store.View(), workspace)
+	}
+}

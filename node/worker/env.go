@@ -1,0 +1,118 @@
+package worker
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/wire"
+)
+
+// envPollInterval is how often a worker checks whether its modules must be imported again. Its
+// executions do not wait for that: they get their variables and secrets from the leader.
+const envPollInterval = 5 * time.Second
+
+// remoteEnv is a worker's copy of the variables and secrets with which it imports its modules.
+type remoteEnv struct {
+	client        *client.Client
+	workspaceName string
+
+	mu        sync.Mutex // guards the fields below
+	workspace string     // "" until it exists
+	vars      map[string]string
+	listed    map[string]string        // for each secret of the workspace, where and when it was set
+	secrets   map[string][]wire.Secret // by the names that a project lists
+	failed    bool                     // the secrets could not be read
+}
+
+// refresh reads the variables and the list of secrets, and reports whether they have changed. After
+// an error, the previous ones remain.
+func (r *remoteEnv) refresh(ctx context.Context) (changed bool) {
+	ctx, cancel := context.WithTimeout(ctx, envPollInterval)
+	defer cancel()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	workspaces, err := r.client.Workspaces(ctx)
+	if err != nil {
+		return false
+	}
+	for id, w := range workspaces.Value {
+		if w.Name == r.workspaceName {
+			r.workspace = id
+		}
+	}
+	if r.workspace == "" {
+		return false
+	}
+	env, err := r.client.Env(ctx, r.workspace) // an older node has no such route
+	if err != nil {
+		return false
+	}
+	secrets, err := r.client.Secrets(ctx, r.workspace)
+	if err != nil {
+		return false
+	}
+	vars, listed := map[string]string{}, map[string]string{}
+	for name, v := range env.Value {
+		vars[name] = v.Value
+	}
+	for name, s := range secrets.Value {
+		listed[name] = fmt.Sprint(s.WorkspaceID, s.SetAt)
+	}
+	if !maps.Equal(listed, r.listed) {
+		changed, r.secrets = true, nil
+	}
+	changed = changed || !maps.Equal(vars, r.vars) || r.failed
+	r.vars, r.listed, r.failed = vars, listed, false
+	return changed
+}
+
+// read is the worker's modules.EnvSource.
+func (r *remoteEnv) read(ctx context.Context, _ string, names []string) (map[string]string, []wire.Secret, error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	key := strings.Join(names, " ")
+	if secrets, cached := r.secrets[key]; cached || len(names) == 0 {
+		return r.vars, secrets, nil
+	}
+	var secrets []wire.Secret
+	if r.listed == nil {
+		for _, name := range names {
+			secrets = append(secrets, wire.Secret{Name: name, Missing: "secret " + name + " cannot be read: check that the node is reachable and up to date, and that workspace " + r.workspaceName + " exists"})
+		}
+		return r.vars, secrets, nil
+	}
+	values, err := r.client.WorkerSecrets(ctx, r.workspace, slices.Clone(names))
+	if r.failed = err != nil; r.failed {
+		return nil, nil, fmt.Errorf("cannot read the project's secrets: %w", err)
+	}
+	for _, s := range values {
+		secrets = append(secrets, wire.Secret(s))
+	}
+	if r.secrets == nil {
+		r.secrets = map[string][]wire.Secret{}
+	}
+	r.secrets[key] = secrets
+	return r.vars, secrets, nil
+}
+
+// follow calls onChange after each change, until ctx is done.
+func (r *remoteEnv) follow(ctx context.Context, onChange func(context.Context)) {
+	ticker := time.NewTicker(envPollInterval)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-ticker.C:
+			if r.refresh(ctx) {
+				onChange(ctx)
+			}
+		case <-ctx.Done():
+			return
+		}
+	}
+}

@@ -1,0 +1,186 @@
+package pyexec
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+)
+
+// ImportEnv holds the environment variables with which a project's modules are imported.
+type ImportEnv struct {
+	Vars    map[string]string // of the workspace
+	Secrets map[string]string // those that the project lists; they override Vars
+}
+
+// EnvSource provides the environment of imports.
+type EnvSource interface {
+	// ImportEnv returns the variables and the named secrets for deployed code, or for the pool's own
+	// modules if code is "".
+	ImportEnv(ctx context.Context, code string, secrets []string) (ImportEnv, error)
+	// Redact replaces secrets in text.
+	Redact(text string, secrets []string) string
+}
+
+// SetEnvSource must be called before Start. Without a source, modules are imported with the
+// environment of this process alone.
+func (p *Pool) SetEnvSource(source EnvSource) { p.envSource = source }
+
+// HasSetup reports whether one of the pool's own modules belongs to a project with a setup function
+// or secrets.
+func (p *Pool) HasSetup() bool {
+	return slices.ContainsFunc(p.modules, func(module string) bool { return p.pythonOf(module).project.Dir != "" })
+}
+
+// merged returns all variables by name.
+func (env ImportEnv) merged() map[string]string {
+	all := map[string]string{}
+	maps.Copy(all, env.Vars)
+	maps.Copy(all, env.Secrets)
+	return all
+}
+
+// list returns the variables as sorted NAME=VALUE strings.
+func (env ImportEnv) list() (list []string) {
+	if len(env.Vars)+len(env.Secrets) == 0 {
+		return nil
+	}
+	for name, value := range env.merged() {
+		list = append(list, name+"="+value)
+	}
+	slices.Sort(list)
+	return list
+}
+
+// key returns a string that differs whenever the variables do. It is "" if there are none.
+func (env ImportEnv) key() string { return strings.Join(env.list(), "\x00") }
+
+// redact replaces the secrets of env in text.
+func (p *Pool) redact(env ImportEnv, text string) string {
+	if len(env.Secrets) == 0 || p.envSource == nil || text == "" {
+		return text
+	}
+	return p.envSource.Redact(text, slices.Collect(maps.Values(env.Secrets)))
+}
+
+// takeImportEnv sets the environment of an execution's import, to which it moves the secrets that
+// the project lists. The pool's mu must be held.
+func (x *execution) takeImportEnv(c *codebase) error {
+	py := c.pythonOf(cmp.Or(c.code.byModule[x.job.Module], x.job.Module))
+	secrets := py.project.Secrets
+	switch {
+	case py.thirdParty && len(x.job.Vars) > 0:
+		x.warnings = append(x.warnings, "this node uses an adapter, so the execution does not get the variables of 'coflux env'")
+		return nil
+	case x.job.Sent != nil && x.job.Code == "": // it belongs to no project
+		secrets = nil
+	}
+	x.env = ImportEnv{Vars: x.job.Vars}
+	if len(secrets) > 0 {
+		x.env.Secrets, x.job.Secrets = map[string]string{}, maps.Clone(x.job.Secrets)
+	}
+	for _, name := range secrets {
+		value, ok := x.job.Secrets[name]
+		if !ok {
+			return fmt.Errorf("the project lists the secret %s, but the leader has not sent it: try again, and upgrade any nodes that run an older version", name)
+		}
+		x.env.Secrets[name] = value
+	}
+	maps.DeleteFunc(x.job.Secrets, func(name, _ string) bool { return slices.Contains(secrets, name) })
+	x.envKey = x.env.key()
+	return nil
+}
+
+// moduleEnv is the environment of a module's latest import, or the reason why there is none.
+type moduleEnv struct {
+	ImportEnv
+	err string
+}
+
+// currentEnv returns the environment with which a configured module would be imported now.
+func (p *Pool) currentEnv(ctx context.Context, c *codebase, module string) moduleEnv {
+	py := c.pythonOf(module)
+	if p.envSource == nil || py.thirdParty {
+		return moduleEnv{}
+	}
+	env, err := p.envSource.ImportEnv(ctx, c.name, py.project.Secrets)
+	if err != nil {
+		return moduleEnv{err: err.Error()}
+	}
+	return moduleEnv{ImportEnv: env}
+}
+
+// useEnv records the environment of a module's import and of its fork server.
+func (p *Pool) useEnv(c *codebase, module string, env moduleEnv) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if c.envs == nil {
+		c.envs = map[string]moduleEnv{}
+	}
+	c.envs[module] = env
+}
+
+// StaleModules returns the configured modules whose environment has changed since their import
+// began. code is as in Job.
+func (p *Pool) StaleModules(ctx context.Context, code string) (stale []string) {
+	p.mu.Lock()
+	c, err := p.codebaseOf(Job{Code: code})
+	if err != nil {
+		p.mu.Unlock()
+		return nil
+	}
+	envs := maps.Clone(c.envs)
+	p.mu.Unlock()
+	for _, module := range slices.Sorted(maps.Keys(envs)) {
+		if env := p.currentEnv(ctx, c, module); env.err != envs[module].err || env.key() != envs[module].key() {
+			stale = append(stale, module)
+		}
+	}
+	return stale
+}
+
+// Reimport imports modules again with their current environment, and reports as DiscoverEach does.
+// It skips a module whose files have changed since it was imported, because only Watch may change
+// the code that is served.
+func (p *Pool) Reimport(ctx context.Context, code string, modules []string, onDiscovery func(Discovery)) error {
+	p.mu.Lock()
+	c, err := p.codebaseOf(Job{Code: code})
+	p.mu.Unlock()
+	if err != nil {
+		return err
+	}
+	modules = slices.DeleteFunc(slices.Clone(modules), func(module string) bool {
+		if code != "" || p.Outdated(module) == "" {
+			return false
+		}
+		p.log.Warn("the module's files have changed, so its schedules and other options stay as they are until the node restarts; new runs get the new variables", "module", module)
+		p.useEnv(c, module, p.currentEnv(ctx, c, module))
+		return true
+	})
+	return p.discover(ctx, c, modules, func(d Discovery, _ []string) { onDiscovery(d) })
+}
+
+// protectSecrets redacts the secrets of a project in the result of an import. It rejects targets
+// that contain one, because manifests are stored and shown as plain text.
+func (p *Pool) protectSecrets(f *discoveredModule, env ImportEnv) {
+	if len(env.Secrets) == 0 {
+		return
+	}
+	f.validateTargets(func(t Target) error {
+		encoded, err := json.Marshal(t)
+		for _, name := range slices.Sorted(maps.Keys(env.Secrets)) {
+			secret := ImportEnv{Secrets: map[string]string{name: env.Secrets[name]}}
+			if err == nil && p.redact(secret, string(encoded)) != string(encoded) {
+				err = fmt.Errorf("an option or the default of a parameter contains the secret %s, which everyone who can list workflows would see: use the secret inside the function", name)
+			}
+		}
+		return err
+	})
+	f.reason, f.trace = p.redact(env, f.reason), p.redact(env, f.trace)
+	for i, text := range f.manifest.Refused {
+		f.manifest.Refused[i] = p.redact(env, text)
+	}
+}
