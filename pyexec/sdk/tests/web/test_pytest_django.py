@@ -139,8 +139,8 @@ def test_backend_run_after(coflux_mesh):
 
 @pytest.mark.django_db
 def test_backend_refused_in_a_transaction(coflux_mesh):
-    jobs.welcome.enqueue(1)
-    with pytest.raises(AssertionError, match="welcome uses the database"):
+    jobs.greet.enqueue(1)
+    with pytest.raises(AssertionError, match="greet uses the database"):
         coflux_mesh.wait_until_idle()
 
 @pytest.mark.django_db(transaction=True)
