@@ -16,6 +16,8 @@
 // new executions that use old code. "runs rerun --same-version" is the exception, and therefore
 // writes the row.
 //
+// Code is imported again when its environment variables or secrets change (env.go).
+//
 // A session declares its targets with the name of their code, and an execution's queue has that
 // name too, so placement needs no rule for versions. A node without --repo does not start Python or
 // open a session until something is deployed in its workspace.
