@@ -75,7 +75,7 @@ func (x *execution) takeImportEnv(c *codebase) error {
 	case py.thirdParty && len(x.job.Vars) > 0:
 		x.warnings = append(x.warnings, "this node uses an adapter, so the execution does not get the variables of 'coflux env'")
 		return nil
-	case x.job.Sent != nil && x.job.Code == "": // it belongs to no project
+	case x.pool.envSource == nil, x.job.Sent != nil && x.job.Code == "": // such sent code belongs to no project
 		secrets = nil
 	}
 	x.env = ImportEnv{Vars: x.job.Vars}
