@@ -85,6 +85,30 @@ func TestSetupRunsOnceBeforeImport(t *testing.T) {
 	})
 }
 
+// The setup sees the variables of each execution, also while no fork server has those variables.
+func TestSetupSeesTheVariablesOfItsExecution(t *testing.T) {
+	forEachExecutor(t, func(t *testing.T, mode string) {
+		dir := source(t, map[string]string{
+			"pyproject.toml": setupConfig,
+			"boot.py":        "import os\ndef setup():\n    global db\n    db = os.environ.get('DB', 'fallback')\n",
+			"shop.py":        "import boot, coflux\n@coflux.task()\ndef db(): return boot.db\n",
+		})
+		e := newEngine(t, func(c *Config) { c.Executor, c.Path, c.Modules = mode, []string{dir}, []string{"shop"} })
+		if _, err := e.pool.Discover(context.Background()); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := e.pool.Load(context.Background(), Code{Name: "v1", Dir: dir, Path: []string{dir}, Modules: []string{"shop"}}); err != nil {
+			t.Fatal(err)
+		}
+		for _, code := range []string{"", "v1"} {
+			for _, db := range []string{"a", "b", "a"} {
+				e.expect(Job{Code: code, Module: "shop", Target: "db", Vars: map[string]string{"DB": db}}, `"`+db+`"`)
+			}
+			e.expect(Job{Code: code, Module: "shop", Target: "db"}, `"fallback"`)
+		}
+	})
+}
+
 // A mistake in the settings fails the import of that project's modules, and does not stop the pool.
 func TestSetupErrors(t *testing.T) {
 	t.Parallel()

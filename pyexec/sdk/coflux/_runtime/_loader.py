@@ -20,6 +20,10 @@ _directory = ""  # see directory()
 _seconds = 0.0  # see seconds()
 _is_set_up = False
 
+# Every fork server runs this module, including the one that belongs to no project and must leave
+# the setup to its executors, which get the variables and secrets of their run first.
+_WARMUP = "coflux._runtime._warmup"
+
 
 def load(name: str) -> None:
     """Imports a module, after the project's setup and the module through which it was found.
@@ -33,7 +37,7 @@ def load(name: str) -> None:
             sys.modules[generator].seed()
     if sys.argv == _arguments or not _arguments:
         sys.argv[:] = _arguments[:] = [_file(name)]
-    if not _is_set_up:
+    if not _is_set_up and name != _WARMUP:
         set_up()
     if name not in sys.modules:
         _track_directory(lambda: __import__(name))
