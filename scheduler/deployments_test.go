@@ -244,6 +244,24 @@ func TestPlannedRunUsesVersionAtStart(t *testing.T) {
 	}
 }
 
+func TestPlannedRunKeepsVersionIfItsWorkflowIsGone(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	w := r.workspace()
+	r.ok(deployment(w, "a", 0))
+	planned := submitRun(w, r.now)
+	planned.At = r.now + 60_000
+	id := r.ok(planned).ExecutionID
+	renamed := deployment(w, "b", 1)
+	renamed.Modules = []ModuleManifest{module("m", "renamed b")}
+	r.ok(renamed)
+	r.now += 60_000
+	r.step()
+	if got := r.bundle(id); got != "a" {
+		t.Errorf("the run has version %s, which lacks its workflow", got)
+	}
+}
+
 func TestRemoveDeployment(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)

@@ -14,6 +14,9 @@ func (b *batch) fireTimers() {
 			e.Due = true
 			if d.startsNewWork(&e) {
 				d.useCurrentCode(&e) // not the code from when it was scheduled (RULES.md 9)
+				if d.wasRemovedFromDeployment(next) {
+					e.Code = next.Code
+				}
 			}
 			d.Put(&e)
 			d.onDue(e.ID())
@@ -33,6 +36,13 @@ func (d *decision) startsNewWork(e *state.Execution) bool {
 		return e.Step == 1 && d.Run(e.Run).Parent == ""
 	}
 	return e.RecurrenceStart == e.Attempt
+}
+
+// wasRemovedFromDeployment reports whether a delayed run has a workflow that its version of deployed
+// code has, but that is no longer registered. No node could run it with the current code.
+func (d *decision) wasRemovedFromDeployment(e *state.Execution) bool {
+	_, version := d.DeploymentByCode(e.Workspace, e.Code)
+	return version != nil && e.Attempt == 1 && e.Type == state.TypeWorkflow && d.Workflow(e.Workspace, e.Module, e.Target) == nil
 }
 
 // expireRequests deletes expired deduplication records. It deletes only a few at a time, because
