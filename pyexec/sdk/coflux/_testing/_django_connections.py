@@ -15,6 +15,8 @@ from coflux import _context
 from coflux._testing._errors import IsolationError
 from coflux._testing._worker import Worker
 
+_ADVICE = "Mark the test with @pytest.mark.django_db(transaction=True), or use TransactionTestCase"
+
 
 class DjangoConnections:
     """The connections that the executions of one test have opened. Create it in the test's thread."""
@@ -30,21 +32,32 @@ class DjangoConnections:
             self._test_connections = {alias: connections[alias] for alias in connections}
             self._signal = importlib.import_module("django.db.backends.signals").connection_created
             self._signal.connect(self._on_connect)
+            self._saved = importlib.import_module("django.db.models.signals").post_save
+            self._saved.connect(self._on_save)
+
+    def _in_test_transaction(self, alias: str) -> bool:
+        # Django marks the transactions that it rolls back after a test.
+        blocks = getattr(self._test_connections.get(alias), "atomic_blocks", ())
+        return any(block._from_testcase for block in blocks)
+
+    def _on_save(self, sender: Any, using: str, **_: object) -> None:
+        if sender._meta.label == "coflux.OutboxJob" and self._in_test_transaction(using):
+            raise IsolationError(
+                "a job was written to the outbox, but this test runs in a transaction that never"
+                f" commits, so the job would never start. {_ADVICE}"
+            )
 
     def _on_connect(self, connection: Any, **_: object) -> None:
         worker = _context.entered()
         if not isinstance(worker, Worker):
             return
-        # Django marks the transactions that it rolls back after a test.
-        blocks = getattr(self._test_connections.get(connection.alias), "atomic_blocks", ())
-        if any(block._from_testcase for block in blocks):
+        if self._in_test_transaction(connection.alias):
             _close(connection)
             worker.abort(
                 IsolationError(
                     f"{worker.job['target']} uses the database {connection.alias!r}, but this test"
                     " runs in a transaction. Tasks have their own connections, so they would not"
-                    " see its rows, and theirs would not be rolled back. Mark the test with"
-                    " @pytest.mark.django_db(transaction=True), or use TransactionTestCase"
+                    f" see its rows, and theirs would not be rolled back. {_ADVICE}"
                 )
             )
         with self._lock:
@@ -68,6 +81,7 @@ class DjangoConnections:
         """Closes all connections, including those of thread pools that outlive the test."""
         if self._signal is not None:
             self._signal.disconnect(self._on_connect)
+            self._saved.disconnect(self._on_save)
         with self._lock:
             opened, self._opened = self._opened, {}
         for connection in opened:

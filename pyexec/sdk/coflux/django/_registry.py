@@ -8,6 +8,7 @@ import math
 from collections.abc import Callable
 from typing import Any
 
+from django.conf import settings
 from django.utils import timezone
 from django.utils.module_loading import autodiscover_modules
 
@@ -29,6 +30,8 @@ class Entry:
         runner = Runner(task, sender)
         self.signature = runner.signature
         options = {**config.defaults, **_options.declared(task.func)}
+        if options.get("schedule") is not None:
+            options.setdefault("timezone", settings.TIME_ZONE)
         self._own_tags = tags(options.get("requires"))
         options.update(requires=self._tags(task, config), priority=_priority(task.priority))
         name = task.func.__qualname__.replace(".", "-")

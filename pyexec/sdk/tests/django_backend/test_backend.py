@@ -157,6 +157,7 @@ def test_signals():
 
 def test_schedule_and_manual_submission(mesh):
     assert "shop.tasks/yearly" in mesh.cli("schedules")
+    assert "America/Chicago" in mesh.cli("schedules", "inspect", "shop.tasks/yearly")  # TIME_ZONE
     run = coflux.Client().submit("shop.tasks/yearly")
     assert run.result() == shop.yearly.get_result(run.id).return_value == "scheduled"
     assert mesh.cli("submit", "--result", "shop.tasks/yearly", "by hand").strip('"\n') == "by hand"

@@ -143,6 +143,11 @@ def test_backend_refused_in_a_transaction(coflux_mesh):
     with pytest.raises(AssertionError, match="greet uses the database"):
         coflux_mesh.wait_until_idle()
 
+@pytest.mark.django_db
+def test_outbox_refused_in_a_transaction(coflux_mesh):
+    with pytest.raises(AssertionError, match="would never start"):
+        jobs.greet.using(backend="outbox").enqueue(1)
+
 @pytest.mark.django_db(transaction=True)
 def test_last():
     pass
@@ -181,4 +186,4 @@ def test_isolation(engine, project, request):
         timeout=TIMEOUT,
     )
     # A test database that cannot be dropped is a warning.
-    assert re.search(r"^16 passed in ", result.stdout, re.M), result.stdout + result.stderr
+    assert re.search(r"^17 passed in ", result.stdout, re.M), result.stdout + result.stderr
