@@ -68,9 +68,17 @@ func reportPausedSchedules(ctx context.Context, a *app, c *client.Client, worksp
 	}
 	for _, name := range slices.Sorted(maps.Keys(after.Value)) {
 		if _, existed := before[name]; !existed && after.Value[name].Paused {
-			a.logf("schedule %s starts paused: activate it with 'coflux schedules resume %s'", name, name)
+			a.logf("schedule %s starts paused: activate it with 'coflux schedules resume %s%s'", name, name, a.workspaceFlag())
 		}
 	}
+}
+
+// workspaceFlag returns the flag that a suggested command needs to act on the same workspace, or "".
+func (a *app) workspaceFlag() string {
+	if !a.opts.workspaceSet {
+		return ""
+	}
+	return " --workspace " + a.opts.workspace
 }
 
 // promptCarryOver asks the user whether the triggers that appear to be renamed should keep their
@@ -126,6 +134,9 @@ func (a *app) reportTriggers(before, after map[string]client.Trigger) *deploy.Tr
 		} else if !existed {
 			changes.Added = append(changes.Added, name)
 			a.logf("trigger added: %s watches %s%s", name, t.Watches, paused)
+			if t.Paused {
+				a.logf("activate it with 'coflux triggers resume %s%s'", name, a.workspaceFlag())
+			}
 		}
 		if effect := changeEffect(old.Source, t.Source); existed && effect != "" {
 			changes.Changed = append(changes.Changed, name)

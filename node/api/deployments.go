@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
@@ -76,6 +77,9 @@ func newDeploymentDoc(v *state.View, d *state.Deployment, executionCounts map[st
 	doc.Unmet = apitype.OrEmpty(scheduler.UnmetRequirements(v, d.Workspace, current.Code))
 	for _, host := range hosts {
 		doc.Nodes[host.Name] = cmp.Or(host.ImportError, "it is importing the modules")
+		if strings.HasPrefix(host.ImportError, apitype.EnvImportFailed) {
+			continue
+		}
 		for s := range v.SessionsByNode(host.ID) {
 			if s.State != state.SessionLost && slices.ContainsFunc(s.Targets, func(t state.DeclaredTarget) bool { return t.Code == current.Code }) {
 				doc.Nodes[host.Name] = ""

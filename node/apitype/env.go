@@ -1,5 +1,8 @@
 package apitype
 
+// EnvImportFailed begins the import error of deployed code that a node still serves to earlier runs.
+const EnvImportFailed = "cannot serve it: with the current variables and secrets, "
+
 // EnvVar is an environment variable of a workspace.
 type EnvVar struct {
 	Value string `json:"value"`

@@ -12,8 +12,9 @@ import (
 const envModule = `
 import os, time
 from coflux import task, workflow
+from boot import DB
 
-DB, KEY = os.environ.get("DB", "fallback"), os.environ.get("KEY", "")
+KEY = os.environ.get("KEY", "")
 SEES_OWN = "OWN" in os.environ
 ZONE = time.tzname[0]
 if DB == "broken":
@@ -86,7 +87,8 @@ func TestEnvAtImport(t *testing.T) {
 			t.Parallel()
 			m := newMesh(t)
 			m.write("shop.py", envModule)
-			m.write("pyproject.toml", "[tool.coflux]\nname = 'shop'\nmodules = ['shop']\nsecrets = ['KEY']\n")
+			m.write("boot.py", "import os\n\nDB = os.environ.get('DB', 'fallback')\n\ndef setup():\n    pass\n")
+			m.write("pyproject.toml", "[tool.coflux]\nname = 'shop'\nsetup = 'boot:setup'\nmodules = ['shop']\nsecrets = ['KEY']\n")
 			n := m.add(map[string][]string{"repo": {"--repo", "shop"}, "spawn": {"--repo", "shop", "--executor", "spawn", "--reload"}}[mode]...)
 			switch n.awaitCLI("Novariables", "env", "list"); mode {
 			case "deploy":
@@ -135,10 +137,13 @@ func TestEnvAtImport(t *testing.T) {
 			n.awaitCLI(`^\["one11","one19"\]$`, "runs", "result", run)
 
 			o := n.cli("env", "set", "DB", "broken")
-			if o.status != 0 || o.stderr != "" && !strings.Contains(o.stderr, "cannot connect with ***") { // a slow import is not awaited
+			if o.status != 0 || mode != "worker" && !regexp.MustCompile(`cannot connect with \*\*\*|still importing`).MatchString(o.stderr) {
 				t.Errorf("a change that breaks the import: %s", o)
 			}
 			n.awaitCLI(`cannotconnectwith\*\*\*`, "submit", "--result", "shop/check")
+			if mode == "deploy" {
+				n.awaitCLI(`cannotconnectwith\*\*\*`, "deployments")
+			}
 			n.expectCLI("Deleted DB", "env", "delete", "DB")
 			result(`["fallback19"]`, "shop/check")
 

@@ -297,8 +297,11 @@ func (d *deployments) addToManifest(m *manifest) {
 	m.Suspects = d.guard.suspected(true)
 	counts := map[string]int{}
 	m.Provides = map[string][]string{}
-	for _, c := range d.codes {
+	for name, c := range d.codes {
 		if c.isReady() {
+			if err := d.importError(name, c.discovery); err != nil {
+				m.Errors[name] = apitype.EnvImportFailed + err.Error()
+			}
 			for _, mod := range c.discovery.Modules {
 				counts[mod.Name] = max(counts[mod.Name], len(mod.Targets))
 				m.Provides[mod.Name] = slices.Compact(slices.Sorted(slices.Values(append(provided(mod.Name, mod.Targets), m.Provides[mod.Name]...))))

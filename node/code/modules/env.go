@@ -26,8 +26,9 @@ const (
 	// catchUpWait is how long a node that has just started waits for the state before it concludes
 	// that a secret or a variable is missing.
 	catchUpWait = 5 * time.Second
-	// reimportWait is how long a change waits for the imports that it causes.
-	reimportWait = 5 * time.Second
+	// reimportWait is how long a change waits for the imports that it causes. Clients report a node
+	// that is silent for longer.
+	reimportWait = 3 * time.Second
 	// envRetryInterval is the delay after a failure to reach the leader.
 	envRetryInterval = time.Second
 )
@@ -181,7 +182,7 @@ func (mods *Modules) AwaitEnv(ctx context.Context, workspace string) (warnings [
 	select {
 	case <-mods.requestEnvPass():
 	case <-ctx.Done():
-		return nil
+		return []string{"node " + mods.Name + " is still importing the code with this change: 'coflux deployments' and 'coflux nodes' will show any errors"}
 	}
 	mods.declareMu.Lock()
 	local, acked := mods.localModules.Modules, mods.acked
@@ -251,7 +252,6 @@ func (d *deployments) reimport(ctx context.Context, name string, c *deployedCode
 	if len(stale) == 0 {
 		return
 	}
-	before := DeclaredTargets(d.discoveryOf(c))
 	manifestsBefore, _ := deployableManifests(d.discoveryOf(c))
 	var after pyexec.Discovery
 	if d.mods.Pool.Reimport(ctx, name, stale, func(discovery pyexec.Discovery) { after = discovery }) != nil {
@@ -266,9 +266,7 @@ func (d *deployments) reimport(ctx context.Context, name string, c *deployedCode
 	if err := d.importError(name, after); err != nil {
 		d.mods.Log.Error("deployed code cannot be imported with the current variables and secrets, so its new runs will fail", "code", name, "reason", err)
 	}
-	if !reflect.DeepEqual(before, DeclaredTargets(after)) {
-		d.mods.declare()
-	}
+	d.mods.declare()
 }
 
 // importError returns the error of the first module of deployed code that could not be imported.

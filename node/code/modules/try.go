@@ -120,7 +120,9 @@ func deployableManifests(d pyexec.Discovery) ([]scheduler.ModuleManifest, error)
 		return nil, &apitype.Error{Code: apitype.CodeImportFailed, Message: err.Error()}
 	}
 	// The module of our own setup function is the entry module of many projects, so none may claim it.
-	modules = slices.DeleteFunc(modules, func(m scheduler.ModuleManifest) bool { return strings.HasPrefix(m.Module, "coflux.") && len(m.Workflows) == 0 })
+	modules = slices.DeleteFunc(modules, func(m scheduler.ModuleManifest) bool {
+		return strings.HasPrefix(m.Module, "coflux.") && len(m.Workflows) == 0
+	})
 	for _, t := range DeclaredTargets(d) {
 		if !slices.ContainsFunc(modules, func(m scheduler.ModuleManifest) bool { return m.Module == t.Module }) {
 			modules = append(modules, scheduler.ModuleManifest{Module: t.Module})
