@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import importlib.util
 import os
 import sys
 from typing import NoReturn
@@ -17,7 +18,15 @@ class _Reached(BaseException):
 
 def configure() -> None:
     """Sets DJANGO_SETTINGS_MODULE as manage.py does, unless there already are settings."""
-    if settings.configured or os.environ.get(ENVIRONMENT_VARIABLE):
+    if settings.configured:
+        return
+    if name := os.environ.get(ENVIRONMENT_VARIABLE):
+        if importlib.util.find_spec(name.partition(".")[0]) is None:
+            raise ImproperlyConfigured(
+                f"{ENVIRONMENT_VARIABLE} is {name}, but this project has no such module. A variable"
+                " applies to all projects of a workspace, so give each Django project its own"
+                " workspace, or delete the variable and let each manage.py select its settings"
+            )
         return
     script = _find_script()
     _run_until_command(script)

@@ -61,6 +61,10 @@ def test_variable_overrides_manage_py(project):
     assert set_up(project, DJANGO_SETTINGS_MODULE="production") == '<Settings "production">'
 
 
+def test_settings_of_another_project(project):
+    assert "its own workspace" in set_up(project, DJANGO_SETTINGS_MODULE="other.settings")
+
+
 def test_unknown_settings(project):
     (project / "manage.py").write_text("")
     assert "manage.py does not set it. Set it with 'coflux env set" in set_up(project)
