@@ -175,7 +175,7 @@ func (d *decision) checkEnvRetained(e *state.Execution) error {
 type RedefineCode struct {
 	Workspace, Code string
 	EnvRevision     int64
-	Modules         []ModuleManifest // those that may have changed
+	Modules         []ModuleManifest // including an empty one for each module that has no targets any more
 	PauseSchedules  bool             // as in RegisterManifests
 }
 
@@ -188,14 +188,35 @@ func (r *RedefineCode) decide(d *decision) (Response, error) {
 	if deployment == nil || deployment.Current().Code != r.Code || d.EnvRevision(r.Workspace) != r.EnvRevision {
 		return Response{}, nil
 	}
-	if deployment.EnvRevision != r.EnvRevision {
-		updated := *deployment
-		updated.EnvRevision = r.EnvRevision
-		d.Put(&updated)
+	updated, err := d.withModules(deployment, r.Modules)
+	if err != nil {
+		return Response{}, err
 	}
-	modules := slices.DeleteFunc(slices.Clone(r.Modules), func(m ModuleManifest) bool { return !slices.Contains(deployment.ServedModules, m.Module) })
+	if updated.EnvRevision != r.EnvRevision || len(updated.ServedModules) > len(deployment.ServedModules) {
+		updated.EnvRevision = r.EnvRevision
+		d.Put(updated)
+	}
+	modules := slices.DeleteFunc(slices.Clone(r.Modules), func(m ModuleManifest) bool { return !slices.Contains(updated.ServedModules, m.Module) })
 	if deployment.Script {
 		modules = withoutSchedules(modules)
 	}
 	return Response{}, d.registerAll(r.Workspace, modules, registration{paused: r.PauseSchedules || ws.Base != ""})
+}
+
+// withModules returns a copy of a deployment that also serves the modules that its current version
+// did not have. Variables can decide which modules are imported.
+func (d *decision) withModules(deployment *state.Deployment, modules []ModuleManifest) (*state.Deployment, error) {
+	var added []string
+	for _, m := range modules {
+		if !slices.Contains(deployment.Current().Modules, m.Module) {
+			added = append(added, m.Module)
+		}
+	}
+	updated := *deployment
+	if err := d.claimModules(&updated, added, false); err != nil {
+		return nil, err
+	}
+	updated.ServedModules, updated.Versions = slices.Concat(updated.ServedModules, added), slices.Clone(updated.Versions)
+	updated.Current().Modules = slices.Concat(updated.Current().Modules, added)
+	return &updated, nil
 }

@@ -146,3 +146,19 @@ func TestRedefinitionNeedsCurrentCodeAndVariables(t *testing.T) {
 		}
 	}
 }
+
+func TestRedefinitionServesNewModules(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	w := r.workspace()
+	r.ok(deployment(w, "a", 0))
+	other := deployment(w, "b", 0)
+	other.Name, other.Modules = "other", []ModuleManifest{module("taken", "flow b")}
+	r.ok(other)
+	code := state.CodeID("shop", "a", []string{"m"}, nil)
+	r.refused(CodeModuleServed, &RedefineCode{Workspace: w, Code: code, Modules: []ModuleManifest{module("taken", "flow a")}})
+	r.ok(&RedefineCode{Workspace: w, Code: code, Modules: []ModuleManifest{{Module: "m"}, module("added", "flow a")}})
+	if got := fmt.Sprint(r.registered(w)); got != "map[added/flow:a taken/flow:b]" || r.store.View().CodeForModule(w, "added") != code {
+		t.Errorf("the registered workflows are %s", got)
+	}
+}

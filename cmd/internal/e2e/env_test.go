@@ -56,6 +56,9 @@ def held(gate):
 @workflow(schedule=os.environ.get("CRON", "1 1 1 1 *"))
 def yearly():
     pass
+
+if DB == "two":
+    import plugin
 `
 
 func (n *node) setSecret(name, value string) {
@@ -87,6 +90,7 @@ func TestEnvAtImport(t *testing.T) {
 			t.Parallel()
 			m := newMesh(t)
 			m.write("shop.py", envModule)
+			m.write("plugin.py", "import coflux\n\n@coflux.workflow\ndef extra():\n    return 'enabled'\n")
 			m.write("boot.py", "import os\n\nDB = os.environ.get('DB', 'fallback')\n\ndef setup():\n    pass\n")
 			m.write("pyproject.toml", "[tool.coflux]\nname = 'shop'\nsetup = 'boot:setup'\nmodules = ['shop']\nsecrets = ['KEY']\n")
 			n := m.add(map[string][]string{"repo": {"--repo", "shop"}, "spawn": {"--repo", "shop", "--executor", "spawn", "--reload"}}[mode]...)
@@ -128,6 +132,7 @@ func TestEnvAtImport(t *testing.T) {
 			n.setSecret("KEY", key+"-rotated")
 			result(`["two19"]`, "shop/check")
 			n.awaitCLI(`2222\*`, "schedules", "list")
+			n.awaitCLI("enabled", "submit", "--result", "plugin/extra")
 
 			n.hardKill()
 			n.start()

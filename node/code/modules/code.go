@@ -17,6 +17,7 @@ type deployedCode struct {
 	refs        int    // reference count: requests that are testing the code, plus the node itself while it waits for the import
 	cancel      func() // cancels the import
 	abandoned   bool   // cancelled because no waiters were left
+	envErr      error  // why it does not work with the current variables and secrets
 	redefined   bool   // a reimport has changed its workflows; only followEnv uses it
 	// The remaining fields are set before ready is closed. A reimport replaces discovery, under the
 	// mutex of deployments.

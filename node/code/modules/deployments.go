@@ -299,8 +299,8 @@ func (d *deployments) addToManifest(m *manifest) {
 	m.Provides = map[string][]string{}
 	for name, c := range d.codes {
 		if c.isReady() {
-			if err := d.importError(name, c.discovery); err != nil {
-				m.Errors[name] = apitype.EnvImportFailed + err.Error()
+			if c.envErr != nil {
+				m.Errors[name] = apitype.EnvImportFailed + c.envErr.Error()
 			}
 			for _, mod := range c.discovery.Modules {
 				counts[mod.Name] = max(counts[mod.Name], len(mod.Targets))

@@ -200,9 +200,11 @@ func (mods *Modules) AwaitEnv(ctx context.Context, workspace string) (warnings [
 	}
 	for deployment := range v.Deployments(workspace) {
 		if c := mods.deployments.loaded(deployment.Current().Code); c != nil {
-			if err := mods.deployments.importError(deployment.Current().Code, mods.deployments.discoveryOf(c)); err != nil {
-				warnings = append(warnings, fmt.Sprintf("new runs of deployment %s will fail: %v", deployment.Name, err))
+			mods.deployments.mu.Lock()
+			if c.envErr != nil {
+				warnings = append(warnings, fmt.Sprintf("deployment %s does not work with the current variables and secrets: %v", deployment.Name, c.envErr))
 			}
+			mods.deployments.mu.Unlock()
 		}
 	}
 	return warnings
@@ -218,55 +220,73 @@ func (d *deployments) applyEnv(ctx context.Context, view *state.View, workspace 
 		if c == nil {
 			continue // load requests another pass
 		}
-		d.reimport(ctx, code, c)
-		discovery := d.discoveryOf(c)
-		if !c.redefined && deployment.EnvRevision == revision || d.importError(code, discovery) != nil {
+		if !d.reimport(ctx, code, c) && !c.redefined && deployment.EnvRevision == revision {
 			continue
 		}
-		modules, refusal := deployableManifests(discovery)
-		if refusal == nil {
-			for _, module := range deployment.ServedModules { // it may have no targets any more
-				if !slices.ContainsFunc(modules, func(m scheduler.ModuleManifest) bool { return m.Module == module }) {
-					modules = append(modules, scheduler.ModuleManifest{Module: module})
-				}
-			}
-			reply, failure := d.mods.Leader.Decide(ctx, &scheduler.RedefineCode{Workspace: workspace, Code: code, EnvRevision: revision, Modules: modules, PauseSchedules: d.mods.PauseSchedules})
-			if failure != nil {
-				err = errors.Join(err, failure)
-				continue
-			}
-			if reply.Err != nil {
-				refusal = reply.Err
-			}
+		problem := d.importError(code, d.discoveryOf(c))
+		if problem == nil && (c.redefined || deployment.EnvRevision != revision) {
+			var failure error
+			problem, failure = d.redefine(ctx, deployment, revision, d.discoveryOf(c))
+			c.redefined, err = problem != nil || failure != nil, errors.Join(err, failure)
 		}
-		if c.redefined = false; refusal != nil {
-			d.mods.Log.Error("cannot register the workflows that deployed code defines with the current variables", "code", code, "reason", refusal)
-		}
+		d.setEnvError(code, c, problem)
 	}
 	return err
 }
 
-// reimport imports code again if its environment has changed.
-func (d *deployments) reimport(ctx context.Context, name string, c *deployedCode) {
+// reimport imports code again if its environment has changed, and reports whether it has.
+func (d *deployments) reimport(ctx context.Context, name string, c *deployedCode) bool {
 	stale := d.mods.Pool.StaleModules(ctx, name)
 	if len(stale) == 0 {
-		return
+		return false
 	}
-	manifestsBefore, _ := deployableManifests(d.discoveryOf(c))
-	var after pyexec.Discovery
-	if d.mods.Pool.Reimport(ctx, name, stale, func(discovery pyexec.Discovery) { after = discovery }) != nil {
-		return // the node is stopping, or the code was unloaded
+	before, _ := deployableManifests(d.discoveryOf(c))
+	var discovery pyexec.Discovery
+	if d.mods.Pool.Reimport(ctx, name, stale, func(latest pyexec.Discovery) { discovery = latest }) != nil {
+		return false // the node is stopping, or the code was unloaded
 	}
 	d.mu.Lock()
-	c.discovery = after
+	c.discovery = discovery
 	d.mu.Unlock()
-	if manifests, _ := deployableManifests(after); !reflect.DeepEqual(manifests, manifestsBefore) {
-		c.redefined = true
-	}
-	if err := d.importError(name, after); err != nil {
-		d.mods.Log.Error("deployed code cannot be imported with the current variables and secrets, so its new runs will fail", "code", name, "reason", err)
-	}
+	after, _ := deployableManifests(discovery)
+	c.redefined = c.redefined || !reflect.DeepEqual(before, after)
 	d.mods.declare()
+	return true
+}
+
+// redefine registers the workflows of a deployment as an import has found them. refusal is the
+// reason why they are not valid, and failure a failure to reach the leader.
+func (d *deployments) redefine(ctx context.Context, deployment *state.Deployment, revision int64, discovery pyexec.Discovery) (refusal, failure error) {
+	modules, err := deployableManifests(discovery)
+	if err != nil {
+		return err, nil
+	}
+	for _, module := range deployment.ServedModules {
+		if !slices.ContainsFunc(modules, func(m scheduler.ModuleManifest) bool { return m.Module == module }) {
+			modules = append(modules, scheduler.ModuleManifest{Module: module})
+		}
+	}
+	reply, err := d.mods.Leader.Decide(ctx, &scheduler.RedefineCode{Workspace: deployment.Workspace, Code: deployment.Current().Code, EnvRevision: revision,
+		Modules: modules, PauseSchedules: d.mods.PauseSchedules})
+	if err == nil && reply.Err != nil {
+		return reply.Err, nil
+	}
+	return nil, err
+}
+
+// setEnvError logs and announces why code does not work with the current environment, or that it
+// does.
+func (d *deployments) setEnvError(name string, c *deployedCode, problem error) {
+	d.mu.Lock()
+	changed := fmt.Sprint(problem) != fmt.Sprint(c.envErr)
+	c.envErr = problem
+	d.mu.Unlock()
+	if changed && problem != nil {
+		d.mods.Log.Error("deployed code does not work with the current variables and secrets", "code", name, "reason", problem)
+	}
+	if changed {
+		d.mods.declare()
+	}
 }
 
 // importError returns the error of the first module of deployed code that could not be imported.
