@@ -350,9 +350,6 @@ func (h *testHost) RejectCached(_ RejectRequest, reply func(RejectReply, error))
 	reply(RejectReply{}, nil)
 }
 
-func (h *testHost) StartRun(_ StartRunRequest, reply func(string, error)) { reply("R", nil) }
-func (h *testHost) Workspace() string                                     { return "default" }
-
 func (h *testHost) Label(_ map[string]string, reply func(error)) { reply(nil) }
 
 func (h *testHost) SaveCheckpoints(_ CheckpointUpdate, done func()) { done() }

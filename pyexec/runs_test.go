@@ -1,0 +1,21 @@
+package pyexec
+
+import "testing"
+
+func (h *testHost) StartRun(_ StartRunRequest, reply func(string, error)) { reply("R", nil) }
+func (h *testHost) Workspace() string                                     { return "default" }
+
+// An execution gets the name of its workspace and the ID of the run that it starts.
+func TestStartRunReturnsTheRun(t *testing.T) {
+	t.Parallel()
+	dir := source(t, map[string]string{"jobs.py": `
+import coflux
+from coflux import _jobs
+
+@coflux.task()
+def enqueue():
+    return _jobs.current_workspace() + " " + _jobs.start(_jobs.Job("shop", "ship", [7]), "key")
+`})
+	e := newEngine(t, func(c *Config) { c.Path, c.Modules = []string{dir}, []string{"jobs"} })
+	e.expect(Job{Module: "jobs", Target: "enqueue"}, `"default R"`)
+}
