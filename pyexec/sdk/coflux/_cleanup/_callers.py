@@ -10,6 +10,7 @@ from contextvars import ContextVar
 from typing import TYPE_CHECKING, Any
 
 from coflux import _context
+from coflux._durable._stack import current_frames
 from coflux._errors import Interrupted
 
 if TYPE_CHECKING:
@@ -92,7 +93,7 @@ class Callers:
 
     def has_interrupted_threads(self) -> bool:
         """Reports whether a thread besides the main one was interrupted, and is still alive."""
-        return not self._interrupted_threads.isdisjoint(sys._current_frames())
+        return not self._interrupted_threads.isdisjoint(current_frames())
 
     def is_cleaning_up(self) -> bool:
         """Reports whether the calling thread or task is cleaning up."""

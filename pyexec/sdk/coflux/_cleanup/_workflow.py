@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Any
 from coflux import _context
 from coflux._cleanup import _callers
 from coflux._cleanup._point import LINES, Point, sleep_name
-from coflux._durable._stack import frame_location, stack
+from coflux._durable._stack import current_frames, frame_location, stack
 from coflux._errors import Interrupted
 
 if TYPE_CHECKING:
@@ -291,7 +291,7 @@ class Cleanup:
     def main_frames(self) -> list[FrameType]:
         """Returns the frames of the workflow function, the innermost first."""
         if self.callers.main_task is None:
-            return stack(sys._current_frames().get(self._context.main_thread))
+            return stack(current_frames().get(self._context.main_thread))
         frames = []
         coroutine: Any = self.callers.main_task.get_coro()
         while (frame := getattr(coroutine, "cr_frame", None)) is not None:

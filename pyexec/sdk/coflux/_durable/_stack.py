@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import sys
 from _thread import get_ident
 
@@ -34,6 +35,22 @@ def stack(top: FrameType | None = None) -> list[FrameType]:
     return frames
 
 
+def current_frames() -> dict[int, FrameType]:
+    """Returns the innermost frame of each thread, by thread id.
+
+    Before Python 3.12, sys._current_frames() can collect garbage while it holds the lock of the
+    thread list. A finalizer that closes a socket or frees a threading.local can then deadlock the
+    process (CPython issue 106883).
+    """
+    if sys.version_info >= (3, 12) or not gc.isenabled():
+        return sys._current_frames()
+    gc.disable()
+    try:
+        return sys._current_frames()
+    finally:
+        gc.enable()
+
+
 def frame_location(frame: FrameType) -> str:
     return f"{frame.f_code.co_name}:{frame.f_lineno}"
 
@@ -48,7 +65,7 @@ class Snapshot:
     def live(self) -> list[FrameType]:
         """Returns the frames whose functions have not returned yet."""
         running = set()
-        frame = sys._current_frames().get(self._thread)
+        frame = current_frames().get(self._thread)
         while frame is not None:
             running.add(frame)
             frame = frame.f_back

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import math
 import re
-import sys
 import threading
 import time
 import urllib.parse
@@ -15,6 +14,7 @@ from typing import Any
 
 from coflux import _errors
 from coflux._client._client import Client
+from coflux._durable._stack import current_frames
 from coflux._parameters import unwrapped
 from coflux._target import Target
 from coflux._testing import _moved_clock, _process_state, _replay_check, _targets, _threads
@@ -242,7 +242,7 @@ class Session:
 
     def _status(self, limit: Activity) -> Status:
         """Returns the combined status of all threads, or any status that exceeds the limit."""
-        frames = sys._current_frames()
+        frames = current_frames()
         activity, timers = Activity.WAITING, []
         for worker in reversed(list(self._workers.values())):
             status = worker.threads.status(frames)

@@ -17,6 +17,7 @@ from typing import Any, NamedTuple
 from unittest import mock
 
 from coflux._durable import _asyncio_internals
+from coflux._durable._stack import current_frames
 from coflux._testing._channel import ThreadChannel, user_frame
 from coflux._testing._clock import Clock
 from coflux._testing._errors import Killed
@@ -102,7 +103,7 @@ class Threads:
         return [thread for thread in (*self.started[1:], *pooled) if thread.is_alive()]
 
     def status(self, frames: dict[int, FrameType]) -> Status:
-        """Returns what the threads are doing, given the result of sys._current_frames()."""
+        """Returns what the threads are doing, given the result of current_frames()."""
         expects_message = self._channel.expects_message()
         activity, timers = Activity.WAITING, []
         for thread in (self.started[0], *self.secondary_threads()):
@@ -134,7 +135,7 @@ class Threads:
 
     def location(self) -> str | None:
         """Returns the file and line of the user's code that the main thread is running."""
-        frame = user_frame(sys._current_frames().get(self.started[0].ident or 0))
+        frame = user_frame(current_frames().get(self.started[0].ident or 0))
         return None if frame is None else f"{frame.f_code.co_filename}:{frame.f_lineno}"
 
     def wake_loops(self) -> None:
@@ -166,7 +167,7 @@ class Threads:
         alive = [thread for thread in (*threads, *list(self.pool_threads)) if thread.is_alive()]
         for thread in alive:
             ident = thread.ident or 0
-            frame = sys._current_frames().get(ident)
+            frame = current_frames().get(ident)
             if frame is None or ident in self._channel.unwinding or ident in self._interrupted:
                 continue
             if _is_interruptible(frame):
