@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Any
 
 from coflux import _context, _errors, _local
 from coflux._client import _packer, _values
+from coflux._connect import _interrupts
 from coflux._connect._console import Progress
 from coflux._connect._dispatcher import Call, Dispatcher, Outcome
 from coflux._generic import T_co
@@ -188,7 +189,8 @@ class _Group(Caller):
             weakref.WeakValueDictionary()
         )
         self._unfinished: set[Call] = set()
-        self._aborts, self._closed = self.dispatcher.aborts, False
+        self._cell = _interrupts.current_cell()
+        self._aborts, self._closed = self.dispatcher.aborts_of(self._cell), False
         self._outer = contextvars.copy_context()
         self.variables = contextvars.copy_context()
         self.variables.run(_context.caller.set, self)
@@ -211,11 +213,12 @@ class _Group(Caller):
         return self.dispatcher.packer.arguments(arguments, source, stub=True)
 
     def send(self, target: Target[..., Any], params: dict[str, Any]) -> Execution[Any]:
-        if self._closed or self._aborts != self.dispatcher.aborts:
+        if self._closed or self._aborts != self.dispatcher.aborts_of(self._cell):
             raise _errors.ExecutionCancelled()
         arguments = params.pop("arguments")
         packed = self.dispatcher.packer.call(target, params, arguments, self.deployment, self._code)
         call = Call(packed)
+        call.cell_number = self._cell
         handle = RemoteExecution[Any](self.dispatcher, call, target)
         if (progress := self._progress) is not None:
             items = 0 if "item" in params else params.get("items", 1)

@@ -11,6 +11,7 @@ import time
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
+from coflux._connect import _interrupts
 from coflux._connect._console import Cell, Output, Progress
 
 if TYPE_CHECKING:
@@ -30,7 +31,9 @@ class Call:
     def __init__(self, packed: _packer.Call) -> None:
         self.packed: _packer.Call | None = packed  # dropped once the mesh has the call
         self.future: concurrent.futures.Future[Outcome] = concurrent.futures.Future()
-        self.cell = Cell()
+        self.name: str = packed.options["target"]
+        self.items: int = 0 if "item" in packed.options else packed.options.get("items", 1)
+        self.cell, self.cell_number = Cell(), _interrupts.current_cell()
         self.number = 0
         self.id = ""  # the execution ID; "" until the mesh has accepted it
         self.submitted = threading.Event()  # set once it has an id, or never will

@@ -18,6 +18,7 @@ import itertools
 import logging
 import os
 import re
+import sys
 import threading
 import time
 from collections.abc import Callable, Iterable, Iterator
@@ -26,6 +27,7 @@ from typing import TYPE_CHECKING, Any
 from coflux._client import _packer, _uploads
 from coflux._client._transport import Aborted, Refusal
 from coflux._client._transport import Call as Request
+from coflux._connect import _interrupts
 from coflux._connect._console import Cell, Progress
 from coflux._connect._delivery import Call as Call
 from coflux._connect._delivery import Delivery, Outcomes
@@ -60,6 +62,8 @@ class Dispatcher:
         self._settings, self._window, self._pid = settings, window, os.getpid()
         self.run = ""  # the current or latest run
         self.aborts = 0  # the number of times that all calls were cancelled
+        self.on_interrupt: _interrupts.Scope = "all"
+        self._cell_aborts = collections.Counter[int]()  # like aborts, for the calls of one cell
         self._maps: set[Progress] = set()  # the progress bars of unfinished maps
         # Entering the lock itself is atomic. A KeyboardInterrupt in the methods that enter and exit
         # a Condition would leave it locked.
@@ -133,7 +137,7 @@ class Dispatcher:
         self._poll.abort()
         self._changed.notify_all()
 
-    def cancel(self, calls: Iterable[Call]) -> None:
+    def cancel(self, calls: Iterable[Call], interrupted: bool = False) -> None:
         """Starts to cancel calls, whether or not they are running."""
         if self._pid != os.getpid():
             return  # the calls belong to the parent process
@@ -146,12 +150,28 @@ class Dispatcher:
             self._to_cancel += [call for call in calls if call.id]
             if self._to_cancel:
                 self._wake()
+        if interrupted or isinstance(sys.exc_info()[1], KeyboardInterrupt):
+            _interrupts.report(calls, self.on_interrupt)
 
-    def cancel_all(self) -> None:
+    def interrupt(self) -> None:
+        """Cancels the calls that an interrupt of the running cell or script applies to."""
+        if self.on_interrupt == "all":
+            self.cancel_all(interrupted=True)
+            return
+        cell = _interrupts.running_cell
+        self._cell_aborts[cell] += 1
+        calls = [call for call in list(self._pending) if call.cell_number == cell]
+        self.cancel(calls, interrupted=True)
+
+    def aborts_of(self, cell: int) -> int:
+        """Returns the number of times that all calls of a cell were cancelled."""
+        return self.aborts + self._cell_aborts[cell]
+
+    def cancel_all(self, interrupted: bool = False) -> None:
         self.aborts += 1
         calls = [call for call in list(self._pending) if not call.future.done()]
         self._was_aborted |= bool(calls)
-        self.cancel(calls)
+        self.cancel(calls, interrupted)
 
     def cancel_unstarted(self, calls: list[Call]) -> None:
         """Cancels the calls that have not started. Their futures are done when this returns."""
@@ -206,7 +226,7 @@ class Dispatcher:
         try:
             yield
         except KeyboardInterrupt:
-            self.cancel_all()
+            self.interrupt()
             raise
 
     def start_producer(self, work: Callable[[], None]) -> None:

@@ -16,7 +16,7 @@ import time
 import types
 import weakref
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any, Literal, TypeVar
 
 from coflux import _context, _decorators, _errors, _failures, _target
 from coflux._client._client import Client
@@ -60,6 +60,7 @@ class Executor(concurrent.futures.Executor):
     secrets: as in `@task`.
     restart: as in `@task`. With False, a call that was lost fails instead of being repeated.
     progress: whether long maps show a progress bar.
+    on_interrupt: as for connect().
     """
 
     def __init__(
@@ -76,6 +77,7 @@ class Executor(concurrent.futures.Executor):
         secrets: Names = (),
         restart: bool = True,
         progress: bool = True,
+        on_interrupt: Literal["all", "cell"] | None = None,
     ) -> None:
         if max_workers is not None and max_workers <= 0:
             raise ValueError("max_workers must be greater than 0")
@@ -100,8 +102,11 @@ class Executor(concurrent.futures.Executor):
         if mesh is None and isinstance(current, _link.Link):
             mesh, tags = current.dispatcher.client, current.requires
             deployment = deployment or current.deployment
+            on_interrupt = on_interrupt or current.dispatcher.on_interrupt
         client = mesh if isinstance(mesh, Client) else Client(mesh)
-        self._link = _link.Link(client, deployment, progress, tags, max_calls=max_workers)
+        self._link = _link.Link(
+            client, deployment, progress, tags, max_workers, on_interrupt or "all"
+        )
         self._max_workers = max_workers or self._link.slots  # Dask reads this
         self._lock = threading.RLock()
         self._is_shut_down = False

@@ -16,7 +16,7 @@ from typing import Any
 from coflux import _context
 from coflux._client import _packer
 from coflux._client._client import Client
-from coflux._connect import _console
+from coflux._connect import _console, _interrupts
 from coflux._connect._caller import Caller
 from coflux._connect._dispatcher import MAX_WINDOW, MIN_WINDOW, Dispatcher
 
@@ -41,7 +41,9 @@ class Link(Caller):
         progress: bool,
         requires: dict[str, list[str]] | None = None,
         max_calls: int | None = None,
+        on_interrupt: _interrupts.Scope = "all",
     ) -> None:
+        _interrupts.check_scope(on_interrupt)
         runtime = _packer.runtime(deployment)
         with _packer.explaining_refusals():
             body = {"workspaceId": client._find_workspace(create=True), **runtime}
@@ -60,6 +62,7 @@ class Link(Caller):
         }
         window = min(max_calls or max(MIN_WINDOW, 2 * self.slots), MAX_WINDOW)
         super().__init__(Dispatcher(client, settings, window), deployment, progress)
+        self.dispatcher.on_interrupt = on_interrupt
         _install_hooks()
         _dispatchers.add(self.dispatcher)
 
@@ -96,6 +99,8 @@ def _install_hooks() -> None:
         atexit.register(_close_all)
         if (shell := _console.ipython()) is not None:
             shell.events.register("post_run_cell", _cancel_if_interrupted)
+            shell.events.register("pre_run_cell", _interrupts.start_cell)
+            _interrupts.start_cell()
             waker = _LoopWaker()
             shell.events.register("pre_run_cell", waker.start)
             shell.events.register("post_run_cell", waker.stop)
@@ -123,11 +128,11 @@ class _LoopWaker:
 
 
 def _cancel_if_interrupted(result: Any) -> None:
-    """Cancels all calls after a cell was interrupted, wherever it was blocked."""
+    """Cancels calls after a cell was interrupted, wherever it was blocked."""
     error = getattr(result, "error_in_exec", None)
     if isinstance(error, KeyboardInterrupt) or type(error).__name__ == "CancelledError":
         for dispatcher in list(_dispatchers):
-            dispatcher.cancel_all()
+            dispatcher.interrupt()
 
 
 def _close_all() -> None:

@@ -251,11 +251,65 @@ def test_interrupt_cancels_calls(kernel: Kernel, mesh: Mesh, gate: Gate, wait: s
     kernel.run("pool = coflux.Executor()\n@coflux.task\ndef negate(n): return -n")
     cell = kernel.run_while(interrupt, WAITS[wait], fails=True)
     assert "KeyboardInterrupt" in cell.error or "CancelledError" in cell.error
+    assert re.match(r"The interrupt cancelled \d+ calls? of \w+\.\n", cell.stream("stderr"))
     wait_for(lambda: not any(node["used"] for node in mesh.get("/api/nodes")["nodes"]))
     assert kernel.run("negate(1), pool.submit(abs, -1).result()").data() == ["(-1, 1)"]
     # These wait for the outstanding calls, which the gate would hold forever.
     kernel.run("pool.shutdown(); connection.close(); connection = coflux.connect()")
     kernel.run("gc.enable()")
+
+
+def interrupt_after(kernel: Kernel, path: Path, source: str) -> Cell:
+    """Runs a cell, and interrupts it once it has created path."""
+
+    def interrupt() -> None:
+        wait_for(path.exists)
+        os.kill(kernel.pid, signal.SIGINT)
+
+    return kernel.run_while(interrupt, source.replace("READY", f"open({str(path)!r}, 'w')"), True)
+
+
+def test_interrupt_names_the_calls_of_other_cells(
+    kernel: Kernel, gate: Gate, tmp_path: Path
+) -> None:
+    kernel.run("earlier = hold.submit()")
+    cell = interrupt_after(kernel, tmp_path / "ready", "READY; time.sleep(100)")
+    assert cell.stream("stderr") == (
+        "The interrupt cancelled 1 call of hold from another cell."
+        ' To spare other cells, pass on_interrupt="cell" to connect() or Executor().\n'
+    )
+    assert "ExecutionCancelled" in kernel.run("earlier.result()", fails=True).error
+
+
+@pytest.mark.parametrize("wait", ["time.sleep(100)", "earlier.result()", "await earlier"])
+def test_interrupt_can_spare_other_cells(
+    kernel: Kernel, gate: Gate, tmp_path: Path, wait: str
+) -> None:
+    assert "on_interrupt must be" in kernel.run("coflux.connect(on_interrupt=1)", True).error
+    kernel.run(
+        """
+        import threading
+        sparing = coflux.connect(on_interrupt="cell")
+        pool, threads = coflux.Executor(2), concurrent.futures.ThreadPoolExecutor(1)
+        earlier, items = hold.submit(1), pool.map(gate.wait, range(20), chunksize=1)
+        go, submitted = threading.Event(), threading.Event()
+
+        def submit_later():
+            go.wait(100)
+            handle = hold.submit(2)
+            submitted.set()
+            return handle.result()
+
+        later = threads.submit(submit_later)
+        """
+    )
+    source = f"go.set(); submitted.wait(100); own = [hold.submit(), hold.submit()]; READY; {wait}"
+    cell = interrupt_after(kernel, tmp_path / "ready", source)
+    assert cell.stream("stderr") == "The interrupt cancelled 2 calls of hold.\n"
+    assert "ExecutionCancelled" in kernel.run("own[1].result()", fails=True).error
+    gate.open()
+    assert kernel.run("earlier.result(), later.result(), sum(items)").data() == ["(1, 2, 190)"]
+    kernel.run("pool.shutdown(); sparing.close(); connection = coflux.connect()")
 
 
 def test_interrupt_unwinds_calls(kernel: Kernel, gate: Gate, tmp_path: Path) -> None:
