@@ -60,6 +60,9 @@ type Deploy struct {
 	// HasSetup reports that the project has a setup function or secrets, which older nodes would
 	// ignore.
 	HasSetup bool `codec:",omitempty"`
+	// PackagesOnly allows a version without modules, whose environment is for sent code. Older
+	// nodes would not serve it.
+	PackagesOnly bool `codec:",omitempty"`
 }
 
 // HasSchedules reports whether the version would activate any schedule or trigger.
@@ -137,7 +140,7 @@ func (r *Deploy) check() (files []state.DeployedFile, err error) {
 	switch {
 	case !ValidDeployment(r.Name):
 		return nil, refuse(CodeBadRequest, "%q is not a valid deployment name: use at most 63 letters, digits, dots, _ and -", r.Name)
-	case len(r.Imports) == 0 || len(r.Modules) == 0:
+	case (len(r.Imports) == 0 || len(r.Modules) == 0) && (!r.PackagesOnly || r.Environment == nil):
 		return nil, refuse(CodeBadRequest, "the deployment has no modules with workflows or tasks")
 	case len(r.Environment) > maxEnvironmentBytes:
 		return nil, refuse(CodeTooLarge, "the environment description is %d bytes: the maximum is %d", len(r.Environment), maxEnvironmentBytes)

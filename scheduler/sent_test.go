@@ -441,3 +441,17 @@ func TestCallsCannotReferToOtherWorkspaces(t *testing.T) {
 	r.refused(CodeForbidden, referringTo(foreign))
 	r.ok(referringTo(c.submit(sentTask())[0]))
 }
+
+func TestDeploymentWithOnlyPackages(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	q := &Deploy{Workspace: r.workspace(), Name: "lab", BlobKey: "a", PackagesOnly: true}
+	r.refused(CodeBadRequest, q)
+	q.Environment = []byte("{}")
+	r.ok(q)
+	q.Expects = 1
+	if version := r.ok(q).Version; version != 1 {
+		t.Errorf("the same packages became version %d", version)
+	}
+	r.ok(&RemoveDeployment{Workspace: q.Workspace, Name: "lab"})
+}

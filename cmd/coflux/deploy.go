@@ -42,7 +42,8 @@ If the project has uv.lock, requirements.txt or dependencies in pyproject.toml, 
 packages for Poetry, pipenv or setuptools, the command resolves and downloads them for the platforms
 and Python versions of all nodes. The nodes install them offline. This requires uv on your machine,
 and wheels: a package that has no wheel for one of the nodes is refused. Without such a file, the
-modules run with each node's own Python.
+modules run with each node's own Python. A project with packages needs no modules, if it is only for
+notebooks and scripts.
 
 One node imports the modules before the new version becomes current. If the import fails, the
 command shows the error and nothing changes. New runs use the new version. Runs that have already
@@ -135,6 +136,9 @@ func (o *deployOptions) deployOnce(ctx context.Context, a *app, dir string) erro
 		return err
 	}
 	o.lastVersion = d.Version
+	if len(d.Modules) == 0 {
+		a.logf("note: no module imports coflux, so there are no workflows. A notebook or script can use the packages with coflux.connect(deployment=%q)", d.Name)
+	}
 	warnAboutCalendars(ctx, a, c, workspace)
 	if a.json() {
 		return a.printJSONValue(d)

@@ -25,6 +25,10 @@ type Deployment struct {
 	EnvRevision int64 `codec:"~e,omitempty"`
 }
 
+// Active reports whether new runs may need the current version. They do not once other deployments
+// have taken over all of its modules. A version with only packages never had any.
+func (d *Deployment) Active() bool { return len(d.ServedModules) > 0 || len(d.Current().Modules) == 0 }
+
 // DeployedVersion is one version of a deployment.
 type DeployedVersion struct {
 	Number int `codec:"n"`

@@ -158,6 +158,7 @@ var Introduced = Formats{
 	{Schema: 4, Release: "0.3.0", Feature: "an environment variable", Request: "change_env"},
 	{Schema: 4, Release: "0.3.0", Feature: "a project with setup or secrets", Request: "deploy", Field: "HasSetup"},
 	{Schema: 4, Release: "0.3.0", Feature: "a project with setup or secrets", Request: "redefine_code"},
+	{Schema: 4, Release: "0.3.0", Feature: "a deployment with only packages", Request: "deploy", Field: "PackagesOnly"},
 }
 
 // Format is something that nodes write to the log or send to each other, and that older versions do

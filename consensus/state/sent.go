@@ -90,6 +90,10 @@ func SentCodeOffer(python string) DeclaredTarget {
 	return DeclaredTarget{Code: SentCodeID(Runtime{Python: python}, Declaration{})}
 }
 
+// PackagesOffer returns the target that a session declares for deployed code without modules, so
+// that it gets the sent code that needs those packages. It has no module or name.
+func PackagesOffer(code string) DeclaredTarget { return DeclaredTarget{Code: code} }
+
 // SentPython returns the Python release whose sent code the session runs, or "" if it runs none.
 func (s *Session) SentPython() string {
 	for i := range s.Targets {

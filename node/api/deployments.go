@@ -60,7 +60,7 @@ func newDeploymentDoc(v *state.View, d *state.Deployment, executionCounts map[st
 	current := d.Current()
 	doc := apitype.Deployment{Version: current.Number, Modules: apitype.OrEmpty(d.ServedModules), TakenOver: len(d.ServedModules) < len(current.Modules), Script: d.Script, Nodes: map[string]string{}, Unmet: []string{}}
 	for _, version := range slices.Backward(d.Versions) {
-		entry := apitype.DeploymentVersion{Version: version.Number, Bundle: version.BlobKey, Size: version.Size, Modules: version.Modules,
+		entry := apitype.DeploymentVersion{Version: version.Number, Bundle: version.BlobKey, Size: version.Size, Modules: apitype.OrEmpty(version.Modules),
 			Environment: json.RawMessage("null"), CreatedAt: version.At, CreatedBy: apitype.OrNil(version.By), Executions: executionCounts[version.Code], Repair: version.Repair}
 		if version.Environment != nil {
 			entry.Environment = version.Environment
@@ -71,7 +71,7 @@ func newDeploymentDoc(v *state.View, d *state.Deployment, executionCounts map[st
 		executionCounts[version.Code] = 0 // count executions only for the newest version with this code
 		doc.Versions = append(doc.Versions, entry)
 	}
-	if len(d.ServedModules) == 0 { // other deployments took over its modules, so new runs do not need it
+	if !d.Active() {
 		return doc
 	}
 	doc.Unmet = apitype.OrEmpty(scheduler.UnmetRequirements(v, d.Workspace, current.Code))
@@ -93,7 +93,7 @@ func (s *Server) deploy(w http.ResponseWriter, r *http.Request, b *fields.Object
 	q := &scheduler.Deploy{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name,
 		BlobKey: req.Bundle, By: PrincipalFromContext(r.Context()).Label(), Expects: req.Expects, Imports: req.Modules, Environment: req.Environment,
 		Replace: req.Replace, Script: req.Script, Repair: req.Repair, HasSetup: req.HasSetup, ConfirmRenames: req.ConfirmRenames, CarryOver: req.CarryOver}
-	if len(q.Imports) == 0 {
+	if len(q.Imports) == 0 && len(q.Environment) == 0 {
 		b.Missing("modules")
 	}
 	for _, m := range q.Imports {
@@ -182,7 +182,7 @@ func (s *Server) deployVersion(w http.ResponseWriter, r *http.Request, q *schedu
 		return nil, err
 	}
 	defer release()
-	q.Modules, q.Size = modules, size
+	q.Modules, q.Size, q.PackagesOnly = modules, size, len(q.Imports) == 0
 	q.PauseSchedules = s.PauseSchedules && q.HasSchedules()
 	reply, err := s.decideOnce(w, r, q, &q.RequestID)
 	if err != nil {

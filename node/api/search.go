@@ -40,7 +40,7 @@ func newMatches(v *state.View, workspace, query string) []any {
 	}
 	for s := range v.SessionsByWorkspace(workspace) {
 		for _, t := range s.Targets {
-			if !state.IsSent(t.Code) {
+			if t.Name != "" { // not an offer to run sent code
 				targets[target{t.Type, t.Module, t.Name}], modules[t.Module] = true, true
 			}
 		}

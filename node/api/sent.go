@@ -33,7 +33,7 @@ func resolveRuntime(v *state.View, workspace string, r apitype.Runtime) (state.R
 	runtime := state.Runtime{Python: r.Python}
 	if r.Deployment != "" {
 		d := v.Deployment(workspace, r.Deployment)
-		if d == nil || len(d.ServedModules) == 0 {
+		if d == nil || !d.Active() {
 			return runtime, &apitype.Error{Code: scheduler.CodeNotFound, Message: "this workspace has no active deployment " + r.Deployment, Hint: "'coflux deployments' lists them"}
 		}
 		runtime.Code = d.Current().Code

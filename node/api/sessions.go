@@ -51,7 +51,7 @@ func newSessionsDoc(v *state.View, workspace string, alive map[string]bool) map[
 			entry.Executions = tally.Executions
 		}
 		for _, t := range s.Targets {
-			if !state.IsSent(t.Code) {
+			if t.Name != "" { // not an offer to run sent code
 				entry.Targets[t.Module] = append(entry.Targets[t.Module], t.Name)
 			}
 		}

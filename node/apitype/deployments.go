@@ -67,7 +67,7 @@ type DeployRequest struct {
 	WorkspaceID string          `json:"workspaceId" check:"text"`
 	Name        string          `json:"name" check:"deployment"` // letters, digits, dots, _ and -, at most 63 characters
 	Bundle      string          `json:"bundle" check:"text"`     // key of the blob with the code: a zstd-compressed tar whose paths are the module paths
-	Modules     []string        `json:"modules"`                 // modules to import
+	Modules     []string        `json:"modules"`                 // modules to import; may be empty if there is an environment, for sent code to use
 	Expects     int             `json:"expects,omitempty"`       // the version that you expect to be current, 0 for none; if it is not, nothing changes
 	Environment json.RawMessage `json:"environment,omitempty"`   // how to build the Python environment; if omitted, each node uses its own
 	Replace     bool            `json:"replace,omitempty"`       // for new runs, take over modules that another deployment serves, or that a node serves outside any deployment

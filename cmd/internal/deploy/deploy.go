@@ -3,6 +3,7 @@
 package deploy
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -79,6 +80,13 @@ func explainError(err error, name string) error {
 	return fmt.Errorf("failed to deploy %s: %w", name, err)
 }
 
+// missesField reports whether a request was refused because it lacks a field.
+func missesField(err error, name string) bool {
+	var apiErr *client.Error
+	var details map[string]string
+	return errors.As(err, &apiErr) && json.Unmarshal(apiErr.Details, &details) == nil && details[name] == "required"
+}
+
 // failedPrefix is the prefix of the status of a node that will not be able to serve a version.
 const failedPrefix = "cannot "
 
@@ -142,7 +150,7 @@ func (deployer *Deployer) Deploy(ctx context.Context, p *Project) (*Result, erro
 	if deployer.ExpectedVersion > 0 && current.Version != deployer.ExpectedVersion {
 		return nil, clierr.WithHint(fmt.Errorf("%w: version %d of %s is not the one that you deployed", ErrSuperseded, current.Version, p.Name), "'coflux deployments' shows the versions. Repeat the command to continue with your version")
 	}
-	if err := p.checkNameConflict(current); err != nil && !deployer.Replace {
+	if err := cmp.Or(p.checkNameConflict(current), p.checkKeepsModules(current)); err != nil && !deployer.Replace {
 		return nil, err
 	}
 	result := &Result{Deployed: client.Deployed{Name: p.Name, Version: current.Version}, Bundle: p.Bundle.Key, Files: len(p.Bundle.Files), Size: p.Bundle.Size, Modules: p.Modules}
@@ -169,7 +177,7 @@ func (deployer *Deployer) Deploy(ctx context.Context, p *Project) (*Result, erro
 		result.Triggers, err = deployer.Activate(func(renames client.Renames) (err error) {
 			defer progress("")
 			for {
-				progress("a node is importing " + strings.Join(p.Modules, ", ") + " (times out after 10 minutes)")
+				progress("a node is importing " + cmp.Or(strings.Join(p.Modules, ", "), "the packages") + " (times out after 10 minutes)")
 				result.Deployed, err = c.Deploy(ctx, workspace, client.Deploy{Name: p.Name, Bundle: p.Bundle.Key, Modules: p.Modules, Environment: spec,
 					Expects: current.Version, Replace: deployer.Replace, Script: deployer.Script, Repair: deployer.Repair, HasSetup: p.hasSetup, Renames: renames})
 				warning := p.skipFailedModules(err, current)
@@ -186,6 +194,9 @@ func (deployer *Deployer) Deploy(ctx context.Context, p *Project) (*Result, erro
 		if err != nil {
 			if deployer.Script && client.IsCode(err, client.CodeModuleServed) {
 				return nil, clierr.WithHint(errors.New(clierr.Message(err)), "rename the file, or deploy the project that contains it. With --replace, the file replaces the existing module for new runs, and the schedules in that module's code stop")
+			}
+			if len(p.Modules) == 0 && missesField(err, "modules") {
+				return nil, clierr.WithHint(errors.New("this node is too old for a deployment with only packages"), "upgrade all nodes to 0.3.0, or add a module with a @task")
 			}
 			return nil, explainError(err, p.Name)
 		}

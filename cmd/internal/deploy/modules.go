@@ -60,12 +60,26 @@ func (p *Project) findModules(s project.Settings) error {
 		return nil
 	case len(misnamed) > 0:
 		return clierr.WithHint(fmt.Errorf("no module can be deployed: %s imports coflux, but its name is not a valid Python module name", misnamed[0].File), "rename it to "+misnamed[0].Suggested)
+	case p.packages != nil && !django && len(s.Secrets) > 0:
+		return clierr.WithHint(fmt.Errorf("no module in %s imports coflux, so nothing would read the secrets in its pyproject.toml", p.Dir), "remove them to deploy only the packages")
+	case p.packages != nil && !django:
+		p.Modules = []string{}
+		return nil
 	}
 	hint := `specify the directory of your project: coflux deploy DIR. Or list the modules in its pyproject.toml: [tool.coflux] modules = ["shop.flows"]`
 	if django {
 		hint = DjangoHint
 	}
 	return clierr.WithHint(fmt.Errorf("no module in %s imports coflux, so there is nothing to run", p.Dir), hint)
+}
+
+// checkKeepsModules refuses to replace a version that has modules with one that has only packages.
+func (p *Project) checkKeepsModules(current client.Deployment) error {
+	if len(p.Modules) > 0 || len(current.Modules) == 0 {
+		return nil
+	}
+	return clierr.WithHint(fmt.Errorf("no module in %s imports coflux, so this would remove the workflows and schedules of %s from deployment %s", p.Dir, strings.Join(current.Modules, ", "), p.Name),
+		"to deploy only the packages, choose another --name, or add --replace")
 }
 
 var failedModulePattern = regexp.MustCompile(`^module (\S+) cannot be imported`)

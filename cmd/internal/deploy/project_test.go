@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
 // FuzzProject deploys from a directory with an arbitrary pyproject.toml. Any error message must
@@ -35,4 +37,36 @@ func FuzzProject(f *testing.F) {
 			t.Errorf("%q: %+v", text, p)
 		}
 	})
+}
+
+func TestProjectWithOnlyPackages(t *testing.T) {
+	t.Parallel()
+	for name, tt := range map[string]struct{ file, content, refusal string }{
+		"library": {file: "models.py", content: "import idna"},
+		"secrets": {"pyproject.toml", "[tool.coflux]\nsecrets = [\"KEY\"]", "nothing would read the secrets"},
+		"Django":  {"manage.py", "import django", "nothing to run"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			dir := t.TempDir()
+			for name, content := range map[string]string{"requirements.txt": "idna", tt.file: tt.content} {
+				if err := os.WriteFile(filepath.Join(dir, name), []byte(content), 0o600); err != nil {
+					t.Fatal(err)
+				}
+			}
+			p, err := ReadProject(dir, "", 1<<20)
+			if tt.refusal != "" {
+				if err == nil || !strings.Contains(err.Error(), tt.refusal) {
+					t.Fatalf("got %v, want %q", err, tt.refusal)
+				}
+				return
+			}
+			if err != nil || len(p.Modules) > 0 || p.checkKeepsModules(client.Deployment{Version: 1}) != nil {
+				t.Fatalf("%+v, %v", p, err)
+			}
+			if p.checkKeepsModules(client.Deployment{Version: 1, Modules: []string{"flows"}}) == nil {
+				t.Error("it may replace a version with modules")
+			}
+		})
+	}
 }

@@ -151,7 +151,7 @@ func (d *deployments) needed(v *state.View, workspace string) map[string]apitype
 			useCounts = d.mods.Store.View().CodeInUse(workspace)
 		}
 		for _, version := range deployment.Versions {
-			current := version.Number == deployment.Current().Number && len(deployment.ServedModules) > 0
+			current := version.Number == deployment.Current().Number && deployment.Active()
 			if current || useCounts[version.Code] > 0 {
 				needed[version.Code] = apitype.DeploymentCode{Deployment: deployment.Name, Bundle: version.BlobKey, Imports: version.Imports, Environment: version.Environment}
 			}
@@ -275,6 +275,9 @@ func (d *deployments) targets() (targets []state.DeclaredTarget) {
 	for name, c := range d.codes {
 		if !c.isReady() {
 			continue
+		}
+		if len(c.discovery.Modules) == 0 {
+			targets = append(targets, state.PackagesOffer(name))
 		}
 		for _, t := range DeclaredTargets(c.discovery) {
 			t.Code, t.Files = name, "" // the code determines the files

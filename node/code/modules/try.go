@@ -112,7 +112,7 @@ func deployableManifests(d pyexec.Discovery) ([]scheduler.ModuleManifest, error)
 		}
 		undecorated = append(undecorated, m.Undecorated...)
 	}
-	if len(DeclaredTargets(d)) == 0 {
+	if len(d.Modules) > 0 && len(DeclaredTargets(d)) == 0 {
 		return nil, &apitype.Error{Code: apitype.CodeImportFailed, Message: "the modules have no tasks or workflows", Hint: apitype.WithoutTargets(undecorated)}
 	}
 	modules, err := manifests(d, nil)

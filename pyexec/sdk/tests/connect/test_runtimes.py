@@ -37,10 +37,11 @@ def write_wheel(directory, version):
 
 
 @pytest.mark.skipif(UV is None, reason="deploying packages requires uv")
-def test_packages_of_a_deployment(start_mesh, bare_python, project, monkeypatch):
+@pytest.mark.parametrize("module", ["import coflux\n@coflux.task\ndef t(): 1", ""])
+def test_packages_of_a_deployment(start_mesh, bare_python, project, monkeypatch, module):
     monkeypatch.setenv("PATH", os.pathsep.join([os.path.dirname(UV), os.environ["PATH"]]))
     mesh = start_mesh(1, bare_python)
-    directory = project.write("deployed/flows.py", "import coflux\n@coflux.task\ndef t(): 1").parent
+    directory = project.write("deployed/flows.py", module).parent
 
     def deploy(version):
         project.write("deployed/requirements.txt", f"./{write_wheel(directory, version)}")
@@ -74,12 +75,17 @@ def test_packages_of_a_deployment(start_mesh, bare_python, project, monkeypatch)
             assert version.with_cache(True)() == 1
             input("redeploy")
             assert version() == nested() == coflux.Executor().submit(version.fn).result() == 2
+            input("roll back")
+            assert version() == 1
         with coflux.connect(), pytest.raises(ModuleNotFoundError, match="'tinydep' on node a"):
             version.with_cache(True)()
         """,
     )
     script.wait_for(lambda: "redeploy" in script.stdout)
     deploy(2)
+    script.resume()
+    script.wait_for(lambda: "roll back" in script.stdout)
+    mesh.cli("rollback", "tiny")
     script.resume()
     script.wait()
 
