@@ -441,6 +441,16 @@ func (v *View) Cached(workspace, key string) iter.Seq[*Execution] {
 	return walkBack[*Execution](v, TableExecutions, "cache", join(workspace, key), 0, "")
 }
 
+// HasCachedResults reports whether a call in a workspace could reuse an earlier result.
+func (v *View) HasCachedResults(workspace string) bool {
+	for w := range v.Lineage(workspace) {
+		if firstRow[*Execution](v, TableExecutions, "cache", join(w.ID)) != nil || firstRow[*CachedValue](v, TableCachedValues, "id", join(w.ID)) != nil {
+			return true
+		}
+	}
+	return false
+}
+
 // NextDue returns the waiting execution with the earliest due time, or nil if there is none.
 func (v *View) NextDue() *Execution { return firstRow[*Execution](v, TableExecutions, "due", "") }
 

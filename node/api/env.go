@@ -39,7 +39,13 @@ func (s *Server) changeEnv(w http.ResponseWriter, r *http.Request, req *apitype.
 	if err := s.changeWorkspace(w, r, q.Workspace, q, &q.RequestID); err != nil {
 		return nil, err
 	}
-	return &apitype.EnvChanged{Warnings: apitype.OrEmpty(s.Modules.AwaitEnv(r.Context(), q.Workspace))}, nil
+	warnings := apitype.OrEmpty(s.Modules.AwaitEnv(r.Context(), q.Workspace))
+	// The change has been made, so a failed read must not fail the request.
+	if snap, err := s.State.Read(r.Context(), true); err == nil && snap.View.HasCachedResults(q.Workspace) {
+		warnings = append(warnings, "tasks with cache= still return results from before this change. If one depends on these variables, "+
+			"pass them as arguments, or read them into module-level constants and use Cache(code=True)")
+	}
+	return &apitype.EnvChanged{Warnings: warnings}, nil
 }
 
 // workerSecrets returns the secrets that a worker's project lists. A worker can get the same values

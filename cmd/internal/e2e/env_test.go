@@ -162,6 +162,48 @@ func TestEnvAtImport(t *testing.T) {
 	}
 }
 
+// TestEnvOnThreeNodes changes a variable while a node is down, and with a cached result.
+func TestEnvOnThreeNodes(t *testing.T) {
+	t.Parallel()
+	slow(t)
+	m := newMesh(t)
+	m.write("pyproject.toml", "[tool.coflux]\nname = 'shop'\nmodules = ['shop']\n")
+	m.write("shop.py", `
+import os
+from coflux import Cache, task, workflow
+
+DB = os.environ.get("DB")
+
+@task
+def read():
+    return DB
+
+@task(cache=Cache(code=True))
+def cached():
+    return DB
+
+@workflow
+def check(nodes: str):
+    return [cached(), *(read.with_requires({"node": node})() for node in nodes.split())]
+`)
+	a, b, c := m.add(), m.add(), m.add()
+	m.ready()
+	check := []string{"submit", "--result", "shop/check", a.name + " " + b.name + " " + c.name}
+	if o := b.cli("env", "set", "DB=one"); o.status != 0 || strings.Contains(o.stderr, "cache=") {
+		t.Fatalf("without cached results: %s", o)
+	}
+	a.expectCLI("", "deploy", m.code)
+	if got := compact(c.expectCLI("", check...)); got != `["one","one","one","one"]` {
+		t.Errorf("before the change: %s", got)
+	}
+	c.hardKill()
+	b.awaitCLI("SetDB.*taskswithcache=stillreturn", "env", "set", "DB=two")
+	c.start()
+	if got := compact(a.expectCLI("", check...)); got != `["two","two","two","two"]` {
+		t.Errorf("after the change: %s", got)
+	}
+}
+
 // TestProjectSecretsStayInTheirProject serves two projects, of which one lists a secret.
 func TestProjectSecretsStayInTheirProject(t *testing.T) {
 	t.Parallel()

@@ -73,6 +73,9 @@ func upgradeAndRollBack(t *testing.T, oldProgram string, format int, nextProgram
 	} else if out.status != 0 {
 		t.Errorf("all nodes support state, and its first use returned: %s", out)
 	}
+	// Environment variables belong to schema 4.
+	_, err := m.nodes[0].client.ChangeEnv(t.Context(), m.workspace, map[string]string{"DB": "shop"}, nil)
+	expectRefused("environment variables", err)
 	if out := runBinary(t, m.dir, nil, waitTimeout, "coflux", "--host", m.nodes[0].host(), "nodes"); !strings.Contains(out.stdout, "different versions") {
 		t.Errorf("the list of nodes does not mention the different versions: %s", out)
 	}
