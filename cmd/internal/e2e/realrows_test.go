@@ -3,6 +3,7 @@ package e2e
 import (
 	"fmt"
 	"io"
+	"net/url"
 	"os/exec"
 	"path/filepath"
 	"strconv"
@@ -28,17 +29,33 @@ func startPostgres(t *testing.T, initdb string) string {
 	return url
 }
 
-func TestNewRowsWithPostgresDrivers(t *testing.T) {
+func TestNewRowsWithPostgres(t *testing.T) {
 	t.Parallel()
-	url := startPostgres(t, realProgram(t, "initdb"))
-	runServerScript(t, "rows.py", "psycopg", url)
-	runServerScript(t, "rows.py", "psycopg2", url)
+	server, err := url.Parse(startPostgres(t, realProgram(t, "initdb")))
+	if err != nil {
+		t.Fatal(err)
+	}
+	testDrivers(t, "postgres", server.Port(), "psycopg", "psycopg2", "pg8000", "pyodbc")
 }
 
 func TestNewRowsWithMariaDB(t *testing.T) {
 	t.Parallel()
 	port := startMariaDB(t, realProgram(t, "mariadb-install-db"), realProgram(t, "mariadbd"))
-	runServerScript(t, "rows.py", "pymysql", port)
+	testDrivers(t, "mariadb", port, "pymysql", "mysql.connector", "pyodbc")
+}
+
+func TestNewRowsWithSQLite(t *testing.T) {
+	t.Parallel()
+	realProgram(t, "odbcinst") // it has registered the ODBC drivers
+	testDrivers(t, "sqlite", filepath.Join(t.TempDir(), "shop.db"), "sqlite3", "pyodbc")
+}
+
+// testDrivers runs the same tests of new_rows with each driver of a database.
+func testDrivers(t *testing.T, database, address string, drivers ...string) {
+	t.Helper()
+	for _, driver := range drivers {
+		t.Run(driver, func(t *testing.T) { runServerScript(t, "rows.py", database, driver, address) })
+	}
 }
 
 // startMariaDB starts a server, and returns its port.

@@ -259,7 +259,9 @@ class DriverTest(NewRowsTestCase):
 
             with (
                 self.subTest(style),
-                mock.patch.dict(sys.modules, driver=types.SimpleNamespace(paramstyle=style)),
+                mock.patch.dict(
+                    sys.modules, driver=types.SimpleNamespace(__name__="driver", paramstyle=style)
+                ),
             ):
                 rows = new_rows(connect, "select id from orders where item = '100%'")({})
                 self.assertEqual(rows, [{"id": 1}, {"id": 2}])

@@ -15,21 +15,20 @@ from __future__ import annotations
 
 import datetime
 import decimal
-import hashlib
 import math
 import re
 import struct
-import sys
 import time
 import uuid
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Mapping
 from contextlib import closing
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from coflux._logs import log_warning
 from coflux._options import milliseconds, names
 from coflux._skipped import Skipped
+from coflux._sources._table import NAME, TABLE, Spec, Table, comparable, digest_of
 from coflux._triggers import Trigger, trigger
 
 if TYPE_CHECKING:
@@ -58,17 +57,6 @@ _INLINE = (
     datetime.time,
     datetime.timedelta,
 )
-
-# SQLite before 3.32 allows 999 parameters in a statement, and Oracle 1,000 items in a list.
-_MAX_PARAMETERS = 500
-
-_PLACEHOLDERS = {"qmark": "?", "format": "%s", "pyformat": "%s", "numeric": ":{}", "named": ":p{}"}
-
-# The drivers of SQL Server, Oracle and Db2, which have FETCH instead of LIMIT.
-_FETCH_DRIVERS = ("pyodbc", "pymssql", "mssql_python", "oracledb", "cx_Oracle", "ibm_db_dbi")
-
-_NAME = r'(?:[\w$]+|"[^"]+"|`[^`]+`|\[[^\]]+\])'
-_TABLE = rf"{_NAME}(?:\.{_NAME})*"
 
 
 def new_rows(
@@ -115,16 +103,16 @@ def new_rows(
             "new_rows() takes a connection factory, such as lambda: sqlite3.connect(path)"
         )
     query = source.strip().rstrip(";").rstrip() if isinstance(source, str) else ""
-    if not re.fullmatch(_TABLE, query) and not re.search(r"\bselect\b", query, re.IGNORECASE):
+    if not re.fullmatch(TABLE, query) and not re.search(r"\bselect\b", query, re.IGNORECASE):
         raise ValueError(
             f"source must be the name of a table or a SELECT statement, not {source!r}"
         )
     for column in (order_by, *names(key)):
-        if not isinstance(column, str) or not re.fullmatch(_NAME, column):
+        if not isinstance(column, str) or not re.fullmatch(NAME, column):
             raise ValueError(f"order_by and key take plain column names, not {column!r}")
     if not isinstance(max_per_poll, int) or not 1 <= max_per_poll <= 50_000:
         raise ValueError(f"max_per_poll must be a number from 1 to 50,000, not {max_per_poll!r}")
-    spec = _Spec(
+    spec = Spec(
         query,
         order_by,
         names(key),
@@ -135,7 +123,7 @@ def new_rows(
 
     def poll(state: dict[str, Any]) -> list[Any]:
         with closing(connect()) as connection, closing(connection.cursor()) as cursor:
-            return _poll(spec, _Table(cursor, spec), state)
+            return _poll(spec, Table(cursor, spec), state)
 
     poll.__name__ = f"new_rows({spec.table})"
     return trigger(
@@ -150,34 +138,6 @@ def new_rows(
     )
 
 
-class _Spec(NamedTuple):
-    source: str
-    order_by: str
-    key: tuple[str, ...]
-    lookback: float
-    max_per_poll: int
-    existing: bool
-
-    @property
-    def table(self) -> str:
-        """The table's name. For a query, this is the first table that it reads from."""
-        if re.fullmatch(_TABLE, self.source):
-            return self.source
-        # Ignore comments, string literals and the FROM in calls such as extract(year from day).
-        text = re.sub(
-            r"(?is)--[^\n]*|/\*.*?\*/|'[^']*'|\b(extract|substring|trim)\s*\([^()]*\)",
-            " ",
-            self.source,
-        )
-        found = re.search(rf"\bfrom\s+({_TABLE})", text, re.IGNORECASE)
-        return found[1] if found else "query"
-
-    @property
-    def columns(self) -> list[str]:
-        """The columns that identify a row."""
-        return list(dict.fromkeys([self.order_by, *self.key]))
-
-
 class _Entry(NamedTuple):
     """The stored record of a delivered row in the window."""
 
@@ -189,7 +149,7 @@ class _Entry(NamedTuple):
 _PACKED = struct.Struct(">8s4sI?")  # the digest of a row's key, and its _Entry
 
 
-def _poll(spec: _Spec, table: _Table, state: dict[str, Any]) -> list[Any]:
+def _poll(spec: Spec, table: Table, state: dict[str, Any]) -> list[Any]:
     """Returns the new rows. It changes the state only after the last query has succeeded."""
     _check_state(spec, state)
     table.check_id_reuse()
@@ -198,7 +158,8 @@ def _poll(spec: _Spec, table: _Table, state: dict[str, Any]) -> list[Any]:
     else:
         floor, top = state.get("floor"), state.get("top")
     entries = {row[0]: _Entry(*row[1:]) for row in _PACKED.iter_unpack(state.get("window", b""))}
-    buckets: list[list[Any]] = [list(bucket) for bucket in state.get("bands", ())]
+    floor, top = comparable(floor), comparable(top)
+    buckets: list[list[Any]] = [list(map(comparable, bucket)) for bucket in state.get("bands", ())]
     cutoff = time.time() - spec.lookback  # take this before reading the keys, and `now` after
     skip = not state and not spec.existing
     if skip:
@@ -210,6 +171,8 @@ def _poll(spec: _Spec, table: _Table, state: dict[str, Any]) -> list[Any]:
     else:
         limit = len(entries) + spec.max_per_poll
         keys = table.keys(floor, limit)
+        if keys and str(top).startswith("0000-00-00") and not isinstance(keys[0][0], str):
+            top = None  # version 0.2.0 tracked zero dates
         complete = len(keys) < limit or top is None or keys[-1][0] > top
     now = math.ceil(time.time())
     window = _by_digest(spec, keys)
@@ -224,7 +187,7 @@ def _poll(spec: _Spec, table: _Table, state: dict[str, Any]) -> list[Any]:
     found: list[Any] = []
     blobs = size = 0
     for digest, row in rows:
-        content = _digest(row.values())[:4]
+        content = digest_of(row.values())[:4]
         # A row that reappears unchanged was hidden by a reload or a lagging replica. If its content
         # differs, it is a new row with a reused id.
         if not skip and (digest not in entries or entries[digest].content != content):
@@ -266,11 +229,11 @@ def _poll(spec: _Spec, table: _Table, state: dict[str, Any]) -> list[Any]:
     return found
 
 
-def _describe(spec: _Spec) -> str:
+def _describe(spec: Spec) -> str:
     return re.sub(r'["`\[\]]', "", f"{spec.table} by {', '.join(spec.columns)}").lower()
 
 
-def _check_state(spec: _Spec, state: dict[str, Any]) -> None:
+def _check_state(spec: Spec, state: dict[str, Any]) -> None:
     """Rejects state that was saved for a different table, key or function."""
     if not state or state.get("reads") == _describe(spec) or list(state) == ["last"]:
         return
@@ -284,11 +247,11 @@ def _check_state(spec: _Spec, state: dict[str, Any]) -> None:
     )
 
 
-def _by_digest(spec: _Spec, keys: list[tuple[Any, ...]]) -> dict[bytes, tuple[Any, ...]]:
+def _by_digest(spec: Spec, keys: list[tuple[Any, ...]]) -> dict[bytes, tuple[Any, ...]]:
     """Returns the keys by their digests, in order, and refuses keys that cannot be tracked."""
     window = {}
     for key in keys:
-        value, digest = key[0], _digest(key)
+        value, digest = key[0], digest_of(key)
         is_timestamp = isinstance(value, str) and re.match(r"\d{4}-\d\d-\d\d", value)
         if not is_timestamp and not isinstance(value, (int, float, decimal.Decimal, datetime.date)):
             raise TypeError(
@@ -349,7 +312,7 @@ def _retire(
     return list(Counter(values[:end]).items())
 
 
-def _recount(spec: _Spec, table: _Table, buckets: list[list[Any]]) -> list[Skipped]:
+def _recount(spec: Spec, table: Table, buckets: list[list[Any]]) -> list[Skipped]:
     """Updates the bucket counts, and reports the buckets that have grown."""
     reports = []
     for bucket in buckets:
@@ -370,162 +333,3 @@ def _recount(spec: _Spec, table: _Table, buckets: list[list[Any]]) -> list[Skipp
                 )
             )
     return reports
-
-
-def _digest(values: Iterable[Any]) -> bytes:
-    """Hashes values independently of the session's time zone and the driver's types."""
-    strings = []
-    for value in values:
-        if isinstance(value, datetime.datetime) and value.tzinfo:
-            value = value.timestamp()
-        strings.append(
-            bytes(value).hex() if isinstance(value, (bytes, bytearray, memoryview)) else str(value)
-        )
-    return hashlib.sha256(ascii(strings).encode()).digest()[:8]
-
-
-class _Table:
-    """Queries the source in the dialect of its driver."""
-
-    def __init__(self, cursor: Any, spec: _Spec) -> None:
-        self._cursor, self._spec = cursor, spec
-        self._driver, self._paramstyle = _driver(cursor)
-        # The line break ends a comment in the last line of the query.
-        self._from = (
-            f"FROM {spec.source} q" if spec.source == spec.table else f"FROM ({spec.source}\n) q"
-        )
-        self._order_by = f"q.{spec.order_by}"
-        self._key = ", ".join(
-            f"q.{column} AS coflux_key_{index}" for index, column in enumerate(spec.columns)
-        )
-
-    def keys(self, above: Any, limit: int, descending: bool = False) -> list[tuple[Any, ...]]:
-        """Returns the keys of the first rows above a value, in order."""
-        self._last_scan_args = above, limit, descending
-        where, values = self._range(above, None)
-        order = ", ".join(
-            f"q.{column}{' DESC' if descending else ''}" for column in self._spec.columns
-        )
-        limit_clause = (
-            f"OFFSET 0 ROWS FETCH NEXT {limit} ROWS ONLY"
-            if self._driver in _FETCH_DRIVERS
-            else f"LIMIT {limit}"
-        )
-        return self._select(self._key, f"{where} ORDER BY {order} {limit_clause}", values)
-
-    def count(self, above: Any, up_to: Any) -> int:
-        return int(self._select("count(*)", *self._range(above, up_to))[0][0])
-
-    def rows(self, keys: dict[bytes, tuple[Any, ...]]) -> Iterator[tuple[bytes, dict[str, Any]]]:
-        """Yields the rows with these keys in the same order, skipping any that were deleted."""
-        width, digests, missing_digests = len(self._spec.columns), list(keys), []
-        for start in range(0, len(digests), _MAX_PARAMETERS):
-            chunk = digests[start : start + _MAX_PARAMETERS]
-            values = list(dict.fromkeys(keys[digest][0] for digest in chunk))
-            placeholders = ", ".join("\0" * len(values))
-            rows = self._select(
-                f"{self._key}, q.*", f"{self._order_by} IN ({placeholders})", values
-            )
-            columns = [column[0] for column in self._cursor.description][width:]
-            if len(set(columns)) < len(columns):
-                raise ValueError(
-                    f"the query has several columns with the same name: {', '.join(columns)}."
-                    " Rename them with AS"
-                )
-            found = {_digest(row[:width]): row[width:] for row in rows}
-            for digest in chunk:
-                if digest in found:
-                    cells = (
-                        bytes(cell) if isinstance(cell, memoryview) else cell
-                        for cell in found[digest]
-                    )
-                    yield digest, dict(zip(columns, cells))
-                else:
-                    missing_digests.append(digest)
-        if missing_digests:
-            self._check_deleted(missing_digests)
-
-    def _check_deleted(self, missing_digests: list[bytes]) -> None:
-        """Rejects a column whose values do not round-trip, such as MySQL's FLOAT."""
-        rescanned = {_digest(key): key for key in self.keys(*self._last_scan_args)}
-        for digest in missing_digests:
-            if digest in rescanned:
-                raise ValueError(
-                    f"the row with {self._spec.order_by} = {rescanned[digest][0]!r} cannot be selected"
-                    " by that value, probably because the driver rounds or reformats it. Order by"
-                    " another column"
-                )
-
-    def check_id_reuse(self) -> None:
-        """Rejects an id column whose values SQLite may reuse between polls."""
-        spec = self._spec
-        if self._driver != "sqlite3" or spec.key:
-            return
-        table, column = (
-            name.rpartition(".")[2].strip('"`[]').lower() for name in (spec.table, spec.order_by)
-        )
-        definitions = self._run(
-            "SELECT sql FROM sqlite_master WHERE type = 'table' AND lower(name) = ?", [table]
-        )
-        if not definitions or "autoincrement" in definitions[0][0].lower():
-            return
-        primary = self._run(
-            "SELECT lower(name), lower(type) FROM pragma_table_info(?) WHERE pk", [table]
-        )
-        if column in ("rowid", "oid", "_rowid_") or primary == [(column, "integer")]:
-            raise ValueError(
-                f"{spec.table} has no AUTOINCREMENT, so SQLite reuses the {column} of a deleted"
-                " last row for the next row. "
-                "Specify a column that distinguishes them and never changes, such as"
-                ' key="created_at". '
-                f'If rows are never deleted, use key="{spec.order_by}"'
-            )
-
-    def _range(self, above: Any, up_to: Any) -> tuple[str, list[Any]]:
-        bounds = {
-            operator: value
-            for operator, value in ((">", above), ("<=", up_to))
-            if value is not None
-        }
-        conditions = " AND ".join(f"{self._order_by} {operator} \0" for operator in bounds)
-        return conditions or f"{self._order_by} IS NOT NULL", list(bounds.values())
-
-    def _select(self, columns: str, where: str, values: Sequence[Any]) -> list[tuple[Any, ...]]:
-        """Runs a query whose WHERE clause uses NUL characters as parameter placeholders."""
-        sql, placeholder = (
-            f"SELECT {columns} {self._from} WHERE {where}",
-            _PLACEHOLDERS[self._paramstyle],
-        )
-        if values and placeholder == "%s":
-            sql = sql.replace("%", "%%")
-        first, *parts = sql.split("\0")
-        sql = first + "".join(
-            placeholder.format(number) + part for number, part in enumerate(parts, 1)
-        )
-        named = {f"p{number}": value for number, value in enumerate(values, 1)}
-        return self._run(sql, named if self._paramstyle == "named" else tuple(values))
-
-    def _run(self, sql: str, parameters: Any) -> list[tuple[Any, ...]]:
-        if parameters:
-            self._cursor.execute(sql, parameters)
-        else:
-            self._cursor.execute(sql)
-        return [
-            tuple(row.values() if isinstance(row, Mapping) else row)
-            for row in self._cursor.fetchall()
-        ]
-
-
-def _driver(cursor: object) -> tuple[str, str]:
-    """Returns the top-level package and the paramstyle of the driver that a cursor belongs to."""
-    for base in type(cursor).__mro__:
-        module = base.__module__
-        while module:
-            paramstyle = getattr(sys.modules.get(module), "paramstyle", None)
-            if paramstyle in _PLACEHOLDERS:
-                return module.partition(".")[0], paramstyle
-            module = module.rpartition(".")[0]
-    raise TypeError(
-        f"connect must return a DB-API connection, but the module of {type(cursor)} has no"
-        " paramstyle"
-    )
