@@ -34,7 +34,7 @@ type preset struct {
 	generatesSecret bool
 }
 
-const slack = "slack"
+const slack, svix = "slack", "svix"
 
 var presets = map[string]preset{
 	"gitea":   {scheme: scheme{"X-Gitea-Signature", verifyBody}, ids: []string{"header:X-Gitea-Delivery"}},
@@ -46,7 +46,7 @@ var presets = map[string]preset{
 	// detect replays.
 	slack:    {scheme: scheme{"X-Slack-Signature", verifySlack}, ids: []string{"body:event_id", "header:X-Slack-Signature"}, generatesSecret: true},
 	"stripe": {scheme: scheme{"Stripe-Signature", verifyStripe}, ids: []string{"body:id"}, generatesSecret: true},
-	"svix":   {scheme: scheme{"Svix-Signature", verifyStandard}, ids: []string{"header:Svix-Id"}, generatesSecret: true},
+	svix:     {scheme: scheme{"Svix-Signature", verifyStandard}, ids: []string{"header:Svix-Id"}, generatesSecret: true},
 }
 
 // Presets returns the names of the presets in alphabetical order.
@@ -76,6 +76,16 @@ func (s Sender) IsCredential(header string) bool {
 	return slices.ContainsFunc(credentialHeaders, func(name string) bool { return strings.EqualFold(name, header) })
 }
 
+// presetFor returns the preset for a request. Svix lets its customers use the header names of
+// Standard Webhooks, with the same signature. The delivery id must then be the one that is signed.
+func (s Sender) presetFor(h http.Header) preset {
+	p := presets[s.Preset]
+	if s.Preset == svix && h.Get(p.header) == "" && h.Get(standardScheme.header) != "" {
+		return preset{scheme: standardScheme}
+	}
+	return p
+}
+
 // scheme returns the signature scheme used to verify a request. A configured sender has only one:
 // otherwise a signature over a timestamp and a body could be replayed as the signature of a longer
 // body.
@@ -84,7 +94,7 @@ func (s Sender) scheme(h http.Header) scheme {
 	case s.Signature != "":
 		return scheme{s.Signature, verifyBody}
 	case s.Preset != "":
-		return presets[s.Preset].scheme
+		return s.presetFor(h).scheme
 	case h.Get(standardScheme.header) != "":
 		return standardScheme
 	case h.Get(gitHubScheme.header) == "" && strings.HasPrefix(h.Get(jiraScheme.header), "sha256="):
@@ -153,7 +163,7 @@ func (s Sender) Identify(h http.Header, data []byte) (Delivery, error) {
 	if s.Preset == slack && request.value("body:type") == "url_verification" {
 		return Delivery{Ping: true, Challenge: request.value("body:challenge")}, nil
 	}
-	locations := slices.Concat(presets[s.Preset].ids, defaultIDs)
+	locations := slices.Concat(s.presetFor(h).ids, defaultIDs)
 	if s.ID != "" {
 		locations = []string{s.ID}
 	}
