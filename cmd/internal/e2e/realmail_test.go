@@ -14,14 +14,16 @@ import (
 const mailPassword = `grüß"dich\now`
 
 // startDovecot starts an IMAP server for localhost with TLS on its port, and STARTTLS on the next
-// one. Its certificate is cert.pem in its directory.
+// one. Its certificate authority is ca.pem in its directory.
 func startDovecot(t *testing.T, dovecot, openssl string) *realServer {
 	t.Helper()
 	s := newRealServer(t)
 	group, err := user.LookupGroupId(s.account.Gid)
 	s.must(err)
-	s.run(openssl, "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-days", "1",
-		"-subj", "/CN=localhost", "-addext", "subjectAltName=DNS:localhost", "-keyout", "key.pem", "-out", "cert.pem")
+	newCertificate := []string{openssl, "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-days", "1"}
+	s.run(append(newCertificate, "-subj", "/CN=Office CA", "-keyout", "ca.key", "-out", "ca.pem")...)
+	s.run(append(newCertificate, "-subj", "/CN=localhost", "-addext", "subjectAltName=DNS:localhost",
+		"-CA", "ca.pem", "-CAkey", "ca.key", "-keyout", "key.pem", "-out", "cert.pem")...)
 	s.write("users", "invoices:{PLAIN}"+mailPassword+"\nplain user:{PLAIN}pass\"word\n")
 	config := s.write("dovecot.conf", fmt.Sprintf(`
 protocols = imap
@@ -86,7 +88,7 @@ func TestNewMailOnThreeNodes(t *testing.T) {
 	t.Parallel()
 	s := startDovecot(t, realProgram(t, "dovecot"), realProgram(t, "openssl"))
 	m := newMesh(t)
-	localArgs := fmt.Sprintf(`"localhost", "invoices", port=%d, ca_file=%q, every=1, max_size=1_000_000`, s.port, filepath.Join(s.dir, "cert.pem"))
+	localArgs := fmt.Sprintf(`"localhost", "invoices", port=%d, ca_file=%q, every=1, max_size=1_000_000`, s.port, filepath.Join(s.dir, "ca.pem"))
 	code := strings.Replace(sourcesExample(t, "new_mail"), `"mail.example.com", "invoices"`, localArgs, 1)
 	if strings.Contains(code, "example.com") {
 		t.Fatalf("the example would connect to an external host; update the replacement above:\n%s", code)

@@ -6,10 +6,14 @@ import base64
 import contextlib
 import copy
 import datetime
+import imaplib
+import io
 import os
 import random
 import re
 import unittest
+import urllib.parse
+from collections.abc import Callable
 from typing import Any
 from unittest import mock
 
@@ -82,6 +86,10 @@ class ParsingTest(unittest.TestCase):
                 "mixed", "Content-Type: message/rfc822\n\n" + multipart("mixed", signature, file())
             ),
             "sloppy encoding header": file().replace(": base64", ": Base64 "),
+            "white space in base64": file().replace("eHh4\n", "eH h4 \t\n ") + " \n",
+            "forwarded in indented base64": "Content-Type: message/rfc822\n"
+            "Content-Transfer-Encoding: base64\n\n "
+            + base64.encodebytes(wire(plain)).decode().replace("\n", " \n "),
         }.items():
             with self.subTest(layout):
                 mail = parse(text)
@@ -144,6 +152,61 @@ class ParsingTest(unittest.TestCase):
         )
         self.assertEqual((mail.text, mail.html, mail.attachments), ("ä\nb", "<p>", []))
 
+    def test_charset_labels(self) -> None:
+        for label, content, text in [
+            ("ISO-8859-1", b"\x80 \x93\xe4\x94", "€ “ä”"),
+            ("latin1", b"\x80", "€"),
+            ("us-ascii", b"\x80", "€"),
+            ("us-ascii", "Größe".encode(), "Größe"),
+            ("iso-8859-9", b"\x80\xf0", "€ğ"),
+            ("x-cp1251", b"\xc4\xe0", "Да"),
+            ("koi8-ru", b"\xae\xa4", "ўє"),
+            ("windows-874", b"\xe4\xb7\xc2", "ไทย"),
+            ("tis-620", b"\x80\xe4", "€ไ"),
+            ("iso-8859-8-i", b"\xf9\xec\xe5\xed", "שלום"),
+            ("x-mac-roman", b"\x8a", "ä"),
+            ("gb2312", b"\xd6\xec\xe9\x46\xbb\xf9\x80", "朱镕基€"),
+            ("big5", b"\xa4\xa4\xa3\xe1\x9d\xef", "中€嘅"),
+            ("ks_c_5601-1987", b"\x8c\x63\xb9\xe6", "똠방"),
+            ("shift_jis", b"\x87\x40\xfb\xfc", "①髙"),
+            ("euc-jp", b"\xad\xa1\xfc\xe2\xc6\xfc", "①髙日"),
+            ("iso-2022-jp", b"\x1b$B-!F|\x1b(I1\x1b(B", "①日ｱ"),
+            ("unicode", b"\xe4\x00", "ä"),
+            ("utf-16", b"\xfe\xff\x00\xe4", "ä"),
+            ("utf-8", b"a\xff", "a\ufffd"),
+            # The standard lacks or refuses these.
+            ("utf-7", b"+AOQ-", "ä"),
+            ("utf-32", "ä".encode("utf-32"), "ä"),
+            ("ibm850", b"\x84", "ä"),
+            ("iso-2022-kr", b"\x1b$)C\x0eGQ\x0f", "한"),
+            ("hz-gb-2312", b"~{VP~}", "中"),
+            ("unknown-8bit", "ä".encode(), "ä"),
+            ("hex", b"61", "61"),
+        ]:
+            encoded, quoted = base64.b64encode(content).decode(), content.hex("%")
+            words = (
+                f"=?{label}?B?{encoded}?=",
+                f"=?{label}*en?q?={content.hex('=')}?=",
+            )
+            for word, parameter in (
+                (words[0], f'filename="{words[0]}"'),
+                (words[1], f"filename*={label}''{urllib.parse.quote(content)}"),
+                (words[0], f"filename*1*={quoted[2:]};\n filename*0*={label}'en'%{quoted[:2]}"),
+            ):
+                with self.subTest(label, parameter=parameter):
+                    body = (
+                        f'Content-Type: text/plain; charset="{label}"\n'
+                        f"Content-Transfer-Encoding: base64\n\n{encoded}"
+                    )
+                    mail = parse(
+                        f"Subject: Re: {word}\n {word} !\nFrom: {word} <a@x>\n"
+                        + multipart("mixed", body, file(f"; {parameter}; size=100"))
+                    )
+                    self.assertEqual(
+                        (mail.subject, mail.sender_name, mail.text, mail.attachments[0].name),
+                        (f"Re: {text}{text} !", text, text, f"{text}.pdf"),
+                    )
+
     def test_malformed_headers_do_not_lose_the_attachment(self) -> None:
         for header in (
             'From: "',
@@ -154,6 +217,7 @@ class ParsingTest(unittest.TestCase):
             "Date: never",
             "Date: 1 Jan 99999 0:0",
             "Subject: =?utf-7?q?+2AA-?=",
+            "Subject: =?latin1?b?A?= =?\udce4?q?\udce4?= =?a\0?q?a?= =?idna?q?=ff?=",
         ):
             with self.subTest(header):
                 mail = parse(f"{header}\n{file()}")
@@ -192,12 +256,16 @@ class ParsingTest(unittest.TestCase):
 
 
 class Server:
-    """A fake imaplib connection."""
+    """An IMAP server in memory."""
 
     def __init__(self) -> None:
         self.validity, self.next_uid = 1, 1
         self.mails: dict[int, bytes] = {}
         self.damaged: set[int] = set()
+        self.limit = 1000  # a command processes only this many emails, from the newest
+        self.reports_limit = True
+        # Receives each command and its reply, in which TAG stands for the tag.
+        self.fault: Callable[[str, bytes], bytes] = lambda command, reply: reply
 
     def add(self, subject: str, day: int = 1, body: str = TEXT, message_id: bool = True) -> None:
         headers = f"Subject: {subject}\nDate: {day} Jan 2020 10:00 +0000\n" + (
@@ -211,33 +279,100 @@ class Server:
         self.mails = dict(enumerate(reversed(self.mails.values()), 1))
         self.next_uid = len(self.mails) + 1
 
-    def select(self, name: str, readonly: bool) -> Any:
-        return "OK", [b"%d" % len(self.mails)]
-
-    def response(self, code: str) -> Any:
-        return code, [b"%d" % self.validity]
-
-    def uid(self, command: str, query: str, items: str = "") -> Any:
+    def reply(self, command: str) -> bytes:
+        words = command.split()
+        if words[0] == "CAPABILITY":
+            return b"* CAPABILITY IMAP4rev1\r\nTAG OK done\r\n"
+        if words[0] == "EXAMINE":
+            status = b"* %d EXISTS\r\n* OK [UIDVALIDITY %d] ok\r\n"
+            return status % (len(self.mails), self.validity) + b"TAG OK done\r\n"
         uids = sorted(self.mails)
-        if command == "SEARCH":
-            end, first = re.match(r"(?:1:(\d+) )?UID (\d+)?", query).groups()  # type: ignore[union-attr]
-            found = [
-                uid
-                for uid in uids[: int(end or len(uids))]
-                if uid == uids[-1] or first and uid >= int(first)
-            ]
-            return "OK", [" ".join(map(str, found)).encode()]
-        data: list[Any] = [b"1 (FLAGS (\\Seen))"]
-        for uid in map(int, query.split(",")):
-            if uid in self.damaged:
-                return "NO", [b"read error"]
-            raw = self.mails[uid]
-            literal = raw.partition(b"Content-Type")[0] if "HEADER" in items else raw
-            data += [
-                (b"1 (RFC822.SIZE %d BODY[] {%d}" % (len(raw), len(literal)), literal),
-                b' UID %d INTERNALDATE " 5-Jan-2027 09:30:00 +0000")' % uid,
-            ]
-        return "OK", data
+        if words[1] == "FETCH":
+            uids = [uid for uid in uids if str(uid) in words[2].split(",")]
+        else:
+            if words[2] != "UID":
+                uids = [
+                    uids[number - 1] for number in self.among(words[2], range(1, len(uids) + 1))
+                ]
+            if wanted := re.search(r"SEARCH.* UID (\S+)", command):
+                uids = sorted(set(uids).intersection(self.among(wanted[1], self.mails)))
+        code = b""
+        if len(uids) > self.limit:
+            uids = uids[-self.limit :]
+            code = b"[MESSAGELIMIT %d %d] " % (self.limit, uids[0]) * self.reports_limit
+        if words[1] == "SEARCH":
+            data = b"* SEARCH%s\r\n" % b"".join(b" %d" % uid for uid in uids)
+        elif self.damaged.intersection(uids):
+            return b"TAG NO read error\r\n"
+        else:
+            data = b"* 1 FETCH (FLAGS (\\Seen))\r\n"
+            data += b"".join(self.fetch(uid, command) for uid in uids)
+        return data + b"TAG OK %sdone\r\n" % code
+
+    def among(self, span: str, numbers: Any) -> list[int]:
+        ends = [int(end.replace("*", str(max(numbers, default=0)))) for end in span.split(":")]
+        return [number for number in numbers if min(ends) <= number <= max(ends)]
+
+    def fetch(self, uid: int, command: str) -> bytes:
+        raw = self.mails[uid]
+        literal = raw.partition(b"Content-Type")[0] if "HEADER" in command else raw
+        if part := re.search(r"<(\d+)\.(\d+)>", command):
+            literal = literal[int(part[1]) :][: int(part[2])]
+        return (
+            b"* 1 FETCH (RFC822.SIZE %d BODY[] {%d}\r\n%s" % (len(raw), len(literal), literal)
+            + b' UID %d INTERNALDATE " 5-Jan-2027 09:30:00 +0000")\r\n' % uid
+        )
+
+
+class Connection(imaplib.IMAP4):
+    """The real client, connected to a Server. The connection drops at the end of a reply."""
+
+    def __init__(self, server: Server) -> None:
+        self.server, self.received = server, io.BytesIO(b"* PREAUTH ready\r\n")
+        super().__init__()
+
+    def open(self, *args: Any, **kwargs: Any) -> None:
+        pass
+
+    def send(self, data: Any) -> None:
+        tag, _, command = data.decode().strip().partition(" ")
+        reply = self.server.fault(command, self.server.reply(command))
+        self.received = io.BytesIO(reply.replace(b"TAG ", f"{tag} ".encode()))
+
+    def read(self, size: int) -> bytes:
+        return self.received.read(size)
+
+    def readline(self) -> bytes:
+        return self.received.readline()
+
+
+def time_out(reply: bytes) -> bytes:
+    raise TimeoutError("timed out")
+
+
+def shorten(reply: bytes) -> bytes:
+    """Drops the last line of a body, and keeps the reply well-formed."""
+    if b"last\r\n" not in reply:
+        return reply
+    reply = re.sub(rb"\{(\d+)\}", lambda size: b"{%d}" % (int(size[1]) - 6), reply)
+    return reply.replace(b"last\r\n", b"")
+
+
+# Replies that say that the failure is temporary, and those that could also mean a broken email.
+TEMPORARY: dict[str, Callable[[bytes], bytes]] = {
+    "throttled": lambda _: b"TAG NO Request is throttled. Suggested Backoff Time: 299910 ms\r\n",
+    "throttled with BAD": lambda _: b"TAG BAD Request is throttled.\r\n",
+    "unavailable": lambda _: b"TAG NO [UNAVAILABLE] Server error\r\n",
+    "warning with OK": lambda _: b"* NO [UNAVAILABLE] Server error\r\nTAG OK done\r\n",
+    "timeout": time_out,
+}
+AMBIGUOUS: dict[str, Callable[[bytes], bytes]] = {
+    "unknown error": lambda _: b"TAG NO Serverfehler\r\n",
+    "goodbye": lambda _: b"* BYE Internal error\r\n",
+    "dropped": lambda reply: reply[: len(reply) // 2],
+    "no data": lambda _: b"TAG OK done\r\n",
+    "no literal": lambda reply: re.sub(rb"(?s)BODY\[\].*? UID", b"UID", reply),
+}
 
 
 class PollingTest(unittest.TestCase):
@@ -246,7 +381,8 @@ class PollingTest(unittest.TestCase):
         self.state: dict[str, Any] = {}
         self.warning = mock.Mock()
         self.patch(
-            _connect=lambda account: contextlib.nullcontext(self.server), log_warning=self.warning
+            _connect=lambda account: contextlib.nullcontext(Connection(self.server)),
+            log_warning=self.warning,
         )
 
     def patch(self, **values: Any) -> None:
@@ -308,6 +444,113 @@ class PollingTest(unittest.TestCase):
         self.assertRegex(damaged, "UID 3 in INBOX cannot be downloaded: .*read error")
         self.assertEqual(good, "good")
         self.assertEqual(list(_poll._batches([1, Skipped("x"), 2], -1)), [[1, 2], Skipped("x")])
+
+    def polls(self, count: int, **options: Any) -> list[str]:
+        """Returns the results of several polls, with "failed" for each one that fails."""
+        found = []
+        for _ in range(count):
+            try:
+                found += self.poll(**options)
+            except (OSError, imaplib.IMAP4.error):
+                found.append("failed")
+        return found
+
+    def start(self, trigger: str, fault: Callable[[bytes], bytes]) -> None:
+        """Starts over with three emails, and a fault in the commands that match a pattern."""
+        self.server, self.state = Server(), {}
+        for subject in "abc":
+            self.server.add(subject, body=TEXT + "\nlast\n")
+        self.server.fault = lambda command, reply: (
+            fault(reply) if re.search(trigger, command) else reply
+        )
+
+    def recover(self) -> None:
+        self.server.fault = lambda command, reply: reply
+
+    def test_a_failing_server_fails_the_polls_and_skips_nothing(self) -> None:
+        cases = [
+            (name, fault, trigger)
+            for name, fault in (TEMPORARY | AMBIGUOUS).items()
+            for trigger in ("HEADER", r"PEEK\[\]")
+        ]
+        for name, fault, trigger in [*cases, ("short", shorten, r"PEEK\[\]\)")]:
+            with self.subTest(name, trigger=trigger):
+                self.start(trigger, fault)
+                self.assertEqual(self.polls(6), ["failed"] * 5)
+                self.recover()
+                self.assertEqual(self.polls(2), ["a", "b", "c"])
+
+    def test_a_temporary_error_for_one_email_never_skips_it(self) -> None:
+        for name, fault in TEMPORARY.items():
+            with self.subTest(name):
+                self.start(r"FETCH 2 .*PEEK\[\]", fault)
+                self.assertEqual(self.polls(5), ["a"] + ["failed"] * 4)
+                with self.assertRaisesRegex(ConnectionError, "'b' .*UID 2.*move it out"):
+                    self.poll()
+                self.recover()
+                self.assertEqual(self.polls(2), ["b", "c"])
+
+    def test_a_broken_email_is_reported_once_and_retried(self) -> None:
+        for name, fault in {**AMBIGUOUS, "short": shorten}.items():
+            for uid, subject in enumerate("abc", 1):
+                with self.subTest(name, uid=uid):
+                    self.start(rf"FETCH {uid} .*PEEK\[\]\)", fault)
+                    found = self.polls(8)
+                    self.assertRegex(found.pop(uid - 1), f"'{subject}' .* cannot be downloaded")
+                    self.assertEqual(found, [other for other in "abc" if other != subject])
+                    self.recover()
+                    self.assertEqual(self.polls(3), [subject])
+
+    def test_a_deferred_email_that_is_moved_or_renumbered_starts_one_run(self) -> None:
+        for renumber in (False, True):
+            self.start("", lambda reply: reply)
+            self.server.damaged = {2}
+            self.assertEqual(len(self.polls(6)), 3)
+            self.server.damaged = set()
+            if renumber:
+                self.server.renumber()
+            else:
+                self.server.mails[4] = self.server.mails.pop(2)
+            self.assertEqual(self.polls(3), ["b"])
+            self.assertNotIn("deferred", self.state)
+
+    def test_attempts_that_version_0_2_0_counted_skip_nothing(self) -> None:
+        self.start("FETCH", TEMPORARY["throttled"])
+        self.poll()
+        self.state["failed"] = {1: 2}
+        self.assertEqual(self.polls(1), ["failed"])
+        self.recover()
+        self.assertEqual(self.poll(), ["a", "b", "c"])
+
+    def test_estimated_sizes_are_not_taken_for_truncation(self) -> None:
+        self.start("HEADER", lambda reply: reply.replace(b"SIZE ", b"SIZE 1"))
+        self.assertEqual(self.poll(), ["a", "b", "c"])
+
+    def test_a_failed_search_does_not_replay_existing_emails(self) -> None:
+        for name, fault in (TEMPORARY | AMBIGUOUS).items():
+            for trigger in ("SEARCH", "EXAMINE") if name == "no data" else ("SEARCH",):
+                with self.subTest(name, trigger=trigger):
+                    self.start(trigger, fault)
+                    self.assertIn(self.polls(1, existing=False), ([], ["failed"]))
+                    self.recover()
+                    self.assertEqual(self.polls(2, existing=False), [])
+
+    def test_a_server_that_limits_each_command(self) -> None:
+        for reports_limit in (True, False):
+            self.server, self.state = Server(), {}
+            self.server.limit, self.server.reports_limit = 3, reports_limit
+            for number in range(11):
+                self.server.next_uid += number % 3 * 10
+                self.server.add(f"m{number}")
+            self.assertEqual(self.poll(), [f"m{number}" for number in range(11)])
+
+    def test_a_limited_search_that_matches_nothing_continues(self) -> None:
+        empty = b"* SEARCH\r\n* NO [MESSAGELIMIT 1000 %s] try again\r\nTAG OK done\r\n"
+        self.start(r"SEARCH UID 1:\*", lambda _: empty % b"4")  # the newest are flagged as deleted
+        self.assertEqual(self.poll(), ["a", "b", "c"])
+        self.start("SEARCH", lambda _: empty % b"4")
+        with self.assertRaisesRegex(imaplib.IMAP4.error, "searches only 1000 emails"):
+            self.poll()
 
     def test_full_disk_fails_the_poll_without_skipping_the_email(self) -> None:
         self.server.add("a")

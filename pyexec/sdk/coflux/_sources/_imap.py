@@ -3,6 +3,10 @@
 The position is the last UID. UIDs are valid only for one UIDVALIDITY of one folder (RFC 9051,
 2.3.1.1), so the state also has a fingerprint of each email. When the UIDs become invalid, the
 trigger reads the folder from the start, and each fingerprint suppresses the run of one email.
+
+A failed download never loses an email. If the server is failing, the position stays where it is.
+If the server delivers other emails but not this one, the email is reported and deferred: the
+position moves past it, and later polls retry it.
 """
 
 from __future__ import annotations
@@ -33,7 +37,7 @@ MAX_FILES, MAX_BYTES = 300, 200_000_000
 # How many fingerprints the state keeps.
 MAX_FINGERPRINTS = 50_000
 
-# An email is skipped after this many consecutive polls have failed to download it.
+# An email is deferred after this many polls have failed to download it.
 MAX_ATTEMPTS = 3
 
 # How many UIDs one SEARCH returns: imaplib rejects lines longer than 1 MB.
@@ -43,6 +47,15 @@ _FETCH_PAGE = 200
 _SOCKET_TIMEOUT = 60
 _HEADERS = "BODY.PEEK[HEADER.FIELDS (MESSAGE-ID DATE FROM SUBJECT)]<0.8192>"
 _PACKED = struct.Struct(">8sq")  # an email's fingerprint and timestamp
+
+# The response codes of RFC 5530 for temporary failures, and the texts of servers that use none.
+_TEMPORARY = re.compile(
+    r"\[(UNAVAILABLE|INUSE|LIMIT|OVERQUOTA)\]"
+    r"|throttl|try again|temporar|rate limit|bandwidth|timed out",
+    re.IGNORECASE,
+)
+
+_DOWNLOAD_ERRORS = (imaplib.IMAP4.error, OSError)
 
 
 class _Summary(NamedTuple):
@@ -87,28 +100,23 @@ def _read(account: Account, folder: _Folder, progress: _Progress, deadline: floa
     page = 1 if progress.failed else _FETCH_PAGE  # one corrupt email can fail a whole page
     for index, uid in enumerate(uids):
         if index and (files >= MAX_FILES or size >= MAX_BYTES or time.monotonic() > deadline):
-            break
+            return found
         try:
             if index % page == 0:
                 summaries = folder.summaries(uids[index : index + page])
-            if uid not in summaries:
-                raise imaplib.IMAP4.error("the server did not return it")
+            if uid not in summaries:  # the server may limit the size of a page
+                summaries[uid] = folder.summary(uid)
             mail = _read_one(account, folder, progress, uid, summaries[uid])
-        except (imaplib.IMAP4.error, OSError) as exc:
-            # The email may be corrupt or just deleted, or the server may be failing. The poll ends
-            # without an error, so that its progress and the number of attempts are committed.
-            attempts = progress.failed.get(uid, 0) + 1
-            progress.failed = {uid: attempts}
+        except _DOWNLOAD_ERRORS as exc:
             problem = f"{_describe(account, uid, summaries.get(uid))} cannot be downloaded: {exc}"
-            if attempts < MAX_ATTEMPTS:
-                log_warning("{problem}. The next poll will retry", problem=problem)
-                break
-            if uid > progress.skip_to:
-                found.append(
-                    Skipped(f"{problem}. To try again, move it out of the folder and back")
-                )
-            progress.uid, progress.failed = uid, {}
-            break
+            temporary = _TEMPORARY.search(str(exc))
+            # The first failure ends the poll without an error, so that its progress is committed.
+            if uid in progress.failed and (temporary or not _delivers_others(account, uid, uids)):
+                raise ConnectionError(
+                    f"{problem}. The trigger waits for the server, and skips nothing. If only this"
+                    " email is affected, move it out of the folder"
+                ) from None
+            return found + _count_failure(progress, uid, problem)
         progress.uid, progress.failed = uid, {}
         if mail is not None:
             found.append(mail)
@@ -116,7 +124,52 @@ def _read(account: Account, folder: _Folder, progress: _Progress, deadline: floa
         if isinstance(mail, Mail):
             files += len(mail.attachments) + len(mail.inline_images)
             size += summaries[uid].size
-    return found
+    return found + _retry_deferred(account, folder, progress)
+
+
+def _delivers_others(account: Account, failed_uid: int, waiting: list[int]) -> bool:
+    """Reports whether the server delivers another email. A failure may end a connection."""
+    others = [uid for uid in waiting if uid != failed_uid]
+    # None stands for the newest email before the one that failed.
+    for uid in dict.fromkeys([*others[-1:], *others[:1], None]):
+        with contextlib.suppress(*_DOWNLOAD_ERRORS), _connect(account) as connection:
+            folder = _Folder(connection, account.folder)
+            other = uid or folder.uid_before(failed_uid)
+            if other and (size := folder.summary(other).size) <= account.max_size:
+                folder.download(other, size)
+                return True
+    return False
+
+
+def _count_failure(progress: _Progress, uid: int, problem: str) -> list[Skipped]:
+    """Records a failed download, and returns the report if the email is now deferred."""
+    progress.failed = {uid: progress.failed.get(uid, 0) + 1}
+    if progress.failed[uid] < MAX_ATTEMPTS:
+        log_warning("{problem}. The next poll will retry", problem=problem)
+        return []
+    progress.uid, progress.failed = uid, {}
+    if uid <= progress.skip_to:
+        return []
+    progress.deferred.append(uid)
+    return [
+        Skipped(
+            f"{problem}. Later emails continue. This one still starts a run if the server delivers"
+            " it, unless you move it out of the folder"
+        )
+    ]
+
+
+def _retry_deferred(account: Account, folder: _Folder, progress: _Progress) -> list[Any]:
+    """Retries one deferred email. This comes last, because a failure may end the connection."""
+    if not progress.deferred:
+        return []
+    uid, mail = progress.deferred.pop(0), None
+    try:
+        if folder.has(uid):
+            mail = _read_one(account, folder, progress, uid, folder.summary(uid))
+    except _DOWNLOAD_ERRORS:
+        progress.deferred.append(uid)
+    return [] if mail is None else [mail]
 
 
 def _read_one(
@@ -129,7 +182,7 @@ def _read_one(
     if "message-id" in headers:
         identity = repr(sorted(headers.items())).encode()
     elif within_limit:
-        identity = raw = folder.download(uid)
+        identity = raw = folder.download(uid, summary.size)
     else:
         identity = b"%d %s" % (summary.size, summary.headers)
     fingerprint = hashlib.sha256(identity).digest()[:8]
@@ -150,7 +203,7 @@ def _read_one(
             " back"
         )
     else:
-        raw = folder.download(uid) if raw is None else raw
+        raw = folder.download(uid, summary.size) if raw is None else raw
         try:
             result = _mime.parse(raw, summary.received)
         except OSError as exc:  # a full disk is not a defect in the email
@@ -188,6 +241,7 @@ class _Progress:
         # Emails up to this UID predate the trigger, and are only fingerprinted.
         self.skip_to: int = state.get("skip_to", 0)
         self.failed: dict[int, int] = state.get("failed", {})  # attempts by UID
+        self.deferred: list[int] = list(state.get("deferred", ()))
         # Fingerprints since the UIDs last changed, and older ones that no email has matched yet.
         self.current: list[tuple[bytes, int]] = list(_PACKED.iter_unpack(state.get("current", b"")))
         earlier = list(_PACKED.iter_unpack(state.get("earlier", b"")))
@@ -211,6 +265,7 @@ class _Progress:
                 self._record_eviction(self.started)
             earlier, self.current = earlier + self.current, []
             self.uid, self.skip_to, self.failed, self.cutoff = 0, 0, {}, self.forgotten
+            self.deferred = []  # they have no fingerprints, so the rescan finds them
         self.earlier: dict[bytes, list[int]] = {}
         for fingerprint, mail_time in earlier:
             self.earlier.setdefault(fingerprint, []).append(mail_time)
@@ -242,6 +297,8 @@ class _Progress:
             name: getattr(self, name)
             for name in ("mailbox", "started", "uid", "skip_to", "failed", "forgotten", "cutoff")
         }
+        if self.deferred:
+            state["deferred"] = self.deferred
         for name, entries in (("earlier", earlier), ("current", self.current)):
             state[name] = b"".join(_PACKED.pack(*entry) for entry in entries)
         return state
@@ -265,6 +322,10 @@ def _connect(account: Account) -> Iterator[imaplib.IMAP4]:
         context = ssl.create_default_context(cafile=account.ca_file)
     except OSError as exc:
         raise ValueError(f"ca_file {account.ca_file} cannot be read: {exc}") from None
+    if account.ca_file:
+        # Since Python 3.13, this flag rejects a CA without the key usage extension, which is what
+        # `openssl req -x509` creates. The chain, the dates and the host name are still verified.
+        context.verify_flags &= ~ssl.VERIFY_X509_STRICT
     server, timeout = f"{account.host}:{account.port}", min(_SOCKET_TIMEOUT, account.timeout / 2)
     with contextlib.ExitStack() as stack:
         connection: imaplib.IMAP4
@@ -279,9 +340,13 @@ def _connect(account: Account) -> Iterator[imaplib.IMAP4]:
             if account.starttls:
                 connection.starttls(ssl_context=context)
         except ssl.SSLCertVerificationError as exc:
+            advice = (
+                f"Check that it names {account.host}, and that its issuer is in {account.ca_file}"
+                if account.ca_file
+                else "For a private certificate authority, pass ca_file="
+            )
             raise ConnectionError(
-                f"the certificate of {server} is not trusted: {exc.verify_message}. For a private"
-                " certificate authority, pass ca_file="
+                f"the certificate of {server} is not trusted: {exc.verify_message}. {advice}"
             ) from None
         except (imaplib.IMAP4.error, OSError) as exc:
             raise ConnectionError(
@@ -337,7 +402,9 @@ class _Folder:
         status, data = connection.select(_quote(encode_folder(name)), readonly=True)
         if status != "OK":
             raise ValueError(f"the folder {name} cannot be opened: {_text(data)}")
-        self._count = int(data[-1] or 0)
+        if data[-1] is None:
+            raise imaplib.IMAP4.error(f"the server did not report the number of emails in {name}")
+        self._count = int(data[-1])
         validity = connection.response("UIDVALIDITY")[1][-1]
         if validity is None:
             raise ValueError(
@@ -346,21 +413,53 @@ class _Folder:
         self.validity = int(validity)
 
     def last_uid(self) -> int:
-        return max(self._search("UID *"), default=0) if self._count else 0
+        uids = self._search("UID *") if self._count else [0]
+        if not uids:
+            raise imaplib.IMAP4.error("the server did not report the newest email")
+        return max(uids)
+
+    def uid_before(self, uid: int) -> int | None:
+        """Returns the UID of a recent email below uid, if there is one."""
+        recent = self._search(f"{max(self._count - _FETCH_PAGE, 1)}:*") if self._count else []
+        return max((other for other in recent if other < uid), default=None)
+
+    def has(self, uid: int) -> bool:
+        """Reports whether the email is still in the folder."""
+        lines = self._command("SEARCH", f"UID {uid} UNDELETED")
+        return lines == [None] or str(uid) in _text(lines).split()  # no reply is not an empty one
 
     def uids_after(self, last: int) -> list[int]:
         """Returns the lowest UIDs greater than last, in order."""
         for end in range(SEARCH_PAGE, self._count + SEARCH_PAGE, SEARCH_PAGE):
             # Each range starts at 1, because deletions renumber the messages between two commands.
-            sequence_range = f"1:{end} " if end < self._count else ""
-            # n:* matches the newest email even if its UID is below n.
-            if uids := sorted(
-                uid
-                for uid in self._search(f"{sequence_range}UID {last + 1}:* UNDELETED")
-                if uid > last
-            ):
+            if uids := self._search_down(f"1:{end} " if end < self._count else "", last):
                 return uids
         return []
+
+    def _search_down(self, sequence_range: str, last: int) -> list[int]:
+        """Returns all UIDs greater than last, even if the server limits each search.
+
+        Such a server examines only the newest emails, and may report the lowest UID that it reached
+        (RFC 9738). So the search is repeated below each reply.
+        """
+        uids: set[int] = set()
+        highest = None
+        while highest is None or highest > last:
+            reply = self._search(f"{sequence_range}UID {last + 1}:{highest or '*'} UNDELETED")
+            # n:* matches the newest email even if its UID is below n.
+            found = [uid for uid in reply if last < uid <= (highest or uid)]
+            limit = _text(self._connection.response("MESSAGELIMIT")[1]).split()
+            if not found and not limit:
+                break
+            lowest = min([*found, *map(int, limit[1:2])], default=None)
+            if lowest is None or highest is not None and lowest > highest:
+                raise imaplib.IMAP4.error(
+                    f"the server searches only {limit[0]} emails, and does not continue below them."
+                    " Move older emails to another folder"
+                )
+            uids.update(found)
+            highest = lowest - 1
+        return sorted(uids)
 
     def summaries(self, uids: list[int]) -> dict[int, _Summary]:
         found = {}
@@ -371,21 +470,35 @@ class _Folder:
                 re.search(r"RFC822\.SIZE (\d+)", attributes),
                 re.search(r'INTERNALDATE "([^"]*)"', attributes),
             )
-            if size and date:
+            if size and date and "BODY[" in attributes:
                 received = _mime.parse_date(date[1].replace("-", " ", 2)) or _utc(int(time.time()))
                 found[uid] = _Summary(int(size[1]), received, headers or b"")
         return found
 
-    def download(self, uid: int) -> bytes:
-        _, body = self._fetch([uid], "BODY.PEEK[]").get(uid, ("", None))
+    def summary(self, uid: int) -> _Summary:
+        if found := self.summaries([uid]).get(uid):
+            return found
+        raise imaplib.IMAP4.error("the server did not return it")
+
+    def download(self, uid: int, size: int) -> bytes:
+        body = self._body(uid)
         if not body:
             raise imaplib.IMAP4.error("the server did not return it")
+        # Exchange only estimates sizes. So a shorter email is complete if it ends as emails do, and
+        # the server has nothing after that end.
+        if len(body) < size and (
+            not body.endswith((b"\n", b"--"))
+            or self._body(uid, f"<{max(len(body) - 64, 0)}.1024>") not in (body[-64:], body)
+        ):
+            raise imaplib.IMAP4.error(f"the server returned only {len(body):,} of {size:,} bytes")
         return body
 
+    def _body(self, uid: int, byte_range: str = "") -> bytes | None:
+        return self._fetch([uid], f"BODY.PEEK[]{byte_range}").get(uid, ("", None))[1]
+
     def _search(self, criteria: str) -> list[int]:
-        return [
-            int(uid) for line in self._command("SEARCH", criteria) for uid in (line or b"").split()
-        ]
+        lines = self._command("SEARCH", criteria)
+        return [int(uid) for line in lines for uid in (line or b"").split()]
 
     def _fetch(self, uids: list[int], items: str) -> dict[int, tuple[str, bytes | None]]:
         """Returns the attributes and the literal of each email."""
@@ -406,7 +519,11 @@ class _Folder:
         return found
 
     def _command(self, name: str, *arguments: str) -> list[Any]:
+        self._connection.response("MESSAGELIMIT")  # discards that of an earlier command
         status, data = self._connection.uid(name, *arguments)
+        warnings = self._connection.untagged_responses.get("NO", [])
+        if _TEMPORARY.search(_text(warnings)) and "[MESSAGELIMIT" not in _text(warnings):
+            status, data = "NO", warnings  # the reply may be incomplete, even with OK
         if status != "OK":
             raise imaplib.IMAP4.error(f"{name} failed: {_text(data)}")
         return data

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import base64
+import binascii
 import datetime
 import email.errors
 import email.headerregistry
@@ -23,6 +25,7 @@ from typing import Any
 
 from coflux._files import File
 from coflux._mail import Mail
+from coflux._sources import _charsets
 
 MAX_PARTS, MAX_FILES = 2_000, 200
 
@@ -49,6 +52,12 @@ _DEFECT_MESSAGES = {
 
 _UNSTRUCTURED = email.headerregistry.HeaderRegistry(use_default_map=False)
 
+# Text with a charset label: an encoded word (RFC 2047), and a section of a parameter (RFC 2231).
+_WORD = re.compile(r"=\?([^?*\s]+)(?:\*[^?\s]*)?\?([bq])\?([^?]*)\?=", re.IGNORECASE)
+_SECTION = re.compile(
+    r';\s*((?:file)?name)\*(?:(\d+)(\*?))?\s*=\s*(?:"([^"]*)"|([^;\s]*))', re.IGNORECASE
+)
+
 
 class _Policy(email.policy.EmailPolicy):  # type: ignore[type-arg,unused-ignore]
     deadline = math.inf
@@ -57,12 +66,54 @@ class _Policy(email.policy.EmailPolicy):  # type: ignore[type-arg,unused-ignore]
         if time.process_time() > self.deadline:
             raise ValueError("its headers take too long to parse")
         value = re.sub(r"[\r\n]", "", value[:_MAX_HEADER])
+        # The email package would take each label for the name of a Python codec.
+        if name.lower() in ("content-type", "content-disposition"):
+            value = _parameters_to_utf8(value)
+        value = _WORD.sub(_word_to_utf8, value)
         for parse in (self.header_factory, _UNSTRUCTURED):
             try:
                 return parse(name, value)
             except Exception:  # a malformed header must not cause attachments to be lost
                 continue
         return _UNSTRUCTURED(name, value.replace("=?", "= ?"))
+
+
+def _word_to_utf8(word: re.Match[str]) -> str:
+    label, encoding, text = word.groups()
+    if _charsets.codec_for(label) == "utf-8":  # a character may continue in the next word
+        return f"=?utf-8?{encoding}?{text}?="
+    encoded = text.encode("utf-8", "surrogateescape")
+    try:
+        content = (
+            binascii.a2b_base64(encoded + b"==")
+            if encoding in "bB"
+            else binascii.a2b_qp(encoded, header=True)
+        )
+    except binascii.Error:
+        return word[0]
+    decoded = _clean(_charsets.decode(content, label))
+    return f"=?utf-8?b?{base64.b64encode(decoded.encode()).decode()}?="
+
+
+def _parameters_to_utf8(header: str) -> str:
+    """Joins the sections of each file name that has a charset label, and converts it to UTF-8."""
+    for name in ("filename", "name"):
+        sections = [found for found in _SECTION.finditer(header) if found[1].lower() == name]
+        label, content = None, b""
+        for index, section in enumerate(sorted(sections, key=lambda found: int(found[2] or 0))):
+            text = (section[4] or section[5] or "").encode("utf-8", "surrogateescape")
+            if section[3] != "":  # percent-encoded
+                if index == 0 and text.count(b"'") >= 2:
+                    label, _, text = text.split(b"'", 2)
+                text = urllib.parse.unquote_to_bytes(text)
+            content += text
+        if label and _charsets.codec_for(label.decode("latin-1")) != "utf-8":
+            decoded = _clean(_charsets.decode(content, label.decode("latin-1")))
+            joined = f"; {name}*=utf-8''{urllib.parse.quote(decoded, safe='')}"
+            for section in reversed(sections):
+                header = header[: section.start()] + joined + header[section.end() :]
+                joined = ""
+    return header
 
 
 def parse(raw: bytes, received: datetime.datetime) -> Mail:
@@ -144,7 +195,14 @@ class _Parts:
             encoding = part.get("Content-Transfer-Encoding", "").strip().lower()
             if encoding == "base64":  # forbidden for message/rfc822, but some programs send it
                 inner["Content-Transfer-Encoding"] = encoding
-                content = inner.get_payload(decode=True)
+                # The parser has taken an indented first line for part of a header.
+                indented = "".join(
+                    getattr(defect, "line", "")
+                    for defect in inner.defects
+                    if isinstance(defect, email.errors.FirstHeaderLineIsContinuationDefect)
+                )
+                inner.set_payload(indented + inner.get_payload())
+                content = _content(inner)
                 _check(inner)
                 inner = self.parse(content)
             self.collect(inner, forwarded=True)
@@ -173,16 +231,16 @@ def _content(part: Any) -> bytes:
     # The email package returns the encoded text if the header has trailing space or a comment.
     encoding = re.match(r"\s*([\w-]+)", part.get("Content-Transfer-Encoding", ""))
     del part["Content-Transfer-Encoding"]
+    if encoding and encoding[1].lower() == "base64":
+        # It also reports white space as a defect, which decoders must ignore (RFC 2045, 6.8).
+        encoded = b"".join((part.get_payload(decode=True) or b"").split())
+        part.set_payload(encoded.decode("ascii", "surrogateescape"))
     part["Content-Transfer-Encoding"] = encoding[1] if encoding else "8bit"
     return part.get_payload(decode=True) or b""
 
 
 def _decode(part: Any) -> str:
-    content, charset = _content(part), part.get_content_charset()
-    try:
-        text = content.decode("utf-8" if charset in (None, "us-ascii") else charset, "replace")
-    except (LookupError, ValueError):
-        text = content.decode("utf-8", "replace")
+    text = _charsets.decode(_content(part), part.get_content_charset())
     return _clean(text).replace("\r\n", "\n")
 
 

@@ -21,14 +21,14 @@ from coflux import Skipped, new_mail
 from coflux._sources import _imap
 
 DIRECTORY, PORT, PASSWORD, COMMAND, *ARGUMENTS = sys.argv[1:]
-CERTIFICATE = f"{DIRECTORY}/cert.pem"
+CERTIFICATE = f"{DIRECTORY}/ca.pem"
 PDF = b"%PDF-1.4 " + b"x" * 91
 
 
 def login() -> imaplib.IMAP4:
-    connection = imaplib.IMAP4_SSL(
-        "localhost", int(PORT), ssl_context=ssl.create_default_context(cafile=CERTIFICATE)
-    )
+    context = ssl.create_default_context(cafile=CERTIFICATE)
+    context.verify_flags &= ~ssl.VERIFY_X509_STRICT
+    connection = imaplib.IMAP4_SSL("localhost", int(PORT), ssl_context=context)
     connection.authenticate("PLAIN", lambda _: f"\0invoices\0{PASSWORD}".encode())
     return connection
 
@@ -120,11 +120,19 @@ class MailboxTest(unittest.TestCase):
         with mock.patch.object(_imap, "_login", without_sasl):
             self.assertEqual(poll({}, user="plain user", password_secret="OTHER_PASSWORD"), [])
 
+    def test_a_private_ca_under_the_strict_default_of_python_3_13(self) -> None:
+        strict = ssl.create_default_context(cafile=CERTIFICATE)
+        strict.verify_flags |= ssl.VERIFY_X509_STRICT
+        with self.assertRaisesRegex(ssl.SSLCertVerificationError, "key usage"):
+            imaplib.IMAP4_SSL("localhost", int(PORT), ssl_context=strict)
+        with mock.patch.object(ssl, "create_default_context", return_value=strict):
+            self.assertEqual(poll({}), [])
+
     def test_errors(self) -> None:
         for options, pattern in [
-            ({"ca_file": None}, "is not trusted: self.signed.*ca_file="),
+            ({"ca_file": None}, "is not trusted: .*ca_file="),
             ({"ca_file": None, "port": int(PORT) + 1, "starttls": True}, "is not trusted"),
-            ({"host": "127.0.0.1"}, "is not trusted: IP address mismatch"),
+            ({"host": "127.0.0.1"}, "is not trusted: IP address mismatch.*Check that it names"),
             ({"ca_file": f"{DIRECTORY}/missing.pem"}, "missing.pem cannot be read"),
             ({"port": int(PORT) + 1}, "Check host, port and starttls"),
             ({"password_secret": "OTHER_PASSWORD"}, "refused the login for invoices"),
@@ -179,6 +187,16 @@ class MailboxTest(unittest.TestCase):
         before, damaged, after = [each for _ in range(6) for each in poll(state, folder="Damaged")]
         self.assertEqual((before, after), ("before", "after"))
         self.assertRegex(damaged, "UID 2 in Damaged.* cannot be downloaded")
+        for path in pathlib.Path(DIRECTORY, "mail/invoices/.Damaged").glob("*/*"):
+            path.chmod(0o600)
+        self.assertEqual([poll(state, folder="Damaged") for _ in range(2)], [["damaged"], []])
+
+    def test_the_end_of_an_email_with_an_estimated_size(self) -> None:
+        send("Estimated", "one")
+        with login() as connection:
+            folder = _imap._Folder(connection, "Estimated")
+            size = folder.summary(1).size
+            self.assertEqual(len(folder.download(1, size + 100)), size)
 
 
 if COMMAND == "test":
