@@ -8,6 +8,8 @@ import pickle
 from types import MemberDescriptorType
 from typing import Any
 
+from coflux._wire import safe_repr
+
 # The attribute with the exception's own pickle, if only that can restore some attributes.
 OWN_PICKLE = "_coflux_pickle"
 
@@ -53,7 +55,8 @@ def _picklable_parts(exc: BaseException) -> tuple[tuple[Any, ...], dict[str, Any
         state["__cause__"] = exc.__cause__
     return (
         tuple(
-            value if _is_picklable(value) else _truncate(repr(value), 200) for value in arguments
+            value if _is_picklable(value) else _truncate(safe_repr(value), 200)
+            for value in arguments
         ),
         state,
     )
@@ -115,9 +118,11 @@ def _with_own_pickle(attributes: dict[str, Any]) -> dict[str, Any]:
 
 
 def _truncate(value: Any, limit: int) -> Any:
-    if len(value) <= limit:
+    # A subclass may override __len__.
+    length = str.__len__(value) if isinstance(value, str) else memoryview(value).nbytes
+    if length <= limit:
         return value
-    marker = f" ... ({len(value) - limit} omitted) ... "
+    marker = f" ... ({length - limit} omitted) ... "
     return (
         value[: limit // 2]
         + (marker if isinstance(value, str) else marker.encode())

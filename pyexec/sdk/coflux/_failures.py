@@ -25,6 +25,7 @@ from coflux._exception_state import (
 )
 from coflux._exception_state import _revived as _revived
 from coflux._serialization import _class_fields, _unpickler
+from coflux._wire import safe_repr
 
 # Pickle encodes a repeated string differently if it is the same object, and keys are pickle hashes.
 _revived.__module__ = __name__
@@ -175,7 +176,7 @@ def pack(exc: BaseException) -> str:
         if not size:
             _warn_if_too_large(exc, f"args[{position}]", value)
         # A placeholder preserves the positions of the other arguments.
-        packed_arguments.append(value if size else _truncate(repr(value), 200))
+        packed_arguments.append(value if size else _truncate(safe_repr(value), 200))
         budget -= size
     state: dict[str, Any] = {}
     for name, value in attributes.items():
@@ -204,7 +205,7 @@ def _bases(kind: type) -> list[str]:
     bases = [
         base
         for base in kind.__mro__[1:]
-        if not base.__module__.startswith("coflux.") and issubclass(base, Exception)
+        if not str(base.__module__).startswith("coflux.") and issubclass(base, Exception)
     ]
     return [
         f"{base.__module__}.{base.__qualname__}"
@@ -241,7 +242,7 @@ def _shrink(value: Any, limit: int) -> Any:
         return tuple(_shrink(item, limit) for item in value)
     if type(value) is list:
         return [_shrink(item, limit) for item in value[:limit]]
-    return value if _fit(value, limit)[1] else _truncate(repr(value), limit)
+    return value if _fit(value, limit)[1] else _truncate(safe_repr(value), limit)
 
 
 def _fit(value: Any, budget: int) -> tuple[Any, int]:

@@ -29,7 +29,18 @@ class Unpicklable(Exception):
 
 def ordered(values: Iterable[Any]) -> list[Any]:
     """Sorts set items or dict keys deterministically. Strings sort as they do in the engine."""
-    return sorted(values, key=None if set(map(type, values)) == {str} else repr)
+    try:
+        return sorted(values, key=None if set(map(type, values)) == {str} else repr)
+    except Exception:
+        return sorted(values, key=safe_repr)
+
+
+def safe_repr(value: object) -> str:
+    """Like repr(), but never raises."""
+    try:
+        return repr(value)
+    except Exception:
+        return f"<{type(value).__name__}>"
 
 
 def sha256(data: bytes | bytearray | memoryview) -> str:

@@ -82,4 +82,4 @@ def estimate_size(value: Any) -> int:
 
 
 def is_reference(value: object) -> bool:
-    return type(value).__module__.startswith("coflux.")
+    return str(type(value).__module__).startswith("coflux.")

@@ -14,7 +14,7 @@ from coflux._context import RequestInterrupted
 from coflux._runtime import _loader
 from coflux._serialization import _codec
 from coflux._serialization._engine_paths import EnginePaths
-from coflux._wire import LARGE_BYTES
+from coflux._wire import LARGE_BYTES, safe_repr
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -396,7 +396,7 @@ class Context:
         try:
             return self.serialize(value, display_only=True)
         except Exception:  # logging must not fail the execution
-            return self.serialize(repr(value))
+            return self.serialize(safe_repr(value))
 
     def serialize(
         self,

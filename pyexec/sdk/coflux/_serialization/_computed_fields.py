@@ -42,7 +42,7 @@ def _hooks(kind: type) -> Iterator[CodeType]:
     names = ["__init__", *_HOOKS, *validators]
     for name in names:
         for base in kind.__mro__:
-            if not base.__module__.startswith("pydantic.") and (
+            if not str(base.__module__).startswith("pydantic.") and (
                 code := _code(vars(base).get(name))
             ):
                 names.extend(other for other in code.co_names if other not in names)

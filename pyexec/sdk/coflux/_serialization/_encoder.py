@@ -6,7 +6,7 @@ import os
 import sys
 
 from coflux import _json
-from coflux._wire import Unpicklable, ordered, sha256
+from coflux._wire import Unpicklable, ordered, safe_repr, sha256
 
 TYPE_CHECKING = False
 
@@ -137,6 +137,14 @@ class Encoder:
             return self.encode(self.top)
         except PickleWhole:
             pass
+        except Exception as exc:
+            if not self.classes or isinstance(exc, (OSError, RecursionError)):
+                raise
+            # The JSON of a subclass is only for display, and calls methods that pickle may not need.
+            try:
+                return self.pickle_whole()
+            except Exception:
+                raise exc from None
         return self.pickle_whole()
 
     def pickle_whole(self) -> object:
@@ -290,12 +298,10 @@ class Encoder:
             datetime = sys.modules["datetime"]
             for name in ("datetime", "date", "time"):
                 if isinstance(value, getattr(datetime, name)):
-                    # pandas.NaT is not equal to itself.
-                    return (
-                        None
-                        if value != value
-                        else self._temporal(name, getattr(datetime, name), value)
-                    )
+                    # pandas.NaT has no ISO format.
+                    if type(value).__name__ == "NaTType":
+                        return None
+                    return self._temporal(name, getattr(datetime, name), value)
             if isinstance(value, datetime.timedelta):
                 seconds = value.total_seconds()
                 near_max = abs(value.days) >= 999999999  # the seconds may round up and overflow
@@ -374,7 +380,7 @@ class Encoder:
             reference = self._pickle_all(value) if whole else self._make_reference(value)
         except Unpicklable as exc:
             if self._serialize_for_display:
-                return repr(value)
+                return safe_repr(value)
             if self._in_progress:
                 raise PickleWhole from None  # the enclosing object may omit it when pickled
             raise TypeError(
@@ -470,6 +476,13 @@ def short_repr(value: Any) -> str:
 
     Other values yield "", because their repr may be slow or reveal too much.
     """
+    try:
+        return _short_repr(value)
+    except Exception:
+        return ""
+
+
+def _short_repr(value: Any) -> str:
     kind: Any = type(value)
     if "enum" in sys.modules and isinstance(value, sys.modules["enum"].Enum) and value.name:
         return f"{kind.__name__}.{value.name}"
@@ -479,10 +492,7 @@ def short_repr(value: Any) -> str:
         kind, "__dataclass_fields__"
     ):
         return ""
-    try:
-        text = repr(value)
-    except Exception:
-        return ""
+    text = repr(value)
     return "" if len(text) > MAX_REPR_LENGTH or "\n" in text or " at 0x" in text else text
 
 
@@ -490,18 +500,29 @@ def format_call(name: str, arguments: Iterable[Any]) -> str:
     """Formats a call for display, such as read("b.csv")."""
     parts = []
     for value in arguments:
-        if type(value) is str:
-            text = _json.dumps(value[:MAX_REPR_LENGTH]).decode()
-        elif value is None or type(value) in (int, float, bool):
-            text = repr(value)
-        else:
-            text = short_repr(value) if sys.getsizeof(value) <= MAX_REPR_BYTES else ""
+        try:
+            if type(value) is str:
+                text = _json.dumps(value[:MAX_REPR_LENGTH]).decode()
+            elif value is None or type(value) in (int, float, bool):
+                text = repr(value)
+            else:
+                text = short_repr(value) if sys.getsizeof(value) <= MAX_REPR_BYTES else ""
+        except Exception:
+            text = ""
         parts.append(text or "…")
     return f"{name}({', '.join(parts)})"
 
 
 def _display_form(value: Any) -> object:
     """Returns the display form of a non-JSON object, or the object if it has none."""
+    try:
+        return _read_display_form(value)
+    except Exception:
+        # For example, SQLAlchemy loads some fields when they are read, which needs a session.
+        return value
+
+
+def _read_display_form(value: Any) -> object:
     kind = type(value)
     if "<locals>" in kind.__qualname__:
         return value  # it cannot be pickled
@@ -517,15 +538,11 @@ def _display_form(value: Any) -> object:
         return plain if type(plain) in (int, float, bool) else value
     if not hasattr(kind, "__dataclass_fields__"):
         return value
-    try:
-        fields = {
-            field.name: getattr(value, field.name, None)
-            for field in sys.modules["dataclasses"].fields(value)
-            if field.repr
-        }
-    except Exception:
-        # For example, SQLAlchemy loads some fields when they are read, which needs a session.
-        return value
+    fields = {
+        field.name: getattr(value, field.name, None)
+        for field in sys.modules["dataclasses"].fields(value)
+        if field.repr
+    }
     large = any(
         isinstance(part, (str, list, dict, tuple, set, frozenset)) and len(part) > MAX_DISPLAY_SIZE
         for part in fields.values()

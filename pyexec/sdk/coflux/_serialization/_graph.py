@@ -214,8 +214,9 @@ class _Value:
 
 def _hidden_items(encoder: Encoder) -> list[Item]:
     """Returns the large items in a batch of joblib's calls, whose JSON is only a description."""
-    top, opaque = encoder.top, getattr(sys.modules.get("coflux._plain_calls"), "Opaque", None)
-    if isinstance(top, (tuple, list)) and len(top) == 1 and type(top[0]) is opaque:
+    top: Any = encoder.top
+    opaque = getattr(sys.modules.get("coflux._plain_calls"), "Opaque", None)
+    if type(top) in (tuple, list) and len(top) == 1 and type(top[0]) is opaque:
         return encoder.writer.large_items(top[0].value)
     return []
 

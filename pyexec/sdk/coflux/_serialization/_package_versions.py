@@ -88,5 +88,8 @@ def _version(package: str) -> str:
 
 
 def _shape(value: Any, package: str) -> list[int] | None:
-    shape = getattr(value, "shape", None) if package in _SHAPED_PACKAGES else None
-    return [int(size) for size in shape] if isinstance(shape, tuple) else None
+    try:
+        shape = value.shape if package in _SHAPED_PACKAGES else None
+        return [int(size) for size in shape] if isinstance(shape, tuple) else None
+    except Exception:
+        return None
