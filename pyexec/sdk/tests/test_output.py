@@ -13,7 +13,7 @@ from unittest import mock
 from fake_engine import EngineTest
 
 from coflux import _logs, _options
-from coflux._runtime import _output
+from coflux._runtime import _display, _output
 
 
 class OutputTest(EngineTest):
@@ -104,6 +104,18 @@ class OutputTest(EngineTest):
                 self.stream.write(text)
                 self.stream.flush()
         self.assertEqual([line for _, line, _ in self.lines()], [" 1%", " 2%"])
+
+    def test_notebook_gets_progress_bars_at_a_limited_rate(self):
+        with mock.patch.object(_display, "for_notebook", True):
+            for second in range(1000):
+                with mock.patch.object(_output.time, "monotonic", return_value=1 + second / 10):
+                    self.stream.write(f"\r{second}")
+                    self.stream.flush()
+            self.stream.write("\n")
+        *frames, last = self.lines()
+        self.assertEqual(frames[:2], [(0, text, {"coflux_bar": 3}) for text in "05"])
+        self.assertLess(len(frames), 70)
+        self.assertEqual(last, (3, "999", {}))
 
     def simulate_fork(self):
         """Simulates a child forked by user code, and returns the list of its writes."""

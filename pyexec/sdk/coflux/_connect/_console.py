@@ -11,11 +11,12 @@ import sys
 import threading
 import time
 import urllib.parse
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Any, TextIO
 
 from coflux import _context
 from coflux._client._runs import format_line
+from coflux._connect import _interrupts, _rich_output
 
 if TYPE_CHECKING:
     from coflux._client._client import Client
@@ -56,10 +57,10 @@ def ipython() -> Any:
 class Cell:
     """The notebook cell that was running when this object was created, if any."""
 
-    __slots__ = ("_variables",)
+    __slots__ = ("_variables", "number")
 
     def __init__(self) -> None:
-        self._variables = None
+        self._variables, self.number = None, _interrupts.current_cell()
         if notebook() is not None:  # the kernel routes output by context variables
             self._variables = contextvars.copy_context()
             self._variables.run(_context.caller.set, None)  # it refers to the code of a call
@@ -97,6 +98,7 @@ class Output:
     def __init__(self, client: Client) -> None:
         self._client = client
         self._cursors: dict[str, str] = {}  # by run
+        self._bars = _rich_output.Bars()
 
     def print_new_lines(
         self, run: str, cell_of: Callable[[str], Cell], deadline: float | None
@@ -113,6 +115,12 @@ class Output:
                 if deadline is not None and time.monotonic() > deadline:
                     return True
         return False
+
+    def draw_bars(self, has_ended: Callable[[object], bool]) -> None:
+        """Updates the bars of calls. has_ended reports whether the call of a Cell has ended."""
+        with contextlib.suppress(Exception):
+            self._bars.remove_all(has_ended)
+            self._bars.draw()
 
     def skip(self, run: str) -> None:
         """Skips the lines that a run has logged so far, and prints a warning."""
@@ -133,7 +141,10 @@ class Output:
         if not page["cursor"]:
             return False
         self._cursors[run] = page["cursor"]
-        entries = (entry for entry in page["logs"] if entry["level"] != _DEBUG)
+        entries = page["logs"]
+        if notebook() is not None:
+            entries = self._without_rich_output(entries, cell_of)
+        entries = (entry for entry in entries if entry["level"] != _DEBUG)
         for stream, lines in itertools.groupby(entries, _stream_of):
             with _lock:
                 _draw_bar("")  # its next update draws it again
@@ -144,6 +155,26 @@ class Output:
                     cell_of(entry["executionId"]).run(_write, stream, text)
                 stream.flush()
         return bool(page.get("more"))
+
+    def _without_rich_output(
+        self, entries: list[dict[str, Any]], cell_of: Callable[[str], Cell]
+    ) -> Iterator[dict[str, Any]]:
+        """Shows bars and figures in their turn, and yields the other lines."""
+        for entry in entries:
+            execution, values = entry["executionId"], entry["values"]
+            if "coflux_bar" in values:
+                stream = values["coflux_bar"]["data"]
+                self._bars.set(execution, stream, cell_of(execution), entry["template"])
+            elif "coflux_display" in values:
+                try:
+                    _rich_output.show(
+                        self._client._mesh, values["coflux_display"], cell_of(execution)
+                    )
+                except Exception:
+                    yield {**entry, "values": {}}  # its text, and where its image is stored
+            else:
+                self._bars.remove(execution, entry["level"])
+                yield entry
 
 
 class Progress:

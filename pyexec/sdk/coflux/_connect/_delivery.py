@@ -119,6 +119,8 @@ class Delivery:
                 self._output.drop_cursor(run)
         for call, run in itertools.islice(self._workflow_runs.copy().items(), MAX_FOLLOWED_RUNS):
             self._print_workflow(call, run, deadline)
+        ended = {call.cell for call in finished}
+        self._output.draw_bars(lambda cell: cell in ended or not self._watched)
 
     def _print_workflow(self, call: Call, run: str, deadline: float | None) -> None:
         self._output.print_new_lines(run, lambda _: call.cell, deadline)

@@ -37,6 +37,13 @@ MARKED_LIMIT, CHUNK_SIZE = 60000, 8192
 # A progress bar redraws several times a second. It is logged at this interval, and at the end.
 PROGRESS_INTERVAL = 10.0
 
+# A notebook gets it more often: the interval is this fraction of the time since the call's first
+# bar appeared, within these limits in seconds.
+LIVE_FRACTION, MIN_LIVE_INTERVAL, MAX_LIVE_INTERVAL = 0.05, 0.5, 5.0
+
+# The modules whose functions _display.py replaces.
+_DISPLAY_MODULES = ("matplotlib.figure", "matplotlib.pyplot", "IPython.core.display_functions")
+
 # The prefix of a traceback line for a file in this package.
 _PACKAGE_FRAME = f'  File "{ROOT}'
 
@@ -68,10 +75,24 @@ def install(context: Context | None) -> None:
     err = Output(context, 3, sys.__stderr__, "<stderr>")  # type: ignore[arg-type]
     sys.stdout, sys.stderr = out, err
     _outputs[:] = [out, err]
-    _import_hooks.Watcher(("logging",), _set_default_log_level)
+    _import_hooks.Watcher(("logging", "tqdm.std", *_DISPLAY_MODULES), _adapt)
 
 
-def _set_default_log_level(_: str, logging: Any) -> None:
+def _adapt(name: str, module: Any) -> None:
+    if name == "logging":
+        _set_default_log_level(module)
+    elif name == "tqdm.std":
+        if sys.version_info >= (3, 14):
+            from coflux._runtime import _tqdm
+
+            _tqdm.defer_process_lock(module)
+    else:
+        from coflux._runtime import _display
+
+        _display.install(name, module)
+
+
+def _set_default_log_level(logging: Any) -> None:
     """Lowers the default log level to INFO, before user code can set its own."""
     if logging.root.level == logging.WARNING:
         logging.root.setLevel(logging.INFO)
@@ -126,14 +147,18 @@ class Output(io.TextIOBase):
         self._lock = RLock()
         self._partial_line = ""
         self._open = False  # the last message ended mid-line
-        # When the progress bar was last logged or first seen.
-        self._progress_sent: float | None = None
         self.name = name
         self._pipe: int | None = None
         self._enter(context)
 
     def _enter(self, context: Context | None) -> None:
         self._context = context
+        # When the progress bar was last logged or first seen.
+        self._progress_sent: float | None = None
+        self._first_bar = self._next_frame = 0.0  # for notebooks
+        # The row of the cursor below the partial line, and the nested bars in such rows.
+        self._row = 0
+        self._nested_bars: dict[int, str] = {}
         if context is None:
             self._pipe = None
         elif self._pipe is None:
@@ -182,6 +207,8 @@ class Output(io.TextIOBase):
         values: dict[str, object] = {}
         record: object = None
         caller = sys._getframe().f_back  # None when the interpreter itself writes
+        if "tqdm" in sys.modules and self._draw_nested_bar(text, caller):
+            return length
         if type(text) is not str and (record := _loguru_level(text)) is not None:
             level = record
         elif caller is not None and caller.f_code.co_name == "emit":
@@ -198,6 +225,7 @@ class Output(io.TextIOBase):
             lines = (self._partial_line + text).split("\n")
             self._partial_line = _visible_part(lines.pop())
             if lines:
+                self._nested_bars.clear()  # those that are still open are drawn again
                 self._emit(lines, level, values)
             if len(self._partial_line) >= LINE_LIMIT:
                 split_at = len(self._partial_line) // LINE_LIMIT * LINE_LIMIT
@@ -205,8 +233,24 @@ class Output(io.TextIOBase):
                 self._partial_line = self._partial_line[split_at:]
         return length
 
+    def _draw_nested_bar(self, text: str, caller: FrameType | None) -> bool:
+        """Handles a write with which tqdm moves to another row, or draws a bar there."""
+        writer = caller and caller.f_back  # tqdm wraps the write method
+        if writer is None or writer.f_globals.get("__name__") != "tqdm.std":
+            return False
+        with self._lock:
+            if writer.f_code.co_name == "moveto":
+                self._row = max(self._row + text.count("\n") - text.count("\x1b[A"), 0)
+            elif not self._row:
+                return False
+            elif bar := _visible_part(text).strip():
+                self._nested_bars[self._row] = bar
+            elif " " in text:
+                self._nested_bars.pop(self._row, None)
+        return True
+
     def flush(self) -> None:
-        if self._partial_line:
+        if self._partial_line or self._nested_bars:
             self._send_partial_line()
         if not self._real.closed:
             self._real.flush()
@@ -238,18 +282,32 @@ class Output(io.TextIOBase):
 
     def _send_partial_line(self, final: bool = False) -> None:
         with self._lock:
-            if not self._partial_line:
-                return
-            if "\r" in self._partial_line and not final:
-                now = time.monotonic()
-                if self._progress_sent is None:
-                    self._progress_sent = now
-                if now - self._progress_sent < PROGRESS_INTERVAL:
-                    return
-                self._progress_sent = now
-                final = True
-            rest, self._partial_line = self._partial_line, ""
-            self._emit([rest], self._level, {}, complete=final)
+            if not final and ("\r" in self._partial_line or not self._partial_line):
+                self._send_bars()
+            elif self._partial_line:
+                rest, self._partial_line = self._partial_line, ""
+                self._emit([rest], self._level, {}, complete=final)
+
+    def _send_bars(self) -> None:
+        """Sends the current state of the progress bars, if that is due."""
+        bars = [_visible_part(self._partial_line).strip("\r")]
+        bars += (bar for _, bar in sorted(self._nested_bars.items()))
+        bars, now = [bar for bar in bars if bar.strip()], time.monotonic()
+        if not bars or self._context is None:
+            return
+        if getattr(sys.modules.get("coflux._runtime._display"), "for_notebook", False):
+            if now >= self._next_frame:
+                self._first_bar = self._first_bar or now
+                interval = max(LIVE_FRACTION * (now - self._first_bar), MIN_LIVE_INTERVAL)
+                self._next_frame = now + min(interval, MAX_LIVE_INTERVAL)
+                self._context.log(0, "\n".join(bars), {"coflux_bar": self._level})
+            return
+        if self._progress_sent is None:
+            self._progress_sent = now
+        if now - self._progress_sent >= PROGRESS_INTERVAL:
+            self._progress_sent, self._partial_line = now, ""
+            self._nested_bars.clear()
+            self._emit(bars, self._level, {})
 
     def _emit(
         self, lines: list[str], level: int, values: dict[str, object], complete: bool = True

@@ -15,7 +15,7 @@ import sys
 import time
 from _contextvars import copy_context
 
-from coflux._runtime import _fork_safety
+from coflux._runtime import _fork_safety, _tqdm
 
 TYPE_CHECKING = False
 
@@ -51,6 +51,7 @@ class Process:
         self.import_dir = import_dir  # the working directory at import time
         self._verbose = verbose  # log why the process is not reused
         self._threads = _thread._count()  # started by imports
+        self._monitors = _tqdm.monitors()
         self._temp_dir = temp_dir
         self._temp_mtime = 0  # the temporary directory's mtime at the last check
         self._environment = dict(_raw_environ())
@@ -81,6 +82,9 @@ class Process:
         return {"again": True, "started": reaped != self._reaped_counter}
 
     def _blocker(self, context: Context) -> str:
+        if _thread._count() > self._threads:
+            for monitor in _tqdm.monitors() - self._monitors:
+                _tqdm.stop_monitor(monitor)
         deadline = time.monotonic() + THREAD_EXIT_TIMEOUT
         while _thread._count() > self._threads and time.monotonic() < deadline:
             time.sleep(THREAD_EXIT_TIMEOUT / 20)
