@@ -27,7 +27,26 @@ func cacheKey(s *state.Step) (string, error) {
 	if c.MaxAge != nil && *c.MaxAge < 0 {
 		return "", refuse(CodeBadRequest, "cache: the maximum age is %d ms: use at least 0, or omit it to allow any age", *c.MaxAge)
 	}
+	if hasCacheDigest(s) {
+		return cacheKeyWithoutPositions(s), nil
+	}
 	return cacheKeyWithArguments(s, canonicalForCache(s.Arguments, true)), nil
+}
+
+func hasCacheDigest(s *state.Step) bool { return s.Sent != nil && s.Sent.CacheDigest != "" }
+
+// cacheKeyWithoutPositions returns a key that stays the same if sent code only moves, for example
+// because a comment was added to its cell.
+func cacheKeyWithoutPositions(s *state.Step) string {
+	arguments := canonicalForCache(s.Arguments, true)
+	for i, v := range s.Arguments {
+		if key := state.CanonicalCodeKey(v.Canonical); key != "" && !v.Local {
+			arguments[i].Key = "code " + key
+		}
+	}
+	moved := *s
+	moved.Sent = &state.SentCode{Digest: s.Sent.CacheDigest}
+	return cacheKeyWithArguments(&moved, arguments)
 }
 
 func cacheKeyWithArguments(s *state.Step, arguments []state.Value) string {
@@ -56,6 +75,9 @@ func (d *decision) findCached(e *state.Execution) (*state.Result, int64) {
 		return nil, 0
 	}
 	keys := []string{e.CacheKey}
+	if hasCacheDigest(step) { // older versions store their entries under Digest
+		keys = append(keys, cacheKeyWithArguments(step, canonicalForCache(step.Arguments, true)))
+	}
 	if slices.ContainsFunc(step.Arguments, hasCanonical) {
 		// Older versions store their entries without field names, or under the regular keys.
 		keys = slices.Compact(append(keys, cacheKeyWithArguments(step, canonicalForCache(step.Arguments, false)), cacheKeyWithArguments(step, step.Arguments)))

@@ -220,6 +220,37 @@ func TestSentCodeIsMatchedByDigest(t *testing.T) {
 	}
 }
 
+func TestCacheIgnoresPositionsOfSentCode(t *testing.T) {
+	t.Parallel()
+	type call struct{ digest, cacheDigest, argument string }
+	for name, tt := range map[string]struct {
+		first, second call
+		shared        bool
+	}{
+		"moved code":            {call{"a", "x", "k"}, call{"b", "x", "k"}, true},
+		"edited code":           {call{"a", "x", "k"}, call{"b", "y", "k"}, false},
+		"other argument":        {call{"a", "x", "k"}, call{"b", "x", "l"}, false},
+		"moved argument":        {call{"a", "x", "k code-1"}, call{"b", "x", "l names code-1"}, true},
+		"edited argument":       {call{"a", "x", "k code-1"}, call{"a", "x", "l code-2"}, false},
+		"older entry":           {call{"a", "", "k"}, call{"a", "x", "k code-1"}, true},
+		"older entry and names": {call{"a", "", "k names"}, call{"a", "x", "k names code-1"}, true},
+		"older entry, edited":   {call{"a", "", "k"}, call{"b", "y", "k"}, false},
+	} {
+		task := func(c call) func(*SubmitStep) {
+			return func(q *SubmitStep) {
+				q.Cache, q.Sent = &state.Cache{All: true}, sentCode(c.digest, state.Declaration{})
+				q.Sent.CacheDigest, q.Arguments = c.cacheDigest, []state.Value{{Data: []byte("1"), Canonical: c.argument}}
+			}
+		}
+		r := newRig(t)
+		ids := r.connect().submit(sentTask(task(tt.first)), sentTask(task(tt.second)))
+		r.drain()
+		if shared := r.result(ids[0]) != "none" || r.result(ids[1]) != "none"; shared != tt.shared {
+			t.Errorf("%s: shared = %v, want %v", name, shared, tt.shared)
+		}
+	}
+}
+
 func (r *rig) submitSent(changes ...func(*SubmitRun)) string {
 	r.Helper()
 	q := submitRun(r.workspace(), r.now)

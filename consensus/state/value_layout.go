@@ -89,6 +89,17 @@ const MigratedPrefix = "migrated-"
 // SplitCanonical returns the two parts of a Value.Canonical, which a space separates. The optional
 // second one is a hash of the fields or field names that the first omits, and only caches use it.
 func SplitCanonical(canonical string) (key, fields string) {
+	canonical, _, _ = strings.Cut(canonical, codeKeyPrefix)
 	key, fields, _ = strings.Cut(canonical, " ")
 	return key, fields
+}
+
+// codeKeyPrefix starts the last part of a Value.Canonical if the value contains sent code.
+const codeKeyPrefix = " code-"
+
+// CanonicalCodeKey returns the key of a value without the positions of its code, or "" if it has
+// no code. It goes with SentCode.CacheDigest.
+func CanonicalCodeKey(canonical string) string {
+	_, key, _ := strings.Cut(canonical, codeKeyPrefix)
+	return key
 }

@@ -108,14 +108,14 @@ func (s *Server) parseCalls(ctx context.Context, runtime state.Runtime, calls []
 	for i, call := range calls {
 		var code *state.SentCode
 		if c := call.Code; c != nil {
-			if len(c.Digest) > maxDigest || len(c.ProcessGroup) > maxDigest {
+			if max(len(c.Digest), len(c.CacheDigest), len(c.ProcessGroup)) > maxDigest {
 				return nil, invalidCall("its digest or process group is too long")
 			}
 			program, err := parseValue(c.Program)
 			if err != nil {
 				return nil, err
 			}
-			code = &state.SentCode{ID: state.SentCodeID(runtime, state.Declaration{}), Program: program, Digest: c.Digest, ProcessGroup: c.ProcessGroup}
+			code = &state.SentCode{ID: state.SentCodeID(runtime, state.Declaration{}), Program: program, Digest: c.Digest, CacheDigest: c.CacheDigest, ProcessGroup: c.ProcessGroup}
 		}
 		step, err := s.ParseCall(call.Options, code)
 		if err != nil {

@@ -48,9 +48,10 @@ type Call struct {
 
 // SentCode is the code of a [Call].
 type SentCode struct {
-	Program      string `json:"program"`      // an encoded value with the function and the client's local modules
-	Digest       string `json:"digest"`       // calls share results only if this is equal
-	ProcessGroup string `json:"processGroup"` // calls share processes only if this is equal
+	Program      string `json:"program"`               // an encoded value with the function and the client's local modules
+	Digest       string `json:"digest"`                // calls share results only if this is equal
+	ProcessGroup string `json:"processGroup"`          // calls share processes only if this is equal
+	CacheDigest  string `json:"cacheDigest,omitempty"` // a digest without file names and line numbers; calls also share cached results if this is equal
 }
 
 // SubmitCallsRequest is the body of POST /api/submit_calls.

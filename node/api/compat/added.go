@@ -22,9 +22,11 @@ var Added = Table{
 	},
 	"POST /api/submit_calls": {
 		{Name: "calls.*.options.retries.exponential"},
+		{Name: "calls.*.code.cacheDigest", Ignorable: true}, // older nodes use the digest
 	},
 	"POST /api/submit_code": {
 		{Name: "call.options.retries.exponential"},
+		{Name: "call.code.cacheDigest", Ignorable: true},
 	},
 	"POST /api/cancel_execution": {
 		{Name: "force", Flag: "--force"},

@@ -15,7 +15,8 @@ from coflux._client._packer import Packer
 
 LOCK = threading.Lock()  # f does not use it, so it must not be pickled
 try:
-    sys.stdout.buffer.write(Packer(mock.Mock()).code(coflux.task(f), []).data)
+    client = mock.Mock(**{"_mesh._headers": {}})
+    sys.stdout.buffer.write(Packer(client).code(coflux.task(f), []).data)
 except TypeError as exc:
     sys.exit(str(exc))
 """

@@ -214,6 +214,28 @@ class ThirdPartyValuesTest(unittest.TestCase):
                 _fragments.decode("parquet", os.path.join(directory, "x"), {}), frame
             )
 
+    @unittest.skipIf(importlib.util.find_spec("torch") is None, "PyTorch is not installed")
+    def test_equal_tensors_have_equal_keys(self):
+        import torch
+
+        def tensors():
+            ones, grid = torch.ones(3), torch.arange(4.0).reshape(2, 2)
+            return [
+                *(ones, ones * 2, ones.double(), ones.view(torch.int32), ones[1:], torch.ones(0)),
+                *(grid, grid.T, grid[0], grid[1], ones.clone().requires_grad_(), ones.to_sparse()),
+                *(torch.nn.Parameter(ones), torch.ones(1 << 20), torch.zeros(1 << 20)),
+            ]
+
+        def key(value):
+            with tempfile.TemporaryDirectory() as directory:
+                options = {"keyed": True, "canonical": True, "is_call": True}
+                return _codec.serialize_all([value], directory, **options)[0]["canonical"]
+
+        first, second = tensors(), tensors()
+        keys = list(map(key, first))
+        self.assertEqual(keys, list(map(key, second)))
+        self.assertEqual(len(set(keys)), len(keys))
+
     @unittest.skipIf(pandas is None, "pandas is not installed")
     def test_numpy(self):
         array = numpy.arange(6).reshape(2, 3)

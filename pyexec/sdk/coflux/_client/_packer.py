@@ -17,9 +17,10 @@ from coflux import _files, _json, _plain_calls, _wire
 from coflux._client import _values
 from coflux._client._local_modules import LocalModules
 from coflux._client import _outcome
+from coflux._client._token_check import TokenCheck
 from coflux._client._transport import Refusal
 from coflux._client._uploads import Uploads
-from coflux._serialization import _by_value, _cloudpickle, _fragments, _package_versions
+from coflux._serialization import _by_value, _classes, _cloudpickle, _fragments, _package_versions
 from coflux._serialization._arrays import Arrays
 from coflux._serialization._by_value import Dependencies
 from coflux._signatures import _manifest
@@ -59,6 +60,7 @@ class Code(NamedTuple):
     dependencies: Dependencies
     arrays: Arrays
     digest: str
+    cache_digest: str | None  # without file names and line numbers; only for cached calls
 
 
 class Call(NamedTuple):
@@ -111,6 +113,8 @@ class Packer:
         _cloudpickle.load()
         self._client = client
         self.uploads = Uploads(client)
+        token = client._mesh._headers.get("Authorization", "").removeprefix("Bearer ")
+        self._token = TokenCheck(token, self.uploads.warn_once)
 
     def arguments(
         self, values: Sequence[object], source: str, keyed: bool = True, stub: bool = False
@@ -125,14 +129,28 @@ class Packer:
             arrays.start_value()
             return value if stub else _separate_large_items(value)
 
+        def check(data: str | bytes) -> None:
+            if self._token.occurs_in(data):
+                self._token.report(f"{source} an argument that".lstrip())
+
         with _values.embedding() if stub else dependencies.collecting():
             texts = _values.send_all(
-                mesh, workspace, values, source, self.uploads, keyed, blobs, prepare
+                mesh, workspace, values, source, self.uploads, keyed, blobs, prepare, check
             )
+        for text in texts:
+            check(text)
         return [Argument(text, dependencies, arrays, blobs) for text in texts]
 
-    def code(self, target: Target[..., Any], argument_definitions: Sequence[object]) -> Code:
-        """Pickles a target and the definitions that its arguments need, with their globals."""
+    def code(
+        self,
+        target: Target[..., Any],
+        argument_definitions: Sequence[object],
+        with_cache: bool = False,
+    ) -> Code:
+        """Pickles a target and the definitions that its arguments need, with their globals.
+
+        with_cache: whether the call is cached, even if the target is not.
+        """
         definitions = [target, *argument_definitions]
         arrays = Arrays(self.uploads.store_array)
         dependencies = Dependencies(arrays)
@@ -144,12 +162,31 @@ class Packer:
             except Exception as exc:
                 pickled_functions = list(dependencies.functions)
                 raise TypeError(_explain_unpicklable(target, pickled_functions, exc)) from exc
+        if self._token.occurs_in(data):
+            self._report_token(target, dependencies.functions)
         _check_unique_names(dependencies.targets)
         _warn_about_generators(dependencies.functions)
         # This digest is slower, but is also equal in other processes if the code has sets.
         is_cached = any(used_target.options.cache for used_target in dependencies.targets)
         digest = dependencies.digest(definitions) if is_cached else None
-        return Code(data, dependencies, arrays, digest or hashlib.sha256(data).hexdigest())
+        cache_digest = None
+        # An older node would store results whose classes have no stable ids.
+        if (is_cached or with_cache) and self.uploads.allows_layouts():
+            cache_digest = dependencies.digest(definitions, positions=False)
+        digest = digest or hashlib.sha256(data).hexdigest()
+        return Code(data, dependencies, arrays, digest, cache_digest)
+
+    def _report_token(self, target: Target[..., Any], functions: Sequence[FunctionType]) -> None:
+        """Names the global variables that contain the token."""
+        places = []
+        for function in functions:
+            for name, value in _used_globals(function):
+                if not isinstance(value, (FunctionType, Target)):
+                    with contextlib.suppress(Exception), Dependencies().collecting():
+                        if self._token.occurs_in(_fragments._dumps(value)):
+                            places.append(f"the variable {name}, which {function.__name__} uses,")
+        for place in places or [f"the code of {target.name}, or a value that it uses,"]:
+            self._token.report(place)
 
     def call(
         self,
@@ -171,7 +208,7 @@ class Packer:
         )
         cache, key = {} if cache is None else cache, (original, *argument_definitions)
         if key not in cache:
-            cache[key] = self.code(original, list(argument_definitions))
+            cache[key] = self.code(original, list(argument_definitions), bool(options.get("cache")))
         code = cache[key]
         needs.append(code.dependencies)
 
@@ -179,8 +216,12 @@ class Packer:
         imports = (name for part in needs for name in part.modules)
         modules, modules_digest = _local_modules.archive(imports, functions)
         files = sorted({function.co_filename for function in functions})
-        sources = {_by_value.remote_filename(name): linecache.getlines(name) for name in files}
+        lines = {name: linecache.getlines(name) for name in files}
+        sources = {_by_value.remote_filename(name): lines[name] for name in files}
         program = pickle.dumps(sources, 4) + code.data
+        self._token.check_archive(modules.key, modules.data)
+        if self._token.occurs_in(program):
+            self._token.check_sources(lines, functions)
         arrays = dict(code.arrays.sizes)
         for argument in arguments:
             arrays.update(argument.arrays.sizes)
@@ -196,6 +237,8 @@ class Packer:
                 "versions": _versions(needs),
                 "digest": digest,
                 "arrays": [*arrays],
+                "classes": _classes.stable_ids(code.dependencies.identified),
+                "notebook": _in_notebook(),
             },
             "references": [
                 {"type": "fragment", "format": "bytes", "blobKey": key, "size": size}
@@ -207,8 +250,17 @@ class Packer:
             "digest": digest,
             "processGroup": _digest(modules.key.encode(), _process_id)[:16],
         }
+        if code.cache_digest:
+            sent["cacheDigest"] = _digest(
+                modules_digest, f"{code.cache_digest} {deployment}".encode()
+            )
         options = {**options, "sent": _manifest.declaration(target)}
         return Call(options, encoded_arguments, sent, blobs | {key for key, _ in stored})
+
+
+def _in_notebook() -> bool:
+    ipython = sys.modules.get("IPython")
+    return ipython is not None and hasattr(ipython.get_ipython(), "kernel")
 
 
 def _digest(modules: bytes, data: bytes) -> str:

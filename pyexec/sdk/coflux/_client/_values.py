@@ -58,6 +58,7 @@ def send_all(
     keyed: bool = True,
     blobs: list[str] | None = None,
     prepare: Callable[[Any], object] | None = None,
+    inspect: Callable[[bytes], None] | None = None,
 ) -> list[str]:
     """Encodes the arguments of a call.
 
@@ -65,10 +66,13 @@ def send_all(
     keyed: adds the keys that caches and memos use.
     blobs: receives the keys of their blobs.
     prepare: as in serialize_all.
+    inspect: is called with the content of each small pickle.
     """
 
     def upload(location: str) -> Uploaded:
         if not isinstance(location, Uploaded):
+            if inspect is not None:
+                inspect(pathlib.Path(location).read_bytes())
             key = _upload(mesh, location) if uploads is None else uploads.store_file(location)
             location = Uploaded(key, os.path.getsize(location))
         if blobs is not None:

@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from coflux import _failures, _plain_calls, _target, _wire
 from coflux._handles import Execution
-from coflux._runtime import _loader, _sent_modules
+from coflux._runtime import _display, _loader, _sent_modules
 from coflux._serialization import _arrays, _by_value, _classes, _fragments
 
 if TYPE_CHECKING:
@@ -62,11 +62,13 @@ class Program:
             _loader.set_up()
         for package, version in header["versions"].items():
             _check_version(package, version)
+        _display.start_sent_call(header.get("notebook", False))
         # Each call gets its own copy of the globals and classes, as it would in a new process.
         key = header["digest"], module, name
         loaded = _program_cache.get(key)
         _reset(loaded or _LoadedProgram([], {}, {"__spec__": _original_main.__spec__}))
         loaded = loaded or _load(code)
+        _classes.set_stable_ids(header.get("classes", {}))
         _send_by_value(loaded.classes.values())
         for target in loaded.targets:
             _registered.append((target, _target.find(target.module, target.name)))

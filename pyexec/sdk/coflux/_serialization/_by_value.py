@@ -66,15 +66,19 @@ class Dependencies:
         self.functions: list[FunctionType] = []  # the functions that were pickled by value
         self.targets: list[Target[..., Any]] = []  # the targets that cannot be imported
         self.classes: list[type] = []  # the classes that were pickled by reference
+        self.identified: set[type] = set()  # those, and the classes that were pickled by value
 
     def collecting(self) -> contextlib.AbstractContextManager[None]:
         """Makes this package's picklers send code by value, and record what it needs."""
         return _failures.sending_by_value(self.new_reducer)
 
-    def digest(self, value: object) -> str | None:
-        """Hashes a value and its code, regardless of the order of sets, or returns None."""
+    def digest(self, value: object, positions: bool = True) -> str | None:
+        """Hashes a value and its code, regardless of the order of sets, or returns None.
+
+        positions: whether the file names and line numbers of the code count.
+        """
         with self.collecting():
-            key = _canonical.key(value, (id(value),), None)
+            key = _canonical.key(value, (id(value),), None, positions)
         return key[0][:32] if key else None
 
     def new_reducer(self) -> Callable[[Any], Any]:
@@ -99,7 +103,7 @@ class Dependencies:
             return self._reduce_class(pickler, obj)
         if kind is FunctionType:
             return self._reduce_function(pickler, obj)
-        if kind.__name__ == "Trial" and kind.__module__.startswith("optuna."):
+        if kind.__name__ == "Trial" and str(kind.__module__).startswith("optuna."):
             _check_trial(obj)
         if issubclass(kind, ModuleType):
             self.modules.add(obj.__name__)
@@ -133,6 +137,7 @@ class Dependencies:
         reduced = pickler.reducer_override(kind)
         if reduced is NotImplemented or len(reduced) < 6:
             return reduced
+        self.identified.add(kind)
         if self._is_argument:
             self.classes.append(kind)
             return _classes.reduce_to_id(kind, self._class_id(kind))
@@ -166,8 +171,8 @@ class Dependencies:
         return NotImplemented if self._arrays is None else self._arrays.reduce(obj)
 
     def _class_id(self, kind: Any) -> str:
-        def digest() -> str:
-            content = _WithoutClassIds(self._arrays).digest(kind)
+        def digest(positions: bool) -> str:
+            content = _WithoutClassIds(self._arrays).digest(kind, positions)
             return content or os.urandom(16).hex()
 
         return _classes.identify(kind, digest)

@@ -11,7 +11,7 @@ import copyreg
 import io
 import marshal
 import sys
-from types import FunctionType
+from types import CodeType, FunctionType
 
 from coflux import _wire
 from coflux._serialization import _buffers, _class_fields, _fragments
@@ -35,6 +35,13 @@ _MAX_INLINE_BYTES = 512
 # The max depth, in mutable objects, to which set elements are compared for sorting.
 _ORDER_DEPTH = 5
 
+# The attributes of a code object, except for its file name and line numbers.
+_CODE_FIELDS = (
+    "co_code", "co_consts", "co_names", "co_varnames", "co_freevars", "co_cellvars", "co_argcount",
+    "co_posonlyargcount", "co_kwonlyargcount", "co_flags", "co_name", "co_qualname",
+    "co_exceptiontable",
+)  # fmt: skip
+
 # Immutable classes, for which the identity of equal instances does not matter.
 _IMMUTABLE = {
     "builtins": ("tuple", "frozenset", "str", "bytes", "int", "float", "complex", "range", "type"),
@@ -50,16 +57,21 @@ _IMMUTABLE = {
 
 
 def key(
-    value: object, pickled: Container[int], paths: EnginePaths | None
+    value: object, pickled: Container[int], paths: EnginePaths | None, positions: bool = True
 ) -> tuple[str, bool] | None:
     """Returns the canonical key, and whether it is local (see EnginePaths.replace).
 
     pickled holds the ids of the parts that are sent as pickles. Dict order and the sharing of
     mutable objects affect the key only within those parts. Returns None for a value that cannot be
     walked, such as a deeply nested one; its regular key is used instead.
+
+    positions: whether the file names and line numbers of code that is sent by value count.
     """
-    found = keys(value, pickled, paths)
-    return found[:2] if found else None
+    walker = _Walker(pickled, paths, positions=positions)
+    try:
+        return _wire.sha256(walker.encode(value)), walker.local
+    except Exception:
+        return None
 
 
 def keys(
@@ -68,7 +80,8 @@ def keys(
     """Like key, and adds two keys for caches, each of which may be "".
 
     The first key describes migrated objects as they were stored, and the third also covers what
-    they are now. The last covers the names of the fields that are pickled by position.
+    they are now. The last covers the names of the fields that are pickled by position. If the
+    value contains code, it ends with a key without the code's positions (state.CanonicalCodeKey).
     """
     walker = _Walker(pickled, paths)
     try:
@@ -78,7 +91,10 @@ def keys(
     except Exception:
         return None
     cache_key = "" if current == stored else _wire.sha256(stored + current)
-    return _wire.sha256(stored), walker.local, cache_key, walker.field_names()
+    suffix = walker.field_names()
+    if walker.has_code and not cache_key and (moved := key(value, pickled, paths, False)):
+        suffix = f"{suffix} code-{_wire.sha256((moved[0] + suffix).encode())[:32]}".lstrip()
+    return _wire.sha256(stored), walker.local, cache_key, suffix
 
 
 def _node(tag: str, *parts: Any) -> bytes:
@@ -113,11 +129,16 @@ class _Walker:
     """Encodes one value."""
 
     def __init__(
-        self, pickled: Container[int], paths: EnginePaths | None, as_stored: bool = True
+        self,
+        pickled: Container[int],
+        paths: EnginePaths | None,
+        as_stored: bool = True,
+        positions: bool = True,
     ) -> None:
         self.local = False
         self.has_migrated = False
-        self._as_stored = as_stored
+        self.has_code = False  # that is sent by value
+        self._as_stored, self._positions = as_stored, positions
         self._pickled = pickled
         self._paths = paths
         self._in_pickle = False
@@ -243,6 +264,15 @@ class _Walker:
             self._mutables += 1
             return _node("class again", self._classes[id(value)][0])
         reduced = self._reduce(value)
+        if kind is CodeType and reduced is not NotImplemented:
+            self.has_code = True
+            if not self._positions:
+                fields = tuple(getattr(value, name, None) for name in _CODE_FIELDS)
+                return _node("code", self.encode(fields))
+        elif isinstance(value, type) and type(reduced) is tuple:
+            classes = sys.modules.get("coflux._serialization._classes")
+            if classes and reduced[0] in (classes._require, classes._find_or_create):
+                self.has_code, reduced = True, classes.for_key(value, reduced, self._positions)
         if isinstance(value, type) and reduced is not NotImplemented and len(reduced) == 6:
             # It is sent by value, and its methods may refer to it.
             self._classes[id(value)] = len(self._classes), value
@@ -262,7 +292,7 @@ class _Walker:
         if isinstance(reduced, str):
             return self._global(getattr(value, "__module__", None) or kind.__module__, reduced)
         constructor, arguments, state, items, pairs, setter = (*reduced, None, None, None, None)[:6]
-        if kind.__module__.startswith("pandas."):
+        if str(kind.__module__).startswith("pandas."):
             state = _without_cache(state)
         elif defaults := _class_defaults(value):
             self.has_migrated = True
@@ -318,6 +348,8 @@ class _Walker:
             return self.encode(value.name), self.encode(value.name or value.value)
         if _is_subclass(kind, "coflux._streams", "Stream"):
             return [self.encode(value._wire())]
+        if kind is getattr(sys.modules.get("torch.storage"), "TypedStorage", None):
+            return self._tensor_storage(value)
         if kind is getattr(sys.modules.get("pandas"), "DataFrame", None):
             numpy = sys.modules["numpy"]
             columns = (
@@ -330,6 +362,17 @@ class _Walker:
                 *map(self._content, columns),
             ]
         return None
+
+    def _tensor_storage(self, value: Any) -> list[bytes] | None:
+        """Returns the parts of a PyTorch storage, whose pickle contains its memory address."""
+        import ctypes
+
+        storage = getattr(value, "_untyped_storage", None)
+        if storage is None or storage.device.type != "cpu":
+            return None
+        size = storage.nbytes()
+        memory = (ctypes.c_char * size).from_address(storage.data_ptr()) if size else b""
+        return [self.encode(str(value.dtype)), _node("bytes", _wire.sha256(memoryview(memory)))]
 
 
 def _class_defaults(value: Any) -> dict[str, Any] | None:

@@ -3,6 +3,10 @@
 cloudpickle identifies them by random ids. Ours derive from their content, so that cache keys are
 the same in each run of a script, and a cached result is an instance of the script's own class.
 
+An id covers the file names and line numbers of the methods, and older cache keys depend on that. A
+class of a client also has a stable id, which does not. Executors get it with the program, and
+pickle both as ID~STABLE, so that a cached result finds its class after the class has moved.
+
 Stored pickles refer to _find_or_create, _require and _set_state by name.
 """
 
@@ -13,12 +17,14 @@ import itertools
 import sys
 import threading
 import weakref
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
 _lock = threading.Lock()
 _ids: weakref.WeakKeyDictionary[Any, str] = weakref.WeakKeyDictionary()
 _by_id: weakref.WeakValueDictionary[str, Any] = weakref.WeakValueDictionary()
+_stable_ids: weakref.WeakKeyDictionary[Any, str] = weakref.WeakKeyDictionary()
+_by_stable_id: weakref.WeakValueDictionary[str, Any] = weakref.WeakValueDictionary()
 
 # The classes that later pickles must not modify. Otherwise their methods would be replaced by
 # copies, which have other globals.
@@ -37,26 +43,79 @@ def id_of(kind: type) -> str | None:
 
 def find(class_id: str) -> Any:
     """Returns the class with this id, or None."""
-    return _by_id.get(class_id)
+    own, _, stable = class_id.partition("~")
+    kind = _by_stable_id.get(stable)
+    return _by_id.get(own) if kind is None else kind
 
 
-def identify(kind: Any, digest: Callable[[], str]) -> str:
-    """Returns the id of a class or a type variable. digest hashes its content if it has none."""
+def identify(kind: Any, digest: Callable[[bool], str]) -> str:
+    """Returns the id of a class or a type variable.
+
+    digest hashes its content if it has none, with or without the positions of its code.
+    """
     if (known := _ids.get(kind)) is not None:
         return known
-    content = digest()
+    content, stable = digest(True), "" if _keeps_first_state else digest(False)
     with _lock:
         if kind not in _ids:
             if vars(sys.modules["__main__"]).get(kind.__name__) is kind and content in _by_id:
                 _ids.pop(_by_id.pop(content), None)  # its cell was run again
             candidates = itertools.chain([content], (f"{content}.{n}" for n in itertools.count(2)))
             _register(kind, next(name for name in candidates if name not in _by_id))
+            if stable in _by_stable_id and _is_in_main(kind):
+                _stable_ids.pop(_by_stable_id.pop(stable), None)
+            _register_stable(kind, stable)
             _complete.add(kind)
         return _ids[kind]
 
 
+def _is_in_main(kind: Any) -> bool:
+    found = sys.modules["__main__"]
+    for name in getattr(kind, "__qualname__", kind.__name__).split("."):
+        found = getattr(found, "__dict__", {}).get(name)  # type: ignore[assignment]
+    return found is kind
+
+
 def _register(kind: Any, class_id: str) -> None:
-    _ids[kind], _by_id[class_id] = class_id, kind
+    own, _, stable = class_id.partition("~")
+    _ids[kind], _by_id[own] = own, kind
+    _register_stable(kind, stable)
+
+
+def _register_stable(kind: Any, stable: str) -> None:
+    if stable and _by_stable_id.setdefault(stable, kind) is kind:
+        _stable_ids[kind] = stable
+
+
+def stable_ids(classes: Iterable[Any]) -> dict[str, str]:
+    """Returns the stable ids of classes, by their ids."""
+    return {
+        _ids[kind]: _stable_ids[kind] for kind in classes if kind in _stable_ids and kind in _ids
+    }
+
+
+def set_stable_ids(ids: Mapping[str, str]) -> None:
+    """Assigns the result of a client's stable_ids() to the classes that have been loaded."""
+    for class_id, stable in ids.items():
+        if (kind := _by_id.get(class_id)) is not None:
+            _register_stable(kind, stable)
+
+
+def _pickled_id(kind: Any, class_id: str) -> str:
+    stable = _keeps_first_state and class_id and _stable_ids.get(kind)
+    return f"{class_id}~{stable}" if stable else class_id
+
+
+def for_key(kind: Any, reduced: tuple[Any, ...], positions: bool) -> tuple[Any, ...]:
+    """Returns a reduce tuple of this module with only the id, or only the stable id."""
+    create, (class_id, *arguments), *rest = reduced
+    class_id = class_id.partition("~")[0]
+    if not positions:
+        class_id = class_id and _stable_ids.get(kind, class_id)
+        if rest:
+            _, (attributes, _) = rest[0]
+            attributes.pop("__firstlineno__", None)
+    return create, (class_id, *arguments), *rest
 
 
 def snapshot() -> dict[str, Any]:
@@ -68,6 +127,7 @@ def reset(classes: Mapping[str, Any]) -> None:
     """Replaces the registered classes. An executor of sent code calls this before each call."""
     global exports_to_main, _keeps_first_state
     exports_to_main = _keeps_first_state = True
+    _by_stable_id.clear()
     _by_id.clear()
     _by_id.update(classes)
 
@@ -87,7 +147,7 @@ def by_id_or(
 
 def reduce_to_id(kind: type, class_id: str) -> tuple[Any, ...]:
     """Returns the reduce tuple of a class that the reader already has."""
-    return _require, (class_id, kind.__qualname__)
+    return _require, (_pickled_id(kind, class_id), kind.__qualname__)
 
 
 def _require(class_id: str, name: str) -> Any:
@@ -106,7 +166,7 @@ def reduce_class(kind: type, class_id: str, reduced: tuple[Any, ...]) -> tuple[A
     if "__slots__" in attributes and not issubclass(kind, (tuple, enum.Enum)):
         # Otherwise instances would get a __dict__, which the original class cannot load.
         arguments[3]["__slots__"] = attributes.pop("__slots__")
-    creation = (class_id, kind.__qualname__, create, (*arguments, None, extra))
+    creation = (_pickled_id(kind, class_id), kind.__qualname__, create, (*arguments, None, extra))
     return _find_or_create, creation, (set_state, (attributes, slots)), None, None, _set_state
 
 
@@ -119,13 +179,13 @@ def reduce_type_variable(class_id: str, reduced: tuple[Any, ...]) -> tuple[Any, 
 def _find_or_create(
     class_id: str, qualname: str, create: Callable[..., Any], arguments: tuple[Any, ...]
 ) -> Any:
-    if (known := _by_id.get(class_id)) is not None:
+    if (known := find(class_id)) is not None:
         return known
     kind = create(*arguments)
     if qualname:
         kind.__qualname__ = qualname
     with _lock:
-        if (known := _by_id.get(class_id)) is not None:
+        if (known := find(class_id)) is not None:
             return known  # another thread created it first
         _register(kind, class_id)
     return kind

@@ -2,15 +2,19 @@
 
 from __future__ import annotations
 
+import base64
 import concurrent.futures
 import contextlib
+import json
 import os
 import re
 import signal
+import subprocess
 import textwrap
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
+from unittest import mock
 
 import nbformat
 import pytest
@@ -196,6 +200,161 @@ def test_progress_bar(kernel: Kernel) -> None:
     assert re.search(r'href=".*/#/run/R.*>nap</a> <progress value="5" max="5">.* 5/5 in', bar)
 
 
+def logs(mesh: Mesh, kernel: Kernel) -> list[Any]:
+    run = kernel.run("print(connection.run_id, end='')").stream()
+    return list(mesh.get(f"/logs?run={run}&last=1000")["logs"])
+
+
+@pytest.mark.parametrize("module", ["tqdm", "tqdm.auto"])
+def test_tqdm_is_live(kernel: Kernel, mesh: Mesh, gate: Gate, module: str) -> None:
+    kernel.run(
+        f"""
+        connection.close()
+        connection = coflux.connect()
+        from {module} import tqdm
+
+        @coflux.task
+        def train():
+            for epoch in tqdm(range(2), desc="epochs", mininterval=0):
+                for step in tqdm(range(500), desc="steps", mininterval=0, leave=False):
+                    while (epoch, step) == (1, 250) and "open" not in os.listdir(gate.DIRECTORY):
+                        time.sleep(0.1)
+                        sys.stderr.flush()  # as each update does
+        """
+    )
+    updates: list[str] = []
+    process = kernel._client.process_message
+
+    def record(message: Any, *args: Any) -> Any:
+        updates.append(message["content"].get("data", {}).get("text/plain", ""))
+        if re.search(r"epochs:  50%.*\n *steps: ", updates[-1]):
+            gate.open()  # the task cannot finish before the cell has shown both bars
+        return process(message, *args)
+
+    with mock.patch.object(kernel._client, "process_message", record):
+        cell = kernel.run("train()")
+    assert cell.data() == [""]
+    assert re.fullmatch(r"epochs: 100%.*\n", cell.stream("stderr"))
+    assert len(logs(mesh, kernel)) < 100  # of 1,000 updates
+
+
+def test_tqdm_keeps_the_process(start_mesh: Callable[..., Mesh], project: Project) -> None:
+    source = """
+        import os, coflux, tqdm, tqdm.auto
+
+        @coflux.task
+        def count(bar):
+            list(bar(range(3)))
+            return os.getpid()
+
+        @coflux.task
+        def in_processes():
+            from tqdm.contrib.concurrent import process_map
+
+            return process_map(abs, [-1], max_workers=1, disable=True)
+
+        if __name__ == "__main__":
+            coflux.connect()
+            print(len({count(bar) for bar in [tqdm.tqdm, tqdm.auto.tqdm] * 4}))
+            assert in_processes() == [1]
+    """
+    script = project.run(start_mesh(1), source)
+    assert int(script.stdout) <= 2 and script.stderr.count("100%") == 8
+
+
+def test_figures_and_frames_appear_in_the_cell(kernel: Kernel) -> None:
+    kernel.run(
+        """
+        import matplotlib.pyplot as plt, pandas, IPython.display
+
+        class Broken:
+            def _repr_html_(self): raise ValueError("no HTML")
+
+        @coflux.task
+        def report():
+            print("before")
+            lines = []
+            for n in range(2):
+                plt.plot([0, n])
+                plt.show()
+                lines.append(len(plt.gcf().axes[0].lines))  # savefig() still works
+            display(pandas.DataFrame({"depth": [7]}), Broken(), [1, 2])
+            IPython.display.display(plt.figure(), IPython.display.HTML("<b>" + "x" * 99999))
+            plt.gcf().show()
+            plt.plot([1, 2])  # the next call must not see it
+            return lines
+        """
+    )
+    for _ in range(4):
+        cell = kernel.run("report()")
+        assert cell.stream() == "before\n[1, 2]\n" and cell.outputs[0].text == "before\n"
+        images = [base64.b64decode(data) for data in cell.data("image/png")]
+        assert len(images) == 4 and images[0] != images[1]
+        assert all(image.startswith(b"\x89PNG") for image in images)
+        table, large = cell.data("text/html")
+        assert "<th>depth</th>" in table and len(large) == 100002
+        assert cell.stream("stderr") == "warning: cannot show the Broken: ValueError: no HTML\n"
+        assert cell.data()[-1] == "[1, 1]"
+
+
+def test_figures_of_scripts_and_deployed_code_are_stored(mesh: Mesh, project: Project) -> None:
+    task = """
+        import sys, coflux
+
+        @coflux.workflow
+        def draw():
+            assert not {"matplotlib", "IPython"} & sys.modules.keys()
+            import matplotlib.pyplot as plt
+
+            plt.plot([1, 2])
+            plt.show()
+            plt.show()
+            assert "IPython" not in sys.modules
+    """
+    project.write("figures/drawing.py", task)
+    mesh.cli("deploy", "--name", "figures", cwd=project.directory / "figures")
+    for call in ("draw()", "coflux.stub('drawing', name='draw', type='workflow')(lambda: None)()"):
+        script = project.run(mesh, f"{textwrap.dedent(task)}\ncoflux.connect()\n{call}")
+        (command,) = re.findall(r"<Figure .* coflux (assets download \w+)\n", script.stderr)
+        mesh.cli(*command.split(), cwd=project.directory)
+        assert (image := project.directory / "figure.png").read_bytes().startswith(b"\x89PNG")
+        image.unlink()
+    mesh.cli("deployments", "remove", "figures")
+
+
+def test_sending_the_token_is_a_warning(start_mesh: Callable[..., Mesh], project: Project) -> None:
+    mesh = start_mesh(1)
+    created = mesh.cli("tokens", "create", "--name=ann", "--role=worker", "-o", "json")
+    token = json.loads(created)["token"]
+    project.write("keys.py", f"\n\nKEY = {token!r}")
+    with start_kernel(mesh, project) as kernel:
+
+        def places(source: str) -> list[str]:
+            text = kernel.run(source).stream("stderr")
+            assert token not in text
+            return re.findall("(.*) contains this client's token.*COFLUX_TOKEN", text)
+
+        kernel.run(
+            f"import coflux, types; TOKEN = {token!r}; coflux.connect(coflux.Client(token=TOKEN))"
+        )
+        task = "@coflux.task\ndef {}(*_): {}\n".format
+        assert places(task("clean", "pass") + "clean()") == []
+        assert places(f"# {token}\n{task('near', 'pass')}near(); near()") == [
+            "line 1 of the cell that defines near"
+        ]
+        assert places(task("sign", "return len(TOKEN)") + "sign()") == [
+            "the variable TOKEN, which sign uses,"
+        ]
+        for name, argument in {
+            "plain": "TOKEN",
+            "pickled": "types.SimpleNamespace(a=TOKEN * 9)",
+        }.items():
+            assert places(f"{task(name, 'pass')}{name}({argument})") == [
+                f"{name}() was given an argument that"
+            ]
+        assert places(task("imports", "import keys") + "imports()") == ["line 3 of keys.py"]
+
+
 def test_exceptions_keep_their_type_and_source(kernel: Kernel) -> None:
     definition = """
         class Rejected(ValueError):
@@ -225,6 +384,89 @@ def test_changes_apply_to_the_next_call(kernel: Kernel, notebook_project: Projec
             """
         )
         assert kernel.run("versions()").data() == [f"({version}, {version})"]
+
+
+CACHED = """
+import dataclasses, os, coflux
+coflux.connect()
+FACTOR = 2
+
+def unrelated(): return "unused"
+
+@dataclasses.dataclass
+class Config:
+    depth: int
+    def scaled(self): return self.depth * 10
+
+def helper(n): return n + 100
+
+@coflux.task(cache=True)
+def inner(config): return os.urandom(8).hex(), Config(config.scaled())
+
+@coflux.task
+def outer(config):
+    token, result = inner(config)
+    assert type(result) is Config
+    return token
+
+@coflux.task(cache=True)
+def compute(config, function, offset=1000):
+    if config.depth < 0:
+        raise ValueError("negative")
+    return os.urandom(8).hex(), Config(function(helper(config.scaled())) * FACTOR + offset)
+
+@coflux.task
+def plain(config): return os.urandom(8).hex()
+
+token, result = compute(Config(1), lambda n: n + 5)
+assert result == compute.fn(Config(1), lambda n: n + 5)[1]
+print(token, outer(Config(1)), plain.with_cache(True)(Config(1)))
+"""
+
+HARMLESS_EDITS = [
+    ("FACTOR = 2\n", "FACTOR = 2  # a comment\n\n\n"),
+    ("    if config", "    # another\n\n    if config"),
+    ("    def scaled", "\n    def scaled"),
+    (' return "unused"', '\n    return "edited"'),
+]
+EDITS = [
+    ("FACTOR = 2", "FACTOR = 2.0"),
+    ("n + 100", "n - 100"),
+    ("offset=1000", "offset=1001"),
+    ("depth * 10", "depth * 11"),
+    ("depth: int", "depth: int\n    width: int = 0"),
+    ("n + 5", "n + 6"),
+    ("* FACTOR", "// FACTOR"),
+]
+
+
+def test_only_relevant_edits_discard_cached_results(mesh: Mesh, project: Project) -> None:
+    with start_kernel(mesh, project) as kernel:
+        tokens, source = kernel.run(CACHED).stream(), CACHED
+        for edit in HARMLESS_EDITS:
+            assert kernel.run(source := source.replace(*edit)).stream() == tokens, edit
+        error = kernel.run("compute(Config(-1), abs)", fails=True).error
+        line = source.lstrip().splitlines().index('        raise ValueError("negative")') + 1
+        assert re.search(rf'line {line}, in compute\s+raise ValueError\("negative', error)
+        for edit in EDITS:
+            assert kernel.run(CACHED.replace(*edit)).stream().split()[0] not in tokens, edit
+    with start_kernel(mesh, project) as kernel:
+        assert kernel.run(f"# after a restart\n{CACHED}").stream() == tokens
+
+
+def test_cached_results_of_older_clients_are_found(mesh: Mesh, project: Project) -> None:
+    old = project.directory.parent / "old"
+    old.mkdir()
+    commit = (SDK.parents[1] / ".ci/baseline").read_text().split()[3]  # version 0.2.0
+    archive = subprocess.check_output(["git", "archive", commit, "coflux"], cwd=SDK)
+    subprocess.run(["tar", "-xC", old], input=archive, check=True)
+    source = CACHED.replace("FACTOR = 2", "FACTOR = 7")
+    with start_kernel(mesh, project) as kernel:
+        kernel.run(f"import sys; sys.path.insert(0, {str(old)!r}); import coflux")
+        assert str(old) in kernel.run("coflux.__file__").data()[0]
+        tokens = kernel.run(source).stream()
+    with start_kernel(mesh, project) as kernel:
+        assert kernel.run(source).stream() == tokens
 
 
 WAITS = {
