@@ -65,17 +65,21 @@ class Row:
     error: str = ""  # of the last attempt
 
 
-class Store(Protocol):
-    """A table of rows. Each method commits on its own."""
-
-    def due(self, now: int, limit: int, workspace: str | None) -> list[Row]:
-        """Returns the rows with due_at <= now, lowest first. A workspace of None matches all."""
+class Writer(Protocol):
+    """What a delivery needs of a table of rows."""
 
     def update(self, row: Row, **changes: Any) -> bool:
         """Changes the row with this id and these attempts, and reports whether there was one."""
 
     def delete(self, row: Row) -> None:
         """Deletes the row with this id, if there is one."""
+
+
+class Store(Writer, Protocol):
+    """A table of rows. Each method commits on its own."""
+
+    def due(self, now: int, limit: int, workspace: str | None) -> list[Row]:
+        """Returns the rows with due_at <= now, lowest first. A workspace of None matches all."""
 
 
 def is_id(text: str) -> bool:
@@ -106,7 +110,7 @@ class Sender:
             return Row(row_id, self._client()._workspace, text, now, None)
         return Row(row_id, self._client()._workspace, text, now + GRACE, now)
 
-    def deliver(self, store: Store, row: Row) -> str | None:
+    def deliver(self, store: Writer, row: Row) -> str | None:
         """Sends a new row after its commit, and returns its run ID, or None if the row remains.
 
         It logs errors instead of raising them, because the caller's work is already committed.

@@ -252,9 +252,6 @@ class _DeferredStore:
         self._changes: dict[str, Any] = {}
         self._is_deleted = False
 
-    def due(self, now: int, limit: int, workspace: str | None) -> list[Row]:
-        raise NotImplementedError("a delivery does not read rows")
-
     def update(self, row: Row, **changes: Any) -> bool:
         self._changes.update(changes)
         return True
