@@ -8,6 +8,7 @@ import (
 	"unicode"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/agent"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
 )
@@ -40,7 +41,7 @@ func newMatches(v *state.View, workspace, query string) []any {
 	}
 	for s := range v.SessionsByWorkspace(workspace) {
 		for _, t := range s.Targets {
-			if t.Name != "" { // not an offer to run sent code
+			if t.Name != "" && t.Name != agent.ExecutorTask { // an offer to run sent code has no name
 				targets[target{t.Type, t.Module, t.Name}], modules[t.Module] = true, true
 			}
 		}
