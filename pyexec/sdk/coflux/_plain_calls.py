@@ -6,12 +6,19 @@ Stored pickles refer to them by name.
 from __future__ import annotations
 
 import contextlib
+import importlib
 import sys
 from collections.abc import Callable, Iterable
 from typing import Any
 
-from coflux import _failures
+from coflux import _failures, _target
+from coflux._code import _import_hooks
 from coflux._parameters import unwrapped
+
+# The task that runs the calls of an Executor inside a run. Nodes declare it for each module.
+EXECUTOR_TASK = "_executor_call"
+
+_joblib_watcher: _import_hooks.Watcher | None = None
 
 
 class Function:
@@ -34,12 +41,45 @@ def body(fn: Callable[..., Any]) -> Any:
     return unwrapped(fn.function if isinstance(fn, Function) else fn)
 
 
-def call_each(calls: Iterable[tuple[Callable[..., Any], Any, Any]]) -> list[Any]:
+def executor_task(module: str) -> _target.Target[..., Any]:
+    """Returns a module's task that calls its first argument."""
+    if (task := _target.find(module, EXECUTOR_TASK)) is None:
+        task = _target.Target(_call_first, "task", EXECUTOR_TASK, module, {})
+        task.stub = False
+        _target.register(task)
+    return task
+
+
+def _call_first(function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
+    return Function(function)(*args, **kwargs)
+
+
+def call_chunk(function: Callable[..., Any], items: Iterable[Any]) -> list[Any]:
+    return [_target.run(function, args, {}) for args in items]
+
+
+def call_each(
+    calls: Iterable[tuple[Callable[..., Any], Any, Any]], nesting_level: int = 1
+) -> list[Any]:
     """Runs a batch of joblib's calls. Unlike joblib's own batches, this does not require joblib."""
     # As in joblib's own workers, a nested Parallel uses threads instead of more processes.
+    nested = "threading" if nesting_level == 1 else "sequential"
     configure = getattr(sys.modules.get("joblib"), "parallel_config", None)
-    with configure("threading", nesting_level=1) if configure else contextlib.nullcontext():
+    with configure(nested, nesting_level=nesting_level) if configure else contextlib.nullcontext():
         return [function(*args, **kwargs) for function, args, kwargs in calls]
+
+
+def register_joblib_on_import() -> None:
+    """Registers the backend once joblib is imported, which is slow. It is loaded on first use."""
+    global _joblib_watcher
+
+    def backend(**options: Any) -> Any:
+        return importlib.import_module("coflux._connect._joblib").CofluxBackend(**options)
+
+    def register(_: str, joblib: Any) -> None:
+        joblib.parallel.BACKENDS.setdefault("coflux", backend)
+
+    _joblib_watcher = _joblib_watcher or _import_hooks.Watcher(("joblib",), register)
 
 
 class Opaque(str):

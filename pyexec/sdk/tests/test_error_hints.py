@@ -39,7 +39,7 @@ class ErrorHintsTest(unittest.TestCase):
         def fail():
             raise ValueError("Invalid backend: coflux, expected one of ['loky', 'threading']")
 
-        self.assertIn("use joblib's default backend", self.hint(fail))
+        self.assertIn("Call coflux.register_joblib()", self.hint(fail))
 
     def test_hints(self):
         def wrapped():

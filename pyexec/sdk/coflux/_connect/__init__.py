@@ -1,1 +1,1 @@
-"""connect(), Executor and the joblib backend: calls from a program outside of the mesh."""
+"""connect(), Executor and the joblib backend."""

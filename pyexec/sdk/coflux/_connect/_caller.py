@@ -17,13 +17,13 @@ from typing import TYPE_CHECKING, Any
 
 from coflux import _context, _errors, _local
 from coflux._client import _packer, _values
-from coflux._connect import _interrupts
+from coflux._connect import _futures, _interrupts
 from coflux._connect._console import Progress
 from coflux._connect._dispatcher import Call, Dispatcher, Outcome
 from coflux._generic import T_co
 from coflux._handles import Execution
 from coflux._parallel._map import ParallelMap
-from coflux._serialization import _package_versions
+from coflux._serialization import _by_value, _package_versions
 
 if TYPE_CHECKING:
     from coflux._target import Target
@@ -39,6 +39,8 @@ _CRASHED = "EOF: the process ended without a result"
 class RemoteExecution(_local.FutureExecution[T_co]):
     """A call that this process has sent to a mesh. Its value is downloaded when it is read."""
 
+    _is_deferred = False
+
     def __init__(self, dispatcher: Dispatcher, call: Call, target: Target[..., Any]) -> None:
         super().__init__(None, target.module, target.name)
         self.call, self.future, self._dispatcher = call, call.future, dispatcher
@@ -48,7 +50,20 @@ class RemoteExecution(_local.FutureExecution[T_co]):
         self._replacement: RemoteExecution[T_co] | None = None
 
     @property
+    def _deferred(self) -> concurrent.futures.Future[Outcome] | None:
+        """The future of the call, while that waits for its arguments."""
+        return self.future if self._is_deferred and not self.future.done() else None
+
+    def release(self, packed: _packer.Call, target: Target[..., Any]) -> None:
+        """Submits a call whose arguments have become available."""
+        self._cached = (packed, target) if target.options.cache else None
+        self._is_deferred = False
+        self._dispatcher.release(self.call, packed)
+
+    @property
     def id(self) -> str:
+        if self._deferred and getattr(_context.caller.get(), "may_defer", False):
+            raise TypeError("the call of a handle is waiting for its arguments")
         self.call.submitted.wait()
         if not self.call.id:
             self.result()  # raises the submission error
@@ -113,12 +128,36 @@ class Caller:
     def __init__(self, dispatcher: Dispatcher, deployment: str | None, progress: bool) -> None:
         self.dispatcher, self.deployment, self.pid = dispatcher, deployment, os.getpid()
         self._shows_progress = progress
+        self.process_group = ""  # if set, no other caller's calls share processes with these
 
     def submit(self, target: Target[..., Any], args: Any, kwargs: Any) -> RemoteExecution[Any]:
-        group = _Group(self)
         with self.dispatcher.cancelling_on_interrupt():
-            handle: Any = group.variables.run(target._submit, args, kwargs)
-        return handle  # type: ignore[no-any-return]
+            try:
+                return _Group(self).submit_once(target, args, kwargs)
+            except TypeError:
+                with _by_value.Dependencies().collecting():
+                    deferred = _futures.defer(target, args, kwargs)
+                if deferred is None:
+                    raise
+            return self._submit_later(target, args, kwargs, deferred)
+
+    def _submit_later(
+        self, target: Target[..., Any], args: Any, kwargs: Any, deferred: _futures.Deferred
+    ) -> RemoteExecution[Any]:
+        """Returns the handle of a call that is sent once the futures in its arguments are done."""
+        target.parameters.pack(target.name, args, kwargs)  # a bad call raises immediately
+        call = Call(_packer.Call({"target": target.name}, [], None, set()))
+        handle = RemoteExecution[Any](self.dispatcher, call, target)
+        handle._is_deferred, handle._cached = True, None
+        group = _Group(self, deferred=handle)
+
+        def fail(error: BaseException | None) -> None:
+            is_cancelled = isinstance(error, _errors.ExecutionCancelled)
+            self.dispatcher.drop(call, None if is_cancelled else error)
+
+        self.dispatcher.hold(call)
+        deferred.when_ready(group.submit_once, fail)
+        return handle
 
     def imap(
         self,
@@ -156,7 +195,17 @@ class Map(Iterator[Any]):
         return value
 
     def close(self) -> None:
-        self.cancel()
+        if not self._group.is_stopped:
+            self.cancel()
+
+    def free(self) -> None:
+        """Drops the function and the large items of a map that has ended."""
+        self._group.free()
+
+    def stop(self) -> list[Call]:
+        """Starts no more calls, and returns the unfinished ones. Those that run may finish."""
+        self._group.is_stopped = True
+        return [call for call in list(self._group._unfinished) if call.items]
 
     @contextlib.contextmanager
     def _ending_on_error(self) -> Iterator[None]:
@@ -179,9 +228,17 @@ class _Group(Caller):
     durable_run = memo = False
     execution_id, no_history_reason = "client:1", ""
 
-    def __init__(self, caller: Caller, progress: Progress | None = None) -> None:
+    def __init__(
+        self,
+        caller: Caller,
+        progress: Progress | None = None,
+        deferred: RemoteExecution[Any] | None = None,
+    ) -> None:
         super().__init__(caller.dispatcher, caller.deployment, False)
-        self._progress = progress
+        self.process_group = caller.process_group
+        self._progress, self._deferred = progress, deferred
+        self.may_defer = progress is None and deferred is None
+        self.is_stopped = False
         self.maps = self.delivered = 0
         self.checkpoints: dict[str, Any] = {}
         self._code: dict[object, _packer.Code] = {}  # all calls use the first call's globals
@@ -198,6 +255,18 @@ class _Group(Caller):
 
     def submit(self, target: Target[..., Any], args: Any, kwargs: Any) -> RemoteExecution[Any]:
         return target._submit(args, kwargs)  # type: ignore[return-value]
+
+    def submit_once(self, target: Target[..., Any], args: Any, kwargs: Any) -> RemoteExecution[Any]:
+        """Submits the group's only call."""
+        try:
+            return self.variables.run(self.submit, target, args, kwargs)
+        finally:
+            self.free()
+
+    def free(self) -> None:
+        """Drops the references to the user's objects, which the group's own cycle would keep."""
+        self._code.clear()
+        self.variables = self._outer = contextvars.Context()
 
     def serialize(self, value: object) -> _packer.Argument:
         return self.serialize_call([value], "", False)[0]
@@ -217,6 +286,14 @@ class _Group(Caller):
             raise _errors.ExecutionCancelled()
         arguments = params.pop("arguments")
         packed = self.dispatcher.packer.call(target, params, arguments, self.deployment, self._code)
+        if self.process_group and packed.code is not None:
+            group = _packer._digest(
+                packed.code["processGroup"].encode(), self.process_group.encode()
+            )
+            packed.code["processGroup"] = group[:16]
+        if self._deferred is not None:
+            self._deferred.release(packed, target)
+            return self._deferred
         call = Call(packed)
         call.cell_number = self._cell
         handle = RemoteExecution[Any](self.dispatcher, call, target)
@@ -225,9 +302,15 @@ class _Group(Caller):
             self._handles[handle._name] = handle
             self._unfinished.add(call)
             call.future.add_done_callback(lambda _: self._count(call, progress, items))
+        if self.is_stopped and call.items:
+            self.dispatcher.hold(call)
+            handle.cancel()
+            return handle
         self.dispatcher.submit(call)
         if self._closed:  # closed concurrently by another thread
             handle.cancel()
+        elif self.is_stopped and call.items:
+            self.dispatcher.cancel_unstarted([call])
         return handle
 
     def _count(self, call: Call, progress: Progress, items: int) -> None:
@@ -245,7 +328,14 @@ class _Group(Caller):
         self, target: Target[..., Any], items: Iterator[tuple[Any, ...]]
     ) -> Iterator[tuple[Any, ...]]:
         """Iterates in the outer context, because a generator may make other calls."""
-        return iter(lambda: self._outer.run(next, items, None), None)
+
+        def take() -> tuple[Any, ...] | None:
+            item = self._outer.run(next, items, None)
+            if item is not None and self.is_stopped:
+                raise _errors.ExecutionCancelled()
+            return item
+
+        return iter(take, None)
 
     def select(self, keys: list[tuple[str, str]], timeout_ms: int, suspend: bool) -> object:
         future = self._handles[keys[0][1]].future

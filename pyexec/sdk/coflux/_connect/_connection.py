@@ -7,7 +7,7 @@ import importlib
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Literal
 
-from coflux import _context
+from coflux import _context, _plain_calls
 from coflux._client._client import Client
 from coflux._code import _import_hooks
 from coflux._connect import _link
@@ -37,7 +37,7 @@ def connect(
     on this machine, the same Python version as on the nodes, and a token that may deploy.
 
     It applies to all threads, and also registers the joblib backend "coflux". In code that a node
-    runs or imports, it has no effect.
+    runs or imports, it does only that.
 
     mesh: the URL of one or more nodes, or a Client, whose workspace, token, priority and labels
         apply. By default, the mesh that Client() finds.
@@ -50,6 +50,7 @@ def connect(
     """
     global _joblib_hook_installed
     if _link.is_on_node():
+        _plain_calls.register_joblib_on_import()
         return Connection(None)
     client = mesh if isinstance(mesh, Client) else Client(mesh)
     tags = Options(()).with_changes(requires=requires).requires
@@ -132,8 +133,8 @@ def register_joblib() -> None:
 
     The backend uses the mesh and the settings of connect(), or else the mesh that Client() finds.
     `parallel_config` also accepts the keyword arguments of Executor, such as `needs` and
-    `deployment`. By default, each call needs one CPU.
+    `deployment`. Outside of a run, each call needs one CPU by default.
     """
     from coflux._connect import _joblib
 
-    importlib.import_module("joblib").register_parallel_backend("coflux", _joblib.Backend)
+    importlib.import_module("joblib").register_parallel_backend("coflux", _joblib.CofluxBackend)

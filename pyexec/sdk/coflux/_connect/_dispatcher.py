@@ -61,6 +61,7 @@ class Dispatcher:
         self.client, self.packer = client, _packer.Packer(client)
         self._settings, self._window, self._pid = settings, window, os.getpid()
         self.run = ""  # the current or latest run
+        self.has_exited = False  # the exit handler has run, so nothing would wait for a call
         self.aborts = 0  # the number of times that all calls were cancelled
         self.on_interrupt: _interrupts.Scope = "all"
         self._cell_aborts = collections.Counter[int]()  # like aborts, for the calls of one cell
@@ -70,6 +71,7 @@ class Dispatcher:
         self._lock = threading.RLock()  # guards the fields after the condition
         self._changed = threading.Condition(self._lock)
         self._pending: set[Call] = set()  # their futures or callbacks have not finished
+        self._held: set[Call] = set()  # their arguments are not available yet
         self._queued = collections.OrderedDict[Call, None]()  # not sent yet
         self._sending: list[Call] = []  # may or may not have reached the mesh
         self._sent: dict[str, Call] = {}  # unfinished, by id
@@ -97,6 +99,28 @@ class Dispatcher:
             self._cell, self._was_aborted = call.cell, False
             if len(self._queued) == 1 and len(self._sent) < self._window:
                 self._wake()
+
+    def hold(self, call: Call) -> None:
+        """Registers a call that waits for release() or drop(), and can be cancelled until then."""
+        with self._lock:
+            self._activate()
+            self._held.add(call)
+            self._pending.add(call)
+
+    def release(self, call: Call, packed: _packer.Call) -> None:
+        """Submits a held call, unless it was cancelled."""
+        with self._lock:
+            if call in self._held:
+                self._held.remove(call)
+                call.packed = packed
+                self.submit(call)
+                self._changed.notify_all()
+
+    def drop(self, call: Call, error: BaseException | None) -> None:
+        """Fails a held call, or cancels it if there is no error."""
+        with self._lock:
+            if call in self._held:
+                self._reject(self._dequeue([call]), _CANCELLED if error is None else error)
 
     def add_map(self, progress: Progress) -> None:
         """Registers a map. It is work in progress even while none of its calls is outstanding."""
@@ -143,7 +167,8 @@ class Dispatcher:
             return  # the calls belong to the parent process
         with self._lock:
             calls = [call for call in calls if not call.future.done() and not call.cancelling]
-            self._reject([call for call in calls if call in self._queued], _CANCELLED)
+            unsent = [call for call in calls if call in self._queued or call in self._held]
+            self._reject(unsent, _CANCELLED)
             self._dequeue(calls)
             for call in calls:
                 call.cancelling = True
@@ -190,8 +215,9 @@ class Dispatcher:
 
     def _dequeue(self, calls: list[Call]) -> list[Call]:
         """Removes and returns the calls that have not been sent."""
-        unsent = [call for call in calls if call in self._queued]
+        unsent = [call for call in calls if call in self._queued or call in self._held]
         for call in unsent:
+            self._held.discard(call)
             self._queued.pop(call, None)
             call.submitted.set()
         return unsent

@@ -73,6 +73,11 @@ def is_on_node() -> bool:
     return _context.entered() is not None or loader_imported and "COFLUX_NODE" in os.environ
 
 
+def is_under_test() -> bool:
+    """Reports whether coflux_mesh has redirected all clients to its node, which runs no sent code."""
+    return "_mesh" in vars(Client)
+
+
 _warnings: set[str] = set()
 
 
@@ -143,3 +148,4 @@ def _close_all() -> None:
             dispatcher.finish(cancel)
         except KeyboardInterrupt:
             cancel = True
+        dispatcher.has_exited = True

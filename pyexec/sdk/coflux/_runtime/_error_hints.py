@@ -45,8 +45,8 @@ def hint(exc: BaseException | None, file: str, node_dir: str) -> str:
             return _install_hints.hint(exc)
         if type(exc) is ValueError and str(exc).startswith("Invalid backend: coflux"):
             return (
-                'The joblib backend "coflux" is for programs outside of the mesh. In a task or'
-                " workflow, use joblib's default backend, or the map() of a task."
+                'The joblib backend "coflux" is not registered. Call coflux.register_joblib() at the'
+                " top of the module."
             )
         if isinstance(exc, FileNotFoundError):
             return _missing_file_hint(exc, file, node_dir)

@@ -110,7 +110,7 @@ def configure(context: Context, job: Job) -> None:
     context.scheduled_at = job.scheduled_at
     context.zone, context.zone_offset = job.zone, job.zone_offset
     context.checkpoints = job.checkpoints or {}
-    context.memo, context.layouts = job.memo, job.layouts
+    context.module, context.memo, context.layouts = job.module, job.memo, job.layouts
     context.key, context.keys_by_index, context.url = job.key, job.keys_by_index, job.url
     context.durable_run = job.history is not None
     context.paths = EnginePaths(job.working_dir, job.temp_dir, _DEPLOYED)
@@ -298,6 +298,10 @@ def find(module_name: str, name: str) -> _target.Target[..., Any]:
     _loader.load_timed(module_name)
     found = _target.find(module_name, name)
     if found is None:
+        from coflux import _plain_calls
+
+        if name == _plain_calls.EXECUTOR_TASK:
+            return _plain_calls.executor_task(module_name)
         raise ValueError(f"Target not found: {module_name}/{name}")
     return found
 

@@ -23,6 +23,7 @@ if TYPE_CHECKING:
     from typing import Any, NoReturn, Protocol
 
     from coflux._cleanup._workflow import Cleanup
+    from coflux._connect._run_pool import Calls
     from coflux._context import Key
     from coflux._durable._event_order import Wait
     from coflux._durable._history import History
@@ -121,6 +122,8 @@ class Context:
     history: History | None = None  # set for a step of a durable run
     no_history_reason = ""  # why a durable step has no history
     cleanup: Cleanup | None = None  # set for a workflow with the cleanup option
+    module = ""  # the module of the target
+    futures: Calls | None = None  # set once the function has used an Executor
     is_workflow = False
     workflow: Target[..., Any] | None = None  # the target, if it is a workflow
     next_arguments: list[dict[str, object]] | None = None  # set by continue_as_new()
@@ -195,12 +198,16 @@ class Context:
 
     def settle(self) -> None:
         """Waits for all unread submission replies, and raises if one was rejected."""
+        if self.futures is not None:
+            self.futures.settle()
         while self._submissions:
             for submission in list(self._submissions.values()):
                 submission.execution_id()
 
     def abandon(self) -> None:
         """Discards the pending submissions, because the call that made them has failed."""
+        if self.futures is not None:
+            self.futures.abandon()
         self._submissions.clear()
 
     def cached_outcome(self, key: Key) -> dict[str, Any] | None:

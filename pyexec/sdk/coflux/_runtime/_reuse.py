@@ -65,6 +65,12 @@ class Process:
         self._calls = 0
         self._max_rss = 0  # the memory limit for reuse, in bytes
 
+    def keep_state(self) -> None:
+        """Makes later calls start with the current threads, environment and signal handlers."""
+        self._threads, self._environment = _thread._count(), dict(_raw_environ())
+        self._monitors = _tqdm.monitors()
+        self._handlers = [_get_handler(number) for number in _SIGNALS]
+
     def run(self, call: Callable[..., Any], *args: Any) -> Any:
         return copy_context().run(call, *args)
 

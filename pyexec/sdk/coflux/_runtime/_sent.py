@@ -57,6 +57,7 @@ class Program:
         _arrays.files = dict(zip(header["arrays"], arrays))
         if not _sent_modules.names:
             _sent_modules.install(modules, os.path.join(self._context.directory, "modules"))
+            _plain_calls.register_joblib_on_import()
             sys.argv[:] = [""]  # as in an interactive interpreter
         if "COFLUX_DEPLOYED" in os.environ:  # code without a deployment belongs to no project
             _loader.set_up()
@@ -73,6 +74,8 @@ class Program:
         for target in loaded.targets:
             _registered.append((target, _target.find(target.module, target.name)))
             _target.register(target)
+        if name == _plain_calls.EXECUTOR_TASK:
+            return _plain_calls.executor_task(module)
         found = _by_value._find_target(module, name)
         if found.reuse:
             _program_cache[key] = loaded

@@ -15,6 +15,7 @@ import threading
 import traceback
 import weakref
 from concurrent.futures import ALL_COMPLETED, FIRST_COMPLETED, FIRST_EXCEPTION, CancelledError
+from concurrent.futures.process import BrokenProcessPool
 
 import pytest
 from harness import TIMEOUT, wait_for
@@ -304,6 +305,18 @@ def test_shutdown_cancels_futures_and_maps(mesh, gate):
     pytest.raises(CancelledError, next, results)
 
 
+@pytest.mark.parametrize("options", [{"max_workers": 3}, {"needs": {"cpu": 2}}])
+def test_shutdown_lets_the_running_calls_of_a_map_finish(mesh, gate, options):
+    pool = coflux.Executor(progress=False, **options)
+    results = pool.map(gate.enter, map(str, range(200)))
+    wait_for(lambda: len(gate.started()) == 3)
+    pool.shutdown(wait=False, cancel_futures=True)
+    gate.open()
+    pool.shutdown()
+    assert {next(results) for _ in range(3)} == gate.started() == {"0", "1", "2"}
+    pytest.raises(CancelledError, next, results)
+
+
 def test_shutdown_in_a_callback(mesh, gate):
     pool, returned = coflux.Executor(), threading.Event()
     pool.submit(gate.enter, "a").add_done_callback(lambda _: (pool.shutdown(), returned.set()))
@@ -349,6 +362,184 @@ def test_results_are_freed_without_the_cycle_collector(pool):
         wait_for(lambda: mapped() is None)
     finally:
         gc.enable()
+
+
+@pytest.mark.parametrize("chunksize", [None, 2])
+def test_arguments_are_freed_without_the_cycle_collector(pool, gate, chunksize):
+    gc.disable()
+    try:
+        boxes = [Box(number) for number in range(7)]
+        references = [weakref.ref(box) for box in boxes]
+        blocked = pool.submit(gate.enter, "a")
+        futures = [
+            pool.submit(boxes[0].plus, 1),
+            pool.submit(Box.plus, boxes[1], 1),
+            pool.submit(lambda box=boxes[2]: box.value),
+            pool.submit(lambda box, _: box.value, boxes[3], blocked),
+        ]
+        assert list(pool.map(Box.plus, boxes[4:6], [0, 0], chunksize=chunksize)) == [4, 5]
+        assert list(pool.map(boxes[6].plus, [0, 1], chunksize=chunksize)) == [6, 7]
+        del boxes
+        wait_for(lambda: not any(reference() for reference in references))
+        gate.open()
+        assert [future.result() for future in futures] == [1, 2, 2, 3]
+    finally:
+        gc.enable()
+
+
+def test_futures_as_arguments(mesh, gate):
+    with coflux.Executor(1) as pool, concurrent.futures.ThreadPoolExecutor() as threads:
+        first, items = pool.submit(gate.enter, "a"), ["b"]
+        futures = [
+            pool.submit(operator.add, [first], items),
+            pool.submit(dict, key={"nested": (first, first)}),
+            pool.submit(Box.plus, Box(first), threads.submit(gate.enter, "c")),
+            pool.submit(lambda text: text + items[0], first),
+        ]
+        mapped = pool.map(str.upper, [first, "d", futures[2]])
+        items[0] = "changed after the call"
+        gate.open()
+    expected = [["a", "b"], {"key": {"nested": ("a", "a")}}, "ac", "ab"]
+    assert [future.result(0) for future in futures] == expected
+    assert list(mapped) == ["A", "D", "AC"]
+
+
+def test_a_changed_result_does_not_affect_a_waiting_call(pool, gate):
+    start = concurrent.futures.Future()
+    first = pool.submit(list, start)
+    second = pool.submit(operator.add, first, [pool.submit(gate.enter, "b")])
+    start.set_result("a")
+    first.result().clear()
+    gate.open()
+    assert second.result() == ["a", "b"]
+
+
+def test_failure_and_cancellation_reach_dependent_calls(mesh, gate):
+    with coflux.Executor(1) as pool:
+        running = pool.submit(gate.enter, "a")
+        failed, cancelled = pool.submit(reject, running), pool.submit(gate.enter, running)
+        chains = [failed, cancelled]
+        for _ in range(500):
+            chains = [pool.submit(gate.enter, future) for future in chains]
+        assert cancelled.cancel()
+        gate.open()
+    assert (type(chains[0].exception(0)), chains[1].cancelled()) == (Rejected, True)
+    assert gate.started() == {"a"}
+
+
+def test_misplaced_futures(pool):
+    future = pool.submit(int)
+    with pytest.raises(TypeError, match="refers to a future, but .* use its result"):
+        pool.submit(lambda: future.result()).result()
+    with pytest.raises(TypeError, match="a future stands for its result only"):
+        list(pool.map(len, [[future]]))
+
+
+def test_futures_and_handles_as_arguments_of_tasks(pool, gate):
+    @coflux.task
+    def shout(text):
+        return text.upper()
+
+    @coflux.task
+    def read(handle):
+        return handle.result()  # as in a workflow
+
+    with coflux.connect():
+        first = shout.submit(pool.submit(gate.enter, "a"))
+        second, third = read.submit(first), pool.submit(lambda handle: handle.result(), first)
+        failed = read.submit(shout.submit(pool.submit(reject, 1)))
+        cancelled = shout.submit(concurrent.futures.Future())
+        dependent = read.submit(cancelled)
+        cancelled.cancel()
+        gate.open()
+        assert (first.result(), second.result(), third.result()) == ("A", "A", "A")
+        pytest.raises(Rejected, failed.result)
+        pytest.raises(coflux.ExecutionCancelled, dependent.result)
+
+
+def test_a_cached_task_is_keyed_by_the_result_of_a_future(mesh, project):
+    project.run(
+        mesh,
+        """
+        import os, coflux
+
+        SALT = os.urandom(8)
+
+        @coflux.task(cache=True)
+        def draw(n):
+            return SALT + os.urandom(n)
+
+        with coflux.connect(), coflux.Executor() as pool:
+            assert draw(pool.submit(abs, -8)) == draw(pool.submit(int, "8")) == draw(8)
+        """,
+    )
+
+
+def test_initializer(mesh, project):
+    project.run(
+        mesh,
+        """
+        import decimal, os, random
+        import coflux, joblib
+
+        STATE, calls, factor = {}, 0, 0
+
+        class Model:
+            weights = None
+
+        def remember(name):
+            STATE["name"] = name
+
+        def set_up(name):
+            global LOCK, calls
+            import threading
+
+            LOCK, calls, Model.weights, os.environ["POOL"] = threading.Lock(), 0, name, name
+            remember(name)
+            decimal.setcontext(decimal.Context(prec=5))
+            random.seed(1)
+            with open(os.path.join(LOG, str(os.getpid())), "x"):
+                pass
+
+        def observe(_=None):
+            global calls
+            with LOCK:
+                calls += 1
+            expected = random.Random(1)
+            assert [expected.random() for _ in range(calls)][-1] == random.random()
+            assert decimal.getcontext().prec == 5
+            return {STATE["name"], Model.weights, os.environ["POOL"]}, calls, factor
+
+        LOG = os.environ["PROJECT"]
+        one = {"requires": {"node": "a"}, "initializer": set_up}
+        a, b = coflux.Executor(1, initargs="a", **one), coflux.Executor(1, initargs="b", **one)
+        counts = []
+        for factor in range(4):
+            for name, pool in (("a", a), ("b", b)):
+                names, count, seen = pool.submit(observe).result()
+                assert (names, seen) == ({name}, factor)
+                counts.append(count)
+        assert max(counts) > 1, "no process was reused"
+        assert all(names == {"a"} for names, _, _ in a.map(observe, range(4), chunksize=2))
+        assert coflux.Executor(requires={"node": "a"}).submit(os.getenv, "POOL").result() is None
+
+        coflux.register_joblib()
+        with joblib.parallel_config("coflux", initargs="c", **one):
+            results = joblib.Parallel(2)(joblib.delayed(observe)() for _ in range(8))
+        assert all(names == {"c"} for names, _, _ in results)
+        """,
+    )
+
+
+@pytest.mark.parametrize("chunksize", [1, 2])
+def test_failing_initializer_breaks_the_pool(mesh, chunksize):
+    pytest.raises(TypeError, coflux.Executor, initializer=1)
+    with coflux.Executor(1, initializer=reject, initargs=(1,), progress=False) as pool:
+        waiting = pool.submit(abs, concurrent.futures.Future())
+        with pytest.raises(BrokenProcessPool, match="Rejected: 1 is odd"):
+            list(pool.map(abs, range(4), chunksize=chunksize))
+        assert type(waiting.exception(TIMEOUT)) is BrokenProcessPool
+        pytest.raises(BrokenProcessPool, pool.submit, int)
 
 
 def test_each_call_has_its_own_idempotency_key(pool):
