@@ -9,13 +9,15 @@ from types import CodeType
 
 MIN_LENGTH = 8  # shorter strings also occur by chance
 
+# The token and the archive of the latest check. Client.submit() creates a TokenCheck for each call.
+_checked = ("", "")
+
 
 class TokenCheck:
     """warn prints a warning, unless it has done so before."""
 
     def __init__(self, token: str, warn: Callable[[str], None]) -> None:
         self._text, self._warn = token, warn
-        self._checked_archive = ""
 
     def occurs_in(self, data: str | bytes) -> bool:
         if len(self._text) < MIN_LENGTH:
@@ -41,8 +43,9 @@ class TokenCheck:
 
     def check_archive(self, key: str, data: bytes) -> None:
         """Checks the files of the local modules."""
-        if key != self._checked_archive and self._text:
-            self._checked_archive = key
+        global _checked
+        if self._text and _checked != (self._text, key):
+            _checked = self._text, key
             with zipfile.ZipFile(io.BytesIO(data)) as archive:
                 for name in archive.namelist():
                     if self.occurs_in(content := archive.read(name)):
