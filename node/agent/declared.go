@@ -8,10 +8,6 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec"
 )
 
-// ExecutorTask is the name of the task that runs the calls of a coflux.Executor inside a run. The
-// Python package provides it in every module, and lists of targets omit it.
-const ExecutorTask = "_executor_call"
-
 // Declaration returns what the scheduler needs to know about a target before it places a call.
 func Declaration(t pyexec.Target) state.Declaration {
 	return state.Declaration{Secrets: strings.Join(t.Secrets, " "), Limits: declaredLimits(t), Resources: resourceNeeds(t)}

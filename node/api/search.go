@@ -8,8 +8,8 @@ import (
 	"unicode"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/agent"
 	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/code/definition"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
 )
 
@@ -41,7 +41,7 @@ func newMatches(v *state.View, workspace, query string) []any {
 	}
 	for s := range v.SessionsByWorkspace(workspace) {
 		for _, t := range s.Targets {
-			if t.Name != "" && t.Name != agent.ExecutorTask { // an offer to run sent code has no name
+			if t.Name != "" && t.Name != definition.ExecutorTask { // an offer to run sent code has no name
 				targets[target{t.Type, t.Module, t.Name}], modules[t.Module] = true, true
 			}
 		}

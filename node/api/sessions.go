@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/agent"
 	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/code/definition"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -52,7 +52,7 @@ func newSessionsDoc(v *state.View, workspace string, alive map[string]bool) map[
 			entry.Executions = tally.Executions
 		}
 		for _, t := range s.Targets {
-			if t.Name != "" && t.Name != agent.ExecutorTask { // an offer to run sent code has no name
+			if t.Name != "" && t.Name != definition.ExecutorTask { // an offer to run sent code has no name
 				entry.Targets[t.Module] = append(entry.Targets[t.Module], t.Name)
 			}
 		}

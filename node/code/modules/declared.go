@@ -12,13 +12,13 @@ import (
 )
 
 // DeclaredTargets returns the targets in the form that a session declares. Each target appears
-// once, even if several modules import it. Each of their modules also gets agent.ExecutorTask.
+// once, even if several modules import it. Each of their modules also gets definition.ExecutorTask.
 func DeclaredTargets(d pyexec.Discovery) (targets []state.DeclaredTarget) {
 	for _, m := range d.Modules {
 		for _, t := range m.Targets {
 			if !t.IsStub {
 				targets = append(targets, declaredTarget(t, m.Files),
-					declaredTarget(pyexec.Target{Module: t.Module, Name: agent.ExecutorTask, Type: "task", ProjectSecrets: t.ProjectSecrets}, m.Files))
+					declaredTarget(pyexec.Target{Module: t.Module, Name: definition.ExecutorTask, Type: "task", ProjectSecrets: t.ProjectSecrets}, m.Files))
 			}
 		}
 	}
