@@ -32,8 +32,10 @@ def _define_relay() -> None:
     if configs := _store.configs():
         configs[0].require_outbox_app()
         every = min(config.relay_every for config in configs)
-        # In a module of the project, because a workspace may have several projects.
-        _outbox.make_relay(_store.configured, settings.SETTINGS_MODULE or __name__, every)
+        # A workspace may have several projects, so the relay belongs to the package of the settings.
+        # It then keeps its name, and whether it is paused, when other settings are selected.
+        module = settings.SETTINGS_MODULE or __name__
+        _outbox.make_relay(_store.configured, module.rpartition(".")[0] or module, every)
 
 
 def _defer_daphne() -> None:

@@ -2,6 +2,7 @@
 
 import dataclasses
 import io
+import json
 import os
 import signal
 import subprocess
@@ -172,7 +173,7 @@ def test_relays_and_senders_race(mesh, alias):
             "/api/submit_workflow",
             {
                 "workspace": "default",
-                "module": "mysite.settings",
+                "module": "mysite",
                 "target": "relay_outbox",
                 "arguments": [],
                 "defer": None,
@@ -227,3 +228,19 @@ def test_row_that_outlives_its_key_is_held(mesh):
     assert [len(runs(mesh, text)) for text in (sent, unsent)] == [1, 0]
     command("--send")
     assert [len(runs(mesh, text)) for text in texts] == [1, 1, 1] and command() == ""
+
+
+def test_relay_survives_a_change_of_settings(mesh):
+    def relay(every):
+        """Returns the only trigger, once it has this interval."""
+        [(name, trigger)] = json.loads(mesh.cli("triggers", "-o", "json")).items()
+        return trigger["source"]["every"] == every and (name, trigger["paused"])
+
+    mesh.cli("triggers", "pause", "relay_outbox")
+    try:
+        mesh.cli("env", "set", "DJANGO_SETTINGS_MODULE", "mysite.staging")
+        assert wait_for(lambda: relay(2000)) == ("mysite/relay_outbox", True)
+    finally:
+        mesh.cli("env", "delete", "DJANGO_SETTINGS_MODULE")
+        wait_for(lambda: relay(1000))
+        mesh.cli("triggers", "resume", "relay_outbox")
