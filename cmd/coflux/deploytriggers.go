@@ -49,15 +49,20 @@ func (o *renameOptions) activate(ctx context.Context, a *app, c *client.Client, 
 	} else if err != nil {
 		return nil, err
 	}
-	reportPausedSchedules(ctx, a, c, workspace, oldSchedules.Value)
+	return reportActivation(ctx, a, c, workspace, before.Value, oldSchedules.Value), nil
+}
+
+// reportActivation reports what new code or variables have done to the triggers and schedules.
+func reportActivation(ctx context.Context, a *app, c *client.Client, workspace string, oldTriggers map[string]client.Trigger, oldSchedules map[string]client.Schedule) *deploy.TriggerChanges {
+	reportPausedSchedules(ctx, a, c, workspace, oldSchedules)
 	after, err := c.Triggers(ctx, workspace, "")
-	if err != nil || before.Value == nil {
-		return nil, nil
+	if err != nil || oldTriggers == nil {
+		return nil
 	}
-	changes := a.reportTriggers(before.Value, after.Value)
+	changes := a.reportTriggers(oldTriggers, after.Value)
 	warnAboutExpectations(ctx, a, c, workspace, after.Value)
 	warnAboutDownstream(ctx, a, c, workspace, after.Value)
-	return changes, nil
+	return changes
 }
 
 // reportPausedSchedules lists the schedules that are not in before and have started paused.

@@ -74,6 +74,8 @@ func (a *app) changeEnv(ctx context.Context, set map[string]string, remove []str
 	}
 	ctx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 	defer cancel()
+	oldTriggers, _ := c.Triggers(ctx, workspace, "") // without them, no changes are reported
+	oldSchedules, _ := c.Schedules(ctx, workspace)
 	changed, err := c.ChangeEnv(ctx, workspace, set, remove)
 	if err != nil {
 		return err
@@ -86,6 +88,7 @@ func (a *app) changeEnv(ctx context.Context, set map[string]string, remove []str
 	for _, warning := range changed.Warnings {
 		a.logf("warning: %s", warning)
 	}
+	reportActivation(ctx, a, c, workspace, oldTriggers.Value, oldSchedules.Value)
 	return err
 }
 

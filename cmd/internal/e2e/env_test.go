@@ -170,7 +170,7 @@ func TestEnvOnThreeNodes(t *testing.T) {
 	m.write("pyproject.toml", "[tool.coflux]\nname = 'shop'\nmodules = ['shop']\n")
 	m.write("shop.py", `
 import os
-from coflux import Cache, task, workflow
+from coflux import Cache, task, trigger, workflow
 
 DB = os.environ.get("DB")
 
@@ -181,6 +181,11 @@ def read():
 @task(cache=Cache(code=True))
 def cached():
     return DB
+
+if DB == "one":
+    @workflow(on=trigger(lambda state: [], every="1h"))
+    def relay(item):
+        pass
 
 @workflow
 def check(nodes: str):
@@ -201,6 +206,9 @@ def check(nodes: str):
 	c.start()
 	if got := compact(a.expectCLI("", check...)); got != `["two","two","two","two"]` {
 		t.Errorf("after the change: %s", got)
+	}
+	if o := a.cli("env", "set", "DB=one"); !regexp.MustCompile(`trigger added: shop/relay|still importing`).MatchString(o.stderr) {
+		t.Errorf("a change that adds a trigger: %s", o)
 	}
 }
 

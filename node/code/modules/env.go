@@ -182,7 +182,7 @@ func (mods *Modules) AwaitEnv(ctx context.Context, workspace string) (warnings [
 	select {
 	case <-mods.requestEnvPass():
 	case <-ctx.Done():
-		return []string{"node " + mods.Name + " is still importing the code with this change: 'coflux deployments' and 'coflux nodes' will show any errors"}
+		return []string{"node " + mods.Name + " is still importing the code with this change: 'coflux deployments' and 'coflux nodes' will show any errors. It may also add or remove triggers: see 'coflux triggers'"}
 	}
 	mods.declareMu.Lock()
 	local, acked := mods.localModules.Modules, mods.acked
