@@ -293,7 +293,9 @@ class _Walker:
             return self._global(getattr(value, "__module__", None) or kind.__module__, reduced)
         constructor, arguments, state, items, pairs, setter = (*reduced, None, None, None, None)[:6]
         if str(kind.__module__).startswith("pandas."):
-            state = _without_cache(state)
+            state = _without(state, ("_cache",))  # lazily computed properties
+        elif kind.__name__ == "CallbackContext" and str(kind.__module__).startswith("sklearn."):
+            state = _without(state, ("root_uuid", "init_time"))  # they differ in each replay
         elif defaults := _class_defaults(value):
             self.has_migrated = True
             state = state if self._as_stored else (state, defaults)
@@ -394,12 +396,12 @@ def _class_defaults(value: Any) -> dict[str, Any] | None:
     }
 
 
-def _without_cache(state: Any) -> Any:
-    """Removes lazily computed properties from the state of a pandas object."""
+def _without(state: Any, names: Container[str]) -> Any:
+    """Removes attributes from the state of an object."""
     if type(state) is tuple:
-        return tuple(map(_without_cache, state))
+        return tuple(_without(part, names) for part in state)
     return (
-        {name: part for name, part in state.items() if name != "_cache"}
+        {name: part for name, part in state.items() if name not in names}
         if type(state) is dict
         else state
     )

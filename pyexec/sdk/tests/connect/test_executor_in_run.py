@@ -75,6 +75,14 @@ def nightly():
     return search()
 
 
+@coflux.workflow(durable=True, strict=True)
+def search_crashes(path):
+    search.fn()
+    if not os.path.exists(path):
+        Path(path).touch()
+        os._exit(1)
+
+
 def everything():
     import joblib
 
@@ -226,6 +234,12 @@ def test_replay_after_a_crash(small_mesh, tmp_path):
     order = run.result(TIMEOUT)
     assert len(small_mesh.results(run.id)[0]) == 2
     assert sorted((tmp_path / "log").read_text().split()) == sorted([*"ab012345", order])
+
+
+def test_grid_search_is_replayed(small_mesh, tmp_path):
+    run = submit(small_mesh, "search_crashes", str(tmp_path / "crashed"))
+    run.result(TIMEOUT)
+    assert [len(attempts) for attempts in small_mesh.results(run.id)] == [2, 1, 1]
 
 
 def test_sent_code(small_mesh, project):
