@@ -84,6 +84,8 @@ type SubmitRequest struct {
 	// Sent holds the options of a target that is part of the caller's sent code, and is nil for any
 	// other target.
 	Sent *Target `json:"sent"`
+	// CacheDigest, if set, replaces that of the sent code. It omits code that the target cannot reach.
+	CacheDigest string `json:"cache_digest"`
 	Iteration
 	CallOrigin
 }

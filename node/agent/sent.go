@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -56,6 +57,7 @@ func setSentCode(r *scheduler.SubmitStep, req pyexec.SubmitRequest, code *state.
 		return errors.New("only sent code can call sent code")
 	}
 	r.Sent = withTarget(*code, state.SentRuntime(code.ID), *req.Sent)
+	r.Sent.CacheDigest = cmp.Or(req.CacheDigest, code.CacheDigest)
 	return nil
 }
 

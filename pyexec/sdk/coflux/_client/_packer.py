@@ -61,6 +61,7 @@ class Code(NamedTuple):
     arrays: Arrays
     digest: str
     cache_digest: str | None  # without file names and line numbers; only for cached calls
+    callee_digests: dict[str, str]  # the same for each cached target that it may call
 
 
 class Call(NamedTuple):
@@ -169,12 +170,20 @@ class Packer:
         # This digest is slower, but is also equal in other processes if the code has sets.
         is_cached = any(used_target.options.cache for used_target in dependencies.targets)
         digest = dependencies.digest(definitions) if is_cached else None
-        cache_digest = None
+        cache_digest, callees = None, {}
         # An older node would store results whose classes have no stable ids.
         if (is_cached or with_cache) and self.uploads.allows_layouts():
             cache_digest = dependencies.digest(definitions, positions=False)
+            for callee in dict.fromkeys(dependencies.targets):
+                is_cached_callee = callee is not target and callee.options.cache
+                if is_cached_callee and (own := dependencies.digest([callee], positions=False)):
+                    callees[f"{callee.module}/{callee.name}"] = own
         digest = digest or hashlib.sha256(data).hexdigest()
-        return Code(data, dependencies, arrays, digest, cache_digest)
+        return Code(data, dependencies, arrays, digest, cache_digest, callees)
+
+    def digest(self, value: object) -> str:
+        """Hashes a value with the code and globals that it uses. Returns "" if it cannot."""
+        return Dependencies(Arrays(self.uploads.store_array)).digest(value) or ""
 
     def _report_token(self, target: Target[..., Any], functions: Sequence[FunctionType]) -> None:
         """Names the global variables that contain the token."""
@@ -230,7 +239,11 @@ class Packer:
             (self.uploads.store(program), len(program)),
             *arrays.items(),
         ]
-        digest = _digest(modules_digest, f"{code.digest} {deployment}".encode())
+
+        def with_environment(code_digest: str) -> str:
+            return _digest(modules_digest, f"{code_digest} {deployment}".encode())
+
+        digest = with_environment(code.digest)
         document = {
             "data": {
                 "python": sys.implementation.cache_tag,
@@ -239,6 +252,9 @@ class Packer:
                 "arrays": [*arrays],
                 "classes": _classes.stable_ids(code.dependencies.identified),
                 "notebook": _in_notebook(),
+                "callees": {
+                    name: with_environment(own) for name, own in code.callee_digests.items()
+                },
             },
             "references": [
                 {"type": "fragment", "format": "bytes", "blobKey": key, "size": size}
@@ -251,9 +267,7 @@ class Packer:
             "processGroup": _digest(modules.key.encode(), _process_id)[:16],
         }
         if code.cache_digest:
-            sent["cacheDigest"] = _digest(
-                modules_digest, f"{code.cache_digest} {deployment}".encode()
-            )
+            sent["cacheDigest"] = with_environment(code.cache_digest)
         options = {**options, "sent": _manifest.declaration(target)}
         return Call(options, encoded_arguments, sent, blobs | {key for key, _ in stored})
 

@@ -127,8 +127,8 @@ class Executor(concurrent.futures.Executor):
             client, deployment, progress, tags, max_workers, on_interrupt or "all"
         )
         self._max_workers = max_workers or self._link.slots  # Dask reads this
+        self._id = os.urandom(8).hex()
         if initializer is not None:
-            self._link.process_group = os.urandom(8).hex()
             self._health.cancel_calls = self._link.dispatcher.cancel_all
         weakref.finalize(self, self._link.dispatcher.close, 0).atexit = False
 
@@ -294,6 +294,9 @@ class Executor(concurrent.futures.Executor):
             raise RuntimeError("an Executor cannot be used after a fork: create a new one")
         if self._link.dispatcher.has_exited:
             raise RuntimeError("cannot schedule new futures after interpreter shutdown")
+        if self._initializer is not None:  # a process keeps the values that it was initialized with
+            setup = self._link.dispatcher.packer.digest((self._initializer, self._initargs))
+            self._link.process_group = self._id + setup
         return self._link
 
     def _run_pool(self) -> _run_pool.Pool:

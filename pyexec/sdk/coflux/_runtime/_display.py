@@ -10,6 +10,7 @@ from __future__ import annotations
 import builtins
 import os
 import sys
+from types import SimpleNamespace
 
 from coflux import _context, _json
 
@@ -122,15 +123,16 @@ def _ipython_display(original: Any, *objects: Any, **options: Any) -> Any:
     return display(*objects, **options)
 
 
-def display(*objects: Any, raw: bool = False, **_: Any) -> None:
-    """Shows objects like IPython's display()."""
+def display(*objects: Any, raw: bool = False, display_id: object = None, **_: Any) -> Any:
+    """Shows objects like IPython's display(). A log only grows, so an update is shown below."""
     context = _context.entered()
     is_rich = for_notebook or raw or any(map(_is_image, objects))
     if not is_rich or context is None or not context.is_connected():
         print(*objects)
-        return
-    for obj in objects:
-        _show(obj, raw)
+    else:
+        for obj in objects:
+            _show(obj, raw)
+    return SimpleNamespace(display=display, update=display) if display_id else None
 
 
 def _is_image(obj: object) -> bool:

@@ -13,6 +13,7 @@ TYPE_CHECKING = False
 
 if TYPE_CHECKING:
     from collections.abc import Callable
+    from types import FrameType
     from typing import Any
 
 MAX_PATHS = 1000
@@ -123,6 +124,8 @@ def _record(path: Any, kwargs: dict[str, Any]) -> None:
             return
     except (OSError, TypeError):
         return
+    if _called_by_ipython():  # Markdown(text) and HTML(text) check whether text is a file name
+        return
     listed = _called_by_listing()
     if os.path.isabs(path):
         deployed = os.environ.get("COFLUX_DEPLOYED")
@@ -138,6 +141,13 @@ def _record(path: Any, kwargs: dict[str, Any]) -> None:
         path = path[len(_directory) + 1 :]
     path = os.path.normpath(path)
     _failed_lookups[path] = listed or _failed_lookups.get(path, False)
+
+
+def _called_by_ipython() -> bool:
+    frame: FrameType | None = sys._getframe(3)
+    while frame is not None and frame.f_globals.get("__name__") == "genericpath":
+        frame = frame.f_back
+    return frame is not None and frame.f_globals.get("__name__") == "IPython.core.display"
 
 
 def _called_by_listing() -> bool:

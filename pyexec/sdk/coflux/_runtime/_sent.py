@@ -12,8 +12,8 @@ import os
 import pickle
 import re
 import sys
-from collections.abc import Collection, Sequence
-from types import ModuleType
+from collections.abc import Callable, Collection, Sequence
+from types import FunctionType, ModuleType
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from coflux import _failures, _plain_calls, _target, _wire
@@ -34,6 +34,8 @@ class _LoadedProgram(NamedTuple):
     main: dict[str, Any]  # the attributes of __main__
 
 
+_DEFINITIONS = (_target.Target, FunctionType, type)
+
 _original_main = sys.modules["__main__"]
 _program_cache: dict[
     tuple[str, str, str], _LoadedProgram
@@ -47,6 +49,7 @@ _explained_paths: set[str] = set()
 class Program:
     def __init__(self, context: Context, value: dict[str, Any]) -> None:
         self._context, self._value = context, value
+        self._callee_digests: dict[str, str] = {}  # the cache digests of its cached targets
         context.send, context.serialize_for_stub = self._send, self._serialize_for_stub
 
     def find(self, module: str, name: str) -> Target[..., Any]:
@@ -70,7 +73,9 @@ class Program:
         _reset(loaded or _LoadedProgram([], {}, {"__spec__": _original_main.__spec__}))
         loaded = loaded or _load(code)
         _classes.set_stable_ids(header.get("classes", {}))
-        _send_by_value(loaded.classes.values())
+        # Their digests would not cover a definition that they get as an argument.
+        self._callee_digests = dict(header.get("callees", {}))
+        _send_by_value(loaded.classes.values(), on_definition=self._callee_digests.clear)
         for target in loaded.targets:
             _registered.append((target, _target.find(target.module, target.name)))
             _target.register(target)
@@ -87,6 +92,8 @@ class Program:
             from coflux._signatures import _manifest
 
             params["sent"] = _manifest.declaration(target)
+            if digest := self._callee_digests.get(f"{target.module}/{target.name}"):
+                params["cache_digest"] = digest
         return Execution(None, target.module, target.name, _submission=self._context.submit(params))
 
     def _serialize_for_stub(
@@ -98,10 +105,12 @@ class Program:
             return self._context.serialize_call(arguments, source, canonical)
 
 
-def _send_by_value(classes: Collection[Any]) -> None:
+def _send_by_value(classes: Collection[Any], on_definition: Callable[[], None]) -> None:
     """Makes picklers send code by value, except for the program's large classes.
 
     Otherwise each returned instance would contain the arrays that its methods refer to.
+
+    on_definition: is called when a task, or a function or class that is not importable, is pickled.
     """
     new_reducer = _by_value.Dependencies().new_reducer
 
@@ -116,7 +125,15 @@ def _send_by_value(classes: Collection[Any]) -> None:
             return True
         return False
 
-    _failures.by_value_default = lambda: _classes.by_id_or(new_reducer(), is_omitted)
+    def observe(reduce: Callable[[Any], Any], obj: Any) -> Any:
+        reduced = reduce(obj)
+        if reduced is not NotImplemented and issubclass(type(obj), _DEFINITIONS):
+            on_definition()
+        return reduced
+
+    _failures.by_value_default = lambda: functools.partial(
+        observe, _classes.by_id_or(new_reducer(), is_omitted)
+    )
 
 
 class _LimitedFile:

@@ -531,6 +531,23 @@ def test_initializer(mesh, project):
     )
 
 
+def test_initializer_runs_again_when_its_globals_change(mesh, project):
+    project.run(
+        mesh,
+        """
+        import coflux
+
+        def load():
+            global model
+            model = PATH
+
+        with coflux.Executor(1, requires={"node": "a"}, initializer=load) as pool:
+            for PATH in ("v1", "v1", "v2", "v2"):
+                assert pool.submit(lambda: (PATH, model)).result() == (PATH, PATH)
+        """,
+    )
+
+
 @pytest.mark.parametrize("chunksize", [1, 2])
 def test_failing_initializer_breaks_the_pool(mesh, chunksize):
     pytest.raises(TypeError, coflux.Executor, initializer=1)

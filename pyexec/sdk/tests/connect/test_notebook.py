@@ -454,6 +454,55 @@ def test_only_relevant_edits_discard_cached_results(mesh: Mesh, project: Project
         assert kernel.run(f"# after a restart\n{CACHED}").stream() == tokens
 
 
+CALLERS = """
+import os, coflux
+coflux.connect()
+FACTOR = 2
+
+@coflux.task
+def step(): return "first"
+
+@coflux.task(cache=True)
+def leaf(n): return os.urandom(8).hex() + str(FACTOR)
+
+@coflux.task(cache=True)
+def apply(function): return os.urandom(8).hex() + function()
+
+@coflux.workflow
+def flow(): return leaf(1), apply(step), "unedited"
+
+print(*flow()[:2], leaf(1))
+"""
+
+
+def test_editing_a_caller_keeps_cached_results(mesh: Mesh, project: Project) -> None:
+    with start_kernel(mesh, project) as kernel:
+
+        def run(old: str, new: str) -> list[str]:
+            return kernel.run(CALLERS.replace(old, new)).stream().split()
+
+        nested, _, direct = run("", "")
+        assert nested == direct == run("unedited", "edited")[0]
+        assert run("FACTOR = 2", "FACTOR = 3")[0].endswith("3")
+        assert run("first", "second")[1].endswith("second")
+
+
+def test_display_objects_and_handles(mesh: Mesh, project: Project) -> None:
+    with start_kernel(mesh, project) as kernel:
+        output = kernel.run("""
+            import coflux
+            coflux.connect()
+
+            @coflux.task
+            def report():
+                from IPython.display import Markdown
+                display(Markdown("**done**"), display_id=True).update("updated")
+
+            report()
+        """).stream()
+        assert "updated" in output and "found nothing" not in output
+
+
 def test_cached_results_of_older_clients_are_found(mesh: Mesh, project: Project) -> None:
     old = project.directory.parent / "old"
     old.mkdir()
