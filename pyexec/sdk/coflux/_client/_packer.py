@@ -10,7 +10,7 @@ import os
 import pickle
 import sys
 from collections.abc import Iterator, Sequence
-from types import CodeType, FunctionType
+from types import CodeType, FunctionType, ModuleType
 from typing import TYPE_CHECKING, Any, NamedTuple, NoReturn
 
 from coflux import _files, _json, _plain_calls, _wire
@@ -44,6 +44,11 @@ _log = logging.getLogger("coflux")
 _warned: set[tuple[str, str]] = set()  # by function and variable
 _local_modules = LocalModules()
 _process_id = os.urandom(16)  # calls from other programs never share a process with ours
+
+# With these, code can reach a task that it does not name.
+_REFLECTION = frozenset(
+    ("globals", "eval", "exec", "__main__", "modules", "__globals__", "f_globals")
+)
 
 
 class Argument(NamedTuple):
@@ -176,7 +181,7 @@ class Packer:
             cache_digest = dependencies.digest(definitions, positions=False)
             for callee in dict.fromkeys(dependencies.targets):
                 is_cached_callee = callee is not target and callee.options.cache
-                if is_cached_callee and (own := dependencies.digest([callee], positions=False)):
+                if is_cached_callee and (own := _callee_digest(callee, dependencies, arrays)):
                     callees[f"{callee.module}/{callee.name}"] = own
         digest = digest or hashlib.sha256(data).hexdigest()
         return Code(data, dependencies, arrays, digest, cache_digest, callees)
@@ -270,6 +275,37 @@ class Packer:
             sent["cacheDigest"] = with_environment(code.cache_digest)
         options = {**options, "sent": _manifest.declaration(target)}
         return Call(options, encoded_arguments, sent, blobs | {key for key, _ in stored})
+
+
+def _callee_digest(callee: Target[..., Any], program: Dependencies, arrays: Arrays) -> str | None:
+    """Hashes a task of a program without the code of its other tasks, or returns None.
+
+    The program's functions share their globals, and a task can read those that it does not name,
+    as in `frame.query("x < @LIMIT")`. So all other globals and classes count too.
+    """
+    own = Dependencies(arrays)
+    digest = own.digest([callee], positions=False)
+    if any(_REFLECTION.intersection(code.co_names) for code in own.code):
+        return None
+    named = _globals_by_name(own.functions)
+    others = {
+        name: value
+        for name, value in _globals_by_name(program.functions).items()
+        if name not in named and not isinstance(value, (Target, ModuleType))
+    }
+    classes = program.identified - own.identified
+    if others or classes:
+        return own.digest([callee, sorted(others.items()), classes], positions=False)
+    return digest
+
+
+def _globals_by_name(functions: Sequence[FunctionType]) -> dict[str, object]:
+    """Returns the global variables that functions may use, by their qualified names."""
+    return {
+        f"{function.__globals__.get('__name__')}.{name}": value
+        for function in dict.fromkeys(functions)
+        for name, value in _used_globals(function)
+    }
 
 
 def _in_notebook() -> bool:

@@ -132,7 +132,11 @@ def display(*objects: Any, raw: bool = False, display_id: object = None, **_: An
     else:
         for obj in objects:
             _show(obj, raw)
-    return SimpleNamespace(display=display, update=display) if display_id else None
+    return (
+        SimpleNamespace(display_id=display_id, display=display, update=display)
+        if display_id
+        else None
+    )
 
 
 def _is_image(obj: object) -> bool:

@@ -487,6 +487,39 @@ def test_editing_a_caller_keeps_cached_results(mesh: Mesh, project: Project) -> 
         assert run("first", "second")[1].endswith("second")
 
 
+@pytest.mark.parametrize(
+    "lookup, used",
+    [
+        ("pandas.DataFrame({'x': range(9)}).query('x < @LIMIT').size", "LIMIT"),
+        ("globals()['other']()", "other"),
+        ("Base.__subclasses__()[0].limit", "Sub"),
+    ],
+)
+def test_cache_covers_globals_that_only_the_caller_names(mesh, project, lookup, used):
+    source = f"""
+        import coflux, pandas
+        coflux.connect()
+        LIMIT = VALUE
+
+        class Base: pass
+        class Sub(Base): limit = VALUE
+
+        @coflux.task
+        def other(): return VALUE
+
+        @coflux.task(cache=True)
+        def read(): return {lookup}
+
+        @coflux.workflow
+        def flow(): return {used} and read()
+
+        assert flow() == VALUE
+    """
+    with start_kernel(mesh, project) as kernel:
+        for value in "12":
+            kernel.run(source.replace("VALUE", value))
+
+
 def test_display_objects_and_handles(mesh: Mesh, project: Project) -> None:
     with start_kernel(mesh, project) as kernel:
         output = kernel.run("""
