@@ -18,6 +18,8 @@ from coflux.django import _config
 
 
 def test_django_is_imported_once_despite_daphne(mesh):
+    # After another test has changed a variable, the new fork server may still be starting.
+    harness.wait_for(lambda: value(shop.process.enqueue())["forked"])
     assert value(shop.process.enqueue()) == {"forked": True, "reactor": False, "server": "Server"}
 
 
