@@ -133,10 +133,9 @@ func TestLedger(t *testing.T) {
 }
 
 // TestLedgerOnThreeNodes parks many runs at their fault sites, and then kills or drains a node that
-// runs them.
+// runs them. It is not parallel: its processes would starve those of other tests.
 func TestLedgerOnThreeNodes(t *testing.T) {
 	slow(t)
-	t.Parallel()
 	var programs []*generatedProgram
 	for _, seed := range ledgerSeeds(t, len(constructs())) {
 		programs = append(programs, generate(seed))
@@ -324,7 +323,7 @@ func (r *trial) result(t *testing.T) *client.Result {
 }
 
 // maxWaitRounds ends the wait for a run that loops forever, in multiples of waitTimeout.
-const maxWaitRounds = 10
+const maxWaitRounds = 5
 
 // recover waits for an injected failure, and continues the run as an operator would.
 func (r *trial) recover(t *testing.T) {

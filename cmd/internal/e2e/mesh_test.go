@@ -22,7 +22,7 @@ import (
 )
 
 // waitTimeout is how long a test waits for an expected event. It allows for a busy machine.
-const waitTimeout = 60 * time.Second
+const waitTimeout = 2 * time.Minute
 
 // node is one node of a mesh; its process may be killed and started again.
 type node struct {
