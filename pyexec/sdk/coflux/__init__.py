@@ -9,6 +9,8 @@ from coflux._coordination import suspense as suspense
 from coflux._decorators import stub as stub
 from coflux._decorators import task as task
 from coflux._decorators import workflow as workflow
+from coflux._errors import ClassChanged as ClassChanged
+from coflux._errors import CofluxError as CofluxError
 from coflux._errors import EventTypeError as EventTypeError
 from coflux._errors import ExecutionAbandoned as ExecutionAbandoned
 from coflux._errors import ExecutionCancelled as ExecutionCancelled
@@ -18,6 +20,7 @@ from coflux._errors import ExecutionTerminated as ExecutionTerminated
 from coflux._errors import ExecutionTimeout as ExecutionTimeout
 from coflux._errors import InputDismissed as InputDismissed
 from coflux._errors import Interrupted as Interrupted
+from coflux._errors import LimitLostError as LimitLostError
 from coflux._errors import NondeterminismError as NondeterminismError
 from coflux._errors import StateError as StateError
 from coflux._errors import StreamSuperseded as StreamSuperseded
@@ -32,6 +35,7 @@ from coflux._options import Defer as Defer
 from coflux._options import Retries as Retries
 from coflux._options import Streams as Streams
 from coflux._schedules import scheduled_time as scheduled_time
+from coflux._target import Target as Target
 from coflux._version import __version__ as __version__
 
 TYPE_CHECKING = False
@@ -44,7 +48,8 @@ if TYPE_CHECKING:
     from coflux._checkpoints import Checkpoint as Checkpoint
     from coflux._checkpoints import flush as flush
     from coflux._client._client import Client as Client
-    from coflux._client._outcome import OutcomeUnknown as OutcomeUnknown
+    from coflux._client._errors import ClientError as ClientError
+    from coflux._client._errors import OutcomeUnknown as OutcomeUnknown
     from coflux._client._runs import Run as Run
     from coflux._connect._connection import Connection as Connection
     from coflux._connect._connection import connect as connect
@@ -68,6 +73,7 @@ if TYPE_CHECKING:
     from coflux._metrics import progress as progress
     from coflux._models import ModelSchema as ModelSchema
     from coflux._prompt import Prompt as Prompt
+    from coflux._runtime._version_guard import PackagesChanged as PackagesChanged
     from coflux._shield import shield as shield
     from coflux._skipped import Skipped as Skipped
     from coflux._sources._database import new_rows as new_rows
@@ -76,6 +82,8 @@ if TYPE_CHECKING:
     from coflux._streams import Stream as Stream
     from coflux._streams import StreamIterator as StreamIterator
     from coflux._streams import stream as stream
+    from coflux._testing._errors import ReplayError as ReplayError
+    from coflux._testing._errors import StuckError as StuckError
     from coflux._time import asleep as asleep
     from coflux._time import now as now
     from coflux._time import sleep as sleep
@@ -94,7 +102,11 @@ else:
         "flush": "_checkpoints",
         "State": "_state",
         "Client": "_client._client",
-        "OutcomeUnknown": "_client._outcome",
+        "ClientError": "_client._errors",
+        "OutcomeUnknown": "_client._errors",
+        "PackagesChanged": "_runtime._version_guard",
+        "ReplayError": "_testing._errors",
+        "StuckError": "_testing._errors",
         "Connection": "_connect._connection",
         "connect": "_connect._connection",
         "register_joblib": "_connect._connection",

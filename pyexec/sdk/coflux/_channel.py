@@ -12,7 +12,7 @@ from _thread import (  # threading would cost every process a millisecond
 )
 
 from coflux import _json
-from coflux._errors import Interrupted
+from coflux._errors import CofluxError, Interrupted
 
 TYPE_CHECKING = False
 
@@ -25,14 +25,14 @@ if TYPE_CHECKING:
 _INTERRUPT = b'{"method":"interrupt","params":{}}\n'
 
 
-class RequestFailed(Exception):
+class RequestFailed(CofluxError):
     """The engine rejected a request."""
 
     def __init__(self, code: str, message: str) -> None:
         super().__init__(f"{code}: {message}")
 
 
-class Disconnected(RuntimeError):
+class Disconnected(CofluxError, RuntimeError):
     """The engine has closed the pipe."""
 
     def __init__(self) -> None:

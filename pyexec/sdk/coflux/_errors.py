@@ -1,15 +1,21 @@
-"""The exceptions that a failed wait raises.
+"""The exceptions of the package.
 
-Exception
+CofluxError
  +-- ExecutionError            the callee raised; also subclasses the raised class, if importable
  |    +-- NondeterminismError  the callee is strict, and its replay has diverged
+ |    +-- LimitLostError       the callee is strict, and other work has taken its limit
  +-- ExecutionTerminated       the callee ended without a value or an error of its own
  |    +-- ExecutionCancelled
  |    +-- ExecutionTimeout
  |    +-- ExecutionAbandoned
- |    +-- ExecutionCrashed    its process died before the function returned
- |    +-- StreamSuperseded    the recurrent callee has started a new stream
+ |    +-- ExecutionCrashed     its process died before the function returned
+ |    +-- StreamSuperseded     the recurrent callee has started a new stream
  +-- InputDismissed            the user declined to answer
+ +-- StateError, EventTypeError, ClassChanged, UnsupportedDefinition
+ +-- PackagesChanged           in _runtime/_version_guard.py
+ +-- ClientError               in _client/_errors.py
+      +-- OutcomeUnknown
+Interrupted                    a KeyboardInterrupt, so not a CofluxError
 """
 
 from __future__ import annotations
@@ -25,7 +31,15 @@ if TYPE_CHECKING:
     from typing import Any
 
 
-class ExecutionError(Exception):
+class CofluxError(Exception):
+    """The base class of this package's exceptions, except Interrupted.
+
+    That includes ExecutionError, so it also catches whatever an awaited call has raised. A wrong
+    argument raises a plain TypeError or ValueError.
+    """
+
+
+class ExecutionError(CofluxError):
     """The awaited execution raised an exception.
 
     If the exception's own class can be imported, the error is also an instance of that class, so
@@ -48,11 +62,8 @@ class ExecutionError(Exception):
 
     def __setstate__(self, state: dict[str, Any] | None) -> None:
         super().__setstate__(state)
-        if type(self) is ExecutionError and vars(self).get("error_type") == _NONDETERMINISM:
-            self.__class__ = NondeterminismError
-
-
-_NONDETERMINISM = "NondeterminismError"  # scheduler/history_changes.go
+        if type(self) is ExecutionError:
+            self.__class__ = _ENGINE_ERRORS.get(vars(self).get("error_type", ""), ExecutionError)
 
 
 class NondeterminismError(ExecutionError):
@@ -65,10 +76,29 @@ class NondeterminismError(ExecutionError):
     _coflux_pickled_as = ExecutionError
 
     def __init__(self, message: str = "the replay differed from an earlier attempt") -> None:
-        super().__init__(_NONDETERMINISM, message)
+        super().__init__("NondeterminismError", message)
 
 
-class ExecutionTerminated(Exception):
+class LimitLostError(ExecutionError):
+    """A strict workflow was stopped, because other work took a limit that it had to keep.
+
+    Its callers can catch this error. The workflow that was stopped cannot.
+    """
+
+    _coflux_pickled_as = ExecutionError
+
+    def __init__(self, message: str = "other work has taken the workflow's limit") -> None:
+        super().__init__("LimitLostError", message)
+
+
+# By the error types in scheduler/history_changes.go and scheduler/limits_kept.go.
+_ENGINE_ERRORS: dict[str, type[NondeterminismError] | type[LimitLostError]] = {
+    "NondeterminismError": NondeterminismError,
+    "LimitLostError": LimitLostError,
+}
+
+
+class ExecutionTerminated(CofluxError):
     """The awaited execution ended without a value or an exception of its own."""
 
 
@@ -117,11 +147,11 @@ class Interrupted(KeyboardInterrupt):
     """
 
 
-class StateError(RuntimeError):
+class StateError(CofluxError, RuntimeError):
     """A use of State was refused, for example because it would deadlock. It is never retried."""
 
 
-class ClassChanged(ValueError):
+class ClassChanged(CofluxError, ValueError):
     """A stored object does not fit the current definition of its class."""
 
     def __init__(self, problem: str, remedy: str, subject: str = "a stored value") -> None:
@@ -136,14 +166,14 @@ class ClassChanged(ValueError):
         return ClassChanged(self.problem, f"{self.remedy}, or {alternative}", subject)
 
 
-class InputDismissed(Exception):
+class InputDismissed(CofluxError):
     """The user declined to answer."""
 
     def __init__(self, message: str = "input was dismissed") -> None:
         super().__init__(message)
 
 
-class EventTypeError(TypeError):
+class EventTypeError(CofluxError, TypeError):
     """The value of an event does not match the type that the wait expects.
 
     The event is consumed.
@@ -154,6 +184,10 @@ class EventTypeError(TypeError):
 
     key: str
     value: Any
+
+
+class UnsupportedDefinition(CofluxError, TypeError):
+    """A definition of a notebook or script cannot be sent. The message says what to do."""
 
 
 BY_STATUS: dict[str, Callable[..., Exception]] = {
@@ -167,8 +201,8 @@ BY_STATUS: dict[str, Callable[..., Exception]] = {
 
 def execution_error(error_type: str, message: str) -> ExecutionError:
     """Returns the exception for an error whose type is not an importable class."""
-    if error_type == _NONDETERMINISM:
-        return NondeterminismError(message)
+    if error_type in _ENGINE_ERRORS:
+        return _ENGINE_ERRORS[error_type](message)
     return ExecutionError(error_type, message)
 
 
@@ -192,7 +226,9 @@ def stream_closed(reason: str, error: dict[str, Any] | None = None) -> Exception
 
 def type_name(exc: BaseException) -> str:
     """Returns the fully qualified name under which an exception is reported."""
-    if type(exc) is ExecutionError or type(exc) is NondeterminismError:
+    if isinstance(exc, ExecutionError) and any(
+        type(exc) is kind for kind in (ExecutionError, *_ENGINE_ERRORS.values())
+    ):
         return exc.error_type
     return f"{type(exc).__module__}.{type(exc).__qualname__}"
 

@@ -162,7 +162,8 @@ def pack(exc: BaseException) -> str:
     if is_native(type(exc)):
         return _encode(((_Truncated(exc),), {}))
     arguments, attributes = portable_parts(exc)
-    if "<locals>" in type(exc).__qualname__:
+    # Older nodes do not have the client's classes.
+    if "<locals>" in type(exc).__qualname__ or type(exc).__module__ == "coflux._client._errors":
         attributes[BASES] = _bases(type(exc))
     if classes := sys.modules.get("coflux._serialization._classes"):
         if class_id := classes.id_of(getattr(type(exc), "_coflux_original", type(exc))):

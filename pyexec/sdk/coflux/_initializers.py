@@ -26,7 +26,7 @@ _state: _ProcessState | None = None
 _is_hooked = False
 
 
-class InitializerFailed(Exception):
+class InitializerFailed(_errors.CofluxError):
     """An initializer has raised an exception. The caller reports it as a broken pool."""
 
 

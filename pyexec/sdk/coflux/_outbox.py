@@ -20,7 +20,7 @@ from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any, Protocol
 
 from coflux import _context, _jobs
-from coflux._client._outcome import OutcomeUnknown
+from coflux._client._errors import OutcomeUnknown
 from coflux._decorators import workflow
 from coflux._jobs import Job, new_id, now_ms
 from coflux._triggers import trigger

@@ -19,10 +19,6 @@ LARGE_BYTES = 1 << 20
 _file_counter = count(1)
 
 
-class UnsupportedDefinition(TypeError):
-    """A definition of a notebook or script cannot be sent. The message says what to do."""
-
-
 class Unpicklable(Exception):
     """A value cannot be serialized. The message describes it and gives advice."""
 

@@ -13,7 +13,7 @@ import shlex
 import subprocess
 import tempfile
 
-from coflux import workflow
+from coflux import CofluxError, workflow
 
 # Cron jobs get the variables in these files through PAM or systemd.
 _FILES = ("/etc/locale.conf", "/etc/environment", "/etc/default/locale")
@@ -30,7 +30,7 @@ _UNCONDITIONAL = re.compile(
 )
 
 
-class CommandFailed(subprocess.CalledProcessError):
+class CommandFailed(CofluxError, subprocess.CalledProcessError):
     """Its message starts with the command's last line on stderr, which is usually the reason."""
 
     def __str__(self) -> str:

@@ -13,7 +13,7 @@ from collections.abc import Sequence
 from typing import Any, overload
 
 from coflux import _context, _costs, _state
-from coflux._client import _cost_report, _credentials, _outcome, _values
+from coflux._client import _cost_report, _credentials, _errors, _outcome, _values
 from coflux._client._runs import Run, RunPoller
 from coflux._client._transport import Call, Mesh, Refusal, parse
 from coflux._client._uploads import Uploads
@@ -122,7 +122,8 @@ class Client:
         It returns once a majority of the mesh has stored the run. The workflow starts only once,
         even if the request is retried. It raises LookupError if the workflow is not registered,
         TypeError if the arguments do not match or cannot be sent, and ConnectionError if no node
-        responds. If the run may start anyway, the exception is also an OutcomeUnknown.
+        responds. If the mesh has refused the request or has not responded, the exception is also a
+        ClientError, and if the run may start anyway, an OutcomeUnknown.
 
         workflow: "module/name", or the workflow itself. Overridden options, as in
             ship.with_retries(3), apply to the run. If the workflow takes *args, pass the workflow
@@ -404,7 +405,7 @@ class Client:
         }
 
     def _request(self, method: str, path: str, body: Any = None, **options: Any) -> Any:
-        """Calls Mesh.request, and converts API errors to built-in exceptions."""
+        """Calls Mesh.request, and gives API errors the built-in class for their cause."""
         try:
             return self._mesh.request(method, path, body, **options)
         except Refusal as refusal:
@@ -418,7 +419,7 @@ class Client:
                 remedy = "a majority must be up; 'coflux nodes' shows which nodes are missing"
                 if isinstance(refusal.details, dict) and refusal.details.get("fullDisks"):
                     remedy = "free up disk space there, and the mesh resumes automatically"
-                cause = refusal.message.removesuffix(f"; {_outcome.MAY_BE_APPLIED}")
+                cause = refusal.message.removesuffix(f"; {_errors.MAY_BE_APPLIED}")
                 message = f"{cause}: {remedy}"
             elif refusal.code == "not_found":
                 error_type = LookupError
@@ -426,7 +427,7 @@ class Client:
                 "rguments" in field for field in refusal.details
             ):
                 error_type = TypeError
-            raise _outcome.error(error_type, message, refusal.unknown) from refusal
+            raise refusal.as_error(error_type, message) from refusal
 
     def _post_once(self, path: str, body: dict[str, Any]) -> Any:
         """Sends an idempotent POST: the mesh deduplicates it by request id."""
@@ -443,7 +444,7 @@ class Client:
             mesh_time = _expired_at(exc)
             if (
                 mesh_time is None
-                or isinstance(exc, _outcome.OutcomeUnknown)
+                or isinstance(exc, _errors.OutcomeUnknown)
                 and time.time() - started_at > 60
             ):
                 raise
@@ -455,7 +456,7 @@ class Client:
         body["requestId"] = _outcome.request_id(key, path, body)
         try:
             return self._request("POST", path, body, unknown=self._retry is not None)
-        except _outcome.OutcomeUnknown as exc:
+        except _errors.OutcomeUnknown as exc:
             if _expired_at(exc) is None:
                 exc.retry_key = key
             else:
@@ -479,7 +480,7 @@ class Client:
                     if not workspace_id:
                         raise
             if not workspace_id:
-                raise LookupError(f"workspace {self._workspace} does not exist")
+                raise _errors.not_found(f"workspace {self._workspace} does not exist")
             self._mesh.workspace_id = workspace_id
             self._mesh.discover_nodes()
         return workspace_id

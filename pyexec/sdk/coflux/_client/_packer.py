@@ -15,11 +15,12 @@ from typing import TYPE_CHECKING, Any, NamedTuple, NoReturn
 
 from coflux import _files, _json, _plain_calls, _wire
 from coflux._client import _values
+from coflux._client._errors import ClientError, reword
 from coflux._client._local_modules import LocalModules
-from coflux._client import _outcome
 from coflux._client._token_check import TokenCheck
 from coflux._client._transport import Refusal
 from coflux._client._uploads import Uploads
+from coflux._errors import UnsupportedDefinition
 from coflux._serialization import _by_value, _classes, _cloudpickle, _fragments, _package_versions
 from coflux._serialization._arrays import Arrays
 from coflux._serialization._by_value import Dependencies
@@ -97,14 +98,12 @@ def explaining_refusals() -> Iterator[None]:
     """Rewords the errors of a mesh that does not accept code from this client."""
     try:
         yield
-    except (LookupError, RuntimeError) as exc:
+    except ClientError as exc:
         refusal = exc.__cause__
         if isinstance(refusal, Refusal) and refusal.code == "forbidden":
-            raise _outcome.reword(
-                exc, PermissionError, f"cannot send code to the mesh: {refusal}"
-            ) from None
+            raise reword(exc, PermissionError, f"cannot send code to the mesh: {refusal}") from None
         if isinstance(refusal, Refusal) and refusal.message.startswith('path "/api/'):
-            raise _outcome.reword(
+            raise reword(
                 exc,
                 RuntimeError,
                 "sending code requires version 0.2.0 or newer on every node: upgrade the mesh",
@@ -407,7 +406,7 @@ def _explain_unpicklable(
     target: Target[..., Any], functions: Sequence[FunctionType], exc: Exception
 ) -> str:
     """Describes why a target cannot be sent. functions lists the functions pickled so far."""
-    if isinstance(exc, _wire.UnsupportedDefinition):
+    if isinstance(exc, UnsupportedDefinition):
         return f"{target.name} cannot be sent to the mesh, because {exc}"
     for function in reversed(functions):
         for name, value in _used_globals(function):

@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 from coflux import _costs, _errors, _local
 from coflux._client import _cost_report, _values
+from coflux._client._errors import ClientConnectionError, not_found, reword
 from coflux._client._per_process import PerProcess
 from coflux._client._transport import Call, Aborted
 from coflux._serialization import _codec
@@ -175,7 +176,7 @@ class Run(concurrent.futures.Future[T]):
     def _fetch_status(self) -> dict[str, Any]:
         status: dict[str, Any] = self._client._run_statuses([self.id])[self.id]
         if status["status"] == "missing":
-            raise LookupError(*status["reasons"])
+            raise not_found(*status["reasons"])
         return status
 
     def logs(self) -> list[str]:
@@ -315,11 +316,10 @@ class _ProcessPoller:
             except Aborted:
                 # The next poll returns immediately, so frequent additions cannot starve results.
                 blocking = False
-            except ConnectionError as exc:
+            except ClientConnectionError as exc:
                 for run in runs:
-                    self._complete(
-                        run, ConnectionError(f"run {run.id} may still be running, but {exc}")
-                    )
+                    message = f"run {run.id} may still be running, but {exc}"
+                    self._complete(run, reword(exc, ConnectionError, message))
             except Exception as exc:
                 for run in runs:
                     self._complete(run, exc)
@@ -343,7 +343,7 @@ class _ProcessPoller:
         for run in runs:
             status = statuses.get(run.id, {})
             if status.get("status") == "missing":
-                self._complete(run, LookupError(*status["reasons"]))
+                self._complete(run, not_found(*status["reasons"]))
             elif status.get("result") is not None:
                 try:
                     self._complete(run, _values.failure(status), status)

@@ -18,7 +18,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from coflux import _json
-from coflux._client import _compat, _credentials, _outcome
+from coflux._client import _compat, _credentials, _errors, _outcome
 from coflux._client._keep_alive import IdleConnections
 from coflux._client._per_process import PerProcess
 from coflux._client._timeout import IdleTimeout
@@ -58,9 +58,10 @@ class Node(NamedTuple):
         return f"{self.scheme}://{f'[{self.host}]' if ':' in self.host else self.host}:{self.port}{self.path}"
 
 
-class Refusal(Exception):
+class Refusal(_errors.ClientError):
     """An error response from the API. The code is stable; the message is not."""
 
+    status: int
     unknown = False  # the request is a write, and this or an earlier attempt may be applied
 
     def __init__(self, status: int, document: Mapping[str, Any]) -> None:
@@ -72,7 +73,11 @@ class Refusal(Exception):
 
     def __str__(self) -> str:
         # The hint is omitted, because a node's advice on retries is meant for HTTP clients.
-        return _outcome.annotate(self.message) if self.unknown else super().__str__()
+        return _errors.annotate(self.message) if self.unknown else super().__str__()
+
+    def as_error(self, kind: type[Exception], message: str) -> _errors.ClientError:
+        """Returns the exception for the user, which is an instance of a built-in class."""
+        return _errors.error(kind, message, self.code, self.status, self.unknown)
 
 
 class Call:
@@ -282,7 +287,7 @@ class Mesh:
                     else "no node of the mesh responds"
                 )
                 message = f"{problem}; tried {', '.join(failures.values())}{hint}"
-                raise _outcome.error(ConnectionError, message, unknown)
+                raise _errors.error(ConnectionError, message, "no_answer", unknown=unknown)
             time.sleep(timeout.limit(backoff))
             backoff = min(2 * backoff, 1.0)
 
@@ -298,7 +303,7 @@ class Mesh:
                 self._layouts = self.request("GET", "/api/value_formats")["layouts"]
             except Refusal as refusal:
                 if refusal.status >= 500:
-                    raise ConnectionError(str(refusal)) from None
+                    raise refusal.as_error(ConnectionError, str(refusal)) from None
                 self._layouts = False  # an older node
             self._next_layout_check = time.monotonic() + LAYOUT_CHECK_INTERVAL
         return self._layouts

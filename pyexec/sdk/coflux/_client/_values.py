@@ -159,7 +159,7 @@ def _upload_file(mesh: Mesh, workspace: str, path: pathlib.Path) -> Asset:
         reply = mesh.request("PUT", f"/api/upload_file?{query}", file=str(path))
     except Refusal as refusal:
         error_type = ConnectionError if refusal.code == "no_quorum" else RuntimeError
-        raise error_type(f"cannot upload {path}: {refusal}") from refusal
+        raise refusal.as_error(error_type, f"cannot upload {path}: {refusal}") from refusal
     return Asset(reply["asset"], AssetMetadata(path.name, 1, path.stat().st_size))
 
 

@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Any
 
 from coflux import _context, _errors, _local
 from coflux._client import _packer, _values
+from coflux._client._errors import not_found
 from coflux._connect import _futures, _interrupts
 from coflux._connect._console import Progress
 from coflux._connect._dispatcher import Call, Dispatcher, Outcome
@@ -100,7 +101,7 @@ class RemoteExecution(_local.FutureExecution[T_co]):
 
     def read(self, outcome: Outcome) -> T_co:
         if outcome["result"] is None:
-            raise LookupError(*outcome["reasons"])
+            raise not_found(*outcome["reasons"])
         if (error := _values.failure(outcome)) is not None:
             if "." not in getattr(error, "error_type", ".") and _CRASHED in str(error):
                 raise _errors.ExecutionCrashed(str(error).replace("EOF: ", ""))

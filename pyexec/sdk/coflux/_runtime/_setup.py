@@ -6,6 +6,7 @@ import os
 import sys
 
 from coflux import _target
+from coflux._errors import CofluxError
 
 TYPE_CHECKING = False
 
@@ -16,7 +17,7 @@ if TYPE_CHECKING:
 modules: set[str] = set()  # the modules that had targets when the setup returned
 
 
-class SetupError(Exception):
+class SetupError(CofluxError):
     """The project's settings are invalid, or do not name a function that can be called."""
 
 

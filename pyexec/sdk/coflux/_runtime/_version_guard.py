@@ -11,6 +11,8 @@ import sys
 import time
 from _frozen_importlib_external import PathFinder
 
+from coflux._errors import CofluxError
+
 TYPE_CHECKING = False
 
 if TYPE_CHECKING:
@@ -22,8 +24,11 @@ if TYPE_CHECKING:
 _CLOCK_MARGIN = 1.0
 
 
-class PackagesChanged(RuntimeError):
-    """Not an ImportError, which libraries would mistake for a missing optional dependency."""
+class PackagesChanged(CofluxError, RuntimeError):
+    """An import would mix two versions of a package, because it was upgraded during the call.
+
+    It is not an ImportError, which libraries would mistake for a missing optional dependency.
+    """
 
 
 class _Guard:

@@ -9,7 +9,7 @@ import typing
 from types import FunctionType, GetSetDescriptorType
 from typing import Any
 
-from coflux._wire import UnsupportedDefinition
+from coflux._errors import UnsupportedDefinition
 
 
 def load() -> Any:

@@ -11,7 +11,7 @@ from types import FunctionType
 from typing import Any
 
 from coflux._signatures._annotations import _raw_annotations
-from coflux._wire import UnsupportedDefinition
+from coflux._errors import UnsupportedDefinition
 
 # The modules of the types that reduce() handles, by type name. Older Python versions lack some.
 TYPES = {

@@ -4,18 +4,18 @@ from __future__ import annotations
 
 import threading
 
-from coflux._errors import Interrupted
+from coflux._errors import CofluxError, Interrupted
 
 
-class StuckError(AssertionError):
+class StuckError(CofluxError, AssertionError):
     """A run cannot finish, or has exceeded a limit. The message describes what it is waiting for."""
 
 
-class ReplayError(AssertionError):
+class ReplayError(CofluxError, AssertionError):
     """A resumed workflow has repeated, dropped or changed a call, or had a different outcome."""
 
 
-class IsolationError(AssertionError):
+class IsolationError(CofluxError, AssertionError):
     """An execution has opened a database connection that is outside of the test's transaction."""
 
 
