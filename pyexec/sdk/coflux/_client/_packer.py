@@ -13,7 +13,7 @@ from collections.abc import Iterator, Sequence
 from types import CodeType, FunctionType, ModuleType
 from typing import TYPE_CHECKING, Any, NamedTuple, NoReturn
 
-from coflux import _files, _json, _plain_calls, _wire
+from coflux import _files, _json, _plain_calls
 from coflux._client import _values
 from coflux._client._errors import ClientError, reword
 from coflux._client._local_modules import LocalModules

@@ -21,10 +21,10 @@ from typing import Any, TypeVar
 
 from coflux import _failures, _functions, _target
 from coflux._code import _lazy_imports
+from coflux._errors import UnsupportedDefinition
 from coflux._serialization import _canonical, _classes, _cloudpickle, _type_hints
 from coflux._serialization._arrays import Arrays
 from coflux._target import Target
-from coflux._errors import UnsupportedDefinition
 
 # The generators behind random.random and numpy.random.rand, by type. Imported functions and SciPy's
 # distributions refer to them. Each process uses its own, because copies would repeat their numbers.

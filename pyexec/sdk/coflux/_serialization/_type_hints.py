@@ -10,8 +10,8 @@ import typing
 from types import FunctionType
 from typing import Any
 
-from coflux._signatures._annotations import _raw_annotations
 from coflux._errors import UnsupportedDefinition
+from coflux._signatures._annotations import _raw_annotations
 
 # The modules of the types that reduce() handles, by type name. Older Python versions lack some.
 TYPES = {
