@@ -9,14 +9,15 @@ from coflux._errors import ClassChanged
 
 if TYPE_CHECKING:
     from coflux._handles import Execution
+    from coflux._messages import Outcome
 
 
-def replace(handle: Execution[Any], error: ClassChanged) -> dict[str, Any]:
+def replace(handle: Execution[Any], error: ClassChanged) -> Outcome:
     """Runs a call again if its result came from a cache, and returns the new outcome.
 
     It blocks even in an event loop, so that a replay, which waits only once, has the same order.
     """
-    context, execution = _context.current(), handle.id
+    context, execution = _context.execution(), handle.id
     while True:
         try:
             reply = _reject(execution, error, list_similar=True)
@@ -43,7 +44,7 @@ def _reject(execution: str, error: ClassChanged, list_similar: bool) -> Any:
     return _context.current().request("reject_cached", params)
 
 
-def _load(execution: str, timeout_ms: int | None) -> dict[str, Any]:
+def _load(execution: str, timeout_ms: int | None) -> Outcome:
     context = _context.current()
     selected = context.select([("execution", execution)], timeout_ms, True)
     if selected is None:

@@ -21,6 +21,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable
     from typing import Any, BinaryIO, NoReturn
 
+    from coflux._messages import Reply
+
 # The last message to an execution that was cancelled or has timed out. A signal accompanies it.
 _INTERRUPT = b'{"method":"interrupt","params":{}}\n'
 
@@ -64,7 +66,7 @@ class Channel:
         self._state = allocate_lock()
         self._reading = False
         self._waiters: list[LockType] = []
-        self._replies: dict[Any, dict[str, Any]] = {}
+        self._replies: dict[Any, Reply] = {}
         # Called when a request's reply arrives.
         self._callbacks: dict[int, list[Callable[[], None]]] = {}
         self._has_reader_thread = False  # a background thread reads until no callbacks remain
@@ -136,7 +138,8 @@ class Channel:
 
     def peek(self, request_id: int) -> Any:
         """Returns the result that wait() would return, or None if there is none yet."""
-        return self._replies.get(request_id, {}).get("result")
+        reply = self._replies.get(request_id)
+        return None if reply is None else reply.get("result")
 
     def on_reply(self, request_id: int, callback: Callable[[], None]) -> None:
         """Calls callback, on any thread, once wait(request_id) would not block.

@@ -17,6 +17,7 @@ if TYPE_CHECKING:
     from typing import Any, NoReturn
 
     from coflux._durable._iterations import Event
+    from coflux._messages import CheckpointUpdate, Value
 
 _CURSOR_PREFIX = "_cursor/"
 
@@ -122,7 +123,7 @@ class Checkpoint(Generic[T]):
             _warn_at_first_use(_CHECKPOINT_WARNING, lambda name: not name.startswith("_"))
             history.read(self._name)
         if _context.active():
-            _context.current().checkpoints_read.add(self._name)
+            _context.execution().checkpoints_read.add(self._name)
         return values
 
     def __repr__(self) -> str:
@@ -163,7 +164,7 @@ def position(describe: Callable[[Any], str], for_keys: bool = False) -> str:
     """
     from coflux import _wire
 
-    context, parts = _context.current(), []
+    context, parts = _context.execution(), []
     for name in sorted(context.checkpoints_read & context.checkpoints.keys()):
         value = _read(context.checkpoints, name, None)
         entry = context.checkpoints[name]
@@ -189,11 +190,11 @@ class Cursor:
     """
 
     def __init__(self, name: str) -> None:
-        self._context = _context.current()
+        self._context = _context.execution()
         self._name = name = _CURSOR_PREFIX + name
         self._thread = get_ident()
         # The changes made since the current item began. None means a reset.
-        self._changes: dict[str, dict[str, object] | None] = {}
+        self._changes: dict[str, Value | None] = {}
         self._before: dict[str, Any] = {}  # the values to restore on drop()
         self._events: list[Event] = []  # the calls and observations of the item
         self.done: int = _read(_values(), name, 0)
@@ -240,14 +241,12 @@ class Cursor:
         """Reports whether the loop belongs to the current execution of a reused process."""
         return self._context is _context.current()
 
-    def buffer(
-        self, values: dict[str, Any], name: str, wire_value: dict[str, object] | None
-    ) -> None:
+    def buffer(self, values: dict[str, Any], name: str, wire_value: Value | None) -> None:
         self._before.setdefault(name, values.get(name))
         self._changes[name] = wire_value
 
     def send(
-        self, extra: dict[str, dict[str, object] | None], done: list[dict[str, Any]] | None = None
+        self, extra: dict[str, Value | None], done: list[dict[str, Any]] | None = None
     ) -> None:
         _send({**self._changes, **extra}, done)
         self._changes, self._before = {}, {}
@@ -259,7 +258,7 @@ _active_cursors: dict[int, list[Cursor]] = {}  # by thread, the innermost loop l
 def _change(
     values: dict[str, Any],
     name: str,
-    wire_value: dict[str, object] | None,
+    wire_value: Value | None,
     value: object,
     default: object,
 ) -> None:
@@ -282,7 +281,7 @@ def _change(
 
 def _warn_at_first_use(warning: str, is_same_kind: Callable[[str], bool]) -> None:
     """Warns a durable workflow, unless a stored checkpoint shows that an attempt already has."""
-    context = _context.current()
+    context = _context.execution()
     if (
         context.history is not None
         and context.is_workflow
@@ -293,7 +292,7 @@ def _warn_at_first_use(warning: str, is_same_kind: Callable[[str], bool]) -> Non
 
 def _require_no_state(message_prefix: str) -> None:
     """Refuses a checkpoint that could make the next attempt skip an uncommitted write."""
-    if name := _context.current().written_state:
+    if name := _context.execution().written_state:
         raise StateError(
             f"{message_prefix} after state {name} was set: a resumed workflow could skip the set(),"
             " and lose the update. Set the state last"
@@ -302,7 +301,7 @@ def _require_no_state(message_prefix: str) -> None:
 
 def resend(names: set[str]) -> None:
     """Stores checkpoints that were kept in memory only."""
-    context = _context.current()
+    context = _context.execution()
     _send(
         {
             name: _serialize(_read(context.checkpoints, name, None))
@@ -312,7 +311,7 @@ def resend(names: set[str]) -> None:
     )
 
 
-def _serialize(value: object, source: str = "") -> dict[str, object]:
+def _serialize(value: object, source: str = "") -> Value:
     if "coflux._serialization._origins" in sys.modules:  # an object has been migrated
         from coflux._serialization import _fragments, _origins
 
@@ -335,11 +334,9 @@ def _is_same(old: object, new: object) -> bool:
         return False
 
 
-def _send(
-    changes: dict[str, dict[str, object] | None], done: list[dict[str, Any]] | None = None
-) -> None:
+def _send(changes: dict[str, Value | None], done: list[dict[str, Any]] | None = None) -> None:
     """Sends changes. done contains the history records that must be committed with them."""
-    params: dict[str, object] = {}
+    params: CheckpointUpdate = {}
     if updates := {
         name: wire_value for name, wire_value in changes.items() if wire_value is not None
     }:

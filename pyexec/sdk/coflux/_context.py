@@ -11,16 +11,17 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable
     from contextlib import AbstractContextManager
-    from typing import Any, TypeAlias
+    from typing import Any
 
-    from coflux._connect._caller import Caller
+    from coflux._connect._caller import Caller, _Group
+    from coflux._interfaces import Runtime as Runtime
+    from coflux._interfaces import Submitter as Submitter
     from coflux._local import Local
+    from coflux._messages import Key as Key
     from coflux._runtime._execution import Clock
     from coflux._runtime._execution import Context as Context
     from coflux._runtime._execution import Submission as Submission
     from coflux._serialization._writer import Item
-
-    Key: TypeAlias = tuple[str, str]  # kind of handle, id
 
 group_id: contextvars.ContextVar[int | None] = contextvars.ContextVar("coflux_group", default=None)
 
@@ -41,7 +42,7 @@ _load_local: Callable[[], Local] | None = None
 
 # Outside of a run, calls are sent to a mesh through `caller` while a call or a map is being
 # submitted, and through `connection` after connect().
-caller: contextvars.ContextVar[Caller | None] = contextvars.ContextVar(
+caller: contextvars.ContextVar[_Group | None] = contextvars.ContextVar(
     "coflux_caller", default=None
 )
 connection: Caller | None = None
@@ -99,16 +100,32 @@ def remote() -> Caller | None:
     return found if found is not None and found.pid == os.getpid() else None
 
 
-def logger() -> Context:
+def logger() -> Runtime:
     """Returns the context for logging, which also works in processes forked by user code."""
     return entered() or current()
 
 
-def current() -> Context:
-    """Returns the current execution, or a stand-in outside of a run."""
+def current() -> Runtime:
+    """Returns the current execution, or the local runtime outside of a run."""
     context = _current or entered()
     if context is None or context.channel.pid != os.getpid():
-        return caller.get() or local()  # type: ignore[return-value]
+        return local()
+    return context
+
+
+def execution() -> Context:
+    """Returns the current execution, where active() is known to be true."""
+    context = _current or entered()
+    if context is None or context.channel.pid != os.getpid():
+        raise RuntimeError("this process is not, or no longer, running a task or workflow")
+    return context
+
+
+def submitter() -> Submitter:
+    """Returns the current execution, or the context of a connected program's call or map."""
+    context = _current or entered()
+    if context is None or context.channel.pid != os.getpid():
+        return caller.get() or execution()
     return context
 
 

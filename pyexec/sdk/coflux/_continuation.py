@@ -42,7 +42,7 @@ def continue_as_new(*args: Any, **kwargs: Any) -> NoReturn:
     kwargs: its keyword arguments.
     """
     if _context.active():
-        context = _context.current()
+        context = _context.execution()
         target = context.workflow
         if target is None:
             raise RuntimeError(ONLY_IN_WORKFLOW)

@@ -59,7 +59,6 @@ class suspense:
         self._tokens: list[Token[int | None]] = []
 
     def __enter__(self) -> None:
-        _context.current()
         self._tokens.append(_context.suspense_timeout_ms.set(self._timeout_ms))
 
     def __exit__(self, *exc_info: object) -> None:
@@ -86,7 +85,7 @@ def suspend(delay: Duration | datetime | None = None) -> NoReturn:
             import time
 
             execute_after = int(time.time() * 1000) + after
-    if context.history is not None and not context.open_stream_count:
+    if context.history is not None and not _context.execution().open_stream_count:
         context.history.suspending(sys._getframe(1))
     context.suspend(execute_after, after or None)
 

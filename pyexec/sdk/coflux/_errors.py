@@ -30,6 +30,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable
     from typing import Any
 
+    from coflux._messages import Error
+
 
 class CofluxError(Exception):
     """The base class of this package's exceptions, except Interrupted.
@@ -214,7 +216,7 @@ def terminated(status: str, reason: str | None) -> Exception:
     return BY_STATUS[status](f"{exc}: {reason}") if reason else exc
 
 
-def stream_closed(reason: str, error: dict[str, Any] | None = None) -> Exception:
+def stream_closed(reason: str, error: Error | None = None) -> Exception:
     """Returns the exception for readers of a stream that closed early without a task error."""
     if reason == "recurred":
         return StreamSuperseded()

@@ -175,7 +175,7 @@ def fetch(source: Asset) -> File:
     entry = source.entries[0]
     directory = tempfile.mkdtemp(
         prefix=FILE_PREFIX,
-        dir=_context.current().temp_directory if _context.active() else _local_directory().name,
+        dir=_context.execution().temp_directory if _context.active() else _local_directory().name,
     )
     file = File(entry._replace(path=entry.path.rpartition("/")[2]).restore(at=directory))
     file._origin = source._origin
@@ -185,7 +185,7 @@ def fetch(source: Asset) -> File:
         file._cached_asset = source, _state(file)
     if _context.active():
         initial_state = _state(file)
-        _context.current().paths.add_file(
+        _context.execution().paths.add_file(
             str(file), source.id, lambda: file.is_file() and _state(file) == initial_state
         )
     return file

@@ -15,6 +15,7 @@ if TYPE_CHECKING:
 
     from coflux._context import Submission
     from coflux._generic import D
+    from coflux._messages import Outcome, Value
     from coflux._options import Duration
 
     H = TypeVar("H")
@@ -104,7 +105,7 @@ class Handle(Generic[T_co]):
         """Cancels the handle and everything it has called. Does nothing if it has finished."""
         cancel([self._key])
 
-    def _value(self, outcome: dict[str, Any]) -> T_co:
+    def _value(self, outcome: Outcome) -> T_co:
         if outcome["status"] == "ok":
             return (
                 outcome["decoded"] if "decoded" in outcome else self._decode(outcome.get("value"))
@@ -113,7 +114,7 @@ class Handle(Generic[T_co]):
             history.failed(self.id)
         raise _exception(outcome)
 
-    def _decode(self, value: dict[str, Any] | None) -> T_co:
+    def _decode(self, value: Value | None) -> T_co:
         raise NotImplementedError
 
     @property
@@ -209,7 +210,7 @@ class Execution(Handle[T_co]):
         if self._submission is not None:
             await self._submission.wait_for_reply()
 
-    def _decode(self, value: dict[str, Any] | None) -> T_co:
+    def _decode(self, value: Value | None) -> T_co:
         try:
             return _context.current().deserialize(value)  # type: ignore[no-any-return]
         except _errors.ClassChanged as exc:
@@ -251,12 +252,12 @@ class Input(Handle[T_co]):
         alias = getattr(self, "__orig_class__", None)
         return None if alias is None else alias.__args__[0]
 
-    def _value(self, outcome: dict[str, Any]) -> T_co:
+    def _value(self, outcome: Outcome) -> T_co:
         if on_consumed := vars(self).pop("_on_consumed", None):
             on_consumed()
         return super()._value(outcome)
 
-    def _decode(self, value: dict[str, Any] | None) -> T_co:
+    def _decode(self, value: Value | None) -> T_co:
         answer = _wire.plain(value)
         if hasattr(self._type_argument, "model_validate"):
             return self._type_argument.model_validate(answer)  # type: ignore[no-any-return]
@@ -324,10 +325,10 @@ def hide_frames(exc: BaseException | None) -> None:
         exc = exc.__context__
 
 
-def _exception(outcome: dict[str, Any]) -> BaseException:
+def _exception(outcome: Outcome) -> BaseException:
     status = outcome["status"]
     if status == "error":
-        error = outcome.get("error") or {}
+        error = outcome.get("error", {})
         from coflux import _failures
 
         return _failures.rebuild(
@@ -338,5 +339,5 @@ def _exception(outcome: dict[str, Any]) -> BaseException:
             error.get("where") or "",
         )
     if status in _errors.BY_STATUS:
-        return _errors.terminated(status, (outcome.get("error") or {}).get("message"))
+        return _errors.terminated(status, outcome.get("error", {}).get("message"))
     return RuntimeError(f"unknown select status: {status}")

@@ -15,6 +15,7 @@ if TYPE_CHECKING:
     from typing import Any
 
     from coflux._context import Context
+    from coflux._messages import Value
     from coflux._target import Target
 
 # Why no call of this process has a key, or "".
@@ -26,14 +27,14 @@ def derive(scope: str, name: str) -> str:
     return scope and sha256(f"{scope} {name}".encode())[:32]
 
 
-def hash_arguments(arguments: Iterable[dict[str, Any]]) -> str:
+def hash_arguments(arguments: Iterable[Value]) -> str:
     """Returns a hash of serialized arguments."""
     return sha256(b"\n".join(map(_content, arguments)))[:32]
 
 
 def hash_values(context: Context, values: Iterable[object], canonical: bool) -> str:
     """Returns hash_arguments() of values that are not serialized yet."""
-    wires: list[Any] = context.serialize_call(list(values), "", canonical)
+    wires = context.serialize_call(list(values), "", canonical)
     digest = hash_arguments(wires)
     paths = {r[2] for wire in wires for r in wire["references"] if r[0] == "fragment"}
     for path in paths.union(wire["path"] for wire in wires if "path" in wire):
@@ -41,7 +42,7 @@ def hash_values(context: Context, values: Iterable[object], canonical: bool) -> 
     return digest
 
 
-def _content(wire: dict[str, Any]) -> bytes:
+def _content(wire: Value) -> bytes:
     if "canonical" in wire:
         return str(wire["canonical"]).partition(" ")[0].encode()  # the rest is for caches
     if "key" in wire:

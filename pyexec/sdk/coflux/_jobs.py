@@ -109,7 +109,7 @@ def start(job: Job, key: str) -> str:
 
     It raises LookupError if no run has the idempotency key and the workflow is not registered.
     """
-    context = _context.current()
+    context = _context.execution()
     if (workflow := _target.find(job.module, job.target)) is not None:
         context.serve(workflow)
     arguments = context.serialize_call(job.arguments, f"{job.target}() was given", False)

@@ -29,6 +29,7 @@ from coflux._options import milliseconds
 
 if TYPE_CHECKING:
     from coflux._client._transport import Mesh
+    from coflux._messages import Outcome, Value
     from coflux._options import Duration
 
 _ids = itertools.count(1)
@@ -185,7 +186,7 @@ class Local:
         self._replies: dict[int, Any] = {}
         self._assets: dict[str, dict[str, Any]] = {}
         self._prompts: dict[str, dict[str, Any]] = {}
-        self._answers: dict[str, dict[str, Any]] = {}
+        self._answers: dict[str, Value] = {}
         self._files: tempfile.TemporaryDirectory[str] | None = None
         # Readers of remote streams, by id.
         self.streams: dict[str, Callable[[int, int | None, int], Iterator[Any]]] = {}
@@ -220,10 +221,10 @@ class Local:
         keyed: bool = False,
         display_only: bool = False,
         canonical: bool = False,
-    ) -> dict[str, Any]:
+    ) -> Value:
         return {"value": value, "key": "", "references": []}
 
-    def deserialize(self, value: dict[str, Any] | None) -> Any:
+    def deserialize(self, value: Value | None) -> Any:
         from coflux._serialization import _codec
 
         return _codec.deserialize(value)
@@ -240,7 +241,7 @@ class Local:
     def suspend(self, execute_after: int | None, delay: int | None) -> NoReturn:
         raise Suspended(0 if execute_after is None else max(execute_after / 1000 - time.time(), 0))
 
-    def select(self, keys: Sequence[tuple[str, str]], *_: object) -> tuple[int, dict[str, Any]]:
+    def select(self, keys: Sequence[tuple[str, str]], *_: object) -> tuple[int, Outcome]:
         for index, (kind, name) in enumerate(keys):
             if name in self.results:
                 return index, {"status": "ok", "decoded": self.results[name]()}
@@ -255,8 +256,8 @@ class Local:
         raise _not_in_run(keys[0][1])
 
     async def outcome(
-        self, key: tuple[str, str], timeout_ms: int | None, wait: None = None
-    ) -> dict[str, Any]:
+        self, key: tuple[str, str], timeout_ms: int | None, wait: object = None
+    ) -> Outcome:
         return self.select([key])[1]
 
     def cancel(self, keys: Sequence[tuple[str, str]]) -> None:

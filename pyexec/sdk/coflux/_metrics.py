@@ -5,9 +5,12 @@ from __future__ import annotations
 import time
 from collections.abc import Iterable, Iterator, Sized
 from dataclasses import dataclass, field
-from typing import Any, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from coflux import _context
+
+if TYPE_CHECKING:
+    from coflux import _messages
 
 T = TypeVar("T")
 
@@ -103,10 +106,10 @@ class Metric:
         if value - value != 0 or at is not None and at - at != 0:
             return
         if context.metrics is None:
-            context.metrics = _Definitions()
+            _context.execution().metrics = _Definitions()
         if context.metrics.add(self._key, self._group, self._scale):
             context.notify("define_metric", {"key": self._key, "definition": self._definition()})
-        params: dict[str, object] = {"key": self._key, "value": value}
+        params: _messages.Metric = {"key": self._key, "value": value}
         if at is not None:
             params["at"] = at
         context.notify("metric", params)

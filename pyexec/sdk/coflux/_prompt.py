@@ -19,6 +19,7 @@ from coflux._serialization import _codec
 TYPE_CHECKING = False
 
 if TYPE_CHECKING:
+    from coflux._messages import Value
     from coflux._options import Tags
 
 T = TypeVar("T")
@@ -133,7 +134,7 @@ class Prompt(Generic[T]):
             return handle  # outside of a run, every call asks a new question
         if self._reuse_answer:
             handle._on_consumed = functools.partial(
-                _count_use, context, handle.id, self._title or self._template
+                _count_use, _context.execution(), handle.id, self._title or self._template
             )
         elif not reply.get("unshared"):
             raise RuntimeError(
@@ -237,7 +238,7 @@ def _schema_text(model: Any, schema: Mapping[str, Any] | str | None) -> str | No
     )
 
 
-def _content(value: dict[str, Any]) -> dict[str, Any]:
+def _content(value: Value) -> dict[str, Any]:
     """Returns the identity of a value, independent of file names and dict order."""
     if "key" in value:
         key = value["key"]
@@ -248,7 +249,7 @@ def _content(value: dict[str, Any]) -> dict[str, Any]:
     return {"key": key, "references": _references(value)}
 
 
-def _legacy_content(value: dict[str, Any]) -> dict[str, Any]:
+def _legacy_content(value: Value) -> dict[str, Any]:
     """Like _content, but in the original format, to find questions asked before an upgrade."""
     content = {"type": value["type"], "format": "json", "references": _references(value)}
     plain = _legacy_json(_wire.plain(value))
@@ -319,7 +320,7 @@ def _legacy_json(plain: Any) -> Any:
     }
 
 
-def _references(value: dict[str, Any]) -> list[list[Any]]:
+def _references(value: Value) -> list[list[Any]]:
     """Returns the references of a value, with the hashes of files instead of their names."""
     return [
         (

@@ -21,7 +21,7 @@ class shield:
     def __enter__(self) -> None:
         if not _context.active():
             return
-        if (cleanup := _context.current().cleanup) is None:
+        if (cleanup := _context.execution().cleanup) is None:
             raise RuntimeError(
                 'shield() can only be used in a @workflow(cleanup="5m"), not in a task or in a'
                 " workflow without that option"

@@ -57,7 +57,7 @@ class State(Generic[T]):
         """
         if not _context.active():
             return self._decode(_local_states().get(self._name))
-        return self._decode(self._access_with_lock(_context.current()))
+        return self._decode(self._access_with_lock(_context.execution()))
 
     def set(self, value: T) -> None:
         """Waits for the lock and sets the value. Other runs see it once this run has succeeded.
@@ -68,7 +68,7 @@ class State(Generic[T]):
         if not _context.active():
             _local_states().set(self._name, value)
             return
-        context = _context.current()
+        context = _context.execution()
         self._access_with_lock(context, value)
         context.written_state = self._name
 
@@ -80,7 +80,7 @@ class State(Generic[T]):
         """
         if not _context.active():
             return self._decode(_local_states().peek(self._name))
-        context = _context.current()
+        context = _context.execution()
         history = None if context.in_batch else context.history
         recorded = history and history.recorded_peek(self._name)
         reply = self._request(context, {"peek": True, "replays": recorded or 0})

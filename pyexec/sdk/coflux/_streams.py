@@ -16,6 +16,7 @@ from coflux._options import Streams
 if TYPE_CHECKING:
     from collections.abc import AsyncGenerator, AsyncIterator, Generator, Iterator
 
+    from coflux._messages import Value
     from coflux._options import Duration
 
 T_co = TypeVar("T_co", covariant=True)
@@ -156,7 +157,7 @@ def stream(
     ).wire()
     if not _context.active():
         return Stream("local", _made=_LocalStream(generator))
-    context = _context.current()
+    context = _context.execution()
     limit = (context.streams if buffer is unset else explicit).get("buffer")
     idle_timeout_ms = (context.streams if timeout is unset else explicit).get("timeout_ms")
     return _Writer(context, generator, limit, idle_timeout_ms).stream
@@ -319,7 +320,7 @@ class _Inbox:
     """The messages received for one reader."""
 
     def __init__(self) -> None:
-        self.items: deque[tuple[int, dict[str, Any]]] = deque()
+        self.items: deque[tuple[int, Value]] = deque()
         self.end: dict[str, Any] | None = None
 
 
@@ -365,7 +366,7 @@ class StreamIterator(Generic[T_co]):
     def __init__(self, source: Stream[T_co]) -> None:
         if not _context.active():
             raise RuntimeError(f"{source!r} belongs to a run, and this process is not part of one")
-        self._context = _context.current()
+        self._context = _context.execution()
         dispatcher = _get_dispatcher(self._context)
         self._inboxes = dispatcher.inboxes
         self._subscription_id = dispatcher.subscriptions

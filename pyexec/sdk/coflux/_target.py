@@ -180,7 +180,7 @@ class Target(Generic[P, T, C]):
         return self._submit(args, kwargs)
 
     def _submit(self, args: Any, kwargs: Any, **extra: object) -> Execution[T]:
-        context = _context.current()
+        context = _context.submitter()
         problem = self.problem()
         if problem:
             raise TypeError(problem)
@@ -194,7 +194,7 @@ class Target(Generic[P, T, C]):
         self, calls: list[tuple[Any, ...]], settings: dict[str, object], part: dict[str, object]
     ) -> Execution[Any]:
         """Submits a batch of calls as one step. Only map() uses this."""
-        context = _context.current()
+        context = _context.submitter()
         if settings.get("single"):
             packed: list[Any] = [value for (value,) in calls]
         else:
@@ -204,11 +204,11 @@ class Target(Generic[P, T, C]):
         )
         if part["index"] == 0 and "name" not in part and _context.active():
             first = packed[:1] if settings.get("single") else packed[0]
-            part["hash"] = _identity.hash_values(context, first, context.durable_run)
+            part["hash"] = _identity.hash_values(_context.execution(), first, context.durable_run)
         arguments = [serialized, context.serialize(settings)]
         return self._send(context, arguments, items=len(calls), part=part)
 
-    def _needs_canonical_key(self, context: _context.Context) -> bool:
+    def _needs_canonical_key(self, context: _context.Submitter) -> bool:
         """Reports whether the engine may match the call against other calls by its arguments.
 
         This is always true for a workflow, which may be registered with a cache.
@@ -224,7 +224,7 @@ class Target(Generic[P, T, C]):
         )
 
     def _send(
-        self, context: _context.Context, arguments: list[dict[str, object]], **extra: object
+        self, context: _context.Submitter, arguments: list[Any], **extra: object
     ) -> Execution[Any]:
         params: dict[str, object] = {
             "module": self.module,
@@ -249,11 +249,14 @@ class Target(Generic[P, T, C]):
                 from coflux._serialization import _migrated_calls
 
                 is_recorded = context.durable_run or context.memo or self.options.memo
-                _migrated_calls.separate_cache_key(params, bool(is_recorded), context.layouts)
+                _migrated_calls.separate_cache_key(
+                    params, bool(is_recorded), _context.execution().layouts
+                )
                 break
         if context.send is not None:
             return context.send(self, params)
-        return Execution(None, self.module, self.name, _submission=context.submit(params))
+        submission = _context.execution().submit(params)
+        return Execution(None, self.module, self.name, _submission=submission)
 
     def __call__(self, *args: P.args, **kwargs: P.kwargs) -> C:
         awaited = _is_async(self.fn) and _is_awaited(sys._getframe(1))
@@ -797,9 +800,9 @@ def run(fn: Callable[..., Any], args: Sequence[object], kwargs: Mapping[str, obj
     """
     value = fn(*args, **kwargs)
     if hasattr(type(value), "cr_await") and not _context.in_event_loop():  # a coroutine
-        if _context.active() and (cleanup := _context.current().cleanup) is not None:
+        if _context.active() and (cleanup := _context.execution().cleanup) is not None:
             value = cleanup.run_coroutine(value)
-        if _context.active() and _context.current().history is not None:
+        if _context.active() and _context.execution().history is not None:
             from coflux._durable import _event_loop
 
             return _event_loop.run(value)

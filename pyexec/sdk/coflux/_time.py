@@ -46,7 +46,7 @@ def sleep_until(end: float) -> None:
         while (remaining := end - _context.clock().time()) > 0:
             time.sleep(remaining)
         return
-    context = _context.current()
+    context = _context.execution()
     if not _context.in_event_loop() and can_resume():
         _suspend_until(end, _context.suspense_timeout_ms.get())
     while (remaining := end - context.clock.time()) > 0:
@@ -70,7 +70,7 @@ async def asleep(duration: Duration | datetime) -> None:
     end, name = _wake_time(duration, False)
     if not _context.active():
         return await asyncio.sleep(max(end - _context.clock().time(), 0))
-    context, suspense_ms = _context.current(), _context.suspense_timeout_ms.get()
+    context, suspense_ms = _context.execution(), _context.suspense_timeout_ms.get()
     with _event_order.waiting() as wait:
         if wait is not None:
             if can_resume():
@@ -137,7 +137,7 @@ def can_resume() -> bool:
 
 def _suspend_until(end: float, suspense_ms: int | None) -> None:
     """Suspends the execution until a time, unless it is better to keep the process."""
-    context, remaining = _context.current(), end - _context.clock().time()
+    context, remaining = _context.execution(), end - _context.clock().time()
     if (
         context.history is None
         or context.open_stream_count
@@ -157,7 +157,7 @@ def _suspend_until(end: float, suspense_ms: int | None) -> None:
 def _history(caller: str) -> History | None:
     if not _context.active():
         return None
-    context = _context.current()
+    context = _context.execution()
     if context.no_history_reason:
         raise RuntimeError(f"{caller} cannot be replayed: {context.no_history_reason}")
     return context.history

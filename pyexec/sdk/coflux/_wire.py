@@ -13,6 +13,8 @@ if TYPE_CHECKING:
     from collections.abc import Iterable
     from typing import Any
 
+    from coflux._messages import Value
+
 # Content of this size is stored once, however often it is sent.
 LARGE_BYTES = 1 << 20
 
@@ -83,13 +85,13 @@ def layout(reference: list[Any]) -> dict[str, Any]:
     return is_fragment and reference[4] and reference[4].get("layout") or {}
 
 
-def is_exact(value: dict[str, Any]) -> bool:
+def is_exact(value: Value) -> bool:
     """Reports whether a wire value has a pickle for types that its JSON does not express."""
     last = (value.get("references") or [[]])[-1]
     return "exact" in value or last[:2] == ["fragment", "exact"] and "json" not in layout(last)
 
 
-def plain(value: dict[str, Any] | None) -> Any:
+def plain(value: Value | None) -> Any:
     """Returns the undecoded JSON of a wire value."""
     if value is None or value.get("type") not in ("inline", "file"):
         return None

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
     from coflux._context import Context, Key
+    from coflux._messages import Outcome
 
 # The prefix of the name of an interruption outside of a wait.
 LINES = "lines"
@@ -63,7 +64,7 @@ class Point:
         """Reports whether this attempt has replayed the calls that precede the interruption."""
         return self._context.history is None or self._context.history.call_count >= self._calls
 
-    def hides_outcome(self, key: Key, outcome: dict[str, Any], interrupted_at: int) -> bool:
+    def hides_outcome(self, key: Key, outcome: Outcome, interrupted_at: int) -> bool:
         """Reports whether the interruption comes before an outcome."""
         arrived_at: int = outcome.get("at", 0)
         if key[0] == "execution" and outcome["status"] == "cancelled":

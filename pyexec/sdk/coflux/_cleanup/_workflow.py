@@ -25,6 +25,7 @@ if TYPE_CHECKING:
 
     from coflux._context import Context, Key
     from coflux._durable._event_order import Wait
+    from coflux._messages import Outcome
 
 _WARNING = 4
 # The iterations of an event loop in which a cancellation can reach nested tasks.
@@ -134,7 +135,7 @@ class Cleanup:
 
     def select(
         self, keys: list[Key], timeout_ms: int | None, suspend: bool, cancel_remaining: bool
-    ) -> tuple[int, dict[str, Any]] | None:
+    ) -> tuple[int, Outcome] | None:
         """Implements Context.select."""
         select = self._context.plain_select
         if self.is_cleaning_up():
@@ -149,7 +150,7 @@ class Cleanup:
             raise self.interrupt(keys[0][1])
         return selected
 
-    def _is_too_late(self, keys: list[Key], selected: tuple[int, dict[str, Any]] | None) -> bool:
+    def _is_too_late(self, keys: list[Key], selected: tuple[int, Outcome] | None) -> bool:
         if selected is None or any(name in self.point.recorded for _, name in keys):
             return True
         index, outcome = selected

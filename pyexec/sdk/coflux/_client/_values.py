@@ -14,13 +14,16 @@ import threading
 import urllib.parse
 from collections.abc import Callable, Iterator, Sequence
 from types import FunctionType
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from coflux import _errors, _failures, _files, _json, _local, _wire
 from coflux._assets import Asset, AssetMetadata
 from coflux._client._transport import Mesh, Refusal
 from coflux._client._uploads import MAX_BLOB_BYTES, Uploaded, Uploads
 from coflux._serialization import _codec
+
+if TYPE_CHECKING:
+    from coflux._messages import Value
 
 # The long-poll timeout for the next item of a stream, in seconds.
 STREAM_POLL_TIMEOUT = 30.0
@@ -94,9 +97,7 @@ def send_all(
         return [_json.dumps(_document(wire, source, upload)).decode() for wire in wires]
 
 
-def _document(
-    wire: dict[str, Any], source: str, upload: Callable[[str], Uploaded]
-) -> dict[str, object]:
+def _document(wire: Value, source: str, upload: Callable[[str], Uploaded]) -> dict[str, object]:
     """Returns a wire value in the format of the HTTP API."""
     has_graph = wire["references"] and _wire.layout(wire["references"][-1]).get("graph")
     document: dict[str, object] = {
@@ -205,7 +206,7 @@ def _value(
 ) -> Any:
     with _scratch_directory() as directory:
         download = functools.partial(_Download, mesh, directory)
-        wire = {
+        wire: Value = {
             "type": "inline",
             "value": document.get("data"),
             "references": _references(mesh, document["references"], download),
@@ -213,7 +214,7 @@ def _value(
         if exact:
             wire["exact"] = exact
         elif document["type"] == "blob":
-            wire.update(type="file", path=download(document["key"], 0))
+            wire["type"], wire["path"] = "file", download(document["key"], 0)
         return _codec.deserialize(wire, graphs)
 
 

@@ -27,6 +27,7 @@ from coflux._parallel._map import ParallelMap
 from coflux._serialization import _by_value, _package_versions
 
 if TYPE_CHECKING:
+    from coflux._messages import Outcome as WireOutcome
     from coflux._target import Target
 
 _keys = itertools.count(1)
@@ -343,7 +344,7 @@ class _Group(Caller):
         done, _ = concurrent.futures.wait([future], timeout_ms / 1000)
         return done or None
 
-    def cached_outcome(self, key: tuple[str, str]) -> dict[str, Any]:
+    def cached_outcome(self, key: tuple[str, str]) -> WireOutcome:
         return {"status": "ok", "decoded": self._handles[key[1]].result()}
 
     def start_thread(self, function: Callable[..., object], *args: object) -> None:

@@ -136,7 +136,7 @@ class Executor(concurrent.futures.Executor):
     def run_id(self) -> str | None:
         """The id of the run that has the latest calls, or None before the first call."""
         if _context.active():
-            return _context.current().execution_id.partition(":")[0]
+            return _context.execution().execution_id.partition(":")[0]
         return self._link.dispatcher.run or None if self._link else None
 
     @property
@@ -317,7 +317,7 @@ class Executor(concurrent.futures.Executor):
 
     def _as_run_task(self, fn: Callable[..., Any]) -> tuple[Target[..., Any], tuple[Any, ...]]:
         """Returns the task that calls fn inside a run, and its leading arguments."""
-        fn, context, template = self._initialized(fn), _context.current(), self._template
+        fn, context, template = self._initialized(fn), _context.execution(), self._template
         if isinstance(fn, Target):
             return fn, ()
         is_sent, retries = context.send is not None, template.options.retries

@@ -61,7 +61,7 @@ class CofluxBackend(AutoBatchingMixin, ParallelBackendBase):  # type: ignore[mis
         return Executor(**defaults | self._options | self._call_options)
 
     def compute_batch_size(self) -> int:
-        if _context.active() and _context.current().durable_run:
+        if _context.active() and _context.execution().durable_run:
             return 1  # a later attempt has to make the same calls, whatever their durations
         return int(super().compute_batch_size())
 

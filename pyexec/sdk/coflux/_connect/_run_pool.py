@@ -40,7 +40,7 @@ def is_driven() -> bool:
     """Reports whether the futures of the current execution complete only while it waits for one."""
     if not _context.active():
         return False
-    context = _context.current()
+    context = _context.execution()
     history = context.history
     is_replayed = history is not None and (context.is_workflow or history.strict)
     return is_replayed or context.cleanup is not None
@@ -48,7 +48,7 @@ def is_driven() -> bool:
 
 def pool_of(executor: object, max_workers: int | None, health: _futures.Health) -> Pool:
     """Returns an executor's calls in the current execution. The executor may outlive that."""
-    context = _context.current()
+    context = _context.execution()
     with _creating:
         calls = context.futures = context.futures or Calls(context)
         if executor not in calls.pools:

@@ -16,10 +16,10 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from _thread import RLock
     from asyncio import TimerHandle
-    from typing import Any
 
     from coflux._context import Context, Key
     from coflux._durable._history import History
+    from coflux._messages import Outcome
 
 # Seconds by which each commit for a deadline delays the next one, until the step makes a call.
 # Otherwise an endless polling loop would fill the history.
@@ -150,7 +150,7 @@ class Deadlines:
                 break
             return None
 
-    def poll(self, key: Key, timeout_ms: int, consumed: bool) -> dict[str, Any] | None:
+    def poll(self, key: Key, timeout_ms: int, consumed: bool) -> Outcome | None:
         """Returns the outcome of a handle if it arrives before the deadline. See History.poll."""
         self.has_waited = True
         deadline = self._begin(f"{key[1]} {timeout_ms}", timeout_ms / 1000)

@@ -162,7 +162,7 @@ class Order:
         self._clock_offset = 0.0  # seconds by which replayed timers have advanced the loop's clock
         self._prune_at = 64
         self._checked = False
-        self._context, self.deadlines = _context.current(), history.deadlines
+        self._context, self.deadlines = _context.execution(), history.deadlines
         self._restored: list[_Event] = []  # the events with a due time, earliest first
         self._due_timer: asyncio.TimerHandle | None = None
         self._record_timer: asyncio.TimerHandle | None = None
@@ -518,7 +518,7 @@ class Order:
                 self.loop, self.loop.time() + remaining, self.schedule
             )
         else:
-            _context.current().suspend_until(
+            _context.execution().suspend_until(
                 sorted({wait.key for wait in self._waits if wait.key is not None})
             )
 

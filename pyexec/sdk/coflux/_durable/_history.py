@@ -21,13 +21,14 @@ from coflux._durable._timers import SHORT_WAIT
 TYPE_CHECKING = False
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Mapping
     from types import FrameType
     from typing import Any, TypeAlias
 
     from coflux._context import Context, Key
     from coflux._durable._deadlines import Deadlines
     from coflux._durable._iterations import Iterations
+    from coflux._messages import Outcome
 
     Observation: TypeAlias = dict[str, Any]
 
@@ -143,7 +144,7 @@ class History:
             context.cancel(losers)
         return winner
 
-    def poll(self, key: Key, timeout_ms: int, consumed: bool = False) -> dict[str, Any] | None:
+    def poll(self, key: Key, timeout_ms: int, consumed: bool = False) -> Outcome | None:
         """Returns the outcome of a handle, or None after a new or recorded timeout.
 
         consumed: whether the outcome is an event that an earlier attempt has accepted.
@@ -422,7 +423,7 @@ class History:
         return self._requests * attempt <= self._context.max_replayed_calls
 
     def flush(
-        self, checkpoints: dict[str, object] | None = None, done: list[Observation] | None = None
+        self, checkpoints: Mapping[str, object] | None = None, done: list[Observation] | None = None
     ) -> None:
         """Sends pending observations, and commits checkpoints with their completion records."""
         with self._lock:

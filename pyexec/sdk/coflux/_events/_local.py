@@ -17,6 +17,7 @@ from coflux._handles import Handle
 from coflux._options import milliseconds
 
 if TYPE_CHECKING:
+    from coflux._messages import Outcome
     from coflux._options import Duration
 
 _POLL_INTERVAL = 0.005  # seconds
@@ -24,7 +25,7 @@ _HINT_DELAY = 2.0  # seconds
 
 _lock = threading.Lock()
 # Pending outcomes for future waits, by key.
-_queues: dict[str, collections.deque[dict[str, Any]]] = {}
+_queues: dict[str, collections.deque[Outcome]] = {}
 _idempotency_keys: set[tuple[str, str]] = set()
 
 
@@ -37,7 +38,7 @@ def send(key: str, value: object, idempotency_key: str | None) -> None:
     add_outcome(key, {"status": "ok", "decoded": value})
 
 
-def add_outcome(key: str, outcome: dict[str, Any]) -> None:
+def add_outcome(key: str, outcome: Outcome) -> None:
     """Queues an event or a timeout for the next wait."""
     with _lock:
         _queues.setdefault(key, collections.deque()).append(outcome)

@@ -23,6 +23,7 @@ if TYPE_CHECKING:
     from typing import Any, NoReturn
 
     from coflux._context import Context, Key
+    from coflux._messages import Outcome
     from coflux._options import Duration
 
 # How long a durable workflow keeps its process during a long wait, in milliseconds.
@@ -48,7 +49,7 @@ class EventHandle(_handles.Handle[T_co]):
     def __init__(self, _key: str, _type: Any, _timeout_ms: int | None) -> None:
         self._event_key, self._type, self._timeout_ms = _key, _type, _timeout_ms
         self._lock = RLock()
-        self._outcome: dict[str, Any] | None = None
+        self._outcome: Outcome | None = None
         self._input: str | None = None  # the open input
         self._stale = False  # as in scheduler.AwaitEvent
         self._void = self._consumed = False  # as in scheduler.WaitResponse
@@ -185,7 +186,7 @@ class EventHandle(_handles.Handle[T_co]):
         """Returns the deadline of the open input if it timed out before this attempt, or else 0."""
         return self._order[0] if self._order and not self._order[1] and not self._void else 0
 
-    def _settle(self, key: Key, outcome: dict[str, Any] | None) -> None:
+    def _settle(self, key: Key, outcome: Outcome | None) -> None:
         """Stores the outcome of an input, unless the handle must wait again on a new input."""
         if outcome is None:
             raise TimeoutError("the wait ended without an outcome")
@@ -202,7 +203,7 @@ class EventHandle(_handles.Handle[T_co]):
             ):
                 self._outcome = outcome
 
-    def _has_valid_type(self, outcome: dict[str, Any]) -> bool:
+    def _has_valid_type(self, outcome: Outcome) -> bool:
         if self._type is not None:
             try:
                 self._convert(outcome)
@@ -238,7 +239,7 @@ class EventHandle(_handles.Handle[T_co]):
             raise _errors.ExecutionCancelled(f"the wait for the event {self.key!r} was cancelled")
         return self._convert(self._outcome)
 
-    def _convert(self, outcome: dict[str, Any]) -> T_co:
+    def _convert(self, outcome: Outcome) -> T_co:
         if "decoded" not in outcome:
             try:
                 outcome["decoded"] = _context.current().deserialize(outcome.get("value"))
@@ -279,7 +280,7 @@ class _WaitScope:
                 handle._waiters -= 1
                 if not handle._waiters:
                     keys += handle._withdraw()
-        if keys and _context.active() and _context.current().is_connected():
+        if keys and _context.active() and _context.execution().is_connected():
             _context.current().cancel(keys)
 
 
@@ -351,7 +352,7 @@ def _next_recorded_input(context: Context, after: str) -> int:
 
 def _may_release(events: Sequence[EventHandle[Any]]) -> bool:
     """Reports whether a wait may be long, and replaying up to this point would be cheap."""
-    context = _context.current()
+    context = _context.execution()
     return (
         context.is_workflow
         and context.history is not None
@@ -374,12 +375,12 @@ def _format_duration(seconds: float) -> str:
 
 def connected_context() -> Context:
     """Returns the current execution, or raises if it can no longer make requests."""
-    if not _context.active() or not _context.current().is_connected():
+    if not _context.active() or not _context.execution().is_connected():
         raise RuntimeError(
             "events can only be used in the execution's own process, before its function returns:"
             " use coflux.Client to send them from anywhere else"
         )
-    return _context.current()
+    return _context.execution()
 
 
 def identity(context: Context, key: str) -> dict[str, object]:

@@ -35,7 +35,7 @@ class Sizes:
     """One map's batch sizes: (first step, size) pairs, then the step at which the last one ends."""
 
     def __init__(self) -> None:
-        context = _context.current()
+        context = _context.submitter()
         with _lock:
             if context.maps == 0:
                 _claimed.clear()  # the process may have run another execution
@@ -126,7 +126,7 @@ def _owners() -> list[tuple[str, int]]:
     """Returns an (owner, slot) pair for each slot that has an owner."""
     names = [
         name
-        for name in list(_context.current().checkpoints)
+        for name in list(_context.submitter().checkpoints)
         if name.startswith(_PREFIX) and name[len(_PREFIX) :].isdigit()
     ]
     return [

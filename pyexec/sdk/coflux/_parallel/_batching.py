@@ -40,7 +40,7 @@ def unbatchable_reason(target: Target[..., Any]) -> str:
             bool(options.memo)
             or options.memo is None
             and _context.active()
-            and _context.current().memo
+            and _context.submitter().memo
         ),
         "it has a rate limit": any("rate" in spec for _, spec in target.shared),
         "its concurrency depends on an argument": any("{" in name for name, _ in target.shared),

@@ -16,6 +16,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable
     from typing import Any
 
+    from coflux._messages import Outcome
     from coflux._target import Target
 
 # Max number of failed items per map that get a step before a rerun. Steps use memory on every node.
@@ -26,7 +27,7 @@ class FailedItem:
     """An item that has failed in a batch and has no retries left."""
 
     def __init__(
-        self, batch: str, failure: dict[str, Any], handle: _handles.Execution[Any] | None
+        self, batch: str, failure: Outcome, handle: _handles.Execution[Any] | None
     ) -> None:
         self._batch, self._failure, self.handle = batch, failure, handle
         self.refusal = ""
@@ -50,7 +51,7 @@ class FailedItem:
         try:
             return self.handle.result()
         finally:
-            _context.current().evict_outcome(self.handle._key)
+            _context.submitter().evict_outcome(self.handle._key)
 
 
 class FailedItems:
@@ -66,9 +67,7 @@ class FailedItems:
         """Whether the limit on recorded failures has been reached."""
         return self._count >= MAX_RECORDED
 
-    def submit(
-        self, batch: str, index: int, args: tuple[Any, ...], failure: dict[str, Any]
-    ) -> FailedItem:
+    def submit(self, batch: str, index: int, args: tuple[Any, ...], failure: Outcome) -> FailedItem:
         """Reports a failure, without waiting for the reply."""
         unrecorded = self.full
         self._count += 1
@@ -91,7 +90,7 @@ class FailedItems:
                     if '"item"' in item.refusal
                     else item.refusal
                 )
-                _context.current().log(
+                _context.submitter().log(
                     4,
                     f"Failed items of {self._target.name} cannot be rerun or repaired"
                     f" individually: {reason}",
@@ -100,19 +99,19 @@ class FailedItems:
 
 
 def _is_first_attempt() -> bool:
-    return _context.current().execution_id.endswith(":1")
+    return _context.submitter().execution_id.endswith(":1")
 
 
 def submit(
     target: Target[..., Any], args: tuple[Any, ...], **params: object
 ) -> _handles.Execution[Any]:
     """Submits a call as Target.submit does, with more parameters for the node."""
-    context, source = _context.current(), f"{target.name}() was given"
+    context, source = _context.submitter(), f"{target.name}() was given"
     packed = target.parameters.pack(target.name, _snapshots.restore(args), {})
     arguments = context.serialize_call(packed, source, False)
     part = {"index": params["item"]["index"]}  # type: ignore[index]
     if context.durable_run:  # the batch has used canonical keys
-        part["hash"] = _identity.hash_values(context, packed, True)
+        part["hash"] = _identity.hash_values(_context.execution(), packed, True)
     return target._send(context, arguments, part=part, **params)
 
 
@@ -122,4 +121,4 @@ def repaired_indexes(target: Target[..., Any]) -> list[int]:
     A repair writes them if the caller is not durable, and so rebuilds its batches.
     """
     name = f"_repaired:{target.module}/{target.name}"
-    return list(_checkpoints.read(name, ())) if name in _context.current().checkpoints else []
+    return list(_checkpoints.read(name, ())) if name in _context.submitter().checkpoints else []

@@ -37,6 +37,7 @@ if TYPE_CHECKING:
     from typing import Any
 
     from coflux._handles import Execution
+    from coflux._messages import BatchResult, Outcome
     from coflux._target import Target
 
 INITIAL_WINDOW = 64  # steps in flight at first
@@ -101,13 +102,13 @@ class ParallelMap:
         # not have been yielded yet. So disable suspense for the iterables.
         context = contextvars.copy_context()
         context.run(_context.suspense_timeout_ms.set, None)
-        self._target, self._context = target, _context.current()
+        self._target, self._context = target, _context.submitter()
         self._items = self._context.map_items(target, context.run(lambda: zip(*iterables)))
         self._generated = _snapshots.generated_positions(iterables)
         self._snapshots = _snapshots.Snapshots(self._generated)
         self._return_exceptions = return_exceptions
         self._location: dict[str, object] = {"map": next(_numbers)}
-        if _context.active() and (name := _identity.map_name(self._context, target)):
+        if _context.active() and (name := _identity.map_name(_context.execution(), target)):
             self._location["name"] = name
         self._chunksize = chunksize
         self._unbatched = (
@@ -188,7 +189,10 @@ class ParallelMap:
                         self._credits.get(wait)
                     except Empty:
                         return
-                    if self._ended or _context.current() is not self._context:
+                    if (
+                        self._ended
+                        or (_context.caller.get() or _context.entered()) is not self._context
+                    ):
                         # A reused process may have moved on to another execution.
                         return
                     if not self._acquired:
@@ -483,12 +487,12 @@ class ParallelMap:
         if isinstance(exc, _LOSSES) and (recorded or not self._target.options.restart):
             return False
         if recorded and part.handle is not None:
-            outcome = self._context.cached_outcome(part.handle._key) or {}
-            if (outcome.get("error") or {}).get("retryable") is False:
+            outcome = self._context.cached_outcome(part.handle._key)
+            if outcome and outcome.get("error", {}).get("retryable") is False:
                 return False
         return not isinstance(exc, _errors.ExecutionCancelled)
 
-    def _results_of_batch(self, part: _Part, outcome: dict[str, Any]) -> Iterator[Any]:
+    def _results_of_batch(self, part: _Part, outcome: BatchResult) -> Iterator[Any]:
         results, failures = outcome["results"], outcome["failures"]
         done = len(results)
         item_seconds = max(outcome["seconds"] / done, 1e-9)
@@ -522,7 +526,7 @@ class ParallelMap:
                     value = self._raise_or_return(exc)
             yield value
 
-    def _is_final(self, failure: dict[str, Any]) -> bool:
+    def _is_final(self, failure: Outcome) -> bool:
         """Reports whether an item has failed in its batch, and is not retried."""
         retried = (
             self._target.options.retries is not None
@@ -530,7 +534,7 @@ class ParallelMap:
         )
         return failure["status"] != "alone" and not retried
 
-    def _resubmit(self, batch: _Part, position: int, failure: dict[str, Any]) -> _Part:
+    def _resubmit(self, batch: _Part, position: int, failure: Outcome) -> _Part:
         """Submits a batch item that needs its own step or is being retried."""
         assert batch.handle is not None
         part = _Part(batch.first + position, [()])
@@ -545,7 +549,7 @@ class ParallelMap:
         return part
 
     def _report(
-        self, batch: _Part, failures: dict[int, dict[str, Any]]
+        self, batch: _Part, failures: dict[int, Outcome]
     ) -> dict[int, _failed_items.FailedItem]:
         """Creates steps for permanently failed items, and returns them by position."""
         assert batch.handle is not None
@@ -656,7 +660,7 @@ class ParallelMap:
                 # No calls will be batched.
                 self._widen(FULL_WINDOW)
         if _context.active() and part.handle is not None:
-            _context.current().evict_outcome(part.handle._key)
+            _context.submitter().evict_outcome(part.handle._key)
         for _ in range(part.cost):
             self._credits.put(None)
 
@@ -666,20 +670,20 @@ class ParallelMap:
         if not _context.active():
             for handle in handles:
                 handle.cancel()
-        elif _context.current().is_connected():
-            _context.current().cancel([handle._key for handle in handles])
+        elif _context.execution().is_connected():
+            _context.execution().cancel([handle._key for handle in handles])
 
 
 def _has_ended(handle: Execution[Any], seconds: float, interruptible: bool = True) -> bool:
     """Waits for a step. Unlike with poll(), a durable run does not record the outcome."""
-    context = _context.current()
-    select = context.select if interruptible or not _context.active() else context.plain_select
+    is_plain = not interruptible and _context.active()
+    select = _context.execution().plain_select if is_plain else _context.submitter().select
     return select([handle._key], max(0, int(seconds * 1000)), False) is not None
 
 
 def _peek(handle: Execution[Any]) -> Any:
     """Returns the result of a finished step, without recording that it was read."""
-    context = _context.current()
+    context = _context.submitter()
     outcome = context.cached_outcome(handle._key)
     context.evict_outcome(handle._key)
     assert outcome is not None

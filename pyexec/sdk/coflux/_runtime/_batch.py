@@ -28,6 +28,7 @@ if TYPE_CHECKING:
     from typing import Any
 
     from coflux._context import Context
+    from coflux._messages import BatchResult, Outcome, Value
     from coflux._runtime._batch_progress import Progress
 
 # A batch stops once its results take this much memory.
@@ -42,7 +43,7 @@ def run(
     target: _target.Target[..., Any],
     items: Sequence[Any],
     settings: dict[str, Any],
-) -> dict[str, object]:
+) -> Value:
     """Runs the calls. Returns a wire value with the results, and the failures by position.
 
     Failures have the format of select outcomes. settings may contain:
@@ -84,7 +85,7 @@ class _BatchRunner:
         self._context, self._target, self._first, self._timeout = context, target, first, timeout
         self._run: Callable[..., Any] = _run_with_hooks if _context.call_hooks else _target.run
         self._results: list[object] = []
-        self._failures: dict[int, dict[str, Any]] = {}
+        self._failures: dict[int, Outcome] = {}
         self._argument_copier, self._result_copier = Copier(context, True), Copier(context)
         self.size = 0  # approximate bytes of the results
         self._root = self._directory = os.getcwd()
@@ -144,7 +145,8 @@ class _BatchRunner:
         self._reset()
         self._context.item = self._first + len(self._results)
         self._context.item_arguments, self._context.item_key, self._context.call = packed, "", None
-        value, size, failure = None, 0, None
+        value, size = None, 0
+        failure: Outcome | None = None
         try:
             if needs_own_step:
                 raise NeedsOwnStep
@@ -186,14 +188,14 @@ class _BatchRunner:
             self._call_started_at = None
         self.size += size
 
-    def finish(self) -> dict[str, object]:
+    def finish(self) -> Value:
         self._finished.release()
         self._context.has_failed = bool(self._failures)
         if self._context.owns_directory:
             os.chdir(self._root)
         return self._wire()
 
-    def _wire(self) -> dict[str, object]:
+    def _wire(self) -> Value:
         try:
             return self._serialize()
         except Exception:
@@ -209,7 +211,7 @@ class _BatchRunner:
                 self._failures[position] = self._report_failure(position, exc)
                 self._results[position] = None
 
-    def _serialize(self) -> dict[str, object]:
+    def _serialize(self) -> Value:
         # With retries, the item's own step decides its outcome.
         retried = self._target.options.retries is not None
         self._context.failed_items = sum(
@@ -217,14 +219,14 @@ class _BatchRunner:
             and (not retried or failure["error"].get("retryable") is False)
             for failure in self._failures.values()
         )
-        outcome = {
+        outcome: BatchResult = {
             "results": self._results,
             "failures": self._failures,
             "seconds": round(time.monotonic() - self.started_at, 6),
         }
         return self._context.serialize(outcome, f"{self._target.name}() returned")
 
-    def _report_failure(self, position: int, exc: BaseException, call: str = "") -> dict[str, Any]:
+    def _report_failure(self, position: int, exc: BaseException, call: str = "") -> Outcome:
         from coflux._runtime import _traceback
 
         location = f"item {self._first + position}"
@@ -286,7 +288,7 @@ class _BatchRunner:
         assert self._timeout is not None and self._call_started_at is not None
         return self._call_started_at + self._timeout - self._now()
 
-    def _timeout_failure(self) -> dict[str, Any]:
+    def _timeout_failure(self) -> Outcome:
         reason = f"{self._target.name} took longer than its timeout of {self._timeout:g}s"
         return {"status": "timeout", "error": {"message": reason}}
 

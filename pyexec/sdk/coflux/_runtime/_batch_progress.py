@@ -10,9 +10,8 @@ from __future__ import annotations
 TYPE_CHECKING = False
 
 if TYPE_CHECKING:
-    from typing import Any
-
     from coflux._context import Context
+    from coflux._messages import Outcome, Value
 
 # Holds the position at which the latest attempt began, and how often that item has been lost. The
 # names of the records start with it.
@@ -25,7 +24,7 @@ class Progress:
     """The recorded items of a batch. It shares results and failures with the batch's runner."""
 
     def __init__(
-        self, context: Context, results: list[object], failures: dict[int, dict[str, Any]]
+        self, context: Context, results: list[object], failures: dict[int, Outcome]
     ) -> None:
         self._context, self._results, self._failures = context, results, failures
 
@@ -77,6 +76,6 @@ class Progress:
         self._commit(f"{CHECKPOINT}/{length}/{done // length % _FAN_IN}", value)
         return True
 
-    def _commit(self, name: str, value: dict[str, object]) -> None:
+    def _commit(self, name: str, value: Value) -> None:
         self._context.notify("checkpoint_update", {"set": {name: value}})
         self._context.request("flush", {})

@@ -178,12 +178,14 @@ def _representations(obj: Any) -> dict[str, Any]:
     return {**bundle, **(call("_repr_mimebundle_", include=None, exclude=None) or {})}
 
 
-def _log(context: Context, bundle: dict[str, Any]) -> None:
+def _log(context: _context.Runtime, bundle: dict[str, Any]) -> None:
     text, blobs = str(bundle.get("text/plain", ""))[:MAX_TEXT], {}
     bundle["text/plain"] = text
     for media_type in _EXTENSIONS:
         if media_type in bundle:
-            asset, blobs[media_type] = _store(context, media_type, bundle.pop(media_type))
+            asset, blobs[media_type] = _store(
+                _context.execution(), media_type, bundle.pop(media_type)
+            )
             text += f" is stored as an asset: coflux assets download {asset}"
     values: dict[str, object] = {}
     if for_notebook and (blobs or len(bundle) > 1):

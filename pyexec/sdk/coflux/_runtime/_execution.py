@@ -19,7 +19,7 @@ from coflux._wire import LARGE_BYTES, safe_repr
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from asyncio import Future
-    from collections.abc import Callable, Iterator, Sequence
+    from collections.abc import Callable, Iterator, Mapping, Sequence
     from typing import Any, NoReturn, Protocol
 
     from coflux._cleanup._workflow import Cleanup
@@ -28,6 +28,7 @@ if TYPE_CHECKING:
     from coflux._durable._event_order import Wait
     from coflux._durable._history import History
     from coflux._handles import Execution
+    from coflux._messages import Error, Handle, Log, Outcome, Select, Suspend, Value
     from coflux._serialization._blobs import BlobFile, BlobFiles, Chunks
     from coflux._serialization._reader import Graphs
     from coflux._target import Target
@@ -89,7 +90,7 @@ class Context:
     # Submits a call in place of submit(), if the execution's code was sent (_sent.py).
     send: Callable[[Target[..., Any], dict[str, object]], Execution[Any]] | None = None
     # Replaces serialize_call() for the arguments of stubs, if the execution's code was sent.
-    serialize_for_stub: Callable[..., list[dict[str, object]]] | None = None
+    serialize_for_stub: Callable[..., list[Value]] | None = None
 
     # These are class attributes because each attribute that __init__ sets slows every execution.
     # The final message was sent. Later ones are ignored unless a stream is open.
@@ -126,7 +127,7 @@ class Context:
     futures: Calls | None = None  # set once the function has used an Executor
     is_workflow = False
     workflow: Target[..., Any] | None = None  # the target, if it is a workflow
-    next_arguments: list[dict[str, object]] | None = None  # set by continue_as_new()
+    next_arguments: list[Value] | None = None  # set by continue_as_new()
     written_state = ""  # the name of a state that this attempt has set
     layouts = False  # as in the job
     files: BlobFiles | None = None
@@ -145,7 +146,7 @@ class Context:
         self.answers: dict[str, count[int]] = {}
         self._groups = count()
         self._submissions: dict[int, Submission] = {}  # awaiting a reply, in send order
-        self._outcomes: dict[Key, dict[str, Any]] = {}
+        self._outcomes: dict[Key, Outcome] = {}
 
     def exit(self) -> NoReturn:
         """Ends the process immediately."""
@@ -210,7 +211,7 @@ class Context:
             self.futures.abandon()
         self._submissions.clear()
 
-    def cached_outcome(self, key: Key) -> dict[str, Any] | None:
+    def cached_outcome(self, key: Key) -> Outcome | None:
         """Returns the cached outcome of a handle. The first outcome is final."""
         return self._outcomes.get(key)
 
@@ -220,7 +221,7 @@ class Context:
 
     def select(
         self, keys: list[Key], timeout_ms: int | None, suspend: bool, cancel_remaining: bool = False
-    ) -> tuple[int, dict[str, Any]] | None:
+    ) -> tuple[int, Outcome] | None:
         """Returns the index and outcome of the first handle that finishes, or None on timeout."""
         if self.cleanup is not None:
             return self.cleanup.select(keys, timeout_ms, suspend, cancel_remaining)
@@ -233,7 +234,7 @@ class Context:
         suspend: bool,
         cancel_remaining: bool = False,
         interruptible: bool = False,
-    ) -> tuple[int, dict[str, Any]] | None:
+    ) -> tuple[int, Outcome] | None:
         """Like select(), but starts no clean-up. If interruptible, it may raise RequestInterrupted."""
         first = self.cached_outcome(keys[0])
         if first is not None and (len(keys) == 1 or not cancel_remaining):
@@ -245,7 +246,7 @@ class Context:
 
     async def outcome(
         self, key: Key, timeout_ms: int | None, wait: Wait | None = None
-    ) -> dict[str, Any] | None:
+    ) -> Outcome | None:
         """Awaits the outcome of a handle. wait orders it among the loop's other events."""
         if wait is not None:
             if timeout_ms is not None:
@@ -305,7 +306,7 @@ class Context:
     ) -> int:
         if suspend and timeout_ms is not None:
             self.require_own_step()
-        params: dict[str, object] = {"handles": _handles(keys), "suspend": suspend}
+        params: Select = {"handles": _handles(keys), "suspend": suspend}
         if timeout_ms is not None:
             params["timeout_ms"] = timeout_ms
         if cancel_remaining:
@@ -320,7 +321,7 @@ class Context:
             self.channel.drain()  # other waits may have received replies, but must not resume
             self.exit()
 
-    def cache_outcome(self, keys: list[Key], reply: dict[str, Any]) -> tuple[int, dict[str, Any]]:
+    def cache_outcome(self, keys: list[Key], reply: Outcome) -> tuple[int, Outcome]:
         winner: int = reply["winner"]
         return winner, self._outcomes.setdefault(keys[winner], reply)
 
@@ -352,9 +353,7 @@ class Context:
             self.cleanup.before_restart()
         for stream in (sys.stdout, sys.stderr):
             stream.flush()
-        params: dict[str, object] = (
-            {} if execute_after is None else {"execute_after": execute_after}
-        )
+        params: Suspend = {} if execute_after is None else {"execute_after": execute_after}
         if delay is not None:
             params["delay"] = delay
         if stream_wait is not None:
@@ -373,10 +372,8 @@ class Context:
     def log(self, level: int, template: str | None, values: dict[str, object]) -> None:
         self.send_logs([self.message(level, template, values)])
 
-    def message(
-        self, level: int, template: str | None, values: dict[str, object]
-    ) -> dict[str, Any]:
-        params: dict[str, Any] = {"level": level}
+    def message(self, level: int, template: str | None, values: dict[str, object]) -> Log:
+        params: Log = {"level": level}
         if template is not None:
             params["template"] = template
         if values:
@@ -385,7 +382,7 @@ class Context:
             }
         return params
 
-    def send_logs(self, messages: list[dict[str, Any]]) -> None:
+    def send_logs(self, messages: list[Log]) -> None:
         """Sends log messages."""
         if self.is_connected():
             for params in messages:
@@ -399,7 +396,7 @@ class Context:
         """Reports whether the channel is usable. It is not after end(), or in a forked child."""
         return (not self.finished or self.open_stream_count > 0) and self.channel.pid == os.getpid()
 
-    def _serialize_for_display(self, value: object) -> dict[str, object]:
+    def _serialize_for_display(self, value: object) -> Value:
         try:
             return self.serialize(value, display_only=True)
         except Exception:  # logging must not fail the execution
@@ -412,7 +409,7 @@ class Context:
         keyed: bool = False,
         display_only: bool = False,
         canonical: bool = False,
-    ) -> dict[str, object]:
+    ) -> Value:
         return _codec.serialize_all(
             (value,),
             self.directory,
@@ -426,7 +423,7 @@ class Context:
 
     def serialize_call(
         self, arguments: Sequence[object], source: str, canonical: bool
-    ) -> list[dict[str, object]]:
+    ) -> list[Value]:
         return _codec.serialize_all(
             arguments,
             self.directory,
@@ -438,7 +435,7 @@ class Context:
             is_call=True,
         )
 
-    def deserialize(self, value: dict[str, Any] | None, graphs: Graphs | None = None) -> Any:
+    def deserialize(self, value: Value | None, graphs: Graphs | None = None) -> Any:
         for reference in value and value.get("references") or ():
             if len(reference) > 3 and reference[0] == "fragment" and reference[3] >= LARGE_BYTES:
                 self._blob_files().add_received(reference[2], reference[3])
@@ -462,7 +459,7 @@ class Context:
             self._warnings += (text,)
             self.log(4, text, {})
 
-    def describe_error(self, exc: BaseException) -> dict[str, object]:
+    def describe_error(self, exc: BaseException) -> Error:
         from coflux._runtime import _traceback
 
         return _traceback.describe(exc, None)
@@ -490,15 +487,15 @@ class Context:
             params["failed_items"] = self.failed_items
         self.notify(method, {**params, "linger_ms": int(linger * 1000)})
 
-    def notify(self, method: str, params: dict[str, object]) -> None:
+    def notify(self, method: str, params: Mapping[str, object]) -> None:
         if self.history is not None and method == "stream_append":
             self.history.flush()
         self.channel.notify(method, {"execution_id": self.execution_id, **params})
 
-    def request(self, method: str, params: dict[str, object]) -> Any:
+    def request(self, method: str, params: Mapping[str, object]) -> Any:
         return self.finish(self.start(method, params))
 
-    def start(self, method: str, params: dict[str, object]) -> int:
+    def start(self, method: str, params: Mapping[str, object]) -> int:
         """Sends a request. finish() returns its reply or raises its error."""
         return (self.history or self.channel).request(
             method, {"execution_id": self.execution_id, **params}
@@ -515,5 +512,5 @@ class Context:
             raise kind(str(exc)) from None
 
 
-def _handles(keys: list[Key]) -> list[dict[str, str]]:
+def _handles(keys: list[Key]) -> list[Handle]:
     return [{"type": kind, "id": name} for kind, name in keys]

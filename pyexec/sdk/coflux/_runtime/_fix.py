@@ -171,8 +171,10 @@ def _run(folder: str) -> tuple[str, Any]:
     for event in step.get("events") or ():
         from coflux._events._local import add_outcome
 
-        received = event["value"] and {"status": "ok", "decoded": fix_dir.value(event["value"])}
-        add_outcome(event["key"], received or {"status": "timeout"})
+        if event["value"]:
+            add_outcome(event["key"], {"status": "ok", "decoded": fix_dir.value(event["value"])})
+        else:
+            add_outcome(event["key"], {"status": "timeout"})
     function = target.fn
     for call in step["calls"]:
         _calls.setdefault((call["module"], call["target"]), _RecordedCalls(fix_dir)).calls.append(

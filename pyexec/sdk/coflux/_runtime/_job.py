@@ -8,6 +8,8 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
     from typing import Any
 
+    from coflux._messages import Value
+
 
 class Job:
     """The fields of the execute message, under their wire names, with defaults for omitted ones."""
@@ -19,7 +21,7 @@ class Job:
     outside = False  # a client has supplied the arguments
     items = 0  # the number of calls in a batch
     look = False  # a trigger poll, to which the target's options do not apply
-    program: dict[str, Any] | None = None  # sent code
+    program: Value | None = None  # sent code
     snapshot = ""
     key = ""
     keys_by_index = False

@@ -26,6 +26,7 @@ if TYPE_CHECKING:
     from typing import Any, BinaryIO, TextIO
 
     from coflux._context import Context
+    from coflux._messages import Log
 
 # Longer lines are split.
 LINE_LIMIT = 65536
@@ -113,7 +114,7 @@ def _reset_after_fork() -> None:
             output._lock, output._partial_line, output._open = RLock(), "", False
 
 
-def mark(messages: list[dict[str, Any]]) -> None:
+def mark(messages: list[Log]) -> None:
     """Writes log messages to the captured output in one write, to avoid interleaving."""
     lines = []
     for message in messages:

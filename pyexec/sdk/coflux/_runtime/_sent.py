@@ -23,6 +23,7 @@ from coflux._serialization import _arrays, _by_value, _classes, _fragments
 
 if TYPE_CHECKING:
     from coflux._context import Context
+    from coflux._messages import Value
     from coflux._target import Target
 
 
@@ -47,7 +48,7 @@ _explained_paths: set[str] = set()
 
 
 class Program:
-    def __init__(self, context: Context, value: dict[str, Any]) -> None:
+    def __init__(self, context: Context, value: Value) -> None:
         self._context, self._value = context, value
         self._callee_digests: dict[str, str] = {}  # the cache digests of its cached targets
         context.send, context.serialize_for_stub = self._send, self._serialize_for_stub
@@ -98,7 +99,7 @@ class Program:
 
     def _serialize_for_stub(
         self, arguments: Sequence[object], source: str, canonical: bool
-    ) -> list[dict[str, object]]:
+    ) -> list[Value]:
         from coflux._serialization import _embedded
 
         with _embedded.embedding():

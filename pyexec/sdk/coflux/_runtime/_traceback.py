@@ -13,6 +13,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from typing import Any
 
+    from coflux._messages import Error
     from coflux._target import Target
 
 
@@ -88,7 +89,7 @@ def _files(exc: BaseException | None, seen: set[int]) -> set[str]:
     return files
 
 
-def describe(exc: BaseException, target: Target[..., Any] | None) -> dict[str, object]:
+def describe(exc: BaseException, target: Target[..., Any] | None) -> Error:
     retryable = None
     if sent := sys.modules.get("coflux._runtime._sent"):
         exc = sent.explain(exc)
@@ -100,7 +101,7 @@ def describe(exc: BaseException, target: Target[..., Any] | None) -> dict[str, o
             exc = predicate_error
         if type(exc) is _errors.StateError:
             retryable = False  # a retry keeps the run's locks, and would be refused again
-    description: dict[str, object] = {
+    description: Error = {
         "type": _errors.type_name(exc),
         "message": _failures.text(exc),
         "traceback": text(exc),

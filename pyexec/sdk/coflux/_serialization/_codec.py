@@ -15,6 +15,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Sequence
     from typing import Any
 
+    from coflux._messages import Value
     from coflux._serialization._blobs import Storage
     from coflux._serialization._encoder import References
     from coflux._serialization._engine_paths import EnginePaths
@@ -39,7 +40,7 @@ def serialize_all(
     storage: Storage | None = None,
     is_call: bool = False,
     prepare: Callable[[Any], object] | None = None,
-) -> list[dict[str, object]]:
+) -> list[Value]:
     """Returns wire values that keep the objects which they share.
 
     directory: where fragments and large payloads are written.
@@ -90,14 +91,14 @@ def _may_share(value: object) -> bool:
     return kind not in _SCALARS and kind.__module__ not in SCALAR_MODULES
 
 
-def _encode(encoder: Encoder, canonical: bool, paths: EnginePaths | None) -> dict[str, object]:
+def _encode(encoder: Encoder, canonical: bool, paths: EnginePaths | None) -> Value:
     """Returns a wire value with its JSON and keys."""
     try:
         encoded = encoder.encode_top()
         text = _json.dumps(encoded)
     except RecursionError:
         raise ValueError("the value contains itself or is nested too deeply to be passed") from None
-    wire: dict[str, object] = {
+    wire: Value = {
         "type": "inline",
         "format": "json",
         "value": encoded,
@@ -123,10 +124,11 @@ def _encode(encoder: Encoder, canonical: bool, paths: EnginePaths | None) -> dic
         text = _json.dumps(encoded)
     if len(text) > INLINE_LIMIT:
         del wire["value"]
+        wire["type"] = "file"
         if len(text) >= LARGE_BYTES and encoder.storage is not None:
-            wire.update(type="file", path=encoder.storage.store_blob([text]).link())
+            wire["path"] = encoder.storage.store_blob([text]).link()
         else:
-            wire.update(type="file", path=write_file(text, encoder.directory, ".json"))
+            wire["path"] = write_file(text, encoder.directory, ".json")
     return wire
 
 
@@ -151,7 +153,7 @@ def _canonical_key(
     return keys
 
 
-def deserialize(value: dict[str, Any] | None, graphs: Graphs | None = None) -> Any:
+def deserialize(value: Value | None, graphs: Graphs | None = None) -> Any:
     """Returns the Python value of a wire value. Unknown kinds become None.
 
     graphs: the same, initially empty, dict for all arguments of a call.

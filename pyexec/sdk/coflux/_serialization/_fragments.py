@@ -13,6 +13,7 @@ from coflux import _failures, _json, _wire
 from coflux._serialization import _buffers, _class_fields, _unpickler
 
 if TYPE_CHECKING:
+    from coflux._messages import Value
     from coflux._serialization._encoder import Encoder
 
 _PLAIN = frozenset((dict, list, tuple, set, bool, bytes))
@@ -284,7 +285,7 @@ def _resolve(name: str) -> Any:
     raise ValueError(f"cannot find the value's model class {name}")
 
 
-def decode_legacy(value: dict[str, Any]) -> Any:
+def decode_legacy(value: Value) -> Any:
     """Loads a value in the format of an older protocol version."""
     format, metadata = value.get("format"), value.get("metadata") or {}
     if format == "pickle" and value["type"] == "inline":

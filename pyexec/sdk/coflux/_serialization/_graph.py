@@ -21,6 +21,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
     from typing import Any
 
+    from coflux._messages import Value
     from coflux._serialization._encoder import Encoder
     from coflux._serialization._shared_objects import Objects
     from coflux._serialization._writer import Item
@@ -37,7 +38,7 @@ _NOT_SHARED = (
 )
 
 
-def complete(encoders: Sequence[Encoder], wires: Sequence[dict[str, Any]]) -> None:
+def complete(encoders: Sequence[Encoder], wires: Sequence[Value]) -> None:
     """Completes the wire values of one call's arguments, or of a single value."""
     values = [_Value(encoder, wire) for encoder, wire in zip(encoders, wires)]
     for members, is_shared in _groups(values):
@@ -108,7 +109,7 @@ def _top(encoder: Encoder, members: list[_Value]) -> object:
 
 
 class _Value:
-    def __init__(self, encoder: Encoder, wire: dict[str, Any]) -> None:
+    def __init__(self, encoder: Encoder, wire: Value) -> None:
         self.encoder, self._wire = encoder, wire
         self._indexes = {item.fragment: index for index, item in encoder.items.items()}
         self.hidden = _hidden_items(encoder)

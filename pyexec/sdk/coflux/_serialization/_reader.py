@@ -16,6 +16,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
     from typing import Any, BinaryIO, TypeAlias
 
+    from coflux._messages import Value
     from coflux._serialization._encoder import References
 
     # The graphs of a call that are loaded already, by the positions of their arguments.
@@ -44,7 +45,7 @@ def load_fragment(references: References, index: int, provenance: list[Any] | No
 
 
 def load_exact(
-    value: dict[str, Any],
+    value: Value,
     shown: object,
     notes: dict[int, dict[str, Any]],
     resolve: Callable[[int], Any],

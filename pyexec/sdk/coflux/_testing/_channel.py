@@ -57,7 +57,7 @@ class ThreadChannel(Channel):
         self.error = Killed  # the exception that unwinds the threads
         self.closed = False  # the node will send no more messages
 
-    def deliver(self, message: dict[str, Any]) -> None:
+    def deliver(self, message: Any) -> None:
         """Handles a message from the node."""
         callbacks: list[Callable[[], None]] = []
         with self._changed:

@@ -15,13 +15,16 @@ from collections import deque
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass, field
-from typing import Any, NoReturn, Protocol
+from typing import TYPE_CHECKING, Any, NoReturn, Protocol
 
 from coflux import _checkpoints, _prompt
 from coflux._durable import _history, _stack
 from coflux._serialization import _codec
 from coflux._target import Target
 from coflux._testing._errors import ReplayError
+
+if TYPE_CHECKING:
+    from coflux._messages import Value
 
 # Each interruption replays all earlier calls. After this many, a workflow is interrupted only
 # before it finishes.
@@ -47,7 +50,7 @@ class Execution(Protocol):
     checkpoints: dict[str, Any]
     history: _history.History | None
 
-    def serialize(self, value: object, *, keyed: bool, canonical: bool) -> dict[str, object]: ...
+    def serialize(self, value: object, *, keyed: bool, canonical: bool) -> Value: ...
     def interrupt(self) -> NoReturn: ...
     def exit(self) -> NoReturn: ...
 
@@ -295,7 +298,7 @@ class Attempt:
         result = params["result"]
         return _Value(("result", self._received_key(result)), f"returned {_show(result)}")
 
-    def _received_key(self, value: dict[str, Any]) -> object:
+    def _received_key(self, value: Value) -> object:
         if _is_self_contained(value):
             with suppress(Exception):  # only the receiver needs to be able to deserialize it
                 return self._key(_codec.deserialize(value))
@@ -401,16 +404,16 @@ def _is_call(method: str, params: dict[str, Any]) -> bool:
     )
 
 
-def _identity(value: dict[str, Any]) -> object:
+def _identity(value: Value) -> object:
     return value.get("canonical") or _prompt._content(value)
 
 
-def _is_self_contained(value: dict[str, Any]) -> bool:
+def _is_self_contained(value: Value) -> bool:
     """Reports whether a wire value has no handles, assets or files."""
     return all(reference[0] == "fragment" for reference in value.get("references") or ())
 
 
-def _show(value: dict[str, Any]) -> str:
+def _show(value: Value) -> str:
     """Returns a short representation of a wire value, without downloading its files."""
     if _is_self_contained(value):
         try:

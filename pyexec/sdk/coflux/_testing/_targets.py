@@ -179,7 +179,7 @@ def _mock_task(patched: mock.Mock, name: str) -> Target[..., Any]:
         return restore(await step._call_async(args, kwargs))
 
     def dispatch(_: mock.Mock, /, *args: Any, **kwargs: Any) -> Any:
-        if not _context.active() or _context.current().history is None:
+        if not _context.active() or _context.execution().history is None:
             return call_mock(*args, **kwargs)
         return await_step(args, kwargs) if is_async else restore(step(*args, **kwargs))
 

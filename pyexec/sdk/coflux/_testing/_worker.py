@@ -7,7 +7,7 @@ import logging
 import os
 import threading
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack
 from typing import Any, NoReturn, Protocol
 
@@ -258,7 +258,8 @@ class Worker(Context):
         text = " ".join([_local.fill_template(template, values), *others]).strip()
         _logger.log(_LOG_LEVELS.get(level, logging.ERROR), "%s", text, stacklevel=3)
 
-    def start(self, method: str, params: dict[str, object]) -> int:
+    def start(self, method: str, params: Mapping[str, object]) -> int:
+        params = dict(params)
         if method == "submit_execution":
             params.pop("requires", None)  # the node has no tags
         elif method == "start_run":
@@ -283,10 +284,10 @@ class Worker(Context):
         if self.replay_check is not None:
             self.replay_check.on_warning(warning)
 
-    def request(self, method: str, params: dict[str, object]) -> Any:
+    def request(self, method: str, params: Mapping[str, object]) -> Any:
         if method != "submit_input" or "template" not in params:
             return super().request(method, params)
-        question = Question.from_request(params)
+        question = Question.from_request(dict(params))
         reply = super().request(method, params)
         try:
             self._host.on_question(reply["input_id"], question)

@@ -53,7 +53,7 @@ class Backend(_api.BaseTaskBackend):  # type: ignore[misc]
         envelope = {**_calls.overrides(task, entry.task), "database": _databases.vendor()}
         call = _calls.Call(list(args), dict(kwargs), {**envelope, "enqueued_at": _jobs.now_ms()})
         job = entry.job(task, self.config, call)
-        is_durable = _context.active() and _context.current().durable_run
+        is_durable = _context.active() and _context.execution().durable_run
         if self.config.outbox is not None and (self._in_transaction() or not is_durable):
             return self._write_to_outbox(task, job, call)
         if is_durable:

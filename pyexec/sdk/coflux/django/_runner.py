@@ -35,7 +35,8 @@ class Runner:
         result = _calls.new_result(task, call.envelope.get("id") or current().run_id, shown)
         context = [_api.base.TaskContext(task_result=result)] if task.takes_context else []
         args = [*context, *call.args]
-        if inspect.iscoroutinefunction(task.func) and _context.current().durable_run:
+        is_durable = _context.active() and _context.execution().durable_run
+        if is_durable and inspect.iscoroutinefunction(task.func):
             return self._await(result, args, call.kwargs)  # in the loop that replay controls
         with self._running(result):
             # A coroutine's queries run in this thread, whose connections are closed afterwards.
