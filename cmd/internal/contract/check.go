@@ -59,7 +59,7 @@ func Check(repository fs.FS, part string, current Lookup) error {
 	for _, commit := range commits {
 		recorded, err := readRecording(repository, commit, part)
 		if err != nil {
-			return fmt.Errorf("read the %s recording of %s (CONTRIBUTING.md explains how to create it): %w", part, commit, err)
+			return fmt.Errorf("read the %s recording of %s (node/docs/development/recipes.md explains how to create it): %w", part, commit, err)
 		}
 		found, listed := differences(part, recorded, current), known[source{commit, part}]
 		for _, d := range found {
@@ -74,7 +74,7 @@ func Check(repository fs.FS, part string, current Lookup) error {
 		}
 	}
 	if errs != nil {
-		errs = append(errs, errors.New(`restore the old behavior, and add a new option if you need another: see "Compatibility" in CONTRIBUTING.md`))
+		errs = append(errs, errors.New(`restore the old behavior, and add a new option if you need another: see "Compatibility" in node/docs/development/recipes.md`))
 	}
 	return errors.Join(errs...)
 }

@@ -12,5 +12,5 @@
 //
 // Every recorded property must still hold, unless testdata/differences.txt lists the change. New
 // entries and new properties are allowed. Each part is checked by a test named TestContract..., in
-// the package that can observe it. CONTRIBUTING.md explains how to record a commit.
+// the package that can observe it. node/docs/development/recipes.md explains how to record a commit.
 package contract

@@ -128,7 +128,7 @@ func openFormat(t *testing.T, number int, archive string) *format {
 		t.Fatal(err)
 	}
 	if out, err := exec.Command("tar", "-xzf", archive, "-C", f.dir).CombinedOutput(); err != nil {
-		t.Fatalf("unpack the data of format %d (CONTRIBUTING.md explains how to write it): %v: %s", number, err, out)
+		t.Fatalf("unpack the data of format %d (node/docs/development/recipes.md explains how to write it): %v: %s", number, err, out)
 	}
 	data, err := os.ReadFile(filepath.Join(f.dir, "written.json"))
 	if err == nil {

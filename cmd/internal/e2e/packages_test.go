@@ -55,6 +55,30 @@ func TestPackages(t *testing.T) {
 	})
 }
 
+// TestPackagesOfProjects follows node/docs/projects.md: two deployments with conflicting packages
+// share a node and a run.
+func TestPackagesOfProjects(t *testing.T) {
+	slow(t)
+	t.Parallel()
+	page, err := os.ReadFile("../../../node/docs/projects.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	m := newMesh(t)
+	n := m.add()
+	m.ready()
+	env := []string{"COFLUX_HOST=" + n.host(), "PATH=" + os.Getenv("PATH") + ":" + install(t, "uv") + "/bin"}
+	example := regexp.MustCompile("(?s)```python\n(# (\\w+)/(\\S+), where requirements.txt has (\\S+)\n.*?)```")
+	for _, match := range example.FindAllStringSubmatch(string(page), -1) {
+		code, project, file, requirement := match[1], match[2], match[3], match[4]
+		dir := m.writeProject(project, map[string]string{file: code, "requirements.txt": requirement})
+		if o := runBinary(t, m.dir, env, waitTimeout, "coflux", "deploy", dir); o.status != 0 {
+			t.Fatalf("deploy %s: %s", project, o)
+		}
+	}
+	n.expectCLI(`(?s)"scored with": ?"21.3".*"offered with": ?"24.2"`, "submit", "offers/offer", "ann", "--result")
+}
+
 // install creates a virtual environment with the package.
 func install(t *testing.T, requirement string) string {
 	t.Helper()

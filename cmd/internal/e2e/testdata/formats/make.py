@@ -1,7 +1,7 @@
 """Writes the stored data of one format: make.py PROGRAMS FORMAT ARCHIVE PORT PORT PORT.
 
 A node from the directory PROGRAMS runs the workflows in code/, and is stopped while some of them
-are in flight. Each PORT is the first of three free ones. CONTRIBUTING.md has the command that
+are in flight. Each PORT is the first of three free ones. node/docs/development/recipes.md has the command that
 builds the programs of a commit and runs this script.
 
 From format 4 on, MAIL_PORT and MAIL_CA describe an IMAP server with two emails, and PYTHONPATH has
