@@ -64,27 +64,21 @@ const maxCandidates = 100
 func (d *decision) useCache(e *state.Execution) {
 	if result, _ := d.findCached(e); result != nil && !d.replacesRejectedHit(e) {
 		d.finish(e, result)
+	} else if d.Run(e.Run).Refresh != nil {
+		d.evictUnfinished(e)
 	}
 }
 
 // findCached returns the result that links e to the newest entry for its key, and the time at which
-// that entry was created. The result is nil if there is none.
+// that entry was created. The result is nil if there is none, or if a refresh replaces it.
 func (d *decision) findCached(e *state.Execution) (*state.Result, int64) {
 	step := d.Step(e.ID().StepID())
 	if step.Cache == nil {
 		return nil, 0
 	}
-	keys := []string{e.CacheKey}
-	if hasCacheDigest(step) { // older versions store their entries under Digest
-		keys = append(keys, cacheKeyWithArguments(step, canonicalForCache(step.Arguments, true)))
-	}
-	if slices.ContainsFunc(step.Arguments, hasCanonical) {
-		// Older versions store their entries without field names, or under the regular keys.
-		keys = slices.Compact(append(keys, cacheKeyWithArguments(step, canonicalForCache(step.Arguments, false)), cacheKeyWithArguments(step, step.Arguments)))
-	}
 	var result *state.Result
 	var newest int64
-	for _, key := range keys {
+	for _, key := range cacheKeys(e, step) {
 		for w := range d.Lineage(e.Workspace) {
 			if x := d.cacheCandidate(e, w.ID, key, step.Cache.MaxAge); x != nil && (result == nil || x.CreatedAt > newest) {
 				result, newest = &state.Result{Type: state.ResultCached, Link: x.ID().String()}, x.CreatedAt
@@ -94,7 +88,23 @@ func (d *decision) findCached(e *state.Execution) (*state.Result, int64) {
 			result, newest = &state.Result{Type: state.ResultCached, Link: k.Execution, Value: &k.Value}, k.CreatedAt
 		}
 	}
+	if result != nil && d.isOutdated(e, result.Link, newest) {
+		return nil, 0
+	}
 	return result, newest
+}
+
+// cacheKeys returns the keys under which entries for e may be stored.
+func cacheKeys(e *state.Execution, step *state.Step) []string {
+	keys := []string{e.CacheKey}
+	if hasCacheDigest(step) { // older versions store their entries under Digest
+		keys = append(keys, cacheKeyWithArguments(step, canonicalForCache(step.Arguments, true)))
+	}
+	if slices.ContainsFunc(step.Arguments, hasCanonical) {
+		// Older versions store their entries without field names, or under the regular keys.
+		keys = slices.Compact(append(keys, cacheKeyWithArguments(step, canonicalForCache(step.Arguments, false)), cacheKeyWithArguments(step, step.Arguments)))
+	}
+	return keys
 }
 
 // cacheCandidate returns the newest execution in a workspace that e may reuse, or nil if there is

@@ -51,6 +51,8 @@ type Deploy struct {
 	Script bool `codec:",omitempty"`
 	// Repair is as in state.DeployedVersion.
 	Repair bool `codec:",omitempty"`
+	// Git is as in state.DeployedVersion.
+	Git *state.GitCommit `codec:",omitempty"`
 	// If a trigger appears to have been renamed, CarryOver transfers the old trigger's state to it.
 	// Otherwise it starts with no state or, with ConfirmRenames, the request is refused.
 	ConfirmRenames bool `codec:",omitempty"`
@@ -96,7 +98,7 @@ func (r *Deploy) decide(d *decision) (Response, error) {
 	}
 	next.Script = (old == nil || old.Script) && (r.Script || r.From != 0)
 	version := state.DeployedVersion{Number: r.Expects + 1, Code: state.CodeID(r.Name, r.BlobKey, r.Imports, r.Environment), BlobKey: r.BlobKey, Size: r.Size,
-		Imports: r.Imports, Environment: r.Environment, Files: files, At: d.now, By: r.By, From: r.From, Repair: r.Repair}
+		Imports: r.Imports, Environment: r.Environment, Files: files, At: d.now, By: r.By, From: r.From, Repair: r.Repair, Git: r.Git}
 	for _, m := range r.Modules {
 		version.Modules = append(version.Modules, m.Module)
 	}

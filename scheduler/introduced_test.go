@@ -17,6 +17,7 @@ var ignorableFields = map[string]string{
 	"submit_input Reused": "the request is refused, and every attempt warns about the reused answer",
 	"submit_step Item":    "older leaders refuse a failed item because of its Type, and treat a retried item as a regular call",
 	"deploy Repair":       "the next deployment does not warn that it undoes a repair",
+	"deploy Git":          "the version has no Git commit",
 	"submit_step Replay":  "the field is only set when every node supports the history",
 	"suspend Replays":     "the next attempt calls failed steps again, as it did in that version",
 

@@ -62,6 +62,7 @@ type PackedCacheEntry struct {
 	Workspace, Key, Execution string
 	CreatedAt, CompletedAt    int64
 	Value                     state.Value
+	Sources                   []state.CacheSource `codec:",omitempty"`
 }
 
 func (r *PackRuns) decide(d *decision) (Response, error) {
@@ -220,7 +221,7 @@ func (d *decision) cacheValue(k *PackedCacheEntry) {
 	for _, old := range older {
 		d.Delete(old)
 	}
-	d.Put(&state.CachedValue{Workspace: k.Workspace, Key: k.Key, Execution: k.Execution, CreatedAt: k.CreatedAt, CompletedAt: k.CompletedAt, Value: k.Value})
+	d.Put(&state.CachedValue{Workspace: k.Workspace, Key: k.Key, Execution: k.Execution, CreatedAt: k.CreatedAt, CompletedAt: k.CompletedAt, Value: k.Value, Sources: k.Sources})
 }
 
 // findCachedValue returns the newest cached value of a packed execution that a first attempt can

@@ -168,6 +168,7 @@ func (d *decision) end(e *state.Execution, result *state.Result, next *state.Exe
 		d.queue(next, delay)
 	} else {
 		d.fireCompletionTriggers(&done)
+		d.warnIfNotRefreshed(&done)
 	}
 	d.wake(e.ID())
 }

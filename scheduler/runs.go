@@ -38,6 +38,8 @@ type SubmitRun struct {
 	// Sent is the code to run, or nil if nodes serve the workflow. Sent code has no registered
 	// options.
 	Sent *state.SentCode `codec:",omitempty"`
+	// Refresh is as in state.Run.
+	Refresh *state.Refresh `codec:",omitempty"`
 }
 
 func (r *SubmitRun) decide(d *decision) (Response, error) {
@@ -55,12 +57,12 @@ func (r *SubmitRun) decide(d *decision) (Response, error) {
 	return rootResponse(run, r.Module, r.Target), nil
 }
 
-// check validates the start time, the priority and the labels.
+// check validates the start time, the priority, the labels and the refresh.
 func (r *SubmitRun) check(d *decision) error {
 	if r.At < 0 || r.At > d.now+maxScheduleAhead {
 		return refuse(CodeBadRequest, "a run must start immediately or within the next 100 years")
 	}
-	return cmp.Or(CheckPriority(r.Priority), CheckLabels(r.Labels))
+	return cmp.Or(CheckPriority(r.Priority), CheckLabels(r.Labels), d.checkRefresh(r.Workspace, r.Refresh))
 }
 
 // CheckPriority returns an error if a priority is invalid. A nil priority is valid.
@@ -99,7 +101,7 @@ func (r *SubmitRun) start(d *decision, schedule *state.Schedule) (string, error)
 		ID: d.newRunID(), Workspace: r.Workspace,
 		Module: r.Module, Target: r.Target, CreatedAt: d.now, Steps: 1, RequestID: r.RequestID,
 		Requires: o.Requires, Memo: o.Memo, Durable: o.Durable, CreatedBy: d.creator(),
-		ScheduledAt: r.At, ForAlert: r.ForAlert, Labels: r.Labels.With(nil),
+		ScheduledAt: r.At, ForAlert: r.ForAlert, Labels: r.Labels.With(nil), Refresh: refreshSince(r.Refresh, d.now),
 	}
 	if schedule != nil {
 		run.Schedule, run.Zone = schedule.Name, schedule.Plan.Zone

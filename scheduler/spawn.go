@@ -71,7 +71,7 @@ func (d *decision) createCalledRun(caller *state.Run, e *state.Execution, call *
 		ID: d.newRunID(), Workspace: e.Workspace, Module: e.Module, Target: e.Target, CreatedAt: d.now, Steps: 1,
 		Requires: effectiveTags(caller, call), Parent: e.ID().String(), Memo: call.Memo, Durable: call.Durable,
 		ScheduledAt: caller.ScheduledAt, Zone: caller.Zone, Priority: caller.Priority, Labels: caller.Labels,
-		OriginCreatedBy: cmp.Or(caller.CreatedBy, caller.OriginCreatedBy),
+		OriginCreatedBy: cmp.Or(caller.CreatedBy, caller.OriginCreatedBy), Refresh: caller.Refresh,
 	}
 	if run.OriginCreatedBy == "" {
 		run.OriginSchedule = cmp.Or(caller.Schedule, caller.OriginSchedule)

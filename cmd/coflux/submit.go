@@ -55,6 +55,7 @@ type submitOptions struct {
 	labels         []string
 	noRequires     bool
 	memo, noMemo   bool
+	refresh        refreshFlags
 	submitted      bool // a run was created
 	flags          *pflag.FlagSet
 	start          time.Time // parsed from at; zero = immediately
@@ -70,6 +71,7 @@ func (o *submitOptions) AddFlags(f *pflag.FlagSet) {
 	f.StringVar(&o.at, "at", "", "start at `TIME`, and return immediately: 18:30, 2h (from now), 'tomorrow 8:00', '2026-12-24 18:30' in local time, or with a time zone, 2026-12-24T18:30:00Z")
 	f.IntVar(&o.priority, "priority", 0, "`PRIORITY` of the run and everything it calls, from 0 (start after others) to 9 (start before others); defaults to the workflow's priority, or 5")
 	addLabelFlag(f, &o.labels, "the run")
+	o.refresh.AddFlags(f)
 	f.IntVar(&o.retries, "retries", 0, "if the workflow fails, retry it up to `N` times, without delay; 0 disables retries")
 	f.StringSliceVar(&o.requires, "requires", nil, "run only on nodes that provide this tag, `NAME:VALUE`, instead of the workflow's own tags. NAME alone means NAME:true. Repeatable: if a name has several values, any one of them may match")
 	f.BoolVar(&o.noRequires, "no-requires", false, "run on any node, regardless of the tags that the workflow requires")
@@ -309,6 +311,10 @@ func withArgumentHint(refusal error, args, named []string, parameters []client.P
 }
 
 func (o *submitOptions) send(ctx context.Context, c *client.Client, r client.SubmitRequest) (client.Submitted, error) {
+	var err error
+	if r.Refresh, err = o.refresh.option(); err != nil {
+		return client.Submitted{}, err
+	}
 	discoverNodes(ctx, c)
 	ctx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 	defer cancel()

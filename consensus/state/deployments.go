@@ -53,6 +53,16 @@ type DeployedVersion struct {
 	From int `codec:"r,omitempty"`
 	// Repair reports that 'coflux fix' created the version. Only clients read it.
 	Repair bool `codec:"~r,omitempty"`
+	// Git is nil unless the code was deployed from a Git repository. Only clients read it.
+	Git *GitCommit `codec:"~s,omitempty"`
+}
+
+// GitCommit is the commit that was checked out when code was deployed. The field names are part of
+// the wire format of scheduler requests and must not change.
+type GitCommit struct {
+	Commit string
+	// Dirty reports that the project had uncommitted changes.
+	Dirty bool `codec:",omitempty"`
 }
 
 // DeployedFile is a blob that an environment needs.

@@ -14,6 +14,7 @@ import (
 // version depends. Older versions preserve unknown fields.
 var preservedFields = []string{
 	"members RemovedAt", // only garbage collection reads it
+	"kept Sources",      // only a refresh reads it
 	"steps Key", "steps Unmatched", "executions NodeLoss", "served Suspect", "sessions Failed"}
 
 // testdata/fields.baseline lists the fields of all rows as of the released schema. A later field or

@@ -121,6 +121,8 @@ type CachedValue struct {
 	CreatedAt   int64  `codec:"c"`
 	CompletedAt int64  `codec:"o"`
 	Value       Value  `codec:"v"`
+	// Sources are the targets that have contributed to the value, or nil if they are unknown.
+	Sources []CacheSource `codec:"~s,omitempty"`
 }
 
 func (*CachedValue) table() Table  { return TableCachedValues }

@@ -55,6 +55,8 @@ type Run struct {
 	Continuation *Continuation `codec:"~~c,omitempty"`
 	// ValuesExpiredAt is the log time at which retention removed its large values, or 0.
 	ValuesExpiredAt int64 `codec:"~~e,omitempty"`
+	// Refresh is nil unless it replaces cached results. Runs that it calls inherit it.
+	Refresh *Refresh `codec:"~~r,omitempty"`
 }
 
 // Continuation records what follows a run that has continued as new. The Parent of every later run

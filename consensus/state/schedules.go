@@ -78,6 +78,8 @@ type Plan struct {
 	// times on non-working days (cron.Skip if "").
 	Calendar string `codec:",omitempty"`
 	FreeDay  string `codec:",omitempty"`
+	// Refresh is applied to the runs of a backfill.
+	Refresh *Refresh `codec:",omitempty"`
 }
 
 // Backfill defines the runs that a backfill starts. As in Plan, the field names must not change.

@@ -86,7 +86,7 @@ func parseSubmission(b *fields.Object, req *apitype.SubmitWorkflowRequest) (*sub
 	}
 	sub := &submission{
 		SubmitRun: scheduler.SubmitRun{RequestID: req.RequestID, Workspace: req.WorkspaceID, Module: req.Module, Target: req.Target,
-			IdempotencyKey: req.IdempotencyKey, At: req.At, Labels: req.Labels},
+			IdempotencyKey: req.IdempotencyKey, At: req.At, Labels: req.Labels, Refresh: parseRefresh(req.Refresh)},
 		positional: bind.ParseList(b, req.Arguments),
 		named:      bind.ParseNamed(b, req.NamedArguments),
 	}
@@ -98,6 +98,22 @@ func parseSubmission(b *fields.Object, req *apitype.SubmitWorkflowRequest) (*sub
 		return nil, err
 	}
 	return sub, nil
+}
+
+// parseRefresh converts the refresh of a request, which may be nil.
+func parseRefresh(r *apitype.Refresh) *state.Refresh {
+	if r == nil {
+		return nil
+	}
+	return &state.Refresh{Tasks: slices.Compact(slices.Sorted(slices.Values(r.Tasks)))}
+}
+
+// newRefresh converts a stored refresh, which may be nil.
+func newRefresh(r *state.Refresh) *apitype.Refresh {
+	if r == nil {
+		return nil
+	}
+	return &apitype.Refresh{Tasks: r.Tasks}
 }
 
 // cancelExecution cancels an execution and everything that it called.

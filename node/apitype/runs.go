@@ -13,6 +13,8 @@ type Run struct {
 	Steps     map[string]*Step    `json:"steps"` // by step id
 	// ValuesExpiredAt is when retention removed the large values, files and assets of the run.
 	ValuesExpiredAt int64 `json:"valuesExpiredAt,omitempty"`
+	// Refresh is set if the run replaces cached results.
+	Refresh *Refresh `json:"refresh,omitempty"`
 }
 
 // RunDoc is the server's form of [Run].
@@ -26,6 +28,8 @@ type RunDoc struct {
 	Steps     map[string]*StepDoc `json:"steps"`    // by id; step 1 is the workflow itself
 	// ValuesExpiredAt is when retention removed the large values, files and assets of the run.
 	ValuesExpiredAt int64 `json:"valuesExpiredAt,omitempty"`
+	// Refresh is set if the run replaces cached results.
+	Refresh *Refresh `json:"refresh,omitempty"`
 }
 
 // Step is a step of a run.

@@ -24,6 +24,8 @@ type RunInfo struct {
 	Priority *int `json:"priority,omitempty"`
 	// ValuesExpiredAt is when retention removed the large values, files and assets of the run.
 	ValuesExpiredAt int64 `json:"valuesExpiredAt,omitempty"`
+	// Refresh is set if the run replaces cached results.
+	Refresh *Refresh `json:"refresh,omitempty"`
 }
 
 // ShortStep is a step in short form.

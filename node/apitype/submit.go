@@ -15,8 +15,15 @@ type SubmitWorkflowRequest struct {
 	Delay          int64               `json:"delay,omitempty"`                           // start after this many ms
 	At             int64               `json:"at,omitempty" check:"millis"`               // start at this time, ms since 1970
 	Labels         map[string]string   `json:"labels,omitempty"`                          // labels for finding the run later, such as "customer": "4711"
+	Refresh        *Refresh            `json:"refresh,omitempty"`                         // ignore cached results, and replace them
 	RunOptions
 	Idempotent
+}
+
+// Refresh makes a run ignore cached results and replace them. It includes the workflows that the
+// run calls.
+type Refresh struct {
+	Tasks []string `json:"tasks,omitempty"` // only these, as NAME or MODULE/NAME, and the cached calls that contain them; omit for all
 }
 
 // Argument is a pair: "json" and the JSON text of an argument, "typed" and a string as on a

@@ -24,6 +24,7 @@ type (
 	BatchItem         = apitype.BatchItem
 	Bound             = apitype.Bound
 	Cache             = apitype.Cache
+	Refresh           = apitype.Refresh
 	Calendar          = apitype.Calendar
 	CalendarDay       = apitype.CalendarDay
 	CalendarImport    = apitype.CalendarImport

@@ -25,13 +25,14 @@ type SubmitRequest struct {
 	Typed          bool              // the arguments are command-line strings, which the node converts by parameter type
 	Options        map[string]json.RawMessage
 	IdempotencyKey string
-	RequestID      string // empty = a new ULID
+	RequestID      string   // empty = a new ULID
+	Refresh        *Refresh // nil = use cached results
 }
 
 // Submit starts a run. It retries with the same request id until it gets a response or the context
 // is done, so that a lost connection or a lost leader never starts the run twice.
 func (c *Client) Submit(ctx context.Context, r SubmitRequest) (Submitted, error) {
-	req := apitype.SubmitWorkflowRequest{WorkspaceID: r.WorkspaceID, Module: r.Module, Target: r.Target, IdempotencyKey: r.IdempotencyKey}
+	req := apitype.SubmitWorkflowRequest{WorkspaceID: r.WorkspaceID, Module: r.Module, Target: r.Target, IdempotencyKey: r.IdempotencyKey, Refresh: r.Refresh}
 	req.RequestID = r.RequestID
 	if r.WorkspaceID == "" {
 		req.Workspace = r.Workspace

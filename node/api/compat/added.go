@@ -19,6 +19,7 @@ var Added = Table{
 		{Name: "labels.*", Flag: "--label", Probe: since9a33083f},
 		{Name: "workspace", Ignorable: true}, // older nodes reject a request without workspaceId
 		{Name: "retries.exponential"},
+		{Name: "refresh", Flag: "--refresh"},
 	},
 	"POST /api/submit_calls": {
 		{Name: "calls.*.options.retries.exponential"},

@@ -284,7 +284,8 @@ func (p *Archiver) cacheableResults(ctx context.Context, v *state.View, run stri
 			}
 			value.Data, value.BlobKey, value.Size = nil, key, size
 		}
-		result := scheduler.PackedCacheEntry{Workspace: e.Workspace, Key: e.CacheKey, Execution: e.ID().String(), CreatedAt: e.CreatedAt, CompletedAt: e.CompletedAt, Value: value}
+		result := scheduler.PackedCacheEntry{Workspace: e.Workspace, Key: e.CacheKey, Execution: e.ID().String(), CreatedAt: e.CreatedAt, CompletedAt: e.CompletedAt, Value: value,
+			Sources: scheduler.CacheSources(v, e.ID().StepID())}
 		row, err := state.EncodeRow(&state.CachedValue{Value: value})
 		if err == nil && len(row.Row) <= maxCachedResultBytes {
 			results = append(results, result)

@@ -16,7 +16,7 @@ function cliValue({ field }, text) {
     : text;
 }
 
-export function Commands({ workspace, module, target, named, fields }) {
+export function Commands({ workspace, module, target, named, fields, refresh }) {
   const workspaces = useLive("/topics/workspaces", 10_000).value ?? {};
   const user = useLive("/api/discover", 60_000).value?.who;
   const name = workspaces[workspace]?.name;
@@ -31,6 +31,8 @@ export function Commands({ workspace, module, target, named, fields }) {
   for (const f of fields) {
     if (f.name in named) argv.push("--arg", shellQuote(`${f.name}=${cliValue(f, named[f.name])}`));
   }
+  if (refresh?.tasks.length === 0) argv.push("--refresh");
+  for (const task of refresh?.tasks ?? []) argv.push("--refresh-task", shellQuote(task));
   const body = JSON.stringify({
     workspaceId: workspace,
     module,
@@ -39,6 +41,7 @@ export function Commands({ workspace, module, target, named, fields }) {
     namedArguments: Object.fromEntries(
       Object.entries(named).map(([k, text]) => [k, ["json", text]]),
     ),
+    refresh,
   });
   const token = user && user !== "anonymous" ? ' -H "Authorization: Bearer $COFLUX_TOKEN"' : "";
   return html`

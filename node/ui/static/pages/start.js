@@ -11,6 +11,7 @@ import { isExpired } from "../values.js";
 import { html, useEffect, useLayoutEffect, useRef, useState } from "../view.js";
 import { Commands } from "./commands.js";
 import { NewSchedule } from "./new-schedule.js";
+import { RefreshField, readRefresh } from "./refresh.js";
 import { LatestRuns } from "./workflows.js";
 
 export function Start({ workspace, module, target, like, recurring }) {
@@ -107,6 +108,7 @@ function Form({ workspace, module, target, parameters, previous, recurring }) {
   const initialValues = useRef({}); // as normalized by the browser
   const [problems, setProblems] = useState({});
   const [named, setNamed] = useState({});
+  const [refresh, setRefresh] = useState();
   const denied = useDeniedReason("submit");
   const [busy, setBusy] = useState(false);
   const fields = parameters.map((p, i) => {
@@ -160,6 +162,7 @@ function Form({ workspace, module, target, parameters, previous, recurring }) {
   const onInput = () => {
     const { values, errors } = readArguments();
     setNamed(values);
+    setRefresh(readRefresh(form.current));
     // New errors only appear on submit.
     setProblems((old) => Object.fromEntries(Object.entries(old).filter(([name]) => errors[name])));
   };
@@ -182,6 +185,7 @@ function Form({ workspace, module, target, parameters, previous, recurring }) {
         target,
         arguments: [],
         namedArguments,
+        refresh: readRefresh(form.current),
       });
       if (run.warning) showToast("Warning", `${run.warning}.`);
       location.hash = href("run", [run.runId]);
@@ -225,6 +229,7 @@ function Form({ workspace, module, target, parameters, previous, recurring }) {
       ${
         !recurring &&
         html`
+          <${RefreshField} />
           <p class="problem" role="alert">${problems[""]}</p>
           <p>
             <button class="primary" disabled=${busy || denied !== ""} title=${denied}>Run</button>
@@ -248,6 +253,7 @@ function Form({ workspace, module, target, parameters, previous, recurring }) {
             target=${target}
             named=${named}
             fields=${fields}
+            refresh=${refresh}
           />
         `
       }

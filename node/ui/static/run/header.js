@@ -94,7 +94,7 @@ export function Header({ run, model, version, root, onToggleFailures, children }
   const argumentsText = root?.arguments
     .map((v) => valueText(v, "…").replace(/\s+/g, " "))
     .join(", ");
-  const { parent, createdAt, createdBy, schedule, labels, priority, valuesExpiredAt } =
+  const { parent, createdAt, createdBy, schedule, labels, priority, refresh, valuesExpiredAt } =
     model.metadata;
   return html`
     <header>
@@ -141,6 +141,14 @@ export function Header({ run, model, version, root, onToggleFailures, children }
           html`
             <span title="From 0 to 9. Runs with a higher priority start first; the default is 5">
               priority ${priority}
+            </span>
+          `
+        }
+        ${
+          refresh &&
+          html`
+            <span title="The run ignores cached results and replaces them">
+              refreshes ${refresh.tasks?.join(", ") ?? "all cached results"}
             </span>
           `
         }

@@ -85,6 +85,7 @@ ADDED: dict[str, dict[str, str]] = {
         "priority": "/api/remove_deployment",
         "labels.*": "/api/repair_step",
         "retries.exponential": "",
+        "refresh": "",
     },
     "POST /api/update_schedule": {
         "calendar": "/api/repair_step",
