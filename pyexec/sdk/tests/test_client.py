@@ -459,6 +459,7 @@ class ClientTest(unittest.TestCase):
         run = (
             client.with_key("today")
             .with_priority(8)
+            .with_refresh("load", echo)
             .with_labels(customer=4711)
             .submit(echo.with_retries(cf.Retries(3, backoff=(1, 2))).with_delay(0), 7, 8)
         )
@@ -470,6 +471,7 @@ class ClientTest(unittest.TestCase):
             "delay": None,
             "idempotencyKey": "today",
             "priority": 8,
+            "refresh": {"tasks": ["load", "m/echo"]},
             "labels": {"customer": "4711"},
         }
         self.assertEqual({key: body[key] for key in want}, want)
@@ -479,6 +481,12 @@ class ClientTest(unittest.TestCase):
         )
         with self.assertRaisesRegex(ValueError, "priority must be a number from 0 to 9, not 10"):
             client.with_priority(10)
+        with self.assertRaisesRegex(TypeError, "takes tasks or their names"):
+            client.with_refresh(["load"])
+        namespace = {"__name__": "__main__"}
+        exec("def local(): pass", namespace)
+        with self.assertRaisesRegex(ValueError, "does not apply to code from a notebook"):
+            client.with_refresh().submit(cf.workflow(namespace["local"]))
 
     def test_unreferenced_runs_are_not_polled(self):
         _, client = self.mesh()

@@ -106,6 +106,7 @@ class Client:
         self._retry: _outcome.Retry | None = None
         self._priority: int | None = None
         self._labels: dict[str, str] = {}
+        self._refresh: list[str] | None = None
         self._poller = RunPoller(self)
 
     @overload
@@ -143,6 +144,8 @@ class Client:
             raise ValueError(f'{workflow!r} is not a valid workflow name: use "module/name"')
         if self._priority is not None:
             options["priority"] = self._priority
+        if self._refresh is not None:
+            options["refresh"] = {"tasks": self._refresh}
         if self._labels:
             options["labels"] = self._labels
         source = f"{name}() was given"
@@ -301,6 +304,23 @@ class Client:
         """
         client = copy.copy(self)
         client._priority = _checked_priority(priority)
+        return client
+
+    def with_refresh(self, *tasks: Target[..., Any] | str) -> Client:
+        """Returns a client whose runs ignore cached results and replace them:
+        `client.with_refresh().submit(report, day)`.
+
+        It applies only to workflows that nodes serve, not to code from a notebook or script.
+
+        tasks: the tasks to recompute, along with the cached tasks and workflows that call them.
+            Each is "name", "module/name" or the task itself. By default, all are recomputed.
+        """
+        names = [f"{t.module}/{t.name}" if isinstance(t, Target) else t for t in tasks]
+        for name in names:
+            if not isinstance(name, str):
+                raise TypeError(f"with_refresh() takes tasks or their names, not {name!r}")
+        client = copy.copy(self)
+        client._refresh = names
         return client
 
     def with_labels(self, **labels: object) -> Client:

@@ -115,6 +115,11 @@ class Packer:
     """Encodes calls, and stores their large parts on the mesh."""
 
     def __init__(self, client: Client) -> None:
+        if client._refresh is not None:
+            raise ValueError(
+                "with_refresh() does not apply to code from a notebook or script: deploy the"
+                ' workflow, or give its cache a new version, as in Cache(version="2")'
+            )
         _cloudpickle.load()
         self._client = client
         self.uploads = Uploads(client)
