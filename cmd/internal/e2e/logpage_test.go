@@ -116,7 +116,7 @@ func TestLogPage(t *testing.T) {
 	page.awaitEval("true", `Number(document.querySelector(".log-pane [role=status]")?.textContent.split(" ")[0]) > 100`)
 	page.release([2]float64{800, 20})
 	page.eval(`document.execCommand("copy")`)
-	page.awaitEval("true", `top.copied.length > 100 && top.copied.every((line, i) => line === "line " + (Number(top.copied[0].slice(5)) + i))`)
+	page.awaitEval("true", `top.copied?.length > 100 && top.copied.every((line, i) => line === "line " + (Number(top.copied[0].slice(5)) + i))`)
 
 	page.awaitEval(fmt.Sprint(lineCount+1, " │ line ", lineCount-1), `fetch(document.querySelector(".log-pane [download]").href).then((r) => r.text()).then((text) => { const lines = text.trimEnd().split("\n"); return lines.length + lines.at(-1).slice(-13); })`)
 
