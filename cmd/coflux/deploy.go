@@ -52,9 +52,10 @@ started keep their version.
 If the current version is a repair made by 'coflux fix --done' that is missing from your files, the
 command warns you and, on a terminal, asks for confirmation.
 
-The command lists the triggers that it adds and removes. If a trigger appears to have been renamed,
-the command asks on a terminal whether to carry over its state and its paused status. Without a
-terminal it prints a warning, and the trigger starts from scratch unless you pass --carry-over.
+The command lists the schedules and triggers that it adds, changes, removes and resumes. If a trigger
+appears to have been renamed, the command asks on a terminal whether to carry over its state and its
+paused status. Without a terminal it prints a warning, and the trigger starts from scratch unless you
+pass --carry-over.
 `
 
 // deployOptions implements 'coflux deploy', which sends a project to all nodes.
@@ -227,7 +228,7 @@ func (o *deployOptions) deploy(ctx context.Context, a *app, c *client.Client, wo
 		Replace: o.replace, Script: o.script, Repair: o.repair, ExpectedVersion: o.lastVersion,
 		Now: a.now, Progress: a.progress(), LoadSeen: a.seenVersions,
 		CheckRepairs: func(current client.Deployment) error { return o.checkRepairs(ctx, a, c, p, current) },
-		Activate: func(send func(client.Renames) error) (*deploy.TriggerChanges, error) {
+		Activate: func(send func(client.Renames) (client.Deployed, error)) (deploy.Changes, error) {
 			return o.activate(ctx, a, c, workspace, send)
 		},
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
+	"github.com/coflux-mesh/coflux/cmd/internal/deploy"
 	"github.com/coflux-mesh/coflux/cmd/internal/human"
 	"github.com/coflux-mesh/coflux/cmd/internal/wait"
 	"github.com/coflux-mesh/coflux/node/api/client"
@@ -21,7 +22,8 @@ import (
 
 const rollbackHelp = `Makes new runs use an older version of a deployment: the previous version, unless --to specifies
 another. That version gets a new number, and becomes current once a node has imported it. Runs that
-have already started keep their version.
+have already started keep their version. The command lists the schedules and triggers that it adds,
+changes, removes and resumes.
 
   coflux rollback shop
   coflux rollback shop --to 4`
@@ -116,14 +118,24 @@ func (o *rollbackOptions) run(ctx context.Context, a *app, c *client.Client, id 
 		return clierr.WithHint(errors.New("no deployment named "+args[0]+" in this workspace"), "'coflux deployments' lists them")
 	}
 	var deployed client.Deployed
-	_, err = o.activate(ctx, a, c, id, func(renames client.Renames) (err error) {
+	changes, err := o.activate(ctx, a, c, id, func(renames client.Renames) (_ client.Deployed, err error) {
 		deployed, err = c.RollbackWith(ctx, id, args[0], o.to, d.Version, renames)
-		return err
+		return deployed, err
 	})
 	if err != nil {
 		return err
 	}
-	return a.report(deployed, "New runs use version %d of %s, which restores the code of an older version.\n", deployed.Version, deployed.Name)
+	if deployed.Warnings != nil {
+		for _, warning := range *deployed.Warnings {
+			a.logf("warning: %s", printable(warning))
+		}
+	}
+	warnAboutCalendars(ctx, a, c, id)
+	result := struct {
+		client.Deployed
+		deploy.Changes
+	}{deployed, changes}
+	return a.report(result, "New runs use version %d of %s, which restores the code of an older version.\n", deployed.Version, deployed.Name)
 }
 
 // removeDeployment removes a deployment.

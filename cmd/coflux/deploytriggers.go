@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
 	"github.com/coflux-mesh/coflux/cmd/internal/deploy"
+	"github.com/coflux-mesh/coflux/cmd/internal/human"
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
@@ -27,55 +29,94 @@ func (o *renameOptions) AddFlags(f *pflag.FlagSet) {
 	f.BoolVar(&o.carryOver, "carry-over", false, "carry over the state and paused status to triggers that appear to be renamed, without prompting")
 }
 
-// activate calls send to make a version current, and reports the effect on triggers. If a trigger
-// appears to be renamed, it first prompts or warns, and then calls send again.
-func (o *renameOptions) activate(ctx context.Context, a *app, c *client.Client, workspace string, send func(client.Renames) error) (*deploy.TriggerChanges, error) {
+// activate calls send to make a version current, and reports the effect on schedules and triggers.
+// If a trigger appears to be renamed, it first prompts or warns, and then calls send again.
+func (o *renameOptions) activate(ctx context.Context, a *app, c *client.Client, workspace string, send func(client.Renames) (client.Deployed, error)) (deploy.Changes, error) {
 	before, _ := c.Triggers(ctx, workspace, "") // older nodes do not support triggers
 	oldSchedules, _ := c.Schedules(ctx, workspace)
-	err := send(client.Renames{Confirm: !o.carryOver, CarryOver: o.carryOver})
+	deployed, err := send(client.Renames{Confirm: !o.carryOver, CarryOver: o.carryOver})
 	var apiErr *client.Error
 	if errors.As(err, &apiErr) && apiErr.Code == client.CodeTriggerRenamed {
 		var renamed map[string]string
 		if err := json.Unmarshal(apiErr.Details, &renamed); err != nil {
-			return nil, apiErr
+			return deploy.Changes{}, apiErr
 		}
-		carryOver, err := o.promptCarryOver(a, renamed, before.Value)
-		if err != nil {
-			return nil, err
+		var carryOver bool
+		if carryOver, err = o.promptCarryOver(a, renamed, before.Value); err == nil {
+			deployed, err = send(client.Renames{CarryOver: carryOver})
 		}
-		if err := send(client.Renames{CarryOver: carryOver}); err != nil {
-			return nil, err
-		}
-	} else if err != nil {
-		return nil, err
 	}
-	return reportActivation(ctx, a, c, workspace, before.Value, oldSchedules.Value), nil
+	if err != nil {
+		return deploy.Changes{}, err
+	}
+	return reportActivation(ctx, a, c, workspace, before.Value, oldSchedules.Value, *cmp.Or(deployed.Resumed, &client.Resumed{})), nil
 }
 
-// reportActivation reports what new code or variables have done to the triggers and schedules.
-func reportActivation(ctx context.Context, a *app, c *client.Client, workspace string, oldTriggers map[string]client.Trigger, oldSchedules map[string]client.Schedule) *deploy.TriggerChanges {
-	reportPausedSchedules(ctx, a, c, workspace, oldSchedules)
+// reportActivation reports what new code or variables have done to the triggers and schedules. The
+// web UI has the same report, in pages/activation.js.
+func reportActivation(ctx context.Context, a *app, c *client.Client, workspace string, oldTriggers map[string]client.Trigger, oldSchedules map[string]client.Schedule, resumed client.Resumed) (changes deploy.Changes) {
+	if after, err := c.Schedules(ctx, workspace); err == nil && oldSchedules != nil {
+		changes.Schedules = a.reportSchedules(oldSchedules, after.Value, resumed.Schedules)
+	}
 	after, err := c.Triggers(ctx, workspace, "")
 	if err != nil || oldTriggers == nil {
-		return nil
+		return changes
 	}
-	changes := a.reportTriggers(oldTriggers, after.Value)
+	changes.Triggers = a.reportTriggers(oldTriggers, after.Value, resumed.Triggers)
 	warnAboutExpectations(ctx, a, c, workspace, after.Value)
 	warnAboutDownstream(ctx, a, c, workspace, after.Value)
 	return changes
 }
 
-// reportPausedSchedules lists the schedules that are not in before and have started paused.
-func reportPausedSchedules(ctx context.Context, a *app, c *client.Client, workspace string, before map[string]client.Schedule) {
-	after, err := c.Schedules(ctx, workspace)
-	if err != nil || before == nil {
-		return
-	}
-	for _, name := range slices.Sorted(maps.Keys(after.Value)) {
-		if _, existed := before[name]; !existed && after.Value[name].Paused {
-			a.logf("schedule %s starts paused: activate it with 'coflux schedules resume %s%s'", name, name, a.workspaceFlag())
+// reportSchedules prints and returns the differences between the declared schedules in before and
+// after, or nil if there are none.
+func (a *app) reportSchedules(before, after map[string]client.Schedule, resumed []string) *deploy.ScheduleChanges {
+	changes := &deploy.ScheduleChanges{Added: []string{}, Removed: []string{}, Changed: []string{}}
+	for _, name := range slices.Sorted(maps.Keys(after)) {
+		s := after[name]
+		switch old, existed := before[name]; {
+		case !s.Declared:
+		case !existed:
+			changes.Added = append(changes.Added, name)
+			a.logf("schedule %s: %s, %s", addedOrResumed(name, resumed), name, declaredTimes(s))
+			if s.Paused {
+				a.logf("schedule %s starts paused: activate it with 'coflux schedules resume %s%s'", name, name, a.workspaceFlag())
+			}
+		case declaredTimes(old) != declaredTimes(s):
+			changes.Changed = append(changes.Changed, name)
+			a.logf("schedule changed: %s, %s", name, declaredTimes(s))
 		}
 	}
+	for _, name := range slices.Sorted(maps.Keys(before)) {
+		if _, stillExists := after[name]; !stillExists && before[name].Declared {
+			changes.Removed = append(changes.Removed, name)
+			a.logf("schedule removed: %s, %s", name, declaredTimes(before[name]))
+		}
+	}
+	if len(changes.Added)+len(changes.Removed)+len(changes.Changed) == 0 {
+		return nil
+	}
+	return changes
+}
+
+// declaredTimes describes when a schedule is due.
+func declaredTimes(s client.Schedule) (text string) {
+	if s.Cron != nil {
+		text = *s.Cron + " (" + s.Timezone + ")"
+	} else if s.Every != nil {
+		text = "every " + human.FormatDuration(*s.Every)
+	}
+	if s.Calendar != "" {
+		text += ", calendar " + s.Calendar
+	}
+	return text
+}
+
+func addedOrResumed(name string, resumed []string) string {
+	if slices.Contains(resumed, name) {
+		return "resumed"
+	}
+	return "added"
 }
 
 // workspaceFlag returns the flag that a suggested command needs to act on the same workspace, or "".
@@ -123,7 +164,7 @@ func (o *renameOptions) promptCarryOver(a *app, renamed map[string]string, befor
 
 // reportTriggers prints and returns the differences between before and after, or nil if there are
 // none.
-func (a *app) reportTriggers(before, after map[string]client.Trigger) *deploy.TriggerChanges {
+func (a *app) reportTriggers(before, after map[string]client.Trigger, resumed []string) *deploy.TriggerChanges {
 	changes := &deploy.TriggerChanges{Added: []string{}, Removed: []string{}, Changed: []string{}, Renamed: map[string]string{}}
 	for _, name := range slices.Sorted(maps.Keys(after)) {
 		t := after[name]
@@ -138,7 +179,7 @@ func (a *app) reportTriggers(before, after map[string]client.Trigger) *deploy.Tr
 			old, existed = before[t.Succeeds]
 		} else if !existed {
 			changes.Added = append(changes.Added, name)
-			a.logf("trigger added: %s watches %s%s", name, t.Watches, paused)
+			a.logf("trigger %s: %s watches %s%s", addedOrResumed(name, resumed), name, t.Watches, paused)
 			if t.Paused {
 				a.logf("activate it with 'coflux triggers resume %s%s'", name, a.workspaceFlag())
 			}

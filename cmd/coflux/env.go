@@ -88,7 +88,7 @@ func (a *app) changeEnv(ctx context.Context, set map[string]string, remove []str
 	for _, warning := range changed.Warnings {
 		a.logf("warning: %s", warning)
 	}
-	reportActivation(ctx, a, c, workspace, oldTriggers.Value, oldSchedules.Value)
+	reportActivation(ctx, a, c, workspace, oldTriggers.Value, oldSchedules.Value, client.Resumed{})
 	return err
 }
 

@@ -29,8 +29,8 @@ type Modules interface {
 	CodeHosts(workspace *state.Workspace, code string) []apitype.DeploymentHost
 	// Missing returns what the nodes report about a workflow that is not registered.
 	Missing(v *state.View, workflow state.Class) apitype.MissingWorkflow
-	// AwaitEnv waits briefly until this node has imported the code of a workspace with its current
-	// variables and secrets, and describes the imports that have failed.
+	// AwaitEnv waits briefly until a node has imported the code of a workspace with its current
+	// variables and secrets, and describes the imports that have failed or not finished.
 	AwaitEnv(ctx context.Context, workspace string) (warnings []string)
 	// ReloadIfChanged reimports a module on this node if its files have changed; a submission waits
 	// for this. It reports whether newer code is now served and, if not, the reason why the older
@@ -195,5 +195,29 @@ func (s *Server) deployVersion(w http.ResponseWriter, r *http.Request, q *schedu
 	if warnings := s.Modules.ImportWarnings(state.CodeID(q.Name, q.BlobKey, q.Imports, q.Environment)); len(warnings) > 0 {
 		deployed.Warnings = &warnings
 	}
+	// The version is current, so a failed read must not fail the request.
+	if after, err := s.State.Read(r.Context(), true); err == nil {
+		deployed.Resumed = resumedBetween(snap.View, after.View, q.Workspace)
+	}
 	return deployed, nil
+}
+
+// resumedBetween returns the schedules and triggers that are removed in before but not in after, or
+// nil if there are none.
+func resumedBetween(before, after *state.View, workspace string) *apitype.Resumed {
+	resumed := &apitype.Resumed{Schedules: []string{}, Triggers: []string{}}
+	for s := range after.Schedules(workspace) {
+		if old := before.Schedule(workspace, s.Name); old != nil && old.Removed && !s.Removed {
+			resumed.Schedules = append(resumed.Schedules, s.Name)
+		}
+	}
+	for t := range after.Triggers(workspace) {
+		if old := before.Trigger(workspace, t.Name()); old != nil && old.Removed && !t.Removed {
+			resumed.Triggers = append(resumed.Triggers, t.Name())
+		}
+	}
+	if len(resumed.Schedules)+len(resumed.Triggers) == 0 {
+		return nil
+	}
+	return resumed
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"net/http"
+	"strconv"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/api/bind"
@@ -114,8 +115,9 @@ func (s *Server) setVariable(w http.ResponseWriter, r *http.Request, b *fields.O
 	var a bind.Argument
 	rawValue := b.Raw("value") // null is a value, too
 	switch isJSON := len(rawValue) > 0; {
-	case isJSON == (req.PythonValue != ""):
-		b.Invalid("value", "the new value as JSON, unless pythonValue is given")
+	case req.Version != 0 && !isJSON && req.PythonValue == "":
+	case req.Version != 0 || isJSON == (req.PythonValue != ""):
+		b.Invalid("value", "the new value as JSON, unless pythonValue or version is given")
 	case isJSON:
 		a = bind.Parse(b, "value", []string{"json", string(rawValue)})
 	default:
@@ -123,6 +125,9 @@ func (s *Server) setVariable(w http.ResponseWriter, r *http.Request, b *fields.O
 	}
 	if err := b.Err(); err != nil {
 		return err
+	}
+	if req.Version != 0 {
+		return s.restoreVariable(w, r, req)
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
 	defer cancel()
@@ -139,6 +144,27 @@ func (s *Server) setVariable(w http.ResponseWriter, r *http.Request, b *fields.O
 	}
 	q := &scheduler.SetVariable{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name, Value: value}
 	return s.changeWorkspace(w, r, q.Workspace, q, &q.RequestID)
+}
+
+// restoreVariable sets a variable to a value from its history. The stored value is reused, so it may
+// be one that JSON cannot represent. The caller provides no code, and needs no further role.
+func (s *Server) restoreVariable(w http.ResponseWriter, r *http.Request, req *apitype.SetStateRequest) error {
+	requestAuditRecord(r).addSubject("version", strconv.FormatInt(req.Version, 10))
+	snap, err := s.readWorkspace(w, r, req.WorkspaceID)
+	if err != nil {
+		return err
+	}
+	if err := scheduler.CheckVariableName(req.Name); err != nil {
+		return err
+	}
+	for x := range snap.View.VariableHistory(req.WorkspaceID, req.Name) {
+		if x.Version == req.Version && x.Value != nil {
+			q := &scheduler.SetVariable{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name, Value: *x.Value}
+			return s.changeWorkspace(w, r, q.Workspace, q, &q.RequestID)
+		}
+	}
+	return &apitype.Error{Code: scheduler.CodeNotFound, Message: "the history of state " + req.Name + " has no value with version " + strconv.FormatInt(req.Version, 10),
+		Hint: "'coflux state history' lists the retained versions"}
 }
 
 func (s *Server) deleteVariable(w http.ResponseWriter, r *http.Request, req *apitype.DeleteStateRequest) error {

@@ -48,6 +48,25 @@ func TestStateDocuments(t *testing.T) {
 	checkRefusal(t, doRequest(s, "POST", "/api/delete_state", `{"workspaceId":"`+derived+`","name":"größe:1"}`), 404, "not_found", nil)
 }
 
+func TestRestoreState(t *testing.T) {
+	t.Parallel()
+	s, w := newMemoryNode(t).server(nil)
+	target := `{"workspaceId":"` + w + `","name":"cursor"`
+	mustChange(t, s, "set_state", target+`,"value":{"page":12345678901234567890}}`)
+	mustChange(t, s, "delete_state", target+`}`)
+	mustChange(t, s, "set_state", target+`,"version":1}`)
+	doc := fetchState[apitype.State](t, s, w, "/state/cursor")
+	if doc.Current.Version != 3 || string(doc.Current.Content.Value) != string(doc.History[2].Content.Value) {
+		t.Errorf("current = %+v, want version 3 with the value of version 1", doc.Current)
+	}
+	for _, version := range []string{"2", "4", "-1"} { // a deletion, and unknown versions
+		checkRefusal(t, doRequest(s, "POST", "/api/set_state", target+`,"version":`+version+`}`), 404, "not_found", nil)
+	}
+	if reply := doRequest(s, "POST", "/api/set_state", target+`,"version":1,"value":7}`); reply.Code != 400 {
+		t.Errorf("a version together with a value: status %d, want 400", reply.Code)
+	}
+}
+
 // Only a role that may run code can store a pickle. Changes are attributed and audited.
 func TestStateRolesAndAudit(t *testing.T) {
 	t.Parallel()

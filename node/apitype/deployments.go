@@ -13,6 +13,15 @@ type Deployed struct {
 	// Warnings describe values that the import has read, and that are wrong for runs, such as the
 	// current time. They are set only in the response to a deploy or a rollback.
 	Warnings *[]string `json:"warnings,omitempty"` // a pointer, so that Deployed stays comparable
+	// Resumed is set only in the response to a deploy or a rollback that has resumed something.
+	Resumed *Resumed `json:"resumed,omitempty"`
+}
+
+// Resumed names the schedules and triggers that earlier code had removed, and that a version declares
+// again. They keep their history, state and paused status.
+type Resumed struct {
+	Schedules []string `json:"schedules"`
+	Triggers  []string `json:"triggers"`
 }
 
 // Deployment is code that the mesh distributes to the nodes of a workspace.

@@ -38,6 +38,7 @@ type SetStateRequest struct {
 	Name        string          `json:"name"`
 	Value       json.RawMessage `json:"value,omitempty"`       // any JSON, up to 16 MiB; Python converts it to the type of the state variable
 	PythonValue string          `json:"pythonValue,omitempty"` // alternative to value: a value as the Python client encodes it
+	Version     int64           `json:"version,omitempty"`     // alternative to value: restore the value of this version in the history
 	Idempotent
 }
 

@@ -34,7 +34,7 @@ type Result struct {
 	Unmet       []string          `json:"unmet"` // requirements of targets that no node meets
 	Changed     bool              `json:"changed"`
 	Warnings    []string          `json:"warnings,omitempty"` // about skipped modules, and those of Deployed
-	Triggers    *TriggerChanges   `json:"triggers,omitempty"`
+	Changes
 }
 
 // ErrSuperseded stops --watch, which would otherwise revert another user's deployment.
@@ -134,8 +134,8 @@ type Deployer struct {
 	LoadSeen func() SeenVersions
 	// CheckRepairs is called before the current version is replaced. An error stops the deployment.
 	CheckRepairs func(current client.Deployment) error
-	// Activate calls send to activate the new version, and returns its effect on triggers.
-	Activate func(send func(client.Renames) error) (*TriggerChanges, error)
+	// Activate calls send to activate the new version, and returns its effect on schedules and triggers.
+	Activate func(send func(client.Renames) (client.Deployed, error)) (Changes, error)
 }
 
 // Deploy makes the project the current version, unless it already is, and waits for the nodes.
@@ -174,7 +174,7 @@ func (deployer *Deployer) Deploy(ctx context.Context, p *Project) (*Result, erro
 		if err := StoreBlob(ctx, c, p.Bundle.Key, p.Bundle.Content); err != nil {
 			return nil, err
 		}
-		result.Triggers, err = deployer.Activate(func(renames client.Renames) (err error) {
+		result.Changes, err = deployer.Activate(func(renames client.Renames) (_ client.Deployed, err error) {
 			defer progress("")
 			for {
 				progress("a node is importing " + cmp.Or(strings.Join(p.Modules, ", "), "the packages") + " (times out after 10 minutes)")
@@ -182,7 +182,7 @@ func (deployer *Deployer) Deploy(ctx context.Context, p *Project) (*Result, erro
 					Expects: current.Version, Replace: deployer.Replace, Script: deployer.Script, Repair: deployer.Repair, HasSetup: p.hasSetup, Renames: renames})
 				warning := p.skipFailedModules(err, current)
 				if warning == "" {
-					return err
+					return result.Deployed, err
 				}
 				result.Warnings = append(result.Warnings, warning)
 			}
@@ -213,9 +213,23 @@ func (deployer *Deployer) Deploy(ctx context.Context, p *Project) (*Result, erro
 	return result, err
 }
 
+// Changes is the effect of a deploy or a rollback on the workspace. A field is nil if nothing has
+// changed.
+type Changes struct {
+	Schedules *ScheduleChanges `json:"schedules,omitempty"`
+	Triggers  *TriggerChanges  `json:"triggers,omitempty"`
+}
+
+// ScheduleChanges lists, by name, the schedules of a workspace that a deployment has changed.
+type ScheduleChanges struct {
+	Added   []string `json:"added"` // including the resumed ones
+	Removed []string `json:"removed"`
+	Changed []string `json:"changed"` // schedules whose times have changed
+}
+
 // TriggerChanges lists, by name, the triggers of a workspace that a deployment has changed.
 type TriggerChanges struct {
-	Added   []string          `json:"added"`
+	Added   []string          `json:"added"` // including the resumed ones
 	Removed []string          `json:"removed"`
 	Changed []string          `json:"changed"` // triggers whose watched source has changed
 	Renamed map[string]string `json:"renamed"` // new name to old name

@@ -38,6 +38,7 @@ type (
 	Definition        = apitype.Definition
 	Dependency        = apitype.Dependency
 	Deployed          = apitype.Deployed
+	Resumed           = apitype.Resumed
 	Deployment        = apitype.Deployment
 	DeploymentVersion = apitype.DeploymentVersion
 	Desk              = apitype.Desk

@@ -89,6 +89,9 @@ var Added = Table{
 		{Name: "keepDisk", Flag: "--keep-disk"},
 		{Name: "keepValuesMs", Flag: "--keep-values"},
 	},
+	"POST /api/set_state": {
+		{Name: "version"},
+	},
 	"POST /api/test_alert": {
 		{Name: "timeoutMs", Ignorable: true}, // older nodes respond immediately, without an outcome
 	},

@@ -174,11 +174,11 @@ func (mods *Modules) requestEnvPass() <-chan struct{} {
 // AwaitEnv implements api.Modules.
 func (mods *Modules) AwaitEnv(ctx context.Context, workspace string) (warnings []string) {
 	v := mods.Store.View()
-	if mods.Pool == nil || mods.ServedWorkspace(v) != workspace {
-		return nil
-	}
 	ctx, cancel := context.WithTimeout(ctx, reimportWait)
 	defer cancel()
+	if mods.Pool == nil || mods.ServedWorkspace(v) != workspace {
+		return mods.awaitRemoteEnv(ctx, v.Workspace(workspace))
+	}
 	select {
 	case <-mods.requestEnvPass():
 	case <-ctx.Done():
@@ -205,6 +205,37 @@ func (mods *Modules) AwaitEnv(ctx context.Context, workspace string) (warnings [
 				warnings = append(warnings, fmt.Sprintf("deployment %s does not work with the current variables and secrets: %v", deployment.Name, c.envErr))
 			}
 			mods.deployments.mu.Unlock()
+		}
+	}
+	return warnings
+}
+
+// awaitRemoteEnv is AwaitEnv for a workspace that only other nodes serve. A deployment records the
+// variables with which its workflows were defined. Modules on the nodes' own disks do not.
+func (mods *Modules) awaitRemoteEnv(ctx context.Context, workspace *state.Workspace) (warnings []string) {
+	if workspace == nil {
+		return nil
+	}
+	served := false
+	for _, m := range mods.servingNodes(workspace) {
+		served = true
+		if len(m.Modules) > 0 {
+			warnings = []string{"other nodes import their modules again with this change: 'coflux nodes' will show any errors. It may also add or remove schedules and triggers"}
+		}
+	}
+	for served {
+		view := mods.Store.View().Watching()
+		var pending []string
+		for d := range view.Deployments(workspace.ID) {
+			if d.Active() && d.EnvRevision != view.EnvRevision(workspace.ID) {
+				pending = append(pending, d.Name)
+			}
+		}
+		if len(pending) == 0 {
+			break
+		}
+		if view.Changed().Wait(ctx) != nil {
+			return append(warnings, "other nodes are still importing "+strings.Join(pending, ", ")+" with this change, or have failed to: 'coflux deployments' will show any errors. It may also add or remove schedules and triggers")
 		}
 	}
 	return warnings

@@ -72,6 +72,9 @@ ADDED: dict[str, dict[str, str]] = {
         "keepDisk": "",
         "keepValuesMs": "",
     },
+    "POST /api/set_state": {
+        "version": "",
+    },
     "POST /api/submit_calls": {
         "calls.*.options.retries.exponential": "",
     },
