@@ -180,6 +180,6 @@ func writeLoginError(w http.ResponseWriter, r *http.Request, err error) error {
 			msg += strings.ToTitle(message[:firstRuneLen]) + message[firstRuneLen:] + ". "
 		}
 	}
-	_, _ = fmt.Fprintf(w, "<!doctype html><title>Log in - Coflux</title><h1>Log in</h1><p>%s</p><p><a href=\"../\">Back to the web UI</a></p>", html.EscapeString(msg))
+	_, _ = fmt.Fprintf(w, "<!doctype html><title>Log in - coflux-node</title><h1>Log in</h1><p>%s</p><p><a href=\"../\">Back to the web UI</a></p>", html.EscapeString(msg))
 	return nil
 }

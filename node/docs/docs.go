@@ -57,13 +57,13 @@ var layout = template.Must(template.New("page").Parse(`<!doctype html>
 <meta charset="utf-8">
 <meta name="viewport" content="width=device-width, initial-scale=1">
 <meta name="color-scheme" content="light dark">
-<title>{{.Title}} - Coflux</title>
+<title>{{.Title}} - coflux-node</title>
 <link rel="icon" href="../icon.svg" type="image/svg+xml">
 <link rel="stylesheet" href="../style.css">
 <link rel="stylesheet" href="docs.css">
 </head>
 <body class="docs">
-<header><a class="brand" href="../">Coflux</a> <a class="home" href="./">Documentation</a>
+<header><a class="brand" href="../">coflux-node</a> <a class="home" href="./">Documentation</a>
 <form role="search" action="./search"><input type="search" name="q" value="{{.Search.Query}}" placeholder="Search" aria-label="Search the documentation"></form>
 <a class="menu" href="#contents">Contents</a></header>
 <main>{{if .Body}}<article>{{.Body}}</article>
