@@ -26,7 +26,7 @@ func TestHandler(t *testing.T) {
 		return w
 	}
 	root := get("GET", "/", "")
-	if root.Code != 200 || !strings.Contains(root.Body.String(), "<title>Coflux</title>") || root.Header().Get("Content-Type") != "text/html; charset=utf-8" {
+	if root.Code != 200 || !strings.Contains(root.Body.String(), "<title>coflux-node</title>") || root.Header().Get("Content-Type") != "text/html; charset=utf-8" {
 		t.Errorf("%d %v", root.Code, root.Header())
 	}
 	if cached := get("GET", "/", root.Header().Get("ETag")); cached.Code != 304 || cached.Body.Len() != 0 {

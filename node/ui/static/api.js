@@ -119,8 +119,11 @@ export async function get(path, options) {
   return text ? parse(text) : null;
 }
 
-/** Sends a POST request. body is an object or a JSON string. */
-export async function post(path, body) {
+/**
+ * Sends a POST request. body is an object or a JSON string. extraTime extends the timeout, in ms, for
+ * a route that waits.
+ */
+export async function post(path, body, extraTime = 0) {
   const content = typeof body === "string" ? body : JSON.stringify(body);
   // Keepalive lets the request complete even if the tab is closed.
   const { text } = await request(path, {
@@ -128,7 +131,9 @@ export async function post(path, body) {
     headers: { "Content-Type": "application/json" },
     body: content,
     keepalive: content.length < 10_000,
-    signal: AbortSignal.timeout(REQUEST_TIMEOUT + Math.floor(content.length / MIN_UPLOAD_RATE)),
+    signal: AbortSignal.timeout(
+      REQUEST_TIMEOUT + extraTime + Math.floor(content.length / MIN_UPLOAD_RATE),
+    ),
   }).catch((error) => {
     throw mayBeApplied(path, error) ? markUnknown(error) : error;
   });
@@ -140,7 +145,7 @@ export async function post(path, body) {
  * deduplication, and retries if there is no response. If the outcome stays unknown, the next equal
  * call reuses the ID.
  */
-export async function postIdempotent(path, body) {
+export async function postIdempotent(path, body, extraTime = 0) {
   const startedAt = Date.now();
   const content = typeof body === "string" ? body : JSON.stringify(body);
   const earlierID = unresolvedID(path, content);
@@ -148,7 +153,7 @@ export async function postIdempotent(path, body) {
   let unknown = Boolean(earlierID);
   for (let attempt = 1; ; attempt++) {
     try {
-      const reply = await post(path, `{"requestId":"${id}",${content.slice(1)}`);
+      const reply = await post(path, `{"requestId":"${id}",${content.slice(1)}`, extraTime);
       recordWrite(path, content);
       return reply;
     } catch (error) {

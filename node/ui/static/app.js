@@ -4,18 +4,22 @@ import { loginRequired } from "./connection.js";
 import { Home } from "./home/home.js";
 import { Layout } from "./layout.js";
 import { Login, returnToDesk } from "./login.js";
+import { Alerts } from "./pages/alerts.js";
 import { Calendars } from "./pages/calendars.js";
 import { Compare } from "./pages/compare.js";
 import { Costs } from "./pages/costs.js";
 import { Days } from "./pages/days.js";
+import { Environment } from "./pages/environment.js";
 import { Events } from "./pages/events.js";
+import { Limits } from "./pages/limits.js";
 import { LogPage } from "./pages/log.js";
 import { Nodes } from "./pages/nodes.js";
 import { Questions } from "./pages/questions.js";
 import { Run } from "./pages/run.js";
 import { Runs } from "./pages/runs.js";
 import { Schedules } from "./pages/schedules.js";
-import { Alerts, Deployments, Limits, Secrets, Tokens } from "./pages/settings.js";
+import { Secrets } from "./pages/secrets.js";
+import { Deployments, Tokens } from "./pages/settings.js";
 import { State } from "./pages/state.js";
 import { Storage } from "./pages/storage.js";
 import { Triggers } from "./pages/triggers.js";
@@ -43,6 +47,7 @@ const views = {
   nodes: Nodes,
   costs: Costs,
   deployments: Deployments,
+  environment: Environment,
   secrets: Secrets,
   tokens: Tokens,
   alerts: Alerts,

@@ -46,7 +46,7 @@ export function fieldForSchema(schema, root = schema) {
 }
 
 /** Serializes a value as JSON, preserving exact numbers. */
-const toJSON = (value) =>
+export const toJSON = (value) =>
   JSON.stringify(value, (_, v) =>
     v instanceof ExactNumber ? (JSON.rawJSON?.(v.text) ?? Number(v.text)) : v,
   );

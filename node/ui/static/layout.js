@@ -127,6 +127,7 @@ function MeshStatus({ mesh }) {
       title=${mesh.standing && `The mesh ${mesh.standing}.`}
     >
       <span>${count(nodes.length, "node")} · <b class=${kind}>${status}</b></span>
+      ${status === "no spare" && html`<span>Losing one node can stop the mesh.</span>`}
       ${cells}
       <span>${used} of ${count(slots, "slot")}</span>
     </a>
@@ -242,7 +243,7 @@ export function Layout({ children }) {
   const current = sectionOf(name);
   const title = current.pages.find((p) => p.name === name)?.title;
   useEffect(() => {
-    document.title = `${questions ? `(${questions}) ` : ""}${title ?? (pageTitle.value || parts[0])} · Coflux`;
+    document.title = `${questions ? `(${questions}) ` : ""}${title ?? (pageTitle.value || parts[0])} · coflux-node`;
   }, [questions, title, parts[0], pageTitle.value]);
   const emptyMessage =
     problem ||
@@ -261,6 +262,7 @@ export function Layout({ children }) {
             <a
               key=${section.title}
               href=${href(section.pages[0].name)}
+              title=${section.hint}
               aria-current=${section === current ? "page" : null}
             >
               ${section.title}

@@ -32,7 +32,7 @@ export function Login({ done, desk }) {
   const [problem, setProblem] = useState("");
   const [providers, setProviders] = useState([]);
   useEffect(() => {
-    document.title = "Log in · Coflux";
+    document.title = "Log in · coflux-node";
     token.current.focus();
     get("/api/logins").then(setProviders, () => {}); // token login still works
   }, []);
@@ -59,7 +59,7 @@ export function Login({ done, desk }) {
   return html`
     <main class="login">
       <form class="card" onSubmit=${onSubmit}>
-        <h1>Log in to Coflux</h1>
+        <h1>Log in to coflux-node</h1>
         <label for="token">${desk ? "Your key" : "Token"}</label>
         <input id="token" ref=${token} type="password" autocomplete="current-password" required />
         <p class="problem" role="alert">${problem}</p>

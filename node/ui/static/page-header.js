@@ -6,12 +6,13 @@ import { html } from "./view.js";
 
 export function PageHeader({ children }) {
   const { name } = route.value;
-  const { title, pages } = sectionOf(name);
+  const { title, hint, pages } = sectionOf(name);
   return html`
     <div class="top page-header">
       <h1>${title}</h1>
       <span class="buttons">${children}</span>
     </div>
+    ${hint && html`<p class="muted">${hint}.</p>`}
     ${
       pages.length > 1 &&
       html`
@@ -19,7 +20,7 @@ export function PageHeader({ children }) {
           ${pages.map(
             (p) => html`
               <a key=${p.name} href=${pageHref(p)} aria-current=${p.name === name ? "page" : null}>
-                ${p.title}
+                ${p.title}${p.hint && ` (${p.hint})`}
               </a>
             `,
           )}

@@ -3,7 +3,8 @@
 /**
  * The sections of the sidebar, each with its pages. A section with several pages shows them as
  * tabs. A page's URL is #/NAME, unless it is outside this application and has a url. Search matches
- * titles and keywords. details names the section's views that show a single object.
+ * titles and keywords. details names the section's views that show a single object. hint explains
+ * a title that is not a common term.
  */
 export const sections = [
   {
@@ -24,7 +25,13 @@ export const sections = [
       { name: "workflows", title: "Workflows", keywords: "start submit" },
       { name: "days", title: "Last 30 days", keywords: "history grid month" },
       { name: "state", title: "State", keywords: "variables locks cursors" },
-      { name: "desk", title: "Desk", keywords: "self-service forms upload", url: "do/" },
+      {
+        name: "desk",
+        title: "Desk",
+        keywords: "self-service forms upload",
+        url: "do/",
+        hint: "self-service forms",
+      },
     ],
   },
   {
@@ -38,6 +45,7 @@ export const sections = [
   },
   {
     title: "Questions",
+    hint: "Approvals and other input that runs are waiting for",
     pages: [{ name: "questions", title: "Questions", keywords: "approvals inputs prompts" }],
   },
   {
@@ -46,12 +54,14 @@ export const sections = [
   },
   {
     title: "Costs",
+    hint: "CPU time and memory that runs have used",
     pages: [{ name: "costs", title: "Costs", keywords: "resource usage cpu memory" }],
   },
   {
     title: "Settings",
     pages: [
       { name: "deployments", title: "Deployments", keywords: "code versions rollback" },
+      { name: "environment", title: "Environment", keywords: "env variables configuration" },
       { name: "secrets", title: "Secrets", keywords: "passwords credentials" },
       { name: "tokens", title: "Tokens", keywords: "access api keys roles users" },
       { name: "alerts", title: "Alerts", keywords: "notifications email slack" },

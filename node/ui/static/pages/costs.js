@@ -4,6 +4,7 @@
 import { bytes, count, duration } from "../format.js";
 import { useLive } from "../live.js";
 import { href, updateQuery } from "../router.js";
+import { sectionOf } from "../routes.js";
 import { html } from "../view.js";
 
 const GROUPINGS = {
@@ -90,6 +91,7 @@ export function Costs({ workspace, query }) {
           <a class="button" href=${`api/costs.csv?${params}`} download>Download CSV</a>
         </span>
       </div>
+      <p class="muted">${sectionOf("costs").hint}.</p>
       <div class="filter">
         <span role="group" aria-label="Group by">
           ${Object.entries(GROUPINGS).map(([kind, name]) => chip(`By ${name.toLowerCase()}`, by.split(":")[0] === kind, { by: kind }))}

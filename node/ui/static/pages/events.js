@@ -1,6 +1,6 @@
 // The events view: the keys that runs are waiting for, and the unconsumed events.
 
-import { errorMessage, postIdempotent, topic } from "../api.js";
+import { errorMessage, get, postIdempotent, topic } from "../api.js";
 import { count, escapeInvisible, timestamp } from "../format.js";
 import { useLive } from "../live.js";
 import { PageHeader } from "../page-header.js";
@@ -8,7 +8,7 @@ import { useDeniedReason } from "../permissions.js";
 import { href } from "../router.js";
 import { Value } from "../run/value.js";
 import { Table } from "../table.js";
-import { html, useState } from "../view.js";
+import { html, useLayoutEffect, useRef, useState } from "../view.js";
 
 export function Events({ workspace, query }) {
   const filter = query.key ? `?${new URLSearchParams({ key: query.key })}` : "";
@@ -16,17 +16,19 @@ export function Events({ workspace, query }) {
     topic("workspaces", workspace, "events") + filter,
     2000,
   );
+  const [chosen, setChosen] = useState(null); // the wait whose key the form shows
+  const eventKey = query.key ?? chosen?.key;
   return html`
     <div class="page settings">
       <${PageHeader}>
         ${query.key && html`<a class="button" href=${href("events")}>All keys</a>`}
       <//>
       ${problem && html`<p class="problem">${problem}</p>`}
-      <${Sender} key=${query.key} workspace=${workspace} eventKey=${query.key} done=${refresh} />
+      <${EventSender} key=${eventKey} workspace=${workspace} eventKey=${eventKey} focus=${chosen} done=${refresh} />
       ${
         value &&
         html`
-          <${Waits} waits=${value.waits} total=${value.waitCount} />
+          <${Waits} waits=${value.waits} total=${value.waitCount} choose=${(key) => setChosen({ key })} />
           <${Pending}
             workspace=${workspace}
             eventKey=${query.key}
@@ -45,18 +47,20 @@ export function EventKey({ name }) {
   return html`<a href=${href("events", [], { key: name })}>${escapeInvisible(name)}</a>`;
 }
 
-function Waits({ waits, total }) {
+function Waits({ waits, total, choose }) {
+  const denied = useDeniedReason("submit");
   return html`
     <section>
       <h2>Waiting runs</h2>
       ${total === 0 && html`<p class="muted">No run is waiting for an event.</p>`}
       <${Table}
-        headings=${["Key", "Step", "Since", "Times out"]}
+        headings=${["Key", "Step", "Since", "Times out", "Action"]}
         rows=${waits.map((w) => [
           html`<${EventKey} name=${w.key} />`,
           html`<a href=${href("run", [w.runId])}>${w.module}/${w.target} ${w.stepId}</a>`,
           timestamp(w.createdAt),
           w.deadline ? timestamp(w.deadline) : "never",
+          html`<button disabled=${denied !== ""} title=${denied} onClick=${() => choose(w.key)}>Send…</button>`,
         ])}
       />
       ${total > waits.length && html`<p class="muted">and ${count(total - waits.length, "more wait")}</p>`}
@@ -117,23 +121,33 @@ export function sentText({ sentAt, sentBy }) {
   return timestamp(sentAt) + (sentBy ? ` by ${sentBy}` : "");
 }
 
-/** A form that sends an event. */
-function Sender({ workspace, eventKey, done }) {
+/**
+ * A form that sends an event. With run, it sends the event with eventKey that this run is waiting
+ * for. Otherwise eventKey is only the initial key, and the focus moves to the value if focus is set.
+ */
+export function EventSender({ workspace, run, eventKey, focus, done }) {
   const [outcome, setOutcome] = useState({});
   const [busy, setBusy] = useState(false);
   const denied = useDeniedReason("submit");
+  const valueField = useRef(null);
+  useLayoutEffect(() => {
+    if (focus) valueField.current.focus();
+  }, [focus]);
   const send = async (event) => {
     event.preventDefault();
     const fields = new FormData(event.target);
     setBusy(true);
     try {
-      const rest = JSON.stringify({ workspaceId: workspace, key: fields.get("key") }).slice(1);
+      const key = run ? eventKey : fields.get("key");
+      const rest = JSON.stringify({ workspaceId: workspace, key }).slice(1);
       const body = `{"value":${toJSON(fields.get("value"))},${rest}`;
-      const sent = await postIdempotent("/api/send_event", body);
-      setOutcome({
-        text: sent.runId ? `Sent to run ${sent.runId}.` : "Queued: no run is waiting.",
-      });
-      done();
+      if (!run || (await confirmRecipient(workspace, run, key))) {
+        const sent = await postIdempotent("/api/send_event", body);
+        setOutcome({
+          text: sent.runId ? `Sent to run ${sent.runId}.` : "Queued: no run is waiting.",
+        });
+        done?.();
+      }
     } catch (error) {
       setOutcome({ problem: errorMessage(error) });
     }
@@ -141,14 +155,29 @@ function Sender({ workspace, eventKey, done }) {
   };
   return html`
     <form class="send-event" onSubmit=${send}>
-      <input name="key" aria-label="Key" placeholder="Key" defaultValue=${eventKey} required />
-      <input name="value" aria-label="Value" placeholder="Value, as JSON or text" />
+      ${
+        run
+          ? html`<${EventKey} name=${eventKey} />`
+          : html`<input name="key" aria-label="Key" placeholder="Key" defaultValue=${eventKey} required />`
+      }
+      <input name="value" ref=${valueField} aria-label="Value" placeholder="Value, as JSON or text" />
       <button disabled=${busy || denied !== ""} title=${denied}>Send</button>
-      <a href="docs/events">More about events</a>
+      ${!run && html`<a href="docs/events">More about events</a>`}
     </form>
     ${outcome.text && html`<p role="status">${outcome.text}</p>`}
     ${outcome.problem && html`<p class="problem" role="alert">${outcome.problem}</p>`}
   `;
+}
+
+/** An event goes to the oldest wait for its key. Asks whether to send it if that is not run's. */
+async function confirmRecipient(workspace, run, key) {
+  const path = `${topic("workspaces", workspace, "events")}?${new URLSearchParams({ key })}`;
+  const [oldest] = (await get(path)).waits;
+  return (
+    !oldest ||
+    oldest.runId === run ||
+    confirm(`Run ${oldest.runId} has waited longer for ${key}, and will get this event. Send it?`)
+  );
 }
 
 /** Converts a value to JSON, as the CLI does. Numbers keep their full precision. */

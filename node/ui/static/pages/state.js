@@ -1,10 +1,13 @@
 // The state view: the values that workflows keep between runs, their locks and their history.
 
 import { errorMessage, postIdempotent, topic } from "../api.js";
+import { ItemButton, Report, useChanges } from "../changes.js";
+import { toJSON } from "../fields.js";
 import { count, escapeInvisible, timestamp } from "../format.js";
 import { useLive } from "../live.js";
 import { PageHeader } from "../page-header.js";
 import { useDeniedReason } from "../permissions.js";
+import { plainJSON } from "../plain-json.js";
 import { href } from "../router.js";
 import { Value } from "../run/value.js";
 import { Table } from "../table.js";
@@ -76,6 +79,24 @@ function Details({ workspace, name }) {
   const path = topic("workspaces", workspace, "state", name);
   const { value: state, problem, refresh } = useLive(path, 3000);
   const current = state?.current;
+  const changes = useChanges("operate", refresh);
+  const restore = async ({ version, preview }) => {
+    if (!confirm(`Set ${name} to ${escapeInvisible(preview)}, its value in version ${version}?`))
+      return null;
+    await postIdempotent("/api/set_state", { workspaceId: workspace, name, version });
+    return [`Restored the value of version ${version}.`];
+  };
+  const restoreButton = (version, i) =>
+    i > 0 &&
+    !version.deleted &&
+    html`
+      <${ItemButton}
+        changes=${changes}
+        label="Restore"
+        name=${`version ${version.version}`}
+        onClick=${() => changes.run(() => restore(version))}
+      />
+    `;
   return html`
     <div class="page settings">
       <div class="top">
@@ -104,16 +125,19 @@ function Details({ workspace, name }) {
           <${Editor}
             workspace=${workspace}
             name=${name}
+            initial=${editableJSON(current?.content)}
             deletable=${current?.workspaceId === workspace}
             done=${refresh}
           />
           ${state.history && html`<h2>History</h2>`}
+          <${Report} changes=${changes} />
           <${Table}
-            headings=${["Version", "Value", "Changed"]}
-            rows=${(state.history ?? []).map((version) => [
+            headings=${["Version", "Value", "Changed", ...(changes.denied ? [] : ["Actions"])]}
+            rows=${(state.history ?? []).map((version, i) => [
               version.version,
               version.deleted ? "deleted" : html`<code>${escapeInvisible(version.preview)}</code>`,
               html`<${Change} workspace=${workspace} version=${version} />`,
+              ...(changes.denied ? [] : [restoreButton(version, i)]),
             ])}
           />
         `
@@ -122,8 +146,16 @@ function Details({ workspace, name }) {
   `;
 }
 
-function Editor({ workspace, name, deletable, done }) {
-  const [text, setText] = useState("");
+/** Returns a value as JSON, or "" if it is large, has a masked secret, or has no JSON form. */
+function editableJSON(content) {
+  const data = content && !content.masked ? plainJSON(content.value) : undefined;
+  return data === undefined ? "" : toJSON(data);
+}
+
+/** The field follows initial, the current value, until the user edits it. */
+function Editor({ workspace, name, initial, deletable, done }) {
+  const [edited, setText] = useState(null);
+  const text = edited ?? initial;
   const [problem, setProblem] = useState("");
   const denied = useDeniedReason("operate");
   const target = JSON.stringify({ workspaceId: workspace, name });
@@ -131,7 +163,7 @@ function Editor({ workspace, name, deletable, done }) {
     setProblem("");
     postIdempotent(path, body).then(
       () => {
-        setText("");
+        setText(null);
         done();
       },
       (error) => setProblem(errorMessage(error)),

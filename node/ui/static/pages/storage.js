@@ -1,4 +1,4 @@
-// The disk space that runs use, and the retention limits. The CLI changes them.
+// The disk space that runs use, and the retention limits.
 
 import { errorMessage, get } from "../api.js";
 import { now } from "../connection.js";
@@ -9,7 +9,7 @@ import { PageHeader } from "../page-header.js";
 import { href } from "../router.js";
 import { Table } from "../table.js";
 import { html, useEffect, useState } from "../view.js";
-import { ChangeCommands } from "./settings.js";
+import { RetentionForm } from "./retention.js";
 
 const USAGE_TIMEOUT = 5 * 60_000;
 const MAX_WORKFLOWS = 20;
@@ -21,12 +21,6 @@ const SIZES = {
   Records: "recordBytes",
 };
 const SIZE_HEADINGS = ["Runs", ...Object.keys(SIZES)];
-const COMMANDS = {
-  "Limit disk usage": "coflux history set --keep-disk 50G --dry-run",
-  "Expire large values": "coflux history set --keep-values 7d --dry-run",
-  "Limit the age of runs": "coflux history set --keep 30d",
-  "Delete a run": "coflux runs delete RUN",
-};
 
 /** Loads the disk usage once, and again on request. It is too expensive to poll. */
 function useDiskUsage() {
@@ -47,13 +41,12 @@ function useDiskUsage() {
   return { ...state, refresh };
 }
 
-export function Storage() {
+export function Storage({ workspace }) {
   const { usage, measuredAt, loading, problem, refresh } = useDiskUsage();
   const history = useLive("/api/history", 60_000);
   const refreshAll = () => {
-    if (loading) return; // a disabled button would lose the focus
-    refresh();
     history.refresh();
+    if (!loading) refresh(); // a disabled button would lose the focus
   };
   return html`
     <div class="page settings storage">
@@ -79,8 +72,10 @@ export function Storage() {
           .sort((a, b) => a.name.localeCompare(b.name))
           .flatMap(retentionRows)}
       />
-      <${ChangeCommands} role="admin" commands=${COMMANDS} />
-      <p class="muted">Leave out <code>--dry-run</code> to apply a limit.</p>
+      ${
+        history.value &&
+        html`<${RetentionForm} workspace=${workspace} history=${history.value} refresh=${refreshAll} />`
+      }
     </div>
   `;
 }

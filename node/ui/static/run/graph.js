@@ -24,12 +24,12 @@ const SHARE_ORDER = [
 
 const EDGE_KINDS = {
   data: {
-    label: "result passed",
+    label: "handle or stream passed",
     help: "The step received a handle or a stream from the other step as an argument",
     phrase: "Receives the result of",
   },
   order: {
-    label: "called after",
+    label: "called after (may use the result)",
     help: "Order only. A run does not record whether a result was passed on as a plain value",
     phrase: "Called after",
   },
@@ -85,6 +85,7 @@ export function Graph({ model, version, tabs, selected, select }) {
   useEffect(() => {
     if (active && selected.steps && selected !== active) selectNode(active);
   }, [active, selected]);
+  const drawnKinds = new Set(graph.nodes.flatMap((node) => node.edges.map((edge) => edge.kind)));
   const omitted = model.steps.size - model.current.size;
   return html`
     <div class="timeline graph" ref=${pane}>
@@ -110,6 +111,7 @@ export function Graph({ model, version, tabs, selected, select }) {
       <p class="legend muted">
         ${Object.entries(EDGE_KINDS).map(
           ([kind, { label, help }]) =>
+            drawnKinds.has(kind) &&
             html`<span key=${kind} title=${help}><i class=${kind}></i>${label}</span>`,
         )}
         ${graph.level === "module" && html`<span>Grouped by module</span>`}

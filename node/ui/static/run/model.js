@@ -193,6 +193,7 @@ export class Model {
       nodes: new Set(),
       questions: [],
       eventKeys: [],
+      blocked: [], // the queued steps that have a reason
       answered: [],
       repaired: [],
       warnings: new Set(),
@@ -211,6 +212,7 @@ export class Model {
       summary.active ||= s.active;
       if (s.questions.length > 0) summary.questions.push(...s.questions);
       summary.eventKeys.push(...s.waitsFor);
+      if (s.state === "queued" && s.last.reason) summary.blocked.push(s);
       if (!s.to) summary.open = true;
       if (s.to > summary.end) summary.end = s.to;
     }

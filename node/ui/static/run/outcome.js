@@ -4,7 +4,7 @@
 import { now } from "../connection.js";
 import { count, duration, timestamp } from "../format.js";
 import { useLive } from "../live.js";
-import { EventKey } from "../pages/events.js";
+import { EventSender } from "../pages/events.js";
 import { Question } from "../pages/questions.js";
 import { href } from "../router.js";
 import { html } from "../view.js";
@@ -21,6 +21,7 @@ import { Assets, Images, Value, errorText, shortFile } from "./value.js";
 export function Outcome(props) {
   return [
     html`<${OutcomeCard} ...${props} />`,
+    html`<${BlockedSteps} model=${props.model} onSelectStep=${props.onSelectStep} />`,
     html`<${Answered} answers=${props.model.summary.answered} />`,
   ];
 }
@@ -37,7 +38,7 @@ function OutcomeCard({ workspace, run, model, root, onSelectStep }) {
     );
   }
   if (model.summary.eventKeys.length > 0 && !model.root.finished) {
-    return html`<${AwaitedEvents} keys=${[...new Set(model.summary.eventKeys)]} />`;
+    return html`<${AwaitedEvents} workspace=${workspace} run=${run} keys=${[...new Set(model.summary.eventKeys)]} />`;
   }
   const step = model.root;
   // An idle notebook is not stuck, and a notebook has no result.
@@ -65,13 +66,13 @@ function OutcomeCard({ workspace, run, model, root, onSelectStep }) {
 
 const MAX_EVENT_KEYS = 10;
 
-/** Lists the keys of the events that the run is waiting for. */
-function AwaitedEvents({ keys }) {
+/** Offers to send each of the events that the run is waiting for. */
+function AwaitedEvents({ workspace, run, keys }) {
   return html`
     <div class="outcome waiting">
       <div>
         <h2>Waiting for ${keys.length === 1 ? "an event" : "events"}</h2>
-        ${keys.slice(0, MAX_EVENT_KEYS).map((key) => html`<p key=${key}><${EventKey} name=${key} /></p>`)}
+        ${keys.slice(0, MAX_EVENT_KEYS).map((key) => html`<${EventSender} key=${key} workspace=${workspace} run=${run} eventKey=${key} />`)}
         ${keys.length > MAX_EVENT_KEYS && html`<p class="muted">and ${keys.length - MAX_EVENT_KEYS} more</p>`}
       </div>
       <span class="buttons"><a class="button" href=${href("events")}>Events</a></span>
@@ -112,6 +113,38 @@ function Stuck({ workspace, run, model, onSelectStep }) {
         }
         <a class="button" href=${href("nodes")}>Nodes</a>
       </span>
+    </div>
+  `;
+}
+
+const MAX_REASONS = 3;
+
+/**
+ * Shows in full why steps are queued, which a row of the timeline has no room for. If the run is doing
+ * nothing else, Stuck explains it instead.
+ */
+function BlockedSteps({ model, onSelectStep }) {
+  const { active, blocked, questions, eventKeys } = model.summary;
+  if (blocked.length === 0 || !(active || questions.length > 0 || eventKeys.length > 0))
+    return null;
+  const byReason = new Map();
+  for (const step of blocked) {
+    if (now.value - step.last.createdAt < 2000) continue; // it is about to start
+    const group = byReason.get(step.last.reason) ?? { first: step, total: 0 };
+    byReason.set(step.last.reason, { ...group, total: group.total + 1 });
+  }
+  if (byReason.size === 0) return null;
+  return html`
+    <div class="blocked-steps">
+      ${[...byReason].slice(0, MAX_REASONS).map(
+        ([reason, { first, total }]) => html`
+          <p key=${reason}>
+            <button class="link" onClick=${() => onSelectStep(first)}>${first.call}</button>
+            ${total > 1 && ` and ${count(total - 1, "more step")}`}: <span class="wait">${reason}</span>
+          </p>
+        `,
+      )}
+      ${byReason.size > MAX_REASONS && html`<p class="muted">and ${count(byReason.size - MAX_REASONS, "more reason")}</p>`}
     </div>
   `;
 }

@@ -141,6 +141,7 @@ class View {
     setIfChanged(name, "textContent", escapeInvisible(item.name));
     const noteText = rowNote(item, this.model);
     setIfChanged(note, "textContent", noteText);
+    setIfChanged(note, "title", noteText);
     setIfChanged(
       note,
       "className",
@@ -212,12 +213,12 @@ function rowNote(item, model) {
     if (item.last.silentSince) {
       return `node unreachable since ${new Date(item.last.silentSince).toLocaleTimeString([], { hour12: false })}`;
     }
-    if (item.state === "queued" && item.last.reason) return item.last.reason;
     return [
       item.argumentsText && `(${escapeInvisible(item.distinctArguments ?? item.argumentsText)})`,
       item.items && callCountText([item]),
       item.failedItems > 0 && `${count(item.failedItems, "item")} failed`,
       attemptText(item),
+      item.state === "queued" && item.last.reason,
       !model.current.has(item) && "superseded",
     ]
       .filter(Boolean)

@@ -1,0 +1,141 @@
+// The alerts of a workspace: a list, and the controls that create, test and delete them.
+
+import { post, postIdempotent, topic } from "../api.js";
+import { ChangeForm, ItemButton, TextField, useChanges, warning } from "../changes.js";
+import { duration, timestamp } from "../format.js";
+import { useLive } from "../live.js";
+import { parseDuration } from "../units.js";
+import { html } from "../view.js";
+import { SettingsList } from "./settings-list.js";
+
+const EVENTS = {
+  failed: "a run failed, after all retries",
+  recovered: "a schedule or workflow succeeded again",
+  missed: "a schedule or trigger could not start a run",
+  "not-started": "a run did not start in time",
+  "not-finished": "a run did not finish in time",
+  skipped: "an unfinished run has held up three runs of its schedule",
+  question: "a question has been unanswered for an hour",
+  quota: "the workspace has used 80% of a quota",
+  node: "a node has been unreachable for a minute",
+  disk: "a disk is full",
+  "disk-forecast": "a disk will be full within a week",
+  alive: "a heartbeat for an external monitor, without other events",
+};
+const DEFAULT_EVENTS = ["failed", "recovered", "missed", "not-started", "not-finished"];
+
+/** How long to wait for a test notification, in ms. A delivery attempt times out after 15 s. */
+const TEST_TIMEOUT = 20_000;
+
+export function Alerts({ workspace }) {
+  const list = useLive(topic("workspaces", workspace, "alerts"), 5000);
+  const changes = useChanges("admin", list.refresh);
+  const button = (label, alert, action) => html`
+    <${ItemButton}
+      changes=${changes}
+      label=${label}
+      name=${alert.name}
+      onClick=${() =>
+        changes.run((showProgress) =>
+          action({ workspaceId: alert.workspaceId ?? undefined, name: alert.name }, showProgress),
+        )}
+    />
+  `;
+  const row = (name, a) => [
+    name,
+    [
+      a.on.join(", "),
+      a.workflow && `in ${a.workflow}`,
+      !a.workspaceId && "in all workspaces",
+      a.after && `after ${duration(a.after)}`,
+    ]
+      .filter(Boolean)
+      .join(" "),
+    a.to,
+    a.trouble // the last error
+      ? html`<span class="bad">${a.trouble}</span>`
+      : a.sentAt
+        ? timestamp(a.sentAt)
+        : "none yet",
+  ];
+  return html`
+    <${SettingsList}
+      list=${list}
+      changes=${changes}
+      description="Who is notified when something goes wrong."
+      guide="docs/alerts"
+      headings=${["Name", "Events", "Sent to", "Last notification"]}
+      row=${row}
+      actions=${(_, a) => [button("Test", a, testAlert), button("Delete", a, deleteAlert)]}
+      emptyText="No alerts are configured."
+    >
+      <${ChangeForm}
+        changes=${changes}
+        title="Add an alert"
+        button="Add the alert"
+        submit=${(fields) => createAlert(workspace, fields)}
+      >
+        <${TextField} name="name" label="Name" required />
+        <${TextField}
+          name="to"
+          label="Send to"
+          help="a webhook URL (Slack, Teams, Discord or your own), an smtp:// URL, or workflow:MODULE/NAME"
+          required
+        />
+        <fieldset>
+          <legend>Events</legend>
+          ${Object.entries(EVENTS).map(
+            ([name, text]) => html`
+              <label key=${name} class="choice">
+                <input type="checkbox" name="on" value=${name} defaultChecked=${DEFAULT_EVENTS.includes(name)} />
+                <span>${name} <span class="muted">${text}</span></span>
+              </label>
+            `,
+          )}
+        </fieldset>
+        <${TextField} name="workflow" label="Workflow" help="optional: MODULE/NAME" />
+        <${TextField} name="after" label="After" help="optional: how long a condition must last, such as 2h" />
+        <label class="choice"><input type="checkbox" name="everywhere" />Apply to all workspaces</label>
+      <//>
+    <//>
+  `;
+}
+
+async function createAlert(workspace, fields) {
+  const name = fields.name.value.trim();
+  const on = [...fields.on].filter((box) => box.checked).map((box) => box.value);
+  if (on.length === 0) throw new Error("Select at least one event");
+  await postIdempotent("/api/create_alert", {
+    workspaceId: fields.everywhere.checked ? undefined : workspace,
+    name,
+    on,
+    to: fields.to.value.trim(),
+    workflow: fields.workflow.value.trim() || undefined,
+    after: fields.after.value.trim() ? parseDuration(fields.after.value) : undefined,
+  });
+  return [`Added alert ${name}. Use Test to check that its notifications arrive.`];
+}
+
+async function testAlert(alert, showProgress) {
+  showProgress(`Sending a test notification for ${alert.name}…`);
+  const request = { ...alert, timeoutMs: TEST_TIMEOUT };
+  const { delivered, trouble } = await post("/api/test_alert", request, TEST_TIMEOUT);
+  if (trouble) {
+    throw new Error(
+      `The test notification for ${alert.name} was not delivered: ${trouble}. The mesh retries ` +
+        "for a day. If the destination is wrong, delete the alert and add it again",
+    );
+  }
+  return delivered
+    ? [`Delivered a test notification for ${alert.name}.`]
+    : [warning(`the delivery of the test notification for ${alert.name} is not confirmed yet.`)];
+}
+
+async function deleteAlert(alert) {
+  const scope = alert.workspaceId ? "" : " for all workspaces";
+  if (!confirm(`Delete the alert ${alert.name}${scope}, with its undelivered notifications?`)) {
+    return null;
+  }
+  await post("/api/delete_alert", alert);
+  return [`Deleted alert ${alert.name}.`];
+}

@@ -1,0 +1,64 @@
+// The environment variables of a workspace, as in 'coflux env'.
+
+import { postIdempotent, topic } from "../api.js";
+import { ChangeForm, ItemButton, TextField, useChanges, warning } from "../changes.js";
+import { useLive } from "../live.js";
+import { html, useState } from "../view.js";
+import { activationReport, readAutomation } from "./activation.js";
+import { whitespaceWarnings } from "./secrets.js";
+import { SettingsList, originText } from "./settings-list.js";
+
+/** Matches the variables, written as NAME=VALUE, that usually hold a credential, as in the CLI. */
+const LOOKS_SECRET =
+  /^(\w*_)?(PASSWORD|PASSWD|SECRET|SECRET_KEY|API_KEY|ACCESS_KEY|PRIVATE_KEY|TOKEN)=.|=\w[\w+]*:\/\/[^/@:]*:[^/@]+@/i;
+
+export function Environment({ workspace }) {
+  const list = useLive(topic("workspaces", workspace, "env"), 5000);
+  const changes = useChanges("worker", list.refresh);
+  const [prefill, setPrefill] = useState(null);
+  const change = async (summary, fields) => {
+    const before = await readAutomation(workspace);
+    const reply = await postIdempotent("/api/change_env", { workspaceId: workspace, ...fields });
+    return [
+      `${summary}. This applies to new runs.`,
+      ...reply.warnings.map(warning),
+      ...activationReport(before, await readAutomation(workspace)),
+    ];
+  };
+  const set = async (fields) => {
+    const [name, value] = [fields.name.value.trim(), fields.value.value];
+    const question =
+      `Everyone who can read the workspace can read ${name}. If it holds a credential, set it ` +
+      `under Secrets, and list it in pyproject.toml: [tool.coflux] secrets = ["${name}"]` +
+      "\n\nSet it as a variable anyway?";
+    if (LOOKS_SECRET.test(`${name}=${value}`) && !confirm(question)) return null;
+    const lines = await change(`Set ${name}`, { set: { [name]: value } });
+    return [...lines, ...whitespaceWarnings(name, value)];
+  };
+  const remove = (name) =>
+    confirm(`Delete the variable ${name}?`) && change(`Deleted ${name}`, { delete: [name] });
+  const actions = (name, { value, workspaceId }) => html`
+    <${ItemButton} changes=${changes} label="Change" name=${name} onClick=${() => setPrefill({ name, value })} />
+    ${
+      workspaceId === workspace &&
+      html`<${ItemButton} changes=${changes} label="Delete" name=${name} onClick=${() => changes.run(() => remove(name))} />`
+    }
+  `;
+  return html`
+    <${SettingsList}
+      list=${list}
+      changes=${changes}
+      description="Environment variables for the code of this workspace. Everyone who can read the workspace can read them."
+      guide="docs/settings"
+      headings=${["Name", "Value", "Updated"]}
+      row=${(name, v) => [name, html`<pre>${v.value}</pre>`, originText(v, workspace)]}
+      actions=${actions}
+      emptyText="No variables are set."
+    >
+      <${ChangeForm} changes=${changes} title="Set a variable" button="Set the variable" submit=${set} prefill=${prefill}>
+        <${TextField} name="name" label="Name" help="such as DB_HOST" required />
+        <${TextField} as="textarea" name="value" label="Value" />
+      <//>
+    <//>
+  `;
+}

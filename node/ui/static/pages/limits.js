@@ -1,0 +1,87 @@
+// The concurrency and rate limits of a workspace, and their overrides.
+
+import { postIdempotent, topic } from "../api.js";
+import { ChangeForm, ItemButton, TextField, useChanges, warning } from "../changes.js";
+import { count } from "../format.js";
+import { useLive } from "../live.js";
+import { parseCount } from "../units.js";
+import { html, useState } from "../view.js";
+import { SettingsList, changedText } from "./settings-list.js";
+
+const MAX_SUGGESTIONS = 10;
+
+const boundText = ({ limit, rate }) => [limit, rate].filter((v) => v !== null).join(" and ");
+
+export function Limits({ workspace }) {
+  const list = useLive(topic("workspaces", workspace, "concurrency"), 5000);
+  const changes = useChanges("operate", list.refresh);
+  const [prefill, setPrefill] = useState(null);
+  const set = async (fields) => {
+    const [name, text] = [fields.name.value.trim(), fields.value.value.trim()];
+    const bound = text.includes("/") ? { rate: text } : { limit: parseCount(text) };
+    await postIdempotent("/api/set_concurrency", { workspaceId: workspace, name, ...bound });
+    return [
+      bound.rate
+        ? `The rate limit of ${name} is now ${text}.`
+        : `At most ${count(bound.limit, "step")} using ${name} can now run concurrently.`,
+      ...(list.value ? unusedWarnings(name, list.value) : []),
+    ];
+  };
+  const clear = async (name) => {
+    if (!confirm(`Clear the override of ${name}? Only the limit in the code will apply.`)) {
+      return null;
+    }
+    await postIdempotent("/api/clear_concurrency", { workspaceId: workspace, name });
+    return [`Cleared the override of ${name}.`];
+  };
+  const row = (name, l) => [
+    name,
+    l.limit ?? "unlimited",
+    l.rate ?? "unlimited",
+    l.running.length.toLocaleString("en"),
+    l.waiting.toLocaleString("en"),
+    [...new Set(l.declared.map(boundText))].join(", ") || "none",
+    l.set ? `${boundText(l.set)}, set ${changedText(l.set.setAt, l.set.setBy)}` : "none",
+  ];
+  const actions = (name, l) => html`
+    <${ItemButton}
+      changes=${changes}
+      label="Change"
+      name=${name}
+      onClick=${() => setPrefill({ name, value: l.limit ?? l.rate ?? "" })}
+    />
+    ${l.set && html`<${ItemButton} changes=${changes} label="Clear" name=${name} onClick=${() => changes.run(() => clear(name))} />`}
+  `;
+  return html`
+    <${SettingsList}
+      list=${list}
+      changes=${changes}
+      description="How many steps may run concurrently, and how often they may start."
+      guide="docs/limits"
+      headings=${["Name", "Max concurrency", "Max rate", "Steps running", "Steps waiting", "In the code", "Override"]}
+      row=${row}
+      actions=${actions}
+      emptyText="No limits are configured."
+    >
+      <${ChangeForm} changes=${changes} title="Override a limit" button="Set the limit" submit=${set} prefill=${prefill}>
+        <${TextField} name="name" label="Name" required />
+        <${TextField}
+          name="value"
+          label="Limit"
+          help="a number of concurrent steps, or a rate such as 10/m; with 0, no step starts"
+          required
+        />
+      <//>
+    <//>
+  `;
+}
+
+/** Warns if no task uses the limit called name, since the name may be misspelled. */
+function unusedWarnings(name, limits) {
+  const declared = Object.keys(limits).filter((other) => limits[other].declared.length > 0);
+  const covers = (other) =>
+    other === name || (other.includes("{") && name.startsWith(other.split("{")[0]));
+  if (declared.some(covers)) return [];
+  const known = declared.slice(0, MAX_SUGGESTIONS).join(", ");
+  return [warning(`no available task uses ${name}.${known && ` The code uses: ${known}.`}`)];
+}

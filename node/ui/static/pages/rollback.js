@@ -1,0 +1,53 @@
+// Rolls a deployment back to an earlier version.
+
+import { postIdempotent } from "../api.js";
+import { warning } from "../changes.js";
+import { activationReport, readAutomation } from "./activation.js";
+
+/** How long a node may take to import a version, in ms. */
+const IMPORT_TIMEOUT = 10 * 60_000;
+
+/** An action for useChanges. It fails unless expects is still the current version. */
+export async function rollBack({ workspace, name, version, expects }, showProgress) {
+  const question =
+    `Roll ${name} back to version ${version}? New runs will use its code, and its schedules and ` +
+    "triggers replace the current ones. Runs that have started keep their version.";
+  if (!confirm(question)) return null;
+  showProgress(`A node is importing version ${version} of ${name}…`);
+  const before = await readAutomation(workspace);
+  const request = { workspaceId: workspace, name, version, expects };
+  const send = (options) =>
+    postIdempotent("/api/rollback", { ...request, ...options }, IMPORT_TIMEOUT);
+  let deployed;
+  try {
+    deployed = await send({ confirmRenames: true });
+  } catch (error) {
+    if (error.code !== "trigger_renamed") throw error;
+    const carryOver = confirm(renameQuestion(error.details, before?.triggers ?? {}));
+    if (!carryOver && !confirm("Roll back without the state of these triggers?")) return null;
+    deployed = await send(carryOver ? { carryOver } : {});
+  }
+  const lines = activationReport(before, await readAutomation(workspace), deployed.resumed);
+  return [
+    `New runs use version ${deployed.version} of ${name}, which restores the code of version ${version}.`,
+    ...(deployed.warnings ?? []).map(warning),
+    ...(lines.length > 0 ? lines : ["No schedule or trigger was added or removed."]),
+  ];
+}
+
+/** renamed maps the new names of triggers to their old ones. */
+function renameQuestion(renamed, triggers) {
+  const lines = Object.entries(renamed).map(([name, oldName]) => {
+    const { source, paused } = triggers[oldName] ?? {};
+    const effect = source?.skipExisting
+      ? "unprocessed files will be skipped"
+      : source?.kind === "finished"
+        ? "its pending runs will be dropped"
+        : "events that it has already processed may start another run";
+    return (
+      `Trigger ${name} appears to be ${oldName} under a new name. Without the old state, ${effect}` +
+      `${paused ? ", and it will no longer be paused" : ""}.`
+    );
+  });
+  return [...lines, "Carry over the state and paused status?"].join("\n\n");
+}

@@ -1,0 +1,51 @@
+// The layout that the pages under Settings share.
+
+import { Report } from "../changes.js";
+import { timestamp } from "../format.js";
+import { PageHeader } from "../page-header.js";
+import { Table } from "../table.js";
+import { html } from "../view.js";
+
+/**
+ * Lists the items of list, a result of useLive. row(name, item) returns the cells of an item, and
+ * actions(name, item) its buttons. changes is the result of useChanges, if the page has any.
+ */
+export function SettingsList({
+  list: { value, problem },
+  changes,
+  description,
+  guide,
+  headings,
+  row,
+  actions,
+  emptyText,
+  children,
+}) {
+  const items = Array.isArray(value)
+    ? value.map((item) => [item.name ?? "", item])
+    : Object.entries(value ?? {}).map(([key, item]) => [item.name ?? key, item]);
+  items.sort(([a], [b]) => a.localeCompare(b));
+  const hasActions = actions && !changes.denied;
+  const cells = ([name, item]) =>
+    hasActions
+      ? [...row(name, item), html`<span class="buttons">${actions(name, item)}</span>`]
+      : row(name, item);
+  return html`
+    <div class="page settings">
+      <${PageHeader} />
+      <p class="muted">${description} <a class="inline" href=${guide}>Learn more</a></p>
+      ${problem && html`<p class="problem">${problem}</p>`}
+      ${changes && html`<${Report} changes=${changes} />`}
+      ${value && items.length === 0 && html`<p>${emptyText}</p>`}
+      <${Table} headings=${hasActions ? [...headings, "Actions"] : headings} rows=${items.map(cells)} />
+      ${children}
+    </div>
+  `;
+}
+
+export const changedText = (at, by) => timestamp(at) + (by ? ` by ${by}` : "");
+
+/** Describes when and where a secret or a variable was set. */
+export function originText({ setAt, setBy, workspaceId }, workspace) {
+  return changedText(setAt, setBy) + (workspaceId === workspace ? "" : " in a base workspace");
+}
