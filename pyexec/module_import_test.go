@@ -278,6 +278,7 @@ func TestModuleForkServerDies(t *testing.T) {
 	t.Parallel()
 	logged := &logRecorder{}
 	e := newEngine(t, func(c *Config) { c.Executor, c.Logger = modePreloaded, hclog.New(&hclog.LoggerOptions{Output: logged}) })
+	e.waitImported()                     // until then, the second process may be an executor of the plain server
 	old := waitForkServers(t, 2, e.pids) // the plain server and the module's server; freshly forked children look the same
 	var inFlight []*testHost
 	for range 12 {
