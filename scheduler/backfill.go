@@ -3,6 +3,7 @@ package scheduler
 import (
 	"bytes"
 	"slices"
+	"strconv"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
@@ -12,10 +13,13 @@ const (
 	MaxBackfillValues = 1000
 	// backfillBatchSize is how many runs of a backfill one decision starts.
 	backfillBatchSize = 10
+	// BackfillLabel is the label that names the schedule for whose due time a backfill started a
+	// run. It outlives the backfill.
+	BackfillLabel = "backfill-of"
 )
 
 // checkBackfill validates a backfill.
-func checkBackfill(p *state.Plan) error {
+func checkBackfill(p *state.Plan, now int64) error {
 	switch e := p.Each; {
 	case p.Cron != "" || p.Every != 0 || p.Calendar != "" || p.FreeDay != "":
 		return refuse(CodeBadRequest, "a backfill takes values instead of times: omit cron, every and the calendar")
@@ -23,10 +27,26 @@ func checkBackfill(p *state.Plan) error {
 		return refuse(CodeBadRequest, "a backfill must have 1 to %d values, not %d", MaxBackfillValues, len(e.Values))
 	case e.AtMost < 1 || e.AtMost > maxTrackedRuns:
 		return refuse(CodeBadRequest, "a backfill must allow 1 to %d concurrent runs, not %d", maxTrackedRuns, e.AtMost)
+	case e.Schedule != "":
+		for n, value := range e.Values {
+			if at := BackfillTime(e, n); at <= 0 || at > now {
+				return refuse(CodeBadRequest, "a backfill of a schedule takes past times, not %s", value)
+			}
+		}
 	case e.Index < 0 || e.Index >= len(p.Arguments):
 		return refuse(CodeBadRequest, "a backfill must specify the argument that receives the values")
 	}
 	return nil
+}
+
+// BackfillTime returns the scheduled time of the run for value n, or 0 if the values are not due
+// times.
+func BackfillTime(e *state.Backfill, n int) int64 {
+	at, err := strconv.ParseInt(e.Values[n], 10, 64)
+	if e.Schedule == "" || err != nil {
+		return 0
+	}
+	return at
 }
 
 // scheduleNameTaken returns the error for a new schedule whose name is in use. For a client that
@@ -36,13 +56,21 @@ func scheduleNameTaken(old *state.Schedule, p *state.Plan) error {
 	if old.Plan.Each == nil || p.Each == nil {
 		return e
 	}
-	equal := func(a, b state.Value) bool { return bytes.Equal(a.Data, b.Data) && a.BlobKey == b.BlobKey }
-	if old.Plan.Module != p.Module || old.Plan.Target != p.Target || old.Plan.Each.Name != p.Each.Name ||
-		!slices.Equal(old.Plan.Each.Values, p.Each.Values) || !slices.EqualFunc(old.Plan.Arguments, p.Arguments, equal) {
-		e.Message = "a backfill named " + old.Name + " already exists, and it runs a different workflow or has different arguments or values"
+	if !sameBackfill(&old.Plan, p) {
+		e.Message = "a backfill named " + old.Name + " already exists, and it runs a different workflow or has different arguments, values or refresh options"
 		e.Hint, e.Details["name"] = "choose another name, or delete the old backfill first", "different"
 	}
 	return e
+}
+
+func sameBackfill(a, b *state.Plan) bool {
+	if a.Each.Schedule != "" || b.Each.Schedule != "" {
+		return a.Each.Fingerprint == b.Each.Fingerprint
+	}
+	equal := func(a, b state.Value) bool { return bytes.Equal(a.Data, b.Data) && a.BlobKey == b.BlobKey }
+	sameRefresh := a.Refresh == b.Refresh || a.Refresh != nil && b.Refresh != nil && slices.Equal(a.Refresh.Tasks, b.Refresh.Tasks)
+	return sameRefresh && a.Module == b.Module && a.Target == b.Target && a.Each.Name == b.Each.Name &&
+		slices.Equal(a.Each.Values, b.Each.Values) && slices.EqualFunc(a.Arguments, b.Arguments, equal)
 }
 
 // advanceBackfill records the outcomes of a backfill's finished runs and starts the next ones.
@@ -54,8 +82,7 @@ func (f *firing) advanceBackfill() error {
 			i++
 			continue
 		}
-		result := Outcome(&f.View, state.ExecutionID{Run: f.Runs[i], Step: 1, Attempt: 1})
-		if result != nil && result.Type != state.ResultValue {
+		if result := f.latestOutcome(f.Runs[i]); result != nil && result.Type != state.ResultValue {
 			f.Failed = append(f.Failed, f.RunIndexes[i])
 		}
 		f.Runs, f.RunIndexes, f.changed = slices.Delete(f.Runs, i, i+1), slices.Delete(f.RunIndexes, i, i+1), true
@@ -70,14 +97,59 @@ func (f *firing) advanceBackfill() error {
 		} else {
 			f.Started++
 		}
-		arguments := slices.Clone(f.Plan.Arguments)
-		arguments[f.Plan.Each.Index] = state.Value{Data: []byte(f.Plan.Each.Values[n])}
-		if _, err := f.run(0, arguments); err != nil {
+		if err := f.startValue(n); err != nil {
 			return err
 		}
-		f.RunIndexes, f.changed = append(f.RunIndexes, n), true
 	}
 	return nil
+}
+
+// startValue starts a run for value n of a backfill.
+func (f *firing) startValue(n int) error {
+	each := f.Plan.Each
+	r := f.newRun(BackfillTime(each, n))
+	if each.Schedule != "" {
+		r.Labels = r.Labels.With(state.Labels{BackfillLabel: each.Schedule})
+	} else {
+		r.Arguments = slices.Clone(r.Arguments)
+		r.Arguments[each.Index] = state.Value{Data: []byte(each.Values[n])}
+	}
+	run, err := f.run(r)
+	if err != nil {
+		return err
+	}
+	f.ValueRuns = append(f.ValueRuns, make([]string, max(0, n+1-len(f.ValueRuns)))...)
+	f.ValueRuns[n], f.RunIndexes, f.changed = run, append(f.RunIndexes, n), true
+	return nil
+}
+
+// latestOutcome returns the result of a run's latest attempt in the schedule's workspace, or nil.
+func (f *firing) latestOutcome(run string) *state.Result {
+	var latest state.ExecutionID
+	for e := range f.Attempts(state.StepID{Run: run, Number: 1}) {
+		if e.Workspace == f.Workspace {
+			latest = e.ID()
+		}
+	}
+	return Outcome(&f.View, latest)
+}
+
+// reopenBackfillValue makes a backfill track a finished run again when a user reruns or repairs it.
+// Otherwise its value would still count as failed, and retrying the backfill would repeat the run.
+func (d *decision) reopenBackfillValue(run *state.Run) {
+	s := d.Schedule(run.Workspace, run.Schedule)
+	if s == nil || slices.Contains(s.Runs, run.ID) {
+		return
+	}
+	n := slices.Index(s.ValueRuns, run.ID)
+	if n < 0 {
+		return
+	}
+	f := d.firing(s)
+	f.Failed = slices.DeleteFunc(f.Failed, func(i int) bool { return i == n })
+	f.Waiting = slices.DeleteFunc(f.Waiting, func(i int64) bool { return i == int64(n) })
+	f.Runs, f.RunIndexes = append(f.Runs, run.ID), append(f.RunIndexes, n)
+	d.Put(&f.Schedule)
 }
 
 // retryFailed starts another run for each value whose run has failed.

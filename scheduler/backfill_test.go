@@ -86,17 +86,57 @@ func TestPausedBackfillRecordsRunOutcomes(t *testing.T) {
 	}
 }
 
+// A value whose failed run a user has rerun has the outcome of that rerun, so retrying the backfill
+// does not repeat it.
+func TestBackfillFollowsRerun(t *testing.T) {
+	t.Parallel()
+	r, w := newScheduleRig(t, backfillPlan(func(p *state.Plan) { p.Each.Values = p.Each.Values[:2] }))
+	row := func() *state.Schedule { return r.store.View().Schedule(w, "s") }
+	runs := row().ValueRuns
+	for _, run := range runs {
+		r.ok(failure(run+":1:1", "no"))
+	}
+	r.drain()
+	r.ok(&RerunStep{RequestID: ulidAt(r.now), Workspace: w, Step: runs[1] + ":1"})
+	r.drain()
+	if s := row(); fmt.Sprint(s.Failed, s.RunIndexes) != "[0] [1]" {
+		t.Fatalf("during the rerun: %+v", s)
+	}
+	r.ok(reportValue("S1", runs[1]+":1:2", "1"))
+	r.drain()
+	r.ok(&RunSchedule{Workspace: w, Name: "s"})
+	r.drain()
+	if got, s := r.runCountsByValue(w), row(); got != "[2 1 0 0 0]" || s.ValueRuns[0] == runs[0] || s.ValueRuns[1] != runs[1] {
+		t.Errorf("runs by value: %s, %+v", got, s)
+	}
+}
+
+func TestBackfillOfDueTimes(t *testing.T) {
+	t.Parallel()
+	r, w := newScheduleRig(t, state.Plan{Zone: "Asia/Tokyo", Each: &state.Backfill{Schedule: "nightly", Values: []string{"1000", "2000"}, AtMost: 2}})
+	for n, id := range r.store.View().Schedule(w, "s").ValueRuns {
+		if run := r.store.View().Run(id); run.ScheduledAt != int64(n+1)*1000 || run.Zone != "Asia/Tokyo" || run.Labels[BackfillLabel] != "nightly" {
+			t.Errorf("value %d: %+v", n, run)
+		}
+	}
+	if s := r.store.View().Schedule(w, "s"); len(s.ValueRuns) != 2 {
+		t.Errorf("%+v", s)
+	}
+}
+
 func TestBackfillRefusals(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	w := r.workspace()
 	for name, change := range map[string]func(*state.Plan){
-		"with a cron expression": func(p *state.Plan) { p.Cron = "* * * * *" },
-		"no values":              func(p *state.Plan) { p.Each.Values = nil },
-		"zero concurrency":       func(p *state.Plan) { p.Each.AtMost = 0 },
-		"no argument":            func(p *state.Plan) { p.Each.Index = 1 },
-		"too many runs":          func(p *state.Plan) { p.Each.AtMost = 101 },
-		"too many values":        func(p *state.Plan) { p.Each.Values = make([]string, 1001) },
+		"with a cron expression":     func(p *state.Plan) { p.Cron = "* * * * *" },
+		"no values":                  func(p *state.Plan) { p.Each.Values = nil },
+		"zero concurrency":           func(p *state.Plan) { p.Each.AtMost = 0 },
+		"no argument":                func(p *state.Plan) { p.Each.Index = 1 },
+		"a future time":              func(p *state.Plan) { p.Each.Schedule, p.Each.Values = "nightly", []string{fmt.Sprint(r.now + 60_000)} },
+		"an unknown task to refresh": func(p *state.Plan) { p.Refresh = &state.Refresh{Tasks: []string{"typo"}} },
+		"too many runs":              func(p *state.Plan) { p.Each.AtMost = 101 },
+		"too many values":            func(p *state.Plan) { p.Each.Values = make([]string, 1001) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			r.refused(CodeBadRequest, &PutSchedule{Workspace: w, Name: "s", Create: true, Plan: backfillPlan(change)})
@@ -113,6 +153,7 @@ func TestBackfillNameConflict(t *testing.T) {
 		"different": {
 			func(p *state.Plan) { p.Target = "other" },
 			func(p *state.Plan) { p.Each.Name = "m" },
+			func(p *state.Plan) { p.Refresh = &state.Refresh{} },
 			func(p *state.Plan) { p.Each.Values[4] = "5" },
 			func(p *state.Plan) { p.Arguments = append(p.Arguments, state.Value{Data: []byte("1")}) },
 		},

@@ -94,7 +94,7 @@ type firing struct {
 func (d *decision) firing(old *state.Schedule) *firing {
 	f := &firing{decision: d, Schedule: *old}
 	f.Waiting, f.Runs, f.History = slices.Clone(old.Waiting), slices.Clone(old.Runs), slices.Clone(old.History)
-	f.RunIndexes, f.Failed = slices.Clone(old.RunIndexes), slices.Clone(old.Failed)
+	f.RunIndexes, f.Failed, f.ValueRuns = slices.Clone(old.RunIndexes), slices.Clone(old.Failed), slices.Clone(old.ValueRuns)
 	return f
 }
 
@@ -191,7 +191,7 @@ func (f *firing) wait(at int64) {
 }
 
 func (f *firing) start(at int64) error {
-	run, err := f.run(at, f.Plan.Arguments)
+	run, err := f.run(f.newRun(at))
 	if err != nil {
 		return err
 	}
@@ -199,10 +199,15 @@ func (f *firing) start(at int64) error {
 	return nil
 }
 
-// run starts a run with the scheduled time at, or with no scheduled time if at is 0.
-func (f *firing) run(at int64, arguments []state.Value) (string, error) {
-	r := &SubmitRun{Workspace: f.Workspace, Module: f.Plan.Module, Target: f.Plan.Target, Arguments: arguments, At: at, Labels: f.Plan.Labels}
-	r.Requires, r.Priority = f.Plan.Requires, f.Plan.Priority
+// newRun returns the request for a run with the scheduled time at, or with none if at is 0.
+func (f *firing) newRun(at int64) *SubmitRun {
+	r := &SubmitRun{Workspace: f.Workspace, Module: f.Plan.Module, Target: f.Plan.Target, Arguments: f.Plan.Arguments, At: at, Labels: f.Plan.Labels}
+	r.Requires, r.Priority, r.Refresh = f.Plan.Requires, f.Plan.Priority, f.Plan.Refresh
+	return r
+}
+
+// run starts a run and tracks it.
+func (f *firing) run(r *SubmitRun) (string, error) {
 	run, err := r.start(f.decision, &f.Schedule)
 	if f.Runs = append(f.Runs, run); len(f.Runs) > maxTrackedRuns {
 		f.Runs = f.Runs[1:]

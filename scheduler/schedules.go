@@ -89,7 +89,11 @@ func (d *decision) savePlan(s, old *state.Schedule) error {
 		return err
 	}
 	if p.Each != nil {
-		err := checkBackfill(p)
+		err := checkBackfill(p, d.now)
+		if err == nil && old == nil {
+			err = d.checkRefresh(s.Workspace, p.Refresh)
+		}
+		p.Refresh = refreshSince(p.Refresh, d.now) // its runs share their new results
 		d.Put(s)
 		return err
 	}
@@ -114,6 +118,9 @@ func (d *decision) planTimes(s, old *state.Schedule) error {
 	}
 	if old == nil || old.Removed || old.Plan.Cron != p.Cron || old.Plan.Every != p.Every || old.Plan.Zone != p.Zone ||
 		old.Plan.Calendar != p.Calendar || old.Plan.FreeDay != p.FreeDay {
+		if old != nil {
+			s.TimingChangedAt = d.now
+		}
 		s.Due = timetable.Next(d.now)
 		s.Local = timetable.Local(s.Due)
 		switch {
@@ -236,7 +243,9 @@ func (r *RunSchedule) decide(d *decision) (Response, error) {
 		if f.Plan.Each != nil {
 			err = f.retryFailed()
 		} else {
-			run, err = f.run(d.now, f.Plan.Arguments)
+			manual := f.newRun(d.now)
+			manual.RequestID = r.RequestID // distinguishes it from the runs for due times
+			run, err = f.run(manual)
 		}
 		if err != nil {
 			return "", err

@@ -15,6 +15,7 @@ import (
 var preservedFields = []string{
 	"members RemovedAt", // only garbage collection reads it
 	"kept Sources",      // only a refresh reads it
+	"schedules ValueRuns", "schedules TimingChangedAt",
 	"steps Key", "steps Unmatched", "executions NodeLoss", "served Suspect", "sessions Failed"}
 
 // testdata/fields.baseline lists the fields of all rows as of the released schema. A later field or

@@ -44,6 +44,11 @@ type Schedule struct {
 	Started    int   `codec:"b,omitempty"`
 	RunIndexes []int `codec:"i,omitempty"`
 	Failed     []int `codec:"f,omitempty"`
+	// ValueRuns holds the latest run of each value of a backfill, by index. Runs that an older
+	// version started are missing.
+	ValueRuns []string `codec:"vr,omitempty"`
+	// TimingChangedAt is the log time at which the due times last changed, or 0 if they never have.
+	TimingChangedAt int64 `codec:"tc,omitempty"`
 }
 
 // Plan defines what a schedule starts and when. The field names are part of the wire format of
@@ -90,6 +95,12 @@ type Backfill struct {
 	Values []string
 	// AtMost is the maximum number of concurrent runs.
 	AtMost int
+	// Schedule names the schedule whose past due times are the values, in milliseconds. Each is the
+	// scheduled time of its run, and no argument receives it.
+	Schedule string `codec:",omitempty"`
+	// Fingerprint identifies the request that selected the due times. A repeated request may select
+	// others, because some have succeeded since.
+	Fingerprint string `codec:",omitempty"`
 }
 
 // CatchUpAll is the CatchUp that runs every missed time.

@@ -149,6 +149,8 @@ var Introduced = Formats{
 	{Schema: 4, Release: "0.3.0", Feature: "cleanup=", Table: TableSteps, Field: "Cleanup"},
 	{Schema: 4, Release: "0.3.0", Feature: "cleanup=", Table: TableSweeps, Field: "SparesCleanup"},
 	{Schema: 4, Release: "0.3.0", Feature: "cleanup=", Table: TableSweeps, Field: "Force"},
+	{Schema: 4, Release: "0.3.0", Feature: "backfilling a schedule", Request: "put_schedule", Field: "Plan.Each.Schedule"},
+	{Schema: 4, Release: "0.3.0", Feature: "backfilling a schedule", Table: TableSchedules, Field: "Plan.Each.Schedule"},
 	{Schema: 4, Release: "0.3.0", Feature: "deleting events by key", Request: "delete_events"},
 	{Schema: 4, Release: "0.3.0", Feature: "replacing a cached value whose class has changed", Request: "reject_cached"},
 	{Schema: 4, Release: "0.3.0", Feature: "enqueueing a job from a run", Request: "start_run"},

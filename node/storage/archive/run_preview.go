@@ -28,6 +28,10 @@ type RunPreview struct {
 	// is none.
 	By       string `json:"by,omitempty"`
 	Schedule string `json:"schedule,omitempty"`
+	// ScheduledAt is the time for which a schedule started the run. Older versions did not record
+	// it. Manual means that a user started the run through the schedule.
+	ScheduledAt int64 `json:"scheduledAt,omitempty"`
+	Manual      bool  `json:"manual,omitempty"`
 	// Waited is how many milliseconds the run was idle (see IdleTime).
 	Waited int64 `json:"waited,omitempty"`
 	// Labels are the labels of the run.
@@ -42,6 +46,9 @@ func NewRunPreview(v *state.View, run string, root, last *state.Execution) (p Ru
 		p.Parent, p.By, p.Schedule = state.ExtractRunID(row.Parent), Creator(v, row.CreatedBy), row.Schedule
 		p.Waited = IdleTime(v, row, max(row.CreatedAt, p.RerunAt), last)
 		p.Labels = row.Labels
+		if row.Schedule != "" {
+			p.ScheduledAt, p.Manual = row.ScheduledAt, row.RequestID != ""
+		}
 	}
 	if step := v.Step(state.StepID{Run: run, Number: 1}); step != nil {
 		p.Arguments = preview.Arguments(step.Arguments)
