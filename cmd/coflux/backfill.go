@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -29,7 +30,7 @@ failed runs.
 
 A range can span days, with or without hyphens (20260101..20260131), months (2026-01..2026-12) or
 integers, which keep their leading zeros (007..012). 'coflux schedules' also lists, pauses, resumes
-and deletes backfills.
+and deletes backfills. To run a schedule for its past times, use 'coflux schedules backfill'.
 `
 
 // backfillOptions implements 'coflux backfill', which runs a workflow once for each of many values.
@@ -40,6 +41,7 @@ type backfillOptions struct {
 	labels        []string
 	noWait        bool
 	priority      int
+	refresh       refreshFlags
 	flags         *pflag.FlagSet
 }
 
@@ -50,12 +52,17 @@ func (o *backfillOptions) AddFlags(f *pflag.FlagSet) {
 	f.IntVar(&o.priority, "priority", 0, "`PRIORITY` of the runs, from 0 (start after others) to 9 (start before others); defaults to the workflow's priority, or 5")
 	f.StringVar(&o.name, "name", "", "name the backfill `NAME`; by default, the name is derived from the workflow and its arguments")
 	f.StringArrayVarP(&o.named, "arg", "a", nil, "pass another argument by name, as `NAME=VALUE` (repeatable)")
+	o.refresh.AddFlags(f)
 	addLabelFlag(f, &o.labels, "each run")
 	f.BoolVar(&o.noWait, "no-wait", false, "return immediately")
 }
 
 func (o *backfillOptions) run(ctx context.Context, a *app, args []string) error {
 	argument, rawValues, err := parseEach(o.each)
+	if err != nil {
+		return err
+	}
+	refresh, err := o.refresh.option()
 	if err != nil {
 		return err
 	}
@@ -93,10 +100,15 @@ func (o *backfillOptions) run(ctx context.Context, a *app, args []string) error 
 		return err
 	}
 	r.WorkspaceID, r.Name = workspace, o.name
-	if r.Name == "" {
-		r.Name = r.Target + "-" + crontab.Fingerprint(r.Module, r.Arguments, r.Named, o.each)
+	each := map[string]any{"argument": argument, "values": values, "atMost": o.maxConcurrent}
+	identity := []any{r.Module, r.Arguments, r.Named, o.each}
+	if refresh != nil {
+		each["refresh"], identity = refresh, append(identity, slices.Sorted(slices.Values(refresh.Tasks)))
 	}
-	r.Options = map[string]any{"each": map[string]any{"argument": argument, "values": values, "atMost": o.maxConcurrent}}
+	if r.Name == "" {
+		r.Name = r.Target + "-" + crontab.Fingerprint(identity...)
+	}
+	r.Options = map[string]any{"each": each}
 	if o.flags.Changed("priority") {
 		r.Options["priority"] = o.priority
 	}
@@ -123,6 +135,13 @@ func startBackfill(ctx context.Context, a *app, c *client.Client, r client.Sched
 	if !clierr.AlreadyExists(err) {
 		return err
 	}
+	return continueBackfill(ctx, a, c, r)
+}
+
+// continueBackfill reruns the failed runs of an existing backfill, if it has finished.
+func continueBackfill(ctx context.Context, a *app, c *client.Client, r client.ScheduleRequest) error {
+	ctx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
+	defer cancel()
 	progress, err := backfillProgress(ctx, c, r)
 	if err != nil || progress.Done+len(progress.Failed) < progress.Total {
 		return err
@@ -131,7 +150,7 @@ func startBackfill(ctx context.Context, a *app, c *client.Client, r client.Sched
 		return clierr.WithHint(fmt.Errorf("backfill %s has already succeeded", r.Name), "to rerun it, delete it first: coflux schedules delete "+r.Name)
 	}
 	a.logf("Rerunning %s.", human.Count(len(progress.Failed), "failed run"))
-	_, err = c.RunSchedule(submitCtx, r.WorkspaceID, r.Name)
+	_, err = c.RunSchedule(ctx, r.WorkspaceID, r.Name)
 	return err
 }
 

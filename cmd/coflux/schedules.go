@@ -1,6 +1,8 @@
 package main
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -129,6 +131,9 @@ func formatOutcome(o client.ScheduleOutcome) (run, status string) {
 	return *o.RunID, *o.Status
 }
 
+// inspectedEntries is the number of runs and missing times that inspectSchedule shows.
+const inspectedEntries = 20
+
 // inspectSchedule shows one schedule.
 func inspectSchedule(ctx context.Context, a *app, c *client.Client, workspace string, args []string) error {
 	doc, err := c.Schedule(ctx, workspace, args[0])
@@ -139,12 +144,22 @@ func inspectSchedule(ctx context.Context, a *app, c *client.Client, workspace st
 	if !ok {
 		return &client.Error{Status: http.StatusNotFound, Code: client.CodeNotFound, Message: "schedule not found: " + args[0], Hint: "'coflux schedules' lists the existing schedules"}
 	}
+	runs, err := c.ScheduleRuns(ctx, client.ScheduleRunsQuery{WorkspaceID: workspace, Name: args[0], Limit: inspectedEntries})
+	hasEntries := err == nil
+	if refusal, ok := errors.AsType[*client.Error](err); err != nil && (!ok || refusal.Status != http.StatusNotFound) { // older nodes lack the route
+		return fmt.Errorf("failed to get the runs of the schedule: %w", err)
+	}
 	if a.json() {
 		var all map[string]json.RawMessage
 		if err := json.Unmarshal(doc.Raw, &all); err != nil {
 			return fmt.Errorf("decode the schedules: %w", err)
 		}
-		return a.printJSON(all[args[0]])
+		one := all[args[0]]
+		if hasEntries {
+			entries, _ := json.Marshal(runs.Value.Entries) // they were just decoded
+			one = fmt.Appendf(nil, `%s,"entries":%s}`, bytes.TrimSuffix(one, []byte("}")), entries)
+		}
+		return a.printJSON(one)
 	}
 	catchUp := "all missed times"
 	if ms, err := strconv.ParseInt(string(s.CatchUp), 10, 64); err == nil {
@@ -164,10 +179,16 @@ func inspectSchedule(ctx context.Context, a *app, c *client.Client, workspace st
 	}
 	if s.Each != nil {
 		rows = append(rows, []string{"Values", human.FormatSchedule(s)}, []string{"State", formatNextRun(s)})
+		if r := s.Each.Refresh; r != nil {
+			rows = append(rows, []string{"Refresh", cmp.Or(strings.Join(r.Tasks, ", "), "all cached results")})
+		}
 		for _, value := range s.Each.Failed {
 			rows = append(rows, []string{"Failed", string(value)})
 		}
-		return a.printFields(rows)
+		if err := a.printFields(rows); err != nil || !hasEntries {
+			return err
+		}
+		return printScheduleEntries(a, s, runs.Value.Entries)
 	}
 	if len(s.Requires) > 0 {
 		rows = append(rows, []string{"Requires", formatTags(withNodeNames(ctx, c, s.Requires))})
@@ -179,11 +200,55 @@ func inspectSchedule(ctx context.Context, a *app, c *client.Client, workspace st
 	if s.Stranded != nil {
 		rows = append(rows, []string{"Latest run", formatUnschedulable(s.Stranded)})
 	}
-	if err := a.printFields(rows); err != nil || len(s.Past)+len(s.Waiting) == 0 {
+	if s.Note != "" {
+		rows = append(rows, []string{"Note", s.Note})
+	}
+	if err := a.printFields(rows); err != nil {
 		return err
 	}
+	if !hasEntries {
+		return printPastOutcomes(a, s)
+	}
+	slices.Reverse(runs.Value.Entries)
+	return printScheduleEntries(a, s, runs.Value.Entries)
+}
+
+// printScheduleEntries prints the runs and missing times of a schedule, or the values of a backfill.
+func printScheduleEntries(a *app, s client.Schedule, entries []client.ScheduleEntry) error {
+	if len(entries) == 0 {
+		return nil
+	}
 	fmt.Fprintln(a.stdout)
-	rows = [][]string{{"Due", "Run", "Status"}}
+	rows := [][]string{{"Due", "Run", "Status"}}
+	for _, e := range entries {
+		due, status := formatTimeInZone(e.At, s.Timezone), e.Status
+		if e.Value != nil {
+			rows[0][0], due = "Value", string(e.Value)
+		}
+		if last, err := time.Parse(time.RFC3339, e.LastTime); err == nil {
+			due += fmt.Sprintf(" to %s (%d times)", formatTimeInZone(last.UnixMilli(), s.Timezone), e.Count)
+		}
+		if e.Manual {
+			status += ", started manually"
+		} else if e.Backfill != "" {
+			status += ", in backfill " + e.Backfill
+		}
+		if e.Detail != "" {
+			status += " (" + truncate.FitRunes(e.Detail, maxCallWidth, "...") + ")"
+		}
+		rows = append(rows, []string{due, cmp.Or(e.RunID, "-"), status})
+	}
+	return a.table(rows)
+}
+
+// printPastOutcomes prints the outcomes of a schedule's latest due times, which is all that an
+// older node reports.
+func printPastOutcomes(a *app, s client.Schedule) error {
+	if len(s.Past)+len(s.Waiting) == 0 {
+		return nil
+	}
+	fmt.Fprintln(a.stdout)
+	rows := [][]string{{"Due", "Run", "Status"}}
 	for _, o := range s.Past {
 		due := formatTimeInZone(o.At, s.Timezone)
 		if o.Before != nil {
@@ -334,6 +399,9 @@ func (o *schedulesPutOptions) put(ctx context.Context, a *app, c *client.Client,
 	}
 	if minutes := longStepPattern.FindStringSubmatch(o.cron); minutes != nil {
 		a.logf("warning: as in cron, */%s means once an hour. --every %sm starts it every %s minutes", minutes[1], minutes[1], minutes[1])
+	}
+	if doc, err := c.Schedule(ctx, r.WorkspaceID, r.Name); err == nil && doc.Value[r.Name].Note != "" { // the note is only advice
+		a.logf("note: %s", doc.Value[r.Name].Note)
 	}
 	next, err := c.ScheduleTimes(ctx, r.WorkspaceID, r.Name, 1)
 	if err != nil {

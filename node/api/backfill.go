@@ -44,6 +44,6 @@ func (s *Server) bindBackfill(ctx context.Context, b *fields.Object, q *schedule
 		backfill.Values = append(backfill.Values, string(bound[backfill.Index].Text))
 	}
 	slices.Reverse(backfill.Values)
-	q.Plan.Each = backfill
+	q.Plan.Each, q.Plan.Refresh = backfill, parseRefresh(in.Refresh)
 	return nil
 }

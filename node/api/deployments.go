@@ -192,7 +192,7 @@ func (s *Server) deployVersion(w http.ResponseWriter, r *http.Request, q *schedu
 		return nil, err
 	}
 	deployed := &apitype.Deployed{Name: q.Name, Version: reply.Version}
-	if warnings := s.Modules.ImportWarnings(state.CodeID(q.Name, q.BlobKey, q.Imports, q.Environment)); len(warnings) > 0 {
+	if warnings := slices.Concat(s.Modules.ImportWarnings(state.CodeID(q.Name, q.BlobKey, q.Imports, q.Environment)), scheduleNotes(q.Modules)); len(warnings) > 0 {
 		deployed.Warnings = &warnings
 	}
 	// The version is current, so a failed read must not fail the request.

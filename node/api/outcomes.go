@@ -31,6 +31,8 @@ type job struct {
 	series
 	// file is the base name of a trigger's file. arguments distinguishes files of the same name.
 	file, arguments string
+	// dueAt is the due time of the schedule for which a backfill has run.
+	dueAt int64
 }
 
 // outcomes collects finished runs, in any order.
@@ -53,7 +55,7 @@ func newOutcomes(now int64) *outcomes {
 
 func (o *outcomes) addLive(v *state.View, run *state.Run, status string, root, last *state.Execution) {
 	r := archive.Run{Run: run.ID, Module: run.Module, Target: run.Target, CreatedAt: run.CreatedAt, CompletedAt: last.CompletedAt,
-		RunPreview: archive.RunPreview{Parent: run.Parent, By: run.CreatedBy, Schedule: run.Schedule, Labels: run.Labels,
+		RunPreview: archive.RunPreview{Parent: run.Parent, By: run.CreatedBy, Schedule: run.Schedule, Labels: run.Labels, ScheduledAt: run.ScheduledAt,
 			RetryCancelled: archive.RetryCancelled(v, root, last)}}
 	if status != statusCompleted || run.Labels["file"] != "" {
 		if step := v.Step(state.StepID{Run: run.ID, Number: 1}); step != nil {
@@ -74,6 +76,9 @@ func (o *outcomes) add(run *archive.Run, status string, live *state.Run) {
 	case status == statusCompleted:
 		succeeded(job{series: key})
 		succeeded(workflowJob(run))
+		if name := run.Labels[scheduler.BackfillLabel]; name != "" && run.Schedule != "" {
+			succeeded(job{series: series{run.Module, run.Target, name}, dueAt: run.ScheduledAt})
+		}
 		if j, ok := fileJob(run); ok && run.CreatedAt >= o.cutoff {
 			succeeded(j)
 		}
@@ -153,7 +158,9 @@ func (h *history) resolved(run *archive.Run) bool {
 	j := workflowJob(run)
 	switch key := (series{run.Module, run.Target, run.Schedule}); {
 	case h.schedules[key] != nil:
-		j.series = key
+		if j.series = key; h.lastSuccess(job{series: key, dueAt: run.ScheduledAt}) >= run.CompletedAt {
+			return true
+		}
 	case run.CompletedAt < h.live.cutoff:
 		return true
 	case eventSourceOf(run) != eventSource{}:

@@ -206,7 +206,13 @@ var sections = []section{
 			"delete a schedule").
 			withNotes("Its runs continue."),
 		call("/api/run_schedule", permSubmit, (*Server).runSchedule,
-			"start a run of a schedule immediately"),
+			"start a run of a schedule immediately").
+			withNotes("For a backfill, it starts new runs for the values that have failed."),
+		call("/api/backfill_schedule", permSubmit, (*Server).backfillSchedule,
+			"run a schedule for its due times in a past range").
+			withNotes("It creates a backfill with the schedule's current arguments, timing and calendar. Times whose run is queued or in progress are left out. The range can have up to 1000 due times."),
+		getQuery("/api/schedule_runs", permRead, (*Server).scheduleRuns,
+			"the runs of a schedule and its missing times, or the values of a backfill"),
 		getQuery("/api/schedule_times", permRead, (*Server).scheduleTimes,
 			"the next due times of a schedule"),
 		getQuery("/topics/calendars", permRead, (*Server).calendars,

@@ -22,9 +22,9 @@ func newBackfillDoc(s *state.Schedule) *apitype.Each {
 	if e == nil {
 		return nil
 	}
-	doc := &apitype.Each{Argument: e.Name, Total: len(e.Values), AtMost: e.AtMost, Running: len(s.Runs), Failed: []json.RawMessage{}}
+	doc := &apitype.Each{Schedule: e.Schedule, Argument: e.Name, Total: len(e.Values), AtMost: e.AtMost, Running: len(s.Runs), Failed: []json.RawMessage{}, Refresh: newRefresh(s.Plan.Refresh)}
 	for _, n := range s.Failed {
-		doc.Failed = append(doc.Failed, json.RawMessage(e.Values[n]))
+		doc.Failed = append(doc.Failed, backfillValue(s, n))
 	}
 	doc.Done = s.Started - len(s.Waiting) - len(s.Runs) - len(s.Failed)
 	return doc
@@ -55,7 +55,7 @@ func newScheduleDoc(v *state.View, s *state.Schedule, explainer *scheduler.Expla
 	p := s.Plan
 	doc := apitype.Schedule{Module: p.Module, Target: p.Target, Arguments: []apitype.Value{}, Requires: apitype.NormalizeTags(p.Requires), Cron: apitype.OrNil(p.Cron), Every: timeOrNil(p.Every),
 		Timezone: cmp.Or(p.Zone, "UTC"), Overlap: p.Overlap, CatchUp: json.RawMessage(strconv.FormatInt(p.CatchUp, 10)), Jitter: p.Jitter, Priority: p.Priority, Labels: p.Labels, Declared: s.Declared, Paused: s.Paused, Reason: apitype.OrNil(s.Reason), PausedAt: s.PausedAt, PausedBy: s.PausedBy,
-		Waiting: apitype.OrEmpty(s.Waiting), Past: []apitype.ScheduleOutcome{}, Each: newBackfillDoc(s)}
+		Waiting: apitype.OrEmpty(s.Waiting), Past: []apitype.ScheduleOutcome{}, Each: newBackfillDoc(s), Note: scheduler.IntervalNote(p)}
 	if p.Each != nil {
 		doc.Waiting = []int64{} // for a backfill, these are not times
 	}
@@ -208,4 +208,19 @@ func (s *Server) scheduleTimes(w http.ResponseWriter, r *http.Request, params *a
 		times = append(times, timetable.Format(at))
 	}
 	return &apitype.ScheduleTimes{Times: times}, nil
+}
+
+// scheduleNotes returns the advice about the schedules that modules declare.
+func scheduleNotes(modules []scheduler.ModuleManifest) (notes []string) {
+	for _, m := range modules {
+		for _, w := range m.Workflows {
+			if w.Schedule == nil {
+				continue
+			}
+			if note := scheduler.IntervalNote(*w.Schedule); note != "" {
+				notes = append(notes, "schedule "+m.Module+"/"+w.Name+": "+note)
+			}
+		}
+	}
+	return notes
 }

@@ -23,6 +23,8 @@ type Schedule struct {
 	// Blocked explains why the calendar prevents further runs, for example because no calendar has
 	// this name.
 	Blocked string `json:"blocked,omitempty"`
+	// Note is advice about a definition that probably does not do what its author expects.
+	Note string `json:"note,omitempty"`
 	// Declared indicates that the schedule is declared in the code of its module.
 	Declared bool `json:"declared"`
 	Paused   bool `json:"paused"`
@@ -45,12 +47,15 @@ type Schedule struct {
 
 // Each is the progress of a backfill.
 type Each struct {
-	Argument string            `json:"argument"` // name of the argument that receives the values
+	// Schedule is set if the values are past due times of that schedule, in RFC 3339 format.
+	Schedule string            `json:"schedule,omitempty"`
+	Argument string            `json:"argument"` // name of the argument that receives the values; empty if they are due times
 	Total    int               `json:"total"`    // number of values
 	AtMost   int               `json:"atMost"`   // maximum number of concurrent runs
 	Running  int               `json:"running"`
-	Done     int               `json:"done"`   // number of values whose run succeeded
-	Failed   []json.RawMessage `json:"failed"` // values whose run failed
+	Done     int               `json:"done"`              // number of values whose run succeeded
+	Failed   []json.RawMessage `json:"failed"`            // values whose run failed
+	Refresh  *Refresh          `json:"refresh,omitempty"` // set if its runs replace cached results
 }
 
 // StrandedRun is a run that no node can execute.
@@ -112,9 +117,78 @@ type ScheduleOptions struct {
 
 // BackfillOptions defines what a backfill starts: one run for each value.
 type BackfillOptions struct {
-	Argument string            `json:"argument"` // name of the argument that receives the values
-	Values   []json.RawMessage `json:"values"`   // strings, numbers and booleans
-	AtMost   int               `json:"atMost"`   // maximum number of concurrent runs, up to 100
+	Argument string            `json:"argument"`          // name of the argument that receives the values
+	Values   []json.RawMessage `json:"values"`            // strings, numbers and booleans
+	AtMost   int               `json:"atMost"`            // maximum number of concurrent runs, up to 100
+	Refresh  *Refresh          `json:"refresh,omitempty"` // ignore the results that were cached before the backfill, and replace them
+}
+
+// BackfillScheduleRequest is the body of POST /api/backfill_schedule.
+type BackfillScheduleRequest struct {
+	// From and To bound the due times, inclusively. Each is a date (2026-03-01) or a local time
+	// (2026-03-01 18:30) in the schedule's time zone, or a time in RFC 3339 format. A range that
+	// ends with today's date ends now.
+	From          string            `json:"from" check:"text"`
+	To            string            `json:"to" check:"text"`
+	SkipSucceeded bool              `json:"skipSucceeded,omitempty"` // leave out the times for which a run has succeeded
+	Backfill      string            `json:"backfill,omitempty"`      // name of the backfill; by default, derived from the request
+	AtMost        *int              `json:"atMost,omitempty"`        // maximum number of concurrent runs, up to 100; by default 1, or 4 if the schedule allows overlap
+	Priority      *int              `json:"priority,omitempty"`      // priority of the runs, 0 to 9; by default, the schedule's
+	Labels        map[string]string `json:"labels,omitempty"`        // labels of the runs, in addition to the schedule's
+	Refresh       *Refresh          `json:"refresh,omitempty"`       // ignore the results that were cached before the backfill, and replace them
+	DryRun        bool              `json:"dryRun,omitempty"`        // only report what would be started
+	ScheduleRequest
+}
+
+// ScheduleBackfill is the response of POST /api/backfill_schedule.
+type ScheduleBackfill struct {
+	Backfill string `json:"backfill"` // name of the backfill, which is listed with the schedules
+	// Exists means that the same request has created the backfill before. Nothing was started, and
+	// the counts are 0.
+	Exists     bool `json:"exists"`
+	Runs       int  `json:"runs"`       // number of runs to start; if it is 0, no backfill is created
+	Succeeded  int  `json:"succeeded"`  // number of times in the range for which a run has succeeded
+	InProgress int  `json:"inProgress"` // number of times that are left out because their run is queued or in progress
+	Unknown    int  `json:"unknown"`    // number of times that may have succeeded, but that the history does not cover
+	// Summary describes the runs and the times that are left out. Warning is set if the backfill
+	// may repeat work that has succeeded.
+	Summary string `json:"summary"`
+	Warning string `json:"warning,omitempty"`
+}
+
+// ScheduleRunsQuery is the query of GET /api/schedule_runs.
+type ScheduleRunsQuery struct {
+	WorkspaceID string `json:"workspaceId"`
+	Name        string `json:"name"`
+	Before      int64  `json:"before,omitempty" range:"1,9000000000000"`    // only earlier times, ms: the cursor of the previous page
+	Limit       int64  `json:"limit,omitempty" range:"1,1000" default:"50"` // number of entries, 1 to 1000; default 50. The runs for one time stay on one page
+	ReadQuery
+}
+
+// ScheduleRuns is the response of GET /api/schedule_runs.
+type ScheduleRuns struct {
+	// Entries has a schedule's runs and the due times without a run, latest time first. For a
+	// backfill, it has all values in order, each with its latest run.
+	Entries []ScheduleEntry `json:"entries"`
+	Cursor  *int64          `json:"cursor"` // the parameter before for the next page; null on the last page
+}
+
+// ScheduleEntry is a run of a schedule or backfill, or a due time or value that has none.
+type ScheduleEntry struct {
+	At    int64           `json:"at,omitempty"`    // the scheduled time, ms
+	Time  string          `json:"time,omitempty"`  // the same in RFC 3339 format, in the schedule's time zone
+	Value json.RawMessage `json:"value,omitempty"` // the value, in a backfill of an argument
+	// Count is set if the entry stands for several consecutive due times without a run, from Time to
+	// LastTime.
+	Count    int    `json:"count,omitempty"`
+	LastTime string `json:"lastTime,omitempty"`
+	RunID    string `json:"runId,omitempty"`
+	// Status is the status of the run, as in the list of runs. Otherwise it is pending if a run will
+	// start, missing if there is none, or unknown if the history does not cover the time.
+	Status   string `json:"status"`
+	Detail   string `json:"detail,omitempty"`   // the run's error, or why there is no run
+	Manual   bool   `json:"manual,omitempty"`   // a user started the run through the schedule
+	Backfill string `json:"backfill,omitempty"` // the backfill that has started the run, or will
 }
 
 // RunScheduleResponse is the response of POST /api/run_schedule.

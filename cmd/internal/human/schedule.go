@@ -8,6 +8,9 @@ import (
 
 // FormatSchedule formats a schedule, such as "0 2 * * * Europe/Berlin" or "every 15m".
 func FormatSchedule(s client.Schedule) string {
+	if s.Each != nil && s.Each.Schedule != "" {
+		return fmt.Sprintf("%s of %s", Count(s.Each.Total, "past time"), s.Each.Schedule)
+	}
 	if s.Each != nil {
 		return fmt.Sprintf("each %s, %d values", s.Each.Argument, s.Each.Total)
 	}

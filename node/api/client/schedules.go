@@ -1,9 +1,19 @@
 package client
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/coflux-mesh/coflux/node/apitype"
+)
+
+// The types of the methods that backfill a schedule and list its runs.
+type (
+	BackfillScheduleRequest = apitype.BackfillScheduleRequest
+	ScheduleBackfill        = apitype.ScheduleBackfill
+	ScheduleEntry           = apitype.ScheduleEntry
+	ScheduleRuns            = apitype.ScheduleRuns
+	ScheduleRunsQuery       = apitype.ScheduleRunsQuery
 )
 
 // Schedules lists the schedules of a workspace by name.
@@ -75,4 +85,18 @@ func (c *Client) RunSchedule(ctx context.Context, workspace, name string) (run s
 // ScheduleTimes returns the next due times of a schedule, in RFC 3339 format.
 func (c *Client) ScheduleTimes(ctx context.Context, workspace, name string, count int) (Document[struct{ Times []string }], error) {
 	return read[struct{ Times []string }](ctx, c, "/api/schedule_times", apitype.ScheduleTimesQuery{WorkspaceID: workspace, Name: name, Count: int64(count)})
+}
+
+// BackfillSchedule runs a schedule for its due times in a past range. With DryRun, it only reports
+// what it would start.
+func (c *Client) BackfillSchedule(ctx context.Context, r BackfillScheduleRequest) (out ScheduleBackfill, err error) {
+	err = c.change(ctx, "/api/backfill_schedule", r, &out)
+	return out, err
+}
+
+// ScheduleRuns returns a page of the runs and missing times of a schedule, or all values of a
+// backfill.
+func (c *Client) ScheduleRuns(ctx context.Context, q ScheduleRunsQuery) (Document[ScheduleRuns], error) {
+	q.Limit = cmp.Or(q.Limit, 50)
+	return read[ScheduleRuns](ctx, c, "/api/schedule_runs", q)
 }

@@ -74,7 +74,7 @@ var Added = Table{
 		{Name: "manifests.*.*.parameters.*.schema", Ignorable: true},
 		{Name: "worker", Ignorable: true}, // matters only for schedules, which older nodes lack
 	},
-	"POST /api/create_schedule": scheduleFields,
+	"POST /api/create_schedule": append([]Field{{Name: "each.refresh", Flag: "--refresh"}}, scheduleFields...),
 	"POST /api/update_schedule": scheduleFields,
 	"GET /topics/workspaces/{workspace}/schedules": {
 		{Name: "?name", Ignorable: true}, // older nodes list all schedules

@@ -28,6 +28,7 @@ ADDED: dict[str, dict[str, str]] = {
         "force": "",
     },
     "POST /api/create_schedule": {
+        "each.refresh": "",
         "calendar": "/api/repair_step",
         "freeDay": "/api/repair_step",
         "labels.*": "/api/repair_step",
