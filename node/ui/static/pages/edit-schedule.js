@@ -1,9 +1,8 @@
-// The form that edits a schedule's timing or deletes the schedule.
+// The form that edits a schedule's timing.
 
 import { errorMessage, postIdempotent } from "../api.js";
 import { duration } from "../format.js";
 import { useDeniedReason } from "../permissions.js";
-import { undoable } from "../toasts.js";
 import { html, useState } from "../view.js";
 import { CalendarPicker } from "./calendars.js";
 import { parseTiming } from "./new-schedule.js";
@@ -29,7 +28,6 @@ export function EditSchedule({ workspace, name, schedule: s, done }) {
   });
   const [problem, setProblem] = useState("");
   const denied = useDeniedReason("submit");
-  if (s.each) return null; // runs once per value of an argument
   if (s.declared) {
     return html`
       <div>
@@ -54,10 +52,6 @@ export function EditSchedule({ workspace, name, schedule: s, done }) {
       },
       (error) => setProblem(errorMessage(error)),
     );
-  const remove = () =>
-    undoable(`Deleting ${name}`, () =>
-      postIdempotent("/api/delete_schedule", { workspaceId: workspace, name }),
-    ).then(done);
   return html`
     <div>
       <h3>Edit</h3>
@@ -82,8 +76,7 @@ export function EditSchedule({ workspace, name, schedule: s, done }) {
       </p>
       <${CalendarPicker} value=${calendarFields} onChange=${setCalendarFields} />
       <p>
-        <button disabled=${denied !== ""} title=${denied} onClick=${save}>Save</button>${" "}
-        <button disabled=${denied !== ""} title=${denied} onClick=${remove}>Delete</button>
+        <button disabled=${denied !== ""} title=${denied} onClick=${save}>Save</button>
       </p>
       <p class="problem" role="alert">${problem}</p>
     </div>

@@ -2,23 +2,37 @@
 
 import { errorMessage, postIdempotent, topic } from "../api.js";
 import { focusWithArrowKeys } from "../arrow-keys.js";
-import { now } from "../connection.js";
-import { describeTiming } from "../cron.js";
-import { dueTime, duration } from "../format.js";
+import { dueTime } from "../format.js";
 import { live, useLive } from "../live.js";
 import { PageHeader } from "../page-header.js";
 import { useDeniedReason } from "../permissions.js";
 import { href } from "../router.js";
 import { Headings } from "../table.js";
-import { html, useEffect, useRef, useState } from "../view.js";
-import { NON_WORKING_DAY_LABELS } from "./calendars.js";
-import { EditSchedule } from "./edit-schedule.js";
+import { html, useState } from "../view.js";
+import { SchedulePage } from "./schedule.js";
+import {
+  NextRun,
+  Notices,
+  Progress,
+  ScheduleButtons,
+  scheduleTopic,
+  scheduleURL,
+  Timing,
+  workflowURL,
+} from "./schedule-parts.js";
 import { Upcoming } from "./upcoming.js";
 
 // Above this many schedules, skip the status of older runs, which takes one request per schedule.
 const MAX_STATUS_LOOKUPS = 60;
+const MAX_MARKERS = 12;
 
-export function Schedules({ workspace, query }) {
+export function Schedules({ workspace, query: { name } }) {
+  return name
+    ? html`<${SchedulePage} key=${name} workspace=${workspace} name=${name} />`
+    : html`<${ScheduleList} workspace=${workspace} />`;
+}
+
+function ScheduleList({ workspace }) {
   const { value, problem, refresh } = useLive(topic("workspaces", workspace, "schedules"), 3000);
   const workflows = useLive(topic("workspaces", workspace, "workflows"), 5000).value ?? {};
   const workspacePaused =
@@ -57,7 +71,6 @@ export function Schedules({ workspace, query }) {
               workspace=${workspace}
               name=${name}
               schedule=${s}
-              initiallyOpen=${query.name === name}
               runs=${workflows[`${s.module}/${s.target}`]?.runs ?? []}
               lookUpStatus=${rows.length <= MAX_STATUS_LOOKUPS}
               workspacePaused=${workspacePaused}
@@ -120,123 +133,45 @@ function PauseAll({ workspace }) {
   `;
 }
 
-function Schedule({
-  workspace,
-  name,
-  schedule: s,
-  initiallyOpen,
-  runs,
-  lookUpStatus,
-  workspacePaused,
-  done,
-}) {
-  const [open, setOpen] = useState(initiallyOpen);
-  const element = useRef(null);
-  useEffect(() => {
-    if (initiallyOpen) element.current.scrollIntoView({ block: "center" });
-  }, []);
+function Schedule({ workspace, name, schedule: s, runs, lookUpStatus, workspacePaused, done }) {
   const [problem, setProblem] = useState("");
-  const denied = useDeniedReason("submit");
   const needsStatusLookup =
     lookUpStatus &&
     s.past.some((p) => p.runId && !p.status && !runs.some((r) => r.runId === p.runId));
   // Includes the status of older runs.
-  const older = useLive(
-    needsStatusLookup
-      ? `${topic("workspaces", workspace, "schedules")}?${new URLSearchParams({ name })}`
-      : "",
-    60_000,
-  ).value?.[name];
-  const send = async (endpoint) => {
-    setProblem("");
-    try {
-      const response = await postIdempotent(`/api/${endpoint}`, { workspaceId: workspace, name });
-      if (response?.runId) location.hash = href("run", [response.runId]);
-      done();
-    } catch (error) {
-      setProblem(errorMessage(error));
-    }
-  };
+  const older = useLive(needsStatusLookup ? scheduleTopic(workspace, name) : "", 60_000).value?.[
+    name
+  ];
+  // Runs that were started manually have no due time, so they are not in the history.
+  const manual = runs
+    .filter((r) => r.schedule === name && !s.past.some((p) => p.runId === r.runId))
+    .filter((r) => s.past.length < MAX_MARKERS || r.createdAt > s.past[0].at)
+    .map(({ createdAt, runId, status }) => ({ at: createdAt, runId, status }));
+  const past = [...s.past, ...manual].sort((a, b) => a.at - b.at);
   return html`
-    <div role="listitem" ref=${element}>
+    <div role="listitem">
       <div class="flow schedule">
         <span>
-          <button class="link" aria-expanded=${open} onClick=${() => setOpen(!open)}>
-            <b>${name}</b>
-          </button>
+          <a class="name" href=${scheduleURL(name)}><b>${name}</b></a>
           ${
             name !== `${s.module}/${s.target}` &&
             html`<a class="muted target" href=${workflowURL(s)}>${targetLabel(s)}</a>`
           }
         </span>
         <span class="timing" data-label="When" title=${s.cron}>
-          ${s.each ? `Each ${s.each.argument}: ${s.each.done} of ${s.each.total} done` : describeTiming(s)}
-          ${s.cron && html` <span class="muted">${s.timezone}</span>`}
-          ${
-            s.calendar &&
-            html`
-              <span class="muted calendar">
-                calendar ${s.calendar}
-                ${s.freeDay === "skip" ? "" : `, ${NON_WORKING_DAY_LABELS[s.freeDay]}`}
-              </span>
-            `
-          }
+          <${Timing} schedule=${s} />
+          ${s.each && html`<br /><${Progress} each=${s.each} />`}
         </span>
-        <${RecentRuns} past=${s.past} older=${older?.past ?? []} runs=${runs} zone=${s.timezone} />
-        <span
-          class=${s.paused || workspacePaused ? "wait next-time" : "next-time"}
-          data-label="Next run"
-          title=${s.next && `in ${duration(Math.max(0, s.next - now.value))}`}
-        >
-          ${
-            s.paused
-              ? pausedLabel(s)
-              : workspacePaused
-                ? "paused with the workspace"
-                : s.stranded
-                  ? html`
-                    <a
-                      class="wait"
-                      href=${href("run", [s.stranded.runId])}
-                      title=${s.stranded.reason}
-                    >
-                      its run is waiting
-                    </a>
-                  `
-                  : s.next
-                    ? dueTime(s.next, s.timezone)
-                    : "none scheduled"
-          }
-        </span>
+        <${RecentRuns} past=${past} older=${older?.past ?? []} runs=${runs} zone=${s.timezone} />
+        <${NextRun} schedule=${s} workspacePaused=${workspacePaused} />
         <span class="buttons">
-          <button
-            disabled=${denied !== ""}
-            title=${denied}
-            onClick=${() => send(s.paused ? "resume_schedule" : "pause_schedule")}
-          >
-            ${s.paused ? "Resume" : "Pause"}
-          </button>
-          <button disabled=${denied !== ""} title=${denied} onClick=${() => send("run_schedule")}>
-            Run now
-          </button>
+          <${ScheduleButtons} workspace=${workspace} name=${name} schedule=${s} done=${done} onProblem=${setProblem} />
         </span>
       </div>
-      ${s.blocked && html`<p class="problem">${name} cannot start: ${s.blocked}.</p>`}
-      ${problem && html`<p class="problem" role="alert">${problem}</p>`}
-      ${
-        open &&
-        html`<${ScheduleDetails} workspace=${workspace} name=${name} schedule=${s} done=${done} />`
-      }
+      <${Notices} name=${name} schedule=${s} problem=${problem} />
     </div>
   `;
 }
-
-/** Describes who paused a schedule, when and why. */
-function pausedLabel({ pausedBy, pausedAt, reason, timezone }) {
-  return `paused${pausedBy ? ` by ${pausedBy}` : ""}${pausedAt ? `, ${dueTime(pausedAt, timezone)}` : ""}${reason ? `: ${reason}` : ""}`;
-}
-
-const workflowURL = ({ module, target }) => href("workflows", [module, target]);
 
 /** Returns what a schedule runs: a crontab command or a workflow. */
 function targetLabel({ module, target, arguments: [first] }) {
@@ -255,7 +190,7 @@ function RecentRuns({ past, older, runs, zone }) {
   const last = past.findLast((p) => p.runId);
   return html`
     <span class="past" data-label="Latest runs" onKeyDown=${focusWithArrowKeys}>
-      ${past.slice(-12).map((p) => {
+      ${past.slice(-MAX_MARKERS).map((p) => {
         const status =
           p.status ??
           runs.find((r) => r.runId === p.runId)?.status ??
@@ -285,57 +220,5 @@ function RecentRuns({ past, older, runs, zone }) {
           `;
       })}
     </span>
-  `;
-}
-
-/** The next due times, and the outcomes of the recent ones. */
-function ScheduleDetails({ workspace, name, schedule, done }) {
-  const next =
-    useLive(`/api/schedule_times?${new URLSearchParams({ workspaceId: workspace, name })}`, 10_000)
-      .value?.times ?? [];
-  return html`
-    <div class="times">
-      <div>
-        <h3>Definition</h3>
-        <p><a href=${workflowURL(schedule)}>${schedule.module}/${schedule.target}</a></p>
-        ${schedule.cron && html`<p><code>${schedule.cron}</code></p>`}
-      </div>
-      <div>
-        <h3>Next</h3>
-        ${
-          schedule.paused
-            ? html`<p class="muted">None while the schedule is paused.</p>`
-            : next.slice(0, 8).map(
-                (at) => html`
-                  <p key=${at}>${dueTime(new Date(at).getTime(), schedule.timezone)}</p>
-                `,
-              )
-        }
-      </div>
-      <div>
-        <h3>Latest</h3>
-        ${schedule.past.length === 0 && html`<p class="muted">No scheduled runs yet.</p>`}
-        ${schedule.past
-          .slice(-8)
-          .reverse()
-          .map(
-            (p) => html`
-              <p key=${p.at}>
-                ${
-                  p.runId
-                    ? html`
-                      <a href=${href("run", [p.runId])}>${dueTime(p.at, schedule.timezone)}</a>
-                    `
-                    : html`
-                      ${dueTime(p.at, schedule.timezone)}${" "}
-                      <span class="muted">no run: ${p.skipped}</span>
-                    `
-                }
-              </p>
-            `,
-          )}
-      </div>
-      <${EditSchedule} workspace=${workspace} name=${name} schedule=${schedule} done=${done} />
-    </div>
   `;
 }
