@@ -107,7 +107,7 @@ func checkEnvVar(v state.EnvVar) error {
 	case !ValidSecret(v.Name):
 		return refuse(CodeBadRequest, "%q is not a valid variable name: use at most 100 letters, digits and _, and do not start with a digit", v.Name)
 	case hasPrefix("COFLUX_"):
-		return refuse(CodeBadRequest, "%s cannot be set: names that start with COFLUX_ are reserved for Coflux settings", v.Name)
+		return refuse(CodeBadRequest, "%s cannot be set: names that start with COFLUX_ are reserved for coflux-node settings", v.Name)
 	case slices.ContainsFunc([]string{"PYTHON", "LD_", "LC_"}, hasPrefix), slices.Contains([]string{"LANG", "PATH", "TMPDIR", "VIRTUAL_ENV", "CUDA_VISIBLE_DEVICES"}, v.Name):
 		return &Error{Code: CodeBadRequest, Message: v.Name + " cannot be set for a workspace, because it takes effect when a node starts Python, or the node sets it itself",
 			Hint: "set it in the environment of each node"}

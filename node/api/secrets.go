@@ -86,7 +86,7 @@ func checkSecretName(b *fields.Object, name string) {
 	case !scheduler.ValidSecret(name):
 		b.Reject("name", "invalid", "a secret becomes an environment variable: its name must consist of letters, digits and _, and must not start with a digit")
 	case strings.HasPrefix(name, "COFLUX_"):
-		b.Reject("name", "invalid", "names that start with COFLUX_ are reserved for Coflux settings")
+		b.Reject("name", "invalid", "names that start with COFLUX_ are reserved for coflux-node settings")
 	}
 }
 

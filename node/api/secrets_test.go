@@ -60,7 +60,7 @@ func TestInvalidSecrets(t *testing.T) {
 		"with NUL":          {"A", `"12345678\u0000"`, "value", "NUL"},
 		"not a string":      {"A", `12345678`, "value", ""},
 		"name with a space": {"A B", `"12345678"`, "name", "environment variable"},
-		"reserved name":     {"COFLUX_TOKEN", `"12345678"`, "name", "reserved for Coflux settings"},
+		"reserved name":     {"COFLUX_TOKEN", `"12345678"`, "name", "reserved for coflux-node settings"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

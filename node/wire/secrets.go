@@ -15,7 +15,7 @@ func SecretValues(secrets []Secret, getenv func(name string) string) (map[string
 	values := map[string]string{}
 	for _, s := range secrets {
 		if strings.HasPrefix(s.Name, "COFLUX_") { // a worker's environment contains its own token
-			return nil, fmt.Errorf("the task requests the secret %s, but names that start with COFLUX_ are reserved for Coflux settings: choose another name", s.Name)
+			return nil, fmt.Errorf("the task requests the secret %s, but names that start with COFLUX_ are reserved for coflux-node settings: choose another name", s.Name)
 		}
 		if fromEnv := getenv(s.Name); s.Missing != "" && fromEnv != "" {
 			s.Value = fromEnv
