@@ -16,7 +16,7 @@ func deferKey(s *state.Step, p *Params) (string, error) {
 
 // collapse keeps only one of the unassigned executions with e's defer key: the one with the latest
 // start time or, on a tie, the newest, which is e. The others are linked to the survivor's outcome,
-// unless the survivor waits for them.
+// unless the survivor waits for them, or may use cached results that they must refresh.
 func (d *decision) collapse(e *state.Execution) {
 	var others []*state.Execution
 	survivor := e
@@ -33,6 +33,9 @@ func (d *decision) collapse(e *state.Execution) {
 	// the calls that it will reuse from its earlier attempts.
 	mayWait := survivor.Wait != state.WaitNone || survivor.Attempt > 1 && d.Run(survivor.Run).Durable
 	for _, x := range append(others, e) {
+		if r := d.Run(x.Run).Refresh; r != nil && !includesRefresh(d.Run(survivor.Run).Refresh, r) {
+			continue
+		}
 		if x != survivor && !(mayWait && d.waitsFor(survivor, x)) {
 			d.finish(x, &state.Result{Type: state.ResultDeferred, Link: survivor.ID().String()})
 		}

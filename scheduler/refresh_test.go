@@ -271,3 +271,16 @@ func TestRefreshReportsUnmatchedNames(t *testing.T) {
 		t.Errorf("warnings: %q", got)
 	}
 }
+
+func TestRefreshIsDeferredOnlyToAnotherRefresh(t *testing.T) {
+	t.Parallel()
+	r := newRefreshRig(t)
+	deferred := func(q *SubmitRun) { q.Defer, q.Delay = &Params{}, 100 }
+	first := r.submit(refreshOf("inner"), deferred)
+	if r.submit(nil, deferred); r.result(first) != "none" {
+		t.Errorf("a run without a refresh made it %s", r.links(first))
+	}
+	if last := r.submit(refreshOf(), deferred); r.links(first)[0] != "deferred "+last {
+		t.Errorf("a later refresh made it %s", r.links(first))
+	}
+}
