@@ -74,7 +74,7 @@ func inspectDeployment(ctx context.Context, a *app, c *client.Client, workspace 
 }
 
 func deploymentRows(deployments map[string]client.Deployment) [][]string {
-	rows := [][]string{{"Deployment", "Version", "Deployed", "By", "Size", "Executions", "Modules"}}
+	rows := [][]string{{"Deployment", "Version", "Deployed", "By", "Size", "Executions", "Modules", "Commit"}}
 	for _, name := range slices.Sorted(maps.Keys(deployments)) {
 		for _, v := range deployments[name].Versions {
 			rows = append(rows, versionRow(name, deployments[name], v))
@@ -94,7 +94,13 @@ func versionRow(name string, d client.Deployment, v client.DeploymentVersion) []
 	if v.CreatedBy != nil {
 		createdBy = *v.CreatedBy
 	}
-	return []string{name, number, human.FormatTime(v.CreatedAt), createdBy, humanize.Bytes(uint64(v.Size)), strconv.Itoa(v.Executions), strings.Join(v.Modules, ", ")}
+	commit := "-"
+	if v.Git != nil {
+		if commit = printable(fmt.Sprintf("%.7s", v.Git.Commit)); v.Git.Dirty {
+			commit += "-dirty"
+		}
+	}
+	return []string{name, number, human.FormatTime(v.CreatedAt), createdBy, humanize.Bytes(uint64(v.Size)), strconv.Itoa(v.Executions), strings.Join(v.Modules, ", "), commit}
 }
 
 // rollbackOptions implements 'coflux rollback', which reverts to an older version.

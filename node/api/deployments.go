@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"net/http"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -61,7 +62,7 @@ func newDeploymentDoc(v *state.View, d *state.Deployment, executionCounts map[st
 	doc := apitype.Deployment{Version: current.Number, Modules: apitype.OrEmpty(d.ServedModules), TakenOver: len(d.ServedModules) < len(current.Modules), Script: d.Script, Nodes: map[string]string{}, Unmet: []string{}}
 	for _, version := range slices.Backward(d.Versions) {
 		entry := apitype.DeploymentVersion{Version: version.Number, Bundle: version.BlobKey, Size: version.Size, Modules: apitype.OrEmpty(version.Modules),
-			Environment: json.RawMessage("null"), CreatedAt: version.At, CreatedBy: apitype.OrNil(version.By), Executions: executionCounts[version.Code], Repair: version.Repair}
+			Environment: json.RawMessage("null"), CreatedAt: version.At, CreatedBy: apitype.OrNil(version.By), Executions: executionCounts[version.Code], Repair: version.Repair, Git: (*apitype.GitCommit)(version.Git)}
 		if version.Environment != nil {
 			entry.Environment = version.Environment
 		}
@@ -89,10 +90,16 @@ func newDeploymentDoc(v *state.View, d *state.Deployment, executionCounts map[st
 	return doc
 }
 
+// commitPattern matches a SHA-1 or SHA-256 hash.
+var commitPattern = regexp.MustCompile(`^([0-9a-f]{40}|[0-9a-f]{64})$`)
+
 func (s *Server) deploy(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.DeployRequest) (*apitype.Deployed, error) {
 	q := &scheduler.Deploy{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name,
 		BlobKey: req.Bundle, By: PrincipalFromContext(r.Context()).Label(), Expects: req.Expects, Imports: req.Modules, Environment: req.Environment,
 		Replace: req.Replace, Script: req.Script, Repair: req.Repair, HasSetup: req.HasSetup, ConfirmRenames: req.ConfirmRenames, CarryOver: req.CarryOver}
+	if q.Git = (*state.GitCommit)(req.Git); q.Git != nil && !commitPattern.MatchString(q.Git.Commit) {
+		b.Invalid("git", "an object whose commit is a full Git hash")
+	}
 	if len(q.Imports) == 0 && len(q.Environment) == 0 {
 		b.Missing("modules")
 	}
@@ -137,6 +144,7 @@ func (s *Server) rollback(w http.ResponseWriter, r *http.Request, b *fields.Obje
 		return nil, refusal
 	}
 	q.From, q.BlobKey, q.Imports, q.Environment = version.Number, version.BlobKey, version.Imports, version.Environment
+	q.Git = version.Git
 	if b.Decode(&req.RenameOptions); b.Err() != nil {
 		return nil, b.Err()
 	}

@@ -184,6 +184,7 @@ var wrongValues = map[string][]any{
 // keyed by the last two elements of the field's path.
 var nestedExamples = fieldValues{
 	"grants[0].role": "read",
+	"git.commit":     "0123456789abcdef0123456789abcdef01234567",
 	"cache.params":   true,
 	"defer.params":   true,
 	"days[0].date":   "2027-12-24",

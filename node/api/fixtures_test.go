@@ -102,7 +102,7 @@ func (m *memoryNode) populate(workspace, word string) fieldValues {
 	}
 	return fieldValues{
 		"workspaceId": w, "workspace": workspace, "baseId": base, "workspaces": w, "module": module, "moduleName": module, "target": word + "_flow", "workflow": module + "/" + word + "_flow",
-		"runId": root.RunID, "run": root.RunID, "runIds": []any{root.RunID}, "stepId": root.RunID + ":1", "step": "1", "executionId": execution, "execution": execution,
+		"runId": root.RunID, "run": root.RunID, "beforeRunId": root.RunID, "runIds": []any{root.RunID}, "stepId": root.RunID + ":1", "step": "1", "executionId": execution, "execution": execution,
 		"streamId": stream, "stream": stream, "inputId": questions[0], "input": questions[0], "asset": m.asset(session, execution, word),
 		"webhook": hook, "eventId": state.EventID(event), "connection": connection, "executionIds": []any{calls[0], calls[1]},
 		"name": name, "query": "flows", "sessionId": worker, "worker": worker, "node": "n-" + workspace, "key": key, "keys": []any{key}, "content": string(content), "bundle": key, "externalId": id, "token": token,

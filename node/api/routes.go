@@ -140,6 +140,11 @@ var sections = []section{
 		get("/topics/workspaces/{workspace}/deployments", permRead, (*Server).deployments,
 			"the deployments of a workspace by name, with their versions and nodes").
 			withQuery(apitype.ReadQuery{}),
+		getQuery("/topics/workspaces/{workspace}/runs/{run}/steps/{step}/source", permWorker, (*Server).stepSource,
+			"a Python file at the deployed version that a step ran").
+			withNotes("Source code can contain credentials, so this requires the worker role, and covers only .py files."),
+		getQuery("/topics/workspaces/{workspace}/runs/{run}/code_changes", permWorker, (*Server).codeChanges,
+			"the changes to the deployed Python files between two runs"),
 		callUnchecked("/api/deploy", permWorker, (*Server).deploy,
 			"deploy a new version of some modules to all nodes of a workspace").
 			withNotes("The node that receives the request imports the modules first, so the request takes as long as the import. The version then becomes current, and the other nodes of the workspace import it too. " +

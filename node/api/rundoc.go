@@ -162,7 +162,7 @@ func newExecutionDoc(v *state.View, e *state.Execution) *apitype.ExecutionDoc {
 		CleanupDeadline: cleanupDeadline(e),
 	}
 	if deployment, version := v.DeploymentByCode(e.Workspace, state.DeployedCode(e.Code)); version != nil {
-		doc.Deployment = &apitype.Deployed{Name: deployment.Name, Version: version.Number, By: version.By, At: version.At}
+		doc.Deployment = &apitype.Deployed{Name: deployment.Name, Version: version.Number, By: version.By, At: version.At, Git: (*apitype.GitCommit)(version.Git)}
 	} else if e.Code == "" && e.Node != "" {
 		doc.Files = e.Files[:min(len(e.Files), 10)]
 	}

@@ -71,7 +71,12 @@ func (s *Server) step(w http.ResponseWriter, r *http.Request) (*apitype.StepDoc,
 
 // readVisibleRun reads the run named in the request path, even if it is archived.
 func (s *Server) readVisibleRun(w http.ResponseWriter, r *http.Request) (*state.View, visibleRun, error) {
-	workspace, id := r.PathValue("workspace"), r.PathValue("run")
+	return s.readVisibleRunByID(w, r, r.PathValue("run"))
+}
+
+// readVisibleRunByID is like readVisibleRun for any run.
+func (s *Server) readVisibleRunByID(w http.ResponseWriter, r *http.Request, id string) (*state.View, visibleRun, error) {
+	workspace := r.PathValue("workspace")
 	snap, err := s.readRuns(w, r, workspace, id)
 	if err != nil {
 		return nil, visibleRun{}, err

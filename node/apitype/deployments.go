@@ -10,6 +10,8 @@ type Deployed struct {
 	// are set only in run documents.
 	By string `json:"by,omitempty"`
 	At int64  `json:"at,omitempty"`
+	// Git is the commit that the version was deployed from, if any. It is set only in run documents.
+	Git *GitCommit `json:"git,omitempty"`
 	// Warnings describe values that the import has read, and that are wrong for runs, such as the
 	// current time. They are set only in the response to a deploy or a rollback.
 	Warnings *[]string `json:"warnings,omitempty"` // a pointer, so that Deployed stays comparable
@@ -53,6 +55,7 @@ type DeploymentVersion struct {
 	From        *int            `json:"from"`             // the older version that this one rolled back to
 	Executions  int             `json:"executions"`       // number of unfinished executions that use this version
 	Repair      bool            `json:"repair,omitempty"` // created by 'coflux fix'
+	Git         *GitCommit      `json:"git,omitempty"`    // the commit that it was deployed from, if any
 }
 
 // DeploymentCode identifies the code of a deployment that nodes import.
@@ -83,6 +86,7 @@ type DeployRequest struct {
 	Script      bool            `json:"script,omitempty"`        // a single file uploaded only to be run: its schedules do not start, and it is removed when the workspace has 100 deployments
 	Repair      bool            `json:"repair,omitempty"`        // the code is a repair that the project may lack; 'coflux deploy' warns before undoing it
 	HasSetup    bool            `json:"hasSetup,omitempty"`      // the project has setup or secrets in [tool.coflux]: refuse it while any node is too old to apply them
+	Git         *GitCommit      `json:"git,omitempty"`           // the commit that the code is from
 	RenameOptions
 	Idempotent
 }

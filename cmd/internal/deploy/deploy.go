@@ -142,6 +142,10 @@ type Deployer struct {
 func (deployer *Deployer) Deploy(ctx context.Context, p *Project) (*Result, error) {
 	c, workspace, progress := deployer.Client, deployer.WorkspaceID, deployer.Progress
 	defer progress("")
+	var git *client.GitCommit
+	if !deployer.Repair { // a repair edits a copy of the deployed code
+		git = p.gitCommit(ctx)
+	}
 	deployments, err := c.Deployments(ctx, workspace)
 	if err != nil {
 		return nil, fmt.Errorf("failed to get the deployments: %w", err)
@@ -179,7 +183,7 @@ func (deployer *Deployer) Deploy(ctx context.Context, p *Project) (*Result, erro
 			for {
 				progress("a node is importing " + cmp.Or(strings.Join(p.Modules, ", "), "the packages") + " (times out after 10 minutes)")
 				result.Deployed, err = c.Deploy(ctx, workspace, client.Deploy{Name: p.Name, Bundle: p.Bundle.Key, Modules: p.Modules, Environment: spec,
-					Expects: current.Version, Replace: deployer.Replace, Script: deployer.Script, Repair: deployer.Repair, HasSetup: p.hasSetup, Renames: renames})
+					Expects: current.Version, Replace: deployer.Replace, Script: deployer.Script, Repair: deployer.Repair, HasSetup: p.hasSetup, Git: git, Renames: renames})
 				warning := p.skipFailedModules(err, current)
 				if warning == "" {
 					return result.Deployed, err

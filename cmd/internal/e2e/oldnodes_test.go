@@ -95,6 +95,7 @@ func checkOptions(t *testing.T, program string, generation int) {
 		{"schedules create pay hello/greet --cron @yearly --paused --calendar bank", "--calendar", from9a33083f},
 		{"runs list --search 4711", "--search", from9a33083f},
 		{"logs " + run + " --tail 1", "--tail", from9a33083f},
+		{"submit --refresh hello/greet", "--refresh", from71f8ef24 + 1},
 		{"manifests register shared", "share", from9a33083f},
 	} {
 		out := coflux(strings.Fields(tt.command)...)

@@ -24,6 +24,12 @@ type (
 	BatchItem         = apitype.BatchItem
 	Bound             = apitype.Bound
 	Cache             = apitype.Cache
+	CodeChange        = apitype.CodeChange
+	CodeChanges       = apitype.CodeChanges
+	CodeVersion       = apitype.CodeVersion
+	FileDiff          = apitype.FileDiff
+	GitCommit         = apitype.GitCommit
+	StepSource        = apitype.StepSource
 	Refresh           = apitype.Refresh
 	Calendar          = apitype.Calendar
 	CalendarDay       = apitype.CalendarDay

@@ -28,6 +28,8 @@ type Deploy struct {
 	// HasSetup indicates that the project has setup or secrets in [tool.coflux]. It is then refused
 	// while any node is too old to apply them.
 	HasSetup bool `json:"hasSetup,omitempty"`
+	// Git is the commit that the code is from, or nil.
+	Git *GitCommit `json:"git,omitempty"`
 	// Renames controls what happens if a trigger appears to have been renamed.
 	Renames Renames `json:"-"`
 }
@@ -57,7 +59,7 @@ const (
 // as the import.
 func (c *Client) Deploy(ctx context.Context, workspace string, d Deploy) (out Deployed, err error) {
 	req := apitype.DeployRequest{WorkspaceID: workspace, Name: d.Name, Bundle: d.Bundle, Modules: d.Modules, Expects: d.Expects,
-		Environment: d.Environment, Replace: d.Replace, Script: d.Script, Repair: d.Repair, HasSetup: d.HasSetup, RenameOptions: d.Renames.options()}
+		Environment: d.Environment, Replace: d.Replace, Script: d.Script, Repair: d.Repair, HasSetup: d.HasSetup, Git: d.Git, RenameOptions: d.Renames.options()}
 	err = c.changeWith(ctx, importCall("/api/deploy"), req, &out)
 	return out, err
 }

@@ -20,6 +20,7 @@ import { Runs } from "./pages/runs.js";
 import { Schedules } from "./pages/schedules.js";
 import { Secrets } from "./pages/secrets.js";
 import { Deployments, Tokens } from "./pages/settings.js";
+import { Source } from "./pages/source.js";
 import { State } from "./pages/state.js";
 import { Storage } from "./pages/storage.js";
 import { Triggers } from "./pages/triggers.js";
@@ -35,6 +36,7 @@ const views = {
   events: Events,
   run: Run,
   compare: Compare,
+  source: Source,
   log: LogPage,
   workflows: Workflows,
   days: Days,

@@ -17,7 +17,7 @@ export const sections = [
       { name: "runs", title: "Runs", keywords: "history jobs executions logs" },
       { name: "events", title: "Events", keywords: "signals messages waiting unconsumed" },
     ],
-    details: ["run", "compare", "log"],
+    details: ["run", "compare", "source", "log"],
   },
   {
     title: "Workflows",

@@ -1,9 +1,11 @@
-// Compares two runs side by side: their properties, task durations, results and metrics.
+// Compares two runs side by side: their properties, task durations, results, metrics and code.
 
 import { topic } from "../api.js";
+import { commitText } from "../code.js";
 import { count, duration, timestamp } from "../format.js";
 import { useLive } from "../live.js";
 import { href, pageTitle, updateQuery } from "../router.js";
+import { CodeChanges } from "../run/code-changes.js";
 import { compareTasks } from "../run/compare-tasks.js";
 import { outcome, useDetails } from "../run/details.js";
 import { Charts, usePoints } from "../run/metrics.js";
@@ -100,7 +102,7 @@ export function Compare({ workspace, parts: [run], query }) {
         `
       }
       ${before.problem && html`<p class="problem">${before.problem}</p>`}
-      ${before.model?.root && html`<${Comparison} before=${before} after=${after} />`}
+      ${before.model?.root && html`<${Comparison} workspace=${workspace} before=${before} after=${after} />`}
     </div>
   `;
 }
@@ -118,6 +120,7 @@ const PROPERTIES = {
       ? `${last.deployment.name}@${last.deployment.version}`
       : last?.files?.slice(0, 7);
   },
+  Commit: ({ root }) => commitText(root && Object.values(root.executions).at(-1).deployment?.git),
   Labels: ({ model }) =>
     Object.entries(model.metadata.labels ?? {})
       .map((pair) => pair.join("="))
@@ -127,7 +130,7 @@ const PROPERTIES = {
   State: ({ model }) => html`<i class=${`state ${model.root.state}`}></i> ${model.root.state}`,
 };
 
-function Comparison({ before, after }) {
+function Comparison({ workspace, before, after }) {
   const rows = Object.entries(PROPERTIES)
     .map(([name, format]) => [name, format(before), format(after)])
     .filter(([, a, b]) => a || b);
@@ -189,6 +192,7 @@ function Comparison({ before, after }) {
       </table>
     </div>
     <p class="muted">Durations are the median of a task's successful calls.</p>
+    <${CodeChanges} workspace=${workspace} before=${before.run} after=${after.run} />
     <${CombinedCharts} before=${before} after=${after} />
   `;
 }

@@ -2,6 +2,7 @@
 
 import { topic } from "../api.js";
 import { ItemButton, useChanges } from "../changes.js";
+import { Commit } from "../code.js";
 import { bytes, timestamp } from "../format.js";
 import { useLive } from "../live.js";
 import { useDeniedReason } from "../permissions.js";
@@ -61,7 +62,7 @@ function deploymentRow(
   const origin = (v) => (v.from ? ` (rollback to ${v.from})` : v.repair ? " (repair)" : "");
   return [
     name,
-    `${version}${origin(current)}`,
+    html`${version}${origin(current)} <div class="muted"><${Commit} git=${current.git} /></div>`,
     html`
       ${changedText(current.createdAt, current.createdBy)}
       ${
@@ -72,7 +73,8 @@ function deploymentRow(
             ${older.map(
               (v) => html`
                 <div key=${v.version} class="earlier-version">
-                  ${v.version}${origin(v)}: ${changedText(v.createdAt, v.createdBy)}, ${bytes(v.size)}${" "}
+                  ${v.version}${origin(v)}: ${changedText(v.createdAt, v.createdBy)}, ${bytes(v.size)}
+                  ${v.git && ", "}<${Commit} git=${v.git} />${" "}
                   ${rollbackButton(name, v.version, version)}
                 </div>
               `,

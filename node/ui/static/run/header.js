@@ -1,8 +1,10 @@
 // The header of a run: its workflow, status, initiator, arguments and actions.
 
+import { Commit } from "../code.js";
 import { now } from "../connection.js";
 import { withTerm } from "../filter.js";
 import { count, dueTime, duration, timestamp } from "../format.js";
+import { useDeniedReason } from "../permissions.js";
 import { href } from "../router.js";
 import { valueText } from "../values.js";
 import { html } from "../view.js";
@@ -70,6 +72,7 @@ function Code({ root }) {
           ${last.deployment.name} version ${last.deployment.version}
         </a>
       </span>
+      <${Commit} git=${last.deployment.git} />
     `;
   }
   return (
@@ -85,6 +88,7 @@ function Code({ root }) {
 /** children are the actions. */
 export function Header({ run, model, version, root, onToggleFailures, children }) {
   const step = model.root;
+  const canReadSource = useDeniedReason("worker") === "";
   const { nodes, repaired, warnings } = model.summary;
   // The status already covers the workflow itself.
   const called = [...model.current].slice(1);
@@ -136,6 +140,7 @@ export function Header({ run, model, version, root, onToggleFailures, children }
         }
         ${(step.client || step.sent) && html`<span>from a notebook or script</span>`}
         <${Code} root=${root} />
+        ${canReadSource && root && Object.values(root.executions).at(-1).deployment && html`<a href=${href("source", [run, 1])}>Source</a>`}
         ${
           priority !== undefined &&
           html`

@@ -5,6 +5,7 @@ import { Copyable } from "../copy.js";
 import { count, duration, timestamp } from "../format.js";
 import { useLive } from "../live.js";
 import { EventKey, sentText } from "../pages/events.js";
+import { useDeniedReason } from "../permissions.js";
 import { href } from "../router.js";
 import { html } from "../view.js";
 import { callCountText, countStates, stateCountsText } from "./calls.js";
@@ -33,6 +34,7 @@ export function Inspector({ run, path, model, item, step }) {
     (state) => state === "open" || state === "paused",
   );
   const liveDoc = useLive(step.finished && !writing ? "" : `${path}/${step.number}`, 3000).value;
+  const canReadSource = useDeniedReason("worker") === "";
   const typical = model.typical?.[`${step.module}/${step.name}`];
   const steps = model.withoutSuperseded(item.steps ?? [item]);
   const prefix = !item.steps
@@ -63,6 +65,7 @@ export function Inspector({ run, path, model, item, step }) {
           <${Attempt}
             key=${a.number}
             attempt=${a}
+            source=${canReadSource && a.assignedAt && href("source", [run, step.number], { attempt: a.number })}
             usage=${(liveDoc ?? doc)?.executions[a.number]?.used}
           />
         `,
@@ -87,7 +90,7 @@ export function Inspector({ run, path, model, item, step }) {
   `;
 }
 
-function Attempt({ attempt: a, usage }) {
+function Attempt({ attempt: a, source, usage }) {
   const elapsed = a.assignedAt
     ? duration((a.completedAt ?? now.value) - a.assignedAt)
     : `${a.completedAt ? "" : "since "}${timestamp(a.createdAt)}`;
@@ -110,6 +113,7 @@ function Attempt({ attempt: a, usage }) {
               : (a.reason ?? a.status)
         }
       </span>
+      ${source && html`<a href=${source} aria-label=${`Source of attempt ${a.number}`}>Source</a>`}
       ${
         a.silentSince &&
         html`<span class="wait">node unreachable since ${timestamp(a.silentSince)}</span>`
