@@ -40,6 +40,8 @@ class CofluxError(Exception):
     argument raises a plain TypeError or ValueError.
     """
 
+    _coflux_reported_as: type[Exception]  # if set, a failed run has this class as its error type
+
 
 class ExecutionError(CofluxError):
     """The awaited execution raised an exception.
@@ -232,7 +234,8 @@ def type_name(exc: BaseException) -> str:
         type(exc) is kind for kind in (ExecutionError, *_ENGINE_ERRORS.values())
     ):
         return exc.error_type
-    return f"{type(exc).__module__}.{type(exc).__qualname__}"
+    kind = vars(type(exc)).get("_coflux_reported_as", type(exc))
+    return f"{kind.__module__}.{kind.__qualname__}"
 
 
 def resolve(error_type: str) -> type[BaseException] | None:

@@ -45,6 +45,9 @@ _VIEWS: dict[type, Callable[[Any], tuple[Any, ...]]] = {
 # The attribute that lists the importable bases of a class that cannot be imported itself.
 BASES = "_coflux_bases"
 
+# The attribute with the class of an exception that is reported as one of its bases.
+SUBCLASS = "_coflux_subclass"
+
 # The attribute with the id of a class that was sent by value. Its name may be ambiguous or local.
 CLASS_ID = "_coflux_class"
 
@@ -162,11 +165,13 @@ def pack(exc: BaseException) -> str:
     if is_native(type(exc)):
         return _encode(((_Truncated(exc),), {}))
     arguments, attributes = portable_parts(exc)
-    # Older nodes do not have the client's classes.
-    if "<locals>" in type(exc).__qualname__ or type(exc).__module__ == "coflux._client._errors":
+    if "<locals>" in type(exc).__qualname__:
         attributes[BASES] = _bases(type(exc))
+    kind = getattr(type(exc), "_coflux_original", type(exc))
+    if "_coflux_reported_as" in vars(kind):
+        attributes[SUBCLASS] = f"{kind.__module__}.{kind.__qualname__}"
     if classes := sys.modules.get("coflux._serialization._classes"):
-        if class_id := classes.id_of(getattr(type(exc), "_coflux_original", type(exc))):
+        if class_id := classes.id_of(kind):
             attributes = {CLASS_ID: class_id, **attributes}
     if exc.__cause__ is not None and not isinstance(exc.__cause__, RemoteTraceback):
         attributes["__cause__"] = exc.__cause__
@@ -340,11 +345,11 @@ def rebuild(
 
 def _rebuild_typed(error_type: str, error_message: str, packed: str | None) -> BaseException | None:
     arguments, attributes = unpack(packed, error_message)
-    bases = attributes.pop(BASES, ())
+    names = attributes.pop(SUBCLASS, ""), error_type, *attributes.pop(BASES, ())
     class_id = attributes.pop(CLASS_ID, "")
     classes = sys.modules.get("coflux._serialization._classes")
     original = (classes and classes.find(class_id)) or next(
-        filter(None, map(_errors.resolve, (error_type, *bases))), None
+        filter(None, map(_errors.resolve, names)), None
     )
     if original is None:
         generic_error = _errors.execution_error(error_type, error_message)

@@ -76,7 +76,9 @@ class ClientErrorTest(unittest.TestCase):
         ]:
             error = self.refused(status, code, **fields)
             error.__cause__ = None
-            for received in (error, pickle.loads(pickle.dumps(error)), as_remote_error(error)):
+            remote = as_remote_error(error)
+            self.assertEqual(remote.error_type, f"builtins.{kind.__name__}")
+            for received in (error, pickle.loads(pickle.dumps(error)), as_remote_error(remote)):
                 with self.subTest(code):
                     self.assertIsInstance(received, kind)
                     self.assertIsInstance(received, cf.ClientError)
@@ -89,6 +91,9 @@ class ClientErrorTest(unittest.TestCase):
             with self.assertRaises(ConnectionError) as caught:
                 request()
             self.assertEqual((caught.exception.code, caught.exception.status), ("no_answer", None))
+
+    def test_class_has_the_name_of_earlier_versions(self):
+        self.assertEqual(type(self.refused(404, "not_found")).__name__, "LookupError")
 
     def test_missing_run(self):
         run = self.client.run("R404")

@@ -93,6 +93,11 @@ _SUBCLASSES: dict[type[Exception], tuple[type[ClientError], type[OutcomeUnknown]
     PermissionError: (ClientPermissionError, OutcomeUnknownPermissionError),
 }
 
+# Earlier versions raised the built-in classes, whose names programs may log or compare.
+for _kind, (_known, _unknown) in _SUBCLASSES.items():
+    _known.__name__ = _kind.__name__
+    _known._coflux_reported_as = _unknown._coflux_reported_as = _kind
+
 
 def annotate(message: str) -> str:
     """Adds the unknown outcome to a message, unless the node has already done so."""
