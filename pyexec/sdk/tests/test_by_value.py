@@ -15,7 +15,7 @@ from coflux._client._packer import Packer
 
 LOCK = threading.Lock()  # f does not use it, so it must not be pickled
 try:
-    client = mock.Mock(**{"_mesh._headers": {}})
+    client = mock.Mock(_refresh=None, **{"_mesh._headers": {}})
     sys.stdout.buffer.write(Packer(client).code(coflux.task(f), []).data)
 except TypeError as exc:
     sys.exit(str(exc))
