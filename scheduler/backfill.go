@@ -120,7 +120,41 @@ func (f *firing) startValue(n int) error {
 	}
 	f.ValueRuns = append(f.ValueRuns, make([]string, max(0, n+1-len(f.ValueRuns)))...)
 	f.ValueRuns[n], f.RunIndexes, f.changed = run, append(f.RunIndexes, n), true
+	// A backfill in which the same time has failed follows this run, so that a retry does not repeat it.
+	for _, other := range f.otherBackfills(&f.Schedule) {
+		m := slices.Index(other.Plan.Each.Values, each.Values[n])
+		if slices.Contains(other.Failed, m) && replacesRunsOf(&f.Schedule, other) {
+			f.trackBackfillRun(other, m, run)
+		}
+	}
 	return nil
+}
+
+// otherBackfills returns the other backfills of the schedule whose times s runs.
+func (d *decision) otherBackfills(s *state.Schedule) (others []*state.Schedule) {
+	if s.Plan.Each.Schedule == "" {
+		return nil
+	}
+	for other := range d.Schedules(s.Workspace) {
+		if each := other.Plan.Each; each != nil && each.Schedule == s.Plan.Each.Schedule && other.Name != s.Name {
+			others = append(others, other)
+		}
+	}
+	return others
+}
+
+// replacesRunsOf reports whether the runs of backfill a refresh everything that those of b do.
+func replacesRunsOf(a, b *state.Schedule) bool {
+	return b.Plan.Refresh == nil || includesRefresh(a.Plan.Refresh, b.Plan.Refresh)
+}
+
+// trackBackfillRun makes the outcome of a run that of value n.
+func (d *decision) trackBackfillRun(s *state.Schedule, n int, run string) {
+	f := d.firing(s)
+	f.Failed = slices.DeleteFunc(f.Failed, func(i int) bool { return i == n })
+	f.Waiting = slices.DeleteFunc(f.Waiting, func(i int64) bool { return i == int64(n) })
+	f.ValueRuns[n], f.Runs, f.RunIndexes = run, append(f.Runs, run), append(f.RunIndexes, n)
+	d.Put(&f.Schedule)
 }
 
 // latestOutcome returns the result of a run's latest attempt in the schedule's workspace, or nil.
@@ -138,27 +172,35 @@ func (f *firing) latestOutcome(run string) *state.Result {
 // Otherwise its value would still count as failed, and retrying the backfill would repeat the run.
 func (d *decision) reopenBackfillValue(run *state.Run) {
 	s := d.Schedule(run.Workspace, run.Schedule)
-	if s == nil || slices.Contains(s.Runs, run.ID) {
+	if s == nil || s.Plan.Each == nil {
 		return
 	}
-	n := slices.Index(s.ValueRuns, run.ID)
-	if n < 0 {
-		return
+	for _, b := range append(d.otherBackfills(s), s) {
+		if n := slices.Index(b.ValueRuns, run.ID); n >= 0 && !slices.Contains(b.Runs, run.ID) {
+			d.trackBackfillRun(b, n, run.ID)
+		}
 	}
-	f := d.firing(s)
-	f.Failed = slices.DeleteFunc(f.Failed, func(i int) bool { return i == n })
-	f.Waiting = slices.DeleteFunc(f.Waiting, func(i int64) bool { return i == int64(n) })
-	f.Runs, f.RunIndexes = append(f.Runs, run.ID), append(f.RunIndexes, n)
-	d.Put(&f.Schedule)
 }
 
-// retryFailed starts another run for each value whose run has failed.
+// retryFailed starts another run for each value whose run has failed, unless another backfill has
+// yet to finish that time.
 func (f *firing) retryFailed() error {
 	if len(f.Failed) == 0 {
 		return refuse(CodeBadRequest, "no run of %s has failed", f.Name)
 	}
+	for _, other := range f.otherBackfills(&f.Schedule) {
+		for _, n := range f.Failed {
+			m := slices.Index(other.Plan.Each.Values, f.Plan.Each.Values[n])
+			if m >= other.Started || slices.Contains(other.Waiting, int64(m)) || slices.Contains(other.RunIndexes, m) {
+				return refuse(CodeBadRequest, "backfill %s has yet to finish a time that has failed in %s: wait for it, or delete it", other.Name, f.Name)
+			}
+		}
+	}
 	for _, n := range f.Failed {
 		f.Waiting = append(f.Waiting, int64(n))
+	}
+	if r := f.Plan.Refresh; r != nil { // the source data may have been corrected since the failure
+		f.Plan.Refresh = &state.Refresh{Tasks: r.Tasks, Since: f.now}
 	}
 	f.Failed = nil
 	return nil

@@ -111,6 +111,55 @@ func TestBackfillFollowsRerun(t *testing.T) {
 	}
 }
 
+// A time that has failed in one backfill and succeeded in another is not run a third time.
+func TestBackfillFollowsAnotherBackfill(t *testing.T) {
+	t.Parallel()
+	plan := func(times ...string) state.Plan {
+		return state.Plan{Each: &state.Backfill{Schedule: "nightly", Values: times, AtMost: 1}}
+	}
+	r, w := newScheduleRig(t, plan("2000"))
+	row := func(name string) *state.Schedule { return r.store.View().Schedule(w, name) }
+	finish := func(request Request) {
+		r.ok(request)
+		r.drain()
+	}
+	finish(failure(row("s").Runs[0]+":1:1", "no"))
+	second := plan("1000", "2000")
+	second.Module, second.Target = row("s").Plan.Module, row("s").Plan.Target
+	finish(&PutSchedule{Workspace: w, Name: "second", Create: true, Plan: second})
+	r.refused(CodeBadRequest, &RunSchedule{Workspace: w, Name: "s"})
+
+	finish(reportValue("S1", row("second").Runs[0]+":1:1", "1"))
+	run := row("second").Runs[0]
+	finish(failure(run+":1:1", "no"))
+	if s := row("s"); fmt.Sprint(s.Failed) != "[0]" || s.ValueRuns[0] != run {
+		t.Fatalf("after the second failure: %+v", s)
+	}
+	finish(&RerunStep{RequestID: ulidAt(r.now), Workspace: w, Step: run + ":1"})
+	finish(reportValue("S1", run+":1:2", "1"))
+	for _, name := range []string{"s", "second"} {
+		if s := row(name); len(s.Failed)+len(s.Runs)+len(s.Waiting) > 0 {
+			t.Errorf("after the rerun: %+v", s)
+		}
+	}
+}
+
+// The cause of the failure may have been wrong data, which the failed run has cached.
+func TestRetryOfBackfillRefreshesAgain(t *testing.T) {
+	t.Parallel()
+	r, w := newScheduleRig(t, backfillPlan(func(p *state.Plan) { p.Each.Values, p.Refresh = p.Each.Values[:1], &state.Refresh{} }))
+	latest := func() *state.Run { return r.store.View().Run(r.store.View().Schedule(w, "s").ValueRuns[0]) }
+	first := latest()
+	r.ok(failure(first.ID+":1:1", "no"))
+	r.drain()
+	r.now += 1000
+	r.ok(&RunSchedule{Workspace: w, Name: "s"})
+	r.drain()
+	if retry := latest(); retry.Refresh.Since <= first.Refresh.Since {
+		t.Errorf("the retry refreshes since %d, and the failed run since %d", retry.Refresh.Since, first.Refresh.Since)
+	}
+}
+
 func TestBackfillOfDueTimes(t *testing.T) {
 	t.Parallel()
 	r, w := newScheduleRig(t, state.Plan{Zone: "Asia/Tokyo", Each: &state.Backfill{Schedule: "nightly", Values: []string{"1000", "2000"}, AtMost: 2}})

@@ -38,7 +38,8 @@ func (b *batch) fireSchedules() {
 		}
 	}
 	for _, s := range slices.Collect(b.scratch.View().WaitingSchedules()) {
-		if !b.decideSchedule(s, (*firing).startWaiting) {
+		// A decision about one backfill can change another.
+		if !b.decideSchedule(b.scratch.View().Schedule(s.Workspace, s.Name), (*firing).startWaiting) {
 			return
 		}
 		if current := b.scratch.View().Schedule(s.Workspace, s.Name); current != nil && current.Startable() {

@@ -184,6 +184,9 @@ func (a *app) watchBackfill(ctx context.Context, c *client.Client, r client.Sche
 			return err
 		}
 		text, finished := formatBackfill(progress), progress.Done+len(progress.Failed) == progress.Total
+		if finished && progress.Refresh != nil {
+			defer a.printBackfillWarnings(ctx, c, r)
+		}
 		switch {
 		case a.json() && finished:
 			return a.printJSONValue(progress)
@@ -204,6 +207,23 @@ func (a *app) watchBackfill(ctx context.Context, c *client.Client, r client.Sche
 			return clierr.WithHint(clierr.Failed(fmt.Errorf("%s failed", human.Count(len(progress.Failed), "run"))), "repeat the same command to rerun them; 'coflux schedules inspect "+r.Name+"' lists their values")
 		}
 		return nil
+	}
+}
+
+// printBackfillWarnings prints the distinct warnings of a backfill's successful runs, such as that a
+// task was not refreshed.
+func (a *app) printBackfillWarnings(ctx context.Context, c *client.Client, r client.ScheduleRequest) {
+	doc, err := c.ScheduleRuns(ctx, client.ScheduleRunsQuery{WorkspaceID: r.WorkspaceID, Name: r.Name})
+	if err != nil {
+		a.logf("warning: cannot read the warnings of the runs: %v", err)
+		return
+	}
+	printed := map[string]bool{"": true}
+	for _, entry := range doc.Value.Entries {
+		if entry.Status == "completed" && !printed[entry.Detail] {
+			printed[entry.Detail] = true
+			a.logf("warning: run %s: %s", entry.RunID, human.OneLine(entry.Detail))
+		}
 	}
 }
 

@@ -40,7 +40,7 @@ func (o *scheduleBackfillOptions) AddFlags(f *pflag.FlagSet) {
 	o.flags = f
 	f.StringVar(&o.request.From, "from", "", "start the range at this `DATE`, such as 2026-03-01 or '2026-03-01 18:30'")
 	f.StringVar(&o.request.To, "to", "", "end the range with this `DATE`; today's date means until now")
-	f.BoolVar(&o.request.SkipSucceeded, "skip-succeeded", false, "leave out the times for which a run has succeeded")
+	f.BoolVar(&o.request.SkipSucceeded, "skip-succeeded", false, "leave out the times whose latest run has succeeded")
 	f.IntVar(&o.maxConcurrent, "at-most", 0, "allow at most `N` concurrent runs, up to 100; defaults to 1, or 4 if the schedule allows overlap")
 	f.IntVar(&o.priority, "priority", 0, "`PRIORITY` of the runs, from 0 (start after others) to 9 (start before others); defaults to the schedule's priority")
 	f.StringVar(&o.request.Backfill, "name", "", "name the backfill `NAME`; by default, the name is derived from the schedule and the range")

@@ -287,6 +287,9 @@ func (o *submitOptions) submitStepwise(ctx context.Context, c *client.Client, wo
 		return client.Submitted{}, err
 	}
 	submitted, err := o.send(ctx, c, client.SubmitRequest{WorkspaceID: workspace, Module: module, Target: target, Arguments: positional, Named: named, Options: options})
+	if o.refresh.all && len(args) > len(parameters) && client.IsCode(err, client.CodeBadRequest) {
+		return submitted, clierr.WithHint(err, "--refresh takes no value: to refresh one task, use --refresh-task TASK")
+	}
 	return submitted, withArgumentHint(err, args, o.named, parameters)
 }
 

@@ -65,7 +65,12 @@ func (s *Server) backfillSchedule(w http.ResponseWriter, r *http.Request, req *a
 	if err != nil {
 		return nil, err
 	}
-	times, doc := h.selectTimes(times, req.SkipSucceeded, q.Plan.Each.AtMost)
+	times, doc := h.selectTimes(times, req.SkipSucceeded, &q.Plan)
+	if q.Plan.Refresh != nil && doc.InProgress > 0 {
+		return nil, &apitype.Error{Code: scheduler.CodeBadRequest,
+			Message: "cannot refresh this range: it has " + countTimes(doc.InProgress) + " with a run that is queued or in progress, and may use the old results",
+			Hint:    "wait for those runs or cancel them, or choose a range without them"}
+	}
 	doc.Backfill = q.Name
 	if req.DryRun || len(times) == 0 {
 		return doc, nil
@@ -89,7 +94,13 @@ func newScheduleBackfill(row *state.Schedule, req *apitype.BackfillScheduleReque
 		each.AtMost = overlappingBackfillRuns
 	}
 	refresh := parseRefresh(req.Refresh)
-	digest := sha256.Sum256(fmt.Appendln(nil, row.Name, from, to, req.SkipSucceeded, refresh != nil, cmp.Or(refresh, &state.Refresh{}).Tasks))
+	// After a change of the schedule, the same request is a new backfill.
+	identity := fmt.Appendln(nil, row.Name, from, to, req.SkipSucceeded, refresh != nil, cmp.Or(refresh, &state.Refresh{}).Tasks,
+		p.Module, p.Target, p.Cron, p.Every, p.Zone, p.Calendar, p.FreeDay)
+	for _, argument := range p.Arguments {
+		identity = fmt.Appendf(identity, "%q %s\n", argument.Data, argument.BlobKey)
+	}
+	digest := sha256.Sum256(identity)
 	each.Fingerprint = fmt.Sprintf("%x", digest[:8])
 	stem := nonNameCharacters.ReplaceAllString(row.Name[strings.LastIndex(row.Name, "/")+1:], "_")
 	name := cmp.Or(req.Backfill, fmt.Sprintf("%.60s-%.10s-%.6s", stem, formatInZone(from, p.Zone), each.Fingerprint))
@@ -150,9 +161,9 @@ func startOfDay(date time.Time, loc *time.Location) int64 {
 }
 
 // selectTimes returns the due times for which a backfill starts runs, and a report on the selection.
-func (h *scheduleHistory) selectTimes(times []int64, skipSucceeded bool, atMost int) (selected []int64, doc *apitype.ScheduleBackfill) {
+func (h *scheduleHistory) selectTimes(times []int64, skipSucceeded bool, plan *state.Plan) (selected []int64, doc *apitype.ScheduleBackfill) {
 	doc = &apitype.ScheduleBackfill{}
-	missing := 0
+	missing, skipped := 0, 0
 	for _, at := range times {
 		entries := h.entries(at)
 		has := func(statuses ...string) bool {
@@ -163,7 +174,9 @@ func (h *scheduleHistory) selectTimes(times []int64, skipSucceeded bool, atMost 
 			doc.InProgress++
 			continue
 		case has(statusCompleted):
-			if doc.Succeeded++; skipSucceeded {
+			// A later failure, as of a refresh, means that the success is no longer good enough.
+			if doc.Succeeded++; skipSucceeded && entries[0].Status == statusCompleted {
+				skipped++
 				continue
 			}
 		case has(statusUnknown):
@@ -178,16 +191,19 @@ func (h *scheduleHistory) selectTimes(times []int64, skipSucceeded bool, atMost 
 	case len(selected) == 1:
 		doc.Summary = "The backfill starts 1 run, for " + formatInZone(selected[0], zone) + "."
 	case len(selected) > 1:
-		doc.Summary = fmt.Sprintf("The backfill starts %d runs, %d at a time, for the times from %s to %s.", len(selected), atMost, formatInZone(selected[0], zone), formatInZone(selected[len(selected)-1], zone))
+		doc.Summary = fmt.Sprintf("The backfill starts %d runs, %d at a time, for the times from %s to %s.", len(selected), plan.Each.AtMost, formatInZone(selected[0], zone), formatInZone(selected[len(selected)-1], zone))
 	}
 	var warnings []string
 	if doc.InProgress > 0 {
 		doc.Summary += " It leaves out " + countTimes(doc.InProgress) + " with a run that is queued or in progress."
 	}
-	if doc.Succeeded > 0 && skipSucceeded {
-		doc.Summary += " It leaves out " + countTimes(doc.Succeeded) + " that already succeeded."
-	} else if doc.Succeeded > 0 {
-		warnings = append(warnings, countTimes(doc.Succeeded)+" already succeeded and will run again, which repeats side effects.")
+	if skipped > 0 && plan.Refresh != nil {
+		doc.Summary += " It leaves out " + countTimes(skipped) + " that already succeeded, and does not refresh those results."
+	} else if skipped > 0 {
+		doc.Summary += " It leaves out " + countTimes(skipped) + " that already succeeded."
+	}
+	if doc.Succeeded > skipped {
+		warnings = append(warnings, countTimes(doc.Succeeded-skipped)+" already succeeded and will run again, which repeats side effects.")
 	}
 	if doc.Unknown > 0 {
 		warnings = append(warnings, countTimes(doc.Unknown)+" may have succeeded before: the history does not say, because runs were removed or the schedule has changed.")

@@ -82,6 +82,12 @@ func TestScheduleBackfillTimes(t *testing.T) {
 		if other := r.backfill(c.from, c.to, `,"backfill":"other"`); other.Runs != 0 || other.InProgress != doc.Runs {
 			t.Errorf("%s, while it is in progress: %+v", c.name, other)
 		}
+		checkRefusal(t, r.post(c.from, c.to, `,"refresh":{}`), 400, "bad_request", nil)
+		changed := *r.store.View().Schedule(r.workspace, "s")
+		changed.Plan.Arguments = []state.Value{{Data: []byte("1")}}
+		if r.putRow(&changed); r.backfill(c.from, c.to, "").Exists {
+			t.Errorf("%s: the backfill with the old arguments is continued", c.name)
+		}
 	}
 }
 
@@ -155,6 +161,10 @@ func TestScheduleHistory(t *testing.T) {
 	}
 	if rest := r.backfill("2025-05-03", "2025-05-05", `,"skipSucceeded":true`); rest.Runs != 1 || rest.Warning != "" {
 		t.Errorf("without the successes: %+v", rest)
+	}
+	add("Rrefresh", "deleted-backfill", "error", day(3), day(12), archive.RunPreview{Labels: state.Labels{scheduler.BackfillLabel: "s"}})
+	if rest := r.backfill("2025-05-03", "2025-05-04", `,"skipSucceeded":true`); rest.Runs != 1 || !strings.Contains(rest.Warning, "1 scheduled time already succeeded") {
+		t.Errorf("after a failure that followed a success: %+v", rest)
 	}
 }
 

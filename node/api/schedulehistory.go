@@ -7,6 +7,7 @@ import (
 	"maps"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
@@ -277,6 +278,17 @@ func (s *Server) backfillEntries(ctx context.Context, v *state.View, row *state.
 		} else if slices.Contains(row.Failed, n) {
 			entry.Status = statusFailed
 		} else {
+			// Reading an archived run is slow, and the runs of a backfill usually have equal warnings.
+			withRun := v
+			if n == 0 && row.Plan.Refresh != nil && entry.RunID != "" {
+				var err error
+				if withRun, err = s.Archive.WithRun(ctx, v, entry.RunID); err != nil {
+					return nil, err
+				}
+			}
+			for e := range withRun.Attempts(state.StepID{Run: entry.RunID, Number: 1}) {
+				entry.Detail = strings.Join(e.Warnings, " ")
+			}
 			continue
 		}
 		if run := v.Run(entry.RunID); run != nil {

@@ -130,7 +130,7 @@ type BackfillScheduleRequest struct {
 	// ends with today's date ends now.
 	From          string            `json:"from" check:"text"`
 	To            string            `json:"to" check:"text"`
-	SkipSucceeded bool              `json:"skipSucceeded,omitempty"` // leave out the times for which a run has succeeded
+	SkipSucceeded bool              `json:"skipSucceeded,omitempty"` // leave out the times whose latest run has succeeded
 	Backfill      string            `json:"backfill,omitempty"`      // name of the backfill; by default, derived from the request
 	AtMost        *int              `json:"atMost,omitempty"`        // maximum number of concurrent runs, up to 100; by default 1, or 4 if the schedule allows overlap
 	Priority      *int              `json:"priority,omitempty"`      // priority of the runs, 0 to 9; by default, the schedule's
@@ -186,7 +186,7 @@ type ScheduleEntry struct {
 	// Status is the status of the run, as in the list of runs. Otherwise it is pending if a run will
 	// start, missing if there is none, or unknown if the history does not cover the time.
 	Status   string `json:"status"`
-	Detail   string `json:"detail,omitempty"`   // the run's error, or why there is no run
+	Detail   string `json:"detail,omitempty"`   // the run's error, its warnings if it has succeeded in a backfill, or why there is no run
 	Manual   bool   `json:"manual,omitempty"`   // a user started the run through the schedule
 	Backfill string `json:"backfill,omitempty"` // the backfill that has started the run, or will
 }

@@ -73,6 +73,9 @@ func TestScheduleBackfill(t *testing.T) {
 			t.Errorf("%v: the cached task has run %d times, want %d", c, reads, i+1)
 		}
 	}
+	n.expectOutput(0, "warning: run R.* did not refresh report", "backfill", "nightly/greet", "--each", "name=a,b", "--refresh-task", "report")
+	n.expectOutput(2, "use 'coflux schedules backfill'", "backfill", "nightly/report", "--from", "2025-05-01")
+	n.expectOutput(2, "use --refresh-task", "submit", "nightly/greet", "a", "--refresh", "source")
 }
 
 // TestBackfillInWebUI backfills a schedule and retries the failures with the keyboard alone.

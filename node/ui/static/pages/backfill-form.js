@@ -8,24 +8,21 @@ import { scheduleURL } from "./schedule-parts.js";
 
 /** range has the initial from and to. */
 export function BackfillForm({ workspace, name, schedule, range, close }) {
-  const [fields, setFields] = useState({
-    from: range.from,
-    to: range.to,
-    atMost: "",
-    skipSucceeded: true,
-  });
+  const [fields, setFields] = useState({ from: range.from, to: range.to, atMost: "" });
   const [preview, setPreview] = useState(null); // { request, plan }
   const [problem, setProblem] = useState("");
   const [refresh, setRefresh] = useState();
   const [busy, setBusy] = useState(false);
   const form = useRef(null);
   useEffect(() => form.current.querySelector("input").focus(), []);
+  // A refresh is usually meant for the times that have succeeded.
+  const skipSucceeded = fields.skipSucceeded ?? !refresh;
   const request = {
     workspaceId: workspace,
     name,
     from: fields.from.trim(),
     to: fields.to.trim(),
-    skipSucceeded: fields.skipSucceeded,
+    skipSucceeded,
     refresh,
     ...(fields.atMost && { atMost: Number(fields.atMost) }),
   };
@@ -67,7 +64,7 @@ export function BackfillForm({ workspace, name, schedule, range, close }) {
       </div>
       <p>
         <label>
-          <input type="checkbox" checked=${fields.skipSucceeded} onInput=${(event) => setFields({ ...fields, skipSucceeded: event.target.checked })} />
+          <input type="checkbox" checked=${skipSucceeded} onInput=${(event) => setFields({ ...fields, skipSucceeded: event.target.checked })} />
           ${" "}Leave out the times that already succeeded
         </label>
       </p>
