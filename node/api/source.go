@@ -14,6 +14,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/code/bundle"
+	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -98,7 +99,7 @@ func codeVersion(v *state.View, e *state.Execution) (apitype.CodeVersion, *state
 		return apitype.CodeVersion{Status: apitype.CodeNotDeployed}, nil
 	}
 	name, _, _ := strings.Cut(e.Code, "@")
-	_, version := v.DeploymentByCode(e.Workspace, e.Code)
+	_, version := archive.ExecutedVersion(v, e)
 	if version == nil {
 		return apitype.CodeVersion{Status: apitype.CodeRemoved, Deployment: name}, nil
 	}

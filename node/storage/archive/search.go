@@ -53,7 +53,8 @@ func SearchText(names, v *state.View, run string) string {
 		w.addLine(in.Title)
 		w.addLine(in.Template)
 	}
-	steps, errorBytes, code := 0, 0, ""
+	steps, errorBytes := 0, 0
+	var lastVersion *state.DeployedVersion
 	for e := range v.RunExecutions(run, 0) {
 		if steps++; steps > maxIndexedSteps {
 			break
@@ -62,12 +63,10 @@ func SearchText(names, v *state.View, run string) string {
 			w.seen[e.Node] = true
 			w.addLine("node:" + nodeName(names, e.Node))
 		}
-		if e.Code != code {
-			code = e.Code
-			if deployment, version := names.DeploymentByCode(e.Workspace, state.DeployedCode(code)); version != nil {
-				w.addLine(fmt.Sprintf("version:%d", version.Number))
-				w.addLine(fmt.Sprintf("version:%s@%d", deployment.Name, version.Number))
-			}
+		if deployment, version := ExecutedVersion(names, e); version != nil && version != lastVersion {
+			lastVersion = version
+			w.addLine(fmt.Sprintf("version:%d", version.Number))
+			w.addLine(fmt.Sprintf("version:%s@%d", deployment.Name, version.Number))
 		}
 		if e.Code == "" && len(e.Files) >= shortDigestLen && !w.seen[e.Files] {
 			w.seen[e.Files] = true
