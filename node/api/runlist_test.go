@@ -157,7 +157,7 @@ func TestWorkflowSummaries(t *testing.T) {
 	m, s, w, names := nodeWithRuns(t)
 	m.register(w, "sales", map[string]apitype.Definition{"forecast": {Instruction: ptr("Predicts sales.\n\nSlowly.")}, "never": {}})
 	for range 40 {
-		m.archive.runs = append(m.archive.runs, archive.Run{Run: "Rolder", Module: "sales", Target: "forecast", CreatedAt: 0, CompletedAt: 5, Outcome: "value"})
+		m.archive.runs = append(m.archive.runs, archive.Run{Run: "Rolder", Module: "sales", Target: "forecast", CreatedAt: 0, CompletedAt: 5, Outcome: "value", RunPreview: archive.RunPreview{Schedule: "nightly"}})
 	}
 	var doc map[string]apitype.WorkflowSummary
 	if err := json.Unmarshal(doRequest(s, "GET", "/topics/workspaces/"+w+"/workflows", "").Body.Bytes(), &doc); err != nil {
@@ -169,6 +169,9 @@ func TestWorkflowSummaries(t *testing.T) {
 	}
 	if flow.Description != "Predicts sales." || len(flow.Runs) != maxLatestRuns || names[flow.Runs[0].RunID] != "broken" || *flow.Success != 28.0/30 || *flow.MedianMs != 5 {
 		t.Errorf("%+v: success %v", flow, *flow.Success)
+	}
+	if last := flow.Runs[len(flow.Runs)-1]; last.Schedule != "nightly" {
+		t.Errorf("the oldest run has lost its schedule: %+v", last)
 	}
 }
 

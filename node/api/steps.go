@@ -249,6 +249,7 @@ func newShortAttempt(v *state.View, e *state.Execution, queueReasons reasons) ap
 			doc.Questions = append(doc.Questions, in.ID().String())
 		}
 	}
+	doc.Cached = e.Result != nil && e.Result.Type == state.ResultCached
 	return doc
 }
 

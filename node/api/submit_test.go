@@ -88,6 +88,11 @@ func TestSubmitCached(t *testing.T) {
 			t.Errorf("%s is not in %s", want, doc)
 		}
 	}
+	for run, want := range map[string]int{first.RunID: 0, second.RunID: 1} {
+		if steps := doRequest(s, "GET", "/topics/workspaces/"+w+"/runs/"+run+"/steps", "").Body.String(); strings.Count(steps, `"cached":true`) != want {
+			t.Errorf("want %d cached attempts in %s", want, steps)
+		}
+	}
 	body["cache"] = map[string]any{"params": false}
 	if third := submit(t, s, body); m.store.View().Step(state.StepID{Run: third.RunID, Number: 1}).Cache != nil {
 		t.Error("params=false enabled the cache")

@@ -48,7 +48,7 @@ func newWorkflowSummaries(v *state.View, workspace string) map[string]*apitype.W
 		summary.Description = preview.FirstLine(parsed.Instruction)
 		for run := range v.RunsByTarget(workspace, f.Module, f.Name, 0, "") {
 			status, root, last := waiting.status(v, run)
-			latest := apitype.LatestRun{RunID: run.ID, CreatedAt: run.CreatedAt, RerunAt: archive.RerunAt(v, root), Status: status}
+			latest := apitype.LatestRun{RunID: run.ID, CreatedAt: run.CreatedAt, RerunAt: archive.RerunAt(v, root), Status: status, Schedule: run.Schedule}
 			if last != nil {
 				latest.CompletedAt = timeOrNil(last.CompletedAt)
 			}
@@ -85,7 +85,7 @@ func (s *Server) addArchived(ctx context.Context, v *state.View, workspace strin
 		if summary == nil || len(summary.Runs) == maxLatestRuns {
 			continue
 		}
-		summary.Runs = append(summary.Runs, apitype.LatestRun{RunID: run.Run, CreatedAt: run.CreatedAt, RerunAt: run.RerunAt, CompletedAt: timeOrNil(run.CompletedAt), Status: outcomeStatus(run.Outcome), WaitedMs: run.Waited})
+		summary.Runs = append(summary.Runs, apitype.LatestRun{RunID: run.Run, CreatedAt: run.CreatedAt, RerunAt: run.RerunAt, CompletedAt: timeOrNil(run.CompletedAt), Status: outcomeStatus(run.Outcome), WaitedMs: run.Waited, Schedule: run.Schedule})
 		if len(summary.Runs) == maxLatestRuns {
 			if incomplete--; incomplete == 0 {
 				break

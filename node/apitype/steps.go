@@ -75,6 +75,8 @@ type ShortAttempt struct {
 	Questions   []string    `json:"questions,omitempty"`   // ids of the open inputs that it requested
 	By          string      `json:"by,omitempty"`          // who reran the step
 	FailedItems int         `json:"failedItems,omitempty"` // calls of a batch that failed permanently
+	// Cached reports that the attempt used a cached result instead of running.
+	Cached bool `json:"cached,omitempty"`
 	// ResultAt is when the outcome became available, if the attempt got it from another execution
 	// that finished later, such as the run of a called workflow.
 	ResultAt int64 `json:"resultAt,omitempty"`

@@ -112,6 +112,7 @@ type LatestRun struct {
 	CompletedAt *int64 `json:"completedAt"`
 	Status      string `json:"status"`
 	WaitedMs    int64  `json:"waitedMs,omitempty"` // as in the list of runs
+	Schedule    string `json:"schedule,omitempty"` // the schedule or backfill that started it
 }
 
 // MissingWorkflow is what the nodes of a workspace report about an unregistered workflow.
