@@ -29,7 +29,10 @@ export function useChanges(role, refresh) {
     try {
       const lines = await action((text) => setReport({ lines: [text], busy: true }));
       setReport({ lines: lines || [] });
-      if (lines && closed.current) showToast("Done", lines.map((l) => l.text ?? l).join(" "));
+      if (lines && closed.current) {
+        const temporary = !lines.some((line) => line.class); // warnings stay until dismissed
+        showToast("Done", lines.map((line) => line.text ?? line).join(" "), { temporary });
+      }
       return Boolean(lines);
     } catch (error) {
       setReport({ lines: [], error });
@@ -63,7 +66,7 @@ export function ItemButton({ changes, label, name, onClick }) {
   return (
     !changes.denied &&
     html`
-      <button aria-label=${`${label} ${name}`} aria-disabled=${changes.report.busy} onClick=${onClick}>
+      <button aria-label=${`${label} ${name}`} aria-disabled=${changes.report.busy} onClick=${() => changes.report.busy || onClick()}>
         ${label}
       </button>
     `
@@ -71,10 +74,11 @@ export function ItemButton({ changes, label, name, onClick }) {
 }
 
 /**
- * A form whose fields are cleared once submit(fields, showProgress) has made its change. fields are
- * the form's elements, by name. Whenever prefill changes, its values replace those of the fields.
+ * A form whose fields are locked while submit(fields, showProgress) makes its change, and cleared
+ * once it has. fields are the form's elements, by name. Whenever prefill changes, its values replace
+ * those of the fields. alternative adds a second button, as { button, submit }.
  */
-export function ChangeForm({ changes, title, button, submit, prefill, children }) {
+export function ChangeForm({ changes, title, button, submit, alternative, prefill, children }) {
   const form = useRef(null);
   useLayoutEffect(() => {
     for (const [name, value] of Object.entries(prefill ?? {})) {
@@ -85,16 +89,30 @@ export function ChangeForm({ changes, title, button, submit, prefill, children }
   if (changes.denied) return html`<h2>${title}</h2><p class="muted">${changes.denied}</p>`;
   const onSubmit = async (event) => {
     event.preventDefault();
-    const { target } = event;
-    if (await changes.run((showProgress) => submit(target.elements, showProgress))) target.reset();
+    if (changes.report.busy) return;
+    const { target, submitter } = event;
+    const action = submitter?.name === "alternative" ? alternative.submit : submit;
+    lockFields(target, true);
+    if (await changes.run((showProgress) => action(target.elements, showProgress))) target.reset();
+    lockFields(target, false);
   };
   return html`
     <form class="change" ref=${form} aria-label=${title} autocomplete="off" onSubmit=${onSubmit}>
       <h2>${title}</h2>
       ${children}
-      <p><button class="primary" aria-disabled=${changes.report.busy}>${button}</button></p>
+      <p>
+        <button class="primary" aria-disabled=${changes.report.busy}>${button}</button>${" "}
+        ${alternative && html`<button name="alternative" aria-disabled=${changes.report.busy}>${alternative.button}</button>`}
+      </p>
     </form>
   `;
+}
+
+/** Text fields become read-only instead of disabled, so that they keep the focus. */
+function lockFields(form, locked) {
+  for (const field of form.querySelectorAll("input, select, textarea")) {
+    field[field.matches("select, [type=checkbox]") ? "disabled" : "readOnly"] = locked;
+  }
 }
 
 /** A labeled text field of a ChangeForm. as is "input" or "textarea". */

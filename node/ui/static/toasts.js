@@ -4,6 +4,7 @@ import { errorMessage } from "./api.js";
 import { html, signal, useEffect, useState } from "./view.js";
 
 const UNDO_WINDOW = 5000;
+const TEMPORARY_DURATION = 8000;
 
 /** Pending actions: { text, at, commit(), undo() }. */
 const pending = signal([]);
@@ -14,9 +15,15 @@ const pending = signal([]);
  */
 const messages = signal([]);
 
-/** Shows a message at the bottom of every view until it is dismissed. */
-export function showToast(title, text) {
-  messages.value = [...messages.value, { title, text }];
+/** Shows a message at the bottom of every view until it is dismissed, or briefly if temporary. */
+export function showToast(title, text, { temporary } = {}) {
+  const message = { title, text };
+  messages.value = [...messages.value, message];
+  if (temporary) setTimeout(() => dismiss(message), TEMPORARY_DURATION);
+}
+
+function dismiss(message) {
+  messages.value = messages.value.filter((other) => other !== message);
 }
 
 /**
@@ -63,9 +70,6 @@ export function Toasts() {
     const timer = setInterval(() => tick((n) => n + 1), 250);
     return () => clearInterval(timer);
   }, [hasPending]);
-  const dismiss = (message) => () => {
-    messages.value = messages.value.filter((other) => other !== message);
-  };
   return (
     (hasPending || messages.value.length > 0) &&
     html`
@@ -74,7 +78,7 @@ export function Toasts() {
           (message, i) => html`
             <p key=${`message ${i}`}>
               <span><b>${message.title}:</b> ${message.text}</span>
-              <button onClick=${dismiss(message)}>Close</button>
+              <button onClick=${() => dismiss(message)}>Close</button>
             </p>
           `,
         )}

@@ -19,10 +19,10 @@ export function parseSize(text) {
   return Math.floor(number * 1024 ** (unit ? "KMGT".indexOf(unit.toUpperCase()) + 1 : 0));
 }
 
-/** Parses a non-negative integer. */
+/** Parses a non-negative integer, which may have commas between groups of three digits. */
 export function parseCount(text) {
-  if (!/^\s*\d{1,15}\s*$/.test(text)) {
-    throw new Error(`"${text}" is not a valid number: use only digits, as in 1000`);
+  if (!/^\s*(\d{1,15}|[1-9]\d{0,2}(,\d{3}){1,4})\s*$/.test(text)) {
+    throw new Error(`"${text}" is not a valid number: use a whole number, such as 1000`);
   }
-  return Number(text);
+  return Number(text.replaceAll(",", ""));
 }

@@ -18,8 +18,8 @@ assert.deepEqual(["12", "1.5k", "500M", "20 GiB"].map(parseSize), [
 for (const text of ["", "G", "-1G", "1,000M", "5P"]) {
   assert.throws(() => parseSize(text), /not a valid size/, text);
 }
-assert.equal(parseCount("0"), 0);
-for (const text of ["", "-1", "1.000", "1,000", "1e3"]) {
+assert.deepEqual(["0", "1,000", "1,000,000"].map(parseCount), [0, 1000, 1_000_000]);
+for (const text of ["", "-1", "1.000", "1,5", "0,500", "1,0000", "1e3"]) {
   assert.throws(() => parseCount(text), /not a valid number/, text);
 }
 process.stdout.write("passed");

@@ -1,6 +1,6 @@
 // The alerts of a workspace: a list, and the controls that create, test and delete them.
 
-import { post, postIdempotent, topic } from "../api.js";
+import { errorMessage, post, postIdempotent, topic } from "../api.js";
 import { ChangeForm, ItemButton, TextField, useChanges, warning } from "../changes.js";
 import { duration, timestamp } from "../format.js";
 import { useLive } from "../live.js";
@@ -73,7 +73,8 @@ export function Alerts({ workspace }) {
         changes=${changes}
         title="Add an alert"
         button="Add the alert"
-        submit=${(fields) => createAlert(workspace, fields)}
+        submit=${(fields) => addAlert(workspace, fields)}
+        alternative=${{ button: "Add and test", submit: (fields, show) => addAndTestAlert(workspace, fields, show) }}
       >
         <${TextField} name="name" label="Name" required />
         <${TextField}
@@ -101,19 +102,32 @@ export function Alerts({ workspace }) {
   `;
 }
 
+async function addAlert(workspace, fields) {
+  const { name } = await createAlert(workspace, fields);
+  return [`Added alert ${name}. Use Test to check that its notifications arrive.`];
+}
+
+async function addAndTestAlert(workspace, fields, showProgress) {
+  const alert = await createAlert(workspace, fields);
+  const lines = await testAlert(alert, showProgress).catch((e) => [warning(errorMessage(e))]);
+  return [`Added alert ${alert.name}.`, ...lines];
+}
+
+/** Resolves to the fields that identify the new alert. */
 async function createAlert(workspace, fields) {
+  const workspaceId = fields.everywhere.checked ? undefined : workspace;
   const name = fields.name.value.trim();
   const on = [...fields.on].filter((box) => box.checked).map((box) => box.value);
   if (on.length === 0) throw new Error("Select at least one event");
   await postIdempotent("/api/create_alert", {
-    workspaceId: fields.everywhere.checked ? undefined : workspace,
+    workspaceId,
     name,
     on,
     to: fields.to.value.trim(),
     workflow: fields.workflow.value.trim() || undefined,
     after: fields.after.value.trim() ? parseDuration(fields.after.value) : undefined,
   });
-  return [`Added alert ${name}. Use Test to check that its notifications arrive.`];
+  return { workspaceId, name };
 }
 
 async function testAlert(alert, showProgress) {

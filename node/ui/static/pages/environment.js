@@ -26,13 +26,27 @@ export function Environment({ workspace }) {
     ];
   };
   const set = async (fields) => {
-    const [name, value] = [fields.name.value.trim(), fields.value.value];
+    const name = fields.name.value.trim();
+    const original = prefill?.name === name ? prefill.value : undefined;
+    // A text area turns every line break into \n.
+    const unedited = fields.value.value === original?.replace(/\r\n?/g, "\n");
+    const value = unedited ? original : fields.value.value;
+    const current = list.value?.[name];
+    const replaces =
+      current?.workspaceId === workspace && ![original, value].includes(current.value);
+    if (replaces && !confirm(`Replace the variable ${name}? Its value is:\n\n${current.value}`)) {
+      return null;
+    }
     const question =
       `Everyone who can read the workspace can read ${name}. If it holds a credential, set it ` +
       `under Secrets, and list it in pyproject.toml: [tool.coflux] secrets = ["${name}"]` +
       "\n\nSet it as a variable anyway?";
     if (LOOKS_SECRET.test(`${name}=${value}`) && !confirm(question)) return null;
     const lines = await change(`Set ${name}`, { set: { [name]: value } });
+    setPrefill(null);
+    if (!unedited && original?.includes("\r")) {
+      lines.push(warning(`the line breaks in ${name} are now LF. To keep CR, use coflux env set.`));
+    }
     return [...lines, ...whitespaceWarnings(name, value)];
   };
   const remove = (name) =>

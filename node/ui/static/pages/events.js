@@ -1,10 +1,11 @@
 // The events view: the keys that runs are waiting for, and the unconsumed events.
 
 import { errorMessage, get, postIdempotent, topic } from "../api.js";
+import { focusContainer } from "../focus.js";
 import { count, escapeInvisible, timestamp } from "../format.js";
 import { useLive } from "../live.js";
 import { PageHeader } from "../page-header.js";
-import { useDeniedReason } from "../permissions.js";
+import { RoleNote, useDeniedReason } from "../permissions.js";
 import { href } from "../router.js";
 import { Value } from "../run/value.js";
 import { Table } from "../table.js";
@@ -24,6 +25,7 @@ export function Events({ workspace, query }) {
         ${query.key && html`<a class="button" href=${href("events")}>All keys</a>`}
       <//>
       ${problem && html`<p class="problem">${problem}</p>`}
+      <${RoleNote} role="submit" action="Sending or deleting an event" />
       <${EventSender} key=${eventKey} workspace=${workspace} eventKey=${eventKey} focus=${chosen} done=${refresh} />
       ${
         value &&
@@ -136,6 +138,9 @@ export function EventSender({ workspace, run, eventKey, focus, done }) {
   const send = async (event) => {
     event.preventDefault();
     const fields = new FormData(event.target);
+    // The button is about to be disabled, and a run's form disappears with its wait.
+    if (run) focusContainer(event.target.closest(".outcome-area, main"));
+    else valueField.current.focus();
     setBusy(true);
     try {
       const key = run ? eventKey : fields.get("key");

@@ -19,6 +19,8 @@ export function Limits({ workspace }) {
   const set = async (fields) => {
     const [name, text] = [fields.name.value.trim(), fields.value.value.trim()];
     const bound = text.includes("/") ? { rate: text } : { limit: parseCount(text) };
+    const question = otherKindQuestion(name, bound, list.value?.[name]);
+    if (question && !confirm(question)) return null;
     await postIdempotent("/api/set_concurrency", { workspaceId: workspace, name, ...bound });
     return [
       bound.rate
@@ -74,6 +76,23 @@ export function Limits({ workspace }) {
       <//>
     <//>
   `;
+}
+
+/** Returns a question if bound would add a second kind of limit instead of changing the current one. */
+function otherKindQuestion(name, bound, { limit = null, rate = null } = {}) {
+  if (bound.rate && rate === null && limit !== null) {
+    return (
+      `${name} has a concurrency limit of ${limit}. To change it, cancel and enter a number.` +
+      `\n\nKeep that limit, and add a rate limit of ${bound.rate}?`
+    );
+  }
+  if (!bound.rate && limit === null && rate !== null) {
+    return (
+      `${name} has a rate limit of ${rate}. To change it, cancel and enter a rate, such as ` +
+      `${bound.limit}/${rate.split("/")[1]}.\n\nKeep that rate, and add a concurrency limit of ${bound.limit}?`
+    );
+  }
+  return "";
 }
 
 /** Warns if no task uses the limit called name, since the name may be misspelled. */

@@ -3,6 +3,7 @@
 import { postIdempotent, topic } from "../api.js";
 import { now } from "../connection.js";
 import { Field, encode, fieldForSchema, resolveRef, toInputValue } from "../fields.js";
+import { focusContainer } from "../focus.js";
 import { duration, timestamp } from "../format.js";
 import { useLive } from "../live.js";
 import { Markdown } from "../markdown.js";
@@ -93,6 +94,7 @@ export function Question({ id, run, done }) {
   if (!doc) return null;
   const respondWith = async (endpoint, text, description) => {
     setProblem("");
+    focusContainer(form.current.closest(".outcome-area, main"));
     setBusy(true);
     const toast = `${doc.title ?? run.target ?? id}: ${description}`;
     const sent = await undoable(toast, () =>

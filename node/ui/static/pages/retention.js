@@ -86,19 +86,20 @@ export function RetentionForm({ workspace, history, refresh }) {
     const workflow = fields.workflow?.value.trim();
     const scoped = scope !== "mesh" && Object.keys(limits).some((n) => !FIELDS[n].meshWide);
     const request = { workspaceId: scoped ? workspace : undefined, workflow, ...limits };
+    const affected =
+      workflow ?? (scope === "mesh" ? "workspaces without their own limit" : "this workspace");
     const effects = Object.entries(limits)
       .filter(([name, value]) => FIELDS[name].deletesRuns && value < current(name, workflow))
       .map(([name, value]) => {
         const { label, format } = FIELDS[name];
-        return `"${label}" falls from ${format(current(name, workflow))} to ${format(value)}. Runs beyond that are deleted, with their values and logs.`;
+        return `"${label}" falls from ${format(current(name, workflow))} to ${format(value)}. The oldest finished runs of ${affected} are deleted until the rest fit this limit, with their values and logs.`;
       });
     if (limits.keepDisk > 0 || limits.keepValuesMs > 0) {
       showProgress("Measuring what the limits remove…");
       effects.push(...previewText(await post("/api/preview_history", request, PREVIEW_TIMEOUT)));
     }
-    if (effects.length > 0 && !confirm([...effects, "Remove this permanently?"].join("\n\n"))) {
-      return null;
-    }
+    const question = "Deleted runs, values and files cannot be recovered. Change the limits?";
+    if (effects.length > 0 && !confirm([...effects, question].join("\n\n"))) return null;
     await post("/api/set_history", request);
     setScope("workspace");
     return ["Changed the retention limits.", ...(await workflowWarnings(workspace, workflow))];

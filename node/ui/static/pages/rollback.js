@@ -7,12 +7,13 @@ import { activationReport, readAutomation } from "./activation.js";
 /** How long a node may take to import a version, in ms. */
 const IMPORT_TIMEOUT = 10 * 60_000;
 
-/** An action for useChanges. It fails unless expects is still the current version. */
-export async function rollBack({ workspace, name, version, expects }, showProgress) {
-  const question =
-    `Roll ${name} back to version ${version}? New runs will use its code, and its schedules and ` +
-    "triggers replace the current ones. Runs that have started keep their version.";
-  if (!confirm(question)) return null;
+/**
+ * An action for useChanges. It fails unless expects is still the current version. modules are those
+ * that the deployment serves now.
+ */
+export async function rollBack({ workspace, name, version, expects, modules }, showProgress) {
+  const current = await readAutomation(workspace);
+  if (!confirm(rollbackQuestion(name, version, modules, current))) return null;
   showProgress(`A node is importing version ${version} of ${name}…`);
   const before = await readAutomation(workspace);
   const request = { workspaceId: workspace, name, version, expects };
@@ -33,6 +34,26 @@ export async function rollBack({ workspace, name, version, expects }, showProgre
     ...(deployed.warnings ?? []).map(warning),
     ...(lines.length > 0 ? lines : ["No schedule or trigger was added or removed."]),
   ];
+}
+
+/** What an earlier version declares is known only after a node has imported it. */
+function rollbackQuestion(name, version, modules, automation) {
+  const declared = [
+    ...Object.entries(automation?.schedules ?? {})
+      .filter(([, s]) => s.declared && modules.includes(s.module))
+      .map(([schedule]) => `schedule ${schedule}`),
+    ...Object.keys(automation?.triggers ?? {})
+      .filter((trigger) => modules.includes(trigger.split("/")[0]))
+      .map((trigger) => `trigger ${trigger}`),
+  ];
+  return [
+    `Roll ${name} back to version ${version}? New runs will use its code. Runs that have started keep their version.`,
+    `The schedules and triggers that version ${version} declares replace the current ones, so some may be added, changed or removed.`,
+    declared.length > 0 &&
+      `Each of these is removed unless version ${version} also declares it: ${declared.join(", ")}.`,
+  ]
+    .filter(Boolean)
+    .join("\n\n");
 }
 
 /** renamed maps the new names of triggers to their old ones. */

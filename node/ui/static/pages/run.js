@@ -53,6 +53,11 @@ export function Run({ workspace, parts: [run], query }) {
   useEffect(() => {
     if (model.complete && !item) select(model.reveal(model.cause?.step ?? step));
   }, [model.complete, step?.finished]);
+  // After a retry, the failure that was selected no longer describes the run.
+  useEffect(() => {
+    const selected = item && representative(item, model, now.peek());
+    if (["failed", "abandoned"].includes(selected?.state)) select(model.reveal(step));
+  }, [step?.rerunAt]);
   // The item selected in the graph may not have a row in the timeline yet.
   useEffect(() => {
     if (tab !== "" || !item || model.rows().some((row) => row.item === item)) return;

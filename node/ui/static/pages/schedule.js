@@ -4,7 +4,7 @@ import { postIdempotent } from "../api.js";
 import { count, dueTime } from "../format.js";
 import { useCurrent, useLive } from "../live.js";
 import { PageHeader } from "../page-header.js";
-import { useDeniedReason } from "../permissions.js";
+import { RoleNote, useDeniedReason } from "../permissions.js";
 import { href, route, updateQuery } from "../router.js";
 import { Table } from "../table.js";
 import { undoable } from "../toasts.js";
@@ -103,6 +103,7 @@ export function SchedulePage({ workspace, name }) {
         </span>
       </div>
       <${Notices} name=${name} schedule=${s} problem=${actionProblem || problem || runs.problem} />
+      <${RoleNote} role="submit" action="Changing or running a schedule" />
       ${
         range &&
         html`<${BackfillForm} key=${range.from} workspace=${workspace} name=${name} schedule=${s} range=${range} close=${closeForm} />`

@@ -5,7 +5,7 @@ import { focusWithArrowKeys } from "../arrow-keys.js";
 import { dueTime } from "../format.js";
 import { live, useLive } from "../live.js";
 import { PageHeader } from "../page-header.js";
-import { useDeniedReason } from "../permissions.js";
+import { RoleNote, useDeniedReason } from "../permissions.js";
 import { href } from "../router.js";
 import { Headings } from "../table.js";
 import { html, useState } from "../view.js";
@@ -49,6 +49,7 @@ function ScheduleList({ workspace }) {
         <${AddSchedule} workflows=${workflows} />
       <//>
       ${problem && html`<p class="problem">${problem}</p>`}
+      <${RoleNote} role="submit" action="Changing or running a schedule" />
       ${
         value &&
         rows.length === 0 &&

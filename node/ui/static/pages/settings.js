@@ -27,12 +27,12 @@ function ChangeCommands({ role, commands }) {
 export function Deployments({ workspace }) {
   const list = useLive(topic("workspaces", workspace, "deployments"), 5000);
   const changes = useChanges("worker", list.refresh);
-  const rollbackButton = (name, version, expects) => html`
+  const rollbackButton = (name, version, expects, modules) => html`
     <${ItemButton}
       changes=${changes}
       label="Roll back"
       name=${`${name} to version ${version}`}
-      onClick=${() => changes.run((show) => rollBack({ workspace, name, version, expects }, show))}
+      onClick=${() => changes.run((show) => rollBack({ workspace, name, version, expects, modules }, show))}
     />
   `;
   return html`
@@ -75,7 +75,7 @@ function deploymentRow(
                 <div key=${v.version} class="earlier-version">
                   ${v.version}${origin(v)}: ${changedText(v.createdAt, v.createdBy)}, ${bytes(v.size)}
                   ${v.git && ", "}<${Commit} git=${v.git} />${" "}
-                  ${rollbackButton(name, v.version, version)}
+                  ${rollbackButton(name, v.version, version, modules)}
                 </div>
               `,
             )}

@@ -1,12 +1,12 @@
 // The state view: the values that workflows keep between runs, their locks and their history.
 
-import { errorMessage, postIdempotent, topic } from "../api.js";
+import { errorMessage, get, postIdempotent, topic } from "../api.js";
 import { ItemButton, Report, useChanges } from "../changes.js";
 import { toJSON } from "../fields.js";
 import { count, escapeInvisible, timestamp } from "../format.js";
 import { useLive } from "../live.js";
 import { PageHeader } from "../page-header.js";
-import { useDeniedReason } from "../permissions.js";
+import { RoleNote, useDeniedReason } from "../permissions.js";
 import { plainJSON } from "../plain-json.js";
 import { href } from "../router.js";
 import { Value } from "../run/value.js";
@@ -112,7 +112,7 @@ function Details({ workspace, name }) {
               current
                 ? html`
                   <${Value}
-                    key=${`${current.workspaceId}/${current.version}`}
+                    key=${versionKey(current)}
                     value=${current.content.value}
                     eager
                   />
@@ -125,10 +125,10 @@ function Details({ workspace, name }) {
           <${Editor}
             workspace=${workspace}
             name=${name}
-            initial=${editableJSON(current?.content)}
-            deletable=${current?.workspaceId === workspace}
+            current=${current}
             done=${refresh}
           />
+          <${RoleNote} role="operate" action="Setting, deleting or restoring a state" />
           ${state.history && html`<h2>History</h2>`}
           <${Report} changes=${changes} />
           <${Table}
@@ -152,10 +152,14 @@ function editableJSON(content) {
   return data === undefined ? "" : toJSON(data);
 }
 
-/** The field follows initial, the current value, until the user edits it. */
-function Editor({ workspace, name, initial, deletable, done }) {
-  const [edited, setText] = useState(null);
-  const text = edited ?? initial;
+const versionKey = (current) => (current ? `${current.workspaceId}/${current.version}` : "");
+
+/** The field follows the current value until the user edits it. */
+function Editor({ workspace, name, current, done }) {
+  const [edit, setEdit] = useState(null); // { text, base }; base is the version when editing began
+  const initial = editableJSON(current?.content);
+  const text = edit?.text ?? initial;
+  const deletable = current?.workspaceId === workspace;
   const [problem, setProblem] = useState("");
   const denied = useDeniedReason("operate");
   const target = JSON.stringify({ workspaceId: workspace, name });
@@ -163,18 +167,30 @@ function Editor({ workspace, name, initial, deletable, done }) {
     setProblem("");
     postIdempotent(path, body).then(
       () => {
-        setText(null);
+        setEdit(null);
         done();
       },
       (error) => setProblem(errorMessage(error)),
     );
   };
-  const set = (event) => {
+  const set = async (event) => {
     event.preventDefault();
     try {
       JSON.parse(text);
     } catch {
       setProblem('The value is not valid JSON. Put a string in double quotes: "2026-01-31".');
+      return;
+    }
+    // JSON would turn an unedited tuple into a list, or a date into a string.
+    if (text === initial) {
+      setEdit(null);
+      setProblem("Nothing to set: this is the current value.");
+      return;
+    }
+    try {
+      if (!(await confirmOverwrite(workspace, name, edit.base))) return;
+    } catch (error) {
+      setProblem(errorMessage(error));
       return;
     }
     send("/api/set_state", `${target.slice(0, -1)},"value":${text}}`); // preserves precision
@@ -189,7 +205,7 @@ function Editor({ workspace, name, initial, deletable, done }) {
           aria-label="New value as JSON"
           placeholder="New value as JSON"
           value=${text}
-          onInput=${(event) => setText(event.target.value)}
+          onInput=${(event) => setEdit({ text: event.target.value, base: edit?.base ?? versionKey(current) })}
         />${" "}
         <button disabled=${denied !== ""} title=${denied}>Set</button>${" "}
         <button type="button" disabled=${denied !== "" || !deletable} title=${denied} onClick=${remove}>
@@ -199,6 +215,14 @@ function Editor({ workspace, name, initial, deletable, done }) {
       ${problem && html`<p class="problem" role="alert">${problem}</p>`}
     </section>
   `;
+}
+
+/** Asks before replacing a version other than base. The page may not show the newest one yet. */
+async function confirmOverwrite(workspace, name, base) {
+  const { current } = await get(topic("workspaces", workspace, "state", name));
+  if (versionKey(current) === base) return true;
+  const change = current ? `changed to ${escapeInvisible(current.preview)}` : "been deleted";
+  return confirm(`${name} has ${change} since you began editing. Set your value anyway?`);
 }
 
 function Change({ workspace, version: { workspaceId, setAt, runId, workflow, setBy } }) {

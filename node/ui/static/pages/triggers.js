@@ -6,7 +6,7 @@ import { ago, count, duration, escapeInvisible, timestamp } from "../format.js";
 import { failedEventsQuery } from "../home/assess.js";
 import { useLive } from "../live.js";
 import { PageHeader } from "../page-header.js";
-import { useDeniedReason } from "../permissions.js";
+import { RoleNote, useDeniedReason } from "../permissions.js";
 import { href } from "../router.js";
 import { Headings } from "../table.js";
 import { html, useState } from "../view.js";
@@ -49,6 +49,7 @@ export function Triggers({ workspace, query }) {
         }
       <//>
       ${problem && html`<p class="problem">${problem}</p>`}
+      <${RoleNote} role="submit" action="Changing a trigger" />
       ${
         !problem &&
         overview.problem &&

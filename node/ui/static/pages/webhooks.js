@@ -5,7 +5,7 @@ import { Copyable } from "../copy.js";
 import { bytes, count, duration, escapeInvisible, timestamp } from "../format.js";
 import { useLive } from "../live.js";
 import { PageHeader } from "../page-header.js";
-import { useDeniedReason } from "../permissions.js";
+import { RoleNote, useDeniedReason } from "../permissions.js";
 import { href } from "../router.js";
 import { Headings } from "../table.js";
 import { html, useState } from "../view.js";
@@ -16,6 +16,7 @@ export function Webhooks({ workspace }) {
     <div class="page">
       <${PageHeader} />
       ${problem && html`<p class="problem">${problem}</p>`}
+      <${RoleNote} role="operate" action="Changing a webhook" />
       ${
         value?.length === 0 &&
         html`

@@ -2,11 +2,12 @@
 // options.
 
 import { errorMessage, post } from "../api.js";
+import { focusContainer } from "../focus.js";
 import { count } from "../format.js";
-import { useDeniedReason } from "../permissions.js";
+import { RoleNote, useDeniedReason } from "../permissions.js";
 import { href } from "../router.js";
 import { undoable } from "../toasts.js";
-import { html, useState } from "../view.js";
+import { html, useRef, useState } from "../view.js";
 import { useDetails } from "./details.js";
 import { RepairDialog } from "./repair.js";
 import {
@@ -31,7 +32,9 @@ export function Actions({ workspace, run, path, model, selected }) {
   const { doc } = useDetails(path, selected);
   const hasArguments = Boolean(selected?.argumentsText) || doc?.arguments.length > 0;
   const { root } = model;
+  const buttons = useRef(null);
   const perform = (action) => async () => {
+    focusContainer(buttons.current);
     setBusy(true);
     setProblem("");
     await action().catch((error) => setProblem(errorMessage(error)));
@@ -132,7 +135,7 @@ export function Actions({ workspace, run, path, model, selected }) {
     });
   }
   return html`
-    <div class="actions">
+    <div class="actions" ref=${buttons}>
       ${
         !root.finished &&
         html`<button disabled=${busy || denied !== ""} title=${denied} onClick=${cancel}>${force ? "Force cancel" : "Cancel"}</button>`
@@ -153,6 +156,7 @@ export function Actions({ workspace, run, path, model, selected }) {
       />
     </div>
     ${problem && html`<p class="problem" role="alert">${problem}</p>`}
+    <${RoleNote} role="submit" action="Cancelling or rerunning a run" />
     ${
       repair &&
       html`

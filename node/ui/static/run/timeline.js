@@ -217,6 +217,7 @@ function rowNote(item, model) {
       item.argumentsText && `(${escapeInvisible(item.distinctArguments ?? item.argumentsText)})`,
       item.items && callCountText([item]),
       item.failedItems > 0 && `${count(item.failedItems, "item")} failed`,
+      item.last.cached && "cached",
       attemptText(item),
       item.state === "queued" && item.last.reason,
       !model.current.has(item) && "superseded",
@@ -225,12 +226,14 @@ function rowNote(item, model) {
       .join(" · ");
   }
   const { steps, current, counts, retried } = item;
+  const cached = current.reduce((n, step) => n + (step.last.cached ? 1 : 0), 0);
   return [
     callCountText(current),
     stateCountsText(
       counts,
       STATES.filter((state) => state !== "completed"),
     ),
+    cached > 0 && `${cached.toLocaleString("en")} cached`,
     retried > 0 && `${retried} retried`,
     steps.length > current.length &&
       `${(steps.length - current.length).toLocaleString("en")} superseded`,
