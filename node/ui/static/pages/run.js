@@ -53,11 +53,12 @@ export function Run({ workspace, parts: [run], query }) {
   useEffect(() => {
     if (model.complete && !item) select(model.reveal(model.cause?.step ?? step));
   }, [model.complete, step?.finished]);
-  // After a retry, the failure that was selected no longer describes the run.
+  // After a successful retry, the failure that was selected no longer describes the run.
   useEffect(() => {
+    if (!step?.rerunAt || step.state !== "completed") return;
     const selected = item && representative(item, model, now.peek());
     if (["failed", "abandoned"].includes(selected?.state)) select(model.reveal(step));
-  }, [step?.rerunAt]);
+  }, [step?.rerunAt, step?.state]);
   // The item selected in the graph may not have a row in the timeline yet.
   useEffect(() => {
     if (tab !== "" || !item || model.rows().some((row) => row.item === item)) return;
