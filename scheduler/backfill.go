@@ -192,7 +192,7 @@ func (f *firing) retryFailed() error {
 		for _, n := range f.Failed {
 			m := slices.Index(other.Plan.Each.Values, f.Plan.Each.Values[n])
 			if m >= other.Started || slices.Contains(other.Waiting, int64(m)) || slices.Contains(other.RunIndexes, m) {
-				return refuse(CodeBadRequest, "backfill %s has yet to finish a time that has failed in %s: wait for it, or delete it", other.Name, f.Name)
+				return refuse(CodeBadRequest, "backfill %s has yet to finish a time that has failed in %s: wait for it, resume it if it is paused, or delete it", other.Name, f.Name)
 			}
 		}
 	}

@@ -149,8 +149,9 @@ func continueBackfill(ctx context.Context, a *app, c *client.Client, r client.Sc
 	if len(progress.Failed) == 0 {
 		return clierr.WithHint(fmt.Errorf("backfill %s has already succeeded", r.Name), "to rerun it, delete it first: coflux schedules delete "+r.Name)
 	}
-	a.logf("Rerunning %s.", human.Count(len(progress.Failed), "failed run"))
-	_, err = c.RunSchedule(ctx, r.WorkspaceID, r.Name)
+	if _, err = c.RunSchedule(ctx, r.WorkspaceID, r.Name); err == nil {
+		a.logf("Rerunning %s.", human.Count(len(progress.Failed), "failed run"))
+	}
 	return err
 }
 

@@ -202,7 +202,9 @@ func (h *scheduleHistory) selectTimes(times []int64, skipSucceeded bool, plan *s
 	} else if skipped > 0 {
 		doc.Summary += " It leaves out " + countTimes(skipped) + " that already succeeded."
 	}
-	if doc.Succeeded > skipped {
+	if doc.Succeeded > skipped && skipSucceeded {
+		warnings = append(warnings, countTimes(doc.Succeeded-skipped)+" failed after an earlier success and will run again, which repeats side effects.")
+	} else if doc.Succeeded > skipped {
 		warnings = append(warnings, countTimes(doc.Succeeded-skipped)+" already succeeded and will run again, which repeats side effects.")
 	}
 	if doc.Unknown > 0 {

@@ -163,7 +163,7 @@ func TestScheduleHistory(t *testing.T) {
 		t.Errorf("without the successes: %+v", rest)
 	}
 	add("Rrefresh", "deleted-backfill", "error", day(3), day(12), archive.RunPreview{Labels: state.Labels{scheduler.BackfillLabel: "s"}})
-	if rest := r.backfill("2025-05-03", "2025-05-04", `,"skipSucceeded":true`); rest.Runs != 1 || !strings.Contains(rest.Warning, "1 scheduled time already succeeded") {
+	if rest := r.backfill("2025-05-03", "2025-05-04", `,"skipSucceeded":true`); rest.Runs != 1 || !strings.Contains(rest.Warning, "1 scheduled time failed after an earlier success") {
 		t.Errorf("after a failure that followed a success: %+v", rest)
 	}
 }
