@@ -170,7 +170,7 @@ func (n *node) observations(run string) []client.Observation {
 // TestDeadlinesOutliveTheMesh keeps the mesh down beyond the deadline of a wait. What has arrived
 // before the deadline wins, and what arrives after it loses.
 func TestDeadlinesOutliveTheMesh(t *testing.T) {
-	t.Parallel()
+	// It is not parallel, because all runs must start before the first deadline.
 	slow(t)
 	const length = 15 * time.Second
 	m := newMesh(t)
