@@ -288,10 +288,12 @@ func TestStateInWebUI(t *testing.T) {
 	page.awaitText("Not locked", "counters/increment ("+waiter+")")
 	set("seven")
 	page.awaitText("not valid JSON")
+	page.eval(`window.confirm = (text) => { window.question = text; return true; }`)
 	set("12345678901234567890")
 	page.awaitText("by a user")
+	page.awaitEval("true", `String(/since you began editing/.test(window.question))`)
 	n.expectCLI("^12345678901234567890\n$", "state", "get", "count")
-	page.eval(`window.confirm = () => true; document.querySelector(".page form button[type=button]").click()`)
+	page.eval(`document.querySelector(".page form button[type=button]").click()`)
 	page.awaitText("There is no value", "deleted")
 	if len(page.scriptErrors) > 0 {
 		t.Errorf("script errors: %s", strings.Join(page.scriptErrors, "\n"))

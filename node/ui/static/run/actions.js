@@ -34,7 +34,7 @@ export function Actions({ workspace, run, path, model, selected }) {
   const { root } = model;
   const buttons = useRef(null);
   const perform = (action) => async () => {
-    focusContainer(buttons.current);
+    if (buttons.current.contains(document.activeElement)) focusContainer(buttons.current);
     setBusy(true);
     setProblem("");
     await action().catch((error) => setProblem(errorMessage(error)));
