@@ -158,12 +158,19 @@ PEERS: dict[str, Callable[[], list[float]]] = {
 }
 
 
-def output(*command: str) -> Any:
+def output(*command: str, attempts: int = 1) -> Any:
     """Runs a command, and returns the JSON that it prints."""
-    result = subprocess.run(command, capture_output=True, text=True)
-    if result.returncode != 0:
-        sys.exit(f"{' '.join(command)} failed:\n{result.stderr}")
-    return json.loads(result.stdout)
+    for _ in range(attempts):
+        result = subprocess.run(command, capture_output=True, text=True)
+        if result.returncode == 0:
+            return json.loads(result.stdout)
+        print(f"{' '.join(command)} failed:\n{result.stderr}", file=sys.stderr)
+    sys.exit(1)
+
+
+def measure_peer(name: str) -> Any:
+    # Celery's client occasionally times out on a result in W4.
+    return output(sys.executable, os.path.abspath(__file__), name, attempts=3)
 
 
 def measure_coflux(directory: str, nodes: int, suffix: str = "") -> list[float]:
@@ -181,7 +188,7 @@ def main(rounds: int, newest: str, *older: str) -> None:
             f"{newest}, reused": measure_coflux(newest, 1, "-reused"),
             f"{newest}, 3 nodes": measure_coflux(newest, 3),
             **{directory: measure_coflux(directory, 1) for directory in older},
-            **{name: output(sys.executable, os.path.abspath(__file__), name) for name in PEERS},
+            **{name: measure_peer(name) for name in PEERS},
         }
         for name, values in row.items():
             results.setdefault(name, []).append(values)
