@@ -36,8 +36,9 @@ if TYPE_CHECKING:
 class CofluxError(Exception):
     """The base class of this package's exceptions, except Interrupted.
 
-    That includes ExecutionError, so it also catches whatever an awaited call has raised. A wrong
-    argument raises a plain TypeError or ValueError.
+    That includes ExecutionError, so it also catches what an awaited call has raised, unless that
+    exception's class cannot be subclassed, like pydantic's ValidationError. A wrong argument raises
+    a plain TypeError or ValueError.
     """
 
     _coflux_reported_as: type[Exception]  # if set, a failed run has this class as its error type

@@ -195,7 +195,7 @@ def describe(name: str, node: ast.AST) -> str:
     init = next((method for method in methods if method.name == "__init__"), None)
     bases = [ast.unparse(base).partition("[")[0] for base in node.bases]
     bases = [
-        base
+        {"_Path": "pathlib.Path", "_handles.Handle": "Handle"}.get(base, base)
         for base in bases
         if base not in ("_Frozen", "Generic", "Protocol", "NamedTuple", "Exception")
     ]
