@@ -52,6 +52,8 @@ var allowedImports = map[string][]string{
 	"cmd/internal/crontab": {"cmd/internal/clierr", "cmd/internal/human", "cmd/internal/wait", "node/api/client", "node/text/decode", "scheduler/cron", "scheduler/timezones"},
 	// Runs and compares benchmarks.
 	"cmd/internal/bench": {"cmd/internal/clierr", "cmd/internal/human", "cmd/internal/localmesh", "cmd/internal/version", "node/api/client"},
+	// The harness of the end-to-end tests.
+	"cmd/internal/e2e": {"cmd/internal/checker", "cmd/internal/contract", "consensus/trust", "node/api/client", "node/testkit/faulttest", "pyexec/testpython"},
 	// Parses iCalendar files.
 	"cmd/internal/ics": {"scheduler/timezones"},
 	"cmd/internal/...": {"node", "node/api/client", "node/text/suggest", "consensus/trust", "pyexec", "pyexec/sdk", "cmd/internal/..."},

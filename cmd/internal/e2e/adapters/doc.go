@@ -1,0 +1,3 @@
+// Package adapters tests nodes with Python packages that pip installs. It needs a package index, and
+// .ci/adapters runs it.
+package adapters

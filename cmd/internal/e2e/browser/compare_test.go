@@ -1,0 +1,70 @@
+package browser
+
+import (
+	"testing"
+
+	"github.com/coflux-mesh/coflux/cmd/internal/e2e"
+)
+
+const comparedModule = `
+from coflux import Metric, task, workflow
+
+
+@task()
+def learn(rate):
+    loss = Metric("loss", throttle=None)
+    for i in range(5):
+        loss.record(1 / (1 + i * rate), at=i)
+
+
+@workflow()
+def train(rate, fails=False):
+    learn(rate)
+    if fails:
+        raise ValueError("no such rate")
+    return [rate]
+`
+
+// TestCompareRuns checks that a run is shown next to the last successful run, or a run that the
+// user chooses, with both in one chart.
+func TestCompareRuns(t *testing.T) {
+	e2e.Slow(t)
+	t.Parallel()
+	chromium(t)
+	m := e2e.NewMesh(t)
+	m.Write("compared.py", comparedModule)
+	n := m.Add("--repo", "compared")
+	m.Ready()
+	first, lastSuccessfulRun := n.ExpectCLI("^R", "submit", "compared/train", "1"), n.ExpectCLI("^R", "submit", "compared/train", "2")
+	n.CLI("submit", "compared/train", "7", "--arg", "fails=true")
+	page := openTab(t, "http://"+n.Host()+"/")
+	page.awaitText("Run a workflow")
+	page.call("Runtime.enable", nil)
+	page.eval(`location.hash = "#/runs?q=failed"`)
+	page.awaitEval("1", `document.querySelectorAll(".row").length`)
+	page.eval(`document.querySelector(".row a").click()`)
+	page.awaitText("no such rate")
+	page.eval(`(() => {
+	  const Real = EventSource;
+	  window.streams = new Set();
+	  window.EventSource = class extends Real {
+	    constructor(path) { super(path); streams.add(this); }
+	    close() { super.close(); streams.delete(this); }
+	  };
+	})()`)
+	page.eval(`[...document.querySelectorAll(".actions a")].find((a) => a.textContent === "Compare").click()`)
+	page.awaitText(lastSuccessfulRun, "7, true", "[2]", "ValueError: no such rate", "learn", "loss, before", "loss, this run")
+	page.awaitEval("true", `document.querySelector(".compare canvas")?.width > 100`)
+	page.awaitEval("0", `streams.size`) // open streams would block a second window: a browser allows six connections
+	page.eval(`(() => { const s = document.querySelector(".compare select"); s.value = "` + first + `"; s.dispatchEvent(new Event("change", { bubbles: true })); })()`)
+	page.awaitText("[1]")
+	page.awaitEval("true", `location.hash.endsWith("with=`+first+`")`)
+
+	page.eval(`location.hash = "#/workflows/compared/train?like=` + first + `"`)
+	page.awaitEval("1", `document.getElementById("argument-0")?.value`)
+	page.eval(`location.hash = "#/workflows/compared/train"`) // navigate as search does; that run's arguments are not carried over
+	page.awaitEval("", `document.getElementById("argument-0")?.value`)
+	if len(page.scriptErrors) > 0 {
+		t.Errorf("script errors: %s", page.scriptErrors)
+	}
+}

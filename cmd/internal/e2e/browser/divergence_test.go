@@ -1,0 +1,47 @@
+package browser
+
+import (
+	"testing"
+
+	"github.com/coflux-mesh/coflux/cmd/internal/e2e"
+)
+
+const sagaModule = `
+from coflux import task, workflow
+
+
+@task
+def charge():
+    raise ValueError("declined")
+
+
+@task
+def release():
+    pass
+
+
+@workflow(durable=True)
+def order():
+    try:
+        charge()
+    except ValueError:
+        release()
+        raise
+`
+
+// TestWebUIConfirmsRetryOfCaughtFailure retries a workflow that has compensated for a failure.
+func TestWebUIConfirmsRetryOfCaughtFailure(t *testing.T) {
+	e2e.Slow(t)
+	t.Parallel()
+	chromium(t)
+	m := e2e.NewMesh(t)
+	m.Write("saga.py", sagaModule)
+	n := m.Add("--repo", "saga")
+	m.Ready()
+	run := e2e.SubmitNoWait(n, "saga/order")
+	page := openTab(t, "http://"+n.Host()+"/#/run/"+run)
+	page.awaitText("Retry from failure")
+	page.eval(`window.confirm = (text) => { window.confirmText = text; return true; }; document.querySelector(".actions .primary").click()`)
+	page.awaitText("This attempt does not replay that failure")
+	page.awaitEval("true", `/charge .* continued and called release/.test(window.confirmText)`)
+}

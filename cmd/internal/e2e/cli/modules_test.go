@@ -1,0 +1,193 @@
+package cli
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/coflux-mesh/coflux/cmd/internal/e2e"
+)
+
+// reloadLatency is how long new code takes to go live on an idle machine: one second, plus its
+// import time.
+const reloadLatency = 2 * time.Second
+
+// versionedModule returns a module whose code reports the given version.
+func versionedModule(version string) string {
+	return `
+import flows
+from coflux import workflow
+
+@workflow()
+def version(token, gate):
+    flows.effect("start", token)
+    flows.wait_for_gate(gate)
+    flows.effect("end", token)
+    return "` + version + `"
+`
+}
+
+// runVersion runs versions.version and returns its value.
+func runVersion(m *e2e.Mesh, n *e2e.Node, token string) string {
+	m.T.Helper()
+	o := n.CLI("submit", "versions/version", `"`+token+`"`, `""`, "-o", "json")
+	if o.Status != 0 {
+		m.T.Fatalf("submit: %s", o)
+	}
+	for _, v := range []string{"one", "two", "three"} {
+		if strings.Contains(o.Stdout, `"`+v+`"`) {
+			return v
+		}
+	}
+	m.T.Fatalf("no version in %s", o.Stdout)
+	return ""
+}
+
+// TestReload edits a module: new executions use the new code, a running execution finishes on the
+// old code, and if the code is broken, the last good version is still served.
+func TestReload(t *testing.T) {
+	e2e.Slow(t)
+	t.Parallel()
+	m := e2e.NewMesh(t)
+	save := func(text string) { // atomically, because the node would also serve the truncated file
+		m.Write("versions.tmp", text)
+		if err := os.Rename(m.Code+"/versions.tmp", m.Code+"/versions.py"); err != nil {
+			t.Fatal(err)
+		}
+	}
+	save(versionedModule("one"))
+	n := m.Add("--repo", "flows", "--repo", "versions", "--reload")
+	m.Ready()
+	if got := runVersion(m, n, "v0"); got != "one" {
+		t.Fatalf("version %s, want one", got)
+	}
+	running := e2e.Launch(t, m.Dir+"/running", m.Dir, []string{e2e.Bin + "/coflux", "--host", n.Host(), "-o", "json", "submit", "versions/version", `"v1"`, `"reload"`})
+	m.AwaitStart("v1")
+
+	save(versionedModule("two"))
+	edited := time.Now()
+	k := 0
+	e2e.Await(t, e2e.WaitTimeout, func() string {
+		k++
+		if got := runVersion(m, n, "v2."+strings.Repeat("x", k)); got != "two" {
+			return "new executions use version " + got
+		}
+		return ""
+	})
+	elapsed := time.Since(edited)
+	t.Logf("the first execution on the new code finished %s after the edit (%s on an idle machine)", elapsed.Round(time.Millisecond), reloadLatency)
+	if elapsed > 5*reloadLatency {
+		t.Errorf("reloading the code took %s", elapsed)
+	}
+	m.OpenGate("reload")
+	if status := running.Wait(t, e2e.WaitTimeout); status != 0 {
+		t.Errorf("the in-progress run ended with status %d", status)
+	}
+	if out, _ := os.ReadFile(m.Dir + "/running"); !strings.Contains(string(out), `"one"`) || strings.Contains(string(out), `"two"`) {
+		t.Errorf("the in-progress run did not finish on the old code: %s", out)
+	}
+
+	save("this is not valid Python\n")
+	e2e.Await(t, e2e.WaitTimeout, func() string {
+		o := n.CLI("nodes")
+		if !strings.Contains(o.Stdout, "n1: module versions failed to load (still serving the last working version):") || !strings.Contains(o.Stdout, "SyntaxError") {
+			return "coflux nodes does not report that the code is broken: " + o.String()
+		}
+		return ""
+	})
+	if log := n.Tail(50); !strings.Contains(log, "module cannot be imported: module=versions") || !strings.Contains(log, "SyntaxError") {
+		t.Errorf("the log does not report that the code is broken:\n%s", log)
+	}
+	if got := runVersion(m, n, "v3"); got != "two" {
+		t.Errorf("version %s is served while the code is broken, want two", got)
+	}
+
+	save(versionedModule("three"))
+	e2e.Await(t, e2e.WaitTimeout, func() string {
+		k++
+		if got := runVersion(m, n, "v4."+strings.Repeat("x", k)); got != "three" {
+			return "after the fix, version " + got + " is used"
+		}
+		return ""
+	})
+	if o := n.CLI("nodes"); strings.Contains(o.Stdout, "failed") {
+		t.Errorf("after the fix: %s", o)
+	}
+	// Broken code does not count as a generation, and nothing is logged when the code is unchanged
+	// after startup.
+	if log := n.Tail(1000); strings.Count(log, "serving module: module=versions") != 3 || !strings.Contains(log, "generation=3") {
+		t.Errorf("the log does not report that the module was served three times:\n%s", log)
+	}
+}
+
+// TestSubmissionsWhileCodeIsBroken saves code that cannot be imported. Submissions report that, and
+// do not import it repeatedly.
+func TestSubmissionsWhileCodeIsBroken(t *testing.T) {
+	t.Parallel()
+	e2e.Slow(t)
+	m := e2e.NewMesh(t)
+	m.Write("versions.py", versionedModule("one"))
+	n := m.Add("--repo", "flows", "--repo", "versions", "--reload")
+	m.Ready()
+	imports := filepath.Join(t.TempDir(), "imports")
+	m.Write("versions.py", fmt.Sprintf("open(%q, 'a').write('x')\nundefined\n", imports))
+	var counts []int
+	for range 4 {
+		if o := n.CLI("submit", "versions/version", "a", "", "--no-wait"); o.Status != 0 || !strings.Contains(o.Stderr, "cannot be imported: NameError") {
+			t.Errorf("submit: %s", o)
+		}
+		data, err := os.ReadFile(imports)
+		if err != nil {
+			t.Fatal(err)
+		}
+		counts = append(counts, len(data))
+	}
+	if counts[3] > 2 { // the first submission, and the change itself
+		t.Errorf("the module was imported %v times", counts)
+	}
+}
+
+// TestSubmissionAfterModuleFix checks that a submission waits for the fix of a module that has
+// never been imported successfully.
+func TestSubmissionAfterModuleFix(t *testing.T) {
+	t.Parallel()
+	e2e.Slow(t)
+	m := e2e.NewMesh(t)
+	m.Write("versions.py", "undefined\n")
+	n := m.Add("--repo", "flows", "--repo", "versions", "--reload")
+	m.Ready()
+	for _, name := range []string{"versions/version", "version"} {
+		if o := n.CLI("submit", name, "a", ""); o.Status != 2 || !strings.Contains(o.Stderr, "module versions failed to import on node n1: NameError") {
+			t.Errorf("before the fix: %s", o)
+		}
+	}
+	m.Write("versions.py", versionedModule("one"))
+	n.ExpectCLI("one", "submit", "--result", "versions/version", "a", "")
+	if o := n.CLI("submit", "versions", "version"); o.Status != 2 || !strings.Contains(o.Stderr, "such as versions/") {
+		t.Errorf("submitting a module name: %s", o)
+	}
+}
+
+// TestBrokenModule includes a module that cannot be imported. The other modules are served, and the
+// node and the CLI report the reason.
+func TestBrokenModule(t *testing.T) {
+	t.Parallel()
+	e2e.Slow(t)
+	m := e2e.NewMesh(t)
+	m.Write("broken.py", "import no_such_module\n")
+	n := m.Add("--repo", "broken", "--repo", "flows")
+	m.Ready()
+	n.ExpectCLI(`(?m)^n1 \* .* broken \(failed\), flows$`, "nodes")
+	n.ExpectCLI(`(?m)^n1: module broken failed to load \(not served\):\n  .*no_such_module`, "nodes")
+	if log := n.Tail(100); !strings.Contains(log, "module cannot be imported: module=broken") || !strings.Contains(log, "no_such_module") {
+		t.Errorf("the log does not name the module and the reason:\n%s", log)
+	}
+	run := n.ExpectCLI(`^R\w+\n$`, "submit", "flows/hello", `"Joe"`)
+	n.ExpectCLI(`^"Hello, Joe!"\n$`, "runs", "result", run)
+	if o := n.CLI("submit", "broken/anything"); o.Status != 2 || !strings.HasPrefix(o.Stderr, "failed to get workflow: ") {
+		t.Errorf("submit to the broken module: %s", o)
+	}
+}

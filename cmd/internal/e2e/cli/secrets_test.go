@@ -1,0 +1,115 @@
+package cli
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/coflux-mesh/coflux/cmd/internal/e2e"
+)
+
+// secretLeakModule writes its secret to every output that users can read, and passes it to another
+// task. It also writes a marker that must be found, so that the test fails if it searches the wrong
+// places.
+const secretLeakModule = `
+import base64, glob, json, logging, os, subprocess
+from coflux import task, workflow
+from flows import effect, wait_for_gate
+
+logging.basicConfig(level=logging.INFO)
+assert "DB_URL" not in os.environ
+
+@task(secrets=("DB_URL",))
+def fetch(gate):
+    url = os.environ["DB_URL"]
+    effect("start", "fetch")
+    wait_for_gate(gate)
+    print(url, json.dumps([url]), base64.b64encode(b"x" + url.encode()).decode(), "marker-in-logs")
+    logging.warning("connected to %s", url)
+    subprocess.run(["sh", "-c", "echo $DB_URL; echo $DB_URL >&2"], check=True)
+    return {"url": url, "many": [url] * 1000}
+
+@task(secrets="DB_URL")
+def fails():
+    raise ValueError("cannot reach " + os.environ["DB_URL"])
+
+def read(name):
+    try:
+        return open(name, "rb").read()
+    except OSError:
+        return b""  # the process has exited
+
+@task()
+def measure(source):
+    print("measuring", source["url"])
+    lines = [read(name) for name in glob.glob("/proc/[0-9]*/cmdline")]
+    return [len(source["url"]), len(source["many"]), "DB_URL" in os.environ, any(source["url"].encode() in line for line in lines)]
+
+@workflow(durable=True)
+def leak(gate):
+    source = fetch(gate)
+    try:
+        fails()
+    except ValueError as exc:
+        message = str(exc)
+    return [measure(source), message, source["url"], "marker-in-state"]
+`
+
+// TestSecretsDoNotLeak runs tasks with a secret, kills their node while they run, and searches all
+// stored data and responses for the secret.
+func TestSecretsDoNotLeak(t *testing.T) {
+	t.Parallel()
+	e2e.Slow(t)
+	m := e2e.NewMesh(t)
+	m.Write("leaky.py", secretLeakModule)
+	for range 3 {
+		m.Add("--repo", "flows", "--repo", "leaky")
+	}
+	m.Ready()
+	const canary = "postgres://joe:canary-7391@db/x"
+	file := filepath.Join(t.TempDir(), "url")
+	if err := os.WriteFile(file, []byte(canary+"\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	n := m.Nodes[0]
+	n.ExpectCLI(`^Set secret DB_URL in workspace 'default'`, "secrets", "set", "DB_URL", "--file", file)
+	out := n.ExpectCLI("run: R", "submit", "leaky/leak", "held", "--no-wait")
+	run := strings.TrimSuffix(strings.TrimPrefix(out, "Workflow submitted (run: "), ").")
+	m.NodeOfEffect(m.AwaitStart("fetch")).HardKill()
+	m.OpenGate("held")
+	n = m.Running()[0]
+	result, err := m.Result(n, run, e2e.WaitTimeout)
+	if err != nil || result.Value == nil || e2e.Compact(string(result.Value.Data)) != `[[31,1000,false,false],"cannot reach ***","***","marker-in-state"]` {
+		t.Fatalf("%s, %v", result.Raw, err)
+	}
+
+	var responses strings.Builder
+	for _, args := range [][]string{{"runs", "inspect", run}, {"logs", run, "--recursive"}, {"runs", "result", run}, {"secrets", "list"}} {
+		responses.WriteString(n.ExpectCLI("", append(args, "-o", "json")...))
+	}
+	restoredDir := filepath.Join(m.Dir, "restored")
+	n.ExpectCLI("Secrets: 1, encrypted", "backup", "save", filepath.Join(m.Dir, "one.backup"))
+	n.ExpectCLI("", "backup", "restore", filepath.Join(m.Dir, "one.backup"), "--data-dir", restoredDir)
+	for _, n := range m.Running() {
+		n.GracefulStop() // flushes its memory to disk
+	}
+	sources := m.Files()
+	sources["a response"] = responses.String()
+	found := map[string]int{}
+	for source, text := range sources {
+		for _, marker := range []string{"marker-in-logs", "marker-in-state"} {
+			if strings.Contains(text, marker) && !strings.HasPrefix(source, m.Code) {
+				found[marker]++
+			}
+		}
+		for _, encoding := range []string{"canary-7391", "Y2FuYXJ5LTczOT", "NhbmFyeS03Mzkx", "jYW5hcnktNzM5M"} {
+			if strings.Contains(text, encoding) {
+				t.Errorf("%s contains the secret", source)
+			}
+		}
+	}
+	if found["marker-in-logs"] < 3 || found["marker-in-state"] < 3 {
+		t.Errorf("the search found too few markers: %v", found)
+	}
+}

@@ -1,0 +1,94 @@
+package compat
+
+import (
+	"errors"
+	"flag"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strconv"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/coflux-mesh/coflux/cmd/internal/contract"
+	"github.com/coflux-mesh/coflux/cmd/internal/e2e"
+)
+
+var record = flag.Bool("record", false, "write the recordings, and any missing data, for the commits in .ci/baseline (TestRecordBaseline)")
+
+// TestRecordBaseline builds each commit in .ci/baseline and rewrites its recordings. It writes the
+// commit's stored data only if that is missing.
+func TestRecordBaseline(t *testing.T) {
+	if !*record {
+		t.Skip("writes testdata; run with -record")
+	}
+	for i, commit := range e2e.Baseline(t) {
+		t.Run(commit, func(t *testing.T) {
+			old, format := buildCommit(t, commit), i+1
+			if _, err := os.Stat(formatArchive(format)); errors.Is(err, fs.ErrNotExist) {
+				if e2e.LibrariesPython() == "" {
+					t.Fatal("set COFLUX_TEST_PYTHON to an interpreter with NumPy, pandas, pydantic and cloudpickle")
+				}
+				writeData(t, old, format, formatArchive(format))
+			}
+			s := startScenario(t, old)
+			recordings := map[string]contract.Transcript{"commands": commandSurface(t, old), "node": nodeSurface(t, old), "python": pythonSurface(t, old), "routes": s.routeSurface()}
+			openAPI, err := contract.OpenAPI(os.DirFS(old.source))
+			s.must(err)
+			recordings["openapi"] = openAPI
+			recordings["scenario"] = s.play(format)
+			dir := e2e.Source(contract.Dir, commit)
+			if err := os.MkdirAll(dir, 0o755); err != nil || t.Failed() {
+				t.Fatal("no recording was written: ", err)
+			}
+			for _, part := range contract.Parts {
+				if err := os.WriteFile(filepath.Join(dir, part+".txt"), []byte(recordings[part].String()), 0o644); err != nil {
+					t.Fatal(err)
+				}
+			}
+		})
+	}
+}
+
+// programs is one build of coflux and coflux-node.
+type programs struct {
+	bin    string // the directory that contains both binaries
+	source string // the tree they were built from
+}
+
+func (p programs) client() string { return filepath.Join(p.bin, "coflux") }
+
+func (p programs) node() string { return filepath.Join(p.bin, "coflux-node") }
+
+func (p programs) sdk() string { return filepath.Join(p.source, "pyexec", "sdk") }
+
+// buildCommit builds both programs of an earlier commit.
+func buildCommit(t *testing.T, commit string) programs {
+	t.Helper()
+	p := programs{bin: t.TempDir(), source: e2e.Checkout(t, commit)}
+	e2e.GoBuild(t, p.source, commit, "-o", p.bin, "./cmd/coflux", "./cmd/coflux-node")
+	return p
+}
+
+// formatArchive returns the file with the committed data of a format.
+func formatArchive(format int) string {
+	return e2e.Testdata("formats", strconv.Itoa(format)+".tar.gz")
+}
+
+// writeData runs make.py with the programs of a format, and writes their data to archive.
+func writeData(t *testing.T, p programs, format int, archive string) {
+	t.Helper()
+	argv := []string{"/usr/bin/env", formatPython(), e2e.Testdata("formats", "make.py"), p.bin, strconv.Itoa(format), archive}
+	for range 3 {
+		argv = append(argv, strconv.Itoa(e2e.FreePorts(t)))
+	}
+	env := append(startMailbox(t).env, "PYTHONPATH="+p.sdk(), "LIBRARIES="+e2e.LibrariesPython())
+	log := filepath.Join(t.TempDir(), "log")
+	script := e2e.Launch(t, log, ".", argv, env...)
+	if script.Wait(t, 10*time.Minute) != 0 {
+		_ = syscall.Kill(-script.PID(), syscall.SIGKILL) // the nodes that it left behind
+		text, _ := os.ReadFile(log)
+		t.Fatalf("make.py failed:\n%s", text)
+	}
+}

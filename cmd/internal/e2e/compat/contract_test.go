@@ -1,0 +1,321 @@
+package compat
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/coflux-mesh/coflux/cmd/internal/contract"
+	"github.com/coflux-mesh/coflux/cmd/internal/e2e"
+)
+
+// TestContract plays the scenario once against this build, and compares the outcome, the routes and
+// the Python names with the recordings of every baseline commit. See package contract.
+func TestContract(t *testing.T) {
+	t.Parallel()
+	current := programs{bin: e2e.Bin, source: e2e.Source()}
+	s := startScenario(t, current)
+	check := func(part string, observed contract.Transcript) {
+		if err := contract.Check(os.DirFS(current.source), part, observed.Lookup); err != nil {
+			t.Error(err)
+		}
+	}
+	check("python", pythonSurface(t, current))
+	check("routes", s.routeSurface())
+	check("scenario", s.play(len(e2e.Baseline(t))))
+}
+
+// play runs the steps that a commit of the given format supports. The steps of later formats come
+// last, so they cannot affect what the earlier steps observe.
+func (s *scenario) play(format int) contract.Transcript {
+	s.playResults()
+	s.playListings()
+	s.playControl()
+	s.playHTTPRequests()
+	s.playBlockingCommands()
+	s.playInvalidCommands()
+	if format >= 2 {
+		s.playFormat2()
+	}
+	if format >= 3 {
+		s.playFormat3()
+	}
+	if format >= 4 {
+		s.playFormat4()
+	}
+	s.playOutage()
+	return s.transcript()
+}
+
+// playResults covers runs that succeed and fail.
+func (s *scenario) playResults() {
+	s.recordStdout(`coflux submit shop/order 3 '"Joe"'`)
+	s.nameLatestRun("good")
+	s.recordStdout("coflux submit shop/fail")
+	s.nameLatestRun("failed")
+	s.recordStdout("coflux runs result {good}", "coflux runs result {good}:2")
+	s.pollUntil("GET /logs?run={good}", "ordered")
+	s.run(
+		"coflux runs result {good} -o json",
+		"coflux runs result {failed}",
+		"coflux runs result {failed} -o json",
+		"coflux runs inspect {good}",
+		"coflux runs inspect {good} -o json",
+		"coflux runs inspect {failed}",
+		"coflux runs inspect {failed} --no-wait -o json",
+		"coflux logs {good}",
+		"coflux logs {good} -o json",
+	)
+	st := s.run("coflux runs inspect {good} --no-wait")
+	st.properties["prints JSON"] = strconv.FormatBool(strings.HasPrefix(st.stdout, "{"))
+	s.nameID("keyed", "runId", s.run("coflux submit shop/order 1 --no-wait --idempotency-key k -o json"))
+	s.awaitNamedRun("keyed")
+	s.recordStdout("coflux submit shop/order 2 --no-wait --idempotency-key k", "coflux runs result {keyed}")
+	s.run("coflux workflow.run shop report -o json")
+	s.nameLatestRun("report")
+	s.nameID("asset", "assetId", s.run("coflux runs result {report} -o json"))
+	s.run("coflux assets inspect {asset} -o json")
+	st = s.run("coflux assets download {asset} --to files")
+	text, _ := os.ReadFile(filepath.Join(s.Dir, "files", "report.txt"))
+	st.properties["files/report.txt"] = strconv.Quote(string(text))
+	s.ids["blob"] = fmt.Sprintf("%x", sha256.Sum256([]byte("four pages")))
+	s.recordStdout("coflux blobs put files/report.txt", "coflux blobs get {blob}")
+	s.request("HEAD /blobs/{blob}")
+}
+
+// playListings covers the commands that show the state of the mesh.
+func (s *scenario) playListings() {
+	s.recordColumns("coflux runs list")
+	s.recordColumns("coflux workspaces list")
+	s.run(
+		"coflux runs list --limit 3 -o json",
+		"coflux workspaces list -o json",
+		"coflux manifests inspect -o json",
+		"coflux nodes -o json",
+		"coflux history -o json",
+		"coflux version -o json",
+		"coflux backup save backup.tar",
+		"coflux backup inspect backup.tar",
+	)
+}
+
+// playControl covers prompts, cancellation, reruns and workspaces, and the Python calls inside a
+// run.
+func (s *scenario) playControl() {
+	s.nameID("asking", "runId", s.run("coflux submit shop/ask --no-wait -o json"))
+	s.pollUntil("GET /topics/workspaces/{workspace}/inputs", "{asking}/i1")
+	s.run(
+		"coflux inputs list -o json",
+		"coflux inputs inspect {asking}/i1 -o json",
+		`coflux inputs respond {asking}/i1 '"yes"'`,
+		`coflux inputs respond {asking}/i1 '"no"'`,
+	)
+	s.awaitNamedRun("asking")
+	s.recordStdout("coflux runs result {asking}")
+
+	s.nameID("queued", "runId", s.run("coflux submit shop/unplaced --no-wait -o json"))
+	s.run("coflux queue -o json", "coflux runs cancel {queued}", "coflux runs result {queued}", "coflux runs result {queued} -o json", "coflux runs inspect {queued}")
+	s.run("coflux runs rerun {failed}:1", "coflux runs rerun {keyed}:1 --no-wait -o json")
+	s.awaitNamedRun("keyed")
+	s.run("coflux workspaces create trial --base default")
+	s.ids["trial"] = s.pollUntil("GET /topics/workspaces", `"(\w+)":\{[^{}]*"name":"trial"`)
+	s.run("coflux -w trial workspaces pause", "coflux -w trial workspaces resume", "coflux -w trial workspaces archive")
+
+	s.run("coflux submit shop/calls")
+	s.nameLatestRun("calls")
+	s.recordValues("coflux runs result {calls}")
+}
+
+// playHTTPRequests covers direct use of the HTTP API, without the CLI.
+func (s *scenario) playHTTPRequests() {
+	const submit = `POST /api/submit_workflow {"workspaceId":"{workspace}","module":"shop",`
+	s.nameID("posted", "runId", s.request(submit+`"target":"order","arguments":[["json","2"]]}`))
+	s.request(
+		"GET /api/await_run?workspaceId={workspace}&runId={posted}&timeoutMs=60000",
+		"GET /api/runs?workspaceId={workspace}&limit=1",
+		"GET /topics/workspaces",
+		"GET /api/discover",
+		"GET /healthz",
+		"GET /readyz",
+	)
+	s.nameID("optioned", "runId", s.request(submit+`"target":"order","arguments":[["json","1"]],"delay":3600000,"memo":true,"requires":{"gpu":["a"]},"retries":{"limit":2}}`))
+	s.request(
+		"GET /topics/workspaces/{workspace}/runs/{optioned}",
+		"GET /api/await_run?workspaceId={workspace}&runId={optioned}&timeoutMs=0",
+		`POST /api/cancel_execution {"workspaceId":"{workspace}","executionId":"{optioned}:1:1"}`,
+		submit+`"target":"nothing","arguments":[]}`,
+		submit+`"target":7}`,
+		submit+`"target":"order","arguments":[["json","1"]],"delay":"soon"}`,
+		"POST /api/submit_workflow {",
+		"GET /api/submit_workflow",
+		"GET /api/runs",
+		"GET /api/runs?workspaceId={workspace}&limit=many",
+		"GET /api/nothing",
+		"GET /topics/workspaces/{workspace}/runs/R222222",
+	)
+}
+
+// playBlockingCommands covers which commands wait for a run to finish.
+func (s *scenario) playBlockingCommands() {
+	s.recordBlocking(`coflux submit shop/gated "{gate}"`)
+	s.recordBlocking(`coflux submit shop/gated "{gate}" -o json`)
+	s.recordBlocking(`coflux submit shop/gated "{gate}" --no-wait`)
+	s.recordBlocking("coflux runs inspect {running}")
+	s.recordBlocking("coflux runs inspect {running} -o json")
+	s.recordBlocking("coflux runs inspect {running} --no-wait")
+	s.recordBlocking("coflux runs result {running}")
+	s.recordBlocking("coflux runs result {running} -o json")
+	s.recordBlocking("coflux logs {running}")
+}
+
+// playInvalidCommands covers the exit statuses of commands that cannot succeed.
+func (s *scenario) playInvalidCommands() {
+	s.run(
+		"coflux nothing",
+		"coflux runs list --nothing",
+		"coflux submit",
+		"coflux submit shop/nothing",
+		"coflux submit shop/order 1 2 3",
+		"coflux runs result R222222 -o json",
+		"coflux -w nothing runs list",
+		"coflux assets download {asset} --to files/report.txt",
+		"coflux-node --nothing",
+	)
+}
+
+// playFormat2 covers the features added in 4ed3e10.
+func (s *scenario) playFormat2() {
+	s.must(os.WriteFile(filepath.Join(s.Dir, "secret"), []byte("postgres://db"), 0o600))
+	s.run("coflux secrets set DB_URL --file secret", "coflux secrets list -o json", "coflux deploy second --name extras")
+	s.recordValues("coflux submit --result extras/calls")
+	s.recordStdout("coflux submit --result extras/numbers", "coflux submit --result shop/order --arg count=2 --arg who=Ann", "coflux submit --result shop/fail")
+	s.recordValues("python3 program.py 2")
+	s.recordBlocking(`coflux submit --result shop/gated {gate}`)
+	s.recordBlocking(`python3 -c 'import coflux; coflux.Client().run("{running}").result()'`)
+	s.run(
+		"coflux runs list --status failed --workflow shop/fail --limit 1 -o json",
+		"coflux concurrency set db 5",
+		"coflux concurrency list -o json",
+		"coflux schedules create nightly shop/order 1 --cron '0 2 * * *' --timezone Europe/Berlin --paused",
+		"coflux schedules inspect nightly -o json",
+		"coflux schedules create wrong shop/order 1 --cron '0 25 * * *'",
+		"coflux schedules run nightly",
+	)
+	s.recordColumns("coflux runs list --limit 1")
+	s.run("coflux schedules delete nightly")
+	s.nameID("reader", "token", s.run("coflux tokens create --name reader --role read -o json"))
+	s.ids["token"] = s.pollUntil("GET /topics/tokens", `^\{"(\w+)"`)
+	s.run("COFLUX_TOKEN={reader} coflux submit shop/order 1", "coflux tokens list -o json", "coflux why {good}")
+	s.request(`POST /api/await_runs {"workspaceId":"{workspace}","runIds":["{good}","{failed}"],"timeoutMs":0}`)
+}
+
+// playFormat3 covers the features added in 9a33083f.
+func (s *scenario) playFormat3() {
+	s.must(os.WriteFile(filepath.Join(s.Dir, "sales.csv"), []byte("region,amount\nnorth,2\n"), 0o600))
+	s.run("coflux deploy third --name office")
+	s.recordStdout("coflux submit --result count sales.csv --label team=core")
+	s.recordValues("python3 program.py 3")
+	s.recordBlocking("coflux runs inspect {running} --wait")
+	s.run("coflux runs inspect {failed} --wait", "coflux runs", "coflux costs", "coflux runs list --label team=core -o json", "coflux submit office/share")
+	s.nameLatestRun("broken")
+	s.run("coflux runs repair {broken} --arg 2=2 --note halved")
+	s.recordStdout("coflux runs result {broken}")
+	s.run(
+		"coflux calendars set shop --weekend fri,sat --free 2090-01-02=Closed",
+		"coflux calendars inspect shop 2090 -o json",
+		"coflux schedules create daily shop/order 1 --cron '0 6 * * *' --calendar shop --paused",
+		"coflux schedules list -o json",
+		"coflux calendars delete shop",
+		"coflux triggers look polled",
+		"coflux triggers pause polled",
+		"coflux triggers inspect follower -o json",
+		"coflux triggers forget polled",
+		"coflux nodes drain n1",
+		"coflux nodes back n1",
+	)
+
+	hook := s.run("coflux webhooks add orders shop/order --wait 1m -o json")
+	s.nameID("hook", "path", hook)
+	s.nameID("secret", "secret", hook)
+	for range 2 {
+		s.record("POST {hook} with its secret and a key", s.send("POST {hook}", `{"count":3}`, "Authorization", "Bearer "+s.ids["secret"], "Idempotency-Key", "1")).exact = true
+	}
+	s.nameLatestRun("hooked")
+	s.request(`POST {hook} {"count":3}`)
+	s.record("POST {hook} with an unknown field", s.send("POST {hook}", `{"color":"red"}`, "Authorization", "Bearer "+s.ids["secret"]))
+
+	s.nameID("desk", "runId", s.request(`POST /api/desk/start {"workspaceId":"{workspace}","module":"office","target":"greet","values":{"name":"Ann"}}`))
+	s.awaitNamedRun("desk")
+	s.request("GET /api/desk/run?runId={desk}")
+}
+
+// playFormat4 covers the features added in 71f8ef24.
+func (s *scenario) playFormat4() {
+	s.run("coflux deploy fourth --name billing", "coflux state get invoices", "coflux state set invoices 41")
+	s.recordStdout("coflux submit --result billing/invoice", "coflux state get invoices")
+	s.recordColumns("coflux state list")
+	s.run("coflux state list -o json", "coflux state get invoices -o json", "coflux state history invoices -o json")
+
+	s.nameID("paying", "runId", s.run("coflux submit billing/pay 7 --no-wait -o json"))
+	s.pollUntil("GET /topics/workspaces/{workspace}/events", "paid:7")
+	s.run(
+		"coflux state set invoices 0", // the run holds the lock
+		"coflux events list paid:7",
+		`coflux events send paid:7 '{"amount": 5}' --idempotency-key k -o json`,
+		`coflux events send paid:7 '{"amount": 6}' --idempotency-key k -o json`,
+	)
+	s.awaitNamedRun("paying")
+	s.recordStdout("coflux runs result {paying}")
+	s.nameID("event", "eventId", s.run("coflux events send paid:8 early -o json"))
+	s.run("coflux events list -o json", "coflux events delete {event}", "coflux events delete {event}")
+	s.request(`POST /api/send_event {"workspace":"default","key":"paid:9","value":{"amount":9}}`)
+	s.recordStdout("coflux submit --result billing/pay 9")
+
+	hook := s.run("coflux webhooks add paid --event paid:{order} -o json")
+	s.nameID("event hook", "path", hook)
+	s.nameID("event secret", "secret", hook)
+	for _, body := range []string{`{"order":10,"amount":1}`, `{"amount":1}`} {
+		s.record("POST {event hook} "+body, s.send("POST "+s.ids["event hook"], body, "Authorization", "Bearer "+s.ids["event secret"]))
+	}
+	s.recordValues("python3 program.py 4")
+
+	s.run("coflux submit billing/refund")
+	s.nameLatestRun("refund")
+	s.run(
+		"coflux runs observations {refund} -o json",
+		"coflux runs rerun {refund} --keep-failures",
+		"coflux state delete invoices",
+		"coflux state delete invoices",
+		"coflux triggers resume polled",
+		"coflux triggers poll polled",
+	)
+
+	s.run("coflux deploy unfixed --name sales", "coflux submit sales/sell")
+	s.nameLatestRun("sale")
+	s.run("coflux deploy fixed --name sales", "coflux runs rerun {sale}")
+}
+
+// playOutage covers a mesh that loses quorum, and then its last node.
+func (s *scenario) playOutage() {
+	others := []*e2e.Node{s.Add("--workspace", "idle"), s.Add("--workspace", "idle")}
+	s.pollUntil("GET /api/nodes", `("role":"voter".*){2}`)
+	for _, n := range others {
+		n.HardKill()
+	}
+	e2e.Await(s.T, e2e.WaitTimeout, func() string {
+		if r := s.send("GET /api/nodes", ""); !strings.Contains(e2e.Compact(r.stdout), `"quorum":false`) {
+			return "the node still reports quorum: " + r.stdout
+		}
+		return ""
+	})
+	s.record("without a majority: coflux nodes", s.execute("coflux nodes", s.node.Host()))
+	s.record("without a majority: GET /readyz", s.send("GET /readyz", ""))
+	s.node.Signal(s.T, syscall.SIGTERM)
+	s.record("coflux-node after SIGTERM", &step{status: s.node.Wait(s.T, e2e.WaitTimeout)})
+	s.record("without a node: coflux runs list -o json", s.execute("coflux runs list -o json", s.node.Host()))
+}

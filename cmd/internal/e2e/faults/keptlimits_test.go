@@ -1,0 +1,142 @@
+package faults
+
+import (
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/coflux-mesh/coflux/cmd/internal/e2e"
+)
+
+// withdrawalsModule has workflows that check a balance of 100 and pay 100, under a limit of 1 for
+// each account.
+const withdrawalsModule = `
+import os
+import coflux, flows
+from coflux import task, workflow
+
+@task
+def balance(account):
+    return 0 if os.path.exists(os.path.join(flows.HERE, "paid-" + account)) else 100
+
+@task
+def pay(account):
+    open(os.path.join(flows.HERE, "paid-" + account), "w").close()
+
+def check_and_pay(account, pause):
+    if balance(account) < 100:
+        return "refused"
+    pause()
+    pay(account)
+    return "paid"
+
+def wait_at_gate(account):
+    flows.effect("start", account)
+    flows.wait_for_gate(account)
+
+def wait_without_process(account):
+    with coflux.suspense(0):
+        coflux.wait_for_event(account)
+
+ACCOUNT = {"account:{account}": 1}
+
+@workflow(durable=True, strict=True, concurrency=ACCOUNT)
+def withdraw(account):
+    return check_and_pay(account, lambda: wait_at_gate(account))
+
+@workflow(durable=True, strict=True, concurrency=ACCOUNT)
+def releasing(account):
+    return check_and_pay(account, lambda: wait_without_process(account))
+`
+
+// keepingModule is separate, because older versions cannot import it.
+const keepingModule = `
+from coflux import workflow
+from withdrawals import ACCOUNT, check_and_pay, wait_without_process
+
+@workflow(durable=True, strict=True, concurrency=ACCOUNT, keep_limits=True)
+def locking(account):
+    return check_and_pay(account, lambda: wait_without_process(account))
+
+@workflow(durable=True, concurrency=ACCOUNT, keep_limits=False)
+def throttled(account):
+    return check_and_pay(account, lambda: wait_without_process(account))
+`
+
+func submitWithdrawal(n *e2e.Node, workflow, account string) (run string) {
+	return e2e.Document[struct{ RunID string }](n, "submit", workflow, `"`+account+`"`, "--no-wait").RunID
+}
+
+// TestLimitsSurviveNodeLoss submits two withdrawals from each of two accounts, and kills a node
+// while the first ones are between their check and their payment: one on that node, and one in a
+// wait without a process.
+func TestLimitsSurviveNodeLoss(t *testing.T) {
+	t.Parallel()
+	e2e.Slow(t)
+	m := e2e.NewMesh(t)
+	m.Write("withdrawals.py", withdrawalsModule)
+	m.Write("keeping.py", keepingModule)
+	for range 3 {
+		m.Add("--repo", "flows", "--repo", "withdrawals", "--repo", "keeping")
+	}
+	m.Ready()
+	n := m.Nodes[0]
+	running, waiting := submitWithdrawal(n, "withdrawals/withdraw", "a"), submitWithdrawal(n, "keeping/locking", "b")
+	victim := m.NodeOfEffect(m.AwaitStart("a"))
+	n.AwaitMention("Meanwhile, it keeps the concurrency limit 'account:b'", "why", waiting)
+	late := []string{submitWithdrawal(n, "withdrawals/withdraw", "a"), submitWithdrawal(n, "keeping/locking", "b")}
+	n.AwaitMention(waiting+":1 has no process, but keeps the limit", "why", late[1])
+
+	victim.HardKill()
+	n = m.Others(victim)[0]
+	e2e.Await(t, e2e.WaitTimeout, func() string {
+		if started, _ := m.Counts(); started["a"] < 2 {
+			return "no withdrawal from account a has started since the kill"
+		}
+		return ""
+	})
+	m.OpenGate("a")
+	for range 2 {
+		n.ExpectCLI("", "events", "send", "b", "1")
+	}
+	for run, want := range map[string]string{running: `"paid"`, waiting: `"paid"`, late[0]: `"refused"`, late[1]: `"refused"`} {
+		if got := m.Value(n, run); got != want {
+			t.Errorf("run %s returned %s, want %s", run, got, want)
+		}
+		if out := n.ExpectCLI("", "runs", "inspect", run); strings.Contains(out, "released") {
+			t.Errorf("run %s has a warning:\n%s", run, out)
+		}
+	}
+	n.AwaitMention("releasing released the concurrency limit 'account:c' while it waits", "runs", "inspect", submitWithdrawal(n, "withdrawals/releasing", "c"))
+}
+
+// TestKeepLimitsWithOlderNode checks that a mesh with a node of the last release refuses only
+// keep_limits=True.
+func TestKeepLimitsWithOlderNode(t *testing.T) {
+	t.Parallel()
+	e2e.Slow(t)
+	commit := e2e.Baseline(t)[e2e.From9a33083f+1]
+	m := e2e.NewMesh(t)
+	m.Write("withdrawals.py", withdrawalsModule)
+	m.Write("keeping.py", keepingModule)
+	m.Program = e2e.BuildNode(t, e2e.Checkout(t, commit), commit)
+	m.Add("--repo", "flows")
+	m.Program = filepath.Join(e2e.Bin, "coflux-node")
+	for range 2 {
+		m.Add("--repo", "flows", "--repo", "withdrawals", "--repo", "keeping")
+	}
+	m.Ready()
+	n := m.Nodes[1]
+	refused := submitWithdrawal(n, "keeping/locking", "a")
+	if r, err := m.Result(n, refused, e2e.WaitTimeout); err != nil || !strings.Contains(string(r.Raw), "keep_limits= requires version 0.3.0") {
+		t.Errorf("the run with keep_limits=True ended as %+v, %v", r, err)
+	}
+	for account, workflow := range map[string]string{"b": "keeping/throttled", "c": "withdrawals/releasing"} {
+		run := submitWithdrawal(n, workflow, account)
+		n.AwaitMention("event", "why", run)
+		n.ExpectCLI("", "events", "send", account, "1")
+		if got := m.Value(n, run); got != `"paid"` {
+			t.Errorf("%s returned %s", workflow, got)
+		}
+	}
+}

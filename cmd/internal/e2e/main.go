@@ -1,0 +1,67 @@
+package e2e
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"testing"
+
+	"github.com/coflux-mesh/coflux/pyexec/testpython"
+	"go.uber.org/goleak"
+)
+
+// Bin is the directory that holds the programs under test.
+var Bin string
+
+// Main builds the programs, runs the tests and exits. Each package calls it from TestMain.
+func Main(m *testing.M) {
+	flag.Parse()
+	// The tests wait for other processes most of the time.
+	if err := flag.Set("test.parallel", strconv.Itoa(4)); err != nil {
+		panic(err)
+	}
+	go launcher()
+	var err error
+	if Bin, err = os.MkdirTemp("", "coflux-e2e-bin-"); err == nil {
+		err = build(Bin)
+	}
+	if err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		_ = os.RemoveAll(Bin)
+		os.Exit(1)
+	}
+	code := testpython.Wrap(m).Run()
+	close(launches)
+	removeBridges()
+	_ = os.RemoveAll(Bin)
+	if err := goleak.Find(); err != nil && code == 0 {
+		fmt.Fprintln(os.Stderr, err)
+		code = 1
+	}
+	os.Exit(code)
+}
+
+// build builds the programs, once for all tests.
+func build(dir string) error {
+	cmd := exec.Command("go", "build", "-buildvcs=false", "-o", dir+string(filepath.Separator), "./cmd/coflux", "./cmd/coflux-node")
+	cmd.Dir = Source()
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("build the programs: %w\n%s", err, out)
+	}
+	return nil
+}
+
+// Slow skips a long-running test unless COFLUX_SLOW is set.
+func Slow(t *testing.T) {
+	t.Helper()
+	if os.Getenv("COFLUX_SLOW") == "" {
+		t.Skip("slow test; set COFLUX_SLOW=1 to run it")
+	}
+}
+
+// LibrariesPython returns an interpreter with NumPy, pandas, pydantic and cloudpickle, or "" if the
+// tests were not given one.
+func LibrariesPython() string { return os.Getenv("COFLUX_TEST_PYTHON") }
