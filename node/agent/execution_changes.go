@@ -158,7 +158,7 @@ func (e *execution) failExtracted(c *call, step string) {
 		recorded = calls.Recorded
 	}
 	e.failChanged(fmt.Sprintf("%s was stopped: the code has changed, and a new call may repeat one that a caller made earlier (step %s).\n%s"+
-		"The new call was not started. To continue with the old code, %s. To make the new call, run 'coflux runs rerun --accept-changes %s'.",
+		"The new call was not started. To continue with the old code, %s. To make the new call, even if that repeats an effect, run 'coflux runs rerun --accept-changes %s'.",
 		e.assign.Target, step, compareCalls(recorded, callOf(c.SubmitStep)), e.describeOldCode(id.Run), id.Run))
 }
 
@@ -179,7 +179,7 @@ func (e *execution) failIfContinuingEarly() bool {
 		recorded = calls.Recorded
 	}
 	e.failChanged(fmt.Sprintf("%s was stopped: its code has changed, and the next run may repeat an earlier call.\n  before: %s\n  now:    continue_as_new()\n"+
-		"The next run was not started. To continue with the old code, %s. To start it, run 'coflux runs rerun --accept-changes %s'.",
+		"The next run was not started. To continue with the old code, %s. To start it, even if that repeats an effect, run 'coflux runs rerun --accept-changes %s'.",
 		e.assign.Target, preview.Call(recorded.Target, recorded.Arguments), e.describeOldCode(e.run), e.run))
 	return true
 }
@@ -206,7 +206,7 @@ func (e *execution) stopWithCallee(r *state.Result) bool {
 
 // describeChoices explains how to get past a call that differs from that of a step.
 func (e *execution) describeChoices(step int, reusable bool) string {
-	choices := "To make the new call, run 'coflux runs rerun --accept-changes " + e.run + "'."
+	choices := "To make the new call, even if that repeats an effect, run 'coflux runs rerun --accept-changes " + e.run + "'."
 	if reusable {
 		choices = "If both calls mean the same, use the earlier result with 'coflux runs rerun --reuse " + e.stepName(step) + " " + e.run + "'. " + choices
 	}
