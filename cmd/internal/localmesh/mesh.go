@@ -309,6 +309,9 @@ func (m *Mesh) checkView(n *Node, view client.Nodes, failed map[string]int) (str
 			if !slices.ContainsFunc(other.Modules, func(c client.NodeModule) bool {
 				return c.Name == repo && (c.Serving || c.Error != nil || c.Targets == 0)
 			}) {
+				if other.Self {
+					return fmt.Sprintf("%s has not yet imported module %s", n.Name, repo), nil
+				}
 				return fmt.Sprintf("%s has not yet received %s's status for module %s", n.Name, other.Name, repo), nil
 			}
 		}
