@@ -117,14 +117,14 @@ class Client:
     def submit(self, workflow: Any, /, *args: Any, **kwargs: Any) -> Run[Any]:
         """Starts a workflow and returns its run.
 
-        Arguments are passed as in a call between tasks. For a parameter annotated with File, pass
-        the path of a local file.
+        Arguments are passed as in a call between tasks: they are not checked against annotations,
+        or converted. For a parameter annotated with File, pass the path of a local file.
 
         It returns once a majority of the mesh has stored the run. The workflow starts only once,
         even if the request is retried. It raises LookupError if the workflow is not registered,
-        TypeError if the arguments do not match or cannot be sent, and ConnectionError if no node
-        responds. If the mesh has refused the request or has not responded, the exception is also a
-        ClientError, and if the run may start anyway, an OutcomeUnknown.
+        TypeError if an argument is missing, is unexpected or cannot be sent, and ConnectionError if
+        no node responds. If the mesh has refused the request or has not responded, the exception is
+        also a ClientError, and if the run may start anyway, an OutcomeUnknown.
 
         workflow: "module/name", or the workflow itself. Overridden options, as in
             ship.with_retries(3), apply to the run. If the workflow takes *args, pass the workflow
