@@ -43,6 +43,9 @@ func (s *Server) submitWorkflow(w http.ResponseWriter, r *http.Request, b *field
 	if err != nil {
 		return nil, err
 	}
+	if err := r.Context().Err(); err != nil && staleWarning != "" {
+		return nil, err // the client has given up on the import, and would not see the warning
+	}
 	bindCtx, cancelBind := context.WithTimeout(r.Context(), readTimeout) // an import may have used up the earlier timeout
 	defer cancelBind()
 	arguments, err := s.bindSubmission(bindCtx, sub)

@@ -101,7 +101,7 @@ def submit(client: Client, job: Job, key: str | None = None) -> str:
         "labels": job.labels or None,
     }
     body.update({name: value for name, value in options.items() if value is not None})
-    return str(client._post_once("/api/submit_workflow", body)["runId"])
+    return client._submit_workflow(body)
 
 
 def start(job: Job, key: str) -> str:

@@ -127,7 +127,12 @@ class Sender:
             except Exception as exc:
                 if isinstance(exc, ConnectionError):
                     self._paused_until = time.monotonic() + PAUSE
-                _log.warning("job %s (%s) stays in the outbox: %s", row.id, job.name, exc)
+                _log.warning(
+                    "job %s (%s) stays in the outbox, and the relay will retry it: %s",
+                    row.id,
+                    job.name,
+                    _describe(exc),
+                )
                 unknown = isinstance(exc, OutcomeUnknown) or _context.active()
                 # This changes nothing if the relay has made an attempt too.
                 store.update(row, sent_at=row.sent_at if unknown else None, error=_describe(exc))

@@ -3,6 +3,7 @@ package cli
 import (
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -147,6 +148,44 @@ func TestSubmissionsWhileCodeIsBroken(t *testing.T) {
 	}
 	if counts[3] > 2 { // the first submission, and the change itself
 		t.Errorf("the module was imported %v times", counts)
+	}
+}
+
+// slowReloadClient submits while the node imports new code. Only its first request waits for that.
+const slowReloadClient = `
+import sys
+import coflux
+from coflux import _jobs
+
+client = coflux.Client(sys.argv[1])
+try:
+    coflux.Client(sys.argv[1], timeout=4).submit("versions/version", "abandoned", "")
+except coflux.OutcomeUnknown:
+    pass
+else:
+    sys.exit("the submission did not wait for the import")
+assert client.submit("versions/version", "submitted", "").result() == "one"
+job = _jobs.Job("versions", "version", ["enqueued", ""])
+assert client.run(_jobs.submit(client, job)).result() == "one"
+`
+
+// TestSubmissionsDuringSlowReload checks that no run gets the previous code without a warning.
+func TestSubmissionsDuringSlowReload(t *testing.T) {
+	t.Parallel()
+	e2e.Slow(t)
+	m := e2e.NewMesh(t)
+	m.Write("versions.py", versionedModule("one"))
+	n := m.Add("--repo", "flows", "--repo", "versions", "--reload")
+	m.Ready()
+	m.Write("versions.tmp", "import time\ntime.sleep(600)\n"+versionedModule("two"))
+	m.Must(os.Rename(filepath.Join(m.Code, "versions.tmp"), filepath.Join(m.Code, "versions.py")))
+	python := exec.CommandContext(t.Context(), "python3", "-B", "-c", slowReloadClient, n.Host())
+	python.Dir, python.Env = m.Dir, append(e2e.Environment(), "PYTHONPATH="+e2e.Source("pyexec/sdk"))
+	if out, err := python.CombinedOutput(); err != nil || strings.Count(string(out), "This run uses the previous code") != 2 {
+		t.Errorf("want a warning for each of two runs: %v\n%s", err, out)
+	}
+	if runs := m.Runs(n); len(runs) != 2 {
+		t.Errorf("got %d runs, want none for the abandoned submission", len(runs))
 	}
 }
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import copy
 import datetime
+import logging
 import os
 import time
 import urllib.parse
@@ -21,6 +22,8 @@ from coflux._generic import P, T
 from coflux._labels import encode_labels
 from coflux._options import priority as _checked_priority
 from coflux._target import Target
+
+_log = logging.getLogger("coflux")
 
 
 class Client:
@@ -170,7 +173,14 @@ class Client:
             "namedArguments": dict(zip(kwargs, arguments[len(args) :])),
             "idempotencyKey": self._key,
         }
-        return Run(self, self._post_once("/api/submit_workflow", body)["runId"])
+        return Run(self, self._submit_workflow(body))
+
+    def _submit_workflow(self, body: dict[str, Any]) -> str:
+        """Sends a submission and returns its run ID. It logs a warning if the code is outdated."""
+        reply = self._post_once("/api/submit_workflow", body)
+        if warning := reply.get("warning"):
+            _log.warning("run %s: %s", reply["runId"], warning)
+        return str(reply["runId"])
 
     def _submit_code(self, workflow: Target[..., Any], args: Any, kwargs: Any) -> Run[Any]:
         """Starts a workflow that no node serves, by sending its code."""

@@ -187,7 +187,8 @@ def test_mesh_is_down(shop):
     script.wait_for(lambda: script.stdout)
     node.kill()
     script.resume()
-    assert "stays in the outbox" in script.wait().stderr
+    log = script.wait().stderr
+    assert "the relay will retry it" in log and "with_retry_key" not in log
     assert len(shop.column("select id from coflux_outbox")) == 3
     node.start()
     node.wait_until_up()
