@@ -1,7 +1,8 @@
 """Workflows that measure the cost of replay and of strict maps, and print their times.
 
-coflux dev --path cmd/internal/bench --run durable replay 10000
-coflux dev --path cmd/internal/bench --run durable maps 10000 0
+coflux dev --path cmd/internal/bench --run durable replay 2500
+coflux dev --path cmd/internal/bench --run durable maps 2500 0
+coflux dev --path cmd/internal/bench --run durable maps 2000 0.02
 """
 
 import os
