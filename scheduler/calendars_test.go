@@ -88,7 +88,7 @@ func TestMissingCalendarIsReported(t *testing.T) {
 	plan := state.Plan{Cron: "0 6 * * *", Calendar: "bank"}
 	r.refused(CodeNotFound, &PutSchedule{Workspace: w, Name: "s", Plan: plan, Given: []string{"Calendar"}})
 	register := &RegisterManifests{Workspace: w, Modules: []ModuleManifest{{Module: "m", Workflows: []WorkflowDefinition{{Name: "flow", Schedule: &plan}}}}}
-	if f := formatOf(state.Introduced, register); f.Feature != "a calendar" {
+	if f := formatOf(wireFormats, register); f.Feature != "a calendar" {
 		t.Errorf("an older leader would drop the calendar: %+v", f)
 	}
 	r.ok(register)

@@ -19,12 +19,14 @@ type Request interface {
 	decide(*decision) (Response, error)
 }
 
-// kinds lists all request types. Their numbers and names are released, and never change.
-var kinds = []struct {
+type requestKind struct {
 	kind       Kind
 	name       string
 	newRequest func() Request
-}{
+}
+
+// kinds lists all request types. Their numbers and names are released, and never change.
+var kinds = []requestKind{
 	{1, "submit_run", func() Request { return &SubmitRun{} }},                  // runs.go
 	{2, "submit_step", func() Request { return &SubmitStep{} }},                // steps.go
 	{3, "report_result", func() Request { return &ReportResult{} }},            // results.go
@@ -137,18 +139,23 @@ var kinds = []struct {
 	{151, "redefine_code", func() Request { return &RedefineCode{} }},          // env.go
 }
 
+// kindsByType indexes kinds.
+var kindsByType = func() map[reflect.Type]requestKind {
+	byType := map[reflect.Type]requestKind{}
+	for _, k := range kinds {
+		byType[reflect.TypeOf(k.newRequest())] = k
+	}
+	return byType
+}()
+
 // Name returns the name of a request, for logs.
 func Name(r Request) string {
 	r = unwrapRequest(r)
-	for _, k := range kinds {
-		if sameType(k.newRequest(), r) {
-			return k.name
-		}
+	if k, ok := kindsByType[reflect.TypeOf(r)]; ok {
+		return k.name
 	}
 	return fmt.Sprintf("%T", r)
 }
-
-func sameType(a, b Request) bool { return reflect.TypeOf(a) == reflect.TypeOf(b) }
 
 // IsDeferrable reports whether a request can wait for the next log entry instead of starting one.
 func IsDeferrable(r Request) bool {
@@ -302,7 +309,10 @@ var wire = func() *codec.MsgpackHandle {
 	return h
 }()
 
-var wireEncoders = state.NewEncoders(wire)
+var (
+	wireEncoders = state.NewEncoders(wire)
+	wireFormats  = &state.FormatIndex{Formats: state.Introduced}
+)
 
 // EncodeRequest encodes a request for another node.
 func EncodeRequest(r Request) ([]byte, error) {
@@ -310,21 +320,19 @@ func EncodeRequest(r Request) ([]byte, error) {
 	if a, ok := r.(*Authenticated); ok {
 		by, r = &a.By, a.Request
 	}
-	for _, k := range kinds {
-		if !sameType(k.newRequest(), r) {
-			continue
-		}
-		e := envelope{Kind: k.kind, By: by}
-		if f := formatOf(state.Introduced, r); f.Schema > state.Baseline {
-			e.Schema, e.Feature, e.Release = f.Schema, f.Feature, f.Release
-		}
-		var err error
-		if e.Body, err = wireEncoders.Encode(r); err != nil {
-			return nil, fmt.Errorf("encode request %s: %w", k.name, err)
-		}
-		return wireEncoders.Encode(e)
+	k, ok := kindsByType[reflect.TypeOf(r)]
+	if !ok {
+		return nil, fmt.Errorf("encode request: %T is not a registered request type", r)
 	}
-	return nil, fmt.Errorf("encode request: %T is not a registered request type", r)
+	e := envelope{Kind: k.kind, By: by}
+	if f := formatOf(wireFormats, r); f.Schema > state.Baseline {
+		e.Schema, e.Feature, e.Release = f.Schema, f.Feature, f.Release
+	}
+	var err error
+	if e.Body, err = wireEncoders.Encode(r); err != nil {
+		return nil, fmt.Errorf("encode request %s: %w", k.name, err)
+	}
+	return wireEncoders.Encode(e)
 }
 
 // DecodeRequest decodes the output of EncodeRequest. A request from a newer version becomes an
@@ -334,7 +342,7 @@ func DecodeRequest(data []byte) (Request, error) {
 	if err := codec.NewDecoderBytes(data, wire).Decode(&e); err != nil {
 		return nil, fmt.Errorf("decode request: %w", err)
 	}
-	if e.Schema > state.Introduced.MaxSchema() {
+	if e.Schema > wireFormats.MaxSchema() {
 		return &Unknown{What: e.Feature, Release: e.Release, Schema: e.Schema}, nil
 	}
 	for _, k := range kinds {

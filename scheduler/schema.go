@@ -117,10 +117,7 @@ func (d *decision) schemaSince(schema int) int64 {
 }
 
 // formatOf returns the format with the highest schema number that a request uses.
-func formatOf(formats state.Formats, r Request) state.Format {
-	if len(formats) == 0 {
-		return state.Format{}
-	}
+func formatOf(formats *state.FormatIndex, r Request) state.Format {
 	return formats.ForRequest(Name(r), unwrapRequest(r))
 }
 

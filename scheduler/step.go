@@ -116,7 +116,7 @@ type decision struct {
 	// requester is the requesting client, or nil for the mesh itself.
 	requester *Principal
 	sizes     Sizes
-	formats   state.Formats
+	formats   *state.FormatIndex
 	soft      *Soft
 }
 

@@ -83,8 +83,8 @@ func unknownTable(t Table) error {
 
 // row decodes the row of an effect and sets its contribution to the digest.
 func (e Effect) row() (Row, error) {
-	s, ok := tableRegistry.byNumber[e.Table]
-	if !ok {
+	s := tableRegistry.byNumber[e.Table]
+	if s == nil {
 		return nil, unknownTable(e.Table)
 	}
 	r := s.newRow()

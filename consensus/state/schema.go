@@ -1,10 +1,6 @@
 package state
 
-import (
-	"fmt"
-	"reflect"
-	"strings"
-)
+import "fmt"
 
 // Baseline is the schema number of every format not listed in Introduced, that is, those supported
 // by commit 4ed3e10.
@@ -209,47 +205,6 @@ func (f Formats) Release(schema int) string {
 		}
 	}
 	return ""
-}
-
-// ForRequest returns the format with the highest schema number that a request uses.
-func (f Formats) ForRequest(name string, request any) Format {
-	return f.newestUsed(request, func(format Format) bool { return format.Request == name && name != "" })
-}
-
-// forRow returns the format with the highest schema number that a row uses.
-func (f Formats) forRow(row Row) Format {
-	return f.newestUsed(row, func(format Format) bool { return format.Table == row.table() })
-}
-
-func (f Formats) newestUsed(value any, applies func(Format) bool) Format {
-	newest := Format{Schema: Baseline}
-	for _, format := range f {
-		if format.Schema > newest.Schema && applies(format) &&
-			(format.Field == "" || isSet(reflect.ValueOf(value), format.Field)) {
-			newest = format
-		}
-	}
-	return newest
-}
-
-// isSet reports whether the field of v at path is nonzero. For a slice, it reports whether the
-// field is nonzero in any element.
-func isSet(v reflect.Value, path string) bool {
-	switch {
-	case path == "":
-		return !v.IsZero()
-	case v.Kind() == reflect.Pointer:
-		return !v.IsNil() && isSet(v.Elem(), path)
-	case v.Kind() == reflect.Slice:
-		for i := range v.Len() {
-			if isSet(v.Index(i), path) {
-				return true
-			}
-		}
-		return false
-	}
-	name, rest, _ := strings.Cut(path, ".")
-	return isSet(v.FieldByName(name), rest)
 }
 
 // SchemaNotCommittedError is the error that rolls back a decision that would write a format before

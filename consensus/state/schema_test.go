@@ -27,7 +27,7 @@ func TestIntroducedIsComplete(t *testing.T) {
 			t.Errorf("schema %d is introduced by both release %s and %s", f.Schema, other, f.Release)
 		}
 		numbers[f.Schema] = f.Release
-		if s, ok := tableRegistry.byNumber[f.Table]; f.Table != 0 && (!ok || f.Field != "" && !hasField(s.newRow(), f.Field)) {
+		if s := tableRegistry.byNumber[f.Table]; f.Table != 0 && (s == nil || f.Field != "" && !hasField(s.newRow(), f.Field)) {
 			t.Errorf("row %d: %v has no field %q", i, f.Table, f.Field)
 		}
 	}
@@ -107,7 +107,7 @@ func TestOlderVersionStopsBeforeTheNewFormats(t *testing.T) {
 			t.Errorf("%s of an unknown table: %v", name, err)
 		}
 	}
-	old.formats = futureFormats
+	old.formats = current.formats
 	if err := apply(data); err != nil {
 		t.Errorf("after the upgrade: %v", err)
 	}

@@ -10,7 +10,7 @@ import (
 type Scratch struct {
 	txn     *txn
 	packed  *packIndex
-	formats Formats
+	formats *FormatIndex
 	base    uint64
 	effects []Effect
 	// effectIndex holds the index of each row's effect in effects, so that a row that is put twice
@@ -106,13 +106,7 @@ func (s *Scratch) try(decide func(*Tx) error) error {
 
 // checkFormats refuses rows that the committed schema number does not allow yet.
 func (s *Scratch) checkFormats() error {
-	if len(s.formats) == 0 {
-		return nil
-	}
 	committed := s.View().Schema()
-	if committed >= s.formats.MaxSchema() {
-		return nil
-	}
 	for _, c := range s.txn.tracked.list {
 		if c.after == nil {
 			continue
@@ -125,7 +119,7 @@ func (s *Scratch) checkFormats() error {
 }
 
 // Formats returns the formats that this program supports beyond the baseline.
-func (s *Scratch) Formats() Formats { return s.formats }
+func (s *Scratch) Formats() *FormatIndex { return s.formats }
 
 func (s *Scratch) add(effects []idEffect) {
 	for _, e := range effects {

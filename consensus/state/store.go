@@ -9,7 +9,7 @@ import (
 // Store is one node's replica of the state. Apply and Restore are called only by the Raft host, one
 // at a time. All other methods may be called from any goroutine.
 type Store struct {
-	formats Formats
+	formats *FormatIndex
 	mu      sync.RWMutex // guards the next five fields, which are replaced, never modified in place
 	trees   []*tree
 	// digest is the XOR of the hashes of all rows. It is equal on all replicas at the same index.
@@ -30,7 +30,7 @@ func New() *Store { return NewWithFormats(Introduced) }
 
 // NewWithFormats returns an empty store for a program that supports the given formats.
 func NewWithFormats(formats Formats) *Store {
-	return &Store{formats: formats, trees: newTrees().trees, advanced: make(chan struct{}), packed: newPackIndex(), watches: newWatches()}
+	return &Store{formats: &FormatIndex{Formats: formats}, trees: newTrees().trees, advanced: make(chan struct{}), packed: newPackIndex(), watches: newWatches()}
 }
 
 // newTrees returns the trees of the state at index 0.
@@ -48,7 +48,7 @@ func (s *Store) View() *View {
 }
 
 // Formats returns the formats that this program supports beyond the baseline.
-func (s *Store) Formats() Formats { return s.formats }
+func (s *Store) Formats() Formats { return s.formats.Formats }
 
 // Index returns the index of the last applied effects entry.
 func (s *Store) Index() uint64 { return s.View().Index() }
@@ -109,7 +109,7 @@ func (s *Store) apply(e *Entry) error {
 
 // applyEffect puts or deletes one row and returns the change to the digest.
 func (s *Store) applyEffect(txn *txn, effect Effect) (uint64, error) {
-	if _, ok := tableRegistry.byNumber[effect.Table]; !ok {
+	if tableRegistry.byNumber[effect.Table] == nil {
 		return 0, unknownTable(effect.Table)
 	}
 	if len(effect.Row) == 0 {

@@ -1,6 +1,9 @@
 package state
 
-import "fmt"
+import (
+	"fmt"
+	"math"
+)
 
 // Table identifies a table in entries and snapshots. The numbers are permanent: append new ones,
 // and never reuse one. A table that is no longer used keeps its line here.
@@ -275,17 +278,17 @@ const maxIndexes = 12
 
 // tables holds specs by table number. trees is the total number of indexes.
 type tables struct {
-	byNumber map[Table]spec
+	byNumber [math.MaxUint8 + 1]*spec // nil for an unknown table
 	trees    int
 }
 
 func newTables() tables {
-	t := tables{byNumber: map[Table]spec{}}
+	var t tables
 	for _, s := range specs {
 		if s.firstTree = t.trees; len(s.indexes) >= maxIndexes {
 			panic(fmt.Sprintf("table %s has too many indexes", s.name)) // a bug, which every test would hit
 		}
-		t.byNumber[s.number] = s
+		t.byNumber[s.number] = &s
 		t.trees += 1 + len(s.indexes)
 	}
 	return t
@@ -310,7 +313,7 @@ func (t Table) tree(index string) int {
 
 // String returns the table's name.
 func (t Table) String() string {
-	if s, ok := tableRegistry.byNumber[t]; ok {
+	if s := tableRegistry.byNumber[t]; s != nil {
 		return s.name
 	}
 	return fmt.Sprintf("table %d", uint8(t))

@@ -58,7 +58,7 @@ type indexKey struct {
 
 // indexKeys returns the keys of a row, all backed by one string. Keys are the most numerous objects
 // in memory, and each separate string is one more for the garbage collector to scan.
-func (s spec) indexKeys(r Row) (keys [maxIndexes]indexKey) {
+func (s *spec) indexKeys(r Row) (keys [maxIndexes]indexKey) {
 	keys[0] = indexKey{r.key(), true}
 	size := len(keys[0].key)
 	for i, ix := range s.indexes {
