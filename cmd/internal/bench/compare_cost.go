@@ -12,14 +12,16 @@ import (
 )
 
 const (
-	// costRounds is the number of times both versions are measured. The rounds are short, so that
-	// both measurements of a round run under the same load.
+	// costRounds is the number of times both versions are measured.
 	costRounds = 11
+	// costTurns is the number of turns that each version takes in a round. The speed of a shared
+	// machine changes within seconds, so only short turns give both versions the same conditions.
+	costTurns = 6
 	// maxCostRatio is the highest accepted median ratio of this version's cost to the other's.
 	maxCostRatio = 1.1
 )
 
-// costWorkload is a shorter version of a workload: runs of a workflow, one after another.
+// costWorkload is one turn of a workload: runs of a workflow, one after another.
 type costWorkload struct {
 	name, target    string
 	runs, argument  int
@@ -28,10 +30,10 @@ type costWorkload struct {
 }
 
 var costWorkloads = []costWorkload{
-	{name: "W1 hello", target: "hello", runs: 60, callsPerRun: 2},
-	{name: "W2 chain", target: "chain", runs: 1, argument: 150, callsPerRun: 150},
-	{name: "W2 reused", target: "chain_reused", runs: 1, argument: 400, callsPerRun: 400},
-	{name: "W3 fan-out", target: "fan_out", runs: 1, argument: 200, callsPerRun: 200, timingDependent: true},
+	{name: "W1 hello", target: "hello", runs: 8, callsPerRun: 2},
+	{name: "W2 chain", target: "chain", runs: 1, argument: 20, callsPerRun: 20},
+	{name: "W2 reused", target: "chain_reused", runs: 1, argument: 80, callsPerRun: 80},
+	{name: "W3 fan-out", target: "fan_out", runs: 1, argument: 40, callsPerRun: 40, timingDependent: true},
 }
 
 // CostComparison holds one kind of cost of a call, for this version and for another. All values are
@@ -65,17 +67,36 @@ func (o *Runner) CompareCost(ctx context.Context, dir, otherDir string) (compari
 	for _, w := range costWorkloads {
 		o.Progress(fmt.Sprintf("%s: %d rounds", w.name, costRounds))
 		var costs [2][]Cost
-		for i := range 2 * (1 + costRounds) {
-			side := (i + i/2) % 2 // 0 1 1 0: neither side always goes first
-			_, cost, err := meshes[side].timeRuns(ctx, w.runs, w.callsPerRun, w.target, w.argument)
+		for range 1 + costRounds {
+			means, err := measureRound(func(side int) (*Cost, error) {
+				_, cost, err := meshes[side].timeRuns(ctx, w.runs, w.callsPerRun, w.target, w.argument)
+				return cost, err
+			})
 			if err != nil {
 				return nil, err
 			}
-			costs[side] = append(costs[side], *cost)
+			costs[0], costs[1] = append(costs[0], means[0]), append(costs[1], means[1])
 		}
 		comparisons = append(comparisons, compareCosts(w, costs[0][1:], costs[1][1:])...) // the first round warms up
 	}
 	return comparisons, nil
+}
+
+// measureRound measures two sides in turns, and returns the mean cost of each.
+func measureRound(measure func(side int) (*Cost, error)) (means [2]Cost, err error) {
+	for i := range 2 * costTurns {
+		side := (i + i/2) % 2 // 0 1 1 0: neither side always goes first
+		cost, err := measure(side)
+		if err != nil {
+			return means, err
+		}
+		mean := &means[side]
+		mean.CPU += cost.CPU / costTurns
+		mean.PageFaults += cost.PageFaults / costTurns
+		mean.Syscalls += cost.Syscalls / costTurns
+		mean.Commits += cost.Commits / costTurns
+	}
+	return means, nil
 }
 
 // minComparedCost is the cost per call below which a metric is not compared, because a few stray
@@ -91,7 +112,7 @@ func compareCosts(w costWorkload, this, other []Cost) (comparisons []CostCompari
 			a, b := this[round].values()[i], other[round].values()[i]
 			thisValues, otherValues, ratios = append(thisValues, a), append(otherValues, b), append(ratios, max(a, floor)/max(b, floor))
 		}
-		c := CostComparison{Workload: w.name, Metric: name, This: medianValue(thisValues), Other: medianValue(otherValues), Ratio: round(medianValue(ratios))}
+		c := CostComparison{Workload: w.name, Metric: name, This: round(medianValue(thisValues)), Other: round(medianValue(otherValues)), Ratio: round(medianValue(ratios))}
 		if max(c.This, c.Other) >= floor && !(w.timingDependent && name == "Commits") {
 			comparisons = append(comparisons, c)
 		}

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
 )
 
 // The usage of a process includes that of its live and reaped descendants.
@@ -67,6 +68,20 @@ func TestCostComparison(t *testing.T) {
 	}
 	if err := CheckCost(comparisons[3:]); err != nil {
 		t.Error(err)
+	}
+}
+
+// A machine that slows down during a round affects both versions alike.
+func TestRoundCancelsDrift(t *testing.T) {
+	t.Parallel()
+	slowdown := 0.0
+	means, err := measureRound(func(side int) (*Cost, error) {
+		slowdown++
+		return &Cost{CPU: slowdown, PageFaults: 600, Syscalls: 30 * float64(1+side), Commits: 3}, nil
+	})
+	want := [2]Cost{{CPU: 6.5, PageFaults: 600, Syscalls: 30, Commits: 3}, {CPU: 6.5, PageFaults: 600, Syscalls: 60, Commits: 3}}
+	if diff := cmp.Diff(want, means, cmpopts.EquateApprox(1e-9, 0)); err != nil || diff != "" {
+		t.Error(err, diff)
 	}
 }
 
