@@ -109,7 +109,7 @@ func (p *Pool) adoptCode(c *codebase, results []discoveredModule, importing []st
 	for _, f := range results {
 		files = append(files, f.manifest.Files...)
 		last, served := c.code.good[f.name]
-		m := Module{Name: f.name, Targets: f.manifest.Targets, Error: f.reason, Traceback: f.trace, Refused: f.manifest.Refused, Warnings: f.manifest.Warnings, Undecorated: f.manifest.Undecorated, Files: f.filesDigest, Fresh: true}
+		m := Module{Name: f.name, Targets: f.manifest.Targets, Error: f.reason, Traceback: f.trace, Refused: f.manifest.Refused, Warnings: f.manifest.Warnings, Undecorated: f.manifest.Undecorated, Files: f.filesDigest, Fresh: true, StartedAt: f.startedAt}
 		switch {
 		case served && f.digest != "" && f.digest == last.digest: // already being served
 			removable = append(removable, f.snapshot)
@@ -163,7 +163,7 @@ func (p *Pool) adoptCode(c *codebase, results []discoveredModule, importing []st
 
 // importModule runs discover for one module.
 func (p *Pool) importModule(ctx context.Context, c *codebase, name string) discoveredModule {
-	f := discoveredModule{name: name}
+	f := discoveredModule{name: name, startedAt: time.Now()}
 	py := c.pythonOf(name)
 	importEnv := p.currentEnv(ctx, c, name)
 	if p.useEnv(c, name, importEnv); importEnv.err != "" {

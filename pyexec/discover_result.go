@@ -12,6 +12,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 )
 
 // maxManifest is the maximum size of the output of discover.
@@ -36,6 +37,7 @@ type manifest struct {
 // discoveredModule is the result of discovering one module.
 type discoveredModule struct {
 	name        string
+	startedAt   time.Time
 	snapshot    string
 	digest      string
 	filesDigest string // see Module.Files

@@ -3,6 +3,7 @@ package pyexec
 import (
 	"encoding/json"
 	"slices"
+	"time"
 
 	"github.com/coflux-mesh/coflux/pyexec/confine"
 )
@@ -50,6 +51,8 @@ type Module struct {
 	Files       string   `json:"files,omitempty"`
 	Undecorated []string `json:"plain,omitempty"` // MODULE/FUNCTION of functions that are neither tasks nor workflows
 	Fresh       bool     `json:"-"`               // imported since the previous Discovery, with a new result
+	// StartedAt is when the last finished import began. It has seen every earlier change of a file.
+	StartedAt time.Time `json:"-"`
 }
 
 // Target is a task or workflow that a module defines, with its options.

@@ -65,6 +65,13 @@ func (p *Pool) Serves(module string) bool {
 	return served
 }
 
+// Generation returns the Discovery.Generation of the code that is being served.
+func (p *Pool) Generation() int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.code.generation
+}
+
 // Refresh makes Watch import the current files without the usual debounce delay, and returns when
 // the import has succeeded or failed. Watch must be running.
 func (p *Pool) Refresh(ctx context.Context) error {

@@ -90,6 +90,9 @@ type Config struct {
 	NoLeaderPossible func() bool
 	// RunURL returns the URL of a run in the web UI, given its workspace's name. May be nil.
 	RunURL func(run, workspace string) string
+	// OutdatedWarning returns a warning if the files of one of the agent's own modules are newer than
+	// the code that it serves, or "". May be nil.
+	OutdatedWarning func(module string) string
 	// Saturated reports whether the machine has no CPU time to spare. May be nil.
 	Saturated func() bool
 }

@@ -156,9 +156,7 @@ func (e *execution) start() {
 		e.fail(err.Error())
 		return
 	}
-	if e.assign.FilesDiffer {
-		e.WarnOnce("this run started with a different version of module " + job.Module + " than this node has. No node with the same code was available, so the run continues with this node's code")
-	}
+	e.warnAboutCode()
 	var err error
 	if job.Checkpoints, err = e.checkpoints(); err != nil {
 		e.fail(err.Error())
@@ -188,6 +186,20 @@ func (e *execution) start() {
 			e.a.Runner.Kill(e.id) // an abort received in the meantime found no process to kill
 		}
 		return
+	}
+}
+
+// warnAboutCode logs a warning if the execution may not get the code that the user expects.
+func (e *execution) warnAboutCode() {
+	if e.assign.FilesDiffer {
+		e.WarnOnce("this run started with a different version of module " + e.assign.Module + " than this node has. No node with the same code was available, so the run continues with this node's code")
+	}
+	// The files are checked where a run starts or is repeated, because that costs a stat for each.
+	id, _ := state.ParseExecutionID(e.id)
+	if (e.assign.Root || id.Attempt > 1) && e.assign.Code == "" && e.assign.Sent == nil && e.a.OutdatedWarning != nil {
+		if warning := e.a.OutdatedWarning(e.assign.Module); warning != "" {
+			e.WarnOnce(warning)
+		}
 	}
 }
 

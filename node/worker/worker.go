@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"sync"
@@ -120,20 +121,28 @@ func New(cfg Config, logger hclog.Logger) (_ *Worker, err error) {
 	w.metrics = logs.NewRemoteQueue(logs.MetricBatchDelay, cfg.Client.PostMetrics, isRejected, logger)
 	blobs := workerBlobs{blob.NewMesh(blob.Config{Self: w.id, Local: w.local, Peers: &remoteBlobs{client: cfg.Client}, Log: logger}), w.local, cfg.Client}
 	w.agent = agent.New(agent.Config{
-		Open:        session,
-		Runner:      w.pool,
-		UseHashSeed: w.pool.SetHashSeed,
-		GPUs:        gpus,
-		Saturated:   new(machine.Saturation).Saturated,
-		Values:      agent.Values{Blobs: blobs, Inline: cfg.Threshold(), User: w.pool.User()},
-		Lines:       w.logs,
-		Points:      w.metrics,
-		Log:         logger.Named("agent"),
-		Clock:       clock.Boot,
-		Dial:        w.dial,
-		Announce:    w.setDeathReport,
+		Open:            session,
+		Runner:          w.pool,
+		UseHashSeed:     w.pool.SetHashSeed,
+		GPUs:            gpus,
+		Saturated:       new(machine.Saturation).Saturated,
+		Values:          agent.Values{Blobs: blobs, Inline: cfg.Threshold(), User: w.pool.User()},
+		Lines:           w.logs,
+		Points:          w.metrics,
+		Log:             logger.Named("agent"),
+		Clock:           clock.Boot,
+		Dial:            w.dial,
+		Announce:        w.setDeathReport,
+		OutdatedWarning: w.outdatedWarning,
 	})
 	return w, nil
+}
+
+func (w *Worker) outdatedWarning(module string) string {
+	if file := w.pool.Outdated(module); file != "" {
+		return filepath.Base(file) + " has changed since worker " + w.cfg.Name + " imported it. This run uses the previous code"
+	}
+	return ""
 }
 
 // Start imports the modules and starts connecting. It fails if there is nothing to serve.

@@ -24,7 +24,7 @@ func (mods *Modules) ReloadIfChanged(ctx context.Context, v *state.View, workspa
 		return false, ""
 	}
 	file := mods.Pool.Outdated(module)
-	if file == "" && mods.Reload && mods.importError(module) != "" && !mods.Pool.Serves(module) { // the module may have just been fixed
+	if file == "" && mods.Reload && !mods.Pool.Serves(module) && mods.lastImport(module).Error != "" { // the module may have just been fixed
 		mods.refresh(ctx, module)
 		return mods.Pool.Serves(module), ""
 	}
@@ -32,7 +32,7 @@ func (mods *Modules) ReloadIfChanged(ctx context.Context, v *state.View, workspa
 		return false, ""
 	}
 	if !mods.Reload {
-		return false, fmt.Sprintf("%s has changed since node %s started. This run uses the old code: restart the node, or start it with --reload", filepath.Base(file), mods.Name)
+		return false, mods.describeOutdated(file)
 	}
 	fingerprint := fileFingerprint(file)
 	if !mods.hasTried(file, fingerprint) {
@@ -49,6 +49,23 @@ func (mods *Modules) ReloadIfChanged(ctx context.Context, v *state.View, workspa
 		return false, fmt.Sprintf("%s has changed, and node %s is still importing it. This run uses the previous code", filepath.Base(file), mods.Name)
 	}
 	return false, fmt.Sprintf("%s has changed, and the new version cannot be imported: %s. This run uses the previous code", filepath.Base(file), reason)
+}
+
+// OutdatedWarning returns a function for agent.Config.OutdatedWarning.
+func (c Settings) OutdatedWarning(pool *pyexec.Pool) func(module string) string {
+	return func(module string) string {
+		if file := pool.Outdated(module); file != "" {
+			return c.describeOutdated(file)
+		}
+		return ""
+	}
+}
+
+func (c Settings) describeOutdated(file string) string {
+	if c.Reload {
+		return fmt.Sprintf("%s has changed, and node %s has not imported the new version. This run uses the previous code", filepath.Base(file), c.Name)
+	}
+	return fmt.Sprintf("%s has changed since node %s started. This run uses the old code: restart the node, or start it with --reload", filepath.Base(file), c.Name)
 }
 
 // hasTried reports whether a submission has already waited for this version of a file. Later
@@ -73,7 +90,7 @@ func fileFingerprint(file string) string {
 func (mods *Modules) refresh(ctx context.Context, module string) {
 	ctx, cancel := context.WithTimeout(ctx, importTimeout)
 	defer cancel()
-	previousAck, started, done := mods.declarationAcked(), time.Now(), make(chan struct{})
+	since, done := time.Now(), make(chan struct{})
 	go func() {
 		defer close(done)
 		_ = mods.Pool.Refresh(ctx)
@@ -85,16 +102,25 @@ func (mods *Modules) refresh(ctx context.Context, module string) {
 		case <-done:
 			imported = true
 		case <-ticker.C:
-			// A declaration may be for another module or from an earlier refresh, and may still
-			// carry the old error.
-			upToDate := mods.Pool.Serves(module) && mods.Pool.Outdated(module) == ""
-			imported = mods.declarationAcked() != previousAck && (upToDate || mods.importError(module) != "" && time.Since(started) > time.Second)
+			// An import that began earlier may have read the current files, or failed on older ones.
+			imported = mods.lastImport(module).StartedAt.After(since) || mods.declaresCurrentCode(module)
 		}
 	}
 	select {
 	case <-mods.declarationAcked():
 	case <-ctx.Done():
 	}
+}
+
+// declaresCurrentCode reports whether the latest declaration has the module's code on disk.
+func (mods *Modules) declaresCurrentCode(module string) bool {
+	if !mods.Pool.Serves(module) || mods.Pool.Outdated(module) != "" {
+		return false
+	}
+	generation := mods.Pool.Generation()
+	mods.declareMu.Lock()
+	defer mods.declareMu.Unlock()
+	return mods.localModules.Generation >= generation
 }
 
 // declarationAcked returns a channel that is closed when the leader has the latest declaration.
@@ -104,18 +130,31 @@ func (mods *Modules) declarationAcked() <-chan struct{} {
 	return mods.acked
 }
 
+// lastImport returns the outcome of a module's last finished import, or the zero Module. Of the
+// configured modules that contain it, one that has failed is preferred.
+func (mods *Modules) lastImport(module string) (last pyexec.Module) {
+	mods.declareMu.Lock()
+	defer mods.declareMu.Unlock()
+	for _, m := range mods.localModules.Modules {
+		if containsModule(m.Name, module) && last.Error == "" {
+			last = m
+		}
+	}
+	return last
+}
+
 // importError returns why a module could not be imported, or "" if the import is still running.
 func (mods *Modules) importError(module string) string {
 	mods.declareMu.Lock()
-	defer mods.declareMu.Unlock()
-	matches := func(name string) bool { return name == module || strings.HasPrefix(module, name+".") }
-	if slices.ContainsFunc(mods.localModules.Importing, matches) {
+	importing := slices.ContainsFunc(mods.localModules.Importing, func(name string) bool { return containsModule(name, module) })
+	mods.declareMu.Unlock()
+	if importing {
 		return ""
 	}
-	for _, m := range mods.localModules.Modules {
-		if m.Error != "" && matches(m.Name) {
-			return strings.TrimSuffix(m.Error, pyexec.StillServingSuffix)
-		}
-	}
-	return ""
+	return strings.TrimSuffix(mods.lastImport(module).Error, pyexec.StillServingSuffix)
+}
+
+// containsModule reports whether name is module or one of its parent packages.
+func containsModule(name, module string) bool {
+	return name == module || strings.HasPrefix(module, name+".")
 }

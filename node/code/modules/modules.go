@@ -177,12 +177,12 @@ func (mods *Modules) startAgent() {
 func (mods *Modules) onDiscovery(d pyexec.Discovery) {
 	LogDiscovery(mods.Log, d)
 	mods.declareMu.Lock()
+	defer mods.declareMu.Unlock()
 	mods.localModules = d
 	if mods.Register {
 		UpdateManifests(mods.Log, d, &mods.registered)
 	}
-	mods.declareMu.Unlock()
-	mods.declare()
+	mods.declareLocked()
 }
 
 // declare declares the targets of the node's own modules and of deployed code, and whether it runs
@@ -190,6 +190,10 @@ func (mods *Modules) onDiscovery(d pyexec.Discovery) {
 func (mods *Modules) declare() {
 	mods.declareMu.Lock()
 	defer mods.declareMu.Unlock()
+	mods.declareLocked()
+}
+
+func (mods *Modules) declareLocked() {
 	deployed := append(mods.deployments.targets(), mods.sentOffer...)
 	mods.acked = mods.Agent.Declare(append(DeclaredTargets(mods.localModules), deployed...), mods.registered)
 	mods.publish()

@@ -189,6 +189,41 @@ func TestSubmissionsDuringSlowReload(t *testing.T) {
 	}
 }
 
+// TestOutdatedCodeInRunLog checks that a run reports outdated code even if no client submitted it.
+func TestOutdatedCodeInRunLog(t *testing.T) {
+	t.Parallel()
+	e2e.Slow(t)
+	for server, want := range map[string]string{"--reload": "node n1 has not imported", "--reload=false": "restart the node", "worker": "since worker"} {
+		t.Run(server, func(t *testing.T) {
+			t.Parallel()
+			m := e2e.NewMesh(t)
+			m.Write("jobs.py", "import coflux\n@coflux.task()\ndef part(): return 1\n@coflux.workflow()\ndef job(): return part() + part()\n")
+			args := []string{"--repo", "flows"}
+			if server != "worker" {
+				args = append(args, "--repo", "jobs", server)
+			}
+			n := m.Add(args...)
+			m.Ready()
+			if server == "worker" {
+				m.StartWorker(n.Host(), "--register", "jobs")
+				n.AwaitOutput("jobs/job", "workflows")
+			}
+			run := e2e.Document[struct{ RunID string }](n, "submit", "--no-wait", "jobs/job").RunID
+			n.ExpectResult(run, "2")
+			if log := n.CLI("logs", run); log.Status != 0 || strings.Contains(log.Stdout, "has changed") {
+				t.Errorf("with current code: %s", log)
+			}
+			m.Write("jobs.tmp", "undefined\n")
+			m.Must(os.Rename(filepath.Join(m.Code, "jobs.tmp"), filepath.Join(m.Code, "jobs.py")))
+			n.ExpectCLI("", "runs", "rerun", run)
+			n.AwaitOutput("jobs.py has changed.*"+want, "logs", run)
+			if log := n.CLI("logs", run); strings.Count(log.Stdout, "has changed") != 1 {
+				t.Errorf("want one warning: %s", log)
+			}
+		})
+	}
+}
+
 // TestSubmissionAfterModuleFix checks that a submission waits for the fix of a module that has
 // never been imported successfully.
 func TestSubmissionAfterModuleFix(t *testing.T) {
@@ -203,6 +238,15 @@ func TestSubmissionAfterModuleFix(t *testing.T) {
 			t.Errorf("before the fix: %s", o)
 		}
 	}
+	// The fix is saved during an import that fails. That failure must not end the wait.
+	importing := filepath.Join(t.TempDir(), "importing")
+	m.Write("versions.py", fmt.Sprintf("import time\nopen(%q, 'w')\ntime.sleep(1.5)\nundefined\n", importing))
+	e2e.Await(t, e2e.WaitTimeout, func() string {
+		if _, err := os.Stat(importing); err != nil {
+			return err.Error()
+		}
+		return ""
+	})
 	m.Write("versions.py", versionedModule("one"))
 	n.ExpectCLI("one", "submit", "--result", "versions/version", "a", "")
 	if o := n.CLI("submit", "versions", "version"); o.Status != 2 || !strings.Contains(o.Stderr, "such as versions/") {
