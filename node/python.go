@@ -94,7 +94,7 @@ func (n *Node) openAgent() (err error) {
 		UseHashSeed:        func(seed uint32) { n.pool.SetHashSeed(cmp.Or(seed, n.hashSeed())) },
 		GPUs:               gpus,
 		RunURL:             n.runURL,
-		OutdatedWarning:    n.cfg.OutdatedWarning(n.pool),
+		OutdatedWarning:    func(module string) string { return n.modules.OutdatedWarning(module) },
 		Saturated:          new(machine.Saturation).Saturated,
 		Values:             agent.Values{Blobs: n.blobs, Inline: n.cfg.Threshold(), User: n.pool.User()},
 		Lines:              n.logs,

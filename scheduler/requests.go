@@ -342,7 +342,7 @@ func DecodeRequest(data []byte) (Request, error) {
 	if err := codec.NewDecoderBytes(data, wire).Decode(&e); err != nil {
 		return nil, fmt.Errorf("decode request: %w", err)
 	}
-	if e.Schema > wireFormats.MaxSchema() {
+	if e.Schema > state.Baseline && e.Schema > wireFormats.MaxSchema() { // MaxSchema reads the whole table
 		return &Unknown{What: e.Feature, Release: e.Release, Schema: e.Schema}, nil
 	}
 	for _, k := range kinds {

@@ -45,8 +45,8 @@ binaries are in DIRECTORY, three times, and shows the speedup of this version. I
 workload is more than 1.4 times slower in every round. The default workloads are then w1 to w4.
 
 --cost-against DIRECTORY compares the cost of a call instead, which detects smaller changes. It
-runs shortened w1, w2, w2-reused and w3 workloads on both versions in turn, eleven times, and fails
-if the median of any cost has grown by more than 10%.
+runs shortened w1, w2, w2-reused and w3 workloads on both versions in turn, for eleven rounds, and
+fails if the median of any cost has grown by more than 10%.
 `
 
 // benchOptions implements 'coflux bench', which benchmarks a mesh.

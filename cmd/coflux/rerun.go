@@ -119,6 +119,9 @@ func (o *runsRerunOptions) run(ctx context.Context, a *app, args []string) error
 		return fmt.Errorf("failed to rerun step: %w", err)
 	}
 	c.Stale = false // the request succeeded, so there is a leader
+	if rerun.Warning != "" {
+		a.logf("warning: %s", rerun.Warning)
+	}
 	switch {
 	case o.noWait && a.json():
 		return a.printJSONValue(rerun)

@@ -15,6 +15,7 @@ import (
 // runOutput buffers a run's log and print output until it is displayed.
 type runOutput struct {
 	client *client.Client
+	shown  string          // a warning that has been printed already, and is omitted
 	stop   func()          // stops follow; nil if follow was not called
 	mu     sync.Mutex      // guards the fields below
 	query  client.LogQuery // fetches the lines after those already read
@@ -54,7 +55,9 @@ func (o *runOutput) add(ctx context.Context, page client.LogPage) error {
 		if err != nil {
 			return err
 		}
-		lines = append(lines, outputLine{e.ExecutionID, e.Level, text})
+		if o.shown == "" || text != o.shown {
+			lines = append(lines, outputLine{e.ExecutionID, e.Level, text})
+		}
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -124,6 +124,8 @@ func (o *submitOptions) run(ctx context.Context, a *app, args []string) error {
 	if len(o.refresh.tasks) > 0 && !o.noWait && !a.json() && (o.result || !a.stdoutTTY) { // the tree shows them itself
 		defer a.printWarnings(ctx, c, workspace, execution{run: submitted.RunID, step: 1}, 1)
 	}
+	output := newOutput(c, workspace, submitted.RunID)
+	output.shown = submitted.Warning
 	switch {
 	case o.noWait && a.json():
 		return a.printJSONValue(submitted)
@@ -131,13 +133,12 @@ func (o *submitOptions) run(ctx context.Context, a *app, args []string) error {
 		fmt.Fprintf(a.stdout, "Workflow submitted (run: %s).\n", submitted.RunID)
 		return nil
 	case o.result:
-		return a.printOutcome(ctx, c, workspace, submitted.RunID)
+		return a.printOutcome(ctx, c, workspace, submitted.RunID, output)
 	case !a.json() && !a.stdoutTTY:
 		fmt.Fprintln(a.stdout, submitted.RunID)
 	}
-	var output *runOutput
-	if !a.json() { // the caller reads only the JSON document
-		output = newOutput(c, workspace, submitted.RunID)
+	if a.json() { // the caller reads only the JSON document
+		output = nil
 	}
 	return a.waitRun(ctx, c, workspace, submitted.RunID, output)
 }

@@ -55,8 +55,8 @@ func (a *app) waitRun(ctx context.Context, c *client.Client, workspace, run stri
 }
 
 // printOutcome waits for a run and prints only its result.
-func (a *app) printOutcome(ctx context.Context, c *client.Client, workspace, run string) error {
-	result, err := a.awaitRoot(ctx, c, workspace, run, newOutput(c, workspace, run))
+func (a *app) printOutcome(ctx context.Context, c *client.Client, workspace, run string, output *runOutput) error {
+	result, err := a.awaitRoot(ctx, c, workspace, run, output)
 	switch {
 	case err != nil:
 		return detachedError(ctx, run, err)

@@ -156,7 +156,9 @@ func (e *execution) start() {
 		e.fail(err.Error())
 		return
 	}
-	e.warnAboutCode()
+	if e.assign.FilesDiffer {
+		e.WarnOnce("this run started with a different version of module " + job.Module + " than this node has. No node with the same code was available, so the run continues with this node's code")
+	}
 	var err error
 	if job.Checkpoints, err = e.checkpoints(); err != nil {
 		e.fail(err.Error())
@@ -175,6 +177,7 @@ func (e *execution) start() {
 		job.URL = e.a.RunURL(e.run, e.assign.WorkspaceName)
 	}
 	for e.awaitAdmission() {
+		e.warnIfOutdated()
 		err := e.a.Runner.Run(job, e)
 		if errors.Is(err, pyexec.ErrFenced) {
 			e.a.runnerFenced() // nothing was started
@@ -189,12 +192,9 @@ func (e *execution) start() {
 	}
 }
 
-// warnAboutCode logs a warning if the execution may not get the code that the user expects.
-func (e *execution) warnAboutCode() {
-	if e.assign.FilesDiffer {
-		e.WarnOnce("this run started with a different version of module " + e.assign.Module + " than this node has. No node with the same code was available, so the run continues with this node's code")
-	}
-	// The files are checked where a run starts or is repeated, because that costs a stat for each.
+// warnIfOutdated logs a warning if the module's files are newer than the code that is served. Only
+// root executions and later attempts check that, because each file costs a stat.
+func (e *execution) warnIfOutdated() {
 	id, _ := state.ParseExecutionID(e.id)
 	if (e.assign.Root || id.Attempt > 1) && e.assign.Code == "" && e.assign.Sent == nil && e.a.OutdatedWarning != nil {
 		if warning := e.a.OutdatedWarning(e.assign.Module); warning != "" {

@@ -5,7 +5,6 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
@@ -17,6 +16,9 @@ type CheckFunc func(context.Context, scheduler.RunCheck) (*apitype.RunCheck, err
 // checkRun responds with how the current code compares with what a run has recorded.
 func (s *Server) checkRun(w http.ResponseWriter, r *http.Request, req *apitype.CheckRunRequest) (*apitype.RunCheck, error) {
 	if _, err := s.readWorkspace(w, r, req.WorkspaceID); err != nil {
+		return nil, err
+	}
+	if _, err := s.reloadStep(r, req.WorkspaceID, req.RunID+":1"); err != nil {
 		return nil, err
 	}
 	ctx, done, err := s.beginLongRequest(r)
@@ -35,10 +37,5 @@ func (s *Server) checkRun(w http.ResponseWriter, r *http.Request, req *apitype.C
 
 // moveRun continues an unfinished run on the current code.
 func (s *Server) moveRun(w http.ResponseWriter, r *http.Request, req *apitype.MoveRunRequest) (*apitype.Rerun, error) {
-	reply, err := s.decideInWorkspace(w, r, req.WorkspaceID, &scheduler.MoveRun{Workspace: req.WorkspaceID, Run: req.RunID}, &req.RequestID)
-	if err != nil {
-		return nil, err
-	}
-	id, _ := state.ParseExecutionID(reply.ExecutionID)
-	return &apitype.Rerun{ExecutionID: reply.ExecutionID, Attempt: id.Attempt}, nil
+	return s.decideAttempt(w, r, req.WorkspaceID, req.RunID+":1", &scheduler.MoveRun{Workspace: req.WorkspaceID, Run: req.RunID}, &req.RequestID)
 }

@@ -46,11 +46,11 @@ func (s *Server) repairStep(w http.ResponseWriter, r *http.Request, b *fields.Ob
 	if err := b.Err(); err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
-	defer cancel()
-	if err := s.checkWorkspace(ctx, r, q.Workspace); err != nil {
+	if _, err := s.reloadStep(r, q.Workspace, q.Step); err != nil {
 		return nil, err
 	}
+	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
+	defer cancel()
 	for position, a := range supplied {
 		if principal := PrincipalFromContext(r.Context()); a.RunsCode() && !principal.Allows(scheduler.RoleWorker) {
 			return nil, &apitype.Error{Code: scheduler.CodeForbidden, Message: "the result is a Python object, which can run arbitrary code when it is read: this also requires the permissions of the role worker, but " + principal.String() + " has the role " + principal.Role,

@@ -253,6 +253,7 @@ type Submitted struct {
 type Rerun struct {
 	ExecutionID string `json:"executionId"` // id of the new attempt
 	Attempt     int    `json:"attempt"`
+	Warning     string `json:"warning,omitempty"` // why the attempt uses older code than the node's files
 }
 
 // RunSummary is an entry in the list of runs.

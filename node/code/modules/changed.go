@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 
@@ -16,9 +15,9 @@ import (
 // importTimeout is how long a submission waits for the import of code that was just saved.
 const importTimeout = 10 * time.Second
 
-// ReloadIfChanged is called before a workflow of the module is submitted. If the module's files
-// have changed on this node's disk, the node imports them first, so that the run uses the latest
-// saved code. If the run uses older code, reason explains why.
+// ReloadIfChanged is called before a target of the module is submitted or rerun. If the module's
+// files have changed on this node's disk, the node imports them first, so that the run uses the
+// latest saved code. If the run uses older code, reason explains why.
 func (mods *Modules) ReloadIfChanged(ctx context.Context, v *state.View, workspace, module string) (reloaded bool, reason string) {
 	if len(mods.Repos) == 0 || mods.ServedWorkspace(v) != workspace || v.CodeForModule(workspace, module) != "" {
 		return false, ""
@@ -31,11 +30,7 @@ func (mods *Modules) ReloadIfChanged(ctx context.Context, v *state.View, workspa
 	if file == "" {
 		return false, ""
 	}
-	if !mods.Reload {
-		return false, mods.describeOutdated(file)
-	}
-	fingerprint := fileFingerprint(file)
-	if !mods.hasTried(file, fingerprint) {
+	if fingerprint := fileFingerprint(file); mods.Reload && !mods.hasTried(file, fingerprint) {
 		mods.refresh(ctx, module)
 		if mods.Pool.Outdated(module) == "" {
 			return true, ""
@@ -44,28 +39,32 @@ func (mods *Modules) ReloadIfChanged(ctx context.Context, v *state.View, workspa
 		mods.failedFingerprints[file] = fingerprint
 		mods.declareMu.Unlock()
 	}
-	reason = mods.importError(module)
-	if reason == "" {
-		return false, fmt.Sprintf("%s has changed, and node %s is still importing it. This run uses the previous code", filepath.Base(file), mods.Name)
-	}
-	return false, fmt.Sprintf("%s has changed, and the new version cannot be imported: %s. This run uses the previous code", filepath.Base(file), reason)
+	return false, mods.describeOutdated(module, file)
 }
 
-// OutdatedWarning returns a function for agent.Config.OutdatedWarning.
-func (c Settings) OutdatedWarning(pool *pyexec.Pool) func(module string) string {
-	return func(module string) string {
-		if file := pool.Outdated(module); file != "" {
-			return c.describeOutdated(file)
-		}
-		return ""
+// OutdatedWarning explains why a run would use older code than the files of one of the node's own
+// modules, or returns "". It does not wait.
+func (mods *Modules) OutdatedWarning(module string) string {
+	if file := mods.Pool.Outdated(module); file != "" {
+		return mods.describeOutdated(module, file)
 	}
+	return ""
 }
 
-func (c Settings) describeOutdated(file string) string {
-	if c.Reload {
-		return fmt.Sprintf("%s has changed, and node %s has not imported the new version. This run uses the previous code", filepath.Base(file), c.Name)
+func (mods *Modules) describeOutdated(module, file string) string {
+	if !mods.Reload {
+		return fmt.Sprintf("%s has changed since node %s started. This run uses the old code: restart the node, or start it with --reload", filepath.Base(file), mods.Name)
 	}
-	return fmt.Sprintf("%s has changed since node %s started. This run uses the old code: restart the node, or start it with --reload", filepath.Base(file), c.Name)
+	if last := mods.lastImport(module); last.Error != "" && !savedSince(file, last.StartedAt) {
+		return fmt.Sprintf("%s has changed, and the new version cannot be imported: %s. This run uses the previous code", filepath.Base(file), strings.TrimSuffix(last.Error, pyexec.StillServingSuffix))
+	}
+	return fmt.Sprintf("%s has changed, and node %s is still importing it. This run uses the previous code", filepath.Base(file), mods.Name)
+}
+
+// savedSince reports whether a file was saved between t and now. A file server's clock may be ahead.
+func savedSince(file string, t time.Time) bool {
+	info, err := os.Stat(file)
+	return err == nil && info.ModTime().After(t) && info.ModTime().Before(time.Now())
 }
 
 // hasTried reports whether a submission has already waited for this version of a file. Later
@@ -130,31 +129,15 @@ func (mods *Modules) declarationAcked() <-chan struct{} {
 	return mods.acked
 }
 
-// lastImport returns the outcome of a module's last finished import, or the zero Module. Of the
-// configured modules that contain it, one that has failed is preferred.
+// lastImport returns the outcome of the last finished import of the closest configured module that
+// equals or contains module, or the zero Module.
 func (mods *Modules) lastImport(module string) (last pyexec.Module) {
 	mods.declareMu.Lock()
 	defer mods.declareMu.Unlock()
 	for _, m := range mods.localModules.Modules {
-		if containsModule(m.Name, module) && last.Error == "" {
+		if (m.Name == module || strings.HasPrefix(module, m.Name+".")) && len(m.Name) > len(last.Name) {
 			last = m
 		}
 	}
 	return last
-}
-
-// importError returns why a module could not be imported, or "" if the import is still running.
-func (mods *Modules) importError(module string) string {
-	mods.declareMu.Lock()
-	importing := slices.ContainsFunc(mods.localModules.Importing, func(name string) bool { return containsModule(name, module) })
-	mods.declareMu.Unlock()
-	if importing {
-		return ""
-	}
-	return strings.TrimSuffix(mods.lastImport(module).Error, pyexec.StillServingSuffix)
-}
-
-// containsModule reports whether name is module or one of its parent packages.
-func containsModule(name, module string) bool {
-	return name == module || strings.HasPrefix(module, name+".")
 }

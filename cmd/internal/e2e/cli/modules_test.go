@@ -193,7 +193,7 @@ func TestSubmissionsDuringSlowReload(t *testing.T) {
 func TestOutdatedCodeInRunLog(t *testing.T) {
 	t.Parallel()
 	e2e.Slow(t)
-	for server, want := range map[string]string{"--reload": "node n1 has not imported", "--reload=false": "restart the node", "worker": "since worker"} {
+	for server, want := range map[string]string{"--reload": "cannot be imported: NameError", "--reload=false": "restart the node", "worker": "since worker"} {
 		t.Run(server, func(t *testing.T) {
 			t.Parallel()
 			m := e2e.NewMesh(t)
@@ -215,13 +215,47 @@ func TestOutdatedCodeInRunLog(t *testing.T) {
 			}
 			m.Write("jobs.tmp", "undefined\n")
 			m.Must(os.Rename(filepath.Join(m.Code, "jobs.tmp"), filepath.Join(m.Code, "jobs.py")))
-			n.ExpectCLI("", "runs", "rerun", run)
+			rerun := n.CLI("runs", "rerun", run)
 			n.AwaitOutput("jobs.py has changed.*"+want, "logs", run)
 			if log := n.CLI("logs", run); strings.Count(log.Stdout, "has changed") != 1 {
 				t.Errorf("want one warning: %s", log)
 			}
+			if server == "worker" {
+				return // the node does not see its files
+			}
+			for _, o := range []e2e.Output{rerun, n.CLI("submit", "jobs/job"), n.CLI("submit", "--result", "jobs/job")} {
+				if o.Status != 0 || strings.Count(o.Stderr, want) != 1 {
+					t.Errorf("want one warning: %s", o)
+				}
+			}
 		})
 	}
+}
+
+// TestRerunAfterSave checks that reruns and repairs wait for the import of the fix, even if a module
+// that contains the fixed one is imported sooner.
+func TestRerunAfterSave(t *testing.T) {
+	t.Parallel()
+	e2e.Slow(t)
+	m := e2e.NewMesh(t)
+	save := func(seconds int, body string) {
+		m.Write("shop/jobs.tmp", fmt.Sprintf("import time, coflux\ntime.sleep(%d)\n@coflux.workflow()\ndef job(n): %s\n", seconds, body))
+		m.Must(os.Rename(filepath.Join(m.Code, "shop/jobs.tmp"), filepath.Join(m.Code, "shop/jobs.py")))
+	}
+	m.Must(os.Mkdir(filepath.Join(m.Code, "shop"), 0o755))
+	m.Write("shop/__init__.py", "")
+	save(0, "raise ValueError('first')")
+	n := m.Add("--repo", "flows", "--repo", "shop.jobs", "--repo", "shop", "--reload")
+	m.Ready()
+	run := e2e.Document[struct{ RunID string }](n, "submit", "--no-wait", "shop.jobs/job", "1").RunID
+	n.AwaitFailure(run, "first")
+	save(1, "raise ValueError('second')")
+	if o := n.CLI("runs", "rerun", run); !strings.Contains(o.Stderr, "ValueError: second") || strings.Contains(o.Stderr, "has changed") {
+		t.Errorf("rerun: %s", o)
+	}
+	save(1, "return n * 10")
+	n.ExpectCLI("", "runs", "repair", run+":1", "--arg", "n=2", "--note", "wrong number")
+	n.ExpectResult(run, "20")
 }
 
 // TestSubmissionAfterModuleFix checks that a submission waits for the fix of a module that has
