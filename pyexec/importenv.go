@@ -153,7 +153,7 @@ func (p *Pool) Reimport(ctx context.Context, code string, modules []string, onDi
 		return err
 	}
 	modules = slices.DeleteFunc(slices.Clone(modules), func(module string) bool {
-		if code != "" || p.Outdated(module) == "" {
+		if file, _ := p.Outdated(module); code != "" || file == "" {
 			return false
 		}
 		p.log.Warn("the module's files have changed, so its schedules and other options stay as they are until the node restarts; new runs get the new variables", "module", module)

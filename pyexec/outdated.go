@@ -10,6 +10,7 @@ import (
 
 // importedFile records a source file as of its import.
 type importedFile struct {
+	module       string
 	file         string
 	snapshotName string // its name in the snapshot
 	modTime      int64
@@ -24,8 +25,8 @@ func (f *discoveredModule) readSources() (imported []importedFile) {
 	if f.snapshot == "" || err != nil || json.Unmarshal(raw, &index) != nil {
 		return nil
 	}
-	for _, entry := range index.Modules {
-		var s importedFile
+	for module, entry := range index.Modules {
+		s := importedFile{module: module}
 		if len(entry) < 4 || json.Unmarshal(entry[0], &s.file) != nil || json.Unmarshal(entry[3], &s.modTime) != nil {
 			return nil
 		}
@@ -35,18 +36,47 @@ func (f *discoveredModule) readSources() (imported []importedFile) {
 	return imported
 }
 
-// Outdated returns a source file that has changed since the served code of a module was imported,
-// or "" if there is none. Only the pool's own modules can be outdated, not deployed code. It is
-// called for every submission, so it reads a file only if its modification time has changed.
-func (p *Pool) Outdated(module string) string {
+// Outdated returns a source file of a module that differs from the served code, or "" if there is
+// none. configured is the entry of Config.Modules that has the older copy: the one that provides the
+// module, or one that provides a module that it imports, and so runs its tasks. Only the pool's own
+// modules can be outdated, not deployed code. It is called for every submission, so it reads a file
+// only if its modification time has changed.
+func (p *Pool) Outdated(module string) (file, configured string) {
 	p.mu.Lock()
-	code := p.code.good[p.code.byModule[module]]
-	p.mu.Unlock()
+	own := p.code.byModule[module]
+	code := p.code.good[own]
+	others := map[string]goodCode{}
 	for _, s := range code.sources {
-		if st, err := os.Stat(s.file); err == nil && st.ModTime().UnixNano() == s.modTime {
+		if name, ok := p.code.byModule[s.module]; ok && name != own {
+			others[name] = p.code.good[name]
+		}
+	}
+	p.mu.Unlock()
+	modTimes := make(map[string]int64, len(code.sources))
+	for _, s := range code.sources {
+		modTimes[s.file] = -1
+		if st, err := os.Stat(s.file); err == nil {
+			modTimes[s.file] = st.ModTime().UnixNano()
+		}
+	}
+	if file := code.changedFile(modTimes); file != "" {
+		return file, own
+	}
+	for name, other := range others {
+		if file := other.changedFile(modTimes); file != "" {
+			return file, name
+		}
+	}
+	return "", ""
+}
+
+// changedFile returns one of the files in modTimes that differs from its copy in the snapshot, or "".
+func (c goodCode) changedFile(modTimes map[string]int64) string {
+	for _, s := range c.sources {
+		if modTime, ok := modTimes[s.file]; !ok || modTime == s.modTime {
 			continue
 		}
-		imported, err := os.ReadFile(filepath.Join(code.snapshot, s.snapshotName))
+		imported, err := os.ReadFile(filepath.Join(c.snapshot, s.snapshotName))
 		if err != nil { // just replaced by newer code
 			return ""
 		}

@@ -172,6 +172,9 @@ func (o *continueOptions) continueRun(ctx context.Context, a *app, c *client.Cli
 	if err != nil {
 		return err
 	}
+	if repaired.Warning != "" {
+		a.logf("warning: %s", repaired.Warning)
+	}
 	switch {
 	case repaired.GoesOn != "":
 		a.logf("%s", strings.TrimSpace(summary+" Run "+repaired.GoesOn+" continues."))

@@ -152,6 +152,13 @@ func (a *app) checkRuns(ctx context.Context, c *client.Client, workspace string,
 	if err := workers.Wait(); err != nil {
 		return nil, fmt.Errorf("failed to check a run: %w", err)
 	}
+	shown := map[string]bool{"": true}
+	for _, check := range checks {
+		if !shown[check.Warning] {
+			shown[check.Warning] = true
+			a.logf("warning: while checking run %s: %s", check.RunID, check.Warning)
+		}
+	}
 	checks = slices.DeleteFunc(checks, func(check client.RunCheck) bool { return check.RunID == "" })
 	if skipped := len(runs) - len(checks); skipped > 0 {
 		a.logf("Skipped %s without durable=True, or after continue_as_new().", human.Count(skipped, "run"))

@@ -18,7 +18,8 @@ func (s *Server) checkRun(w http.ResponseWriter, r *http.Request, req *apitype.C
 	if _, err := s.readWorkspace(w, r, req.WorkspaceID); err != nil {
 		return nil, err
 	}
-	if _, err := s.reloadStep(r, req.WorkspaceID, req.RunID+":1"); err != nil {
+	staleWarning, err := s.reloadStep(r, req.WorkspaceID, req.RunID+":1")
+	if err != nil {
 		return nil, err
 	}
 	ctx, done, err := s.beginLongRequest(r)
@@ -32,6 +33,9 @@ func (s *Server) checkRun(w http.ResponseWriter, r *http.Request, req *apitype.C
 	}
 	result, err := s.CheckRun(ctx, q)
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(replyTimeout)) // some test writers do not support deadlines
+	if result != nil {
+		result.Warning = staleWarning
+	}
 	return result, err
 }
 

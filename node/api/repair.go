@@ -46,7 +46,8 @@ func (s *Server) repairStep(w http.ResponseWriter, r *http.Request, b *fields.Ob
 	if err := b.Err(); err != nil {
 		return nil, err
 	}
-	if _, err := s.reloadStep(r, q.Workspace, q.Step); err != nil {
+	staleWarning, err := s.reloadStep(r, q.Workspace, q.Step)
+	if err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
@@ -71,7 +72,7 @@ func (s *Server) repairStep(w http.ResponseWriter, r *http.Request, b *fields.Ob
 	if err != nil {
 		return nil, err
 	}
-	return &apitype.Repaired{ExecutionID: reply.ExecutionID, GoesOn: reply.RunID}, nil
+	return &apitype.Repaired{ExecutionID: reply.ExecutionID, GoesOn: reply.RunID, Warning: staleWarning}, nil
 }
 
 func newRepairDoc(r *state.Repair) *apitype.Repair {

@@ -21,8 +21,9 @@ type RunCheck struct {
 	// added before an earlier one, or removed), "fails" (the workflow function raises) or "unknown".
 	Status  string `json:"status"`
 	Message string `json:"message,omitempty"`
-	StepID  string `json:"stepId,omitempty"` // the earlier call that the message refers to
-	Node    string `json:"node,omitempty"`   // the name of the node that replayed the workflow
+	StepID  string `json:"stepId,omitempty"`  // the earlier call that the message refers to
+	Node    string `json:"node,omitempty"`    // the name of the node that replayed the workflow
+	Warning string `json:"warning,omitempty"` // why older code than the node's files was checked
 }
 
 // MoveRunRequest is the body of POST /api/move_run.

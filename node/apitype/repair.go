@@ -25,8 +25,9 @@ type Observation struct {
 
 // Repaired identifies the attempts that a repair started.
 type Repaired struct {
-	ExecutionID string `json:"executionId"` // the first new attempt
-	GoesOn      string `json:"goesOn"`      // the outermost run that resumes with a new attempt of its workflow; empty if there is none
+	ExecutionID string `json:"executionId"`       // the first new attempt
+	GoesOn      string `json:"goesOn"`            // the outermost run that resumes with a new attempt of its workflow; empty if there is none
+	Warning     string `json:"warning,omitempty"` // why the new attempts use older code than the node's files
 }
 
 // Repair describes the changes that a user made in an attempt.

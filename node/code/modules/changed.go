@@ -22,7 +22,7 @@ func (mods *Modules) ReloadIfChanged(ctx context.Context, v *state.View, workspa
 	if len(mods.Repos) == 0 || mods.ServedWorkspace(v) != workspace || v.CodeForModule(workspace, module) != "" {
 		return false, ""
 	}
-	file := mods.Pool.Outdated(module)
+	file, _ := mods.Pool.Outdated(module)
 	if file == "" && mods.Reload && !mods.Pool.Serves(module) && mods.lastImport(module).Error != "" { // the module may have just been fixed
 		mods.refresh(ctx, module)
 		return mods.Pool.Serves(module), ""
@@ -32,30 +32,27 @@ func (mods *Modules) ReloadIfChanged(ctx context.Context, v *state.View, workspa
 	}
 	if fingerprint := fileFingerprint(file); mods.Reload && !mods.hasTried(file, fingerprint) {
 		mods.refresh(ctx, module)
-		if mods.Pool.Outdated(module) == "" {
+		if file, _ := mods.Pool.Outdated(module); file == "" {
 			return true, ""
 		}
 		mods.declareMu.Lock()
 		mods.failedFingerprints[file] = fingerprint
 		mods.declareMu.Unlock()
 	}
-	return false, mods.describeOutdated(module, file)
+	return false, mods.OutdatedWarning(module)
 }
 
 // OutdatedWarning explains why a run would use older code than the files of one of the node's own
 // modules, or returns "". It does not wait.
 func (mods *Modules) OutdatedWarning(module string) string {
-	if file := mods.Pool.Outdated(module); file != "" {
-		return mods.describeOutdated(module, file)
+	file, configured := mods.Pool.Outdated(module)
+	if file == "" {
+		return ""
 	}
-	return ""
-}
-
-func (mods *Modules) describeOutdated(module, file string) string {
 	if !mods.Reload {
 		return fmt.Sprintf("%s has changed since node %s started. This run uses the old code: restart the node, or start it with --reload", filepath.Base(file), mods.Name)
 	}
-	if last := mods.lastImport(module); last.Error != "" && !savedSince(file, last.StartedAt) {
+	if last := mods.lastImport(configured); last.Error != "" && !savedSince(file, last.StartedAt) {
 		return fmt.Sprintf("%s has changed, and the new version cannot be imported: %s. This run uses the previous code", filepath.Base(file), strings.TrimSuffix(last.Error, pyexec.StillServingSuffix))
 	}
 	return fmt.Sprintf("%s has changed, and node %s is still importing it. This run uses the previous code", filepath.Base(file), mods.Name)
@@ -101,8 +98,7 @@ func (mods *Modules) refresh(ctx context.Context, module string) {
 		case <-done:
 			imported = true
 		case <-ticker.C:
-			// An import that began earlier may have read the current files, or failed on older ones.
-			imported = mods.lastImport(module).StartedAt.After(since) || mods.declaresCurrentCode(module)
+			imported = mods.isSettled(module, since)
 		}
 	}
 	select {
@@ -111,10 +107,14 @@ func (mods *Modules) refresh(ctx context.Context, module string) {
 	}
 }
 
-// declaresCurrentCode reports whether the latest declaration has the module's code on disk.
-func (mods *Modules) declaresCurrentCode(module string) bool {
-	if !mods.Pool.Serves(module) || mods.Pool.Outdated(module) != "" {
-		return false
+// isSettled reports whether the latest declaration has the module's code on disk, or its failure. An
+// import that began before since may have failed on older files.
+func (mods *Modules) isSettled(module string, since time.Time) bool {
+	if !mods.Pool.Serves(module) {
+		return mods.lastImport(module).StartedAt.After(since)
+	}
+	if file, configured := mods.Pool.Outdated(module); file != "" {
+		return mods.lastImport(configured).StartedAt.After(since)
 	}
 	generation := mods.Pool.Generation()
 	mods.declareMu.Lock()

@@ -197,7 +197,7 @@ func TestOutdatedCodeInRunLog(t *testing.T) {
 		t.Run(server, func(t *testing.T) {
 			t.Parallel()
 			m := e2e.NewMesh(t)
-			m.Write("jobs.py", "import coflux\n@coflux.task()\ndef part(): return 1\n@coflux.workflow()\ndef job(): return part() + part()\n")
+			m.Write("jobs.py", "import coflux\n@coflux.task()\ndef part(): return 1\n@coflux.workflow(durable=True)\ndef job(n=0): return part() + part()\n")
 			args := []string{"--repo", "flows"}
 			if server != "worker" {
 				args = append(args, "--repo", "jobs", server)
@@ -223,7 +223,8 @@ func TestOutdatedCodeInRunLog(t *testing.T) {
 			if server == "worker" {
 				return // the node does not see its files
 			}
-			for _, o := range []e2e.Output{rerun, n.CLI("submit", "jobs/job"), n.CLI("submit", "--result", "jobs/job")} {
+			for _, o := range []e2e.Output{rerun, n.CLI("submit", "jobs/job"), n.CLI("submit", "--result", "jobs/job"),
+				n.CLI("runs", "check", run), n.CLI("runs", "repair", run+":1", "--arg", "n=1", "--yes", "--no-wait")} {
 				if o.Status != 0 || strings.Count(o.Stderr, want) != 1 {
 					t.Errorf("want one warning: %s", o)
 				}
@@ -256,6 +257,22 @@ func TestRerunAfterSave(t *testing.T) {
 	save(1, "return n * 10")
 	n.ExpectCLI("", "runs", "repair", run+":1", "--arg", "n=2", "--note", "wrong number")
 	n.ExpectResult(run, "20")
+}
+
+// TestSubmissionAfterTaskFix checks that a submission waits for another served module whose task the
+// workflow calls, although its own module is imported sooner.
+func TestSubmissionAfterTaskFix(t *testing.T) {
+	t.Parallel()
+	e2e.Slow(t)
+	m := e2e.NewMesh(t)
+	const lib = "import sys, time, coflux\nif 'app' not in sys.modules: time.sleep(%d)\n@coflux.task()\ndef part(): return %q\n"
+	m.Write("lib.py", fmt.Sprintf(lib, 0, "old"))
+	m.Write("app.py", "import coflux, lib\n@coflux.workflow()\ndef job(): return lib.part()\n")
+	n := m.Add("--repo", "flows", "--repo", "app", "--repo", "lib", "--reload")
+	m.Ready()
+	m.Write("lib.tmp", fmt.Sprintf(lib, 2, "new"))
+	m.Must(os.Rename(filepath.Join(m.Code, "lib.tmp"), filepath.Join(m.Code, "lib.py")))
+	n.ExpectCLI("new", "submit", "--result", "app/job")
 }
 
 // TestSubmissionAfterModuleFix checks that a submission waits for the fix of a module that has
