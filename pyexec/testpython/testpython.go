@@ -42,8 +42,11 @@ func activate(dir string) error {
 	if err := os.Chmod(dir, 0o755); err != nil { // some tests run tasks as another user
 		return err
 	}
-	if err := os.Unsetenv("VIRTUAL_ENV"); err != nil { // it takes precedence over PATH
-		return err
+	// The first takes precedence over PATH. The second would hide output that is lost in a buffer.
+	for _, name := range []string{"VIRTUAL_ENV", "PYTHONUNBUFFERED"} {
+		if err := os.Unsetenv(name); err != nil {
+			return err
+		}
 	}
 	return os.Setenv("PATH", filepath.Join(dir, "bin")+string(os.PathListSeparator)+os.Getenv("PATH"))
 }

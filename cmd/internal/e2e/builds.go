@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"cmp"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -33,17 +34,19 @@ func Checkout(t *testing.T, commit string) string {
 	return source
 }
 
-// GoBuild runs go build in source, and stamps the binaries with the given commit.
-func GoBuild(t *testing.T, source, commit string, args ...string) {
+// Build builds the named programs in source, stamps them with the given commit, and returns their
+// directory.
+func Build(t *testing.T, source, commit string, flags []string, names ...string) (dir string) {
 	t.Helper()
 	const internal = "-X github.com/coflux-mesh/coflux/cmd/internal/" // older builds store their commit in package daemon
 	stamp := internal + "version.commit=" + commit + " " + internal + "daemon.commit=" + commit
 	// With -trimpath, the build cache does not depend on the temporary directory.
-	cmd := exec.Command("go", slices.Concat([]string{"build", "-buildvcs=false", "-trimpath", "-ldflags", stamp}, args)...)
-	cmd.Dir = source
-	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("build %s: %v\n%s", commit, err, out)
+	flags = slices.Concat([]string{"-trimpath", "-ldflags", stamp}, flags)
+	dir = t.TempDir()
+	if err := buildPrograms(dir, cmp.Or(commit, "unstamped"), source, flags, names...); err != nil {
+		t.Fatal(err)
 	}
+	return dir
 }
 
 // The positions in .ci/baseline of the first commits that support an option.
@@ -52,12 +55,11 @@ const (
 	From4ed3e10
 	From9a33083f
 	From71f8ef24
+	FromE7d9da17
 )
 
 // BuildNode builds the node from the source of a commit, or from the working tree with an overlay.
 func BuildNode(t *testing.T, source, commit string, flags ...string) (program string) {
 	t.Helper()
-	program = filepath.Join(t.TempDir(), "coflux-node")
-	GoBuild(t, source, commit, append(flags, "-o", program, "./cmd/coflux-node")...)
-	return program
+	return filepath.Join(Build(t, source, commit, flags, "coflux-node"), "coflux-node")
 }

@@ -4,8 +4,6 @@ import (
 	"flag"
 	"fmt"
 	"os"
-	"os/exec"
-	"path/filepath"
 	"strconv"
 	"testing"
 
@@ -16,9 +14,14 @@ import (
 // Bin is the directory that holds the programs under test.
 var Bin string
 
-// Main builds the programs, runs the tests and exits. Each package calls it from TestMain.
+// Main builds the programs, runs the tests and exits. Each package calls it from TestMain. The tests
+// take minutes, so they run only if -run selects them or COFLUX_SLOW is set.
 func Main(m *testing.M) {
 	flag.Parse()
+	if os.Getenv("COFLUX_SLOW") == "" && flag.Lookup("test.run").Value.String() == "" {
+		fmt.Println("skipped: select end-to-end tests with -run, or run all with COFLUX_SLOW=1")
+		os.Exit(0)
+	}
 	// The tests wait for other processes most of the time.
 	if err := flag.Set("test.parallel", strconv.Itoa(4)); err != nil {
 		panic(err)
@@ -26,7 +29,7 @@ func Main(m *testing.M) {
 	go launcher()
 	var err error
 	if Bin, err = os.MkdirTemp("", "coflux-e2e-bin-"); err == nil {
-		err = build(Bin)
+		err = buildPrograms(Bin, "current", Source(), nil, "coflux", "coflux-node")
 	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
@@ -42,24 +45,6 @@ func Main(m *testing.M) {
 		code = 1
 	}
 	os.Exit(code)
-}
-
-// build builds the programs, once for all tests.
-func build(dir string) error {
-	cmd := exec.Command("go", "build", "-buildvcs=false", "-o", dir+string(filepath.Separator), "./cmd/coflux", "./cmd/coflux-node")
-	cmd.Dir = Source()
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("build the programs: %w\n%s", err, out)
-	}
-	return nil
-}
-
-// Slow skips a long-running test unless COFLUX_SLOW is set.
-func Slow(t *testing.T) {
-	t.Helper()
-	if os.Getenv("COFLUX_SLOW") == "" {
-		t.Skip("slow test; set COFLUX_SLOW=1 to run it")
-	}
 }
 
 // LibrariesPython returns an interpreter with NumPy, pandas, pydantic and cloudpickle, or "" if the

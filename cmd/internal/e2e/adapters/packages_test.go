@@ -25,7 +25,6 @@ var publishedPackages = []string{"coflux>=0.11,<0.12", "coflux>=0.12,<0.13"}
 // package installed from its directory and driven like any other adapter, the published packages,
 // and all of them together in one mesh.
 func TestPackages(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	source := e2e.Source("pyexec/sdk")
 	adapter := func(venv string) []string { return []string{"--adapter", venv + "/bin/python3,-m,coflux"} }
@@ -56,7 +55,6 @@ func TestPackages(t *testing.T) {
 // TestPackagesOfProjects follows node/docs/projects.md: two deployments with conflicting packages
 // share a node and a run.
 func TestPackagesOfProjects(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	page, err := os.ReadFile(e2e.Source("node/docs/projects.md"))
 	if err != nil {

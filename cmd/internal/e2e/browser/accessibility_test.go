@@ -58,7 +58,6 @@ func accessibilityScript(t *testing.T) string {
 // TestWebUIAccessibility checks the accessibility of all pages of a busy mesh: contrast, screen
 // reader labels, heading order and so on.
 func TestWebUIAccessibility(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	chromium(t)
 	script := accessibilityScript(t)

@@ -82,7 +82,6 @@ func TestScheduleBackfill(t *testing.T) {
 
 // TestBackfillInWebUI backfills a schedule and retries the failures with the keyboard alone.
 func TestBackfillInWebUI(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	chromium(t)
 	m, n := startNightly(t)

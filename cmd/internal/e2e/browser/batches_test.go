@@ -24,7 +24,6 @@ def inverses():
 // TestFailedItemsInBatches checks that failed items are counted in the list of steps, and that each
 // gets its own step.
 func TestFailedItemsInBatches(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	chromium(t)
 	m := e2e.NewMesh(t)
@@ -73,7 +72,6 @@ def map_with_failures():
 // TestCallCountsOfBatchedMaps checks that each call counts once, whether it has a step of its own,
 // is part of a batch, or both.
 func TestCallCountsOfBatchedMaps(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	chromium(t)
 	m := e2e.NewMesh(t)
@@ -109,7 +107,6 @@ def inverses():
 
 // TestItemRepairInWebUI retries a failed item, and then provides a result for it.
 func TestItemRepairInWebUI(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	chromium(t)
 	m := e2e.NewMesh(t)

@@ -162,7 +162,6 @@ func (b *tab) awaitText(texts ...string) {
 }
 
 func TestWebUIInBrowser(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	chromium(t)
 	m := e2e.NewMesh(t)
@@ -214,7 +213,6 @@ func (b *tab) checkRerunForm(n *e2e.Node) {
 
 // TestGettingStartedInBrowser follows the instructions in the web UI of an empty mesh.
 func TestGettingStartedInBrowser(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	chromium(t)
 	m := e2e.NewMesh(t)

@@ -34,7 +34,6 @@ def arguments(log):
 
 // TestWebUIResumesStoppedRun uses both ways on from a run that was stopped on changed code.
 func TestWebUIResumesStoppedRun(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	chromium(t)
 	m := e2e.NewMesh(t)

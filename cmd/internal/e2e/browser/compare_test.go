@@ -28,7 +28,6 @@ def train(rate, fails=False):
 // TestCompareRuns checks that a run is shown next to the last successful run, or a run that the
 // user chooses, with both in one chart.
 func TestCompareRuns(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	chromium(t)
 	m := e2e.NewMesh(t)

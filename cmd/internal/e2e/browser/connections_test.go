@@ -104,7 +104,6 @@ def greet():
 `
 
 func TestConnectionInCLIAndBrowser(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	m := e2e.NewMesh(t)
 	m.Write("greeter.py", greeterModule)
@@ -160,7 +159,6 @@ func TestConnectionInCLIAndBrowser(t *testing.T) {
 }
 
 func TestBackupKeepsSentCode(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	m := e2e.StartMesh(t, 1, "--archive-after", "1s")
 	n := m.Nodes[0]

@@ -54,7 +54,6 @@ print([(c.name, c.attempts) for c in client.run(sys.argv[2]).costs() if c.memory
 // TestCosts checks that the resource usage of tasks is measured, shown in every interface and
 // archived, and that it is used to delay work that would not fit on the node.
 func TestCosts(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	m := e2e.NewMesh(t)
 	m.Write("costly.py", costlyModule)

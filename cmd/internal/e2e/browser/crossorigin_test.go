@@ -87,7 +87,6 @@ func (b *tab) attack(base, mode, session string) string {
 // TestCrossOriginRequestsAreRefused opens cross-origin pages that attack the three ports of a node,
 // directly and by DNS rebinding.
 func TestCrossOriginRequestsAreRefused(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	chromium(t)
 	m := e2e.NewMesh(t)

@@ -148,7 +148,6 @@ func (b *tab) checkAccessibility(axe, view string) {
 // TestDesk uses the desk with a desk token and with a shared link, through a proxy that serves the
 // mesh under a path prefix.
 func TestDesk(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	chromium(t)
 	axe := accessibilityScript(t)

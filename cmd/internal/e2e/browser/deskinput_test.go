@@ -35,7 +35,6 @@ def book(sales: File, fee: Decimal, days: list[date] = []):
 // TestDeskInput enters values in locale-specific formats and uploads problematic files in a browser
 // with a German locale.
 func TestDeskInput(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	chromium(t)
 	axe := accessibilityScript(t)

@@ -31,7 +31,6 @@ def order():
 
 // TestWebUIConfirmsRetryOfCaughtFailure retries a workflow that has compensated for a failure.
 func TestWebUIConfirmsRetryOfCaughtFailure(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	chromium(t)
 	m := e2e.NewMesh(t)

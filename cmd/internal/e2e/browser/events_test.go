@@ -9,7 +9,6 @@ import (
 // TestEventsInWebUI checks that the web UI shows the key that a run is waiting for, and can send
 // the event.
 func TestEventsInWebUI(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	chromium(t)
 	n := e2e.StartEventMesh(t, 1).Nodes[0]

@@ -67,7 +67,6 @@ func (b *tab) login(user, port string) {
 // TestLoginWithAProvider logs in to the web UI through a provider, in a browser. Once the mesh no
 // longer trusts the provider, the web UI prompts the user to log in again.
 func TestLoginWithAProvider(t *testing.T) {
-	e2e.Slow(t)
 	chromium(t)
 	address := e2e.NewVirtualNetwork(t, 0).Subnet + "254"
 	m := e2e.NewMesh(t)

@@ -25,7 +25,6 @@ def invoice(number):
 // TestLabels checks that users, schedules and tasks can label runs, and that the CLI and the web UI
 // find runs by label.
 func TestLabels(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	m := e2e.NewMesh(t)
 	m.Write("labelled.py", labelledModule)

@@ -67,7 +67,6 @@ func (b *tab) release(point [2]float64) {
 // TestLogPage opens a long log at the end, searches it, copies from it, downloads it, and follows a
 // link to a line.
 func TestLogPage(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	chromium(t)
 	m := e2e.NewMesh(t)

@@ -8,7 +8,6 @@ import (
 
 // TestMaintenance drains the only node in the web UI, restarts it, and returns it to service.
 func TestMaintenance(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	chromium(t)
 	m := e2e.NewMesh(t)

@@ -115,7 +115,6 @@ func (b *tab) checkRouteTable() {
 // TestEveryPage checks all pages in all sizes and color schemes, and navigates between them using
 // only the keyboard.
 func TestEveryPage(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	chromium(t)
 	m := e2e.NewMesh(t)

@@ -15,7 +15,6 @@ import (
 // TestWebUIUnderPathPrefix checks that the web UI, its logins, its live streams and the CLI work
 // behind a proxy that serves the mesh under a path prefix.
 func TestWebUIUnderPathPrefix(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	chromium(t)
 	m := e2e.NewMesh(t)

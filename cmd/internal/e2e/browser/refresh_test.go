@@ -57,7 +57,6 @@ def report():
 // TestRefresh corrects the data below cached workflows and a batched map, in a run that crashes,
 // and then from the form of the web UI.
 func TestRefresh(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	m := e2e.NewMesh(t)
 	m.Write("sales.py", refreshedModule)

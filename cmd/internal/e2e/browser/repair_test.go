@@ -24,7 +24,6 @@ def report():
 
 // TestRepairInWebUI repairs a step in a short browser window, with a mistake on the first try.
 func TestRepairInWebUI(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	chromium(t)
 	m := e2e.NewMesh(t)

@@ -24,7 +24,6 @@ def letter():
 // TestResultRendering checks that a list of records is shown as a table, and a string with a
 // heading as Markdown in which nothing can execute.
 func TestResultRendering(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	chromium(t)
 	m := e2e.NewMesh(t)
@@ -45,7 +44,6 @@ func TestResultRendering(t *testing.T) {
 // TestWebUIShowsCommandNameAndStaleCode checks that a command is named after its schedule, and that
 // the form shows when a run uses stale code.
 func TestWebUIShowsCommandNameAndStaleCode(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	chromium(t)
 	m := e2e.NewMesh(t)
@@ -93,7 +91,6 @@ def crawl():
 // TestRerunAllFailedSteps reruns the steps of a run that have failed in the same way. The first try
 // is refused, which must show the error and leave the button enabled.
 func TestRerunAllFailedSteps(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	chromium(t)
 	m := e2e.NewMesh(t)

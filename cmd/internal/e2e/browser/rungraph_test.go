@@ -92,7 +92,6 @@ def overlapping():
 
 // TestRunGraph watches the graph of a live run, navigates and zooms it, and reruns the workflow.
 func TestRunGraph(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	chromium(t)
 	m := e2e.NewMesh(t)

@@ -78,7 +78,6 @@ func (b *tab) awaitEval(want, expression string) {
 // TestRunPage checks the page of a failed run at all sizes and in all color schemes, navigates it
 // with the keyboard, and kills the node while the page is open.
 func TestRunPage(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	chromium(t)
 	m := e2e.NewMesh(t)
@@ -168,7 +167,6 @@ func (b *tab) busySeconds() (seconds float64) {
 // TestWebUIStaysResponsive watches a run of 2,001 steps with a row for each, of which the web UI
 // renders only the visible ones. With -v it logs the fraction of time that the page is busy.
 func TestWebUIStaysResponsive(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	chromium(t)
 	m := e2e.NewMesh(t)
@@ -202,7 +200,6 @@ var screenshotDir = flag.String("screenshots", "", "write the documentation scre
 //	export COFLUX_SLOW=1 COFLUX_TEST_PYTHON=~/.cache/coflux-ci/libraries/bin/python
 //	go test ./cmd/internal/e2e/browser -run TestScreenshots -screenshots "$PWD/node/docs/images"
 func TestScreenshots(t *testing.T) {
-	e2e.Slow(t)
 	if *screenshotDir == "" {
 		t.Skip("takes screenshots; run with -screenshots DIRECTORY")
 	}
@@ -232,7 +229,6 @@ func TestScreenshots(t *testing.T) {
 
 // TestForbiddenRunPage opens a run with a token for another workspace.
 func TestForbiddenRunPage(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	chromium(t)
 	m := e2e.NewMesh(t)

@@ -53,7 +53,6 @@ const findLayoutErrors = `(() => {
 // TestWebUIWithBusyMesh checks what the web UI shows for many runs, and that nothing is clipped or
 // hidden at any width or in any color scheme.
 func TestWebUIWithBusyMesh(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	chromium(t)
 	n := startSampleNode(t)
@@ -125,7 +124,6 @@ func (b *tab) overrideFields(path, fields string) {
 
 // TestWebUIUndo cancels a run and answers a prompt, and undoes both.
 func TestWebUIUndo(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	chromium(t)
 	m := e2e.NewMesh(t)

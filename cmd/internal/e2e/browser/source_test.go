@@ -36,7 +36,6 @@ func (b *tab) typeKey(text string, code int) {
 
 // TestSourceInBrowser deploys two versions from a Git repository, and views and compares their code.
 func TestSourceInBrowser(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	chromium(t)
 	m := e2e.NewMesh(t)

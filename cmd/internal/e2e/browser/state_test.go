@@ -9,7 +9,6 @@ import (
 )
 
 func TestStateInWebUI(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	m := e2e.StartStateMesh(t, 1)
 	n := m.Nodes[0]

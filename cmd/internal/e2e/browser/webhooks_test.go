@@ -23,7 +23,6 @@ import (
 // A duplicate delivery is still detected after the node that accepted the original has died, and no
 // file contains a secret.
 func TestWebhooks(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	docPage, err := os.ReadFile(e2e.Source("node/docs/webhooks.md"))
 	if err != nil {

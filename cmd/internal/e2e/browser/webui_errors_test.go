@@ -9,7 +9,6 @@ import (
 // TestWebUIReportsMissingData checks that the web UI reports what it cannot show and which actions
 // failed, even if the user has since navigated away.
 func TestWebUIReportsMissingData(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	chromium(t)
 	m := e2e.NewMesh(t)

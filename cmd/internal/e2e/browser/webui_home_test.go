@@ -41,7 +41,6 @@ def train():
 // TestHomePage follows the overall status through a failure and its recovery, a question, a
 // schedule that no node can run, and the loss of a node.
 func TestHomePage(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	chromium(t)
 	m := e2e.NewMesh(t)
@@ -118,7 +117,6 @@ def load(file: File):
 
 // TestHomePageTracksFiles checks that a file stays failed until that same file succeeds.
 func TestHomePageTracksFiles(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	chromium(t)
 	m, dir := e2e.NewMesh(t), t.TempDir()
@@ -167,7 +165,6 @@ func TestHomePageTracksFiles(t *testing.T) {
 
 // TestSettingsRespectRoles checks that only administrators are shown the tokens.
 func TestSettingsRespectRoles(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	chromium(t)
 	n := e2e.StartMesh(t, 1).Nodes[0]

@@ -34,7 +34,6 @@ const findOtherDateFormats = `(() => {
 // TestWebUILists checks that every page fits a phone and uses the same date format, and that the
 // cells of a row agree with each other.
 func TestWebUILists(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	chromium(t)
 	n := startSampleNode(t)

@@ -9,7 +9,6 @@ import (
 // TestSchedulingInWebUI creates a schedule in the web UI, finds it in the next 24 hours, and pauses
 // everything for maintenance.
 func TestSchedulingInWebUI(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	chromium(t)
 	m := e2e.StartMesh(t, 1)

@@ -60,7 +60,6 @@ func expectNotes(t *testing.T, out e2e.Output, notes ...string) {
 // through a node that does not serve the workspace.
 func TestDeployReportsAutomation(t *testing.T) {
 	t.Parallel()
-	e2e.Slow(t)
 	m := e2e.NewMesh(t)
 	m.Add()
 	m.Add()
@@ -86,7 +85,6 @@ func TestDeployReportsAutomation(t *testing.T) {
 
 // TestSettingsInBrowser makes each change under Settings with the keyboard.
 func TestSettingsInBrowser(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	chromium(t)
 	var notifications atomic.Int32
@@ -264,7 +262,6 @@ def plain():
 
 // TestChoresInBrowser restores a state, sends events, and reads why a step is waiting.
 func TestChoresInBrowser(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	chromium(t)
 	m := e2e.NewMesh(t)

@@ -30,7 +30,6 @@ def broken(text: str):
 // TestWebUIShowsRetention follows runs in the web UI and the desk while their values expire and
 // they are deleted.
 func TestWebUIShowsRetention(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	chromium(t)
 	m := e2e.NewMesh(t)

@@ -16,7 +16,6 @@ import (
 // packed, and after the whole mesh has restarted.
 func TestAssets(t *testing.T) {
 	t.Parallel()
-	e2e.Slow(t)
 	m := e2e.NewMesh(t)
 	m.Write("asset_flows.py", e2e.AssetsModule)
 	for range 3 {

@@ -12,7 +12,6 @@ import (
 // starts runs once the calendar has working days again.
 func TestScheduleFollowsCalendar(t *testing.T) {
 	t.Parallel()
-	e2e.Slow(t)
 	m := e2e.StartMesh(t, 1)
 	c, ctx, today := m.Leader().Client, t.Context(), time.Now().UTC()
 	request := client.ScheduleRequest{WorkspaceID: m.Workspace, Name: "s", Module: "flows", Target: "single", Arguments: []string{`"t"`, `""`},

@@ -161,7 +161,6 @@ func checkCLIFailures(m *e2e.Mesh, n *e2e.Node) {
 // TestSubmitThroughEachNode submits a run through each of three nodes, and checks that they all
 // list the same workflows.
 func TestSubmitThroughEachNode(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	m := e2e.StartMesh(t, 3)
 	var manifests map[string]map[string]any

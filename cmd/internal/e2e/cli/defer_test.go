@@ -12,7 +12,6 @@ import (
 // sequence. Each call executes once, and each run gets the value.
 func TestDeferAndCache(t *testing.T) {
 	t.Parallel()
-	e2e.Slow(t)
 	m := e2e.StartMesh(t, 1)
 	n := m.Leader()
 	submit := func(token string, options map[string]json.RawMessage) string {

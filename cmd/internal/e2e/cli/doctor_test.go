@@ -18,7 +18,6 @@ import (
 )
 
 func TestDoctor(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	const hash = "5e884898da28047151d0e56f8dc6292773603d0d6aabbdd62a11ef721d1542d8"
 	m := e2e.StartMesh(t, 3, "--super-token-hash", hash)

@@ -86,7 +86,6 @@ func awaitCLI(n *e2e.Node, want string, args ...string) {
 // TestEnvAtImport changes variables and project secrets under each way of serving code.
 func TestEnvAtImport(t *testing.T) {
 	t.Parallel()
-	e2e.Slow(t)
 	for _, mode := range []string{"deploy", "repo", "spawn", "worker"} {
 		t.Run(mode, func(t *testing.T) {
 			t.Parallel()
@@ -167,7 +166,6 @@ func TestEnvAtImport(t *testing.T) {
 // TestEnvOnThreeNodes changes a variable while a node is down, and with a cached result.
 func TestEnvOnThreeNodes(t *testing.T) {
 	t.Parallel()
-	e2e.Slow(t)
 	m := e2e.NewMesh(t)
 	m.Write("pyproject.toml", "[tool.coflux]\nname = 'shop'\nmodules = ['shop']\n")
 	m.Write("shop.py", `
@@ -217,7 +215,6 @@ def check(nodes: str):
 // TestProjectSecretsStayInTheirProject serves two projects, of which one lists a secret.
 func TestProjectSecretsStayInTheirProject(t *testing.T) {
 	t.Parallel()
-	e2e.Slow(t)
 	m := e2e.NewMesh(t)
 	const source = "import os\nfrom coflux import workflow\n\nSEEN = 'KEY' in os.environ\n\n@workflow\ndef seen():\n    return [SEEN, 'KEY' in os.environ]\n"
 	m.Write("first.py", source)

@@ -38,7 +38,6 @@ def sweep(name, calls):
 // A single call does not wait for a sweep of the same task, which would take many minutes. This
 // holds even after a leader change.
 func TestSingleCallOvertakesASweep(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	m := e2e.NewMesh(t)
 	m.Write("sharing.py", fairShareModule)

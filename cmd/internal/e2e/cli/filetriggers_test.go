@@ -80,7 +80,6 @@ func awaitTriggerInspect(n *e2e.Node, trigger string, wants ...string) {
 
 func TestFileTriggers(t *testing.T) {
 	t.Parallel()
-	e2e.Slow(t)
 	m := e2e.NewMesh(t)
 	code, drop := watchModuleHeader(m)
 	m.Write("office.py", code+`
@@ -152,7 +151,6 @@ def nas(file: File):
 
 func TestTriggerRename(t *testing.T) {
 	t.Parallel()
-	e2e.Slow(t)
 	m := e2e.NewMesh(t)
 	code, drop := watchModuleHeader(m)
 	n := m.Add()
@@ -203,7 +201,6 @@ def after():
 // node that would poll.
 func TestUnmountedShare(t *testing.T) {
 	t.Parallel()
-	e2e.Slow(t)
 	if exec.Command("unshare", "--mount", "true").Run() != nil {
 		t.Skip("needs mount namespaces")
 	}

@@ -15,7 +15,6 @@ import (
 // and accepts only valid answers.
 func TestInputs(t *testing.T) {
 	t.Parallel()
-	e2e.Slow(t)
 	m := e2e.NewMesh(t)
 	m.Write("questions.py", e2e.QuestionsModule)
 	for range 3 {
@@ -61,7 +60,6 @@ func TestInputs(t *testing.T) {
 // TestInputOutcomes tests every possible outcome of a prompt, on one node.
 func TestInputOutcomes(t *testing.T) {
 	t.Parallel()
-	e2e.Slow(t)
 	m := e2e.NewMesh(t)
 	m.Write("questions.py", e2e.QuestionsModule)
 	n := m.Add("--repo", "flows", "--repo", "questions")

@@ -12,7 +12,6 @@ import (
 // while no node serves them, follow code changes, and can be archived and registered externally.
 func TestManifests(t *testing.T) {
 	t.Parallel()
-	e2e.Slow(t)
 	m := e2e.NewMesh(t)
 	m.Write("shop.py", "from coflux import workflow\n\n@workflow()\ndef old():\n    return 1\n")
 	n := m.Add("--repo", "flows", "--repo", "shop", "--reload")
@@ -64,7 +63,6 @@ func TestManifests(t *testing.T) {
 // serves the manifests that others register.
 func TestExternallyRegisteredManifests(t *testing.T) {
 	t.Parallel()
-	e2e.Slow(t)
 	m := e2e.NewMesh(t)
 	n := m.Add("--repo", "flows", "--register=false")
 	m.Ready()

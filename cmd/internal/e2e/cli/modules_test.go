@@ -50,7 +50,6 @@ func runVersion(m *e2e.Mesh, n *e2e.Node, token string) string {
 // TestReload edits a module: new executions use the new code, a running execution finishes on the
 // old code, and if the code is broken, the last good version is still served.
 func TestReload(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	m := e2e.NewMesh(t)
 	save := func(text string) { // atomically, because the node would also serve the truncated file
@@ -128,7 +127,6 @@ func TestReload(t *testing.T) {
 // do not import it repeatedly.
 func TestSubmissionsWhileCodeIsBroken(t *testing.T) {
 	t.Parallel()
-	e2e.Slow(t)
 	m := e2e.NewMesh(t)
 	m.Write("versions.py", versionedModule("one"))
 	n := m.Add("--repo", "flows", "--repo", "versions", "--reload")
@@ -172,7 +170,6 @@ assert client.run(_jobs.submit(client, job)).result() == "one"
 // TestSubmissionsDuringSlowReload checks that no run gets the previous code without a warning.
 func TestSubmissionsDuringSlowReload(t *testing.T) {
 	t.Parallel()
-	e2e.Slow(t)
 	m := e2e.NewMesh(t)
 	m.Write("versions.py", versionedModule("one"))
 	n := m.Add("--repo", "flows", "--repo", "versions", "--reload")
@@ -192,7 +189,6 @@ func TestSubmissionsDuringSlowReload(t *testing.T) {
 // TestOutdatedCodeInRunLog checks that a run reports outdated code even if no client submitted it.
 func TestOutdatedCodeInRunLog(t *testing.T) {
 	t.Parallel()
-	e2e.Slow(t)
 	for server, want := range map[string]string{"--reload": "cannot be imported: NameError", "--reload=false": "restart the node", "worker": "since worker"} {
 		t.Run(server, func(t *testing.T) {
 			t.Parallel()
@@ -237,7 +233,6 @@ func TestOutdatedCodeInRunLog(t *testing.T) {
 // that contains the fixed one is imported sooner.
 func TestRerunAfterSave(t *testing.T) {
 	t.Parallel()
-	e2e.Slow(t)
 	m := e2e.NewMesh(t)
 	save := func(seconds int, body string) {
 		m.Write("shop/jobs.tmp", fmt.Sprintf("import time, coflux\ntime.sleep(%d)\n@coflux.workflow()\ndef job(n): %s\n", seconds, body))
@@ -263,7 +258,6 @@ func TestRerunAfterSave(t *testing.T) {
 // workflow calls, although its own module is imported sooner.
 func TestSubmissionAfterTaskFix(t *testing.T) {
 	t.Parallel()
-	e2e.Slow(t)
 	m := e2e.NewMesh(t)
 	const lib = "import sys, time, coflux\nif 'app' not in sys.modules: time.sleep(%d)\n@coflux.task()\ndef part(): return %q\n"
 	m.Write("lib.py", fmt.Sprintf(lib, 0, "old"))
@@ -279,7 +273,6 @@ func TestSubmissionAfterTaskFix(t *testing.T) {
 // never been imported successfully.
 func TestSubmissionAfterModuleFix(t *testing.T) {
 	t.Parallel()
-	e2e.Slow(t)
 	m := e2e.NewMesh(t)
 	m.Write("versions.py", "undefined\n")
 	n := m.Add("--repo", "flows", "--repo", "versions", "--reload")
@@ -309,7 +302,6 @@ func TestSubmissionAfterModuleFix(t *testing.T) {
 // node and the CLI report the reason.
 func TestBrokenModule(t *testing.T) {
 	t.Parallel()
-	e2e.Slow(t)
 	m := e2e.NewMesh(t)
 	m.Write("broken.py", "import no_such_module\n")
 	n := m.Add("--repo", "broken", "--repo", "flows")

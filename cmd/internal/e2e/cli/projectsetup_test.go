@@ -8,7 +8,6 @@ import (
 )
 
 func TestProjectSetup(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	m := e2e.NewMesh(t)
 	m.Write("entry.py", "import os\nos.environ['READY'] = '1'\nimport found")

@@ -38,7 +38,6 @@ def poll_until_done(token):
 // sees, and that a run recurs until it is cancelled.
 func TestRecurrence(t *testing.T) {
 	t.Parallel()
-	e2e.Slow(t)
 	m := e2e.NewMesh(t)
 	m.Write("recurrences.py", recurrencesModule)
 	n := m.Add("--repo", "flows", "--repo", "recurrences")

@@ -75,7 +75,6 @@ func TestRefusals(t *testing.T) {
 // TestCopiedDataDirectory starts a second node on a copy of a running node's directory. It must not
 // take part in the mesh.
 func TestCopiedDataDirectory(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	m := e2e.StartMesh(t, 3)
 	victim := m.Others(m.Leader())[0]

@@ -24,7 +24,6 @@ def total():
 // TestFailureNamesStep checks that a failure names its step in the form that commands accept. A
 // missing secret is not reported as an internal error.
 func TestFailureNamesStep(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	m := e2e.NewMesh(t)
 	m.Write("missing_secret.py", missingSecretModule)

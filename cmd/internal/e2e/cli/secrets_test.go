@@ -60,7 +60,6 @@ def leak(gate):
 // stored data and responses for the secret.
 func TestSecretsDoNotLeak(t *testing.T) {
 	t.Parallel()
-	e2e.Slow(t)
 	m := e2e.NewMesh(t)
 	m.Write("leaky.py", secretLeakModule)
 	for range 3 {

@@ -33,7 +33,6 @@ func nodesByStep(t *testing.T, document string) map[int]string {
 // each step is assigned to the matching node.
 func TestTags(t *testing.T) {
 	t.Parallel()
-	e2e.Slow(t)
 	m := e2e.NewMesh(t)
 	m.Write("options.py", e2e.CallOptionsModule)
 	n := m.Add("--repo", "flows", "--repo", "options", "--provides", "disk:ssd,disk:hdd")

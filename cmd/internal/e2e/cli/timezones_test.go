@@ -16,7 +16,6 @@ import (
 // TestNewerTimeZoneRules updates the system's time zone rules while nodes are running. The leader's
 // rules move the stored due time, and the node with the older rules is reported.
 func TestNewerTimeZoneRules(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	m := e2e.NewMesh(t)
 	for _, name := range []string{"n1", "n2", "n3"} {

@@ -24,7 +24,6 @@ import (
 // intervals. They keep working when the leader dies.
 func TestTriggerDocumentationExamples(t *testing.T) {
 	t.Parallel()
-	e2e.Slow(t)
 	m := e2e.NewMesh(t)
 	must := func(err error) {
 		t.Helper()

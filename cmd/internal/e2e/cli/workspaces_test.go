@@ -12,7 +12,6 @@ import (
 // goes to one node, and its effect is checked through another.
 func TestWorkspaces(t *testing.T) {
 	t.Parallel()
-	e2e.Slow(t)
 	m := e2e.NewMesh(t)
 	m.Workspace = "placeholder" // skips FindWorkspace, which expects a single workspace
 	n1, n2, n3 := m.Add("--repo", "flows"), m.Add("--repo", "flows"), m.Add("--repo", "flows", "--workspace", "staging")

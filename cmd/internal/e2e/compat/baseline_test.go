@@ -66,9 +66,8 @@ func (p programs) sdk() string { return filepath.Join(p.source, "pyexec", "sdk")
 // buildCommit builds both programs of an earlier commit.
 func buildCommit(t *testing.T, commit string) programs {
 	t.Helper()
-	p := programs{bin: t.TempDir(), source: e2e.Checkout(t, commit)}
-	e2e.GoBuild(t, p.source, commit, "-o", p.bin, "./cmd/coflux", "./cmd/coflux-node")
-	return p
+	source := e2e.Checkout(t, commit)
+	return programs{bin: e2e.Build(t, source, commit, nil, "coflux", "coflux-node"), source: source}
 }
 
 // formatArchive returns the file with the committed data of a format.

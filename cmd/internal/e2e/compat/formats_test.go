@@ -34,7 +34,6 @@ func TestFormats(t *testing.T) {
 // of Python and its libraries, so the committed data eventually stops showing that they survive an
 // upgrade.
 func TestFormatsWithFreshData(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	for i, commit := range e2e.Baseline(t)[e2e.From9a33083f:] {
 		number := e2e.From9a33083f + i + 1
@@ -76,7 +75,6 @@ func (f *format) checkAll() {
 // TestFormatsWithThreeNodes joins two new nodes to the node with the old data, and queries one of
 // them.
 func TestFormatsWithThreeNodes(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	for i := range e2e.Baseline(t) {
 		t.Run(strconv.Itoa(i+1), func(t *testing.T) {

@@ -114,7 +114,6 @@ func expectCompletePickles(n *e2e.Node, run string) {
 // and searches the disk for a secret that such arguments contained.
 func TestLayouts(t *testing.T) {
 	t.Parallel()
-	e2e.Slow(t)
 	needLibraries(t)
 	m, n := startLayoutsNode(t, filepath.Join(e2e.Bin, "coflux-node"), "--archive-after", "1s")
 	current := programs{source: e2e.Source()}
@@ -165,7 +164,6 @@ func TestLayouts(t *testing.T) {
 // with a client, a worker and a node of that version.
 func TestLayoutsWithOlderVersion(t *testing.T) {
 	t.Parallel()
-	e2e.Slow(t)
 	needLibraries(t)
 	old := buildCommit(t, e2e.Baseline(t)[e2e.From71f8ef24])
 	m, n := startLayoutsNode(t, old.node())

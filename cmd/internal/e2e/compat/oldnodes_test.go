@@ -30,7 +30,6 @@ for submitter in client, client.with_labels(customer=4711):
 // TestOptionsAgainstOlderNodes uses newer options with a node of each commit in .ci/baseline. The
 // node applies each option, or the client refuses it and nothing changes.
 func TestOptionsAgainstOlderNodes(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	for generation, commit := range e2e.Baseline(t) {
 		t.Run(commit[:8], func(t *testing.T) {

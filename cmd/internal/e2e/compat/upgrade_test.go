@@ -18,7 +18,6 @@ import (
 // refused until the last node is upgraded. After its first use, an older node refuses to start and
 // damages nothing. No submission fails, and no run is lost or executed twice.
 func TestUpgradeAndRollback(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	next := nextVersion(t)
 	// Nodes of format 1 cannot run alongside newer nodes, because their traffic is not encrypted.
@@ -132,7 +131,6 @@ func nextVersion(t *testing.T) (program string) {
 // TestCheckUpgradeListsChangedSchedules creates schedules on a node that has the old cron parser.
 // The check lists those whose meaning changes, but only until the node is upgraded.
 func TestCheckUpgradeListsChangedSchedules(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	commit := e2e.Baseline(t)[e2e.From4ed3e10]
 	m := e2e.NewMesh(t)

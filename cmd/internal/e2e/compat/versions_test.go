@@ -10,7 +10,6 @@ import (
 // TestVersionsAreToldApart runs 0.1.0, 0.2.0 and this build in one mesh. The first two report the
 // same version, and are built without a commit, as from a source archive.
 func TestVersionsAreToldApart(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	m := e2e.NewMesh(t)
 	current := m.Program

@@ -10,7 +10,6 @@ import (
 // TestWebhookOptionsWithOlderNodes checks that a node running release 0.1.0, which would
 // ignore sender options, cannot be in a mesh with a webhook that uses them.
 func TestWebhookOptionsWithOlderNodes(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	m := e2e.NewMesh(t)
 	commit, current := e2e.Baseline(t)[e2e.From9a33083f], m.Program

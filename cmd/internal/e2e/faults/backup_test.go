@@ -15,7 +15,6 @@ import (
 // TestBackup takes two backups of a busy mesh, stops it with kill -9, and continues in a new mesh
 // restored from the backups.
 func TestBackup(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	m := e2e.NewMesh(t)
 	m.Write("asset_flows.py", e2e.AssetsModule)

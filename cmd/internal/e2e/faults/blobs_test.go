@@ -42,7 +42,6 @@ func randomFile(t *testing.T, path string, mib int) (key string) {
 // TestBlobFaults kills a node while a file is being replicated to it, and another while it is
 // writing a blob. It also checks that a corrupted copy is never served.
 func TestBlobFaults(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	m := e2e.StartMesh(t, 3)
 	n1, n2, n3 := m.Nodes[0], m.Nodes[1], m.Nodes[2]

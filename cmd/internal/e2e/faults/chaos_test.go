@@ -43,7 +43,6 @@ type chaos struct {
 // TestChaos submits, reads and cancels runs through all nodes while nodes are killed, stopped and
 // restarted at random. The seed determines the actions; set COFLUX_SEED to reproduce them.
 func TestChaos(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	c := &chaos{m: e2e.StartMesh(t, 3, "--archive-after", "1s"), seed: rand.Uint64()}
 	faulttest.NoRetry(t)

@@ -58,7 +58,6 @@ func truncateLog(t *testing.T, n *e2e.Node) {
 // TestDamagedNodeRejoins flips a bit in the log of the node that created the mesh and is its
 // leader.
 func TestDamagedNodeRejoins(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	m := e2e.StartMesh(t, 3)
 	victim := m.Nodes[0]
@@ -70,7 +69,6 @@ func TestDamagedNodeRejoins(t *testing.T) {
 // last start.
 func TestRolledBackNodeRejoins(t *testing.T) {
 	t.Parallel()
-	e2e.Slow(t)
 	m := e2e.StartMesh(t, 3)
 	rest := m.Others(m.Leader())
 	victim, other := rest[0], rest[1]
@@ -145,7 +143,6 @@ func checkSawBoot(n *e2e.Node, other *e2e.Node, after string) string {
 // corruption when it sends missed entries to a lagging node. The leader stops, and recovers in the
 // same process.
 func TestRunningLeaderDetectsDamage(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	m := e2e.StartMesh(t, 3)
 	victim := m.Leader()
@@ -276,7 +273,6 @@ func awaitRemoval(m *e2e.Mesh, id string) {
 // TestTwoDamagedNodesStayDown damages a majority of the nodes. The rest of the mesh must not be
 // changed automatically.
 func TestTwoDamagedNodesStayDown(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	m := e2e.StartMesh(t, 3)
 	run := m.Submit(m.Nodes[0], "single", "before", "")

@@ -166,7 +166,6 @@ func awaitDeadline(n *e2e.Node, run string, length time.Duration) (deadline time
 // before the deadline wins, and what arrives after it loses.
 func TestDeadlinesOutliveTheMesh(t *testing.T) {
 	// It is not parallel, because all runs must start before the first deadline.
-	e2e.Slow(t)
 	const length = 15 * time.Second
 	m := e2e.NewMesh(t)
 	m.Write("deadlines.py", deadlinesModule)

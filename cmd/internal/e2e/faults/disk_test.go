@@ -62,7 +62,6 @@ func freeDisk(n *e2e.Node) {
 // TestFullDisks fills the disk of one node and then the disks of all nodes: first down to the
 // reserve, then completely.
 func TestFullDisks(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	m := e2e.NewMesh(t)
 	const reserve = 40 << 20
@@ -179,7 +178,6 @@ func TestFullDisks(t *testing.T) {
 
 // Disks that are too full for the log cost the mesh its quorum, although all nodes are up.
 func TestFullDisksAreNamedWithoutQuorum(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	m := e2e.NewMesh(t)
 	for i := range 3 {

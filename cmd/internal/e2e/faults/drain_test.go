@@ -32,7 +32,6 @@ def plain_prompt(token):
 // until a second signal stops it.
 func TestDrainWithPendingInput(t *testing.T) {
 	t.Parallel()
-	e2e.Slow(t)
 	m := e2e.NewMesh(t)
 	m.Write("prompting.py", promptModule)
 	for range 3 {

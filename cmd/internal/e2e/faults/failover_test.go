@@ -56,7 +56,6 @@ func TestLeaderDiesWhileChildRuns(t *testing.T) {
 // TestFailoverTimes measures how long submissions are unavailable after the leader fails, and how
 // long all nodes take to detect the failure. The bounds allow for a busy machine.
 func TestFailoverTimes(t *testing.T) {
-	e2e.Slow(t)
 	m := e2e.StartMesh(t, 3)
 	for _, tt := range []struct {
 		name, target string

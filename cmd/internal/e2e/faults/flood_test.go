@@ -80,7 +80,6 @@ func residentMemory(t *testing.T, pid int, field string) int {
 // runs and the flooding task's own requests make progress.
 func TestFloodOfOutput(t *testing.T) {
 	t.Parallel()
-	e2e.Slow(t)
 	m := e2e.NewMesh(t)
 	m.Write("floods.py", floodModule)
 	n := m.Add("--repo", "flows", "--repo", "floods", "--concurrency", "4")
@@ -88,10 +87,7 @@ func TestFloodOfOutput(t *testing.T) {
 	n.ExpectCLI(`^R\w+\n$`, "submit", "flows/hello", `"Joe"`)
 	before := residentMemory(t, n.PID(), "VmRSS")
 
-	seconds := "1" // produces more than memoryBound
-	if os.Getenv("COFLUX_SLOW") != "" {
-		seconds = "3"
-	}
+	const seconds = "3" // one second produces more than memoryBound
 	run := e2e.SubmitNoWait(n, "floods/all_outputs", seconds)
 	otherRuns := 0
 	e2e.Await(t, e2e.WaitTimeout, func() string {

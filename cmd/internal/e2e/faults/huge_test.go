@@ -44,7 +44,7 @@ def consume(execution):
 // TestHugeValue passes a value between tasks on two nodes, which must use little memory for it, and
 // reads it after the node that created it is killed. COFLUX_HUGE_MIB sets its size.
 func TestHugeValue(t *testing.T) {
-	e2e.Slow(t) // not parallel: with other meshes running, Python gets too little CPU time to process this much data
+	// Not parallel: with other meshes running, Python gets too little CPU time for this much data.
 	mib, err := strconv.Atoi(cmp.Or(os.Getenv("COFLUX_HUGE_MIB"), "200"))
 	if err != nil {
 		t.Fatal(err)

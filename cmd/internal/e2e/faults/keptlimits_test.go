@@ -72,7 +72,6 @@ func submitWithdrawal(n *e2e.Node, workflow, account string) (run string) {
 // wait without a process.
 func TestLimitsSurviveNodeLoss(t *testing.T) {
 	t.Parallel()
-	e2e.Slow(t)
 	m := e2e.NewMesh(t)
 	m.Write("withdrawals.py", withdrawalsModule)
 	m.Write("keeping.py", keepingModule)
@@ -114,7 +113,6 @@ func TestLimitsSurviveNodeLoss(t *testing.T) {
 // keep_limits=True.
 func TestKeepLimitsWithOlderNode(t *testing.T) {
 	t.Parallel()
-	e2e.Slow(t)
 	commit := e2e.Baseline(t)[e2e.From9a33083f+1]
 	m := e2e.NewMesh(t)
 	m.Write("withdrawals.py", withdrawalsModule)

@@ -83,7 +83,6 @@ func countGoroutines(n *e2e.Node) (count int) {
 // TestNothingLeaks executes 300 runs on one node, which must hold the same resources afterwards as
 // before. A second node with only a few runs provides the baseline goroutine count.
 func TestNothingLeaks(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	var baselineCount, finalCount int
 	for _, runs := range []int{0, 300} {
@@ -139,7 +138,6 @@ func TestNothingLeaks(t *testing.T) {
 // TestNothingSurvivesItsNode stops a node while a task and its child process are running. All of
 // the node's processes must exit shortly afterwards.
 func TestNothingSurvivesItsNode(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	m := e2e.NewMesh(t)
 	n := m.Add("--repo", "flows")

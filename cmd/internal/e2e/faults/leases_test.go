@@ -13,7 +13,6 @@ import (
 // job that is never retried. The job continues, is shown as out of contact, and its result is
 // accepted.
 func TestLongJobSurvivesUnresponsiveNode(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	m := e2e.StartMesh(t, 3)
 	run, job, runner := runOnFollower(m, "l")

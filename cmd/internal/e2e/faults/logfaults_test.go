@@ -15,7 +15,6 @@ import (
 // completely full, and while another replica is killed and restarted during replication. Every node
 // must show every line once, in order.
 func TestLogsSurviveReplicaFailures(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	m := e2e.NewMesh(t)
 	m.Write("flows.py", e2e.Flows+linePrinterWorkflow)

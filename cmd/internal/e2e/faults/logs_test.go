@@ -78,7 +78,6 @@ func countLogLines(m *e2e.Mesh, n *e2e.Node, run string) (count int) {
 // has died too and the first node has restarted.
 func TestLogsOutliveTheirNode(t *testing.T) {
 	t.Parallel()
-	e2e.Slow(t)
 	m := e2e.NewMesh(t)
 	m.Write("flows.py", e2e.Flows+linePrinterWorkflow)
 	for range 3 {
@@ -123,7 +122,6 @@ func TestLogsOutliveTheirNode(t *testing.T) {
 // half a second.
 func TestFollowLogsFromAnyNode(t *testing.T) {
 	t.Parallel()
-	e2e.Slow(t)
 	m := e2e.StartMesh(t, 3)
 	run := m.Submit(m.Leader(), "prints", "f", "f")
 	runner := m.NodeOfEffect(m.AwaitStart("f"))

@@ -99,7 +99,6 @@ func TestExecutingNodeDies(t *testing.T) {
 
 // TestWaitingClientReportsNodeLoss checks what a user sees while waiting for a run whose node dies.
 func TestWaitingClientReportsNodeLoss(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	m := e2e.StartMesh(t, 3)
 	leader := m.Leader()
@@ -128,7 +127,6 @@ func TestWaitingClientReportsNodeLoss(t *testing.T) {
 
 // TestExecutingNodeAndGuardDie also kills the guard, so the lease has to expire.
 func TestExecutingNodeAndGuardDie(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	m := e2e.StartMesh(t, 3)
 	run, task, runner := runOnFollower(m, "g")
@@ -157,7 +155,6 @@ func TestExecutingNodeAndGuardDie(t *testing.T) {
 // TestExecutingNodeHangs suspends the node's process. The guard kills the node's tasks before the
 // leader abandons them. After resuming, the node has a new session.
 func TestExecutingNodeHangs(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	m := e2e.StartMesh(t, 3)
 	run, task, runner := runOnFollower(m, "h")
@@ -208,7 +205,6 @@ func TestExecutingNodeHangs(t *testing.T) {
 // TestGuardDies kills the guard of an executing node. The node's tasks die with it, and the node
 // continues with a new guard.
 func TestGuardDies(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	m := e2e.StartMesh(t, 3)
 	run, task, runner := runOnFollower(m, "u")

@@ -56,7 +56,6 @@ func missingMetrics(n *e2e.Node, run string) string {
 // from all nodes, even after the node that ran it has died.
 func TestMetricsOutliveTheirNode(t *testing.T) {
 	t.Parallel()
-	e2e.Slow(t)
 	m := e2e.NewMesh(t)
 	m.Write("flows.py", e2e.Flows+metricsWorkflow)
 	for range 3 {
@@ -77,7 +76,6 @@ func TestMetricsOutliveTheirNode(t *testing.T) {
 // TestWorkerMetrics checks that metrics recorded in an agent-only process are delivered too.
 func TestWorkerMetrics(t *testing.T) {
 	t.Parallel()
-	e2e.Slow(t)
 	m := e2e.NewMesh(t)
 	m.Write("flows.py", e2e.Flows+metricsWorkflow)
 	n := m.Add()

@@ -41,7 +41,6 @@ func readStale(n *e2e.Node, ctx context.Context, workspace, run string) (doc cli
 // TestMinority kills two of three nodes. The surviving node refuses requests that need a majority,
 // and serves its local data.
 func TestMinority(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	m := e2e.StartMesh(t, 3)
 	survivor := m.Nodes[2]

@@ -13,7 +13,6 @@ import (
 // Nodes crash and restart with the other version, and a leader of each version fails over to the
 // other version. All guarantees hold throughout.
 func TestMixedVersionsUnderFaults(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	for _, commit := range e2e.Baseline(t)[e2e.From9a33083f:] {
 		t.Run(commit, func(t *testing.T) { mixVersionsUnderFaults(t, commit) })

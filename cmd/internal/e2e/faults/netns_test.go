@@ -23,7 +23,6 @@ func setLinkState(v *e2e.VirtualNetwork, i int, state string) {
 // tasks on the isolated node die before the other nodes abandon them, and the other nodes keep
 // working. After the partition heals, all nodes form one mesh again.
 func TestPartition(t *testing.T) {
-	e2e.Slow(t)
 	vnet := e2e.NewVirtualNetwork(t, 3)
 	m := e2e.NewMesh(t)
 	for i := range 3 {

@@ -31,7 +31,6 @@ def main():
 // The machines of a task's first two attempts are killed. Only the first is a voter, so the mesh
 // keeps its quorum.
 func TestCallThatLosesNodesMovesToWorkers(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	m := e2e.NewMesh(t)
 	m.Write("risky.py", riskyModule)

@@ -52,7 +52,6 @@ def wait(execution):
 // after the node that packed them is killed, and after the whole mesh restarts.
 func TestPackedRuns(t *testing.T) {
 	t.Parallel()
-	e2e.Slow(t)
 	m := e2e.NewMesh(t)
 	m.Write("old.py", oldRunsModule)
 	for range 3 {

@@ -33,7 +33,6 @@ def alive():
 // test-imports it, then the next node that adopts it.
 func TestDeploymentThatKillsNodes(t *testing.T) {
 	t.Parallel()
-	e2e.Slow(t)
 	m := e2e.StartMesh(t, 3)
 	first, second, third := m.Nodes[0], m.Nodes[1], m.Nodes[2]
 	dir := filepath.Join(t.TempDir(), "shop")
@@ -114,7 +113,6 @@ func TestDeploymentThatKillsNodes(t *testing.T) {
 // code. The code must not be blamed for these deaths.
 func TestNodesKilledDuringStartup(t *testing.T) {
 	t.Parallel()
-	e2e.Slow(t)
 	m := e2e.StartMesh(t, 3)
 	dir := filepath.Join(t.TempDir(), "slow")
 	imports := filepath.Join(t.TempDir(), "imports")

@@ -94,7 +94,6 @@ func cutPower(m *e2e.Mesh) {
 // TestPowerFailure cuts the power of all nodes under load, twice. Acknowledged runs, large results,
 // schedules and their audit log entries survive, and no task runs more often than allowed.
 func TestPowerFailure(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	m := e2e.NewMesh(t)
 	for i := range 3 {

@@ -89,7 +89,6 @@ except LookupError as exc:
 // configured node dies, and that it receives values and exceptions just as a calling task would.
 func TestProgramsSurviveNodeFailure(t *testing.T) {
 	t.Parallel()
-	e2e.Slow(t)
 	m := e2e.NewMesh(t)
 	m.Write("shop.py", shopModuleSource)
 	m.Add() // this node runs no tasks, so no work is lost when it is killed

@@ -16,7 +16,6 @@ import (
 // different client. An acknowledged write is visible everywhere.
 func TestReadYourWrites(t *testing.T) {
 	t.Parallel()
-	e2e.Slow(t)
 	m := e2e.NewMesh(t)
 	for range 3 {
 		m.Add()
@@ -91,7 +90,6 @@ func checkReadYourWrites(ctx context.Context, clientAt func(int) *client.Client,
 // its workflows can be submitted.
 func TestWorkerInNewWorkspace(t *testing.T) {
 	t.Parallel()
-	e2e.Slow(t)
 	m := e2e.NewMesh(t)
 	for range 3 {
 		m.Add()
@@ -114,7 +112,6 @@ func TestWorkerInNewWorkspace(t *testing.T) {
 // registered too.
 func TestWorkerReadyAfterSlowestModule(t *testing.T) {
 	t.Parallel()
-	e2e.Slow(t)
 	m := e2e.NewMesh(t)
 	n := m.Add()
 	m.Ready()

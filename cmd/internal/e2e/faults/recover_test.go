@@ -17,7 +17,6 @@ import (
 // join it.
 func TestRecover(t *testing.T) {
 	t.Parallel()
-	e2e.Slow(t)
 	m := e2e.StartMesh(t, 3)
 	want := map[string]string{}
 	for i := range 5 {

@@ -14,7 +14,6 @@ import (
 // runtime do. A service manager checks the exit status. A container runtime does not, so in a
 // container the process keeps running.
 func TestRemovedNodeCannotRestart(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	const removedMessage = "was removed from its mesh"
 	m := e2e.StartMesh(t, 3)

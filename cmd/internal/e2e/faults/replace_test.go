@@ -19,7 +19,6 @@ import (
 // when they are removed, and the second is dead. No acknowledged run is lost.
 func TestReplaceAllMachines(t *testing.T) {
 	t.Parallel()
-	e2e.Slow(t)
 	m := e2e.StartMesh(t, 3)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()

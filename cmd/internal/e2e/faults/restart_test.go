@@ -14,7 +14,6 @@ import (
 // TestFullRestart stops all three nodes, first gracefully and then by killing them. The history is
 // preserved, and new runs work.
 func TestFullRestart(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	m := e2e.StartMesh(t, 3)
 	want := map[string]string{} // values by run
@@ -52,7 +51,6 @@ func TestFullRestart(t *testing.T) {
 // TestRestartAbandonsRunningExecutions kills all three nodes while a task is running. Its execution
 // is abandoned, and everything else continues.
 func TestRestartAbandonsRunningExecutions(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	m := e2e.StartMesh(t, 3)
 	run := m.Submit(m.Nodes[0], "single", "lost", "never")
@@ -75,7 +73,6 @@ func TestRestartAbandonsRunningExecutions(t *testing.T) {
 // TestRollingRestart gracefully restarts one node at a time while clients submit continuously. No
 // submission fails, and no task is lost or runs twice.
 func TestRollingRestart(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	m := e2e.StartMesh(t, 3)
 	stop := m.StartSubmitting("r")
@@ -104,7 +101,6 @@ func TestRollingRestart(t *testing.T) {
 // TestStopWhileStarting signals a node to stop at every stage of its startup. It must exit cleanly,
 // never with a stack trace.
 func TestStopWhileStarting(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	m := e2e.StartMesh(t, 3)
 	n := m.Nodes[2]

@@ -86,7 +86,6 @@ func awaitPath(t *testing.T, path string) {
 // Deleted runs share their values with a notebook, an upload, and a task that returns while its node
 // is cut off.
 func TestValuesInUseSurviveDeletion(t *testing.T) {
-	e2e.Slow(t)
 	if e2e.LibrariesPython() == "" {
 		t.Skip("needs COFLUX_TEST_PYTHON with cloudpickle")
 	}
@@ -160,7 +159,6 @@ func TestValuesInUseSurviveDeletion(t *testing.T) {
 }
 
 func TestDiskLimitFreesFullDisks(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	m := e2e.NewMesh(t)
 	m.Write("kept.py", retentionFlows)

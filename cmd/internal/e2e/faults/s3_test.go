@@ -17,7 +17,6 @@ import (
 // TestBackupInS3 backs up to a bucket on an S3-compatible server, and restores from it.
 func TestBackupInS3(t *testing.T) {
 	t.Parallel()
-	e2e.Slow(t)
 	store := s3mem.New()
 	if err := store.CreateBucket("saved"); err != nil {
 		t.Fatal(err)
@@ -80,7 +79,6 @@ func TestBackupInS3(t *testing.T) {
 // TestValuesInS3 checks that a value is stored in a bucket, and read from there by a node that has
 // lost its own copy.
 func TestValuesInS3(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	store := s3mem.New()
 	if err := store.CreateBucket("values"); err != nil {

@@ -14,7 +14,6 @@ import (
 // A thousand schedules are due at the moment the leader dies. Each starts one run.
 func TestLeaderDiesWhenSchedulesAreDue(t *testing.T) {
 	t.Parallel()
-	e2e.Slow(t)
 	const count, divisor = 1000, 57 // yields an interval of at most a year, so that no schedule is due twice
 	m := e2e.StartMesh(t, 3)
 	leader := m.Leader()

@@ -17,7 +17,6 @@ import (
 // TestSecureMesh forms a mesh of three machines with separate addresses, using only what the first
 // machine prints. One machine is removed and cannot rejoin.
 func TestSecureMesh(t *testing.T) {
-	e2e.Slow(t)
 	vnet := e2e.NewVirtualNetwork(t, 3)
 	m := e2e.NewMesh(t)
 	first := m.AddAt(vnet.IP(0), vnet.Namespace(0), "--repo", "flows", "--bind", "::", "--new-mesh")
@@ -102,7 +101,6 @@ func checkNoKeysLeaked(m *e2e.Mesh, first *e2e.Node, initialToken string) {
 // TestInsecureMeshBecomesSecure stops all nodes of an insecure mesh while a durable workflow is
 // waiting, and restarts them with the files created by 'coflux-node init'.
 func TestInsecureMeshBecomesSecure(t *testing.T) {
-	e2e.Slow(t)
 	vnet := e2e.NewVirtualNetwork(t, 3)
 	m := e2e.NewMesh(t)
 	first := m.AddAt(vnet.IP(0), vnet.Namespace(0), "--repo", "flows", "--insecure", "--bind", vnet.IP(0), "--new-mesh")

@@ -60,7 +60,6 @@ func tracer(n *e2e.Node) (pid int) {
 // log lines that all nodes must store. Nothing is lost, and a slow follower does not cause the
 // leader to lose leadership.
 func TestSlowDisks(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	m := e2e.NewMesh(t)
 	m.Write("flows.py", e2e.Flows+linePrinterWorkflow)
@@ -119,7 +118,6 @@ func TestSlowDisks(t *testing.T) {
 // TestAssetsOnSlowDisks stores files and passes them between tasks while one of the nodes that hold
 // them has a slow disk.
 func TestAssetsOnSlowDisks(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	m := e2e.NewMesh(t)
 	m.Write("asset_flows.py", e2e.AssetsModule)
@@ -145,7 +143,6 @@ func TestAssetsOnSlowDisks(t *testing.T) {
 // TestSlowLeaderTransfersLeadership slows down the leader's disk while runs are submitted. A node
 // with a fast disk becomes the leader, and remains so after the slow disk recovers.
 func TestSlowLeaderTransfersLeadership(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	m := e2e.NewMesh(t)
 	m.Write("flows.py", e2e.Flows)

@@ -16,7 +16,6 @@ import (
 // acknowledged and finishes exactly once. The leader serves no modules, so that no task dies with
 // it.
 func TestStormAcrossFailover(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	m := e2e.NewMesh(t)
 	m.Add()

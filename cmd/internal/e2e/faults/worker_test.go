@@ -71,7 +71,6 @@ func (p *tunnel) accept() {
 // executions survive the death of the leader and of the node that it is attached to, and run once.
 func TestWorker(t *testing.T) {
 	t.Parallel()
-	e2e.Slow(t)
 	m := e2e.NewMesh(t)
 	for range 3 {
 		m.Add()
@@ -161,7 +160,6 @@ func checkWorkerLogs(m *e2e.Mesh, n *e2e.Node) {
 // execution is abandoned immediately.
 func TestWorkerDies(t *testing.T) {
 	t.Parallel()
-	e2e.Slow(t)
 	m := e2e.NewMesh(t)
 	m.Add()
 	m.Ready()

@@ -14,7 +14,6 @@ const manyWorkers = 40
 // TestManyWorkers attaches forty workers with one slot each to one node, and kills the node while
 // each runs a task. The node restarts, the workers reconnect, and each task runs once.
 func TestManyWorkers(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	m := e2e.NewMesh(t)
 	n := m.Add()

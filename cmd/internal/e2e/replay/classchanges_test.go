@@ -119,7 +119,6 @@ def batched():
 // TestChangedClasses deploys new classes under stored values. In the new version, price(1) waits
 // for price(2), so their misses must run in parallel.
 func TestChangedClasses(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	m := e2e.NewMesh(t)
 	n := m.Add("--concurrency", "4")

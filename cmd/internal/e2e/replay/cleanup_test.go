@@ -86,7 +86,6 @@ func (r *cleanupRun) expect(result, effects, warning string) {
 }
 
 func TestCleanupAtEachWait(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	const usual = "start save stop"
 	special := map[string]string{
@@ -124,7 +123,6 @@ func TestCleanupAtEachWait(t *testing.T) {
 
 // A clean-up survives the loss of its node, shows in the CLI, and ends with --force.
 func TestCleanupCommands(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	m := startCleanupMesh(t)
 	n, r := m.Nodes[0], startCleanupRun(m, t, "stuck", "call")

@@ -211,9 +211,6 @@ func TestRerunOnChangedCode(t *testing.T) {
 		default:
 			n.ExpectCLI("1 of 1 run", "runs", "check", run)
 		}
-		if c.name == "changed_map" && os.Getenv("COFLUX_SLOW") == "" {
-			continue // its call is held for 30 seconds
-		}
 		if c.stops == "" {
 			n.ExpectCLI("", "runs", "rerun", run)
 		} else {

@@ -47,7 +47,6 @@ def inbox(key, seen=(), padding=b""):
 // rerun, using only the ID of its first run.
 func TestContinueAsNew(t *testing.T) {
 	t.Parallel()
-	e2e.Slow(t)
 	m := e2e.NewMesh(t)
 	source := continuationModule + fmt.Sprintf("\nMARKERS = %q\n", t.TempDir())
 	m.Write("inboxes.py", source)

@@ -99,7 +99,6 @@ def sleeper():
 `
 
 func TestDivergenceAndSleep(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	m := e2e.NewMesh(t)
 	m.Write("divergent.py", divergentModule)

@@ -22,7 +22,6 @@ const durableSteps = 10
 // or only its process. The workflow resumes at the next step each time, and no step runs twice.
 func TestDurable(t *testing.T) {
 	t.Parallel()
-	e2e.Slow(t)
 	m := e2e.StartMesh(t, 3)
 	run := submitGatedSteps(m, m.Nodes[0], "deep", durableSteps)
 	for k := range durableSteps {
@@ -120,7 +119,6 @@ def restart_workflow(token):
 // is restarted, unless it has restart=False.
 func TestDurableSurvivesTaskNodeLoss(t *testing.T) {
 	t.Parallel()
-	e2e.Slow(t)
 	m := e2e.NewMesh(t)
 	m.Write("restarts.py", restartModule)
 	for range 3 {

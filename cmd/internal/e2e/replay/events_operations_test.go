@@ -21,7 +21,6 @@ def receive(key):
 // A run that is waiting during a deploy keeps its code and its place in the queue.
 func TestEventsAcrossDeploy(t *testing.T) {
 	t.Parallel()
-	e2e.Slow(t)
 	m := e2e.NewMesh(t)
 	m.Write("orders.py", eventVersionModule)
 	m.Write("pyproject.toml", "[tool.coflux]\nname = 'orders'\nmodules = ['orders']\n")
@@ -43,7 +42,6 @@ func TestEventsAcrossDeploy(t *testing.T) {
 // Workflows on a worker can send and receive events. A wait outlives the worker that started it.
 func TestEventsOnWorker(t *testing.T) {
 	t.Parallel()
-	e2e.Slow(t)
 	source, err := os.ReadFile(e2e.Testdata("events/orders.py"))
 	if err != nil {
 		t.Fatal(err)
@@ -67,7 +65,6 @@ func TestEventsOnWorker(t *testing.T) {
 // Files and assets in an event outlive the run that sent them.
 func TestEventOutlivesItsSender(t *testing.T) {
 	t.Parallel()
-	e2e.Slow(t)
 	n := e2e.StartEventMesh(t, 1, "--archive-after", "1s").Nodes[0]
 	sender := n.SubmitOrder("send_files", "files")
 	n.ExpectResult(sender, "null")
@@ -80,7 +77,6 @@ func TestEventOutlivesItsSender(t *testing.T) {
 // A secret sent in an event reaches the receiver, but is never shown or stored as plain text.
 func TestSecretsInEvents(t *testing.T) {
 	t.Parallel()
-	e2e.Slow(t)
 	m := e2e.StartEventMesh(t, 1)
 	n := m.Nodes[0]
 	const canary = "canary-5512"

@@ -74,7 +74,6 @@ func TestEvents(t *testing.T) {
 // TestEventWorkflows runs workflows that send their own events, and checks that no event is lost.
 func TestEventWorkflows(t *testing.T) {
 	t.Parallel()
-	e2e.Slow(t)
 	n := e2e.StartEventMesh(t, 1).Nodes[0]
 	for target, want := range map[string]string{
 		"race":                  `["a0","a1","b0","b1","timeout"]`,
@@ -128,7 +127,6 @@ func TestEventWorkflows(t *testing.T) {
 // archived.
 func TestEventReruns(t *testing.T) {
 	t.Parallel()
-	e2e.Slow(t)
 	n := e2e.StartEventMesh(t, 1, "--archive-after", "1s").Nodes[0]
 	n.ExpectCLI(`^Queued`, "events", "send", "late.first", "kept")
 	uncaughtRun, handledRun, discardedRun := n.SubmitOrder("wait_times_out", "late"), n.SubmitOrder("compensates", "handled"), n.SubmitOrder("compensates", "discarded")
@@ -159,7 +157,6 @@ func TestEventReruns(t *testing.T) {
 // its select lists them.
 func TestFirstEventWins(t *testing.T) {
 	t.Parallel()
-	e2e.Slow(t)
 	n := e2e.StartEventMesh(t, 1).Nodes[0]
 	run, cancelledRun := n.SubmitOrder("first", "k"), n.SubmitOrder("paid", "paid:7")
 	awaitRootResult(n, run, "1", "suspended")
@@ -177,7 +174,6 @@ func TestFirstEventWins(t *testing.T) {
 // TestEventWebhook sends events with signed requests.
 func TestEventWebhook(t *testing.T) {
 	t.Parallel()
-	e2e.Slow(t)
 	n := e2e.StartEventMesh(t, 1).Nodes[0]
 	n.ExpectRefusal("bad_request", "webhooks", "add", "bad", "--event", "paid:{id")
 	n.ExpectRefusal("bad_request", "webhooks", "add", "bad", "orders/plain", "--event", "paid")
@@ -219,7 +215,6 @@ print(client.send_event("file", coflux.File("note.txt")), client.send_event("exa
 // a backup and restore.
 func TestEventsInBackups(t *testing.T) {
 	t.Parallel()
-	e2e.Slow(t)
 	m := e2e.StartEventMesh(t, 1)
 	n := m.Nodes[0]
 	sdk := e2e.Source("pyexec/sdk")
@@ -251,7 +246,6 @@ func TestEventsInBackups(t *testing.T) {
 // TestEventsSurviveLeaderKills checks that each acknowledged event is received once, in order.
 func TestEventsSurviveLeaderKills(t *testing.T) {
 	t.Parallel()
-	e2e.Slow(t)
 	const runs, events = 4, 9
 	m := e2e.StartEventMesh(t, 3)
 	faulttest.NoRetry(t)
@@ -287,7 +281,6 @@ func TestEventsSurviveLeaderKills(t *testing.T) {
 // TestFixReplaysEvents runs 'coflux fix' on a step that failed because of an event's value.
 func TestFixReplaysEvents(t *testing.T) {
 	t.Parallel()
-	e2e.Slow(t)
 	n := e2e.StartEventMesh(t, 1).Nodes[0]
 	n.ExpectCLI(`^Queued`, "events", "send", "number", `"8"`)
 	run := n.SubmitOrder("repaired", "number")

@@ -142,7 +142,6 @@ func TestKeysInReusedProcesses(t *testing.T) {
 }
 
 func TestKeysSurviveNodeLoss(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	m := startKeysMesh(t, 3)
 	run := e2e.SubmitNoWait(m.Nodes[0], "keyed/interrupted", "lost")
@@ -152,7 +151,6 @@ func TestKeysSurviveNodeLoss(t *testing.T) {
 
 // A call from a node of the previous release has no key, and must not get one that may change.
 func TestKeyOfCallFromOlderNode(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	commit := e2e.Baseline(t)[3]
 	old := e2e.BuildNode(t, e2e.Checkout(t, commit), commit)

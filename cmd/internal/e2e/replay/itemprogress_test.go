@@ -186,7 +186,6 @@ func startPayouts(t *testing.T, nodes int) *e2e.Mesh {
 }
 
 func TestCrashInStrictMapRepeatsOneItem(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	m := startPayouts(t, 1)
 	n := m.Nodes[0]
@@ -218,7 +217,6 @@ func TestCrashInStrictMapRepeatsOneItem(t *testing.T) {
 
 // Only the batches that a strict run forms by itself pay for a commit per item.
 func TestOtherBatchesRecordNoProgress(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	m := startPayouts(t, 1)
 	n := m.Nodes[0]
@@ -259,7 +257,6 @@ func TestRerunContinuesBatch(t *testing.T) {
 }
 
 func TestChangedBatchWithProgressStopsRun(t *testing.T) {
-	e2e.Slow(t) // the new batch is held for 30 seconds
 	t.Parallel()
 	m := startPayouts(t, 1)
 	n := m.Nodes[0]
@@ -276,7 +273,6 @@ func TestChangedBatchWithProgressStopsRun(t *testing.T) {
 }
 
 func TestStuckItemFailsAlone(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	m := startPayouts(t, 1)
 	m.Nodes[0].ExpectOutcome(e2e.SubmitNoWait(m.Nodes[0], "payouts/hangs", "hangs"), `^\["ExecutionTimeout"\]$`)
@@ -284,7 +280,6 @@ func TestStuckItemFailsAlone(t *testing.T) {
 }
 
 func TestNodeLossInStrictMapRepeatsOneItem(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	m := startPayouts(t, 3)
 	run := e2e.SubmitNoWait(m.Nodes[0], "payouts/payouts", "hold")
@@ -298,7 +293,6 @@ func TestNodeLossInStrictMapRepeatsOneItem(t *testing.T) {
 // A run of the previous release keeps its batches, and its interrupted batch starts again. While a
 // node has that release, batches record nothing.
 func TestStrictMapAcrossUpgrade(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	commit := e2e.Baseline(t)[3]
 	m := e2e.NewMesh(t)

@@ -87,7 +87,6 @@ def seeds(nodes):
 
 func TestResumedRunRecognizesArgumentsAndAnswers(t *testing.T) {
 	t.Parallel()
-	e2e.Slow(t)
 	m := e2e.NewMesh(t)
 	m.Write("keys.py", unstableKeys)
 	for i := range 3 {

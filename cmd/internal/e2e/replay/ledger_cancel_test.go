@@ -32,7 +32,6 @@ func generateWithCleanup(seed int) *generatedProgram {
 // TestLedgerUnderCancellation cancels programs at their sites, and kills most of them in the middle
 // of their clean-up.
 func TestLedgerUnderCancellation(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	if againstBaseline() {
 		t.Skip("no baseline has cleanup=")

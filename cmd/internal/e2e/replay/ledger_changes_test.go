@@ -19,7 +19,6 @@ import (
 //
 // With COFLUX_LEDGER_BASELINE, the directory has the programs of 71f8ef24, which fails this test.
 func TestLedgerUnderChange(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	var programs []*generatedProgram
 	for _, seed := range ledgerSeeds(t, len(scenarios())) {

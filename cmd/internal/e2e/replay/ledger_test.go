@@ -103,7 +103,6 @@ func (g *generatedProgram) recoveries(info site) []string {
 
 // TestLedger kills processes and injects failures on one node.
 func TestLedger(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	var combinations atomic.Int64
 	t.Cleanup(func() { t.Logf("%d combinations of a program and a fault", combinations.Load()) })
@@ -136,7 +135,6 @@ func TestLedger(t *testing.T) {
 // TestLedgerOnThreeNodes parks many runs at their fault sites, and then kills or drains a node that
 // runs them. It is not parallel: its processes would starve those of other tests.
 func TestLedgerOnThreeNodes(t *testing.T) {
-	e2e.Slow(t)
 	var programs []*generatedProgram
 	for _, seed := range ledgerSeeds(t, len(constructs())) {
 		programs = append(programs, generate(seed))

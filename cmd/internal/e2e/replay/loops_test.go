@@ -15,7 +15,6 @@ var checkpointWarning = regexp.MustCompile(`(?m)^This durable workflow uses a Ch
 
 // TestCheckpointedLoops runs kinds of loops that the generator of TestLedger does not produce.
 func TestCheckpointedLoops(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	m := e2e.NewMesh(t)
 	m.Write("loops.py", loopsModule)

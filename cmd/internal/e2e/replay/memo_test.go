@@ -15,7 +15,6 @@ import (
 // and when the run's root is rerun.
 func TestMemo(t *testing.T) {
 	t.Parallel()
-	e2e.Slow(t)
 	m := e2e.NewMesh(t)
 	m.Write("options.py", e2e.CallOptionsModule)
 	for range 3 {

@@ -5,7 +5,6 @@ import (
 	"strconv"
 	"testing"
 
-	"github.com/coflux-mesh/coflux/cmd/internal/e2e"
 	"github.com/coflux-mesh/coflux/node/testkit/mutation"
 )
 
@@ -30,7 +29,6 @@ func TestMutationsMatchSource(t *testing.T) {
 }
 
 func TestMutationsCompile(t *testing.T) {
-	e2e.Slow(t)
 	suite := mutationSuite()
 	for _, m := range mutations {
 		suite.Bugs = append(suite.Bugs, m.bug)

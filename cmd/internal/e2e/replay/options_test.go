@@ -138,7 +138,6 @@ const firstEffectRepeated = `\[\[first 1\] \[first 1\] \[second 1\] \[third 1\]\
 
 // TestOptionsAgainstOperations applies each operation to a run for each option.
 func TestOptionsAgainstOperations(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	for _, operation := range slices.Sorted(maps.Keys(operations)) {
 		t.Run(operation, func(t *testing.T) {

@@ -89,7 +89,6 @@ func killNodeIn(m *e2e.Mesh, file string) *e2e.Node {
 }
 
 func TestOrderExampleChargesOnce(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	m := e2e.NewMesh(t)
 	copyExample(m, "order.py", slowGateway)
@@ -110,7 +109,6 @@ func TestOrderExampleChargesOnce(t *testing.T) {
 }
 
 func TestCheckoutExampleChargesOnce(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	m := e2e.NewMesh(t)
 	copyExample(m, "order-payments/checkout.py", notedCheckout)

@@ -15,7 +15,6 @@ import (
 // succeed.
 func TestRetries(t *testing.T) {
 	t.Parallel()
-	e2e.Slow(t)
 	m := e2e.StartMesh(t, 3)
 	leader := m.Leader()
 	run := m.SubmitWithRetries(leader, 3, "flaky", "f", 2)

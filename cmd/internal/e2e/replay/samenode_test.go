@@ -105,7 +105,6 @@ func TestDrainingNodeRunsSameNodeTasks(t *testing.T) {
 // workflow resumes on another node, where its files have to be recreated.
 func TestMovedDurableRunRecreatesFiles(t *testing.T) {
 	t.Parallel()
-	e2e.Slow(t)
 	m := e2e.NewMesh(t)
 	m.Write("local_files.py", "GATE = \""+filepath.Join(t.TempDir(), "file")+"\"\n"+localFilesModule)
 	for range 3 {

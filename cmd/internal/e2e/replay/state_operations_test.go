@@ -46,7 +46,6 @@ func TestStateAcrossDeploy(t *testing.T) {
 // Neither the holder of a lock nor its waiters delay a drain. They resume on other nodes in the
 // same order, and the holder's uncommitted write is applied exactly once.
 func TestStateAcrossDrain(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	args := []string{"--repo", "counters", "--drain-timeout", "0s"} // No timeout.
 	m := e2e.NewStateMesh(t)

@@ -61,7 +61,6 @@ func TestStateWithConcurrencyLimit(t *testing.T) {
 // failure.
 func TestStateWarnsAboutUnobservedFailure(t *testing.T) {
 	t.Parallel()
-	e2e.Slow(t)
 	n := e2e.StartStateMesh(t, 1).Nodes[0]
 	for observed, want := range map[string]bool{"true": false, "false": true} {
 		run := n.StartCounter("commits_after_failure", observed)
@@ -156,7 +155,6 @@ func TestStateWithFixCommand(t *testing.T) {
 
 // Values, their history and the protection against reruns survive archiving and a restore.
 func TestStateInBackups(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	m := e2e.StartStateMesh(t, 1, "--archive-after", "1s")
 	n := m.Nodes[0]
@@ -196,7 +194,6 @@ func TestStateInBackups(t *testing.T) {
 // TestStateUnderLeaderKills runs 50 increments concurrently, and kills the leader three times while
 // they are in progress. Each number is returned exactly once.
 func TestStateUnderLeaderKills(t *testing.T) {
-	e2e.Slow(t)
 	t.Parallel()
 	const increments = 50
 	m := e2e.StartStateMesh(t, 3)

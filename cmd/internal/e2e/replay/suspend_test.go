@@ -105,7 +105,6 @@ func startSuspensionsMesh(t *testing.T, nodes int) *e2e.Mesh {
 // executions have finished.
 func TestSuspension(t *testing.T) {
 	t.Parallel()
-	e2e.Slow(t)
 	m := startSuspensionsMesh(t, 1)
 	n := m.Nodes[0]
 	start := time.Now()
@@ -180,7 +179,6 @@ func awaitSuspended(m *e2e.Mesh, n *e2e.Node, token, run string) {
 // suspended.
 func TestSuspensionSurvivesNodeLoss(t *testing.T) {
 	t.Parallel()
-	e2e.Slow(t)
 	m := startSuspensionsMesh(t, 3)
 	run := e2e.Document[struct{ RunID string }](m.Nodes[0], "submit", "suspensions/wait_for_first", `"w"`, "0.1", `"a"`, `"b"`, "--no-wait").RunID
 	awaitSuspended(m, m.Nodes[0], "w", run)
