@@ -15,6 +15,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/internal/clock"
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
 	"github.com/coflux-mesh/coflux/pyexec/testpython"
+	"github.com/coflux-mesh/coflux/pyexec/testscratch"
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/hashicorp/go-hclog"
 	"github.com/oklog/ulid/v2"
@@ -43,6 +44,7 @@ func startNode(t *testing.T, name string, configure func(*Config)) *Node {
 	cfg.Name, cfg.DataDir = name, filepath.Join(t.TempDir(), name)
 	cfg.GossipPort, cfg.PeerPort, cfg.HTTPPort, cfg.Concurrency = 0, 0, 0, 4
 	cfg.DrainTimeout, cfg.readerGrace = 2*time.Second, 100*time.Millisecond
+	testscratch.Seed(t, cfg.DataDir)
 	configure(&cfg)
 	n, err := New(cfg, hclog.New(&hclog.LoggerOptions{Name: name, Output: testWriter{t}, Level: hclog.Debug}))
 	if err != nil {
@@ -58,7 +60,7 @@ func startNode(t *testing.T, name string, configure func(*Config)) *Node {
 type testWriter struct{ t *testing.T }
 
 func (w testWriter) Write(p []byte) (int, error) {
-	if testing.Verbose() {
+	if flag.Lookup("test.v").Value.String() == "true" { // but not for go test -json
 		fmt.Print(string(p))
 	}
 	return len(p), nil

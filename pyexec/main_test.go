@@ -143,7 +143,7 @@ func newEngine(t testing.TB, configure func(*Config), poolOptions ...func(*Pool)
 		Path: []string{"testdata/mods"}, Modules: []string{"basic"}, Warm: 2, Scratch: dir,
 		Python: python, Executor: os.Getenv(executorTestEnv), BootID: fmt.Sprintf("test-%s-%d", t.Name(), os.Getpid()), Logger: hclog.NewNullLogger(),
 	}
-	if testing.Verbose() {
+	if flag.Lookup("test.v").Value.String() == "true" { // but not for go test -json
 		cfg.Logger = hclog.New(&hclog.LoggerOptions{Output: testWriter{t}, Level: hclog.Debug})
 	}
 	if configure != nil {

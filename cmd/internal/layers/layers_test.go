@@ -53,7 +53,9 @@ var allowedImports = map[string][]string{
 	// Runs and compares benchmarks.
 	"cmd/internal/bench": {"cmd/internal/clierr", "cmd/internal/human", "cmd/internal/localmesh", "cmd/internal/version", "node/api/client"},
 	// The harness of the end-to-end tests.
-	"cmd/internal/e2e": {"cmd/internal/checker", "cmd/internal/contract", "consensus/trust", "node/api/client", "node/testkit/faulttest", "pyexec/testpython"},
+	"cmd/internal/e2e": {"cmd/internal/checker", "cmd/internal/contract", "consensus/trust", "node/api/client", "node/testkit/faulttest", "pyexec/testpython", "pyexec/testscratch"},
+	// Runs tests for CI.
+	"cmd/internal/testrun": {"node/testkit/faulttest"},
 	// Parses iCalendar files.
 	"cmd/internal/ics": {"scheduler/timezones"},
 	"cmd/internal/...": {"node", "node/api/client", "node/text/suggest", "consensus/trust", "pyexec", "pyexec/sdk", "cmd/internal/..."},
@@ -221,6 +223,8 @@ var allowedImports = map[string][]string{
 	"pyexec/stack": nil,
 	// For tests.
 	"pyexec/testpython": nil,
+	// For tests.
+	"pyexec/testscratch": {"pyexec"},
 
 	// Simulation tests of the scheduler.
 	"scheduler/simulation": nil,
