@@ -12,18 +12,38 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// TestPackage runs the Python package's own tests. COFLUX_TEST_PYTHON selects the interpreter.
+// TestPackage runs the Python package's own tests, in a process for each file. COFLUX_TEST_PYTHON
+// selects the interpreter.
 func TestPackage(t *testing.T) {
 	t.Parallel()
 	b, err := loadSharedSetup()
 	if err != nil {
 		t.Fatal(err)
 	}
-	cmd := exec.Command(b.python, "-W", "error", "-m", "unittest", "discover", "-s", "sdk/tests", "-t", "sdk/tests")
-	cmd.Env = append(os.Environ(), "PYTHONPATH="+b.sdk, "PYTHONDONTWRITEBYTECODE=1")
-	out, err := cmd.CombinedOutput()
-	if err != nil || !bytes.Contains(out, []byte("\nOK")) || bytes.Contains(out, []byte("Ran 0 tests")) {
-		t.Errorf("%v\n%s", err, out)
+	files, err := filepath.Glob("sdk/tests/test*.py")
+	if err != nil || len(files) == 0 {
+		t.Fatal("found no Python tests", err)
+	}
+	for _, file := range files {
+		name := filepath.Base(file)
+		t.Run(strings.TrimSuffix(name, ".py"), func(t *testing.T) {
+			t.Parallel()
+			cmd := exec.Command(b.python, "-W", "error", "-m", "unittest", "discover", "-v", "-s", "sdk/tests", "-t", "sdk/tests", "-p", name)
+			cmd.Env = append(os.Environ(), "PYTHONPATH="+b.sdk, "PYTHONDONTWRITEBYTECODE=1")
+			out, err := cmd.CombinedOutput()
+			skipped := bytes.Contains(out, []byte("skipped="))
+			if bytes.Contains(out, []byte("Ran 0 tests")) && skipped && !bytes.Contains(out, []byte("\nFAILED")) {
+				t.Skipf("%s", out)
+			}
+			if err != nil || !bytes.Contains(out, []byte("\nOK")) || bytes.Contains(out, []byte("Ran 0 tests")) {
+				t.Errorf("%v\n%s", err, out)
+			}
+			for line := range strings.Lines(string(out)) {
+				if strings.Contains(line, " ... skipped ") {
+					t.Log(strings.TrimSpace(line))
+				}
+			}
+		})
 	}
 }
 
