@@ -10,6 +10,9 @@ import (
 // TestSimulatorDetectsMutations checks that the simulator catches the planted bugs.
 func TestSimulatorDetectsMutations(t *testing.T) { mutationSuite.CheckCaught(t) }
 
+// TestMutationsNamePassingTests runs the tests that catch the bugs, without the bugs.
+func TestMutationsNamePassingTests(t *testing.T) { mutationSuite.CheckPass(t) }
+
 // TestMutationsMatchSource fails when a mutation no longer matches the source code.
 func TestMutationsMatchSource(t *testing.T) { mutationSuite.CheckSource(t) }
 

@@ -4,11 +4,11 @@ package mutation
 
 import (
 	"cmp"
-	"encoding/json"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -38,38 +38,47 @@ type Suite struct {
 	DefaultTests string
 	Env          []string // for the tests
 	Bugs         []Bug
+	// TooSlow is a pattern for the tests that CheckPass leaves out.
+	TooSlow string
 }
 
-// CheckCaught runs the tests once on the unmodified code, and once for each bug. It takes many
-// minutes, so it requires COFLUX_SLOW=1.
+// CheckCaught runs the named tests once for each bug, and expects one to fail. It takes many minutes,
+// so it requires COFLUX_SLOW=1.
 func (s Suite) CheckCaught(t *testing.T) {
 	if os.Getenv("COFLUX_SLOW") == "" {
 		t.Skip("takes many minutes: set COFLUX_SLOW=1")
 	}
 	root := repoRoot(t)
+	files, included := switchable(root, s.Bugs)
+	shared := &build{root: root, dir: t.TempDir(), files: files}
 	passesUnmodified := map[string]bool{}
 	for _, b := range s.Bugs {
-		name, tests, file := b[0], cmp.Or(b[1], s.DefaultTests), filepath.Join(root, b[2])
+		name, tests := b[0], cmp.Or(b[1], s.DefaultTests)
 		t.Run(name, func(t *testing.T) {
-			original, mutated, err := b.apply(root)
+			_, mutated, err := b.apply(root)
 			if err != nil {
 				t.Fatal(staleMessage(b, err))
 			}
 			if !passesUnmodified[tests] {
-				if out, err := s.run(t, root, tests, file, original); err != nil {
-					t.Fatalf("the tests fail without the bug: %v\n%s", err, out)
+				if out, passed := s.run(t, shared, tests, ""); !passed {
+					t.Fatalf("the tests fail without the bug:\n%s", out)
 				}
 				passesUnmodified[tests] = true
 			}
-			out, err := s.run(t, root, tests, file, mutated)
+			buggy := shared
+			if !included[name] {
+				buggy = &build{root: root, dir: t.TempDir(), files: overlay{filepath.Join(root, b[2]): mutated}}
+			}
+			out, passed := s.run(t, buggy, tests, name)
 			switch {
-			case err == nil:
+			case passed:
 				t.Fatal("no test caught the bug")
 			case !strings.Contains(out, "--- FAIL: Test") && !strings.Contains(out, "panic: "):
 				t.Fatalf("the tests failed for another reason: %s", out)
 			}
 			for line := range strings.Lines(out) {
-				if strings.Contains(line, "--- FAIL: Test") || strings.Contains(line, "replay: ") { // the simulators print how to replay a seed
+				// The simulators print how to replay a seed.
+				if strings.Contains(line, "--- FAIL: Test") || strings.Contains(line, "replay: ") || strings.HasPrefix(line, "panic: ") {
 					t.Log(strings.TrimSpace(line))
 				}
 			}
@@ -77,29 +86,46 @@ func (s Suite) CheckCaught(t *testing.T) {
 	}
 }
 
-// run runs tests with text overlaid on one file. The file itself is not modified.
-func (s Suite) run(t *testing.T, root, tests, file, text string) (string, error) {
+// CheckPass runs the tests that the bugs name on the unmodified code, with the same settings as
+// CheckCaught. .ci/run includes it, and therefore fails if a change introduces one of the bugs.
+func (s Suite) CheckPass(t *testing.T) {
+	if os.Getenv("COFLUX_SLOW") == "" {
+		t.Skip("takes about a minute: set COFLUX_SLOW=1")
+	}
+	root := repoRoot(t)
+	var patterns []string
+	for _, b := range s.Bugs {
+		patterns = append(patterns, cmp.Or(b[1], s.DefaultTests))
+	}
+	named := regexp.MustCompile("^Test(" + strings.Join(patterns, "|") + ")")
+	tooSlow := regexp.MustCompile("^Test(" + s.TooSlow + ")$")
+	var tests []string
+	for _, name := range testNames(t, root, s.Packages...) {
+		if named.MatchString(name) && !tooSlow.MatchString(name) {
+			tests = append(tests, strings.TrimPrefix(name, "Test")+"$")
+		}
+	}
+	if out, passed := s.run(t, &build{root: root, dir: t.TempDir()}, strings.Join(tests, "|"), ""); !passed {
+		t.Errorf("\n%s", out)
+	}
+}
+
+// run runs tests with the named bug active, or none, and stops at the first package that fails.
+func (s Suite) run(t *testing.T, b *build, tests, bug string) (output string, passed bool) {
 	t.Helper()
-	dir := t.TempDir()
-	replacement, overlayPath := filepath.Join(dir, filepath.Base(file)), filepath.Join(dir, "overlay.json")
-	overlay, err := json.Marshal(map[string]any{"Replace": map[string]string{file: replacement}})
-	if err == nil {
-		err = os.WriteFile(replacement, []byte(text), 0o600)
+	pattern := "^Test(" + tests + ")"
+	for _, pkg := range s.Packages {
+		if !slices.ContainsFunc(testNames(t, b.root, pkg), regexp.MustCompile(pattern).MatchString) {
+			continue
+		}
+		// Skip the mutation tests themselves: their failure would not show that the bug was caught.
+		cmd := b.command(t, b.testBinary(t, pkg), "-test.failfast", "-test.timeout=5m", "-test.run", pattern, "-test.skip", "DetectsMutations|^TestMutations")
+		cmd.Dir, cmd.Env = filepath.Join(b.root, pkg), slices.Concat(cmd.Env, []string{"COFLUX_SLOW=", activeVariable + "=" + bug}, s.Env)
+		if out, err := cmd.CombinedOutput(); err != nil {
+			return string(out), false
+		}
 	}
-	if err == nil {
-		err = os.WriteFile(overlayPath, overlay, 0o600)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	// Skip the mutation tests themselves: their failure would not show that the bug was caught.
-	cmd := exec.CommandContext(t.Context(), "go", append([]string{"test", "-vet=off", "-count=1", "-failfast", "-timeout", "5m",
-		"-run", "^Test(" + tests + ")", "-skip", "DetectsMutations|^TestMutations"}, s.Packages...)...)
-	// In GOFLAGS, the overlay also applies to the programs that the tests build.
-	flags := "GOFLAGS=" + os.Getenv("GOFLAGS") + " -overlay=" + overlayPath
-	cmd.Dir, cmd.Env = root, append(os.Environ(), append([]string{"COFLUX_SLOW=", flags}, s.Env...)...)
-	out, err := cmd.CombinedOutput()
-	return string(out), err
+	return "", true
 }
 
 // repoRoot returns the root directory of the repository.

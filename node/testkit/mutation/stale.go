@@ -17,6 +17,7 @@ import (
 	"path"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -35,10 +36,10 @@ that a test still catches it:
 // a test that does not exist. It only reads files, so it is fast enough for every test run.
 func (s Suite) CheckSource(t testing.TB) {
 	root := repoRoot(t)
-	tests := s.testNames(t, root)
+	tests := testNames(t, root, s.Packages...)
 	checkTests := func(pattern string) error {
 		for _, prefix := range identifier.FindAllString(pattern, -1) {
-			if !strings.Contains(tests, "\nfunc Test"+prefix) {
+			if !slices.ContainsFunc(tests, func(name string) bool { return strings.HasPrefix(name, "Test"+prefix) }) {
 				return fmt.Errorf("no test in %v has a name that starts with Test%s", s.Packages, prefix)
 			}
 		}
@@ -47,7 +48,10 @@ func (s Suite) CheckSource(t testing.TB) {
 	if err := checkTests(s.DefaultTests); err != nil {
 		t.Errorf("%v: update the default tests of the suite in mutation_test.go", err)
 	}
-	for _, b := range s.Bugs {
+	for i, b := range s.Bugs {
+		if slices.ContainsFunc(s.Bugs[:i], func(other Bug) bool { return other[0] == b[0] }) {
+			t.Errorf("two mutations are named %q", b[0])
+		}
 		_, _, err := b.apply(root)
 		if err = cmp.Or(err, checkTests(b[1])); err != nil {
 			t.Error(staleMessage(b, err))
@@ -57,23 +61,24 @@ func (s Suite) CheckSource(t testing.TB) {
 
 var (
 	identifier = regexp.MustCompile(`\w+`)
-	testFunc   = regexp.MustCompile(`\nfunc Test\w+`)
+	testFunc   = regexp.MustCompile(`\nfunc (Test\w+)`)
 )
 
-// testNames returns a line "func TestName" for each test in the suite's packages.
-func (s Suite) testNames(t testing.TB, root string) string {
-	var names []byte
-	for _, pkg := range s.Packages {
+// testNames returns the names of the tests in the packages.
+func testNames(t testing.TB, root string, packages ...string) (names []string) {
+	for _, pkg := range packages {
 		files, _ := filepath.Glob(filepath.Join(root, pkg, "*_test.go"))
 		for _, file := range files {
 			data, err := os.ReadFile(file)
 			if err != nil {
 				t.Fatal(err)
 			}
-			names = append(names, bytes.Join(testFunc.FindAll(data, -1), nil)...)
+			for _, match := range testFunc.FindAllSubmatch(data, -1) {
+				names = append(names, string(match[1]))
+			}
 		}
 	}
-	return string(names)
+	return names
 }
 
 // CheckTypes fails for each bug that makes its Go package fail to compile. It type-checks in

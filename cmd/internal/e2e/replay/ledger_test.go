@@ -38,14 +38,16 @@ func againstBaseline() bool { return os.Getenv("COFLUX_LEDGER_BASELINE") != "" }
 func ledgerSeeds(t *testing.T, count int) (seeds []int) {
 	t.Helper()
 	text := cmp.Or(os.Getenv("COFLUX_LEDGER_SEEDS"), fmt.Sprint("0-", count-1))
-	from, to, _ := strings.Cut(text, "-")
-	first, err1 := strconv.Atoi(from)
-	last, err2 := strconv.Atoi(cmp.Or(to, from))
-	if err1 != nil || err2 != nil || last < first {
-		t.Fatalf("COFLUX_LEDGER_SEEDS is %q, want a seed or a range such as 100-199", text)
-	}
-	for seed := first; seed <= last; seed++ {
-		seeds = append(seeds, seed)
+	for part := range strings.SplitSeq(text, ",") {
+		from, to, _ := strings.Cut(part, "-")
+		first, err1 := strconv.Atoi(from)
+		last, err2 := strconv.Atoi(cmp.Or(to, from))
+		if err1 != nil || err2 != nil || last < first {
+			t.Fatalf("COFLUX_LEDGER_SEEDS is %q, want seeds or ranges such as 7,100-199", text)
+		}
+		for seed := first; seed <= last; seed++ {
+			seeds = append(seeds, seed)
+		}
 	}
 	return seeds
 }

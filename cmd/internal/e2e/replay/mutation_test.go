@@ -3,6 +3,7 @@ package replay
 import (
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 
 	"github.com/coflux-mesh/coflux/node/testkit/mutation"
@@ -11,11 +12,26 @@ import (
 // TestDetectsMutations checks that TestLedger fails when any replay rule is removed.
 func TestDetectsMutations(t *testing.T) {
 	for _, m := range mutations {
-		seed := slices.IndexFunc(constructs(), func(c construct) bool { return c.name == m.construct })
 		suite := mutationSuite(m.bug)
-		suite.Env = []string{"COFLUX_SLOW=1", "COFLUX_LEDGER_SEEDS=" + strconv.Itoa(seed)}
+		suite.Env = []string{"COFLUX_LEDGER_SEEDS=" + seedOf(m.construct)}
 		suite.CheckCaught(t)
 	}
+}
+
+// TestMutationsNamePassingTests runs the programs that catch the bugs, without the bugs.
+func TestMutationsNamePassingTests(t *testing.T) {
+	t.Parallel()
+	suite, seeds := mutationSuite(), []string{}
+	for _, m := range mutations {
+		suite.Bugs, seeds = append(suite.Bugs, m.bug), append(seeds, seedOf(m.construct))
+	}
+	suite.Env = []string{"COFLUX_LEDGER_SEEDS=" + strings.Join(seeds, ",")}
+	suite.CheckPass(t)
+}
+
+// seedOf returns the seed of the first program that starts with a construct.
+func seedOf(name string) string {
+	return strconv.Itoa(slices.IndexFunc(constructs(), func(c construct) bool { return c.name == name }))
 }
 
 // TestMutationsMatchSource fails when a mutation no longer matches the source code.
