@@ -4,9 +4,12 @@
 # Build as releases do, so that all steps and later runs share one build cache.
 export GOFLAGS="${GOFLAGS:-} -buildvcs=false -trimpath" CGO_ENABLED=0
 
+# Some shells set this. It hides output that a process would lose in its buffer.
+unset PYTHONUNBUFFERED
+
 # The cache shared between runs. It is safe to delete.
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/coflux-ci
-mkdir -p "$cache"
+mkdir -p "$cache/programs" "$cache/durations"
 
 # have PROGRAM [PACKAGE] installs a Debian package if the program is missing, and fails if it cannot.
 have() {
@@ -16,7 +19,31 @@ have() {
   ) 9>"$cache/apt.lock" >/dev/null 2>&1
 }
 
-# skip REASON ends a check that cannot run on this machine. It is reported and not recorded as passed.
+# install_stopped PACKAGE[:SERVICE]... installs the missing Debian packages. Their services are not
+# started, neither now nor at the next boot.
+install_stopped() (
+  flock 9
+  local entry packages=() services=() policy=/usr/sbin/policy-rc.d
+  for entry; do
+    [ "$(dpkg-query -W -f '${db:Status-Status}' "${entry%:*}" 2>/dev/null)" != installed ] || continue
+    packages+=("${entry%:*}")
+    [[ $entry != *:* ]] || services+=("${entry#*:}")
+  done
+  [ "${#packages[@]}" != 0 ] || exit 0
+  if [ -e "$policy" ]; then
+    "$policy" ssh start && { echo "$policy lets services start: install ${packages[*]} by hand"; exit 1; }
+  else
+    trap 'rm -f /usr/sbin/policy-rc.d' EXIT
+    printf '#!/bin/sh\nexit 101\n' >"$policy" && chmod +x "$policy" || exit
+  fi
+  apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "${packages[@]}" >/dev/null || exit
+  for entry in "${services[@]}"; do
+    update-rc.d "$entry" disable || exit
+    systemctl disable "$entry.socket" 2>/dev/null || true # Ubuntu starts sshd through a socket
+  done
+) 9>"$cache/apt.lock"
+
+# skip REASON ends a check that cannot run on this machine. It is reported, and does not count as passed.
 skipped=77
 skip() {
   echo "skipped: $*"
@@ -36,68 +63,78 @@ python_env() {
   echo "$env"
 }
 
-# libraries_env prints the path of the environment with the linters, and with the libraries that the
-# Python package and the examples work with.
+# libraries_env prints the path of the environment with the linters, and with the libraries and
+# clients that the Python package and the examples work with.
 libraries_env() {
-  python_env libraries 'ruff==0.17.*' mypy pydantic pandas pyarrow matplotlib scikit-learn openpyxl chardet \
-    cloudpickle pytest pytest-xdist
+  python_env libraries 'ruff==0.17.*' mypy pytest pytest-xdist uv attrs chardet cloudpickle dask django ipykernel \
+    ipywidgets joblib matplotlib nbclient openpyxl optuna pandas polars 'psycopg[binary]' pyarrow pydantic \
+    scikit-learn sqlalchemy tqdm
 }
 
-# tests_matching PATTERN PATH... prints an argument for -run that selects the tests whose bodies match.
-tests_matching() {
-  local names
-  # shellcheck disable=SC2016 # $0 and $2 are awk's
-  names=$(git ls-files -- "${@:2}" | grep '_test\.go$' | PATTERN=$1 xargs awk '
-    FNR == 1 || /^func / { name = "" }
-    /^func Test/ { name = $2; sub(/\(.*/, "", name) }
-    $0 ~ ENVIRON["PATTERN"] && name != "" { print name }' | sort -u | paste -sd '|')
-  [ -n "$names" ] || { echo "no test in ${*:2} matches $1" >&2; return 1; }
-  echo "^($names)\$"
+# build_programs DIRECTORY puts coflux and coflux-node there. Like the end-to-end tests, it links them
+# only if the copies in the cache are out of date.
+build_programs() (
+  flock 9
+  go build -o "$cache/programs/current/" ./cmd/coflux ./cmd/coflux-node
+  cp "$cache"/programs/current/coflux{,-node} "$1"
+) 9>"$cache/programs/current.lock"
+
+# need_browser installs Chromium, unless COFLUX_BROWSER names another browser.
+need_browser() {
+  have npm || skip "npm cannot be installed"
+  [ -n "${COFLUX_BROWSER:-}" ] || have chromium || skip "Chromium cannot be installed"
 }
 
-# A test that fails is retried once, because real processes are sensitive to machine load. Each
-# retry is a bug to fix: it is logged in $flaky, and more than three fail the run.
-flaky=$cache/flaky.log
-export COFLUX_CI_RUN=${COFLUX_CI_RUN:-$(date -u +%FT%TZ)/$$}
-
-# record_retry NAME...
-record_retry() {
-  echo "-- failed, retrying once: $*"
-  for name; do echo "$COFLUX_CI_RUN $(git rev-parse --short HEAD) $name"; done >>"$flaky"
-  [ "$(retried | wc -l)" -le 3 ] || { echo "more than three tests failed:"; retried; exit 1; }
+# need_fault_tools installs the programs that cause partitions, power failures and slow disks.
+need_fault_tools() {
+  { have ip iproute2 && have mkfs.ext4 e2fsprogs && have strace; } || skip "ip, mkfs.ext4 or strace cannot be installed"
 }
 
-# retried prints the tests that this run has retried.
-retried() { [ ! -e "$flaky" ] || sed -n "s|^$COFLUX_CI_RUN [^ ]* ||p" "$flaky"; }
+# A test that fails is retried once. Each retry is a bug to fix: it is logged in this file, and more
+# than three in one run fail it.
+export COFLUX_CI_FLAKY=$cache/flaky.log
+export COFLUX_CI_RUN=${COFLUX_CI_RUN:-"$(date -u +%FT%TZ)/$$ $(git rev-parse --short HEAD)"}
+
+# testrun ARGUMENT... runs cmd/internal/testrun. Unlike go run, it keeps the exit status.
+testrun() {
+  CGO_ENABLED=0 flock "$cache/programs/testrun.lock" go build -o "$cache/programs/" ./cmd/internal/testrun &&
+    "$cache/programs/testrun" "$@"
+}
 
 # go_test FLAG... -- PACKAGE... runs go test, and retries the tests that failed.
-go_test() {
-  local flags=() log failures failure package names
-  while [ "$1" != -- ]; do flags+=("$1"); shift; done
-  shift
-  log=$(mktemp)
-  if go test "${flags[@]}" "$@" 2>&1 | tee "$log"; then rm "$log"; return; fi
-  # One line for each failed package, with its failed tests. It has none if TestMain failed.
-  mapfile -t failures < <(awk '
-    /^--- FAIL: / { names = names " " $3 }
-    $1 == "FAIL" && $2 ~ "/" { print $2 names; names = "" }' "$log")
-  # A retry could hide a violated invariant (faulttest.Marker), a data race or a panic, including one
-  # in a node log that a test printed.
-  if grep -qE 'INVARIANT VIOLATED|^\s*(WARNING: DATA RACE|panic: |fatal error: )|\[(build|setup) failed\]$' "$log"; then failures=(); fi
-  rm "$log"
-  [ "${#failures[@]}" != 0 ] || return 1
-  for failure in "${failures[@]}"; do
-    read -r package names <<<"$failure"
-    # shellcheck disable=SC2086 # names is a list
-    record_retry ${names:-$package}
-    go test "${flags[@]}" -count=1 ${names:+-run "^(${names// /|})\$"} "$package" || return
-  done
+go_test() { testrun test "$@"; }
+
+# go_shard NAME [FLAG...] runs the Go tests that .ci/shards assigns to a shard, with all their cases.
+go_shard() { COFLUX_SLOW=1 testrun shard "$@"; }
+
+# libraries_test runs the Go tests that need an interpreter with libraries, and uv.
+libraries_test() {
+  local env
+  env=$(libraries_env)
+  PATH=$PATH:$env/bin COFLUX_TEST_PYTHON=$env/bin/python go_shard libraries
 }
 
-# slow_tests SKIP PATH... runs the tests that need COFLUX_SLOW=1, or do more with it.
-slow_tests() {
-  local tests packages
-  tests=$(tests_matching 'COFLUX_SLOW|slow\(t\)|forEachMode\(t|seeds\([0-9]|trials\([0-9]' "${@:2}")
-  mapfile -t packages < <(git grep -l COFLUX_SLOW -- "${@:2}" | sed -n 's|^\(.*\)/[^/]*_test\.go$|./\1|p' | sort -u)
-  COFLUX_SLOW=1 go_test -timeout 1h -run "$tests" -skip "$1" -- "${packages[@]}"
+# race_test FLAG... -- PACKAGE... is go_test with the race detector.
+race_test() {
+  have gcc build-essential || skip "the race detector needs gcc"
+  CGO_ENABLED=1 go_test -race "$@"
+}
+
+# compare_speed FLAG runs coflux bench with --against or --cost-against the commit in .ci/speed.
+compare_speed() (
+  dir=$(mktemp -d)
+  trap 'rm -rf "$dir"' EXIT
+  mkdir "$dir/source"
+  git archive "$(<.ci/speed)" | tar -x -C "$dir/source"
+  go build -C "$dir/source" -o "$dir/before/" ./cmd/coflux
+  build_programs "$dir"
+  testrun retry "speed$1" "$dir/coflux" bench "$1" "$dir/before"
+)
+
+# print_retries lists the retries in the log, and those of this run.
+print_retries() {
+  [ -s "$COFLUX_CI_FLAKY" ] || return 0
+  echo "Tests that passed only on a retry, or failed twice, on this machine. Fix them, and remove them from $COFLUX_CI_FLAKY:"
+  cut -d ' ' -f 3- "$COFLUX_CI_FLAKY" | sort | uniq -c | sort -rn
+  echo "In this run: $(sed -n "s|^$COFLUX_CI_RUN ||p" "$COFLUX_CI_FLAKY" | paste -sd ' ' | grep . || echo none)"
 }

@@ -1,4 +1,4 @@
-# Runs every step, check and mutation test, for the nightly and release workflows.
+# Runs .ci/run and every shard of .ci/run --full, for the nightly and release workflows.
 name: checks
 
 on: workflow_call
@@ -7,9 +7,23 @@ permissions:
   contents: read
 
 jobs:
-  all:
+  list:
     runs-on: ubuntu-24.04
-    timeout-minutes: 300
+    outputs:
+      arguments: ${{ steps.list.outputs.arguments }}
+    steps:
+      - uses: actions/checkout@v7
+      - id: list
+        run: echo "arguments=$(.ci/run --full --list | jq -Rnc '["", "--full " + inputs]')" >>"$GITHUB_OUTPUT"
+
+  run:
+    needs: list
+    strategy:
+      fail-fast: false
+      matrix:
+        arguments: ${{ fromJSON(needs.list.outputs.arguments) }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
     steps:
       - uses: actions/checkout@v7
         with: {fetch-depth: 0} # the upgrade and performance tests build older commits
@@ -19,7 +33,6 @@ jobs:
         with: {python-version: "3.12"}
       - uses: mamba-org/setup-micromamba@v3 # for other Python versions and real servers
         with: {init-shell: none}
-      - name: All checks, whether or not their inputs have changed
-        run: |
+      - run: |
           sudo git config --system --add safe.directory '*'
-          sudo env PATH="$PATH" .ci/run --release
+          sudo env PATH="$PATH" COFLUX_BROWSER=google-chrome .ci/run ${{ matrix.arguments }}

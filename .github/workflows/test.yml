@@ -1,4 +1,4 @@
-# Runs the linters and the README's commands for each pull request and each push to main.
+# Runs .ci/run for each pull request and each push to main.
 name: test
 
 on:
@@ -15,17 +15,15 @@ concurrency:
 
 jobs:
   test:
-    strategy:
-      fail-fast: false
-      matrix:
-        steps: [lint api clients, readme]
     runs-on: ubuntu-24.04
-    timeout-minutes: 45
+    timeout-minutes: 90
     steps:
       - uses: actions/checkout@v7
-        with: {fetch-depth: 0} # the api step compares with older commits
+        with: {fetch-depth: 0} # some steps build older commits
       - uses: actions/setup-go@v7
         with: {go-version-file: go.mod}
       - uses: actions/setup-python@v7
         with: {python-version: "3.12"}
-      - run: .ci/run ${{ matrix.steps }}
+      - run: |
+          sudo git config --system --add safe.directory '*'
+          sudo env PATH="$PATH" COFLUX_BROWSER=google-chrome .ci/run
