@@ -13,9 +13,9 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/internal/clock"
+	"github.com/coflux-mesh/coflux/node/testkit/datadir"
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
 	"github.com/coflux-mesh/coflux/pyexec/testpython"
-	"github.com/coflux-mesh/coflux/pyexec/testscratch"
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/hashicorp/go-hclog"
 	"github.com/oklog/ulid/v2"
@@ -44,7 +44,7 @@ func startNode(t *testing.T, name string, configure func(*Config)) *Node {
 	cfg.Name, cfg.DataDir = name, filepath.Join(t.TempDir(), name)
 	cfg.GossipPort, cfg.PeerPort, cfg.HTTPPort, cfg.Concurrency = 0, 0, 0, 4
 	cfg.DrainTimeout, cfg.readerGrace = 2*time.Second, 100*time.Millisecond
-	testscratch.Seed(t, cfg.DataDir)
+	datadir.Seed(t, cfg.DataDir)
 	configure(&cfg)
 	n, err := New(cfg, hclog.New(&hclog.LoggerOptions{Name: name, Output: testWriter{t}, Level: hclog.Debug}))
 	if err != nil {

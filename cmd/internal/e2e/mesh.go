@@ -17,7 +17,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/trust"
 	"github.com/coflux-mesh/coflux/node/api/client"
-	"github.com/coflux-mesh/coflux/pyexec/testscratch"
+	"github.com/coflux-mesh/coflux/node/testkit/datadir"
 )
 
 // Mesh is a mesh of real processes that share a code directory.
@@ -74,7 +74,7 @@ func (m *Mesh) AddAt(ip, netns string, args ...string) *Node {
 	n.Dir, n.Log = filepath.Join(m.Dir, n.Name), filepath.Join(m.Dir, n.Name+".log")
 	// A directory that the test has prepared, such as a mounted disk, gets a real first start.
 	if _, err := os.Stat(n.Dir); err != nil && filepath.Dir(n.Program) == Bin {
-		testscratch.Seed(m.T, n.Dir)
+		datadir.Seed(m.T, n.Dir)
 	}
 	n.Env = m.Env
 	n.Client = &client.Client{HTTPClient: &http.Client{Transport: m.Transport}, DialPatience: time.Nanosecond, AttemptTimeout: 12 * time.Second}

@@ -53,7 +53,7 @@ var allowedImports = map[string][]string{
 	// Runs and compares benchmarks.
 	"cmd/internal/bench": {"cmd/internal/clierr", "cmd/internal/human", "cmd/internal/localmesh", "cmd/internal/version", "node/api/client"},
 	// The harness of the end-to-end tests.
-	"cmd/internal/e2e": {"cmd/internal/checker", "cmd/internal/contract", "consensus/trust", "node/api/client", "node/testkit/faulttest", "pyexec/testpython", "pyexec/testscratch"},
+	"cmd/internal/e2e": {"cmd/internal/checker", "cmd/internal/contract", "consensus/trust", "node/api/client", "node/testkit/faulttest", "pyexec/testpython", "node/testkit/datadir"},
 	// Runs tests for CI.
 	"cmd/internal/testrun": {"node/testkit/faulttest"},
 	// Parses iCalendar files.
@@ -102,6 +102,8 @@ var allowedImports = map[string][]string{
 	"node/testkit/mutation": nil,
 	// Seed ranges and the no-retry marker, for tests.
 	"node/testkit/faulttest": nil,
+	// Prepares data directories, for tests.
+	"node/testkit/datadir": {"consensus", "pyexec"},
 	// Serves HTTP requests. It imports bundle and environment for errors that a client can fix.
 	"node/api": {"pyexec/parts", "node/wire", "node/telemetry/health", "node/value/render", "node/api/webhook", "node/storage/archive", "node/telemetry/costs", "node/api/audit", "node/value/preview", "node/telemetry/notify", "node/api/openid", "node/api/compat", "scheduler", "consensus/state", "consensus/trust", "node/storage/asset", "node/storage/blob", "node/code/bundle", "node/code/environment", "node/telemetry/journal", "node/value/schema", "node/text/suggest", "node/text/escape", "scheduler/timezones", "node/apitype", "node/code/definition", "node/internal/fields", "node/api/bind", "node/text/truncate"},
 	// The requests, documents and errors of the HTTP API.
@@ -223,8 +225,6 @@ var allowedImports = map[string][]string{
 	"pyexec/stack": nil,
 	// For tests.
 	"pyexec/testpython": nil,
-	// For tests.
-	"pyexec/testscratch": {"pyexec"},
 
 	// Simulation tests of the scheduler.
 	"scheduler/simulation": nil,

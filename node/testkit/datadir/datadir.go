@@ -1,6 +1,6 @@
-// Package testscratch spares the nodes in tests most of the CPU time of a first start, which goes
+// Package datadir spares the nodes in tests most of the CPU time of a first start, which goes
 // into unpacking and compiling the embedded Python package.
-package testscratch
+package datadir
 
 import (
 	"io/fs"
@@ -10,23 +10,29 @@ import (
 	"testing"
 	"testing/fstest"
 
+	"github.com/coflux-mesh/coflux/consensus"
 	"github.com/coflux-mesh/coflux/pyexec"
 )
 
-// Seed copies the compiled package into the scratch directory of a new data directory. The node
-// verifies it like the files of an earlier start.
+// Seed creates a data directory that contains the compiled package. The node verifies it like the
+// files of an earlier start.
 func Seed(t testing.TB, dataDir string) {
 	t.Helper()
+	dir, err := consensus.OpenDir(dataDir) // a node refuses other files in a directory without an identity
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer dir.Close()
 	scratch := filepath.Join(dataDir, "scratch")
 	files, err := compiled()
 	if err == nil {
-		err = os.MkdirAll(scratch, 0o700)
+		err = os.Mkdir(scratch, 0o700)
 	}
 	if err == nil {
 		err = os.CopyFS(scratch, files)
 	}
 	if err != nil {
-		t.Fatalf("cannot seed the scratch directory: %v", err)
+		t.Fatalf("cannot seed %s: %v", scratch, err)
 	}
 }
 
