@@ -12,7 +12,9 @@ import (
 
 // The sample data matches its description.
 func TestSampleMatchesDescription(t *testing.T) {
-	slow(t)
+	if os.Getenv("COFLUX_SLOW") == "" {
+		t.Skip("slow: set COFLUX_SLOW=1 to run")
+	}
 	t.Parallel()
 	m, err := open(t.Context(), t.TempDir(), time.Date(2026, 12, 24, 19, 0, 0, 0, time.UTC))
 	if err != nil {
@@ -62,13 +64,5 @@ func TestSampleMatchesDescription(t *testing.T) {
 	}
 	if err := m.close(); err != nil {
 		t.Error(err)
-	}
-}
-
-// slow skips a test unless COFLUX_SLOW is set. The slow step of .ci/run selects its callers.
-func slow(t *testing.T) {
-	t.Helper()
-	if os.Getenv("COFLUX_SLOW") == "" {
-		t.Skip("slow: set COFLUX_SLOW=1 to run")
 	}
 }

@@ -1,3 +1,2 @@
-// Package adapters tests nodes with Python packages that pip installs. It needs a package index, and
-// .ci/adapters runs it.
+// Package adapters tests nodes with Python packages that pip installs. It needs a package index.
 package adapters

@@ -18,15 +18,10 @@ import (
 	"github.com/coflux-mesh/coflux/cmd/internal/e2e"
 )
 
-// chromium returns the path of the browser. COFLUX_BROWSER either names a browser, which must
-// exist, or is "none", which skips the rest of each test that needs a browser. .ci/browser runs the
-// tests that call chromium or openTab.
+// chromium returns the path of the browser. COFLUX_BROWSER may name another one, which must exist.
 func chromium(t *testing.T) string {
 	t.Helper()
 	configured := os.Getenv("COFLUX_BROWSER")
-	if configured == "none" {
-		t.Skip("COFLUX_BROWSER is none")
-	}
 	path, err := exec.LookPath(cmp.Or(configured, "chromium"))
 	if err != nil && configured != "" {
 		t.Fatal(err)

@@ -197,7 +197,7 @@ var screenshotDir = flag.String("screenshots", "", "write the documentation scre
 // TestScreenshots takes the README screenshots from a real run of an example, which needs pandas
 // and matplotlib:
 //
-//	export COFLUX_SLOW=1 COFLUX_TEST_PYTHON=~/.cache/coflux-ci/libraries/bin/python
+//	export COFLUX_TEST_PYTHON=~/.cache/coflux-ci/libraries/bin/python
 //	go test ./cmd/internal/e2e/browser -run TestScreenshots -screenshots "$PWD/node/docs/images"
 func TestScreenshots(t *testing.T) {
 	if *screenshotDir == "" {
