@@ -35,10 +35,14 @@ type Member struct {
 func (m *Member) Supports(schema int) bool { return max(m.Schema, Baseline) >= schema }
 
 // ActualVersion returns the version of a node that reports a version and a schema number. It
-// differs for 0.2.0, which reports itself as 0.1.0, but is the first to support schema 3.
+// differs for two releases. 0.2.0 reports itself as 0.1.0, but is the first to support schema 3.
+// 0.3.0 reports itself as 0.3.0-dev, as do the development builds from other commits.
 func ActualVersion(reported string, schema int) string {
-	if release, _, _ := strings.Cut(reported, "+"); release == "0.1.0" && schema >= 3 {
+	switch release, commit, _ := strings.Cut(reported, "+"); {
+	case release == "0.1.0" && schema >= 3:
 		return "0.2.0" + strings.TrimPrefix(reported, release)
+	case release == "0.3.0-dev" && schema >= 4 && (commit == "" || strings.HasPrefix(commit, "e7d9da17")):
+		return "0.3.0" + strings.TrimPrefix(reported, release)
 	}
 	return reported
 }
