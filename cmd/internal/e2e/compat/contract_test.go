@@ -48,6 +48,9 @@ func (s *scenario) play(format int) contract.Transcript {
 	if format >= 4 {
 		s.playFormat4()
 	}
+	if format >= 5 {
+		s.playFormat5()
+	}
 	s.playOutage()
 	return s.transcript()
 }
@@ -298,6 +301,101 @@ func (s *scenario) playFormat4() {
 	s.run("coflux deploy unfixed --name sales", "coflux submit sales/sell")
 	s.nameLatestRun("sale")
 	s.run("coflux deploy fixed --name sales", "coflux runs rerun {sale}")
+}
+
+// playFormat5 covers the features added in e7d9da17.
+func (s *scenario) playFormat5() {
+	s.run("coflux deploy fifth --name ledger")
+	s.recordValues("coflux submit --result ledger/call")
+	s.recordStdout("coflux submit --result ledger/count 3")
+	s.recordValues("python3 program.py 5")
+	s.run("coflux submit ledger/rate --refresh", "coflux submit ledger/rate --refresh-task quote")
+	s.run("coflux events send stale:1 1", "coflux events send stale:2 2", "coflux events delete --key stale:1 -o json")
+	s.request(`POST /api/delete_events {"workspaceId":"{workspace}","key":"stale:","prefix":true}`, "GET /api/value_formats")
+	s.playChangedCode()
+	s.playVariables()
+	s.playBackfills()
+	s.playCleanup()
+	s.playRetention()
+}
+
+// playChangedCode continues the strict run that playFormat4 has stopped on changed code.
+func (s *scenario) playChangedCode() {
+	s.run("coflux runs check {sale}", "coflux runs check {sale} -o json")
+	s.request(
+		`POST /api/check_run {"workspaceId":"{workspace}","runId":"{sale}"}`,
+		"GET /topics/workspaces/{workspace}/runs/{sale}/steps/1/source",
+	)
+	s.run("coflux runs rerun {sale} --accept-changes")
+}
+
+// playVariables covers environment variables, and moving a run to the current ones.
+func (s *scenario) playVariables() {
+	s.nameID("booking", "runId", s.run("coflux submit ledger/book hall --no-wait -o json"))
+	s.pollUntil("GET /topics/workspaces/{workspace}/events", "booked:hall")
+	s.run("coflux env get REGION", "coflux env set REGION north", "coflux env set PATH /bin", "coflux env list -o json")
+	s.recordStdout("coflux env get REGION", "coflux submit --result ledger/region")
+	s.recordColumns("coflux env list")
+	s.request(
+		`POST /api/change_env {"workspaceId":"{workspace}","set":{"TIER":"gold"},"delete":["REGION"]}`,
+		"GET /topics/workspaces/{workspace}/env",
+	)
+	s.run("coflux env delete TIER", "coflux runs check {booking} -o json", "coflux runs move {booking}")
+	s.request(`POST /api/move_run {"workspaceId":"{workspace}","runId":"{good}"}`)
+	s.run("coflux events send booked:hall 1")
+	s.awaitNamedRun("booking")
+	s.recordStdout("coflux runs result {booking}")
+}
+
+// playBackfills covers the backfill of a schedule.
+func (s *scenario) playBackfills() {
+	const backfill = "coflux schedules backfill close --from 2026-03-01 --to "
+	s.run(
+		"coflux schedules create close ledger/day --cron '0 2 * * *' --timezone Europe/Berlin --paused",
+		backfill+"2026-03-02 --dry-run -o json",
+		backfill+"2026-03-02 --name march",
+	)
+	s.nameLatestRun("backfilled")
+	s.recordStdout("coflux runs result {backfilled}")
+	s.request(
+		"GET /api/schedule_runs?workspaceId={workspace}&name=march",
+		`POST /api/backfill_schedule {"workspaceId":"{workspace}","name":"close","from":"2026-03-01","to":"2026-03-03","skipSucceeded":true,"dryRun":true}`,
+	)
+	s.run(
+		backfill+"2026-03-03", // it would repeat two times, and cannot ask
+		backfill+"2026-03-03 --skip-succeeded",
+		backfill+"2026-02-01",
+	)
+}
+
+// playCleanup cancels one run with its clean-up, and one without.
+func (s *scenario) playCleanup() {
+	for _, tt := range []struct{ room, flag string }{{"attic", ""}, {"cellar", " --force"}} {
+		s.nameID(tt.room, "runId", s.run("coflux submit ledger/book "+tt.room+" --no-wait -o json"))
+		s.pollUntil("GET /topics/workspaces/{workspace}/events", "booked:"+tt.room)
+		s.run("coflux runs cancel {" + tt.room + "}" + tt.flag)
+		s.awaitNamedRun(tt.room)
+		s.run("coflux runs result {" + tt.room + "}")
+		s.request(`POST /api/delete_events {"workspaceId":"{workspace}","key":"released:` + tt.room + `"}`).exact = true
+	}
+}
+
+// playRetention covers the limits on disk space, and deleting runs.
+func (s *scenario) playRetention() {
+	s.run(
+		"coflux history set --keep-disk 50G --dry-run",
+		"coflux history set --keep-disk 50G",
+		"coflux history set --keep-values 7d --workflow shop/report",
+		"coflux history set --keep-values soon",
+		"coflux history prune",
+	)
+	s.request(
+		`POST /api/preview_history {"keepDisk":107374182400}`,
+		"POST /api/release_uploads {}",
+		`POST /api/delete_runs {"workspaceId":"{workspace}","runIds":["{posted}"],"dryRun":true}`,
+	)
+	s.record("GET /api/disk_usage", &step{status: s.send("GET /api/disk_usage", "").status}) // its lists depend on timing
+	s.run("coflux runs delete {posted} --dry-run", "coflux runs delete {posted} --yes -o json", "coflux runs result {posted}")
 }
 
 // playOutage covers a mesh that loses quorum, and then its last node.

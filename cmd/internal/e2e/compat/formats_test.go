@@ -18,7 +18,8 @@ import (
 // TestFormats opens the data written by each commit in .ci/baseline (../testdata/formats/make.py) and
 // checks that it behaves as it did under that commit: finished runs are complete, in-flight runs
 // resume, due runs start, and the options of unchanged code still apply. The values of NumPy,
-// pandas and pydantic are checked only if COFLUX_TEST_PYTHON names an interpreter that has them.
+// pandas and pydantic, and the outboxes of SQLAlchemy and Django, are checked only if
+// COFLUX_TEST_PYTHON names an interpreter that has them.
 func TestFormats(t *testing.T) {
 	t.Parallel()
 	for i := range e2e.Baseline(t) {
@@ -30,9 +31,9 @@ func TestFormats(t *testing.T) {
 }
 
 // TestFormatsWithFreshData repeats TestFormats with freshly written data, from format 3 on. Webhook
-// deliveries, desk runs and queued events expire, and sent code and pickles depend on the versions
-// of Python and its libraries, so the committed data eventually stops showing that they survive an
-// upgrade.
+// deliveries, desk runs, queued events and the idempotency keys of outbox rows expire, and sent code
+// and pickles depend on the versions of Python and its libraries, so the committed data eventually
+// stops showing that they survive an upgrade.
 func TestFormatsWithFreshData(t *testing.T) {
 	t.Parallel()
 	for i, commit := range e2e.Baseline(t)[e2e.From9a33083f:] {
@@ -70,6 +71,9 @@ func (f *format) checkAll() {
 		f.checkSentCode()
 		f.checkTimers()
 	}
+	if f.number >= 5 {
+		f.checkFormat5Features()
+	}
 }
 
 // TestFormatsWithThreeNodes joins two new nodes to the node with the old data, and queries one of
@@ -103,6 +107,9 @@ func TestFormatsWithThreeNodes(t *testing.T) {
 				f.checkStrictRuns()
 				f.checkValues()
 				f.checkSentCode()
+			}
+			if f.number >= 5 {
+				f.checkFormat5Features()
 			}
 		})
 	}
@@ -154,6 +161,12 @@ func openFormat(t *testing.T, number int, archive string) *format {
 			f.flags = append(f.flags, "--repo", "science")
 		}
 	}
+	if number >= 5 {
+		f.flags = append(f.flags, "--repo", "operations", "--repo", "bulk")
+		if e2e.LibrariesPython() != "" {
+			f.flags = append(f.flags, "--repo", "shipping")
+		}
+	}
 	f.checkUpgradeRequirements()
 	f.queryNode = f.Add(f.flags...)
 	f.awaitOutput("manifests inspect", "promise")
@@ -203,8 +216,9 @@ func (f *format) checkUpgradeRequirements() {
 	if f.number == 3 && !strings.Contains(warning, f.runs["interrupted"]) || f.number > 3 && warned {
 		f.T.Errorf("check-upgrade has the wrong warning about durable runs: %s", o)
 	}
-	if f.number == 4 && !strings.Contains(o.Stdout, "written by version 0.2.0") {
-		f.T.Errorf("check-upgrade does not recognize version 0.2.0: %s", o)
+	// These releases report other versions.
+	if release, ok := map[int]string{4: "0.2.0", 5: "0.3.0"}[f.number]; ok && !regexp.MustCompile(`written by version `+release+`[+.]`).MatchString(o.Stdout) {
+		f.T.Errorf("check-upgrade does not recognize version %s: %s", release, o)
 	}
 }
 
@@ -241,8 +255,12 @@ func (f *format) timesRun(name string) int {
 
 // checkFinishedRuns checks the runs that had finished, in archive files and in the tables.
 func (f *format) checkFinishedRuns() {
-	f.awaitOutput("history", "there is no limit") // an upgrade deletes nothing
 	f.T.Helper()
+	diskLimit := "there is no limit" // an upgrade deletes nothing
+	if f.number >= 5 {
+		diskLimit = `of at most 50\.0GiB`
+	}
+	f.awaitOutput("history", diskLimit)
 	for _, storage := range []string{"archived ", "live "} {
 		f.expectOutput(`"sum": 5,\s+"square": 16,\s+"text": "für alle",\s+"large": "`+strings.Repeat("x", 20_000)+`"`, "runs", "result", f.runs[storage+"finished"])
 		f.expectOutput("It was 4 degrees.*printed by 4", "logs", f.runs[storage+"finished"])
@@ -306,4 +324,19 @@ func (f *format) checkFormat2Features() {
 	f.expectOutput(`later/every_minute .*paused +promise/second .* paused`, "schedules", "list")
 	f.expectOutput(`warehouse +5 `, "concurrency", "list")
 	f.expectOutput(`nobody +everywhere`, "alerts", "list")
+}
+
+// checkFormat5Features checks the features added in e7d9da17.
+func (f *format) checkFormat5Features() {
+	f.T.Helper()
+	f.checkVariables()
+	f.checkBackfills()
+	f.checkKeptLimit()
+	f.checkChains()
+	f.checkCleanup()
+	f.checkParts()
+	f.checkExpiredValues()
+	if e2e.LibrariesPython() != "" {
+		f.checkOutboxes()
+	}
 }

@@ -87,7 +87,7 @@ func checkOptions(t *testing.T, program string, generation int) {
 		{"schedules create pay hello/greet --cron @yearly --paused --calendar bank", "--calendar", e2e.From9a33083f},
 		{"runs list --search 4711", "--search", e2e.From9a33083f},
 		{"logs " + run + " --tail 1", "--tail", e2e.From9a33083f},
-		{"submit --refresh hello/greet", "--refresh", e2e.From71f8ef24 + 1},
+		{"submit --refresh hello/greet", "--refresh", e2e.FromE7d9da17},
 		{"manifests register shared", "share", e2e.From9a33083f},
 	} {
 		out := coflux(strings.Fields(tt.command)...)

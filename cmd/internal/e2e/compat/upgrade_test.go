@@ -73,9 +73,12 @@ func upgradeAndRollBack(t *testing.T, oldProgram string, format int, nextProgram
 	} else if out.Status != 0 {
 		t.Errorf("all nodes support state, and its first use returned: %s", out)
 	}
-	// Environment variables belong to schema 4.
-	_, err := m.Nodes[0].Client.ChangeEnv(t.Context(), m.Workspace, map[string]string{"DB": "shop"}, nil)
-	expectRefused("environment variables", err)
+	// Environment variables belong to schema 4, which was introduced with format 5.
+	if _, err := m.Nodes[0].Client.ChangeEnv(t.Context(), m.Workspace, map[string]string{"DB": "shop"}, nil); format < 5 {
+		expectRefused("environment variables", err)
+	} else if err != nil {
+		t.Errorf("all nodes support environment variables, and their first use returned: %v", err)
+	}
 	if out := e2e.RunBinary(t, m.Dir, nil, e2e.WaitTimeout, "coflux", "--host", m.Nodes[0].Host(), "nodes"); !strings.Contains(out.Stdout, "different versions") {
 		t.Errorf("the list of nodes does not mention the different versions: %s", out)
 	}

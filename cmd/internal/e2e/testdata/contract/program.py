@@ -36,6 +36,25 @@ def paid():
     return client.submit("billing/pay", 11).result()
 
 
+def refreshed() -> list[bool]:
+    first, cached = (client.submit("ledger/rate").result() for _ in range(2))
+    fresh = client.with_refresh("quote").submit("ledger/rate").result()
+    return [first == cached, first == fresh, client.submit("ledger/rate").result() == fresh]
+
+
+def deleted_events() -> list[int]:
+    for key in ("old:1", "old:1", "old:2", "old:3"):
+        client.send_event(key, 1)
+    return [client.delete_events("old:1"), client.delete_events("old:"), client.delete_events("old:", prefix=True)]
+
+
+def refusal() -> list[object]:
+    try:
+        return [client.submit("shop/nothing")]
+    except coflux.ClientError as error:
+        return [error.code, error.status, isinstance(error, coflux.CofluxError), isinstance(error, LookupError), isinstance(error, coflux.OutcomeUnknown)]
+
+
 CALLS = {
     "2": {
         "local call": lambda: shop.price(2),
@@ -56,6 +75,13 @@ CALLS = {
         "state": lambda: (client.set_state("region", {"name": "north"}), client.get_state("region"), client.delete_state("region")),
         "missing state": lambda: client.get_state("region"),
         "event": paid,
+    },
+    "5": {
+        "refresh": refreshed,
+        "delete events": deleted_events,
+        "client error": refusal,
+        "timeout": lambda: coflux.Client(timeout=60).submit("ledger/count", 3).result(),
+        "no retry key": lambda: client.with_retry_key(None),
     },
 }
 print(json.dumps({name: outcome(call) for name, call in CALLS[sys.argv[1]].items()}))

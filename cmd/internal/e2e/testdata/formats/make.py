@@ -6,7 +6,7 @@ builds the programs of a commit and runs this script.
 
 From format 4 on, MAIL_PORT and MAIL_CA describe an IMAP server with two emails, and PYTHONPATH has
 the commit's Python package. If LIBRARIES is set, the data includes what needs NumPy, pandas,
-pydantic and cloudpickle.
+pydantic and cloudpickle, and from format 5 on SQLAlchemy and Django.
 """
 
 from __future__ import annotations
@@ -127,6 +127,9 @@ def write(programs: Path, number: int, home: Path, ports: list[int]) -> None:
         create_table(home / "notes" / "shop.db")
         for module in ("journal", "feeds", "objects", *(["science"] if LIBRARIES else [])):
             more += ["--repo", module]
+    if number >= 5:
+        for module in ("operations", "bulk", *(["shipping"] if LIBRARIES else [])):
+            more += ["--repo", module]
     node = Node(programs, home, "one", ports[0], *modules, *more, archive, "1s")
     try:
         fill(node, home, archive, number)
@@ -134,6 +137,8 @@ def write(programs: Path, number: int, home: Path, ports: list[int]) -> None:
         node.stop()
     if number >= 4 and re.search("woke|deadline passed", (home / "notes" / "effects").read_text()):
         raise SystemExit("a timer expired before the node had stopped")
+    if number >= 5 and LIBRARIES:
+        enqueue(node, home, "refused")
     two = [Node(programs, home, "first", ports[1], *modules)]
     two.append(
         Node(programs, home, "second", ports[2], *modules, "--join", f"127.0.0.1:{ports[1] + 1}")
@@ -162,6 +167,10 @@ def fill(node: Node, home: Path, archive: str, number: int) -> None:
                 raise SystemExit(f"the run {name} ended as {node.status(runs[name])}")
 
     node.do("history", "set", "--mesh", "--keep", "36000d")
+    if number >= 5:
+        # The default depends on the free space of this machine.
+        node.do("history", "set", "--keep-disk", "50G")
+        node.do("history", "set", "--keep-values", "1s", "--workflow", "bulk/expiring")
     for name in ("archived", "live"):
         add_run(f"{name} finished", "promise/finished", "4")
         add_run(f"{name} failed", "promise/failed")
@@ -170,7 +179,14 @@ def fill(node: Node, home: Path, archive: str, number: int) -> None:
             add_run(f"{name} numbers", "later/numbers", wait_until_finished=False)
             # It finishes once its items are read.
             node.do("runs", "result", runs[f"{name} numbers"])
+        if number >= 5:
+            add_run(f"{name} parts", "bulk/export", name)
+            if "joinedKey" not in node.do("-o", "json", "runs", "result", runs[f"{name} parts"]):
+                raise SystemExit("the result of bulk/export has no parts")
         if name == "archived":
+            if number >= 5:  # values expire only in the archive
+                add_run("expired", "bulk/expiring", "page")
+                wait(lambda: "values expired" in node.do("runs", "inspect", runs["expired"]))
             wait(lambda: node.document("history")["workspaces"].popitem()[1]["runs"] >= len(runs))
             node.do("history", "set", archive, "24h")
     if number >= 2:
@@ -187,6 +203,11 @@ def fill(node: Node, home: Path, archive: str, number: int) -> None:
         if LIBRARIES:
             runs |= objects(node, "science") | notebook(node, home)
             runs |= {name: importlib.metadata.version(name) for name in LIBRARIES}
+    if number >= 5:
+        runs |= variables(node) | backfills(node, home / "notes") | kept_limit(node)
+        runs |= chains(node) | cleanup(node, home / "notes") | parts(node)
+        if LIBRARIES:
+            outboxes(node, home)
     node.do("workspaces", "create", "quiet")
     node.do("-w", "quiet", "manifests", "register", "--path", str(home / "code"), "promise")
     runs["quiet"] = node.submit("promise/second", "-w", "quiet")
@@ -451,6 +472,124 @@ def timers(node: Node) -> dict[str, str]:
     }
     node.wait_until_suspended(*runs.values())
     return runs
+
+
+def paused_run(node: Node, target: str, *words: str) -> str:
+    """Starts a workflow, and returns its run once that waits at a prompt without a process."""
+    run = node.submit(target, *words)
+    node.wait_for_prompts(run)
+    node.wait_until_suspended(run)
+    return run
+
+
+def variables(node: Node) -> dict[str, str]:
+    """Leaves a run in flight that has started with earlier environment variables."""
+    node.do("env", "set", "REGION=north", "TIER=gold")
+    run = paused_run(node, "operations/pinned")
+    node.do("env", "set", "REGION", "south")
+    node.do("env", "delete", "TIER")
+    return {"pinned": run}
+
+
+def backfills(node: Node, notes: Path) -> dict[str, str]:
+    """Leaves a backfill with a failed value, and one of each kind in progress."""
+    node.run("backfill", "operations/region", "--each", "name=eu,us,asia", "--name", "regions")
+    each = ("--each", "number=1..5", "--at-most", "1")
+    node.do("backfill", "operations/part", *each, "--name", "parts", "--no-wait")
+    wait(lambda: (notes / "blocked backfill").exists())
+
+    node.do("submit", "operations/rate")
+    timing = ("--cron", "0 2 * * *", "--timezone", "Europe/Berlin", "--paused")
+    node.do("schedules", "create", "nightly", "operations/nightly", *timing)
+    days = ("--from", "2026-03-01", "--to", "2026-03-04")
+    node.do("schedules", "backfill", "nightly", *days, "--refresh", "--name", "march", "--no-wait")
+
+    def started() -> list[dict[str, Any]]:
+        return list(node.document("runs", "list", "--workflow", "operations/nightly")["runs"])
+
+    wait(lambda: len(started()) == 2)
+    run = started()[0]["runId"]
+    node.wait_for_prompts(run)
+    return {"nightly": run}
+
+
+def kept_limit(node: Node) -> dict[str, str]:
+    """Leaves a run that keeps a concurrency limit without a process, and one that waits for it."""
+    holder = paused_run(node, "operations/withdraw", "first")
+    return {"limit holder": holder, "limit waiter": node.submit("operations/withdraw", "second")}
+
+
+def chains(node: Node) -> dict[str, str]:
+    """Leaves two workflows in their third run of continue_as_new."""
+    runs: dict[str, str] = {}
+
+    def waiting() -> set[str]:
+        query = ("--workflow", "operations/chain", "--status", "waiting")
+        listed = {run["runId"] for run in node.document("runs", "list", *query)["runs"]}
+        return listed - set(runs.values())
+
+    for name in ("resumed", "cancelled"):
+        runs[f"{name} chain"] = node.submit("operations/chain", name, "--label", f"chain={name}")
+        wait(lambda: bool(waiting()))
+        (runs[f"{name} link"],) = waiting()
+        node.wait_until_suspended(runs[f"{name} link"])
+    return runs
+
+
+def cleanup(node: Node, notes: Path) -> dict[str, str]:
+    """Cancels a run, and leaves it in the middle of its clean-up."""
+    run = node.submit("operations/train")
+    node.wait_for_prompts(run)
+    node.do("runs", "cancel", run)
+    wait(lambda: (notes / "blocked cleanup").exists())
+    return {"cleanup": run}
+
+
+def parts(node: Node) -> dict[str, str]:
+    """Leaves a strict run in flight whose recorded calls have values with parts."""
+    return {"parts": paused_run(node, "bulk/tune")}
+
+
+def run_python(node: Node, home: Path, *arguments: str) -> None:
+    """Runs Python as a web application does, outside the mesh."""
+    subprocess.run(
+        [sys.executable, "-B", *arguments],
+        cwd=home / "code",
+        env=os.environ | {"COFLUX_HOST": node.host},
+        check=True,
+    )
+
+
+def enqueue(node: Node, home: Path, name: str) -> None:
+    """Commits a job to each outbox. For the name crashed, the process exits before it sends it."""
+    run_python(node, home, "-c", f"import shipping; shipping.enqueue({name!r})")
+    call = f"from webshop import tasks; tasks.enqueue({name!r})"
+    run_python(node, home, "webshop/manage.py", "shell", "-c", call)
+
+
+def outboxes(node: Node, home: Path) -> None:
+    """Leaves a row whose job has run, and one that was never sent, in each outbox.
+
+    The relays are paused. A third row is added once the node has stopped.
+    """
+
+    def execute(statement: str) -> None:
+        for database in ("sqlalchemy.db", "django.db"):
+            with closing(sqlite3.connect(home / "notes" / database, timeout=60)) as connection:
+                connection.executescript(statement)
+
+    run_python(node, home, "-c", "import shipping as s; s.metadata.create_all(s.engine)")
+    run_python(node, home, "webshop/manage.py", "migrate")
+    node.do("deploy", str(home / "code" / "webshop"))
+    for module in ("shipping", "webshop"):
+        node.do("triggers", "pause", f"{module}/relay_outbox")
+    enqueue(node, home, "delivered")
+    execute("CREATE TRIGGER keep BEFORE DELETE ON coflux_outbox BEGIN SELECT RAISE(IGNORE); END")
+    enqueue(node, home, "undeleted")
+    execute("DROP TRIGGER keep")
+    enqueue(node, home, "crashed")
+    effects = home / "notes" / "effects"
+    wait(lambda: len(re.findall(" (delivered|undeleted) ", effects.read_text())) == 4)
 
 
 def anonymize(file: tarfile.TarInfo) -> tarfile.TarInfo | None:
