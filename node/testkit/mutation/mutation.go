@@ -113,13 +113,16 @@ func (s Suite) CheckPass(t *testing.T) {
 // run runs tests with the named bug active, or none, and stops at the first package that fails.
 func (s Suite) run(t *testing.T, b *build, tests, bug string) (output string, passed bool) {
 	t.Helper()
-	pattern := "^Test(" + tests + ")"
+	pattern, timeout := "^Test("+tests+")", "5m" // a bug may make a test hang
+	if bug == "" {
+		timeout = "25m"
+	}
 	for _, pkg := range s.Packages {
 		if !slices.ContainsFunc(testNames(t, b.root, pkg), regexp.MustCompile(pattern).MatchString) {
 			continue
 		}
 		// Skip the mutation tests themselves: their failure would not show that the bug was caught.
-		cmd := b.command(t, b.testBinary(t, pkg), "-test.failfast", "-test.timeout=5m", "-test.run", pattern, "-test.skip", "DetectsMutations|^TestMutations")
+		cmd := b.command(t, b.testBinary(t, pkg), "-test.failfast", "-test.timeout", timeout, "-test.run", pattern, "-test.skip", "DetectsMutations|^TestMutations")
 		cmd.Dir, cmd.Env = filepath.Join(b.root, pkg), slices.Concat(cmd.Env, []string{"COFLUX_SLOW=", activeVariable + "=" + bug}, s.Env)
 		if out, err := cmd.CombinedOutput(); err != nil {
 			return string(out), false
