@@ -53,17 +53,19 @@ func (s Suite) CheckCaught(t *testing.T) {
 	shared := &build{root: root, dir: t.TempDir(), files: files}
 	passesUnmodified := map[string]bool{}
 	for _, b := range s.Bugs {
-		name, tests := b[0], cmp.Or(b[1], s.DefaultTests)
+		name := b[0]
 		t.Run(name, func(t *testing.T) {
+			tests := s.namedTests(t, root, b)
 			_, mutated, err := b.apply(root)
 			if err != nil {
 				t.Fatal(staleMessage(b, err))
 			}
-			if !passesUnmodified[tests] {
-				if out, passed := s.run(t, shared, tests, ""); !passed {
-					t.Fatalf("the tests fail without the bug:\n%s", out)
-				}
-				passesUnmodified[tests] = true
+			unchecked := slices.DeleteFunc(slices.Clone(tests), func(test string) bool { return passesUnmodified[test] })
+			if out, passed := s.run(t, shared, unchecked, ""); !passed {
+				t.Fatalf("the tests fail without the bug:\n%s", out)
+			}
+			for _, test := range unchecked {
+				passesUnmodified[test] = true
 			}
 			buggy := shared
 			if !included[name] {
@@ -93,36 +95,37 @@ func (s Suite) CheckPass(t *testing.T) {
 		t.Skip("takes about a minute: set COFLUX_SLOW=1")
 	}
 	root := repoRoot(t)
-	var patterns []string
-	for _, b := range s.Bugs {
-		patterns = append(patterns, cmp.Or(b[1], s.DefaultTests))
-	}
-	named := regexp.MustCompile("^Test(" + strings.Join(patterns, "|") + ")")
-	tooSlow := regexp.MustCompile("^Test(" + s.TooSlow + ")$")
-	var tests []string
-	for _, name := range testNames(t, root, s.Packages...) {
-		if named.MatchString(name) && !tooSlow.MatchString(name) {
-			tests = append(tests, strings.TrimPrefix(name, "Test")+"$")
-		}
-	}
-	if out, passed := s.run(t, &build{root: root, dir: t.TempDir()}, strings.Join(tests, "|"), ""); !passed {
+	tests := slices.DeleteFunc(s.namedTests(t, root, s.Bugs...), regexp.MustCompile("^Test("+s.TooSlow+")$").MatchString)
+	if out, passed := s.run(t, &build{root: root, dir: t.TempDir()}, tests, ""); !passed {
 		t.Errorf("\n%s", out)
 	}
 }
 
+// namedTests returns the tests that must catch some bugs. The mutation tests themselves are never
+// among them: their failure would not show that a bug was caught.
+func (s Suite) namedTests(t *testing.T, root string, bugs ...Bug) []string {
+	var patterns []string
+	for _, b := range bugs {
+		patterns = append(patterns, cmp.Or(b[1], s.DefaultTests))
+	}
+	named := regexp.MustCompile("^Test(" + strings.Join(patterns, "|") + ")")
+	return slices.DeleteFunc(testNames(t, root, s.Packages...), func(name string) bool {
+		return !named.MatchString(name) || strings.Contains(name, "Mutations")
+	})
+}
+
 // run runs tests with the named bug active, or none, and stops at the first package that fails.
-func (s Suite) run(t *testing.T, b *build, tests, bug string) (output string, passed bool) {
+func (s Suite) run(t *testing.T, b *build, tests []string, bug string) (output string, passed bool) {
 	t.Helper()
-	pattern, timeout := "^Test("+tests+")", "5m" // a bug may make a test hang
+	pattern, timeout := "^("+strings.Join(tests, "|")+")$", "5m" // a bug may make a test hang
 	if bug == "" {
 		timeout = "25m"
 	}
 	for _, pkg := range s.Packages {
-		if !slices.ContainsFunc(testNames(t, b.root, pkg), regexp.MustCompile(pattern).MatchString) {
+		if !slices.ContainsFunc(testNames(t, b.root, pkg), func(name string) bool { return slices.Contains(tests, name) }) {
 			continue
 		}
-		// Skip the mutation tests themselves: their failure would not show that the bug was caught.
-		cmd := b.command(t, b.testBinary(t, pkg), "-test.failfast", "-test.timeout", timeout, "-test.run", pattern, "-test.skip", "DetectsMutations|^TestMutations")
+		cmd := b.command(t, b.testBinary(t, pkg), "-test.failfast", "-test.timeout", timeout, "-test.run", pattern)
 		cmd.Dir, cmd.Env = filepath.Join(b.root, pkg), slices.Concat(cmd.Env, []string{"COFLUX_SLOW=", activeVariable + "=" + bug}, s.Env)
 		if out, err := cmd.CombinedOutput(); err != nil {
 			return string(out), false

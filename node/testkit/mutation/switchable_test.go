@@ -19,7 +19,7 @@ func TestOnlyTheSelectedBugIsActive(t *testing.T) {
 	shared := &build{root: root, dir: t.TempDir(), files: files}
 	for _, b := range append(suite.Bugs[:4:4], Bug{}) {
 		for _, test := range []string{"Total", "Reset"} {
-			if out, passed := suite.run(t, shared, test, b[0]); passed == (test == b[1]) {
+			if out, passed := suite.run(t, shared, []string{"Test" + test}, b[0]); passed == (test == b[1]) {
 				t.Errorf("Test%s with the bug %q: passed is %t\n%s", test, b[0], passed, out)
 			}
 		}
