@@ -47,7 +47,6 @@ func TestReleaseWithDevVersionIsNamed(t *testing.T) {
 	commit := e2e.Baseline(t)[e2e.FromE7d9da17]
 	m.Program = e2e.BuildNode(t, e2e.Checkout(t, commit), commit)
 	old := m.Add("--repo", "flows")
-	m.Ready()
 	for _, command := range []string{"nodes", "doctor"} {
 		current.AwaitOutput(`different versions: 0\.3\.0\+e7d9da17 on n2; \S+ on n1`, command)
 		old.AwaitOutput(`different versions: 0\.3\.0-dev\+e7d9da17 on n2; \S+ on n1`, command)
