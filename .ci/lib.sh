@@ -66,8 +66,8 @@ python_env() {
 # libraries_env prints the path of the environment with the linters, and with the libraries and
 # clients that the Python package and the examples work with.
 libraries_env() {
-  python_env libraries 'ruff==0.17.*' mypy pytest pytest-xdist uv attrs chardet cloudpickle dask django ipykernel \
-    ipywidgets joblib matplotlib nbclient openpyxl optuna pandas polars 'psycopg[binary]' pyarrow pydantic \
+  python_env libraries 'ruff==0.17.*' mypy pytest pytest-xdist uv attrs chardet cloudpickle dask django django-tasks \
+    ipykernel ipywidgets joblib matplotlib nbclient openpyxl optuna pandas polars 'psycopg[binary]' pyarrow pydantic \
     scikit-learn sqlalchemy tqdm
 }
 
