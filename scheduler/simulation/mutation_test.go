@@ -33,7 +33,8 @@ var mutationSuite = mutation.Suite{
 // directedTests lists the tests for cases that random histories reach too rarely.
 const directedTests = "NamesTakeTurns|FullLimitNamesAreNotExamined|AssetMetadataIsFilledIn|OnlyUnusedAssetsAreDeleted|CancelledExecutionIsNotCacheHit|CallWaitsForReferencesInFinalValues|PackUnpackRoundTrip|NeededRunsAreNotPacked|LargeRunIsErasedIncrementally|PackedValuesServeCacheHits|OnlyUsableCachedValuesAreRetained|RemovedRunsAndMergedPacks|DuplicateSubmissionFindsPackedRun|" +
 	"RerunInDerivedWorkspace|MemoReuseByOutcome|DerivedWorkspaceReusesCallsOfBase|CancelledExecutionIsNotMemoHit|CallDoesNotWaitForItself|WaitForMoreHandlesThanAreRecorded|InputsCanBePassedWithinProject|" +
-	"DurableReusesItsSteps|ResultUnblocksManyLargeCalls|LargestAcceptedInputCanBeAnswered|LargestAcceptedCallSpawnsRun|DurableReusesOpenStepAfterManySuspensions|TimeoutCancelsCallsMadeBeforeSuspension|LossesWithoutProgressFailRun|ExtendLease|StreamHasNoGapsOrDuplicates|ChunksAreMerged|WaitingForAnItem|SuccessorsWaitForLease|EndLease"
+	"DurableReusesItsSteps|ResultUnblocksManyLargeCalls|LargestAcceptedInputCanBeAnswered|LargestAcceptedCallSpawnsRun|DurableReusesOpenStepAfterManySuspensions|TimeoutCancelsCallsMadeBeforeSuspension|LossesWithoutProgressFailRun|ExtendLease|StreamHasNoGapsOrDuplicates|ChunksAreMerged|WaitingForAnItem|SuccessorsWaitForLease|EndLease|" +
+	"LostStreamsAreRewritten|RerunsAndRetries|DuplicateHitGetsSameReply|OnlyLastDeferredCallRuns|CancelledCallDoesNotReplaceOthers|CancelledCallSpawnsNoRun|SuspendedExecutionWaitsForAnyHandle|SuspensionAfterTheResult|CacheHitDoesNotWait|CallIsNotDeferredToDurableRetryOfItsCaller|CallDoesNotWaitForNextAttemptOfCaller"
 
 // mutations are the planted bugs.
 var mutations = []mutation.Bug{
@@ -84,7 +85,7 @@ var mutations = []mutation.Bug{
 	{"two attempts of a step run concurrently", "", "scheduler/placement.go", "case !p.earlierAttemptsExited(e):", "case false:"},
 	{"fair share: usage is ignored", "Simulator$|SlotsAreShared", "scheduler/fairshare.go", "if !contested {", "if true {"},
 	{"fair share: round-robin turns are not recorded", "Simulator$|RunsTakeTurns", "scheduler/placement.go", "served.RecordTurn(e, m.backlog, d.now)", "served.At = d.now"},
-	{"fair share: the heaviest user goes first", "Simulator$", "scheduler/fairshare.go", "cmp.Compare(r.ownerUsage, other.ownerUsage), cmp.Compare(r.jobUsage, other.jobUsage),", "cmp.Compare(other.jobUsage, r.jobUsage),"},
+	{"fair share: the heaviest user goes first", "SlotsAreSharedByUserAndThenByRun$", "scheduler/fairshare.go", "cmp.Compare(r.ownerUsage, other.ownerUsage), cmp.Compare(r.jobUsage, other.jobUsage),", "cmp.Compare(other.jobUsage, r.jobUsage),"},
 	{"fair share: calls start in order of arrival", "BacklogHistories$", "scheduler/lanes.go", "order != 0 {", "order != 0 && false {"},
 	{"fair share: a job with a backlog keeps its rank", "BacklogHistories$", "scheduler/placement.go", "RecordTurn(e, m.backlog, d.now)", "RecordTurn(e, false, d.now)"},
 	{"reservation: none is made", "WaitIsBounded", "scheduler/reservations.go", "p.limits.reserved.add(plan)", "_ = plan"},
@@ -140,7 +141,7 @@ var mutations = []mutation.Bug{
 	{"durable: a rerun reads a lost stream again", "", "scheduler/memo.go", "ownCall && d.mustRewriteStream(e, last, caller)", "false && d.mustRewriteStream(e, last, caller)"},
 	{"durable: a failed reader loses its checkpoints", "", "scheduler/steps.go", "d.inheritCheckpoints(step, c.caller.Workspace)", "_ = d.inheritCheckpoints"},
 	{"durable: a workflow repeats a run-once call", "", "scheduler/memo.go", "ownCall && last.Once && ", "false && "},
-	{"durable: a run-once call that was stopped is made again", "Simulator$", "scheduler/matching.go", "(*decision).matchUnknownOutcome,", ""},
+	{"durable: a run-once call that was stopped is made again", "Matching$", "scheduler/matching.go", "(*decision).matchUnknownOutcome,", ""},
 	{"durable: a replay gets the rerun of a replaced step", "ReplayIgnoresRerunOfReplacedStep$", "scheduler/memo.go", "!replaysOther(e)", "(true || replaysOther(e))"},
 	{"durable: a replay gets the failed rerun of a replaced step", "ReplayIgnoresRerunOfReplacedStep$", "scheduler/repair.go", "ownCall && replaysOther(e)", "false && replaysOther(e)"},
 	{"durable: a replaced step hides the failure to replay", "ReplayIgnoresRerunOfReplacedStep$", "scheduler/replay.go", "if replaysOther(e) {", "if false && replaysOther(e) {"},
@@ -159,7 +160,7 @@ var mutations = []mutation.Bug{
 	{"durable: a suspension resets the loss count", "", "scheduler/suspend.go", "next.Losses = e.Losses", "next.Losses = 0"},
 	{"memo is ignored", "", "scheduler/matching.go", "(*decision).matchMemoized,", ""},
 	{"a running execution is not a memo hit", "Simulator$", "scheduler/memo.go", "(d.isBeingCancelled(last) || ", "(last.Session != \"\" || d.isBeingCancelled(last) || "},
-	{"a call runs again after its rerun has failed", "Simulator$", "scheduler/matching.go", "(*decision).matchFailedRepair,", ""},
+	{"a call runs again after its rerun has failed", "Matching$", "scheduler/matching.go", "(*decision).matchFailedRepair,", ""},
 	{"a recorded memo hit is ignored", "", "scheduler/steps.go", "h != nil {", "h != nil && false {"},
 	{"a run's memo is not inherited", "", "scheduler/memo.go", "r.Memo == nil && run.Memo", "r.Memo == nil && false"},
 	{"disabling memo has no effect", "", "scheduler/memo.go", "r.Memo == nil || r.Memo.Off:", "r.Memo == nil:"},
@@ -288,7 +289,7 @@ var mutations = []mutation.Bug{
 	{"unpack: a restored run stays in its pack", "", "scheduler/unpack.go", "if id != r.Run {", "if true {"},
 	{"unpack: a run is restored while it is being erased", "", "scheduler/unpack.go", "erase != nil && !erase.Held", "false"},
 	{"unpack: links are left dangling", "", "scheduler/unpack.go", "run.More || e.Result == nil || e.Result.Link", "true || run.More || e.Result == nil || e.Result.Link"},
-	{"unpack: a link leads to a run that is being erased", "Simulator$", "scheduler/unpack.go", "e.Result.Value != nil {", "e.Result.Value != nil || d.Sweep(eraseSweepID(state.ExtractRunID(e.Result.Link))) != nil {"},
+	{"unpack: a link leads to a run that is being erased", "LinkToRunBeingErasedIsNotRestored$", "scheduler/unpack.go", "e.Result.Value != nil {", "e.Result.Value != nil || d.Sweep(eraseSweepID(state.ExtractRunID(e.Result.Link))) != nil {"},
 	{"unpack: leftovers are not erased", "", "scheduler/unpack.go", "released.Held = false", ""},
 	{"asset: assets in use are removed", "", "scheduler/assets.go", "a.UsedAt < r.Before", "a.UsedAt < r.Before || r.Before > 0"},
 	{"asset: use is not recorded", "", "scheduler/assets.go", "d.now-a.UsedAt >= d.sizes.AssetTouch", "d.now < d.sizes.AssetTouch"},
