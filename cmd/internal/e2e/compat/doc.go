@@ -1,3 +1,3 @@
 // Package compat tests this build against the data, programs and nodes of the commits in
-// .ci/baseline. Its slow tests build those commits, so they need the Git history.
+// .ci/baseline. Some tests build those commits, so they need the Git history.
 package compat
