@@ -95,6 +95,17 @@ func TestAgentRefusesEarlierTerms(t *testing.T) {
 	})
 }
 
+// The leader may have received a renewal at any time after it was sent, so a late reply must not
+// extend the lease.
+func TestLeaseCountsFromSendTime(t *testing.T) {
+	t.Parallel()
+	a := New(Config{Runner: &slowRunner{}, Log: hclog.NewNullLogger(), Clock: func() time.Duration { return 3 * time.Second }})
+	a.lease.lastContact, a.lease.sent = 0, map[uint64]time.Duration{1: time.Second}
+	if a.handleRenewed(1, false); a.lease.lastContact != time.Second {
+		t.Errorf("the lease counts from %v, want 1s", a.lease.lastContact)
+	}
+}
+
 // leaseRecordingStore records which blob leases are renewed.
 type leaseRecordingStore struct {
 	BlobStore

@@ -267,6 +267,19 @@ func TestSimLeaseRenewedAsItExpires(t *testing.T) {
 	})
 }
 
+// The supervisor may fence the node without the agent noticing, if a renewal arrives just too late.
+// The next execution revives it.
+func TestSimLeaseRenewedAfterFencing(t *testing.T) {
+	inCluster(t, 1, 2, simPrograms, func(t *testing.T, c *simCluster) {
+		c.awaitValue(c.trigger("flow", "1ms"), 5*time.Second, `"1ms"`)
+		runner := c.nodes[0].runner
+		runner.mu.Lock()
+		runner.fenced = true
+		runner.mu.Unlock()
+		c.awaitValue(c.trigger("flow", "2ms"), 5*time.Second, `"2ms"`)
+	})
+}
+
 // The lease counts from when the acknowledged renewal was sent, however late the reply is read.
 func TestSimLeaseCountsFromSendTime(t *testing.T) {
 	for _, offset := range []time.Duration{0, 300 * time.Millisecond, 600 * time.Millisecond} {

@@ -35,7 +35,7 @@ var mutations = []mutation.Bug{
 	{"a new leader counts leases from time zero", "SimNemesis|SimFrozenLeader", "node/leader/agents_leases.go", "at = a.started", "at = 0"},
 	{"leases expire early on the leader", "SimFrozenAgent", "node/leader/agents_leases.go", "return a.l.Uptime() - at, contacted", "return 2 * (a.l.Uptime() - at), contacted"},
 	{"leases expire late on the agent", "SimFrozenAgent", "node/agent/lease.go", "return lease / 10 * 7", "return lease / 10 * 14"},
-	{"leases count from the response time", "SimLeaseCountsFromSendTime", "node/agent/lease.go", "a.confirmLocked(sentAt)", "a.confirmLocked(sentAt - sentAt + a.Clock())"},
+	{"leases count from the response time", "LeaseCountsFromSendTime|SimLeaseCountsFromSendTime", "node/agent/lease.go", "a.confirmLocked(sentAt)", "a.confirmLocked(sentAt - sentAt + a.Clock())"},
 	{"the supervisor is not notified of lease renewals", "SimFrozenAgent", "node/agent/lease.go", "\t\ta.lease.lastContact = sent\n\t\ta.Runner.AliveUntil(int64(a.lease.shortExpiry()))", "\t\ta.lease.lastContact = sent"},
 	{"the agent does not fence itself", "SimAgentFences", "node/agent/lease.go", "until > 0 && now >= until {", "false && now >= until {"},
 	{"an agent with running executions does not check its leases", "SimAgentFences", "node/agent/lease.go", "len(a.executions)+len(a.requests) > 0", "len(a.requests) > 0"},

@@ -132,6 +132,7 @@ func TestSimSuspendingWaits(t *testing.T) {
 			attempts int
 		}{
 			"0s 300ms":           {"300ms", 2},
+			"0s 1s":              {"1s", 2},
 			"50ms 300ms":         {"300ms", 2},
 			"10s 300ms":          {"300ms", 1},
 			"10s 300ms 400ms":    {"300ms", 1},
