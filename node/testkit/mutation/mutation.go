@@ -38,8 +38,6 @@ type Suite struct {
 	DefaultTests string
 	Env          []string // for the tests
 	Bugs         []Bug
-	// TooSlow is a pattern for the tests that CheckPass leaves out.
-	TooSlow string
 }
 
 // CheckCaught runs the named tests once for each bug, and expects one to fail. It takes many minutes,
@@ -95,7 +93,7 @@ func (s Suite) CheckPass(t *testing.T) {
 		t.Skip("takes about a minute: set COFLUX_SLOW=1")
 	}
 	root := repoRoot(t)
-	tests := slices.DeleteFunc(s.namedTests(t, root, s.Bugs...), regexp.MustCompile("^Test("+s.TooSlow+")$").MatchString)
+	tests := s.namedTests(t, root, s.Bugs...)
 	if out, passed := s.run(t, &build{root: root, dir: t.TempDir()}, tests, ""); !passed {
 		t.Errorf("\n%s", out)
 	}
