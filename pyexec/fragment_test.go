@@ -40,7 +40,12 @@ func TestValueFileCleanup(t *testing.T) {
 	if err := e.pool.Run(Job{ExecutionID: "E:1:1", Module: "m", Target: "t"}, h); err != nil {
 		t.Fatal(err)
 	}
-	<-h.ended
+	e.pool.mu.Lock()
+	x := e.pool.executions["E:1:1"] // nil if it has already ended
+	e.pool.mu.Unlock()
+	if <-h.ended; x != nil {
+		<-x.exec.exited // the executor cleans up after it has reported the end
+	}
 	if h.result.Value == nil || h.result.Release == nil {
 		t.Fatalf("%+v %q", h.result, h.lines)
 	}
@@ -65,6 +70,22 @@ func TestValueFileCleanup(t *testing.T) {
 	unrelated := filepath.Join("/tmp", "unrelated_"+temp[strings.LastIndex(temp, "_")+1:])
 	if err := os.Remove(unrelated); err != nil {
 		t.Errorf("a file that does not belong to the package was removed: %v", err)
+	}
+}
+
+// The files of a value are removed as soon as it has been read, so that a long execution does not
+// accumulate them in its temporary directory.
+func TestValueFileCleanupWhileAdapterRuns(t *testing.T) {
+	t.Parallel()
+	e := &executor{pool: &Pool{codebase: codebase{py: &python{thirdParty: true}}}}
+	e.temp.path = t.TempDir()
+	for name, kept := range map[string]bool{"coflux_value": false, "report.csv": true} {
+		path := filepath.Join(e.temp.path, name)
+		write(t, path, "1")
+		e.removeValueFiles(Value{Type: "file", Path: path})
+		if _, err := os.Stat(path); (err == nil) != kept {
+			t.Errorf("%s: want kept = %t, got %v", name, kept, err)
+		}
 	}
 }
 

@@ -45,7 +45,7 @@ var mutations = []mutation.Bug{
 	{"a swallowed interruption is not raised again", "InterruptUnwinds", "pyexec/sdk/coflux/_runtime/_unwind.py", "    _reraise.watch(frames, Interrupted)\n", ""},
 	{"an interruption ignores the user's SIGTERM handler", "InterruptUnwinds", "pyexec/supervisor/interrupt.go", "if signals.handlesSIGTERM() {", "if false {"},
 	{"the grace period never expires", "GracePeriodExpires", "pyexec/supervisor/grace.go", "func() { s.kill(id) })\n\t\t\tunix.Kill(-pid", "func() {})\n\t\t\tunix.Kill(-pid"},
-	{"the process group gets no grace period", "GracePeriodIsHonored", "pyexec/supervisor/reap.go", "tracked && !s.grace.active(id) &&", "tracked &&"},
+	{"the process group gets no grace period", "GracePeriodIsHonored", "pyexec/supervisor/reap.go", "!s.grace.active(id) && !s.grantGrace(id, &info)", "(s.grace.active(id) || !s.grantGrace(id, &info))"},
 	{"signals are ignored in executors", "SubprocessesCanBeTerminated", "pyexec/supervisor/main.go", "signal.Notify(make(chan os.Signal, 1), ", "signal.Ignore("},
 	{"spawned executors have no limits", "Limits", "pyexec/supervisor/start.go", "		limits.Apply(pid)\n", ""},
 	{"forked executors have no limits", "Limits", "pyexec/supervisor/forkserver.go", "		s.Limits.Apply(pid)\n", ""},
