@@ -282,6 +282,8 @@ func (h *scriptHost) Result(r Result) {
 
 func (h *scriptHost) ReportUsage(Usage) {}
 
+func (h *scriptHost) ReleaseFiles(release func()) { release() }
+
 func (h *scriptHost) Terminated() { h.record("terminated"); close(h.ended) }
 func (h *scriptHost) Lost()       { h.record("lost"); close(h.ended) }
 

@@ -160,6 +160,9 @@ func (x *execution) end(r Result) {
 		}
 		x.host.Result(r)
 	}
+	if x.exec != nil {
+		x.host.ReleaseFiles(x.exec.hold(nil))
+	}
 	x.ended = true
 	lost := !x.done && x.fenced.Load()
 	x.killed.Store(true)

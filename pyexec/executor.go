@@ -67,10 +67,10 @@ type executor struct {
 	nextProtocol  bool // it uses the newer protocol version
 	execution     *execution
 	dead          bool
-	heldResults   int      // results whose files are still being read
-	cleanup       func()   // removes the process's files once it has exited and heldResults is 0
+	fileHolds     int      // unreleased calls of hold
+	cleanup       func()   // removes the process's files once it has exited and fileHolds is 0
 	shared        []string // node files shared with the process; see shared_files.go
-	expiredShared []string // shared files that are removed once heldResults is 0
+	expiredShared []string // shared files that are removed once fileHolds is 0
 	tail          []byte
 	timer         *time.Timer
 	history       processHistory
@@ -429,7 +429,7 @@ func (e *executor) onExit(s supervisor.ExitStatus) {
 		}
 		e.releaseDirs(s)
 	}
-	held := e.heldResults
+	held := e.fileHolds
 	e.mu.Unlock()
 	if held == 0 {
 		e.cleanup()

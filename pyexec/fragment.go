@@ -41,12 +41,12 @@ func (f Fragment) Reference() (json.RawMessage, error) {
 	return raw, nil
 }
 
-// hold keeps the files of a result until the returned function is called, even after the process
-// has exited.
+// hold keeps the process's files until the returned function is called, even after it has exited.
+// That function removes the files of the given values.
 func (e *executor) hold(result *Value, others ...Value) (release func()) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.heldResults++
+	e.fileHolds++
 	return sync.OnceFunc(func() {
 		if result != nil {
 			e.removeValueFiles(*result)
@@ -55,9 +55,9 @@ func (e *executor) hold(result *Value, others ...Value) (release func()) {
 			e.removeValueFiles(v)
 		}
 		e.mu.Lock()
-		e.heldResults--
+		e.fileHolds--
 		cleanup := e.cleanup
-		last := e.heldResults == 0
+		last := e.fileHolds == 0
 		e.mu.Unlock()
 		e.removeExpiredShared()
 		if last && cleanup != nil {

@@ -120,3 +120,47 @@ func TestFragments(t *testing.T) {
 		}
 	}
 }
+
+// lateHost reads the items of a stream only after the process has exited.
+type lateHost struct {
+	scriptHost
+	items   []Value
+	release func()
+}
+
+func (h *lateHost) OpenStream(_ StreamRequest, _ Streams, reply func(StreamReply, error)) {
+	reply(StreamReply{ID: "E:1_0", Head: -1}, nil)
+}
+func (h *lateHost) StreamItem(_ int, item StreamItem, _ func()) {
+	h.items = append(h.items, item.Value)
+}
+func (h *lateHost) CloseStream(int, *Error)     {}
+func (h *lateHost) Result(r Result)             { r.Release() }
+func (h *lateHost) ReleaseFiles(release func()) { h.release = release }
+
+func TestFilesOutliveTheirProcessUntilReleased(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	write(t, filepath.Join(dir, "late.py"), "import coflux\n@coflux.task(streams=coflux.Streams(buffer=None))\ndef items():\n    yield bytes(100_000)\n")
+	e := newEngine(t, func(c *Config) { c.Warm, c.Modules, c.Path = 0, []string{"late"}, []string{dir} })
+	h := &lateHost{scriptHost: scriptHost{ended: make(chan struct{})}}
+	if err := e.pool.Run(Job{ExecutionID: "E:1:1", Module: "late", Target: "items"}, h); err != nil {
+		t.Fatal(err)
+	}
+	e.pool.mu.Lock()
+	x := e.pool.executions["E:1:1"] // nil if it has already ended
+	e.pool.mu.Unlock()
+	if <-h.ended; x != nil {
+		<-x.exec.exited
+	}
+	if len(h.items) != 1 {
+		t.Fatal(h.items, h.lines)
+	}
+	fragment, _ := ParseFragment(h.items[0].References[0])
+	if _, err := os.Stat(fragment.Path); err != nil {
+		t.Error(err)
+	}
+	if h.release(); !waitRemoved(fragment.Path) {
+		t.Errorf("%s was left behind", fragment.Path)
+	}
+}

@@ -19,7 +19,7 @@ import (
 // *RequestError; any other error is sent with the method's own code.
 //
 // The final calls are Result (at most once), possibly more Log calls (output of exit handlers),
-// then exactly one of Terminated and Lost, and nothing after that.
+// ReleaseFiles if it had a process, then exactly one of Terminated and Lost, and nothing after that.
 type Caller interface {
 	Submit(req SubmitRequest, reply func(SubmitReply, error))
 	StartRun(req StartRunRequest, reply func(run string, err error))
@@ -61,6 +61,7 @@ type Caller interface {
 	Metric(key string, value float64, at *float64)        // a nil at means now, in seconds since the start
 	ReportUsage(Usage)                                    // usage so far: before Result, and again when the process exits
 	Result(Result)                                        // exactly once unless killed
+	ReleaseFiles(release func())                          // call release once the files of all earlier calls have been read
 	Terminated()                                          // the process group has exited and been reaped
 	Lost()                                                // killed by the supervisor or the fence before a result
 }

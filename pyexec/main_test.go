@@ -439,6 +439,8 @@ func (h *testHost) ReportUsage(u Usage) {
 	h.usages = append(h.usages, u)
 }
 
+func (h *testHost) ReleaseFiles(release func()) { release() }
+
 func (h *testHost) Terminated() { h.finish("terminated") }
 func (h *testHost) Lost()       { h.finish("lost") }
 

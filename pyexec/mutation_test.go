@@ -33,7 +33,8 @@ var mutationSuite = mutation.Suite{
 var mutations = []mutation.Bug{
 	{"a refusal after the last request is lost", "EveryOutcome", "pyexec/sdk/coflux/_runtime/_execute.py", "        context.settle()\n", ""},
 	{"errors are retried regardless of the filter", "EveryOutcome", "pyexec/sdk/coflux/_runtime/_traceback.py", "    if retryable is not None:\n", "    if False:\n"},
-	{"a result's files are deleted when the process exits", "ValueFileCleanup", "pyexec/executor.go", "held := e.heldResults\n", "held := 0\n"},
+	{"a stream's files are deleted when the process exits", "FilesOutliveTheirProcess", "pyexec/execution.go", "x.exec.hold(nil)", "func() {}"},
+	{"a result's files are deleted when the process exits", "ValueFileCleanup", "pyexec/executor.go", "held := e.fileHolds\n", "held := 0\n"},
 	{"files of third-party adapters are not cleaned up", "ValueFileCleanup", "pyexec/fragment.go", "strings.HasPrefix(name, \"coflux_\")", "strings.HasPrefix(name, \"_\")"},
 	{"long lines are not limited", "FloodsAreBounded", "pyexec/executor.go", "maxOutputLine = 64 << 10 ", "maxOutputLine = 1 << 30 "},
 	{"output is buffered without backpressure", "Backpressure", "pyexec/executor.go", "e.out.onLine = func(line []byte) { e.onOutput(1, line) }", "e.out.onLine = func(line []byte) { line = bytes.Clone(line); go e.onOutput(1, line) }"},

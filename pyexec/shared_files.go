@@ -128,7 +128,7 @@ func (e *executor) shareFile(path string) (string, error) {
 }
 
 // removeShared removes the files that were shared with an execution that has ended. They remain
-// while a result is held, because its files may be symbolic links to them.
+// while its files are held, because those may be symbolic links to them.
 func (e *executor) removeShared() {
 	e.mu.Lock()
 	e.expiredShared = append(e.expiredShared, e.shared...)
@@ -140,7 +140,7 @@ func (e *executor) removeShared() {
 func (e *executor) removeExpiredShared() {
 	var paths []string
 	e.mu.Lock()
-	if e.heldResults == 0 {
+	if e.fileHolds == 0 {
 		paths, e.expiredShared = e.expiredShared, nil
 	}
 	e.mu.Unlock()

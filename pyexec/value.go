@@ -6,9 +6,9 @@ import "encoding/json"
 // numbers keep their representation.
 //
 // In a value from an execution, Path is readable until the host method returns, or until the reply
-// function is called if there is one, or, for Result, until Release is called. The same applies to
-// the files of fragments. In a value sent to an execution, the file must remain until Terminated
-// and is never modified.
+// function is called if there is one, or, for Result, until Release is called. That holds after the
+// process has exited too (Caller.ReleaseFiles), and for the files of fragments. In a value sent to
+// an execution, the file must remain until Terminated and is never modified.
 type Value struct {
 	Type       string            `json:"type"`             // inline | file; anything else from a third-party adapter means null
 	Format     string            `json:"format,omitempty"` // json
@@ -25,6 +25,8 @@ type Value struct {
 	// Canonical and Local are as in state.Value.
 	Canonical string `json:"canonical,omitempty"`
 	Local     bool   `json:"local,omitempty"`
+	// Holds has the IDs of state.Holds. It is nil, not empty, if the value has no report.
+	Holds []string `json:"holds,omitzero"`
 }
 
 // Inline returns the Value for a JSON text.

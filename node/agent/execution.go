@@ -417,6 +417,11 @@ func (e *execution) handleResultReply(reply scheduler.Reply) {
 	e.a.removeIfDoneLocked(e)
 }
 
+// ReleaseFiles calls release after the queued effects, which are what reads the files of values.
+func (e *execution) ReleaseFiles(release func()) {
+	e.do(func() { go release() }) // removing files must not delay the end of the execution
+}
+
 // Terminated is called when the process group has exited, so the slot is free. If the process
 // exited without a result, the runner has already reported one.
 func (e *execution) Terminated() {

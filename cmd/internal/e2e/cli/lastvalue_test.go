@@ -1,0 +1,89 @@
+package cli
+
+import (
+	"testing"
+
+	"github.com/coflux-mesh/coflux/cmd/internal/e2e"
+)
+
+const lastValueFlows = `
+import os
+import coflux
+
+def large():
+    return [os.urandom(100_000), os.urandom(2_000_000)]
+
+def size(value):
+    return sum(map(len, value))
+
+class Refused(Exception):
+    pass
+
+checkpoint, state = coflux.Checkpoint("last"), coflux.State("last")
+
+@coflux.task
+def identity(value):
+    return value
+
+@coflux.task
+def items():
+    for _ in range(3):
+        yield large()
+
+@coflux.task(retries=1)
+def saves():
+    if checkpoint.get() is None:
+        checkpoint.set(large())
+        raise Refused()
+    return checkpoint.get()
+
+@coflux.task
+def ends_with(way):
+    if way == "argument":
+        return identity.submit(large())
+    if way == "event":
+        return coflux.send_event("last", large())
+    if way == "exception":
+        raise Refused("reason", large())
+    return large()
+
+@coflux.workflow
+def sets():
+    state.set(large())
+
+@coflux.workflow
+def asks():
+    coflux.Prompt("Is {value} right?").submit(value=large())
+
+@coflux.workflow
+def check():
+    sizes = set()
+    for _ in range(3):
+        for buffer in (None, 50, 0):
+            sizes.add(sum(map(size, items.with_streams(coflux.Streams(buffer=buffer))())) // 3)
+        sizes.add(size(ends_with("result")))
+        sizes.add(size(ends_with("argument").result()))
+        sizes.add(size(saves()))
+        ends_with("event")
+        sizes.add(size(coflux.wait_for_event("last")))
+        sets()
+        sizes.add(size(state.peek()))
+        asks()
+        try:
+            ends_with("exception")
+        except Refused as exc:
+            assert exc.args[0] == "reason"
+        else:
+            assert False
+    return list(sizes)
+`
+
+// Each way in which a value leaves a process works if the process exits right afterward.
+func TestLargeValueAsLastAction(t *testing.T) {
+	t.Parallel()
+	m := e2e.NewMesh(t)
+	m.Write("last.py", lastValueFlows)
+	n := m.Add("--repo", "flows", "--repo", "last")
+	m.Ready()
+	n.ExpectResult(e2e.SubmitNoWait(n, "last/check"), "[2100000]")
+}
