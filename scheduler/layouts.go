@@ -32,7 +32,7 @@ func WritesLayouts(v *state.View, s *state.Step, e *state.Execution) bool {
 		return true
 	}
 	for m := range v.Members() {
-		if m.Schema == layoutsSchema && m.SchemaAt > max(m.JoinedAt, first.AssignedAt) {
+		if m.UpgradedToSchema4At() > first.AssignedAt {
 			return false
 		}
 	}

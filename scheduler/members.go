@@ -41,7 +41,9 @@ func (r *RecordMember) decide(d *decision) (Response, error) {
 		return Response{}, nil
 	}
 	if m.Schema != r.Schema {
-		m.SchemaAt = d.now
+		if m.SchemaAt, m.Schema4At = d.now, old.UpgradedToSchema4At(); !old.Supports(4) && r.Schema > 4 {
+			m.Schema4At = d.now
+		}
 	}
 	m.Name, m.Version, m.Schema, m.UnreachableSince = r.Name, r.Version, r.Schema, 0
 	if m.Name != old.Name || m.Version != old.Version || m.Schema != old.Schema || m.UnreachableSince != old.UnreachableSince {

@@ -116,7 +116,7 @@ func (h *streamTracer) mayRefer(v *state.Value) bool {
 	if bytes.HasPrefix(v.Data, []byte(`{"type":"ref"`)) {
 		references, _ = v.SplitExtras() // its graph yields the same object as its fragment
 	}
-	return err != nil || v.BlobKey != "" || v.Sealed != nil ||
+	return err != nil || v.BlobKey != "" || v.Sealed != nil || slices.Contains(v.HeldIDs(), h.writer.Run) ||
 		slices.ContainsFunc(references, func(r state.Reference) bool { return r.Format == state.FormatValuePickle || h.results[r.ID] }) ||
 		slices.ContainsFunc(h.names, func(name []byte) bool { return bytes.Contains(v.Data, name) || bytes.Contains(pickled, name) })
 }

@@ -80,9 +80,13 @@ func outcomeWasDeleted(v *state.View, e *state.Execution) bool {
 
 // holdsDeletedHandle reports whether a value has the handle of a deleted run. value may be nil.
 func holdsDeletedHandle(v *state.View, value *state.Value) bool {
-	return value != nil && slices.ContainsFunc(value.References, func(r state.Reference) bool {
-		return r.Kind == state.KindExecution && IsDeleted(v, state.ExtractRunID(r.ID))
-	})
+	if value == nil {
+		return false
+	}
+	return slices.ContainsFunc(value.HeldIDs(), func(id string) bool { return IsDeleted(v, id) }) ||
+		slices.ContainsFunc(value.References, func(r state.Reference) bool {
+			return r.Kind == state.KindExecution && IsDeleted(v, state.ExtractRunID(r.ID))
+		})
 }
 
 const submitAgainHint = "submit a new run instead, which repeats all steps; 'coflux history' shows how long values are kept"

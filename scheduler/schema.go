@@ -103,6 +103,17 @@ func upgradeNeeded(feature, release string, outdated []string) *Error {
 	return err
 }
 
+// WithActualVersions corrects the versions of nodes in the refusal of an older leader, which names
+// those that they report (state.ActualVersion).
+func WithActualVersions(v *state.View, refusal *Error) *Error {
+	corrected := *refusal
+	for m := range v.Members() {
+		label := func(version string) string { return " " + m.Name + " (" + version + ")" }
+		corrected.Message = strings.ReplaceAll(corrected.Message, label(m.Version), label(state.ActualVersion(m.Version, m.Schema)))
+	}
+	return &corrected
+}
+
 // schemaSince returns the time from which a new member counts as supporting a schema number. It
 // inherits the time of the nodes that already support it, so that a mesh that grows every day is
 // not held back.

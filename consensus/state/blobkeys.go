@@ -64,16 +64,3 @@ func walkKeys(v reflect.Value, yield func(string) bool) bool {
 	}
 	return true
 }
-
-// Rows walks all rows of all tables.
-func (v *View) Rows() iter.Seq[Row] {
-	return func(yield func(Row) bool) {
-		for _, s := range specs {
-			for r := range walk[Row](v, s.number, "id", "", "") {
-				if !yield(r) {
-					return
-				}
-			}
-		}
-	}
-}

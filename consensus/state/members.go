@@ -19,6 +19,8 @@ type Member struct {
 	Schema  int    `codec:"s,omitempty"`
 	// SchemaAt is the log time from which Schema applies.
 	SchemaAt int64 `codec:"sa,omitempty"`
+	// Schema4At is the result of UpgradedToSchema4At once the node supports a higher number.
+	Schema4At int64 `codec:"~~4,omitempty"`
 	// UnreachableSince is when the leader recorded that no node can reach the member, or 0 while it
 	// is reachable.
 	UnreachableSince int64 `codec:"a,omitempty"`
@@ -33,6 +35,19 @@ type Member struct {
 
 // Supports reports whether the node supports a schema number.
 func (m *Member) Supports(schema int) bool { return max(m.Schema, Baseline) >= schema }
+
+// UpgradedToSchema4At returns when the node was upgraded from version 0.2.0 or earlier, or 0 if it
+// was not. It may also be 0 if an older leader has recorded a later upgrade, but not for the node
+// that was upgraded last.
+func (m *Member) UpgradedToSchema4At() int64 {
+	switch {
+	case m.Schema > 4:
+		return m.Schema4At
+	case m.Schema == 4 && m.SchemaAt > m.JoinedAt:
+		return m.SchemaAt
+	}
+	return 0
+}
 
 // ActualVersion returns the version of a node that reports a version and a schema number. It
 // differs for two releases. 0.2.0 reports itself as 0.1.0, but is the first to support schema 3.

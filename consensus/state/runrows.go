@@ -3,6 +3,7 @@ package state
 import (
 	"fmt"
 	"iter"
+	"strings"
 
 	"github.com/cespare/xxhash/v2"
 )
@@ -65,6 +66,20 @@ func (v *View) RowsOutsideRuns() iter.Seq[Row] {
 			}
 		}
 	}
+}
+
+// RunOf returns the ID of the run that a row belongs to, or "" if it belongs to none.
+func RunOf(r Row) string {
+	if run, ok := r.(*Run); ok {
+		return run.ID
+	}
+	for _, t := range runTables {
+		if t.table == r.table() {
+			run, _, _ := strings.Cut(r.key(), t.prefix(""))
+			return run
+		}
+	}
+	return ""
 }
 
 // EncodeRow returns the effect that puts a row.

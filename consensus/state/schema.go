@@ -161,6 +161,7 @@ var Introduced = Formats{
 	{Schema: 4, Release: "0.3.0", Feature: "a project with setup or secrets", Request: "deploy", Field: "HasSetup"},
 	{Schema: 4, Release: "0.3.0", Feature: "a project with setup or secrets", Request: "redefine_code"},
 	{Schema: 4, Release: "0.3.0", Feature: "a deployment with only packages", Request: "deploy", Field: "PackagesOnly"},
+	{Schema: HoldsSchema, Release: "0.4.0", Feature: "a report of what a value holds", Table: TableSteps, Field: "Arguments.Holds"}, // Tx.Put omits it until then, in every table
 }
 
 // Format is something that nodes write to the log or send to each other, and that older versions do

@@ -36,7 +36,7 @@ func TestIntroducedIsComplete(t *testing.T) {
 func hasField(row Row, path string) bool {
 	field := reflect.ValueOf(row).Elem()
 	for name := range strings.SplitSeq(path, ".") {
-		if field.Kind() == reflect.Pointer {
+		if field.Kind() == reflect.Pointer || field.Kind() == reflect.Slice {
 			field = reflect.Zero(field.Type().Elem())
 		}
 		if field = field.FieldByName(name); !field.IsValid() {

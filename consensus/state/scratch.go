@@ -179,7 +179,7 @@ func (t *Tx) Put(r Row) {
 	if p, ok := r.(*Pack); ok {
 		t.packed.add(p)
 	}
-	t.txn.put(r)
+	t.txn.put(t.withStorableHolds(r))
 }
 
 // Delete removes a row, which must exist.

@@ -7,7 +7,7 @@ var eventTimeFields = map[string]bool{
 	"LastEventAt": true, "ExpectingSince": true,
 	"AssignedAt": true, "UnreachableSince": true, "CompletedAt": true, "CreatedAt": true, "JoinedAt": true, "LeavingAt": true, "OpenedAt": true, "PausedAt": true, "RegisteredAt": true,
 	"RefusedAt": true, "RevokedAt": true, "SchemaAt": true, "EvaluatedUntil": true, "SentAt": true, "SetAt": true, "UnresponsiveSince": true, "UsedAt": true,
-	"LimitedAt": true, "RejectedAt": true, "RepeatedAt": true, "QueuedAt": true, "ValuesExpiredAt": true, "RemovedAt": true, "TimingChangedAt": true,
+	"LimitedAt": true, "RejectedAt": true, "RepeatedAt": true, "QueuedAt": true, "ValuesExpiredAt": true, "RemovedAt": true, "TimingChangedAt": true, "Schema4At": true,
 }
 
 // eventTimeIndexes holds the indexes of the eventTimeFields, by row type.

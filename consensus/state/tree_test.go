@@ -166,3 +166,33 @@ func TestViewsAreImmutable(t *testing.T) {
 		}
 	}
 }
+
+func TestRowsNotIn(t *testing.T) {
+	t.Parallel()
+	random, store := rand.New(rand.NewPCG(1, 2)), New()
+	for range 100 {
+		before, scratch := store.View(), store.Scratch()
+		_ = scratch.Try(func(tx *Tx) error {
+			for range random.IntN(30) {
+				row := &Step{Run: fmt.Sprint("R", random.IntN(200)), Number: 1}
+				if tx.Step(row.ID()) != nil && random.IntN(2) == 0 {
+					tx.Delete(row)
+				} else {
+					tx.Put(row)
+				}
+			}
+			return nil
+		})
+		entry, _ := scratch.Entry(1).Encode()
+		if err := store.Apply(entry); err != nil {
+			t.Fatal(err)
+		}
+		for _, views := range [][2]*View{{store.View(), before}, {before, store.View()}} {
+			other := slices.Collect(views[1].Rows())
+			want := slices.DeleteFunc(slices.Collect(views[0].Rows()), func(r Row) bool { return slices.Contains(other, r) })
+			if got := slices.Collect(views[0].RowsNotIn(views[1])); !slices.Equal(got, want) {
+				t.Fatalf("got %d rows, want %d", len(got), len(want))
+			}
+		}
+	}
+}

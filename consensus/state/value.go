@@ -30,6 +30,9 @@ type Value struct {
 	// Sealed is set if the value contains a secret. It holds the encrypted value that tasks
 	// receive, while the other fields hold the redacted value shown to users.
 	Sealed *Value `codec:"e,omitempty"`
+	// Holds is nil if the value was stored without a report: by an earlier version, by another
+	// adapter, or because it is short, plain JSON.
+	Holds *Holds `codec:"n,omitempty"`
 }
 
 // FormatValuePickle is the format of a fragment that holds the Python pickle of the whole value.

@@ -21,6 +21,8 @@ type Layout struct {
 	Graph bool `json:"graph"`
 	// Shared means that the graph also holds other arguments, with which this one shares objects.
 	Shared bool `json:"shared"`
+	// Mapped marks the memory of an array.
+	Mapped bool `json:"mapped"`
 }
 
 // SplitLayout returns the layout in a fragment's metadata, and the metadata as it would have been

@@ -142,7 +142,7 @@ func (e *execution) StreamItem(index int, item pyexec.StreamItem, done func()) {
 
 // estimateSize returns an upper bound on the size of a value in a log entry, in bytes.
 func (e *execution) estimateSize(v *pyexec.Value) int {
-	n := 64 + len(v.Value) + len(v.Pickled)
+	n := 64 + len(v.Value) + len(v.Pickled) + 32*len(v.Holds)
 	if v.Type == "file" {
 		n += e.a.Values.limit()
 	}

@@ -174,6 +174,7 @@ func (e *execution) storeValue(ctx context.Context, v *pyexec.Value) (state.Valu
 	if err != nil {
 		return state.Value{}, err
 	}
+	out.Holds = state.NewHolds(v.Holds)
 	vault := e.a.vault.Load()
 	inner, err := e.a.Values.StoreJSON(ctx, vault.Seal("", "value", string(data)))
 	if out.Sealed = &inner; found {

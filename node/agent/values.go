@@ -83,6 +83,7 @@ func (v Values) toState(ctx context.Context, in *pyexec.Value) (out state.Value,
 		return state.Value{}, err
 	}
 	out.Key, out.Pickle, out.Canonical, out.Local = in.Key, in.Pickled, in.Canonical, in.Local
+	out.Holds = state.NewHolds(in.Holds)
 	if len(in.Key) > maxKey || len(in.Canonical) > 2*maxKey || len(in.Pickled) > maxPickled {
 		return state.Value{}, fmt.Errorf("a value's key exceeds %d bytes, or its pickled form exceeds %d bytes", maxKey, maxPickled)
 	}

@@ -20,6 +20,7 @@ type pythonValue struct {
 	Exact      string            `json:"exact"`        // the pickle; see state.Value
 	CacheKey   string            `json:"cacheKey"`     // state.Value.Key
 	Canonical  string            `json:"canonicalKey"` // state.Value.Canonical
+	Holds      []string          `json:"holds"`        // state.Holds
 	References []pythonReference `json:"references"`
 }
 
@@ -46,7 +47,7 @@ func FromPython(text string) (Argument, bool) {
 		len(in.Exact) > maxMetadata || len(in.CacheKey) > 64 || len(in.Canonical) > 128 || in.Size < 0 {
 		return Argument{}, false
 	}
-	out := Argument{Text: in.Data, Key: in.CacheKey, Extra: state.Value{BlobKey: in.Key, Size: in.Size, Pickle: in.Exact, Canonical: in.Canonical}}
+	out := Argument{Text: in.Data, Key: in.CacheKey, Extra: state.Value{BlobKey: in.Key, Size: in.Size, Pickle: in.Exact, Canonical: in.Canonical, Holds: state.NewHolds(in.Holds)}}
 	for _, r := range in.References {
 		ref := state.Reference{Kind: r.Type}
 		switch r.Type {

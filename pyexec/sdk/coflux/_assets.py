@@ -9,7 +9,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path, PurePosixPath
 from typing import Any, NamedTuple, TypeAlias
 
-from coflux import _context
+from coflux import _context, _held
 
 Entries: TypeAlias = (
     "str | Path | Sequence[str | Path] | Asset | Mapping[str, str | Path | Asset | AssetEntry] |"
@@ -113,6 +113,7 @@ class Asset:
         return hash(self._id)
 
     def __reduce__(self) -> tuple[object, ...]:
+        _held.record(self._id)
         return Asset, (self._id, self._metadata)
 
     def __repr__(self) -> str:

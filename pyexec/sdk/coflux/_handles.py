@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from coflux import _context, _errors, _wire
+from coflux import _context, _errors, _held, _wire
 from coflux._generic import Generic, T_co
 from coflux._options import milliseconds
 from coflux._package import ROOT
@@ -220,6 +220,7 @@ class Execution(Handle[T_co]):
         return self._value(outcome)
 
     def __reduce__(self) -> tuple[object, ...]:
+        _held.record(self.id)
         return Execution, (self.id, self._module, self._target)
 
     def __repr__(self) -> str:
@@ -264,6 +265,7 @@ class Input(Handle[T_co]):
         return _wire.parse_temporal(answer, self._type_argument)  # type: ignore[no-any-return]
 
     def __reduce__(self) -> tuple[object, ...]:
+        _held.record(self._id)
         return getattr(self, "__orig_class__", Input), (self._id,)
 
     def __repr__(self) -> str:

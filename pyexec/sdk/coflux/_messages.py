@@ -23,6 +23,7 @@ class Value(TypedDict, total=False):
     references: list[list[Any]]
     metadata: Any
     exact: str  # a small pickle, in base64
+    holds: list[str]  # see _held.py
     key: str
     canonical: str
     local: bool  # the canonical key is valid only on this node

@@ -7,9 +7,9 @@ import threading
 import time
 from collections import deque
 from contextlib import nullcontext
-from typing import TYPE_CHECKING, Any, Generic, TypeVar
+from typing import TYPE_CHECKING, Any, Generic, SupportsIndex, TypeVar
 
-from coflux import _checkpoints, _context, _errors
+from coflux import _checkpoints, _context, _errors, _held
 from coflux._channel import Disconnected
 from coflux._options import Streams
 
@@ -106,10 +106,15 @@ class Stream(Generic[T_co]):
     def _wire(self) -> dict[str, object]:
         if self._made is not None:
             raise TypeError("a stream created outside of a run cannot be sent to another process")
+        _held.record(self._id)
         wire: dict[str, object] = {"type": "stream", "id": self._id}
         if (self._start, self._stop, self._step) != (0, None, 1):
             wire["stride"] = self._stride()
         return wire
+
+    def __reduce_ex__(self, protocol: SupportsIndex) -> str | tuple[Any, ...]:
+        _held.record(self._id)
+        return super().__reduce_ex__(protocol)
 
     def _stride(self) -> dict[str, object]:
         return {"start": self._start, "stop": self._stop, "step": self._step}

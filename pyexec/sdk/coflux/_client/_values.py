@@ -106,6 +106,8 @@ def _document(wire: Value, source: str, upload: Callable[[str], Uploaded]) -> di
     }
     if "canonical" in wire:
         document["canonicalKey"] = wire["canonical"]
+    if "holds" in wire:
+        document["holds"] = wire["holds"]
     if wire["type"] == "file":
         blob = upload(wire["path"])
         document.update(key=blob, size=blob.size)

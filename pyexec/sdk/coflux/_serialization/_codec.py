@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 
-from coflux import _json
+from coflux import _held, _json
 from coflux._parameters import DEFAULT
 from coflux._serialization._encoder import Encoder
 from coflux._wire import LARGE_BYTES, is_exact, layout, parse_temporal, plain, write_file
@@ -23,6 +23,11 @@ if TYPE_CHECKING:
 
 # A larger payload is written to a file.
 INLINE_LIMIT = 65536
+
+# Plain JSON up to this size needs no report of what it holds, because it stays in its row.
+_MAX_UNREPORTED_BYTES = 1024
+# The max number of IDs in the reports of one call. Above it, the node scans the values instead.
+_MAX_HELD_IDS = 128
 
 _SCALARS = frozenset((str, int, float, bool, bytes, type(None)))
 SCALAR_MODULES = ("datetime", "decimal", "uuid", "coflux._parameters", "coflux._handles")
@@ -68,21 +73,30 @@ def serialize_all(
             )
     has_siblings = len(values) > 1 and sum(map(_may_share, values)) > 1
     encoders, wires, has_pickles = [], [], False
-    for value in values:
-        encoder = Encoder(value, directory, storage, source, keyed, display_only)
-        if prepare is not None:
-            encoder.original, encoder.top = value, prepare(value)
-        if is_call:
-            encoder.is_argument, encoder.compared = True, canonical
-            encoder.has_siblings = has_siblings
-        encoders.append(encoder)
-        wires.append(_encode(encoder, canonical, paths))
-        if encoder.items or encoder.classes or encoder.shared:
-            has_pickles = True
-    if has_pickles and not display_only:
-        from coflux._serialization import _graph
+    held: set[str] = set()
+    token = _held.ids.set(held)
+    try:
+        for value in values:
+            encoder = Encoder(value, directory, storage, source, keyed, display_only)
+            if prepare is not None:
+                encoder.original, encoder.top = value, prepare(value)
+            if is_call:
+                encoder.is_argument, encoder.compared = True, canonical
+                encoder.has_siblings = has_siblings
+            encoders.append(encoder)
+            wires.append(_encode(encoder, canonical, paths))
+            if encoder.items or encoder.classes or encoder.shared:
+                has_pickles = True
+        if has_pickles and not display_only:
+            from coflux._serialization import _graph
 
-        _graph.complete(encoders, wires)
+            _graph.complete(encoders, wires)
+    finally:
+        _held.ids.reset(token)
+    if not display_only and len(held) * len(wires) <= _MAX_HELD_IDS:
+        for encoder, wire in zip(encoders, wires):
+            if encoder.json_size > _MAX_UNREPORTED_BYTES or wire["references"] or "exact" in wire:
+                wire["holds"] = sorted(held)
     return wires
 
 
@@ -122,6 +136,7 @@ def _encode(encoder: Encoder, canonical: bool, paths: EnginePaths | None) -> Val
         for reference, notes in encoder.notes:
             reference.update(notes)
         text = _json.dumps(encoded)
+    encoder.json_size = len(text)
     if len(text) > INLINE_LIMIT:
         del wire["value"]
         wire["type"] = "file"

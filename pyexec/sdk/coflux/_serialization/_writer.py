@@ -10,7 +10,7 @@ import sys
 from _operator import getitem
 from itertools import islice
 
-from coflux import _context, _failures, _wire
+from coflux import _context, _failures, _held, _wire
 from coflux._serialization import _buffers, _class_fields, _fragments, _shared_objects
 from coflux._wire import LARGE_BYTES
 
@@ -79,6 +79,7 @@ class Item:
     header_size = 0
     key_size = 0  # the size of the pickle in keys, if it is known
     handles: Sequence[object] = ()  # the handles and assets in it
+    held: set[str] | None = None  # the report of the values with which it was pickled
     samples: Sequence[object] = ()  # its code, and an instance of each of its classes
     canonical: tuple[str, bool, str, str] | None = None  # its keys, if they were computed
 
@@ -276,10 +277,13 @@ class Writer:
         item = self._large.get(id(value)) or (unchanged.get(key) if unchanged else None)
         if item is not None:
             _record_dependencies(item)
+            for held_id in tuple(item.held or ()):
+                _held.record(held_id)
         elif type(value) in (bytes, bytearray):
             item = Item(value, Fragment("bytes", [value], "bytearray" * (type(value) is bytearray)))
         else:
             item = self.dump(value, tracks, MAX_BUFFERS - self._buffer_count)
+            item.held = _held.ids.get()
             self.add_key(item)
         if item.is_large and id(value) not in self._large:
             item.fragment.store(self.storage)

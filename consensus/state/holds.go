@@ -1,0 +1,59 @@
+package state
+
+import (
+	"slices"
+	"strings"
+)
+
+// Holds is the serializer's report of what a value needs at any depth, including inside pickles and
+// blobs. It may repeat the value's References.
+type Holds struct {
+	// IDs has the IDs of assets, and of the runs that own its handles and streams.
+	IDs []string `codec:"i,omitempty"`
+}
+
+const (
+	// HoldsSchema is the schema number from which values are stored with their Holds.
+	HoldsSchema = 5
+	// maxHeldIDs and maxHeldIDBytes limit the size of a report in a row.
+	maxHeldIDs, maxHeldIDBytes = 128, 32
+)
+
+// NewHolds returns the report with the given IDs. It returns nil if ids is nil or too large, so that
+// the value is scanned instead.
+func NewHolds(ids []string) *Holds {
+	if ids == nil || len(ids) > maxHeldIDs || slices.ContainsFunc(ids, func(id string) bool { return len(id) > maxHeldIDBytes }) {
+		return nil
+	}
+	return &Holds{IDs: ids}
+}
+
+// HeldIDs returns the IDs in the value's report, or nil if it has none.
+func (v *Value) HeldIDs() []string {
+	if v.Holds == nil {
+		return nil
+	}
+	return v.Holds.IDs
+}
+
+// IsAssetID reports whether an ID in a report is that of an asset, and not that of a run.
+func IsAssetID(id string) bool { return strings.HasPrefix(id, "A") }
+
+// withStorableHolds returns r, or a copy without reports if the mesh may still be downgraded. An
+// older node would drop them, and could then not restore an archived run byte for byte.
+func (v *View) withStorableHolds(r Row) Row {
+	reported := false
+	ForEach(r, func(value *Value) { reported = reported || value.Holds != nil })
+	if !reported || v.Schema() >= HoldsSchema {
+		return r
+	}
+	effect, err := EncodeRow(r)
+	if err == nil {
+		r, err = effect.Decode()
+	}
+	if err != nil {
+		panic(err) // the decision is refused, as it would be when its entry is encoded
+	}
+	ForEach(r, func(value *Value) { value.Holds = nil })
+	return r
+}
