@@ -35,13 +35,14 @@ func newAPI(n *Node) *api.Server {
 		Log:        n.log,
 	}
 	return api.New(api.Config{
-		State:   replica{n},
-		Archive: n.archive,
-		Nodes:   nodes{n},
-		Modules: n.modules,
-		Logs:    n.logs,
-		Metrics: n.metrics,
-		Blobs:   n.blobs,
+		State:      replica{n},
+		Archive:    n.archive,
+		Nodes:      nodes{n},
+		Modules:    n.modules,
+		Logs:       n.logs,
+		Metrics:    n.metrics,
+		Blobs:      n.pickles,
+		HashJoined: n.pickles.Hash,
 		ResolveSecret: func(v *state.View, workspace, name string) apitype.WorkerSecret {
 			return apitype.WorkerSecret(n.resolveSecret(v, workspace, name))
 		},

@@ -36,6 +36,9 @@ func (n *Node) localDiagnostics(ctx context.Context) (d apitype.NodeDiagnostics)
 	if n.pool != nil {
 		d.ImportErrors = n.pool.ImportErrors()
 	}
+	if m := n.retention.Load(); m != nil {
+		d.Collection = m.Collection(ctx)
+	}
 	if info, err := os.Stat(filepath.Join(n.cfg.DataDir, lastBackupFile)); err == nil {
 		d.LastBackup = info.ModTime().UnixMilli()
 	}

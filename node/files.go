@@ -4,7 +4,9 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
+	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/coflux-mesh/coflux/node/api/audit"
 	"github.com/coflux-mesh/coflux/node/mesh/members"
@@ -13,6 +15,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/storage/blob"
 	"github.com/coflux-mesh/coflux/node/storage/blob/maintenance"
 	"github.com/coflux-mesh/coflux/node/storage/disk"
+	"github.com/coflux-mesh/coflux/node/storage/joined"
 	"github.com/coflux-mesh/coflux/node/storage/retention"
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
 	"github.com/coflux-mesh/coflux/node/telemetry/logs"
@@ -33,6 +36,7 @@ type files struct {
 	logs, metrics *logs.Journals
 	local         *blob.Local
 	blobs         meshBlobs
+	pickles       *joined.Store        // blobs, as clients see them
 	buckets       *maintenance.Buckets // nil if no buckets are configured
 	blobJobs      *maintenance.Jobs
 	archive       *archive.Reader
@@ -84,6 +88,7 @@ func (n *Node) openFiles() error {
 	}
 	n.blobs.Mesh = blob.NewMesh(cfg)
 	n.archive = archive.NewReader(n.blobs.Mesh, filepath.Join(n.dir.Path(), "index"))
+	n.archive.Unseal = func(sealed []byte) (string, error) { return n.keys.Vault.Open("", "value", sealed) }
 	return nil
 }
 
@@ -146,6 +151,7 @@ func (n *Node) openBlobJobs() {
 		LeavingNodes:    func() map[string]int64 { return members.LeavingNodes(n.store.View()) },
 		Changed:         n.gossip.Subscribe,
 		ArchiveRefs:     n.archive.References,
+		RebuildRefs:     n.archive.RebuildReferences,
 		LogRefs:         n.logs.References,
 		DeleteAssets:    n.deleteAssets,
 		LogTime:         n.logTime,
@@ -154,7 +160,22 @@ func (n *Node) openBlobJobs() {
 		RepairGrace:     n.cfg.repairGrace,
 		SyncInterval:    n.cfg.syncInterval,
 	})
-	n.blobs.findMissing = n.blobJobs.Hold
+	n.blobs.findMissing, n.archive.IsLost = n.blobJobs.Hold, n.blobJobs.IsLost
+	n.pickles = joined.New(n.blobs, filepath.Join(n.dir.Path(), "joined"), n.shareAlias)
+}
+
+// shareAliasTimeout is how long a reply waits for other nodes to store an alias.
+const shareAliasTimeout = time.Second
+
+// shareAlias sends an alias to the other nodes. One that misses it fetches the pickle like a blob.
+func (n *Node) shareAlias(ctx context.Context, alias joined.Alias) {
+	ctx, cancel := context.WithTimeout(ctx, shareAliasTimeout)
+	defer cancel()
+	var wg sync.WaitGroup
+	for _, node := range n.members.LivePeers() {
+		wg.Go(func() { _ = n.peers.PostJSON(ctx, node, pathAlias, alias, &struct{}{}) })
+	}
+	wg.Wait()
 }
 
 // logTime returns the log time, which advances between entries only on the leader.
@@ -173,9 +194,12 @@ func (n *Node) flushBlobReferences(ctx context.Context) error {
 	return nil
 }
 
-// deleteAssets submits a request to the leader, which is this node.
+// deleteAssets implements maintenance.Config.DeleteAssets on the leader.
 func (n *Node) deleteAssets(ctx context.Context, r *scheduler.DeleteAssets) error {
-	reply, err := n.coord.Decide(ctx, r)
+	if l := n.coord.Leader(); l != nil && l.Archiver != nil && len(r.Assets) > 0 {
+		return l.Archiver.DeleteAssets(ctx, r)
+	}
+	reply, err := n.coord.Decide(ctx, &scheduler.DeleteAssets{}) // it only waits for earlier decisions
 	if err == nil && reply.Err != nil {
 		err = reply.Err
 	}

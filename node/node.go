@@ -116,7 +116,7 @@ func (n *Node) Start(ctx context.Context) error {
 	n.logs.Start()
 	n.metrics.Start()
 	background := []func(context.Context){
-		n.announce, n.faults.Run, n.removal.Watch, n.blobJobs.Repair,
+		n.announce, n.faults.Run, n.removal.Watch, n.blobJobs.Repair, n.pickles.Sweep,
 		func(ctx context.Context) {
 			if err := n.archive.Index(ctx, n.router.LinearizableView); err != nil {
 				n.log.Warn("searches will repeatedly reread archive files", "reason", err)

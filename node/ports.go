@@ -67,6 +67,6 @@ func (n *Node) serve(s *http.Server, ln net.Listener) {
 func (n *Node) openServers() {
 	n.api = newAPI(n)
 	log := n.log.Named("rpc")
-	n.rpc = peers.NewServer(n.members.Self, log, peers.LeaderRoutes(n.coord, n.router, log), peers.ServeBlobs(n.local, n.blobJobs),
+	n.rpc = peers.NewServer(n.members.Self, log, peers.LeaderRoutes(n.coord, n.router, log), peers.ServeBlobs(n.local, n.blobJobs, n.pickles.OpenAlias),
 		peers.ServeLogs(n.logs, peers.PathLogs, peers.PathStoreLogs), peers.ServeLogs(n.metrics, peers.PathMetrics, peers.PathStoreMetrics), n.rotator.Routes(), n.removal.Routes(), n.health.Routes(), members.ServeLoad(n.load), n.routes())
 }

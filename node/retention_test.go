@@ -45,3 +45,46 @@ func TestDeletedRunLeavesDiskAndBucket(t *testing.T) {
 		return !exists && err == nil
 	})
 }
+
+const hiddenHandleFlows = `
+import pickle, zlib
+import coflux
+
+class Compressed:
+    def __init__(self, handle):
+        self.handle = handle
+    def __getstate__(self):
+        return zlib.compress(pickle.dumps([self.handle] * 100))
+
+@coflux.task
+def produce():
+    return 1
+
+@coflux.workflow
+def send():
+    handle = produce.submit()
+    handle.result()
+    coflux.send_event("hidden", Compressed(handle))
+    return handle.id
+`
+
+// No scan could find this handle.
+func TestReportedHandleKeepsItsRun(t *testing.T) {
+	t.Parallel()
+	ctx, dir := t.Context(), module(t, "hidden", hiddenHandleFlows)
+	n := startNode(t, "one", func(c *Config) { c.Repos, c.Path = []string{"hidden"}, []string{dir} })
+	testkit.Eventually(t, time.Minute, "the schema number is raised", func() bool {
+		scratch := n.store.Scratch()
+		_ = scratch.Try(func(tx *state.Tx) error {
+			tx.Put(&state.Setting{Name: state.SettingSchema, Value: state.HoldsSchema})
+			return nil
+		})
+		entry, err := scratch.Entry(n.logTime()).Encode()
+		return n.retention.Load() != nil && err == nil && n.host.Propose(ctx, entry) == nil
+	})
+	run := state.ExtractRunID(strings.Trim(string(submit(t, n, "hidden", "send").Value.Data), `"`))
+	testkit.Eventually(t, time.Minute, "the event keeps the run", func() bool {
+		doc, err := n.retention.Load().Delete(ctx, &apitype.DeleteRunsRequest{WorkspaceID: n.store.View().RunWorkspace(run), RunIDs: []string{run}, DryRun: true})
+		return err == nil && strings.Contains(doc.Failed[run], "event")
+	})
+}

@@ -7,6 +7,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/api"
 	"github.com/coflux-mesh/coflux/node/api/audit"
 	"github.com/coflux-mesh/coflux/node/mesh/peers"
+	"github.com/coflux-mesh/coflux/node/storage/joined"
 )
 
 // Paths that a node serves on the peer port, in addition to those of its subpackages.
@@ -16,6 +17,7 @@ const (
 	pathDiagnostics = "/v1/diagnostics" // GET this node's diagnostics
 	pathSupport     = "/v1/support"     // GET this node's settings and recent log
 	pathLogUsage    = "/v1/log-usage"   // GET the size of each run's logs on this node
+	pathAlias       = "/v1/alias"       // POST a joined.Alias
 )
 
 func (n *Node) routes() peers.Routes {
@@ -32,6 +34,7 @@ func (n *Node) routes() peers.Routes {
 		"POST " + pathAudit:      peers.PostJSONHandler(func(_ context.Context, q audit.Query) (any, error) { return n.localAudit(q) }),
 		"GET " + pathDiagnostics: peers.GetJSONHandler(func(r *http.Request) (any, error) { return n.localDiagnostics(r.Context()), nil }),
 		"GET " + pathSupport:     peers.GetJSONHandler(func(r *http.Request) (any, error) { return n.localSupport(r.Context()), nil }),
+		"POST " + pathAlias:      peers.PostJSONHandler(func(_ context.Context, a joined.Alias) (any, error) { return struct{}{}, n.pickles.Add(a) }),
 		"GET " + pathLogUsage:    n.serveLogUsage,
 		// Client requests forwarded by another node, which has already checked their Host header.
 		"/": func(w http.ResponseWriter, r *http.Request) {

@@ -1,6 +1,7 @@
 package trust
 
 import (
+	"bytes"
 	"crypto/hmac"
 	"crypto/rand"
 	"crypto/sha256"
@@ -45,6 +46,24 @@ func NewToken(prefix string, mesh Fingerprint) Token {
 // ContainsToken reports whether text contains something that looks like a token.
 func ContainsToken(text string) bool {
 	return strings.Contains(text, APIPrefix) || strings.Contains(text, JoinPrefix)
+}
+
+// FindTokens returns the tokens that occur in text.
+func FindTokens(text []byte) (found []Token) {
+	for _, prefix := range []string{APIPrefix, JoinPrefix} {
+		length := len(Token{Prefix: prefix}.Text())
+		for rest := text; ; rest = rest[len(prefix):] {
+			i := bytes.Index(rest, []byte(prefix))
+			if i < 0 {
+				break
+			}
+			rest = rest[i:]
+			if t, err := ParseToken(prefix, string(rest[:min(len(rest), length)])); err == nil {
+				found = append(found, t)
+			}
+		}
+	}
+	return found
 }
 
 // ParseToken parses a token in the format returned by Text. Its errors do not include the input,

@@ -36,6 +36,7 @@ func (s *Server) diagnose(w http.ResponseWriter, r *http.Request, nodes []apityp
 		}
 	}
 	if ready, _ := s.Nodes.Ready(r.Context()); !ready {
+		hideCollectionProblems(doc, nil, access)
 		return doc, nil
 	}
 	snap, err := s.read(w, r)
@@ -51,7 +52,23 @@ func (s *Server) diagnose(w http.ResponseWriter, r *http.Request, nodes []apityp
 	}
 	doc.Stalled, doc.Quotas = stalledSchedules(snap.View, visible, time.Now()), usedQuotas(snap.View, visible)
 	doc.Suspects = suspectCalls(snap.View, visible, time.Now())
+	hideCollectionProblems(doc, visible, access)
+	doc.DeployedTokens, doc.UncheckedVersions = s.deployedTokens(r.Context(), snap.View, visible)
 	return doc, nil
+}
+
+// hideCollectionProblems removes the problems that may concern a workspace that is not visible.
+func hideCollectionProblems(doc *apitype.Diagnostics, visible map[string]apitype.Workspace, access scope) {
+	isHidden := func(workspace string) bool {
+		_, ok := visible[workspace]
+		return !ok && !access.principal.CanAccessAll("")
+	}
+	for _, d := range doc.Nodes {
+		if c := d.Collection; c != nil {
+			c.Unscanned = slices.DeleteFunc(c.Unscanned, func(h apitype.UnscannedHolder) bool { return isHidden(h.WorkspaceID) })
+			c.LostFiles = slices.DeleteFunc(c.LostFiles, func(f apitype.LostArchiveFile) bool { return isHidden(f.WorkspaceID) })
+		}
+	}
 }
 
 // Limits of apitype.Diagnostics.Suspects.

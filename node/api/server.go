@@ -16,6 +16,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/audit"
 	"github.com/coflux-mesh/coflux/node/api/openid"
 	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/code/bundle"
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/hashicorp/go-hclog"
 	lru "github.com/hashicorp/golang-lru/v2"
@@ -33,7 +34,10 @@ type Config struct {
 	Logs    Entries
 	Metrics Metrics
 	Blobs   Blobs
-	Secrets Secrets
+	// HashJoined returns the SHA-256 of what a joined key downloads, and makes it a key of Blobs. It
+	// may be nil.
+	HashJoined func(ctx context.Context, joinedKey string) (string, error)
+	Secrets    Secrets
 	// ResolveSecret returns a secret as an execution would get it.
 	ResolveSecret func(v *state.View, workspace, name string) apitype.WorkerSecret
 	// Project is the default project for requests that do not specify one.
@@ -127,7 +131,8 @@ type Server struct {
 	outcomesCache *lru.Cache[string, *archivedOutcomes] // by workspace
 	archiveScans  singleflight.Group
 
-	copiedPickles *lru.Cache[string, string] // blob keys, by joined key
+	guard       tokenGuard
+	bundleScans *lru.Cache[string, []bundle.Credentials] // by blob key
 }
 
 // New returns a new Server.
@@ -145,7 +150,9 @@ func New(c Config) *Server {
 		s.hosts[name] = true
 	}
 	s.stopCtx, s.cancelStop = context.WithCancel(context.Background())
-	s.copiedPickles, _ = lru.New[string, string](maxKnownCopies)
+	s.guard = tokenGuard{c.Blobs, s}
+	s.Blobs = s.guard
+	s.bundleScans, _ = lru.New[string, []bundle.Credentials](maxScannedBundles)
 	s.outcomesCache, _ = lru.New[string, *archivedOutcomes](maxCachedOutcomes) // fails only if the size is not positive
 	s.providers = openid.New(s.stopCtx)
 	s.handler = s.withAudit(s.withGuards(s.mux()))

@@ -5,26 +5,20 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"io"
 	"net/http"
-	"slices"
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
-	"github.com/coflux-mesh/coflux/node/storage/blob"
-	"github.com/coflux-mesh/coflux/pyexec/parts"
 )
 
 // Scripts expect a blobKey to download as a complete pickle, and some expect it to be the hash of
-// that download. A joined key provides the first, and only a stored copy provides both.
+// that download. A joined key provides the first, and its hash provides both (package joined).
 const (
 	// joinTimeout leaves time to reply before the Go client's request times out.
 	joinTimeout = 8 * time.Second
-	// maxCopiedBytes is the total size of the pickles in a document above which none is copied.
-	maxCopiedBytes = 2 << 30
-	// maxKnownCopies is the number of copies whose keys a node remembers.
-	maxKnownCopies = 4096
+	// maxHashedBytes is the total size of the pickles in a document above which none is hashed.
+	maxHashedBytes = 2 << 30
 )
 
 const stepValuesPath = "/topics/workspaces/{workspace}/runs/{run}/steps/{step}/values"
@@ -37,12 +31,12 @@ func (s *Server) writeReply(w http.ResponseWriter, r *http.Request, doc any) {
 		return
 	}
 	if hasJoinedKeys(body) && !loadsParts(r) {
-		var copies map[string]string
+		var hashes map[string]string
 		if r.Header.Get(apitype.JoinedKeysHeader) == "" {
-			copies = s.storeCopies(r.Context(), body)
+			hashes = s.hashPickles(r.Context(), body)
 			_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(replyTimeout))
 		}
-		body = withCompletePickles(body, copies)
+		body = withCompletePickles(body, hashes)
 	}
 	writeEncoded(w, http.StatusOK, body)
 }
@@ -81,16 +75,16 @@ func splitPickles(doc []byte) (found []splitPickle) {
 	}
 }
 
-// withCompletePickles replaces the blobKey of each pickle with parts by the key of its copy, or else
-// by its joined key.
-func withCompletePickles(doc []byte, copies map[string]string) []byte {
+// withCompletePickles replaces the blobKey of each pickle with parts by its hash, or else by its
+// joined key.
+func withCompletePickles(doc []byte, hashes map[string]string) []byte {
 	if !hasJoinedKeys(doc) {
 		return doc
 	}
 	var out []byte
 	position := 0
 	for _, p := range splitPickles(doc) {
-		p.BlobKey, p.Size = cmp.Or(copies[p.JoinedKey], p.JoinedKey), p.TotalSize
+		p.BlobKey, p.Size = cmp.Or(hashes[p.JoinedKey], p.JoinedKey), p.TotalSize
 		encoded, _ := encodeJSON(p.FragmentReference) // it was just decoded
 		out = append(append(out, doc[position:p.start]...), bytes.TrimSpace(encoded)...)
 		position = p.end
@@ -98,46 +92,22 @@ func withCompletePickles(doc []byte, copies map[string]string) []byte {
 	return append(out, doc[position:]...)
 }
 
-// storeCopies stores the pickles with parts in a document as complete blobs, which last as long as
-// their leases. It returns the keys of those that were stored in time, by joined key.
-func (s *Server) storeCopies(ctx context.Context, doc []byte) map[string]string {
-	copies, total := map[string]string{}, int64(0)
+// hashPickles returns the hashes of the pickles with parts in a document, by joined key. It omits
+// those that could not be computed in time.
+func (s *Server) hashPickles(ctx context.Context, doc []byte) map[string]string {
+	hashes, total := map[string]string{}, int64(0)
 	for _, p := range splitPickles(doc) {
-		if _, seen := copies[p.JoinedKey]; !seen {
-			copies[p.JoinedKey], total = "", total+p.TotalSize
+		if _, seen := hashes[p.JoinedKey]; !seen {
+			hashes[p.JoinedKey], total = "", total+p.TotalSize
 		}
 	}
-	if total > maxCopiedBytes {
+	if total > maxHashedBytes || s.HashJoined == nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(blob.AsUpload(ctx), joinTimeout)
+	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
-	for joined := range copies {
-		if ctx.Err() == nil {
-			copies[joined] = s.storeCopy(ctx, joined)
-		}
+	for joined := range hashes {
+		hashes[joined], _ = s.HashJoined(ctx, joined)
 	}
-	return copies
-}
-
-// storeCopy returns the key of a blob with the content of a joined key, or "" if it cannot be stored.
-func (s *Server) storeCopy(ctx context.Context, joined string) string {
-	if key, ok := s.copiedPickles.Get(joined); ok && s.Blobs.Hold(ctx, []string{key}) == nil {
-		return key
-	}
-	plan, ok := parts.ParseKey(joined)
-	if !ok || slices.ContainsFunc(plan.Sources(), func(key string) bool { return blob.CheckKey(key) != nil }) {
-		return ""
-	}
-	r, w := io.Pipe()
-	defer r.Close()
-	go func() {
-		w.CloseWithError(plan.Write(w, func(key string) (io.ReadCloser, int64, error) { return s.Blobs.Open(ctx, key) }))
-	}()
-	key, _, err := s.Blobs.Put(ctx, http.MaxBytesReader(nil, r, maxCopiedBytes))
-	if err != nil {
-		return ""
-	}
-	s.copiedPickles.Add(joined, key)
-	return key
+	return hashes
 }

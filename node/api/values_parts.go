@@ -50,6 +50,9 @@ func (s *Server) sendJoined(w http.ResponseWriter, r *http.Request, plan parts.P
 			return notFound("blob", key)
 		}
 		exists, err := s.Blobs.Has(r.Context(), key)
+		if exists {
+			err = s.guard.check(r.Context(), key) // before the status is sent
+		}
 		_ = control.SetWriteDeadline(time.Now().Add(replyTimeout))
 		if err != nil {
 			return err

@@ -18,6 +18,53 @@ type Diagnostics struct {
 	// Suspects lists up to 20 calls under which a node was lost for at least the second time in the
 	// last 24 hours, newest first. It has one call for each task.
 	Suspects []SuspectCall `json:"suspects,omitempty"`
+	// DeployedTokens lists the live tokens in deployed code. It is omitted if the node is not ready, or
+	// too old. UncheckedVersions is the number of versions that it does not cover yet.
+	DeployedTokens    []DeployedToken `json:"deployedTokens,omitzero"`
+	UncheckedVersions int             `json:"uncheckedVersions,omitempty"`
+}
+
+// DeployedToken is a token that grants access to the mesh, in a file of deployed code.
+type DeployedToken struct {
+	Workspace  string `json:"workspace"` // name
+	Deployment string `json:"deployment"`
+	Versions   []int  `json:"versions"`
+	File       string `json:"file"`
+	Kind       string `json:"kind"`              // api, join, admin or super
+	TokenID    string `json:"tokenId,omitempty"` // for the kind api
+}
+
+// The kinds of a DeployedToken.
+const (
+	TokenKindAPI   = "api"
+	TokenKindJoin  = "join"
+	TokenKindAdmin = "admin"
+	TokenKindSuper = "super"
+)
+
+// Collection describes what hinders the removal of old values.
+type Collection struct {
+	// Delay is why the space of removed values does not come back promptly.
+	Delay string `json:"delay,omitempty"`
+	// Unscanned and LostFiles each have up to 20 entries.
+	Unscanned []UnscannedHolder `json:"unscanned,omitempty"`
+	LostFiles []LostArchiveFile `json:"lostFiles,omitempty"`
+}
+
+// UnscannedHolder is a run, state, event or schedule with a value whose references are unknown.
+type UnscannedHolder struct {
+	Workspace   string `json:"workspace,omitempty"` // name; only for a run
+	RunID       string `json:"runId,omitempty"`
+	Text        string `json:"text"`
+	WorkspaceID string `json:"workspaceId,omitempty"`
+}
+
+// LostArchiveFile is a file of archived runs that no node has.
+type LostArchiveFile struct {
+	Workspace   string   `json:"workspace"` // name
+	Runs        int      `json:"runs"`
+	RunIDs      []string `json:"runIds"` // up to 50 of them
+	WorkspaceID string   `json:"workspaceId"`
 }
 
 // NodeDiagnostics is what a node reports about itself.
@@ -37,6 +84,8 @@ type NodeDiagnostics struct {
 	CertificateExpires int64  `json:"certificateExpires,omitempty"`
 	CertificateError   string `json:"certificateError,omitempty"`
 	LastBackup         int64  `json:"lastBackup,omitempty"` // when the node last finished sending a backup, in ms
+	// Collection is set only by the leader.
+	Collection *Collection `json:"collection,omitempty"`
 }
 
 // StuckRun is a run that cannot continue on its own.

@@ -13,6 +13,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/internal/panics"
 
 	"github.com/coflux-mesh/coflux/consensus"
+	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/internal/clock"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/scheduler"
@@ -70,6 +71,7 @@ type leader struct {
 // pending is a request that is waiting for its decision.
 type pending struct {
 	request scheduler.Request
+	check   func(*state.View) error // a condition for the decision, or nil; see decideIf
 	lazy    bool
 	at      time.Time                    // when it arrived, for traces
 	done    func(scheduler.Reply, error) // called once; never blocks
@@ -97,13 +99,19 @@ func newLeader(ctx context.Context, c Config) (*leader, error) {
 	}
 	l.Agents, l.poller = newAgents(l), newPoller(l)
 	if c.Archive != nil && c.TestClock == nil {
-		l.Archiver = archive.NewArchiver(ctx, archive.Config{Reader: c.Archive, State: c.Store, Do: l.decide, LogTime: l.LogTime, Clock: c.Clock, Logger: c.Log})
+		l.Archiver = archive.NewArchiver(ctx, archive.Config{Reader: c.Archive, State: c.Store, Do: l.decide, DoIf: l.decideIf, LogTime: l.LogTime, Clock: c.Clock, Logger: c.Log})
 	}
 	return l, nil
 }
 
 // decide submits a request and waits for the reply.
 func (l *leader) decide(ctx context.Context, r scheduler.Request) (scheduler.Reply, error) {
+	return l.decideIf(ctx, r, nil)
+}
+
+// decideIf is like decide, but fails with the error of check unless that is nil. The loop calls check
+// with the state on which it decides the request, so no other decision can come between them.
+func (l *leader) decideIf(ctx context.Context, r scheduler.Request, check func(*state.View) error) (scheduler.Reply, error) {
 	if l.diskFull.Load() && startsNewWork(r) {
 		return scheduler.Reply{Err: &scheduler.Error{Code: scheduler.CodeDiskFull, Message: "too few voting nodes have free disk space, so no new work is started",
 			Hint: "free up space on them ('coflux nodes' shows which); work in progress continues"}}, nil
@@ -113,7 +121,8 @@ func (l *leader) decide(ctx context.Context, r scheduler.Request) (scheduler.Rep
 		err   error
 	}
 	ch := make(chan result, 1)
-	if err := l.Enqueue(r, true, func(reply scheduler.Reply, err error) { ch <- result{reply, err} }); err != nil {
+	done := func(reply scheduler.Reply, err error) { ch <- result{reply, err} }
+	if err := l.enqueue(&pending{request: r, check: check, done: done}, true); err != nil {
 		return scheduler.Reply{}, err
 	}
 	select {
@@ -127,6 +136,10 @@ func (l *leader) decide(ctx context.Context, r scheduler.Request) (scheduler.Rep
 // Enqueue queues a request. If it returns nil, done is called exactly once. If bounded is set, the
 // request is refused when too many are waiting.
 func (l *leader) Enqueue(r scheduler.Request, bounded bool, done func(scheduler.Reply, error)) error {
+	return l.enqueue(&pending{request: r, done: done}, bounded)
+}
+
+func (l *leader) enqueue(p *pending, bounded bool) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.closed {
@@ -135,8 +148,7 @@ func (l *leader) Enqueue(r scheduler.Request, bounded bool, done func(scheduler.
 	if bounded && len(l.waiting) >= maxWaiting {
 		return ErrOverloaded
 	}
-	p := &pending{request: r, lazy: scheduler.IsDeferrable(r), at: time.Now(), done: done}
-	if p.lazy {
+	if p.lazy, p.at = scheduler.IsDeferrable(p.request), time.Now(); p.lazy {
 		if l.lazy++; l.firstLazyAt < 0 {
 			l.firstLazyAt = l.Clock()
 		}
@@ -240,6 +252,11 @@ func (l *leader) nextBatch(more bool) ([]*pending, bool) {
 			if len(batch) > scheduler.MaxRequests {
 				batch = batch[:scheduler.MaxRequests:scheduler.MaxRequests]
 			}
+			for i := 1; i < len(batch); i++ {
+				if batch[i].check != nil { // it must come first in its batch
+					batch = batch[:i:i]
+				}
+			}
 			l.waiting = l.waiting[len(batch):]
 			l.kicked, l.lazy, l.firstLazyAt = false, 0, -1
 			for _, p := range l.waiting {
@@ -328,6 +345,12 @@ func (l *leader) processBatch(batch []*pending) (more bool, err error) {
 	if lag := l.Time.lag(); lag > 0 {
 		l.requeue(batch)
 		return true, l.rewindLogTime(lag)
+	}
+	if len(batch) > 0 && batch[0].check != nil {
+		if err := state.Recover(func() error { return batch[0].check(l.Store.View()) }); err != nil {
+			batch[0].done(scheduler.Reply{}, err)
+			batch = batch[1:]
+		}
 	}
 	now := l.LogTime()
 	scratch := l.Store.Scratch()

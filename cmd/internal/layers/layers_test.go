@@ -44,7 +44,7 @@ var allowedImports = map[string][]string{
 	// Writes blobs to files.
 	"cmd/internal/download": {"cmd/internal/output", "cmd/internal/clierr", "node/api/client"},
 	// Packs a project and deploys it.
-	"cmd/internal/deploy": {"pyexec/project", "cmd/internal/clierr", "cmd/internal/human", "cmd/internal/jsonfile", "cmd/internal/wait", "node/api/client", "node/code/bundle", "node/code/environment", "node/text/bytesize", "node/text/escape"},
+	"cmd/internal/deploy": {"node/text/truncate", "pyexec/project", "cmd/internal/clierr", "cmd/internal/human", "cmd/internal/jsonfile", "cmd/internal/wait", "node/api/client", "node/code/bundle", "node/code/environment", "node/text/bytesize", "node/text/escape"},
 	// The local directory in which a failed step is debugged.
 	"cmd/internal/fix":    {"cmd/internal/clierr", "cmd/internal/deploy", "cmd/internal/download", "cmd/internal/jsonfile", "cmd/internal/runview", "node/api/client", "node/code/bundle", "node/code/environment", "pyexec/interpreter", "pyexec/project", "pyexec/sdk"},
 	"cmd/internal/doctor": {"cmd/internal/output", "node/api/client", "node/telemetry/health", "node/telemetry/support"},
@@ -135,7 +135,7 @@ var allowedImports = map[string][]string{
 	// Detects new files in a directory or bucket.
 	"node/storage/filescan": {"node/storage/s3", "consensus/state"},
 	// The packaged code of a deployment.
-	"node/code/bundle": nil,
+	"node/code/bundle": {"consensus/trust"},
 	// Python environments of deployments.
 	"node/code/environment": {"node/text/decode", "pyexec/interpreter"},
 	// S3 buckets.
@@ -143,6 +143,8 @@ var allowedImports = map[string][]string{
 	"node/storage/s3/s3test": nil,
 	// Content-addressed values and files.
 	"node/storage/blob": {"consensus/atomicfile", "node/internal/clock"},
+	// The hashes of pickles with parts.
+	"node/storage/joined": {"node/storage/blob", "node/internal/clock", "pyexec/parts", "consensus/atomicfile"},
 	// Finished runs on disk.
 	"node/storage/archive": {"node/storage/asset", "node/storage/blob", "consensus/state", "scheduler", "node/value/preview", "node/internal/clock", "consensus/atomicfile"},
 	// The disk space of finished runs.

@@ -13,6 +13,10 @@ type (
 	Audit             = apitype.Audit
 	AuditEntry        = apitype.AuditEntry
 	Diagnostics       = apitype.Diagnostics
+	DeployedToken     = apitype.DeployedToken
+	Collection        = apitype.Collection
+	UnscannedHolder   = apitype.UnscannedHolder
+	LostArchiveFile   = apitype.LostArchiveFile
 	NodeDiagnostics   = apitype.NodeDiagnostics
 	NodeSupport       = apitype.NodeSupport
 	StuckRun          = apitype.StuckRun

@@ -18,7 +18,7 @@ import (
 
 // defaultExcludes matches the files and directories that are packed only if Options.Include selects
 // them: secrets, and files that each machine generates itself.
-var defaultExcludes = []string{".git", ".venv", "__pycache__", "coflux-data", "mesh-secret", "admin-token", ".env*", "*.pem", "*.key"}
+var defaultExcludes = []string{".git", ".venv", "__pycache__", "coflux-data", "mesh-secret", "admin-token", "coflux.toml", ".env*", "*.pem", "*.key"}
 
 // selectFiles returns the sorted, slash-separated paths of the project's files and symlinks that
 // belong in its bundle.

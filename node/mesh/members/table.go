@@ -170,8 +170,8 @@ func offlineUpdates(v *state.View, alive []string, missingSince map[string]time.
 	return requests
 }
 
-// offlineRetention is how long blobs are retained because a node is offline. After that, a blob
-// that is referenced only by that node's log lines is lost.
+// offlineRetention is how long the buckets keep their blobs because a node is offline. After that, a
+// blob is lost if only that node's log lines refer to it, and the node has dropped its copy.
 const offlineRetention = 24 * time.Hour
 
 // LiveNodes returns the live nodes. complete reports whether they include every node that holds

@@ -18,10 +18,12 @@ const (
 	pathRetain = "/v1/retain-blob/" // POST a key instead of putting a blob that the node has
 
 	paramReserve = "reserve" // of a PUT: see blob.WithReserve
+	paramUpload  = "upload"  // of a PUT or a retain: see blob.IsUpload
 )
 
-// ServeBlobs returns the routes for the blobs on this node's disk.
-func ServeBlobs(local *blob.Local, jobs *maintenance.Jobs) Routes {
+// ServeBlobs returns the routes for the blobs on this node's disk. openAlias provides content that
+// is not stored as a blob.
+func ServeBlobs(local *blob.Local, jobs *maintenance.Jobs, openAlias func(context.Context, string) (io.ReadCloser, int64, error)) Routes {
 	missingHandler := func(findMissing func(context.Context, []string) ([]string, error)) http.HandlerFunc {
 		return func(w http.ResponseWriter, r *http.Request) {
 			var keys []string
@@ -34,6 +36,9 @@ func ServeBlobs(local *blob.Local, jobs *maintenance.Jobs) Routes {
 	return Routes{
 		"GET " + pathBlob + "{key}": func(w http.ResponseWriter, r *http.Request) {
 			body, size, err := local.OpenForPeer(r.Context(), r.PathValue("key"))
+			if errors.Is(err, blob.ErrNotFound) {
+				body, size, err = openAlias(r.Context(), r.PathValue("key"))
+			}
 			if err != nil {
 				blobError(w, err)
 				return
@@ -47,17 +52,27 @@ func ServeBlobs(local *blob.Local, jobs *maintenance.Jobs) Routes {
 			if r.URL.Query().Has(paramReserve) {
 				ctx = blob.WithReserve(ctx)
 			}
+			if r.URL.Query().Has(paramUpload) {
+				local.ClaimUploads(r.PathValue("key"))
+			}
 			if err := local.PutKey(ctx, r.PathValue("key"), r.Body); err != nil {
 				blobError(w, err)
 			}
 		},
 		"POST " + pathRetain + "{key}": func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Query().Has(paramUpload) {
+				local.ClaimUploads(r.PathValue("key"))
+			}
 			if err := local.Retain(r.Context(), r.PathValue("key")); err != nil {
 				blobError(w, err)
 			}
 		},
 		"POST " + maintenance.PathMissing: missingHandler(local.Missing),
 		"POST " + maintenance.PathHold:    missingHandler(local.Hold),
+		"POST " + maintenance.PathHoldUploads: missingHandler(func(ctx context.Context, keys []string) ([]string, error) {
+			local.ClaimUploads(keys...)
+			return local.Hold(ctx, keys)
+		}),
 		"GET " + maintenance.PathUnleased: jobs.ServeUnleased,
 		"GET " + maintenance.PathStored:   jobs.ServeStored,
 		"GET " + maintenance.PathClaimed:  jobs.ServeClaimed,
@@ -110,11 +125,7 @@ func (b Blobs) Put(ctx context.Context, node, key string, open func() (io.ReadCl
 		return err
 	}
 	defer body.Close()
-	var query url.Values
-	if blob.UsesReserve(ctx) {
-		query = url.Values{paramReserve: {"true"}}
-	}
-	respBody, err := b.do(ctx, http.MethodPut, node, pathBlob+key, query, body)
+	respBody, err := b.do(ctx, http.MethodPut, node, pathBlob+key, writeQuery(ctx), body)
 	if errors.Is(err, errPeerFull) {
 		return fmt.Errorf("%w on the peer: %w", blob.ErrFull, err)
 	}
@@ -124,10 +135,22 @@ func (b Blobs) Put(ctx context.Context, node, key string, open func() (io.ReadCl
 	return respBody.Close()
 }
 
+// writeQuery returns the parameters that describe the write to which ctx belongs.
+func writeQuery(ctx context.Context) url.Values {
+	query := url.Values{}
+	if blob.UsesReserve(ctx) {
+		query.Set(paramReserve, "true")
+	}
+	if blob.IsUpload(ctx) {
+		query.Set(paramUpload, "true")
+	}
+	return query
+}
+
 // Retain reports whether a node has a blob, and leases it there. An older node responds with 404,
 // as if it did not have the blob.
 func (b Blobs) Retain(ctx context.Context, node, key string) bool {
-	body, err := b.Post(ctx, node, pathRetain+key, nil)
+	body, err := b.do(ctx, http.MethodPost, node, pathRetain+key, writeQuery(ctx), nil)
 	return err == nil && body.Close() == nil
 }
 

@@ -24,6 +24,9 @@ func (r *Router) DecideWith(ctx context.Context, send SendFunc) (scheduler.Reply
 		unknown = unknown || err != nil && !errors.Is(err, leader.ErrOverloaded)
 		return err
 	})
+	if reply.Err != nil && reply.Err.Code == scheduler.CodeUpgradeNeeded {
+		reply.Err = scheduler.WithActualVersions(r.Store.View(), reply.Err)
+	}
 	switch {
 	case unknown && err != nil:
 		return scheduler.Reply{}, &apitype.UnknownOutcomeError{Err: err}

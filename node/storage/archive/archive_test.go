@@ -35,7 +35,7 @@ func newArchiveFixture(t *testing.T) *archiveFixture {
 	t.Cleanup(func() { _ = local.Close() })
 	k := &archiveFixture{T: t, store: state.New(), random: rand.New(rand.NewPCG(1, 2))}
 	start := time.Now()
-	k.archiver = NewArchiver(t.Context(), Config{Reader: NewReader(local, t.TempDir()), State: k.store, Do: k.decide, LogTime: func() int64 { return time.Now().UnixMilli() },
+	k.archiver = NewArchiver(t.Context(), Config{Reader: NewReader(local, t.TempDir()), State: k.store, Do: k.decide, DoIf: k.decideIf, LogTime: func() int64 { return time.Now().UnixMilli() },
 		Clock: func() time.Duration { return time.Since(start) }, Logger: hclog.NewNullLogger()})
 	k.workspace = k.do(&scheduler.CreateWorkspace{Project: "default", Name: "default", Ensure: true}).WorkspaceID
 	return k

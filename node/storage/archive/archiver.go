@@ -45,6 +45,9 @@ type Config struct {
 	State  *state.Store
 	// Do submits a request and waits for the reply.
 	Do func(context.Context, scheduler.Request) (scheduler.Reply, error)
+	// DoIf is like Do, but first calls check with the state on which the request will be decided. If
+	// check returns an error, so does DoIf.
+	DoIf func(ctx context.Context, r scheduler.Request, check func(*state.View) error) (scheduler.Reply, error)
 	// LogTime returns the current log time in milliseconds. Clock returns the time since the
 	// machine booted.
 	LogTime func() int64
@@ -278,6 +281,9 @@ func (p *Archiver) cacheableResults(ctx context.Context, v *state.View, run stri
 		}
 		value := *e.Result.Value
 		if len(value.Data) > maxInlineResultBytes {
+			if value.Holds == nil && value.Pickle == "" && len(unreportedParts(&value)) == 0 && !streamID.Match(value.Data) {
+				value.Holds = &state.Holds{} // so that the new blob is not scanned
+			}
 			key, size, err := p.Reader.blobs.Put(ctx, bytes.NewReader(value.Data))
 			if err != nil {
 				continue // only a cache entry is lost
@@ -286,6 +292,7 @@ func (p *Archiver) cacheableResults(ctx context.Context, v *state.View, run stri
 		}
 		result := scheduler.PackedCacheEntry{Workspace: e.Workspace, Key: e.CacheKey, Execution: e.ID().String(), CreatedAt: e.CreatedAt, CompletedAt: e.CompletedAt, Value: value,
 			Sources: scheduler.CacheSources(v, e.ID().StepID())}
+		value.Holds = nil // which has a limit of its own
 		row, err := state.EncodeRow(&state.CachedValue{Value: value})
 		if err == nil && len(row.Row) <= maxCachedResultBytes {
 			results = append(results, result)

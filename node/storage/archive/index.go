@@ -124,8 +124,13 @@ func (p *Reader) updateIndexes(ctx context.Context, v *state.View) {
 	p.forget(func(key string) bool { return !liveIndexes[key+indexFormat] })
 	entries, _ := os.ReadDir(p.indexDir)
 	for _, e := range entries {
-		if !liveIndexes[e.Name()] {
+		if !liveIndexes[e.Name()] && !isRecentScan(e) {
 			_ = os.Remove(filepath.Join(p.indexDir, e.Name()))
 		}
 	}
+}
+
+func isRecentScan(e fs.DirEntry) bool {
+	info, err := e.Info()
+	return err == nil && strings.HasSuffix(e.Name(), scanFormat) && time.Since(info.ModTime()) < savedScanTTL
 }

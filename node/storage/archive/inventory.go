@@ -49,6 +49,10 @@ type Contents struct {
 	// Needs lists the runs whose results, inputs or streams the rows can read. Links lists those
 	// whose outcomes they share, and Calls those that they have called as workflows.
 	Needs, Links, Calls []string
+	// Assets lists the IDs of the assets that are nested in values.
+	Assets []string
+	// Unreported lists the content that may refer to further runs and assets.
+	Unreported []Unreported
 }
 
 // Inventory describes what a run keeps on disk.
@@ -61,13 +65,19 @@ type Inventory struct {
 
 // inventoryFormat is the suffix of the file that caches the inventories of an archive file, as a
 // gob. Like an index file, it can be deleted at any time.
-const inventoryFormat = ".inventory1"
+const inventoryFormat = ".inventory2"
 
 // Inventories describes all runs in the file of a pack, including those that the pack no longer has.
 func (p *Reader) Inventories(ctx context.Context, v *state.View, pack *state.Pack) (runs []Inventory, err error) {
+	if pack.Runs == "" {
+		return nil, nil
+	}
 	path := filepath.Join(p.indexDir, pack.BlobKey+inventoryFormat)
 	if data, err := os.ReadFile(path); err == nil && p.indexDir != "" && gob.NewDecoder(bytes.NewReader(data)).Decode(&runs) == nil {
 		return runs, nil
+	}
+	if p.isFileLost(ctx, v, pack) {
+		return lostInventories(pack), nil
 	}
 	file, err := p.open(ctx, pack.BlobKey)
 	if err != nil {
@@ -119,8 +129,9 @@ func (p *Reader) Inventory(ctx context.Context, v *state.View, rows []state.Row)
 	}
 	slices.Sort(s.Needs)
 	needs := slices.DeleteFunc(slices.Compact(s.Needs), func(id string) bool { return id == run.Run })
-	if len(s.Blobs)+len(needs) > 0 {
-		run.Contents = &Contents{s.Blobs, slices.Clone(needs), s.Links, s.Calls}
+	slices.Sort(s.Assets)
+	if len(s.Blobs)+len(needs)+len(s.Assets)+len(s.Unreported) > 0 {
+		run.Contents = &Contents{s.Blobs, slices.Clone(needs), s.Links, s.Calls, slices.Clone(slices.Compact(s.Assets)), s.Unreported}
 	}
 	if s.err != nil {
 		return run, s.err
@@ -141,7 +152,12 @@ type scanner struct {
 }
 
 func (s *scanner) addRow(row state.Row) {
-	state.ForEachValue(row, s.addValue)
+	state.ForEach(row, s.addValue)
+	state.ForEach(row, func(e *state.Error) {
+		if e.Pickle != "" && s.addNested(idsInPickle(s.view, e.Pickle)) {
+			e.Pickle = ""
+		}
+	})
 	switch row := row.(type) {
 	case *state.Execution:
 		if r := row.Result; r != nil && r.Link != "" && r.Value == nil && state.ExtractRunID(r.Link) != row.Run {
@@ -173,6 +189,9 @@ var streamID = regexp.MustCompile(`"id"\s*:\s*"(\w+):\d+_\d+"`)
 
 func (s *scanner) addValue(v *state.Value) {
 	s.addBlob(&v.BlobKey, v.Size, KindValue)
+	if v.Sealed != nil {
+		s.addBlob(&v.Sealed.BlobKey, v.Sealed.Size, KindValue)
+	}
 	for i := range v.References {
 		switch r := &v.References[i]; r.Kind {
 		case state.KindExecution, state.KindInput:
@@ -188,6 +207,33 @@ func (s *scanner) addValue(v *state.Value) {
 			s.need(string(match[1]))
 		}
 	}
+	if v.Expired() {
+		return // it cannot be read, so it keeps nothing that is nested in it
+	}
+	nested := v.HeldIDs()
+	if v.Holds == nil {
+		if s.Unreported = append(s.Unreported, unreportedParts(v)...); v.Pickle != "" {
+			nested = idsInPickle(s.view, v.Pickle)
+		}
+	}
+	if s.addNested(nested) {
+		v.BlobKey, v.Size, v.Data, v.Pickle = state.ExpiredKey, v.Size+int64(len(v.Data)), nil, ""
+	}
+}
+
+// addNested adds the runs and assets that are nested in a value. It reports whether the value has
+// to expire, because one of the assets does.
+func (s *scanner) addNested(ids []string) (expires bool) {
+	for _, id := range ids {
+		if !state.IsAssetID(id) {
+			s.need(id)
+		} else if a := s.view.Asset(id); a != nil {
+			key := a.BlobKey
+			s.addAsset(&key)
+			s.Assets, expires = append(s.Assets, id), expires || key == state.ExpiredKey
+		}
+	}
+	return expires
 }
 
 // maxBlobBytes bounds the sizes that clients report, so that no sum overflows.
@@ -219,6 +265,7 @@ func (s *scanner) add(key *string, read func() Contents) {
 			s.large = map[string]bool{}
 		}
 		s.large[*key], s.Needs = large, append(s.Needs, c.Needs...)
+		s.Assets, s.Unreported = append(s.Assets, c.Assets...), append(s.Unreported, c.Unreported...)
 	}
 	if large && s.expire {
 		*key = state.ExpiredKey
@@ -251,6 +298,9 @@ func (s *scanner) addAsset(key *string) {
 		if e := row.Entry; e != nil {
 			return Contents{Blobs: []Blob{{ID: BlobID(e.BlobKey), Size: e.Size, Kind: KindFile}}}, nil
 		}
+		if s.isLost(s.ctx, s.view, *key) {
+			return c, nil
+		}
 		data, err := s.readBlob(s.ctx, *key)
 		if err != nil {
 			return c, fmt.Errorf("cannot read the file list of asset %s: %w", id, err)
@@ -265,20 +315,31 @@ func (s *scanner) addAsset(key *string) {
 }
 
 func (s *scanner) chunkContents(chunk *state.Chunk) (Contents, error) {
-	data, err := s.readBlob(s.ctx, chunk.BlobKey)
-	if err != nil {
-		return Contents{}, fmt.Errorf("cannot read the items of stream %s: %w", chunk.Stream, err)
+	if s.isLost(s.ctx, s.view, chunk.BlobKey) {
+		return Contents{}, nil
 	}
-	id, _ := state.ParseStreamID(chunk.Stream)
 	inner := scanner{Reader: s.Reader, ctx: s.ctx, view: s.view}
-	inner.addBlob(&chunk.BlobKey, int64(len(data)), KindValue)
-	for next := chunk.First; next < chunk.Next(); {
-		items, err := readItems(bytes.NewReader(data), int64(len(data)), id, next)
-		if err != nil {
-			return Contents{}, fmt.Errorf("cannot read the items of stream %s: %w", chunk.Stream, err)
-		}
-		inner.addRow(&state.Chunk{Items: items})
-		next += int64(len(items))
+	size, err := s.forEachItems(s.ctx, chunk, func(items []state.Value) { inner.addRow(&state.Chunk{Items: items}) })
+	if err != nil {
+		return Contents{}, err
 	}
+	inner.addBlob(&chunk.BlobKey, size, KindValue)
 	return inner.Contents, inner.err
+}
+
+// forEachItems calls visit for each block of items in the file of a chunk, whose size it returns.
+func (p *Reader) forEachItems(ctx context.Context, chunk *state.Chunk, visit func([]state.Value)) (size int64, err error) {
+	data, err := p.readBlob(ctx, chunk.BlobKey)
+	id, _ := state.ParseStreamID(chunk.Stream)
+	for next := chunk.First; err == nil && next < chunk.Next(); {
+		var items []state.Value
+		if items, err = readItems(bytes.NewReader(data), int64(len(data)), id, next); err == nil {
+			visit(items)
+			next += int64(len(items))
+		}
+	}
+	if err != nil {
+		return 0, fmt.Errorf("cannot read the items of stream %s: %w", chunk.Stream, err)
+	}
+	return int64(len(data)), nil
 }

@@ -29,7 +29,7 @@ func (p *Archiver) merge(ctx context.Context) error {
 		seen[pack.Workspace] = true
 		var small []*state.Pack
 		for file := range v.PacksByWorkspace(pack.Workspace) {
-			if file.Count() >= smallFileRuns || file.Size > maxFileBytes/4 || len(file.Runs)+len(file.Removed) > maxMergeIDBytes {
+			if file.Count() >= smallFileRuns || file.Size > maxFileBytes/4 || len(file.Runs)+len(file.Removed) > maxMergeIDBytes || file.Runs != "" && p.Reader.wasLost(file) {
 				if len(small) >= minMergeFiles {
 					break
 				}
@@ -52,6 +52,9 @@ func (p *Archiver) merge(ctx context.Context) error {
 func (p *Archiver) mergeFiles(ctx context.Context, v *state.View, packs []*state.Pack) error {
 	w, request := NewWriter(p.Reader.References), &scheduler.MergePacks{}
 	for _, old := range packs {
+		if old.Runs != "" && p.Reader.isFileLost(ctx, v, old) {
+			return nil // the next round leaves it out
+		}
 		merged, err := p.copyRuns(ctx, v, w, old, nil)
 		if err != nil {
 			return err

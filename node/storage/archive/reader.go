@@ -11,6 +11,7 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	lru "github.com/hashicorp/golang-lru/v2"
@@ -21,10 +22,17 @@ type Blobs interface {
 	Put(ctx context.Context, r io.Reader) (key string, size int64, err error)
 	// Path returns the path of a blob on this node's disk, fetching the blob if necessary.
 	Path(ctx context.Context, key string) (string, error)
+	// Peek reads a blob without keeping a copy.
+	Peek(ctx context.Context, key string) (io.ReadCloser, error)
 }
 
 // Reader reads archived runs. Every node has one.
 type Reader struct {
+	// Unseal decrypts a value that contains a secret. IsLost reports whether a blob that v refers to
+	// is gone for good. Both may be nil, and must be set before the Reader is used.
+	Unseal func(sealed []byte) (string, error)
+	IsLost func(ctx context.Context, v *state.View, key string) bool
+
 	blobs    Blobs
 	indexDir string // directory of the index files; "" if they are not saved
 
@@ -34,6 +42,11 @@ type Reader struct {
 	runs *lru.Cache[[2]string, *archivedRun]
 	// listed caches what the files of assets and streams refer to, by key.
 	listed *lru.Cache[string, Contents]
+	// scanned caches the IDs that occur in blobs, by key.
+	scanned *lru.Cache[string, []string]
+
+	unscanned atomic.Pointer[[]UnscannedHolder]
+	lostFiles sync.Map // the keys of archive files that were found to be lost
 
 	mu     sync.Mutex   // guards the fields below
 	recent []recentFile // most recently read last
@@ -46,7 +59,8 @@ func NewReader(blobs Blobs, indexDir string) *Reader {
 	lists, _ := lru.New[string, []Run](maxCachedLists) // it fails only for sizes below 1
 	runs, _ := lru.New[[2]string, *archivedRun](maxCachedRuns)
 	listed, _ := lru.New[string, Contents](maxCachedContents)
-	return &Reader{blobs: blobs, indexDir: indexDir, lists: lists, runs: runs, listed: listed}
+	scanned, _ := lru.New[string, []string](maxCachedScans)
+	return &Reader{blobs: blobs, indexDir: indexDir, lists: lists, runs: runs, listed: listed, scanned: scanned}
 }
 
 type recentFile struct {

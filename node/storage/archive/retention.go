@@ -3,6 +3,7 @@ package archive
 import (
 	"context"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
@@ -25,23 +26,24 @@ const deleteRunsBatchSize = 2000
 
 // applyRetention removes the runs that exceed the retention limits: runs older than the maximum
 // age, and the oldest runs if the count or size limit is exceeded. Their IDs are recorded, so
-// that they are not reused.
+// that they are not reused. Runs that are needed stay.
 func (p *Archiver) applyRetention(ctx context.Context) error {
 	v := p.State.View()
 	seen := map[string]bool{}
+	needed := sync.OnceValues(func() (*Needed, error) { return p.Reader.Needed(ctx, v) })
 	for pack := range v.Packs() {
 		if seen[pack.Workspace] {
 			continue
 		}
 		seen[pack.Workspace] = true
-		if err := p.applyRetentionIn(ctx, v, pack.Workspace); err != nil {
+		if err := p.applyRetentionIn(ctx, v, pack.Workspace, needed); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (p *Archiver) applyRetentionIn(ctx context.Context, v *state.View, workspace string) error {
+func (p *Archiver) applyRetentionIn(ctx context.Context, v *state.View, workspace string, getNeeded func() (*Needed, error)) error {
 	packs := slices.Collect(v.PacksByWorkspace(workspace))
 	keepRuns := v.ScopedSetting(state.SettingKeepRuns, workspace, "", DefaultKeepRuns)
 	keepBytes := v.ScopedSetting(state.SettingKeepBytes, workspace, "", DefaultKeepBytes)
@@ -58,13 +60,17 @@ func (p *Archiver) applyRetentionIn(ctx context.Context, v *state.View, workspac
 		if err != nil {
 			return err
 		}
+		if len(expired) == 0 {
+			continue
+		}
+		needed, err := getNeeded()
+		if err != nil {
+			return err
+		}
+		expired = slices.DeleteFunc(expired, needed.has)
 		for batch := range slices.Chunk(expired, deleteRunsBatchSize) {
-			reply, err := p.Do(ctx, &scheduler.DeletePackedRuns{Pack: pack.ID, Runs: batch})
-			if err != nil {
+			if err := p.removeUnlessNeeded(ctx, needed, batch, &scheduler.DeletePackedRuns{Pack: pack.ID, Runs: batch}); err != nil {
 				return err
-			}
-			if reply.Err != nil {
-				return reply.Err
 			}
 		}
 		if len(expired) > 0 {
@@ -83,6 +89,9 @@ func (p *Archiver) expiredRuns(ctx context.Context, v *state.View, pack *state.P
 	}
 	if !p.needsScan(v, pack, quota) {
 		return nil, nil
+	}
+	if p.Reader.isFileLost(ctx, v, pack) {
+		return nil, nil // the ages and workflows of its runs are unknown
 	}
 	reader, err := p.Reader.open(ctx, pack.BlobKey)
 	if err != nil {

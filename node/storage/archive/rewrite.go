@@ -2,6 +2,7 @@ package archive
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
@@ -108,8 +109,15 @@ func (p *Archiver) EvictCached(ctx context.Context, actions map[string]Action) e
 		if s.addValue(&k.Value); s.err != nil {
 			return s.err
 		}
-		if action == Delete || action == Expire && slices.ContainsFunc(s.Blobs, func(b Blob) bool { return b.Large }) ||
-			slices.ContainsFunc(s.Needs, func(needed string) bool { return actions[needed] != Keep }) {
+		evict := action == Delete || action == Expire && slices.ContainsFunc(s.Blobs, func(b Blob) bool { return b.Large })
+		if !evict {
+			ids, _, err := p.Reader.allReferences(ctx, v, &s.Contents)
+			if err != nil {
+				return err
+			}
+			evict = slices.ContainsFunc(ids, func(id string) bool { return actions[id] != Keep })
+		}
+		if evict {
 			entries = append(entries, scheduler.PackedCacheEntry{Workspace: k.Workspace, Key: k.Key, Execution: k.Execution})
 		}
 	}
@@ -121,33 +129,63 @@ func (p *Archiver) EvictCached(ctx context.Context, actions map[string]Action) e
 	return nil
 }
 
-// Rewrite replaces the file of a pack with one that has only its current runs, after applying
-// actions to them. It does nothing if the pack has been replaced.
-func (p *Archiver) Rewrite(ctx context.Context, id string, actions map[string]Action) error {
+// Compact replaces the file of a pack with one that has only its current runs. It does nothing if
+// the pack has been replaced.
+func (p *Archiver) Compact(ctx context.Context, id string) error {
 	return p.exclusively(ctx, func(ctx context.Context) error {
 		v := p.State.View()
-		pack := v.Pack(id)
-		if pack == nil || pack.Runs == "" {
-			return nil
-		}
-		if len(actions) == 0 { // older nodes support this
+		if pack := v.Pack(id); pack != nil && pack.Runs != "" {
 			return p.mergeFiles(ctx, v, []*state.Pack{pack})
 		}
-		w, request := NewWriter(p.Reader.References), &scheduler.RewritePack{}
-		for run := range pack.RunIDs() {
-			if actions[run] == Delete {
-				request.Deleted = append(request.Deleted, run)
+		return nil
+	})
+}
+
+// Rewrite is like Compact, but first applies actions to the runs. It skips those that have become
+// needed, and deletes them from actions.
+func (p *Archiver) Rewrite(ctx context.Context, id string, actions map[string]Action, needed *Needed) error {
+	return p.exclusively(ctx, func(ctx context.Context) error {
+		for { // each repetition has fewer runs
+			if err := p.rewrite(ctx, id, actions, needed); !errors.Is(err, errNeeded) {
+				return err
 			}
 		}
-		var err error
-		if request.From, err = p.copyRuns(ctx, v, w, pack, actions); err != nil {
-			return err
-		}
-		if request.File, err = w.Store(ctx, p.Reader.blobs); err != nil {
-			return err
-		}
-		return p.request(ctx, request)
 	})
+}
+
+func (p *Archiver) rewrite(ctx context.Context, id string, actions map[string]Action, needed *Needed) error {
+	v := p.State.View()
+	pack := v.Pack(id)
+	if pack == nil {
+		return nil
+	}
+	err := needed.Update(ctx, v)
+	var affected, deleted []string
+	for run := range pack.RunIDs() {
+		if needed.has(run) {
+			delete(actions, run)
+		}
+		if actions[run] != Keep {
+			affected = append(affected, run)
+		}
+		if actions[run] == Delete {
+			deleted = append(deleted, run)
+		}
+	}
+	if err != nil || len(affected) == 0 {
+		return err
+	}
+	if p.Reader.isFileLost(ctx, v, pack) {
+		return p.removeUnlessNeeded(ctx, needed, deleted, &scheduler.DeletePackedRuns{Pack: id, Runs: deleted})
+	}
+	w, request := NewWriter(p.Reader.References), &scheduler.RewritePack{Deleted: deleted}
+	if request.From, err = p.copyRuns(ctx, v, w, pack, actions); err != nil {
+		return err
+	}
+	if request.File, err = w.Store(ctx, p.Reader.blobs); err != nil {
+		return err
+	}
+	return p.removeUnlessNeeded(ctx, needed, affected, request)
 }
 
 // copyRuns writes the runs of a pack to w, after applying actions to them.

@@ -37,14 +37,10 @@ func NewWriter(readKeyList func(ctx context.Context, key string) ([]string, erro
 
 // Add writes a run.
 func (w *Writer) Add(ctx context.Context, s Summary, rows []state.Effect) error {
+	if err := w.refs.addRows(ctx, rows); err != nil {
+		return err
+	}
 	for _, row := range rows {
-		keys, list, err := row.BlobKeys()
-		if err == nil {
-			err = w.refs.add(ctx, slices.Values(keys), list)
-		}
-		if err != nil {
-			return err
-		}
 		w.bytes += len(row.Row)
 	}
 	if len(w.targets) == 0 {
@@ -76,6 +72,19 @@ func (w *Writer) Store(ctx context.Context, blobs Blobs) (scheduler.PackFile, er
 type references struct {
 	readKeyList func(ctx context.Context, key string) ([]string, error)
 	keys        map[string]bool
+}
+
+func (r references) addRows(ctx context.Context, rows []state.Effect) error {
+	for _, row := range rows {
+		keys, list, err := row.BlobKeys()
+		if err == nil {
+			err = r.add(ctx, slices.Values(keys), list)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // add adds keys, and the keys in list, which is a blob written by store.

@@ -3,6 +3,7 @@ package blob
 import (
 	"context"
 	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -27,6 +28,17 @@ func (c *Claim) Context(ctx context.Context) context.Context {
 
 // AsUpload returns a context whose writes are uploads, even if ctx has a Claim.
 func AsUpload(ctx context.Context) context.Context { return (*Claim)(nil).Context(ctx) }
+
+// IsUpload reports whether ctx is that of an upload to this node.
+func IsUpload(ctx context.Context) bool {
+	return ctx.Value(writerKey{}) != nil && claimFrom(ctx) == nil
+}
+
+// ClaimUploads claims blobs that were uploaded to another node, so that they stay while it is
+// offline. These claims reach the disk with the next call of Claimed.
+func (l *Local) ClaimUploads(keys ...string) {
+	l.claims.add(nil, slices.DeleteFunc(slices.Clone(keys), func(key string) bool { return CheckKey(key) != nil })...)
+}
 
 // claimFrom returns the claim of a context, or nil for an upload.
 func claimFrom(ctx context.Context) *Claim {

@@ -61,26 +61,26 @@ type MissingFunc func(ctx context.Context, node string, keys []string) ([]string
 // Repair checks which nodes have copies of the local blobs, and creates the missing copies on the
 // blobs' holders. Copies are missing after nodes have left or joined. Of the nodes that have a
 // blob, the highest-ranked one makes the copies. A blob that is kept in external storage and is not
-// leased needs none.
-func (m *Mesh) Repair(ctx context.Context, findMissing MissingFunc) (r RepairResult, err error) {
+// leased needs none. Nor does one for which isWanted returns false, unless isWanted is nil.
+func (m *Mesh) Repair(ctx context.Context, findMissing MissingFunc, isWanted func(key string) bool) (r RepairResult, err error) {
 	var batch []string
 	for key, err := range m.Local.Keys() {
 		if err != nil {
 			return r, err
 		}
 		if batch = append(batch, key); len(batch) == keyBatchSize {
-			m.repairBatch(ctx, findMissing, batch, &r)
+			m.repairBatch(ctx, findMissing, isWanted, batch, &r)
 			batch = batch[:0]
 		}
 		if ctx.Err() != nil {
 			return r, ctx.Err()
 		}
 	}
-	m.repairBatch(ctx, findMissing, batch, &r)
+	m.repairBatch(ctx, findMissing, isWanted, batch, &r)
 	return r, ctx.Err()
 }
 
-func (m *Mesh) repairBatch(ctx context.Context, findMissing MissingFunc, keys []string, r *RepairResult) {
+func (m *Mesh) repairBatch(ctx context.Context, findMissing MissingFunc, isWanted func(string) bool, keys []string, r *RepairResult) {
 	r.Examined += len(keys)
 	keysByNode, holders := map[string][]string{}, map[string][]string{}
 	for _, key := range keys {
@@ -93,6 +93,7 @@ func (m *Mesh) repairBatch(ctx context.Context, findMissing MissingFunc, keys []
 		}
 	}
 	missing, unresponsive := map[string]map[string]bool{}, map[string]bool{}
+	incomplete := map[string]bool{} // by key
 	for node, keys := range keysByNode {
 		missingKeys, err := findMissing(ctx, node, keys)
 		if err != nil {
@@ -103,9 +104,13 @@ func (m *Mesh) repairBatch(ctx context.Context, findMissing MissingFunc, keys []
 		missing[node] = map[string]bool{}
 		for _, key := range missingKeys {
 			missing[node][key] = true
+			incomplete[key] = true
 		}
 	}
 	for _, key := range keys {
+		if !incomplete[key] || isWanted != nil && !isWanted(key) {
+			continue
+		}
 		m.repairOne(ctx, key, holders[key], func(node string) (lacks, known bool) { return missing[node][key], !unresponsive[node] }, r)
 	}
 }

@@ -44,14 +44,14 @@ func TestRepairRestoresCopies(t *testing.T) {
 	m.setFault("n1", errNodeDead)
 	m.stores["n4"] = newTestLocal(t) // replaces n1
 	m.setFault("n3", errNodeDown)    // does not respond
-	first, err := m.store("n0").Repair(t.Context(), m.Missing)
+	first, err := m.store("n0").Repair(t.Context(), m.Missing, nil)
 	if err != nil || first.Examined == 0 || first.Failed == 0 {
 		t.Fatalf("%+v %v", first, err)
 	}
 	m.setFault("n3", nil)
 	copies := first.Copied
 	for _, n := range []string{"n0", "n2", "n3", "n4"} {
-		r, err := m.store(n).Repair(t.Context(), m.Missing)
+		r, err := m.store(n).Repair(t.Context(), m.Missing, nil)
 		if err != nil || r.Failed > 0 {
 			t.Fatalf("%+v %v", r, err)
 		}
@@ -69,7 +69,7 @@ func TestRepairRestoresCopies(t *testing.T) {
 		t.Error("nothing was copied")
 	}
 	for _, n := range []string{"n0", "n2", "n3", "n4"} {
-		if r, _ := m.store(n).Repair(t.Context(), m.Missing); r.Copied != 0 {
+		if r, _ := m.store(n).Repair(t.Context(), m.Missing, nil); r.Copied != 0 {
 			t.Errorf("%s copied %d blobs on the second pass, want 0", n, r.Copied)
 		}
 	}
@@ -167,7 +167,7 @@ func TestExternallyStoredBlobIsNotReplicated(t *testing.T) {
 		must(t, m.stores["n0"].PutKey(t.Context(), KeyOf([]byte(text)), strings.NewReader(text)))
 	}
 	m.stores["n0"].Age(Lease)
-	if r, err := n0.Repair(t.Context(), m.Missing); err != nil || r.Copied != 2 {
+	if r, err := n0.Repair(t.Context(), m.Missing, nil); err != nil || r.Copied != 2 {
 		t.Errorf("%+v %v", r, err)
 	}
 	if got := len(m.nodesWith(externalKey)); got != 1 {
@@ -179,7 +179,7 @@ func TestExternallyStoredBlobIsNotReplicated(t *testing.T) {
 	r, _, err := n0.Open(t.Context(), externalKey) // leases the blob
 	must(t, err)
 	must(t, r.Close())
-	if r, err := n0.Repair(t.Context(), m.Missing); err != nil || r.Copied != 2 {
+	if r, err := n0.Repair(t.Context(), m.Missing, nil); err != nil || r.Copied != 2 {
 		t.Errorf("%+v %v", r, err)
 	}
 }

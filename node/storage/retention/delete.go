@@ -57,8 +57,8 @@ func (s *survey) planDeletion(req *apitype.DeleteRunsRequest) (actions, *apitype
 		switch {
 		case s.view.RunWorkspace(id) != req.WorkspaceID:
 			doc.Failed[id] = "it does not exist in this workspace"
-		case s.protected[id] != "" && !scheduler.IsDeleted(s.view, id):
-			doc.Failed[id] = s.protected[id]
+		case s.needed.Reason(id) != "" && !scheduler.IsDeleted(s.view, id):
+			doc.Failed[id] = s.needed.Reason(id)
 		case planned[id] == archive.Keep:
 			planned[id], doc.Deleted = archive.Delete, append(doc.Deleted, id)
 		}

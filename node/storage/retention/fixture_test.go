@@ -29,6 +29,8 @@ type fixture struct {
 	soft               scheduler.Soft
 	random             *rand.Rand
 	calls              int64
+	local              *blob.Local
+	beforeCheck        func() // called before the condition of a request is checked
 }
 
 func newFixture(t *testing.T) *fixture {
@@ -37,8 +39,8 @@ func newFixture(t *testing.T) *fixture {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = local.Close() })
-	f := &fixture{T: t, session: "S", store: state.New(), now: 1_800_000_000_000, random: rand.New(rand.NewPCG(1, 2))}
-	archiver := archive.NewArchiver(t.Context(), archive.Config{Reader: archive.NewReader(local, t.TempDir()), State: f.store, Do: f.decide,
+	f := &fixture{T: t, local: local, session: "S", store: state.New(), now: 1_800_000_000_000, random: rand.New(rand.NewPCG(1, 2))}
+	archiver := archive.NewArchiver(t.Context(), archive.Config{Reader: archive.NewReader(local, t.TempDir()), State: f.store, Do: f.decide, DoIf: f.decideIf,
 		LogTime: func() int64 { return f.now }, Clock: func() time.Duration { return 0 }, Logger: hclog.NewNullLogger()})
 	f.m = New(Config{Archiver: archiver, LogUsage: func(context.Context) journal.Usage { return journal.Usage{} },
 		ClaimedBytes: func() int64 { return 0 }, Collect: func() {}, CollectionDelay: func() string { return "" }})
@@ -65,6 +67,16 @@ func (f *fixture) decide(_ context.Context, r scheduler.Request) (reply schedule
 			return reply, nil
 		}
 	}
+}
+
+func (f *fixture) decideIf(ctx context.Context, r scheduler.Request, check func(*state.View) error) (scheduler.Reply, error) {
+	if f.beforeCheck != nil {
+		f.beforeCheck()
+	}
+	if err := check(f.store.View()); err != nil {
+		return scheduler.Reply{}, err
+	}
+	return f.decide(ctx, r)
 }
 
 func (f *fixture) check(err error) {
@@ -97,7 +109,7 @@ func (f *fixture) do(r scheduler.Request) scheduler.Response {
 
 func (f *fixture) requestID() string { return ulid.MustNewDefault(time.UnixMilli(f.now)).String() }
 
-// value returns a value of 1 MiB, whose blob is never read.
+// value returns a value of 1 MiB, whose blob does not exist.
 func value(name string) state.Value { return state.Value{BlobKey: blob.KeyOf([]byte(name)), Size: mib} }
 
 var null = state.Value{Data: []byte("null")}

@@ -25,8 +25,6 @@ const (
 	// resultGrace is how many milliseconds a finished run is exempt from the limits, so that its
 	// client can download the result. A shorter --archive-after shortens it.
 	resultGrace = 60 * 1000
-	// maxPlanAge is the age, in milliseconds, from which a plan is compared with the state again.
-	maxPlanAge = 500
 	// compactInterval is the minimum time between compactions, because the oldest file of a
 	// workspace may lose runs continually.
 	compactInterval = 3 * time.Minute
@@ -184,19 +182,13 @@ func (m *Manager) apply(ctx context.Context, choose func(*survey) actions) error
 		return err
 	}
 	var errs []error
-	done, checkedAt := map[archive.Action]int{}, s.now
+	done := map[archive.Action]int{}
 	m.compactedAt = 0 // other files may have earlier versions of the runs
 	for pack, runs := range s.byPack(planned) {
 		if pack == "" {
 			continue
 		}
-		if m.LogTime()-checkedAt > maxPlanAge {
-			if err := m.spareNeeded(ctx, s, planned); err != nil {
-				return err
-			}
-			checkedAt = m.LogTime()
-		}
-		if err := m.Rewrite(ctx, pack, planned); err != nil {
+		if err := m.Rewrite(ctx, pack, planned, s.needed); err != nil {
 			errs = append(errs[:0], err) // the other files still free their space
 			continue
 		}
@@ -240,7 +232,7 @@ func (m *Manager) compact(ctx context.Context) (lastErr error) {
 		}
 		if fileRuns[pack.BlobKey] = n; n > pack.Count() {
 			m.compactedAt = m.LogTime()
-			if err := m.Rewrite(ctx, pack.ID, nil); err != nil {
+			if err := m.Compact(ctx, pack.ID); err != nil {
 				lastErr = err
 			}
 		}

@@ -30,11 +30,35 @@ func (m *Manager) withSurvey(ctx context.Context, fn func(*survey)) error {
 func (m *Manager) Usage(ctx context.Context, workspaces map[string]string) (doc *apitype.DiskUsage, err error) {
 	err = m.withSurvey(ctx, func(s *survey) {
 		doc = s.usage(workspaces)
-		lastError, _ := m.lastError.Load().(string)
 		doc.UploadedValueBytes = m.ClaimedBytes()
-		doc.Delay = cmp.Or(lastError, m.CollectionDelay())
+		doc.Delay = m.delay()
 	})
 	return doc, err
+}
+
+// delay returns why disk space is not freed promptly, or "".
+func (m *Manager) delay() string {
+	lastError, _ := m.lastError.Load().(string)
+	return cmp.Or(lastError, m.CollectionDelay())
+}
+
+// maxProblems and maxListedRuns limit the lists that Collection returns.
+const maxProblems, maxListedRuns = 20, 50
+
+// Collection returns what has recently hindered the removal of old values.
+func (m *Manager) Collection(ctx context.Context) *apitype.Collection {
+	v, doc := m.State.View(), &apitype.Collection{Delay: m.delay()}
+	name := func(workspace string) string { return cmp.Or(v.Workspace(workspace), &state.Workspace{}).Name }
+	holders, packs := m.Reader.Unscanned(), m.Reader.LostPacks(ctx, v)
+	for _, h := range holders[:min(len(holders), maxProblems)] {
+		workspace := v.RunWorkspace(h.Run)
+		doc.Unscanned = append(doc.Unscanned, apitype.UnscannedHolder{Workspace: name(workspace), WorkspaceID: workspace, RunID: h.Run, Text: h.Description})
+	}
+	for _, p := range packs[:min(len(packs), maxProblems)] {
+		runs := slices.Collect(p.RunIDs())
+		doc.LostFiles = append(doc.LostFiles, apitype.LostArchiveFile{Workspace: name(p.Workspace), WorkspaceID: p.Workspace, Runs: len(runs), RunIDs: runs[:min(len(runs), maxListedRuns)]})
+	}
+	return doc
 }
 
 // uploadedBytes returns the size of the recently uploaded files that c has not counted.
@@ -70,7 +94,7 @@ func (s *survey) usage(names map[string]string) *apitype.DiskUsage {
 	list := func(r *run, bytes int64) {
 		i, _ := slices.BinarySearchFunc(doc.LargestRuns, bytes, func(other apitype.RunDiskUsage, bytes int64) int { return cmp.Or(cmp.Compare(bytes, other.Bytes), -1) })
 		if i < maxLargestRuns && bytes > 0 && !r.deleted && names[r.workspace] != "" {
-			entry := apitype.RunDiskUsage{RunID: r.Run, WorkspaceID: r.workspace, Workspace: names[r.workspace], Workflow: r.Workflow, Bytes: bytes, InUse: s.protected[r.Run] != ""}
+			entry := apitype.RunDiskUsage{RunID: r.Run, WorkspaceID: r.workspace, Workspace: names[r.workspace], Workflow: r.Workflow, Bytes: bytes, InUse: s.needed.Reason(r.Run) != ""}
 			if !entry.InUse {
 				entry.FinishedAt = r.FinishedAt
 			}

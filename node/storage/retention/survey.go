@@ -10,7 +10,6 @@ import (
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/node/storage/blob"
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
-	"github.com/coflux-mesh/coflux/scheduler"
 )
 
 // run is a run and what it keeps on disk.
@@ -52,14 +51,18 @@ type survey struct {
 	runs []*run
 	// inUse holds the other runs, and rows such as states and events.
 	inUse []*run
-	// protected holds the reason why each run of inUse must stay.
-	protected map[string]string
+	// needed has the reason why each run of inUse must stay.
+	needed *archive.Needed
 }
 
 func (m *Manager) survey(ctx context.Context) (*survey, error) {
 	ctx = blob.WithReserve(ctx) // archive files may have to be fetched
 	logs := m.LogUsage(ctx)
-	s := &survey{view: m.State.View(), now: m.LogTime(), protected: map[string]string{}}
+	s := &survey{view: m.State.View(), now: m.LogTime()}
+	var err error
+	if s.needed, err = m.Reader.Needed(ctx, s.view); err != nil {
+		return nil, err
+	}
 	if err := s.addArchived(ctx, m.Reader); err != nil {
 		return nil, err
 	}
@@ -74,7 +77,7 @@ func (m *Manager) survey(ctx context.Context) (*survey, error) {
 			r.addLogs(logs)
 		}
 	}
-	s.protectNeeded()
+	s.separateNeeded()
 	s.sortByAge()
 	return s, nil
 }
@@ -123,19 +126,6 @@ func (r *run) links() []string {
 	return r.Contents.Links
 }
 
-// spareNeeded drops the actions for runs that something has come to need since the survey.
-func (m *Manager) spareNeeded(ctx context.Context, s *survey, planned actions) error {
-	current := &survey{view: m.State.View(), runs: slices.Clone(s.runs), protected: map[string]string{}}
-	if err := current.addUnarchived(ctx, m.Reader); err != nil {
-		return err
-	}
-	current.protectNeeded()
-	for id := range current.protected {
-		delete(planned, id)
-	}
-	return nil
-}
-
 func (r *run) addLogs(logs journal.Usage) {
 	bytes, blobs := logs.Of(r.Run)
 	r.logBytes = bytes
@@ -146,9 +136,6 @@ func (r *run) addLogs(logs journal.Usage) {
 
 func (s *survey) addArchived(ctx context.Context, reader *archive.Reader) error {
 	for pack := range s.view.Packs() {
-		if pack.Runs == "" {
-			continue
-		}
 		inventories, err := reader.Inventories(ctx, s.view, pack)
 		if err != nil {
 			return err
@@ -166,36 +153,24 @@ func (s *survey) addArchived(ctx context.Context, reader *archive.Reader) error 
 
 func (s *survey) addUnarchived(ctx context.Context, reader *archive.Reader) error {
 	for row := range s.view.RowsOutsideRuns() {
-		rows, r, finished := []state.Row{row}, &run{location: &location{}}, false
+		rows, r := []state.Row{row}, &run{location: &location{}}
 		switch row := row.(type) {
 		case *state.CachedValue, *state.Request, *state.Asset:
 			continue
 		case *state.Run:
 			rows, r.workspace = slices.Collect(s.view.RunRows(row.ID)), row.Workspace
-			if finished = isFinished(s.view, row.ID); !finished {
-				s.protected[row.ID] = "it has not finished"
-			}
 		}
 		var err error
 		if r.Inventory, err = reader.Inventory(ctx, s.view, rows); err != nil {
 			return err
 		}
-		if finished {
+		if r.Run != "" {
 			s.runs = append(s.runs, r)
-		} else if r.Run != "" || r.Contents != nil {
+		} else if r.Contents != nil {
 			s.inUse = append(s.inUse, r)
 		}
 	}
 	return nil
-}
-
-func isFinished(v *state.View, run string) bool {
-	for e := range v.RunExecutions(run, 0) {
-		if e.Result == nil || e.Lease > 0 || e.Result.Link != "" && scheduler.Outcome(v, e.ID()) == nil {
-			return false
-		}
-	}
-	return true
 }
 
 // addCached adds cached values to their runs, which they may have outlived.
@@ -228,33 +203,13 @@ func (s *survey) addCached(ctx context.Context, reader *archive.Reader) error {
 	return nil
 }
 
-// protectNeeded moves the runs that anything in use can read, directly or indirectly, to inUse.
-func (s *survey) protectNeeded() {
-	needs := map[string][]string{}
-	for _, r := range s.runs {
-		if r.Contents != nil && len(r.Contents.Needs) > 0 {
-			needs[r.Run] = r.Contents.Needs
-		}
-	}
-	for _, user := range s.inUse {
-		if user.Contents == nil {
-			continue
-		}
-		reason := "a queued event, a schedule or a trigger refers to it"
-		if user.Run != "" {
-			reason = "the unfinished run " + user.Run + " needs it"
-		}
-		for queue := slices.Clone(user.Contents.Needs); len(queue) > 0; queue = queue[1:] {
-			if id := queue[0]; s.protected[id] == "" {
-				s.protected[id] = reason
-				queue = append(queue, needs[id]...)
-			}
-		}
-	}
+// separateNeeded moves the runs that are needed to inUse.
+func (s *survey) separateNeeded() {
 	s.runs = slices.DeleteFunc(s.runs, func(r *run) bool {
-		if s.protected[r.Run] != "" {
+		isNeeded := s.needed.Reason(r.Run) != ""
+		if isNeeded {
 			s.inUse = append(s.inUse, r)
 		}
-		return s.protected[r.Run] != ""
+		return isNeeded
 	})
 }

@@ -11,6 +11,7 @@ import (
 	"io/fs"
 	"iter"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -157,6 +158,37 @@ type Object struct {
 	LastModified time.Time // by the server's clock
 	Size         int64
 	ETag         string
+}
+
+// maxRemoveBatch is the maximum number of objects that RemoveAll removes in one request.
+const maxRemoveBatch = 1000
+
+// RemoveAll removes the objects that exist. It returns the keys of those that may remain, and the
+// first error.
+func (b *Bucket) RemoveAll(ctx context.Context, keys []string) (remaining []string, err error) {
+	for batch := range slices.Chunk(keys, maxRemoveBatch) {
+		objects := make(chan minio.ObjectInfo, len(batch))
+		for _, key := range batch {
+			objects <- minio.ObjectInfo{Key: b.prefix + key}
+		}
+		close(objects)
+		removed := map[string]bool{}
+		for result := range b.client.RemoveObjectsWithResult(ctx, b.name, objects, minio.RemoveObjectsOptions{}) {
+			removed[result.ObjectName] = result.Err == nil
+		}
+		for _, key := range batch {
+			if removed[b.prefix+key] {
+				continue
+			}
+			if err == nil { // some servers, such as Google's, cannot remove batches
+				err = b.Remove(ctx, key)
+			}
+			if err != nil {
+				remaining = append(remaining, key)
+			}
+		}
+	}
+	return remaining, err
 }
 
 // Remove removes an object if it exists.

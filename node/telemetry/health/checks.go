@@ -119,6 +119,7 @@ var checks = []struct {
 	{"backups", checker.backups, false},
 	{"schedules", checker.schedules, false},
 	{"quotas", checker.quotas, false},
+	{"tokens", checker.tokens, false},
 }
 
 // Names returns the names of all checks.
@@ -329,7 +330,8 @@ const (
 
 func (c checker) disks(r *CheckResult) {
 	defer c.diskLimit(r)
-	const remedy = "free space on that disk, or keep less history with 'coflux history set'"
+	defer c.collectionProblems(r)
+	remedy := c.fullDiskRemedy()
 	var unreported []string
 	defer func() { r.noteUnreported(unreported) }()
 	for _, n := range c.Mesh.Nodes {

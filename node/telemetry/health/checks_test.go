@@ -14,7 +14,7 @@ const day = 24 * time.Hour
 var now = time.Date(2026, 12, 1, 12, 0, 0, 0, time.UTC)
 
 func healthySnapshot() Snapshot {
-	f := Snapshot{Now: now, Mesh: apitype.Nodes{Quorum: true, Survives: 1}, Diagnostics: &apitype.Diagnostics{Quotas: []apitype.Quota{}}}
+	f := Snapshot{Now: now, Mesh: apitype.Nodes{Quorum: true, Survives: 1}, Diagnostics: &apitype.Diagnostics{Quotas: []apitype.Quota{}, DeployedTokens: []apitype.DeployedToken{}}}
 	w := Workspace{Name: "prod", Sessions: map[string]apitype.Session{}}
 	for _, name := range []string{"a", "b"} {
 		f.Mesh.Nodes = append(f.Mesh.Nodes, apitype.Node{ID: "id-" + name, Name: name, Role: "voter", State: "alive", Version: "0.2.0", Slots: new(4), Workspace: "prod",
@@ -80,7 +80,19 @@ func TestChecks(t *testing.T) {
 		{"quotas", "coflux events delete --key 'a b' -w prod", false, func(f *Snapshot) {
 			f.Diagnostics.Quotas = []apitype.Quota{{Workspace: "prod", Kind: "events", Used: 10, Limit: 10, Consumer: "a b"}}
 		}},
-		{"", "", false, func(f *Snapshot) { f.Diagnostics.Quotas = nil }}, // an older node
+		{"tokens", "versions 1, 2 of deployment shop in workspace prod: a.sh contains token T1", false, func(f *Snapshot) {
+			f.Diagnostics.DeployedTokens = []apitype.DeployedToken{{Workspace: "prod", Deployment: "shop", Versions: []int{1, 2}, File: "a.sh", Kind: "api", TokenID: "T1"}}
+		}},
+		{"disks", "less history does not help right now: node c is offline", false, func(f *Snapshot) {
+			f.Mesh.Nodes[1].DiskFull, f.Diagnostics.Nodes[0].Collection = true, &apitype.Collection{Delay: "node c is offline"}
+		}},
+		{"disks", "'coflux runs delete R1 R2 -w prod'", false, func(f *Snapshot) {
+			f.Diagnostics.Nodes[0].Collection = &apitype.Collection{LostFiles: []apitype.LostArchiveFile{{Workspace: "prod", Runs: 2, RunIDs: []string{"R1", "R2"}}}}
+		}},
+		{"disks", "a value of state s cannot be scanned", false, func(f *Snapshot) {
+			f.Diagnostics.Nodes[0].Collection = &apitype.Collection{Unscanned: []apitype.UnscannedHolder{{Text: "a value of state s cannot be scanned"}}}
+		}},
+		{"", "", false, func(f *Snapshot) { f.Diagnostics.Quotas, f.Diagnostics.DeployedTokens = nil, nil }}, // an older node
 		{"backups", "the last backup was saved", false, func(f *Snapshot) { f.Diagnostics.Nodes[1].LastBackup = now.Add(-8 * day).UnixMilli() }},
 		{"backups", "no node has a record", false, func(f *Snapshot) { f.Diagnostics.Nodes[1].LastBackup = 0 }},
 	} {

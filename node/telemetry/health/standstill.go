@@ -7,11 +7,13 @@ import (
 	"github.com/coflux-mesh/coflux/node/text/escape"
 )
 
+const notReportedSummary = "this node does not report it: use --host with an upgraded node that is ready"
+
 // lacksStandstillData marks a check as unknown or skipped, and reports whether it did. It is
 // skipped on an older node, so that upgrading only the CLI does not make a mesh unhealthy.
 func (c checker) lacksStandstillData(r *CheckResult) bool {
 	if !c.unavailable(r, true, false) && (c.Diagnostics == nil || c.Diagnostics.Quotas == nil) {
-		r.Status, r.Summary = Skipped, "this node does not report it: use --host with an upgraded node that is ready"
+		r.Status, r.Summary = Skipped, notReportedSummary
 	}
 	return r.Status != OK
 }

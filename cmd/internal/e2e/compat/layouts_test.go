@@ -99,10 +99,10 @@ func expectCompletePickles(n *e2e.Node, run string) {
 	} {
 		match := regexp.MustCompile(`"blobKey":"(.*?)".*?"size":(\d+)`).FindStringSubmatch(c.doc)
 		if match == nil || (len(match[1]) == 64) != c.copied {
-			m.T.Fatalf("want the key of a copy: %v, got %s", c.copied, c.doc)
+			m.T.Fatalf("want the hash as the key: %v, got %s", c.copied, c.doc)
 		}
 		file := filepath.Join(m.Code, "complete")
-		n.ExpectCLI("", "blobs", "get", match[1], "-o", file) // verifies the hash of a copy
+		n.ExpectCLI("", "blobs", "get", match[1], "-o", file) // verifies the hash
 		if info, err := os.Stat(file); err != nil || strconv.FormatInt(info.Size(), 10) != match[2] {
 			m.T.Errorf("want %s bytes, got %v (%v)", match[2], info, err)
 		}

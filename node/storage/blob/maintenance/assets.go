@@ -3,20 +3,19 @@ package maintenance
 import (
 	"context"
 	"fmt"
-	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// deleteAssetsBatchSize is the maximum number of assets in one DeleteAssets request.
-const deleteAssetsBatchSize = 500
-
 // forEachAssetBlob calls visit for each blob of an asset that has a row.
-func (r References) forEachAssetBlob(ctx context.Context, a *state.Asset, visit func(key string)) error {
+func (r References) forEachAssetBlob(ctx context.Context, v *state.View, a *state.Asset, visit func(key string)) error {
 	visit(a.BlobKey)
 	if a.Entry != nil {
 		visit(a.Entry.BlobKey)
+		return nil
+	}
+	if r.isLost(ctx, v, a.BlobKey) {
 		return nil
 	}
 	list, err := r.Assets(ctx, a.BlobKey)
@@ -46,11 +45,8 @@ func (c *collector) deleteUnusedAssets(ctx context.Context, readAt int64, unused
 	if len(unused) == 0 {
 		return nil
 	}
-	cutoff := scheduler.AssetGCCutoff(readAt)
-	for batch := range slices.Chunk(unused, deleteAssetsBatchSize) {
-		if err := c.deleteAssets(ctx, &scheduler.DeleteAssets{Assets: batch, Before: cutoff}); err != nil {
-			return fmt.Errorf("cannot remove unreferenced assets yet: %w", err)
-		}
+	if err := c.deleteAssets(ctx, &scheduler.DeleteAssets{Assets: unused, Before: scheduler.AssetGCCutoff(readAt)}); err != nil {
+		return fmt.Errorf("cannot remove unreferenced assets yet: %w", err)
 	}
 	return nil
 }

@@ -2,7 +2,6 @@ package maintenance
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -42,7 +41,7 @@ type blobHolder interface {
 // Config.
 type collector struct {
 	References
-	members      func() (nodes []string, complete bool)
+	members      func() (live []string)
 	read         func(ctx context.Context) (*state.View, error)
 	deleteAssets func(ctx context.Context, r *scheduler.DeleteAssets) error
 	logTime      func() int64
@@ -52,8 +51,6 @@ type collector struct {
 	grace        time.Duration
 }
 
-var errNodeOffline = errors.New("a node of the mesh is offline, so the blobs that its logs reference are unknown; garbage collection resumes when it is back online, is removed ('coflux nodes remove') or has been offline for a day")
-
 // References reads the references to blobs that are stored outside the rows of the state.
 type References struct {
 	// ArchiveRefs reads the references of archived runs and of the items of long streams. Assets
@@ -62,6 +59,22 @@ type References struct {
 	Assets      func(ctx context.Context, key string) (asset.List, error)
 	// LogRefs returns the keys of the blobs that a node's log lines reference.
 	LogRefs func(ctx context.Context, node string) ([]string, error)
+	// IsLost reports whether a blob that v refers to is gone for good. RebuildRefs then replaces
+	// ArchiveRefs. Both may be nil.
+	IsLost      func(ctx context.Context, v *state.View, key string) bool
+	RebuildRefs func(ctx context.Context, v *state.View, row state.Row) ([]string, error)
+}
+
+func (r References) isLost(ctx context.Context, v *state.View, key string) bool {
+	return r.IsLost != nil && r.IsLost(ctx, v, key)
+}
+
+// listedKeys returns the keys in the list of a row (state.RefsKey).
+func (r References) listedKeys(ctx context.Context, v *state.View, row state.Row) ([]string, error) {
+	if r.isLost(ctx, v, state.RefsKey(row)) {
+		return r.RebuildRefs(ctx, v, row)
+	}
+	return r.ArchiveRefs(ctx, state.RefsKey(row))
 }
 
 // Referenced returns the keys of all blobs referenced by v or by the logs of the given nodes.
@@ -74,10 +87,7 @@ func (r References) Referenced(ctx context.Context, v *state.View, nodes []strin
 // round removes the unreferenced blobs whose leases have expired. It returns how many copies were
 // removed.
 func (c *collector) round(ctx context.Context) (removed int, err error) {
-	nodes, complete := c.members()
-	if !complete {
-		return 0, errNodeOffline
-	}
+	nodes := c.members()
 	candidates := map[string][]string{} // nodes by key
 	for _, node := range nodes {
 		keys, err := c.peers.unleased(ctx, node)
@@ -137,7 +147,7 @@ func (r References) forEachReference(ctx context.Context, v *state.View, nodes [
 			used[key] = true
 		}
 	}
-	var lists []string
+	var withLists []state.Row
 	for row := range v.Rows() {
 		if _, ok := row.(*state.Asset); ok {
 			continue
@@ -145,12 +155,12 @@ func (r References) forEachReference(ctx context.Context, v *state.View, nodes [
 		for key := range state.BlobKeys(row) {
 			mark(key)
 		}
-		if list := state.RefsKey(row); list != "" {
-			lists = append(lists, list)
+		if state.RefsKey(row) != "" {
+			withLists = append(withLists, row)
 		}
 	}
-	for _, list := range lists {
-		keys, err := r.ArchiveRefs(ctx, list)
+	for _, row := range withLists {
+		keys, err := r.listedKeys(ctx, v, row)
 		if err != nil {
 			return nil, fmt.Errorf("cannot read the blob references of archived runs or streams: %w", err)
 		}
@@ -171,7 +181,7 @@ func (r References) forEachReference(ctx context.Context, v *state.View, nodes [
 		if !used[a.BlobKey] {
 			unused = append(unused, a.ID)
 		}
-		if err := r.forEachAssetBlob(ctx, a, visit); err != nil {
+		if err := r.forEachAssetBlob(ctx, v, a, visit); err != nil {
 			return nil, err
 		}
 	}

@@ -18,13 +18,12 @@ import (
 // gcFixture is a mesh of blob directories that share one state. A node can be given a lagging
 // replica of that state.
 type gcFixture struct {
-	t         *testing.T
-	store     *state.Store
-	locals    map[string]*blob.Local
-	replicas  map[string]*state.Store // per-node replicas that differ from store
-	logs      []string
-	memberErr error
-	lists     map[string]asset.List // asset lists, by blob key
+	t        *testing.T
+	store    *state.Store
+	locals   map[string]*blob.Local
+	replicas map[string]*state.Store // per-node replicas that differ from store
+	logs     []string
+	lists    map[string]asset.List // asset lists, by blob key
 	// deletedAssets lists the assets whose deletion was requested.
 	deletedAssets []string
 	// afterLeaseCheck is called after all leases have been checked.
@@ -46,7 +45,7 @@ func newGCFixture(t *testing.T) (*gcFixture, *collector) {
 			ArchiveRefs: func(context.Context, string) ([]string, error) { return []string{h.key("packed run value")}, nil },
 			Assets:      h.list, LogRefs: h.logRefs,
 		},
-		members: func() ([]string, bool) { return []string{"a", "b"}, h.memberErr == nil },
+		members: func() []string { return []string{"a", "b"} },
 		read:    func(context.Context) (*state.View, error) { h.afterLeaseCheck(); return h.store.View(), nil },
 		deleteAssets: func(_ context.Context, r *scheduler.DeleteAssets) error {
 			h.deletedAssets = append(h.deletedAssets, r.Assets...)
@@ -156,11 +155,6 @@ func TestOnlyUnreferencedBlobsAreRemoved(t *testing.T) {
 		t.Fatalf("%d copies removed before the lease expired: %v", n, err)
 	}
 	h.age()
-	h.memberErr = errors.New("node is down")
-	if n, err := c.round(t.Context()); n != 0 || err == nil {
-		t.Fatalf("%d removed while a node is down", n)
-	}
-	h.memberErr = nil
 	if n, err := c.round(t.Context()); n != 2 || err != nil {
 		t.Fatalf("%d copies removed, want 2: %v", n, err)
 	}
@@ -177,6 +171,13 @@ func TestOnlyUnreferencedBlobsAreRemoved(t *testing.T) {
 	h.age()
 	if n, err := c.round(t.Context()); n != 0 || err == nil {
 		t.Errorf("%d removed although a pack's references are unknown", n)
+	}
+	c.IsLost = func(context.Context, *state.View, string) bool { return true }
+	c.RebuildRefs = func(context.Context, *state.View, state.Row) ([]string, error) {
+		return []string{h.key("packed run value"), h.key("item value")}, nil
+	}
+	if n, err := c.round(t.Context()); n != 2 || err != nil {
+		t.Errorf("%d copies removed after the lost lists were rebuilt, want 2: %v", n, err)
 	}
 }
 

@@ -8,8 +8,8 @@
 // instructs the nodes to remove the blobs that no row, archived run or log line references, and
 // that no writer has claimed (../../../RULES.md 14). While the claims of a node are unknown, it
 // removes only blobs whose leases have expired (../../../RULES.md 11). A node first waits until it
-// has applied everything that the leader had applied. While a member is offline, nothing is
-// removed, because its log lines are unknown.
+// has applied everything that the leader had applied. An offline member does not stop this
+// (../../../RULES.md 16), but nothing is removed from the buckets while its log lines are unknown.
 //
 // Bucket sync: the leader copies every blob that the state or a log references to the buckets
 // (--blob-store and --blob-archive), under the cluster ID, so that several meshes can share a

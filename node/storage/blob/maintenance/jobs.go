@@ -2,8 +2,10 @@ package maintenance
 
 import (
 	"context"
+	"errors"
 	"io"
 	"net/url"
+	"slices"
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
@@ -40,9 +42,11 @@ type Config struct {
 	// ArchiveRefs reads the keys of the blobs that archived runs reference, from the blob that
 	// lists them.
 	ArchiveRefs func(ctx context.Context, key string) ([]string, error)
+	// RebuildRefs is as in References.
+	RebuildRefs func(ctx context.Context, v *state.View, row state.Row) ([]string, error)
 	// LogRefs returns the keys of the blobs that this node's log lines reference.
 	LogRefs func() ([]string, error)
-	// DeleteAssets submits a request to remove the rows of unreferenced assets.
+	// DeleteAssets removes the rows of unreferenced assets, except those that are nested in values.
 	DeleteAssets func(ctx context.Context, r *scheduler.DeleteAssets) error
 	// LogTime returns the leader's log time, in milliseconds.
 	LogTime func() int64
@@ -68,7 +72,32 @@ func New(cfg Config) *Jobs {
 
 // references returns a reader of the blob references in the state and the logs.
 func (j *Jobs) references() References {
-	return References{ArchiveRefs: j.ArchiveRefs, Assets: AssetLists(j.Mesh), LogRefs: j.fetchLogRefs}
+	return References{ArchiveRefs: j.ArchiveRefs, Assets: AssetLists(j.Mesh), LogRefs: j.fetchLogRefs, IsLost: j.IsLost, RebuildRefs: j.RebuildRefs}
+}
+
+// IsLost reports whether a blob that v refers to is gone for good: all nodes are online, neither they
+// nor the buckets have it, and it was not removed because its row has changed since v.
+func (j *Jobs) IsLost(ctx context.Context, v *state.View, key string) bool {
+	if _, complete := j.LiveNodes(); !complete {
+		return false
+	}
+	content, err := j.Mesh.Peek(ctx, key)
+	if err == nil {
+		_ = content.Close() // nothing was read
+	}
+	if _, complete := j.LiveNodes(); !complete || !errors.Is(err, blob.ErrNotFound) {
+		return false
+	}
+	latest, err := j.Read(ctx)
+	if err != nil {
+		return false
+	}
+	for row := range v.RowsNotIn(latest) {
+		if slices.Contains(slices.Collect(state.BlobKeys(row)), key) {
+			return false
+		}
+	}
+	return true
 }
 
 // Referenced returns the keys of all blobs referenced by view or by the logs of the given nodes.

@@ -16,14 +16,16 @@ import (
 
 // Paths at which nodes serve each other's requests about blobs.
 const (
-	PathMissing  = "/v1/missing"  // POST keys: returns the keys that the node does not have
-	PathHold     = "/v1/hold"     // POST keys to lease: returns the keys that the node does not have
-	PathUnleased = "/v1/unleased" // GET the keys of blobs whose lease has expired
-	PathLogRefs  = "/v1/logged"   // GET the keys of blobs that the node's log lines refer to
-	PathCollect  = "/v1/collect"  // POST a CollectRequest
-	PathStored   = "/v1/stored"   // GET the keys of all blobs
-	PathMark     = "/v1/mark"     // POST: returns the current blob.Mark
-	PathClaimed  = "/v1/claimed"  // GET the keys that the node's writers have claimed
+	PathMissing = "/v1/missing" // POST keys: returns the keys that the node does not have
+	PathHold    = "/v1/hold"    // POST keys to lease: returns the keys that the node does not have
+	// PathHoldUploads is like PathHold, and claims the blobs as uploads.
+	PathHoldUploads = "/v1/hold-uploads"
+	PathUnleased    = "/v1/unleased" // GET the keys of blobs whose lease has expired
+	PathLogRefs     = "/v1/logged"   // GET the keys of blobs that the node's log lines refer to
+	PathCollect     = "/v1/collect"  // POST a CollectRequest
+	PathStored      = "/v1/stored"   // GET the keys of all blobs
+	PathMark        = "/v1/mark"     // POST: returns the current blob.Mark
+	PathClaimed     = "/v1/claimed"  // GET the keys that the node's writers have claimed
 )
 
 // Missing queries a node and returns the keys of the blobs that it does not have.
@@ -33,6 +35,9 @@ func (j *Jobs) Missing(ctx context.Context, node string, keys []string) ([]strin
 
 // Hold leases blobs on a node. It returns the keys of the blobs that are missing on the node.
 func (j *Jobs) Hold(ctx context.Context, node string, keys []string) ([]string, error) {
+	if m := j.State.View().Member(node); blob.IsUpload(ctx) && m != nil && m.Supports(sharedClaimsSchema) {
+		return j.postKeys(ctx, node, PathHoldUploads, keys)
+	}
 	return j.postKeys(ctx, node, PathHold, keys)
 }
 

@@ -31,10 +31,7 @@ type claimHolder interface {
 // reclaim removes the blobs that are neither referenced nor claimed, without waiting for their
 // leases to expire (../../../RULES.md 14). It returns how many copies were removed.
 func (c *collector) reclaim(ctx context.Context) (removed int, err error) {
-	nodes, complete := c.members()
-	if !complete {
-		return 0, errNodeOffline
-	}
+	nodes := c.members()
 	candidates, err := c.unreferenced(ctx, nodes)
 	if err != nil || len(candidates) == 0 {
 		return 0, err
@@ -104,17 +101,46 @@ func (c *collector) unreferenced(ctx context.Context, nodes []string) (map[strin
 	return candidates, nil
 }
 
+// sharedClaimsSchema is the schema number of the nodes that share the claims of uploads with the
+// other holders.
+const sharedClaimsSchema = 5
+
 // checkClaimsKnown returns an error if a writer may rely on a node whose claims were not read.
 func checkClaimsKnown(v *state.View, queried []string, now int64) error {
 	isRecent := func(at int64) bool { return at > 0 && now-at < blob.Lease.Milliseconds() }
+	unshared := "" // why the claims of an upload may be on only one node
+	for m := range v.Members() {
+		if m.Removed && !isRecent(m.RemovedAt) {
+			continue
+		}
+		if !m.Supports(sharedClaimsSchema) {
+			unshared = "node " + m.Name + " runs version 0.3.0 or earlier"
+		} else if m.SchemaAt > m.JoinedAt && isRecent(m.SchemaAt) {
+			unshared = "node " + m.Name + " was upgraded in the last two hours"
+		}
+	}
 	for m := range v.Members() {
 		switch {
-		case slices.Contains(queried, m.ID) && m.SchemaAt > m.JoinedAt && isRecent(m.SchemaAt):
+		case slices.Contains(queried, m.ID) && isRecent(m.UpgradedToSchema4At()):
 			return errors.New("node " + m.Name + " was upgraded in the last two hours")
 		case slices.Contains(queried, m.ID):
-		case isRecent(cmp.Or(m.UnreachableSince, m.RemovedAt, m.LeavingAt)), !m.Removed && m.UnreachableSince == 0:
-			return errors.New("node " + m.Name + " has joined or left the mesh in the last two hours")
+		case !m.Removed && m.UnreachableSince == 0:
+			return errors.New("node " + m.Name + " has just joined the mesh or gone offline")
+		case !isRecent(cmp.Or(m.UnreachableSince, m.RemovedAt, m.LeavingAt)):
+		case unshared != "":
+			return errors.New("node " + m.Name + " has gone offline or left the mesh in the last two hours, and " + unshared)
+		case hasExecutions(v, m.ID):
+			return errors.New("node " + m.Name + " is offline, and its executions have not been abandoned yet")
 		}
 	}
 	return nil
+}
+
+func hasExecutions(v *state.View, node string) bool {
+	for s := range v.SessionsByNode(node) {
+		for range v.Leased(s.ID) {
+			return true
+		}
+	}
+	return false
 }

@@ -203,7 +203,7 @@ func TestSimBlobInUseIsNeverReclaimed(t *testing.T) {
 			}
 			h.afterLeaseCheck = s.interleave
 			c.peers, c.claims, c.logTime = s, s, func() int64 { return 0 }
-			c.members = func() ([]string, bool) { return simNodes, true } // gossip notices partitions late
+			c.members = func() []string { return simNodes } // gossip notices partitions late
 			total := 0
 			for s.steps > 0 {
 				removed, _ := c.reclaim(t.Context())
@@ -237,15 +237,20 @@ func TestReclaimWaitsForUnknownClaims(t *testing.T) {
 		member state.Member
 		known  bool
 	}{
-		"new mesh":         {state.Member{ID: "a", JoinedAt: recently, SchemaAt: recently}, true},
-		"upgraded":         {state.Member{ID: "a", JoinedAt: longAgo, SchemaAt: recently}, false},
-		"joined meanwhile": {state.Member{ID: "x", JoinedAt: now}, false},
-		"just removed":     {state.Member{ID: "x", Removed: true, LeavingAt: longAgo, RemovedAt: recently}, false},
-		"removed long ago": {state.Member{ID: "x", Removed: true, LeavingAt: longAgo}, true},
-		"long offline":     {state.Member{ID: "x", UnreachableSince: longAgo}, true},
+		"new mesh":            {state.Member{ID: "a", JoinedAt: recently, SchemaAt: recently}, true},
+		"upgraded":            {state.Member{ID: "a", JoinedAt: longAgo, Schema: 4, SchemaAt: recently}, false},
+		"upgraded from 0.2.0": {state.Member{ID: "a", JoinedAt: longAgo, Schema: 5, SchemaAt: recently, Schema4At: recently}, false},
+		"upgraded from 0.3.0": {state.Member{ID: "a", JoinedAt: longAgo, Schema: 5, SchemaAt: recently}, true},
+		"joined meanwhile":    {state.Member{ID: "x", JoinedAt: now}, false},
+		"just removed":        {state.Member{ID: "x", Removed: true, LeavingAt: longAgo, RemovedAt: recently}, false},
+		"removed long ago":    {state.Member{ID: "x", Removed: true, LeavingAt: longAgo}, true},
+		"offline":             {state.Member{ID: "x", Schema: 5, UnreachableSince: recently}, true},
+		"offline with 0.3.0":  {state.Member{ID: "x", Schema: 4, UnreachableSince: recently}, false},
+		"offline with work":   {state.Member{ID: "busy", Schema: 5, UnreachableSince: recently}, false},
+		"long offline":        {state.Member{ID: "x", UnreachableSince: longAgo}, true},
 	} {
 		h, _ := newGCFixture(t)
-		h.putRows(&c.member)
+		h.putRows(&c.member, &state.Session{ID: "S", Node: "busy"}, &state.Execution{Run: "R", Step: 1, Attempt: 1, Session: "S"})
 		if err := checkClaimsKnown(h.store.View(), []string{"a"}, now); (err == nil) != c.known {
 			t.Errorf("%s: %v", name, err)
 		}

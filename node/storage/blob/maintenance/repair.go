@@ -45,7 +45,7 @@ func (j *Jobs) Repair(ctx context.Context) {
 			next.Reset(j.repairDelay(grace))
 		case <-next.C:
 			holders, leaving := j.Holders(), j.LeavingNodes()
-			result, err := j.Mesh.Repair(ctx, j.Missing)
+			result, err := j.Mesh.Repair(ctx, j.Missing, j.wantedBlobs(ctx))
 			if result.Copied > 0 || result.Failed > 0 {
 				j.Logger.Info("replicated missing copies of blobs", "examined", result.Examined, "copied", result.Copied, "failed", result.Failed, "error", result.Err)
 			}
@@ -58,6 +58,31 @@ func (j *Jobs) Repair(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
+	}
+}
+
+// wantedBlobs returns a function that reports whether a blob is referenced or claimed, so that a node
+// which was offline does not spread blobs that were removed meanwhile. If that is unknown, all are.
+func (j *Jobs) wantedBlobs(ctx context.Context) func(key string) bool {
+	load := sync.OnceValue(func() map[string]bool {
+		nodes, claimed := j.liveNodes(), map[string]bool{}
+		for _, node := range nodes { // before the state, which has the rows of released claims
+			if j.claimed(ctx, node, func(key string) { claimed[key] = true }) != nil {
+				return nil
+			}
+		}
+		view, err := j.Read(ctx)
+		if err != nil {
+			return nil
+		}
+		if _, err := j.references().forEachReference(ctx, view, nodes, func(key string) { claimed[key] = true }); err != nil {
+			return nil
+		}
+		return claimed
+	})
+	return func(key string) bool {
+		wanted := load()
+		return wanted == nil || wanted[key]
 	}
 }
 

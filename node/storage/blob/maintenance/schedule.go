@@ -2,7 +2,7 @@ package maintenance
 
 import (
 	"context"
-	"errors"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -41,25 +41,37 @@ const leasesApply = "values stay for two hours after their last use, because "
 
 // CollectionDelay returns why unreferenced blobs are not removed promptly, or "".
 func (j *Jobs) CollectionDelay() string {
-	nodes, complete := j.LiveNodes()
-	if !complete {
-		return errNodeOffline.Error()
-	}
-	if err := checkClaimsKnown(j.State.View(), nodes, j.LogTime()); err != nil {
+	if err := checkClaimsKnown(j.State.View(), j.liveNodes(), j.LogTime()); err != nil {
 		return leasesApply + err.Error()
 	}
 	reason, _ := j.collections.delayed.Load().(string)
 	return reason
 }
 
+func (j *Jobs) liveNodes() []string {
+	nodes, _ := j.LiveNodes()
+	return nodes
+}
+
 // Collect removes unreferenced blobs until ctx is done. It runs on the leader.
 func (j *Jobs) Collect(ctx context.Context) {
 	var followUpUntil time.Time
-	for interval := 2 * time.Minute; ; { // the previous leader may have just removed runs
+	changed, cancel := j.Changed()
+	defer cancel()
+	known := j.Holders()
+	next := time.NewTimer(2 * time.Minute) // the previous leader may have just removed runs
+	defer next.Stop()
+	for {
 		select {
 		case <-j.collections.wake:
 			followUpUntil = time.Now().Add(gcInterval)
-		case <-time.After(interval):
+		case <-changed:
+			previous := known
+			if known = j.Holders(); slices.Equal(known, previous) {
+				continue
+			}
+			followUpUntil = time.Now().Add(gcInterval) // a node that returns has blobs that were removed
+		case <-next.C:
 		case <-ctx.Done():
 			return
 		}
@@ -71,17 +83,19 @@ func (j *Jobs) Collect(ctx context.Context) {
 		case removed > 0:
 			j.Logger.Info("removed unreferenced blobs", "copies", removed)
 		}
-		if interval = gcInterval; removed >= maxKeysPerRound || time.Now().Before(followUpUntil) {
+		interval := gcInterval
+		if removed >= maxKeysPerRound || time.Now().Before(followUpUntil) {
 			interval = followUpInterval
 		}
 		clock.Sleep(ctx, min(gcPauseFactor*(time.Since(start)-readerGrace), gcInterval))
+		next.Reset(interval)
 	}
 }
 
 // CollectOnce runs one round of garbage collection. It returns how many copies were removed. While
 // the claims of a node are unknown, it removes only blobs whose leases have expired.
 func (j *Jobs) CollectOnce(ctx context.Context) (removed int, err error) {
-	c := &collector{References: j.references(), members: j.LiveNodes, read: j.Read, logTime: j.LogTime, deleteAssets: j.DeleteAssets,
+	c := &collector{References: j.references(), members: j.liveNodes, read: j.Read, logTime: j.LogTime, deleteAssets: j.DeleteAssets,
 		peers: j, claims: j, grace: readerGrace}
 	if j.ReaderGrace > 0 {
 		c.grace = j.ReaderGrace
@@ -95,9 +109,7 @@ func (j *Jobs) CollectOnce(ctx context.Context) (removed int, err error) {
 	}
 	reason := leasesApply + err.Error()
 	unleased, err := c.round(ctx)
-	if errors.Is(err, errNodeOffline) {
-		reason = "" // CollectionDelay checks whether that still holds
-	} else if err != nil {
+	if err != nil {
 		reason = err.Error()
 	}
 	j.collections.delayed.Store(reason)

@@ -57,7 +57,9 @@ type bucketSync struct {
 	claimed func(ctx context.Context, visit func(key string))
 	now     func() time.Time
 
-	known    map[string]bool // the blobs in the bucket; nil until the bucket has been listed
+	// known has the blobs that are in the bucket, and with false those that may be. It is nil until
+	// the bucket has been listed.
+	known    map[string]bool
 	listedAt time.Time
 }
 
@@ -152,14 +154,16 @@ func (k *bucketSync) remove(ctx context.Context, b *s3.Bucket, referenced map[st
 	if len(unused) > 0 && k.claimed != nil {
 		k.claimed(ctx, func(key string) { delete(unused, key) })
 	}
+	var objects []string
 	for key := range unused {
-		delete(k.known, key) // even if the request fails, because it may have taken effect
-		if err := b.Remove(ctx, objectKey(key)); err != nil {
-			return removed, err
-		}
-		removed++
+		delete(k.known, key)
+		objects = append(objects, objectKey(key))
 	}
-	return removed, nil
+	remaining, err := b.RemoveAll(ctx, objects)
+	for _, object := range remaining {
+		k.known[strings.ReplaceAll(object, "/", "")] = false // the request may have taken effect
+	}
+	return len(objects) - len(remaining), err
 }
 
 // copy copies a blob to the bucket from this node, falling back to another node and then to another

@@ -1,0 +1,43 @@
+package api
+
+import (
+	"net/http"
+	"slices"
+	"testing"
+
+	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/scheduler"
+)
+
+func TestBundleWithLiveTokenNeedsWorkerRole(t *testing.T) {
+	t.Parallel()
+	m := newMemoryNode(t)
+	s, w := m.server(nil)
+	leaked, leakedID := m.token(scheduler.RoleWorker, 0, "*")
+	m.runVersion(w, 1, map[string]string{"m.py": "", "deploy.sh": "COFLUX_TOKEN=" + leaked})
+	m.runVersion(w, 2, map[string]string{"m.py": "", "prod.env": "PASSWORD=1"})
+	versions := m.store.View().Deployment(w, "shop").Versions
+	expect := func(role, key string, want int) {
+		t.Helper()
+		token, _ := m.token(role, 0, "*")
+		for _, key := range []string{key, key + ".b"} { // also as a joined key
+			if got := doRequest(s, "GET", "/blobs/"+key, "", "Authorization", "Bearer "+token); got.Code != want {
+				t.Errorf("%s: got %d for %s, want %d", role, got.Code, key, want)
+			}
+		}
+	}
+	for role, status := range map[string]int{scheduler.RoleRead: http.StatusForbidden, scheduler.RoleSubmit: http.StatusForbidden,
+		scheduler.RoleOperate: http.StatusForbidden, scheduler.RoleWorker: http.StatusOK, scheduler.RoleAdmin: http.StatusOK} {
+		expect(role, versions[0].BlobKey, status)
+		expect(role, versions[1].BlobKey, http.StatusOK)
+	}
+	if s.Blobs.Hold(t.Context(), []string{versions[0].BlobKey}) == nil {
+		t.Error("it can be passed to a workflow")
+	}
+	found := decodeReply[apitype.Diagnostics](t, doRequest(s, "GET", "/api/diagnostics", "")).DeployedTokens
+	if len(found) != 1 || found[0].TokenID != leakedID || found[0].File != "deploy.sh" || !slices.Equal(found[0].Versions, []int{1}) {
+		t.Errorf("%+v", found)
+	}
+	m.must(&scheduler.RevokeToken{Token: leakedID})
+	expect(scheduler.RoleRead, versions[0].BlobKey, http.StatusOK)
+}

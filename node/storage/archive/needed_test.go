@@ -1,0 +1,37 @@
+package archive
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/oklog/ulid/v2"
+)
+
+func (k *archiveFixture) decideIf(ctx context.Context, r scheduler.Request, check func(*state.View) error) (scheduler.Reply, error) {
+	if err := check(k.store.View()); err != nil {
+		return scheduler.Reply{}, err
+	}
+	return k.decide(ctx, r)
+}
+
+func TestAgeLimitSparesNeededRuns(t *testing.T) {
+	t.Parallel()
+	k := newArchiveFixture(t)
+	runs := k.createFinishedRuns("a", 3)
+	for _, run := range runs {
+		k.archive(run)
+	}
+	handle := state.Value{Data: []byte("null"), References: []state.Reference{{Kind: state.KindExecution, ID: runs[0] + ":1:1"}}}
+	holder := k.do(&scheduler.SubmitRun{RequestID: ulid.Make().String(), Workspace: k.workspace, Module: "m", Target: "b", Arguments: []state.Value{handle}})
+	k.archiver.LogTime = func() int64 { return time.Now().UnixMilli() + 2*DefaultKeepAge }
+	for _, want := range [][]string{runs[:1], nil} {
+		if err := k.archiver.applyRetention(k.Context()); err != nil {
+			t.Fatal(err)
+		}
+		k.expect("the archived runs", want, k.listArchived(""))
+		_, _ = k.decide(k.Context(), &scheduler.Cancel{Workspace: k.workspace, Execution: holder.ExecutionID})
+	}
+}

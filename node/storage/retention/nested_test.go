@@ -1,0 +1,231 @@
+package retention
+
+import (
+	"bytes"
+	"context"
+	"encoding/base64"
+	"encoding/json"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"testing"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/storage/archive"
+	"github.com/coflux-mesh/coflux/node/storage/blob"
+	"github.com/coflux-mesh/coflux/scheduler"
+)
+
+// allowReports raises the schema number, as the leader does a day after an upgrade.
+func (f *fixture) allowReports() {
+	f.do(&scheduler.RecordMember{ID: "n", Name: "n", Schema: state.HoldsSchema})
+	f.now += 25 * 60 * minute
+	f.do(&scheduler.RaiseSchema{})
+}
+
+func (f *fixture) put(content []byte) (key string, size int64) {
+	key, size, err := f.local.Put(f.Context(), bytes.NewReader(content))
+	f.check(err)
+	return key, size
+}
+
+// assetOfRun returns an asset with the file named name, which a finished run has created.
+func (f *fixture) assetOfRun(name string) (asset, run string) {
+	run = f.start(state.Options{})
+	ref := f.do(&scheduler.PersistAsset{Session: f.session, Execution: run + ":1:1", Count: 1, Size: mib, BlobKey: value("list " + name).BlobKey,
+		Entry: &state.AssetEntry{Path: name, BlobKey: value(name).BlobKey, Size: mib}}).Asset
+	return ref.ID, f.finish(run, null)
+}
+
+// collectAssets deletes the assets that no row names, as garbage collection does.
+func (f *fixture) collectAssets(ids ...string) {
+	f.now += 6 * minute
+	f.check(f.m.DeleteAssets(f.Context(), &scheduler.DeleteAssets{Assets: ids, Before: scheduler.AssetGCCutoff(f.now)}))
+}
+
+// hide returns a value that holds the reference with an ID in a random way.
+func (f *fixture) hide(random *rand.Rand, id string) state.Value {
+	content := append(bytes.Repeat([]byte("."), random.IntN(64)), "\x8c\x11"+id+"\x94"...)
+	padded := append(bytes.Repeat([]byte("."), 64<<10-random.IntN(64)), content...) // around the end of a block
+	v := state.Value{Data: null.Data}
+	switch random.IntN(5) {
+	case 0:
+		v.Data = nil
+		v.BlobKey, v.Size = f.put(padded)
+	case 1:
+		key, size := f.put(padded)
+		v.References = []state.Reference{{Kind: "fragment", Format: "pickle", BlobKey: key, Size: size}}
+	case 2:
+		v.Pickle = base64.StdEncoding.EncodeToString(content)
+	case 3:
+		payload, _ := json.Marshal(map[string]any{"text": nil, "exact": content})
+		v.Sealed = &state.Value{Data: payload}
+	case 4:
+		if f.store.View().Schema() < state.HoldsSchema {
+			return f.hide(random, id)
+		}
+		v.Pickle, v.Holds = "opaque", state.NewHolds([]string{state.ExtractRunID(id)})
+	}
+	return v
+}
+
+// holders give a value to something that is in use, and return a function that ends that use.
+var holders = map[string]func(*fixture, state.Value) (release func()){
+	"argument": func(f *fixture, v state.Value) func() {
+		run := f.start(state.Options{}, v)
+		return func() { f.delete(f.finish(run, null)) }
+	},
+	"checkpoint": func(f *fixture, v state.Value) func() {
+		run := f.start(state.Options{})
+		f.do(&scheduler.SaveCheckpoints{Session: f.session, Execution: run + ":1:1", Writes: []scheduler.CheckpointWrite{{Name: "c", Value: &v}}})
+		return func() { f.delete(f.finish(run, null)) }
+	},
+	"stream item": func(f *fixture, v state.Value) func() {
+		run := f.start(state.Options{})
+		f.do(&scheduler.OpenStream{Session: f.session, Execution: run + ":1:1"})
+		f.do(&scheduler.WriteStream{Session: f.session, Execution: run + ":1:1", Items: []state.Value{v}, Ending: &state.StreamEnd{Reason: scheduler.StreamComplete}})
+		return func() { f.delete(f.finish(run, null)) }
+	},
+	"result of an archived run": func(f *fixture, v state.Value) func() {
+		archived := f.finished(v)
+		f.check(f.m.ArchiveNow(f.Context(), []string{archived}))
+		run := f.start(state.Options{}, handle(archived))
+		return func() { f.delete(f.finish(run, null), archived) }
+	},
+	"exception of a called run": func(f *fixture, v state.Value) func() {
+		run := f.start(state.Options{})
+		called := f.end(f.call(run), state.Result{Type: state.ResultError, Error: &state.Error{Type: "E", Pickle: v.Pickle}})
+		return func() { f.delete(f.finish(run, null), called) }
+	},
+	"event": func(f *fixture, v state.Value) func() {
+		f.do(&scheduler.SendEvent{RequestID: f.requestID(), Workspace: f.workspace, Key: "k", Value: v})
+		return nil
+	},
+	"state": func(f *fixture, v state.Value) func() {
+		f.do(&scheduler.SetVariable{RequestID: f.requestID(), Workspace: f.workspace, Name: "s", Value: v})
+		return nil
+	},
+}
+
+func TestNestedReferencesAreKept(t *testing.T) {
+	t.Parallel()
+	for name, hold := range holders {
+		for seed := range uint64(12) {
+			t.Run(fmt.Sprint(name, "/", seed), func(t *testing.T) {
+				f, random := newFixture(t), rand.New(rand.NewPCG(seed, uint64(len(name))))
+				f.m.Reader.Unseal = func(sealed []byte) (string, error) { return string(sealed), nil }
+				if random.IntN(2) == 0 {
+					f.allowReports()
+				}
+				var id, source string
+				if suffix := []string{":1:1", ":1_0", "/i1", ""}[seed%4]; suffix == "" {
+					id, source = f.assetOfRun("a")
+				} else {
+					source = f.finished(value("a"))
+					id = source + suffix
+				}
+				v := f.hide(random, id)
+				if strings.HasPrefix(name, "exception") {
+					v = state.Value{Pickle: base64.StdEncoding.EncodeToString([]byte(id))}
+				}
+				release := hold(f, v)
+				removeAll := func() {
+					f.limit(state.SettingKeepValues, 1)
+					f.delete(source)
+					f.collectAssets(id)
+				}
+				f.finished(value("b"))
+				removeAll()
+				f.expectKept("a")
+				if release != nil {
+					release()
+					removeAll()
+					f.expectKept("")
+				}
+			})
+		}
+	}
+}
+
+func TestNestedAssetExpiresWithItsHolder(t *testing.T) {
+	f := newFixture(t)
+	f.allowReports()
+	id, source := f.assetOfRun("a")
+	holder := f.finished(state.Value{Data: null.Data, Pickle: "opaque", Holds: state.NewHolds([]string{id})})
+	f.delete(source)
+	f.check(f.m.ArchiveNow(t.Context(), []string{holder}))
+	f.collectAssets(id)
+	f.expectKept("a")
+	f.limit(state.SettingKeepDisk, mib/2)
+	f.collectAssets(id)
+	f.expectKept("")
+	v, err := f.m.Reader.WithRun(t.Context(), f.store.View(), holder)
+	if err != nil || !v.LatestAttempt(state.StepID{Run: holder, Number: 1}).Result.Value.Expired() {
+		t.Errorf("the value is not marked as expired: %v", err)
+	}
+}
+
+func TestReportsWaitForTheSchema(t *testing.T) {
+	f := newFixture(t)
+	for _, stored := range []bool{false, true} {
+		argument := state.Value{Data: null.Data, Holds: state.NewHolds([]string{})}
+		run := f.start(state.Options{}, argument)
+		if got := f.store.View().Step(state.StepID{Run: run, Number: 1}).Arguments[0].Holds; (got != nil) != stored || argument.Holds == nil {
+			t.Errorf("schema %d: %v", f.store.View().Schema(), got)
+		}
+		f.allowReports()
+	}
+}
+
+func TestHandleTakenJustBeforeTheRemovalIsHonored(t *testing.T) {
+	f := newFixture(t)
+	indirect, other := f.finished(value("a")), f.finished(value("b"))
+	direct := f.finished(handle(indirect))
+	f.check(f.m.ArchiveNow(t.Context(), []string{indirect, other, direct}))
+	f.beforeCheck = func() {
+		f.beforeCheck = nil
+		f.start(state.Options{}, handle(direct))
+	}
+	f.check(f.m.apply(t.Context(), func(*survey) actions { return actions{indirect: archive.Delete, other: archive.Delete} }))
+	f.expectKept("a")
+}
+
+func TestUnscannableHolderIsReported(t *testing.T) {
+	f := newFixture(t)
+	run := f.start(state.Options{}, value("a")) // its blob does not exist
+	f.finished(value("b"))
+	f.limit(state.SettingKeepValues, 1)
+	f.expectKept("a")
+	if got := f.m.Collection(t.Context()).Unscanned; len(got) != 1 || got[0].RunID != run || got[0].Workspace != "default" {
+		t.Errorf("%+v", got)
+	}
+}
+
+func TestLostArchiveFileBlocksNothing(t *testing.T) {
+	f := newFixture(t)
+	lost := f.finished(value("a"))
+	f.check(f.m.ArchiveNow(t.Context(), []string{lost}))
+	pack := f.store.View().PackByRun(lost)
+	f.m.Reader = archive.NewReader(f.local, "")
+	if keys, err := f.m.Reader.RebuildReferences(t.Context(), f.store.View(), pack); err != nil || len(keys) != 1 || keys[0] != value("a").BlobKey {
+		t.Errorf("a lost list was rebuilt as %q: %v", keys, err)
+	}
+	f.local.Age(blob.Lease)
+	_, err := f.local.Remove(t.Context(), pack.BlobKey)
+	f.check(err)
+	f.m.Reader = archive.NewReader(f.local, "")
+	f.m.Reader.IsLost = func(ctx context.Context, _ *state.View, key string) bool {
+		has, _ := f.local.Has(ctx, key)
+		return !has
+	}
+	f.finished(value("b"))
+	f.limit(state.SettingKeepValues, 1)
+	f.expectKept("a")
+	if got := f.m.Collection(t.Context()).LostFiles; len(got) != 1 || got[0].RunIDs[0] != lost {
+		t.Errorf("%+v", got)
+	}
+	if doc := f.delete(lost); len(doc.Deleted) != 1 {
+		t.Errorf("%+v", doc)
+	}
+	f.expectKept("")
+}

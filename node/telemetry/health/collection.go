@@ -1,0 +1,45 @@
+package health
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/coflux-mesh/coflux/node/apitype"
+)
+
+// collection returns what the leader reports about the removal of old values.
+func (c checker) collection() apitype.Collection {
+	if c.Diagnostics != nil {
+		for _, d := range c.Diagnostics.Nodes {
+			if d.Collection != nil {
+				return *d.Collection
+			}
+		}
+	}
+	return apitype.Collection{}
+}
+
+// fullDiskRemedy returns the advice for a disk that is filling up.
+func (c checker) fullDiskRemedy() string {
+	if delay := c.collection().Delay; delay != "" {
+		return "free other space on that disk. Keeping less history does not help right now: " + delay
+	}
+	return "free space on that disk, or keep less history with 'coflux history set'"
+}
+
+// collectionProblems reports what retention cannot read.
+func (c checker) collectionProblems(r *CheckResult) {
+	collection := c.collection()
+	for _, h := range collection.Unscanned {
+		subject, remedy := (*Subject)(nil), "restore the value from a backup, or replace or delete what holds it"
+		if h.RunID != "" {
+			subject, remedy = &Subject{Workspace: h.Workspace, RunID: h.RunID}, "the run fails if it reads that value: restore it from a backup, or start a new run"
+		}
+		r.addFor(subject, remedy, "%s. Files and results that it refers to may be removed", h.Text)
+	}
+	for _, f := range collection.LostFiles {
+		r.addFor(&Subject{Workspace: f.Workspace},
+			fmt.Sprintf("restore a backup, or free their values with 'coflux runs delete %s%s'", strings.Join(f.RunIDs, " "), workspaceFlag(f.Workspace)),
+			"no node has an archive file of workspace %s, so %d of its runs cannot be read", f.Workspace, f.Runs)
+	}
+}
