@@ -27,8 +27,8 @@ DIR defaults to the current directory. The mesh stores its files and distributes
 that serves the workspace, including nodes that join later. Nodes need neither Git nor internet
 access.
 
-The deployment contains the files that Git tracks or does not ignore. .venv, coflux-data, .env*,
-*.pem and *.key are excluded, unless pyproject.toml lists them:
+The deployment contains the files that Git tracks or does not ignore. .venv, coflux-data,
+coflux.toml, .env*, *.pem and *.key are excluded, unless pyproject.toml lists them:
 
   [tool.coflux]
   name = "shop"                # default: the project's name
@@ -223,6 +223,9 @@ func (a *app) printDeployment(d *deploy.Result, elapsed time.Duration) error {
 
 // deploy deploys a project, showing progress and prompting the user where necessary.
 func (o *deployOptions) deploy(ctx context.Context, a *app, c *client.Client, workspace string, p *deploy.Project) (*deploy.Result, error) {
+	for _, warning := range p.CredentialWarnings() {
+		a.logf("warning: %s", printable(warning))
+	}
 	d := deploy.Deployer{
 		Client: c, WorkspaceID: workspace, WorkspaceName: a.opts.workspace,
 		Replace: o.replace, Script: o.script, Repair: o.repair, ExpectedVersion: o.lastVersion,
