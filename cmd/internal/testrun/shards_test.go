@@ -44,10 +44,16 @@ func TestEveryTestBelongsToAShard(t *testing.T) {
 			}
 		}
 	}
-	err := walkFiles(repository, "test_*.py", func(file string) error {
+	err := walkFiles(repository, "*test*.py", func(file string) error {
+		if strings.HasSuffix(file, "_test.py") {
+			t.Errorf("%s may never run: name it test_*.py", file)
+		}
+		if !strings.HasPrefix(path.Base(file), "test_") {
+			return nil
+		}
 		i := slices.IndexFunc(table.rows, func(r row) bool { return r.tests == pytest && r.covers(path.Dir(file)) })
 		if used[i] = true; i < 0 && path.Dir(file) != "pyexec/sdk/tests" { // TestPackage runs those
-			t.Errorf("%s belongs to no shard: run it in a script, and add a row to .ci/shards", file)
+			t.Errorf("%s belongs to no shard: pass its directory to pytest in a shard's script, such as .ci/pytest, and add it to that shard's row in .ci/shards", file)
 		}
 		return nil
 	})
@@ -85,7 +91,7 @@ func TestEveryShardRuns(t *testing.T) {
 		}
 		for _, want := range wants {
 			if !strings.Contains(code[r.shard], want) {
-				t.Errorf("the shard %s is not in .ci/full, or does not contain %q", r.shard, want)
+				t.Errorf("the shard %s is not in .ci/full, or its function there or its script .ci/%[1]s does not contain %q", r.shard, want)
 			}
 		}
 	}
