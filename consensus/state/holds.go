@@ -8,7 +8,8 @@ import (
 // Holds is the serializer's report of what a value needs at any depth, including inside pickles and
 // blobs. It may repeat the value's References.
 type Holds struct {
-	// IDs has the IDs of assets, and of the runs that own its handles and streams.
+	// IDs has the IDs of assets, of single files (FileID), and of the runs that own its handles and
+	// streams.
 	IDs []string `codec:"i,omitempty"`
 }
 
@@ -36,8 +37,11 @@ func (v *Value) HeldIDs() []string {
 	return v.Holds.IDs
 }
 
-// IsAssetID reports whether an ID in a report is that of an asset, and not that of a run.
-func IsAssetID(id string) bool { return strings.HasPrefix(id, "A") }
+// IsRunID reports whether an ID in a report is that of a run.
+func IsRunID(id string) bool { return strings.HasPrefix(id, "R") }
+
+// FileID returns the ID by which a report names an entry of an asset, which has only a blob key.
+func FileID(blobKey string) string { return "F" + blobKey[:min(len(blobKey), maxHeldIDBytes-1)] }
 
 // withStorableHolds returns r, or a copy without reports if the mesh may still be downgraded. An
 // older node would drop them, and could then not restore an archived run byte for byte.

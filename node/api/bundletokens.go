@@ -57,6 +57,15 @@ func (g tokenGuard) check(ctx context.Context, key string) error {
 		Hint: "ask a mesh administrator to revoke that token; 'coflux doctor' names it"}
 }
 
+// hasNoTokens reports whether none of the blobs is a bundle that may have a token. Only then may they
+// be joined under a hash, which anyone can download: a client can put a joined key into a value.
+func (g tokenGuard) hasNoTokens(ctx context.Context, keys []string) bool {
+	return !slices.ContainsFunc(keys, func(key string) bool {
+		found, err := g.credentials(ctx, key)
+		return err != nil || len(found) > 0
+	})
+}
+
 const (
 	// maxScannedBundles is the number of bundles that are not scanned again.
 	maxScannedBundles = 4096

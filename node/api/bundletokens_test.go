@@ -1,6 +1,7 @@
 package api
 
 import (
+	"context"
 	"net/http"
 	"slices"
 	"testing"
@@ -33,6 +34,11 @@ func TestBundleWithLiveTokenNeedsWorkerRole(t *testing.T) {
 	}
 	if s.Blobs.Hold(t.Context(), []string{versions[0].BlobKey}) == nil {
 		t.Error("it can be passed to a workflow")
+	}
+	s.HashJoined = func(context.Context, string) (string, error) { return "a hash", nil }
+	forged := `{"type":"fragment","format":"pickle","joinedKey":"` + versions[0].BlobKey + `.b"}`
+	if hashes := s.hashPickles(t.Context(), []byte(forged)); len(hashes) != 1 || hashes[versions[0].BlobKey+".b"] != "" {
+		t.Errorf("it can be downloaded as a pickle: %v", hashes)
 	}
 	found := decodeReply[apitype.Diagnostics](t, doRequest(s, "GET", "/api/diagnostics", "")).DeployedTokens
 	if len(found) != 1 || found[0].TokenID != leakedID || found[0].File != "deploy.sh" || !slices.Equal(found[0].Versions, []int{1}) {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/pyexec/parts"
 )
 
 // Scripts expect a blobKey to download as a complete pickle, and some expect it to be the hash of
@@ -107,7 +108,9 @@ func (s *Server) hashPickles(ctx context.Context, doc []byte) map[string]string 
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
 	for joined := range hashes {
-		hashes[joined], _ = s.HashJoined(ctx, joined)
+		if plan, ok := parts.ParseKey(joined); ok && s.guard.hasNoTokens(ctx, plan.Sources()) {
+			hashes[joined], _ = s.HashJoined(ctx, joined)
+		}
 	}
 	return hashes
 }

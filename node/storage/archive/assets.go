@@ -3,9 +3,11 @@ package archive
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/storage/asset"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -31,14 +33,44 @@ func (p *Archiver) DeleteAssets(ctx context.Context, r *scheduler.DeleteAssets) 
 	if err != nil {
 		return err
 	}
-	unused = slices.DeleteFunc(unused, func(id string) bool { return nested[id] || needed.has(id) })
+	names := map[string][]string{} // the IDs by which a value can hold each asset
+	for _, id := range unused {
+		if names[id], err = p.Reader.assetNames(ctx, v, v.Asset(id)); err != nil {
+			return err
+		}
+	}
+	unused = slices.DeleteFunc(unused, func(id string) bool { return nested[id] || slices.ContainsFunc(names[id], needed.has) })
 	for batch := range slices.Chunk(unused, deleteAssetsBatchSize) {
-		err := p.removeUnlessNeeded(ctx, needed, batch, &scheduler.DeleteAssets{Assets: batch, Before: r.Before})
+		var ids []string
+		for _, id := range batch {
+			ids = append(ids, names[id]...)
+		}
+		err := p.removeUnlessNeeded(ctx, needed, ids, &scheduler.DeleteAssets{Assets: batch, Before: r.Before})
 		if err != nil && !errors.Is(err, errNeeded) { // the next round deletes the others
 			return err
 		}
 	}
 	return nil
+}
+
+// assetNames returns the ID of an asset, and those of its files.
+func (p *Reader) assetNames(ctx context.Context, v *state.View, a *state.Asset) ([]string, error) {
+	names := []string{a.ID}
+	if a.Entry != nil {
+		return append(names, state.FileID(a.Entry.BlobKey)), nil
+	}
+	if p.isLost(ctx, v, a.BlobKey) {
+		return names, nil
+	}
+	data, err := p.readBlob(ctx, a.BlobKey)
+	if err != nil {
+		return nil, fmt.Errorf("cannot read the file list of asset %s: %w", a.ID, err)
+	}
+	list, err := asset.Decode(data)
+	for _, e := range list.Entries {
+		names = append(names, state.FileID(e.BlobKey))
+	}
+	return names, err
 }
 
 // nestedAssets returns a set with the assets that are nested in the values of runs and of the cache.
@@ -55,24 +87,31 @@ func (p *Reader) nestedAssets(ctx context.Context, v *state.View) (map[string]bo
 			return nil, s.err
 		}
 		add(s.Assets)
-		switch row := row.(type) {
-		case *state.CachedValue:
+		if isCached(row) {
 			ids, _, err := p.allReferences(ctx, v, &s.Contents)
 			if err != nil {
 				return nil, err
 			}
 			add(ids)
-		case *state.Pack:
-			inventories, err := p.Inventories(ctx, v, row)
-			if err != nil {
-				return nil, err
-			}
-			for _, run := range inventories {
-				if run.Contents != nil && len(run.Contents.Assets) > 0 && row.Has(run.Run) {
-					add(run.Contents.Assets)
-				}
+		}
+	}
+	for pack := range v.Packs() {
+		inventories, err := p.Inventories(ctx, v, pack)
+		if err != nil {
+			return nil, err
+		}
+		for _, run := range inventories {
+			if run.Contents != nil && len(run.Contents.Assets) > 0 && pack.Has(run.Run) {
+				add(run.Contents.Assets)
 			}
 		}
 	}
 	return nested, nil
+}
+
+// isCached reports whether a later call may receive the value in a row.
+func isCached(row state.Row) bool {
+	e, isExecution := row.(*state.Execution)
+	_, isValue := row.(*state.CachedValue)
+	return isValue || isExecution && e.CacheKey != ""
 }

@@ -49,7 +49,7 @@ type Contents struct {
 	// Needs lists the runs whose results, inputs or streams the rows can read. Links lists those
 	// whose outcomes they share, and Calls those that they have called as workflows.
 	Needs, Links, Calls []string
-	// Assets lists the IDs of the assets that are nested in values.
+	// Assets lists the IDs of the assets and files that are nested in values.
 	Assets []string
 	// Unreported lists the content that may refer to further runs and assets.
 	Unreported []Unreported
@@ -225,13 +225,16 @@ func (s *scanner) addValue(v *state.Value) {
 // to expire, because one of the assets does.
 func (s *scanner) addNested(ids []string) (expires bool) {
 	for _, id := range ids {
-		if !state.IsAssetID(id) {
+		if state.IsRunID(id) {
 			s.need(id)
-		} else if a := s.view.Asset(id); a != nil {
+			continue
+		}
+		if a := s.view.Asset(id); a != nil {
 			key := a.BlobKey
 			s.addAsset(&key)
-			s.Assets, expires = append(s.Assets, id), expires || key == state.ExpiredKey
+			expires = expires || key == state.ExpiredKey
 		}
+		s.Assets = append(s.Assets, id)
 	}
 	return expires
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
@@ -14,13 +15,15 @@ import (
 // Needed is the set of runs and assets that must not be removed: the unfinished runs, and whatever
 // they and the rows outside runs can read, directly or indirectly (../../RULES.md 15). It only grows.
 type Needed struct {
-	reader  *Reader
+	reader *Reader
+
+	mu      sync.Mutex        // guards the fields below: the final check of a cancelled removal may still run
 	view    *state.View       // of the last update
-	reasons map[string]string // by the ID of a run or an asset
+	reasons map[string]string // by an ID as in state.Holds
 	// archived holds the contents of runs, by the key of their file and their ID.
 	archived  map[string]map[string]*Contents
 	unscanned []UnscannedHolder
-	err       error // the set is incomplete after a failed update
+	added     []string // the IDs that the current update has added
 }
 
 // UnscannedHolder is something in use with a value whose references are unknown.
@@ -50,15 +53,29 @@ func (p *Reader) Unscanned() []UnscannedHolder {
 }
 
 // Reason returns why a run or an asset is needed, or "" if it is not.
-func (n *Needed) Reason(id string) string { return n.reasons[id] }
+func (n *Needed) Reason(id string) string {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.reasons[id]
+}
 
 // Update adds what has become needed in a later view. It examines only the rows that have changed.
+// After an error, the set is as before.
 func (n *Needed) Update(ctx context.Context, v *state.View) error {
-	if n.err == nil {
-		n.err, n.view = n.update(ctx, v), v
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.added = nil
+	if err := n.update(ctx, v); err != nil {
+		for _, id := range n.added {
+			delete(n.reasons, id)
+		}
+		return err
 	}
-	return n.err
+	n.view = v
+	return nil
 }
+
+func (n *Needed) add(id, reason string) { n.reasons[id], n.added = reason, append(n.added, id) }
 
 // holder is a needed run, or a row outside runs, whose references have yet to be followed.
 type holder struct {
@@ -87,7 +104,8 @@ func (n *Needed) update(ctx context.Context, v *state.View) error {
 			if v.Run(run) == nil || isFinished(v, run) {
 				continue
 			}
-			n.reasons[run], h.rows = notFinished, nil
+			n.add(run, notFinished)
+			h.rows = nil
 		}
 		if n.reasons[run] == notFinished {
 			h.reason = "the unfinished run " + run + " needs it"
@@ -104,7 +122,7 @@ func (n *Needed) update(ctx context.Context, v *state.View) error {
 			if n.reasons[id] != "" {
 				continue
 			}
-			if n.reasons[id] = h.reason; !state.IsAssetID(id) {
+			if n.add(id, h.reason); state.IsRunID(id) {
 				queue = append(queue, holder{run: id, reason: h.reason})
 			}
 		}
@@ -198,30 +216,37 @@ func (n *Needed) contents(ctx context.Context, v *state.View, h holder) (*Conten
 // errNeeded is the error for a removal of something that has become needed in the meantime.
 var errNeeded = errors.New("a run has just started to use it")
 
-// finalCheckTimeout limits how long a removal may keep the leader from making other decisions.
-const finalCheckTimeout = 2 * time.Second
+var errUnchecked = errors.New("cannot check whether it is in use")
+
+// The final check of a removal keeps the leader from making other decisions. If it needs longer than
+// its timeout, for example to scan a new value, it is repeated with twice the timeout.
+const minFinalCheckTimeout, maxFinalCheckTimeout = 50 * time.Millisecond, 4 * time.Second
 
 // removeUnlessNeeded submits a request that removes the runs or assets with the given IDs, or their
 // values. It returns errNeeded if any of them is needed in the state on which it would be decided.
 func (p *Archiver) removeUnlessNeeded(ctx context.Context, n *Needed, ids []string, r scheduler.Request) error {
-	if err := n.Update(ctx, p.State.View()); err != nil { // so that little is left for the final check
-		return err
-	}
-	reply, err := p.DoIf(ctx, r, func(v *state.View) error {
-		ctx, cancel := context.WithTimeout(ctx, finalCheckTimeout)
-		defer cancel()
-		if err := n.Update(ctx, v); err != nil {
+	for timeout := minFinalCheckTimeout; ; timeout *= 2 {
+		if err := n.Update(ctx, p.State.View()); err != nil { // so that little is left for the final check
 			return err
 		}
-		if slices.ContainsFunc(ids, n.has) {
-			return errNeeded
+		reply, err := p.DoIf(ctx, r, func(v *state.View) error {
+			ctx, cancel := context.WithTimeout(ctx, timeout)
+			defer cancel()
+			if err := n.Update(ctx, v); err != nil {
+				return fmt.Errorf("%w: %w", errUnchecked, err)
+			}
+			if slices.ContainsFunc(ids, n.has) {
+				return errNeeded
+			}
+			return nil
+		})
+		if err == nil && reply.Err != nil {
+			return reply.Err
 		}
-		return nil
-	})
-	if err == nil && reply.Err != nil {
-		return reply.Err
+		if !errors.Is(err, errUnchecked) || 2*timeout > maxFinalCheckTimeout {
+			return err
+		}
 	}
-	return err
 }
 
-func (n *Needed) has(id string) bool { return n.reasons[id] != "" }
+func (n *Needed) has(id string) bool { return n.Reason(id) != "" }

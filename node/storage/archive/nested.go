@@ -11,6 +11,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -73,7 +74,7 @@ func (p *Reader) scan(ctx context.Context, v *state.View, part Unreported) ([]st
 		return strings.Fields(string(saved)), nil
 	}
 	content, err := p.blobs.Peek(ctx, part.BlobKey)
-	if errors.Is(err, blob.ErrNotFound) {
+	if errors.Is(err, blob.ErrNotFound) && (p.IsLost == nil || p.IsLost(ctx, v, part.BlobKey)) {
 		return nil, fmt.Errorf("%w, because no node has blob %s", errUnscannable, part.BlobKey)
 	}
 	if err != nil {
@@ -136,37 +137,54 @@ func (p *Reader) scanSealed(v *state.View, r io.Reader) ([]string, error) {
 // idsInPickle is like findIDs for a base64-encoded pickle.
 func idsInPickle(v *state.View, encoded string) []string {
 	pickle, _ := base64.StdEncoding.DecodeString(encoded) // what cannot be decoded cannot be loaded
-	found := map[string]bool{}
-	addIDs(v, pickle, found)
-	return slices.Sorted(maps.Keys(found))
+	f := idFinder{view: v, found: map[string]bool{}}
+	f.search(pickle)
+	return slices.Sorted(maps.Keys(f.found))
 }
 
 const (
 	assetIDBytes = 17
 	// maxIDBytes limits a run ID together with the two bytes after it.
 	maxIDBytes = 32
-	// scanBlockBytes is how much content findIDs reads at a time.
-	scanBlockBytes = 64 << 10
+	// scanBlockBytes is how much content findIDs reads at a time, and overlapBytes how much of the
+	// previous block it searches again.
+	scanBlockBytes, overlapBytes = 64 << 10, 128
 )
 
 // findIDs returns the IDs of the existing assets that occur in content, and those of the existing
-// runs whose executions, inputs or streams do.
+// runs whose executions, inputs or streams do. After a pickled AssetEntry, each blob key counts as a
+// file.
 func findIDs(v *state.View, content io.Reader) ([]string, error) {
-	found, block := map[string]bool{}, make([]byte, maxIDBytes+scanBlockBytes)
+	f, block := idFinder{view: v, found: map[string]bool{}}, make([]byte, overlapBytes+scanBlockBytes)
 	for {
-		n, err := content.Read(block[maxIDBytes:])
-		addIDs(v, block[:maxIDBytes+n], found)
+		n, err := content.Read(block[overlapBytes:])
+		f.search(block[:overlapBytes+n])
 		if err == io.EOF {
-			return slices.Sorted(maps.Keys(found)), nil
+			return slices.Sorted(maps.Keys(f.found)), nil
 		}
 		if err != nil {
 			return nil, err
 		}
-		copy(block, block[n:n+maxIDBytes]) // an ID may span two blocks
+		copy(block, block[n:n+overlapBytes]) // an ID may span two blocks
 	}
 }
 
-func addIDs(v *state.View, data []byte, found map[string]bool) {
+type idFinder struct {
+	view       *state.View
+	found      map[string]bool
+	hasEntries bool
+}
+
+// pickledKey matches a blob key after its length, as pickle writes a short string.
+var pickledKey = regexp.MustCompile(`@([0-9a-f]{64})`)
+
+func (f *idFinder) search(data []byte) {
+	v, found := f.view, f.found
+	if f.hasEntries = f.hasEntries || bytes.Contains(data, []byte("AssetEntry")); f.hasEntries {
+		for _, match := range pickledKey.FindAllSubmatch(data, -1) {
+			found[state.FileID(string(match[1]))] = true
+		}
+	}
 	for start, c := range data {
 		if c != 'A' && c != 'R' {
 			continue

@@ -109,15 +109,12 @@ func (p *Archiver) EvictCached(ctx context.Context, actions map[string]Action) e
 		if s.addValue(&k.Value); s.err != nil {
 			return s.err
 		}
-		evict := action == Delete || action == Expire && slices.ContainsFunc(s.Blobs, func(b Blob) bool { return b.Large })
-		if !evict {
-			ids, _, err := p.Reader.allReferences(ctx, v, &s.Contents)
-			if err != nil {
-				return err
-			}
-			evict = slices.ContainsFunc(ids, func(id string) bool { return actions[id] != Keep })
+		ids, _, err := p.Reader.allReferences(ctx, v, &s.Contents)
+		if s.addNested(ids); err != nil || s.err != nil {
+			return errors.Join(err, s.err)
 		}
-		if evict {
+		if action == Delete || action == Expire && slices.ContainsFunc(s.Blobs, func(b Blob) bool { return b.Large }) ||
+			slices.ContainsFunc(s.Needs, func(needed string) bool { return actions[needed] != Keep }) {
 			entries = append(entries, scheduler.PackedCacheEntry{Workspace: k.Workspace, Key: k.Key, Execution: k.Execution})
 		}
 	}

@@ -35,8 +35,9 @@ func IsUpload(ctx context.Context) bool {
 }
 
 // ClaimUploads claims blobs that were uploaded to another node, so that they stay while it is
-// offline. These claims reach the disk with the next call of Claimed.
+// offline.
 func (l *Local) ClaimUploads(keys ...string) {
+	defer l.claims.saveUploads()
 	l.claims.add(nil, slices.DeleteFunc(slices.Clone(keys), func(key string) bool { return CheckKey(key) != nil })...)
 }
 

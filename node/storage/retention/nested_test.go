@@ -43,6 +43,9 @@ func (f *fixture) collectAssets(ids ...string) {
 	f.check(f.m.DeleteAssets(f.Context(), &scheduler.DeleteAssets{Assets: ids, Before: scheduler.AssetGCCutoff(f.now)}))
 }
 
+// entryPrefix precedes the blob key in a pickled AssetEntry.
+const entryPrefix = "AssetEntry\x94\x8c@"
+
 // hide returns a value that holds the reference with an ID in a random way.
 func (f *fixture) hide(random *rand.Rand, id string) state.Value {
 	content := append(bytes.Repeat([]byte("."), random.IntN(64)), "\x8c\x11"+id+"\x94"...)
@@ -63,6 +66,9 @@ func (f *fixture) hide(random *rand.Rand, id string) state.Value {
 	case 4:
 		if f.store.View().Schema() < state.HoldsSchema {
 			return f.hide(random, id)
+		}
+		if key, isEntry := strings.CutPrefix(id, entryPrefix); isEntry {
+			id = state.FileID(key)
 		}
 		v.Pickle, v.Holds = "opaque", state.NewHolds([]string{state.ExtractRunID(id)})
 	}
@@ -110,19 +116,24 @@ var holders = map[string]func(*fixture, state.Value) (release func()){
 func TestNestedReferencesAreKept(t *testing.T) {
 	t.Parallel()
 	for name, hold := range holders {
-		for seed := range uint64(12) {
+		for seed := range uint64(15) {
 			t.Run(fmt.Sprint(name, "/", seed), func(t *testing.T) {
 				f, random := newFixture(t), rand.New(rand.NewPCG(seed, uint64(len(name))))
 				f.m.Reader.Unseal = func(sealed []byte) (string, error) { return string(sealed), nil }
 				if random.IntN(2) == 0 {
 					f.allowReports()
 				}
-				var id, source string
-				if suffix := []string{":1:1", ":1_0", "/i1", ""}[seed%4]; suffix == "" {
-					id, source = f.assetOfRun("a")
-				} else {
+				var id, asset, source string
+				switch kind := []string{":1:1", ":1_0", "/i1", "asset", "entry"}[seed%5]; kind {
+				case "asset":
+					asset, source = f.assetOfRun("a")
+					id = asset
+				case "entry":
+					asset, source = f.assetOfRun("a")
+					id = entryPrefix + value("a").BlobKey
+				default:
 					source = f.finished(value("a"))
-					id = source + suffix
+					id = source + kind
 				}
 				v := f.hide(random, id)
 				if strings.HasPrefix(name, "exception") {
@@ -132,7 +143,7 @@ func TestNestedReferencesAreKept(t *testing.T) {
 				removeAll := func() {
 					f.limit(state.SettingKeepValues, 1)
 					f.delete(source)
-					f.collectAssets(id)
+					f.collectAssets(asset)
 				}
 				f.finished(value("b"))
 				removeAll()
@@ -199,6 +210,18 @@ func TestUnscannableHolderIsReported(t *testing.T) {
 	if got := f.m.Collection(t.Context()).Unscanned; len(got) != 1 || got[0].RunID != run || got[0].Workspace != "default" {
 		t.Errorf("%+v", got)
 	}
+}
+
+func TestValueOnAnOfflineNodeStopsRemoval(t *testing.T) {
+	f := newFixture(t)
+	f.m.Reader.IsLost = func(context.Context, *state.View, string) bool { return false }
+	f.start(state.Options{}, value("a"))
+	f.finished(value("b"))
+	f.do(&scheduler.PutSetting{Name: state.SettingKeepValues, Value: 1})
+	if err := f.m.enforce(t.Context(), &lastRound{}); err == nil {
+		t.Error("the value was skipped")
+	}
+	f.expectKept("ab")
 }
 
 func TestLostArchiveFileBlocksNothing(t *testing.T) {

@@ -39,7 +39,7 @@ func (c checker) collectionProblems(r *CheckResult) {
 	}
 	for _, f := range collection.LostFiles {
 		r.addFor(&Subject{Workspace: f.Workspace},
-			fmt.Sprintf("restore a backup, or free their values with 'coflux runs delete %s%s'", strings.Join(f.RunIDs, " "), workspaceFlag(f.Workspace)),
+			fmt.Sprintf("restore a backup, or run 'coflux runs delete %s%s'. Their values are freed once none of them is left", strings.Join(f.RunIDs, " "), workspaceFlag(f.Workspace)),
 			"no node has an archive file of workspace %s, so %d of its runs cannot be read", f.Workspace, f.Runs)
 	}
 }

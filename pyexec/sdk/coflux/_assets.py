@@ -7,7 +7,7 @@ import mimetypes
 import os
 from collections.abc import Mapping, Sequence
 from pathlib import Path, PurePosixPath
-from typing import Any, NamedTuple, TypeAlias
+from typing import Any, NamedTuple, SupportsIndex, TypeAlias
 
 from coflux import _context, _held
 
@@ -50,6 +50,10 @@ class AssetEntry(NamedTuple):
         at: the directory; by default, the current one.
         """
         return _restore([self], at)[self.path]
+
+    def __reduce_ex__(self, protocol: SupportsIndex) -> str | tuple[Any, ...]:
+        _held.record(f"F{self.blob_key:.31}")  # see state.FileID
+        return tuple.__reduce_ex__(self, protocol)
 
 
 class Asset:

@@ -13,6 +13,6 @@ ids: contextvars.ContextVar[set[str] | None] = contextvars.ContextVar("coflux_he
 
 
 def record(reference_id: str) -> None:
-    """Records an asset, or the run of an execution, an input or a stream."""
+    """Records an asset or its file, or the run of an execution, an input or a stream."""
     if (held := ids.get()) is not None:
         held.add(reference_id.partition(":")[0].partition("/")[0])

@@ -12,7 +12,7 @@ import zlib
 from object_graphs import Node, Record, Slotted
 
 from coflux import _context
-from coflux._assets import Asset, AssetMetadata
+from coflux._assets import Asset, AssetEntry, AssetMetadata
 from coflux._handles import Execution, Input
 from coflux._runtime._execution import Context
 from coflux._streams import Stream
@@ -38,6 +38,7 @@ REFERENCES = [
     (lambda: Input("Rinput/i3"), "Rinput"),
     (lambda: Stream("Rstream:2_0", 1), "Rstream"),
     (lambda: Asset("Aasset", AssetMetadata(None, 1, 1)), "Aasset"),
+    (lambda: AssetEntry("a", "0" * 64, 1, {}), "F" + "0" * 31),
 ]
 
 CONTAINERS = [

@@ -51,7 +51,7 @@ func TestNeededValuesSurviveRetention(t *testing.T) {
 
 	receivers, sources := map[string]string{}, []string{e2e.SubmitNoWait(n, "references/unneeded")}
 	for seed := range seeds {
-		for _, kind := range []string{"file", "asset", "handle", "stream"} {
+		for _, kind := range []string{"file", "asset", "entry", "handle", "stream"} {
 			for _, holder := range []string{"queued", "received", "result", "state"} {
 				args := []string{fmt.Sprint(seed), kind, holder}
 				receivers[strings.Join(args, " ")] = e2e.SubmitNoWait(n, append([]string{"references/receiver"}, args...)...)

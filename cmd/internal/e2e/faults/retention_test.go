@@ -129,7 +129,7 @@ func TestValuesInUseSurviveDeletion(t *testing.T) {
 		if o := n2.CLI(append([]string{"runs", "delete", "--yes"}, runs...)...); o.Status != 0 {
 			return o.String()
 		}
-		if o := n2.CLI("history"); !strings.Contains(o.Stderr, "offline") {
+		if o := n2.CLI("history"); !strings.Contains(o.Stderr, "is offline") {
 			return o.String()
 		}
 		return ""

@@ -83,9 +83,11 @@ def items(case):
 
 
 def make(kind, case):
-    if kind in ("file", "asset"):
+    if kind in ("file", "asset", "entry"):
         pathlib.Path("data").write_bytes(content(case))
-        return coflux.File("data") if kind == "file" else coflux.asset("data")
+        if kind == "file":
+            return coflux.File("data")
+        return coflux.asset("data") if kind == "asset" else coflux.asset("data")["data"]
     if kind == "handle":
         handle = produce.submit(case)
         handle.result()
@@ -98,7 +100,7 @@ def make(kind, case):
 def read(kind, reference):
     if kind == "file":
         return reference.read_bytes()
-    if kind == "asset":
+    if kind in ("asset", "entry"):
         reference.restore(at="restored")
         return pathlib.Path("restored/data").read_bytes()
     return reference.result() if kind == "handle" else b"".join(reference)

@@ -40,13 +40,12 @@ func (c *collector) readWithTime(ctx context.Context) (v *state.View, readAt int
 }
 
 // deleteUnusedAssets removes the rows of assets that were unreferenced at the log time readAt,
-// unless they have been used since.
-func (c *collector) deleteUnusedAssets(ctx context.Context, readAt int64, unused []string) error {
+// unless they have been used since. A failure must not keep other blobs, so it only sets assetsErr.
+func (c *collector) deleteUnusedAssets(ctx context.Context, readAt int64, unused []string) {
 	if len(unused) == 0 {
-		return nil
+		return
 	}
 	if err := c.deleteAssets(ctx, &scheduler.DeleteAssets{Assets: unused, Before: scheduler.AssetGCCutoff(readAt)}); err != nil {
-		return fmt.Errorf("cannot remove unreferenced assets yet: %w", err)
+		c.assetsErr = fmt.Errorf("cannot remove unreferenced assets yet: %w", err)
 	}
-	return nil
 }

@@ -49,6 +49,8 @@ type collector struct {
 	claims       claimHolder
 	onClaimed    func(key string) // called for each blob that only a claim keeps; may be nil
 	grace        time.Duration
+
+	assetsErr error // why unused assets were not deleted
 }
 
 // References reads the references to blobs that are stored outside the rows of the state.
@@ -109,9 +111,7 @@ func (c *collector) round(ctx context.Context) (removed int, err error) {
 	if err != nil {
 		return 0, err
 	}
-	if err := c.deleteUnusedAssets(ctx, view.Time(), unused); err != nil { // their files are removed in a later round
-		return 0, err
-	}
+	c.deleteUnusedAssets(ctx, view.Time(), unused) // their files are removed in a later round
 	return c.removeAll(ctx, candidates, view.Index(), nil)
 }
 

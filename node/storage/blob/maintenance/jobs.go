@@ -6,6 +6,7 @@ import (
 	"io"
 	"net/url"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
@@ -63,6 +64,7 @@ type Jobs struct {
 	Config
 	repairs     repairs
 	collections collections
+	lost        sync.Map // the keys for which IsLost has returned true
 }
 
 // New returns the jobs without starting them. Repair, Collect and Sync run them.
@@ -75,17 +77,17 @@ func (j *Jobs) references() References {
 	return References{ArchiveRefs: j.ArchiveRefs, Assets: AssetLists(j.Mesh), LogRefs: j.fetchLogRefs, IsLost: j.IsLost, RebuildRefs: j.RebuildRefs}
 }
 
-// IsLost reports whether a blob that v refers to is gone for good: all nodes are online, neither they
-// nor the buckets have it, and it was not removed because its row has changed since v.
+// IsLost reports whether a blob that v refers to is gone for good: neither the nodes nor the buckets
+// had it while all nodes were online, and it was not removed because its row has changed since v.
 func (j *Jobs) IsLost(ctx context.Context, v *state.View, key string) bool {
-	if _, complete := j.LiveNodes(); !complete {
-		return false
-	}
+	_, wasComplete := j.LiveNodes()
 	content, err := j.Mesh.Peek(ctx, key)
 	if err == nil {
 		_ = content.Close() // nothing was read
+		j.lost.Delete(key)
 	}
-	if _, complete := j.LiveNodes(); !complete || !errors.Is(err, blob.ErrNotFound) {
+	_, wasLost := j.lost.Load(key)
+	if _, complete := j.LiveNodes(); !errors.Is(err, blob.ErrNotFound) || !wasLost && !(wasComplete && complete) {
 		return false
 	}
 	latest, err := j.Read(ctx)
@@ -97,6 +99,7 @@ func (j *Jobs) IsLost(ctx context.Context, v *state.View, key string) bool {
 			return false
 		}
 	}
+	j.lost.Store(key, true)
 	return true
 }
 

@@ -63,6 +63,9 @@ func (c *collector) reclaim(ctx context.Context) (removed int, err error) {
 	if err != nil {
 		return 0, err
 	}
+	if slices.ContainsFunc(c.members(), func(node string) bool { return !slices.Contains(nodes, node) }) {
+		return 0, errors.New("a node has just come online")
+	}
 	if err := checkClaimsKnown(view, nodes, c.logTime()); err != nil {
 		return 0, err
 	}
@@ -84,9 +87,7 @@ func (c *collector) unreferenced(ctx context.Context, nodes []string) (map[strin
 	if err != nil {
 		return nil, err
 	}
-	if err := c.deleteUnusedAssets(ctx, readAt, unused); err != nil {
-		return nil, err
-	}
+	c.deleteUnusedAssets(ctx, readAt, unused)
 	candidates := map[string][]string{}
 	for _, node := range nodes {
 		err := c.claims.stored(ctx, node, func(key string) {
@@ -124,9 +125,7 @@ func checkClaimsKnown(v *state.View, queried []string, now int64) error {
 		case slices.Contains(queried, m.ID) && isRecent(m.UpgradedToSchema4At()):
 			return errors.New("node " + m.Name + " was upgraded in the last two hours")
 		case slices.Contains(queried, m.ID):
-		case !m.Removed && m.UnreachableSince == 0:
-			return errors.New("node " + m.Name + " has just joined the mesh or gone offline")
-		case !isRecent(cmp.Or(m.UnreachableSince, m.RemovedAt, m.LeavingAt)):
+		case (m.Removed || m.UnreachableSince > 0) && !isRecent(cmp.Or(m.UnreachableSince, m.RemovedAt, m.LeavingAt)):
 		case unshared != "":
 			return errors.New("node " + m.Name + " has gone offline or left the mesh in the last two hours, and " + unshared)
 		case hasExecutions(v, m.ID):

@@ -245,6 +245,7 @@ func TestReclaimWaitsForUnknownClaims(t *testing.T) {
 		"just removed":        {state.Member{ID: "x", Removed: true, LeavingAt: longAgo, RemovedAt: recently}, false},
 		"removed long ago":    {state.Member{ID: "x", Removed: true, LeavingAt: longAgo}, true},
 		"offline":             {state.Member{ID: "x", Schema: 5, UnreachableSince: recently}, true},
+		"just gone offline":   {state.Member{ID: "x", Schema: 5}, true},
 		"offline with 0.3.0":  {state.Member{ID: "x", Schema: 4, UnreachableSince: recently}, false},
 		"offline with work":   {state.Member{ID: "busy", Schema: 5, UnreachableSince: recently}, false},
 		"long offline":        {state.Member{ID: "x", UnreachableSince: longAgo}, true},
@@ -254,6 +255,22 @@ func TestReclaimWaitsForUnknownClaims(t *testing.T) {
 		if err := checkClaimsKnown(h.store.View(), []string{"a"}, now); (err == nil) != c.known {
 			t.Errorf("%s: %v", name, err)
 		}
+	}
+}
+
+func TestNodeThatComesOnlineStopsTheRound(t *testing.T) {
+	h, c := newGCFixture(t)
+	s := &gcSim{gcFixture: h, random: rand.New(rand.NewPCG(1, 2))}
+	h.put("unreferenced")
+	h.age()
+	views := [][]string{{"a"}, {"a", "b"}}
+	c.peers, c.claims, c.logTime = s, s, func() int64 { return 0 }
+	c.members = func() (live []string) {
+		live, views = views[0], views[1:]
+		return live
+	}
+	if removed, err := c.reclaim(t.Context()); removed != 0 || err == nil {
+		t.Errorf("%d removed without the claims of b: %v", removed, err)
 	}
 }
 

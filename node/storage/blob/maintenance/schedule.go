@@ -104,8 +104,12 @@ func (j *Jobs) CollectOnce(ctx context.Context) (removed int, err error) {
 	c.onClaimed = func(key string) { claimedBytes += j.Local.Size(key) }
 	defer func() { j.collections.claimedBytes.Store(claimedBytes) }()
 	if removed, err = c.reclaim(ctx); err == nil {
-		j.collections.delayed.Store("")
-		return removed, nil
+		reason := ""
+		if c.assetsErr != nil {
+			reason = c.assetsErr.Error()
+		}
+		j.collections.delayed.Store(reason)
+		return removed, c.assetsErr
 	}
 	reason := leasesApply + err.Error()
 	unleased, err := c.round(ctx)

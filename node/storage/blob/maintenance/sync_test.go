@@ -87,3 +87,24 @@ func TestArchiveHasReferencedBlobs(t *testing.T) {
 		t.Error("a node that is not in a mesh wrote to the bucket")
 	}
 }
+
+func TestFailedRemovalIsRetried(t *testing.T) {
+	store := s3test.New(t)
+	syncer, key := &bucketSync{bucket: newTestMeshBucket("s3://bucket")}, blob.KeyOf([]byte("x"))
+	b, err := syncer.bucket.open()
+	if err == nil {
+		err = b.Put(t.Context(), objectKey(key), 1, strings.NewReader("x"))
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	syncer.known = map[string]bool{key: true}
+	cancelled, cancel := context.WithCancel(t.Context())
+	cancel()
+	if n, err := syncer.remove(cancelled, b, nil); n != 0 || err == nil || syncer.known[key] {
+		t.Errorf("%d removed: %v; known: %v", n, err, syncer.known)
+	}
+	if n, err := syncer.remove(t.Context(), b, nil); n != 1 || err != nil || len(s3test.Objects(t, store)) > 0 {
+		t.Errorf("%d removed: %v", n, err)
+	}
+}
