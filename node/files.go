@@ -11,6 +11,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/audit"
 	"github.com/coflux-mesh/coflux/node/mesh/members"
 	"github.com/coflux-mesh/coflux/node/mesh/peers"
+	"github.com/coflux-mesh/coflux/node/secret/vault"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/node/storage/blob"
 	"github.com/coflux-mesh/coflux/node/storage/blob/maintenance"
@@ -88,8 +89,17 @@ func (n *Node) openFiles() error {
 	}
 	n.blobs.Mesh = blob.NewMesh(cfg)
 	n.archive = archive.NewReader(n.blobs.Mesh, filepath.Join(n.dir.Path(), "index"))
-	n.archive.Unseal = func(sealed []byte) (string, error) { return n.keys.Vault.Open("", "value", sealed) }
+	n.archive.Unseal = n.unsealValue
 	return nil
+}
+
+// unsealValue decrypts a value that an agent has sealed.
+func (n *Node) unsealValue(sealed []byte) (string, error) {
+	v, err := vault.New(n.keys.Secrets().Keys("values")...)
+	if err != nil {
+		return "", err
+	}
+	return v.Open("", "value", sealed)
 }
 
 // maxMetricsBytes is the maximum disk space that a node uses for metrics.

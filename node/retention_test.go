@@ -68,6 +68,56 @@ def send():
     return handle.id
 `
 
+const sealedHandleFlows = `
+import dataclasses, os
+import coflux
+
+@dataclasses.dataclass
+class Message:
+    secret: str
+    handle: object = dataclasses.field(repr=False)
+
+@coflux.task
+def produce():
+    return 1
+
+@coflux.workflow(secrets=("API_KEY",))
+def send():
+    handle = produce.submit()
+    handle.result()
+    coflux.send_event("sealed", Message(os.environ["API_KEY"], handle))
+    return handle.id
+`
+
+// awaitKeptByEvent waits until the run that has returned the ID of one of its executions cannot be
+// deleted because of an event.
+func awaitKeptByEvent(t *testing.T, n *Node, result *state.Result) {
+	t.Helper()
+	if result.Value == nil {
+		t.Fatalf("%+v", result.Error)
+	}
+	run := state.ExtractRunID(strings.Trim(string(result.Value.Data), `"`))
+	testkit.Eventually(t, time.Minute, "the event keeps the run", func() bool {
+		doc, err := n.retention.Load().Delete(t.Context(), &apitype.DeleteRunsRequest{WorkspaceID: n.store.View().RunWorkspace(run), RunIDs: []string{run}, DryRun: true})
+		return err == nil && strings.Contains(doc.Failed[run], "event")
+	})
+}
+
+func TestHandleBesideASecretKeepsItsRun(t *testing.T) {
+	t.Parallel()
+	dir := module(t, "sealed", sealedHandleFlows)
+	n := startNode(t, "one", func(c *Config) { c.Repos, c.Path = []string{"sealed"}, []string{dir} })
+	workspace, err := decideWithRetry(t.Context(), n, &scheduler.CreateWorkspace{Project: "default", Name: "default", Ensure: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	id := workspace.Response.WorkspaceID
+	if reply, err := decideWithRetry(t.Context(), n, &scheduler.SetSecret{Workspace: id, Name: "API_KEY", Sealed: n.keys.Vault.Seal(id, "API_KEY", "a long secret")}); err != nil || reply.Err != nil {
+		t.Fatal(err, reply.Err)
+	}
+	awaitKeptByEvent(t, n, submit(t, n, "sealed", "send"))
+}
+
 // No scan could find this handle.
 func TestReportedHandleKeepsItsRun(t *testing.T) {
 	t.Parallel()
@@ -82,9 +132,5 @@ func TestReportedHandleKeepsItsRun(t *testing.T) {
 		entry, err := scratch.Entry(n.logTime()).Encode()
 		return n.retention.Load() != nil && err == nil && n.host.Propose(ctx, entry) == nil
 	})
-	run := state.ExtractRunID(strings.Trim(string(submit(t, n, "hidden", "send").Value.Data), `"`))
-	testkit.Eventually(t, time.Minute, "the event keeps the run", func() bool {
-		doc, err := n.retention.Load().Delete(ctx, &apitype.DeleteRunsRequest{WorkspaceID: n.store.View().RunWorkspace(run), RunIDs: []string{run}, DryRun: true})
-		return err == nil && strings.Contains(doc.Failed[run], "event")
-	})
+	awaitKeptByEvent(t, n, submit(t, n, "hidden", "send"))
 }

@@ -6,7 +6,11 @@ import (
 	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler"
 )
+
+var errLost = &scheduler.Error{Code: scheduler.CodeInternal, Message: "no node has one of the archive files, so its runs cannot be read or listed",
+	Hint: "'coflux doctor' names the runs: restore a backup, or delete them"}
 
 // isLost reports whether a blob that v refers to is gone for good. What only that blob refers to
 // can never be read, so it must not keep anything from being removed.

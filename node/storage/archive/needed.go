@@ -81,21 +81,25 @@ func (n *Needed) add(id, reason string) { n.reasons[id], n.added = reason, appen
 type holder struct {
 	run    string
 	rows   []state.Row // nil for all rows of the run
-	reason string      // for the runs and assets that it refers to
+	reason string      // for what it refers to; "" for a row outside runs
 }
 
 func (n *Needed) update(ctx context.Context, v *state.View) error {
 	var queue []holder
 	changed := map[string][]state.Row{} // by run
 	for row := range v.RowsNotIn(n.view) {
-		switch row.(type) {
+		switch row := row.(type) {
 		case *state.CachedValue, *state.Request: // nothing depends on them
 			continue
+		case *state.Variable:
+			if v.Variable(row.Workspace, row.Name).Value == nil {
+				continue // the history of a deleted state must not keep personal data from being erased
+			}
 		}
 		if run := state.RunOf(row); run != "" {
 			changed[run] = append(changed[run], row)
 		} else {
-			queue = append(queue, holder{rows: []state.Row{row}, reason: "a state, a queued event, a schedule or a trigger refers to it"})
+			queue = append(queue, holder{rows: []state.Row{row}})
 		}
 	}
 	for run, rows := range changed {
@@ -117,6 +121,9 @@ func (n *Needed) update(ctx context.Context, v *state.View) error {
 		ids, err := n.references(ctx, v, h)
 		if err != nil {
 			return err
+		}
+		if h.reason == "" && len(ids) > 0 {
+			h.reason = h.String() + " refers to it"
 		}
 		for _, id := range ids {
 			if n.reasons[id] != "" {

@@ -28,8 +28,9 @@ type Blobs interface {
 
 // Reader reads archived runs. Every node has one.
 type Reader struct {
-	// Unseal decrypts a value that contains a secret. IsLost reports whether a blob that v refers to
-	// is gone for good. Both may be nil, and must be set before the Reader is used.
+	// Unseal decrypts a value that contains a secret. IsLost reports whether a blob is gone for
+	// good; unless v is nil, it must not have been replaced since v. Both may be nil, and must be set
+	// before the Reader is used.
 	Unseal func(sealed []byte) (string, error)
 	IsLost func(ctx context.Context, v *state.View, key string) bool
 
@@ -86,6 +87,10 @@ func (p *Reader) open(ctx context.Context, key string) (*file, error) {
 		return f.reader, nil
 	}
 	p.mu.Unlock()
+	if p.isLost(ctx, nil, key) { // fetching it would take longer than clients wait
+		p.lostFiles.Store(key, true)
+		return nil, errLost
+	}
 	path, err := p.blobs.Path(ctx, key)
 	if err != nil {
 		return nil, err

@@ -94,6 +94,30 @@ func withLinkingRuns(v *state.View, runs []string) map[string][]readyRun {
 	return out
 }
 
+// CachedHandles returns the runs in the tables whose results a later call may receive from the cache,
+// and that hold handles to other runs with an action. It returns those other runs for each.
+func (p *Archiver) CachedHandles(ctx context.Context, actions map[string]Action) (map[string][]string, error) {
+	v, held := p.State.View(), map[string][]string{}
+	for row := range v.Rows() {
+		e, ok := row.(*state.Execution)
+		if !ok || !isCached(e) || e.Result == nil || e.Result.Value == nil {
+			continue
+		}
+		s := scanner{Reader: p.Reader, ctx: ctx, view: v}
+		s.addValue(e.Result.Value)
+		ids, _, err := p.Reader.allReferences(ctx, v, &s.Contents)
+		if err := errors.Join(s.err, err); err != nil {
+			return nil, err
+		}
+		for _, id := range ids {
+			if id != e.Run && actions[id] != Keep {
+				held[e.Run] = append(held[e.Run], id)
+			}
+		}
+	}
+	return held, nil
+}
+
 // EvictCached removes the cached values that actions remove from archived runs, or that hold handles
 // to those runs.
 func (p *Archiver) EvictCached(ctx context.Context, actions map[string]Action) error {

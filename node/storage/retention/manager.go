@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -168,7 +170,11 @@ func (m *Manager) apply(ctx context.Context, choose func(*survey) actions) error
 	if err := scheduler.CheckRetentionSupported(s.view); err != nil {
 		return err
 	}
-	if unarchived := s.byPack(planned)[""]; len(unarchived) > 0 {
+	cachedHandles, err := m.CachedHandles(ctx, planned) // only archived results can be evicted
+	if err != nil {
+		return err
+	}
+	if unarchived := slices.AppendSeq(s.byPack(planned)[""], maps.Keys(cachedHandles)); len(unarchived) > 0 {
 		if err := m.ArchiveNow(ctx, unarchived); err != nil {
 			return err
 		}
@@ -176,6 +182,14 @@ func (m *Manager) apply(ctx context.Context, choose func(*survey) actions) error
 			return err
 		}
 		planned = choose(s)
+		if cachedHandles, err = m.CachedHandles(ctx, planned); err != nil {
+			return err
+		}
+	}
+	for _, held := range cachedHandles {
+		for _, id := range held {
+			delete(planned, id)
+		}
 	}
 	defer m.Collect()
 	if err := m.EvictCached(ctx, planned); err != nil {

@@ -109,7 +109,7 @@ var holders = map[string]func(*fixture, state.Value) (release func()){
 	},
 	"state": func(f *fixture, v state.Value) func() {
 		f.do(&scheduler.SetVariable{RequestID: f.requestID(), Workspace: f.workspace, Name: "s", Value: v})
-		return nil
+		return func() { f.do(&scheduler.DeleteVariable{RequestID: f.requestID(), Workspace: f.workspace, Name: "s"}) }
 	},
 }
 
@@ -151,7 +151,9 @@ func TestNestedReferencesAreKept(t *testing.T) {
 				if release != nil {
 					release()
 					removeAll()
-					f.expectKept("")
+					if name != "state" || id != asset { // a state's history keeps its assets
+						f.expectKept("")
+					}
 				}
 			})
 		}
@@ -199,6 +201,26 @@ func TestHandleTakenJustBeforeTheRemovalIsHonored(t *testing.T) {
 	}
 	f.check(f.m.apply(t.Context(), func(*survey) actions { return actions{indirect: archive.Delete, other: archive.Delete} }))
 	f.expectKept("a")
+}
+
+func TestCachedResultWithANestedHandleIsAMiss(t *testing.T) {
+	cached := state.Options{Cache: &state.Cache{All: true}}
+	for seed := range uint64(8) {
+		f := newFixture(t)
+		f.m.Reader.Unseal = func(sealed []byte) (string, error) { return string(sealed), nil }
+		source := f.finished(value("a"))
+		holder := f.finish(f.start(cached), f.hide(rand.New(rand.NewPCG(seed, 0)), source+":1:1"))
+		if seed&1 == 0 {
+			f.check(f.m.ArchiveNow(t.Context(), []string{holder}))
+		}
+		action := []archive.Action{archive.Delete, archive.Expire}[seed>>1&1]
+		f.check(f.m.apply(t.Context(), func(*survey) actions { return actions{source: action} }))
+		f.expectKept("")
+		run := f.start(cached)
+		if result := f.store.View().LatestAttempt(state.StepID{Run: run, Number: 1}).Result; result != nil {
+			t.Errorf("seed %d: %+v", seed, result)
+		}
+	}
 }
 
 func TestUnscannableHolderIsReported(t *testing.T) {

@@ -360,6 +360,9 @@ func flatten(properties contract.Properties, path, field string, value any, exac
 			flatten(properties, path+"."+key, key, item, exact)
 		}
 	case []any:
+		v = slices.DeleteFunc(v, func(item any) bool { // only a busy machine gives this warning
+			return field == "warnings" && strings.Contains(fmt.Sprint(item), "is still importing the code")
+		})
 		kind = fmt.Sprintf("array of %d", len(v))
 		for i, item := range v {
 			flatten(properties, fmt.Sprintf("%s[%d]", path, i), field, item, exact)

@@ -78,7 +78,8 @@ func (j *Jobs) references() References {
 }
 
 // IsLost reports whether a blob that v refers to is gone for good: neither the nodes nor the buckets
-// had it while all nodes were online, and it was not removed because its row has changed since v.
+// had it while all nodes were online, and it was not removed because its row has changed since v,
+// which may be nil.
 func (j *Jobs) IsLost(ctx context.Context, v *state.View, key string) bool {
 	_, wasComplete := j.LiveNodes()
 	content, err := j.Mesh.Peek(ctx, key)
@@ -89,6 +90,9 @@ func (j *Jobs) IsLost(ctx context.Context, v *state.View, key string) bool {
 	_, wasLost := j.lost.Load(key)
 	if _, complete := j.LiveNodes(); !errors.Is(err, blob.ErrNotFound) || !wasLost && !(wasComplete && complete) {
 		return false
+	}
+	if v == nil {
+		return true
 	}
 	latest, err := j.Read(ctx)
 	if err != nil {
