@@ -7,8 +7,15 @@ import (
 	"github.com/coflux-mesh/coflux/node/testkit/mutation"
 )
 
-// TestSimulatorDetectsMutations checks that the simulator catches the planted bugs.
-func TestSimulatorDetectsMutations(t *testing.T) { mutationSuite.CheckCaught(t) }
+// These check that the simulator catches the planted bugs. Each half has a shard.
+func TestSimulatorDetectsMutations1(t *testing.T) { checkCaught(t, mutations[:len(mutations)/2]) }
+func TestSimulatorDetectsMutations2(t *testing.T) { checkCaught(t, mutations[len(mutations)/2:]) }
+
+func checkCaught(t *testing.T, bugs []mutation.Bug) {
+	suite := mutationSuite
+	suite.Bugs = bugs
+	suite.CheckCaught(t)
+}
 
 // TestMutationsNamePassingTests runs the tests that catch the bugs, without the bugs.
 func TestMutationsNamePassingTests(t *testing.T) { mutationSuite.CheckPass(t) }
@@ -188,7 +195,7 @@ var mutations = []mutation.Bug{
 	{"requests from an archived workspace's sessions are accepted", "", "scheduler/steps.go", " || d.archived(s.Workspace)", ""},
 	{"an archived workspace is recreated", "", "scheduler/sessions.go", "if previous == nil || previous.Project", "if !previous.Live() || previous.Project"},
 	{"a base workspace can be archived", "", "scheduler/workspaces.go", "for other := range d.WorkspacesByBase(w.ID) {", "for other := range d.WorkspacesByBase(\"\") {"},
-	{"a workspace inherits from itself", "", "scheduler/workspaces.go", "case d.Inherits(base, w.ID):", "case false:"},
+	{"a workspace inherits from itself", "WorkspaceNamesAndBases$", "scheduler/workspaces.go", "case d.Inherits(base, w.ID):", "case false:"},
 	{"duplicate workspace names are accepted", "", "scheduler/workspaces.go", "other != nil && other.ID != w.ID", "other != nil && false"},
 	{"a late duplicate of a change is applied again", "", "scheduler/workspaces.go", "d.previousResponse(requestID); previous != \"\"", "d.previousResponse(requestID); false"},
 	{"a step can be rerun in any workspace", "", "scheduler/rerun.go", " || !d.Inherits(w.ID, baseWorkspace)", ""},
