@@ -1,7 +1,10 @@
 package leader
 
 import (
+	"errors"
+
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
@@ -24,6 +27,10 @@ func (l *leader) retryAfterRestore(run string, p *pending, err error) {
 	}
 	if l.ctx.Err() != nil {
 		p.done(scheduler.Reply{}, ErrNotLeading)
+		return
+	}
+	if errors.Is(err, archive.ErrLost) {
+		p.done(scheduler.Reply{Err: new(*archive.ErrLost)}, nil)
 		return
 	}
 	l.Log.Error("cannot read archived run", "run", run, "error", err)

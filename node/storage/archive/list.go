@@ -144,7 +144,7 @@ func (p *Reader) list(ctx context.Context, key string) ([]Run, error) {
 	if runs, ok := p.lists.Get(key); ok {
 		return runs, nil
 	}
-	path, err := p.blobs.Path(ctx, key)
+	path, err := p.filePath(ctx, key)
 	if err != nil {
 		return nil, err
 	}

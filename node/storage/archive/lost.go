@@ -9,8 +9,19 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-var errLost = &scheduler.Error{Code: scheduler.CodeInternal, Message: "no node has one of the archive files, so its runs cannot be read or listed",
+// ErrLost is the error for reading an archive file that no node has.
+var ErrLost = &scheduler.Error{Code: scheduler.CodeInternal, Message: "no node has one of the archive files, so its runs cannot be read or listed",
 	Hint: "'coflux doctor' names the runs: restore a backup, or delete them"}
+
+// filePath returns the path of an archive file. It does not try to fetch a lost one, which would take
+// longer than clients wait.
+func (p *Reader) filePath(ctx context.Context, key string) (string, error) {
+	if p.isLost(ctx, nil, key) {
+		p.lostFiles.Store(key, true)
+		return "", ErrLost
+	}
+	return p.blobs.Path(ctx, key)
+}
 
 // isLost reports whether a blob that v refers to is gone for good. What only that blob refers to
 // can never be read, so it must not keep anything from being removed.

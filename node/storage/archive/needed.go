@@ -185,7 +185,7 @@ func (h holder) String() string {
 	}
 	switch row := h.rows[0].(type) {
 	case *state.Variable:
-		return "state " + row.Name
+		return "state " + row.Name + " or its history"
 	case *state.Event:
 		return "the queued event " + row.Key
 	case *state.Schedule:

@@ -87,11 +87,7 @@ func (p *Reader) open(ctx context.Context, key string) (*file, error) {
 		return f.reader, nil
 	}
 	p.mu.Unlock()
-	if p.isLost(ctx, nil, key) { // fetching it would take longer than clients wait
-		p.lostFiles.Store(key, true)
-		return nil, errLost
-	}
-	path, err := p.blobs.Path(ctx, key)
+	path, err := p.filePath(ctx, key)
 	if err != nil {
 		return nil, err
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/base64"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"strings"
@@ -268,6 +269,9 @@ func TestLostArchiveFileBlocksNothing(t *testing.T) {
 	f.expectKept("a")
 	if got := f.m.Collection(t.Context()).LostFiles; len(got) != 1 || got[0].RunIDs[0] != lost {
 		t.Errorf("%+v", got)
+	}
+	if _, err := f.m.Reader.List(t.Context(), f.store.View(), archive.Query{Workspace: f.workspace, Limit: 10}); !errors.Is(err, archive.ErrLost) {
+		t.Errorf("listing its runs: %v", err)
 	}
 	if doc := f.delete(lost); len(doc.Deleted) != 1 {
 		t.Errorf("%+v", doc)

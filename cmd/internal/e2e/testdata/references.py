@@ -44,12 +44,14 @@ def attribute(container):
     return container.content
 
 
+MANY_OBJECTS = (lambda x: [x, *(Plain(n) for n in range(40))], first)
+
 CONTAINERS = [
     (lambda x: [x], first),
     (lambda x: (x, 1), first),
     (lambda x: {0: x, "ids": list(range(2000))}, first),
     (lambda x: [x, "x" * 70_000], first),
-    (lambda x: [x, *(Plain(n) for n in range(40))], first),
+    MANY_OBJECTS,
     (lambda x: collections.deque([x]), first),
     (lambda x: collections.OrderedDict([(0, x)]), first),
     (lambda x: Pair(x, os.urandom(SIZE)), attribute),
@@ -64,8 +66,10 @@ def containers(seed, kind, holder):
     """Returns the containers of a case, innermost first."""
     generator = random.Random(f"{seed} {kind} {holder}")
     chosen = generator.choices(CONTAINERS, k=generator.randint(1, 4))
-    # A state refuses the references that are visible in its JSON.
-    return [(Plain, attribute), *chosen] if holder == "state" else chosen
+    if holder != "state":
+        return chosen
+    # A state refuses the references that it can see. It sees all in a value with many objects.
+    return [(Plain, attribute), *(c for c in chosen if c is not MANY_OBJECTS)]
 
 
 def content(case):
