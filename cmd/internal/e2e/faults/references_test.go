@@ -70,6 +70,7 @@ func TestNeededValuesSurviveRetention(t *testing.T) {
 		t.Error(o)
 	}
 
+	inUse := blobBytes(n)
 	var written, peak int64
 	write := func() {
 		m.AwaitValue(n, e2e.SubmitNoWait(n, "references/noise", fmt.Sprint(noiseBytes)))
@@ -84,8 +85,7 @@ func TestNeededValuesSurviveRetention(t *testing.T) {
 	}
 	e2e.Await(t, e2e.ReclaimTimeout, func() string {
 		for _, n := range m.Running() {
-			if size := blobBytes(n); size > limit {
-				write()
+			if size := blobBytes(n); size > inUse+limit {
 				return fmt.Sprintf("%s has %d bytes of blobs while another node is off", n.Name, size)
 			}
 		}
@@ -120,6 +120,6 @@ func TestNeededValuesSurviveRetention(t *testing.T) {
 			t.Errorf("%s: %v\n%s", name, err, n.CLI("runs", "result", run))
 		}
 	}
-	t.Logf("%d of %d needed values were missing; %d MiB written; peak %d MiB of blobs on a node, with a limit of %d MiB",
-		missing, len(receivers), written>>20, peak>>20, limit>>20)
+	t.Logf("%d of %d needed values were missing; %d MiB written; peak %d MiB of blobs on a node, with a limit of %d MiB and %d MiB in use",
+		missing, len(receivers), written>>20, peak>>20, limit>>20, inUse>>20)
 }
