@@ -14,7 +14,7 @@ const LATE_REASONS = {
 };
 
 // The page that each health check links to. The default is the nodes page.
-const CHECK_PAGES = { backups: { url: "docs/recovering" } };
+const CHECK_PAGES = { backups: { url: "docs/recovering" }, tokens: { url: "docs/tokens" } };
 const QUOTA_VIEWS = { events: "events", states: "state", deployments: "deployments" };
 
 const runLink = (id) => ({ view: "run", parts: [id] });

@@ -72,9 +72,11 @@ def serialize_all(
                 prepare=prepare,
             )
     has_siblings = len(values) > 1 and sum(map(_may_share, values)) > 1
-    encoders, wires, has_pickles = [], [], False
+    encoders, wires, has_pickles, has_long_json = [], [], False, False
     held: set[str] = set()
-    token = _held.ids.set(held)
+    # Most calls have only scalars, and each page that this writes to costs them a page fault.
+    is_plain = prepare is None and _SCALARS.issuperset(map(type, values))
+    token = None if is_plain else _held.ids.set(held)
     try:
         for value in values:
             encoder = Encoder(value, directory, storage, source, keyed, display_only)
@@ -87,15 +89,19 @@ def serialize_all(
             wires.append(_encode(encoder, canonical, paths))
             if encoder.items or encoder.classes or encoder.shared:
                 has_pickles = True
+            if encoder.has_long_json:
+                has_long_json = True
         if has_pickles and not display_only:
             from coflux._serialization import _graph
 
             _graph.complete(encoders, wires)
     finally:
-        _held.ids.reset(token)
-    if not display_only and len(held) * len(wires) <= _MAX_HELD_IDS:
+        if token is not None:
+            _held.ids.reset(token)
+    needs_report = (has_pickles or has_long_json) and not display_only
+    if needs_report and len(held) * len(wires) <= _MAX_HELD_IDS:
         for encoder, wire in zip(encoders, wires):
-            if encoder.json_size > _MAX_UNREPORTED_BYTES or wire["references"] or "exact" in wire:
+            if encoder.has_long_json or wire["references"] or "exact" in wire:
                 wire["holds"] = sorted(held)
     return wires
 
@@ -136,7 +142,8 @@ def _encode(encoder: Encoder, canonical: bool, paths: EnginePaths | None) -> Val
         for reference, notes in encoder.notes:
             reference.update(notes)
         text = _json.dumps(encoded)
-    encoder.json_size = len(text)
+    if len(text) > _MAX_UNREPORTED_BYTES:
+        encoder.has_long_json = True
     if len(text) > INLINE_LIMIT:
         del wire["value"]
         wire["type"] = "file"

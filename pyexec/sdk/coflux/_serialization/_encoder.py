@@ -52,7 +52,7 @@ class Encoder:
     original: object = None  # the argument, if top is a prepared copy of it
     has_siblings = False  # it may share objects with other arguments
     compared = True  # its key, if it has one, is compared with those of earlier versions
-    json_size = 0
+    has_long_json = False
     _writer: Writer | None = None
 
     def __init__(
