@@ -341,7 +341,7 @@ def modify_directory(how):
         os.makedirs("a/b")
         open("a/b/c", "w").write("secret")
     elif how == "link":
-        os.symlink("/etc/passwd", "left")
+        os.symlink("missing", "left")  # under a mutation, a later call writes through it
     elif how == "mode":
         os.chmod(".", 0o777)
     elif how == "locked":
@@ -357,8 +357,10 @@ def modify_directory(how):
         os.rmdir(work)
         os.mkdir(work, 0o700)
     elif how == "replaced by symlink":
+        import tempfile
+
         os.rmdir(work)
-        os.symlink("/tmp", work)
+        os.symlink(tempfile.mkdtemp(), work)
     elif how == "create and delete":
         open("left", "w").close()
         os.remove("left")
