@@ -7,8 +7,8 @@ import (
 )
 
 // activeGoroutine matches the header of a goroutine that is not waiting for a channel, a lock, a
-// timer or the network.
-var activeGoroutine = regexp.MustCompile(`^goroutine \d+ \[(running|runnable|syscall|preempted|copystack|GC assist)`)
+// timer or the network. One that starts a garbage collection during the snapshot is in semacquire.
+var activeGoroutine = regexp.MustCompile(`^goroutine \d+ \[(running|runnable|syscall|preempted|copystack|GC assist|GC mark|semacquire|stopping the world|flushing proc|wait for GC|garbage collection)`)
 
 // idleDetector detects whether the process is idle.
 //
