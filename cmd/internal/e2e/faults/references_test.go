@@ -78,7 +78,7 @@ func TestNeededValuesSurviveRetention(t *testing.T) {
 		for _, n := range m.Running() {
 			peak = max(peak, blobBytes(n))
 		}
-		time.Sleep(2 * time.Second)
+		time.Sleep(2 * time.Second) // sets the rate of writes
 	}
 	for written < 4*limit {
 		write()
