@@ -23,6 +23,8 @@ type Deployment struct {
 	Script bool `codec:"x,omitempty"`
 	// EnvRevision identifies the environment variables with which its workflows were registered.
 	EnvRevision int64 `codec:"~e,omitempty"`
+	// FailedAt holds, by code ID, about when a durable run has last failed with that code, in log time.
+	FailedAt map[string]int64 `codec:"~~~f,omitempty"`
 }
 
 // Active reports whether new runs may need the current version. They do not once other deployments

@@ -120,6 +120,8 @@ type Execution struct {
 	Warnings []string `codec:"~w,omitempty"`
 	// Job determines the execution's lane in the queue. It is cleared when the execution finishes.
 	Job Job `codec:"~~j,omitempty"`
+	// Facts is nil if there are none, or if an older version has ended the execution.
+	Facts *Facts `codec:"~~~f,omitempty"`
 }
 
 // LeaseEnded is the Lease of an execution whose processes can no longer be alive.

@@ -5,8 +5,9 @@ import (
 	"sync"
 )
 
-// ForEach calls visit for each T in a row, such as a Value or an Error. It does not look inside a T.
-func ForEach[T any](r Row, visit func(*T)) {
+// ForEach calls visit for each T in a row or request, such as a Value or an Error. It does not look
+// inside a T.
+func ForEach[T any](r any, visit func(*T)) {
 	v := reflect.ValueOf(r)
 	key := [2]reflect.Type{v.Type(), reflect.TypeFor[T]()}
 	paths, ok := pathsByTypes.Load(key)

@@ -20,6 +20,15 @@ const (
 	maxHeldIDs, maxHeldIDBytes = 128, 32
 )
 
+// HiddenID is in a report if a scan of the value would not find all of its other IDs.
+const HiddenID = "?"
+
+// HasHiddenIDs reports whether a row or request has a value whose references only its report shows.
+func HasHiddenIDs(r any) (found bool) {
+	ForEach(r, func(value *Value) { found = found || slices.Contains(value.HeldIDs(), HiddenID) })
+	return found
+}
+
 // NewHolds returns the report with the given IDs. It returns nil if ids is nil or too large, so that
 // the value is scanned instead.
 func NewHolds(ids []string) *Holds {

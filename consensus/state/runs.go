@@ -57,6 +57,9 @@ type Run struct {
 	ValuesExpiredAt int64 `codec:"~~e,omitempty"`
 	// Refresh is nil unless it replaces cached results. Runs that it calls inherit it.
 	Refresh *Refresh `codec:"~~r,omitempty"`
+	// Accepted holds the IDs of the differences that users have accepted with --accept. They also
+	// apply to the runs that it calls.
+	Accepted []string `codec:"~~~a,omitempty"`
 }
 
 // Continuation records what follows a run that has continued as new. The Parent of every later run
@@ -85,6 +88,18 @@ func (r *Run) key() string { return r.ID }
 
 // Run returns the run with the given ID, or nil if there is none.
 func (v *View) Run(id string) *Run { return getRow[*Run](v, TableRuns, "id", id) }
+
+// CalledRuns walks the runs that the steps of a run have called or continued, oldest first.
+func (v *View) CalledRuns(run string) iter.Seq[*Run] {
+	return walk[*Run](v, TableRuns, "caller", join(run), "")
+}
+
+func (r *Run) callerKey() (string, bool) {
+	if r.Parent == "" {
+		return "", false
+	}
+	return join(ExtractRunID(r.Parent)) + be8(r.CreatedAt) + r.ID, true
+}
 
 // HasRuns reports whether any run exists, archived or not.
 func (v *View) HasRuns() bool {

@@ -162,6 +162,12 @@ var Introduced = Formats{
 	{Schema: 4, Release: "0.3.0", Feature: "a project with setup or secrets", Request: "redefine_code"},
 	{Schema: 4, Release: "0.3.0", Feature: "a deployment with only packages", Request: "deploy", Field: "PackagesOnly"},
 	{Schema: HoldsSchema, Release: "0.4.0", Feature: "a report of what a value holds", Table: TableSteps, Field: "Arguments.Holds"}, // Tx.Put omits it until then, in every table
+	{Schema: 5, Release: "0.4.0", Feature: "--accept", Request: "rerun_step", Field: "Accept"},
+	{Schema: 5, Release: "0.4.0", Feature: "--accept", Table: TableRuns, Field: "Accepted"},
+	{Schema: 5, Release: "0.4.0", Feature: "once=", Table: TableOnceKeys},
+	{Schema: 5, Release: "0.4.0", Feature: "once=", Request: "claim_once"},
+	{Schema: 5, Release: "0.4.0", Feature: "once=", Request: "forget_once"},
+	{Schema: 5, Release: "0.4.0", Feature: "once=", Request: "erase_once"},
 }
 
 // Format is something that nodes write to the log or send to each other, and that older versions do

@@ -1,6 +1,11 @@
 package state
 
-import "iter"
+import (
+	"cmp"
+	"iter"
+
+	"github.com/cespare/xxhash/v2"
+)
 
 // TargetType is the declared kind of a target.
 type TargetType string
@@ -166,6 +171,35 @@ func (v *View) StepByCause(parent ExecutionID, request int64) *Step {
 // Children walks the steps that an execution submitted, in the order of its requests.
 func (v *View) Children(parent ExecutionID) iter.Seq[*Step] {
 	return walk[*Step](v, TableSteps, "cause", join(parent.String()), "")
+}
+
+// SimilarSteps walks the calls of a durable run that may have the target and arguments of s, oldest
+// first. It compares only a hash, which leaves out the references in the arguments.
+func (v *View) SimilarSteps(run string, s *Step) iter.Seq[*Step] {
+	return walk[*Step](v, TableSteps, "call", join(run)+s.callHash(), "")
+}
+
+func (s *Step) callKey() (string, bool) {
+	if s.Parent == "" || !s.Durable && !s.Once {
+		return "", false
+	}
+	return join(s.Run) + s.callHash() + be4(s.Number), true
+}
+
+func (s *Step) callHash() string {
+	var h xxhash.Digest
+	h.Reset()
+	_, _ = h.WriteString(s.Target)
+	for i := range s.Arguments {
+		a := &s.Arguments[i]
+		canonical, _ := SplitCanonical(a.Canonical)
+		if key := cmp.Or(canonical, a.Key, a.BlobKey); key != "" {
+			_, _ = h.WriteString(key)
+		} else {
+			_, _ = h.Write(a.Data)
+		}
+	}
+	return be8(int64(h.Sum64()))
 }
 
 // StepByAlias returns a step of the run with the alias, or nil. All such steps have the same

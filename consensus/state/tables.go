@@ -67,6 +67,7 @@ const (
 	TableConnections     Table = 59
 	TableKeptLimits      Table = 60
 	TableEnvVersions     Table = 61
+	TableOnceKeys        Table = 62
 )
 
 // spec describes one table: its number, its name, a constructor for an empty row, and its secondary
@@ -119,11 +120,13 @@ var specs = []spec{
 		newIndex("target", func(r *Run) (string, bool) {
 			return join(r.Workspace, r.Module, r.Target) + be8(r.CreatedAt) + r.ID, true
 		}),
+		newIndex("caller", (*Run).callerKey),
 	}, 0},
 	{TableSteps, "steps", func() Row { return &Step{} }, []index{
 		newIndex("cause", func(s *Step) (string, bool) { return join(s.Parent) + be8(s.Request), s.Parent != "" }),
 		newIndex("alias", func(s *Step) (string, bool) { return aliasKey(s.Alias, s, s.Run, s.Alias) }),
 		newIndex("aliased", func(s *Step) (string, bool) { return aliasKey(s.Alias, s, s.Run, s.MemoKey) }),
+		newIndex("call", (*Step).callKey),
 	}, 0},
 	{TableExecutions, "executions", func() Row { return &Execution{} }, []index{
 		newIndex("queue", func(e *Execution) (string, bool) { return e.queueKey(), e.Queued() }),
@@ -271,6 +274,10 @@ var specs = []spec{
 	}, 0},
 	{TableKeptLimits, "kept_limits", func() Row { return &KeptLimit{} }, nil, 0},
 	{TableEnvVersions, "env_versions", func() Row { return &EnvVersion{} }, nil, 0},
+	{TableOnceKeys, "once_keys", func() Row { return &OnceKey{} }, []index{
+		newIndex("owner", (*OnceKey).ownerKey),
+		newIndex("claimed", func(k *OnceKey) (string, bool) { return be8(k.UsedAt) + k.key(), k.Status != OnceRunning }),
+	}, 0},
 }
 
 // maxIndexes is the maximum number of indexes of a table, including "id".

@@ -1,0 +1,39 @@
+package state
+
+// Facts are what later attempts need to know about an execution, besides its result. Older versions
+// preserve them, but neither read nor write them.
+type Facts struct {
+	// KeyRead reports that the function has read its idempotency key, so it probably has an effect.
+	KeyRead bool `codec:"k,omitempty"`
+	// Raised classifies the exception with which it has ended.
+	Raised ErrorKind `codec:"r,omitempty"`
+	// CancelledBy is the ID of the execution that has cancelled it, or "".
+	CancelledBy string `codec:"c,omitempty"`
+	// CleanupFailed reports that its clean-up has begun, but not finished.
+	CleanupFailed bool `codec:"f,omitempty"`
+}
+
+// ErrorKind classifies an exception. The values are persisted, and are those that Python sends.
+type ErrorKind string
+
+// The kinds of exceptions.
+const (
+	// ErrorTimeout is Python's or asyncio's TimeoutError.
+	ErrorTimeout ErrorKind = "timeout"
+	// ErrorCancelled is coflux.ExecutionCancelled.
+	ErrorCancelled ErrorKind = "cancelled"
+	// ErrorEffectUnknown is coflux.EffectUnknown.
+	ErrorEffectUnknown ErrorKind = "unknown"
+	// ErrorOther is any other exception.
+	ErrorOther ErrorKind = "other"
+)
+
+// WithFacts returns a copy of e whose facts have been changed by a function.
+func (e *Execution) WithFacts(change func(*Facts)) *Execution {
+	updated := *e
+	if updated.Facts = new(Facts); e.Facts != nil {
+		*updated.Facts = *e.Facts
+	}
+	change(updated.Facts)
+	return &updated
+}

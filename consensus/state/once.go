@@ -1,0 +1,100 @@
+package state
+
+import "iter"
+
+// OnceKey is the record of an effect that must not repeat (once=). It belongs to no run, and so
+// outlives the run that has claimed it.
+type OnceKey struct {
+	rowCommon
+	Workspace string `codec:"w"`
+	Key       string `codec:"k"`
+	// Arguments is a hash of the arguments of the call.
+	Arguments string     `codec:"a"`
+	Status    OnceStatus `codec:"s"`
+	// UsedAt is the log time at which the status last changed.
+	UsedAt int64 `codec:"t"`
+	// Execution is the attempt that has last claimed the key, and Target the name of its function.
+	// Both are "" once the record is erased.
+	Execution string `codec:"e,omitempty"`
+	Target    string `codec:"f,omitempty"`
+	// Resumes reports that Execution is the root of a durable run, which a later call continues.
+	Resumes bool `codec:"r,omitempty"`
+	// Value is the result. It is nil if that is large or refers to other data, and so is only stored
+	// in its run.
+	Value *Value `codec:"v,omitempty"`
+}
+
+// OnceStatus is what is known about the effect of a key. The values are persisted, and shown to clients.
+type OnceStatus string
+
+// The statuses of a key.
+const (
+	OnceRunning   OnceStatus = "running"
+	OnceSucceeded OnceStatus = "succeeded"
+	// OnceFailed means that another attempt is safe.
+	OnceFailed OnceStatus = "failed"
+	// OnceUnknown means that the call was stopped when it may have had its effect.
+	OnceUnknown OnceStatus = "unknown"
+	// OnceErased means that a user has deleted its run.
+	OnceErased OnceStatus = "erased"
+)
+
+func (*OnceKey) table() Table  { return TableOnceKeys }
+func (k *OnceKey) key() string { return join(k.Workspace, k.Key) }
+
+func (k *OnceKey) intern(internString func(*string)) {
+	internString(&k.Workspace)
+	internString(&k.Target)
+	internString((*string)(&k.Status))
+}
+
+// Owner returns the attempt that has last claimed the key.
+func (k *OnceKey) Owner() ExecutionID {
+	id, _ := ParseExecutionID(k.Execution)
+	return id
+}
+
+func (k *OnceKey) ownerKey() (string, bool) {
+	if k.Execution == "" {
+		return "", false
+	}
+	owner := k.Owner()
+	return executionKey(owner), true // an attempt claims at most one key
+}
+
+// OnceKey returns the record of a key, or nil if there is none.
+func (v *View) OnceKey(workspace, key string) *OnceKey {
+	return getRow[*OnceKey](v, TableOnceKeys, "id", join(workspace, key))
+}
+
+// OnceKeys walks the keys of a workspace that have a prefix and sort after another key, in order.
+func (v *View) OnceKeys(workspace, prefix, after string) iter.Seq[*OnceKey] {
+	from := ""
+	if after != "" && after >= prefix {
+		from = join(workspace, after) + "\x00"
+	}
+	return walk[*OnceKey](v, TableOnceKeys, "id", join(workspace)+prefix, from)
+}
+
+// OnceKeysByRun walks the keys that the steps of a run have claimed.
+func (v *View) OnceKeysByRun(run string) iter.Seq[*OnceKey] {
+	return walk[*OnceKey](v, TableOnceKeys, "owner", run+"\x00", "")
+}
+
+// OnceKeysByStep walks the keys that the attempts of a step have claimed, in the order of the attempts.
+func (v *View) OnceKeysByStep(id StepID) iter.Seq[*OnceKey] {
+	return walk[*OnceKey](v, TableOnceKeys, "owner", id.Run+"\x00"+be4(id.Number), "")
+}
+
+// OldestOnceKeys walks the keys whose calls have ended, by UsedAt.
+func (v *View) OldestOnceKeys() iter.Seq[*OnceKey] {
+	return walk[*OnceKey](v, TableOnceKeys, "claimed", "", "")
+}
+
+// OnceKeyCount returns the number of keys in all workspaces.
+func (v *View) OnceKeyCount() int {
+	if keys := v.txn.trees[TableOnceKeys.tree("id")]; keys != nil {
+		return keys.Len()
+	}
+	return 0
+}
