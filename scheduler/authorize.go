@@ -312,6 +312,8 @@ func requiredAccess(v *state.View, r Request) (role string, scopes []accessScope
 		return RoleOperate, workspaceScopes(q.Workspace)
 	case *SetVariable:
 		return RoleOperate, workspaceScopes(q.Workspace) // workflows will read a value that no workflow has validated
+	case *ForgetOnce:
+		return RoleOperate, workspaceScopes(q.Workspace)
 	case *DeleteVariable:
 		return RoleOperate, workspaceScopes(q.Workspace)
 	case *ResetMemoryEstimate:

@@ -93,18 +93,21 @@ func (f *firing) advanceBackfill() error {
 		}
 		n := f.Started
 		if len(f.Waiting) > 0 {
-			n, f.Waiting = int(f.Waiting[0]), f.Waiting[1:]
-		} else {
-			f.Started++
+			n = int(f.Waiting[0])
 		}
 		if err := f.startValue(n); err != nil {
-			return err
+			return f.awaitRestore(err)
+		}
+		if len(f.Waiting) > 0 && int(f.Waiting[0]) == n {
+			f.Waiting = f.Waiting[1:]
+		} else {
+			f.Started++
 		}
 	}
 	return nil
 }
 
-// startValue starts a run for value n of a backfill.
+// startValue starts or resumes a run for value n of a backfill.
 func (f *firing) startValue(n int) error {
 	each := f.Plan.Each
 	r := f.newRun(BackfillTime(each, n))
@@ -114,7 +117,7 @@ func (f *firing) startValue(n int) error {
 		r.Arguments = slices.Clone(r.Arguments)
 		r.Arguments[each.Index] = state.Value{Data: []byte(each.Values[n])}
 	}
-	run, err := f.run(r)
+	run, err := f.resumeOrStart(n, r)
 	if err != nil {
 		return err
 	}
@@ -168,21 +171,20 @@ func (f *firing) latestOutcome(run string) *state.Result {
 	return Outcome(&f.View, latest)
 }
 
-// reopenBackfillValue makes a backfill track a finished run again when a user reruns or repairs it.
-// Otherwise its value would still count as failed, and retrying the backfill would repeat the run.
+// reopenBackfillValue makes backfills track a finished run again when it is rerun or repaired.
+// Otherwise its value would still count as failed.
 func (d *decision) reopenBackfillValue(run *state.Run) {
-	s := d.Schedule(run.Workspace, run.Schedule)
-	if s == nil || s.Plan.Each == nil {
+	if latest := d.LatestAttempt(state.StepID{Run: run.ID, Number: 1}); latest == nil || latest.Result == nil {
 		return
 	}
-	for _, b := range append(d.otherBackfills(s), s) {
-		if n := slices.Index(b.ValueRuns, run.ID); n >= 0 && !slices.Contains(b.Runs, run.ID) {
+	for _, b := range slices.Collect(d.Schedules(run.Workspace)) {
+		if n := slices.Index(b.ValueRuns, run.ID); n >= 0 && n < b.Started && !slices.Contains(b.Runs, run.ID) {
 			d.trackBackfillRun(b, n, run.ID)
 		}
 	}
 }
 
-// retryFailed starts another run for each value whose run has failed, unless another backfill has
+// retryFailed queues each value whose run has failed, unless another backfill has
 // yet to finish that time.
 func (f *firing) retryFailed() error {
 	if len(f.Failed) == 0 {

@@ -127,7 +127,7 @@ func (d *decision) cleanupCalls(e *state.Execution) (calls []*state.Step) {
 	if e.Interruption == nil {
 		return nil
 	}
-	for start := e.RecurrenceStart; e != nil && e.RecurrenceStart == start; e = predecessorOf(&d.View, e) {
+	for start := e.RecurrenceStart; e != nil && e.RecurrenceStart == start; e = d.cleanupPredecessor(e) {
 		for s := range d.Children(e.ID()) {
 			if s.Cleanup {
 				calls = append(calls, s)
@@ -135,6 +135,46 @@ func (d *decision) cleanupCalls(e *state.Execution) (calls []*state.Step) {
 		}
 	}
 	return calls
+}
+
+// cleanupPredecessor is like predecessorOf, but also returns the attempt whose clean-up e resumes.
+func (d *decision) cleanupPredecessor(e *state.Execution) *state.Execution {
+	for prev := range earlierAttempts(&d.View, e) {
+		if resumesCleanup(prev, e) {
+			return prev
+		}
+		break
+	}
+	return predecessorOf(&d.View, e)
+}
+
+// hasFailedCleanup reports whether a rerun of e can finish a clean-up that has begun.
+func (d *decision) hasFailedCleanup(e *state.Execution) bool {
+	return e.Result != nil && factsOf(e).CleanupFailed && d.Step(e.ID().StepID()).Durable
+}
+
+// resumeCleanup makes next replay e up to the clean-up call that failed, with a new time limit.
+func (d *decision) resumeCleanup(e, next *state.Execution) {
+	markReplay(e, next)
+	inheritCleanup(e, next)
+	next.Interruption = new(*e.Interruption)
+	next.Interruption.Deadline = d.now + e.CleanupTimeout
+	next.Warnings = append(next.Warnings, "This attempt only finishes the clean-up of "+e.Target+", so the run ends as before.")
+}
+
+// resumesCleanup reports whether next was set up by resumeCleanup.
+func resumesCleanup(prev, next *state.Execution) bool {
+	return next.ReplayFrom > 0 && next.Interruption != nil && prev.Interruption != nil && prev.Result != nil && prev.Result.Retry == 0
+}
+
+// isRetriedCleanupCall reports whether the failed call e belongs to a clean-up that a rerun has
+// resumed since, and that caller continues.
+func (d *decision) isRetriedCleanupCall(e, caller *state.Execution) bool {
+	if caller.Interruption == nil || !d.Step(e.ID().StepID()).Cleanup {
+		return false
+	}
+	first, failedAt := firstAttempt(&d.View, caller), Last(&d.View, e.ID()).CompletedAt
+	return first.ReplayFrom > 0 && caller.Interruption.At <= failedAt && failedAt <= first.CreatedAt
 }
 
 // wasUndone reports whether another attempt would reuse results that e's clean-up may have undone.
@@ -161,7 +201,12 @@ func (d *decision) finishCleanup(e *state.Execution, result *state.Result) {
 	}
 	var warnings []string
 	if next == nil {
-		warnings = append(warnings, d.cleanupProblem(e, result))
+		problem := d.cleanupProblem(e, result)
+		if e.Interruption.Raised && result.Type != state.ResultValue && result.Type != state.ResultCancelled && d.Step(e.ID().StepID()).Durable {
+			e = e.WithFacts(func(f *state.Facts) { f.CleanupFailed = true })
+			problem += "\nTo finish it, run 'coflux runs rerun " + e.Run + "'."
+		}
+		warnings = append(warnings, problem)
 		if result.Type == state.ResultAbandoned || result.Type == state.ResultTimeout {
 			d.emit(EventAbort, e.Session, e.ID())
 		}
@@ -197,7 +242,7 @@ func (d *decision) cleanupProblem(e *state.Execution, result *state.Result) stri
 	}
 	for _, s := range calls {
 		switch last := Last(&d.View, d.LatestAttempt(s.ID()).ID()); {
-		case last == nil:
+		case last == nil, last.Result != nil && d.isRetriedCleanupCall(d.LatestAttempt(s.ID()), e):
 		case last.Result == nil:
 			return fmt.Sprintf("%s did not wait for its clean-up call %s (step %s).", e.Target, s.Target, s.ID())
 		case last.Result.Type != state.ResultValue && last.CompletedAt >= e.Interruption.At:
@@ -222,7 +267,7 @@ func (b *batch) expireCleanups() {
 			return
 		}
 		err := b.try(func(d *decision) error {
-			reason := fmt.Sprintf("its time limit of %s has passed", time.Duration(e.Interruption.Deadline-e.Interruption.At)*time.Millisecond)
+			reason := fmt.Sprintf("its time limit of %s has passed", time.Duration(e.CleanupTimeout)*time.Millisecond)
 			if e.Session == "" {
 				reason += " while the workflow was queued"
 			}

@@ -10,9 +10,6 @@ import (
 )
 
 const (
-	// retainedVersions is the number of versions that a deployment always retains: the current one
-	// and five others.
-	retainedVersions = 6
 	// maxDeployments limits the deployments of a workspace, because each new run scans all of them.
 	maxDeployments = 100
 	// maxEnvironmentBytes limits the size of an environment's description in bytes, because a
@@ -110,7 +107,8 @@ func (r *Deploy) decide(d *decision) (Response, error) {
 		return Response{}, err
 	}
 	removed := slices.DeleteFunc(slices.Clone(next.ServedModules), func(m string) bool { return slices.Contains(version.Modules, m) })
-	next.ServedModules, next.Versions = version.Modules, d.pruneVersions(r.Workspace, append(slices.Clone(next.Versions), version))
+	next.ServedModules, next.Versions = version.Modules, append(slices.Clone(next.Versions), version)
+	d.pruneVersions(&next)
 	next.EnvRevision = d.EnvRevision(r.Workspace)
 	d.Put(&next)
 	d.resetEstimatesForVersion(r.Workspace, version)
@@ -219,23 +217,6 @@ func servingNode(v *state.View, workspace, module string) string {
 		}
 	}
 	return ""
-}
-
-// pruneVersions returns versions, omitting old versions that no unfinished execution needs.
-func (d *decision) pruneVersions(workspace string, versions []state.DeployedVersion) []state.DeployedVersion {
-	excess := len(versions) - retainedVersions
-	if excess <= 0 {
-		return versions
-	}
-	inUse := d.CodeInUse(workspace)
-	var kept []state.DeployedVersion
-	for i, v := range versions {
-		redeployed := slices.ContainsFunc(versions[i+1:], func(later state.DeployedVersion) bool { return later.Code == v.Code })
-		if i >= excess || inUse[v.Code] > 0 && !redeployed {
-			kept = append(kept, v)
-		}
-	}
-	return kept
 }
 
 // codeFor returns the ID of the code that a new attempt of a step runs. An attempt that follows an

@@ -19,7 +19,7 @@ type RunCheck struct {
 	// Rerun tries a rerun with these options. If it is nil, an unfinished run is tried as by MoveRun,
 	// and a finished one as by a rerun without options.
 	Rerun *RerunStep
-	// OnlyChanged asks the leader to skip the replay if the history has no ChangedCalls.
+	// OnlyChanged asks the leader to skip the replay unless History.FollowsChange.
 	OnlyChanged bool
 }
 

@@ -109,6 +109,9 @@ func (r *AwaitEvent) create(d *decision, caller *state.Execution) (*state.Input,
 	if len(slices.Collect(d.EventWaitsByStep(step, caller.Workspace))) >= maxEventWaits {
 		return nil, refuse(CodeTooLarge, "a step can wait for at most %d events at a time: wait for them sequentially, or in separate tasks", maxEventWaits)
 	}
+	if err := d.checkMovedDecision(caller, "wait "+r.Key, func(in *state.Input) bool { return in.Event != nil && in.Event.Key == r.Key }); err != nil {
+		return nil, err
+	}
 	if d.EventWaiter(step, caller.Workspace) == nil {
 		d.Put(&state.EventWaiter{Run: step.Run, Step: step.Number, Workspace: caller.Workspace})
 	}

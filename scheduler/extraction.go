@@ -7,10 +7,10 @@ import (
 )
 
 // Changed code may move a call into a task or child workflow, whose history does not have it. A step
-// therefore stores the calls that its callers have not made again. See "Changed code" in DESIGN.md.
+// therefore stores the calls that its callers have not made again. See "Strict runs" in DESIGN.md.
 
 // CodeExtractedCall is the error code for a new call of a strict run that may repeat an earlier call
-// of one of its callers. Details["step"] is that call.
+// of another function. Details["step"] is that call. For the other details, see movedCallError.
 const CodeExtractedCall = "extracted_call"
 
 // maxUnmatched is the maximum length of state.Step.Unmatched.

@@ -39,10 +39,11 @@ func (b *batch) fireSchedules() {
 	}
 	for _, s := range slices.Collect(b.scratch.View().WaitingSchedules()) {
 		// A decision about one backfill can change another.
+		restoring := len(b.out.Restore)
 		if !b.decideSchedule(b.scratch.View().Schedule(s.Workspace, s.Name), (*firing).startWaiting) {
 			return
 		}
-		if current := b.scratch.View().Schedule(s.Workspace, s.Name); current != nil && current.Startable() {
+		if current := b.scratch.View().Schedule(s.Workspace, s.Name); current != nil && current.Startable() && len(b.out.Restore) == restoring {
 			b.out.More = true
 		}
 	}
@@ -75,7 +76,7 @@ func (b *batch) updateSchedule(d *decision, old *state.Schedule, apply func(*fir
 		return nil
 	}
 	f := d.firing(old)
-	f.soft = b.Soft
+	f.batch = b
 	if err := apply(f); err != nil || !f.changed {
 		return err
 	}
@@ -87,7 +88,7 @@ func (b *batch) updateSchedule(d *decision, old *state.Schedule, apply func(*fir
 type firing struct {
 	*decision
 	state.Schedule
-	soft    Soft
+	batch   *batch // nil in a request
 	changed bool
 }
 
@@ -255,7 +256,7 @@ func (f *firing) busy() bool {
 
 func (f *firing) alive(run string) bool {
 	return anyExecution(&f.View, run, func(e *state.Execution) bool {
-		return e.Result == nil || e.Session != "" && !processesExited(&f.View, f.soft, e)
+		return e.Result == nil || e.Session != "" && !processesExited(&f.View, f.batch.Soft, e)
 	})
 }
 

@@ -18,8 +18,18 @@ type History struct {
 	NextID int64 `codec:"n,omitempty"`
 	// Calls are the earlier calls that the attempt makes again if it is deterministic.
 	Calls []RecordedCall `codec:"c,omitempty"`
-	// ChangedCalls are the earlier calls from before the last change of the step's code.
+	// ChangedCalls are the other earlier calls that may have had an effect. The attempt may omit
+	// them, but must not repeat them.
 	ChangedCalls []ChangedCall `codec:"d,omitempty"`
+	// Change is what has changed since those calls, such as ChangeOfCode. Older leaders omit it.
+	Change string `codec:"h,omitempty"`
+	// LastCall is the last call before that change, whatever its outcome, or nil.
+	LastCall *RecordedCall `codec:"l,omitempty"`
+	// WaitingCalls were made just before a suspend() that preceded the change. They may be part of the
+	// wait, so another call of their targets only gets a warning.
+	WaitingCalls []RecordedCall `codec:"w,omitempty"`
+	// Accepted holds the IDs of the differences that users have accepted.
+	Accepted []string `codec:"a,omitempty"`
 	// Reusable are the earlier calls whose results a user has chosen for new calls, in order.
 	Reusable []ChangedCall `codec:"r,omitempty"`
 	// Strict reports that the run fails instead of diverging.
@@ -30,12 +40,17 @@ type History struct {
 	// Suspensions is the number of consecutive attempts that called suspend() without making a new
 	// call.
 	Suspensions int `codec:"u,omitempty"`
-	// Journal has the operations other than calls. It is nil in a task and in a first attempt.
+	// Journal has the operations other than calls. It is nil in a first attempt, and usually in a task.
 	Journal *Journal `codec:"j,omitempty"`
 	// Now is the log time of the assignment, or 0 if the attempt must not use recorded deadlines.
 	Now int64 `codec:"t,omitempty"`
 	// Unavailable is the reason why this mesh cannot record observations, or "" if it can.
 	Unavailable string `codec:"x,omitempty"`
+}
+
+// FollowsChange reports whether the attempt is compared with calls or decisions from before a change.
+func (h *History) FollowsChange() bool {
+	return h != nil && h.Change != NoChange && (len(h.ChangedCalls) > 0 || h.Journal != nil && len(h.Journal.Decided) > 0)
 }
 
 // RecordedCall is a step that an earlier attempt has called.
@@ -59,13 +74,14 @@ func HistoryOf(v *state.View, e *state.Execution) *History {
 		}
 	}
 	if e.Attempt == 1 {
-		return &History{NextID: 1, Strict: run.Strict, Now: deadlineClock(v)}
+		return &History{NextID: 1, Strict: run.Strict, Now: deadlineClock(v), Accepted: acceptedDifferences(v, run)}
 	}
 	r := replayFor(v, e)
 	h := r.history()
-	h.ChangedCalls, h.Reusable = r.changed.list(v, e), r.reusable
+	r.listChanged(h, e)
+	h.Reusable, h.Accepted = r.reusable, acceptedDifferences(v, run)
 	h.Observations = append(r.unknownOutcomes(), h.Observations...)
-	h.Now, h.Journal = deadlineClock(v), r.journal(e)
+	h.Now, h.Journal = deadlineClock(v), r.journal(e, h.ChangedCalls)
 	return h
 }
 
@@ -128,7 +144,9 @@ type replay struct {
 	discardedFailure  string
 	suspensions       int
 	operations        operations
-	checkpointAt      position // of the latest ObservedCheckpoint
+	decisions         decisions
+	polledAt          []position // of the calls with memo=False since the last suspend()
+	checkpointAt      position   // of the latest ObservedCheckpoint
 	// asOf is the start time of the attempt whose history is being computed. Later events must not
 	// change what that attempt replayed.
 	asOf int64
@@ -147,7 +165,7 @@ func replayFor(v *state.View, e *state.Execution) *replay {
 		}
 	}
 	slices.Reverse(attempts)
-	r.changed = newChangedCalls(attempts)
+	r.changed = newChangedCalls(v, attempts)
 	for i, earlier := range attempts[:len(attempts)-1] {
 		r.add(earlier)
 		r.restart(earlier, attempts[i+1])
@@ -165,10 +183,16 @@ func (r *replay) add(e *state.Execution) {
 		}
 		if at := (position{e.Attempt, s.Request}); s.Item == nil && !wasNotStarted(r.v, e, s) { // whether these get a step depends on timing
 			r.calls, r.effects = append(r.calls, positionedCall{s, at}), append(r.effects, at)
+			if s.MemoKey == "" {
+				r.polledAt = append(r.polledAt, at)
+			}
 		}
 	}
-	if r.isRoot {
+	if r.isRoot || r.changed.changedAt > 0 {
 		r.operations.add(r.v, e)
+	}
+	if r.changed.changedAt > 0 {
+		r.decisions.add(r.v, e)
 	}
 	for in := range r.v.InputsByExecution(e.ID()) {
 		r.effects = append(r.effects, position{e.Attempt, in.Request})
@@ -245,26 +269,28 @@ func (r *replay) restart(prev, next *state.Execution) {
 	defer func() { r.asOf = math.MaxInt64 }()
 	r.operations.forgetChanged()
 	switch {
+	case resumesCleanup(prev, next):
+		r.retryCleanup(prev)
 	case next.ReplayFrom > 0:
 	case prev.Result != nil && prev.Result.Type == state.ResultSuspended && prev.Result.Retry == next.Attempt:
 		r.suspensions++
+		r.noteSuspension(prev)
 		r.discard(func(positionedObservation) bool { return true })
 		r.calls = nil
 		r.operations.drop(position{}, nil)
-		r.changed.dropAll()
 	default:
 		r.suspensions = 0
 		r.retry(r.policyFor(prev, next))
 	}
-	// New arguments are a user's decision to make different calls.
-	accepted := next.AcceptChanges || next.Repair != nil && len(next.Repair.OldArguments) > 0
+	accepted, differs := next.AcceptChanges, codeDiffers(prev, next) || hasNewArguments(next)
 	if accepted {
 		r.changed.dropAll()
+		r.decisions.dropFrom(position{})
 	}
-	if len(next.Reuse) > 0 || accepted || codeDiffers(prev, next) { // the decision was about that code
+	if len(next.Reuse) > 0 || accepted || differs { // the decision was about that code
 		r.reusable = reusableCalls(r.v, next)
 	}
-	if accepted || codeDiffers(prev, next) {
+	if accepted || differs {
 		r.calls = nil // different code or arguments may make different calls, from different call sites
 		if accepted {
 			r.operations.drop(position{}, nil)

@@ -12,21 +12,34 @@ import (
 // ErrorNondeterminism is the type of the error with which an agent stops a strict execution.
 const ErrorNondeterminism = "NondeterminismError"
 
-// ReasonChangedCode is the Reason of such a result if the cause is a change of the code.
+// ReasonChangedCode is the Reason of such a result if a new call may repeat or contradict something
+// recorded. It has this text whatever has changed, because it is stored.
 const ReasonChangedCode = "the code has changed"
 
-// ChangedCall is a call that was made by different code and may have had an effect.
+// Two values of History.Change, which completes a sentence about the step.
+const (
+	ChangeOfCode = "its code has changed"
+	NoChange     = "its replay differs from an earlier attempt"
+)
+
+// ChangedCall is an earlier call that may have had an effect, and that an attempt need not make again.
 type ChangedCall struct {
 	RecordedCall
 	// Items is as in state.Step.
 	Items int `codec:"i,omitempty"`
 	// Nested lists the targets of the calls with an effect that it has made, directly or not.
 	Nested []string `codec:"n,omitempty"`
+	// Guarded has one of those calls for each target with a declared effect. They count even after
+	// this call has been made again.
+	Guarded []state.UnmatchedCall `codec:"e,omitempty"`
 	// Exclusive means that any new call may be a repetition of this one, and not only a new call of
 	// these targets. Its target is gone, or it or a nested call has restart=False.
 	Exclusive bool `codec:"x,omitempty"`
-	// Failed means that it has no result to reuse.
-	Failed bool `codec:"f,omitempty"`
+	// Failed means that it has no result to reuse. It may still have read its idempotency key, or its
+	// caller may have handled the failure.
+	Failed  bool `codec:"f,omitempty"`
+	KeyRead bool `codec:"k,omitempty"`
+	Handled bool `codec:"h,omitempty"`
 	// Gone means that its target no longer exists.
 	Gone bool `codec:"g,omitempty"`
 	// Unrunnable means that it has not finished, and that no node has its target any more.
@@ -39,49 +52,94 @@ func codeDiffers(prev, next *state.Execution) bool {
 	return prev.Code != next.Code || prev.EnvRevision != next.EnvRevision || prev.Files != next.Files && next.Files != "" && prev.Files != ""
 }
 
-// changedCalls collects the calls from before the last change of a step's code. Its methods do
-// nothing if the code has not changed. See "Changed code" in DESIGN.md.
+func hasNewArguments(e *state.Execution) bool {
+	return e.Repair != nil && len(e.Repair.OldArguments) > 0
+}
+
+// changedCalls collects the calls of a step that a later attempt must not repeat. See "Strict runs"
+// in DESIGN.md.
 type changedCalls struct {
-	changedAt int // the first attempt with the latest code, or 0
+	// active is false if the step has neither changed nor been retried. History.Calls is then complete.
+	active bool
+	// changedAt is the first attempt since the latest change, or 0. change describes that change.
+	changedAt int
+	change    string
 	calls     []positionedCall
 	// dropped holds the steps that were removed from calls. A step returns if it is reused.
 	dropped map[int]bool
-	latest  map[string]int // the latest step by memo key
+	byKey   map[string][]int // the steps with each memo key, oldest first
+	madeIn  map[int]int      // the latest attempt that has made each call
 	// requests has the number of the request with which the attempt being added has called each step.
 	requests map[int]int64
 	// beforeLoops holds that attempt's calls that a checkpoint does not skip, in the order of requests.
 	beforeLoops []positionedCall
+	polling     polling
 }
 
-func newChangedCalls(attempts []*state.Execution) changedCalls {
-	for i := len(attempts) - 1; i > 0; i-- {
-		if codeDiffers(attempts[i-1], attempts[i]) {
-			return changedCalls{changedAt: attempts[i].Attempt, dropped: map[int]bool{}, latest: map[string]int{}}
+func newChangedCalls(v *state.View, attempts []*state.Execution) changedCalls {
+	c := changedCalls{change: NoChange}
+	var replaced *state.Execution
+	for i, e := range attempts[1:] {
+		prev := attempts[i]
+		c.active = c.active || e.ReplayFrom == 0 && (prev.Result == nil || prev.Result.Type != state.ResultSuspended)
+		if codeDiffers(prev, e) {
+			c.changedAt, c.change = e.Attempt, ChangeOfCode
+		} else if hasNewArguments(e) {
+			c.changedAt, c.change = e.Attempt, "its arguments were repaired"
+		}
+		for s := range v.Children(prev.ID()) {
+			if next := replacementOfResult(v, s.ID()); next != nil && (replaced == nil || next.CreatedAt > replaced.CreatedAt) {
+				replaced = next
+			}
 		}
 	}
-	return changedCalls{}
+	for _, e := range attempts[1:] {
+		if replaced != nil && cmp.Or(e.AssignedAt, math.MaxInt64) >= replaced.CreatedAt {
+			if e.Attempt > c.changedAt {
+				c.changedAt, c.change = e.Attempt, replaced.Target+" (step "+replaced.ID().StepID().String()+") has a new result"
+			}
+			break
+		}
+	}
+	if c.active = c.active || c.changedAt > 0; c.active {
+		c.dropped, c.byKey, c.madeIn = map[int]bool{}, map[string][]int{}, map[int]int{}
+	}
+	return c
+}
+
+// replacementOfResult returns the latest rerun or repair of a step that had succeeded, or nil.
+func replacementOfResult(v *state.View, id state.StepID) *state.Execution {
+	for next := v.LatestAttempt(id); next.Attempt > 1; {
+		prev := v.Execution(state.ExecutionID{Run: id.Run, Step: id.Number, Attempt: next.Attempt - 1})
+		if prev.Result != nil && prev.Result.Retry == 0 {
+			if outcome := Outcome(v, prev.ID()); outcome != nil && outcome.Type == state.ResultValue {
+				return next
+			}
+		}
+		next = prev
+	}
+	return nil
 }
 
 // add appends the calls of an attempt.
 func (c *changedCalls) add(v *state.View, e *state.Execution) {
-	if c.changedAt == 0 {
+	if !c.active {
 		return
 	}
 	start := len(c.calls)
 	c.requests = map[int]int64{}
 	for s := range v.Children(e.ID()) {
-		c.requests[s.Number] = s.Request
+		c.requests[s.Number], c.madeIn[s.Number] = s.Request, e.Attempt
 		// A call without a key, or one that works on a node's files, is meant to be made again.
-		if s.Item == nil && s.MemoKey != "" && matchKey(s.MemoKey).dependsOnlyOnCall() {
-			if c.latest[s.MemoKey] = s.Number; e.Attempt < c.changedAt {
-				c.calls = append(c.calls, positionedCall{s, position{e.Attempt, s.Request}})
-			}
+		if s.Item == nil && s.MemoKey != "" && matchKey(s.MemoKey).dependsOnlyOnCall() && !wasNotStarted(v, e, s) {
+			c.byKey[s.MemoKey] = append(c.byKey[s.MemoKey], s.Number)
+			c.calls = append(c.calls, positionedCall{s, position{e.Attempt, s.Request}})
 		}
 	}
 	for h := range v.Hits(e.ID()) {
 		id, _ := state.ParseExecutionID(h.Execution)
-		c.requests[id.Step] = cmp.Or(c.requests[id.Step], h.Request)
-		if e.Attempt < c.changedAt && c.dropped[id.Step] {
+		c.requests[id.Step], c.madeIn[id.Step] = cmp.Or(c.requests[id.Step], h.Request), e.Attempt
+		if c.dropped[id.Step] {
 			delete(c.dropped, id.Step)
 			c.calls = append(c.calls, positionedCall{v.Step(id.StepID()), position{e.Attempt, h.Request}})
 		}
@@ -130,81 +188,96 @@ func (c *changedCalls) markDropped(calls []positionedCall) {
 	}
 }
 
-// list returns the calls that e must not repeat.
-func (c *changedCalls) list(v *state.View, e *state.Execution) (list []ChangedCall) {
+// listChanged adds the calls that e must not repeat to its history, except those in History.Calls.
+func (r *replay) listChanged(h *History, e *state.Execution) {
+	c, v := &r.changed, r.v
+	if h.Change = c.change; !c.active {
+		return
+	}
+	exact, handled := map[int]bool{}, r.handledFailures()
+	for _, call := range h.Calls {
+		exact[call.Step] = true
+	}
 	type target struct{ module, name string }
 	gone := map[target]bool{}
-	stable := map[state.StepID]bool{} // calls that return the same handle again
+	stable := map[state.StepID]bool{} // calls that get the same arguments again
 	for _, call := range c.calls {
-		if c.latest[call.MemoKey] != call.Number || !takesOnlyStableHandles(call.Step, stable) {
+		steps := c.byKey[call.MemoKey]
+		if steps[len(steps)-1] != call.Number || !takesOnlyStableHandles(v, call.Step, stable) {
 			continue
 		}
-		effects := effectsOf(v, call.Step)
-		if len(effects) == 0 {
+		isOld, standing := call.at.attempt < c.changedAt, c.standingOf(v, call)
+		if stable[call.ID()] = true; standing == standingWaiting {
+			h.WaitingCalls = append(h.WaitingCalls, RecordedCall{call.Number, call.Target})
+		}
+		if exact[call.Number] || standing != standingCompared {
 			continue
 		}
-		outcome := Outcome(v, state.ExecutionID{Run: call.Run, Step: call.Number, Attempt: 1})
-		stable[call.ID()] = (outcome == nil || outcome.Type == state.ResultValue) && !wasRerun(v, call.firstExecution(), math.MaxInt64)
 		t := target{call.Module, call.Target}
 		if _, known := gone[t]; !known {
-			gone[t] = targetIsGone(v, call.Step, e)
+			gone[t] = c.changedAt > 0 && targetIsGone(v, call.Step, e)
 		}
-		changed := newChangedCall(call.Step, effects, gone[t])
-		latest := v.LatestAttempt(call.ID())
-		if last := Outcome(v, latest.ID()); last != nil {
-			changed.Failed = last.Type != state.ResultValue
+		if isOld && !gone[t] {
+			h.LastCall = &RecordedCall{call.Number, call.Target}
 		}
-		changed.Unrunnable = gone[t] && outcome == nil && latest.Session == "" && latest.Code == ""
-		list = append(list, changed)
+		changed := ChangedCall{RecordedCall: RecordedCall{call.Number, call.Target}, Items: call.Items, Exclusive: gone[t], Gone: gone[t], Handled: handled[call.Number]}
+		if changed.addEffects(v, call.Run, steps, isOld) {
+			h.ChangedCalls = append(h.ChangedCalls, changed)
+		}
 	}
-	return list
 }
 
-// effectsOf returns the calls that may have had an effect, among a step and its descendants. They
-// have succeeded or are in progress, have restart=False and an unknown outcome, or are batches that
-// have recorded items.
-func effectsOf(v *state.View, s *state.Step) (effects []*state.Step) {
-	for pending := []*state.Step{s}; len(pending) > 0; pending = pending[1:] {
-		step := pending[0]
-		latest := v.LatestAttempt(step.ID())
-		if outcome := Outcome(v, latest.ID()); outcome == nil || outcome.Type == state.ResultValue || step.Once && interruptedAttempt(v, latest) != nil || hasItemProgress(v, latest) {
-			effects = append(effects, step)
+// handledFailures returns the steps whose failure the history keeps, and to which a call has reacted.
+func (r *replay) handledFailures() map[int]bool {
+	handled := map[int]bool{}
+	for _, o := range r.observed {
+		if id, ok := state.ParseExecutionID(o.Key); ok && o.Kind == state.ObservedFailure && !r.skipped[o.ID] && r.hasLaterEffect(o) {
+			handled[id.Step] = true
 		}
-		spawned := map[string]bool{}
-		for e := range v.Attempts(step.ID()) {
-			pending = slices.AppendSeq(pending, v.Children(e.ID()))
-			if e.Result == nil || e.Result.Type != state.ResultSpawned {
+	}
+	return handled
+}
+
+// addEffects describes what the steps of a call have done, and reports whether that counts. There are
+// several steps if the call has failed and was made again. isOld is whether it preceded a change.
+func (c *ChangedCall) addEffects(v *state.View, run string, steps []int, isOld bool) bool {
+	found := c.Handled
+	for _, number := range steps {
+		s := v.Step(state.StepID{Run: run, Number: number})
+		c.KeyRead = c.KeyRead || hasReadKey(v, s.ID())
+		for _, e := range effectsOf(v, s) {
+			found, c.Exclusive = true, c.Exclusive || isOld && e.exclusive
+			if e.Target == c.Target || slices.Contains(c.Nested, e.Target) && !e.declared {
 				continue
 			}
-			run := state.ExtractRunID(e.Result.Link)
-			if v.Run(run) == nil || hasContinued(v, run) { // its calls are no longer all in the tables
-				effects = append(effects, step)
+			if !slices.Contains(c.Nested, e.Target) {
+				c.Nested = append(c.Nested, e.Target)
 			}
-			if v.Run(run) != nil && !spawned[run] {
-				spawned[run], pending = true, append(pending, v.Step(state.StepID{Run: run, Number: 1}))
+			if isOld && e.declared && !slices.ContainsFunc(c.Guarded, func(g state.UnmatchedCall) bool { return g.Target == e.Target }) {
+				c.Guarded = append(c.Guarded, state.UnmatchedCall{Step: e.ID().String(), Target: e.Target})
 			}
 		}
 	}
-	return effects
-}
-
-func newChangedCall(s *state.Step, effects []*state.Step, gone bool) ChangedCall {
-	call := ChangedCall{RecordedCall: RecordedCall{s.Number, s.Target}, Items: s.Items, Exclusive: gone, Gone: gone}
-	for _, effect := range effects {
-		call.Exclusive = call.Exclusive || effect.Once
-		if effect.Target != s.Target && !slices.Contains(call.Nested, effect.Target) {
-			call.Nested = append(call.Nested, effect.Target)
-		}
-	}
-	return call
+	latest := v.LatestAttempt(state.StepID{Run: run, Number: c.Step})
+	outcome := Outcome(v, latest.ID())
+	c.Failed = outcome != nil && outcome.Type != state.ResultValue
+	c.Unrunnable = c.Gone && outcome == nil && latest.Session == "" && latest.Code == ""
+	return found
 }
 
 // takesOnlyStableHandles reports whether the arguments of a step include no stream, and no handle
-// except those of the given steps. Any other step is new even on unchanged code.
-func takesOnlyStableHandles(s *state.Step, stable map[state.StepID]bool) bool {
+// except those of the given steps, unless they failed. Any other step is new even on unchanged code.
+func takesOnlyStableHandles(v *state.View, s *state.Step, stable map[state.StepID]bool) bool {
 	for _, a := range s.Arguments {
 		for _, r := range a.References {
-			if id, _ := state.ParseExecutionID(r.ID); r.Kind != "fragment" && r.Kind != state.KindAsset && !stable[id.StepID()] {
+			if r.Kind == "fragment" || r.Kind == state.KindAsset {
+				continue
+			}
+			id, _ := state.ParseExecutionID(r.ID)
+			if !stable[id.StepID()] {
+				return false
+			}
+			if outcome := Outcome(v, id); outcome != nil && outcome.Type != state.ResultValue {
 				return false
 			}
 		}

@@ -7,11 +7,15 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// Journal lists the questions, sends and event waits of a workflow's earlier attempts.
+// Journal lists the questions, sends and event waits of a step's earlier attempts.
 type Journal struct {
 	// Recurrence is the RecurrenceStart of the attempt, on which the names of operations depend.
 	Recurrence int         `codec:"r,omitempty"`
 	Operations []Operation `codec:"o,omitempty"`
+	// Decided has the operations whose outcome was decided before the latest change.
+	Decided []Operation `codec:"d,omitempty"`
+	// Task is the number of the step if it is a task. Only Decided is then compared.
+	Task int `codec:"t,omitempty"`
 }
 
 // Operation is a question, a send of an event, or a wait for one.
@@ -27,6 +31,17 @@ type Operation struct {
 	Subject string `codec:"s,omitempty"`
 	// Values are the question's small placeholders.
 	Values []state.Value `codec:"v,omitempty"`
+	// Decision is set only in Journal.Decided.
+	Decision *Decision `codec:"d,omitempty"`
+}
+
+// Decision describes a question that was answered, or a wait that has ended.
+type Decision struct {
+	// Input is the number of its input.
+	Input int `codec:"i"`
+	// Follows is the step of the last of History.ChangedCalls before it, or 0.
+	Follows  int  `codec:"f,omitempty"`
+	TimedOut bool `codec:"t,omitempty"`
 }
 
 // OperationKind is the Python name of an operation.
@@ -70,7 +85,7 @@ func EventWait(key string) Operation {
 }
 
 func (j *Journal) caller() *state.Execution {
-	return &state.Execution{Step: 1, RecurrenceStart: j.Recurrence}
+	return &state.Execution{Step: max(j.Task, 1), RecurrenceStart: j.Recurrence}
 }
 
 type positionedOperation struct {
@@ -82,16 +97,23 @@ type positionedOperation struct {
 // that part of the history is discarded.
 type operations []positionedOperation
 
-func (list *operations) addInput(in *state.Input, at position, expected bool) {
+// inputOperation returns the operation that has created an input, and reports whether an equal
+// operation finds that input again.
+func inputOperation(in *state.Input) (o Operation, repeats bool) {
 	alias, _, _ := strings.Cut(in.Alias, " ")
-	o := questionOperation(in.Template, in.Placeholders, in.Key, alias)
+	o = questionOperation(in.Template, in.Placeholders, in.Key, alias)
 	if in.Event != nil {
 		o = EventWait(in.Event.Key)
 	}
 	// A handle or a file in a question may be a different one after a retry.
-	o.Expected = expected && len(o.Names) > 0 && !slices.ContainsFunc(in.Placeholders, func(p state.Placeholder) bool {
+	return o, len(o.Names) > 0 && !slices.ContainsFunc(in.Placeholders, func(p state.Placeholder) bool {
 		return p.Value.Local || slices.ContainsFunc(p.Value.References, func(r state.Reference) bool { return r.Kind != "fragment" })
 	})
+}
+
+func (list *operations) addInput(in *state.Input, at position, expected bool) {
+	o, repeats := inputOperation(in)
+	o.Expected = expected && repeats
 	*list = append(*list, positionedOperation{o, at})
 }
 
@@ -147,10 +169,19 @@ func (list operations) forgetChanged() {
 	}
 }
 
-// journal returns the journal of a workflow's attempt. Tasks have none: they may repeat their effects.
-func (r *replay) journal(e *state.Execution) *Journal {
+// taskJournalSchema is the schema number of the agents that understand Journal.Task.
+const taskJournalSchema = 5
+
+// journal returns the journal of an attempt. A task has one only for its decisions, because it may
+// repeat its other operations.
+func (r *replay) journal(e *state.Execution, calls []ChangedCall) *Journal {
+	j := &Journal{Recurrence: e.RecurrenceStart, Decided: r.decidedOperations(calls)}
 	if !r.isRoot {
-		return nil
+		if s := r.v.Session(e.Session); len(j.Decided) == 0 || s == nil || s.Schema < taskJournalSchema || r.v.Step(e.ID().StepID()).Items > 0 {
+			return nil
+		}
+		j.Task = e.Step
+		r.operations.drop(position{}, nil)
 	}
 	r.operations.drop(position{}, &r.checkpointAt)
 	for _, c := range r.calls {
@@ -160,7 +191,6 @@ func (r *replay) journal(e *state.Execution) *Journal {
 		}
 	}
 	slices.SortStableFunc(r.operations, func(a, b positionedOperation) int { return a.at.compare(b.at) })
-	j := &Journal{Recurrence: e.RecurrenceStart}
 	for _, o := range r.operations {
 		j.Operations = append(j.Operations, o.Operation)
 	}

@@ -2,7 +2,6 @@ package scheduler
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
@@ -29,10 +28,7 @@ func (r *replay) policyFor(prev, next *state.Execution) retryPolicy {
 	}
 }
 
-// timedOut reports whether an attempt has raised Python's or asyncio's TimeoutError.
-func timedOut(e *state.Execution) bool {
-	return e.Result != nil && e.Result.Error != nil && strings.HasSuffix(e.Result.Error.Type, "TimeoutError")
-}
+func timedOut(e *state.Execution) bool { return factsOf(e).Raised == state.ErrorTimeout }
 
 // retry discards the history from the first unsuccessful step onward, so that the step runs again.
 func (r *replay) retry(p retryPolicy) {
@@ -61,6 +57,18 @@ func (r *replay) retry(p retryPolicy) {
 	r.calls = slices.DeleteFunc(r.calls, func(c positionedCall) bool {
 		return c.MemoKey == "" || refersToCalls(c.Step) || r.unsuccessful(c.firstExecution())
 	})
+}
+
+// retryCleanup discards the history from the first clean-up call that failed in or before prev, so
+// that it runs again.
+func (r *replay) retryCleanup(prev *state.Execution) {
+	if i := slices.IndexFunc(r.observed, func(o positionedObservation) bool {
+		id, ok := state.ParseExecutionID(o.handle())
+		return ok && id.Run == prev.Run && r.unsuccessful(o.handle()) && r.v.Step(id.StepID()).Cleanup && Last(r.v, id).CompletedAt >= prev.Interruption.At
+	}); i >= 0 {
+		r.truncate(i, failures{})
+	}
+	r.discardedFailure = ""
 }
 
 // failures classifies the handles whose failure a history has observed.
@@ -129,6 +137,7 @@ func (r *replay) truncate(index int, f failures) {
 	r.calls = r.calls[:countBefore(r.calls, at)]
 	r.changed.dropFrom(at)
 	r.operations.drop(at, nil)
+	r.decisions.dropFrom(at)
 	n, _ := slices.BinarySearchFunc(r.effects, at, position.compare)
 	r.effects = r.effects[:n]
 	pinned := slices.DeleteFunc(r.observed[index:], func(o positionedObservation) bool { return !o.pinned || o.isLoopTimeout() })

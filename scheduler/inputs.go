@@ -89,12 +89,18 @@ func (r *SubmitInput) decide(d *decision) (Response, error) {
 		existing = cmp.Or(d.findInput(caller, r.FormerKey, d.InputByKey), d.findInput(caller, alias, d.InputByAlias))
 	}
 	if existing != nil {
-		if !useFallbackKeys && !r.matches(existing, placeholders) {
+		if !useFallbackKeys && !r.matches(existing, placeholders, d.wasReworded(existing, caller)) {
 			return Response{}, refuse(CodeInputMismatch, "the run already has a different question with key %q, input %s: the template, placeholders, schema or requires differ",
 				r.Key, existing.ID())
 		}
 		d.Put(&state.Hit{Parent: caller.ID().String(), Request: r.Number, Input: existing.ID().String()})
 		return Response{InputID: existing.ID().String()}, nil
+	}
+	isEqual := func(in *state.Input) bool {
+		return r.Key != "" && (in.Key == r.Key || strings.HasPrefix(in.Key, r.Key+" (step "))
+	}
+	if err := d.checkMovedDecision(caller, r.Key, isEqual); err != nil {
+		return Response{}, err
 	}
 	run := *d.Run(caller.Run)
 	run.Inputs++
@@ -180,10 +186,16 @@ func (d *decision) findInput(caller *state.Execution, key string, find func(run,
 	return nil
 }
 
+// wasReworded reports whether an input was created by other code than the caller's.
+func (d *decision) wasReworded(in *state.Input, caller *state.Execution) bool {
+	id, _ := state.ParseExecutionID(in.Execution)
+	return codeDiffers(d.Execution(id), caller)
+}
+
 // matches reports whether in asks the same question as r. The title, actions and initial answer may
-// differ; the original input's values are kept.
-func (r *SubmitInput) matches(in *state.Input, placeholders []state.Placeholder) bool {
-	return in.Template == r.Template && in.Schema == r.Schema && in.Requires.Canonical() == r.Requires.Canonical() &&
+// differ, and the template too if the code has changed; the original input's values are kept.
+func (r *SubmitInput) matches(in *state.Input, placeholders []state.Placeholder, codeChanged bool) bool {
+	return (in.Template == r.Template || codeChanged) && in.Schema == r.Schema && in.Requires.Canonical() == r.Requires.Canonical() &&
 		equalPlaceholders(in.Placeholders, placeholders)
 }
 

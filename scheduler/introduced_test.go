@@ -13,7 +13,10 @@ import (
 
 // ignorableFields lists the unreleased fields, as "request Field", that older leaders may ignore,
 // and the consequence when they do.
-var ignorableFields = map[string]string{}
+var ignorableFields = map[string]string{
+	"report_result Raised":    "it derives the kind from the name of the exception",
+	"put_schedule FailedRuns": "it starts new runs, as it always has",
+}
 
 // testdata/fields.baseline lists the fields of all requests as of the released schema. A later
 // field needs a row with a higher number in state.Introduced, unless it is listed in

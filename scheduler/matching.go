@@ -2,7 +2,6 @@ package scheduler
 
 import (
 	"iter"
-	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
@@ -23,6 +22,8 @@ type stepCall struct {
 	// may have undone its work, which must then be done again.
 	replaces int
 	undone   bool
+	// repeats reports that it equals a call that the old code has made in another function.
+	repeats bool
 }
 
 // lookups are the ways in which a call can resolve to an existing execution. The first match wins.
@@ -77,7 +78,7 @@ func (d *decision) matchReplayedFailure(c *stepCall) *state.Execution {
 		return nil
 	}
 	for e := range d.executionsWithMemoKey(c.caller, c.key) {
-		if outcome := Outcome(&d.View, e.ID()); outcome == nil || outcome.Type == state.ResultValue {
+		if outcome := Outcome(&d.View, e.ID()); outcome == nil || outcome.Type == state.ResultValue || d.isRetriedCleanupCall(e, c.caller) {
 			continue
 		}
 		if first := firstAttempt(&d.View, e); d.usedByReplayedAttempt(first, c.caller) && !wasRerun(&d.View, first.ID().String(), d.now) {
@@ -127,10 +128,7 @@ func (d *decision) matchRevoked(c *stepCall) *state.Execution {
 }
 
 func (d *decision) wasRevoked(e, caller *state.Execution) bool {
-	if e.Result == nil || e.Result.Type != state.ResultCancelled {
-		return false
-	}
-	by, ok := state.ParseExecutionID(strings.TrimPrefix(e.Result.Reason, cancelledByExecution))
+	by, ok := state.ParseExecutionID(factsOf(e).CancelledBy)
 	if !ok || by.Run != caller.Run || by.Step == caller.Step {
 		return false
 	}
@@ -142,8 +140,7 @@ func (d *decision) keepsCancellations(caller *state.Execution) bool {
 	first := d.restartOf(caller)
 	for prev := range earlierAttempts(&d.View, first) {
 		r := prev.Result
-		return keepsFailures(first, d.Run(caller.Run).Strict) && r != nil && r.Type != state.ResultSuspended &&
-			(r.Error == nil || !strings.HasSuffix(r.Error.Type, "ExecutionCancelled"))
+		return keepsFailures(first, d.Run(caller.Run).Strict) && r != nil && r.Type != state.ResultSuspended && factsOf(prev).Raised != state.ErrorCancelled
 	}
 	return false
 }

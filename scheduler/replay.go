@@ -22,6 +22,8 @@ type Replay struct {
 	OnlyRecorded bool `codec:"o,omitempty"`
 	// Reuse is a step from History.Reusable whose result the call gets if it is new, or 0.
 	Reuse int `codec:"r,omitempty"`
+	// Accepted reports that a user has accepted the call, whatever it may repeat.
+	Accepted bool `codec:"y,omitempty"`
 }
 
 // markReplay marks next as an attempt that replays what e observed, including failures.
@@ -169,6 +171,8 @@ type Observed struct {
 	Strict *bool `codec:"s,omitempty"`
 	// Warning is added to the execution's warnings.
 	Warning string `codec:"w,omitempty"`
+	// KeyRead is as in state.Facts.
+	KeyRead bool `codec:"k,omitempty"`
 }
 
 // record adds a batch to the history of a step. A duplicate writes the same row.
@@ -182,6 +186,9 @@ func (d *decision) record(e *state.Execution, o *Observed) {
 	if run := *d.Run(e.Run); o.Strict != nil && e.Step == 1 && run.Strict != *o.Strict {
 		run.Strict = *o.Strict
 		d.Put(&run)
+	}
+	if o.KeyRead {
+		d.Put(e.WithFacts(func(f *state.Facts) { f.KeyRead = true }))
 	}
 	d.warn(e, o.Warning)
 }
@@ -200,6 +207,8 @@ type Calls struct {
 	Recorded Call `codec:"b"`
 	// Replacement is the first new call of a later attempt, of the same target if possible, or nil.
 	Replacement *Call `codec:"i,omitempty"`
+	// FailedItem is the step of a failed item of the same target, if the call is a batch, or "".
+	FailedItem string `codec:"f,omitempty"`
 }
 
 // Call is a target with its arguments.
@@ -207,6 +216,21 @@ type Call struct {
 	Module    string        `codec:"m,omitempty"`
 	Target    string        `codec:"t"`
 	Arguments []state.Value `codec:"a,omitempty"`
+}
+
+// failedItem returns the ID of the latest step that a caller has for a failed item of a map, or "".
+func (d *decision) failedItem(caller state.StepID, target string) (step string) {
+	for e := range d.Attempts(caller) {
+		for s := range d.Children(e.ID()) {
+			if s.Target != target || s.Items > 0 {
+				continue
+			}
+			if r := d.LatestAttempt(s.ID()).Result; r != nil && r.Type.Failed() {
+				step = s.ID().String()
+			}
+		}
+	}
+	return step
 }
 
 func (r *ReadCalls) session() *string { return &r.Session }
@@ -223,6 +247,9 @@ func (r *ReadCalls) decide(d *decision) (Response, error) {
 	}
 	calls := &Calls{Recorded: Call{old.Module, old.Target, old.Arguments}}
 	caller, _ := state.ParseExecutionID(old.Parent)
+	if old.Items > 0 {
+		calls.FailedItem = d.failedItem(caller.StepID(), old.Target)
+	}
 	for attempt := caller.Attempt + 1; attempt <= e.Attempt; attempt++ {
 		for s := range d.Children(state.ExecutionID{Run: e.Run, Step: e.Step, Attempt: attempt}) {
 			if calls.Replacement == nil || s.Target == old.Target {

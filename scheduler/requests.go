@@ -137,6 +137,9 @@ var kinds = []requestKind{
 	{149, "start_run", func() Request { return &StartRun{} }},                  // startrun.go
 	{150, "change_env", func() Request { return &ChangeEnv{} }},                // env.go
 	{151, "redefine_code", func() Request { return &RedefineCode{} }},          // env.go
+	{160, "claim_once", func() Request { return &ClaimOnce{} }},                // once.go
+	{161, "forget_once", func() Request { return &ForgetOnce{} }},              // once_retention.go
+	{162, "erase_once", func() Request { return &EraseOnce{} }},                // once_retention.go
 }
 
 // kindsByType indexes kinds.
@@ -207,7 +210,7 @@ type Response struct {
 	// NotificationID identifies the notification that was created.
 	NotificationID string `codec:"n,omitempty"`
 	// Webhook is the ID of the webhook that was changed, and Sealed its encrypted secret. Repeated
-	// reports that an earlier delivery started the run.
+	// reports that an earlier delivery started the run, or that a new call may repeat an earlier one.
 	Webhook  string `codec:"wh,omitempty"`
 	Sealed   string `codec:"ws,omitempty"`
 	Repeated bool   `codec:"wr,omitempty"`
@@ -222,6 +225,8 @@ type Response struct {
 	Wait *WaitResponse `codec:"ew,omitempty"`
 	// Deletion is the response to DeleteEvents.
 	Deletion *EventDeletion `codec:"ed,omitempty"`
+	// Key is the response to ClaimOnce.
+	Key string `codec:"ok,omitempty"`
 	// Calls is the response to ReadCalls.
 	Calls *Calls `codec:"cl,omitempty"`
 	// Variable is the response to ReadVariable and WriteVariable.

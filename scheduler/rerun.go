@@ -26,6 +26,8 @@ type RerunStep struct {
 	// Reuse lists earlier calls. Each gives its result to the next call at which a strict run would
 	// stop.
 	Reuse []string `codec:",omitempty"`
+	// Accept lists the IDs of differences at which a strict run must no longer stop.
+	Accept []string `codec:",omitempty"`
 }
 
 func (r *RerunStep) decide(d *decision) (Response, error) {
@@ -36,88 +38,88 @@ func (r *RerunStep) decide(d *decision) (Response, error) {
 	if recorded, err := d.recordedResponse(r.RequestID); recorded != "" || err != nil {
 		return Response{RunID: id.Run, StepID: r.Step, ExecutionID: recorded}, err
 	}
-	if err := d.requireUnpacked(r.Workspace, id.Run); err != nil {
+	if err := r.check(d, id); err != nil {
 		return Response{}, err
 	}
-	run, step, latest := d.Run(id.Run), d.Step(id), d.LatestAttempt(id)
-	if run == nil || step == nil || latest == nil {
-		return Response{}, refuse(CodeNotFound, "step %s does not exist in this workspace", r.Step)
+	e, err := r.start(d, id)
+	if err != nil {
+		return Response{}, err
+	}
+	d.recordResponse(r.RequestID, e.ID().String())
+	return Response{RunID: id.Run, StepID: r.Step, ExecutionID: e.ID().String(), Module: e.Module, Target: e.Target}, nil
+}
+
+// check returns an error if the step cannot be rerun. It changes nothing.
+func (r *RerunStep) check(d *decision, id state.StepID) error {
+	if err := d.requireUnpacked(r.Workspace, id.Run); err != nil {
+		return err
+	}
+	run, latest := d.Run(id.Run), d.LatestAttempt(id)
+	if run == nil || latest == nil {
+		return refuse(CodeNotFound, "step %s does not exist in this workspace", id)
 	}
 	if err := cmp.Or(d.checkRepeatable(id), d.checkNotContinued(id)); err != nil {
-		return Response{}, err
+		return err
 	}
 	if r.AcceptChanges && len(r.Reuse) > 0 {
-		return Response{}, refuse(CodeBadRequest, "a rerun cannot both reuse a step and accept all changes: reuse first, and accept the remaining changes if it stops again")
+		return refuse(CodeBadRequest, "a rerun cannot both reuse a step and accept all changes: reuse first, and accept the remaining changes if it stops again")
 	}
 	if err := d.checkReuse(id, r.Reuse); err != nil {
-		return Response{}, err
+		return err
 	}
 	baseWorkspace, parent := run.Workspace, parentOf(&d.View, id)
 	if parent != nil {
 		baseWorkspace = parent.Workspace
 	}
 	if w := d.Workspace(r.Workspace); w == nil || !w.Live() || !d.Inherits(w.ID, baseWorkspace) {
-		return Response{}, refuse(CodeNotFound, "step %s does not exist in this workspace", r.Step)
+		return refuse(CodeNotFound, "step %s does not exist in this workspace", id)
 	}
 	if parent != nil && baseWorkspace == r.Workspace && d.isBeingCancelled(parent) {
 		// Whether the sweep would cancel the new attempt depends on how far it has progressed.
-		return Response{}, refuse(CodeCancelled, "step %s is being cancelled through an ancestor: rerun it once the cancellation has finished", r.Step)
+		return refuse(CodeCancelled, "step %s is being cancelled through an ancestor: rerun it once the cancellation has finished", id)
 	}
 	if id.Number == 1 && latest.Workspace == r.Workspace && latest.Result != nil && latest.Result.Type == state.ResultValue {
 		if _, err := d.outdatedVariable(latest); err != nil { // the attempt would turn a completed run into a failed one
-			return Response{}, err
+			return err
 		}
 	}
-	undone := false
-	for previous := range earlierAttempts(&d.View, &state.Execution{Run: id.Run, Step: id.Number, Attempt: latest.Attempt + 1, Workspace: r.Workspace}) {
-		if err := d.checkCleanup(previous, r.KeepFailures != nil && !*r.KeepFailures); err != nil {
-			return Response{}, err
-		}
-		undone = len(d.cleanupCalls(previous)) > 0
-		break
+	if previous := r.previous(d, latest); previous != nil {
+		return d.checkCleanup(previous, r.forgetsFailures() || d.hasFailedCleanup(previous))
 	}
-	resumes := run.Durable && (id.Number == 1 || step.Type == state.TypeTask) // so nothing must be undone
-	var unfinished *state.Execution
-	for e := range d.Attempts(id) {
-		if e.Workspace == r.Workspace && e.Result == nil {
-			unfinished = e
-		}
-		if e.Workspace == r.Workspace && (e.Result == nil || d.spawned(e) != nil && Outcome(&d.View, e.ID()) == nil) {
-			d.cancelCall(e, "the step was rerun", resumes)
-		} else if e.Workspace == r.Workspace {
-			d.cancelStreams(e, "the step was rerun")
-		}
+	return nil
+}
+
+func (r *RerunStep) forgetsFailures() bool { return r.KeepFailures != nil && !*r.KeepFailures }
+
+// previous returns the attempt that the rerun follows in its workspace, or nil.
+func (r *RerunStep) previous(d *decision, latest *state.Execution) *state.Execution {
+	for e := range earlierAttempts(&d.View, &state.Execution{Run: latest.Run, Step: latest.Step, Attempt: latest.Attempt + 1, Workspace: r.Workspace}) {
+		return e
 	}
+	return nil
+}
+
+// start creates and queues the attempt.
+func (r *RerunStep) start(d *decision, id state.StepID) (*state.Execution, error) {
+	if err := d.acceptDifferences(*d.Run(id.Run), r.Accept); err != nil {
+		return nil, err
+	}
+	step, latest := d.Step(id), d.LatestAttempt(id)
+	previous := r.previous(d, latest)
+	unfinished := r.cancelAttempts(d, step)
 	e := d.newAttempt(step, r.Workspace, latest.Attempt+1, latest.Tier)
 	e.RecurrenceStart, e.CreatedBy, e.ExpectedMemory = latest.RecurrenceStart, d.creator(), d.expectedMemoryAfter(latest)
-	if r.KeepFailures != nil {
-		e.KeepFailures, e.ForgetFailures = *r.KeepFailures, !*r.KeepFailures
-	}
-	if e.AcceptChanges = r.AcceptChanges && run.Durable; e.AcceptChanges {
-		e.Warnings = []string{step.Target + " may repeat calls that had succeeded, because " + cmp.Or(d.author(), "a user") + " has accepted its changes."}
-	}
-	if e.Reuse = r.Reuse; len(e.Reuse) > 0 {
-		e.Warnings = []string{d.reuseWarning(step.Target, e.Reuse)}
-	}
-	if undone {
+	r.recordDecisions(d, e)
+	if previous != nil && !r.forgetsFailures() && d.hasFailedCleanup(previous) {
+		d.resumeCleanup(previous, e)
+	} else if previous != nil && len(d.cleanupCalls(previous)) > 0 {
 		e.Warnings = append(e.Warnings, step.Target+" was rerun after its clean-up, so it reuses the results or idempotency keys of calls that may have been undone.")
 	}
-	if !r.SameVersion {
-		d.useCurrentCode(e)
-	} else if before := attemptBeforeStop(&d.View, latest); before != latest && latest.Workspace == r.Workspace {
-		e.Code, e.Files, e.EnvRevision = before.Code, before.Files, before.EnvRevision
+	if err := r.selectCode(d, e, latest); err != nil {
+		return nil, err
 	}
-	if err := d.checkSentPackages(e.Workspace, e.Code); err != nil {
-		return Response{}, err
-	}
-	if r.SameVersion {
-		if err := cmp.Or(d.checkEnvRetained(e), d.reactivateCode(e)); err != nil {
-			return Response{}, err
-		}
-	}
-	for earlier := range earlierAttempts(&d.View, e) { // with its current result
-		e.Failures = failuresAfter(earlier)
-		break
+	if previous != nil {
+		e.Failures = failuresAfter(d.Execution(previous.ID())) // with its current result
 	}
 	if unfinished != nil {
 		inheritCleanup(unfinished, e)
@@ -127,6 +129,70 @@ func (r *RerunStep) decide(d *decision) (Response, error) {
 		d.passLimits(unfinished, e, true)
 	}
 	d.followInFirstRun(e)
-	d.recordResponse(r.RequestID, e.ID().String())
-	return Response{RunID: id.Run, StepID: r.Step, ExecutionID: e.ID().String(), Module: step.Module, Target: step.Target}, nil
+	return e, nil
+}
+
+// cancelAttempts cancels what the step is still doing in the workspace, and returns its unfinished
+// attempt, or nil.
+func (r *RerunStep) cancelAttempts(d *decision, step *state.Step) (unfinished *state.Execution) {
+	resumes := d.Run(step.Run).Durable && (step.Number == 1 || step.Type == state.TypeTask) // so nothing must be undone
+	for e := range d.Attempts(step.ID()) {
+		if e.Workspace == r.Workspace && e.Result == nil {
+			unfinished = e
+		}
+		if e.Workspace == r.Workspace && (e.Result == nil || d.spawned(e) != nil && Outcome(&d.View, e.ID()) == nil) {
+			d.cancelCall(e, "the step was rerun", resumes)
+		} else if e.Workspace == r.Workspace {
+			d.cancelStreams(e, "the step was rerun")
+		}
+	}
+	return unfinished
+}
+
+// recordDecisions stores the user's options in the attempt, and says who has chosen them.
+func (r *RerunStep) recordDecisions(d *decision, e *state.Execution) {
+	author := cmp.Or(d.author(), "a user")
+	if r.KeepFailures != nil {
+		e.KeepFailures, e.ForgetFailures = *r.KeepFailures, !*r.KeepFailures
+	}
+	if e.AcceptChanges = r.AcceptChanges && d.Run(e.Run).Durable; e.AcceptChanges {
+		e.Warnings = append(e.Warnings, e.Target+" may repeat calls that had succeeded, because "+author+" has accepted its changes.")
+	}
+	if e.Reuse = r.Reuse; len(e.Reuse) > 0 {
+		e.Warnings = append(e.Warnings, d.reuseWarning(e.Target, e.Reuse))
+	}
+	if len(r.Accept) > 0 {
+		e.Warnings = append(e.Warnings, e.Target+" may make a call at which it had stopped, because "+author+" has accepted the difference "+r.Accept[0]+".")
+	}
+}
+
+// selectCode sets the code of the attempt e, which follows latest.
+func (r *RerunStep) selectCode(d *decision, e, latest *state.Execution) error {
+	if !r.SameVersion {
+		d.useCurrentCode(e)
+	} else if before := attemptBeforeStop(&d.View, latest); before != latest && latest.Workspace == r.Workspace {
+		e.Code, e.Files, e.EnvRevision = before.Code, before.Files, before.EnvRevision
+	}
+	if err := d.checkSentPackages(e.Workspace, e.Code); err != nil || !r.SameVersion {
+		return err
+	}
+	return cmp.Or(d.checkEnvRetained(e), d.reactivateCode(e))
+}
+
+// resumeRun reruns a durable run that has ended without a value, and returns the new attempt. refusal
+// is why the run cannot be resumed. Nothing has changed in that case.
+func (d *decision) resumeRun(workspace, run string) (e *state.Execution, refusal, err error) {
+	r, root := &RerunStep{Workspace: workspace}, state.StepID{Run: run, Number: 1}
+	if hasContinued(&d.View, run) {
+		root.Run = d.Run(run).Continuation.Next
+	}
+	if refusal = r.check(d, root); refusal != nil && asError(refusal).Code == CodePacked {
+		return nil, nil, refusal
+	} else if refusal != nil {
+		return nil, refusal, nil
+	}
+	if _, err = r.start(d, root); err != nil {
+		return nil, nil, err
+	}
+	return d.LatestAttempt(state.StepID{Run: run, Number: 1}), nil, nil
 }

@@ -10,6 +10,8 @@ type ReportResult struct {
 	Used *state.Usage `codec:",omitempty"`
 	// FailedItems is as in state.Execution.
 	FailedItems int `codec:",omitempty"`
+	// Raised is as in state.Facts.
+	Raised state.ErrorKind `codec:",omitempty"`
 	// Continue, if non-nil, replaces Result.
 	Continue *ContinueAsNew `codec:",omitempty"`
 }
@@ -41,6 +43,9 @@ func (r *ReportResult) decide(d *decision) (Response, error) {
 	if r.FailedItems > 0 {
 		updated := *e
 		updated.FailedItems, e = r.FailedItems, &updated
+	}
+	if r.Raised != "" && d.Run(e.Run).Durable {
+		e = e.WithFacts(func(f *state.Facts) { f.Raised = r.Raised })
 	}
 	result := r.Result
 	result.Link, result.Retry = "", 0 // only the scheduler sets these
@@ -157,6 +162,7 @@ func (d *decision) end(e *state.Execution, result *state.Result, next *state.Exe
 	d.settleStreams(&done)
 	d.settleVariables(&done)
 	d.Put(&done)
+	d.settleOnce(&done, next != nil)
 	d.emit(EventFinished, "", e.ID())
 	if e.Session != "" {
 		switch result.Type {
@@ -169,6 +175,7 @@ func (d *decision) end(e *state.Execution, result *state.Result, next *state.Exe
 	} else {
 		d.fireCompletionTriggers(&done)
 		d.warnIfNotRefreshed(&done)
+		d.keepVersionOfFailedRun(&done)
 	}
 	d.wake(e.ID())
 }

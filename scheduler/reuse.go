@@ -10,7 +10,8 @@ import (
 
 // A user can decide that a changed call is the same as an earlier one. The attempt lists the earlier
 // steps, and its agent names one of them with each call at which a strict run would stop. That call
-// gets its own step, which links to the earlier one, so later attempts match it like any other.
+// gets its own step, which links to the earlier one, so later attempts match it like any other. If the
+// earlier one has failed, the new step runs, with the same idempotency key.
 
 // maxReuse is the maximum number of steps in RerunStep.Reuse.
 const maxReuse = 1000
@@ -31,7 +32,7 @@ func (d *decision) checkReuse(root state.StepID, steps []string) error {
 		if slices.Contains(steps[:i], name) {
 			return refuse(CodeBadRequest, "step %s is listed twice: each result can be reused for one call", name)
 		}
-		if outcome := Outcome(&d.View, d.LatestAttempt(id).ID()); outcome != nil && outcome.Type != state.ResultValue {
+		if outcome := Outcome(&d.View, d.LatestAttempt(id).ID()); outcome != nil && outcome.Type != state.ResultValue && !hasReadKey(&d.View, id) {
 			return &Error{Code: CodeBadRequest, Message: "step " + name + " has no result to reuse, because it did not succeed",
 				Hint: "provide its result with 'coflux runs repair', or make the new call with --accept-changes"}
 		}
@@ -60,12 +61,22 @@ func reusableCalls(v *state.View, e *state.Execution) (calls []ChangedCall) {
 	return calls
 }
 
-// startReusingCall gives a new call the result of the step in Replay.Reuse.
-func (d *decision) startReusingCall(c *stepCall) (Response, error) {
+// reusedAttempt returns the attempt with the result of the step in Replay.Reuse. If that step has
+// failed, it returns nil, and the call replaces the step.
+func (d *decision) reusedAttempt(c *stepCall) (*state.Execution, error) {
 	earlier := d.LatestAttempt(state.StepID{Run: c.caller.Run, Number: c.Replay.Reuse})
 	if earlier == nil {
-		return Response{}, refuse(CodeNotFound, "run %s has no step %d", c.caller.Run, c.Replay.Reuse)
+		return nil, refuse(CodeNotFound, "run %s has no step %d", c.caller.Run, c.Replay.Reuse)
 	}
+	if outcome := Outcome(&d.View, earlier.ID()); outcome != nil && outcome.Type != state.ResultValue {
+		c.replaces = earlier.Step
+		return nil, nil
+	}
+	return earlier, nil
+}
+
+// startReusingCall gives a new call the result of an earlier one.
+func (d *decision) startReusingCall(c *stepCall, earlier *state.Execution) (Response, error) {
 	step, err := d.createStep(c)
 	if err != nil {
 		return Response{}, err
@@ -74,7 +85,7 @@ func (d *decision) startReusingCall(c *stepCall) (Response, error) {
 	e.Wait, e.CacheKey, e.DeferKey = state.WaitNone, "", "" // the result was not computed from these arguments
 	d.end(e, &state.Result{Type: state.ResultCached, Link: earlier.ID().String()}, nil, 0)
 	resp := childResponse(step)
-	resp.Replaces = earlier.Step
+	resp.Replaces = c.Replay.Reuse
 	d.recordCall(c.caller, c.SubmitStep, resp)
 	return resp, nil
 }

@@ -24,6 +24,8 @@ type PutSchedule struct {
 	Plan   state.Plan
 	Given  []string
 	Paused bool // start out paused
+	// FailedRuns has, by the index of a new backfill's value, an earlier run to resume, or "".
+	FailedRuns []string `codec:",omitempty"`
 }
 
 // scheduleNamePattern matches the names that users may give a schedule. Names of schedules declared
@@ -35,6 +37,9 @@ func (r *PutSchedule) decide(d *decision) (Response, error) {
 		s := &state.Schedule{Workspace: r.Workspace, Name: r.Name, Plan: r.Plan, Paused: r.Paused, CreatedAt: d.now}
 		if r.Paused {
 			s.PausedAt, s.PausedBy = d.now, d.author()
+		}
+		if r.Plan.Each != nil && len(r.FailedRuns) <= len(r.Plan.Each.Values) {
+			s.ValueRuns = r.FailedRuns
 		}
 		switch {
 		case r.Create && old != nil:

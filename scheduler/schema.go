@@ -19,6 +19,9 @@ var (
 	nodeIDFormat            = state.Format{Schema: 2, Release: "0.1.0", Feature: "a schedule that targets a node ID"}
 )
 
+// holdsFormat is used early by a value whose references a scan would miss.
+var holdsFormat = state.Format{Schema: state.HoldsSchema, Release: "0.4.0", Feature: "a report of what a value holds"}
+
 // alertFormats holds the formats of the alert kinds that are newer than alerts.
 var alertFormats = map[string]state.Format{
 	AlertAlive:        aliveAlertFormat,

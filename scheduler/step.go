@@ -39,6 +39,8 @@ type Input struct {
 	// Replan reports that stored due times may have been computed with different time zone rules or
 	// holidays.
 	Replan bool
+	// Unreadable has the reason why each of the runs in an earlier Output.Restore could not be restored.
+	Unreadable map[string]string
 	// Log, if non-nil, is called when a decision panics, which is a bug.
 	Log func(msg string, args ...any)
 	// Sizes are set in tests only.
@@ -71,6 +73,8 @@ type Output struct {
 	// RecheckAt is the log time at which placement must run again if nothing triggers it earlier,
 	// or 0 for never.
 	RecheckAt int64
+	// Restore lists the archived runs that backfills are waiting to resume.
+	Restore []string
 }
 
 // EventKind is the type of an Event.
@@ -148,6 +152,7 @@ func Step(scratch *state.Scratch, in Input) Output {
 	b.expireRequests()
 	b.expireStarts()
 	b.expireVariables()
+	b.expireOnceKeys()
 	b.sweep()
 	b.releaseHolds()
 	b.correctHolds()
@@ -168,6 +173,9 @@ type batch struct {
 func (b *batch) request(r Request) (reply Reply, full bool) {
 	format := formatOf(b.scratch.Formats(), r)
 	err := b.try(func(d *decision) error {
+		if d.Schema() < holdsFormat.Schema && state.HasHiddenIDs(unwrapRequest(r)) {
+			_ = d.allow(holdsFormat) // an older node's retention would not read the report anyway
+		}
 		err := d.allow(format)
 		if err == nil {
 			reply.Response, err = r.decide(d)

@@ -162,28 +162,18 @@ func (d *decision) startCall(c *stepCall) (Response, error) {
 	if failureApplies && c.item.Unrecorded {
 		return existingExecutionResponse(c.item.Batch, r), nil
 	}
-	replaces := d.replacedStep(parent, c.key)
-	if replaces == 0 {
-		if e := d.callInBatch(c); e != nil {
-			replaces = e.Step
-		}
-	}
-	c.replaces = replaces
-	isNew := replaces == 0 && c.item == nil
-	repeats := c.key == "" && parent.ReplayFrom != 1 // memo=False runs again after a retry or suspend()
-	if r.Replay.Reuse != 0 && isNew {
-		return d.startReusingCall(c)
-	}
-	if r.Replay.OnlyRecorded && isNew && !repeats && !r.SameNode {
-		return Response{}, refuse(CodeNewCall, "no earlier attempt has made this call")
-	}
-	if isNew && !r.SameNode {
-		if err := d.checkExtraction(c); err != nil {
+	c.replaces = d.replacedStepOf(c)
+	isNew := c.replaces == 0 && c.item == nil
+	if isNew {
+		if reused, err := d.compareNewCall(c); err != nil {
 			return Response{}, err
+		} else if reused != nil {
+			return d.startReusingCall(c, reused)
 		}
 	}
+	d.warnIfRepeated(c)
 	tooLate := parent.Interruption != nil && !r.Cleanup
-	if c.own && !failureApplies && !tooLate {
+	if c.own && !isNew && !failureApplies && !tooLate {
 		reentered, err := d.reenter(c)
 		if err != nil {
 			return Response{}, err
@@ -205,9 +195,51 @@ func (d *decision) startCall(c *stepCall) (Response, error) {
 		d.queue(first, step.Delay)
 	}
 	resp := childResponse(step)
-	resp.Replaces, resp.New = replaces, isNew && r.Replay.Call != ""
+	resp.Replaces, resp.New = c.replaces, isNew && c.replaces == 0 && r.Replay.Call != ""
+	resp.Repeated = c.repeats
 	d.recordCall(parent, r, resp)
 	return resp, nil
+}
+
+// replacedStepOf returns the number of an earlier step for a call that is made again, or 0. A task
+// that has become a workflow, or the reverse, cannot resume its earlier calls, so it is a new call.
+func (d *decision) replacedStepOf(c *stepCall) int {
+	number := d.replacedStep(c.caller, c.key)
+	if number == 0 {
+		if e := d.callInBatch(c); e != nil {
+			return e.Step
+		}
+	} else if c.own && d.Step(state.StepID{Run: c.caller.Run, Number: number}).Type != c.Type {
+		return 0
+	}
+	return number
+}
+
+// compareNewCall refuses a new call if it may repeat an earlier one. If a user has chosen an earlier
+// result for the call, it returns the attempt that has it.
+func (d *decision) compareNewCall(c *stepCall) (reused *state.Execution, err error) {
+	if c.Replay.Reuse != 0 {
+		return d.reusedAttempt(c)
+	}
+	if c.SameNode || c.Replay.Accepted {
+		return nil, nil
+	}
+	var change *codeChange
+	if c.own {
+		change = d.codeChangeAbove(c.caller)
+	}
+	moved, reuse := d.findMovedCall(c, change)
+	repeats := c.key == "" && c.caller.ReplayFrom != 1 // memo=False runs again after a retry or suspend()
+	switch {
+	case reuse:
+		return d.LatestAttempt(moved.ID()), nil
+	case moved != nil:
+		c.repeats, err = true, d.movedCallError(c, moved, change)
+	}
+	if err == nil && c.Replay.OnlyRecorded && !repeats {
+		err = refuse(CodeNewCall, "no earlier attempt has made this call")
+	}
+	return nil, cmp.Or(err, d.checkExtraction(c))
 }
 
 // createStep adds the step of a call to its run.

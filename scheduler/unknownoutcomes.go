@@ -38,12 +38,80 @@ func interruptedAttempt(v *state.View, e *state.Execution) (started *state.Execu
 	return started
 }
 
-// hasKnownOutcome reports whether a result, which may be nil, was returned or raised by the function.
+// ReasonEffectUnknown is the Reason of a result if the function has raised coflux.EffectUnknown.
+const ReasonEffectUnknown = "its effect is unknown"
+
+// hasKnownOutcome reports whether the function has returned a result, which may be nil, or has
+// raised it without doubting its effect.
 func hasKnownOutcome(r *state.Result) bool {
-	return r != nil && !r.Lost() && (r.Type == state.ResultValue || r.Type == state.ResultError || r.Type == state.ResultRecurred)
+	return r != nil && !r.Lost() && r.Reason != ReasonEffectUnknown && (r.Type == state.ResultValue || r.Type == state.ResultError || r.Type == state.ResultRecurred)
 }
 
-// recordNotRepeated explains why a caller that was restarted gets the timeout or cancellation of e
+// warnIfRepeated warns that a retry or rerun makes a call with restart=False again, after it has
+// raised an exception.
+func (d *decision) warnIfRepeated(c *stepCall) {
+	if !c.Once || c.replaces == 0 || c.caller.ReplayFrom != 0 {
+		return
+	}
+	if text := repetitionWarning(&d.View, state.StepID{Run: c.caller.Run, Number: c.replaces}); text != "" {
+		d.warn(c.caller, text)
+	}
+}
+
+// repetitionWarning describes the risk of repeating a step, or returns "" unless it has
+// restart=False and has raised an exception.
+func repetitionWarning(v *state.View, id state.StepID) string {
+	e := v.LatestAttempt(id)
+	if !v.Step(id).Once || !hasKnownOutcome(e.Result) || e.Result.Error == nil || e.Result.Error.Type == ErrorNondeterminism {
+		return ""
+	}
+	return fmt.Sprintf("%s has restart=False, but runs again, because step %s raised %s. If that can happen after its effect, as with a lost response, raise coflux.EffectUnknown instead.",
+		e.Target, id, e.Result.Error.Type)
+}
+
+// RepetitionWarning returns a warning about a call with restart=False that a rerun of the attempt e
+// would make again, or "". keepsHandled is whether handled failures are replayed.
+func RepetitionWarning(v *state.View, e *state.Execution, keepsHandled bool) string {
+	for pending, seen := []*state.Execution{e}, map[state.StepID]bool{}; len(pending) > 0; pending = pending[1:] {
+		caller := pending[0]
+		if root := spawnedRoot(v, caller); root != nil {
+			caller = v.LatestAttempt(root.ID().StepID())
+		}
+		for _, s := range failedCalls(v, caller, keepsHandled) {
+			if text := repetitionWarning(v, s.ID()); text != "" {
+				return text
+			}
+			if !seen[s.ID()] {
+				seen[s.ID()], pending = true, append(pending, v.LatestAttempt(s.ID()))
+			}
+		}
+	}
+	return ""
+}
+
+// failedCalls returns the failed calls that a rerun of the attempt e would make again.
+func failedCalls(v *state.View, e *state.Execution, keepsHandled bool) (failed []*state.Step) {
+	kept := map[int]bool{}
+	if v.Run(e.Run).Durable {
+		r := replayFor(v, e)
+		r.add(e)
+		r.retry(retryPolicy{keepHandledFailures: keepsHandled})
+		kept = r.handledFailures()
+	}
+	replaced := map[string]bool{}
+	for _, attempt := range slices.Backward(slices.Collect(v.Attempts(e.ID().StepID()))) {
+		for s := range v.Children(attempt.ID()) {
+			outcome := Outcome(v, v.LatestAttempt(s.ID()).ID())
+			if outcome != nil && outcome.Type != state.ResultValue && !kept[s.Number] && !replaced[s.MemoKey] && (s.MemoKey != "" || attempt.Attempt == e.Attempt) {
+				failed = append(failed, s)
+			}
+			replaced[s.MemoKey] = s.MemoKey != ""
+		}
+	}
+	return failed
+}
+
+// recordNotRepeated explains why a caller that was restarted gets the unknown outcome of e
 // again. The step takes the call's timeout, so that a rerun of the step can get more time.
 func (d *decision) recordNotRepeated(c *stepCall, e *state.Execution) {
 	if !c.own || !c.Once || c.caller.ReplayFrom != 0 {
@@ -58,7 +126,7 @@ func (d *decision) recordNotRepeated(c *stepCall, e *state.Execution) {
 		d.Put(&step)
 	}
 	if c.Replay.Execution == "" { // otherwise the caller has handled the failure
-		d.warn(c.caller, fmt.Sprintf("Attempt %d did not call %s again: it has restart=False, and was stopped when it may already have had its effect. "+
+		d.warn(c.caller, fmt.Sprintf("Attempt %d did not call %s again: it has restart=False, and may already have had its effect. "+
 			"While step %s has no result, either provide one with 'coflux runs repair %[3]s --value VALUE', or, if it had no effect, run 'coflux runs rerun %[3]s', and then rerun the workflow.",
 			c.caller.Attempt, c.Target, e.ID().StepID()))
 	}

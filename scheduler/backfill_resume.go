@@ -1,0 +1,66 @@
+package scheduler
+
+import (
+	"errors"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+)
+
+// resumeOrStart resumes the earlier run of value n of a backfill if that is durable, because a new run
+// would repeat its calls. Otherwise it starts r. It returns the run, which it tracks.
+func (f *firing) resumeOrStart(n int, r *SubmitRun) (string, error) {
+	if n >= len(f.ValueRuns) || f.ValueRuns[n] == "" {
+		return f.run(r)
+	}
+	earlier := f.ValueRuns[n]
+	if err := f.requireUnpacked(f.Workspace, earlier); err != nil {
+		return "", err
+	}
+	run, obstacle := f.Run(earlier), ""
+	switch result := f.latestOutcome(earlier); {
+	case run == nil && f.options(f.Workspace, r.Module, r.Target, state.Options{}, nil).Durable:
+		obstacle = "it was deleted"
+	case run == nil || !run.Durable:
+	case !f.canStandFor(run, r):
+		obstacle = "it has other arguments, or does not refresh the same results"
+	case result == nil || result.Type == state.ResultValue: // a user has rerun it in the meantime
+		f.Runs = append(f.Runs, earlier)
+		return earlier, nil
+	default:
+		_, refusal, err := f.resumeRun(f.Workspace, earlier)
+		if err != nil {
+			return "", err
+		} else if refusal == nil {
+			f.Runs = append(f.Runs, earlier)
+			return earlier, nil
+		}
+		obstacle = asError(refusal).Message
+	}
+	started, err := f.run(r)
+	if err == nil && obstacle != "" {
+		f.warn(f.LatestAttempt(state.StepID{Run: started, Number: 1}), "This run starts from scratch, and may repeat calls of the failed run "+earlier+", which cannot be resumed: "+obstacle+".")
+	}
+	return started, err
+}
+
+// canStandFor reports whether an earlier run does what r asks for.
+func (f *firing) canStandFor(run *state.Run, r *SubmitRun) bool {
+	root := f.Step(state.StepID{Run: run.ID, Number: 1})
+	return run.Schedule == f.Name && run.CreatedAt >= f.CreatedAt ||
+		run.Module == r.Module && run.Target == r.Target && r.Refresh == nil && (root.Edited || equalArguments(root.Arguments, r.Arguments))
+}
+
+// awaitRestore returns err, unless it only means that a run is archived. The leader then restores the
+// run, and the next batch continues.
+func (f *firing) awaitRestore(err error) error {
+	var refusal *Error
+	if !errors.As(err, &refusal) || refusal.Code != CodePacked {
+		return err
+	}
+	run := refusal.Details["run"]
+	if reason := f.batch.Unreadable[run]; reason != "" {
+		return refuse(CodeUnavailable, "run %s is archived and cannot be read: %s", run, reason)
+	}
+	f.batch.out.Restore = append(f.batch.out.Restore, run)
+	return nil
+}

@@ -1,0 +1,166 @@
+package scheduler
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+)
+
+// Changed code may move a call out of a task or child workflow whose result is reused. No history
+// has that call, so a new call is looked up in the whole run. See "Strict runs" in DESIGN.md.
+
+const (
+	// maxComparedRuns is the number of called workflows in which a new call is looked up.
+	maxComparedRuns = 200
+	// maxComparedCalls is the number of equal calls that are examined in each run.
+	maxComparedCalls = 100
+)
+
+// codeChange is the latest change of code in a step or its callers.
+type codeChange struct {
+	// since is the log time at which the first attempt with the new code was created.
+	since int64
+	// runs holds the runs of the step and its callers, innermost first.
+	runs []string
+	// reuse lists the steps whose results users have chosen to reuse since.
+	reuse []string
+}
+
+// codeChangeAbove returns the change that e runs under. It returns nil if there is none, or if a
+// user has accepted all of its differences.
+func (d *decision) codeChangeAbove(e *state.Execution) *codeChange {
+	change := codeChange{since: -1}
+	for ; e != nil && d.Run(e.Run) != nil && d.Run(e.Run).Durable; e = parentOf(&d.View, e.ID().StepID()) {
+		if e.Attempt > 1 && codeDiffers(d.Execution(state.ExecutionID{Run: e.Run, Step: e.Step, Attempt: 1}), e) && !change.add(&d.View, e) {
+			return nil
+		}
+		if e.Step == 1 {
+			if change.runs = append(change.runs, e.Run); firstRunID(d.Run(e.Run)) != "" { // it has started over
+				break
+			}
+		}
+	}
+	if change.since < 0 {
+		return nil
+	}
+	return &change
+}
+
+// add records the attempts up to e that have its code. It returns false if one accepts all changes.
+func (c *codeChange) add(v *state.View, e *state.Execution) bool {
+	first := e
+	c.reuse = append(c.reuse, e.Reuse...)
+	for earlier := range earlierAttempts(v, e) {
+		if first.AcceptChanges || codeDiffers(earlier, e) {
+			break
+		}
+		first, c.reuse = earlier, append(c.reuse, earlier.Reuse...)
+	}
+	c.since = max(c.since, first.CreatedAt)
+	return !first.AcceptChanges
+}
+
+// findMovedCall returns an earlier call that a new one equals, and that the old code has made in
+// another function. reuse reports that a user has chosen its result.
+func (d *decision) findMovedCall(c *stepCall, change *codeChange) (earlier *state.Step, reuse bool) {
+	if change == nil {
+		return nil, false
+	}
+	like := &state.Step{Target: c.Target, Arguments: c.resolved}
+	for _, run := range d.relatedRuns(change.runs) {
+		examined := 0
+		for s := range d.SimilarSteps(run, like) {
+			if examined++; examined > maxComparedCalls {
+				break
+			}
+			caller := parentOf(&d.View, s.ID())
+			if caller.CreatedAt >= change.since || !equalArguments(s.Arguments, c.resolved) {
+				continue
+			}
+			if caller.Module == c.caller.Module && caller.Target == c.caller.Target { // so it has not moved
+				return nil, false
+			}
+			if earlier == nil && d.isLeftBehind(s, change.since) {
+				earlier = s
+			}
+		}
+	}
+	return earlier, earlier != nil && slices.Contains(change.reuse, earlier.ID().String())
+}
+
+// relatedRuns returns the given runs, and those that the last of them has called, directly or not.
+func (d *decision) relatedRuns(runs []string) []string {
+	related := slices.Clone(runs)
+	for i := 0; i < len(related); i++ {
+		for called := range d.CalledRuns(related[i]) {
+			if len(related) >= len(runs)+maxComparedRuns {
+				return related
+			}
+			if !slices.Contains(runs, called.ID) {
+				related = append(related, called.ID)
+			}
+		}
+	}
+	return related
+}
+
+func equalArguments(a, b []state.Value) bool {
+	key := func(values []state.Value) string {
+		return argumentsKey("", "", Params{All: true}, canonical(values, true))
+	}
+	return key(a) == key(b)
+}
+
+// isLeftBehind reports whether a step with an effect will not be called again by the code from a log
+// time on: a result that contains it was reused, or its caller has finished without it.
+func (d *decision) isLeftBehind(s *state.Step, since int64) bool {
+	if _, ok := effectOf(&d.View, s); !ok || s.MemoKey == "" {
+		return false
+	}
+	for range d.Linked(d.LatestAttempt(s.ID()).ID()) { // another call has taken its result
+		return false
+	}
+	for outer := s; ; {
+		parent := parentOf(&d.View, outer.ID())
+		if parent == nil {
+			return false
+		}
+		if d.wasReusedSince(outer.ID(), since) {
+			return outer != s
+		}
+		if caller := d.LatestAttempt(parent.ID().StepID()); caller.CreatedAt >= since {
+			return caller.Result != nil && caller.Result.Type == state.ResultValue
+		}
+		outer = d.Step(parent.ID().StepID())
+	}
+}
+
+// wasReusedSince reports whether an attempt from a log time on has received a result of the step.
+func (d *decision) wasReusedSince(id state.StepID, since int64) bool {
+	for e := range d.Attempts(id) {
+		for h := range d.HitsByExecution(e.ID()) {
+			if by, _ := state.ParseExecutionID(h.Parent); d.Execution(by).CreatedAt >= since {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// movedCallError returns the refusal of a new call that may repeat an earlier one. A run that is not
+// strict gets a warning instead.
+func (d *decision) movedCallError(c *stepCall, earlier *state.Step, change *codeChange) error {
+	step, caller := earlier.ID().String(), parentOf(&d.View, earlier.ID()).Target
+	if !d.Run(c.caller.Run).Strict {
+		d.warn(c.caller, "The code has changed, and a call of "+c.Target+" may have repeated step "+step+", which "+caller+
+			" made with the same arguments. With strict=True, the run stops before such a call starts.")
+		return nil
+	}
+	outcome := cmp.Or(Outcome(&d.View, d.LatestAttempt(earlier.ID()).ID()), &state.Result{Type: state.ResultValue})
+	details := map[string]string{"step": step, "caller": caller, "run": change.runs[len(change.runs)-1]}
+	if outcome.Type == state.ResultValue {
+		details["reusable"] = "true"
+	}
+	return &Error{Code: CodeExtractedCall, Details: details, Message: "the code has changed, and this call of " + c.Target + " may repeat step " + step}
+}

@@ -1,0 +1,72 @@
+package scheduler
+
+import (
+	"slices"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+)
+
+// CodeMovedDecision is the error code for a new question or event wait of a strict run, if another
+// function has had the outcome of an equal one. Details has the "run" to rerun, and the ID of the
+// "difference".
+const CodeMovedDecision = "moved_decision"
+
+// maxComparedInputs is the number of questions and waits with which a new one is compared.
+const maxComparedInputs = 5000
+
+// checkMovedDecision refuses a new question or wait that changed code may have moved from another
+// function, where it was decided. A run that is not strict gets a warning. name identifies the new one.
+func (d *decision) checkMovedDecision(caller *state.Execution, name string, equals func(*state.Input) bool) error {
+	change := d.codeChangeAbove(caller)
+	if change == nil {
+		return nil
+	}
+	in, asker := d.findMovedDecision(caller, change, equals)
+	id := DifferenceID("0", NewCallHash(caller.Target, name))
+	if in == nil || slices.Contains(acceptedDifferences(&d.View, d.Run(caller.Run)), id) {
+		return nil
+	}
+	what := "it asks a question that " + asker + " has already had answered (" + in.ID().String() + ")"
+	if in.Event != nil {
+		what = "it waits for the event " + in.Event.Key + ", which " + asker + " has already received"
+	}
+	if !d.Run(caller.Run).Strict {
+		d.warn(caller, "The code has changed, and "+caller.Target+" may contradict an earlier decision: "+what+".")
+		return nil
+	}
+	return &Error{Code: CodeMovedDecision, Message: what, Details: map[string]string{"run": change.runs[len(change.runs)-1], "difference": id}}
+}
+
+// findMovedDecision returns a decided input that the old code has created in another function, and the
+// name of that function.
+func (d *decision) findMovedDecision(caller *state.Execution, change *codeChange, equals func(*state.Input) bool) (found *state.Input, asker string) {
+	examined := 0
+	for _, run := range d.relatedRuns(change.runs) {
+		for in := range d.RunInputs(run) {
+			if examined++; examined > maxComparedInputs {
+				return found, asker
+			}
+			if !isDecided(in) || !equals(in) {
+				continue
+			}
+			id, _ := state.ParseExecutionID(in.Execution)
+			switch e := d.Execution(id); {
+			case e.CreatedAt >= change.since:
+			case e.Module == caller.Module && e.Target == caller.Target: // so it has not moved
+				return nil, ""
+			case found == nil && !d.hasReplayedInput(d.LatestAttempt(id.StepID()), in, change.since):
+				found, asker = in, e.Target
+			}
+		}
+	}
+	return found, asker
+}
+
+func (d *decision) hasReplayedInput(e *state.Execution, in *state.Input, since int64) bool {
+	for h := range d.Hits(e.ID()) {
+		if e.CreatedAt >= since && h.Input == in.ID().String() {
+			return true
+		}
+	}
+	return false
+}
