@@ -98,6 +98,10 @@ func (h *scriptHost) Cancel(r CancelRequest, reply func(error)) {
 
 func (h *scriptHost) State(_ StateRequest, reply func(StateReply, error)) { reply(StateReply{}, nil) }
 
+func (h *scriptHost) ClaimOnce(_ OnceRequest, reply func(OnceReply, error)) {
+	reply(OnceReply{"key"}, nil)
+}
+
 func (h *scriptHost) KeepLimits(_ bool, reply func(error)) { reply(nil) }
 
 func (h *scriptHost) Cleanup(CleanupRequest, func(CleanupReply, error)) {}

@@ -66,6 +66,7 @@ var handlers = map[string]messageHandler{
 	"workspace":        {request: true, code: "workspace_error", handle: onWorkspace},
 	"reject_cached":    {request: true, code: "cache_error", handle: onRejectCached},
 	"keep_limits":      {request: true, code: "keep_limits_error", handle: onKeepLimits},
+	"claim_once":       {request: true, code: "once_error", handle: onClaimOnce},
 	"state":            {request: true, code: "state_error", handle: onState},
 	"submit_input":     {request: true, code: "input_error", handle: onInput},
 	"await_event":      {request: true, code: "event_error", handle: onEvent(Caller.AwaitEvent)},
@@ -157,13 +158,14 @@ type exceptionWire struct {
 	Traceback string `json:"traceback"`
 	Retryable *bool  `json:"retryable"`
 	Pickled   string `json:"exact"`
+	Kind      string `json:"kind"`
 }
 
 func (e *exceptionWire) toError() *Error {
 	if e == nil {
 		return nil
 	}
-	return &Error{Type: e.Type, Message: e.Message, Frames: parseTraceback(e.Traceback), Retryable: e.Retryable, Pickled: e.Pickled}
+	return &Error{Type: e.Type, Message: e.Message, Frames: parseTraceback(e.Traceback), Retryable: e.Retryable, Pickled: e.Pickled, Kind: e.Kind}
 }
 
 func onLog(x *execution, _ int64, params json.RawMessage) error {
@@ -295,6 +297,18 @@ func onKeepLimits(x *execution, id int64, params json.RawMessage) error {
 	slot := x.exec.replies.ordered(id, "keep_limits_error")
 	x.call(func(h Caller) {
 		h.KeepLimits(req.Keep, func(err error) { slot.reply(struct{}{}, err) })
+	})
+	return nil
+}
+
+func onClaimOnce(x *execution, id int64, params json.RawMessage) error {
+	var req OnceRequest
+	if err := parse(params, &req); err != nil {
+		return err
+	}
+	slot := x.exec.replies.ordered(id, "once_error")
+	x.call(func(h Caller) {
+		h.ClaimOnce(req, func(r OnceReply, err error) { slot.reply(r, err) })
 	})
 	return nil
 }

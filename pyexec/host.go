@@ -27,8 +27,9 @@ type Caller interface {
 	Select(req SelectRequest, reply func(*Outcome, error)) // a nil Outcome means there was no winner
 	Cancel(req CancelRequest, reply func(error))
 	RejectCached(req RejectRequest, reply func(RejectReply, error))
-	Label(labels map[string]string, reply func(error)) // "" removes a label
-	KeepLimits(keep bool, reply func(error))           // before the function starts, if it has the option
+	Label(labels map[string]string, reply func(error))       // "" removes a label
+	KeepLimits(keep bool, reply func(error))                 // before the function starts, if it has the option
+	ClaimOnce(req OnceRequest, reply func(OnceReply, error)) // likewise
 	// After a successful Cleanup, a timeout calls StartCleanup instead of ending the process.
 	Cleanup(req CleanupRequest, reply func(CleanupReply, error))
 	AwaitInterruption(reply func(Interruption))
@@ -218,6 +219,24 @@ type CheckpointUpdate struct {
 	Strict *bool `json:"strict"`
 	// Warnings are added to the run.
 	Warnings []string `json:"warnings"`
+	// KeyRead reports that the function has read its idempotency key.
+	KeyRead bool `json:"key_read"`
+	// BlockedOn has the numbers of submissions if the function can do nothing until one gets its reply.
+	BlockedOn []int64 `json:"blocked_on"`
+	// DeadlineLost reports that a recorded deadline has started again.
+	DeadlineLost bool `json:"deadline_lost"`
+}
+
+// OnceRequest claims the key of a function with the once option.
+type OnceRequest struct {
+	Key       string `json:"key"`
+	Arguments string `json:"arguments"` // a hash
+}
+
+// OnceReply is the reply to a OnceRequest.
+type OnceReply struct {
+	// IdempotencyKey is "" if the execution has got the outcome of another one. The host then kills it.
+	IdempotencyKey string `json:"idempotency_key"`
 }
 
 // Handle identifies something to wait for or to cancel.

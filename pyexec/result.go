@@ -29,6 +29,7 @@ type Error struct {
 	Frames    []Frame `json:"frames"`
 	Retryable *bool   `json:"retryable,omitempty"`
 	Crashed   bool    `json:"-"` // the process exited before the target returned or raised
+	Kind      string  `json:"-"` // a state.ErrorKind, or "" if the target has not raised it
 
 	// Pickled holds the exception's arguments and attributes, pickled and base64-encoded. Location
 	// identifies the step that raised it.

@@ -34,6 +34,7 @@ type check struct {
 
 	pendingCalls map[uint64]*scheduler.SubmitStep // by request ID
 	newCalls     []*scheduler.SubmitStep          // that no earlier attempt has made
+	repeatsMoved *scheduler.SubmitStep            // the first of them that another function has made
 	waits        map[int64]bool                   // by number: whether the leader has responded
 }
 
@@ -197,7 +198,9 @@ func (c *check) fromLeader(f *wire.Frame) {
 	if f.Response != nil {
 		call, reply := c.pendingCalls[f.Response.ID], f.Response.Reply
 		if delete(c.pendingCalls, f.Response.ID); call != nil && reply.Response.New {
-			c.newCalls = append(c.newCalls, call)
+			if c.newCalls = append(c.newCalls, call); reply.Response.Repeated {
+				c.repeatsMoved = cmp.Or(c.repeatsMoved, call)
+			}
 		}
 	}
 	c.agent.handleFrame(f)
@@ -219,7 +222,7 @@ func (c *check) progress(e *execution) (blocked, complete bool) {
 			blocked = true
 		}
 	}
-	return blocked && len(c.agent.requests) == 0, len(h.unmatched)+len(h.changed.unmatched)+len(h.operations.missing)+len(h.operations.changed)+held == 0
+	return blocked && len(c.agent.requests) == 0, len(h.unmatched)+len(h.changed.unmatched)+len(h.operations.missing)+len(h.operations.changed)+len(h.operations.decided)+held == 0
 }
 
 // checkRunner runs the process of a check under its own ID, so that a real attempt with the same

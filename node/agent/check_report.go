@@ -20,7 +20,8 @@ func (c *check) report(ctx context.Context, e *execution, end *state.Result) wir
 		step = e.history.firstMissing()
 	}
 	ops := &e.history.operations
-	operation := cmp.Or(ops.firstMissing(""), ops.oldest(ops.changed, ""))
+	operation := cmp.Or(ops.firstMissing(""), ops.oldest(ops.changed, ""), e.history.contradicted(true))
+	conflict, deadlineLost := c.describeOtherConflict(e.history), e.history.deadlineLost
 	c.agent.mu.Unlock()
 	var recorded scheduler.Call
 	if step != 0 {
@@ -37,12 +38,16 @@ func (c *check) report(ctx context.Context, e *execution, end *state.Result) wir
 		report.Status, report.Message = wire.CheckRepeats, "A new call may repeat an earlier one.\n"+compareCalls(recorded, callOf(repeating))+consequence(e.history.strict)
 	case end.Error != nil && end.Error.Type == scheduler.ErrorNondeterminism:
 		report = wire.CheckReport{Status: wire.CheckRepeats, Message: end.Error.Message}
+	case conflict != "":
+		report = wire.CheckReport{Status: wire.CheckRepeats, Message: conflict + consequence(e.history.strict)}
 	case end.Type == state.ResultError:
 		report = wire.CheckReport{Status: wire.CheckFails, Message: fmt.Sprintf("The workflow fails with %s: %s", end.Error.Type, preview.FirstLine(end.Error.Message))}
 	case end.Type != state.ResultValue && end.Type != state.ResultSuspended:
 		report = wire.CheckReport{Status: wire.CheckUnknown, Message: "The replay did not finish: " + cmp.Or(end.Reason, end.Type.String())}
 	case step == 0 && operation != nil:
 		report.Status, report.Message = wire.CheckDiffers, "The workflow has not made this earlier operation again: "+formatOperation(*operation)
+	case step == 0 && deadlineLost:
+		report.Status, report.Message = wire.CheckDiffers, "A timeout that is running would start again, because its length or the function that sets it has changed."
 	case step == 0:
 		report.Status = wire.CheckMatches
 	case end.Type == state.ResultValue:
@@ -67,16 +72,37 @@ func consequence(strict bool) string {
 // findRepetition returns the first new call that may repeat a recorded call, and the step of that
 // call. The caller must hold a.mu.
 func (c *check) findRepetition(h *history) (*scheduler.SubmitStep, int) {
-	calls := slices.Clone(h.held)
-	for _, r := range c.newCalls {
-		calls = append(calls, &call{SubmitStep: r, callHints: callHints{Ahead: h.ahead}})
-	}
-	for _, newCall := range calls {
-		if step, _ := h.expectedBefore(newCall); step != 0 && h.expects(newCall) {
+	for _, newCall := range c.heldAndNewCalls(h) {
+		if step := cmp.Or(h.expectedBefore(newCall), h.conflictOf(newCall).call.Step); step != 0 && h.expects(newCall) {
 			return newCall.SubmitStep, step
 		}
 	}
 	return nil, 0
+}
+
+func (c *check) heldAndNewCalls(h *history) []*call {
+	calls := slices.Clone(h.held)
+	for _, r := range c.newCalls {
+		calls = append(calls, &call{SubmitStep: r, callHints: callHints{Ahead: h.ahead}})
+	}
+	return calls
+}
+
+// describeOtherConflict describes a conflict with a decision or a nested call, or returns "". The
+// caller must hold a.mu.
+func (c *check) describeOtherConflict(h *history) string {
+	if r := c.repeatsMoved; r != nil {
+		return "A new call equals one that a task or child workflow has made: " + preview.Call(r.Target, r.Arguments) + "\n"
+	}
+	for _, newCall := range c.heldAndNewCalls(h) {
+		now := preview.Call(newCall.Target, newCall.Arguments)
+		if found := h.conflictOf(newCall); found.decided != nil {
+			return "A new call may contradict an earlier decision.\n" + compareWithDecision(found.decided, now)
+		} else if found.nested.Step != "" {
+			return "A new call may repeat step " + found.nested.Step + ", which a task or child workflow has called: " + now + "\n"
+		}
+	}
+	return ""
 }
 
 // firstMissing returns the step of a recorded call that has not been made again, or 0. The calls of

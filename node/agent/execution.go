@@ -88,6 +88,7 @@ type execution struct {
 	savesInFlight        int                     // checkpoint requests in flight
 	usage, reportedUsage *state.Usage            // the latest usage, and the usage sent with the result
 	failedItems          int                     // number of failed items, if the execution is a batch
+	raised               state.ErrorKind         // the kind of its exception
 }
 
 var _ pyexec.Caller = (*execution)(nil)
@@ -337,7 +338,9 @@ func (e *execution) Result(r pyexec.Result) {
 			result.Reason = e.timeoutReason()
 		}
 		e.a.mu.Lock()
-		e.failedItems = r.FailedItems
+		if e.failedItems = r.FailedItems; r.Error != nil {
+			e.raised = state.ErrorKind(r.Error.Kind)
+		}
 		e.a.mu.Unlock()
 		if !result.Lost() { // otherwise the next attempt may still make the recorded calls
 			e.warnIfDiverged(result.Type == state.ResultValue)
@@ -396,7 +399,7 @@ func (e *execution) reportOrContinue(result state.Result, next *scheduler.Contin
 	e.saveLocked()
 	e.releaseSlotLocked()
 	e.applyTimeoutLocked()
-	e.a.sendRequestLocked(&scheduler.ReportResult{Session: e.a.session, Execution: e.id, Result: result, Used: e.usage, FailedItems: e.failedItems, Continue: next}, e.handleResultReply)
+	e.a.sendRequestLocked(&scheduler.ReportResult{Session: e.a.session, Execution: e.id, Result: result, Used: e.usage, FailedItems: e.failedItems, Raised: e.raised, Continue: next}, e.handleResultReply)
 }
 
 // handleResultReply is called when the result is committed, or permanently refused because the

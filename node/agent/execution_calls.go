@@ -42,7 +42,9 @@ func (e *execution) Submit(req pyexec.SubmitRequest, reply func(pyexec.SubmitRep
 		r.Identity = e.identityOf(r, req.CallOrigin)
 		e.a.mu.Lock()
 		defer e.a.mu.Unlock()
-		e.calls++
+		if e.calls++; e.history != nil {
+			e.history.blockedOn = nil
+		}
 		e.callLocked(&call{r, hints, func(p scheduler.Reply) {
 			e.callCompleted()
 			if p.Err != nil {

@@ -1,39 +1,56 @@
 package agent
 
 import (
-	"fmt"
+	"cmp"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/value/preview"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// changedCalls tracks the calls that different code has made, and that this attempt has not made
-// again. New code may add and remove calls, so only a new call that may repeat one of them counts as
-// a divergence.
+// changedCalls tracks the scheduler.History.ChangedCalls that this attempt has not made again. It may
+// add and remove calls, so only a new call that may repeat one of them counts as a divergence.
 type changedCalls struct {
+	change    string                        // as in scheduler.History
 	unmatched map[int]scheduler.ChangedCall // by step number
 	// byTarget counts the unmatched calls by their own and their nested targets. exclusiveByTarget
 	// counts those that are Exclusive.
 	byTarget, exclusiveByTarget map[string]int
 	// steps lists the calls that byTarget has counted, oldest first. Matched ones are removed lazily.
 	steps map[string][]int
+	// skippable lists the Exclusive calls whose targets still exist, oldest first. Once a later call is
+	// matched, they count as removed instead of replaced.
+	skippable []int
+	// reached is the highest step that has been matched.
+	reached int
+	// guarded has the scheduler.ChangedCall.Guarded of the matched calls, by target. They count until
+	// the replay has passed last.
+	guarded map[string]state.UnmatchedCall
+	last    *scheduler.RecordedCall
+	waiting map[string]int // the latest unmatched step of each target in scheduler.History.WaitingCalls
 }
 
-func newChangedCalls(calls []scheduler.ChangedCall) (c changedCalls) {
-	if len(calls) == 0 {
+func newChangedCalls(h *scheduler.History) changedCalls {
+	c := changedCalls{change: cmp.Or(h.Change, scheduler.ChangeOfCode), last: h.LastCall}
+	if len(h.ChangedCalls)+len(h.WaitingCalls) == 0 {
 		return c
 	}
-	c = changedCalls{map[int]scheduler.ChangedCall{}, map[string]int{}, map[string]int{}, map[string][]int{}}
-	for _, call := range calls {
+	c.unmatched, c.byTarget, c.exclusiveByTarget, c.steps = map[int]scheduler.ChangedCall{}, map[string]int{}, map[string]int{}, map[string][]int{}
+	c.guarded, c.waiting = map[string]state.UnmatchedCall{}, map[string]int{}
+	for _, call := range h.ChangedCalls {
 		c.unmatched[call.Step] = call
 		c.count(call, 1)
 		for _, target := range append([]string{call.Target}, call.Nested...) {
 			c.steps[target] = append(c.steps[target], call.Step)
 		}
+		if call.Exclusive && !call.Gone {
+			c.skippable = append(c.skippable, call.Step)
+		}
+	}
+	slices.Sort(c.skippable)
+	for _, call := range h.WaitingCalls {
+		c.waiting[call.Target] = call.Step
 	}
 	return c
 }
@@ -47,17 +64,51 @@ func (c *changedCalls) count(call scheduler.ChangedCall, n int) {
 	}
 }
 
-func (c *changedCalls) match(step int) {
+// remove stops comparing new calls with an earlier one.
+func (c *changedCalls) remove(step int) {
 	if call, ok := c.unmatched[step]; ok {
 		delete(c.unmatched, step)
 		c.count(call, -1)
 	}
 }
 
+// match records that the attempt has made the call of a step.
+func (c *changedCalls) match(step int) {
+	maps.DeleteFunc(c.waiting, func(_ string, waiting int) bool { return waiting == step })
+	call, ok := c.unmatched[step]
+	if c.last != nil && c.last.Step == step {
+		c.last = nil
+	} else if !ok {
+		return
+	}
+	c.remove(step)
+	for _, nested := range call.Guarded {
+		c.guarded[nested.Target] = nested
+	}
+	for c.reached = max(c.reached, step); len(c.skippable) > 0 && c.skippable[0] < step; c.skippable = c.skippable[1:] {
+		if skipped, ok := c.unmatched[c.skippable[0]]; ok {
+			c.exclusiveByTarget[skipped.Target]--
+			skipped.Exclusive = false
+			c.unmatched[skipped.Step] = skipped
+		}
+	}
+}
+
+// noteNewCall records that a new call was started. It returns the step of a call from before a
+// suspend() that the new one may have repeated, or 0.
+func (c *changedCalls) noteNewCall(newCall *call) int {
+	if c.last != nil && (newCall.Target == c.last.Target || len(c.unmatched) == 0) { // it replaces the last one
+		c.last = nil
+	}
+	step := c.waiting[newCall.Target]
+	delete(c.waiting, newCall.Target)
+	return step
+}
+
 // oldestByTarget returns the oldest unmatched call of each target, except the targets of maps that
 // are in progress.
 func (c *changedCalls) oldestByTarget(run string, ahead []string) (calls []state.UnmatchedCall) {
-	if len(c.unmatched) == 0 {
+	if len(c.unmatched) == 0 || c.change == scheduler.NoChange {
 		return nil
 	}
 	for _, target := range slices.Sorted(maps.Keys(c.steps)) {
@@ -79,7 +130,22 @@ func (c *changedCalls) mayBeRepeatedBy(newCall *call) bool {
 			return true
 		}
 	}
-	return c.byTarget[newCall.Target] > 0
+	// A map that was left early may have submitted more items than its replay does.
+	return c.byTarget[newCall.Target] > 0 && (c.change != scheduler.NoChange || !slices.Contains(newCall.Ahead, newCall.Target))
+}
+
+// nestedRepeatedBy returns a nested call that a new one may repeat, because the new one has its target
+// and is inserted among the earlier calls. Its Step is "" if there is none.
+func (c *changedCalls) nestedRepeatedBy(newCall *call) state.UnmatchedCall {
+	if c.last == nil || newCall.Target == c.last.Target || !newCall.mustFollow(c.last.Target) {
+		return state.UnmatchedCall{}
+	}
+	return c.guarded[newCall.Target]
+}
+
+// isBefore reports whether the replay has yet to reach the earlier call of a step.
+func (c *changedCalls) isBefore(step int) bool {
+	return c.reached < step && c.unmatched[step].Step != 0
 }
 
 // mustFollow reports whether the recorded calls of another target are expected before c. Those of
@@ -109,135 +175,4 @@ func (c *changedCalls) oldest(filter func(scheduler.ChangedCall) bool) (first sc
 		}
 	}
 	return first
-}
-
-// describeRepetition explains why a strict execution has stopped, and how to continue.
-func (e *execution) describeRepetition(earlier scheduler.ChangedCall, recorded, actual scheduler.Call) string {
-	// The result of a call with other items, or of a task that has made the call, is not a substitute.
-	reusable := !earlier.Failed && !slices.Contains(earlier.Nested, actual.Target) && !hasOtherItems(earlier, actual.Target)
-	reason, choices := "", e.describeChoices(earlier.Step, reusable)
-	switch {
-	case earlier.Unrunnable:
-		reason = fmt.Sprintf("The earlier call has not finished, and %s no longer exists. It may have started before it was interrupted.\n", earlier.Target)
-		choices = "To make the new call instead, run 'coflux runs cancel " + e.stepName(earlier.Step) + "', and then 'coflux runs rerun --accept-changes " + e.run + "'."
-	case earlier.Target == actual.Target && earlier.Items > 1:
-		reason = fmt.Sprintf("The earlier call is a batch of %d items of a map. If one item differs, all of them run again, and so may later batches. "+
-			"To correct a failed item instead, restore the items and use 'coflux runs repair %s'.\n", earlier.Items, e.run)
-	case earlier.Target == actual.Target:
-	case includesTarget(earlier, actual.Target):
-		reason = fmt.Sprintf("%s has already called %s.\n", earlier.Target, actual.Target)
-	case earlier.Gone:
-		reason = fmt.Sprintf("%s no longer exists, so any new call before it could be its replacement.\n", earlier.Target)
-	default:
-		reason = fmt.Sprintf("%s or one of its calls has restart=False, so any new call before it could be its replacement.\n", earlier.Target)
-	}
-	return fmt.Sprintf("%s was stopped: its code has changed, and a new call may repeat an earlier one.\n%s%s"+
-		"The new call was not started. To continue with the old code, %s. %s",
-		e.assign.Target, compareCalls(recorded, actual), reason, e.describeOldCode(e.run), choices)
-}
-
-// hasOtherItems reports whether an earlier batch can differ from a new call of target only in its items.
-func hasOtherItems(earlier scheduler.ChangedCall, target string) bool {
-	return earlier.Items > 1 && earlier.Target == target && !earlier.Gone
-}
-
-// describeOldCode explains how to continue a run with the code that made its earlier calls.
-func (e *execution) describeOldCode(run string) string {
-	if e.assign.Code == "" {
-		return "restore the old code and run 'coflux runs rerun " + run + "'"
-	}
-	return "run 'coflux runs rerun --same-version " + run + "'"
-}
-
-// failExtracted fails the execution because its new call may repeat a call of one of its callers. It
-// is called only from the effects queue.
-func (e *execution) failExtracted(c *call, step string) {
-	id, _ := state.ParseStepID(step)
-	recorded := scheduler.Call{Target: c.Target}
-	if calls := e.readCallsOf(id); calls != nil {
-		recorded = calls.Recorded
-	}
-	e.failChanged(fmt.Sprintf("%s was stopped: the code has changed, and a new call may repeat one that a caller made earlier (step %s).\n%s"+
-		"The new call was not started. To continue with the old code, %s. To make the new call, even if that repeats an effect, run 'coflux runs rerun --accept-changes %s'.",
-		e.assign.Target, step, compareCalls(recorded, callOf(c.SubmitStep)), e.describeOldCode(id.Run), id.Run))
-}
-
-// failIfContinuingEarly fails a strict workflow that calls continue_as_new() before it has made all
-// earlier calls again, because the next run could repeat them. It is called only from the effects queue.
-func (e *execution) failIfContinuingEarly() bool {
-	e.a.mu.Lock()
-	var first scheduler.ChangedCall
-	if h := e.history; h != nil && h.strict {
-		first = h.changed.oldest(func(scheduler.ChangedCall) bool { return true })
-	}
-	e.a.mu.Unlock()
-	if first.Step == 0 {
-		return false
-	}
-	recorded := scheduler.Call{Target: first.Target}
-	if calls := e.readCalls(first.Step); calls != nil {
-		recorded = calls.Recorded
-	}
-	e.failChanged(fmt.Sprintf("%s was stopped: its code has changed, and the next run may repeat an earlier call.\n  before: %s\n  now:    continue_as_new()\n"+
-		"The next run was not started. To continue with the old code, %s. To start it, even if that repeats an effect, run 'coflux runs rerun --accept-changes %s'.",
-		e.assign.Target, preview.Call(recorded.Target, recorded.Arguments), e.describeOldCode(e.run), e.run))
-	return true
-}
-
-// stopWithCallee fails a strict execution if a call that it waits for was stopped on changed code, and
-// reports whether it did so. An except clause would otherwise treat the stop as a failure of the call.
-func (e *execution) stopWithCallee(r *state.Result) bool {
-	if r == nil || r.Error == nil || r.Reason != scheduler.ReasonChangedCode {
-		return false
-	}
-	e.a.mu.Lock()
-	strict := e.history != nil && e.history.strict
-	e.a.mu.Unlock()
-	if !strict {
-		return false
-	}
-	message := r.Error.Message
-	if !strings.Contains(message, e.run) {
-		message += "\nTo continue its caller too, rerun " + e.run + " instead, with the same flags."
-	}
-	e.do(func() { e.failChanged(message) })
-	return true
-}
-
-// describeChoices explains how to get past a call that differs from that of a step.
-func (e *execution) describeChoices(step int, reusable bool) string {
-	choices := "To make the new call, even if that repeats an effect, run 'coflux runs rerun --accept-changes " + e.run + "'."
-	if reusable {
-		choices = "If both calls mean the same, use the earlier result with 'coflux runs rerun --reuse " + e.stepName(step) + " " + e.run + "'. " + choices
-	}
-	return choices
-}
-
-// warnIfChanged warns if changed code has not made an earlier call again. complete is as in
-// warnIfDiverged.
-func (e *execution) warnIfChanged(complete bool) {
-	e.a.mu.Lock()
-	var first scheduler.ChangedCall
-	others := 0
-	if h := e.history; h != nil && (complete || h.mayHaveDiverged) && !e.reported {
-		first, others = h.changed.oldest(func(scheduler.ChangedCall) bool { return true }), len(h.changed.unmatched)-1
-	}
-	e.a.mu.Unlock()
-	if first.Step == 0 {
-		return
-	}
-	calls := e.readCalls(first.Step)
-	if calls == nil {
-		calls = &scheduler.Calls{Recorded: scheduler.Call{Target: first.Target}}
-	}
-	msg := "The code of " + e.assign.Target + " has changed, and "
-	if now := calls.Replacement; now != nil && !e.history.strict && (first.Exclusive || includesTarget(first, now.Target)) {
-		msg += "a new call may have repeated an earlier one.\n" + compareCalls(calls.Recorded, *now) + "With strict=True, the run stops before such a call starts."
-	} else {
-		msg += "it has not made this earlier call again: " + preview.Call(calls.Recorded.Target, calls.Recorded.Arguments) + "."
-	}
-	if others > 0 {
-		msg += fmt.Sprintf(" Other earlier calls that it has not made again: %d.", others)
-	}
-	e.warn(msg)
 }

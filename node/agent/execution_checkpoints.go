@@ -82,6 +82,9 @@ func (e *execution) SaveCheckpoints(update pyexec.CheckpointUpdate, done func())
 		if err != nil {
 			e.saveFailed(err.Error())
 		}
+		if update.KeyRead {
+			e.sendRequest(&scheduler.SaveCheckpoints{Execution: e.id, Observed: &scheduler.Observed{KeyRead: true}}, nil)
+		}
 		for _, warning := range update.Warnings {
 			e.warn(warning)
 		}

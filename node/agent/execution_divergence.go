@@ -1,7 +1,7 @@
 package agent
 
 import (
-	"cmp"
+	"fmt"
 	"slices"
 	"time"
 
@@ -15,6 +15,9 @@ const (
 	holdTimeout = 30 * time.Second
 	// reuseTimeout replaces holdTimeout while a held call can get the result of a reusable one.
 	reuseTimeout = 2 * time.Second
+	// blockedTimeout replaces it once the process has reported that it only waits for held calls. It
+	// allows for a thread that was just being woken.
+	blockedTimeout = 500 * time.Millisecond
 	// readTimeout is how long the leader may take to describe a recorded call.
 	readTimeout = 10 * time.Second
 )
@@ -26,6 +29,10 @@ type divergence struct {
 	byTarget   map[string]int // number of unmatched calls by target
 	changed    changedCalls
 	reusable   []scheduler.ChangedCall // the rest of scheduler.History.Reusable
+	// accepted has what was recorded in each accepted difference, by the hash of the new call.
+	accepted map[string][]string
+	// blockedOn is the latest pyexec.CheckpointUpdate.BlockedOn, until the process makes another call.
+	blockedOn []int64
 	// ahead is callHints.Ahead of the latest call that does not continue a map.
 	ahead []string
 	// mayHaveDiverged reports that a new call was made while recorded ones were unmatched.
@@ -56,7 +63,7 @@ type call struct {
 }
 
 func newDivergence(h *scheduler.History) divergence {
-	d := divergence{unmatched: map[int]string{}, byTarget: map[string]int{}, changed: newChangedCalls(h.ChangedCalls), reusable: slices.Clone(h.Reusable)}
+	d := divergence{unmatched: map[int]string{}, byTarget: map[string]int{}, changed: newChangedCalls(h), reusable: slices.Clone(h.Reusable), accepted: parseAccepted(h.Accepted)}
 	d.operations = newOperations(h.Journal)
 	for _, c := range h.Calls {
 		d.unmatched[c.Step] = c.Target
@@ -67,7 +74,7 @@ func newDivergence(h *scheduler.History) divergence {
 
 // expects reports whether any unmatched recorded calls should have preceded the new call c.
 func (d *divergence) expects(c *call) bool {
-	if d.changed.mayBeRepeatedBy(c) || d.operations.precede(c) {
+	if d.hasConflict(c) || d.operations.precede(c) {
 		return true
 	}
 	if c.ContinuesMap {
@@ -101,17 +108,12 @@ func (d *divergence) firstUnmatched(filter func(target string) bool) (first int)
 	return first
 }
 
-// expectedBefore returns the step of the recorded call that should have preceded the new call c. If
-// different code made that call, it also returns its details.
-func (d *divergence) expectedBefore(c *call) (int, scheduler.ChangedCall) {
-	step := d.firstUnmatched(func(target string) bool {
-		return c.ContinuesMap && target == c.Target || !c.ContinuesMap && !slices.Contains(c.Ahead, target)
+// expectedBefore returns the step of the call in scheduler.History.Calls that should have preceded
+// the new call c, or 0.
+func (d *divergence) expectedBefore(c *call) int {
+	return d.firstUnmatched(func(target string) bool {
+		return c.ContinuesMap && target == c.Target || c.mustFollow(target)
 	})
-	if step != 0 {
-		return step, scheduler.ChangedCall{}
-	}
-	changed := d.changed.repeatedBy(c)
-	return changed.Step, changed
 }
 
 // holds reports whether c must wait if it is a new call.
@@ -127,6 +129,7 @@ func (e *execution) callLocked(c *call) {
 		e.sendRequestLocked(c.SubmitStep, c.done)
 		return
 	}
+	c.Replay.Accepted = c.Replay.Accepted || h.acceptsCall(e.assign.Target, c)
 	if c.Replay.OnlyRecorded = h.holds(c); !c.ContinuesMap {
 		h.ahead = c.Ahead
 	}
@@ -136,7 +139,7 @@ func (e *execution) callLocked(c *call) {
 	h.inflight++
 	e.sendRequestLocked(c.SubmitStep, func(p scheduler.Reply) {
 		if p.Err != nil && p.Err.Code == scheduler.CodeExtractedCall {
-			e.do(func() { e.failExtracted(c, p.Err.Details["step"]) })
+			e.do(func() { e.failExtracted(c, p.Err.Details) })
 			return
 		}
 		held := p.Err != nil && p.Err.Code == scheduler.CodeNewCall
@@ -148,9 +151,8 @@ func (e *execution) callLocked(c *call) {
 			h.callsByExecution[p.Response.ExecutionID] = append(h.callsByExecution[p.Response.ExecutionID], c.Replay.Call)
 			h.match(id.Step)
 			h.match(p.Response.Replaces)
-			h.mayHaveDiverged = h.mayHaveDiverged || p.Response.New && h.expects(c)
 			if p.Response.New {
-				h.operations.noteNewCall(c)
+				e.noteNewCallLocked(c)
 			}
 		}
 		e.releaseLocked()
@@ -160,6 +162,25 @@ func (e *execution) callLocked(c *call) {
 			c.done(p)
 		}
 	})
+}
+
+// noteNewCallLocked records that a call which no earlier attempt has made was started.
+func (e *execution) noteNewCallLocked(c *call) {
+	h := e.history
+	h.mayHaveDiverged = h.mayHaveDiverged || h.expects(c)
+	h.operations.noteNewCall(c)
+	if step := h.changed.noteNewCall(c); step != 0 {
+		go e.do(func() { e.warnAfterWait(step, c) })
+	}
+}
+
+// isBlocked reports whether the process can only wait for held calls.
+func (d *divergence) isBlocked() bool {
+	held := make(map[int64]bool, len(d.held))
+	for _, c := range d.held {
+		held[c.Number] = true
+	}
+	return len(d.blockedOn) > 0 && !slices.ContainsFunc(d.blockedOn, func(number int64) bool { return !held[number] })
 }
 
 // releaseLocked sends the held calls that no longer need to wait, and fails the execution if the
@@ -188,6 +209,9 @@ func (e *execution) releaseLocked() {
 	if len(h.reusable) > 0 {
 		wait = reuseTimeout
 	}
+	if h.isBlocked() {
+		wait = blockedTimeout
+	}
 	if slices.ContainsFunc(h.held, func(c *call) bool { return c.Blocks }) {
 		wait = 0
 	}
@@ -211,11 +235,15 @@ func (e *execution) reuseForHeld() bool {
 		return false
 	}
 	c, step := h.held[0], h.reusable[0].Step
+	outcome := "A new call was not started, and got the result of step %s instead.\n"
+	if h.changed.unmatched[step].Failed {
+		outcome = "A new call has taken over the idempotency key of step %s.\n"
+	}
 	h.held, c.Replay.Reuse = h.held[1:], step
 	e.callLocked(c)
 	e.a.mu.Unlock()
 	if calls := e.readCalls(step); calls != nil {
-		e.warn("A new call was not started, and got the result of step " + e.stepName(step) + " instead.\n" + compareCalls(calls.Recorded, callOf(c.SubmitStep)))
+		e.warn(fmt.Sprintf(outcome, e.stepName(step)) + compareCalls(calls.Recorded, callOf(c.SubmitStep)))
 	}
 	return true
 }
@@ -238,17 +266,21 @@ func (e *execution) failIfHeld() bool {
 		return false
 	}
 	c := h.held[0]
-	step, changed := h.expectedBefore(c)
-	recorded, actual := scheduler.Call{Target: cmp.Or(changed.Target, h.unmatched[step])}, callOf(c.SubmitStep)
+	step, found := h.expectedBefore(c), h.conflictOf(c)
+	recorded, actual := scheduler.Call{Target: h.unmatched[step]}, callOf(c.SubmitStep)
 	e.a.mu.Unlock()
+	if step == 0 {
+		e.failChanged(e.describeConflict(found, c))
+		return true
+	}
 	if calls := e.readCalls(step); calls != nil {
 		recorded = calls.Recorded
 	}
-	if changed.Step != 0 {
-		e.failChanged(e.describeRepetition(changed, recorded, actual))
-	} else {
-		e.failStrict(e.describeDivergence(recorded, actual) + " The new call was not started. " + e.describeChoices(step, recorded.Target == actual.Target))
+	advice := acceptAllAdvice(e.run)
+	if recorded.Target == actual.Target {
+		advice = reuseAdvice(e.stepName(step), e.run) + "\n" + advice
 	}
+	e.failStrict(e.describeDivergence(recorded, actual) + " The new call was not started.\n" + advice)
 	return true
 }
 
@@ -269,6 +301,7 @@ func (e *execution) stop(message, reason string) {
 // effects queue.
 func (e *execution) warnIfDiverged(complete bool) {
 	e.warnIfChanged(complete)
+	e.warnIfUndecided(complete)
 	e.warnIfReplaced()
 	e.a.mu.Lock()
 	step := 0
@@ -305,5 +338,8 @@ func (e *execution) readCallsOf(step state.StepID) *scheduler.Calls {
 // describeDivergence explains a difference between two attempts that ran the same code.
 func (e *execution) describeDivergence(recorded, actual scheduler.Call) string {
 	return e.assign.Target + " is not deterministic: on replay, it made a new call in place of an earlier one.\n" + compareCalls(recorded, actual) +
-		"Get the time from coflux.now(), and get random numbers and external data from tasks."
+		determinismAdvice
 }
+
+const determinismAdvice = "Get the time from coflux.now(), and get random numbers and external data from tasks. " +
+	"The order of threads is not recorded: use submit(), select() or asyncio instead."

@@ -39,6 +39,7 @@ type history struct {
 	size              int   // number of observations across all attempts
 	batches           int64 // number of batches sent by this attempt
 	strict            bool
+	deadlineLost      bool // as in pyexec.CheckpointUpdate
 	divergence
 }
 
@@ -97,6 +98,9 @@ func (e *execution) historyForPython() *pyexec.History {
 		Recurrent: e.assign.Recurrent}
 	if h.Journal != nil {
 		out.Calls += len(h.Journal.Operations)
+	}
+	if h.LastCall != nil {
+		out.Calls++
 	}
 	if h.Now != 0 {
 		out.LogTimeAtBoot = h.Now - e.acceptedAt.Milliseconds()
@@ -167,6 +171,10 @@ func (e *execution) observedLocked(update *pyexec.CheckpointUpdate) (list []stat
 	if update.Strict != nil {
 		h.strict = *update.Strict
 		e.sendRequestLocked(&scheduler.SaveCheckpoints{Execution: e.id, Observed: &scheduler.Observed{Strict: update.Strict}}, nil)
+	}
+	if h.deadlineLost = h.deadlineLost || update.DeadlineLost; len(update.BlockedOn) > 0 {
+		h.blockedOn = update.BlockedOn
+		e.releaseLocked()
 	}
 	var received []state.Observation
 	if len(update.Observations) > 0 {

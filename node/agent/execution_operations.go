@@ -14,8 +14,9 @@ type operations struct {
 	journal *scheduler.Journal // nil if nothing is compared
 	byName  map[string][]int   // the indexes into the journal that are still expected, for every known name
 	missing map[int]bool
-	changed map[int]bool // like missing, for the operations of different code
-	waiting []*operation // new operations that a strict run holds back
+	changed map[int]bool          // like missing, for the operations of different code
+	decided []scheduler.Operation // the rest of scheduler.Journal.Decided
+	waiting []*operation          // new operations that a strict run holds back
 	timer   Timer
 	// replacement is the first new operation that was made while something recorded was unmatched.
 	replacement *operation
@@ -25,15 +26,16 @@ type operations struct {
 type operation struct {
 	scheduler.Operation
 	pyexec.OperationHints
-	send func()
-	call *call // set instead of the other fields if it is a call
+	send     func()
+	accepted bool  // by a user, whatever it may contradict
+	call     *call // set instead of the other fields if it is a call
 }
 
 func newOperations(j *scheduler.Journal) operations {
 	if j == nil {
 		return operations{}
 	}
-	ops := operations{journal: j, byName: map[string][]int{}, missing: map[int]bool{}, changed: map[int]bool{}}
+	ops := operations{journal: j, byName: map[string][]int{}, missing: map[int]bool{}, changed: map[int]bool{}, decided: slices.Clone(j.Decided)}
 	for i, o := range j.Operations {
 		for _, name := range o.Names {
 			indexes := ops.byName[name]
@@ -50,6 +52,14 @@ func newOperations(j *scheduler.Journal) operations {
 
 // match reports whether an attempt has made the operation before, and stops expecting it.
 func (ops *operations) match(o *operation) (known bool) {
+	isSame := func(earlier scheduler.Operation) bool {
+		return slices.ContainsFunc(earlier.Names, func(name string) bool { return slices.Contains(o.Names, name) })
+	}
+	if len(ops.decided) > 0 && isSame(ops.decided[0]) { // the usual case, in constant time
+		ops.decided = ops.decided[1:]
+	} else {
+		ops.decided = slices.DeleteFunc(ops.decided, isSame)
+	}
 	for _, name := range o.Names {
 		indexes, ok := ops.byName[name]
 		for _, i := range indexes {
@@ -114,6 +124,9 @@ func (e *execution) failIfHeldByOperation() bool {
 // replacedBy returns the recorded operation, or else the step of the recorded call, that a new
 // operation may replace. Beside other coroutines, only an operation of the same kind counts.
 func (h *history) replacedBy(o *operation) (*scheduler.Operation, int) {
+	if h.operations.journal.Task != 0 {
+		return nil, 0
+	}
 	if recorded := h.operations.firstMissing(o.Kind); recorded != nil || o.Concurrent || o.ContinuesMap || o.call != nil {
 		return recorded, 0
 	}
@@ -128,12 +141,20 @@ func (h *history) mayReplace(o *operation) bool {
 	return recorded != nil || step != 0
 }
 
+// contradictedBy returns the decision that a new operation may contradict, or nil.
+func (h *history) contradictedBy(o *operation) *scheduler.Operation {
+	if o.accepted || o.ContinuesMap {
+		return nil
+	}
+	return h.contradicted(false)
+}
+
 // sendOperation sends a request for a question or an event. In a strict run, a new one is held back
 // while it may replace something recorded.
 func (e *execution) sendOperation(r scheduler.Request, hints pyexec.OperationHints, done func(scheduler.Reply)) {
 	e.a.mu.Lock()
 	defer e.a.mu.Unlock()
-	o, h := &operation{OperationHints: hints, send: func() { e.sendRequestLocked(r, done) }}, e.history
+	o, h := &operation{OperationHints: hints, send: func() { e.sendRequestLocked(r, e.stopIfMoved(done)) }}, e.history
 	if h == nil || h.operations.journal == nil {
 		o.send()
 		return
@@ -146,6 +167,7 @@ func (e *execution) sendOperation(r scheduler.Request, hints pyexec.OperationHin
 	case *scheduler.AwaitEvent:
 		o.Operation = scheduler.EventWait(r.Key)
 	}
+	h.blockedOn, o.accepted = nil, h.acceptsOperation(e.assign.Target, o)
 	if h.operations.match(o) {
 		o.send()
 		e.releaseLocked()
@@ -159,13 +181,19 @@ func (e *execution) sendOperation(r scheduler.Request, hints pyexec.OperationHin
 // have been matched. It fails the execution if the others stay held.
 func (e *execution) releaseOperationsLocked() {
 	h, ops := e.history, &e.history.operations
-	if len(ops.waiting) == 0 || h.inflight > 0 && len(h.unmatched) > 0 {
+	if len(ops.waiting) == 0 || h.inflight > 0 && len(h.unmatched)+len(ops.decided) > 0 {
 		return
 	}
 	if ops.timer != nil {
 		ops.timer.Stop()
 	}
 	ops.waiting = slices.DeleteFunc(ops.waiting, func(o *operation) bool {
+		if h.contradictedBy(o) != nil {
+			if h.strict && !o.Unordered {
+				return false
+			}
+			h.mayHaveDiverged = true
+		}
 		if h.mayReplace(o) {
 			if h.strict && !o.Unordered {
 				return false
@@ -188,9 +216,22 @@ func (e *execution) releaseOperationsLocked() {
 		e.do(func() {
 			if msg := e.describeReplacement(o); msg != "" {
 				e.failStrict(msg + " The new operation was not started.")
+			} else {
+				e.failIfContradicting(o)
 			}
 		})
 	})
+}
+
+// failIfContradicting fails the execution if a decision still holds back an operation. It is called
+// only from the effects queue.
+func (e *execution) failIfContradicting(o *operation) {
+	e.a.mu.Lock()
+	decided, held := e.history.contradictedBy(o), slices.Contains(e.history.operations.waiting, o)
+	e.a.mu.Unlock()
+	if decided != nil && held {
+		e.failChanged(e.describeContradiction(decided, formatOperation(o.Operation), operationHash(e.assign.Target, o)))
+	}
 }
 
 // warnIfReplaced warns if a new operation has replaced a recorded operation or call. It is called
@@ -232,8 +273,8 @@ func (e *execution) describeReplacement(o *operation) string {
 	} else if before == now {
 		detail = "They differ in a part that is not shown, such as an idempotency key or a large value.\n"
 	}
-	return fmt.Sprintf("%s is not deterministic: on replay, it made a new operation in place of an earlier one.\n  before: %s\n  now:    %s\n%s"+
-		"Get the time from coflux.now(), and get random numbers and external data from tasks.", e.assign.Target, before, now, detail)
+	return fmt.Sprintf("%s is not deterministic: on replay, it made a new operation in place of an earlier one.\n  before: %s\n  now:    %s\n%s%s",
+		e.assign.Target, before, now, detail, determinismAdvice)
 }
 
 func formatOperation(o scheduler.Operation) string {

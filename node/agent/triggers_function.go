@@ -202,7 +202,10 @@ func (*functionPoll) GetAsset(_ string, reply func(pyexec.AssetEntries, error)) 
 	reply(pyexec.AssetEntries{}, errNoRun)
 }
 
-func (*functionPoll) Cancel(_ pyexec.CancelRequest, reply func(error))   { reply(errNoRun) }
+func (*functionPoll) Cancel(_ pyexec.CancelRequest, reply func(error)) { reply(errNoRun) }
+func (*functionPoll) ClaimOnce(_ pyexec.OnceRequest, reply func(pyexec.OnceReply, error)) {
+	reply(pyexec.OnceReply{}, errNoRun)
+}
 func (*functionPoll) KeepLimits(_ bool, reply func(error))               { reply(errNoRun) }
 func (*functionPoll) Label(_ map[string]string, reply func(error))       { reply(errNoRun) }
 func (*functionPoll) Suspend(_ pyexec.SuspendRequest, reply func(error)) { reply(errNoRun) }

@@ -13,6 +13,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/pyexec/confine"
+	"github.com/coflux-mesh/coflux/scheduler"
 	"golang.org/x/sync/errgroup"
 )
 
@@ -314,7 +315,11 @@ func resultToState(r pyexec.Result) state.Result {
 	for _, f := range r.Error.Frames {
 		out.Frames = append(out.Frames, state.Frame(f))
 	}
-	return state.Result{Type: state.ResultError, Error: truncateError(out)}
+	result := state.Result{Type: state.ResultError, Error: truncateError(out)}
+	if state.ErrorKind(r.Error.Kind) == state.ErrorEffectUnknown {
+		result.Reason = scheduler.ReasonEffectUnknown
+	}
+	return result
 }
 
 // These constants limit the size of an error in the state.

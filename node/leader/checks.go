@@ -65,8 +65,8 @@ func (l *leader) checkOnce(ctx context.Context, q scheduler.RunCheck) (wire.Chec
 		return wire.CheckReport{}, "", refusal
 	}
 	assign := l.Agents.assign(dryRun.View(), dryRun.Execution)
-	if h := assign.Assign.History; q.OnlyChanged && (h == nil || len(h.ChangedCalls) == 0) {
-		return wire.CheckReport{Status: wire.CheckUnknown, Message: "The workflow was not replayed, because no call was made by different code."}, "", nil
+	if q.OnlyChanged && !assign.Assign.History.FollowsChange() {
+		return wire.CheckReport{Status: wire.CheckUnknown, Message: "The workflow was not replayed, because nothing has changed since its calls."}, "", nil
 	}
 	session := dryRun.View().Session(dryRun.Execution.Session)
 	c := &check{id: "check " + crand.Text(), dryRun: dryRun, session: session.ID, conn: l.Agents.Conn(session.ID), inbox: wire.NewFrameQueue()}

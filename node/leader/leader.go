@@ -58,6 +58,8 @@ type leader struct {
 	kicked      bool          // an agent's status changed, so placement should run
 	closed      bool
 
+	unreadable sync.Map // why each archived run that a backfill needs cannot be restored, until the next batch
+
 	Archiver      *archive.Archiver // nil if finished runs stay in the tables
 	nextPlacement atomic.Int64      // log time at which placement must run again, or 0
 	// checkedTZVersion is the version of the time zone rules against which this leader has checked
@@ -362,7 +364,7 @@ func (l *leader) processBatch(batch []*pending) (more bool, err error) {
 	var out scheduler.Output
 	tzVersion := timezones.Version()
 	err = panics.Call(l.Log, "a batch of decisions", func() {
-		out = scheduler.Step(scratch, scheduler.Input{Now: now, Random: l.random, Soft: l.Agents.Soft(), Requests: requests, NoRuns: l.diskFull.Load(),
+		out = scheduler.Step(scratch, scheduler.Input{Now: now, Random: l.random, Soft: l.Agents.Soft(), Requests: requests, NoRuns: l.diskFull.Load(), Unreadable: l.takeUnreadable(),
 			NewLeader: l.Clock()-l.electedAt < scheduler.ConnectionGracePeriod*time.Millisecond, Replan: tzVersion != l.checkedTZVersion, Log: l.Log.Error})
 	})
 	if err != nil {
@@ -370,6 +372,7 @@ func (l *leader) processBatch(batch []*pending) (more bool, err error) {
 		return false, err // the cause may persist, so wait before retrying
 	}
 	l.nextPlacement.Store(out.RecheckAt)
+	l.restoreForBackfills(out.Restore)
 	decided := batch[:len(out.Replies)]
 	l.requeue(batch[len(out.Replies):])
 	if scratch.Empty() {

@@ -38,6 +38,32 @@ func (l *leader) retryAfterRestore(run string, p *pending, err error) {
 		Hint: "archived runs are read from the nodes that store their files: try again when those nodes are up"}}, nil)
 }
 
+// restoreForBackfills restores the runs that backfills are waiting to resume.
+func (l *leader) restoreForBackfills(runs []string) {
+	if l.Archiver == nil {
+		return
+	}
+	for _, run := range runs {
+		l.Archiver.Restore(run, func(err error) {
+			if err != nil {
+				l.unreadable.Store(run, err.Error())
+			}
+			l.kick()
+		})
+	}
+}
+
+// takeUnreadable returns scheduler.Input.Unreadable, and clears it.
+func (l *leader) takeUnreadable() (reasons map[string]string) {
+	for run, reason := range l.unreadable.Range {
+		if l.unreadable.Delete(run); reasons == nil {
+			reasons = map[string]string{}
+		}
+		reasons[run.(string)] = reason.(string)
+	}
+	return reasons
+}
+
 // awaitedArchivedRun returns the archived run that a wait refers to, or "" if there is none.
 func (a *agents) awaitedArchivedRun(session string, sel *wire.Select) string {
 	if a.l.Archiver == nil {

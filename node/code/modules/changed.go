@@ -1,6 +1,7 @@
 package modules
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/internal/clock"
 	"github.com/coflux-mesh/coflux/pyexec"
 )
 
@@ -19,7 +21,7 @@ const importTimeout = 10 * time.Second
 // files have changed on this node's disk, the node imports them first, so that the run uses the
 // latest saved code. If the run uses older code, reason explains why.
 func (mods *Modules) ReloadIfChanged(ctx context.Context, v *state.View, workspace, module string) (reloaded bool, reason string) {
-	if len(mods.Repos) == 0 || mods.ServedWorkspace(v) != workspace || v.CodeForModule(workspace, module) != "" {
+	if !mods.servesFromFiles(v, workspace, module) {
 		return false, ""
 	}
 	file, _ := mods.Pool.Outdated(module)
@@ -40,6 +42,39 @@ func (mods *Modules) ReloadIfChanged(ctx context.Context, v *state.View, workspa
 		mods.declareMu.Unlock()
 	}
 	return false, mods.OutdatedWarning(module)
+}
+
+// AwaitReload is like ReloadIfChanged, for a run that resumes. It also waits for an import that an
+// earlier request has given up on, and reports whether that import is still in progress.
+func (mods *Modules) AwaitReload(ctx context.Context, v *state.View, workspace, module string) (reason string, importing bool) {
+	ctx, cancel := context.WithTimeout(ctx, importTimeout)
+	defer cancel()
+	if _, reason = mods.ReloadIfChanged(ctx, v, workspace, module); !mods.Reload || !mods.servesFromFiles(v, workspace, module) {
+		return reason, false
+	}
+	for mods.isImporting(module) {
+		if !clock.Sleep(ctx, 20*time.Millisecond) {
+			return cmp.Or(mods.OutdatedWarning(module), module+" has changed, and node "+mods.Name+" is still importing it"), true
+		}
+	}
+	select {
+	case <-mods.declarationAcked():
+	case <-ctx.Done():
+	}
+	return mods.OutdatedWarning(module), false
+}
+
+func (mods *Modules) servesFromFiles(v *state.View, workspace, module string) bool {
+	return len(mods.Repos) > 0 && mods.ServedWorkspace(v) == workspace && v.CodeForModule(workspace, module) == ""
+}
+
+// isImporting reports whether the module's saved code has neither been declared nor failed to import.
+func (mods *Modules) isImporting(module string) bool {
+	if file, configured := mods.Pool.Outdated(module); file != "" {
+		last := mods.lastImport(configured)
+		return last.Error == "" || savedSince(file, last.StartedAt)
+	}
+	return mods.Pool.Serves(module) && !mods.isSettled(module, time.Time{})
 }
 
 // OutdatedWarning explains why a run would use older code than the files of one of the node's own

@@ -91,6 +91,8 @@ func (n *Needed) update(ctx context.Context, v *state.View) error {
 		switch row := row.(type) {
 		case *state.CachedValue, *state.Request: // nothing depends on them
 			continue
+		case *state.OnceKey: // its result refers to nothing, and a later call does not need its run
+			continue
 		case *state.Variable:
 			if v.Variable(row.Workspace, row.Name).Value == nil {
 				continue // the history of a deleted state must not keep personal data from being erased

@@ -46,7 +46,34 @@ func (m *Manager) Delete(ctx context.Context, req *apitype.DeleteRunsRequest) (d
 		return doc.Failed[id] != ""
 	})
 	doc.Delay = m.CollectionDelay()
-	return doc, nil
+	if req.DryRun {
+		return doc, nil
+	}
+	return doc, m.eraseOnceKeys(ctx, req)
+}
+
+// eraseOnceKeys erases the results in the keys that the deleted runs have claimed. Retention does not.
+func (m *Manager) eraseOnceKeys(ctx context.Context, req *apitype.DeleteRunsRequest) error {
+	hasKeys := func(run string) bool {
+		v := m.State.View()
+		for k := range v.OnceKeysByRun(run) {
+			return k.Workspace == req.WorkspaceID && v.Run(run) == nil && (v.PackByRun(run) == nil || scheduler.IsDeleted(v, run))
+		}
+		return false
+	}
+	for _, run := range req.RunIDs {
+		for hasKeys(run) {
+			reply, err := m.Do(ctx, &scheduler.EraseOnce{Run: run})
+			if err != nil {
+				return err
+			}
+			if reply.Err != nil {
+				return reply.Err
+			}
+			m.Collect()
+		}
+	}
+	return nil
 }
 
 // planDeletion returns the actions for a request, and its response if they all succeed.

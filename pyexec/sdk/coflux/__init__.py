@@ -20,7 +20,9 @@ from coflux._errors import ExecutionTerminated as ExecutionTerminated
 from coflux._errors import ExecutionTimeout as ExecutionTimeout
 from coflux._errors import InputDismissed as InputDismissed
 from coflux._errors import Interrupted as Interrupted
+from coflux._errors import EffectUnknown as EffectUnknown
 from coflux._errors import LimitLostError as LimitLostError
+from coflux._errors import OnceError as OnceError
 from coflux._errors import NondeterminismError as NondeterminismError
 from coflux._errors import StateError as StateError
 from coflux._errors import StreamSuperseded as StreamSuperseded

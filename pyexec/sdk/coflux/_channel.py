@@ -32,6 +32,7 @@ class RequestFailed(CofluxError):
 
     def __init__(self, code: str, message: str) -> None:
         super().__init__(f"{code}: {message}")
+        self.code, self.message = code, message
 
 
 class Disconnected(CofluxError, RuntimeError):

@@ -14,11 +14,15 @@ if TYPE_CHECKING:
     from random import Random
     from uuid import UUID
 
+    from coflux._context import Context
+
 _lock = allocate_lock()  # guards the creation of Calls, and their sequences
 
 
 class Call:
     """The running call of a task or workflow, as returned by current()."""
+
+    _context: Context | None = None
 
     def __init__(self, _id: str, _url: str | None, _key: str, _position: Callable[[], str]) -> None:
         self._id, self._url, self._key, self._position = _id, _url, _key, _position
@@ -50,8 +54,15 @@ class Call:
     def idempotency_key(self) -> str:
         """32 hex digits that are the same in every attempt of this call, and unique to it.
 
-        Send it with a request, so that the receiver can recognize a repetition.
+        Send it with a request, so that the receiver can recognize a repetition. With once=, it
+        depends only on that key.
         """
+        key = self._checked_key()
+        if self._context is not None:
+            self._context.note_key_use()
+        return key
+
+    def _checked_key(self) -> str:
         if _identity.unavailable_reason:
             raise RuntimeError(_identity.unavailable_reason)
         if not self._key:
@@ -69,7 +80,7 @@ class Call:
         """
         from uuid import UUID
 
-        key, sequence = self.idempotency_key, (self._position(), str(name))
+        key, sequence = self._checked_key(), (self._position(), str(name))
         with _lock:
             if name == "":
                 self._claim("uuid4()", "Give each thread or item a name: uuid4(name)")
@@ -81,7 +92,7 @@ class Call:
         """A random.Random that yields the same sequence in every attempt. It is not for secrets."""
         from random import Random
 
-        key, position = self.idempotency_key, self._position()
+        key, position = self._checked_key(), self._position()
         with _lock:
             self._claim("random", "In threads, use random.Random(coflux.current().uuid4(name).int)")
             if position not in self._generators:
@@ -129,4 +140,5 @@ def current() -> Call:
                 key,
                 lambda: _identity.checkpoint_position(context),
             )
+            context.call._context = context
         return context.call  # type: ignore[no-any-return]

@@ -122,6 +122,7 @@ def task(
     limits: Limits | None = None,
     linger: Duration | None = None,
     restart: bool = True,
+    once: str | None = None,
     lease: Duration = 0,
     secrets: Names = (),
     reuse_process: bool | int = False,
@@ -169,6 +170,9 @@ def task(
     restart: whether a durable workflow calls the task again when its node or process is lost. With
         False, the workflow gets ExecutionAbandoned or ExecutionCrashed, and retries do not apply to
         the loss.
+    once: the key of an effect that must never repeat, such as `"charge:{order_id}"`, where order_id
+        is a parameter. It is unique in the workspace. A later call with the same key waits for the
+        first one or gets its result, and fails if its arguments differ.
     lease: how long the task may continue while its node is disconnected, before it is killed and
         abandoned. 0 means ten seconds if another attempt would follow, otherwise an hour. In its
         first five seconds, a task always has ten seconds.
@@ -206,6 +210,7 @@ def task(
         needs=needs,
         reuse=reuse_process,
         keep_limits=keep_limits,
+        once=once,
     )
 
 
@@ -231,6 +236,7 @@ def workflow(
     linger: Duration | None = None,
     durable: bool = False,
     strict: bool = False,
+    once: str | None = None,
     lease: Duration = 0,
     priority: int | None = None,
     secrets: Names = (),
@@ -286,9 +292,11 @@ def workflow(
         calls then return the results from before the loss, so completed steps do not run again. The
         run fails after three consecutive losses with no step completed in between. This applies to
         everything it calls, except tasks with restart=False.
-    strict: fail a durable run that is not deterministic, before it starts a new call in place of an
-        earlier one. Otherwise, the run continues with a warning. Failures that the workflow
-        has handled also stay failures when it is retried or rerun.
+    strict: stop the run before it starts a call that may repeat an earlier effect or contradict an
+        earlier decision. Otherwise, it continues with a warning. Failures that the workflow has
+        handled also stay failures when it is retried or rerun. It implies durable=True.
+    once: a key that only one run can have, as for a task. If that run has failed, a later one
+        resumes it. It implies durable=True.
     lease: how long the workflow may continue while its node is disconnected, as for a task.
     priority: from 0 to 9; the default is 5. Runs with a higher priority start first, and so do
         their steps. A submission or a schedule can override it. A workflow that is called from a
@@ -324,8 +332,6 @@ def workflow(
     """
     if memo is not None and not isinstance(memo, bool):
         raise TypeError(f"a workflow's memo must be True or False, not {memo!r}")
-    if strict and not durable:
-        raise TypeError("strict=True checks the replay of a durable workflow: add durable=True")
     options = dict(
         wait=wait,
         cache=cache,
@@ -336,7 +342,7 @@ def workflow(
         memo=memo,
         requires=requires,
         timeout=timeout,
-        durable=durable,
+        durable=durable or strict or once is not None,
         lease=lease,
         priority=priority,
         streams=streams,
@@ -370,6 +376,7 @@ def workflow(
         strict,
         keep_limits,
         cleanup,
+        once,
     )
     return decorator if on is None else _triggers.with_trigger(on, decorator, calendar_settings)
 
@@ -445,6 +452,7 @@ def _decorator(
     strict: bool = False,
     keep_limits: bool | None = None,
     cleanup: Duration = 0,
+    once: str | None = None,
 ) -> Decorator:
     if keep_limits is not None and not isinstance(keep_limits, bool):
         raise TypeError(f"keep_limits must be True or False, not {keep_limits!r}")
@@ -476,6 +484,10 @@ def _decorator(
             target.keep_limits = keep_limits
         if cleanup_ms:
             target._allow_cleanup(cleanup_ms)
+        if once is not None:
+            from coflux import _once
+
+            target.once = _once.check(once, target)
         target.schedule, target.watch = (
             schedule,
             _schedules.alert_settings(*alerting, target.module),

@@ -11,7 +11,8 @@ CofluxError
  |    +-- ExecutionCrashed     its process died before the function returned
  |    +-- StreamSuperseded     the recurrent callee has started a new stream
  +-- InputDismissed            the user declined to answer
- +-- StateError, EventTypeError, ClassChanged, UnsupportedDefinition
+ +-- EffectUnknown             raised by a task that may or may not have had its effect
+ +-- OnceError, StateError, EventTypeError, ClassChanged, UnsupportedDefinition
  +-- PackagesChanged           in _runtime/_version_guard.py
  +-- ClientError               in _client/_errors.py
       +-- OutcomeUnknown
@@ -154,6 +155,21 @@ class Interrupted(KeyboardInterrupt):
 
 class StateError(CofluxError, RuntimeError):
     """A use of State was refused, for example because it would deadlock. It is never retried."""
+
+
+class EffectUnknown(CofluxError):
+    """A call may or may not have had its effect, for example because the response was lost.
+
+    Raise it in a task with restart=False or once=. No retry or rerun then repeats the call, until
+    you decide. Later calls with the same once= key raise it too.
+    """
+
+
+class OnceError(CofluxError, RuntimeError):
+    """A call with once= was not run, and cannot have the result of the first call with its key.
+
+    For example, its arguments differ, or that result was deleted. It is never retried.
+    """
 
 
 class ClassChanged(CofluxError, ValueError):

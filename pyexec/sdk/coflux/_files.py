@@ -99,8 +99,11 @@ class File(_Path):
         if (pinned := _pinned.get()) is not None:
             pinned.append(to_asset(self))
             return File, (str(self),), {"_origin": self._origin, "_pinned_asset": pinned[-1]}
-        # Copies and subprocesses need only the path.
-        result = (fetch, (to_asset(self),)) if uploader.get() else (File, (str(self),))
+        result: tuple[Any, ...] = File, (str(self),)  # copies and subprocesses need only the path
+        if uploader.get():
+            result = fetch, (to_asset(self),)
+        elif _attaching.get() and (attachment := _attachment(self)) is not None:
+            result = _fetch_attachment, (attachment, str(self))
         return (*result, {"_origin": self._origin}) if self._origin else result
 
 
@@ -138,6 +141,47 @@ def pinning() -> Iterator[list[Asset]]:
         yield assets
     finally:
         _pinned.reset(token)
+
+
+_attaching = contextvars.ContextVar("coflux_attaching", default=False)
+
+# The size above which a file in an exception is not transferred. Every caller would download it.
+MAX_ATTACHMENT_BYTES = 100 << 20
+
+
+@contextlib.contextmanager
+def attaching() -> Iterator[None]:
+    """Makes pickling a File upload its content if it would be removed with this execution."""
+    token = _attaching.set(True)
+    try:
+        yield
+    finally:
+        _attaching.reset(token)
+
+
+def _attachment(file: File) -> Asset | None:
+    """Returns the content of a file in an exception, or None if only its path is sent."""
+    if not _context.active() or not file.is_file():
+        return None
+    context = _context.execution()
+    if not context.paths.is_temporary(str(file)):
+        return None
+    problem = f"it exceeds {MAX_ATTACHMENT_BYTES >> 20} MiB"
+    if file.stat().st_size <= MAX_ATTACHMENT_BYTES:
+        try:
+            return to_asset(file)
+        except (OSError, RuntimeError) as exc:
+            problem = str(exc)
+    context.warn_once(f"The caller gets only the path of {file.name} in this error: {problem}")
+    return None
+
+
+def _fetch_attachment(source: Asset, path: str) -> File:
+    """Like fetch, but the exception must arrive even if its file cannot."""
+    try:
+        return fetch(source)
+    except Exception:
+        return File(path)
 
 
 def to_asset(file: File) -> Asset:

@@ -39,6 +39,7 @@ class Error(TypedDict, total=False):
     exact: str  # its arguments and attributes; see _failures.pack
     where: str
     retryable: bool
+    kind: str  # a state.ErrorKind
 
 
 class Outcome(TypedDict, total=False):

@@ -75,6 +75,7 @@ class Target(Generic[P, T, C]):
     share: list[str]  # the groups that may start it at the desk
     strict: bool  # a durable run fails if its replay diverges
     keep_limits: bool | None = None  # whether it keeps its concurrency limits through long waits
+    once = ""  # the template of the key that its effect has
     cleanup_ms = 0  # how long it may clean up after a cancellation or a timeout
     reuse: int  # max calls per process; 0 disables reuse
     linger: float | None  # seconds that threads may run after the result; None is the node default

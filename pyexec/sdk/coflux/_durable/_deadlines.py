@@ -32,6 +32,13 @@ _FOREVER = 100 * 365 * 86400
 _MAX_CHECKED = 100
 
 
+_RESTARTED = (
+    "A timeout may have started again when the function resumed, because {}. So something that"
+    " arrived after its deadline may count. For a deadline that matters, use poll(timeout) or"
+    " wait_for_event(timeout=)."
+)
+
+
 class Deadline:
     """The end of one wait."""
 
@@ -95,8 +102,27 @@ class Deadlines:
             if recorded := self._history.recorded_deadline(key):
                 deadline.id, deadline.is_restored = recorded["id"], True
                 deadline.due = min(deadline.due, recorded["value"])  # log time can be set back
+            elif not self._history.events and self._history.has_unused_deadline():
+                self.warn("its length or the function that sets it has changed")
             (self._recorded if recorded else self._unrecorded)[deadline] = None
         return deadline
+
+    def warn(self, reason: str) -> None:
+        """Warns that a deadline has not been kept."""
+        if (warning := _RESTARTED.format(reason)) not in self._history.warnings:
+            self._history.flush({"deadline_lost": True})
+            self._history.warn_once(warning)
+
+    def warn_if_unrecorded(self, seconds: float) -> None:
+        """Warns about the timeout of a resumed step, if a checkpoint keeps it from being recorded."""
+        if (
+            SHORT_WAIT + _PRECISION < seconds < _FOREVER
+            and self._context.checkpoints_read
+            and self._context.is_workflow
+            and not self._history.events
+            and not self._context.execution_id.endswith(":1")
+        ):
+            self._history.warn_once(_RESTARTED.format("the function has read a checkpoint"))
 
     def end(self, deadline: Deadline, keep: bool = False) -> None:
         """Ends a wait. keep: whether a deadline that has been recorded stays in the history."""

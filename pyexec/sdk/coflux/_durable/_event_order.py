@@ -50,6 +50,11 @@ _FOREIGN_LOOP = (
 )
 
 
+_BUSY = (
+    "the function has sockets or threads of its own, and the timer is not directly around a handle"
+)
+
+
 def waiting() -> AbstractContextManager[Wait | None]:
     """Orders the running coroutine's wait relative to other events, if its loop has an Order."""
     loop = asyncio.get_running_loop()
@@ -186,6 +191,8 @@ class Order:
         if self.deadlines is not None:
             self.deadlines.has_waited = True
             self._record_later()
+        if self.history.blocking is not None:
+            self.schedule()
         try:
             yield wait
         finally:
@@ -237,6 +244,8 @@ class Order:
             return
         seconds = handle.when() - self.loop.time()
         if (deadline := self.deadlines.begin_timer(timer.name or "", seconds, handle)) is None:
+            if not timer.is_sleep:
+                self.deadlines.warn_if_unrecorded(seconds)
             return
         timer.deadline = deadline
         if deadline.is_restored:
@@ -291,6 +300,7 @@ class Order:
             and oldest.handle.cancelled()
         ):
             self._remove(oldest)
+        self._report_if_blocked()
         if self._waits and self._approach_interruption():
             return
         if self.history.events and self._waits and self._replay():
@@ -303,6 +313,19 @@ class Order:
         elif not _asyncio_internals.is_stopping(self.loop) and not self._context.is_interrupted():
             self._suspend_if_asleep()
             self._suspend_if_due()
+
+    def _report_if_blocked(self) -> None:
+        """Tells the node if only the replies to submissions can wake the loop."""
+        blocking = self.history.blocking
+        if blocking is None or self._arrived or not blocking.is_all_awaited(len(self._waits)):
+            return
+        self._prune()
+        if not (
+            self._timers
+            or self._has_own_work()
+            or _asyncio_internals.has_ready_callbacks(self.loop)
+        ):
+            blocking.report_awaited()
 
     def _approach_interruption(self) -> bool:
         """Delivers what precedes a pending interruption, and then cancels the workflow.
@@ -362,6 +385,8 @@ class Order:
             elif self._may_fire_early(event):
                 return event
             else:
+                if not event.is_sleep and self._has_own_work():
+                    self.deadlines.warn(_BUSY)
                 index += 1
         return None
 

@@ -26,6 +26,7 @@ if TYPE_CHECKING:
     from typing import Any, TypeAlias
 
     from coflux._context import Context, Key
+    from coflux._durable._blocking import Blocking
     from coflux._durable._deadlines import Deadlines
     from coflux._durable._iterations import Iterations
     from coflux._messages import Outcome
@@ -62,6 +63,7 @@ uses_checkpoints = False
 class History:
     """The observations of one execution. Any thread may use it."""
 
+    blocking: Blocking | None = None  # set if the node may hold back a call
     _deadlines: Deadlines | None = None
     _log_time_offset: float | None = None  # log time minus the monotonic clock, in seconds
 
@@ -102,6 +104,7 @@ class History:
                 self._recorded.setdefault(
                     (kind, observation.get("call" if kind == "done" else "key", "")), deque()
                 ).append(observation)
+        self._deadline_names = [name for name in self._recorded if name[0] == "deadline"]
 
     # Observations.
 
@@ -330,6 +333,10 @@ class History:
         queue = self._recorded.get(("deadline", key))
         return queue.popleft() if queue else None
 
+    def has_unused_deadline(self) -> bool:
+        """Reports whether an earlier attempt has recorded a deadline that no wait has taken."""
+        return any(self._recorded[name] for name in self._deadline_names)
+
     def skip(self, number: int, checkpoint: str = "") -> None:
         """Removes an observation from what later attempts replay."""
         with self._lock:
@@ -408,6 +415,13 @@ class History:
         concurrent = len(asyncio.all_tasks()) > 1
         unordered = order is None or not order.is_replayable(concurrent)
         return {"blocks": True, "concurrent": concurrent, "unordered": unordered}
+
+    def watch_blocking(self) -> None:
+        """Sets blocking, once it is known whether the run is strict."""
+        if self.strict and self._expects_calls:
+            from coflux._durable._blocking import Blocking
+
+            self.blocking = Blocking(self._context, self._threads)
 
     def would_block(self) -> bool:
         """Reports whether a call may block while no other thread can make the recorded calls."""

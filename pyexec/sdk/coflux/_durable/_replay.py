@@ -38,6 +38,8 @@ def begin(context: Context, target: Target[..., Any], data: dict[str, Any]) -> N
     if context.is_workflow and history.strict != target.strict:
         history.strict = target.strict
         history.flush({"strict": target.strict})
+    context.reports_key_use = True
+    history.watch_blocking()
     for name in history.lost_variables():
         history.report_problem(_LOST_VARIABLE.format(target.name, name))
     _watch_asyncio()

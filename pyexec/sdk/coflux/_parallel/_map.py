@@ -65,6 +65,12 @@ GROW_AFTER_STEPS = 1000
 
 _LOSSES = _errors.ExecutionAbandoned, _errors.ExecutionCrashed
 
+_PAUSED = (
+    "The items of a map of {} have paused for {:.0f} seconds where they did not in an earlier attempt."
+    " The remaining items go into other batches, so those that had finished may run again. Pass a"
+    " list, or use chunksize=."
+)
+
 _numbers = count()
 
 
@@ -118,6 +124,7 @@ class ParallelMap:
             and self._context.maps >= MAX_BATCHED_MAPS
         )
         self._strict = self._context.history is not None and self._context.history.strict
+        self._blocking = None if self._context.history is None else self._context.history.blocking
         # A lost batch would leave the outcome of all its items unknown. Stored sizes still apply.
         self._avoids_batches = self._strict and not target.options.restart
         self._batch_target, self._retry_target = target, target
@@ -156,7 +163,7 @@ class ParallelMap:
         self._widen(INITIAL_WINDOW)
         if not self._submit_inline:
             # The iterable may block while results are already available.
-            self._context.start_thread(context.run, self._submit, True)
+            self._context.start_thread(context.run, self._submit_in_thread)
 
     def results(self) -> Iterator[Any]:
         try:
@@ -177,6 +184,18 @@ class ParallelMap:
 
     # Submission. It runs in its own thread if the items come from a generator or a stream.
 
+    def _submit_in_thread(self) -> None:
+        self._submit(True)
+        if self._blocking is not None:
+            self._blocking.leave()
+
+    def _take_credit(self, wait: bool) -> None:
+        if wait and self._blocking is not None and self._credits.empty():
+            with self._blocking.waiting():
+                self._credits.get()
+        else:
+            self._credits.get(wait)
+
     def _submit(self, wait: bool) -> None:
         """Submits steps while the window has room.
 
@@ -186,7 +205,7 @@ class ParallelMap:
             try:
                 while not self._acquired or self._acquired < self._cost():
                     try:
-                        self._credits.get(wait)
+                        self._take_credit(wait)
                     except Empty:
                         return
                     if (
@@ -283,8 +302,13 @@ class ParallelMap:
         with self._lock:
             if self._sizes is None or not self._pending or not self._queue.empty():
                 return
-            if self._submitted < self._sizes.inherited and waited < REFILL_TIMEOUT:
-                return  # a smaller batch would not match the earlier attempt's batch
+            if self._submitted < self._sizes.inherited:
+                if waited < REFILL_TIMEOUT:
+                    return  # a smaller batch would not match the earlier attempt's batch
+                if self._context.history is not None:
+                    self._context.history.warn_once(
+                        _PAUSED.format(self._target.name, REFILL_TIMEOUT)
+                    )
             self._sizes.inherited = 0
             schedule = [entry for entry in self._sizes.get()[:-1] if entry[0] < self._submitted]
             self._next_resize_step = self._submitted + 1 + MIN_SAMPLES

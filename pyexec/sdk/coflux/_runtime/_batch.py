@@ -148,7 +148,7 @@ class _BatchRunner:
         value, size = None, 0
         failure: Outcome | None = None
         try:
-            if needs_own_step:
+            if needs_own_step or self._target.once:  # a stub or older code has made the batch
                 raise NeedsOwnStep
             packed = _isolate_arguments(self._argument_copier, packed)
             value = copy_context().run(

@@ -195,6 +195,10 @@ def run_job(
         _context.enter(context)
         if target.kind == "workflow":
             context.is_workflow, context.workflow = True, None if is_poll else target
+        if target.once and not is_poll and not job.items:
+            from coflux import _once
+
+            _once.claim(context, target, arguments)
         if target.keep_limits is not None and not is_poll:
             context.request("keep_limits", {"keep": target.keep_limits})
         if context.workflow is not None and (cleanup_ms := target.cleanup_ms or job.cleanup_ms):

@@ -74,7 +74,12 @@ class Submission:
             if self._id is not None or self._refusal is not None:
                 return
             reply_future = self._context.reply_future(self._number)
-        await reply_future
+        history = self._context.history
+        if history is None or history.blocking is None:
+            await reply_future
+        else:
+            with history.blocking.awaiting(self._number):
+                await reply_future
 
 
 class Context:
@@ -111,6 +116,7 @@ class Context:
     call: Any = None  # managed by _current
     key = url = ""  # as in the job
     keys_by_index = False
+    reports_key_use = False  # the next read of the idempotency key is reported
     memo = False  # the run's default for memoization
     has_failed = False  # a call in the batch has failed
     failed_items = 0  # for display; the batch's result has the errors
@@ -195,7 +201,10 @@ class Context:
 
     def finish_submission(self, number: int) -> Any:
         self._submissions.pop(number, None)
-        return self.finish(number)
+        if self.history is None or self.history.blocking is None:
+            return self.finish(number)
+        with self.history.blocking.waiting(number):
+            return self.finish(number)
 
     def settle(self) -> None:
         """Waits for all unread submission replies, and raises if one was rejected."""
@@ -469,6 +478,12 @@ class Context:
 
         _checkpoints.resend(names)
 
+    def note_key_use(self) -> None:
+        """Records that the function has read its idempotency key, if a later attempt may need that."""
+        if self.reports_key_use and self.is_connected():
+            self.reports_key_use = False
+            self.notify("checkpoint_update", {"key_read": True})
+
     def checkpoint_position(self) -> str:
         from coflux import _checkpoints
 
@@ -505,11 +520,9 @@ class Context:
         try:
             return self.channel.wait(number)
         except RequestFailed as exc:
-            if self.cleanup is not None and str(exc).startswith("interrupted:"):
+            if self.cleanup is not None and exc.code == "interrupted":
                 raise RequestInterrupted from None
-            # NotImplementedError is a RuntimeError, so callers can catch either.
-            kind = NotImplementedError if "not supported yet" in str(exc) else RuntimeError
-            raise kind(str(exc)) from None
+            raise RuntimeError(str(exc)) from None
 
 
 def _handles(keys: list[Key]) -> list[Handle]:

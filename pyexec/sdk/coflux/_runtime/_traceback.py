@@ -89,6 +89,24 @@ def _files(exc: BaseException | None, seen: set[int]) -> set[str]:
     return files
 
 
+def _is_refusal(exc: BaseException) -> bool:
+    """Reports whether once= has kept a function from running."""
+    return isinstance(exc, _errors.CofluxError) and "_coflux_refused" in vars(exc)
+
+
+def _kind(exc: BaseException) -> str:
+    """Returns the state.ErrorKind of an exception."""
+    if isinstance(exc, _errors.EffectUnknown) and not _is_refusal(exc):
+        return "unknown"
+    if isinstance(exc, _errors.ExecutionTerminated):
+        return "cancelled" if isinstance(exc, _errors.ExecutionCancelled) else "other"
+    modules = map(
+        sys.modules.get, ("builtins", "asyncio", "concurrent.futures")
+    )  # one class from 3.11
+    timeouts = tuple(getattr(module, "TimeoutError", TimeoutError) for module in modules)
+    return "timeout" if isinstance(exc, timeouts) else "other"
+
+
 def describe(exc: BaseException, target: Target[..., Any] | None) -> Error:
     retryable = None
     if sent := sys.modules.get("coflux._runtime._sent"):
@@ -101,13 +119,24 @@ def describe(exc: BaseException, target: Target[..., Any] | None) -> Error:
             exc = predicate_error
         if type(exc) is _errors.StateError:
             retryable = False  # a retry keeps the run's locks, and would be refused again
+    kind = _kind(exc)
+    is_guarded = (
+        target is not None and target.kind == "task" and (target.once or not target.options.restart)
+    )
+    if kind == "unknown" and is_guarded or type(exc) is _errors.OnceError or _is_refusal(exc):
+        retryable = False
     description: Error = {
         "type": _errors.type_name(exc),
         "message": _failures.text(exc),
         "traceback": text(exc),
+        "kind": kind,
     }
     try:
-        description["exact"] = _failures.pack(exc)  # the serialized exception
+        if files := sys.modules.get("coflux._files"):
+            with files.attaching():
+                description["exact"] = _failures.pack(exc)
+        else:
+            description["exact"] = _failures.pack(exc)  # the serialized exception
     except Exception:
         pass  # the message is enough
     if retryable is not None:

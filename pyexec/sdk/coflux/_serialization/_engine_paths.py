@@ -36,6 +36,11 @@ class EnginePaths:
         """Registers a received File."""
         self._files[os.path.dirname(path)[-_RANDOM_LENGTH:]] = asset_id, path, unmodified
 
+    def is_temporary(self, path: str) -> bool:
+        """Reports whether a file is removed when the execution ends."""
+        roots = (os.path.join(os.path.realpath(root), "") for root in self._directories[:2] if root)
+        return os.path.realpath(path).startswith(tuple(roots))
+
     def occur_in(self, data: bytes) -> bool:
         """Reports whether JSON or UTF-8 text may contain one of the directories."""
         self._resolve()
