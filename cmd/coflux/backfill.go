@@ -23,7 +23,8 @@ import (
 const backfillHelp = `
 The mesh starts the runs, so the backfill continues after this command exits. The command shows the
 progress; repeat it to resume watching. If all runs have finished and some failed, it reruns the
-failed runs.
+failed runs. A durable run resumes, as with 'coflux runs rerun'. The command warns about values that
+have succeeded in another backfill and, on a terminal, asks before it runs them again.
 
   coflux backfill shop.flows/day --each day=2026-01-01..2026-01-31 --at-most 4
   coflux backfill shop.flows/report 2026 --each region=eu,us,asia
@@ -39,7 +40,7 @@ type backfillOptions struct {
 	maxConcurrent int
 	named         []string
 	labels        []string
-	noWait        bool
+	noWait, yes   bool
 	priority      int
 	refresh       refreshFlags
 	flags         *pflag.FlagSet
@@ -55,6 +56,7 @@ func (o *backfillOptions) AddFlags(f *pflag.FlagSet) {
 	o.refresh.AddFlags(f)
 	addLabelFlag(f, &o.labels, "each run")
 	f.BoolVar(&o.noWait, "no-wait", false, "return immediately")
+	f.BoolVarP(&o.yes, "yes", "y", false, "do not prompt before running values again that have succeeded in another backfill")
 }
 
 func (o *backfillOptions) run(ctx context.Context, a *app, args []string) error {
@@ -115,6 +117,13 @@ func (o *backfillOptions) run(ctx context.Context, a *app, args []string) error 
 	if len(o.labels) > 0 {
 		if r.Options["labels"], err = parseLabels(o.labels); err != nil {
 			return err
+		}
+	}
+	if repeated := succeededElsewhere(ctx, c, r, parameters, argument, values); repeated != "" {
+		if a.logf("warning: %s", repeated); !o.yes && a.terminalInput() != nil {
+			if err := a.confirmAction("run them again"); err != nil {
+				return err
+			}
 		}
 	}
 	if err := startBackfill(ctx, a, c, r); err != nil || o.noWait {

@@ -92,17 +92,16 @@ func formatObservation(o client.Observation) string {
 // confirmDiscardFailure warns if rerunning a step would discard a failure that it has handled, and
 // prompts on a terminal. If keptIfStrict is set and the run is strict, it only reports that the
 // failure is kept.
-func (a *app) confirmDiscardFailure(ctx context.Context, c *client.Client, workspace string, e execution, yes, keptIfStrict bool, remedy string) error {
-	doc, err := c.StepObservations(ctx, workspace, e.run, strconv.Itoa(max(e.step, 1)))
-	if err != nil || doc.Value.HandledFailure == "" {
-		return nil // an older node has no observations, and the request itself reports other errors
-	}
-	if doc.Value.Strict && keptIfStrict {
-		a.logf("%s. The run is strict, so that failure is kept and the step is not rerun. To rerun it, use 'coflux runs rerun --keep-failures=false %s'.",
-			doc.Value.HandledFailure, e.run)
+func (a *app) confirmDiscardFailure(history client.StepObservations, run string, yes, keptIfStrict bool, remedy string) error {
+	if history.HandledFailure == "" {
 		return nil
 	}
-	a.logf("warning: %s. If that step succeeds now, the workflow may take a different branch. Any calls that it made because of the failure are not undone.%s", doc.Value.HandledFailure, remedy)
+	if history.Strict && keptIfStrict {
+		a.logf("%s. The run is strict, so that failure is kept and the step is not rerun. To rerun it, use 'coflux runs rerun --keep-failures=false %s'.",
+			history.HandledFailure, run)
+		return nil
+	}
+	a.logf("warning: %s. If that step succeeds now, the workflow may take a different branch. Any calls that it made because of the failure are not undone.%s", history.HandledFailure, remedy)
 	if yes || a.terminalInput() == nil {
 		return nil
 	}

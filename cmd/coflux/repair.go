@@ -75,6 +75,10 @@ func (o *runsRepairOptions) run(ctx context.Context, a *app, args []string) erro
 	if err != nil {
 		return err
 	}
+	if step.stopped {
+		return clierr.WithHint(fmt.Errorf("run %s was stopped before a new call, so no step has caused its failure", step.run),
+			fmt.Sprintf("its error lists the ways to continue. To repair a step, name it as %s:STEP. 'coflux runs inspect %[1]s' shows the error and the steps", step.run))
+	}
 	if step.itemWithoutStep {
 		return clierr.WithHint(fmt.Errorf("run %s failed because of an item in step %s, a batch of %s, and that item has no step of its own to repair", step.run, step.id(), step.Target),
 			fmt.Sprintf("'coflux runs rerun %s' reruns the failed items, each in its own step, if all nodes run version 0.2.0 or newer. Only a durable workflow keeps the results of the other items. To repair the workflow itself, specify it: %[1]s:1", step.run))
@@ -150,9 +154,9 @@ func (o *continueOptions) confirmReruns(ctx context.Context, a *app, c *client.C
 	dryRun.Check = true
 	_, err := c.RepairStep(reqCtx, workspace, dryRun)
 	if e, _ := parseExecution(r.Step); err == nil && !r.Alone {
-		e.step = 1
+		history, _ := c.StepObservations(ctx, workspace, e.run, "1") // an older node has none
 		codeOnly := len(r.Arguments) == 0 && r.Result == "" && r.ResultValue == ""
-		return a.confirmDiscardFailure(ctx, c, workspace, e, o.yes, codeOnly, "")
+		return a.confirmDiscardFailure(history.Value, e.run, o.yes, codeOnly, "")
 	}
 	if !client.IsCode(err, client.CodeWouldRepeat) {
 		return err
@@ -208,12 +212,17 @@ func (o *continueOptions) continueRun(ctx context.Context, a *app, c *client.Cli
 	return err
 }
 
+// stopErrorType is the type of the error with which a strict run stops.
+const stopErrorType = "NondeterminismError"
+
 // failedStep is a step with the run that it belongs to.
 type failedStep struct {
 	*client.Step
 	run string
 	// itemWithoutStep is set if the step is a batch that stands in for one of its failed items.
 	itemWithoutStep bool
+	// stopped is set if the step was not named, and a strict run has stopped it.
+	stopped bool
 }
 
 func (s failedStep) id() string { return s.run + ":" + strconv.Itoa(s.StepNumber) }
@@ -254,7 +263,8 @@ func (a *app) stepToRepair(ctx context.Context, c *client.Client, workspace, ste
 		}
 		_, x := step.Latest()
 		if x.Result.Type != "spawned" {
-			return failedStep{Step: step, run: run}, nil
+			stop := runview.Failure(step).Error
+			return failedStep{Step: step, run: run, stopped: stop != nil && stop.Type == stopErrorType}, nil
 		}
 		run, _, _ = strings.Cut(x.Result.Execution.ExecutionID, ":")
 	}

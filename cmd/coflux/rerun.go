@@ -25,10 +25,13 @@ A durable workflow reruns its failed steps. If it made calls after a failure, fo
 earlier steps, the success branch may then run as well. The command warns about this and, on a
 terminal, asks for confirmation. --keep-failures replays such failures instead.
 
-A strict run stops before a call that may repeat a successful one, for example because new code
-passes other arguments. --same-version then resumes it with the code that made the earlier call,
---reuse gives the new call the result of the earlier one, and --accept-changes makes the new call.
-On a terminal, a rerun on changed code is checked first, as by 'coflux runs check'.
+A strict run stops before a call that may repeat an earlier effect or contradict an earlier decision,
+for example because new code passes other arguments. Its error lists the ways to continue:
+--same-version resumes it with the code that made the earlier call, --reuse gives the new call the
+result of the earlier one, and --accept makes the new call that the error has shown. On a terminal,
+a rerun after a change is checked first, as by 'coflux runs check'.
+
+If the clean-up of a cancelled durable workflow has failed, a rerun only finishes the clean-up.
 
 With flags instead of an ID, the command lists the matching runs, asks for confirmation, and reruns
 their workflows. Without --status, it selects failed runs:
@@ -43,7 +46,7 @@ again.
 type runsRerunOptions struct {
 	bulkOptions
 	noWait, sameVersion, keepFailures, acceptChanges bool
-	reuse                                            []string
+	reuse, accept                                    []string
 	flags                                            *pflag.FlagSet
 }
 
@@ -52,8 +55,9 @@ func (o *runsRerunOptions) AddFlags(f *pflag.FlagSet) {
 	f.BoolVar(&o.noWait, "no-wait", false, "do not wait for the new attempt to finish")
 	f.BoolVar(&o.sameVersion, "same-version", false, "use the same version of the deployed code as before, instead of the current one")
 	f.BoolVar(&o.keepFailures, "keep-failures", false, "do not rerun failed steps if the durable workflow has handled their failure (the default for strict workflows)")
-	f.BoolVar(&o.acceptChanges, "accept-changes", false, "let a strict run make calls that differ from its earlier ones, even if that repeats a successful call")
-	f.StringSliceVar(&o.reuse, "reuse", nil, "give the result of this successful `STEP` to the call at which a strict run would stop. Repeat it for several calls, in their order")
+	f.BoolVar(&o.acceptChanges, "accept-changes", false, "let a strict run make all calls that differ from its earlier ones, even if that repeats an effect")
+	f.StringSliceVar(&o.accept, "accept", nil, "let a strict run make the one call at which it has stopped. Its error shows the `ID` of that difference")
+	f.StringSliceVar(&o.reuse, "reuse", nil, "give the result of this `STEP`, or its idempotency key if it has failed, to the call at which a strict run would stop. Repeat it for several calls, in their order")
 	o.flags = f
 }
 
@@ -63,6 +67,8 @@ func (o *runsRerunOptions) run(ctx context.Context, a *app, args []string) error
 		return errNoRun
 	case len(args) == 0 && len(o.reuse) > 0:
 		return errors.New("--reuse applies to a single run: pass its ID")
+	case len(args) == 0 && len(o.accept) > 0:
+		return errors.New("--accept applies to a single run: pass its ID")
 	case len(args) == 0:
 		o.warn = func(runs []client.RunSummary) {
 			if slices.ContainsFunc(runs, func(r client.RunSummary) bool { return isFileRun(r.Labels) }) {
@@ -92,8 +98,12 @@ func (o *runsRerunOptions) run(ctx context.Context, a *app, args []string) error
 		return err
 	}
 	a.warnAboutFileRun(ctx, c, workspace, e)
+	history, _ := c.StepObservations(ctx, workspace, e.run, strconv.Itoa(e.step)) // an older node has none
+	if history.Value.RepeatedCall != "" {
+		a.logf("warning: %s", history.Value.RepeatedCall)
+	}
 	if !o.keepFailures {
-		if err := a.confirmDiscardFailure(ctx, c, workspace, e, o.yes, !o.flags.Changed("keep-failures"), " Use --keep-failures to keep that step's failure."); err != nil {
+		if err := a.confirmDiscardFailure(history.Value, e.run, o.yes, !o.flags.Changed("keep-failures"), " Use --keep-failures to keep that step's failure."); err != nil {
 			return err
 		}
 	}
@@ -107,7 +117,7 @@ func (o *runsRerunOptions) run(ctx context.Context, a *app, args []string) error
 		}
 		o.reuse[i] = reused.stepID()
 	}
-	if decided := o.yes || o.sameVersion || o.acceptChanges || len(o.reuse) > 0; e.step == 1 && !decided && a.terminalInput() != nil {
+	if decided := o.yes || o.sameVersion || o.acceptChanges || len(o.reuse)+len(o.accept) > 0; e.step == 1 && !decided && a.terminalInput() != nil {
 		if err := a.showDifferences(ctx, c, workspace, e.run, o.rerunOptions().KeepFailures); err != nil {
 			return err
 		}
@@ -132,7 +142,7 @@ func (o *runsRerunOptions) run(ctx context.Context, a *app, args []string) error
 		fmt.Fprintln(a.stdout, rerun.ExecutionID)
 	}
 	if e.step == 1 {
-		defer a.printRerunWarnings(ctx, c, workspace, e, rerun.Attempt)
+		defer a.printRerunWarnings(ctx, c, workspace, e, rerun.Attempt, history.Value.RepeatedCall)
 		return a.waitRun(ctx, c, workspace, e.run, nil)
 	}
 	e.attempt = rerun.Attempt
@@ -141,14 +151,14 @@ func (o *runsRerunOptions) run(ctx context.Context, a *app, args []string) error
 
 // printRerunWarnings prints the warnings of a step from an attempt on, unless the output of the wait
 // has included them.
-func (a *app) printRerunWarnings(ctx context.Context, c *client.Client, workspace string, e execution, from int) {
+func (a *app) printRerunWarnings(ctx context.Context, c *client.Client, workspace string, e execution, from int, printed string) {
 	if !a.stdoutTTY && !a.json() {
-		a.printWarnings(ctx, c, workspace, e, from)
+		a.printWarnings(ctx, c, workspace, e, from, printed)
 	}
 }
 
-// printWarnings prints the warnings of a step from an attempt on.
-func (a *app) printWarnings(ctx context.Context, c *client.Client, workspace string, e execution, from int) {
+// printWarnings prints the warnings of a step from an attempt on, except those already printed.
+func (a *app) printWarnings(ctx context.Context, c *client.Client, workspace string, e execution, from int, printed ...string) {
 	run, err := c.Run(ctx, workspace, e.run)
 	if err != nil || run.Value.Steps[e.stepID()] == nil {
 		return
@@ -156,13 +166,15 @@ func (a *app) printWarnings(ctx context.Context, c *client.Client, workspace str
 	attempts := run.Value.Steps[e.stepID()].Executions
 	for n := from; attempts[strconv.Itoa(n)] != nil; n++ {
 		for _, warning := range attempts[strconv.Itoa(n)].Warnings {
-			a.logf("warning: %s", printable(warning))
+			if !slices.Contains(printed, warning) {
+				a.logf("warning: %s", printable(warning))
+			}
 		}
 	}
 }
 
 func (o *runsRerunOptions) rerun(ctx context.Context, c *client.Client, workspace, step string) (client.Rerun, error) {
-	return c.RerunReusing(ctx, workspace, step, o.rerunOptions(), o.reuse)
+	return c.RerunAccepting(ctx, workspace, step, o.rerunOptions(), o.reuse, o.accept)
 }
 
 func (o *runsRerunOptions) rerunOptions() client.RerunOptions {

@@ -22,10 +22,10 @@ its calls with the recorded ones. It starts no call and does not change the run.
 function does by itself, outside its tasks, happens again.
 
   matches   it makes all earlier calls again
-  repeats   a new call may repeat an earlier one; a strict run would stop there
+  repeats   a new call may repeat an earlier one or contradict a decision; a strict run would stop there
   differs   a call was added before an earlier one, or was removed
   fails     the workflow function raises an exception
-  unknown   the run could not be replayed
+  unknown   the run could not be replayed, or the node has not imported the saved code
 
 The exit status is 1 unless all runs match. Flags select runs as in 'coflux runs list'. Without
 --status, they select unfinished and failed runs:
@@ -265,8 +265,6 @@ func (a *app) showDifferences(ctx context.Context, c *client.Client, workspace, 
 	if check.Status == "differs" {
 		return nil
 	}
-	if check.StepID != "" {
-		a.logf("--same-version uses the old code, --reuse %s the earlier result, and --accept-changes makes the new call.", check.StepID)
-	}
+	a.logf("If the run stops, its error lists the ways to continue.")
 	return a.confirmAction("continue")
 }

@@ -47,3 +47,36 @@ func (s *Server) bindBackfill(ctx context.Context, b *fields.Object, q *schedule
 	q.Plan.Each, q.Plan.Refresh = backfill, parseRefresh(in.Refresh)
 	return nil
 }
+
+// failedRunsOfOthers returns scheduler.PutSchedule.FailedRuns for a new backfill of an argument: the runs
+// that have failed in other backfills of the same calls.
+func failedRunsOfOthers(v *state.View, workspace string, p *state.Plan) (runs []string) {
+	indexes := map[string]int{}
+	for n, value := range p.Each.Values {
+		indexes[value] = n
+	}
+	for other := range v.Schedules(workspace) {
+		if !differsOnlyInValues(&other.Plan, p) {
+			continue
+		}
+		for _, m := range slices.Concat(other.Failed, other.RunIndexes) {
+			if n, ok := indexes[other.Plan.Each.Values[m]]; ok && m < len(other.ValueRuns) && p.Refresh == nil {
+				runs = append(runs, make([]string, max(0, n+1-len(runs)))...)
+				runs[n] = other.ValueRuns[m]
+			}
+		}
+	}
+	return runs
+}
+
+func differsOnlyInValues(a, b *state.Plan) bool {
+	if a.Each == nil || a.Each.Schedule != "" || a.Module != b.Module || a.Target != b.Target || a.Each.Name != b.Each.Name || len(a.Arguments) != len(b.Arguments) {
+		return false
+	}
+	for i := range a.Arguments {
+		if i != a.Each.Index && (!bytes.Equal(a.Arguments[i].Data, b.Arguments[i].Data) || a.Arguments[i].BlobKey != b.Arguments[i].BlobKey) {
+			return false
+		}
+	}
+	return true
+}

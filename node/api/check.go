@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -22,6 +23,9 @@ func (s *Server) checkRun(w http.ResponseWriter, r *http.Request, req *apitype.C
 	if err != nil {
 		return nil, err
 	}
+	if staleWarning != "" {
+		return &apitype.RunCheck{RunID: req.RunID, Status: string(wire.CheckUnknown), Message: "The saved code cannot be checked: " + staleWarning, Warning: staleWarning}, nil
+	}
 	ctx, done, err := s.beginLongRequest(r)
 	if err != nil {
 		return nil, err
@@ -33,9 +37,6 @@ func (s *Server) checkRun(w http.ResponseWriter, r *http.Request, req *apitype.C
 	}
 	result, err := s.CheckRun(ctx, q)
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(replyTimeout)) // some test writers do not support deadlines
-	if result != nil {
-		result.Warning = staleWarning
-	}
 	return result, err
 }
 

@@ -37,6 +37,9 @@ type Modules interface {
 	// for this. It reports whether newer code is now served and, if not, the reason why the older
 	// code is still served.
 	ReloadIfChanged(ctx context.Context, v *state.View, workspace, module string) (reloaded bool, reason string)
+	// AwaitReload is like ReloadIfChanged for a run that resumes. importing reports that the import has
+	// not finished in time.
+	AwaitReload(ctx context.Context, v *state.View, workspace, module string) (reason string, importing bool)
 }
 
 func (s *Server) deployments(w http.ResponseWriter, r *http.Request) (map[string]apitype.Deployment, error) {

@@ -131,6 +131,10 @@ func (m *fakeModules) ReloadIfChanged(context.Context, *state.View, string, stri
 	return false, m.staleReason
 }
 
+func (m *fakeModules) AwaitReload(context.Context, *state.View, string, string) (string, bool) {
+	return m.staleReason, false
+}
+
 func (m *fakeModules) Missing(_ *state.View, flow state.Class) apitype.MissingWorkflow {
 	return m.missing[flow.Module]
 }

@@ -105,11 +105,7 @@ func (s *Server) stepSubtree(ctx context.Context, run, text string) (journal.Ste
 	if selector == nil {
 		return nil, invalid("steps", "invalid", "parameter steps takes a step number, NUMBER/MODULE/TARGET for that step's calls to one target, or FIRST-LAST/MODULE/TARGET for a target's steps in that range; join them with ' > ' to follow a path of calls")
 	}
-	snap, err := s.State.Read(ctx, true)
-	if err != nil {
-		return nil, err
-	}
-	v, err := s.Archive.WithRun(ctx, snap.View, run)
+	v, err := s.localRun(ctx, run)
 	if err != nil {
 		return nil, err
 	}

@@ -91,11 +91,7 @@ func (s *Server) writeLines(ctx context.Context, lw *logWriter, entries []journa
 
 // writeFailure writes the cause of the run's failure, if it failed.
 func (s *Server) writeFailure(ctx context.Context, lw *logWriter, run string) {
-	snap, err := s.State.Read(ctx, true)
-	if err != nil {
-		return
-	}
-	v, err := s.Archive.WithRun(ctx, snap.View, run)
+	v, err := s.localRun(ctx, run)
 	if err != nil {
 		return
 	}
@@ -122,11 +118,7 @@ func (s *Server) executionName(ctx context.Context, execution string) string {
 		return execution
 	}
 	name := fmt.Sprintf("%d:%d", id.Step, id.Attempt)
-	snap, err := s.State.Read(ctx, true)
-	if err != nil {
-		return name
-	}
-	v, err := s.Archive.WithRun(ctx, snap.View, id.Run)
+	v, err := s.localRun(ctx, id.Run)
 	if err != nil {
 		return name
 	}

@@ -2,17 +2,19 @@ package api
 
 import (
 	"context"
+	"errors"
 	"net/http"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
 // rerunStep creates a new attempt of a step.
 func (s *Server) rerunStep(w http.ResponseWriter, r *http.Request, req *apitype.RerunStepRequest) (*apitype.Rerun, error) {
 	q := &scheduler.RerunStep{RequestID: req.RequestID, Workspace: req.WorkspaceID, Step: req.StepID,
-		SameVersion: req.SameVersion, KeepFailures: req.KeepFailures, AcceptChanges: req.AcceptChanges, Reuse: req.Reuse}
+		SameVersion: req.SameVersion, KeepFailures: req.KeepFailures, AcceptChanges: req.AcceptChanges, Reuse: req.Reuse, Accept: req.Accept}
 	return s.decideAttempt(w, r, q.Workspace, q.Step, q, &q.RequestID)
 }
 
@@ -30,23 +32,32 @@ func (s *Server) decideAttempt(w http.ResponseWriter, r *http.Request, workspace
 	return &apitype.Rerun{ExecutionID: reply.ExecutionID, Attempt: id.Attempt, Warning: staleWarning}, nil
 }
 
-// reloadStep checks the client's access to the workspace, and is then like reloadChanges for the
-// module of a step. It does not wait for a step that is unknown or archived.
+// reloadStep checks the client's access to the workspace, and waits until the node has imported the
+// saved code of a step's module. If older code will run instead, it returns the reason. While the import
+// is in progress, it fails with an error that clients retry.
 func (s *Server) reloadStep(r *http.Request, workspace, stepID string) (staleWarning string, err error) {
 	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
 	defer cancel()
 	if err := s.checkWorkspace(ctx, r, workspace); err != nil {
 		return "", err
 	}
-	snap, err := s.State.Read(ctx, true)
-	if err != nil {
+	id, _ := state.ParseStepID(stepID)
+	v, err := s.localRun(ctx, id.Run)
+	if errors.Is(err, archive.ErrLost) {
+		return "", nil // the request itself reports that
+	} else if err != nil {
 		return "", err
 	}
-	id, _ := state.ParseStepID(stepID)
-	if step := snap.View.Step(id); step != nil && step.Sent == nil {
-		if _, staleWarning = s.Modules.ReloadIfChanged(r.Context(), snap.View, workspace, step.Module); staleWarning != "" {
-			err = r.Context().Err() // the client may have given up, and would not see the warning
-		}
+	step := v.Step(id)
+	if step == nil || step.Sent != nil || v.Project(v.RunWorkspace(id.Run)) != v.Project(workspace) {
+		return "", nil
+	}
+	staleWarning, importing := s.Modules.AwaitReload(r.Context(), v, workspace, step.Module)
+	if importing {
+		return "", &apitype.Error{Code: scheduler.CodeUnavailable, Message: "the code of " + step.Module + " has changed, and is still being imported", Hint: "try again once the import has finished"}
+	}
+	if staleWarning != "" {
+		err = r.Context().Err() // the client may have given up, and would not see the warning
 	}
 	return staleWarning, err
 }

@@ -362,6 +362,12 @@ var sections = []section{
 		action("/api/delete_state", permOperate, (*Server).deleteVariable,
 			"delete the value of a state variable").
 			withNotes("The request is refused with the error code locked while a run holds the lock."),
+		getQuery("/api/once_keys", permRead, (*Server).onceKeys,
+			"the keys of effects that must not repeat (once=), in pages"),
+		getQuery("/api/once_key", permRead, (*Server).onceKey,
+			"one key of once="),
+		action("/api/forget_once", permOperate, (*Server).forgetOnce,
+			"forget a key of once=, so that the next call with it runs"),
 		get("/topics/workspaces/{workspace}/env", permRead, (*Server).env,
 			"the environment variables of a workspace by name, including inherited ones").
 			withQuery(apitype.ReadQuery{}),

@@ -77,6 +77,7 @@ func (s *Server) backfillSchedule(w http.ResponseWriter, r *http.Request, req *a
 	}
 	for _, at := range times {
 		q.Plan.Each.Values = append(q.Plan.Each.Values, strconv.FormatInt(at, 10))
+		q.FailedRuns = append(q.FailedRuns, h.failedRun(at))
 	}
 	return doc, s.changeWorkspace(w, r, q.Workspace, q, &q.RequestID)
 }
@@ -214,6 +215,14 @@ func (h *scheduleHistory) selectTimes(times []int64, skipSucceeded bool, plan *s
 	}
 	doc.Warning = strings.Join(warnings, " ")
 	return selected, doc
+}
+
+// failedRun returns the latest run for a time if it has ended without success, or "".
+func (h *scheduleHistory) failedRun(at int64) string {
+	if latest := h.entries(at)[0]; latest.Status != statusCompleted {
+		return latest.RunID
+	}
+	return ""
 }
 
 func countTimes(n int) string {

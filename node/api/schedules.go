@@ -127,6 +127,13 @@ func (s *Server) putSchedule(w http.ResponseWriter, r *http.Request, b *fields.O
 			return err
 		}
 	}
+	if q.Create && q.Plan.Each != nil {
+		snap, err := s.State.Read(ctx, false)
+		if err != nil {
+			return err
+		}
+		q.FailedRuns = failedRunsOfOthers(snap.View, q.Workspace, &q.Plan)
+	}
 	return s.changeWorkspace(w, r, q.Workspace, q, &q.RequestID)
 }
 

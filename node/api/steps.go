@@ -77,11 +77,7 @@ func (s *Server) readVisibleRun(w http.ResponseWriter, r *http.Request) (*state.
 // readVisibleRunByID is like readVisibleRun for any run.
 func (s *Server) readVisibleRunByID(w http.ResponseWriter, r *http.Request, id string) (*state.View, visibleRun, error) {
 	workspace := r.PathValue("workspace")
-	snap, err := s.readRuns(w, r, workspace, id)
-	if err != nil {
-		return nil, visibleRun{}, err
-	}
-	v, err := s.Archive.WithRelated(r.Context(), snap.View, id)
+	v, err := s.readRun(w, r, workspace, id)
 	if err != nil {
 		return nil, visibleRun{}, err
 	}

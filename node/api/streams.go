@@ -32,11 +32,7 @@ const maxShownItems = 100
 func (s *Server) showStream(w http.ResponseWriter, r *http.Request, params *apitype.StreamQuery) (*apitype.Stream, error) {
 	workspace, name := r.PathValue("workspace"), r.PathValue("stream")
 	id, _ := state.ParseStreamID(name)
-	snap, err := s.readRuns(w, r, workspace, id.Run)
-	if err != nil {
-		return nil, err
-	}
-	v, err := s.Archive.WithRun(r.Context(), snap.View, id.Run)
+	v, err := s.readRun(w, r, workspace, id.Run)
 	if err != nil {
 		return nil, err
 	}

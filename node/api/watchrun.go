@@ -26,11 +26,7 @@ type runStreamFormat struct {
 // streamRun sends a run and then its changes, until the client disconnects or the node stops.
 func (s *Server) streamRun(w http.ResponseWriter, r *http.Request, format runStreamFormat) error {
 	workspace, id := r.PathValue("workspace"), r.PathValue("run")
-	snap, err := s.readRuns(w, r, workspace, id)
-	if err != nil {
-		return err
-	}
-	v, err := s.Archive.WithRelated(r.Context(), snap.View, id)
+	v, err := s.readRun(w, r, workspace, id)
 	if err != nil {
 		return err
 	}

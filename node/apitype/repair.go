@@ -10,6 +10,9 @@ type StepObservations struct {
 	// describes which step failed, and what was called afterward.
 	HandledFailure string `json:"handledFailure,omitempty"`
 	Strict         bool   `json:"strict"` // the run keeps such failures by default
+	// RepeatedCall is a warning if a rerun would repeat a call with restart=False that has raised an
+	// exception.
+	RepeatedCall string `json:"repeatedCall,omitempty"`
 }
 
 // Observation is one record of StepObservations.

@@ -28,6 +28,9 @@ type RerunStepRequest struct {
 	// Reuse lists the IDs of successful steps. Each gives its result to the next new call at which a
 	// strict run would stop.
 	Reuse []string `json:"reuse,omitempty"`
+	// Accept lists the IDs of differences, from the errors of a strict run. The run no longer stops at
+	// those calls.
+	Accept []string `json:"accept,omitempty"`
 	Idempotent
 }
 

@@ -31,6 +31,12 @@ func (c *Client) RerunWith(ctx context.Context, workspace, step string, o RerunO
 // RerunReusing is like RerunWith. reuse lists the IDs of successful steps, each of which gives its
 // result to the next new call at which a strict run would stop.
 func (c *Client) RerunReusing(ctx context.Context, workspace, step string, o RerunOptions, reuse []string) (out Rerun, err error) {
-	req := apitype.RerunStepRequest{WorkspaceID: workspace, StepID: step, SameVersion: o.SameVersion, KeepFailures: o.KeepFailures, AcceptChanges: o.AcceptChanges, Reuse: reuse}
+	return c.RerunAccepting(ctx, workspace, step, o, reuse, nil)
+}
+
+// RerunAccepting is like RerunReusing. accept lists the IDs of differences, from the errors of a strict
+// run, at which it no longer stops.
+func (c *Client) RerunAccepting(ctx context.Context, workspace, step string, o RerunOptions, reuse, accept []string) (out Rerun, err error) {
+	req := apitype.RerunStepRequest{WorkspaceID: workspace, StepID: step, SameVersion: o.SameVersion, KeepFailures: o.KeepFailures, AcceptChanges: o.AcceptChanges, Reuse: reuse, Accept: accept}
 	return out, c.change(ctx, "/api/rerun_step", req, &out)
 }

@@ -33,6 +33,7 @@ var Added = Table{
 		{Name: "force", Flag: "--force"},
 	},
 	"POST /api/rerun_step": {
+		{Name: "accept", Flag: "--accept"},
 		{Name: "acceptChanges", Flag: "--accept-changes"},
 		{Name: "keepFailures", Flag: "--keep-failures"},
 		{Name: "reuse", Flag: "--reuse"},

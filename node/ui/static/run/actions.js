@@ -12,6 +12,7 @@ import { useDetails } from "./details.js";
 import { RepairDialog } from "./repair.js";
 import {
   acceptChanges,
+  acceptDifference,
   canResume,
   rerunStep,
   rerunSteps,
@@ -93,9 +94,15 @@ export function Actions({ workspace, run, path, model, selected }) {
     denied,
     onClick: perform(() => reuseResult(workspace, run)),
   };
+  const acceptOne = stopped && {
+    label: "Accept this difference…",
+    hint: "Makes only the call that the error shows",
+    denied,
+    onClick: perform(() => acceptDifference(workspace, run)),
+  };
   const accept = stopped && {
     label: "Accept the changes…",
-    hint: "Makes the new calls, even if they repeat earlier ones",
+    hint: "Makes all new calls, even if they repeat earlier ones",
     denied,
     onClick: perform(() => acceptChanges(workspace, run)),
   };
@@ -126,7 +133,7 @@ export function Actions({ workspace, run, path, model, selected }) {
       onClick: () => setRepair({ step, mode: "result" }),
     },
   ];
-  const runActions = [oldCode, reuse, accept, rerunFailed, retry && newRun].filter(Boolean);
+  const runActions = [oldCode, reuse, acceptOne, accept, rerunFailed, retry && newRun].filter(Boolean);
   const sections = [{ title: "This run", actions: runActions }];
   if (canRerun && selected && !selected.replacedBy && !selected.client) {
     sections.push({

@@ -37,14 +37,29 @@ export const wasStopped = (model) => model.root.last.error?.type === "Nondetermi
 export const rerunWithOldCode = (workspace, run) =>
   postRerun(workspace, `${run}:1`, { sameVersion: true });
 
-/** Resumes a stopped run, and gives the call that differs the result that its error offers. */
-export async function reuseResult(workspace, run) {
+/** Returns the message of the error with which a run has stopped. */
+async function stopMessage(workspace, run) {
   const root = await get(topic("workspaces", workspace, "runs", run, "steps", 1));
   const last = Object.entries(root.executions).sort(([a], [b]) => b - a)[0][1];
-  const step = /--reuse (\w+:\d+)/.exec(outcome(last.result).error.message)?.[1];
+  return outcome(last.result).error.message;
+}
+
+/** Resumes a stopped run, and gives the call that differs the result that its error offers. */
+export async function reuseResult(workspace, run) {
+  const message = await stopMessage(workspace, run);
+  const step = /earlier result with .*--reuse (\w+:\d+)/.exec(message)?.[1];
   if (!step) throw new Error("No earlier result fits the call at which this run has stopped.");
   if (confirm(`The new call will not run, and gets the result of step ${step}. Continue?`)) {
     await postRerun(workspace, `${run}:1`, { reuse: [step] });
+  }
+}
+
+/** Resumes a stopped run, and lets it make the one call that its error shows. */
+export async function acceptDifference(workspace, run) {
+  const id = /--accept (i?\d+-\w+)/.exec(await stopMessage(workspace, run))?.[1];
+  if (!id) throw new Error("This difference cannot be accepted on its own.");
+  if (confirm("The call in the error will run, even if it repeats an effect. Continue?")) {
+    await postRerun(workspace, `${run}:1`, { accept: [id] });
   }
 }
 

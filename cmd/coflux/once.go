@@ -1,0 +1,102 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"github.com/spf13/pflag"
+
+	"github.com/coflux-mesh/coflux/cmd/internal/human"
+	"github.com/coflux-mesh/coflux/cmd/internal/wait"
+	"github.com/coflux-mesh/coflux/node/api/client"
+)
+
+const onceListHelp = `
+A task or workflow with once= has a key for each effect. Its status says what the next call does:
+
+  running     it waits for the first call
+  succeeded   it gets the result of the first call
+  failed      it runs, or resumes the failed workflow
+  unknown     it fails, because the first call may or may not have had its effect
+  erased      it fails, because the run of the first call was deleted
+
+  coflux once list charge: --status unknown
+`
+
+const onceForgetHelp = `
+The next call with the key runs, even if an earlier one has had its effect. It gets the same
+idempotency key as that call. The audit log records who has forgotten the key.
+`
+
+// onceListOptions implements 'coflux once list'.
+type onceListOptions struct{ query client.OnceKeysQuery }
+
+func (o *onceListOptions) AddFlags(f *pflag.FlagSet) {
+	f.StringVar(&o.query.Status, "status", "", "list only keys with this `STATUS`")
+	f.Int64Var(&o.query.Limit, "limit", 100, "list at most `N` keys, up to 1000")
+	f.StringVar(&o.query.After, "after", "", "list only the keys after this `KEY`")
+}
+
+func (o *onceListOptions) run(ctx context.Context, a *app, c *client.Client, workspace string, args []string) error {
+	if o.query.WorkspaceID = workspace; len(args) > 0 {
+		o.query.Prefix = args[0]
+	}
+	doc, err := c.OnceKeys(ctx, o.query)
+	switch {
+	case err != nil:
+		return err
+	case a.json():
+		return a.printJSON(doc.Raw)
+	case len(doc.Value.Keys) == 0:
+		fmt.Fprintln(a.stdout, "No keys found.")
+		return nil
+	}
+	rows := [][]string{{"Key", "Status", "Changed", "Target", "Step"}}
+	for _, k := range doc.Value.Keys {
+		rows = append(rows, []string{k.Key, k.Status, human.FormatTime(k.ChangedAt), cmp.Or(k.Target, "-"), cmp.Or(k.StepID, "-")})
+	}
+	if err := a.table(rows); err != nil {
+		return err
+	}
+	if doc.Value.Next != "" {
+		a.logf("There are more keys. To continue, pass the last one to --after.")
+	}
+	return nil
+}
+
+// inspectOnceKey shows the record of a key.
+func inspectOnceKey(ctx context.Context, a *app, c *client.Client, workspace string, args []string) error {
+	doc, err := c.OnceKey(ctx, workspace, args[0])
+	if err != nil {
+		return err
+	}
+	if a.json() {
+		return a.printJSON(doc.Raw)
+	}
+	k, expires := doc.Value, ""
+	if k.ExpiresAt != 0 {
+		expires = human.FormatTime(k.ExpiresAt)
+	}
+	for _, field := range [][2]string{{"Key", k.Key}, {"Status", k.Status}, {"Target", k.Target}, {"Step", k.StepID}, {"Result", k.Result},
+		{"Changed", human.FormatTime(k.ChangedAt)}, {"Expires", expires}} {
+		if field[1] != "" {
+			fmt.Fprintf(a.stdout, "%-9s%s\n", field[0]+":", printable(field[1]))
+		}
+	}
+	return nil
+}
+
+// forgetOnceKey deletes the record of a key.
+func forgetOnceKey(ctx context.Context, a *app, c *client.Client, workspace string, args []string) error {
+	ctx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
+	defer cancel()
+	if err := c.ForgetOnceKey(ctx, workspace, args[0]); err != nil {
+		return err
+	}
+	if a.json() {
+		return a.printJSONValue(map[string]string{"key": args[0]})
+	}
+	fmt.Fprintf(a.stdout, "Forgot the key %s. The next call with it runs.\n", printable(args[0]))
+	return nil
+}
