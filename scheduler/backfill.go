@@ -78,7 +78,7 @@ func sameBackfill(a, b *state.Plan) bool {
 // the leader changes.
 func (f *firing) advanceBackfill() error {
 	for i := 0; i < len(f.Runs); {
-		if f.alive(f.Runs[i]) {
+		if run := f.Runs[i]; f.alive(run) || f.Run(run) != nil && f.latestOutcome(run) == nil { // it may share the outcome of another run
 			i++
 			continue
 		}

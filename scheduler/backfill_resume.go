@@ -13,12 +13,13 @@ func (f *firing) resumeOrStart(n int, r *SubmitRun) (string, error) {
 		return f.run(r)
 	}
 	earlier := f.ValueRuns[n]
-	if err := f.requireUnpacked(f.Workspace, earlier); err != nil {
+	isDurable := f.options(f.Workspace, r.Module, r.Target, state.Options{}, nil).Durable
+	if err := f.requireUnpacked(f.Workspace, earlier); err != nil && isDurable {
 		return "", err
 	}
 	run, obstacle := f.Run(earlier), ""
 	switch result := f.latestOutcome(earlier); {
-	case run == nil && f.options(f.Workspace, r.Module, r.Target, state.Options{}, nil).Durable:
+	case run == nil && isDurable:
 		obstacle = "it was deleted"
 	case run == nil || !run.Durable:
 	case !f.canStandFor(run, r):
@@ -46,8 +47,8 @@ func (f *firing) resumeOrStart(n int, r *SubmitRun) (string, error) {
 // canStandFor reports whether an earlier run does what r asks for.
 func (f *firing) canStandFor(run *state.Run, r *SubmitRun) bool {
 	root := f.Step(state.StepID{Run: run.ID, Number: 1})
-	return run.Schedule == f.Name && run.CreatedAt >= f.CreatedAt ||
-		run.Module == r.Module && run.Target == r.Target && r.Refresh == nil && (root.Edited || equalArguments(root.Arguments, r.Arguments))
+	isOwn := run.Schedule == f.Name && run.CreatedAt >= f.CreatedAt
+	return run.Module == r.Module && run.Target == r.Target && (isOwn || r.Refresh == nil) && (root.Edited || equalArguments(root.Arguments, r.Arguments))
 }
 
 // awaitRestore returns err, unless it only means that a run is archived. The leader then restores the
@@ -59,7 +60,7 @@ func (f *firing) awaitRestore(err error) error {
 	}
 	run := refusal.Details["run"]
 	if reason := f.batch.Unreadable[run]; reason != "" {
-		return refuse(CodeUnavailable, "run %s is archived and cannot be read: %s", run, reason)
+		return refuse(CodeUnavailable, "run %s is archived and cannot be read: %s. If it is lost, 'coflux runs delete %[1]s' lets a new run start", run, reason)
 	}
 	f.batch.out.Restore = append(f.batch.out.Restore, run)
 	return nil

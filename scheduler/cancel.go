@@ -59,9 +59,9 @@ func (r *CancelHandles) decide(d *decision) (Response, error) {
 			continue
 		}
 		if e := Visible(&d.View, caller.Workspace, h); e != nil {
-			last := lastAttempt(&d.View, e)
+			before := lastAttempt(&d.View, e)
 			d.cancel(e, cancelledByExecution+r.Execution)
-			if ended := d.Execution(last.ID()); last.Result == nil && ended.Result != nil && d.Run(e.Run).Durable {
+			if ended := d.Execution(before.ID()); before.Result == nil && ended.Result != nil && d.Run(e.Run).Durable {
 				d.Put(ended.WithFacts(func(f *state.Facts) { f.CancelledBy = r.Execution }))
 			}
 		}

@@ -14,6 +14,7 @@ type effect struct {
 	declared bool
 	// exclusive reports that it has restart=False, and has not raised an exception.
 	exclusive bool
+	keyRead   bool
 }
 
 // effectOf reports whether a step may have had an effect by itself: it has a declared effect, has
@@ -21,7 +22,8 @@ type effect struct {
 func effectOf(v *state.View, s *state.Step) (e effect, ok bool) {
 	latest := v.LatestAttempt(s.ID())
 	outcome := Outcome(v, latest.ID())
-	e = effect{Step: s, declared: hasReadKey(v, s.ID())}
+	keyRead := hasReadKey(v, s.ID())
+	e = effect{Step: s, declared: keyRead, keyRead: keyRead}
 	if outcome == nil || outcome.Type == state.ResultValue {
 		e.declared, e.exclusive = e.declared || s.Once, s.Once
 		return e, true

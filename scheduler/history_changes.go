@@ -191,7 +191,7 @@ func (c *changedCalls) markDropped(calls []positionedCall) {
 // listChanged adds the calls that e must not repeat to its history, except those in History.Calls.
 func (r *replay) listChanged(h *History, e *state.Execution) {
 	c, v := &r.changed, r.v
-	if h.Change = c.change; !c.active {
+	if h.Change = c.change; !c.active || c.changedAt == 0 && !knowsStrictRule(v, e) {
 		return
 	}
 	exact, handled := map[int]bool{}, r.handledFailures()
@@ -227,6 +227,15 @@ func (r *replay) listChanged(h *History, e *state.Execution) {
 	}
 }
 
+// strictRuleSchema is the schema number from which agents compare an attempt with more than the calls
+// of other code.
+const strictRuleSchema = 5
+
+func knowsStrictRule(v *state.View, e *state.Execution) bool {
+	s := v.Session(e.Session)
+	return s != nil && s.Schema >= strictRuleSchema
+}
+
 // handledFailures returns the steps whose failure the history keeps, and to which a call has reacted.
 func (r *replay) handledFailures() map[int]bool {
 	handled := map[int]bool{}
@@ -241,11 +250,18 @@ func (r *replay) handledFailures() map[int]bool {
 // addEffects describes what the steps of a call have done, and reports whether that counts. There are
 // several steps if the call has failed and was made again. isOld is whether it preceded a change.
 func (c *ChangedCall) addEffects(v *state.View, run string, steps []int, isOld bool) bool {
+	latest := v.LatestAttempt(state.StepID{Run: run, Number: c.Step})
+	outcome := Outcome(v, latest.ID())
+	c.Failed = outcome != nil && outcome.Type != state.ResultValue
+	c.Unrunnable = c.Gone && outcome == nil && latest.Session == "" && latest.Code == ""
 	found := c.Handled
 	for _, number := range steps {
 		s := v.Step(state.StepID{Run: run, Number: number})
 		c.KeyRead = c.KeyRead || hasReadKey(v, s.ID())
 		for _, e := range effectsOf(v, s) {
+			if !isOld && c.Failed && !e.keyRead && !e.exclusive { // its arguments may come from a call with memo=False
+				continue
+			}
 			found, c.Exclusive = true, c.Exclusive || isOld && e.exclusive
 			if e.Target == c.Target || slices.Contains(c.Nested, e.Target) && !e.declared {
 				continue
@@ -258,10 +274,6 @@ func (c *ChangedCall) addEffects(v *state.View, run string, steps []int, isOld b
 			}
 		}
 	}
-	latest := v.LatestAttempt(state.StepID{Run: run, Number: c.Step})
-	outcome := Outcome(v, latest.ID())
-	c.Failed = outcome != nil && outcome.Type != state.ResultValue
-	c.Unrunnable = c.Gone && outcome == nil && latest.Session == "" && latest.Code == ""
 	return found
 }
 

@@ -169,15 +169,12 @@ func (list operations) forgetChanged() {
 	}
 }
 
-// taskJournalSchema is the schema number of the agents that understand Journal.Task.
-const taskJournalSchema = 5
-
 // journal returns the journal of an attempt. A task has one only for its decisions, because it may
 // repeat its other operations.
 func (r *replay) journal(e *state.Execution, calls []ChangedCall) *Journal {
 	j := &Journal{Recurrence: e.RecurrenceStart, Decided: r.decidedOperations(calls)}
 	if !r.isRoot {
-		if s := r.v.Session(e.Session); len(j.Decided) == 0 || s == nil || s.Schema < taskJournalSchema || r.v.Step(e.ID().StepID()).Items > 0 {
+		if len(j.Decided) == 0 || !knowsStrictRule(r.v, e) || r.v.Step(e.ID().StepID()).Items > 0 {
 			return nil
 		}
 		j.Task = e.Step

@@ -30,7 +30,7 @@ func (d *decision) checkMovedDecision(caller *state.Execution, name string, equa
 	if in.Event != nil {
 		what = "it waits for the event " + in.Event.Key + ", which " + asker + " has already received"
 	}
-	if !d.Run(caller.Run).Strict {
+	if !d.Run(caller.Run).Strict || !knowsStrictRule(&d.View, caller) {
 		d.warn(caller, "The code has changed, and "+caller.Target+" may contradict an earlier decision: "+what+".")
 		return nil
 	}

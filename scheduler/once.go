@@ -58,6 +58,9 @@ func (r *ClaimOnce) decide(d *decision) (Response, error) {
 	case k == nil:
 		return d.claimOnce(e, &state.OnceKey{Workspace: e.Workspace, Key: r.Key}, arguments), nil
 	case k.Execution == r.Execution, k.Resumes && k.Owner().Run == firstRunID(d.Run(e.Run)):
+		if k.Status == state.OnceFailed { // a run that continues the owner was rerun
+			d.putOnceStatus(k, state.OnceRunning, nil)
+		}
 		return Response{Key: onceIdempotencyKey(k)}, nil
 	}
 	isOwner := k.Owner().StepID() == e.ID().StepID()
@@ -68,14 +71,18 @@ func (r *ClaimOnce) decide(d *decision) (Response, error) {
 		return Response{}, refuseOnce(k, CodeOnceRefused, "was used by a run that has been deleted, so its result is gone")
 	case k.Status == state.OnceUnknown:
 		return Response{}, refuseOnce(k, CodeOnceUnknown, "was used by a call that may or may not have had its effect")
-	case isOwner && (k.Resumes || k.Status != state.OnceSucceeded):
+	case isOwner && k.Resumes && k.Status == state.OnceSucceeded: // a replay, which repeats no call
+		return Response{Key: onceIdempotencyKey(k)}, nil
+	case isOwner && k.Status != state.OnceSucceeded && (!k.Partial || d.Run(e.Run).Durable):
 		return d.claimOnce(e, k, arguments), nil
 	case k.Status == state.OnceSucceeded:
 		return Response{}, d.shareOnceResult(e, k)
 	case k.Resumes:
 		return Response{}, d.resumeOnceOwner(e, k)
-	case d.Execution(k.Owner()) != nil && Outcome(&d.View, k.Owner()) == nil:
+	case !isOwner && d.Execution(k.Owner()) != nil && Outcome(&d.View, k.Owner()) == nil:
 		return Response{}, d.joinOnce(e, k, d.Execution(k.Owner()), nil)
+	case k.Partial:
+		return Response{}, refuseOnce(k, CodeOnceUnknown, "was used by a call that failed after it had called a task with restart=False")
 	}
 	return d.claimOnce(e, k, arguments), nil
 }
@@ -116,15 +123,13 @@ func (d *decision) claimOnce(e *state.Execution, old *state.OnceKey, arguments s
 	step := *d.Step(e.ID().StepID())
 	for _, other := range slices.Collect(d.OnceKeysByStep(step.ID())) {
 		// A repair or new code has changed the key, so resuming the step no longer serves the old one.
-		if other.Key != old.Key && (other.Status == state.OnceRunning || other.Status == state.OnceFailed && other.Resumes) {
+		if other.Key != old.Key && other.Workspace == e.Workspace && (other.Status == state.OnceRunning || other.Status == state.OnceFailed && other.Resumes) {
 			d.putOnceStatus(other, state.OnceUnknown, nil)
 		}
 	}
 	k := *old
 	k.Arguments, k.Execution, k.Target, k.Resumes = arguments, e.ID().String(), e.Target, e.Step == 1 && step.Durable && !step.Recurrent
-	if k.Status != state.OnceSucceeded {
-		k.Status, k.UsedAt = state.OnceRunning, d.now
-	}
+	k.Status, k.UsedAt, k.Partial = state.OnceRunning, d.now, false
 	d.Put(&k)
 	// A run that began before its workflow had once= keeps the keys of its calls.
 	if key := onceIdempotencyKey(&k); step.Key != key && (old.Execution != "" || !d.hasCalled(e)) {
@@ -195,7 +200,7 @@ func (d *decision) joinOnce(e *state.Execution, k *state.OnceKey, first *state.E
 // settleOnce updates the key that the step of e owns, once e has its result. continues reports that
 // another attempt follows.
 func (d *decision) settleOnce(e *state.Execution, continues bool) {
-	if d.Schema() < onceSchema || e.Result.Link != "" {
+	if d.OnceKeyCount() == 0 || e.Result.Link != "" || e.Step == 1 && hasContinued(&d.View, e.Run) {
 		return
 	}
 	steps := []state.StepID{e.ID().StepID()}
@@ -203,36 +208,53 @@ func (d *decision) settleOnce(e *state.Execution, continues bool) {
 		steps = append(steps, state.StepID{Run: first, Number: 1})
 	}
 	for _, step := range steps {
-		var k *state.OnceKey
-		for k = range d.OnceKeysByStep(step) { // the last one
+		var last *state.OnceKey
+		for k := range d.OnceKeysByStep(step) {
+			if k.Workspace == e.Workspace {
+				last = k
+			}
 		}
-		if k != nil && k.Workspace == e.Workspace {
-			d.applyOnceResult(k, e, continues)
+		if last != nil {
+			d.applyOnceResult(last, e, continues)
 		}
 	}
 }
-
-// onceSchema is the schema number that introduced keys.
-const onceSchema = 5
 
 func (d *decision) applyOnceResult(k *state.OnceKey, e *state.Execution, continues bool) {
 	r, isClaimant := e.Result, k.Execution == e.ID().String()
 	switch provided := e.Repair != nil && e.Repair.ResultProvided; {
 	case r.Type == state.ResultValue && (isClaimant || provided || k.Owner().Run != e.Run):
-		if provided && k.Owner().Run == e.Run {
+		if owner := d.LatestAttempt(k.Owner().StepID()); !isClaimant && owner != nil { // the attempt that has this outcome
 			k = new(*k)
-			k.Execution = e.ID().String()
+			k.Execution = owner.ID().String()
 		}
 		d.putOnceStatus(k, state.OnceSucceeded, r.Value)
 	case k.Status != state.OnceRunning, continues && (k.Resumes || !isClaimant || r.Type == state.ResultSuspended):
-	case k.Resumes, isClaimant && hasKnownOutcome(r):
+	case k.Resumes:
 		d.putOnceStatus(k, state.OnceFailed, nil)
-	case !e.Once && r.Reason != ReasonEffectUnknown && factsOf(e).KeyRead: // the receiver recognizes a repetition
+	case isClaimant && isSafeToRepeat(e):
+		step := d.Step(e.ID().StepID())
+		k = new(*k)
+		k.Partial = slices.ContainsFunc(effectsOf(&d.View, step), func(nested effect) bool { return nested.exclusive && nested.Step != step })
 		d.putOnceStatus(k, state.OnceFailed, nil)
 	default:
 		d.putOnceStatus(k, state.OnceUnknown, nil)
 	}
 }
+
+// isSafeToRepeat reports whether the function of a failed execution has raised an exception itself, or
+// else has read its idempotency key, with which the receiver recognizes a repetition.
+func isSafeToRepeat(e *state.Execution) bool {
+	if r := e.Result; r.Reason == ReasonEffectUnknown {
+		return false
+	} else if hasKnownOutcome(r) && r.Error != nil && r.Error.Type != errorInternal { // not a result that could not be stored
+		return true
+	}
+	return !e.Once && factsOf(e).KeyRead
+}
+
+// errorInternal is the type of the errors that no function has raised.
+const errorInternal = "internal"
 
 func (d *decision) putOnceStatus(old *state.OnceKey, status state.OnceStatus, result *state.Value) {
 	k := *old

@@ -43,7 +43,7 @@ func samples() []Request {
 			Item: &ItemCall{Batch: "R:2:1", Index: 7, Failure: &state.Result{Type: state.ResultTimeout}, Unrecorded: true}, Identity: &CallIdentity{Scope: "k", Call: "c#0", Item: "7 h"}, Sent: sent,
 			Unmatched: []state.UnmatchedCall{{Step: "R:2", Target: "t"}}},
 		&ReportResult{Session: "S", Execution: "R:1:1", Result: state.Result{Type: state.ResultError, Value: &value, Reason: "why",
-			Error: &state.Error{Type: "E", Message: "m", Retryable: &retry, Frames: []state.Frame{{File: "f", Line: 3, Name: "n", Code: "c"}}}}, Used: used, FailedItems: 2,
+			Error: &state.Error{Type: "E", Message: "m", Retryable: &retry, Frames: []state.Frame{{File: "f", Line: 3, Name: "n", Code: "c"}}}}, Used: used, FailedItems: 2, Raised: state.ErrorTimeout,
 			Continue: &ContinueAsNew{Arguments: []state.Value{value}}},
 		&Cancel{Workspace: "W", Execution: "R:1:1", Force: true},
 		&CancelHandles{Session: "S", Execution: "R:1:1", Handles: []string{"R:2:1"}},
@@ -57,7 +57,7 @@ func samples() []Request {
 		&AddDependency{Session: "S", Execution: "R:1:1", On: []string{"R:2:1"}},
 		&RecordMember{ID: "N", Name: "n", Version: "v", Schema: 1, Away: true},
 		&RemoveMember{ID: "N", Retired: true},
-		&RerunStep{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Step: "R:1", SameVersion: true, KeepFailures: new(true), AcceptChanges: true, Reuse: []string{"R:2"}},
+		&RerunStep{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Step: "R:1", SameVersion: true, KeepFailures: new(true), AcceptChanges: true, Reuse: []string{"R:2"}, Accept: []string{"2-0123456789"}},
 		&MoveRun{Workspace: "W", Run: "R"},
 		&KeepLimits{Session: "S", Execution: "R:1:1", Keep: true},
 		&SyncCleanup{Session: "S", Execution: "R:1:1", Timeout: 1000, TimedOut: "too slow", Raised: true},
@@ -109,7 +109,7 @@ func samples() []Request {
 		&RenewIssuerKeys{Issuer: "I1", Keys: []byte("{}")},
 		&CreateJoinToken{Hash: "ab", Uses: 2, For: 3},
 		&UseJoinToken{Hash: "ab", Machine: "cd"},
-		&PutSchedule{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Name: "s", Create: true, Plan: plan, Given: []string{"Cron"}, Paused: true},
+		&PutSchedule{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Name: "s", Create: true, Plan: plan, Given: []string{"Cron"}, Paused: true, FailedRuns: []string{"R"}},
 		&PauseSchedule{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Name: "s", Resume: true},
 		&DeleteSchedule{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Name: "s"},
 		&RunSchedule{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Name: "s"},
@@ -162,6 +162,9 @@ func samples() []Request {
 		&SubmitCalls{Workspace: "W", Run: "R", Calls: []SubmitStep{{Number: 1, Module: "m", Target: "t", Type: state.TypeTask, Sent: sent}}},
 		&CancelCalls{Workspace: "W", Executions: []string{"R:2:1"}, OnlyQueued: true},
 		&CloseConnection{Workspace: "W", Run: "R", Cancel: true},
+		&ClaimOnce{Session: "S", Execution: "R:1:1", Key: "k", Arguments: "a"},
+		&ForgetOnce{RequestID: "q", Workspace: "W", Key: "k"},
+		&EraseOnce{Run: "R"},
 	}
 }
 

@@ -28,7 +28,7 @@ func (d *decision) matchUnknownOutcome(c *stepCall) (found *state.Execution) {
 // there is none or it has returned or raised.
 func interruptedAttempt(v *state.View, e *state.Execution) (started *state.Execution) {
 	for attempt := range v.Attempts(e.ID().StepID()) {
-		if attempt.Workspace == e.Workspace && attempt.Node != "" {
+		if attempt.Workspace == e.Workspace && attempt.Node != "" && (attempt.Result == nil || attempt.Result.Link == "") { // not one that has joined a key
 			started = attempt
 		}
 	}

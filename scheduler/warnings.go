@@ -52,6 +52,6 @@ func (d *decision) warnIfLessStrict(run *state.Run) {
 		return
 	}
 	if caller := d.callerOfRun(run.ID); caller != nil && d.Run(caller.Run).Strict {
-		d.warn(caller, "This run is strict, but the workflow "+run.Target+" that it calls is not, so that workflow may repeat a call when it resumes. Give it durable=True and strict=True.")
+		d.warn(caller, "This run is strict, but the workflow "+run.Target+" that it calls is not, so that workflow may repeat a call when it resumes. Give it strict=True.")
 	}
 }

@@ -164,6 +164,15 @@ func schema4Rows() []Row {
 	}
 }
 
+func schema5Rows() []Row {
+	return []Row{
+		&OnceKey{Workspace: "W1", Key: "charge:7", Arguments: "ab", Status: OnceSucceeded, UsedAt: 3, Execution: "R1:2:1", Target: "charge", Resumes: true, Partial: true, Value: &Value{Data: []byte("1")}},
+		&Execution{Run: "R1", Step: 1, Attempt: 2, Facts: &Facts{KeyRead: true, Raised: ErrorTimeout, CancelledBy: "R1:2:1", CleanupFailed: true}},
+		&Run{ID: "R1", Accepted: []string{"2-0123456789"}},
+		&Deployment{Workspace: "W1", Name: "shop", FailedAt: map[string]int64{"shop@1": 3}},
+	}
+}
+
 func golden(t *testing.T, name, got string) string {
 	t.Helper()
 	path := filepath.Join("testdata", name)
@@ -186,7 +195,7 @@ func TestGoldenRows(t *testing.T) {
 	t.Parallel()
 	var got strings.Builder
 	tables := map[Table]bool{TableMeta: true} // written only by Apply
-	for _, r := range slices.Concat(goldenRows(), schema2Rows(), schema3Rows(), schema4Rows()) {
+	for _, r := range slices.Concat(goldenRows(), schema2Rows(), schema3Rows(), schema4Rows(), schema5Rows()) {
 		body, err := encode(r)
 		if err != nil {
 			t.Fatal(err)
@@ -199,7 +208,7 @@ func TestGoldenRows(t *testing.T) {
 			t.Errorf("no golden row for %v", s.number)
 		}
 	}
-	rows := slices.Concat(goldenRows(), schema2Rows(), schema3Rows(), schema4Rows())
+	rows := slices.Concat(goldenRows(), schema2Rows(), schema3Rows(), schema4Rows(), schema5Rows())
 	for i, line := range strings.Split(strings.TrimSpace(golden(t, "rows.golden", got.String())), "\n") {
 		body, _ := hex.DecodeString(strings.Fields(line)[2])
 		r, err := Effect{Table: rows[i].table(), Row: body}.row()
