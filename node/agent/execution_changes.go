@@ -94,12 +94,17 @@ func (c *changedCalls) match(step int) {
 	}
 }
 
-// noteNewCall records that a new call was started. It returns the step of a call from before a
-// suspend() that the new one may have repeated, or 0.
-func (c *changedCalls) noteNewCall(newCall *call) int {
-	if c.last != nil && (newCall.Target == c.last.Target || len(c.unmatched) == 0) { // it replaces the last one
+// noteCall records that a call has the given step. If that is from after the change, it may have
+// replaced the last earlier call.
+func (c *changedCalls) noteCall(made *call, step int) {
+	if c.last != nil && step > c.last.Step && (made.Target == c.last.Target || len(c.unmatched) == 0) {
 		c.last = nil
 	}
+}
+
+// takeWaiting returns the step of a call from before a suspend() that a new call may have repeated, or
+// 0. It returns each step once.
+func (c *changedCalls) takeWaiting(newCall *call) int {
 	step := c.waiting[newCall.Target]
 	delete(c.waiting, newCall.Target)
 	return step

@@ -154,6 +154,7 @@ func (e *execution) callLocked(c *call) {
 			if p.Response.New {
 				e.noteNewCallLocked(c)
 			}
+			h.changed.noteCall(c, id.Step)
 		}
 		e.releaseLocked()
 		e.releaseOperationsLocked()
@@ -169,7 +170,7 @@ func (e *execution) noteNewCallLocked(c *call) {
 	h := e.history
 	h.mayHaveDiverged = h.mayHaveDiverged || h.expects(c)
 	h.operations.noteNewCall(c)
-	if step := h.changed.noteNewCall(c); step != 0 {
+	if step := h.changed.takeWaiting(c); step != 0 {
 		go e.do(func() { e.warnAfterWait(step, c) })
 	}
 }

@@ -40,7 +40,7 @@ func (e *execution) describeConflict(found conflict, c *call) string {
 		}
 	case same && !earlier.Failed:
 		advice = append(advice, reuseAdvice(step, e.run))
-	case same && earlier.KeyRead && !earlier.Handled:
+	case same && earlier.KeyRead && !earlier.Handled && len(earlier.Nested) == 0:
 		advice = append(advice, "If both calls mean the same, make the new one with the earlier idempotency key: 'coflux runs rerun --reuse "+step+" "+e.run+"'.")
 	}
 	return e.describeRepetition(text, e.run, id, advice...)
@@ -56,10 +56,10 @@ func explainRepetition(earlier scheduler.ChangedCall, target string) string {
 		return fmt.Sprintf("The earlier call is a batch of %d items of a map. If one item differs, all of them run again, and so may later batches.\n", earlier.Items)
 	case earlier.Target == target && earlier.Failed && earlier.Handled:
 		return "The earlier call has failed, and other calls have already reacted to that.\n"
-	case earlier.Target == target && earlier.Failed && earlier.KeyRead:
-		return "The earlier call has failed after it read its idempotency key, so it may have had its effect. The new call would get another key.\n"
 	case earlier.Target == target && earlier.Failed && len(earlier.Nested) > 0:
 		return fmt.Sprintf("The earlier call has failed after it called %s, which the new one would not reuse.\n", strings.Join(earlier.Nested[:min(len(earlier.Nested), 5)], ", "))
+	case earlier.Target == target && earlier.Failed && earlier.KeyRead:
+		return "The earlier call has failed after it read its idempotency key, so it may have had its effect. The new call would get another key.\n"
 	case earlier.Target == target && earlier.Failed:
 		return "The earlier call has failed, but may have had its effect.\n"
 	case earlier.Target == target:

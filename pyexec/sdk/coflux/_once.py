@@ -69,7 +69,9 @@ def claim(context: Context, target: Target[..., Any], arguments: Sequence[object
     if not reply["idempotency_key"]:
         context.channel.drain()
         context.exit()
-    context.key, context.reports_key_use = reply["idempotency_key"], True
+    context.key = reply["idempotency_key"]
+    context.reports_key_use = True
+    context.once = target.kind == "task"
 
 
 def _format_key(target: Target[..., Any], values: dict[str, object]) -> str:

@@ -115,11 +115,9 @@ class AssetTest(EngineTest):
         with self.assertRaisesRegex(ValueError, "stay inside the asset"):
             asset["a.txt"]._replace(path="../../a").restore()
 
-    def test_unsupported(self):
+    def test_refused_upload(self):
         self.handlers["upload_blob"] = lambda params: (_ for _ in ()).throw(
-            Refusal("upload_error", "assets are not supported yet")
+            Refusal("upload_error", "the disk is full")
         )
-        with self.assertRaisesRegex(
-            NotImplementedError, "^upload_error: assets are not supported yet$"
-        ):
+        with self.assertRaisesRegex(RuntimeError, "^upload_error: the disk is full$"):
             cf.asset("a.txt")

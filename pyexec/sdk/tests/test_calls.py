@@ -101,10 +101,10 @@ class SubmitTest(EngineTest):
 
     def test_unread_rejection_raises_at_the_end(self):
         self.handlers["submit_execution"] = lambda params: (_ for _ in ()).throw(
-            Refusal("submit_error", "x is not supported yet")
+            Refusal("submit_error", "x was refused")
         )
         add.submit(1)
-        with self.assertRaisesRegex(NotImplementedError, "^submit_error: x is not supported yet$"):
+        with self.assertRaisesRegex(RuntimeError, "^submit_error: x was refused$"):
             self.context.settle()
 
     def test_threads_share_a_handle(self):
@@ -344,11 +344,11 @@ class HandleTest(EngineTest):
 
     def test_suspend(self):
         self.handlers["suspend"] = lambda params: (_ for _ in ()).throw(
-            Refusal("suspend_error", "not supported yet")
+            Refusal("suspend_error", "refused")
         )
         at = datetime.datetime(2030, 1, 1, tzinfo=datetime.timezone.utc)
         for delay in (None, 0, -1, at, 3600, datetime.timedelta(hours=1)):
-            with self.assertRaisesRegex(NotImplementedError, "^suspend_error: not supported yet$"):
+            with self.assertRaisesRegex(RuntimeError, "^suspend_error: refused$"):
                 cf.suspend(delay)
         self.assertEqual(
             [p.get("delay") for p in self.sent("suspend")],

@@ -60,6 +60,7 @@ ADDED: dict[str, dict[str, str]] = {
         "resultValue": "",
     },
     "POST /api/rerun_step": {
+        "accept": "",
         "acceptChanges": "",
         "keepFailures": "",
         "reuse": "",

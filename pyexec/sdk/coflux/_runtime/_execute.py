@@ -240,6 +240,8 @@ def run_job(
         if os.getpid() != channel.pid:
             # A child forked by user code has returned from the function. It is not the execution.
             _shutdown.exit_process()
+        if target.once:
+            context.has_had_effect = True
         if channel.refuse is not None:
             channel.refuse("")
         if not context.open_stream_count:  # otherwise its stream has only just started
@@ -259,7 +261,10 @@ def run_job(
         context.explain(exc)
         context.end(
             "execution_error",
-            {"error": _traceback.describe(exc, target), "used": _usage.measure()},
+            {
+                "error": _traceback.describe(exc, target, context.has_had_effect),
+                "used": _usage.measure(),
+            },
             _shutdown.MIN_LINGER,
         )
     else:

@@ -116,6 +116,8 @@ class Context:
     call: Any = None  # managed by _current
     key = url = ""  # as in the job
     keys_by_index = False
+    once = False  # it is a task that has claimed a key
+    has_had_effect = False  # a function with once= has returned
     reports_key_use = False  # the next read of the idempotency key is reported
     memo = False  # the run's default for memoization
     has_failed = False  # a call in the batch has failed
@@ -483,6 +485,8 @@ class Context:
         if self.reports_key_use and self.is_connected():
             self.reports_key_use = False
             self.notify("checkpoint_update", {"key_read": True})
+            if self.once:  # only then may it run again after a crash
+                self.request("flush", {})
 
     def checkpoint_position(self) -> str:
         from coflux import _checkpoints

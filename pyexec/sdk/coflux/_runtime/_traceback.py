@@ -107,7 +107,10 @@ def _kind(exc: BaseException) -> str:
     return "timeout" if isinstance(exc, timeouts) else "other"
 
 
-def describe(exc: BaseException, target: Target[..., Any] | None) -> Error:
+def describe(
+    exc: BaseException, target: Target[..., Any] | None, has_returned: bool = False
+) -> Error:
+    """Describes an exception. has_returned: it followed the function, so its effect must not repeat."""
     retryable = None
     if sent := sys.modules.get("coflux._runtime._sent"):
         exc = sent.explain(exc)
@@ -119,7 +122,7 @@ def describe(exc: BaseException, target: Target[..., Any] | None) -> Error:
             exc = predicate_error
         if type(exc) is _errors.StateError:
             retryable = False  # a retry keeps the run's locks, and would be refused again
-    kind = _kind(exc)
+    kind = "unknown" if has_returned else _kind(exc)
     is_guarded = (
         target is not None and target.kind == "task" and (target.once or not target.options.restart)
     )

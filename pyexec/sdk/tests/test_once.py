@@ -1,0 +1,70 @@
+import datetime
+import enum
+import unittest
+import uuid
+from dataclasses import dataclass
+
+import coflux as cf
+from coflux import _once
+
+
+class Region(enum.Enum):
+    EU = "eu"
+
+
+@dataclass
+class Order:
+    id: int
+
+
+def function(x, other=1):
+    pass
+
+
+def generator():
+    yield
+
+
+def key(template, value):
+    target = cf.task(once=template)(function)
+    return _once._format_key(target, {"x": value, "other": 1})
+
+
+class OnceTest(unittest.TestCase):
+    def test_keys(self):
+        for template, value, want in [
+            ("a:{x}:{other}", "b", "a:b:1"),
+            ("{{{x}}}", 0, "{0}"),
+            ("{x}", Region.EU, "eu"),
+            ("{x:%Y-%m}", datetime.date(2026, 3, 1), "2026-03"),
+            ("{x}", uuid.UUID(int=1), "00000000-0000-0000-0000-000000000001"),
+            ("{x.id}", Order(7), "7"),
+            ("{x[id]}", {"id": "k"}, "k"),
+        ]:
+            self.assertEqual(key(template, value), want)
+
+    def test_values_that_identify_nothing(self):
+        for value in (None, "", True, 1.5, Order(7), ["a"]):
+            with self.assertRaisesRegex(cf.OnceError, "does not identify an effect"):
+                key("{x}", value)
+        with self.assertRaisesRegex(cf.OnceError, "has no value"):
+            key("{x.name}", Order(7))
+
+    def test_invalid_options(self):
+        for template, message in [
+            (True, "must be a key"),
+            ("", "must be a key"),
+            ("{x", "unbalanced"),
+            ("{y}", "parameters of .* are: x, other"),
+            ("{}", "parameters of"),
+        ]:
+            with self.assertRaisesRegex((TypeError, ValueError), message):
+                key(template, 1)
+        with self.assertRaisesRegex(TypeError, "cannot have once="):
+            cf.task(once="a")(generator)
+        with self.assertRaisesRegex(TypeError, "cannot have once="):
+            cf.task(once="a", recurrent=True)(function)
+
+    def test_strict_and_once_imply_durable(self):
+        for options in ({"strict": True}, {"once": "a"}):
+            self.assertTrue(cf.workflow(**options)(function).wire()["durable"])
