@@ -1,10 +1,11 @@
 """Processes an order in durable steps, and undoes them if the payment is declined.
 
     coflux dev --nodes 3 --path examples --repo order
-    coflux submit order/place chair 4           # from another terminal
+    coflux submit order/place chair 4 A-17      # from another terminal
 
 While it runs, stop a node with kill -9: the order resumes on another node, and the card is charged
-once. Each payment is a file in examples/payments. Order a sofa to see the payment fail.
+once, even if you submit order A-17 again. Each payment is a file in examples/payments. Order a sofa
+to see the payment fail.
 """
 
 import time
@@ -43,9 +44,9 @@ def release(reservation: str):
     print("back on the shelf:", reservation)
 
 
-# If its node is lost, the task runs again with the same key.
-@task
-def charge(reservation: str):
+# If its node is lost, the task runs again with the same idempotency key.
+@task(once="charge:{order_id}")
+def charge(order_id: str, reservation: str):
     gateway_charge(reservation, current().idempotency_key)
 
 
@@ -55,11 +56,11 @@ def ship(reservation: str):
     return f"{reservation} is on its way"
 
 
-@workflow(durable=True, strict=True)
-def place(item: str, count: int = 1):
+@workflow(strict=True)
+def place(item: str, count: int = 1, order_id: str = ""):
     reservation = reserve(item, count)
     try:
-        charge(reservation)
+        charge(order_id or current().run_id, reservation)
     except Declined:  # after any other error, the card may have been charged
         release(reservation)
         raise

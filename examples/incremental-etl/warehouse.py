@@ -71,7 +71,7 @@ def load(sales: list[Sale]) -> None:
                 db.execute("DELETE FROM rejected WHERE id = ?", (sale.id,))
 
 
-@workflow(schedule="0 2 * * *", durable=True, strict=True)
+@workflow(schedule="0 2 * * *", strict=True)
 def sync() -> int:
     """Loads the sales since the last successful run, and returns the number of sales read."""
     after = last_id.get()

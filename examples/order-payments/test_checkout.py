@@ -43,6 +43,12 @@ def test_ships_if_the_callback_is_lost(coflux_mesh: Mesh, services: Services) ->
     assert run.result() == "shipped"
 
 
+def test_second_submission_places_no_order(coflux_mesh: Mesh, services: Services) -> None:
+    send_callback(coflux_mesh)
+    assert [coflux_mesh.run(place, *ORDER) for _ in range(2)] == ["shipped", "shipped"]
+    assert actions(services) == ["reserve", "open_payment", "ship"]
+
+
 def test_out_of_stock(coflux_mesh: Mesh, services: Services) -> None:
     assert coflux_mesh.run(place, "A1", "unicorn", 2500, "1 Main St") == "cancelled: out of stock"
     assert actions(services) == []

@@ -87,7 +87,7 @@ def use_tool(customer: str, name: str, arguments: str) -> Any:
     return refund_order(number) if approved else {"error": "the refund was declined"}
 
 
-@workflow(durable=True, strict=True)
+@workflow(strict=True)
 def answer(customer: str, question: str) -> str:
     messages: list[Message] = [
         {"role": "system", "content": INSTRUCTIONS},
