@@ -194,7 +194,7 @@ func (a *app) watchBackfill(ctx context.Context, c *client.Client, r client.Sche
 			return err
 		}
 		text, finished := formatBackfill(progress), progress.Done+len(progress.Failed) == progress.Total
-		if finished && progress.Refresh != nil {
+		if finished {
 			defer a.printBackfillWarnings(ctx, c, r)
 		}
 		switch {
@@ -221,16 +221,17 @@ func (a *app) watchBackfill(ctx context.Context, c *client.Client, r client.Sche
 }
 
 // printBackfillWarnings prints the distinct warnings of a backfill's successful runs, such as that a
-// task was not refreshed.
+// task was not refreshed, or that a run could not be resumed.
 func (a *app) printBackfillWarnings(ctx context.Context, c *client.Client, r client.ScheduleRequest) {
-	doc, err := c.ScheduleRuns(ctx, client.ScheduleRunsQuery{WorkspaceID: r.WorkspaceID, Name: r.Name})
-	if err != nil {
+	doc, err := c.ScheduleRuns(ctx, client.ScheduleRunsQuery{WorkspaceID: r.WorkspaceID, Name: r.Name, Limit: 1000})
+	if err != nil && !client.IsCode(err, client.CodeNotFound) { // an older node has no such route
 		a.logf("warning: cannot read the warnings of the runs: %v", err)
 		return
 	}
+	const maxWarnings = 20
 	printed := map[string]bool{"": true}
 	for _, entry := range doc.Value.Entries {
-		if entry.Status == "completed" && !printed[entry.Detail] {
+		if entry.Status == "completed" && !printed[entry.Detail] && len(printed) <= maxWarnings {
 			printed[entry.Detail] = true
 			a.logf("warning: run %s: %s", entry.RunID, human.OneLine(entry.Detail))
 		}

@@ -24,7 +24,7 @@ func (s *Server) checkRun(w http.ResponseWriter, r *http.Request, req *apitype.C
 		return nil, err
 	}
 	if staleWarning != "" {
-		return &apitype.RunCheck{RunID: req.RunID, Status: string(wire.CheckUnknown), Message: "The saved code cannot be checked: " + staleWarning, Warning: staleWarning}, nil
+		return &apitype.RunCheck{RunID: req.RunID, Status: string(wire.CheckUnknown), Message: "The run was not replayed, because the node does not have the saved code.", Warning: staleWarning}, nil
 	}
 	ctx, done, err := s.beginLongRequest(r)
 	if err != nil {

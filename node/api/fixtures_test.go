@@ -58,6 +58,7 @@ func (m *memoryNode) populate(workspace, word string) fieldValues {
 	m.must(&scheduler.SetSecret{Workspace: w, Name: notify.DeskSecret, Sealed: m.secrets.Seal(w, notify.DeskSecret, "smtp://localhost/?from=desk@example.com")})
 	execution := root.ExecutionID
 	step := m.must(&scheduler.SubmitStep{Session: session, Parent: execution, Number: 1, Module: module, Target: word + "_task", Type: state.TypeTask, Arguments: []state.Value{stringValue("argument")}}).ExecutionID
+	m.must(&scheduler.ClaimOnce{Session: session, Execution: step, Key: blob.KeyOf([]byte("content of " + workspace))}) // the value of every field "key"
 	m.finish(session, step, state.Result{Type: state.ResultError, Error: &state.Error{Type: word, Message: word}})
 	var questions []string
 	for n := range int64(2) {

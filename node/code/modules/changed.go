@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/internal/clock"
 	"github.com/coflux-mesh/coflux/pyexec"
 )
 
@@ -53,7 +52,9 @@ func (mods *Modules) AwaitReload(ctx context.Context, v *state.View, workspace, 
 		return reason, false
 	}
 	for mods.isImporting(module) {
-		if !clock.Sleep(ctx, 20*time.Millisecond) {
+		select {
+		case <-time.After(20 * time.Millisecond):
+		case <-ctx.Done():
 			return cmp.Or(mods.OutdatedWarning(module), module+" has changed, and node "+mods.Name+" is still importing it"), true
 		}
 	}

@@ -49,11 +49,12 @@ func (m *Manager) Delete(ctx context.Context, req *apitype.DeleteRunsRequest) (d
 	if req.DryRun {
 		return doc, nil
 	}
-	return doc, m.eraseOnceKeys(ctx, req)
+	return doc, m.eraseOnceKeys(ctx, req, doc)
 }
 
-// eraseOnceKeys erases the results in the keys that the deleted runs have claimed. Retention does not.
-func (m *Manager) eraseOnceKeys(ctx context.Context, req *apitype.DeleteRunsRequest) error {
+// eraseOnceKeys erases the results in the keys that the deleted runs have claimed, even if
+// retention has removed those runs long ago.
+func (m *Manager) eraseOnceKeys(ctx context.Context, req *apitype.DeleteRunsRequest, doc *apitype.DeletedRuns) error {
 	hasKeys := func(run string) bool {
 		v := m.State.View()
 		for k := range v.OnceKeysByRun(run) {
@@ -62,6 +63,10 @@ func (m *Manager) eraseOnceKeys(ctx context.Context, req *apitype.DeleteRunsRequ
 		return false
 	}
 	for _, run := range req.RunIDs {
+		if doc.Failed[run] != "" && hasKeys(run) {
+			delete(doc.Failed, run)
+			doc.Deleted = append(doc.Deleted, run)
+		}
 		for hasKeys(run) {
 			reply, err := m.Do(ctx, &scheduler.EraseOnce{Run: run})
 			if err != nil {
