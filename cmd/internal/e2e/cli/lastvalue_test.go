@@ -45,6 +45,9 @@ def ends_with(way):
         return coflux.send_event("last", large())
     if way == "exception":
         raise Refused("reason", large())
+    if way == "file in exception":
+        (file := coflux.File("report")).write_bytes(b"".join(large()))
+        raise Refused(file)
     return large()
 
 @coflux.workflow
@@ -75,6 +78,10 @@ def check():
             assert exc.args[0] == "reason"
         else:
             assert False
+        try:
+            ends_with("file in exception")
+        except Refused as exc:
+            sizes.add(len(exc.args[0].read_bytes()))
     return list(sizes)
 `
 

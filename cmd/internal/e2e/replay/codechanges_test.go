@@ -153,7 +153,7 @@ var codeChanges = []codeChange{
 	{name: "not_strict", source: strings.Replace(strictWorkflow, ", strict=True", "", 1) + "charge(log, <1|2>); ship(log)",
 		check: "(?s)repeats.*is not strict", effects: "charge 1, charge 2, ship post", warning: `(?s)may have repeated an earlier one.*before: charge.*strict=True`},
 	{name: "reused", source: strictWorkflow + "charge(log, <1|2>); <|crash(log); charge(log, 3); >ship(log)",
-		stops: `--reuse R\w+:2 .*even if that repeats an effect`, then: "--reuse=charge", effects: "charge 1, charge 3, ship post", warning: `(?s)has chosen to reuse it.*got the result of step R\w+:2`},
+		stops: `(?s)--reuse R\w+:2 .*even if that repeats an effect`, then: "--reuse=charge", effects: "charge 1, charge 3, ship post", warning: `(?s)has chosen to reuse it.*got the result of step R\w+:2`},
 	{name: "reused_result", source: strictWorkflow + "a, b = <price|cost>(1), <price|cost>(2); ship(log, [a, b])\n@task\ndef <price|cost>(n):\n    return n * <10|20>",
 		stops: "before: price", then: "--reuse=2,3", effects: "ship [10, 20]", warning: "got the result of step"},
 	{name: "reused_nested", source: strictWorkflow + "inner_order(log)\n@task\ndef inner_order(log):\n    charge(log, <1|2>); ship(log)",

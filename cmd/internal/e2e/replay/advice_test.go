@@ -1,0 +1,288 @@
+package replay
+
+import (
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/coflux-mesh/coflux/cmd/internal/e2e"
+)
+
+// adviceTasks extends shopTasks.
+const adviceTasks = `
+import asyncio
+
+FIXED = <False|True>
+
+
+def first(path):
+    return not os.path.exists(path) and not open(path, "w").close()
+
+
+@task
+def courier(log):
+    assert not first(log + ".courier")
+    note(log, "courier")
+
+
+@task
+def capture(log, timeout=1):
+    if first(log + coflux.current().idempotency_key):
+        note(log, "capture")
+    assert not first(log + ".response")
+
+
+@task(restart=False)
+def wire(log, error):
+    note(log, "wire")
+    if first(log + ".response"):
+        raise coflux.EffectUnknown if error == "unknown" else AssertionError
+
+
+@task
+def checkout(log):
+    charge(log, 1)
+    <transfer(log, 1)|pass>
+
+
+@task
+def letter(log, n):
+    assert n != 70
+`
+
+// adviceCase is a workflow that fails once, and is then rerun on changed code. Each command is a pattern
+// for one that the latest error suggests.
+type adviceCase struct {
+	name, body, stops string
+	commands          []string
+	effects           string
+}
+
+const (
+	acceptCommand = `runs rerun --accept \S+ R\w+`
+	reuseCommand  = `runs rerun --reuse \S+ R\w+`
+)
+
+var adviceCases = []adviceCase{
+	{"lost", "capture(log<|, 60>)", "read its idempotency key", []string{reuseCommand}, "capture"},
+	{"moved", "checkout(log); <|transfer(log, 1); >courier(log)", "checkout made earlier", []string{reuseCommand}, "charge 1, transfer 1, courier"},
+	{"moved_and_changed", "checkout(log); <|transfer(log, 2); >courier(log)", "It may have moved here", []string{acceptCommand}, "charge 1, transfer 1, transfer 2, courier"},
+	{"after_nested", "checkout(log); courier(log); transfer(log, 2)", "", nil, "charge 1, transfer 1, courier, transfer 2"},
+	{"fixed_and_crashed", "checkout(log); ship(log<|, 'van'>) if FIXED else courier(log); FIXED and first(log + '.crash') and os.kill(os.getpid(), 9); transfer(log, 2)", "", nil, "charge 1, transfer 1, ship van, transfer 2"},
+	{"added", "<|check(log); >transfer(log, <1|2>); courier(log)", "now: +check", []string{acceptCommand, reuseCommand}, "transfer 1, check, courier"},
+	{"replaced", "charge(log, <1|2>); courier(log); charge(log, 3)", "now: +charge", []string{acceptCommand}, "charge 1, charge 2, courier, charge 3"},
+	{"removed", "<transfer(log, 1); |>courier(log); check(log)", "", nil, "transfer 1, courier, check"},
+	{"rekeyed", "coflux.send_event(log[-90:], 1); coflux.<wait_for_event(log[-90:], timeout=9)|next_event('other', timeout=9).poll(0)>; courier(log)", "received its event", []string{acceptCommand}, "courier"},
+	{"polling", "charge(log, <1|2>); first(log + '.poll') and coflux.suspend(0.01); courier(log)", "before: charge", []string{`runs rerun --same-version R\w+`}, "charge 1, courier"},
+	{"mapped", "charge.map((log for _ in 'ab'), [1, <2|3>], chunksize=1) and courier(log)", "before: charge", []string{`runs rerun --same-version R\w+`}, "charge 1, charge 2, courier"},
+}
+
+func adviceSource(version int) string {
+	source := shopTasks + adviceTasks
+	for _, c := range adviceCases {
+		source += "\n@workflow(strict=True)\ndef " + c.name + "(log):\n    " + c.body + "\n"
+	}
+	source += `
+@task(memo=False)
+def login():
+    return os.getpid()
+
+@task
+def process(log, token):
+    check(log); courier(log)
+
+@workflow(strict=True, retries=1)
+def with_token(log):
+    process(log, login())
+
+@workflow(strict=True, retries=1)
+def unstable(log):
+    capture(log, os.getpid())
+
+@workflow(strict=True)
+def wired(log, error):
+    wire(log, error)
+
+@workflow(strict=True)
+def newsletter(log):
+    letter.map([log] * 80, [n for n in range(80) if not FIXED or n != 70], chunksize=20)
+    check(log)
+
+@workflow(strict=True)
+def keyed(log):
+    coflux.Prompt("<Refund|Pay back>?", bool).with_key("refund")()
+    courier(log)
+
+@workflow(strict=True)
+async def offer(log):
+    async def <decide|choose>():
+        await asyncio.wait_for(coflux.Prompt("Buy?", bool).submit(), 3600)
+    await <decide|choose>()
+
+@workflow(strict=True, cleanup="5m")
+def booking(log):
+    try:
+        reserve(log)
+        coflux.sleep("2d")
+    finally:
+        with coflux.shield():
+            check(log); courier(log); charge(log, -1)
+
+@workflow(strict=True)
+def bill(log, region):
+    transfer(log + region, 1)
+    courier(log + region)
+`
+	return editPattern.ReplaceAllString(source, fmt.Sprintf("${%d}", version))
+}
+
+// startAdviceMesh deploys the first version. log returns the path of a file for effects.
+func startAdviceMesh(t *testing.T, args ...string) (n *e2e.Node, deploy func(source string), log func(name string) string) {
+	m := e2e.NewMesh(t)
+	m.Write("pyproject.toml", "[tool.coflux]\nname = 'shop'\nmodules = ['shop']\n")
+	n = m.Add(append([]string{"--path", t.TempDir()}, args...)...)
+	m.Ready()
+	deploy = func(source string) {
+		m.Write("shop.py", source)
+		n.ExpectCLI("", "deploy", m.Code)
+	}
+	deploy(adviceSource(1))
+	return n, deploy, func(name string) string { return filepath.Join(m.Dir, name) }
+}
+
+func expectEffects(t *testing.T, log, want string) {
+	t.Helper()
+	if got := e2e.EffectsIn(log); got != want {
+		t.Errorf("%s: the effects are %q, want %q", filepath.Base(log), got, want)
+	}
+}
+
+// Every command that the error of a stopped run suggests must lead on.
+func TestSuggestedCommands(t *testing.T) {
+	t.Parallel()
+	n, deploy, log := startAdviceMesh(t)
+	runs := map[string]string{}
+	for _, c := range adviceCases {
+		runs[c.name] = e2e.SubmitNoWait(n, "shop/"+c.name, log(c.name))
+	}
+	newsletter, keyed, offer := e2e.SubmitNoWait(n, "shop/newsletter", log("newsletter")), e2e.SubmitNoWait(n, "shop/keyed", log("keyed")), e2e.SubmitNoWait(n, "shop/offer", log("offer"))
+	n.ExpectCLI("", "inputs", "respond", n.AwaitPrompt(keyed), "false")
+	n.AwaitOutput("asyncio timer in decide", "runs", "observations", offer)
+	for _, run := range append(slices.Collect(maps.Values(runs)), newsletter, keyed) {
+		n.AwaitFailure(run, "AssertionError")
+	}
+	for i := range 7 { // the version of a failed run outlasts the usual six
+		deploy(adviceSource(2) + strings.Repeat("#\n", i))
+	}
+	for _, c := range adviceCases {
+		run := runs[c.name]
+		if c.stops == "" {
+			n.ExpectCLI("", "runs", "rerun", run)
+		} else {
+			n.ExpectFailure("repeats", "runs", "check", run)
+			n.ExpectFailure(c.stops, "runs", "rerun", run)
+		}
+		for _, command := range c.commands {
+			followHint(t, n, run, command, "runs rerun", "runs rerun --no-wait")
+		}
+		n.ExpectResult(run, "null")
+		if got := strings.Replace(e2e.EffectsIn(log(c.name)), "charge 2, charge 1", "charge 1, charge 2", 1); got != c.effects {
+			t.Errorf("%s: the effects are %q, want %q", c.name, got, c.effects)
+		}
+	}
+	n.ExpectCLI("", "runs", "rerun", keyed)
+	n.ExpectFailure("would start again", "runs", "move", offer)
+
+	n.ExpectFailure("batch of 20 items", "runs", "rerun", newsletter)
+	n.ExpectFailure("was stopped", "runs", "repair", newsletter, "--value", "null")
+	deploy(adviceSource(1))
+	followHint(t, n, newsletter, `runs repair \S+ --value null`)
+	expectEffects(t, log("newsletter"), "check")
+}
+
+func TestRerunAfterException(t *testing.T) {
+	t.Parallel()
+	n, _, log := startAdviceMesh(t)
+	raised, unknown := e2e.SubmitNoWait(n, "shop/wired", log("raised"), "other"), e2e.SubmitNoWait(n, "shop/wired", log("unknown"), "unknown")
+	n.AwaitFailure(raised, "AssertionError")
+	if o := n.CLI("runs", "rerun", raised, "--no-wait"); !strings.Contains(o.Stderr, "wire has restart=False, but runs again") {
+		t.Errorf("the rerun does not warn first: %s", o)
+	}
+	n.ExpectResult(raised, "null")
+	expectEffects(t, log("raised"), "wire, wire")
+
+	n.ExpectResult(e2e.SubmitNoWait(n, "shop/with_token", log("token")), "null")
+	n.AwaitFailure(e2e.SubmitNoWait(n, "shop/unstable", log("unstable")), "its replay differs")
+	expectEffects(t, log("unstable"), "capture")
+
+	n.AwaitFailure(unknown, "EffectUnknown")
+	n.ExpectFailure("did not call wire again", "runs", "rerun", unknown)
+	command := regexp.MustCompile(`runs repair \S+ --value`).FindString(warningsOf(n, unknown))
+	n.ExpectCLI("", strings.Fields(command+" null")...)
+	expectEffects(t, log("unknown"), "wire")
+}
+
+func TestRerunFinishesCleanup(t *testing.T) {
+	t.Parallel()
+	n, _, log := startAdviceMesh(t)
+	run := e2e.SubmitNoWait(n, "shop/booking", log("booking"))
+	n.AwaitOutput("slept", "runs", "observations", run)
+	n.ExpectCLI("", "runs", "cancel", run)
+	n.AwaitOutput("To finish it, run 'coflux runs rerun "+run, "runs", "inspect", run, "-o", "json")
+	n.ExpectFailure("Cancelled", "runs", "rerun", run)
+	n.ExpectFailure("may have undone", "runs", "rerun", run)
+	expectEffects(t, log("booking"), "reserve sofa, check, courier, charge -1")
+}
+
+func TestBackfillResumes(t *testing.T) {
+	t.Parallel()
+	n, _, log := startAdviceMesh(t, "--archive-after", "1s")
+	backfill := func(values string) []string {
+		return []string{"backfill", "shop/bill", log("bill"), "--each", "region=" + values}
+	}
+	n.ExpectFailure("3 runs failed", append(backfill("a,b,c"), "--name", "first")...)
+	awaitArchived(n, 3)
+	n.ExpectCLI("2 of 2 done", backfill("a,b")...)
+	deleted := regexp.MustCompile(`"(R\w+)"`).FindStringSubmatch(n.ExpectCLI("", "runs", "list", "--status", "failed", "-o", "json"))[1]
+	n.ExpectCLI("", "runs", "delete", deleted, "--yes")
+	if o := n.CLI(append(backfill("a,b,c"), "--name", "first")...); o.Status != 0 || !strings.Contains(o.Stderr, "starts from scratch") {
+		t.Errorf("the retry does not warn about the deleted run: %s", o)
+	}
+	expectEffects(t, log("billa"), "transfer 1, courier")
+	expectEffects(t, log("billb"), "transfer 1, courier")
+	expectEffects(t, log("billc"), "transfer 1, transfer 1, courier")
+	if o := n.CLI(backfill("b,d")...); !strings.Contains(o.Stderr, `1 value already succeeded`) {
+		t.Errorf("the backfill does not warn: %s", o)
+	}
+}
+
+// The import of the second version lasts until the test lets it finish.
+func TestRerunWaitsForReload(t *testing.T) {
+	t.Parallel()
+	m := e2e.NewMesh(t)
+	gate := filepath.Join(m.Dir, "imported")
+	source := shopTasks + "\nFIXED = <False|True>\nwhile FIXED and not os.path.exists('" + gate + "'):\n    time.sleep(0.02)\n" +
+		"@workflow(strict=True)\ndef order(log):\n    charge(log, 1); ship(log)\n"
+	m.Write("shop.py", editPattern.ReplaceAllString(source, "${1}"))
+	n := m.Add("--repo", "shop", "--reload", "--archive-after", "1s")
+	m.Ready()
+	log := filepath.Join(m.Dir, "effects")
+	run := e2e.SubmitNoWait(n, "shop/order", log)
+	n.AwaitFailure(run, "no label")
+	awaitArchived(n, 1)
+	m.Write("shop.py", source+"(")
+	n.ExpectFailure("(?s)unknown.*cannot be imported", "runs", "check", run)
+	m.Write("shop.py", editPattern.ReplaceAllString(source, "${2}"))
+	response := n.DoRequest("POST", "/api/rerun_step", `{"workspaceId":"`+m.Workspace+`","stepId":"`+run+`:1"}`)
+	if response.Status != 503 {
+		t.Errorf("a rerun during the import has returned %+v", response)
+	}
+	m.Must(os.WriteFile(gate, nil, 0o600))
+	n.ExpectCLI("", "runs", "rerun", run)
+	expectEffects(t, log, "charge 1, ship post")
+}
