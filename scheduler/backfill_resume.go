@@ -28,7 +28,7 @@ func (f *firing) resumeOrStart(n int, r *SubmitRun) (string, error) {
 		f.Runs = append(f.Runs, earlier)
 		return earlier, nil
 	default:
-		_, refusal, err := f.resumeRun(f.Workspace, earlier)
+		_, refusal, err := f.resumeRun(&RerunStep{Workspace: f.Workspace}, earlier)
 		if err != nil {
 			return "", err
 		} else if refusal == nil {

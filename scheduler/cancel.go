@@ -21,6 +21,9 @@ func (r *Cancel) decide(d *decision) (Response, error) {
 	if !ok || e == nil || e.Workspace != r.Workspace {
 		return Response{}, refuse(CodeNotFound, "execution %s does not exist in this workspace", r.Execution)
 	}
+	if err := d.checkNotJoined(e); err != nil {
+		return Response{}, err
+	}
 	d.cancelCall(e, d.cancelReason(), r.Force)
 	d.cancelContinuation(e, d.cancelReason(), r.Force)
 	return Response{ExecutionID: r.Execution}, nil

@@ -206,7 +206,9 @@ func (d *decision) finishCleanup(e *state.Execution, result *state.Result) {
 			e = e.WithFacts(func(f *state.Facts) { f.CleanupFailed = true })
 			problem += "\nTo finish it, run 'coflux runs rerun " + e.Run + "'."
 		}
-		warnings = append(warnings, problem)
+		if warnings = append(warnings, problem); len(d.cleanupCalls(e)) > 0 && d.onceKeysNote(e.Run) != "" {
+			warnings = append(warnings, e.Target+" has cleaned up"+d.onceKeysNote(e.Run)+".")
+		}
 		if result.Type == state.ResultAbandoned || result.Type == state.ResultTimeout {
 			d.emit(EventAbort, e.Session, e.ID())
 		}
@@ -282,6 +284,16 @@ func (b *batch) expireCleanups() {
 	b.out.More = true
 }
 
+// onceKeysNote returns a sentence to append if a run that has cleaned up owns keys of effects, or "".
+func (d *decision) onceKeysNote(run string) string {
+	for k := range d.OnceKeysByRun(run) {
+		if k.Status == state.OnceSucceeded && !d.Step(k.Owner().StepID()).Cleanup {
+			return ". A new run does not repeat calls with once=, so first forget the keys whose effects were undone, as in: coflux once forget " + shellQuote(k.Key)
+		}
+	}
+	return ""
+}
+
 // checkCleanup refuses a new attempt after e if it would skip a clean-up, or build on work that one
 // may have undone. confirmed reports that a user accepts the latter.
 func (d *decision) checkCleanup(e *state.Execution, confirmed bool) error {
@@ -292,7 +304,7 @@ func (d *decision) checkCleanup(e *state.Execution, confirmed bool) error {
 		return &Error{Code: CodeBadRequest, Message: "run " + e.Run + " is not durable, so it would start over without cleaning up", Hint: "cancel it first"}
 	case d.wasUndone(e) && !confirmed:
 		return &Error{Code: CodeCleanedUp, Message: "run " + e.Run + " would reuse results that its clean-up may have undone",
-			Hint: "submit a new run; if those results are still valid, resume with 'coflux runs rerun --keep-failures=false " + e.Run + "'"}
+			Hint: "submit a new run; if those results are still valid, resume with 'coflux runs rerun --keep-failures=false " + e.Run + "'" + d.onceKeysNote(e.Run)}
 	}
 	return nil
 }

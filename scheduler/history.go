@@ -96,6 +96,15 @@ func HistoryThrough(v *state.View, e *state.Execution) *History {
 	return h
 }
 
+// DiscardsHandledFailure reports whether a rerun of an attempt discards a failure that it has handled
+// even if it keeps such failures, because a user has rerun or repaired that step.
+func DiscardsHandledFailure(v *state.View, e *state.Execution) bool {
+	r := replayFor(v, e)
+	r.add(e)
+	r.retry(retryPolicy{keepHandledFailures: true, keepEventTimeouts: true})
+	return r.discardedFailure != ""
+}
+
 // position orders the observations and calls of a step.
 type position struct {
 	attempt int

@@ -56,7 +56,7 @@ func (d *decision) canReuse(e, caller *state.Execution, ownCall bool) bool {
 	switch {
 	case ownCall && d.mustRewriteStream(e, last, caller):
 		return false
-	case ownCall && last.Once && last.Result != nil && last.Result.Lost():
+	case ownCall && last.Once && last.Result != nil && last.Result.Lost() && !factsOf(last).Claimed:
 		return true
 	case !ownCall && HasTruncatedStream(&d.View, last):
 		return false

@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -52,11 +53,16 @@ func (r *ClaimOnce) decide(d *decision) (Response, error) {
 		return Response{}, err
 	}
 	k, arguments := d.OnceKey(e.Workspace, r.Key), deriveKey(e.Workspace+" "+r.Key, r.Arguments)
+	if unknown := d.unknownOnceKey(e); unknown != nil { // whatever its key is now
+		k, arguments = unknown, unknown.Arguments
+	}
 	switch {
 	case k == nil && d.OnceKeyCount() >= maxOnceKeys:
 		return Response{}, &Error{Code: CodeOnceRefused, Message: fmt.Sprintf("the mesh has %d keys of once=, which is the maximum", maxOnceKeys), Hint: "free some with 'coflux once forget'"}
 	case k == nil:
-		return d.claimOnce(e, &state.OnceKey{Workspace: e.Workspace, Key: r.Key}, arguments), nil
+		resp := d.claimOnce(e, &state.OnceKey{Workspace: e.Workspace, Key: r.Key, IdempotencyKey: d.usedIdempotencyKey(e)}, arguments)
+		d.warnIfClaimedInBase(e, r.Key)
+		return resp, nil
 	case k.Execution == r.Execution, k.Resumes && k.Owner().Run == firstRunID(d.Run(e.Run)):
 		if k.Status == state.OnceFailed { // a run that continues the owner was rerun
 			d.putOnceStatus(k, state.OnceRunning, nil)
@@ -82,7 +88,7 @@ func (r *ClaimOnce) decide(d *decision) (Response, error) {
 	case !isOwner && d.Execution(k.Owner()) != nil && Outcome(&d.View, k.Owner()) == nil:
 		return Response{}, d.joinOnce(e, k, d.Execution(k.Owner()), nil)
 	case k.Partial:
-		return Response{}, refuseOnce(k, CodeOnceUnknown, "was used by a call that failed after it had called a task with restart=False")
+		return Response{}, refuseOnce(k, CodeOnceUnknown, "was used by a call that failed after it had called other tasks, which this one would repeat")
 	}
 	return d.claimOnce(e, k, arguments), nil
 }
@@ -95,7 +101,59 @@ func CheckOnceKey(key string) error {
 	return nil
 }
 
-func onceIdempotencyKey(k *state.OnceKey) string { return deriveKey(k.Workspace, "once "+k.Key) }
+func onceIdempotencyKey(k *state.OnceKey) string {
+	return cmp.Or(k.IdempotencyKey, deriveKey(k.Workspace, "once "+k.Key))
+}
+
+// usedIdempotencyKey returns the key of a call that an earlier attempt has used before the function had
+// this once= key, or "".
+func (d *decision) usedIdempotencyKey(e *state.Execution) string {
+	step := d.Step(e.ID().StepID())
+	used := hasReadKey(&d.View, step.ID()) || d.hasCalled(e)
+	if step.MemoKey != "" {
+		for earlier := range d.Failed(e.Run, e.Workspace, step.MemoKey) {
+			used = used || d.Step(earlier.ID().StepID()).Key == step.Key && hasReadKey(&d.View, earlier.ID().StepID())
+		}
+	}
+	if !used || d.Step(e.ID().StepID()).Edited { // new arguments may be another effect
+		return ""
+	}
+	return step.Key
+}
+
+// unknownOnceKey returns a key whose outcome is unknown, and that a task's step has claimed, or nil.
+func (d *decision) unknownOnceKey(e *state.Execution) *state.OnceKey {
+	for k := range d.OnceKeysByStep(e.ID().StepID()) {
+		if k.Status == state.OnceUnknown && !k.Resumes && k.Workspace == e.Workspace {
+			return k
+		}
+	}
+	return nil
+}
+
+// warnIfClaimedInBase warns that a key does not keep a derived workspace from repeating an effect.
+func (d *decision) warnIfClaimedInBase(e *state.Execution, key string) {
+	for w := range d.Lineage(e.Workspace) {
+		if k := d.OnceKey(w.ID, key); w.ID != e.Workspace && k != nil && k.Status != state.OnceFailed {
+			d.warn(e, e.Target+" runs although workspace "+w.Name+" has used the key "+strconv.Quote(key)+", because each workspace has its own keys.")
+			return
+		}
+	}
+}
+
+// checkNotJoined refuses to cancel an execution that only waits for the owner of its key.
+func (d *decision) checkNotJoined(e *state.Execution) error {
+	r := lastAttempt(&d.View, e).Result
+	if r == nil || r.Type != state.ResultCached || Outcome(&d.View, e.ID()) != nil {
+		return nil
+	}
+	owner, _ := state.ParseExecutionID(r.Link)
+	for k := range d.OnceKeysByStep(owner.StepID()) {
+		return &Error{Code: CodeBadRequest, Message: "step " + e.ID().StepID().String() + " only waits for step " + owner.StepID().String() + ", which has the key " + strconv.Quote(k.Key),
+			Hint: "to cancel both, run 'coflux runs cancel " + owner.StepID().String() + "'"}
+	}
+	return nil
+}
 
 // refuseOnce returns the error for a call that is not run.
 func refuseOnce(k *state.OnceKey, code, problem string) *Error {
@@ -103,6 +161,9 @@ func refuseOnce(k *state.OnceKey, code, problem string) *Error {
 		Hint: "To allow another call, even if that repeats the effect, run: coflux once forget " + shellQuote(k.Key)}
 	if k.Execution != "" {
 		err.Message += " (" + k.Target + ", step " + k.Owner().StepID().String() + ")"
+	}
+	if code == CodeOnceRefused && k.Status == state.OnceFailed && !k.Resumes {
+		err.Hint = "That call has failed. To correct its arguments, use 'coflux runs repair " + k.Owner().StepID().String() + " --arg POSITION=VALUE'. " + err.Hint
 	}
 	if code == CodeOnceUnknown {
 		err.Hint = "If it had, provide its result with 'coflux runs repair " + k.Owner().StepID().String() + " --value VALUE'. " + err.Hint
@@ -131,8 +192,8 @@ func (d *decision) claimOnce(e *state.Execution, old *state.OnceKey, arguments s
 	k.Arguments, k.Execution, k.Target, k.Resumes = arguments, e.ID().String(), e.Target, e.Step == 1 && step.Durable && !step.Recurrent
 	k.Status, k.UsedAt, k.Partial = state.OnceRunning, d.now, false
 	d.Put(&k)
-	// A run that began before its workflow had once= keeps the keys of its calls.
-	if key := onceIdempotencyKey(&k); step.Key != key && (old.Execution != "" || !d.hasCalled(e)) {
+	d.Put(e.WithFacts(func(f *state.Facts) { f.Claimed = true }))
+	if key := onceIdempotencyKey(&k); step.Key != key {
 		step.Key = key
 		d.Put(&step)
 	}
@@ -168,7 +229,11 @@ func (d *decision) resumeOnceOwner(e *state.Execution, k *state.OnceKey) error {
 		return refuseOnce(k, CodeOnceRefused, "was used by a run that failed, and that retention has removed since")
 	}
 	if owner.Workspace != e.Workspace || Outcome(&d.View, owner.ID()) != nil {
-		resumed, refusal, err := d.resumeRun(e.Workspace, owner.Run)
+		isGone := d.Workflow(e.Workspace, owner.Module, owner.Target) == nil && !state.IsSent(owner.Code)
+		if isGone && owner.Code == "" {
+			return refuseOnce(k, CodeOnceRefused, "was used by a run that failed, and whose workflow no longer exists")
+		}
+		resumed, refusal, err := d.resumeRun(&RerunStep{Workspace: e.Workspace, SameVersion: isGone}, owner.Run)
 		if err != nil {
 			return err
 		} else if refusal != nil {
@@ -233,9 +298,11 @@ func (d *decision) applyOnceResult(k *state.OnceKey, e *state.Execution, continu
 	case k.Resumes:
 		d.putOnceStatus(k, state.OnceFailed, nil)
 	case isClaimant && isSafeToRepeat(e):
-		step := d.Step(e.ID().StepID())
 		k = new(*k)
-		k.Partial = slices.ContainsFunc(effectsOf(&d.View, step), func(nested effect) bool { return nested.exclusive && nested.Step != step })
+		k.Partial = slices.ContainsFunc(effectsOf(&d.View, d.Step(e.ID().StepID())), func(nested effect) bool {
+			isProtected := nested.keyRead && !nested.Once || factsOf(d.LatestAttempt(nested.ID())).Claimed
+			return nested.ID() != e.ID().StepID() && !isProtected
+		})
 		d.putOnceStatus(k, state.OnceFailed, nil)
 	default:
 		d.putOnceStatus(k, state.OnceUnknown, nil)

@@ -181,8 +181,8 @@ func (r *RerunStep) selectCode(d *decision, e, latest *state.Execution) error {
 
 // resumeRun reruns a durable run that has ended without a value, and returns the new attempt. refusal
 // is why the run cannot be resumed. Nothing has changed in that case.
-func (d *decision) resumeRun(workspace, run string) (e *state.Execution, refusal, err error) {
-	r, root := &RerunStep{Workspace: workspace}, state.StepID{Run: run, Number: 1}
+func (d *decision) resumeRun(r *RerunStep, run string) (e *state.Execution, refusal, err error) {
+	root := state.StepID{Run: run, Number: 1}
 	if hasContinued(&d.View, run) {
 		root.Run = d.Run(run).Continuation.Next
 	}

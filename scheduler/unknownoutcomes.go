@@ -8,20 +8,35 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// matchUnknownOutcome returns an earlier execution of a call with restart=False that started, and
-// then neither returned nor raised. It may have had its effect, so the call is not made again.
+// matchUnknownOutcome returns an earlier execution of a call with restart=False or once= that started,
+// and then neither returned nor raised. It may have had its effect, so the call is not made again.
 func (d *decision) matchUnknownOutcome(c *stepCall) (found *state.Execution) {
-	if !c.own || !c.Once || c.key == "" {
+	if !c.own || c.key == "" || !c.Once && c.caller.Attempt == 1 {
 		return nil
 	}
 	replaysOther := d.replaysOtherStep(c.caller, c.key)
 	d.anyWithMemoKey(c.caller, c.key, func(e *state.Execution) bool {
-		if started := interruptedAttempt(&d.View, e); started != nil && !replaysOther(e) {
+		started := interruptedAttempt(&d.View, e)
+		if k := d.unknownOnceKey(e); k != nil { // a later attempt may have been refused
+			started = d.Execution(k.Owner())
+		}
+		if started != nil && d.staysUnknown(started, c) && !replaysOther(e) {
 			found = firstAttempt(&d.View, started)
 		}
 		return found != nil
 	})
 	return found
+}
+
+// staysUnknown reports whether the interrupted attempt e keeps a call from being made again. Removing
+// an option from the code does not answer what the function itself has doubted.
+func (d *decision) staysUnknown(e *state.Execution, c *stepCall) bool {
+	for attempt := range d.Attempts(e.ID().StepID()) {
+		if factsOf(attempt).Claimed {
+			return d.unknownOnceKey(e) != nil
+		}
+	}
+	return c.Once || e.Once && e.Result != nil && e.Result.Reason == ReasonEffectUnknown
 }
 
 // interruptedAttempt returns the last attempt of e's step that has started in e's workspace, unless
@@ -114,14 +129,22 @@ func failedCalls(v *state.View, e *state.Execution, keepsHandled bool) (failed [
 // recordNotRepeated explains why a caller that was restarted gets the unknown outcome of e
 // again. The step takes the call's timeout, so that a rerun of the step can get more time.
 func (d *decision) recordNotRepeated(c *stepCall, e *state.Execution) {
-	if !c.own || !c.Once || c.caller.ReplayFrom != 0 {
+	if !c.own || c.caller.ReplayFrom != 0 || !c.Once && !e.Once && d.OnceKeyCount() == 0 {
 		return
 	}
 	outcome := Outcome(&d.View, e.ID())
-	if outcome == nil || hasKnownOutcome(outcome) || outcome.Lost() {
+	if outcome == nil || outcome.Type == state.ResultValue {
 		return
 	}
-	if step := *d.Step(e.ID().StepID()); step.Timeout != c.Timeout && c.Timeout >= 0 && c.Timeout <= maxBackoff {
+	if k := d.unknownOnceKey(e); k != nil {
+		refusal := refuseOnce(k, CodeOnceUnknown, "was used by a call that may or may not have had its effect")
+		d.warn(c.caller, fmt.Sprintf("Attempt %d did not call %s again: %s. %s", c.caller.Attempt, c.Target, refusal.Message, refusal.Hint))
+		return
+	}
+	if hasKnownOutcome(outcome) || !d.staysUnknown(lastAttempt(&d.View, e), c) {
+		return
+	}
+	if step := *d.Step(e.ID().StepID()); !outcome.Lost() && step.Timeout != c.Timeout && c.Timeout >= 0 && c.Timeout <= maxBackoff {
 		step.Timeout = c.Timeout
 		d.Put(&step)
 	}

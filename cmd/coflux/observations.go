@@ -96,7 +96,9 @@ func (a *app) confirmDiscardFailure(history client.StepObservations, run string,
 	if history.HandledFailure == "" {
 		return nil
 	}
-	if history.Strict && keptIfStrict {
+	if history.FailureReplaced {
+		remedy = " That step has run again since, so its failure cannot be kept."
+	} else if history.Strict && keptIfStrict {
 		a.logf("%s. The run is strict, so that failure is kept and the step is not rerun. To rerun it, use 'coflux runs rerun --keep-failures=false %s'.",
 			history.HandledFailure, run)
 		return nil

@@ -262,7 +262,8 @@ func (a *app) stepToRepair(ctx context.Context, c *client.Client, workspace, ste
 			return failedStep{Step: batch, run: run, itemWithoutStep: true}, nil
 		}
 		_, x := step.Latest()
-		if x.Result.Type != "spawned" {
+		joined := x.Result.Type == "cached" && step.StepNumber == 1 && x.Result.Execution != nil // it has the failure of another run
+		if x.Result.Type != "spawned" && !joined {
 			stop := runview.Failure(step).Error
 			return failedStep{Step: step, run: run, stopped: stop != nil && stop.Type == stopErrorType}, nil
 		}

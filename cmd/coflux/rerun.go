@@ -102,7 +102,7 @@ func (o *runsRerunOptions) run(ctx context.Context, a *app, args []string) error
 	if history.Value.RepeatedCall != "" {
 		a.logf("warning: %s", history.Value.RepeatedCall)
 	}
-	if !o.keepFailures {
+	if !o.keepFailures || history.Value.FailureReplaced {
 		if err := a.confirmDiscardFailure(history.Value, e.run, o.yes, !o.flags.Changed("keep-failures"), " Use --keep-failures to keep that step's failure."); err != nil {
 			return err
 		}

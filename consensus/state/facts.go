@@ -5,6 +5,8 @@ package state
 type Facts struct {
 	// KeyRead reports that the function has read its idempotency key, so it probably has an effect.
 	KeyRead bool `codec:"k,omitempty"`
+	// Claimed reports that it has claimed a key (once=), whose record says whether it may run again.
+	Claimed bool `codec:"o,omitempty"`
 	// Raised classifies the exception with which it has ended.
 	Raised ErrorKind `codec:"r,omitempty"`
 	// CancelledBy is the ID of the execution that has cancelled it, or "".

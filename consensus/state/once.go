@@ -19,8 +19,9 @@ type OnceKey struct {
 	Target    string `codec:"f,omitempty"`
 	// Resumes reports that Execution is the root of a durable run, which a later call continues.
 	Resumes bool `codec:"r,omitempty"`
-	// Partial reports that it has failed after a call with restart=False, which only its own step would
-	// not repeat.
+	// IdempotencyKey is "" unless the first call had already used another one than the key's.
+	IdempotencyKey string `codec:"i,omitempty"`
+	// Partial reports that it has failed after calls that only its own step would not repeat.
 	Partial bool `codec:"p,omitempty"`
 	// Value is the result. It is nil if that is large or refers to other data, and so is only stored
 	// in its run.

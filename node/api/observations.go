@@ -22,6 +22,7 @@ func (s *Server) stepObservations(w http.ResponseWriter, r *http.Request) (*apit
 	}
 	h := scheduler.HistoryThrough(v, latest)
 	doc := apitype.StepObservations{Observations: []apitype.Observation{}, HandledFailure: h.DiscardedFailure, Strict: h.Strict}
+	doc.FailureReplaced = h.DiscardedFailure != "" && scheduler.DiscardsHandledFailure(v, latest)
 	doc.RepeatedCall = scheduler.RepetitionWarning(v, latest, h.Strict)
 	for _, o := range h.Observations {
 		entry := apitype.Observation{Kind: string(o.Kind), Subject: o.Key}

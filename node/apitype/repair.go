@@ -10,6 +10,8 @@ type StepObservations struct {
 	// describes which step failed, and what was called afterward.
 	HandledFailure string `json:"handledFailure,omitempty"`
 	Strict         bool   `json:"strict"` // the run keeps such failures by default
+	// FailureReplaced is set if no rerun keeps that failure, because its step was rerun or repaired.
+	FailureReplaced bool `json:"failureReplaced,omitempty"`
 	// RepeatedCall is a warning if a rerun would repeat a call with restart=False that has raised an
 	// exception.
 	RepeatedCall string `json:"repeatedCall,omitempty"`

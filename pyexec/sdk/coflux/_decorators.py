@@ -296,7 +296,7 @@ def workflow(
         earlier decision. Otherwise, it continues with a warning. Failures that the workflow has
         handled also stay failures when it is retried or rerun. It implies durable=True.
     once: a key that only one run can have, as for a task. If that run has failed, a later one
-        resumes it. It implies durable=True.
+        resumes it. It implies strict=True.
     lease: how long the workflow may continue while its node is disconnected, as for a task.
     priority: from 0 to 9; the default is 5. Runs with a higher priority start first, and so do
         their steps. A submission or a schedule can override it. A workflow that is called from a
@@ -373,7 +373,7 @@ def workflow(
         needs,
         reuse_process,
         share,
-        strict,
+        strict or once is not None,
         keep_limits,
         cleanup,
         once,

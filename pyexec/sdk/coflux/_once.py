@@ -63,7 +63,8 @@ def claim(context: Context, target: Target[..., Any], arguments: Sequence[object
         reply: Any = context.channel.wait(context.start("claim_once", params))
     except RequestFailed as refusal:
         kind = _errors.EffectUnknown if refusal.code == "once_unknown" else _errors.OnceError
-        error = kind(f"{target.name} was not run: {refusal.message}")
+        again = "" if context.execution_id.endswith(":1") else " again"
+        error = kind(f"{target.name} was not run{again}: {refusal.message}")
         vars(error)["_coflux_refused"] = True
         raise error from None
     if not reply["idempotency_key"]:

@@ -197,6 +197,7 @@ func TestOnceTasks(t *testing.T) {
 	n.ExpectFailure("is in use", "once", "forget", "charge:slow")
 	joined := submit("pay", "slow")
 	n.AwaitOutput("cached", "runs", "inspect", joined, "-o", "json")
+	n.ExpectFailure("only waits for step "+running, "runs", "cancel", joined+":2")
 	expect("go", "")
 	n.ExpectResult(running, "5")
 	n.ExpectResult(joined, "5")
@@ -222,7 +223,7 @@ func TestOnceTasks(t *testing.T) {
 	n.AwaitFailure(submit("pay", "unpicklable"), "may or may not")
 	expect("unpicklable", "charge")
 	n.AwaitFailure(submit("pay_in_parts"), "down")
-	n.AwaitFailure(submit("pay_in_parts"), "after it had called a task with restart=False")
+	n.AwaitFailure(submit("pay_in_parts"), "after it had called other tasks")
 	expect("parts", "wire")
 
 	n.ExpectResult(submit("pay_all"), "81")
