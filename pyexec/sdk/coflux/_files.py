@@ -180,7 +180,8 @@ def _fetch_attachment(source: Asset, path: str) -> File:
     """Like fetch, but the exception must arrive even if its file cannot."""
     try:
         return fetch(source)
-    except Exception:
+    except Exception as exc:
+        print(f"warning: an exception has only the path of {path}: {exc}", file=sys.stderr)
         return File(path)
 
 

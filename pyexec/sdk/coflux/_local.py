@@ -193,6 +193,8 @@ class Local:
         # Loaders of the results that 'coflux fix' has fetched, by id.
         self.results: dict[str, Callable[[], Any]] = {}
         self.remote_assets: dict[str, Mesh] = {}  # by asset id or blob key
+        # The mesh that has sent the exception which is being rebuilt, and so has its files.
+        self.error_source: contextvars.ContextVar[Mesh] = contextvars.ContextVar("coflux_source")
         self.states = LocalStates()
         # The checkpoints of the current call, by name.
         self.checkpoints: contextvars.ContextVar[dict[str, Any]] = contextvars.ContextVar(
@@ -313,6 +315,8 @@ class Local:
 
     def _get_asset(self, params: Mapping[str, Any]) -> dict[str, Any]:
         name = params["asset_id"]
+        if source := self.error_source.get(None):
+            self.remote_assets[name] = source
         if name in self.remote_assets:
             files = self.remote_assets[name].request("GET", f"/topics/asset/{name}")["entries"]
             self.remote_assets.update(

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"os/exec"
 	"testing"
 
 	"github.com/coflux-mesh/coflux/cmd/internal/e2e"
@@ -59,6 +60,10 @@ def asks():
     coflux.Prompt("Is {value} right?").submit(value=large())
 
 @coflux.workflow
+def refuses():
+    ends_with("file in exception")
+
+@coflux.workflow
 def check():
     sizes = set()
     for _ in range(3):
@@ -85,6 +90,14 @@ def check():
     return list(sizes)
 `
 
+const lastValueClient = `
+import coflux, last
+try:
+    coflux.Client().submit(last.refuses).result()
+except last.Refused as exc:
+    print(len(exc.args[0].read_bytes()))
+`
+
 // Each way in which a value leaves a process works if the process exits right afterward.
 func TestLargeValueAsLastAction(t *testing.T) {
 	t.Parallel()
@@ -93,4 +106,10 @@ func TestLargeValueAsLastAction(t *testing.T) {
 	n := m.Add("--repo", "flows", "--repo", "last")
 	m.Ready()
 	n.ExpectResult(e2e.SubmitNoWait(n, "last/check"), "[2100000]")
+
+	python := exec.CommandContext(t.Context(), "python3", "-B", "-c", lastValueClient)
+	python.Env = append(e2e.Environment(), "COFLUX_HOST="+n.Host(), "PYTHONPATH="+e2e.Source("pyexec/sdk")+":"+m.Code)
+	if out, err := python.CombinedOutput(); err != nil || string(out) != "2100000\n" {
+		t.Errorf("the client did not get the file of an exception: %v\n%s", err, out)
+	}
 }

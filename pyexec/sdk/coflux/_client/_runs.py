@@ -346,7 +346,7 @@ class _ProcessPoller:
                 self._complete(run, not_found(*status["reasons"]))
             elif status.get("result") is not None:
                 try:
-                    self._complete(run, _values.failure(status), status)
+                    self._complete(run, _values.failure(self._client._mesh, status), status)
                 except Exception as exc:
                     self._complete(run, exc)
             else:

@@ -298,13 +298,7 @@ def _items(
                 error = end["error"]
                 if error is None or end["reason"] != "errored":
                     raise _errors.stream_closed(end["reason"], error)
-                raise _failures.rebuild(
-                    error["type"],
-                    error["message"],
-                    end.get("exact"),
-                    _traceback(error["frames"]),
-                    end.get("where", ""),
-                )
+                raise _exception(mesh, error, end)
             for item in page["items"][::step]:
                 if stop is None or position < stop:
                     yield _value(mesh, item["value"], item.get("exact"))
@@ -322,7 +316,7 @@ def _keep_alive(finished: threading.Event, read_page: Callable[[float], Any]) ->
             pass  # the reading loop will get the same error
 
 
-def failure(run: dict[str, Any]) -> BaseException | None:
+def failure(mesh: Mesh, run: dict[str, Any]) -> BaseException | None:
     """Returns the exception of a failed run, as a waiting task would see it, or None."""
     result = run["result"]
     if result["type"] == "value":
@@ -331,14 +325,21 @@ def failure(run: dict[str, Any]) -> BaseException | None:
         return _errors.terminated(
             result["type"], None if result["type"] == "cancelled" else result.get("reason")
         )
-    error = result["error"]
-    return _failures.rebuild(
-        error["type"],
-        error["message"],
-        run.get("exact"),
-        _traceback(error["frames"]),
-        run.get("where", ""),
-    )
+    return _exception(mesh, result["error"], run)
+
+
+def _exception(mesh: Mesh, error: dict[str, Any], outcome: dict[str, Any]) -> BaseException:
+    token = _local.context.error_source.set(mesh)
+    try:
+        return _failures.rebuild(
+            error["type"],
+            error["message"],
+            outcome.get("exact"),
+            _traceback(error["frames"]),
+            outcome.get("where", ""),
+        )
+    finally:
+        _local.context.error_source.reset(token)
 
 
 def _traceback(frames: list[dict[str, Any]]) -> str:

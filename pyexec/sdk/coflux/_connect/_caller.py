@@ -103,11 +103,11 @@ class RemoteExecution(_local.FutureExecution[T_co]):
     def read(self, outcome: Outcome) -> T_co:
         if outcome["result"] is None:
             raise not_found(*outcome["reasons"])
-        if (error := _values.failure(outcome)) is not None:
+        client = self._dispatcher.client
+        if (error := _values.failure(client._mesh, outcome)) is not None:
             if "." not in getattr(error, "error_type", ".") and _CRASHED in str(error):
                 raise _errors.ExecutionCrashed(str(error).replace("EOF: ", ""))
             raise error
-        client = self._dispatcher.client
         value: T_co = _values.receive(client._mesh, outcome, client._find_workspace())
         for difference in _package_versions.pop_mismatches(failed=False):
             warnings.warn(f"{difference}, which may misread it", RuntimeWarning, stacklevel=1)

@@ -49,7 +49,7 @@ class MeshRun(Generic[T]):
         if self._outcome is None:
             self._mesh._wait_for(self)
             self._outcome = self._run._fetch_status()
-        if (error := _values.failure(self._outcome)) is not None:
+        if (error := _values.failure(client._mesh, self._outcome)) is not None:
             raise error from self._mesh._session.original_error(error) or error.__cause__
         value: T = _values.receive(client._mesh, self._outcome, client._find_workspace())
         return value
