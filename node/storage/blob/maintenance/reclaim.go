@@ -126,8 +126,10 @@ func checkClaimsKnown(v *state.View, queried []string, now int64) error {
 			return errors.New("node " + m.Name + " was upgraded in the last two hours")
 		case slices.Contains(queried, m.ID):
 		case (m.Removed || m.UnreachableSince > 0) && !isRecent(cmp.Or(m.UnreachableSince, m.RemovedAt, m.LeavingAt)):
+		case unshared != "" && m.Removed:
+			return errors.New("node " + m.Name + " has left the mesh in the last two hours, and " + unshared)
 		case unshared != "":
-			return errors.New("node " + m.Name + " has gone offline or left the mesh in the last two hours, and " + unshared)
+			return errors.New("node " + m.Name + " has been offline for less than two hours, and " + unshared)
 		case hasExecutions(v, m.ID):
 			return errors.New("node " + m.Name + " is offline, and its executions have not been abandoned yet")
 		}
