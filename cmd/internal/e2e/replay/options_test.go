@@ -25,7 +25,7 @@ var (
 	commonOptions = []string{
 		`name="renamed_$"`, `wait=True`, `cache=True`, `retries=1`, `recurrent=True`, `defer=True`, `delay=0.05`, `memo=True`,
 		`requires={"zone": "a"}`, `timeout="10m"`, `concurrency={"$": 1}`, `keep_limits=True, concurrency={"$": 1}`, `rate={"$": "100/s"}`, `needs={"seat_$": 1}`,
-		`limits={"files": 500}`, `linger=10`, `lease=30`, `secrets="PASSWORD"`, `reuse_process=True`, `streams=Streams(buffer=1)`,
+		`limits={"files": 500}`, `linger=10`, `lease=30`, `secrets="PASSWORD"`, `reuse_process=True`, `streams=Streams(buffer=1)`, `once="$"`,
 	}
 	taskOptions     = []string{`same_node=True`, `restart=False`}
 	workflowOptions = []string{
@@ -117,6 +117,9 @@ var documentedExceptions = map[string]string{
 	"crash-task task_restart":         "ExecutionCrashed",
 	"drain task_restart":              "ExecutionAbandoned",
 	"cancel task_restart":             "ExecutionCancelled",
+	"crash-task task_once":            "EffectUnknown",
+	"drain task_once":                 "EffectUnknown",
+	"cancel task_once":                "ExecutionCancelled",
 	"deploy task_recurrent":           `\[third 2\]`, // each recurrence uses the current version
 	"crash-task task_streams":         "ExecutionCrashed",
 	"drain task_streams":              "Execution(Crashed|Abandoned)",
@@ -237,6 +240,9 @@ func (x *matrix) define(kind, option string) {
 		workflowArgs = option
 	default:
 		workflowArgs += ", " + option
+	}
+	if p.name == "task_once" {
+		taskArgs = `once="$:{name}"`
 	}
 	if p.name == "task_streams" {
 		keyword = "yield"
