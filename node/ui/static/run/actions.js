@@ -133,7 +133,9 @@ export function Actions({ workspace, run, path, model, selected }) {
       onClick: () => setRepair({ step, mode: "result" }),
     },
   ];
-  const runActions = [oldCode, reuse, acceptOne, accept, rerunFailed, retry && newRun].filter(Boolean);
+  const runActions = [oldCode, reuse, acceptOne, accept, rerunFailed, retry && newRun].filter(
+    Boolean,
+  );
   const sections = [{ title: "This run", actions: runActions }];
   if (canRerun && selected && !selected.replacedBy && !selected.client) {
     sections.push({
