@@ -17,6 +17,9 @@ func (r *MoveRun) decide(d *decision) (Response, error) {
 	switch {
 	case e == nil || e.Workspace != r.Workspace:
 		return Response{}, refuse(CodeNotFound, "run %s does not exist in this workspace", r.Run)
+	case e.Result != nil && e.Result.Type == state.ResultCached && Outcome(&d.View, e.ID()) == nil:
+		first := state.ExtractRunID(e.Result.Link)
+		return Response{}, &Error{Code: CodeBadRequest, Message: "run " + r.Run + " runs no code, and only waits for the outcome of run " + first, Hint: "move that one"}
 	case e.Result != nil:
 		return Response{}, &Error{Code: CodeBadRequest, Message: "run " + r.Run + " has finished", Hint: "'coflux runs rerun' resumes it with the current code"}
 	case d.isBeingCancelled(e) || e.CleaningUp():

@@ -82,7 +82,8 @@ func (r *ClaimOnce) decide(d *decision) (Response, error) {
 	case isOwner && k.Status != state.OnceSucceeded && (!k.Partial || d.Run(e.Run).Durable):
 		return d.claimOnce(e, k, arguments), nil
 	case k.Status == state.OnceSucceeded:
-		return Response{}, d.shareOnceResult(e, k)
+		d.warnIfUndone(e, k)
+		return Response{}, d.shareOnceResult(d.Execution(e.ID()), k)
 	case k.Resumes:
 		return Response{}, d.resumeOnceOwner(e, k)
 	case !isOwner && d.Execution(k.Owner()) != nil && Outcome(&d.View, k.Owner()) == nil:
@@ -166,7 +167,7 @@ func refuseOnce(k *state.OnceKey, code, problem string) *Error {
 		err.Hint = "That call has failed. To correct its arguments, use 'coflux runs repair " + k.Owner().StepID().String() + " --arg POSITION=VALUE'. " + err.Hint
 	}
 	if code == CodeOnceUnknown {
-		err.Hint = "If it had, provide its result with 'coflux runs repair " + k.Owner().StepID().String() + " --value VALUE'. " + err.Hint
+		err.Hint = "If it has had its effect, provide its result with 'coflux runs repair " + k.Owner().StepID().String() + " --value VALUE'. " + err.Hint
 	}
 	return err
 }
@@ -233,6 +234,10 @@ func (d *decision) resumeOnceOwner(e *state.Execution, k *state.OnceKey) error {
 		if isGone && owner.Code == "" {
 			return refuseOnce(k, CodeOnceRefused, "was used by a run that failed, and whose workflow no longer exists")
 		}
+		if DiscardsHandledFailure(&d.View, owner) {
+			return &Error{Code: CodeOnceRefused, Message: "the key " + strconv.Quote(k.Key) + " was used by run " + owner.Run + ", which has handled the failure of a step that has run again since",
+				Hint: "It would now take another branch, and keep the calls that it made because of that failure. To accept that, run: coflux runs rerun " + owner.Run}
+		}
 		resumed, refusal, err := d.resumeRun(&RerunStep{Workspace: e.Workspace, SameVersion: isGone}, owner.Run)
 		if err != nil {
 			return err
@@ -267,6 +272,9 @@ func (d *decision) joinOnce(e *state.Execution, k *state.OnceKey, first *state.E
 func (d *decision) settleOnce(e *state.Execution, continues bool) {
 	if d.OnceKeyCount() == 0 || e.Result.Link != "" || e.Step == 1 && hasContinued(&d.View, e.Run) {
 		return
+	}
+	if e.Step == 1 && !continues {
+		d.markUndoneKeys(e)
 	}
 	steps := []state.StepID{e.ID().StepID()}
 	if first := firstRunID(d.Run(e.Run)); e.Step == 1 && first != "" { // it shares this outcome

@@ -149,7 +149,7 @@ func (d *decision) recordNotRepeated(c *stepCall, e *state.Execution) {
 		d.Put(&step)
 	}
 	if c.Replay.Execution == "" { // otherwise the caller has handled the failure
-		d.warn(c.caller, fmt.Sprintf("Attempt %d did not call %s again: it has restart=False, and may already have had its effect. "+
+		d.warn(c.caller, fmt.Sprintf("Attempt %d did not call %s again: it was called with restart=False or once=, and may already have had its effect. "+
 			"While step %s has no result, either provide one with 'coflux runs repair %[3]s --value VALUE', or, if it had no effect, run 'coflux runs rerun %[3]s', and then rerun the workflow.",
 			c.caller.Attempt, c.Target, e.ID().StepID()))
 	}

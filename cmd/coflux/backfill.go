@@ -214,7 +214,7 @@ func (a *app) watchBackfill(ctx context.Context, c *client.Client, r client.Sche
 			fmt.Fprintln(a.stdout)
 		}
 		if len(progress.Failed) > 0 {
-			return clierr.WithHint(clierr.Failed(fmt.Errorf("%s failed", human.Count(len(progress.Failed), "run"))), "repeat the same command to rerun them; 'coflux schedules inspect "+r.Name+"' lists their values")
+			return clierr.WithHint(clierr.Failed(fmt.Errorf("%s failed", human.Count(len(progress.Failed), "run"))), "'coflux schedules inspect "+r.Name+"' lists them. Once the cause is fixed, repeat the same command to rerun them")
 		}
 		return nil
 	}

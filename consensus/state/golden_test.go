@@ -166,7 +166,7 @@ func schema4Rows() []Row {
 
 func schema5Rows() []Row {
 	return []Row{
-		&OnceKey{Workspace: "W1", Key: "charge:7", Arguments: "ab", Status: OnceSucceeded, UsedAt: 3, Execution: "R1:2:1", Target: "charge", Resumes: true, IdempotencyKey: "cd", Partial: true, Value: &Value{Data: []byte("1")}},
+		&OnceKey{Workspace: "W1", Key: "charge:7", Arguments: "ab", Status: OnceSucceeded, UsedAt: 3, Execution: "R1:2:1", Target: "charge", Resumes: true, IdempotencyKey: "cd", Partial: true, MaybeUndone: true, Value: &Value{Data: []byte("1")}},
 		&Execution{Run: "R1", Step: 1, Attempt: 2, Facts: &Facts{KeyRead: true, Claimed: true, Raised: ErrorTimeout, CancelledBy: "R1:2:1", CleanupFailed: true}},
 		&Run{ID: "R1", Accepted: []string{"2-0123456789"}},
 		&Deployment{Workspace: "W1", Name: "shop", FailedAt: map[string]int64{"shop@1": 3}},

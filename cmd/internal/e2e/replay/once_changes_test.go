@@ -56,7 +56,43 @@ def saga(log):
     except AssertionError:
         charge(log, -1)
         raise
+
+@task(once="deposit:{log}")
+def deposit(log):
+    note(log, "deposit")
+
+@workflow
+def deposits(log, refunds):
+    deposit(log)
+    try:
+        courier(log)
+    except AssertionError:
+        refunds and charge(log, -1)
+        raise
+
+@workflow(once="saga:{log}")
+def saga_with_key(log):
+    deposits.fn(log, True)
 `
+
+// A later run says so if it builds on an effect that may have been undone, and only then.
+func TestOnceAfterRefund(t *testing.T) {
+	t.Parallel()
+	n, deploy, log := startAdviceMesh(t)
+	deploy(adviceSource(1) + editPattern.ReplaceAllString(onceEdits, "${1}"))
+	for _, refunds := range []string{"true", "false"} {
+		n.AwaitFailure(e2e.SubmitNoWait(n, "shop/deposits", log(refunds), refunds), "AssertionError")
+		o := n.CLI("submit", "shop/deposits", log(refunds), refunds)
+		if warned := strings.Contains(o.Stderr, "coflux once forget 'deposit:"); warned != (refunds == "true") {
+			t.Errorf("refunds=%s: got %s", refunds, o)
+		}
+	}
+
+	first := e2e.SubmitNoWait(n, "shop/saga_with_key", log("key"))
+	n.AwaitFailure(first, "AssertionError")
+	n.ExpectCLI("", "runs", "rerun", first+":courier")
+	n.AwaitFailure(e2e.SubmitNoWait(n, "shop/saga_with_key", log("key")), "coflux runs rerun "+first)
+}
 
 // No edit of a task's options repeats an effect whose outcome is unknown.
 func TestOnceUnderChange(t *testing.T) {
