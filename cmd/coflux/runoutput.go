@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -20,6 +21,9 @@ type runOutput struct {
 	mu     sync.Mutex      // guards the fields below
 	query  client.LogQuery // fetches the lines after those already read
 	lines  []outputLine    // not yet returned by take
+	// warnings are those of the finished workflow, and logged the warnings among its lines.
+	warnings []string
+	logged   map[string]bool
 }
 
 // outputLine is one line that an execution logged or printed.
@@ -30,7 +34,7 @@ type outputLine struct {
 }
 
 func newOutput(c *client.Client, workspace, run string) *runOutput {
-	return &runOutput{client: c, query: client.LogQuery{Run: run, Workspaces: []string{workspace}}}
+	return &runOutput{client: c, logged: map[string]bool{}, query: client.LogQuery{Run: run, Workspaces: []string{workspace}}}
 }
 
 // follow reads new lines until stop is called or ctx is done. A failure to follow the log does not
@@ -62,10 +66,29 @@ func (o *runOutput) add(ctx context.Context, page client.LogPage) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.lines = append(o.lines, lines...)
+	for _, l := range lines {
+		if l.level == slices.Index(levelNames, "warning") && len(o.logged) < maxLoggedWarnings {
+			o.logged[l.text] = true
+		}
+	}
 	if page.Cursor != nil {
 		o.query.After = *page.Cursor
 	}
 	return nil
+}
+
+// maxLoggedWarnings limits the memory that is spent on not printing a warning twice.
+const maxLoggedWarnings = 1000
+
+// printUnloggedWarnings prints the warnings of a finished workflow that its output has not shown.
+func (a *app) printUnloggedWarnings(o *runOutput) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for _, text := range o.warnings {
+		if text != o.shown && !o.logged[text] {
+			a.logf("warning: %s", printable(text))
+		}
+	}
 }
 
 // outputTimeout is how long the command waits for the next page of a run's output before it shows

@@ -121,11 +121,13 @@ func (o *submitOptions) run(ctx context.Context, a *app, args []string) error {
 		a.logf("%s", a.webURL(c, "run", submitted.RunID))
 	}
 	o.noWait = o.noWait || o.at != "" && !o.result
-	if len(o.refresh.tasks) > 0 && !o.noWait && !a.json() && (o.result || !a.stdoutTTY) { // the tree shows them itself
-		defer a.printWarnings(ctx, c, workspace, execution{run: submitted.RunID, step: 1}, 1)
-	}
 	output := newOutput(c, workspace, submitted.RunID)
 	output.shown = submitted.Warning
+	if len(o.refresh.tasks) > 0 && !o.noWait && !a.json() && (o.result || !a.stdoutTTY) { // the tree shows them itself
+		defer a.printWarnings(ctx, c, workspace, execution{run: submitted.RunID, step: 1}, 1)
+	} else {
+		defer a.printUnloggedWarnings(output)
+	}
 	switch {
 	case o.noWait && a.json():
 		return a.printJSONValue(submitted)

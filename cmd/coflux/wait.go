@@ -123,6 +123,9 @@ func (a *app) awaitRoot(ctx context.Context, c *client.Client, workspace, run st
 		case err != nil:
 			return nil, fmt.Errorf("failed to get run: %w", err)
 		case status.Done && status.Result != nil:
+			if output != nil {
+				output.warnings = status.Warnings
+			}
 			return status.Result, nil
 		}
 	}

@@ -87,6 +87,9 @@ func (s *Server) awaitRun(w http.ResponseWriter, r *http.Request, params *apityp
 		runView, result, err := s.outcome(ctx, v, params.WorkspaceID, id)
 		if result != nil {
 			doc = apitype.AwaitedDoc{Done: true, Index: v.Index(), Result: newResultDoc(runView, result)}
+			if run, ok := findVisibleRun(runView, params.WorkspaceID, id); ok {
+				doc.Warnings = run.latest(runView, 1).Warnings
+			}
 		}
 		return doc.Done, err
 	})

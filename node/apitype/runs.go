@@ -314,6 +314,8 @@ type Awaited struct {
 	Reasons []string `json:"reasons"`
 	// Questions lists the ids of the inputs that the run waits for.
 	Questions []string `json:"questions"`
+	// Warnings are those of the workflow's last attempt, once it has finished.
+	Warnings []string `json:"warnings,omitempty"`
 }
 
 // AwaitedDoc is the server's form of [Awaited], the response of GET /api/await_run.
@@ -325,6 +327,8 @@ type AwaitedDoc struct {
 	Reasons []string `json:"reasons,omitempty"`
 	// Questions are the inputs that the run waits for.
 	Questions []string `json:"questions,omitempty"`
+	// Warnings are those of the workflow's last attempt, once it has finished.
+	Warnings []string `json:"warnings,omitempty"`
 }
 
 // AwaitedRuns is the response of POST /api/await_runs.
