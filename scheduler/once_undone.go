@@ -9,21 +9,29 @@ import (
 )
 
 // A key cannot know that its effect was undone, as by a refund. But a run shows when that is possible:
-// it has made a call in its clean-up, or after another call had failed.
+// it has made a call in its clean-up, after another call had failed, or before its own exception.
 
 // maxUndoneKeys is the maximum number of keys that one run marks, which limits the size of a log entry.
 const maxUndoneKeys = 1000
 
 // markUndoneKeys marks the keys whose effects a run may have undone, once its root has ended.
 func (d *decision) markUndoneKeys(root *state.Execution) {
-	calledAt, ok := d.lastCompensation(root.Run)
-	if !ok {
+	compensation := d.lastCompensation(root)
+	if compensation == nil {
 		return
 	}
 	marked := 0
 	for _, call := range effectsOf(&d.View, d.Step(root.ID().StepID())) {
-		for _, old := range slices.Collect(d.OnceKeysByStep(call.ID())) {
-			if old.Status != state.OnceSucceeded || old.MaybeUndone || old.UsedAt > calledAt || call.Cleanup || call.ID() == root.ID().StepID() {
+		e := d.LatestAttempt(call.ID())
+		if call.ID() == root.ID().StepID() || call.Cleanup || e.Result == nil || e.Result.Type != state.ResultSpawned && e.CompletedAt > compensation.CreatedAt {
+			continue
+		}
+		owner := call.ID()
+		if first, ok := state.ParseExecutionID(e.Result.Link); ok && e.Result.Type == state.ResultCached {
+			owner = first.StepID()
+		}
+		for _, old := range slices.Collect(d.OnceKeysByStep(owner)) {
+			if old.Status != state.OnceSucceeded || old.MaybeUndone {
 				continue
 			}
 			k := *old
@@ -36,34 +44,34 @@ func (d *decision) markUndoneKeys(root *state.Execution) {
 	}
 }
 
-// lastCompensation returns the time of the last call of a run that may undo others.
-func (d *decision) lastCompensation(run string) (calledAt int64, ok bool) {
-	failedAt, failedStep := int64(math.MaxInt64), 0
-	var last *state.Step
-	for s := range d.Steps(run) {
+// lastCompensation returns the last call of a run that may undo others, or nil.
+func (d *decision) lastCompensation(root *state.Execution) *state.Step {
+	const never = math.MaxInt64
+	failedAt := int64(never)
+	var compensation, last *state.Step
+	for s := range d.Steps(root.Run) {
 		e := d.LatestAttempt(s.ID())
 		if s.Number == 1 || e == nil {
 			continue
 		}
+		if last = s; s.Cleanup || s.CreatedAt >= failedAt {
+			compensation = s
+		}
 		if outcome := Outcome(&d.View, e.ID()); outcome != nil && outcome.Type.Failed() {
-			if at := max(e.CompletedAt, Last(&d.View, e.ID()).CompletedAt); at < failedAt {
-				failedAt, failedStep = at, s.Number
-			}
-		}
-		if s.Cleanup || s.Number != failedStep && s.CreatedAt >= failedAt {
-			last = s
+			failedAt = min(failedAt, max(e.CompletedAt, Last(&d.View, e.ID()).CompletedAt))
 		}
 	}
-	if last == nil {
-		return 0, false
+	// The run does not show when the workflow's own exception was first raised.
+	if r := root.Result; failedAt == never && r.Error != nil && !r.Lost() && r.Error.Type != ErrorNondeterminism {
+		return last
 	}
-	return last.CreatedAt, true
+	return compensation
 }
 
 // warnIfUndone warns a call in another run that it gets the result of an effect that may have been undone.
 func (d *decision) warnIfUndone(e *state.Execution, k *state.OnceKey) {
 	if k.MaybeUndone && k.Owner().Run != e.Run {
-		d.warn(d.LatestAttempt(state.StepID{Run: e.Run, Number: 1}), fmt.Sprintf("%s did not run, and has the result of step %s. More calls were made there after a failure or in a clean-up. If they have undone its effect, as a refund does, run: coflux once forget %s",
+		d.warn(d.LatestAttempt(state.StepID{Run: e.Run, Number: 1}), fmt.Sprintf("%s did not run, and has the result of step %s. A run that used this result has made more calls around a failure or in a clean-up. If they have undone its effect, as a refund does, run: coflux once forget %s",
 			e.Target, k.Owner().StepID(), shellQuote(k.Key)))
 	}
 }

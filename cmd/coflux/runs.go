@@ -242,7 +242,7 @@ func showResult(ctx context.Context, a *app, args []string) error {
 	case err != nil:
 		return err
 	case x.Result == nil, e.step <= 1 && x.Result.Type == client.ResultSpawned && x.Result.Open(), // it has continued as new
-		!a.json() && x.Result.Type == client.ResultCached && x.Result.Open(): // it shares the outcome of another call
+		x.Result.Type == client.ResultCached && x.Result.Open() && (!a.json() || e.step <= 1 && e.task == ""): // it shares the outcome of another call
 		return clierr.WithHint(clierr.Failed(fmt.Errorf("no result yet")), fmt.Sprintf("'coflux runs inspect --wait %s' waits for it", e.run))
 	case a.json(): // the JSON includes the outcome, and scripts expect status 0
 		return a.printJSON(x.Result.Raw)
@@ -250,6 +250,9 @@ func showResult(ctx context.Context, a *app, args []string) error {
 		err = a.printStream(ctx, c, workspace, resultStream(x.Result))
 	default:
 		err = a.printResult(ctx, c, x.Result, e)
+	}
+	for _, warning := range x.Warnings {
+		a.logf("warning: %s", printable(warning))
 	}
 	if err == nil && runview.State(x) == "failed" {
 		return errQuiet

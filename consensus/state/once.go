@@ -23,7 +23,7 @@ type OnceKey struct {
 	IdempotencyKey string `codec:"i,omitempty"`
 	// Partial reports that it has failed after calls that only its own step would not repeat.
 	Partial bool `codec:"p,omitempty"`
-	// MaybeUndone reports that it has succeeded, and that its run has then made calls that may undo it.
+	// MaybeUndone reports that it has succeeded, and that a run has then made calls that may undo it.
 	MaybeUndone bool `codec:"u,omitempty"`
 	// Value is the result. It is nil if that is large or refers to other data, and so is only stored
 	// in its run.

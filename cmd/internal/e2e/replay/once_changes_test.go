@@ -70,6 +70,14 @@ def deposits(log, refunds):
         refunds and charge(log, -1)
         raise
 
+@workflow
+def refunds_second(log):
+    deposit(log)
+    assert not first(log + ".1")
+    if first(log + ".2"):
+        charge(log, -1)
+        raise ValueError
+
 @workflow(once="saga:{log}")
 def saga_with_key(log):
     deposits.fn(log, True)
@@ -85,6 +93,17 @@ func TestOnceAfterRefund(t *testing.T) {
 		o := n.CLI("submit", "shop/deposits", log(refunds), refunds)
 		if warned := strings.Contains(o.Stderr, "coflux once forget 'deposit:"); warned != (refunds == "true") {
 			t.Errorf("refunds=%s: got %s", refunds, o)
+		}
+	}
+
+	n.AwaitFailure(e2e.SubmitNoWait(n, "shop/refunds_second", log("second")), "AssertionError")
+	second := e2e.SubmitNoWait(n, "shop/refunds_second", log("second"))
+	n.AwaitFailure(second, "ValueError")
+	third := e2e.SubmitNoWait(n, "shop/refunds_second", log("second"))
+	n.ExpectResult(third, "null")
+	for _, run := range []string{second, third} {
+		if o := n.CLI("runs", "result", run); strings.Contains(o.Stderr, "coflux once forget") != (run == third) {
+			t.Errorf("only the run after the refund must warn: %s", o)
 		}
 	}
 
