@@ -76,6 +76,16 @@ var adviceCases = []adviceCase{
 	{"fixed_and_crashed", "checkout(log); ship(log<|, 'van'>) if FIXED else courier(log); FIXED and first(log + '.crash') and os.kill(os.getpid(), 9); transfer(log, 2)", "", nil, "charge 1, transfer 1, ship van, transfer 2"},
 	{"added", "<|check(log); >transfer(log, <1|2>); courier(log)", "now: +check", []string{acceptCommand, reuseCommand}, "transfer 1, check, courier"},
 	{"replaced", "charge(log, <1|2>); courier(log); charge(log, 3)", "now: +charge", []string{acceptCommand}, "charge 1, charge 2, courier, charge 3"},
+	{"nested_loops", `courier(log)
+    outer, inner = coflux.Checkpoint("outer", default=0), coflux.Checkpoint("inner", default=0)
+    while (n := outer.get()) < 2:
+        check(log)
+        while inner.get() <= n:
+            charge(log, 1)
+            inner.set(n + 1)
+        outer.set(n + 1)
+        coflux.flush()
+        first(log + ".crash") and os.kill(os.getpid(), 9)`, "", nil, "courier, check, charge 1, check, charge 1"},
 	{"removed", "<transfer(log, 1); |>courier(log); check(log)", "", nil, "transfer 1, courier, check"},
 	{"rekeyed", "coflux.send_event(log[-90:], 1); coflux.<wait_for_event(log[-90:], timeout=9)|next_event('other', timeout=9).poll(0)>; courier(log)", "received its event", []string{acceptCommand}, "courier"},
 	{"polling", "charge(log, <1|2>); first(log + '.poll') and coflux.suspend(0.01); courier(log)", "before: charge", []string{`runs rerun --same-version R\w+`}, "charge 1, courier"},

@@ -73,6 +73,7 @@ class Iterations:
         self._may_lose_state = False  # a loop has state that a replay might lose
         self._expiring: list[Event] = []  # sleeps that the next completed iteration drops
         self._called = False  # whether a call was made since the last write
+        self._skipped = 0, 0  # the range of requests in the latest record of a write
         # Checkpoints that a replay would read after their update, and therefore update twice.
         self._updated_mid_iteration: set[str] = set()
         self._lost_variables: set[str] = set()  # variables that a replay would lose
@@ -216,10 +217,15 @@ class Iterations:
 
     def _skipped_since(self, requests: Iterable[int]) -> list[dict[str, Any]]:
         """Returns a record that a replay may skip the calls from the first of these requests on."""
-        if not self._called:
+        first, end = self._skipped
+        if self._called:
+            end = self._channel.next_request
+        start = min(requests, default=end)
+        # Without a new call, only the write of an outer loop adds to the latest record.
+        if not self._called and start >= first:
             return []
-        self._called, end = False, self._channel.next_request
-        return [{"kind": "checkpoint", "value": min(requests, default=end), "request": end}]
+        self._called, self._skipped = False, (start, end)
+        return [{"kind": "checkpoint", "value": start, "request": end}]
 
     def _blocks(self, name: str) -> list[tuple[FrameType, Block]]:
         """Returns the blocks around a write that its checkpoint controls, the innermost first."""
