@@ -262,6 +262,9 @@ func (c *ChangedCall) addEffects(v *state.View, run string, steps []int, isOld b
 			if !isOld && c.Failed && !e.keyRead && !e.exclusive { // its arguments may come from a call with memo=False
 				continue
 			}
+			if e.ID() != s.ID() && !e.declared && isMeantToRepeat(v, e.Step) {
+				continue
+			}
 			found, c.Exclusive = true, c.Exclusive || isOld && e.exclusive
 			if e.Target == c.Target || slices.Contains(c.Nested, e.Target) && !e.declared {
 				continue
@@ -275,6 +278,11 @@ func (c *ChangedCall) addEffects(v *state.View, run string, steps []int, isOld b
 		}
 	}
 	return found
+}
+
+// isMeantToRepeat reports whether a call of a durable run has memo=False.
+func isMeantToRepeat(v *state.View, s *state.Step) bool {
+	return s.MemoKey == "" && s.Number > 1 && s.Item == nil && v.Run(s.Run).Durable
 }
 
 // takesOnlyStableHandles reports whether the arguments of a step include no stream, and no handle

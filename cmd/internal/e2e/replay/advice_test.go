@@ -50,6 +50,16 @@ def checkout(log):
     <transfer(log, 1)|pass>
 
 
+@task(memo=False)
+def poll():
+    pass
+
+
+@task
+def polls_then_fails(log, version):
+    poll(); courier(log)
+
+
 @task
 def letter(log, n):
     assert n != 70
@@ -86,6 +96,7 @@ var adviceCases = []adviceCase{
         outer.set(n + 1)
         coflux.flush()
         first(log + ".crash") and os.kill(os.getpid(), 9)`, "", nil, "courier, check, charge 1, check, charge 1"},
+	{"polled", "polls_then_fails(log, <1|2>)", "", nil, "courier"},
 	{"removed", "<transfer(log, 1); |>courier(log); check(log)", "", nil, "transfer 1, courier, check"},
 	{"rekeyed", "coflux.send_event(log[-90:], 1); coflux.<wait_for_event(log[-90:], timeout=9)|next_event('other', timeout=9).poll(0)>; courier(log)", "received its event", []string{acceptCommand}, "courier"},
 	{"polling", "charge(log, <1|2>); first(log + '.poll') and coflux.suspend(0.01); courier(log)", "before: charge", []string{`runs rerun --same-version R\w+`}, "charge 1, courier"},
