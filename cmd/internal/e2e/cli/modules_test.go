@@ -219,8 +219,11 @@ func TestOutdatedCodeInRunLog(t *testing.T) {
 			if server == "worker" {
 				return // the node does not see its files
 			}
+			if o := n.CLI("runs", "check", run); !strings.Contains(o.Stdout, ": unknown") || strings.Count(o.Stderr, want) != 1 {
+				t.Errorf("want an unknown result, and one warning: %s", o)
+			}
 			for _, o := range []e2e.Output{rerun, n.CLI("submit", "jobs/job"), n.CLI("submit", "--result", "jobs/job"),
-				n.CLI("runs", "check", run), n.CLI("runs", "repair", run+":1", "--arg", "n=1", "--yes", "--no-wait")} {
+				n.CLI("runs", "repair", run+":1", "--arg", "n=1", "--yes", "--no-wait")} {
 				if o.Status != 0 || strings.Count(o.Stderr, want) != 1 {
 					t.Errorf("want one warning: %s", o)
 				}

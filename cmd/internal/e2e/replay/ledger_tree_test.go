@@ -29,7 +29,9 @@ type statement struct {
 	// variant distinguishes the arguments of a call, the wording of a question, or the key of an event.
 	variant int
 	// usesData is set if the call's arguments include a lookup and an argument of the workflow.
-	usesData   bool
+	usesData bool
+	// passesData is set if it did so in the original program, so that a removal changes no other call.
+	passesData bool
 	isWorkflow bool
 	body       []*statement
 }
@@ -53,6 +55,9 @@ type treeBuilder struct {
 func newTree(seed int, r *rand.Rand) *tree {
 	b := &treeBuilder{tree: &tree{seed: seed, isAsync: r.IntN(4) == 0, tasks: map[string]string{}}, rand: r}
 	b.root = &statement{kind: groupStatement, name: "main", isWorkflow: true, body: append(b.block(0), b.call())}
+	for _, s := range b.root.all() {
+		s.passesData = slices.ContainsFunc(s.all(), func(s *statement) bool { return s.usesData })
+	}
 	return b.tree
 }
 
@@ -170,7 +175,7 @@ func writeBlock(out *strings.Builder, body []*statement, indent string, isAsync 
 		return function + "(ledger, " + arguments + ")"
 	}
 	for _, s := range body {
-		data := map[bool]string{true: "data", false: "''"}[slices.ContainsFunc(s.all(), func(s *statement) bool { return s.usesData })]
+		data := map[bool]string{true: "data", false: "''"}[s.passesData || slices.ContainsFunc(s.all(), func(s *statement) bool { return s.usesData })]
 		effect := call(s.task, fmt.Sprintf("%q, %d, %s", s.name, s.variant, map[bool]string{true: "data", false: "''"}[s.usesData]))
 		switch s.kind {
 		case callStatement:
