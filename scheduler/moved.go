@@ -115,7 +115,8 @@ func equalArguments(a, b []state.Value) bool {
 // isLeftBehind reports whether a step with an effect will not be called again by the code from a log
 // time on: a result that contains it was reused, or its caller has finished without it.
 func (d *decision) isLeftBehind(s *state.Step, since int64) bool {
-	if _, ok := effectOf(&d.View, s); !ok || s.MemoKey == "" {
+	isEffect := func(e effect) bool { return e.declared || !isMeantToRepeat(&d.View, e.Step) }
+	if s.MemoKey == "" || !slices.ContainsFunc(effectsOf(&d.View, s), isEffect) && !d.callerWentOn(s) {
 		return false
 	}
 	for range d.Linked(d.LatestAttempt(s.ID()).ID()) { // another call has taken its result
@@ -134,6 +135,21 @@ func (d *decision) isLeftBehind(s *state.Step, since int64) bool {
 		}
 		outer = d.Step(parent.ID().StepID())
 	}
+}
+
+// callerWentOn reports whether the caller of a failed step has succeeded, or made a call after the failure.
+func (d *decision) callerWentOn(s *state.Step) bool {
+	caller := parentOf(&d.View, s.ID())
+	if caller.Result != nil && caller.Result.Type == state.ResultValue {
+		return true
+	}
+	failed := Last(&d.View, state.ExecutionID{Run: s.Run, Step: s.Number, Attempt: 1})
+	for later := range d.Children(caller.ID()) {
+		if failed != nil && later.Number > s.Number && later.CreatedAt >= failed.CompletedAt {
+			return true
+		}
+	}
+	return false
 }
 
 // wasReusedSince reports whether an attempt from a log time on has received a result of the step.

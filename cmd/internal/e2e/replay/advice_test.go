@@ -50,6 +50,24 @@ def checkout(log):
     <transfer(log, 1)|pass>
 
 
+@workflow(strict=True)
+def handles(log):
+    try:
+        <courier(log + "2")|pass>
+    except AssertionError:
+        charge(log, -1)
+
+
+@task
+def captures(log):
+    capture(log)
+
+
+@task
+def wraps(log):
+    <captures(log)|pass>
+
+
 @task(memo=False)
 def poll():
     pass
@@ -82,6 +100,8 @@ var adviceCases = []adviceCase{
 	{"lost", "capture(log<|, 60>)", "read its idempotency key", []string{reuseCommand}, "capture"},
 	{"moved", "checkout(log); <|transfer(log, 1); >courier(log)", "checkout made earlier", []string{reuseCommand}, "charge 1, transfer 1, courier"},
 	{"moved_and_changed", "checkout(log); <|transfer(log, 2); >courier(log)", "It may have moved here", []string{acceptCommand}, "charge 1, transfer 1, transfer 2, courier"},
+	{"moved_handled", "handles(log); <|courier(log + '2'); >courier(log)", "handles made earlier", []string{`runs rerun --same-version R\w+`}, "charge -1, courier"},
+	{"moved_failed", "wraps(log); <|captures(log)>", "wraps made earlier", []string{`runs rerun --same-version R\w+`}, "capture"},
 	{"after_nested", "checkout(log); courier(log); transfer(log, 2)", "", nil, "charge 1, transfer 1, courier, transfer 2"},
 	{"fixed_and_crashed", "checkout(log); ship(log<|, 'van'>) if FIXED else courier(log); FIXED and first(log + '.crash') and os.kill(os.getpid(), 9); transfer(log, 2)", "", nil, "charge 1, transfer 1, ship van, transfer 2"},
 	{"added", "<|check(log); >transfer(log, <1|2>); courier(log)", "now: +check", []string{acceptCommand, reuseCommand}, "transfer 1, check, courier"},
@@ -205,7 +225,9 @@ func TestSuggestedCommands(t *testing.T) {
 		if c.stops == "" {
 			n.ExpectCLI("", "runs", "rerun", run)
 		} else {
-			n.ExpectFailure("repeats", "runs", "check", run)
+			if c.name != "moved_handled" && c.name != "moved_failed" { // a check does not look inside other calls
+				n.ExpectFailure("repeats", "runs", "check", run)
+			}
 			n.ExpectFailure(c.stops, "runs", "rerun", run)
 		}
 		for _, command := range c.commands {
