@@ -251,9 +251,6 @@ func showResult(ctx context.Context, a *app, args []string) error {
 	default:
 		err = a.printResult(ctx, c, x.Result, e)
 	}
-	for _, warning := range x.Warnings {
-		a.logf("warning: %s", printable(warning))
-	}
 	if err == nil && runview.State(x) == "failed" {
 		return errQuiet
 	}

@@ -102,7 +102,7 @@ func TestOnceAfterRefund(t *testing.T) {
 	third := e2e.SubmitNoWait(n, "shop/refunds_second", log("second"))
 	n.ExpectResult(third, "null")
 	for _, run := range []string{second, third} {
-		if o := n.CLI("runs", "result", run); strings.Contains(o.Stderr, "coflux once forget") != (run == third) {
+		if o := n.CLI("runs", "inspect", run); strings.Contains(o.Stdout, "coflux once forget") != (run == third) {
 			t.Errorf("only the run after the refund must warn: %s", o)
 		}
 	}
