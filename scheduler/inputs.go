@@ -186,10 +186,11 @@ func (d *decision) findInput(caller *state.Execution, key string, find func(run,
 	return nil
 }
 
-// wasReworded reports whether an input was created by other code than the caller's.
+// wasReworded reports whether an input was created by another version of the caller's function.
 func (d *decision) wasReworded(in *state.Input, caller *state.Execution) bool {
 	id, _ := state.ParseExecutionID(in.Execution)
-	return codeDiffers(d.Execution(id), caller)
+	asker := d.Execution(id)
+	return asker.Module == caller.Module && asker.Target == caller.Target && codeDiffers(asker, caller)
 }
 
 // matches reports whether in asks the same question as r. The title, actions and initial answer may
