@@ -172,6 +172,9 @@ func (p *Pool) Unload(name string) bool {
 	return true
 }
 
+// ErrUnloaded is returned by Run if a job's deployed code is not loaded.
+var ErrUnloaded = errors.New("is no longer served on this node")
+
 // codebaseOf returns the codebase that contains a job's module. p.mu must be held.
 func (p *Pool) codebaseOf(job Job) (*codebase, error) {
 	if job.Code == "" {
@@ -180,7 +183,7 @@ func (p *Pool) codebaseOf(job Job) (*codebase, error) {
 	if c := p.deployed[job.Code]; c != nil {
 		return c, nil
 	}
-	return nil, fmt.Errorf("code %s is no longer served on this node", job.Code)
+	return nil, fmt.Errorf("code %s %w", job.Code, ErrUnloaded)
 }
 
 // codebases returns all codebases, the pool's own first. p.mu must be held.

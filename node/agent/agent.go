@@ -93,6 +93,9 @@ type Config struct {
 	// OutdatedWarning returns a warning if the files of one of the agent's own modules are newer than
 	// the code that it serves, or "". May be nil.
 	OutdatedWarning func(module string) string
+	// LoadCode imports deployed code that has been unloaded, and keeps it until release is called. May
+	// be nil.
+	LoadCode func(ctx context.Context, code string) (release func(), err error)
 	// Saturated reports whether the machine has no CPU time to spare. May be nil.
 	Saturated func() bool
 }

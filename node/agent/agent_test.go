@@ -143,3 +143,28 @@ func TestAgentRenewsBlobLeasesOfDelayedResult(t *testing.T) {
 		}
 	})
 }
+
+// unloadedRunner refuses jobs unless their code is loaded.
+type unloadedRunner struct {
+	slowRunner
+	loaded string
+}
+
+func (r *unloadedRunner) Run(job pyexec.Job, caller pyexec.Caller) error {
+	if job.Code != r.loaded {
+		return pyexec.ErrUnloaded
+	}
+	return r.slowRunner.Run(job, caller)
+}
+
+func TestAssignmentLoadsUnloadedCode(t *testing.T) {
+	t.Parallel()
+	runner := &unloadedRunner{slowRunner: slowRunner{callers: map[string]pyexec.Caller{}}}
+	e := &execution{a: &Agent{Config: Config{Runner: runner, LoadCode: func(_ context.Context, code string) (func(), error) {
+		runner.loaded = code
+		return func() { runner.loaded = "" }, nil
+	}}}}
+	if err := e.runJob(pyexec.Job{ExecutionID: "R:1:1", Code: "shop@1"}); err != nil || runner.callers["R:1:1"] == nil || runner.loaded != "" {
+		t.Errorf("runJob returned %v, started %v, and holds the code %q", err, runner.callers, runner.loaded)
+	}
+}

@@ -179,7 +179,7 @@ func (e *execution) start() {
 	}
 	for e.awaitAdmission() {
 		e.warnIfOutdated()
-		err := e.a.Runner.Run(job, e)
+		err := e.runJob(job)
 		if errors.Is(err, pyexec.ErrFenced) {
 			e.a.runnerFenced() // nothing was started
 			continue
@@ -191,6 +191,20 @@ func (e *execution) start() {
 		}
 		return
 	}
+}
+
+// runJob starts a job. The leader may have assigned it before it learned that its code was unloaded.
+func (e *execution) runJob(job pyexec.Job) error {
+	err := e.a.Runner.Run(job, e)
+	if !errors.Is(err, pyexec.ErrUnloaded) || e.a.LoadCode == nil {
+		return err
+	}
+	release, loadErr := e.a.LoadCode(e.ctx, job.Code)
+	if loadErr != nil {
+		return fmt.Errorf("%w: %w", err, loadErr)
+	}
+	defer release()
+	return e.a.Runner.Run(job, e)
 }
 
 // warnIfOutdated logs a warning if the module's files are newer than the code that is served. Only

@@ -52,6 +52,21 @@ func (d *deployments) discoveryOf(c *deployedCode) pyexec.Discovery {
 	return c.discovery
 }
 
+// LoadCode imports a deployed version, if it is not loaded, and keeps it until release is called.
+func (mods *Modules) LoadCode(ctx context.Context, code string) (release func(), err error) {
+	v := mods.Store.View()
+	deployment, version := v.DeploymentByCode(mods.ServedWorkspace(v), code)
+	if version == nil {
+		return nil, errors.New("its version is no longer stored")
+	}
+	_, release, err = mods.deployments.acquire(ctx, codeOf(deployment, version))
+	return release, err
+}
+
+func codeOf(d *state.Deployment, v *state.DeployedVersion) apitype.DeploymentCode {
+	return apitype.DeploymentCode{Deployment: d.Name, Bundle: v.BlobKey, Imports: v.Imports, Environment: v.Environment}
+}
+
 // acquire imports code, unless the import is done or in progress, and waits for the result. The
 // import is cancelled once the contexts of all waiters are done. The code stays loaded at least
 // until release is called.

@@ -153,7 +153,7 @@ func (d *deployments) needed(v *state.View, workspace string) map[string]apitype
 		for _, version := range deployment.Versions {
 			current := version.Number == deployment.Current().Number && deployment.Active()
 			if current || useCounts[version.Code] > 0 {
-				needed[version.Code] = apitype.DeploymentCode{Deployment: deployment.Name, Bundle: version.BlobKey, Imports: version.Imports, Environment: version.Environment}
+				needed[version.Code] = codeOf(deployment, &version)
 			}
 		}
 	}
