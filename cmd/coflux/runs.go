@@ -242,7 +242,7 @@ func showResult(ctx context.Context, a *app, args []string) error {
 	case err != nil:
 		return err
 	case x.Result == nil, e.step <= 1 && x.Result.Type == client.ResultSpawned && x.Result.Open(), // it has continued as new
-		x.Result.Type == client.ResultCached && x.Result.Open() && (!a.json() || e.step <= 1 && e.task == ""): // it shares the outcome of another call
+		!a.json() && x.Result.Type == client.ResultCached && x.Result.Open(): // it shares the outcome of another call
 		return clierr.WithHint(clierr.Failed(fmt.Errorf("no result yet")), fmt.Sprintf("'coflux runs inspect --wait %s' waits for it", e.run))
 	case a.json(): // the JSON includes the outcome, and scripts expect status 0
 		return a.printJSON(x.Result.Raw)
