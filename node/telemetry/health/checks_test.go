@@ -161,6 +161,7 @@ func TestNotesDoNotFailChecks(t *testing.T) {
 		"coflux events delete --prefix paid-": func(f *Snapshot) {
 			f.Diagnostics.Quotas = []apitype.Quota{{Kind: "events", Used: 9, Limit: 10, Consumer: "paid-", IsPrefix: true}}
 		},
+		"node c is offline":          func(f *Snapshot) { f.Diagnostics.Nodes[0].Collection = &apitype.Collection{Delay: "node c is offline"} },
 		"has no limit":               func(f *Snapshot) { f.Diagnostics.KeepDiskUnset = true },
 		"finished runs may keep":     func(f *Snapshot) { f.Diagnostics.KeepDisk = 1 << 50 },
 		"the disk of b will be full": func(f *Snapshot) { f.Mesh.Nodes[1].DiskForecast = &apitype.DiskForecast{Text: "will be full"} },

@@ -27,9 +27,12 @@ func (c checker) fullDiskRemedy() string {
 	return "free space on that disk, or keep less history with 'coflux history set'"
 }
 
-// collectionProblems reports what retention cannot read.
+// collectionProblems reports what delays the removal of old values, and what retention cannot read.
 func (c checker) collectionProblems(r *CheckResult) {
 	collection := c.collection()
+	if collection.Delay != "" {
+		r.note(nil, "leave room on the disks until this is over, or start the node if it is offline", "disk space is not freed promptly: %s", collection.Delay)
+	}
 	for _, h := range collection.Unscanned {
 		subject, remedy := (*Subject)(nil), "restore the value from a backup, or replace or delete what holds it"
 		if h.RunID != "" {
