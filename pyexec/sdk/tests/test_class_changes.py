@@ -260,6 +260,89 @@ class Migration(Case, AnyFormat):
         self.define("dataclass", body + "\n def __post_init__(self): self.total = self.net")
         self.assert_refused(stored, "'total'")
 
+    def test_field_that_construction_may_set(self):
+        dataclass = "@dataclass\nclass Price:"
+        hooks = [
+            (dataclass, "def __post_init__(self):"),
+            ("frozen slots", "def __post_init__(self):"),
+        ]
+        hooks += [(dataclass.replace("\n", "(init=False)\n"), "def __init__(self, net, tax):")]
+        if "attrs" in KINDS:
+            hooks += [("attrs", "def __attrs_post_init__(self):")]
+        if "pydantic" in KINDS:
+            hooks += [
+                ("pydantic", f"def {name}(self, *a):") for name in ("__init__", "model_post_init")
+            ]
+            validator = (
+                "@pydantic.model_validator(mode='{}')\n @classmethod\n def check(cls, self{}):"
+            )
+            hooks += [
+                ("pydantic", validator.format(*m)) for m in (("before", ""), ("wrap", ", handler"))
+            ]
+        sets = (
+            "other = self; other.total = self.net",
+            "super().__setattr__('total', 1)",
+            "self.__dict__['total'] = 1",
+            "vars(self).update(total=self.net)",
+            "[object.__setattr__(self, name, 1) for name in ('tax', 'total')]",
+            "self.fill()\n def fill(this): this.total += 1",
+            "fill(self)\ndef fill(price): price.total = 1",
+        )
+        keeps = ("assert self.total >= 0", "print(self.net)", "self.net = abs(self.total)")
+        for (kind, hook), body in itertools.product(hooks, sets + keeps):
+            with self.subTest(kind=kind, hook=hook, body=body):
+                stored = self.stored_price(kind if kind in KINDS else "dataclass")
+                self.define(kind, f"{OLD}; total: int = 0\n {hook}\n  {body}")
+                if body in sets:
+                    self.assert_refused(stored, "computes the field 'total'")
+                else:
+                    self.assertEqual(_codec.deserialize(stored).total, 0)
+
+    def test_mutable_default_that_construction_may_change(self):
+        changes = ("self.seen.append(1)", "self.seen[:] = [1]", "fill(self.seen)", "a = self.seen")
+        keeps = (
+            "assert len(self.seen) < 5",
+            "if self.seen: pass",
+            "assert self.seen is not None and 1 not in self.seen and self.seen != self",
+            "for item in self.seen: print(item)",
+        )
+        for body in changes + keeps:
+            with self.subTest(body):
+                stored = self.stored_price("dataclass")
+                self.define("dataclass", f"{OLD}; {SEEN}{HOOK}{body}")
+                if body in changes:
+                    self.assert_refused(stored, "computes the field 'seen'")
+                else:
+                    self.assertEqual(_codec.deserialize(stored).seen, [])
+
+    def test_computed_attribute_names_warn(self):
+        stored, _migration._warnings = self.stored_price("dataclass"), set()
+        self.define(
+            "dataclass", f"{OLD}; a: int = 0{HOOK}for f in fields(self): setattr(self, f.name, 1)"
+        )
+        with contextlib.redirect_stderr(io.StringIO()) as output:
+            self.assertEqual(_codec.deserialize(stored).a, 0)
+        self.assertIn("may set its new field 'a'", output.getvalue())
+
+    @unittest.skipUnless(importlib.util.find_spec("msgspec"), "needs msgspec")
+    def test_struct(self):
+        kinds = [f"import msgspec\nclass Price(msgspec.Struct{x}):" for x in ("", ", kw_only=True")]
+        bodies = ("tax: int; net: int", "net: int; discount: int = 0; tax: int = 0", "tax: int")
+        for old, new, body in itertools.product(kinds, [*kinds, "dataclass"], bodies):
+            with self.subTest(old=old, new=new, body=body):
+                key = self.key(_codec.deserialize(stored := self.stored_price(old)))
+                self.define(new, body)
+                got = _codec.deserialize(stored)
+                self.assertEqual((getattr(got, "net", 100), got.tax, self.key(got)), (100, 19, key))
+        storage = types.SimpleNamespace(allows_layouts=lambda: True)
+        options = {"keyed": True, "canonical": True, "is_call": True, "storage": storage}
+        prices = (self.define(kinds[0], body)(100, 19) for body in (OLD, bodies[0]))
+        self.assertEqual(len({self.store(price, **options)["canonical"] for price in prices}), 2)
+        stored = self.stored_price(kinds[0])
+        for body in (OLD + "; vat: int", "net: int; vat: int = 0"):
+            self.define(kinds[0], body)
+            self.assert_refused(stored, "'vat'")
+
     def test_plain_slots(self):
         def define(slots, parameters, body):
             init = f"def __init__(self, net, {parameters}):\n  self.net = net\n  {body}"

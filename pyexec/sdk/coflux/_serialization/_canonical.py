@@ -122,7 +122,8 @@ def _is_immutable(kind: Any) -> bool:
 
 def _is_positional(kind: type) -> bool:
     shape = _class_fields.shape_of(kind) if kind.__module__ != "builtins" else None
-    return shape is not None and shape[0] in (_class_fields.TUPLE, _class_fields.LIST)
+    styles = _class_fields.TUPLE, _class_fields.LIST, _class_fields.STRUCT
+    return shape is not None and shape[0] in styles
 
 
 class _Walker:

@@ -23,6 +23,8 @@ TUPLE = "tuple"  # named tuples: the values are the arguments of __new__
 LIST = "list"  # frozen dataclasses with slots: the state is a list of values
 ATTRS = "attrs"  # attrs classes with slots: the state is a dict
 MODEL = "model"  # pydantic models
+STRUCT = "struct"  # msgspec: the values are the arguments of the class
+KEYWORDS = "keywords"  # a STRUCT with keyword-only fields; not used in headers
 DICT = "dict"  # pickle's default for classes without slots
 SLOTS = "slots"  # pickle's default for classes with slots
 
@@ -58,6 +60,8 @@ def _shape(kind: Any) -> Shape | None:
         return None
     if style == TUPLE:
         return style, tuple(kind._fields)
+    if style == STRUCT:
+        return style, tuple(kind.__struct_fields__)
     if style == MODEL:
         return style, (*kind.model_fields, *kind.__private_attributes__)
     if hasattr(kind, "__attrs_attrs__"):
@@ -68,6 +72,9 @@ def _shape(kind: Any) -> Shape | None:
 
 
 def _style(kind: Any) -> str | None:
+    struct = getattr(sys.modules.get("msgspec"), "Struct", None)
+    if struct is not None and kind.__reduce__ is struct.__reduce__:
+        return STRUCT if kind.__reduce_ex__ is object.__reduce_ex__ else None
     if (
         kind.__reduce_ex__ is not object.__reduce_ex__
         or kind.__reduce__ is not object.__reduce__

@@ -6,16 +6,55 @@ The hooks are read and not run, because they may have side effects or change oth
 from __future__ import annotations
 
 import dis
-from collections.abc import Iterator
+import os
+from collections.abc import Iterable, Iterator
 from types import CodeType, FunctionType
 from typing import Any
 
 _HOOKS = ("__post_init__", "__attrs_post_init__", "model_post_init")
 
+# The instructions and built-in functions that cannot change a value. Any other use may.
+_INSPECTIONS = ("TO_BOOL", "UNARY_NOT", "GET_ITER", "CONTAINS_OP", "COMPARE_OP", "IS_OP")
+_READERS = "len bool any all sum min max sorted list tuple set frozenset dict str repr".split()
+
 
 def is_assigned(kind: type, name: str) -> bool:
-    """Reports whether a hook may assign a field."""
+    """Reports whether a hook may assign a field of self."""
     return any(("assign", name) in _accesses(code) for code in _hooks(kind))
+
+
+def may_be_set(kind: Any, name: str, aliases: set[str], except_init: bool) -> bool:
+    """Reports whether construction may set a field: on any object, or by one of its names."""
+    for code in _construction(kind):
+        if except_init and code is _code(kind.__init__):
+            continue
+        if any(s.opname == "STORE_ATTR" and s.argval == name for s in dis.get_instructions(code)):
+            return True
+        if not aliases.isdisjoint(_strings(code.co_consts)):
+            return True
+    return False
+
+
+def may_be_mutated(kind: type, name: str) -> bool:
+    """Reports whether construction does more with a field's value than to inspect it."""
+    for code in _construction(kind):
+        steps = _steps(code)
+        for index, step in enumerate(steps):
+            if step.opname == "LOAD_ATTR" and step.argval == name and not _inspects(steps, index):
+                return True
+    return False
+
+
+def sets_unknown_fields(kind: type) -> bool:
+    """Reports whether construction sets attributes whose names it computes."""
+    for code in _construction(kind):
+        steps = _steps(code)
+        for index, step in enumerate(steps):
+            following = steps[index + 1 : index + 3]
+            is_setter = step.argval in ("setattr", "__setattr__", "__dict__", "vars")
+            if is_setter and not any(later.opname == "LOAD_CONST" for later in following):
+                return True
+    return False
 
 
 def is_read(kind: type, name: str) -> bool:
@@ -50,9 +89,84 @@ def _hooks(kind: type) -> Iterator[CodeType]:
                     yield code
 
 
+def _construction(kind: type) -> Iterator[CodeType]:
+    """Yields the code that the class's authors run to construct an object.
+
+    That is the hooks, a handwritten __init__, and the methods and functions that they refer to.
+    """
+    validators = getattr(getattr(kind, "__pydantic_decorators__", None), "model_validators", ())
+    bases = [base for base in kind.__mro__ if not str(base.__module__).startswith("pydantic.")]
+
+    def methods(name: str) -> Iterator[Any]:
+        for base in bases:
+            method = vars(base).get(name)
+            method = getattr(method, "fset", None) or getattr(method, "__func__", method)
+            if name != "__init__" or not _is_generated(base, method):
+                yield method
+
+    pending = [method for name in ("__init__", *_HOOKS, *validators) for method in methods(name)]
+    seen: set[FunctionType] = set()
+    for function in pending:
+        if type(function) is not FunctionType or function in seen:
+            continue
+        seen.add(function)
+        pending.append(getattr(function, "__wrapped__", None))
+        if str(function.__globals__.get("__name__")).startswith("pydantic."):
+            continue
+        for code in _nested(function.__code__):
+            yield code
+            for name in code.co_names:
+                pending += methods(name)
+                if not _is_library(helper := function.__globals__.get(name)):
+                    pending.append(helper)
+
+
+def _is_generated(base: type, init: Any) -> bool:
+    generates = "__attrs_attrs__" in vars(base) or getattr(
+        vars(base).get("__dataclass_params__"), "init", False
+    )
+    return generates and (code := _code(init)) is not None and code.co_filename.startswith("<")
+
+
+def _is_library(function: Any) -> bool:
+    file = code.co_filename if (code := _code(function)) else ""
+    return "-packages/" in file or file.startswith(os.path.dirname(os.__file__))
+
+
+def _nested(code: CodeType) -> Iterator[CodeType]:
+    yield code
+    for constant in code.co_consts:
+        if isinstance(constant, CodeType):
+            yield from _nested(constant)
+
+
+def _strings(constants: Iterable[object]) -> Iterator[str]:
+    """Yields the strings among constants, including the names of keyword arguments."""
+    for constant in constants:
+        if isinstance(constant, str):
+            yield constant
+        elif isinstance(constant, (tuple, frozenset)):
+            yield from _strings(constant)
+
+
+def _inspects(steps: list[dis.Instruction], index: int) -> bool:
+    """Reports whether the value that an instruction loads is only tested, measured or iterated."""
+    after, then = (step.opname for step in (steps + steps[-1:])[index + 1 : index + 3])
+    if after in _INSPECTIONS or after.startswith("POP_JUMP"):
+        return True
+    if after.startswith("LOAD_") and after not in ("LOAD_ATTR", "LOAD_METHOD"):
+        return then in ("COMPARE_OP", "IS_OP", "CONTAINS_OP")
+    callee = steps[index - 2]
+    return "CALL" in after and callee.opname == "LOAD_GLOBAL" and callee.argval in _READERS
+
+
+def _steps(code: CodeType) -> list[dis.Instruction]:
+    return [s for s in dis.get_instructions(code) if s.opname not in ("PUSH_NULL", "EXTENDED_ARG")]
+
+
 def _accesses(code: CodeType) -> Iterator[tuple[str, str]]:
     """Yields what a method does with the attributes of self, and their names."""
-    steps = [s for s in dis.get_instructions(code) if s.opname not in ("PUSH_NULL", "EXTENDED_ARG")]
+    steps = _steps(code)
     branch_end = -1
     for index, step in enumerate(steps):
         if step.opcode in dis.hasjrel or step.opcode in dis.hasjabs:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import sys
+from enum import Enum
 from types import MemberDescriptorType
 
 TYPE_CHECKING = False
@@ -53,6 +54,18 @@ def validate(obj: Any, name: str, default: Any) -> Any:
     return getattr(copy, name)
 
 
+def names(kind: Any, name: str) -> set[str]:
+    """Returns the names under which a field can be passed to the constructor."""
+    field = _pydantic_fields(kind).get(name) or _declaration(kind, name)
+    aliases = (getattr(field, key, None) for key in ("alias", "validation_alias"))
+    return {name, *(alias for alias in aliases if isinstance(alias, str))}
+
+
+def is_mutable(default: Any) -> bool:
+    has_attributes = hasattr(default, "__dict__") and not callable(default)
+    return type(default).__hash__ is None or has_attributes and not isinstance(default, Enum)
+
+
 def is_argument(kind: Any, name: str) -> bool:
     """Reports whether a field is an argument of a generated constructor, which always sets it."""
     if issubclass(kind, tuple):
@@ -61,6 +74,15 @@ def is_argument(kind: Any, name: str) -> bool:
         return not name.startswith("_")
     field, code = _declaration(kind, name), getattr(kind.__init__, "__code__", None)
     return bool(field and field.init and code and code.co_filename.startswith("<"))
+
+
+def is_set_by_init(kind: Any, name: str) -> bool:
+    """Reports whether __init__ sets a field to its default, unless it is given another value."""
+    assigned, default = _slot_factory(kind, name), factory(kind, name)
+    try:
+        return assigned is not None and default is not None and assigned(None) == default(None)
+    except Exception:  # the default depends on the object
+        return False
 
 
 def is_initialized(kind: Any, name: str) -> bool:

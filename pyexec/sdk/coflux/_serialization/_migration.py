@@ -20,7 +20,7 @@ from coflux._serialization import (
     _object_state,
     _origins,
 )
-from coflux._serialization._class_fields import ATTRS, DICT, LIST, MODEL, TUPLE
+from coflux._serialization._class_fields import ATTRS, DICT, KEYWORDS, LIST, MODEL, STRUCT, TUPLE
 
 if TYPE_CHECKING:
     from coflux._serialization._class_fields import Shape
@@ -75,7 +75,7 @@ class Migrator(pickle._Unpickler):
         if (change := self._change(kind)) is None:
             _HANDLERS[pickle.NEWOBJ[0]](self)
             return
-        if change.style == TUPLE:
+        if change.style in (TUPLE, STRUCT):
             obj = change.create_tuple(arguments)
         elif arguments:
             change.restore(obj := kind.__new__(kind), TUPLE, arguments)
@@ -92,7 +92,22 @@ class Migrator(pickle._Unpickler):
         else:
             change.restore(obj, style, self.stack.pop())
 
-    dispatch: ClassVar[Any] = {**_HANDLERS, pickle.NEWOBJ[0]: _create, pickle.BUILD[0]: _build}
+    def _call(self) -> None:
+        kind, arguments = self.stack[-2:]
+        if kind is getattr(sys.modules.get("msgspec._utils"), "rebuild", None):
+            kind, arguments = arguments  # a struct with keyword-only fields, and a dict of them
+        change = self._change(kind) if isinstance(kind, type) else None
+        if change is None or not change.was_struct:
+            _HANDLERS[pickle.REDUCE[0]](self)
+        else:
+            self.stack[-2:] = [change.create_from_struct(arguments)]
+
+    dispatch: ClassVar[Any] = {
+        **_HANDLERS,
+        pickle.NEWOBJ[0]: _create,
+        pickle.BUILD[0]: _build,
+        pickle.REDUCE[0]: _call,
+    }
 
 
 class _Change:
@@ -104,6 +119,7 @@ class _Change:
         self.style, self._fields = _class_fields.shape_of(kind) or (DICT, ())
         self._slots = _class_fields.slots_of(kind)
         self._stored_fields = recorded[1] if recorded else None
+        self.was_struct = recorded is not None and recorded[0] == STRUCT
         # The fields that a stored object may need a value for.
         self._factories = {
             name: _field_defaults.factory(kind, name)
@@ -115,7 +131,9 @@ class _Change:
         self._adjusted = {
             name
             for name in self._computed
-            if _field_defaults.is_argument(kind, name) and _computed_fields.is_read(kind, name)
+            if _field_defaults.is_argument(kind, name)
+            and _computed_fields.is_read(kind, name)
+            and _computed_fields.is_assigned(kind, name)
         }
         if recorded:
             self._check_renames(*recorded)
@@ -123,7 +141,12 @@ class _Change:
     def _is_computed(self, name: str) -> bool:
         if self._recorded is None:
             return _headerless.is_computed(self._kind, name)
-        return name not in self._recorded[1] and _computed_fields.is_assigned(self._kind, name)
+        if name in self._recorded[1]:
+            return False
+        kind, names = self._kind, _field_defaults.names(self._kind, name)
+        return _computed_fields.is_assigned(kind, name) or _computed_fields.may_be_set(
+            kind, name, names, except_init=_field_defaults.is_set_by_init(kind, name)
+        )
 
     def _needs_value(self, name: str) -> bool:
         kind = self._kind
@@ -142,15 +165,16 @@ class _Change:
             if old in self._fields or new in stored:
                 continue
             problem = f"the class {self._name} has the field {new!r} in place of the stored {old!r}"
-            if style in (TUPLE, LIST) or self._factories.get(new, True) is None:
+            if style in (TUPLE, LIST, STRUCT) or self._factories.get(new, True) is None:
                 raise ClassChanged(problem, f"Keep {old!r}, and give {new!r} a default")
             if new in self._factories:
                 _warn(f"{problem}, so {new!r} gets its default")
 
     def create_tuple(self, arguments: tuple[Any, ...]) -> Any:
-        if self._recorded and self._recorded[0] != TUPLE:
+        if self._recorded and self._recorded[0] != self.style:
+            style = "named tuple" if self.style == TUPLE else "msgspec struct"
             raise ClassChanged(
-                f"the class {self._name} has become a named tuple", "Restore its former definition"
+                f"the class {self._name} has become a {style}", "Restore its former definition"
             )
         stored = self._stored_values(TUPLE, arguments)
         added = {name: self._default(name, None) for name in self._fields if name not in stored}
@@ -158,6 +182,22 @@ class _Change:
         obj = self._kind.__new__(self._kind, *(values[name] for name in self._fields))
         dropped = [name for name in stored if name not in self._fields]
         _origins.record(obj, TUPLE, self._stored_fields or (), arguments, added, dropped)
+        return obj
+
+    def create_from_struct(self, state: tuple[Any, ...] | dict[str, Any]) -> Any:
+        """Calls the class, as pickle does for a struct, so its defaults and hooks apply."""
+        stored = state if isinstance(state, dict) else dict(zip(self._stored_fields or (), state))
+        values = {name: value for name, value in stored.items() if name in self._fields}
+        try:
+            obj = self._kind(**values)
+        except TypeError as exc:
+            raise ClassChanged(
+                f"the class {self._name} cannot be created from the stored fields ({exc})",
+                "Give its new fields a default",
+            ) from exc
+        added = {name: getattr(obj, name, None) for name in self._fields if name not in stored}
+        style = KEYWORDS if isinstance(state, dict) else STRUCT
+        _origins.record(obj, style, (), stored, added, [*stored.keys() - values.keys()])
         return obj
 
     def restore(self, obj: Any, style: str, state: Any) -> None:
@@ -247,18 +287,27 @@ class _Change:
 
     def _default(self, name: str, obj: Any) -> Any:
         if name in self._computed and name not in self._adjusted:
-            raise ClassChanged(
-                f"the class {self._name} computes the field {name!r}, which the stored object lacks",
-                f"Make {name!r} a property or compute it in __setstate__",
-            )
+            raise self._computed_error(name)
         if (create := self._factories.get(name)) is None:
             raise ClassChanged(
                 f"the class {self._name} has the field {name!r}, which the stored object lacks",
                 f"Give {name!r} a default",
             )
-        if name in self._adjusted:
+        value, kind = create(obj), self._kind
+        is_new = self._recorded is not None and name not in self._recorded[1]
+        if is_new and name not in self._adjusted and _field_defaults.is_mutable(value):
+            if _computed_fields.may_be_mutated(kind, name):
+                raise self._computed_error(name)
+        if name in self._adjusted or is_new and _computed_fields.sets_unknown_fields(kind):
+            verb = "adjusts" if name in self._adjusted else "may set"
             _warn(
-                f"the class {self._name} adjusts its new field {name!r} when an object is created,"
+                f"the class {self._name} {verb} its new field {name!r} when an object is created,"
                 " but a stored object gets the plain default. If that is wrong, define __setstate__"
             )
-        return create(obj)
+        return value
+
+    def _computed_error(self, name: str) -> ClassChanged:
+        return ClassChanged(
+            f"the class {self._name} computes the field {name!r}, which the stored object lacks",
+            f"Make {name!r} a property or compute it in __setstate__",
+        )

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from coflux._serialization import _class_fields
-from coflux._serialization._class_fields import DICT, LIST, MODEL, SLOTS, TUPLE
+from coflux._serialization._class_fields import DICT, LIST, MODEL, SLOTS, STRUCT, TUPLE
 
 FIELDS_SET, EXTRA, PRIVATE = "__pydantic_fields_set__", "__pydantic_extra__", "__pydantic_private__"
 MODEL_SECTIONS = ("__dict__", EXTRA, PRIVATE)
@@ -44,6 +44,8 @@ def values(style: str, fields: Sequence[str], state: Any) -> dict[str, Any]:
 def current_values(obj: Any) -> dict[str, Any]:
     """Returns the values that an object would be pickled with, by name."""
     style, fields = _class_fields.shape_of(type(obj)) or (DICT, ())
+    if style == STRUCT:
+        return {name: getattr(obj, name) for name in fields}
     return values(style, fields, obj if style == TUPLE else obj.__reduce_ex__(4)[2])
 
 

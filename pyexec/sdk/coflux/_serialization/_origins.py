@@ -16,7 +16,7 @@ from collections.abc import Callable, Iterable, Sequence
 from typing import Any, NamedTuple
 
 from coflux._serialization import _object_state
-from coflux._serialization._class_fields import LIST, MODEL, SLOTS, TUPLE
+from coflux._serialization._class_fields import KEYWORDS, LIST, MODEL, SLOTS, STRUCT, TUPLE
 
 _MIN_PRUNED_SIZE = 64
 
@@ -95,6 +95,10 @@ def reduce(obj: Any, key: Callable[[Any], object], name_set: type) -> Any:
         if name not in origin.added
         or (origin.added[name] is not value and key(origin.added[name]) != key(value))
     }
+    if origin.style == STRUCT:
+        return type(obj), (*sections[0].values(), *new.items())
+    if origin.style == KEYWORDS:
+        return sys.modules["msgspec._utils"].rebuild, (type(obj), {**sections[0], **new})
     arguments: tuple[Any, ...] = (type(obj),)
     state, *items = obj.__reduce_ex__(4)[2:]
     if origin.style == TUPLE:

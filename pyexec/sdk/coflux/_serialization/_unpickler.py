@@ -9,6 +9,7 @@ import sys
 from coflux._errors import ClassChanged as ClassChanged
 from coflux._package import MOVED
 from coflux._serialization import _class_fields
+from coflux._serialization._class_fields import STRUCT
 
 TYPE_CHECKING = False
 
@@ -58,7 +59,9 @@ class Unpickler(pickle.Unpickler):
                 f"the class {module}.{name} no longer exists",
                 f"If it was renamed or moved, keep {name} in {module} as an alias",
             ) from exc
-        if isinstance(found, type) and _class_fields.shape_of(found) not in (None, recorded):
+        shape = _class_fields.shape_of(found) if isinstance(found, type) else None
+        # Earlier versions stored nothing about a struct that would reveal a change.
+        if shape is not None and shape != recorded and (recorded or shape[0] != STRUCT):
             self.suspects[found] = recorded
         return found
 
