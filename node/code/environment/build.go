@@ -102,15 +102,24 @@ func (t uvTool) build(ctx context.Context, pkgDir, outDir string) (string, error
 	if _, statErr := os.Stat(filepath.Join(sourceDir, "pyproject.toml")); err == nil && statErr != nil { // also support projects with only setup.cfg
 		err = os.WriteFile(filepath.Join(sourceDir, "pyproject.toml"), []byte("[build-system]\nrequires = [\"setuptools\"]\nbuild-backend = \"setuptools.build_meta:__legacy__\"\n"), 0o600)
 	}
+	var wheel string
 	if err == nil {
-		_, err = t.run(ctx, "", "build", "--wheel", "--no-python-downloads", "--out-dir", out, sourceDir)
+		wheel, err = t.buildWheel(ctx, sourceDir, out)
 	}
 	if err != nil {
 		return "", fmt.Errorf("cannot build a wheel from folder %s (run 'uv build --wheel' there for details): %w", pkgDir, err)
 	}
+	return wheel, nil
+}
+
+// buildWheel builds a directory or a source distribution into out, and returns the wheel's path.
+func (t uvTool) buildWheel(ctx context.Context, source, out string) (string, error) {
+	if _, err := t.run(ctx, "", "build", "--wheel", "--no-python-downloads", "--out-dir", out, source); err != nil {
+		return "", err
+	}
 	wheels, err := filepath.Glob(filepath.Join(out, "*.whl"))
 	if err == nil && len(wheels) != 1 {
-		err = fmt.Errorf("uv built %d wheels from folder %s", len(wheels), pkgDir)
+		err = fmt.Errorf("uv built %d wheels", len(wheels))
 	}
 	if err != nil {
 		return "", err

@@ -30,7 +30,11 @@ type pyproject struct {
 	}
 	Tool struct {
 		Poetry struct{ Dependencies map[string]any }
-		Coflux struct{ Packages *bool }
+		Coflux struct {
+			Packages     *bool
+			Requirements string
+			Exclude      []string `toml:"exclude-packages"`
+		}
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"path"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -34,12 +35,14 @@ type Source struct {
 	From           string // the name of the file
 	Lock           string // the SHA-256 of its relevant contents
 	dir            string
-	requiresPython string // requires-python
-	reader         string // set for formats that uv does not read itself
+	requiresPython string   // requires-python
+	reader         string   // set for formats that uv does not read itself
+	isRequirements bool     // the file has the format of requirements.txt
+	excluded       []string // the names of the packages to leave out
 }
 
-// Find locates the file that lists a project's dependencies: uv.lock, requirements.txt,
-// pyproject.toml, or another tool's equivalent. It returns nil if there is none, or if the project
+// Find locates the file that lists a project's dependencies: the one that it names, uv.lock,
+// requirements.txt, pyproject.toml, or another tool's equivalent. It returns nil if there is none, or if the project
 // declares that the nodes already have its packages.
 func Find(dir string) (*Source, error) {
 	var pyproject pyproject
@@ -50,16 +53,43 @@ func Find(dir string) (*Source, error) {
 	if enabled := pyproject.Tool.Coflux.Packages; enabled != nil && !*enabled {
 		return nil, nil
 	}
-	for _, name := range []string{"uv.lock", "requirements.txt"} {
+	s, err := find(dir, pyproject)
+	if excluded := pyproject.Tool.Coflux.Exclude; s != nil && len(excluded) > 0 {
+		if i := slices.IndexFunc(excluded, func(name string) bool { return !packageName.MatchString(name) }); i >= 0 {
+			return nil, fmt.Errorf("exclude-packages in pyproject.toml has %q: list the names of packages, without versions", excluded[i])
+		}
+		s.excluded, s.Lock = excluded, hashOf([]byte(s.Lock+strings.Join(excluded, "\n")))
+	}
+	return s, err
+}
+
+var packageName = regexp.MustCompile(`^[A-Za-z0-9][\w.-]*$`)
+
+func hashOf(content []byte) string {
+	sum := sha256.Sum256(content)
+	return hex.EncodeToString(sum[:])
+}
+
+func find(dir string, pyproject pyproject) (*Source, error) {
+	names, chosen := []string{"uv.lock", "requirements.txt"}, filepath.ToSlash(pyproject.Tool.Coflux.Requirements)
+	switch {
+	case chosen == "pyproject.toml":
+		names = nil
+	case filepath.IsAbs(chosen) || chosen != "uv.lock" && slices.Contains([]string{".lock", ".toml", ".yml", ".yaml"}, path.Ext(chosen)):
+		return nil, fmt.Errorf("requirements = %q in pyproject.toml is not supported: give the relative path of a file like requirements.txt, or uv.lock, or pyproject.toml", chosen)
+	case chosen != "":
+		names = []string{chosen}
+	}
+	for _, name := range names {
 		text, err := os.ReadFile(filepath.Join(dir, name))
-		if errors.Is(err, fs.ErrNotExist) {
+		if errors.Is(err, fs.ErrNotExist) && chosen == "" {
 			continue
 		}
 		if err != nil {
-			return nil, err
+			return nil, fmt.Errorf("read the project's requirements: %w", err)
 		}
-		if name == "requirements.txt" {
-			text = withIncluded(dir, text)
+		if name != "uv.lock" {
+			text = withIncluded(dir, name, text)
 		}
 		clean, err := decode.Clean(text)
 		if err != nil {
@@ -68,7 +98,9 @@ func Find(dir string) (*Source, error) {
 		for _, pkgDir := range slices.Concat(localDirs(dir, []byte(clean)), workspaceMemberDirs(dir, text)) {
 			text = append(text, digest(pkgDir)...)
 		}
-		return newSource(dir, name, pyproject.Project.Python, text), nil
+		s := newSource(dir, name, pyproject.Project.Python, text)
+		s.isRequirements = name != "uv.lock"
+		return s, nil
 	}
 	if len(pyproject.Project.Dependencies) == 0 {
 		return findForeign(dir, pyproject)
@@ -124,26 +156,30 @@ var includePattern = regexp.MustCompile(`(?m)^\s*(?:-[rc]|--requirement|--constr
 // selfRequirement matches a line that refers to the project itself, such as "-e .".
 var selfRequirement = regexp.MustCompile(`(?m)^\s*(?:(?:-e|--editable)[\s=]*)?\.(?:\[[^\]]*\])?\s*$`)
 
-// withIncluded appends the files that a requirements.txt refers to, because they affect the result
-// too. uv reports any that are missing.
-func withIncluded(dir string, text []byte) []byte {
-	var files []string
-	for _, file := range includePattern.FindAllSubmatch(text, -1) {
-		files = append(files, string(file[1]))
+// withIncluded appends the files that a requirements file refers to, directly or not, because they
+// affect the result too. uv reports any that are missing.
+func withIncluded(dir, name string, text []byte) []byte {
+	files := []string{path.Clean(name)}
+	include := func(from string, content []byte) {
+		for _, match := range includePattern.FindAllSubmatch(content, -1) {
+			if file := path.Join(path.Dir(from), string(match[1])); !slices.Contains(files, file) {
+				files = append(files, file)
+			}
+		}
 	}
-	if selfRequirement.Match(text) {
+	if include(name, text); selfRequirement.Match(text) {
 		files = append(files, "pyproject.toml", "setup.cfg", "setup.py")
 	}
-	for _, file := range files {
-		content, _ := os.ReadFile(filepath.Join(dir, file))
+	for i := 1; i < len(files); i++ {
+		content, _ := os.ReadFile(filepath.Join(dir, files[i]))
+		include(files[i], content)
 		text = slices.Concat(text, content)
 	}
 	return text
 }
 
 func newSource(dir, name, requiresPython string, text []byte) *Source {
-	sum := sha256.Sum256(slices.Concat([]byte(requiresPython+"\n"), text))
-	return &Source{From: name, Lock: hex.EncodeToString(sum[:]), dir: dir, requiresPython: requiresPython}
+	return &Source{From: name, Lock: hashOf(slices.Concat([]byte(requiresPython+"\n"), text)), dir: dir, requiresPython: requiresPython}
 }
 
 // Resolve chooses the wheels for all kinds of nodes. If a package has no wheel, the error names it.
@@ -166,6 +202,19 @@ func (s *Source) Resolve(ctx context.Context, targets []Target) (*Spec, []Wheel,
 	if err != nil {
 		return nil, nil, fmt.Errorf("read %s: %w", s.From, err)
 	}
+	if len(s.excluded) > 0 {
+		file := filepath.Join(workDir, "excluded.txt")
+		if err := os.WriteFile(file, []byte(strings.Join(s.excluded, "\n")), 0o600); err != nil {
+			return nil, nil, err
+		}
+		packages.args = append(packages.args, "--excludes", file)
+	}
+	text, err := os.ReadFile(filepath.Join(s.dir, s.From))
+	if err != nil {
+		return nil, nil, err
+	}
+	creds := findCredentials(t, withIncluded(s.dir, s.From, text))
+	packages.builder = &sourceBuilder{tool: t, dir: workDir, creds: creds, locked: locked, built: map[string]Wheel{}}
 	selected := make([][]Wheel, len(targets)) // uv comes first; empty for a target that requires-python excludes
 	group, ctx := errgroup.WithContext(ctx)
 	for i, target := range targets {
@@ -180,7 +229,7 @@ func (s *Source) Resolve(ctx context.Context, targets []Target) (*Spec, []Wheel,
 			installer[0].Tool = true
 			wheels, err := t.selectWheels(ctx, target, packages)
 			if err != nil {
-				return fmt.Errorf("%s cannot be installed for %s: %w%s", s.From, target, err, s.exclusionHint(targets))
+				return fmt.Errorf("%s cannot be installed for %s: %w%s\n%s", s.From, target, err, s.exclusionHint(targets), remedyHint)
 			}
 			for _, w := range wheels {
 				if len(locked) > 0 && !locked[w.Key] && w.content == nil {
@@ -195,11 +244,6 @@ func (s *Source) Resolve(ctx context.Context, targets []Target) (*Spec, []Wheel,
 		return nil, nil, err
 	}
 	spec, all := s.spec(targets, selected)
-	text, err := os.ReadFile(filepath.Join(s.dir, s.From))
-	if err != nil {
-		return nil, nil, err
-	}
-	creds := findCredentials(t, withIncluded(s.dir, text))
 	for i := range all {
 		all[i].creds = creds
 	}
@@ -269,7 +313,7 @@ func (s *Source) packages(ctx context.Context, t uvTool, workDir string) (r requ
 		text, err = t.run(ctx, "", "export", "--frozen", "--no-dev", "--no-emit-project", "--no-header", "--no-annotate", "--no-python-downloads")
 		r.text = string(text)
 	}
-	if err == nil && (s.From == "uv.lock" || s.From == "requirements.txt") && len(localDirs(s.dir, text)) > 0 {
+	if err == nil && (s.From == "uv.lock" || s.isRequirements) && len(localDirs(s.dir, text)) > 0 {
 		text, err = t.withWheels(ctx, text, workDir)
 		r.file, r.text = "", string(text)
 	}

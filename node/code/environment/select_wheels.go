@@ -44,8 +44,9 @@ func (t uvTool) run(ctx context.Context, input string, args ...string) ([]byte, 
 type request struct {
 	file, text   string
 	args         []string
-	builtDir     string // directory of the wheels built for the deployment
-	projectWheel string // omitted, because the project's code is sent anyway
+	builtDir     string         // directory of the wheels built for the deployment
+	projectWheel string         // omitted, because the project's code is sent anyway
+	builder      *sourceBuilder // nil if only wheels may be selected
 }
 
 // selectWheels finds, for each package, a wheel that runs on the given kind of node.
@@ -56,7 +57,7 @@ func (t uvTool) selectWheels(ctx context.Context, kind Target, r request) ([]Whe
 	}
 	args := append([]string{"pip", "compile", cmp.Or(r.file, "-"), "--format", "pylock.toml", "--no-header", "--only-binary", ":all:", "--no-python-downloads",
 		"--python-version", kind.Python, "--python-platform", platform}, r.args...)
-	out, err := t.run(ctx, r.text, args...)
+	out, err := t.compile(ctx, r.text, args)
 	if err != nil {
 		return nil, err
 	}
@@ -68,10 +69,8 @@ func (t uvTool) selectWheels(ctx context.Context, kind Target, r request) ([]Whe
 				Path   string
 				Hashes struct{ SHA256 string }
 			}
-			Wheels []struct {
-				Name, URL, Path string
-				Hashes          struct{ SHA256 string }
-			}
+			Wheels []distribution
+			Sdist  distribution
 		}
 	}
 	if err := toml.Unmarshal(out, &lock); err != nil {
@@ -97,11 +96,17 @@ func (t uvTool) selectWheels(ctx context.Context, kind Target, r request) ([]Whe
 		}
 		var candidates []Wheel
 		for _, w := range p.Wheels {
-			wheelURL, err := url.Parse(w.URL)
-			if err != nil || w.URL == "" || w.Hashes.SHA256 == "" {
-				continue
+			if candidate, ok := w.download(); ok {
+				candidates = append(candidates, candidate)
 			}
-			candidates = append(candidates, Wheel{Name: path.Base(wheelURL.Path), Key: w.Hashes.SHA256, Sources: []string{w.URL}})
+		}
+		if source, ok := p.Sdist.download(); ok && len(candidates) == 0 && r.builder != nil {
+			built, err := r.builder.build(ctx, source)
+			if err != nil {
+				return nil, err
+			}
+			wheels = append(wheels, built)
+			continue
 		}
 		if len(candidates) == 0 {
 			return nil, fmt.Errorf("no registry has a wheel for %s: build one with 'uv build', list its folder in UV_FIND_LINKS, and require the package by name", strings.TrimSpace(p.Name+" "+p.Version))
@@ -109,6 +114,21 @@ func (t uvTool) selectWheels(ctx context.Context, kind Target, r request) ([]Whe
 		wheels = append(wheels, bestWheel(candidates))
 	}
 	return wheels, nil
+}
+
+// distribution is a file in pylock.toml.
+type distribution struct {
+	URL    string
+	Hashes struct{ SHA256 string }
+}
+
+// download describes how to download the file, if its location and hash are known.
+func (d distribution) download() (Wheel, bool) {
+	location, err := url.Parse(d.URL)
+	if err != nil || d.URL == "" || d.Hashes.SHA256 == "" {
+		return Wheel{}, false
+	}
+	return Wheel{Name: path.Base(location.Path), Key: d.Hashes.SHA256, Sources: []string{d.URL}}, true
 }
 
 // bestWheel picks one of a package's wheels, all of which run on the node. It prefers a

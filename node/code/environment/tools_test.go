@@ -117,7 +117,42 @@ func TestEnvironmentsWithRealTools(t *testing.T) {
 			t.Errorf("%q: %v %v, want uv, alpha and lib", files["requirements.txt"], names, err)
 		}
 	}
+	writeSdist := func(name, tags string) {
+		built := t.TempDir()
+		writeWheel(t, built, name, "1.0", tags, name+".py", nil)
+		wheel, err := os.ReadFile(filepath.Join(built, name+"-1.0-"+tags+".whl"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		rename := strings.NewReplacer("lib-1.0-py3-none-any", name+"-1.0-"+tags, "'lib'", "'"+name+"'")
+		out, err := os.Create(filepath.Join(wheels, name+"-1.0.zip"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer out.Close()
+		zw := zip.NewWriter(out)
+		for file, content := range map[string]string{"pyproject.toml": rename.Replace(libPyproject), "backend.py": rename.Replace(backend), name + "-1.0-" + tags + ".whl": string(wheel)} {
+			w, _ := zw.Create(name + "-1.0/" + file)
+			_, _ = w.Write([]byte(content))
+		}
+		if err := zw.Close(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	writeSdist("pure", "py3-none-any")
+	writeSdist("compiled", "py3-none-linux_x86_64")
+	for _, files := range []map[string]string{
+		{"requirements.txt": "pure\n"},
+		{"requirements.txt": "alpha\ncompiled\nmissing\n", "pyproject.toml": "[tool.coflux]\nexclude-packages = ['Compiled', 'missing']"},
+		{"requirements.txt": "missing\n", "needs/base.txt": "-r common.txt", "needs/common.txt": "alpha", "pyproject.toml": "[tool.coflux]\nrequirements = 'needs/base.txt'"},
+	} {
+		if _, resolved, err := resolve(files); err != nil || len(resolved) != 2 || !strings.HasSuffix(resolved[1].Name, ".whl") {
+			t.Errorf("%v: %v %v, want uv and one wheel", files, resolved, err)
+		}
+	}
 	for want, files := range map[string]map[string]string{
+		"is not pure Python":         {"requirements.txt": "compiled\n"},
+		"exclude-packages":           {"requirements.txt": "missing\n"},
 		"beta":                       {"requirements.txt": "alpha==1.0\nbeta==1.0\n"},
 		"gamma":                      {"requirements.txt": "gamma\n"},
 		"requires Python >=3.99":     {"pyproject.toml": "[project]\nname='x'\nversion='1'\nrequires-python='>=3.99'\ndependencies=['alpha']"},
