@@ -77,7 +77,7 @@ func (p *Pool) Load(ctx context.Context, code Code) (Discovery, error) {
 	}
 	p.mu.Unlock()
 	var last Discovery
-	start := time.Now()
+	start, unpacked := time.Now(), readStamps(code.Dir)
 	err = p.discover(ctx, c, c.modules, func(d Discovery, _ []string) { last = d })
 	for _, m := range last.Modules {
 		if err == nil && m.Error != "" {
@@ -91,6 +91,9 @@ func (p *Pool) Load(ctx context.Context, code Code) (Discovery, error) {
 	waitCtx, cancel := context.WithTimeout(ctx, 2*time.Since(start)+forkServerGracePeriod) // an import may hang the second time
 	defer cancel()
 	p.awaitServers(waitCtx, c)
+	if warning := importWritesWarning(unpacked, readStamps(code.Dir)); warning != "" && len(last.Modules) > 0 {
+		last.Modules[0].Warnings = append(slices.Clip(last.Modules[0].Warnings), warning)
+	}
 	if err := p.writes.watch(code.Dir); err != nil {
 		p.log.Warn("files that tasks write beside deployed code may not be reported", "error", err)
 	}

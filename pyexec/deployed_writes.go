@@ -177,6 +177,13 @@ func (w *writeWatcher) writtenSince(root string, start time.Time, run string) (n
 	return names
 }
 
+func listFiles(names []string) string {
+	if len(names) > maxListed {
+		return strings.Join(names[:maxListed], ", ") + " and other files"
+	}
+	return strings.Join(names, ", ")
+}
+
 // logDeployedWrites logs the files that were written beside the execution's deployed code while it
 // ran. x.mu must be held.
 func (x *execution) logDeployedWrites() {
@@ -187,11 +194,7 @@ func (x *execution) logDeployedWrites() {
 	if len(names) == 0 {
 		return
 	}
-	files := strings.Join(names[:min(len(names), maxListed)], ", ")
-	if len(names) > maxListed {
-		files += " and other files"
-	}
-	text := "This step, or one that ran at the same time, wrote " + files + " beside the deployed code. The next deploy drops such files, and other nodes do not have them. " +
+	text := "This step, or one that ran at the same time, wrote " + listFiles(names) + " beside the deployed code. The next deploy drops such files, and other nodes do not have them. " +
 		"Write to a directory outside of the project, or to the working directory and return coflux.asset(path)."
 	x.host.Log(logWarning, &text, nil)
 }

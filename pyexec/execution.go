@@ -35,6 +35,7 @@ type execution struct {
 	killed      atomic.Bool // the host receives no more calls except the final one
 	fenced      atomic.Bool // the last call to the host is Lost
 	timedOut    atomic.Bool
+	cancelled   atomic.Bool          // it will not continue elsewhere
 	cleansUp    atomic.Bool          // a timeout starts its clean-up
 	interrupted atomic.Bool          // its function is unwinding, so its output is logged even if it was killed
 	suspension  atomic.Pointer[slot] // the reply to its suspend request, unless that was refused

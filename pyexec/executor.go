@@ -45,22 +45,22 @@ type process interface {
 // executor is one process with its pipes. It runs at most one execution at a time. mu guards the
 // fields below it.
 type executor struct {
-	pool               *Pool
-	name               string // also names its directories
-	work               workDir
-	temp               workDir // for temporary files
-	valuesDir          string  // for value files; created by the SDK on demand, removed at the end
-	generation         int
-	packagesGeneration int       // the generation of its packages; guarded by the pool's mu
-	idleSince          time.Time // when it last became reusable; guarded by the pool's mu
-	server             *forkServer
-	proc               process
-	proto              *tap
-	out, err           *tap
-	replies            *replies
-	readyCh            chan error                       // receives one value, nil if the executor can take a job
-	tryReuse           func(*execution, leftovers) bool // the reuse method; avoids an initialization cycle with handlers
-	exited             chan struct{}
+	pool             *Pool
+	name             string // also names its directories
+	work             workDir
+	temp             workDir // for temporary files
+	valuesDir        string  // for value files; created by the SDK on demand, removed at the end
+	generation       int
+	serverGeneration int       // see generationOf; guarded by the pool's mu
+	idleSince        time.Time // when it last became reusable; guarded by the pool's mu
+	server           *forkServer
+	proc             process
+	proto            *tap
+	out, err         *tap
+	replies          *replies
+	readyCh          chan error                       // receives one value, nil if the executor can take a job
+	tryReuse         func(*execution, leftovers) bool // the reuse method; avoids an initialization cycle with handlers
+	exited           chan struct{}
 
 	mu            sync.Mutex
 	ready         bool
@@ -418,6 +418,7 @@ func (e *executor) onExit(s supervisor.ExitStatus) {
 		e.pool.requeue(x)
 	} else if x != nil {
 		x.logLeftRunning(s.Leftovers)
+		x.logIfNotUnwound(s)
 		x.recordExitUsage(s)
 		x.end(x.outcome(s))
 	}

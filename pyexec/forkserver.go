@@ -38,8 +38,8 @@ const (
 //
 // Starting Python and importing modules takes many times longer than a fork, so each served module
 // has a fork server that has imported the module as discovered. Each interpreter also has a plain
-// fork server, which has imported only the SDK. It serves executions of modules that have no fork
-// server yet, or cannot have one; their executors import the module themselves. While there is no
+// fork server, which has imported only the SDK. It serves executions of modules whose fork server
+// has failed, or that cannot have one; their executors import the module themselves. While there is no
 // plain fork server either, executors are started directly. A fork server therefore affects only
 // how fast an execution starts, never which code it runs.
 //
@@ -63,6 +63,8 @@ type forkServer struct {
 	timer            *time.Timer // restart timer in serverDown, timeout in serverStarting
 	idle             []*executor // ready, oldest first
 	starting         int         // number of executors starting
+	failures         int         // processes that have ended since the last successful fork
+	logs             logFiles
 
 	packages      *packages              // the interpreter's installed packages; only in a plain server
 	targetModules []string               // the subset of modules that have targets
@@ -108,10 +110,16 @@ func (p *Pool) selectServer(x *execution) *forkServer {
 		return p.plainServerOf(fs.py)
 	}
 	p.markUsed(fs)
-	if fs.state == serverUp || len(fs.idle) > 0 {
+	if fs.state == serverUp || len(fs.idle) > 0 || fs.isComingUp() {
 		return fs
 	}
 	return p.plainServerOf(fs.py)
+}
+
+// isComingUp reports whether executions should wait for the fork server, instead of each importing
+// the module. They do not wait for one that keeps failing.
+func (fs *forkServer) isComingUp() bool {
+	return fs.state == serverStarting && fs.failures <= 1 || fs.state == serverDown && fs.failures <= 1 && fs.importError == ""
 }
 
 // markUsed marks a module as most recently used, and starts its fork server if it is cold. p.mu
@@ -130,7 +138,8 @@ func (p *Pool) markUsed(fs *forkServer) {
 		if o.state < serverDown {
 			continue
 		}
-		if live++; live > maxForkServers {
+		isAwaited := func(x *execution) bool { return x.server == o }
+		if live++; live > maxForkServers && !slices.ContainsFunc(p.waiting, isAwaited) {
 			p.stopServer(o, serverCold)
 		}
 	}
@@ -324,7 +333,10 @@ func (p *Pool) startServer(fs *forkServer) {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		if p.supervisor == sup && fs.id == id {
-			p.onServerEvent(fs, event, p.redact(fs.env, text))
+			if event != supervisor.ForkServerReady {
+				text = p.redact(fs.env, text)
+			}
+			p.onServerEvent(fs, event, text)
 		}
 	})
 	if err != nil {
@@ -352,6 +364,7 @@ func (p *Pool) onServerEvent(fs *forkServer, event supervisor.ForkServerEvent, t
 	case supervisor.ForkServerReady:
 		fs.stopTimer()
 		fs.state, fs.backoff, fs.warned, fs.importError = serverUp, 0, false, ""
+		fs.logs.reset(text)
 		p.reassign()
 	case supervisor.ForkServerRefused:
 		if fs.snapshot != "" {
@@ -369,6 +382,7 @@ func (p *Pool) onServerEvent(fs *forkServer, event supervisor.ForkServerEvent, t
 func (p *Pool) serverEnded(fs *forkServer, reason string) {
 	fs.stopTimer()
 	fs.id = 0
+	fs.failures++
 	if p.state != stateRunning {
 		return
 	}

@@ -32,7 +32,7 @@ func (p *Pool) SetEnvSource(source EnvSource) { p.envSource = source }
 // HasSetup reports whether one of the pool's own modules belongs to a project with a setup function
 // or secrets.
 func (p *Pool) HasSetup() bool {
-	return slices.ContainsFunc(p.modules, func(module string) bool { return p.pythonOf(module).project.Dir != "" })
+	return slices.ContainsFunc(p.modules, func(module string) bool { return p.pythonOf(module).project.NeedsSetup() })
 }
 
 // merged returns all variables by name.

@@ -2,6 +2,8 @@ package pyexec
 
 import (
 	"encoding/json"
+	"fmt"
+	"syscall"
 
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
 )
@@ -30,6 +32,7 @@ func (p *Pool) Interrupt(executionID string) {
 
 // cancel ends an execution that has a process, without a result.
 func (x *execution) cancel() {
+	x.cancelled.Store(!x.killed.Load() || x.cancelled.Load())
 	if !x.canUnwind() {
 		x.kill(false)
 		return
@@ -74,6 +77,25 @@ func (e *executor) interrupt() {
 	e.replies.send([]byte(`{"method":"interrupt","params":{}}` + "\n"))
 	e.replies.finish()
 	e.proc.Interrupt()
+}
+
+// logIfNotUnwound warns if a signal has ended a cancelled or timed-out function, which the user
+// expects to have cleaned up.
+func (x *execution) logIfNotUnwound(s supervisor.ExitStatus) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if s.Signal == 0 || s.Fenced || x.done || x.suspension.Load() != nil || !x.cancelled.Load() && !x.timedOut.Load() {
+		return
+	}
+	grace, cause := x.pool.cfg.KillGrace, "it ended with "+s.String()
+	switch {
+	case grace == 0:
+		cause = "this node allows no grace period (--kill-grace)"
+	case s.Signal == int(syscall.SIGKILL):
+		cause = fmt.Sprintf("it was still running after the grace period of %s (--kill-grace), in a long call into native code or in its clean-up", grace)
+	}
+	text := "the process was killed, and its finally and with blocks may not have run, because " + cause
+	x.host.Log(logWarning, &text, nil)
 }
 
 // accepts reports whether a message from the process is still handled.

@@ -1,6 +1,7 @@
 package pyexec
 
 import (
+	"os"
 	"regexp"
 	"strings"
 	"testing"
@@ -135,7 +136,7 @@ func interruptIsBounded(t *testing.T, setMode func(*Config)) {
 		e := newUnwindingEngine(t, setMode, 0)
 		h := e.startReady(t, Job{Target: "endless_cleanup"})
 		e.timeOut(h.id)
-		h.expectEnd(t, "terminated timeout", "ready")
+		h.expectEnd(t, "terminated timeout", "ready,the process was killed.*")
 	})
 	t.Run("grace period", func(t *testing.T) {
 		t.Parallel()
@@ -143,7 +144,7 @@ func interruptIsBounded(t *testing.T, setMode func(*Config)) {
 		h, parent := e.startReady(t, Job{Target: "endless_cleanup"}), e.startReady(t, Job{Target: "outlasting_child"})
 		e.pool.Interrupt(h.id)
 		e.pool.Interrupt(parent.id)
-		h.expectEnd(t, "terminated", "ready,finally")
+		h.expectEnd(t, "terminated", "ready,finally,the process was killed.*")
 		parent.expectEnd(t, "terminated", "ready,child")
 	})
 	t.Run("hand-off and lease", func(t *testing.T) {
@@ -171,4 +172,33 @@ func requestsFromOwnHandler(t *testing.T, setMode func(*Config)) {
 	timedOut := e.startReady(t, Job{Target: "flush_in_own_handler"})
 	e.timeOut(timedOut.id)
 	timedOut.expectEnd(t, "terminated timeout", "ready,flushed")
+}
+
+func TestRunSaysIfFunctionWasNotUnwound(t *testing.T) {
+	t.Parallel()
+	for grace, cause := range map[time.Duration]string{0: "allows no grace period", 50 * time.Millisecond: "after the grace period of 50ms"} {
+		e := newUnwindingEngine(t, func(*Config) {}, grace)
+		cancelled, timedOut := e.startReady(t, Job{Target: "native"}), e.startReady(t, Job{Target: "native"})
+		e.pool.Interrupt(cancelled.id)
+		e.timeOut(timedOut.id)
+		want := "ready,the process was killed, and its finally and with blocks may not have run, .*" + cause + ".*"
+		cancelled.expectEnd(t, "terminated", want)
+		timedOut.expectEnd(t, "terminated timeout", want)
+	}
+}
+
+// Python misses a signal that arrives just before a blocking call.
+func TestMissedInterruptionIsRepeated(t *testing.T) {
+	t.Parallel()
+	e := newUnwindingEngine(t, func(*Config) {}, time.Hour)
+	h := e.startReady(t, Job{Target: "misses_first_signal"})
+	e.pool.Interrupt(h.id)
+	h.expectEnd(t, "terminated", "ready,unlocked")
+}
+
+func TestOutputOfPythonSubprocessIsNotDelayed(t *testing.T) {
+	t.Setenv("PYTHONUNBUFFERED", "")
+	os.Unsetenv("PYTHONUNBUFFERED")
+	e := newUnwindingEngine(t, func(*Config) {}, time.Hour)
+	e.pool.Kill(e.startReady(t, Job{Target: "script"}).id)
 }

@@ -160,7 +160,7 @@ func TestUpgradedPackages(t *testing.T) {
 // reason.
 func TestUnforkableModuleInPackage(t *testing.T) {
 	t.Parallel()
-	const importer = "import os\nfrom coflux import task\npid = os.getpid()\n@task()\ndef forked():\n    return pid != os.getpid()\n"
+	const importer = "import os\nfrom coflux import task\npid = os.readlink('/proc/self')\n@task()\ndef forked():\n    return pid != os.readlink('/proc/self')\n"
 	dir := source(t, map[string]string{
 		"shop/__init__.py":        "",
 		"shop/etl.py":             importer,

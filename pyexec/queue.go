@@ -39,9 +39,6 @@ func (p *Pool) Run(job Job, host Caller) error {
 	}
 	p.checkPackages(p.selectServer(x).py)
 	x.server = p.selectServer(x)
-	if fs := p.moduleServer(x); fs != nil && fs.unforkableReason != "" {
-		x.warnings = []string{fmt.Sprintf("each step imports module %s separately, because %s", fs.name, fs.unforkableReason)}
-	}
 	target := cb.code.find(job.Module, job.Target)
 	if job.Sent == nil {
 		x.warnings = append(x.warnings, target.Warnings...)
@@ -68,6 +65,7 @@ func (p *Pool) Run(job Job, host Caller) error {
 // match assigns waiting executions to idle executors. p.mu must be held.
 func (p *Pool) match() {
 	defer p.endBacklogs()
+	p.restartRotated()
 	starting := map[*warmGroup]int{}
 	p.waiting = slices.DeleteFunc(p.waiting, func(x *execution) bool {
 		if x.held = p.packagesOf(x.server.py).installing; x.held {
@@ -85,7 +83,8 @@ func (p *Pool) match() {
 			e = x.server.idle[0]
 			x.server.idle = x.server.idle[1:]
 		}
-		p.running[x] = e
+		p.running[x], x.server.logs.used = e, true
+		p.warnIfUnforkable(x)
 		p.wg.Add(1)
 		go func() {
 			defer p.wg.Done()
@@ -96,6 +95,19 @@ func (p *Pool) match() {
 		}()
 		return true
 	})
+}
+
+// warnIfUnforkable adds a warning to an execution whose module cannot be forked, which may not have
+// been known when it arrived. p.mu must be held.
+func (p *Pool) warnIfUnforkable(x *execution) {
+	if x.server.snapshot != "" {
+		return
+	}
+	if fs := p.moduleServer(x); fs != nil && fs.unforkableReason != "" {
+		if text := fmt.Sprintf("each step imports module %s separately, because %s", fs.name, fs.unforkableReason); !slices.Contains(x.warnings, text) {
+			x.warnings = slices.Insert(x.warnings, 0, text)
+		}
+	}
 }
 
 // requeue returns an execution to the queue after its executor died before reading the job.
@@ -152,11 +164,17 @@ func (p *Pool) startExecutors(fs *forkServer, n int) {
 		if fs.state != serverUp {
 			serverID = 0
 		}
-		go p.startOne(p.supervisor, p.seq, fs, serverID, p.hashSeed.Load(), p.packagesOf(fs.py).generation)
+		go p.startOne(p.supervisor, p.seq, fs, serverID, p.hashSeed.Load(), p.generationOf(fs))
 	}
 }
 
-func (p *Pool) startOne(sup *supervisor.Client, seq uint64, fs *forkServer, serverID uint64, hashSeed uint32, packagesGeneration int) {
+// generationOf returns a number that grows whenever the existing executors of a fork server become
+// out of date. p.mu must be held.
+func (p *Pool) generationOf(fs *forkServer) int {
+	return p.packagesOf(fs.py).generation + fs.logs.rotations
+}
+
+func (p *Pool) startOne(sup *supervisor.Client, seq uint64, fs *forkServer, serverID uint64, hashSeed uint32, generation int) {
 	defer p.wg.Done()
 	stack.Grow()
 	p.wg.Add(1) // until onExit
@@ -173,8 +191,8 @@ func (p *Pool) startOne(sup *supervisor.Client, seq uint64, fs *forkServer, serv
 	var lost []*execution
 	switch {
 	case err == nil && p.state == stateRunning && p.supervisor == sup && !fs.closed && p.hashSeed.Load() == hashSeed &&
-		p.packagesOf(fs.py).generation == packagesGeneration:
-		e.packagesGeneration = packagesGeneration
+		p.generationOf(fs) == generation:
+		e.serverGeneration, fs.failures = generation, 0
 		fs.idle = append(fs.idle, e)
 		p.match()
 		p.trimPlain()

@@ -32,6 +32,7 @@ type reuseKey struct {
 	module, target string
 	envVars        string
 	needsResources bool // reserves node resources
+	durable        bool // its coroutines need another kind of event loop
 }
 
 // processHistory records what a process has been used for. The executor's mu guards it, except for
@@ -75,7 +76,7 @@ func (p *Pool) reuseKeyOf(x *execution, t *Target) reuseKey {
 		return reuseKey{needsResources: needsResources}
 	}
 	r := reuseKey{maxCalls: calls, batchesOnly: batches, codebase: x.codebase, snapshot: x.snapshot, module: x.job.Module, target: x.job.Target, needsResources: needsResources}
-	if batches {
+	if r.durable = x.job.History != nil; batches {
 		r.run = x.job.Run
 	}
 	if x.job.Poll { // all triggers of a module share processes
@@ -231,7 +232,7 @@ func (p *Pool) putIdle(e *executor, x *execution) {
 	defer p.removeExecution(x) // last, so that its warm group never appears to have lost the process
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if e.packagesGeneration != p.packagesOf(e.server.py).generation {
+	if e.serverGeneration != p.generationOf(e.server) {
 		e.closeInput()
 		return
 	}

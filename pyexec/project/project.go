@@ -23,7 +23,13 @@ type Settings struct {
 	Dir     string   // the directory of pyproject.toml; "" if no file has any of these settings
 	Setup   string   // "module:function", called before the project's modules are imported
 	Secrets []string // the names of the secrets that imports can read, sorted
+	// ImportCalls is what happens when an import calls a task or workflow: "warn", "error" or "allow".
+	// It is "" if the project does not choose.
+	ImportCalls string
 }
+
+// Keys lists the keys of these settings.
+var Keys = []string{"setup", "secrets", "import-calls"}
 
 // SetupModule returns the module of the setup function, or "".
 func (s Settings) SetupModule() string {
@@ -31,9 +37,12 @@ func (s Settings) SetupModule() string {
 	return module
 }
 
+// NeedsSetup reports whether the project has a setup function or secrets.
+func (s Settings) NeedsSetup() bool { return s.Setup != "" || len(s.Secrets) > 0 }
+
 // Equal reports whether two settings are the same.
 func (s Settings) Equal(other Settings) bool {
-	return s.Dir == other.Dir && s.Setup == other.Setup && slices.Equal(s.Secrets, other.Secrets)
+	return s.Dir == other.Dir && s.Setup == other.Setup && s.ImportCalls == other.ImportCalls && slices.Equal(s.Secrets, other.Secrets)
 }
 
 // ErrUnreadable is wrapped by the error for a file that cannot be read or parsed, unless the file
@@ -45,7 +54,7 @@ const dottedName = `[\p{L}_][\p{L}\p{N}_]*(\.[\p{L}_][\p{L}\p{N}_]*)*`
 var (
 	setupValue = regexp.MustCompile(`^` + dottedName + `:` + dottedName + `$`)
 	secretName = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*$`)
-	hasSetting = regexp.MustCompile(`(?ms)^\s*\[tool\.coflux\b.*^\s*(setup|secrets)\s*=`)
+	hasSetting = regexp.MustCompile(`(?ms)^\s*\[tool\.coflux\b.*^\s*(` + strings.Join(Keys, "|") + `)\s*=`)
 )
 
 // Find returns the settings of the first directory that has any. A directory named src also stands
@@ -107,7 +116,12 @@ func Read(dir string) (Settings, error) {
 		return Settings{}, nil
 	}
 	var document struct {
-		Tool struct{ Coflux struct{ Setup, Secrets any } }
+		Tool struct {
+			Coflux struct {
+				Setup, Secrets any
+				ImportCalls    any `toml:"import-calls"`
+			}
+		}
 	}
 	if err == nil {
 		err = toml.Unmarshal(text, &document)
@@ -125,6 +139,11 @@ func Read(dir string) (Settings, error) {
 			return Settings{}, fmt.Errorf(`%s has an invalid setup %#v in [tool.coflux]: name a module and a function, such as setup = "shop.config:setup"`, file, table.Setup)
 		}
 	}
+	if table.ImportCalls != nil {
+		if s.ImportCalls, _ = table.ImportCalls.(string); !slices.Contains([]string{"warn", "error", "allow"}, s.ImportCalls) {
+			return Settings{}, fmt.Errorf(`%s has an invalid import-calls %#v in [tool.coflux]: use "warn", "error" or "allow"`, file, table.ImportCalls)
+		}
+	}
 	items, isList := table.Secrets.([]any)
 	if !isList && table.Secrets != nil {
 		items = []any{table.Secrets}
@@ -137,7 +156,7 @@ func Read(dir string) (Settings, error) {
 		s.Secrets = append(s.Secrets, name)
 	}
 	slices.Sort(s.Secrets)
-	if s.Secrets = slices.Compact(s.Secrets); s.Setup != "" || len(s.Secrets) > 0 {
+	if s.Secrets = slices.Compact(s.Secrets); s.NeedsSetup() || s.ImportCalls != "" {
 		s.Dir = dir
 	}
 	return s, nil

@@ -159,7 +159,8 @@ func (c *Client) Spawn(spec Spec, onExit func(ExitStatus)) (*Process, error) {
 // ForkServerEvent is an event that the supervisor reports for a fork server.
 type ForkServerEvent string
 
-// Fork server events. For the last two, the accompanying string is the reason.
+// Fork server events. The accompanying string is the JSON of the log files for the first, and the
+// reason for the others.
 const (
 	ForkServerReady   ForkServerEvent = "forkServerReady"
 	ForkServerRefused ForkServerEvent = "forkServerRefused" // its imports are not safe to fork

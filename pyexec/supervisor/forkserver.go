@@ -158,23 +158,24 @@ func readTail(f *os.File) string {
 
 // serveForkServer handles the messages of a fork server until it exits.
 func (s *server) serveForkServer(forkSrv *forkServer) {
-	buf := make([]byte, 4096)
+	buf := make([]byte, 64<<10)
 	for {
 		n, err := forkSrv.conn.Read(buf)
 		if err != nil || n == 0 {
 			break
 		}
 		var msg struct {
-			Request forkRequest `json:"request"`
-			Pid     int         `json:"pid"`
-			Ready   bool        `json:"ready"`
-			Refused string      `json:"refused"`
+			Request forkRequest     `json:"request"`
+			Pid     int             `json:"pid"`
+			Ready   bool            `json:"ready"`
+			Refused string          `json:"refused"`
+			Logs    json.RawMessage `json:"logs"`
 		}
 		switch {
 		case json.Unmarshal(buf[:n], &msg) != nil:
 		case msg.Ready:
 			forkSrv.base = confine.ReadStats(procDir(forkSrv.pid) + "status")["RssAnon"]
-			s.out.put(message{Op: string(ForkServerReady), ID: forkSrv.id})
+			s.out.put(message{Op: string(ForkServerReady), ID: forkSrv.id, Text: string(msg.Logs)})
 		case msg.Refused != "":
 			s.out.put(message{Op: string(ForkServerRefused), ID: forkSrv.id, Text: msg.Refused})
 		default:

@@ -16,6 +16,10 @@ const (
 	sigEnded  syscall.Signal = 56 // follows a SIGTERM that user code handles
 )
 
+// repeatDelay is when sigUnwind is sent again. Python does not notice a signal that arrives just
+// before a blocking system call. A function that is already unwinding ignores the second one.
+const repeatDelay = time.Second
+
 // interrupt is like terminate, but an executor that SIGTERM would kill gets sigUnwind instead.
 func (s *server) interrupt(id uint64) {
 	pid := s.pidOf(id)
@@ -42,6 +46,13 @@ func (s *server) interrupt(id uint64) {
 	s.grace.timers[id] = time.AfterFunc(s.Grace, func() { s.kill(id) })
 	s.grace.signaled[id] = map[int]bool{}
 	unix.Tgkill(pid, pid, sigUnwind) // before the function can see a subprocess fail
+	time.AfterFunc(repeatDelay, func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if s.procs[pid] == id {
+			unix.Tgkill(pid, pid, sigUnwind)
+		}
+	})
 	for _, other := range others {
 		s.grace.signaled[id][other] = true
 		unix.Kill(other, unix.SIGTERM)

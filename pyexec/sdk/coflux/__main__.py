@@ -1,5 +1,6 @@
 """The adapter program: python -m coflux discover|execute|fork."""
 
+import os
 import sys
 
 _HELP = """This is the Python package coflux. The command-line tools are separate programs:
@@ -12,6 +13,8 @@ usage: python -m coflux discover MODULE [MODULE...] | execute | fork [SNAPSHOT M
 
 
 def main(argv: list[str]) -> int:
+    # For subprocesses, which would buffer their output on our pipes, and lose it when terminated.
+    os.environ.setdefault("PYTHONUNBUFFERED", "1")
     if argv[:1] == ["execute"] and len(argv) == 1:
         from coflux._runtime import _execute
 

@@ -22,6 +22,7 @@ if TYPE_CHECKING:
     from coflux._runtime._execution import Context as Context
     from coflux._runtime._execution import Submission as Submission
     from coflux._serialization._writer import Item
+    from coflux._shared_loop import SharedLoop
 
 group_id: contextvars.ContextVar[int | None] = contextvars.ContextVar("coflux_group", default=None)
 
@@ -34,6 +35,14 @@ suspense_timeout_ms: contextvars.ContextVar[int | None] = contextvars.ContextVar
 unchanged: contextvars.ContextVar[dict[object, Item] | None] = contextvars.ContextVar(
     "coflux_unchanged", default=None
 )
+
+# Set while consecutive calls share a process.
+shared_loop: contextvars.ContextVar[SharedLoop | None] = contextvars.ContextVar(
+    "coflux_shared_loop", default=None
+)
+
+# Set while a node imports the user's modules. It receives the name of each target that they call.
+on_import_call: Callable[[str], None] | None = None
 
 _current: Context | None = None
 # Replaces _current under the pytest plugin, where executions share a process.
@@ -127,6 +136,12 @@ def submitter() -> Submitter:
     if context is None or context.channel.pid != os.getpid():
         return caller.get() or execution()
     return context
+
+
+def report_call(name: str) -> None:
+    """Reports a call that is made outside of a run."""
+    if on_import_call is not None:
+        on_import_call(name)
 
 
 def with_hooks(function: Callable[..., Any], *args: Any) -> Any:

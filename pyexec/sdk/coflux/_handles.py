@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import sys
+
 from coflux import _context, _errors, _held, _wire
 from coflux._generic import Generic, T_co
 from coflux._options import milliseconds
@@ -13,7 +15,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Generator, Sequence
     from typing import Any, NoReturn, TypeVar, overload
 
-    from coflux._context import Submission
+    from coflux._context import Context, Submission
     from coflux._generic import D
     from coflux._messages import Outcome, Value
     from coflux._options import Duration
@@ -28,6 +30,7 @@ class Handle(Generic[T_co]):
     """
 
     _kind: str
+    _is_used = False  # its outcome was requested, or it was cancelled or passed on
 
     @property
     def id(self) -> str:
@@ -40,7 +43,7 @@ class Handle(Generic[T_co]):
 
     def result(self) -> T_co:
         """Waits for the outcome, and returns the value or raises the execution's exception."""
-        context = _context.current()
+        context, self._is_used = _context.current(), True
         selected = context.select([self._key], _context.suspense_timeout_ms.get(), True)
         if selected is None:
             raise TimeoutError("the wait ended without an outcome")
@@ -57,6 +60,7 @@ class Handle(Generic[T_co]):
     async def _await_result(self) -> T_co:
         from coflux._durable import _event_order
 
+        self._is_used = True
         with _event_order.waiting() as wait:
             await self._wait_for_id()
             outcome = await _context.current().outcome(
@@ -90,7 +94,7 @@ class Handle(Generic[T_co]):
         timeout: how long to wait; None or 0 does not wait.
         default: what to return if there is no value yet.
         """
-        context = _context.current()
+        context, self._is_used = _context.current(), True
         if context.history is not None:
             outcome = context.history.poll(self._key, milliseconds("timeout", timeout))
             try:
@@ -103,6 +107,7 @@ class Handle(Generic[T_co]):
 
     def cancel(self) -> None:
         """Cancels the handle and everything it has called. Does nothing if it has finished."""
+        self._is_used = True
         cancel([self._key])
 
     def _value(self, outcome: Outcome) -> T_co:
@@ -140,6 +145,13 @@ class Handle(Generic[T_co]):
         return hash(self._key)
 
     def __bool__(self) -> bool:
+        if not self._is_used and _context.active():
+            caller, context = sys._getframe(1), _context.execution()
+            if not caller.f_code.co_filename.startswith(ROOT):
+                location = f"{caller.f_code.co_filename.rpartition('/')[2]}, line {caller.f_lineno}"
+                tested = context.tested_handles = context.tested_handles or {}
+                if location not in tested or tested[location]._is_used:
+                    tested[location] = self
         return True
 
     if not TYPE_CHECKING:
@@ -220,6 +232,7 @@ class Execution(Handle[T_co]):
         return self._value(outcome)
 
     def __reduce__(self) -> tuple[object, ...]:
+        self._is_used = True
         _held.record(self.id)
         return Execution, (self.id, self._module, self._target)
 
@@ -265,6 +278,7 @@ class Input(Handle[T_co]):
         return _wire.parse_temporal(answer, self._type_argument)  # type: ignore[no-any-return]
 
     def __reduce__(self) -> tuple[object, ...]:
+        self._is_used = True
         _held.record(self._id)
         return getattr(self, "__orig_class__", Input), (self._id,)
 
@@ -280,6 +294,16 @@ def cancel(names: list[tuple[str, str]]) -> None:
     context.cancel(names)
 
 
+def warn_if_only_tested(context: Context) -> None:
+    """Warns about the handles that the function may have mistaken for their results."""
+    for location, handle in (context.tested_handles or {}).items():
+        if not handle._is_used:
+            context.warn_once(
+                f"{location} tests a handle, which is always true, and its result was never"
+                " requested. Test handle.result() instead, or write 'handle is not None'"
+            )
+
+
 def as_list(handles: Sequence[H]) -> list[H]:
     if isinstance(handles, Handle):
         raise TypeError("expected a sequence of handles: use [handle] for a single one")
@@ -291,6 +315,7 @@ def keys(handles: Sequence[Handle[Any]]) -> list[tuple[str, str]]:
     for handle in handles:
         if not isinstance(handle, Handle):
             raise TypeError(f"handles must be executions or inputs, not {type(handle).__name__}")
+        handle._is_used = True
     return [handle._key for handle in handles]
 
 

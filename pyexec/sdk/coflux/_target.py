@@ -170,6 +170,7 @@ class Target(Generic[P, T, C]):
         an exception that is never retrieved is logged. Client.submit() starts a run instead.
         """
         if not _context.active():
+            _context.report_call(self.name)
             if (remote := _context.remote()) is not None:
                 return remote.submit(self, args, kwargs)
             from coflux import _local
@@ -281,6 +282,8 @@ class Target(Generic[P, T, C]):
             value = found[0]
         elif awaited:
             from coflux import _continuation, _local
+
+            _context.report_call(self.name)
 
             def start(*args: Any, **kwargs: Any) -> Any:
                 value = self.fn(*args, **kwargs)
@@ -466,9 +469,10 @@ class Target(Generic[P, T, C]):
         """
         from coflux._parallel import _map
 
-        _map.warn_if_uneven(self.name, iterables)
+        _map.warn_about_slips(self.name, iterables)
         if _context.active():
             return _map.ParallelMap(self, iterables, chunksize, return_exceptions).results()
+        _context.report_call(self.name)
         if (remote := _context.remote()) is not None:
             return remote.imap(self, iterables, chunksize, return_exceptions)
         _map.check(self, chunksize)
@@ -479,13 +483,27 @@ class Target(Generic[P, T, C]):
         self, calls: Iterable[tuple[Any, ...]], return_exceptions: bool
     ) -> Iterator[T]:
         """Runs map() in the caller's thread, for debuggers and thread-bound connections."""
-        for args in calls:
+        from coflux._shared_loop import SharedLoop
+
+        own = SharedLoop()
+
+        def call(args: tuple[Any, ...]) -> Any:
+            token = _context.shared_loop.set(_context.shared_loop.get() or own)
             try:
-                yield self._call_locally(args, {})
-            except Exception as exc:
-                if not return_exceptions:
-                    raise
-                yield exc  # type: ignore[misc]
+                return self._call_locally(args, {})
+            finally:
+                _context.shared_loop.reset(token)
+
+        try:
+            for args in calls:
+                try:
+                    yield call(args)
+                except Exception as exc:
+                    if not return_exceptions:
+                        raise
+                    yield exc  # type: ignore[misc]
+        finally:
+            own.close()
 
     def _recorded_result(self, args: Any, kwargs: Any, awaited: bool) -> Any:
         """Returns [recorded result] under 'coflux fix', if there is one."""
@@ -494,6 +512,7 @@ class Target(Generic[P, T, C]):
 
     def _call_locally(self, args: Any, kwargs: Any) -> Any:
         """Runs a call outside of a run."""
+        _context.report_call(self.name)
         if _context.in_event_loop() and _is_async(self.fn):
             return self.submit(*args, **kwargs).result()  # run it in another thread's event loop
         if found := self._recorded_result(args, kwargs, False):
@@ -795,7 +814,7 @@ def _any_signature(*args: object, **kwargs: object) -> None:
 
 
 def run(fn: Callable[..., Any], args: Sequence[object], kwargs: Mapping[str, object]) -> Any:
-    """Calls a function in this process, and runs a coroutine to completion in a new event loop.
+    """Calls a function in this process, and runs a coroutine to completion.
 
     If a loop is already running, the coroutine is returned for the caller to await.
     """
@@ -803,13 +822,7 @@ def run(fn: Callable[..., Any], args: Sequence[object], kwargs: Mapping[str, obj
     if hasattr(type(value), "cr_await") and not _context.in_event_loop():  # a coroutine
         if _context.active() and (cleanup := _context.execution().cleanup) is not None:
             value = cleanup.run_coroutine(value)
-        if _context.active() and _context.execution().history is not None:
-            from coflux._durable import _event_loop
-
-            return _event_loop.run(value)
-        import asyncio
-
-        return asyncio.run(value)
+        return _run_coroutine(value)
     if _context.active() and hasattr(type(value), "__next__") and _is_unpicklable_iterator(value):
         value = (item for item in value)
     if hasattr(type(value), "gi_frame") or hasattr(type(value), "ag_frame"):  # a generator
@@ -817,6 +830,22 @@ def run(fn: Callable[..., Any], args: Sequence[object], kwargs: Mapping[str, obj
 
         return _streams.stream(value)
     return value
+
+
+def _run_coroutine(main: Any) -> Any:
+    import asyncio
+
+    if asyncio.run is not asyncio.runners.run:
+        return asyncio.run(main)  # nest_asyncio runs it in the loop that the module has opened
+    if (shared := _context.shared_loop.get()) is not None and not shared.is_usable():
+        shared = None
+    if _context.active() and _context.execution().history is not None:
+        from coflux._durable import _event_loop
+
+        return _event_loop.run(main) if shared is None else _event_loop.run_shared(shared, main)
+    if shared is None:
+        return asyncio.run(main)
+    return shared.run(shared.get(asyncio.new_event_loop), main)
 
 
 def _is_unpicklable_iterator(value: Any) -> bool:

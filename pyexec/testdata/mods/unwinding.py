@@ -349,3 +349,24 @@ def call_in_own_handler():
     signal.signal(signal.SIGTERM, lambda *_: forever())
     with lock():
         block()
+
+
+@task
+def native():
+    with lock():
+        signal.pthread_sigmask(signal.SIG_BLOCK, [55])  # as if the call never checked for signals
+        print("ready")
+        time.sleep(3600)
+
+
+@task
+def misses_first_signal():
+    with lock():
+        handler = signal.signal(55, lambda *_: signal.signal(55, handler))
+        print("ready")
+        time.sleep(3600)
+
+
+@task
+def script():
+    subprocess.run([sys.executable, "-c", "import time; print('ready'); time.sleep(3600)"])

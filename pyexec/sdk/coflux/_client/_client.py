@@ -135,6 +135,7 @@ class Client:
             defined in a notebook or in the main script is sent with its code, as after connect(),
             and its run outlives this process.
         """
+        _context.report_call(getattr(workflow, "name", workflow))
         options: dict[str, object] = {}
         if isinstance(workflow, Target):
             module, name, options = workflow.module, workflow.name, _options(workflow)

@@ -12,12 +12,11 @@ from collections.abc import Coroutine
 from typing import Any
 
 from coflux._durable import _event_order
+from coflux._shared_loop import SharedLoop, cancel_tasks
 
 
 def run(main: Coroutine[Any, Any, Any]) -> Any:
     """Like asyncio.run, but ignores a policy whose loops cannot be ordered, such as uvloop's."""
-    if asyncio.run is not asyncio.runners.run:
-        return asyncio.run(main)  # nest_asyncio runs it in the loop that the module has opened
     loop = _new_loop()
     asyncio.set_event_loop(loop)
     try:
@@ -33,6 +32,17 @@ def run(main: Coroutine[Any, Any, Any]) -> Any:
                 _close(loop)
     finally:
         asyncio.set_event_loop(None)
+
+
+def run_shared(shared: SharedLoop, main: Coroutine[Any, Any, Any]) -> Any:
+    """Like run(), in a loop that earlier calls may have used. Their order has no effect on main."""
+    loop = shared.get(_new_loop)
+    vars(loop)["_coflux_hashes"] = _Hashes(0)
+    try:
+        loop.run_until_complete(_check(main))
+        return shared.run(loop, main)
+    finally:
+        _event_order.end_order(loop)
 
 
 async def _check(main: Coroutine[Any, Any, Any]) -> None:
@@ -69,14 +79,7 @@ def _provide_child_watcher() -> None:
 def _close(loop: asyncio.AbstractEventLoop) -> None:
     """Shuts down a loop as asyncio.run does. Python 3.10 has no Runner."""
     try:
-        if tasks := asyncio.all_tasks(loop):
-            for task in tasks:
-                task.cancel()
-            loop.run_until_complete(asyncio.wait(tasks))
-        for task in tasks:
-            if not task.cancelled() and (error := task.exception()) is not None:
-                message = "unhandled exception during asyncio.run() shutdown"
-                loop.call_exception_handler({"message": message, "exception": error, "task": task})
+        cancel_tasks(loop)
         loop.run_until_complete(loop.shutdown_asyncgens())
         loop.run_until_complete(loop.shutdown_default_executor())
     finally:

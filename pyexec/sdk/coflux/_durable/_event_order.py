@@ -78,6 +78,12 @@ def get_order(loop: asyncio.AbstractEventLoop) -> Order | None:
     return order
 
 
+def end_order(loop: asyncio.AbstractEventLoop) -> None:
+    """Detaches the Order from a loop that stays open after its call has ended."""
+    if (order := vars(loop).pop("_coflux_order", None)) is not None:
+        order.close()
+
+
 def _main_history() -> History | None:
     """Returns the History of a durable step on its main thread, and None anywhere else."""
     context = _context.entered()
@@ -166,7 +172,7 @@ class Order:
         self._clock = _context.clock()
         self._clock_offset = 0.0  # seconds by which replayed timers have advanced the loop's clock
         self._prune_at = 64
-        self._checked = False
+        self._checked = self._closed = False
         self._context, self.deadlines = _context.execution(), history.deadlines
         self._restored: list[_Event] = []  # the events with a due time, earliest first
         self._due_timer: asyncio.TimerHandle | None = None
@@ -183,6 +189,16 @@ class Order:
                 raise RuntimeError(f"strict=True cannot be enforced: {problem}")
             self.history.warn_once(f"A replay may take other branches: {problem}")
         self._checked = True
+
+    def close(self) -> None:
+        """Drops the pending timers, as closing the loop would, and restores the loop's clock."""
+        self._closed = True
+        own = self._stall_timer, self._suspense_timer, self._due_timer, self._record_timer
+        for handle in (*own, *(timer.handle for timer in self._timers)):
+            if handle is not None:
+                handle.cancel()
+        if self._clock_offset:
+            del self.loop.time
 
     @contextmanager
     def waiting(self) -> Iterator[Wait]:
@@ -289,6 +305,8 @@ class Order:
 
     def _step(self) -> None:
         self._scheduled = False
+        if self._closed:
+            return
         if _asyncio_internals.has_ready_callbacks(self.loop) and self._spins < _MAX_SPINS:
             self._spins += 1
             self.schedule()

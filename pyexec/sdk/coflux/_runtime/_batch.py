@@ -16,10 +16,11 @@ from _thread import allocate_lock, start_new_thread
 
 from coflux import _context, _errors, _target
 from coflux._parallel._batching import MAX_REFERENCES, is_reference
-from coflux._runtime import _loader, _missing_paths, _shutdown
+from coflux._runtime import _loader, _log_files, _missing_paths, _shutdown
 from coflux._runtime._execution import NeedsOwnStep
 from coflux._serialization import _codec, _encoder
 from coflux._serialization._copies import Copier
+from coflux._shared_loop import SharedLoop
 
 TYPE_CHECKING = False
 
@@ -52,6 +53,23 @@ def run(
     single: each item is the only argument of its call.
     alone: the positions of the items that must run unbatched, in their own steps.
     """
+    if (loop := _context.shared_loop.get()) is not None:  # the process is reused
+        return _run_calls(context, target, items, settings, loop)
+    token = _context.shared_loop.set(loop := SharedLoop())
+    try:
+        return _run_calls(context, target, items, settings, loop)
+    finally:
+        _context.shared_loop.reset(token)
+        loop.close()
+
+
+def _run_calls(
+    context: Context,
+    target: _target.Target[..., Any],
+    items: Sequence[Any],
+    settings: dict[str, Any],
+    loop: SharedLoop,
+) -> Value:
     context.in_batch = True
     calls = _BatchRunner(context, target, settings.get("first", 0), settings.get("timeout"))
     seconds, single = settings.get("seconds"), settings.get("single")
@@ -64,6 +82,11 @@ def run(
         if seconds is not None and (
             time.monotonic() - calls.started_at >= seconds or calls.size > MAX_RESULT_BYTES
         ):
+            break
+        if loop.has_cancelled_tasks or (_log_files.inodes and _log_files.were_rotated()):
+            # The module's objects may no longer work. A new batch would cancel tasks again.
+            if loop.has_cancelled_tasks or seconds is None:
+                calls.unbatch_rest(len(items))
             break
     return calls.finish()
 
@@ -128,15 +151,19 @@ class _BatchRunner:
         """
         assert self._context.history is not None
         if not self._context.history.is_empty() or self._context.has_opened_stream:
-            for position in range(len(self._results), count):
-                self._failures[position] = {"status": "alone"}
-                self._results.append(None)
+            self.unbatch_rest(count)
             return False
         seconds = time.monotonic() - self.started_at
         if not self._progress.record(seconds, self.size):
             self._fail_unserializable(len(self._results) - 1)
             return self._progress.record(seconds, self.size)
         return True
+
+    def unbatch_rest(self, count: int) -> None:
+        """Gives each remaining call of a batch of count items its own step."""
+        for position in range(len(self._results), count):
+            self._failures[position] = {"status": "alone"}
+            self._results.append(None)
 
     def run_call(self, packed: Sequence[Any], needs_own_step: bool) -> None:
         """Runs one call, after resetting the process state that earlier calls may have changed."""

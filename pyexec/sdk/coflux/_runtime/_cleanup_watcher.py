@@ -15,7 +15,7 @@ from coflux._cleanup._point import LINES
 from coflux._cleanup._workflow import Cleanup, is_internal, line_name
 from coflux._durable._stack import stack
 from coflux._errors import Interrupted
-from coflux._runtime import _unwind_stdlib
+from coflux._runtime import _greenlets, _unwind_stdlib
 
 if TYPE_CHECKING:
     from coflux._context import Context
@@ -96,10 +96,10 @@ class _Watcher:
         return self._trace
 
     def _on_signal(self, _: int, frame: FrameType | None) -> None:
-        cleanup = self._cleanup
+        cleanup, frame = self._cleanup, _greenlets.main_frame(frame)
         if cleanup.is_running and _is_in_user_code(frame) and not cleanup.callers.is_cleaning_up():
             _unwind_stdlib.terminate_subprocess(stack(frame), self._grace)
-            raise cleanup.interrupt(line_name(stack(frame)))
+            _greenlets.throw(cleanup.interrupt(line_name(stack(frame))))
 
 
 def _is_in_user_code(frame: FrameType | None) -> bool:

@@ -13,7 +13,9 @@ from coflux import _errors, _target
 from coflux._code import _snapshot
 from coflux._runtime import (
     _deferred_imports,
+    _django_storage,
     _error_hints,
+    _import_calls,
     _import_warnings,
     _install_hints,
     _loader,
@@ -55,15 +57,15 @@ def main(names: list[str]) -> int:
     # modules.
     targets = _target.importable() if loaded else []
     manifest: dict[str, Any] = {"targets": []}
-    warnings = observer.for_clock()
+    calls = list(_import_calls.warnings.values())
+    warnings = calls + observer.for_values()
     for target in targets:
         if not target.refusal:
             manifest["targets"].append(description := describe_target(target))
-            if own := observer.for_secrets(target.secrets) + observer.for_clock(target.module):
+            own = observer.for_secrets(target.secrets) + observer.for_values(target.module)
+            if own := own + calls * (target.kind == "workflow"):
                 description["warnings"] = own
                 warnings += own
-    if warnings:
-        manifest["warnings"] = list(dict.fromkeys(warnings))
     refused = [target.problem() for target in targets if target.refusal]
     if refused:
         manifest["refused"] = refused
@@ -78,6 +80,8 @@ def main(names: list[str]) -> int:
         files = {entry[0] for entry in recorder.modules.values()}
         files.update(error["file"] for error in errors if error.get("file"))
         manifest["files"] = sorted(files)
+    if warnings := warnings + _django_storage.warnings():  # last, because it may import more
+        manifest["warnings"] = list(dict.fromkeys(warnings))
     try:
         sys.stdout.flush()
     except OSError:

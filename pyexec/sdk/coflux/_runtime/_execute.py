@@ -15,6 +15,7 @@ from coflux._errors import ClassChanged
 from coflux._runtime import (
     _interrupt,
     _loader,
+    _log_files,
     _missing_paths,
     _output,
     _preload,
@@ -140,6 +141,8 @@ def run_job(
                 _snapshot.install(job.snapshot)
         target = find(job.module, job.target)
         is_poll = job.look
+        if _log_files.descriptors:
+            _log_files.seek_to_end()
         if target.options.streams is not None:
             context.streams = target.options.streams.wire()
         context.streams = job.streams or context.streams  # the call's override
@@ -247,6 +250,8 @@ def run_job(
         if not context.open_stream_count:  # otherwise its stream has only just started
             context.explain(None)
         result = value if job.items else context.serialize(value, f"{target.name}() returned")
+        if context.tested_handles:
+            _handles.warn_if_only_tested(context)
         context.settle()
     except BaseException as exc:
         if os.getpid() != channel.pid:

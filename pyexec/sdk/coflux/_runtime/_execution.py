@@ -139,6 +139,7 @@ class Context:
     written_state = ""  # the name of a state that this attempt has set
     layouts = False  # as in the job
     files: BlobFiles | None = None
+    tested_handles: dict[str, Any] | None = None  # managed by _handles
     _warnings: tuple[str, ...] = ()
 
     def __init__(self, channel: Channel, execution_id: str, directory: str) -> None:

@@ -13,7 +13,8 @@ import os
 import stat
 import sys
 
-from coflux._runtime import _generators, _import_trace
+from coflux import _json
+from coflux._runtime import _generators, _import_trace, _log_files
 
 TYPE_CHECKING = False
 
@@ -24,6 +25,7 @@ if TYPE_CHECKING:
 _Function = type(lambda: None)
 
 _SHAREABLE = ("/dev/null", "/dev/zero", "/dev/full", "/dev/random", "/dev/urandom")
+_MAX_LOG_LIST_BYTES = 60_000  # the list must fit into one message to the supervisor
 _GPUS = ("/dev/nvidia", "/dev/kfd")
 
 
@@ -92,11 +94,16 @@ class Files:
             raise NotForkable(
                 f"opens {link} for writing and keeps it open; open it inside the function"
             )
+        with io.FileIO(f"/proc/self/fdinfo/{fd}") as info:
+            if b"\nlock:" in info.readall():
+                raise NotForkable(f"locks {link}; lock it inside the function")
         try:
             os.close(os.open(f"/proc/self/fd/{fd}", flags))
         except OSError:
             raise NotForkable(f"opens {link}, which cannot be reopened") from None
         self.kept[fd] = (flags, os.get_inheritable(fd))
+        if flags & os.O_APPEND:
+            _log_files.add_descriptor(fd, link, flags & os.O_ACCMODE == os.O_WRONLY)
 
     def reopen(self) -> None:
         for fd, settings in self.kept.items():
@@ -131,6 +138,9 @@ def load(snapshot: str, names: list[str]) -> Files:
     except NotForkable as exc:
         exc.location = trace.location_of(exc.resource)
         raise
+    _log_files.add_handlers()
+    if sum(len(_json.dumps(path)) + 24 for path in _log_files.inodes) > _MAX_LOG_LIST_BYTES:
+        raise NotForkable("appends to too many files; open them inside the functions")
     if not _openmp.stop_openmp_threads():
         raise NotForkable(
             "uses OpenMP, and the library is too old to stop its threads before a fork; move the"

@@ -19,7 +19,7 @@ import time
 
 from coflux import _json
 from coflux._channel import Channel, flush_real_streams
-from coflux._runtime import _clone, _fork_safety
+from coflux._runtime import _clone, _fork_safety, _log_files
 
 TYPE_CHECKING = False
 
@@ -119,7 +119,7 @@ class _Server:
         gc.freeze()  # a collection in an executor would copy every page otherwise
         self._max_fd = max(int(name) for name in os.listdir("/proc/self/fd"))
         self._kept_fds = sorted(self._files.kept)
-        _send(self._control, {"ready": True})
+        _send(self._control, {"ready": True, "logs": _log_files.inodes})
 
     def serve(self) -> bool:
         """Serves requests.

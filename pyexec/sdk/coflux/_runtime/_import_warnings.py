@@ -1,6 +1,6 @@
-"""Observes discovery's import, and reports reads of secrets and of the clock.
+"""Observes discovery's import, and reports reads of secrets, of the clock and of unique values.
 
-Both succeed, but give a value that is wrong for the runs: a task's secrets are set only after the
+All succeed, but give a value that is wrong for the runs: a task's secrets are set only after the
 import, and one import serves many runs. Only the throwaway discovery process pays for this.
 """
 
@@ -11,6 +11,8 @@ import sys
 from collections.abc import Callable, Iterator
 from types import FrameType
 from typing import Any, NamedTuple
+
+from coflux._runtime import _import_calls
 
 # The built-in functions that return the current time, by qualified name. Some do so only with the
 # given number of arguments.
@@ -32,6 +34,16 @@ _CLOCK_NAMES = frozenset(name.partition(".")[2] for name in _CLOCKS)
 # A library's function counts as a clock if it reads one and has one of these names.
 _LIBRARY_CLOCKS = ("now", "utcnow", "today", "yesterday", "tomorrow", "localdate", "localtime")
 
+# The functions whose result is meant for one run, by module. Those of random count unless it is seeded.
+_UNIQUE = {
+    "uuid": "uuid1 uuid4 uuid6 uuid7",
+    "secrets": "token_bytes token_hex token_urlsafe randbits randbelow",
+    "tempfile": "mkdtemp mkstemp mktemp",
+    "os": "getpid urandom",
+    "random": "random randint randrange getrandbits uniform choice choices sample shuffle",
+}
+_UNIQUE_NAMES = frozenset(" ".join(_UNIQUE.values()).split())
+
 # These call the project's formatters and filters, whose timestamps are not kept.
 _LOGGING = ("logging", "loguru", "structlog")
 
@@ -48,9 +60,7 @@ class Location(NamedTuple):
     line: int
 
     def __str__(self) -> str:
-        deployed = os.environ.get("COFLUX_DEPLOYED")
-        file = os.path.relpath(self.file, os.path.realpath(deployed)) if deployed else self.file
-        return f"{file}, line {self.line}"
+        return _import_calls.location(self.file, self.line)
 
 
 class Observer:
@@ -61,6 +71,7 @@ class Observer:
         self._variables: dict[str, Location] = {}  # the first read of each
         self._listings: set[Location | None] = set()  # the lines that copy the whole environment
         self._clocks: dict[Location, tuple[str, str]] = {}  # the function, and the importing module
+        self._is_seeded = False
         remaining = _MAX_EVENTS
 
         def on_event(frame: FrameType, event: str, arg: Any) -> None:
@@ -68,12 +79,19 @@ class Observer:
             if event == "c_call":
                 if arg.__name__ in _CLOCK_NAMES:
                     self._on_clock(frame, arg)
+                elif arg.__name__ in _UNIQUE_NAMES:
+                    self._on_unique(frame, arg.__name__, arg.__module__, arg.__self__)
             elif event == "call":
                 code = frame.f_code
                 if code is _READ_VARIABLE:
                     self._on_variable(frame)
                 elif code is _LIST_VARIABLES:
                     self._listings.add(self._own_line(frame))
+                elif code.co_name in _UNIQUE_NAMES and frame.f_back is not None:
+                    module, owner = frame.f_globals.get("__name__"), frame.f_locals.get("self")
+                    self._on_unique(frame.f_back, code.co_name, module, owner)
+                elif code.co_name == "seed" and frame.f_locals.get("a") is not None:
+                    self._is_seeded |= _is_global_generator(frame.f_locals.get("self"))
                 if (remaining := remaining - 2) < 0:
                     self.stop()
 
@@ -96,11 +114,15 @@ class Observer:
             if name in self._variables and name not in available
         ]
 
-    def for_clock(self, module: str | None = None) -> list[str]:
-        """Returns a warning for each line that has read the clock, for one module or for all."""
+    def for_values(self, module: str | None = None) -> list[str]:
+        """Returns a warning for each line that has read the clock or created a unique value.
+
+        module: limits them to the import of that module.
+        """
         return [
             f"{location} calls {function}() during the import. One import serves many runs, so they"
-            " get an old time. Call it inside the function"
+            f" {'share the value' if _is_unique(function) else 'get an old time'}. Call it inside the"
+            " function"
             for location, (function, importing) in self._clocks.items()
             if module in (None, importing)
         ]
@@ -119,6 +141,15 @@ class Observer:
             if location is not None and location not in self._listings:
                 self._variables[name] = location
 
+    def _on_unique(self, caller: FrameType, name: str, module: object, owner: object) -> None:
+        if _is_global_generator(owner):
+            module = "" if self._is_seeded else "random"
+        elif module == "random":  # _generators.py deals with other generators
+            return
+        function = f"{'os' if module == 'posix' else module}.{name}"
+        if _is_unique(function) and self._is_own(caller.f_code.co_filename):
+            self._record(caller, function)
+
     def _on_clock(self, frame: FrameType, builtin: Any) -> None:
         owner = getattr(builtin, "__self__", None)
         owners = owner.__mro__ if isinstance(owner, type) else (owner,)
@@ -127,6 +158,10 @@ class Observer:
         # The current instruction is the call, and its argument is the number of arguments.
         if not function or _CLOCKS[function] not in (None, frame.f_code.co_code[frame.f_lasti + 1]):
             return
+        self._record(frame, function)
+
+    def _record(self, frame: FrameType, function: str) -> None:
+        """Records a call at the project's innermost line, unless a library has made it for itself."""
         location, importing = None, ""
         for caller in _stack(frame):
             code, module = caller.f_code, str(caller.f_globals.get("__name__"))
@@ -141,6 +176,16 @@ class Observer:
                 break
         if function and location is not None and len(self._clocks) < _MAX_CLOCK_WARNINGS:
             self._clocks.setdefault(location, (function, importing))
+
+
+def _is_unique(function: str) -> bool:
+    module, _, name = function.rpartition(".")
+    return name in _UNIQUE.get(module, "").split()
+
+
+def _is_global_generator(owner: object) -> bool:
+    shared = getattr(getattr(sys.modules.get("random"), "random", None), "__self__", None)
+    return owner is not None and owner is shared
 
 
 def _stack(frame: FrameType | None) -> Iterator[FrameType]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import _signal  # type: ignore[import-not-found]  # signal imports enum, which is slow
+import os
 
 TYPE_CHECKING = False
 
@@ -26,8 +27,7 @@ def install() -> None:
 
 def _handle(number: int, frame: FrameType | None) -> None:
     if current is None:
-        _signal.raise_signal(_signal.SIGKILL)
-        return
+        os._exit(1)  # not by a signal, which would mean that a function was not unwound
     from coflux._runtime import _unwind
 
     context, job = current

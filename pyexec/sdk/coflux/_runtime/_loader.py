@@ -6,8 +6,9 @@ import os
 import sys
 import time
 
+from coflux import _context
 from coflux._code import _snapshot
-from coflux._runtime import _setup
+from coflux._runtime import _import_calls, _setup
 
 TYPE_CHECKING = False
 
@@ -40,18 +41,19 @@ def load(name: str) -> None:
     if not _is_set_up and name != _WARMUP:
         set_up()
     if name not in sys.modules:
-        _track_directory(lambda: __import__(name))
+        _run_top_level(lambda: __import__(name))
 
 
 def set_up() -> None:
     """Calls the project's setup function, unless this process or its fork server already has."""
     global _is_set_up
     if not _is_set_up:
-        _track_directory(_setup.run)
+        _run_top_level(_setup.run)
         _is_set_up = True
 
 
-def _track_directory(run: Callable[[], object]) -> None:
+def _run_top_level(run: Callable[[], object]) -> None:
+    """Runs an import or the setup, and notes its changes of directory and its calls of targets."""
     global _directory
     original_chdir, visited = os.chdir, [os.getcwd()]
 
@@ -60,9 +62,11 @@ def _track_directory(run: Callable[[], object]) -> None:
         visited.append(os.getcwd())
 
     os.chdir = record_chdir
+    outer, _context.on_import_call = _context.on_import_call, _import_calls.on_call
     try:
         run()
     finally:
+        _context.on_import_call = outer
         if os.chdir is record_chdir:
             os.chdir = original_chdir
     restored = visited[-1] == visited[0] and len({*visited}) > 1

@@ -1,13 +1,14 @@
 """Process reuse: consecutive calls of one task in one process, with @task(reuse_process=True).
 
-Module state and native threads persist between calls. Each call has its own working directory, and
+Module state, the event loop and native threads persist between calls. Each call has its own working directory, and
 starts with the original environment, signal handlers, context variables and sys.stdout. If a call
-leaves threads, processes or requests behind, the process exits.
+leaves threads, asyncio tasks, processes or requests behind, the process exits.
 """
 
 from __future__ import annotations
 
 import _thread
+import atexit
 import os
 import resource
 import signal
@@ -15,7 +16,9 @@ import sys
 import time
 from _contextvars import copy_context
 
+from coflux import _context
 from coflux._runtime import _fork_safety, _tqdm
+from coflux._shared_loop import SharedLoop
 
 TYPE_CHECKING = False
 
@@ -64,6 +67,9 @@ class Process:
         self._reaped_counter = _reaped_counter()
         self._calls = 0
         self._max_rss = 0  # the memory limit for reuse, in bytes
+        self._loop = SharedLoop()
+        atexit.register(self._loop.close)
+        _context.shared_loop.set(self._loop)
 
     def keep_state(self) -> None:
         """Makes later calls start with the current threads, environment and signal handlers."""
@@ -110,6 +116,8 @@ class Process:
                 if names
                 else "this call left threads running"
             )
+        if self._loop.has_cancelled_tasks:
+            return "this call left asyncio tasks running"
         if not context.channel.is_idle():
             return "this call used streams or left requests pending"
         if _has_children():

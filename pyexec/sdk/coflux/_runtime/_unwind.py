@@ -9,7 +9,7 @@ from time import sleep
 
 from coflux import _context
 from coflux._errors import Interrupted
-from coflux._runtime import _reraise, _shutdown, _unwind_stdlib
+from coflux._runtime import _greenlets, _reraise, _shutdown, _unwind_stdlib
 
 TYPE_CHECKING = False
 
@@ -33,7 +33,7 @@ def begin(context: Context, grace: float, frame: FrameType | None, signal: int) 
     if context.channel.refuse is not None:
         return
     is_repeated, _has_begun = _has_begun, True
-    frames = _job_frames(frame)
+    frames = _job_frames(_greenlets.main_frame(frame))
     if not frames:  # the function is not running
         refuse_requests(context)
         if context.open_stream_count:  # the main thread is waiting for the generators
@@ -48,7 +48,14 @@ def begin(context: Context, grace: float, frame: FrameType | None, signal: int) 
     _unwind_stdlib.stop_pools()
     refuse_requests(context)
     _reraise.watch(frames, Interrupted)
-    raise Interrupted
+    if _is_in_trio(frames) and callable(on_ctrl_c := _signal.getsignal(_signal.SIGINT)):
+        on_ctrl_c(_signal.SIGINT, frame)  # an exception in trio's own code would skip its tasks
+    else:
+        _greenlets.throw(Interrupted())
+
+
+def _is_in_trio(frames: list[FrameType]) -> bool:
+    return any(str(frame.f_globals.get("__name__")).startswith("trio.") for frame in frames)
 
 
 def _job_frames(frame: FrameType | None) -> list[FrameType]:
@@ -71,7 +78,8 @@ def _main_task(frames: list[FrameType]) -> Task[Any] | None:
 
     for frame in reversed(frames):  # asyncio has no API for this
         module = str(frame.f_globals.get("__name__"))
-        if "asyncio" in module and frame.f_code.co_name in ("run", "run_until_complete"):
+        runs_loops = "asyncio" in module or module == "coflux._shared_loop"
+        if runs_loops and frame.f_code.co_name in ("run", "run_until_complete"):
             for value in frame.f_locals.values():
                 if isinstance(value, asyncio.Task):
                     return value

@@ -424,6 +424,8 @@ class Encoder:
         """Returns the reference for a value without a JSON form."""
         from coflux._handles import Execution, Input
 
+        if isinstance(value, (Execution, Input)):
+            value._is_used = True
         if isinstance(value, Execution):
             return ["execution", value.id, value.module, value.target]
         if isinstance(value, Input):
