@@ -34,7 +34,7 @@ func (n *Node) localDiagnostics(ctx context.Context) (d apitype.NodeDiagnostics)
 		d.NotReady = reason
 	}
 	if n.pool != nil {
-		d.ImportErrors = n.pool.ImportErrors()
+		d.ImportErrors, d.ImportWarnings = n.pool.ImportErrors(), n.modules.CurrentWarnings()
 	}
 	if m := n.retention.Load(); m != nil {
 		d.Collection = m.Collection(ctx)

@@ -32,7 +32,7 @@ func (s *Server) diagnose(w http.ResponseWriter, r *http.Request, nodes []apityp
 	doc := &apitype.Diagnostics{Nodes: apitype.OrEmpty(s.Nodes.Diagnostics(r.Context())), Stuck: []apitype.StuckRun{}}
 	for i, d := range doc.Nodes {
 		if !slices.ContainsFunc(nodes, func(n apitype.Node) bool { return n.ID == d.ID && n.Workspace != "" }) {
-			doc.Nodes[i].ImportErrors = nil
+			doc.Nodes[i].ImportErrors, doc.Nodes[i].ImportWarnings = nil, nil
 		}
 	}
 	if ready, _ := s.Nodes.Ready(r.Context()); !ready {

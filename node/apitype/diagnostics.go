@@ -79,6 +79,8 @@ type NodeDiagnostics struct {
 	// ImportErrors maps modules that the node serves but can no longer import to their errors, for
 	// example after a package was upgraded.
 	ImportErrors map[string]string `json:"importErrors,omitempty"`
+	// ImportWarnings describe top-level code of the served modules that is wrong for runs.
+	ImportWarnings []string `json:"importWarnings,omitempty"`
 	// CertificateExpires is when the certificate of --tls-cert expires, in ms. CertificateError is
 	// set if that certificate cannot be loaded.
 	CertificateExpires int64  `json:"certificateExpires,omitempty"`

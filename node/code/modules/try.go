@@ -49,6 +49,25 @@ func (mods *Modules) ImportWarnings(code string) []string {
 	return nil
 }
 
+// maxCurrentWarnings limits the result of CurrentWarnings.
+const maxCurrentWarnings = 50
+
+// CurrentWarnings returns the import warnings of the code that new runs use.
+func (mods *Modules) CurrentWarnings() []string {
+	mods.declareMu.Lock()
+	warnings := mods.localModules.Warnings()
+	mods.declareMu.Unlock()
+	v := mods.Store.View()
+	for d := range v.Deployments(mods.ServedWorkspace(v)) {
+		if d.Active() {
+			for _, warning := range mods.ImportWarnings(d.Current().Code) {
+				warnings = append(warnings, "deployment "+d.Name+": "+warning)
+			}
+		}
+	}
+	return warnings[:min(len(warnings), maxCurrentWarnings)]
+}
+
 // checkCanServe refuses code that this node would not serve. The error names a node that would
 // serve it, if there is one.
 func (mods *Modules) checkCanServe(workspace *state.Workspace, spec json.RawMessage) error {

@@ -223,6 +223,7 @@ func (s Snapshot) nodeDiagnostics(n apitype.Node) apitype.NodeDiagnostics {
 }
 
 func (c checker) modules(r *CheckResult) {
+	warned := map[string]bool{} // nodes that serve the same code have the same warnings
 	for _, n := range c.Mesh.Nodes {
 		if n.State != "alive" {
 			continue
@@ -233,6 +234,12 @@ func (c checker) modules(r *CheckResult) {
 		failures := c.nodeDiagnostics(n).ImportErrors
 		for _, name := range slices.Sorted(maps.Keys(failures)) {
 			r.add("the import has worked before, so check what has changed on that machine: a package, or a file, setting or server that the import uses", "%s can no longer import module %s: %s", n.Name, name, failures[name])
+		}
+		for _, warning := range c.nodeDiagnostics(n).ImportWarnings {
+			if !warned[warning] {
+				warned[warning] = true
+				r.note(nil, "change the code or its settings, and deploy it or restart the node", "%s", warning)
+			}
 		}
 		for _, name := range n.Importing {
 			r.add(waitRemedy, "%s is still importing module %s", n.Name, name)
