@@ -67,8 +67,8 @@ python_env() {
 # clients that the Python package and the examples work with.
 libraries_env() {
   python_env libraries 'ruff==0.17.*' mypy pytest pytest-xdist uv attrs chardet cloudpickle dask django django-tasks \
-    ipykernel ipywidgets joblib matplotlib nbclient openpyxl optuna pandas polars 'psycopg[binary]' pyarrow pydantic \
-    scikit-learn sqlalchemy tqdm
+    ipykernel ipywidgets joblib matplotlib msgspec nbclient openpyxl optuna pandas polars 'psycopg[binary]' pyarrow pydantic \
+    python-dotenv scikit-learn sqlalchemy tqdm
 }
 
 # build_programs DIRECTORY puts coflux and coflux-node there. Like the end-to-end tests, it links them

@@ -1,0 +1,9 @@
+package idioms
+
+import (
+	"testing"
+
+	"github.com/coflux-mesh/coflux/cmd/internal/e2e"
+)
+
+func TestMain(m *testing.M) { e2e.Main(m) }
