@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/text/escape"
 	"github.com/coflux-mesh/coflux/node/value/schema"
 )
 
@@ -31,6 +32,16 @@ func positionalArguments(args []string, parameters []client.Parameter) ([]string
 		values = append(values, text)
 	}
 	return values, nil
+}
+
+// warnIfMeantByName warns about positional arguments of the form NAME=VALUE that are passed as text.
+func (a *app) warnIfMeantByName(args []string, parameters []client.Parameter) {
+	for _, arg := range args {
+		name, _, hasValue := strings.Cut(arg, "=")
+		if hasValue && slices.ContainsFunc(parameters, func(p client.Parameter) bool { return p.Name == name }) {
+			a.logf("warning: %q is passed as text, including %q. To pass an argument by name, use --arg %s", arg, name+"=", printable(escape.ShellQuote(arg)))
+		}
+	}
 }
 
 // namedArguments converts NAME=VALUE arguments to JSON, keyed by name.

@@ -98,6 +98,7 @@ func (o *backfillOptions) run(ctx context.Context, a *app, args []string) error 
 	if r.Arguments, err = positionalArguments(args[1:], parameters); err != nil {
 		return err
 	}
+	a.warnIfMeantByName(args[1:], parameters)
 	if r.Named, err = namedArguments(o.named, parameters); err != nil {
 		return err
 	}

@@ -82,6 +82,7 @@ func startCommands() []command {
 		{name: "env list", short: "List the environment variables of the workspace", run: inWorkspace(listEnv)},
 		{name: "env get", args: "NAME", short: "Print the value of an environment variable", min: 1, max: 1, run: inWorkspace(getEnv)},
 		{name: "env set", args: "NAME VALUE", short: "Set environment variables for new runs", long: envSetHelp, min: 1, max: -1, run: runFunc(setEnv)},
+		{name: "env import", args: "FILE", short: "Set variables and secrets from a .env file", long: envImportHelp, min: 1, max: 1, make: func() options { return &envImportOptions{} }},
 		{name: "env delete", args: "NAME...", short: "Delete environment variables", min: 1, max: -1, run: runFunc(deleteEnv)},
 		{name: "manifests discover", args: "[MODULE...]", short: "List the workflows of modules on this machine, without contacting a node", max: -1,
 			make: func() options { return &manifestsDiscoverOptions{} }},

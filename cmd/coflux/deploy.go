@@ -37,17 +37,23 @@ coflux.toml, .env*, *.pem and *.key are excluded, unless pyproject.toml lists th
   packages = false             # the nodes already have the packages
   setup = "shop.config:setup"  # a function to call before the modules are imported
   secrets = ["DATABASE_URL"]   # secrets that the modules read when they are imported
+  import-calls = "error"       # refuse a module that calls a task when it is imported
+  requirements = "base.txt"    # the file that lists the packages
+  exclude-packages = ["uwsgi"] # packages that the tasks do not need
 
 If the project has uv.lock, requirements.txt or dependencies in pyproject.toml, or declares its
 packages for Poetry, pipenv or setuptools, the command resolves and downloads them for the platforms
-and Python versions of all nodes. The nodes install them offline. This requires uv on your machine,
-and wheels: a package that has no wheel for one of the nodes is refused. Without such a file, the
-modules run with each node's own Python. A project with packages needs no modules, if it is only for
-notebooks and scripts.
+and Python versions of all nodes. The nodes install them offline. This requires uv on your machine.
+A package that has no wheel is built if it is pure Python, and refused otherwise. Without such a file,
+the modules run with each node's own Python. A project with packages needs no modules, if it is only
+for notebooks and scripts.
 
 One node imports the modules before the new version becomes current. If the import fails, the
 command shows the error and nothing changes. New runs use the new version. Runs that have already
 started keep their version.
+
+The command lists the workflows that the version serves. It warns about workflows and settings files
+that it leaves out, and if it replaces a newer Git commit.
 
 If the current version is a repair made by 'coflux fix --done' that is missing from your files, the
 command warns you and, on a terminal, asks for confirmation.
@@ -62,6 +68,7 @@ pass --carry-over.
 type deployOptions struct {
 	name, maxSize string
 	replace       bool
+	refuseOlder   bool
 	watch         bool
 	script        bool // set by 'coflux run'
 	repair        bool // set by 'coflux fix --done'
@@ -73,6 +80,7 @@ func (o *deployOptions) AddFlags(f *pflag.FlagSet) {
 	f.StringVar(&o.name, "name", "", "name the deployment `NAME`, instead of using the project name")
 	f.BoolVar(&o.replace, "replace", false, "take over modules that are served by another deployment or directly by a node; new runs use this deployment")
 	f.BoolVarP(&o.yes, "yes", "y", false, "do not prompt before undoing a repair made by 'coflux fix', or about renamed triggers")
+	f.BoolVar(&o.refuseOlder, "refuse-older", false, "fail if the current version is from a newer Git commit, or may be; for CI")
 	o.renameOptions.AddFlags(f)
 	f.BoolVar(&o.watch, "watch", false, "redeploy whenever a file changes, until Ctrl-C")
 	f.StringVar(&o.maxSize, "max-size", "100MB", "allow files up to a total of `SIZE` bytes")
@@ -201,7 +209,34 @@ func unmetWarning(reason string) string {
 	return "warning: " + printable(reason) + ". It will wait until a matching node joins"
 }
 
+// maxServedListed is how many workflows without a schedule a deploy lists.
+const maxServedListed = 30
+
+// printWorkflows lists the workflows that a version serves, with their schedules.
+func (a *app) printWorkflows(d *deploy.Result) {
+	unscheduled := 0
+	for _, w := range d.Workflows {
+		var times []string
+		for _, name := range w.Schedules {
+			text := declaredTimes(d.ScheduleDetails[name])
+			if d.ScheduleDetails[name].Paused {
+				text += ", paused"
+			}
+			times = append(times, text)
+		}
+		if len(times) > 0 {
+			a.logf("serving %s, scheduled %s", printable(w.Name), printable(strings.Join(times, "; ")))
+		} else if unscheduled++; unscheduled <= maxServedListed {
+			a.logf("serving %s", printable(w.Name))
+		}
+	}
+	if unscheduled > maxServedListed {
+		a.logf("serving %d more: 'coflux workflows' lists them", unscheduled-maxServedListed)
+	}
+}
+
 func (a *app) printDeployment(d *deploy.Result, elapsed time.Duration) error {
+	a.printWorkflows(d)
 	ready := 0
 	for _, node := range slices.Sorted(maps.Keys(d.Nodes)) {
 		if reason := d.Nodes[node]; reason == "" {
@@ -228,7 +263,7 @@ func (o *deployOptions) deploy(ctx context.Context, a *app, c *client.Client, wo
 	}
 	d := deploy.Deployer{
 		Client: c, WorkspaceID: workspace, WorkspaceName: a.opts.workspace,
-		Replace: o.replace, Script: o.script, Repair: o.repair, ExpectedVersion: o.lastVersion,
+		Replace: o.replace, Script: o.script, Repair: o.repair, RefuseOlder: o.refuseOlder, ExpectedVersion: o.lastVersion,
 		Now: a.now, Progress: a.progress(), LoadSeen: a.seenVersions,
 		CheckRepairs: func(current client.Deployment) error { return o.checkRepairs(ctx, a, c, p, current) },
 		Activate: func(send func(client.Renames) (client.Deployed, error)) (deploy.Changes, error) {
@@ -239,6 +274,9 @@ func (o *deployOptions) deploy(ctx context.Context, a *app, c *client.Client, wo
 	if result != nil {
 		for _, warning := range result.Warnings {
 			a.logf("warning: %s", printable(warning))
+		}
+		for _, note := range result.Notes {
+			a.logf("note: %s", printable(note))
 		}
 	}
 	return result, err

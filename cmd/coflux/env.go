@@ -72,11 +72,7 @@ func (a *app) changeEnv(ctx context.Context, set map[string]string, remove []str
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
-	defer cancel()
-	oldTriggers, _ := c.Triggers(ctx, workspace, "") // without them, no changes are reported
-	oldSchedules, _ := c.Schedules(ctx, workspace)
-	changed, err := c.ChangeEnv(ctx, workspace, set, remove)
+	warnings, err := a.applyEnv(ctx, c, workspace, set, remove)
 	if err != nil {
 		return err
 	}
@@ -84,12 +80,24 @@ func (a *app) changeEnv(ctx context.Context, set map[string]string, remove []str
 	if len(set) > 0 {
 		verb, names = "Set", slices.Sorted(maps.Keys(set))
 	}
-	err = a.report(map[string][]string{"names": names, "warnings": changed.Warnings}, "%s %s in workspace '%s'. This applies to new runs.\n", verb, strings.Join(names, ", "), printable(a.opts.workspace))
+	return a.report(map[string][]string{"names": names, "warnings": warnings}, "%s %s in workspace '%s'. This applies to new runs.\n", verb, strings.Join(names, ", "), printable(a.opts.workspace))
+}
+
+// applyEnv changes variables, and prints the warnings and the effect on schedules and triggers.
+func (a *app) applyEnv(ctx context.Context, c *client.Client, workspace string, set map[string]string, remove []string) (warnings []string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
+	defer cancel()
+	oldTriggers, _ := c.Triggers(ctx, workspace, "") // without them, no changes are reported
+	oldSchedules, _ := c.Schedules(ctx, workspace)
+	changed, err := c.ChangeEnv(ctx, workspace, set, remove)
+	if err != nil {
+		return nil, err
+	}
 	for _, warning := range changed.Warnings {
 		a.logf("warning: %s", warning)
 	}
 	reportActivation(ctx, a, c, workspace, oldTriggers.Value, oldSchedules.Value, client.Resumed{})
-	return err
+	return changed.Warnings, nil
 }
 
 // getEnv implements 'coflux env get'.

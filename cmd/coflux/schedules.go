@@ -376,6 +376,7 @@ func (o *schedulesPutOptions) run(ctx context.Context, a *app, args []string) er
 		if r.Arguments, err = positionalArguments(rest, parameters); err != nil {
 			return err
 		}
+		a.warnIfMeantByName(rest, parameters)
 		if r.Named, err = namedArguments(o.named, parameters); err != nil {
 			return err
 		}

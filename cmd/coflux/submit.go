@@ -215,6 +215,12 @@ func (o *submitOptions) submit(ctx context.Context, a *app, c *client.Client, mo
 		return client.Submitted{}, err
 	}
 	submitted, err := o.send(ctx, c, client.SubmitRequest{Workspace: a.opts.workspace, Module: module, Target: target, Arguments: args, Named: named, Typed: true, Options: options})
+	if err == nil && slices.ContainsFunc(args, func(arg string) bool { return strings.Contains(arg, "=") }) {
+		if workspace, err := a.workspaceID(ctx, c); err == nil {
+			parameters, _ := registeredParameters(ctx, c, workspace, module, target) // the run has started in any case
+			a.warnIfMeantByName(args, parameters)
+		}
+	}
 	var apiErr *client.Error
 	if !errors.As(err, &apiErr) || apiErr.Status < 400 || apiErr.Status > 499 || a.operation.Status().Unknown {
 		return submitted, err

@@ -65,6 +65,8 @@ type GitCommit struct {
 	Commit string
 	// Dirty reports that the project had uncommitted changes.
 	Dirty bool `codec:",omitempty"`
+	// Time is when it was committed, in milliseconds, or 0. Only clients read it.
+	Time int64 `codec:",omitempty"`
 }
 
 // DeployedFile is a blob that an environment needs.

@@ -4,6 +4,7 @@ package apitype
 type GitCommit struct {
 	Commit string `json:"commit"`          // the full hash
 	Dirty  bool   `json:"dirty,omitempty"` // the project had uncommitted changes
+	Time   int64  `json:"time,omitempty"`  // when it was committed, in ms
 }
 
 // The values of [CodeVersion.Status].

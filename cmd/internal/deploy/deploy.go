@@ -33,7 +33,11 @@ type Result struct {
 	Nodes       map[string]string `json:"nodes"` // maps each node to the reason it lacks the version, or to "" if it has it
 	Unmet       []string          `json:"unmet"` // requirements of targets that no node meets
 	Changed     bool              `json:"changed"`
-	Warnings    []string          `json:"warnings,omitempty"` // about skipped modules, and those of Deployed
+	Warnings    []string          `json:"warnings,omitempty"` // about what is left out, and those of Deployed
+	Notes       []string          `json:"notes,omitempty"`
+	Workflows   []Workflow        `json:"workflows,omitempty"`
+	// ScheduleDetails holds the workspace's schedules by name.
+	ScheduleDetails map[string]client.Schedule `json:"-"`
 	Changes
 }
 
@@ -125,6 +129,7 @@ type Deployer struct {
 	Replace         bool // take over modules that are already served
 	Script          bool // the project is a single file, sent by 'coflux run'
 	Repair          bool // the version is a repair by 'coflux fix --done'
+	RefuseOlder     bool // fail instead of replacing a newer commit
 	ExpectedVersion int  // if not 0, the version that must still be the current one
 
 	Now func() time.Time
@@ -143,8 +148,9 @@ func (deployer *Deployer) Deploy(ctx context.Context, p *Project) (*Result, erro
 	c, workspace, progress := deployer.Client, deployer.WorkspaceID, deployer.Progress
 	defer progress("")
 	var git *client.GitCommit
+	var gitErr error
 	if !deployer.Repair { // a repair edits a copy of the deployed code
-		git = p.gitCommit(ctx)
+		git, gitErr = p.gitCommit(ctx)
 	}
 	deployments, err := c.Deployments(ctx, workspace)
 	if err != nil {
@@ -168,6 +174,9 @@ func (deployer *Deployer) Deploy(ctx context.Context, p *Project) (*Result, erro
 	seen := deployer.LoadSeen()
 	if !p.isCurrent(current, spec) || current.Script && !deployer.Script {
 		if err := seen.checkSuperseded(workspace, p.Name, current, deployer.Now()); err != nil {
+			return nil, err
+		}
+		if err := deployer.checkCommit(ctx, p, git, gitErr, current, result); err != nil {
 			return nil, err
 		}
 		progress("")
@@ -209,12 +218,37 @@ func (deployer *Deployer) Deploy(ctx context.Context, p *Project) (*Result, erro
 		result.Warnings = append(result.Warnings, *result.Deployed.Warnings...)
 	}
 	seen.Record(workspace, p.Name, result.Version)
+	if !deployer.Repair {
+		deployer.reportSettings(ctx, p, result)
+	}
 	if p.singleFile { // one node has the version, and the run need not wait for the others
 		return result, nil
 	}
 	deployed, err := awaitNodes(ctx, c, workspace, result.Deployed, progress)
 	result.Nodes, result.Unmet = deployed.Nodes, deployed.Unmet
+	if err == nil && !deployer.Repair {
+		deployer.reportWorkflows(ctx, p, deployed.Modules, result)
+	}
 	return result, err
+}
+
+// checkCommit warns, or with RefuseOlder fails, if the current version may be from a newer commit than
+// head. gitErr is why Git has not provided head.
+func (deployer *Deployer) checkCommit(ctx context.Context, p *Project, head *client.GitCommit, gitErr error, current client.Deployment, result *Result) error {
+	version := FindVersion(current, current.Version)
+	if gitErr != nil {
+		result.Warnings = append(result.Warnings, "no commit is recorded, because Git failed: "+gitErr.Error())
+	}
+	newer := p.describeNewerCommit(ctx, head, version)
+	switch {
+	case deployer.RefuseOlder && head == nil:
+		return clierr.WithHint(fmt.Errorf("--refuse-older needs the project's Git commit: %w. Nothing was changed", cmp.Or(gitErr, errors.New("there is none"))), "deploy from a checkout in which 'git status' works")
+	case deployer.RefuseOlder && newer != "":
+		return clierr.WithHint(clierr.Failed(errors.New(newer+". Nothing was changed")), "to go back on purpose, use 'coflux rollback', or omit --refuse-older")
+	case newer != "":
+		result.Warnings = append(result.Warnings, newer+". It has been replaced: 'coflux rollback "+p.Name+"' restores it. In CI, pass --refuse-older")
+	}
+	return nil
 }
 
 // Changes is the effect of a deploy or a rollback on the workspace. A field is nil if nothing has

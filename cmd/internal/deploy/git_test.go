@@ -39,7 +39,9 @@ func TestGitCommit(t *testing.T) {
 			t.Fatal(err)
 		}
 		got := ""
-		if c := p.gitCommit(t.Context()); c != nil {
+		if c, err := p.gitCommit(t.Context()); err != nil {
+			t.Errorf("%s: %v", when, err)
+		} else if c != nil {
 			if got = c.Commit; c.Dirty {
 				got += " dirty"
 			}
@@ -60,9 +62,31 @@ func TestGitCommit(t *testing.T) {
 	write("shop/__pycache__/flows.pyc", "")
 	check("with changes that are not deployed", "shop", head)
 	check("in an ignored directory", "ignored", "")
+	for _, flag := range []string{"skip-worktree", "assume-unchanged"} {
+		git("update-index", "--"+flag, "shop/flows.py")
+		write("shop/flows.py", "# hidden\n")
+		check("with "+flag, "shop", head+" dirty")
+		write("shop/flows.py", "")
+		git("update-index", "--no-"+flag, "shop/flows.py")
+	}
+	write("shared/a \"b\".py", "")
+	if err := os.Symlink("../shared", filepath.Join(root, "shop/shared")); err != nil {
+		t.Fatal(err)
+	}
+	git("add", "shop/shared", "shared")
+	git("commit", "-m", "second")
+	head = git("rev-parse", "HEAD")
+	check("with a link", "shop", head)
+	write("shared/a \"b\".py", "# edited\n")
+	check("with an edit behind a link", "shop", head+" dirty")
+	git("checkout", "shared")
 	write("shop/new.py", "")
 	check("with a new file", "shop", head+" dirty")
 	check("an unchanged script", "shop/flows.py", head)
 	write("shop/flows.py", "# edited\n")
 	check("an edited script", "shop/flows.py", head+" dirty")
+	git("config", "core.repositoryformatversion", "99")
+	if c, err := (&Project{Dir: root}).gitCommit(t.Context()); c != nil || err == nil || !strings.Contains(err.Error(), "99") {
+		t.Errorf("in a repository that Git refuses: %v, %v", c, err)
+	}
 }

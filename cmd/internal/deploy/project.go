@@ -28,13 +28,15 @@ func (p *Project) isCurrent(d client.Deployment, spec json.RawMessage) bool {
 
 // Project holds the code and packages that 'coflux deploy' sends.
 type Project struct {
-	Dir, Name  string
-	Modules    []string
-	Misnamed   []bundle.MisnamedFile
-	Bundle     *bundle.Bundle
-	packages   *environment.Source // nil if the project needs no packages
-	hasSetup   bool                // it has a setup function or secrets
-	singleFile bool                // a single file rather than a project
+	Dir, Name    string
+	Modules      []string
+	Misnamed     []bundle.MisnamedFile
+	Bundle       *bundle.Bundle
+	packages     *environment.Source // nil if the project needs no packages
+	hasSetup     bool                // it has a setup function or secrets
+	secrets      []string            // the secrets that all of its code gets
+	listsModules bool                // pyproject.toml lists the Modules
+	singleFile   bool                // a single file rather than a project
 
 	// NeedsDjangoSetup is set for a Django project that has no setup.
 	NeedsDjangoSetup bool
@@ -52,6 +54,9 @@ type Settings struct {
 			Name             string
 			Modules, Include stringList
 			Packages         *bool // false if the nodes already have the packages
+			// Package environment reads these two.
+			Requirements string
+			Exclude      []string `toml:"exclude-packages"`
 		}
 	}
 }
@@ -101,8 +106,8 @@ func ReadSettings(dir string) (s Settings, err error) {
 		return s, fmt.Errorf("read %s: %w", file, err)
 	}
 	for _, key := range meta.Undecoded() {
-		if len(key) == 3 && key[0] == "tool" && key[1] == "coflux" && key[2] != "setup" && key[2] != "secrets" {
-			return s, fmt.Errorf("%s has an unknown setting %s in [tool.coflux]: valid settings are name, modules, include, packages, setup and secrets", file, key[2])
+		if len(key) == 3 && key[0] == "tool" && key[1] == "coflux" && !slices.Contains(project.Keys, key[2]) {
+			return s, fmt.Errorf("%s has an unknown setting %s in [tool.coflux]: valid settings are name, modules, include, packages, requirements, exclude-packages, setup, secrets and import-calls", file, key[2])
 		}
 	}
 	s.Import, err = project.Read(dir)
@@ -129,7 +134,7 @@ func ReadProject(dir, name string, maxSize int64) (*Project, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &Project{Dir: dir, Name: name, Modules: s.Tool.Coflux.Modules, hasSetup: s.Import.Dir != ""}
+	p := &Project{Dir: dir, Name: name, Modules: s.Tool.Coflux.Modules, listsModules: len(s.Tool.Coflux.Modules) > 0, hasSetup: s.Import.NeedsSetup(), secrets: s.Import.Secrets}
 	for _, fallback := range []string{s.Tool.Coflux.Name, s.Project.Name, invalidNameChars.ReplaceAllString(filepath.Base(dir), "-")} {
 		if p.Name == "" {
 			p.Name = fallback

@@ -50,25 +50,15 @@ type Module struct {
 func Modules(dir string, files []string) (modules []Module, misnamed []MisnamedFile, err error) {
 	hasSrcLayout := len(SearchPath(dir)) > 1
 	for _, file := range files {
-		name, isPython := strings.CutSuffix(file, ".py")
-		if !isPython {
-			continue
-		}
-		if hasSrcLayout {
-			name = strings.TrimPrefix(name, "src/")
-		}
-		if path.Base(name) == "__init__" {
-			name = path.Dir(name)
-		}
-		parts := strings.Split(name, "/")
-		if slices.ContainsFunc(parts, skipName) {
+		parts := moduleParts(file, hasSrcLayout)
+		if !strings.HasSuffix(file, ".py") || slices.ContainsFunc(parts, skipName) {
 			continue
 		}
 		source, err := os.ReadFile(filepath.Join(dir, filepath.FromSlash(file)))
 		if err != nil {
 			return nil, nil, fmt.Errorf("search for modules: %w", err)
 		}
-		switch {
+		switch source = []byte(cleanSource(source)); {
 		case !importsCoflux.Match(source):
 		case slices.ContainsFunc(parts, func(part string) bool { return !identifier.MatchString(part) }):
 			misnamed = append(misnamed, MisnamedFile{file, importablePath(file)})
@@ -78,6 +68,27 @@ func Modules(dir string, files []string) (modules []Module, misnamed []MisnamedF
 	}
 	slices.SortStableFunc(modules, func(a, b Module) int { return strings.Compare(a.Name, b.Name) })
 	return slices.CompactFunc(modules, func(a, b Module) bool { return a.Name == b.Name }), misnamed, nil
+}
+
+// ModuleName returns the name under which a project's Python file is imported.
+func ModuleName(dir, file string) string {
+	return strings.Join(moduleParts(file, len(SearchPath(dir)) > 1), ".")
+}
+
+func moduleParts(file string, hasSrcLayout bool) []string {
+	name := strings.TrimSuffix(file, ".py")
+	if hasSrcLayout {
+		name = strings.TrimPrefix(name, "src/")
+	}
+	if path.Base(name) == "__init__" {
+		name = path.Dir(name)
+	}
+	return strings.Split(name, "/")
+}
+
+// cleanSource removes a byte order mark and the carriage returns of Windows.
+func cleanSource(source []byte) string {
+	return strings.ReplaceAll(strings.TrimPrefix(string(source), "\ufeff"), "\r\n", "\n")
 }
 
 // skipName reports whether a file or directory is a test, an entry point or hidden.

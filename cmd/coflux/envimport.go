@@ -1,0 +1,140 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/spf13/pflag"
+
+	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
+	"github.com/coflux-mesh/coflux/cmd/internal/dotenv"
+	"github.com/coflux-mesh/coflux/node/text/decode"
+)
+
+const envImportHelp = `Reads a .env file as python-dotenv does, and sets its values in the workspace. Other variables and
+secrets stay as they are.
+
+A value becomes a secret if it looks like a password or a key, or if the workspace has a secret with
+its name. The rest become variables, which everyone who can read the workspace can read. Check the
+choice with --dry-run, and change it with --secret and --variable.
+
+  coflux env import .env --dry-run
+  coflux env import .env --secret LICENSE,DSN --skip DEBUG
+
+Code gets a secret only if it declares it, in @task(secrets=...) or in [tool.coflux] secrets.`
+
+// envImportOptions implements 'coflux env import'.
+type envImportOptions struct {
+	secrets, variables, skip []string
+	dryRun                   bool
+}
+
+func (o *envImportOptions) AddFlags(f *pflag.FlagSet) {
+	f.StringSliceVar(&o.secrets, "secret", nil, "import these `NAMES` as secrets")
+	f.StringSliceVar(&o.variables, "variable", nil, "import these `NAMES` as variables")
+	f.StringSliceVar(&o.skip, "skip", nil, "do not import these `NAMES`")
+	f.BoolVar(&o.dryRun, "dry-run", false, "list the variables and secrets, and change nothing")
+}
+
+func (o *envImportOptions) run(ctx context.Context, a *app, args []string) error {
+	values, err := o.read(a, args[0])
+	if err != nil {
+		return err
+	}
+	c, workspace, err := a.ensureWorkspace(ctx)
+	if err != nil {
+		return err
+	}
+	existing, err := c.Secrets(ctx, workspace)
+	if err != nil {
+		return err
+	}
+	variables, secrets, warnings := map[string]string{}, []string{}, []string{}
+	for _, name := range slices.Sorted(maps.Keys(values)) {
+		_, isSecret := existing.Value[name]
+		isSecret = isSecret || values[name] != "" && mayBeSecret(name, values[name])
+		if slices.Contains(o.secrets, name) || isSecret && !slices.Contains(o.variables, name) {
+			secrets = append(secrets, name)
+		} else {
+			variables[name] = values[name]
+		}
+	}
+	if len(variables) > 0 && !o.dryRun {
+		changed, err := a.applyEnv(ctx, c, workspace, variables, nil)
+		if err != nil {
+			return clierr.WithHint(fmt.Errorf("nothing was imported: %w", err), "leave out a name with --skip NAME")
+		}
+		warnings = append(warnings, changed...)
+	}
+	for i, name := range secrets {
+		if !o.dryRun {
+			if err := c.SetSecret(ctx, workspace, name, values[name]); err != nil {
+				return clierr.WithHint(fmt.Errorf("the secrets %s were not imported: %w", strings.Join(secrets[i:], ", "), err), "repeat the command; --skip NAME leaves out a name")
+			}
+		}
+	}
+	return o.print(a, append([]string{}, slices.Sorted(maps.Keys(variables))...), secrets, warnings)
+}
+
+// read returns the values of a file that are to be imported.
+func (o *envImportOptions) read(a *app, name string) (map[string]string, error) {
+	text, err := decode.File(name)
+	if err != nil {
+		return nil, err
+	}
+	file := dotenv.Parse(text, func(name string) (string, bool) { return a.getenv(name), a.getenv(name) != "" })
+	for _, line := range file.InvalidLines {
+		a.logf("warning: skipped line %d of %s, as python-dotenv does: it is not NAME=VALUE, or its quotes do not match", line, name)
+	}
+	for _, variable := range file.External {
+		effect := "its value on this machine is used"
+		if a.getenv(variable) == "" {
+			effect = "it is empty"
+		}
+		a.logf("warning: %s uses ${%s} without defining it first, so %s", name, printable(variable), effect)
+	}
+	listed := slices.Concat(o.secrets, o.variables, o.skip)
+	for i, variable := range listed {
+		if _, ok := file.Values[variable]; !ok {
+			return nil, fmt.Errorf("%s has no variable %s", name, variable)
+		} else if slices.Contains(listed[:i], variable) {
+			return nil, fmt.Errorf("%s is specified twice", variable)
+		}
+	}
+	if maps.DeleteFunc(file.Values, func(variable, _ string) bool { return slices.Contains(o.skip, variable) }); len(file.Values) == 0 {
+		return nil, errors.New(name + " has nothing to import: write one NAME=VALUE on each line")
+	}
+	return file.Values, nil
+}
+
+// mayBeSecret is stricter than looksSecret, because the user has not chosen to publish the value.
+func mayBeSecret(name, value string) bool {
+	isCredential := func(word string) bool {
+		return slices.ContainsFunc([]string{"KEY", "PASS", "PASSWORD", "PASSWD", "PASSPHRASE", "PWD", "SECRET", "TOKEN", "CREDENTIALS", "SALT", "DSN", "WEBHOOK"},
+			func(suffix string) bool { return strings.HasSuffix(word, suffix) })
+	}
+	return looksSecret.MatchString(name+"="+value) || strings.Contains(value, "PRIVATE KEY") || strings.Contains(strings.ToLower(value), "password=") ||
+		slices.ContainsFunc(strings.Split(strings.ToUpper(name), "_"), isCredential)
+}
+
+func (o *envImportOptions) print(a *app, variables, secrets, warnings []string) error {
+	verb, text := "Set", ""
+	if o.dryRun {
+		verb = "Would set"
+	}
+	if len(variables) > 0 {
+		text = fmt.Sprintf("%s the variables %s in workspace '%s'.\n", verb, strings.Join(variables, ", "), a.opts.workspace)
+	}
+	if len(secrets) > 0 {
+		text += fmt.Sprintf("%s the secrets %s in workspace '%s'.\n", verb, strings.Join(secrets, ", "), a.opts.workspace)
+	}
+	err := a.report(map[string][]string{"variables": variables, "secrets": secrets, "warnings": warnings}, "%s", printable(text))
+	if len(secrets) > 0 {
+		a.logf(`note: code gets a secret only if it declares it. For all of a project's code, add to pyproject.toml: [tool.coflux] secrets = ["%s"]`, printable(strings.Join(secrets, `", "`)))
+	}
+	return err
+}

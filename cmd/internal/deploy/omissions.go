@@ -1,0 +1,142 @@
+package deploy
+
+import (
+	"fmt"
+	"maps"
+	"os"
+	"path"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/coflux-mesh/coflux/cmd/internal/dotenv"
+	"github.com/coflux-mesh/coflux/cmd/internal/human"
+	"github.com/coflux-mesh/coflux/node/code/bundle"
+	"github.com/coflux-mesh/coflux/node/text/decode"
+	"github.com/coflux-mesh/coflux/node/text/escape"
+)
+
+// maxListedNames limits the names in one message.
+const maxListedNames = 20
+
+func listNames(names []string) string {
+	if len(names) > maxListedNames {
+		return fmt.Sprintf("%s and %d more", strings.Join(names[:maxListedNames], ", "), len(names)-maxListedNames)
+	}
+	return strings.Join(names, ", ")
+}
+
+// unservedWarnings names the files that define workflows, but are not among the served modules.
+func (p *Project) unservedWarnings(served []string) (warnings []string) {
+	var ignored, unserved, modules []string
+	files := slices.Concat(p.Bundle.Files, p.Bundle.LeftOut())
+	for _, file := range bundle.WorkflowFiles(p.Dir, files) {
+		switch name := bundle.ModuleName(p.Dir, file); {
+		case !slices.Contains(p.Bundle.Files, file):
+			ignored = append(ignored, file)
+		case !slices.Contains(served, name) && !slices.ContainsFunc(p.Misnamed, func(m bundle.MisnamedFile) bool { return m.File == file }):
+			unserved, modules = append(unserved, file), append(modules, name)
+		}
+	}
+	if len(unserved) > 0 {
+		reason := "Only modules that import coflux, and whose names are not those of tests or entry points, are served by default"
+		if p.listsModules {
+			reason = "The project lists its modules"
+		}
+		warnings = append(warnings, fmt.Sprintf("the workflows in %s are not served, and their schedules do not run. %s. To serve such a file, add its module, such as %q, to modules in [tool.coflux], along with the others",
+			listNames(unserved), reason, modules[0]))
+	}
+	if len(ignored) > 0 {
+		warnings = append(warnings, fmt.Sprintf("the workflows in %s are not deployed, because Git ignores their files. To deploy such a file, add it to include in [tool.coflux]", listNames(ignored)))
+	}
+	return warnings
+}
+
+var (
+	dotenvName   = regexp.MustCompile(`^\.env\b|\.env$`)
+	templateName = regexp.MustCompile(`\.(example|sample|template|dist|bak|swp)$`)
+	settingsName = regexp.MustCompile(`(?i)(setting|config|secret|credential).*\.(py|toml|ya?ml|json|ini|cfg|conf)$`)
+	fileName     = regexp.MustCompile(`[\w.-]+\.\w+["']|(?:from|import)\s+[\w.]+`)
+	readsEnv     = regexp.MustCompile(`dotenv|env_file|environ|getenv|decouple`)
+)
+
+// Environment holds the names that a workspace provides to code.
+type Environment struct{ Variables, Secrets []string }
+
+// settingsMessages describes the files that are left out, although the code may read its settings
+// from them. Notes are about files whose variables the workspace has.
+func (p *Project) settingsMessages(readEnv func() Environment) (warnings, notes []string) {
+	mentioned, usesEnv := map[string]bool{}, !p.singleFile
+	for _, file := range p.Bundle.Files {
+		if !strings.HasSuffix(file, ".py") {
+			continue
+		}
+		source, _ := os.ReadFile(filepath.Join(p.Dir, file)) // it has just been packed
+		usesEnv = usesEnv || readsEnv.Match(source)
+		for _, match := range fileName.FindAllString(string(source), -1) {
+			if name, isString := strings.CutSuffix(strings.ReplaceAll(match, "'", `"`), `"`); isString {
+				mentioned[name] = true
+			} else if !p.singleFile { // ExplainMissingModule covers the imports of a single file
+				mentioned[match[strings.LastIndexAny(match, ". \t\n")+1:]+".py"] = true
+			}
+		}
+	}
+	var others []string
+	for _, file := range p.Bundle.LeftOut() {
+		switch base := path.Base(file); {
+		case templateName.MatchString(base), base == "coflux.toml", path.Ext(base) == ".log", p.singleFile && base != file:
+		case dotenvName.MatchString(base):
+			if !usesEnv {
+				continue
+			}
+			if text, isProblem := p.describeDotenv(file, readEnv()); isProblem {
+				warnings = append(warnings, text)
+			} else if text != "" {
+				notes = append(notes, text)
+			}
+		case mentioned[base] || settingsName.MatchString(base) && !p.singleFile:
+			others = append(others, file)
+		}
+	}
+	if len(others) > 0 {
+		remedy := "If the code reads such a file, move its values to 'coflux env set' and 'coflux secrets set', or add it to include in [tool.coflux]"
+		if p.singleFile {
+			remedy = "'coflux run' sends only one file. If the code reads another one, use 'coflux deploy'"
+		}
+		warnings = append(warnings, "the nodes do not get "+listNames(others)+". "+remedy)
+	}
+	return warnings, notes
+}
+
+// describeDotenv describes a .env file that is left out, and reports whether the workspace lacks any
+// of its variables. It never shows a value.
+func (p *Project) describeDotenv(file string, env Environment) (text string, isProblem bool) {
+	content, err := decode.File(filepath.Join(p.Dir, file))
+	if err != nil {
+		return file + " is not deployed, and its variables cannot be read: " + err.Error(), true
+	}
+	var missing, undeclared []string
+	values := dotenv.Parse(content, os.LookupEnv).Values
+	for _, name := range slices.Sorted(maps.Keys(values)) {
+		switch {
+		case strings.HasPrefix(name, "COFLUX_"), slices.Contains(env.Variables, name): // the former configure the client
+		case !slices.Contains(env.Secrets, name):
+			missing = append(missing, name)
+		case !slices.Contains(p.secrets, name):
+			undeclared = append(undeclared, name)
+		}
+	}
+	if len(values) == 0 {
+		return "", false
+	}
+	text = file + " is not deployed. The workspace has its variables"
+	if len(missing) > 0 {
+		text = fmt.Sprintf("%s is not deployed, and the workspace lacks its variables %s, so the code uses its defaults. Import them with 'coflux env import %s'",
+			file, listNames(missing), escape.ShellQuote(human.ShortPath(filepath.Join(p.Dir, file))))
+	}
+	if len(undeclared) > 0 {
+		text += fmt.Sprintf(". The secrets %s reach only the tasks that declare them, unless you list them in [tool.coflux] secrets", listNames(undeclared))
+	}
+	return text, len(missing) > 0
+}

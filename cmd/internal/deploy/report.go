@@ -1,0 +1,47 @@
+package deploy
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+)
+
+// Workflow is a workflow that a deployment serves.
+type Workflow struct {
+	Name      string   `json:"name"`      // module/name
+	Schedules []string `json:"schedules"` // the names of its schedules, including those created by hand
+}
+
+// reportSettings adds the messages about the settings files that are left out.
+func (deployer *Deployer) reportSettings(ctx context.Context, p *Project, result *Result) {
+	warnings, notes := p.settingsMessages(sync.OnceValue(func() Environment {
+		// If a list cannot be read, or the node is too old to have it, its names count as missing.
+		variables, _ := deployer.Client.Env(ctx, deployer.WorkspaceID)
+		secrets, _ := deployer.Client.Secrets(ctx, deployer.WorkspaceID)
+		return Environment{slices.Collect(maps.Keys(variables.Value)), slices.Collect(maps.Keys(secrets.Value))}
+	}))
+	result.Warnings, result.Notes = append(result.Warnings, warnings...), notes
+}
+
+// reportWorkflows adds the workflows of the served modules, and warnings about the project's others.
+func (deployer *Deployer) reportWorkflows(ctx context.Context, p *Project, modules []string, result *Result) {
+	result.Warnings = append(result.Warnings, p.unservedWarnings(slices.Concat(modules, p.Modules))...)
+	// The version is current, so a failed read must not fail the command.
+	manifests, err := deployer.Client.Manifests(ctx, deployer.WorkspaceID)
+	if err != nil {
+		return
+	}
+	schedules, _ := deployer.Client.Schedules(ctx, deployer.WorkspaceID)
+	byWorkflow := map[string][]string{}
+	for _, name := range slices.Sorted(maps.Keys(schedules.Value)) {
+		workflow := schedules.Value[name].Module + "/" + schedules.Value[name].Target
+		byWorkflow[workflow] = append(byWorkflow[workflow], name)
+	}
+	result.ScheduleDetails = schedules.Value
+	for _, module := range slices.Sorted(slices.Values(modules)) {
+		for _, name := range slices.Sorted(maps.Keys(manifests.Value[module])) {
+			result.Workflows = append(result.Workflows, Workflow{module + "/" + name, append([]string{}, byWorkflow[module+"/"+name]...)})
+		}
+	}
+}
