@@ -54,6 +54,8 @@ class SharedLoop:
             try:
                 self.has_cancelled_tasks |= cancel_tasks(loop)
                 _shut_down(loop, executor, wait=_count() != threads)
+                for timer in getattr(loop, "_scheduled", ()):  # closing the loop would drop them
+                    timer.cancel()
             finally:
                 asyncio.set_event_loop(None)
 
@@ -67,11 +69,15 @@ class SharedLoop:
 
 
 def cancel_tasks(loop: AbstractEventLoop) -> bool:
-    """Cancels and awaits the tasks of a stopped loop, and reports whether there were any."""
+    """Cancels and awaits the tasks of a stopped loop, and reports whether there were any.
+
+    The tasks with which asyncio closes abandoned generators are only awaited.
+    """
     import asyncio
 
     tasks = asyncio.all_tasks(loop)
-    for task in tasks:
+    cancelled = [t for t in tasks if type(t.get_coro()).__name__ != "async_generator_athrow"]
+    for task in cancelled:
         task.cancel()
     if tasks:
         loop.run_until_complete(asyncio.wait(tasks))
@@ -79,7 +85,7 @@ def cancel_tasks(loop: AbstractEventLoop) -> bool:
         if not task.cancelled() and (error := task.exception()) is not None:
             message = "unhandled exception during asyncio.run() shutdown"
             loop.call_exception_handler({"message": message, "exception": error, "task": task})
-    return bool(tasks)
+    return bool(cancelled)
 
 
 def _shut_down(loop: AbstractEventLoop, executor: Executor, wait: bool) -> None:

@@ -822,7 +822,7 @@ def run(fn: Callable[..., Any], args: Sequence[object], kwargs: Mapping[str, obj
     if hasattr(type(value), "cr_await") and not _context.in_event_loop():  # a coroutine
         if _context.active() and (cleanup := _context.execution().cleanup) is not None:
             value = cleanup.run_coroutine(value)
-        return _run_coroutine(value)
+        return run_coroutine(value)
     if _context.active() and hasattr(type(value), "__next__") and _is_unpicklable_iterator(value):
         value = (item for item in value)
     if hasattr(type(value), "gi_frame") or hasattr(type(value), "ag_frame"):  # a generator
@@ -832,7 +832,8 @@ def run(fn: Callable[..., Any], args: Sequence[object], kwargs: Mapping[str, obj
     return value
 
 
-def _run_coroutine(main: Any) -> Any:
+def run_coroutine(main: Any) -> Any:
+    """Runs a coroutine in the loop that the calls of this process share, or else in a new one."""
     import asyncio
 
     if asyncio.run is not asyncio.runners.run:

@@ -287,6 +287,8 @@ class Migration(Case, AnyFormat):
             "[object.__setattr__(self, name, 1) for name in ('tax', 'total')]",
             "self.fill()\n def fill(this): this.total += 1",
             "fill(self)\ndef fill(price): price.total = 1",
+            "Sum.fill(self)\nclass Sum:\n @staticmethod\n def fill(price): price.total = 1",
+            "import prices; prices.fill(self)\ndef fill(price): price.total = 1",
         )
         keeps = ("assert self.total >= 0", "print(self.net)", "self.net = abs(self.total)")
         for (kind, hook), body in itertools.product(hooks, sets + keeps):
@@ -303,6 +305,8 @@ class Migration(Case, AnyFormat):
         keeps = (
             "assert len(self.seen) < 5",
             "if self.seen: pass",
+            "assert isinstance(self.seen, list) and not self.seen.count(1), f'{self.seen}'",
+            "print(', '.join(self.seen))",
             "assert self.seen is not None and 1 not in self.seen and self.seen != self",
             "for item in self.seen: print(item)",
         )
@@ -316,13 +320,20 @@ class Migration(Case, AnyFormat):
                     self.assertEqual(_codec.deserialize(stored).seen, [])
 
     def test_computed_attribute_names_warn(self):
-        stored, _migration._warnings = self.stored_price("dataclass"), set()
-        self.define(
-            "dataclass", f"{OLD}; a: int = 0{HOOK}for f in fields(self): setattr(self, f.name, 1)"
-        )
-        with contextlib.redirect_stderr(io.StringIO()) as output:
-            self.assertEqual(_codec.deserialize(stored).a, 0)
-        self.assertIn("may set its new field 'a'", output.getvalue())
+        for body, warns in {
+            "for f in fields(self): setattr(self, f.name, 1)": True,
+            "for name in NAMES: setattr(self, name, 1)": True,
+            "setattr(self, f'a_{self.net}', 1)": True,
+            "setattr(self, 'net', self.net * 2)": False,
+            "object.__setattr__(self, '_cache', None)": False,
+        }.items():
+            with self.subTest(body):
+                stored = self.stored_price("dataclass")
+                self.define("dataclass", f"{OLD}; a: int = 0{HOOK}{body}")
+                _migration._warnings.clear()
+                with contextlib.redirect_stderr(io.StringIO()) as output:
+                    self.assertEqual(_codec.deserialize(stored).a, 0)
+                self.assertEqual("may set its new field 'a'" in output.getvalue(), warns)
 
     @unittest.skipUnless(importlib.util.find_spec("msgspec"), "needs msgspec")
     def test_struct(self):

@@ -6,6 +6,7 @@ import (
 	"compress/gzip"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -69,26 +70,30 @@ func (p program) module(t *testing.T, root, url, mode string) (source, data stri
 	return fmt.Sprintf(header, data, url) + p.source + fmt.Sprintf(footer, reuse, calls), data
 }
 
-func readPrograms(t *testing.T, python string) (programs []program) {
+// readGroups returns the programs by the prefix of their names.
+func readGroups(t *testing.T) map[string][]program {
 	text, err := os.ReadFile("testdata/programs.txt")
 	if err != nil {
 		t.Fatal(err)
 	}
-	selected := regexp.MustCompile(os.Getenv("COFLUX_IDIOMS"))
+	groups := map[string][]program{}
 	for _, section := range strings.Split(string(text), "\n-- ")[1:] {
 		name, source, _ := strings.Cut(section, " --\n")
-		p := program{name, source + "\n"}
-		if !selected.MatchString(name) {
-			continue
-		}
-		const check = "import importlib.util, sys; sys.exit(not all(map(importlib.util.find_spec, sys.argv[1:])))"
-		if needs := strings.Fields(p.directive("needs")); len(needs) > 0 && exec.Command(python, append([]string{"-c", check}, needs...)...).Run() != nil {
-			t.Run(name, func(t *testing.T) { t.Skip("COFLUX_TEST_PYTHON lacks one of", needs) })
-			continue
-		}
-		programs = append(programs, p)
+		prefix, _, _ := strings.Cut(name, "_")
+		groups[prefix] = append(groups[prefix], program{name, source + "\n"})
 	}
-	return programs
+	return groups
+}
+
+// isSkipped reports whether the interpreter lacks a module that the program needs.
+func (p program) isSkipped(t *testing.T, python string) bool {
+	const check = "import importlib.util, sys; sys.exit(not all(map(importlib.util.find_spec, sys.argv[1:])))"
+	needs := strings.Fields(p.directive("needs"))
+	if len(needs) == 0 || exec.Command(python, append([]string{"-c", check}, needs...)...).Run() == nil {
+		return false
+	}
+	t.Run(p.name, func(t *testing.T) { t.Skip("COFLUX_TEST_PYTHON lacks one of", needs) })
+	return true
 }
 
 // outcome is what three calls have returned, printed and written.
@@ -137,17 +142,19 @@ func (p program) runWithPython(t *testing.T, python, root, url string, processes
 }
 
 // TestIdioms compares each program on a node with a new interpreter for each call. Calls that share a
-// process may instead behave as they do in one interpreter. COFLUX_IDIOMS selects programs by name.
+// process may instead behave as they do in one interpreter.
 func TestIdioms(t *testing.T) {
 	python, root := cmp.Or(e2e.LibrariesPython(), "python3"), t.TempDir()
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, r.URL.Path) }))
 	defer server.Close()
 	counts := map[string]int{}
-	programs := readPrograms(t, python)
-	for group := range slices.Chunk(programs, 10) {
-		t.Run(group[0].name+"-"+group[len(group)-1].name, func(t *testing.T) { testGroup(t, group, python, root, server.URL, counts) })
+	groups := readGroups(t)
+	for _, name := range slices.Sorted(maps.Keys(groups)) {
+		t.Run(name, func(t *testing.T) {
+			testGroup(t, slices.DeleteFunc(groups[name], func(p program) bool { return p.isSkipped(t, python) }), python, root, server.URL, counts)
+		})
 	}
-	t.Logf("%d programs in %d modes: %v", len(programs), len(modes), counts)
+	t.Logf("outcomes of the programs in %d modes: %v", len(modes), counts)
 }
 
 func testGroup(t *testing.T, programs []program, python, root, url string, counts map[string]int) {

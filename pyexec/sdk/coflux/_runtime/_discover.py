@@ -50,7 +50,7 @@ def main(names: list[str]) -> int:
     observer = _import_warnings.Observer(recorder.covers if recorder else lambda file: False)
     loaded = load(names, errors)
     if recorder is not None:
-        _deferred_imports.load(recorder)
+        _import_calls.watch(lambda: _deferred_imports.load(recorder))
     observer.stop()
     guard.end()
     # A node that serves a module also serves its callees, so include the targets of all imported
@@ -58,12 +58,13 @@ def main(names: list[str]) -> int:
     targets = _target.importable() if loaded else []
     manifest: dict[str, Any] = {"targets": []}
     calls = list(_import_calls.warnings.values())
-    warnings = calls + observer.for_values()
+    effects = calls + _import_warnings.for_locks()
+    warnings = effects + observer.for_values()
     for target in targets:
         if not target.refusal:
             manifest["targets"].append(description := describe_target(target))
             own = observer.for_secrets(target.secrets) + observer.for_values(target.module)
-            if own := own + calls * (target.kind == "workflow"):
+            if own := own + effects * (target.kind == "workflow"):
                 description["warnings"] = own
                 warnings += own
     refused = [target.problem() for target in targets if target.refusal]

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import sys
 from collections.abc import Iterator
+from contextlib import suppress
 from typing import Any
 
 
@@ -14,14 +15,16 @@ def warnings() -> list[str]:
     if not getattr(apps, "ready", False):
         return []
     found: dict[str, str] = {}  # by location
-    for setting, storage in _storages(apps):
-        if _is_local(storage) and (problem := _problem(path := os.fspath(storage.base_location))):
-            found.setdefault(
-                path,
-                f"{setting} {problem}, so tasks and the web application do not see each other's"
-                " files. Set it to an absolute path outside of the project that both can reach, or"
-                " use a remote storage",
-            )
+    with suppress(Exception):  # the project's own code reports what is wrong with its settings
+        for setting, storage in _storages(apps):
+            path = os.fsdecode(storage.base_location or "") if _is_local(storage) else "/"
+            if problem := _problem(path):
+                found.setdefault(
+                    path,
+                    f"{setting} {problem}, so tasks and the web application do not see each other's"
+                    " files. Set it to an absolute path outside of the project that both can reach,"
+                    " or use a remote storage",
+                )
     return list(found.values())
 
 

@@ -14,7 +14,7 @@ import stat
 import sys
 
 from coflux import _json
-from coflux._runtime import _generators, _import_trace, _log_files
+from coflux._runtime import _generators, _import_trace, _log_files, _open_files
 
 TYPE_CHECKING = False
 
@@ -94,9 +94,8 @@ class Files:
             raise NotForkable(
                 f"opens {link} for writing and keeps it open; open it inside the function"
             )
-        with io.FileIO(f"/proc/self/fdinfo/{fd}") as info:
-            if b"\nlock:" in info.readall():
-                raise NotForkable(f"locks {link}; lock it inside the function")
+        if flags & os.O_APPEND and _open_files.is_wrapped(fd):
+            raise NotForkable(f"opens {link} in a format such as gzip; open it inside the function")
         try:
             os.close(os.open(f"/proc/self/fd/{fd}", flags))
         except OSError:

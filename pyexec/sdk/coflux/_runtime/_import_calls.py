@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import os
 import sys
+from _thread import get_ident
 
+from coflux import _context
 from coflux._errors import CofluxError
 
 TYPE_CHECKING = False
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
     from types import FrameType
 
 _MAX_WARNINGS = 10
@@ -21,10 +24,20 @@ class CallDuringImport(CofluxError):
     """A project with import-calls = "error" has called a task or workflow at the top level."""
 
 
-def on_call(name: str) -> None:
+def watch(run: Callable[[], object]) -> None:
+    """Runs an import, and reports the calls that any thread makes meanwhile."""
+    outer, importer = _context.on_import_call, get_ident()
+    _context.on_import_call = lambda name: _on_call(name, importer)
+    try:
+        run()
+    finally:
+        _context.on_import_call = outer
+
+
+def _on_call(name: str, importer: int) -> None:
     """Records a call, or raises if the project's settings forbid it."""
     setting = os.environ.get("COFLUX_IMPORT_CALLS")
-    if setting == "allow" or not (location := _top_level_line()):
+    if setting == "allow" or not (location := _top_level_line(importer)):
         return
     problem = (
         f"{location} calls {name} during the import. Nodes import a module several times, outside of"
@@ -45,9 +58,16 @@ def location(file: str, line: int) -> str:
     return f"{file}, line {line}"
 
 
-def _top_level_line() -> str:
-    """Returns the line of the module or setup function that led to the call, or "" in a thread."""
-    frame: FrameType | None = sys._getframe(1)
+def _top_level_line(importer: int) -> str:
+    """Returns the line of the module or setup function that is running.
+
+    It returns "" within a call that has been reported already, and may be running in another thread.
+    """
+    from coflux._durable._stack import current_frames
+
+    if _is_in_local_call(sys._getframe()):
+        return ""
+    frame = current_frames().get(importer)
     while frame is not None and (caller := frame.f_back) is not None:
         if frame.f_code.co_name == "<module>" or (
             caller.f_globals.get("__name__") == "coflux._runtime._setup"
@@ -55,3 +75,9 @@ def _top_level_line() -> str:
             return location(frame.f_code.co_filename, frame.f_lineno)
         frame = caller
     return ""
+
+
+def _is_in_local_call(frame: FrameType | None) -> bool:
+    while frame is not None and frame.f_globals.get("__name__") != "coflux._local":
+        frame = frame.f_back
+    return frame is not None

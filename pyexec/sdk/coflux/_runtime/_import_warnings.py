@@ -9,6 +9,7 @@ from __future__ import annotations
 import os
 import sys
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 from types import FrameType
 from typing import Any, NamedTuple
 
@@ -176,6 +177,20 @@ class Observer:
                 break
         if function and location is not None and len(self._clocks) < _MAX_CLOCK_WARNINGS:
             self._clocks.setdefault(location, (function, importing))
+
+
+def for_locks() -> list[str]:
+    """Returns a warning for each file that this process has locked exclusively."""
+    paths = []
+    for fd in os.listdir("/proc/self/fd") if os.path.isdir("/proc/self/fd") else ():
+        with suppress(OSError), open(f"/proc/self/fdinfo/{fd}", "rb") as info:
+            if any(line.startswith(b"lock:") and b" WRITE " in line for line in info):
+                paths.append(os.readlink(f"/proc/self/fd/{fd}"))
+    return [
+        f"the import locks {path}. The node keeps that lock between runs, so it blocks the next import"
+        " instead of the next run. Lock the file inside the function, or use concurrency=1"
+        for path in paths
+    ]
 
 
 def _is_unique(function: str) -> bool:

@@ -6,7 +6,6 @@ import os
 import sys
 import time
 
-from coflux import _context
 from coflux._code import _snapshot
 from coflux._runtime import _import_calls, _setup
 
@@ -62,11 +61,9 @@ def _run_top_level(run: Callable[[], object]) -> None:
         visited.append(os.getcwd())
 
     os.chdir = record_chdir
-    outer, _context.on_import_call = _context.on_import_call, _import_calls.on_call
     try:
-        run()
+        _import_calls.watch(run)
     finally:
-        _context.on_import_call = outer
         if os.chdir is record_chdir:
             os.chdir = original_chdir
     restored = visited[-1] == visited[0] and len({*visited}) > 1

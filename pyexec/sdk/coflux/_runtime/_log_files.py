@@ -25,7 +25,9 @@ def add_handlers() -> None:
     """Adds the files of logging's handlers, which with delay=True are not open yet."""
     for reference in getattr(sys.modules.get("logging"), "_handlerList", ()):
         if isinstance(path := getattr(reference(), "baseFilename", None), str):
-            inodes[path] = _inode(path)
+            is_special = os.path.exists(path) and not os.path.isfile(path)
+            if not is_special and not path.startswith(("/dev/std", "/dev/fd/", "/proc/")):
+                inodes[path] = _inode(path)
 
 
 def seek_to_end() -> None:

@@ -24,40 +24,51 @@ def track(file: IO[Any]) -> None:
         _files.add(ref(file, _files.discard))
 
 
+def is_wrapped(fd: int) -> bool:
+    """Reports whether an object such as a GzipFile writes through a binary file."""
+    return bool(_wrappers([file for file in _binary_files() if file.fileno() == fd]))
+
+
 def finalize_wrappers() -> None:
-    """Finalizes what writes through an open binary file, such as gzip, as Python's exit would."""
+    """Finalizes the wrappers of the open binary files, as Python's exit would."""
+    for wrapper in reversed(_wrappers(_binary_files())):
+        try:
+            type(wrapper).__del__(wrapper)
+        except Exception as exc:
+            print(f"cannot close {wrapper!r}, which was left open: {exc}", file=sys.stderr)
+
+
+def _binary_files() -> list[IO[Any]]:
+    """Returns the open regular files that are not in text mode."""
+    found = []
     for reference in [*_files]:
         file = reference()
-        if file is not None and not hasattr(file, "encoding") and _is_open_and_regular(file):
-            import gc
-
-            gc.unfreeze()  # the import may have created the wrappers
-            _finalize_owners(file, {id(file)})
-
-
-def _is_open_and_regular(file: IO[Any]) -> bool:
-    try:
-        return stat.S_ISREG(os.fstat(file.fileno()).st_mode)
-    except (ValueError, OSError):
-        return False
+        try:
+            if file is not None and not hasattr(file, "encoding"):
+                found += [file] if stat.S_ISREG(os.fstat(file.fileno()).st_mode) else []
+        except (ValueError, OSError):  # it is closed
+            pass
+    return found
 
 
-def _finalize_owners(inner: object, seen: set[int]) -> None:
-    """Calls __del__ of the objects that have inner as an attribute, the outermost first."""
-    import gc
+def _wrappers(level: list[Any]) -> list[Any]:
+    """Returns the file-like objects that hold the given ones, directly or not, innermost first."""
+    seen: dict[int, Any] = dict.fromkeys(map(id, level))
+    while level:
+        import gc
 
-    referrers = gc.get_referrers(inner)
-    referrers += gc.get_referrers(*(each for each in referrers if type(each) is dict))
-    for owner in referrers:
-        finalize = getattr(type(owner), "__del__", None)
-        if finalize is not None and hasattr(type(owner), "close") and id(owner) not in seen:
-            if not hasattr(owner, "send"):  # a generator's clean-up may do anything
-                seen.add(id(owner))
-                _finalize_owners(owner, seen)
-                try:
-                    finalize(owner)
-                except Exception as exc:
-                    print(f"cannot close {owner!r}, which was left open: {exc}", file=sys.stderr)
+        gc.unfreeze()  # the import may have created them
+        referrers = gc.get_referrers(*level)
+        if attributes := [each for each in referrers if type(each) is dict and each is not seen]:
+            referrers += gc.get_referrers(*attributes)
+        level = [each for each in referrers if id(each) not in seen and _is_closable(type(each))]
+        seen.update((id(each), each) for each in level)
+    return [each for each in seen.values() if each is not None]
+
+
+def _is_closable(kind: type) -> bool:
+    is_generator = hasattr(kind, "send")  # its clean-up may do anything
+    return hasattr(kind, "__del__") and hasattr(kind, "close") and not is_generator
 
 
 def flush() -> None:

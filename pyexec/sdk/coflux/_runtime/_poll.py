@@ -96,9 +96,7 @@ def _update_seen(previous: dict[str, int], present: Iterable[str], remember: int
 def _call_trigger(source: _triggers.Trigger, state: dict[str, Any]) -> list[Any]:
     result = source.fn(state) if source.has_state else source.fn()
     if hasattr(result, "cr_await") or hasattr(result, "ag_frame"):
-        import asyncio
-
-        result = asyncio.run(_await_result(result))
+        result = _target.run_coroutine(_await_result(result))
     if result is None:
         return []
     if not isinstance(result, (Sequence, Set, Iterator, KeysView, ValuesView)) or isinstance(

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from typing import Any
 
 # These packages catch an interruption only to pass it on later.
-_TRUSTED = ("coflux", "asyncio", "contextlib", "concurrent", "anyio", "trio", "uvloop")
+_TRUSTED = "coflux asyncio contextlib concurrent anyio trio uvloop gevent sqlalchemy".split()
 
 # A coroutine runs these instructions while the coroutine that it awaits is cleaning up.
 _AWAIT = ("RESUME", "SEND", "YIELD_VALUE", "YIELD_FROM", "JUMP_BACKWARD_NO_INTERRUPT")

@@ -7,15 +7,20 @@ from __future__ import annotations
 
 import dis
 import os
-from collections.abc import Iterable, Iterator
-from types import CodeType, FunctionType
+import sys
+from collections.abc import Iterable, Iterator, Sequence
+from types import CodeType, FunctionType, ModuleType
 from typing import Any
 
 _HOOKS = ("__post_init__", "__attrs_post_init__", "model_post_init")
 
-# The instructions and built-in functions that cannot change a value. Any other use may.
+# The instructions, built-in functions and methods that cannot change a value. Any other use may.
 _INSPECTIONS = ("TO_BOOL", "UNARY_NOT", "GET_ITER", "CONTAINS_OP", "COMPARE_OP", "IS_OP")
-_READERS = "len bool any all sum min max sorted list tuple set frozenset dict str repr".split()
+_READERS = (
+    "len bool any all sum min max sorted list tuple set frozenset dict str repr type isinstance join"
+    " enumerate print"
+).split()
+_READING_METHODS = ("get", "items", "keys", "values", "copy", "count", "index")
 
 
 def is_assigned(kind: type, name: str) -> bool:
@@ -45,15 +50,26 @@ def may_be_mutated(kind: type, name: str) -> bool:
     return False
 
 
-def sets_unknown_fields(kind: type) -> bool:
+def sets_unknown_fields(kind: type, fields: Sequence[str]) -> bool:
     """Reports whether construction sets attributes whose names it computes."""
     for code in _construction(kind):
         steps = _steps(code)
         for index, step in enumerate(steps):
-            following = steps[index + 1 : index + 3]
             is_setter = step.argval in ("setattr", "__setattr__", "__dict__", "vars")
-            if is_setter and not any(later.opname == "LOAD_CONST" for later in following):
+            if is_setter and not _has_literal_name(steps[index + 1 : index + 6], fields):
                 return True
+    return False
+
+
+def _has_literal_name(steps: list[dis.Instruction], fields: Sequence[str]) -> bool:
+    """Reports whether the arguments of a setter begin with a name that is written out."""
+    for index, step in enumerate(steps[:2]):
+        if step.opname == "LOAD_CONST" and isinstance(step.argval, str):
+            following = (later.opname for later in steps[index + 1 : index + 4])
+            is_extended = any(name.startswith(("FORMAT", "BINARY")) for name in following)
+            return step.argval in fields or not is_extended
+        if "," in step.argrepr:  # two variables are loaded at once
+            break
     return False
 
 
@@ -117,8 +133,23 @@ def _construction(kind: type) -> Iterator[CodeType]:
             yield code
             for name in code.co_names:
                 pending += methods(name)
-                if not _is_library(helper := function.__globals__.get(name)):
-                    pending.append(helper)
+            pending += _helpers(code.co_names, function.__globals__)
+
+
+def _helpers(names: tuple[str, ...], variables: dict[str, Any]) -> Iterator[Any]:
+    """Yields the project's functions with these names, also in the modules and classes among them."""
+    package = str(variables.get("__package__"))
+    imported = (sys.modules.get(each) for name in names for each in (name, f"{package}.{name}"))
+    found = [*map(variables.get, names), *imported]
+    seen = set()
+    for value in found:
+        value = value.__func__ if type(value) in (classmethod, staticmethod) else value
+        if type(value) is FunctionType and not _is_library(value.__code__.co_filename):
+            yield value
+        elif issubclass(type(value), (type, ModuleType)) and id(value) not in seen:
+            seen.add(id(value))
+            if not _is_library(str(vars(value).get("__file__"))):
+                found += map(vars(value).get, names)
 
 
 def _is_generated(base: type, init: Any) -> bool:
@@ -128,8 +159,7 @@ def _is_generated(base: type, init: Any) -> bool:
     return generates and (code := _code(init)) is not None and code.co_filename.startswith("<")
 
 
-def _is_library(function: Any) -> bool:
-    file = code.co_filename if (code := _code(function)) else ""
+def _is_library(file: str) -> bool:
     return "-packages/" in file or file.startswith(os.path.dirname(os.__file__))
 
 
@@ -152,12 +182,13 @@ def _strings(constants: Iterable[object]) -> Iterator[str]:
 def _inspects(steps: list[dis.Instruction], index: int) -> bool:
     """Reports whether the value that an instruction loads is only tested, measured or iterated."""
     after, then = (step.opname for step in (steps + steps[-1:])[index + 1 : index + 3])
-    if after in _INSPECTIONS or after.startswith("POP_JUMP"):
+    if after in _INSPECTIONS or after.startswith(("POP_JUMP", "FORMAT", "CONVERT")):
         return True
-    if after.startswith("LOAD_") and after not in ("LOAD_ATTR", "LOAD_METHOD"):
-        return then in ("COMPARE_OP", "IS_OP", "CONTAINS_OP")
+    if after in ("LOAD_ATTR", "LOAD_METHOD"):
+        return steps[index + 1].argval in _READING_METHODS
+    is_compared = after.startswith("LOAD_") and then in ("COMPARE_OP", "IS_OP", "CONTAINS_OP")
     callee = steps[index - 2]
-    return "CALL" in after and callee.opname == "LOAD_GLOBAL" and callee.argval in _READERS
+    return is_compared or callee.argval in _READERS and not callee.opname.startswith("LOAD_FAST")
 
 
 def _steps(code: CodeType) -> list[dis.Instruction]:

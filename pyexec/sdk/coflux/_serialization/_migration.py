@@ -298,7 +298,11 @@ class _Change:
         if is_new and name not in self._adjusted and _field_defaults.is_mutable(value):
             if _computed_fields.may_be_mutated(kind, name):
                 raise self._computed_error(name)
-        if name in self._adjusted or is_new and _computed_fields.sets_unknown_fields(kind):
+        if (
+            name in self._adjusted
+            or is_new
+            and _computed_fields.sets_unknown_fields(kind, self._fields)
+        ):
             verb = "adjusts" if name in self._adjusted else "may set"
             _warn(
                 f"the class {self._name} {verb} its new field {name!r} when an object is created,"
