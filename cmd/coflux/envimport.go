@@ -27,6 +27,9 @@ choice with --dry-run, and change it with --secret and --variable.
 
 Code gets a secret only if it declares it, in @task(secrets=...) or in [tool.coflux] secrets.`
 
+// minSecretLength is the length of the shortest secret that nodes accept.
+const minSecretLength = 8
+
 // envImportOptions implements 'coflux env import'.
 type envImportOptions struct {
 	secrets, variables, skip []string
@@ -45,7 +48,11 @@ func (o *envImportOptions) run(ctx context.Context, a *app, args []string) error
 	if err != nil {
 		return err
 	}
-	c, workspace, err := a.ensureWorkspace(ctx)
+	open := a.ensureWorkspace
+	if o.dryRun {
+		open = a.workspace
+	}
+	c, workspace, err := open(ctx)
 	if err != nil {
 		return err
 	}
@@ -56,11 +63,15 @@ func (o *envImportOptions) run(ctx context.Context, a *app, args []string) error
 	variables, secrets, warnings := map[string]string{}, []string{}, []string{}
 	for _, name := range slices.Sorted(maps.Keys(values)) {
 		_, isSecret := existing.Value[name]
-		isSecret = isSecret || values[name] != "" && mayBeSecret(name, values[name])
-		if slices.Contains(o.secrets, name) || isSecret && !slices.Contains(o.variables, name) {
-			secrets = append(secrets, name)
-		} else {
+		isSecret = slices.Contains(o.secrets, name) || (isSecret || mayBeSecret(name, values[name])) && !slices.Contains(o.variables, name)
+		switch {
+		case !isSecret:
 			variables[name] = values[name]
+		case len(values[name]) < minSecretLength:
+			return clierr.WithHint(fmt.Errorf("%s would be a secret, but has fewer than %d characters. Nothing was imported", name, minSecretLength),
+				fmt.Sprintf("import it with --variable %s, so that everyone who can read the workspace can read it, or leave it out with --skip %[1]s", name))
+		default:
+			secrets = append(secrets, name)
 		}
 	}
 	if len(variables) > 0 && !o.dryRun {
@@ -118,7 +129,7 @@ func mayBeSecret(name, value string) bool {
 			func(suffix string) bool { return strings.HasSuffix(word, suffix) })
 	}
 	return looksSecret.MatchString(name+"="+value) || strings.Contains(value, "PRIVATE KEY") || strings.Contains(strings.ToLower(value), "password=") ||
-		slices.ContainsFunc(strings.Split(strings.ToUpper(name), "_"), isCredential)
+		len(value) >= minSecretLength && slices.ContainsFunc(strings.Split(strings.ToUpper(name), "_"), isCredential)
 }
 
 func (o *envImportOptions) print(a *app, variables, secrets, warnings []string) error {

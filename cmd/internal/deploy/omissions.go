@@ -57,6 +57,7 @@ var (
 	dotenvName   = regexp.MustCompile(`^\.env\b|\.env$`)
 	templateName = regexp.MustCompile(`\.(example|sample|template|dist|bak|swp)$`)
 	settingsName = regexp.MustCompile(`(?i)(setting|config|secret|credential).*\.(py|toml|ya?ml|json|ini|cfg|conf)$`)
+	toolDir      = regexp.MustCompile(`(^|/)(\.[^/]+|node_modules)/`) // those of editors, caches and the like
 	fileName     = regexp.MustCompile(`[\w.-]+\.\w+["']|(?:from|import)\s+[\w.]+`)
 	readsEnv     = regexp.MustCompile(`dotenv|env_file|environ|getenv|decouple`)
 )
@@ -95,6 +96,7 @@ func (p *Project) settingsMessages(readEnv func() Environment) (warnings, notes 
 			} else if text != "" {
 				notes = append(notes, text)
 			}
+		case toolDir.MatchString(file) && !strings.Contains(base, "secret"):
 		case mentioned[base] || settingsName.MatchString(base) && !p.singleFile:
 			others = append(others, file)
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/code/bundle"
 	"github.com/coflux-mesh/coflux/node/code/environment"
+	"github.com/coflux-mesh/coflux/pyexec/project"
 )
 
 var (
@@ -37,8 +38,22 @@ func ReadScript(file string) (*Project, error) {
 	if p.packages, err = environment.FindInScript(dir, base); err != nil {
 		return nil, err
 	}
-	p.Bundle, err = bundle.Pack(dir, bundle.Options{Only: []string{base}})
+	options := bundle.Options{Only: []string{base}}
+	if setting := importCalls(filepath.Clean(dir)); setting != "" {
+		options.Generated = map[string]string{project.FileName: fmt.Sprintf("[tool.coflux]\nimport-calls = %q\n", setting)}
+	}
+	p.Bundle, err = bundle.Pack(dir, options)
 	return p, err
+}
+
+// importCalls returns that setting of the closest pyproject.toml. The others need the project's files,
+// so they do not apply to a script, and neither do errors in them.
+func importCalls(dir string) string {
+	if _, err := os.Stat(filepath.Join(dir, project.FileName)); err != nil && filepath.Dir(dir) != dir {
+		return importCalls(filepath.Dir(dir))
+	}
+	settings, _ := project.Read(dir)
+	return settings.ImportCalls
 }
 
 var missingModulePattern = regexp.MustCompile(`No module named '(\w+)`)

@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -27,6 +28,8 @@ type Options struct {
 	Include []string // patterns to pack even if Git or the built-in exclusions omit them
 	MaxSize int64    // total size in bytes; 0 = DefaultMaxSize
 	Only    []string // slash-separated files to pack; nil = the project's files
+	// Generated holds files to add that do not exist in the directory, by name. Bundle.Files omits them.
+	Generated map[string]string
 }
 
 // Bundle is a packed project. The same files always produce the same bytes.
@@ -93,6 +96,11 @@ func Pack(dir string, o Options) (*Bundle, error) {
 	for _, name := range b.Files {
 		if err := b.add(tw, root, name); err != nil {
 			return nil, fmt.Errorf("pack %s: %w", filepath.Join(dir, name), err)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(o.Generated)) {
+		if err := writeFile(tw, name, []byte(o.Generated[name]), 0o644); err != nil {
+			return nil, err
 		}
 	}
 	if err := errors.Join(tw.Close(), compressor.Close()); err != nil {
@@ -179,13 +187,16 @@ func (b *Bundle) add(tw *tar.Writer, root *os.Root, name string) error {
 	if err != nil {
 		return err
 	}
-	header := &tar.Header{Typeflag: tar.TypeReg, Name: name, Size: int64(len(content)), Mode: 0o644}
 	if info.Mode()&0o100 != 0 {
-		header.Mode = 0o755
+		return writeFile(tw, name, content, 0o755)
 	}
-	if err := tw.WriteHeader(header); err != nil {
+	return writeFile(tw, name, content, 0o644)
+}
+
+func writeFile(tw *tar.Writer, name string, content []byte, mode int64) error {
+	if err := tw.WriteHeader(&tar.Header{Typeflag: tar.TypeReg, Name: name, Size: int64(len(content)), Mode: mode}); err != nil {
 		return err
 	}
-	_, err = tw.Write(content)
+	_, err := tw.Write(content)
 	return err
 }

@@ -156,6 +156,17 @@ var includePattern = regexp.MustCompile(`(?m)^\s*(?:-[rc]|--requirement|--constr
 // selfRequirement matches a line that refers to the project itself, such as "-e .".
 var selfRequirement = regexp.MustCompile(`(?m)^\s*(?:(?:-e|--editable)[\s=]*)?\.(?:\[[^\]]*\])?\s*$`)
 
+// rebaseIncludes makes the includes of a requirements file in dir relative to the project.
+func rebaseIncludes(text []byte, dir string) []byte {
+	return includePattern.ReplaceAllFunc(text, func(line []byte) []byte {
+		file := string(includePattern.FindSubmatch(line)[1])
+		if filepath.IsAbs(file) || strings.Contains(file, "://") {
+			return line
+		}
+		return []byte(strings.TrimSuffix(string(line), file) + path.Join(dir, file))
+	})
+}
+
 // withIncluded appends the files that a requirements file refers to, directly or not, because they
 // affect the result too. uv reports any that are missing.
 func withIncluded(dir, name string, text []byte) []byte {
@@ -310,11 +321,15 @@ func (s *Source) packages(ctx context.Context, t uvTool, workDir string) (r requ
 				r.args = append(r.args, "--index-strategy", "unsafe-best-match", "--index", index) // safe, as the lock has the hashes
 			}
 		}
-		text, err = t.run(ctx, "", "export", "--frozen", "--no-dev", "--no-emit-project", "--no-header", "--no-annotate", "--no-python-downloads")
+		args := []string{"export", "--frozen", "--no-dev", "--no-emit-project", "--no-header", "--no-annotate", "--no-python-downloads"}
+		for _, name := range s.excluded {
+			args = append(args, "--prune", name)
+		}
+		text, err = t.run(ctx, "", args...)
 		r.text = string(text)
 	}
 	if err == nil && (s.From == "uv.lock" || s.isRequirements) && len(localDirs(s.dir, text)) > 0 {
-		text, err = t.withWheels(ctx, text, workDir)
+		text, err = t.withWheels(ctx, rebaseIncludes(text, path.Dir(s.From)), workDir)
 		r.file, r.text = "", string(text)
 	}
 	r.builtDir = workDir

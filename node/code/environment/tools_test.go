@@ -106,6 +106,8 @@ func TestEnvironmentsWithRealTools(t *testing.T) {
 	for _, files := range []map[string]string{
 		{"requirements.txt": "./sub/lib-1.0-py3-none-any.whl\nalpha\n", "sub/lib-1.0-py3-none-any.whl": string(lib)},
 		{"requirements.txt": "-e ./sub\nalpha\n", "sub/lib-1.0-py3-none-any.whl": string(lib), "sub/pyproject.toml": libPyproject, "sub/backend.py": backend},
+		{"needs/prod.txt": "-r base.txt\n./sub\n", "needs/base.txt": "alpha", "pyproject.toml": "[tool.coflux]\nrequirements = 'needs/prod.txt'",
+			"sub/lib-1.0-py3-none-any.whl": string(lib), "sub/pyproject.toml": libPyproject, "sub/backend.py": backend},
 		{"Pipfile.lock": `{"default": {"lib": {"version": "==1.0"}, "alpha": {"version": "==1.0", "markers": "python_version > '3'"}}}`},
 	} {
 		_, resolved, err := resolve(files)

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -16,8 +17,8 @@ func TestDeploySaysWhatItShips(t *testing.T) {
 	m := e2e.StartMesh(t, 1)
 	n := m.Nodes[0]
 	dir := m.WriteProject("shop", map[string]string{
-		".gitignore": "local_settings.py\n.key\n",
-		".env":       "BUCKET=live\nDB_PASSWORD='p w'\n", "local_settings.py": "",
+		".gitignore": "local_settings.py\n.key\n.vscode\n", ".vscode/settings.json": "",
+		".env": "BUCKET=live\nDB_PASSWORD='pass word'\n", "local_settings.py": "",
 		"billing.py": "\ufefffrom coflux import workflow\r\n" + nightlyWorkflow,
 		"common.py":  "from coflux import workflow as flow\n",
 		"other.py":   "from common import flow\n@flow\ndef other(): pass\n",
@@ -33,7 +34,8 @@ def settings(): return os.getenv("BUCKET") + " " + os.getenv("DB_PASSWORD")`,
 		t.Errorf("a dormant schedule was started:\n%s", schedules)
 	}
 	file := filepath.Join(dir, ".env")
-	n.ExpectOutput(0, `(?s)Would set the variables DB_PASSWORD.*secrets BUCKET`, "env", "import", file, "--dry-run", "--secret", "BUCKET", "--variable", "DB_PASSWORD")
+	n.ExpectOutput(0, `(?s)Would set the variables BUCKET, DB_PASSWORD`, "env", "import", file, "--dry-run", "--variable", "DB_PASSWORD")
+	n.ExpectOutput(2, `fewer than 8 characters. Nothing was imported`, "env", "import", file, "--secret", "BUCKET")
 	n.ExpectOutput(2, `has no variable BUKET`, "env", "import", file, "--skip", "BUKET")
 	n.ExpectOutput(0, `(?s)Set the variables BUCKET in.*Set the secrets DB_PASSWORD in`, "env", "import", file)
 	n.ExpectCLI(`live `, "submit", "--result", "upload/settings")
@@ -53,7 +55,7 @@ func TestDeployOfOlderCommit(t *testing.T) {
 	}
 	var clones []string // shallow, as in CI
 	for _, date := range []string{"2020-01-01", "2020-01-02", "2020-01-03"} {
-		dir := m.WriteProject("origin", map[string]string{"flows.py": "from coflux import workflow\n@workflow\ndef day(): return '" + date + "'"})
+		dir := m.WriteProject("origin", map[string]string{"days.py": "from coflux import workflow\n@workflow\ndef day(): return '" + date + "'"})
 		clones = append(clones, filepath.Join(t.TempDir(), "shop"))
 		for _, args := range [][]string{{"init"}, {"add", "."}, {"commit", "-m", date}, {"clone", "--depth", "1", "file://" + dir, clones[len(clones)-1]}} {
 			git(dir, date, args...)
@@ -62,7 +64,7 @@ func TestDeployOfOlderCommit(t *testing.T) {
 	n.ExpectOutput(0, `^serving`, "deploy", "--refuse-older", clones[0])
 	n.ExpectOutput(0, `^serving`, "deploy", "--refuse-older", clones[2])
 	n.ExpectOutput(1, `version 2 of shop is from commit \w+, which is newer than your \w+\. Nothing was changed`, "deploy", "--refuse-older", clones[1])
-	n.ExpectCLI("2020-01-03", "submit", "--result", "flows/day")
+	n.ExpectCLI("2020-01-03", "submit", "--result", "days/day")
 	n.ExpectOutput(0, `warning: version 2 of shop .* is newer .* It has been replaced`, "deploy", clones[1])
 }
 
@@ -72,11 +74,13 @@ func TestCallsDuringImport(t *testing.T) {
 	n := m.Nodes[0]
 	sent := filepath.Join(t.TempDir(), "sent")
 	source := "from coflux import task, workflow\n@task\ndef send(to): open('" + sent + "', 'a').write(to)\n@workflow\ndef newsletter(): send('ann')\n"
-	for _, call := range []string{"newsletter()", "newsletter.submit()", "send.map(['ann'])", "[send(to) for to in 'a']"} {
+	for _, call := range []string{"newsletter()", "newsletter.submit()", "send.map(['ann'])", "[send(to) for to in 'a']",
+		"import concurrent.futures as f; f.ThreadPoolExecutor().submit(send, 'a').result()"} {
 		dir := m.WriteProject("mail", map[string]string{"mailing.py": source + call, "pyproject.toml": "[tool.coflux]\nimport-calls = 'error'"})
 		n.ExpectOutput(2, `mailing.py, line 6 calls \w+ during the import.*__main__`, "deploy", dir)
 	}
-	if exec.Command("test", "-e", sent).Run() == nil {
+	n.ExpectOutput(2, `line 6 calls send during the import`, "run", filepath.Join(m.WriteProject("mail", nil), "mailing.py"))
+	if _, err := os.Stat(sent); err == nil {
 		t.Error("a body has run")
 	}
 	const warning = `mailing.py, line 6 calls newsletter during the import.*__main__`

@@ -41,7 +41,7 @@ def report():
 	})
 	n.ExpectOutput(0, `(?s)^warning: skipped shop.views, .*warning: jobs.py, line 3 calls date.today\(\).*site 1 → 1 node`, "deploy", dir)
 	n.ExpectOutput(0, `site 1 is already deployed`, "deploy", dir)
-	n.ExpectOutput(0, `ok +modules`, "doctor", "--skip", "disks,backups,quorum")
+	n.ExpectOutput(0, `note: deployment site: jobs.py, line 3 calls`, "doctor", "--skip", "disks,backups,quorum")
 	if log := n.Tail(100); !regexp.MustCompile(`jobs.py, line 3 calls`).MatchString(log) {
 		t.Errorf("the node's log has no warning:\n%s", log)
 	}
