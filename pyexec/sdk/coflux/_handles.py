@@ -139,20 +139,26 @@ class Handle(Generic[T_co]):
     def __eq__(self, other: object) -> bool:
         if self is other:
             return True
+        if type(other) in (bool, int, float, str):
+            self._note_test()
         return isinstance(other, Handle) and self._key == other._key
 
     def __hash__(self) -> int:
         return hash(self._key)
 
     def __bool__(self) -> bool:
+        self._note_test()
+        return True
+
+    def _note_test(self) -> None:
+        """Records the line that has tested the handle, where it may have meant the result."""
         if not self._is_used and _context.active():
-            caller, context = sys._getframe(1), _context.execution()
+            caller, context = sys._getframe(2), _context.execution()
             if not caller.f_code.co_filename.startswith(ROOT):
                 location = f"{caller.f_code.co_filename.rpartition('/')[2]}, line {caller.f_lineno}"
                 tested = context.tested_handles = context.tested_handles or {}
                 if location not in tested or tested[location]._is_used:
                     tested[location] = self
-        return True
 
     if not TYPE_CHECKING:
 
@@ -299,8 +305,8 @@ def warn_if_only_tested(context: Context) -> None:
     for location, handle in (context.tested_handles or {}).items():
         if not handle._is_used:
             context.warn_once(
-                f"{location} tests a handle, which is always true, and its result was never"
-                " requested. Test handle.result() instead, or write 'handle is not None'"
+                f"{location} tests a handle instead of its result, which was never"
+                " requested. A handle is always true: test handle.result(), or write 'handle is not None'"
             )
 
 

@@ -354,6 +354,29 @@ class Migration(Case, AnyFormat):
             self.define(kinds[0], body)
             self.assert_refused(stored, "'vat'")
 
+    def test_renumbered_enum(self):
+        def define(base, names):
+            members = "; ".join(f"{name} = enum.auto()" for name in names.split())
+            return self.define(f"import enum\nclass Price(enum.{base}):", members)
+
+        for base, wrap in itertools.product(
+            ("Enum", "IntEnum", "Flag"), (lambda m: m, lambda m: [m])
+        ):
+            stored = self.store(wrap(define(base, "NEW PAID SENT").PAID))
+            for names, want in {
+                "NEW PAID SENT LOST": "PAID",
+                "NEW SETTLED SENT": "SETTLED",
+                "NEW CANCELLED PAID SENT": None,
+                "NEW SENT": None,
+                "NEW": None,
+            }.items():
+                with self.subTest(base=base, names=names):
+                    kind = define(base, names)
+                    if want:
+                        self.assertEqual(_codec.deserialize(stored), wrap(kind[want]))
+                    else:
+                        self.assert_refused(stored, "PAID no longer has the stored value 2")
+
     def test_plain_slots(self):
         def define(slots, parameters, body):
             init = f"def __init__(self, net, {parameters}):\n  self.net = net\n  {body}"

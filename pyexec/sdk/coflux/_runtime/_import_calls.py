@@ -44,6 +44,8 @@ def _on_call(name: str, importer: int) -> None:
         ' any run, and each import repeats the call. Move it under if __name__ == "__main__":'
     )
     if setting == "error":
+        if len(warnings) < _MAX_WARNINGS:  # the module may catch the error
+            warnings[location] = f"{location} calls {name} during the import, which was refused"
         raise CallDuringImport(problem)
     if len(warnings) < _MAX_WARNINGS:
         advice = 'To make this an error, set import-calls = "error" in [tool.coflux]'

@@ -25,11 +25,14 @@ ATTRS = "attrs"  # attrs classes with slots: the state is a dict
 MODEL = "model"  # pydantic models
 STRUCT = "struct"  # msgspec: the values are the arguments of the class
 KEYWORDS = "keywords"  # a STRUCT with keyword-only fields; not used in headers
+ENUM = "enum"  # members are pickled by value; the fields have the form NAME=VALUE
 DICT = "dict"  # pickle's default for classes without slots
 SLOTS = "slots"  # pickle's default for classes with slots
 
 # By the module that defines __getstate__ and __setstate__.
 _STYLES = {"dataclasses": LIST, "attr._make": ATTRS, "pydantic.main": MODEL}
+
+_MAX_MEMBERS = 500  # of an enum that is recorded
 
 # The opcodes around the string: PROTO 4 and BINUNICODE, and POP.
 _START, _END = b"\x80\x04X", b"0"
@@ -55,6 +58,9 @@ def shape_of(kind: Any) -> Shape | None:
 
 
 def _shape(kind: Any) -> Shape | None:
+    enum = sys.modules.get("enum")
+    if enum is not None and issubclass(kind, enum.Enum):
+        return _enum_shape(kind)
     style = _style(kind)
     if style is None:
         return None
@@ -69,6 +75,13 @@ def _shape(kind: Any) -> Shape | None:
     if hasattr(kind, "__dataclass_fields__") and "dataclasses" in sys.modules:
         return style, tuple(field.name for field in sys.modules["dataclasses"].fields(kind))
     return (style, slots_of(kind)) if style == SLOTS else None
+
+
+def _enum_shape(kind: Any) -> Shape | None:
+    """Lists the members with integer values, which auto() renumbers when one is inserted."""
+    members = [f"{name}={m.value}" for name, m in kind.__members__.items() if type(m.value) is int]
+    is_standard = kind.__module__.partition(".")[0] in sys.stdlib_module_names
+    return (ENUM, tuple(members)) if 0 < len(members) <= _MAX_MEMBERS and not is_standard else None
 
 
 def _style(kind: Any) -> str | None:

@@ -6,6 +6,7 @@ read, so it is complete before a set or a dict hashes it, and cycles need no spe
 
 from __future__ import annotations
 
+import enum
 import pickle
 import sys
 from collections.abc import Sequence
@@ -20,7 +21,16 @@ from coflux._serialization import (
     _object_state,
     _origins,
 )
-from coflux._serialization._class_fields import ATTRS, DICT, KEYWORDS, LIST, MODEL, STRUCT, TUPLE
+from coflux._serialization._class_fields import (
+    ATTRS,
+    DICT,
+    ENUM,
+    KEYWORDS,
+    LIST,
+    MODEL,
+    STRUCT,
+    TUPLE,
+)
 
 if TYPE_CHECKING:
     from coflux._serialization._class_fields import Shape
@@ -96,8 +106,11 @@ class Migrator(pickle._Unpickler):
         kind, arguments = self.stack[-2:]
         if kind is getattr(sys.modules.get("msgspec._utils"), "rebuild", None):
             kind, arguments = arguments  # a struct with keyword-only fields, and a dict of them
-        change = self._change(kind) if isinstance(kind, type) else None
-        if change is None or not change.was_struct:
+        recorded = self._reader.suspects.get(kind) if isinstance(kind, type) else None
+        if recorded and recorded[0] == ENUM:
+            _check_member(kind, recorded[1], arguments[0])
+        change = self._change(kind) if recorded and recorded[0] == STRUCT else None
+        if change is None:
             _HANDLERS[pickle.REDUCE[0]](self)
         else:
             self.stack[-2:] = [change.create_from_struct(arguments)]
@@ -110,6 +123,24 @@ class Migrator(pickle._Unpickler):
     }
 
 
+def _check_member(kind: Any, recorded: Sequence[str], value: object) -> None:
+    """Refuses the value of an enum if it now means another member. Renaming a member is fine."""
+    stored = {name: int(number) for name, _, number in (each.rpartition("=") for each in recorded)}
+    current = {name: member.value for name, member in getattr(kind, "__members__", {}).items()}
+    is_flag = issubclass(kind, enum.Flag) and type(value) is int
+    for name, number in stored.items():
+        if number == value or is_flag and number and number & value == number:  # type: ignore[operator]
+            successors = [each for each in current if current[each] == number]
+            is_renamed = name not in current and any(
+                stored.get(each, number) == number for each in successors
+            )
+            if name not in successors and not is_renamed:
+                raise ClassChanged(
+                    f"{_class_fields.name_of(kind)}.{name} no longer has the stored value {number}",
+                    "Keep the values of an enum's members, and add new members at the end",
+                )
+
+
 class _Change:
     """Migrates the objects of one class. recorded is its shape in the pickle's header."""
 
@@ -119,7 +150,6 @@ class _Change:
         self.style, self._fields = _class_fields.shape_of(kind) or (DICT, ())
         self._slots = _class_fields.slots_of(kind)
         self._stored_fields = recorded[1] if recorded else None
-        self.was_struct = recorded is not None and recorded[0] == STRUCT
         # The fields that a stored object may need a value for.
         self._factories = {
             name: _field_defaults.factory(kind, name)

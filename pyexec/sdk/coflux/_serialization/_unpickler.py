@@ -9,7 +9,7 @@ import sys
 from coflux._errors import ClassChanged as ClassChanged
 from coflux._package import MOVED
 from coflux._serialization import _class_fields
-from coflux._serialization._class_fields import STRUCT
+from coflux._serialization._class_fields import ENUM, STRUCT
 
 TYPE_CHECKING = False
 
@@ -60,8 +60,8 @@ class Unpickler(pickle.Unpickler):
                 f"If it was renamed or moved, keep {name} in {module} as an alias",
             ) from exc
         shape = _class_fields.shape_of(found) if isinstance(found, type) else None
-        # Earlier versions stored nothing about a struct that would reveal a change.
-        if shape is not None and shape != recorded and (recorded or shape[0] != STRUCT):
+        # Earlier versions stored nothing about a struct or an enum that would reveal a change.
+        if shape is not None and shape != recorded and (recorded or shape[0] not in (STRUCT, ENUM)):
             self.suspects[found] = recorded
         return found
 
