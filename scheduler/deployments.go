@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"cmp"
 	"encoding/json"
 	"regexp"
 	"slices"
@@ -100,6 +101,11 @@ func (r *Deploy) decide(d *decision) (Response, error) {
 		version.Modules = append(version.Modules, m.Module)
 	}
 	if old != nil && old.Script == next.Script && old.Current().Code == version.Code && !slices.ContainsFunc(version.Modules, func(m string) bool { return !slices.Contains(old.ServedModules, m) }) {
+		if current := old.Current().Git; r.Git != nil && !r.Git.Dirty && r.Git.Time > cmp.Or(current, &state.GitCommit{}).Time {
+			next.Versions = slices.Clone(next.Versions) // a later commit has the same files, as after a revert
+			next.Versions[len(next.Versions)-1].Git = r.Git
+			d.Put(&next)
+		}
 		d.storeResponse(r.RequestID, strconv.Itoa(r.Expects))
 		return Response{Version: r.Expects}, nil // nothing would change, and it would evict an older version
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -68,8 +69,8 @@ func (o *envImportOptions) run(ctx context.Context, a *app, args []string) error
 		case !isSecret:
 			variables[name] = values[name]
 		case len(values[name]) < minSecretLength:
-			return clierr.WithHint(fmt.Errorf("%s would be a secret, but has fewer than %d characters. Nothing was imported", name, minSecretLength),
-				fmt.Sprintf("import it with --variable %s, so that everyone who can read the workspace can read it, or leave it out with --skip %[1]s", name))
+			return clierr.WithHint(fmt.Errorf("%s would be a secret, but has fewer than %d characters, which is too short to mask it in logs. Nothing was imported", name, minSecretLength),
+				fmt.Sprintf("choose a longer value, or leave it out with --skip %s. With --variable %[1]s, everyone who can read the workspace can read it", name))
 		default:
 			secrets = append(secrets, name)
 		}
@@ -116,20 +117,30 @@ func (o *envImportOptions) read(a *app, name string) (map[string]string, error) 
 			return nil, fmt.Errorf("%s is specified twice", variable)
 		}
 	}
-	if maps.DeleteFunc(file.Values, func(variable, _ string) bool { return slices.Contains(o.skip, variable) }); len(file.Values) == 0 {
+	for _, variable := range slices.Sorted(maps.Keys(file.Values)) {
+		if slices.Contains(o.skip, variable) {
+			delete(file.Values, variable)
+		} else if dotenv.IsReserved(variable) {
+			delete(file.Values, variable)
+			a.logf("warning: skipped %s, which a workspace cannot have. If the tasks need it, set it in the environment of each node", printable(variable))
+		}
+	}
+	if len(file.Values) == 0 {
 		return nil, errors.New(name + " has nothing to import: write one NAME=VALUE on each line")
 	}
 	return file.Values, nil
 }
 
-// mayBeSecret is stricter than looksSecret, because the user has not chosen to publish the value.
+// These patterns match more than looksSecret, because the user has not chosen to publish the value.
+var (
+	passwordName     = regexp.MustCompile(`(?i)(PASS|PASSWORD|PASSWD|PASSPHRASE|PWD|(^|_)PW)$`)
+	credentialName   = regexp.MustCompile(`(?i)(KEY|PASS|PASSWORD|SECRET|TOKEN|CREDENTIALS|SALT|DSN|WEBHOOK)(_|$)`)
+	credentialInText = regexp.MustCompile(`(?i)PRIVATE KEY|(password|pwd|key|secret|token|signature|sig)=`)
+)
+
 func mayBeSecret(name, value string) bool {
-	isCredential := func(word string) bool {
-		return slices.ContainsFunc([]string{"KEY", "PASS", "PASSWORD", "PASSWD", "PASSPHRASE", "PWD", "SECRET", "TOKEN", "CREDENTIALS", "SALT", "DSN", "WEBHOOK"},
-			func(suffix string) bool { return strings.HasSuffix(word, suffix) })
-	}
-	return looksSecret.MatchString(name+"="+value) || strings.Contains(value, "PRIVATE KEY") || strings.Contains(strings.ToLower(value), "password=") ||
-		len(value) >= minSecretLength && slices.ContainsFunc(strings.Split(strings.ToUpper(name), "_"), isCredential)
+	return looksSecret.MatchString(name+"="+value) || value != "" && passwordName.MatchString(name) ||
+		len(value) >= minSecretLength && (credentialName.MatchString(name) || credentialInText.MatchString(value))
 }
 
 func (o *envImportOptions) print(a *app, variables, secrets, warnings []string) error {

@@ -172,7 +172,10 @@ func (deployer *Deployer) Deploy(ctx context.Context, p *Project) (*Result, erro
 		spec = result.Environment.spec
 	}
 	seen := deployer.LoadSeen()
-	if !p.isCurrent(current, spec) || current.Script && !deployer.Script {
+	// Otherwise, a commit between the recorded one and this one would pass for newer.
+	recorded := cmp.Or(FindVersion(current, current.Version).Git, &client.GitCommit{})
+	recordsCommit := deployer.RefuseOlder && git != nil && !git.Dirty && git.Time > recorded.Time
+	if !p.isCurrent(current, spec) || current.Script && !deployer.Script || recordsCommit {
 		if err := seen.checkSuperseded(workspace, p.Name, current, deployer.Now()); err != nil {
 			return nil, err
 		}

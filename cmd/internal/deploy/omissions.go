@@ -122,7 +122,7 @@ func (p *Project) describeDotenv(file string, env Environment) (text string, isP
 	values := dotenv.Parse(content, os.LookupEnv).Values
 	for _, name := range slices.Sorted(maps.Keys(values)) {
 		switch {
-		case strings.HasPrefix(name, "COFLUX_"), slices.Contains(env.Variables, name): // the former configure the client
+		case dotenv.IsReserved(name), slices.Contains(env.Variables, name):
 		case !slices.Contains(env.Secrets, name):
 			missing = append(missing, name)
 		case !slices.Contains(p.secrets, name):

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/BurntSushi/toml"
 
@@ -143,6 +144,12 @@ func ReadProject(dir, name string, maxSize int64) (*Project, error) {
 	if !deploymentName.MatchString(p.Name) {
 		return nil, clierr.WithHint(fmt.Errorf("%q is not a valid deployment name: it must have at most 63 letters, digits, dots, _ and -, and start with a letter or a digit", p.Name),
 			"set another name with --name, or in pyproject.toml: [tool.coflux] name = \"shop\"")
+	}
+	for _, module := range p.Modules {
+		if slices.ContainsFunc(strings.Split(module, "."), func(part string) bool { return !moduleName.MatchString(part) }) {
+			return nil, clierr.WithHint(fmt.Errorf("modules in pyproject.toml has %q, which is not a module name", module),
+				"write it as in an import statement. Rename a file whose name has a hyphen or starts with a digit")
+		}
 	}
 	if p.Bundle, err = bundle.Pack(dir, bundle.Options{Include: s.include(), MaxSize: maxSize}); err != nil {
 		var tooLarge *bundle.TooLargeError

@@ -18,7 +18,7 @@ func TestDeploySaysWhatItShips(t *testing.T) {
 	n := m.Nodes[0]
 	dir := m.WriteProject("shop", map[string]string{
 		".gitignore": "local_settings.py\n.key\n.vscode\n", ".vscode/settings.json": "",
-		".env": "BUCKET=live\nDB_PASSWORD='pass word'\n", "local_settings.py": "",
+		".env": "PYTHONPATH=src\nBUCKET=live\nDB_PASSWORD='pass word'\n", "local_settings.py": "",
 		"billing.py": "\ufefffrom coflux import workflow\r\n" + nightlyWorkflow,
 		"common.py":  "from coflux import workflow as flow\n",
 		"other.py":   "from common import flow\n@flow\ndef other(): pass\n",
@@ -35,7 +35,7 @@ def settings(): return os.getenv("BUCKET") + " " + os.getenv("DB_PASSWORD")`,
 	}
 	file := filepath.Join(dir, ".env")
 	n.ExpectOutput(0, `(?s)Would set the variables BUCKET, DB_PASSWORD`, "env", "import", file, "--dry-run", "--variable", "DB_PASSWORD")
-	n.ExpectOutput(2, `fewer than 8 characters. Nothing was imported`, "env", "import", file, "--secret", "BUCKET")
+	n.ExpectOutput(2, `fewer than 8 characters.* Nothing was imported`, "env", "import", file, "--secret", "BUCKET")
 	n.ExpectOutput(2, `has no variable BUKET`, "env", "import", file, "--skip", "BUKET")
 	n.ExpectOutput(0, `(?s)Set the variables BUCKET in.*Set the secrets DB_PASSWORD in`, "env", "import", file)
 	n.ExpectCLI(`live `, "submit", "--result", "upload/settings")
@@ -54,8 +54,9 @@ func TestDeployOfOlderCommit(t *testing.T) {
 		}
 	}
 	var clones []string // shallow, as in CI
-	for _, date := range []string{"2020-01-01", "2020-01-02", "2020-01-03"} {
-		dir := m.WriteProject("origin", map[string]string{"days.py": "from coflux import workflow\n@workflow\ndef day(): return '" + date + "'"})
+	for _, date := range []string{"2020-01-01", "2020-01-02", "2020-01-03", "2020-01-04", "2020-01-05"} {
+		value := strings.Replace(date, "05", "02", 1) // the last commit is a revert
+		dir := m.WriteProject("origin", map[string]string{"days.py": "from coflux import workflow\n@workflow\ndef day(): return '" + value + "'"})
 		clones = append(clones, filepath.Join(t.TempDir(), "shop"))
 		for _, args := range [][]string{{"init"}, {"add", "."}, {"commit", "-m", date}, {"clone", "--depth", "1", "file://" + dir, clones[len(clones)-1]}} {
 			git(dir, date, args...)
@@ -66,6 +67,8 @@ func TestDeployOfOlderCommit(t *testing.T) {
 	n.ExpectOutput(1, `version 2 of shop is from commit \w+, which is newer than your \w+\. Nothing was changed`, "deploy", "--refuse-older", clones[1])
 	n.ExpectCLI("2020-01-03", "submit", "--result", "days/day")
 	n.ExpectOutput(0, `warning: version 2 of shop .* is newer .* It has been replaced`, "deploy", clones[1])
+	n.ExpectOutput(0, `shop 3 is already deployed`, "deploy", "--refuse-older", clones[4])
+	n.ExpectOutput(1, `is newer than your`, "deploy", "--refuse-older", clones[3])
 }
 
 func TestCallsDuringImport(t *testing.T) {
@@ -108,6 +111,8 @@ def mapped(): return echo.map(["ann", "joe"], "hi")
 @workflow
 def tested(): return "blocked" if echo.submit() else "shipped"
 @workflow
+def compared(): return echo.submit() == False
+@workflow
 def used():
     handles = [echo.submit() for _ in range(6)]
     handles[0].result()
@@ -119,9 +124,10 @@ def used():
 	n := m.Add("--repo", "slips")
 	m.Ready()
 	n.ExpectOutput(0, `warning: "name=Joe" is passed as text.*--arg name=Joe`, "submit", "slips/hello", "name=Joe")
-	n.ExpectOutput(0, `warning: "name=Joe" is passed as text`, "schedules", "create", "slips/hello", "name=Joe", "--every", "24h")
+	n.ExpectOutput(0, `warning: "name=Joe" is passed as text`, "schedules", "create", "daily", "slips/hello", "name=Joe", "--every", "24h")
 	n.ExpectOutput(0, `echo.map\(\) was given a string as argument 2`, "submit", "slips/mapped")
 	n.ExpectOutput(0, `slips.py, line 10 tests a handle`, "submit", "slips/tested")
+	n.ExpectOutput(0, `slips.py, line 12 tests a handle`, "submit", "slips/compared")
 	for _, args := range [][]string{{"slips/used"}, {"slips/hello", "a=b"}} {
 		if o := n.CLI(append([]string{"submit"}, args...)...); o.Status != 0 || strings.Contains(o.Stdout+o.Stderr, "warning") {
 			t.Errorf("%s: %s", args, o)
