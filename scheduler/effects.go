@@ -54,6 +54,21 @@ func hasReceivedDecision(v *state.View, id state.StepID) bool {
 	return false
 }
 
+// failedTargetsOf returns the targets of the descendants of a step whose failure may have caused its
+// own.
+func failedTargetsOf(v *state.View, s *state.Step) (targets []string) {
+	for pending := []*state.Step{s}; len(pending) > 0; pending = pending[1:] {
+		for child := range v.Children(v.LatestAttempt(pending[0].ID()).ID()) {
+			if outcome := Outcome(v, v.LatestAttempt(child.ID()).ID()); outcome != nil && outcome.Type != state.ResultValue && !isMeantToRepeat(v, child) {
+				if pending = append(pending, child); !slices.Contains(targets, child.Target) {
+					targets = append(targets, child.Target)
+				}
+			}
+		}
+	}
+	return targets
+}
+
 // effectsOf returns the calls that may have had an effect, among a step and its descendants.
 func effectsOf(v *state.View, s *state.Step) (effects []effect) {
 	for pending := []*state.Step{s}; len(pending) > 0; pending = pending[1:] {

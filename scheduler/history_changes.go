@@ -255,6 +255,10 @@ func (c *ChangedCall) addEffects(v *state.View, run string, steps []int, isOld b
 	c.Failed = outcome != nil && outcome.Type != state.ResultValue
 	c.Unrunnable = c.Gone && outcome == nil && latest.Session == "" && latest.Code == ""
 	found := c.Handled
+	if c.Handled && isOld {
+		targets := failedTargetsOf(v, v.Step(latest.ID().StepID()))
+		c.Nested = slices.DeleteFunc(targets, func(target string) bool { return target == c.Target })
+	}
 	for _, number := range steps {
 		s := v.Step(state.StepID{Run: run, Number: number})
 		c.KeyRead = c.KeyRead || hasReadKey(v, s.ID())

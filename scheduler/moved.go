@@ -164,6 +164,28 @@ func (d *decision) wasReusedSince(id state.StepID, since int64) bool {
 	return false
 }
 
+// warnIfRepeatedByCaller warns about a call with restart=False that has succeeded before, and is made
+// again because a replay has repeated its caller, which has memo=False.
+func (d *decision) warnIfRepeatedByCaller(c *stepCall) {
+	if !c.Once || !isMeantToRepeat(&d.View, d.Step(c.caller.ID().StepID())) {
+		return
+	}
+	replay, examined := parentOf(&d.View, c.caller.ID().StepID()), 0
+	for s := range d.SimilarSteps(c.caller.Run, &state.Step{Target: c.Target, Arguments: c.resolved}) {
+		if examined++; examined > maxComparedCalls {
+			return
+		}
+		earlier := parentOf(&d.View, parentOf(&d.View, s.ID()).ID().StepID())
+		outcome := Outcome(&d.View, d.LatestAttempt(s.ID()).ID())
+		if earlier != nil && earlier.Step == replay.Step && earlier.Attempt < replay.Attempt &&
+			outcome != nil && outcome.Type == state.ResultValue && equalArguments(s.Arguments, c.resolved) {
+			d.warn(replay, c.Target+" has restart=False, but has repeated step "+s.ID().String()+", because its caller "+c.caller.Target+
+				" has memo=False and runs again in each attempt. Call it from the workflow, or give it once=.")
+			return
+		}
+	}
+}
+
 // movedCallError returns the refusal of a new call that may repeat an earlier one. A run that is not
 // strict gets a warning instead.
 func (d *decision) movedCallError(c *stepCall, earlier *state.Step, change *codeChange) error {

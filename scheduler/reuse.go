@@ -34,7 +34,7 @@ func (d *decision) checkReuse(root state.StepID, steps []string) error {
 		}
 		if outcome := Outcome(&d.View, d.LatestAttempt(id).ID()); outcome != nil && outcome.Type != state.ResultValue && !hasReadKey(&d.View, id) {
 			return &Error{Code: CodeBadRequest, Message: "step " + name + " has no result to reuse, because it did not succeed",
-				Hint: "provide its result with 'coflux runs repair', or make the new call with --accept-changes"}
+				Hint: "provide its result with 'coflux runs repair', or make the new call with the --accept command that the run's error shows"}
 		}
 	}
 	return nil
@@ -96,7 +96,7 @@ func (d *decision) reuseWarning(target string, steps []string) string {
 	if len(steps) > 1 {
 		what = "the results of step " + steps[0] + " and " + strconv.Itoa(len(steps)-1) + " more"
 	}
-	return target + " may use " + what + " for a different call, because " + cmp.Or(d.author(), "a user") + " has chosen to reuse it."
+	return target + " may use " + what + " for another call, because " + cmp.Or(d.author(), "a user") + " has chosen to reuse it."
 }
 
 // replace removes a step from the history, because a later call has taken over its result.

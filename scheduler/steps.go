@@ -239,7 +239,10 @@ func (d *decision) compareNewCall(c *stepCall) (reused *state.Execution, err err
 	if err == nil && c.Replay.OnlyRecorded && !repeats {
 		err = refuse(CodeNewCall, "no earlier attempt has made this call")
 	}
-	return nil, cmp.Or(err, d.checkExtraction(c))
+	if err = cmp.Or(err, d.checkExtraction(c)); err == nil {
+		d.warnIfRepeatedByCaller(c)
+	}
+	return nil, err
 }
 
 // createStep adds the step of a call to its run.

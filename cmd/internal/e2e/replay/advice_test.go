@@ -68,6 +68,22 @@ def wraps(log):
     <captures(log)|pass>
 
 
+@task
+def sends(log):
+    courier(log + "2")
+
+
+@task(memo=False)
+def settle(log):
+    transfer(log, 1)
+
+
+@workflow(strict=True)
+def settles(log):
+    settle(log)
+    courier(log)
+
+
 @task(memo=False)
 def poll():
     pass
@@ -102,6 +118,7 @@ var adviceCases = []adviceCase{
 	{"moved_and_changed", "checkout(log); <|transfer(log, 2); >courier(log)", "It may have moved here", []string{acceptCommand}, "charge 1, transfer 1, transfer 2, courier"},
 	{"moved_handled", "handles(log); <|courier(log + '2'); >courier(log)", "handles made earlier", []string{`runs rerun --same-version R\w+`}, "charge -1, courier"},
 	{"moved_failed", "wraps(log); <|captures(log)>", "wraps made earlier", []string{`runs rerun --same-version R\w+`}, "capture"},
+	{"unwrapped_handled", "\n    try:\n        <sends(log)|courier(log + '2')>\n    except AssertionError:\n        charge(log, -1)\n    courier(log)", "before: sends", []string{`runs rerun --same-version R\w+`}, "charge -1, courier"},
 	{"after_nested", "checkout(log); courier(log); transfer(log, 2)", "", nil, "charge 1, transfer 1, courier, transfer 2"},
 	{"fixed_and_crashed", "checkout(log); ship(log<|, 'van'>) if FIXED else courier(log); FIXED and first(log + '.crash') and os.kill(os.getpid(), 9); transfer(log, 2)", "", nil, "charge 1, transfer 1, ship van, transfer 2"},
 	{"added", "<|check(log); >transfer(log, <1|2>); courier(log)", "now: +check", []string{acceptCommand, reuseCommand}, "transfer 1, check, courier"},
@@ -258,6 +275,10 @@ func TestRerunAfterException(t *testing.T) {
 	}
 	n.ExpectResult(raised, "null")
 	expectEffects(t, log("raised"), "wire, wire")
+
+	settles := e2e.SubmitNoWait(n, "shop/settles", log("settles"))
+	n.AwaitFailure(settles, "AssertionError")
+	n.ExpectOutput(0, "transfer has restart=False, but has repeated step", "runs", "rerun", settles)
 
 	n.ExpectResult(e2e.SubmitNoWait(n, "shop/with_token", log("token")), "null")
 	n.AwaitFailure(e2e.SubmitNoWait(n, "shop/unstable", log("unstable")), "its replay differs")
