@@ -16,6 +16,7 @@ if TYPE_CHECKING:
     from typing import IO, Any
 
 _files: set[ref[IO[Any]]] = set()
+_is_partial: dict[ref[IO[Any]], bool] = {}  # see _holds_partial_record
 
 
 def track(file: IO[Any]) -> None:
@@ -71,13 +72,23 @@ def _is_closable(kind: type) -> bool:
     return hasattr(kind, "__del__") and hasattr(kind, "close") and not is_generator
 
 
+def _holds_partial_record(reference: ref[IO[Any]], file: IO[Any]) -> bool:
+    """Reports whether a wrapper appends to a file. Another process could split a flushed record."""
+    if hasattr(file, "encoding") or "a" not in getattr(file, "mode", ""):
+        return False
+    if reference not in _is_partial:  # the search is slow
+        _is_partial[ref(file, _is_partial.pop)] = bool(_wrappers([file]))
+    return _is_partial[reference]
+
+
 def flush() -> None:
     """Flushes the regular files. A pipe is skipped, because flushing it could block."""
     for reference in [*_files]:
         file = reference()
         try:
             if file is not None and stat.S_ISREG(os.fstat(file.fileno()).st_mode):
-                file.flush()
+                if not _holds_partial_record(reference, file):
+                    file.flush()
         except (ValueError, RuntimeError):  # it is closed or detached, or is being written
             _files.discard(reference)
         except OSError as exc:
