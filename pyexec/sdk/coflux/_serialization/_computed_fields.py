@@ -140,7 +140,7 @@ def _helpers(names: tuple[str, ...], variables: dict[str, Any]) -> Iterator[Any]
     """Yields the project's functions with these names, also in the modules and classes among them."""
     package = str(variables.get("__package__"))
     imported = (sys.modules.get(each) for name in names for each in (name, f"{package}.{name}"))
-    found = [*map(variables.get, names), *imported]
+    found: list[Any] = [*map(variables.get, names), *imported]
     seen = set()
     for value in found:
         value = value.__func__ if type(value) in (classmethod, staticmethod) else value
