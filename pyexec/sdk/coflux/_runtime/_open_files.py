@@ -15,14 +15,14 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from typing import IO, Any
 
-_files: set[ref[IO[Any]]] = set()
+files: set[ref[IO[Any]]] = set()
 _is_partial: dict[ref[IO[Any]], bool] = {}  # see _holds_partial_record
 
 
 def track(file: IO[Any]) -> None:
     """Remembers a file that open() has returned, without keeping it alive."""
     if file.writable():
-        _files.add(ref(file, _files.discard))
+        files.add(ref(file, files.discard))
 
 
 def is_wrapped(fd: int) -> bool:
@@ -42,7 +42,7 @@ def finalize_wrappers() -> None:
 def _binary_files() -> list[IO[Any]]:
     """Returns the open regular files that are not in text mode."""
     found = []
-    for reference in [*_files]:
+    for reference in [*files]:
         file = reference()
         try:
             if file is not None and not hasattr(file, "encoding"):
@@ -83,15 +83,15 @@ def _holds_partial_record(reference: ref[IO[Any]], file: IO[Any]) -> bool:
 
 def flush() -> None:
     """Flushes the regular files. A pipe is skipped, because flushing it could block."""
-    for reference in [*_files]:
+    for reference in [*files]:
         file = reference()
         try:
             if file is not None and stat.S_ISREG(os.fstat(file.fileno()).st_mode):
                 if not _holds_partial_record(reference, file):
                     file.flush()
         except (ValueError, RuntimeError):  # it is closed or detached, or is being written
-            _files.discard(reference)
+            files.discard(reference)
         except OSError as exc:
-            _files.discard(reference)
+            files.discard(reference)
             name = getattr(file, "name", "")
             print(f"cannot flush the file {name!r}, which was left open: {exc}", file=sys.stderr)

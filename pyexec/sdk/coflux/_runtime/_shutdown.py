@@ -61,7 +61,8 @@ def exit_process(context: Context | None = None) -> None:
                 pass  # out of threads; the engine kills the process a little later
         threading._shutdown()
     atexit._run_exitfuncs()
-    _open_files.finalize_wrappers()
+    if _open_files.files:
+        _open_files.finalize_wrappers()
     flush()
     os._exit(0)
 
