@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"cmp"
+	"iter"
 	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
@@ -165,23 +166,38 @@ func (d *decision) wasReusedSince(id state.StepID, since int64) bool {
 }
 
 // warnIfRepeatedByCaller warns about a call with restart=False that has succeeded before, and is made
-// again because a replay has repeated its caller, which has memo=False.
+// again because a replay has repeated one of its callers, which has memo=False.
 func (d *decision) warnIfRepeatedByCaller(c *stepCall) {
-	if !c.Once || !isMeantToRepeat(&d.View, d.Step(c.caller.ID().StepID())) {
+	if !c.Once || !d.Run(c.caller.Run).Durable {
 		return
 	}
-	replay, examined := parentOf(&d.View, c.caller.ID().StepID()), 0
-	for s := range d.SimilarSteps(c.caller.Run, &state.Step{Target: c.Target, Arguments: c.resolved}) {
-		if examined++; examined > maxComparedCalls {
-			return
+	examined := 0
+	for repeated := range d.callersInRun(c.caller) {
+		if !isMeantToRepeat(&d.View, d.Step(repeated.ID().StepID())) {
+			continue
 		}
-		earlier := parentOf(&d.View, parentOf(&d.View, s.ID()).ID().StepID())
-		outcome := Outcome(&d.View, d.LatestAttempt(s.ID()).ID())
-		if earlier != nil && earlier.Step == replay.Step && earlier.Attempt < replay.Attempt &&
-			outcome != nil && outcome.Type == state.ResultValue && equalArguments(s.Arguments, c.resolved) {
-			d.warn(replay, c.Target+" has restart=False, but has repeated step "+s.ID().String()+", because its caller "+c.caller.Target+
-				" has memo=False and runs again in each attempt. Call it from the workflow, or give it once=.")
-			return
+		replay := parentOf(&d.View, repeated.ID().StepID())
+		isEarlier := func(e *state.Execution) bool { return e.Step == replay.Step && e.Attempt < replay.Attempt }
+		for s := range d.SimilarSteps(c.caller.Run, &state.Step{Target: c.Target, Arguments: c.resolved}) {
+			if examined++; examined > maxComparedCalls {
+				return
+			}
+			outcome := Outcome(&d.View, d.LatestAttempt(s.ID()).ID())
+			if outcome != nil && outcome.Type == state.ResultValue && equalArguments(s.Arguments, c.resolved) &&
+				slices.ContainsFunc(slices.Collect(d.callersInRun(parentOf(&d.View, s.ID()))), isEarlier) {
+				d.warn(replay, c.Target+" has restart=False, but has repeated step "+s.ID().String()+", because its caller "+repeated.Target+
+					" has memo=False and runs again in each attempt. Call it from the workflow, or give it once=.")
+				return
+			}
+		}
+	}
+}
+
+// callersInRun yields an execution and those that have led to it, up to the root of its run.
+func (d *decision) callersInRun(e *state.Execution) iter.Seq[*state.Execution] {
+	return func(yield func(*state.Execution) bool) {
+		for e != nil && yield(e) && e.Step > 1 {
+			e = parentOf(&d.View, e.ID().StepID())
 		}
 	}
 }

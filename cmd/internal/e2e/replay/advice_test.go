@@ -75,6 +75,11 @@ def sends(log):
 
 @task(memo=False)
 def settle(log):
+    pays(log)
+
+
+@task
+def pays(log):
     transfer(log, 1)
 
 
