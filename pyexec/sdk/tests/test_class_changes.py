@@ -367,6 +367,7 @@ class Migration(Case, AnyFormat):
                 "NEW PAID SENT LOST": "PAID",
                 "NEW SETTLED SENT": "SETTLED",
                 "NEW CANCELLED PAID SENT": None,
+                "NEW CANCELLED SETTLED SENT": None,
                 "NEW SENT": None,
                 "NEW": None,
             }.items():

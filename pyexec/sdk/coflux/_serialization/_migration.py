@@ -128,13 +128,11 @@ def _check_member(kind: Any, recorded: Sequence[str], value: object) -> None:
     stored = {name: int(number) for name, _, number in (each.rpartition("=") for each in recorded)}
     current = {name: member.value for name, member in getattr(kind, "__members__", {}).items()}
     is_flag = issubclass(kind, enum.Flag) and type(value) is int
+    is_renumbered = any(current.get(name, number) != number for name, number in stored.items())
     for name, number in stored.items():
         if number == value or is_flag and number and number & value == number:  # type: ignore[operator]
             successors = [each for each in current if current[each] == number]
-            is_renamed = name not in current and any(
-                stored.get(each, number) == number for each in successors
-            )
-            if name not in successors and not is_renamed:
+            if name not in successors and (is_renumbered or not successors):
                 raise ClassChanged(
                     f"{_class_fields.name_of(kind)}.{name} no longer has the stored value {number}",
                     "Keep the values of an enum's members, and add new members at the end",
