@@ -101,7 +101,7 @@ func (r *Deploy) decide(d *decision) (Response, error) {
 		version.Modules = append(version.Modules, m.Module)
 	}
 	if old != nil && old.Script == next.Script && old.Current().Code == version.Code && !slices.ContainsFunc(version.Modules, func(m string) bool { return !slices.Contains(old.ServedModules, m) }) {
-		if current := old.Current().Git; r.Git != nil && !r.Git.Dirty && r.Git.Time > cmp.Or(current, &state.GitCommit{}).Time {
+		if current := cmp.Or(old.Current().Git, &state.GitCommit{}); r.Git != nil && !r.Git.Dirty && r.Git.Time >= max(current.Time, 1) {
 			next.Versions = slices.Clone(next.Versions) // a later commit has the same files, as after a revert
 			next.Versions[len(next.Versions)-1].Git = r.Git
 			d.Put(&next)

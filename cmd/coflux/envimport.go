@@ -62,6 +62,7 @@ func (o *envImportOptions) run(ctx context.Context, a *app, args []string) error
 		return err
 	}
 	variables, secrets, warnings := map[string]string{}, []string{}, []string{}
+	var tooShort []string
 	for _, name := range slices.Sorted(maps.Keys(values)) {
 		_, isSecret := existing.Value[name]
 		isSecret = slices.Contains(o.secrets, name) || (isSecret || mayBeSecret(name, values[name])) && !slices.Contains(o.variables, name)
@@ -69,11 +70,14 @@ func (o *envImportOptions) run(ctx context.Context, a *app, args []string) error
 		case !isSecret:
 			variables[name] = values[name]
 		case len(values[name]) < minSecretLength:
-			return clierr.WithHint(fmt.Errorf("%s would be a secret, but has fewer than %d characters, which is too short to mask it in logs. Nothing was imported", name, minSecretLength),
-				fmt.Sprintf("choose a longer value, or leave it out with --skip %s. With --variable %[1]s, everyone who can read the workspace can read it", name))
+			tooShort = append(tooShort, name)
 		default:
 			secrets = append(secrets, name)
 		}
+	}
+	if names := strings.Join(tooShort, ","); names != "" {
+		return clierr.WithHint(fmt.Errorf("%s cannot be imported as secrets: a value of fewer than %d characters is too short to mask it in logs. Nothing was imported", names, minSecretLength),
+			fmt.Sprintf("choose longer values, or leave them out with --skip %s. With --variable %[1]s, everyone who can read the workspace can read them", names))
 	}
 	if len(variables) > 0 && !o.dryRun {
 		changed, err := a.applyEnv(ctx, c, workspace, variables, nil)
@@ -135,7 +139,7 @@ func (o *envImportOptions) read(a *app, name string) (map[string]string, error) 
 var (
 	passwordName     = regexp.MustCompile(`(?i)(PASS|PASSWORD|PASSWD|PASSPHRASE|PWD|(^|_)PW)$`)
 	credentialName   = regexp.MustCompile(`(?i)(KEY|PASS|PASSWORD|SECRET|TOKEN|CREDENTIALS|SALT|DSN|WEBHOOK)(_|$)`)
-	credentialInText = regexp.MustCompile(`(?i)PRIVATE KEY|(password|pwd|key|secret|token|signature|sig)=`)
+	credentialInText = regexp.MustCompile(`(?i)PRIVATE KEY|(password|pwd|key|secret|token|signature|sig)=|^\w+/[^@/\s]+@`)
 )
 
 func mayBeSecret(name, value string) bool {

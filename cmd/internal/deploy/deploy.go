@@ -173,13 +173,13 @@ func (deployer *Deployer) Deploy(ctx context.Context, p *Project) (*Result, erro
 	}
 	seen := deployer.LoadSeen()
 	// Otherwise, a commit between the recorded one and this one would pass for newer.
-	recorded := cmp.Or(FindVersion(current, current.Version).Git, &client.GitCommit{})
-	recordsCommit := deployer.RefuseOlder && git != nil && !git.Dirty && git.Time > recorded.Time
+	version := FindVersion(current, current.Version)
+	recordsCommit := deployer.RefuseOlder && git != nil && !git.Dirty && (version.Git == nil || *version.Git != *git) && p.describeNewerCommit(ctx, git, version) == ""
 	if !p.isCurrent(current, spec) || current.Script && !deployer.Script || recordsCommit {
 		if err := seen.checkSuperseded(workspace, p.Name, current, deployer.Now()); err != nil {
 			return nil, err
 		}
-		if err := deployer.checkCommit(ctx, p, git, gitErr, current, result); err != nil {
+		if err := deployer.checkCommit(ctx, p, git, gitErr, version, result); err != nil {
 			return nil, err
 		}
 		progress("")
@@ -237,8 +237,7 @@ func (deployer *Deployer) Deploy(ctx context.Context, p *Project) (*Result, erro
 
 // checkCommit warns, or with RefuseOlder fails, if the current version may be from a newer commit than
 // head. gitErr is why Git has not provided head.
-func (deployer *Deployer) checkCommit(ctx context.Context, p *Project, head *client.GitCommit, gitErr error, current client.Deployment, result *Result) error {
-	version := FindVersion(current, current.Version)
+func (deployer *Deployer) checkCommit(ctx context.Context, p *Project, head *client.GitCommit, gitErr error, version client.DeploymentVersion, result *Result) error {
 	if gitErr != nil {
 		result.Warnings = append(result.Warnings, "no commit is recorded, because Git failed: "+gitErr.Error())
 	}
