@@ -9,6 +9,7 @@ import dis
 import os
 import sys
 from collections.abc import Iterable, Iterator, Sequence
+from functools import lru_cache
 from types import CodeType, FunctionType, ModuleType
 from typing import Any
 
@@ -40,6 +41,7 @@ def may_be_set(kind: Any, name: str, aliases: set[str], except_init: bool) -> bo
     return False
 
 
+@lru_cache  # it is called for each object
 def may_be_mutated(kind: type, name: str) -> bool:
     """Reports whether construction does more with a field's value than to inspect it."""
     for code in _construction(kind):
@@ -50,7 +52,8 @@ def may_be_mutated(kind: type, name: str) -> bool:
     return False
 
 
-def sets_unknown_fields(kind: type, fields: Sequence[str]) -> bool:
+@lru_cache
+def sets_unknown_fields(kind: type, fields: tuple[str, ...]) -> bool:
     """Reports whether construction sets attributes whose names it computes."""
     for code in _construction(kind):
         steps = _steps(code)
