@@ -44,6 +44,8 @@ class SharedLoop:
         import asyncio
         from concurrent.futures import ThreadPoolExecutor
 
+        from coflux._durable import _asyncio_internals
+
         threads, executor = _count(), ThreadPoolExecutor(thread_name_prefix="asyncio")
         loop.set_default_executor(executor)
         asyncio.set_event_loop(loop)
@@ -54,8 +56,7 @@ class SharedLoop:
             try:
                 self.has_cancelled_tasks |= cancel_tasks(loop)
                 _shut_down(loop, executor, wait=_count() != threads)
-                for timer in getattr(loop, "_scheduled", ()):  # closing the loop would drop them
-                    timer.cancel()
+                _asyncio_internals.cancel_timers(loop)  # closing the loop would drop them
             finally:
                 asyncio.set_event_loop(None)
 

@@ -90,6 +90,11 @@ def timer_deadlines(loop: Any) -> list[float]:
     return [timer.when() for timer in list(loop._scheduled) if not timer.cancelled()]
 
 
+def cancel_timers(loop: asyncio.AbstractEventLoop) -> None:
+    for timer in getattr(loop, "_scheduled", ()):
+        timer.cancel()
+
+
 def _module(frame: FrameType) -> str:
     return str(frame.f_globals.get("__name__", ""))
 
