@@ -31,7 +31,7 @@ func (c checker) fullDiskRemedy() string {
 func (c checker) collectionProblems(r *CheckResult) {
 	collection := c.collection()
 	if collection.Delay != "" {
-		r.note(nil, "leave room on the disks until this is over, or start the node if it is offline", "disk space is not freed promptly: %s", collection.Delay)
+		r.note(nil, "leave room on the disks until the delay has ended, or start the node if it is offline", "disk space is not freed promptly: %s", collection.Delay)
 	}
 	for _, h := range collection.Unscanned {
 		subject, remedy := (*Subject)(nil), "restore the value from a backup, or replace or delete what holds it"
