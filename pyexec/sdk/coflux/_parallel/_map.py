@@ -527,7 +527,7 @@ class ParallelMap:
         if self._window_size < FULL_WINDOW and self._finished_steps >= MIN_SAMPLES:
             # The batch size is now known, so the full window is safe.
             self._widen(FULL_WINDOW)
-        self._resubmit_remaining(part, done)
+        self._resubmit_remaining(part, done, failures.get(done - 1))
         if not failures:
             yield from results
             return
@@ -603,9 +603,11 @@ class ParallelMap:
             except Exception:  # the whole batch failed, and its own step reports that
                 pass
 
-    def _resubmit_remaining(self, part: _Part, done: int) -> None:
-        """Resubmits, in smaller batches, the items that the batch did not reach in time."""
+    def _resubmit_remaining(self, part: _Part, done: int, last_failure: Outcome | None) -> None:
+        """Resubmits the items that a batch did not reach: in smaller batches, if it took too long."""
         size = min(max(1, int(part.seconds / self._item_seconds)), MAX_BATCH_SIZE)
+        if self._chunksize and (last_failure is None or last_failure["status"] != "timeout"):
+            size = self._chunksize  # the items of a chunk run in sequence
         rest = [
             _Part(part.first + i, part.items[i : i + size], part.seconds)
             for i in range(done, len(part.items), size)

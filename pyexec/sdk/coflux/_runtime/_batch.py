@@ -83,11 +83,12 @@ def _run_calls(
             time.monotonic() - calls.started_at >= seconds or calls.size > MAX_RESULT_BYTES
         ):
             break
-        if loop.has_cancelled_tasks or (_log_files.inodes and _log_files.were_rotated()):
+        if loop.has_cancelled_tasks:
             # The module's objects may no longer work. A new batch would cancel tasks again.
-            if loop.has_cancelled_tasks or seconds is None:
-                calls.unbatch_rest(len(items))
+            calls.unbatch_rest(len(items))
             break
+        if _log_files.inodes and _log_files.were_rotated():
+            break  # the rest needs the handlers of a new import
     return calls.finish()
 
 
