@@ -205,6 +205,7 @@ func (p *Pool) importModule(ctx context.Context, c *codebase, name string) disco
 		p.protectSecrets(&f, importEnv.ImportEnv)
 		for i := range f.manifest.Targets {
 			f.manifest.Targets[i].ProjectSecrets = py.project.Secrets
+			p.limitSharing(&f.manifest.Targets[i], py)
 		}
 		_ = confine.AsOwner(f.snapshot, func() error { // without a digest, the module is treated as changed
 			f.digest, f.filesDigest, f.sources = f.computeDigest(), f.computeFilesDigest(), f.readSources()

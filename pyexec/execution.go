@@ -39,8 +39,8 @@ type execution struct {
 	cleansUp    atomic.Bool          // a timeout starts its clean-up
 	interrupted atomic.Bool          // its function is unwinding, so its output is logged even if it was killed
 	suspension  atomic.Pointer[slot] // the reply to its suspend request, unless that was refused
-	timer       *time.Timer
-	startedAt   time.Time // when it got its process
+	cancelTimer func() bool          // nil without a timeout
+	startedAt   time.Time            // when it got its process
 
 	mu            sync.Mutex
 	done          bool            // the host has the result
@@ -118,8 +118,8 @@ func (x *execution) finished() bool {
 }
 
 func (x *execution) stopTimer() {
-	if x.timer != nil {
-		x.timer.Stop()
+	if x.cancelTimer != nil {
+		x.cancelTimer()
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math"
 	"os"
 	"path/filepath"
 	"runtime/debug"
@@ -26,7 +27,7 @@ const (
 	tailSize      = 2 << 10 // output kept from before an executor gets a job
 )
 
-// process runs an executor. It is a supervisor.Process or a test's thread (threads.go).
+// process runs an executor. It is a supervisor.Process or a guest.
 type process interface {
 	PID() int
 	Alive() bool
@@ -42,8 +43,8 @@ type process interface {
 	Resample()
 }
 
-// executor is one process with its pipes. It runs at most one execution at a time. mu guards the
-// fields below it.
+// executor is one process with its pipes, or a guest. It runs at most one execution at a time, unless
+// it is shared by guests. mu guards the fields below it.
 type executor struct {
 	pool             *Pool
 	name             string // also names its directories
@@ -61,11 +62,13 @@ type executor struct {
 	readyCh          chan error                       // receives one value, nil if the executor can take a job
 	tryReuse         func(*execution, leftovers) bool // the reuse method; avoids an initialization cycle with handlers
 	exited           chan struct{}
+	host             *sharedProcess // the process that a guest runs in; nil for a test's thread
 
 	mu            sync.Mutex
 	ready         bool
 	nextProtocol  bool // it uses the newer protocol version
 	execution     *execution
+	guests        *sharedProcess // nil unless it has been opened as a shared process
 	dead          bool
 	fileHolds     int      // unreleased calls of hold
 	cleanup       func()   // removes the process's files once it has exited and fileHolds is 0
@@ -158,16 +161,6 @@ func (e *executor) launch(sp *supervisor.Client, serverID uint64) error {
 	return nil
 }
 
-func (e *executor) taps() []*tap {
-	if e.proto == nil { // a thread
-		return nil
-	}
-	if e.out == nil {
-		return []*tap{e.proto, e.err}
-	}
-	return []*tap{e.out, e.err, e.proto}
-}
-
 // assign gives the executor a job, after readyCh has delivered nil. It returns false if the
 // executor is already dead.
 func (e *executor) assign(x *execution) bool {
@@ -195,21 +188,33 @@ func (e *executor) assign(x *execution) bool {
 	if e.history.calls == 1 { // later calls are for the same target
 		e.confine(x)
 	}
+	e.start(x, line)
+	return true
+}
+
+// start sends the job, and starts its timeout.
+func (e *executor) start(x *execution, line []byte) {
 	if x.job.Timeout > 0 {
 		x.mu.Lock()
-		x.timer = time.AfterFunc(x.job.Timeout, x.expire)
+		x.cancelTimer = e.pool.afterFunc(x.job.Timeout, x.expire)
 		x.mu.Unlock()
 	}
 	e.replies.sendJob(line)
 	if onJobSent := x.pool.cfg.OnJobSent; onJobSent != nil {
 		onJobSent(x.job.ExecutionID)
 	}
-	return true
 }
 
 // onLine handles one protocol line. The tap calls it one line at a time.
 func (e *executor) onLine(line []byte) {
 	if len(bytes.TrimSpace(line)) == 0 {
+		return
+	}
+	e.mu.Lock()
+	ready, x, guests := e.ready, e.execution, e.guests
+	e.mu.Unlock()
+	if guests != nil {
+		guests.receive(line)
 		return
 	}
 	m, ok := message{}, false
@@ -220,9 +225,6 @@ func (e *executor) onLine(line []byte) {
 	if !ok {
 		m, printed = parseLine(line)
 	}
-	e.mu.Lock()
-	ready, x := e.ready, e.execution
-	e.mu.Unlock()
 	if len(printed) > 0 && x != nil && !x.interrupted.Load() { // an interruption may truncate a message
 		e.onOutput(1, printed)
 	}
@@ -344,19 +346,17 @@ func (e *executor) onOutput(level int, line []byte) {
 	if len(line) == 0 {
 		return
 	}
-	e.mu.Lock()
-	x := e.execution
+	x, prefix := e.outputOwner()
 	if x == nil {
+		e.mu.Lock()
+		defer e.mu.Unlock()
 		e.tail = append(append(e.tail, line...), '\n')
 		if extra := len(e.tail) - tailSize; extra > 0 {
 			e.tail = append([]byte(nil), e.tail[extra:]...)
 		}
-	}
-	e.mu.Unlock()
-	if x == nil {
 		return
 	}
-	text := string(line)
+	text := prefix + string(line)
 	if !utf8.ValidString(text) {
 		text = strings.ToValidUTF8(text, "\uFFFD")
 	}
@@ -365,17 +365,33 @@ func (e *executor) onOutput(level int, line []byte) {
 
 // onEmbeddedLog handles a log message that was embedded in the output.
 func (e *executor) onEmbeddedLog(m logMessage) {
-	e.mu.Lock()
-	x := e.execution
-	e.mu.Unlock()
-	if x != nil {
-		x.log(m)
+	x, prefix := e.outputOwner()
+	if x == nil {
+		return
 	}
+	if m.Template != nil {
+		m.Template = new(prefix + *m.Template)
+	}
+	x.log(m)
+}
+
+// outputOwner returns the execution that logs what the process writes, if any, and a prefix for it.
+func (e *executor) outputOwner() (x *execution, prefix string) {
+	e.mu.Lock()
+	x, guests := e.execution, e.guests
+	e.mu.Unlock()
+	if guests != nil {
+		return guests.oldest(), sharedOutputPrefix
+	}
+	return x, ""
 }
 
 func (e *executor) drainOutput() {
-	for _, t := range e.taps() {
-		if t != e.proto {
+	if e.host != nil {
+		e = e.host.executor
+	}
+	for _, t := range []*tap{e.out, e.err} {
+		if t != nil {
 			t.drain()
 			t.flush()
 		}
@@ -387,8 +403,12 @@ func (e *executor) drainOutput() {
 // pipes is processed.
 func (e *executor) onExit(s supervisor.ExitStatus) {
 	e.mu.Lock()
-	x := e.execution
+	x, read := e.execution, math.MaxInt
+	isShared := e.guests != nil
 	e.mu.Unlock()
+	if isShared {
+		read = e.replies.bytesRead()
+	}
 	if x != nil && s.Fenced {
 		x.outcome(s) // ignore everything from here on
 	}
@@ -399,19 +419,18 @@ func (e *executor) onExit(s supervisor.ExitStatus) {
 	}
 	e.err.finish()
 	e.replies.close()
+	e.markDead()
 	e.mu.Lock()
-	e.dead = true
 	x = e.execution
-	if e.timer != nil {
-		e.timer.Stop()
-	}
-	ready, tail := e.ready, strings.TrimSpace(string(e.tail))
+	guests, ready, tail := e.guests, e.ready, strings.TrimSpace(string(e.tail))
 	e.mu.Unlock()
 	if !ready {
 		e.signalReady(startError(s, tail))
 	}
 	e.pool.onExit(e, s)
-	if jobUnread { // the process exited between two calls
+	if guests != nil {
+		guests.onExit(s, read)
+	} else if jobUnread { // the process exited between two calls
 		x.mu.Lock()
 		x.stopTimer()
 		x.mu.Unlock()
@@ -422,21 +441,36 @@ func (e *executor) onExit(s supervisor.ExitStatus) {
 		x.recordExitUsage(s)
 		x.end(x.outcome(s))
 	}
+	e.removeFiles(func() { e.releaseDirs(s) })
+	close(e.exited)
+	e.pool.wg.Done()
+}
+
+func (e *executor) markDead() {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.dead = true
+	if e.timer != nil {
+		e.timer.Stop()
+	}
+}
+
+// removeFiles removes the files of an executor that has exited, once they are no longer held, and
+// then calls release.
+func (e *executor) removeFiles(release func()) {
 	e.removeShared()
 	e.mu.Lock()
 	e.cleanup = func() {
 		if _, err := statDir(e.valuesDir); !errors.Is(err, os.ErrNotExist) { // most executors have none
 			confine.RemoveTree(e.valuesDir)
 		}
-		e.releaseDirs(s)
+		release()
 	}
 	held := e.fileHolds
 	e.mu.Unlock()
 	if held == 0 {
 		e.cleanup()
 	}
-	close(e.exited)
-	e.pool.wg.Done()
 }
 
 // releaseDirs returns the directories for reuse. If the supervisor is gone, processes may still be

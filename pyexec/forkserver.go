@@ -449,7 +449,7 @@ func (fs *forkServer) stopTimer() {
 
 // startServers restarts the fork servers under a new supervisor. p.mu must be held.
 func (p *Pool) startServers() {
-	p.reusable = nil
+	p.reusable, p.shared = nil, nil
 	for _, fs := range append(slices.Clone(p.plainServers), p.recent...) {
 		fs.idle = nil // they ended with the previous supervisor, even if not yet reported
 		fs.id, fs.warned = 0, false

@@ -159,13 +159,15 @@ type exceptionWire struct {
 	Retryable *bool  `json:"retryable"`
 	Pickled   string `json:"exact"`
 	Kind      string `json:"kind"`
+
+	RetryAfter *RetryAfter `json:"retry_after"`
 }
 
 func (e *exceptionWire) toError() *Error {
 	if e == nil {
 		return nil
 	}
-	return &Error{Type: e.Type, Message: e.Message, Frames: parseTraceback(e.Traceback), Retryable: e.Retryable, Pickled: e.Pickled, Kind: e.Kind}
+	return &Error{Type: e.Type, Message: e.Message, Frames: parseTraceback(e.Traceback), Retryable: e.Retryable, Pickled: e.Pickled, Kind: e.Kind, RetryAfter: e.RetryAfter}
 }
 
 func onLog(x *execution, _ int64, params json.RawMessage) error {

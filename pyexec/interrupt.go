@@ -23,7 +23,7 @@ func (p *Pool) Interrupt(executionID string) {
 	x := p.executions[executionID]
 	e := p.running[x]
 	p.mu.Unlock()
-	if e == nil {
+	if e == nil || !e.runs(x) {
 		p.Kill(executionID)
 		return
 	}

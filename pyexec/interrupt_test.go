@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/coflux-mesh/coflux/pyexec/call"
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
 )
 
@@ -114,13 +115,13 @@ func interruptInSharedProcess(t *testing.T, setMode func(*Config)) {
 	}
 
 	for target, want := range map[string]string{"item": "unlocked", "suppress": "unlocked", "own_handler": "stopped"} {
-		h = e.startReady(t, Job{Target: target, Items: 2, Arguments: values(t, [][]any{{}, {}}, map[string]any{})})
+		h = e.startReady(t, Job{Target: target, Details: call.Details{Items: 2}, Arguments: values(t, [][]any{{}, {}}, map[string]any{})})
 		e.pool.Interrupt(h.id)
 		h.expectEnd(t, "terminated", "ready,"+want)
 	}
 
 	settings := Inline([]byte(`{"type":"dict","items":["timeout",2]}`))
-	h = e.startReady(t, Job{Target: "item", Items: 3, Arguments: append(values(t, [][]any{{false}, {true}, {false}}), settings)})
+	h = e.startReady(t, Job{Target: "item", Details: call.Details{Items: 3}, Arguments: append(values(t, [][]any{{false}, {true}, {false}}), settings)})
 	<-h.resultReady
 	if h.printed() != "unlocked,ready,unlocked" || !strings.Contains(string(h.value), "longer than its timeout") {
 		t.Errorf("the result %s came after the output %q", h.value, h.printed())

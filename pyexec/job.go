@@ -6,10 +6,13 @@ import (
 	"fmt"
 	"maps"
 	"time"
+
+	"github.com/coflux-mesh/coflux/pyexec/call"
 )
 
 // Job describes one execution: the target to call and its arguments.
 type Job struct {
+	call.Details
 	ExecutionID string
 	VisibleID   string    // the execution ID that the process sees; "" for ExecutionID
 	Code        string    // deployed code (see Load) with the module; "" for the pool's own
@@ -28,27 +31,16 @@ type Job struct {
 	// Environment holds variables that are set before the import, because libraries read variables
 	// such as CUDA_VISIBLE_DEVICES at import time.
 	Environment map[string]string
-	ScheduledAt int64  // scheduled time of the run, in Unix milliseconds; 0 for none
-	Zone        string // time zone of the schedule; "" for UTC
-	ZoneOffset  int    // offset of Zone from UTC at ScheduledAt, in seconds
+	ZoneOffset  int // offset of Zone from UTC at ScheduledAt, in seconds
 	// Checkpoints are the checkpoints of earlier attempts, by name.
 	Checkpoints map[string]Value
 	// History is nil unless the run is durable.
 	History *History
-	// Items is the number of sequential calls of the target that the execution makes, or 0 for a
-	// regular call. If it is set, the arguments are a list of each call's arguments, followed by
-	// the SDK's extra arguments.
-	Items int
-	Run   string // batches from different runs never share a process
-	Poll  bool   // run the target's trigger function instead of the target
-	Memo  bool   // identical calls share one result by default
-	// Key and KeysByIndex are as in wire.Assign. URL is the run's URL in the web UI, or "".
-	Key, URL    string
-	KeysByIndex bool
-	// ItemProgress is a scheduler.ItemProgress.
-	ItemProgress string
-	// Layouts allows the execution to write values with layouts (state.Layout).
-	Layouts bool
+	Run     string // batches from different runs never share a process
+	Poll    bool   // run the target's trigger function instead of the target
+	URL     string // the run's URL in the web UI, or ""
+	// MayShare allows the execution to run in a shared process, if its target has share_process.
+	MayShare bool
 	// Streams holds the call's stream settings, which apply unless the code specifies them:
 	// {"buffer": n or null, "timeout_ms"?: ms}.
 	Streams json.RawMessage
@@ -89,11 +81,9 @@ func (e *executor) executeLine(x *execution) ([]byte, error) {
 		Grace       int64   `json:"grace_ms,omitempty"`
 		Timeout     int64   `json:"timeout_ms,omitempty"`
 		Cleanup     int64   `json:"cleanup_ms,omitempty"`
-		ScheduledAt int64   `json:"scheduled_at,omitempty"`
-		Zone        string  `json:"zone,omitempty"`
 		Offset      int     `json:"zone_offset,omitempty"` // seconds, for machines without a time zone database
-		Items       int     `json:"items,omitempty"`
-		Memo        bool    `json:"memo,omitempty"`
+		SharedCalls int     `json:"shared_calls,omitempty"`
+		URL         string  `json:"url,omitempty"`
 		Poll        bool    `json:"look,omitempty"`
 		Reuse       bool    `json:"reuse,omitempty"`
 		CPUs        float64 `json:"processors,omitempty"` // number of CPUs required
@@ -103,15 +93,10 @@ func (e *executor) executeLine(x *execution) ([]byte, error) {
 		History     *History         `json:"history,omitempty"`
 		Program     *Value           `json:"program,omitempty"`
 
-		Key         string `json:"key,omitempty"`
-		KeysByIndex bool   `json:"keys_by_index,omitempty"`
-		URL         string `json:"url,omitempty"`
-
-		ItemProgress string `json:"item_progress,omitempty"`
-		Layouts      bool   `json:"layouts,omitempty"`
-
 		Secrets     map[string]string `json:"secrets,omitempty"`
 		Environment map[string]string `json:"environment,omitempty"`
+
+		call.Details
 	}
 	job := x.job
 	p := params{
@@ -146,16 +131,14 @@ func (e *executor) executeLine(x *execution) ([]byte, error) {
 	}
 	if !e.server.py.thirdParty {
 		p.ValuesDir, p.TempDir, p.FromClient = e.valuesDir, e.temp.path, job.FromClient
-		p.Linger, p.Timeout, p.ScheduledAt, p.Zone = e.pool.cfg.Linger.Milliseconds(), job.Timeout.Milliseconds(), job.ScheduledAt, job.Zone
-		p.Secrets, p.Environment, p.Items, p.Memo = job.Secrets, job.Environment, job.Items, job.Memo
+		p.Linger, p.Timeout, p.Cleanup = e.pool.cfg.Linger.Milliseconds(), job.Timeout.Milliseconds(), job.Cleanup.Milliseconds()
+		p.Secrets, p.Environment, p.Details, p.URL = job.Secrets, job.Environment, job.Details, job.URL
 		if x.envKey != "" && e.server.snapshot == "" { // a module's fork server already has them
 			p.Environment = x.env.merged()
 			maps.Copy(p.Environment, job.Environment)
 		}
-		p.CPUs, p.Poll, p.History = x.cpus, job.Poll, job.History
-		p.Key, p.KeysByIndex, p.URL, p.ItemProgress = job.Key, job.KeysByIndex, job.URL, job.ItemProgress
+		p.CPUs, p.Poll, p.History, p.SharedCalls = x.cpus, job.Poll, job.History, x.kind.concurrent
 		p.Reuse, p.Offset, p.Grace = x.kind.maxCalls > 0, job.ZoneOffset, e.pool.cfg.KillGrace.Milliseconds()
-		p.Cleanup, p.Layouts = job.Cleanup.Milliseconds(), job.Layouts
 	}
 	line, err := json.Marshal(struct {
 		Method string `json:"method"`

@@ -105,6 +105,12 @@ func (x *execution) logLeftoverFiles() {
 	if x.exec == nil || x.killed.Load() {
 		return
 	}
+	if x.exec.host != nil {
+		if !x.done {
+			x.exec.host.warnIfFilesAreLeft(x)
+		}
+		return
+	}
 	if x.workDirClean = x.exec.work.isCleanSince(x.startedAt); x.workDirClean {
 		return
 	}

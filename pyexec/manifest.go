@@ -75,6 +75,7 @@ type Target struct {
 	Lease       Millis              `json:"lease,omitempty"`
 	Priority    *int                `json:"priority,omitempty"`
 	Reuse       int                 `json:"reuse_process,omitempty"` // max consecutive calls in one process
+	SharedCalls int                 `json:"share_process,omitempty"` // max concurrent calls in one process
 	Secrets     []string            `json:"secrets,omitempty"`       // names of the environment variables that its executions get
 	Concurrency []SharedLimit       `json:"concurrency,omitempty"`
 	Needs       map[string]float64  `json:"needs,omitempty"`    // resource requests: node resources reserved for each execution

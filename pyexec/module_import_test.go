@@ -14,6 +14,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/hashicorp/go-hclog"
+
+	"github.com/coflux-mesh/coflux/pyexec/call"
 )
 
 // detectForkServer is Python code that detects a fork server by its marker.
@@ -460,7 +462,7 @@ def probe():
 					t.Errorf("%s: %s, want %s", mode, h.summary(), want)
 				}
 			}
-			h := e.start(Job{Module: module, Target: "probe", Items: 2, Arguments: values(t, []any{[]any{}, []any{}}, map[string]any{})}).wait(t)
+			h := e.start(Job{Module: module, Target: "probe", Details: call.Details{Items: 2}, Arguments: values(t, []any{[]any{}, []any{}}, map[string]any{})}).wait(t)
 			if strings.Count(string(h.value), want) != 2 {
 				t.Errorf("%s, two calls: %s, want %s", mode, h.summary(), want)
 			}

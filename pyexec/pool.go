@@ -60,10 +60,11 @@ type Pool struct {
 	starting      int
 	plainServers  []*forkServer // one for each interpreter
 	forkServers   map[serverKey]*forkServer
-	envSource     EnvSource     // immutable after Start; may be nil
-	recent        []*forkServer // forkServers, or their parts, most recently used first
-	reusable      []*executor   // idle after a call, most recently used last
-	trimScheduled bool          // see trimReusable
+	envSource     EnvSource        // immutable after Start; may be nil
+	recent        []*forkServer    // forkServers, or their parts, most recently used first
+	reusable      []*executor      // idle after a call, most recently used last
+	shared        []*sharedProcess // those that have calls
+	trimScheduled bool             // see trimReusable
 	warmGroups    map[reuseKey]*warmGroup
 	waiting       []*execution          // waiting for an executor, oldest first
 	executions    map[string]*execution // by execution ID
@@ -88,6 +89,8 @@ type Pool struct {
 	openGroups        func() confine.Groups             // confine.OpenGroups
 	idleTimeout       time.Duration                     // see idleTimeout
 	excessIdleTimeout time.Duration                     // see excessIdleTimeout
+	// afterFunc starts the timer of a job's timeout.
+	afterFunc func(time.Duration, func()) (stop func() bool)
 }
 
 // New finds the interpreter and unpacks the SDK. Nothing runs until Start is called.
@@ -141,6 +144,7 @@ func New(cfg Config) (*Pool, error) {
 		openGroups:        confine.OpenGroups,
 		idleTimeout:       idleTimeout,
 		excessIdleTimeout: excessIdleTimeout,
+		afterFunc:         func(d time.Duration, f func()) func() bool { return time.AfterFunc(d, f).Stop },
 	}
 	for _, py := range pythons {
 		p.plainServers = append(p.plainServers, newPlainServer(py))
@@ -344,5 +348,9 @@ func (p *Pool) Processes() (busy, idle, forkServers int) {
 			forkServers++
 		}
 	}
-	return len(p.running), idle + len(p.reusable), forkServers
+	busy = len(p.running)
+	for _, s := range p.shared {
+		busy -= len(s.calls) - 1
+	}
+	return busy, idle + len(p.reusable), forkServers
 }

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/coflux-mesh/coflux/pyexec/call"
 )
 
 // taskKinds defines tasks and workflows of each kind. The names of the modules that their processes
@@ -115,7 +117,7 @@ func TestForkedProcessesImportNothing(t *testing.T) {
 		{Target: "arguments", FromClient: true, Arguments: values(t, 1, "b")},
 		{Target: "calls"},
 		{Target: "maps"},
-		{Target: "part", Items: 1, Arguments: values(t, []any{[]any{1}}, map[string]any{})},
+		{Target: "part", Details: call.Details{Items: 1}, Arguments: values(t, []any{[]any{1}}, map[string]any{})},
 		{Target: "fails"},
 		{Target: "prints"},
 		{Target: "reused", Arguments: values(t, 1)},

@@ -66,17 +66,23 @@ func (p *Pool) Run(job Job, host Caller) error {
 func (p *Pool) match() {
 	defer p.endBacklogs()
 	p.restartRotated()
-	starting := map[*warmGroup]int{}
+	starting, gathered := map[*warmGroup]int{}, map[reuseKey]int{}
 	p.waiting = slices.DeleteFunc(p.waiting, func(x *execution) bool {
 		if x.held = p.packagesOf(x.server.py).installing; x.held {
 			return false
+		}
+		if x.kind.concurrent > 0 && p.joinShared(x) {
+			return true
 		}
 		e := p.takeReusable(x)
 		if x.held = e == nil && p.mustWaitForWarm(x, starting[x.group]); x.held {
 			return false
 		}
 		if e == nil && len(x.server.idle) == 0 {
-			starting[x.group]++
+			if starting[x.group]++; x.kind.concurrent > 0 { // one new process takes that many
+				x.held = gathered[x.kind]%x.kind.concurrent != 0
+				gathered[x.kind]++
+			}
 			return false
 		}
 		if e == nil {
@@ -85,6 +91,10 @@ func (p *Pool) match() {
 		}
 		p.running[x], x.server.logs.used = e, true
 		p.warnIfUnforkable(x)
+		if x.kind.concurrent > 0 {
+			p.openShared(e, x)
+			return true
+		}
 		p.wg.Add(1)
 		go func() {
 			defer p.wg.Done()

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math"
 	"os"
 	"sync"
 	"syscall"
@@ -19,8 +20,8 @@ import (
 type replies struct {
 	f   *os.File
 	raw syscall.RawConn
-	// sink receives the lines instead of f if the executor is a thread.
-	sink func(line []byte)
+	// sink and jobSink receive the lines instead of f if the executor is a guest.
+	sink, jobSink func(line []byte)
 
 	mu               sync.Mutex
 	order            []*slot // ordered requests whose reply is not yet written
@@ -178,16 +179,30 @@ func (r *replies) write() {
 	}
 }
 
-// sendJob sends a job to a process that has read all earlier input.
-func (r *replies) sendJob(job []byte) {
+// sendJob sends a job, and returns its position in the input.
+func (r *replies) sendJob(job []byte) (offset int) {
+	if r.jobSink != nil {
+		r.jobSink(job)
+		return 0
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.jobOffset = r.queued
 	r.push(job)
+	return r.jobOffset
 }
 
 // jobUnread reports whether the process exited without reading any of its latest job.
 func (r *replies) jobUnread() bool {
+	read := r.bytesRead()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return read <= r.jobOffset
+}
+
+// bytesRead returns how much input a process has read before it exited, or math.MaxInt if that is
+// unknown.
+func (r *replies) bytesRead() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for deadline := time.Now().Add(time.Second); r.writing && time.Now().Before(deadline); r.mu.Lock() { // the writer will fail without a reader
@@ -195,13 +210,13 @@ func (r *replies) jobUnread() bool {
 		time.Sleep(time.Millisecond)
 	}
 	if r.writing || r.closed {
-		return false
+		return math.MaxInt
 	}
 	unread, err := 0, error(nil)
 	if r.raw.Control(func(fd uintptr) { unread, err = unix.IoctlGetInt(int(fd), unix.TIOCINQ) }) != nil || err != nil {
-		return false
+		return math.MaxInt
 	}
-	return r.sent-unread <= r.jobOffset
+	return r.sent - unread
 }
 
 // finish closes the executor's input once the queue is written.
@@ -228,7 +243,7 @@ func (r *replies) closeLocked() {
 	r.closed = true
 	r.queue, r.order = nil, nil
 	if r.sink != nil {
-		r.sink([]byte(`{"method":"eof"}` + "\n"))
+		r.sink(eofLine)
 		return
 	}
 	r.f.Close()

@@ -30,11 +30,19 @@ type Error struct {
 	Retryable *bool   `json:"retryable,omitempty"`
 	Crashed   bool    `json:"-"` // the process exited before the target returned or raised
 	Kind      string  `json:"-"` // a state.ErrorKind, or "" if the target has not raised it
+	// RetryAfter is nil unless the target has raised coflux.RetryAfter.
+	RetryAfter *RetryAfter `json:"-"`
 
 	// Pickled holds the exception's arguments and attributes, pickled and base64-encoded. Location
 	// identifies the step that raised it.
 	Pickled  string `json:"exact,omitempty"`
 	Location string `json:"where,omitempty"`
+}
+
+// RetryAfter is a scheduler.RetryAfter.
+type RetryAfter struct {
+	Delay *int64 `json:"delay_ms"`
+	Pause string `json:"pause"`
 }
 
 // TypeInternal is the type of failures that user code did not raise.

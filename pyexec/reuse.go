@@ -21,10 +21,11 @@ const (
 	maxProcessAge = time.Hour
 )
 
-// reuseKey determines which executions may run sequentially in one process
-// (@task(reuse_process=True)): they must have the same target, code and environment variables.
+// reuseKey determines which executions may run in one process, sequentially (reuse_process) or
+// concurrently (share_process): they must have the same target, code and environment variables.
 type reuseKey struct {
 	maxCalls       int    // max calls per process; 0 if the process is not reused
+	concurrent     int    // max calls at a time in a shared process; 0 if they run sequentially
 	batchesOnly    bool   // shared only by batches, which make several calls anyway
 	run            string // the run that the batches belong to; module state from another run may be stale
 	codebase       *codebase
@@ -72,12 +73,18 @@ func (p *Pool) reuseKeyOf(x *execution, t *Target) reuseKey {
 	if batches {
 		calls = batchesPerProcess
 	}
-	if calls < 2 || x.limits.CPU > 0 || x.codebase.pythonOf(x.job.Module).thirdParty || p.cfg.MaxIdle == 0 {
+	isShared := x.job.MayShare && t.SharedCalls > 1
+	if isShared {
+		calls = callsPerSharedProcess
+	} else if calls < 2 || x.limits.CPU > 0 || x.codebase.pythonOf(x.job.Module).thirdParty || p.cfg.MaxIdle == 0 {
 		return reuseKey{needsResources: needsResources}
 	}
 	r := reuseKey{maxCalls: calls, batchesOnly: batches, codebase: x.codebase, snapshot: x.snapshot, module: x.job.Module, target: x.job.Target, needsResources: needsResources}
-	if r.durable = x.job.History != nil; batches {
+	if r.durable = x.job.History != nil && !isShared; batches {
 		r.run = x.job.Run
+	}
+	if isShared {
+		r.concurrent = t.SharedCalls
 	}
 	if x.job.Poll { // all triggers of a module share processes
 		r.target = ""
@@ -103,8 +110,12 @@ func (p *Pool) takeReusable(x *execution) *executor {
 	return nil
 }
 
-// dropReusable stops the matching idle processes. p.mu must be held.
+// dropReusable stops the matching processes: idle ones now, and shared ones after their calls. p.mu
+// must be held.
 func (p *Pool) dropReusable(match func(*executor) bool) {
+	for _, s := range p.shared {
+		s.retired = s.retired || match(s.executor)
+	}
 	p.reusable = slices.DeleteFunc(p.reusable, func(e *executor) bool {
 		if !match(e) {
 			return false
@@ -146,6 +157,13 @@ func (e *executor) hasExited() bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return e.dead
+}
+
+// runs reports whether the process has taken x.
+func (e *executor) runs(x *execution) bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.execution == x
 }
 
 // stop calls terminate if the process is still running x. A late cancellation or timeout must not
@@ -224,26 +242,32 @@ func (p *Pool) putIdle(e *executor, x *execution) {
 	if x.kind.batchesOnly {
 		timeout = min(timeout, mapIdleTimeout)
 	}
-	e.killAfter(timeout, func() {
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		p.dropReusable(func(o *executor) bool { return o == e })
-	})
 	defer p.removeExecution(x) // last, so that its warm group never appears to have lost the process
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if x.group != nil {
+		x.group.record(e.history.calls, time.Since(x.startedAt))
+	}
+	p.addIdle(e, timeout)
+}
+
+// addIdle is the part of putIdle for which p.mu must be held.
+func (p *Pool) addIdle(e *executor, timeout time.Duration) {
 	if e.serverGeneration != p.generationOf(e.server) {
 		e.closeInput()
 		return
 	}
-	if x.group != nil {
-		x.group.record(e.history.calls, time.Since(x.startedAt))
-	}
+	drop := func() { p.dropReusable(func(o *executor) bool { return o == e }) }
+	e.killAfter(timeout, func() {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		drop()
+	})
 	e.idleSince = time.Now()
 	p.reusable = append(p.reusable, e)
 	p.match()
 	if p.state != stateRunning || e.hasExited() || !p.isCurrent(e.history.kind) {
-		p.dropReusable(func(o *executor) bool { return o == e })
+		drop()
 	}
 	p.trimReusable()
 }
@@ -263,5 +287,22 @@ func (p *Pool) trimReusable() {
 			return
 		}
 		p.dropReusable(func(o *executor) bool { return o == oldest })
+	}
+}
+
+// limitSharing removes the share_process option of a target if this pool cannot share processes, so
+// that each of its calls is given a slot.
+func (p *Pool) limitSharing(t *Target, py *python) {
+	reason := ""
+	switch {
+	case t.SharedCalls == 0:
+	case p.cfg.Limits.CPU > 0:
+		reason = "its limit on CPU time applies to whole processes"
+	case py.thirdParty:
+		reason = "it uses --adapter"
+	}
+	if reason != "" {
+		t.SharedCalls = 0
+		t.Warnings = append(t.Warnings, fmt.Sprintf("node %s gives each call of %s its own process despite share_process, because %s", p.cfg.Node, t.Name, reason))
 	}
 }

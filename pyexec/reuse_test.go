@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/coflux-mesh/coflux/pyexec/call"
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
 	"golang.org/x/sys/unix"
 )
@@ -316,7 +317,7 @@ func TestBatchesShareAnImport(t *testing.T) {
 		for items, want := range map[int]int{0: 3, 1: want} {
 			seen := map[string]bool{}
 			for _, run := range []string{"R1", "R1", "R2"} {
-				job := Job{Module: module, Target: "pid", Items: items, Run: run}
+				job := Job{Module: module, Target: "pid", Details: call.Details{Items: items}, Run: run}
 				if items > 0 {
 					job.Arguments = values(t, []any{[]any{}}, map[string]any{})
 				}

@@ -2,7 +2,6 @@ package pyexec
 
 import (
 	"context"
-	"encoding/json"
 	"os"
 	"path/filepath"
 	"sync"
@@ -24,33 +23,26 @@ type ThreadsConfig struct {
 }
 
 // Threads runs executions as threads of an external Python process: a test that uses the pytest
-// plugin (sdk/coflux/_testing). Like Pool, it implements the agent's Runner. The threads use the
-// executor protocol, with the messages "kill" and "eof" in place of signals and pipes.
+// plugin (sdk/coflux/_testing). Like Pool, it implements the agent's Runner. Each thread is a guest.
 type Threads struct {
 	cfg  ThreadsConfig
 	pool *Pool // never started: it holds the settings that executions read
 
 	mu      sync.Mutex // guards threads
-	threads map[string]*thread
-}
-
-// thread stands in for the process of an execution.
-type thread struct {
-	execution *execution
-	send      func(line []byte)
-	stopTimer func() bool // nil if the job has no timeout
+	threads map[string]*guest
 }
 
 // NewThreads returns a runner with no executions.
 func NewThreads(cfg ThreadsConfig) *Threads {
 	pool := &Pool{
-		codebase: codebase{py: &python{}, code: newCodeStore(cfg.Dir)},
-		cfg:      Config{KillGrace: exitTimeout},
-		log:      cfg.Logger,
-		warned:   map[string]bool{},
-		running:  map[*execution]*executor{},
+		codebase:  codebase{py: &python{}, code: newCodeStore(cfg.Dir)},
+		cfg:       Config{KillGrace: exitTimeout},
+		log:       cfg.Logger,
+		warned:    map[string]bool{},
+		running:   map[*execution]*executor{},
+		afterFunc: cfg.AfterFunc,
 	}
-	return &Threads{cfg: cfg, pool: pool, threads: map[string]*thread{}}
+	return &Threads{cfg: cfg, pool: pool, threads: map[string]*guest{}}
 }
 
 // Run sends a job to the Python process, which starts a thread for it.
@@ -60,36 +52,31 @@ func (ts *Threads) Run(job Job, host Caller) error {
 		return err
 	}
 	x := &execution{job: job, host: host, pool: ts.pool, codebase: &ts.pool.codebase, lines: map[int]*partialLine{}, files: map[string]bool{}}
-	t := &thread{execution: x, send: func(line []byte) { ts.cfg.Send(job.ExecutionID, line) }}
-	e := &executor{
-		pool: ts.pool, server: &forkServer{py: ts.pool.py}, proc: t, replies: &replies{sink: t.send}, ready: true,
-		work: workDir{path: filepath.Join(dir, "work")}, valuesDir: filepath.Join(dir, "values"),
-		tryReuse: func(*execution, leftovers) bool { return false },
+	e := &executor{server: &forkServer{py: ts.pool.py}, work: workDir{path: filepath.Join(dir, "work")}, valuesDir: filepath.Join(dir, "values")}
+	if err := os.Mkdir(e.work.path, 0o700); err != nil {
+		return err
 	}
+	t := newGuest(x, e, func(line []byte) { ts.cfg.Send(job.ExecutionID, line) })
 	e.take(x)
 	line, err := e.executeLine(x)
 	if err != nil {
-		return err
-	}
-	if err := os.Mkdir(e.work.path, 0o700); err != nil {
 		return err
 	}
 	ts.pool.attach(x, e)
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
 	ts.threads[job.ExecutionID] = t
-	e.replies.sendJob(line)
-	if job.Timeout > 0 {
-		t.stopTimer = ts.cfg.AfterFunc(job.Timeout, func() {
-			if !x.finished() {
-				x.expire()
-			}
-		})
-	}
+	e.start(x, line)
 	return nil
 }
 
-func (ts *Threads) find(executionID string) *thread {
+func (ts *Threads) remove(executionID string) {
+	ts.mu.Lock()
+	defer ts.mu.Unlock()
+	delete(ts.threads, executionID)
+}
+
+func (ts *Threads) find(executionID string) *guest {
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
 	return ts.threads[executionID]
@@ -98,34 +85,11 @@ func (ts *Threads) find(executionID string) *thread {
 // Receive handles a protocol line from an execution's thread. The message "exit" reports that the
 // thread has ended. Calls must not be concurrent.
 func (ts *Threads) Receive(executionID string, line []byte) {
-	t := ts.find(executionID)
-	if t == nil {
-		return
+	if t := ts.find(executionID); t != nil && t.receive(line) {
+		ts.remove(executionID)
+		t.close()
+		t.execution.end(t.execution.outcome(supervisor.ExitStatus{}))
 	}
-	x := t.execution
-	m, ok := splitMessage(line)
-	if !ok && json.Unmarshal(line, &m) != nil {
-		return
-	}
-	if m.Method != "exit" {
-		x.exec.dispatch(x, m)
-		return
-	}
-	ts.mu.Lock()
-	delete(ts.threads, executionID)
-	ts.mu.Unlock()
-	if t.stopTimer != nil {
-		t.stopTimer()
-	}
-	e := x.exec
-	e.replies.close()
-	e.mu.Lock()
-	e.dead = true
-	if e.timer != nil {
-		e.timer.Stop()
-	}
-	e.mu.Unlock()
-	x.end(x.outcome(supervisor.ExitStatus{}))
 }
 
 // Kill terminates an execution without a result.
@@ -173,19 +137,3 @@ func (*Threads) Revive(context.Context) error { return nil }
 
 // Memory reports that a thread's memory usage is unknown.
 func (*Threads) Memory(string, bool) (int64, bool) { return 0, false }
-
-func (t *thread) Kill()      { t.send([]byte(`{"method":"kill"}` + "\n")) }
-func (t *thread) Terminate() { t.Kill() }
-func (t *thread) Interrupt() { t.Kill() }
-
-// A thread has no lease, limits or resource usage of its own.
-
-func (*thread) Lease(time.Duration)          {}
-func (*thread) Confine(int64, float64) error { return nil }
-func (*thread) Measure() supervisor.Usage    { return supervisor.Usage{} }
-func (*thread) Base() int64                  { return 0 }
-func (*thread) Memory() (int64, bool)        { return 0, false }
-func (*thread) Resample()                    {}
-func (*thread) KillStrays() error            { return nil }
-func (*thread) Alive() bool                  { return false }
-func (*thread) PID() int                     { return 0 }

@@ -43,7 +43,7 @@ func (r reportedUsage) usage() supervisor.Usage {
 // confine puts the process in a cgroup, where possible, if the execution has a limit to enforce or
 // may be worth measuring. The memory limit applies to each process individually in any case.
 func (e *executor) confine(x *execution) {
-	if x.limits.Memory == 0 && (e.pool.groups.Dir == "" || x.cpus == 0 && e.pool.isQuick(x.job)) {
+	if e.host != nil || x.limits.Memory == 0 && (e.pool.groups.Dir == "" || x.cpus == 0 && e.pool.isQuick(x.job)) {
 		return
 	}
 	err := e.proc.Confine(x.limits.Memory, x.cpus)

@@ -8,9 +8,13 @@ import (
 
 // This file ranks the lanes of the queue. Both placement and Why use it (RULES.md 12).
 
+// usagePerProcess is the usage of an execution that has its own process. A call that shares one
+// counts as its fraction.
+const usagePerProcess = 10_000
+
 // rank orders the lanes of one priority for the next free capacity. Lower values go first.
 type rank struct {
-	// ownerUsage and jobUsage count the active executions that use the capacity that the lane
+	// ownerUsage and jobUsage add up the active executions that use the capacity that the lane
 	// needs.
 	ownerUsage, jobUsage int
 	// ownerTurn and jobTurn are sort keys: the owner or job that least recently started an
@@ -152,8 +156,9 @@ func (s *shares) updateUsage() {
 	for _, e := range s.started {
 		pool := s.poolOf(e)
 		owner, job := e.FairShareKeys()
-		if s.usage[usageKey{pool, owner}]++; e.Tier != state.TierRoot {
-			s.usage[usageKey{pool, job}]++
+		usage := max(usagePerProcess/max(s.limits.shared[e.Class().Untagged()], 1), 1)
+		if s.usage[usageKey{pool, owner}] += usage; e.Tier != state.TierRoot {
+			s.usage[usageKey{pool, job}] += usage
 		}
 	}
 	s.started = s.started[:0]

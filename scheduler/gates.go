@@ -83,7 +83,7 @@ func (d *decision) waitAtGate(e *state.Execution, gate *state.Gate) error {
 func (p *placer) openGates() {
 	for c := range p.view.GatedTargets() {
 		_, open := slices.BinarySearch(p.open, c.Workspace)
-		served := slices.ContainsFunc(p.candidates[c.Workspace], func(a *candidate) bool { return a.free() && a.serves(c) })
+		served := slices.ContainsFunc(p.candidates[c.Workspace], func(a *candidate) bool { return a.hasRoom() && a.serves(c) })
 		if !open || !served {
 			continue
 		}
@@ -117,7 +117,7 @@ func (p *placer) openGate(c state.Class, g *state.Gate) (opened bool) {
 	hasWaiters := false
 	for blocked := range p.view.ClassesBlockedBy(c, g.Name) {
 		hasWaiters = true
-		if eligible, _ := p.eligibleAgents(blocked); slices.ContainsFunc(eligible, (*candidate).free) && !p.limits.gateClosed(blocked) {
+		if eligible, _ := p.eligibleAgents(blocked); slices.ContainsFunc(eligible, (*candidate).hasRoom) && !p.limits.gateClosed(blocked) {
 			p.add(blocked, eligible)
 			opened = true
 		}

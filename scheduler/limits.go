@@ -20,6 +20,8 @@ type Limits struct {
 	targets map[state.Class][]state.DeclaredLimit
 	// resources holds the names of the resources that a target needs on some node.
 	resources map[state.Class]map[string]bool
+	// shared holds the share_process options that some node declares.
+	shared SharedTargets
 	// reserved holds the reservations, which Full counts as usage.
 	reserved reservations
 	// declared holds the limits of all targets, by workspace.
@@ -79,6 +81,12 @@ func (l *Limits) declareTargets(s *state.Session) {
 	for _, t := range s.Targets {
 		if len(t.Limits) > 0 {
 			l.declare(t.Class(s.Workspace), t.Limits)
+		}
+		if t.SharedCalls > 1 {
+			if l.shared == nil {
+				l.shared = SharedTargets{}
+			}
+			l.shared[t.Class(s.Workspace)] = t.SharedCalls
 		}
 		for name := range t.Resources {
 			l.addResourceNeed(t.Class(s.Workspace), name)
@@ -353,13 +361,13 @@ func (r *SetLimit) decide(d *decision) (Response, error) {
 		return Response{}, err
 	}
 	old := d.Limit(r.Workspace, r.Name)
-	switch {
+	switch wasPaused := d.endPause(r.Workspace, r.Name); {
 	case !r.Clear:
 		d.Put(r.applyTo(old, d.now))
-	case old == nil:
-		return Response{}, refuse(CodeNotFound, "no limit was set for %s in this workspace, so there is nothing to clear", r.Name)
-	default:
+	case old != nil:
 		d.Delete(old)
+	case !wasPaused:
+		return Response{}, refuse(CodeNotFound, "no limit was set for %s in this workspace, so there is nothing to clear", r.Name)
 	}
 	d.storeResponse(r.RequestID, r.Workspace)
 	return Response{WorkspaceID: r.Workspace}, nil

@@ -116,20 +116,26 @@ type candidate struct {
 	needs   map[state.Class]state.Amounts // by target; nil if none needs resources
 	// sentNeeds caches the needs of sent code, by its ID. All candidates share it.
 	sentNeeds map[string]state.Amounts
+	shared    SharedTargets
+	// slotAwaited reports that an execution has found no free slot here. started has the shared
+	// processes that have taken a slot in this batch.
+	slotAwaited bool
+	started     map[Sharing]bool
 }
 
 func (c *candidate) free() bool { return c.soft.Running < c.session.Slots }
 
 func (c *candidate) isDraining() bool { return c.session.State == state.SessionDraining }
 
-func (c *candidate) canTake(e *state.Execution) bool {
-	return c.free() && !c.atRootLimit(e)
+func (c *candidate) canTake(e *state.Execution, sharing Sharing) bool {
+	return (c.free() || c.canJoin(sharing)) && !c.atRootLimit(e, sharing)
 }
 
 // atRootLimit reports whether the agent has too many roots to take e. A root that keeps limits is
 // exempt, because the others may be waiting for them.
-func (c *candidate) atRootLimit(e *state.Execution) bool {
-	return e.Tier == state.TierRoot && len(e.KeptLimits) == 0 && c.soft.Roots >= RootsPerSlot*c.session.Slots
+func (c *candidate) atRootLimit(e *state.Execution, sharing Sharing) bool {
+	return e.Tier == state.TierRoot && len(e.KeptLimits) == 0 && c.soft.Roots >= RootsPerSlot*c.session.Slots &&
+		(sharing.Calls == 0 || c.soft.Shared[sharing].Roots%sharing.Calls == 0)
 }
 
 // serves reports whether the agent can run a class, regardless of tags.
@@ -165,7 +171,7 @@ type placer struct {
 	limits     *Limits
 	capacity   *capacity // nil until something needs a resource or is expected to use much memory
 	queue      fairQueue
-	free       int        // the number of candidates with a free slot
+	free       int        // the number of candidates that have room
 	unplaced   []unplaced // the first unplaced execution of each demand kind
 	more       bool       // work remains for the next batch
 	// gates holds the pending changes to the gates that were checked. gated reports that more gates
@@ -184,6 +190,7 @@ type placer struct {
 type move struct {
 	execution  *state.Execution
 	to         *candidate
+	sharing    Sharing
 	names      []string              // limits that apply to it
 	hold       *state.Hold           // nil if it needs nothing
 	starts     []*state.RecentStarts // updated rows of its rate limits
@@ -203,9 +210,10 @@ func newPlacer(v *state.View, soft Soft, now int64) *placer {
 	sentNeeds := map[string]state.Amounts{}
 	for _, id := range slices.Sorted(maps.Keys(soft.Sessions)) {
 		if s := v.Session(id); s != nil && s.State != state.SessionLost {
-			c := &candidate{s, soft.Sessions[id], resourceNeeds(s), sentNeeds}
+			c := &candidate{session: s, soft: soft.Sessions[id], needs: resourceNeeds(s), sentNeeds: sentNeeds, shared: SharedTargetsOf(s)}
+			c.soft.Shared = maps.Clone(c.soft.Shared)
 			p.candidates[s.Workspace] = append(p.candidates[s.Workspace], c)
-			if c.free() {
+			if c.hasRoom() {
 				p.free++
 			}
 			if c.needs != nil && p.capacity == nil {
@@ -238,7 +246,7 @@ func newPlacer(v *state.View, soft Soft, now int64) *placer {
 // that are active and have a free agent.
 func (p *placer) openWorkspaces() (ids []string) {
 	for id, candidates := range p.candidates {
-		if w := p.view.Workspace(id); w != nil && w.State == state.WorkspaceActive && slices.ContainsFunc(candidates, (*candidate).free) {
+		if w := p.view.Workspace(id); w != nil && w.State == state.WorkspaceActive && slices.ContainsFunc(candidates, (*candidate).hasRoom) {
 			ids = append(ids, id)
 		}
 	}
@@ -276,7 +284,7 @@ func (p *placer) eligibleAgents(c state.Class) (eligible []*candidate, after str
 	var serving []*candidate
 	limited := len(p.limits.targets[c.Untagged()]) > 0
 	for _, a := range p.candidates[c.Workspace] {
-		if (a.free() || limited) && a.serves(c) {
+		if (a.hasRoom() || limited) && a.serves(c) {
 			serving = append(serving, a)
 		}
 	}
@@ -348,7 +356,9 @@ func (p *placer) next() (m move, ok bool) {
 				p.queue.advance(l)
 			}
 		case a == nil: // the limit on roots does not block calls
-			p.reserve(l)
+			if p.reserve(l); !closed {
+				awaitSlot(class.eligible)
+			}
 			class.done = closed || e.Tier != state.TierRoot
 			p.queue.drop(l)
 		case !p.earlierAttemptsExited(e):
@@ -405,12 +415,12 @@ type unplaced struct {
 // of its limits is full.
 func (p *placer) newMove(memDemand demand, a *candidate) move {
 	e := memDemand.Execution
-	m := move{execution: e, to: a, names: p.limits.NamesFor(e)}
+	m := move{execution: e, to: a, sharing: a.shared.SharingOf(p.view, e), names: p.limits.NamesFor(e)}
 	var granted grant
 	if p.capacity != nil {
 		granted, _ = p.capacity.findGrant(a.session, a.resourcesFor(e))
 	}
-	if bytes, estimated := memDemand.bytesFor(a.resourcesFor(e)); estimated {
+	if bytes, estimated := memDemand.bytesFor(a.resourcesFor(e)); estimated && m.sharing.Calls == 0 {
 		granted.expectedMemory = bytes
 	}
 	m.hold = granted.hold(e, a.session.ID, m.names)
@@ -478,7 +488,8 @@ func (p *placer) choose(candidates []*candidate, memDemand demand, overcommit bo
 	holder := dataHolder(p.view, e, candidates)
 	var withoutMemory []*candidate // candidates that lack memory
 	for _, c := range p.filterByVisibility(candidates, e) {
-		if !c.canTake(e) || best != nil && !c.preferredTo(best, e, avoid, holder) {
+		sharing := c.shared.SharingOf(p.view, e)
+		if !c.canTake(e, sharing) || best != nil && !c.preferredTo(best, e, avoid, holder) {
 			continue
 		}
 		if c.isDraining() {
@@ -486,7 +497,7 @@ func (p *placer) choose(candidates []*candidate, memDemand demand, overcommit bo
 				continue
 			}
 		}
-		if p.capacity == nil {
+		if p.capacity == nil || sharing.Calls > 0 { // an estimate is that of a whole process
 			best = c
 			continue
 		}
@@ -529,13 +540,21 @@ func (c *candidate) preferredTo(other *candidate, e *state.Execution, avoid, hol
 }
 
 func (p *placer) recordMove(m move) {
-	if m.to.soft.Running++; !m.to.free() {
+	c, roots := m.to, 0
+	if m.execution.Tier == state.TierRoot {
+		roots = 1
+	}
+	slots := c.soft.Running
+	if c.soft.Count(m.sharing, 1, roots); !c.hasRoom() {
 		p.free--
 	}
-	p.queue.started = append(p.queue.started, m.execution)
-	if m.execution.Tier == state.TierRoot {
-		m.to.soft.Roots++
+	if m.sharing.Calls > 0 && c.soft.Running > slots {
+		if c.started == nil {
+			c.started = map[Sharing]bool{}
+		}
+		c.started[m.sharing] = true
 	}
+	p.queue.started = append(p.queue.started, m.execution)
 	p.limits.acquire(m.execution.Workspace, m.names)
 	p.limits.forgetKeeper(m.execution)
 	for _, e := range m.losers {

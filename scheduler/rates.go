@@ -87,16 +87,20 @@ func nextAllowedStart(s *state.RecentStarts, r *state.Rate, now int64) int64 {
 	if s == nil || r == nil {
 		return 0
 	}
+	pausedUntil := s.PausedUntil
+	if pausedUntil <= now {
+		pausedUntil = 0
+	}
 	remaining := r.Count
 	for _, c := range slices.Backward(s.Counts) {
 		if c.At <= now-r.Period {
 			break
 		}
 		if remaining -= c.N; remaining <= 0 {
-			return c.At + r.Period
+			return max(c.At+r.Period, pausedUntil)
 		}
 	}
-	return 0
+	return pausedUntil
 }
 
 // bucketsPerPeriod keeps the row of a rate limit small regardless of the rate. All starts in a

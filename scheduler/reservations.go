@@ -176,8 +176,8 @@ func (p *placer) reserve(l *lane) bool {
 
 // willHaveSlot reports whether an agent can take e now, or will once an execution has ended.
 func (p *placer) willHaveSlot(c *candidate, e *state.Execution) bool {
-	if c.free() || c.atRootLimit(e) {
-		return c.canTake(e)
+	if c.free() || c.atRootLimit(e, Sharing{}) {
+		return c.canTake(e, Sharing{})
 	}
 	for running := range p.view.Assigned(c.session.ID) {
 		if !p.capacity.mayNotEnd(running) {

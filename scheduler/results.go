@@ -12,6 +12,8 @@ type ReportResult struct {
 	FailedItems int `codec:",omitempty"`
 	// Raised is as in state.Facts.
 	Raised state.ErrorKind `codec:",omitempty"`
+	// RetryAfter is nil unless the function has raised that exception.
+	RetryAfter *RetryAfter `codec:",omitempty"`
 	// Continue, if non-nil, replaces Result.
 	Continue *ContinueAsNew `codec:",omitempty"`
 }
@@ -64,7 +66,7 @@ func (r *ReportResult) decide(d *decision) (Response, error) {
 		annotatedErr.Message += ". " + oomMessage(&d.View, e)
 		result.Error = &annotatedErr
 	}
-	d.finish(e, &result)
+	d.finishWithDelay(e, &result, r.RetryAfter)
 	if result.Type == state.ResultTimeout || result.Type == state.ResultCancelled {
 		d.cancelDescendants(d.resumedFrom(e).ID(), e.Attempt, false) // other results do not affect the children
 	}
@@ -100,6 +102,11 @@ func (d *decision) resumedFrom(e *state.Execution) *state.Execution {
 
 // finish records the only result of an execution and queues the next attempt, if any.
 func (d *decision) finish(e *state.Execution, result *state.Result) {
+	d.finishWithDelay(e, result, nil)
+}
+
+// finishWithDelay is like finish. If requested is not nil, it applies to the retry.
+func (d *decision) finishWithDelay(e *state.Execution, result *state.Result, requested *RetryAfter) {
 	if e.Interruption != nil {
 		d.finishCleanup(e, result)
 		return
@@ -119,6 +126,9 @@ func (d *decision) finish(e *state.Execution, result *state.Result) {
 		}
 	}
 	next, delay := d.createNextAttempt(e, result)
+	if requested != nil && result.Type == state.ResultError {
+		delay = d.applyRetryAfter(e, result, requested, next != nil, delay)
+	}
 	if next != nil && result.Type != state.ResultRecurred {
 		next.ExpectedMemory = d.expectedMemoryAfter(e)
 	}

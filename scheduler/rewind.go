@@ -107,6 +107,9 @@ func (t rewinder) rewindRow(old state.Row) (state.Row, bool) {
 	case *state.Gate:
 		changed = clamp(&row.OpensAt, t.to) || changed // so that it is checked again
 	case *state.RecentStarts:
+		if n := len(row.Counts); n > 0 && row.Counts[n-1].At > t.to && row.PausedUntil > t.to {
+			row.PausedUntil, changed = t.shift(row.PausedUntil), true
+		}
 		row.Counts = slices.Clone(row.Counts)
 		for i := range row.Counts {
 			changed = clamp(&row.Counts[i].At, t.to) || changed

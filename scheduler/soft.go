@@ -40,11 +40,13 @@ func (s Soft) working(v *state.View) func() []state.ExecutionID {
 
 // SoftSession is one reachable agent.
 type SoftSession struct {
-	// Running is the number of executions that use a slot: assigned to the session, not known to
-	// have exited, and not blocked in a wait (../node/RULES.md 1).
+	// Running is the number of slots in use. An execution uses one if it is assigned to the session,
+	// not known to have exited, and not blocked in a wait (../node/RULES.md 1).
 	Running int
 	// Roots is the number of live processes of root executions, blocked ones included.
 	Roots int
+	// Shared counts the executions that share processes. Running and Roots include those processes.
+	Shared map[Sharing]SharedCalls
 	// Serves holds the classes that the session declared, untagged.
 	Serves map[state.Class]bool
 	// Memory holds the latest measurements, by execution. It is nil if the agent reports none.

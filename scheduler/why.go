@@ -73,6 +73,10 @@ func (ex *Explainer) limitReachedReason(workspace, name string, kept bool) (reas
 	case !kept && ex.limits.used(limitKey{workspace, name}) >= b.MaxConcurrency:
 		return fmt.Sprintf("the concurrency limit '%s' has been reached: executions that need it can run at most %d at a time (change it with 'coflux concurrency set')", name, b.MaxConcurrency) + ex.keptSuffix(workspace, name), name
 	}
+	if s := ex.limits.recentStarts(workspace, name); s != nil && s.PausedUntil > ex.limits.now {
+		return fmt.Sprintf("the rate limit '%s' is paused, because a call has raised RetryAfter (end the pause with 'coflux concurrency clear' or 'set'). The next execution that needs it starts at %s",
+			name, ex.describeStarts(workspace, name)), ""
+	}
 	n, _, per := splitPeriod(b.Rate)
 	if n != 1 {
 		per = fmt.Sprintf("%d %ss", n, per)

@@ -158,15 +158,23 @@ func precedence(first, second rankedLane) string {
 	case first.head.Priority < second.head.Priority:
 		return "its waiting time outweighs its lower priority"
 	case first.ownerUsage < second.ownerUsage && first.head.Job.Owner != second.head.Job.Owner:
-		return fmt.Sprintf("its user has fewer executions running (%d versus %d)", first.ownerUsage, second.ownerUsage)
+		return fmt.Sprintf("its user has fewer executions running (%s)", compareUsage(first.ownerUsage, second.ownerUsage))
 	case first.jobUsage < second.jobUsage:
-		return fmt.Sprintf("it has fewer executions running (%d versus %d)", first.jobUsage, second.jobUsage)
+		return fmt.Sprintf("it has fewer executions running (%s)", compareUsage(first.jobUsage, second.jobUsage))
 	case first.ownerUsage < second.ownerUsage:
 		return "fewer similar executions are running"
 	case first.head.Tier < second.head.Tier:
 		return "it has already started"
 	}
 	return "it has waited longer for its turn"
+}
+
+func compareUsage(first, second int) string {
+	text := fmt.Sprintf("%g versus %g", float64(first)/usagePerProcess, float64(second)/usagePerProcess)
+	if first%usagePerProcess+second%usagePerProcess > 0 {
+		text += ", counting a call that shares a process as a fraction"
+	}
+	return text
 }
 
 // reservedReason describes the reservation that withholds free capacity from an execution, or

@@ -121,8 +121,10 @@ type RecentStarts struct {
 	Name      string `codec:"n"`
 	// Counts is sorted oldest first.
 	Counts []StartCount `codec:"c"`
-	// Until is the log time, in milliseconds, at which all counts have expired.
+	// Until is the log time, in milliseconds, at which all counts and the pause have expired.
 	Until int64 `codec:"u"`
+	// PausedUntil is the log time before which nothing may start, or 0.
+	PausedUntil int64 `codec:"~~p,omitempty"`
 }
 
 // StartCount records that N executions have started, the last of them at time At.

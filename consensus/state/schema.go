@@ -168,6 +168,8 @@ var Introduced = Formats{
 	{Schema: 5, Release: "0.4.0", Feature: "once=", Request: "claim_once"},
 	{Schema: 5, Release: "0.4.0", Feature: "once=", Request: "forget_once"},
 	{Schema: 5, Release: "0.4.0", Feature: "once=", Request: "erase_once"},
+	{Schema: 5, Release: "0.4.0", Feature: "coflux.RetryAfter", Request: "report_result", Field: "RetryAfter"},
+	{Schema: 5, Release: "0.4.0", Feature: "coflux.RetryAfter", Table: TableRecentStarts, Field: "PausedUntil"},
 }
 
 // Format is something that nodes write to the log or send to each other, and that older versions do

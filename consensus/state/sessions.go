@@ -32,6 +32,9 @@ type DeclaredTarget struct {
 	Code string `codec:"c,omitempty"`
 	// Resources are the node resources reserved for each of its executions.
 	Resources Amounts `codec:"ne,omitempty"`
+	// SharedCalls is the number of its calls that may run concurrently in one process, or 0. If an
+	// older leader drops it, each call gets its own process.
+	SharedCalls int `codec:"~~s,omitempty"`
 	// Requires are the tags that the code declares for the target. Calls may override them, so they
 	// are for display only.
 	Requires Tags `codec:"rq,omitempty"`

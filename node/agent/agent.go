@@ -270,12 +270,13 @@ func containsManifest(list []scheduler.ModuleManifest, m scheduler.ModuleManifes
 func (a *Agent) SlotUsage() (used, slots int) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	var load scheduler.SoftSession
 	for _, e := range a.executions {
-		if !e.ended && !e.blockedLocked() {
-			used++
+		if w := e.assign; !e.ended && !e.blockedLocked() {
+			load.Count(scheduler.Sharing{Class: state.Class{Module: w.Module, Target: w.Target, Code: w.Code}, Calls: w.SharedCalls}, 1, 0)
 		}
 	}
-	return used, a.Open.Slots
+	return load.Running, a.Open.Slots
 }
 
 // sendLocked sends a frame if there is a connection. handleWelcome resends anything that must not

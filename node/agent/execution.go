@@ -89,6 +89,7 @@ type execution struct {
 	usage, reportedUsage *state.Usage            // the latest usage, and the usage sent with the result
 	failedItems          int                     // number of failed items, if the execution is a batch
 	raised               state.ErrorKind         // the kind of its exception
+	retryAfter           *scheduler.RetryAfter   // what its exception requests
 }
 
 var _ pyexec.Caller = (*execution)(nil)
@@ -141,9 +142,9 @@ const levelWarning = 4
 
 // start passes the execution to the runner.
 func (e *execution) start() {
-	job := pyexec.Job{ExecutionID: e.id, Items: e.assign.Items, Run: e.run, Memo: e.assign.Memo, Streams: json.RawMessage(e.assign.Streams), Code: e.assign.Code,
+	job := pyexec.Job{ExecutionID: e.id, Details: e.assign.Details, MayShare: e.assign.SharedCalls > 0, Run: e.run, Streams: json.RawMessage(e.assign.Streams), Code: e.assign.Code,
 		Module: e.assign.Module, Target: e.assign.Target, FromClient: e.assign.Root || e.assign.Edited,
-		Timeout: time.Duration(e.assign.TimeoutMS) * time.Millisecond, ScheduledAt: e.assign.ScheduledAt, Zone: e.assign.Zone,
+		Timeout:    time.Duration(e.assign.TimeoutMS) * time.Millisecond,
 		ZoneOffset: zoneOffset(e.assign.Zone, e.assign.ScheduledAt), Environment: e.a.gpuEnvironment(e.assign.GPUs), Cleanup: wire.Millis(e.assign.CleanupMS)}
 	for i, v := range e.assign.Arguments {
 		arg, err := e.loadValue(e.ctx, &v)
@@ -173,8 +174,7 @@ func (e *execution) start() {
 		e.fail("the environment variables that this run started with are no longer stored: rerun it with the current ones")
 		return
 	}
-	job.History, job.ItemProgress, job.Layouts = e.historyForPython(), string(e.assign.ItemProgress), e.assign.Layouts
-	if job.Key, job.KeysByIndex = e.assign.Key, e.assign.KeysByIndex; e.a.RunURL != nil && e.assign.WorkspaceName != "" {
+	if job.History = e.historyForPython(); e.a.RunURL != nil && e.assign.WorkspaceName != "" {
 		job.URL = e.a.RunURL(e.run, e.assign.WorkspaceName)
 	}
 	for e.awaitAdmission() {
@@ -353,7 +353,7 @@ func (e *execution) Result(r pyexec.Result) {
 		}
 		e.a.mu.Lock()
 		if e.failedItems = r.FailedItems; r.Error != nil {
-			e.raised = state.ErrorKind(r.Error.Kind)
+			e.raised, e.retryAfter = state.ErrorKind(r.Error.Kind), (*scheduler.RetryAfter)(r.Error.RetryAfter)
 		}
 		e.a.mu.Unlock()
 		if !result.Lost() { // otherwise the next attempt may still make the recorded calls
@@ -413,7 +413,8 @@ func (e *execution) reportOrContinue(result state.Result, next *scheduler.Contin
 	e.saveLocked()
 	e.releaseSlotLocked()
 	e.applyTimeoutLocked()
-	e.a.sendRequestLocked(&scheduler.ReportResult{Session: e.a.session, Execution: e.id, Result: result, Used: e.usage, FailedItems: e.failedItems, Raised: e.raised, Continue: next}, e.handleResultReply)
+	e.a.sendRequestLocked(&scheduler.ReportResult{Session: e.a.session, Execution: e.id, Result: result, Used: e.usage, FailedItems: e.failedItems, Raised: e.raised,
+		RetryAfter: e.retryAfter, Continue: next}, e.handleResultReply)
 }
 
 // handleResultReply is called when the result is committed, or permanently refused because the
@@ -423,7 +424,7 @@ func (e *execution) handleResultReply(reply scheduler.Reply) {
 		// For example, the result is too large. The execution still needs a result, so report an
 		// error instead.
 		e.a.mu.Lock()
-		e.reported = false
+		e.reported, e.retryAfter = false, nil
 		e.a.mu.Unlock()
 		e.report(state.Result{Type: state.ResultError, Error: &state.Error{Type: pyexec.TypeInternal, Message: "result: " + reply.Err.Message}})
 		return

@@ -46,19 +46,17 @@ type agentConn struct {
 	session   string
 	workspace string
 	conn      wire.Conn
-	classes   map[state.Class]bool
+	shared    scheduler.SharedTargets
 	// held contains the executions assigned to the agent whose processes may still be alive.
 	held      map[string]*heldExecution
-	running   int  // held executions that are not blocked
-	roots     int  // held executions that are roots
 	saturated bool // see wire.Terminated
-	// memory is the agent's latest report, or nil if it has sent none. It is replaced, never
-	// modified.
-	memory map[string]scheduler.MemoryUsage
+	// soft counts the held executions. Its Serves and Memory are replaced, never modified.
+	soft scheduler.SoftSession
 }
 
 type heldExecution struct {
-	root    bool
+	roots   int // 1 if it is a root
+	sharing scheduler.Sharing
 	heldAt  time.Duration      // when it was assigned or its agent connected, by Clock
 	blocked bool               // in a wait, using no slot
 	waits   map[int64][]string // the handles of each wait, by wait number
@@ -106,7 +104,9 @@ func (a *agents) Soft() scheduler.Soft {
 	}}
 	soft.IsVoter = a.isVoter
 	for id, k := range a.conns {
-		soft.Sessions[id] = scheduler.SoftSession{Running: k.running, Roots: k.roots, Serves: k.classes, Memory: k.memory}
+		session := k.soft
+		session.Shared = maps.Clone(session.Shared)
+		soft.Sessions[id] = session
 	}
 	for range a.l.Store.View().AllTriggers() {
 		soft.Visibility = a.l.poller.visibility
@@ -132,8 +132,8 @@ func (a *agents) recordMemoryReport(session string, report *wire.MemoryReport) {
 	}
 	a.mu.Lock()
 	if k := a.conns[session]; k != nil {
-		k.memory = map[string]scheduler.MemoryUsage{}
-		maps.Copy(k.memory, report.Executions)
+		k.soft.Memory = map[string]scheduler.MemoryUsage{}
+		maps.Copy(k.soft.Memory, report.Executions)
 	}
 	a.mu.Unlock()
 	a.l.kick()
@@ -186,7 +186,8 @@ func (a *agents) attach(hello *wire.Hello, s wire.Conn, welcome *wire.Welcome) b
 	if old = a.conns[id]; old != nil {
 		a.dropLocked(old)
 	}
-	k := &agentConn{session: id, workspace: row.Workspace, conn: s, held: map[string]*heldExecution{}, classes: servedClasses(row)}
+	k := &agentConn{session: id, workspace: row.Workspace, conn: s, held: map[string]*heldExecution{}, shared: scheduler.SharedTargetsOf(row)}
+	k.soft.Serves = servedClasses(row)
 	welcome.ValuesKeys = a.l.ValuesKeys()
 	s.Send(&wire.Frame{Welcome: welcome})
 	known := map[string]bool{}
@@ -195,19 +196,19 @@ func (a *agents) attach(hello *wire.Hello, s wire.Conn, welcome *wire.Welcome) b
 	}
 	view := a.l.Store.View()
 	for e := range view.Assigned(id) {
-		name := e.ID().String()
+		name, sharing := e.ID().String(), k.shared.SharingOf(view, e)
 		if !slices.Contains(hello.Ended, name) {
-			k.hold(name, e.Tier == state.TierRoot, a.l.Clock())
+			k.hold(name, e.Tier == state.TierRoot, sharing, a.l.Clock())
 		}
 		if !known[name] {
-			s.Send(a.assign(view, e))
+			s.Send(a.assign(view, e, sharing))
 		}
 		k.sendInterruption(e)
 		delete(known, name)
 	}
 	for name := range known {
 		if !slices.Contains(hello.Ended, name) {
-			k.hold(name, false, a.l.Clock())
+			k.hold(name, false, scheduler.Sharing{}, a.l.Clock())
 		}
 		if mayKeepRunning(view, id, name) {
 			continue
@@ -255,11 +256,12 @@ func (a *agents) dropLocked(k *agentConn) {
 
 // refreshTargets reloads the targets that a session declares.
 func (a *agents) refreshTargets(session string) {
-	classes := servedClasses(a.l.Store.View().Session(session))
+	row := a.l.Store.View().Session(session)
+	classes, shared := servedClasses(row), scheduler.SharedTargetsOf(row)
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if k := a.conns[session]; k != nil {
-		k.classes = classes
+		k.soft.Serves, k.shared = classes, shared
 	}
 }
 
@@ -274,15 +276,16 @@ func servedClasses(s *state.Session) map[state.Class]bool {
 	return classes
 }
 
-func (k *agentConn) hold(execution string, root bool, now time.Duration) {
+func (k *agentConn) hold(execution string, root bool, sharing scheduler.Sharing, now time.Duration) {
 	if k.held[execution] != nil {
 		return
 	}
-	k.held[execution] = &heldExecution{root: root, heldAt: now, waits: map[int64][]string{}}
-	k.running++
+	e := &heldExecution{sharing: sharing, heldAt: now, waits: map[int64][]string{}}
 	if root {
-		k.roots++
+		e.roots = 1
 	}
+	k.held[execution] = e
+	k.soft.Count(sharing, 1, e.roots)
 }
 
 // handleTerminated frees the slots of executions whose processes have exited.
@@ -297,11 +300,9 @@ func (a *agents) handleTerminated(session string, t *wire.Terminated) {
 				continue
 			}
 			if !e.blocked {
-				k.running--
+				k.soft.Count(e.sharing, -1, 0)
 			}
-			if e.root {
-				k.roots--
-			}
+			k.soft.Count(e.sharing, 0, -e.roots)
 			a.removeAllWaitsLocked(k, name, e)
 			delete(k.held, name)
 		}
@@ -350,7 +351,7 @@ func (a *agents) handleSelect(session string, q *wire.Select) {
 	if e := k.held[q.Execution]; e != nil {
 		if !e.blocked {
 			e.blocked = true
-			k.running--
+			k.soft.Count(e.sharing, -1, 0)
 		}
 		w := waiter{session, q.Execution, q.Number}
 		e.waits[q.Number] = q.Handles
@@ -453,7 +454,7 @@ func (a *agents) resumeLocked(k *agentConn, w waiter) {
 	a.removeWaitLocked(w, e)
 	if e.blocked && len(e.waits) == 0 {
 		e.blocked = false
-		k.running++
+		k.soft.Count(e.sharing, 1, 0)
 	}
 }
 
@@ -472,7 +473,7 @@ func (a *agents) Idle(agents int) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for _, k := range a.conns {
-		if k.running != 0 || k.roots != 0 || len(k.held) != 0 {
+		if k.soft.Running != 0 || k.soft.Roots != 0 || len(k.held) != 0 {
 			return false
 		}
 	}

@@ -53,8 +53,9 @@ func (a *agents) handleAssignedLocked(view *state.View, e scheduler.Event) {
 	if k == nil || execution == nil || execution.Result != nil {
 		return // reconciled when the agent reconnects
 	}
-	k.hold(e.Execution.String(), execution.Tier == state.TierRoot, a.l.Clock())
-	k.conn.Send(a.assign(view, execution))
+	sharing := k.shared.SharingOf(view, execution)
+	k.hold(e.Execution.String(), execution.Tier == state.TierRoot, sharing, a.l.Clock())
+	k.conn.Send(a.assign(view, execution, sharing))
 	a.l.Trace.Record(e.Execution.String(), "assign_sent")
 }
 
@@ -67,9 +68,9 @@ func (k *agentConn) sendInterruption(e *state.Execution) {
 
 // assign returns the frame that assigns an execution to its agent, including the secrets that it
 // requests.
-func (a *agents) assign(view *state.View, e *state.Execution) *wire.Frame {
+func (a *agents) assign(view *state.View, e *state.Execution, sharing scheduler.Sharing) *wire.Frame {
 	f := AssignFrame(view, e)
-	f.Assign.Secrets = a.l.secretsFor(view, e)
+	f.Assign.Secrets, f.Assign.SharedCalls = a.l.secretsFor(view, e), sharing.Calls
 	return f
 }
 
@@ -80,7 +81,7 @@ func AssignFrame(view *state.View, e *state.Execution) *wire.Frame {
 		a.Arguments, a.TimeoutMS, a.StepDurable, a.Items, a.Streams = s.Arguments, s.Timeout, s.Durable, s.Items, s.Streams
 		a.Edited, a.Recurrent, a.Sent = s.Edited, s.Recurrent, s.Sent
 		a.Key, a.KeysByIndex = scheduler.IdempotencyKey(view, e), s.Items > 0 && scheduler.CalledByClient(view, s)
-		a.ItemProgress, a.Layouts = scheduler.ItemProgressOf(view, s, e), scheduler.WritesLayouts(view, s, e)
+		a.ItemProgress, a.Layouts = string(scheduler.ItemProgressOf(view, s, e)), scheduler.WritesLayouts(view, s, e)
 	}
 	a.Checkpoints, a.History = scheduler.Checkpoints(view, e), scheduler.HistoryOf(view, e)
 	if w := view.Workspace(e.Workspace); w != nil {

@@ -61,7 +61,7 @@ func (a *agents) saturated(view *state.View, now time.Duration, blocked int64) b
 		cpus := max(session.Resources[state.ResourceCPU]/state.AmountUnit, 1)
 		if k.saturated && k.countRecent(now)-blocked >= cpus {
 			saturated = true
-		} else if k.running < session.Slots {
+		} else if k.soft.Running < session.Slots {
 			return false
 		}
 	}

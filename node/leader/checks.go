@@ -64,7 +64,7 @@ func (l *leader) checkOnce(ctx context.Context, q scheduler.RunCheck) (wire.Chec
 	if refusal != nil {
 		return wire.CheckReport{}, "", refusal
 	}
-	assign := l.Agents.assign(dryRun.View(), dryRun.Execution)
+	assign := l.Agents.assign(dryRun.View(), dryRun.Execution, scheduler.Sharing{})
 	if q.OnlyChanged && !assign.Assign.History.FollowsChange() {
 		return wire.CheckReport{Status: wire.CheckUnknown, Message: "The workflow was not replayed, because nothing has changed since its calls."}, "", nil
 	}

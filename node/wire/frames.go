@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/pyexec/call"
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/hashicorp/go-msgpack/v2/codec"
 )
@@ -155,6 +156,10 @@ type Welcome struct {
 type Assign struct {
 	Execution string `codec:"e"`
 	Workspace string `codec:"w"`
+	call.Details
+	// SharedCalls is the size of the shared process that the execution is counted in, or 0 if it must
+	// have its own.
+	SharedCalls int `codec:"sp,omitempty"`
 	// Code is the deployed or sent code that contains the module, or "" for the node's own modules.
 	Code string `codec:"co,omitempty"`
 	// FilesDiffer indicates that the run started with a version of the module's files that differs
@@ -177,33 +182,17 @@ type Assign struct {
 	// StepDurable indicates that the execution can be suspended at any moment, and that another
 	// attempt resumes from there.
 	StepDurable bool `codec:"rs,omitempty"`
-	// ScheduledAt is the time for which the run was scheduled, in milliseconds, or 0 if there is
-	// none.
-	ScheduledAt int64 `codec:"sa,omitempty"`
-	// Zone is the time zone of the schedule, or "" for UTC.
-	Zone string `codec:"z,omitempty"`
 	// GPUs lists the indexes of the GPUs that the execution may use, among those of its session.
 	GPUs []int `codec:"g,omitempty"`
 	// Checkpoints holds the checkpoints saved by earlier attempts.
 	Checkpoints []scheduler.CheckpointWrite `codec:"cp,omitempty"`
 	// History is what a step of a durable run replays. An older leader sends none.
 	History *scheduler.History `codec:"hi,omitempty"`
-	// Recurrent, Items and Streams are copied from the step.
+	// Recurrent and Streams are copied from the step.
 	Recurrent bool   `codec:"rc,omitempty"`
-	Items     int    `codec:"it,omitempty"`
 	Streams   string `codec:"sm,omitempty"`
-	// Memo indicates that identical calls in the run share one result.
-	Memo bool `codec:"mo,omitempty"`
 	// WorkspaceName is for links to the web UI. An older leader sends none.
 	WorkspaceName string `codec:"wn,omitempty"`
-	// Key is the idempotency key. An older leader sends none. KeysByIndex indicates that the keys of
-	// a batch's items do not depend on their arguments.
-	Key         string `codec:"ik,omitempty"`
-	KeysByIndex bool   `codec:"ix,omitempty"`
-	// ItemProgress is set for a batch of a strict run. An older leader sends none.
-	ItemProgress scheduler.ItemProgress `codec:"ip,omitempty"`
-	// Layouts allows the execution to write values with layouts. Older agents ignore it.
-	Layouts bool `codec:"ly,omitempty"`
 	// Env holds the workspace's variables as of the start of the run. It is empty until all nodes
 	// support it. EnvExpired reports that they are no longer stored.
 	Env        map[string]string `codec:"ev,omitempty"`

@@ -75,6 +75,7 @@ if TYPE_CHECKING:
     from coflux._metrics import progress as progress
     from coflux._models import ModelSchema as ModelSchema
     from coflux._prompt import Prompt as Prompt
+    from coflux._retry_after import RetryAfter as RetryAfter
     from coflux._runtime._version_guard import PackagesChanged as PackagesChanged
     from coflux._shield import shield as shield
     from coflux._skipped import Skipped as Skipped
@@ -142,6 +143,7 @@ else:
         "new_mail": "_sources._mail",
         "new_rows": "_sources._database",
         "shield": "_shield",
+        "RetryAfter": "_retry_after",
         "Skipped": "_skipped",
     }
 

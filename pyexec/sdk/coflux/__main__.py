@@ -16,9 +16,9 @@ def main(argv: list[str]) -> int:
     # For subprocesses, which would buffer their output on our pipes, and lose it when terminated.
     os.environ.setdefault("PYTHONUNBUFFERED", "1")
     if argv[:1] == ["execute"] and len(argv) == 1:
-        from coflux._runtime import _execute
+        from coflux._runtime import _serve
 
-        return _execute.main()
+        return _serve.main()
     if argv[:1] == ["fork"]:
         from coflux._runtime import _fork_server
 

@@ -105,8 +105,13 @@ class Channel:
         """Sends an encoded line without locking. Only for the first message."""
         self._write_all(line)
 
+    def send_lines(self, lines: bytes) -> None:
+        """Sends encoded lines."""
+        with self._write:
+            self._write_encoded(lines)
+
     def notify(self, method: str, params: dict[str, object]) -> None:
-        self._send({"method": method, "params": params})
+        self.send_lines(_json.dumps({"method": method, "params": params}) + b"\n")
 
     def request(self, method: str, params: dict[str, object]) -> int:
         """Sends a request and returns its id without waiting."""
@@ -115,7 +120,9 @@ class Channel:
         with self._write:
             self._last_request_id += 1
             request_id = self._last_request_id
-            self._write_line({"id": request_id, "method": method, "params": params})
+            self._write_encoded(
+                _json.dumps({"id": request_id, "method": method, "params": params}) + b"\n"
+            )
         return request_id
 
     @property
@@ -216,6 +223,9 @@ class Channel:
             self._reading = True
         self._read()
 
+    def read_line(self) -> bytes:
+        return self._in.readline()
+
     def command(self) -> dict[str, Any] | None:
         """Returns the next message, or None at EOF."""
         line = self._in.readline()
@@ -257,12 +267,7 @@ class Channel:
             except (RuntimeError, Interrupted):
                 return
 
-    def _send(self, message: dict[str, object]) -> None:
-        with self._write:
-            self._write_line(message)
-
-    def _write_line(self, message: dict[str, object]) -> None:
-        line = _json.dumps(message) + b"\n"
+    def _write_encoded(self, line: bytes) -> None:
         if self._writing:
             self._deferred.append(line)
             return

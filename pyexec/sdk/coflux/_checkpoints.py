@@ -370,11 +370,11 @@ def _values() -> dict[str, Any]:
             raise RuntimeError(
                 "checkpoints can only be used in the execution's own process, not in a forked child"
             )
+        context.require_own_step()
         if not context.is_connected():
             raise RuntimeError(
                 "the execution has already returned, so its checkpoints can no longer change"
             )
-        context.require_own_step()
         return context.checkpoints
     values = _context.local().checkpoints.get(None)
     if values is None:

@@ -45,7 +45,7 @@ shared_loop: contextvars.ContextVar[SharedLoop | None] = contextvars.ContextVar(
 on_import_call: Callable[[str], None] | None = None
 
 _current: Context | None = None
-# Replaces _current under the pytest plugin, where executions share a process.
+# Replaces _current where executions share a process: with share_process, and under pytest.
 _per_thread: contextvars.ContextVar[Context | None] | None = None
 _load_local: Callable[[], Local] | None = None
 
@@ -77,7 +77,7 @@ def local() -> Local:
 
 
 def use_threads(variable: contextvars.ContextVar[Context | None]) -> None:
-    """Makes the current execution a property of each thread, which sets the variable itself."""
+    """Makes the current execution a property of each thread or task, which sets the variable itself."""
     global _per_thread
     _per_thread = variable
 

@@ -136,7 +136,7 @@ def current() -> Call:
         if context.call is None:
             context.call = Call(
                 context.execution_id,
-                context.url or None,
+                context.job.url or None,
                 key,
                 lambda: _identity.checkpoint_position(context),
             )

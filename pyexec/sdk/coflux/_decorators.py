@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from coflux import _limits, _schedules, _sharing
-from coflux._options import max_calls, milliseconds, secret_names
+from coflux._options import max_calls, milliseconds, secret_names, shared_calls
 from coflux._target import Target
 
 TYPE_CHECKING = False
@@ -89,6 +89,26 @@ _FOREIGN_OPTIONS = {
 }
 
 
+_MOVE_IT = "Move that part to a task without share_process"
+
+# The options that need a process for each call, with the reasons and advice.
+_UNSHAREABLE = {
+    "once": f"once=: a crash of another call would leave its outcome unknown. {_MOVE_IT}",
+    "restart": f"restart=False: a crash of another call would leave its outcome unknown. {_MOVE_IT}",
+    "durable": (
+        "durable= or strict=: a replay needs its own event loop. Set share_process on the tasks"
+        " that the workflow calls"
+    ),
+    "cleanup": "cleanup=, which needs its own process. Set share_process on the workflow's tasks",
+    "needs": f"needs=: its calls cannot each reserve memory or a GPU in one process. {_MOVE_IT}",
+    "limits": f"limits=, which apply to a whole process. {_MOVE_IT}, or use the node's --limit",
+    "lease": "lease=: a shared process has the shortest lease of its calls. Use retries= instead",
+    "linger": "linger=: the process outlives its calls anyway. Remove linger=",
+    "streams": f"streams=: its calls cannot use streams. {_MOVE_IT}",
+    "reuse_process": "reuse_process: a shared process is reused anyway. Remove reuse_process",
+}
+
+
 def _unknown_option_message(decorator: str, name: str, valid_options: tuple[str, ...]) -> str:
     import difflib
 
@@ -126,6 +146,7 @@ def task(
     lease: Duration = 0,
     secrets: Names = (),
     reuse_process: bool | int = False,
+    share_process: int = 0,
     streams: Streams | None = None,
 ) -> Decorator:
     """Makes a function a task: a step that workflows and other tasks can call.
@@ -181,6 +202,8 @@ def task(
     reuse_process: run consecutive calls in the same process, which is much faster for short calls,
         and preserves module state: connections, models, caches, and also leaks. A number is the
         maximum number of calls per process; True means 10,000. A process exits after a failed call.
+    share_process: run up to this many calls of an `async def` function concurrently in one process
+        and event loop, which uses one slot. It is for calls that mostly wait, as for a web API.
     streams: the buffer size and idle timeout of its streams, for example `Streams(buffer=50)`.
     """
     options = dict(
@@ -211,6 +234,7 @@ def task(
         reuse=reuse_process,
         keep_limits=keep_limits,
         once=once,
+        share_process=share_process,
     )
 
 
@@ -255,6 +279,7 @@ def workflow(
     on_failure: str | None = None,
     share: Names = (),
     reuse_process: bool | int = False,
+    share_process: int = 0,
 ) -> Decorator:
     """Makes a function a workflow: an entry point that can be submitted as a run.
 
@@ -329,6 +354,8 @@ def workflow(
     share: the user groups that may start the workflow at the desk (self-service forms). A token
         with the role desk:office is in the group "office".
     reuse_process: run consecutive calls in the same process, as for a task.
+    share_process: run up to this many calls concurrently in one process, as for a task. Not allowed
+        for durable workflows.
     """
     if memo is not None and not isinstance(memo, bool):
         raise TypeError(f"a workflow's memo must be True or False, not {memo!r}")
@@ -377,6 +404,7 @@ def workflow(
         keep_limits,
         cleanup,
         once,
+        share_process,
     )
     return decorator if on is None else _triggers.with_trigger(on, decorator, calendar_settings)
 
@@ -453,6 +481,7 @@ def _decorator(
     keep_limits: bool | None = None,
     cleanup: Duration = 0,
     once: str | None = None,
+    share_process: int = 0,
 ) -> Decorator:
     if keep_limits is not None and not isinstance(keep_limits, bool):
         raise TypeError(f"keep_limits must be True or False, not {keep_limits!r}")
@@ -470,6 +499,21 @@ def _decorator(
         process_limits.setdefault("memory", int(resources["memory"]))
     variables = secret_names(secrets)
     linger_seconds = None if linger is None else milliseconds("linger", linger) / 1000
+    if concurrent_calls := shared_calls(share_process):
+        given = {
+            "once": once is not None,
+            "durable": options.get("durable"),
+            "restart": not options.get("restart", True),
+            "cleanup": cleanup_ms,
+            "needs": resources,
+            "limits": process_limits,
+            "lease": options.get("lease"),
+            "linger": linger is not None,
+            "streams": options.get("streams") is not None,
+            "reuse_process": reuse,
+        }
+        if conflict := next((option for option, is_set in given.items() if is_set), None):
+            raise TypeError(f"share_process cannot be combined with {_UNSHAREABLE[conflict]}")
 
     def decorate(fn: Any) -> Any:
         target: Target[..., Any] = Target(fn, kind, name, module, options)
@@ -484,6 +528,8 @@ def _decorator(
             target.keep_limits = keep_limits
         if cleanup_ms:
             target._allow_cleanup(cleanup_ms)
+        if concurrent_calls:
+            target._share_process(concurrent_calls)
         if once is not None:
             from coflux import _once
 

@@ -13,6 +13,7 @@ CofluxError
  +-- InputDismissed            the user declined to answer
  +-- EffectUnknown             raised by a task that may or may not have had its effect
  +-- OnceError, StateError, EventTypeError, ClassChanged, UnsupportedDefinition
+ +-- RetryAfter                in _retry_after.py
  +-- PackagesChanged           in _runtime/_version_guard.py
  +-- ClientError               in _client/_errors.py
       +-- OutcomeUnknown

@@ -220,7 +220,9 @@ def fetch(source: Asset) -> File:
     entry = source.entries[0]
     directory = tempfile.mkdtemp(
         prefix=FILE_PREFIX,
-        dir=_context.execution().temp_directory if _context.active() else _local_directory().name,
+        dir=_context.execution().download_directory()
+        if _context.active()
+        else _local_directory().name,
     )
     file = File(entry._replace(path=entry.path.rpartition("/")[2]).restore(at=directory))
     file._origin = source._origin

@@ -103,10 +103,10 @@ def map_name(context: Context, target: Target[..., Any]) -> str:
 def call_key(context: Context) -> str:
     """Returns the key of the execution or of its current batch item, or "" if it has none."""
     if not context.in_batch:
-        return context.key
+        return context.job.key
     if not context.item_key:
         name = str(context.item)
-        if not context.keys_by_index:
+        if not context.job.keys_by_index:
             name += " " + hash_values(context, context.item_arguments, context.durable_run)
-        context.item_key = derive(context.key, name)
+        context.item_key = derive(context.job.key, name)
     return context.item_key

@@ -72,11 +72,16 @@ class Submitter(_Common, Protocol):
     """Sends the calls of Target.submit() and of maps to a mesh."""
 
     execution_id: str
-    durable_run: bool
-    memo: bool
     no_history_reason: str
     maps: int
+    map_slots: set[int] | None
     checkpoints: dict[str, Any]
+
+    @property
+    def durable_run(self) -> bool: ...
+
+    @property
+    def memo(self) -> bool: ...
 
     @property
     def send(self) -> Callable[[Target[..., Any], dict[str, Any]], Execution[Any]] | None:

@@ -40,6 +40,7 @@ class Error(TypedDict, total=False):
     where: str
     retryable: bool
     kind: str  # a state.ErrorKind
+    retry_after: dict[str, Any]  # a scheduler.RetryAfter
 
 
 class Outcome(TypedDict, total=False):

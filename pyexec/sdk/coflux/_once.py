@@ -70,7 +70,7 @@ def claim(context: Context, target: Target[..., Any], arguments: Sequence[object
     if not reply["idempotency_key"]:
         context.channel.drain()
         context.exit()
-    context.key = reply["idempotency_key"]
+    context.job.key = reply["idempotency_key"]
     context.reports_key_use = True
     context.once = target.kind == "task"
 

@@ -455,6 +455,20 @@ def max_calls(reuse_process: object) -> int:
     return int(reuse_process)
 
 
+def shared_calls(share_process: object) -> int:
+    """Returns the max number of concurrent calls in one process, or 0 if each has its own."""
+    if (
+        share_process is True
+        or not isinstance(share_process, int)
+        or not 0 <= share_process <= 10_000
+    ):
+        raise ValueError(
+            f"share_process cannot be {share_process!r}. Use the maximum number of concurrent calls"
+            " in one process, such as 200, and at most 10,000"
+        )
+    return share_process if share_process > 1 else 0
+
+
 def indexes(option: str, value: object, parameters: tuple[str, ...]) -> list[int]:
     """Returns the positions of the named parameters, in the order in which they are named."""
     positions = []

@@ -101,22 +101,23 @@ def scheduled_time() -> datetime | None:
 
     It stays the same if the run starts late, for example after an outage.
     """
-    context = _context.entered() or recorded
-    if context is None or context.scheduled_at is None:
+    context = _context.entered()
+    job = recorded if context is None else context.job
+    if job is None or job.scheduled_at is None:
         return None
     from datetime import datetime, timedelta, timezone
 
-    scheduled = datetime.fromtimestamp(context.scheduled_at / 1000, timezone.utc)
-    if not context.zone:
+    scheduled = datetime.fromtimestamp(job.scheduled_at / 1000, timezone.utc)
+    if not job.zone:
         return scheduled
     from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
-    offset = timedelta(seconds=context.zone_offset or 0)
+    offset = timedelta(seconds=job.zone_offset or 0)
     try:
-        local = scheduled.astimezone(ZoneInfo(context.zone))
-        if context.zone_offset is None or local.utcoffset() == offset:
+        local = scheduled.astimezone(ZoneInfo(job.zone))
+        if job.zone_offset is None or local.utcoffset() == offset:
             return local
     except ZoneInfoNotFoundError:
         pass
     # Python has no time zone database, as in many containers, or an older one than the node.
-    return scheduled.astimezone(timezone(offset, context.zone))
+    return scheduled.astimezone(timezone(offset, job.zone))

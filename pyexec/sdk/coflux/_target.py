@@ -78,6 +78,7 @@ class Target(Generic[P, T, C]):
     once = ""  # the template of the key that its effect has
     cleanup_ms = 0  # how long it may clean up after a cancellation or a timeout
     reuse: int  # max calls per process; 0 disables reuse
+    shared_calls = 0  # max concurrent calls per process; 0 gives each its own
     linger: float | None  # seconds that threads may run after the result; None is the node default
     original: Target[P, T] | None  # set on copies made by with_...
     changed: tuple[str, ...]  # the options that with_... has set
@@ -137,6 +138,15 @@ class Target(Generic[P, T, C]):
                 " soon as its stream is open. Write the stream in a task"
             )
         self.cleanup_ms = timeout_ms
+
+    def _share_process(self, calls: int) -> None:
+        if not _is_async(self.fn) and not _has_async_wrapper(self.fn):
+            raise TypeError(
+                f"{self.name}: share_process needs an `async def` function without yield. For a"
+                " synchronous one, call it with `await asyncio.to_thread(...)` from an async"
+                f" {self.kind}, or use reuse_process=True"
+            )
+        self.shared_calls = calls
 
     @property
     def definition(self) -> dict[str, object]:
@@ -252,7 +262,7 @@ class Target(Generic[P, T, C]):
 
                 is_recorded = context.durable_run or context.memo or self.options.memo
                 _migrated_calls.separate_cache_key(
-                    params, bool(is_recorded), _context.execution().layouts
+                    params, bool(is_recorded), _context.execution().job.layouts
                 )
                 break
         if context.send is not None:
@@ -786,6 +796,10 @@ def _unsupported_reason(fn: Any, kind: str, name: str) -> str:
 def _is_async(fn: Any) -> bool:
     # inspect.CO_COROUTINE.
     return bool(getattr(getattr(unwrapped(fn), "__code__", None), "co_flags", 0) & 0x80)
+
+
+def _has_async_wrapper(fn: Any) -> bool:
+    return bool(getattr(getattr(fn, "__code__", None), "co_flags", 0) & 0x80)
 
 
 def _is_generator_function(fn: Any) -> bool:

@@ -9,6 +9,11 @@ import unittest
 from coflux import _context
 from coflux._channel import Channel
 from coflux._runtime._execution import Context
+from coflux._runtime._job import Job
+
+
+def new_context(channel=None, directory="", **fields):
+    return Context(channel, Job({"execution_id": "R:1:1", "values_dir": directory, **fields}))
 
 
 class Refusal(Exception):
@@ -27,7 +32,7 @@ class EngineTest(unittest.TestCase):
         self.inp, self.out = os.fdopen(inp, "rb"), os.fdopen(out, "wb", 0)
         self.channel = Channel(read, write)
         self.directory = tempfile.TemporaryDirectory()
-        self.context = Context(self.channel, "R:1:1", self.directory.name)
+        self.context = new_context(self.channel, self.directory.name)
         self.received = []
         self.handlers = {"submit_execution": self.handle_submit, "cancel": lambda params: {}}
         self.children = 0

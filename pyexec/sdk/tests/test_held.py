@@ -14,7 +14,7 @@ from object_graphs import Node, Record, Slotted
 from coflux import _context
 from coflux._assets import Asset, AssetEntry, AssetMetadata
 from coflux._handles import Execution, Input
-from coflux._runtime._execution import Context
+from fake_engine import new_context
 from coflux._streams import Stream
 
 SEEDS = range(int(os.environ.get("COFLUX_VALUE_SEEDS", 200)))
@@ -62,8 +62,8 @@ class HeldTest(unittest.TestCase):
     def setUp(self):
         directory = tempfile.TemporaryDirectory()
         self.addCleanup(directory.cleanup)
-        self.context = Context(None, "R:1:1", directory.name)
-        self.context.layouts = True
+        self.context = new_context(None, directory.name)
+        self.context.job.layouts = True
 
     def test_nested_references_are_reported(self):
         for seed in SEEDS:

@@ -190,7 +190,7 @@ class MapTest(EngineTest):
             ValueError, "cannot be called in batches, because it has a cache"
         ):
             cached.map(range(3), chunksize=2)
-        self.context.memo = True  # the run's default
+        self.context.job.memo = True  # the run's default
         with self.assertRaisesRegex(ValueError, "because it is memoized"):
             double.map(range(3), chunksize=2)
         self.assertEqual(double.with_memo(False).map(range(3), chunksize=2), [0, 2, 4])

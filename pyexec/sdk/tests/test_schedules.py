@@ -3,7 +3,7 @@ from datetime import datetime, timedelta, timezone
 
 import coflux
 from coflux import _context, workflow
-from coflux._runtime._execution import Context
+from fake_engine import new_context
 
 
 class SchedulesTest(unittest.TestCase):
@@ -76,16 +76,16 @@ class SchedulesTest(unittest.TestCase):
 
     def test_scheduled_time(self):
         self.assertIsNone(coflux.scheduled_time())
-        context = Context(None, "R:1:1", "")
-        context.scheduled_at = 1_767_225_600_000
+        context = new_context(None, "")
+        context.job.scheduled_at = 1_767_225_600_000
         _context.enter(context)
         self.addCleanup(_context.leave)
         self.assertEqual(coflux.scheduled_time(), datetime(2026, 1, 1, tzinfo=timezone.utc))
-        context.zone = "America/New_York"
+        context.job.zone = "America/New_York"
         self.assertEqual(str(coflux.scheduled_time()), "2025-12-31 19:00:00-05:00")
-        context.zone_offset = -5 * 3600
+        context.job.zone_offset = -5 * 3600
         self.assertEqual(type(coflux.scheduled_time().tzinfo).__name__, "ZoneInfo")
-        context.zone_offset = -4 * 3600  # the node has newer rules than Python
+        context.job.zone_offset = -4 * 3600  # the node has newer rules than Python
         self.assertEqual(str(coflux.scheduled_time()), "2025-12-31 20:00:00-04:00")
-        context.zone, context.zone_offset = "Unknown/Zone", 3600
+        context.job.zone, context.job.zone_offset = "Unknown/Zone", 3600
         self.assertEqual(str(coflux.scheduled_time()), "2026-01-01 01:00:00+01:00")

@@ -22,7 +22,7 @@ from coflux import _identity, _wire
 from coflux._client import _packer
 from coflux._parallel import _snapshots
 from coflux._runtime import _batch
-from coflux._runtime._execution import Context
+from fake_engine import new_context
 from coflux._serialization import _blobs, _buffers, _codec, _copies
 
 SEEDS = range(int(os.environ.get("COFLUX_VALUE_SEEDS", 120)))
@@ -76,8 +76,8 @@ class LayoutTest(unittest.TestCase):
     def new_context(self, layouts=True):
         directory = tempfile.TemporaryDirectory()
         self.addCleanup(directory.cleanup)
-        context = Context(None, "R:1:1", directory.name)
-        context.layouts, context.log = layouts, mock.Mock()
+        context = new_context(None, directory.name)
+        context.job.layouts, context.log = layouts, mock.Mock()
         return context
 
     def receive(self, wires):

@@ -242,6 +242,7 @@ class _Group(Caller):
         self.may_defer = progress is None and deferred is None
         self.is_stopped = False
         self.maps = self.delivered = 0
+        self.map_slots: set[int] | None = None
         self.checkpoints: dict[str, Any] = {}
         self._code: dict[object, _packer.Code] = {}  # all calls use the first call's globals
         self._handles: weakref.WeakValueDictionary[str, RemoteExecution[Any]] = (

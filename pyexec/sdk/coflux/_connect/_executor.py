@@ -333,7 +333,7 @@ class Executor(concurrent.futures.Executor):
                     " because nodes take it from the definition of a task. Remove it, or mark the"
                     " function with @task and that option, and submit the task"
                 )
-        original = _plain_calls.executor_task(context.module)
+        original = _plain_calls.executor_task(context.job.module)
         task = _target._changed(original, template.options, ())
         task.needs, task.secrets = template.needs, template.secrets
         if is_sent and (self._initializer is not None or _initializers.has_run()):

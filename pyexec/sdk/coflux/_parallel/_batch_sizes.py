@@ -28,7 +28,6 @@ MAX_BATCHED_MAPS = 5000
 _PREFIX = "_maps"
 
 _lock = allocate_lock()  # guards changes to the shared checkpoints
-_claimed: set[int] = set()  # the slots used by this execution's maps
 
 
 class Sizes:
@@ -37,8 +36,9 @@ class Sizes:
     def __init__(self) -> None:
         context = _context.submitter()
         with _lock:
-            if context.maps == 0:
-                _claimed.clear()  # the process may have run another execution
+            if context.map_slots is None:
+                context.map_slots = set()
+            self._claimed = context.map_slots  # the slots used by this execution's maps
             self._position = (
                 context.maps
                 if context.history is None
@@ -63,16 +63,16 @@ class Sizes:
             candidates = {
                 owner: slot
                 for owner, slot in _owners()
-                if owner.startswith(prefix) and slot not in _claimed
+                if owner.startswith(prefix) and slot not in self._claimed
             }
             self._slot = candidates.get(self._owner, min(candidates.values(), default=None))
             if self._slot is not None:
-                _claimed.add(self._slot)
+                self._claimed.add(self._slot)
             # Only the first item may have changed.
             slot = self._position if self._slot is None else self._slot
             self._sizes = (
                 (0,)
-                if self._slot is None and slot in _claimed
+                if self._slot is None and slot in self._claimed
                 else _slot_checkpoint(slot).get(slot, (0,))
             )
         self.inherited = self._sizes[-1]
@@ -90,7 +90,7 @@ class Sizes:
         with _lock:
             if self._slot is None:
                 self._slot = self._free_slot()
-                _claimed.add(self._slot)
+                self._claimed.add(self._slot)
             others = {
                 key: value
                 for key, value in _slot_checkpoint(self._slot).items()

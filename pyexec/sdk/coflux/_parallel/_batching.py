@@ -27,6 +27,7 @@ def unbatchable_reason(target: Target[..., Any]) -> str:
     reasons = {
         "it is a workflow": target.kind == "workflow",
         "it is a stub": target.stub,
+        "it has the share_process option": bool(target.shared_calls),
         "it has the once option": bool(target.once),
         # CO_GENERATOR, CO_ASYNC_GENERATOR.
         "it is a generator": bool(

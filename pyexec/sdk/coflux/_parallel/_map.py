@@ -41,6 +41,7 @@ if TYPE_CHECKING:
     from coflux._target import Target
 
 INITIAL_WINDOW = 64  # steps in flight at first
+SHARED_PROCESSES = 8  # with share_process, the first window fills this many
 FULL_WINDOW = 1024  # once call durations are known; more than most meshes have slots
 WIDEN_TIMEOUT = 3  # seconds without a result before the window doubles
 IMPORT_TIME_FACTOR = 3  # how much longer the import may take on other nodes
@@ -160,7 +161,7 @@ class ParallelMap:
             self._sizes = None
         if self._sizes is not None:
             self._context.require_own_step()  # the sizes need a checkpoint
-        self._widen(INITIAL_WINDOW)
+        self._widen(min(max(INITIAL_WINDOW, SHARED_PROCESSES * target.shared_calls), MAX_WINDOW))
         if not self._submit_inline:
             # The iterable may block while results are already available.
             self._context.start_thread(context.run, self._submit_in_thread)
@@ -564,8 +565,11 @@ class ParallelMap:
         part = _Part(batch.first + position, [()])
         part.unbatched = True
         retried = failure["status"] != "alone"
+        target = self._retry_target if retried else self._target
+        if (delay := failure.get("error", {}).get("retry_after", {}).get("delay_ms")) is not None:
+            target = target._with(delay=delay / 1000)
         part.handle = _failed_items.submit(
-            self._retry_target if retried else self._target,
+            target,
             batch.items[position],
             item={"batch": batch.handle.id, "index": part.first, "retried": retried},
         )
@@ -637,7 +641,9 @@ class ParallelMap:
             if _has_ended(part.handle, timeout):
                 break
             if self._size == 1 and (
-                self._window_size < FULL_WINDOW or self._is_first_step_lagging()
+                self._window_size < FULL_WINDOW
+                or self._target.shared_calls
+                or self._is_first_step_lagging()
             ):
                 self._widen(min(2 * self._window_size, MAX_WINDOW))
         return part.handle.result()

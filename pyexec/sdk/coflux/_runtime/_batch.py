@@ -96,7 +96,7 @@ def _records_progress(context: Context) -> bool:
     """Reports whether an earlier attempt has recorded its calls, or this one can begin to."""
     if context.history is None:
         return False
-    return bool(context.checkpoints or context.item_progress and context.history.is_empty())
+    return bool(context.checkpoints or context.job.item_progress and context.history.is_empty())
 
 
 class _BatchRunner:
@@ -134,7 +134,7 @@ class _BatchRunner:
         position = len(self._results)
         if position == count:
             return position
-        if self._timeout and self._context.item_progress == "timeout":  # it has held the GIL
+        if self._timeout and self._context.job.item_progress == "timeout":  # it has held the GIL
             self._failures[position] = self._timeout_failure()
         elif self._progress.begin() >= MAX_LOSSES:
             error = _errors.ExecutionCrashed(f"lost {MAX_LOSSES} times in a row")

@@ -43,14 +43,14 @@ class Progress:
             self._results += record["results"]
             self._failures.update(record["failures"])
             seconds, size = record["seconds"], record["size"]
-        if context.item_progress == "start":  # a rerun repeats the failed items
+        if context.job.item_progress == "start":  # a rerun repeats the failed items
             self._failures.update(dict.fromkeys(self._failures, {"status": "alone"}))
         return seconds, size
 
     def begin(self) -> int:
         """Records that the next item starts. Returns how often it has been lost in a row."""
         context, losses = self._context, 0
-        if context.item_progress == "lost" and CHECKPOINT in context.checkpoints:
+        if context.job.item_progress == "lost" and CHECKPOINT in context.checkpoints:
             position, earlier = context.deserialize(context.checkpoints[CHECKPOINT])
             losses = 1 + (earlier if position == len(self._results) else 0)
         self._commit(CHECKPOINT, context.serialize([len(self._results), losses]))

@@ -1,4 +1,4 @@
-"""python -m coflux execute: runs one execution."""
+"""Runs one execution, from its job to its outcome."""
 
 from __future__ import annotations
 
@@ -20,11 +20,10 @@ from coflux._runtime import (
     _output,
     _preload,
     _shutdown,
-    _version_guard,
+    _stages,
 )
 from coflux._runtime._execution import Context
 from coflux._runtime._job import Job
-from coflux._serialization._engine_paths import EnginePaths
 from coflux._version import API_VERSION
 from coflux._wire import is_exact
 
@@ -34,52 +33,36 @@ if TYPE_CHECKING:
     from collections.abc import Callable
     from typing import Any
 
+    from coflux._messages import Value
     from coflux._runtime._reuse import Process
+    from coflux._runtime._stages import Target
 
 # Imported in isolation, because a project may have its own resource.py.
 _usage = _preload.import_isolated(lambda: __import__("coflux._runtime._usage")._runtime._usage)
 
 _READY = _json.dumps({"method": "ready", "params": {"version": API_VERSION}}) + b"\n"
 
+SHARED = -1  # the node has made this a shared process
 
 # The node's TMPDIR, which modules see at import time.
 _TMPDIR = os.environ.get("TMPDIR")
 
-_DEPLOYED = os.environ.get("COFLUX_DEPLOYED")  # the directory of deployed code
-
 # Set by the first call if the process will be reused.
 _process: Process | None = None
-
-
-def main() -> int:
-    """The entry point of an executor that was not forked."""
-    _missing_paths.install()
-    _version_guard.install()
-    _interrupt.install()
-    return serve(Channel.from_environment())
-
-
-def serve(channel: Channel) -> int:
-    """Runs executions and exits the process. Returns an exit status if none was received."""
-    try:
-        code = run(channel)
-    except _errors.Interrupted:  # while the outcome was being sent
-        os._exit(1)
-    if code is not None:
-        return code
-    _shutdown.exit_process(_context.entered())
-    return 0
+_import_dir = ""  # the working directory at import time
 
 
 def run(channel: Channel) -> int | None:
     """Runs executions until the process cannot be reused.
 
-    Returns an exit status if no execution was received.
+    Returns an exit status if no execution was received, or SHARED.
     """
     channel.send_raw(_READY)
     message = channel.command()
     if message is None:
         return 0
+    if message.get("method") == "share":
+        return SHARED
     if message.get("method") != "execute":
         print(f"expected execute, got {message.get('method')}", file=sys.stderr)
         return 1
@@ -95,151 +78,44 @@ def run(channel: Channel) -> int | None:
 
 def execute(channel: Channel, job: Job) -> bool:
     """Runs one execution, and reports whether the process can be reused."""
-    context = Context(channel, job.execution_id, job.values_dir or _TMPDIR or "/tmp")
-    configure(context, job)
+    context = _interrupt.current = Context(channel, job)
     _output.install(context)
-    _interrupt.current = context, job
     if job.program is not None:
         from coflux._runtime import _sent
 
-        return run_job(context, job, _sent.Program(context, job.program).find)
-    return run_job(context, job, find)
+        return run_job(context, _sent.Program(context, job.program).find)
+    return run_job(context, find)
 
 
-def configure(context: Context, job: Job) -> None:
-    """Copies the settings of a job to its context."""
-    context.scheduled_at = job.scheduled_at
-    context.zone, context.zone_offset = job.zone, job.zone_offset
-    context.checkpoints = job.checkpoints or {}
-    context.module, context.memo, context.layouts = job.module, job.memo, job.layouts
-    context.key, context.keys_by_index, context.url = job.key, job.keys_by_index, job.url
-    context.durable_run = job.history is not None
-    context.paths = EnginePaths(job.working_dir, job.temp_dir, _DEPLOYED)
-
-
-def run_job(
-    context: Context, job: Job, find: Callable[[str, str], _target.Target[..., Any]]
-) -> bool:
+def run_job(context: Context, find: Callable[[str, str], Target]) -> bool:
     """Calls the target that find returns, and sends the outcome. Returns what execute() returns."""
-    global _process
-    process, channel = _process, context.channel
+    process, channel, job = _process, context.channel, context.job
     started = time.monotonic()
     target = None
-    import_dir = ""
     try:
         if process is None:
-            # Set before the import, because libraries read the environment only once.
-            if job.environment:
-                os.environ.update(job.environment)
-                if "TZ" in job.environment:
-                    time.tzset()
-            if job.processors:
-                from coflux._runtime import _thread_limits
-
-                _thread_limits.apply(job.processors)
-            if job.snapshot and not _snapshot.serves(job.snapshot):
-                _snapshot.install(job.snapshot)
+            prepare_import(job)
         target = find(job.module, job.target)
-        is_poll = job.look
-        if _log_files.descriptors:
-            _log_files.seek_to_end()
-        if target.options.streams is not None:
-            context.streams = target.options.streams.wire()
-        context.streams = job.streams or context.streams  # the call's override
-        if _loader.directory():
-            os.chdir(_loader.directory())
-        elif job.working_dir:
-            # Done after the import, which must see the same directory in every process.
-            import_dir = os.getcwd() if process is None else process.import_dir
-            os.chdir(job.working_dir)
+        if import_dir := enter_directory(job):
             _missing_paths.begin()
             context.explain = lambda exc: _explain(context, exc, target, import_dir)
         if process is None:
-            if job.temp_dir:
-                _set_temp_directory(job.temp_dir)
-            if target.limits and not is_poll:
-                _limits.apply(target.limits)
-            if job.secrets:  # after the import, which must not see them
-                os.environ.update(job.secrets)
-            if job.reuse:
-                from coflux._runtime import _reuse
-
-                _process = process = _reuse.Process(
-                    import_dir, job.temp_dir, bool(target.reuse) and not is_poll
-                )
-        wire_arguments = job.arguments or []
-        has_assets = False
-        for value in wire_arguments:
-            for reference in value and value.get("references") or ():
-                has_assets = has_assets or bool(reference) and reference[0] == "asset"
-        if has_assets or "coflux._files" in sys.modules:
-            _context.enter(context)  # files are downloaded during deserialization
-        try:
-            arguments = [*map(context.deserialize, wire_arguments, [{}] * len(wire_arguments))]
-        except ClassChanged as changed:
-            raise changed.about(f"an argument of {target.name}", "start a new run") from None
-        if (
-            target.on is not None
-            and arguments
-            and type(arguments[0]).__module__ == "coflux._skipped"
-        ):
-            raise RuntimeError(arguments[0].reason)
-        arguments = _handles.retype(target.fn, arguments)
-        if arguments and job.outside:  # submitted by an external client
-            from coflux._signatures import _conversion
-
-            arguments = _conversion.convert(
-                target.name, target.fn, arguments, [is_exact(value) for value in wire_arguments]
-            )
-        if has_assets and "coflux._files" in sys.modules and not job.items:
-            from coflux._signatures import _conversion
-
-            arguments = _conversion.convert(target.name, target.fn, arguments, only_files=True)
+            process = prepare_calls(job, target)
+        arguments = read_arguments(context, target)
         _context.enter(context)
-        if target.kind == "workflow":
-            context.is_workflow, context.workflow = True, None if is_poll else target
-        if target.once and not is_poll and not job.items:
-            from coflux import _once
-
-            _once.claim(context, target, arguments)
-        if target.keep_limits is not None and not is_poll:
-            context.request("keep_limits", {"keep": target.keep_limits})
-        if context.workflow is not None and (cleanup_ms := target.cleanup_ms or job.cleanup_ms):
-            from coflux._runtime import _cleanup_watcher
-
-            _cleanup_watcher.begin(context, cleanup_ms, job)
+        run_stages(context, target, arguments)
         if job.history is not None:
             _replay.begin(context, target, job.history)
         try:
-            run: Any = _target.run
-            call: tuple[Any, ...]
-            if is_poll:
-                from coflux._runtime import _poll
-
-                run, call = _poll.run, (context, target)
-            elif job.items:
-                from coflux._runtime import _batch
-
-                context.item_progress = job.item_progress
-                run, call = _batch.run, (context, target, *arguments)
-            else:
-                call = (target.fn, *target.parameters.unpack(target.name, arguments))
-                if _context.call_hooks:
-                    run, call = _context.with_hooks, (run, *call)
-                if context.cleanup is not None:
-                    run, call = context.cleanup.run, (run, *call)
+            run, *call = _stages.wrap(context, target, arguments)
             value = run(*call) if process is None else process.run(run, *call)
-        except SystemExit as exc:
-            if os.getpid() != channel.pid or exc.code or isinstance(exc, _errors.ExecutionError):
-                raise
-            value = process = None  # sys.exit() counts as success, but prevents reuse
         except BaseException as exc:
-            if context.next_arguments is None or not _continuation().requested_by(exc):
+            if not is_return(context, exc):
                 raise
-            value = process = None
+            value = process = None  # it prevents reuse
         else:
             if context.next_arguments is not None:
-                raise _continuation().caught_error(target.name)
+                raise caught_continuation(target)
         if os.getpid() != channel.pid:
             # A child forked by user code has returned from the function. It is not the execution.
             _shutdown.exit_process()
@@ -260,37 +136,130 @@ def run_job(
             from coflux._runtime import _unwind
 
             _unwind.finish(context, exc)
-        from coflux._runtime import _traceback
-
         _shutdown.flush()
         context.explain(exc)
-        context.end(
-            "execution_error",
-            {
-                "error": _traceback.describe(exc, target, context.has_had_effect),
-                "used": _usage.measure(),
-            },
-            _shutdown.MIN_LINGER,
-        )
-    else:
-        _shutdown.flush()
-        if context.next_arguments is not None:
-            context.end(
-                "continue_as_new",
-                {"arguments": context.next_arguments, "used": _usage.measure()},
-                _shutdown.MIN_LINGER,
-            )
-            return False
-        reuse_fields = {} if process is None else process.reuse_reply(context)
-        context.end(
-            "execution_result",
-            {"result": result, "used": _usage.measure(), **reuse_fields},
-            _shutdown.linger(job, started, target, value),
-        )
-        if process is not None and reuse_fields:
-            process.restore()
-            return True
+        send_error(context, exc, target, _usage.measure())
+        return False
+    _shutdown.flush()
+    fields = {} if process is None else process.reuse_reply(context)
+    linger = _shutdown.linger(job, started, target, value)
+    send_result(context, result, {"used": _usage.measure(), **fields}, linger)
+    if process is not None and fields:
+        process.restore()
+        return True
     return False
+
+
+def prepare_import(job: Job) -> None:
+    """Sets up a new process before the import, because libraries read the environment only once."""
+    if job.environment:
+        os.environ.update(job.environment)
+        if "TZ" in job.environment:
+            time.tzset()
+    if job.processors:
+        from coflux._runtime import _thread_limits
+
+        _thread_limits.apply(job.processors)
+    if job.snapshot and not _snapshot.serves(job.snapshot):
+        _snapshot.install(job.snapshot)
+
+
+def enter_directory(job: Job) -> str:
+    """Changes to the job's working directory, and returns that of the import.
+
+    It returns "" if the import has chosen a directory itself, or the job has none.
+    """
+    global _import_dir
+    if _log_files.descriptors:
+        _log_files.seek_to_end()
+    if directory := _loader.directory():
+        os.chdir(directory)
+    elif job.working_dir:
+        # Done after the import, which must see the same directory in every process.
+        if _process is None:
+            _import_dir = os.getcwd()
+        os.chdir(job.working_dir)
+        return _import_dir
+    return ""
+
+
+def prepare_calls(job: Job, target: Target) -> Process | None:
+    """Sets up a new process after the import. Returns a Process if it will be reused."""
+    global _process
+    if job.temp_dir:
+        _set_temp_directory(job.temp_dir)
+    if target.limits and not job.look:
+        _limits.apply(target.limits)
+    if job.secrets:  # the import must not see them
+        os.environ.update(job.secrets)
+    if job.reuse and not job.shared_calls:
+        from coflux._runtime import _reuse
+
+        _process = _reuse.Process(job.temp_dir, bool(target.reuse) and not job.look)
+    return _process
+
+
+def read_arguments(context: Context, target: Target) -> list[Any]:
+    job, has_assets = context.job, False
+    wire_arguments = job.arguments or ()
+    for value in wire_arguments:
+        for reference in value and value.get("references") or ():
+            has_assets = has_assets or bool(reference) and reference[0] == "asset"
+    if has_assets or "coflux._files" in sys.modules:
+        _context.enter(context)  # files are downloaded during deserialization
+    try:
+        arguments = [*map(context.deserialize, wire_arguments, [{}] * len(wire_arguments))]
+    except ClassChanged as changed:
+        raise changed.about(f"an argument of {target.name}", "start a new run") from None
+    if target.on is not None and arguments and type(arguments[0]).__module__ == "coflux._skipped":
+        raise RuntimeError(arguments[0].reason)
+    arguments = _handles.retype(target.fn, arguments)
+    if arguments and job.outside:  # submitted by an external client
+        from coflux._signatures import _conversion
+
+        arguments = _conversion.convert(
+            target.name, target.fn, arguments, [is_exact(value) for value in wire_arguments]
+        )
+    if has_assets and "coflux._files" in sys.modules and not job.items:
+        from coflux._signatures import _conversion
+
+        arguments = _conversion.convert(target.name, target.fn, arguments, only_files=True)
+    return arguments
+
+
+def run_stages(context: Context, target: Target, arguments: list[Any]) -> None:
+    stages = _stages.composed.get(target)
+    for stage in _stages.compose(target) if stages is None else stages:
+        stage(context, target, arguments)
+
+
+def is_return(context: Context, exc: BaseException) -> bool:
+    """Reports whether an exception counts as a return: sys.exit(), or continue_as_new()."""
+    if isinstance(exc, SystemExit):
+        is_own = os.getpid() == context.channel.pid and not isinstance(exc, _errors.ExecutionError)
+        return is_own and not exc.code
+    return context.next_arguments is not None and bool(_continuation().requested_by(exc))
+
+
+def caught_continuation(target: Target) -> Exception:
+    return _continuation().caught_error(target.name)  # type: ignore[no-any-return]
+
+
+def send_result(context: Context, result: Value, fields: dict[str, object], linger: float) -> None:
+    if context.next_arguments is None:
+        context.end("execution_result", {"result": result, **fields}, linger)
+    else:
+        arguments = context.next_arguments
+        context.end("continue_as_new", {"arguments": arguments, **fields}, _shutdown.MIN_LINGER)
+
+
+def send_error(
+    context: Context, exc: BaseException, target: Target | None, used: list[int]
+) -> None:
+    from coflux._runtime import _traceback
+
+    error = _traceback.describe(exc, target, context.has_had_effect)
+    context.end("execution_error", {"error": error, "used": used}, _shutdown.MIN_LINGER)
 
 
 def _continuation() -> Any:

@@ -29,6 +29,7 @@ if TYPE_CHECKING:
     from coflux._durable._history import History
     from coflux._handles import Execution
     from coflux._messages import Error, Handle, Log, Outcome, Select, Suspend, Value
+    from coflux._runtime._job import Job
     from coflux._serialization._blobs import BlobFile, BlobFiles, Chunks
     from coflux._serialization._reader import Graphs
     from coflux._target import Target
@@ -39,6 +40,9 @@ if TYPE_CHECKING:
         def time(self) -> float: ...
         def time_ns(self) -> int: ...
         def monotonic(self) -> float: ...
+
+
+DEPLOYED = os.environ.get("COFLUX_DEPLOYED")  # the directory of deployed code
 
 
 class NeedsOwnStep(BaseException):
@@ -85,9 +89,8 @@ class Submission:
 class Context:
     """The state of an execution, and all its requests to the engine."""
 
-    # _testing/_worker.py overrides these, and the methods from exit() to serve().
+    # _testing/_worker.py and _shared_call.py override these, and the methods from exit() to serve().
     clock: Clock = time
-    temp_directory: str | None = None  # for downloaded files; None means TMPDIR
     owns_directory = True  # it may change the working directory
     max_replayed_calls = 100_000  # the max of attempts * calls for a wait to suspend
     delays_deadlines = True  # a deadline is not sent until its wait has lasted a second
@@ -103,59 +106,60 @@ class Context:
     open_stream_count = 0  # the number of streams being written
     has_opened_stream = False
     linger = 0.0  # seconds that the process may run after the final message
-    scheduled_at: int | None = None  # the run's planned time, in epoch milliseconds
-    zone: str | None = None  # the time zone of its schedule, None = UTC
-    # The zone's UTC offset in seconds at scheduled_at, according to the node.
-    zone_offset: int | None = None
     streams: dict[str, Any] = {"buffer": 0}  # the default stream settings; replaced, never modified
     in_batch = False
     item: int | None = None  # the index of the current batch item within its map
     item_arguments: Sequence[Any] = ()  # its arguments, which the function cannot modify
     item_key = ""  # its idempotency key, once it was needed
-    item_progress = ""  # a scheduler.ItemProgress
     call: Any = None  # managed by _current
-    key = url = ""  # as in the job
-    keys_by_index = False
     once = False  # it is a task that has claimed a key
     has_had_effect = False  # a function with once= has returned
     reports_key_use = False  # the next read of the idempotency key is reported
-    memo = False  # the run's default for memoization
     has_failed = False  # a call in the batch has failed
     failed_items = 0  # for display; the batch's result has the errors
     map_counts: dict[tuple[object, ...], int] | None = None  # managed by _identity
+    map_slots: set[int] | None = None  # managed by _batch_sizes
     maps = 0  # the number of maps that may use batches
     # Logs hints for an error or for missing files.
     explain: Callable[[BaseException | None], None] = staticmethod(lambda exc: None)
     metrics: Any = None  # managed by _metrics
-    durable_run = False  # later attempts match this attempt's calls by key
     history: History | None = None  # set for a step of a durable run
     no_history_reason = ""  # why a durable step has no history
     cleanup: Cleanup | None = None  # set for a workflow with the cleanup option
-    module = ""  # the module of the target
     futures: Calls | None = None  # set once the function has used an Executor
     is_workflow = False
     workflow: Target[..., Any] | None = None  # the target, if it is a workflow
     next_arguments: list[Value] | None = None  # set by continue_as_new()
     written_state = ""  # the name of a state that this attempt has set
-    layouts = False  # as in the job
     files: BlobFiles | None = None
     tested_handles: dict[str, Any] | None = None  # managed by _handles
     _warnings: tuple[str, ...] = ()
 
-    def __init__(self, channel: Channel, execution_id: str, directory: str) -> None:
-        self.channel = channel
-        self.execution_id = execution_id
-        self.directory = directory  # for value files
+    def __init__(self, channel: Channel, job: Job) -> None:
+        self.channel, self.job, self.execution_id = channel, job, job.execution_id
+        self.directory = job.values_dir  # for value files
+        if job.streams:  # the call's override
+            self.streams = job.streams
         self.main_thread = get_ident()  # the thread that calls the function
         self.positions = count()  # generates the index of each new stream
-        self.checkpoints: dict[str, Any] = {}  # managed by _checkpoints, by name
+        self.checkpoints: dict[str, Any] = job.checkpoints or {}  # managed by _checkpoints, by name
         self.checkpoints_read: set[str] = set()
-        self.paths = EnginePaths()
+        self.paths = EnginePaths(job.working_dir, job.temp_dir, DEPLOYED)
         # Counts how often each input's answer has been used, by input id.
         self.answers: dict[str, count[int]] = {}
         self._groups = count()
         self._submissions: dict[int, Submission] = {}  # awaiting a reply, in send order
         self._outcomes: dict[Key, Outcome] = {}
+
+    @property
+    def memo(self) -> bool:
+        """The run's default for memoization."""
+        return self.job.memo
+
+    @property
+    def durable_run(self) -> bool:
+        """Whether later attempts match this attempt's calls by key."""
+        return self.job.history is not None
 
     def exit(self) -> NoReturn:
         """Ends the process immediately."""
@@ -175,6 +179,14 @@ class Context:
         return threading is None or [
             thread for thread in threading.enumerate() if not thread.daemon
         ] == [threading.current_thread()]
+
+    def download_directory(self) -> str | None:
+        """Returns the directory for received files. None means TMPDIR."""
+        return None
+
+    def default_directory(self, function: str) -> str:
+        """Returns the directory that a function of assets uses if it is given none."""
+        return os.getcwd()
 
     def is_interrupted(self) -> bool:
         """Reports whether the workflow has to clean up. It then keeps its process."""
@@ -454,7 +466,7 @@ class Context:
         return _codec.deserialize(value, graphs)
 
     def allows_layouts(self) -> bool:
-        return self.layouts
+        return self.job.layouts
 
     def store_blob(self, chunks: Chunks) -> BlobFile:
         return self._blob_files().store(chunks)

@@ -43,7 +43,7 @@ _RECORD_SIZE = 5  # an index in a batch, and a pid
 
 
 def main(snapshot: str = "", names: list[str] | None = None) -> int:
-    from coflux._runtime import _execute, _interrupt, _preload
+    from coflux._runtime import _interrupt, _preload, _serve
 
     _preload.load()
     _interrupt.install()
@@ -52,7 +52,7 @@ def main(snapshot: str = "", names: list[str] | None = None) -> int:
     except _fork_safety.NotForkable as exc:
         _refuse(f"{'its import' if snapshot else 'Python startup'} {exc}")
     if server.serve():
-        code = _execute.serve(server.channel)
+        code = _serve.serve(server.channel)
         flush_real_streams()
         os._exit(code)  # skip the modules' exit handlers: nothing was executed
     os._exit(0)
@@ -83,7 +83,7 @@ class _Server:
         import ctypes
         import gc
 
-        from coflux._runtime import _immortal, _warmup
+        from coflux._runtime import _immortal, _stages, _warmup
 
         self._supervisor_pid = os.getppid()
         self._ancillary_size = _socket.CMSG_SPACE(8 * 4)
@@ -113,6 +113,7 @@ class _Server:
         for _ in range(_warmup.RUNS):
             self._files.reopen()
             _fork_safety.reseed()
+        _stages.compose_all()
         _warmup.run()
         gc.collect()
         self._restore_threading_hook = _fork_safety.disable_threading_hook()

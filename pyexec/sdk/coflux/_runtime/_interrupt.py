@@ -11,12 +11,11 @@ if TYPE_CHECKING:
     from types import FrameType
 
     from coflux._context import Context
-    from coflux._runtime._job import Job
 
 UNWIND = 55  # replaces SIGTERM
 ENDED = 56  # follows a SIGTERM that user code handles
 
-current: tuple[Context, Job] | None = None  # the latest execution of this process
+current: Context | None = None  # the latest execution of this process
 
 
 def install() -> None:
@@ -30,8 +29,7 @@ def _handle(number: int, frame: FrameType | None) -> None:
         os._exit(1)  # not by a signal, which would mean that a function was not unwound
     from coflux._runtime import _unwind
 
-    context, job = current
     if number == ENDED:
-        _unwind.refuse_requests(context)
+        _unwind.refuse_requests(current)
     else:
-        _unwind.begin(context, job.grace_ms / 1000, frame, number)
+        _unwind.begin(current, current.job.grace_ms / 1000, frame, number)

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import os
+
 TYPE_CHECKING = False
 
 if TYPE_CHECKING:
@@ -30,12 +32,13 @@ class Job:
     layouts = False
 
     working_dir = ""
-    values_dir = ""
+    values_dir = os.environ.get("TMPDIR") or "/tmp"
     temp_dir = ""
     environment: dict[str, str] | None = None
     secrets: dict[str, str] | None = None
     processors = 0.0
     reuse = False
+    shared_calls = 0  # the size of the shared process that it runs in
     linger_ms = 0
     timeout_ms = 0
     grace_ms = 0
@@ -43,7 +46,7 @@ class Job:
 
     scheduled_at: int | None = None
     zone: str | None = None
-    zone_offset = 0
+    zone_offset: int | None = 0
     memo = False
     streams: dict[str, Any] | None = None
     checkpoints: dict[str, Any] | None = None

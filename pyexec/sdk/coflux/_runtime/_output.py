@@ -22,6 +22,7 @@ from coflux._package import ROOT
 TYPE_CHECKING = False
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
     from types import FrameType
     from typing import Any, BinaryIO, TextIO
 
@@ -56,6 +57,8 @@ _STRUCTLOG_LEVELS = {
 
 _outputs: list["Output"] = []
 _fork_hook_installed = False
+# In a shared process, it returns the current call's version of a stream.
+_select: Callable[[Output], Output] | None = None
 
 
 def install(context: Context | None) -> None:
@@ -77,6 +80,13 @@ def install(context: Context | None) -> None:
     sys.stdout, sys.stderr = out, err
     _outputs[:] = [out, err]
     _import_hooks.Watcher(("logging", "tqdm.std", *_DISPLAY_MODULES), _adapt)
+
+
+def route(context: Context | None, select: Callable[[Output], Output]) -> None:
+    """Sends output through the stream that select returns. The originals log to context."""
+    global _select
+    install(context)
+    _select = select
 
 
 def _adapt(name: str, module: Any) -> None:
@@ -104,12 +114,12 @@ def finish() -> None:
     """Sends unfinished lines, including progress bars."""
     for output in _outputs:
         if output._partial_line:
-            output._send_partial_line(final=True)
+            output.finish()
 
 
 def _reset_after_fork() -> None:
     # A forked child must not repeat the parent's unfinished line or inherit a held lock.
-    for output in _outputs:
+    for output in _outputs if _select is None else map(_select, _outputs):
         if output._context is not None:  # otherwise the parent is a fork server
             output._lock, output._partial_line, output._open = RLock(), "", False
 
@@ -165,6 +175,14 @@ class Output(io.TextIOBase):
         elif self._pipe is None:
             self._pipe = os.fstat(self._real.fileno()).st_ino
 
+    def copy_for(self, context: Context) -> Output:
+        """Returns a stream like this one, with its own unfinished line."""
+        return Output(context, self._level, self._real, self.name)
+
+    def finish(self) -> None:
+        """Sends the unfinished line."""
+        self._send_partial_line(final=True)
+
     encoding = "utf-8"
     errors = "backslashreplace"
     newlines = None
@@ -200,6 +218,8 @@ class Output(io.TextIOBase):
     def write(self, text: str) -> int:
         if not isinstance(text, str):
             raise TypeError(f"write() argument must be str, not {type(text).__name__}")
+        if _select is not None:
+            self = _select(self)  # a call would hide the caller's frame
         if self._context is None or not self._is_connected() and not self._is_captured():
             _write_all(self._real.fileno(), text.encode("utf-8", "backslashreplace"))
             return len(text)
@@ -251,6 +271,8 @@ class Output(io.TextIOBase):
         return True
 
     def flush(self) -> None:
+        if _select is not None:
+            self = _select(self)
         if self._partial_line or self._nested_bars:
             self._send_partial_line()
         if not self._real.closed:
@@ -258,6 +280,9 @@ class Output(io.TextIOBase):
 
     def close(self) -> None:
         self.flush()
+
+    def __del__(self) -> None:
+        pass  # close() would flush the stream of whichever call is running
 
     def _is_connected(self) -> bool:
         return self._context is not None and self._context.is_connected()

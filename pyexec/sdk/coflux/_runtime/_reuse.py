@@ -50,13 +50,11 @@ _get_handler: Callable[[int], Any] = getattr(signal, "_signal").getsignal
 
 
 class Process:
-    def __init__(self, import_dir: str, temp_dir: str | None, verbose: bool) -> None:
-        self.import_dir = import_dir  # the working directory at import time
+    def __init__(self, temp_dir: str | None, verbose: bool) -> None:
         self._verbose = verbose  # log why the process is not reused
         self._threads = _thread._count()  # started by imports
         self._monitors = _tqdm.monitors()
-        self._temp_dir = temp_dir
-        self._temp_mtime = 0  # the temporary directory's mtime at the last check
+        self._leaks = Leaks(temp_dir)
         self._environment = dict(_raw_environ())
         self._streams = sys.stdout, sys.stderr
         self._handlers = [_get_handler(number) for number in _SIGNALS]
@@ -65,8 +63,6 @@ class Process:
             for name in _fork_safety.seeded_modules()
         }
         self._reaped_counter = _reaped_counter()
-        self._calls = 0
-        self._max_rss = 0  # the memory limit for reuse, in bytes
         self._loop = SharedLoop()
         atexit.register(self._loop.close)
         _context.shared_loop.set(self._loop)
@@ -122,36 +118,7 @@ class Process:
             return "this call used streams or left requests pending"
         if _has_children():
             return "this call left processes running"
-        if self._has_too_many_temp_files():
-            return "this process left many temporary files"
-        self._calls += 1
-        if self._calls % MEMORY_CHECK_INTERVAL == 1:
-            size = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss << 10
-            if not self._max_rss:
-                self._max_rss = size + _allowed_growth(size)
-            if size > self._max_rss:
-                return f"this process has grown to {size >> 20} MiB"
-        return ""
-
-    def _has_too_many_temp_files(self) -> bool:
-        if not self._temp_dir:
-            return False
-        try:
-            mtime = os.stat(self._temp_dir).st_mtime_ns
-            if mtime == self._temp_mtime:
-                return False
-            self._temp_mtime = mtime
-            paths = [
-                os.path.join(folder, name)
-                for folder, _, names in os.walk(self._temp_dir)
-                for name in names
-            ]
-            return (
-                len(paths) > MAX_TEMP_FILES
-                or sum(os.lstat(path).st_size for path in paths) > MAX_TEMP_BYTES
-            )
-        except OSError:  # the call has removed the directory
-            return True
+        return self._leaks.check()
 
     def restore(self) -> None:
         """Restores the process state for the next call."""
@@ -175,6 +142,49 @@ class Process:
                 # seed() without an argument reads 2,500 bytes, and takes ten times as long.
                 seed = os.urandom(16)
                 module.seed(int.from_bytes(seed, "little") if generator == "random" else list(seed))
+
+
+class Leaks:
+    """Detects a process that accumulates memory or files. calls is how many it runs at once."""
+
+    def __init__(self, temp_dir: str | None, calls: int = 1) -> None:
+        self._temp_dir, self._calls = temp_dir, calls
+        self._temp_mtime = 0  # the temporary directory's mtime at the last check
+        self._checks = 0
+        self._max_rss = 0  # the memory limit for reuse, in bytes
+
+    def check(self) -> str:
+        """Returns why the process should be replaced, or ""."""
+        if self._has_too_many_temp_files():
+            return "this process left many temporary files"
+        self._checks += 1
+        if self._checks % MEMORY_CHECK_INTERVAL == 1:
+            size = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss << 10
+            if not self._max_rss:
+                self._max_rss = size + _allowed_growth(size)
+            if size > self._max_rss:
+                return f"this process has grown to {size >> 20} MiB"
+        return ""
+
+    def _has_too_many_temp_files(self) -> bool:
+        if not self._temp_dir:
+            return False
+        try:
+            mtime = os.stat(self._temp_dir).st_mtime_ns
+            if mtime == self._temp_mtime:
+                return False
+            self._temp_mtime = mtime
+            paths = [
+                os.path.join(folder, name)
+                for folder, _, names in os.walk(self._temp_dir)
+                for name in names
+            ]
+            return (
+                len(paths) > MAX_TEMP_FILES * self._calls
+                or sum(os.lstat(path).st_size for path in paths) > MAX_TEMP_BYTES
+            )
+        except OSError:  # the call has removed the directory
+            return True
 
 
 def _raw_environ() -> dict[bytes, bytes]:

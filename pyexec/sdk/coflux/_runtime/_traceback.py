@@ -114,7 +114,9 @@ def describe(
     retryable = None
     if sent := sys.modules.get("coflux._runtime._sent"):
         exc = sent.explain(exc)
-    if target is not None and target.options.retries is not None:
+    module = sys.modules.get("coflux._retry_after")
+    retry_after = None if module is None or target is None else module.read(exc, target)
+    if target is not None and target.options.retries is not None and retry_after is None:
         try:
             # exc may be a BaseException.
             retryable = target.options.retries.accepts(exc)  # type: ignore[arg-type]
@@ -142,6 +144,8 @@ def describe(
             description["exact"] = _failures.pack(exc)  # the serialized exception
     except Exception:
         pass  # the message is enough
+    if retry_after is not None:
+        description["retry_after"] = retry_after
     if retryable is not None:
         description["retryable"] = retryable
     return description

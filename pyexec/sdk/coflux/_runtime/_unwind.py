@@ -140,13 +140,17 @@ def describe_refusal(context: Context) -> str:
     return text
 
 
+def log_cleanup_error(exc: BaseException | None) -> None:
+    if isinstance(exc, Exception):
+        from coflux._runtime import _traceback
+
+        print("the clean-up failed:", _traceback.text(exc), sep="\n", file=sys.stderr)
+
+
 def finish(context: Context, exc: BaseException | None) -> NoReturn:
     """Logs an error of the clean-up, lets the generators of streams close, and exits."""
     try:
-        if isinstance(exc, Exception):
-            from coflux._runtime import _traceback
-
-            print("the clean-up failed:", _traceback.text(exc), sep="\n", file=sys.stderr)
+        log_cleanup_error(exc)
         for writer in getattr(sys.modules.get("coflux._streams"), "_writers", ()):
             writer.thread.join()
         _shutdown.flush()

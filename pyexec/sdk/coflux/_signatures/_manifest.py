@@ -55,6 +55,8 @@ def declaration(target: Target[..., Any]) -> dict[str, Any]:
         declared["needs"] = target.needs
     if target.reuse:
         declared["reuse_process"] = target.reuse
+    if target.shared_calls:
+        declared["share_process"] = target.shared_calls
     if target.secrets:
         declared["secrets"] = target.secrets
     return declared

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import contextvars
-import io
-import os
 import sys
 import threading
 import warnings
@@ -15,7 +13,7 @@ from types import FrameType
 from typing import Any, NoReturn
 
 from coflux import _context
-from coflux._channel import Channel, Disconnected
+from coflux._runtime._guest_channel import GuestChannel
 from coflux._testing._errors import Killed
 
 # A thread or coroutine that is unwound this many times must be catching the exception in a loop.
@@ -33,10 +31,8 @@ def user_frame(frame: FrameType | None) -> FrameType | None:
     return frame
 
 
-class ThreadChannel(Channel):
-    """Receives messages through deliver() instead of a pipe, and tracks waiting threads.
-
-    Once it is killed, every use raises Killed, so the execution has no further effect on the run.
+class ThreadChannel(GuestChannel):
+    """Once it is killed, every use raises Killed, so the execution has no further effect on the run.
 
     before_request: called with the id, method and parameters of each request before it is sent.
     on_warning: called with each warning that the execution adds to its run.
@@ -48,42 +44,10 @@ class ThreadChannel(Channel):
         before_request: Callable[[int, str, dict[str, Any]], None],
         on_warning: Callable[[str], None],
     ) -> None:
-        self._initialize(io.BytesIO(), -1)
-        self._send_line, self._before_request, self._on_warning = send, before_request, on_warning
-        self._changed = threading.Condition()  # used instead of Channel._state
-        self.waiting: set[int] = set()  # the threads that are blocked until the next message
+        super().__init__(send)
+        self._before_request, self._on_warning = before_request, on_warning
         self.unwinding: set[int] = set()  # the threads in which unwind() has been called
-        self.killed = False
         self.error = Killed  # the exception that unwinds the threads
-        self.closed = False  # the node will send no more messages
-
-    def deliver(self, message: Any) -> None:
-        """Handles a message from the node."""
-        callbacks: list[Callable[[], None]] = []
-        with self._changed:
-            if "id" in message:
-                self._replies[message["id"]] = message
-                callbacks = self._callbacks.pop(message["id"], callbacks)
-            elif self.on_notification is not None:
-                self.on_notification(message["method"], message["params"])
-            self._wake(callbacks)
-
-    def end(self, *, killed: bool) -> None:
-        """Aborts all waits: with Killed if killed is set, otherwise as if the pipe had closed."""
-        with self._changed:
-            self.closed, self.killed = True, self.killed or killed
-            pending, self._callbacks = self._callbacks, {}
-            self._wake([callback for callbacks in pending.values() for callback in callbacks])
-
-    def _wake(self, callbacks: list[Callable[[], None]]) -> None:
-        self.waiting.clear()
-        self._changed.notify_all()
-        for callback in callbacks:
-            callback()
-
-    def raise_if_killed(self) -> None:
-        if self.killed:
-            self.unwind()
 
     def unwind(self) -> NoReturn:
         """Raises the exception that terminates the calling thread or coroutine."""
@@ -129,28 +93,6 @@ class ThreadChannel(Channel):
         for warning in params.get("warnings", ()):
             self._on_warning(warning)
 
-    def read_until(self, done: Callable[[], bool]) -> None:
-        with self._changed:
-            while True:
-                self.raise_if_killed()
-                if done():
-                    return
-                if self.closed:
-                    raise Disconnected
-                self.waiting.add(threading.get_ident())
-                self._changed.wait()
-
-    def on_reply(self, number: int, callback: Callable[[], None]) -> None:
-        with self._changed:
-            if number not in self._replies and not self.closed:
-                self._callbacks.setdefault(number, []).append(callback)
-                return
-        callback()
-
-    def read_pending(self) -> None:
-        self.raise_if_killed()
-
     def _write_all(self, data: bytes) -> None:
         self.raise_if_killed()
-        if os.getpid() == self.pid:
-            self._send_line(data)
+        super()._write_all(data)

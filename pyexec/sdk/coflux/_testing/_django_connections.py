@@ -55,7 +55,7 @@ class DjangoConnections:
             _close(connection)
             worker.abort(
                 IsolationError(
-                    f"{worker.job['target']} uses the database {connection.alias!r}, but this test"
+                    f"{worker.job.target} uses the database {connection.alias!r}, but this test"
                     " runs in a transaction. Tasks have their own connections, so they would not"
                     f" see its rows, and theirs would not be rolled back. {_ADVICE}"
                 )

@@ -21,6 +21,7 @@ from coflux import _checkpoints, _prompt
 from coflux._durable import _history, _stack
 from coflux._serialization import _codec
 from coflux._target import Target
+from coflux._runtime._job import Job
 from coflux._testing._errors import ReplayError
 
 if TYPE_CHECKING:
@@ -46,7 +47,7 @@ _repr.maxstring = _repr.maxother = 80
 class Execution(Protocol):
     """The worker interface that a replay check uses."""
 
-    job: dict[str, Any]
+    job: Job
     checkpoints: dict[str, Any]
     history: _history.History | None
 
@@ -123,7 +124,7 @@ class Attempt:
         fail: Callable[[BaseException], None],
     ) -> None:
         self._execution, self._step, self._location, self._fail = execution, step, location, fail
-        self._name = execution.job["target"]
+        self._name = execution.job.target
         self._may_skip_steps = recorded is not None
         if recorded is not None:
             step.calls = [call for call in step.calls if call.id in recorded]

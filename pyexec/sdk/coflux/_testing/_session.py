@@ -135,9 +135,10 @@ class Session:
     def prepare(self, worker: Worker) -> Target[..., Any]:
         is_resuming = worker.step in self._suspended
         self._suspended.discard(worker.step)
-        name = worker.job["module"], worker.job["target"]
+        name = worker.job.module, worker.job.target
         target = self.targets.runnable(name, worker, counted=not is_resuming)
-        worker.zone, worker.zone_offset = self.zones.get(worker.scheduled_at or 0), None
+        worker.job.zone = self.zones.get(worker.job.scheduled_at or 0)
+        worker.job.zone_offset = None
         if self.checks_replay and target.kind == "workflow" and worker.durable_run:
             self._check_replay(worker, target, is_resuming)
         else:

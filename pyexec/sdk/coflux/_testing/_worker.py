@@ -14,7 +14,8 @@ from typing import Any, NoReturn, Protocol
 from coflux import _context, _local
 from coflux._runtime import _execute, _unwind
 from coflux._runtime._job import Job
-from coflux._runtime._execution import Context
+from coflux._runtime._execution import DEPLOYED, Context
+from coflux._serialization._engine_paths import EnginePaths
 from coflux._target import Target
 from coflux._testing import _moved_clock, _process_state
 from coflux._testing._channel import ThreadChannel
@@ -67,13 +68,11 @@ class Worker(Context):
             ThreadChannel(
                 lambda line: host.send(self, line), self._before_request, self._on_warning
             ),
-            job["execution_id"],
-            job["values_dir"],
+            Job({name: value for name, value in job.items() if name not in _PROCESS_SETTINGS}),
         )
-        _execute.configure(self, Job(job))
-        self.job, self._host, self.clock = job, host, host.clock
+        self.paths = EnginePaths(job["working_dir"], job.get("temp_dir", ""), DEPLOYED)
+        self.fields, self._host, self.clock = job, host, host.clock
         self.step = self.execution_id.rpartition(":")[0]
-        self.temp_directory = os.path.dirname(job["working_dir"])
         self.threads = Threads(self.channel, host.clock, lambda: _current.set(self))
         self.replay_check: Attempt | None = None
         self.clock_offset: _moved_clock.Offset | None = None  # set by check_replay
@@ -113,12 +112,13 @@ class Worker(Context):
         with self._lock:
             self.channel.raise_if_killed()
             self._cleanup.enter_context(
-                _process_state.secrets_in_environment(self.job.get("secrets") or {})
+                _process_state.secrets_in_environment(self.fields.get("secrets") or {})
             )
-        self.owns_directory = _process_state.enter_directory(self.job["working_dir"])
+        self.owns_directory = _process_state.enter_directory(self.fields["working_dir"])
         target = self._host.prepare(self)
-        job = {name: value for name, value in self.job.items() if name not in _PROCESS_SETTINGS}
-        _execute.run_job(self, Job(job), lambda module, name: target)
+        if target.shared_calls:  # refuse what a shared process would
+            self.channel.loop_thread = self.main_thread
+        _execute.run_job(self, lambda module, name: target)
         self.channel.drain()  # until its streams have ended
         deadline = real_time() + _LINGER
         for thread in self.threads.started[1:]:
@@ -227,6 +227,9 @@ class Worker(Context):
         thread = threading.Thread(target=function, args=args, daemon=True)
         self.threads.internal.add(thread)
         thread.start()
+
+    def download_directory(self) -> str:
+        return os.path.dirname(str(self.fields["working_dir"]))
 
     def map_items(
         self, target: Target[..., Any], items: Iterator[tuple[Any, ...]]

@@ -8,6 +8,7 @@ import sys
 import urllib.parse
 from collections.abc import Iterator
 from contextlib import contextmanager
+from typing import Any
 
 from django import db
 from django.core.exceptions import ImproperlyConfigured
@@ -20,6 +21,7 @@ _ADVICE = (
 )
 
 _inherited: list[object] = []  # connections of the parent process, which must never be closed here
+_shared_calls = 0  # the calls that are running in this process, with share_process
 
 
 def manage() -> None:
@@ -34,20 +36,49 @@ def manage() -> None:
 @contextmanager
 def _request() -> Iterator[None]:
     # Not request_started and request_finished, whose other receivers expect an HTTP request.
-    _clean_up()
+    global _shared_calls
+    if not _context.active() or not _context.execution().job.shared_calls:
+        _clean_up()
+        try:
+            yield
+        finally:
+            _clean_up()
+        return
+    _clean_up_shared()
+    _shared_calls += 1
     try:
         yield
     finally:
-        _clean_up()
+        _shared_calls -= 1
+        _clean_up_shared()
 
 
 def _clean_up() -> None:
     _clean_up_thread()
-    # The thread in which a coroutine's queries run.
+    if executor := _query_executor():
+        executor.submit(_clean_up_thread).result()
+
+
+def _clean_up_shared() -> None:
+    """Cleans up before the next query. Calls that are running keep their connection if it works."""
+    if executor := _query_executor():
+        executor.submit(_close_broken if _shared_calls else _clean_up_thread)
+
+
+def _query_executor() -> Any:
+    """Returns the executor in which a coroutine's queries run, if it has been used."""
     sync_to_async = getattr(sys.modules.get("asgiref.sync"), "SyncToAsync", None)
     executor = getattr(sync_to_async, "single_thread_executor", None)
-    if executor is not None and any(thread.is_alive() for thread in executor._threads):
-        executor.submit(_clean_up_thread).result()
+    is_used = executor is not None and any(thread.is_alive() for thread in executor._threads)
+    return executor if is_used else None
+
+
+def _close_broken() -> None:
+    for connection in db.connections.all(initialized_only=True):
+        if connection.errors_occurred and connection.connection is not None:
+            connection.errors_occurred = False
+            if not connection.is_usable():
+                connection.close()
 
 
 def _clean_up_thread() -> None:

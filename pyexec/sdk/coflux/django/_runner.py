@@ -35,9 +35,10 @@ class Runner:
         result = _calls.new_result(task, call.envelope.get("id") or current().run_id, shown)
         context = [_api.base.TaskContext(task_result=result)] if task.takes_context else []
         args = [*context, *call.args]
-        is_durable = _context.active() and _context.execution().durable_run
-        if is_durable and inspect.iscoroutinefunction(task.func):
-            return self._await(result, args, call.kwargs)  # in the loop that replay controls
+        job = _context.execution().job if _context.active() else None
+        has_own_loop = job is not None and (job.history is not None or job.shared_calls)
+        if has_own_loop and inspect.iscoroutinefunction(task.func):
+            return self._await(result, args, call.kwargs)  # replay controls it, or calls share it
         with self._running(result):
             # A coroutine's queries run in this thread, whose connections are closed afterwards.
             value = task.call(*args, **call.kwargs)

@@ -1,0 +1,26 @@
+// Package call describes what the leader tells a Python process about its call.
+package call
+
+// Details holds the fields of an assignment that reach the process unchanged. The codec names are
+// those of wire.Assign, and the JSON names those of sdk/coflux/_runtime/_job.py. An older leader omits
+// the fields that it does not know, and an older agent ignores them.
+type Details struct {
+	// Items is the number of sequential calls of the target that the execution makes, or 0 for a
+	// regular call. If it is set, the arguments are a list of each call's arguments, followed by the
+	// SDK's extra arguments.
+	Items int `codec:"it,omitempty" json:"items,omitempty"`
+	// ItemProgress is a scheduler.ItemProgress. It is set for a batch of a strict run.
+	ItemProgress string `codec:"ip,omitempty" json:"item_progress,omitempty"`
+	// Key is the idempotency key. KeysByIndex indicates that the keys of a batch's items do not
+	// depend on their arguments.
+	Key         string `codec:"ik,omitempty" json:"key,omitempty"`
+	KeysByIndex bool   `codec:"ix,omitempty" json:"keys_by_index,omitempty"`
+	// Memo indicates that identical calls in the run share one result by default.
+	Memo bool `codec:"mo,omitempty" json:"memo,omitempty"`
+	// Layouts allows the execution to write values with layouts (state.Layout).
+	Layouts bool `codec:"ly,omitempty" json:"layouts,omitempty"`
+	// ScheduledAt is the time for which the run was scheduled, in Unix milliseconds, or 0. Zone is
+	// the time zone of its schedule, or "" for UTC.
+	ScheduledAt int64  `codec:"sa,omitempty" json:"scheduled_at,omitempty"`
+	Zone        string `codec:"z,omitempty" json:"zone,omitempty"`
+}

@@ -1,0 +1,105 @@
+"""RetryAfter: the exception with which a function chooses the delay of its next attempt."""
+
+from __future__ import annotations
+
+import math
+import re
+from datetime import datetime, timedelta, timezone
+from typing import TYPE_CHECKING, Any
+
+from coflux import _context
+from coflux._errors import CofluxError, ExecutionError
+from coflux._options import milliseconds
+
+if TYPE_CHECKING:
+    from coflux._options import Duration
+    from coflux._target import Target
+
+_MAX_SECONDS = 100 * 365 * 24 * 3600
+
+
+class RetryAfter(CofluxError):
+    """Raise it to fail this attempt, and to start the next one after a delay.
+
+    The attempt counts toward `retries`, without which the call fails. `Retries(when=...)` does not
+    apply to it. The attribute seconds is the delay, or None.
+
+    delay: seconds, a duration such as "2m", a datetime, or the value of a Retry-After header. A naive
+        datetime is in local time. With None, as for a missing header, the usual backoff applies.
+    pause: the name of one of the function's rate limits, as written in `rate=`. No call that has
+        this limit starts during the delay, on any node.
+    """
+
+    def __init__(self, delay: Duration | datetime | None, *, pause: str | None = None) -> None:
+        if pause is not None and not isinstance(pause, str):
+            raise TypeError(f"RetryAfter: pause must be the name of a rate limit, not {pause!r}")
+        self.seconds = None if delay is None else min(max(_seconds(delay), 0.0), _MAX_SECONDS)
+        self.pause = pause
+        super().__init__(self.seconds)
+
+    def __str__(self) -> str:
+        return "retry later" if self.seconds is None else f"retry after {self.seconds:g} s"
+
+
+def _seconds(delay: Duration | datetime) -> float:
+    if isinstance(delay, bytes):
+        delay = delay.decode("latin-1")
+    if isinstance(delay, str):
+        delay = _parse(delay.strip())
+    if isinstance(delay, datetime):
+        return round(delay.timestamp() - _context.clock().time(), 3)
+    if isinstance(delay, timedelta):
+        return delay.total_seconds()
+    if isinstance(delay, bool) or not isinstance(delay, (int, float)) or delay != delay:
+        raise TypeError(f"RetryAfter needs seconds, a duration or a datetime, not {delay!r}")
+    return float(min(delay, _MAX_SECONDS))
+
+
+def _parse(text: str) -> float | datetime:
+    if re.fullmatch(r"-?[0-9]+(\.[0-9]*)?", text):
+        return float(text)
+    try:
+        return milliseconds("delay", text) / 1000
+    except (TypeError, ValueError):
+        pass
+    from email.utils import parsedate_to_datetime
+
+    try:
+        date = parsedate_to_datetime(text)
+    except ValueError:
+        raise ValueError(
+            f'RetryAfter cannot read {text!r}: use seconds, a duration such as "2m", or an HTTP date'
+        ) from None
+    return date if date.tzinfo else date.replace(tzinfo=timezone.utc)  # HTTP dates are in UTC
+
+
+def read(exc: BaseException, target: Target[..., Any]) -> dict[str, object] | None:
+    """Returns the scheduler.RetryAfter for an exception, or None if it is not one.
+
+    One that has come from another call was meant for that call.
+    """
+    request = _find(exc)
+    if request is None:
+        return None
+    names = [name for name, bound in target.shared if "rate" in bound]
+    if request.pause is not None and request.pause not in names and _context.active():
+        _context.execution().warn_once(
+            f"RetryAfter has paused nothing, because {target.name} has no rate limit named"
+            f" {request.pause!r}. "
+            + (f"Use {' or '.join(map(repr, names))}" if names else "Declare it with rate=")
+        )
+    delay = None if request.seconds is None else math.ceil(request.seconds * 1000)
+    return {"delay_ms": delay, "pause": request.pause if request.pause in names else ""}
+
+
+def _find(exc: BaseException) -> RetryAfter | None:
+    """Returns the exception itself, or the longest request in the group of a TaskGroup."""
+    if isinstance(exc, ExecutionError):
+        return None
+    if isinstance(exc, RetryAfter):
+        return exc
+    parts = getattr(exc, "exceptions", ()) if type(exc).__name__.endswith("ExceptionGroup") else ()
+    requests = [request for part in parts if (request := _find(part)) is not None]
+    if not requests or len(requests) < len(parts):
+        return None
+    return max(requests, key=lambda request: request.seconds or 0)

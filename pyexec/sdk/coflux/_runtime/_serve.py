@@ -1,0 +1,33 @@
+"""python -m coflux execute: the life of an executor, which runs calls in sequence or concurrently."""
+
+from __future__ import annotations
+
+import os
+
+from coflux import _context, _errors
+from coflux._channel import Channel
+from coflux._runtime import _execute, _interrupt, _missing_paths, _shutdown, _version_guard
+
+
+def main() -> int:
+    """The entry point of an executor that was not forked."""
+    _missing_paths.install()
+    _version_guard.install()
+    _interrupt.install()
+    return serve(Channel.from_environment())
+
+
+def serve(channel: Channel) -> int:
+    """Runs executions and exits the process. Returns an exit status if none was received."""
+    try:
+        code = _execute.run(channel)
+    except _errors.Interrupted:  # while the outcome was being sent
+        os._exit(1)
+    if code == _execute.SHARED:
+        from coflux._runtime import _shared_process
+
+        _shared_process.serve(channel)
+    elif code is not None:
+        return code
+    _shutdown.exit_process(_context.entered())
+    return 0

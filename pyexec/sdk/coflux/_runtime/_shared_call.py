@@ -1,0 +1,225 @@
+"""One call in a shared process: an asyncio task with its own context. See _shared_process.py."""
+
+from __future__ import annotations
+
+import asyncio
+import inspect
+import os
+import threading
+from collections.abc import Callable, Mapping
+from concurrent.futures import Future
+from contextlib import ExitStack
+from contextvars import copy_context
+from typing import TYPE_CHECKING, Any, NoReturn
+
+from coflux import _context, _errors, _handles
+from coflux._channel import flush_real_streams
+from coflux._runtime import _execute, _open_files, _output, _unwind
+from coflux._runtime._execution import Context
+from coflux._runtime._guest_channel import GuestChannel
+from coflux._runtime._job import Job
+from coflux._target import Target
+
+if TYPE_CHECKING:
+    from coflux._messages import Key, Outcome
+
+EXIT = b'{"method":"exit","params":{}}\n'
+
+_NO_HISTORY = (
+    "{} has share_process. Do this in the workflow, or use asyncio.sleep() and datetime.now()"
+)
+_NOT_STRICT = (
+    "{} has share_process, so a strict run cannot replay its calls, questions, events or state. Use"
+    " them in the workflow, or remove the option"
+)
+# The requests on which no replay depends.
+_UNRECORDED = {
+    "flush", "label", "workspace", "keep_limits", "suspend",
+    "upload_blob", "download_blob", "persist_asset", "get_asset",
+}  # fmt: skip
+
+
+class CallChannel(GuestChannel):
+    def unwind(self) -> NoReturn:
+        raise asyncio.CancelledError if _context.in_event_loop() else _errors.Interrupted
+
+
+class SharedCall(Context):
+    """send writes lines to the node."""
+
+    channel: CallChannel
+    owns_directory = False
+    task: asyncio.Task[None] | None = None
+    _outputs: dict[_output.Output, _output.Output] | None = None
+    _is_started = False
+    was_interrupted = False  # by a signal, because it has blocked the loop
+
+    def __init__(
+        self, job: Job, target: Target[..., Any], address: bytes, send: Callable[[bytes], None]
+    ) -> None:
+        super().__init__(CallChannel(self._write), job)
+        self.target, self._address, self._send = target, address, send
+        self._last_lines: list[bytes] | None = None  # collects them, for a single write
+        self.channel.loop_thread = self.main_thread = threading.main_thread().ident or 0
+        self.work_items: set[Future[Any]] = set()  # unfinished, in the loop's default executor
+        if job.history is not None:
+            self.no_history_reason, self.reports_key_use = _NO_HISTORY.format(target.name), True
+
+    def _write(self, line: bytes) -> None:
+        if self._last_lines is None:
+            self._send(self._address + line)
+        else:
+            self._last_lines.append(self._address + line)
+
+    async def run(self, finish: Callable[[SharedCall], list[int]]) -> None:
+        """Calls the function, and sends its outcome. finish returns the resources to report."""
+        failure: BaseException | None = None
+        self._is_started = True
+        try:
+            self.channel.raise_if_killed()
+            result = self.serialize(await self._call(), f"{self.target.name}() returned")
+            _handles.warn_if_only_tested(self)
+            for submission in list(self._submissions.values()):
+                await submission.wait_for_reply()
+            self.settle()
+        except BaseException as exc:
+            if os.getpid() != self.channel.pid:
+                os._exit(1)  # a child that user code has forked
+            failure = exc
+        await self._join_work_items()
+        self._last_lines = []
+        try:
+            self._flush()
+            used = finish(self)
+            if self.channel.killed:
+                _unwind.log_cleanup_error(failure)
+            elif failure is None:
+                _execute.send_result(self, result, {"used": used}, 0)
+            else:
+                _execute.send_error(self, failure, self.target, used)
+        finally:
+            self.finished = True
+            self.channel.end(killed=False)
+            self._send(b"".join([*self._last_lines, self._address, EXIT]))
+            self._last_lines = None
+
+    async def _call(self) -> Any:
+        target, value = self.target, None
+        if any(argument and argument.get("references") for argument in self.job.arguments or ()):
+            arguments = await asyncio.to_thread(_execute.read_arguments, self, target)  # files
+        else:
+            arguments = _execute.read_arguments(self, target)
+        _execute.run_stages(self, target, arguments)
+        args, kwargs = target.parameters.unpack(target.name, arguments)
+        try:
+            with ExitStack() as stack:
+                for hook in _context.call_hooks:
+                    stack.enter_context(hook())
+                value = target.fn(*args, **kwargs)
+                if inspect.isawaitable(value):
+                    value = await value
+        except BaseException as exc:
+            if not _execute.is_return(self, exc):
+                raise
+            value = None
+        else:
+            if self.next_arguments is not None:
+                raise _execute.caught_continuation(target)
+        if os.getpid() != self.channel.pid:
+            os._exit(0)
+        return value
+
+    async def _join_work_items(self) -> None:
+        """Waits for the call's threads, as asyncio.run does. A retry must not overlap with them."""
+        while pending := [item for item in list(self.work_items) if not item.done()]:
+            try:
+                await asyncio.wait([asyncio.wrap_future(item) for item in pending])
+            except asyncio.CancelledError:
+                pass  # they cannot be cancelled
+
+    def _flush(self) -> None:
+        _open_files.flush()
+        for output in (self._outputs or {}).values():
+            output.finish()
+        flush_real_streams()
+
+    def stop(self) -> None:
+        """Refuses all further requests. It may be called on any thread, and before cancel_task()."""
+        self.channel.end(killed=True)
+
+    def cancel_task(self) -> None:
+        if self.task is not None and self._is_started:  # otherwise run() would never begin
+            self.task.cancel()
+
+    def output_for(self, stream: _output.Output) -> _output.Output:
+        """Returns the call's own version of sys.stdout or sys.stderr."""
+        outputs = self._outputs = self._outputs or {}
+        if stream not in outputs:
+            outputs[stream] = stream.copy_for(self)
+        return outputs[stream]
+
+    # Methods that behave differently than in an execution with its own process.
+
+    def exit(self) -> NoReturn:
+        self.stop()
+        self.channel.unwind()
+
+    def start_thread(self, function: Callable[..., object], *args: object) -> None:
+        super().start_thread(copy_context().run, function, *args)
+
+    def download_directory(self) -> str:
+        path = os.path.join(self.directory, "files")  # it is removed after the call
+        os.makedirs(path, 0o700, exist_ok=True)
+        return path
+
+    def default_directory(self, function: str) -> NoReturn:
+        raise RuntimeError(
+            f"{function} needs at= in a function with share_process, whose calls share their"
+            " working directory. Use one from tempfile.TemporaryDirectory()"
+        )
+
+    async def outcome(self, key: Key, timeout_ms: int | None, wait: Any = None) -> Outcome | None:
+        outcome = await super().outcome(key, timeout_ms, wait)
+        if outcome is None:  # it has been suspended, and must not see a timeout
+            self.exit()
+        return outcome
+
+    def start(self, method: str, params: Mapping[str, object]) -> int:
+        if self.finished:
+            raise RuntimeError(
+                f"the call of {self.target.name} that started this asyncio task or thread has"
+                " finished: wait for it before the function returns"
+            )
+        if self.channel.killed and method not in ("select", "cancel"):
+            self.warn_once(_unwind.describe_refusal(self))
+        if (history := self.job.history) and history.get("strict") and method not in _UNRECORDED:
+            raise RuntimeError(_NOT_STRICT.format(self.target.name))
+        return super().start(method, params)
+
+
+class NoCall(Context):
+    """The context of a thread that has not inherited that of a call. It can only log."""
+
+    finished = True
+
+    def __init__(self) -> None:
+        super().__init__(CallChannel(self._refuse), Job({"execution_id": ""}))
+        del self.execution_id, self.checkpoints, self.checkpoints_read  # see __getattr__
+
+    def _refuse(self, *args: object) -> NoReturn:
+        raise RuntimeError(
+            "with share_process, a thread must be told which call it belongs to. Start it with"
+            " asyncio.to_thread(), or run its function with contextvars.copy_context().run"
+        )
+
+    def start(self, method: str, params: Mapping[str, object]) -> NoReturn:
+        self._refuse()
+
+    def notify(self, method: str, params: Mapping[str, object]) -> NoReturn:
+        self._refuse()
+
+    def require_own_step(self) -> NoReturn:
+        self._refuse()
+
+    def __getattr__(self, name: str) -> NoReturn:
+        self._refuse()

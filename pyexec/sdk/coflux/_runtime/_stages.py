@@ -1,0 +1,79 @@
+"""What a target's options add to its calls. An ordinary task has no stages, and tests for none."""
+
+from __future__ import annotations
+
+from coflux import _context, _target
+
+TYPE_CHECKING = False
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+    from typing import Any, TypeAlias
+
+    from coflux._context import Context
+
+    Target: TypeAlias = _target.Target[..., Any]
+    # Runs just before the function, and receives its arguments.
+    Stage: TypeAlias = Callable[[Context, Target, list[Any]], None]
+
+composed: dict[Target, tuple[Stage, ...]] = {}
+
+
+def compose_all() -> None:
+    """Composes the stages of the imported targets. A fork server does this before it forks."""
+    composed.update((target, compose(target)) for target in _target.importable())
+
+
+def compose(target: Target) -> tuple[Stage, ...]:
+    is_workflow = target.kind == "workflow"
+    stages: list[tuple[object, Stage]] = [
+        (target.options.streams is not None, _set_streams),
+        (is_workflow, _mark_workflow),
+        (target.once, _claim_key),
+        (target.keep_limits is not None, _keep_limits),
+        (is_workflow, _begin_cleanup),
+    ]
+    return tuple(stage for applies, stage in stages if applies)
+
+
+def _set_streams(context: Context, target: Target, arguments: list[Any]) -> None:
+    assert target.options.streams is not None
+    context.streams = context.job.streams or target.options.streams.wire()
+
+
+def _mark_workflow(context: Context, target: Target, arguments: list[Any]) -> None:
+    context.is_workflow, context.workflow = True, None if context.job.look else target
+
+
+def _claim_key(context: Context, target: Target, arguments: list[Any]) -> None:
+    if not context.job.look and not context.job.items:
+        from coflux import _once
+
+        _once.claim(context, target, arguments)
+
+
+def _keep_limits(context: Context, target: Target, arguments: list[Any]) -> None:
+    if not context.job.look:
+        context.request("keep_limits", {"keep": target.keep_limits})
+
+
+def _begin_cleanup(context: Context, target: Target, arguments: list[Any]) -> None:
+    if (cleanup_ms := target.cleanup_ms or context.job.cleanup_ms) and not context.job.look:
+        from coflux._runtime import _cleanup_watcher
+
+        _cleanup_watcher.begin(context, cleanup_ms, context.job)
+
+
+def wrap(context: Context, target: Target, arguments: list[Any]) -> tuple[Any, ...]:
+    """Returns a function and its arguments that make a call, a batch of calls or a trigger poll."""
+    if context.job.look:
+        from coflux._runtime import _poll
+
+        return _poll.run, context, target
+    if context.job.items:
+        from coflux._runtime import _batch
+
+        return _batch.run, context, target, *arguments
+    call = (_target.run, target.fn, *target.parameters.unpack(target.name, arguments))
+    hooked: tuple[Any, ...] = (_context.with_hooks, *call) if _context.call_hooks else call
+    return hooked if context.cleanup is None else (context.cleanup.run, *hooked)

@@ -1,0 +1,218 @@
+package pyexec
+
+import (
+	"bytes"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/coflux-mesh/coflux/pyexec/confine"
+	"github.com/coflux-mesh/coflux/pyexec/stack"
+	"github.com/coflux-mesh/coflux/pyexec/supervisor"
+)
+
+// sharedProcess is a process that runs the calls of a target with share_process concurrently
+// (sdk/coflux/_runtime/_shared_process.py). It is in Pool.shared while it has calls, and in
+// Pool.reusable otherwise. The pool's mu guards its fields.
+type sharedProcess struct {
+	*executor
+	calls   map[string]*sharedCall // by execution ID
+	started int                    // the number of calls that it has received
+	leases  map[time.Duration]int  // the number of calls with each lease extension
+	lease   time.Duration          // the extension that the supervisor has; -1 before the first
+	overdue int                    // calls that have outlasted their grace period
+	served  bool                   // a call has ended in it
+	retired bool                   // it takes no more calls
+	fenced  bool                   // it was killed because the lease of a call has expired
+	exited  bool
+}
+
+// callsPerSharedProcess is the number of calls after which a shared process is replaced.
+const callsPerSharedProcess = 1_000_000
+
+// processAddress is the address of the messages that are about the process itself.
+const processAddress = "-"
+
+// joinShared starts x in the fullest process that has room for it, so that the others can empty. It
+// reports whether there was one. p.mu must be held.
+func (p *Pool) joinShared(x *execution) bool {
+	var fullest *sharedProcess
+	for _, s := range p.shared {
+		if s.history.kind == x.kind && !s.retired && len(s.calls) < x.kind.concurrent && (fullest == nil || len(s.calls) > len(fullest.calls)) {
+			fullest = s
+		}
+	}
+	if fullest != nil {
+		fullest.start(x)
+	}
+	return fullest != nil
+}
+
+// openShared starts x in a new or idle process. p.mu must be held.
+func (p *Pool) openShared(e *executor, x *execution) {
+	e.mu.Lock()
+	if e.timer != nil {
+		e.timer.Stop()
+	}
+	if e.guests == nil {
+		e.guests = &sharedProcess{executor: e, calls: map[string]*sharedCall{}, leases: map[time.Duration]int{}, lease: -1, exited: e.dead}
+		e.history.kind, e.history.firstCallAt = x.kind, time.Now()
+		e.replies.send([]byte(`{"method":"share","params":{}}` + "\n"))
+		if x.limits.Memory > 0 {
+			p.wg.Go(func() { e.confine(x) })
+		}
+	}
+	s := e.guests
+	e.mu.Unlock()
+	p.shared = append(p.shared, s)
+	s.start(x)
+}
+
+// start adds a call. The pool's mu must be held.
+func (s *sharedProcess) start(x *execution) {
+	p := s.pool
+	s.started++
+	s.retired = s.retired || s.exited || s.started == x.kind.maxCalls || time.Since(s.history.firstCallAt) > maxProcessAge
+	c := &sharedCall{process: s, number: s.started}
+	name := p.area.unguessableName(fmt.Sprintf("%s-%d-values", s.name, c.number))
+	e := &executor{server: s.server, work: s.work, temp: s.temp, valuesDir: filepath.Join(p.area.dir, name), host: s}
+	c.guest = newGuest(x, e, c.send)
+	e.proc, e.replies.jobSink = c, c.sendJob
+	e.tryReuse = func(*execution, leftovers) bool { return true } // its exit follows its result
+	s.calls[x.job.ExecutionID], p.running[x] = c, e
+	s.countLease(0, 1)
+	p.wg.Go(func() {
+		stack.Grow()
+		e.assign(x)
+		if !c.isSent.Load() {
+			c.withdraw()
+		}
+	})
+}
+
+// countLease changes the number of calls with a lease extension. The process has the shortest lease
+// of its calls, because only killing it stops a call for certain. The pool's mu must be held.
+func (s *sharedProcess) countLease(extension time.Duration, n int) {
+	if s.leases[extension] += n; s.leases[extension] == 0 {
+		delete(s.leases, extension)
+	}
+	if len(s.leases) == 0 {
+		return
+	}
+	if shortest := slices.Min(slices.Collect(maps.Keys(s.leases))); shortest != s.lease {
+		s.lease = shortest
+		s.proc.Lease(shortest)
+	}
+}
+
+// receive handles a protocol line.
+func (s *sharedProcess) receive(line []byte) {
+	address, line, _ := bytes.Cut(line, []byte(" "))
+	s.pool.mu.Lock()
+	c := s.calls[string(address)]
+	s.retired = s.retired || string(address) == processAddress // its only message
+	s.pool.mu.Unlock()
+	if c != nil && c.receive(line) && s.remove(c, true) {
+		c.end(c.execution.outcome(supervisor.ExitStatus{}))
+	}
+}
+
+// remove takes a call out of the process, and reports whether it was still there.
+func (s *sharedProcess) remove(c *sharedCall, hasRun bool) bool {
+	p := s.pool
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if s.calls[c.execution.job.ExecutionID] != c {
+		return false
+	}
+	delete(s.calls, c.execution.job.ExecutionID)
+	c.isRemoved.Store(true)
+	s.countLease(c.extension, -1)
+	if s.served = s.served || hasRun; c.isOverdue {
+		s.overdue--
+	}
+	if c.graceTimer != nil {
+		c.graceTimer.Stop()
+	}
+	if len(s.calls) > 0 {
+		s.killIfOverdue()
+		return true
+	}
+	p.shared = slices.DeleteFunc(p.shared, func(other *sharedProcess) bool { return other == s })
+	if s.retired {
+		s.closeInput()
+	} else {
+		p.addIdle(s.executor, p.idleTimeout)
+	}
+	return true
+}
+
+// killIfOverdue kills the process if it has only calls that refuse to end. The pool's mu must be held.
+func (s *sharedProcess) killIfOverdue() {
+	if s.overdue == len(s.calls) {
+		s.kill()
+	}
+}
+
+// onExit ends the calls of a process that has exited. It had read the given number of bytes.
+func (s *sharedProcess) onExit(status supervisor.ExitStatus, read int) {
+	s.pool.mu.Lock()
+	s.exited, s.retired = true, true
+	status.Fenced = status.Fenced || s.fenced
+	served, calls := s.served, slices.Collect(maps.Values(s.calls))
+	calls = slices.DeleteFunc(calls, func(c *sharedCall) bool { return !c.isSent.Load() }) // start withdraws those
+	s.pool.mu.Unlock()
+	for _, c := range calls {
+		x := c.execution
+		if served && c.offset >= read && !status.Fenced && !x.timedOut.Load() {
+			c.withdraw() // the process exited before the call began
+		} else if s.remove(c, false) {
+			x.logIfNotUnwound(status)
+			result := x.outcome(status)
+			if result.Error != nil && len(calls) > 1 {
+				result.Error.Message += fmt.Sprintf(". It was shared by %d calls, any of which may be the cause. Each gets its own process if it is retried", len(calls))
+			}
+			c.end(result)
+		}
+	}
+}
+
+// sharedOutputPrefix marks output that cannot be attributed to a call.
+const sharedOutputPrefix = "[shared process] "
+
+// oldest returns the execution that logs the output of the process itself, or nil.
+func (s *sharedProcess) oldest() *execution {
+	s.pool.mu.Lock()
+	defer s.pool.mu.Unlock()
+	var oldest *sharedCall
+	for _, c := range s.calls {
+		if c.isSent.Load() && !c.isStopping && (oldest == nil || c.number < oldest.number) {
+			oldest = c
+		}
+	}
+	if oldest == nil {
+		return nil
+	}
+	return oldest.execution
+}
+
+// warnIfFilesAreLeft replaces a process whose working directory has files. x.mu must be held.
+func (s *sharedProcess) warnIfFilesAreLeft(x *execution) {
+	if s.work.isCleanSince(s.history.firstCallAt) {
+		return
+	}
+	var leftover leftoverFiles
+	_ = confine.AsOwner(s.work.path, func() error {
+		leftover = findLeftoverFiles(s.work.path, map[string]bool{})
+		return nil
+	})
+	if leftover.count == 0 {
+		return
+	}
+	s.pool.mu.Lock()
+	s.retired = true
+	s.pool.mu.Unlock()
+	x.host.WarnOnce("calls of " + x.job.Target + " have written to their working directory. With share_process they share it, and can overwrite each other's files: use tempfile.TemporaryDirectory()")
+}

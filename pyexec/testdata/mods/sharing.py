@@ -1,0 +1,165 @@
+import asyncio
+import contextvars
+import logging
+import os
+import subprocess
+import sys
+import threading
+import time
+
+import coflux
+from coflux import task
+
+note = contextvars.ContextVar("note", default="unset")
+note.set("imported")
+actions = {}
+
+
+def action(function):
+    actions[function.__name__] = function
+    return function
+
+
+@task(share_process=4)
+async def act(name, *args):
+    return await actions[name](*args)
+
+
+@task()
+def double(n):
+    return 2 * n
+
+
+@action
+async def hold(path):
+    """Prints its ID in two parts, around a wait for the removal of a file."""
+    seen = note.get()
+    note.set(coflux.current().step)
+    print("ready", os.getpid())
+    print("step", end="")
+    try:
+        while os.path.exists(path):
+            await asyncio.sleep(0.005)
+    except asyncio.CancelledError:
+        await asyncio.sleep(0)
+        print(" cancelled")
+        raise
+    await asyncio.to_thread(print, "", note.get())
+    logging.getLogger().warning("done")
+    return seen
+
+
+@action
+async def pid():
+    return os.getpid()
+
+
+@action
+async def fail():
+    raise ValueError("no")
+
+
+@action
+async def leave(code):
+    sys.exit(code)
+
+
+@action
+async def leave_from_task():
+    await asyncio.gather(leave(3))
+
+
+@action
+async def crash():
+    os._exit(7)
+
+
+@action
+async def ignore_cancellation():
+    print("ready", os.getpid())
+    while True:
+        try:
+            await asyncio.sleep(60)
+        except asyncio.CancelledError:
+            pass
+
+
+@action
+async def block():
+    print("ready", os.getpid())
+    try:
+        time.sleep(60)  # the blocking line
+    finally:
+        print("unwound")
+
+
+@action
+async def work_in_thread(path):
+    def work():
+        print("ready", os.getpid())
+        while os.path.exists(path):
+            time.sleep(0.005)
+        print("thread ended")
+
+    await asyncio.to_thread(work)
+
+
+@action
+async def call():
+    mapped = await asyncio.to_thread(lambda: double(2))
+    return [await double.submit(1), mapped, await act("pid") > 0]
+
+
+@action
+async def call_and_block():
+    return double(1)
+
+
+@action
+async def call_from_plain_thread():
+    errors = []
+
+    def work():
+        for attempt in (lambda: double(1), coflux.current, lambda: coflux.Checkpoint("c").set(1)):
+            try:
+                attempt()
+            except RuntimeError as exc:
+                errors.append("to_thread" in str(exc))
+        print("from a thread")
+
+    thread = threading.Thread(target=work)
+    thread.start()
+    await asyncio.to_thread(thread.join)
+    return errors
+
+
+@action
+async def run_program():
+    await asyncio.to_thread(subprocess.run, ["echo", "from a program"])
+
+
+@action
+async def write_file():
+    with open("out.txt", "w") as out:
+        out.write("x")
+    return os.getpid()
+
+
+@action
+async def change_directory():
+    os.chdir("/")
+
+
+@action
+async def collect_files():
+    coflux.asset()
+
+
+@action
+async def write_stream():
+    return coflux.stream(n for n in range(3))
+
+
+@action
+async def read_clock():
+    return str(coflux.now())
