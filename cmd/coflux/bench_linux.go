@@ -34,6 +34,12 @@ and needs that library, NumPy and cloudpickle:
   w10  pipeline    five steps over 200 MB
   w11  broadcast   a client passes 200 MB to 40 calls
 
+These also run only on request, and use share_process=200:
+
+  w1-shared to w4-shared  the first four workloads
+  w12                     1,000 calls that each wait 5 s for a server, with the default slots
+  w12-growth              the memory and cost of 2,500, 5,000 and 10,000 such calls in flight
+
 Without --host, the command starts N nodes on this machine, as dev does, with 8 slots in total.
 It then also shows what one call costs the nodes and their Python processes: CPU time, page
 faults, read and write system calls, and Raft commits. Python process startup, fork and fdatasync

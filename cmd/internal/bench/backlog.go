@@ -77,8 +77,8 @@ func (b *Bench) backlog(ctx context.Context, w backlogSpec) ([]Result, error) {
 type pair struct{ hello, burst Result }
 
 func (b *Bench) measurePair(ctx context.Context) (p pair, err error) {
-	if p.hello, err = b.hello(ctx, false); err == nil {
-		p.burst, err = b.burst(ctx, false)
+	if p.hello, err = b.hello(ctx, ""); err == nil {
+		p.burst, err = b.burst(ctx, "")
 	}
 	return p, err
 }

@@ -3,6 +3,7 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	_ "embed" // for Source
 	"encoding/json"
@@ -37,7 +38,7 @@ func WriteModule(dir string) error {
 // The names of the default workloads and of all workloads, in the order in which they run.
 var (
 	defaultWorkloads = []string{"w1", "w2", "w2-reused", "w3", "w3-reused", "w4", "w7", "w8", "w5"}
-	allWorkloads     = append([]string{"w1", "w1-reused", "w2", "w2-reused", "w3", "w3-reused", "w3-5000", "w3-10000", "w3-reused-10000", "w4", "w4-reused", "w6", "w6-limit", "w6-keys", "w7", "w8", "w5"}, largeWorkloads...)
+	allWorkloads     = slices.Concat([]string{"w1", "w1-reused", "w2", "w2-reused", "w3", "w3-reused", "w3-5000", "w3-10000", "w3-reused-10000", "w4", "w4-reused", "w6", "w6-limit", "w6-keys", "w7", "w8", "w5"}, largeWorkloads, sharedWorkloads)
 )
 
 // Workloads validates names and returns them in the order in which they run. If names is empty, it
@@ -72,6 +73,8 @@ type Bench struct {
 	Queued    int              // number of unrunnable runs for w6
 	Control   *Bench           // control mesh without the queued runs, or nil
 	Progress  func(string)
+
+	module string // "" for Module
 }
 
 // Result is a measurement from one workload. Which fields are set depends on the workload.
@@ -90,29 +93,25 @@ type Result struct {
 
 // Run runs one workload. For w5, see MeasureMemory.
 func (b *Bench) Run(ctx context.Context, name string) ([]Result, error) {
-	switch name {
+	mode := ""
+	if strings.Contains(name, "-reused") {
+		mode = "reused"
+	} else if strings.HasSuffix(name, "-shared") {
+		mode = "shared"
+	}
+	switch strings.Replace(name, "-"+cmp.Or(mode, "reused"), "", 1) {
 	case "w1":
-		return singleResult(b.hello(ctx, false))
-	case "w1-reused":
-		return singleResult(b.hello(ctx, true))
+		return singleResult(b.hello(ctx, mode))
 	case "w2":
-		return singleResult(b.chain(ctx, false))
-	case "w2-reused":
-		return singleResult(b.chain(ctx, true))
+		return singleResult(b.chain(ctx, mode))
 	case "w3":
-		return singleResult(b.fanOut(ctx, false, fanOutTasks))
-	case "w3-reused":
-		return singleResult(b.fanOut(ctx, true, fanOutTasks))
-	case "w3-reused-10000":
-		return singleResult(b.fanOut(ctx, true, 10_000))
+		return singleResult(b.fanOut(ctx, mode, fanOutTasks))
 	case "w3-5000":
-		return singleResult(b.fanOut(ctx, false, 5000))
+		return singleResult(b.fanOut(ctx, mode, 5000))
 	case "w3-10000":
-		return singleResult(b.fanOut(ctx, false, 10_000))
+		return singleResult(b.fanOut(ctx, mode, 10_000))
 	case "w4":
-		return singleResult(b.burst(ctx, false))
-	case "w4-reused":
-		return singleResult(b.burst(ctx, true))
+		return singleResult(b.burst(ctx, mode))
 	case "w7":
 		return singleResult(b.parallelMap(ctx))
 	case "w8":
@@ -139,7 +138,7 @@ func (b *Bench) submit(ctx context.Context, c *client.Client, target string, arg
 	if err != nil {
 		return "", err
 	}
-	submitted, err := c.Submit(ctx, client.SubmitRequest{WorkspaceID: b.Workspace, Module: Module, Target: target, Arguments: []string{string(text)}})
+	submitted, err := c.Submit(ctx, client.SubmitRequest{WorkspaceID: b.Workspace, Module: cmp.Or(b.module, Module), Target: target, Arguments: []string{string(text)}})
 	if err != nil {
 		return "", fmt.Errorf("submit %s: %w", target, err)
 	}

@@ -138,7 +138,7 @@ func (o *Runner) Compare(ctx context.Context, dir string) ([]Comparison, error) 
 	if names, err = Workloads(names); err != nil {
 		return nil, err
 	}
-	names, large := splitLarge(names)
+	names, isolated := splitIsolated(names)
 	args := []string{"bench", "-o", "json", "--nodes", strconv.Itoa(o.Nodes), "--workload", strings.Join(names, ",")}
 	if o.Python != "" {
 		args = append(args, "--python", o.Python)
@@ -149,8 +149,8 @@ func (o *Runner) Compare(ctx context.Context, dir string) ([]Comparison, error) 
 				return nil, err
 			}
 		}
-		largeResults, err := o.measureLarge(ctx, program, large)
-		return append(results, largeResults...), err
+		isolatedResults, err := o.measureIsolated(ctx, program, isolated)
+		return append(results, isolatedResults...), err
 	}
 	var comparisons []Comparison
 	for round := range compareRounds {

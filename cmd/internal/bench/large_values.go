@@ -34,22 +34,30 @@ var largeMetrics = []Result{
 	{Name: "process peak", Unit: "MB", Description: "the largest memory growth of one process"},
 }
 
-// splitLarge separates the large-value workloads from the others.
-func splitLarge(names []string) (others, large []string) {
+// splitIsolated separates the workloads that need their own mesh from the others.
+func splitIsolated(names []string) (others, isolated []string) {
 	for _, name := range names {
-		if slices.Contains(largeWorkloads, name) {
-			large = append(large, name)
+		if slices.Contains(largeWorkloads, name) || slices.Contains(sharedWorkloads, name) {
+			isolated = append(isolated, name)
 		} else {
 			others = append(others, name)
 		}
 	}
-	return others, large
+	return others, isolated
 }
 
-// measureLarge runs large-value workloads on the nodes of a program, which need not know them. Each
+// measureIsolated runs workloads on the nodes of a program, which need not know them. Each
 // gets a new mesh, so that none finds its values already stored.
-func (o *Runner) measureLarge(ctx context.Context, program string, names []string) (results []Result, err error) {
+func (o *Runner) measureIsolated(ctx context.Context, program string, names []string) (results []Result, err error) {
 	for _, name := range names {
+		if slices.Contains(sharedWorkloads, name) {
+			shared, err := o.measureShared(ctx, program, name)
+			if err != nil {
+				return nil, err
+			}
+			results = append(results, shared...)
+			continue
+		}
 		title := "W" + strings.ReplaceAll(name[1:], "-", " ")
 		o.Progress(title)
 		usage, err := o.runLarge(ctx, program, name)

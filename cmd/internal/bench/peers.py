@@ -10,6 +10,11 @@ parent task, which is the fastest way to use them.
     python peers.py large ROUNDS DIRECTORY [--scale FACTOR] [--workload NAME...]
 
 runs the large-value workloads, w9 to w11, on coflux-node, Ray and Dask.
+
+    pip install arq celery gevent redis                 # and redis-server
+    python peers.py slow ROUNDS DIRECTORY
+
+runs the slow calls of w12 on coflux-node, arq, and Celery with gevent.
 """
 
 import argparse
@@ -27,6 +32,7 @@ from collections.abc import Callable, Iterable, Iterator
 from typing import Any, NamedTuple
 
 import large_values
+import slow_peers
 
 UNITS = ("W1 ms", "W2 ms", "W3 tasks/s", "W4 runs/s")
 LARGE_UNITS = {"CPU": "s", "wall": "s", "written": "MB", "peak": "MB", "process peak": "MB"}
@@ -186,6 +192,7 @@ def main(rounds: int, newest: str, *older: str) -> None:
         row = {
             newest: measure_coflux(newest, 1),
             f"{newest}, reused": measure_coflux(newest, 1, "-reused"),
+            f"{newest}, shared": measure_coflux(newest, 1, "-shared"),
             f"{newest}, 3 nodes": measure_coflux(newest, 3),
             **{directory: measure_coflux(directory, 1) for directory in older},
             **{name: measure_peer(name) for name in PEERS},
@@ -274,11 +281,25 @@ def main_large(arguments: list[str]) -> None:
     print_medians(map(" ".join, LARGE_UNITS.items()), results)
 
 
+def main_slow(rounds: int, directory: str) -> None:
+    bench = [os.path.join(directory, "coflux"), "bench", "-o", "json", "--python", sys.executable]
+    results: dict[str, list[list[float]]] = {}
+    for _ in range(rounds):
+        report = output(*bench, "--workload", "w12")
+        results.setdefault("coflux-node", []).append([row["value"] for row in report["workloads"]])
+        for name in slow_peers.PEERS:
+            row = output(sys.executable, os.path.abspath(slow_peers.__file__), name)
+            results.setdefault(name, []).append(row)
+    print_medians(("W12 s", "in flight", "MiB"), results)
+
+
 if __name__ == "__main__":
     if len(sys.argv) == 2 and sys.argv[1] in PEERS:  # each peer gets a new process
         with contextlib.redirect_stdout(sys.stderr):
             values = PEERS[sys.argv[1]]()
         print(json.dumps(values))
+    elif sys.argv[1:2] == ["slow"]:
+        main_slow(int(sys.argv[2]), sys.argv[3])
     elif sys.argv[1:2] == ["large"]:
         main_large(sys.argv[2:])
     elif sys.argv[1:2] == ["large-peer"]:

@@ -50,8 +50,8 @@ func (o *Runner) NewReport(ctx context.Context, dir string, names []string) (rep
 
 // MeasureRemote measures a running mesh.
 func (o *Runner) MeasureRemote(ctx context.Context, c *client.Client, workspace string, names []string, report *Report) error {
-	if _, large := splitLarge(names); len(large) > 0 {
-		return fmt.Errorf("%s measures the processes of local nodes: omit --host", large[0])
+	if _, isolated := splitIsolated(names); len(isolated) > 0 {
+		return fmt.Errorf("%s needs its own nodes: omit --host", isolated[0])
 	}
 	doc, err := c.Nodes(ctx)
 	if err != nil {
@@ -79,13 +79,13 @@ func (o *Runner) MeasureRemote(ctx context.Context, c *client.Client, workspace 
 
 // MeasureLocal starts nodes, measures them and stops them.
 func (o *Runner) MeasureLocal(ctx context.Context, dir string, names []string, report *Report) error {
-	names, large := splitLarge(names)
+	names, isolated := splitIsolated(names)
 	if len(names) > 0 || o.Trace {
 		if err := o.measureOnOneMesh(ctx, dir, names, report); err != nil {
 			return err
 		}
 	}
-	results, err := o.measureLarge(ctx, "", large)
+	results, err := o.measureIsolated(ctx, "", isolated)
 	report.Results = append(report.Results, results...)
 	return err
 }
@@ -114,11 +114,17 @@ func (o *Runner) measureOnOneMesh(ctx context.Context, dir string, names []strin
 // start starts a mesh to benchmark, using the given program or, if that is empty, this one. The
 // caller must call stop even if start fails.
 func (o *Runner) start(ctx context.Context, program, dir string, report *Report) (b *Bench, stop func() error, err error) {
-	slots := (totalSlots + o.Nodes - 1) / max(o.Nodes, 1)
+	return o.startServing(ctx, program, dir, Module, o.slotsPerNode(), report)
+}
+
+func (o *Runner) slotsPerNode() int { return (totalSlots + o.Nodes - 1) / max(o.Nodes, 1) }
+
+// startServing is like start, for any module in dir.
+func (o *Runner) startServing(ctx context.Context, program, dir, module string, slots int, report *Report) (b *Bench, stop func() error, err error) {
 	report.Slots = slots * o.Nodes
 	start := time.Now()
 	mesh, err := localmesh.Start(localmesh.Config{
-		Program: program, Nodes: o.Nodes, Repos: []string{Module}, Required: []string{Module}, Path: []string{dir}, Python: o.Python, Concurrency: slots,
+		Program: program, Nodes: o.Nodes, Repos: []string{module}, Required: []string{module}, Path: []string{dir}, Python: o.Python, Concurrency: slots,
 		Workspace: o.Workspace, Project: o.Project, DrainTimeout: drainTimeout, Progress: o.Progress,
 	})
 	if err != nil {
@@ -137,7 +143,7 @@ func (o *Runner) start(ctx context.Context, program, dir string, report *Report)
 		return nil, stop, err
 	}
 	report.ReadyMS = float64(time.Since(start).Milliseconds())
-	b = &Bench{Queued: o.Queued, Progress: o.Progress}
+	b = &Bench{module: module, Queued: o.Queued, Progress: o.Progress}
 	if b.Workspace, err = mesh.WorkspaceID(ctx); err != nil {
 		return nil, stop, err
 	}

@@ -18,13 +18,16 @@ const (
 	streamItems                = 50_000
 )
 
-// variant describes a workload with a process for each call, or with reused processes.
+// modeOptions holds the option that each mode adds to the targets of a workload.
+var modeOptions = map[string]string{"reused": "reuse_process=True", "shared": "share_process=200"}
+
+// variant describes a workload with a process for each call, or in one of modeOptions.
 type variant struct{ title, target, note string }
 
 // variantOf returns a variant of the workload with the given number, name and workflow.
-func variantOf(number, name, target string, reused bool) variant {
-	if reused {
-		return variant{number + " reused", target + "_reused", ", with reuse_process=True"}
+func variantOf(number, name, target, mode string) variant {
+	if mode != "" {
+		return variant{number + " " + mode, target + "_" + mode, ", with " + modeOptions[mode]}
 	}
 	return variant{number + " " + name, target, ""}
 }
@@ -48,8 +51,8 @@ func (b *Bench) timeRuns(ctx context.Context, runs, calls int, target string, ar
 
 // hello runs W1: sequential runs of a workflow that calls a task and uses its result, each timed
 // from submission until the client has the result.
-func (b *Bench) hello(ctx context.Context, reused bool) (Result, error) {
-	v := variantOf("W1", "hello", "hello", reused)
+func (b *Bench) hello(ctx context.Context, mode string) (Result, error) {
+	v := variantOf("W1", "hello", "hello", mode)
 	b.logf("%s: %d warm-up runs, %d measured runs", v.title, helloWarmupRuns, helloRuns)
 	if _, _, err := b.timeRuns(ctx, helloWarmupRuns, 2, v.target, "Joe"); err != nil {
 		return Result{}, err
@@ -63,8 +66,8 @@ func (b *Bench) hello(ctx context.Context, reused bool) (Result, error) {
 }
 
 // chain runs W2: a workflow calls a task many times and awaits each call.
-func (b *Bench) chain(ctx context.Context, reused bool) (Result, error) {
-	v := variantOf("W2", "chain", "chain", reused)
+func (b *Bench) chain(ctx context.Context, mode string) (Result, error) {
+	v := variantOf("W2", "chain", "chain", mode)
 	b.logf("%s: %d runs of %d sequential calls", v.title, chainRuns, chainLength)
 	if _, _, err := b.timeRun(ctx, b.Clients[0], v.target, 10); err != nil {
 		return Result{}, err
@@ -78,8 +81,8 @@ func (b *Bench) chain(ctx context.Context, reused bool) (Result, error) {
 }
 
 // fanOut runs W3: a workflow submits many tasks and gathers their results.
-func (b *Bench) fanOut(ctx context.Context, reused bool, n int) (Result, error) {
-	v := variantOf("W3", "fan-out", "fan_out", reused)
+func (b *Bench) fanOut(ctx context.Context, mode string, n int) (Result, error) {
+	v := variantOf("W3", "fan-out", "fan_out", mode)
 	if n != fanOutTasks {
 		v.title += fmt.Sprint(" ", n)
 	}
@@ -124,8 +127,8 @@ func (b *Bench) stream(ctx context.Context) (Result, error) {
 }
 
 // burst runs W4: it submits many runs concurrently through all nodes and waits for all of them.
-func (b *Bench) burst(ctx context.Context, reused bool) (Result, error) {
-	v := variantOf("W4", "burst", "hello", reused)
+func (b *Bench) burst(ctx context.Context, mode string) (Result, error) {
+	v := variantOf("W4", "burst", "hello", mode)
 	b.logf("%s: %d concurrent runs", v.title, burstRuns)
 	runs := make([]string, burstRuns)
 	var submitted, done time.Duration
