@@ -27,7 +27,7 @@ func (m *Mesh) PutFile(ctx context.Context, f *os.File, owner int) (string, int6
 		return "", 0, fmt.Errorf("cannot store a blob: %w", err)
 	}
 	if info.Size() < largeSize {
-		return m.Put(ctx, fromStart(f))
+		return m.putSmallFile(ctx, f)
 	}
 	unlock, err := m.storing.lock(ctx, idOf(info, ""))
 	if err != nil {
@@ -37,6 +37,23 @@ func (m *Mesh) PutFile(ctx context.Context, f *os.File, owner int) (string, int6
 	return m.write(ctx, func(ctx context.Context, replicate replicateFunc) (string, int64, error) {
 		return m.Local.putFile(ctx, f, info, owner, replicate)
 	})
+}
+
+// putSmallFile hashes a file first, because many calls may have the same one. If this node has the
+// blob, it is not written again, and is sent only to the holders that lack it.
+func (m *Mesh) putSmallFile(ctx context.Context, f *os.File) (string, int64, error) {
+	key, size, err := copyChecked(ctx, "", io.Discard, fromStart(f))
+	if err != nil {
+		return "", 0, err
+	}
+	ctx, done := m.Local.asWriter(ctx)
+	defer done()
+	if m.Local.Retain(ctx, key) != nil {
+		return m.Put(ctx, fromStart(f))
+	}
+	err = m.replicate(ctx, source{key: key, size: size, existed: true})
+	m.Local.claim(ctx, key) // again, because the replication may have taken long
+	return key, size, err
 }
 
 func fromStart(f *os.File) io.Reader { return io.NewSectionReader(f, 0, maxOffset) }

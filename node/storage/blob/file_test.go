@@ -233,3 +233,22 @@ func TestReflinkIsIndependentOfItsSource(t *testing.T) {
 		t.Error("the blob has other content")
 	}
 }
+
+// A small file that is stored again is sent only to the holder that has lost it.
+func TestRepeatedSmallFileIsNotSentAgain(t *testing.T) {
+	t.Parallel()
+	m := newMesh(t, 3)
+	store, content := m.store("n0"), []byte("an argument of many calls")
+	first := stat(t, putFile(t, store, offer(t, content), NoAdoption, content))
+	_, file := blobPath(KeyOf(content))
+	must(t, m.stores["n1"].root.Remove(file))
+	m.puts.Store(0)
+	for range 3 {
+		if !os.SameFile(first, stat(t, putFile(t, store, offer(t, content), NoAdoption, content))) {
+			t.Error("the blob was written again")
+		}
+	}
+	if puts, holders := m.puts.Load(), m.nodesWith(KeyOf(content)); puts != 1 || len(holders) != 3 {
+		t.Errorf("the blob was sent %d times, and is on %v", puts, holders)
+	}
+}

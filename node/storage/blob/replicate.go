@@ -16,6 +16,7 @@ type source struct {
 	key     string
 	size    int64    // of a stored blob
 	pending *pending // set instead of size for a large blob that is still being stored
+	existed bool     // this node had the blob already, so the others probably have it too
 }
 
 // awaitSize returns the blob's size once all its content has arrived, or 0 if ctx is done first.
@@ -177,9 +178,10 @@ func (m *Mesh) targets(key string) (live []string, required int) {
 	return live, requiredCopies(len(live), m.Peers.VotersMajority())
 }
 
-// copyTo copies a blob to a node, unless the blob is large and the node has it.
+// copyTo copies a blob to a node, unless the node has it. Only for a large or an existing blob is
+// that worth a request.
 func (m *Mesh) copyTo(ctx context.Context, node string, src source) error {
-	if (src.pending != nil || src.size >= largeSize) && m.Peers.Retain(ctx, node, src.key) {
+	if (src.pending != nil || src.existed || src.size >= largeSize) && m.Peers.Retain(ctx, node, src.key) {
 		return nil
 	}
 	return m.Peers.Put(ctx, node, src.key, func() (io.ReadCloser, error) {
