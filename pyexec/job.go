@@ -39,6 +39,8 @@ type Job struct {
 	Run     string // batches from different runs never share a process
 	Poll    bool   // run the target's trigger function instead of the target
 	URL     string // the run's URL in the web UI, or ""
+	// HasSecrets means that the Host searches the JSON of values for secrets, so it must be complete.
+	HasSecrets bool
 	// MayShare allows the execution to run in a shared process, if its target has share_process.
 	MayShare bool
 	// Streams holds the call's stream settings, which apply unless the code specifies them:
@@ -82,6 +84,7 @@ func (e *executor) executeLine(x *execution) ([]byte, error) {
 		Timeout     int64   `json:"timeout_ms,omitempty"`
 		Cleanup     int64   `json:"cleanup_ms,omitempty"`
 		Offset      int     `json:"zone_offset,omitempty"` // seconds, for machines without a time zone database
+		HasSecrets  bool    `json:"has_secrets,omitempty"`
 		SharedCalls int     `json:"shared_calls,omitempty"`
 		URL         string  `json:"url,omitempty"`
 		Poll        bool    `json:"look,omitempty"`
@@ -132,7 +135,7 @@ func (e *executor) executeLine(x *execution) ([]byte, error) {
 	if !e.server.py.thirdParty {
 		p.ValuesDir, p.TempDir, p.FromClient = e.valuesDir, e.temp.path, job.FromClient
 		p.Linger, p.Timeout, p.Cleanup = e.pool.cfg.Linger.Milliseconds(), job.Timeout.Milliseconds(), job.Cleanup.Milliseconds()
-		p.Secrets, p.Environment, p.Details, p.URL = job.Secrets, job.Environment, job.Details, job.URL
+		p.Secrets, p.Environment, p.Details, p.URL, p.HasSecrets = job.Secrets, job.Environment, job.Details, job.URL, job.HasSecrets
 		if x.envKey != "" && e.server.snapshot == "" { // a module's fork server already has them
 			p.Environment = x.env.merged()
 			maps.Copy(p.Environment, job.Environment)

@@ -27,6 +27,8 @@ type Value struct {
 	Local     bool   `json:"local,omitempty"`
 	// Holds has the IDs of state.Holds. It is nil, not empty, if the value has no report.
 	Holds []string `json:"holds,omitzero"`
+	// Secret marks a value that the Host has decrypted. It has the effect of Job.HasSecrets.
+	Secret bool `json:"secret,omitempty"`
 }
 
 // Inline returns the Value for a JSON text.

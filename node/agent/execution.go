@@ -174,6 +174,7 @@ func (e *execution) start() {
 		e.fail("the environment variables that this run started with are no longer stored: rerun it with the current ones")
 		return
 	}
+	job.HasSecrets = e.mask.Load() != nil
 	if job.History = e.historyForPython(); e.a.RunURL != nil && e.assign.WorkspaceName != "" {
 		job.URL = e.a.RunURL(e.run, e.assign.WorkspaceName)
 	}

@@ -218,7 +218,7 @@ func (e *execution) loadValue(ctx context.Context, v *state.Value) (pyexec.Value
 	e.addSecrets(payload.Secrets...)
 	references := out.References
 	out = pyexec.Inline(payload.Text)
-	out.Pickled, out.References = payload.Exact, references
+	out.Pickled, out.References, out.Secret = payload.Exact, references, true
 	return out, nil
 }
 

@@ -69,7 +69,7 @@ func TestValuesWithSecrets(t *testing.T) {
 			if diff := cmp.Diff(string(want), string(got.Value)); diff != "" || got.Pickled != v.Pickled || len(got.References) != len(v.References) {
 				t.Error(diff, got.References)
 			}
-			if consumer.mask.Load().Text(canary) != "***" {
+			if consumer.mask.Load().Text(canary) != "***" || !got.Secret {
 				t.Error("the consumer of the value does not mask its secret")
 			}
 			second, err := producer.storeValue(t.Context(), &v)

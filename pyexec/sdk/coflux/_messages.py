@@ -27,6 +27,7 @@ class Value(TypedDict, total=False):
     key: str
     canonical: str
     local: bool  # the canonical key is valid only on this node
+    secret: bool  # only received; the value was encrypted, because it contains a secret
     migrated: str  # never sent; see _serialization/_migrated_calls.py
 
 

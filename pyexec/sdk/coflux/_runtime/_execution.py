@@ -463,10 +463,15 @@ class Context:
         for reference in value and value.get("references") or ():
             if len(reference) > 3 and reference[0] == "fragment" and reference[3] >= LARGE_BYTES:
                 self._blob_files().add_received(reference[2], reference[3])
+        if value and "secret" in value:
+            self.job.has_secrets = True
         return _codec.deserialize(value, graphs)
 
     def allows_layouts(self) -> bool:
         return self.job.layouts
+
+    def allows_splitting(self) -> bool:
+        return self.job.layouts and not self.job.has_secrets
 
     def store_blob(self, chunks: Chunks) -> BlobFile:
         return self._blob_files().store(chunks)

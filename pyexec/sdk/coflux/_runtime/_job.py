@@ -30,6 +30,7 @@ class Job:
     item_progress = ""
     url = ""
     layouts = False
+    has_secrets = False
 
     working_dir = ""
     values_dir = os.environ.get("TMPDIR") or "/tmp"
