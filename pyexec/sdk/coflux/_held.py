@@ -7,6 +7,7 @@ even inside a pickle that a user's __reduce__ makes.
 from __future__ import annotations
 
 import contextvars
+import os
 
 TYPE_CHECKING = False
 
@@ -51,7 +52,7 @@ def _contents(wires: list[Value]) -> Iterator[bytes]:
         paths += [
             r[2] for r in wire["references"] if r[0] == "fragment" and not layout(r).get("mapped")
         ]
-    for path in paths:
+    for path in filter(os.path.isabs, paths):  # a client has only the key of what it has uploaded
         with open(path, "rb") as file:
             block = b""
             while part := file.read(1 << 20):

@@ -6,7 +6,7 @@ import os
 from _thread import get_ident
 
 from coflux import _context, _json
-from coflux._wire import layout, sha256
+from coflux._wire import HASH_BLOCK_BYTES, layout, sha256
 
 TYPE_CHECKING = False
 
@@ -46,7 +46,7 @@ def _content(wire: Value) -> bytes:
     if "canonical" in wire:
         return str(wire["canonical"]).partition(" ")[0].encode()  # the rest is for caches
     if "key" in wire:
-        parts = [wire["key"].encode()]
+        parts = [_hash_of_key(wire["key"])]
     else:
         parts = [_json.dumps(wire["value"]) if "value" in wire else _hash_file(wire["path"])]
     for reference in wire["references"]:
@@ -61,9 +61,13 @@ def _content(wire: Value) -> bytes:
 
 def _hash_fragment(reference: list[Any], references: list[list[Any]]) -> bytes:
     if key := layout(reference).get("key"):
-        return str(key).encode()
+        return _hash_of_key(key)
     parts = (_hash_fragment(references[i], references) for i in layout(reference).get("parts", ()))
     return b"".join((_hash_file(reference[2]), *parts))
+
+
+def _hash_of_key(key: str) -> bytes:
+    return getattr(key, "block_hashes", b"") or key.encode()  # of a _repeats.ContentKey
 
 
 def _hash_file(path: str) -> bytes:
@@ -71,7 +75,8 @@ def _hash_file(path: str) -> bytes:
     if blob is not None and blob.digest:
         return bytes(blob.digest)
     with open(path, "rb") as file:
-        digest = b"".join(sha256(part).encode() for part in iter(lambda: file.read(1 << 18), b""))
+        blocks = iter(lambda: file.read(HASH_BLOCK_BYTES), b"")
+        digest = b"".join(sha256(block).encode() for block in blocks)
     if blob is not None:
         blob.digest = digest
     return digest

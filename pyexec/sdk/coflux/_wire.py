@@ -18,6 +18,11 @@ if TYPE_CHECKING:
 # Content of this size is stored once, however often it is sent.
 LARGE_BYTES = 1 << 20
 
+# From these sizes, a file of an argument, or an object within one, is reused if it is repeated.
+MIN_REUSED_BYTES, MIN_PART_BYTES = 1 << 12, 1 << 16
+
+HASH_BLOCK_BYTES = 1 << 18  # idempotency keys depend on it
+
 _file_counter = count(1)
 
 

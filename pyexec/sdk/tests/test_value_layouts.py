@@ -151,7 +151,7 @@ class SharedObjectsTest(LayoutTest):
 
     def test_json_text_stays_out_of_parts(self):
         """The node encrypts only the JSON and the graph of a value with a secret."""
-        node = Node([bytes(MIB)])
+        node, self.sender.has_secrets = Node([bytes(MIB)]), True
         wires = self.sender.serialize_call([("s3cret" * MIB, node), Node([node])], "", False)
         for wire in wires:
             self.assertNotIn(b"s3cret", base64.b64decode(wire.get("exact", "")))

@@ -122,7 +122,7 @@ class Packer:
             )
         _cloudpickle.load()
         self._client = client
-        self.uploads = Uploads(client)
+        self.uploads = Uploads(client, sends_code=True)
         token = client._mesh._headers.get("Authorization", "").removeprefix("Bearer ")
         self._token = TokenCheck(token, self.uploads.warn_once)
 

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 
 from coflux._client._transport import Binary
 from coflux._serialization import _blobs
+from coflux._wire import LARGE_BYTES
 
 if TYPE_CHECKING:
     from coflux._client._client import Client
@@ -48,10 +49,13 @@ class Uploaded(str):
 
 
 class Uploads:
-    """The blobs that a client has stored recently."""
+    """The blobs that a client has stored recently.
 
-    def __init__(self, client: Client) -> None:
-        self._client = client
+    sends_code: the client sends pickles anyway, so its token allows them in place of JSON.
+    """
+
+    def __init__(self, client: Client, sends_code: bool = False) -> None:
+        self._client, self._sends_code = client, sends_code
         self._lock = threading.Lock()
         self._stored_at: dict[str, float] = {}  # by key, oldest first
         self._copies: dict[Uploaded, mmap.mmap] = {}  # temporary files with repeatedly sent content
@@ -60,6 +64,9 @@ class Uploads:
 
     def allows_layouts(self) -> bool:
         return self._client._mesh.allows_layouts()
+
+    def allows_splitting(self) -> bool:
+        return self._sends_code and self.allows_layouts()
 
     def warn_once(self, text: str) -> None:
         if text not in self._warnings:
@@ -93,6 +100,9 @@ class Uploads:
         copy is several times faster than hashing it.
         """
         data = Binary(chunks)
+        if len(data) < LARGE_BYTES:
+            content = b"".join(chunks)
+            return Uploaded(self.store(content), len(content))
         blob = self._find_copy(data)
         if blob is None:
             blob = Uploaded(_hash(chunks), len(data))

@@ -27,8 +27,11 @@ if TYPE_CHECKING:
         def allows_layouts(self) -> bool:
             """Reports whether every node supports fragments with a layout."""
 
+        def allows_splitting(self) -> bool:
+            """Reports whether the repeated objects within an argument may become parts."""
+
         def store_blob(self, chunks: Chunks) -> Blob:
-            """Stores large content, unless equal content is stored already."""
+            """Stores large or repeated content, unless equal content is stored already."""
 
         def warn_once(self, text: str) -> None: ...
 
@@ -36,6 +39,8 @@ if TYPE_CHECKING:
 # An execution remembers this many files. Older ones that it has written itself are also limited by
 # size, because they take disk space if the node had to copy them.
 MAX_FILES, MAX_WRITTEN_BYTES = 1024, 4 << 30
+# The same for the repeated files that are not large.
+MAX_SMALL_FILES, MAX_SMALL_BYTES = 16384, 1 << 30
 
 _BLOCK_BYTES = 1 << 18  # fits into the CPU cache
 _SAMPLE_BYTES = 256
@@ -53,7 +58,7 @@ creation_lock = allocate_lock()  # an execution must have only one BlobFiles
 
 
 class Link(str):
-    """The path of a symbolic link to a blob. The node removes the link after reading it."""
+    """The path of a link to a blob. The node removes the link after reading it."""
 
     blob: BlobFile
 
@@ -70,6 +75,12 @@ class BlobFile:
     def link(self) -> str:
         link = Link(_wire.new_path(self._directory, ".link"))
         link.blob = self
+        if self.size < _wire.LARGE_BYTES:  # the node adopts only large files, with a single link
+            try:
+                os.link(self.path, link)  # a symbolic link may take a block of its own
+                return link
+            except OSError:
+                pass
         os.symlink(self.path, link)
         return link
 
@@ -121,7 +132,7 @@ def _has_content(file: Any, chunks: Chunks) -> bool:
 
 
 class BlobFiles:
-    """The large files that an execution has received or written."""
+    """The large or repeated files that an execution has received or written."""
 
     # The max number of files with the same size and beginning that new content is compared with.
     MAX_COMPARISONS = 8
@@ -131,12 +142,15 @@ class BlobFiles:
         self._lock = allocate_lock()
         self._recent: dict[str, BlobFile] = {}  # by path, least recently used first
         self._written: dict[str, ref[BlobFile]] = {}
+        self._small: dict[str, BlobFile] = {}  # by hash, because there may be thousands
+        self._small_bytes = 0
         self._remove_unused()  # of earlier executions in this process
 
     def close(self) -> None:
         """Removes the files that the node has read."""
         with self._lock:
             self._recent.clear()
+            self._small.clear()
             self._remove_unused()
 
     def add_received(self, path: str, size: int) -> None:
@@ -145,14 +159,29 @@ class BlobFiles:
 
     def store(self, chunks: Chunks) -> BlobFile:
         size = sum(map(len, chunks))
-        blob = self._find(chunks, size)
-        if blob is None:
-            blob = BlobFile(_wire.new_path(self._directory, ".blob"), size, self._directory)
-            self._written[blob.path] = ref(blob)
-            # The node moves a read-only file into its store without copying it.
-            with open(os.open(blob.path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o400), "wb") as out:
-                write(out, chunks, durable=True)
+        if size < _wire.LARGE_BYTES:
+            return self._store_small(b"".join(chunks))
+        blob = self._find(chunks, size) or self._write(chunks, size)
         self._touch(blob)
+        return blob
+
+    def _store_small(self, content: bytes) -> BlobFile:
+        key = _wire.sha256(content)
+        with self._lock:
+            if key not in self._small:
+                if len(self._small) >= MAX_SMALL_FILES or self._small_bytes >= MAX_SMALL_BYTES:
+                    self._small, self._small_bytes = {}, 0
+                    self._remove_unused()
+                self._small[key] = self._write([content], len(content))
+                self._small_bytes += len(content)
+            return self._small[key]
+
+    def _write(self, chunks: Chunks, size: int) -> BlobFile:
+        blob = BlobFile(_wire.new_path(self._directory, ".blob"), size, self._directory)
+        self._written[blob.path] = ref(blob)
+        # The node moves a read-only file into its store without copying it.
+        with open(os.open(blob.path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o400), "wb") as out:
+            write(out, chunks, durable=True)
         return blob
 
     def _find(self, chunks: Chunks, size: int) -> BlobFile | None:
@@ -196,7 +225,7 @@ class BlobFiles:
             try:
                 unused.discard(os.readlink(link))
             except OSError:
-                pass  # the node has just removed it
+                pass  # it is a hard link, or the node has just removed it
         for path in unused:
             self._written.pop(path, None)
             os.unlink(path)

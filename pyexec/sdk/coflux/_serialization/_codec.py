@@ -91,10 +91,14 @@ def serialize_all(
                 has_pickles = True
             if encoder.has_long_json:
                 has_long_json = True
+                has_pickles = has_pickles or bool(encoder.replaced)
         if has_pickles and not display_only:
             from coflux._serialization import _graph
 
             _graph.complete(encoders, wires)
+            for encoder, wire in zip(encoders, wires):
+                if encoder.replaced and len(text := _json.dumps(wire["value"])) > INLINE_LIMIT:
+                    _move_to_file(encoder, wire, text)
     finally:
         if token is not None:
             _held.ids.reset(token)
@@ -146,14 +150,38 @@ def _encode(encoder: Encoder, canonical: bool, paths: EnginePaths | None) -> Val
         text = _json.dumps(encoded)
     if len(text) > _MAX_UNREPORTED_BYTES:
         encoder.has_long_json = True
-    if len(text) > INLINE_LIMIT:
-        del wire["value"]
-        wire["type"] = "file"
-        if len(text) >= LARGE_BYTES and encoder.storage is not None:
-            wire["path"] = encoder.storage.store_blob([text]).link()
-        else:
-            wire["path"] = write_file(text, encoder.directory, ".json")
+    if len(text) > INLINE_LIMIT and not _replace_repeats(encoder, wire, text):
+        _move_to_file(encoder, wire, text)
     return wire
+
+
+def _replace_repeats(encoder: Encoder, wire: Value, text: bytes) -> bool:
+    """Takes repeated objects out of an argument's JSON, and reports whether there were any."""
+    storage = encoder.storage
+    if not encoder.is_argument or storage is None or not storage.allows_splitting():
+        return False
+    if "coflux._streams" in sys.modules and b'{"type":"stream"' in text:
+        return False  # the scheduler treats streams differently in JSON that is short
+    from coflux._serialization import _repeats
+
+    encoder.replaced = _repeats.replace_in_json(encoder.top, wire["value"], encoder.referred)
+    if encoder.replaced and "key" not in wire:
+        wire["key"] = _repeats.ContentKey(text)
+    return bool(encoder.replaced)
+
+
+def _move_to_file(encoder: Encoder, wire: Value, text: bytes) -> None:
+    del wire["value"]
+    wire["type"] = "file"
+    is_reused = len(text) >= LARGE_BYTES
+    if encoder.is_argument and not is_reused:
+        from coflux._serialization import _repeats
+
+        is_reused = _repeats.is_repeated(text)
+    if is_reused and encoder.storage is not None:
+        wire["path"] = encoder.storage.store_blob([text]).link()
+    else:
+        wire["path"] = write_file(text, encoder.directory, ".json")
 
 
 def _canonical_key(

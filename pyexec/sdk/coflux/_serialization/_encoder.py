@@ -15,7 +15,8 @@ if TYPE_CHECKING:
     from typing import Any, TypeAlias
 
     from coflux._serialization._blobs import Storage
-    from coflux._serialization._writer import Item, Writer
+    from coflux._serialization._repeats import Replaced
+    from coflux._serialization._writer import Fragment, Item, Writer
 
     References: TypeAlias = list[list[Any]]
 
@@ -53,6 +54,7 @@ class Encoder:
     has_siblings = False  # it may share objects with other arguments
     compared = True  # its key, if it has one, is compared with those of earlier versions
     has_long_json = False
+    replaced: Replaced | None = None  # the repeated objects that were taken out of the JSON
     _writer: Writer | None = None
 
     def __init__(
@@ -96,6 +98,7 @@ class Encoder:
             from coflux._serialization._writer import Writer
 
             self._writer = Writer(self.storage, self.keyed, self.keyed and self.compared)
+            self._writer.is_argument = self.is_argument
         return self._writer
 
     def encode(self, value: Any) -> object:
@@ -170,6 +173,11 @@ class Encoder:
 
         items = self.writer.large_items(value) if self.is_argument else ()
         item = self.writer.dump_around(value, items, self.has_siblings, _writer.MAX_BUFFERS)
+        if repeated := self.writer.repeated_items(item, items):
+            items = [*items, *repeated]
+            item = self.writer.dump_around(value, items, self.has_siblings, _writer.MAX_BUFFERS)
+            for part in item.fragment.parts:
+                part.store_repeated(self.storage)
         self.references += map(self._make_reference, item.handles)
         if self._serialize_for_display:
             self.writer.add_key(item)
@@ -453,7 +461,10 @@ class Encoder:
         """Returns the reference for an item, which must be the next one that is added."""
         self.items[len(self.references)] = item
         self.small_fragments += _key_size(item) < SMALL_FRAGMENT_BYTES
-        return item.fragment.reference(self.directory, self.storage)
+        return self.reference_to(item.fragment)
+
+    def reference_to(self, fragment: Fragment) -> list[Any]:
+        return fragment.reference(self.directory, self.storage, self.is_argument)
 
 
 def _key_size(item: Item) -> int:

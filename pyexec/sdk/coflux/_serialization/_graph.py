@@ -54,12 +54,15 @@ def complete(encoders: Sequence[Encoder], wires: Sequence[Value]) -> None:
 
 
 def _complete_group(members: list[_Value], positions: list[int], is_shared: bool) -> None:
-    graph = _pickle_graph(members) if is_shared or members[0].needs_graph() else None
+    has_graph = is_shared or members[0].needs_graph()
+    for member in members:
+        member.add_replaced(has_graph)
+    graph = _pickle_graph(members) if has_graph else None
     for member, position in zip(members, positions):
         member.add_layouts()
         if graph is not None:
             member.add_graph(graph, positions, position, is_shared)
-        member.add_exact(has_graph=graph is not None)
+        member.add_exact(has_graph)
 
 
 def _groups(values: list[_Value]) -> list[tuple[list[_Value], bool]]:
@@ -135,10 +138,20 @@ class _Value:
 
     def needs_graph(self) -> bool:
         """Reports whether the value has parts, or a header that does not fit inline."""
+        if self._exact and self.encoder.replaced:
+            return True
         header, data = self._exact.chunks if self._exact else (b"", b"")
         if len(data) <= EXACT_LIMIT and len(header) + len(data) > _MAX_INLINE_BYTES:
             return not self.encoder.keyed or self.encoder.writer.allows_layouts()
         return bool(self.hidden) or any(item.fragment.parts for item in self.encoder.items.values())
+
+    def add_replaced(self, has_graph: bool) -> None:
+        """Adds an extra for each repeated object that was taken out of the JSON."""
+        encoder = self.encoder
+        for value, wrapper in (encoder.replaced or {}).values():
+            item = encoder.writer.dump(value, has_graph, 0)
+            wrapper["index"] = self._index(item.fragment.store_repeated(encoder.storage))
+            self.hidden.append(item)
 
     def add_layouts(self) -> None:
         for index, item in self.encoder.items.items():
@@ -156,7 +169,7 @@ class _Value:
         return self._indexes[fragment]
 
     def _add_extra(self, fragment: Fragment, layout: dict[str, object], format: str = "") -> int:
-        reference = fragment.reference(self.encoder.directory, self.encoder.storage)
+        reference = self.encoder.reference_to(fragment)
         reference[1] = format or reference[1]
         reference[4]["layout"] = {**layout, "extra": True}
         self.encoder.references.append(reference)
@@ -172,8 +185,7 @@ class _Value:
             encoded = binascii.b2a_base64(b"".join((header, data)), newline=False)
             self._wire["exact"] = encoded.decode()
         elif not has_graph:
-            encoder = self.encoder
-            encoder.references.append(self._exact.reference(encoder.directory, encoder.storage))
+            self.encoder.references.append(self.encoder.reference_to(self._exact))
 
     def add_graph(
         self, graph: Fragment, positions: list[int], position: int, is_shared: bool

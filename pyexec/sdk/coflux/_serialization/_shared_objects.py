@@ -27,7 +27,7 @@ _OPAQUE_PACKAGES = ("pandas", "polars", "pyarrow")
 def pickled(pickler: Any, value: object) -> Objects:
     """Returns the objects that a pickler has written for a value, in that order."""
     objects: Objects = {} if value is None else {id(value): value}
-    if _package(value) in _OPAQUE_PACKAGES:
+    if is_opaque(value):
         return objects
     entries = [e for e in pickler.memo.copy().values() if id(type(e[1])) not in _CONSTANTS]
     entries.sort()  # by position, which is unique
@@ -35,6 +35,11 @@ def pickled(pickler: Any, value: object) -> Objects:
     if type(value) is FunctionType and value.__module__ == "__main__":
         objects[id(value.__globals__)] = value.__globals__  # each pickle has a copy
     return objects
+
+
+def is_opaque(value: object) -> bool:
+    """Reports whether the objects within a value are not tracked."""
+    return _package(value) in _OPAQUE_PACKAGES
 
 
 def _package(value: object) -> str:

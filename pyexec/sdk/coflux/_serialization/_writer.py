@@ -12,7 +12,7 @@ from itertools import islice
 
 from coflux import _context, _failures, _held, _wire
 from coflux._serialization import _buffers, _class_fields, _fragments, _shared_objects
-from coflux._wire import LARGE_BYTES
+from coflux._wire import LARGE_BYTES, MIN_PART_BYTES, MIN_REUSED_BYTES
 
 TYPE_CHECKING = False
 
@@ -59,9 +59,23 @@ class Fragment:
             self.blob, self.chunks = storage.store_blob(self.chunks), ()
         return self
 
-    def reference(self, directory: str, storage: Storage | None) -> list[Any]:
+    def store_repeated(self, storage: Storage | None) -> Fragment:
+        """Stores content of any size, and that of its parts."""
+        if self.blob is None and storage is not None and not self._path:
+            self.blob, self.chunks = storage.store_blob(self.chunks), ()
+        for part in self.parts:
+            part.store_repeated(storage)
+        return self
+
+    def reference(self, directory: str, storage: Storage | None, is_argument: bool) -> list[Any]:
         """Returns a reference without a layout."""
         self.store(storage)
+        if is_argument and storage is not None and self.chunks and self.size >= MIN_REUSED_BYTES:
+            from coflux._serialization import _repeats
+
+            self.chunks = [content := b"".join(self.chunks)]
+            if _repeats.is_repeated(content):
+                self.blob, self.chunks = storage.store_blob(self.chunks), ()
         if self.blob is not None:
             location = self.blob.link()
         else:
@@ -85,6 +99,7 @@ class Item:
 
     def __init__(self, value: object, fragment: Fragment) -> None:
         self.value, self.fragment = value, fragment
+        self.buffer_count = len(fragment.parts)  # without repeats, because keys depend on it
         self.objects: dict[int, object] = {id(value): value}  # what it contains, if that is tracked
 
     @property
@@ -248,6 +263,7 @@ class Writer:
     """
 
     separates_frames = False  # set for pickles that combine items, on which no key depends
+    is_argument = False
 
     def __init__(
         self, storage: Storage | None, keyed: bool = False, compared: bool = False
@@ -285,13 +301,50 @@ class Writer:
             item = self.dump(value, tracks, MAX_BUFFERS - self._buffer_count)
             item.held = _held.ids.get()
             self.add_key(item)
+            item = self._split_item(item, tracks)
         if item.is_large and id(value) not in self._large:
             item.fragment.store(self.storage)
-            self._buffer_count += len(item.fragment.parts)
+            self._buffer_count += item.buffer_count
             self._large[id(value)] = item
             if unchanged is not None and len(unchanged) < _MAX_UNCHANGED:
                 unchanged[key] = item
         return item
+
+    def repeated_items(self, item: Item, known: Sequence[Item] = ()) -> list[Item]:
+        """Returns the objects within an argument's item that were sent before."""
+        if not (self.is_argument and item.fragment.size >= MIN_PART_BYTES):
+            return []
+        if self.storage is None or not self.storage.allows_splitting():
+            return []
+        from coflux._serialization import _repeats
+
+        items = []
+        for value in _repeats.find_in_pickle(item.value, [part.value for part in known]):
+            try:
+                items.append(self.dump(value, True, MAX_BUFFERS - self._buffer_count))
+            except _wire.Unpicklable:
+                pass  # one of our reducers omits it
+        return [part for part in items if not part.handles]
+
+    def _split_item(self, item: Item, tracks: bool) -> Item:
+        """Returns an item with the same key, whose repeated objects are parts."""
+        key = item.fragment.layout.get("key")
+        if item.is_reformatted and not key and self._keyed:
+            return item  # its parts count in keys
+        if not (repeated := self.repeated_items(item)):
+            return item
+        from coflux._serialization import _repeats
+
+        split = self.dump_around(item.value, repeated, tracks, MAX_BUFFERS - self._buffer_count)
+        if not item.is_reformatted:
+            key = key or _repeats.ContentKey(b"".join(item.fragment.chunks))
+        if key:
+            split.fragment.layout["key"] = key
+        split.key_size = item.key_size or item.fragment.total_size
+        split.buffer_count, split.held, split.samples = item.buffer_count, item.held, item.samples
+        for part in split.fragment.parts:
+            part.store_repeated(self.storage)
+        return split
 
     def add_key(self, item: Item) -> None:
         """Makes an item count in keys as its self-contained pickle without a header."""

@@ -113,3 +113,65 @@ def test_joblib_stores_a_repeated_value_once(start_mesh, project):
         """,
     )
     assert 12e6 <= stored(mesh) <= 1.2 * 12e6
+
+
+def test_repeated_text_is_stored_once_and_keeps_its_cache_key(start_mesh, project):
+    mesh = start_mesh(1)
+    project.run(
+        mesh,
+        """
+        import os
+
+        import coflux
+
+        @coflux.task(cache=True)
+        def sample(options):
+            return len(options["data"]["text"]), os.urandom(8).hex()
+
+        def sweep():
+            data = {"text": os.urandom(250_000).hex()}
+            results = [sample({"data": data, "seed": seed}) for seed in range(8)]
+            assert len(set(results)) == 8 and results[-1][0] == 500_000
+            # The first call had the text in its JSON. In another order, it is new and is split.
+            assert sample({"seed": 0, "data": data}) == results[0]
+
+        with coflux.connect(progress=False):
+            sweep()
+            coflux.workflow(sweep)()
+        """,
+    )
+    assert stored(mesh) <= 2 * 2.4 * 500_000
+
+
+def test_repeated_text_with_a_secret_stays_encrypted(start_mesh, project):
+    mesh = start_mesh(1)
+    mesh.cli("secrets", "set", "TOKEN", "--file", str(project.write("token", "canary-12345678")))
+    project.run(
+        mesh,
+        """
+        import os
+
+        import coflux
+
+        @coflux.task
+        def length(*args):
+            return len(args[0])
+
+        def sweep(text):
+            assert [length(text, seed) for seed in range(3)] == [len(text)] * 3
+
+        @coflux.task(secrets=["TOKEN"])
+        def read():
+            sweep(text := os.environ["TOKEN"] + "x" * 100_000)
+            return text
+
+        @coflux.workflow
+        def forward():
+            sweep(read())
+
+        with coflux.connect(progress=False):
+            forward()
+        """,
+    )
+    blobs = list(mesh.nodes[0].directory.rglob("blobs/??/??/*"))
+    assert blobs and not any(b"canary-12345678" in path.read_bytes() for path in blobs)
