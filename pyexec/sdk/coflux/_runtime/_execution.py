@@ -44,6 +44,10 @@ if TYPE_CHECKING:
 
 DEPLOYED = os.environ.get("COFLUX_DEPLOYED")  # the directory of deployed code
 
+# A wire value with only these fields, and JSON of these types, needs no decoding.
+_SHORT_FIELDS = frozenset(("type", "format", "value", "references"))
+_SCALARS = frozenset((str, int, float, bool, type(None)))
+
 
 class NeedsOwnStep(BaseException):
     """Aborts a batched call that suspends or uses checkpoints, and so needs its own step."""
@@ -434,6 +438,8 @@ class Context:
         display_only: bool = False,
         canonical: bool = False,
     ) -> Value:
+        if not canonical and (short := _codec.serialize_short(value)):
+            return short
         return _codec.serialize_all(
             (value,),
             self.directory,
@@ -448,6 +454,8 @@ class Context:
     def serialize_call(
         self, arguments: Sequence[object], source: str, canonical: bool
     ) -> list[Value]:
+        if not canonical and all(short := [*map(_codec.serialize_short, arguments)]):
+            return short  # type: ignore[return-value]
         return _codec.serialize_all(
             arguments,
             self.directory,
@@ -460,6 +468,12 @@ class Context:
         )
 
     def deserialize(self, value: Value | None, graphs: Graphs | None = None) -> Any:
+        if value and _SHORT_FIELDS.issuperset(value) and not value.get("references"):
+            if (
+                type(scalar := value.get("value", ())) in _SCALARS
+                and value.get("format", "json") == "json"
+            ):
+                return scalar
         for reference in value and value.get("references") or ():
             if len(reference) > 3 and reference[0] == "fragment" and reference[3] >= LARGE_BYTES:
                 self._blob_files().add_received(reference[2], reference[3])

@@ -152,6 +152,12 @@ def _write_all(fd: int, data: bytes) -> None:
 
 
 class Output(io.TextIOBase):
+    # The state of progress bars, which most executions never set.
+    _has_bars = False
+    _progress_sent: float | None = None  # when the progress bar was last logged or first seen
+    _first_bar = _next_frame = 0.0  # for notebooks
+    _row = 0  # the row of the cursor below the partial line
+
     def __init__(self, context: Context | None, level: int, real: TextIO, name: str) -> None:
         self._level = level
         self._real = real
@@ -160,16 +166,14 @@ class Output(io.TextIOBase):
         self._open = False  # the last message ended mid-line
         self.name = name
         self._pipe: int | None = None
+        self._nested_bars: dict[int, str] = {}  # by row
         self._enter(context)
 
     def _enter(self, context: Context | None) -> None:
         self._context = context
-        # When the progress bar was last logged or first seen.
-        self._progress_sent: float | None = None
-        self._first_bar = self._next_frame = 0.0  # for notebooks
-        # The row of the cursor below the partial line, and the nested bars in such rows.
-        self._row = 0
-        self._nested_bars: dict[int, str] = {}
+        if self._has_bars:
+            self._has_bars, self._progress_sent, self._row, self._nested_bars = False, None, 0, {}
+            self._first_bar = self._next_frame = 0.0
         if context is None:
             self._pipe = None
         elif self._pipe is None:
@@ -260,6 +264,7 @@ class Output(io.TextIOBase):
         if writer is None or writer.f_globals.get("__name__") != "tqdm.std":
             return False
         with self._lock:
+            self._has_bars = True
             if writer.f_code.co_name == "moveto":
                 self._row = max(self._row + text.count("\n") - text.count("\x1b[A"), 0)
             elif not self._row:
@@ -316,6 +321,7 @@ class Output(io.TextIOBase):
 
     def _send_bars(self) -> None:
         """Sends the current state of the progress bars, if that is due."""
+        self._has_bars = True
         bars = [_visible_part(self._partial_line).strip("\r")]
         bars += (bar for _, bar in sorted(self._nested_bars.items()))
         bars, now = [bar for bar in bars if bar.strip()], time.monotonic()

@@ -28,9 +28,23 @@ INLINE_LIMIT = 65536
 _MAX_UNREPORTED_BYTES = 1024
 # The max number of IDs in the reports of one call. Above it, the node scans the values instead.
 _MAX_HELD_IDS = 128
+_MAX_SHORT_TEXT = (_MAX_UNREPORTED_BYTES - 2) // 6  # characters, even if each is escaped
 
 _SCALARS = frozenset((str, int, float, bool, bytes, type(None)))
 SCALAR_MODULES = ("datetime", "decimal", "uuid", "coflux._parameters", "coflux._handles")
+
+
+def serialize_short(value: object) -> Value | None:
+    """Returns the wire value of a scalar that needs no key, report or file, and otherwise None."""
+    kind = type(value)
+    if (
+        value is None
+        or (kind is str and len(value) <= _MAX_SHORT_TEXT)  # type: ignore[arg-type]
+        or (kind is int and value.bit_length() < 64)  # type: ignore[attr-defined]
+        or kind is bool
+    ):
+        return {"type": "inline", "format": "json", "value": value, "references": []}
+    return None
 
 
 def serialize_all(
