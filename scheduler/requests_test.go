@@ -44,7 +44,7 @@ func samples() []Request {
 			Unmatched: []state.UnmatchedCall{{Step: "R:2", Target: "t"}}},
 		&ReportResult{Session: "S", Execution: "R:1:1", Result: state.Result{Type: state.ResultError, Value: &value, Reason: "why",
 			Error: &state.Error{Type: "E", Message: "m", Retryable: &retry, Frames: []state.Frame{{File: "f", Line: 3, Name: "n", Code: "c"}}}}, Used: used, FailedItems: 2, Raised: state.ErrorTimeout,
-			Continue: &ContinueAsNew{Arguments: []state.Value{value}}},
+			RetryAfter: &RetryAfter{Delay: new(int64(5)), Pause: "api"}, Continue: &ContinueAsNew{Arguments: []state.Value{value}}},
 		&Cancel{Workspace: "W", Execution: "R:1:1", Force: true},
 		&CancelHandles{Session: "S", Execution: "R:1:1", Handles: []string{"R:2:1"}},
 		&OpenSession{Session: "S", Project: "p", Workspace: "w", WorkspaceID: "W", Node: "N", NodeName: "n", Boot: "b", Slots: 4,

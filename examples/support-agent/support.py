@@ -1,5 +1,6 @@
 """An LLM agent that answers a customer, and refunds an order if a person approves."""
 
+import asyncio
 import json
 import os
 from http.client import HTTPException
@@ -7,7 +8,7 @@ from typing import Any
 from urllib.error import HTTPError
 from urllib.request import Request, urlopen
 
-from coflux import InputDismissed, Prompt, Retries, task, workflow
+from coflux import InputDismissed, Prompt, Retries, RetryAfter, task, workflow
 
 Message = dict[str, Any]
 
@@ -21,13 +22,14 @@ approve = Prompt("Refund {cents} cents for order {order} to {customer}?", bool, 
 
 
 class Unavailable(Exception):
-    """A rate limit, a server error or a lost connection."""
+    """A server error or a lost connection."""
 
 
 RETRIES = Retries(8, backoff=(1, 120), when=Unavailable)
 
 
-def post(url: str, body: dict[str, Any], key: str = "") -> Any:
+def post(url: str, body: dict[str, Any], key: str = "", limit: str | None = None) -> Any:
+    """Sends a request. If the server is overloaded, the named rate limit is paused."""
     request = Request(url, json.dumps(body).encode(), {"Content-Type": "application/json"})
     if key:
         request.add_unredirected_header("Authorization", f"Bearer {key}")
@@ -36,7 +38,9 @@ def post(url: str, body: dict[str, Any], key: str = "") -> Any:
             return json.load(response)
     except HTTPError as error:
         error.close()
-        if error.code == 429 or error.code >= 500:
+        if error.code == 429:
+            raise RetryAfter(error.headers["Retry-After"], pause=limit) from None
+        if error.code >= 500:
             raise Unavailable(str(error)) from None
         raise RuntimeError(str(error)) from None
     except (OSError, HTTPException) as error:
@@ -44,14 +48,16 @@ def post(url: str, body: dict[str, Any], key: str = "") -> Any:
 
 
 # The model is called in a task, so a replay gets the same reply and does not pay for it again.
-@task(retries=RETRIES, rate={"llm": "60/m"}, secrets=("LLM_URL", "LLM_API_KEY"))
-def complete(messages: list[Message]) -> Message:
+# Its calls mostly wait, so they share a process and a slot.
+@task(retries=RETRIES, rate={"llm": "60/m"}, secrets=("LLM_URL", "LLM_API_KEY"), share_process=100)
+async def complete(messages: list[Message]) -> Message:
     tools = [
         {"type": "function", "function": dict(name=name, description=text, parameters=PARAMETERS)}
         for name, text in TOOLS.items()
     ]
     body = {"model": MODEL, "messages": messages, "tools": tools}
-    reply = post(f"{os.environ['LLM_URL']}/chat/completions", body, os.environ["LLM_API_KEY"])
+    url, key = f"{os.environ['LLM_URL']}/chat/completions", os.environ["LLM_API_KEY"]
+    reply = await asyncio.to_thread(post, url, body, key, limit="llm")
     return dict(reply["choices"][0]["message"])
 
 

@@ -5,6 +5,7 @@ import pytest
 from mock_api import MockAPI, tool_call
 from support import MAX_TURNS, Unavailable, answer, approve, complete, get_order, refund_order
 
+from coflux import RetryAfter
 from coflux.pytest_plugin import Mesh
 
 QUESTION = "Order 7 arrived broken"
@@ -64,7 +65,7 @@ def test_turn_limit(coflux_mesh: Mesh) -> None:
 
 
 @pytest.mark.parametrize(
-    ("status", "error", "attempts"), [(429, Unavailable, 9), (401, RuntimeError, 1)]
+    ("status", "error", "attempts"), [(503, Unavailable, 9), (401, RuntimeError, 1)]
 )
 def test_retries(
     coflux_mesh: Mesh, api: MockAPI, status: int, error: type[Exception], attempts: int
@@ -73,6 +74,13 @@ def test_retries(
     with pytest.raises(error, match=str(status)):
         coflux_mesh.run(answer, "ann", QUESTION)
     assert coflux_mesh.calls(complete) == attempts
+
+
+def test_rate_limit_uses_retries(coflux_mesh: Mesh, api: MockAPI) -> None:
+    api.errors = [429] * 20
+    with pytest.raises(RetryAfter, match="2 s"):
+        coflux_mesh.run(answer, "ann", QUESTION)
+    assert len(api.errors) == 20 - 9
 
 
 def test_survives_crashes(coflux_mesh: Mesh, api: MockAPI) -> None:

@@ -33,7 +33,10 @@ class RetryAfter(CofluxError):
     def __init__(self, delay: Duration | datetime | None, *, pause: str | None = None) -> None:
         if pause is not None and not isinstance(pause, str):
             raise TypeError(f"RetryAfter: pause must be the name of a rate limit, not {pause!r}")
-        self.seconds = None if delay is None else min(max(_seconds(delay), 0.0), _MAX_SECONDS)
+        is_missing = delay is None or isinstance(delay, (str, bytes)) and not delay.strip()
+        self.seconds = (
+            None if delay is None or is_missing else min(max(_seconds(delay), 0.0), _MAX_SECONDS)
+        )
         self.pause = pause
         super().__init__(self.seconds)
 
@@ -61,6 +64,10 @@ def _parse(text: str) -> float | datetime:
     try:
         return milliseconds("delay", text) / 1000
     except (TypeError, ValueError):
+        pass
+    try:
+        return datetime.fromisoformat(text.replace("Z", "+00:00"))
+    except ValueError:
         pass
     from email.utils import parsedate_to_datetime
 

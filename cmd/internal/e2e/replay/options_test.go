@@ -26,6 +26,7 @@ var (
 		`name="renamed_$"`, `wait=True`, `cache=True`, `retries=1`, `recurrent=True`, `defer=True`, `delay=0.05`, `memo=True`,
 		`requires={"zone": "a"}`, `timeout="10m"`, `concurrency={"$": 1}`, `keep_limits=True, concurrency={"$": 1}`, `rate={"$": "100/s"}`, `needs={"seat_$": 1}`,
 		`limits={"files": 500}`, `linger=10`, `lease=30`, `secrets="PASSWORD"`, `reuse_process=True`, `streams=Streams(buffer=1)`, `once="$"`,
+		`share_process=10`,
 	}
 	taskOptions     = []string{`same_node=True`, `restart=False`}
 	workflowOptions = []string{
@@ -149,7 +150,8 @@ func TestOptionsAgainstOperations(t *testing.T) {
 			operations[operation](x)
 			x.forEach((*pair).check)
 			for _, p := range x.pairs {
-				want := documentedExceptions[operation+" "+p.name]
+				// A workflow with share_process cannot be durable.
+				want := documentedExceptions[operation+" "+strings.Replace(p.name, "workflow_share_process", "workflow_durable", 1)]
 				if want == "" && p.problem != "" || !regexp.MustCompile(want).MatchString(p.problem) {
 					t.Errorf("%s: got %q, want %q\n%s", p.name, p.problem, want, p.ledger.text())
 				}
@@ -197,7 +199,7 @@ type pair struct {
 }
 
 func startMatrix(t *testing.T, operation string) *matrix {
-	x := &matrix{Mesh: e2e.NewMesh(t), args: []string{"--concurrency", "200", "--provides", "zone:a"}, source: optionsBaseSource + "\n\nfrom coflux import Streams, finished, task\n"}
+	x := &matrix{Mesh: e2e.NewMesh(t), args: []string{"--concurrency", "200", "--provides", "zone:a"}, source: optionsBaseSource + "\n\nimport asyncio\nfrom coflux import Streams, finished, task\n"}
 	for _, option := range slices.Concat(commonOptions, taskOptions) {
 		x.define("task", option)
 	}
@@ -236,7 +238,7 @@ func (x *matrix) define(kind, option string) {
 	switch {
 	case kind == "task":
 		taskArgs = option
-	case key == "durable":
+	case key == "durable" || key == "share_process":
 		workflowArgs = option
 	default:
 		workflowArgs += ", " + option
@@ -250,7 +252,7 @@ func (x *matrix) define(kind, option string) {
 	if key == "needs" {
 		x.args = append(x.args, "--resource", "seat_"+p.name+"=1")
 	}
-	x.source += strings.ReplaceAll(fmt.Sprintf(`
+	source := strings.ReplaceAll(fmt.Sprintf(`
 
 @task(%s)
 def work_$(ledger, name, after):
@@ -261,6 +263,13 @@ def work_$(ledger, name, after):
 def $(ledger=%q):
     return flow(ledger, work_$)
 `, taskArgs, keyword, workflowArgs, p.ledger), "$", p.name)
+	switch p.name {
+	case "task_share_process":
+		source = strings.Replace(source, "def work_", "async def work_", 1)
+	case "workflow_share_process":
+		source = strings.NewReplacer("def workflow_", "async def workflow_", "return flow(", "return await asyncio.to_thread(flow, ").Replace(source)
+	}
+	x.source += source
 	x.pairs = append(x.pairs, p)
 }
 
@@ -325,6 +334,15 @@ func (p *pair) await(kind string) []string {
 
 // awaitProcessExit waits until the process of the parked task has exited.
 func (p *pair) awaitProcessExit() {
+	if p.name == "task_share_process" { // the process remains
+		p.problem += e2e.Poll(e2e.WaitTimeout, func() string {
+			if len(p.ledger.find("unparked")) == 0 {
+				return "the task is still running"
+			}
+			return ""
+		})
+		return
+	}
 	var pid int
 	_, _ = fmt.Sscan(p.await("parked")[1], &pid)
 	p.problem += e2e.Poll(e2e.WaitTimeout, func() string {

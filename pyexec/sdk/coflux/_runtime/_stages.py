@@ -32,6 +32,7 @@ def compose(target: Target) -> tuple[Stage, ...]:
         (target.once, _claim_key),
         (target.keep_limits is not None, _keep_limits),
         (is_workflow, _begin_cleanup),
+        (target.shared_calls, _warn_if_sent),
     ]
     return tuple(stage for applies, stage in stages if applies)
 
@@ -62,6 +63,14 @@ def _begin_cleanup(context: Context, target: Target, arguments: list[Any]) -> No
         from coflux._runtime import _cleanup_watcher
 
         _cleanup_watcher.begin(context, cleanup_ms, context.job)
+
+
+def _warn_if_sent(context: Context, target: Target, arguments: list[Any]) -> None:
+    if context.job.program is not None:
+        context.warn_once(
+            f"share_process does not apply to {target.name}, because its code was sent with the"
+            " call. Each call uses a slot. To share processes, deploy it"
+        )
 
 
 def wrap(context: Context, target: Target, arguments: list[Any]) -> tuple[Any, ...]:

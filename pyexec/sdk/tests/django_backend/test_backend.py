@@ -180,6 +180,12 @@ def test_replay_does_not_enqueue_again(mesh, backend):
     assert len(set(ids)) == 2
 
 
+def test_async_tasks_share_a_process():
+    text = unique()
+    results = [shop.meet.enqueue(text, 15) for _ in range(15)]
+    assert len({value(result) for result in results}) == 1
+
+
 def test_durable_async_task():
     text = unique()
     assert value(shop.note.get_result(value(shop.durable_async.enqueue(text)))) == text

@@ -40,8 +40,11 @@ def work(ledger: str, name: str) -> str | None:
             raise Injected(name)
         if operation in ("drain", "cancel", "deploy"):
             note_process(ledger, "parked", name)
-            while not interrupted(ledger):
-                time.sleep(0.1)
+            try:
+                while not interrupted(ledger):
+                    time.sleep(0.1)
+            finally:
+                note(ledger, "unparked", name)
         else:
             note(ledger, "interrupted", name)
             if operation == "suspend":
@@ -56,7 +59,9 @@ def work(ledger: str, name: str) -> str | None:
 
 def result(ledger: str, call: coflux.Execution[Any]) -> Any:
     # A workflow that is not durable would make its calls again. Only its task suspends.
-    suspends = find(ledger, "operation", "suspend") and not ledger.endswith("workflow_durable")
+    suspends = find(ledger, "operation", "suspend") and not ledger.endswith(
+        ("workflow_durable", "workflow_share_process")
+    )
     with coflux.suspense() if suspends else contextlib.nullcontext():
         value = call.result()
     return "".join(value) if isinstance(value, coflux.Stream) else value

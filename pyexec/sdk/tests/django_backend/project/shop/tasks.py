@@ -1,3 +1,4 @@
+import asyncio
 import multiprocessing
 import os
 import sys
@@ -48,6 +49,16 @@ def describe(context, *args, **kwargs):
 async def count_async(text):
     await Note.objects.acreate(text=text)
     return await Note.objects.filter(text=text).acount()
+
+
+@task
+@options(share_process=20)
+async def meet(text, count):
+    """Returns its process once that many calls have written their rows."""
+    await Note.objects.acreate(text=text)
+    while await Note.objects.filter(text=text).acount() < count:
+        await asyncio.sleep(0.05)
+    return os.getpid()
 
 
 @task

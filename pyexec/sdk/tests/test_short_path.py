@@ -1,0 +1,75 @@
+"""An ordinary call pays for no feature that it does not use."""
+
+import json
+import subprocess
+import sys
+import unittest
+
+from coflux._serialization import _codec
+from fake_engine import new_context
+
+# Runs a no-op task and a workflow that calls it, as an executor does after its fork server.
+SCRIPT = """
+import os, sys
+from coflux._runtime import _fork_server, _preload, _serve, _stages, _warmup
+
+_preload.load()
+_stages.compose_all()
+_warmup.run()
+counts = []
+
+def trace(frame, event, argument):
+    frame.f_trace_opcodes = True
+    counts[-1] += event == "opcode"
+    return trace
+
+for messages in 2 * [_warmup._TASK_INPUT, _warmup._WORKFLOW_INPUT]:
+    counts.append(0)
+    sys._getframe().f_trace_opcodes = True  # Python 3.12 needs this first
+    sys.settrace(trace)
+    _warmup._run(messages)
+    sys.settrace(None)
+os.write(1, str([*counts[2:], sum(name.startswith("coflux") for name in sys.modules)]).encode())
+"""
+
+# The bytecode instructions of the two calls, by Python version. Raise one only with a reason: compare
+# the builds with 'coflux bench --cost-against'.
+BUDGETS = {
+    (3, 10): (1700, 3470),
+    (3, 11): (1755, 3570),
+    (3, 12): (1560, 3230),
+    (3, 13): (1655, 3380),
+}
+MAX_MODULES = 94  # in the fork server
+
+
+class ShortPathTest(unittest.TestCase):
+    def test_budgets(self):
+        task, workflow, modules = json.loads(
+            subprocess.check_output([sys.executable, "-c", SCRIPT])
+        )
+        self.assertLessEqual(modules, MAX_MODULES)
+        # Other versions have other instructions, so they get the highest budget and a tenth.
+        other = [1.1 * max(column) for column in zip(*BUDGETS.values())]
+        for count, budget in zip((task, workflow), BUDGETS.get(sys.version_info[:2], other)):
+            self.assertTrue(budget / 2 < count <= budget, f"{count} instructions, of {budget}")
+
+    def test_short_values_are_encoded_as_usual(self):
+        context = new_context()
+        for value in (
+            None,
+            True,
+            0,
+            -(2**63) + 1,
+            2**200,
+            1.5,
+            "",
+            "\0" * 170,
+            "\0" * 171,
+            "\ud800é",
+        ):
+            with self.subTest(value):
+                (usual,) = _codec.serialize_all([value], "", keyed=True, is_call=True)
+                self.assertEqual(context.serialize_call([value], "", False), [usual])
+                self.assertEqual(context.serialize(value), usual)
+                self.assertEqual(repr(context.deserialize(usual)), repr(value))
