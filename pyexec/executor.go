@@ -381,7 +381,7 @@ func (e *executor) outputOwner() (x *execution, prefix string) {
 	x, guests := e.execution, e.guests
 	e.mu.Unlock()
 	if guests != nil {
-		return guests.oldest(), sharedOutputPrefix
+		return guests.outputOwner(), sharedOutputPrefix
 	}
 	return x, ""
 }

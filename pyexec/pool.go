@@ -89,6 +89,7 @@ type Pool struct {
 	openGroups        func() confine.Groups             // confine.OpenGroups
 	idleTimeout       time.Duration                     // see idleTimeout
 	excessIdleTimeout time.Duration                     // see excessIdleTimeout
+	stuckTimeout      time.Duration                     // see stuckTimeout
 	// afterFunc starts the timer of a job's timeout.
 	afterFunc func(time.Duration, func()) (stop func() bool)
 }
@@ -144,6 +145,7 @@ func New(cfg Config) (*Pool, error) {
 		openGroups:        confine.OpenGroups,
 		idleTimeout:       idleTimeout,
 		excessIdleTimeout: excessIdleTimeout,
+		stuckTimeout:      stuckTimeout,
 		afterFunc:         func(d time.Duration, f func()) func() bool { return time.AfterFunc(d, f).Stop },
 	}
 	for _, py := range pythons {

@@ -56,9 +56,14 @@ func (p *Pool) Run(job Job, host Caller) error {
 		x.group = p.getWarmGroup(x.kind)
 	}
 	p.executions[job.ExecutionID] = x
-	p.waiting = append(p.waiting, x)
-	p.match()
-	p.refill()
+	// Behind a call of its kind, a shared call waits for the process that is being started. Matching
+	// thousands of them again for each arrival would take quadratic time.
+	n := len(p.waiting)
+	x.held = x.kind.concurrent > 0 && n > 0 && p.waiting[n-1].kind == x.kind && p.waiting[n-1].server == x.server
+	if p.waiting = append(p.waiting, x); !x.held {
+		p.match()
+		p.refill()
+	}
 	return nil
 }
 

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"path/filepath"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/coflux-mesh/coflux/pyexec/confine"
@@ -27,10 +28,18 @@ type sharedProcess struct {
 	retired bool                   // it takes no more calls
 	fenced  bool                   // it was killed because the lease of a call has expired
 	exited  bool
+	// blocker is the first overdue call. isPinged is set while the event loop owes an answer.
+	blocker           string
+	isPinged, isStuck bool
+	// hasSecretValue is set once a call has received a value with a secret, which only that call masks.
+	hasSecretValue atomic.Bool
 }
 
 // callsPerSharedProcess is the number of calls after which a shared process is replaced.
 const callsPerSharedProcess = 1_000_000
+
+// stuckTimeout is how long the event loop of a process with an overdue call may be blocked.
+const stuckTimeout = 30 * time.Second
 
 // processAddress is the address of the messages that are about the process itself.
 const processAddress = "-"
@@ -112,7 +121,9 @@ func (s *sharedProcess) receive(line []byte) {
 	address, line, _ := bytes.Cut(line, []byte(" "))
 	s.pool.mu.Lock()
 	c := s.calls[string(address)]
-	s.retired = s.retired || string(address) == processAddress // its only message
+	if string(address) == processAddress {
+		s.retired, s.isPinged = true, s.isPinged && string(line) != "pong" // only a retired one is pinged
+	}
 	s.pool.mu.Unlock()
 	if c != nil && c.receive(line) && s.remove(c, true) {
 		c.end(c.execution.outcome(supervisor.ExitStatus{}))
@@ -156,6 +167,39 @@ func (s *sharedProcess) killIfOverdue() {
 	}
 }
 
+// watchLoop kills the process if its event loop stops responding, because its other calls could then
+// never finish. The pool's mu must be held.
+func (s *sharedProcess) watchLoop() {
+	s.isPinged = true
+	s.replies.send([]byte(processAddress + ` {"method":"ping"}` + "\n"))
+	time.AfterFunc(s.pool.stuckTimeout, func() {
+		s.pool.mu.Lock()
+		defer s.pool.mu.Unlock()
+		switch {
+		case s.exited || s.overdue == 0:
+			s.blocker = ""
+		case s.isPinged:
+			s.isStuck = true
+			s.kill()
+		default:
+			s.watchLoop()
+		}
+	})
+}
+
+// crashNote returns what to add to the errors of n calls that have been lost with the process. The
+// pool's mu must be held.
+func (s *sharedProcess) crashNote(n int) string {
+	const next = "Each call gets its own process if it is retried"
+	switch {
+	case s.isStuck:
+		return fmt.Sprintf(". Its event loop was blocked for %s after execution %s had outlasted its grace period. %s", s.pool.stuckTimeout, s.blocker, next)
+	case n > 1:
+		return fmt.Sprintf(". It was shared by %d calls, any of which may be the cause. %s", n, next)
+	}
+	return ""
+}
+
 // onExit ends the calls of a process that has exited. It had read the given number of bytes.
 func (s *sharedProcess) onExit(status supervisor.ExitStatus, read int) {
 	s.pool.mu.Lock()
@@ -163,6 +207,7 @@ func (s *sharedProcess) onExit(status supervisor.ExitStatus, read int) {
 	status.Fenced = status.Fenced || s.fenced
 	served, calls := s.served, slices.Collect(maps.Values(s.calls))
 	calls = slices.DeleteFunc(calls, func(c *sharedCall) bool { return !c.isSent.Load() }) // start withdraws those
+	note := s.crashNote(len(calls))
 	s.pool.mu.Unlock()
 	for _, c := range calls {
 		x := c.execution
@@ -171,8 +216,8 @@ func (s *sharedProcess) onExit(status supervisor.ExitStatus, read int) {
 		} else if s.remove(c, false) {
 			x.logIfNotUnwound(status)
 			result := x.outcome(status)
-			if result.Error != nil && len(calls) > 1 {
-				result.Error.Message += fmt.Sprintf(". It was shared by %d calls, any of which may be the cause. Each gets its own process if it is retried", len(calls))
+			if result.Error != nil {
+				result.Error.Message += note
 			}
 			c.end(result)
 		}
@@ -182,7 +227,7 @@ func (s *sharedProcess) onExit(status supervisor.ExitStatus, read int) {
 // sharedOutputPrefix marks output that cannot be attributed to a call.
 const sharedOutputPrefix = "[shared process] "
 
-// oldest returns the execution that logs the output of the process itself, or nil.
+// oldest returns the oldest running call, which logs the output of the process itself, or nil.
 func (s *sharedProcess) oldest() *execution {
 	s.pool.mu.Lock()
 	defer s.pool.mu.Unlock()
@@ -196,6 +241,18 @@ func (s *sharedProcess) oldest() *execution {
 		return nil
 	}
 	return oldest.execution
+}
+
+// outputOwner is like oldest, but returns nil if the output may reveal another call's secret.
+func (s *sharedProcess) outputOwner() *execution {
+	x := s.oldest()
+	if x == nil || !s.hasSecretValue.Load() {
+		return x
+	}
+	x.call(func(h Caller) {
+		h.WarnOnce(sharedOutputPrefix + "the output of subprocesses and threads is not logged, because a call in this process has received a value with a secret")
+	})
+	return nil
 }
 
 // warnIfFilesAreLeft replaces a process whose working directory has files. x.mu must be held.
@@ -214,5 +271,5 @@ func (s *sharedProcess) warnIfFilesAreLeft(x *execution) {
 	s.pool.mu.Lock()
 	s.retired = true
 	s.pool.mu.Unlock()
-	x.host.WarnOnce("calls of " + x.job.Target + " have written to their working directory. With share_process they share it, and can overwrite each other's files: use tempfile.TemporaryDirectory()")
+	x.host.WarnOnce("calls of " + x.job.Target + " have written to their working directory. With share_process they share it, and can overwrite each other's files: use tempfile.mkdtemp() or TemporaryDirectory()")
 }

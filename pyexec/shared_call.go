@@ -103,13 +103,17 @@ func (c *sharedCall) markOverdue(grace time.Duration) {
 	if c.isRemoved.Load() {
 		return
 	}
-	c.execution.output(logWarning, fmt.Sprintf("the call is still running after its grace period of %s (--kill-grace). Its process takes no new calls, and is killed once its other calls have finished", grace))
+	c.execution.output(logWarning, fmt.Sprintf("the call is still running after its grace period of %s (--kill-grace). Its process takes no new calls, and is killed once its other calls have finished, or its event loop has been blocked for %s", grace, s.pool.stuckTimeout))
 	s.pool.mu.Lock()
 	defer s.pool.mu.Unlock()
 	if !c.isRemoved.Load() {
 		c.isOverdue, s.retired = true, true
 		s.overdue++
 		s.killIfOverdue()
+		if s.blocker == "" {
+			s.blocker = c.execution.job.ExecutionID
+			s.watchLoop()
+		}
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"slices"
 	"strings"
 	"syscall"
@@ -93,7 +94,8 @@ func TestOutcomesOfSharedCalls(t *testing.T) {
 		{action: "call", summary: `\[2,4,true\]`},
 		{action: "call_and_block", summary: "RuntimeError this wait would block .*await task.submit"},
 		{action: "write_stream", summary: "cannot use streams"},
-		{action: "collect_files", summary: `asset\(\) needs at=`},
+		{action: "collect_files", summary: "result.txt is in the working directory"},
+		{action: "read_state", summary: "State .* through `await asyncio.to_thread"},
 		{action: "change_directory", summary: "null", log: "has changed the working directory"},
 		{action: "read_clock", job: Job{History: &History{}}, summary: `now\(\) cannot be replayed: act has share_process`},
 		{action: "call", job: Job{History: &History{}}, summary: `\[2,4,true\]`},
@@ -113,6 +115,15 @@ func TestOutcomesOfSharedCalls(t *testing.T) {
 	}
 	e.share(Job{}, "call_from_plain_thread").expectEnd(t, "terminated [true,true,true]", `\[shared process\] from a thread`)
 	e.share(Job{}, "run_program").expectEnd(t, "terminated null", `\[shared process\] from a program`)
+	e.share(Job{}, "leave_output_redirected").expectEnd(t, "terminated null", ".* has replaced sys.stdout .*")
+	canceller := e.share(Job{}, "cancel_new_tasks", 1)
+	canceller.readyPID(t)
+	e.share(Job{}, "hold", "/missing").wait(t)
+	e.pool.Interrupt(canceller.id)
+	canceller.wait(t)
+	secret := values(t, "run_program", []any{})
+	secret[0].Secret = true
+	e.start(Job{Module: "sharing", Target: "act", MayShare: true, Arguments: secret}).expectEnd(t, "terminated null", ".* is not logged, .*")
 	first := e.share(Job{}, "write_file").wait(t)
 	if next := e.share(Job{}, "pid").wait(t); !strings.Contains(first.printed(), "overwrite each other's files") || next.summary() == first.summary() || next.printed() != "" {
 		t.Errorf("a call left a file in %s with the output %q, and the next ran in %s", first.summary(), first.printed(), next.summary())
@@ -150,6 +161,35 @@ func TestStoppingASharedCall(t *testing.T) {
 	neighbor.expectHeld(t)
 	if h.wait(t); syscall.Kill(pid, 0) == nil {
 		t.Error("the overdue call ended while its process was alive")
+	}
+}
+
+func TestProcessWithABlockedLoopIsKilled(t *testing.T) {
+	t.Parallel()
+	e := newSharingEngine(t, func(*Config) {})
+	e.pool.stuckTimeout = 100 * time.Millisecond
+	path, _ := barrier(t)
+	neighbor := e.share(Job{}, "hold", path)
+	neighbor.readyPID(t)
+	h := e.share(Job{}, "hold_interpreter_lock")
+	h.readyPID(t)
+	e.pool.Interrupt(h.id)
+	if h.wait(t); !strings.Contains(neighbor.wait(t).summary(), "blocked for 100ms after execution "+h.id) {
+		t.Errorf("the other call ended as %s", neighbor.summary())
+	}
+}
+
+// A cancellation right behind its job must not be lost.
+func TestImmediateCancellations(t *testing.T) {
+	t.Parallel()
+	e := newSharingEngine(t, func(c *Config) { c.KillGrace = time.Hour })
+	path, _ := barrier(t)
+	e.share(Job{}, "hold", path).readyPID(t)
+	for range 200 {
+		h := e.share(Job{}, "hold", path)
+		runtime.Gosched()
+		e.pool.Interrupt(h.id)
+		h.wait(t)
 	}
 }
 

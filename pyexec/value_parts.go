@@ -14,6 +14,9 @@ import (
 
 // deliverValue returns a value in a form that the process can read.
 func (e *executor) deliverValue(v Value) (Value, error) {
+	if v.Secret && e.host != nil {
+		e.host.hasSecretValue.Store(true)
+	}
 	v, err := e.shareValue(v)
 	if err != nil || !e.server.py.thirdParty {
 		return v, err

@@ -117,10 +117,10 @@ type candidate struct {
 	// sentNeeds caches the needs of sent code, by its ID. All candidates share it.
 	sentNeeds map[string]state.Amounts
 	shared    SharedTargets
-	// slotAwaited reports that an execution has found no free slot here. started has the shared
-	// processes that have taken a slot in this batch.
-	slotAwaited bool
-	started     map[Sharing]bool
+	// slotAwaited and rootAwaited report that an execution has found no free slot here, or too many
+	// roots. started has the shared processes that this batch has added.
+	slotAwaited, rootAwaited bool
+	started                  map[Sharing]bool
 }
 
 func (c *candidate) free() bool { return c.soft.Running < c.session.Slots }
@@ -135,7 +135,7 @@ func (c *candidate) canTake(e *state.Execution, sharing Sharing) bool {
 // exempt, because the others may be waiting for them.
 func (c *candidate) atRootLimit(e *state.Execution, sharing Sharing) bool {
 	return e.Tier == state.TierRoot && len(e.KeptLimits) == 0 && c.soft.Roots >= RootsPerSlot*c.session.Slots &&
-		(sharing.Calls == 0 || c.soft.Shared[sharing].Roots%sharing.Calls == 0)
+		(sharing.Calls == 0 || c.soft.Shared[sharing].Roots%sharing.Calls == 0 || c.rootAwaited && !c.started[sharing])
 }
 
 // serves reports whether the agent can run a class, regardless of tags.
@@ -357,7 +357,7 @@ func (p *placer) next() (m move, ok bool) {
 			}
 		case a == nil: // the limit on roots does not block calls
 			if p.reserve(l); !closed {
-				awaitSlot(class.eligible)
+				awaitRoom(class.eligible, e)
 			}
 			class.done = closed || e.Tier != state.TierRoot
 			p.queue.drop(l)
@@ -544,11 +544,11 @@ func (p *placer) recordMove(m move) {
 	if m.execution.Tier == state.TierRoot {
 		roots = 1
 	}
-	slots := c.soft.Running
+	before := c.soft.Running + c.soft.Roots
 	if c.soft.Count(m.sharing, 1, roots); !c.hasRoom() {
 		p.free--
 	}
-	if m.sharing.Calls > 0 && c.soft.Running > slots {
+	if m.sharing.Calls > 0 && c.soft.Running+c.soft.Roots > before {
 		if c.started == nil {
 			c.started = map[Sharing]bool{}
 		}

@@ -9,12 +9,15 @@ import (
 
 // RetryAfter is the request of a function that has raised coflux.RetryAfter.
 type RetryAfter struct {
-	// Delay is the time until the next attempt, in milliseconds. Nil means the step's backoff.
+	// Delay is the time until the next attempt, in milliseconds. Nil means the step's backoff, or
+	// defaultBackoff if it has none.
 	Delay *int64
 	// Pause names a rate limit of the target, as it is declared, that allows no start during the
 	// delay. It is "" for none.
 	Pause string `codec:",omitempty"`
 }
+
+var defaultBackoff = &state.Retries{BackoffMin: 1000, BackoffMax: 60_000, Exponential: true}
 
 // applyRetryAfter returns the delay of the attempt that follows e, given its backoff. The rate limit
 // is paused even if none follows, because other calls may be waiting for it.
@@ -23,7 +26,9 @@ func (d *decision) applyRetryAfter(e *state.Execution, result *state.Result, r *
 	switch delay = backoff; {
 	case r.Delay != nil:
 		delay = min(max(*r.Delay, 0), maxBackoff)
-	case !isRetried && step.Retries != nil:
+	case step.Retries == nil || step.Retries.BackoffMax == 0:
+		delay = retryDelay(defaultBackoff, e.Failures, d.random.Float64())
+	case !isRetried:
 		delay = retryDelay(step.Retries, e.Failures, 0)
 	}
 	if step.Retries == nil && step.Item == nil && result.Error != nil {

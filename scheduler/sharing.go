@@ -117,9 +117,21 @@ func (c *candidate) canJoin(sharing Sharing) bool {
 	return sharing.Calls > 0 && c.soft.Shared[sharing].Running%sharing.Calls != 0 && (!c.slotAwaited || c.started[sharing])
 }
 
-// awaitSlot records that an execution is next in line for a slot of the agents.
-func awaitSlot(agents []*candidate) {
+// awaitRoom records that an execution is next in line for a process on one of the agents.
+func awaitRoom(agents []*candidate, e *state.Execution) {
 	for _, c := range agents {
 		c.slotAwaited = c.slotAwaited || !c.free()
+		c.rootAwaited = c.rootAwaited || c.atRootLimit(e, Sharing{})
 	}
+}
+
+// slotAdvice names the options that would let an execution that waits for a slot start sooner.
+func (ex *Explainer) slotAdvice(e *state.Execution) string {
+	switch {
+	case ex.limits.shared[e.Class().Untagged()] == 0:
+		return "To run more at once, raise the node's --concurrency, or set share_process= on async functions that mostly wait."
+	case e.Attempt > 1 && needsOwnProcess(ex.view, e):
+		return "It needs its own process despite share_process, as every call does after a crash."
+	}
+	return "To run more at once, raise its share_process=, or the node's --concurrency."
 }

@@ -222,3 +222,25 @@ func TestRetryAfter(t *testing.T) {
 		})
 	}
 }
+
+func TestSharedRootsLeaveRoomForAnOlderRun(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	w := r.workspace()
+	shared := state.DeclaredTarget{Module: "m", Name: "shared", Type: state.TypeWorkflow, SharedCalls: 10}
+	r.ok(&OpenSession{Session: "S1", Project: "p", Workspace: "w", Node: "node-S1", NodeName: "S1", Boot: "1", Slots: 1, Targets: []state.DeclaredTarget{shared}})
+	r.markReady("S1", w)
+	soft := r.soft.Sessions["S1"]
+	soft.Serves[shared.Class(w)] = true
+	soft.Count(Sharing{shared.Class(w), 10}, 0, 10*RootsPerSlot-2)
+	r.soft.Sessions["S1"] = soft
+	submit := func(target string) bool {
+		r.now++
+		run := submitRun(w, r.now)
+		run.Target = target
+		return r.execution(r.ok(run).ExecutionID).Session != ""
+	}
+	if got := []bool{submit("shared"), submit("flow"), submit("shared")}; !slices.Equal(got, []bool{true, false, false}) {
+		t.Errorf("started: %v", got)
+	}
+}

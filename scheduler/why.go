@@ -162,6 +162,8 @@ type Cause struct {
 	// Order explains the queue position of Execution's run, or is "" if no other run competes with
 	// it.
 	Order string
+	// Advice is a sentence on how to get a slot sooner, or "".
+	Advice string
 }
 
 // maxCauses is the maximum number of causes to search for.
@@ -299,6 +301,9 @@ func (ex *Explainer) cause(e *state.Execution, now int64) Cause {
 			c.Kind = CauseSlot
 			reason, c.Holders, c.Ahead = ex.slotWaitReason(e)
 			reason += nonVoterSuffix(ex.view, e, now)
+			if len(c.Holders) > 0 {
+				c.Advice = ex.slotAdvice(e)
+			}
 		}
 		c.Reason, c.Order = "is queued: "+reason, ex.Order(e)
 		if isHolder != nil {

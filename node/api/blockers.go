@@ -67,8 +67,8 @@ func (s *Server) newCauseDoc(ctx context.Context, v *state.View, c scheduler.Cau
 	if c.Ahead > 0 {
 		msg += fmt.Sprintf(" Its position in the queue for a slot there is %d.", c.Ahead+1)
 	}
-	if c.Kind == scheduler.CauseSlot && len(c.Holders) > 0 {
-		msg += " To run more at once, raise the node's --concurrency, or set share_process= on async functions that mostly wait."
+	if c.Advice != "" {
+		msg += " " + c.Advice
 	}
 	if c.Order != "" {
 		msg += " In the queue, " + c.Order + "."

@@ -52,7 +52,7 @@ var mutations = []mutation.Bug{
 	{"lost assignments are not resent", "SimFrozenLeaderHolds|SimNemesis", "node/leader/agents.go", "if !known[name] {", "if false {"},
 	{"stale executions on an agent are not aborted", "SimCancel", "node/leader/agents.go", "		s.Send(abortFrame(view, name))\n", ""},
 	{"processes that may be alive are not counted", "SimAttempts", "node/leader/agents.go", "return k == nil || k.held[execution] != nil", "return k == nil && false"},
-	{"blocked callers keep their slots", "SimFifty", "node/leader/agents.go", "			e.blocked = true\n			k.running--", "			e.blocked = false"},
+	{"blocked callers keep their slots", "SimFifty", "node/leader/agents.go", "			e.blocked = true\n			k.soft.Count(e.sharing, -1, 0)", "			e.blocked = false"},
 	{"completed waits wake later waits", "SimCompletedWaitsHoldNoSlot", "node/leader/agents.go", "\ta.removeWaitLocked(w, e)\n\tif e.blocked && len(e.waits) == 0 {", "	if e.blocked {"},
 	{"freed slots do not wake the scheduler", "SimFiveHundred|SimBlockedRoots", "node/leader/leader.go", "	l.kicked = true\n", ""},
 	{"a refused proposal ends the leadership", "SimLeaderSurvivesTransientErrors", "node/leader/leader.go", "			if !l.resume() {\n				return\n			}", "			<-l.ctx.Done()\n			return"},

@@ -146,7 +146,7 @@ def asset(
             "'at' cannot be used with a dict of entries, whose paths are absolute or relative to"
             " the current directory"
         )
-    files, reused = _collect(entries, _base(entries, at), match)
+    files, reused = _collect(entries, Path.cwd() if at is None else Path(at), match)
     if not files and not reused:
         raise ValueError("No files found to create asset")
     stored: dict[str, list[Any]] = {
@@ -170,22 +170,10 @@ def asset(
     return Asset(asset_id, AssetMetadata(stored_name or None, count, size))
 
 
-def _base(entries: object, at: str | Path | None) -> Path:
-    if at is not None:
-        return Path(at)
-    return Path.cwd() if isinstance(entries, (Mapping, Asset)) else _directory("asset()")
-
-
-def _directory(function: str) -> Path:
-    return Path(
-        _context.execution().default_directory(function) if _context.active() else Path.cwd()
-    )
-
-
 def _restore(entries: Sequence[AssetEntry], at: str | Path | None) -> dict[str, Path]:
     """Downloads the files concurrently into the directory."""
     context = _context.current()
-    base = _directory("restore()") if at is None else Path(at)
+    base = Path.cwd() if at is None else Path(at)
     targets = [Path(os.path.abspath(base / _normalize(entry.path))) for entry in entries]
     request_ids = [
         context.start("download_blob", {"blob_key": entry.blob_key, "target_path": str(target)})

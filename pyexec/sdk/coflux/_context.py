@@ -36,6 +36,9 @@ unchanged: contextvars.ContextVar[dict[object, Item] | None] = contextvars.Conte
     "coflux_unchanged", default=None
 )
 
+# Set while arguments are serialized whose JSON other programs may read, so it must be complete.
+keeps_json: contextvars.ContextVar[bool] = contextvars.ContextVar("coflux_json", default=False)
+
 # Set while consecutive calls share a process.
 shared_loop: contextvars.ContextVar[SharedLoop | None] = contextvars.ContextVar(
     "coflux_shared_loop", default=None
@@ -142,6 +145,15 @@ def report_call(name: str) -> None:
     """Reports a call that is made outside of a run."""
     if on_import_call is not None:
         on_import_call(name)
+
+
+def keeping_json(serialize: Callable[..., list[Any]], *args: object) -> list[Any]:
+    """Calls a function while keeps_json is set."""
+    token = keeps_json.set(True)
+    try:
+        return serialize(*args)
+    finally:
+        keeps_json.reset(token)
 
 
 def with_hooks(function: Callable[..., Any], *args: Any) -> Any:

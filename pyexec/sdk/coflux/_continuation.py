@@ -52,7 +52,9 @@ def continue_as_new(*args: Any, **kwargs: Any) -> NoReturn:
                 " has returned. Write the stream in a task"
             )
         packed = target.parameters.pack(target.name, args, kwargs)
-        context.next_arguments = context.serialize_call(packed, "continue_as_new() was given", True)
+        context.next_arguments = _context.keeping_json(
+            context.serialize_call, packed, "continue_as_new() was given", True
+        )
     raise ContinueAsNew(args, kwargs)
 
 

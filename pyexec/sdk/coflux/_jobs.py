@@ -112,9 +112,8 @@ def start(job: Job, key: str) -> str:
     context = _context.execution()
     if (workflow := _target.find(job.module, job.target)) is not None:
         context.serve(workflow)
-    # serialize_call() may replace repeated JSON by pickles, which get_result() does not read.
     source = f"{job.target}() was given"
-    arguments = [context.serialize(argument, source, keyed=True) for argument in job.arguments]
+    arguments = _context.keeping_json(context.serialize_call, job.arguments, source, False)
     try:
         reply = context.request("start_run", {**vars(job), "arguments": arguments, "key": key})
     except RuntimeError as exc:

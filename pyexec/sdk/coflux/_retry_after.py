@@ -16,6 +16,7 @@ if TYPE_CHECKING:
     from coflux._target import Target
 
 _MAX_SECONDS = 100 * 365 * 24 * 3600
+_MIN_TIMESTAMP = 1_000_000_000
 
 
 class RetryAfter(CofluxError):
@@ -25,7 +26,8 @@ class RetryAfter(CofluxError):
     apply to it. The attribute seconds is the delay, or None.
 
     delay: seconds, a duration such as "2m", a datetime, or the value of a Retry-After header. A naive
-        datetime is in local time. With None, as for a missing header, the usual backoff applies.
+        datetime is in local time. With None, as for a missing header, or with text that cannot be
+        read, the usual backoff applies. A number from 1,000,000,000 is a Unix time.
     pause: the name of one of the function's rate limits, as written in `rate=`. No call that has
         this limit starts during the delay, on any node.
     """
@@ -33,32 +35,32 @@ class RetryAfter(CofluxError):
     def __init__(self, delay: Duration | datetime | None, *, pause: str | None = None) -> None:
         if pause is not None and not isinstance(pause, str):
             raise TypeError(f"RetryAfter: pause must be the name of a rate limit, not {pause!r}")
-        is_missing = delay is None or isinstance(delay, (str, bytes)) and not delay.strip()
-        self.seconds = (
-            None if delay is None or is_missing else min(max(_seconds(delay), 0.0), _MAX_SECONDS)
-        )
+        text = delay.decode("latin-1") if isinstance(delay, bytes) else delay
+        parsed = _parse(text.strip()) if isinstance(text, str) else text
+        self._unreadable = text if parsed is None else None
+        self.seconds = None if parsed is None else min(max(_seconds(parsed), 0.0), _MAX_SECONDS)
         self.pause = pause
         super().__init__(self.seconds)
 
     def __str__(self) -> str:
+        if self._unreadable:
+            return f"retry later: {self._unreadable!r} is neither a duration nor a date"
         return "retry later" if self.seconds is None else f"retry after {self.seconds:g} s"
 
 
-def _seconds(delay: Duration | datetime) -> float:
-    if isinstance(delay, bytes):
-        delay = delay.decode("latin-1")
-    if isinstance(delay, str):
-        delay = _parse(delay.strip())
+def _seconds(delay: object) -> float:
     if isinstance(delay, datetime):
         return round(delay.timestamp() - _context.clock().time(), 3)
     if isinstance(delay, timedelta):
         return delay.total_seconds()
     if isinstance(delay, bool) or not isinstance(delay, (int, float)) or delay != delay:
         raise TypeError(f"RetryAfter needs seconds, a duration or a datetime, not {delay!r}")
+    if _MIN_TIMESTAMP <= delay < 10 * _MIN_TIMESTAMP:  # some servers send one
+        return round(delay - _context.clock().time(), 3)
     return float(min(delay, _MAX_SECONDS))
 
 
-def _parse(text: str) -> float | datetime:
+def _parse(text: str) -> float | datetime | None:
     if re.fullmatch(r"-?[0-9]+(\.[0-9]*)?", text):
         return float(text)
     try:
@@ -74,9 +76,7 @@ def _parse(text: str) -> float | datetime:
     try:
         date = parsedate_to_datetime(text)
     except ValueError:
-        raise ValueError(
-            f'RetryAfter cannot read {text!r}: use seconds, a duration such as "2m", or an HTTP date'
-        ) from None
+        return None
     return date if date.tzinfo else date.replace(tzinfo=timezone.utc)  # HTTP dates are in UTC
 
 

@@ -199,8 +199,12 @@ class Target(Generic[P, T, C]):
         label = f"{self.name}() was given"
         packed = self.parameters.pack(self.name, args, kwargs)
         canonical = self._needs_canonical_key(context)
-        serialize = self.stub and context.serialize_for_stub or context.serialize_call
-        return self._send(context, serialize(packed, label, canonical), **extra)
+        if self.stub or self.kind == "workflow":
+            serialize = self.stub and context.serialize_for_stub or context.serialize_call
+            arguments = _context.keeping_json(serialize, packed, label, canonical)
+        else:
+            arguments = context.serialize_call(packed, label, canonical)
+        return self._send(context, arguments, **extra)
 
     def _submit_batch(
         self, calls: list[tuple[Any, ...]], settings: dict[str, object], part: dict[str, object]

@@ -2,12 +2,13 @@ import json
 import unittest
 
 from coflux._runtime._batch_progress import Progress
+from coflux._runtime._job import Job
 
 
 class Store:
     """The part of a Context that Progress uses."""
 
-    item_progress = "lost"
+    job = Job({"item_progress": "lost"})
     serialize, deserialize = staticmethod(repr), staticmethod(eval)
 
     def __init__(self):

@@ -10,7 +10,7 @@ from unittest import mock
 
 from test_value_layouts import LayoutTest, has_graph, key, load_as_older_version
 
-from coflux import _identity, _json, _wire
+from coflux import _context, _identity, _json, _wire
 from coflux._serialization import _repeats
 
 SEEDS = range(int(os.environ.get("COFLUX_VALUE_SEEDS", 40)))
@@ -136,6 +136,12 @@ class RepeatedArgumentsTest(LayoutTest):
             self.call((hidden, own))
             (wire,) = self.sender.serialize_call([Forgetful(hidden, str(own) * SIZE)], "", False)
             self.assertFalse(any(b"hidden" in data for data in content(wire)))
+
+    def test_json_is_complete_for_other_readers(self):
+        shared = "shared" * SIZE
+        self.call((shared, 0))
+        (wire,) = _context.keeping_json(self.sender.serialize_call, [(shared, 1)], "", False)
+        self.assertEqual(wire["references"], [])
 
     def test_json_is_complete_once_a_secret_has_arrived(self):
         shared = "s3cret" * SIZE

@@ -31,17 +31,21 @@ class RetryAfterTest(unittest.TestCase):
                 (datetime(2030, 11, 6, 17, 49, 37), 37), (NOW - timedelta(days=1), 0),
                 ("Wed, 06 Nov 2030 08:49:37 GMT", 37), ("Wednesday, 06-Nov-30 08:49:37 GMT", 37),
                 ("Wed Nov  6 08:49:37 2030", 37), ("2030-11-06T08:49:37Z", 37), ("", None),
+                ("soon", None), (str(int(NOW.timestamp()) + 37), 37),
                 ("9" * 400, 100 * 365 * 86400), (float("inf"), 100 * 365 * 86400),
             ]:  # fmt: skip
                 with self.subTest(delay):
                     self.assertEqual(RetryAfter(delay).seconds, seconds)
 
     def test_bad_arguments(self):
-        for delay in "soon", True, float("nan"), [1]:
-            with self.subTest(delay), self.assertRaisesRegex((TypeError, ValueError), "RetryAfter"):
+        for delay in True, float("nan"), [1]:
+            with self.subTest(delay), self.assertRaisesRegex(TypeError, "RetryAfter"):
                 RetryAfter(delay)
         with self.assertRaisesRegex(TypeError, "name of a rate limit"):
             RetryAfter(1, pause=True)
+
+    def test_unreadable_header_is_named(self):
+        self.assertIn("'5, 5' is neither", str(RetryAfter("5, 5")))
 
     def test_it_overrides_the_filter(self):
         error = _traceback.describe(RetryAfter(1.2341, pause="api:{user}"), limited)

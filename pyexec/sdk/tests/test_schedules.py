@@ -76,7 +76,7 @@ class SchedulesTest(unittest.TestCase):
 
     def test_scheduled_time(self):
         self.assertIsNone(coflux.scheduled_time())
-        context = new_context(None, "")
+        context = new_context(zone_offset=None)
         context.job.scheduled_at = 1_767_225_600_000
         _context.enter(context)
         self.addCleanup(_context.leave)

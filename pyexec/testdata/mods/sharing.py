@@ -1,5 +1,8 @@
 import asyncio
+import contextlib
 import contextvars
+import ctypes
+import io
 import logging
 import os
 import subprocess
@@ -152,12 +155,45 @@ async def change_directory():
 
 @action
 async def collect_files():
-    coflux.asset()
+    with open("result.txt", "w") as out:
+        out.write("x")
+    try:
+        coflux.asset()
+    finally:
+        os.remove("result.txt")
+
+
+@action
+async def read_state():
+    coflux.State("count").get()
+
+
+@action
+async def hold_interpreter_lock():
+    print("ready", os.getpid())
+    ctypes.PyDLL(None).sleep(600)
 
 
 @action
 async def write_stream():
     return coflux.stream(n for n in range(3))
+
+
+@action
+async def leave_output_redirected():
+    contextlib.redirect_stdout(io.StringIO()).__enter__()
+
+
+@action
+async def cancel_new_tasks(count):
+    """Cancels the tasks of other calls before they begin."""
+    print("ready", os.getpid())
+    known = asyncio.all_tasks()
+    while count:
+        await asyncio.sleep(0)
+        if new := asyncio.all_tasks() - known:
+            new.pop().cancel()
+            count -= 1
 
 
 @action

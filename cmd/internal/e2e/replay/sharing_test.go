@@ -11,6 +11,7 @@ import (
 const sharingModule = `
 import asyncio
 import os
+import time
 from pathlib import Path
 
 import coflux
@@ -48,6 +49,22 @@ async def recurse(depth: int):
     return 1 + sum(await asyncio.gather(recurse(depth - 1), recurse(depth - 1))) if depth else 1
 
 
+@task(memo=True)
+def slow():
+    time.sleep(1)
+    return 1
+
+
+@workflow(share_process=2)
+async def suspends_in_subtask():
+    with coflux.suspense():
+        results = await asyncio.gather(slow.submit(), return_exceptions=True)
+    with open(SHARED + "/continued", "a+") as file:
+        print(results, file=file)
+        file.seek(0)
+        return file.read()
+
+
 @task(share_process=20)
 async def held(token):
     await arrive("failover", 60)
@@ -80,6 +97,7 @@ func TestSharedProcessOnOneNode(t *testing.T) {
 	n.ExpectResult(e2e.SubmitNoWait(n, "sharing/one_crashes"), `["ExecutionCrashed","2","2","2","2","2","2","2","2","2"]`)
 	// Calls that wait for calls of their own function do not fill the slots.
 	n.ExpectResult(e2e.SubmitNoWait(n, "sharing/recurse", "4"), "31")
+	n.ExpectResult(e2e.SubmitNoWait(n, "sharing/suspends_in_subtask"), `"[1]\n"`)
 }
 
 // Sixty calls are in flight in six slots when the leader dies. None runs more than twice.

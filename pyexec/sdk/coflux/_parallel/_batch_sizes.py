@@ -36,7 +36,7 @@ class Sizes:
     def __init__(self) -> None:
         context = _context.submitter()
         with _lock:
-            if context.map_slots is None:
+            if context.map_slots is None or context.maps == 0:
                 context.map_slots = set()
             self._claimed = context.map_slots  # the slots used by this execution's maps
             self._position = (

@@ -11,6 +11,7 @@ from collections.abc import Callable
 from types import FrameType
 from typing import Any
 
+from coflux._durable._stack import current_frames
 from coflux._package import ROOT
 from coflux._runtime import _interrupt
 from coflux._runtime._shared_call import SharedCall
@@ -69,7 +70,7 @@ class Watchdog:
         self._is_pinged = False
 
     def _report(self, task: asyncio.Task[Any]) -> None:
-        call, frame = self._owner(task), _user_frame(sys._current_frames().get(self._loop_thread))
+        call, frame = self._owner(task), _user_frame(current_frames().get(self._loop_thread))
         if not isinstance(call, SharedCall) or frame is None:
             return
         key = call.execution_id.partition(":")[0], frame.f_code.co_filename, frame.f_lineno

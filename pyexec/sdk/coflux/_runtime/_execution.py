@@ -188,10 +188,6 @@ class Context:
         """Returns the directory for received files. None means TMPDIR."""
         return None
 
-    def default_directory(self, function: str) -> str:
-        """Returns the directory that a function of assets uses if it is given none."""
-        return os.getcwd()
-
     def is_interrupted(self) -> bool:
         """Reports whether the workflow has to clean up. It then keeps its process."""
         return self.cleanup is not None and self.cleanup.interruption is not None

@@ -12,7 +12,7 @@ from coflux._channel import Channel, Disconnected
 
 _BLOCKS = (
     "this wait would block the event loop, and with share_process every other call in it. To call a"
-    " task, write `await task.submit(...)`. Run map() and other waits with `await"
+    " task, write `await task.submit(...)`. Use map(), State and other waits through `await"
     " asyncio.to_thread(...)`"
 )
 _STREAMS = "a function with share_process cannot use streams: use them in another task"
@@ -70,6 +70,8 @@ class GuestChannel(Channel):
     def request(self, method: str, params: dict[str, object]) -> int:
         self.raise_if_killed()
         self._check(method)
+        if method == "state" and threading.get_ident() == self.loop_thread:
+            raise RuntimeError(_BLOCKS)  # even if no other run has the lock at the moment
         number = super().request(method, params)
         if self.loop_thread and method == "select" and params.get("timeout_ms") != 0:
             self._long_waits.add(number)

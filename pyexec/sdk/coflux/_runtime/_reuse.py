@@ -183,8 +183,8 @@ class Leaks:
                 len(paths) > MAX_TEMP_FILES * self._calls
                 or sum(os.lstat(path).st_size for path in paths) > MAX_TEMP_BYTES
             )
-        except OSError:  # the call has removed the directory
-            return True
+        except OSError:  # the call has removed the directory, or a concurrent one its own files
+            return self._calls == 1
 
 
 def _raw_environ() -> dict[bytes, bytes]:

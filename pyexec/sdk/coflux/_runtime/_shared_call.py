@@ -32,6 +32,10 @@ _NOT_STRICT = (
     "{} has share_process, so a strict run cannot replay its calls, questions, events or state. Use"
     " them in the workflow, or remove the option"
 )
+_SHARED_FILE = (
+    "{} is in the working directory, which calls with share_process share, so another call could"
+    " overwrite it. Use a directory from tempfile.mkdtemp(), and pass it as at= for assets"
+)
 # The requests on which no replay depends.
 _UNRECORDED = {
     "flush", "label", "workspace", "keep_limits", "suspend",
@@ -51,14 +55,19 @@ class SharedCall(Context):
     owns_directory = False
     task: asyncio.Task[None] | None = None
     _outputs: dict[_output.Output, _output.Output] | None = None
-    _is_started = False
+    is_started = _is_stopping = False
     was_interrupted = False  # by a signal, because it has blocked the loop
 
     def __init__(
-        self, job: Job, target: Target[..., Any], address: bytes, send: Callable[[bytes], None]
+        self,
+        job: Job,
+        target: Target[..., Any],
+        loop: asyncio.AbstractEventLoop,
+        address: bytes,
+        send: Callable[[bytes], None],
     ) -> None:
         super().__init__(CallChannel(self._write), job)
-        self.target, self._address, self._send = target, address, send
+        self.target, self._loop, self._address, self._send = target, loop, address, send
         self._last_lines: list[bytes] | None = None  # collects them, for a single write
         self.channel.loop_thread = self.main_thread = threading.main_thread().ident or 0
         self.work_items: set[Future[Any]] = set()  # unfinished, in the loop's default executor
@@ -74,7 +83,7 @@ class SharedCall(Context):
     async def run(self, finish: Callable[[SharedCall], list[int]]) -> None:
         """Calls the function, and sends its outcome. finish returns the resources to report."""
         failure: BaseException | None = None
-        self._is_started = True
+        self.is_started = True
         try:
             self.channel.raise_if_killed()
             result = self.serialize(await self._call(), f"{self.target.name}() returned")
@@ -144,11 +153,15 @@ class SharedCall(Context):
         flush_real_streams()
 
     def stop(self) -> None:
-        """Refuses all further requests. It may be called on any thread, and before cancel_task()."""
+        """Cancels the call's task once, and refuses all further requests. Any thread may call it."""
+        if not self._is_stopping:
+            self._is_stopping = True
+            self._loop.call_soon_threadsafe(self._cancel_task)  # first, or its waits would fail
         self.channel.end(killed=True)
 
-    def cancel_task(self) -> None:
-        if self.task is not None and self._is_started:  # otherwise run() would never begin
+    def _cancel_task(self) -> None:
+        self.channel.end(killed=True)  # the other thread may not have got that far
+        if self.task is not None and self.is_started:  # otherwise run() sees the channel
             self.task.cancel()
 
     def output_for(self, stream: _output.Output) -> _output.Output:
@@ -161,6 +174,8 @@ class SharedCall(Context):
     # Methods that behave differently than in an execution with its own process.
 
     def exit(self) -> NoReturn:
+        if threading.get_ident() == self.main_thread and asyncio.current_task() is self.task:
+            self._is_stopping = True  # a second cancellation would interrupt its clean-up
         self.stop()
         self.channel.unwind()
 
@@ -171,12 +186,6 @@ class SharedCall(Context):
         path = os.path.join(self.directory, "files")  # it is removed after the call
         os.makedirs(path, 0o700, exist_ok=True)
         return path
-
-    def default_directory(self, function: str) -> NoReturn:
-        raise RuntimeError(
-            f"{function} needs at= in a function with share_process, whose calls share their"
-            " working directory. Use one from tempfile.TemporaryDirectory()"
-        )
 
     async def outcome(self, key: Key, timeout_ms: int | None, wait: Any = None) -> Outcome | None:
         outcome = await super().outcome(key, timeout_ms, wait)
@@ -194,7 +203,14 @@ class SharedCall(Context):
             self.warn_once(_unwind.describe_refusal(self))
         if (history := self.job.history) and history.get("strict") and method not in _UNRECORDED:
             raise RuntimeError(_NOT_STRICT.format(self.target.name))
+        path = params.get("source_path") or params.get("target_path")
+        if isinstance(path, str) and _is_inside(path, self.job.working_dir):
+            raise RuntimeError(_SHARED_FILE.format(os.path.basename(path)))
         return super().start(method, params)
+
+
+def _is_inside(path: str, directory: str) -> bool:
+    return os.path.realpath(path).startswith(os.path.join(os.path.realpath(directory), ""))
 
 
 class NoCall(Context):

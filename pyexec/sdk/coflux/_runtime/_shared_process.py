@@ -10,6 +10,7 @@ import asyncio
 import contextvars
 import os
 import resource
+import sys
 import threading
 import time
 from collections import deque
@@ -29,7 +30,8 @@ from coflux._runtime._shared_call import EXIT, CallChannel, NoCall, SharedCall
 from coflux._shared_loop import cancel_tasks
 from coflux._target import Target
 
-_RETIRE = b"- {}\n"  # asks the node to send no more calls
+# The messages about the process itself: it takes no more calls; its loop has answered a ping.
+_RETIRE, _PONG = b"- retire\n", b"- pong\n"
 
 _FILES_PER_CALL = 8  # added to the limit on open files
 _SPARE_THREADS = 32  # in the default executor, besides one for each call
@@ -110,7 +112,7 @@ class _Process:
         self._variables = contextvars.copy_context()  # as the import has left them
         self._leaks = _reuse.Leaks(job.temp_dir, job.shared_calls)
         self._directory, self._finished, self._cpu_time = os.getcwd(), 0, 0
-        self._is_closed = False
+        self._streams, self._is_closed = (sys.stdout, sys.stderr), False
         self._loop = asyncio.new_event_loop()
         self._loop.set_task_factory(self._create_task)
         self._loop.set_default_executor(_Executor(job.shared_calls + _SPARE_THREADS, "asyncio"))
@@ -152,21 +154,20 @@ class _Process:
         method = message.get("method")
         if method == "execute":
             new = self._calls[address] = SharedCall(
-                Job(message["params"]), self._target, address, self._send
+                Job(message["params"]), self._target, self._loop, address, self._send
             )
             self._arrived.append((address, new))
             if not self._is_start_scheduled:
                 self._is_start_scheduled = True
                 self._watchdog.wake()
                 self._loop.call_soon_threadsafe(self._start_arrived)
+        elif method == "ping":
+            self._loop.call_soon_threadsafe(self._send, _PONG)
         elif (call := self._calls.get(address)) is None:
             pass  # it has just ended
         elif method not in ("interrupt", "kill", "eof"):
             call.channel.deliver(message)
-        elif not call.channel.killed:
-            self._loop.call_soon_threadsafe(
-                call.cancel_task
-            )  # first, or its waits would see an error
+        else:
             call.stop()
 
     def _start_arrived(self) -> None:
@@ -177,6 +178,10 @@ class _Process:
     def _start(self, address: bytes, call: SharedCall) -> None:
         _current.set(call)
         call.task = self._loop.create_task(self._run_call(address, call), name=call.execution_id)
+        # Another call may cancel all tasks. One that has not begun would never send its outcome.
+        call.task.add_done_callback(
+            lambda _: None if call.is_started else self._start(address, call)
+        )
 
     async def _run_call(self, address: bytes, call: SharedCall) -> None:
         try:
@@ -197,6 +202,12 @@ class _Process:
                 " share_process that of all other calls too: use absolute paths"
             )
             os.chdir(self._directory)
+        if (sys.stdout, sys.stderr) != self._streams:
+            call.warn_once(
+                f"a call of {self._target.name} has replaced sys.stdout or sys.stderr, and with"
+                " share_process also captures the output of other calls. Do that in another task"
+            )
+            self._send(_RETIRE)  # overlapping redirections are never undone
         earlier, self._cpu_time = self._cpu_time, time.process_time_ns() // 1000
         return [self._cpu_time - earlier, 0, 0, 0]
 

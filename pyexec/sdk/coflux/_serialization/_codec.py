@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 
-from coflux import _held, _json
+from coflux import _context, _held, _json
 from coflux._parameters import DEFAULT
 from coflux._serialization._encoder import Encoder
 from coflux._wire import LARGE_BYTES, is_exact, layout, parse_temporal, plain, write_file
@@ -173,6 +173,8 @@ def _replace_repeats(encoder: Encoder, wire: Value, text: bytes) -> bool:
     """Takes repeated objects out of an argument's JSON, and reports whether there were any."""
     storage = encoder.storage
     if not encoder.is_argument or storage is None or not storage.allows_splitting():
+        return False
+    if _context.keeps_json.get():
         return False
     if "coflux._streams" in sys.modules and b'{"type":"stream"' in text:
         return False  # the scheduler treats streams differently in JSON that is short
