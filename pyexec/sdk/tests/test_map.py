@@ -286,6 +286,11 @@ class MapTest(EngineTest):
             self.assertAlmostEqual(call["timeout"] / 1000, settings["seconds"] + 12, 2)
         self.assertGreater(settings["seconds"], 30)
 
+    def test_rest_of_an_unfinished_chunk_stays_together(self):
+        self.results["R:2:1"] = outcome(value={"results": [0], "failures": {}, "seconds": 60})
+        self.assertEqual(double.map(range(5), chunksize=5), [0, 2, 4, 6, 8])
+        self.assertEqual([call["items"] for call in self.calls.values()], [5, 4])
+
     def test_item_that_raises_in_a_batch_is_retried_individually(self):
         with self.assertRaisesRegex(ValueError, "no"):
             fails_at_100.map(range(200), chunksize=50)
