@@ -95,7 +95,7 @@ func TestOutcomesOfSharedCalls(t *testing.T) {
 		{action: "call_and_block", summary: "RuntimeError this wait would block .*await task.submit"},
 		{action: "write_stream", summary: "cannot use streams"},
 		{action: "collect_files", summary: "result.txt is in the working directory"},
-		{action: "read_state", summary: "State .* through `await asyncio.to_thread"},
+		{action: "read_state", summary: "State may have to wait"},
 		{action: "change_directory", summary: "null", log: "has changed the working directory"},
 		{action: "read_clock", job: Job{History: &History{}}, summary: `now\(\) cannot be replayed: act has share_process`},
 		{action: "call", job: Job{History: &History{}}, summary: `\[2,4,true\]`},

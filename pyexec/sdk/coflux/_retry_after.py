@@ -17,6 +17,7 @@ if TYPE_CHECKING:
 
 _MAX_SECONDS = 100 * 365 * 24 * 3600
 _MIN_TIMESTAMP = 1_000_000_000
+_MAX_HEADER_SECONDS = 32 * 24 * 3600  # a monthly quota
 
 
 class RetryAfter(CofluxError):
@@ -26,8 +27,8 @@ class RetryAfter(CofluxError):
     apply to it. The attribute seconds is the delay, or None.
 
     delay: seconds, a duration such as "2m", a datetime, or the value of a Retry-After header. A naive
-        datetime is in local time. With None, as for a missing header, or with text that cannot be
-        read, the usual backoff applies. A number from 1,000,000,000 is a Unix time.
+        datetime is in local time. With None, as for a missing header, or with a header that is
+        unreadable or asks for over 32 days, the usual backoff applies. A number from 1,000,000,000 is a Unix time.
     pause: the name of one of the function's rate limits, as written in `rate=`. No call that has
         this limit starts during the delay, on any node.
     """
@@ -37,14 +38,16 @@ class RetryAfter(CofluxError):
             raise TypeError(f"RetryAfter: pause must be the name of a rate limit, not {pause!r}")
         text = delay.decode("latin-1") if isinstance(delay, bytes) else delay
         parsed = _parse(text.strip()) if isinstance(text, str) else text
-        self._unreadable = text if parsed is None else None
         self.seconds = None if parsed is None else min(max(_seconds(parsed), 0.0), _MAX_SECONDS)
-        self.pause = pause
+        is_header = isinstance(text, str) and text.strip()[-1:] not in [*"smhdw"]
+        if is_header and (self.seconds or 0) > _MAX_HEADER_SECONDS:
+            self.seconds = None
+        self.pause, self._unreadable = pause, text if self.seconds is None else None
         super().__init__(self.seconds)
 
     def __str__(self) -> str:
         if self._unreadable:
-            return f"retry later: {self._unreadable!r} is neither a duration nor a date"
+            return f"retry later: {self._unreadable!r} is not a plausible delay"
         return "retry later" if self.seconds is None else f"retry after {self.seconds:g} s"
 
 
@@ -55,8 +58,9 @@ def _seconds(delay: object) -> float:
         return delay.total_seconds()
     if isinstance(delay, bool) or not isinstance(delay, (int, float)) or delay != delay:
         raise TypeError(f"RetryAfter needs seconds, a duration or a datetime, not {delay!r}")
-    if _MIN_TIMESTAMP <= delay < 10 * _MIN_TIMESTAMP:  # some servers send one
-        return round(delay - _context.clock().time(), 3)
+    for unit in 1, 1000:  # some servers send a Unix time, in seconds or milliseconds
+        if _MIN_TIMESTAMP * unit <= delay < 10 * _MIN_TIMESTAMP * unit:
+            return round(delay / unit - _context.clock().time(), 3)
     return float(min(delay, _MAX_SECONDS))
 
 

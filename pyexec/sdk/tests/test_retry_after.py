@@ -32,7 +32,8 @@ class RetryAfterTest(unittest.TestCase):
                 ("Wed, 06 Nov 2030 08:49:37 GMT", 37), ("Wednesday, 06-Nov-30 08:49:37 GMT", 37),
                 ("Wed Nov  6 08:49:37 2030", 37), ("2030-11-06T08:49:37Z", 37), ("", None),
                 ("soon", None), (str(int(NOW.timestamp()) + 37), 37),
-                ("9" * 400, 100 * 365 * 86400), (float("inf"), 100 * 365 * 86400),
+                ("9" * 400, None), ("999999999", None), ("60d", 60 * 86400),
+                (str(int(NOW.timestamp()) * 1000 + 500), 0.5), (float("inf"), 100 * 365 * 86400),
             ]:  # fmt: skip
                 with self.subTest(delay):
                     self.assertEqual(RetryAfter(delay).seconds, seconds)
@@ -45,7 +46,7 @@ class RetryAfterTest(unittest.TestCase):
             RetryAfter(1, pause=True)
 
     def test_unreadable_header_is_named(self):
-        self.assertIn("'5, 5' is neither", str(RetryAfter("5, 5")))
+        self.assertIn("'5, 5' is not a plausible", str(RetryAfter("5, 5")))
 
     def test_it_overrides_the_filter(self):
         error = _traceback.describe(RetryAfter(1.2341, pause="api:{user}"), limited)

@@ -12,10 +12,18 @@ from coflux._channel import Channel, Disconnected
 
 _BLOCKS = (
     "this wait would block the event loop, and with share_process every other call in it. To call a"
-    " task, write `await task.submit(...)`. Use map(), State and other waits through `await"
+    " task, write `await task.submit(...)`. Run map() and other waits with `await"
     " asyncio.to_thread(...)`"
 )
+_STATE = (
+    "State may have to wait for another run, which with share_process would block every call in the"
+    " event loop. Write `await asyncio.to_thread(state.get)`, and likewise for set()"
+)
 _STREAMS = "a function with share_process cannot use streams: use them in another task"
+_SHARED_FILE = (
+    "{} is in the working directory, which calls with share_process share, so another call could"
+    " overwrite it. Use a directory from tempfile.mkdtemp(), and pass it as at= for assets"
+)
 
 
 class GuestChannel(Channel):
@@ -34,6 +42,10 @@ class GuestChannel(Channel):
         self._changed = threading.Condition()  # used instead of Channel._state
         self.waiting: set[int] = set()  # the threads that are blocked until the next message
         self._long_waits: set[int] = set()  # the requests that may take any time, until awaited
+
+    def share(self, loop_thread: int, working_dir: str) -> None:
+        """Refuses from now on what a call with share_process must not do."""
+        self.loop_thread, self._working_dir = loop_thread, working_dir
 
     def deliver(self, message: Any) -> None:
         """Handles a message from the node."""
@@ -71,7 +83,10 @@ class GuestChannel(Channel):
         self.raise_if_killed()
         self._check(method)
         if method == "state" and threading.get_ident() == self.loop_thread:
-            raise RuntimeError(_BLOCKS)  # even if no other run has the lock at the moment
+            raise RuntimeError(_STATE)
+        path = self.loop_thread and (params.get("source_path") or params.get("target_path"))
+        if isinstance(path, str) and _is_inside(path, self._working_dir):
+            raise RuntimeError(_SHARED_FILE.format(os.path.basename(path)))
         number = super().request(method, params)
         if self.loop_thread and method == "select" and params.get("timeout_ms") != 0:
             self._long_waits.add(number)
@@ -117,3 +132,7 @@ class GuestChannel(Channel):
     def _write_all(self, data: bytes) -> None:
         if os.getpid() == self.pid:
             self._send_line(data)
+
+
+def _is_inside(path: str, directory: str) -> bool:
+    return os.path.realpath(path).startswith(os.path.join(os.path.realpath(directory), ""))

@@ -32,10 +32,6 @@ _NOT_STRICT = (
     "{} has share_process, so a strict run cannot replay its calls, questions, events or state. Use"
     " them in the workflow, or remove the option"
 )
-_SHARED_FILE = (
-    "{} is in the working directory, which calls with share_process share, so another call could"
-    " overwrite it. Use a directory from tempfile.mkdtemp(), and pass it as at= for assets"
-)
 # The requests on which no replay depends.
 _UNRECORDED = {
     "flush", "label", "workspace", "keep_limits", "suspend",
@@ -69,7 +65,8 @@ class SharedCall(Context):
         super().__init__(CallChannel(self._write), job)
         self.target, self._loop, self._address, self._send = target, loop, address, send
         self._last_lines: list[bytes] | None = None  # collects them, for a single write
-        self.channel.loop_thread = self.main_thread = threading.main_thread().ident or 0
+        self.main_thread = threading.main_thread().ident or 0
+        self.channel.share(self.main_thread, job.working_dir)
         self.work_items: set[Future[Any]] = set()  # unfinished, in the loop's default executor
         if job.history is not None:
             self.no_history_reason, self.reports_key_use = _NO_HISTORY.format(target.name), True
@@ -203,14 +200,7 @@ class SharedCall(Context):
             self.warn_once(_unwind.describe_refusal(self))
         if (history := self.job.history) and history.get("strict") and method not in _UNRECORDED:
             raise RuntimeError(_NOT_STRICT.format(self.target.name))
-        path = params.get("source_path") or params.get("target_path")
-        if isinstance(path, str) and _is_inside(path, self.job.working_dir):
-            raise RuntimeError(_SHARED_FILE.format(os.path.basename(path)))
         return super().start(method, params)
-
-
-def _is_inside(path: str, directory: str) -> bool:
-    return os.path.realpath(path).startswith(os.path.join(os.path.realpath(directory), ""))
 
 
 class NoCall(Context):

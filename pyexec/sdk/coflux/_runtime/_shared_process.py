@@ -205,7 +205,7 @@ class _Process:
         if (sys.stdout, sys.stderr) != self._streams:
             call.warn_once(
                 f"a call of {self._target.name} has replaced sys.stdout or sys.stderr, and with"
-                " share_process also captures the output of other calls. Do that in another task"
+                " share_process also captures the output of other calls. Do that in a task without it"
             )
             self._send(_RETIRE)  # overlapping redirections are never undone
         earlier, self._cpu_time = self._cpu_time, time.process_time_ns() // 1000

@@ -117,7 +117,7 @@ class Worker(Context):
         self.owns_directory = _process_state.enter_directory(self.fields["working_dir"])
         target = self._host.prepare(self)
         if target.shared_calls:  # refuse what a shared process would
-            self.channel.loop_thread = self.main_thread
+            self.channel.share(self.main_thread, self.fields["working_dir"])
         _execute.run_job(self, lambda module, name: target)
         self.channel.drain()  # until its streams have ended
         deadline = real_time() + _LINGER

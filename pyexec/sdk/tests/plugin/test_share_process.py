@@ -24,6 +24,18 @@ def test_the_fixture_refuses_what_a_shared_process_would(coflux_mesh):
         coflux_mesh.run(concurrent, True)
 
 
+@workflow(share_process=10)
+async def return_file():
+    with open("out.txt", "w") as out:
+        out.write("x")
+    return coflux.File("out.txt")
+
+
+def test_the_working_directory_is_refused(coflux_mesh):
+    with pytest.raises(Exception, match="out.txt is in the working directory"):
+        coflux_mesh.run(return_file)
+
+
 @task(retries=Retries(2, backoff=(1, 1), when=KeyError))
 def throttled(refusals):
     if coflux.current().attempt <= refusals:
