@@ -28,7 +28,8 @@ class RetryAfter(CofluxError):
 
     delay: seconds, a duration such as "2m", a datetime, or the value of a Retry-After header. A naive
         datetime is in local time. With None, as for a missing header, or with a header that is
-        unreadable or asks for over 32 days, the usual backoff applies. A number from 1,000,000,000 is a Unix time.
+        unreadable or asks for over 32 days, the usual backoff applies. A number of 10 or 13 digits
+        is a Unix time.
     pause: the name of one of the function's rate limits, as written in `rate=`. No call that has
         this limit starts during the delay, on any node.
     """
