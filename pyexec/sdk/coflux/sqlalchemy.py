@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 import sqlalchemy as sql
 from sqlalchemy import event, orm
+from sqlalchemy.dialects import mysql
 from sqlalchemy.util import await_only
 
 from coflux import _jobs, _outbox
@@ -30,6 +31,11 @@ __all__ = ["Outbox"]
 
 _log = logging.getLogger("coflux")
 
+_LONG_TEXT = sql.Text().with_variant(mysql.LONGTEXT(), "mysql", "mariadb")  # their TEXT has 64 kB
+
+# In Connection.info: whether releasing the outermost savepoint commits.
+_SAVEPOINT_COMMITS = "coflux_savepoint_commits"
+
 
 class Outbox:
     """Starts workflows when a session's transaction commits. Import it from `coflux.sqlalchemy`.
@@ -47,14 +53,21 @@ class Outbox:
             metadata,
             sql.Column("id", sql.String(32), primary_key=True),
             sql.Column("workspace", sql.String(200), nullable=False),
-            sql.Column("job", sql.Text, nullable=False),
+            sql.Column("job", _LONG_TEXT, nullable=False),
             sql.Column("due_at", sql.BigInteger, nullable=False, index=True),
             sql.Column("sent_at", sql.BigInteger),
             sql.Column("attempts", sql.Integer, nullable=False),
             sql.Column("error", sql.Text, nullable=False),
         )
+        if not event.contains(sql.Engine, "savepoint", _on_savepoint):
+            event.listen(sql.Engine, "savepoint", _on_savepoint)
         self._client = client or Client(timeout=1, patience=1)
         self._sender = _outbox.Sender(lambda: self._client)
+
+    @property
+    def table(self) -> sql.Table:
+        """The table. A session with several engines needs it in `binds`."""
+        return self._table
 
     def enqueue(
         self,
@@ -79,7 +92,20 @@ class Outbox:
             )
         row = self._sender.new_row(_job(workflow, args, kwargs))
         insert = self._table.insert()
-        connection = session.connection(bind_arguments={"clause": insert})
+        try:
+            connection = session.connection(bind_arguments={"clause": insert})
+        except sql.exc.UnboundExecutionError:
+            raise sql.exc.UnboundExecutionError(
+                "the session has no engine for the table coflux_outbox: add it to the session's"
+                " binds, as in Session(binds={Base: engine, outbox.table: engine})"
+            ) from None
+        if connection.in_nested_transaction() and connection.info.get(_SAVEPOINT_COMMITS):
+            raise RuntimeError(
+                "sqlite3 has sent no BEGIN before this savepoint, so the job would run even if the"
+                " transaction is rolled back. Create the engine with connect_args={'autocommit':"
+                " False}, or before Python 3.12, emit BEGIN as described in SQLAlchemy's"
+                ' documentation of SQLite, under "Enabling Non-Legacy SQLite Transactional Modes"'
+            )
         connection.execute(insert, vars(row))
         _Pending.of(session).deliveries.append(partial(self._deliver, connection, row))
         return row.id
@@ -158,6 +184,13 @@ class Outbox:
                 " with a driver such as psycopg"
             )
         return _Store(engine, self._table)
+
+
+def _on_savepoint(connection: sql.Connection, name: str | None) -> None:
+    """Records whether SQLite takes the savepoint for the transaction. Later, that cannot be seen."""
+    if connection.dialect.name == "sqlite" and not connection.in_nested_transaction():
+        driver = connection.connection.driver_connection
+        connection.info[_SAVEPOINT_COMMITS] = not getattr(driver, "in_transaction", True)
 
 
 def _job(workflow: Target[..., Any], args: Any, kwargs: Any) -> _jobs.Job:

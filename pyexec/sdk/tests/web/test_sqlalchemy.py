@@ -4,14 +4,18 @@ import signal
 import subprocess
 import sys
 import textwrap
+from contextlib import nullcontext
 
 import psycopg
 import pytest
 import sqlalchemy
 from harness import SDK, TIMEOUT, Project, base_environment, program, wait_for
 from recipes import copy_blocks, deploy, running_mesh
+from sqlalchemy.dialects import mysql
+from sqlalchemy.orm import Session
 
 import coflux
+from coflux.sqlalchemy import Outbox
 
 PRELUDE = """
 import asyncio, os, signal, sqlalchemy, coflux.sqlalchemy
@@ -289,4 +293,35 @@ def test_with_the_pytest_fixture(project):
         },
         check=True,
         timeout=TIMEOUT,
+    )
+
+
+@pytest.mark.parametrize("writes_first", [False, True])
+def test_savepoint_that_sqlite_would_commit_is_refused(tmp_path, writes_first):
+    outbox = Outbox(metadata := sqlalchemy.MetaData(), coflux.Client("127.0.0.1:1"))
+    engine = sqlalchemy.create_engine(f"sqlite:///{tmp_path}/db")
+    metadata.create_all(engine)
+    ship = coflux.stub("orders", type="workflow", name="ship")(lambda: None)
+    with Session(engine) as session:
+        if writes_first:
+            session.execute(outbox.table.delete())
+        with session.begin_nested(), session.begin_nested():
+            session.execute(outbox.table.delete())
+            with nullcontext() if writes_first else pytest.raises(RuntimeError, match="no BEGIN"):
+                outbox.enqueue(session, ship)
+        session.rollback()
+        assert session.execute(outbox.table.select()).all() == []
+
+
+def test_session_with_binds_needs_the_table():
+    outbox = Outbox(sqlalchemy.MetaData(), coflux.Client("127.0.0.1:1"))
+    ship = coflux.stub("orders", type="workflow", name="ship")(lambda: None)
+    with pytest.raises(sqlalchemy.exc.UnboundExecutionError, match="outbox.table: engine"):
+        outbox.enqueue(Session(binds={}), ship)
+
+
+def test_mysql_gets_a_column_for_long_jobs():
+    table = Outbox(sqlalchemy.MetaData(), coflux.Client("127.0.0.1:1")).table
+    assert "job LONGTEXT" in str(
+        sqlalchemy.schema.CreateTable(table).compile(dialect=mysql.dialect())
     )
