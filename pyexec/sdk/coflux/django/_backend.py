@@ -32,6 +32,13 @@ class Backend(_api.BaseTaskBackend):  # type: ignore[misc]
             self.config.require_outbox_app()
         except ImproperlyConfigured as exc:
             return [checks.Error(str(exc), id="coflux.E001")]
+        if _api.is_backport_ignored():
+            text = (
+                "The project imports django_tasks, but the backend uses django.tasks. So receivers of"
+                " its signals are not called, and its exceptions are not the ones raised."
+            )
+            hint = 'Add "django_tasks" to INSTALLED_APPS.'
+            return [checks.Warning(text, hint=hint, id="coflux.W001")]
         return []
 
     def validate_task(self, task: Any) -> None:
@@ -49,6 +56,12 @@ class Backend(_api.BaseTaskBackend):  # type: ignore[misc]
                 " in the task's own process"
             )
         entry = _registry.register(task, self.config, type(self))
+        if (backend := entry.foreign_backend()) is not None:
+            raise _api.InvalidTask(
+                f"{task.module_path} is declared with the backend {backend!r}, so nodes do not serve"
+                f" it. Declare it with @task(backend={self.alias!r}), and select the other backend"
+                " with using() instead"
+            )
         args, kwargs = _jobs.as_json(task.name, _api.normalize_json([args, kwargs]))
         envelope = {**_calls.overrides(task, entry.task), "database": _databases.vendor()}
         call = _calls.Call(list(args), dict(kwargs), {**envelope, "enqueued_at": _jobs.now_ms()})

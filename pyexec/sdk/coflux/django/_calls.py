@@ -23,6 +23,8 @@ from coflux.django import _api
 # The member of an envelope that says how each argument was passed: "" by position, by its name,
 # as "*" or "**", or None if it was omitted.
 _LAYOUT = "task_arguments"
+# The member with the arguments of a call that matches only the signature of the task's decorator.
+_UNMATCHED = "unmatched_arguments"
 _STARS = {_VAR_POSITIONAL: "*", _VAR_KEYWORD: "**"}
 
 
@@ -38,8 +40,10 @@ class Call:
 class Signature:
     """The parameters of a task, without its context."""
 
+    needs_names = False  # an option of the workflow depends on the values of its parameters
+
     def __init__(self, task: Any) -> None:
-        self._name = task.name
+        self._name, self._task = task.name, task
         self._parameters = parameters = Parameters(task.func)
         if task.takes_context:
             del parameters.kinds["context"]
@@ -64,7 +68,18 @@ class Signature:
 
     def pack(self, call: Call) -> list[Any]:
         """Returns the arguments of the run. It raises TypeError if the call does not match."""
-        packed = self._parameters.pack(self._name, call.args, call.kwargs)
+        try:
+            packed = self._parameters.pack(self._name, call.args, call.kwargs)
+        except TypeError as exc:
+            if not self._matches_wrapper(call):
+                raise
+            if self.needs_names:
+                raise TypeError(
+                    f"{exc}. If its decorator supplies arguments, cache=, defer=, once= and limits"
+                    " cannot refer to them: give the wrapper an explicit __signature__"
+                ) from None
+            unmatched = {_LAYOUT: [], _UNMATCHED: [call.args, call.kwargs]}
+            return [*(None for _ in self.names), {**call.envelope, **unmatched}]
         values: list[Any] = []
         layout: list[str | None] = []
         for index, (name, kind) in enumerate(self._parameters.kinds.items()):
@@ -80,6 +95,16 @@ class Signature:
             values.append(value if layout[-1] is not None else self._shown_default(value))
         return [*values, {**call.envelope, _LAYOUT: layout}]
 
+    def _matches_wrapper(self, call: Call) -> bool:
+        """Reports whether a decorator accepts the call. It may supply or remove arguments."""
+        context = [None] if self._task.takes_context else []
+        try:
+            signature = inspect.signature(self._task.func, follow_wrapped=False)
+            signature.bind(*context, *call.args, **call.kwargs)
+        except TypeError:
+            return False
+        return True
+
     def _shown_default(self, value: object) -> object:
         try:
             return _jobs.as_json(self._name, value)
@@ -91,6 +116,8 @@ class Signature:
         if not packed or not isinstance(packed[-1], dict) or _LAYOUT not in packed[-1]:
             given, named = self._parameters.unpack(self._name, packed[: len(self.names)])
             return Call(list(given), named, {})
+        if unmatched := packed[-1].get(_UNMATCHED):
+            return Call(list(unmatched[0]), dict(unmatched[1]), packed[-1])
         args: list[Any] = []
         kwargs: dict[str, Any] = {}
         for how, value in zip(packed[-1][_LAYOUT], packed):

@@ -5,6 +5,7 @@ from __future__ import annotations
 import dataclasses
 import functools
 import math
+import sys
 from collections.abc import Callable
 from typing import Any
 
@@ -37,6 +38,12 @@ class Entry:
         name = task.func.__qualname__.replace(".", "-")
         self.workflow: _target.Target[..., Any] = workflow(name=name, **options)(runner)
         self._ignore_envelope()
+        self.signature.needs_names = bool(
+            options.get("cache")
+            or options.get("defer")
+            or self.workflow.once
+            or any("{" in name for name, _ in self.workflow.shared)
+        )
 
         def enqueue(args: list[Any], kwargs: dict[str, Any], envelope: dict[str, Any]) -> str:
             used = _calls.with_overrides(task, envelope)
@@ -47,6 +54,15 @@ class Entry:
         # A durable run enqueues through this step, so that a replay does not enqueue again.
         enqueue.__module__ = self.workflow.module
         self.enqueue_step = coflux_task(name=f"enqueue-{name}")(enqueue)
+
+    def foreign_backend(self) -> str | None:
+        """Returns the backend of a task that only using() has registered, after its import."""
+        func = self.task.func
+        declared = getattr(sys.modules.get(func.__module__), func.__name__, None)
+        if getattr(declared, "func", None) is not func or declared is None:
+            return None
+        is_served = _target.find(self.workflow.module, self.workflow.name) is self.workflow
+        return None if is_served or declared.backend == self.task.backend else str(declared.backend)
 
     def _ignore_envelope(self) -> None:
         """Makes cache= and defer= compare only the task's own arguments."""

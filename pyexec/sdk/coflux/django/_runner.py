@@ -9,6 +9,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any
 
+from django.db import connections
 from django.utils import timezone
 
 from coflux import _context
@@ -35,15 +36,29 @@ class Runner:
         result = _calls.new_result(task, call.envelope.get("id") or current().run_id, shown)
         context = [_api.base.TaskContext(task_result=result)] if task.takes_context else []
         args = [*context, *call.args]
-        job = _context.execution().job if _context.active() else None
-        has_own_loop = job is not None and (job.history is not None or job.shared_calls)
-        if has_own_loop and inspect.iscoroutinefunction(task.func):
-            return self._await(result, args, call.kwargs)  # replay controls it, or calls share it
+        if _context.active() and inspect.iscoroutinefunction(task.func):
+            # task.call() would run it in another thread, which no cancellation or replay reaches.
+            job = _context.execution().job
+            is_reused = job.reuse and not job.shared_calls and job.history is None
+            return (self._await_in_own_thread if is_reused else self._await)(
+                result, args, call.kwargs
+            )
         with self._running(result):
-            # A coroutine's queries run in this thread, whose connections are closed afterwards.
             value = task.call(*args, **call.kwargs)
             _calls.update(result, _return_value=_api.normalize_json(value))
         return result.return_value
+
+    async def _await_in_own_thread(
+        self, result: Any, args: list[Any], kwargs: dict[str, Any]
+    ) -> Any:
+        """Gives the queries a thread that ends with the call, so that the process can be reused."""
+        from asgiref.sync import ThreadSensitiveContext, sync_to_async
+
+        async with ThreadSensitiveContext():
+            try:
+                return await self._await(result, args, kwargs)
+            finally:
+                await sync_to_async(connections.close_all)()
 
     async def _await(self, result: Any, args: list[Any], kwargs: dict[str, Any]) -> Any:
         from asgiref.sync import sync_to_async
@@ -53,7 +68,7 @@ class Runner:
         try:
             value = await result.task.func(*args, **kwargs)
             _calls.update(result, _return_value=_api.normalize_json(value))
-        except Exception as exc:
+        except BaseException as exc:
             await sync_to_async(running.__exit__)(type(exc), exc, exc.__traceback__)
             raise
         await sync_to_async(running.__exit__)(None, None, None)
@@ -71,7 +86,10 @@ class Runner:
         _api.signals.task_started.send(self._sender, task_result=result)
         try:
             yield
-        except Exception as exc:
+        except BaseException as exc:
+            if _is_return(exc):
+                self._succeed(result)
+                raise
             error = _api.base.TaskError(
                 exception_class_path=f"{type(exc).__module__}.{type(exc).__qualname__}",
                 traceback="".join(traceback.format_exception(exc)),
@@ -79,9 +97,20 @@ class Runner:
             _calls.update(result, status=status.FAILED, finished_at=timezone.now(), errors=[error])
             _api.signals.task_finished.send_robust(self._sender, task_result=result)
             raise
-        _calls.update(result, status=status.SUCCESSFUL, finished_at=timezone.now())
+        self._succeed(result)
+
+    def _succeed(self, result: Any) -> None:
+        status = _api.base.TaskResultStatus.SUCCESSFUL
+        _calls.update(result, status=status, finished_at=timezone.now())
         # A receiver's error must not make the task run again.
         _api.signals.task_finished.send_robust(self._sender, task_result=result)
+
+
+def _is_return(exc: BaseException) -> bool:
+    """Reports whether the run succeeds despite an exception: sys.exit(), or continue_as_new()."""
+    if isinstance(exc, SystemExit):
+        return not exc.code
+    return _context.active() and _context.execution().next_arguments is not None
 
 
 def _without_objects(call: _calls.Call) -> _calls.Call:

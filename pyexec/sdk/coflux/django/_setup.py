@@ -17,7 +17,7 @@ from coflux.django import _databases, _settings
 def run() -> None:
     _defer_daphne()
     _settings.configure()
-    django.setup(set_prefix=False)
+    django.setup()
     _databases.check_sqlite_files()
     autodiscover_modules("tasks")
     if any("outbox" in b.get("OPTIONS", ()) for b in getattr(settings, "TASKS", {}).values()):

@@ -5,6 +5,7 @@ import http.client
 import json
 import signal
 import socket
+import sys
 import threading
 from datetime import timedelta
 from unittest import mock
@@ -12,6 +13,7 @@ from unittest import mock
 import pytest
 from django.core.exceptions import ImproperlyConfigured
 from django.utils import timezone
+from harness import wait_for
 from helpers import (
     InvalidTask,
     TaskResultDoesNotExist,
@@ -27,7 +29,7 @@ from shop import tasks as shop
 from shop.models import Note
 
 import coflux
-from coflux.django import Backend, options
+from coflux.django import Backend, _api, options
 
 pytestmark = pytest.mark.usefixtures("mesh")
 
@@ -153,6 +155,50 @@ def test_signals():
     for fail, last in [("", "SUCCESSFUL"), ("key", "FAILED")]:
         result = finish(shop.signalled.enqueue(fail))
         assert [notes(f"{result.id} {status}") for status in ("READY", "RUNNING", last)] == [1] * 3
+
+
+def test_every_end_of_an_attempt_is_signalled():
+    text = unique()
+    results = [shop.exits.enqueue(0), shop.exits.enqueue(3), shop.hang.enqueue()]
+    results.append(shop.hang_async.enqueue(text))
+    for result, status in zip(results, ["SUCCESSFUL", "FAILED", "FAILED", "FAILED"]):
+        assert finish(result).status == status
+        assert notes(f"{result.id} {status}") == 1
+    assert notes(text) == 1  # the coroutine was unwound
+
+
+def test_process_of_an_async_task_is_reused():
+    pids = []
+    wait_for(lambda: pids.append(value(shop.reused_async.enqueue())) or len({*pids}) < len(pids))
+
+
+def test_script_prefix():
+    assert value(shop.script_prefix.enqueue()) == "/shop/"
+
+
+def test_task_of_another_backend_is_refused():
+    with pytest.raises(InvalidTask, match="declared with the backend 'immediate'"):
+        shop.elsewhere.using(backend="default").enqueue()
+
+
+def test_decorator_supplies_an_argument():
+    result = shop.greet.enqueue("Ann")
+    assert value(result) == "Hello, Ann" and result.args == ["Ann"]
+    with pytest.raises(TypeError, match="explicit __signature__"):
+        shop.greet_once.enqueue("Ann")
+
+
+def test_backport_that_is_not_installed_is_reported():
+    with mock.patch.dict(sys.modules, django_tasks=sys.modules.get("django_tasks", sys)):
+        found = [message.id for message in Backend("default", {}).check()]
+    assert found == (["coflux.W001"] if tasks.__name__ == "django.tasks" else [])
+
+
+def test_old_backport_is_refused():
+    backport = pytest.importorskip("django_tasks")
+    with mock.patch.object(backport, "__version__", "0.9.0"):
+        with pytest.raises(ImproperlyConfigured, match="0.12 or newer, but 0.9.0"):
+            _api._package()
 
 
 def test_schedule_and_manual_submission(mesh):

@@ -35,8 +35,11 @@ def backend(**options):
     }
 
 
+FORCE_SCRIPT_NAME = "/shop"
+TASKS_PACKAGE = "django.tasks" if django.VERSION >= (6,) else "django_tasks"
 TASKS = {
     "default": backend(defaults={"timeout": "10m"}),
+    "immediate": {"BACKEND": f"{TASKS_PACKAGE}.backends.immediate.ImmediateBackend"},
     "impatient": backend(timeout=0.2),
     "outbox-default": backend(outbox=True, relay_every=1, timeout=2),
     "outbox-lite": backend(outbox="lite", relay_every=1, timeout=2),

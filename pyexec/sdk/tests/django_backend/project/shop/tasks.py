@@ -1,10 +1,12 @@
 import asyncio
+import functools
 import multiprocessing
 import os
 import sys
 import time
 
 from django.db import connection, connections, transaction
+from django.urls import get_script_prefix
 
 import coflux
 from coflux.django import options
@@ -113,12 +115,64 @@ def signalled(fail):
 
 
 def record_signal(signal, task_result, **kwargs):
-    if task_result.task.func is signalled.func:
+    if task_result.task.name in ("signalled", "exits", "hang", "hang_async"):
         Note.objects.create(text=f"{task_result.id} {task_result.status}")
 
 
 for signal in (signals.task_enqueued, signals.task_started, signals.task_finished):
     signal.connect(record_signal)
+
+
+@task
+def exits(code):
+    sys.exit(code)
+
+
+@task
+@options(timeout=3)
+async def hang_async(text):
+    try:
+        await asyncio.sleep(60)
+    finally:
+        await Note.objects.acreate(text=text)
+
+
+@task
+@options(reuse_process=True)
+async def reused_async():
+    await Note.objects.acount()
+    return os.getpid()
+
+
+@task
+def script_prefix():
+    return get_script_prefix()
+
+
+@task(backend="immediate")
+def elsewhere():
+    pass
+
+
+def with_greeting(function):
+    @functools.wraps(function)
+    def wrapper(*args, **kwargs):
+        return function("Hello", *args, **kwargs)
+
+    return wrapper
+
+
+@task
+@with_greeting
+def greet(greeting, name):
+    return f"{greeting}, {name}"
+
+
+@task
+@options(cache=True)
+@with_greeting
+def greet_once(greeting, name):
+    pass
 
 
 def backend_pid():
