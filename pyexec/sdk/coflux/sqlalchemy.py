@@ -12,7 +12,6 @@ from typing import TYPE_CHECKING, Any
 
 import sqlalchemy as sql
 from sqlalchemy import event, orm
-from sqlalchemy.dialects import mysql
 from sqlalchemy.util import await_only
 
 from coflux import _jobs, _outbox
@@ -31,8 +30,6 @@ __all__ = ["Outbox"]
 
 _log = logging.getLogger("coflux")
 
-_LONG_TEXT = sql.Text().with_variant(mysql.LONGTEXT(), "mysql", "mariadb")  # their TEXT has 64 kB
-
 # In Connection.info: whether releasing the outermost savepoint commits.
 _SAVEPOINT_COMMITS = "coflux_savepoint_commits"
 
@@ -48,12 +45,15 @@ class Outbox:
     """
 
     def __init__(self, metadata: sql.MetaData, client: Client | None = None) -> None:
+        from sqlalchemy.dialects.mysql import LONGTEXT
+
+        long_text = sql.Text().with_variant(LONGTEXT(), "mysql", "mariadb")  # their TEXT has 64 kB
         self._table = sql.Table(
             "coflux_outbox",
             metadata,
             sql.Column("id", sql.String(32), primary_key=True),
             sql.Column("workspace", sql.String(200), nullable=False),
-            sql.Column("job", _LONG_TEXT, nullable=False),
+            sql.Column("job", long_text, nullable=False),
             sql.Column("due_at", sql.BigInteger, nullable=False, index=True),
             sql.Column("sent_at", sql.BigInteger),
             sql.Column("attempts", sql.Integer, nullable=False),
