@@ -26,8 +26,10 @@ def payload(letter):
     print("personal data of", letter)
     return letter.encode() * 2**20
 
-@coflux.workflow(requires={"node": "n3"})
+# It must outlast 'runs delete', which waits for its node for longer than the short lease.
+@coflux.workflow(requires={"node": "n3"}, lease="5m")
 def late(letter):
+    time.sleep(8)  # until the lease has been extended
     await_gate("late")
     return letter.encode() * 2**20
 `
