@@ -12,7 +12,7 @@ func TestEveryTimeFieldIsClassified(t *testing.T) {
 	// adjusts itself.
 	others := map[string]bool{
 		"After": true, "At": true, "ExecuteAfter": true, "ExpiresAt": true, "First": true, "Last": true, "Lease": true, "Size": true, "Request": true, "OpensAt": true,
-		"LimitsVersion": true, "Until": true, "Delay": true, "Timeout": true, "Due": true, "ScheduledAt": true, "Value": true, "Time": true, "Count": true, "Item": true, "ExpectedMemory": true,
+		"LimitsVersion": true, "Until": true, "PausedUntil": true, "Delay": true, "Timeout": true, "Due": true, "ScheduledAt": true, "Value": true, "Time": true, "Count": true, "Item": true, "ExpectedMemory": true,
 		"Version": true, "Started": true, "Number": true, "Order": true, "Ticket": true, "Read": true, "LastEvent": true, "LastWait": true, "CleanupTimeout": true,
 		"EnvRevision": true, "Revision": true, "Next": true,
 	}
