@@ -85,7 +85,7 @@ var allowedImports = map[string][]string{
 	// Runs the executions that the leader assigns.
 	"node/agent": {"pyexec/parts", "pyexec/stack", "node/storage/filescan", "node/storage/s3", "node/value/preview", "node/wire", "node/telemetry/trace", "node/internal/panics", "node/storage/asset", "node/storage/blob", "node/internal/clock", "node/telemetry/journal", "node/secret/mask", "node/internal/dedupe", "node/value/schema", "node/secret/vault", "scheduler", "consensus/state", "pyexec", "pyexec/confine", "scheduler/timezones", "node/apitype", "consensus/atomicfile"},
 	// The protocol between agents and the leader.
-	"node/wire": {"consensus/state", "scheduler", "node/apitype"},
+	"node/wire": {"consensus/state", "scheduler", "node/apitype", "pyexec/call"},
 	// The health checks of a mesh.
 	"node/telemetry/health": {"node/apitype", "node/text/bytesize", "node/text/escape", "node/text/truncate"},
 	// Measures machine load.
@@ -211,13 +211,15 @@ var allowedImports = map[string][]string{
 	// The state tables.
 	"consensus/state": nil,
 	// Runs Python functions in separate processes.
-	"pyexec": {"pyexec/project", "pyexec/parts", "pyexec/stack", "pyexec/interpreter", "pyexec/sdk", "pyexec/supervisor", "pyexec/confine", "consensus/atomicfile"},
+	"pyexec": {"pyexec/call", "pyexec/project", "pyexec/parts", "pyexec/stack", "pyexec/interpreter", "pyexec/sdk", "pyexec/supervisor", "pyexec/confine", "consensus/atomicfile"},
 	// Starts and stops task processes, and outlives a node that hangs.
 	"pyexec/supervisor": {"pyexec/confine"},
 	// Confines task processes: their user and resource limits.
 	"pyexec/confine": nil,
 	// Finds Python and installs the SDK for it.
 	"pyexec/interpreter": {"pyexec/sdk"},
+	// What the leader tells a Python process about its call.
+	"pyexec/call": nil,
 	// Reads the import settings in pyproject.toml.
 	"pyexec/project": nil,
 	// Joins a pickle and its parts.
