@@ -52,6 +52,9 @@ _LOGGING = ("logging", "loguru", "structlog")
 _MAX_EVENTS = 20_000_000
 _MAX_CLOCK_WARNINGS = 10
 
+# A node installs the SDK in its data directory, which by default is inside the project.
+_SDK_DIRECTORY = os.path.dirname(os.path.dirname(__file__)) + os.sep
+
 _READ_VARIABLE = type(os.environ).__getitem__.__code__
 _LIST_VARIABLES = type(os.environ).__iter__.__code__
 
@@ -68,7 +71,7 @@ class Observer:
     """Observes until stop() is called. is_own reports whether a file belongs to the project."""
 
     def __init__(self, is_own: Callable[[str], bool]) -> None:
-        self._is_own = is_own
+        self._is_own = lambda file: is_own(file) and not file.startswith(_SDK_DIRECTORY)
         self._variables: dict[str, Location] = {}  # the first read of each
         self._listings: set[Location | None] = set()  # the lines that copy the whole environment
         self._clocks: dict[Location, tuple[str, str]] = {}  # the function, and the importing module
