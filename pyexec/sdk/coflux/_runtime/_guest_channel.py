@@ -17,7 +17,8 @@ _BLOCKS = (
 )
 _STATE = (
     "State may have to wait for another run, which with share_process would block every call in the"
-    " event loop. Write `await asyncio.to_thread(state.get)`, and likewise for set()"
+    " event loop. In a workflow, write `await asyncio.to_thread(state.get)`, and likewise for set()."
+    " A task cannot use State: pass it the value"
 )
 _STREAMS = "a function with share_process cannot use streams: use them in another task"
 _SHARED_FILE = (
