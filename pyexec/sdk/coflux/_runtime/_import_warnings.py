@@ -71,7 +71,9 @@ class Observer:
     """Observes until stop() is called. is_own reports whether a file belongs to the project."""
 
     def __init__(self, is_own: Callable[[str], bool]) -> None:
-        self._is_own = lambda file: is_own(file) and not file.startswith(_SDK_DIRECTORY)
+        self._is_own: Callable[[str], bool] = lambda file: (
+            is_own(file) and not file.startswith(_SDK_DIRECTORY)
+        )
         self._variables: dict[str, Location] = {}  # the first read of each
         self._listings: set[Location | None] = set()  # the lines that copy the whole environment
         self._clocks: dict[Location, tuple[str, str]] = {}  # the function, and the importing module
