@@ -108,6 +108,8 @@ func (h *scriptHost) Cleanup(CleanupRequest, func(CleanupReply, error)) {}
 func (h *scriptHost) AwaitInterruption(func(Interruption))              {}
 func (h *scriptHost) StartCleanup()                                     {}
 
+func (h *scriptHost) RevokeTasks(_ RevokeRequest, reply func(error)) { reply(nil) }
+
 func (h *scriptHost) StartRun(_ StartRunRequest, reply func(string, error)) { reply("R", nil) }
 func (h *scriptHost) Workspace() string                                     { return "default" }
 

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"syscall"
+	"time"
 
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
 )
@@ -64,6 +65,23 @@ func (x *execution) expire() {
 			x.exec.interrupt()
 		}
 	})
+}
+
+// onSetTimeout starts the timeout of an execution that has none, for a function that learns its time
+// limit from its arguments.
+func onSetTimeout(x *execution, _ int64, params json.RawMessage) error {
+	var p struct {
+		Timeout Millis `json:"timeout_ms"`
+	}
+	if err := parse(params, &p); err != nil {
+		return err
+	}
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.cancelTimer == nil && !x.done {
+		x.cancelTimer = x.pool.afterFunc(time.Duration(p.Timeout)*time.Millisecond, x.expire)
+	}
+	return nil
 }
 
 func (x *execution) canUnwind() bool {

@@ -57,35 +57,36 @@ type Module struct {
 
 // Target is a task or workflow that a module defines, with its options.
 type Target struct {
-	Module      string              `json:"module"`
-	Name        string              `json:"name"`
-	Type        string              `json:"type"` // task | workflow
-	Parameters  []Parameter         `json:"parameters"`
-	WaitFor     []int               `json:"wait_for,omitempty"`
-	Cache       *Cache              `json:"cache,omitempty"`
-	Retries     *Retries            `json:"retries,omitempty"`
-	Defer       *Defer              `json:"defer,omitempty"`
-	Delay       Millis              `json:"delay,omitempty"`
-	Memo        json.RawMessage     `json:"memo,omitempty"`
-	Requires    map[string][]string `json:"requires,omitempty"`
-	Limits      *confine.Limits     `json:"limits,omitempty"` // nil if the target sets none
-	Recurrent   bool                `json:"recurrent,omitempty"`
-	Timeout     Millis              `json:"timeout,omitempty"`
-	Durable     bool                `json:"durable,omitempty"` // our extension, like Lease; not in Coflux 0.11
-	Lease       Millis              `json:"lease,omitempty"`
-	Priority    *int                `json:"priority,omitempty"`
-	Reuse       int                 `json:"reuse_process,omitempty"` // max consecutive calls in one process
-	SharedCalls int                 `json:"share_process,omitempty"` // max concurrent calls in one process
-	Secrets     []string            `json:"secrets,omitempty"`       // names of the environment variables that its executions get
-	Concurrency []SharedLimit       `json:"concurrency,omitempty"`
-	Needs       map[string]float64  `json:"needs,omitempty"`    // resource requests: node resources reserved for each execution
-	Warnings    []string            `json:"warnings,omitempty"` // those of Module.Warnings that affect this target
-	IsStub      bool                `json:"is_stub,omitempty"`
-	Instruction string              `json:"instruction,omitempty"`
-	Share       []string            `json:"share,omitempty"`    // the groups that may start it from the desk
-	Schedule    json.RawMessage     `json:"schedule,omitempty"` // parsed by node/api
-	Watch       json.RawMessage     `json:"watch,omitempty"`    // parsed by node/api
-	Trigger     json.RawMessage     `json:"trigger,omitempty"`  // parsed by node/api
+	Module       string              `json:"module"`
+	Name         string              `json:"name"`
+	Type         string              `json:"type"` // task | workflow
+	Parameters   []Parameter         `json:"parameters"`
+	WaitFor      []int               `json:"wait_for,omitempty"`
+	Cache        *Cache              `json:"cache,omitempty"`
+	Retries      *Retries            `json:"retries,omitempty"`
+	Defer        *Defer              `json:"defer,omitempty"`
+	Delay        Millis              `json:"delay,omitempty"`
+	Memo         json.RawMessage     `json:"memo,omitempty"`
+	Requires     map[string][]string `json:"requires,omitempty"`
+	Limits       *confine.Limits     `json:"limits,omitempty"` // nil if the target sets none
+	Recurrent    bool                `json:"recurrent,omitempty"`
+	Timeout      Millis              `json:"timeout,omitempty"`
+	Durable      bool                `json:"durable,omitempty"` // our extension, like Lease; not in Coflux 0.11
+	Lease        Millis              `json:"lease,omitempty"`
+	Priority     *int                `json:"priority,omitempty"`
+	Reuse        int                 `json:"reuse_process,omitempty"` // max consecutive calls in one process
+	ProcessGroup string              `json:"process_group,omitempty"` // targets with the same group reuse each other's processes
+	SharedCalls  int                 `json:"share_process,omitempty"` // max concurrent calls in one process
+	Secrets      []string            `json:"secrets,omitempty"`       // names of the environment variables that its executions get
+	Concurrency  []SharedLimit       `json:"concurrency,omitempty"`
+	Needs        map[string]float64  `json:"needs,omitempty"`    // resource requests: node resources reserved for each execution
+	Warnings     []string            `json:"warnings,omitempty"` // those of Module.Warnings that affect this target
+	IsStub       bool                `json:"is_stub,omitempty"`
+	Instruction  string              `json:"instruction,omitempty"`
+	Share        []string            `json:"share,omitempty"`    // the groups that may start it from the desk
+	Schedule     json.RawMessage     `json:"schedule,omitempty"` // parsed by node/api
+	Watch        json.RawMessage     `json:"watch,omitempty"`    // parsed by node/api
+	Trigger      json.RawMessage     `json:"trigger,omitempty"`  // parsed by node/api
 
 	ProjectSecrets []string `json:"-"` // the secrets that its project lists
 }

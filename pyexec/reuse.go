@@ -30,7 +30,7 @@ type reuseKey struct {
 	run            string // the run that the batches belong to; module state from another run may be stale
 	codebase       *codebase
 	snapshot       string
-	module, target string
+	module, target string // with a process group, the module that the node imports, and the group
 	envVars        string
 	needsResources bool // reserves node resources
 	durable        bool // its coroutines need another kind of event loop
@@ -85,6 +85,9 @@ func (p *Pool) reuseKeyOf(x *execution, t *Target) reuseKey {
 	}
 	if isShared {
 		r.concurrent = t.SharedCalls
+	}
+	if t.ProcessGroup != "" {
+		r.module, r.target = x.codebase.code.byModule[x.job.Module], "group "+t.ProcessGroup
 	}
 	if x.job.Poll { // all triggers of a module share processes
 		r.target = ""

@@ -31,6 +31,22 @@ func onStartRun(x *execution, id int64, params json.RawMessage) error {
 	return nil
 }
 
+// RevokeRequest revokes Celery tasks (revoke_tasks).
+type RevokeRequest struct {
+	IDs       []string `json:"ids"`
+	Terminate bool     `json:"terminate"`
+}
+
+func onRevokeTasks(x *execution, id int64, params json.RawMessage) error {
+	var req RevokeRequest
+	if err := parse(params, &req); err != nil {
+		return err
+	}
+	slot := x.exec.replies.unordered(id, "cancel_error")
+	x.call(func(h Caller) { h.RevokeTasks(req, func(err error) { slot.reply(struct{}{}, err) }) })
+	return nil
+}
+
 func onWorkspace(x *execution, id int64, _ json.RawMessage) error {
 	slot := x.exec.replies.unordered(id, "workspace_error")
 	x.call(func(h Caller) { slot.reply(map[string]string{"name": h.Workspace()}, nil) })

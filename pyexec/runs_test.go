@@ -2,6 +2,8 @@ package pyexec
 
 import "testing"
 
+func (h *testHost) RevokeTasks(_ RevokeRequest, reply func(error)) { reply(nil) }
+
 func (h *testHost) StartRun(_ StartRunRequest, reply func(string, error)) { reply("R", nil) }
 func (h *testHost) Workspace() string                                     { return "default" }
 

@@ -271,6 +271,8 @@ func requiredAccess(v *state.View, r Request) (role string, scopes []accessScope
 		return RoleSubmit, workspaceScopes(q.Workspace)
 	case *DeleteEvent:
 		return RoleSubmit, workspaceScopes(q.Workspace)
+	case *RevokeTasks:
+		return RoleSubmit, workspaceScopes(q.Workspace)
 	case *DeleteEvents:
 		return RoleSubmit, workspaceScopes(q.Workspace)
 	case *CreateWorkspace:

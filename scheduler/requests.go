@@ -140,6 +140,7 @@ var kinds = []requestKind{
 	{160, "claim_once", func() Request { return &ClaimOnce{} }},                // once.go
 	{161, "forget_once", func() Request { return &ForgetOnce{} }},              // once_retention.go
 	{162, "erase_once", func() Request { return &EraseOnce{} }},                // once_retention.go
+	{163, "revoke_tasks", func() Request { return &RevokeTasks{} }},            // celery.go
 }
 
 // kindsByType indexes kinds.

@@ -165,6 +165,7 @@ func samples() []Request {
 		&ClaimOnce{Session: "S", Execution: "R:1:1", Key: "k", Arguments: "a"},
 		&ForgetOnce{RequestID: "q", Workspace: "W", Key: "k"},
 		&EraseOnce{Run: "R"},
+		&RevokeTasks{Session: "S", Execution: "R:1:1", Workspace: "W", IDs: []string{"i"}, Terminate: true},
 	}
 }
 

@@ -184,6 +184,7 @@ func (d *decision) end(e *state.Execution, result *state.Result, next *state.Exe
 		d.queue(next, delay)
 	} else {
 		d.fireCompletionTriggers(&done)
+		d.recordCeleryCancellation(&done)
 		d.warnIfNotRefreshed(&done)
 		d.keepVersionOfFailedRun(&done)
 	}

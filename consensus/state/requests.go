@@ -20,6 +20,8 @@ const (
 	RequestEmailCount RequestKind = "m"
 	// RequestEvent is the key of an event, a newline and the idempotency key of its sender.
 	RequestEvent RequestKind = "e"
+	// RequestRevocation is the ID of a revoked Celery task.
+	RequestRevocation RequestKind = "r"
 )
 
 // Request records an external request until it expires, so that a retry gets the same response

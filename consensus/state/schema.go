@@ -170,6 +170,7 @@ var Introduced = Formats{
 	{Schema: 5, Release: "0.4.0", Feature: "once=", Request: "erase_once"},
 	{Schema: 5, Release: "0.4.0", Feature: "coflux.RetryAfter", Request: "report_result", Field: "RetryAfter"},
 	{Schema: 5, Release: "0.4.0", Feature: "coflux.RetryAfter", Table: TableRecentStarts, Field: "PausedUntil"},
+	{Schema: 5, Release: "0.4.0", Feature: "revoking a Celery task", Request: "revoke_tasks"},
 }
 
 // Format is something that nodes write to the log or send to each other, and that older versions do

@@ -38,5 +38,18 @@ func (e *execution) StartRun(req pyexec.StartRunRequest, reply func(string, erro
 	})
 }
 
+// RevokeTasks revokes Celery tasks in the execution's workspace.
+func (e *execution) RevokeTasks(req pyexec.RevokeRequest, reply func(error)) {
+	e.do(func() {
+		e.sendRequest(&scheduler.RevokeTasks{Execution: e.id, IDs: req.IDs, Terminate: req.Terminate}, func(p scheduler.Reply) {
+			if p.Err != nil {
+				reply(&pyexec.RequestError{Code: p.Err.Code, Message: p.Err.Message})
+				return
+			}
+			reply(nil)
+		})
+	})
+}
+
 // Workspace returns the name of the execution's workspace, or "" under an older leader.
 func (e *execution) Workspace() string { return e.assign.WorkspaceName }

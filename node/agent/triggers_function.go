@@ -172,6 +172,8 @@ func (*functionPoll) StartRun(_ pyexec.StartRunRequest, reply func(string, error
 	reply("", errNoRun)
 }
 
+func (*functionPoll) RevokeTasks(_ pyexec.RevokeRequest, reply func(error)) { reply(errNoRun) }
+
 func (*functionPoll) Workspace() string { return "" }
 
 func (*functionPoll) Input(_ pyexec.InputRequest, reply func(pyexec.InputReply, error)) {

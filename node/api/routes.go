@@ -69,6 +69,9 @@ var sections = []section{
 			"wait until one of several runs has finished"),
 		call("/api/cancel_execution", permSubmit, (*Server).cancelExecution,
 			"cancel an execution and everything that it called"),
+		call("/api/revoke_tasks", permSubmit, (*Server).revokeTasks,
+			"revoke Celery tasks by their IDs").
+			withNotes("Tasks that are waiting are cancelled, and so are tasks and retries with these IDs that would start in the next three hours."),
 		call("/api/rerun_step", permSubmit, (*Server).rerunStep,
 			"rerun a step"),
 		call("/api/check_run", permSubmit, (*Server).checkRun,

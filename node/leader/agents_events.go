@@ -83,6 +83,7 @@ func AssignFrame(view *state.View, e *state.Execution) *wire.Frame {
 		a.Key, a.KeysByIndex = scheduler.IdempotencyKey(view, e), s.Items > 0 && scheduler.CalledByClient(view, s)
 		a.ItemProgress, a.Layouts = string(scheduler.ItemProgressOf(view, s, e)), scheduler.WritesLayouts(view, s, e)
 	}
+	a.Follows, a.Revoked = scheduler.Redelivery(view, e)
 	a.Checkpoints, a.History = scheduler.Checkpoints(view, e), scheduler.HistoryOf(view, e)
 	if w := view.Workspace(e.Workspace); w != nil {
 		a.WorkspaceName = w.Name

@@ -23,4 +23,9 @@ type Details struct {
 	// the time zone of its schedule, or "" for UTC.
 	ScheduledAt int64  `codec:"sa,omitempty" json:"scheduled_at,omitempty"`
 	Zone        string `codec:"z,omitempty" json:"zone,omitempty"`
+	// Follows is why an attempt of a workflow starts: "submission", "rerun", "crash", or the result
+	// type of the attempt before it. It is omitted for a first attempt, except of a Celery task.
+	Follows string `codec:"fo,omitempty" json:"follows,omitempty"`
+	// Revoked reports that the execution is an attempt of a revoked Celery task.
+	Revoked bool `codec:"rv,omitempty" json:"revoked,omitempty"`
 }

@@ -1,0 +1,124 @@
+package scheduler
+
+import (
+	"slices"
+	"strconv"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+)
+
+// A Celery task is an ordinary run with the label celeryIDLabel. This file has what its Python side
+// (pyexec/sdk/coflux/celery) cannot do from inside an attempt.
+const (
+	celeryIDLabel = "celery_id"
+	// celeryStartedCheckpoint holds the number of the latest attempt that has begun to run the task.
+	celeryStartedCheckpoint = "_celery/started"
+	// celeryModule and celeryCancelled name the workflow that records a cancellation in Celery's
+	// result backend.
+	celeryModule, celeryCancelled = "celery", "record-cancellation"
+	// revocationWindow is how long a revoked task ID is remembered, in milliseconds, as in Celery.
+	revocationWindow = 3 * 60 * 60 * 1000
+	// MaxRevokedTasks is the number of IDs in one RevokeTasks, which bounds the size of its entry.
+	MaxRevokedTasks = 20
+)
+
+// RevokeTasks cancels the Celery tasks with these IDs that have not started. Attempts that are assigned
+// within the revocation window are marked as revoked. It is safe to repeat.
+type RevokeTasks struct {
+	// Session and Execution are set if an execution makes the request, and Workspace otherwise.
+	Session, Execution string
+	Workspace          string
+	IDs                []string
+	// Terminate also cancels the tasks that are running.
+	Terminate bool
+}
+
+func (r *RevokeTasks) session() *string { return &r.Session }
+
+func (r *RevokeTasks) decide(d *decision) (Response, error) {
+	workspace, reason := r.Workspace, "revoked"
+	if r.Session != "" {
+		caller, err := d.liveExecution(r.Session, r.Execution)
+		if err != nil {
+			return Response{}, err
+		}
+		workspace, reason = caller.Workspace, "revoked by execution "+r.Execution
+	} else if name := d.author(); name != "" {
+		reason += " by " + name
+	}
+	if _, err := d.workspace(workspace); err != nil {
+		return Response{}, err
+	}
+	if len(r.IDs) == 0 || len(r.IDs) > MaxRevokedTasks || slices.Contains(r.IDs, "") {
+		return Response{}, refuse(CodeBadRequest, "pass 1 to %d task IDs that are not empty", MaxRevokedTasks)
+	}
+	for _, id := range r.IDs {
+		if err := CheckLabels(state.Labels{celeryIDLabel: id}); err != nil {
+			return Response{}, err
+		}
+		d.Put(&state.Request{Kind: state.RequestRevocation, Workspace: workspace, ID: id, ExpiresAt: d.now + revocationWindow})
+	}
+	var revoked []*state.Execution
+	for e := range d.Unfinished(workspace) {
+		if (r.Terminate || !celeryStarted(&d.View, e)) && slices.Contains(r.IDs, celeryID(&d.View, e)) {
+			revoked = append(revoked, e)
+		}
+	}
+	for _, e := range revoked {
+		d.cancel(e, reason)
+	}
+	return Response{}, nil
+}
+
+// celeryID returns the ID of the Celery task that e is an attempt of, or "". The workflows that a
+// task calls inherit its labels, but are not the task.
+func celeryID(v *state.View, e *state.Execution) string {
+	if e.Step != 1 {
+		return ""
+	}
+	if run := v.Run(e.Run); run != nil && run.Parent == "" {
+		return run.Labels[celeryIDLabel]
+	}
+	return ""
+}
+
+// celeryStarted reports whether an attempt may have begun to run its task. One that is only assigned
+// has not, because the process waits for the checkpoint's commit.
+func celeryStarted(v *state.View, e *state.Execution) bool {
+	return slices.ContainsFunc(Checkpoints(v, e), func(c CheckpointWrite) bool {
+		return c.Name == celeryStartedCheckpoint && string(c.Value.Data) == strconv.Itoa(e.Attempt)
+	})
+}
+
+// recordCeleryCancellation starts the workflow that updates the result of a cancelled Celery task,
+// which may never have had a process. A task that cancels itself has already done so.
+func (d *decision) recordCeleryCancellation(e *state.Execution) {
+	if e.Result.Type != state.ResultCancelled || e.Result.Reason == cancelledByExecution+e.ID().String() ||
+		celeryID(&d.View, e) == "" || d.Workflow(e.Workspace, celeryModule, celeryCancelled) == nil {
+		return
+	}
+	wasRunning := state.Value{Data: strconv.AppendBool(nil, celeryStarted(&d.View, e))}
+	submit := &SubmitRun{Workspace: e.Workspace, Module: celeryModule, Target: celeryCancelled,
+		Arguments: append([]state.Value{wasRunning}, d.Step(e.ID().StepID()).Arguments...)}
+	_, _ = submit.start(d, nil) // it fails only in an archived workspace, which must not prevent the cancellation
+}
+
+// Redelivery returns why an attempt of a workflow starts, as in call.Details.Follows, and whether it
+// belongs to a revoked Celery task.
+func Redelivery(v *state.View, e *state.Execution) (follows string, revoked bool) {
+	id := celeryID(v, e)
+	if e.Step != 1 || id == "" && e.Attempt == 1 {
+		return "", false
+	}
+	switch previous := predecessorOf(v, e); {
+	case e.Attempt == 1:
+		follows = "submission"
+	case previous == nil:
+		return "rerun", false // a user has asked for it
+	case previous.Result.Type == state.ResultError && previous.Result.Lost():
+		follows = "crash"
+	default:
+		follows = previous.Result.Type.String()
+	}
+	return follows, v.Request(state.RequestRevocation, e.Workspace, id) != nil
+}
