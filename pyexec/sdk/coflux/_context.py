@@ -63,6 +63,9 @@ connection: Caller | None = None
 # calling thread: steps, items of a batch, and trigger polls. The first one is the outermost.
 call_hooks: list[Callable[[], AbstractContextManager[object]]] = []
 
+# What the project's setup function has found wrong. Discovery reports it.
+setup_warnings: list[str] = []
+
 
 class RequestInterrupted(Exception):
     """The node has refused a request, because the workflow has to clean up."""

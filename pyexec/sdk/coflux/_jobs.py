@@ -10,7 +10,7 @@ import dataclasses
 import json
 import os
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from coflux import _context, _target
@@ -51,6 +51,13 @@ class Job:
     def dumps(self) -> str:
         return json.dumps(vars(self))
 
+    def is_json(self) -> bool:
+        """Reports whether its arguments are JSON. Other objects need the worker role."""
+        return all(
+            argument is None or isinstance(argument, (str, int, float, list, dict))
+            for argument in self.arguments
+        )
+
     @property
     def name(self) -> str:
         return f"{self.module}/{self.target}"
@@ -79,8 +86,8 @@ def submit(client: Client, job: Job, key: str | None = None) -> str:
     key: an idempotency key.
     """
     workspace = client._find_workspace(create=True)
-    arguments = [["json", json.dumps(argument)] for argument in job.arguments]
-    if sum(len(text) for _, text in arguments) > MAX_INLINE_BYTES:
+    arguments = [["json", json.dumps(a)] for a in job.arguments] if job.is_json() else None
+    if arguments is None or sum(len(text) for _, text in arguments) > MAX_INLINE_BYTES:
         from coflux._client import _values
 
         source = f"{job.target}() was given"
@@ -122,6 +129,20 @@ def start(job: Job, key: str) -> str:
             raise LookupError(message) from None
         raise
     return str(reply["run_id"])
+
+
+def send(client: Callable[[], Client], job: Job, key: str) -> str:
+    """Starts a job from the current execution, or else with the client, and returns its run ID."""
+    return start(job, key) if _context.active() else submit(client(), job, key)
+
+
+def check_not_forked(name: str) -> None:
+    """Raises in a process that a task has forked, which cannot reach its run's workspace."""
+    if _context.entered() is not None and not _context.active():
+        raise RuntimeError(
+            f"{name} cannot be enqueued in a process that a task has forked: enqueue it in the"
+            " task's own process"
+        )
 
 
 def current_workspace() -> str:

@@ -120,10 +120,7 @@ class Sender:
         job, run_id = Job.loads(row.job), None
         try:
             try:
-                if _context.active():
-                    run_id = _jobs.start(job, _key(row))
-                else:
-                    run_id = _jobs.submit(self._client(), job, _key(row))
+                run_id = _jobs.send(self._client, job, _key(row))
             except Exception as exc:
                 if isinstance(exc, ConnectionError):
                     self._paused_until = time.monotonic() + PAUSE

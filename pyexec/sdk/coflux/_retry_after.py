@@ -90,7 +90,7 @@ def read(exc: BaseException, target: Target[..., Any]) -> dict[str, object] | No
 
     One that has come from another call was meant for that call.
     """
-    request = _find(exc)
+    request = find(exc)
     if request is None:
         return None
     names = [name for name, bound in target.shared if "rate" in bound]
@@ -104,14 +104,14 @@ def read(exc: BaseException, target: Target[..., Any]) -> dict[str, object] | No
     return {"delay_ms": delay, "pause": request.pause if request.pause in names else ""}
 
 
-def _find(exc: BaseException) -> RetryAfter | None:
+def find(exc: BaseException) -> RetryAfter | None:
     """Returns the exception itself, or the longest request in the group of a TaskGroup."""
     if isinstance(exc, ExecutionError):
         return None
     if isinstance(exc, RetryAfter):
         return exc
     parts = getattr(exc, "exceptions", ()) if type(exc).__name__.endswith("ExceptionGroup") else ()
-    requests = [request for part in parts if (request := _find(part)) is not None]
+    requests = [request for part in parts if (request := find(part)) is not None]
     if not requests or len(requests) < len(parts):
         return None
     return max(requests, key=lambda request: request.seconds or 0)

@@ -46,6 +46,7 @@ if TYPE_CHECKING:
 
 # The targets defined at import time, by module and name. Executors look them up here.
 _importable: dict[tuple[str, str], Target[..., Any]] = {}
+_declared_modules: set[str] = set()  # see declare()
 
 
 class Target(Generic[P, T, C]):
@@ -79,6 +80,7 @@ class Target(Generic[P, T, C]):
     cleanup_ms = 0  # how long it may clean up after a cancellation or a timeout
     reuse: int  # max calls per process; 0 disables reuse
     shared_calls = 0  # max concurrent calls per process; 0 gives each its own
+    process_group = ""  # targets with the same group reuse each other's processes
     linger: float | None  # seconds that threads may run after the result; None is the node default
     original: Target[P, T] | None  # set on copies made by with_...
     changed: tuple[str, ...]  # the options that with_... has set
@@ -720,7 +722,19 @@ def unregister(target: Target[..., Any]) -> None:
 
 def importable() -> list[Target[..., Any]]:
     """Returns the targets of all imported modules."""
-    return [target for (module, _), target in sorted(_importable.items()) if module in sys.modules]
+    return [target for (module, _), target in sorted(_importable.items()) if is_loaded(module)]
+
+
+def is_loaded(module: str) -> bool:
+    return module in sys.modules or module in _declared_modules
+
+
+def declare(target: Target[..., Any], module: str) -> None:
+    """Serves a target under the name of a module that need not exist, and is not imported."""
+    unregister(target)
+    target.module = module
+    register(target)
+    _declared_modules.add(module)
 
 
 def _defining_module(fn: Any) -> tuple[str, bool]:

@@ -9,7 +9,7 @@ import sys
 from types import FunctionType, ModuleType
 from typing import Any
 
-from coflux import _errors, _target
+from coflux import _context, _errors, _target
 from coflux._code import _snapshot
 from coflux._runtime import (
     _deferred_imports,
@@ -59,7 +59,7 @@ def main(names: list[str]) -> int:
     manifest: dict[str, Any] = {"targets": []}
     calls = list(_import_calls.warnings.values())
     effects = calls + _import_warnings.for_locks()
-    warnings = effects + observer.for_values()
+    warnings = effects + observer.for_values() + _context.setup_warnings
     for target in targets:
         if not target.refusal:
             manifest["targets"].append(description := describe_target(target))

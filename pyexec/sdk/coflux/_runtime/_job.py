@@ -31,6 +31,8 @@ class Job:
     url = ""
     layouts = False
     has_secrets = False
+    follows = ""
+    revoked = False
 
     working_dir = ""
     values_dir = os.environ.get("TMPDIR") or "/tmp"

@@ -6,6 +6,7 @@ import os
 import sys
 import time
 
+from coflux import _target
 from coflux._code import _snapshot
 from coflux._runtime import _import_calls, _setup
 
@@ -39,7 +40,7 @@ def load(name: str) -> None:
         sys.argv[:] = _arguments[:] = [_file(name)]
     if not _is_set_up and name != _WARMUP:
         set_up()
-    if name not in sys.modules:
+    if not _target.is_loaded(name):
         _run_top_level(lambda: __import__(name))
 
 
@@ -74,7 +75,7 @@ def _run_top_level(run: Callable[[], object]) -> None:
 def load_timed(name: str) -> None:
     """Imports a module unless the fork server already has, and measures the time."""
     global _seconds
-    already_loaded, started = name in sys.modules, time.monotonic()
+    already_loaded, started = _target.is_loaded(name), time.monotonic()
     load(name)
     if not already_loaded:
         _seconds = time.monotonic() - started

@@ -55,6 +55,8 @@ def declaration(target: Target[..., Any]) -> dict[str, Any]:
         declared["needs"] = target.needs
     if target.reuse:
         declared["reuse_process"] = target.reuse
+    if target.process_group:
+        declared["process_group"] = target.process_group
     if target.shared_calls:
         declared["share_process"] = target.shared_calls
     if target.secrets:

@@ -8,11 +8,12 @@ from typing import Any
 
 from django.core import checks
 from django.core.exceptions import ImproperlyConfigured
-from django.db import connections, transaction
 
 from coflux import _context, _jobs
-from coflux.django import _api, _calls, _databases, _registry
+from coflux.django import _api, _calls, _databases, _registry, _transactions
 from coflux.django._config import Config
+
+_OTHER_DATABASE = 'Add a backend with "outbox": "{}", and enqueue with task.using(backend=...)'
 
 
 class Backend(_api.BaseTaskBackend):  # type: ignore[misc]
@@ -29,7 +30,7 @@ class Backend(_api.BaseTaskBackend):  # type: ignore[misc]
 
     def check(self, **kwargs: Any) -> list[Any]:
         try:
-            self.config.require_outbox_app()
+            _transactions.check_installed(self.config)
         except ImproperlyConfigured as exc:
             return [checks.Error(str(exc), id="coflux.E001")]
         if _api.is_backport_ignored():
@@ -50,11 +51,7 @@ class Backend(_api.BaseTaskBackend):  # type: ignore[misc]
 
     def enqueue(self, task: Any, args: Sequence[Any], kwargs: Mapping[str, Any]) -> Any:
         self.validate_task(task)
-        if _context.entered() is not None and not _context.active():
-            raise RuntimeError(
-                f"{task.name} cannot be enqueued in a process that a task has forked: enqueue it"
-                " in the task's own process"
-            )
+        _jobs.check_not_forked(task.name)
         entry = _registry.register(task, self.config, type(self))
         if (backend := entry.foreign_backend()) is not None:
             raise _api.InvalidTask(
@@ -67,7 +64,9 @@ class Backend(_api.BaseTaskBackend):  # type: ignore[misc]
         call = _calls.Call(list(args), dict(kwargs), {**envelope, "enqueued_at": _jobs.now_ms()})
         job = entry.job(task, self.config, call)
         is_durable = _context.active() and _context.execution().durable_run
-        if self.config.outbox is not None and (self._in_transaction() or not is_durable):
+        if self.config.outbox is not None and (
+            _transactions.in_transaction(self.config, _OTHER_DATABASE) or not is_durable
+        ):
             return self._write_to_outbox(task, job, call)
         if is_durable:
             run_id = entry.enqueue_step(call.args, call.kwargs, envelope)
@@ -79,40 +78,19 @@ class Backend(_api.BaseTaskBackend):  # type: ignore[misc]
         _api.signals.task_enqueued.send(type(self), task_result=result)
         return result
 
-    def _in_transaction(self) -> bool:
-        """Reports whether the outbox's database has a transaction. It raises if only others do."""
-        alias = self.config.outbox
-        if connections[alias].in_atomic_block:
-            return True
-        if not connections[alias].get_autocommit():
-            raise self.config.error("outbox needs transaction.atomic() while autocommit is off")
-        for other in connections.all(initialized_only=True):
-            if other.in_atomic_block:
-                raise self.config.error(
-                    f"the outbox is in the database {alias!r}, but the transaction is in"
-                    f' {other.alias!r}. Add a backend with "outbox": "{other.alias}", and enqueue'
-                    " with task.using(backend=...)"
-                )
-        return False
-
     def _write_to_outbox(self, task: Any, job: _jobs.Job, call: _calls.Call) -> Any:
-        self.config.require_outbox_app()
-        from coflux.django import _results, _store
-
-        assert self.config.outbox is not None
-        store, sender = _store.Store(self.config.outbox), self.config.sender()
         result = _calls.new_result(task, _jobs.new_id(), call)
         *arguments, envelope = job.arguments
         job = dataclasses.replace(job, arguments=[*arguments, {**envelope, "id": result.id}])
-        row = sender.new_row(job, result.id)
-        store.insert(row)
 
-        def send() -> None:
-            if run_id := sender.deliver(store, row):
-                _results.remember(row.id, run_id)
+        def committed(run_id: str | None) -> None:
+            from coflux.django import _results
+
+            if run_id:
+                _results.remember(result.id, run_id)
             _api.signals.task_enqueued.send_robust(type(self), task_result=result)
 
-        transaction.on_commit(send, using=store.alias)
+        _transactions.enqueue(self.config, job, result.id, committed)
         return result
 
     def get_result(self, result_id: str) -> Any:

@@ -51,10 +51,10 @@ def fetch(config: Config, result_id: str) -> Any:
 def _waiting_job(row_id: str) -> _jobs.Job | None:
     if not apps.is_installed("coflux.django"):
         return None
-    from coflux.django import _store
+    from coflux.django import _outboxes
 
     # Task.get_result() asks the task's declared backend, whichever one it was enqueued with.
-    rows = (store.get(row_id) for store in _store.configured())
+    rows = (store.get(row_id) for store in _outboxes.stores())
     return next((_jobs.Job.loads(row.job) for row in rows if row is not None), None)
 
 

@@ -11,7 +11,7 @@ import django
 from django.conf import settings
 from django.utils.module_loading import autodiscover_modules
 
-from coflux.django import _databases, _settings
+from coflux.django import _databases, _outboxes, _settings, _transactions
 
 
 def run() -> None:
@@ -20,22 +20,22 @@ def run() -> None:
     django.setup()
     _databases.check_sqlite_files()
     autodiscover_modules("tasks")
-    if any("outbox" in b.get("OPTIONS", ()) for b in getattr(settings, "TASKS", {}).values()):
-        _define_relay()
+    _define_relay()
     _databases.manage()
 
 
 def _define_relay() -> None:
-    from coflux import _outbox
-    from coflux.django import _store
+    if outboxes := _outboxes.options():
+        from coflux import _outbox
 
-    if configs := _store.configs():
-        configs[0].require_outbox_app()
-        every = min(config.relay_every for config in configs)
+        for options in outboxes:
+            _transactions.check_database(options)
+            _transactions.check_installed(options)
+        every = min(options.relay_every for options in outboxes)
         # A workspace may have several projects, so the relay belongs to the package of the settings.
         # It then keeps its name, and whether it is paused, when other settings are selected.
         module = settings.SETTINGS_MODULE or __name__
-        _outbox.make_relay(_store.configured, module.rpartition(".")[0] or module, every)
+        _outbox.make_relay(_outboxes.stores, module.rpartition(".")[0] or module, every)
 
 
 def _defer_daphne() -> None:

@@ -6,8 +6,6 @@ import dataclasses
 from typing import Any
 
 from coflux._outbox import Row
-from coflux.django import _api
-from coflux.django._config import Config
 from coflux.django.models import OutboxJob
 
 _FIELDS = [field.name for field in dataclasses.fields(Row)]
@@ -42,14 +40,3 @@ class Store:
 
     def delete(self, row: Row) -> None:
         self._select(id=row.id).delete()
-
-
-def configs() -> list[Config]:
-    """Returns the options of the backends that have an outbox."""
-    found = (getattr(backend, "config", None) for backend in _api.tasks.task_backends.all())
-    return [config for config in found if isinstance(config, Config) and config.outbox]
-
-
-def configured() -> list[Store]:
-    """Returns the outbox of each database that has one."""
-    return [Store(alias) for alias in sorted({config.outbox or "" for config in configs()})]

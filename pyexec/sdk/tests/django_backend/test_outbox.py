@@ -19,8 +19,8 @@ from helpers import TaskResultDoesNotExist, notes, runs, unique, value
 from shop import tasks as shop
 
 import coflux
-from coflux import _jobs, _outbox
-from coflux.django import _config, _results
+from coflux import _job_options, _jobs, _outbox
+from coflux.django import _results
 from coflux.django._store import Store
 
 DATABASES = ["default", "lite"]  # PostgreSQL and SQLite
@@ -31,7 +31,7 @@ pytestmark = pytest.mark.usefixtures("mesh")
 
 @pytest.fixture(autouse=True)
 def new_senders():
-    _config._senders.clear()  # which may be paused
+    _job_options._senders.clear()  # which may be paused
 
 
 def note(alias):

@@ -23,14 +23,13 @@ class Command(BaseCommand):  # type: ignore[misc]
         actions.add_argument("--delete", nargs="+", metavar="ID", help="discard these jobs")
 
     def handle(self, *args: Any, **options: Any) -> None:
-        # Nodes import this module in projects that have no tasks framework too.
         from coflux import _outbox
-        from coflux.django import _store
+        from coflux.django import _outboxes
 
-        configs = _store.configs()
+        configs = _outboxes.options()
         if not configs:
-            raise CommandError('no backend in settings.TASKS has the option "outbox"')
-        rows = [(store, row) for store in _store.configured() for row in store.all()]
+            raise CommandError('neither settings.TASKS nor Celery has the option "outbox"')
+        rows = [(store, row) for store in _outboxes.stores() for row in store.all()]
         if ids := set(options["send"] or options["delete"] or ()):
             rows = [(store, row) for store, row in rows if row.id in ids]
             if missing := ids - {row.id for _, row in rows}:

@@ -1,0 +1,220 @@
+"""Runs a Celery task as the attempts of one run.
+
+Each delivery of a message is an attempt: the first one, each retry, and each redelivery. An attempt
+that was lost or has timed out cannot tell Celery, so the next one does that instead of running the
+task. Celery's Request decides what each outcome means, as it does in a worker.
+"""
+
+from __future__ import annotations
+
+import json
+import time
+from datetime import datetime, timezone
+from typing import Any, NoReturn
+
+from celery import signals, states
+from celery.backends.base import DisabledBackend
+from celery.exceptions import Retry, TimeLimitExceeded, WorkerLostError
+from celery.utils.saferepr import saferepr
+from kombu.serialization import prepare_accept_content
+
+from coflux import _checkpoints, _context, _retry_after
+from coflux._current import current
+from coflux._retry_after import RetryAfter
+from coflux.celery import _internals, _messages, _pool, _process, _transport
+from coflux.celery._options import Options, start_time
+
+# Checkpoints. A delivery has started if _STARTED has a later attempt than _NEXT.
+_NEXT = "_celery/next"  # [attempt, arguments of the next delivery or None, whether it is requeued]
+_STARTED = "_celery/started"  # an attempt; scheduler/celery.go reads it too
+_STARTED_AT = "_celery/started-at"  # a Unix time
+
+_MAX_RESULT_BYTES = 4096  # the result backend has larger results
+
+
+class Retrying(RetryAfter):
+    """An attempt has failed, and another one follows."""
+
+    def __init__(self, error: BaseException, delay: float | None) -> None:
+        super().__init__(delay)
+        self._reason = f"{type(error).__name__}: {error}"
+
+    def __str__(self) -> str:
+        return f"{self._reason} ({super().__str__()})"
+
+
+class Attempt:
+    """One attempt of a task's run. arguments are as in _messages.pack()."""
+
+    def __init__(self, task: Any, options: Options, arguments: list[Any]) -> None:
+        self._task, self._options, self._context = task, options, _context.execution()
+        self._number, self._follows = current().attempt, self._context.job.follows
+        if self._follows == "rerun":
+            _checkpoints.store(_NEXT, [self._number - 1, None, False])
+        since, self._replacement, self._is_requeued = _checkpoints.read(_NEXT, [0, None, False])
+        started, self._started_at = (_checkpoints.read(n, 0) for n in (_STARTED, _STARTED_AT))
+        self._was_interrupted = started > since and self._follows != "suspended"
+        self._message = _messages.unpack(*self._replacement or arguments)
+        if self._message.headers["task"] != task.name:
+            raise _messages.InvalidMessage(
+                f"the application has no task {self._message.headers['task']}, only {task.name}"
+            )
+        self._next_start: float | None = None  # set once another delivery is stored
+        self._has_moved = False  # its retry is a separate run
+
+    def run(self) -> object:
+        _process.prepare(self._task.app)
+        # Like a broker, deliver an unacknowledged task again if its whole worker is lost.
+        redelivers = self._was_interrupted and self._follows == "abandoned" and self._task.acks_late
+        request = self._new_request(self._is_requeued or redelivers)
+        token = _transport.take_retry.set(self._take_retry)
+        try:
+            if self._was_interrupted and not redelivers:
+                state, value = self._report_interruption(request)
+            else:
+                state, value = self._deliver(request)
+        finally:
+            _transport.take_retry.reset(token)
+        return self._finish(request, state, value)
+
+    def _new_request(self, redelivered: bool) -> Any:
+        accept = prepare_accept_content(self._task.app.conf.accept_content)
+        message = self._message.for_kombu(accept, redelivered)
+        try:
+            return _internals.new_request(self._task, message, _process.hostname(), self._reject)
+        except Exception as exc:  # the body cannot be read, or is not in accept_content
+            self._task.backend.mark_as_failure(self._message.headers["id"], exc)
+            raise
+
+    def _deliver(self, request: Any) -> tuple[str, Any]:
+        if self._context.job.revoked:
+            _internals.announce_revoked(request, terminated=False)
+            self._cancel("the task has been revoked")
+        if self._follows in ("abandoned", "crash", "timeout"):  # it may have stored a retry first
+            if (delay := start_time(self._message) - time.time()) > 0:
+                self._context.suspend(None, int(delay * 1000) + 1)
+        if _internals.is_expired(request):
+            self._cancel(f"the task has expired at {request.expires}")
+        signals.task_received.send(sender=None, request=request)
+        # This is the acknowledgement. Without it, a lost attempt might have run the task or not.
+        _checkpoints.store(_STARTED, self._number, {_STARTED_AT: int(time.time())})
+        pool = _pool.Pool()
+        request.execute_using_pool(pool)
+        return pool.state, pool.value
+
+    def _report_interruption(self, request: Any) -> tuple[str, Any]:
+        """Does what a worker does when a process of its pool has died or exceeded its time limit."""
+        limit = request.time_limits[0] or self._task.time_limit
+        cause = "node" if self._follows == "abandoned" else "process"
+        error = WorkerLostError(f"the task's {cause} was lost while it was running")
+        if self._follows == "timeout":
+            error = TimeLimitExceeded(limit)
+        try:
+            if (stored := self._stored_outcome()) is not None:
+                return stored
+            request.on_accepted(self._context.channel.pid, time.monotonic())
+            request.on_failure(_pool.exception_info(error))
+            if self._follows == "timeout" and self._next_start is None:
+                _internals.drop_errbacks(request)
+                request.on_timeout(False, limit)
+        except Exception as exc:  # the result would stay PENDING
+            raise Retrying(exc, None) from exc
+        return states.FAILURE, error
+
+    def _stored_outcome(self) -> tuple[str, Any] | None:
+        """Returns the outcome, if the interrupted attempt had already stored it."""
+        meta = stored_result(self._task, self._message.headers["id"])
+        if meta.get("status") not in (states.SUCCESS, states.FAILURE):
+            return None
+        done = meta.get("date_done") or datetime.min
+        done = datetime.fromisoformat(done) if isinstance(done, str) else done
+        started = datetime.fromtimestamp(self._started_at, timezone.utc)
+        is_own = done.replace(tzinfo=done.tzinfo or timezone.utc) >= started  # IDs may be reused
+        return (meta["status"], meta["result"]) if is_own else None
+
+    def _take_retry(self, message: _messages.Message) -> bool:
+        """Stores a retry of this task as the next attempt, unless it must be placed differently."""
+        old, new = self._message.headers, message.headers
+        if (new["id"], new["task"]) != (old["id"], old["task"]) or not _context.active():
+            return False
+        if new.get("retries", 0) <= old["retries"] or self._next_start is not None:
+            return False
+        if self._placement(message) != self._placement(self._message):
+            self._has_moved = True
+            return False
+        _checkpoints.store(_NEXT, [self._number, _messages.pack(message), False])
+        self._next_start = start_time(message)
+        return True
+
+    def _placement(self, message: _messages.Message) -> object:
+        priority = self._options.priority(message.properties.get("priority"))
+        return priority, self._options.requires(message.queue)
+
+    def _reject(self, logger: object, errors: object, requeue: bool) -> None:
+        if requeue and self._next_start is None:
+            _checkpoints.store(_NEXT, [self._number, self._replacement, True])
+            self._next_start = 0
+
+    def _finish(self, request: Any, state: str, value: Any) -> object:
+        """Ends the attempt as its run should show it."""
+        error = value.exc if isinstance(value, Retry) else value
+        if self._next_start is not None:
+            delay = max(self._next_start - time.time(), 0)
+            if state == states.SUCCESS or not isinstance(error, BaseException):  # it is polling
+                self._context.suspend(None, int(delay * 1000) + 1)
+            # A requeued task gets the run's backoff, because it may fail in the same way forever.
+            raise Retrying(error, round(delay, 3) + 0.001 if self._next_start else None) from error
+        if self._has_moved and state != states.SUCCESS:
+            self._cancel(
+                f"the retry has other tags or another priority, so it is a new run: {value}"
+            )
+        if state == states.SUCCESS:
+            return _shown(value, self._task.resultrepr_maxsize)
+        if state == states.IGNORED:  # it was replaced, or has stored its own state
+            return None
+        if state in (states.REJECTED, states.RETRY) and request.store_errors:
+            status = stored_result(self._task, request.id).get("status", states.FAILURE)
+            if status not in states.READY_STATES:  # no attempt will follow
+                self._task.backend.mark_as_failure(
+                    request.id, value, request=_internals.context(request)
+                )
+        if not isinstance(value, Exception) or _retry_after.find(value) is not None:
+            raise RuntimeError(
+                f"the task has failed with {value!r}. To retry a Celery task, use self.retry()"
+            )
+        raise value
+
+    def _cancel(self, reason: str) -> NoReturn:
+        self._context.log(2, "{reason}", {"reason": reason})
+        self._context.cancel([("execution", self._context.execution_id)])
+        self._context.channel.drain()
+        self._context.exit()
+
+
+def stored_result(task: Any, task_id: str) -> dict[str, Any]:
+    """Returns what the result backend has for a task, or {} if there is no backend."""
+    if isinstance(task.backend, DisabledBackend):
+        return {}
+    meta: dict[str, Any] = task.backend.get_task_meta(task_id, cache=False)
+    return meta
+
+
+def record_cancellation(app: Any, was_running: bool, arguments: list[Any]) -> None:
+    """Tells Celery about a task whose run was cancelled, unless the task has a result."""
+    _process.prepare(app)
+    message = _messages.unpack(*arguments)
+    # A task that has been removed since then is recorded like any of Celery's own.
+    task = app.tasks.get(message.headers["task"]) or app.tasks["celery.accumulate"]
+    if stored_result(task, message.headers["id"]).get("status") not in states.READY_STATES:
+        delivered = message.for_kombu(prepare_accept_content(app.conf.accept_content), False)
+        request = _internals.new_request(task, delivered, _process.hostname(), lambda *_: None)
+        _internals.announce_revoked(request, terminated=was_running)
+
+
+def _shown(value: object, max_repr: int) -> object:
+    """Returns the result of the run: the task's own if it is small JSON, or else a description."""
+    try:
+        text = json.dumps(value, allow_nan=False, ensure_ascii=False).encode()
+    except (TypeError, ValueError, RecursionError):
+        return saferepr(value, max_repr)
+    return json.loads(text) if len(text) <= _MAX_RESULT_BYTES else saferepr(value, max_repr)

@@ -1,0 +1,124 @@
+"""Finds what an application expects of a broker or a worker, and would not get from a mesh.
+
+The rule is that everything needs a reason to pass: a setting or a signal that is not known to
+work is reported by name, including those of later Celery versions.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Any
+
+from celery.app import defaults
+from celery.exceptions import ImproperlyConfigured
+
+from coflux.celery import _internals, _options
+from coflux.celery._transport import Transport
+
+# Celery's own code applies these settings, in the sender, the task's process or the result backend.
+_APPLIED_PREFIXES = (
+    *("task_", "result_", "accept_content", "enable_utc", "imports", "include", "timezone"),
+    *("arangodb_", "azureblockblob_", "cache_", "cassandra_", "cosmosdbsql_", "couchbase_"),
+    *("database_", "elasticsearch_", "gcs_", "mongodb_", "redis_", "s3_", "security_"),
+)
+_MAPPED = {
+    *(
+        "beat_schedule",
+        "beat_scheduler",
+        "beat_cron_starting_deadline",
+        "worker_hijack_root_logger",
+    ),
+    *("broker_url", "broker_transport", "broker_transport_options", "broker_write_url"),
+    *("broker_pool_limit", "broker_pool_acquire_timeout", "worker_disable_rate_limits"),
+    *("worker_max_tasks_per_child", "worker_deduplicate_successful_tasks"),
+}
+_ADVICE = {
+    "worker_concurrency": "use coflux-node --concurrency",
+    "worker_pool": "each task has a process to itself while it runs",
+    "worker_max_memory_per_child": "a process is replaced when it has doubled and grown by 256 MiB",
+    "worker_prefetch_multiplier": "nodes take a task only when they can start it",
+    "worker_send_task_events": "the web UI shows the tasks",
+    "task_send_sent_event": "the web UI shows the tasks",
+}
+_SENT_SIGNALS = {
+    *("before_task_publish", "after_task_publish", "task_sent", "task_received", "task_prerun"),
+    *("task_postrun", "task_success", "task_retry", "task_failure", "task_internal_error"),
+    *("task_revoked", "import_modules", "celeryd_init", "worker_init", "worker_process_init"),
+    *("worker_process_shutdown", "setup_logging", "after_setup_logger", "after_setup_task_logger"),
+    "user_preload_options",  # by Celery's command line
+}
+
+
+def options(app: Any) -> _options.Options:
+    """Returns the options of the application's transport. It raises if the mesh cannot run it."""
+    for problem in _refusals(app):
+        raise ImproperlyConfigured(problem)
+    found: _options.Options = app.connection_for_write().transport.options
+    for task in app.tasks.values():
+        found.priority(task.priority)
+    return found
+
+
+def _refusals(app: Any) -> Iterator[str]:
+    connection = app.connection_for_write()
+    if str(app.conf.broker_transport).replace(":", ".") != "coflux.celery.Transport":
+        yield (
+            "the tasks that a task sends would go to the former broker: set broker_transport ="
+            ' "coflux.celery:Transport" (CELERY_BROKER_TRANSPORT in the settings of Django)'
+        )
+    if connection.transport_cls != app.conf.broker_transport or not isinstance(
+        connection.transport, Transport
+    ):
+        yield f"broker_url ({connection.as_uri()}) overrides broker_transport: remove it"
+    if _internals.backend_class(app).__name__ == "RPCBackend":
+        yield "result_backend is rpc://, which needs a broker: use a database or Redis, or remove it"
+    if app.conf.task_protocol != 2:
+        yield f"task_protocol is {app.conf.task_protocol}, but the mesh supports only 2: remove it"
+    for name, queue in app.amqp.queues.items():
+        if getattr(queue.exchange, "type", "") == "fanout":
+            yield (
+                f"task_queues has the broadcast queue {queue.alias or name!r}, but the mesh runs each"
+                " task once: use an ordinary queue"
+            )
+    for task in app.tasks.values():
+        if _internals.has_own_strategy(task):
+            yield f"the task {task.name} has its own Strategy, which only Celery's worker can run"
+
+
+def warnings(app: Any) -> Iterator[str]:
+    conf = app.conf
+    for name, default in defaults.DEFAULTS.items():
+        is_applied = name in _MAPPED or name.startswith(_APPLIED_PREFIXES) and name not in _ADVICE
+        if not is_applied and conf.get(name, default) != default:
+            yield f"Celery's setting {name} has no effect: {_ADVICE.get(name, 'remove it')}"
+    for name in conf.broker_transport_options or ():
+        if name not in _options.NAMES:
+            yield (
+                f"broker_transport_options has {name!r}, which has no effect. The mesh's options are"
+                f" {', '.join(_options.NAMES)}"
+            )
+    if conf.task_always_eager:
+        yield "task_always_eager is set, so tasks run where they are sent, and not in the mesh"
+    for name, queue in app.amqp.queues.items():
+        arguments = {*(queue.queue_arguments or ())} - {"x-max-priority", "x-queue-type"}
+        limits = ("message_ttl", "expires", "max_length", "max_length_bytes")
+        for argument in sorted(arguments | {n for n in limits if getattr(queue, n) is not None}):
+            yield f"{argument} of the queue {name!r} has no effect: remove it from task_queues"
+    for name, signal in _internals.all_signals().items():
+        for receiver in () if name in _SENT_SIGNALS else _internals.receivers(signal):
+            if (function := _describe(receiver)).partition(".")[0] not in ("celery", "coflux"):
+                yield f"nodes do not send Celery's signal {name}, so they never call {function}"
+    for step in sorted(map(_describe, {step for steps in app.steps.values() for step in steps})):
+        yield f"nodes do not run Celery's bootsteps, such as {step}: use worker_process_init"
+    backend = str(app.backend_cls or conf.result_backend)
+    if backend.startswith(("file:", "db+sqlite:", "cache+memory:")):
+        yield (
+            f"result_backend is {backend.partition(':')[0]}, so results reach only programs on the"
+            " same machine. With several machines, use a database server or Redis"
+        )
+
+
+def _describe(function: Any) -> str:
+    if not hasattr(function, "__qualname__"):
+        return repr(function)
+    return f"{function.__module__}.{function.__qualname__}"

@@ -1,0 +1,85 @@
+"""Every use of Celery's private API. .ci/celery tests it with each supported version."""
+
+from __future__ import annotations
+
+import weakref
+from collections.abc import Iterator
+from typing import Any
+
+from celery import _state, signals
+from celery.app import backends, trace
+from celery.app.utils import find_app as find_app
+from celery.worker import state
+from celery.worker.request import Request
+from kombu.utils.imports import symbol_by_name
+
+
+def prepare_worker(app: Any, hostname: str) -> None:
+    """Does what a worker does before it forks its pool."""
+    trace.setup_worker_optimizations(app, hostname)
+
+
+def prepare_process() -> None:
+    """Makes result.get() raise inside a task, as in Celery's own pool."""
+    _state._set_task_join_will_block(True)
+
+
+def backend_class(app: Any) -> Any:
+    """Returns the class of the result backend. An instance might connect."""
+    return backends.by_url(app.backend_cls or app.conf.result_backend, app.loader)[0]
+
+
+def receivers(signal: Any) -> Iterator[Any]:
+    for _, receiver in signal.receivers:
+        function = receiver() if isinstance(receiver, weakref.ReferenceType) else receiver
+        if function is not None:
+            yield function
+
+
+def has_own_strategy(task: Any) -> bool:
+    return bool(task.Strategy != "celery.worker.strategy:default")
+
+
+def new_request(task: Any, message: Any, hostname: str, on_reject: Any) -> Any:
+    """Returns the worker's side of a call, which decides what each outcome means."""
+    if task.__trace__ is None:
+        task.__trace__ = trace.build_tracer(
+            task.name, task, task.app.loader, hostname, app=task.app
+        )
+    request_class = symbol_by_name(task.Request) or Request
+    return request_class(
+        message,
+        app=task.app,
+        task=task,
+        hostname=hostname,
+        on_reject=on_reject,
+        utc=task.app.uses_utc_timezone(),
+    )
+
+
+def context(request: Any) -> Any:
+    """Returns what the task sees as self.request, for the methods of a result backend."""
+    return request._context
+
+
+def drop_errbacks(request: Any) -> None:
+    """Keeps a second report of a failure from calling errbacks, or from counting in a chord."""
+    request._context.errbacks = request._context.chord = request._context.chain = None
+
+
+def announce_revoked(request: Any, terminated: bool) -> None:
+    """Stores the state REVOKED, tells the task's chord, and sends task_revoked."""
+    reason, signum = ("terminated", 15) if terminated else ("revoked", None)
+    request._announce_revoked(reason, terminated, signum, False)
+
+
+def is_expired(request: Any) -> bool:
+    """Reports whether a task has expired, and then announces that."""
+    try:
+        return bool(request.expires and request.revoked())
+    finally:
+        state.revoked.discard(request.id)  # only the mesh remembers revocations
+
+
+def all_signals() -> dict[str, Any]:
+    return {name: getattr(signals, name) for name in signals.__all__}

@@ -1,0 +1,51 @@
+"""Prepares a process for Celery's tasks, as Celery's own pool does."""
+
+from __future__ import annotations
+
+import atexit
+import functools
+import logging
+import os
+import sys
+from typing import Any
+
+from celery import signals
+
+from coflux.celery import _internals
+
+
+def hostname() -> str:
+    return f"celery@{os.environ.get('COFLUX_NODE') or os.uname().nodename}"
+
+
+@functools.cache
+def prepare(app: Any) -> None:
+    """Runs once in each process, before its first task."""
+    _internals.prepare_process()
+    app.loader.init_worker_process()
+    _set_up_logging(app)
+    signals.worker_process_init.send(sender=hostname())
+    atexit.register(
+        signals.worker_process_shutdown.send, sender=hostname(), pid=os.getpid(), exitcode=0
+    )
+    # Receivers may have started threads or set variables, which all later tasks need.
+    if process := getattr(sys.modules.get("coflux._runtime._execute"), "_process", None):
+        process.keep_state()
+
+
+def _set_up_logging(app: Any) -> None:
+    details = {"loglevel": logging.INFO, "logfile": None, "colorize": False}
+    details["format"] = app.conf.worker_log_format
+    if signals.setup_logging.send(sender=None, **details):
+        return
+    root = logging.getLogger()
+    if app.conf.worker_hijack_root_logger:
+        root.handlers.clear()
+    if not root.handlers and logging.lastResort is not None:
+        root.addHandler(logging.lastResort)  # Celery's NullHandlers would keep it from being used
+    for name in ("celery.app.trace", "celery.worker", "celery.backends", "kombu"):
+        if logging.getLogger(name).level == logging.NOTSET:  # the run shows what they would log
+            logging.getLogger(name).setLevel(logging.WARNING)
+    signals.after_setup_logger.send(sender=None, logger=root, **details)
+    task_logger = logging.getLogger("celery.task")
+    signals.after_setup_task_logger.send(sender=None, logger=task_logger, **details)

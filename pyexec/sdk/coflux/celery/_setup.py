@@ -1,0 +1,142 @@
+"""Loads a Celery application as a worker would, and defines a workflow for each of its tasks."""
+
+from __future__ import annotations
+
+import dataclasses
+import inspect
+import math
+import os
+import sys
+from collections.abc import Callable
+from typing import Any
+
+from celery import Celery, signals
+from celery.exceptions import ImproperlyConfigured
+from celery.utils.time import rate
+
+from coflux import _context, _target
+from coflux._current import current
+from coflux._decorators import workflow
+from coflux._options import Retries
+from coflux.celery import _attempts, _checks, _internals, _messages, _pool, _process, _schedules
+from coflux.celery._options import Options
+
+
+@dataclasses.dataclass(eq=False)
+class Worker:
+    """What the receivers of worker_init get in place of Celery's worker."""
+
+    app: Any
+    hostname: str
+    pool_cls: str = "prefork"
+
+
+def run() -> None:
+    app = _load()
+    options = _checks.options(app)
+    _pool.observe_outcomes()
+    app.amqp.router, app.producer_pool  # noqa: B018  # so that no fork has to import them
+    for task in app.tasks.values():
+        _define_task(task, options)
+    for name, entry in _schedules.entries(app).items():
+        timing = _schedules.timing(app, name, entry)
+        send = _schedules.sender(app, entry)
+        target = "celery.beat", _messages.target_name(name)
+        _define(app, target, send, retries=Retries(5, backoff=(1, 30)), priority=9, **timing)
+
+    def record_cancellation(was_running: bool, args: Any, kwargs: Any, celery: Any) -> None:
+        """Stores the state REVOKED for a Celery task whose run was cancelled."""
+        _attempts.record_cancellation(app, was_running, [args, kwargs, celery])
+
+    retries = Retries(20, backoff=(1, 600), exponential=True)
+    _define(
+        app, ("celery", "record-cancellation"), record_cancellation, retries=retries, priority=9
+    )
+    _context.setup_warnings += _checks.warnings(app)
+
+
+def _load() -> Any:
+    if not (name := os.environ.get("CELERY_APP")):
+        raise ImproperlyConfigured(
+            "CELERY_APP is not set. Set it to what follows 'celery -A', with 'coflux env set"
+            " CELERY_APP shop', or in the environment of a node with --repo"
+        )
+    app = _internals.find_app(name)
+    if not isinstance(app, Celery):
+        raise ImproperlyConfigured(f"CELERY_APP is {name}, which is not a Celery application")
+    app.set_current()
+    django = sys.modules.get("django.conf")
+    if (
+        os.environ.get("DJANGO_SETTINGS_MODULE")
+        or django is not None
+        and django.settings.configured
+    ):
+        from coflux.django import _setup
+
+        _setup.run()
+    app.loader.init_worker()
+    host = _process.hostname()
+    worker = Worker(app, host)
+    signals.celeryd_init.send(sender=host, instance=worker, conf=app.conf, options={})
+    signals.worker_init.send(sender=worker)
+    _internals.prepare_worker(app, host)
+    return app
+
+
+def _define_task(task: Any, options: Options) -> None:
+    queue = _default_queue(task)
+
+    def run_task(args: Any = [], kwargs: Any = {}, celery: Any = None) -> object:
+        if not _context.execution().job.follows and (celery or current().attempt > 1):
+            error = RuntimeError("Celery tasks need version 0.4.0 on every node: upgrade them")
+            raise _attempts.Retrying(error, 30)
+        if celery is None:
+            headers = {"id": str(current().uuid4()), "task": task.name}
+            celery = {"headers": headers, "properties": {"priority": task.priority}, "queue": queue}
+        return _attempts.Attempt(task, options, [args, kwargs, celery]).run()
+
+    run_task.__doc__, run_task.__annotations__ = inspect.getdoc(task.run), {}
+    _define(
+        task.app,
+        _messages.workflow_name(task.name),
+        run_task,
+        # Celery counts the retries. The mesh adds an attempt after a loss, a timeout or Retrying.
+        retries=Retries(None, backoff=(0.05, 60), exponential=True, when=lambda error: False),
+        rate=_rate(task),
+        requires=options.requires(queue),
+        priority=options.priority(task.priority),
+        lease=options.lease,
+    )
+
+
+def _default_queue(task: Any) -> str:
+    """Returns the queue of a call that is started by hand, or by a sender without queue_tags."""
+    given = {"queue": queue} if (queue := getattr(task, "queue", None)) else {}
+    try:
+        return str(task.app.amqp.router.route(given, task.name, (), {}, task)["queue"].name)
+    except Exception:  # a router needs the arguments
+        return str(task.app.conf.task_default_queue)
+
+
+def _rate(task: Any) -> dict[str, str] | None:
+    """Returns a task's rate limit. Its period is short, because Celery spaces the starts evenly."""
+    if task.app.conf.worker_disable_rate_limits or not (per_second := rate(task.rate_limit)):
+        return None
+    # Periods are whole seconds. Use the shortest one that loses at most 5% of the rate.
+    seconds = math.ceil(1 / per_second - 1e-6)
+    while (count := int(seconds * per_second + 1e-6)) < 0.95 * seconds * per_second:
+        seconds += 1
+    return {"celery:" + _messages.target_name(task.name): f"{count}/{seconds}s"}
+
+
+def _define(app: Any, name: tuple[str, str], function: Callable[..., Any], **options: Any) -> None:
+    if _target.find(*name) is not None:
+        raise ImproperlyConfigured(
+            f"two tasks, workflows or schedules would have the name {'/'.join(name)}: rename one"
+        )
+    function.__module__ = name[0]
+    max_tasks = app.conf.worker_max_tasks_per_child
+    reuse = True if not max_tasks else max_tasks > 1 and max_tasks
+    target = workflow(name=name[1], reuse_process=reuse, **options)(function)
+    target.process_group = "celery"
+    _target.declare(target, name[0])

@@ -1,0 +1,197 @@
+"""The Kombu transport: it submits each task message as a job, and refuses everything else."""
+
+from __future__ import annotations
+
+import contextvars
+from collections.abc import Callable
+from typing import Any, NoReturn
+
+from celery import current_app, signals
+from kombu.serialization import loads
+from kombu.transport import memory, virtual
+
+from coflux import _context, _jobs
+from coflux._client._errors import ClientError
+from coflux._errors import CofluxError
+from coflux.celery import _messages, _schedules
+from coflux.celery._options import Options
+
+_MAX_REVOKED = 20  # scheduler.MaxRevokedTasks
+_OTHER_DATABASE = 'Set "outbox" to "{}", or send the task with transaction.on_commit()'
+
+# Set while a task runs. It reports whether it has taken a message as the task's own retry.
+take_retry: contextvars.ContextVar[Callable[[_messages.Message], bool] | None] = (
+    contextvars.ContextVar("coflux_celery_retry", default=None)
+)
+
+
+class Unsupported(CofluxError, NotImplementedError):
+    """The application has used a feature of Celery's brokers or workers that a mesh lacks."""
+
+
+class Channel(virtual.Channel):  # type: ignore[misc]
+    def prepare_message(
+        self,
+        body: str | bytes,
+        priority: int | None = None,
+        content_type: str | None = None,
+        content_encoding: str | None = None,
+        headers: dict[str, Any] | None = None,
+        properties: dict[str, Any] | None = None,
+    ) -> dict[str, Any]:
+        # Kombu passes the same properties when it retries. The task ID would not do as the key,
+        # because retries, replacements and applications reuse it.
+        properties = {} if properties is None else properties
+        properties.setdefault(_schedules.KEY, _jobs.new_id())
+        return {
+            "body": body.encode() if isinstance(body, str) else body,
+            "content_type": content_type,
+            "content_encoding": content_encoding,
+            "headers": headers or {},
+            "properties": {**properties, "priority": priority or 0},
+        }
+
+    def basic_publish(
+        self, message: dict[str, Any], exchange: str, routing_key: str, **_: object
+    ) -> None:
+        options: Options = self.connection.options
+        if exchange.endswith(".pidbox"):
+            body = message["body"], message["content_type"], message["content_encoding"]
+            return _control(options, loads(*body, force=True))
+        if exchange == current_app.conf.event_exchange:
+            return None  # the setup warns that nothing receives events
+        if "task" not in message["headers"] or "id" not in message["headers"]:
+            raise Unsupported("the mesh accepts only Celery tasks, with task_protocol = 2")
+        properties = {name: v for name, v in message["properties"].items() if v is not None}
+        key = f"celery {properties.pop(_schedules.KEY)} {_messages.label(message['headers']['id'])}"
+        queue = self._route(exchange, routing_key) if exchange else routing_key
+        if exchange:
+            properties["delivery_info"] = {"exchange": exchange, "routing_key": routing_key}
+        task = _messages.Message(**{**message, "properties": properties}, queue=queue)
+        if (take := take_retry.get()) is None or not take(task):
+            _publish(options, task, key[:200])
+        return None
+
+    def _route(self, exchange: str, routing_key: str) -> str:
+        """Returns the queue that a broker would choose, after a worker has declared its queues."""
+        for queue in list(current_app.amqp.queues.values()):
+            queue(self).declare()
+        declared = self.state.exchanges.get(exchange, {})
+        if declared.get("type") == "fanout":
+            raise Unsupported(
+                f"the exchange {exchange!r} is a broadcast, but the mesh runs each task once: route"
+                " the task to an ordinary queue"
+            )
+        table = declared.get("table", [])
+        queues = sorted(self.typeof(exchange).lookup(table, exchange, routing_key, None))
+        if len(queues) != 1:
+            raise Unsupported(
+                f"the exchange {exchange!r} routes the key {routing_key!r} to"
+                f" {' and '.join(queues) or 'no queue'}: in task_queues, bind exactly one queue to it"
+            )
+        return str(queues[0])
+
+    def queue_declare(self, queue: str | None = None, passive: bool = False, **kwargs: Any) -> Any:
+        if passive:
+            _refuse("counting the messages of a queue", "coflux queue")
+        return super().queue_declare(queue, **kwargs)
+
+    def queue_purge(self, *args: object, **kwargs: object) -> NoReturn:
+        _refuse("purge", "coflux runs cancel --status queued")
+
+    def basic_consume(self, *args: object, **kwargs: object) -> NoReturn:
+        raise Unsupported(
+            "nothing can consume messages from the mesh, because its nodes run the tasks. Start"
+            " coflux-node instead of 'celery worker', and use its web UI instead of Flower"
+        )
+
+    basic_get = basic_consume
+
+
+class Transport(virtual.Transport):  # type: ignore[misc]
+    """Sends Celery's tasks to a mesh."""
+
+    Channel = Channel
+    driver_type = driver_name = "coflux"
+    can_parse_url = True  # keeps broker_url whole
+    connection_errors = (ConnectionError,)
+
+    def __new__(cls, client: Any, **kwargs: Any) -> Any:
+        if str(client.hostname).startswith("memory://"):  # the application's tests
+            return memory.Transport(client, **kwargs)
+        return super().__new__(cls)
+
+    def __init__(self, client: Any, **kwargs: Any) -> None:
+        super().__init__(client, **kwargs)
+        self.options = Options(client.hostname, client.transport_options)
+        if len(client.alt) > 1:
+            raise self.options.error(
+                "broker_url lists several brokers, to which Celery would fail over: keep only one"
+            )
+
+
+def _publish(options: Options, message: _messages.Message, key: str) -> None:
+    name, job = message.headers["task"], options.job(message)
+    _jobs.check_not_forked(name)
+    context = _context.execution() if _context.active() else None
+    if context is not None and context.durable_run and context.is_workflow:
+        raise Unsupported(
+            f"a durable workflow cannot send {name} itself, because a replay would send it again."
+            " Send it from a @coflux.task"
+        )
+    if options.outbox is not None:
+        from coflux.django import _transactions
+
+        if _transactions.in_transaction(options, _OTHER_DATABASE) or context is None:
+            if not job.is_json():
+                raise options.error(
+                    f"the outbox cannot hold {name}, because it is serialized as"
+                    f" {message.content_type}, which can run code. Use JSON"
+                )
+            return _transactions.enqueue(options, job, _jobs.new_id(), lambda run_id: None)
+    try:
+        _jobs.send(options.client, job, key)
+    except LookupError as exc:
+        exc.args = (f"the mesh has no Celery task {name}. Deploy it before you send it ({exc})",)
+        raise
+    except ClientError as exc:
+        if exc.code == "forbidden" and not job.is_json():
+            exc.args = (f"{name} is serialized as {message.content_type}: {exc}",)
+        raise
+    return None
+
+
+def _control(options: Options, command: dict[str, Any]) -> None:
+    """Carries out a command that is meant for Celery's workers."""
+    if command["method"] != "revoke":
+        _refuse(f"the remote control command {command['method']!r}", "the web UI or the CLI")
+    arguments = command["arguments"]
+    if command.get("reply_to") or command.get("destination") or command.get("pattern"):
+        _refuse("revoke() with reply=, wait=, destination= or pattern=", "revoke() without it")
+    if (terminate := bool(arguments.get("terminate"))) and (signal := arguments.get("signal")):
+        if str(signal).upper().removeprefix("SIG") not in ("TERM", "KILL", "15", "9"):
+            _refuse(f"revoke(signal={signal!r})", "revoke(terminate=True)")
+    given = arguments["task_id"]
+    ids = [*map(_messages.label, given if isinstance(given, (list, tuple, set)) else [given])]
+    for start in range(0, len(ids), _MAX_REVOKED):
+        chunk = ids[start : start + _MAX_REVOKED]
+        if _context.active():
+            _context.execution().request("revoke_tasks", {"ids": chunk, "terminate": terminate})
+        else:
+            client = options.client()
+            body = {"workspaceId": client._find_workspace(), "taskIds": chunk}
+            client._request("POST", "/api/revoke_tasks", {**body, "terminate": terminate})
+
+
+def _refuse(feature: str, alternative: str) -> NoReturn:
+    raise Unsupported(f"the mesh does not support {feature}: use {alternative}")
+
+
+@signals.beat_init.connect  # type: ignore[untyped-decorator]
+def _stop_second_beat(sender: Any, **_: object) -> None:
+    is_mesh = isinstance(sender.app.connection_for_write().transport, Transport)
+    if is_mesh and _schedules.entries(sender.app):
+        raise SystemExit(  # Celery would only log an Exception
+            "The mesh runs beat_schedule, so 'celery beat' would send each task twice. To keep"
+            " another scheduler, such as django-celery-beat, name it in the setting beat_scheduler."
+        )

@@ -1,0 +1,57 @@
+"""Enqueues jobs in Django's transactions, for the tasks of Django and of Celery."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from django.apps import apps
+from django.conf import settings
+from django.db import connections, transaction
+
+from coflux import _jobs
+from coflux._job_options import JobOptions
+
+
+def check_database(options: JobOptions) -> None:
+    if options.outbox is not None and options.outbox not in [*settings.DATABASES]:
+        raise options.error(f"outbox must be True or an alias in DATABASES, not {options.outbox!r}")
+
+
+def check_installed(options: JobOptions) -> None:
+    if options.outbox is not None and not apps.is_installed("coflux.django"):
+        raise options.error('outbox needs "coflux.django" in INSTALLED_APPS. Add it, and migrate')
+
+
+def in_transaction(options: JobOptions, advice: str) -> bool:
+    """Reports whether the outbox's database has a transaction. It raises if only others do.
+
+    advice: what to do about that, with {} for the alias of the other database.
+    """
+    if connections[options.outbox].in_atomic_block:
+        return True
+    if not connections[options.outbox].get_autocommit():
+        raise options.error("outbox needs transaction.atomic() while autocommit is off")
+    for other in connections.all(initialized_only=True):
+        if other.in_atomic_block:
+            raise options.error(
+                f"the outbox is in the database {options.outbox!r}, but the transaction is in"
+                f" {other.alias!r}. {advice.format(other.alias)}"
+            )
+    return False
+
+
+def enqueue(
+    options: JobOptions, job: _jobs.Job, row_id: str, committed: Callable[[str | None], object]
+) -> None:
+    """Inserts a job in the outbox, and sends it after the commit.
+
+    committed: called then with the run's ID, or with None if the job is left to the relay.
+    """
+    check_installed(options)
+    from coflux.django import _store
+
+    assert options.outbox is not None
+    store, sender = _store.Store(options.outbox), options.sender()
+    row = sender.new_row(job, row_id)
+    store.insert(row)
+    transaction.on_commit(lambda: committed(sender.deliver(store, row)), using=store.alias)
