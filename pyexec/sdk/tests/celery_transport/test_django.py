@@ -1,0 +1,133 @@
+"""A Django project with Celery's tasks and Django's, which share one outbox."""
+
+import textwrap
+
+import harness
+import pytest
+from conftest import Mesh
+
+FILES = {
+    "pyproject.toml": """
+        [tool.coflux]
+        setup = "coflux.celery:setup"
+        packages = false
+        """,
+    "site_/__init__.py": "from .celery import app as celery_app",
+    "site_/celery.py": """
+        import os
+        from celery import Celery
+
+        os.environ.setdefault("DJANGO_SETTINGS_MODULE", "site_.settings")
+        app = Celery("site_")
+        app.config_from_object("django.conf:settings", namespace="CELERY")
+        app.autodiscover_tasks()
+        """,
+    "site_/settings.py": """
+        import os
+
+        SECRET_KEY = "test"
+        INSTALLED_APPS = ["django.contrib.contenttypes", "django.contrib.auth", "django_tasks"]
+        INSTALLED_APPS += ["coflux.django", "groups"]
+        DATABASES = {"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": os.environ["DB"]}}
+        TASKS = {"default": {"BACKEND": "coflux.django.Backend", "OPTIONS": {"outbox": True}}}
+        CELERY_BROKER_TRANSPORT = "coflux.celery:Transport"
+        CELERY_BROKER_TRANSPORT_OPTIONS = {"outbox": True, "relay_every": 1}
+        CELERY_ACCEPT_CONTENT = ["json", "pickle"]
+        if os.environ.get("ONLY_CELERY"):
+            del TASKS
+        """,
+    "groups/__init__.py": "",
+    "groups/tasks.py": """
+        from celery import shared_task
+        from django.contrib.auth.models import Group
+        from django_tasks import task
+
+        @shared_task
+        def create(name):
+            Group.objects.create(name=name)
+
+        @shared_task
+        def through_django(name):
+            through_celery.enqueue(name)
+
+        @task
+        def through_celery(name):
+            create.delay(name)
+        """,
+}
+
+PRELUDE = """
+import time, django, site_
+django.setup()
+from django.contrib.auth.models import Group
+from django.core.management import call_command
+from django.db import transaction
+from coflux.django.models import OutboxJob
+from groups.tasks import *
+
+def created(name):
+    while not Group.objects.filter(name=name).exists():
+        time.sleep(0.05)
+"""
+
+
+@pytest.fixture(scope="module")
+def run(tmp_path_factory):
+    directory = tmp_path_factory.mktemp("django")
+    project, mesh = harness.Project(directory / "project"), Mesh(directory)
+    database = str(directory / "db.sqlite3")
+    for name, source in FILES.items():
+        project.write(name, source)
+
+    def run(source, **variables):
+        source = PRELUDE + textwrap.dedent(source)
+        return project.run(mesh, source, env={"DB": database, **variables}).stdout
+
+    try:
+        mesh.add_nodes(1)
+        mesh.cli("env", "set", "CELERY_APP", "site_")
+        mesh.cli("env", "set", "DB", database)
+        mesh.cli("deploy", str(project.directory))
+        run("call_command('migrate')")
+        yield run
+    finally:
+        project.close()
+        mesh.stop()
+
+
+def test_both_kinds_of_tasks(run):
+    run("through_django.delay('both'); created('both')")
+
+
+def test_only_a_commit_sends_a_task(run):
+    run("""
+        with transaction.atomic():
+            create.delay("rolled back")
+            transaction.set_rollback(True)
+        with transaction.atomic():
+            create.delay("committed")
+            create.delay_on_commit("on commit")
+            assert OutboxJob.objects.count() == 1
+        created("committed"), created("on commit")
+        assert not Group.objects.filter(name="rolled back").exists()
+        """)
+
+
+def test_the_relay_sends_what_the_application_could_not(run):
+    script = """
+        with transaction.atomic():
+            create.delay("relayed")
+        call_command("coflux_outbox")
+        """
+    assert "groups.tasks/create" in run(script, COFLUX_HOST="127.0.0.1:1", ONLY_CELERY="1")
+    run("created('relayed')")
+
+
+def test_the_outbox_refuses_pickle(run):
+    script = """
+        try:
+            create.apply_async(["pickled"], serializer="pickle")
+        except Exception as error:
+            print(error)
+        """
+    assert "the outbox cannot hold groups.tasks.create" in run(script)

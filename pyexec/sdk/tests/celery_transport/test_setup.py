@@ -1,0 +1,197 @@
+"""What the setup refuses, and what it warns about. These tests need no node."""
+
+import json
+import os
+import subprocess
+import sys
+
+import pytest
+from celery.app import defaults
+from harness import SDK, base_environment
+
+from coflux.celery import _checks
+
+APPLICATION = """
+from celery import Celery, bootsteps, schedules, signals
+from kombu import Queue
+from kombu.common import Broadcast
+
+app = Celery("application")
+conf = app.conf
+conf.broker_transport = "coflux.celery:Transport"
+
+@app.task
+def ping():
+    pass
+
+def noop():
+    pass
+
+def beat(when, task="application.ping"):
+    conf.beat_schedule = {"entry": {"task": task, "schedule": when}}
+"""
+
+
+@pytest.fixture
+def python(tmp_path):
+    def run(source, *arguments, **variables):
+        (tmp_path / "application.py").write_text(APPLICATION + source)
+        environment = {
+            **base_environment(),
+            "PYTHONPATH": os.pathsep.join([str(SDK), str(tmp_path)]),
+            "PYTHONDONTWRITEBYTECODE": "1",
+            "COFLUX_SETUP": "coflux.celery:setup",
+            "CELERY_APP": "application",
+            **variables,
+        }
+        command = [sys.executable, *arguments]
+        return subprocess.run(
+            command, cwd=tmp_path, env=environment, capture_output=True, text=True
+        )
+
+    return run
+
+
+@pytest.fixture
+def discover(python):
+    def run(source, **variables):
+        process = python(source, "-m", "coflux", "discover", "coflux.celery", **variables)
+        assert process.returncode == 0, process.stderr
+        return json.loads(process.stdout)
+
+    return run
+
+
+def workflows(manifest):
+    assert "errors" not in manifest, manifest["errors"]
+    return {f"{target['module']}/{target['name']}": target for target in manifest["targets"]}
+
+
+def test_an_ordinary_application_has_no_warnings(discover):
+    manifest = discover("conf.update(task_acks_late=True, broker_url='amqp://broker//')")
+    assert "application/ping" in workflows(manifest) and "warnings" not in manifest
+
+
+@pytest.mark.parametrize(
+    ("source", "message"),
+    [
+        ("conf.broker_transport = None", "set broker_transport"),
+        ("conf.broker_url = 'filesystem+x://'", "overrides broker_transport"),
+        ("conf.broker_url = 'memory://'", "overrides broker_transport"),
+        ("conf.broker_url = 'amqp://a;amqp://b'", "several brokers"),
+        ("conf.broker_url = 'coflux://node'", '"address"'),
+        ("conf.result_backend = 'rpc://'", "rpc://"),
+        ("conf.task_protocol = 1", "task_protocol"),
+        ("conf.task_queues = [Broadcast('everyone')]", "'everyone'"),
+        ("conf.task_default_priority = 3", '"priorities"'),
+        ("conf.update(broker_url='amqp://', task_default_priority=200)", "priority 200"),
+        ("conf.broker_transport_options = {'priorities': 'high'}", "priorities must be"),
+        ("conf.task_annotations = {'*': {'Strategy': 'a:b'}}", "Strategy"),
+        ("app.task(name='a b')(noop), app.task(name='a/b')(noop)", "celery/a-b"),
+        ("beat(5, 'gone')", "'gone'"),
+        ("beat(0.5)", "0.5 seconds"),
+        ("beat(schedules.crontab(day_of_month=1, day_of_week=1))", "restricts both"),
+        ("beat(type('Lunar', (schedules.schedule,), {})(5))", "Lunar"),
+        ("beat(schedules.crontab()); conf.enable_utc = False", "set timezone"),
+    ],
+)
+def test_refusals(discover, source, message):
+    assert message in discover(source)["errors"][0]["message"]
+
+
+def test_the_application_must_be_named(discover):
+    assert "coflux env set CELERY_APP" in discover("", CELERY_APP="")["errors"][0]["message"]
+
+
+def test_warnings(discover):
+    source = """
+conf.task_always_eager = True
+conf.result_backend = "file:///tmp"
+conf.broker_transport_options = {"visibility_timeout": 60}
+conf.task_queues = [Queue("short", message_ttl=5)]
+app.steps["worker"].add(type("Liveness", (bootsteps.StartStopStep,), {}))
+
+@signals.worker_ready.connect
+def catch_up(**_):
+    pass
+"""
+    names = [
+        "visibility_timeout",
+        "task_always_eager",
+        "message_ttl",
+        "catch_up",
+        "Liveness",
+        "file",
+    ]
+    warnings = discover(source)["warnings"]
+    assert len(warnings) == len(names)
+    assert all(name in warning for name, warning in zip(names, warnings)), warnings
+
+
+def test_every_setting_of_a_worker_or_a_broker_is_mapped_or_reported(discover):
+    prefixes = ("worker_", "broker_", "beat_", "control_", "event_")
+    names = {name for name in defaults.DEFAULTS if name.startswith(prefixes)} - _checks._MAPPED
+    source = f"""
+from celery.app.defaults import DEFAULTS
+for name in {names}:
+    default = DEFAULTS[name]
+    conf[name] = "other" if isinstance(default, str) else not default
+conf.update(broker_failover_strategy="shuffle", broker_read_url="amqp://", broker_user="user")
+"""
+    manifest = discover(source)
+    assert workflows(manifest)
+    assert {warning.split()[2] for warning in manifest["warnings"]} == names
+
+
+def test_limits(discover):
+    source = """
+conf.worker_max_tasks_per_child = 50
+for limit in "10/m", "7/h", "100/s", 2.5:
+    app.task(name=f"application.at{limit}".replace("/", "").replace("2.", "2"), rate_limit=limit)(noop)
+"""
+    found = workflows(discover(source))
+    rates = {name: w["concurrency"][0]["rate"] for name, w in found.items() if "concurrency" in w}
+    assert rates == {
+        "application/at10m": {"count": 1, "period": 6000},
+        "application/at7h": {"count": 1, "period": 515_000},
+        "application/at100s": {"count": 100, "period": 1000},
+        "application/at25": {"count": 5, "period": 2000},
+    }
+    assert found["application/ping"]["reuse_process"] == 50
+
+
+def test_who_runs_the_schedule(discover, python):
+    source = "beat(60); conf.result_backend = 'file:///tmp'\n"
+    scheduled = {name for name, w in workflows(discover(source)).items() if "schedule" in w}
+    assert scheduled == {"celery.beat/entry", "celery.beat/celery-backend_cleanup"}
+    assert "send each task twice" in python(source, "-m", "celery", "beat").stderr
+    source += "conf.beat_scheduler = 'django_celery_beat.schedulers:DatabaseScheduler'"
+    assert not any("schedule" in w for w in workflows(discover(source)).values())
+
+
+def test_a_worker_is_refused(python):
+    process = python("", "-m", "celery", "worker", "--pool=solo")
+    assert process.returncode != 0 and "instead of 'celery worker'" in process.stderr
+
+
+@pytest.mark.parametrize("setting", ["conf.broker_url = 'memory://'", "conf.task_always_eager = 1"])
+def test_the_tests_of_an_application_need_no_mesh(python, setting):
+    script = """
+from application import app, ping
+from celery.contrib.testing import tasks, worker
+
+app.conf.update(result_backend="cache+memory://", task_store_eager_result=True)
+if app.conf.task_always_eager:
+    assert ping.delay().successful()
+else:
+    with worker.start_worker(app):
+        ping.delay().get(timeout=120)
+"""
+    process = python(setting, "-c", script, COFLUX_HOST="127.0.0.1:1")
+    assert process.returncode == 0, process.stderr
+
+
+def test_the_mesh_is_down(python):
+    source = "conf.broker_transport_options = {'address': '127.0.0.1:1', 'timeout': 0.05}"
+    process = python(source, "-c", "from application import ping; ping.delay()")
+    assert "kombu.exceptions.OperationalError" in process.stderr.splitlines()[-1]
