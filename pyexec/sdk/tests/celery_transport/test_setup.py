@@ -136,7 +136,7 @@ from celery.app.defaults import DEFAULTS
 for name in {names}:
     default = DEFAULTS[name]
     conf[name] = "other" if isinstance(default, str) else not default
-conf.update(broker_failover_strategy="shuffle", broker_read_url="amqp://", broker_user="user")
+conf.update(broker_failover_strategy="shuffle", broker_read_url="amqp://", broker_host="host")
 """
     manifest = discover(source)
     assert workflows(manifest)
