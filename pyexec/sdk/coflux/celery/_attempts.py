@@ -164,7 +164,7 @@ class Attempt:
                 self._context.suspend(None, int(delay * 1000) + 1)
             # A requeued task gets the run's backoff, because it may fail in the same way forever.
             raise Retrying(error, round(delay, 3) + 0.001 if self._next_start else None) from error
-        if self._has_moved and state != states.SUCCESS:
+        if self._has_moved and state == states.RETRY:  # it is REJECTED if sending has failed
             self._cancel(
                 f"the retry has other tags or another priority, so it is a new run: {value}"
             )

@@ -99,6 +99,11 @@ def test_a_retry_on_other_nodes_is_a_new_run(mesh):
     assert not notes("task_revoked", result.id)
 
 
+def test_a_retry_that_cannot_be_sent_fails(mesh):
+    result = shop.flaky.delay(1, queue="mail", countdown=10**10)  # too far ahead
+    assert mesh.story(result) == ["failed", "error"] and result.state == "FAILURE"
+
+
 def test_only_celery_retries(mesh):
     assert mesh.story(shop.retry_after.delay()) == ["failed", "error"]
 
