@@ -3,6 +3,7 @@ package scheduler
 import (
 	"regexp"
 	"slices"
+	"unicode/utf8"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
@@ -28,11 +29,12 @@ const (
 const CodeLocked = "locked"
 
 // variableNamePattern matches names that are also valid as a segment of a URL path.
-var variableNamePattern = regexp.MustCompile(`^[\pL\pN_][\pL\pN_.:@+=-]{0,199}$`)
+// The length is checked separately, because a counted repetition would compile to megabytes.
+var variableNamePattern = regexp.MustCompile(`^[\pL\pN_][\pL\pN_.:@+=-]*$`)
 
 // CheckVariableName returns an error if name is not a valid name for a variable.
 func CheckVariableName(name string) error {
-	if variableNamePattern.MatchString(name) {
+	if utf8.RuneCountInString(name) <= 200 && variableNamePattern.MatchString(name) {
 		return nil
 	}
 	return refuse(CodeBadRequest, "%.200q is not a valid state name: use 1 to 200 letters, digits and _.:@+=-, starting with a letter, a digit or _", name)
