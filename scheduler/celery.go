@@ -85,16 +85,26 @@ func celeryID(v *state.View, e *state.Execution) string {
 // celeryStarted reports whether an attempt may have begun to run its task. One that is only assigned
 // has not, because the process waits for the checkpoint's commit.
 func celeryStarted(v *state.View, e *state.Execution) bool {
-	return slices.ContainsFunc(Checkpoints(v, e), func(c CheckpointWrite) bool {
-		return c.Name == celeryStartedCheckpoint && string(c.Value.Data) == strconv.Itoa(e.Attempt)
-	})
+	return celeryStartedAttempt(v, e) == e.Attempt
+}
+
+// celeryStartedAttempt returns the latest attempt of e's step that has begun to run its task, or 0.
+func celeryStartedAttempt(v *state.View, e *state.Execution) int {
+	for _, c := range Checkpoints(v, e) {
+		if c.Name == celeryStartedCheckpoint {
+			attempt, _ := strconv.Atoi(string(c.Value.Data))
+			return attempt
+		}
+	}
+	return 0
 }
 
 // recordCeleryCancellation starts the workflow that updates the result of a cancelled Celery task,
-// which may never have had a process. A task that cancels itself has already done so.
+// which may never have had a process. A task that cancels itself has already done so, and one
+// that is rerun goes on.
 func (d *decision) recordCeleryCancellation(e *state.Execution) {
 	if e.Result.Type != state.ResultCancelled || e.Result.Reason == cancelledByExecution+e.ID().String() ||
-		celeryID(&d.View, e) == "" || d.Workflow(e.Workspace, celeryModule, celeryCancelled) == nil {
+		e.Result.Reason == stepWasRerun || celeryID(&d.View, e) == "" || d.Workflow(e.Workspace, celeryModule, celeryCancelled) == nil {
 		return
 	}
 	wasRunning := state.Value{Data: strconv.AppendBool(nil, celeryStarted(&d.View, e))}
@@ -106,19 +116,25 @@ func (d *decision) recordCeleryCancellation(e *state.Execution) {
 // Redelivery returns why an attempt of a workflow starts, as in call.Details.Follows, and whether it
 // belongs to a revoked Celery task.
 func Redelivery(v *state.View, e *state.Execution) (follows string, revoked bool) {
-	id := celeryID(v, e)
-	if e.Step != 1 || id == "" && e.Attempt == 1 {
+	if e.Step != 1 {
 		return "", false
 	}
-	switch previous := predecessorOf(v, e); {
-	case e.Attempt == 1:
-		follows = "submission"
-	case previous == nil:
-		return "rerun", false // a user has asked for it
-	case previous.Result.Type == state.ResultError && previous.Result.Lost():
-		follows = "crash"
-	default:
-		follows = previous.Result.Type.String()
+	id, started := celeryID(v, e), 0
+	if e.Attempt > 1 {
+		started = celeryStartedAttempt(v, e)
 	}
-	return follows, v.Request(state.RequestRevocation, e.Workspace, id) != nil
+	// Attempts that have not begun to run the task say nothing about it, however they ended.
+	follows = "submission"
+	for earlier := e; earlier.Attempt > 1 && (id != "" || started > 0); {
+		if earlier = predecessorOf(v, earlier); earlier == nil || earlier.Result.Reason == stepWasRepaired {
+			return "rerun", false // a user has asked for it
+		}
+		if earlier.Attempt == started {
+			if follows = earlier.Result.Type.String(); earlier.Result.Type == state.ResultError && earlier.Result.Lost() {
+				follows = "crash"
+			}
+			break
+		}
+	}
+	return follows, id != "" && v.Request(state.RequestRevocation, e.Workspace, id) != nil
 }

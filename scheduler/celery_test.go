@@ -103,7 +103,7 @@ func TestCeleryCancellationIsRecordedOnce(t *testing.T) {
 	r.wantRecorded(`"a" true`)
 }
 
-func TestRedeliveryNamesTheEarlierResult(t *testing.T) {
+func TestRedeliveryNamesHowTheTaskEnded(t *testing.T) {
 	t.Parallel()
 	for want, result := range map[string]state.Result{
 		"error":     {Type: state.ResultError, Error: &state.Error{}},
@@ -112,8 +112,29 @@ func TestRedeliveryNamesTheEarlierResult(t *testing.T) {
 		"abandoned": {Type: state.ResultAbandoned},
 	} {
 		r := newCeleryRig(t)
-		first := r.sendCeleryTask("a")
+		first, unstarted := r.startCeleryTask("a"), r.sendCeleryTask("b")
 		r.ok(&ReportResult{Session: "S1", Execution: first, Result: result})
-		r.wantRedelivery(state.ExtractRunID(first)+":1:2", want, false)
+		r.ok(&ReportResult{Session: "S1", Execution: unstarted, Result: result})
+		r.wantRedelivery(state.ExtractRunID(unstarted)+":1:2", "submission", false)
+		second := state.ExtractRunID(first) + ":1:2"
+		r.wantRedelivery(second, want, false)
+		// The attempt that should report the result is lost too.
+		r.ok(&ReportResult{Session: "S1", Execution: second, Result: state.Result{Type: state.ResultAbandoned}})
+		r.wantRedelivery(state.ExtractRunID(first)+":1:3", want, false)
 	}
+}
+
+// A rerun neither revokes the task nor looks like its loss, even if its own attempt is lost.
+func TestRerunOfAnUnfinishedCeleryTask(t *testing.T) {
+	t.Parallel()
+	r := newCeleryRig(t)
+	first := r.startCeleryTask("a")
+	run := state.ExtractRunID(first)
+	second := r.ok(r.rerun(run + ":1")).ExecutionID
+	r.ok(&EndLease{Session: "S1", Execution: first})
+	r.drain()
+	r.wantRecorded()
+	r.wantRedelivery(second, "rerun", false)
+	r.ok(&ReportResult{Session: "S1", Execution: second, Result: state.Result{Type: state.ResultAbandoned}})
+	r.wantRedelivery(run+":1:3", "rerun", false)
 }

@@ -303,15 +303,18 @@ func (d *decision) newManualAttempt(s *state.Step, latest *state.Execution) *sta
 	return e
 }
 
+// stepWasRepaired is the reason of the result of an attempt that a repair supersedes.
+const stepWasRepaired = "the step was repaired"
+
 // supersede ends an unfinished attempt. Unlike with a cancellation, its callers keep waiting and
 // receive the outcome of the next attempt.
 func (d *decision) supersede(old, next *state.Execution) {
 	if old = d.Execution(old.ID()); old.Result != nil {
-		d.cancelStreams(old, "the step was repaired")
+		d.cancelStreams(old, stepWasRepaired)
 		return
 	}
 	d.closeEventWaits(old, nil)
-	d.end(old, &state.Result{Type: state.ResultAbandoned, Reason: "the step was repaired", Retry: next.Attempt}, nil, 0)
+	d.end(old, &state.Result{Type: state.ResultAbandoned, Reason: stepWasRepaired, Retry: next.Attempt}, nil, 0)
 	d.passLimits(old, next, true)
 	if next.Repair != nil && next.Repair.ResultProvided {
 		d.cancelDescendants(d.resumedFrom(old).ID(), old.Attempt, false)

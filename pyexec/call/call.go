@@ -23,8 +23,8 @@ type Details struct {
 	// the time zone of its schedule, or "" for UTC.
 	ScheduledAt int64  `codec:"sa,omitempty" json:"scheduled_at,omitempty"`
 	Zone        string `codec:"z,omitempty" json:"zone,omitempty"`
-	// Follows is why an attempt of a workflow starts: "submission", "rerun", "crash", or the result
-	// type of the attempt before it. It is omitted for a first attempt, except of a Celery task.
+	// Follows is the last thing that happened to a Celery task: "submission", "rerun", or how the
+	// attempt that ran it has ended, which is "crash" or a result type. Every workflow has one.
 	Follows string `codec:"fo,omitempty" json:"follows,omitempty"`
 	// Revoked reports that the execution is an attempt of a revoked Celery task.
 	Revoked bool `codec:"rv,omitempty" json:"revoked,omitempty"`
