@@ -118,7 +118,7 @@ def _load(name: str, loaded: set[str], errors: list[dict[str, Any]]) -> None:
     if name in loaded:
         return
     try:
-        _loader.load(name)
+        _loader.load(name, even_if_declared=True)
         module = sys.modules[name]
     except (Exception, SystemExit) as exc:
         print(f"Warning: Failed to import module {name}: {exc}", file=sys.stderr)

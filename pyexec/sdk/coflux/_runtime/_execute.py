@@ -278,7 +278,7 @@ def _set_temp_directory(directory: str) -> None:
 
 
 def find(module_name: str, name: str) -> _target.Target[..., Any]:
-    _loader.load_timed(module_name)
+    _loader.load_timed(module_name, name)
     found = _target.find(module_name, name)
     if found is None:
         from coflux import _plain_calls

@@ -26,10 +26,12 @@ _is_set_up = False
 _WARMUP = "coflux._runtime._warmup"
 
 
-def load(name: str) -> None:
+def load(name: str, even_if_declared: bool = False) -> None:
     """Imports a module, after the project's setup and the module through which it was found.
 
     Any changes that it makes to sys.argv and the working directory apply to its functions.
+
+    even_if_declared: import it although the setup serves targets under its name.
     """
     if (found := _snapshot.entry(name)) and found[0] not in sys.modules:
         entry, seeded = found
@@ -40,7 +42,7 @@ def load(name: str) -> None:
         sys.argv[:] = _arguments[:] = [_file(name)]
     if not _is_set_up and name != _WARMUP:
         set_up()
-    if not _target.is_loaded(name):
+    if not _target.is_loaded(name) or even_if_declared:
         _run_top_level(lambda: __import__(name))
 
 
@@ -72,11 +74,13 @@ def _run_top_level(run: Callable[[], object]) -> None:
         _directory = visited[-1]
 
 
-def load_timed(name: str) -> None:
-    """Imports a module unless the fork server already has, and measures the time."""
+def load_timed(name: str, target: str) -> None:
+    """Imports a target's module unless the fork server already has, and measures the time."""
     global _seconds
     already_loaded, started = _target.is_loaded(name), time.monotonic()
     load(name)
+    if name not in sys.modules and _target.find(name, target) is None:
+        load(name, even_if_declared=True)
     if not already_loaded:
         _seconds = time.monotonic() - started
 

@@ -9,6 +9,8 @@ from __future__ import annotations
 
 import json
 import time
+from collections.abc import Iterator
+from contextlib import contextmanager
 from datetime import datetime, timezone
 from typing import Any, NoReturn
 
@@ -30,6 +32,8 @@ _STARTED = "_celery/started"  # an attempt; scheduler/celery.go reads it too
 _STARTED_AT = "_celery/started-at"  # a Unix time
 
 _MAX_RESULT_BYTES = 4096  # the result backend has larger results
+_MAX_ATTEMPTS = 200  # then a retry is a new run, because only finished runs leave the nodes' memory
+_MAX_CLOCK_SKEW = 600  # seconds; less than any time zone's offset
 
 
 class Retrying(RetryAfter):
@@ -41,6 +45,15 @@ class Retrying(RetryAfter):
 
     def __str__(self) -> str:
         return f"{self._reason} ({super().__str__()})"
+
+
+@contextmanager
+def _until_it_works() -> Iterator[None]:
+    """Adds an attempt if the block raises, because Celery's result would otherwise stay PENDING."""
+    try:
+        yield
+    except Exception as exc:
+        raise Retrying(exc, None) from exc
 
 
 class Attempt:
@@ -73,6 +86,10 @@ class Attempt:
                 state, value = self._report_interruption(request)
             else:
                 state, value = self._deliver(request)
+        except Retrying:
+            raise
+        except Exception as exc:  # from the result backend, an errback or a custom Request
+            state, value = (states.RETRY if self._has_moved else states.REJECTED), exc
         finally:
             _transport.take_retry.reset(token)
         return self._finish(request, state, value)
@@ -83,21 +100,22 @@ class Attempt:
         try:
             return _internals.new_request(self._task, message, _process.hostname(), self._reject)
         except Exception as exc:  # the body cannot be read, or is not in accept_content
-            self._task.backend.mark_as_failure(self._message.headers["id"], exc)
+            self._ensure_result(exc, None)
             raise
 
     def _deliver(self, request: Any) -> tuple[str, Any]:
         if self._context.job.revoked:
             _internals.announce_revoked(request, terminated=False)
             self._cancel("the task has been revoked")
-        if self._follows in ("abandoned", "crash", "timeout"):  # it may have stored a retry first
+        if self._follows not in ("submission", "rerun", ""):  # it may have ended without the delay
             if (delay := start_time(self._message) - time.time()) > 0:
                 self._context.suspend(None, int(delay * 1000) + 1)
         if _internals.is_expired(request):
             self._cancel(f"the task has expired at {request.expires}")
         signals.task_received.send(sender=None, request=request)
         # This is the acknowledgement. Without it, a lost attempt might have run the task or not.
-        _checkpoints.store(_STARTED, self._number, {_STARTED_AT: int(time.time())})
+        with _until_it_works():
+            _checkpoints.store(_STARTED, self._number, {_STARTED_AT: int(time.time())})
         pool = _pool.Pool()
         request.execute_using_pool(pool)
         return pool.state, pool.value
@@ -109,37 +127,63 @@ class Attempt:
         error = WorkerLostError(f"the task's {cause} was lost while it was running")
         if self._follows == "timeout":
             error = TimeLimitExceeded(limit)
-        try:
-            if (stored := self._stored_outcome()) is not None:
-                return stored
-            request.on_accepted(self._context.channel.pid, time.monotonic())
-            request.on_failure(_pool.exception_info(error))
-            if self._follows == "timeout" and self._next_start is None:
-                _internals.drop_errbacks(request)
-                request.on_timeout(False, limit)
-        except Exception as exc:  # the result would stay PENDING
-            raise Retrying(exc, None) from exc
+        elif self._follows == "error":
+            error = WorkerLostError("the task's outcome was lost, because it could not be stored")
+        with _until_it_works():
+            meta = stored_result(self._task, request.id)
+        if meta.get("status") in (states.SUCCESS, states.FAILURE) and self._is_own(meta):
+            return self._keep_result(request, meta)
+        request.on_accepted(self._context.channel.pid, time.monotonic())
+        request.on_failure(_pool.exception_info(error))
+        if self._follows == "timeout" and self._next_start is None:
+            _internals.drop_errbacks(request)
+            request.on_timeout(False, limit)
         return states.FAILURE, error
 
-    def _stored_outcome(self) -> tuple[str, Any] | None:
-        """Returns the outcome, if the interrupted attempt had already stored it."""
-        meta = stored_result(self._task, self._message.headers["id"])
-        if meta.get("status") not in (states.SUCCESS, states.FAILURE):
-            return None
-        done = meta.get("date_done") or datetime.min
+    def _is_own(self, meta: dict[str, Any]) -> bool:
+        """Reports whether the interrupted attempt has stored a result. IDs may be reused."""
+        if not (done := meta.get("date_done")):
+            return False
         done = datetime.fromisoformat(done) if isinstance(done, str) else done
-        started = datetime.fromtimestamp(self._started_at, timezone.utc)
-        is_own = done.replace(tzinfo=done.tzinfo or timezone.utc) >= started  # IDs may be reused
-        return (meta["status"], meta["result"]) if is_own else None
+        # Some databases drop the time zone.
+        zones = [done.tzinfo] if done.tzinfo else [timezone.utc, self._task.app.timezone]
+        return any(
+            self._started_at
+            <= done.replace(tzinfo=zone).timestamp()
+            < time.time() + _MAX_CLOCK_SKEW
+            for zone in zones
+        )
+
+    def _keep_result(self, request: Any, meta: dict[str, Any]) -> tuple[str, Any]:
+        """Finishes an attempt that was interrupted after it had stored its result."""
+        failed, doubt = meta["status"] == states.FAILURE, ""
+        if failed:
+            with _until_it_works():  # it may not have failed its chord or the rest of its chain
+                self._task.backend.mark_as_failure(
+                    *(request.id, meta["result"], meta.get("traceback")),
+                    request=_internals.context(request),
+                    call_errbacks=False,
+                )
+        if failed and request.errbacks:
+            doubt = "its errbacks may not have run. They are not called twice"
+        elif not failed and request.chord:
+            doubt = (
+                "its chord may not have counted it. If the chord does not finish, rerun the task"
+            )
+        if doubt:
+            message = "The task was interrupted after it had stored its result, so {doubt}."
+            self._context.log(4, message, {"doubt": doubt})
+        return meta["status"], meta["result"]
 
     def _take_retry(self, message: _messages.Message) -> bool:
         """Stores a retry of this task as the next attempt, unless it must be placed differently."""
         old, new = self._message.headers, message.headers
         if (new["id"], new["task"]) != (old["id"], old["task"]) or not _context.active():
             return False
-        if new.get("retries", 0) <= old["retries"] or self._next_start is not None:
+        if _transport.is_replacement.get() or self._next_start is not None:
             return False
-        if self._placement(message) != self._placement(self._message):
+        is_placed_alike = self._placement(message) == self._placement(self._message)
+        if not is_placed_alike or self._number >= _MAX_ATTEMPTS:
             self._has_moved = True
             return False
         _checkpoints.store(_NEXT, [self._number, _messages.pack(message), False])
@@ -166,23 +210,28 @@ class Attempt:
             raise Retrying(error, round(delay, 3) + 0.001 if self._next_start else None) from error
         if self._has_moved and state == states.RETRY:  # it is REJECTED if sending has failed
             self._cancel(
-                f"the retry has other tags or another priority, so it is a new run: {value}"
+                f"the retry is a new run, because it has other tags or another priority, or follows"
+                f" {_MAX_ATTEMPTS} attempts: {value}"
             )
         if state == states.SUCCESS:
             return _shown(value, self._task.resultrepr_maxsize)
         if state == states.IGNORED:  # it was replaced, or has stored its own state
             return None
         if state in (states.REJECTED, states.RETRY) and request.store_errors:
-            status = stored_result(self._task, request.id).get("status", states.FAILURE)
-            if status not in states.READY_STATES:  # no attempt will follow
-                self._task.backend.mark_as_failure(
-                    request.id, value, request=_internals.context(request)
-                )
+            self._ensure_result(value, _internals.context(request))
         if not isinstance(value, Exception) or _retry_after.find(value) is not None:
             raise RuntimeError(
                 f"the task has failed with {value!r}. To retry a Celery task, use self.retry()"
             )
         raise value
+
+    def _ensure_result(self, error: BaseException, context: Any) -> None:
+        """Stores a failure unless the task has a result, because no other delivery will follow."""
+        task_id = self._message.headers["id"]
+        with _until_it_works():
+            status = stored_result(self._task, task_id).get("status", states.FAILURE)
+            if status not in states.READY_STATES:
+                self._task.backend.mark_as_failure(task_id, error, request=context)
 
     def _cancel(self, reason: str) -> NoReturn:
         self._context.log(2, "{reason}", {"reason": reason})

@@ -12,15 +12,28 @@ from typing import Any
 from celery.app import defaults
 from celery.exceptions import ImproperlyConfigured
 
-from coflux.celery import _internals, _options
-from coflux.celery._transport import Transport
+from coflux.celery import _internals, _options, _schedules
+from coflux.celery._transport import Transport, is_selected
 
 # Celery's own code applies these settings, in the sender, the task's process or the result backend.
 _APPLIED_PREFIXES = (
-    *("task_", "result_", "accept_content", "enable_utc", "imports", "include", "timezone"),
+    *("result_", "accept_content", "enable_utc", "imports", "include", "timezone"),
     *("arangodb_", "azureblockblob_", "cache_", "cassandra_", "cosmosdbsql_", "couchbase_"),
     *("database_", "elasticsearch_", "gcs_", "mongodb_", "redis_", "s3_", "security_"),
 )
+_APPLIED = {
+    f"task_{name}"
+    for name in """
+        acks_late acks_on_failure acks_on_failure_or_timeout acks_on_timeout
+        allow_error_cb_on_chord_header always_eager annotations compression
+        create_missing_queue_exchange_type create_missing_queue_type create_missing_queues
+        default_delivery_mode default_exchange default_exchange_type default_priority default_queue
+        default_queue_type default_rate_limit default_routing_key eager_propagates ignore_result
+        inherit_parent_priority protocol publish_retry publish_retry_policy queues
+        reject_on_worker_lost remote_tracebacks repr_maxlevels retry_on_worker_lost routes serializer
+        soft_time_limit store_eager_result store_errors_even_if_ignored time_limit track_started
+        """.split()
+}
 _MAPPED = {
     *(
         "beat_schedule",
@@ -38,6 +51,7 @@ _ADVICE = {
     "worker_max_memory_per_child": "a process is replaced when it has doubled and grown by 256 MiB",
     "worker_prefetch_multiplier": "nodes take a task only when they can start it",
     "worker_send_task_events": "the web UI shows the tasks",
+    "task_queue_max_priority": 'every queue has priorities, which the option "priorities" maps',
     "task_send_sent_event": "the web UI shows the tasks",
 }
 _SENT_SIGNALS = {
@@ -61,7 +75,7 @@ def options(app: Any) -> _options.Options:
 
 def _refusals(app: Any) -> Iterator[str]:
     connection = app.connection_for_write()
-    if str(app.conf.broker_transport).replace(":", ".") != "coflux.celery.Transport":
+    if not is_selected(app):
         yield (
             "the tasks that a task sends would go to the former broker: set broker_transport ="
             ' "coflux.celery:Transport" (CELERY_BROKER_TRANSPORT in the settings of Django)'
@@ -88,7 +102,7 @@ def _refusals(app: Any) -> Iterator[str]:
 def warnings(app: Any) -> Iterator[str]:
     conf = app.conf
     for name, default in defaults.DEFAULTS.items():
-        is_applied = name in _MAPPED or name.startswith(_APPLIED_PREFIXES) and name not in _ADVICE
+        is_applied = name in _MAPPED or name in _APPLIED or name.startswith(_APPLIED_PREFIXES)
         if not is_applied and conf.get(name, default) != default:
             yield f"Celery's setting {name} has no effect: {_ADVICE.get(name, 'remove it')}"
     for name in conf.broker_transport_options or ():
@@ -97,6 +111,8 @@ def warnings(app: Any) -> Iterator[str]:
                 f"broker_transport_options has {name!r}, which has no effect. The mesh's options are"
                 f" {', '.join(_options.NAMES)}"
             )
+    if _schedules.has_own_scheduler(app):
+        yield f"beat_scheduler is {conf.beat_scheduler}, so keep running 'celery beat'"
     if conf.task_always_eager:
         yield "task_always_eager is set, so tasks run where they are sent, and not in the mesh"
     for name, queue in app.amqp.queues.items():

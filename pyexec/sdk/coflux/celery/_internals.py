@@ -6,7 +6,7 @@ import weakref
 from collections.abc import Iterator
 from typing import Any
 
-from celery import _state, signals
+from celery import Task, _state, signals
 from celery.app import backends, trace
 from celery.app.utils import find_app as find_app
 from celery.worker import state
@@ -37,7 +37,12 @@ def receivers(signal: Any) -> Iterator[Any]:
 
 
 def has_own_strategy(task: Any) -> bool:
-    return bool(task.Strategy != "celery.worker.strategy:default")
+    overrides = type(task).start_strategy is not Task.start_strategy
+    return overrides or task.Strategy != "celery.worker.strategy:default"
+
+
+def applications() -> list[Any]:
+    return list(_state._get_active_apps())
 
 
 def new_request(task: Any, message: Any, hostname: str, on_reject: Any) -> Any:

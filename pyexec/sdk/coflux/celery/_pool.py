@@ -51,7 +51,7 @@ class Pool:
             self.value = WorkerLostError(f"Worker exited prematurely: {exc!r}")
             self.state, self.value.__cause__ = states.FAILURE, exc
             error_callback(exception_info(self.value))
-        except Exception as exc:
+        except BaseException as exc:
             self.state = states.REJECTED if isinstance(exc, Reject) else states.FAILURE
             self.value = exc
             error_callback(ExceptionInfo())
@@ -59,6 +59,8 @@ class Pool:
             if failed and not isinstance(self.value, BaseException):  # it came from Celery itself
                 self.state, self.value = states.FAILURE, getattr(value.exception, "exc", None)
                 self.value = self.value or value.exception
+            elif not failed and self.value is None and self.state == states.FAILURE:
+                self.state = states.SUCCESS  # Celery has skipped a duplicate
             callback(result)
         finally:
             del _running[correlation_id]

@@ -19,9 +19,13 @@ _SCHEDULER = "celery.beat:PersistentScheduler"
 _CLEANUP = "celery.backend_cleanup"
 
 
+def has_own_scheduler(app: Any) -> bool:
+    return bool(app.conf.beat_scheduler.replace("beat.", "beat:") != _SCHEDULER)
+
+
 def entries(app: Any) -> dict[str, dict[str, Any]]:
     """Returns the entries that the mesh runs. Another scheduler runs all of them itself."""
-    if app.conf.beat_scheduler.replace("beat.", "beat:") != _SCHEDULER:
+    if has_own_scheduler(app):
         return {}
     found = dict(app.conf.beat_schedule or {})
     backend = _internals.backend_class(app)

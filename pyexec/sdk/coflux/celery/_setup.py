@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
+import functools
 import inspect
 import math
 import os
@@ -18,7 +19,16 @@ from coflux import _context, _target
 from coflux._current import current
 from coflux._decorators import workflow
 from coflux._options import Retries
-from coflux.celery import _attempts, _checks, _internals, _messages, _pool, _process, _schedules
+from coflux.celery import (
+    _attempts,
+    _checks,
+    _internals,
+    _messages,
+    _pool,
+    _process,
+    _schedules,
+    _transport,
+)
 from coflux.celery._options import Options
 
 
@@ -85,6 +95,7 @@ def _load() -> Any:
 
 def _define_task(task: Any, options: Options) -> None:
     queue = _default_queue(task)
+    task.on_replace = functools.partial(_send_replacement, task.on_replace)
 
     def run_task(args: Any = [], kwargs: Any = {}, celery: Any = None) -> object:
         if not _context.execution().job.follows and (celery or current().attempt > 1):
@@ -107,6 +118,14 @@ def _define_task(task: Any, options: Options) -> None:
         priority=options.priority(task.priority),
         lease=options.lease,
     )
+
+
+def _send_replacement(on_replace: Callable[[Any], object], signature: Any) -> object:
+    token = _transport.is_replacement.set(True)
+    try:
+        return on_replace(signature)
+    finally:
+        _transport.is_replacement.reset(token)
 
 
 def _default_queue(task: Any) -> str:

@@ -6,23 +6,29 @@ import contextvars
 from collections.abc import Callable
 from typing import Any, NoReturn
 
-from celery import current_app, signals
+from celery import current_app, current_task, signals
 from kombu.serialization import loads
 from kombu.transport import memory, virtual
 
 from coflux import _context, _jobs
 from coflux._client._errors import ClientError
 from coflux._errors import CofluxError
-from coflux.celery import _messages, _schedules
+from coflux.celery import _internals, _messages, _schedules
 from coflux.celery._options import Options
 
 _MAX_REVOKED = 20  # scheduler.MaxRevokedTasks
 _OTHER_DATABASE = 'Set "outbox" to "{}", or send the task with transaction.on_commit()'
+_SECOND_BEAT = (
+    "The mesh runs beat_schedule, so 'celery beat' would send each task twice. To keep another"
+    " scheduler, such as django-celery-beat, name it in the setting beat_scheduler."
+)
 
 # Set while a task runs. It reports whether it has taken a message as the task's own retry.
 take_retry: contextvars.ContextVar[Callable[[_messages.Message], bool] | None] = (
     contextvars.ContextVar("coflux_celery_retry", default=None)
 )
+# Set while a task sends its replacement.
+is_replacement = contextvars.ContextVar("coflux_celery_replacement", default=False)
 
 
 class Unsupported(CofluxError, NotImplementedError):
@@ -63,6 +69,7 @@ class Channel(virtual.Channel):  # type: ignore[misc]
         if "task" not in message["headers"] or "id" not in message["headers"]:
             raise Unsupported("the mesh accepts only Celery tasks, with task_protocol = 2")
         properties = {name: v for name, v in message["properties"].items() if v is not None}
+        _check_delivery(message["headers"], properties)
         key = f"celery {properties.pop(_schedules.KEY)} {_messages.label(message['headers']['id'])}"
         queue = self._route(exchange, routing_key) if exchange else routing_key
         if exchange:
@@ -74,8 +81,9 @@ class Channel(virtual.Channel):  # type: ignore[misc]
 
     def _route(self, exchange: str, routing_key: str) -> str:
         """Returns the queue that a broker would choose, after a worker has declared its queues."""
-        for queue in list(current_app.amqp.queues.values()):
-            queue(self).declare()
+        for app in _senders():
+            for queue in list(app.amqp.queues.values()):
+                queue(self).declare()
         declared = self.state.exchanges.get(exchange, {})
         if declared.get("type") == "fanout":
             raise Unsupported(
@@ -130,6 +138,26 @@ class Transport(virtual.Transport):  # type: ignore[misc]
             )
 
 
+def _senders() -> list[Any]:
+    """Returns the applications that use this transport. current_app differs between threads."""
+    return [app for app in _internals.applications() if is_selected(app)]
+
+
+def is_selected(app: Any) -> bool:
+    return str(app.conf.broker_transport).replace(":", ".") == "coflux.celery.Transport"
+
+
+def _check_delivery(headers: dict[str, Any], properties: dict[str, Any]) -> None:
+    """Refuses a message that asks its broker for something, or that the mesh sends itself."""
+    if "expiration" in properties and not headers.get("expires"):
+        _refuse("the option expiration", "expires")
+    if "x-delay" in headers:
+        _refuse("the header x-delay", "countdown")
+    if headers.get("celery_beat_task") and not _context.active():
+        if any(map(_schedules.entries, _senders())):
+            raise Unsupported(_SECOND_BEAT)
+
+
 def _publish(options: Options, message: _messages.Message, key: str) -> None:
     name, job = message.headers["task"], options.job(message)
     _jobs.check_not_forked(name)
@@ -139,7 +167,12 @@ def _publish(options: Options, message: _messages.Message, key: str) -> None:
             f"a durable workflow cannot send {name} itself, because a replay would send it again."
             " Send it from a @coflux.task"
         )
-    if options.outbox is not None:
+    # A retry or a replacement is followed by an exception, which would roll it back.
+    running = current_task.request.id if current_task else None
+    continues_task = context is not None and (
+        is_replacement.get() or message.headers["id"] == running
+    )
+    if options.outbox is not None and not continues_task:
         from coflux.django import _transactions
 
         if _transactions.in_transaction(options, _OTHER_DATABASE) or context is None:
@@ -191,7 +224,4 @@ def _refuse(feature: str, alternative: str) -> NoReturn:
 def _stop_second_beat(sender: Any, **_: object) -> None:
     is_mesh = isinstance(sender.app.connection_for_write().transport, Transport)
     if is_mesh and _schedules.entries(sender.app):
-        raise SystemExit(  # Celery would only log an Exception
-            "The mesh runs beat_schedule, so 'celery beat' would send each task twice. To keep"
-            " another scheduler, such as django-celery-beat, name it in the setting beat_scheduler."
-        )
+        raise SystemExit(_SECOND_BEAT)  # Celery would only log an Exception

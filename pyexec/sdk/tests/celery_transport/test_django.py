@@ -31,7 +31,7 @@ FILES = {
         DATABASES = {"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": os.environ["DB"]}}
         TASKS = {"default": {"BACKEND": "coflux.django.Backend", "OPTIONS": {"outbox": True}}}
         CELERY_BROKER_TRANSPORT = "coflux.celery:Transport"
-        CELERY_BROKER_TRANSPORT_OPTIONS = {"outbox": True, "relay_every": 1}
+        CELERY_BROKER_TRANSPORT_OPTIONS = {"outbox": True, "relay_every": 1, "priorities": "redis"}
         CELERY_ACCEPT_CONTENT = ["json", "pickle"]
         if os.environ.get("ONLY_CELERY"):
             del TASKS
@@ -40,6 +40,7 @@ FILES = {
     "groups/tasks.py": """
         from celery import shared_task
         from django.contrib.auth.models import Group
+        from django.db import transaction
         from django_tasks import task
 
         @shared_task
@@ -49,6 +50,18 @@ FILES = {
         @shared_task
         def through_django(name):
             through_celery.enqueue(name)
+
+        @shared_task(bind=True)
+        def replace_atomically(self, name):
+            with transaction.atomic():
+                return self.replace(create.si(name + " 1") | create.si(name))
+
+        @shared_task(bind=True)
+        def move_atomically(self, name):
+            with transaction.atomic():
+                if not self.request.retries:
+                    raise self.retry(priority=3, countdown=0)
+            create(name)
 
         @task
         def through_celery(name):
@@ -111,6 +124,11 @@ def test_only_a_commit_sends_a_task(run):
         created("committed"), created("on commit")
         assert not Group.objects.filter(name="rolled back").exists()
         """)
+
+
+@pytest.mark.parametrize("task", ["replace_atomically", "move_atomically"])
+def test_a_task_does_not_roll_back_its_successor(run, task):
+    run(f"{task}.delay({task!r}); created({task!r})")
 
 
 def test_the_relay_sends_what_the_application_could_not(run):

@@ -143,6 +143,11 @@ conf.update(broker_failover_strategy="shuffle", broker_read_url="amqp://", broke
     assert {warning.split()[2] for warning in manifest["warnings"]} == names
 
 
+def test_every_setting_of_a_task_is_known():
+    names = {name for name in defaults.DEFAULTS if name.startswith("task_")}
+    assert names <= {*_checks._APPLIED, *_checks._ADVICE}
+
+
 def test_limits(discover):
     source = """
 conf.worker_max_tasks_per_child = 50
@@ -166,7 +171,9 @@ def test_who_runs_the_schedule(discover, python):
     assert scheduled == {"celery.beat/entry", "celery.beat/celery-backend_cleanup"}
     assert "send each task twice" in python(source, "-m", "celery", "beat").stderr
     source += "conf.beat_scheduler = 'django_celery_beat.schedulers:DatabaseScheduler'"
-    assert not any("schedule" in w for w in workflows(discover(source)).values())
+    manifest = discover(source)
+    assert not any("schedule" in w for w in workflows(manifest).values())
+    assert "keep running 'celery beat'" in manifest["warnings"][0]
 
 
 def test_a_worker_is_refused(python):

@@ -1,12 +1,14 @@
 """What Celery's own code does, and how the run of a task shows it."""
 
 import json
+import os
 import time
 from datetime import datetime, timedelta, timezone
 
 import pytest
 import shop
 from celery import chain, chord, exceptions, group
+from conftest import DATA
 from harness import wait_for
 from helpers import fails, get, noted, notes, release
 
@@ -92,6 +94,12 @@ def test_a_retry_can_change_the_arguments(mesh):
     assert mesh.story(result) == ["completed", "suspended", "suspended", "value"]
 
 
+def test_a_retry_need_not_count(mesh):
+    result = shop.throttled.apply_async([2], link_error=shop.errback.s())
+    assert mesh.story(result) == ["completed", "error", "error", "value"]
+    assert get(result) == 0 and not notes("errback", result.id)
+
+
 def test_a_retry_on_other_nodes_is_a_new_run(mesh):
     result = shop.flaky.delay(1, queue="mail")
     assert get(result) == 1
@@ -104,6 +112,46 @@ def test_a_retry_that_cannot_be_sent_fails(mesh):
     assert mesh.story(result) == ["failed", "error"] and result.state == "FAILURE"
 
 
+def test_an_exception_that_is_no_error(mesh):
+    result = shop.cancelled_coroutine.apply_async(link_error=shop.errback.s())
+    assert mesh.story(result) == ["failed", "error"] and result.state == "FAILURE"
+    assert len(notes("errback", result.id)) == 1
+
+
+@pytest.mark.parametrize("errback", [shop.broken_errback, shop.deadly_errback])
+def test_an_errback_that_fails_is_not_repeated(mesh, errback):
+    result = (shop.fail.s().on_error(errback.s()) | shop.add.s(1)).delay()
+    assert mesh.story(result.parent)[0] == "failed"
+    fails(result, Exception)
+    assert len(notes("errback", result.parent.id)) <= 2  # Celery itself reports the errback's error
+
+
+@pytest.mark.parametrize(
+    ("task", "options", "state"),
+    [
+        (shop.add.s(1, 2), {}, "FAILURE"),
+        (shop.add.s(1, 2), {"countdown": 0.2, "expires": 0.1}, "REVOKED"),
+        (shop.fail.s(), {}, "FAILURE"),
+        (shop.flaky.s(1, countdown=1), {}, "SUCCESS"),
+        (shop.hard.s(), {}, "FAILURE"),
+        (shop.app.signature("shop.die", ["kill"]), {}, "FAILURE"),
+    ],
+)
+def test_the_result_waits_for_the_backend(mesh, task, options, state):
+    task_id = os.urandom(8).hex()
+    (outage := DATA / f"down-{task_id}").touch()
+    result = task.apply_async(task_id=task_id, **options)
+    wait_for(
+        lambda: len(mesh.results(mesh.runs(result)[0]["runId"])[0]) > 1 and notes("down", task_id)
+    )
+    outage.unlink()
+    mesh.finished(result)
+    assert result.state == state
+    assert len(notes("task_prerun", task_id)) <= 1 + (state == "SUCCESS")
+    if task.task == "shop.hard":
+        fails(result, exceptions.TimeLimitExceeded)
+
+
 def test_only_celery_retries(mesh):
     assert mesh.story(shop.retry_after.delay()) == ["failed", "error"]
 
@@ -113,6 +161,27 @@ def test_a_rerun_starts_with_the_first_message(mesh):
     with pytest.raises(AssertionError, match="OSError: down"):
         mesh.cli("runs", "rerun", mesh.finished(result)["runId"])
     assert notes("try", result.id) == [*"012012"]
+
+
+def test_a_rerun_does_not_revoke(mesh):
+    result = shop.add.apply_async((1, 2), countdown=3600)
+    mesh.cli("runs", "rerun", mesh.runs(result)[0]["runId"])
+    assert get(result) == 3 and not notes("task_revoked", result.id)
+
+
+def test_a_name_does_not_hide_a_module(mesh):
+    assert get(shop.has_moved_from_invoices.delay()) == "sent"
+    assert coflux.Client().submit("invoices/count").result() == 7
+
+
+def test_options_for_brokers_are_refused(mesh):
+    for options in (
+        {"expiration": 5},
+        {"headers": {"x-delay": 5}},
+        {"headers": {"celery_beat_task": 1}},
+    ):
+        with pytest.raises(NotImplementedError, match="expiration|x-delay|twice"):
+            shop.add.apply_async((1, 2), **options)
 
 
 def test_started_by_hand(mesh):

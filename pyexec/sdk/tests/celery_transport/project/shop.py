@@ -1,11 +1,13 @@
 """A Celery application. Only its broker_transport and its workflow refer to the mesh."""
 
+import asyncio
 import os
 import sys
 import threading
 import time
 
 from celery import Celery, Task, signals
+from celery.backends.redis import RedisBackend
 from celery.exceptions import Reject, SoftTimeLimitExceeded
 from celery.schedules import crontab
 from celery.utils.log import get_task_logger
@@ -16,7 +18,18 @@ import coflux
 
 DATA = os.environ["SHOP_DATA"]
 
-app = Celery("shop", broker="redis://localhost:1", backend=f"redis+socket://{DATA}/redis")
+
+class Backend(RedisBackend):
+    """Is down for the tasks whose ID is in the name of a file."""
+
+    def get_key_for_task(self, task_id, key=""):
+        if "COFLUX_NODE" in os.environ and os.path.exists(f"{DATA}/down-{task_id}"):
+            write("down", task_id)
+            raise OSError("the backend is down")
+        return super().get_key_for_task(task_id, key)
+
+
+app = Celery("shop", broker="redis://localhost:1", backend=f"shop:Backend+socket://{DATA}/redis")
 app.conf.update(
     broker_transport="coflux.celery:Transport",
     broker_transport_options={"queue_tags": {"video": {"gpu": True}, "mail": {"mail": True}}},
@@ -159,6 +172,30 @@ def auto(self, failures):
     return self.request.retries
 
 
+@app.task(bind=True)
+def throttled(self, waits):
+    if waits:
+        self.request.retries -= 1  # so that it does not count
+        raise self.retry(args=[waits - 1], exc=OSError("slow down"), countdown=0)
+    return self.request.retries
+
+
+@app.task
+def cancelled_coroutine():
+    raise asyncio.CancelledError
+
+
+@app.task(name="invoices.send")
+def has_moved_from_invoices():
+    return "sent"
+
+
+@app.task
+def broken_errback(request, exc, traceback):
+    write("errback", request.id, "broken")
+    raise OSError("the errback is broken")
+
+
 @app.task
 def retry_after():
     raise coflux.RetryAfter(0)
@@ -217,6 +254,12 @@ class DiesAfterward(Task):
 @app.task(base=DiesAfterward)
 def dies_afterward():
     return "stored"
+
+
+@app.task
+def deadly_errback(request, exc, traceback):
+    write("errback", request.id, "deadly")
+    os.kill(os.getpid(), 9)
 
 
 @app.task
