@@ -99,6 +99,12 @@ func celeryStartedAttempt(v *state.View, e *state.Execution) int {
 	return 0
 }
 
+// celeryMayHaveBadEnv reports whether an attempt has not begun to run its Celery task, perhaps because
+// a variable broke the import. Such attempts repeat without limit, so a correction must reach them.
+func celeryMayHaveBadEnv(v *state.View, e *state.Execution) bool {
+	return e.Module == celeryModule && e.Target == celeryCancelled || celeryID(v, e) != "" && !celeryStarted(v, e)
+}
+
 // recordCeleryCancellation starts the workflow that updates the result of a cancelled Celery task,
 // which may never have had a process. A task that cancels itself has already done so, and one
 // that is rerun goes on.

@@ -148,7 +148,7 @@ func (d *decision) envFor(e *state.Execution, caller string) int64 {
 		return 0
 	}
 	for earlier := range earlierAttempts(&d.View, e) {
-		if earlier.Workspace == e.Workspace {
+		if earlier.Workspace == e.Workspace && !celeryMayHaveBadEnv(&d.View, earlier) {
 			return earlier.EnvRevision
 		}
 		break

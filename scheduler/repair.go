@@ -164,6 +164,9 @@ func (r *RepairStep) check(d *decision, chain []*state.Execution) error {
 	case r.manual() && step.Items > 0:
 		return &Error{Code: CodeBadRequest, Message: fmt.Sprintf("step %s is a batch of %d calls, whose arguments or result cannot be set manually", r.Step, step.Items),
 			Hint: "each failed item in the batch has its own step: repair that step instead"}
+	case r.Result != nil && celeryID(&d.View, first) != "":
+		return &Error{Code: CodeBadRequest, Message: "step " + r.Step + " is a Celery task, and Celery would not learn of a result that is set manually",
+			Hint: "rerun it, repair its arguments, or cancel it"}
 	case spawned != nil && Outcome(&d.View, first.ID()) == nil:
 		return refuse(CodeBadRequest, "step %s continues as run %s: repair %[2]s:1 instead", r.Step, spawned.Run)
 	}

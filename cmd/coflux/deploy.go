@@ -212,6 +212,10 @@ func unmetWarning(reason string) string {
 // maxServedListed is how many workflows without a schedule a deploy lists.
 const maxServedListed = 30
 
+// celeryBuiltins are part of every Celery application, and would crowd out its own tasks.
+var celeryBuiltins = []string{"celery/accumulate", "celery/backend_cleanup", "celery/chain", "celery/chord", "celery/chord_unlock",
+	"celery/chunks", "celery/group", "celery/map", "celery/record-cancellation", "celery/starmap"}
+
 // printWorkflows lists the workflows that a version serves, with their schedules.
 func (a *app) printWorkflows(d *deploy.Result) {
 	unscheduled := 0
@@ -226,6 +230,8 @@ func (a *app) printWorkflows(d *deploy.Result) {
 		}
 		if len(times) > 0 {
 			a.logf("serving %s, scheduled %s", printable(w.Name), printable(strings.Join(times, "; ")))
+		} else if slices.Contains(celeryBuiltins, w.Name) {
+			continue
 		} else if unscheduled++; unscheduled <= maxServedListed {
 			a.logf("serving %s", printable(w.Name))
 		}
