@@ -119,6 +119,9 @@ class Sender:
             return None
         job, run_id = Job.loads(row.job), None
         try:
+            if time.monotonic() < self._paused_until and not _context.active():
+                store.update(row, sent_at=None)  # an earlier job of its transaction has waited
+                return None
             try:
                 run_id = _jobs.send(self._client, job, _key(row))
             except Exception as exc:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
+import warnings
 from collections.abc import Mapping, Sequence
 from typing import Any
 
@@ -59,6 +60,13 @@ class Backend(_api.BaseTaskBackend):  # type: ignore[misc]
                 f" it. Declare it with @task(backend={self.alias!r}), and select the other backend"
                 " with using() instead"
             )
+        if task.backend != entry.task.backend and (defaults := self.options.get("defaults")):
+            if defaults != entry.task.get_backend().options.get("defaults"):
+                warnings.warn(
+                    f"the defaults of the backend {self.alias!r} do not apply to {task.module_path},"
+                    f" which is declared with {entry.task.backend!r}: use @options on the task",
+                    stacklevel=3,
+                )
         args, kwargs = _jobs.as_json(task.name, _api.normalize_json([args, kwargs]))
         envelope = {**_calls.overrides(task, entry.task), "database": _databases.vendor()}
         call = _calls.Call(list(args), dict(kwargs), {**envelope, "enqueued_at": _jobs.now_ms()})

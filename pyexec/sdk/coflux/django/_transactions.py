@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Callable
 
 from django.apps import apps
 from django.conf import settings
-from django.db import connections, transaction
+from django.db import Error, connections, transaction
 
 from coflux import _jobs
 from coflux._job_options import JobOptions
+
+_log = logging.getLogger("coflux")
 
 
 def check_database(options: JobOptions) -> None:
@@ -54,4 +57,18 @@ def enqueue(
     store, sender = _store.Store(options.outbox), options.sender()
     row = sender.new_row(job, row_id)
     store.insert(row)
-    transaction.on_commit(lambda: committed(sender.deliver(store, row)), using=store.alias)
+    may_roll_back = connections[store.alias].in_atomic_block
+
+    def deliver() -> None:
+        # Django also calls this after savepoint_rollback(), and after a COMMIT that PostgreSQL has
+        # turned into a ROLLBACK. Only the row shows whether the job was committed.
+        try:
+            if may_roll_back and store.get(row.id) is None:
+                return
+        except Error:  # the caller's work may be committed, so this must not raise
+            _log.exception("job %s is left to the relay", row.id)
+            committed(None)
+        else:
+            committed(sender.deliver(store, row))
+
+    transaction.on_commit(deliver, using=store.alias)

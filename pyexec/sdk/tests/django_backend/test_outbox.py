@@ -13,7 +13,7 @@ import pytest
 from conftest import HERE
 from django.core.exceptions import ImproperlyConfigured
 from django.core.management import CommandError, call_command
-from django.db import transaction
+from django.db import DatabaseError, connections, transaction
 from harness import wait_for
 from helpers import TaskResultDoesNotExist, notes, runs, unique, value
 from shop import tasks as shop
@@ -83,6 +83,39 @@ def test_rollback(mesh, alias):
     assert len(runs(mesh, text)) == 1
     with pytest.raises(TaskResultDoesNotExist):
         dropped.refresh()
+
+
+@pytest.mark.parametrize(
+    ("alias", "how"), [("default", "savepoint"), ("lite", "savepoint"), ("default", "abort")]
+)
+def test_rollback_that_keeps_commit_hooks(mesh, alias, how):
+    text = unique()
+    with transaction.atomic(alias):
+        savepoint = transaction.savepoint(alias)
+        note(alias).enqueue(text)
+        if how == "savepoint":
+            transaction.savepoint_rollback(savepoint, alias)
+        else:
+            with pytest.raises(DatabaseError):
+                connections[alias].cursor().execute("select 1/0")
+    wait_until_sent()
+    assert not runs(mesh, text)
+
+
+def test_a_commit_waits_for_the_mesh_once(mesh, monkeypatch):
+    text, attempts = unique(), []
+
+    def refuse(*args):
+        attempts.append(args)
+        raise ConnectionError("down")
+
+    monkeypatch.setattr(_jobs, "send", refuse)
+    monkeypatch.setattr(_outbox, "PAUSE", 3600)
+    with transaction.atomic():
+        for _ in range(3):
+            note("default").enqueue(text)
+    wait_until_sent()
+    assert (len(attempts), len(runs(mesh, text))) == (1, 3)
 
 
 def test_transaction_in_another_database():
