@@ -23,7 +23,7 @@ from kombu.serialization import prepare_accept_content
 from coflux import _checkpoints, _context, _retry_after
 from coflux._current import current
 from coflux._retry_after import RetryAfter
-from coflux.celery import _internals, _messages, _pool, _process, _transport
+from coflux.celery import _internals, _messages, _outages, _pool, _process, _transport
 from coflux.celery._options import Options, start_time
 
 # Checkpoints. A delivery has started if _STARTED has a later attempt than _NEXT.
@@ -115,7 +115,11 @@ class Attempt:
         signals.task_received.send(sender=None, request=request)
         # This is the acknowledgement. Without it, a lost attempt might have run the task or not.
         with _until_it_works():
+            if self._task.track_started:  # Celery would fail the task without running it
+                stored_result(self._task, request.id)
             _checkpoints.store(_STARTED, self._number, {_STARTED_AT: int(time.time())})
+        if not isinstance(self._task.backend, DisabledBackend):
+            _outages.wait_out(self._task.backend)
         pool = _pool.Pool()
         request.execute_using_pool(pool)
         return pool.state, pool.value
@@ -128,7 +132,7 @@ class Attempt:
         if self._follows == "timeout":
             error = TimeLimitExceeded(limit)
         elif self._follows == "error":
-            error = WorkerLostError("the task's outcome was lost, because it could not be stored")
+            error = WorkerLostError("the task may have run, but its outcome could not be stored")
         with _until_it_works():
             meta = stored_result(self._task, request.id)
         if meta.get("status") in (states.SUCCESS, states.FAILURE) and self._is_own(meta):
@@ -246,6 +250,13 @@ def stored_result(task: Any, task_id: str) -> dict[str, Any]:
         return {}
     meta: dict[str, Any] = task.backend.get_task_meta(task_id, cache=False)
     return meta
+
+
+def call_directly(task: Any, arguments: list[Any]) -> object:
+    """Calls the task's function outside of a run, as 'coflux fix' does. Celery records nothing."""
+    accept = prepare_accept_content(task.app.conf.accept_content)
+    args, kwargs, _ = _messages.unpack(*arguments).for_kombu(accept, False).decode()
+    return task(*args, **kwargs)
 
 
 def record_cancellation(app: Any, was_running: bool, arguments: list[Any]) -> None:

@@ -71,7 +71,14 @@ def _load() -> Any:
             "CELERY_APP is not set. Set it to what follows 'celery -A', with 'coflux env set"
             " CELERY_APP shop', or in the environment of a node with --repo"
         )
-    app = _internals.find_app(name)
+    try:
+        app = _internals.find_app(name)
+    except ModuleNotFoundError as exc:
+        if not f"{name.replace(':', '.')}.".startswith(f"{exc.name}."):
+            raise
+        raise ImproperlyConfigured(
+            f"CELERY_APP is {name}, but the project has no module {exc.name}"
+        ) from None
     if not isinstance(app, Celery):
         raise ImproperlyConfigured(f"CELERY_APP is {name}, which is not a Celery application")
     app.set_current()
@@ -97,13 +104,17 @@ def _define_task(task: Any, options: Options) -> None:
     queue = _default_queue(task)
     task.on_replace = functools.partial(_send_replacement, task.on_replace)
 
+    def envelope(task_id: str) -> dict[str, Any]:
+        headers = {"id": task_id, "task": task.name}
+        return {"headers": headers, "properties": {"priority": task.priority}, "queue": queue}
+
     def run_task(args: Any = [], kwargs: Any = {}, celery: Any = None) -> object:
+        if not _context.active():
+            return _attempts.call_directly(task, [args, kwargs, celery or envelope("")])
         if not _context.execution().job.follows and (celery or current().attempt > 1):
             error = RuntimeError("Celery tasks need version 0.4.0 on every node: upgrade them")
             raise _attempts.Retrying(error, 30)
-        if celery is None:
-            headers = {"id": str(current().uuid4()), "task": task.name}
-            celery = {"headers": headers, "properties": {"priority": task.priority}, "queue": queue}
+        celery = envelope(str(current().uuid4())) if celery is None else celery
         return _attempts.Attempt(task, options, [args, kwargs, celery]).run()
 
     run_task.__doc__, run_task.__annotations__ = inspect.getdoc(task.run), {}

@@ -2,7 +2,11 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextvars
+import difflib
+import sys
+import warnings
 from collections.abc import Callable
 from typing import Any, NoReturn
 
@@ -14,10 +18,11 @@ from coflux import _context, _jobs
 from coflux._client._errors import ClientError
 from coflux._errors import CofluxError
 from coflux.celery import _internals, _messages, _schedules
-from coflux.celery._options import Options
+from coflux.celery._options import NAMES, Options
 
 _MAX_REVOKED = 20  # scheduler.MaxRevokedTasks
 _OTHER_DATABASE = 'Set "outbox" to "{}", or send the task with transaction.on_commit()'
+_DEPLOY_FIRST = 'Deploy it before you send it, with setup = "coflux.celery:setup"'
 _SECOND_BEAT = (
     "The mesh runs beat_schedule, so 'celery beat' would send each task twice. To keep another"
     " scheduler, such as django-celery-beat, name it in the setting beat_scheduler."
@@ -132,6 +137,10 @@ class Transport(virtual.Transport):  # type: ignore[misc]
     def __init__(self, client: Any, **kwargs: Any) -> None:
         super().__init__(client, **kwargs)
         self.options = Options(client.hostname, client.transport_options)
+        for name in client.transport_options.keys() - NAMES:  # the deploy reports all of them
+            for meant in difflib.get_close_matches(str(name), NAMES, 1, 0.8):
+                message = f"broker_transport_options has {name!r}: did you mean {meant!r}?"
+                warnings.warn(message, stacklevel=1)
         if len(client.alt) > 1:
             raise self.options.error(
                 "broker_url lists several brokers, to which Celery would fail over: keep only one"
@@ -161,6 +170,10 @@ def _check_delivery(headers: dict[str, Any], properties: dict[str, Any]) -> None
 def _publish(options: Options, message: _messages.Message, key: str) -> None:
     name, job = message.headers["task"], options.job(message)
     _jobs.check_not_forked(name)
+    if getattr(sys.modules.get("coflux.pytest_plugin"), "_mesh", None) is not None:
+        raise Unsupported(
+            f"coflux_mesh cannot run the Celery task {name}: set task_always_eager in this test"
+        )
     context = _context.execution() if _context.active() else None
     if context is not None and context.durable_run and context.is_workflow:
         raise Unsupported(
@@ -172,9 +185,10 @@ def _publish(options: Options, message: _messages.Message, key: str) -> None:
     continues_task = context is not None and (
         is_replacement.get() or message.headers["id"] == running
     )
-    if options.outbox is not None and not continues_task:
+    if options.outbox is not None and not continues_task and not _is_async():
         from coflux.django import _transactions
 
+        _transactions.check_database(options)
         if _transactions.in_transaction(options, _OTHER_DATABASE) or context is None:
             if not job.is_json():
                 raise options.error(
@@ -185,13 +199,24 @@ def _publish(options: Options, message: _messages.Message, key: str) -> None:
     try:
         _jobs.send(options.client, job, key)
     except LookupError as exc:
-        exc.args = (f"the mesh has no Celery task {name}. Deploy it before you send it ({exc})",)
+        exc.args = (f"the mesh has no Celery task {name}. {_DEPLOY_FIRST} ({exc})",)
         raise
     except ClientError as exc:
         if exc.code == "forbidden" and not job.is_json():
             exc.args = (f"{name} is serialized as {message.content_type}: {exc}",)
         raise
     return None
+
+
+def _is_async() -> bool:
+    """Reports whether an event loop runs in this thread. Django has no transactions there."""
+    try:
+        asyncio.get_running_loop()
+    except RuntimeError:
+        return False
+    from django.db import connections
+
+    return not any(c.in_atomic_block for c in connections.all(initialized_only=True))
 
 
 def _control(options: Options, command: dict[str, Any]) -> None:

@@ -131,6 +131,18 @@ def test_a_task_does_not_roll_back_its_successor(run, task):
     run(f"{task}.delay({task!r}); created({task!r})")
 
 
+def test_async_code_can_send(run):
+    run("""
+        import asyncio
+
+        async def view():
+            create.delay("async")
+
+        asyncio.run(view())
+        created("async")
+        """)
+
+
 def test_the_relay_sends_what_the_application_could_not(run):
     script = """
         with transaction.atomic():

@@ -1,7 +1,9 @@
 """What Celery's own code does, and how the run of a task shows it."""
 
+import contextlib
 import json
 import os
+import sys
 import time
 from datetime import datetime, timedelta, timezone
 
@@ -129,7 +131,8 @@ def test_an_errback_that_fails_is_not_repeated(mesh, errback):
 @pytest.mark.parametrize(
     ("task", "options", "state"),
     [
-        (shop.add.s(1, 2), {}, "FAILURE"),
+        (shop.add.s(1, 2), {}, "SUCCESS"),
+        (shop.tracked.s(), {}, "SUCCESS"),
         (shop.add.s(1, 2), {"countdown": 0.2, "expires": 0.1}, "REVOKED"),
         (shop.fail.s(), {}, "FAILURE"),
         (shop.flaky.s(1, countdown=1), {}, "SUCCESS"),
@@ -141,13 +144,13 @@ def test_the_result_waits_for_the_backend(mesh, task, options, state):
     task_id = os.urandom(8).hex()
     (outage := DATA / f"down-{task_id}").touch()
     result = task.apply_async(task_id=task_id, **options)
-    wait_for(
-        lambda: len(mesh.results(mesh.runs(result)[0]["runId"])[0]) > 1 and notes("down", task_id)
-    )
+    wait_for(lambda: len(notes("down", task_id)) > 3)
     outage.unlink()
     mesh.finished(result)
     assert result.state == state
-    assert len(notes("task_prerun", task_id)) <= 1 + (state == "SUCCESS")
+    assert len(notes("task_prerun", task_id)) <= 1 + (task.task == "shop.flaky")
+    if task.task == "shop.fail":
+        fails(result, ValueError)
     if task.task == "shop.hard":
         fails(result, exceptions.TimeLimitExceeded)
 
@@ -167,6 +170,39 @@ def test_a_rerun_does_not_revoke(mesh):
     result = shop.add.apply_async((1, 2), countdown=3600)
     mesh.cli("runs", "rerun", mesh.runs(result)[0]["runId"])
     assert get(result) == 3 and not notes("task_revoked", result.id)
+
+
+def test_a_result_cannot_be_set_by_hand(mesh):
+    run = mesh.finished(shop.fail.delay())["runId"]
+    with pytest.raises(AssertionError, match="Celery would not learn"):
+        mesh.cli("runs", "repair", f"{run}:1", "--value", "3")
+
+
+def test_fix_calls_the_task_locally(mesh, monkeypatch):
+    run = mesh.finished(shop.fail.delay())["runId"]
+    monkeypatch.setenv("PATH", os.path.dirname(sys.executable), prepend=os.pathsep)
+    monkeypatch.setenv("CELERY_APP", "shop")
+    with pytest.raises(AssertionError, match="ValueError: no stock"):
+        mesh.cli("fix", run)
+
+
+def test_a_corrected_variable_reaches_waiting_tasks(mesh):
+    mesh.cli("env", "set", "SHOP_PORT", "80")
+    result = shop.add.apply_async((1, 2), countdown=3)
+    with contextlib.suppress(AssertionError):  # it reports the failed import
+        mesh.cli("env", "set", "SHOP_PORT", "eighty")
+    later = shop.add.delay(2, 2)
+    try:
+        wait_for(lambda: any(mesh.results(mesh.runs(later)[0]["runId"])[0]))
+    finally:
+        mesh.cli("env", "delete", "SHOP_PORT")
+    assert (get(result), get(later)) == (3, 4)
+
+
+def test_the_pytest_mesh_refuses(mesh, monkeypatch):
+    monkeypatch.setattr("coflux.pytest_plugin._mesh", object())
+    with pytest.raises(NotImplementedError, match="task_always_eager"):
+        shop.add.delay(1, 2)
 
 
 def test_a_name_does_not_hide_a_module(mesh):

@@ -1,7 +1,7 @@
 """Runs Celery's integration tests against a real node. .ci/celery-suite loads this plugin.
 
 The tests stay in Celery's source package. Only their worker, and the helpers that ask it whether it
-is up or idle, are replaced.
+is up, idle or done, are replaced.
 """
 
 from __future__ import annotations
@@ -100,7 +100,20 @@ def mesh(
         patch.setattr(manager.Manager, "wait_until_idle", wait_until_idle)
         for module in {item.module for item in request.session.items}:  # type: ignore[attr-defined]
             patch.setattr(module, "assert_ping", lambda manager: None, raising=False)
+            if original := getattr(module, "await_redis_count", None):
+                patch.setattr(module, "await_redis_count", _patient(module, original))
         yield
+
+
+def _patient(module: Any, await_count: Any) -> Any:
+    """Waits for errbacks that two tests expect at once, when 42 tasks have had two seconds to fail."""
+
+    def wait(count: int, redis_key: str = "redis-count", **options: Any) -> None:
+        if options.get("timeout") == 0 and count:
+            wait_for(lambda: module.get_redis_connection().exists(redis_key), "an errback")
+        await_count(count, redis_key=redis_key, **options)
+
+    return wait
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:

@@ -17,6 +17,7 @@ from kombu import Exchange, Queue
 import coflux
 
 DATA = os.environ["SHOP_DATA"]
+PORT = int(os.environ.get("SHOP_PORT", 80))
 
 
 class Backend(RedisBackend):
@@ -72,6 +73,11 @@ def add(a, b):
     """Adds two numbers."""
     get_task_logger(__name__).info("adding %s", a)
     return a + b
+
+
+@app.task(track_started=True)
+def tracked():
+    return "ran"
 
 
 @app.task
