@@ -138,3 +138,17 @@ func TestRerunOfAnUnfinishedCeleryTask(t *testing.T) {
 	r.ok(&ReportResult{Session: "S1", Execution: second, Result: state.Result{Type: state.ResultAbandoned}})
 	r.wantRedelivery(run+":1:3", "rerun", false)
 }
+
+func TestCorrectedVariablesReachUnstartedCeleryTasks(t *testing.T) {
+	t.Parallel()
+	r := newCeleryRig(t)
+	r.ok(setEnv(r.workspace(), "A", "wrong"))
+	started, unstarted := r.startCeleryTask("a"), r.sendCeleryTask("b")
+	r.ok(setEnv(r.workspace(), "A", "right"))
+	for first, wantKept := range map[string]bool{started: true, unstarted: false} {
+		r.ok(&ReportResult{Session: "S1", Execution: first, Result: state.Result{Type: state.ResultError, Error: &state.Error{}}})
+		if kept := r.env(state.ExtractRunID(first)+":1:2") == r.env(first); kept != wantKept {
+			t.Errorf("the attempt after %s has kept its variables: %v, want %v", first, kept, wantKept)
+		}
+	}
+}

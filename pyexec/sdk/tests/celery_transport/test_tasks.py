@@ -1,6 +1,5 @@
 """What Celery's own code does, and how the run of a task shows it."""
 
-import contextlib
 import json
 import os
 import sys
@@ -184,19 +183,6 @@ def test_fix_calls_the_task_locally(mesh, monkeypatch):
     monkeypatch.setenv("CELERY_APP", "shop")
     with pytest.raises(AssertionError, match="ValueError: no stock"):
         mesh.cli("fix", run)
-
-
-def test_a_corrected_variable_reaches_waiting_tasks(mesh):
-    mesh.cli("env", "set", "SHOP_PORT", "80")
-    result = shop.add.apply_async((1, 2), countdown=3)
-    with contextlib.suppress(AssertionError):  # it reports the failed import
-        mesh.cli("env", "set", "SHOP_PORT", "eighty")
-    later = shop.add.delay(2, 2)
-    try:
-        wait_for(lambda: any(mesh.results(mesh.runs(later)[0]["runId"])[0]))
-    finally:
-        mesh.cli("env", "delete", "SHOP_PORT")
-    assert (get(result), get(later)) == (3, 4)
 
 
 def test_the_pytest_mesh_refuses(mesh, monkeypatch):

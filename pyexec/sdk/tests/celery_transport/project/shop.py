@@ -17,7 +17,6 @@ from kombu import Exchange, Queue
 import coflux
 
 DATA = os.environ["SHOP_DATA"]
-PORT = int(os.environ.get("SHOP_PORT", 80))
 
 
 class Backend(RedisBackend):
