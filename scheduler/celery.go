@@ -107,7 +107,7 @@ func celeryMayHaveBadEnv(v *state.View, e *state.Execution) bool {
 
 // recordCeleryCancellation starts the workflow that updates the result of a cancelled Celery task,
 // which may never have had a process. A task that cancels itself has already done so, and one
-// that is rerun goes on.
+// that is rerun continues.
 func (d *decision) recordCeleryCancellation(e *state.Execution) {
 	if e.Result.Type != state.ResultCancelled || e.Result.Reason == cancelledByExecution+e.ID().String() ||
 		e.Result.Reason == stepWasRerun || celeryID(&d.View, e) == "" || d.Workflow(e.Workspace, celeryModule, celeryCancelled) == nil {
