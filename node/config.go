@@ -128,7 +128,7 @@ func Default() Config {
 		name = "node"
 	}
 	return Config{
-		Settings: modules.Settings{Name: name, Concurrency: min(runtime.NumCPU()+4, 32), Workspace: leader.DefaultWorkspace, Project: "default", Register: true, KillGrace: modules.DefaultKillGrace, Linger: modules.DefaultLinger},
+		Settings: modules.Settings{Name: name, Concurrency: modules.DefaultSlots(runtime.NumCPU()), Workspace: leader.DefaultWorkspace, Project: "default", Register: true, KillGrace: modules.DefaultKillGrace, Linger: modules.DefaultLinger},
 		DataDir:  "coflux-data", DiskReserve: "256MiB", GossipPort: 7946, PeerPort: 7947, HTTPPort: 7777,
 		Voters: 5, ArchiveAfter: 5 * time.Minute, DrainTimeout: 2 * time.Minute, LogLevel: "info", Version: "dev",
 	}

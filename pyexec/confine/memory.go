@@ -1,6 +1,7 @@
 package confine
 
 import (
+	"iter"
 	"math"
 	"os"
 	"path/filepath"
@@ -45,34 +46,45 @@ func memoryLimit(proc string) (limitDir string, limit int64) {
 			limitDir, limit = dir, n
 		}
 	}
-	mounts, _ := os.ReadFile(filepath.Join(proc, "mountinfo"))
-	for line := range strings.Lines(string(mounts)) {
-		before, after, _ := strings.Cut(line, " - ")
-		mount, filesystem := strings.Fields(before), strings.Fields(after)
-		if len(mount) < 5 || len(filesystem) < 3 {
-			continue
-		}
-		controller := "" // v2
-		if filesystem[0] == "cgroup" && slices.Contains(strings.Split(filesystem[2], ","), "memory") {
-			controller = "memory"
-		} else if filesystem[0] != "cgroup2" {
-			continue
-		}
-		rel, err := filepath.Rel(mount[3], groupPath(proc, controller))
-		for ; err == nil && filepath.IsLocal(rel); rel = filepath.Dir(rel) {
-			dir := filepath.Join(mount[4], rel)
-			if controller != "" { // includes the limits of ancestors that a container cannot see
-				consider(dir, ReadStats(filepath.Join(dir, "memory.stat"))["hierarchical_memory_limit"])
-			} else if text := readFields(filepath.Join(dir, "memory.max")); len(text) == 1 {
-				n, _ := strconv.ParseInt(text[0], 10, 64) // 0 for "max"
-				consider(dir, n)
-			}
-			if rel == "." {
-				break
-			}
+	for dir, isV1 := range enclosingGroups(proc, "memory") {
+		if isV1 { // includes the limits of ancestors that a container cannot see
+			consider(dir, ReadStats(filepath.Join(dir, "memory.stat"))["hierarchical_memory_limit"])
+		} else if text := readFields(filepath.Join(dir, "memory.max")); len(text) == 1 {
+			n, _ := strconv.ParseInt(text[0], 10, 64) // 0 for "max"
+			consider(dir, n)
 		}
 	}
 	return limitDir, limit
+}
+
+// enclosingGroups yields the directories of the cgroups that may limit a process through a
+// controller, innermost first, and whether each is of version 1.
+func enclosingGroups(proc, controller string) iter.Seq2[string, bool] {
+	return func(yield func(string, bool) bool) {
+		mounts, _ := os.ReadFile(filepath.Join(proc, "mountinfo"))
+		for line := range strings.Lines(string(mounts)) {
+			before, after, _ := strings.Cut(line, " - ")
+			mount, filesystem := strings.Fields(before), strings.Fields(after)
+			if len(mount) < 5 || len(filesystem) < 3 {
+				continue
+			}
+			hierarchy := "" // v2
+			if filesystem[0] == "cgroup" && slices.Contains(strings.Split(filesystem[2], ","), controller) {
+				hierarchy = controller
+			} else if filesystem[0] != "cgroup2" {
+				continue
+			}
+			rel, err := filepath.Rel(mount[3], groupPath(proc, hierarchy))
+			for ; err == nil && filepath.IsLocal(rel); rel = filepath.Dir(rel) {
+				if !yield(filepath.Join(mount[4], rel), hierarchy != "") {
+					return
+				}
+				if rel == "." {
+					break
+				}
+			}
+		}
+	}
 }
 
 // groupPath returns a process's cgroup in the hierarchy of a v1 controller, or in the v2 hierarchy

@@ -24,6 +24,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/mesh/keys"
 	"github.com/coflux-mesh/coflux/node/telemetry/support"
 	"github.com/coflux-mesh/coflux/node/text/decode"
+	"github.com/coflux-mesh/coflux/pyexec/confine"
 	"github.com/coflux-mesh/coflux/pyexec/interpreter"
 )
 
@@ -134,12 +135,16 @@ func Main(program string, args []string, environment func(string) (string, bool)
 		}
 	}
 	tuneGC(env)
+	excess := s.cfg.Fit(confine.FindAllocation(), s.provided["concurrency"])
 	s.cfg.Flags, s.cfg.RecentLog = s.values(), &support.Log{}
 	logger := hclog.New(&hclog.LoggerOptions{
 		Name: "coflux", Level: hclog.LevelFromString(s.cfg.LogLevel), Output: io.MultiWriter(s.cfg.RecentLog, stderr), JSONFormat: s.cfg.LogJSON,
 	})
 	for _, name := range s.unknownEnvVars(os.Environ()) {
 		logger.Warn("ignoring an environment variable that matches no setting: --help lists the settings", "variable", name)
+	}
+	if excess != "" {
+		logger.Warn(excess)
 	}
 	if collision := interpreter.RepairHint(); collision != "" {
 		logger.Warn(collision)

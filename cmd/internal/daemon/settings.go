@@ -28,7 +28,8 @@ type settings struct {
 	config        string
 	help, version bool
 	groups        []group
-	deprecations  []string // warnings about deprecated flag names
+	provided      map[string]bool // the flags that are set, by any means
+	deprecations  []string        // warnings about deprecated flag names
 }
 
 // group is a section of flags in the help.
@@ -57,6 +58,7 @@ func newSettings() *settings {
 	f.StringSliceVar(&c.Provides, "provides", c.Provides, "offer this tag, `NAME:VALUE` (NAME alone is NAME:true; repeatable or comma-separated), to tasks and workflows that require it")
 	f.StringSliceVar(&c.Accepts, "accepts", c.Accepts, "offer this tag, `NAME:VALUE`, and run only work that requires it; multiple values for a name are alternatives")
 	f.StringSliceVar(&c.Resources, "resource", c.Resources, "offer this amount of a resource to tasks that need it, `NAME=AMOUNT`: memory=64G, gpu=2, licence=1 (repeatable or comma-separated); defaults to all of the machine's memory, CPUs (cpu) and NVIDIA GPUs (gpu)")
+	f.BoolVar(&c.FitAllocation, "fit-allocation", false, "derive the defaults of --concurrency and --resource from the container's CPU quota or the Slurm allocation, instead of the machine")
 	f.BoolVar(&c.PauseSchedules, "pause-schedules", false, "keep new schedules and triggers declared in code paused until they are resumed; 'coflux dev' sets this")
 	f.BoolVar(&c.Register, "register", c.Register, "register the workflows when the node starts or reloads them, so that they can be submitted even while no node serves them. With --register=false, use 'coflux manifests register'")
 	f.BoolVar(&c.Reload, "reload", c.Reload, "reload modules when their files change; new executions use the new code, or the last working version if the new code is broken")
@@ -149,6 +151,7 @@ func (s *settings) parse(args []string, env func(string) (string, bool)) error {
 		return nil
 	}
 	provided := map[string]bool{}
+	s.provided = provided
 	flagSet.Visit(func(f *pflag.Flag) { s.markSet(f, provided) })
 	var envErr error
 	flagSet.VisitAll(func(f *pflag.Flag) {

@@ -49,6 +49,9 @@ type Settings struct {
 	Linger time.Duration
 	// Concurrency is the number of slots, that is, the maximum number of concurrent executions.
 	Concurrency int
+	// FitAllocation makes the default slots and resources follow the CPU quota or the Slurm
+	// allocation. See Fit.
+	FitAllocation bool
 	// Workspace is the workspace that the node's agent serves. Project is the default for requests
 	// that do not specify a project.
 	Workspace, Project string
