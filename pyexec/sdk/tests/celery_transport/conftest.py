@@ -1,5 +1,6 @@
 """Redis for results, and nodes with the deployed project. The pytest process is the sender."""
 
+import gc
 import os
 import re
 import shutil
@@ -94,3 +95,12 @@ def three_nodes(redis, tmp_path, monkeypatch):
     for mesh in start_mesh(tmp_path, 3):
         mesh.use(monkeypatch)
         yield mesh
+
+
+@pytest.fixture(autouse=True)
+def collect_garbage_between_tests():
+    """An AsyncResult that is collected while Celery talks to Redis deadlocks on redis-py's lock."""
+    gc.disable()
+    yield
+    gc.collect()
+    gc.enable()
