@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/coflux-mesh/coflux/pyexec/confine"
@@ -186,6 +187,6 @@ func (x *execution) outcome(s supervisor.ExitStatus) Result {
 		return Result{Timeout: true}
 	}
 	exitErr := internalError(fmt.Sprintf("EOF: the process ended without a result (%s)", s.Explain(x.limits)))
-	exitErr.Crashed = true
+	exitErr.Crashed, exitErr.Terminated = true, s.Signal == int(syscall.SIGTERM)
 	return Result{Error: exitErr}
 }

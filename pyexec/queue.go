@@ -5,11 +5,13 @@ import (
 	"fmt"
 	"runtime"
 	"slices"
+	"syscall"
 	"time"
 
 	"github.com/coflux-mesh/coflux/pyexec/confine"
 	"github.com/coflux-mesh/coflux/pyexec/stack"
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
+	"github.com/hashicorp/go-hclog"
 )
 
 // Run starts a job and returns immediately. All further events go to the host.
@@ -219,7 +221,7 @@ func (p *Pool) startOne(sup *supervisor.Client, seq uint64, fs *forkServer, serv
 		lost = p.fenceLocked(sup)
 	default:
 		if failed = p.dequeueForFailure(fs); failed == nil {
-			p.pause(err)
+			p.pause(hclog.Error, err)
 		}
 	}
 	p.refill()
@@ -260,11 +262,11 @@ func (p *Pool) dequeueForFailure(fs *forkServer) *execution {
 }
 
 // pause suspends warm starts for a while after one has failed. p.mu must be held.
-func (p *Pool) pause(err error) {
+func (p *Pool) pause(level hclog.Level, err error) {
 	if p.paused || p.state != stateRunning {
 		return
 	}
-	p.log.Error("cannot keep warm executors; retrying after a pause", "pause", spawnBackoff, "error", err)
+	p.log.Log(level, "cannot keep warm executors; retrying after a pause", "pause", spawnBackoff, "error", err)
 	p.paused = true
 	p.resume = time.AfterFunc(spawnBackoff, func() {
 		p.mu.Lock()
@@ -310,8 +312,10 @@ func (p *Pool) onExit(e *executor, s supervisor.ExitStatus) {
 	p.reusable = slices.DeleteFunc(p.reusable, func(o *executor) bool { return o == e })
 	n := len(e.server.idle)
 	e.server.idle = slices.DeleteFunc(e.server.idle, func(o *executor) bool { return o == e })
-	if len(e.server.idle) < n && !s.Fenced {
-		p.pause(fmt.Errorf("an idle executor exited (%s)", s))
+	if len(e.server.idle) < n && s.Signal == int(syscall.SIGTERM) { // Slurm sends it to every process
+		p.pause(hclog.Debug, errors.New("an idle executor was terminated"))
+	} else if len(e.server.idle) < n && !s.Fenced {
+		p.pause(hclog.Error, fmt.Errorf("an idle executor exited (%s)", s))
 	}
 	p.refill()
 }

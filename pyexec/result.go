@@ -24,12 +24,13 @@ type Result struct {
 
 // Error is the failure of an execution. Retryable is nil if no retry filter was configured.
 type Error struct {
-	Type      string  `json:"type"`
-	Message   string  `json:"message"`
-	Frames    []Frame `json:"frames"`
-	Retryable *bool   `json:"retryable,omitempty"`
-	Crashed   bool    `json:"-"` // the process exited before the target returned or raised
-	Kind      string  `json:"-"` // a state.ErrorKind, or "" if the target has not raised it
+	Type       string  `json:"type"`
+	Message    string  `json:"message"`
+	Frames     []Frame `json:"frames"`
+	Retryable  *bool   `json:"retryable,omitempty"`
+	Crashed    bool    `json:"-"` // the process exited before the target returned or raised
+	Terminated bool    `json:"-"` // the crash was caused by SIGTERM
+	Kind       string  `json:"-"` // a state.ErrorKind, or "" if the target has not raised it
 	// RetryAfter is nil unless the target has raised coflux.RetryAfter.
 	RetryAfter *RetryAfter `json:"-"`
 

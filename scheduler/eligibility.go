@@ -260,7 +260,7 @@ func (ex *Explainer) slotWaitReason(e *state.Execution) (reason string, holders 
 		return "the nodes that could run it are unreachable: " + strings.Join(unreachable, ", ") + sameNodeSuffix(e.Requires), nil, 0
 	}
 	slices.Sort(names)
-	return "it will start when a slot is free on " + strings.Join(slices.Compact(names), " or ") + sameNodeSuffix(e.Requires), ex.running(eligible), ex.countAhead(e, eligible)
+	return "it will start when a slot is free on " + strings.Join(slices.Compact(names), " or ") + sameNodeSuffix(e.Requires) + unfitWorkersSuffix(ex.view, e.Class()), ex.running(eligible), ex.countAhead(e, eligible)
 }
 
 // hasRoom reports whether a session has the resources for an execution now.

@@ -16,6 +16,7 @@ import (
 var ignorableFields = map[string]string{
 	"report_result Raised":    "it derives the kind from the name of the exception",
 	"put_schedule FailedRuns": "it starts new runs, as it always has",
+	"update_session Report":   "messages do not say why a worker lacks deployed code",
 }
 
 // testdata/fields.baseline lists the fields of all requests as of the released schema. A later

@@ -38,7 +38,11 @@ func (r *ExtendLease) decide(d *decision) (Response, error) {
 		return Response{}, err
 	}
 	e := *old
-	if e.Lease = d.entitledLease(old); e.Lease > max(old.Lease, d.Session(r.Session).Lease) {
+	s := d.Session(r.Session)
+	if e.Lease = d.entitledLease(old); s.Deadline != 0 {
+		e.Lease = min(e.Lease, (s.Deadline-d.now)*3/2) // the agent uses only 7/10 of a lease
+	}
+	if e.Lease > max(old.Lease, s.Lease) {
 		d.Put(&e)
 		return Response{Lease: e.Lease}, nil
 	}

@@ -289,15 +289,10 @@ func (r *capacity) waitsForQueue(first *state.Execution) (waits bool) {
 }
 
 // eligibleSessions returns the sessions that could run an execution if they were idle.
-func eligibleSessions(v *state.View, e *state.Execution) (eligible []*state.Session) {
+func eligibleSessions(v *state.View, e *state.Execution) []*state.Session {
 	if draining := drainingSessionFor(v, e); draining != nil {
 		return []*state.Session{draining}
 	}
-	class, required := e.Class(), state.ParseRequires(e.Requires)
-	for s := range v.SessionsByWorkspace(e.Workspace) {
-		if s.State == state.SessionOpen && s.UnresponsiveSince == 0 && s.Serves(class) && fits(s, required) && len(missingResources(s, class)) == 0 {
-			eligible = append(eligible, s)
-		}
-	}
-	return eligible
+	d := deadlines{view: v, now: v.Time()}
+	return slices.DeleteFunc(capableSessions(v, e), func(s *state.Session) bool { return d.obstacle(s, e) != "" })
 }

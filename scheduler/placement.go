@@ -183,6 +183,7 @@ type placer struct {
 	remeasure bool
 	// nonVoterDeadline is the earliest time at which a wait for a non-voter ends, or 0.
 	nonVoterDeadline int64
+	deadlines        deadlines
 }
 
 // move is the placement decision for a queued execution: it is assigned to an agent or waits behind
@@ -206,7 +207,7 @@ type move struct {
 const maxGatedPerBatch = 200
 
 func newPlacer(v *state.View, soft Soft, now int64) *placer {
-	p := &placer{view: v, soft: soft, candidates: map[string][]*candidate{}, now: now}
+	p := &placer{view: v, soft: soft, candidates: map[string][]*candidate{}, now: now, deadlines: deadlines{view: v, now: now}}
 	sentNeeds := map[string]state.Amounts{}
 	for _, id := range slices.Sorted(maps.Keys(soft.Sessions)) {
 		if s := v.Session(id); s != nil && s.State != state.SessionLost {
@@ -346,10 +347,15 @@ func (p *placer) next() (m move, ok bool) {
 				class.lacksMemory, p.unplaced = append(class.lacksMemory, memDemand.demandKind), append(p.unplaced, unplaced{memDemand, class.eligible})
 			}
 		}
+		noTime := a == nil && !closed && p.lacksTime(class.eligible, e)
 		switch {
 		case class.moved == maxGatedPerBatch:
 			class.done, p.more = true, true
-		case noMemory: // a later execution may need less memory, or have others waiting for it
+		case noMemory || noTime: // a later execution may need less, or have others waiting for it
+			if !noMemory {
+				p.reserve(l)
+				awaitRoom(class.eligible, e)
+			}
 			if class.skipped++; class.skipped > maxGatedPerBatch {
 				p.queue.drop(l) // the head of every other lane is still considered
 			} else {
@@ -490,6 +496,9 @@ func (p *placer) choose(candidates []*candidate, memDemand demand, overcommit bo
 	for _, c := range p.filterByVisibility(candidates, e) {
 		sharing := c.shared.SharingOf(p.view, e)
 		if !c.canTake(e, sharing) || best != nil && !c.preferredTo(best, e, avoid, holder) {
+			continue
+		}
+		if p.deadlines.obstacle(c.session, e) != "" {
 			continue
 		}
 		if c.isDraining() {

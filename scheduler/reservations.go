@@ -176,6 +176,9 @@ func (p *placer) reserve(l *lane) bool {
 
 // willHaveSlot reports whether an agent can take e now, or will once an execution has ended.
 func (p *placer) willHaveSlot(c *candidate, e *state.Execution) bool {
+	if p.deadlines.obstacle(c.session, e) != "" {
+		return false
+	}
 	if c.free() || c.atRootLimit(e, Sharing{}) {
 		return c.canTake(e, Sharing{})
 	}

@@ -109,6 +109,10 @@ type UpdateSession struct {
 	Session  string
 	Targets  []state.DeclaredTarget
 	Draining bool
+	// TimeLeft is the time until the session's deadline, in milliseconds, or 0 if it has none. It is
+	// relative because clocks differ.
+	TimeLeft int64             `codec:",omitempty"`
+	Report   *state.CodeReport `codec:",omitempty"`
 }
 
 func (r *UpdateSession) session() *string { return &r.Session }
@@ -120,7 +124,10 @@ func (r *UpdateSession) decide(d *decision) (Response, error) {
 	}
 	s := *old
 	d.resetEstimatesForFiles(s.Workspace, r.Targets)
-	s.Targets = r.Targets
+	s.Targets, s.Report = r.Targets, r.Report
+	if deadline := d.now + r.TimeLeft; r.TimeLeft > 0 && (s.Deadline == 0 || deadline < s.Deadline) { // a delayed request overstates it
+		s.Deadline = deadline
+	}
 	if r.Draining {
 		s.State, s.Drained = state.SessionDraining, false
 		d.Put(&s)

@@ -20,6 +20,8 @@ type Explainer struct {
 	contended      map[contentionKey]string     // resource contention, for executions that have no reason in classes
 	queues         map[string]*rankedQueue      // by workspace
 	orders         map[state.ExecutionID]string // by the head of a lane
+	deadlines      deadlines
+	limited        map[string]bool // caches hasDeadlines
 }
 
 // contentionKey identifies the executions that wait for the same resources.
@@ -31,7 +33,7 @@ type contentionKey struct {
 // NewExplainer returns an Explainer for the state v.
 func NewExplainer(v *state.View) *Explainer {
 	return &Explainer{view: v, classes: map[state.Class]string{}, startEstimates: map[limitKey]string{}, contended: map[contentionKey]string{},
-		queues: map[string]*rankedQueue{}, orders: map[state.ExecutionID]string{}}
+		queues: map[string]*rankedQueue{}, orders: map[state.ExecutionID]string{}, deadlines: deadlines{view: v, now: v.Time()}, limited: map[string]bool{}}
 }
 
 // Queued returns the reason why a queued execution cannot start, even with free slots, or "" if it
@@ -52,6 +54,9 @@ func (ex *Explainer) Queued(e *state.Execution) string {
 
 func (ex *Explainer) queuedReason(e *state.Execution) (reason, name string) {
 	if reason := ex.cachedClassReason(e.Class()); reason != "" && !ex.runsDuringDrain(e) {
+		return reason, ""
+	}
+	if reason := ex.timeLimitReason(e); reason != "" {
 		return reason, ""
 	}
 	if ex.limits == nil {
@@ -97,7 +102,7 @@ func (ex *Explainer) mayAccept(s *state.Session, e *state.Execution) bool {
 		draining := drainingSessionFor(ex.view, e)
 		return draining != nil && draining.ID == s.ID
 	}
-	return s.State == state.SessionOpen
+	return s.State == state.SessionOpen && ex.deadlines.obstacle(s, e) == ""
 }
 
 // cachedClassReason is a cached classReason.
@@ -113,7 +118,10 @@ func (ex *Explainer) classReason(c state.Class) string {
 	if w := ex.view.Workspace(c.Workspace); w != nil && w.State == state.WorkspacePaused {
 		return "the workspace is paused until 'coflux workspaces resume'"
 	}
-	return NoSessionReason(ex.view, c)
+	if reason := NoSessionReason(ex.view, c); reason != "" {
+		return reason + unfitWorkersSuffix(ex.view, c)
+	}
+	return ""
 }
 
 // earlierAttemptAlive returns a message if an earlier attempt may still be alive on a node that is
@@ -384,5 +392,5 @@ func (ex *Explainer) nodeName(e *state.Execution) string {
 	if s := ex.view.Session(e.Session); s != nil {
 		return s.NodeName
 	}
-	return e.Node
+	return state.NameFromID(e.Node)
 }

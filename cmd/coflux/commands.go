@@ -243,7 +243,7 @@ func nodeAdminCommands() []command {
 			min: 1, max: 1, run: setLease},
 		{name: "join-token", short: "Create a token that lets machines join the mesh", long: joinTokenHelp, make: func() options { return &joinTokenOptions{} }},
 		{name: "rotate-secret", short: "Rotate the mesh secret, to lock out a machine that had the old one", long: rotateSecretHelp, run: withClient(rotateSecret)},
-		{name: "worker", args: "MODULE...", short: "Run tasks and workflows, attached to a node", max: -1, long: workerHelp,
+		{name: "worker", args: "[MODULE...]", short: "Run tasks and workflows, attached to a node", max: -1, long: workerHelp,
 			make: func() options { return &workerOptions{} }},
 		{name: "agent.run", args: "MODULE...", short: "Same as worker, but with --reload instead of --watch", max: -1, long: workerHelp,
 			make: func() options { return &workerOptions{agentRun: true} }},

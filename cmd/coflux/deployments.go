@@ -52,6 +52,11 @@ func listDeployments(ctx context.Context, a *app, c *client.Client, id string, _
 				warnings = append(warnings, fmt.Sprintf("%s is not running version %d of %s yet: %s", node, d.Version, name, printable(reason)))
 			}
 		}
+		for _, worker := range slices.Sorted(maps.Keys(d.Workers)) {
+			if reason := d.Workers[worker]; reason != "" {
+				warnings = append(warnings, fmt.Sprintf("Worker %s is not running version %d of %s yet: %s", worker, d.Version, name, printable(reason)))
+			}
+		}
 		for _, reason := range d.Unmet {
 			warnings = append(warnings, unmetWarning(reason))
 		}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,22 +14,26 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
+	"github.com/coflux-mesh/coflux/cmd/internal/wait"
 	"github.com/coflux-mesh/coflux/node/code/modules"
 	"github.com/coflux-mesh/coflux/node/worker"
+	"github.com/coflux-mesh/coflux/pyexec/confine"
 )
 
 const workerHelp = `
-Runs the tasks and workflows of Python modules for a mesh, through the node specified by --host. A
-worker needs only that node's HTTP port, so it also works from behind NAT and through a proxy. It
-keeps no state and does not vote, so you can run as many workers as you like, and add or remove
-them freely. Like a node, a worker registers the workflows of its modules before it accepts work.
+Runs tasks and workflows for a mesh: those of Python modules on this machine, or with --deployed,
+the deployments and notebook code of the workspace. A worker needs only a node's HTTP port, so it
+also works from behind NAT and through a proxy. It keeps no state and does not vote, so you can run
+as many workers as you like, and add or remove them freely. Like a node, a worker registers the
+workflows of its modules before it accepts work.
 
-  coflux agent.run --reload example1.repo
+  coflux --host m1,m2,m3 worker --deployed --idle-timeout 5m
   coflux --host 10.0.0.2 worker --watch --concurrency 8 shop.flows shop.reports
+  coflux agent.run --reload example1.repo
 
-The worker keeps running when the node restarts or the leader changes. After SIGTERM or Ctrl-C, it
-stops accepting work, waits for running work to finish (--drain-timeout), and exits with status 0. A
-second signal stops it immediately.
+The worker keeps running when its node restarts or the leader changes, and fails over to the other
+nodes in --host. After SIGTERM or Ctrl-C, it stops accepting work, waits for running work to finish
+(--drain-timeout), and exits with status 0. A second signal stops it immediately.
 
 Security: a worker and the nodes of its mesh trust each other, because they unpickle each other's
 values. If the mesh requires tokens, a worker needs one with the worker role, which is equivalent to
@@ -44,22 +49,25 @@ The modules can also be specified in the configuration file, or in COFLUX_WORKER
 // workerOptions implements "worker", which runs an agent-only process.
 type workerOptions struct {
 	moduleOptions
-	agentRun     bool // run as agent.run: --reload replaces --watch; always registers
-	dev, watch   bool
-	register     bool
-	concurrency  int
-	adapter      []string
-	provides     []string
-	accepts      []string
-	resources    []string
-	name         string
-	executor     string
-	runAs        string
-	drain, grace time.Duration
-	linger       time.Duration
-	limits       []string
-	logLevel     string
-	flags        *pflag.FlagSet
+	agentRun                 bool // run as agent.run: --reload replaces --watch; always registers
+	dev, watch               bool
+	register                 bool
+	concurrency              int
+	adapter                  []string
+	provides                 []string
+	accepts                  []string
+	resources                []string
+	name                     string
+	executor                 string
+	runAs                    string
+	drain, grace             time.Duration
+	linger                   time.Duration
+	limits                   []string
+	logLevel                 string
+	logJSON                  bool
+	deployed, fit            bool
+	idle, connect, timeLimit time.Duration
+	flags                    *pflag.FlagSet
 }
 
 func (o *workerOptions) AddFlags(f *pflag.FlagSet) {
@@ -71,6 +79,11 @@ func (o *workerOptions) AddFlags(f *pflag.FlagSet) {
 		f.BoolVar(&o.register, "register", true, "register the workflows, so that they can be submitted; with --register=false, use 'coflux manifests register' instead")
 		f.BoolVar(&o.dev, "dev", false, "equivalent to --watch --register")
 	}
+	f.BoolVar(&o.deployed, "deployed", false, "run the workspace's deployments and notebook code, with packages from the mesh; implies --fit-allocation and --drain-timeout 20s")
+	f.DurationVar(&o.idle, "idle-timeout", 0, "exit with status 0 after this `DURATION` without work")
+	f.DurationVar(&o.timeLimit, "time-limit", 0, "exit with status 0 within this `DURATION`: take no step whose timeout does not fit, and interrupt the remaining work a minute before the end, or after three quarters of a short limit")
+	f.DurationVar(&o.connect, "connect-timeout", 0, "retry at startup, and exit with status 3 after this `DURATION` without contact with the mesh; by default, the first connection must succeed, and later ones are retried indefinitely")
+	f.BoolVar(&o.fit, "fit-allocation", false, "derive the defaults of --concurrency and --resource from the container's CPU quota or the Slurm allocation, instead of the machine")
 	f.IntVar(&o.concurrency, "concurrency", 0, "run at most `N` executions concurrently; defaults to the number of CPUs + 4, at most 32")
 	f.StringSliceVar(&o.provides, "provides", nil, "offer this tag, `NAME:VALUE` (NAME alone is NAME:true; repeatable or comma-separated), to tasks and workflows that require it")
 	f.StringSliceVar(&o.accepts, "accepts", nil, "offer this tag, `NAME:VALUE`, and run only work that requires it; multiple values for a name are alternatives")
@@ -85,6 +98,7 @@ func (o *workerOptions) AddFlags(f *pflag.FlagSet) {
 	f.DurationVar(&o.linger, "linger", 5*time.Minute, "let an execution's threads and exit handlers keep running for this `DURATION` after it has returned a value, at most until its timeout; the execution keeps its slot in the meantime")
 	f.DurationVar(&o.drain, "drain-timeout", 2*time.Minute, "when the worker stops, wait up to this `DURATION` for running work; 0s waits indefinitely")
 	f.StringVar(&o.logLevel, "log-level", "", "log `LEVEL` for stderr: debug, info, warn, error; defaults to info")
+	f.BoolVar(&o.logJSON, "log-json", false, "log JSON lines")
 }
 
 func (o *workerOptions) run(ctx context.Context, a *app, args []string) error {
@@ -92,55 +106,70 @@ func (o *workerOptions) run(ctx context.Context, a *app, args []string) error {
 	if err != nil {
 		return err
 	}
+	logger := hclog.New(&hclog.LoggerOptions{Name: "coflux", Level: hclog.LevelFromString(o.logLevel), Output: a.stderr, JSONFormat: o.logJSON})
+	if excess := cfg.Fit(confine.FindAllocation(), o.concurrency != 0); excess != "" {
+		logger.Warn(excess)
+	}
 	// Report problems with the host, project or workspace before starting anything.
-	if cfg.Client, _, err = a.ensureWorkspace(ctx); err != nil {
+	if err := connectWorker(ctx, a, &cfg, logger); err != nil || cfg.Client == nil {
 		return err
 	}
-	cfg.Workspace = a.opts.workspace // may come from the login
-	cfg.Client.Mesh = nil            // executions belong to a session with a single node
-	level := hclog.LevelFromString(o.logLevel)
-	logger := hclog.New(&hclog.LoggerOptions{Name: "coflux", Level: level, Output: a.stderr})
 	w, err := worker.New(cfg, logger)
 	if err != nil {
 		return err
 	}
-	failed := make(chan error, 1)
-	go func() { failed <- w.Wait() }()
-	err = w.Start(ctx)
-	if err == nil {
-		for up, ended := w.Up(), false; !ended; {
-			select {
-			case <-up:
-				up = nil
-				logger.Info("worker is up", "name", cfg.Name, "node", cfg.Client.Base, "workspace", cfg.Workspace, "slots", cfg.Concurrency)
-			case err = <-failed:
-				ended = true
-			case <-ctx.Done():
-				logger.Info("stopping")
-				ended = true
-			}
-		}
-	} else if ctx.Err() != nil {
-		err = nil // stopped during startup
-	}
-	return errors.Join(err, w.Stop(context.WithoutCancel(ctx)))
+	return w.Run(ctx)
 }
+
+// connectWorker sets the client, the hosts and the workspace of cfg. It sets nothing if the worker is
+// stopped while it retries.
+func connectWorker(ctx context.Context, a *app, cfg *worker.Config, logger hclog.Logger) error {
+	for warned := false; ; warned = true {
+		c, workspace, err := a.ensureWorkspace(ctx)
+		switch {
+		case err == nil:
+			cfg.Client, cfg.WorkspaceID, cfg.Workspace = c, workspace, a.opts.workspace // the name may come from the login
+			cfg.Hosts, _, err = a.nodeURLs(a.opts.host)
+			return err
+		case cfg.ConnectTimeout > 0 && ctx.Err() != nil:
+			return nil
+		case exitStatus(err) != statusNoResponse || time.Since(cfg.StartedAt) >= min(cfg.ConnectTimeout, cmp.Or(cfg.TimeLimit, cfg.ConnectTimeout)):
+			return err
+		case !warned:
+			logger.Warn("cannot reach the mesh yet; retrying", "connect-timeout", cfg.ConnectTimeout, "error", clierr.Message(err))
+		}
+		_ = wait.Sleep(ctx, time.Second) // the next attempt fails if ctx is done
+	}
+}
+
+// deployedDrainTimeout is the default drain timeout with --deployed. Slurm and Kubernetes send SIGKILL
+// 30 seconds after SIGTERM.
+const deployedDrainTimeout = 20 * time.Second
 
 // config builds the worker's configuration from flags, environment variables and the configuration
 // file.
 func (o *workerOptions) config(a *app, args []string) (worker.Config, error) {
 	cfg := worker.Config{DrainTimeout: o.drain, Settings: modules.Settings{Name: o.name, Workspace: a.opts.workspace, Path: o.path, Python: o.python, Executor: o.executor, RunAs: o.runAs,
 		Reload: o.watch || o.dev, Register: o.register || o.dev || o.agentRun,
-		Limits: o.limits, KillGrace: o.grace, Linger: o.linger, Resources: o.resources}}
+		Limits: o.limits, KillGrace: o.grace, Linger: o.linger, Resources: o.resources, FitAllocation: o.fit},
+		Deployed: o.deployed, IdleTimeout: o.idle, ConnectTimeout: o.connect, TimeLimit: o.timeLimit, StartedAt: time.Now()}
+	if o.deployed && !o.flags.Changed("drain-timeout") {
+		cfg.DrainTimeout = deployedDrainTimeout
+	}
+	if o.deployed && !o.flags.Changed("fit-allocation") {
+		cfg.FitAllocation = true
+	}
 	for _, s := range a.file.Blobs.Stores {
 		if s.Type == "s3" {
 			a.logf("warning: blobs.stores in %s has no effect: values are sent to the node, which stores them in S3 if it was started with --blob-store", a.opts.config)
 		}
 	}
 	var err error
-	if cfg.Repos = firstNonEmpty(args, a.getenvList("COFLUX_WORKER_MODULES"), a.file.Worker.Modules, a.file.Modules); len(cfg.Repos) == 0 {
+	if o.deployed { // the configuration file of a project lists the modules that it has deployed
+		cfg.Repos = args
+	} else if cfg.Repos = firstNonEmpty(args, a.getenvList("COFLUX_WORKER_MODULES"), a.file.Worker.Modules, a.file.Modules); len(cfg.Repos) == 0 {
 		return cfg, clierr.WithHint(errors.New("no modules: specify the modules whose tasks and workflows this worker should run"),
-			"for example: coflux worker example1.repo")
+			"for example: coflux worker example1.repo, or coflux worker --deployed")
 	}
 	cfg.Adapter = firstNonEmpty(o.adapter, a.getenvList("COFLUX_WORKER_ADAPTER"), a.file.Worker.Adapter)
 	if cfg.Concurrency, err = o.slots(a); err != nil {
@@ -186,8 +215,5 @@ func (o *workerOptions) slots(a *app) (int, error) {
 	if o.concurrency == 0 {
 		o.concurrency = a.file.Worker.Concurrency
 	}
-	if o.concurrency == 0 {
-		o.concurrency = min(runtime.NumCPU()+4, 32)
-	}
-	return o.concurrency, nil
+	return cmp.Or(o.concurrency, modules.DefaultSlots(runtime.NumCPU())), nil
 }

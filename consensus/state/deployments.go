@@ -154,3 +154,50 @@ func (v *View) CodeInUse(workspace string) map[string]int {
 	}
 	return counts
 }
+
+// NeededVersions yields the versions that the agents of a workspace must serve: the current ones, and
+// those that unfinished executions use. A watching view watches only the deployments.
+func (v *View) NeededVersions(workspace string) iter.Seq2[*Deployment, *DeployedVersion] {
+	return func(yield func(*Deployment, *DeployedVersion) bool) {
+		var useCounts map[string]int
+		for d := range v.Deployments(workspace) {
+			if useCounts == nil {
+				useCounts = v.unwatched().CodeInUse(workspace)
+			}
+			for i := range d.Versions {
+				version := &d.Versions[i]
+				if (version == d.Current() && d.Active() || useCounts[version.Code] > 0) && !yield(d, version) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// ImportEnv returns the variables with which code is imported. Code that only earlier runs need gets
+// the variables of one of them, because the current ones may no longer suit it.
+func (v *View) ImportEnv(workspace, code string) map[string]string {
+	revision := v.EnvRevision(workspace)
+	if d, _ := v.DeploymentByCode(workspace, code); revision != 0 && d != nil && d.Current().Code != code {
+		for e := range v.unwatched().Unfinished(workspace) {
+			if DeployedCode(e.Code) == code {
+				revision = e.EnvRevision
+				break
+			}
+		}
+	}
+	vars, _ := v.Env(workspace, revision) // the revisions of unfinished executions are retained
+	return vars
+}
+
+// EnvFingerprint returns a string that changes with the variables and secrets of a workspace.
+func (v *View) EnvFingerprint(workspace string) string {
+	var b strings.Builder
+	fmt.Fprint(&b, v.EnvRevision(workspace))
+	for w := range v.Lineage(workspace) {
+		for s := range v.Secrets(w.ID) {
+			fmt.Fprint(&b, " ", s.Name, s.SetAt)
+		}
+	}
+	return b.String()
+}

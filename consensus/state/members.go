@@ -81,5 +81,14 @@ func (v *View) NodeName(id string) string {
 			return s.NodeName
 		}
 	}
+	return NameFromID(id)
+}
+
+// NameFromID returns the name that follows the first dot in a worker's ID, which outlasts its
+// session. It returns other IDs unchanged.
+func NameFromID(id string) string {
+	if _, name, found := strings.Cut(id, "."); found {
+		return name
+	}
 	return id
 }

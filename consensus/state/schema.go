@@ -171,6 +171,8 @@ var Introduced = Formats{
 	{Schema: 5, Release: "0.4.0", Feature: "coflux.RetryAfter", Request: "report_result", Field: "RetryAfter"},
 	{Schema: 5, Release: "0.4.0", Feature: "coflux.RetryAfter", Table: TableRecentStarts, Field: "PausedUntil"},
 	{Schema: 5, Release: "0.4.0", Feature: "revoking a Celery task", Request: "revoke_tasks"},
+	{Schema: 5, Release: "0.4.0", Feature: "--time-limit", Request: "update_session", Field: "TimeLeft"},
+	{Schema: 5, Release: "0.4.0", Feature: "--time-limit", Table: TableSessions, Field: "Deadline"},
 }
 
 // Format is something that nodes write to the log or send to each other, and that older versions do

@@ -1,6 +1,9 @@
 package state
 
-import "iter"
+import (
+	"iter"
+	"slices"
+)
 
 // SessionState is the state of a session. The values must never change.
 type SessionState uint8
@@ -97,6 +100,24 @@ type Session struct {
 	Drained bool `codec:"dr,omitempty"`
 	// Failed means that the session was lost while it was open, not during a drain or a shutdown.
 	Failed bool `codec:"~~f,omitempty"`
+	// Deadline is the log time at which a worker with a time limit interrupts its executions, or 0.
+	Deadline int64 `codec:"~~~d,omitempty"`
+	// Report is nil unless the session is a worker that runs deployed code. No decision depends on it.
+	Report *CodeReport `codec:"~~~r,omitempty"`
+}
+
+// CodeReport describes which deployed code a worker can run. Nodes publish the same by gossip. The
+// field names are part of the wire format of scheduler requests and must not change.
+type CodeReport struct {
+	// Python is the release of its interpreter, such as 3.12.4. Platform is as in a node's manifest.
+	Python, Platform string
+	// Errors holds the reasons why it does not serve code, by code ID.
+	Errors map[string]string `codec:",omitempty"`
+}
+
+// HasCode reports whether the session has imported deployed code.
+func (s *Session) HasCode(code string) bool {
+	return slices.ContainsFunc(s.Targets, func(t DeclaredTarget) bool { return t.Code == code })
 }
 
 // OpenOrDrained reports whether the session is open, or would be if its machine were not drained.

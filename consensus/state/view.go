@@ -32,6 +32,13 @@ func (v *View) Watching() *View {
 	return &watching
 }
 
+// unwatched returns a copy of the view that does not record what is read through it.
+func (v *View) unwatched() *View {
+	plain := *v
+	plain.watch = nil
+	return &plain
+}
+
 // Changed returns a Watch that fires once anything read through a Watching view has changed.
 func (v *View) Changed() *Watch { return v.watch }
 

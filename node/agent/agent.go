@@ -98,6 +98,10 @@ type Config struct {
 	LoadCode func(ctx context.Context, code string) (release func(), err error)
 	// Saturated reports whether the machine has no CPU time to spare. May be nil.
 	Saturated func() bool
+	// Deadline is when a worker with a time limit interrupts its executions, by Clock, or 0.
+	// OnTooOld is called if the mesh does not support that.
+	Deadline time.Duration
+	OnTooOld func(error)
 }
 
 // Agent is the part of a node that runs executions. It has one connection to the leader at a time,
@@ -116,6 +120,11 @@ type Agent struct {
 	workspace      string
 	targets        []state.DeclaredTarget
 	manifests      []scheduler.ModuleManifest // to register before the targets are declared; may be nil
+	report         *state.CodeReport          // nil except on a worker that runs deployed code
+	lastContact    time.Duration              // like lease.lastContact, but across sessions
+	idleSince      time.Duration              // when the last execution was removed
+	stopCause      string                     // ends a sentence about the agent, such as "was stopped"
+	stopped        chan struct{}              // closed when stopping is set
 	targetsChanged bool                       // targets changed since they were last sent
 	draining       bool
 	drainAckedAt   time.Duration // when the leader acknowledged the drain; 0 = not yet
@@ -160,7 +169,8 @@ type runCache struct {
 }
 
 func New(cfg Config) *Agent {
-	a := &Agent{Config: cfg, checks: map[string]*check{}, recentlyEnded: dedupe.New(), busy: make(chan struct{}, 1), sessionLost: make(chan struct{}), resumed: make(chan struct{}), offered: make(chan struct{})}
+	a := &Agent{Config: cfg, checks: map[string]*check{}, recentlyEnded: dedupe.New(), busy: make(chan struct{}, 1), sessionLost: make(chan struct{}), resumed: make(chan struct{}), offered: make(chan struct{}),
+		stopCause: "was stopped", stopped: make(chan struct{})}
 	if cfg.AfterFunc == nil {
 		a.AfterFunc = func(d time.Duration, f func()) Timer { return time.AfterFunc(d, f) }
 	}
@@ -226,8 +236,41 @@ func (a *Agent) Declare(targets []state.DeclaredTarget, manifests []scheduler.Mo
 	a.registerLocked(slices.DeleteFunc(slices.Clone(manifests), func(m scheduler.ModuleManifest) bool {
 		return containsManifest(previous, m)
 	}))
-	a.sendRequestLocked(&scheduler.UpdateSession{Session: a.session, Targets: targets, Draining: a.draining}, func(scheduler.Reply) { close(acked) })
+	a.sendRequestLocked(a.updateLocked(), func(scheduler.Reply) { close(acked) })
 	return acked
+}
+
+// SetCodeReport sets the report that accompanies the next declaration.
+func (a *Agent) SetCodeReport(r *state.CodeReport) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.report = r
+}
+
+// updateLocked returns the request that describes the session. The caller must hold mu.
+func (a *Agent) updateLocked() *scheduler.UpdateSession {
+	r := &scheduler.UpdateSession{Session: a.session, Targets: a.targets, Draining: a.draining, Report: a.report}
+	if a.Deadline != 0 {
+		r.TimeLeft = max((a.Deadline - a.Clock()).Milliseconds(), 1)
+	}
+	return r
+}
+
+// LastContact returns when a leader last responded, by Clock, or 0 if none has.
+func (a *Agent) LastContact() time.Duration {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.lastContact
+}
+
+// IdleSince returns when the agent last held an execution, by Clock, or 0 if it never has.
+func (a *Agent) IdleSince() time.Duration {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if len(a.executions) > 0 {
+		return a.Clock()
+	}
+	return a.idleSince
 }
 
 // registerLocked registers manifests. Each module gets its own request, so that a refused one does
@@ -389,8 +432,8 @@ func (a *Agent) hello() *wire.Hello {
 	defer a.mu.Unlock()
 	h := &wire.Hello{Open: a.Open, Fresh: a.fresh}
 	h.Open.Session, h.Open.Targets, h.Open.WorkspaceID = a.session, a.targets, a.workspace
-	if a.fresh && a.manifests != nil {
-		h.Open.Targets = nil // declared once the manifests are registered
+	if a.fresh && (a.manifests != nil || a.Deadline != 0) {
+		h.Open.Targets = nil // declared once the manifests are registered, and together with the deadline
 	}
 	a.targetsChanged = false
 	for _, id := range slices.Sorted(maps.Keys(a.executions)) {
@@ -426,10 +469,16 @@ func (a *Agent) handleWelcome(conn wire.Conn, w *wire.Welcome, sentAt time.Durat
 	if wasFresh {
 		a.registerLocked(a.manifests)
 	}
-	if !wasFresh || a.targetsChanged || a.manifests != nil {
+	if !wasFresh || a.targetsChanged || a.manifests != nil || a.Deadline != 0 || a.report != nil {
 		// The targets may have changed since hello or while disconnected. Declaring them again is
 		// harmless.
-		a.sendRequestLocked(&scheduler.UpdateSession{Session: a.session, Targets: a.targets, Draining: a.draining}, func(scheduler.Reply) { a.markOffered() })
+		a.sendRequestLocked(a.updateLocked(), func(r scheduler.Reply) {
+			if r.Err != nil && r.Err.Code == scheduler.CodeUpgradeNeeded && a.OnTooOld != nil {
+				a.OnTooOld(r.Err)
+				return
+			}
+			a.markOffered()
+		})
 	} else {
 		a.markOffered()
 	}

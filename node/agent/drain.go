@@ -40,7 +40,7 @@ func (a *Agent) Resume() {
 	}
 	a.draining, a.drainAckedAt, a.drainKilled = false, 0, false
 	if !a.fresh {
-		a.sendRequestLocked(&scheduler.UpdateSession{Session: a.session, Targets: a.targets}, nil)
+		a.sendRequestLocked(a.updateLocked(), nil)
 	}
 	close(a.resumed)
 	a.sessionLost, a.resumed = make(chan struct{}), make(chan struct{})
@@ -57,8 +57,11 @@ func (a *Agent) Resume() {
 func (a *Agent) Drain(ctx context.Context, stopping bool) {
 	acked := make(chan struct{})
 	a.mu.Lock()
-	a.draining, a.stopping = true, a.stopping || stopping
-	a.sendRequestLocked(&scheduler.UpdateSession{Session: a.session, Targets: a.targets, Draining: true}, func(scheduler.Reply) {
+	if a.draining = true; stopping && !a.stopping {
+		a.stopping = true
+		close(a.stopped)
+	}
+	a.sendRequestLocked(a.updateLocked(), func(scheduler.Reply) {
 		a.mu.Lock()
 		a.drainAckedAt = a.Clock()
 		a.mu.Unlock()
@@ -95,13 +98,48 @@ func (a *Agent) Drain(ctx context.Context, stopping bool) {
 		a.mu.Unlock()
 		return
 	}
-	a.sendRequestLocked(&scheduler.LoseSession{Session: a.session, Reason: "node " + a.Open.NodeName + " was stopped"},
+	a.sendRequestLocked(&scheduler.LoseSession{Session: a.session, Reason: a.stopReasonLocked()},
 		func(scheduler.Reply) { close(released) })
 	connected = a.conn != nil
 	a.mu.Unlock()
 	if connected {
 		a.awaitResponse(releaseCtx, released, sessionLost) // the leader may report the session lost before it responds
 	}
+}
+
+// kind returns what users call the agent's process.
+func (a *Agent) kind() string {
+	if strings.HasPrefix(a.Open.Node, scheduler.WorkerPrefix) {
+		return "worker"
+	}
+	return "node"
+}
+
+// SetStopCause sets why the agent stops, as the end of a sentence such as "reached its time limit".
+func (a *Agent) SetStopCause(cause string) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.stopCause = cause
+}
+
+func (a *Agent) stopReasonLocked() string {
+	return a.kind() + " " + a.Open.NodeName + " " + a.stopCause
+}
+
+// signalSkew is how much later than an execution the agent's own process may handle a SIGTERM that
+// was sent to all processes.
+const signalSkew = time.Second
+
+// stopReasonAfterSignal returns why the agent stops if it does so within signalSkew, or "".
+func (a *Agent) stopReasonAfterSignal() string {
+	select {
+	case <-a.stopped:
+	case <-time.After(signalSkew):
+		return ""
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.stopReasonLocked()
 }
 
 // awaitResponse waits until the leader responds, the session is lost or ctx is done. It does not
@@ -157,7 +195,11 @@ func (a *Agent) evacuate(ctx context.Context) {
 		a.mu.Unlock()
 		if !computing && a.leaderless() {
 			if all := append(running, stuck...); len(all) > 0 {
-				a.Log.Warn("no leader is reachable, so the node is stopping without waiting for these executions; undelivered results are kept for its next start",
+				message := "no leader is reachable, so the " + a.kind() + " is stopping without waiting for these executions"
+				if a.Results != nil {
+					message += "; undelivered results are kept for its next start"
+				}
+				a.Log.Warn(message,
 					"executions", strings.Join(all, "; "))
 			}
 			return
@@ -170,7 +212,7 @@ func (a *Agent) evacuate(ctx context.Context) {
 			if deadline, ok := ctx.Deadline(); ok {
 				until = deadline.Format(time.TimeOnly)
 			}
-			a.Log.Info("the node will stop when these executions finish; a second signal kills them immediately", "executions", strings.Join(running, "; "),
+			a.Log.Info("the "+a.kind()+" will stop when these executions finish; a second signal kills them immediately", "executions", strings.Join(running, "; "),
 				"waiting-until", until)
 		}
 		select {
@@ -203,7 +245,7 @@ func (a *Agent) moveLocked() (running, stuck []string, computing bool) {
 			stuck = append(stuck, e.describeLocked()+" and will continue on another node")
 			var moveRequest scheduler.Request = &scheduler.Suspend{Execution: id, Replays: true}
 			if len(e.sameNode) > 0 { // the files of same-node calls stay here, so the next attempt repeats the calls, as after a loss
-				moveRequest = &scheduler.ReportResult{Execution: id, Result: state.Result{Type: state.ResultAbandoned, Reason: "node " + a.Open.NodeName + " was stopped"}}
+				moveRequest = &scheduler.ReportResult{Execution: id, Result: state.Result{Type: state.ResultAbandoned, Reason: a.stopReasonLocked()}}
 			}
 			e.sendRequestLocked(moveRequest, func(r scheduler.Reply) {
 				if r.Err == nil {

@@ -308,6 +308,7 @@ func (a *Agent) removeIfDoneLocked(e *execution) {
 		return
 	}
 	delete(a.executions, e.id)
+	a.idleSince = a.Clock()
 	a.recentlyEnded.Add(e.id)
 	a.endClaimLocked(&e.claim)
 	if unreported := e.unreportedUsageLocked(); (e.extended || len(e.writes) > 0 || unreported != nil) && !e.sessionLost {
@@ -345,6 +346,12 @@ func (e *execution) Result(r pyexec.Result) {
 		}
 		if err != nil {
 			result = state.Result{Type: state.ResultError, Error: &state.Error{Type: pyexec.TypeInternal, Message: "result: " + err.Error()}}
+		}
+		if r.Error != nil && r.Error.Terminated {
+			if reason := e.a.stopReasonAfterSignal(); reason != "" {
+				e.report(state.Result{Type: state.ResultAbandoned, Reason: reason})
+				return
+			}
 		}
 		if result.Error != nil {
 			result.Error.Location = e.location()
@@ -452,12 +459,12 @@ func (e *execution) Terminated() {
 func (e *execution) Lost() {
 	e.do(func() {
 		e.a.mu.Lock()
-		cause := "lost contact with the mesh"
+		reason := e.a.kind() + " " + e.a.Open.NodeName + " lost contact with the mesh"
 		if e.a.stopping {
-			cause = "was stopped"
+			reason = e.a.stopReasonLocked()
 		}
 		e.a.mu.Unlock()
-		e.end("node " + e.a.Open.NodeName + " " + cause + " and killed its executions")
+		e.end(reason + " and killed its executions")
 	})
 }
 

@@ -111,7 +111,7 @@ func (a *Agent) handleRenewed(seq uint64, soleVoter bool) {
 // must hold mu.
 func (a *Agent) confirmLocked(sent time.Duration) {
 	if sent >= a.lease.lastContact {
-		a.lease.lastContact = sent
+		a.lease.lastContact, a.lastContact = sent, sent
 		a.Runner.AliveUntil(int64(a.lease.shortExpiry()))
 	}
 }

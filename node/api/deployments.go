@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"iter"
 	"net/http"
 	"regexp"
 	"slices"
@@ -80,17 +81,36 @@ func newDeploymentDoc(v *state.View, d *state.Deployment, executionCounts map[st
 	}
 	doc.Unmet = apitype.OrEmpty(scheduler.UnmetRequirements(v, d.Workspace, current.Code))
 	for _, host := range hosts {
-		doc.Nodes[host.Name] = cmp.Or(host.ImportError, "it is importing the modules")
+		doc.Nodes[host.Name] = cmp.Or(host.ImportError, importingReason)
 		if strings.HasPrefix(host.ImportError, apitype.EnvImportFailed) {
 			continue
 		}
 		for s := range v.SessionsByNode(host.ID) {
-			if s.State != state.SessionLost && slices.ContainsFunc(s.Targets, func(t state.DeclaredTarget) bool { return t.Code == current.Code }) {
+			if s.State != state.SessionLost && s.HasCode(current.Code) {
 				doc.Nodes[host.Name] = ""
 			}
 		}
 	}
+	doc.Workers = map[string]string{}
+	for s := range deployedWorkers(v, d.Workspace) {
+		if doc.Workers[s.NodeName] = s.Report.Errors[current.Code]; !s.HasCode(current.Code) {
+			doc.Workers[s.NodeName] = cmp.Or(doc.Workers[s.NodeName], importingReason)
+		}
+	}
 	return doc
+}
+
+const importingReason = "it is importing the modules"
+
+// deployedWorkers yields the sessions of the workers that accept deployed code.
+func deployedWorkers(v *state.View, workspace string) iter.Seq[*state.Session] {
+	return func(yield func(*state.Session) bool) {
+		for s := range v.SessionsByWorkspace(workspace) {
+			if s.Report != nil && s.OpenOrDrained() && s.UnresponsiveSince == 0 && !yield(s) {
+				return
+			}
+		}
+	}
 }
 
 // commitPattern matches a SHA-1 or SHA-256 hash.

@@ -491,6 +491,8 @@ var sections = []section{
 		call("/api/worker_secrets", permWorker, (*Server).workerSecrets,
 			"the secrets with which a worker imports its modules").
 			withNotes("The response contains their values, as the assignments of a worker do. Each request is audited."),
+		call("/api/worker_code", permWorker, (*Server).workerCode,
+			"the deployed code that a worker must serve"),
 		actionUnchecked("/api/worker_died", permWorker, (*Server).workerDied,
 			"report that a worker has died, along with everything that it was running"),
 		actionUnchecked("/api/hold_blobs", permWorker, (*Server).holdBlobs,

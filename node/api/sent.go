@@ -57,15 +57,19 @@ func (s *Server) findRuntime(w http.ResponseWriter, r *http.Request, workspace s
 	if err != nil {
 		return runtime, nil, err
 	}
-	hosts, err := s.runtimeHosts(snap.View.Workspace(workspace), runtime)
+	hosts, err := s.runtimeHosts(snap.View, snap.View.Workspace(workspace), runtime)
 	return runtime, hosts, err
 }
 
 // runtimeHosts returns the nodes that have a runtime, or an error that explains why no node has it.
-func (s *Server) runtimeHosts(workspace *state.Workspace, runtime state.Runtime) (*apitype.RuntimeHosts, error) {
+func (s *Server) runtimeHosts(v *state.View, workspace *state.Workspace, runtime state.Runtime) (*apitype.RuntimeHosts, error) {
 	doc := &apitype.RuntimeHosts{Skipped: map[string]string{}}
 	hint := "start a node with --workspace " + workspace.Name + " on a machine that has Python, or use another workspace"
-	for _, host := range s.Modules.CodeHosts(workspace, runtime.Code) {
+	hosts := s.Modules.CodeHosts(workspace, runtime.Code)
+	for worker := range deployedWorkers(v, workspace.ID) {
+		hosts = append(hosts, apitype.DeploymentHost{Name: worker.NodeName, ImportError: worker.Report.Errors[runtime.Code], Python: worker.SentPython(), Slots: worker.Slots})
+	}
+	for _, host := range hosts {
 		switch {
 		case host.Python != runtime.Python:
 			doc.Skipped[host.Name] = "has Python " + host.Python

@@ -45,6 +45,9 @@ func newSessionsDoc(v *state.View, workspace string, alive map[string]bool) map[
 		if byID && !strings.HasPrefix(s.Node, scheduler.WorkerPrefix) {
 			entry.NodeID = s.Node
 		}
+		if entry.Deadline = timeOrNil(s.Deadline); s.Report != nil {
+			entry.Python, entry.Platform = s.Report.Python, s.Report.Platform
+		}
 		for range v.Assigned(s.ID) {
 			entry.Executing++
 		}

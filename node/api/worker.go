@@ -1,10 +1,16 @@
 package api
 
 import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
 	"net/http"
 	"strings"
+	"time"
 
 	"github.com/coder/websocket"
+	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/scheduler"
@@ -64,4 +70,44 @@ func (s *Server) workerDied(w http.ResponseWriter, r *http.Request, b *fields.Ob
 		}
 	}
 	return nil
+}
+
+// workerCodeWait is how long workerCode waits for a change. Nothing signals that the last run of an
+// old version has ended, so this is also how soon a worker unloads it.
+const workerCodeWait = 30 * time.Second
+
+// workerCode lists the code that a worker must serve. After a wait, it returns the unchanged list,
+// and the worker's next request gets the new one.
+func (s *Server) workerCode(w http.ResponseWriter, r *http.Request, req *apitype.WorkerCodeRequest) (*apitype.WorkerCode, error) {
+	snap, err := s.readWorkspace(w, r, req.WorkspaceID)
+	if err != nil {
+		return nil, err
+	}
+	v := snap.View.Watching()
+	doc := &apitype.WorkerCode{Versions: map[string]apitype.WorkerVersion{}}
+	add := func(d *state.Deployment, version *state.DeployedVersion) {
+		doc.Versions[version.Code] = apitype.WorkerVersion{Deployment: d.Name, Bundle: version.BlobKey, Imports: apitype.OrEmpty(version.Imports),
+			Environment: string(version.Environment), Variables: v.ImportEnv(req.WorkspaceID, version.Code)}
+	}
+	for d, version := range v.NeededVersions(req.WorkspaceID) {
+		add(d, version)
+	}
+	if d, version := v.DeploymentByCode(req.WorkspaceID, req.Include); version != nil {
+		add(d, version)
+	}
+	digest := sha256.New()
+	fmt.Fprint(digest, v.EnvFingerprint(req.WorkspaceID), doc.Versions) // maps are printed in order
+	if doc.Digest = hex.EncodeToString(digest.Sum(nil)); doc.Digest != req.Digest {
+		return doc, nil
+	}
+	ctx, done, err := s.beginLongRequest(r)
+	if err != nil {
+		return nil, err
+	}
+	defer done()
+	ctx, cancel := context.WithTimeout(ctx, workerCodeWait)
+	defer cancel()
+	_ = v.Changed().Wait(ctx)
+	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(replyTimeout))
+	return doc, nil
 }

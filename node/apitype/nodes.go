@@ -18,6 +18,9 @@ type Session struct {
 	SilentSince *int64              `json:"silentSince,omitempty"` // when contact was lost
 	// Resources lists the resources that tasks can request from it, by name.
 	Resources map[string]ResourceUse `json:"resources,omitempty"`
+	Python    string                 `json:"python,omitempty"`   // for a worker that runs deployed code: the release of its interpreter
+	Platform  string                 `json:"platform,omitempty"` // for such a worker: its architecture and C library
+	Deadline  *int64                 `json:"deadline,omitempty"` // when a worker with a time limit interrupts its executions
 }
 
 // Nodes is the mesh as one node sees it.
@@ -82,6 +85,9 @@ type Fault struct {
 
 // RoleOther is the role of a node that has this mesh's secret but belongs to another mesh.
 const RoleOther = "other mesh"
+
+// IsWorker reports whether n stands for a worker, which is listed only while it is out of contact.
+func (n Node) IsWorker() bool { return strings.HasPrefix(n.ID, "worker-") }
 
 // Node is one member of the mesh.
 type Node struct {

@@ -23,3 +23,25 @@ type PostMetricsRequest struct {
 	Entries []json.RawMessage `json:"entries" check:"deferred"`
 	Batch   string            `json:"batch,omitempty"` // a batch that is resent with the same id is stored only once
 }
+
+// WorkerCodeRequest is the body of POST /api/worker_code.
+type WorkerCodeRequest struct {
+	WorkspaceID string `json:"workspaceId" check:"text"`
+	Digest      string `json:"digest,omitempty"`  // of the previous response: while it is current, the response waits up to 30 seconds for a change
+	Include     string `json:"include,omitempty"` // the ID of stored code to list even if it is not needed
+}
+
+// WorkerCode is the deployed code that the workers of a workspace must serve.
+type WorkerCode struct {
+	Digest   string                   `json:"digest"`   // also changes with the workspace's variables and secrets
+	Versions map[string]WorkerVersion `json:"versions"` // by code ID
+}
+
+// WorkerVersion is what a worker needs to import a deployed version.
+type WorkerVersion struct {
+	Deployment  string            `json:"deployment"`
+	Bundle      string            `json:"bundle"` // a blob key
+	Imports     []string          `json:"imports"`
+	Environment string            `json:"environment,omitempty"` // JSON; it is a string because the code ID depends on its exact bytes
+	Variables   map[string]string `json:"variables,omitempty"`   // the environment variables of the import
+}

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/wire"
 )
 
@@ -19,27 +19,29 @@ const envPollInterval = 5 * time.Second
 
 // remoteEnv is a worker's copy of the variables and secrets with which it imports its modules.
 type remoteEnv struct {
-	client        *client.Client
+	link          *link
 	workspaceName string
 
 	mu        sync.Mutex // guards the fields below
 	workspace string     // "" until it exists
 	vars      map[string]string
-	listed    map[string]string        // for each secret of the workspace, where and when it was set
-	secrets   map[string][]wire.Secret // by the names that a project lists
-	failed    bool                     // the secrets could not be read
+	listed    map[string]string                // for each secret of the workspace, where and when it was set
+	secrets   map[string][]wire.Secret         // by the names that a project lists
+	failed    bool                             // the secrets could not be read
+	changed   bool                             // since follow last checked
+	code      map[string]apitype.WorkerVersion // has the variables of deployed code
 }
 
-// refresh reads the variables and the list of secrets, and reports whether they have changed. After
-// an error, the previous ones remain.
-func (r *remoteEnv) refresh(ctx context.Context) (changed bool) {
+// refresh reads the variables and the list of secrets. After an error, the previous ones remain.
+func (r *remoteEnv) refresh(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, envPollInterval)
 	defer cancel()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	workspaces, err := r.client.Workspaces(ctx)
+	c := r.link.node()
+	workspaces, err := c.Workspaces(ctx)
 	if err != nil {
-		return false
+		return err
 	}
 	for id, w := range workspaces.Value {
 		if w.Name == r.workspaceName {
@@ -47,15 +49,15 @@ func (r *remoteEnv) refresh(ctx context.Context) (changed bool) {
 		}
 	}
 	if r.workspace == "" {
-		return false
+		return nil
 	}
-	env, err := r.client.Env(ctx, r.workspace) // an older node has no such route
+	env, err := c.Env(ctx, r.workspace) // an older node has no such route
 	if err != nil {
-		return false
+		return err
 	}
-	secrets, err := r.client.Secrets(ctx, r.workspace)
+	secrets, err := c.Secrets(ctx, r.workspace)
 	if err != nil {
-		return false
+		return err
 	}
 	vars, listed := map[string]string{}, map[string]string{}
 	for name, v := range env.Value {
@@ -65,29 +67,40 @@ func (r *remoteEnv) refresh(ctx context.Context) (changed bool) {
 		listed[name] = fmt.Sprint(s.WorkspaceID, s.SetAt)
 	}
 	if !maps.Equal(listed, r.listed) {
-		changed, r.secrets = true, nil
+		r.changed, r.secrets = true, nil
 	}
-	changed = changed || !maps.Equal(vars, r.vars) || r.failed
+	r.changed = r.changed || !maps.Equal(vars, r.vars) || r.failed
 	r.vars, r.listed, r.failed = vars, listed, false
-	return changed
+	return nil
+}
+
+// setCode sets the versions of deployed code, with their variables.
+func (r *remoteEnv) setCode(code map[string]apitype.WorkerVersion) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.code = code
 }
 
 // read is the worker's modules.EnvSource.
-func (r *remoteEnv) read(ctx context.Context, _ string, names []string) (map[string]string, []wire.Secret, error) {
+func (r *remoteEnv) read(ctx context.Context, code string, names []string) (map[string]string, []wire.Secret, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	vars := r.vars
+	if version, isDeployed := r.code[code]; isDeployed {
+		vars = version.Variables
+	}
 	key := strings.Join(names, " ")
 	if secrets, cached := r.secrets[key]; cached || len(names) == 0 {
-		return r.vars, secrets, nil
+		return vars, secrets, nil
 	}
 	var secrets []wire.Secret
 	if r.listed == nil {
 		for _, name := range names {
 			secrets = append(secrets, wire.Secret{Name: name, Missing: "secret " + name + " cannot be read: check that the node is reachable and up to date, and that workspace " + r.workspaceName + " exists"})
 		}
-		return r.vars, secrets, nil
+		return vars, secrets, nil
 	}
-	values, err := r.client.WorkerSecrets(ctx, r.workspace, slices.Clone(names))
+	values, err := r.link.node().WorkerSecrets(ctx, r.workspace, slices.Clone(names))
 	if r.failed = err != nil; r.failed {
 		return nil, nil, fmt.Errorf("cannot read the project's secrets: %w", err)
 	}
@@ -98,7 +111,7 @@ func (r *remoteEnv) read(ctx context.Context, _ string, names []string) (map[str
 		r.secrets = map[string][]wire.Secret{}
 	}
 	r.secrets[key] = secrets
-	return r.vars, secrets, nil
+	return vars, secrets, nil
 }
 
 // follow calls onChange after each change, until ctx is done.
@@ -108,7 +121,12 @@ func (r *remoteEnv) follow(ctx context.Context, onChange func(context.Context)) 
 	for {
 		select {
 		case <-ticker.C:
-			if r.refresh(ctx) {
+			_ = r.refresh(ctx) // the next tick tries again
+			r.mu.Lock()
+			changed := r.changed
+			r.changed = false
+			r.mu.Unlock()
+			if changed {
 				onChange(ctx)
 			}
 		case <-ctx.Done():

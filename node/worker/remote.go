@@ -13,7 +13,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/coder/websocket"
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/api/compat"
 	"github.com/coflux-mesh/coflux/node/internal/clock"
@@ -22,35 +21,49 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
 )
 
-// dial opens the connection to the node. A permanent refusal halts the worker.
+// dial opens a connection to a node. A permanent refusal halts the worker.
 func (w *Worker) dial(ctx context.Context) (wire.Conn, error) {
+	s, err := w.link.dial(ctx)
+	if errors.As(err, new(refusedError)) {
+		w.halt(fmt.Errorf("worker error: %w", err))
+	}
+	if err != nil {
+		return nil, err
+	}
+	c := w.link.nodes[s.node]
 	ctx, cancel := context.WithTimeout(ctx, wire.StallTimeout)
 	defer cancel()
-	streamURL, header, hc := w.cfg.Client.WorkerStream()
-	conn, res, err := websocket.Dial(ctx, streamURL, &websocket.DialOptions{HTTPClient: hc, HTTPHeader: header,
-		CompressionMode: websocket.CompressionDisabled})
-	if err == nil {
-		if base := w.cfg.Client.Base; w.cfg.Register && compat.DropsWorkerOptions(ctx, hc, base, res) {
-			w.log.Error("the node is running an old version that ignores schedules, triggers and other newer options in the code: upgrade it", "node", base)
+	if _, _, hc := c.WorkerStream(); w.cfg.Register && compat.DropsWorkerOptions(ctx, hc, c.Node(), s.handshake) {
+		w.log.Error("the node is running an old version that ignores schedules, triggers and other newer options in the code: upgrade it", "node", c.Node())
+	}
+	return &welcomeConn{wire.NewSocketConn(s.conn), func() {
+		if w.link.switchTo(s.node) {
+			w.log.Info("connected through another node", "node", c.Node())
 		}
-		return wire.NewSocketConn(conn), nil
-	}
-	if res != nil && res.StatusCode/100 == 4 && res.StatusCode != http.StatusTooManyRequests {
-		refusal := client.Refusal(res)
-		w.halt(fmt.Errorf("worker error: %w", refusal))
-		return nil, refusal
-	}
-	return nil, fmt.Errorf("open the stream to the node: %w", err)
+	}}, nil
 }
 
-// setDeathReport gives the supervisor the request that it sends if this process dies, which reports
+// poster adapts a method that posts log lines or metrics to a queue, which retries it.
+func (l *link) poster(post func(*client.Client, context.Context, string, []json.RawMessage) error) func(context.Context, string, []json.RawMessage) error {
+	return func(ctx context.Context, batch string, entries []json.RawMessage) error {
+		return l.call(ctx, func(ctx context.Context, c *client.Client) error { return post(c, ctx, batch, entries) })
+	}
+}
+
+// setDeathReport gives the supervisor the requests that it tries if this process dies, which report
 // that no process of the current session is alive. The supervisor does not support TLS, so behind
 // TLS the leases have to expire.
 func (w *Worker) setDeathReport() {
-	u, err := url.Parse(w.cfg.Client.Base)
-	if err != nil || u.Scheme != "http" {
-		return
+	var reports []supervisor.DeathReport
+	for _, c := range w.link.nodes {
+		if u, err := url.Parse(c.Node()); err == nil && u.Scheme == "http" {
+			reports = append(reports, deathReport(c, u, w.agent.Session()))
+		}
 	}
+	w.pool.SetPeers(reports)
+}
+
+func deathReport(c *client.Client, u *url.URL, session string) supervisor.DeathReport {
 	address := u.Host
 	if u.Port() == "" {
 		address = net.JoinHostPort(u.Hostname(), "80")
@@ -58,15 +71,15 @@ func (w *Worker) setDeathReport() {
 	if client.IsLocalhost(u.Hostname()) {
 		address = net.JoinHostPort("127.0.0.1", portOf(address))
 	}
-	body, _ := json.Marshal(map[string]string{"sessionId": w.agent.Session()}) // marshaling strings cannot fail
-	_, header, _ := w.cfg.Client.WorkerStream()
+	body, _ := json.Marshal(map[string]string{"sessionId": session}) // marshaling strings cannot fail
+	_, header, _ := c.WorkerStream()
 	header.Set("Content-Type", "application/json")
 	request := "POST /api/worker_died HTTP/1.1\r\nHost: " + u.Host + "\r\nConnection: close\r\n"
 	for name := range header {
 		request += name + ": " + header.Get(name) + "\r\n"
 	}
 	request += fmt.Sprintf("Content-Length: %d\r\n\r\n%s", len(body), body)
-	w.pool.SetPeers([]supervisor.DeathReport{{Network: "tcp", Address: address, Data: []byte(request), ReplyPrefix: "HTTP/1.1 20"}})
+	return supervisor.DeathReport{Network: "tcp", Address: address, Data: []byte(request), ReplyPrefix: "HTTP/1.1 20"}
 }
 
 func portOf(address string) string {
@@ -77,7 +90,7 @@ func portOf(address string) string {
 // remoteBlobs is a worker's view of the mesh's blobs: they are all behind one node, which
 // replicates them to the others.
 type remoteBlobs struct {
-	client *client.Client
+	link *link
 
 	mu       sync.Mutex
 	verified map[string]time.Time // when the node last accepted or served each blob
@@ -118,7 +131,7 @@ func (r *remoteBlobs) Put(ctx context.Context, _, key string, open func() (io.Re
 		return err
 	}
 	defer body.Close()
-	err = r.client.UploadBlob(ctx, key, body)
+	err = r.link.call(ctx, func(ctx context.Context, c *client.Client) error { return c.UploadBlob(ctx, key, body) })
 	r.setVerified(key, err == nil)
 	var apiErr *client.Error
 	if errors.As(err, &apiErr) && apiErr.Status == http.StatusInsufficientStorage {
@@ -141,12 +154,12 @@ func (r *remoteBlobs) Retain(ctx context.Context, _, key string) bool {
 	}
 	ctx, cancel := context.WithTimeout(ctx, retainTimeout)
 	defer cancel()
-	return r.client.HoldBlobs(ctx, []string{key}) == nil
+	return r.link.call(ctx, func(ctx context.Context, c *client.Client) error { return c.HoldBlobs(ctx, []string{key}) }) == nil
 }
 
 // Get fetches a blob.
 func (r *remoteBlobs) Get(ctx context.Context, _, key string) (io.ReadCloser, error) {
-	body, err := r.client.OpenBlob(ctx, key)
+	body, err := r.link.node().OpenBlob(ctx, key) // the caller abandons a download that has stalled, and retries it
 	r.setVerified(key, err == nil)
 	var apiErr *client.Error
 	if errors.As(err, &apiErr) && apiErr.Status == http.StatusNotFound {
@@ -158,8 +171,8 @@ func (r *remoteBlobs) Get(ctx context.Context, _, key string) (io.ReadCloser, er
 // workerBlobs is the blob store of an agent-only process.
 type workerBlobs struct {
 	*blob.Mesh
-	local  *blob.Local
-	client *client.Client
+	local *blob.Local
+	link  *link
 }
 
 // Path leases the local copy of a blob and returns its path, so that dropUnused does not remove it
@@ -207,7 +220,7 @@ func (w *Worker) trimBlobs(ctx context.Context) {
 // Hold asks the node to lease blobs.
 func (b workerBlobs) Hold(ctx context.Context, keys []string) error {
 	for batch := range slices.Chunk(keys, holdBatchSize) {
-		err := b.client.HoldBlobs(ctx, batch)
+		err := b.link.retry(ctx, func(ctx context.Context, c *client.Client) error { return c.HoldBlobs(ctx, batch) })
 		var apiErr *client.Error
 		if errors.As(err, &apiErr) && apiErr.Status == http.StatusNotFound {
 			return fmt.Errorf("%w: %s", blob.ErrNotFound, apiErr.Message)

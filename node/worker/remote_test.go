@@ -55,7 +55,7 @@ func TestWorkerTrimsItsCopies(t *testing.T) {
 func TestOnlyTransferredBlobsAreRetained(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusNoContent) }))
 	defer server.Close()
-	remote, key := &remoteBlobs{client: &client.Client{Base: server.URL}}, blob.KeyOf([]byte("x"))
+	remote, key := &remoteBlobs{link: newLink(&client.Client{Base: server.URL}, nil)}, blob.KeyOf([]byte("x"))
 	if remote.Retain(t.Context(), "", key) {
 		t.Error("the upload of a blob that may be corrupt on the node is skipped")
 	}

@@ -30,8 +30,17 @@ import (
 // Config holds the settings of a worker, and the client for its node.
 type Config struct {
 	modules.Settings
-	// Client connects to the node, using only its HTTP port.
-	Client *client.Client
+	// Client has reached a node, and WorkspaceID is the ID of the workspace there. Hosts are the base
+	// URLs of all nodes that the worker may use.
+	Client      *client.Client
+	WorkspaceID string
+	Hosts       []string
+	// Deployed makes the worker run deployed and sent code.
+	Deployed bool
+	// The worker stops after IdleTimeout without work, after ConnectTimeout without a leader, and before
+	// TimeLimit has passed since StartedAt. Zero means never.
+	IdleTimeout, ConnectTimeout, TimeLimit time.Duration
+	StartedAt                              time.Time
 	// DrainTimeout is how long a stopping worker waits for its executions. Zero means no limit.
 	DrainTimeout time.Duration
 }
@@ -45,8 +54,16 @@ func (c Config) withDefaults() Config {
 
 // Validate returns a one-sentence error if the configuration is invalid.
 func (c Config) Validate() error {
-	if c.DrainTimeout < 0 {
-		return fmt.Errorf("--drain-timeout %s is negative: use 0 for no limit, or a duration such as 30s", c.DrainTimeout)
+	for flag, d := range map[string]time.Duration{"drain-timeout": c.DrainTimeout, "idle-timeout": c.IdleTimeout, "connect-timeout": c.ConnectTimeout} {
+		if d < 0 {
+			return fmt.Errorf("--%s %s is negative: use 0 for no limit, or a duration such as 30s", flag, d)
+		}
+	}
+	if c.TimeLimit != 0 && c.TimeLimit < minTimeLimit {
+		return fmt.Errorf("--time-limit %s is too short: use at least %s", c.TimeLimit, minTimeLimit)
+	}
+	if c.Deployed && len(c.Adapter) > 0 {
+		return errors.New("--deployed needs Python, so it cannot be combined with --adapter")
 	}
 	err := c.withDefaults().Settings.Validate()
 	if err == nil {
@@ -57,22 +74,30 @@ func (c Config) Validate() error {
 }
 
 // Worker is an agent that runs as its own process. It neither gossips nor votes, keeps nothing
-// after it exits, and reaches the mesh through the HTTP port of one node.
+// after it exits, and reaches the mesh through the HTTP port of a node.
 type Worker struct {
-	cfg   Config
-	log   hclog.Logger
-	id    string          // serves as its node ID in the mesh
-	temp  *pyexec.TempDir // all its files
-	local *blob.Local
-	pool  *pyexec.Pool
-	env   *remoteEnv
-	agent *agent.Agent
-	logs  *logs.Queue
+	cfg      Config
+	log      hclog.Logger
+	id       string          // serves as its node ID in the mesh
+	temp     *pyexec.TempDir // all its files
+	local    *blob.Local
+	pool     *pyexec.Pool
+	link     *link
+	env      *remoteEnv
+	deployed *modules.Remote // nil unless Deployed is set
+	agent    *agent.Agent
+	logs     *logs.Queue
 	// metrics queues the metrics of its executions for the node.
 	metrics *logs.Queue
+
+	declareMu    sync.Mutex // guards the next four fields
+	localModules pyexec.Discovery
 	// registered holds the manifests that this process most recently registered.
-	registered []scheduler.ModuleManifest
-	// up is closed by markUp; see Up.
+	registered          []scheduler.ModuleManifest
+	hasModules, hasCode bool // whether the worker knows its modules and the deployed code, if it has any
+
+	// up is closed by markUp once the mesh has the targets and workflows of all the worker's modules.
+	// Modules that finish importing earlier are served before then.
 	up     chan struct{}
 	markUp func()
 
@@ -80,14 +105,14 @@ type Worker struct {
 	cancelRun context.CancelFunc
 	wg        sync.WaitGroup
 	fatal     chan error
-	once      sync.Once
 }
 
 // New returns a worker without starting it.
 func New(cfg Config, logger hclog.Logger) (_ *Worker, err error) {
 	cfg = cfg.withDefaults()
 	timezones.Refresh()
-	w := &Worker{cfg: cfg, log: logger, id: scheduler.WorkerPrefix + strings.ToLower(rand.Text()), fatal: make(chan error, 1)}
+	w := &Worker{cfg: cfg, log: logger, id: scheduler.WorkerPrefix + strings.ToLower(rand.Text()) + "." + cfg.Name, // see state.NameFromID
+		link: newLink(cfg.Client, cfg.Hosts), fatal: make(chan error, 1), hasModules: len(cfg.Repos) == 0, hasCode: !cfg.Deployed}
 	w.runCtx, w.cancelRun = context.WithCancel(context.Background())
 	defer func() {
 		if err != nil {
@@ -103,7 +128,7 @@ func New(cfg Config, logger hclog.Logger) (_ *Worker, err error) {
 	if w.pool, err = cfg.Pool(w.temp.Path, w.id+"/"+strconv.Itoa(os.Getpid()), logger, nil); err != nil {
 		return nil, err
 	}
-	w.env = &remoteEnv{client: cfg.Client, workspaceName: cfg.Workspace}
+	w.env = &remoteEnv{link: w.link, workspaceName: cfg.Workspace}
 	w.pool.SetEnvSource(modules.EnvSource(w.env.read))
 	// An adapter may assume that workflows can be submitted as soon as an executor starts.
 	startWarm := w.pool.DeferWarm()
@@ -117,9 +142,13 @@ func New(cfg Config, logger hclog.Logger) (_ *Worker, err error) {
 		return nil, err
 	}
 	session.Schema = state.Introduced.MaxSchema()
-	w.logs = logs.NewRemoteQueue(logs.LineBatchDelay, cfg.Client.PostLogs, isRejected, logger)
-	w.metrics = logs.NewRemoteQueue(logs.MetricBatchDelay, cfg.Client.PostMetrics, isRejected, logger)
-	blobs := workerBlobs{blob.NewMesh(blob.Config{Self: w.id, Local: w.local, Peers: &remoteBlobs{client: cfg.Client}, Log: logger}), w.local, cfg.Client}
+	w.logs = logs.NewRemoteQueue(logs.LineBatchDelay, w.link.poster((*client.Client).PostLogs), isRejected, logger)
+	w.metrics = logs.NewRemoteQueue(logs.MetricBatchDelay, w.link.poster((*client.Client).PostMetrics), isRejected, logger)
+	blobs := workerBlobs{blob.NewMesh(blob.Config{Self: w.id, Local: w.local, Peers: &remoteBlobs{link: w.link}, Log: logger}), w.local, w.link}
+	var loadCode func(context.Context, string) (func(), error)
+	if cfg.Deployed {
+		w.deployed, loadCode = modules.NewRemote(w.runCtx, w.pool, blobs, w.temp.Path, logger, func() { w.declare(func() {}) }), w.loadCode
+	}
 	w.agent = agent.New(agent.Config{
 		Open:            session,
 		Runner:          w.pool,
@@ -134,6 +163,9 @@ func New(cfg Config, logger hclog.Logger) (_ *Worker, err error) {
 		Dial:            w.dial,
 		Announce:        w.setDeathReport,
 		OutdatedWarning: w.outdatedWarning,
+		LoadCode:        loadCode,
+		Deadline:        deadlineFor(cfg),
+		OnTooOld:        w.halt,
 	})
 	return w, nil
 }
@@ -145,8 +177,8 @@ func (w *Worker) outdatedWarning(module string) string {
 	return ""
 }
 
-// Start imports the modules and starts connecting. It fails if there is nothing to serve.
-func (w *Worker) Start(ctx context.Context) error {
+// start imports the modules and starts connecting. It fails if there is nothing to serve.
+func (w *Worker) start(ctx context.Context) error {
 	w.wg.Go(func() { w.logs.Run(w.runCtx) })
 	w.wg.Go(func() { w.metrics.Run(w.runCtx) })
 	w.wg.Go(func() { w.trimBlobs(w.runCtx) })
@@ -154,44 +186,56 @@ func (w *Worker) Start(ctx context.Context) error {
 	if err := w.pool.Start(ctx); err != nil {
 		return err
 	}
-	w.env.refresh(ctx)
-	s := modules.Serving{Pool: w.pool, Reload: w.cfg.Reload, OnDiscovery: w.handleDiscovery, CheckFatal: modules.CheckHasTargets, Halt: w.halt}
-	if err := s.Start(ctx, w.runCtx, &w.wg); err != nil {
-		return err
+	if len(w.cfg.Repos) > 0 {
+		_ = w.env.refresh(ctx) // an older node has no variables
+		s := modules.Serving{Pool: w.pool, Reload: w.cfg.Reload, OnDiscovery: w.handleDiscovery, CheckFatal: modules.CheckHasTargets, Halt: w.halt}
+		if err := s.Start(ctx, w.runCtx, &w.wg); err != nil {
+			return err
+		}
+		w.wg.Go(func() { w.env.follow(w.runCtx, s.ApplyEnv) })
+	}
+	if w.deployed != nil {
+		w.wg.Go(w.deployed.Run)
+		w.wg.Go(func() { w.followCode(w.runCtx) })
 	}
 	w.agent.Start()
-	w.wg.Go(func() { w.env.follow(w.runCtx, s.ApplyEnv) })
 	return nil
 }
 
 // handleDiscovery is called with the current result of module discovery.
 func (w *Worker) handleDiscovery(d pyexec.Discovery) {
 	modules.LogDiscovery(w.log, d)
-	var registered []scheduler.ModuleManifest
-	if w.cfg.Register {
-		registered = modules.UpdateManifests(w.log, d, &w.registered)
+	w.declare(func() {
+		if w.localModules, w.hasModules = d, len(d.Importing) == 0; w.cfg.Register {
+			modules.UpdateManifests(w.log, d, &w.registered)
+		}
+	})
+}
+
+// declare calls update with declareMu held, and then declares all the worker's targets.
+func (w *Worker) declare(update func()) {
+	w.declareMu.Lock()
+	defer w.declareMu.Unlock()
+	update()
+	targets := modules.DeclaredTargets(w.localModules)
+	if w.deployed != nil {
+		deployed, report := w.deployed.Declaration()
+		targets = append(targets, deployed...)
+		w.agent.SetCodeReport(report)
 	}
-	declared := w.agent.Declare(modules.DeclaredTargets(d), registered)
-	if len(d.Importing) > 0 {
+	declared := w.agent.Declare(targets, w.registered)
+	if !w.hasModules || !w.hasCode {
 		return
 	}
-	w.wg.Go(func() {
+	go func() {
 		select {
 		case <-declared:
 			w.markUp()
 		case <-w.up:
 		case <-w.runCtx.Done():
 		}
-	})
+	}()
 }
-
-// Up returns a channel that is closed once the mesh has the targets and workflows of all the
-// worker's modules. Modules that finish importing earlier are served before then.
-func (w *Worker) Up() <-chan struct{} { return w.up }
-
-// Wait blocks until the worker cannot continue, and returns the reason. It never returns after
-// Stop.
-func (w *Worker) Wait() error { return <-w.fatal }
 
 func (w *Worker) halt(err error) {
 	select {
@@ -200,32 +244,24 @@ func (w *Worker) halt(err error) {
 	}
 }
 
-// Stop waits for the executions, as long as DrainTimeout and ctx allow, and then shuts the worker
-// down.
-func (w *Worker) Stop(ctx context.Context) error {
-	var err error
-	w.once.Do(func() {
-		if w.agent.Ctx != nil { // it was started
-			drainCtx, cancel := ctx, context.CancelFunc(func() {})
-			if w.cfg.DrainTimeout > 0 {
-				drainCtx, cancel = context.WithTimeout(ctx, w.cfg.DrainTimeout)
-			}
-			w.agent.Drain(drainCtx, true)
-			cancel()
-		}
-		w.agent.Stop()
-		killCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
-		defer cancel()
-		if e := w.pool.Stop(killCtx); e != nil {
-			err = fmt.Errorf("the Python processes did not exit: %w", e)
-		}
-		w.logs.Flush(killCtx)
-		w.metrics.Flush(killCtx)
-		w.cancelRun()
-		w.wg.Wait()
-		w.release()
-	})
-	return err
+// stop waits for the executions until ctx is done, and then shuts the worker down. It returns cause,
+// joined with its own error.
+func (w *Worker) stop(ctx context.Context, cause error) error {
+	if w.agent.Ctx != nil { // it was started
+		w.agent.Drain(ctx, true)
+	}
+	w.agent.Stop()
+	killCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
+	defer cancel()
+	if err := w.pool.Stop(killCtx); err != nil {
+		cause = errors.Join(cause, fmt.Errorf("the Python processes did not exit: %w", err))
+	}
+	w.logs.Flush(killCtx)
+	w.metrics.Flush(killCtx)
+	w.cancelRun()
+	w.wg.Wait()
+	w.release()
+	return cause
 }
 
 // release frees the resources that New acquired.

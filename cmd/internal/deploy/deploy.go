@@ -164,7 +164,7 @@ func (deployer *Deployer) Deploy(ctx context.Context, p *Project) (*Result, erro
 		return nil, err
 	}
 	result := &Result{Deployed: client.Deployed{Name: p.Name, Version: current.Version}, Bundle: p.Bundle.Key, Files: len(p.Bundle.Files), Size: p.Bundle.Size, Modules: p.Modules}
-	if result.Environment, err = p.prepare(ctx, c, deployer.WorkspaceName, current, progress); err != nil {
+	if result.Environment, err = p.prepare(ctx, c, workspace, deployer.WorkspaceName, current, progress); err != nil {
 		return nil, err
 	}
 	var spec json.RawMessage

@@ -33,10 +33,10 @@ func (p *Packages) String() string {
 	return fmt.Sprintf("environment from %s (%s, %d new)", p.From, human.Count(p.Packages, "package"), p.New)
 }
 
-// prepare resolves the project's packages for the nodes that currently serve the workspace, and
-// uploads those that the mesh lacks. The packages resolved for the current version are reused as
+// prepare resolves the project's packages for the nodes and workers that serve the workspace,
+// and uploads those that the mesh lacks. The packages resolved for the current version are reused as
 // long as the file that lists them is unchanged.
-func (p *Project) prepare(ctx context.Context, c *client.Client, workspace string, current client.Deployment, progress func(string)) (*Packages, error) {
+func (p *Project) prepare(ctx context.Context, c *client.Client, workspaceID, workspace string, current client.Deployment, progress func(string)) (*Packages, error) {
 	source := p.packages
 	if source == nil {
 		return nil, nil
@@ -49,6 +49,15 @@ func (p *Project) prepare(ctx context.Context, c *client.Client, workspace strin
 	if len(targets) == 0 {
 		return nil, clierr.WithHint(fmt.Errorf("no node with Python serves workspace %s, so nothing can run the code", workspace),
 			fmt.Sprintf("start one on a machine that has Python: coflux-node --join HOST:7946 --workspace %s", escape.ShellQuote(workspace)))
+	}
+	sessions, err := c.Sessions(ctx, workspaceID)
+	if err != nil {
+		return nil, fmt.Errorf("failed to get the workers: %w", err)
+	}
+	for _, s := range sessions.Value {
+		if s.Python != "" && s.Connected {
+			targets = append(targets, environment.Target{Python: s.Python, Platform: s.Platform})
+		}
 	}
 	for _, v := range current.Versions {
 		var spec environment.Spec

@@ -21,7 +21,7 @@ const module = "github.com/coflux-mesh/coflux"
 // comment above a row describes the package.
 var allowedImports = map[string][]string{
 	"cmd/coflux-node":    {"pyexec/supervisor", "cmd/internal/..."},
-	"cmd/coflux":         {"consensus/trust", "node/api/client", "node/telemetry/health", "node/api/webhook", "node/code/modules", "node/mesh/recovery", "node/storage/backup", "node/text/decode", "node/text/escape", "node/text/suggest", "node/value/render", "node/value/schema", "node/worker", "pyexec", "pyexec/parts", "pyexec/interpreter", "pyexec/supervisor", "scheduler/holidays", "scheduler/timezones", "cmd/internal/...", "consensus/atomicfile", "node/text/truncate", "node/text/bytesize"},
+	"cmd/coflux":         {"pyexec/confine", "consensus/trust", "node/api/client", "node/telemetry/health", "node/api/webhook", "node/code/modules", "node/mesh/recovery", "node/storage/backup", "node/text/decode", "node/text/escape", "node/text/suggest", "node/value/render", "node/value/schema", "node/worker", "pyexec", "pyexec/parts", "pyexec/interpreter", "pyexec/supervisor", "scheduler/holidays", "scheduler/timezones", "cmd/internal/...", "consensus/atomicfile", "node/text/truncate", "node/text/bytesize"},
 	"cmd/coflux-checker": {"cmd/internal/..."},
 	// Starts a node from its flags. It needs consensus and logstore for the exit statuses of their
 	// errors, transport to query the mesh about a damaged node, and trust to recognize tokens.
@@ -69,11 +69,11 @@ var allowedImports = map[string][]string{
 	// Mesh membership and node removal.
 	"node/mesh/members": {"node/mesh/peers", "node/wire", "node/leader", "node/agent", "node/mesh/gossip", "node/storage/blob", "node/storage/blob/maintenance", "node/internal/clock", "scheduler", "consensus", "consensus/state", "scheduler/timezones", "node/apitype", "consensus/atomicfile"},
 	// An agent without a node.
-	"node/worker": {"node/telemetry/machine", "node/code/modules", "node/storage/streams", "node/agent", "node/leader", "node/wire", "node/api/client", "node/api/compat", "node/storage/blob", "node/internal/clock", "node/telemetry/logs", "scheduler", "consensus/state", "pyexec", "pyexec/supervisor", "scheduler/timezones"},
+	"node/worker": {"node/apitype", "node/telemetry/machine", "node/code/modules", "node/storage/streams", "node/agent", "node/leader", "node/wire", "node/api/client", "node/api/compat", "node/storage/blob", "node/internal/clock", "node/telemetry/logs", "scheduler", "consensus/state", "pyexec", "pyexec/supervisor", "scheduler/timezones"},
 	// The test node that the pytest plugin uses.
 	"node/testnode": {"node/agent", "node/leader", "node/code/modules", "node/internal/clock", "scheduler", "consensus/state", "pyexec", "pyexec/confine"},
 	// The Python code that a node serves.
-	"node/code/modules": {"node/wire", "node/text/bytesize", "node/secret/mask", "node/mesh/members", "node/agent", "node/mesh/gossip", "node/storage/blob", "node/code/bundle", "node/internal/panics", "node/storage/disk", "node/code/environment", "scheduler", "consensus/state", "pyexec", "pyexec/confine", "node/apitype", "node/code/definition"},
+	"node/code/modules": {"node/wire", "node/text/truncate", "node/text/bytesize", "node/secret/mask", "node/mesh/members", "node/agent", "node/mesh/gossip", "node/storage/blob", "node/code/bundle", "node/internal/panics", "node/storage/disk", "node/code/environment", "scheduler", "consensus/state", "pyexec", "pyexec/confine", "node/apitype", "node/code/definition"},
 	// Reserves disk space for the state.
 	"node/storage/disk": {"node/storage/blob", "node/internal/clock", "node/apitype", "node/text/bytesize", "consensus/atomicfile"},
 	// Backup, restore, and recovery from the loss of quorum.

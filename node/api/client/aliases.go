@@ -118,6 +118,8 @@ type (
 	EnvChanged        = apitype.EnvChanged
 	EnvVar            = apitype.EnvVar
 	WorkerSecret      = apitype.WorkerSecret
+	WorkerCode        = apitype.WorkerCode
+	WorkerVersion     = apitype.WorkerVersion
 	Secret            = apitype.Secret
 	State             = apitype.State
 	StateRead         = apitype.StateRead

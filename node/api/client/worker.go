@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"time"
 
 	"github.com/coflux-mesh/coflux/node/apitype"
 )
@@ -19,7 +20,19 @@ func (c *Client) WorkerStream() (streamURL string, header http.Header, hc *http.
 	if hc = c.HTTPClient; hc == nil {
 		hc = http.DefaultClient
 	}
-	return c.Base + "/api/worker", header, hc
+	node := c.node()
+	if project := c.subdomain(node); project != "" {
+		header.Set("X-Project", project)
+	}
+	return node + "/api/worker", header, hc
+}
+
+// WorkerCode returns the deployed code that a worker must serve. It waits for a change while digest
+// is that of the current response. include is the ID of further code to list, or "".
+func (c *Client) WorkerCode(ctx context.Context, workspace, digest, include string) (out WorkerCode, err error) {
+	body := apitype.WorkerCodeRequest{WorkspaceID: workspace, Digest: digest, Include: include}
+	err = c.post(ctx, call{path: "/api/worker_code", body: body, idempotent: true, timeout: time.Minute}, &out)
+	return out, err
 }
 
 // Refusal decodes the node's error response to a request that was not sent by a Client method. It

@@ -128,7 +128,7 @@ func (s Spec) target(python, platform string) (Target, error) {
 		return Target{}, fmt.Errorf("the project's requires-python excludes Python %s, which this node uses", release(python))
 	}
 	if i < 0 {
-		return Target{}, fmt.Errorf("the deployment has no packages for Python %s on %s: deploy it again while this node is up", release(python), platform)
+		return Target{}, fmt.Errorf("the deployment has no packages for Python %s on %s: deploy it again while this node or worker is up", release(python), platform)
 	}
 	t := s.Targets[i]
 	for _, index := range append(slices.Clone(t.Wheels), t.Tool) {

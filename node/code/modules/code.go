@@ -3,6 +3,9 @@ package modules
 import (
 	"context"
 	"errors"
+	"fmt"
+	"reflect"
+	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
@@ -36,70 +39,51 @@ func (c *deployedCode) isReady() bool {
 }
 
 // loaded returns code that has been imported, or nil.
-func (d *deployments) loaded(name string) *deployedCode {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if c := d.codes[name]; c != nil && c.isReady() {
+func (l *loader) loaded(name string) *deployedCode {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if c := l.codes[name]; c != nil && c.isReady() {
 		return c
 	}
 	return nil
 }
 
 // discoveryOf returns the result of the latest import of loaded code.
-func (d *deployments) discoveryOf(c *deployedCode) pyexec.Discovery {
-	d.mu.Lock()
-	defer d.mu.Unlock()
+func (l *loader) discoveryOf(c *deployedCode) pyexec.Discovery {
+	l.mu.Lock()
+	defer l.mu.Unlock()
 	return c.discovery
-}
-
-// LoadCode imports a deployed version, if it is not loaded, and keeps it until release is called.
-func (mods *Modules) LoadCode(ctx context.Context, code string) (release func(), err error) {
-	v := mods.Store.View()
-	deployment, version := v.DeploymentByCode(mods.ServedWorkspace(v), code)
-	if version == nil {
-		return nil, errors.New("its version is no longer stored")
-	}
-	_, release, err = mods.deployments.acquire(ctx, codeOf(deployment, version))
-	return release, err
-}
-
-func codeOf(d *state.Deployment, v *state.DeployedVersion) apitype.DeploymentCode {
-	return apitype.DeploymentCode{Deployment: d.Name, Bundle: v.BlobKey, Imports: v.Imports, Environment: v.Environment}
 }
 
 // acquire imports code, unless the import is done or in progress, and waits for the result. The
 // import is cancelled once the contexts of all waiters are done. The code stays loaded at least
 // until release is called.
-func (d *deployments) acquire(ctx context.Context, code apitype.DeploymentCode) (c *deployedCode, release func(), err error) {
+func (l *loader) acquire(ctx context.Context, code apitype.DeploymentCode) (c *deployedCode, release func(), err error) {
 	name := state.CodeID(code.Deployment, code.Bundle, code.Imports, code.Environment)
-	d.mu.Lock()
-	for c = d.codes[name]; c != nil && c.abandoned && !c.isReady(); c = d.codes[name] { // its process has not exited yet
-		d.mu.Unlock()
+	l.mu.Lock()
+	for c = l.codes[name]; c != nil && c.abandoned && !c.isReady(); c = l.codes[name] { // its process has not exited yet
+		l.mu.Unlock()
 		select {
 		case <-c.ready:
 		case <-ctx.Done():
 			return nil, nil, ctx.Err()
 		}
-		d.mu.Lock()
+		l.mu.Lock()
 	}
 	if c == nil {
-		if reason := d.suspectReasonFor(name); reason != "" {
-			d.mu.Unlock()
-			return nil, nil, &apitype.Error{Code: apitype.CodeImportFailed, Message: reason}
-		}
-		loadCtx, cancel := context.WithCancel(d.mods.Lifetime)
+		loadCtx, cancel := context.WithCancel(l.Lifetime)
 		c = &deployedCode{ready: make(chan struct{}), environment: code.Environment, cancel: cancel}
-		d.codes[name] = c
-		d.mods.work.Go(func() {
+		l.codes[name] = c
+		l.work.Go(func() {
 			defer cancel()
-			d.load(loadCtx, name, code, c)
+			l.load(loadCtx, name, code, c)
 		})
 	}
 	c.refs++
-	d.mu.Unlock()
+	l.mu.Unlock()
 	release = func() {
-		d.mu.Lock()
-		defer d.mu.Unlock()
+		l.mu.Lock()
+		defer l.mu.Unlock()
 		if c.refs--; c.refs == 0 && !c.isReady() {
 			c.abandoned = true
 			c.cancel()
@@ -119,28 +103,70 @@ func (d *deployments) acquire(ctx context.Context, code apitype.DeploymentCode) 
 }
 
 // load imports code and declares its targets.
-func (d *deployments) load(ctx context.Context, name string, code apitype.DeploymentCode, c *deployedCode) {
-	view := d.mods.Store.View()
-	end, err := d.guard.begin(name, isNew(view, d.mods.ServedWorkspace(view), name))
+func (l *loader) load(ctx context.Context, name string, code apitype.DeploymentCode, c *deployedCode) {
+	end, err := l.admit(name)
 	if err == nil {
-		defer end()
-		panicErr := panics.Call(d.mods.Log, "the deployed code "+name, func() { c.discovery, c.size, err = d.fetchAndImport(ctx, name, code) })
+		defer func() { end(c.err == nil) }()
+		panicErr := panics.Call(l.Log, "the deployed code "+name, func() { c.discovery, c.size, err = l.fetchAndImport(ctx, name, code) })
 		err = errors.Join(err, panicErr)
 	}
 	c.err = err
-	d.mu.Lock()
+	l.mu.Lock()
 	if c.err != nil {
-		delete(d.codes, name)
+		delete(l.codes, name)
 	}
-	d.mu.Unlock()
+	l.mu.Unlock()
 	close(c.ready)
 	if c.err == nil {
-		d.guard.markServed(name)
-		d.mods.Log.Info("serving deployed code", "code", name)
+		l.Log.Info("serving deployed code", "code", name)
 		for _, warning := range c.discovery.Warnings() {
-			d.mods.Log.Warn(warning, "code", name)
+			l.Log.Warn(warning, "code", name)
 		}
-		d.mods.declare()
-		d.mods.requestEnvPass()
+		l.declare()
 	}
+}
+
+// reimport imports code again if its environment has changed, and reports whether it has.
+func (l *loader) reimport(ctx context.Context, name string, c *deployedCode) bool {
+	stale := l.Pool.StaleModules(ctx, name)
+	if len(stale) == 0 {
+		return false
+	}
+	before, _ := deployableManifests(l.discoveryOf(c))
+	var discovery pyexec.Discovery
+	if l.Pool.Reimport(ctx, name, stale, func(latest pyexec.Discovery) { discovery = latest }) != nil {
+		return false // the node is stopping, or the code was unloaded
+	}
+	l.mu.Lock()
+	c.discovery = discovery
+	l.mu.Unlock()
+	after, _ := deployableManifests(discovery)
+	c.redefined = c.redefined || !reflect.DeepEqual(before, after)
+	l.declare()
+	return true
+}
+
+// setEnvError logs and announces why code does not work with the current environment, or that it
+// does.
+func (l *loader) setEnvError(name string, c *deployedCode, problem error) {
+	l.mu.Lock()
+	changed := fmt.Sprint(problem) != fmt.Sprint(c.envErr)
+	c.envErr = problem
+	l.mu.Unlock()
+	if changed && problem != nil {
+		l.Log.Error("deployed code does not work with the current variables and secrets", "code", name, "reason", problem)
+	}
+	if changed {
+		l.declare()
+	}
+}
+
+// importError returns the error of the first module of deployed code that could not be imported.
+func (l *loader) importError(name string, discovery pyexec.Discovery) error {
+	for _, m := range discovery.Modules {
+		if m.Error != "" {
+			return l.relativeToProject(name, &pyexec.ImportError{Module: m.Name, Reason: strings.TrimSuffix(m.Error, pyexec.StillServingSuffix), Traceback: m.Traceback})
+		}
+	}
+	return nil
 }

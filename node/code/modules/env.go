@@ -4,9 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"os"
-	"reflect"
 	"slices"
 	"strings"
 	"time"
@@ -48,24 +46,14 @@ func (read EnvSource) ImportEnv(ctx context.Context, code string, names []string
 
 func (EnvSource) Redact(text string, secrets []string) string { return mask.New(secrets...).Text(text) }
 
-// readEnv is the node's EnvSource. Code that only earlier runs need gets the variables of one of
-// them, because the current ones may no longer suit it.
+// readEnv is the node's EnvSource.
 func (mods *Modules) readEnv(ctx context.Context, code string, names []string) (vars map[string]string, secrets []wire.Secret, err error) {
 	if len(names) > 0 {
 		mods.awaitCatchUp(ctx)
 	}
 	v := mods.Store.View()
 	workspace := mods.ServedWorkspace(v)
-	revision := v.EnvRevision(workspace)
-	if deployment, _ := v.DeploymentByCode(workspace, code); revision != 0 && deployment != nil && deployment.Current().Code != code {
-		for e := range v.Unfinished(workspace) {
-			if state.DeployedCode(e.Code) == code {
-				revision = e.EnvRevision
-				break
-			}
-		}
-	}
-	vars, _ = v.Env(workspace, revision) // the revisions of unfinished executions are retained
+	vars = v.ImportEnv(workspace, code)
 	for _, name := range names {
 		secret := mods.ResolveSecret(v, workspace, name)
 		if workspace == "" {
@@ -130,9 +118,11 @@ func (mods *Modules) followEnv(ctx context.Context) {
 
 		view := mods.Store.View().Watching()
 		workspace := mods.ServedWorkspace(view)
-		if fingerprint := envFingerprint(view, workspace); fingerprint != mods.envFingerprint {
+		if fingerprint := view.EnvFingerprint(workspace); fingerprint != mods.envFingerprint {
 			mods.envFingerprint = fingerprint
-			mods.deployments.retryNow(ctx, workspace)
+			if mods.deployments.endBackoff() {
+				mods.deployments.fetchNeeded(ctx, mods.Store.View(), workspace)
+			}
 		}
 		if len(mods.Repos) > 0 {
 			slowImport := time.AfterFunc(reimportWait, mods.startAgent) // it must not block the other modules
@@ -147,18 +137,6 @@ func (mods *Modules) followEnv(ctx context.Context) {
 		_ = view.Changed().Wait(waitCtx)
 		cancel()
 	}
-}
-
-// envFingerprint returns a string that changes with the variables and secrets of a workspace.
-func envFingerprint(v *state.View, workspace string) string {
-	var b strings.Builder
-	fmt.Fprint(&b, v.EnvRevision(workspace))
-	for w := range v.Lineage(workspace) {
-		for s := range v.Secrets(w.ID) {
-			fmt.Fprint(&b, " ", s.Name, s.SetAt)
-		}
-	}
-	return b.String()
 }
 
 // requestEnvPass makes followEnv run again, and returns a channel that is closed when it has.
@@ -265,26 +243,6 @@ func (d *deployments) applyEnv(ctx context.Context, view *state.View, workspace 
 	return err
 }
 
-// reimport imports code again if its environment has changed, and reports whether it has.
-func (d *deployments) reimport(ctx context.Context, name string, c *deployedCode) bool {
-	stale := d.mods.Pool.StaleModules(ctx, name)
-	if len(stale) == 0 {
-		return false
-	}
-	before, _ := deployableManifests(d.discoveryOf(c))
-	var discovery pyexec.Discovery
-	if d.mods.Pool.Reimport(ctx, name, stale, func(latest pyexec.Discovery) { discovery = latest }) != nil {
-		return false // the node is stopping, or the code was unloaded
-	}
-	d.mu.Lock()
-	c.discovery = discovery
-	d.mu.Unlock()
-	after, _ := deployableManifests(discovery)
-	c.redefined = c.redefined || !reflect.DeepEqual(before, after)
-	d.mods.declare()
-	return true
-}
-
 // redefine registers the workflows of a deployment as an import has found them. refusal is the
 // reason why they are not valid, and failure a failure to reach the leader.
 func (d *deployments) redefine(ctx context.Context, deployment *state.Deployment, revision int64, discovery pyexec.Discovery) (refusal, failure error) {
@@ -303,42 +261,4 @@ func (d *deployments) redefine(ctx context.Context, deployment *state.Deployment
 		return reply.Err, nil
 	}
 	return nil, err
-}
-
-// setEnvError logs and announces why code does not work with the current environment, or that it
-// does.
-func (d *deployments) setEnvError(name string, c *deployedCode, problem error) {
-	d.mu.Lock()
-	changed := fmt.Sprint(problem) != fmt.Sprint(c.envErr)
-	c.envErr = problem
-	d.mu.Unlock()
-	if changed && problem != nil {
-		d.mods.Log.Error("deployed code does not work with the current variables and secrets", "code", name, "reason", problem)
-	}
-	if changed {
-		d.mods.declare()
-	}
-}
-
-// importError returns the error of the first module of deployed code that could not be imported.
-func (d *deployments) importError(name string, discovery pyexec.Discovery) error {
-	for _, m := range discovery.Modules {
-		if m.Error != "" {
-			return d.relativeToProject(name, &pyexec.ImportError{Module: m.Name, Reason: strings.TrimSuffix(m.Error, pyexec.StillServingSuffix), Traceback: m.Traceback})
-		}
-	}
-	return nil
-}
-
-// retryNow ends the backoff of code that could not be imported.
-func (d *deployments) retryNow(ctx context.Context, workspace string) {
-	d.mu.Lock()
-	failed := slices.Collect(maps.Values(d.loadErrors))
-	for _, loadErr := range failed {
-		loadErr.retryAt = time.Time{}
-	}
-	d.mu.Unlock()
-	if len(failed) > 0 {
-		d.fetch(ctx, d.mods.Store.View(), workspace)
-	}
 }

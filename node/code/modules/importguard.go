@@ -309,7 +309,7 @@ func (d *deployments) suspectReasonFor(code string) string {
 // hasImported reports whether a node has imported code.
 func hasImported(v *state.View, node, code string) bool {
 	for s := range v.SessionsByNode(node) {
-		if s.State != state.SessionLost && slices.ContainsFunc(s.Targets, func(t state.DeclaredTarget) bool { return t.Code == code }) {
+		if s.State != state.SessionLost && s.HasCode(code) {
 			return true
 		}
 	}

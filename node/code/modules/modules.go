@@ -85,8 +85,11 @@ func (mods *Modules) Open() error {
 		mods.Pool.SetEnvSource(EnvSource(mods.readEnv))
 	}
 	mods.failedFingerprints = map[string]string{}
-	mods.deployments = &deployments{mods: mods, dir: filepath.Join(mods.Dir, "scratch", "deployed"), guard: guard, codes: map[string]*deployedCode{}, loadErrors: map[string]*loadError{}}
-	return os.RemoveAll(mods.deployments.dir) // a power failure may have corrupted it, and unpacking is fast
+	d := &deployments{mods: mods, guard: guard}
+	d.loader = &loader{Pool: mods.Pool, Blobs: mods.Blobs, Disk: mods.Disk, Log: mods.Log, Lifetime: mods.Lifetime, scratch: filepath.Join(mods.Dir, "scratch"),
+		work: &mods.work, startPool: mods.startPool, declare: mods.declare, admit: d.guardImport, codes: map[string]*deployedCode{}, loadErrors: map[string]*loadError{}}
+	mods.deployments = d
+	return os.RemoveAll(d.codeDir()) // a power failure may have corrupted it, and unpacking is fast
 }
 
 // Announce publishes the modules that this node is about to import.

@@ -119,7 +119,7 @@ func nodeName(v *state.View, id string) string {
 	if m := v.Member(id); m != nil && m.Name != "" {
 		return m.Name
 	}
-	return id
+	return state.NameFromID(id)
 }
 
 // qualifiers maps the keys of search terms that must match a whole line to an example value. Any

@@ -193,6 +193,8 @@ func (c checker) nodes(r *CheckResult) {
 		switch d := c.nodeDiagnostics(n); {
 		case n.DiskFull && (n.SilentSince != nil || d.NotReady != "" && c.Mesh.Quorum):
 			r.add("free space on that disk", "%s is online, but not ready, and its disk is full", name)
+		case n.IsWorker():
+			r.add(fmt.Sprintf("if it has ended, run 'coflux nodes lost %s', so that nothing waits for its executions", escape.ShellQuote(name)), "worker %s is out of contact", name)
 		case n.State == "gone" || n.SilentSince != nil:
 			r.add(fmt.Sprintf("start it; if it is permanently lost, run 'coflux nodes remove %s'", escape.ShellQuote(name)), "%s is offline", name)
 		case n.State != "alive" || n.Slots == nil:

@@ -1,0 +1,106 @@
+package modules
+
+import (
+	"context"
+	"maps"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/storage/disk"
+	"github.com/coflux-mesh/coflux/node/text/truncate"
+	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/hashicorp/go-hclog"
+)
+
+// maxReportedError limits each error in a worker's report, which is stored in its session.
+const maxReportedError = 500
+
+// Remote serves deployed and sent code on a worker, which has no copy of the state. Unlike a node, a
+// worker does not wait for its turn to import new code, because its loss cannot cost the quorum.
+type Remote struct {
+	loader *loader
+	work   sync.WaitGroup
+	wake   chan struct{} // capacity 1
+	// needed is guarded by the loader's mutex. It is replaced, never modified.
+	needed map[string]apitype.DeploymentCode
+}
+
+// NewRemote returns a Remote for a pool with its files under dir. The pool must have started before
+// Run is called. onChange is called whenever the result of Declaration may have changed.
+func NewRemote(lifetime context.Context, pool *pyexec.Pool, blobs Blobs, dir string, log hclog.Logger, onChange func()) *Remote {
+	r := &Remote{wake: make(chan struct{}, 1)}
+	r.loader = &loader{Pool: pool, Blobs: blobs, Disk: disk.New("", dir, 0), Log: log, Lifetime: lifetime, scratch: filepath.Join(dir, "scratch"),
+		work: &r.work, declare: onChange, codes: map[string]*deployedCode{}, loadErrors: map[string]*loadError{},
+		startPool: func(context.Context) error { return nil },
+		admit:     func(string) (func(bool), error) { return func(bool) { r.signal() }, nil }} // its variables may have changed meanwhile
+	return r
+}
+
+func (r *Remote) signal() {
+	select {
+	case r.wake <- struct{}{}:
+	default:
+	}
+}
+
+// SetNeeded sets the code to serve, by ID. It must also be called when variables or secrets change.
+func (r *Remote) SetNeeded(needed map[string]apitype.DeploymentCode) {
+	r.loader.mu.Lock()
+	r.needed = needed
+	r.loader.mu.Unlock()
+	r.loader.endBackoff()
+	r.signal()
+}
+
+// Run keeps the needed code imported until the lifetime ends.
+func (r *Remote) Run() {
+	defer r.work.Wait()
+	for l, ctx := r.loader, r.loader.Lifetime; ctx.Err() == nil; {
+		needed := l.unloadUnused(func() map[string]apitype.DeploymentCode { return r.needed })
+		delay := l.fetch(ctx, needed, nil)
+		for name := range needed {
+			if c := l.loaded(name); c != nil && l.reimport(ctx, name, c) {
+				l.setEnvError(name, c, l.importError(name, l.discoveryOf(c)))
+			}
+		}
+		select {
+		case <-r.wake:
+		case <-time.After(delay):
+		case <-ctx.Done():
+		}
+	}
+}
+
+// Load imports code, if it is not loaded, and keeps it until release is called.
+func (r *Remote) Load(ctx context.Context, code apitype.DeploymentCode) (release func(), err error) {
+	_, release, err = r.loader.acquire(ctx, code)
+	return release, err
+}
+
+// IsImporting reports whether needed code is neither served nor known to fail.
+func (r *Remote) IsImporting() bool {
+	l := r.loader
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.ContainsFunc(slices.Collect(maps.Keys(r.needed)), func(name string) bool {
+		return l.loadErrors[name] == nil && (l.codes[name] == nil || !l.codes[name].isReady())
+	})
+}
+
+// Declaration returns the targets of the imported code and the offer to run sent code, and a report
+// of what the worker cannot run.
+func (r *Remote) Declaration() ([]state.DeclaredTarget, *state.CodeReport) {
+	l, python := r.loader, r.loader.Pool.Interpreter()
+	targets := append(l.targets(), state.SentCodeOffer(minorRelease(python.Release())))
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	report := &state.CodeReport{Python: python.Release(), Platform: python.Platform, Errors: l.errorsLocked()}
+	for name, reason := range report.Errors {
+		report.Errors[name] = truncate.Bytes(reason, maxReportedError, "...")
+	}
+	return targets, report
+}
