@@ -19,8 +19,8 @@ const (
 	debounceDelay = 100 * time.Millisecond
 	// maxDebounceDelay is the longest that continuous writes can postpone the import.
 	maxDebounceDelay = 500 * time.Millisecond
-	// scanInterval is the polling interval for directories whose changes the kernel does not
-	// report. Symbolic links are checked at the same interval, because a directory watch does not
+	// scanInterval is the polling interval for changes that the kernel does not report, as on a mount
+	// from the host of a virtual machine. Symbolic links are checked at the same interval, because a directory watch does not
 	// report that a link to the directory has been retargeted.
 	scanInterval = time.Second
 )
@@ -28,8 +28,8 @@ const (
 // Watch runs a discovery, and another whenever a source file changes, until ctx is done. It calls
 // onDiscovery with the current discovery each time some modules have been imported. From then on,
 // new executions use the new code, while running ones finish on the code they started with. If the
-// new code is broken, the last good code is still served. Directories that cannot be watched are
-// scanned once a second, which is logged once.
+// new code is broken, the last good code is still served. Notifications only make it faster: all
+// directories are also scanned once a second.
 func (p *Pool) Watch(ctx context.Context, onDiscovery func(Discovery)) {
 	s := &sources{log: p.log, watched: map[string]bool{}, scanned: map[string]string{}, links: map[string]string{}}
 	if w, err := p.newWatcher(); err != nil {
@@ -72,11 +72,13 @@ func (p *Pool) Watch(ctx context.Context, onDiscovery func(Discovery)) {
 			p.warnIfProjectsChanged(&projectsStamp)
 		case <-debounce.C:
 			firstChangeAt = time.Time{}
+			s.scan() // so that the next scan does not report the same change
 			disc.start()
 		case done := <-p.refreshes:
 			refreshWaiters = append(refreshWaiters, done)
 			firstChangeAt = time.Time{}
 			debounce.Stop() // pending changes are imported now
+			s.scan()
 			disc.start()
 		case <-disc.restartDue():
 			disc.stop() // a hanging import may have been fixed
@@ -149,7 +151,7 @@ func (s *sources) add(dir string, required bool) {
 	}
 	if st, err := os.Stat(dir); err != nil || !st.IsDir() {
 		if required {
-			s.fallBackToPolling(dir, "")
+			s.poll(dir)
 		}
 		return
 	}
@@ -159,24 +161,17 @@ func (s *sources) add(dir string, required bool) {
 			reason = err.Error()
 		} else {
 			s.watched[dir] = true
-			delete(s.scanned, dir)
 		}
 	}
-	if kind := NetworkFSType(dir); reason == "" && kind != "" {
-		reason = kind + " does not report changes made by other machines"
-	}
-	if reason != "" {
-		s.fallBackToPolling(dir, fmt.Sprintf("%s: %s", dir, reason))
+	if s.poll(dir); reason != "" && !s.warned {
+		s.warned = true
+		s.log.Warn("polling source files once a second: change notifications are unavailable", "reason", dir+": "+reason)
 	}
 }
 
-func (s *sources) fallBackToPolling(dir, reason string) {
+func (s *sources) poll(dir string) {
 	if _, known := s.scanned[dir]; !known {
 		s.scanned[dir] = dirFingerprint(dir)
-	}
-	if reason != "" && !s.warned {
-		s.warned = true
-		s.log.Warn("polling source files once a second: change notifications are unavailable", "reason", reason)
 	}
 }
 
@@ -196,7 +191,8 @@ func (s *sources) scan() bool {
 			s.scanned[dir] = current
 			entries, _ := os.ReadDir(dir)
 			for _, e := range entries {
-				if e.IsDir() && e.Name() != "__pycache__" && !strings.HasPrefix(e.Name(), ".") {
+				isNew := !strings.Contains("\n"+prev, "\n"+e.Name()+" ")
+				if isNew && e.IsDir() && e.Name() != "__pycache__" && !strings.HasPrefix(e.Name(), ".") {
 					s.add(filepath.Join(dir, e.Name()), false)
 				}
 			}
@@ -214,7 +210,7 @@ func dirFingerprint(dir string) string {
 	}
 	var b strings.Builder
 	for _, e := range entries {
-		if e.Name() == "__pycache__" || !strings.HasSuffix(e.Name(), ".py") && !e.IsDir() && e.Type()&os.ModeSymlink == 0 {
+		if e.Name() == "__pycache__" || strings.HasPrefix(e.Name(), ".") && !e.IsDir() || !strings.HasSuffix(e.Name(), ".py") && !e.IsDir() && e.Type()&os.ModeSymlink == 0 {
 			continue
 		}
 		var st unix.Stat_t

@@ -198,3 +198,19 @@ def versions(file):
 		t.Errorf("an execution of release 41: %s", h.summary())
 	}
 }
+
+// A write through a hard link in another directory is not reported, like one on the host of a mount.
+func TestWatchDoesNotDependOnNotifications(t *testing.T) {
+	t.Parallel()
+	r := newReloadingEngineWithWatcher(t, fsnotify.NewWatcher, []string{"m"}, map[string]string{"m.py": constantModule("0")})
+	link := filepath.Join(t.TempDir(), "m.py")
+	if err := os.Link(filepath.Join(r.dir, "m.py"), link); err != nil {
+		t.Fatal(err)
+	}
+	for _, n := range []string{"1", "22"} {
+		if err := os.WriteFile(link, []byte(constantModule(n)), 0o644); err != nil {
+			t.Fatal(err)
+		}
+		r.waitUntilServed("m", "answer", n)
+	}
+}

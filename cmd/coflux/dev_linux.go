@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -42,7 +43,7 @@ type devOptions struct {
 	moduleOptions
 	nodes, concurrency, basePort int
 	repos                        []string
-	module                       string
+	module, listen               string
 	keep, reload, empty          bool
 }
 
@@ -54,6 +55,7 @@ func (o *devOptions) AddFlags(f *pflag.FlagSet) {
 	o.moduleOptions.AddFlags(f)
 	f.IntVar(&o.concurrency, "concurrency", 0, "run at most `N` concurrent executions on each node; defaults to the node's default")
 	f.IntVar(&o.basePort, "base-port", 0, "use ports starting at `PORT`, three for each node; defaults to free ports")
+	f.StringVar(&o.listen, "listen", "", "also accept clients at this `ADDRESS:PORT`, without a token: anyone who reaches it can run any command. It is meant for a container whose port is published on loopback")
 	f.BoolVar(&o.reload, "reload", true, "reload code as soon as it changes; --reload=false disables this")
 	f.BoolVar(&o.keep, "keep", false, "keep the temporary directory with state and logs")
 }
@@ -67,9 +69,20 @@ func (o *devOptions) run(ctx context.Context, a *app, args []string) error {
 	if a.json() {
 		out = a.stderr
 	}
+	var ln net.Listener
+	if o.listen != "" { // before the nodes choose their ports
+		if ln, err = net.Listen("tcp", o.listen); err != nil {
+			return fmt.Errorf("--listen %s: %v: specify a free port, as in 0.0.0.0:8777", o.listen, err)
+		}
+		defer ln.Close()
+	}
 	mesh, err := o.start(a, o.module == "")
 	if err != nil {
 		return err
+	}
+	if ln != nil {
+		fmt.Fprintf(out, "Accepting clients without a token at %s\n", o.listen)
+		go forward(ln, mesh.Nodes[0].HTTP)
 	}
 	err = o.runMesh(ctx, a, out, mesh, target, arguments)
 	if o.keep {
