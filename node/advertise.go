@@ -2,11 +2,16 @@ package node
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"net"
 	"os"
 	"path/filepath"
 	"slices"
+	"time"
+
+	"github.com/coflux-mesh/coflux/node/internal/clock"
+	"github.com/hashicorp/go-hclog"
 )
 
 // localAddr is an IP address of this machine.
@@ -32,6 +37,36 @@ func (c Config) advertiseAddress() (string, error) {
 		return ip.String(), nil
 	}
 	return "", errors.New("this machine has no address that other machines can reach, so --bind " + c.BindAddress() + " is not enough: specify the address with --advertise, or restart the node when the network is up")
+}
+
+// nameTimeout is how long a starting node waits for DNS. A container may start before its name exists.
+const nameTimeout = time.Minute
+
+// AwaitNames waits until the names that the node needs in order to start can be resolved, at most for
+// nameTimeout. Starting the node then reports the error.
+func AwaitNames(ctx context.Context, c Config, log hclog.Logger) {
+	awaitNames(ctx, log, func() error {
+		_, err := c.resolveBindAddress()
+		if err == nil && c.Advertise != "" {
+			_, err = net.DefaultResolver.LookupHost(ctx, c.Advertise)
+		}
+		return err
+	})
+}
+
+func awaitNames(ctx context.Context, log hclog.Logger, resolve func() error) {
+	for start, warned := time.Now(), false; time.Since(start) < nameTimeout; warned = true {
+		err := resolve()
+		if _, isName := errors.AsType[*net.DNSError](err); !isName {
+			return
+		}
+		if !warned {
+			log.Warn("cannot resolve a name in --advertise or --join yet; retrying", "for", nameTimeout, "error", err)
+		}
+		if !clock.Sleep(ctx, time.Second) {
+			return
+		}
+	}
 }
 
 // localAddrs returns this machine's global unicast addresses on interfaces that are up.

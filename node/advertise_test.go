@@ -2,8 +2,13 @@ package node
 
 import (
 	"errors"
+	"fmt"
 	"net"
 	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
 )
 
 func TestPreferredIP(t *testing.T) {
@@ -61,5 +66,30 @@ func TestSourceIPForPeers(t *testing.T) {
 		if ip.String() != tt.want || (err != nil) != tt.wantErr {
 			t.Errorf("%s: %s, %v; want %s", name, ip, err, tt.want)
 		}
+	}
+}
+
+func TestAwaitNames(t *testing.T) {
+	t.Parallel()
+	late, noRoute := fmt.Errorf("dial: %w", &net.DNSError{IsNotFound: true}), errors.New("network is unreachable")
+	for name, c := range map[string]struct {
+		errs []error // the last one repeats
+		want time.Duration
+	}{
+		"resolved":    {[]error{nil}, 0},
+		"late":        {[]error{late, late, nil}, 2 * time.Second},
+		"never":       {[]error{late}, nameTimeout},
+		"other error": {[]error{noRoute}, 0},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			start, calls := time.Now(), 0
+			awaitNames(t.Context(), hclog.NewNullLogger(), func() error {
+				calls++
+				return c.errs[min(calls, len(c.errs))-1]
+			})
+			if got := time.Since(start); got != c.want {
+				t.Errorf("%s: waited %v, want %v", name, got, c.want)
+			}
+		})
 	}
 }

@@ -72,6 +72,7 @@ func newAPI(n *Node) *api.Server {
 		Profile:          n.cfg.Profile,
 		SuperTokenHash:   n.cfg.SuperTokenHash,
 		AllowedHosts:     append([]string{n.cfg.Name, n.cfg.Bind, n.cfg.Advertise}, n.cfg.AllowHosts...),
+		IsStopping:       n.stopping.Load,
 		NeedsToken:       n.cfg.secured() || n.cfg.testClock != nil,
 		PauseSchedules:   n.cfg.PauseSchedules,
 		IsSignedToken:    n.keys.IsAdminToken,

@@ -14,6 +14,10 @@ func (s *Server) healthz(w http.ResponseWriter, _ *http.Request) (*apitype.Healt
 }
 
 func (s *Server) readyz(w http.ResponseWriter, r *http.Request) error {
+	if s.IsStopping != nil && s.IsStopping() {
+		writeJSON(w, http.StatusServiceUnavailable, apitype.Readiness{Reason: new("this node is stopping")})
+		return nil
+	}
 	if ready, reason := s.Nodes.Ready(r.Context()); !ready {
 		writeJSON(w, http.StatusServiceUnavailable, apitype.Readiness{Reason: &reason})
 		return nil

@@ -137,8 +137,11 @@ func (s *Server) admit(r *http.Request, origins *http.CrossOriginProtection, tru
 
 // hostAllowed defends against DNS rebinding by rejecting host names that an attacker could point at
 // this node. A client that sends a token in the header is not a cross-origin page, so it may use
-// any name.
+// any name. So may probes, and clients that fetch the CA certificate before they send their token.
 func (s *Server) hostAllowed(r *http.Request) bool {
+	if path := r.URL.Path; path == "/healthz" || path == "/readyz" || path == "/ca.pem" {
+		return true
+	}
 	if s.NeedsToken && strings.HasPrefix(r.Header.Get("Authorization"), "Bearer ") {
 		return true
 	}

@@ -26,7 +26,12 @@ func TestHosts(t *testing.T) {
 		{"node1.evil.test:7777", false}, {"0.0.0.0", false}, {"[::]:7777", false}, {"[::2]:7777", false}, {"::ffff:127.0.0.1", true},
 	}
 	for _, tt := range tests {
-		for _, path := range []string{"/healthz", "/topics/workspaces", "/"} {
+		for _, path := range []string{"/healthz", "/readyz"} {
+			if w := doRequest(s, "GET", path, "", "Host", tt.host); w.Code == 421 {
+				t.Errorf("host %q, path %s: a probe is refused", tt.host, path)
+			}
+		}
+		for _, path := range []string{"/topics/workspaces", "/"} {
 			w := doRequest(s, "GET", path, "", "Host", tt.host)
 			if (w.Code != 421) != tt.ok {
 				t.Errorf("host %q, path %s: %d", tt.host, path, w.Code)

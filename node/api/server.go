@@ -83,6 +83,8 @@ type Config struct {
 	// AllowedOrigins lists patterns (see ValidOrigin) of the origins whose pages have read and
 	// write access, in addition to the node's own web UI.
 	AllowedOrigins []string
+	// IsStopping reports whether the node is draining before it stops. May be nil.
+	IsStopping func() bool
 	// NeedsToken makes the server refuse requests without a token, except on a few public routes.
 	NeedsToken bool
 	// PauseSchedules makes the new schedules and triggers of a deployment start paused.

@@ -9,6 +9,7 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"slices"
 	"syscall"
 	"time"
 
@@ -59,7 +60,7 @@ For unattended installations, 'coflux-node init --help' explains how to create t
 advance. If all admin tokens are lost, 'coflux-node admin-token' creates a new one. Before an
 upgrade, run 'coflux-node check-upgrade' with the new version to see what will happen. If a majority
 of the voting nodes is permanently lost, 'coflux-node recover --help' explains how to recover from
-one of the remaining nodes.
+one of the remaining nodes. 'coflux-node probe' is a health check for containers.
 
 Every flag can also be set with an environment variable (--data-dir is COFLUX_NODE_DATA_DIR; lists
 are comma-separated) or in the file specified by --config. Flags take precedence over environment
@@ -84,13 +85,17 @@ A service manager should not restart the node after 30, 31 or 64: these need ope
 // commands maps subcommand names to their entry points.
 var commands = map[string]func(program string, args []string, env func(string) (string, bool), stdout, stderr io.Writer) int{
 	"recover": recoverMain, "admin-token": adminTokenMain, "init": initMain, "check-upgrade": checkUpgradeMain,
-	"pytest-node": testNodeMain,
+	"probe": probeMain, "pytest-node": testNodeMain,
 }
 
 // Main runs a node until it is stopped and returns the exit status. program is the name by which it
 // was invoked, for use in messages; args are the flags.
 func Main(program string, args []string, environment func(string) (string, bool), stdout, stderr io.Writer) int {
+	links := serviceLinks(os.Environ())
 	env := func(name string) (string, bool) {
+		if slices.Contains(links, name) {
+			return "", false
+		}
 		value, set := environment(name)
 		return decode.Value(value), set
 	}
@@ -99,6 +104,9 @@ func Main(program string, args []string, environment func(string) (string, bool)
 	stdout = out
 	if len(args) > 0 && commands[args[0]] != nil {
 		return commandStatus(commands[args[0]](program+" "+args[0], args[1:], env, stdout, stderr), out)
+	}
+	if os.Getpid() == 1 {
+		return runAsInit(stderr)
 	}
 	s := newSettings()
 	err := s.parse(args, env)
@@ -140,7 +148,7 @@ func Main(program string, args []string, environment func(string) (string, bool)
 	logger := hclog.New(&hclog.LoggerOptions{
 		Name: "coflux", Level: hclog.LevelFromString(s.cfg.LogLevel), Output: io.MultiWriter(s.cfg.RecentLog, stderr), JSONFormat: s.cfg.LogJSON,
 	})
-	for _, name := range s.unknownEnvVars(os.Environ()) {
+	for _, name := range slices.DeleteFunc(s.unknownEnvVars(os.Environ()), func(name string) bool { return slices.Contains(links, name) }) {
 		logger.Warn("ignoring an environment variable that matches no setting: --help lists the settings", "variable", name)
 	}
 	if excess != "" {
@@ -153,13 +161,7 @@ func Main(program string, args []string, environment func(string) (string, bool)
 	if err != nil {
 		fmt.Fprintln(stderr, err)
 	}
-	status := exitStatus(err)
-	if status == exitRemoved && os.Getpid() == 1 {
-		// This is a container, and its runtime would restart the node regardless of the exit
-		// status.
-		awaitStop(func() { fmt.Fprintln(stderr, "This container will stay idle until it is stopped.") })
-	}
-	return status
+	return exitStatus(err)
 }
 
 // commandStatus turns the success of a command into a failure if its output was lost. It does not
@@ -185,16 +187,6 @@ func exitStatus(err error) int {
 		return exitRemoved
 	}
 	return exitFailed
-}
-
-// awaitStop blocks until the process receives SIGINT or SIGTERM. It calls ready once the signal
-// handler is installed.
-func awaitStop(ready func()) {
-	signals := make(chan os.Signal, 1)
-	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
-	defer signal.Stop(signals)
-	ready()
-	<-signals
 }
 
 // check validates the settings. Its error message is a single line.
@@ -244,12 +236,16 @@ func serve(cfg node.Config, logger hclog.Logger) error {
 	return run(cfg, logger, signals)
 }
 
-// join exchanges the join token, if any, for the mesh secret. A signal interrupts it.
+// join waits for the network, and exchanges the join token, if any, for the mesh secret. A signal
+// interrupts it.
 func join(cfg node.Config, logger hclog.Logger, signals <-chan os.Signal) (stopped bool, err error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	done := make(chan error, 1)
-	go func() { done <- node.Join(ctx, cfg, logger) }()
+	go func() {
+		node.AwaitNames(ctx, cfg, logger)
+		done <- node.Join(ctx, cfg, logger)
+	}()
 	select {
 	case err := <-done:
 		return false, err

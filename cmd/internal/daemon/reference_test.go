@@ -66,6 +66,7 @@ func TestReference(t *testing.T) {
 	out.WriteString("\n## coflux-node recover\n\n" + reference.Prose(fmt.Sprintf(recoverHelp, "  coflux-node recover")) + "\n" + reference.Flags(flaghelp.Visible(o.flags)))
 	out.WriteString("\n## coflux-node init\n\n" + reference.Prose(fmt.Sprintf(initHelp, "  coflux-node init")) + "\n" + reference.Flags(flaghelp.Visible(newInitOptions().flags)))
 	out.WriteString("\n## coflux-node admin-token\n\n" + reference.Prose(fmt.Sprintf(adminTokenHelp, "  coflux-node admin-token")) + "\n" + reference.Flags(flaghelp.Visible(newAdminTokenOptions(noEnv).flags)))
+	out.WriteString("\n## coflux-node probe\n\n" + reference.Prose(fmt.Sprintf(probeHelp, "  coflux-node probe")))
 	out.WriteString("\n## coflux-node check-upgrade\n\n" + strings.TrimRight(reference.Prose(fmt.Sprintf(checkUpgradeHelp, "  coflux-node check-upgrade")), "\n") + "\n")
 	text := strings.ReplaceAll(out.String(), "`"+s.cfg.Name+"`", "the hostname")
 	reference.CheckUpToDate(t, "configuration.md", text, "./cmd/internal/daemon -run TestReference", *update)

@@ -1,6 +1,7 @@
 package keys
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -9,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"syscall"
 
 	"github.com/coflux-mesh/coflux/consensus"
@@ -88,6 +90,17 @@ func WriteKeys(out, dataDir string) (files []string, err error) {
 		}
 	}
 	return files, nil
+}
+
+// SecretAndToken returns a mesh secret and its first token. It creates a secret if given is empty.
+func SecretAndToken(given string) (secret, token string, err error) {
+	secret = strings.TrimSpace(cmp.Or(given, transport.SingleSecret(transport.NewSecret()).Text()))
+	secrets, err := transport.ParseSecrets(secret)
+	if err != nil {
+		return "", "", fmt.Errorf("%s cannot be used: %w", SecretEnvVar, err)
+	}
+	admin, err := FirstToken(secrets.Primary)
+	return secret, admin.Text(), err
 }
 
 // InstallSecret installs the secret in file on a stopped node. All nodes of the mesh must be given
