@@ -124,7 +124,7 @@ def test_an_errback_that_fails_is_not_repeated(mesh, errback):
     result = (shop.fail.s().on_error(errback.s()) | shop.add.s(1)).delay()
     assert mesh.story(result.parent)[0] == "failed"
     fails(result, Exception)
-    assert len(notes("errback", result.parent.id)) <= 2  # Celery itself reports the errback's error
+    assert len(notes("errback", result.parent.id)) <= 3  # as in the worker of Celery 5.4
 
 
 @pytest.mark.parametrize(
