@@ -393,7 +393,9 @@ func (p *Pool) serverEnded(fs *forkServer, reason string) {
 	if fs.state == serverStarting && fs.snapshot != "" {
 		fs.importError = reason
 	}
-	p.warnNoServer(fs, reason)
+	if fs.failures > 1 || !reportsSIGTERM(reason) {
+		p.warnNoServer(fs, reason)
+	}
 	fs.state = serverDown
 	fs.backoff = min(max(serverBackoff, 2*fs.backoff), serverBackoffMax)
 	fs.timer = time.AfterFunc(fs.backoff, func() {

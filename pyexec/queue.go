@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"runtime"
 	"slices"
+	"strings"
 	"syscall"
 	"time"
 
@@ -221,15 +222,23 @@ func (p *Pool) startOne(sup *supervisor.Client, seq uint64, fs *forkServer, serv
 		lost = p.fenceLocked(sup)
 	default:
 		if failed = p.dequeueForFailure(fs); failed == nil {
-			p.pause(hclog.Error, err)
+			p.pause(err)
 		}
 	}
 	p.refill()
 	p.mu.Unlock()
 	endLost(lost)
 	if failed != nil {
-		failed.end(Result{Error: internalError(fmt.Sprintf("failed to spawn executor: %v", err))})
+		spawnErr := internalError(fmt.Sprintf("failed to spawn executor: %v", err))
+		spawnErr.Terminated = reportsSIGTERM(err.Error())
+		failed.end(Result{Error: spawnErr})
 	}
+}
+
+// reportsSIGTERM reports whether a message about the end of a process names SIGTERM as the cause. That
+// is no fault of the process: Slurm sends it to all processes of a job when it stops the job.
+func reportsSIGTERM(message string) bool {
+	return strings.Contains(message, supervisor.ExitStatus{Signal: int(syscall.SIGTERM)}.String())
 }
 
 // handleForkFailure kills a fork server that fails to fork. It is restarted when the supervisor
@@ -262,9 +271,13 @@ func (p *Pool) dequeueForFailure(fs *forkServer) *execution {
 }
 
 // pause suspends warm starts for a while after one has failed. p.mu must be held.
-func (p *Pool) pause(level hclog.Level, err error) {
+func (p *Pool) pause(err error) {
 	if p.paused || p.state != stateRunning {
 		return
+	}
+	level := hclog.Error
+	if reportsSIGTERM(err.Error()) {
+		level = hclog.Debug
 	}
 	p.log.Log(level, "cannot keep warm executors; retrying after a pause", "pause", spawnBackoff, "error", err)
 	p.paused = true
@@ -312,10 +325,8 @@ func (p *Pool) onExit(e *executor, s supervisor.ExitStatus) {
 	p.reusable = slices.DeleteFunc(p.reusable, func(o *executor) bool { return o == e })
 	n := len(e.server.idle)
 	e.server.idle = slices.DeleteFunc(e.server.idle, func(o *executor) bool { return o == e })
-	if len(e.server.idle) < n && s.Signal == int(syscall.SIGTERM) { // Slurm sends it to every process
-		p.pause(hclog.Debug, errors.New("an idle executor was terminated"))
-	} else if len(e.server.idle) < n && !s.Fenced {
-		p.pause(hclog.Error, fmt.Errorf("an idle executor exited (%s)", s))
+	if len(e.server.idle) < n && !s.Fenced {
+		p.pause(fmt.Errorf("an idle executor exited (%s)", s))
 	}
 	p.refill()
 }

@@ -29,7 +29,7 @@ type Error struct {
 	Frames     []Frame `json:"frames"`
 	Retryable  *bool   `json:"retryable,omitempty"`
 	Crashed    bool    `json:"-"` // the process exited before the target returned or raised
-	Terminated bool    `json:"-"` // the crash was caused by SIGTERM
+	Terminated bool    `json:"-"` // the process was ended by SIGTERM
 	Kind       string  `json:"-"` // a state.ErrorKind, or "" if the target has not raised it
 	// RetryAfter is nil unless the target has raised coflux.RetryAfter.
 	RetryAfter *RetryAfter `json:"-"`
