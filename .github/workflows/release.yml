@@ -61,9 +61,11 @@ jobs:
           tar -xzf dist/coflux-*-linux-"$(dpkg --print-architecture)".tar.gz -C compose --strip-components 1
           cp examples/sales.py compose/code/flow.py
           cd compose
-          COFLUX_MESH_SECRET=$(openssl rand -hex 32)
-          export COFLUX_MESH_SECRET
+          docker build -f Containerfile -t coflux-node .
+          docker run --rm coflux-node init --env >.env
           docker compose up --detach --build
+          COFLUX_TOKEN=$(sed -n 's/^COFLUX_TOKEN=//p' .env)
+          export COFLUX_TOKEN COFLUX_HOST=https://localhost:7777
           for _ in $(seq 60); do ./coflux submit flow/report 4 --result && exit; sleep 2; done
           docker compose logs
           exit 1
@@ -112,6 +114,31 @@ jobs:
           prerelease=false
           [[ $GITHUB_REF_NAME != *-* ]] || prerelease=true
           gh release create "$GITHUB_REF_NAME" dist/* --verify-tag --prerelease="$prerelease" --notes-file "$RUNNER_TEMP/notes.md"
+
+  image:
+    needs: github
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    permissions:
+      packages: write
+    steps:
+      - uses: actions/download-artifact@v8
+        with: {name: dist, path: dist}
+      - uses: docker/setup-qemu-action@v3
+      - name: Build an image for each architecture, and publish them under the version
+        env:
+          TOKEN: ${{ github.token }}
+        run: |
+          image=ghcr.io/${GITHUB_REPOSITORY_OWNER,,}/coflux-node:${GITHUB_REF_NAME#v}
+          docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$TOKEN"
+          for arch in amd64 arm64; do
+            mkdir "$arch"
+            tar -xzf dist/coflux-*-linux-"$arch".tar.gz -C "$arch" --strip-components 1
+            docker build --platform "linux/$arch" --label "org.opencontainers.image.source=$GITHUB_SERVER_URL/$GITHUB_REPOSITORY" \
+              -f "$arch/Containerfile" -t "$image-$arch" "$arch"
+            docker push "$image-$arch"
+          done
+          docker buildx imagetools create -t "$image" "$image-amd64" "$image-arm64"
 
   pypi:
     if: vars.PUBLISH_TO_PYPI == 'true'

@@ -1,0 +1,38 @@
+# Three workers that exit when the work is done. For permanent ones, use the same pod template in a
+# Deployment, without restartPolicy and --idle-timeout.
+apiVersion: batch/v1
+kind: Job
+metadata: {name: workers}
+spec:
+  completions: 3
+  parallelism: 3
+  ttlSecondsAfterFinished: 600
+  template:
+    spec:
+      restartPolicy: Never
+      terminationGracePeriodSeconds: 30 # longer than --drain-timeout
+      automountServiceAccountToken: false
+      enableServiceLinks: false
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 999
+        seccompProfile: {type: RuntimeDefault}
+      containers:
+        - name: worker
+          image: coflux-node
+          command: [coflux, worker, --deployed, --name=$(POD)]
+          args: [--drain-timeout=20s, --connect-timeout=5m, --idle-timeout=5m]
+          env:
+            - {name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+            - {name: HOME, value: /tmp}
+            - {name: COFLUX_HOST, value: "node-0.mesh,node-1.mesh,node-2.mesh"}
+            - {name: COFLUX_TOKEN, valueFrom: {secretKeyRef: {name: worker, key: COFLUX_TOKEN}}}
+          resources:
+            requests: {cpu: 250m, memory: 1Gi}
+            limits: {cpu: "2", memory: 2Gi}
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+          volumeMounts: [{name: tmp, mountPath: /tmp}]
+      volumes: [{name: tmp, emptyDir: {}}]
