@@ -63,11 +63,23 @@ python_env() {
   echo "$env"
 }
 
+# conda_env NAME PACKAGE... installs programs from conda-forge into the cache, and prints their directory.
+conda_env() {
+  local env=$cache/$1
+  (
+    flock 9
+    [ "$(cat "$env/stamp" 2>/dev/null)" != "${*:2}" ] || exit 0
+    rm -rf "$env"
+    micromamba create -q -y -p "$env" --override-channels -c conda-forge "${@:2}" && echo "${*:2}" >"$env/stamp"
+  ) 9>"$env.lock" >&2 || return
+  echo "$env/bin"
+}
+
 # libraries_env prints the path of the environment with the linters, and with the libraries and
 # clients that the Python package and the examples work with.
 libraries_env() {
   python_env libraries 'ruff==0.17.*' mypy pytest pytest-xdist uv attrs chardet cloudpickle dask django django-tasks \
-    ipykernel ipywidgets joblib matplotlib msgspec nbclient openpyxl optuna pandas polars 'psycopg[binary]' pyarrow pydantic \
+    flask ipykernel ipywidgets joblib matplotlib msgspec nbclient openpyxl optuna pandas polars 'psycopg[binary]' pyarrow pydantic \
     python-dotenv scikit-learn sqlalchemy tqdm
 }
 

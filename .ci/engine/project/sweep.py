@@ -1,0 +1,39 @@
+"""Workflows for the tests of the engines."""
+
+import os
+import socket
+import time
+
+import humanize
+
+import coflux
+
+
+@coflux.task(requires={"pool": True}, retries=3)
+def ordinal(n: int) -> list[str]:
+    worker = os.environ.get("SLURM_JOB_ID") or socket.gethostname()
+    # One item on each worker outlasts a drain.
+    try:
+        open(f"/dev/shm/started-{worker}", "x").close()
+        time.sleep(60)
+    except FileExistsError:
+        time.sleep(1)
+    return [humanize.ordinal(n), worker]
+
+
+@coflux.workflow(durable=True)
+def sweep(count: int) -> str:
+    results = ordinal.map(range(count))
+    correct = sum(text == humanize.ordinal(n) for n, (text, _) in enumerate(results))
+    return f"{correct} correct, on {len({worker for _, worker in results})} workers"
+
+
+@coflux.task()
+def double(n: int) -> int:
+    time.sleep(1)
+    return 2 * n
+
+
+@coflux.workflow(durable=True)
+def quadruple(n: int) -> int:
+    return double(double(n))
