@@ -16,6 +16,8 @@
 // new executions that use old code. "runs rerun --same-version" is the exception, and therefore
 // writes the row.
 //
+// A worker uses the same loader, with the list of needed code from a node (remote.go).
+//
 // Code is imported again when its environment variables or secrets change (env.go).
 //
 // A session declares its targets with the name of their code, and an execution's queue has that
