@@ -221,7 +221,9 @@ func dirFingerprint(dir string) string {
 			fmt.Fprintf(&b, "%s %d\n", e.Name(), st.Ino)
 			continue
 		}
-		fmt.Fprintf(&b, "%s %d %d %d\n", e.Name(), st.Ino, st.Size, st.Mtim.Nano())
+		if strings.HasSuffix(e.Name(), ".py") { // not a link to a log file
+			fmt.Fprintf(&b, "%s %d %d %d\n", e.Name(), st.Ino, st.Size, st.Mtim.Nano())
+		}
 	}
 	return b.String()
 }

@@ -214,3 +214,15 @@ func TestWatchDoesNotDependOnNotifications(t *testing.T) {
 		r.waitUntilServed("m", "answer", n)
 	}
 }
+
+func TestFingerprintIgnoresOtherFiles(t *testing.T) {
+	t.Parallel()
+	dir, log := t.TempDir(), filepath.Join(t.TempDir(), "app.log")
+	before := dirFingerprint(dir)
+	if err := errors.Join(os.WriteFile(log, nil, 0o644), os.Symlink(log, filepath.Join(dir, "latest")), os.WriteFile(filepath.Join(dir, ".#m.py"), nil, 0o644)); err != nil {
+		t.Fatal(err)
+	}
+	if after := dirFingerprint(dir); after != before {
+		t.Errorf("the fingerprint has changed to %q", after)
+	}
+}

@@ -86,7 +86,8 @@ func drainingSessionFor(v *state.View, e *state.Execution) *state.Session {
 // onlyEligible reports whether s can run e and no open session can.
 func onlyEligible(v *state.View, s *state.Session, e *state.Execution) bool {
 	class := e.Class()
-	return s.Serves(class) && fits(s, state.ParseRequires(e.Requires)) && len(missingResources(s, class)) == 0 && NoSessionReason(v, class) != ""
+	return s.Serves(class) && fits(s, state.ParseRequires(e.Requires)) && len(missingResources(s, class)) == 0 &&
+		(NoSessionReason(v, class) != "" || len(newDeadlines(v, v.Time()).obstacles(e)) > 0)
 }
 
 // callerOf returns the latest attempt of the execution that called e, or nil if e was started

@@ -154,7 +154,9 @@ func (p *placer) createMissingGates(first state.Class) {
 // executions, so for these sessions the queue is searched past its head.
 func (p *placer) add(c state.Class, eligible []*candidate) {
 	class := &openClass{eligible: eligible}
-	if slices.ContainsFunc(eligible, (*candidate).isDraining) {
+	// With deadlines, draining sessions are listed beside open ones, which take the calls of any run.
+	takesAny := p.deadlines.any(c.Workspace) && slices.ContainsFunc(eligible, func(a *candidate) bool { return !a.isDraining() && a.hasRoom() })
+	if !takesAny && slices.ContainsFunc(eligible, (*candidate).isDraining) {
 		awaited := p.awaitedRuns(eligible)
 		if awaited == nil {
 			return

@@ -293,6 +293,6 @@ func eligibleSessions(v *state.View, e *state.Execution) []*state.Session {
 	if draining := drainingSessionFor(v, e); draining != nil {
 		return []*state.Session{draining}
 	}
-	d := deadlines{view: v, now: v.Time()}
+	d := newDeadlines(v, v.Time())
 	return slices.DeleteFunc(capableSessions(v, e), func(s *state.Session) bool { return d.obstacle(s, e) != "" })
 }

@@ -183,7 +183,7 @@ type placer struct {
 	remeasure bool
 	// nonVoterDeadline is the earliest time at which a wait for a non-voter ends, or 0.
 	nonVoterDeadline int64
-	deadlines        deadlines
+	deadlines        *deadlines
 }
 
 // move is the placement decision for a queued execution: it is assigned to an agent or waits behind
@@ -207,7 +207,7 @@ type move struct {
 const maxGatedPerBatch = 200
 
 func newPlacer(v *state.View, soft Soft, now int64) *placer {
-	p := &placer{view: v, soft: soft, candidates: map[string][]*candidate{}, now: now, deadlines: deadlines{view: v, now: now}}
+	p := &placer{view: v, soft: soft, candidates: map[string][]*candidate{}, now: now, deadlines: newDeadlines(v, now)}
 	sentNeeds := map[string]state.Amounts{}
 	for _, id := range slices.Sorted(maps.Keys(soft.Sessions)) {
 		if s := v.Session(id); s != nil && s.State != state.SessionLost {
@@ -311,7 +311,7 @@ func (p *placer) eligibleAgents(c state.Class) (eligible []*candidate, after str
 			eligible = append(eligible, a)
 		}
 	}
-	if slices.ContainsFunc(eligible, (*candidate).isDraining) && NoSessionReason(p.view, c) == "" {
+	if slices.ContainsFunc(eligible, (*candidate).isDraining) && NoSessionReason(p.view, c) == "" && !p.deadlines.any(c.Workspace) {
 		eligible = slices.DeleteFunc(eligible, (*candidate).isDraining)
 	}
 	return eligible, c.Next()

@@ -20,8 +20,7 @@ type Explainer struct {
 	contended      map[contentionKey]string     // resource contention, for executions that have no reason in classes
 	queues         map[string]*rankedQueue      // by workspace
 	orders         map[state.ExecutionID]string // by the head of a lane
-	deadlines      deadlines
-	limited        map[string]bool // caches hasDeadlines
+	deadlines      *deadlines
 }
 
 // contentionKey identifies the executions that wait for the same resources.
@@ -33,7 +32,7 @@ type contentionKey struct {
 // NewExplainer returns an Explainer for the state v.
 func NewExplainer(v *state.View) *Explainer {
 	return &Explainer{view: v, classes: map[state.Class]string{}, startEstimates: map[limitKey]string{}, contended: map[contentionKey]string{},
-		queues: map[string]*rankedQueue{}, orders: map[state.ExecutionID]string{}, deadlines: deadlines{view: v, now: v.Time()}, limited: map[string]bool{}}
+		queues: map[string]*rankedQueue{}, orders: map[state.ExecutionID]string{}, deadlines: newDeadlines(v, v.Time())}
 }
 
 // Queued returns the reason why a queued execution cannot start, even with free slots, or "" if it
@@ -56,7 +55,7 @@ func (ex *Explainer) queuedReason(e *state.Execution) (reason, name string) {
 	if reason := ex.cachedClassReason(e.Class()); reason != "" && !ex.runsDuringDrain(e) {
 		return reason, ""
 	}
-	if reason := ex.timeLimitReason(e); reason != "" {
+	if reason := ex.timeLimitReason(e); reason != "" && !ex.runsDuringDrain(e) {
 		return reason, ""
 	}
 	if ex.limits == nil {

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
@@ -13,9 +12,30 @@ import (
 
 // deadlines applies the deadlines of sessions to one view.
 type deadlines struct {
-	view      *state.View
-	now       int64
-	unlimited map[state.Class]bool // caches hasUnlimitedSession
+	view *state.View
+	now  int64
+	// The other fields are caches. Placement asks about one execution for each worker in turn.
+	limited           map[string]bool      // for any
+	unlimited         map[state.Class]bool // for hasUnlimitedSession
+	execution, caller *state.Execution
+	step              *state.Step
+}
+
+func newDeadlines(v *state.View, now int64) *deadlines { return &deadlines{view: v, now: now} }
+
+// any reports whether any session of a workspace has a deadline.
+func (d *deadlines) any(workspace string) bool {
+	found, cached := d.limited[workspace]
+	if !cached {
+		for s := range d.view.SessionsByWorkspace(workspace) {
+			found = found || s.Deadline != 0
+		}
+		if d.limited == nil {
+			d.limited = map[string]bool{}
+		}
+		d.limited[workspace] = found
+	}
+	return found
 }
 
 // obstacle returns why a session's deadline keeps it from starting e, or "".
@@ -23,31 +43,48 @@ func (d *deadlines) obstacle(s *state.Session, e *state.Execution) string {
 	if s.Deadline == 0 {
 		return ""
 	}
-	step, now := d.view.Step(e.ID().StepID()), d.now
-	switch {
-	case now >= s.Deadline:
+	if d.execution != e {
+		d.execution, d.step, d.caller = e, d.view.Step(e.ID().StepID()), callerOf(d.view, e)
+	}
+	switch left := s.Deadline - d.now; {
+	case left <= 0:
 		return "has reached its time limit"
-	case step.Timeout > s.Deadline-now:
-		return "has less time left than the timeout of " + (time.Duration(step.Timeout) * time.Millisecond).String()
-	case step.Timeout > 0 || d.isBoundTo(s, e):
+	case d.step.Timeout > left:
+		return "has less time left than the timeout"
+	case d.step.Timeout > 0 || d.isBoundTo(s):
 		return ""
-	case now-s.OpenedAt > s.Deadline-now:
+	case d.now-s.OpenedAt > left:
 		return "starts only steps with a timeout in the second half of its time limit"
-	case e.Type == state.TypeWorkflow && !step.Durable && step.Retries == nil && d.hasUnlimitedSession(e):
+	case e.Type == state.TypeWorkflow && !d.step.Durable && d.step.Retries == nil && d.hasUnlimitedSession(e):
 		return "leaves a workflow to the nodes unless it has a timeout, retries or durable=True"
 	}
 	return ""
 }
 
-// isBoundTo reports whether the caller of e runs on s and cannot wait for e anywhere else. Holding e
-// back would then only keep the caller waiting until it is interrupted.
-func (d *deadlines) isBoundTo(s *state.Session, e *state.Execution) bool {
-	caller := callerOf(d.view, e)
-	if caller == nil || caller.Session != s.ID || caller.Result != nil {
+// isBoundTo reports whether the caller runs on s and cannot wait for the execution anywhere else.
+// Holding the execution back would then only keep the caller waiting until it is interrupted.
+func (d *deadlines) isBoundTo(s *state.Session) bool {
+	if d.caller == nil || d.caller.Session != s.ID || d.caller.Result != nil {
 		return false
 	}
-	node, _ := splitCallerNode(e.Requires)
-	return node != "" || !d.view.Step(caller.ID().StepID()).Durable && !d.hasUnlimitedSession(e)
+	node, _ := splitCallerNode(d.execution.Requires)
+	return node != "" || !d.view.Step(d.caller.ID().StepID()).Durable && !d.hasUnlimitedSession(d.execution)
+}
+
+// obstacles describes the obstacle of each session that could otherwise run e. It returns nil if any of
+// them has none.
+func (d *deadlines) obstacles(e *state.Execution) (all []string) {
+	if !d.any(e.Workspace) {
+		return nil
+	}
+	for _, s := range capableSessions(d.view, e) {
+		obstacle := d.obstacle(s, e)
+		if obstacle == "" {
+			return nil
+		}
+		all = append(all, "worker "+s.NodeName+" "+obstacle)
+	}
+	return all
 }
 
 // capableSessions returns the open sessions that could run e, regardless of their deadlines.
@@ -83,33 +120,11 @@ func (p *placer) lacksTime(candidates []*candidate, e *state.Execution) bool {
 
 // timeLimitReason returns a message if only their deadlines keep all sessions from running e, or "".
 func (ex *Explainer) timeLimitReason(e *state.Execution) string {
-	if !ex.hasDeadlines(e.Workspace) {
-		return ""
-	}
-	var obstacles []string
-	for _, s := range capableSessions(ex.view, e) {
-		obstacle := ex.deadlines.obstacle(s, e)
-		if obstacle == "" {
-			return ""
-		}
-		obstacles = append(obstacles, "worker "+s.NodeName+" "+obstacle)
-	}
+	obstacles := ex.deadlines.obstacles(e)
 	if len(obstacles) == 0 {
 		return ""
 	}
-	return "it waits for a worker with more time (--time-limit): " + listWorkers(obstacles)
-}
-
-// hasDeadlines reports whether any session of a workspace has a deadline.
-func (ex *Explainer) hasDeadlines(workspace string) bool {
-	found, cached := ex.limited[workspace]
-	if !cached {
-		for s := range ex.view.SessionsByWorkspace(workspace) {
-			found = found || s.Deadline != 0
-		}
-		ex.limited[workspace] = found
-	}
-	return found
+	return "no worker has enough time for it (--time-limit): " + listWorkers(obstacles) + sameNodeSuffix(e.Requires)
 }
 
 // unfitWorkersSuffix returns a note to append to a wait reason if workers cannot load the code of a

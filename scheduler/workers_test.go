@@ -27,7 +27,7 @@ func TestTimeLimit(t *testing.T) {
 		"no timeout, first half":            {elapsed: 50_000, want: "W"},
 		"no timeout, second half":           {elapsed: 50_001, want: "worker W starts only steps with a timeout"},
 		"the timeout just fits":             {elapsed: 90_000, options: state.Options{Timeout: 10_000}, want: "W"},
-		"the timeout does not fit":          {elapsed: 90_001, options: state.Options{Timeout: 10_000}, want: "less time left than the timeout of 10s"},
+		"the timeout does not fit":          {elapsed: 90_001, options: state.Options{Timeout: 10_000}, want: "less time left than the timeout"},
 		"the timeout never fits":            {options: state.Options{Timeout: workerLife + 1}, want: "less time left"},
 		"after the deadline":                {elapsed: workerLife, want: "has reached its time limit"},
 		"a workflow that would not restart": {hasNode: true, want: "when a slot is free on N"},
@@ -70,6 +70,26 @@ func TestStepThatDoesNotFitBlocksNoOther(t *testing.T) {
 	r.openTagged("N", "", "")
 	if r.step(); r.placementOf(waiting) != "N" {
 		t.Errorf("the long step: %q", r.placementOf(waiting))
+	}
+}
+
+// A worker that declines a call is no reason for a draining node to decline it too.
+func TestDrainBesideTimeLimit(t *testing.T) {
+	t.Parallel()
+	for elapsed, want := range map[int64]string{0: "W", workerLife - 1000: "S1"} {
+		r := newRig(t)
+		root := r.startDrainingCaller(false, true)
+		r.openLimited("W", "")
+		r.now += elapsed
+		r.ok(&PutSetting{Name: state.SettingLease, Value: LongLease}) // advances log time
+		if got := r.placementOf(r.ok(call("S1", root, 1)).ExecutionID); got != want {
+			t.Errorf("after %d ms: %q, want %q", elapsed, got, want)
+		}
+		other := submitRun(r.workspace(), r.now)
+		other.Timeout = 100
+		if got := r.placementOf(r.ok(other).ExecutionID); got != "W" {
+			t.Errorf("after %d ms, another run: %q", elapsed, got)
+		}
 	}
 }
 

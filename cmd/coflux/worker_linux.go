@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
+	"github.com/coflux-mesh/coflux/cmd/internal/daemon"
 	"github.com/coflux-mesh/coflux/cmd/internal/wait"
 	"github.com/coflux-mesh/coflux/node/code/modules"
 	"github.com/coflux-mesh/coflux/node/worker"
@@ -105,6 +106,9 @@ func (o *workerOptions) run(ctx context.Context, a *app, args []string) error {
 	cfg, err := o.config(a, args)
 	if err != nil {
 		return err
+	}
+	if os.Getpid() == 1 {
+		return &exitError{daemon.RunAsInit(a.stderr)}
 	}
 	logger := hclog.New(&hclog.LoggerOptions{Name: "coflux", Level: hclog.LevelFromString(o.logLevel), Output: a.stderr, JSONFormat: o.logJSON})
 	if excess := cfg.Fit(confine.FindAllocation(), o.concurrency != 0); excess != "" {

@@ -263,12 +263,16 @@ func (a *Agent) LastContact() time.Duration {
 	return a.lastContact
 }
 
-// IdleSince returns when the agent last held an execution, by Clock, or 0 if it never has.
-func (a *Agent) IdleSince() time.Duration {
+// IdleSince returns when the agent last held an execution, by Clock, or 0 if it never has. If
+// ignoreMovable is set, those that are only waiting and can continue elsewhere do not count.
+func (a *Agent) IdleSince(ignoreMovable bool) time.Duration {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if len(a.executions) > 0 {
-		return a.Clock()
+	for _, e := range a.executions {
+		if !ignoreMovable || !e.movableLocked() {
+			a.idleSince = a.Clock()
+			break
+		}
 	}
 	return a.idleSince
 }

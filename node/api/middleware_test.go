@@ -16,6 +16,8 @@ import (
 func TestHosts(t *testing.T) {
 	t.Parallel()
 	s, _ := newMemoryNode(t).server(nil)
+	s.MeshFingerprints = func() []trust.Fingerprint { return []trust.Fingerprint{{}} }
+	s.CACertificate = func(trust.Fingerprint) []byte { return nil }
 	tests := []struct {
 		host string
 		ok   bool
@@ -26,9 +28,9 @@ func TestHosts(t *testing.T) {
 		{"node1.evil.test:7777", false}, {"0.0.0.0", false}, {"[::]:7777", false}, {"[::2]:7777", false}, {"::ffff:127.0.0.1", true},
 	}
 	for _, tt := range tests {
-		for _, path := range []string{"/healthz", "/readyz"} {
+		for _, path := range []string{"/healthz", "/readyz", "/ca.pem"} {
 			if w := doRequest(s, "GET", path, "", "Host", tt.host); w.Code == 421 {
-				t.Errorf("host %q, path %s: a probe is refused", tt.host, path)
+				t.Errorf("host %q, path %s: refused", tt.host, path)
 			}
 		}
 		for _, path := range []string{"/topics/workspaces", "/"} {
@@ -71,7 +73,7 @@ func TestConnectionAddressIsAllowedHost(t *testing.T) {
 	srv := httptest.NewServer(s.Handler())
 	defer srv.Close()
 	for host, want := range map[string]int{"": 200, "evil.test": 421, "192.0.2.7": 421} {
-		r, _ := http.NewRequest("GET", srv.URL+"/healthz", nil)
+		r, _ := http.NewRequest("GET", srv.URL+"/topics/workspaces", nil)
 		r.Host = host
 		res, err := srv.Client().Do(r)
 		if err != nil {
@@ -270,4 +272,16 @@ func TestCORS(t *testing.T) {
 		}
 	}
 	checkRefusal(t, doRequest(s, "OPTIONS", "/api/submit_workflow", "", "Host", "evil.test", "Origin", "http://localhost:1"), 421, "misdirected", nil)
+}
+
+func TestStoppingNodeIsNotReady(t *testing.T) {
+	t.Parallel()
+	s, _ := newMemoryNode(t).server(nil)
+	s.IsStopping = func() bool { return true }
+	if w := doRequest(s, "GET", "/readyz", ""); w.Code != 503 || !strings.Contains(w.Body.String(), "stopping") {
+		t.Errorf("%d %s", w.Code, w.Body)
+	}
+	if w := doRequest(s, "GET", "/healthz", ""); w.Code != 200 {
+		t.Errorf("the liveness probe gets %d", w.Code)
+	}
 }

@@ -135,6 +135,7 @@ type Server struct {
 
 	guard       tokenGuard
 	bundleScans *lru.Cache[string, []bundle.Credentials] // by blob key
+	codeLists   *lru.Cache[string, codeList]             // by workspace
 }
 
 // New returns a new Server.
@@ -155,6 +156,7 @@ func New(c Config) *Server {
 	s.guard = tokenGuard{c.Blobs, s}
 	s.Blobs = s.guard
 	s.bundleScans, _ = lru.New[string, []bundle.Credentials](maxScannedBundles)
+	s.codeLists, _ = lru.New[string, codeList](maxCodeLists)
 	s.outcomesCache, _ = lru.New[string, *archivedOutcomes](maxCachedOutcomes) // fails only if the size is not positive
 	s.providers = openid.New(s.stopCtx)
 	s.handler = s.withAudit(s.withGuards(s.mux()))

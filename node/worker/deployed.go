@@ -5,29 +5,41 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/internal/clock"
 )
 
+// refusedDelay is the pause after a node has refused to list the deployed code.
+const refusedDelay = 5 * time.Second
+
 // followCode keeps the worker's deployed code up to date, until ctx is done. It halts the worker if
 // its first request is refused.
 func (w *Worker) followCode(ctx context.Context) {
-	for digest := ""; ctx.Err() == nil; {
+	for digest, warned := "", false; ctx.Err() == nil; {
 		code, err := w.readCode(ctx, digest, "")
-		if apiErr, ok := errors.AsType[*client.Error](err); ok && digest == "" && isPermanent(apiErr.Status) {
-			w.halt(fmt.Errorf("cannot run deployed code: %w", err))
-			return
-		}
 		if err == nil && code.Digest != digest {
 			err = w.env.refresh(ctx) // for the secrets
 		}
-		if err != nil {
+		apiErr, responded := errors.AsType[*client.Error](err)
+		switch refused := responded && isPermanent(apiErr.Status); {
+		case refused && digest == "":
+			w.halt(fmt.Errorf("cannot run deployed code: %w", err))
+			return
+		case refused:
+			if !warned {
+				w.log.Error("cannot read the deployments, so new versions do not run here; retrying", "error", err)
+			}
+			warned = clock.Sleep(ctx, refusedDelay)
+			continue
+		case err != nil:
 			w.log.Debug("cannot read the deployments", "error", err)
 			clock.Sleep(ctx, retryDelay)
 			continue
 		}
+		warned = false
 		if code.Digest == digest {
 			continue
 		}

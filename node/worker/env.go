@@ -44,7 +44,7 @@ func (r *remoteEnv) refresh(ctx context.Context) error {
 		return err
 	}
 	for id, w := range workspaces.Value {
-		if w.Name == r.workspaceName {
+		if w.Name == r.workspaceName && w.State != "archived" {
 			r.workspace = id
 		}
 	}

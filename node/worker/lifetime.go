@@ -94,6 +94,8 @@ func (w *Worker) serve(ctx context.Context) (isPlanned bool, err error) {
 		if up != nil || now-lastContact > handOverTime || w.deployed != nil && w.deployed.IsImporting() {
 			busyAt = now
 		}
+		// From then on, a waiting workflow may be waiting for calls that this worker declines.
+		isLate := w.agent.Deadline != 0 && now-started > w.agent.Deadline-now
 		switch {
 		case w.cfg.ConnectTimeout > 0 && now-lastContact > max(w.cfg.ConnectTimeout, handOverTime):
 			w.agent.SetStopCause("lost contact with the mesh")
@@ -102,7 +104,7 @@ func (w *Worker) serve(ctx context.Context) (isPlanned bool, err error) {
 			w.log.Info("stopping, because the time limit is near", "time-limit", w.cfg.TimeLimit)
 			w.agent.SetStopCause("reached its time limit")
 			return true, nil
-		case w.cfg.IdleTimeout > 0 && now-max(busyAt, w.agent.IdleSince()) >= w.cfg.IdleTimeout:
+		case w.cfg.IdleTimeout > 0 && now-max(busyAt, w.agent.IdleSince(isLate)) >= w.cfg.IdleTimeout:
 			w.log.Info("stopping, because there is no work", "idle-timeout", w.cfg.IdleTimeout)
 			return true, nil
 		}

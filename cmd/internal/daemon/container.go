@@ -13,10 +13,10 @@ import (
 	"golang.org/x/term"
 )
 
-// runAsInit starts this program again as a child, and returns its exit status. The first process of a
-// container must reap every orphan, which the node cannot do without taking the exit statuses of its
-// own children.
-func runAsInit(stderr io.Writer) int {
+// RunAsInit starts this program again as a child, and returns its exit status. The first process of a
+// container must reap every orphan, which a node or worker cannot do without taking the exit
+// statuses of its own children.
+func RunAsInit(stderr io.Writer) int {
 	signals := make(chan os.Signal, 8)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT)
 	// In its own process group, the node gets Ctrl-C only once.
@@ -26,7 +26,7 @@ func runAsInit(stderr io.Writer) int {
 		node.Path = path // it determines the name of the process
 	}
 	if err := node.Start(); err != nil {
-		fmt.Fprintln(stderr, "cannot start the node:", err)
+		fmt.Fprintln(stderr, "cannot start the main process:", err)
 		return exitFailed
 	}
 	exited := make(chan int, 1)

@@ -106,7 +106,7 @@ func Main(program string, args []string, environment func(string) (string, bool)
 		return commandStatus(commands[args[0]](program+" "+args[0], args[1:], env, stdout, stderr), out)
 	}
 	if os.Getpid() == 1 {
-		return runAsInit(stderr)
+		return RunAsInit(stderr)
 	}
 	s := newSettings()
 	err := s.parse(args, env)
@@ -133,10 +133,12 @@ func Main(program string, args []string, environment func(string) (string, bool)
 	s.cfg.JoinToken, _ = env(keys.JoinEnvVar)
 	os.Unsetenv(keys.SecretEnvVar) // task processes do not need them
 	os.Unsetenv(keys.JoinEnvVar)
-	s.cfg.OnSecured = func(url, token string) {
-		fmt.Fprintf(stdout, "Clients of %s need a token.\n  The initial admin token:  %s\n", url, token)
+	if s.printTokens {
+		s.cfg.OnSecured = func(url, token string) {
+			fmt.Fprintf(stdout, "Clients of %s need a token.\n  The initial admin token:  %s\n", url, token)
+		}
+		s.cfg.OnCreated = func(i node.JoinInstructions) { printJoinInstructions(stdout, s.cfg, i) }
 	}
-	s.cfg.OnCreated = func(i node.JoinInstructions) { printJoinInstructions(stdout, s.cfg, i) }
 	if !s.cfg.LogJSON { // JSON output is read by a program
 		s.cfg.OnStarted = func(url string) {
 			fmt.Fprintf(stdout, "This node is running. The web UI is at %s/ and the documentation at %s/docs/\n", url, url)

@@ -143,4 +143,11 @@ func checkOptions(t *testing.T, program string, generation int) {
 	if warned := bytes.Contains(log, []byte("ignores schedules")); warned != (generation == e2e.From5e4fd66) {
 		t.Errorf("the worker logged:\n%s", log)
 	}
+	if generation <= e2e.FromE7d9da17 {
+		for _, args := range [][]string{{"--deployed"}, {"--time-limit", "1h", "hello"}} {
+			if out := coflux(append([]string{"worker"}, args...)...); out.Status != 2 || !strings.Contains(strings.ToLower(out.Stderr), "upgrade") {
+				t.Errorf("worker %v: %s", args, out)
+			}
+		}
+	}
 }
