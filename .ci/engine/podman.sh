@@ -83,6 +83,7 @@ build -t "docker.io/library/$(awk '/image: postgres/ { print $2 }' compose.yaml)
 expect 'required variable' compose config
 { podman run --rm coflux-node init --env && echo "POSTGRES_PASSWORD=$(openssl rand -hex 16)"; } >.env
 up
+! prints 'cfl[xj]_' compose logs >/dev/null || fail "a token is in the logs"
 order=$(curl -fsS -X PUT localhost:8000/orders/7/1000)
 await prints '"cents": *1200' curl -fsS localhost:8000/invoices/7
 compose down
@@ -98,7 +99,7 @@ expect '1 passed' compose -f compose.dev.yaml run --rm --pull never dev pytest
 up -f compose.dev.yaml
 # The kernel reports no change of the mounted directory when its file is written through another link.
 ln billing.py ../billing.py
-await prints billing/invoice coflux workflows list
+await prints '^1200$' coflux submit --result billing/invoice '"7"' 1000
 printf '\n\n@coflux.workflow()\ndef added() -> None: ...\n' >>../billing.py
 await prints billing/added coflux workflows list
 compose -f compose.dev.yaml down

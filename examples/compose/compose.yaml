@@ -18,7 +18,7 @@ services:
   node:
     <<: *app
     hostname: node
-    command: [coflux-node, --repo=billing, --bind=0.0.0.0, --advertise=node, --new-mesh, --drain-timeout=2m]
+    command: coflux-node --repo=billing --bind=0.0.0.0 --advertise=node --new-mesh --print-tokens=false --drain-timeout=2m
     stop_grace_period: 150s # longer than --drain-timeout
     environment:
       <<: *database
@@ -37,7 +37,7 @@ services:
       COFLUX_TOKEN: ${WEB_TOKEN:-${COFLUX_TOKEN:?create .env with 'coflux-node init --env'}}
     ports: ["127.0.0.1:8000:8000"]
     healthcheck:
-      test: [CMD, python, -c, "import urllib.request as u; u.urlopen('http://127.0.0.1:8000/health')"]
+      test: python -c "import urllib.request as u; u.urlopen('http://127.0.0.1:8000/health')"
       interval: 5s
       start_period: 60s
     depends_on: {node: {condition: service_healthy}}

@@ -60,6 +60,7 @@ spec:
             - --bootstrap-expect=3
             - --drain-timeout=2m
             - --fit-allocation
+            - --print-tokens=false
           env:
             - {name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
             - {name: NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
@@ -68,6 +69,8 @@ spec:
           resources:
             requests: {cpu: 250m, memory: 1Gi}
             limits: {cpu: "2", memory: 2Gi}
+          lifecycle: # Services take a moment to stop sending clients here
+            preStop: {sleep: {seconds: 5}}
           startupProbe: # a large state takes time to load
             httpGet: {path: /healthz, port: https, scheme: HTTPS}
             periodSeconds: 2

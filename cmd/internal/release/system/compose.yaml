@@ -1,6 +1,6 @@
 # Three nodes on one machine. Put the module flow.py in ./code, and then:
 #   docker build -f Containerfile -t coflux-node .
-#   (umask 077 && docker run --rm coflux-node init --env >.env)
+#   (set -C && umask 077 && docker run --rm coflux-node init --env >.env)
 #   docker compose up
 # The web UI is at https://localhost:7777, and COFLUX_TOKEN in .env is the admin token.
 #
@@ -8,7 +8,9 @@
 # run "up" or "down": see "Keep the data of an earlier compose.yaml" in the guide to containers.
 x-node: &node
   build: {context: ., dockerfile: Containerfile}
-  command: [--repo=flow, --bind=0.0.0.0, --bootstrap-expect=3, "--join=node1:7946,node2:7946,node3:7946", --drain-timeout=2m]
+  command: >-
+    --repo=flow --bind=0.0.0.0 --bootstrap-expect=3 --join=node1:7946,node2:7946,node3:7946
+    --print-tokens=false --drain-timeout=2m
   stop_grace_period: 150s # longer than --drain-timeout
   restart: unless-stopped
   healthcheck: {test: [CMD, coflux-node, probe], interval: 10s, start_period: 60s}
