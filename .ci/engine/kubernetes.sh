@@ -95,11 +95,11 @@ deploy_project
 echo "the leader's pod is deleted, and all pods are replaced, under load"
 (for ((n = 1; ; n++)); do
   [ ! -e stop ] || exit 0
-  if run=$(submit sweep/quadruple $n); then echo "$run $n" >>runs; else echo $n >>refused; fi
+  if run=$(submit sweep/quadruple $n); then echo "$run $n" >>submitted; else echo $n >>refused; fi
   sleep 0.5
 done) 2>load.log &
 load=$!
-await test -s runs
+await test -s submitted
 kubectl delete pod "$(coflux nodes | awk '/ leader / { print $1 }')"
 kubectl rollout status --timeout 5m statefulset/node
 kubectl rollout restart statefulset/node
@@ -107,8 +107,8 @@ kubectl rollout status --timeout 10m statefulset/node
 touch stop
 wait $load
 [ ! -e refused ] || fail "$(wc -l <refused) submissions were refused"
-while read -r run n; do await prints "^$((4 * n))$" coflux runs result "$run"; done <runs
-echo "all $(wc -l <runs) runs have their results"
+while read -r run n; do await prints "^$((4 * n))$" coflux runs result "$run"; done <submitted
+echo "all $(wc -l <submitted) runs have their results"
 expect '^0 0 0$' kubectl get pods -o 'jsonpath={.items[*].status.containerStatuses[0].restartCount}'
 
 echo "workers"
