@@ -14,6 +14,7 @@ from celery.exceptions import ImproperlyConfigured
 
 from coflux.celery import _internals, _options, _schedules
 from coflux.celery._transport import Transport, is_selected
+from coflux.django._options import declared
 
 # Celery's own code applies these settings, in the sender, the task's process or the result backend.
 _APPLIED_PREFIXES = (
@@ -126,6 +127,9 @@ def warnings(app: Any) -> Iterator[str]:
                 yield f"nodes do not send Celery's signal {name}, so they never call {function}"
     for step in sorted(map(_describe, {step for steps in app.steps.values() for step in steps})):
         yield f"nodes do not run Celery's bootsteps, such as {step}: use worker_process_init"
+    for task in app.tasks.values():
+        if declared(task.run) or declared(task):
+            yield f"@options has no effect on the Celery task {task.name}: use Celery's own options"
     backend = str(app.backend_cls or conf.result_backend)
     if backend.startswith(("file:", "db+sqlite:", "cache+memory:")):
         yield (

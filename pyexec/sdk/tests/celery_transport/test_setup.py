@@ -114,6 +114,13 @@ app.steps["worker"].add(type("Liveness", (bootsteps.StartStopStep,), {}))
 @signals.worker_ready.connect
 def catch_up(**_):
     pass
+
+from coflux.django import options
+
+@app.task(autoretry_for=[OSError], bind=True)
+@options(timeout=5)
+def timed(self):
+    pass
 """
     names = [
         "visibility_timeout",
@@ -121,6 +128,7 @@ def catch_up(**_):
         "message_ttl",
         "catch_up",
         "Liveness",
+        "@options",
         "file",
     ]
     warnings = discover(source)["warnings"]
