@@ -136,6 +136,9 @@ func unfitWorkersSuffix(v *state.View, c state.Class) string {
 			continue
 		}
 		if reason := s.Report.Errors[state.DeployedCode(c.Code)]; reason != "" {
+			if d, _ := v.DeploymentByCode(c.Workspace, state.DeployedCode(c.Code)); d != nil && s.HasCode(d.Current().Code) {
+				reason = "cannot run that version, but has the current one, which 'coflux runs rerun' uses"
+			}
 			reasons = append(reasons, "Worker "+s.NodeName+" "+reason)
 		} else if state.IsSent(c.Code) && state.SentRuntime(c.Code).Python != s.SentPython() {
 			reasons = append(reasons, fmt.Sprintf("Worker %s has Python %s, but the code needs %s", s.NodeName, s.SentPython(), state.SentRuntime(c.Code).Python))

@@ -86,6 +86,8 @@ up
 ! prints 'cfl[xj]_' compose logs >/dev/null || fail "a token is in the logs"
 order=$(curl -fsS -X PUT localhost:8000/orders/7/1000)
 await prints '"cents": *1200' curl -fsS localhost:8000/invoices/7
+compose stop node
+expect '503' curl -sS -o /dev/null -w '%{http_code}' -X PUT localhost:8000/orders/8/1000
 compose down
 up
 [ "$(curl -fsS -X PUT localhost:8000/orders/7/1000)" = "$order" ] || fail "the mesh has forgotten the order"

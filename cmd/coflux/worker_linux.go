@@ -82,7 +82,7 @@ func (o *workerOptions) AddFlags(f *pflag.FlagSet) {
 	}
 	f.BoolVar(&o.deployed, "deployed", false, "run the workspace's deployments and notebook code, with packages from the mesh; implies --fit-allocation and --drain-timeout 20s")
 	f.DurationVar(&o.idle, "idle-timeout", 0, "exit with status 0 after this `DURATION` without work")
-	f.DurationVar(&o.timeLimit, "time-limit", 0, "exit with status 0 within this `DURATION`: take no step whose timeout does not fit, and interrupt the remaining work a minute before the end, or after three quarters of a short limit")
+	f.DurationVar(&o.timeLimit, "time-limit", 0, "exit with status 0 within this `DURATION`: take no step whose timeout does not fit, and kill the remaining work a minute before the end, or after three quarters of a short limit")
 	f.DurationVar(&o.connect, "connect-timeout", 0, "retry at startup, and exit with status 3 after this `DURATION` without contact with the mesh; by default, the first connection must succeed, and later ones are retried indefinitely")
 	f.BoolVar(&o.fit, "fit-allocation", false, "derive the defaults of --concurrency and --resource from the container's CPU quota or the Slurm allocation, instead of the machine")
 	f.IntVar(&o.concurrency, "concurrency", 0, "run at most `N` executions concurrently; defaults to the number of CPUs + 4, at most 32")

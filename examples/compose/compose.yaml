@@ -22,7 +22,7 @@ services:
     stop_grace_period: 150s # longer than --drain-timeout
     environment:
       <<: *database
-      COFLUX_MESH_SECRET: ${COFLUX_MESH_SECRET:?create .env with 'coflux-node init --env'}
+      COFLUX_MESH_SECRET: ${COFLUX_MESH_SECRET:?restore .env, or for a new mesh create it with 'coflux-node init --env'}
     volumes: ["node:/data"]
     ports: ["127.0.0.1:7777:7777"]
     healthcheck: {test: [CMD, coflux-node, probe], interval: 5s, start_period: 60s}
@@ -34,7 +34,7 @@ services:
       <<: *database
       COFLUX_HOST: https://node:7777
       # In production, set WEB_TOKEN to a token that can only submit.
-      COFLUX_TOKEN: ${WEB_TOKEN:-${COFLUX_TOKEN:?create .env with 'coflux-node init --env'}}
+      COFLUX_TOKEN: ${WEB_TOKEN:-${COFLUX_TOKEN:?restore .env, or for a new mesh create it with 'coflux-node init --env'}}
     ports: ["127.0.0.1:8000:8000"]
     healthcheck:
       test: python -c "import urllib.request as u; u.urlopen('http://127.0.0.1:8000/health')"

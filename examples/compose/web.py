@@ -9,7 +9,13 @@ from flask import Flask, abort
 from flask.typing import ResponseReturnValue
 
 app = Flask(__name__)
-client = coflux.Client()
+client = coflux.Client(timeout=5)
+
+
+@app.errorhandler(ConnectionError)
+def unavailable(error: Exception) -> ResponseReturnValue:
+    app.logger.warning("cannot reach the mesh: %s", error)
+    return {"error": "try again later"}, 503
 
 
 @app.put("/orders/<int:order_id>/<int(max=1000000000):cents>")

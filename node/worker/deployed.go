@@ -49,6 +49,9 @@ func (w *Worker) followCode(ctx context.Context) {
 		}
 		w.env.setCode(code.Versions)
 		w.deployed.SetNeeded(needed)
+		if digest == "" && len(needed) == 0 {
+			w.log.Warn("nothing is deployed in this workspace: check --workspace, unless this worker is only for notebooks", "workspace", w.cfg.Workspace)
+		}
 		if digest == "" {
 			w.declare(func() { w.hasCode = true })
 		}

@@ -101,10 +101,11 @@ type Worker struct {
 	up     chan struct{}
 	markUp func()
 
-	runCtx    context.Context
-	cancelRun context.CancelFunc
-	wg        sync.WaitGroup
-	fatal     chan error
+	runCtx      context.Context
+	cancelRun   context.CancelFunc
+	stopImports context.CancelFunc // of deployed code
+	wg          sync.WaitGroup
+	fatal       chan error
 }
 
 // New returns a worker without starting it.
@@ -146,8 +147,9 @@ func New(cfg Config, logger hclog.Logger) (_ *Worker, err error) {
 	w.metrics = logs.NewRemoteQueue(logs.MetricBatchDelay, w.link.poster((*client.Client).PostMetrics), isRejected, logger)
 	blobs := workerBlobs{blob.NewMesh(blob.Config{Self: w.id, Local: w.local, Peers: &remoteBlobs{link: w.link}, Log: logger}), w.local, w.link}
 	var loadCode func(context.Context, string) (func(), error)
-	if cfg.Deployed {
-		w.deployed, loadCode = modules.NewRemote(w.runCtx, w.pool, blobs, w.temp.Path, logger, func() { w.declare(func() {}) }), w.loadCode
+	importCtx, stopImports := context.WithCancel(w.runCtx)
+	if w.stopImports = stopImports; cfg.Deployed {
+		w.deployed, loadCode = modules.NewRemote(importCtx, w.pool, blobs, w.temp.Path, logger, func() { w.declare(func() {}) }), w.loadCode
 	}
 	w.agent = agent.New(agent.Config{
 		Open:            session,
@@ -251,6 +253,7 @@ func (w *Worker) stop(ctx context.Context, cause error) error {
 		w.agent.Drain(ctx, true)
 	}
 	w.agent.Stop()
+	w.stopImports()
 	killCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
 	defer cancel()
 	if err := w.pool.Stop(killCtx); err != nil {

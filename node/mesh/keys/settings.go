@@ -69,7 +69,7 @@ func (c Settings) configuredSecrets(file string, stored transport.Secrets, isSto
 	case slices.Contains(stored.All(), s.Primary):
 		return stored, nil
 	}
-	return s, fmt.Errorf("%s has a different secret than this node's mesh, whose secret is in %s: omit it, or run 'coflux-node init --data-dir %s --secret-file FILE' if all nodes of the mesh are switching to the secret in FILE",
+	return s, fmt.Errorf("%s has a different secret than this node's mesh, whose secret is in %s: use that one, omit it, or run 'coflux-node init --data-dir %s --secret-file FILE' if all nodes of the mesh are switching to the secret in FILE",
 		source, file, c.DataDir)
 }
 

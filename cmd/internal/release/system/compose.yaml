@@ -16,7 +16,7 @@ x-node: &node
   healthcheck: {test: [CMD, coflux-node, probe], interval: 10s, start_period: 60s}
 
 x-secret: &secret
-  COFLUX_MESH_SECRET: ${COFLUX_MESH_SECRET:?create .env with 'coflux-node init --env'}
+  COFLUX_MESH_SECRET: ${COFLUX_MESH_SECRET:?restore .env, or for a new mesh create it with 'coflux-node init --env'}
 
 services:
   node1:
