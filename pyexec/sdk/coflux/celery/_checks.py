@@ -81,7 +81,9 @@ def _refusals(app: Any) -> Iterator[str]:
             "the tasks that a task sends would go to the former broker: set broker_transport ="
             ' "coflux.celery:Transport" (CELERY_BROKER_TRANSPORT in the settings of Django)'
         )
-    if connection.transport_cls != app.conf.broker_transport or not isinstance(
+    if str(connection.hostname).startswith("memory://"):
+        yield "broker_url is memory://, which keeps tasks in their sender: use it only in tests"
+    elif connection.transport_cls != app.conf.broker_transport or not isinstance(
         connection.transport, Transport
     ):
         yield f"broker_url ({connection.as_uri()}) overrides broker_transport: remove it"

@@ -77,7 +77,7 @@ def test_an_ordinary_application_has_no_warnings(discover):
     [
         ("conf.broker_transport = None", "set broker_transport"),
         ("conf.broker_url = 'filesystem+x://'", "overrides broker_transport"),
-        ("conf.broker_url = 'memory://'", "overrides broker_transport"),
+        ("conf.broker_url = 'memory://'", "only in tests"),
         ("conf.broker_url = 'amqp://a;amqp://b'", "several brokers"),
         ("conf.broker_url = 'coflux://node'", '"address"'),
         ("conf.result_backend = 'rpc://'", "rpc://"),
