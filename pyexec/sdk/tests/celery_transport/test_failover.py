@@ -36,6 +36,7 @@ def test_node_dies(three_nodes, victim):
     assert len(notes("started", early.id)) == 1
     lost = 0
     for i, result in enumerate(sums):
+        wait_for(result.ready)  # get() alone may wait a second for a result that is already there
         value = result.get(timeout=120, propagate=False)
         assert value == i + 1 or isinstance(value, exceptions.WorkerLostError)
         assert len(notes("task_prerun", result.id)) <= 1
