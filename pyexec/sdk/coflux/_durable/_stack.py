@@ -40,13 +40,19 @@ def current_frames() -> dict[int, FrameType]:
 
     Before Python 3.12, sys._current_frames() can collect garbage while it holds the lock of the
     thread list. A finalizer that closes a socket or frees a threading.local can then deadlock the
-    process (CPython issue 106883).
+    process (CPython issue 106883). Reading f_back creates a frame object, and can collect garbage
+    too. If the other thread returns meanwhile, the process crashes, so they are all created here.
     """
     if sys.version_info >= (3, 12) or not gc.isenabled():
         return sys._current_frames()
     gc.disable()
     try:
-        return sys._current_frames()
+        frames = sys._current_frames()
+        for top in frames.values():
+            frame: FrameType | None = top
+            while frame is not None:
+                frame = frame.f_back
+        return frames
     finally:
         gc.enable()
 
