@@ -51,10 +51,10 @@ func (d *deadlines) obstacle(s *state.Session, e *state.Execution) string {
 		return "has reached its time limit"
 	case d.step.Timeout > left:
 		return "has less time left than the timeout"
-	case d.step.Timeout > 0 || d.isBoundTo(s):
+	case d.step.Timeout > 0 && d.step.Timeout <= left/int64(max(d.step.Items, 1)) || d.isBoundTo(s): // each item of a batch has the timeout
 		return ""
 	case d.now-s.OpenedAt > left:
-		return "starts only steps with a timeout in the second half of its time limit"
+		return "starts only steps with a timeout that fits, for all their items, in the second half of its time limit"
 	case e.Type == state.TypeWorkflow && !d.step.Durable && d.step.Retries == nil && d.hasUnlimitedSession(e):
 		return "leaves a workflow to the nodes unless it has a timeout, retries or durable=True"
 	}

@@ -73,6 +73,27 @@ func TestStepThatDoesNotFitBlocksNoOther(t *testing.T) {
 	}
 }
 
+// The timeout of a batch applies to each item.
+func TestBatchBesideTimeLimit(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		elapsed int64
+		items   int
+		placed  bool
+	}{{0, 1000, true}, {workerLife - 10_000, 10, true}, {workerLife - 10_000, 11, false}} {
+		r := newRig(t)
+		r.openLimited("W", "")
+		request := submitRun(r.workspace(), r.now)
+		request.Durable = true
+		batch := call("W", r.ok(request).ExecutionID, 1)
+		batch.Timeout, batch.Items = 1000, c.items
+		r.now += c.elapsed
+		if got := r.placementOf(r.ok(batch).ExecutionID); (got == "W") != c.placed {
+			t.Errorf("%+v: %q", c, got)
+		}
+	}
+}
+
 // A worker that declines a call is no reason for a draining node to decline it too.
 func TestDrainBesideTimeLimit(t *testing.T) {
 	t.Parallel()
