@@ -295,3 +295,29 @@ func TestDeferrableRequests(t *testing.T) {
 		}
 	}
 }
+
+// A full disk stops new calls, but not the requests that renew or close a connection.
+func TestConnectionRequestsThatStartNewWork(t *testing.T) {
+	t.Parallel()
+	for r, want := range map[Request]bool{
+		&OpenConnection{}:                          true,
+		&SubmitCalls{Calls: make([]SubmitStep, 1)}: true,
+		&SubmitCalls{Run: "renewed"}:               false,
+		&CancelCalls{}:                             false,
+		&CloseConnection{}:                         false,
+	} {
+		if got := StartsNewWork(&Authenticated{Request: r}); got != want {
+			t.Errorf("StartsNewWork(%T) = %v, want %v", r, got, want)
+		}
+	}
+}
+
+// A row of kinds must not name a field or a method that its request lacks.
+func TestEveryKindHasItsAccessAndAdmission(t *testing.T) {
+	t.Parallel()
+	for _, k := range kinds {
+		if role, _ := requiredAccess(state.New().View(), k.newRequest()); role == "" || admissionOf(k.newRequest()) == conditional {
+			t.Errorf("%s has the role %q and the admission %d", k.name, role, admissionOf(k.newRequest()))
+		}
+	}
+}

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/node/wire"
-	"github.com/coflux-mesh/coflux/scheduler"
 )
 
 // voterDisks returns voters with the given append latencies in milliseconds. others is keyed by
@@ -80,22 +79,6 @@ func TestSlownessMustPersist(t *testing.T) {
 	observe(fast, 1)
 	if verySlow := voterDisks(3000, map[string]int{"b": 2}); observe(verySlow, 1) || !observe(verySlow, 1) {
 		t.Error("three-second appends were not detected at the second check")
-	}
-}
-
-// A full disk stops new calls, but not the requests that renew or close a connection.
-func TestConnectionRequestsThatStartNewWork(t *testing.T) {
-	t.Parallel()
-	for r, want := range map[scheduler.Request]bool{
-		&scheduler.OpenConnection{}:                                    true,
-		&scheduler.SubmitCalls{Calls: make([]scheduler.SubmitStep, 1)}: true,
-		&scheduler.SubmitCalls{Run: "renewed"}:                         false,
-		&scheduler.CancelCalls{}:                                       false,
-		&scheduler.CloseConnection{}:                                   false,
-	} {
-		if got := startsNewWork(&scheduler.Authenticated{Request: r}); got != want {
-			t.Errorf("startsNewWork(%T) = %v, want %v", r, got, want)
-		}
 	}
 }
 

@@ -114,7 +114,7 @@ func (l *leader) decide(ctx context.Context, r scheduler.Request) (scheduler.Rep
 // decideIf is like decide, but fails with the error of check unless that is nil. The loop calls check
 // with the state on which it decides the request, so no other decision can come between them.
 func (l *leader) decideIf(ctx context.Context, r scheduler.Request, check func(*state.View) error) (scheduler.Reply, error) {
-	if l.diskFull.Load() && startsNewWork(r) {
+	if l.diskFull.Load() && scheduler.StartsNewWork(r) {
 		return scheduler.Reply{Err: &scheduler.Error{Code: scheduler.CodeDiskFull, Message: "too few voting nodes have free disk space, so no new work is started",
 			Hint: "free up space on them ('coflux nodes' shows which); work in progress continues"}}, nil
 	}
@@ -458,18 +458,4 @@ func (l *leader) requeue(batch []*pending) {
 	defer l.mu.Unlock()
 	l.waiting = slices.Concat(batch, l.waiting)
 	l.wakeUp()
-}
-
-// startsNewWork reports whether an external request starts new work.
-func startsNewWork(r scheduler.Request) bool {
-	if wrapped, ok := r.(*scheduler.Authenticated); ok {
-		r = wrapped.Request
-	}
-	switch r := r.(type) {
-	case *scheduler.SubmitCalls:
-		return len(r.Calls) > 0 // otherwise it only keeps the connection open
-	case *scheduler.OpenConnection, *scheduler.SubmitRun, *scheduler.StartAtDesk, *scheduler.RerunStep, *scheduler.RepairStep, *scheduler.RunSchedule, *scheduler.CallWebhook:
-		return true
-	}
-	return false
 }

@@ -1,0 +1,166 @@
+package scheduler
+
+import (
+	"reflect"
+	"strings"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+)
+
+// This file has the values of the column "access" in kinds.
+//
+// A request that selects the code that runs needs RoleWorker: a deploy, a call from a notebook, or a
+// change of environment variables. One whose effect no workflow validates, or that outlives its token,
+// needs RoleOperate: setting state, or adding a webhook.
+
+// accessRule returns the role that a client needs for a request, and the workspaces that the request
+// affects, including the workspace of the run, step or input itself. An object that does not exist has
+// no workspace, and is refused by the decision.
+type accessRule func(v *state.View, r Request) (role string, scopes []accessScope)
+
+// accessScope identifies one workspace by name or, with AllWorkspaces, all workspaces of a project
+// or of the mesh.
+type accessScope struct{ project, workspace string }
+
+func (p accessScope) String() string {
+	if p.workspace == AllWorkspaces {
+		return "the whole mesh"
+	}
+	return p.workspace
+}
+
+// requiredAccess applies the rule of a request's kind.
+func requiredAccess(v *state.View, r Request) (role string, scopes []accessScope) {
+	if k, ok := kindsByType[reflect.TypeOf(r)]; ok {
+		return k.access(v, r)
+	}
+	return RoleAdmin, meshScopes
+}
+
+var meshScopes = []accessScope{{"", AllWorkspaces}}
+
+// workspaceScopes returns the scopes of the workspaces that exist.
+func workspaceScopes(v *state.View, ids ...string) (scopes []accessScope) {
+	for _, id := range ids {
+		if w := v.Workspace(id); w != nil {
+			scopes = append(scopes, accessScope{w.Project, w.Name})
+		}
+	}
+	return scopes
+}
+
+// inMesh requires a role in all workspaces.
+func inMesh(role string) accessRule {
+	return func(*state.View, Request) (string, []accessScope) { return role, meshScopes }
+}
+
+// inWorkspace requires a role in the workspace whose ID is in the request's field Workspace. The
+// decision must refuse runs and executions of other workspaces.
+func inWorkspace(role string) accessRule {
+	return func(v *state.View, r Request) (string, []accessScope) { return role, ownWorkspace(v, r) }
+}
+
+func ownWorkspace(v *state.View, r Request) []accessScope {
+	return workspaceScopes(v, reflect.ValueOf(r).Elem().FieldByName("Workspace").Interface().(string))
+}
+
+// alertAccess is the rule for an alert, which covers one workspace or all of them.
+func alertAccess(v *state.View, r Request) (string, []accessScope) {
+	if scopes := ownWorkspace(v, r); len(scopes) > 0 {
+		return RoleAdmin, scopes
+	}
+	return RoleAdmin, meshScopes
+}
+
+// tokenAccess leaves it to the decision to check the scope of the token.
+func tokenAccess(*state.View, Request) (string, []accessScope) { return RoleAdmin, nil }
+
+// ownAccess calls the method access of the request.
+func ownAccess(v *state.View, r Request) (string, []accessScope) {
+	return r.(interface {
+		access(*state.View) (string, []accessScope)
+	}).access(v)
+}
+
+func (r *SubmitRun) access(v *state.View) (string, []accessScope) {
+	if r.Sent != nil {
+		return RoleWorker, workspaceScopes(v, r.Workspace)
+	}
+	return RoleSubmit, workspaceScopes(v, r.Workspace)
+}
+
+func (r *StopAtDesk) access(v *state.View) (string, []accessScope) {
+	return RoleDesk, workspaceScopes(v, v.RunWorkspace(r.Run)) // the decision checks ownership
+}
+
+func (r *RequestMail) access(v *state.View) (string, []accessScope) {
+	return RoleDesk, workspaceScopes(v, v.RunWorkspace(r.Run))
+}
+
+func (r *RerunStep) access(v *state.View) (string, []accessScope) {
+	return RoleSubmit, workspaceScopes(v, r.Workspace, v.RunWorkspace(state.ExtractRunID(r.Step)))
+}
+
+func (r *MoveRun) access(v *state.View) (string, []accessScope) {
+	return RoleSubmit, workspaceScopes(v, r.Workspace, v.RunWorkspace(r.Run))
+}
+
+func (r *RepairStep) access(v *state.View) (string, []accessScope) {
+	scopes := workspaceScopes(v, r.Workspace, v.RunWorkspace(state.ExtractRunID(r.Step)))
+	if r.manual() {
+		return RoleOperate, scopes // it calls a task with arguments that no workflow has checked
+	}
+	return RoleSubmit, scopes
+}
+
+func (r *RespondInput) access(v *state.View) (string, []accessScope) {
+	return RoleSubmit, workspaceScopes(v, inputWorkspace(v, r.Input))
+}
+
+func (r *DismissInput) access(v *state.View) (string, []accessScope) {
+	return RoleSubmit, workspaceScopes(v, inputWorkspace(v, r.Input))
+}
+
+func (r *CreateWorkspace) access(v *state.View) (string, []accessScope) {
+	return RoleSubmit, append(workspaceScopes(v, r.Base), accessScope{r.Project, r.Name})
+}
+
+func (r *UpdateWorkspace) access(v *state.View) (string, []accessScope) {
+	scopes := workspaceScopes(v, r.Workspace, r.Base)
+	if r.Name != "" {
+		scopes = append(scopes, accessScope{v.Project(r.Workspace), r.Name})
+	}
+	return RoleOperate, scopes
+}
+
+func (r *OpenSession) access(v *state.View) (string, []accessScope) {
+	return RoleWorker, append(workspaceScopes(v, r.WorkspaceID), accessScope{r.Project, r.Workspace})
+}
+
+func (r *LoseSession) access(v *state.View) (string, []accessScope) {
+	if s := v.Session(r.Session); s != nil {
+		return RoleWorker, workspaceScopes(v, s.Workspace)
+	}
+	return RoleWorker, nil
+}
+
+func (r *PutSetting) access(v *state.View) (string, []accessScope) {
+	if r.Name == state.SettingPaused {
+		return RoleOperate, meshScopes
+	}
+	if _, scope, scoped := strings.Cut(r.Name, " "); scoped {
+		workspace, _, _ := strings.Cut(scope, " ")
+		return RoleAdmin, workspaceScopes(v, workspace)
+	}
+	return RoleAdmin, meshScopes
+}
+
+// inputWorkspace returns the workspace of an input, or of its run if the run is packed.
+func inputWorkspace(v *state.View, input string) string {
+	if id, ok := state.ParseInputID(input); ok {
+		if in := v.Input(id); in != nil {
+			return in.Workspace
+		}
+	}
+	return v.RunWorkspace(state.ExtractRunID(input))
+}
