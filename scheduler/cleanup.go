@@ -261,27 +261,22 @@ func describeFailure(r *state.Result) string {
 	return r.Reason
 }
 
-// expireCleanups ends the clean-ups whose deadline has passed.
-func (b *batch) expireCleanups() {
-	for range maxDue {
-		e := b.scratch.View().NextCleanupDeadline()
-		if e == nil || e.Interruption.Deadline > b.Now {
-			return
-		}
-		err := b.try(func(d *decision) error {
-			reason := fmt.Sprintf("its time limit of %s has passed", time.Duration(e.CleanupTimeout)*time.Millisecond)
-			if e.Session == "" {
-				reason += " while the workflow was queued"
-			}
-			d.finish(e, &state.Result{Type: state.ResultTimeout, Reason: reason})
-			d.cancelDescendants(d.firstCaller(e).ID(), e.Attempt, false)
-			return nil
-		})
-		if err != nil {
-			break
-		}
+func nextCleanupDeadline(v *state.View) int64 {
+	if e := v.NextCleanupDeadline(); e != nil {
+		return e.Interruption.Deadline
 	}
-	b.out.More = true
+	return 0
+}
+
+// expireCleanup ends the first clean-up whose deadline has passed.
+func (d *decision) expireCleanup() {
+	e := d.NextCleanupDeadline()
+	reason := fmt.Sprintf("its time limit of %s has passed", time.Duration(e.CleanupTimeout)*time.Millisecond)
+	if e.Session == "" {
+		reason += " while the workflow was queued"
+	}
+	d.finish(e, &state.Result{Type: state.ResultTimeout, Reason: reason})
+	d.cancelDescendants(d.firstCaller(e).ID(), e.Attempt, false)
 }
 
 // onceKeysNote returns a sentence to append if a run that has cleaned up owns keys of effects, or "".

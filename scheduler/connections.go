@@ -218,22 +218,17 @@ func NextConnectionExpiry(v *state.View) int64 {
 	return 0
 }
 
-// expireConnections closes the connections that were not renewed in time.
-func (b *batch) expireConnections() {
-	for c := range b.scratch.View().ConnectionsByExpiry() {
-		if c.ExpiresAt > b.Now {
-			return
-		}
-		if b.try(func(d *decision) error {
+// expireConnection closes the first connection that was not renewed in time.
+func (b *batch) expireConnection() bool {
+	return b.try(func(d *decision) error {
+		for c := range d.ConnectionsByExpiry() {
 			if b.NewLeader || d.now > c.ExpiresAt+maxExpiryDelay {
 				d.renewConnection(c.Run)
 			} else {
 				d.closeConnection(c.Run, fmt.Sprintf("the client did not respond for %d seconds", ConnectionTimeout/1000))
 			}
-			return nil
-		}) != nil {
-			b.out.More = true
-			return
+			break
 		}
-	}
+		return nil
+	}) == nil
 }

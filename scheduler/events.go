@@ -244,23 +244,11 @@ func NextEventTimer(v *state.View) (at int64) {
 	return at
 }
 
-// fireEventTimers times out the waits whose deadline has passed, and removes expired events.
-func (b *batch) fireEventTimers() {
-	for range maxDue {
-		if at := NextEventTimer(b.scratch.View()); at == 0 || at > b.Now {
-			return
-		}
-		err := b.try(func(d *decision) error {
-			if in := d.NextEventTimeout(); in != nil && pastDeadline(in.Event, d.now) {
-				d.endInput(in, &state.Response{Type: state.ResponseTimedOut})
-			} else {
-				d.removeEvent(d.NextExpiringEvent())
-			}
-			return nil
-		})
-		if err != nil {
-			break
-		}
+// fireEventTimer times out a wait whose deadline has passed, or else removes an expired event.
+func (d *decision) fireEventTimer() {
+	if in := d.NextEventTimeout(); in != nil && pastDeadline(in.Event, d.now) {
+		d.endInput(in, &state.Response{Type: state.ResponseTimedOut})
+	} else {
+		d.removeEvent(d.NextExpiringEvent())
 	}
-	b.out.More = true
 }

@@ -21,21 +21,23 @@ const (
 	maxTrackedRuns = 100
 )
 
-// fireSchedules processes the due times that have been reached and starts runs that were waiting
-// for earlier runs. Each due time is decided once: its outcome and the next due time are written in
-// one change (RULES.md 6).
-func (b *batch) fireSchedules() {
+func nextScheduleTime(v *state.View) int64 {
+	if s := v.NextSchedule(); s != nil {
+		return s.Due + s.Delay()
+	}
+	return 0
+}
+
+// fireSchedule processes the first due time that has been reached. Each due time is decided once: its
+// outcome and the next due time are written in one change (RULES.md 6).
+func (b *batch) fireSchedule() bool {
+	return b.decideSchedule(b.scratch.View().NextSchedule(), (*firing).handleDue)
+}
+
+// startWaitingRuns starts the runs of schedules that were waiting for earlier runs.
+func (b *batch) startWaitingRuns() {
 	if b.NoRuns || b.scratch.View().Paused() {
 		return
-	}
-	for range maxDue {
-		next := b.scratch.View().NextSchedule()
-		if next == nil || next.Due+next.Delay() > b.Now {
-			break
-		}
-		if !b.decideSchedule(next, (*firing).handleDue) {
-			return
-		}
 	}
 	for _, s := range slices.Collect(b.scratch.View().WaitingSchedules()) {
 		// A decision about one backfill can change another.

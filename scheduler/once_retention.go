@@ -56,22 +56,21 @@ func (r *EraseOnce) decide(d *decision) (Response, error) {
 	return Response{}, nil
 }
 
+func nextOnceKeyExpiry(v *state.View) int64 {
+	for k := range v.OldestOnceKeys() {
+		return k.UsedAt + OnceKeyLifetime
+	}
+	return 0
+}
+
 // expireOnceKeys deletes some of the keys whose lifetime has ended.
-func (b *batch) expireOnceKeys() {
-	var expired []*state.OnceKey
-	for k := range b.scratch.View().OldestOnceKeys() {
-		if k.UsedAt+OnceKeyLifetime > b.Now || len(expired) == onceKeysPerDecision {
+func (d *decision) expireOnceKeys() {
+	n := 0
+	for k := range d.OldestOnceKeys() {
+		if k.UsedAt+OnceKeyLifetime > d.now || n == onceKeysPerDecision {
 			break
 		}
-		expired = append(expired, k)
+		d.Delete(k)
+		n++
 	}
-	if len(expired) == 0 {
-		return
-	}
-	_ = b.try(func(d *decision) error { // otherwise the next batch tries again
-		for _, k := range expired {
-			d.Delete(k)
-		}
-		return nil
-	})
 }

@@ -147,19 +147,23 @@ func (l *Limits) NextStart(workspace, name string) int64 {
 	return nextAllowedStart(l.recentStarts(workspace, name), l.Bound(workspace, name).Rate, l.now)
 }
 
+func nextStartsExpiry(v *state.View) int64 {
+	for s := range v.StartsByExpiry() {
+		return s.Until
+	}
+	return 0
+}
+
 // expireStarts deletes the start records that have left the window of their rate limit.
-func (b *batch) expireStarts() {
-	_ = b.try(func(d *decision) error {
-		n := 0
-		for s := range d.StartsByExpiry() {
-			if s.Until > d.now || n == maxPlace {
-				break
-			}
-			d.Delete(s)
-			n++
+func (d *decision) expireStarts() {
+	n := 0
+	for s := range d.StartsByExpiry() {
+		if s.Until > d.now || n == maxPlace {
+			break
 		}
-		return nil
-	})
+		d.Delete(s)
+		n++
+	}
 }
 
 // maxCounted is the maximum number of executions counted as waiting for a rate limit.

@@ -143,16 +143,9 @@ func Step(scratch *state.Scratch, in Input) Output {
 		}
 		b.out.Replies = append(b.out.Replies, reply)
 	}
-	b.fireTimers()
-	b.fireEventTimers()
-	b.expireConnections()
-	b.expireCleanups()
 	b.replan()
-	b.fireSchedules()
-	b.expireRequests()
-	b.expireStarts()
-	b.expireVariables()
-	b.expireOnceKeys()
+	b.fireTimers()
+	b.startWaitingRuns()
 	b.sweep()
 	b.releaseHolds()
 	b.correctHolds()

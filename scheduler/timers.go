@@ -2,31 +2,109 @@ package scheduler
 
 import "github.com/coflux-mesh/coflux/consensus/state"
 
-// fireTimers queues the executions that have become due.
-func (b *batch) fireTimers() {
-	for range maxDue {
-		next := b.scratch.View().NextDue()
-		if next == nil || next.ExecuteAfter > b.Now {
-			return
+// timer acts on rows when their time has come.
+type timer struct {
+	// next returns the earliest log time at which the timer must fire, or 0 for never.
+	next func(v *state.View) int64
+	// fire handles the row with that time. It returns false if the batch has no room for it.
+	fire func(*batch) bool
+	kind timerKind
+}
+
+type timerKind uint8
+
+const (
+	// punctual timers fire as soon as they are due.
+	punctual timerKind = iota
+	// startsRuns timers do so too, unless the mesh is paused or its disks are full.
+	startsRuns
+	// housekeeping timers delete a few rows in each batch, and cause one only after housekeepingDelay.
+	housekeeping
+)
+
+// housekeepingDelay lets an idle mesh delete many rows in one wakeup, in milliseconds.
+const housekeepingDelay = 60 * 60 * 1000
+
+// timers fire in this order.
+var timers = []timer{
+	{nextDueExecution, decided((*decision).queueDueExecution), punctual},
+	{NextEventTimer, decided((*decision).fireEventTimer), punctual},
+	{NextConnectionExpiry, (*batch).expireConnection, punctual},
+	{nextCleanupDeadline, decided((*decision).expireCleanup), punctual},
+	{nextScheduleTime, (*batch).fireSchedule, startsRuns},
+	{nextRequestExpiry, decided((*decision).expireRequests), housekeeping},
+	{nextStartsExpiry, decided((*decision).expireStarts), housekeeping},
+	{nextVariableExpiry, decided((*decision).expireVariable), housekeeping},
+	{nextOnceKeyExpiry, decided((*decision).expireOnceKeys), housekeeping},
+}
+
+// decided returns the fire function of a timer that makes one decision.
+func decided(decide func(*decision)) func(*batch) bool {
+	return func(b *batch) bool {
+		return b.try(func(d *decision) error { decide(d); return nil }) == nil
+	}
+}
+
+func (t *timer) dueAt(v *state.View, noRuns bool) int64 {
+	if t.kind == startsRuns && (noRuns || v.Paused()) {
+		return 0
+	}
+	return t.next(v)
+}
+
+// NextWakeup returns the log time at which a timer needs a batch, or 0 for never. noRuns is as in
+// Input, and may change between batches.
+func NextWakeup(v *state.View, noRuns bool) (earliest int64) {
+	for _, t := range timers {
+		at := t.dueAt(v, noRuns)
+		if at != 0 && t.kind == housekeeping {
+			at = (at/housekeepingDelay + 2) * housekeepingDelay
 		}
-		err := b.try(func(d *decision) error {
-			e := *next
-			e.Due = true
-			if d.startsNewWork(&e) {
-				d.useCurrentCode(&e) // not the code from when it was scheduled (RULES.md 9)
-				if d.wasRemovedFromDeployment(next) {
-					e.Code = next.Code
-				}
-			}
-			d.Put(&e)
-			d.onDue(e.ID())
-			return nil
-		})
-		if err != nil {
-			break
+		if at != 0 && (earliest == 0 || at < earliest) {
+			earliest = at
 		}
 	}
-	b.out.More = true
+	return earliest
+}
+
+// fireTimers fires the timers that are due.
+func (b *batch) fireTimers() {
+	for _, t := range timers {
+		for n := 0; ; n++ {
+			if at := t.dueAt(b.scratch.View(), b.NoRuns); at == 0 || at > b.Now {
+				break
+			}
+			if t.kind == housekeeping {
+				t.fire(b)
+				break
+			}
+			if n == maxDue || !t.fire(b) {
+				b.out.More = true
+				break
+			}
+		}
+	}
+}
+
+func nextDueExecution(v *state.View) int64 {
+	if e := v.NextDue(); e != nil {
+		return max(e.ExecuteAfter, 1)
+	}
+	return 0
+}
+
+func (d *decision) queueDueExecution() {
+	next := d.NextDue()
+	e := *next
+	e.Due = true
+	if d.startsNewWork(&e) {
+		d.useCurrentCode(&e) // not the code from when it was scheduled (RULES.md 9)
+		if d.wasRemovedFromDeployment(next) {
+			e.Code = next.Code
+		}
+	}
+	d.Put(&e)
+	d.onDue(e.ID())
 }
 
 // startsNewWork reports whether an execution is the first of a run that has no caller, or the first
@@ -45,19 +123,22 @@ func (d *decision) wasRemovedFromDeployment(e *state.Execution) bool {
 	return version != nil && e.Attempt == 1 && e.Type == state.TypeWorkflow && d.Workflow(e.Workspace, e.Module, e.Target) == nil
 }
 
-// expireRequests deletes expired deduplication records. It deletes only a few at a time, because
-// the cleanup is not urgent.
-func (b *batch) expireRequests() {
+func nextRequestExpiry(v *state.View) int64 {
+	for r := range v.RequestsByExpiry() {
+		return r.ExpiresAt
+	}
+	return 0
+}
+
+// expireRequests deletes some of the expired deduplication records.
+func (d *decision) expireRequests() {
 	const maxPerBatch = 50
-	_ = b.try(func(d *decision) error {
-		n := 0
-		for r := range d.RequestsByExpiry() {
-			if r.ExpiresAt > d.now || n == maxPerBatch {
-				break
-			}
-			d.Delete(r)
-			n++
+	n := 0
+	for r := range d.RequestsByExpiry() {
+		if r.ExpiresAt > d.now || n == maxPerBatch {
+			break
 		}
-		return nil
-	})
+		d.Delete(r)
+		n++
+	}
 }

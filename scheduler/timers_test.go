@@ -137,3 +137,20 @@ func TestClockIsMonotonic(t *testing.T) {
 		}
 	}
 }
+
+// A leader that sleeps until NextWakeup misses no timer, and then sleeps forever.
+func TestNextWakeupLeadsToAnIdleMesh(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	request := submitRun(r.workspace(), r.now)
+	request.Delay = 5000
+	id, began := r.ok(request).ExecutionID, r.now
+	var wakeups []int64
+	for at := NextWakeup(r.store.View(), false); at != 0 && len(wakeups) < 10; at = NextWakeup(r.store.View(), false) {
+		r.now, wakeups = at, append(wakeups, at-began)
+		r.drain()
+	}
+	if len(wakeups) != 2 || wakeups[0] != 5000 || wakeups[1] < housekeepingDelay || !r.execution(id).Due || nextRequestExpiry(r.store.View()) != 0 {
+		t.Errorf("wakeups after %v ms, due: %v", wakeups, r.execution(id).Due)
+	}
+}

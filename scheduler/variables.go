@@ -135,21 +135,21 @@ func (d *decision) addVersion(x *state.Variable) {
 	d.Put(x)
 }
 
-// expireVariables removes a variable's history up to an expired deletion, which frees its blobs. It
-// handles one variable per batch, because the cleanup is not urgent.
-func (b *batch) expireVariables() {
-	deletion := b.scratch.View().OldestVariableDeletion()
-	if deletion == nil || deletion.SetAt+deletedVariableRetention > b.Now {
-		return
+func nextVariableExpiry(v *state.View) int64 {
+	if deletion := v.OldestVariableDeletion(); deletion != nil {
+		return deletion.SetAt + deletedVariableRetention
 	}
-	_ = b.try(func(d *decision) error {
-		for _, x := range slices.Collect(d.VariableHistory(deletion.Workspace, deletion.Name)) {
-			if x.Version <= deletion.Version {
-				d.Delete(x)
-			}
+	return 0
+}
+
+// expireVariable removes a variable's history up to an expired deletion, which frees its blobs.
+func (d *decision) expireVariable() {
+	deletion := d.OldestVariableDeletion()
+	for _, x := range slices.Collect(d.VariableHistory(deletion.Workspace, deletion.Name)) {
+		if x.Version <= deletion.Version {
+			d.Delete(x)
 		}
-		return nil
-	})
+	}
 }
 
 // describeRun returns a run's ID and workflow, as in "run R (shop/order)".

@@ -320,23 +320,8 @@ func (l *leader) nextWork() (due bool, wait time.Duration) {
 		}
 		wait = LazyDelay - (l.Clock() - l.firstLazyAt)
 	}
-	if e := view.NextDue(); e != nil {
-		wait = min(wait, time.Duration(e.ExecuteAfter-l.LogTime())*time.Millisecond)
-	}
-	if e := view.NextCleanupDeadline(); e != nil {
-		wait = min(wait, time.Duration(e.Interruption.Deadline-l.LogTime())*time.Millisecond)
-	}
-	if at := scheduler.NextEventTimer(view); at > 0 {
-		wait = min(wait, time.Duration(at-l.LogTime())*time.Millisecond)
-	}
-	if at := scheduler.NextConnectionExpiry(view); at > 0 {
-		wait = min(wait, time.Duration(at-l.LogTime())*time.Millisecond)
-	}
-	if next := l.nextPlacement.Load(); next > 0 {
-		wait = min(wait, time.Duration(next-l.LogTime())*time.Millisecond)
-	}
-	if s := view.NextSchedule(); s != nil && !view.Paused() && !l.diskFull.Load() {
-		wait = min(wait, time.Duration(s.Due+s.Delay()-l.LogTime())*time.Millisecond)
+	if next := Earliest(scheduler.NextWakeup(view, l.diskFull.Load()), l.nextPlacement.Load()); next > 0 {
+		wait = min(wait, time.Duration(min(next-l.LogTime(), time.Minute.Milliseconds()))*time.Millisecond)
 	}
 	return wait <= 0, max(wait, time.Millisecond)
 }

@@ -78,7 +78,7 @@ var mutations = []mutation.Bug{
 	{"a replay withdraws its waits", "EventSimulator$", "scheduler/eventconsumption.go", " || next != nil && next.ReplayFrom > 0", ""},
 	{"a retry extends the deadline of a wait", "EventSimulator$", "scheduler/eventwaits.go", "min(w.Deadline, old.Event.Deadline)", "max(w.Deadline, old.Event.Deadline)"},
 	{"a derived workspace shares an open wait", "EventSimulator$", "scheduler/eventwaits.go", "(in.Response == nil || in.HasUnconsumedEvent())", "in.HasUnconsumedEvent()"},
-	{"timers fire early", "", "scheduler/timers.go", "next == nil || next.ExecuteAfter > b.Now", "next == nil"},
+	{"timers fire early", "", "scheduler/timers.go", "return max(e.ExecuteAfter, 1)", "return 1"},
 	{"a failed run commits its variables", "", "scheduler/variables_locks.go", "succeeded && w != nil", "w != nil"},
 	{"an earlier attempt's write is committed", "", "scheduler/variables_locks.go", "w != nil && w.Attempt == e.Attempt", "w != nil"},
 	{"a retry releases the lock of a variable", "", "scheduler/variables_locks.go", "e.Step != 1 || e.Result.Retry > 0 && !succeeded", "e.Step != 1"},

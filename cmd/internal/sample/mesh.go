@@ -136,12 +136,8 @@ func (m *mesh) runUntil(end int64) error {
 // next returns the next action and its time.
 func (m *mesh) next() (at int64, action func() error) {
 	at, action = m.end+1, func() error { _, err := m.decide(); return err }
-	v := m.store.View()
-	if e := v.NextDue(); e != nil {
-		at = min(at, e.ExecuteAfter)
-	}
-	if s := v.NextSchedule(); s != nil {
-		at = min(at, s.Due+s.Delay())
+	if next := scheduler.NextWakeup(m.store.View(), false); next > 0 {
+		at = min(at, max(next, m.now))
 	}
 	if m.wakeAt > 0 {
 		at = min(at, m.wakeAt)
