@@ -7,6 +7,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/mesh/gossip"
 	"github.com/coflux-mesh/coflux/node/mesh/members"
 	"github.com/coflux-mesh/coflux/node/wire"
+	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/prometheus/client_golang/prometheus"
 )
 
@@ -31,6 +32,7 @@ type snapshot struct {
 	load     wire.Load
 	raft     consensus.Stats
 	isLeader bool
+	pools    map[string]map[string]scheduler.PoolReport // by workspace and name; nil until needed
 }
 
 const (
@@ -118,6 +120,20 @@ var metricDefs = []metricDef{
 		func(n *snapshot) []sample {
 			return []sample{{float64(n.logs.Dropped()), []string{"logs"}}, {float64(n.metrics.Dropped()), []string{"metrics"}}}
 		}},
+	{"coflux_pool_launches", "Launches of each pool across the mesh, by state: connected, pending, or wanted but not yet made.", gauge, poolLabels("state"),
+		poolSamples(func(r scheduler.PoolReport) []sample {
+			return []sample{{float64(r.Workers), []string{"connected"}}, {float64(r.Pending), []string{"pending"}}, {float64(r.Wanted), []string{"wanted"}}}
+		})},
+	{"coflux_pool_launches_total", "Launches that each pool has made across the mesh.", counter, poolLabels(),
+		poolSamples(func(r scheduler.PoolReport) []sample { return single(r.Pool.LastLaunch) })},
+	{"coflux_pool_failures", "Launches of each pool that have failed in a row, across the mesh.", gauge, poolLabels(),
+		poolSamples(func(r scheduler.PoolReport) []sample { return single(r.Pool.Failures) })},
+	{"coflux_pool_launcher", "1 if the pool has a launcher anywhere across the mesh, otherwise 0.", gauge, poolLabels(),
+		poolSamples(func(r scheduler.PoolReport) []sample { return single(boolValue(r.Pool.Launcher != "")) })},
+	{"coflux_pool_day_seconds", "Running time of each pool's jobs in the last day across the mesh, by kind: used, reserved, or the cap (0 for none).", gauge, poolLabels("kind"),
+		poolSamples(func(r scheduler.PoolReport) []sample {
+			return []sample{{float64(r.Used) / 1000, []string{"used"}}, {float64(r.Reserved) / 1000, []string{"reserved"}}, {float64(r.Pool.Spec.MaxPerDay) / 1000, []string{"cap"}}}
+		})},
 }
 
 func single[N int | int64 | uint64 | float64](n N) []sample { return []sample{{v: float64(n)}} }

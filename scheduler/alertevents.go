@@ -175,7 +175,7 @@ func (w *alertEvaluator) collectEvents(includeConditions bool) {
 	}{
 		{AlertMissed, w.findPausedSchedules}, {AlertMissed, w.findUnschedulableRuns}, {AlertMissed, w.failingTriggers}, {AlertMissed, w.overdueTriggers},
 		{AlertQuestion, w.findUnansweredQuestions}, {AlertNode, w.findUnreachableNodes}, {AlertNode, w.findFaults}, {AlertDisk, w.findFullDisks},
-		{AlertSkipped, w.findStalledSchedules}, {AlertQuota, w.findUsedQuotas}, {AlertDiskForecast, w.findFillingDisks},
+		{AlertSkipped, w.findStalledSchedules}, {AlertQuota, w.findUsedQuotas}, {AlertDiskForecast, w.findFillingDisks}, {AlertPool, w.findPoolProblems},
 	} {
 		if w.subscribesTo(finder.kind) {
 			finder.find(w.now-cmp.Or(w.After, AlertKinds[finder.kind]), active)

@@ -26,6 +26,7 @@ const (
 	AlertDiskForecast  = "disk-forecast" // the disk of a node will be full within a week
 	AlertSkipped       = "skipped"       // one run has blocked several due times of its schedule
 	AlertQuota         = "quota"         // a quota of a workspace is nearly or completely used
+	AlertPool          = "pool"          // a pool cannot provide workers
 	AlertAlive         = "alive"         // a periodic heartbeat: the mesh is working
 	AlertTest          = "test"          // a user is testing the alert
 )
@@ -35,11 +36,11 @@ const (
 // workflow's code specifies (state.AlertSettings).
 var AlertKinds = map[string]int64{
 	AlertFailed: 0, AlertRecovered: 0, AlertMissed: 0, AlertNotStarted: 0, AlertNotFinished: 0, AlertQuestion: 60 * 60 * 1000, AlertNode: UnreachableAfter, AlertDisk: 0,
-	AlertAlive: 5 * 60 * 1000, AlertSkipped: 0, AlertQuota: 0, AlertDiskForecast: 0,
+	AlertAlive: 5 * 60 * 1000, AlertSkipped: 0, AlertQuota: 0, AlertDiskForecast: 0, AlertPool: SlowLaunch,
 }
 
 // nonWorkflowAlertKinds are the kinds that belong to no workflow.
-var nonWorkflowAlertKinds = []string{AlertNode, AlertDisk, AlertDiskForecast, AlertQuota, AlertAlive}
+var nonWorkflowAlertKinds = []string{AlertNode, AlertDisk, AlertDiskForecast, AlertQuota, AlertPool, AlertAlive}
 
 // PutAlert creates a rule.
 type PutAlert struct {
@@ -92,7 +93,7 @@ func (r *PutAlert) Check() error {
 		_, known := AlertKinds[kind]
 		switch {
 		case !known:
-			return refuse(CodeBadRequest, "unknown event %q: valid events are failed, recovered, missed, skipped, not-started, not-finished, question, quota, node, disk, disk-forecast and alive", kind)
+			return refuse(CodeBadRequest, "unknown event %q: valid events are failed, recovered, missed, skipped, not-started, not-finished, question, quota, pool, node, disk, disk-forecast and alive", kind)
 		case kind == AlertAlive && len(r.On) > 1:
 			return refuse(CodeBadRequest, "the alive event requires a separate alert: a heartbeat receiver must not get any other events")
 		case r.Workflow != "" && slices.Contains(nonWorkflowAlertKinds, kind):
@@ -230,6 +231,7 @@ type AlertEvent struct {
 	Schedule  string `json:"schedule,omitempty"` // the schedule that started, or failed to start, the run
 	Run       string `json:"run,omitempty"`
 	Node      string `json:"node,omitempty"`
+	Pool      string `json:"pool,omitempty"`
 	// Text is a one-line description, such as an error or a question.
 	Text string `json:"text,omitempty"`
 	// The remaining fields are added when the notification is sent: the failed call, the last lines

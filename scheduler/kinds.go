@@ -145,6 +145,9 @@ var kinds = []requestKind{
 	{161, "forget_once", new(ForgetOnce), inWorkspace(RoleOperate), ordinary},
 	{162, "erase_once", new(EraseOnce), inMesh(RoleAdmin), ordinary},
 	{163, "revoke_tasks", new(RevokeTasks), inWorkspace(RoleSubmit), ordinary},
+	{164, "sync_pool", new(SyncPool), inWorkspace(RoleWorker), ordinary},
+	{165, "enable_pool", new(EnablePool), inWorkspace(RoleWorker), ordinary},
+	{166, "remove_pool", new(RemovePool), inWorkspace(RoleWorker), ordinary},
 }
 
 func (k requestKind) newRequest() Request {

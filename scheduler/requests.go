@@ -75,6 +75,8 @@ type Response struct {
 	Variable *VariableResponse `codec:"va,omitempty"`
 	// Executions is the response to SubmitCalls and CancelCalls.
 	Executions *ExecutionList `codec:"ex,omitempty"`
+	// Pool is the response to SyncPool.
+	Pool *PoolReply `codec:"po,omitempty"`
 }
 
 // Reply is the response to one request, sent after its log entry is committed.

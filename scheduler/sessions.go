@@ -74,6 +74,9 @@ func (r *OpenSession) decide(d *decision) (Response, error) {
 	if err != nil {
 		return Response{}, err
 	}
+	if err := d.admitWorker(r, w.ID); err != nil {
+		return Response{}, err
+	}
 	d.resetEstimatesForFiles(w.ID, r.Targets)
 	d.putOpen(state.Session{
 		ID: r.Session, Workspace: w.ID, Node: r.Node, NodeName: r.NodeName, Boot: r.Boot, Slots: r.Slots,
@@ -158,6 +161,7 @@ func (d *decision) loseSession(old *state.Session, reason string) {
 	if old.State == state.SessionLost {
 		return
 	}
+	d.recordWorkerEnd(old)
 	s := *old
 	s.State, s.Reason = state.SessionLost, reason
 	s.Failed = old.State == state.SessionOpen

@@ -31,11 +31,13 @@ var timers = []timer{
 	{NextEventTimer, decided((*decision).fireEventTimer), punctual},
 	{NextConnectionExpiry, (*batch).expireConnection, punctual},
 	{nextCleanupDeadline, decided((*decision).expireCleanup), punctual},
+	{nextPoolLeaseExpiry, decided((*decision).expirePoolLease), punctual},
 	{nextScheduleTime, (*batch).fireSchedule, startsRuns},
 	{nextRequestExpiry, decided((*decision).expireRequests), housekeeping},
 	{nextStartsExpiry, decided((*decision).expireStarts), housekeeping},
 	{nextVariableExpiry, decided((*decision).expireVariable), housekeeping},
 	{nextOnceKeyExpiry, decided((*decision).expireOnceKeys), housekeeping},
+	{nextPoolUsageExpiry, decided((*decision).expirePoolUsage), housekeeping},
 }
 
 // decided returns the fire function of a timer that makes one decision.

@@ -39,8 +39,10 @@ func (r *CreateToken) decide(d *decision) (Response, error) {
 		return Response{}, err
 	}
 	if r.First {
-		for range d.Tokens() {
-			return Response{}, refuse(CodeForbidden, "the mesh already has tokens")
+		for t := range d.Tokens() {
+			if d.LaunchByToken(t.ID) == nil {
+				return Response{}, refuse(CodeForbidden, "the mesh already has tokens")
+			}
 		}
 	}
 	if err := d.checkEscalation(r); err != nil {

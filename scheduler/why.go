@@ -21,6 +21,8 @@ type Explainer struct {
 	queues         map[string]*rankedQueue      // by workspace
 	orders         map[state.ExecutionID]string // by the head of a lane
 	deadlines      *deadlines
+	planners       map[string]*poolPlanner // by workspace
+	poolNotes      map[poolKey]poolNote
 }
 
 // contentionKey identifies the executions that wait for the same resources.
@@ -32,7 +34,8 @@ type contentionKey struct {
 // NewExplainer returns an Explainer for the state v.
 func NewExplainer(v *state.View) *Explainer {
 	return &Explainer{view: v, classes: map[state.Class]string{}, startEstimates: map[limitKey]string{}, contended: map[contentionKey]string{},
-		queues: map[string]*rankedQueue{}, orders: map[state.ExecutionID]string{}, deadlines: newDeadlines(v, v.Time())}
+		queues: map[string]*rankedQueue{}, orders: map[state.ExecutionID]string{}, deadlines: newDeadlines(v, v.Time()),
+		planners: map[string]*poolPlanner{}, poolNotes: map[poolKey]poolNote{}}
 }
 
 // Queued returns the reason why a queued execution cannot start, even with free slots, or "" if it
@@ -52,11 +55,14 @@ func (ex *Explainer) Queued(e *state.Execution) string {
 }
 
 func (ex *Explainer) queuedReason(e *state.Execution) (reason, name string) {
-	if reason := ex.cachedClassReason(e.Class()); reason != "" && !ex.runsDuringDrain(e) {
-		return reason, ""
+	if reason = ex.cachedClassReason(e.Class()); reason == "" {
+		reason = ex.timeLimitReason(e)
 	}
-	if reason := ex.timeLimitReason(e); reason != "" && !ex.runsDuringDrain(e) {
-		return reason, ""
+	if reason != "" && ex.runsDuringDrain(e) {
+		reason = ""
+	}
+	if reason != "" && !ex.poolNote(e).canRun {
+		return ex.withPools(e, reason), ""
 	}
 	if ex.limits == nil {
 		ex.limits = NewLimits(ex.view, ex.view.Time())
@@ -64,7 +70,10 @@ func (ex *Explainer) queuedReason(e *state.Execution) (reason, name string) {
 	if name := ex.limits.firstFull(e, ex.limits.NamesFor(e)); name != "" {
 		return ex.limitReachedReason(e.Workspace, name, slices.Contains(e.KeptLimits, name))
 	}
-	return ex.earlierAttemptAlive(e), ""
+	if alive := earlierAttemptAlive(ex.view, e); alive != "" || reason == "" {
+		return alive, ""
+	}
+	return ex.withPools(e, reason), ""
 }
 
 // limitReachedReason returns the reason why the named limit prevents executions from starting.
@@ -125,12 +134,12 @@ func (ex *Explainer) classReason(c state.Class) string {
 
 // earlierAttemptAlive returns a message if an earlier attempt may still be alive on a node that is
 // out of contact, or "".
-func (ex *Explainer) earlierAttemptAlive(e *state.Execution) string {
-	for x := range earlierAttempts(ex.view, e) {
+func earlierAttemptAlive(v *state.View, e *state.Execution) string {
+	for x := range earlierAttempts(v, e) {
 		if x.Session == "" {
 			continue
 		}
-		if s := ex.view.Session(x.Session); s != nil && s.UnresponsiveSince != 0 && x.Lease != state.LeaseEnded {
+		if s := v.Session(x.Session); s != nil && s.UnresponsiveSince != 0 && x.Lease != state.LeaseEnded {
 			return fmt.Sprintf("attempt %d may still be running on %s, which is out of contact. If that machine is off, run 'coflux nodes lost %s'", x.Attempt, s.NodeName, s.NodeName)
 		}
 		break
@@ -298,7 +307,8 @@ func (ex *Explainer) cause(e *state.Execution, now int64) Cause {
 	default:
 		reason, name := ex.queuedReason(e)
 		isHolder := func(h *state.Hold) bool { return h.Workspace == e.Workspace && slices.Contains(h.Limits(), name) }
-		if reason == "" {
+		waitsForRoom := reason == ""
+		if waitsForRoom {
 			reason, isHolder = ex.resourcesInUse(e)
 		}
 		if reason == "" {
@@ -311,6 +321,9 @@ func (ex *Explainer) cause(e *state.Execution, now int64) Cause {
 			if len(c.Holders) > 0 {
 				c.Advice = ex.slotAdvice(e)
 			}
+		}
+		if waitsForRoom {
+			reason += ex.poolSuffix(e)
 		}
 		c.Reason, c.Order = "is queued: "+reason, ex.Order(e)
 		if isHolder != nil {

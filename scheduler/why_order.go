@@ -69,7 +69,7 @@ func (ex *Explainer) workspaceQueue(workspace string) *rankedQueue {
 	for first := queue.first(); first != nil; first = queue.first() {
 		lane := rankedLane{first.head, l.rank(first.head, true)}
 		l.lanes = append(l.lanes, lane)
-		if limits.mayReserve(lane.head) && !limits.gateClosed(lane.head.Class()) && ex.earlierAttemptAlive(lane.head) == "" {
+		if limits.mayReserve(lane.head) && !limits.gateClosed(lane.head.Class()) && earlierAttemptAlive(ex.view, lane.head) == "" {
 			if plan := capacity.planReservation(limits, lane.head, func(*state.Session) bool { return true }); plan != nil {
 				limits.reserved.add(plan)
 				l.reservations = append(l.reservations, rankedReservation{lane, plan})

@@ -29,8 +29,11 @@ func UnmetRequirements(v *state.View, workspace, code string) (reasons []string)
 }
 
 // unmetReason describes the requirement of a class that no node meets. It returns "" if a node
-// meets it, or if no node serves the class at all.
+// or a pool meets it, or if no node serves the class at all.
 func unmetReason(v *state.View, c state.Class) string {
+	if hasAvailablePool(v, c) {
+		return ""
+	}
 	var serving []*state.Session
 	for s := range v.SessionsByWorkspace(c.Workspace) {
 		if s.OpenOrDrained() && s.Serves(c) {
@@ -63,7 +66,7 @@ func (ex *Explainer) Unschedulable(ids ...string) (blocked *state.Execution, rea
 		if cause := ex.unschedulable(e.Class()); cause == "" {
 			return nil, ""
 		} else if blocked == nil {
-			blocked, reason = e, cause
+			blocked, reason = e, ex.withPools(e, cause)
 		}
 	}
 	return blocked, reason
@@ -72,7 +75,7 @@ func (ex *Explainer) Unschedulable(ids ...string) (blocked *state.Execution, rea
 // unschedulable returns the reason why no node can run a class although its workspace is not
 // paused, or "" if one can.
 func (ex *Explainer) unschedulable(c state.Class) string {
-	if w := ex.view.Workspace(c.Workspace); ex.view.Paused() || w != nil && w.State == state.WorkspacePaused {
+	if w := ex.view.Workspace(c.Workspace); ex.view.Paused() || w != nil && w.State == state.WorkspacePaused || hasAvailablePool(ex.view, c) {
 		return ""
 	}
 	c.BlockedBy = ""

@@ -247,6 +247,17 @@ func nodeAdminCommands() []command {
 			make: func() options { return &workerOptions{} }},
 		{name: "agent.run", args: "MODULE...", short: "Same as worker, but with --reload instead of --watch", max: -1, long: workerHelp,
 			make: func() options { return &workerOptions{agentRun: true} }},
+		{name: "pools", hasListAlias: true, short: "List the pools that launch workers on demand, with their hours", long: poolsHelp, run: inWorkspace(listPools)},
+		{name: "pools check", args: "FILE", short: "Start one real worker of a pool, and report each stage", long: poolsCheckHelp, min: 1, max: 1, make: func() options { return &poolsCheckOptions{} }},
+		{name: "pools run", args: "FILE", short: "Launch the workers of a pool while work is waiting for them", long: poolsRunHelp, min: 1, max: 1, make: func() options { return &poolsRunOptions{} }},
+		{name: "pools inspect", args: "POOL", short: "Show a pool: its settings, launcher, hours and problems", min: 1, max: 1, run: inWorkspace(inspectPool)},
+		{name: "pools launches", args: "[POOL]", short: "List the current and recent launches, with their jobs", max: 1, run: inWorkspace(listLaunches)},
+		{name: "pools logs", args: "LAUNCH", short: "Show the last lines of a failed or interrupted launch", min: 1, max: 1, run: inWorkspace(showLaunchOutput)},
+		{name: "pools disable", args: "POOL", short: "Stop the launches of a pool, and cancel its pending jobs; its workers continue until they are idle", min: 1, max: 1, run: inWorkspace(enablePool(false))},
+		{name: "pools enable", args: "POOL", short: "Allow the launches of a pool, and end its backoff after failures", min: 1, max: 1, run: inWorkspace(enablePool(true))},
+		{name: "pools remove", args: "POOL", short: "Remove a pool that has no launcher and no workers", min: 1, max: 1, make: func() options { return workspaceCommand{&poolsRemoveOptions{}} }},
+		{name: "pools worker", offline: true, short: "Run the worker of a launch; this is the command in a pool's jobs", long: poolsWorkerHelp, run: runLaunchedWorker},
+		{name: "pools create", short: "Explain how pools are created", max: -1, rawArgs: true, hidden: true, run: explainPoolsCreate},
 		{name: "sessions list", short: "List the agents that serve the workspace", make: func() options { return workspaceCommand{&sessionsListOptions{}} }},
 		{name: "history", hasListAlias: true, short: "Show the disk usage of finished runs, and how long they are kept", run: withClient(showHistory)},
 		{name: "history set", short: "Change when finished runs are archived, and how long they are kept",
@@ -262,7 +273,6 @@ func nodeAdminCommands() []command {
 			run: withClient(resumeMesh)},
 		{name: "bench", short: "Benchmark a mesh with fixed workloads", long: benchHelp, make: func() options { return &benchOptions{} }},
 		{name: "node", args: "[FLAGS OF COFLUX-NODE]", short: "Run a node, as coflux-node does", hidden: true, rawArgs: true, run: runNode},
-		{name: "pools", args: "", short: "Explain why a mesh needs no pools", max: -1, rawArgs: true, hidden: true, run: explainPools},
 	}
 }
 

@@ -27,7 +27,9 @@ selected by flags, or for one run.
 
 A run's memory is the highest peak of its attempts; ≥ marks a lower bound. A percentage shows how the
 newer half of the runs differs from the older half, if the difference is 10% or more. A workflow
-called by another workflow counts as a separate run.`
+called by another workflow counts as a separate run.
+
+A second table shows the hours of each pool, unless runs are selected by anything but their time.`
 
 // costsOptions implements 'coflux costs', which sums the resource usage of runs.
 type costsOptions struct {
@@ -79,6 +81,10 @@ func (o *costsOptions) run(ctx context.Context, a *app, args []string) error {
 		_, err = fmt.Fprintln(a.stdout, "No finished attempts found.")
 	default:
 		err = a.table(costRows(doc.Value))
+	}
+	if len(doc.Value.Pools) > 0 && !o.csv && err == nil {
+		fmt.Fprintln(a.stdout)
+		err = a.table(poolCostRows(doc.Value.Pools))
 	}
 	if doc.Value.More > 0 {
 		a.logf("%s not shown: use --limit to show more.", human.Count(doc.Value.More, "row"))

@@ -53,4 +53,4 @@ func (o *backupSaveOptions) saveOffline(ctx context.Context, a *app, _ string) e
 	return (&unsupportedOptions{}).run(ctx, a, nil)
 }
 
-var runNode runFunc = (&unsupportedOptions{}).run
+var runNode, runLaunchedWorker runFunc = (&unsupportedOptions{}).run, (&unsupportedOptions{}).run

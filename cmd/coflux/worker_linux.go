@@ -69,6 +69,7 @@ type workerOptions struct {
 	deployed, fit            bool
 	idle, connect, timeLimit time.Duration
 	flags                    *pflag.FlagSet
+	launch                   *launchSettings // nil unless a pool has started it
 }
 
 func (o *workerOptions) AddFlags(f *pflag.FlagSet) {
@@ -128,7 +129,7 @@ func (o *workerOptions) run(ctx context.Context, a *app, args []string) error {
 // connectWorker sets the client, the hosts and the workspace of cfg. It sets nothing if the worker is
 // stopped while it retries.
 func connectWorker(ctx context.Context, a *app, cfg *worker.Config, logger hclog.Logger) error {
-	for warned := false; ; warned = true {
+	for warned, began := false, time.Now(); ; warned = true {
 		c, workspace, err := a.ensureWorkspace(ctx)
 		switch {
 		case err == nil:
@@ -137,7 +138,7 @@ func connectWorker(ctx context.Context, a *app, cfg *worker.Config, logger hclog
 			return err
 		case cfg.ConnectTimeout > 0 && ctx.Err() != nil:
 			return nil
-		case exitStatus(err) != statusNoResponse || time.Since(cfg.StartedAt) >= min(cfg.ConnectTimeout, cmp.Or(cfg.TimeLimit, cfg.ConnectTimeout)):
+		case exitStatus(err) != statusNoResponse || time.Since(began) >= min(cfg.ConnectTimeout, cmp.Or(cfg.TimeLimit, cfg.ConnectTimeout)):
 			return err
 		case !warned:
 			logger.Warn("cannot reach the mesh yet; retrying", "connect-timeout", cfg.ConnectTimeout, "error", clierr.Message(err))
@@ -157,6 +158,9 @@ func (o *workerOptions) config(a *app, args []string) (worker.Config, error) {
 		Reload: o.watch || o.dev, Register: o.register || o.dev || o.agentRun,
 		Limits: o.limits, KillGrace: o.grace, Linger: o.linger, Resources: o.resources, FitAllocation: o.fit},
 		Deployed: o.deployed, IdleTimeout: o.idle, ConnectTimeout: o.connect, TimeLimit: o.timeLimit, StartedAt: time.Now()}
+	if l := o.launch; l != nil {
+		cfg.Launch, cfg.StartedAt = &worker.Launch{Python: l.ticket.Python, Resources: l.ticket.Resources}, l.startedAt
+	}
 	if o.deployed && !o.flags.Changed("drain-timeout") {
 		cfg.DrainTimeout = deployedDrainTimeout
 	}

@@ -173,6 +173,12 @@ var Introduced = Formats{
 	{Schema: 5, Release: "0.4.0", Feature: "revoking a Celery task", Request: "revoke_tasks"},
 	{Schema: 5, Release: "0.4.0", Feature: "--time-limit", Request: "update_session", Field: "TimeLeft"},
 	{Schema: 5, Release: "0.4.0", Feature: "--time-limit", Table: TableSessions, Field: "Deadline"},
+	{Schema: 5, Release: "0.4.0", Feature: "a pool", Table: TablePools},
+	{Schema: 5, Release: "0.4.0", Feature: "a pool", Table: TableLaunches},
+	{Schema: 5, Release: "0.4.0", Feature: "a pool", Table: TablePoolUsage},
+	{Schema: 5, Release: "0.4.0", Feature: "a pool", Request: "sync_pool"},
+	{Schema: 5, Release: "0.4.0", Feature: "a pool", Request: "enable_pool"},
+	{Schema: 5, Release: "0.4.0", Feature: "a pool", Request: "remove_pool"},
 }
 
 // Format is something that nodes write to the log or send to each other, and that older versions do

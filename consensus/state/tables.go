@@ -68,6 +68,9 @@ const (
 	TableKeptLimits      Table = 60
 	TableEnvVersions     Table = 61
 	TableOnceKeys        Table = 62
+	TablePools           Table = 63
+	TableLaunches        Table = 64
+	TablePoolUsage       Table = 65
 )
 
 // spec describes one table: its number, its name, a constructor for an empty row, and its secondary
@@ -277,6 +280,20 @@ var specs = []spec{
 	{TableOnceKeys, "once_keys", func() Row { return &OnceKey{} }, []index{
 		newIndex("owner", (*OnceKey).ownerKey),
 		newIndex("claimed", func(k *OnceKey) (string, bool) { return be8(k.UsedAt) + k.key(), k.Status != OnceRunning }),
+	}, 0},
+	{TablePools, "pools", func() Row { return &Pool{} }, []index{
+		newIndex("lease", func(p *Pool) (string, bool) { return be8(p.RenewedAt) + p.key(), p.Launcher != "" }),
+	}, 0},
+	{TableLaunches, "launches", func() Row { return &Launch{} }, []index{
+		newIndex("live", func(l *Launch) (string, bool) { return l.key(), l.Outcome == "" }),
+		newIndex("ended", func(l *Launch) (string, bool) {
+			return join(l.Workspace, l.Pool) + be8(l.EndedAt) + be8(int64(l.Number)), l.Outcome != ""
+		}),
+		newIndex("token", func(l *Launch) (string, bool) { return l.Token, true }),
+		newIndex("node", func(l *Launch) (string, bool) { return join(l.Node) + l.key(), l.Node != "" && l.Outcome == "" }),
+	}, 0},
+	{TablePoolUsage, "pool_usage", func() Row { return &PoolUsage{} }, []index{
+		newIndex("hour", func(u *PoolUsage) (string, bool) { return be8(u.Hour) + u.key(), true }),
 	}, 0},
 }
 

@@ -8,6 +8,7 @@ var eventTimeFields = map[string]bool{
 	"AssignedAt": true, "UnreachableSince": true, "CompletedAt": true, "CreatedAt": true, "JoinedAt": true, "LeavingAt": true, "OpenedAt": true, "PausedAt": true, "RegisteredAt": true,
 	"RefusedAt": true, "RevokedAt": true, "SchemaAt": true, "EvaluatedUntil": true, "SentAt": true, "SetAt": true, "UnresponsiveSince": true, "UsedAt": true,
 	"LimitedAt": true, "RejectedAt": true, "RepeatedAt": true, "QueuedAt": true, "ValuesExpiredAt": true, "RemovedAt": true, "TimingChangedAt": true, "Schema4At": true,
+	"ChangedAt": true, "RenewedAt": true, "ListedAt": true, "ListFailedAt": true, "FailedAt": true, "StartedAt": true, "ConnectedAt": true, "ClosedAt": true, "EndedAt": true, "UnneededSince": true,
 }
 
 // eventTimeIndexes holds the indexes of the eventTimeFields, by row type.
@@ -16,7 +17,7 @@ var eventTimeIndexes = func() map[reflect.Type][]int {
 	for _, s := range specs {
 		row := reflect.TypeOf(s.newRow()).Elem()
 		for i := range row.NumField() {
-			if eventTimeFields[row.Field(i).Name] {
+			if f := row.Field(i); eventTimeFields[f.Name] && f.Type.Kind() == reflect.Int64 {
 				all[row] = append(all[row], i)
 			}
 		}

@@ -102,6 +102,8 @@ type Config struct {
 	// OnTooOld is called if the mesh does not support that.
 	Deadline time.Duration
 	OnTooOld func(error)
+	// OnRefused is called whenever the leader refuses the session. May be nil.
+	OnRefused func(reason string)
 }
 
 // Agent is the part of a node that runs executions. It has one connection to the leader at a time,
@@ -385,7 +387,9 @@ func (a *Agent) serveConn(ctx context.Context) error {
 		return a.handleFenced(ctx, f.Reason)
 	}
 	if f := frames[0].Refused; f != nil {
-		a.logRefusal(f.Reason)
+		if a.logRefusal(f.Reason); a.OnRefused != nil {
+			a.OnRefused(f.Reason)
+		}
 		return errSessionRefused
 	}
 	if frames[0].Welcome == nil {

@@ -21,7 +21,7 @@ import (
 var unauditedRoutes = map[string]bool{
 	"POST /api/get_input": true, "POST /api/await_runs": true, "POST /api/hold_blobs": true, "PUT /blobs/{key...}": true,
 	"POST /api/check_runtime": true, "POST /api/await_calls": true, "POST /api/submit_calls": true,
-	"POST /api/preview_history": true, "POST /logs": true, "POST /metrics": true, "POST /api/worker_code": true,
+	"POST /api/preview_history": true, "POST /logs": true, "POST /metrics": true, "POST /api/worker_code": true, "POST /api/sync_pool": true,
 }
 
 // auditedGetRoutes lists the GET routes that are audited even though they are reads: a worker adds

@@ -54,7 +54,11 @@ func (s *Server) sumCosts(w http.ResponseWriter, r *http.Request, defaultRows in
 	if id == "" {
 		filter.since = cmp.Or(filter.since, until-defaultCostsPeriod.Milliseconds())
 		err = s.addRuns(r.Context(), snap.View, filter, sum)
-		return sum.Document(filter.since, until, rows), err
+		doc = sum.Document(filter.since, until, rows)
+		if filter.module+filter.target == "" && len(filter.statuses)+len(filter.search) == 0 {
+			doc.Pools = poolCosts(snap.View, filter.workspace, filter.since, until)
+		}
+		return doc, err
 	}
 	v, err := s.Archive.WithRun(r.Context(), snap.View, id)
 	if err != nil {

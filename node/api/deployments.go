@@ -100,7 +100,7 @@ func newDeploymentDoc(v *state.View, d *state.Deployment, executionCounts map[st
 	return doc
 }
 
-const importingReason = "it is importing the modules"
+const importingReason = apitype.WorkerImporting
 
 // deployedWorkers yields the sessions of the workers that accept deployed code.
 func deployedWorkers(v *state.View, workspace string) iter.Seq[*state.Session] {

@@ -397,6 +397,20 @@ var sections = []section{
 			"the nodes and workers that serve the workspace, by session").
 			withQuery(apitype.ReadQuery{}),
 	}},
+	{"Pools", []route{
+		get("/topics/workspaces/{workspace}/pools", permRead, (*Server).pools,
+			"the pools by name, with their launches and hours").
+			withQuery(apitype.ReadQuery{}),
+		action("/api/disable_pool", permWorker, (*Server).disablePool,
+			"stop the launches of a pool, and cancel its pending jobs"),
+		action("/api/enable_pool", permWorker, (*Server).enablePool,
+			"allow the launches of a pool, and end its backoff"),
+		action("/api/remove_pool", permWorker, (*Server).removePool,
+			"remove a pool that has no launcher and no workers"),
+		call("/api/sync_pool", permWorker, (*Server).syncPool,
+			"register a pool, report its jobs, and get those to start and stop").
+			withNotes("This serves 'coflux pools run'."),
+	}},
 	{"Tokens", []route{
 		get("/topics/tokens", permAdmin, (*Server).tokens,
 			"the valid tokens").

@@ -69,6 +69,12 @@ func (s *Server) runtimeHosts(v *state.View, workspace *state.Workspace, runtime
 	for worker := range deployedWorkers(v, workspace.ID) {
 		hosts = append(hosts, apitype.DeploymentHost{Name: worker.NodeName, ImportError: worker.Report.Errors[runtime.Code], Python: worker.SentPython(), Slots: worker.Slots})
 	}
+	for p := range v.Pools(workspace.ID) {
+		if python := scheduler.PoolPython(p); python != "" && p.Launcher != "" && !p.Disabled && !p.Spec.Check {
+			unlaunched := p.Spec.MaxWorkers - len(slices.Collect(v.LiveLaunches(p)))
+			hosts = append(hosts, apitype.DeploymentHost{Name: "pool " + p.Name, Python: python, Slots: p.Spec.Slots * max(unlaunched, 1)})
+		}
+	}
 	for _, host := range hosts {
 		switch {
 		case host.Python != runtime.Python:

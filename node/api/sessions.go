@@ -45,6 +45,9 @@ func newSessionsDoc(v *state.View, workspace string, alive map[string]bool) map[
 		if byID && !strings.HasPrefix(s.Node, scheduler.WorkerPrefix) {
 			entry.NodeID = s.Node
 		}
+		if l := v.LaunchByNode(s.Node); l != nil {
+			entry.PoolName = &l.Pool
+		}
 		if entry.Deadline = timeOrNil(s.Deadline); s.Report != nil {
 			entry.Python, entry.Platform = s.Report.Python, s.Report.Platform
 		}

@@ -33,6 +33,8 @@ type Costs struct {
 	Rows  []Cost `json:"rows"` // ordered by CPU time, highest first
 	More  int    `json:"more"` // number of omitted rows; the total includes them
 	Total Cost   `json:"total"`
+	// Pools is omitted if runs are selected by anything but their time.
+	Pools []PoolCost `json:"pools,omitempty"`
 }
 
 // Cost is the resource usage of one workflow, task, user, label or node. Sizes are in bytes.

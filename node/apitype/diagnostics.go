@@ -22,6 +22,9 @@ type Diagnostics struct {
 	// too old. UncheckedVersions is the number of versions that it does not cover yet.
 	DeployedTokens    []DeployedToken `json:"deployedTokens,omitzero"`
 	UncheckedVersions int             `json:"uncheckedVersions,omitempty"`
+	// Pools is the number of pools, and PoolProblems lists what keeps them from providing workers.
+	Pools        int           `json:"pools,omitempty"`
+	PoolProblems []PoolProblem `json:"poolProblems,omitempty"`
 }
 
 // DeployedToken is a token that grants access to the mesh, in a file of deployed code.

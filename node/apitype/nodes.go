@@ -7,7 +7,7 @@ type Session struct {
 	Connected   bool                `json:"connected"`
 	Executing   int                 `json:"executing"`             // number of executions currently assigned
 	Concurrency int                 `json:"concurrency"`           // number of slots
-	PoolName    *string             `json:"poolName"`              // always null
+	PoolName    *string             `json:"poolName"`              // the pool that has launched the worker
 	Node        string              `json:"node"`                  // node name
 	NodeID      string              `json:"nodeId,omitempty"`      // set for mesh nodes, not for workers; tasks may require node:ID
 	Targets     map[string][]string `json:"targets"`               // tasks and workflows that it serves, by module

@@ -7,18 +7,15 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/node/internal/clock"
+	"github.com/coflux-mesh/coflux/scheduler"
 )
 
 const (
 	// checkInterval is how often a worker checks its timeouts.
 	checkInterval = 250 * time.Millisecond
-	// maxExitMargin is how long before its time limit a worker interrupts its executions.
-	maxExitMargin = time.Minute
-	// handOverTime is how long before that it starts to drain, so that waiting workflows move to other
+	// handOverTime is how long before its deadline a worker starts to drain, so that waiting workflows move to other
 	// agents without being interrupted.
 	handOverTime = 3 * time.Second
-	// minTimeLimit leaves time to start and to stop.
-	minTimeLimit = 20 * time.Second
 )
 
 // deadlineFor returns when a worker with a time limit interrupts its executions, by clock.Boot, or 0.
@@ -26,7 +23,7 @@ func deadlineFor(c Config) time.Duration {
 	if c.TimeLimit == 0 {
 		return 0
 	}
-	return clock.Boot() - time.Since(c.StartedAt) + c.TimeLimit - min(maxExitMargin, c.TimeLimit/4)
+	return clock.Boot() - time.Since(c.StartedAt) + scheduler.WorkingTime(c.TimeLimit)
 }
 
 // NoMeshError reports that no node with a leader has responded for the connect timeout.

@@ -41,6 +41,8 @@ type Config struct {
 	// TimeLimit has passed since StartedAt. Zero means never.
 	IdleTimeout, ConnectTimeout, TimeLimit time.Duration
 	StartedAt                              time.Time
+	// Launch is nil unless a pool has started the worker, which then also exits if the mesh refuses it.
+	Launch *Launch
 	// DrainTimeout is how long a stopping worker waits for its executions. Zero means no limit.
 	DrainTimeout time.Duration
 }
@@ -59,8 +61,8 @@ func (c Config) Validate() error {
 			return fmt.Errorf("--%s %s is negative: use 0 for no limit, or a duration such as 30s", flag, d)
 		}
 	}
-	if c.TimeLimit != 0 && c.TimeLimit < minTimeLimit {
-		return fmt.Errorf("--time-limit %s is too short: use at least %s", c.TimeLimit, minTimeLimit)
+	if c.TimeLimit != 0 && c.TimeLimit < scheduler.MinTimeLimit {
+		return fmt.Errorf("--time-limit %s is too short: use at least %s", c.TimeLimit, scheduler.MinTimeLimit)
 	}
 	if c.Deployed && len(c.Adapter) > 0 {
 		return errors.New("--deployed needs Python, so it cannot be combined with --adapter")
@@ -168,6 +170,11 @@ func New(cfg Config, logger hclog.Logger) (_ *Worker, err error) {
 		LoadCode:        loadCode,
 		Deadline:        deadlineFor(cfg),
 		OnTooOld:        w.halt,
+		OnRefused: func(reason string) {
+			if cfg.Launch != nil {
+				w.halt(errors.New("the mesh has refused this worker: " + reason))
+			}
+		},
 	})
 	return w, nil
 }
@@ -187,6 +194,11 @@ func (w *Worker) start(ctx context.Context) error {
 	w.setDeathReport()
 	if err := w.pool.Start(ctx); err != nil {
 		return err
+	}
+	if w.cfg.Launch != nil {
+		if err := w.checkLaunch(); err != nil {
+			return err
+		}
 	}
 	if len(w.cfg.Repos) > 0 {
 		_ = w.env.refresh(ctx) // an older node has no variables

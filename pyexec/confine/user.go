@@ -73,7 +73,7 @@ func (u *User) Environment() []string {
 }
 
 // secretEnvVars are the environment variables that only this program may see.
-var secretEnvVars = []string{"COFLUX_MESH_SECRET", "COFLUX_JOIN_TOKEN", "COFLUX_TOKEN", "CREDENTIALS_DIRECTORY"}
+var secretEnvVars = []string{"COFLUX_MESH_SECRET", "COFLUX_JOIN_TOKEN", "COFLUX_TOKEN", "COFLUX_LAUNCH", "CREDENTIALS_DIRECTORY"}
 
 // Environ returns this program's environment without its secrets.
 func Environ() []string {

@@ -1,10 +1,12 @@
 package deploy
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/http"
 	"os"
 	"slices"
 	"sync/atomic"
@@ -33,7 +35,7 @@ func (p *Packages) String() string {
 	return fmt.Sprintf("environment from %s (%s, %d new)", p.From, human.Count(p.Packages, "package"), p.New)
 }
 
-// prepare resolves the project's packages for the nodes and workers that serve the workspace,
+// prepare resolves the project's packages for the nodes, workers and pools that serve the workspace,
 // and uploads those that the mesh lacks. The packages resolved for the current version are reused as
 // long as the file that lists them is unchanged.
 func (p *Project) prepare(ctx context.Context, c *client.Client, workspaceID, workspace string, current client.Deployment, progress func(string)) (*Packages, error) {
@@ -57,6 +59,15 @@ func (p *Project) prepare(ctx context.Context, c *client.Client, workspaceID, wo
 	for _, s := range sessions.Value {
 		if s.Python != "" && s.Connected {
 			targets = append(targets, environment.Target{Python: s.Python, Platform: s.Platform})
+		}
+	}
+	pools, err := c.Pools(ctx, workspaceID)
+	if apiErr, ok := errors.AsType[*client.Error](err); err != nil && (!ok || apiErr.Status != http.StatusNotFound) { // an older node has none
+		return nil, fmt.Errorf("failed to get the pools: %w", err)
+	}
+	for _, pool := range pools.Value {
+		if (pool.Python != "" || pool.Platform != "") && pool.Status != "disabled" {
+			targets = append(targets, environment.Target{Python: cmp.Or(pool.Python, targets[0].Python), Platform: cmp.Or(pool.Platform, targets[0].Platform)})
 		}
 	}
 	for _, v := range current.Versions {

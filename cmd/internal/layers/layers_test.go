@@ -49,6 +49,8 @@ var allowedImports = map[string][]string{
 	// The local directory in which a failed step is debugged.
 	"cmd/internal/fix":    {"cmd/internal/clierr", "cmd/internal/deploy", "cmd/internal/download", "cmd/internal/jsonfile", "cmd/internal/runview", "node/api/client", "node/code/bundle", "node/code/environment", "pyexec/interpreter", "pyexec/project", "pyexec/sdk"},
 	"cmd/internal/doctor": {"cmd/internal/output", "node/api/client", "node/telemetry/health", "node/telemetry/support"},
+	// The launcher of a pool, its file and its drivers.
+	"cmd/internal/pool": {"cmd/internal/clierr", "cmd/internal/human", "cmd/internal/wait", "consensus/atomicfile", "consensus/state", "node/api/client", "node/text/bytesize", "node/text/decode", "node/text/escape", "node/text/suggest", "node/text/truncate", "scheduler"},
 	// Parses crontabs and imports them as schedules.
 	"cmd/internal/crontab": {"cmd/internal/clierr", "cmd/internal/human", "cmd/internal/wait", "node/api/client", "node/text/decode", "scheduler/cron", "scheduler/timezones"},
 	// Runs and compares benchmarks.

@@ -56,8 +56,9 @@ type Subject struct {
 	Trigger    string `json:"trigger,omitempty"`
 	Deployment string `json:"deployment,omitempty"`
 	Schedule   string `json:"schedule,omitempty"`
+	Pool       string `json:"pool,omitempty"`
 	Quota      string `json:"quota,omitempty"`  // events, states or deployments
-	Kind       string `json:"kind,omitempty"`   // what is wrong with the trigger: paused, failing or overdue
+	Kind       string `json:"kind,omitempty"`   // what is wrong with the trigger: paused, failing or overdue; or the kind of a pool's problem
 	Reason     string `json:"reason,omitempty"` // the cause, for a run, a schedule or a trigger
 	Since      int64  `json:"since,omitempty"`  // when the run got stuck, in ms
 }
@@ -120,6 +121,7 @@ var checks = []struct {
 	{"schedules", checker.schedules, false},
 	{"quotas", checker.quotas, false},
 	{"tokens", checker.tokens, false},
+	{"pools", checker.pools, false},
 }
 
 // Names returns the names of all checks.

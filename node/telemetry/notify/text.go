@@ -26,6 +26,7 @@ var titleFormats = map[string][2]string{
 	scheduler.AlertDiskForecast:  {"the disk of node %s is filling up", "the disks of %d nodes are filling up"},
 	scheduler.AlertSkipped:       {"%s is blocked by an unfinished run", "%d schedules are blocked by unfinished runs"},
 	scheduler.AlertQuota:         {"workspace %s is at or near a quota", "%d quotas are nearly or completely used"},
+	scheduler.AlertPool:          {"pool %s cannot provide workers", "pools have %d problems"},
 	scheduler.AlertAlive:         {"the mesh is working%s", "%d heartbeats"},
 	scheduler.AlertTest:          {"a test%s", "%d tests"},
 }
@@ -68,7 +69,7 @@ func subject(e scheduler.AlertEvent) string {
 	if e.Kind == scheduler.AlertQuota {
 		return e.Workspace
 	}
-	return e.Workflow + e.Node
+	return e.Workflow + e.Node + e.Pool
 }
 
 // hasNamedSchedule reports whether the schedule of an event has its own name. A schedule declared
@@ -90,7 +91,7 @@ func formatLines(n scheduler.NotificationContent) (lines []string) {
 		if e.Call != "" {
 			call = "in " + e.Call
 		}
-		parts := []string{formatTime(e.At), e.Kind, e.Workspace, e.Workflow, schedule, e.Node, e.Run, e.Text, call, e.Link}
+		parts := []string{formatTime(e.At), e.Kind, e.Workspace, e.Workflow, schedule, e.Node, e.Pool, e.Run, e.Text, call, e.Link}
 		lines = append(lines, escape.Text(strings.Join(slices.DeleteFunc(parts, func(p string) bool { return p == "" }), "  ")))
 		if e.Output != "" {
 			for line := range strings.SplitSeq(e.Output, "\n") {

@@ -1,0 +1,69 @@
+package pool
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler"
+)
+
+// container runs each worker with Podman or Docker. The ticket passes through the CLI's environment.
+type container struct{ *File }
+
+func (c *container) start(ctx context.Context, name, ticket string) error {
+	// A pull could outlast the timeout of every attempt.
+	args := []string{c.driver, "run", "--detach", "--pull=never", "--stop-timeout=30", "--no-healthcheck", "--entrypoint=" + cmp.Or(c.program, "coflux")}
+	if n := c.Spec.Resources[state.ResourceCPU]; n > 0 {
+		args = append(args, fmt.Sprintf("--cpus=%d", n/state.AmountUnit))
+	}
+	if n := c.Spec.Resources[state.ResourceMemory]; n > 0 {
+		args = append(args, fmt.Sprintf("--memory=%d", n/state.AmountUnit))
+	}
+	if c.driver == "podman" { // Docker has no such flag, so only the worker and the launcher enforce the limit
+		args = append(args, fmt.Sprintf("--timeout=%d", c.Spec.TimeLimit/1000))
+	}
+	args = append(append(args, c.args...), "--name="+name, "--restart=no", "--env="+TicketVar, c.image, "pools", "worker")
+	_, err := c.run(ctx, command{args: args, env: []string{TicketVar + "=" + ticket}})
+	return err
+}
+
+func (c *container) list(ctx context.Context, prefix string) (jobs []job, err error) {
+	output, err := c.run(ctx, command{args: []string{c.driver, "ps", "--all", "--filter=name=" + prefix, "--format={{.Names}} {{.State}} {{.Status}}"}})
+	if err != nil {
+		return nil, err
+	}
+	for line := range strings.Lines(output) {
+		fields := strings.Fields(line)
+		if len(fields) < 2 {
+			return nil, fmt.Errorf("%s has printed an unexpected line: %.200q", c.driver, line)
+		}
+		j := job{Name: fields[0], ID: fields[0], State: scheduler.JobRunning}
+		switch strings.ToLower(fields[1]) {
+		case "created", "configured", "initialized":
+			j.State = scheduler.JobPending
+		case "exited", "stopped":
+			j.State, j.Reason = scheduler.JobExited, strings.Join(fields[2:min(len(fields), 4)], " ") // Exited (1)
+		case "dead":
+			j.State, j.Reason = scheduler.JobStopped, "Dead"
+		}
+		jobs = append(jobs, j)
+	}
+	return jobs, nil
+}
+
+func (c *container) stop(ctx context.Context, j job) error {
+	args := []string{c.driver, "rm", "--force", "--volumes", j.ID}
+	if j.State == scheduler.JobRunning {
+		args = []string{c.driver, "stop", j.ID}
+	}
+	_, err := c.run(ctx, command{args: args})
+	return err
+}
+
+func (c *container) logs(ctx context.Context, j job) (string, error) {
+	return c.run(ctx, command{args: []string{c.driver, "logs", "--tail=" + strconv.Itoa(logLines), j.ID}, withStderr: true})
+}

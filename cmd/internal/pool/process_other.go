@@ -1,0 +1,14 @@
+//go:build !linux
+
+package pool
+
+import (
+	"errors"
+	"os/exec"
+)
+
+func useOwnProcessGroup(*exec.Cmd) {}
+
+func newProcess(*File) (driver, error) {
+	return nil, errors.New("the driver process requires Linux, as workers do")
+}

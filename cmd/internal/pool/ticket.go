@@ -1,0 +1,80 @@
+package pool
+
+import (
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+)
+
+// The environment of 'coflux pools worker'.
+const (
+	// TicketVar holds an encoded Ticket.
+	TicketVar = "COFLUX_LAUNCH"
+	// StartedVar may hold the Unix time at which the job started, from which its time limit counts.
+	StartedVar = "COFLUX_LAUNCH_STARTED"
+)
+
+// Ticket is everything that the worker of a launch needs. It is encoded as one word of letters, digits,
+// - and _, so drivers handle no text that a shell or a manifest could interpret.
+type Ticket struct {
+	Token, Host, Project, Workspace string
+	Secure                          *bool `json:",omitempty"`
+	// Args are the flags of 'coflux worker'.
+	Args []string
+	// Python and Resources are what the worker must find.
+	Python    string        `json:",omitempty"`
+	Resources state.Amounts `json:",omitempty"`
+}
+
+// ticketPrefix lets secret scanners and Redact recognize a ticket.
+const ticketPrefix = "cflt_"
+
+func (t Ticket) encode() string {
+	data, _ := json.Marshal(t) // cannot fail for these types
+	return ticketPrefix + base64.RawURLEncoding.EncodeToString(data)
+}
+
+// ParseTicket decodes the value of TicketVar.
+func ParseTicket(text string) (t Ticket, err error) {
+	encoded, ok := strings.CutPrefix(strings.TrimSpace(text), ticketPrefix)
+	data, err := base64.RawURLEncoding.DecodeString(encoded)
+	if !ok || err != nil || json.Unmarshal(data, &t) != nil {
+		return t, errors.New(TicketVar + " is not set to the line that the driver's start command gets on stdin")
+	}
+	return t, nil
+}
+
+var secretPattern = regexp.MustCompile(`cfl[txj]_[\w-]+`)
+
+// redact removes tickets and tokens from what a driver or a job has printed.
+func redact(text string) string { return secretPattern.ReplaceAllString(text, "[redacted]") }
+
+// ticketFlags are the flags of a worker that follow from the pool file.
+var ticketFlags = []string{"--deployed", "--name", "--concurrency", "--time-limit", "--idle-timeout", "--provides", "--accepts", "--resource"}
+
+// workerArgs returns the flags for a worker of the pool.
+func (f *File) workerArgs(name string) []string {
+	duration := func(ms int64) string { return (time.Duration(ms) * time.Millisecond).String() }
+	s := f.Spec
+	args := []string{"--deployed", "--name=" + name, fmt.Sprintf("--concurrency=%d", s.Slots), "--time-limit=" + duration(s.TimeLimit),
+		"--idle-timeout=" + duration(s.IdleTimeout), "--connect-timeout=5m"}
+	for flag, tags := range map[string]state.Tags{"--provides": s.Provides, "--accepts": s.Accepts} {
+		for _, r := range state.ParseRequires(tags.Canonical()) {
+			for _, value := range r.Values {
+				args = append(args, flag+"="+r.Name+":"+value)
+			}
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(s.Resources)) {
+		args = append(args, fmt.Sprintf("--resource=%s=%d", name, s.Resources[name]/state.AmountUnit))
+	}
+	return append(args, f.WorkerArgs...)
+}

@@ -1,0 +1,96 @@
+package scheduler
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+)
+
+// This file connects launches to the sessions of their workers.
+
+// workerOf returns the session of a launch's worker, or nil if it has none.
+func workerOf(v *state.View, l *state.Launch) *state.Session {
+	if l.Node == "" {
+		return nil
+	}
+	for s := range v.SessionsByNode(l.Node) {
+		if s.State != state.SessionLost {
+			return s
+		}
+	}
+	return nil
+}
+
+// LaunchCalls returns the number of executions that were assigned to the worker of a launch.
+func LaunchCalls(v *state.View, l *state.Launch) int {
+	if s := workerOf(v, l); s != nil && l.Outcome == "" {
+		if t := v.Tally(s.ID); t != nil {
+			return l.Calls + t.Executions
+		}
+	}
+	return l.Calls
+}
+
+// admitWorker binds the launch whose token opens a session to that worker. It refuses any other
+// worker, so a job that the engine has duplicated or restarted exits.
+func (d *decision) admitWorker(r *OpenSession, workspace string) error {
+	if d.requester == nil {
+		return nil
+	}
+	old := d.LaunchByToken(d.requester.Token)
+	switch {
+	case old == nil:
+		return nil
+	case old.Node != "" && old.Node != r.Node || old.Workspace != workspace:
+		return refuse(CodeForbidden, "the token of launch %s admits only its first worker, in the pool's workspace", old.WorkerName())
+	case old.StopReason != "":
+		return refuse(CodeForbidden, "launch %s was cancelled, because %s", old.WorkerName(), old.StopReason)
+	}
+	l := *old
+	if l.Node == "" {
+		l.Node, l.ConnectedAt = r.Node, d.now
+	}
+	l.ClosedAt, l.UnneededSince, l.Missing = 0, 0, 0
+	markStarted(&l, d.Pool(l.Workspace, l.Pool))
+	d.Put(&l)
+	return nil
+}
+
+// recordWorkerEnd keeps what a launch needs to know about a session that is being lost.
+func (d *decision) recordWorkerEnd(s *state.Session) {
+	if old := d.LaunchByNode(s.Node); old != nil {
+		l := *old
+		d.noteSessionEnd(&l, s)
+		d.Put(&l)
+	}
+}
+
+func (d *decision) noteSessionEnd(l *state.Launch, s *state.Session) {
+	if t := d.Tally(s.ID); t != nil {
+		l.Calls += t.Executions
+	}
+	if s.State == state.SessionDraining && !s.Drained && s.UnresponsiveSince == 0 {
+		l.ClosedAt = d.now
+	}
+	l.CodeError = codeError(s)
+}
+
+// codeError returns a reason why a worker cannot load deployed code, or "".
+func codeError(s *state.Session) string {
+	if s.Report == nil || len(s.Report.Errors) == 0 {
+		return ""
+	}
+	return truncateLine(slices.Min(slices.Collect(maps.Values(s.Report.Errors))))
+}
+
+// noteWorker records in the pool what its worker has reported, and that a launch has succeeded.
+func (s *poolSync) noteWorker(l *state.Launch) {
+	if worker := workerOf(&s.View, l); worker != nil && worker.Report != nil && l.CreatedAt >= s.pool.ChangedAt {
+		s.pool.Python, s.pool.Platform = truncateLine(worker.Report.Python), truncateLine(worker.Report.Platform)
+	}
+	if !l.Used && LaunchCalls(&s.View, l) > 0 {
+		l.Used = true
+		resetFailures(&s.pool)
+	}
+}
