@@ -97,7 +97,7 @@ func (s *poolSync) update(r *SyncPool) {
 		l.Submitted, l.StartError = r.StartError == "", lastBytes(r.StartError, MaxJobOutput/4)
 		s.putLaunch(old, &l)
 	}
-	hasUnstarted := false
+	hasPending, hasMissing := false, false
 	for _, old := range slices.Collect(s.LiveLaunches(p)) {
 		if s.changes >= maxLaunchChanges {
 			return // the next list continues
@@ -111,11 +111,13 @@ func (s *poolSync) update(r *SyncPool) {
 			l.StopReason = s.stopReason(&l)
 		}
 		s.putLaunch(old, &l)
-		hasUnstarted = hasUnstarted || l.Outcome == "" && l.StartedAt == 0
+		if l.Outcome == "" && l.StartedAt == 0 {
+			hasPending, hasMissing = true, hasMissing || l.Missing > 0
+		}
 	}
 	switch {
 	case listed:
-		if p.ListError, p.ListFailedAt = "", 0; hasUnstarted {
+		if p.ListError, p.ListFailedAt = "", 0; hasPending && !hasMissing {
 			p.ListedAt = s.now
 		}
 	case r.Listed:
@@ -184,9 +186,13 @@ func (s *poolSync) applyJob(l *state.Launch, job *PoolJob) {
 		if inContact || !l.Submitted && s.now-l.CreatedAt < SubmitTimeout {
 			return
 		}
-		if l.Missing++; l.Missing >= listsUntilGone {
-			s.end(l, &PoolJob{State: JobStopped})
+		if l.Missing++; l.Missing < listsUntilGone {
+			return
 		}
+		if l.StopReason == "" && l.StartError == "" { // it may have run while nobody was listing
+			markStarted(l, &s.pool)
+		}
+		s.end(l, &PoolJob{State: JobStopped})
 		return
 	}
 	l.JobID, l.Reason, l.Missing = job.ID, truncateLine(job.Reason), 0
@@ -269,7 +275,7 @@ func (s *poolSync) causeStillWaits(l *state.Launch) bool {
 
 func (s *poolSync) countFailure(l *state.Launch) {
 	p := &s.pool
-	if p.Failures++; p.Failures >= failuresUntilBackoff && (p.Backoff == 0 || l.CreatedAt >= p.FailedAt) { // concurrent launches count once
+	if p.Failures++; p.Failures >= failuresUntilBackoff && (p.Backoff == 0 || l.CreatedAt > p.FailedAt) { // concurrent launches count once
 		p.Backoff = min(max(2*p.Backoff, minLaunchBackoff), maxLaunchBackoff)
 	}
 	p.LastFailure, p.FailedAt = l.Number, s.now

@@ -167,6 +167,12 @@ func samples() []Request {
 		&ForgetOnce{RequestID: "q", Workspace: "W", Key: "k"},
 		&EraseOnce{Run: "R"},
 		&RevokeTasks{Session: "S", Execution: "R:1:1", Workspace: "W", IDs: []string{"i"}, Terminate: true},
+		&SyncPool{Workspace: "W", Name: "gpu", Launcher: "L", LauncherName: "login", Sequence: 1, Submitted: 2, StartError: "s", Listed: true, ListError: "l", TokenHash: "ab", Release: true,
+			Jobs: []PoolJob{{Name: "n", ID: "1", State: JobExited, Reason: "r", Output: "o"}},
+			Spec: state.PoolSpec{Driver: "slurm", Digest: "d", Python: "3.12", Platform: "p", Provides: state.Tags{"a": {"1"}}, Accepts: state.Tags{"b": {"2"}}, Resources: state.Amounts{"cpu": 1000},
+				Slots: 1, MaxWorkers: 2, MaxPending: 3, TimeLimit: 4, MaxPerDay: 5, IdleTimeout: 6, ScaleUpDelay: 7, Check: true}},
+		&EnablePool{Workspace: "W", Name: "gpu", Enabled: true},
+		&RemovePool{Workspace: "W", Name: "gpu", Force: true},
 	}
 }
 

@@ -52,7 +52,7 @@ type Pool struct {
 	LauncherName string `codec:"ln,omitempty"`
 	RenewedAt    int64  `codec:"lr,omitempty"`
 	Sequence     int    `codec:"ls,omitempty"`
-	// ListedAt is the time of the latest list of jobs, as long as some launch has not started.
+	// ListedAt is a time at which all launches without a StartedAt were still pending.
 	ListedAt int64 `codec:"ia,omitempty"`
 	// ListError is why the launcher has been unable to list the jobs since ListFailedAt, or "".
 	ListError    string `codec:"ie,omitempty"`

@@ -33,7 +33,7 @@ func TestMutationsCompile(t *testing.T) {
 var mutationSuite = mutation.Suite{
 	Packages:     []string{"./scheduler", "./scheduler/simulation"},
 	DefaultTests: "(Simulator|" + directedTests + ")$",
-	Env:          []string{"COFLUX_SIM_SEED=", "COFLUX_SIM_SEEDS=2000"},
+	Env:          []string{"COFLUX_SIM_SEED=", "COFLUX_SIM_SEEDS=2000", "COFLUX_POOL_SEEDS=300"},
 	Bugs:         mutations,
 }
 
@@ -333,6 +333,17 @@ var mutations = []mutation.Bug{
 	{"sent code: versions share results", "Simulator$", "scheduler/sent.go", "return name + \" \" + sent.Digest", "return name"},
 	{"sent code: its limits are ignored", "Simulator$", "scheduler/limits.go", "\tl.declareSent()\n", ""},
 	{"sent code: any role can change its arguments", "SendingCodeRequiresWorkerRole", "scheduler/authorize.go", "len(q.Arguments) > 0 {", "false {"},
+	{"pool: pending launches do not count as workers", "PoolSimulator$", "scheduler/pools_demand.go", "limitTo(p.Spec.MaxWorkers-plan.live,", "limitTo(p.Spec.MaxWorkers-plan.connected,"},
+	{"pool: a launch reserves no time", "PoolSimulator$", "scheduler/pools_usage.go", "h.Reserved+dailyShare(l.TimeLimit)-used", "h.Reserved"},
+	{"pool: a job that was never seen is free", "PoolSimulator$", "scheduler/pools_sync.go", "if l.StopReason == \"\" && l.StartError == \"\" {", "if false {"},
+	{"pool: a failed list counts as empty", "PoolSimulator$", "scheduler/pools_sync.go", "listed := r.Listed && r.ListError == \"\"", "listed := r.Listed"},
+	{"pool: a slow submission counts as gone", "PoolSimulator$", "scheduler/pools_sync.go", "inContact || !l.Submitted && s.now-l.CreatedAt < SubmitTimeout", "inContact"},
+	{"pool: a token admits any worker", "PoolSimulator$", "scheduler/pools_workers.go", "old.Node != \"\" && old.Node != r.Node || ", ""},
+	{"pool: a token outlives its launch", "PoolSimulator$", "scheduler/pools_sync.go", "t.RevokedAt = s.now", "t.RevokedAt = 0"},
+	{"pool: a failed machine ends its leases", "PoolSimulator$", "scheduler/pools_sync.go", "job.State == JobExited && worker != nil", "job.State.HasEnded() && worker != nil"},
+	{"pool: limits do not reduce demand", "PoolSimulator$", "scheduler/pools_demand.go", "pl.limits.firstFull(e, pl.limits.NamesFor(e)) != \"\" || ", ""},
+	{"pool: a pause does not reduce demand", "PoolSimulator$", "scheduler/pools_demand.go", "w != nil && w.State == state.WorkspaceActive &&", "w != nil &&"},
+	{"pool: a missing job is awaited forever", "PoolSimulator$", "scheduler/pools_sync.go", "l.Missing < listsUntilGone", "l.Missing > 0"},
 	{"an entry's base index is not checked", "", "consensus/state/store.go", "meta.Index != e.Base", "false"},
 	{"stale index entries are not removed", "", "consensus/state/tree.go", "wasIndexed && (!keys[1+i].ok || oldKey != keys[1+i].key)", "wasIndexed && keys[1+i].ok && oldKey != keys[1+i].key"},
 	{"refused decisions are not rolled back", "", "consensus/state/tree.go", "range slices.Backward(t.tracked.undoLog) {", "range slices.Backward(t.tracked.undoLog[:0]) {"},

@@ -193,7 +193,7 @@ func (l *Launcher) list(ctx context.Context) (docs []client.PoolJob) {
 	outputs, cleaned, reads := map[string]string{}, map[string]bool{}, 0
 	for _, j := range jobs {
 		if !slices.Contains(l.jobs, j) {
-			l.Log.Info("job is "+string(j.State), "job", j.Name, "id", j.ID, "reason", redact(j.Reason))
+			l.logJob(j)
 		}
 		if cleaned[j.ID] = l.cleaned[j.ID] && j.State.HasEnded(); cleaned[j.ID] {
 			continue // Slurm lists it for several more minutes
@@ -210,6 +210,20 @@ func (l *Launcher) list(ctx context.Context) (docs []client.PoolJob) {
 	}
 	l.jobs, l.outputs, l.cleaned = jobs, outputs, cleaned
 	return docs
+}
+
+func (l *Launcher) logJob(j job) {
+	message, fields := "job is "+string(j.State), []any{"job", j.Name}
+	if j.State.HasEnded() {
+		message = "job has ended"
+	}
+	if j.ID != j.Name {
+		fields = append(fields, "id", j.ID)
+	}
+	if j.Reason != "" {
+		fields = append(fields, "reason", redact(j.Reason))
+	}
+	l.Log.Info(message, fields...)
 }
 
 func (l *Launcher) readOutput(ctx context.Context, j job) string {

@@ -46,15 +46,15 @@ func (d logDir) tail(jobName string) (string, error) {
 	return string(data), err
 }
 
-// prune removes old logs of the pool's jobs that no longer exist.
-func (d logDir) prune(prefix string, jobs []job) {
+// prune removes old logs of the jobs of a pool and its checks that no longer exist.
+func (d logDir) prune(pool string, jobs []job) {
 	exists := map[string]bool{}
 	for _, j := range jobs {
 		exists[j.Name] = true
 	}
 	entries, _ := os.ReadDir(string(d)) // the next list tries again
 	for _, entry := range entries {
-		if name, isLog := strings.CutSuffix(entry.Name(), ".log"); isLog && strings.HasPrefix(name, prefix) && !exists[name] {
+		if name, isLog := strings.CutSuffix(entry.Name(), ".log"); isLog && strings.HasPrefix(name, "coflux-"+pool+"-") && !exists[name] {
 			if info, err := entry.Info(); err == nil && time.Since(info.ModTime()) > logRetention {
 				_ = os.Remove(d.path(name))
 			}

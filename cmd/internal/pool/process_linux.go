@@ -120,7 +120,7 @@ func (p *process) list(_ context.Context, prefix string) (jobs []job, err error)
 		}
 		jobs = append(jobs, j)
 	}
-	p.logDir.prune(prefix, jobs)
+	p.logDir.prune(p.Name, jobs)
 	return jobs, nil
 }
 

@@ -96,7 +96,7 @@ func (s *slurm) list(ctx context.Context, prefix string) (jobs []job, err error)
 		}
 		jobs = append(jobs, j)
 	}
-	s.logDir.prune(prefix, jobs)
+	s.logDir.prune(s.Name, jobs)
 	return jobs, nil
 }
 

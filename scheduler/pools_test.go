@@ -1,0 +1,443 @@
+package scheduler
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+)
+
+// poolRig has a deployment, a node that has imported it but takes no work, and a launcher.
+type poolRig struct {
+	*rig
+	w        string
+	target   state.DeclaredTarget
+	specs    map[string]state.PoolSpec
+	sequence int
+}
+
+func testSpec(change func(*state.PoolSpec)) state.PoolSpec {
+	spec := state.PoolSpec{Driver: "slurm", Provides: tagSet("gpu:a100"), Resources: state.Amounts{"cpu": 4000}, Slots: 4, MaxWorkers: 5, MaxPending: 5,
+		TimeLimit: hour, IdleTimeout: minute, ScaleUpDelay: 10_000}
+	if change != nil {
+		change(&spec)
+	}
+	return spec
+}
+
+func newPoolRig(t *testing.T, target state.DeclaredTarget, change func(*state.PoolSpec)) *poolRig {
+	r := &poolRig{rig: newRig(t), specs: map[string]state.PoolSpec{"gpu": testSpec(change)}}
+	r.w = r.workspace()
+	r.ok(deployment(r.w, "v1", 0))
+	target.Module, target.Name, target.Type, target.Code = "m", "flow", state.TypeWorkflow, r.store.View().Deployment(r.w, "shop").Current().Code
+	r.target = target
+	r.ok(&OpenSession{Session: "N", Project: "p", Workspace: "w", Node: "N", NodeName: "N", Slots: 1, Targets: []state.DeclaredTarget{target}, Schema: state.Introduced.MaxSchema()})
+	r.sync(SyncPool{})
+	return r
+}
+
+func (r *poolRig) request(q SyncPool) *SyncPool {
+	r.sequence++
+	q.Name, q.Launcher = cmp.Or(q.Name, "gpu"), cmp.Or(q.Launcher, "L")
+	q.Workspace, q.Spec, q.Sequence, q.LauncherName = r.w, r.specs[q.Name], r.sequence, "login"
+	return &q
+}
+
+func (r *poolRig) sync(q SyncPool) *PoolReply {
+	r.Helper()
+	return r.ok(r.request(q)).Pool
+}
+
+func (r *poolRig) pool() *state.Pool { return r.store.View().Pool(r.w, "gpu") }
+
+func (r *poolRig) launch(n int) *state.Launch { return r.store.View().Launch(r.pool(), n) }
+
+func (r *poolRig) submit(n int, options state.Options) (last string) {
+	r.Helper()
+	for range n {
+		q := submitRun(r.w, r.now)
+		q.Options, q.Given = options, []string{"Requires", "Timeout", "Delay"}
+		last = r.ok(q).ExecutionID
+	}
+	return last
+}
+
+var onGPU = state.Options{Requires: tagSet("gpu:a100")}
+
+// launchAll makes and confirms the launches that a pool wants, and returns their number.
+func (r *poolRig) launchAll(name string) (n int) {
+	r.Helper()
+	for submitted := 0; ; n++ {
+		if submitted = r.sync(SyncPool{Name: name, Submitted: submitted, TokenHash: fmt.Sprintf("%064x", r.sequence)}).Launch; submitted == 0 {
+			return n
+		}
+	}
+}
+
+// list reports jobs, written as "NUMBER STATE [REASON]", and returns the IDs of those to stop.
+func (r *poolRig) list(jobs ...string) []string {
+	r.Helper()
+	q := SyncPool{Listed: true}
+	for _, text := range jobs {
+		f := append(strings.SplitN(text, " ", 3), "")
+		q.Jobs = append(q.Jobs, PoolJob{Name: r.pool().JobPrefix() + f[0], ID: "j" + f[0], State: JobState(f[1]), Reason: f[2], Output: "first\nlast of " + f[0]})
+	}
+	return r.sync(q).Stop
+}
+
+// pass lets time pass while the launcher keeps its lease.
+func (r *poolRig) pass(ms int64) {
+	r.now += ms
+	r.sync(SyncPool{})
+}
+
+func (r *poolRig) openRequest(n int, session string) Request {
+	return &Authenticated{By: TokenPrincipal(r.store.View().Token(r.launch(n).Token)), Request: &OpenSession{Session: session, Project: "p", Workspace: "w", Node: WorkerPrefix + session,
+		NodeName: r.launch(n).WorkerName(), Slots: 4, Provides: tagSet("gpu:a100"), Targets: []state.DeclaredTarget{r.target}, Schema: state.Introduced.MaxSchema()}}
+}
+
+// connect opens the session of a launch's worker, which takes work if serves is set.
+func (r *poolRig) connect(n int, serves bool) (session string) {
+	r.Helper()
+	session = "W" + strconv.Itoa(n)
+	if r.ok(r.openRequest(n, session)); serves {
+		r.soft.Sessions[session] = SoftSession{Serves: map[state.Class]bool{r.target.Class(r.w): true}}
+		r.step()
+		delete(r.soft.Sessions, session)
+	}
+	return session
+}
+
+func (r *poolRig) disconnect(session string) {
+	r.step(&UpdateSession{Session: session, Draining: true}, &LoseSession{Session: session})
+}
+
+func (r *poolRig) wantWhy(execution string, parts ...string) {
+	r.Helper()
+	v := r.store.View()
+	got := NewExplainer(v).Causes(r.execution(execution).ID(), r.now)[0].Reason
+	for _, part := range parts {
+		if !strings.Contains(got, part) {
+			r.Errorf("the reason is %q, want %q in it", got, part)
+		}
+	}
+}
+
+func TestPoolDemand(t *testing.T) {
+	t.Parallel()
+	limit := func(max int, rate *state.Rate) state.DeclaredTarget {
+		return state.DeclaredTarget{Limits: []state.DeclaredLimit{{Name: "db", Max: max, Rate: rate}}}
+	}
+	needs := func(name string, n int64) state.DeclaredTarget {
+		return state.DeclaredTarget{Resources: state.Amounts{name: n}}
+	}
+	withOptions := func(change func(*state.Options)) *state.Options { o := onGPU; change(&o); return &o }
+	for name, c := range map[string]struct {
+		target  state.DeclaredTarget
+		spec    func(*state.PoolSpec)
+		options *state.Options
+		before  func(*poolRig)
+		want    int
+		why     string
+	}{
+		"by slots":            {want: 3, why: "waiting for a worker of pool gpu: launch gpu-1 has been pending since"},
+		"by resources":        {target: needs("cpu", 2000), want: 5},
+		"shared processes":    {target: state.DeclaredTarget{SharedCalls: 100}, want: 1},
+		"max-workers":         {spec: func(s *state.PoolSpec) { s.MaxWorkers = 2 }, want: 2},
+		"max-pending":         {spec: func(s *state.PoolSpec) { s.MaxPending = 1 }, want: 1},
+		"the daily cap":       {spec: func(s *state.PoolSpec) { s.MaxPerDay = 2*hour + 59*minute }, want: 2},
+		"a concurrency limit": {target: limit(5, nil), want: 2, why: "waiting for a worker"},
+		"a rate limit":        {target: limit(0, &state.Rate{Count: 4, Period: hour}), want: 1},
+		"a limit of 0":        {target: limit(5, nil), before: func(r *poolRig) { r.ok(&SetLimit{Workspace: r.w, Name: "db"}) }, why: "the limit 'db' was set to 0"},
+		"a paused workspace":  {before: func(r *poolRig) { r.ok(&PauseWorkspace{Workspace: r.w}) }, why: "the workspace is paused"},
+		"a paused mesh":       {before: func(r *poolRig) { r.write(&state.Setting{Name: state.SettingPaused, Value: 1}) }, why: "is paused until 'coflux resume'"},
+		"a disabled pool":     {before: func(r *poolRig) { r.ok(&EnablePool{Workspace: r.w, Name: "gpu"}) }, why: "disabled until 'coflux pools enable gpu'"},
+		"a failed list":       {before: func(r *poolRig) { r.sync(SyncPool{Listed: true, ListError: "no controller"}) }, why: "cannot list the jobs, so it starts none: no controller"},
+		"a delay":             {options: withOptions(func(o *state.Options) { o.Delay = minute })},
+		"another tag":         {options: &state.Options{Requires: tagSet("gpu:h100")}, why: "No pool can run it: pool gpu does not provide gpu:h100"},
+		"accepts":             {spec: func(s *state.PoolSpec) { s.Accepts = tagSet("team:a") }, why: "accepts only work that requires team:a"},
+		"too few resources":   {target: needs("gpu", 1000), why: "pool gpu declares gpu=0 in its resources, but gpu=1 is needed"},
+		"a long timeout":      {options: withOptions(func(o *state.Options) { o.Timeout = hour }), why: "allows timeouts of at most 58m0s"},
+		"a timeout that fits": {options: withOptions(func(o *state.Options) { o.Timeout = 58 * minute }), want: 3},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := newPoolRig(t, c.target, c.spec)
+			last := r.submit(10, *cmp.Or(c.options, &onGPU))
+			if c.before != nil {
+				c.before(r)
+			}
+			if got := r.launchAll("gpu"); got != c.want {
+				t.Errorf("%d launches, want %d", got, c.want)
+			}
+			r.wantWhy(last, c.why)
+		})
+	}
+}
+
+func TestWorkForBusyNodesWaitsForScaleUpDelay(t *testing.T) {
+	t.Parallel()
+	r := newPoolRig(t, state.DeclaredTarget{}, nil)
+	fragile := r.submit(4, state.Options{})
+	durable := r.submit(4, state.Options{Timeout: minute})
+	if r.pass(9_999); r.launchAll("gpu") != 0 {
+		t.Error("a launch was made before the delay")
+	}
+	if r.pass(1); r.launchAll("gpu") != 1 {
+		t.Error("want one launch, for the workflows that have a timeout")
+	}
+	r.wantWhy(durable, "when a slot is free on N. It could also use a new worker of pool gpu: launch gpu-1")
+	if v := r.store.View(); strings.Contains(NewExplainer(v).Causes(r.execution(fragile).ID(), r.now)[0].Reason, "pool") {
+		t.Error("a workflow that the pool would decline mentions it")
+	}
+}
+
+func TestSecondPoolTakesTheOverflow(t *testing.T) {
+	t.Parallel()
+	r := newPoolRig(t, state.DeclaredTarget{}, func(s *state.PoolSpec) { s.MaxWorkers = 2 })
+	r.specs["spot"] = testSpec(nil)
+	r.sync(SyncPool{Name: "spot"})
+	r.submit(12, onGPU)
+	if second, first := r.launchAll("spot"), r.launchAll("gpu"); first != 2 || second != 1 || r.launchAll("spot") != 0 {
+		t.Errorf("%d and %d launches, want 2 and 1", first, second)
+	}
+}
+
+func TestSentCodeNeedsThePoolsPython(t *testing.T) {
+	t.Parallel()
+	for python, want := range map[string]string{"": "", "3.12": "", "3.12.4": "", "3.1": "has Python 3.1"} {
+		c := state.Class{Code: state.SentCodeID(state.Runtime{Python: "3.12"}, state.Declaration{})}
+		if got := poolMismatch(&state.Pool{Python: python}, c, nil); got != want {
+			t.Errorf("%q: %q, want %q", python, got, want)
+		}
+	}
+}
+
+func TestOneLauncherHasThePool(t *testing.T) {
+	t.Parallel()
+	r := newPoolRig(t, state.DeclaredTarget{}, nil)
+	last := r.submit(1, onGPU)
+	if reply := r.sync(SyncPool{Launcher: "standby", TokenHash: strings.Repeat("a", 64)}); reply.Active || reply.Launch != 0 {
+		t.Errorf("the standby got %+v", reply)
+	}
+	r.refused(CodeBadRequest, &RemovePool{Workspace: r.w, Name: "gpu"})
+	r.now = NextWakeup(r.store.View(), false)
+	r.step()
+	r.wantWhy(last, "it has no launcher")
+	if !r.sync(SyncPool{Launcher: "standby"}).Active || r.sync(SyncPool{}).Active {
+		t.Error("the lease has not moved")
+	}
+	if r.sync(SyncPool{Launcher: "standby", Release: true}); !r.sync(SyncPool{}).Active {
+		t.Error("a released lease is not free")
+	}
+}
+
+func TestRepeatedRequestGetsTheSameLaunch(t *testing.T) {
+	t.Parallel()
+	r := newPoolRig(t, state.DeclaredTarget{}, nil)
+	r.submit(20, onGPU)
+	q := r.request(SyncPool{TokenHash: strings.Repeat("a", 64)})
+	if got := []int{r.ok(q).Pool.Launch, r.ok(q).Pool.Launch, r.sync(*q).Launch}; !slices.Equal(got, []int{1, 1, 1}) {
+		t.Errorf("launches %v", got)
+	}
+	if r.sync(SyncPool{Submitted: 1}); r.ok(q).Pool.Launch != 0 {
+		t.Error("a submitted launch was handed out again")
+	}
+}
+
+func TestTokenAdmitsOneWorker(t *testing.T) {
+	t.Parallel()
+	r := newPoolRig(t, state.DeclaredTarget{}, nil)
+	r.submit(1, onGPU)
+	r.launchAll("gpu")
+	session := r.connect(1, true)
+	r.refused(CodeForbidden, r.openRequest(1, "duplicate"))
+	r.refused(CodeForbidden, &Authenticated{By: TokenPrincipal(r.store.View().Token(r.launch(1).Token)), Request: r.request(SyncPool{Name: "gpu"})})
+	r.ok(&CreateToken{Hash: strings.Repeat("f", 64), Role: RoleAdmin, Workspaces: []string{"*"}, First: true})
+	r.disconnect(session)
+	r.list("1 exited")
+	r.refused(CodeUnauthorized, r.openRequest(1, session))
+}
+
+func TestLaunchOutcomes(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		history func(r *poolRig)
+		want    string // the status and the reason
+	}{
+		"it dies at once":     {func(r *poolRig) { r.list("1 exited FAILED") }, "failed: its job ended before the worker connected (FAILED)"},
+		"it is preempted":     {func(r *poolRig) { r.disconnect(r.connect(1, false)); r.list("1 preempted") }, "interrupted: "},
+		"it works":            {func(r *poolRig) { r.disconnect(r.connect(1, true)); r.list("1 exited") }, "finished: "},
+		"it is killed":        {func(r *poolRig) { r.connect(1, true); r.list("1 exited OUT_OF_MEMORY") }, "interrupted: OUT_OF_MEMORY"},
+		"it takes nothing":    {func(r *poolRig) { r.disconnect(r.connect(1, false)); r.list("1 exited") }, "failed: its worker ran nothing, although R"},
+		"two lists lack it":   {func(r *poolRig) { r.list(); r.list(); r.list("1 pending Priority"); r.list() }, "pending: Priority"},
+		"three lists lack it": {func(r *poolRig) { r.list(); r.list(); r.list() }, "failed: the engine no longer lists its job"},
+		"its worker is alive": {func(r *poolRig) { r.connect(1, true); r.list(); r.list(); r.list(); r.list("1 stopped") }, "running: "},
+		"a duplicate exits":   {func(r *poolRig) { r.connect(1, true); r.list("1 exited", "1 running") }, "running: "},
+		"lists fail": {func(r *poolRig) {
+			for range 5 {
+				r.sync(SyncPool{Listed: true, ListError: "down"})
+			}
+		}, "pending: "},
+		"its work is cancelled": {func(r *poolRig) {
+			r.ok(&Cancel{Workspace: r.w, Execution: r.launch(1).Cause})
+			r.pass(0)
+			if r.pass(minute); !slices.Equal(r.list("1 pending"), []string{"j1"}) {
+				r.Error("the job is not stopped")
+			}
+			r.refused(CodeForbidden, r.openRequest(1, "late"))
+			r.list("1 stopped")
+		}, "cancelled: no work was waiting for it"},
+		"it hangs": {func(r *poolRig) { r.list("1 running"); r.pass(hour + 3*minute); r.list("1 stopped") }, "failed: the job has exceeded its time limit"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := newPoolRig(t, state.DeclaredTarget{}, nil)
+			r.submit(1, onGPU)
+			r.launchAll("gpu")
+			c.history(r)
+			if got := LaunchStatus(r.launch(1)) + ": " + LaunchReason(r.launch(1)); !strings.HasPrefix(got, c.want) {
+				t.Errorf("%q, want %q", got, c.want)
+			}
+		})
+	}
+}
+
+func TestOnlyAnExitedJobEndsItsLeases(t *testing.T) {
+	t.Parallel()
+	for _, jobState := range []JobState{JobExited, JobStopped, JobPreempted} {
+		r := newPoolRig(t, state.DeclaredTarget{}, nil)
+		id := r.submit(1, onGPU)
+		r.launchAll("gpu")
+		r.ok(&RecordContact{Session: r.connect(1, true), Silent: ShortLease})
+		r.list("1 " + string(jobState))
+		if got := r.result(id); (got == "abandoned") != (jobState == JobExited) || r.launch(1).Outcome == "" {
+			t.Errorf("%s: the execution's result is %s, and the launch's outcome %q", jobState, got, r.launch(1).Outcome)
+		}
+	}
+}
+
+func TestUnknownAndUnconfirmedJobsAreStopped(t *testing.T) {
+	t.Parallel()
+	r := newPoolRig(t, state.DeclaredTarget{}, nil)
+	r.submit(1, onGPU)
+	r.sync(SyncPool{TokenHash: strings.Repeat("a", 64)})
+	if got := r.list("1 pending", "7 running", "x running", "01 running"); !slices.Equal(got, []string{"j7"}) {
+		t.Errorf("stop %v, want the unknown launch", got)
+	}
+	if r.pass(SubmitTimeout + 1); !slices.Equal(r.list("1 pending"), []string{"j1"}) {
+		t.Error("a job whose submission may be incomplete is kept")
+	}
+}
+
+func TestFailuresBackOffAndAlert(t *testing.T) {
+	t.Parallel()
+	r := newPoolRig(t, state.DeclaredTarget{}, nil)
+	r.subscribe(AlertPool, 0)
+	last := r.submit(20, onGPU)
+	r.launchAll("gpu")
+	r.list("1 exited", "2 exited", "3 exited", "4 exited", "5 exited FAILED")
+	r.wantWhy(last, "the next launch is at", "launch gpu-5 (job j5) has failed", "5 launches in a row", "(FAILED)", "last line was: last of 5")
+	if got := r.notifications(0); len(got) != 1 || !strings.Contains(got[0], "gpu-5") {
+		t.Errorf("notifications: %q", got)
+	}
+	for n, delay := 6, int64(minute); n < 14; n, delay = n+1, min(2*delay, hour) {
+		if r.pass(delay - 1); r.launchAll("gpu") != 0 {
+			t.Fatalf("launch %d came before %d ms", n, delay)
+		}
+		if r.pass(1); r.launchAll("gpu") != 1 {
+			t.Fatalf("want exactly one launch after %d ms", delay)
+		}
+		r.list(fmt.Sprint(n, " exited"))
+		r.wantNotifications(r.notifications(0))
+	}
+	r.pass(hour)
+	r.launchAll("gpu")
+	if r.connect(14, true); r.launchAll("gpu") != 4 {
+		t.Error("a success has not ended the backoff")
+	}
+}
+
+func TestPendingJobIsReportedAfterTenMinutes(t *testing.T) {
+	t.Parallel()
+	r := newPoolRig(t, state.DeclaredTarget{}, nil)
+	r.subscribe(AlertPool, 0)
+	r.submit(1, onGPU)
+	r.launchAll("gpu")
+	r.list("1 pending PartitionTimeLimit")
+	r.pass(SlowLaunch - 1)
+	r.wantNotifications(r.notifications(0))
+	r.pass(1)
+	if got := r.notifications(0); len(got) != 1 || !strings.Contains(got[0], "PartitionTimeLimit") {
+		t.Errorf("notifications: %q", got)
+	}
+	v := r.store.View()
+	if stuck := NewExplainer(v).Stuck(r.now, func(string) bool { return true }); len(stuck) > 0 || unmetReason(v, r.execution(r.launch(1).Cause).Class()) != "" {
+		t.Errorf("work that a pool can run counts as impossible: %v", stuck)
+	}
+}
+
+func TestDailyCapReturnsUnusedTime(t *testing.T) {
+	t.Parallel()
+	r := newPoolRig(t, state.DeclaredTarget{}, func(s *state.PoolSpec) { s.MaxPerDay = 80 * minute })
+	last := r.submit(40, onGPU)
+	for n := 1; n <= 2; n++ {
+		if r.launchAll("gpu") != 1 {
+			t.Fatalf("launch %d is missing", n)
+		}
+		session := r.connect(n, true)
+		r.pass(15 * minute)
+		r.disconnect(session)
+		r.list(fmt.Sprint(n, " exited"))
+	}
+	if r.pass(23 * hour); r.launchAll("gpu") != 0 {
+		t.Error("a launch could exceed the cap")
+	}
+	r.wantWhy(last, "max-hours-per-day = 1.33 allows no launch: 0.5 were used")
+	if r.pass(2 * hour); r.launchAll("gpu") != 1 {
+		t.Error("the hours of the previous day still count")
+	}
+}
+
+func TestPoolRowsAreBounded(t *testing.T) {
+	t.Parallel()
+	r := newPoolRig(t, state.DeclaredTarget{}, func(s *state.PoolSpec) { s.Slots, s.MaxWorkers, s.MaxPending = 1, 300, 300 })
+	r.submit(300, onGPU)
+	var jobs []string
+	for n := range r.launchAll("gpu") {
+		jobs = append(jobs, fmt.Sprint(n+1, " exited"))
+	}
+	for range 300 / maxLaunchChanges {
+		r.list(jobs...)
+	}
+	count := func() (launches, tokens int) {
+		for row := range r.store.View().Rows() {
+			switch row.(type) {
+			case *state.Launch:
+				launches++
+			case *state.Token:
+				tokens++
+			}
+		}
+		return launches, tokens
+	}
+	if launches, tokens := count(); launches != maxEndedLaunches || tokens != launches {
+		t.Errorf("%d launches and %d tokens", launches, tokens)
+	}
+	r.ok(&ArchiveWorkspace{Workspace: r.w})
+	r.drain()
+	if launches, tokens := count(); launches+tokens > 0 || r.pool() != nil || r.store.View().OldestPoolUsage() != nil {
+		t.Errorf("an archived workspace has %d launches and %d tokens", launches, tokens)
+	}
+}
+
+func TestPoolsNeedUpgradedNodes(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.write(&state.Member{ID: "N1", Name: "old", Schema: 4})
+	r.refused(CodeUpgradeNeeded, &SyncPool{Workspace: r.workspace(), Name: "gpu", Launcher: "L", Spec: testSpec(nil)})
+}
