@@ -104,7 +104,8 @@ func (r *poolRig) openRequest(n int, session string) Request {
 func (r *poolRig) connect(n int, serves bool) (session string) {
 	r.Helper()
 	session = "W" + strconv.Itoa(n)
-	if r.ok(r.openRequest(n, session)); serves {
+	r.ok(r.openRequest(n, session))
+	if r.ok(&UpdateSession{Session: session, Targets: []state.DeclaredTarget{r.target}, TimeLeft: 59 * minute}); serves {
 		r.soft.Sessions[session] = SoftSession{Serves: map[state.Class]bool{r.target.Class(r.w): true}}
 		r.step()
 		delete(r.soft.Sessions, session)
@@ -400,6 +401,21 @@ func TestDailyCapReturnsUnusedTime(t *testing.T) {
 	r.wantWhy(last, "max-hours-per-day = 1.33 allows no launch: 0.5 were used")
 	if r.pass(2 * hour); r.launchAll("gpu") != 1 {
 		t.Error("the hours of the previous day still count")
+	}
+}
+
+// The job may have run, without a worker, while the mesh was down.
+func TestJobThatWasNeverListedIsCharged(t *testing.T) {
+	t.Parallel()
+	r := newPoolRig(t, state.DeclaredTarget{}, nil)
+	r.submit(1, onGPU)
+	r.launchAll("gpu")
+	r.pass(20 * minute)
+	for range listsUntilGone {
+		r.list()
+	}
+	if h := HoursOf(r.store.View(), r.pool(), r.now); h != (PoolHours{Used: 20 * minute}) {
+		t.Errorf("%+v", h)
 	}
 }
 

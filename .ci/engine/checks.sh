@@ -55,6 +55,27 @@ deploy_project() {
   UV_OFFLINE=1 UV_FIND_LINKS=$IMAGES/wheels coflux deploy "$SOURCE/.ci/engine/project"
 }
 
+# start_mesh starts three nodes on the host, and deploys the project.
+start_mesh() {
+  coflux-node init --out keys >/dev/null
+  for n in 1 2 3; do restart_node $n 0; done
+  export COFLUX_HOST=engine:7001,engine:7002,engine:7003
+  COFLUX_TOKEN=$(<keys/admin-token) && export COFLUX_TOKEN
+  await prints 'survives the loss of any one' coflux nodes
+  deploy_project
+}
+
+# restart_node N SECONDS kills one of those nodes if it runs, and starts it after a delay.
+restart_node() {
+  [ -z "${node_pids[$1]:-}" ] || kill -KILL "${node_pids[$1]}"
+  (sleep "$2" && exec coflux-node --name "m$1" --data-dir "m$1" --secret-file keys/mesh-secret --bind 10.99.0.1 --bootstrap-expect 3 \
+    --http-port "700$1" --gossip-port "710$1" --peer-port "720$1" --join 10.99.0.1:7101,10.99.0.1:7102) >>"m$1.log" 2>&1 &
+  node_pids[$1]=$!
+}
+
+leader_name() { coflux nodes | awk '/ leader / { print $1 }'; }
+kill_leader() { restart_node "$(leader_name | grep -o '.$')" 10; }
+
 # has_finished N reports whether at least N items of the map have a result.
 has_finished() { [ "$(coflux runs inspect --no-wait "$run" -o json | grep -c '"type": "value"')" -ge "$1" ]; }
 

@@ -1,6 +1,6 @@
 # shellcheck shell=bash
-# Tests examples/kubernetes on a cluster of one machine. It has no kube-proxy, so only headless
-# Services work.
+# Tests examples/kubernetes and a pool on a cluster of one machine. It has no kube-proxy, so only
+# headless Services work.
 export KUBECONFIG=$PWD/kubeconfig
 on_failure() { kubectl get pods && kubectl get events | tail && kubectl logs -l 'app in (coflux-node)' --prefix --tail 15; }
 daemon() { "$@" >"$1.log" 2>&1 & }
@@ -100,7 +100,7 @@ echo "the leader's pod is deleted, and all pods are replaced, under load"
 done) 2>load.log &
 load=$!
 await test -s submitted
-kubectl delete pod "$(coflux nodes | awk '/ leader / { print $1 }')"
+kubectl delete pod "$(leader_name)"
 kubectl rollout status --timeout 5m statefulset/node
 kubectl rollout restart statefulset/node
 kubectl rollout status --timeout 10m statefulset/node
@@ -125,3 +125,32 @@ kill_node() {
 }
 check_map 'was stopped with its Kubernetes pod'
 await prints '^2$' sh -c 'kubectl get pods -l job-name=workers | grep -c Completed'
+
+live_jobs() {
+  kubectl get jobs,pods -l coflux/pool -o name | sed 's/^job/Job/'
+  kubectl get secrets -o name | grep coflux-cluster || true
+  kubectl get pods -l coflux/pool --field-selector status.phase!=Succeeded,status.phase!=Failed -o name | sed 's/^/job /'
+}
+public_text() { kubectl get jobs,pods,events -o yaml; }
+kill_leader() { pkill -KILL -f -- "^[^ ]*coflux-node .*--advertise=$(leader_name)\."; }
+pause_engine() { # the nodes and workers still need the API server for DNS, so only the launcher loses it
+  mv launcher.kubeconfig paused.kubeconfig
+  "$@"
+  mv paused.kubeconfig launcher.kubeconfig
+}
+kubectl rollout status --timeout 5m statefulset/node
+use_pool kubernetes.toml
+sed -i 's|image: .*|image: localhost/coflux-node:test|' pools/job.yaml
+kubectl apply -f pools/rbac.yaml
+sed "s|token: .*}}|token: $(kubectl create token launcher --duration 2h)}}|" "$KUBECONFIG" >launcher.kubeconfig
+launcher_env=("KUBECONFIG=$PWD/launcher.kubeconfig")
+check_pool
+
+echo "pools that do not work"
+sed -i 's/cpu: 250m/cpu: "2"/' pools/job.yaml
+check_explained 'Unschedulable: .*Insufficient cpu'
+sed -i -e 's/cpu: "2", memory: 1Gi/cpu: 250m, memory: 1Gi/' -e 's/runAsNonRoot: true/runAsNonRoot: false/' pools/job.yaml
+check_explained 'violates PodSecurity'
+sed -i 's/runAsNonRoot: false/runAsNonRoot: true/' pools/job.yaml
+echo 'python = "3.9"' >>"$pool"
+check_explained 'exit status 2.*the pool declares Python 3.9'

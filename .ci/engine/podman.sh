@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Tests the image, both Compose files and the recipe for development.
+# Tests the image, both Compose files, the recipe for development, and a pool.
 use_podman
 export DOCKER_HOST=unix:///run/podman.sock
 podman system service --time 0 "$DOCKER_HOST" >service.log 2>&1 &
@@ -105,3 +105,19 @@ await prints '^1200$' coflux submit --result billing/invoice '"7"' 1000
 printf '\n\n@coflux.workflow()\ndef added() -> None: ...\n' >>../billing.py
 await prints billing/added coflux workflows list
 compose -f compose.dev.yaml down
+cd .. || exit
+
+live_jobs() { podman ps --all --filter name=coflux-cluster --format '{{if eq .State "running"}}job{{end}} {{.Names}}'; }
+public_text() { podman ps --all --no-trunc; }
+pause_engine() {
+  echo 'not TOML' >launcher.conf
+  "$@"
+  cp "$CONTAINERS_CONF" launcher.conf
+}
+start_mesh
+use_pool podman.toml
+cp "$CONTAINERS_CONF" launcher.conf
+launcher_env=("CONTAINERS_CONF=$PWD/launcher.conf")
+check_pool
+sed -i 's/^image = .*/image = "missing"/' "$pool"
+expect 'failed +submit .*image not known' coflux pools check "$pool"

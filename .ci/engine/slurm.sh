@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Tests examples/slurm on a cluster of one machine, which pretends to have eight CPUs.
+# Tests examples/slurm and a pool on a cluster of one machine, which pretends to have eight CPUs.
 export SLURM_CONF=$PWD/slurm.conf
 on_failure() { squeue && tail -n 15 slurm-*.out; }
 
@@ -30,17 +30,7 @@ slurmctld
 slurmd
 await prints '^idle$' sinfo -h -o %T
 
-coflux-node init --out keys >/dev/null
-declare -A pids
-for n in 1 2 3; do
-  coflux-node --name "m$n" --data-dir "m$n" --secret-file keys/mesh-secret --bind 10.99.0.1 --bootstrap-expect 3 \
-    --http-port "700$n" --gossip-port "710$n" --peer-port "720$n" --join 10.99.0.1:7101,10.99.0.1:7102 >"m$n.log" 2>&1 &
-  pids[700$n]=$!
-done
-export COFLUX_HOST=engine:7001,engine:7002,engine:7003
-COFLUX_TOKEN=$(<keys/admin-token) && export COFLUX_TOKEN
-await prints 'survives the loss of any one' coflux nodes
-deploy_project
+start_mesh
 
 for _ in 1 2 3; do
   TMPDIR=/var/tmp sbatch --cpus-per-task=1 --mem=500M "$SOURCE/examples/slurm/worker.sbatch" --provides pool --idle-timeout 30s
@@ -48,7 +38,35 @@ done
 await prints 'worker is up: .* slots=5' cat slurm-1.out
 expect '"has": 524288000' coflux sessions list -o json
 stop_worker() { scancel 1; }
-kill_node() { kill -KILL "${pids[$(grep -o 'node=https://engine:700.' slurm-2.out | tail -n 1 | cut -d : -f 3)]}"; }
+kill_node() { restart_node "$(grep -o 'node=https://engine:700.' slurm-2.out | tail -n 1 | grep -o '.$')" 20; }
 check_map 'worker slurm-1 was stopped with its Slurm job 1'
 for job in 2 3; do await prints 'JobState=COMPLETED' scontrol show job $job; done
 ! grep -E '\[(ERROR|WARN)\]' slurm-*.out || fail "a worker has logged a problem"
+
+live_jobs() { squeue --noheader --format='job %j'; }
+public_text() { squeue --format=%all && scontrol show job; }
+pause_engine() {
+  pkill -KILL -x slurmctld # the sandbox has only our own processes
+  "$@"
+  slurmctld
+}
+use_pool slurm.toml
+sed -i 's/2G/1500M/' pools/slurm.*
+echo 'export TMPDIR=/var/tmp' >>pools/slurm.sbatch
+check_pool
+
+echo "a pool whose jobs reach Slurm's time limit"
+expire_jobs() { for job in $(squeue --noheader --format=%A); do scontrol update "JobId=$job" TimeLimit=1; done; }
+run_ranks 4 expire_jobs
+expect TIMEOUT squeue --states=all
+
+echo "pools that do not work, and a driver of one's own"
+sed -i '2i #SBATCH --begin=now+1hour' pools/slurm.sbatch
+check_explained 'pending since .*: BeginTime'
+sed -i -e /--begin/d -e '$a module load python' pools/slurm.sbatch
+check_explained 'FAILED, exit status 127.*module: command not found'
+expect 'module: command not found' coflux doctor
+sed -i -e '$d' -e 's/--cpus-per-task=2/--cpus-per-task=1/' pools/slurm.sbatch
+expect 'declares cpu=2, but this job has cpu=1' coflux pools check "$pool"
+printf 'driver = "./batch-driver.sh"\ntime-limit = "10m"\nmax-workers = 1\n' >pools/own.toml
+TMPDIR=/var/tmp coflux pools check pools/own.toml

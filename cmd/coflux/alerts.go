@@ -35,6 +35,7 @@ Events:
   not-finished  a run did not finish within --after, or within its workflow's deadline
   question      a question has been unanswered for an hour
   quota         the workspace has used 80% or all of its quota of events, states or deployments
+  pool          a pool's launches keep failing, or it has provided no worker for ten minutes
   node          a node has been unreachable for a minute
   disk          a disk is full
   disk-forecast a disk will be full within a week at its recent rate

@@ -59,19 +59,19 @@ func newPoolProblemDocs(v *state.View, r scheduler.PoolReport) []apitype.PoolPro
 	return docs
 }
 
-// poolProblems returns the problems that health checks report, and the number of pools.
-func poolProblems(v *state.View, workspaces map[string]apitype.Workspace) (problems []apitype.PoolProblem, pools int) {
+// poolProblems returns the problems that health checks report.
+func poolProblems(v *state.View, workspaces map[string]apitype.Workspace) (problems []apitype.PoolProblem) {
 	now := meshTime(v)
 	for id := range workspaces {
 		for _, report := range scheduler.ReportPools(v, id, now) {
 			report.Problems = slices.DeleteFunc(report.Problems, func(p scheduler.PoolProblem) bool { return p.Kind == "pending" && now-p.Since < scheduler.SlowLaunch })
-			problems, pools = append(problems, newPoolProblemDocs(v, report)...), pools+1
+			problems = append(problems, newPoolProblemDocs(v, report)...)
 		}
 	}
 	slices.SortStableFunc(problems, func(a, b apitype.PoolProblem) int {
 		return cmp.Or(strings.Compare(a.Workspace, b.Workspace), strings.Compare(a.Pool, b.Pool))
 	})
-	return problems, pools
+	return problems
 }
 
 // poolCosts returns the running time of a workspace's pools in a period, by name.

@@ -22,8 +22,7 @@ type Diagnostics struct {
 	// too old. UncheckedVersions is the number of versions that it does not cover yet.
 	DeployedTokens    []DeployedToken `json:"deployedTokens,omitzero"`
 	UncheckedVersions int             `json:"uncheckedVersions,omitempty"`
-	// Pools is the number of pools, and PoolProblems lists what keeps them from providing workers.
-	Pools        int           `json:"pools,omitempty"`
+	// PoolProblems lists what keeps pools from providing workers.
 	PoolProblems []PoolProblem `json:"poolProblems,omitempty"`
 }
 

@@ -60,7 +60,7 @@ func (e *simEngine) start(name, tokenHash string) (failure string) {
 	}
 	listedAt := e.now
 	if e.fault(4) { // the controller is slow, and the reply is lost
-		failure, listedAt = "timed out", e.now+int64(e.rng.IntN(50))*poolSecond
+		failure, listedAt = "timed out", e.now+int64(e.rng.IntN(60))*poolSecond
 	}
 	for n := 0; n == 0 || n == 1 && e.fault(2); n++ {
 		j := &simJob{name: name, id: strconv.Itoa(len(e.jobs) + 1), tokenHash: tokenHash, state: scheduler.JobPending, listedAt: listedAt, startAt: listedAt, isDuplicate: n > 0, running: map[string]int64{}}

@@ -287,7 +287,7 @@ func (l *simLauncher) step() bool {
 		if r.Jobs, l.hasList = l.engine.list(); !l.hasList {
 			r.ListError = "the controller is down"
 		}
-		l.listAt = l.now + 15*poolSecond
+		l.listAt = l.now + int64(1+l.rng.IntN(15))*poolSecond
 	}
 	if !l.hasList {
 		r.TokenHash = ""

@@ -37,3 +37,23 @@ def double(n: int) -> int:
 @coflux.workflow(durable=True)
 def quadruple(n: int) -> int:
     return double(double(n))
+
+
+@coflux.task(requires={"cluster": True}, needs={"cpu": 1}, retries=5)
+def rank(n: int, seconds: float) -> tuple[str, float]:
+    started = time.time()
+    time.sleep(seconds)
+    return humanize.ordinal(n), started
+
+
+@coflux.workflow(durable=True)
+def ranks(count: int, seconds: float) -> dict[str, int]:
+    """Returns the number of correct results, and when the first call was made and started, in ms."""
+    made = time.time()
+    calls = [rank.submit(n, seconds) for n in range(count)]
+    results = [call.result() for call in calls]
+    return {
+        "correct": sum(text == humanize.ordinal(n) for n, (text, _) in enumerate(results)),
+        "made": int(1000 * made),
+        "started": int(1000 * min(started for _, started in results)),
+    }

@@ -16,8 +16,7 @@ var poolRemedies = map[string]string{
 }
 
 func (c checker) pools(r *CheckResult) {
-	if c.Diagnostics == nil || c.Diagnostics.Pools == 0 {
-		r.Status, r.Summary = Skipped, "no pools"
+	if c.unavailable(r, true, false) || c.Diagnostics == nil { // an older node has no pools
 		return
 	}
 	for _, p := range c.Diagnostics.PoolProblems {

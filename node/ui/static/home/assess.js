@@ -54,7 +54,8 @@ function lateSchedule(name, s, hasCaughtUp) {
   return { ...item, text, since: last.at };
 }
 
-function findingLink(check, { workspace, runId, trigger, deployment, quota } = {}) {
+function findingLink(check, { workspace, runId, trigger, deployment, quota, pool } = {}) {
+  if (pool) return { view: "nodes", query: { workspace } };
   if (quota) return { view: QUOTA_VIEWS[quota], query: { workspace } };
   if (runId) return { ...runLink(runId), query: { workspace } };
   if (trigger) return { view: "triggers", query: { workspace, name: trigger } };

@@ -17,6 +17,7 @@ const EVENTS = {
   skipped: "an unfinished run has held up three runs of its schedule",
   question: "a question has been unanswered for an hour",
   quota: "the workspace has used 80% of a quota",
+  pool: "a pool cannot provide workers",
   node: "a node has been unreachable for a minute",
   disk: "a disk is full",
   "disk-forecast": "a disk will be full within a week",

@@ -9,6 +9,7 @@ import { useDeniedReason } from "../permissions.js";
 import { href } from "../router.js";
 import { html, useState } from "../view.js";
 import { MachineUsage } from "./machine.js";
+import { Pools } from "./pools.js";
 
 export function Nodes({ workspace }) {
   const { value: mesh, problem } = useLive("/api/nodes", 1000);
@@ -81,6 +82,7 @@ export function Nodes({ workspace }) {
           </p>
         `
       }
+      <${Pools} workspace=${workspace} />
       ${
         workers.length > 0 &&
         html`
