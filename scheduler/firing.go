@@ -332,7 +332,7 @@ func (f *firing) stillHasUnmetRequirement(c state.Class) bool {
 		for _, t := range s.Targets {
 			if s.OpenOrDrained() && t.Class(c.Workspace) == c {
 				c.Requires = t.Requires.Canonical()
-				return unmetReason(&f.View, c) != ""
+				return unmetReason(&f.View, c) != "" && !hasAvailablePool(&f.View, c)
 			}
 		}
 	}

@@ -40,6 +40,14 @@ type poolPlan struct {
 	needed map[int]bool
 	// blockedSince is when work began to wait for the pool although it has no room, or 0.
 	blockedSince int64
+	// toGate holds executions that hide the rest of their lane. Placement would move them behind the
+	// gates of their limits, but only if a worker had room.
+	toGate []gatedExecution
+}
+
+type gatedExecution struct {
+	execution *state.Execution
+	limit     string
 }
 
 // poolObstacle is why a pool makes no launch.
@@ -52,6 +60,7 @@ const (
 	obstacleList
 	obstacleStart
 	obstacleMaxWorkers
+	obstacleSlow
 	obstacleHours
 	obstacleBackoff
 )
@@ -63,10 +72,10 @@ func (p *poolPlan) wantsLaunch() bool {
 	return p.wanted > 0 && p.unused < p.Spec.MaxPending
 }
 
-// WantsLaunch reports whether SyncPool would create a launch now.
-func WantsLaunch(v *state.View, p *state.Pool, now int64) bool {
+// NeedsSync reports whether SyncPool would now create a launch, or make progress toward one.
+func NeedsSync(v *state.View, p *state.Pool, now int64) bool {
 	plan := planPools(v, p.Workspace, now)[p.Name]
-	return plan != nil && plan.wantsLaunch()
+	return plan != nil && (plan.wantsLaunch() || len(plan.toGate) > 0)
 }
 
 // expectedWorker is a worker without work, which exists or is planned.
@@ -115,13 +124,14 @@ func (pl *poolPlanner) addPool(p *state.Pool) {
 	plan := &poolPlan{Pool: p, needed: map[int]bool{}, model: &state.Session{Node: WorkerPrefix, Provides: p.Spec.Provides, Accepts: p.Spec.Accepts,
 		OpenedAt: pl.now, Deadline: pl.now + (WorkingTime(limit) - startup).Milliseconds()}}
 	pl.pools = append(pl.pools, plan)
-	hasStartError := false
+	hasStartError, hasSlowLaunch := false, false
 	for l := range pl.view.LiveLaunches(p) {
 		plan.live++
 		if LaunchCalls(pl.view, l) == 0 && l.ClosedAt == 0 {
 			plan.unused++
 		}
 		hasStartError = hasStartError || l.StartError != "" && l.Node == ""
+		hasSlowLaunch = hasSlowLaunch || l.Node == "" && pl.now-l.CreatedAt >= SlowLaunch
 		session := plan.model
 		if l.Node != "" {
 			plan.connected++
@@ -143,6 +153,9 @@ func (pl *poolPlanner) addPool(p *state.Pool) {
 		}
 	}
 	limitTo(p.Spec.MaxWorkers-plan.live, obstacleMaxWorkers)
+	if hasSlowLaunch { // the cluster is full, so further work goes to other pools
+		limitTo(p.Spec.MaxPending-plan.unused, obstacleSlow)
+	}
 	if p.Spec.MaxPerDay > 0 {
 		h := HoursOf(pl.view, p, pl.now)
 		limitTo(int(min((p.Spec.MaxPerDay-h.Used-h.Reserved)/dailyShare(p.Spec.TimeLimit), MaxPoolWorkers)), obstacleHours)
@@ -209,6 +222,9 @@ func (pl *poolPlanner) packClass(c state.Class) {
 	if k.pools, k.needs = pl.poolsFor(c); len(k.pools) == 0 {
 		return
 	}
+	if pl.loadLimits().closed(c) {
+		return
+	}
 	for _, w := range pl.workers {
 		if slices.Contains(k.pools, w.pool) && w.hasRoom(k.needs) {
 			k.workers = append(k.workers, w)
@@ -216,17 +232,45 @@ func (pl *poolPlanner) packClass(c state.Class) {
 	}
 	for head := range pl.view.Lanes(c) {
 		k.hasSession = k.hasSession || len(capableSessions(pl.view, head)) > 0 && pl.deadlines.obstacles(head) == nil
-		for e, skipped := head, 0; e != nil && skipped < maxSkippedPerLane; e = pl.view.NextInLane(e) {
+		var skipped []*state.Execution
+		for e := head; e != nil && len(skipped) < maxSkippedPerLane; e = pl.view.NextInLane(e) {
 			if pl.pack(k, e) {
 				continue
 			}
-			skipped++
+			skipped = append(skipped, e)
 			isFull := len(k.workers) == 0 && !slices.ContainsFunc(k.pools, func(p *poolPlan) bool { return p.wanted < p.room || p.blockedSince == 0 })
-			if pl.skipped++; isFull || pl.skipped >= maxSkippedPerTarget {
+			if isFull || pl.limits.closed(c) {
 				return
+			}
+			if pl.skipped++; pl.skipped >= maxSkippedPerTarget {
+				break
+			}
+		}
+		if len(skipped) == maxSkippedPerLane || pl.skipped >= maxSkippedPerTarget {
+			pl.planGates(k, skipped)
+		}
+		if pl.skipped >= maxSkippedPerTarget {
+			return
+		}
+	}
+}
+
+func (pl *poolPlanner) planGates(k *classPacking, skipped []*state.Execution) {
+	for _, e := range skipped {
+		name := pl.limits.firstFull(e, pl.limits.NamesFor(e))
+		for _, p := range k.pools {
+			if name != "" && e.BlockedBy == "" && len(e.KeptLimits) == 0 && len(p.toGate) < maxGatedPerBatch {
+				p.toGate = append(p.toGate, gatedExecution{e, name})
 			}
 		}
 	}
+}
+
+func (pl *poolPlanner) loadLimits() *Limits {
+	if pl.limits == nil {
+		pl.limits = NewLimits(pl.view, pl.now)
+	}
+	return pl.limits
 }
 
 // pack finds a worker for an execution, and reports whether there is one.
@@ -281,10 +325,8 @@ func (pl *poolPlanner) newWorker(k *classPacking, e *state.Execution) *expectedW
 
 // isBlocked reports whether a queued execution would not start even on a free worker.
 func (pl *poolPlanner) isBlocked(e *state.Execution) bool {
-	if pl.limits == nil {
-		pl.limits = NewLimits(pl.view, pl.now)
-	}
-	return pl.limits.firstFull(e, pl.limits.NamesFor(e)) != "" || earlierAttemptAlive(pl.view, e) != ""
+	limits := pl.loadLimits()
+	return limits.firstFull(e, limits.NamesFor(e)) != "" || earlierAttemptAlive(pl.view, e) != ""
 }
 
 // poolsFor returns the pools whose workers can run a class, and the resources that it needs.

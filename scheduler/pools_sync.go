@@ -97,6 +97,9 @@ func (s *poolSync) update(r *SyncPool) {
 		l.Submitted, l.StartError = r.StartError == "", lastBytes(r.StartError, MaxJobOutput/4)
 		s.putLaunch(old, &l)
 	}
+	for n := range jobs { // a restored mesh has forgotten its latest launches
+		p.LastLaunch = max(p.LastLaunch, n)
+	}
 	hasPending, hasMissing := false, false
 	for _, old := range slices.Collect(s.LiveLaunches(p)) {
 		if s.changes >= maxLaunchChanges {
@@ -149,7 +152,7 @@ func (d *decision) deleteLaunch(l *state.Launch) {
 // launchNumber returns the number in the name of one of the pool's jobs, or 0.
 func (s *poolSync) launchNumber(job PoolJob) int {
 	suffix, ok := strings.CutPrefix(job.Name, s.pool.JobPrefix())
-	if n, _ := strconv.Atoi(suffix); ok && n > 0 && strconv.Itoa(n) == suffix {
+	if n, _ := strconv.Atoi(suffix); ok && n > 0 && n < 1e9 && strconv.Itoa(n) == suffix {
 		return n
 	}
 	return 0
@@ -287,6 +290,10 @@ func resetFailures(p *state.Pool) { p.Failures, p.LastFailure, p.FailedAt, p.Bac
 func (s *poolSync) scale(r *SyncPool, reply *PoolReply) {
 	p := &s.pool
 	plan := planPools(&s.View, p.Workspace, s.now)[p.Name]
+	limits := NewLimits(&s.View, s.now)
+	for _, b := range plan.toGate {
+		_ = s.waitAtGate(b.execution, limits.gate(b.execution.Class().Untagged(), b.limit)) // it never fails
+	}
 	for _, old := range slices.Collect(s.LiveLaunches(p)) {
 		if isNeeded := plan.needed[old.Number] || p.Spec.Check; old.Node == "" && s.changes < 2*maxLaunchChanges {
 			l := *old

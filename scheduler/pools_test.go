@@ -330,6 +330,9 @@ func TestUnknownAndUnconfirmedJobsAreStopped(t *testing.T) {
 	if got := r.list("1 pending", "7 running", "x running", "01 running"); !slices.Equal(got, []string{"j7"}) {
 		t.Errorf("stop %v, want the unknown launch", got)
 	}
+	if r.pool().LastLaunch != 7 {
+		t.Error("the name of the unknown job may be used again")
+	}
 	if r.pass(SubmitTimeout + 1); !slices.Equal(r.list("1 pending"), []string{"j1"}) {
 		t.Error("a job whose submission may be incomplete is kept")
 	}
@@ -376,9 +379,77 @@ func TestPendingJobIsReportedAfterTenMinutes(t *testing.T) {
 	if got := r.notifications(0); len(got) != 1 || !strings.Contains(got[0], "PartitionTimeLimit") {
 		t.Errorf("notifications: %q", got)
 	}
-	v := r.store.View()
-	if stuck := NewExplainer(v).Stuck(r.now, func(string) bool { return true }); len(stuck) > 0 || unmetReason(v, r.execution(r.launch(1).Cause).Class()) != "" {
-		t.Errorf("work that a pool can run counts as impossible: %v", stuck)
+}
+
+func TestOnlyWorkThatNoPoolCanRunIsStuck(t *testing.T) {
+	t.Parallel()
+	for timeout, want := range map[int64]int{minute: 0, 2 * hour: 1} {
+		r := newPoolRig(t, state.DeclaredTarget{}, nil)
+		id := r.submit(1, state.Options{Requires: onGPU.Requires, Timeout: timeout})
+		r.pass(stuckAfter)
+		ex := NewExplainer(r.store.View())
+		blocked, _ := ex.Unschedulable(id)
+		if stuck := ex.Stuck(r.now, func(string) bool { return true }); len(stuck) != want || (blocked != nil) != (want == 1) {
+			t.Errorf("timeout %d: stuck %v, unschedulable %v", timeout, stuck, blocked != nil)
+		}
+	}
+}
+
+func TestBlockedCallsHideNoOthers(t *testing.T) {
+	t.Parallel()
+	r := newPoolRig(t, state.DeclaredTarget{Limits: []state.DeclaredLimit{{Name: "customer:{id}", Max: 1, Params: []state.LimitParam{{}}}}}, nil)
+	r.ok(&SetLimit{Workspace: r.w, Name: "customer:1"})
+	submit := func(customer string) {
+		q := submitRun(r.w, r.now)
+		q.Options, q.Given, q.Arguments = onGPU, []string{"Requires"}, []state.Value{{Data: []byte(customer)}}
+		r.now++
+		r.ok(q)
+	}
+	syncAll := func() (launches int) {
+		for NeedsSync(r.store.View(), r.pool(), r.now) {
+			launches += r.launchAll("gpu")
+		}
+		return launches
+	}
+	for range 3 * maxSkippedPerLane {
+		submit("1")
+	}
+	if submit("2"); syncAll() != 1 {
+		t.Error("want one launch, for the second customer")
+	}
+	r.connect(1, true)
+	if LaunchCalls(r.store.View(), r.launch(1)) != 1 {
+		t.Error("its worker has not got that call")
+	}
+}
+
+func TestPoolWithSlowJobsPassesWorkOn(t *testing.T) {
+	t.Parallel()
+	r := newPoolRig(t, state.DeclaredTarget{}, func(s *state.PoolSpec) { s.MaxPending = 1 })
+	r.specs["spot"] = testSpec(nil)
+	r.submit(12, onGPU)
+	r.launchAll("gpu")
+	if r.launchAll("spot") != 0 {
+		t.Error("the second pool has launched although the first has room")
+	}
+	if r.pass(SlowLaunch); r.launchAll("spot") != 2 {
+		t.Error("the second pool has not taken the rest")
+	}
+}
+
+func TestTokenFollowsItsLaunchWithoutALauncher(t *testing.T) {
+	t.Parallel()
+	r := newPoolRig(t, state.DeclaredTarget{}, nil)
+	r.submit(1, onGPU)
+	r.launchAll("gpu")
+	token := func() *state.Token { return r.store.View().Token(r.launch(1).Token) }
+	session := r.connect(1, true)
+	r.ok(&UpdateWorkspace{Workspace: r.w, Name: "renamed"})
+	if !TokenPrincipal(token()).CanAccess("p", "renamed") || !token().Valid(r.now+hour) || token().Valid(r.now+hour+exitGracePeriod) {
+		t.Errorf("while its worker runs: %+v", token())
+	}
+	if r.disconnect(session); token().Valid(r.now + exitGracePeriod) {
+		t.Errorf("after its worker has stopped: %+v", token())
 	}
 }
 

@@ -50,6 +50,7 @@ func (d *decision) admitWorker(r *OpenSession, workspace string) error {
 	l := *old
 	if l.Node == "" {
 		l.Node, l.ConnectedAt = r.Node, d.now
+		d.expireToken(&l, l.TimeLimit+exitGracePeriod)
 	}
 	l.ClosedAt, l.UnneededSince, l.Missing = 0, 0, 0
 	markStarted(&l, d.Pool(l.Workspace, l.Pool))
@@ -72,8 +73,32 @@ func (d *decision) noteSessionEnd(l *state.Launch, s *state.Session) {
 	}
 	if s.State == state.SessionDraining && !s.Drained && s.UnresponsiveSince == 0 {
 		l.ClosedAt = d.now
+		d.expireToken(l, exitGracePeriod) // the worker still sends its logs
 	}
 	l.CodeError = codeError(s)
+}
+
+// expireToken limits the life of a launch's token, in case no launcher is left to report its end.
+func (d *decision) expireToken(l *state.Launch, after int64) {
+	if old := d.Token(l.Token); old != nil && (old.ExpiresAt == 0 || old.ExpiresAt > d.now+after) {
+		t := *old
+		t.ExpiresAt = d.now + after
+		d.Put(&t)
+	}
+}
+
+// extendLaunchTokens lets the launches of a workspace use its new name. Running workers still use the
+// old one.
+func (d *decision) extendLaunchTokens(w *state.Workspace) {
+	for p := range d.Pools(w.ID) {
+		for l := range d.LiveLaunches(p) {
+			if old := d.Token(l.Token); old != nil && !slices.Contains(old.Workspaces, w.Name) {
+				t := *old
+				t.Workspaces = append(slices.Clip(t.Workspaces), w.Name)
+				d.Put(&t)
+			}
+		}
+	}
 }
 
 // codeError returns a reason why a worker cannot load deployed code, or "".

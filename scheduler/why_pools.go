@@ -214,7 +214,7 @@ func (p *poolPlan) describe(v *state.View, now int64) string {
 		}
 		parts = append(parts, text)
 	}
-	return "pool " + p.Name + ": " + cmp.Or(strings.Join(parts, "; "), "it will launch one")
+	return "pool " + p.Name + ": " + cmp.Or(strings.Join(parts, "; "), "it can launch one")
 }
 
 // isAvailable reports whether a pool can be expected to provide workers without a user's help.
@@ -242,7 +242,9 @@ type poolKey struct {
 type poolNote struct {
 	// canRun reports that text describes the pools that can run it. Otherwise it says why none can.
 	canRun bool
-	text   string
+	// isAvailable reports that one of them is available.
+	isAvailable bool
+	text        string
 }
 
 func (ex *Explainer) poolNote(e *state.Execution) poolNote {
@@ -268,6 +270,7 @@ func (pl *poolPlanner) explain(e *state.Execution) poolNote {
 		return poolNote{}
 	}
 	var able, unable []string
+	available := false
 	for _, p := range slices.DeleteFunc(slices.Clone(pl.pools), func(p *poolPlan) bool { return p.Spec.Check }) {
 		mismatch := cmp.Or(poolMismatch(p.Pool, e.Class(), needs), pl.deadlines.obstacle(p.model, e))
 		if timeout := pl.view.Step(e.ID().StepID()).Timeout; !isKnown {
@@ -276,15 +279,15 @@ func (pl *poolPlanner) explain(e *state.Execution) poolNote {
 			mismatch = fmt.Sprintf("has a time-limit that allows timeouts of at most %s", time.Duration(left)*time.Millisecond)
 		}
 		if mismatch == "" {
-			able = append(able, p.describe(pl.view, pl.now))
+			able, available = append(able, p.describe(pl.view, pl.now)), available || isAvailable(p.Pool)
 		} else {
 			unable = append(unable, "pool "+p.Name+" "+mismatch)
 		}
 	}
 	if len(able) > 0 {
-		return poolNote{true, strings.Join(able, ". Or of ")}
+		return poolNote{true, available, strings.Join(able, ". Or of ")}
 	}
-	return poolNote{false, strings.Join(unable, "; ")}
+	return poolNote{text: strings.Join(unable, "; ")}
 }
 
 // withPools returns the reason why no session can run an execution, taking pools into account.

@@ -19,7 +19,7 @@ func UnmetRequirements(v *state.View, workspace, code string) (reasons []string)
 				continue
 			}
 			seen[c] = true
-			if reason := unmetReason(v, c); reason != "" {
+			if reason := unmetReason(v, c); reason != "" && !hasAvailablePool(v, c) {
 				reasons = append(reasons, reason)
 			}
 		}
@@ -29,11 +29,8 @@ func UnmetRequirements(v *state.View, workspace, code string) (reasons []string)
 }
 
 // unmetReason describes the requirement of a class that no node meets. It returns "" if a node
-// or a pool meets it, or if no node serves the class at all.
+// meets it, or if no node serves the class at all.
 func unmetReason(v *state.View, c state.Class) string {
-	if hasAvailablePool(v, c) {
-		return ""
-	}
 	var serving []*state.Session
 	for s := range v.SessionsByWorkspace(c.Workspace) {
 		if s.OpenOrDrained() && s.Serves(c) {
@@ -63,7 +60,7 @@ func (ex *Explainer) Unschedulable(ids ...string) (blocked *state.Execution, rea
 		if len(questions) > 0 || e.Session != "" || !e.Due || len(seen) == maxSearch {
 			return nil, ""
 		}
-		if cause := ex.unschedulable(e.Class()); cause == "" {
+		if cause := ex.unschedulable(e.Class()); cause == "" || ex.poolNote(e).isAvailable {
 			return nil, ""
 		} else if blocked == nil {
 			blocked, reason = e, ex.withPools(e, cause)
@@ -75,7 +72,7 @@ func (ex *Explainer) Unschedulable(ids ...string) (blocked *state.Execution, rea
 // unschedulable returns the reason why no node can run a class although its workspace is not
 // paused, or "" if one can.
 func (ex *Explainer) unschedulable(c state.Class) string {
-	if w := ex.view.Workspace(c.Workspace); ex.view.Paused() || w != nil && w.State == state.WorkspacePaused || hasAvailablePool(ex.view, c) {
+	if w := ex.view.Workspace(c.Workspace); ex.view.Paused() || w != nil && w.State == state.WorkspacePaused {
 		return ""
 	}
 	c.BlockedBy = ""

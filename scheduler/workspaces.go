@@ -188,6 +188,7 @@ func (r *UpdateWorkspace) decide(d *decision) (Response, error) {
 				return nameTakenError(r.Name)
 			}
 			w.Name = r.Name
+			d.extendLaunchTokens(w)
 		}
 		if r.Rebase {
 			if err := d.checkBase(w, r.Base); err != nil {

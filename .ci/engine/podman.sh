@@ -107,7 +107,10 @@ await prints billing/added coflux workflows list
 compose -f compose.dev.yaml down
 cd .. || exit
 
-live_jobs() { podman ps --all --filter name=coflux-cluster --format '{{if eq .State "running"}}job{{end}} {{.Names}}'; }
+live_jobs() {
+  podman ps --filter name=coflux-cluster --format 'job {{.Names}}'
+  podman ps --all --filter name=coflux-cluster --quiet
+}
 public_text() { podman ps --all --no-trunc; }
 pause_engine() {
   echo 'not TOML' >launcher.conf

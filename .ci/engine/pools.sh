@@ -38,7 +38,7 @@ run_ranks() {
   await is_at_zero
   kill $sampler
   most=$(sort -n live.txt | tail -n 1)
-  [ "$most" -le 4 ] || fail "the engine had $most jobs at once"
+  [[ $most == [1-4] ]] || fail "the engine had $most jobs at once"
   ! prints 'launch cluster-[0-9]' coflux tokens list >/dev/null || fail "the token of a launch is still valid"
   result=$(coflux runs result "$run" | tr -d '\n')
   launches "(lambda new, r: '%d launches, at most $most at once, 0 leaked; %d ms from demand to launch, %d ms for the engine and the start of the worker, %d ms to install, import and call' % (

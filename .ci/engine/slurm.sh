@@ -58,7 +58,7 @@ check_pool
 echo "a pool whose jobs reach Slurm's time limit"
 expire_jobs() { for job in $(squeue --noheader --format=%A); do scontrol update "JobId=$job" TimeLimit=1; done; }
 run_ranks 4 expire_jobs
-expect TIMEOUT squeue --states=all
+expect TIMEOUT squeue --states=all --format=%T
 
 echo "pools that do not work, and a driver of one's own"
 sed -i '2i #SBATCH --begin=now+1hour' pools/slurm.sbatch

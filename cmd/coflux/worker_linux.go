@@ -16,6 +16,7 @@ import (
 	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
 	"github.com/coflux-mesh/coflux/cmd/internal/daemon"
 	"github.com/coflux-mesh/coflux/cmd/internal/wait"
+	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/code/modules"
 	"github.com/coflux-mesh/coflux/node/worker"
 	"github.com/coflux-mesh/coflux/pyexec/confine"
@@ -116,7 +117,7 @@ func (o *workerOptions) run(ctx context.Context, a *app, args []string) error {
 		logger.Warn(excess)
 	}
 	// Report problems with the host, project or workspace before starting anything.
-	if err := connectWorker(ctx, a, &cfg, logger); err != nil || cfg.Client == nil {
+	if err := o.connectWorker(ctx, a, &cfg, logger); err != nil || cfg.Client == nil {
 		return err
 	}
 	w, err := worker.New(cfg, logger)
@@ -128,9 +129,13 @@ func (o *workerOptions) run(ctx context.Context, a *app, args []string) error {
 
 // connectWorker sets the client, the hosts and the workspace of cfg. It sets nothing if the worker is
 // stopped while it retries.
-func connectWorker(ctx context.Context, a *app, cfg *worker.Config, logger hclog.Logger) error {
+func (o *workerOptions) connectWorker(ctx context.Context, a *app, cfg *worker.Config, logger hclog.Logger) error {
+	findWorkspace := a.ensureWorkspace
+	if o.launch != nil {
+		findWorkspace = func(ctx context.Context) (*client.Client, string, error) { return o.launch.findWorkspace(ctx, a) }
+	}
 	for warned, began := false, time.Now(); ; warned = true {
-		c, workspace, err := a.ensureWorkspace(ctx)
+		c, workspace, err := findWorkspace(ctx)
 		switch {
 		case err == nil:
 			cfg.Client, cfg.WorkspaceID, cfg.Workspace = c, workspace, a.opts.workspace // the name may come from the login

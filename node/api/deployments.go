@@ -81,7 +81,7 @@ func newDeploymentDoc(v *state.View, d *state.Deployment, executionCounts map[st
 	}
 	doc.Unmet = apitype.OrEmpty(scheduler.UnmetRequirements(v, d.Workspace, current.Code))
 	for _, host := range hosts {
-		doc.Nodes[host.Name] = cmp.Or(host.ImportError, importingReason)
+		doc.Nodes[host.Name] = cmp.Or(host.ImportError, apitype.WorkerImporting)
 		if strings.HasPrefix(host.ImportError, apitype.EnvImportFailed) {
 			continue
 		}
@@ -94,13 +94,11 @@ func newDeploymentDoc(v *state.View, d *state.Deployment, executionCounts map[st
 	doc.Workers = map[string]string{}
 	for s := range deployedWorkers(v, d.Workspace) {
 		if doc.Workers[s.NodeName] = s.Report.Errors[current.Code]; !s.HasCode(current.Code) {
-			doc.Workers[s.NodeName] = cmp.Or(doc.Workers[s.NodeName], importingReason)
+			doc.Workers[s.NodeName] = cmp.Or(doc.Workers[s.NodeName], apitype.WorkerImporting)
 		}
 	}
 	return doc
 }
-
-const importingReason = apitype.WorkerImporting
 
 // deployedWorkers yields the sessions of the workers that accept deployed code.
 func deployedWorkers(v *state.View, workspace string) iter.Seq[*state.Session] {

@@ -60,6 +60,8 @@ func (m *memoryNode) populate(workspace, word string) fieldValues {
 	step := m.must(&scheduler.SubmitStep{Session: session, Parent: execution, Number: 1, Module: module, Target: word + "_task", Type: state.TypeTask, Arguments: []state.Value{stringValue("argument")}}).ExecutionID
 	m.must(&scheduler.ClaimOnce{Session: session, Execution: step, Key: blob.KeyOf([]byte("content of " + workspace))}) // the value of every field "key"
 	m.finish(session, step, state.Result{Type: state.ResultError, Error: &state.Error{Type: word, Message: word}})
+	m.must(&scheduler.SyncPool{Workspace: w, Name: "gpu", Spec: parsePoolSpec(examplePool), Launcher: "L", LauncherName: word, Sequence: 1})
+	m.must(&scheduler.SyncPool{Workspace: w, Name: "gpu", Spec: parsePoolSpec(examplePool), Launcher: "L", Sequence: 2, Listed: true, ListError: word, Release: true})
 	var questions []string
 	for n := range int64(2) {
 		questions = append(questions, m.must(&scheduler.SubmitInput{Session: session, Execution: execution, Number: 2 + n, Template: word + "?", Title: word, Requires: tags}).InputID)
@@ -171,7 +173,13 @@ var routeOverrides = map[string]fieldValues{
 	"POST /api/create_alert":      {"name": "new"},
 	"POST /api/add_webhook":       {"name": "new", "module": nil, "target": nil},
 	"POST /hooks/{webhook}":       {"secret": nil},
+	"POST /api/sync_pool":         {"name": "gpu", "spec": examplePool},
+	"POST /api/enable_pool":       {"name": "gpu"},
+	"POST /api/disable_pool":      {"name": "gpu"},
+	"POST /api/remove_pool":       {"name": "gpu"},
 }
+
+var examplePool = apitype.PoolSpec{Driver: "slurm", Accepts: state.Tags{"gpu": {"true"}}, Concurrency: 1, MaxWorkers: 1, MaxPending: 1, TimeLimitMs: 60_000, IdleTimeoutMs: 1000}
 
 // routeRequest is a request to a route, with the body as a string.
 type routeRequest struct{ method, path, body string }

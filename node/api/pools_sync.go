@@ -30,10 +30,10 @@ func (s *Server) syncPool(w http.ResponseWriter, r *http.Request, req *apitype.S
 		q.Jobs = append(q.Jobs, scheduler.PoolJob{Name: job.Name, ID: job.ID, State: scheduler.JobState(job.State), Reason: job.Reason, Output: job.Output})
 	}
 	token := trust.Token{Prefix: trust.APIPrefix, Mesh: s.MeshFingerprints()[0]}
-	if req.Secret != "" { // the launcher chooses it, so that a retry gets the same token
-		secret, err := hex.DecodeString(req.Secret)
+	if req.TokenSeed != "" { // the launcher chooses it, so that a retry gets the same token
+		secret, err := hex.DecodeString(req.TokenSeed)
 		if err != nil || len(secret) != len(token.Secret) {
-			return nil, invalid("secret", "invalid", "field secret must be 32 random bytes in hex")
+			return nil, invalid("tokenSeed", "invalid", "field tokenSeed must be 32 random bytes in hex")
 		}
 		copy(token.Secret[:], secret)
 		q.TokenHash = token.Hash()
@@ -60,9 +60,8 @@ func (s *Server) syncPool(w http.ResponseWriter, r *http.Request, req *apitype.S
 		doc.Launcher, doc.Problems = report.Pool.LauncherName, newPoolProblemDocs(v, report)
 	}
 	if l := (state.Launch{Pool: q.Name, Number: reply.Pool.Launch}); l.Number != 0 {
-		workspace := v.Workspace(q.Workspace)
 		doc.Start = &apitype.NewLaunch{Number: l.Number, Name: l.WorkerName(), JobName: doc.JobPrefix + strconv.Itoa(l.Number), Token: token.Text(),
-			Project: workspace.Project, Workspace: workspace.Name}
+			Project: v.Project(q.Workspace)}
 	}
 	return doc, nil
 }
@@ -103,7 +102,7 @@ func (s *Server) awaitPoolWork(w http.ResponseWriter, r *http.Request, q *schedu
 			_ = v.Changed().Wait(ctx)
 		}
 		began := time.Now()
-		if snap, err = s.State.Read(ctx, true); err == nil && p.Launcher == q.Launcher && q.TokenHash != "" && scheduler.WantsLaunch(snap.View, p, meshTime(snap.View)) {
+		if snap, err = s.State.Read(ctx, true); err == nil && p.Launcher == q.Launcher && q.TokenHash != "" && scheduler.NeedsSync(snap.View, p, meshTime(snap.View)) {
 			break
 		}
 		clock.Sleep(ctx, max(demandInterval, 20*time.Since(began)))

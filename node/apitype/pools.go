@@ -108,10 +108,10 @@ type SyncPoolRequest struct {
 	Jobs      []PoolJob `json:"jobs,omitempty"`
 	ListError string    `json:"listError,omitempty"`
 
-	// Secret is 32 random bytes in hex, for the token of a new launch. Without it, none is created.
-	Secret  string `json:"secret,omitempty"`
-	WaitMs  int64  `json:"waitMs,omitempty"`  // first wait up to this long for a launch or the lease, at most ten seconds
-	Release bool   `json:"release,omitempty"` // give up the lease
+	// TokenSeed is 32 random bytes in hex, for the token of a new launch. Without it, none is created.
+	TokenSeed string `json:"tokenSeed,omitempty"`
+	WaitMs    int64  `json:"waitMs,omitempty"`  // first wait up to this long for a launch or the lease, at most ten seconds
+	Release   bool   `json:"release,omitempty"` // give up the lease
 }
 
 // PoolJob is a job as listed by a driver.
@@ -135,10 +135,9 @@ type SyncPoolResponse struct {
 
 // NewLaunch is a launch whose job the launcher must start, once.
 type NewLaunch struct {
-	Number    int    `json:"number"`
-	Name      string `json:"name"`
-	JobName   string `json:"jobName"`
-	Token     string `json:"token"`
-	Project   string `json:"project"`
-	Workspace string `json:"workspace"` // name
+	Number  int    `json:"number"`
+	Name    string `json:"name"`
+	JobName string `json:"jobName"`
+	Token   string `json:"token"`
+	Project string `json:"project"`
 }

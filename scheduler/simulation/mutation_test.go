@@ -341,7 +341,7 @@ var mutations = []mutation.Bug{
 	{"pool: a token admits any worker", "PoolSimulator$", "scheduler/pools_workers.go", "old.Node != \"\" && old.Node != r.Node || ", ""},
 	{"pool: a token outlives its launch", "PoolSimulator$", "scheduler/pools_sync.go", "t.RevokedAt = s.now", "t.RevokedAt = 0"},
 	{"pool: a failed machine ends its leases", "PoolSimulator$", "scheduler/pools_sync.go", "job.State == JobExited && worker != nil", "job.State.HasEnded() && worker != nil"},
-	{"pool: limits do not reduce demand", "PoolSimulator$", "scheduler/pools_demand.go", "pl.limits.firstFull(e, pl.limits.NamesFor(e)) != \"\" || ", ""},
+	{"pool: limits do not reduce demand", "PoolSimulator$", "scheduler/pools_demand.go", "\treturn pl.limits\n", "\tpl.limits.targets = nil\n\treturn pl.limits\n"},
 	{"pool: a pause does not reduce demand", "PoolSimulator$", "scheduler/pools_demand.go", "w != nil && w.State == state.WorkspaceActive &&", "w != nil &&"},
 	{"pool: a missing job is awaited forever", "PoolSimulator$", "scheduler/pools_sync.go", "l.Missing < listsUntilGone", "l.Missing > 0"},
 	{"an entry's base index is not checked", "", "consensus/state/store.go", "meta.Index != e.Base", "false"},

@@ -71,7 +71,7 @@ var allowedImports = map[string][]string{
 	// Mesh membership and node removal.
 	"node/mesh/members": {"node/mesh/peers", "node/wire", "node/leader", "node/agent", "node/mesh/gossip", "node/storage/blob", "node/storage/blob/maintenance", "node/internal/clock", "scheduler", "consensus", "consensus/state", "scheduler/timezones", "node/apitype", "consensus/atomicfile"},
 	// An agent without a node.
-	"node/worker": {"node/apitype", "node/telemetry/machine", "node/code/modules", "node/storage/streams", "node/agent", "node/leader", "node/wire", "node/api/client", "node/api/compat", "node/storage/blob", "node/internal/clock", "node/telemetry/logs", "scheduler", "consensus/state", "pyexec", "pyexec/supervisor", "scheduler/timezones"},
+	"node/worker": {"pyexec/confine", "node/apitype", "node/telemetry/machine", "node/code/modules", "node/storage/streams", "node/agent", "node/leader", "node/wire", "node/api/client", "node/api/compat", "node/storage/blob", "node/internal/clock", "node/telemetry/logs", "scheduler", "consensus/state", "pyexec", "pyexec/supervisor", "scheduler/timezones"},
 	// The test node that the pytest plugin uses.
 	"node/testnode": {"node/agent", "node/leader", "node/code/modules", "node/internal/clock", "scheduler", "consensus/state", "pyexec", "pyexec/confine"},
 	// The Python code that a node serves.
@@ -108,7 +108,7 @@ var allowedImports = map[string][]string{
 	// Prepares data directories, for tests.
 	"node/testkit/datadir": {"consensus", "pyexec"},
 	// Serves HTTP requests. It imports bundle and environment for errors that a client can fix.
-	"node/api": {"pyexec/parts", "node/wire", "node/telemetry/health", "node/value/render", "node/api/webhook", "node/storage/archive", "node/telemetry/costs", "node/api/audit", "node/value/preview", "node/telemetry/notify", "node/api/openid", "node/api/compat", "scheduler", "consensus/state", "consensus/trust", "node/storage/asset", "node/storage/blob", "node/code/bundle", "node/code/environment", "node/telemetry/journal", "node/value/schema", "node/text/suggest", "node/text/escape", "scheduler/timezones", "node/apitype", "node/code/definition", "node/internal/fields", "node/api/bind", "node/text/truncate"},
+	"node/api": {"node/internal/clock", "pyexec/parts", "node/wire", "node/telemetry/health", "node/value/render", "node/api/webhook", "node/storage/archive", "node/telemetry/costs", "node/api/audit", "node/value/preview", "node/telemetry/notify", "node/api/openid", "node/api/compat", "scheduler", "consensus/state", "consensus/trust", "node/storage/asset", "node/storage/blob", "node/code/bundle", "node/code/environment", "node/telemetry/journal", "node/value/schema", "node/text/suggest", "node/text/escape", "scheduler/timezones", "node/apitype", "node/code/definition", "node/internal/fields", "node/api/bind", "node/text/truncate"},
 	// The requests, documents and errors of the HTTP API.
 	"node/apitype": nil,
 	// Decodes JSON objects field by field.

@@ -32,7 +32,7 @@ func (c *container) start(ctx context.Context, name, ticket string) error {
 }
 
 func (c *container) list(ctx context.Context, prefix string) (jobs []job, err error) {
-	output, err := c.run(ctx, command{args: []string{c.driver, "ps", "--all", "--filter=name=" + prefix, "--format={{.Names}} {{.State}} {{.Status}}"}})
+	output, err := c.run(ctx, command{args: []string{c.driver, "ps", "--all", "--filter=name=" + prefix, "--format={{.Names}} {{.Status}}"}})
 	if err != nil {
 		return nil, err
 	}
@@ -45,8 +45,8 @@ func (c *container) list(ctx context.Context, prefix string) (jobs []job, err er
 		switch strings.ToLower(fields[1]) {
 		case "created", "configured", "initialized":
 			j.State = scheduler.JobPending
-		case "exited", "stopped":
-			j.State, j.Reason = scheduler.JobExited, strings.Join(fields[2:min(len(fields), 4)], " ") // Exited (1)
+		case "exited":
+			j.State, j.Reason = scheduler.JobExited, strings.Join(fields[1:min(len(fields), 3)], " ") // Exited (1)
 		case "dead":
 			j.State, j.Reason = scheduler.JobStopped, "Dead"
 		}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/BurntSushi/toml"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/text/decode"
 	"github.com/coflux-mesh/coflux/node/text/suggest"
@@ -89,7 +90,10 @@ func Load(path string, checkWorkerArgs func([]string) error) (*File, error) {
 	var values map[string]toml.Primitive
 	meta, err := toml.Decode(text, &values)
 	if parseErr, ok := errors.AsType[toml.ParseError](err); ok {
-		return nil, fmt.Errorf("%s:%d: %s", path, parseErr.Position.Line, strings.TrimSpace(parseErr.LastKey+" is not valid TOML: "+parseErr.Message))
+		lines := strings.Split(text, "\n")
+		line := strings.TrimSpace(lines[min(max(parseErr.Position.Line, 1), len(lines))-1])
+		return nil, clierr.WithHint(fmt.Errorf("%s:%d: '%.100s' is not valid TOML: %s", path, parseErr.Position.Line, line, parseErr.Message),
+			`names, durations and sizes need quotes, as in time-limit = "4h"`)
 	} else if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
@@ -145,7 +149,7 @@ func (f *File) parse(meta toml.MetaData, values map[string]toml.Primitive) error
 			}
 			return &scheduler.PoolSpecError{Key: key[0], Problem: "is not a key of a pool file: " + hint}
 		}
-		if len(key) > 1 && slices.Contains(names, key[1]) && strings.Contains(key[1], "-") {
+		if len(key) > 1 && slices.Contains(names, key[1]) && key[0] == "resources" {
 			return &scheduler.PoolSpecError{Key: key[0], Problem: "contains the key " + key[1] + ": move that above the table"}
 		}
 	}

@@ -12,6 +12,10 @@ import (
 // The labels of a pool's Jobs and pods.
 const poolLabel, launchLabel = "coflux/pool", "coflux/launch"
 
+// podStartSeconds is the time for image pulls and init containers. A pod's deadline includes them, and
+// the worker's time limit does not.
+const podStartSeconds = 600
+
 // kubernetes runs each worker as a Job. The ticket is in a Secret that is deleted with the Job.
 type kubernetes struct {
 	*File
@@ -90,7 +94,7 @@ func (k *kubernetes) jobManifest(name string) object {
 	if spec["ttlSecondsAfterFinished"] == nil {
 		spec["ttlSecondsAfterFinished"] = 24 * 60 * 60 // in case no launcher is left to delete it
 	}
-	pod["restartPolicy"], pod["activeDeadlineSeconds"] = "Never", k.Spec.TimeLimit/1000 // that of a Job would include the wait
+	pod["restartPolicy"], pod["activeDeadlineSeconds"] = "Never", k.Spec.TimeLimit/1000+podStartSeconds // a Job's would include the queue
 	if container["command"] == nil && container["args"] == nil {
 		container["command"] = []string{"coflux", "pools", "worker"}
 	}

@@ -11,6 +11,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -29,7 +30,9 @@ const (
 	renewInterval = scheduler.PoolLease / 3 * time.Millisecond
 	// retryDelay is the pause after a request has failed.
 	retryDelay = time.Second
-	// maxLogsPerList is the number of ended jobs whose output is read for one request.
+	// minWait is the shortest time between two requests without news.
+	minWait = 100 * time.Millisecond
+	// maxLogsPerList is the number of ended jobs whose output is read, and sent in one request.
 	maxLogsPerList = 30
 )
 
@@ -43,16 +46,19 @@ type Config struct {
 	Log    hclog.Logger
 }
 
-// Launcher starts and stops the jobs of one pool. It calls its driver and the mesh in turn, never
-// concurrently, so each list includes all the jobs that it has started.
+// Launcher starts and stops the jobs of one pool. It never calls its driver concurrently, so
+// each list includes all the jobs that it has started.
 type Launcher struct {
 	Config
 	file   *File
 	driver driver
 	// request holds the fields that are sent until the mesh has responded.
-	request client.SyncPoolRequest
-	reply   client.SyncPoolResponse // the latest
-	listAt  time.Time               // when the next list is due
+	request    client.SyncPoolRequest
+	sequence   int
+	seed       string // of the next launch's token, likewise
+	renewEvery time.Duration
+	reply      client.SyncPoolResponse // the latest
+	listAt     time.Time               // when the next list is due
 	// jobs is the latest list, and listErr its error. Nothing starts before a list has succeeded.
 	jobs    []job
 	listErr error
@@ -71,7 +77,7 @@ func NewLauncher(f *File, c Config) (*Launcher, error) {
 		return nil, err
 	}
 	host, _ := os.Hostname() // only for display
-	return &Launcher{Config: c, file: f, driver: d, listErr: errNotListed, request: client.SyncPoolRequest{WorkspaceID: c.WorkspaceID, Name: f.Name, Spec: specDoc(f.Spec),
+	return &Launcher{Config: c, file: f, driver: d, renewEvery: renewInterval, listErr: errNotListed, request: client.SyncPoolRequest{WorkspaceID: c.WorkspaceID, Name: f.Name, Spec: specDoc(f.Spec),
 		LauncherID: rand.Text(), LauncherName: fmt.Sprintf("process %d on %s", os.Getpid(), host)}}, nil
 }
 
@@ -93,6 +99,9 @@ func (l *Launcher) Run(ctx context.Context) error {
 		switch {
 		case ctx.Err() != nil:
 		case isRefusal(err):
+			if apiErr, _ := errors.AsType[*client.Error](err); apiErr.Code == scheduler.CodeNotFound && l.reply.Active {
+				l.stopAll(ctx) // the workspace was archived, so no launcher will do it later
+			}
 			return err
 		case err != nil:
 			if hasContact {
@@ -119,49 +128,73 @@ func isRefusal(err error) bool {
 func (l *Launcher) release(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
 	defer cancel()
-	if l.request.Sequence++; l.reply.Active {
-		req := l.request
-		req.Secret, req.Release = "", true
-		_, _ = l.Client.SyncPool(ctx, req) // otherwise it expires
+	if req := l.request; l.reply.Active {
+		req.Release = true
+		_, _ = l.send(ctx, req) // otherwise it expires
 	}
 }
 
 // step reports to the mesh once, and does what it responds. Without news, it first waits for a launch
 // or the next list. It returns only errors of the mesh.
 func (l *Launcher) step(ctx context.Context, mayStart bool) error {
-	l.request.Sequence++
 	req := l.request
 	if req.Listed = l.reply.Active && !time.Now().Before(l.listAt); req.Listed {
-		req.Jobs = l.list(ctx)
+		l.whileRenewing(ctx, func() { req.Jobs = l.list(ctx) })
 		if l.listErr != nil {
 			req.ListError = l.listErr.Error()
 		}
-	} else if req.Submitted == 0 && req.Sequence > 1 {
+	} else if req.Submitted == 0 && l.sequence > 0 {
 		if req.WaitMs = renewInterval.Milliseconds(); l.reply.Active {
 			req.WaitMs = min(req.WaitMs, time.Until(l.listAt).Milliseconds()+1)
 		}
 	}
 	if mayStart && l.listErr == nil {
-		l.request.Secret = cmp.Or(l.request.Secret, newSecret())
-		req.Secret = l.request.Secret
+		l.seed = cmp.Or(l.seed, newSeed())
+		req.TokenSeed = l.seed
 	}
-	reply, err := l.Client.SyncPool(ctx, req)
+	sentAt := time.Now()
+	reply, err := l.send(ctx, req)
 	if err != nil {
 		return err
 	}
 	l.logChanges(reply)
-	l.reply, l.request.Secret, l.request.Submitted, l.request.StartError = reply, "", 0, ""
+	l.reply, l.seed, l.request.Submitted, l.request.StartError = reply, "", 0, ""
 	if !reply.Active {
 		l.listAt, l.listErr = time.Time{}, errNotListed
 	}
 	if reply.Start != nil {
-		l.start(ctx, reply.Start)
+		l.whileRenewing(ctx, func() { l.start(ctx, reply.Start) })
+	} else if req.WaitMs > 0 {
+		_ = wait.Sleep(ctx, minWait-time.Since(sentAt)) // the node and the leader may disagree on the demand
 	}
-	l.stop(ctx, reply.Stop)
+	if len(reply.Stop) > 0 {
+		l.whileRenewing(ctx, func() { l.stop(ctx, reply.Stop) })
+	}
 	return nil
 }
 
-func newSecret() string {
+func (l *Launcher) send(ctx context.Context, req client.SyncPoolRequest) (client.SyncPoolResponse, error) {
+	l.sequence++
+	req.Sequence = l.sequence
+	return l.Client.SyncPool(ctx, req)
+}
+
+// whileRenewing keeps the lease during a call of the driver, which may take longer.
+func (l *Launcher) whileRenewing(ctx context.Context, call func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var renewer sync.WaitGroup
+	defer renewer.Wait()
+	defer cancel()
+	req := l.request
+	renewer.Go(func() {
+		for wait.Sleep(ctx, l.renewEvery) == nil {
+			_, _ = l.send(ctx, req) // the next step deals with any error
+		}
+	})
+	call()
+}
+
+func newSeed() string {
 	secret := make([]byte, 32)
 	rand.Read(secret) // it never fails
 	return hex.EncodeToString(secret)
@@ -190,7 +223,7 @@ func (l *Launcher) list(ctx context.Context) (docs []client.PoolJob) {
 		return nil
 	}
 	jobs = slices.DeleteFunc(jobs, func(j job) bool { return !strings.HasPrefix(j.Name, l.reply.JobPrefix) })
-	outputs, cleaned, reads := map[string]string{}, map[string]bool{}, 0
+	outputs, cleaned := map[string]string{}, map[string]bool{}
 	for _, j := range jobs {
 		if !slices.Contains(l.jobs, j) {
 			l.logJob(j)
@@ -199,14 +232,13 @@ func (l *Launcher) list(ctx context.Context) (docs []client.PoolJob) {
 			continue // Slurm lists it for several more minutes
 		}
 		output, known := l.outputs[j.ID]
-		if j.State.HasEnded() && !known && reads < maxLogsPerList {
-			output, known = l.readOutput(listCtx, j), true
-			reads++
-		}
-		if known {
+		if j.State.HasEnded() && len(outputs) < maxLogsPerList {
+			if !known {
+				output = l.readOutput(listCtx, j)
+			}
 			outputs[j.ID] = output
 		}
-		docs = append(docs, client.PoolJob{Name: j.Name, ID: j.ID, State: string(j.State), Reason: truncate.Bytes(redact(j.Reason), 300, "..."), Output: output})
+		docs = append(docs, client.PoolJob{Name: j.Name, ID: j.ID, State: string(j.State), Reason: truncate.Bytes(redact(j.Reason), 300, "..."), Output: outputs[j.ID]})
 	}
 	l.jobs, l.outputs, l.cleaned = jobs, outputs, cleaned
 	return docs
@@ -240,7 +272,7 @@ func (l *Launcher) readOutput(ctx context.Context, j job) string {
 func (l *Launcher) start(ctx context.Context, launch *client.NewLaunch) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), driverTimeout)
 	defer cancel()
-	ticket := Ticket{Token: launch.Token, Host: l.Host, Secure: l.Secure, Project: launch.Project, Workspace: launch.Workspace,
+	ticket := Ticket{Token: launch.Token, Host: l.Host, Secure: l.Secure, Project: launch.Project, WorkspaceID: l.WorkspaceID,
 		Args: l.file.workerArgs(launch.Name), Python: l.file.Spec.Python, Resources: l.file.Spec.Resources}
 	l.request.Submitted = launch.Number
 	if err := l.driver.start(ctx, launch.JobName, ticket.encode()); err != nil {
@@ -250,7 +282,14 @@ func (l *Launcher) start(ctx context.Context, launch *client.NewLaunch) {
 	l.Log.Info("submitted a job", "launch", launch.Name, "job", launch.JobName)
 }
 
-// stop stops listed jobs, for at most a part of the lease. The next list brings up the rest again.
+// stopAll stops the jobs of a pool that no longer exists.
+func (l *Launcher) stopAll(ctx context.Context) {
+	for _, doc := range l.list(ctx) {
+		l.stop(ctx, []string{doc.ID})
+	}
+}
+
+// stop stops listed jobs, for a limited time so that launches continue. The next list brings up the rest.
 func (l *Launcher) stop(ctx context.Context, ids []string) {
 	began := time.Now()
 	for _, j := range l.jobs {

@@ -25,8 +25,8 @@ const (
 // Ticket is everything that the worker of a launch needs. It is encoded as one word of letters, digits,
 // - and _, so drivers handle no text that a shell or a manifest could interpret.
 type Ticket struct {
-	Token, Host, Project, Workspace string
-	Secure                          *bool `json:",omitempty"`
+	Token, Host, Project, WorkspaceID string
+	Secure                            *bool `json:",omitempty"`
 	// Args are the flags of 'coflux worker'.
 	Args []string
 	// Python and Resources are what the worker must find.

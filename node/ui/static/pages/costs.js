@@ -5,7 +5,9 @@ import { bytes, count, duration } from "../format.js";
 import { useLive } from "../live.js";
 import { href, updateQuery } from "../router.js";
 import { sectionOf } from "../routes.js";
+import { Table } from "../table.js";
 import { html } from "../view.js";
+import { hours } from "./pools.js";
 
 const GROUPINGS = {
   workflow: "Workflow",
@@ -146,6 +148,10 @@ export function Costs({ workspace, query }) {
           </p>
         `
       }
+      <${Table}
+        headings=${["Pool", "Launches", "Failed", "Hours"]}
+        rows=${(doc?.pools ?? []).map((p) => [p.name, p.launches, p.failures, hours(p.runningMs)])}
+      />
     </div>
   `;
 }
