@@ -27,7 +27,7 @@ is_at_zero() { [ "$(launches 'sum("endedAt" not in l for l in all)')" = 0 ] && [
 
 # run_ranks SECONDS COMMAND... makes 200 calls that only the pool can run, and runs the command midway.
 run_ranks() {
-  local before most result
+  local before most
   before=$(launches 'len(all)')
   (while sleep 0.5; do live_jobs 2>/dev/null | grep -c ^job || true; done) >live.txt &
   local sampler=$!
@@ -40,9 +40,14 @@ run_ranks() {
   most=$(sort -n live.txt | tail -n 1)
   [[ $most == [1-4] ]] || fail "the engine had $most jobs at once"
   ! prints 'launch cluster-[0-9]' coflux tokens list >/dev/null || fail "the token of a launch is still valid"
-  result=$(coflux runs result "$run" | tr -d '\n')
-  launches "(lambda new, r: '%d launches, at most $most at once, 0 leaked; %d ms from demand to launch, %d ms for the engine and the start of the worker, %d ms to install, import and call' % (
-    len(new), new[-1]['createdAt'] - r['made'], (c := min(l['connectedAt'] for l in new if 'connectedAt' in l)) - new[-1]['createdAt'], r['started'] - c))(all[:len(all) - $before], $result)"
+  echo "$(($(launches 'len(all)') - before)) launches, at most $most at once, none leaked"
+}
+
+# report_times prints how long the first call of the pool's first run has waited.
+report_times() {
+  launches "'%d ms to the launch, %d ms for the engine and the start of the worker, %d ms to install, import and call' % (
+    (launched := all[-1]['createdAt']) - (times := $(coflux runs result "$run"))['made'],
+    (connected := min(l['connectedAt'] for l in all if 'connectedAt' in l)) - launched, times['started'] - connected)"
 }
 
 hides_tokens() { ! { public_text && ps -eo args; } | grep -E 'cfl[xt]_[[:alnum:]_-]{20}' || fail "a token is visible"; }
@@ -60,6 +65,7 @@ check_pool() {
   coflux pools check "$pool"
   start_launcher
   run_ranks 0.2 hides_tokens
+  report_times
   echo "a pool that loses its launcher, the leader and the engine's controller"
   run_ranks 2 cause_faults
 }
