@@ -62,7 +62,12 @@ func (d *decision) evaluateAlert(old *state.Alert, req *EvaluateAlerts, flush bo
 	for _, condition := range old.Reported {
 		w.addCondition(condition)
 	}
-	w.collectEvents(!flush)
+	isMuted := d.now < old.MutedUntil
+	w.Repeats = slices.Clone(old.Repeats)
+	if w.collectEvents(!flush && !isMuted); isMuted {
+		w.events, w.Repeats = nil, nil
+	}
+	w.addDueReminders()
 	if w.subscribesTo(AlertAlive) && !flush {
 		w.addHeartbeat(old)
 	}
@@ -70,7 +75,7 @@ func (d *decision) evaluateAlert(old *state.Alert, req *EvaluateAlerts, flush bo
 		return nil // the next evaluation finds the same events
 	}
 	w.Reported = slices.Sorted(maps.Keys(w.reported))
-	if w.EvaluatedUntil = d.now; len(w.events) == 0 && w.scannedRuns < maxRescannedRuns && slices.Equal(w.Reported, old.Reported) {
+	if w.EvaluatedUntil = d.now; len(w.events) == 0 && w.scannedRuns < maxRescannedRuns && slices.Equal(w.Reported, old.Reported) && slices.Equal(w.Repeats, old.Repeats) {
 		return nil // nothing is written
 	}
 	d.Put(&w.Alert)
@@ -260,13 +265,16 @@ func (w *alertEvaluator) scanEndedRuns() {
 		event := w.event(AlertFailed, e)
 		event.Schedule = w.Run(submitted.Run).Schedule
 		recovered := w.clearLegacyCondition(e)
-		if condition := failingCondition(e) + " " + event.Schedule; result.Type.Failed() {
+		condition := failingCondition(e) + " " + event.Schedule
+		if result.Type.Failed() {
 			event.Text = failureReason(result)
 			w.addCondition(condition)
 		} else if event.Kind = AlertRecovered; w.hasOtherBackfillFailures(e, event.Schedule) || !w.clearCondition(condition) && !recovered {
 			continue
+		} else {
+			w.endRepeats(condition)
 		}
-		if w.subscribesTo(event.Kind) {
+		if w.subscribesTo(event.Kind) && e.CompletedAt >= w.MutedUntil && (event.Kind != AlertFailed || !w.isRepeat(condition, event)) {
 			w.events = append(w.events, event)
 		}
 	}
@@ -281,7 +289,7 @@ func (w *alertEvaluator) scanSchedules() {
 		}
 		event := AlertEvent{Kind: AlertMissed, Workspace: w.workspaceName(s.Workspace), Workflow: s.Plan.Module + "/" + s.Plan.Target, Schedule: s.Name}
 		for _, o := range s.History {
-			if o.Skipped == skippedMissed && o.DecidedAt >= w.EvaluatedUntil && o.DecidedAt < w.now {
+			if o.Skipped == skippedMissed && o.DecidedAt >= max(w.EvaluatedUntil, w.MutedUntil) && o.DecidedAt < w.now {
 				event.At, event.Text = o.DecidedAt, "schedule "+s.Name+" missed "+time.UnixMilli(o.At).UTC().Format("2006-01-02 15:04 UTC")
 				if o.Before > 0 {
 					event.Text += " and later times"

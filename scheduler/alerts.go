@@ -51,6 +51,8 @@ type PutAlert struct {
 	On                        []string
 	After                     int64
 	To                        []byte
+	// Remind is as in state.Alert.
+	Remind int64 `codec:",omitempty"`
 }
 
 // alertName matches valid alert names.
@@ -76,7 +78,7 @@ func (r *PutAlert) decide(d *decision) (Response, error) {
 	if d.Alert(r.Workspace, r.Name) != nil {
 		return Response{}, &Error{Code: CodeBadRequest, Message: "an alert named " + r.Name + " is already defined", Hint: "delete it first, or choose another name", Details: map[string]string{"name": "exists"}}
 	}
-	d.Put(&state.Alert{Workspace: r.Workspace, Name: r.Name, Workflow: r.Workflow, On: r.On, After: r.After, To: r.To, CreatedAt: d.now, EvaluatedUntil: d.now})
+	d.Put(&state.Alert{Workspace: r.Workspace, Name: r.Name, Workflow: r.Workflow, On: r.On, After: r.After, To: r.To, Remind: r.Remind, CreatedAt: d.now, EvaluatedUntil: d.now})
 	d.storeResponse(r.RequestID, r.Name)
 	return Response{}, nil
 }
@@ -88,6 +90,9 @@ func (r *PutAlert) Check() error {
 	}
 	if len(r.On) == 0 || r.After < 0 || len(r.To) == 0 || len(r.To) > 8<<10 {
 		return refuse(CodeBadRequest, "an alert requires an event kind, a destination of at most 8 KiB, and a non-negative duration")
+	}
+	if r.Remind != 0 && (r.Remind < minRemind || !slices.Contains(r.On, AlertFailed)) {
+		return refuse(CodeBadRequest, "reminders are for the event failed, and at least a minute apart")
 	}
 	for _, kind := range r.On {
 		_, known := AlertKinds[kind]
@@ -234,6 +239,9 @@ type AlertEvent struct {
 	Pool      string `json:"pool,omitempty"`
 	// Text is a one-line description, such as an error or a question.
 	Text string `json:"text,omitempty"`
+	// Repeats is set in a reminder: the number of times that the failure has occurred since it was last
+	// reported. The other fields describe the latest.
+	Repeats int `json:"repeats,omitempty"`
 	// The remaining fields are added when the notification is sent: the failed call, the last lines
 	// that it printed, and the run's URL in the web UI.
 	Call   string `json:"call,omitempty"`

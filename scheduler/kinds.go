@@ -148,6 +148,7 @@ var kinds = []requestKind{
 	{164, "sync_pool", new(SyncPool), inWorkspace(RoleWorker), ordinary},
 	{165, "enable_pool", new(EnablePool), inWorkspace(RoleWorker), ordinary},
 	{166, "remove_pool", new(RemovePool), inWorkspace(RoleWorker), ordinary},
+	{167, "mute_alert", new(MuteAlert), alertAccess, ordinary},
 }
 
 func (k requestKind) newRequest() Request {

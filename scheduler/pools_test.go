@@ -120,7 +120,8 @@ func (r *poolRig) disconnect(session string) {
 func (r *poolRig) wantWhy(execution string, parts ...string) {
 	r.Helper()
 	v := r.store.View()
-	got := NewExplainer(v).Causes(r.execution(execution).ID(), r.now)[0].Reason
+	cause := NewExplainer(v).Causes(r.execution(execution).ID(), r.now)[0]
+	got := cause.Reason + ". " + cause.Advice
 	for _, part := range parts {
 		if !strings.Contains(got, part) {
 			r.Errorf("the reason is %q, want %q in it", got, part)
@@ -192,7 +193,7 @@ func TestWorkForBusyNodesWaitsForScaleUpDelay(t *testing.T) {
 		t.Error("want one launch, for the workflows that have a timeout")
 	}
 	r.wantWhy(durable, "when a slot is free on N. It could also use a new worker of pool gpu: launch gpu-1")
-	if v := r.store.View(); strings.Contains(NewExplainer(v).Causes(r.execution(fragile).ID(), r.now)[0].Reason, "pool") {
+	if v := r.store.View(); strings.Contains(NewExplainer(v).Causes(r.execution(fragile).ID(), r.now)[0].Advice, "pool") {
 		t.Error("a workflow that the pool would decline mentions it")
 	}
 }

@@ -96,7 +96,7 @@ func samples() []Request {
 		&RecordContact{Session: "S", Silent: 1},
 		&LoseNode{Node: "n"},
 		&KeepMember{ID: "N"},
-		&PutAlert{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Name: "a", Workflow: "m/t", On: []string{"failed"}, After: 1, To: []byte{1}},
+		&PutAlert{Remind: 7, RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Name: "a", Workflow: "m/t", On: []string{"failed"}, After: 1, To: []byte{1}},
 		&DeleteAlert{Workspace: "W", Name: "a"},
 		&TestAlert{Workspace: "W", Name: "a"},
 		&SettleNotification{ID: "A", Trouble: "why", GivenUp: true},
@@ -173,6 +173,7 @@ func samples() []Request {
 				Slots: 1, MaxWorkers: 2, MaxPending: 3, TimeLimit: 4, MaxPerDay: 5, IdleTimeout: 6, ScaleUpDelay: 7, Check: true}},
 		&EnablePool{Workspace: "W", Name: "gpu", Enabled: true},
 		&RemovePool{Workspace: "W", Name: "gpu", Force: true},
+		&MuteAlert{Workspace: "W", Name: "ops", For: 1},
 	}
 }
 

@@ -79,6 +79,14 @@ func (t rewinder) rewindRow(old state.Row) (state.Row, bool) {
 		for i := range row.Turns {
 			changed = clamp(&row.Turns[i].At, t.to) || changed
 		}
+	case *state.Alert:
+		if row.MutedUntil > t.to && old.(*state.Alert).EvaluatedUntil > t.to {
+			row.MutedUntil, changed = t.shift(row.MutedUntil), true
+		}
+		row.Repeats = slices.Clone(row.Repeats)
+		for i := range row.Repeats {
+			changed = clamp(&row.Repeats[i].NotifiedAt, t.to) || changed
+		}
 	case *state.Deployment:
 		row.Versions = slices.Clone(row.Versions)
 		for i := range row.Versions {

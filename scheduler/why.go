@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -323,7 +324,7 @@ func (ex *Explainer) cause(e *state.Execution, now int64) Cause {
 			}
 		}
 		if waitsForRoom {
-			reason += ex.poolSuffix(e)
+			c.Advice = cmp.Or(ex.poolAdvice(e), c.Advice)
 		}
 		c.Reason, c.Order = "is queued: "+reason, ex.Order(e)
 		if isHolder != nil {

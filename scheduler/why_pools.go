@@ -164,7 +164,7 @@ func (p *poolPlan) waitingLaunch(v *state.View) *state.Launch {
 func (p *poolPlan) describeFailure(l *state.Launch) string {
 	text := describeLaunch(l) + " has failed"
 	if p.Failures > 1 {
-		text += fmt.Sprintf(", as have %d launches in a row", p.Failures)
+		text += fmt.Sprintf(", which makes %d launches in a row", p.Failures)
 	}
 	return text + ": " + LaunchReason(l)
 }
@@ -301,10 +301,10 @@ func (ex *Explainer) withPools(e *state.Execution, reason string) string {
 	return reason
 }
 
-// poolSuffix returns a note to append to the reason of an execution that waits for busy sessions.
-func (ex *Explainer) poolSuffix(e *state.Execution) string {
+// poolAdvice returns a sentence about the pools of an execution that waits for busy sessions, or "".
+func (ex *Explainer) poolAdvice(e *state.Execution) string {
 	if note := ex.poolNote(e); note.canRun {
-		return ". It could also use a new worker of " + note.text
+		return "It could also use a new worker of " + note.text + "."
 	}
 	return ""
 }

@@ -20,7 +20,7 @@ import (
 const alertsHelp = `Sends notifications when something goes wrong in the workspace. The current leader sends them, even
 if the failed node is the previous leader. Events that occur together are sent together.
 
-  coflux alerts create ops --to https://hooks.slack.com/services/...
+  coflux alerts create ops --remind 1h --to https://hooks.slack.com/services/...
   coflux alerts create nightly --workflow shop.flows/nightly --on failed,not-finished --after 2h \
       --to 'smtp://user:password@mail.example.com/?from=coflux@example.com&to=ops@example.com'
   coflux alerts create machines --everywhere --on node,disk --to workflow:shop.ops/page
@@ -50,9 +50,9 @@ from stdin.`
 // alertsCreateOptions implements 'coflux alerts create'.
 type alertsCreateOptions struct {
 	alertScope
-	to, workflow string
-	on           []string
-	after        time.Duration
+	to, workflow  string
+	on            []string
+	after, remind time.Duration
 }
 
 func (o *alertsCreateOptions) AddFlags(f *pflag.FlagSet) {
@@ -61,6 +61,7 @@ func (o *alertsCreateOptions) AddFlags(f *pflag.FlagSet) {
 	f.StringSliceVar(&o.on, "on", []string{"failed", "recovered", "missed", "not-started", "not-finished"}, "notify on these `EVENTS`")
 	f.StringVar(&o.workflow, "workflow", "", "notify about runs of `MODULE/NAME` only")
 	f.Var((*human.DurationFlag)(&o.after), "after", "how long a condition must last before a notification is sent; 0 = the default")
+	f.Var((*human.DurationFlag)(&o.remind), "remind", "send a failure once, and then a reminder with a count after each `DURATION` in which it has repeated; a different error is sent at once")
 }
 
 func (o *alertsCreateOptions) run(ctx context.Context, a *app, args []string) error {
@@ -80,7 +81,7 @@ func (o *alertsCreateOptions) run(ctx context.Context, a *app, args []string) er
 	}
 	ctx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 	defer cancel()
-	err = c.CreateAlert(ctx, client.NewAlert{Workspace: workspace, Name: args[0], Workflow: o.workflow, On: o.on, After: o.after, To: o.to})
+	err = c.CreateAlert(ctx, client.NewAlert{Workspace: workspace, Name: args[0], Workflow: o.workflow, On: o.on, After: o.after, To: o.to, Remind: o.remind})
 	if err != nil {
 		return err
 	}
@@ -124,6 +125,35 @@ func (o *alertsDeleteOptions) run(ctx context.Context, a *app, args []string) er
 		return err
 	}
 	return a.printAlertChange("Deleted", args[0])
+}
+
+// alertsMuteOptions implements 'coflux alerts mute', and 'coflux alerts unmute' without a duration.
+type alertsMuteOptions struct{ alertScope }
+
+func (o *alertsMuteOptions) run(ctx context.Context, a *app, args []string) error {
+	var duration human.DurationFlag
+	if len(args) > 1 {
+		if err := duration.Set(args[1]); err != nil {
+			return err
+		}
+	}
+	c, workspace, err := o.resolve(ctx, a)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
+	defer cancel()
+	err = c.MuteAlert(ctx, workspace, args[0], time.Duration(duration))
+	switch {
+	case isGlobalAlert(ctx, c, workspace, args[0], err):
+		return clierr.WithHint(err, "the alert with this name applies to all workspaces: add --everywhere")
+	case err != nil:
+		return err
+	case duration == 0:
+		return a.printAlertChange("Unmuted", args[0])
+	}
+	until := a.now().Add(time.Duration(duration)).UnixMilli()
+	return a.report(map[string]any{"name": args[0], "mutedUntil": until}, "Muted alert '%s' until %s.\n", printable(args[0]), human.FormatTime(until))
 }
 
 // isGlobalAlert reports whether an alert that was not found in a workspace exists as an alert for
@@ -237,6 +267,12 @@ func alertRows(alerts []client.Alert, workspace string) [][]string {
 		on := strings.Join(slices.Sorted(slices.Values(alert.On)), ", ")
 		if alert.After != nil {
 			on += " after " + (time.Duration(*alert.After) * time.Millisecond).String()
+		}
+		if alert.RemindMs != 0 {
+			on += "; reminders every " + human.FormatDuration(alert.RemindMs)
+		}
+		if alert.MutedUntil != 0 {
+			lastNotification = "muted until " + human.FormatTime(alert.MutedUntil)
 		}
 		rows = append(rows, []string{alert.Name, scope, workflow, on, alert.To, lastNotification})
 	}

@@ -177,6 +177,8 @@ func controlCommands() []command {
 		{name: "alerts inspect", args: "NAME", short: "Show an alert and the outcome of its last notification", min: 1, max: 1, make: func() options { return workspaceCommand{&alertsInspectOptions{}} }},
 		{name: "alerts create", args: "NAME", short: "Send notifications when something goes wrong", long: alertsHelp, min: 1, max: 1, make: func() options { return &alertsCreateOptions{} }},
 		{name: "alerts test", args: "NAME", short: "Send a notification that is marked as a test", min: 1, max: 1, make: func() options { return &alertsTestOptions{} }},
+		{name: "alerts mute", args: "NAME DURATION", short: "Drop the events of an alert for a time, such as 2h or 3d", min: 2, max: 2, make: func() options { return &alertsMuteOptions{} }},
+		{name: "alerts unmute", args: "NAME", short: "Let a muted alert send notifications again", min: 1, max: 1, make: func() options { return &alertsMuteOptions{} }},
 		{name: "alerts delete", args: "NAME", short: "Delete an alert and stop its notifications", min: 1, max: 1, make: func() options { return &alertsDeleteOptions{} }},
 	}
 }

@@ -30,6 +30,27 @@ type Alert struct {
 	// latest notification.
 	SentAt    int64  `codec:"l,omitempty"`
 	LastError string `codec:"x,omitempty"`
+	// Remind is the time between reminders of a repeated failure, in milliseconds, or 0 to send each.
+	Remind  int64             `codec:"y,omitempty"`
+	Repeats []RepeatedFailure `codec:"yr,omitempty"`
+	// MutedUntil is the log time before which its events are dropped.
+	MutedUntil int64 `codec:"z,omitempty"`
+}
+
+// RepeatedFailure is an error of one workflow or schedule that an alert has reported recently.
+type RepeatedFailure struct {
+	// Condition identifies the workflow or schedule, as in Alert.Reported.
+	Condition string `codec:"c"`
+	// The next six fields describe the latest failure, as in a notification.
+	Workspace string `codec:"w"`
+	Workflow  string `codec:"f"`
+	Schedule  string `codec:"s,omitempty"`
+	Run       string `codec:"r"`
+	Text      string `codec:"t"`
+	At        int64  `codec:"a"`
+	// Count is the number of failures since the error was last reported, at NotifiedAt.
+	Count      int   `codec:"n,omitempty"`
+	NotifiedAt int64 `codec:"l"`
 }
 
 func (*Alert) table() Table  { return TableAlerts }

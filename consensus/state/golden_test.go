@@ -177,6 +177,7 @@ func schema5Rows() []Row {
 		&Launch{Workspace: "W1", Pool: "gpu", Number: 1, Token: "T1", Node: "worker-1", TimeLimit: 2, Cause: "R1:1:1", CreatedAt: 3, StartedAt: 4, ConnectedAt: 5, ClosedAt: 6, EndedAt: 7,
 			UnneededSince: 8, Submitted: true, StartError: "s", JobID: "9", Reason: "r", Missing: 1, StopReason: "x", Calls: 2, Used: true, CodeError: "c", Outcome: LaunchFailed, Output: "o"},
 		&PoolUsage{Workspace: "W1", Pool: "gpu", Hour: 3_600_000, Time: 1, Launches: 2, Failures: 3},
+		&Alert{Name: "ops", Remind: 1, MutedUntil: 2, Repeats: []RepeatedFailure{{Condition: "c", Workspace: "w", Workflow: "m/t", Schedule: "s", Run: "R1", Text: "t", At: 3, Count: 4, NotifiedAt: 5}}},
 	}
 }
 

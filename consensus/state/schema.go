@@ -179,6 +179,11 @@ var Introduced = Formats{
 	{Schema: 5, Release: "0.4.0", Feature: "a pool", Request: "sync_pool"},
 	{Schema: 5, Release: "0.4.0", Feature: "a pool", Request: "enable_pool"},
 	{Schema: 5, Release: "0.4.0", Feature: "a pool", Request: "remove_pool"},
+	{Schema: 5, Release: "0.4.0", Feature: "--remind", Request: "put_alert", Field: "Remind"},
+	{Schema: 5, Release: "0.4.0", Feature: "--remind", Table: TableAlerts, Field: "Remind"},
+	{Schema: 5, Release: "0.4.0", Feature: "--remind", Table: TableAlerts, Field: "Repeats"},
+	{Schema: 5, Release: "0.4.0", Feature: "muting an alert", Request: "mute_alert"},
+	{Schema: 5, Release: "0.4.0", Feature: "muting an alert", Table: TableAlerts, Field: "MutedUntil"},
 }
 
 // Format is something that nodes write to the log or send to each other, and that older versions do

@@ -26,8 +26,12 @@ func (s *Server) alerts(w http.ResponseWriter, r *http.Request) ([]apitype.Alert
 		if a.Workspace != id && (a.Workspace != "" || !PrincipalFromContext(r.Context()).CanAccessAll("")) {
 			continue
 		}
-		docs = append(docs, apitype.Alert{WorkspaceID: apitype.OrNil(a.Workspace), Name: a.Name, Workflow: apitype.OrNil(a.Workflow), On: a.On, After: timeOrNil(a.After),
-			To: s.displayDestination(a), CreatedAt: a.CreatedAt, SentAt: timeOrNil(a.SentAt), Trouble: apitype.OrNil(a.LastError)})
+		doc := apitype.Alert{WorkspaceID: apitype.OrNil(a.Workspace), Name: a.Name, Workflow: apitype.OrNil(a.Workflow), On: a.On, After: timeOrNil(a.After),
+			To: s.displayDestination(a), CreatedAt: a.CreatedAt, SentAt: timeOrNil(a.SentAt), Trouble: apitype.OrNil(a.LastError), RemindMs: a.Remind}
+		if a.MutedUntil > meshTime(snap.View) {
+			doc.MutedUntil = a.MutedUntil
+		}
+		docs = append(docs, doc)
 	}
 	return docs, nil
 }
@@ -52,7 +56,7 @@ func AlertSecret(name string) string { return "alert " + name }
 
 func (s *Server) createAlert(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.CreateAlertRequest) error {
 	q := &scheduler.PutAlert{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name,
-		Workflow: req.Workflow, After: req.After, On: req.On}
+		Workflow: req.Workflow, After: req.After, On: req.On, Remind: req.RemindMs}
 	if !b.Failed("to") {
 		if _, err := notify.Parse(req.To); err != nil {
 			b.Reject("to", "invalid", err.Error())
@@ -93,6 +97,11 @@ func (s *Server) checkAlertWorkflow(ctx context.Context, workspace, workflow str
 
 func (s *Server) deleteAlert(w http.ResponseWriter, r *http.Request, req *apitype.DeleteAlertRequest) error {
 	q := &scheduler.DeleteAlert{Workspace: req.WorkspaceID, Name: req.Name}
+	return s.changeAlert(r, q.Workspace, func() error { _, err := s.decideAsCaller(w, r, q); return err })
+}
+
+func (s *Server) muteAlert(w http.ResponseWriter, r *http.Request, req *apitype.MuteAlertRequest) error {
+	q := &scheduler.MuteAlert{Workspace: req.WorkspaceID, Name: req.Name, For: req.ForMs}
 	return s.changeAlert(r, q.Workspace, func() error { _, err := s.decideAsCaller(w, r, q); return err })
 }
 

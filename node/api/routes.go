@@ -387,6 +387,8 @@ var sections = []section{
 			"create an alert that sends a notification when something goes wrong"),
 		call("/api/test_alert", permAdmin, (*Server).testAlert,
 			"send a test notification"),
+		action("/api/mute_alert", permAdmin, (*Server).muteAlert,
+			"drop the events of an alert for a time, or end that"),
 		action("/api/delete_alert", permAdmin, (*Server).deleteAlert,
 			"delete an alert"),
 		actionUnchecked("/api/set_secret", permOperate, (*Server).setSecret,

@@ -13,7 +13,9 @@ type Alert struct {
 	CreatedAt int64  `json:"createdAt"`
 	SentAt    *int64 `json:"sentAt"`
 	// Trouble is the delivery error of the latest notification, or null if it was delivered.
-	Trouble *string `json:"trouble"`
+	Trouble    *string `json:"trouble"`
+	RemindMs   int64   `json:"remindMs,omitempty"`   // the time between reminders of a repeated failure
+	MutedUntil int64   `json:"mutedUntil,omitempty"` // ms; absent unless it is muted
 }
 
 // Tested is the outcome of a test notification.
@@ -31,6 +33,7 @@ type CreateAlertRequest struct {
 	On          []string `json:"on"`                                      // failed, recovered, missed, skipped, not-started, not-finished, question, quota, pool, node, disk, disk-forecast, alive
 	After       int64    `json:"after,omitempty" check:"millis"`          // how long the condition must last, ms; omit for the default
 	To          string   `json:"to" check:"longtext,4096"`                // destination of notifications; 'coflux help alerts create' lists the formats
+	RemindMs    int64    `json:"remindMs,omitempty" check:"millis"`       // report a repeated failure only this often, with a count; omit to send each
 	Idempotent
 }
 
@@ -38,6 +41,13 @@ type CreateAlertRequest struct {
 type DeleteAlertRequest struct {
 	WorkspaceID string `json:"workspaceId,omitempty" check:"text"` // omit for an alert that applies to all workspaces
 	Name        string `json:"name" check:"text"`
+}
+
+// MuteAlertRequest is the body of POST /api/mute_alert.
+type MuteAlertRequest struct {
+	WorkspaceID string `json:"workspaceId,omitempty" check:"text"` // omit for an alert that applies to all workspaces
+	Name        string `json:"name" check:"text"`
+	ForMs       int64  `json:"forMs" check:"millis"` // 0 unmutes it
 }
 
 // TestAlertRequest is the body of POST /api/test_alert.

@@ -23,18 +23,24 @@ type NewAlert struct {
 	On        []string
 	After     time.Duration // 0 = default
 	To        string
+	Remind    time.Duration // between reminders of a repeated failure; 0 = send each failure
 }
 
 // CreateAlert creates an alert.
 func (c *Client) CreateAlert(ctx context.Context, a NewAlert) error {
 	req := apitype.CreateAlertRequest{WorkspaceID: a.Workspace, Name: a.Name, Workflow: a.Workflow, On: a.On,
-		After: max(a.After, 0).Milliseconds(), To: a.To}
+		After: max(a.After, 0).Milliseconds(), To: a.To, RemindMs: a.Remind.Milliseconds()}
 	return c.change(ctx, "/api/create_alert", req, nil)
 }
 
 // DeleteAlert deletes an alert. workspace is "" for an alert that applies to all workspaces.
 func (c *Client) DeleteAlert(ctx context.Context, workspace, name string) error {
 	return c.change(ctx, "/api/delete_alert", apitype.DeleteAlertRequest{WorkspaceID: workspace, Name: name}, nil)
+}
+
+// MuteAlert drops the events of an alert for a duration. 0 unmutes it.
+func (c *Client) MuteAlert(ctx context.Context, workspace, name string, d time.Duration) error {
+	return c.change(ctx, "/api/mute_alert", apitype.MuteAlertRequest{WorkspaceID: workspace, Name: name, ForMs: d.Milliseconds()}, nil)
 }
 
 // TestAlert sends a test notification and waits up to wait for its delivery.

@@ -95,6 +95,9 @@ var Added = Table{
 	"POST /api/set_state": {
 		{Name: "version"},
 	},
+	"POST /api/create_alert": {
+		{Name: "remindMs", Flag: "--remind"},
+	},
 	"POST /api/test_alert": {
 		{Name: "timeoutMs", Ignorable: true}, // older nodes respond immediately, without an outcome
 	},

@@ -47,7 +47,7 @@ func mailBody(n scheduler.NotificationContent) string {
 			schedule = e.Schedule
 		}
 		for _, field := range []struct{ label, value string }{
-			{textLabel, e.Text}, {"Call", e.Call}, {"Workflow", e.Workflow}, {"Schedule", schedule}, {"Pool", e.Pool},
+			{textLabel, e.Text}, {"Repeated", describeRepeats(e)}, {"Call", e.Call}, {"Workflow", e.Workflow}, {"Schedule", schedule}, {"Pool", e.Pool},
 			{"Workspace", e.Workspace}, {"Run", e.Run}, {"Time", formatTime(e.At)},
 		} {
 			if field.value != "" {

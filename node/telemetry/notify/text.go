@@ -10,9 +10,13 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
+// reminderKind is the key in titleFormats for events that stand for repeated failures.
+const reminderKind = "reminder"
+
 // titleFormats holds the singular and plural format string for each kind of event.
 var titleFormats = map[string][2]string{
 	scheduler.AlertFailed:        {"a run of %s failed", "%d runs failed"},
+	reminderKind:                 {"%s has failed again", "%d failures have repeated"},
 	scheduler.AlertRecovered:     {"%s succeeded again", "%d jobs succeeded again"},
 	scheduler.AlertMissed:        {"a run of %s was missed", "%d runs were missed"},
 	scheduler.AlertTrigger:       {"the trigger of %s is not starting runs", "%d triggers are not starting runs"},
@@ -36,6 +40,9 @@ func Title(n scheduler.NotificationContent) string {
 	var kinds []string
 	byKind := map[string][]scheduler.AlertEvent{}
 	for _, e := range n.Events {
+		if e.Repeats > 0 {
+			e.Kind = reminderKind
+		}
 		if byKind[e.Kind] == nil {
 			kinds = append(kinds, e.Kind)
 		}
@@ -78,6 +85,16 @@ func hasNamedSchedule(e scheduler.AlertEvent) bool {
 	return e.Schedule != "" && e.Schedule != e.Workflow
 }
 
+func describeRepeats(e scheduler.AlertEvent) string {
+	switch e.Repeats {
+	case 0:
+		return ""
+	case 1:
+		return "once since the last message"
+	}
+	return fmt.Sprintf("%d times since the last message", e.Repeats)
+}
+
 func formatTime(ms int64) string { return time.UnixMilli(ms).UTC().Format("2006-01-02 15:04:05 UTC") }
 
 // formatLines formats the events for a chat message, one per line.
@@ -91,7 +108,7 @@ func formatLines(n scheduler.NotificationContent) (lines []string) {
 		if e.Call != "" {
 			call = "in " + e.Call
 		}
-		parts := []string{formatTime(e.At), e.Kind, e.Workspace, e.Workflow, schedule, e.Node, e.Pool, e.Run, e.Text, call, e.Link}
+		parts := []string{formatTime(e.At), e.Kind, e.Workspace, e.Workflow, schedule, e.Node, e.Pool, e.Run, e.Text, describeRepeats(e), call, e.Link}
 		lines = append(lines, escape.Text(strings.Join(slices.DeleteFunc(parts, func(p string) bool { return p == "" }), "  ")))
 		if e.Output != "" {
 			for line := range strings.SplitSeq(e.Output, "\n") {

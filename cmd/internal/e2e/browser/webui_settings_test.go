@@ -179,7 +179,12 @@ func TestSettingsInBrowser(t *testing.T) {
 	page.awaitText("Delivered a test notification for ops", "in all workspaces after 2 h")
 	page.typeAndPress("Test ops")
 	page.awaitText("was not delivered", "404")
+	page.eval(`window.prompt = () => "3h"`)
+	page.typeAndPress("Mute ops")
+	page.awaitText("Muted alert ops for 3 h", "with reminders every 1 h", "muted until")
 	page.checkLayouts("alerts")
+	page.typeAndPress("Unmute ops")
+	page.awaitText("Unmuted alert ops")
 	page.typeAndPress("Delete ops")
 	page.awaitText("Deleted alert ops", "No alerts")
 

@@ -1,4 +1,4 @@
-// The alerts of a workspace: a list, and the controls that create, test and delete them.
+// The alerts of a workspace: a list, and the controls that create, test, mute and delete them.
 
 import { errorMessage, post, postIdempotent, topic } from "../api.js";
 import { ChangeForm, ItemButton, TextField, useChanges, warning } from "../changes.js";
@@ -49,6 +49,8 @@ export function Alerts({ workspace }) {
       a.workflow && `in ${a.workflow}`,
       !a.workspaceId && "in all workspaces",
       a.after && `after ${duration(a.after)}`,
+      a.remindMs && `with reminders every ${duration(a.remindMs)}`,
+      a.mutedUntil && `(muted until ${timestamp(a.mutedUntil)})`,
     ]
       .filter(Boolean)
       .join(" "),
@@ -67,7 +69,11 @@ export function Alerts({ workspace }) {
       guide="docs/alerts"
       headings=${["Name", "Events", "Sent to", "Last notification"]}
       row=${row}
-      actions=${(_, a) => [button("Test", a, testAlert), button("Delete", a, deleteAlert)]}
+      actions=${(_, a) => [
+        button("Test", a, testAlert),
+        a.mutedUntil ? button("Unmute", a, unmuteAlert) : button("Mute", a, muteAlert),
+        button("Delete", a, deleteAlert),
+      ]}
       emptyText="No alerts are configured."
     >
       <${ChangeForm}
@@ -97,6 +103,12 @@ export function Alerts({ workspace }) {
         </fieldset>
         <${TextField} name="workflow" label="Workflow" help="optional: MODULE/NAME" />
         <${TextField} name="after" label="After" help="optional: how long a condition must last, such as 2h" />
+        <${TextField}
+          name="remind"
+          label="Remind every"
+          help="a failure that repeats is only counted in between; empty sends each one"
+          defaultValue="1h"
+        />
         <label class="choice"><input type="checkbox" name="everywhere" />Apply to all workspaces</label>
       <//>
     <//>
@@ -120,6 +132,7 @@ async function createAlert(workspace, fields) {
   const name = fields.name.value.trim();
   const on = [...fields.on].filter((box) => box.checked).map((box) => box.value);
   if (on.length === 0) throw new Error("Select at least one event");
+  const remind = on.includes("failed") && fields.remind.value.trim();
   await postIdempotent("/api/create_alert", {
     workspaceId,
     name,
@@ -127,6 +140,7 @@ async function createAlert(workspace, fields) {
     to: fields.to.value.trim(),
     workflow: fields.workflow.value.trim() || undefined,
     after: fields.after.value.trim() ? parseDuration(fields.after.value) : undefined,
+    remindMs: remind ? parseDuration(remind) : undefined,
   });
   return { workspaceId, name };
 }
@@ -144,6 +158,19 @@ async function testAlert(alert, showProgress) {
   return delivered
     ? [`Delivered a test notification for ${alert.name}.`]
     : [warning(`the delivery of the test notification for ${alert.name} is not confirmed yet.`)];
+}
+
+async function muteAlert(alert) {
+  const answer = prompt(`Mute the alert ${alert.name} for how long?`, "2h");
+  if (answer === null) return null;
+  const forMs = parseDuration(answer);
+  await post("/api/mute_alert", { ...alert, forMs });
+  return [`Muted alert ${alert.name} for ${duration(forMs)}.`];
+}
+
+async function unmuteAlert(alert) {
+  await post("/api/mute_alert", { ...alert, forMs: 0 });
+  return [`Unmuted alert ${alert.name}.`];
 }
 
 async function deleteAlert(alert) {

@@ -27,6 +27,9 @@ ADDED: dict[str, dict[str, str]] = {
     "POST /api/cancel_execution": {
         "force": "",
     },
+    "POST /api/create_alert": {
+        "remindMs": "",
+    },
     "POST /api/create_schedule": {
         "each.refresh": "",
         "calendar": "/api/repair_step",

@@ -1,0 +1,100 @@
+package scheduler
+
+import (
+	"regexp"
+	"slices"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+)
+
+// This file keeps alerts quiet: reminders replace repeated failures, and an alert can be muted.
+
+const (
+	// minRemind and maxMute are in milliseconds.
+	minRemind, maxMute = 60_000, 366 * dayMillis
+	// maxRepeatedFailures is the number of different failures that a rule tracks. Others are all sent.
+	maxRepeatedFailures = 100
+)
+
+// varyingWord matches a word with four digits, such as an ID, a time or an address. A status code has
+// three.
+var varyingWord = regexp.MustCompile(`\S*(\d\S*){4}`)
+
+func isSameError(a, b string) bool {
+	return varyingWord.ReplaceAllString(a, "#") == varyingWord.ReplaceAllString(b, "#")
+}
+
+// isRepeat records a failure of a rule with reminders, and reports whether a reminder will cover it.
+func (w *alertEvaluator) isRepeat(condition string, e AlertEvent) bool {
+	if w.Remind == 0 {
+		return false
+	}
+	latest := state.RepeatedFailure{Condition: condition, Workspace: e.Workspace, Workflow: e.Workflow, Schedule: e.Schedule, Run: e.Run, Text: e.Text, At: e.At, NotifiedAt: w.now}
+	i := slices.IndexFunc(w.Repeats, func(r state.RepeatedFailure) bool { return r.Condition == condition && isSameError(r.Text, e.Text) })
+	if i < 0 {
+		if len(w.Repeats) < maxRepeatedFailures {
+			w.Repeats = append(w.Repeats, latest)
+		}
+		return false
+	}
+	latest.NotifiedAt, latest.Count = w.Repeats[i].NotifiedAt, w.Repeats[i].Count+1
+	w.Repeats[i] = latest
+	return true
+}
+
+// endRepeats forgets the failures of a workflow that has recovered, after a last reminder of those that
+// were not reported.
+func (w *alertEvaluator) endRepeats(condition string) {
+	w.Repeats = slices.DeleteFunc(w.Repeats, func(r state.RepeatedFailure) bool {
+		if r.Condition == condition && r.Count > 0 {
+			w.addReminder(r)
+		}
+		return r.Condition == condition
+	})
+}
+
+// addDueReminders also forgets the failures that have not repeated, so that the next one is sent at once.
+func (w *alertEvaluator) addDueReminders() {
+	w.Repeats = slices.DeleteFunc(w.Repeats, func(r state.RepeatedFailure) bool { return r.Count == 0 && w.now-r.NotifiedAt >= w.Remind })
+	for i, r := range w.Repeats {
+		if w.now-r.NotifiedAt >= w.Remind {
+			w.addReminder(r)
+			w.Repeats[i].Count, w.Repeats[i].NotifiedAt, w.urgent = 0, w.now, true
+		}
+	}
+}
+
+func (w *alertEvaluator) addReminder(r state.RepeatedFailure) {
+	w.events = append(w.events, AlertEvent{Kind: AlertFailed, At: r.At, Workspace: r.Workspace, Workflow: r.Workflow, Schedule: r.Schedule, Run: r.Run, Text: r.Text, Repeats: r.Count})
+}
+
+// MuteAlert drops the events of a rule for a time. Conditions that still hold afterward are reported then.
+type MuteAlert struct {
+	Workspace, Name string
+	// For is in milliseconds. 0 unmutes the rule.
+	For int64
+}
+
+func (r *MuteAlert) decide(d *decision) (Response, error) {
+	old := d.Alert(r.Workspace, r.Name)
+	switch {
+	case old == nil:
+		return Response{}, alertNotFound(r.Name)
+	case r.For < 0 || r.For > maxMute:
+		return Response{}, refuse(CodeBadRequest, "an alert can be muted for at most 366 days")
+	case old.FailureHandler != "":
+		return Response{}, &Error{Code: CodeBadRequest, Message: "this alert is defined by on_failure in the code of " + old.Workflow, Hint: "remove it there"}
+	case slices.Contains(old.On, AlertAlive):
+		return Response{}, &Error{Code: CodeBadRequest, Message: "without its heartbeat, the monitor would report an outage", Hint: "pause the check at the monitor instead"}
+	}
+	if err := d.evaluateAlert(old, nil, true); err != nil { // earlier events belong to the earlier setting
+		return Response{}, err
+	}
+	a := *d.Alert(r.Workspace, r.Name)
+	if a.MutedUntil = 0; r.For > 0 {
+		a.MutedUntil = d.now + r.For
+	}
+	a.EvaluatedUntil = d.now
+	d.Put(&a)
+	return Response{}, nil
+}
