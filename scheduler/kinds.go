@@ -146,7 +146,7 @@ var kinds = []requestKind{
 	{162, "erase_once", new(EraseOnce), inMesh(RoleAdmin), ordinary},
 	{163, "revoke_tasks", new(RevokeTasks), inWorkspace(RoleSubmit), ordinary},
 	{164, "sync_pool", new(SyncPool), inWorkspace(RoleWorker), ordinary},
-	{165, "enable_pool", new(EnablePool), inWorkspace(RoleWorker), ordinary},
+	{165, "enable_pool", new(EnablePool), inWorkspace(RoleSubmit), ordinary},
 	{166, "remove_pool", new(RemovePool), inWorkspace(RoleWorker), ordinary},
 	{167, "mute_alert", new(MuteAlert), alertAccess, ordinary},
 }

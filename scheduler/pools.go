@@ -272,8 +272,11 @@ func (r *RemovePool) decide(d *decision) (Response, error) {
 			return Response{}, &Error{Code: CodeBadRequest, Message: "worker " + l.WorkerName() + " of pool " + p.Name + " is connected", Hint: "wait until it exits, or stop its job"}
 		}
 		if !r.Force && l.ClosedAt == 0 {
-			return Response{}, &Error{Code: CodeBadRequest, Message: "the job of launch " + l.WorkerName() + " may still exist",
-				Hint: "disable the pool and run its launcher until it has no launches, or leave the job with --force"}
+			remedy := "disable the pool and run its launcher until it has no launches"
+			if p.Spec.Check {
+				remedy = "run 'coflux pools check' again, which stops it"
+			}
+			return Response{}, &Error{Code: CodeBadRequest, Message: "the job of launch " + l.WorkerName() + " may still exist", Hint: remedy + ", or leave the job with --force"}
 		}
 		s.chargeUsage(new(*l))
 	}

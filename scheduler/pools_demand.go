@@ -30,9 +30,9 @@ type poolPlan struct {
 	// room is the number of further launches that the pool's limits allow, and obstacle is why it is 0.
 	room     int
 	obstacle poolObstacle
-	// live is the number of launches that have not ended. Of those, connected have had a worker, and
-	// unused have had no work yet.
-	live, connected, unused int
+	// live is the number of launches that have not ended. Of those, connected have had a worker, pending
+	// expect one, unused have had no work yet, and loading are both connected and unused.
+	live, connected, pending, unused, loading int
 	// wanted is the number of further launches that have work, and cause is the first one's execution.
 	wanted int
 	cause  string
@@ -128,9 +128,14 @@ func (pl *poolPlanner) addPool(p *state.Pool) {
 	for l := range pl.view.LiveLaunches(p) {
 		plan.live++
 		if LaunchCalls(pl.view, l) == 0 && l.ClosedAt == 0 {
-			plan.unused++
+			if plan.unused++; l.Node != "" {
+				plan.loading++
+			}
 		}
-		hasStartError = hasStartError || l.StartError != "" && l.Node == ""
+		if isExpected(l) {
+			plan.pending++
+		}
+		hasStartError = hasStartError || isRefused(p, l)
 		hasSlowLaunch = hasSlowLaunch || l.Node == "" && pl.now-l.CreatedAt >= SlowLaunch
 		session := plan.model
 		if l.Node != "" {
@@ -165,6 +170,16 @@ func (pl *poolPlanner) addPool(p *state.Pool) {
 	} else if p.Backoff > 0 {
 		limitTo(1-plan.unused, obstacleBackoff)
 	}
+}
+
+// isExpected reports whether the worker of a live launch has yet to connect, and may still do so.
+func isExpected(l *state.Launch) bool {
+	return l.Node == "" && l.StopReason == "" && l.StartError == ""
+}
+
+// isRefused reports whether the driver could not start a live launch with the current pool file.
+func isRefused(p *state.Pool, l *state.Launch) bool {
+	return l.StartError != "" && l.Node == "" && l.CreatedAt >= p.ChangedAt
 }
 
 // idleSession returns the session of a launch's worker if it has no work. It is still importing, or

@@ -226,6 +226,8 @@ func (s *poolSync) stopReason(l *state.Launch) string {
 		return ""
 	case !l.Submitted && s.now-l.CreatedAt > SubmitTimeout: // a job that was created in part may never start
 		return "its submission was not confirmed"
+	case l.CreatedAt < s.pool.ChangedAt && l.StartedAt == 0:
+		return "the pool file or its template has changed"
 	case s.pool.Disabled:
 		return "the pool was disabled"
 	case l.UnneededSince != 0 && s.now-l.UnneededSince >= s.pool.Spec.IdleTimeout:
@@ -263,7 +265,7 @@ func (s *poolSync) end(l *state.Launch, job *PoolJob) {
 		t.RevokedAt = s.now
 		s.Put(&t)
 	}
-	if s.chargeUsage(l); l.Outcome == state.LaunchFailed {
+	if s.chargeUsage(l); l.Outcome == state.LaunchFailed && l.CreatedAt >= s.pool.ChangedAt {
 		s.countFailure(l)
 	}
 }
@@ -322,7 +324,9 @@ func (s *poolSync) scale(r *SyncPool, reply *PoolReply) {
 	}
 	l.Token, reply.Launch = t.ID, l.Number
 	s.Put(t)
-	s.putLaunch(nil, l)
+	if s.putLaunch(nil, l); p.Spec.Check { // if it is killed, no launcher follows it
+		s.expireToken(l, dayMillis)
+	}
 }
 
 // lastBytes returns valid text of at most n bytes from the end of text.

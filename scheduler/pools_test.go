@@ -114,7 +114,7 @@ func (r *poolRig) connect(n int, serves bool) (session string) {
 }
 
 func (r *poolRig) disconnect(session string) {
-	r.step(&UpdateSession{Session: session, Draining: true}, &LoseSession{Session: session})
+	r.step(&UpdateSession{Session: session, Draining: true}, &LoseSession{Session: session, Reason: "it was idle"})
 }
 
 func (r *poolRig) wantWhy(execution string, parts ...string) {
@@ -273,7 +273,7 @@ func TestLaunchOutcomes(t *testing.T) {
 	}{
 		"it dies at once":     {func(r *poolRig) { r.list("1 exited FAILED") }, "failed: its job ended before the worker connected (FAILED)"},
 		"it is preempted":     {func(r *poolRig) { r.disconnect(r.connect(1, false)); r.list("1 preempted") }, "interrupted: "},
-		"it works":            {func(r *poolRig) { r.disconnect(r.connect(1, true)); r.list("1 exited") }, "finished: "},
+		"it works":            {func(r *poolRig) { r.disconnect(r.connect(1, true)); r.list("1 exited") }, "finished: it was idle"},
 		"it is killed":        {func(r *poolRig) { r.connect(1, true); r.list("1 exited OUT_OF_MEMORY") }, "interrupted: OUT_OF_MEMORY"},
 		"it takes nothing":    {func(r *poolRig) { r.disconnect(r.connect(1, false)); r.list("1 exited") }, "failed: its worker ran nothing, although R"},
 		"two lists lack it":   {func(r *poolRig) { r.list(); r.list(); r.list("1 pending Priority"); r.list() }, "pending: Priority"},
@@ -470,7 +470,7 @@ func TestDailyCapReturnsUnusedTime(t *testing.T) {
 	if r.pass(23 * hour); r.launchAll("gpu") != 0 {
 		t.Error("a launch could exceed the cap")
 	}
-	r.wantWhy(last, "max-hours-per-day = 1.33 allows no launch: 0.5 were used")
+	r.wantWhy(last, "max-hours-per-day = 1.33 allows no launch: 0.5 were used", "The next launch is at 2023-11-15 23:00:00 UTC")
 	if r.pass(2 * hour); r.launchAll("gpu") != 1 {
 		t.Error("the hours of the previous day still count")
 	}
@@ -488,6 +488,35 @@ func TestJobThatWasNeverListedIsCharged(t *testing.T) {
 	}
 	if h := HoursOf(r.store.View(), r.pool(), r.now); h != (PoolHours{Used: 20 * minute}) {
 		t.Errorf("%+v", h)
+	}
+}
+
+func TestCancelledLaunchIsNoLongerExpected(t *testing.T) {
+	t.Parallel()
+	r := newPoolRig(t, state.DeclaredTarget{Requires: onGPU.Requires}, nil)
+	id := r.submit(1, onGPU)
+	r.launchAll("gpu")
+	r.ok(&EnablePool{Workspace: r.w, Name: "gpu"})
+	r.pass(0)
+	r.wantWhy(id, "pool gpu: it is disabled")
+	unmet := UnmetRequirements(r.store.View(), r.w, r.target.Code)
+	if pending := ReportPools(r.store.View(), r.w, r.now)["gpu"].Pending; pending != 0 || len(unmet) != 1 || !strings.HasSuffix(unmet[0], "Pool gpu could run it, but is not launching workers") {
+		t.Errorf("%d pending, unmet: %q", pending, unmet)
+	}
+}
+
+func TestChangedFileReplacesPendingJobs(t *testing.T) {
+	t.Parallel()
+	r := newPoolRig(t, state.DeclaredTarget{}, nil)
+	r.submit(8, onGPU)
+	r.sync(SyncPool{TokenHash: strings.Repeat("a", 64)})
+	r.sync(SyncPool{Submitted: 1, TokenHash: strings.Repeat("b", 64)})
+	r.sync(SyncPool{Submitted: 2, StartError: "no such image"})
+	r.specs["gpu"] = testSpec(func(s *state.PoolSpec) { s.Digest = "corrected" })
+	r.sync(SyncPool{Release: true})
+	r.pass(1)
+	if stop := r.list("1 pending ImagePullBackOff"); !slices.Equal(stop, []string{"j1"}) || r.launchAll("gpu") != 2 {
+		t.Errorf("stop %v, and want two new launches", stop)
 	}
 }
 

@@ -59,10 +59,12 @@ func (d *decision) admitWorker(r *OpenSession, workspace string) error {
 }
 
 // recordWorkerEnd keeps what a launch needs to know about a session that is being lost.
-func (d *decision) recordWorkerEnd(s *state.Session) {
+func (d *decision) recordWorkerEnd(s *state.Session, reason string) {
 	if old := d.LaunchByNode(s.Node); old != nil {
 		l := *old
-		d.noteSessionEnd(&l, s)
+		if d.noteSessionEnd(&l, s); l.ClosedAt != 0 {
+			l.CloseReason = truncateLine(reason)
+		}
 		d.Put(&l)
 	}
 }

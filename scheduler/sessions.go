@@ -161,7 +161,7 @@ func (d *decision) loseSession(old *state.Session, reason string) {
 	if old.State == state.SessionLost {
 		return
 	}
-	d.recordWorkerEnd(old)
+	d.recordWorkerEnd(old, reason)
 	s := *old
 	s.State, s.Reason = state.SessionLost, reason
 	s.Failed = old.State == state.SessionOpen

@@ -43,8 +43,8 @@ func LaunchReason(l *state.Launch) string {
 		return "its worker " + cmp.Or(l.CodeError, "ran nothing, although "+l.Cause+" was waiting for it")
 	case l.StopReason != "":
 		return l.StopReason
-	case l.Outcome == state.LaunchFinished:
-		return ""
+	case l.ClosedAt != 0 && l.Outcome != state.LaunchInterrupted:
+		return l.CloseReason
 	case l.Outcome != "" && l.Missing > 0:
 		return "the engine no longer lists its job"
 	case l.Outcome == state.LaunchFailed && l.Node == "":
@@ -91,7 +91,7 @@ type PoolReport struct {
 	Pool *state.Pool
 	// Status is active, disabled, no-launcher, failing or capped.
 	Status string
-	// Workers and Pending count the live launches with and without a worker. Wanted is the number of
+	// Workers and Pending count the live launches that have a worker, or expect one. Wanted is the number of
 	// further launches that have work, within the pool's limits.
 	Workers, Pending, Wanted int
 	PoolHours
@@ -103,7 +103,7 @@ type PoolReport struct {
 func ReportPools(v *state.View, workspace string, now int64) map[string]PoolReport {
 	all := map[string]PoolReport{}
 	for name, p := range planPools(v, workspace, now) {
-		r := PoolReport{Pool: p.Pool, Status: "active", Workers: p.connected, Pending: p.live - p.connected, Wanted: p.wanted, PoolHours: HoursOf(v, p.Pool, now)}
+		r := PoolReport{Pool: p.Pool, Status: "active", Workers: p.connected, Pending: p.pending, Wanted: p.wanted, PoolHours: HoursOf(v, p.Pool, now)}
 		switch {
 		case p.Disabled:
 			r.Status = "disabled"
@@ -144,7 +144,7 @@ func (p *poolPlan) problems(v *state.View, now int64) (problems []PoolProblem) {
 // failingLaunch returns the latest launch that has failed or is about to, unless one has succeeded since.
 func (p *poolPlan) failingLaunch(v *state.View) *state.Launch {
 	for l := range v.LiveLaunches(p.Pool) {
-		if l.StartError != "" && l.Node == "" {
+		if isRefused(p.Pool, l) {
 			return l
 		}
 	}
@@ -154,7 +154,7 @@ func (p *poolPlan) failingLaunch(v *state.View) *state.Launch {
 // waitingLaunch returns the oldest launch whose worker is still expected, or nil.
 func (p *poolPlan) waitingLaunch(v *state.View) *state.Launch {
 	for l := range v.LiveLaunches(p.Pool) {
-		if l.Node == "" && l.StopReason == "" && l.StartError == "" {
+		if isExpected(l) {
 			return l
 		}
 	}
@@ -178,15 +178,28 @@ func (p *poolPlan) describeObstacle(v *state.View, now int64) string {
 		return "it has no launcher: start 'coflux pools run FILE' again. The last one was " + p.LauncherName
 	case obstacleList:
 		return "its launcher cannot list the jobs, so it starts none: " + p.ListError
+	case obstacleStart:
+		return "it tries again in about a minute, once it is certain that no job was created"
 	case obstacleMaxWorkers:
 		return fmt.Sprintf("it is at max-workers = %d", p.Spec.MaxWorkers)
 	case obstacleHours:
 		h := HoursOf(v, p.Pool, now)
 		return fmt.Sprintf("max-hours-per-day = %s allows no launch: %s were used in the last day, %s are reserved, and a launch reserves %s",
-			formatHours(p.Spec.MaxPerDay), formatHours(h.Used), formatHours(h.Reserved), formatHours(dailyShare(p.Spec.TimeLimit)))
+			formatHours(p.Spec.MaxPerDay), formatHours(h.Used), formatHours(h.Reserved), formatHours(dailyShare(p.Spec.TimeLimit))) + p.describeCapEnd(v, h, now)
 	case obstacleBackoff:
 		if now < p.FailedAt+p.Backoff {
 			return "the next launch is at " + formatUTCTime(p.FailedAt+p.Backoff) + ", or after 'coflux pools enable " + p.Name + "'"
+		}
+	}
+	return ""
+}
+
+// describeCapEnd returns a suffix with the time at which enough hours have left the last day, if that
+// does not depend on live launches.
+func (p *poolPlan) describeCapEnd(v *state.View, h PoolHours, now int64) string {
+	for u := range v.PoolUsageSince(p.Pool, now-dayMillis-now%hourMillis) {
+		if h.Used -= u.Time; p.live == 0 && h.Used+dailyShare(p.Spec.TimeLimit) <= p.Spec.MaxPerDay {
+			return ". The next launch is at " + formatUTCTime(u.Hour+hourMillis+dayMillis)
 		}
 	}
 	return ""
@@ -201,7 +214,7 @@ func (p *poolPlan) describe(v *state.View, now int64) string {
 	var parts []string
 	if l := p.waitingLaunch(v); l != nil {
 		parts = append(parts, describeWaitingLaunch(l))
-	} else if p.unused > 0 && p.obstacle != obstacleStart {
+	} else if p.loading > 0 {
 		parts = append(parts, "a new worker is loading the code")
 	}
 	if obstacle := p.describeObstacle(v, now); obstacle != "" && (len(parts) == 0 || p.obstacle < obstacleMaxWorkers) {
@@ -230,6 +243,16 @@ func hasAvailablePool(v *state.View, c state.Class) bool {
 		}
 	}
 	return false
+}
+
+// unfitPoolsSuffix returns a note on why no pool is available for a class, or "" if there are no pools.
+func unfitPoolsSuffix(v *state.View, c state.Class) (suffix string) {
+	for p := range v.Pools(c.Workspace) {
+		if needs, ok := poolNeeds(v, c); ok && !p.Spec.Check {
+			suffix += ". Pool " + p.Name + " " + cmp.Or(poolMismatch(p, c, needs), "could run it, but is not launching workers")
+		}
+	}
+	return suffix
 }
 
 // poolKey identifies the executions for which pools have the same explanation.

@@ -20,7 +20,7 @@ func UnmetRequirements(v *state.View, workspace, code string) (reasons []string)
 			}
 			seen[c] = true
 			if reason := unmetReason(v, c); reason != "" && !hasAvailablePool(v, c) {
-				reasons = append(reasons, reason)
+				reasons = append(reasons, reason+unfitPoolsSuffix(v, c))
 			}
 		}
 	}

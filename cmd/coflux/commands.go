@@ -44,12 +44,12 @@ type group struct {
 // groups returns the command table, by section.
 func groups() []group {
 	return []group{
-		{"Start", "submit, run, backfill, deploy", startCommands()},
+		{"Start", "dev, submit, run, deploy, backfill", startCommands()},
 		{"View", "runs, workflows, queue, logs, why, costs, open", viewCommands()},
-		{"Control", "runs cancel, runs rerun, inputs respond, workspaces pause", controlCommands()},
+		{"Control", "fix, runs cancel, runs rerun, inputs respond, workspaces pause", controlCommands()},
 		{"Schedules", "schedules, schedules create, schedules pause", scheduleCommands()},
 		{"Triggers", "triggers, triggers test, triggers pause", triggerCommands()},
-		{"Machines", "doctor, nodes, worker, join-token, backup save", nodeAdminCommands()},
+		{"Machines", "doctor, nodes, worker, pools, join-token, backup save", nodeAdminCommands()},
 		{"Access", "login, tokens, secrets, audit", accessCommands()},
 		{"Other", "", miscCommands()},
 	}

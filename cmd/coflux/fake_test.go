@@ -101,6 +101,7 @@ const fakeAudit = `{"missing":["gamma"],"entries":[
 
 // fakeTopics holds the documents served under /topics/workspaces/W1/.
 var fakeTopics = map[string]string{
+	"pools":     `{}`,
 	"manifests": `{"example1.repo":{"my_workflow":{"parameters":[{"name":"name","default":null,"annotation":null},{"name":"n","default":"1","annotation":"int"}],"waitFor":[],"cache":null,"defer":null,"delay":0,"retries":null,"requires":{},"limits":{"memory":536870912,"cpu":60}}}}`,
 	"workflows": `{"example1.repo/my_workflow":{"module":"example1.repo","target":"my_workflow","description":"Greets somebody.","medianMs":143,"success":0.5,
   "runs":[{"runId":"Rbad","createdAt":1795417523552,"completedAt":1795417523705,"status":"failed"},{"runId":"Rgood","createdAt":1795417500000,"completedAt":1795417500143,"status":"completed"}]},

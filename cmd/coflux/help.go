@@ -19,6 +19,9 @@ Quick start, on Linux:
   coflux-node    # a first workflow, on three nodes
 `
 
+// firstCommands are those that a new user needs, in that order.
+var firstCommands = []string{"dev", "submit", "runs list", "logs", "why", "open", "fix", "deploy"}
+
 // printOverview lists the most common commands.
 func (a *app) printOverview() {
 	a.note("coflux starts workflows on a mesh of nodes and shows their results.\n")
@@ -49,6 +52,10 @@ func (a *app) printHelp(cmd *command) {
 		return
 	}
 	b.WriteString(flaghelp.Lines("coflux - start workflows on a mesh of nodes and see their results", width) + "\n\nUsage:\n  coflux COMMAND [flags]\n")
+	b.WriteString("\nFirst steps:\n")
+	for _, name := range firstCommands {
+		b.WriteString(commandList([]command{*lookupCommand(name)}, "", width))
+	}
 	for _, g := range groups() {
 		b.WriteString("\n" + g.title + ":\n" + commandList(g.commands, "", width))
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
 	"github.com/coflux-mesh/coflux/cmd/internal/deploy"
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
@@ -42,7 +43,9 @@ func (o *runScriptOptions) AddFlags(f *pflag.FlagSet) {
 
 func (o *runScriptOptions) run(ctx context.Context, a *app, args []string) error {
 	p, err := deploy.ReadScript(args[0])
-	if err != nil {
+	if err != nil && findCommand([]string{"runs " + args[0]}, nil) != nil {
+		return clierr.WithHint(err, "did you mean 'coflux runs "+args[0]+"'?")
+	} else if err != nil {
 		return err
 	}
 	c, workspace, err := a.ensureWorkspace(ctx)

@@ -9,9 +9,12 @@ import (
 
 // commandSynonyms maps verbs used by other programs to the equivalent commands.
 var commandSynonyms = map[string]string{
-	"run": "submit", "start": "submit", "status": "runs list", "ps": "queue", "stop": "cancel", "kill": "cancel",
+	"run": "submit", "trigger": "submit", "call": "submit", "status": "runs list", "ps": "queue", "stop": "cancel", "kill": "cancel",
 	"show": "inspect", "get": "inspect", "describe": "inspect", "ls": "list", "add": "create", "new": "create", "remove": "delete", "rm": "delete",
 	"create": "add", "delete": "remove",
+	"start": "dev", "serve": "dev", "server": "dev", "init": "dev", "up": "dev", "standalone": "dev",
+	"ui": "open", "dashboard": "open", "flower": "open", "webserver": "open", "debug": "fix", "beat": "schedules", "cron": "schedules",
+	"dags": "workflows", "flow": "workflows", "flows": "workflows", "flow-run": "runs list", "work-pool": "pools", "revoke": "cancel", "purge": "cancel",
 }
 
 // runID matches a run ID.

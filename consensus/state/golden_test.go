@@ -174,7 +174,7 @@ func schema5Rows() []Row {
 			ListedAt: 4, ListError: "e", ListFailedAt: 5, LastLaunch: 6, Failures: 7, LastFailure: 8, FailedAt: 9, Backoff: 10,
 			Spec: PoolSpec{Driver: "slurm", Digest: "d", Python: "3.12", Platform: "p", Provides: Tags{"a": {"1"}}, Accepts: Tags{"b": {"2"}}, Resources: Amounts{"cpu": 1000},
 				Slots: 1, MaxWorkers: 2, MaxPending: 3, TimeLimit: 4, MaxPerDay: 5, IdleTimeout: 6, ScaleUpDelay: 7, Check: true}},
-		&Launch{Workspace: "W1", Pool: "gpu", Number: 1, Token: "T1", Node: "worker-1", TimeLimit: 2, Cause: "R1:1:1", CreatedAt: 3, StartedAt: 4, ConnectedAt: 5, ClosedAt: 6, EndedAt: 7,
+		&Launch{Workspace: "W1", Pool: "gpu", Number: 1, Token: "T1", Node: "worker-1", TimeLimit: 2, Cause: "R1:1:1", CreatedAt: 3, StartedAt: 4, ConnectedAt: 5, ClosedAt: 6, CloseReason: "i", EndedAt: 7,
 			UnneededSince: 8, Submitted: true, StartError: "s", JobID: "9", Reason: "r", Missing: 1, StopReason: "x", Calls: 2, Used: true, CodeError: "c", Outcome: LaunchFailed, Output: "o"},
 		&PoolUsage{Workspace: "W1", Pool: "gpu", Hour: 3_600_000, Time: 1, Launches: 2, Failures: 3},
 		&Alert{Name: "ops", Remind: 1, MutedUntil: 2, Repeats: []RepeatedFailure{{Condition: "c", Workspace: "w", Workflow: "m/t", Schedule: "s", Run: "R1", Text: "t", At: 3, Count: 4, NotifiedAt: 5}}},

@@ -9,7 +9,7 @@ import (
 // PoolSpec describes the workers of a pool, and limits their number. It has nothing about how to start
 // them, which only the launcher knows. Durations are in milliseconds.
 type PoolSpec struct {
-	// Driver is for display. Digest changes with the pool file and its template.
+	// Driver is for display. Digest changes with whatever defines a job.
 	Driver string `codec:"d"`
 	Digest string `codec:"h,omitempty"`
 	// Python and Platform are as in CodeReport, or "" if the file does not declare them.
@@ -40,7 +40,7 @@ type Pool struct {
 	// ID is random, so that the names of its jobs differ from those of other workspaces and meshes.
 	ID   string   `codec:"id"`
 	Spec PoolSpec `codec:"s"`
-	// ChangedAt is when a launcher last registered a changed pool file.
+	// ChangedAt is when a launcher last registered another Digest.
 	ChangedAt int64 `codec:"c"`
 	Disabled  bool  `codec:"x,omitempty"`
 	// Python and Platform are those of the latest worker since the pool file changed, or "".
@@ -124,6 +124,8 @@ type Launch struct {
 	ConnectedAt int64 `codec:"ca,omitempty"`
 	// ClosedAt is when its worker stopped in an orderly way.
 	ClosedAt int64 `codec:"oa,omitempty"`
+	// CloseReason is the reason that the worker gave, such as its time limit.
+	CloseReason string `codec:"or,omitempty"`
 	// EndedAt is the latest time at which the job can have ended, once it has an Outcome.
 	EndedAt int64 `codec:"ea,omitempty"`
 	// UnneededSince is when a launch without a worker ceased to have work waiting for it, or 0.

@@ -7,7 +7,8 @@ case $1 in
   start) # $2 is the job's name. Other users can read arguments, so the ticket goes into the script.
     read -r ticket
     printf '#!/bin/sh\nexport COFLUX_LAUNCH=%s\nexec coflux pools worker\n' "$ticket" |
-      sbatch --job-name="$2" --no-requeue --time=$(((COFLUX_POOL_TIME_LIMIT + 59) / 60)) --output='job-%j.log'
+      sbatch --job-name="$2" --cpus-per-task=1 --mem=1G --no-requeue \
+        --time=$(((COFLUX_POOL_TIME_LIMIT + 59) / 60)) --output='job-%j.log'
     ;;
   list) # $2 is the prefix of the names. With pipefail, an unreachable controller is an error.
     squeue --me --noheader --states=all --format='%j %A %T %r' | awk -v prefix="$2" 'index($1, prefix) == 1 {

@@ -63,7 +63,9 @@ type Config struct {
 	GPUs []string
 	// Lines receives log lines. Points receives metric points and definitions.
 	Lines, Points sink
-	Log           hclog.Logger
+	// AwaitLines waits until the lines added so far can be read. It is nil on a node, where they can at once.
+	AwaitLines func(context.Context) bool
+	Log        hclog.Logger
 	// Clock is CLOCK_BOOTTIME.
 	Clock func() time.Duration
 	// AfterFunc starts the timers whose durations the user's code sets. Nil means time.AfterFunc.

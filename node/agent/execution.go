@@ -368,8 +368,19 @@ func (e *execution) Result(r pyexec.Result) {
 			e.warnIfDiverged(result.Type == state.ResultValue)
 		}
 		e.reportSeenFailures()
+		e.awaitLines()
 		e.reportOrContinue(result, next)
 	})
+}
+
+// awaitLines keeps the result of sent code from overtaking its output, which a notebook reads only until
+// it has the result.
+func (e *execution) awaitLines() {
+	if e.a.AwaitLines != nil && e.assign.Sent != nil {
+		ctx, cancel := context.WithTimeout(e.ctx, time.Second)
+		defer cancel()
+		e.a.AwaitLines(ctx)
+	}
 }
 
 // continuation stores the arguments of continue_as_new().

@@ -403,9 +403,9 @@ var sections = []section{
 		get("/topics/workspaces/{workspace}/pools", permRead, (*Server).pools,
 			"the pools by name, with their launches and hours").
 			withQuery(apitype.ReadQuery{}),
-		action("/api/disable_pool", permWorker, (*Server).disablePool,
+		action("/api/disable_pool", permSubmit, (*Server).disablePool,
 			"stop the launches of a pool, and cancel its pending jobs"),
-		action("/api/enable_pool", permWorker, (*Server).enablePool,
+		action("/api/enable_pool", permSubmit, (*Server).enablePool,
 			"allow the launches of a pool, and end its backoff"),
 		action("/api/remove_pool", permWorker, (*Server).removePool,
 			"remove a pool that has no launcher and no workers"),

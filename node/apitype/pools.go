@@ -6,7 +6,7 @@ const WorkerImporting = "it is importing the modules"
 // PoolSpec describes the workers of a pool, and limits their number.
 type PoolSpec struct {
 	Driver    string              `json:"driver"`
-	Digest    string              `json:"digest,omitempty"`   // changes with the pool file and its template
+	Digest    string              `json:"digest,omitempty"`   // changes with whatever defines a job
 	Python    string              `json:"python,omitempty"`   // as declared in the pool file
 	Platform  string              `json:"platform,omitempty"` // likewise
 	Provides  map[string][]string `json:"provides,omitempty"`
@@ -34,7 +34,7 @@ type Pool struct {
 	Python     string `json:"python,omitempty"`
 	Platform   string `json:"platform,omitempty"`
 	Workers    int    `json:"workers"`    // launches whose worker has connected, and which have not ended
-	Pending    int    `json:"pending"`    // the other launches that have not ended
+	Pending    int    `json:"pending"`    // launches whose worker has yet to connect
 	UsedMs     int64  `json:"usedMs"`     // an upper bound on the running time of its jobs in the last day
 	ReservedMs int64  `json:"reservedMs"` // what its current jobs may use in addition
 

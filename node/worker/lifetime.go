@@ -103,6 +103,7 @@ func (w *Worker) serve(ctx context.Context) (isPlanned bool, err error) {
 			return true, nil
 		case w.cfg.IdleTimeout > 0 && now-max(busyAt, w.agent.IdleSince(isLate)) >= w.cfg.IdleTimeout:
 			w.log.Info("stopping, because there is no work", "idle-timeout", w.cfg.IdleTimeout)
+			w.agent.SetStopCause("was idle")
 			return true, nil
 		}
 	}

@@ -161,6 +161,7 @@ func New(cfg Config, logger hclog.Logger) (_ *Worker, err error) {
 		Saturated:       new(machine.Saturation).Saturated,
 		Values:          agent.Values{Blobs: blobs, Inline: cfg.Threshold(), User: w.pool.User()},
 		Lines:           w.logs,
+		AwaitLines:      w.logs.Drain,
 		Points:          w.metrics,
 		Log:             logger.Named("agent"),
 		Clock:           clock.Boot,

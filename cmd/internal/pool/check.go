@@ -185,6 +185,9 @@ func (k *check) awaitCode(ctx context.Context) (string, bool, error) {
 	if err = cmp.Or(err, k.launchError()); err != nil {
 		return "", false, err
 	}
+	if n := len(slices.DeleteFunc(slices.Clone(k.jobs), func(j job) bool { return j.Name != k.launch.JobName })); n > 1 {
+		return "", false, fmt.Errorf("one launch has started %d jobs, but only one can have a worker: remove the job array from the template, and use max-workers", n)
+	}
 	var imported []string
 	for _, name := range slices.Sorted(maps.Keys(deployments.Value)) {
 		d := deployments.Value[name]

@@ -32,14 +32,14 @@ type File struct {
 	WorkerArgs   []string
 	PollInterval time.Duration
 
-	dir      string // of the file
-	driver   string // the name of a built-in driver, or the path of a program
-	template string // the path
-	text     string // of the template
-	image    string
-	args     []string
-	program  string
-	logDir   string
+	path, dir string // of the file
+	driver    string // the name of a built-in driver, or the path of a program
+	template  string // the path
+	text      string // of the template
+	image     string
+	args      []string
+	program   string
+	logDir    string
 }
 
 // fileKey is a key of a pool file.
@@ -108,8 +108,16 @@ func Load(path string, checkWorkerArgs func([]string) error) (*File, error) {
 	if specErr, ok := errors.AsType[*scheduler.PoolSpecError](err); ok {
 		return nil, fmt.Errorf("%s%s: %w", path, lineOf(meta, values, specErr.Key), err)
 	}
-	f.Spec.Digest = fmt.Sprintf("%.16x", sha256.Sum256([]byte(text+"\x00"+f.text)))
+	f.path = filepath.Join(f.dir, filepath.Base(path))
+	f.Spec.Digest = f.readDigest()
 	return f, err
+}
+
+// readDigest returns a hash of the file and its template as they are on disk now.
+func (f *File) readDigest() string {
+	text, _ := os.ReadFile(f.path) // a missing file only changes the hash
+	template, _ := os.ReadFile(f.template)
+	return fmt.Sprintf("%.16x", sha256.Sum256(slices.Concat(text, []byte{0}, template)))
 }
 
 // failingValue makes the TOML decoder report the position of a key.

@@ -65,6 +65,7 @@ func TestMistakesNameTheirKeyAndLine(t *testing.T) {
 		minimal + "resources.memory = 64":                                  ":4: resources has memory = 64, which must be a size",
 		minimal + "[resources]\nmax-pending = 1":                           ":4: resources contains the key max-pending: move that above the table",
 		minimal + "[resources]\nconcurrency = 4":                           ":4: resources contains the key concurrency",
+		minimal + "resources = {cpus = 2}":                                 ":4: resources has cpus: did you mean cpu?",
 		minimal + "provides = [\"a b\"]":                                   ":4: provides is invalid",
 		minimal + "worker-args = [\"--concurrency=2\"]":                    ":4: worker-args must not have --concurrency",
 		minimal + "worker-args = [\"--nope\"]":                             ":4: worker-args is invalid: unknown flag",

@@ -64,6 +64,9 @@ func parseDuration(value any, ms *int64) (err error) {
 	return nil
 }
 
+// resourceSynonyms would otherwise count as resources of the user's own, which no task needs.
+var resourceSynonyms = map[string]string{"cpu": "cpu", "cpus": "cpu", "cores": "cpu", "gpu": "gpu", "gpus": "gpu", "memory": "memory", "mem": "memory", "ram": "memory"}
+
 func parseResources(value any, out *state.Amounts) (err error) {
 	table, ok := value.(map[string]any)
 	if !ok {
@@ -72,6 +75,9 @@ func parseResources(value any, out *state.Amounts) (err error) {
 	var items []string
 	for _, name := range slices.Sorted(maps.Keys(table)) {
 		amount := table[name]
+		if meant := resourceSynonyms[strings.ToLower(name)]; meant != "" && meant != name {
+			return fmt.Errorf("has %s: did you mean %s?", name, meant)
+		}
 		if name == state.ResourceMemory {
 			size, err := bytesize.ParseBinary(fmt.Sprint(amount))
 			if err != nil || size < 1<<20 {

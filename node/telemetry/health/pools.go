@@ -8,7 +8,7 @@ import (
 // poolRemedies holds the remedy for each kind of problem. %[1]s is the pool, and %[2]s selects its
 // workspace.
 var poolRemedies = map[string]string{
-	"failing":  "see 'coflux pools launches %[1]s%[2]s', and try a fix with 'coflux pools check FILE'; 'coflux pools enable %[1]s%[2]s' retries at once",
+	"failing":  "see 'coflux pools launches %[1]s%[2]s', and try a fix with 'coflux pools check FILE'. Restart the launcher if you change its files; otherwise 'coflux pools enable %[1]s%[2]s' retries at once",
 	"pending":  "unless the cluster is only busy, correct the pool's template; 'coflux pools disable %[1]s%[2]s' cancels its pending jobs",
 	"engine":   "check the engine on the launcher's machine; 'coflux pools inspect %[1]s%[2]s' names it",
 	"launcher": "run the launcher as a service, or stop using the pool with 'coflux pools disable %[1]s%[2]s'",

@@ -149,10 +149,25 @@ else:
 
     def __getattr__(name):
         if name not in _LAZY:
-            raise AttributeError(f"module 'coflux' has no attribute '{name}'")
+            raise _unknown_name(name)
         value = getattr(__import__(f"coflux.{_LAZY[name]}", fromlist=["_"]), name)
         globals()[name] = value
         return value
+
+    def _unknown_name(name):
+        import sys
+
+        message = f"module 'coflux' has no attribute '{name}'"
+        if name.startswith("_"):  # a probe, or a submodule that is about to be imported
+            return AttributeError(message)
+        from coflux._foreign_names import NAMES
+
+        if name not in NAMES:
+            return AttributeError(message)
+        # An import statement would replace an AttributeError with its own message.
+        if sys._getframe(2).f_code.co_name == "_handle_fromlist":
+            return ImportError(f"cannot import name '{name}' from 'coflux': {NAMES[name]}")
+        return AttributeError(f"{message}: {NAMES[name]}")
 
     def __dir__():
         return sorted(set(globals()) | set(_LAZY))

@@ -55,15 +55,18 @@ if TYPE_CHECKING:
         def __call__(self, *args: O.args, **options: O.kwargs) -> Decorator: ...
 
 
+_OPTION_NAMES: dict[str, tuple[str, ...]] = {}  # by decorator
+
+
 def _optional_parentheses(factory: Callable[O, Decorator]) -> Decorators[O]:
     """Allows the decorator to be used with or without parentheses."""
     code: Any = getattr(factory, "__code__")
-    valid_options = code.co_varnames[: code.co_kwonlyargcount]
+    valid_options = _OPTION_NAMES[factory.__name__] = code.co_varnames[: code.co_kwonlyargcount]
 
     def decorator(fn: Any = None, /, **options: Any) -> Any:
         for name in options:
             if name not in valid_options:
-                raise TypeError(_unknown_option_message(factory.__name__, name, valid_options))
+                raise TypeError(_unknown_option_message(factory.__name__, name))
         return factory(**options) if fn is None else factory(**options)(fn)  # type: ignore[call-arg]
 
     for attribute in ("__module__", "__name__", "__qualname__", "__doc__"):
@@ -75,19 +78,6 @@ def _optional_parentheses(factory: Callable[O, Decorator]) -> Decorators[O]:
 _SAME_NODE_ERROR = (
     "same_node is only for tasks: a submitted workflow has no caller whose node it could share"
 )
-
-# Hints for options from other workflow engines.
-_FOREIGN_OPTIONS = {
-    "retry_delay_seconds": "use retries=Retries(3, backoff=(10, 10))",
-    "retry_backoff": "use retries=Retries(8, backoff=(1, 300), exponential=True)",
-    "retry_exponential_backoff": "use retries=Retries(8, backoff=(1, 300), exponential=True)",
-    "log_prints": "omit it, because all printed output is logged",
-    "cache_policy": (
-        "use cache=True, or cache=Cache(code=True) to invalidate results when the code changes"
-    ),
-    "description": "write a docstring",
-}
-
 
 _MOVE_IT = "Move that part to a task without share_process"
 
@@ -109,16 +99,15 @@ _UNSHAREABLE = {
 }
 
 
-def _unknown_option_message(decorator: str, name: str, valid_options: tuple[str, ...]) -> str:
-    import difflib
+def _unknown_option_message(decorator: str, name: str) -> str:
+    from coflux._foreign_names import option_hint
 
-    message = f"{decorator}() got an unexpected keyword argument {name!r}"
     if name == "same_node":
         return _SAME_NODE_ERROR
-    if name in _FOREIGN_OPTIONS:
-        return f"{message}: {_FOREIGN_OPTIONS[name]}"
-    similar = difflib.get_close_matches(name, valid_options, 1)
-    return f"{message}: did you mean {similar[0]}?" if similar else message
+    other = "task" if decorator == "workflow" else "workflow"
+    hint = option_hint(name, _OPTION_NAMES[decorator], _OPTION_NAMES[other], other)
+    message = f"{decorator}() got an unexpected keyword argument {name!r}"
+    return f"{message}: {hint}" if hint else message
 
 
 @_optional_parentheses

@@ -12,6 +12,8 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 if TYPE_CHECKING:
+    from pathlib import Path
+
     from coflux._testing._errors import ReplayError as ReplayError
     from coflux._testing._errors import StuckError as StuckError
     from coflux._testing._mesh import Mesh as Mesh
@@ -56,6 +58,14 @@ def coflux_mesh(request: pytest.FixtureRequest) -> Iterator[Mesh]:
     finally:
         _mesh = None
         mesh._close()
+
+
+if hasattr(pytest, "version_tuple"):  # pytest 6 would refuse the hook's parameter
+
+    def pytest_ignore_collect(collection_path: Path) -> bool | None:
+        """Skips the directories of 'coflux fix', which contain a copy of the project's tests."""
+        is_fix = collection_path.name.startswith("fix-") and (collection_path / ".coflux").is_dir()
+        return is_fix or None  # False would overrule other plugins
 
 
 def pytest_enter_pdb() -> None:

@@ -14,6 +14,32 @@ def wire(**options):
 
 
 class OptionsTest(unittest.TestCase):
+    def test_hints_go_by_meaning(self):
+        for decorator, name, hint in [
+            (cf.workflow, "cron", ": did you mean schedule?"),
+            (cf.task, "cron", ": schedule= is only for @workflow"),
+            (cf.task, "durable", ": durable= is only for @workflow"),
+            (cf.task, "time_limit", ": did you mean timeout?"),
+            (cf.task, "timeuot", ": did you mean timeout?"),
+            (cf.task, "rate_limit", ': use rate={"api": "10/m"}'),
+            (cf.workflow, "owner", "'owner'"),
+        ]:
+            with self.subTest(name), self.assertRaises(TypeError) as caught:
+                decorator(**{name: 1})
+            self.assertTrue(str(caught.exception).endswith(hint), caught.exception)
+
+    def test_hints_name_real_options(self):
+        from coflux._foreign_names import _ADVICE, _OPTIONS, NAMES
+
+        real = {*inspect.signature(cf.task).parameters, *inspect.signature(cf.workflow).parameters}
+        self.assertLessEqual(set(_OPTIONS.values()), real)
+        self.assertFalse(real & {*_OPTIONS, *_ADVICE})
+        self.assertFalse([name for name in NAMES if hasattr(cf, name)])
+
+    def test_hint_for_a_foreign_import(self):
+        with self.assertRaisesRegex(ImportError, "'flow' from 'coflux': use workflow"):
+            from coflux import flow  # noqa: F401
+
     def test_reuse_process(self):
         for value, calls in [(False, 0), (True, 10_000), (0, 0), (500, 500)]:
             with self.subTest(value):

@@ -194,34 +194,26 @@ func TestWebUIStaysResponsive(t *testing.T) {
 
 var screenshotDir = flag.String("screenshots", "", "write the documentation screenshots to this directory")
 
-// TestScreenshots takes the README screenshots from a real run of an example, which needs pandas
-// and matplotlib:
+// TestScreenshots takes the README's screenshot from a real run of its example:
 //
-//	export COFLUX_TEST_PYTHON=~/.cache/coflux-ci/libraries/bin/python
 //	go test ./cmd/internal/e2e/browser -run TestScreenshots -screenshots "$PWD/node/docs/images"
 func TestScreenshots(t *testing.T) {
 	if *screenshotDir == "" {
 		t.Skip("takes screenshots; run with -screenshots DIRECTORY")
 	}
-	python := os.Getenv("COFLUX_TEST_PYTHON")
-	if python == "" {
-		t.Fatal("set COFLUX_TEST_PYTHON to a Python with pandas and matplotlib")
-	}
 	examples := e2e.Source("examples")
 	m := e2e.NewMesh(t)
 	for range 3 {
-		m.Add("--path", examples, "--repo", "etl", "--python", python, "--concurrency", "6")
+		m.Add("--path", examples, "--repo", "sales", "--concurrency", "6")
 	}
 	m.Ready()
-	time.Sleep(20 * time.Second) // wait until pandas is imported on every node, so that step durations exclude the import
 	n := m.Nodes[0]
-	run := n.ExpectCLI("^R", "submit", "etl/report", "12")
+	run := n.ExpectCLI("^R", "submit", "sales/report", "4")
 	page := openTab(t, "http://"+n.Host()+"/#/run/"+run)
-	page.emulate(1280, 720, "light")
+	page.emulate(1280, 560, "light")
 	page.call("Emulation.setScrollbarsHidden", map[string]any{"hidden": true})
-	page.awaitText("Result", "Completed", "× 12", "healthy")
-	page.awaitEval("true", `[...document.images].length === 1 && document.images[0].complete`)
-	time.Sleep(time.Second) // wait for the frame with the image to be drawn
+	page.awaitText("Result", "Completed", "fetch", "healthy")
+	time.Sleep(time.Second) // wait for the timeline to be drawn
 	if err := os.WriteFile(filepath.Join(*screenshotDir, "run-page.png"), page.screenshot(), 0o600); err != nil {
 		t.Fatal(err)
 	}

@@ -94,7 +94,8 @@ class Call:
         sock = self.connection.sock if self.connection is not None else None
         if sock is not None:
             try:
-                sock.shutdown(socket.SHUT_RDWR)
+                # A TLS socket's own method would make the other thread read and write without TLS.
+                socket.socket.shutdown(sock, socket.SHUT_RDWR)
             except OSError:
                 pass  # already closed
 

@@ -44,6 +44,27 @@ def test_only_a_worker_has_the_python(start_mesh, start_worker, other_python, pr
     )
 
 
+def test_output_arrives_before_the_result(start_mesh, start_worker, project):
+    mesh = start_mesh(1, sys.executable)
+    start_worker(mesh, sys.executable)
+    project.run(
+        mesh,
+        """
+        import contextlib, io, coflux
+
+        @coflux.task(requires={"pool": True})
+        def say(n):
+            print("line", n)
+
+        with coflux.connect():
+            for n in range(10):
+                with contextlib.redirect_stdout(io.StringIO()) as output:
+                    say(n)
+                assert f"line {n}" in output.getvalue()
+        """,
+    )
+
+
 @pytest.mark.skipif(UV is None, reason="deploying packages requires uv")
 def test_unfit_python(start_mesh, start_worker, other_python, project, monkeypatch):  # noqa: F811
     monkeypatch.setenv("PATH", os.pathsep.join([os.path.dirname(UV), os.environ["PATH"]]))

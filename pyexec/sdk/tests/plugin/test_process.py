@@ -151,3 +151,13 @@ def test_documentation_examples(project, tmp_path):
     (tmp_path / "shop.py").write_text(module)
     count = sum(block.count("def test_") for block in tests)
     assert f"{count} passed" in assert_passes(project("\n".join(tests)))
+
+
+def test_directory_of_coflux_fix_is_not_collected(project, tmp_path):
+    (tmp_path / "fix-R1" / ".coflux").mkdir(parents=True)
+    for directory, name in [("fix-R1/code", "test_project.py"), ("fix-ups", "test_other.py")]:
+        (tmp_path / directory).mkdir()
+        (tmp_path / directory / name).write_text("def test_copy(): pass")
+    for arguments, passed in [((), "2 passed"), (("fix-R1/code",), "1 passed")]:
+        output, _ = project("def test_original(): pass", *arguments).communicate()
+        assert passed in output, output
