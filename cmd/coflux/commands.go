@@ -254,7 +254,7 @@ func nodeAdminCommands() []command {
 		{name: "pools run", args: "FILE", short: "Launch the workers of a pool while work is waiting for them", long: poolsRunHelp, min: 1, max: 1, make: func() options { return &poolsRunOptions{} }},
 		{name: "pools inspect", args: "POOL", short: "Show a pool: its settings, launcher, hours and problems", min: 1, max: 1, run: inWorkspace(inspectPool)},
 		{name: "pools launches", args: "[POOL]", short: "List the current and recent launches, with their jobs", max: 1, run: inWorkspace(listLaunches)},
-		{name: "pools logs", args: "LAUNCH", short: "Show the last lines of a failed or interrupted launch", min: 1, max: 1, run: inWorkspace(showLaunchOutput)},
+		{name: "pools logs", args: "LAUNCH", short: "Show the last lines of a launch whose job has failed or died", min: 1, max: 1, run: inWorkspace(showLaunchOutput)},
 		{name: "pools disable", args: "POOL", short: "Stop the launches of a pool, and cancel its pending jobs; its workers continue until they are idle", min: 1, max: 1, run: inWorkspace(enablePool(false))},
 		{name: "pools enable", args: "POOL", short: "Allow the launches of a pool, and end its backoff after failures", min: 1, max: 1, run: inWorkspace(enablePool(true))},
 		{name: "pools remove", args: "POOL", short: "Remove a pool that has no launcher and no workers", min: 1, max: 1, make: func() options { return workspaceCommand{&poolsRemoveOptions{}} }},

@@ -179,7 +179,7 @@ func showLaunchOutput(ctx context.Context, a *app, c *client.Client, workspace s
 		return a.printJSONValue(l)
 	}
 	if a.logf("Launch %s: %s", l.Name, printable(strings.TrimSuffix(l.Status+", "+l.Reason, ", "))); l.Output == "" {
-		a.logf("The mesh has no output of it. The job's name is %s, in the engine or in the pool's log-dir.", l.JobName)
+		a.logf("The mesh keeps output only if a job fails or dies. For Slurm and processes, see %s.log in the pool's log-dir.", l.JobName)
 		return nil
 	}
 	_, err = fmt.Fprintln(a.stdout, escape.Text(l.Output))

@@ -5,8 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"os"
+	"os/signal"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -113,6 +116,9 @@ func (o *poolsCheckOptions) run(ctx context.Context, a *app, args []string) erro
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, time.Duration(o.timeout), fmt.Errorf("--timeout %s has passed", &o.timeout))
 	defer cancel()
+	signals := make(chan os.Signal, 1) // a second one must not kill the check before it has stopped its job
+	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
+	defer signal.Stop(signals)
 	stages := []pool.Stage{}
 	ok, err := pool.Check(ctx, f, cfg, func(s pool.Stage) {
 		if !a.json() {

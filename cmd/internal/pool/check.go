@@ -222,7 +222,7 @@ func (k *check) awaitStop(ctx context.Context) (string, bool, error) {
 	}
 	if isLive {
 		k.stop(ctx, ids)
-		return "", false, nil
+		return "stopping the job", false, nil
 	}
 	k.listAt = time.Time{} // so that the mesh sees the end
 	return "no job is left", true, k.step(ctx, false)

@@ -21,7 +21,7 @@ func (c *container) start(ctx context.Context, name, ticket string) error {
 		args = append(args, fmt.Sprintf("--cpus=%d", n/state.AmountUnit))
 	}
 	if n := c.Spec.Resources[state.ResourceMemory]; n > 0 {
-		args = append(args, fmt.Sprintf("--memory=%d", n/state.AmountUnit))
+		args = append(args, fmt.Sprintf("--memory=%d", n/state.AmountUnit), fmt.Sprintf("--memory-swap=%d", n/state.AmountUnit))
 	}
 	if c.driver == "podman" { // Docker has no such flag, so only the worker and the launcher enforce the limit
 		args = append(args, fmt.Sprintf("--timeout=%d", c.Spec.TimeLimit/1000))

@@ -32,14 +32,15 @@ type File struct {
 	WorkerArgs   []string
 	PollInterval time.Duration
 
-	path, dir string // of the file
-	driver    string // the name of a built-in driver, or the path of a program
-	template  string // the path
-	text      string // of the template
-	image     string
-	args      []string
-	program   string
-	logDir    string
+	path, dir  string // of the file
+	fileDigest string // from readDigest
+	driver     string // the name of a built-in driver, or the path of a program
+	template   string // the path
+	text       string // of the template
+	image      string
+	args       []string
+	program    string
+	logDir     string
 }
 
 // fileKey is a key of a pool file.
@@ -109,7 +110,9 @@ func Load(path string, checkWorkerArgs func([]string) error) (*File, error) {
 		return nil, fmt.Errorf("%s%s: %w", path, lineOf(meta, values, specErr.Key), err)
 	}
 	f.path = filepath.Join(f.dir, filepath.Base(path))
-	f.Spec.Digest = f.readDigest()
+	f.fileDigest = f.readDigest()
+	// Pending jobs keep their place in the queue if only the pool's limits change.
+	f.Spec.Digest = fmt.Sprintf("%.16x", sha256.Sum256(fmt.Appendf(nil, "%q", []any{f.driver, f.text, f.image, f.args, f.program, f.logDir, f.Host, f.Spec.Python, f.Spec.Platform, f.workerArgs("")})))
 	return f, err
 }
 

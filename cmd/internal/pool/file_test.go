@@ -98,6 +98,17 @@ func TestAnyValueIsAcceptedOrLocated(t *testing.T) {
 	}
 }
 
+func TestDigestIgnoresTheLimits(t *testing.T) {
+	t.Parallel()
+	const tags = "provides = [\"a\", \"b\"]\naccepts = [\"c\"]\n"
+	original, _ := load(t, "p.toml", minimal+tags)
+	for setting, isSame := range map[string]bool{"# a comment": true, "max-pending = 1": true, "max-hours-per-day = 9": true, "concurrency = 2": false, `host = "m1"`: false} {
+		if f, err := load(t, "p.toml", minimal+tags+setting); err != nil || (f.Spec.Digest == original.Spec.Digest) != isSame {
+			t.Errorf("%s: %v, want the same digest: %v", setting, err, isSame)
+		}
+	}
+}
+
 func TestExamplesLoad(t *testing.T) {
 	t.Parallel()
 	paths, _ := filepath.Glob("../../../examples/pools/*.toml")

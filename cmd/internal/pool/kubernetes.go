@@ -59,7 +59,7 @@ func (k *kubernetes) readTemplate(ctx context.Context) error {
 	if k.manifest != "" {
 		return nil
 	}
-	output, err := k.run(ctx, command{args: []string{"kubectl", "create", "--dry-run=client", "--filename=-", "--output=json"}, stdin: k.text})
+	output, err := k.run(ctx, command{args: []string{"kubectl", "create", "--dry-run=client", "--validate=false", "--filename=-", "--output=json"}, stdin: k.text})
 	if err != nil {
 		return fmt.Errorf("cannot read %s: %w", k.template, err)
 	}

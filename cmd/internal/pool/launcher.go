@@ -274,7 +274,7 @@ func (l *Launcher) start(ctx context.Context, launch *client.NewLaunch) {
 	defer cancel()
 	ticket := Ticket{Token: launch.Token, Host: l.Host, Secure: l.Secure, Project: launch.Project, WorkspaceID: l.WorkspaceID,
 		Args: l.file.workerArgs(launch.Name), Python: l.file.Spec.Python, Resources: l.file.Spec.Resources}
-	if l.request.Submitted = launch.Number; l.file.readDigest() != l.file.Spec.Digest {
+	if l.request.Submitted = launch.Number; l.file.readDigest() != l.file.fileDigest {
 		l.Log.Warn("the pool file or its template has changed, but this job uses the earlier version: restart the launcher", "launch", launch.Name)
 	}
 	if err := l.driver.start(ctx, launch.JobName, ticket.encode()); err != nil {

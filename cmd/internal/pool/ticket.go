@@ -66,13 +66,15 @@ func (f *File) workerArgs(name string) []string {
 	s := f.Spec
 	args := []string{"--deployed", "--name=" + name, fmt.Sprintf("--concurrency=%d", s.Slots), "--time-limit=" + duration(s.TimeLimit),
 		"--idle-timeout=" + duration(s.IdleTimeout), "--connect-timeout=5m"}
-	for flag, tags := range map[string]state.Tags{"--provides": s.Provides, "--accepts": s.Accepts} {
+	addTags := func(flag string, tags state.Tags) {
 		for _, r := range state.ParseRequires(tags.Canonical()) {
 			for _, value := range r.Values {
 				args = append(args, flag+"="+r.Name+":"+value)
 			}
 		}
 	}
+	addTags("--provides", s.Provides)
+	addTags("--accepts", s.Accepts)
 	for _, name := range slices.Sorted(maps.Keys(s.Resources)) {
 		args = append(args, fmt.Sprintf("--resource=%s=%d", name, s.Resources[name]/state.AmountUnit))
 	}

@@ -333,7 +333,9 @@ func RetriesNote(s *client.Step, attempt int) string {
 	}
 	switch previous.Type {
 	case client.ResultAbandoned:
-		last = "a node failure"
+		if last = "a node failure"; strings.HasPrefix(previous.Reason, "worker ") { // such as its time limit
+			last = previous.Reason
+		}
 	case client.ResultTimeout:
 		last = "a timeout"
 	}
