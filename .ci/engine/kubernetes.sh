@@ -143,7 +143,7 @@ use_pool kubernetes.toml
 sed -i 's|image: .*|image: localhost/coflux-node:test|' pools/job.yaml
 kubectl apply -f pools/rbac.yaml
 sed "s|token: .*}}|token: $(kubectl create token launcher --duration 2h)}}|" "$KUBECONFIG" >launcher.kubeconfig
-launcher_env=("KUBECONFIG=$PWD/launcher.kubeconfig")
+set_launcher_env "KUBECONFIG=$PWD/launcher.kubeconfig"
 check_pool
 
 echo "pools that do not work"
@@ -152,5 +152,5 @@ check_explained 'Unschedulable: .*Insufficient cpu'
 sed -i -e 's/cpu: "2", memory: 1Gi/cpu: 250m, memory: 1Gi/' -e 's/runAsNonRoot: true/runAsNonRoot: false/' pools/job.yaml
 check_explained 'violates PodSecurity'
 sed -i 's/runAsNonRoot: false/runAsNonRoot: true/' pools/job.yaml
-echo 'python = "3.9"' >>"$pool"
+echo 'python = "3.9"' >>pools/kubernetes.toml
 check_explained 'exit status 2.*the pool declares Python 3.9'

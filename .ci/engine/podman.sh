@@ -120,7 +120,7 @@ pause_engine() {
 start_mesh
 use_pool podman.toml
 cp "$CONTAINERS_CONF" launcher.conf
-launcher_env=("CONTAINERS_CONF=$PWD/launcher.conf")
+set_launcher_env "CONTAINERS_CONF=$PWD/launcher.conf"
 check_pool
-sed -i 's/^image = .*/image = "missing"/' "$pool"
-expect 'failed +submit .*image not known' coflux pools check "$pool"
+sed -i 's/^image = .*/image = "missing"/' pools/podman.toml
+expect 'failed +submit .*image not known' coflux pools check pools/podman.toml

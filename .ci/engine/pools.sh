@@ -5,6 +5,7 @@
 #   pause_engine     makes the controller unavailable while it runs a command
 
 launcher_env=()
+set_launcher_env() { launcher_env=("$@"); }
 
 # use_pool FILE copies the examples, and shortens the timeouts.
 use_pool() {

@@ -67,8 +67,8 @@ sed -i -e /--begin/d -e '$a module load python' pools/slurm.sbatch
 check_explained 'FAILED, exit status 127.*module: command not found'
 expect 'module: command not found' coflux doctor
 sed -i -e '$d' -e 's/--cpus-per-task=2/--cpus-per-task=1/' pools/slurm.sbatch
-expect 'declares cpu=2, but this job has cpu=1' coflux pools check "$pool"
+expect 'declares cpu=2, but this job has cpu=1' coflux pools check pools/slurm.toml
 sed -i 's/--cpus-per-task=1/--cpus-per-task=2 --array=1-2/' pools/slurm.sbatch
-expect 'one launch has started 2 jobs' coflux pools check "$pool"
+expect 'one launch has started 2 jobs' coflux pools check pools/slurm.toml
 printf 'driver = "./batch-driver.sh"\ntime-limit = "10m"\nmax-workers = 1\n' >pools/own.toml
 TMPDIR=/var/tmp coflux pools check pools/own.toml
