@@ -491,6 +491,19 @@ func TestJobThatWasNeverListedIsCharged(t *testing.T) {
 	}
 }
 
+func TestSlowSubmissionKeepsItsSlot(t *testing.T) {
+	t.Parallel()
+	r := newPoolRig(t, state.DeclaredTarget{}, nil)
+	r.submit(1, onGPU)
+	n := r.sync(SyncPool{TokenHash: strings.Repeat("a", 64)}).Launch
+	for range 2 * listsUntilGone {
+		r.list()
+	}
+	if l := r.launch(n); l.EndedAt != 0 {
+		t.Errorf("%+v", l)
+	}
+}
+
 func TestCancelledLaunchIsNoLongerExpected(t *testing.T) {
 	t.Parallel()
 	r := newPoolRig(t, state.DeclaredTarget{Requires: onGPU.Requires}, nil)

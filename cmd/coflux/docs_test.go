@@ -22,6 +22,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/cmd/internal/daemon"
 	"github.com/coflux-mesh/coflux/cmd/internal/deploy"
+	"github.com/coflux-mesh/coflux/cmd/internal/pool"
 )
 
 // snippet is a code block or inline code in the documentation.
@@ -126,6 +127,10 @@ func settingsCommand(t *testing.T, s snippet) string {
 		}
 		return ""
 	}
+	if settings["driver"] != nil {
+		checkPoolFile(t, s)
+		return ""
+	}
 	command := "coflux-node"
 	for name, value := range settings {
 		if list, ok := value.([]any); ok {
@@ -134,6 +139,21 @@ func settingsCommand(t *testing.T, s snippet) string {
 		command += fmt.Sprintf(" '--%s=%v'", name, value)
 	}
 	return command
+}
+
+// checkPoolFile loads a pool file next to the examples' templates.
+func checkPoolFile(t *testing.T, s snippet) {
+	t.Helper()
+	dir := t.TempDir()
+	path := filepath.Join(dir, "cluster.toml")
+	err := errors.Join(os.CopyFS(dir, os.DirFS("../../examples/pools")), os.Symlink("slurm.sbatch", filepath.Join(dir, "gpu.sbatch")),
+		os.WriteFile(path, []byte(s.code), 0o600))
+	if err == nil {
+		_, err = pool.Load(path, checkWorkerArgs)
+	}
+	if err != nil {
+		t.Errorf("%s: %v", s.location, err)
+	}
 }
 
 // commandPrefix matches what precedes a command: a shell prompt or cron time fields, and the user.

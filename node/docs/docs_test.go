@@ -112,7 +112,7 @@ func TestColors(t *testing.T) {
 func TestNavigation(t *testing.T) {
 	t.Parallel()
 	body := get(Handler(), "/docs/python").Body.String()
-	for _, want := range []string{`<a href="./python" aria-current="page">Writing workflows</a>`, `<li><a href="#calling-tasks">Calling tasks</a></li>`, `rel="next" href="./processes"`} {
+	for _, want := range []string{`<a href="./python" aria-current="page">Writing workflows</a>`, `<li><a href="#calling-tasks">Calling tasks</a></li>`, `rel="next" href="./map"`} {
 		if !strings.Contains(body, want) {
 			t.Errorf("%s is missing", want)
 		}

@@ -337,7 +337,7 @@ var mutations = []mutation.Bug{
 	{"pool: a launch reserves no time", "PoolSimulator$", "scheduler/pools_usage.go", "h.Reserved+dailyShare(l.TimeLimit)-used", "h.Reserved"},
 	{"pool: a job that was never seen is free", "NeverListedIsCharged", "scheduler/pools_sync.go", "if l.StopReason == \"\" && l.StartError == \"\" {", "if false {"},
 	{"pool: a failed list counts as empty", "PoolSimulator$", "scheduler/pools_sync.go", "listed := r.Listed && r.ListError == \"\"", "listed := r.Listed"},
-	{"pool: a slow submission counts as gone", "PoolSimulator$", "scheduler/pools_sync.go", "inContact || !l.Submitted && s.now-l.CreatedAt < SubmitTimeout", "inContact"},
+	{"pool: a slow submission counts as gone", "SlowSubmissionKeepsItsSlot$", "scheduler/pools_sync.go", "inContact || !l.Submitted && s.now-l.CreatedAt < SubmitTimeout", "inContact"},
 	{"pool: a token admits any worker", "PoolSimulator$", "scheduler/pools_workers.go", "old.Node != \"\" && old.Node != r.Node || ", ""},
 	{"pool: a token outlives its launch", "PoolSimulator$", "scheduler/pools_sync.go", "t.RevokedAt = s.now", "t.RevokedAt = 0"},
 	{"pool: a failed machine ends its leases", "PoolSimulator$", "scheduler/pools_sync.go", "job.State == JobExited && worker != nil", "job.State.HasEnded() && worker != nil"},
