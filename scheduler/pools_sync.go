@@ -243,6 +243,9 @@ func (s *poolSync) end(l *state.Launch, job *PoolJob) {
 	if worker := workerOf(&s.View, l); worker != nil {
 		s.noteSessionEnd(l, worker)
 	}
+	if l.ClosedAt != 0 && job.State == JobStopped { // the worker cannot tell why the engine has stopped it
+		l.CloseReason += parenthesized(truncateLine(job.Reason))
+	}
 	switch {
 	case job.State == JobPreempted:
 		l.Outcome = state.LaunchInterrupted

@@ -274,6 +274,7 @@ func TestLaunchOutcomes(t *testing.T) {
 		"it dies at once":     {func(r *poolRig) { r.list("1 exited FAILED") }, "failed: its job ended before the worker connected (FAILED)"},
 		"it is preempted":     {func(r *poolRig) { r.disconnect(r.connect(1, false)); r.list("1 preempted") }, "interrupted: "},
 		"it works":            {func(r *poolRig) { r.disconnect(r.connect(1, true)); r.list("1 exited") }, "finished: it was idle"},
+		"someone cancels it":  {func(r *poolRig) { r.disconnect(r.connect(1, true)); r.list("1 stopped CANCELLED") }, "finished: it was idle (CANCELLED)"},
 		"it is killed":        {func(r *poolRig) { r.connect(1, true); r.list("1 exited OUT_OF_MEMORY") }, "interrupted: OUT_OF_MEMORY"},
 		"it takes nothing":    {func(r *poolRig) { r.disconnect(r.connect(1, false)); r.list("1 exited") }, "failed: its worker ran nothing, although R"},
 		"two lists lack it":   {func(r *poolRig) { r.list(); r.list(); r.list("1 pending Priority"); r.list() }, "pending: Priority"},

@@ -179,7 +179,7 @@ func (p *poolPlan) describeObstacle(v *state.View, now int64) string {
 	case obstacleList:
 		return "its launcher cannot list the jobs, so it starts none: " + p.ListError
 	case obstacleStart:
-		return "it tries again in about a minute, once it is certain that no job was created"
+		return "it tries again a minute after that attempt, once it is certain that no job was created"
 	case obstacleMaxWorkers:
 		return fmt.Sprintf("it is at max-workers = %d", p.Spec.MaxWorkers)
 	case obstacleHours:

@@ -84,7 +84,9 @@ func (k *check) stage(ctx context.Context, name string, poll func(context.Contex
 			}
 			err = k.advance(ctx, name == "submit")
 		}
-		if ctx.Err() != nil {
+		if errors.Is(ctx.Err(), context.Canceled) {
+			err = errors.New("the check was interrupted")
+		} else if ctx.Err() != nil {
 			err = fmt.Errorf("%w while waiting: %s", context.Cause(ctx), cmp.Or(text, k.waiting, "no response"))
 		}
 		if err != nil {
