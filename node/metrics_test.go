@@ -11,7 +11,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/testkit"
+	"github.com/coflux-mesh/coflux/scheduler"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/prometheus/client_golang/prometheus/testutil/promlint"
@@ -83,9 +85,18 @@ func checkMetricsDoc(t *testing.T, families map[string]*dto.MetricFamily) {
 func TestPrometheusMetrics(t *testing.T) {
 	t.Parallel()
 	nodes := startMesh(t, 3, module(t, "greetings", greetings), "greetings")
+	workspace, err := decideWithRetry(t.Context(), nodes[0], &scheduler.CreateWorkspace{Project: "p", Name: "pooled", Ensure: true})
+	if err != nil || workspace.Err != nil {
+		t.Fatal(workspace, err)
+	}
+	spec := state.PoolSpec{Driver: "slurm", Slots: 1, MaxWorkers: 1, MaxPending: 1, MaxPerDay: 7_200_000, TimeLimit: 60_000, IdleTimeout: 1000}
+	reply, err := decideWithRetry(t.Context(), nodes[0], &scheduler.SyncPool{Workspace: workspace.Response.WorkspaceID, Name: "gpu", Spec: spec, Launcher: "L", Sequence: 1})
+	if err != nil || reply.Err != nil {
+		t.Fatal(reply, err)
+	}
 	submit(t, nodes[0], "greetings", "my_workflow", `"Joe"`)
 	submit(t, nodes[1], "greetings", "fails")
-	want := map[string]float64{"coflux_runs": 0, "coflux_runs_created_total": 2, "coflux_runs_ended_total": 2, "coflux_executions_ended_total": 3,
+	want := map[string]float64{"coflux_pool_day_seconds": 7200, "coflux_runs": 0, "coflux_runs_created_total": 2, "coflux_runs_ended_total": 2, "coflux_executions_ended_total": 3,
 		"coflux_queue_seconds": 3, "coflux_execution_seconds": 3, "coflux_sessions": 3, "coflux_slots": 12}
 	sums := map[string]float64{}
 	for _, n := range nodes {

@@ -5,6 +5,7 @@ import concurrent.futures
 import contextlib
 import os
 import signal
+import socket
 import threading
 import time
 import unittest
@@ -109,11 +110,12 @@ class SharingTest(unittest.TestCase):
         self.assertEqual((wait(), called.wait(60)), (0, True))
 
     def test_abort_while_the_connection_is_being_closed(self):
-        call, sock = _transport.Call(), mock.Mock()
+        call, (sock, peer) = _transport.Call(), socket.socketpair()
         call.connection = mock.Mock()
         type(call.connection).sock = mock.PropertyMock(side_effect=[sock, None])
-        call.abort()
-        sock.shutdown.assert_called_once()
+        with sock, peer:
+            call.abort()
+            self.assertEqual(peer.recv(1, socket.MSG_DONTWAIT), b"")
 
     def test_each_later_submission_is_one_request(self):
         self.client.with_key("first").submit("m/echo", 0).result(60)
