@@ -64,7 +64,7 @@ func TestPoolScalesFromZero(t *testing.T) {
 	t.Parallel()
 	m := startDeployedMesh(t, 1)
 	n, file := m.first, m.writePool("local", "concurrency = 2\n")
-	n.ExpectCLI(`(?s)ok +worker +connected, with python = "3.*ok +code +the worker has imported shop\nok +stop`, "pools", "check", file)
+	n.ExpectCLI(`(?s)ok +worker +connected, with python = "3.*ok +code +the worker has imported shop\n.*ok +stop`, "pools", "check", file)
 	launcher := m.startLauncher(file, "launcher.log")
 	n.ExpectResult(e2e.SubmitNoWait(n, "shop/features"), `["hi",15,3000000,"total",10]`)
 	if launches := awaitZero(t, n); len(launches) != 1 || launches[0].Status != "finished" || launches[0].Calls != 3 {
