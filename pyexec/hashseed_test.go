@@ -13,7 +13,11 @@ func TestHashSeedReplacesRunningProcesses(t *testing.T) {
 	forEachMode(t, func(t *testing.T, setMode func(*Config)) {
 		e := newEngine(t, func(c *Config) { setMode(c); c.Modules = []string{"hashes"} })
 		runHash := func() string {
-			return string(e.start(Job{Module: "hashes", Target: "string_hash"}).wait(t).res.Value.Value)
+			h := e.start(Job{Module: "hashes", Target: "string_hash"}).wait(t)
+			if h.res == nil || h.res.Value == nil {
+				t.Fatal(h.summary())
+			}
+			return string(h.res.Value.Value)
 		}
 		var got []string
 		for _, seed := range []uint32{7, 8, 7} {

@@ -31,7 +31,7 @@ type forkServer struct {
 	outputTail chan string            // receives the tail of its output after it exits
 	reaped     chan ExitStatus        // receives its exit status once its whole group has exited
 	pending    map[uint64]*time.Timer // timeouts of the requested forks
-	dead       bool
+	dead       bool                   // it has been killed, or has closed its socket
 	pid        int
 	base       int64 // memory shared with its forks; owned by serveForkServer
 }
@@ -209,9 +209,11 @@ func (s *server) adoptFork(forkSrv *forkServer, id uint64, pid int) {
 	s.mu.Lock()
 	timer, ok := forkSrv.pending[id]
 	delete(forkSrv.pending, id)
+	// Until it is adopted, a fork is in its server's process group, and is killed with it.
+	killed := forkSrv.dead || s.procs[forkSrv.pid] != forkSrv.id
 	// Nothing is reaped while the lock is held, so a child that has exited was either reaped
 	// earlier or is registered by the time it is reaped.
-	adopted := ok && pid > 0 && s.procs[pid] == 0 && unix.Waitid(unix.P_PID, pid, nil, unix.WEXITED|unix.WNOHANG|unix.WNOWAIT, nil) == nil
+	adopted := ok && !killed && pid > 0 && s.procs[pid] == 0 && unix.Waitid(unix.P_PID, pid, nil, unix.WEXITED|unix.WNOHANG|unix.WNOWAIT, nil) == nil
 	if adopted {
 		s.procs[pid], s.meters[id] = id, newMeter(pid, forkSrv.base)
 		unix.Setpgid(pid, pid) // no children yet; the group must exist to be killed

@@ -209,6 +209,9 @@ func (s *server) kill(id uint64) {
 // group are killed after the process exits (see hasLeftovers).
 func (s *server) killGroupOf(id uint64) {
 	s.grace.remove(id)
+	if forkSrv := s.forkServers[id]; forkSrv != nil {
+		forkSrv.dead = true
+	}
 	for pid, owner := range s.procs {
 		if owner == id {
 			unix.Kill(-pid, unix.SIGKILL)
