@@ -39,11 +39,11 @@ func (n *Node) withDetails(ctx context.Context, content []byte) []byte {
 			continue
 		}
 		e.Link = n.runURL(e.Run, e.Workspace)
-		if e.Kind != scheduler.AlertFailed || failed == maxDetailedRuns {
+		if e.Kind != scheduler.AlertFailed && e.Execution == "" || failed == maxDetailedRuns {
 			continue
 		}
 		failed++
-		if origin := scheduler.Origin(view, e.Run); origin != nil {
+		if origin := failedCall(view, e); origin != nil {
 			e.Call = formatCall(view, origin)
 			e.Output = strings.Join(n.lastOutput(ctx, origin), "\n")
 		}
@@ -53,6 +53,14 @@ func (n *Node) withDetails(ctx context.Context, content []byte) []byte {
 		return content
 	}
 	return data
+}
+
+// failedCall returns the execution that raised the error of an event, or nil.
+func failedCall(v *state.View, e *scheduler.AlertEvent) *state.Execution {
+	if id, ok := state.ParseExecutionID(e.Execution); ok {
+		return v.Execution(id)
+	}
+	return scheduler.Origin(v, e.Run)
 }
 
 // runURL returns the URL of a run in the web UI.

@@ -165,6 +165,9 @@ func (w *alertEvaluator) collectEvents(includeConditions bool) {
 	if w.subscribesTo(AlertFailed) || w.subscribesTo(AlertRecovered) {
 		w.scanEndedRuns()
 	}
+	if w.subscribesTo(AlertTaskFailed) {
+		w.scanUnhandledFailures()
+	}
 	if w.subscribesTo(AlertMissed) {
 		w.scanSchedules()
 		w.refusedDeliveries()

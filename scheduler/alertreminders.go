@@ -3,6 +3,7 @@ package scheduler
 import (
 	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
@@ -65,7 +66,11 @@ func (w *alertEvaluator) addDueReminders() {
 }
 
 func (w *alertEvaluator) addReminder(r state.RepeatedFailure) {
-	w.events = append(w.events, AlertEvent{Kind: AlertFailed, At: r.At, Workspace: r.Workspace, Workflow: r.Workflow, Schedule: r.Schedule, Run: r.Run, Text: r.Text, Repeats: r.Count})
+	kind := AlertFailed
+	if strings.HasPrefix(r.Condition, taskFailedPrefix) {
+		kind = AlertTaskFailed
+	}
+	w.events = append(w.events, AlertEvent{Kind: kind, At: r.At, Workspace: r.Workspace, Workflow: r.Workflow, Schedule: r.Schedule, Run: r.Run, Text: r.Text, Repeats: r.Count})
 }
 
 // MuteAlert drops the events of a rule for a time. Conditions that still hold afterward are reported then.

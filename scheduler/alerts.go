@@ -13,6 +13,7 @@ import (
 // The kinds of events that an alert can report.
 const (
 	AlertFailed        = "failed"        // a run has failed permanently, after its retries
+	AlertTaskFailed    = "task-failed"   // a call has failed permanently, and nothing has requested its result
 	AlertRecovered     = "recovered"     // a run succeeded after a failed run of its schedule or, if unscheduled, its workflow
 	AlertMissed        = "missed"        // a schedule started no run at a due time, and will not catch up
 	AlertTrigger       = "trigger"       // a trigger cannot poll; rules select it with "missed"
@@ -36,7 +37,7 @@ const (
 // workflow's code specifies (state.AlertSettings).
 var AlertKinds = map[string]int64{
 	AlertFailed: 0, AlertRecovered: 0, AlertMissed: 0, AlertNotStarted: 0, AlertNotFinished: 0, AlertQuestion: 60 * 60 * 1000, AlertNode: UnreachableAfter, AlertDisk: 0,
-	AlertAlive: 5 * 60 * 1000, AlertSkipped: 0, AlertQuota: 0, AlertDiskForecast: 0, AlertPool: SlowLaunch,
+	AlertAlive: 5 * 60 * 1000, AlertSkipped: 0, AlertQuota: 0, AlertDiskForecast: 0, AlertPool: SlowLaunch, AlertTaskFailed: 0,
 }
 
 // nonWorkflowAlertKinds are the kinds that belong to no workflow.
@@ -91,14 +92,14 @@ func (r *PutAlert) Check() error {
 	if len(r.On) == 0 || r.After < 0 || len(r.To) == 0 || len(r.To) > 8<<10 {
 		return refuse(CodeBadRequest, "an alert requires an event kind, a destination of at most 8 KiB, and a non-negative duration")
 	}
-	if r.Remind != 0 && (r.Remind < minRemind || !slices.Contains(r.On, AlertFailed)) {
-		return refuse(CodeBadRequest, "reminders are for the event failed, and at least a minute apart")
+	if r.Remind != 0 && (r.Remind < minRemind || !slices.Contains(r.On, AlertFailed) && !slices.Contains(r.On, AlertTaskFailed)) {
+		return refuse(CodeBadRequest, "reminders are for the events failed and task-failed, and at least a minute apart")
 	}
 	for _, kind := range r.On {
 		_, known := AlertKinds[kind]
 		switch {
 		case !known:
-			return refuse(CodeBadRequest, "unknown event %q: valid events are failed, recovered, missed, skipped, not-started, not-finished, question, quota, pool, node, disk, disk-forecast and alive", kind)
+			return refuse(CodeBadRequest, "unknown event %q: valid events are failed, task-failed, recovered, missed, skipped, not-started, not-finished, question, quota, pool, node, disk, disk-forecast and alive", kind)
 		case kind == AlertAlive && len(r.On) > 1:
 			return refuse(CodeBadRequest, "the alive event requires a separate alert: a heartbeat receiver must not get any other events")
 		case r.Workflow != "" && slices.Contains(nonWorkflowAlertKinds, kind):
@@ -239,6 +240,10 @@ type AlertEvent struct {
 	Pool      string `json:"pool,omitempty"`
 	// Text is a one-line description, such as an error or a question.
 	Text string `json:"text,omitempty"`
+	// Failures is the number of the run's calls that a task-failed event reports, and Execution is the one
+	// that Text describes. A reminder has neither.
+	Failures  int    `json:"failures,omitempty"`
+	Execution string `json:"execution,omitempty"`
 	// Repeats is set in a reminder: the number of times that the failure has occurred since it was last
 	// reported. The other fields describe the latest.
 	Repeats int `json:"repeats,omitempty"`

@@ -55,6 +55,7 @@ func (r *CancelHandles) decide(d *decision) (Response, error) {
 		return Response{}, err
 	}
 	for _, h := range r.Handles {
+		d.markRequested(caller.Workspace, h) // it may have failed already
 		if err := d.requireUnpacked(caller.Workspace, state.ExtractRunID(h)); err != nil {
 			return Response{}, err
 		}

@@ -55,7 +55,7 @@ func samples() []Request {
 		&CreateWorkspace{RequestID: "01HF7YAT00000000000000000A", Project: "p", Name: "w", Base: "W", Ensure: true, Seed: true},
 		&PutSetting{Name: "voters", Value: 5, Seed: true},
 		&RegisterGroup{Session: "S", Execution: "R:1:1", ID: 3, Name: "g"},
-		&AddDependency{Session: "S", Execution: "R:1:1", On: []string{"R:2:1"}},
+		&AddDependency{Session: "S", Execution: "R:1:1", On: []string{"R:2:1"}, Requested: []string{"R:3:1"}},
 		&RecordMember{ID: "N", Name: "n", Version: "v", Schema: 1, Away: true},
 		&RemoveMember{ID: "N", Retired: true},
 		&RerunStep{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Step: "R:1", SameVersion: true, KeepFailures: new(true), AcceptChanges: true, Reuse: []string{"R:2"}, Accept: []string{"2-0123456789"}},

@@ -161,6 +161,9 @@ func (d *decision) createNextAttempt(e *state.Execution, result *state.Result) (
 // end records the only result of an execution and queues next, if non-nil, with a delay in
 // milliseconds. An assigned execution that did not end on its own is killed.
 func (d *decision) end(e *state.Execution, result *state.Result, next *state.Execution, delay int64) {
+	if next == nil {
+		e = d.withUnrequested(e, result)
+	}
 	done := *e
 	done.Result, done.CompletedAt, done.Job = result, d.now, state.Job{}
 	if e.Session != "" {

@@ -28,6 +28,7 @@ var alertFormats = map[string]state.Format{
 	AlertSkipped:      {Schema: 4, Release: "0.3.0", Feature: "an alert on skipped"},
 	AlertQuota:        {Schema: 4, Release: "0.3.0", Feature: "an alert on quota"},
 	AlertDiskForecast: {Schema: 4, Release: "0.3.0", Feature: "an alert on disk-forecast"},
+	AlertTaskFailed:   {Schema: 5, Release: "0.4.0", Feature: "an alert on task-failed"},
 	AlertPool:         {Schema: 5, Release: "0.4.0", Feature: "an alert on pool"},
 }
 

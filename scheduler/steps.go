@@ -348,6 +348,8 @@ func (r *RegisterGroup) decide(d *decision) (Response, error) {
 type AddDependency struct {
 	Session, Execution string
 	On                 []string
+	// Requested lists calls whose results it has requested, as in state.Facts.
+	Requested []string `codec:",omitempty"`
 }
 
 func (r *AddDependency) session() *string { return &r.Session }
@@ -356,6 +358,9 @@ func (r *AddDependency) decide(d *decision) (Response, error) {
 	e, err := d.liveExecution(r.Session, r.Execution)
 	if err != nil {
 		return Response{}, err
+	}
+	for _, handle := range r.Requested {
+		d.markRequested(e.Workspace, handle)
 	}
 	for _, dependency := range r.On {
 		if id, ok := state.ParseStreamID(dependency); ok {

@@ -20,13 +20,15 @@ import (
 const alertsHelp = `Sends notifications when something goes wrong in the workspace. The current leader sends them, even
 if the failed node is the previous leader. Events that occur together are sent together.
 
-  coflux alerts create ops --remind 1h --to https://hooks.slack.com/services/...
+  coflux alerts create ops --remind 1h --to https://hooks.slack.com/services/... \
+      --on failed,task-failed,recovered,missed,not-started,not-finished
   coflux alerts create nightly --workflow shop.flows/nightly --on failed,not-finished --after 2h \
       --to 'smtp://user:password@mail.example.com/?from=coflux@example.com&to=ops@example.com'
   coflux alerts create machines --everywhere --on node,disk --to workflow:shop.ops/page
 
 Events:
   failed        a run failed, after all retries
+  task-failed   a task failed, after all retries, and nothing requested its result
   recovered     a schedule or workflow succeeded again
   missed        a schedule or trigger could not start a run, or its run is waiting for something
                 that no node provides

@@ -141,6 +141,9 @@ func formatStart(doc *client.Run) string {
 	if len(doc.Labels) > 0 {
 		text += ", with labels " + formatLabels(doc.Labels)
 	}
+	if doc.UnhandledFailures > 0 {
+		text += "; it has " + human.Count(doc.UnhandledFailures, "unhandled failure")
+	}
 	if doc.ValuesExpiredAt != 0 {
 		text += "; its large values expired " + human.FormatTime(doc.ValuesExpiredAt)
 	}

@@ -183,6 +183,9 @@ func runRows(runs []client.RunSummary) [][]string {
 		if r.CleanupDeadline != 0 {
 			status = "cleaning up"
 		}
+		if r.UnhandledFailures > 0 {
+			status += ", " + human.Count(r.UnhandledFailures, "task") + " failed"
+		}
 		if r.Writes && r.CompletedAt != nil {
 			status += ", writing a stream"
 		}
@@ -200,7 +203,7 @@ func formatReason(r client.RunSummary) string {
 	if r.Event != "" && r.Error+r.Question == "" {
 		return "event " + r.Event
 	}
-	return r.Error + r.Question
+	return cmp.Or(r.Error+r.Question, r.UnhandledError)
 }
 
 // errNoRun is returned if a command that changes runs is given neither a run nor flags that select

@@ -1,5 +1,7 @@
 package state
 
+import "iter"
+
 // Facts are what later attempts need to know about an execution, besides its result. Older versions
 // preserve them, but neither read nor write them.
 type Facts struct {
@@ -13,6 +15,10 @@ type Facts struct {
 	CancelledBy string `codec:"c,omitempty"`
 	// CleanupFailed reports that its clean-up has begun, but not finished.
 	CleanupFailed bool `codec:"f,omitempty"`
+	// Requested reports that another execution has requested its result, and has not received a value.
+	Requested bool `codec:"q,omitempty"`
+	// Unrequested reports that it has failed permanently, and that nothing has requested its result.
+	Unrequested bool `codec:"u,omitempty"`
 }
 
 // ErrorKind classifies an exception. The values are persisted, and are those that Python sends.
@@ -38,4 +44,21 @@ func (e *Execution) WithFacts(change func(*Facts)) *Execution {
 	}
 	change(updated.Facts)
 	return &updated
+}
+
+// UnrequestedFailures walks the executions of a run that have Facts.Unrequested.
+func (v *View) UnrequestedFailures(run string) iter.Seq[*Execution] {
+	return walk[*Execution](v, TableExecutions, "unrequested", run+"\x00", "")
+}
+
+// AllUnrequestedFailures is like UnrequestedFailures, for one run after another.
+func (v *View) AllUnrequestedFailures() iter.Seq[*Execution] {
+	return walk[*Execution](v, TableExecutions, "unrequested", "", "")
+}
+
+func (e *Execution) unrequestedKey() (string, bool) {
+	if e.Facts == nil || !e.Facts.Unrequested {
+		return "", false
+	}
+	return e.key(), true
 }

@@ -173,6 +173,11 @@ func (v *View) Children(parent ExecutionID) iter.Seq[*Step] {
 	return walk[*Step](v, TableSteps, "cause", join(parent.String()), "")
 }
 
+// LatestChildren is like Children, in reverse order.
+func (v *View) LatestChildren(parent ExecutionID) iter.Seq[*Step] {
+	return walkBack[*Step](v, TableSteps, "cause", join(parent.String()), 0, "")
+}
+
 // SimilarSteps walks the calls of a durable run that may have the target and arguments of s, oldest
 // first. It compares only a hash, which leaves out the references in the arguments.
 func (v *View) SimilarSteps(run string, s *Step) iter.Seq[*Step] {

@@ -156,6 +156,7 @@ var specs = []spec{
 		newIndex("ended", func(e *Execution) (string, bool) { return be8(e.CompletedAt) + e.key(), e.Step == 1 && e.Result != nil }),
 		newIndex("sent", (*Execution).sentKey),
 		newIndex("cleanup", (*Execution).cleanupKey),
+		newIndex("unrequested", (*Execution).unrequestedKey),
 	}, 0},
 	{TableDependencies, "dependencies", func() Row { return &Dependency{} }, []index{
 		newIndex("input", func(d *Dependency) (string, bool) {
@@ -298,7 +299,7 @@ var specs = []spec{
 }
 
 // maxIndexes is the maximum number of indexes of a table, including "id".
-const maxIndexes = 12
+const maxIndexes = 13
 
 // tables holds specs by table number. trees is the total number of indexes.
 type tables struct {

@@ -36,6 +36,8 @@ type execution struct {
 	// queue. seenFailures holds the failed handles that it has waited for, and is guarded by a.mu.
 	wroteState   bool
 	seenFailures map[string]bool
+	// requested holds the handles whose outcomes it has requested but not received. It is guarded by a.mu.
+	requested map[string]struct{}
 	// callCounts counts the calls of a durable run by scheduler.CallKey. It is accessed only from
 	// the effects queue.
 	callCounts map[string]int
@@ -428,6 +430,7 @@ func (e *execution) reportOrContinue(result state.Result, next *scheduler.Contin
 		return
 	}
 	e.reported, e.reportedUsage = true, e.usage
+	e.reportRequestedLocked()
 	e.flushStreamsLocked()
 	e.saveLocked()
 	e.releaseSlotLocked()

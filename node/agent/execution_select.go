@@ -45,6 +45,7 @@ func (e *execution) Select(req pyexec.SelectRequest, reply func(*pyexec.Outcome,
 		q := &pendingSelect{e: e, request: req, handles: handles, reply: reply, polling: true, cleansUp: e.cleanup.timeoutMS > 0, found: map[int]*wire.Outcome{}}
 		e.a.mu.Lock()
 		defer e.a.mu.Unlock()
+		e.addRequestedLocked(handles)
 		if e.ended || e.timedOut || q.resolveLocked() {
 			return
 		}
@@ -115,6 +116,7 @@ func (q *pendingSelect) resolveLocked() bool {
 		return false
 	}
 	o, reply := q.found[winner], q.reply
+	q.e.settleRequestedLocked(q.handles[winner], o)
 	if o.Result != nil && o.Result.Type != state.ResultValue {
 		q.e.recordSeenFailureLocked(q.handles[winner])
 	}

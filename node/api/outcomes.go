@@ -41,6 +41,9 @@ type outcomes struct {
 	lastSuccess map[job]int64 // when the latest successful run was created
 	durations   map[series][]int64
 	failures    []failure
+	// unhandled holds the runs with unhandled failures. lastClean is like lastSuccess, without those.
+	unhandled []failure
+	lastClean map[series]int64
 }
 
 // failure is a failed run. If live is set, Run has only the fields that identify its job.
@@ -50,14 +53,17 @@ type failure struct {
 }
 
 func newOutcomes(now int64) *outcomes {
-	return &outcomes{cutoff: now - failureWindow, lastSuccess: map[job]int64{}, durations: map[series][]int64{}}
+	return &outcomes{cutoff: now - failureWindow, lastSuccess: map[job]int64{}, lastClean: map[series]int64{}, durations: map[series][]int64{}}
 }
 
-func (o *outcomes) addLive(v *state.View, run *state.Run, status string, root, last *state.Execution) {
+func (o *outcomes) addLive(v *state.View, run *state.Run, status string, root, last *state.Execution, unhandled scheduler.UnhandledFailures) {
 	r := archive.Run{Run: run.ID, Module: run.Module, Target: run.Target, CreatedAt: run.CreatedAt, CompletedAt: last.CompletedAt,
 		RunPreview: archive.RunPreview{Parent: run.Parent, By: run.CreatedBy, Schedule: run.Schedule, Labels: run.Labels, ScheduledAt: run.ScheduledAt,
-			RetryCancelled: archive.RetryCancelled(v, root, last)}}
-	if status != statusCompleted || run.Labels["file"] != "" {
+			RetryCancelled: last.Result != nil && archive.RetryCancelled(v, root, last), UnhandledFailures: unhandled.Count}}
+	if last.Result == nil { // a recurrent workflow
+		r.CompletedAt = unhandled.At
+	}
+	if status != statusCompleted || unhandled.Count > 0 || run.Labels["file"] != "" {
 		if step := v.Step(state.StepID{Run: run.ID, Number: 1}); step != nil {
 			r.Arguments = preview.Arguments(step.Arguments)
 		}
@@ -71,6 +77,11 @@ func (o *outcomes) addLive(v *state.View, run *state.Run, status string, root, l
 
 func (o *outcomes) add(run *archive.Run, status string, live *state.Run) {
 	key := series{run.Module, run.Target, run.Schedule}
+	if run.UnhandledFailures > 0 && run.CompletedAt >= o.cutoff {
+		o.unhandled = append(o.unhandled, failure{*run, live})
+	} else if status == statusCompleted {
+		o.lastClean[key] = max(o.lastClean[key], run.CreatedAt)
+	}
 	succeeded := func(j job) { o.lastSuccess[j] = max(o.lastSuccess[j], run.CreatedAt) }
 	switch {
 	case status == statusCompleted:
@@ -174,6 +185,19 @@ func (h *history) resolved(run *archive.Run) bool {
 
 // failing returns the unresolved failures, grouped by series and event source.
 func (h *history) failing(waiting waitingRuns) (list []apitype.RunGroup, total int) {
+	return h.group(waiting, h.resolved, h.live.failures, h.archived.failures)
+}
+
+// unhandled is like failing, for the runs with unhandled failures.
+func (h *history) unhandled(waiting waitingRuns) (list []apitype.RunGroup, total int) {
+	resolved := func(run *archive.Run) bool {
+		key := series{run.Module, run.Target, run.Schedule}
+		return run.CompletedAt < h.live.cutoff || eventSourceOf(run) == eventSource{} && max(h.live.lastClean[key], h.archived.lastClean[key]) >= run.CompletedAt
+	}
+	return h.group(waiting, resolved, h.live.unhandled, h.archived.unhandled)
+}
+
+func (h *history) group(waiting waitingRuns, resolved func(*archive.Run) bool, sources ...[]failure) (list []apitype.RunGroup, total int) {
 	type groupKey struct {
 		series
 		eventSource
@@ -184,10 +208,10 @@ func (h *history) failing(waiting waitingRuns) (list []apitype.RunGroup, total i
 	}
 	var groups []*group
 	byKey := map[groupKey]*group{}
-	for _, failures := range [][]failure{h.live.failures, h.archived.failures} {
+	for _, failures := range sources {
 		for i := range failures {
 			f := &failures[i]
-			if h.resolved(&f.Run) {
+			if resolved(&f.Run) {
 				continue
 			}
 			key := groupKey{series{f.Module, f.Target, f.Schedule}, eventSourceOf(&f.Run)}

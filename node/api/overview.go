@@ -38,12 +38,13 @@ func (s *Server) overview(w http.ResponseWriter, r *http.Request, params *apityp
 	}
 	archived := s.archivedOutcomes(v, workspace, now)
 	runHistory, active := newHistory(v, workspace, archived.outcomes, now), newActiveRuns(v, workspace)
+	finder := scheduler.NewFailureFinder(v)
 	for run := range v.RunsByWorkspace(workspace, 0, "") {
 		doc.HasRuns = true
 		status, root, last := active.waiting.status(v, run)
 		count(run.CreatedAt, status)
-		if last != nil && last.Result != nil {
-			runHistory.live.addLive(v, run, status, root, last)
+		if unhandled := finder.InRun(run); last != nil && (last.Result != nil || unhandled.Count > 0) {
+			runHistory.live.addLive(v, run, status, root, last, unhandled)
 		}
 		if last != nil {
 			active.add(run, status, root, last)
@@ -63,6 +64,7 @@ func (s *Server) overview(w http.ResponseWriter, r *http.Request, params *apityp
 		break
 	}
 	doc.Failing, doc.FailingCount = runHistory.failing(active.waiting)
+	doc.Unhandled, doc.UnhandledCount = runHistory.unhandled(active.waiting)
 	doc.CaughtUp = runHistory.caughtUp()
 	doc.Queued, doc.QueuedCount = active.listQueued()
 	doc.Running, doc.RunningCount = active.listRunning(runHistory, now)

@@ -373,3 +373,29 @@ func TestOverviewKeepsFailureAfterCancelledRetry(t *testing.T) {
 		}
 	}
 }
+
+func TestOverviewListsUnhandledFailures(t *testing.T) {
+	t.Parallel()
+	m := newClockedNode(t)
+	s, w := m.server(nil)
+	m.openSession("s1", "n1", "alpha", workflowTarget("m", "flow"), taskTarget("m", "task"))
+	now := time.Now().UnixMilli()
+	m.now = func() int64 { now++; return now }
+	earlier := now - hour
+	m.putRow(&state.Setting{Name: state.SettingSchema, Value: 5}) // the members of the fixture report no version
+	m.archive.runs = []archive.Run{{Run: "Rold", Module: "m", Target: "flow", CreatedAt: earlier, CompletedAt: earlier, Outcome: state.ResultValue.String(),
+		RunPreview: archive.RunPreview{UnhandledFailures: 3}}}
+	success := state.Result{Type: state.ResultValue, Value: &state.Value{Data: []byte("1")}}
+	root := m.submit(w, "m", "flow").ExecutionID
+	child := m.must(&scheduler.SubmitStep{Session: "s1", Parent: root, Number: 1, Module: "m", Target: "task", Type: state.TypeTask}).ExecutionID
+	m.finish("s1", root, success)
+	m.finish("s1", child, state.Result{Type: state.ResultTimeout, Reason: "too slow"})
+	doc := getOverview(t, s, w)
+	if doc.FailingCount != 0 || doc.UnhandledCount != 1 || doc.Unhandled[0].Count != 2 || doc.Unhandled[0].Run.UnhandledError != "too slow in task()" {
+		t.Errorf("want one group of two runs, got %+v", doc)
+	}
+	m.finish("s1", m.submit(w, "m", "flow").ExecutionID, success)
+	if doc := getOverview(t, s, w); doc.UnhandledCount != 0 {
+		t.Errorf("still listed after a clean run: %+v", doc.Unhandled)
+	}
+}

@@ -84,6 +84,7 @@ func newRunDoc(v *state.View, workspace, id string) *apitype.RunDoc {
 func emptyRunDoc(v *state.View, run *state.Run) *apitype.RunDoc {
 	doc := &apitype.RunDoc{CreatedAt: run.CreatedAt, CreatedBy: newActor(v, run.CreatedBy), Schedule: run.Schedule, Labels: run.Labels, ValuesExpiredAt: run.ValuesExpiredAt, Requires: apitype.NormalizeTags(run.Requires), Steps: map[string]*apitype.StepDoc{}}
 	doc.Refresh = newRefresh(run.Refresh)
+	doc.UnhandledFailures, doc.UnhandledError = archive.UnhandledFailures(v, run)
 	if run.Parent != "" {
 		parent := newExecRef(v, run.Parent, "", "")
 		doc.Parent = &parent

@@ -110,7 +110,7 @@ func (s *Server) sendShort(_ context.Context, out *eventWriter, v *state.View, r
 func newRunInfo(v *state.View, run visibleRun) *apitype.RunInfo {
 	doc := emptyRunDoc(v, run.Run)
 	return &apitype.RunInfo{CreatedAt: doc.CreatedAt, CreatedBy: doc.CreatedBy, Schedule: doc.Schedule, Labels: doc.Labels, Parent: doc.Parent, Requires: doc.Requires, Resumes: run.Durable || run.Memo, Priority: runPriority(run.Run),
-		ValuesExpiredAt: doc.ValuesExpiredAt, Refresh: doc.Refresh}
+		ValuesExpiredAt: doc.ValuesExpiredAt, Refresh: doc.Refresh, UnhandledFailures: doc.UnhandledFailures, UnhandledError: doc.UnhandledError}
 }
 
 // runPriority returns the priority of a run, or nil if it is the default.

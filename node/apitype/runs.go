@@ -15,6 +15,12 @@ type Run struct {
 	ValuesExpiredAt int64 `json:"valuesExpiredAt,omitempty"`
 	// Refresh is set if the run replaces cached results.
 	Refresh *Refresh `json:"refresh,omitempty"`
+	// UnhandledFailures is the number of tasks that have failed permanently although nothing has
+	// requested their results. It does not affect the status, and is omitted until the run's other
+	// steps have ended. A stream has it only in its first event.
+	UnhandledFailures int `json:"unhandledFailures,omitempty"`
+	// UnhandledError describes one of those failures, as in "ValueError: no address in send(2)".
+	UnhandledError string `json:"unhandledError,omitempty"`
 }
 
 // RunDoc is the server's form of [Run].
@@ -30,6 +36,12 @@ type RunDoc struct {
 	ValuesExpiredAt int64 `json:"valuesExpiredAt,omitempty"`
 	// Refresh is set if the run replaces cached results.
 	Refresh *Refresh `json:"refresh,omitempty"`
+	// UnhandledFailures is the number of tasks that have failed permanently although nothing has
+	// requested their results. It does not affect the status, and is omitted until the run's other
+	// steps have ended. A stream has it only in its first event.
+	UnhandledFailures int `json:"unhandledFailures,omitempty"`
+	// UnhandledError describes one of those failures, as in "ValueError: no address in send(2)".
+	UnhandledError string `json:"unhandledError,omitempty"`
 }
 
 // Step is a step of a run.
@@ -285,6 +297,12 @@ type RunSummary struct {
 	// ExecutionID is the latest attempt of the workflow, which is used to cancel an unfinished run.
 	// Archived runs have none.
 	ExecutionID string `json:"executionId,omitempty"`
+	// UnhandledFailures is the number of tasks that have failed permanently although nothing has
+	// requested their results. It does not affect the status, and is omitted until the run's other
+	// steps have ended.
+	UnhandledFailures int `json:"unhandledFailures,omitempty"`
+	// UnhandledError describes one of those failures, as in "ValueError: no address in send(2)".
+	UnhandledError string `json:"unhandledError,omitempty"`
 }
 
 // RunPage is a page of runs, newest first. Cursor, if set, requests the next page.

@@ -36,6 +36,10 @@ type RunPreview struct {
 	Waited int64 `json:"waited,omitempty"`
 	// Labels are the labels of the run.
 	Labels state.Labels `json:"labels,omitempty"`
+	// UnhandledFailures is the number of failed tasks whose results nothing has requested.
+	// UnhandledError describes one of them.
+	UnhandledFailures int    `json:"unhandledFailures,omitempty"`
+	UnhandledError    string `json:"unhandledError,omitempty"`
 }
 
 // NewRunPreview returns the RunPreview of a run. root is the latest attempt of its workflow, and
@@ -46,6 +50,7 @@ func NewRunPreview(v *state.View, run string, root, last *state.Execution) (p Ru
 		p.Parent, p.By, p.Schedule = state.ExtractRunID(row.Parent), Creator(v, row.CreatedBy), row.Schedule
 		p.Waited = IdleTime(v, row, max(row.CreatedAt, p.RerunAt), last)
 		p.Labels = row.Labels
+		p.UnhandledFailures, p.UnhandledError = UnhandledFailures(v, row)
 		if row.Schedule != "" {
 			p.ScheduledAt, p.Manual = row.ScheduledAt, row.RequestID != ""
 		}
@@ -69,6 +74,16 @@ func NewRunPreview(v *state.View, run string, root, last *state.Execution) (p Ru
 		p.Error = preview.FirstLine(last.Result.Reason)
 	}
 	return p
+}
+
+// UnhandledFailures returns the number of a run's unhandled failures, and describes the latest.
+func UnhandledFailures(v *state.View, run *state.Run) (count int, latest string) {
+	found := scheduler.NewFailureFinder(v).InRun(run)
+	if found.Count == 0 {
+		return 0, ""
+	}
+	step := v.Step(found.Latest.ID().StepID())
+	return found.Count, found.Reason() + " in " + preview.Call(step.Target, step.Arguments)
 }
 
 // RetryCancelled reports whether a finished run was cancelled after a user reran it, and its most

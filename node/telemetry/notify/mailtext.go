@@ -40,14 +40,14 @@ func mailBody(n scheduler.NotificationContent) string {
 	for _, e := range n.Events {
 		fmt.Fprintf(&b, "== %s ==\n\n", Title(scheduler.NotificationContent{Count: 1, Events: []scheduler.AlertEvent{e}}))
 		textLabel, schedule := "Details", ""
-		if e.Kind == scheduler.AlertFailed {
+		if e.Kind == scheduler.AlertFailed || e.Kind == scheduler.AlertTaskFailed {
 			textLabel = "Error"
 		}
 		if hasNamedSchedule(e) {
 			schedule = e.Schedule
 		}
 		for _, field := range []struct{ label, value string }{
-			{textLabel, e.Text}, {"Repeated", describeRepeats(e)}, {"Call", e.Call}, {"Workflow", e.Workflow}, {"Schedule", schedule}, {"Pool", e.Pool},
+			{textLabel, e.Text}, {"Repeated", describeRepeats(e)}, {"Call", e.Call}, {"Total", describeFailures(e)}, {"Workflow", e.Workflow}, {"Schedule", schedule}, {"Pool", e.Pool},
 			{"Workspace", e.Workspace}, {"Run", e.Run}, {"Time", formatTime(e.At)},
 		} {
 			if field.value != "" {

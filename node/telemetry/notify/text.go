@@ -16,6 +16,7 @@ const reminderKind = "reminder"
 // titleFormats holds the singular and plural format string for each kind of event.
 var titleFormats = map[string][2]string{
 	scheduler.AlertFailed:        {"a run of %s failed", "%d runs failed"},
+	scheduler.AlertTaskFailed:    {"a run of %s has an unhandled failure", "%d runs have unhandled failures"},
 	reminderKind:                 {"%s has failed again", "%d failures have repeated"},
 	scheduler.AlertRecovered:     {"%s succeeded again", "%d jobs succeeded again"},
 	scheduler.AlertMissed:        {"a run of %s was missed", "%d runs were missed"},
@@ -95,6 +96,13 @@ func describeRepeats(e scheduler.AlertEvent) string {
 	return fmt.Sprintf("%d times since the last message", e.Repeats)
 }
 
+func describeFailures(e scheduler.AlertEvent) string {
+	if e.Failures < 2 {
+		return ""
+	}
+	return fmt.Sprintf("%d failed tasks", e.Failures)
+}
+
 func formatTime(ms int64) string { return time.UnixMilli(ms).UTC().Format("2006-01-02 15:04:05 UTC") }
 
 // formatLines formats the events for a chat message, one per line.
@@ -108,7 +116,7 @@ func formatLines(n scheduler.NotificationContent) (lines []string) {
 		if e.Call != "" {
 			call = "in " + e.Call
 		}
-		parts := []string{formatTime(e.At), e.Kind, e.Workspace, e.Workflow, schedule, e.Node, e.Pool, e.Run, e.Text, describeRepeats(e), call, e.Link}
+		parts := []string{formatTime(e.At), e.Kind, e.Workspace, e.Workflow, schedule, e.Node, e.Pool, e.Run, e.Text, describeRepeats(e), call, describeFailures(e), e.Link}
 		lines = append(lines, escape.Text(strings.Join(slices.DeleteFunc(parts, func(p string) bool { return p == "" }), "  ")))
 		if e.Output != "" {
 			for line := range strings.SplitSeq(e.Output, "\n") {

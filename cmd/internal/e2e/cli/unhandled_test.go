@@ -1,0 +1,125 @@
+package cli
+
+import (
+	"encoding/json"
+	"net/http"
+	"net/http/httptest"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/coflux-mesh/coflux/cmd/internal/e2e"
+	"github.com/coflux-mesh/coflux/scheduler"
+)
+
+const unhandledModule = `
+import asyncio
+from contextlib import suppress
+
+from coflux import select, suspense, task, workflow
+
+
+@task
+def send(n):
+    if n:
+        raise ValueError("no such address")
+
+
+@task(cache=True, memo=True)
+def cached():
+    raise ValueError
+
+
+@task(wait=True)
+def after(handle, read):
+    with suppress(ValueError):
+        return read and handle.result()
+
+
+def ended(handle):
+    after(handle, False)
+    return handle
+
+
+async def gather():
+    await asyncio.gather(send.submit(1), send.submit(2))
+
+
+def suspended():
+    with suspense(0):
+        send(1)
+
+
+CASES = {
+    "ignored": lambda: [send.submit(n) for n in (0, 2)],
+    "passed but ignored": lambda: ended(send.submit(2)),
+    "called": lambda: send(1),
+    "read late": lambda: ended(send.submit(1)).result(),
+    "passed": lambda: after.submit(send.submit(1), True),
+    "selected": lambda: select([ended(send.submit(0)), send.submit(1)]),
+    "cancelled": lambda: ended(send.submit(1)).cancel(),
+    "mapped": lambda: send.map(range(4)),
+    "batched": lambda: send.map(range(6), chunksize=2),
+    "gathered": lambda: asyncio.run(gather()),
+    "cached": lambda: cached(),
+    "suspended": suspended,
+    "caller failed": lambda: (send.submit(1), 1 / 0),
+}
+
+
+@workflow(durable=True)
+def main(case):
+    with suppress(ValueError):
+        CASES[case]()
+`
+
+// Only failures that nothing has requested are reported, and the mark survives archiving.
+func TestUnhandledFailures(t *testing.T) {
+	t.Parallel()
+	var texts sync.Map // by run
+	receiver := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		var notification scheduler.NotificationContent
+		_ = json.NewDecoder(r.Body).Decode(&notification)
+		for _, e := range notification.Events {
+			texts.Store(e.Run, e.Text)
+		}
+	}))
+	defer receiver.Close()
+	m := e2e.NewMesh(t)
+	m.Write("mailing.py", unhandledModule)
+	for range 3 {
+		m.Add("--repo", "mailing", "--archive-after", "2s")
+	}
+	m.Ready()
+	n := m.Leader()
+	n.ExpectCLI("", "alerts", "create", "ops", "--on", "task-failed", "--to", receiver.URL)
+	cases := map[string]string{}
+	for _, name := range []string{"called", "read late", "passed", "selected", "cancelled", "mapped", "batched", "gathered", "cached", "suspended", "caller failed", "ignored", "passed but ignored"} {
+		cases[e2e.SubmitNoWait(n, "mailing/main", strconv.Quote(name))] = name
+	}
+	e2e.Await(t, e2e.WaitTimeout, func() string {
+		for run, name := range cases {
+			if text, _ := texts.Load(run); strings.HasSuffix(name, "ignored") && text != "send: ValueError: no such address" {
+				return "no notification for " + name
+			}
+		}
+		if m.PackedRuns(n) < len(cases) {
+			return "some runs are not archived"
+		}
+		return ""
+	})
+	for run, summary := range m.Runs(n) {
+		name, want := cases[run], 0
+		if strings.HasSuffix(name, "ignored") {
+			want = 1
+			n.ExpectOutput(0, "1 unhandled failure", "runs", "inspect", run)
+		}
+		_, notified := texts.Load(run)
+		if summary.UnhandledFailures != want || m.Document(n, run).UnhandledFailures != want || notified != (want > 0) || (summary.Status == "completed") == (name == "caller failed") {
+			t.Errorf("%s: notified: %v, listed as %+v", name, notified, summary)
+		}
+	}
+	n.ExpectOutput(0, "completed, 1 task failed", "runs", "list")
+	n.ExpectOutput(0, `no such address in send\(2\)`, "runs", "list")
+}
