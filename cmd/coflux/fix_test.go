@@ -104,6 +104,11 @@ func TestRepairOnARealNode(t *testing.T) {
 	fixed := strings.Replace(brokenShop, "float(row.amount)", `float(row.amount.replace(",", "."))`, 1)
 	expectOutput(1, "could not convert string to float: '0,5'", "fix", id, "--dir", dir)
 	expectOutput(1, "The debugger was not started because stdin is not a terminal", "fix", id, "--dir", dir)
+	a, stdout, stderr := plainApp()
+	a.main(t.Context(), []string{"--host", host, "fix", id, "--dir", dir})
+	if text := stdout.String() + stderr.String(); !strings.Contains(text, `shop.py", line`) || strings.Contains(text, "_target.py") {
+		t.Errorf("want only the user's frames:\n%s", text)
+	}
 	write("fix-"+id+"/code/shop.py", fixed)
 	expectOutput(0, "total returned 45.0", "fix", "--dir", filepath.Join(dir, "fix-"+id, "code"))
 	expectOutput(0, "will revert it: shop.py", "fix", id, "--dir", dir, "--done")

@@ -1,7 +1,4 @@
-"""Hints for the names that users of Celery, Prefect and Airflow type.
-
-It is imported only when a name is missing.
-"""
+"""Hints for the names that users of Celery, Prefect and Airflow type."""
 
 from __future__ import annotations
 
@@ -57,6 +54,71 @@ NAMES = {
     "chain": "call the tasks one after another, as in g(f(1))",
     "chord": "pass the result of a map to a task, as in g(f.map(items))",
 }
+
+_CALL = "call {0}(...) inside a workflow, or {0}.map(items) for a group of calls"
+_COLUMNS = "use {0}.map(xs, ys), with one iterable for each parameter"
+
+# {0} is the name of the task or workflow.
+_TARGET_METHODS = {
+    "s": _CALL,
+    "si": _CALL,
+    "apply": "call {0}(...), or {0}.fn(...) for the plain function",
+    "chunks": "use {0}.map(items), which batches automatically",
+    "starmap": _COLUMNS,
+    "expand": "use {0}.map(items)",
+    "expand_kwargs": _COLUMNS,
+    "partial": "use {0}.map(items, itertools.repeat(value))",
+    "with_options": "use {0}.with_retries(5), with_timeout(), with_cache() and so on",
+    "override": "use {0}.with_retries(5), with_timeout(), with_cache() and so on",
+    "retry": "set retries=, and raise an exception. coflux.RetryAfter chooses the delay",
+    "serve": "use @workflow(schedule=...), and run 'coflux deploy'",
+    "deploy": "run 'coflux deploy'",
+    "test": "call {0}(...), or use the pytest fixture coflux_mesh",
+}
+
+HANDLE_METHODS = {
+    "get": "use result(), which waits and returns the value",
+    "wait": "use result(), which waits and returns the value",
+    "ready": "use poll(), which returns a default until there is a value",
+    "revoke": "use cancel()",
+}
+RUN_METHODS = {**HANDLE_METHODS, "ready": "use done()", "state": "use status"}
+
+
+def method_hint(kind: str, name: str, method: str) -> str:
+    """Returns the error message for a missing method of a task or workflow, or ""."""
+    hint = f"the {kind} {name} has no {method}()"
+    if method in _TARGET_METHODS:
+        return f"{hint}: {_TARGET_METHODS[method].format(name)}"
+    if method not in ("delay", "apply_async"):
+        return ""
+    hint += ". To start a run, as from a view, "
+    if kind == "task":
+        hint += "mark it with @workflow and "
+    hint += f"write coflux.Client().submit({name}, ...). Inside a run, write {name}.submit(...)"
+    if method == "apply_async":
+        hint += f". For a countdown, use {name}.with_delay(seconds) in place of {name}"
+    return hint
+
+
+def usage_hint(exc: BaseException) -> str:
+    """Returns advice for a misuse of tasks that Python itself has rejected, or ""."""
+    if type(exc) is AttributeError:
+        if type(exc.obj) is type(usage_hint) and exc.name in ("map", "imap", "submit"):
+            return f"{getattr(exc.obj, '__name__', '')} is a plain function. Add @task to it to use {exc.name}()."
+        if type(exc.obj) is list and exc.name in ("result", "wait"):
+            return (
+                "map() waits, and returns a list of values. For a list of handles, use"
+                " [handle.result() for handle in handles]."
+            )
+    if type(exc) is TypeError and str(exc).startswith(
+        ("Target.map() got an unexpected keyword", "Target.imap() got an unexpected keyword")
+    ):
+        return (
+            "map() takes one iterable for each parameter, by position. To pass the same value to"
+            " each call, use itertools.repeat(value)."
+        )
+    return ""
 
 
 def option_hint(name: str, own: tuple[str, ...], other: tuple[str, ...], other_name: str) -> str:

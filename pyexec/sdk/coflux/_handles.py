@@ -165,6 +165,12 @@ class Handle(Generic[T_co]):
         def __getattr__(self, name):
             if name.startswith("_"):  # libraries probe for these
                 raise AttributeError(name)
+            from coflux._foreign_names import HANDLE_METHODS
+
+            if name in HANDLE_METHODS:
+                raise AttributeError(
+                    f"{self!r} is a handle, and has no {name}(): {HANDLE_METHODS[name]}"
+                )
             raise AttributeError(
                 f"{self!r} is a handle, not the value itself: call its result() and read {name!r}"
                 " from that"

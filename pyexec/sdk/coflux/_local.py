@@ -375,6 +375,15 @@ async def await_call(coroutine: Any) -> Any:
         context.call.reset(token)
 
 
+def add_usage_note(exc: BaseException) -> None:
+    """Adds the hint that a node would log for a misuse of tasks."""
+    if isinstance(exc, (AttributeError, TypeError)) and sys.version_info >= (3, 11):
+        from coflux._foreign_names import usage_hint
+
+        if (hint := usage_hint(exc)) and not hasattr(exc, "__notes__"):
+            exc.add_note(hint)
+
+
 def add_secret_note(exc: BaseException, secrets: Sequence[str]) -> None:
     """Adds a note on how to provide a secret without a mesh."""
     if isinstance(exc, KeyError) and sys.version_info >= (3, 11):

@@ -485,6 +485,7 @@ class Target(Generic[P, T, C]):
         """
         from coflux._parallel import _map
 
+        _map.check_iterables(self.name, iterables)
         _map.warn_about_slips(self.name, iterables)
         if _context.active():
             return _map.ParallelMap(self, iterables, chunksize, return_exceptions).results()
@@ -545,6 +546,7 @@ class Target(Generic[P, T, C]):
                     return value
                 args, kwargs = value.call
         except Exception as exc:
+            _local.add_usage_note(exc)
             _local.add_secret_note(exc, self.secrets)
             if self.options.retries is not None and self.module == "__main__":
                 _local.add_retries_note(exc, self.name)
@@ -605,8 +607,11 @@ class Target(Generic[P, T, C]):
     if not TYPE_CHECKING:  # type checkers would accept any attribute
 
         def __getattr__(self, name):
-            if name in ("delay", "apply_async"):
-                raise AttributeError(_celery_hint(self, name))
+            if not name.startswith("_") and "kind" in vars(self):
+                from coflux._foreign_names import method_hint
+
+                if hint := method_hint(self.kind, vars(self).get("name"), name):
+                    raise AttributeError(hint)
             return object.__getattribute__(self, name)  # raises the usual error
 
     def with_cache(self, cache: bool | Duration | Cache) -> Self:
@@ -770,18 +775,6 @@ def _blank() -> Target[..., Any]:
 def _imported(module: str, name: str) -> Target[..., Any]:
     __import__(module)
     return _importable[module, name]
-
-
-def _celery_hint(target: Target[..., Any], method: str) -> str:
-    """Returns the error message for one of Celery's methods."""
-    name = target.name
-    hint = f"the {target.kind} {name} has no {method}(). To start a run, as from a view, "
-    if target.kind == "task":
-        hint += "mark it with @workflow and "
-    hint += f"write coflux.Client().submit({name}, ...). Inside a run, write {name}.submit(...)"
-    if method == "apply_async":
-        hint += f". For a countdown, use {name}.with_delay(seconds) in place of {name}"
-    return hint
 
 
 def _location(fn: Any) -> str:

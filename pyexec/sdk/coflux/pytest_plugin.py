@@ -68,6 +68,15 @@ if hasattr(pytest, "version_tuple"):  # pytest 6 would refuse the hook's paramet
         return is_fix or None  # False would overrule other plugins
 
 
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo[None]) -> None:
+    """Omits this package's frames from a failure, unless --full-trace is given."""
+    if call.excinfo is not None and not item.config.getoption("fulltrace", False):
+        from coflux import _user_frames
+
+        _user_frames.keep_only(call.excinfo.value)
+
+
 def pytest_enter_pdb() -> None:
     if _mesh is not None:
         _mesh._session.set_paused(True)

@@ -3,6 +3,8 @@
 import asyncio
 import concurrent.futures
 from collections.abc import Iterator
+from datetime import date
+from decimal import Decimal
 from typing import Any, TypeVar
 
 from typing_extensions import assert_type
@@ -168,3 +170,7 @@ def check_connect() -> None:
 
 check(Answer)
 asyncio.run(bare_flow())
+
+
+def column_types(file: cf.File) -> None:
+    file.rows("amount", "due", "name", types={"amount": Decimal, "due": date, "name": str.strip})

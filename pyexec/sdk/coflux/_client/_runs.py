@@ -14,7 +14,7 @@ import weakref
 from collections.abc import Callable, Generator
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from coflux import _costs, _errors, _local
+from coflux import _costs, _errors, _foreign_names, _local
 from coflux._client import _cost_report, _values
 from coflux._client._errors import ClientConnectionError, not_found, reword
 from coflux._client._per_process import PerProcess
@@ -209,6 +209,13 @@ class Run(concurrent.futures.Future[T]):
     def url(self) -> str:
         """The URL of the run's page in the web UI."""
         return self._client._run_url(self.id)
+
+    if not TYPE_CHECKING:  # type checkers would accept any attribute
+
+        def __getattr__(self, name):
+            if name in _foreign_names.RUN_METHODS:
+                raise AttributeError(f"a run has no {name!r}: {_foreign_names.RUN_METHODS[name]}")
+            return object.__getattribute__(self, name)  # raises the usual error
 
     def __repr__(self) -> str:
         return f"<Run {self.id}>"

@@ -770,6 +770,16 @@ def runs_no_user_code(iterables: tuple[Iterable[Any], ...]) -> bool:
     return is_remote and not _snapshots.generated_positions(iterables)
 
 
+def check_iterables(name: str, iterables: tuple[object, ...]) -> None:
+    """Raises TypeError for a constant among the arguments of map(). It starts no iteration."""
+    for position, items in enumerate(iterables, 1):
+        if not hasattr(type(items), "__iter__") and not hasattr(type(items), "__getitem__"):
+            raise TypeError(
+                f"argument {position} of {name}.map(): {type(items).__name__!r} object is not"
+                " iterable. To pass the same value to each call, use itertools.repeat(value)"
+            )
+
+
 def warn_about_slips(name: str, iterables: tuple[object, ...]) -> None:
     """Warns about strings, and about sequences of different lengths: map() stops at the shortest."""
     for position, items in enumerate(iterables, 1):

@@ -37,7 +37,7 @@ def hint(exc: BaseException | None, file: str, node_dir: str) -> str:
     seen: set[int] = set()
     while exc is not None and id(exc) not in seen and not isinstance(exc, _errors.ExecutionError):
         seen.add(id(exc))
-        if found := for_unset_variable(exc):
+        if found := for_any_code(exc):
             return found
         if isinstance(exc, ModuleNotFoundError):
             from coflux._runtime import _install_hints
@@ -154,6 +154,27 @@ def _has_data(folder: str) -> bool:
         not name.startswith((".", "__")) and not name.endswith((".py", ".toml", ".lock", ".md"))
         for name in os.listdir(folder)
     )
+
+
+def for_any_code(exc: BaseException | None) -> str:
+    """Like hint, for the errors that do not depend on where the code's files are."""
+    if exc is None:
+        return ""
+    if (type(exc).__module__, type(exc).__name__) == ("bdb", "BdbQuit"):
+        return (
+            "A node has no terminal for a debugger. 'coflux fix RUN' runs this step on your machine"
+            " with the same arguments, and stops at breakpoint()."
+        )
+    if type(exc) is EOFError and exc.args == ("EOF when reading a line",):
+        return (
+            "A node has no terminal for input(). Ask with coflux.Prompt, or pass the value as an"
+            " argument."
+        )
+    if isinstance(exc, (AttributeError, TypeError)):
+        from coflux._foreign_names import usage_hint
+
+        return usage_hint(exc)
+    return for_unset_variable(exc)
 
 
 def for_unset_variable(exc: BaseException | None) -> str:

@@ -305,9 +305,7 @@ def _explain(
     if context.send is not None:  # the other hints are for code that has files on this machine
         from coflux._runtime import _sent
 
-        if hint := _error_hints.for_unset_variable(exc) or _sent.hint_for_paths(
-            context, exc, missing
-        ):
+        if hint := _error_hints.for_any_code(exc) or _sent.hint_for_paths(context, exc, missing):
             context.log(4, hint, {})
         return
     try:

@@ -15,9 +15,17 @@ import traceback
 import types
 from typing import Any
 
-from coflux import _continuation, _handles, _identity, _local, _schedules, _target, _wire
+from coflux import (
+    _continuation,
+    _handles,
+    _identity,
+    _local,
+    _schedules,
+    _target,
+    _user_frames,
+    _wire,
+)
 from coflux._client import _values
-from coflux._package import ROOT
 from coflux._runtime import _loader
 from coflux._signatures import _conversion
 
@@ -95,7 +103,11 @@ def main(folder: str, debugger: bool) -> None:
     try:
         name, value = _run(folder)
     except Exception as exc:
-        frames = _user_frames(exc.__traceback__)
+        own = exc.__traceback__
+        _user_frames.keep_only(exc)
+        frames = exc.__traceback__
+        if own is not None and own is not frames:
+            own.tb_next = frames  # in Python 3.10, a bare raise restores the first entry
         if not debugger:
             raise
         import pdb
@@ -112,14 +124,6 @@ def main(folder: str, debugger: bool) -> None:
     formatter.maxstring = formatter.maxother = 2000
     formatter.maxlist = formatter.maxtuple = formatter.maxdict = formatter.maxset = 50
     print(f"{name} returned {formatter.repr(value)}")
-
-
-def _user_frames(frames: types.TracebackType | None) -> types.TracebackType | None:
-    """Returns the traceback without the leading frames of this package."""
-    first = frames
-    while first is not None and first.tb_frame.f_code.co_filename.startswith(ROOT):
-        first = first.tb_next
-    return first or frames
 
 
 def _run(folder: str) -> tuple[str, Any]:

@@ -26,7 +26,7 @@ def rows(
     sheet: str | None,
     hidden: bool | None,
     encoding: str | None,
-    types: Mapping[str, Callable[[Any], Any]],
+    types: Mapping[str, Callable[..., Any]],
 ) -> list[dict[str, Any]]:
     _check_arguments(columns, sheet, encoding, types)
     with path.open("rb") as file:

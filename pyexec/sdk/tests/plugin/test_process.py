@@ -161,3 +161,33 @@ def test_directory_of_coflux_fix_is_not_collected(project, tmp_path):
     for arguments, passed in [((), "2 passed"), (("fix-R1/code",), "1 passed")]:
         output, _ = project("def test_original(): pass", *arguments).communicate()
         assert passed in output, output
+
+
+FAILING = """
+@coflux.task
+def divide(n):
+    return 1 / n
+
+@coflux.workflow
+async def report():
+    return divide.submit(0).result()
+
+def test_mesh(coflux_mesh):
+    coflux_mesh.run(report)
+
+def test_plain():
+    report()
+
+def test_map():
+    divide.map([1, 0])
+"""
+
+
+@pytest.mark.parametrize("full", [False, True])
+def test_tracebacks_show_user_frames(project, full):
+    output, _ = project(FAILING, *["--full-trace"] * full).communicate()
+    assert len(re.findall(r"^> +return 1 / n", output, re.M)) == 3, output
+    files = set(re.findall(r"^(\S+\.py):\d+:", output, re.M))
+    assert any("/coflux/" in name for name in files) if full else files == {"test_project.py"}, (
+        output
+    )
