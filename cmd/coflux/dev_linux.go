@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
+	"github.com/coflux-mesh/coflux/cmd/internal/deploy"
 	"github.com/coflux-mesh/coflux/cmd/internal/human"
 	"github.com/coflux-mesh/coflux/cmd/internal/localmesh"
 	"github.com/coflux-mesh/coflux/node/api/client"
@@ -26,10 +27,10 @@ is ready.
 
 With --run, the command serves MODULE, runs its workflow TARGET, shows the steps and output, and
 then stops the mesh. The exit status is 0 if the workflow returned a value, and 1 otherwise. Without
---run, the mesh stays up until Ctrl-C.
+--run, the mesh stays up until Ctrl-C. Without --path, modules are also found in ./src.
 
   coflux dev --run shop/report 2026-12             # the function report in shop.py
-  coflux dev --nodes 3 --path src --repo shop
+  coflux dev --nodes 3 --repo shop
   coflux dev --nodes 3 --empty                     # for coflux.connect()
 `
 
@@ -137,6 +138,9 @@ func (o *devOptions) start(a *app, defaultPorts bool) (*localmesh.Mesh, error) {
 	}
 	if o.module != "" && !slices.Contains(repos, o.module) {
 		repos = append(append([]string{}, repos...), o.module)
+	}
+	if len(o.path) == 0 {
+		o.path = deploy.SrcLayoutPath(".", repos)
 	}
 	return localmesh.Start(localmesh.Config{
 		Nodes: o.nodes, Repos: repos, Required: required, Path: o.path, Python: o.python, Concurrency: o.concurrency,

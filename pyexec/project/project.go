@@ -126,6 +126,9 @@ func Read(dir string) (Settings, error) {
 	if err == nil {
 		err = toml.Unmarshal(text, &document)
 	}
+	if err != nil && slices.Contains(text[:min(len(text), 4)], 0) {
+		err = errors.New("it is encoded as UTF-16: save it as UTF-8")
+	}
 	if err != nil && hasSetting.Match(text) {
 		return Settings{}, fmt.Errorf("cannot read %s: %w", file, err)
 	}

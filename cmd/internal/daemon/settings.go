@@ -16,6 +16,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/trust"
 	"github.com/coflux-mesh/coflux/node"
 	"github.com/coflux-mesh/coflux/node/mesh/keys"
+	"github.com/coflux-mesh/coflux/node/text/decode"
 	"github.com/coflux-mesh/coflux/pyexec/interpreter"
 )
 
@@ -207,7 +208,11 @@ func configurable(flag string) bool { return flag != "help" && flag != "version"
 // with hyphens or underscores.
 func (s *settings) readFile(flagSet *pflag.FlagSet, provided map[string]bool) error {
 	var file map[string]any
-	if _, err := toml.DecodeFile(s.config, &file); err != nil {
+	text, err := decode.File(s.config)
+	if err == nil {
+		_, err = toml.Decode(text, &file)
+	}
+	if err != nil {
 		if errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("the configuration file %s does not exist: check --config and %sCONFIG", s.config, envPrefix)
 		}

@@ -113,3 +113,16 @@ func (p *Project) skipFailedModules(refusal error, current client.Deployment) (w
 	return fmt.Sprintf(`skipped %s, in which no @task or @workflow was found: %s. To choose the modules, list them in pyproject.toml: [tool.coflux] modules = ["%s"]`,
 		strings.Join(failed, ", "), strings.TrimRight(apiErr.Message, "."), strings.Join(p.Modules, `", "`))
 }
+
+// SrcLayoutPath returns the search path that a deployment of dir would have, if one of the modules is
+// only in its src directory. Otherwise it returns nil. A module may be followed by @ENVIRONMENT.
+func SrcLayoutPath(dir string, modules []string) []string {
+	path := bundle.SearchPath(dir)
+	for _, module := range modules {
+		module, _, _ = strings.Cut(module, "@")
+		if project.ModuleDirs(module, path)[0] != dir {
+			return path
+		}
+	}
+	return nil
+}

@@ -17,6 +17,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/code/bundle"
 	"github.com/coflux-mesh/coflux/node/code/environment"
+	"github.com/coflux-mesh/coflux/node/text/decode"
 	"github.com/coflux-mesh/coflux/pyexec/project"
 )
 
@@ -99,10 +100,14 @@ func ReadSettings(dir string) (s Settings, err error) {
 		return s, fmt.Errorf("%s is a file: deploy the directory that contains your Python modules, or run a single file with 'coflux run'. Copy the tasks and workflows of a notebook into a .py file first", dir)
 	}
 	file := filepath.Join(dir, "pyproject.toml")
-	meta, err := toml.DecodeFile(file, &s)
+	text, err := decode.File(file)
 	if errors.Is(err, fs.ErrNotExist) {
 		return s, nil
 	}
+	if err != nil {
+		return s, err
+	}
+	meta, err := toml.Decode(text, &s)
 	if err != nil {
 		return s, fmt.Errorf("read %s: %w", file, err)
 	}
