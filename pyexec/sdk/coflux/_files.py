@@ -73,7 +73,7 @@ class File(_Path):
         sheet: str | None = None,
         hidden: bool | None = None,
         encoding: str | None = None,
-        types: Mapping[str, type | Callable[[Any], Any]] | None = None,
+        types: Mapping[str, Callable[..., Any]] | None = None,
     ) -> list[dict[str, Any]]:
         """Reads a `.csv` or `.xlsx`, and returns a dict of the named columns per non-empty row.
 
