@@ -67,7 +67,7 @@ type Deploy struct {
 
 // HasSchedules reports whether the version would activate any schedule or trigger.
 func (r *Deploy) HasSchedules() bool {
-	hasSchedule := func(w WorkflowDefinition) bool { return w.Schedule != nil || w.Trigger != nil }
+	hasSchedule := func(w WorkflowDefinition) bool { return w.Schedule != nil || len(w.Schedules) > 0 || w.Trigger != nil }
 	return !r.Script && slices.ContainsFunc(r.Modules, func(m ModuleManifest) bool { return slices.ContainsFunc(m.Workflows, hasSchedule) })
 }
 

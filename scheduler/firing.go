@@ -19,6 +19,11 @@ const (
 	maxScheduleHistory = 20
 	// maxTrackedRuns is the number of possibly unfinished runs that a schedule tracks.
 	maxTrackedRuns = 100
+	// maxWaitingChecks is the number of waiting schedules that one batch checks. If there are more,
+	// batches take turns, at most waitingCheckInterval milliseconds apart. Otherwise each result
+	// would cost time in proportion to the number of schedules.
+	maxWaitingChecks     = 100
+	waitingCheckInterval = 50
 )
 
 func nextScheduleTime(v *state.View) int64 {
@@ -39,15 +44,35 @@ func (b *batch) startWaitingRuns() {
 	if b.NoRuns || b.scratch.View().Paused() {
 		return
 	}
-	for _, s := range slices.Collect(b.scratch.View().WaitingSchedules()) {
+	for _, s := range b.nextWaitingSchedules() {
 		// A decision about one backfill can change another.
 		restoring := len(b.out.Restore)
 		if !b.decideSchedule(b.scratch.View().Schedule(s.Workspace, s.Name), (*firing).startWaiting) {
+			b.out.ScheduleCursor = s
 			return
 		}
 		if current := b.scratch.View().Schedule(s.Workspace, s.Name); current != nil && current.Startable() && len(b.out.Restore) == restoring {
 			b.out.More = true
 		}
+	}
+}
+
+// nextWaitingSchedules returns the waiting schedules that the batch checks, and advances the cursor.
+func (b *batch) nextWaitingSchedules() (next []*state.Schedule) {
+	for s := range b.scratch.View().WaitingSchedulesFrom(b.ScheduleCursor) {
+		if len(next) == maxWaitingChecks {
+			b.out.ScheduleCursor = s
+			break
+		}
+		next = append(next, s)
+	}
+	return next
+}
+
+// recheckWaitingSchedules requests a batch for the waiting schedules that this one has left out.
+func (b *batch) recheckWaitingSchedules() {
+	if at := b.Now + waitingCheckInterval; b.out.ScheduleCursor != nil && (b.out.RecheckAt == 0 || at < b.out.RecheckAt) {
+		b.out.RecheckAt = at
 	}
 }
 

@@ -149,6 +149,7 @@ var kinds = []requestKind{
 	{165, "enable_pool", new(EnablePool), inWorkspace(RoleSubmit), ordinary},
 	{166, "remove_pool", new(RemovePool), inWorkspace(RoleWorker), ordinary},
 	{167, "mute_alert", new(MuteAlert), alertAccess, ordinary},
+	{168, "set_schedule", new(SetSchedule), inWorkspace(RoleSubmit), ordinary},
 }
 
 func (k requestKind) newRequest() Request {

@@ -38,6 +38,8 @@ type WorkflowDefinition struct {
 	Options    state.Options
 	// Schedule is the schedule declared in the code, without its module and target, or nil.
 	Schedule *state.Plan `codec:",omitempty"`
+	// Schedules is set instead if the code declares a list.
+	Schedules []ListedSchedule `codec:",omitempty"`
 	// Trigger is the trigger declared in the code, or nil.
 	Trigger *state.Source `codec:",omitempty"`
 	// Watch holds the alert settings declared in the code, or nil.

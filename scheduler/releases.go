@@ -1,7 +1,6 @@
 package scheduler
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -59,43 +58,4 @@ func manifestVersion(m ModuleManifest) string {
 		fmt.Fprintf(hash, "%s %d %s\n", w.Name, len(w.Definition), w.Definition)
 	}
 	return fmt.Sprintf("%016x", hash.Sum64())
-}
-
-// declareSchedules adds, updates and removes schedules to match those that the module's code
-// declares. If paused is set, new schedules start out paused.
-func (d *decision) declareSchedules(workspace string, m ModuleManifest, paused bool) error {
-	for old := range d.DeclaredSchedules(workspace, m.Module) {
-		declares := func(w WorkflowDefinition) bool { return w.Name == old.Plan.Target && w.Schedule != nil }
-		if !old.Removed && !slices.ContainsFunc(m.Workflows, declares) {
-			s := *old
-			s.Removed = true
-			d.Put(&s)
-		}
-	}
-	for _, w := range m.Workflows {
-		if w.Schedule == nil {
-			continue
-		}
-		name := m.Module + "/" + w.Name
-		old := d.Schedule(workspace, name)
-		s := &state.Schedule{Workspace: workspace, Name: name, Declared: true, Paused: paused, CreatedAt: d.now}
-		if old != nil {
-			*s = *old
-		}
-		s.Plan, s.Removed = *w.Schedule, false
-		s.Plan.Module, s.Plan.Target = m.Module, w.Name
-		if old != nil && !old.Removed && samePlan(old.Plan, s.Plan) {
-			continue
-		}
-		if err := d.savePlan(s, old); err != nil {
-			return refuse(CodeBadRequest, "schedule %s: %s", name, asError(err).Message)
-		}
-	}
-	return nil
-}
-
-// samePlan reports whether two plans are equal in the fields that code can declare.
-func samePlan(a, b state.Plan) bool {
-	return a.Cron == b.Cron && a.Every == b.Every && a.Zone == b.Zone && cmp.Or(a.Overlap, state.OverlapSkip) == cmp.Or(b.Overlap, state.OverlapSkip) && a.CatchUp == b.CatchUp && a.Jitter == b.Jitter &&
-		a.Calendar == b.Calendar && a.FreeDay == b.FreeDay
 }

@@ -75,6 +75,8 @@ type Response struct {
 	Variable *VariableResponse `codec:"va,omitempty"`
 	// Executions is the response to SubmitCalls and CancelCalls.
 	Executions *ExecutionList `codec:"ex,omitempty"`
+	// ScheduleChange is the response to SetSchedule: created, updated or unchanged.
+	ScheduleChange string `codec:"sch,omitempty"`
 	// Pool is the response to SyncPool.
 	Pool *PoolReply `codec:"po,omitempty"`
 }

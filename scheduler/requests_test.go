@@ -174,6 +174,7 @@ func samples() []Request {
 		&EnablePool{Workspace: "W", Name: "gpu", Enabled: true},
 		&RemovePool{Workspace: "W", Name: "gpu", Force: true},
 		&MuteAlert{Workspace: "W", Name: "ops", For: 1},
+		&SetSchedule{RequestID: "q", Workspace: "W", Name: "s", Plan: state.Plan{Cron: "@daily"}, Paused: true},
 	}
 }
 

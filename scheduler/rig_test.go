@@ -34,7 +34,7 @@ func newRig(t *testing.T) *rig {
 func (r *rig) step(requests ...Request) []Reply {
 	r.Helper()
 	scratch := r.store.Scratch()
-	r.last = Step(scratch, Input{Now: r.now, Random: r.ids, Soft: r.soft, Requests: requests, Replan: r.replan, NewLeader: r.newLeader})
+	r.last = Step(scratch, Input{Now: r.now, Random: r.ids, Soft: r.soft, Requests: requests, Replan: r.replan, ScheduleCursor: r.last.ScheduleCursor, NewLeader: r.newLeader})
 	data, err := scratch.Entry(r.now).Encode()
 	if err != nil {
 		r.Fatal(err)

@@ -32,6 +32,14 @@ type PutSchedule struct {
 // in code contain a slash.
 var scheduleNamePattern = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.-]{0,99}$`)
 
+// CheckScheduleName returns an error unless users may give a schedule this name.
+func CheckScheduleName(name string) *Error {
+	if scheduleNamePattern.MatchString(name) {
+		return nil
+	}
+	return &Error{Code: CodeBadRequest, Message: "a schedule's name must consist of at most 100 letters, digits, _, - and dots", Details: map[string]string{"name": "invalid"}}
+}
+
 func (r *PutSchedule) decide(d *decision) (Response, error) {
 	return d.withSchedule(r.RequestID, r.Workspace, r.Name, func(old *state.Schedule) (string, error) {
 		s := &state.Schedule{Workspace: r.Workspace, Name: r.Name, Plan: r.Plan, Paused: r.Paused, CreatedAt: d.now}
@@ -44,13 +52,15 @@ func (r *PutSchedule) decide(d *decision) (Response, error) {
 		switch {
 		case r.Create && old != nil:
 			return "", scheduleNameTaken(old, &r.Plan)
-		case r.Create && !scheduleNamePattern.MatchString(r.Name):
-			return "", &Error{Code: CodeBadRequest, Message: "a schedule's name must consist of at most 100 letters, digits, _, - and dots", Details: map[string]string{"name": "invalid"}}
-		case !r.Create && old == nil:
+		case r.Create:
+			if err := CheckScheduleName(r.Name); err != nil {
+				return "", err
+			}
+		case old == nil:
 			return "", scheduleNotFound(r.Name)
-		case !r.Create && old.Declared:
+		case old.Declared:
 			return "", declaredInCodeError(old, "change it there")
-		case !r.Create:
+		default:
 			*s = *old
 			from, to := reflect.ValueOf(r.Plan), reflect.ValueOf(&s.Plan).Elem()
 			for i := range from.NumField() {
@@ -121,8 +131,7 @@ func (d *decision) planTimes(s, old *state.Schedule) error {
 	if err != nil {
 		return err
 	}
-	if old == nil || old.Removed || old.Plan.Cron != p.Cron || old.Plan.Every != p.Every || old.Plan.Zone != p.Zone ||
-		old.Plan.Calendar != p.Calendar || old.Plan.FreeDay != p.FreeDay {
+	if old == nil || old.Removed || !sameTiming(old.Plan, *p) {
 		if old != nil {
 			s.TimingChangedAt = d.now
 		}

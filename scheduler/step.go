@@ -39,6 +39,8 @@ type Input struct {
 	// Replan reports that stored due times may have been computed with different time zone rules or
 	// holidays.
 	Replan bool
+	// ScheduleCursor is the Output.ScheduleCursor of the previous batch.
+	ScheduleCursor *state.Schedule
 	// Unreadable has the reason why each of the runs in an earlier Output.Restore could not be restored.
 	Unreadable map[string]string
 	// Log, if non-nil, is called when a decision panics, which is a bug.
@@ -73,6 +75,9 @@ type Output struct {
 	// RecheckAt is the log time at which placement must run again if nothing triggers it earlier,
 	// or 0 for never.
 	RecheckAt int64
+	// ScheduleCursor is the waiting schedule that the next batch checks first, or nil if a batch can
+	// check all of them.
+	ScheduleCursor *state.Schedule
 	// Restore lists the archived runs that backfills are waiting to resume.
 	Restore []string
 }
@@ -152,6 +157,7 @@ func Step(scratch *state.Scratch, in Input) Output {
 	b.takeOver()
 	b.startTriggeredRuns()
 	b.place()
+	b.recheckWaitingSchedules()
 	return b.out
 }
 

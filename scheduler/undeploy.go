@@ -116,7 +116,8 @@ func withoutSchedules(modules []ModuleManifest) []ModuleManifest {
 	for i := range modules {
 		modules[i].Workflows = slices.Clone(modules[i].Workflows)
 		for j := range modules[i].Workflows {
-			modules[i].Workflows[j].Schedule, modules[i].Workflows[j].Trigger = nil, nil
+			w := &modules[i].Workflows[j]
+			w.Schedule, w.Schedules, w.Trigger = nil, nil, nil
 		}
 	}
 	return modules

@@ -2,6 +2,7 @@ package state
 
 import (
 	"iter"
+	"slices"
 
 	"github.com/cespare/xxhash/v2"
 )
@@ -10,7 +11,8 @@ import (
 type Schedule struct {
 	rowCommon
 	Workspace string `codec:"w"`
-	// Name is unique within the workspace. A schedule declared by a module is named module/target.
+	// Name is unique within the workspace. A schedule declared by a module is named module/target,
+	// followed by :name or @hash if it is one of a list.
 	Name string `codec:"n"`
 	Plan Plan   `codec:"p"`
 	// Declared means that the module's code declares the schedule, and only that code changes it.
@@ -49,6 +51,19 @@ type Schedule struct {
 	ValueRuns []string `codec:"vr,omitempty"`
 	// TimingChangedAt is the log time at which the due times last changed, or 0 if they never have.
 	TimingChangedAt int64 `codec:"tc,omitempty"`
+	// FormerNames holds the first and the latest names that a declared schedule has had, in order.
+	FormerNames []FormerName `codec:"fn,omitempty"`
+}
+
+// FormerName is a name that a schedule had until a log time.
+type FormerName struct {
+	Name  string `codec:"n"`
+	Until int64  `codec:"u"`
+}
+
+// HadName reports whether a name that was recorded at a log time refers to the schedule.
+func (s *Schedule) HadName(name string, at int64) bool {
+	return name == s.Name || slices.ContainsFunc(s.FormerNames, func(f FormerName) bool { return f.Name == name && at <= f.Until })
 }
 
 // Plan defines what a schedule starts and when. The field names are part of the wire format of
@@ -159,7 +174,11 @@ func (s *Schedule) Delay() int64 {
 	if s.Plan.Jitter <= 0 {
 		return 0
 	}
-	return int64(xxhash.Sum64String(s.key()) % uint64(s.Plan.Jitter))
+	name := s.Name
+	if len(s.FormerNames) > 0 { // a shorter delay could turn a pending due time into a missed one
+		name = s.FormerNames[0].Name
+	}
+	return int64(xxhash.Sum64String(join(s.Workspace, name)) % uint64(s.Plan.Jitter))
 }
 
 // Schedule returns the named schedule, or nil if there is none.
@@ -188,6 +207,27 @@ func (v *View) NextSchedule() *Schedule { return firstRow[*Schedule](v, TableSch
 // WaitingSchedules walks the schedules with due times that are waiting for runs to finish.
 func (v *View) WaitingSchedules() iter.Seq[*Schedule] {
 	return walk[*Schedule](v, TableSchedules, "waiting", "", "")
+}
+
+// WaitingSchedulesFrom is like WaitingSchedules, but starts at the position of first, unless that is
+// nil, and wraps around.
+func (v *View) WaitingSchedulesFrom(first *Schedule) iter.Seq[*Schedule] {
+	if first == nil {
+		return v.WaitingSchedules()
+	}
+	return func(yield func(*Schedule) bool) {
+		start := first.key()
+		for s := range walk[*Schedule](v, TableSchedules, "waiting", "", start) {
+			if !yield(s) {
+				return
+			}
+		}
+		for s := range v.WaitingSchedules() {
+			if s.key() >= start || !yield(s) {
+				return
+			}
+		}
+	}
 }
 
 // Release records the versions of a module's manifest, so that the newest one sets the module's

@@ -60,8 +60,9 @@ type leader struct {
 
 	unreadable sync.Map // why each archived run that a backfill needs cannot be restored, until the next batch
 
-	Archiver      *archive.Archiver // nil if finished runs stay in the tables
-	nextPlacement atomic.Int64      // log time at which placement must run again, or 0
+	Archiver       *archive.Archiver // nil if finished runs stay in the tables
+	scheduleCursor *state.Schedule   // passed from each batch to the next
+	nextPlacement  atomic.Int64      // log time at which placement must run again, or 0
 	// checkedTZVersion is the version of the time zone rules against which this leader has checked
 	// the stored due times.
 	checkedTZVersion string
@@ -309,7 +310,7 @@ func (l *leader) nextWork() (due bool, wait time.Duration) {
 		}
 	}
 	for range scheduler.ReadyTriggers(view) {
-		if !view.Paused() && !l.diskFull.Load() {
+		if !view.Paused() && !l.noRuns() {
 			return true, 0
 		}
 	}
@@ -320,11 +321,14 @@ func (l *leader) nextWork() (due bool, wait time.Duration) {
 		}
 		wait = LazyDelay - (l.Clock() - l.firstLazyAt)
 	}
-	if next := Earliest(scheduler.NextWakeup(view, l.diskFull.Load()), l.nextPlacement.Load()); next > 0 {
+	if next := Earliest(scheduler.NextWakeup(view, l.noRuns()), l.nextPlacement.Load()); next > 0 {
 		wait = min(wait, time.Duration(min(next-l.LogTime(), time.Minute.Milliseconds()))*time.Millisecond)
 	}
 	return wait <= 0, max(wait, time.Millisecond)
 }
+
+// noRuns reports whether schedules and triggers must not start runs. In a test node, they never do.
+func (l *leader) noRuns() bool { return l.diskFull.Load() || l.TestClock != nil }
 
 // processBatch builds one log entry from the batch. After an error, the batch is requeued, and
 // nothing may be decided until resume returns.
@@ -349,14 +353,15 @@ func (l *leader) processBatch(batch []*pending) (more bool, err error) {
 	var out scheduler.Output
 	tzVersion := timezones.Version()
 	err = panics.Call(l.Log, "a batch of decisions", func() {
-		out = scheduler.Step(scratch, scheduler.Input{Now: now, Random: l.random, Soft: l.Agents.Soft(), Requests: requests, NoRuns: l.diskFull.Load(), Unreadable: l.takeUnreadable(),
-			NewLeader: l.Clock()-l.electedAt < scheduler.ConnectionGracePeriod*time.Millisecond, Replan: tzVersion != l.checkedTZVersion, Log: l.Log.Error})
+		out = scheduler.Step(scratch, scheduler.Input{Now: now, Random: l.random, Soft: l.Agents.Soft(), Requests: requests, NoRuns: l.noRuns(), Unreadable: l.takeUnreadable(),
+			NewLeader: l.Clock()-l.electedAt < scheduler.ConnectionGracePeriod*time.Millisecond, Replan: tzVersion != l.checkedTZVersion, ScheduleCursor: l.scheduleCursor, Log: l.Log.Error})
 	})
 	if err != nil {
 		failBatch(batch, err)
 		return false, err // the cause may persist, so wait before retrying
 	}
 	l.nextPlacement.Store(out.RecheckAt)
+	l.scheduleCursor = out.ScheduleCursor
 	l.restoreForBackfills(out.Restore)
 	decided := batch[:len(out.Replies)]
 	l.requeue(batch[len(out.Replies):])

@@ -1,0 +1,64 @@
+package scheduler
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+)
+
+func TestSetSchedule(t *testing.T) {
+	t.Parallel()
+	plan := state.Plan{Module: "m", Target: "flow", Cron: "*/10 * * * *"}
+	r, w := newScheduleRig(t, plan)
+	set := func(want, id, name string, p state.Plan) *state.Schedule {
+		t.Helper()
+		if got := r.ok(&SetSchedule{RequestID: id, Workspace: w, Name: name, Plan: p}).ScheduleChange; got != want {
+			t.Errorf("setting %+v: %s, want %s", p, got, want)
+		}
+		return r.store.View().Schedule(w, name)
+	}
+	explicit, labeled := plan, plan
+	explicit.Zone, explicit.Overlap, labeled.Labels = "UTC", state.OverlapSkip, state.Labels{"a": "b"}
+	if before := r.store.View().Schedule(w, "s"); set("unchanged", "", "s", explicit) != before {
+		t.Error("an unchanged schedule was written")
+	}
+	r.now += 10 * minute // the request is decided before the timer fires
+	id := ulidAt(r.now)
+	set("updated", id, "s", labeled)
+	r.wantOutcomes(w, "12:10 run")
+	r.ok(&PauseSchedule{Workspace: w, Name: "s"})
+	set("updated", "", "s", plan)
+	if s := set("updated", id, "s", labeled); !s.Paused || len(s.Plan.Labels) > 0 { // a late duplicate
+		t.Errorf("schedule = %+v, want it paused and without labels", s)
+	}
+	set("created", "", "other", plan)
+	r.declare(w, "[a=13]", state.Plan{})
+	for _, name := range []string{"m/flow:a", "m/flow:b", "a b"} {
+		r.refused(CodeBadRequest, &SetSchedule{Workspace: w, Name: name, Plan: plan})
+	}
+	r.refused(CodeBadRequest, &SetSchedule{Workspace: w, Name: "s", Plan: state.Plan{Module: "m", Target: "flow", Cron: "often"}})
+}
+
+// Blocked schedules, more than a batch checks, do not keep another from starting its queued run.
+func TestManyWaitingSchedulesTakeTurns(t *testing.T) {
+	t.Parallel()
+	plan := state.Plan{Module: "m", Target: "flow", Cron: "*/10 * * * *", Overlap: state.OverlapQueue}
+	r, w := newScheduleRig(t, plan)
+	r.advanceTo("12:10:00")
+	for i := range 2 * maxWaitingChecks {
+		r.ok(&SetSchedule{Workspace: w, Name: fmt.Sprint("a", i), Plan: plan})
+	}
+	r.advanceTo("12:20:00")
+	r.advanceTo("12:30:00")
+	r.soft.Holds = func(_, _ string) bool { return false }
+	r.ok(reportValue("S1", r.latestRoot(w), "1"))
+	for range 2 {
+		if r.last.RecheckAt == 0 {
+			t.Fatal("no batch is requested for the unchecked schedules")
+		}
+		r.now = r.last.RecheckAt
+		r.step()
+	}
+	r.wantOutcomes(w, "12:10 run, 12:20 run, 12:30 waits")
+}
