@@ -36,6 +36,7 @@ from coflux._options import Cache as Cache
 from coflux._options import Defer as Defer
 from coflux._options import Retries as Retries
 from coflux._options import Streams as Streams
+from coflux._schedules import Schedule as Schedule
 from coflux._schedules import scheduled_time as scheduled_time
 from coflux._target import Target as Target
 from coflux._version import __version__ as __version__
@@ -53,6 +54,7 @@ if TYPE_CHECKING:
     from coflux._client._errors import ClientError as ClientError
     from coflux._client._errors import OutcomeUnknown as OutcomeUnknown
     from coflux._client._runs import Run as Run
+    from coflux._client._schedules import ScheduleInfo as ScheduleInfo
     from coflux._connect._connection import Connection as Connection
     from coflux._connect._connection import connect as connect
     from coflux._connect._connection import register_joblib as register_joblib
@@ -118,6 +120,7 @@ else:
         "Cost": "_costs",
         "Call": "_current",
         "current": "_current",
+        "ScheduleInfo": "_client._schedules",
         "Run": "_client._runs",
         "EventHandle": "_events._waits",
         "next_event": "_events._api",

@@ -9,12 +9,13 @@ from coflux._target import Target
 TYPE_CHECKING = False
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Coroutine
+    from collections.abc import Callable, Coroutine, Sequence
     from typing import Any, Literal, ParamSpec, Protocol, overload
 
     from coflux._generic import P, T, T_co
     from coflux._limits import Concurrency, Limits, Needs, Rates
     from coflux._options import Cache, Defer, Duration, Names, Retries, Streams, Tags
+    from coflux._schedules import Schedule
     from coflux._triggers import Source
 
     class AsyncCall(Coroutine[Any, Any, T_co], Any):  # type: ignore[misc]
@@ -254,7 +255,7 @@ def workflow(
     priority: int | None = None,
     secrets: Names = (),
     streams: Streams | None = None,
-    schedule: str | None = None,
+    schedule: str | Schedule | Sequence[str | Schedule] | None = None,
     every: Duration | None = None,
     timezone: str | None = None,
     calendar: str | None = None,
@@ -318,7 +319,8 @@ def workflow(
     secrets: names of secrets to provide to the function in os.environ, as for a task.
     streams: the buffer size and idle timeout of its streams, as for a task.
     schedule: when to start the workflow automatically, as a cron expression: "0 2 * * *" or
-        "@daily", or in working days: "last working day at 18:00".
+        "@daily", or in working days: "last working day at 18:00". For several schedules, pass a
+        list of these strings, or of Schedule objects, which can have names and arguments.
     every: a fixed interval to use instead of a schedule, such as "15m".
     timezone: the time zone of the schedule, or of the trigger's `expect=`, for example
         "Europe/Berlin"; the default is UTC.
@@ -372,7 +374,14 @@ def workflow(
             if schedule is None and every is None:
                 timezone = calendar = free_day = None
     parsed_schedule = _schedules.parse(
-        schedule, every, timezone, overlap, catch_up, jitter, calendar=calendar, free_day=free_day
+        schedule,
+        every,
+        timezone=timezone,
+        overlap=overlap,
+        catch_up=catch_up,
+        jitter=jitter,
+        calendar=calendar,
+        free_day=free_day,
     )
     alerting = (late_after, deadline, on_failure)
     decorator = _decorator(
@@ -460,7 +469,7 @@ def _decorator(
     limits: Limits | None = None,
     linger: Duration | None = None,
     secrets: Names = (),
-    schedule: dict[str, object] | None = None,
+    schedule: dict[str, object] | list[dict[str, Any]] | None = None,
     shared: tuple[Concurrency | None, Rates | None] = (None, None),
     alerting: tuple[object, object, object] = (None, None, None),
     needs: Needs | None = None,
@@ -523,10 +532,12 @@ def _decorator(
             from coflux import _once
 
             target.once = _once.check(once, target)
-        target.schedule, target.watch = (
-            schedule,
-            _schedules.alert_settings(*alerting, target.module),
-        )
+        if not isinstance(schedule, list):
+            target.schedule = schedule
+        elif not target.refusal:
+            _schedules.check_arguments(schedule, target.name, target.parameters)
+            target.schedules = schedule
+        target.watch = _schedules.alert_settings(*alerting, target.module)
         target.shared = (
             []
             if target.refusal

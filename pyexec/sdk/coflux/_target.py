@@ -71,6 +71,7 @@ class Target(Generic[P, T, C]):
     needs: dict[str, int | float]  # the node resources that each execution reserves
     secrets: tuple[str, ...]  # names of the secrets set in its executions' environment
     schedule: dict[str, object] | None
+    schedules: list[dict[str, Any]] | None = None  # set instead of schedule, for a list
     on: Source | None  # its trigger
     watch: dict[str, object] | None  # alerting options
     share: list[str]  # the groups that may start it at the desk

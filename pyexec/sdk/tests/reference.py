@@ -35,7 +35,7 @@ SECTIONS = {
     "Streams": ["stream", "Stream", "StreamIterator"],
     "Checkpoints": ["Checkpoint", "flush"],
     "State": ["State", "StateError"],
-    "Schedules": ["scheduled_time"],
+    "Schedules": ["Schedule", "ScheduleInfo", "scheduled_time"],
     "Triggers": ["new_files", "new_mail", "Mail", "new_rows", "trigger", "Skipped", "finished"],
     "Errors": [
         "CofluxError",
@@ -79,6 +79,8 @@ UNEXPORTED = {
     "Interrupted": "_errors",
     "continue_as_new": "_continuation",
     "shield": "_shield",
+    "Schedule": "_schedules",
+    "ScheduleInfo": "_client._schedules",
     "current": "_current",
     "Call": "_current",
     "CofluxError": "_errors",
@@ -97,6 +99,8 @@ UNEXPORTED = {
     "StuckError": "_testing._errors",
     "ReplayError": "_testing._errors",
 }
+# Private base classes, whose methods are listed with those of their subclass.
+MIXINS = {"ScheduleMethods": "_client._schedules"}
 # Classes that users do not instantiate, so their constructors are not shown.
 NO_CONSTRUCTOR = (
     "Target",
@@ -193,15 +197,15 @@ def describe(name: str, node: ast.AST) -> str:
     if isinstance(node, (ast.FunctionDef, ast.AsyncFunctionDef)):
         return f"\n### {name}\n\n{signature(name, node)}{render_doc(name, node, arguments(node))}"
     assert isinstance(node, ast.ClassDef)
-    methods = [
-        stmt for stmt in node.body if isinstance(stmt, (ast.FunctionDef, ast.AsyncFunctionDef))
-    ]
+    mixins = [find(MIXINS[base], base) for base in map(ast.unparse, node.bases) if base in MIXINS]
+    body = [stmt for cls in (node, *mixins) for stmt in ast.iter_child_nodes(cls)]
+    methods = [stmt for stmt in body if isinstance(stmt, (ast.FunctionDef, ast.AsyncFunctionDef))]
     init = next((method for method in methods if method.name == "__init__"), None)
     bases = [ast.unparse(base).partition("[")[0] for base in node.bases]
     bases = [
         {"_Path": "pathlib.Path", "_handles.Handle": "Handle"}.get(base, base)
         for base in bases
-        if base not in ("_Frozen", "Generic", "Protocol", "NamedTuple", "Exception")
+        if base not in ("_Frozen", "Generic", "Protocol", "NamedTuple", "Exception", *MIXINS)
     ]
     out = f"\n### {name}\n\n"
     parameters = arguments(init) if init else fields(node)

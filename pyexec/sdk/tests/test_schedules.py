@@ -2,7 +2,7 @@ import unittest
 from datetime import datetime, timedelta, timezone
 
 import coflux
-from coflux import _context, workflow
+from coflux import Schedule, _context, workflow
 from fake_engine import new_context
 
 
@@ -73,6 +73,54 @@ class SchedulesTest(unittest.TestCase):
                 workflow(**options)
         with self.assertRaisesRegex(TypeError, "schedule must be a string"):
             workflow(schedule=5)
+
+    def test_listed_schedules_inherit_the_decorators_options(self):
+        us = Schedule(
+            every="1h", name="us", timezone="UTC", free_day="after", arguments={"n": (1,)}
+        )
+
+        @workflow(schedule=["@daily", us], timezone="Asia/Tokyo", calendar="bank")
+        def report(n=()):
+            pass
+
+        self.assertNotIn("schedule", report.definition)
+        self.assertEqual(
+            report.definition["schedules"],
+            [
+                {"cron": "@daily", "timezone": "Asia/Tokyo", "calendar": "bank"},
+                {
+                    "every": 3_600_000,
+                    "timezone": "UTC",
+                    "calendar": "bank",
+                    "freeDay": "after",
+                    "name": "us",
+                    "arguments": {"n": [1]},
+                },
+            ],
+        )
+
+    def test_invalid_lists_are_reported(self):
+        def report(region):
+            pass
+
+        def daily(**options):
+            return Schedule("@daily", **options)
+
+        for build, pattern in (
+            (lambda: Schedule(), "either a cron expression or every="),
+            (lambda: daily(name="a b"), "not a valid name"),
+            (lambda: daily(free_day="after"), "pass calendar="),
+            (lambda: daily(arguments=["eu"]), "dict by parameter name"),
+            (lambda: daily(arguments={"region": {1: 2}}), "region contains {1: 2}"),
+            (lambda: daily(arguments={"region": [float("nan")]}), "contains nan"),
+            (lambda: daily(name="a", arguments={"area": 1}), "'a' of report.. passes 'area'"),
+            (lambda: ["@daily"], "schedule 1 of report.. is missing the argument 'region'"),
+            (lambda: ["@daily", daily()], "listed twice"),
+            (lambda: [daily(name="a"), Schedule("@hourly", name="a")], "'a' is listed twice"),
+            (lambda: [None], "not None"),
+        ):
+            with self.subTest(pattern), self.assertRaisesRegex((TypeError, ValueError), pattern):
+                workflow(schedule=build())(report)
 
     def test_scheduled_time(self):
         self.assertIsNone(coflux.scheduled_time())

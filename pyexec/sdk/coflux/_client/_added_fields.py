@@ -57,6 +57,7 @@ ADDED: dict[str, dict[str, str]] = {
         "manifests.*.*.trigger.timezone": "",
         "manifests.*.*.trigger.calendar": "",
         "manifests.*.*.trigger.freeDay": "",
+        "manifests.*.*.schedules": "",
         "manifests.*.*.retries.exponential": "",
     },
     "POST /api/repair_step": {

@@ -16,6 +16,7 @@ from typing import Any, overload
 from coflux import _context, _costs, _state
 from coflux._client import _cost_report, _credentials, _errors, _outcome, _values
 from coflux._client._runs import Run, RunPoller
+from coflux._client._schedules import ScheduleMethods
 from coflux._client._transport import Call, Mesh, Refusal, parse
 from coflux._client._uploads import Uploads
 from coflux._generic import P, T
@@ -26,7 +27,7 @@ from coflux._target import Target
 _log = logging.getLogger("coflux")
 
 
-class Client:
+class Client(ScheduleMethods):
     """Starts workflows through any node of a mesh, and waits for them.
 
         client = coflux.Client("any-node")

@@ -29,6 +29,8 @@ def describe_target(target: Target[..., Any]) -> dict[str, Any]:
     description.update(declaration(target))
     if target.schedule:
         description["schedule"] = target.schedule
+    if target.schedules:
+        description["schedules"] = target.schedules
     if target.on is not None:
         description["trigger"] = target.on.wire(target)
     if target.watch:

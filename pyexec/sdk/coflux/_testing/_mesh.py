@@ -363,7 +363,15 @@ class Mesh:
             at = datetime.fromisoformat(at.replace("Z", "+00:00"))
         elif not isinstance(at, datetime):
             raise TypeError(f"at must be a datetime or a string such as '2026-01-31', not {at!r}")
-        zone = str((workflow.schedule or {}).get("timezone") or "")
+        schedules = workflow.schedules or [workflow.schedule or {}]
+        zone, *others = {str(schedule.get("timezone") or "") for schedule in schedules}
+        if others:
+            if not isinstance(at.tzinfo, ZoneInfo):
+                raise ValueError(
+                    f"the schedules of {workflow.name} have different time zones: choose one with"
+                    " at=datetime(..., tzinfo=ZoneInfo(...))"
+                )
+            zone = at.tzinfo.key
         if at.tzinfo is None:
             at = at.replace(tzinfo=ZoneInfo(zone) if zone else timezone.utc)
         if at.timestamp() <= 0:

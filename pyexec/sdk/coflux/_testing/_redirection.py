@@ -11,7 +11,7 @@ from unittest import mock
 
 from coflux import _context, _jobs, _target
 from coflux._client._client import Client
-from coflux._client._runs import Run, RunPoller
+from coflux._client._runs import RunPoller
 from coflux._target import Target
 
 
@@ -43,18 +43,21 @@ def redirecting_clients(
 ) -> Iterator[None]:
     """Makes every Client use the test client's connection, regardless of when it was created.
 
-    serve: called with each workflow that a client submits, also as a job.
+    serve: called with each workflow that a client schedules or submits, also as a job.
     """
-    submit, submit_job = Client.submit, _jobs.submit
+    submit_job = _jobs.submit
 
-    def serve_and_submit(client: Client, workflow: Any, /, *args: Any, **kwargs: Any) -> Run[Any]:
-        resolved = workflow
-        if isinstance(workflow, str):
-            module, _, name = workflow.rpartition("/")
-            resolved = _target.find(module, name)
-        if isinstance(resolved, Target):
-            serve(resolved)
-        return submit(client, workflow, *args, **kwargs)
+    def serving(method: Callable[..., Any]) -> Callable[..., Any]:
+        def serve_and_call(client: Client, workflow: Any, /, *args: Any, **kwargs: Any) -> Any:
+            resolved = workflow
+            if isinstance(workflow, str):
+                module, _, name = workflow.rpartition("/")
+                resolved = _target.find(module, name)
+            if isinstance(resolved, Target):
+                serve(resolved)
+            return method(client, workflow, *args, **kwargs)
+
+        return serve_and_call
 
     def serve_and_submit_job(client: Client, job: _jobs.Job, key: str | None = None) -> str:
         if (workflow := _target.find(job.module, job.target)) is not None:
@@ -79,7 +82,8 @@ def redirecting_clients(
         "_poller": RunPoller(test_client),
     }
     with ExitStack() as stack:
-        stack.enter_context(mock.patch.object(Client, "submit", serve_and_submit))
+        for name in ("submit", "set_schedule"):
+            stack.enter_context(mock.patch.object(Client, name, serving(getattr(Client, name))))
         stack.enter_context(mock.patch.object(_jobs, "submit", serve_and_submit_job))
         for name, value in connection.items():
             stack.enter_context(mock.patch.object(Client, name, override(name, value), create=True))
