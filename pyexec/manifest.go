@@ -85,8 +85,9 @@ type Target struct {
 	Instruction  string              `json:"instruction,omitempty"`
 	Share        []string            `json:"share,omitempty"`    // the groups that may start it from the desk
 	Schedule     json.RawMessage     `json:"schedule,omitempty"` // parsed by node/api
-	Watch        json.RawMessage     `json:"watch,omitempty"`    // parsed by node/api
-	Trigger      json.RawMessage     `json:"trigger,omitempty"`  // parsed by node/api
+	Schedules    []json.RawMessage   `json:"schedules,omitempty"`
+	Watch        json.RawMessage     `json:"watch,omitempty"`   // parsed by node/api
+	Trigger      json.RawMessage     `json:"trigger,omitempty"` // parsed by node/api
 
 	ProjectSecrets []string `json:"-"` // the secrets that its project lists
 }

@@ -189,6 +189,8 @@ func scheduleCommands() []command {
 		{name: "schedules list", short: "List the schedules, with their next runs", run: inWorkspace(listSchedules)},
 		{name: "schedules create", args: "NAME MODULE/TARGET [ARGUMENT...]", short: "Start a workflow repeatedly, at fixed times", long: schedulesHelp,
 			min: 2, max: -1, make: func() options { return &schedulesPutOptions{create: true} }},
+		{name: "schedules set", args: "NAME MODULE/TARGET [ARGUMENT...]", short: "Create a schedule or replace its settings; safe to repeat", long: schedulesSetHelp,
+			min: 2, max: -1, make: func() options { return &schedulesPutOptions{create: true, replace: true} }},
 		{name: "schedules update", args: "NAME [ARGUMENT...]", short: "Change a schedule's workflow, arguments or timing", long: schedulesHelp, min: 1, max: -1,
 			make: func() options { return &schedulesPutOptions{} }},
 		{name: "schedules inspect", args: "NAME", short: "Show the runs and missing times of a schedule, or the values of a backfill", min: 1, max: 1,

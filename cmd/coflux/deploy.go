@@ -216,17 +216,23 @@ const maxServedListed = 30
 var celeryBuiltins = []string{"celery/accumulate", "celery/backend_cleanup", "celery/chain", "celery/chord", "celery/chord_unlock",
 	"celery/chunks", "celery/group", "celery/map", "celery/record-cancellation", "celery/starmap"}
 
+// maxSchedulesListed is the number of schedules that printWorkflows shows for a workflow.
+const maxSchedulesListed = 10
+
 // printWorkflows lists the workflows that a version serves, with their schedules.
 func (a *app) printWorkflows(d *deploy.Result) {
 	unscheduled := 0
 	for _, w := range d.Workflows {
 		var times []string
-		for _, name := range w.Schedules {
+		for _, name := range w.Schedules[:min(len(w.Schedules), maxSchedulesListed)] {
 			text := declaredTimes(d.ScheduleDetails[name])
 			if d.ScheduleDetails[name].Paused {
 				text += ", paused"
 			}
 			times = append(times, text)
+		}
+		if more := len(w.Schedules) - len(times); more > 0 {
+			times = append(times, fmt.Sprintf("and %d more", more))
 		}
 		if len(times) > 0 {
 			a.logf("serving %s, scheduled %s", printable(w.Name), printable(strings.Join(times, "; ")))

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -72,10 +73,17 @@ func reportActivation(ctx context.Context, a *app, c *client.Client, workspace s
 // after, or nil if there are none.
 func (a *app) reportSchedules(before, after map[string]client.Schedule, resumed []string) *deploy.ScheduleChanges {
 	changes := &deploy.ScheduleChanges{Added: []string{}, Removed: []string{}, Changed: []string{}}
+	renamed := map[string]bool{}
 	for _, name := range slices.Sorted(maps.Keys(after)) {
 		s := after[name]
 		switch old, existed := before[name]; {
 		case !s.Declared:
+		case !existed && before[s.RenamedFrom].Declared && !after[s.RenamedFrom].Declared && !renamed[s.RenamedFrom]:
+			changes.Added, renamed[s.RenamedFrom] = append(changes.Added, name), true
+			a.logf("schedule renamed: %s to %s, %s", s.RenamedFrom, name, declaredTimes(s))
+			if s.Paused {
+				a.logf("schedule %s is paused: activate it with 'coflux schedules resume %s%s'", name, name, a.workspaceFlag())
+			}
 		case !existed:
 			changes.Added = append(changes.Added, name)
 			a.logf("schedule %s: %s, %s", addedOrResumed(name, resumed), name, declaredTimes(s))
@@ -85,12 +93,17 @@ func (a *app) reportSchedules(before, after map[string]client.Schedule, resumed 
 		case declaredTimes(old) != declaredTimes(s):
 			changes.Changed = append(changes.Changed, name)
 			a.logf("schedule changed: %s, %s", name, declaredTimes(s))
+		case !reflect.DeepEqual(old.Arguments, s.Arguments):
+			changes.Changed = append(changes.Changed, name)
+			a.logf("schedule changed: %s has new arguments", name)
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(before)) {
 		if _, stillExists := after[name]; !stillExists && before[name].Declared {
 			changes.Removed = append(changes.Removed, name)
-			a.logf("schedule removed: %s, %s", name, declaredTimes(before[name]))
+			if !renamed[name] {
+				a.logf("schedule removed: %s, %s", name, declaredTimes(before[name]))
+			}
 		}
 	}
 	if len(changes.Added)+len(changes.Removed)+len(changes.Changed) == 0 {

@@ -40,6 +40,14 @@ working days, such as 'first working day after the 15th at 9:00'.
   coflux schedules create close shop.flows/close --cron 'last working day at 18:00' --calendar bank
 `
 
+const schedulesSetHelp = `
+Takes the same arguments and flags as 'coflux schedules create'. If the schedule exists, they replace its
+settings, and omitted flags get their defaults. It keeps its history, and stays paused or active. If nothing
+differs, nothing changes, so a pipeline can repeat the command.
+
+  coflux schedules set nightly shop.flows/report eu --cron '0 2 * * *' --timezone Europe/Berlin
+`
+
 // listSchedules lists the schedules.
 func listSchedules(ctx context.Context, a *app, c *client.Client, workspace string, _ []string) error {
 	doc, err := c.Schedules(ctx, workspace)
@@ -263,9 +271,9 @@ func printPastOutcomes(a *app, s client.Schedule) error {
 	return a.table(rows)
 }
 
-// schedulesPutOptions implements 'coflux schedules create' and 'coflux schedules update'.
+// schedulesPutOptions implements 'coflux schedules create', 'set' and 'update'.
 type schedulesPutOptions struct {
-	create                                          bool
+	create, replace                                 bool
 	cron, every, timezone, overlap, catchUp, jitter string
 	calendar, nonWorkingDayPolicy                   string
 	named, requires, labels                         []string
@@ -362,7 +370,7 @@ func (o *schedulesPutOptions) run(ctx context.Context, a *app, args []string) er
 			return err
 		}
 	} else if len(rest)+len(o.named) > 0 {
-		doc, err := c.Schedules(ctx, workspace)
+		doc, err := c.Schedule(ctx, workspace, name)
 		if err != nil {
 			return fmt.Errorf("failed to get schedules: %w", err)
 		}
@@ -387,35 +395,56 @@ func (o *schedulesPutOptions) run(ctx context.Context, a *app, args []string) er
 // longStepPattern matches a cron expression whose minute field has a step of an hour or more.
 var longStepPattern = regexp.MustCompile(`^\s*\*/([6-9]\d|\d{3,})\s`)
 
+// send makes the request, and returns "created", "updated" or "unchanged".
+func (o *schedulesPutOptions) send(ctx context.Context, c *client.Client, r client.ScheduleRequest) (change string, err error) {
+	switch {
+	case o.replace:
+		return c.SetSchedule(ctx, r)
+	case o.create:
+		return "created", c.CreateSchedule(ctx, r)
+	}
+	return "updated", c.UpdateSchedule(ctx, r)
+}
+
 // put creates or updates the schedule, and prints its next run time.
 func (o *schedulesPutOptions) put(ctx context.Context, a *app, c *client.Client, r client.ScheduleRequest) error {
 	ctx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 	defer cancel()
-	verb, change := "Updated", c.UpdateSchedule
-	if o.create {
-		verb, change = "Created", c.CreateSchedule
-	}
-	if err := change(ctx, r); err != nil {
+	change, err := o.send(ctx, c, r)
+	if err != nil {
 		return err
 	}
 	if minutes := longStepPattern.FindStringSubmatch(o.cron); minutes != nil {
 		a.logf("warning: as in cron, */%s means once an hour. --every %sm starts it every %s minutes", minutes[1], minutes[1], minutes[1])
 	}
-	if doc, err := c.Schedule(ctx, r.WorkspaceID, r.Name); err == nil && doc.Value[r.Name].Note != "" { // the note is only advice
+	doc, _ := c.Schedule(ctx, r.WorkspaceID, r.Name) // only for advice
+	if doc.Value[r.Name].Note != "" {
 		a.logf("note: %s", doc.Value[r.Name].Note)
 	}
 	next, err := c.ScheduleTimes(ctx, r.WorkspaceID, r.Name, 1)
 	if err != nil {
 		return fmt.Errorf("schedule %s was saved, but its next run time cannot be read: %w", r.Name, err)
 	}
+	if a.json() && o.replace {
+		return a.printJSONValue(map[string]any{"change": change, "times": next.Value.Times})
+	}
 	if a.json() {
 		return a.printJSON(next.Raw)
 	}
 	due := ""
-	if len(next.Value.Times) > 0 {
+	if o.replace && doc.Value[r.Name].Paused {
+		due = " It is paused."
+	} else if len(next.Value.Times) > 0 {
 		due = " It is next due at " + next.Value.Times[0] + "."
 	}
-	_, err = fmt.Fprintf(a.stdout, "%s schedule '%s'.%s\n", verb, printable(r.Name), due)
+	format := "Updated schedule '%s'.%s\n"
+	switch change {
+	case "created":
+		format = "Created schedule '%s'.%s\n"
+	case "unchanged":
+		format = "Schedule '%s' is unchanged.%s\n"
+	}
+	_, err = fmt.Fprintf(a.stdout, format, printable(r.Name), due)
 	return err
 }
 

@@ -205,6 +205,9 @@ var sections = []section{
 		actionUnchecked("/api/update_schedule", permSubmit, (*Server).updateSchedule,
 			"update the arguments, options or timing of a schedule").
 			withNotes("Omitted fields are unchanged. A schedule that is declared in a module's code must be changed there."),
+		callUnchecked("/api/set_schedule", permSubmit, (*Server).setSchedule,
+			"create a schedule, or replace its workflow, arguments, options and timing").
+			withNotes("Omitted fields get their defaults. An existing schedule keeps its pause and its history, and its next due time unless the timing changes."),
 		action("/api/pause_schedule", permSubmit, (*Server).pauseSchedule,
 			"pause a schedule, so that it starts no runs").
 			withNotes("Due times that pass while it is paused are skipped."),

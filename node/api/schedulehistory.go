@@ -117,8 +117,8 @@ type scheduleHistory struct {
 // loadScheduleHistory collects the runs of a schedule whose scheduled times are in [from, to].
 func (s *Server) loadScheduleHistory(ctx context.Context, v *state.View, row *state.Schedule, from, to int64) (*scheduleHistory, error) {
 	h := &scheduleHistory{row: row, runs: map[int64][]apitype.ScheduleEntry{}, pending: pendingTimes(v, row)}
-	belongs := func(schedule string, labels state.Labels) bool {
-		return schedule == row.Name || schedule != "" && labels[scheduler.BackfillLabel] == row.Name
+	belongs := func(schedule string, labels state.Labels, at int64) bool {
+		return row.HadName(schedule, at) || schedule != "" && row.HadName(labels[scheduler.BackfillLabel], at)
 	}
 	type scheduledRun struct {
 		apitype.RunSummary
@@ -129,7 +129,7 @@ func (s *Server) loadScheduleHistory(ctx context.Context, v *state.View, row *st
 	filter, waiting := runFilter{workspace: row.Workspace, module: row.Plan.Module, target: row.Plan.Target}, newWaitingRuns(v, row.Workspace)
 	oldest := v.Time() + 1 // when the oldest retained run of the workflow was created
 	for run := range filter.live(v) {
-		if oldest = min(oldest, run.CreatedAt); belongs(run.Schedule, run.Labels) && run.ScheduledAt >= from && run.ScheduledAt <= to {
+		if oldest = min(oldest, run.CreatedAt); belongs(run.Schedule, run.Labels, run.ScheduledAt) && run.ScheduledAt >= from && run.ScheduledAt <= to {
 			runs = append(runs, scheduledRun{waiting.summary(v, run), run.ScheduledAt, run.RequestID != ""})
 		}
 	}
@@ -140,7 +140,7 @@ func (s *Server) loadScheduleHistory(ctx context.Context, v *state.View, row *st
 		if err != nil {
 			return nil, err
 		}
-		if oldest = min(oldest, run.CreatedAt); !belongs(run.Schedule, run.Labels) {
+		if oldest = min(oldest, run.CreatedAt); !belongs(run.Schedule, run.Labels, run.ScheduledAt) {
 			continue
 		}
 		at := run.ScheduledAt
@@ -165,7 +165,7 @@ func (s *Server) loadScheduleHistory(ctx context.Context, v *state.View, row *st
 	slices.SortFunc(runs, func(a, b scheduledRun) int { return cmp.Compare(b.CreatedAt, a.CreatedAt) })
 	for _, run := range runs {
 		entry := apitype.ScheduleEntry{RunID: run.RunID, Status: run.Status, Detail: run.Error, Manual: run.manual}
-		if run.Schedule != row.Name {
+		if !row.HadName(run.Schedule, run.at) {
 			entry.Backfill = run.Schedule
 		}
 		h.runs[run.at] = append(h.runs[run.at], entry)
@@ -198,7 +198,7 @@ func (s *Server) noteRemovals(ctx context.Context, v *state.View, h *scheduleHis
 func pendingTimes(v *state.View, row *state.Schedule) map[int64]string {
 	pending := map[int64]string{}
 	for b := range v.Schedules(row.Workspace) {
-		if each := b.Plan.Each; each != nil && each.Schedule == row.Name {
+		if each := b.Plan.Each; each != nil && row.HadName(each.Schedule, b.CreatedAt) {
 			for n := range each.Values {
 				if isPendingValue(b, n) {
 					pending[scheduler.BackfillTime(each, n)] = b.Name

@@ -11,7 +11,7 @@ import (
 // addStatuses fills in the statuses of a schedule's runs. Most are archived, and each may require
 // reading a separate file, so the caller chooses whether to look up all archived runs or only the
 // newest.
-func (s *Server) addStatuses(ctx context.Context, v *state.View, row *state.Schedule, history []apitype.ScheduleOutcome, waiting waitingRuns, all bool) {
+func (s *Server) addStatuses(ctx context.Context, v *state.View, row *state.Schedule, history []apitype.ScheduleOutcome, waiting waitingRuns, archived archivedStatuses, all bool) {
 	for i, o := range row.History {
 		if o.Run == "" {
 			continue
@@ -20,12 +20,36 @@ func (s *Server) addStatuses(ctx context.Context, v *state.View, row *state.Sche
 			status, _, _ := waiting.status(v, run)
 			history[i].Status = &status
 		} else if all || i == len(row.History)-1 {
-			q := archive.Query{Workspace: row.Workspace, Module: row.Plan.Module, Target: row.Plan.Target}
-			if run := s.archivedRun(ctx, v, q, o.Run, o.DecidedAt); run != nil {
-				history[i].Status = apitype.OrNil(outcomeStatus(run.Outcome))
+			period := archivePeriod{row.Plan.Module, row.Plan.Target, o.DecidedAt - o.DecidedAt%archivePeriodMs}
+			if archived[period] == nil {
+				archived[period] = s.readStatuses(ctx, v, row.Workspace, period)
 			}
+			history[i].Status = apitype.OrNil(archived[period][o.Run])
 		}
 	}
+}
+
+// archivedStatuses caches the statuses of archived runs, by run ID, for one request. Schedules that
+// are due together would otherwise each scan the runs of all the others.
+type archivedStatuses map[archivePeriod]map[string]string
+
+// archivePeriod selects the runs of a workflow that were created within archivePeriodMs of start.
+type archivePeriod struct {
+	module, target string
+	start          int64
+}
+
+const archivePeriodMs = 10_000
+
+// readStatuses returns the statuses of a period's runs. Like archivedRun, it omits unreadable runs.
+func (s *Server) readStatuses(ctx context.Context, v *state.View, workspace string, p archivePeriod) map[string]string {
+	statuses := map[string]string{}
+	for run, err := range s.Archive.Each(ctx, v, archive.Query{Workspace: workspace, Module: p.module, Target: p.target, Since: p.start, Before: p.start + archivePeriodMs}) {
+		if err == nil {
+			statuses[run.Run] = outcomeStatus(run.Outcome)
+		}
+	}
+	return statuses
 }
 
 // archivedRun finds an archived run by its id and the time of its creation. It returns nil if the

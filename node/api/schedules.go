@@ -41,10 +41,14 @@ func (s *Server) schedules(w http.ResponseWriter, r *http.Request, params *apity
 	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
 	defer cancel()
 	doc, explainer, waiting, nameFilter := map[string]apitype.Schedule{}, scheduler.NewExplainer(snap.View), newWaitingRuns(snap.View, workspace), params.Name
-	for row := range snap.View.Schedules(workspace) {
-		if !row.Removed && (nameFilter == "" || nameFilter == row.Name) {
+	rows, archived := snap.View.Schedules(workspace), archivedStatuses{}
+	if nameFilter != "" {
+		rows = slices.Values([]*state.Schedule{snap.View.Schedule(workspace, nameFilter)})
+	}
+	for row := range rows {
+		if row != nil && !row.Removed {
 			entry := newScheduleDoc(snap.View, row, explainer)
-			s.addStatuses(ctx, snap.View, row, entry.Past, waiting, nameFilter != "")
+			s.addStatuses(ctx, snap.View, row, entry.Past, waiting, archived, nameFilter != "")
 			doc[row.Name] = entry
 		}
 	}
@@ -58,6 +62,9 @@ func newScheduleDoc(v *state.View, s *state.Schedule, explainer *scheduler.Expla
 		Waiting: apitype.OrEmpty(s.Waiting), Past: []apitype.ScheduleOutcome{}, Each: newBackfillDoc(s), Note: scheduler.IntervalNote(p)}
 	if p.Each != nil {
 		doc.Waiting = []int64{} // for a backfill, these are not times
+	}
+	if n := len(s.FormerNames); n > 0 {
+		doc.RenamedFrom = s.FormerNames[n-1].Name
 	}
 	if p.CatchUp == state.CatchUpAll {
 		doc.CatchUp = json.RawMessage(`"all"`)
@@ -95,6 +102,24 @@ func (s *Server) updateSchedule(w http.ResponseWriter, r *http.Request, b *field
 	return s.putSchedule(w, r, b, q, req)
 }
 
+// setSchedule creates a schedule or replaces its plan, in one decision.
+func (s *Server) setSchedule(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.SetScheduleRequest) (*apitype.SetScheduleResponse, error) {
+	if b.Has("each") {
+		b.Reject("each", "invalid", "a backfill cannot be replaced: use create_schedule")
+	}
+	put := newPutSchedule(b, &req.UpdateScheduleRequest)
+	put.Create, put.Plan.Module, put.Plan.Target = true, req.Module, req.Target
+	if err := s.bindSchedule(r, b, put, &req.UpdateScheduleRequest); err != nil {
+		return nil, err
+	}
+	q := &scheduler.SetSchedule{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name, Plan: put.Plan, Paused: req.Paused}
+	reply, err := s.decideInWorkspace(w, r, q.Workspace, q, &q.RequestID)
+	if err != nil {
+		return nil, err
+	}
+	return &apitype.SetScheduleResponse{Change: reply.ScheduleChange}, s.waitApplied(r.Context(), w)
+}
+
 func newPutSchedule(b *fields.Object, req *apitype.UpdateScheduleRequest) *scheduler.PutSchedule {
 	q := &scheduler.PutSchedule{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name}
 	q.Plan, q.Given = definition.ParsePlan(b, req.ScheduleOptions)
@@ -102,7 +127,15 @@ func newPutSchedule(b *fields.Object, req *apitype.UpdateScheduleRequest) *sched
 }
 
 // putSchedule creates a schedule for a registered workflow, or updates an existing schedule.
-func (s *Server) putSchedule(w http.ResponseWriter, r *http.Request, b *fields.Object, q *scheduler.PutSchedule, req *apitype.UpdateScheduleRequest) (err error) {
+func (s *Server) putSchedule(w http.ResponseWriter, r *http.Request, b *fields.Object, q *scheduler.PutSchedule, req *apitype.UpdateScheduleRequest) error {
+	if err := s.bindSchedule(r, b, q, req); err != nil {
+		return err
+	}
+	return s.changeWorkspace(w, r, q.Workspace, q, &q.RequestID)
+}
+
+// bindSchedule validates a request, and adds its arguments and the values of a backfill to q.
+func (s *Server) bindSchedule(r *http.Request, b *fields.Object, q *scheduler.PutSchedule, req *apitype.UpdateScheduleRequest) (err error) {
 	sub := &submission{positional: bind.ParseList(b, req.Arguments), named: map[string]bind.Argument{}}
 	maps.Copy(sub.named, bind.ParseNamed(b, req.NamedArguments))
 	if q.Create || b.Has("arguments") {
@@ -134,7 +167,7 @@ func (s *Server) putSchedule(w http.ResponseWriter, r *http.Request, b *fields.O
 		}
 		q.FailedRuns = failedRunsOfOthers(snap.View, q.Workspace, &q.Plan)
 	}
-	return s.changeWorkspace(w, r, q.Workspace, q, &q.RequestID)
+	return nil
 }
 
 // scheduledArguments returns the arguments that a schedule passes to its workflow.
@@ -220,12 +253,9 @@ func (s *Server) scheduleTimes(w http.ResponseWriter, r *http.Request, params *a
 // scheduleNotes returns the advice about the schedules that modules declare.
 func scheduleNotes(modules []scheduler.ModuleManifest) (notes []string) {
 	for _, m := range modules {
-		for _, w := range m.Workflows {
-			if w.Schedule == nil {
-				continue
-			}
-			if note := scheduler.IntervalNote(*w.Schedule); note != "" {
-				notes = append(notes, "schedule "+m.Module+"/"+w.Name+": "+note)
+		for _, s := range m.DeclaredSchedules() {
+			if note := scheduler.IntervalNote(s.Plan); note != "" {
+				notes = append(notes, "schedule "+s.Name+": "+note)
 			}
 		}
 	}

@@ -28,6 +28,8 @@ type Schedule struct {
 	// Declared indicates that the schedule is declared in the code of its module.
 	Declared bool `json:"declared"`
 	Paused   bool `json:"paused"`
+	// RenamedFrom is the previous name of a declared schedule that new code has renamed.
+	RenamedFrom string `json:"renamedFrom,omitempty"`
 	// Reason explains why the schedule was paused, if it was not paused by a user.
 	Reason *string `json:"reason"`
 	// PausedAt is when the schedule was paused, in ms, and PausedBy is who paused it, if known.
@@ -90,6 +92,19 @@ type CreateScheduleRequest struct {
 	Paused bool             `json:"paused,omitempty"`
 	Each   *BackfillOptions `json:"each,omitempty" check:"deferred"` // makes it a backfill, with values instead of times
 	UpdateScheduleRequest
+}
+
+// SetScheduleRequest is the body of POST /api/set_schedule.
+type SetScheduleRequest struct {
+	Module string `json:"module" check:"module"` // for example shop.flows
+	Target string `json:"target" check:"target"` // the name of the workflow
+	Paused bool   `json:"paused,omitempty"`      // applies only if the schedule is new
+	UpdateScheduleRequest
+}
+
+// SetScheduleResponse is the response of POST /api/set_schedule.
+type SetScheduleResponse struct {
+	Change string `json:"change"` // created, updated or unchanged
 }
 
 // UpdateScheduleRequest is the body of POST /api/update_schedule.

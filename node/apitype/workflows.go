@@ -29,10 +29,11 @@ type Definition struct {
 	Priority    *int                `json:"priority,omitempty"`
 	Instruction *string             `json:"instruction"` // the workflow's docstring
 	Limits      *Limits             `json:"limits,omitempty"`
-	Share       []string            `json:"share,omitempty"`    // the groups that may start the workflow at the desk
-	Schedule    json.RawMessage     `json:"schedule,omitempty"` // when the workflow starts automatically: the fields of a schedule
-	Watch       json.RawMessage     `json:"watch,omitempty"`    // the alert settings: lateAfter, deadline, onFailure
-	Trigger     json.RawMessage     `json:"trigger,omitempty"`  // which events start the workflow automatically: the fields of a Source
+	Share       []string            `json:"share,omitempty"`     // the groups that may start the workflow at the desk
+	Schedule    json.RawMessage     `json:"schedule,omitempty"`  // when the workflow starts automatically: the fields of a schedule
+	Schedules   []json.RawMessage   `json:"schedules,omitempty"` // several schedules, each with an optional name, and arguments as an object of JSON values
+	Watch       json.RawMessage     `json:"watch,omitempty"`     // the alert settings: lateAfter, deadline, onFailure
+	Trigger     json.RawMessage     `json:"trigger,omitempty"`   // which events start the workflow automatically: the fields of a Source
 }
 
 // Cache defines which earlier results may be reused. Params is true or a list of indexes.

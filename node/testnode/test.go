@@ -67,7 +67,7 @@ func (s *server) declare(target pyexec.Target) (any, error) {
 		return nil, err
 	}
 	// Nothing starts automatically, and the machine does not need the target's tags or resources.
-	target.Schedule, target.Trigger, target.Watch, target.Requires, target.Needs = nil, nil, nil, nil, nil
+	target.Schedule, target.Schedules, target.Trigger, target.Watch, target.Requires, target.Needs = nil, nil, nil, nil, nil, nil
 	t := s.test
 	t.targets = append(slices.DeleteFunc(t.targets, func(other pyexec.Target) bool {
 		return other.Module == target.Module && other.Name == target.Name

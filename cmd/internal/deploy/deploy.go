@@ -264,7 +264,7 @@ type Changes struct {
 type ScheduleChanges struct {
 	Added   []string `json:"added"` // including the resumed ones
 	Removed []string `json:"removed"`
-	Changed []string `json:"changed"` // schedules whose times have changed
+	Changed []string `json:"changed"` // schedules whose times or arguments have changed
 }
 
 // TriggerChanges lists, by name, the triggers of a workspace that a deployment has changed.

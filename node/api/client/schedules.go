@@ -31,7 +31,7 @@ func (c *Client) Schedule(ctx context.Context, workspace, name string) (Document
 // field name: cron, every, timezone and so on.
 type ScheduleRequest struct {
 	WorkspaceID, Name string
-	Module, Target    string            // only when creating
+	Module, Target    string            // not for UpdateSchedule
 	Arguments         []string          // JSON-encoded; nil = unchanged
 	Named             map[string]string // JSON-encoded, by parameter name
 	Options           map[string]any
@@ -58,6 +58,14 @@ func (c *Client) CreateSchedule(ctx context.Context, r ScheduleRequest) error {
 // UpdateSchedule changes the fields that the request sets.
 func (c *Client) UpdateSchedule(ctx context.Context, r ScheduleRequest) error {
 	return c.change(ctx, "/api/update_schedule", r.body(), nil)
+}
+
+// SetSchedule creates a schedule, or replaces all its settings. It returns "created", "updated" or
+// "unchanged".
+func (c *Client) SetSchedule(ctx context.Context, r ScheduleRequest) (change string, err error) {
+	var out apitype.SetScheduleResponse
+	err = c.change(ctx, "/api/set_schedule", r.body(), &out)
+	return out.Change, err
 }
 
 // PauseSchedule pauses a schedule, so that it starts no runs.

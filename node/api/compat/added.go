@@ -71,6 +71,7 @@ var Added = Table{
 		{Name: "manifests.*.*.trigger.timezone"},
 		{Name: "manifests.*.*.trigger.calendar"},
 		{Name: "manifests.*.*.trigger.freeDay"},
+		{Name: "manifests.*.*.schedules"},
 		{Name: "manifests.*.*.retries.exponential"},
 		// These two are derived from the signature; older nodes just validate less.
 		{Name: "manifests.*.*.parameters.*.optional", Ignorable: true},

@@ -46,6 +46,9 @@ func Registration(name string, d apitype.Definition) (w scheduler.WorkflowDefini
 	if w.Schedule, err = parseSchedule(d.Schedule); err != nil {
 		return w, err
 	}
+	if w.Schedules, err = parseScheduleList(name, d); err != nil {
+		return w, err
+	}
 	if w.Trigger, err = ParseSource(d.Trigger); err != nil {
 		return w, err
 	}

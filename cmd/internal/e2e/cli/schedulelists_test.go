@@ -1,0 +1,51 @@
+package cli
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/coflux-mesh/coflux/cmd/internal/e2e"
+)
+
+const scheduledReport = `
+from datetime import date
+from coflux import Schedule, workflow
+
+@workflow(schedule=%s)
+def report(region: str = "all", since: date = date(2020, 1, 1), *, limit: int = 1):
+    return f"{region} {since.year} {limit}"
+`
+
+func TestDeploysSyncScheduleLists(t *testing.T) {
+	t.Parallel()
+	m := e2e.StartMesh(t, 1)
+	n := m.Leader()
+	deploy := func(schedule, want string) {
+		t.Helper()
+		n.ExpectOutput(0, want, "deploy", m.WriteProject("sales", map[string]string{"sales.py": fmt.Sprintf(scheduledReport, schedule)}))
+	}
+	run := func(name, want string) string {
+		t.Helper()
+		id := e2e.Document[struct{ RunID string }](n, "schedules", "run", name).RunID
+		n.ExpectResult(id, `"`+want+`"`)
+		return id
+	}
+	deploy(`"@yearly"`, "schedule added: sales/report,")
+	n.ExpectCLI("Paused", "schedules", "pause", "sales/report")
+	first := run("sales/report", "all 2020 1")
+
+	deploy(`[Schedule("@monthly", name="eu", arguments={"region": "eu", "limit": 2}), Schedule("@yearly", name="all")]`,
+		`renamed: sales/report to sales/report:all.*\n.*is paused.*\n.*added: sales/report:eu`)
+	n.ExpectCLI(first, "schedules", "inspect", "sales/report:all")
+	run("sales/report:eu", "eu 2020 2")
+	deploy(`["@yearly", Schedule("@monthly", name="eu", arguments={"since": "2024-05-06"})]`, `sales/report:eu has new arguments\n.*to sales/report@0a986f5f,`)
+	run("sales/report:eu", "all 2024 1")
+	n.ExpectOutput(0, `to sales/report,.*\n.*is paused.*\n.*removed: sales/report:eu`, "rollback", "sales", "--to", "1")
+
+	set := []string{"schedules", "set", "us", "sales/report", "us", "--cron", "@yearly"}
+	n.ExpectCLI("Created", append(set, "-a", "limit=3", "--paused")...)
+	n.ExpectCLI("Updated.*It is paused", set...)
+	n.ExpectCLI("is unchanged", set...)
+	run("us", "us 2020 1")
+	n.ExpectOutput(2, "already defined", "schedules", "create", "us", "sales/report", "us", "--cron", "@yearly")
+}
