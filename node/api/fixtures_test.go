@@ -159,6 +159,7 @@ var routeOverrides = map[string]fieldValues{
 	"POST /api/submit_workflow":   {"workspaceId": nil},
 	"POST /api/send_event":        {"workspaceId": nil},
 	"POST /api/create_schedule":   {"cron": "@daily", "name": "new"},
+	"POST /api/set_schedule":      {"cron": "@daily"},
 	"POST /api/backfill_schedule": {"from": "1999-01-01", "to": "1999-01-02"},
 	"POST /api/delete_calendar":   {"name": "bank"},
 	"POST /api/set_concurrency":   {"limit": 1},
