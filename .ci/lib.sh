@@ -79,7 +79,7 @@ conda_env() {
 # clients that the Python package and the examples work with.
 libraries_env() {
   python_env libraries 'ruff==0.17.*' mypy pytest pytest-xdist uv attrs chardet cloudpickle dask django django-tasks \
-    flask ipykernel ipywidgets joblib matplotlib msgspec nbclient openpyxl optuna pandas polars 'psycopg[binary]' pyarrow pydantic \
+    flask ipykernel ipywidgets joblib matplotlib msgspec nbclient openpyxl opentelemetry-sdk optuna pandas polars 'psycopg[binary]' pyarrow pydantic \
     python-dotenv scikit-learn sqlalchemy tqdm
 }
 

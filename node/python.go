@@ -91,6 +91,7 @@ func (n *Node) openAgent() (err error) {
 	n.agent = agent.New(agent.Config{
 		Open:               session,
 		Runner:             n.pool,
+		OnDrained:          n.pool.ExportIdleSpans,
 		UseHashSeed:        func(seed uint32) { n.pool.SetHashSeed(cmp.Or(seed, n.hashSeed())) },
 		GPUs:               gpus,
 		RunURL:             n.runURL,

@@ -53,6 +53,8 @@ type execution struct {
 
 	streams openStreams
 
+	afterExport atomic.Pointer[func()] // terminates its process once; nil unless it has a span
+
 	linesMu sync.Mutex           // taken before mu
 	lines   map[int]*partialLine // by process
 }
@@ -140,7 +142,7 @@ func (x *execution) kill(fence bool) {
 		suspension.reply(struct{}{}, nil) // the leader's abort may arrive before its reply
 		e.stop(x, e.closeInput)
 	default:
-		e.stop(x, e.terminate)
+		e.stop(x, func() { e.terminateAfterExport(x) })
 	}
 }
 

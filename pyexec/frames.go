@@ -58,6 +58,8 @@ var handlers = map[string]messageHandler{
 	"item_timeout":     {handle: onItemTimeout},
 	"set_timeout":      {handle: onSetTimeout},
 	"log":              {handle: onLog},
+	"span_started":     {handle: onSpanStarted},
+	"spans_exported":   {handle: onSpansExported},
 	"register_group":   {handle: onGroup},
 	"submit_execution": {request: true, code: "submit_error", handle: onSubmit},
 	"select":           {request: true, code: "select_error", handle: onSelect},

@@ -119,7 +119,7 @@ func (x *execution) logIfNotUnwound(s supervisor.ExitStatus) {
 // accepts reports whether a message from the process is still handled.
 func (x *execution) accepts(m message) bool {
 	if !x.interrupted.Load() {
-		return !x.killed.Load() && (!x.finished() || x.streams.anyOpen())
+		return !x.killed.Load() && (!x.finished() || x.streams.anyOpen()) || m.Method == "spans_exported"
 	}
 	switch m.Method {
 	case "log", "define_metric", "metric":

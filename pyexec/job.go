@@ -56,6 +56,8 @@ type History struct {
 	Calls       int  `json:"calls,omitempty"`
 	Strict      bool `json:"strict,omitempty"`
 	Suspensions int  `json:"suspensions,omitempty"`
+	// Changed reports that the code or the arguments have changed since the recorded calls.
+	Changed bool `json:"changed,omitempty"`
 	// LoopCheckpoints lists the checkpoints that have completed loop iterations.
 	LoopCheckpoints []string `json:"steered,omitempty"`
 	// Recurrent reports that the step runs again if it returns None.

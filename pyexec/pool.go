@@ -43,6 +43,7 @@ type Pool struct {
 	groups       confine.Groups // cgroups of executors; set by Start
 	quickTargets sync.Map       // see isQuick
 	aliveUntil   atomic.Int64   // see AliveUntil
+	traced       sync.Map       // its keys are the live executors that have had OpenTelemetry spans
 	hashSeed     atomic.Uint32  // see SetHashSeed; written with mu held
 
 	wg    sync.WaitGroup // tracks executors, including those that are starting

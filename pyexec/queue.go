@@ -320,6 +320,7 @@ func (p *Pool) removeExecution(x *execution) {
 
 // onExit removes a dead executor from the idle lists.
 func (p *Pool) onExit(e *executor, s supervisor.ExitStatus) {
+	p.traced.Delete(e)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.reusable = slices.DeleteFunc(p.reusable, func(o *executor) bool { return o == e })

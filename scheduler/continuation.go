@@ -63,6 +63,7 @@ func (d *decision) continueAsNew(e *state.Execution, arguments []state.Value) er
 func (d *decision) continuedCall(e *state.Execution, arguments []state.Value) (_ *state.Step, err error) {
 	call := *d.Step(e.ID().StepID())
 	call.Cache, call.CacheKey, call.Memo = nil, "", d.Run(e.Run).Memo
+	call.Trace = "" // otherwise the trace would grow forever
 	if call.Arguments, err = d.resolveAll(e.Workspace, arguments); err != nil {
 		return nil, err
 	}

@@ -18,6 +18,10 @@ var ignorableFields = map[string]string{
 	"report_result Raised":     "it derives the kind from the name of the exception",
 	"put_schedule FailedRuns":  "it starts new runs, as it always has",
 	"update_session Report":    "messages do not say why a worker lacks deployed code",
+	"submit_run Trace":         "its spans lack their parent",
+	"submit_step Trace":        "its spans lack their parent",
+	"start_run Trace":          "its spans lack their parent",
+	"call_webhook Trace":       "its spans lack their parent",
 }
 
 // testdata/fields.baseline lists the fields of all requests as of the released schema. A later

@@ -40,6 +40,8 @@ type SubmitRun struct {
 	Sent *state.SentCode `codec:",omitempty"`
 	// Refresh is as in state.Run.
 	Refresh *state.Refresh `codec:",omitempty"`
+	// Trace is as in state.Step.
+	Trace state.TraceContext `codec:",omitempty"`
 }
 
 func (r *SubmitRun) decide(d *decision) (Response, error) {
@@ -111,7 +113,7 @@ func (r *SubmitRun) start(d *decision, schedule *state.Schedule) (string, error)
 	}
 	step := &state.Step{
 		Run: run.ID, Number: 1, Module: r.Module, Target: r.Target, Type: state.TypeWorkflow,
-		Arguments: arguments, CreatedAt: d.now, Durable: o.Durable, Sent: r.Sent, Key: newRunKey(run),
+		Arguments: arguments, CreatedAt: d.now, Durable: o.Durable, Sent: r.Sent, Key: newRunKey(run), Trace: r.Trace.Sanitized(),
 	}
 	if err := setOptions(step, o); err != nil {
 		return "", err

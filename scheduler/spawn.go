@@ -80,7 +80,7 @@ func (d *decision) createCalledRun(caller *state.Run, e *state.Execution, call *
 		Run: run.ID, Number: 1, Module: call.Module, Target: call.Target, Type: state.TypeWorkflow, Arguments: call.Arguments,
 		Timeout: call.Timeout, Delay: call.Delay, Recurrent: call.Recurrent, Retries: call.Retries, Cache: call.Cache, CacheKey: call.CacheKey, CreatedAt: d.now,
 		Durable: call.Durable, Lease: call.Lease, Streams: call.Streams, Sent: call.Sent,
-		Key: d.calledRunKey(caller, e),
+		Key: d.calledRunKey(caller, e), Trace: call.Trace,
 	}
 	d.Put(run)
 	d.Put(root)

@@ -16,6 +16,8 @@ type StartRun struct {
 	Requires *state.Tags
 	At       int64 // as in SubmitRun
 	Labels   state.Labels
+	// Trace is as in state.Step.
+	Trace state.TraceContext `codec:",omitempty"`
 }
 
 const maxIdempotencyKeyBytes = 200
@@ -31,7 +33,7 @@ func (r *StartRun) decide(d *decision) (Response, error) {
 		return Response{}, refuse(CodeBadRequest, "the idempotency key must have 1 to %d bytes", maxIdempotencyKeyBytes)
 	}
 	submit := &SubmitRun{Workspace: caller.Workspace, Module: r.Module, Target: r.Target, Arguments: r.Arguments,
-		Options: state.Options{Priority: r.Priority}, IdempotencyKey: r.IdempotencyKey, At: r.At, Labels: r.Labels}
+		Options: state.Options{Priority: r.Priority}, IdempotencyKey: r.IdempotencyKey, At: r.At, Labels: r.Labels, Trace: r.Trace}
 	if r.Requires != nil {
 		submit.Requires, submit.Given = *r.Requires, []string{"Requires"}
 	}

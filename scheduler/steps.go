@@ -55,6 +55,8 @@ type CallOptions struct {
 	SameNode bool `json:"same_node" codec:",omitempty"`
 	// Cleanup reports that the call is part of the clean-up of Parent.
 	Cleanup bool `json:"cleanup" codec:",omitempty"`
+	// Trace is as in state.Step. If it is empty, the call inherits that of Parent.
+	Trace state.TraceContext `json:"trace" codec:",omitempty"`
 }
 
 // maxStreamSettingsBytes is the maximum length of SubmitStep.Streams, in bytes.
@@ -256,6 +258,7 @@ func (d *decision) createStep(c *stepCall) (*state.Step, error) {
 		Durable: !r.Once && (run.Durable || r.Durable && r.Type == state.TypeWorkflow), Reuses: r.Replay.Reuse, Cleanup: r.Cleanup,
 	}
 	step.Key, step.Unmatched = d.newStepKey(c), d.unmatchedFor(c)
+	step.Trace = cmp.Or(r.Trace.Sanitized(), d.Step(c.caller.ID().StepID()).Trace)
 	if c.caller.Session == state.ClientSession && r.Type == state.TypeWorkflow {
 		step.Durable = r.Durable && !r.Once // as if it had been submitted
 	}

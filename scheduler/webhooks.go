@@ -169,6 +169,8 @@ type CallWebhook struct {
 	// Module and Target identify the workflow for which Arguments were built.
 	Module, Target string
 	Arguments      []state.Value
+	// Trace is as in state.Step.
+	Trace state.TraceContext `codec:",omitempty"`
 }
 
 func (r *CallWebhook) decide(d *decision) (Response, error) {
@@ -194,7 +196,7 @@ func (r *CallWebhook) decide(d *decision) (Response, error) {
 	if err := CheckWebhookOpen(old, d.now); err != nil {
 		return Response{}, err
 	}
-	submit := &SubmitRun{RequestID: r.RequestID, Workspace: h.Workspace, Module: r.Module, Target: r.Target, Arguments: r.Arguments}
+	submit := &SubmitRun{RequestID: r.RequestID, Workspace: h.Workspace, Module: r.Module, Target: r.Target, Arguments: r.Arguments, Trace: r.Trace}
 	id, err := submit.start(d, nil)
 	if err != nil {
 		return Response{}, err

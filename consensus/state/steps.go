@@ -95,6 +95,8 @@ type Step struct {
 	Unmatched []UnmatchedCall `codec:"~~u,omitempty"`
 	// Cleanup means that its caller made the call while it was cleaning up, or inside shield().
 	Cleanup bool `codec:"~~v,omitempty"`
+	// Trace identifies the span in which the call was made, or is "".
+	Trace TraceContext `codec:"~~w,omitempty"`
 }
 
 // UnmatchedCall is a step that has called Target, or is itself a call of it.

@@ -59,6 +59,8 @@ type Config struct {
 	Values Values
 	// UseHashSeed receives Welcome.HashSeed before any execution is assigned. It may be nil.
 	UseHashSeed func(uint32)
+	// OnDrained is called after a drain's last execution, before idle processes are killed. It may be nil.
+	OnDrained func()
 	// GPUs lists the names of the GPUs that Open offers.
 	GPUs []string
 	// Lines receives log lines. Points receives metric points and definitions.

@@ -87,6 +87,9 @@ func (a *Agent) Drain(ctx context.Context, stopping bool) {
 	}
 	stop()
 	defer a.persistResults()
+	if a.OnDrained != nil {
+		a.OnDrained()
+	}
 	releaseCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 3*time.Second)
 	defer cancel()
 	if !a.leaderless() {

@@ -95,7 +95,7 @@ func (e *execution) historyForPython() *pyexec.History {
 		return &pyexec.History{Unavailable: "recording the history of a durable run requires version 0.2.0 or newer on every node, but the leader is running an older version"}
 	}
 	out := &pyexec.History{NextID: h.NextID, Strict: h.Strict, Suspensions: h.Suspensions, Unavailable: h.Unavailable, Calls: len(h.Calls) + len(h.ChangedCalls),
-		Recurrent: e.assign.Recurrent}
+		Recurrent: e.assign.Recurrent, Changed: h.Change != scheduler.NoChange}
 	if h.Journal != nil {
 		out.Calls += len(h.Journal.Operations)
 	}

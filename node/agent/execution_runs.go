@@ -12,7 +12,7 @@ import (
 func (e *execution) StartRun(req pyexec.StartRunRequest, reply func(string, error)) {
 	e.do(func() {
 		r := &scheduler.StartRun{Execution: e.id, Module: req.Module, Target: req.Target, IdempotencyKey: req.IdempotencyKey,
-			Priority: req.Priority, At: req.At, Labels: state.Labels{}}
+			Priority: req.Priority, At: req.At, Labels: state.Labels{}, Trace: state.TraceContext(req.Trace)}
 		if req.Requires != nil {
 			r.Requires = new(state.Tags(req.Requires))
 		}

@@ -9,7 +9,7 @@ import (
 // Values of the CORS headers (https://fetch.spec.whatwg.org/#http-cors-protocol).
 const (
 	corsMethods = "OPTIONS, GET, POST, PUT, PATCH, DELETE"
-	corsHeaders = "content-type,authorization,x-api-version,x-project"
+	corsHeaders = "content-type,authorization,x-api-version,x-project,traceparent,tracestate"
 	corsExposed = "coflux-index,coflux-stale-for,coflux-left-off,retry-after"
 	corsMaxAge  = "86400" // seconds
 )

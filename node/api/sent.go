@@ -171,7 +171,7 @@ func (s *Server) submitCode(w http.ResponseWriter, r *http.Request, req *apitype
 		return nil, invalidCall("it must be a call of a workflow, with its code")
 	}
 	q := &scheduler.SubmitRun{RequestID: req.RequestID, Workspace: req.WorkspaceID, Module: call.Module, Target: call.Target, Arguments: call.Arguments,
-		Options: call.Options, IdempotencyKey: req.IdempotencyKey, Labels: req.Labels, Sent: call.Sent}
+		Options: call.Options, IdempotencyKey: req.IdempotencyKey, Labels: req.Labels, Sent: call.Sent, Trace: traceContext(r)}
 	q.Memo, q.Priority = call.Memo != nil && call.Memo.All, req.Priority
 	reply, err := s.decideOnce(w, r, q, &q.RequestID)
 	if err != nil {

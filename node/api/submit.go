@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 	"slices"
+	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/api/bind"
@@ -64,11 +65,17 @@ func (s *Server) submitWorkflow(w http.ResponseWriter, r *http.Request, b *field
 		}
 		sub.Arguments = append(sub.Arguments, v)
 	}
+	sub.Trace = traceContext(r)
 	reply, err := s.decideOnce(w, r, &sub.SubmitRun, &sub.RequestID)
 	if err != nil {
 		return nil, err
 	}
 	return &apitype.SubmitWorkflowResponse{RunID: reply.RunID, StepID: reply.StepID, ExecutionID: reply.ExecutionID, WorkspaceID: sub.Workspace, Warning: staleWarning}, nil
+}
+
+// traceContext returns the W3C trace context in the headers of a request.
+func traceContext(r *http.Request) state.TraceContext {
+	return state.NewTraceContext(r.Header.Get("Traceparent"), strings.Join(r.Header.Values("Tracestate"), ","))
 }
 
 // reloadChanges waits for recently saved code to be imported. If older code will run instead, it

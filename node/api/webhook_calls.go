@@ -119,7 +119,8 @@ func (s *Server) deliver(w http.ResponseWriter, r *http.Request, v *state.View, 
 	if h.Terms.Event != "" && !delivery.Ping {
 		return s.deliverEvent(w, r, h, delivery.ID, data)
 	}
-	q := &scheduler.CallWebhook{Webhook: h.ID, Sealed: h.Sealed, Delivery: delivery.ID, Ping: delivery.Ping, Module: h.Terms.Module, Target: h.Terms.Target}
+	q := &scheduler.CallWebhook{Webhook: h.ID, Sealed: h.Sealed, Delivery: delivery.ID, Ping: delivery.Ping, Module: h.Terms.Module, Target: h.Terms.Target,
+		Trace: traceContext(r)}
 	// Build the arguments even for a duplicate delivery whose record is about to expire, in case
 	// the leader treats it as new.
 	if !q.Ping && scheduler.RunForDelivery(v, h, q.Delivery, now+scheduler.RequestWindow) == "" {

@@ -28,4 +28,15 @@ type Details struct {
 	Follows string `codec:"fo,omitempty" json:"follows,omitempty"`
 	// Revoked reports that the execution is an attempt of a revoked Celery task.
 	Revoked bool `codec:"rv,omitempty" json:"revoked,omitempty"`
+	// Trace is the state.TraceContext of the call.
+	Trace string `codec:"tc,omitempty" json:"trace,omitempty"`
+	// LostAttempt is set if the previous attempt was lost, and so could not report its own span.
+	LostAttempt *LostAttempt `codec:"la,omitempty" json:"lost_attempt,omitempty"`
+}
+
+// LostAttempt is an attempt that ended with its process or node. Its times are Unix milliseconds.
+type LostAttempt struct {
+	StartedAt int64  `codec:"s" json:"started_at"`
+	EndedAt   int64  `codec:"e" json:"ended_at"`
+	Reason    string `codec:"r" json:"reason"`
 }

@@ -10,10 +10,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The real-time signals that sdk/coflux/_runtime/_interrupt.py handles.
+// The real-time signals that sdk/coflux/_runtime/_interrupt.py and _spans.py handle.
 const (
 	sigUnwind syscall.Signal = 55 // replaces SIGTERM, and raises an exception in the function
 	sigEnded  syscall.Signal = 56 // follows a SIGTERM that user code handles
+	sigExport syscall.Signal = 57 // precedes SIGTERM, in an execution that has a span
 )
 
 // repeatDelay is when sigUnwind is sent again. Python does not notice a signal that arrives just
@@ -56,6 +57,17 @@ func (s *server) interrupt(id uint64) {
 	for _, other := range others {
 		s.grace.signaled[id][other] = true
 		unix.Kill(other, unix.SIGTERM)
+	}
+}
+
+// exportSpans sends sigExport to the main thread of an executor.
+func (s *server) exportSpans(id uint64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for pid, owner := range s.procs {
+		if owner == id {
+			unix.Tgkill(pid, pid, sigExport)
+		}
 	}
 }
 

@@ -169,6 +169,8 @@ func (s *server) handle(m message, fds []int) {
 		s.terminate(m.ID)
 	case "interrupt":
 		go s.interrupt(m.ID) // it reads /proc, which must not delay the expiry of leases
+	case "exportSpans":
+		s.exportSpans(m.ID)
 	case "lease":
 		s.lease(m.ID, time.Duration(m.Extra))
 	case "confine":

@@ -13,13 +13,18 @@ import time
 from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
-from coflux import _context, _target
+from coflux import _context, _target, _trace_context
 
 if TYPE_CHECKING:
     from coflux._client._client import Client
 
 # Larger arguments are uploaded first. A request may have 1 MiB, and escaping can double their size.
 MAX_INLINE_BYTES = 256 << 10
+
+# A stored job has its trace context in this label, because older relays reject unknown fields. They
+# pass the label on, so it must be within the mesh's limits.
+_TRACE_LABEL = "coflux.trace"
+_MAX_LABELS, _MAX_LABEL_BYTES = 32, 200
 
 
 @dataclasses.dataclass(frozen=True)
@@ -33,6 +38,7 @@ class Job:
     requires: dict[str, list[str]] | None = None  # None keeps the registered tags
     at: int = 0  # the earliest start, in epoch milliseconds
     labels: dict[str, str] = dataclasses.field(default_factory=dict)
+    trace: str = dataclasses.field(default_factory=_trace_context.current, compare=False)
 
     @classmethod
     def of(
@@ -46,10 +52,15 @@ class Job:
 
     @classmethod
     def loads(cls, text: str) -> Job:
-        return cls(**json.loads(text))
+        fields = json.loads(text)
+        return cls(**fields, trace=fields.get("labels", {}).pop(_TRACE_LABEL, ""))
 
     def dumps(self) -> str:
-        return json.dumps(vars(self))
+        fields = dict(vars(self))
+        if (trace := fields.pop("trace")) and len(self.labels) < _MAX_LABELS:
+            value = trace if len(trace) <= _MAX_LABEL_BYTES else trace.split()[0]
+            fields["labels"] = {**self.labels, _TRACE_LABEL: value}
+        return json.dumps(fields)
 
     def is_json(self) -> bool:
         """Reports whether its arguments are JSON. Other objects need the worker role."""
@@ -108,7 +119,8 @@ def submit(client: Client, job: Job, key: str | None = None) -> str:
         "labels": job.labels or None,
     }
     body.update({name: value for name, value in options.items() if value is not None})
-    return client._submit_workflow(body)
+    with _trace_context.using(job.trace):
+        return client._submit_workflow(body)
 
 
 def start(job: Job, key: str) -> str:

@@ -17,7 +17,7 @@ import urllib.request
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from coflux import _json
+from coflux import _json, _trace_context
 from coflux._client import _compat, _credentials, _errors, _outcome
 from coflux._client._keep_alive import IdleConnections
 from coflux._client._per_process import PerProcess
@@ -385,6 +385,7 @@ class Mesh:
         version: str,
     ) -> _compat.Response:
         headers = {"X-API-Version": version, **self._headers}
+        headers.update(_trace_context.headers(_trace_context.current()))
         is_binary = isinstance(data, Binary)
         if data is not None and not is_binary:
             headers["Content-Type"] = "application/json"

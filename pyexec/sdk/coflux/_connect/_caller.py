@@ -15,7 +15,7 @@ import weakref
 from collections.abc import Callable, Iterable, Iterator, Sequence, Sized
 from typing import TYPE_CHECKING, Any
 
-from coflux import _context, _errors, _local
+from coflux import _context, _errors, _local, _trace_context
 from coflux._client import _packer, _values
 from coflux._client._errors import not_found
 from coflux._connect import _futures, _interrupts
@@ -251,6 +251,7 @@ class _Group(Caller):
         self._unfinished: set[Call] = set()
         self._cell = _interrupts.current_cell()
         self._aborts, self._closed = self.dispatcher.aborts_of(self._cell), False
+        self._trace = _trace_context.current()
         self._outer = contextvars.copy_context()
         self.variables = contextvars.copy_context()
         self.variables.run(_context.caller.set, self)
@@ -288,6 +289,8 @@ class _Group(Caller):
         if self._closed or self._aborts != self.dispatcher.aborts_of(self._cell):
             raise _errors.ExecutionCancelled()
         arguments = params.pop("arguments")
+        if self._trace:
+            params["trace"] = self._trace
         packed = self.dispatcher.packer.call(target, params, arguments, self.deployment, self._code)
         if self.process_group and packed.code is not None:
             group = _packer._digest(

@@ -39,6 +39,8 @@ _CALLS = frozenset(("submit_execution", "submit_input", "await_event", "send_eve
 # The requests that act on what was observed.
 EFFECTS = _CALLS | {"cancel", "label", "start_run", "suspend"}
 
+_CLOCK_READS = ("sleep", "now")
+
 # The key prefix of a sleep after which a checkpointed loop continues with its next iteration.
 _LAST_SLEEP_PREFIX = "last "
 
@@ -105,6 +107,15 @@ class History:
                     (kind, observation.get("call" if kind == "done" else "key", "")), deque()
                 ).append(observation)
         self._deadline_names = [name for name in self._recorded if name[0] == "deadline"]
+        self._recorded_calls: int = data.get("calls", 0)
+        self._follows_change: bool = data.get("changed", False)
+        self._clock_reads = [q for (kind, _), q in self._recorded.items() if kind in _CLOCK_READS]
+
+    def is_replaying(self) -> bool:
+        """Reports whether an earlier attempt got further, with the same code and arguments."""
+        if self._follows_change or self._loop_checkpoints:
+            return False
+        return self._requests < self._recorded_calls or any(reversed(self._clock_reads))
 
     # Observations.
 

@@ -259,6 +259,8 @@ class _BatchRunner:
 
         location = f"item {self._first + position}"
         error = _traceback.describe(exc, self._target)
+        if self._context.span is not None:
+            self._context.span.record_error(error, self._first + position)
         if not self._failures:  # log hints only for the first failure
             self._context.explain(exc)
         self._context.log(

@@ -258,6 +258,8 @@ def send_error(
 ) -> None:
     from coflux._runtime import _traceback
 
+    if target is not None:
+        context.start_span(target)  # it has none if its arguments could not be read
     error = _traceback.describe(exc, target, context.has_had_effect)
     context.end("execution_error", {"error": error, "used": used}, _shutdown.MIN_LINGER)
 

@@ -30,6 +30,7 @@ if TYPE_CHECKING:
     from coflux._handles import Execution
     from coflux._messages import Error, Handle, Log, Outcome, Select, Suspend, Value
     from coflux._runtime._job import Job
+    from coflux._runtime._spans import AttemptSpan
     from coflux._serialization._blobs import BlobFile, BlobFiles, Chunks
     from coflux._serialization._reader import Graphs
     from coflux._target import Target
@@ -43,6 +44,7 @@ if TYPE_CHECKING:
 
 
 DEPLOYED = os.environ.get("COFLUX_DEPLOYED")  # the directory of deployed code
+OTEL_SDK = "opentelemetry.sdk.trace"
 
 # A wire value with only these fields, and JSON of these types, needs no decoding.
 _SHORT_FIELDS = frozenset(("type", "format", "value", "references"))
@@ -95,6 +97,7 @@ class Context:
 
     # _testing/_worker.py and _shared_call.py override these, and the methods from exit() to serve().
     clock: Clock = time
+    owns_process = True  # no other execution runs in the process at the same time
     owns_directory = True  # it may change the working directory
     max_replayed_calls = 100_000  # the max of attempts * calls for a wait to suspend
     delays_deadlines = True  # a deadline is not sent until its wait has lasted a second
@@ -131,6 +134,7 @@ class Context:
     no_history_reason = ""  # why a durable step has no history
     cleanup: Cleanup | None = None  # set for a workflow with the cleanup option
     futures: Calls | None = None  # set once the function has used an Executor
+    span: AttemptSpan | None = None  # set if the project has set up OpenTelemetry
     is_workflow = False
     workflow: Target[..., Any] | None = None  # the target, if it is a workflow
     next_arguments: list[Value] | None = None  # set by continue_as_new()
@@ -167,7 +171,11 @@ class Context:
 
     def exit(self) -> NoReturn:
         """Ends the process immediately."""
-        os._exit(0)
+        try:
+            if self.span is not None:
+                self.span.export_before_exit()
+        finally:
+            os._exit(0)
 
     def start_thread(self, function: Callable[..., object], *args: object) -> None:
         """Starts a daemon thread on behalf of the execution."""
@@ -201,6 +209,13 @@ class Context:
         """Returns the iterator from which a map takes its items. A test may observe them."""
         return items
 
+    def start_span(self, target: Target[..., Any]) -> None:
+        """Starts the attempt's span, unless it has one or the project does not use OpenTelemetry."""
+        if OTEL_SDK in sys.modules and self.span is None and not self.job.look:
+            from coflux._runtime import _spans
+
+            _spans.start(self, target)
+
     def submit(self, params: dict[str, object]) -> Submission:
         """Sends a submission without waiting. settle() collects any unread replies."""
         if self.in_batch:
@@ -209,6 +224,8 @@ class Context:
             params["checkpoints"] = self.checkpoint_position()
         if self.cleanup is not None:
             params["cleanup"] = self.cleanup.is_cleanup_call()
+        if self.span is not None:
+            params["trace"] = self.span.parent_of_call()
         number = self.start("submit_execution", params)
         submission = Submission(self, number)
         self._submissions[number] = submission
@@ -533,6 +550,8 @@ class Context:
         if self.failed_items:
             params["failed_items"] = self.failed_items
         self.notify(method, {**params, "linger_ms": int(linger * 1000)})
+        if self.span is not None:
+            self.span.end(method, params)
 
     def notify(self, method: str, params: Mapping[str, object]) -> None:
         if self.history is not None and method == "stream_append":

@@ -28,6 +28,8 @@ _SHAREABLE = ("/dev/null", "/dev/zero", "/dev/full", "/dev/random", "/dev/urando
 _MAX_LOG_LIST_BYTES = 60_000  # the list must fit into one message to the supervisor
 _GPUS = ("/dev/nvidia", "/dev/kfd")
 
+after_fork: list[Callable[[], None]] = []  # restart in an executor what check() has stopped
+
 
 class NotForkable(Exception):
     """The process must not be forked. The message completes the sentence "its import ..."."""
@@ -194,6 +196,10 @@ def check() -> None:
     """Rejects Python threads and child processes. Native pools with fork handlers are fine."""
     import _thread
 
+    if "opentelemetry.sdk" in sys.modules:
+        from coflux._runtime import _otel_internals
+
+        after_fork.extend(_otel_internals.pause_exporters())
     if _thread._count() > 0:
         threading = sys.modules.get("threading")
         names = [thread.name for thread in threading.enumerate()] if threading else []

@@ -241,6 +241,8 @@ class _Server:
         os.closerange(low, max(highest, self._max_fd) + 1)
         if self._kept_fds:
             self._files.reopen()
+        for restart in _fork_safety.after_fork:
+            restart()
         _fork_safety.reseed()
         while intermediate and os.getppid() == intermediate:
             time.sleep(0.0002)

@@ -33,6 +33,8 @@ class Job:
     has_secrets = False
     follows = ""
     revoked = False
+    trace = ""  # see _trace_context.py
+    lost_attempt: dict[str, Any] | None = None
 
     working_dir = ""
     values_dir = os.environ.get("TMPDIR") or "/tmp"

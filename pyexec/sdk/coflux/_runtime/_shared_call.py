@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any, NoReturn
 
 from coflux import _context, _errors, _handles
 from coflux._channel import flush_real_streams
-from coflux._runtime import _execute, _open_files, _output, _unwind
+from coflux._runtime import _execute, _open_files, _output, _shutdown, _unwind
 from coflux._runtime._execution import Context
 from coflux._runtime._guest_channel import GuestChannel
 from coflux._runtime._job import Job
@@ -48,10 +48,11 @@ class SharedCall(Context):
     """send writes lines to the node."""
 
     channel: CallChannel
-    owns_directory = False
+    owns_process = owns_directory = False
     task: asyncio.Task[None] | None = None
     _outputs: dict[_output.Output, _output.Output] | None = None
     is_started = _is_stopping = False
+    is_cancelled = False  # or timed out
     was_interrupted = False  # by a signal, because it has blocked the loop
 
     def __init__(
@@ -99,6 +100,8 @@ class SharedCall(Context):
             used = finish(self)
             if self.channel.killed:
                 _unwind.log_cleanup_error(failure)
+                if self.span is not None:
+                    self.span.stop(interrupted=self.is_cancelled)
             elif failure is None:
                 _execute.send_result(self, result, {"used": used}, 0)
             else:
@@ -207,6 +210,7 @@ class NoCall(Context):
     """The context of a thread that has not inherited that of a call. It can only log."""
 
     finished = True
+    linger = _shutdown.MIN_LINGER  # for the exit handlers of the process
 
     def __init__(self) -> None:
         super().__init__(CallChannel(self._refuse), Job({"execution_id": ""}))

@@ -168,6 +168,7 @@ class _Process:
         elif method not in ("interrupt", "kill", "eof"):
             call.channel.deliver(message)
         else:
+            call.is_cancelled |= method == "interrupt"
             call.stop()
 
     def _start_arrived(self) -> None:

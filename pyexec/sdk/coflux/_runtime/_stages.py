@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+import sys
+
 from coflux import _context, _target
+from coflux._runtime._execution import OTEL_SDK
 
 TYPE_CHECKING = False
 
@@ -21,12 +24,15 @@ composed: dict[Target, tuple[Stage, ...]] = {}
 
 def compose_all() -> None:
     """Composes the stages of the imported targets. A fork server does this before it forks."""
+    if OTEL_SDK in sys.modules:
+        from coflux._runtime import _spans  # noqa: F401
     composed.update((target, compose(target)) for target in _target.importable())
 
 
 def compose(target: Target) -> tuple[Stage, ...]:
     is_workflow = target.kind == "workflow"
     stages: list[tuple[object, Stage]] = [
+        (OTEL_SDK in sys.modules, _start_span),
         (target.options.streams is not None, _set_streams),
         (is_workflow, _mark_workflow),
         (target.once, _claim_key),
@@ -35,6 +41,10 @@ def compose(target: Target) -> tuple[Stage, ...]:
         (target.shared_calls, _warn_if_sent),
     ]
     return tuple(stage for applies, stage in stages if applies)
+
+
+def _start_span(context: Context, target: Target, arguments: list[Any]) -> None:
+    context.start_span(target)
 
 
 def _set_streams(context: Context, target: Target, arguments: list[Any]) -> None:

@@ -155,6 +155,8 @@ def finish(context: Context, exc: BaseException | None) -> NoReturn:
             writer.thread.join()
         _shutdown.flush()
         if not _has_begun:  # user code has handled SIGTERM, and may rely on its exit handlers
+            if context.span is not None:
+                context.span.stop(interrupted=True)
             _shutdown.exit_process()
     finally:
         context.exit()

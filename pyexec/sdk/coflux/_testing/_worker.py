@@ -60,6 +60,7 @@ class Worker(Context):
     """An execution and its threads."""
 
     channel: ThreadChannel
+    owns_process = False
     max_replayed_calls = 2500  # replays would dominate the time of a test with a polling loop
     delays_deadlines = False  # the delay would cost each wait another jump of the clock
 

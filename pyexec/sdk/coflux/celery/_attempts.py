@@ -77,6 +77,8 @@ class Attempt:
 
     def run(self) -> object:
         _process.prepare(self._task.app)
+        if self._context.workflow is not None:  # worker_process_init may have set up tracing
+            self._context.start_span(self._context.workflow)
         # Like a broker, deliver an unacknowledged task again if its whole worker is lost.
         redelivers = self._was_interrupted and self._follows == "abandoned" and self._task.acks_late
         request = self._new_request(self._is_requeued or redelivers)
