@@ -17,11 +17,26 @@ const (
 	maxQueryLen  = 200 // bytes; search is unauthenticated, so its cost must be bounded
 	maxResults   = 30
 	excerptWords = 36
+	// repeatPenalty applies to a section once for each better section of its page.
+	repeatPenalty = 0.75
 )
 
 // wordPattern matches runs of letters and digits, so that "process" also matches reuse_process, and
 // "dir" matches --data-dir.
 var wordPattern = regexp.MustCompile(`[\pL\pN]+`)
+
+// ownTerms maps everyday words to those that the documentation uses for the same thing. Because they
+// are rare in it, they would otherwise dominate a query, and find Slurm jobs and mail servers.
+var ownTerms = map[string]string{
+	"job": "task", "jobs": "task", "pipeline": "workflow", "pipelines": "workflow",
+	"server": "machine", "servers": "machine", "computer": "machine", "computers": "machine",
+}
+
+// stemOf returns the form in which a lowercase word is indexed and searched for.
+func stemOf(word string) string { return english.Stem(cmp.Or(ownTerms[word], word), true) }
+
+// negations expands contractions, whose parts would otherwise be corrected as typos.
+var negations = strings.NewReplacer("can't", "cannot", "can’t", "cannot", "won't", "will not", "won’t", "will not", "n't", " not", "n’t", " not")
 
 // section is the text from one heading to the next. It is the unit of search results.
 type section struct {
@@ -75,7 +90,7 @@ func newSearchIndex(sections []section) *searchIndex {
 	for i, s := range sections {
 		length := c.add(i, s.text, 1)
 		c.add(i, cmp.Or(s.Heading, s.Page), 8)
-		c.add(i, s.summary, 4)
+		c.add(i, s.summary, 8)
 		c.add(i, s.Page, 2)
 		c.addSynonyms(i, s.synonyms)
 		c.lengths = append(c.lengths, length)
@@ -95,7 +110,7 @@ func (c *searchIndex) add(section int, text string, weight float64) float64 {
 	all := wordPattern.FindAllString(strings.ToLower(text), -1)
 	for _, word := range all {
 		if c.stems[word] == "" {
-			c.stems[word] = english.Stem(word, true)
+			c.stems[word] = stemOf(word)
 		}
 		stem := c.stems[word]
 		if c.counts[stem] == nil {
@@ -147,13 +162,27 @@ func (c *searchIndex) score(stems []string) (scores map[int]float64, matched map
 	return scores, matched
 }
 
+// rank orders sections by their scores, which it lowers so that one page does not fill the top of
+// the list.
+func (c *searchIndex) rank(scores map[int]float64) []int {
+	byScore := func(i, j int) int { return cmp.Or(cmp.Compare(scores[j], scores[i]), i-j) }
+	ranked, better := slices.SortedFunc(maps.Keys(scores), byScore), map[string]float64{}
+	for _, i := range ranked {
+		page := c.sections[i].Page
+		scores[i] *= math.Pow(repeatPenalty, better[page])
+		better[page]++
+	}
+	slices.SortFunc(ranked, byScore)
+	return ranked
+}
+
 // search ranks the sections that match a query. A section may lack some of its words, because a
 // question rarely uses only the words of its answer.
 func (c *searchIndex) search(query string) searchResponse {
 	query = strings.Join(strings.Fields(strings.ToValidUTF8(query[:min(len(query), maxQueryLen)], "")), " ")
-	response := searchResponse{Query: query}
-	phrase := wordPattern.ReplaceAllStringFunc(strings.ToLower(query), c.correct)
-	if phrase != strings.ToLower(query) {
+	response, typed := searchResponse{Query: query}, negations.Replace(strings.ToLower(query))
+	phrase := wordPattern.ReplaceAllStringFunc(typed, c.correct)
+	if phrase != typed {
 		response.Corrected = phrase
 	}
 	stems := queryStems(phrase)
@@ -164,7 +193,7 @@ func (c *searchIndex) search(query string) searchResponse {
 		maxMatched, maxScore = max(maxMatched, matched[i]), max(maxScore, scores[i])
 	}
 	maps.DeleteFunc(scores, func(i int, score float64) bool { return matched[i] < maxMatched && score < maxScore/3 })
-	ranked := slices.SortedFunc(maps.Keys(scores), func(i, j int) int { return cmp.Or(cmp.Compare(scores[j], scores[i]), i-j) })
+	ranked := c.rank(scores)
 	response.Partial, response.Total = maxMatched < len(stems), len(ranked)
 	for _, i := range ranked[:min(len(ranked), maxResults)] {
 		response.Results = append(response.Results, result{c.sections[i], c.excerpt(c.sections[i].text, stems)})
@@ -175,7 +204,7 @@ func (c *searchIndex) search(query string) searchResponse {
 // correct replaces a word that is not in the documentation with the most frequent word that starts
 // with it, or with a similarly spelled word that has the same first letter.
 func (c *searchIndex) correct(word string) string {
-	if c.counts[english.Stem(word, true)] != nil || english.IsStopWord(word) || len(word) < 4 {
+	if c.counts[stemOf(word)] != nil || english.IsStopWord(word) || len(word) < 4 {
 		return word
 	}
 	if i := slices.IndexFunc(c.vocabulary, func(k string) bool { return strings.HasPrefix(k, word) }); i >= 0 {
@@ -193,7 +222,7 @@ func queryStems(query string) (stems []string) {
 		all = significant
 	}
 	for _, word := range all {
-		stems = append(stems, english.Stem(word, true))
+		stems = append(stems, stemOf(word))
 	}
 	slices.Sort(stems)
 	return slices.Compact(stems)
@@ -213,6 +242,9 @@ func (s section) boost(phrase string, stems []string) float64 {
 		factor = 1.5
 	case wordPattern.FindString(name) != name && strings.Contains(heading+" "+strings.ToLower(s.text), name):
 		factor = 1.5
+	}
+	if s.Heading == "" { // a question is more often about a page's subject than about a detail
+		factor *= 1.2
 	}
 	if s.reference {
 		factor *= 0.55

@@ -26,7 +26,7 @@ func TestSearchResults(t *testing.T) {
 		"how do I restore a backup?": "./recovering#backup-and-restore",
 		"shedule":                    "./schedules",
 		"ngin":                       "./https",
-		"docker xylophone":           "./programs#docker-containers",
+		"docker xylophone":           "./programs",
 	} {
 		var found []string
 		for _, link := range resultLinks.FindAllStringSubmatch(get(handler, "/docs/search?q="+url.QueryEscape(query)).Body.String(), -1) {
