@@ -193,7 +193,7 @@ def for_locks() -> list[str]:
                 paths.append(os.readlink(f"/proc/self/fd/{fd}"))
     return [
         f"the import locks {path}. The node keeps that lock between runs, so it blocks the next import"
-        " instead of the next run. Lock the file inside the function, or use concurrency=1"
+        ' instead of the next run. Lock the file inside the function, or use concurrency={"name": 1}'
         for path in paths
     ]
 
