@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -19,6 +20,7 @@ import (
 	"github.com/coflux-mesh/coflux/cmd/internal/localmesh"
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/interpreter"
 )
 
 const devHelp = `
@@ -140,13 +142,20 @@ func (o *devOptions) start(a *app, defaultPorts bool) (*localmesh.Mesh, error) {
 		repos = append(append([]string{}, repos...), o.module)
 	}
 	if len(o.path) == 0 {
-		o.path = deploy.SrcLayoutPath(".", repos)
+		o.path = deploy.SrcLayoutPath(".", repos, o.lacksModule)
 	}
 	return localmesh.Start(localmesh.Config{
 		Nodes: o.nodes, Repos: repos, Required: required, Path: o.path, Python: o.python, Concurrency: o.concurrency,
 		Workspace: a.opts.workspace, Project: a.opts.project, Reload: o.reload, BasePort: o.basePort, DefaultPorts: defaultPorts,
 		DrainTimeout: devDrainTimeout, Progress: func(s string) { fmt.Fprintln(a.stderr, s) },
 	})
+}
+
+// lacksModule reports whether the nodes' interpreter is known not to have a module's package.
+func (o *devOptions) lacksModule(module string) bool {
+	python, _, err := interpreter.Choose(exec.CommandContext, o.python, nil)
+	const script = "import importlib.util, sys; sys.exit(bool(importlib.util.find_spec(sys.argv[1].split('.')[0])))"
+	return err == nil && exec.Command(python.Executable, "-c", script, module).Run() == nil
 }
 
 // runMesh waits for the mesh to be ready and prints its nodes. It then runs the workflow or waits

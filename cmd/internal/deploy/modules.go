@@ -115,12 +115,13 @@ func (p *Project) skipFailedModules(refusal error, current client.Deployment) (w
 }
 
 // SrcLayoutPath returns the search path that a deployment of dir would have, if one of the modules is
-// only in its src directory. Otherwise it returns nil. A module may be followed by @ENVIRONMENT.
-func SrcLayoutPath(dir string, modules []string) []string {
+// only in its src directory. Otherwise it returns nil. An installed copy may have compiled or generated
+// files, so it takes precedence: isMissing reports whether there is none.
+func SrcLayoutPath(dir string, modules []string, isMissing func(module string) bool) []string {
 	path := bundle.SearchPath(dir)
 	for _, module := range modules {
-		module, _, _ = strings.Cut(module, "@")
-		if project.ModuleDirs(module, path)[0] != dir {
+		hasOwnInterpreter := strings.Contains(module, "@")
+		if !hasOwnInterpreter && project.ModuleDirs(module, path)[0] != dir && isMissing(module) {
 			return path
 		}
 	}
