@@ -236,8 +236,13 @@ func (f *firing) newRun(at int64) *SubmitRun {
 }
 
 // run starts a run and tracks it.
-func (f *firing) run(r *SubmitRun) (string, error) {
-	run, err := r.start(f.decision, &f.Schedule)
+func (f *firing) run(r *SubmitRun) (run string, err error) {
+	if len(f.Plan.Parameters) > 0 {
+		if r.Arguments, err = ScheduleArguments(&f.View, f.Workspace, f.Plan); err != nil {
+			return "", err
+		}
+	}
+	run, err = r.start(f.decision, &f.Schedule)
 	if f.Runs = append(f.Runs, run); len(f.Runs) > maxTrackedRuns {
 		f.Runs = f.Runs[1:]
 	}

@@ -35,26 +35,27 @@ func (r *SetSchedule) apply(d *decision) (change string, err error) {
 	if _, err := d.workspace(r.Workspace); err != nil {
 		return "", err
 	}
-	old := d.Schedule(r.Workspace, r.Name)
+	old, plan := d.Schedule(r.Workspace, r.Name), r.Plan
+	d.nameArguments(r.Workspace, &plan)
 	switch {
 	case old == nil || old.Removed:
-		_, err := (&PutSchedule{Workspace: r.Workspace, Name: r.Name, Create: true, Plan: r.Plan, Paused: r.Paused}).decide(d)
+		_, err := (&PutSchedule{Workspace: r.Workspace, Name: r.Name, Create: true, Plan: plan, Paused: r.Paused}).decide(d)
 		return "created", err
 	case old.Declared:
 		return "", declaredInCodeError(old, "change it there")
 	case old.Plan.Each != nil:
 		return "", &Error{Code: CodeBadRequest, Message: r.Name + " is the name of a backfill", Hint: "choose another name, or delete the backfill first"}
-	case samePlan(old.Plan, r.Plan):
+	case samePlan(old.Plan, plan):
 		return "unchanged", nil
 	}
 	s := *old
-	s.Plan = r.Plan
+	s.Plan = plan
 	return "updated", d.savePlan(&s, old)
 }
 
 // samePlan reports whether two plans, which are not backfills, start the same runs at the same times.
 func samePlan(a, b state.Plan) bool {
-	return a.Module == b.Module && a.Target == b.Target && sameTiming(a, b) && sameArguments(a, b) &&
+	return a.Module == b.Module && a.Target == b.Target && sameTiming(a, b) && sameArguments(a, b) && slices.Equal(a.Parameters, b.Parameters) &&
 		cmp.Or(a.Overlap, state.OverlapSkip) == cmp.Or(b.Overlap, state.OverlapSkip) && a.CatchUp == b.CatchUp && a.Jitter == b.Jitter &&
 		a.Requires.Canonical() == b.Requires.Canonical() && reflect.DeepEqual(a.Priority, b.Priority) && maps.Equal(a.Labels, b.Labels)
 }

@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
@@ -61,4 +62,37 @@ func TestManyWaitingSchedulesTakeTurns(t *testing.T) {
 		r.step()
 	}
 	r.wantOutcomes(w, "12:10 run, 12:20 run, 12:30 waits")
+}
+
+func TestSetScheduleFollowsParameterNames(t *testing.T) {
+	t.Parallel()
+	for signature, want := range map[string]string{
+		"payer payee":      "1 2",
+		"payee payer":      "2 1",
+		"note payer payee": `{"type":"default"} 1 2`,
+		"payer payee note": "1 2",
+		"payer recipient":  "cannot start a run: flow no longer has the parameter payee: set the schedule again, and resume it",
+	} {
+		plan := state.Plan{Module: "m", Target: "flow", Cron: "*/10 * * * *"}
+		r, w := newScheduleRig(t, plan)
+		register := func(names string) {
+			definition := `{"parameters":[{"name":"` + strings.ReplaceAll(names, " ", `"},{"name":"`) + `"}]}`
+			r.ok(&RegisterManifests{Workspace: w, Modules: []ModuleManifest{{Module: "m", Workflows: []WorkflowDefinition{{Name: "flow", Definition: []byte(definition)}}}}})
+		}
+		register("payer payee")
+		plan.Arguments = []state.Value{{Data: []byte("1")}, {Data: []byte("2")}}
+		r.ok(&SetSchedule{Workspace: w, Name: "s", Plan: plan})
+		r.now += 10 * minute
+		register(signature) // the timer fires in the same batch
+		s := r.store.View().Schedule(w, "s")
+		got := s.Reason
+		for _, run := range s.Runs {
+			for _, a := range r.store.View().Step(state.StepID{Run: run, Number: 1}).Arguments {
+				got += " " + string(a.Data)
+			}
+		}
+		if got = strings.TrimSpace(got); got != want {
+			t.Errorf("with the parameters %s: got %s, want %s", signature, got, want)
+		}
+	}
 }

@@ -72,6 +72,9 @@ type Plan struct {
 	Module    string  `codec:",omitempty"`
 	Target    string  `codec:",omitempty"`
 	Arguments []Value `codec:",omitempty"`
+	// Parameters has the name of each argument, or is empty if they are passed by position. Only a
+	// request of schema 5 sets it.
+	Parameters []string `codec:",omitempty"`
 	// Requires, if not empty, replaces the tags with which the workflow is registered.
 	Requires Tags `codec:",omitempty"`
 	// Cron or Every (in milliseconds) sets the due times. Zone is a name in the time zone database;

@@ -1,6 +1,9 @@
 package state
 
-import "iter"
+import (
+	"encoding/json"
+	"iter"
+)
 
 // Workflow is the registered definition of a workflow of a workspace, for clients that start it. It
 // does not name the nodes that serve it.
@@ -9,7 +12,7 @@ type Workflow struct {
 	Workspace string `codec:"w"`
 	Module    string `codec:"m"`
 	Name      string `codec:"n"`
-	// Definition is the JSON object that the API exposes. It is opaque to the layers below the API.
+	// Definition is the JSON object that the API exposes. The layers below it read only ParameterNames.
 	Definition []byte `codec:"d"`
 	// Options are the definition's options, as the scheduler reads them.
 	Options Options `codec:"o,omitempty"`
@@ -17,6 +20,16 @@ type Workflow struct {
 	RegisteredAt int64 `codec:"r"`
 	// Alerting holds the settings that alerts evaluate, or nil for none.
 	Alerting *AlertSettings `codec:"x,omitempty"`
+}
+
+// ParameterNames returns the names of the workflow's parameters, in order.
+func (w *Workflow) ParameterNames() (names []string) {
+	var definition struct{ Parameters []struct{ Name string } }
+	_ = json.Unmarshal(w.Definition, &definition) // the API has validated it
+	for _, p := range definition.Parameters {
+		names = append(names, p.Name)
+	}
+	return names
 }
 
 // AlertSettings holds the alerting settings that a workflow's code declares. The field names are

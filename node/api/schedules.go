@@ -75,8 +75,12 @@ func newScheduleDoc(v *state.View, s *state.Schedule, explainer *scheduler.Expla
 	if s.Active() && s.Due > 0 && doc.Blocked == "" {
 		doc.Next = timeOrNil(s.Due + s.Delay())
 	}
-	for i := range p.Arguments { // schedule arguments have no references
-		a := newValueDoc(v, &p.Arguments[i])
+	arguments, err := scheduler.ScheduleArguments(v, s.Workspace, s.Plan)
+	if err != nil {
+		doc.Blocked, doc.Next = asError(err).Message, nil
+	}
+	for i := range arguments { // they have no references
+		a := newValueDoc(v, &arguments[i])
 		doc.Arguments = append(doc.Arguments, apitype.Value{Type: a.Type, Data: a.Data, Key: a.Key, Size: a.Size, References: []apitype.Reference{}})
 	}
 	if _, reason := explainer.UnschedulableRun(s); reason != "" {

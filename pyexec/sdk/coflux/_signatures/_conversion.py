@@ -44,6 +44,8 @@ def convert(
     parameters = Parameters(fn)
     for index, (name, kind) in enumerate([*parameters.kinds.items()][: len(converted)]):
         if converted[index] is DEFAULT:
+            if name not in parameters.defaults:
+                raise TypeError(f"the argument {name} is missing, and it has no default")
             converted[index] = parameters.defaults[name]
             continue
         if any(exact[index : index + 1]):
