@@ -3,7 +3,8 @@ import assert from "node:assert/strict";
 
 globalThis.document = { hidden: true };
 globalThis.addEventListener = () => {};
-const { toField, parseDocstring, fieldHints, encodeInput } = await import("./desk/text.js");
+const { parseDocstring } = await import("./docstring.js");
+const { toField, fieldHints, encodeInput } = await import("./desk/text.js");
 const { toCSV, toText } = await import("./desk/values.js");
 
 for (const docstring of [

@@ -231,7 +231,7 @@ func (b *tab) checkAssetList(n *e2e.Node) {
 	b.t.Helper()
 	run := n.ExpectCLI("^R", "submit", "asset_flows/pass_assets", "3", `"<i>n</i>"`)
 	b.eval(`location.hash = "#/run/` + run + `"`)
-	b.awaitText(`<asset "again" (5 files, `, `"<i>n</i>" (3 files, `)
+	b.awaitText(`"again" (5 files, `, `"<i>n</i>" (3 files, `)
 	e2e.Await(b.t, e2e.WaitTimeout, func() string {
 		if b.eval(`document.querySelectorAll(".outcome-area [data-asset] button").forEach((x) => x.click()); document.querySelectorAll(".outcome-area [data-asset]").length`) != "2" {
 			return "the assets are not shown"

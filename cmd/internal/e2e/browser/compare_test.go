@@ -59,6 +59,10 @@ func TestCompareRuns(t *testing.T) {
 	page.awaitText("[1]")
 	page.awaitEval("true", `location.hash.endsWith("with=`+first+`")`)
 
+	page.eval(`location.hash = "#/compare/` + first + `"`)
+	page.awaitText("Later", "loss, later")
+	page.awaitEval(lastSuccessfulRun+" of 2", `(({ value, length }) => value + " of " + length)(document.querySelector(".compare select"))`)
+
 	page.eval(`location.hash = "#/workflows/compared/train?like=` + first + `"`)
 	page.awaitEval("1", `document.getElementById("argument-0")?.value`)
 	page.eval(`location.hash = "#/workflows/compared/train"`) // navigate as search does; that run's arguments are not carried over

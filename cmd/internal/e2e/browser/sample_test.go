@@ -140,7 +140,7 @@ func TestWebUIUndo(t *testing.T) {
 	page.awaitText("Cancelling order in")
 	clickButton("Undo")
 	page.awaitEval("null", `String(document.querySelector(".toasts"))`)
-	clickButton("Decline")
+	clickButton("Dismiss")
 	page.awaitText("Undo")
 	clickButton("Undo")
 	n.ExpectCLI("waiting", "runs", "list")
@@ -158,7 +158,7 @@ func TestWebUIUndo(t *testing.T) {
 	run = e2e.Document[struct{ RunID string }](n, "submit", "questions/order", `"Ann"`, "--no-wait").RunID
 	page.eval(`location.hash = "#/run/` + run + `"`)
 	page.awaitText("An order of Ann")
-	clickButton("Decline")
+	clickButton("Dismiss")
 	page.awaitText("Undo")
 	page.call("Page.navigate", map[string]any{"url": "about:blank"}) // closing the tab carries out the pending action
 	e2e.Await(t, e2e.WaitTimeout, func() string {

@@ -1,21 +1,14 @@
 // Entry point of the desk: self-service forms for people who run workflows but do not write them.
 
 import { loginRequired } from "../connection.js";
+import { parseDocstring } from "../docstring.js";
 import { Login, logOut } from "../login.js";
 import { Markdown } from "../markdown.js";
 import { html, render, useEffect, useRef } from "../view.js";
 import { Form } from "./form.js";
 import { Link, apiPath, openLink, route, usePolling, viaLink, viewURL } from "./router.js";
 import { Run } from "./run.js";
-import {
-  STATUS_LABELS,
-  formatTime,
-  friendlyError,
-  isFinished,
-  parseDocstring,
-  slug,
-  title,
-} from "./text.js";
+import { STATUS_LABELS, formatTime, friendlyError, isFinished, slug, title } from "./text.js";
 
 const sameWorkflow = (a, b) =>
   a.workspaceId === b.workspaceId && a.module === b.module && a.target === b.target;

@@ -1,4 +1,4 @@
-// Turns docstrings, schemas and errors into text for non-programmers.
+// Turns names, schemas and errors into text for non-programmers.
 
 import { encode, fieldForSchema } from "../fields.js";
 import { parseDate } from "../locale-input.js";
@@ -11,48 +11,6 @@ export function title(name) {
 
 /** Returns the URL segment for a workflow name. */
 export const slug = (name) => name.replaceAll("_", "-");
-
-const PARAMS_SECTION = /^(args|arguments|parameters|params):?$/i;
-const SKIPPED_SECTION = /^(returns?|yields?|raises):?$/i;
-
-/**
- * Splits a docstring into { text, fields }, where fields maps parameter names to their help.
- * Supports the Google, NumPy and Sphinx styles, and "name: help".
- */
-export function parseDocstring(docstring, names) {
-  const fields = new Map();
-  const rest = [];
-  const lines = (docstring ?? "").split("\n");
-  const indent = (line) => line.search(/\S/);
-  const underlined = (i) => /^\s*-{3,}\s*$/.test(lines[i + 1] ?? "");
-  for (let i = 0; i < lines.length; i++) {
-    const line = lines[i].trim();
-    const [, name, gap, description] =
-      line.match(/^(?::param +(?:[^:]* )?|[-*] +)?`?(\w+)`?(?: *\([^)]*\))?( *):(.*)$/) ?? [];
-    const numpy = underlined(i);
-    if (PARAMS_SECTION.test(line)) {
-      if (numpy) i++;
-    } else if (SKIPPED_SECTION.test(line) && numpy) {
-      for (i++; i + 1 < lines.length && !underlined(i + 1);) i++;
-    } else if (
-      names.includes(name) ||
-      SKIPPED_SECTION.test(line) ||
-      /^:(type|rtype|returns?|raises)\b/.test(line)
-    ) {
-      const parts = [];
-      for (const depth = indent(lines[i]); indent(lines[i + 1] ?? "") > depth;) {
-        parts.push(lines[++i].trim());
-      }
-      // In NumPy style, the type follows the colon.
-      if (names.includes(name)) {
-        fields.set(name, [gap && parts.length > 0 ? "" : description, ...parts].join(" ").trim());
-      }
-    } else {
-      rest.push(lines[i]);
-    }
-  }
-  return { text: rest.join("\n").trim(), fields };
-}
 
 const FILE_TITLE = "a file";
 

@@ -11,6 +11,7 @@ import { html, useEffect, useRef, useState } from "../view.js";
 import { assess, uncheckedParts, verdict } from "./assess.js";
 
 const MAX_ROWS = 6; // per section, until the user expands it
+const MAX_UPCOMING = 100;
 const UPCOMING_HOURS = 7 * 24;
 
 const SOURCE_LABELS = {
@@ -292,7 +293,7 @@ function UpNext({ workspace, paused }) {
     `/api/due_times?${new URLSearchParams({ workspaceId: workspace, hours: UPCOMING_HOURS })}`,
     15_000,
   );
-  const rows = [
+  const upcoming = [
     ...Object.entries(value?.schedules ?? {}).map(([name, { times }]) => ({
       name,
       times,
@@ -307,13 +308,12 @@ function UpNext({ workspace, paused }) {
   ]
     .map((row) => ({ ...row, at: row.times.find((at) => at > now.value) }))
     .filter(({ at }) => at && !paused)
-    .sort((a, b) => a.at - b.at)
-    .map(({ at, ...row }) => {
-      const remaining = at - now.value;
-      const text =
-        remaining < 60_000 ? duration(Math.ceil(remaining / 1000) * 1000) : ago(remaining);
-      return { ...row, cells: [dueTime(at), text.replace(".0", "")] };
-    });
+    .sort((a, b) => a.at - b.at);
+  const rows = upcoming.slice(0, MAX_UPCOMING).map(({ at, ...row }) => {
+    const remaining = at - now.value;
+    const text = remaining < 60_000 ? duration(Math.ceil(remaining / 1000) * 1000) : ago(remaining);
+    return { ...row, cells: [dueTime(at), text.replace(".0", "")] };
+  });
   const empty = paused
     ? "Nothing starts while the workspace is paused."
     : "Nothing is scheduled for the next 7 days.";
@@ -322,6 +322,7 @@ function UpNext({ workspace, paused }) {
       title="Up next"
       headings=${["Name", "Due", "Starts in"]}
       rows=${rows}
+      omitted=${upcoming.length - rows.length}
       all=${{ text: "All schedules", to: href("schedules") }}
     >
       ${problem && html`<p class="problem">${problem}</p>`}

@@ -23,25 +23,30 @@ function useComparedRun(workspace, run) {
   return { run, path, version: changed.value, root, problem, model: model.complete ? model : null };
 }
 
+/** Returns the newest other runs of the workflow in a period, once step, the run's first, is known. */
+function useOtherRuns(workspace, run, step, period) {
+  const workflow = `${step?.module}/${step?.name}`;
+  const params = new URLSearchParams({ workspaceId: workspace, workflow, limit: 100, ...period });
+  const { value, problem } = useLive(step ? `/api/runs?${params}` : "", 60_000);
+  return { runs: value?.runs.filter((r) => r.runId !== run), problem };
+}
+
 /**
  * #/compare/RUN?with=OTHER. OTHER defaults to the workflow's previous successful run, or else its
- * previous run.
+ * previous run. The first run is compared with a later one.
  */
 export function Compare({ workspace, parts: [run], query }) {
   const after = useComparedRun(workspace, run);
   const step = after.model?.root;
-  const params =
-    step &&
-    new URLSearchParams({
-      workspaceId: workspace,
-      workflow: `${step.module}/${step.name}`,
-      until: after.model.metadata.createdAt,
-      limit: 100,
-    });
-  const { value: list, problem } = useLive(step && `/api/runs?${params}`, 60_000);
-  const earlier = list?.runs;
+  const createdAt = after.model?.metadata.createdAt;
+  const earlier = useOtherRuns(workspace, run, step, { until: createdAt });
+  const later = useOtherRuns(workspace, run, step, { since: createdAt });
+  const runs = earlier.runs && later.runs && [...later.runs, ...earlier.runs];
+  const preferred = (list) => list.find((r) => r.status === "completed") ?? list[0];
   const other =
-    query.with ?? (earlier?.find((r) => r.status === "completed") ?? earlier?.[0])?.runId ?? "";
+    query.with ??
+    (runs && (preferred(earlier.runs) ?? preferred(later.runs.toReversed())))?.runId ??
+    "";
   const before = useComparedRun(workspace, other);
   useEffect(() => {
     pageTitle.value = `Compare ${run}`;
@@ -49,8 +54,8 @@ export function Compare({ workspace, parts: [run], query }) {
       pageTitle.value = "";
     };
   }, [run]);
-  const error = after.problem || problem;
-  if (!step || !earlier) {
+  const error = after.problem || earlier.problem || later.problem;
+  if (!step || !runs) {
     return html`
       <div class="page">
         <h1>${run}</h1>
@@ -59,15 +64,15 @@ export function Compare({ workspace, parts: [run], query }) {
     `;
   }
   const options =
-    earlier.some((r) => r.runId === other) || !other
-      ? earlier
+    runs.some((r) => r.runId === other) || !other
+      ? runs
       : [
           {
             runId: other,
             createdAt: before.model?.metadata.createdAt,
             status: before.model?.root.state,
           },
-          ...earlier,
+          ...runs,
         ];
   return html`
     <div class="page compare">
@@ -79,7 +84,7 @@ export function Compare({ workspace, parts: [run], query }) {
         !other &&
         html`
           <p class="muted">
-            This is the first run of its workflow, so there is nothing to compare it with.
+            This is the only run of its workflow, so there is nothing to compare it with.
           </p>
         `
       }
@@ -131,13 +136,15 @@ const PROPERTIES = {
 };
 
 function Comparison({ workspace, before, after }) {
+  const label =
+    before.model.metadata.createdAt > after.model.metadata.createdAt ? "Later" : "Before";
   const rows = Object.entries(PROPERTIES)
     .map(([name, format]) => [name, format(before), format(after)])
     .filter(([, a, b]) => a || b);
   return html`
     <div class="wide">
       <table>
-        <thead><tr><th>Property</th><th>Before</th><th>This run</th></tr></thead>
+        <thead><tr><th>Property</th><th>${label}</th><th>This run</th></tr></thead>
         <tbody>
           ${rows.map(
             ([name, a, b]) => html`
@@ -166,7 +173,7 @@ function Comparison({ workspace, before, after }) {
     <h2>Steps</h2>
     <div class="wide">
       <table>
-        <thead><tr><th>Task</th><th>Before</th><th>This run</th><th>Difference</th></tr></thead>
+        <thead><tr><th>Task</th><th>${label}</th><th>This run</th><th>Difference</th></tr></thead>
         <tbody>
           ${compareTasks(before.model, after.model).map(
             ({ key, name, sides, factor }) => html`
@@ -193,7 +200,7 @@ function Comparison({ workspace, before, after }) {
     </div>
     <p class="muted">Durations are the median of a task's successful calls.</p>
     <${CodeChanges} workspace=${workspace} before=${before.run} after=${after.run} />
-    <${CombinedCharts} before=${before} after=${after} />
+    <${CombinedCharts} before=${before} after=${after} label=${label} />
   `;
 }
 
@@ -220,7 +227,7 @@ function Outcome({ root }) {
 }
 
 /** The charts of both runs. Matching metrics share a chart. */
-function CombinedCharts({ before, after }) {
+function CombinedCharts({ before, after, label }) {
   const runs = [
     usePoints(before.run, before.path, before.model),
     usePoints(after.run, after.path, after.model),
@@ -233,7 +240,7 @@ function CombinedCharts({ before, after }) {
         ...lines.map((line) => ({
           ...line,
           id: `${i} ${line.id}`,
-          key: `${line.key}, ${i ? "this run" : "before"}`,
+          key: `${line.key}, ${i ? "this run" : label.toLowerCase()}`,
         })),
       );
     }

@@ -1,12 +1,14 @@
 // Creates a schedule for a workflow, with the arguments from the start form.
 
-import { errorMessage, postIdempotent } from "../api.js";
+import { errorMessage, get, postIdempotent, topic } from "../api.js";
 import { Copyable } from "../copy.js";
 import { describeTiming } from "../cron.js";
+import { count, escapeInvisible } from "../format.js";
 import { useDeniedReason } from "../permissions.js";
 import { href } from "../router.js";
 import { html, useState } from "../view.js";
 import { CalendarPicker } from "./calendars.js";
+import { duplicateQuestion } from "./duplicate-schedules.js";
 
 const LOCAL_ZONE = Intl.DateTimeFormat().resolvedOptions().timeZone;
 const INTERVAL = /^(\d+)\s*([mhd])$/;
@@ -22,7 +24,15 @@ export function parseTiming(text) {
  * readArguments returns the start form's values and validation errors. If isPrimary is set, this is
  * the form's only action, and is not collapsed.
  */
-export function NewSchedule({ workspace, module, target, isPrimary, readArguments }) {
+export function NewSchedule({
+  workspace,
+  module,
+  target,
+  parameters,
+  scheduleCount,
+  isPrimary,
+  readArguments,
+}) {
   const [name, setName] = useState(target);
   const [problem, setProblem] = useState("");
   const [when, setWhen] = useState("0 2 * * *");
@@ -42,6 +52,11 @@ export function NewSchedule({ workspace, module, target, isPrimary, readArgument
       Object.entries(named).map(([argument, text]) => [argument, ["json", text]]),
     );
     try {
+      const schedules = await get(topic("workspaces", workspace, "schedules"));
+      const question = duplicateQuestion(schedules, { module, target, parameters, named });
+      // The node rejects a name that is in use, so there is nothing to confirm then.
+      const isNew = !Object.hasOwn(schedules, name.trim());
+      if (isNew && question && !confirm(escapeInvisible(question))) return undefined;
       await postIdempotent("/api/create_schedule", {
         workspaceId: workspace,
         name: name.trim(),
@@ -79,7 +94,11 @@ export function NewSchedule({ workspace, module, target, isPrimary, readArgument
   const description = timing.cron && describeTiming(timing);
   return html`
     <${isPrimary ? "div" : "details"} class="commands" onKeyDown=${onKeyDown}>
-      ${!isPrimary && html`<summary>Run it on a schedule</summary>`}
+      ${!isPrimary && html`<summary>${scheduleCount > 0 ? "Add another schedule" : "Run it on a schedule"}</summary>`}
+      ${
+        scheduleCount > 0 &&
+        html`<p class="wait">This workflow already has ${count(scheduleCount, "schedule")}. A new one starts additional runs.</p>`
+      }
       <div class="field">
         <label for="schedule-name">Schedule name</label>
         <input

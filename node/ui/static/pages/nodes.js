@@ -317,8 +317,8 @@ function UnreachableWarning({ node }) {
   return html`
     <p class="wait">
       Unreachable for ${duration(now.value - node.silentSince)}.${" "}
-      <button disabled=${denied !== ""} title=${denied} onClick=${markLost}>
-        The machine is off
+      <button disabled=${denied !== ""} title=${denied || `If its machine is off: coflux nodes lost ${node.name}`} onClick=${markLost}>
+        Declare it lost
       </button>${" "}
       <span class="problem">${problem}</span>
     </p>

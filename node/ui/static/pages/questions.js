@@ -117,7 +117,7 @@ export function Question({ id, run, done }) {
     }
     respondWith("respond_input", text, "sending your answer");
   };
-  const [respondLabel, dismissLabel] = doc.actions ?? ["Answer", "Decline"];
+  const [respondLabel, dismissLabel] = doc.actions ?? ["Answer", "Dismiss"];
   const isBoolean = fields.length === 1 && !fields[0].name && fields[0].field.kind === "switch";
   return html`
     <form ref=${form} class="card question" data-input=${id} onSubmit=${onSubmit}>
@@ -181,8 +181,8 @@ export function Question({ id, run, done }) {
             type="button"
             class="dismiss"
             disabled=${busy || denied !== ""}
-            title=${denied}
-            onClick=${() => respondWith("dismiss_input", undefined, `answering “${dismissLabel}”`)}
+            title=${denied || "Closes the question without an answer, which raises InputDismissed in the run"}
+            onClick=${() => respondWith("dismiss_input", undefined, doc.actions ? `answering “${dismissLabel}”` : "dismissing the question")}
           >
             ${dismissLabel}
           </button>

@@ -2,11 +2,11 @@
 
 import { errorMessage, postIdempotent, topic } from "../api.js";
 import { focusWithArrowKeys } from "../arrow-keys.js";
-import { dueTime } from "../format.js";
+import { count, dueTime } from "../format.js";
 import { live, useLive } from "../live.js";
 import { PageHeader } from "../page-header.js";
 import { RoleNote, useDeniedReason } from "../permissions.js";
-import { href } from "../router.js";
+import { href, updateQuery } from "../router.js";
 import { Headings } from "../table.js";
 import { html, useState } from "../view.js";
 import { SchedulePage } from "./schedule.js";
@@ -24,35 +24,52 @@ import { Upcoming } from "./upcoming.js";
 
 // Above this many schedules, skip the status of older runs, which takes one request per schedule.
 const MAX_STATUS_LOOKUPS = 60;
+const MAX_ROWS = 100; // the rest are available through the filter
 const MAX_MARKERS = 12;
 
-export function Schedules({ workspace, query: { name } }) {
+export function Schedules({ workspace, query: { name, workflow, q } }) {
   return name
     ? html`<${SchedulePage} key=${name} workspace=${workspace} name=${name} />`
-    : html`<${ScheduleList} workspace=${workspace} />`;
+    : html`<${ScheduleList} workspace=${workspace} workflow=${workflow} filter=${q} />`;
 }
 
-function ScheduleList({ workspace }) {
+function ScheduleList({ workspace, workflow, filter = "" }) {
   const { value, problem, refresh } = useLive(topic("workspaces", workspace, "schedules"), 3000);
   const workflows = useLive(topic("workspaces", workspace, "workflows"), 5000).value ?? {};
   const workspacePaused =
     useLive("/topics/workspaces", 10_000).value?.[workspace]?.state === "paused";
   // Soonest first, paused last.
   const next = (s) => s.next ?? (s.paused ? Infinity : Number.MAX_VALUE);
-  const rows = Object.entries(value ?? {}).sort(([a, x], [b, y]) =>
-    next(x) === next(y) ? a.localeCompare(b) : next(x) - next(y),
-  );
+  const all = Object.entries(value ?? {});
+  const rows = all
+    .filter(([, s]) => !workflow || `${s.module}/${s.target}` === workflow)
+    .filter(([name, s]) =>
+      `${name} ${s.module}/${s.target}`.toLowerCase().includes(filter.toLowerCase()),
+    )
+    .sort(([a, x], [b, y]) => (next(x) === next(y) ? a.localeCompare(b) : next(x) - next(y)));
   return html`
     <div class="page">
       <${PageHeader}>
-        <${PauseAll} workspace=${workspace} />
+        ${
+          (all.length > 10 || filter) &&
+          html`
+            <input
+              type="search"
+              aria-label="Filter the schedules"
+              placeholder="Filter"
+              value=${filter}
+              onInput=${(event) => updateQuery({ q: event.target.value })}
+            />
+          `
+        }
+        ${!workflow && !filter && html`<${PauseAll} workspace=${workspace} />`}
         <${AddSchedule} workflows=${workflows} />
       <//>
       ${problem && html`<p class="problem">${problem}</p>`}
       <${RoleNote} role="submit" action="Changing or running a schedule" />
       ${
         value &&
-        rows.length === 0 &&
+        all.length === 0 &&
         html`
           <p>
             Nothing is scheduled. To run a workflow every night:${" "}
@@ -60,12 +77,14 @@ function ScheduleList({ workspace }) {
           </p>
         `
       }
+      ${workflow && html`<p>Schedules of <b>${workflow}</b>. <a class="inline" href=${href("schedules")}>Show all</a></p>`}
+      ${all.length > 0 && rows.length === 0 && html`<p class="muted">No schedules match this filter.</p>`}
       <div class="flows" role="list">
         ${
           rows.length > 0 &&
           html`<${Headings} class="schedule" names=${["Name", "When", "Latest runs", "Next run"]} />`
         }
-        ${rows.map(
+        ${rows.slice(0, MAX_ROWS).map(
           ([name, s]) => html`
             <${Schedule}
               key=${name}
@@ -80,7 +99,11 @@ function ScheduleList({ workspace }) {
           `,
         )}
       </div>
-      ${!workspacePaused && html`<${Upcoming} workspace=${workspace} />`}
+      ${
+        rows.length > MAX_ROWS &&
+        html`<p class="muted">${count(rows.length - MAX_ROWS, "more schedule")}: use the filter to find them.</p>`
+      }
+      ${!workspacePaused && !workflow && !filter && html`<${Upcoming} workspace=${workspace} />`}
     </div>
   `;
 }

@@ -2,7 +2,6 @@
 
 import { errorMessage, get, postIdempotent, topic } from "../api.js";
 import { Field, encode, fieldForSchema, toInputValue } from "../fields.js";
-import { useLive } from "../live.js";
 import { useDeniedReason } from "../permissions.js";
 import { plainJSON } from "../plain-json.js";
 import { href } from "../router.js";
@@ -12,81 +11,14 @@ import { html, useEffect, useLayoutEffect, useRef, useState } from "../view.js";
 import { Commands } from "./commands.js";
 import { NewSchedule } from "./new-schedule.js";
 import { RefreshField, readRefresh } from "./refresh.js";
-import { LatestRuns } from "./workflows.js";
 
-export function Start({ workspace, module, target, like, recurring }) {
-  const { value: workflow, problem } = useLive(
-    topic("workspaces", workspace, "workflows", module, target),
-    30_000,
-  );
-  const latest = useLive(topic("workspaces", workspace, "workflows"), 5000).value?.[
-    `${module}/${target}`
-  ];
-  const previous = useArguments(workspace, like);
-  const name = `${module}/${target}`;
-  return html`
-    <div class="page">
-      <p class="crumbs"><a href=${href("workflows")}>Workflows</a> / ${module}</p>
-      <div class="top">
-        <h1>${recurring ? `New schedule for ${target}` : target}</h1>
-        ${latest && html`<${LatestRuns} runs=${latest.runs} />`}
-        <a class="button" href=${href("runs", [], { q: `workflow:${name}` })}>Show runs</a>
-      </div>
-      ${
-        workflow?.parameters &&
-        !recurring &&
-        html`
-          <${DeskLink}
-            workspace=${workspace}
-            module=${module}
-            target=${target}
-            hasFiles=${JSON.stringify(workflow.parameters).includes('"title":"a file"')}
-          />
-        `
-      }
-      ${problem && html`<p class="problem">${problem}</p>`}
-      ${workflow?.instruction && html`<p class="prompt muted">${workflow.instruction}</p>`}
-      ${
-        workflow &&
-        !workflow.parameters &&
-        html`<p>No node currently serves this workflow, so it cannot be started.</p>`
-      }
-      ${
-        workflow?.parameters &&
-        previous &&
-        html`
-          <${Form}
-            key=${like}
-            workspace=${workspace}
-            module=${module}
-            target=${target}
-            parameters=${workflow.parameters}
-            previous=${previous}
-            recurring=${recurring}
-          />
-        `
-      }
-    </div>
-  `;
-}
-
-/** Links to the workflow's form in the desk, which also accepts files. */
-function DeskLink({ workspace, module, target, hasFiles }) {
-  const name = useLive(topic("workspaces"), 30_000).value?.[workspace]?.name;
-  return (
-    name &&
-    html`
-      <p>
-        <a
-          class="button"
-          href=${`do/${module}.${target}?${new URLSearchParams({ workspace: name })}`}
-        >
-          Open it in the desk
-        </a>${" "}
-        ${hasFiles && "This workflow accepts files, which you can upload there."}
-      </p>
-    `
-  );
+/**
+ * help maps parameter names to their descriptions. like is a run whose arguments prefill the form. If
+ * recurring is set, the form only creates a schedule.
+ */
+export function Start({ like, ...props }) {
+  const previous = useArguments(props.workspace, like);
+  return previous && html`<${Form} ...${props} previous=${previous} />`;
 }
 
 /** Returns an earlier run's arguments to prefill the form, or null while loading. */
@@ -103,7 +35,7 @@ function useArguments(workspace, run) {
   return args;
 }
 
-function Form({ workspace, module, target, parameters, previous, recurring }) {
+function Form({ workspace, module, target, parameters, help, scheduleCount, previous, recurring }) {
   const form = useRef(null);
   const initialValues = useRef({}); // as normalized by the browser
   const [problems, setProblems] = useState({});
@@ -208,8 +140,9 @@ function Form({ workspace, module, target, parameters, previous, recurring }) {
               field=${f.field}
               initial=${f.initial}
               fallback=${f.fallback}
-              describedBy=${`${f.id}-problem`}
+              describedBy=${`${f.id}-help ${f.id}-problem`}
             />
+            <small class="muted" id=${`${f.id}-help`}>${help.get(f.name)}</small>
             ${
               f.unsupported &&
               html`
@@ -241,6 +174,8 @@ function Form({ workspace, module, target, parameters, previous, recurring }) {
         workspace=${workspace}
         module=${module}
         target=${target}
+        parameters=${parameters}
+        scheduleCount=${scheduleCount}
         isPrimary=${Boolean(recurring)}
         readArguments=${readArguments}
       />

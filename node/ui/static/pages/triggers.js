@@ -159,7 +159,7 @@ function Trigger({ workspace, name, trigger: t, failures, initiallyOpen, onChang
             `
           }
         </span>
-        <span data-label="Status"><${State} trigger=${t} /></span>
+        <span data-label="Status"><${TriggerStatus} trigger=${t} /></span>
         <span class="buttons">
           ${button(t.paused ? "Resume" : "Pause", "", () => send(t.paused ? "resume" : "pause"))}${" "}
           ${isPolled && button("Test", "Show what a poll would find, without starting any runs", test)}
@@ -262,7 +262,7 @@ function Trigger({ workspace, name, trigger: t, failures, initiallyOpen, onChang
 }
 
 /** A summary of a trigger's current status. */
-function State({ trigger: t }) {
+export function TriggerStatus({ trigger: t }) {
   const waiting = t.waiting > 0 ? `, ${count(t.waiting, "run")} pending` : "";
   if (t.paused) {
     return html`

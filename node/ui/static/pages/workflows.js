@@ -1,19 +1,19 @@
-// The workspace's workflows with their recent runs, and the form that starts one.
+// The workspace's workflows with their recent runs.
 
 import { topic } from "../api.js";
-import { focusWithArrowKeys } from "../arrow-keys.js";
 import { now } from "../connection.js";
-import { ago, dueTime, duration, timestamp } from "../format.js";
+import { ago, dueTime, duration } from "../format.js";
 import { useLive } from "../live.js";
 import { PageHeader } from "../page-header.js";
 import { href } from "../router.js";
 import { html } from "../view.js";
-import { Start } from "./start.js";
+import { LatestRuns } from "./latest-runs.js";
+import { Workflow } from "./workflow.js";
 
 export function Workflows({ workspace, parts: [module, target], query }) {
   return target
     ? html`
-      <${Start}
+      <${Workflow}
         key=${query.like}
         workspace=${workspace}
         module=${module}
@@ -99,36 +99,5 @@ function WorkflowRow({ workflow, next }) {
       </span>
       <a class="button" href=${href("workflows", [workflow.module, workflow.target])}>Run</a>
     </div>
-  `;
-}
-
-/**
- * The latest runs as bars, the newest on the right. Height shows the duration, and color the state.
- */
-export function LatestRuns({ runs }) {
-  const elapsed = (r) =>
-    (r.completedAt ?? now.value) - (r.rerunAt ?? r.createdAt) - (r.waitedMs ?? 0);
-  const completed = runs.filter((r) => r.status === "completed");
-  // A run that waits for days must not flatten the others.
-  const max = Math.max(1, ...(completed.length ? completed : runs).map(elapsed));
-  return html`
-    <span class="latest" onKeyDown=${focusWithArrowKeys}>
-      ${[...runs].reverse().map(
-        (r) => html`
-          <a
-            key=${r.runId}
-            tabindex=${r === runs[0] ? 0 : -1}
-            class=${r.status}
-            href=${href("run", [r.runId])}
-            title=${`${timestamp(r.createdAt)}: ${r.status}, ${duration(elapsed(r))}`}
-            aria-label=${`${r.status}, ${duration(elapsed(r))}`}
-          >
-            <i
-              style=${{ height: `${Math.min(100, Math.max(12, (100 * elapsed(r)) / max))}%` }}
-            ></i>
-          </a>
-        `,
-      )}
-    </span>
   `;
 }

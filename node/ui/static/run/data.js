@@ -1,10 +1,11 @@
-// Renders values as tables, text or Markdown where possible, and otherwise in Python syntax.
+// Renders values as tables, files, text or Markdown where possible, and otherwise in Python syntax.
 
 import { ExactNumber } from "../api.js";
 import { count } from "../format.js";
 import { Markdown } from "../markdown.js";
 import { pretty } from "../values.js";
 import { html, useState } from "../view.js";
+import { ReferencedAssets } from "./assets.js";
 
 const MAX_ROWS = 200;
 const MAX_COLUMNS = 50;
@@ -51,8 +52,10 @@ export function formatNumber(number) {
   );
 }
 
-export function Table({ columns, rows, total, width, references }) {
+/** links maps the values of cells to the elements that replace them. */
+export function Table({ columns, rows, total, width, references, links }) {
   const cell = (value) => {
+    if (links?.has(value)) return html`<td>${links.get(value)}</td>`;
     if (value === null || value === undefined) return html`<td></td>`;
     if (typeof value === "number") {
       return html`<td class="number" title=${value}>${formatNumber(value)}</td>`;
@@ -76,37 +79,64 @@ export function Table({ columns, rows, total, width, references }) {
   `;
 }
 
-/** Renders data in a richer format than Python syntax, or returns null if none applies. */
-function renderRich(data, references) {
-  const table = asTable(data);
-  if (table) return html`<${Table} ...${table} references=${references} />`;
-  if (typeof data === "string" && data.trim().includes("\n")) {
-    return /^\s*#{1,3} \S/.test(data)
-      ? html`<${Markdown} text=${data} />`
-      : html`<pre>${data}</pre>`;
+/**
+ * Renders a file, a table, or a collection that contains one. Returns null for other data. Adds the
+ * references of the files that it renders to linked.
+ */
+function renderStructure(data, references, linked) {
+  const isAsset = (part) => part?.type === "ref" && references[part.index]?.asset;
+  const render = (part) => renderStructure(part, references, linked);
+  const plain = (part) => html`<pre>${pretty(part, references)}</pre>`;
+  if (isAsset(data)) {
+    linked.add(references[data.index]);
+    return html`<${ReferencedAssets} references=${[references[data.index]]} />`;
   }
-  const parts = [...(fields(data) ?? [])].map(([name, part]) => [name, part, asTable(part)]);
-  if (!parts.some(([, , partTable]) => partTable)) return null;
-  return parts.map(
-    ([name, part, partTable]) => html`
-      <h3 key=${name}>${name}</h3>
-      ${
-        partTable
-          ? html`<${Table} ...${partTable} references=${references} />`
-          : html`<pre>${pretty(part, references)}</pre>`
-      }
-    `,
-  );
+  const table = asTable(data);
+  if (table) {
+    const links = new Map(
+      table.rows
+        .flat()
+        .filter(isAsset)
+        .map((cell) => [cell, render(cell)]),
+    );
+    return html`<${Table} ...${table} references=${references} links=${links} />`;
+  }
+  const items = data?.type === "tuple" ? data.items : data;
+  if (Array.isArray(items)) {
+    return items.length <= MAX_ROWS && items.some(isAsset)
+      ? items.map((item) => render(item) ?? plain(item))
+      : null;
+  }
+  const parts = [...(fields(data) ?? [])].map(([name, part]) => [name, part, render(part)]);
+  if (!parts.some(([, , rich]) => rich)) return null;
+  return html`
+    <div class="value-fields">
+      ${parts.map(([name, part, rich]) => html`<div key=${name}><h3>${name}</h3>${rich ?? plain(part)}</div>`)}
+    </div>
+  `;
 }
 
-export function Data({ data, references }) {
+/** Renders a multiline string. Returns null for other data. */
+function renderText(data) {
+  if (typeof data !== "string" || !data.trim().includes("\n")) return null;
+  return /^\s*#{1,3} \S/.test(data) ? html`<${Markdown} text=${data} />` : html`<pre>${data}</pre>`;
+}
+
+/** Files that cannot be linked where they appear in the data are listed below it. */
+export function Data({ data, references = [] }) {
   const [raw, setRaw] = useState(false);
-  const rich = renderRich(data, references);
-  if (!rich) return html`<pre>${pretty(data, references)}</pre>`;
+  const linked = new Set();
+  const rich = renderText(data) ?? renderStructure(data, references, linked);
   return html`
-    ${raw ? html`<pre>${pretty(data, references)}</pre>` : rich}
-    <button class="link" onClick=${() => setRaw(!raw)}>
-      ${raw ? "Show formatted" : "Show as Python"}
-    </button>
+    ${rich && !raw ? rich : html`<pre>${pretty(data, references)}</pre>`}
+    <${ReferencedAssets} references=${references.filter((r) => !linked.has(r))} />
+    ${
+      rich &&
+      html`
+        <button class="link" onClick=${() => setRaw(!raw)}>
+          ${raw ? "Show formatted" : "Show as Python"}
+        </button>
+      `
+    }
   `;
 }

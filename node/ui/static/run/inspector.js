@@ -8,12 +8,13 @@ import { EventKey, sentText } from "../pages/events.js";
 import { useDeniedReason } from "../permissions.js";
 import { href } from "../router.js";
 import { html } from "../view.js";
+import { Assets } from "./assets.js";
 import { callCountText, countStates, stateCountsText } from "./calls.js";
 import { isFailed } from "./causes.js";
 import { outcome, useDetails } from "./details.js";
 import { repairText } from "./repair.js";
 import { usageText } from "./usage.js";
-import { Assets, Failure, Images, StreamLink, Value } from "./value.js";
+import { Failure, Images, StreamLink, Value } from "./value.js";
 
 const MAX_STREAMS = 20;
 const MAX_EVENTS = 20;
@@ -138,6 +139,9 @@ function Details({ doc }) {
   const consumed = last.result
     ? []
     : Object.values(last.dependencies).filter((d) => d.type === "stream");
+  // Returned files are shown with the result.
+  const returned = new Set(result?.value?.references.map((r) => r.assetId));
+  const otherFiles = Object.entries(last.assets).filter(([id]) => !returned.has(id));
   const checkpoints = Object.entries(doc.checkpoints ?? {});
   return html`
     ${result?.type === "error" && html`<h3>Error</h3><${Failure} error=${result.error} />`}
@@ -202,7 +206,8 @@ function Details({ doc }) {
       `
     }
     ${
-      Object.keys(last.assets).length > 0 && html`<h3>Files</h3><${Assets} assets=${last.assets} />`
+      otherFiles.length > 0 &&
+      html`<h3>Files</h3><${Assets} assets=${Object.fromEntries(otherFiles)} />`
     }
     ${
       lastFailure &&

@@ -7,12 +7,13 @@ import { useLive } from "../live.js";
 import { EventSender } from "../pages/events.js";
 import { Question } from "../pages/questions.js";
 import { href } from "../router.js";
-import { html } from "../view.js";
+import { html, signal } from "../view.js";
 import { batchFailuresText } from "./calls.js";
 import { outcome } from "./details.js";
 import { StateWait } from "./state-wait.js";
 import { Items } from "./streams.js";
-import { Assets, Images, Value, errorText, shortFile } from "./value.js";
+import { Images, Value, errorText, shortFile } from "./value.js";
+import { WaitReason } from "./wait-reason.js";
 
 /**
  * root is the document of step 1, or null until loaded. onSelectStep(step) selects a step in the
@@ -101,9 +102,7 @@ function Stuck({ workspace, run, model, onSelectStep }) {
               : `No progress for ${duration(idleMs)}`
           }
         </h2>
-        ${causes.map(
-          (c) => html`<p key=${c.sentence}>${c.sentence.replace(/^\S+:\d+ \S+\//, "")}</p>`,
-        )}
+        ${causes.map((c) => html`<${WaitReason} key=${c.sentence} cause=${c} />`)}
       </div>
       <span class="buttons">
         ${
@@ -242,31 +241,33 @@ function Cause({ step, similarCount, total, model, onSelectStep }) {
   `;
 }
 
+/** Applies to every run, so that a user who is going through their steps hides the result once. */
+const resultHidden = signal(false);
+
 function Result({ workspace, last }) {
   const result = outcome(last.result);
   if (result?.type !== "value") return null;
-  const files = Object.fromEntries(
-    result.value.references.filter((r) => r.type === "asset").map((r) => [r.assetId, r.asset]),
-  );
-  const isNone = result.value.type === "raw" && result.value.data === null;
-  // Listed below, with its files.
-  const isAsset =
-    result.value.data?.type === "ref" &&
-    result.value.references.length === 1 &&
-    result.value.references[0].type === "asset";
+  if (result.value.type === "raw" && result.value.data === null) {
+    return html`<div class="outcome completed"><h2>Completed without a result</h2></div>`;
+  }
   const stream = result.value.data?.type === "stream" && result.value.data.id;
+  const open = !resultHidden.value;
   return html`
     <div class="outcome completed">
       <div>
-        <h2>${isNone ? "Completed without a result" : "Result"}</h2>
+        <h2>
+          <button class="disclosure" aria-expanded=${open} onClick=${() => (resultHidden.value = open)}>
+            Result <span class="muted">${open ? "Hide" : "Show"}</span>
+          </button>
+        </h2>
         ${
-          stream
+          open &&
+          (stream
             ? html`<${Items} workspace=${workspace} id=${stream} />`
-            : !isNone && !isAsset && html`<${Value} value=${result.value} eager />`
+            : html`<${Value} value=${result.value} eager />`)
         }
-        <${Assets} assets=${files} />
       </div>
-      <${Images} value=${result.value} />
+      ${open && html`<${Images} value=${result.value} />`}
     </div>
   `;
 }

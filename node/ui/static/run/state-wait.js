@@ -3,6 +3,7 @@
 import { useLive } from "../live.js";
 import { href } from "../router.js";
 import { html } from "../view.js";
+import { WaitReason } from "./wait-reason.js";
 
 export function StateWait({ workspace, run }) {
   const path = `/api/why?${new URLSearchParams({ workspaceId: workspace, runId: run })}`;
@@ -12,7 +13,7 @@ export function StateWait({ workspace, run }) {
     <div class="outcome waiting">
       <div>
         <h2>Waiting for another run</h2>
-        <p>${cause.sentence.replace(/^\S+:\d+ \S+\//, "")}</p>
+        <${WaitReason} cause=${cause} />
       </div>
       <span class="buttons">
         <a class="button" href=${href("state")}>State</a>

@@ -1,29 +1,30 @@
-// Renders recorded values, errors and files.
+// Renders recorded values and errors.
 
-import { get, parse, topic } from "../api.js";
+import { parse } from "../api.js";
 import { Copy } from "../copy.js";
 import { bytes, count } from "../format.js";
 import { stripColors } from "../log/ansi.js";
 import { href } from "../router.js";
-import { assetSummary, findStreams, isExpired, traceback } from "../values.js";
+import { findStreams, isExpired, traceback } from "../values.js";
 import { html, useEffect, useState } from "../view.js";
+import { ReferencedAssets } from "./assets.js";
 import { Data } from "./data.js";
 
 const MAX_LOAD_BYTES = 1 << 20;
-const MAX_FILES = 200;
 const MAX_STREAM_LINKS = 10; // per value
 const IMAGE = /\.(png|jpe?g|gif|webp)$/i;
 
 /** Renders a Value from the API. A blob is loaded on demand, or immediately if eager is set. */
 export function Value({ value: v, eager }) {
   const [loaded, setLoaded] = useState(null);
+  const assets = html`<${ReferencedAssets} references=${v?.references} />`;
   const load = async () => {
     try {
       const response = await fetch(`blobs/${v.key}`);
       if (!response.ok) throw new Error(`status ${response.status}`);
       setLoaded(html`<${Data} data=${parse(await response.text())} references=${v.references} />`);
     } catch {
-      setLoaded(html`<p class="problem">Could not load the value.</p>`);
+      setLoaded(html`<p class="problem">Could not load the value.</p>${assets}`);
     }
   };
   useEffect(() => {
@@ -32,7 +33,7 @@ export function Value({ value: v, eager }) {
   if (!v) return html`<pre>None</pre>`;
   if (isExpired(v)) {
     return html`
-      ${v.data && html`<${Data} data=${v.data} references=${v.references} />`}
+      ${v.data ? html`<${Data} data=${v.data} references=${v.references} />` : assets}
       <p class="muted">${v.data ? "The full value has expired." : "This value has expired."}</p>
     `;
   }
@@ -48,8 +49,9 @@ export function Value({ value: v, eager }) {
   return html`
     <p class="blob muted">
       ${bytes(v.size)} ${v.size <= MAX_LOAD_BYTES && html`<button onClick=${load}>Show</button>`}${" "}
-      <a href=${`blobs/${v.key}`} download=${`${v.key}.json`}>Download</a>
+      <a class="inline" href=${`blobs/${v.key}`} download=${`${v.key}.json`}>Download</a>
     </p>
+    ${assets}
   `;
 }
 
@@ -133,62 +135,4 @@ export function errorText({ type, message }) {
 
 export function shortFile(file) {
   return file.split("/").slice(-2).join("/");
-}
-
-/** Lists assets, keyed by ID, with their files. */
-export function Assets({ assets }) {
-  return Object.entries(assets).map(
-    ([id, asset]) => html`<${Asset} key=${id} id=${id} asset=${asset} />`,
-  );
-}
-
-function Asset({ id, asset }) {
-  const [files, setFiles] = useState(null);
-  const [problem, setProblem] = useState("");
-  const load = () =>
-    get(topic("asset", id)).then(
-      ({ entries }) => setFiles(entries),
-      (error) => setProblem(`Could not list the files: ${error.message}.`),
-    );
-  if (asset.expired) return html`<div class="asset muted">${assetSummary(asset)}</div>`;
-  const paths = Object.keys(files ?? {}).sort();
-  return html`
-    <div class="asset" data-asset=${id}>
-      <span title=${id}>${assetSummary(asset)}</span>
-      ${
-        asset.entry
-          ? html` <${File} path=${asset.entry.path} entry=${asset.entry} />`
-          : !files && html` <button onClick=${load}>Show files</button>`
-      }
-      ${problem && html`<p class="problem">${problem}</p>`}
-      ${
-        files &&
-        html`
-          <ul>
-            ${paths
-              .slice(0, MAX_FILES)
-              .map(
-                (path) => html`<li key=${path}><${File} path=${path} entry=${files[path]} /></li>`,
-              )}
-            ${
-              paths.length > MAX_FILES &&
-              html`
-                <li class="muted">
-                  and ${count(paths.length - MAX_FILES, "more file")}:${" "}
-                  <code>coflux assets download ${id}</code>
-                </li>
-              `
-            }
-          </ul>
-        `
-      }
-    </div>
-  `;
-}
-
-function File({ path, entry }) {
-  return html`
-    <a href=${`blobs/${entry.blobKey}`} download=${path.split("/").pop()}>${path}</a>${" "}
-    <span class="muted">${bytes(Number(entry.size))}</span>
-  `;
 }

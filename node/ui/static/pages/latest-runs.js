@@ -1,0 +1,38 @@
+// A small bar chart of a workflow's latest runs.
+
+import { focusWithArrowKeys } from "../arrow-keys.js";
+import { now } from "../connection.js";
+import { duration, timestamp } from "../format.js";
+import { href } from "../router.js";
+import { html } from "../view.js";
+
+/**
+ * The latest runs as bars, the newest on the right. Height shows the duration, and color the state.
+ */
+export function LatestRuns({ runs }) {
+  const elapsed = (r) =>
+    (r.completedAt ?? now.value) - (r.rerunAt ?? r.createdAt) - (r.waitedMs ?? 0);
+  const completed = runs.filter((r) => r.status === "completed");
+  // A run that waits for days must not flatten the others.
+  const max = Math.max(1, ...(completed.length ? completed : runs).map(elapsed));
+  return html`
+    <span class="latest" onKeyDown=${focusWithArrowKeys}>
+      ${[...runs].reverse().map(
+        (r) => html`
+          <a
+            key=${r.runId}
+            tabindex=${r === runs[0] ? 0 : -1}
+            class=${r.status}
+            href=${href("run", [r.runId])}
+            title=${`${timestamp(r.createdAt)}: ${r.status}, ${duration(elapsed(r))}`}
+            aria-label=${`${r.status}, ${duration(elapsed(r))}`}
+          >
+            <i
+              style=${{ height: `${Math.min(100, Math.max(12, (100 * elapsed(r)) / max))}%` }}
+            ></i>
+          </a>
+        `,
+      )}
+    </span>
+  `;
+}

@@ -1,0 +1,204 @@
+// The overview of a workflow: what starts it, its recent runs, and the form that runs it.
+
+import { topic } from "../api.js";
+import { parseDocstring } from "../docstring.js";
+import { count, duration } from "../format.js";
+import { useLive } from "../live.js";
+import { href } from "../router.js";
+import { Table } from "../table.js";
+import { valueText } from "../values.js";
+import { html } from "../view.js";
+import { LatestRuns } from "./latest-runs.js";
+import { RunHeadings, RunRow } from "./run-row.js";
+import { NextRun, Notices, scheduleURL, Timing } from "./schedule-parts.js";
+import { Start } from "./start.js";
+import { TriggerStatus } from "./triggers.js";
+
+const MAX_RUNS = 8;
+
+/** With like or recurring (see Start), the page leaves out what the form does not need. */
+export function Workflow({ workspace, module, target, like, recurring }) {
+  const name = `${module}/${target}`;
+  const { value: workflow, problem } = useLive(
+    topic("workspaces", workspace, "workflows", module, target),
+    30_000,
+  );
+  const schedules = useLive(
+    topic("workspaces", workspace, "workflows", module, target, "schedules"),
+    5000,
+  );
+  const current = useLive("/topics/workspaces", 10_000).value?.[workspace];
+  const parameters = workflow?.parameters;
+  const { text, fields } = parseDocstring(
+    workflow?.instruction,
+    parameters?.map((p) => p.name) ?? [],
+  );
+  const deskURL = `do/${module}.${target}?${new URLSearchParams({ workspace: current?.name ?? "" })}`;
+  const overview =
+    workflow &&
+    html`
+    <div class="overview">
+      <${Schedules} name=${name} ...${schedules} workspacePaused=${current?.state === "paused"} />
+      ${!recurring && html`<${Triggers} workspace=${workspace} name=${name} />`}
+      ${!recurring && html`<${RecentRuns} workspace=${workspace} name=${name} />`}
+    </div>
+  `;
+  const form = parameters
+    ? html`
+      ${
+        !recurring &&
+        JSON.stringify(parameters).includes('"title":"a file"') &&
+        html`<p>This workflow accepts files, which you can upload in <a class="inline" href=${deskURL}>the desk</a>.</p>`
+      }
+      <${Start}
+        workspace=${workspace}
+        module=${module}
+        target=${target}
+        parameters=${parameters}
+        help=${fields}
+        scheduleCount=${schedules.value?.count}
+        like=${like}
+        recurring=${recurring}
+      />
+    `
+    : html`<p>No node currently serves this workflow, so it cannot be started.</p>`;
+  return html`
+    <div class="page workflow-page">
+      <p class="crumbs"><a href=${href("workflows")}>Workflows</a> / ${module}</p>
+      <div class="top">
+        <h1>${recurring ? `New schedule for ${target}` : target}</h1>
+        ${(like || recurring) && html`<a class="button" href=${href("workflows", [module, target])}>Overview</a>`}
+        ${parameters && current && !recurring && html`<a class="button" href=${deskURL}>Open it in the desk</a>`}
+      </div>
+      ${problem && html`<p class="problem">${problem}</p>`}
+      ${text && html`<p class="prompt muted">${text}</p>`}
+      ${
+        workflow &&
+        html`
+          <div class="workflow-columns">
+            ${!like && (!recurring || schedules.value?.count > 0) && overview}
+            <section class="card">
+              <h2>${recurring ? "New schedule" : "New run"}</h2>
+              ${form}
+            </section>
+          </div>
+        `
+      }
+    </div>
+  `;
+}
+
+/** all is a link { text, to } to the full list. */
+function Section({ title, all, problem, children }) {
+  return html`
+    <section aria-label=${title}>
+      <header>
+        <h2>${title}</h2>
+        ${all && html`<a href=${all.to}>${all.text}</a>`}
+      </header>
+      ${problem && html`<p class="problem">${problem}</p>`}
+      ${children}
+    </section>
+  `;
+}
+
+function Schedules({ name, value, problem, workspacePaused }) {
+  const rows = (value?.next ?? []).map(({ name: scheduleName, schedule: s }) => {
+    const note = s.arguments.map((v) => valueText(v, "…")).join(", ");
+    return [
+      html`
+        <a href=${scheduleURL(scheduleName)}>${scheduleName}</a>
+        <small title=${note}>${[s.declared && "declared in code", note].filter(Boolean).join(" · ")}</small>
+      `,
+      html`<${Timing} schedule=${s} />`,
+      html`
+        <${NextRun} schedule=${s} workspacePaused=${workspacePaused} />
+        ${s.blocked && html`<${Notices} name="It" schedule=${s} />`}
+      `,
+    ];
+  });
+  const scheduleCount = value?.count;
+  const all = scheduleCount > 0 && {
+    text: scheduleCount > rows.length ? `All ${count(scheduleCount, "schedule")}` : "Manage",
+    to: href("schedules", [], { workflow: name }),
+  };
+  return html`
+    <${Section} title="Schedules" all=${all} problem=${problem}>
+      <${Table} headings=${["Name", "When", "Next run"]} rows=${rows} />
+      ${scheduleCount === 0 && html`<p class="muted">This workflow has no schedule.</p>`}
+    <//>
+  `;
+}
+
+/** The workflow's trigger and webhooks. Renders nothing if it has neither. */
+function Triggers({ workspace, name }) {
+  const triggers = useLive(topic("workspaces", workspace, "triggers"), 5000);
+  const webhooks = useLive(topic("workspaces", workspace, "webhooks"), 10_000);
+  const trigger = triggers.value?.[name];
+  const rows = (webhooks.value ?? [])
+    .filter((hook) => `${hook.module}/${hook.target}` === name)
+    .map((hook) => [
+      html`<a href=${href("webhooks")}>webhook ${hook.name}</a>`,
+      hook.pausedAt
+        ? html`<span class="wait">paused</span>`
+        : hook.trouble
+          ? html`<span class="bad">${hook.trouble}</span>`
+          : "active",
+    ]);
+  if (trigger) {
+    rows.unshift([
+      html`<a href=${href("triggers", [], { name })}>${trigger.watches}</a>`,
+      html`<${TriggerStatus} trigger=${trigger} />`,
+    ]);
+  }
+  const problem = triggers.problem || webhooks.problem;
+  if (rows.length === 0 && !problem) return null;
+  return html`
+    <${Section} title="Triggers" problem=${problem}>
+      <${Table} headings=${["Source", "Status"]} rows=${rows} />
+    <//>
+  `;
+}
+
+function RecentRuns({ workspace, name }) {
+  const summaries = useLive(topic("workspaces", workspace, "workflows"), 5000);
+  const summary = summaries.value?.[name];
+  const params = new URLSearchParams({ workspaceId: workspace, workflow: name, limit: MAX_RUNS });
+  const { value, problem } = useLive(`/api/runs?${params}`, 5000);
+  const all = { text: "Show runs", to: href("runs", [], { q: `workflow:${name}` }) };
+  return html`
+    <${Section} title="Recent runs" all=${all} problem=${problem || summaries.problem}>
+      ${summary?.runs.length > 0 && html`<${Statistics} summary=${summary} />`}
+      ${value?.runs.length === 0 && html`<p class="muted">This workflow has no recent runs.</p>`}
+      ${
+        value?.runs.length > 0 &&
+        html`
+          <${RunHeadings} />
+          <div class="rows" role="list">
+            ${value.runs.map((run) => html`<${RunRow} key=${run.runId} run=${run} median=${summary?.medianMs} />`)}
+          </div>
+        `
+      }
+    <//>
+  `;
+}
+
+function Statistics({ summary: { runs, medianMs } }) {
+  const finished = runs.filter((r) => r.completedAt !== null && r.status !== "cancelled");
+  const failed = finished.filter((r) => r.status !== "completed").length;
+  return html`
+    <div class="statistics">
+      ${
+        finished.length > 0 &&
+        html`
+          <p title="Of the latest runs that completed or failed">
+            <b class=${failed > 0 ? "bad" : ""}>${Math.ceil((100 * failed) / finished.length)} % failed</b>
+            <span class="muted">${failed} of ${count(finished.length, "run")}</span>
+          </p>
+        `
+      }
+      ${medianMs !== null && html`<p><b>${duration(medianMs)}</b><span class="muted">median duration</span></p>`}
+      <${LatestRuns} runs=${runs} />
+    </div>
+  `;
+}
