@@ -68,6 +68,8 @@ type Config struct {
 	// ArchiveAfter is how long finished runs stay in memory. Like Voters, it seeds a mesh-wide
 	// setting.
 	ArchiveAfter time.Duration
+	// Temporary declares that the data of this node is disposable, so it needs no backup.
+	Temporary bool
 	// NewMesh lets this node create a mesh, if it has no state and finds none.
 	NewMesh bool
 	// BootstrapExpect is the number of nodes without state that create the mesh together. Zero

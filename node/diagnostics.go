@@ -30,6 +30,7 @@ func (n *Node) recordBackup() {
 }
 
 func (n *Node) localDiagnostics(ctx context.Context) (d apitype.NodeDiagnostics) {
+	d.Temporary = n.cfg.Temporary
 	if ready, reason := (nodes{n}).Ready(ctx); !ready {
 		d.NotReady = reason
 	}

@@ -147,7 +147,7 @@ func (o *devOptions) start(a *app, defaultPorts bool) (*localmesh.Mesh, error) {
 	return localmesh.Start(localmesh.Config{
 		Nodes: o.nodes, Repos: repos, Required: required, Path: o.path, Python: o.python, Concurrency: o.concurrency,
 		Workspace: a.opts.workspace, Project: a.opts.project, Reload: o.reload, BasePort: o.basePort, DefaultPorts: defaultPorts,
-		DrainTimeout: devDrainTimeout, Progress: func(s string) { fmt.Fprintln(a.stderr, s) },
+		Temporary: true, DrainTimeout: devDrainTimeout, Progress: func(s string) { fmt.Fprintln(a.stderr, s) },
 	})
 }
 

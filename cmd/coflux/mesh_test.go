@@ -112,6 +112,7 @@ func exerciseMesh(t *testing.T, host string) {
 		{"logs " + id, `STDOUT adding\n$`},
 		{"manifests inspect", `^flows\n  add\(a, b\)\n$`},
 		{"nodes", `(?m)^n1 \* +127\.0\.0\.1:\d+ +leader +alive .* flows`},
+		{"doctor --skip modules,disks", `(?m)^ok +backups +not needed`},
 		{"queue", `^Queue is empty\.\n$`},
 		{"sessions list", `flows/add`},
 		{"workspaces list", `(?m)^default +\(None\)$`},

@@ -88,6 +88,7 @@ type NodeDiagnostics struct {
 	CertificateExpires int64  `json:"certificateExpires,omitempty"`
 	CertificateError   string `json:"certificateError,omitempty"`
 	LastBackup         int64  `json:"lastBackup,omitempty"` // when the node last finished sending a backup, in ms
+	Temporary          bool   `json:"temporary,omitempty"`  // the node runs with --temporary
 	// Collection is set only by the leader.
 	Collection *Collection `json:"collection,omitempty"`
 }

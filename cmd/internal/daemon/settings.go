@@ -67,6 +67,7 @@ func newSettings() *settings {
 
 	f = s.group("Mesh")
 	f.StringSliceVar(&c.Join, "join", c.Join, "join the mesh of the node with this gossip address, `HOST:PORT` (repeatable; names are resolved at every dial)")
+	f.BoolVar(&c.Temporary, "temporary", false, "declare that the mesh's data is disposable: if all nodes do, 'coflux doctor' does not require a backup; 'coflux dev' sets this")
 	f.BoolVar(&c.NewMesh, "new-mesh", c.NewMesh, "create a mesh, unless this node already belongs to one. On loopback, a node without --join does this automatically")
 	f.StringVar(&c.JoinTokenFile, "join-token-file", c.JoinTokenFile, "read the join token for this machine from this `FILE`, unless COFLUX_JOIN_TOKEN is set; 'coflux join-token' creates one. It is needed only once, and not on loopback")
 	f.StringVar(&c.SecretFile, "secret-file", c.SecretFile, "read the mesh secret from this `FILE` instead of using a join token; 'coflux-node init' creates it. Alternatively, set COFLUX_MESH_SECRET to the secret itself")

@@ -30,6 +30,8 @@ type Config struct {
 	Workspace   string
 	Project     string
 	Reload      bool
+	// Temporary passes --temporary, which an older Program does not accept.
+	Temporary bool
 	// BasePort, if nonzero, assigns node i (from 0) the ports BasePort+3i for clients, +1 for
 	// gossip and +2 for peers.
 	BasePort int
@@ -135,6 +137,9 @@ func (m *Mesh) argv(n *Node, p ports, join string) []string {
 	option("--join", join)
 	if m.cfg.Concurrency > 0 {
 		option("--concurrency", strconv.Itoa(m.cfg.Concurrency))
+	}
+	if m.cfg.Temporary {
+		argv = append(argv, "--temporary")
 	}
 	if m.cfg.Reload {
 		argv = append(argv, "--reload")

@@ -448,6 +448,13 @@ func (c checker) triggers(r *CheckResult) {
 	}
 }
 
+// isTemporary reports whether all nodes that have responded run with --temporary.
+func (c checker) isTemporary() bool {
+	temporary := func(d apitype.NodeDiagnostics) bool { return d.Temporary }
+	permanent := func(d apitype.NodeDiagnostics) bool { return !d.Temporary && (d.Error == "" || d.Older) }
+	return slices.ContainsFunc(c.Diagnostics.Nodes, temporary) && !slices.ContainsFunc(c.Diagnostics.Nodes, permanent)
+}
+
 func (c checker) backups(r *CheckResult) {
 	if c.unavailable(r, false, true) {
 		return
@@ -458,6 +465,8 @@ func (c checker) backups(r *CheckResult) {
 		last = max(last, d.LastBackup)
 	}
 	switch {
+	case c.isTemporary():
+		r.Summary = "not needed: this is a temporary mesh"
 	case last == 0:
 		r.add(remedy, "no node has a record of a backup")
 	case c.Now.Sub(time.UnixMilli(last)) > c.MaxBackupAge:

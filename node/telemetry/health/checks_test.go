@@ -213,3 +213,15 @@ func TestFullDisksAreNotReportedAsOfflineVoters(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyTemporaryMeshNeedsNoBackup(t *testing.T) {
+	t.Parallel()
+	f := healthySnapshot()
+	f.Diagnostics.Nodes[1].LastBackup = 0
+	for i, want := range []bool{false, true} {
+		f.Diagnostics.Nodes[i].Temporary = true
+		if got := Check(f, Options{MaxBackupAge: 7 * day}).Healthy; got != want {
+			t.Errorf("with %d of 2 temporary nodes, healthy = %v", i+1, got)
+		}
+	}
+}
