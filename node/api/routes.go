@@ -103,6 +103,9 @@ var sections = []section{
 		get("/topics/workspaces/{workspace}/workflows/{module}/{target}", permRead, (*Server).workflow,
 			"a workflow with its newest runs").
 			withQuery(apitype.ReadQuery{}),
+		get("/topics/workspaces/{workspace}/workflows/{module}/{target}/schedules", permRead, (*Server).workflowSchedules,
+			"the number of schedules of a workflow, and the five that are due next").
+			withQuery(apitype.ReadQuery{}),
 		getQuery("/api/search", permRead, (*Server).search,
 			"find modules, workflows and tasks by name"),
 		actionUnchecked("/api/register_manifests", permSubmit, (*Server).registerManifests,

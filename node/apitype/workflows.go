@@ -65,6 +65,19 @@ type Workflow struct {
 	Runs          map[string]RunBrief `json:"runs"`          // the newest 50, by id
 }
 
+// WorkflowSchedules summarizes the schedules of a workflow, without its backfills.
+type WorkflowSchedules struct {
+	Count int `json:"count"`
+	// Next holds at most five schedules, soonest first. Those without a next run come last.
+	Next []NamedSchedule `json:"next"`
+}
+
+// NamedSchedule is a schedule in an ordered list.
+type NamedSchedule struct {
+	Name     string   `json:"name"`
+	Schedule Schedule `json:"schedule"`
+}
+
 // Configuration holds the options with which a workflow runs.
 type Configuration struct {
 	WaitFor   []int               `json:"waitFor"`

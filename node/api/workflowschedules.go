@@ -1,0 +1,47 @@
+package api
+
+import (
+	"cmp"
+	"math"
+	"net/http"
+	"slices"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/scheduler"
+)
+
+const maxNextSchedules = 5
+
+// workflowSchedules summarizes the schedules of a workflow. The response stays small even if there
+// is a schedule for each customer.
+func (s *Server) workflowSchedules(w http.ResponseWriter, r *http.Request) (*apitype.WorkflowSchedules, error) {
+	workspace, module, target := r.PathValue("workspace"), r.PathValue("module"), r.PathValue("target")
+	snap, err := s.readWorkspace(w, r, workspace)
+	if err != nil {
+		return nil, err
+	}
+	type entry struct {
+		row  *state.Schedule
+		next int64
+	}
+	var entries []entry
+	for row := range snap.View.Schedules(workspace) {
+		if row.Removed || row.Plan.Each != nil || row.Plan.Module != module || row.Plan.Target != target {
+			continue
+		}
+		e := entry{row, math.MaxInt64}
+		if row.Active() && row.Due > 0 && (row.Plan.Calendar == "" || scheduler.BlockedReason(snap.View, row) == "") {
+			e.next = row.Due + row.Delay()
+		}
+		entries = append(entries, e)
+	}
+	slices.SortFunc(entries, func(a, b entry) int {
+		return cmp.Or(cmp.Compare(a.next, b.next), cmp.Compare(a.row.Name, b.row.Name))
+	})
+	doc, explainer := &apitype.WorkflowSchedules{Count: len(entries), Next: []apitype.NamedSchedule{}}, scheduler.NewExplainer(snap.View)
+	for _, e := range entries[:min(len(entries), maxNextSchedules)] {
+		doc.Next = append(doc.Next, apitype.NamedSchedule{Name: e.row.Name, Schedule: newScheduleDoc(snap.View, e.row, explainer)})
+	}
+	return doc, nil
+}
