@@ -1,6 +1,6 @@
 // Describes the timing of a schedule in words.
 
-import { duration } from "./format.js";
+import { interval } from "./format.js";
 import "./vendor/cronstrue.js"; // defines globalThis.cronstrue
 
 const FIVE_FIELDS = /^[\d*]\S*(\s+\S+){4}$/;
@@ -13,7 +13,7 @@ const FIVE_FIELDS = /^[\d*]\S*(\s+\S+){4}$/;
  */
 function isEasilyMisread(cron, calendar) {
   const [minute, hour = "", day = "*", , weekday = "*"] = cron.split(/\s+/);
-  const isUneven = (field, period) => period % (/^\*\/(\d+)$/.exec(field)?.[1] ?? 1) !== 0;
+  const isUneven = (field, period) => period % Number(/^\*\/(\d+)$/.exec(field)?.[1] ?? 1) !== 0;
   return (
     isUneven(minute, 60) ||
     isUneven(hour, 24) ||
@@ -22,9 +22,12 @@ function isEasilyMisread(cron, calendar) {
   );
 }
 
-/** Returns a schedule's cron expression or interval in words, without its time zone. */
+/**
+ * Returns a schedule's cron expression or interval in words, without its time zone.
+ * @param {Partial<API["Schedule"]>} timing
+ */
 export function describeTiming({ cron, every, calendar }) {
-  if (!cron) return `Every ${duration(every).replace(/ 0 (s|min)$|\.0(?= s)/, "")}`;
+  if (!cron) return `Every ${interval(every)}`;
   // Phrases such as "last working day at 18:00" are already human-readable.
   if (!FIVE_FIELDS.test(cron) && !cron.startsWith("@")) return cron;
   if (isEasilyMisread(cron, calendar)) return cron;

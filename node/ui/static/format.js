@@ -26,6 +26,11 @@ export function duration(ms) {
   return `${Math.round(minutes / 1440)} days`;
 }
 
+/** Formats a duration that a user has chosen, without a zero remainder: "1 h". */
+export function interval(ms) {
+  return duration(ms).replace(/ 0 (s|min)$|\.0(?= s)/, "");
+}
+
 /** Formats an age in short form. */
 export function ago(ms) {
   const minutes = Math.floor(ms / 60_000);
@@ -62,9 +67,11 @@ const formats = new Map(); // by zone
 /**
  * Returns the parts of a timestamp in a time zone. Uses the browser's zone if zone is missing or
  * unknown.
+ * @returns {Record<string, any>}
  */
 function dateParts(ms, zone) {
   if (!formats.has(zone)) {
+    /** @type {Intl.DateTimeFormatOptions} */
     const options = {
       weekday: "short",
       year: "numeric",

@@ -155,4 +155,8 @@ assert.equal(
   ),
   "bad: 2 failing, 1,201 questions waiting, 1 health problem",
 );
+assert.match(
+  report({ alerts: [{ name: "ops", mutedUntil: NOW + MINUTE }, { name: "loud" }] }).join(),
+  /^paused ops alerts: Muted until [^,]+$/,
+);
 process.stdout.write("passed");

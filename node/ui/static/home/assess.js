@@ -1,7 +1,17 @@
 // Decides what needs attention in a workspace, and summarizes it in one line.
 
-import { count, dueTime, duration, runName } from "../format.js";
+import { count, dueTime, duration, runName, timestamp } from "../format.js";
 import { stripColors } from "../log/ansi.js";
+
+/**
+ * @typedef {object} Documents
+ * @property {API["Overview"]} [overview]
+ * @property {API["Report"]} [health]
+ * @property {Record<string, API["Schedule"]>} [schedules]
+ * @property {Record<string, API["Trigger"]>} [triggers]
+ * @property {API["Webhook"][]} [webhooks]
+ * @property {API["Alert"][]} [alerts]
+ */
 
 const MAX_QUEUE_TIME = 10 * 60_000;
 const REFUSAL_WINDOW = 24 * 3_600_000; // a stray request must not be reported forever
@@ -20,12 +30,16 @@ const QUOTA_VIEWS = { events: "events", states: "state", deployments: "deploymen
 const runLink = (id) => ({ view: "run", parts: [id] });
 const scheduleLink = (name) => ({ view: "schedules", query: { name } });
 
-/** Returns the query that lists the failed runs of a trigger's or a webhook's group. */
+/**
+ * Returns the query that lists the failed runs of a trigger's or a webhook's group.
+ * @param {API["RunGroup"]} group
+ */
 export function failedEventsQuery({ run, webhook }) {
   const source = webhook ? `by:"webhook ${webhook}"` : "label:trigger";
   return `failed workflow:${run.module}/${run.target} ${source}`;
 }
 
+/** @param {API["RunGroup"]} group */
 function failedRuns(group) {
   const { run, count: failures, since, trigger, webhook } = group;
   const isNamed = run.schedule && run.schedule !== `${run.module}/${run.target}`;
@@ -40,7 +54,10 @@ function failedRuns(group) {
   };
 }
 
-/** Returns why a schedule is not starting its runs, or undefined if it is. */
+/**
+ * Returns why a schedule is not starting its runs, or undefined if it is.
+ * @param {API["Schedule"]} s
+ */
 function lateSchedule(name, s, hasCaughtUp) {
   const item = { name, note: "schedule", link: scheduleLink(name) };
   if (s.paused) {
@@ -54,6 +71,10 @@ function lateSchedule(name, s, hasCaughtUp) {
   return { ...item, text, since: last.at };
 }
 
+/**
+ * @param {string} check
+ * @param {Partial<API["Subject"]>} subject
+ */
 function findingLink(check, { workspace, runId, trigger, deployment, quota, pool } = {}) {
   if (pool) return { view: "nodes", query: { workspace } };
   if (quota) return { view: QUOTA_VIEWS[quota], query: { workspace } };
@@ -65,6 +86,10 @@ function findingLink(check, { workspace, runId, trigger, deployment, quota, pool
 
 const capitalize = (text) => text.charAt(0).toUpperCase() + text.slice(1);
 
+/**
+ * @param {string} check
+ * @param {API["Finding"]} finding
+ */
 function checkItem(check, { problem, remedy, subject }, workspace) {
   return {
     name: check === "drains" ? "Maintenance" : capitalize(check),
@@ -75,8 +100,11 @@ function checkItem(check, { problem, remedy, subject }, workspace) {
   };
 }
 
-/** Returns the schedules, triggers and webhooks that a user has paused. */
-function pausedItems({ schedules, triggers, webhooks }) {
+/**
+ * Returns the schedules, triggers and webhooks that a user has paused, and the muted alerts.
+ * @param {Documents} docs
+ */
+function pausedItems({ schedules, triggers, webhooks, alerts }) {
   const byUser = (docs) => Object.entries(docs ?? {}).filter(([, d]) => d.paused && !d.reason);
   const item = (name, note, { pausedBy, pausedAt }, link) => {
     const text = pausedBy ? `Paused by ${pausedBy}` : "Paused";
@@ -90,12 +118,21 @@ function pausedItems({ schedules, triggers, webhooks }) {
     ...(webhooks ?? [])
       .filter((hook) => hook.pausedAt)
       .map((hook) => item(hook.name, "webhook", hook, { view: "webhooks" })),
+    ...(alerts ?? [])
+      .filter((alert) => alert.mutedUntil)
+      .map(({ name, mutedUntil }) => ({
+        name,
+        note: "alert",
+        text: `Muted until ${timestamp(mutedUntil)}`,
+        link: { view: "alerts" },
+      })),
   ];
 }
 
 /**
  * Returns the lists { failing, late, questions, health, paused, advice } of items { name, note,
  * text, since, link }. A missing document contributes nothing. workspace is the workspace's name.
+ * @param {Documents} docs
  */
 export function assess(docs, workspace, now) {
   const { overview, health, schedules, triggers, webhooks, alerts } = docs;
@@ -197,7 +234,10 @@ export function assess(docs, workspace, now) {
   return result;
 }
 
-/** Returns a message for each part of the documents that the node could not check. */
+/**
+ * Returns a message for each part of the documents that the node could not check.
+ * @param {Documents} docs
+ */
 export function uncheckedParts({ overview, health }) {
   const checks = health?.checks ?? [];
   const unreported = [...new Set(checks.flatMap((check) => check.unreported ?? []))];

@@ -2,7 +2,7 @@
 
 import { errorMessage, post, postIdempotent, topic } from "../api.js";
 import { ChangeForm, ItemButton, TextField, useChanges, warning } from "../changes.js";
-import { duration, timestamp } from "../format.js";
+import { interval, timestamp } from "../format.js";
 import { useLive } from "../live.js";
 import { parseDuration } from "../units.js";
 import { html } from "../view.js";
@@ -42,18 +42,14 @@ export function Alerts({ workspace }) {
         )}
     />
   `;
+  /** @param {API["Alert"]} a */
   const row = (name, a) => [
     name,
-    [
-      a.on.join(", "),
-      a.workflow && `in ${a.workflow}`,
-      !a.workspaceId && "in all workspaces",
-      a.after && `after ${duration(a.after)}`,
-      a.remindMs && `with reminders every ${duration(a.remindMs)}`,
-      a.mutedUntil && `(muted until ${timestamp(a.mutedUntil)})`,
-    ]
-      .filter(Boolean)
-      .join(" "),
+    html`
+      ${a.on.join(", ")}
+      <div class="muted">${optionsText(a)}</div>
+      ${a.mutedUntil && html`<b class="wait">muted until ${timestamp(a.mutedUntil)}</b>`}
+    `,
     a.to,
     a.trouble // the last error
       ? html`<span class="bad">${a.trouble}</span>`
@@ -106,13 +102,25 @@ export function Alerts({ workspace }) {
         <${TextField}
           name="remind"
           label="Remind every"
-          help="a failure that repeats is only counted in between; empty sends each one"
+          help="how often to report a failure that repeats; leave it empty to report each one"
           defaultValue="1h"
         />
         <label class="choice"><input type="checkbox" name="everywhere" />Apply to all workspaces</label>
       <//>
     <//>
   `;
+}
+
+/** @param {API["Alert"]} alert */
+function optionsText({ workflow, workspaceId, after, remindMs }) {
+  return [
+    workflow && `in ${workflow}`,
+    !workspaceId && "in all workspaces",
+    after && `after ${interval(after)}`,
+    remindMs && `with reminders every ${interval(remindMs)}`,
+  ]
+    .filter(Boolean)
+    .join(", ");
 }
 
 async function addAlert(workspace, fields) {
@@ -165,7 +173,7 @@ async function muteAlert(alert) {
   if (answer === null) return null;
   const forMs = parseDuration(answer);
   await post("/api/mute_alert", { ...alert, forMs });
-  return [`Muted alert ${alert.name} for ${duration(forMs)}.`];
+  return [`Muted alert ${alert.name} for ${interval(forMs)}.`];
 }
 
 async function unmuteAlert(alert) {

@@ -1,0 +1,123 @@
+package browser
+
+import (
+	"testing"
+
+	"github.com/coflux-mesh/coflux/cmd/internal/e2e"
+)
+
+const ridesModule = `
+from pathlib import Path
+
+from coflux import File, Prompt, finished, task, workflow
+
+
+@workflow(schedule="0 0 29 2 *")
+def report(city: str = "oslo"):
+    """Builds the ride report.
+
+    Args:
+        city: whose <b>stations</b> to include
+    """
+    if city == "atlantis":
+        raise ValueError("no such city")
+    Path("rides.md").write_text(city)
+    return {"rows": [{"station": "harbour", "rides": 229}], "summary": File("rides.md")}
+
+
+@workflow(concurrency={"depot": 1}, keep_limits=True, strict=True)
+def restock():
+    return Prompt("Restock?", bool)()
+
+
+@workflow(on=finished("rides.restock"))
+def audit(run):
+    pass
+
+
+@task
+def send(to):
+    raise ValueError("no address")
+
+
+@workflow
+def newsletter():
+    Prompt("Send?", bool)()
+    send.submit("ann")
+`
+
+func openRides(t *testing.T) (*e2e.Node, *tab) {
+	t.Helper()
+	chromium(t)
+	m := e2e.NewMesh(t)
+	m.Write("rides.py", ridesModule)
+	n := m.Add("--repo", "rides", "--pause-schedules")
+	m.Ready()
+	page := openTab(t, "http://"+n.Host()+"/")
+	page.awaitText("Run a workflow")
+	page.call("Runtime.enable", nil)
+	return n, page
+}
+
+func TestWorkflowOverview(t *testing.T) {
+	t.Parallel()
+	n, page := openRides(t)
+	n.ExpectCLI("^R", "submit", "rides/report")
+	n.CLI("submit", "rides/report", "atlantis")
+	n.ExpectCLI("", "webhooks", "add", "reports", "rides/report")
+	page.eval(`location.hash = "#/workflows/rides/audit"`)
+	page.awaitText("has no schedule", "Triggers", "rides/restock", "has no recent runs")
+	page.eval(`location.hash = "#/workflows/rides/report"`)
+	page.awaitText("declared in code", "none: paused", "webhook reports", "50 % failed", "1 of 2 runs", "median duration", "no such city")
+	page.awaitEval("Builds the ride report.", `document.querySelector(".prompt").innerText`)
+	page.awaitEval("whose <b>stations</b> to include", `document.getElementById("argument-0-help").innerText`)
+	page.checkLayouts("workflow")
+
+	page.eval(`location.hash = "#/workflows/rides/report?schedule=new"`)
+	page.awaitText("already has 1 schedule")
+	page.answerDialogs(false)
+	page.fillAndClick("Create the schedule", "argument-0", "oslo")
+	page.awaitQuestion("report is already scheduled with these arguments")
+	// Other arguments need no confirmation, and the name is still free.
+	page.fillAndClick("Create the schedule", "argument-0", "bergen")
+	page.awaitEval("#/schedules", `location.hash`)
+	n.ExpectCLI("bergen", "schedules", "inspect", "report", "-o", "json")
+
+	page.eval(`import("/api.js").then(async ({ post }) => {
+	  for (let i = 0; i < 110; i++) {
+	    await post("/api/create_schedule", { workspaceId: "` + n.Mesh.Workspace + `", name: "city-" + i, module: "rides", target: "report", arguments: [], cron: "0 3 * * *", paused: true });
+	  }
+	})`)
+	page.eval(`location.hash = "#/workflows/rides/report"`)
+	page.awaitEval("5", `document.querySelectorAll("[aria-label=Schedules] tbody tr").length`)
+	page.fillAndClick("All 112 schedules")
+	page.awaitText("12 more schedules")
+	page.eval(`location.hash += "&q=city-99"`)
+	page.awaitEval("city-99", `[...document.querySelectorAll(".schedule .name")].map((a) => a.innerText).join()`)
+	page.checkLayouts("workflow-schedules")
+}
+
+func TestResultPanel(t *testing.T) {
+	t.Parallel()
+	n, page := openRides(t)
+	page.eval(`location.hash = "#/run/` + n.ExpectCLI("^R", "submit", "rides/report") + `"`)
+	page.awaitText("harbour")
+	page.awaitEval("rides.md", `String(document.querySelector("main").innerText.match(/rides\.md|<asset/g))`)
+	page.awaitEval("oslo", `fetch(document.querySelector(".outcome a[download]").href).then((r) => r.text())`)
+	for _, visible := range []string{"false", "true"} {
+		page.eval(`document.querySelector(".outcome [aria-expanded]").click()`)
+		page.awaitEval(visible, `document.body.innerText.includes("harbour")`)
+	}
+}
+
+func TestWaitingRunLinksToLimitHolder(t *testing.T) {
+	t.Parallel()
+	n, page := openRides(t)
+	submit := func() string {
+		return e2e.Document[struct{ RunID string }](n, "submit", "rides/restock", "--no-wait").RunID
+	}
+	holder := submit()
+	n.AwaitPrompt(holder)
+	page.eval(`location.hash = "#/run/` + submit() + `"`)
+	page.awaitEval("#/run/"+holder, `document.querySelector(".outcome p a")?.hash`)
+}
