@@ -113,7 +113,13 @@ export async function getText(path, options) {
   }
 }
 
-/** Fetches a JSON document. options are passed to fetch. */
+/**
+ * Fetches a JSON document. options are passed to fetch.
+ * @template {string} Path
+ * @param {Path} path
+ * @param {RequestInit} [options]
+ * @returns {Promise<Reply<Path>>}
+ */
 export async function get(path, options) {
   const text = await getText(path, options);
   return text ? parse(text) : null;
@@ -122,6 +128,10 @@ export async function get(path, options) {
 /**
  * Sends a POST request. body is an object or a JSON string. extraTime extends the timeout, in ms, for
  * a route that waits.
+ * @template {string} Path
+ * @param {Path} path
+ * @param {RequestBody<Path> | string} body
+ * @returns {Promise<Reply<Path, "post">>}
  */
 export async function post(path, body, extraTime = 0) {
   const content = typeof body === "string" ? body : JSON.stringify(body);
@@ -144,6 +154,10 @@ export async function post(path, body, extraTime = 0) {
  * Like post, for requests that must not take effect twice. Adds a request ID that the mesh uses for
  * deduplication, and retries if there is no response. If the outcome stays unknown, the next equal
  * call reuses the ID.
+ * @template {string} Path
+ * @param {Path} path
+ * @param {RequestBody<Path> | string} body
+ * @returns {Promise<Reply<Path, "post">>}
  */
 export async function postIdempotent(path, body, extraTime = 0) {
   const startedAt = Date.now();
@@ -174,9 +188,25 @@ export async function postIdempotent(path, body, extraTime = 0) {
   }
 }
 
-/** Builds a topic path from its segments. */
+/**
+ * Builds a topic path from its segments.
+ * @template {(string | number)[]} Parts
+ * @param {Parts} parts
+ * @returns {TopicPath<Parts>}
+ */
 export function topic(...parts) {
-  return `/topics/${parts.map(encodeURIComponent).join("/")}`;
+  return /** @type {any} */ (`/topics/${parts.map(encodeURIComponent).join("/")}`);
+}
+
+/**
+ * Returns a path with a query string.
+ * @template {string} Path
+ * @param {Path} path
+ * @param {Query<Path>} params
+ * @returns {`${Path}?${string}`}
+ */
+export function withQuery(path, params) {
+  return `${path}?${new URLSearchParams(/** @type {any} */ (params))}`;
 }
 
 const HIDDEN_CLOSE_DELAY = 3000; // ms before a hidden tab closes its streams
@@ -186,7 +216,7 @@ const HIDDEN_CLOSE_DELAY = 3000; // ms before a hidden tab closes its streams
  * connection ends, and falls back to the node's local state without a quorum. decode parses each
  * message. onError is called when the node rejects the stream.
  */
-export function subscribe(path, { onOpen, onEvent, onError, decode = parse }) {
+export function subscribe(path, { onOpen = null, onEvent, onError = null, decode = parse }) {
   let source = null;
   let timer = null;
   let retries = 0;

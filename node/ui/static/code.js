@@ -4,22 +4,35 @@ import { errorMessage, get } from "./api.js";
 import { useDeniedReason } from "./permissions.js";
 import { html, useEffect, useState } from "./view.js";
 
-/** Formats the Git commit of a version, or returns "" if it has none. */
+/**
+ * Formats the Git commit of a version, or returns "" if it has none.
+ * @param {API["GitCommit"]} git
+ */
 export function commitText(git) {
   return git ? `${git.commit.slice(0, 7)}${git.dirty ? " with uncommitted changes" : ""}` : "";
 }
 
-/** The Git commit of a version, with the full hash as its tooltip. */
+/**
+ * The Git commit of a version, with the full hash as its tooltip.
+ * @param {Props<{ git: API["GitCommit"] }>} props
+ */
 export function Commit({ git }) {
   return git && html`<span title=${git.commit}>commit ${commitText(git)}</span>`;
 }
 
-/** Names a stored version. */
+/**
+ * Names a stored version.
+ * @param {API["CodeVersion"]} code
+ */
 export function versionText({ deployment, version, git }) {
   return `${deployment} version ${version}${git ? ` (commit ${commitText(git)})` : ""}`;
 }
 
-/** Explains why the code of subject, such as "This step", cannot be shown, or returns "". */
+/**
+ * Explains why the code of subject, such as "This step", cannot be shown, or returns "".
+ * @param {string} subject
+ * @param {API["CodeVersion"]} code
+ */
 export function unavailableText(subject, { status, deployment }) {
   return (
     {
@@ -31,7 +44,12 @@ export function unavailableText(subject, { status, deployment }) {
   );
 }
 
-/** Fetches a document with source code once, as it is too costly to poll: { value, problem }. */
+/**
+ * Fetches a document with source code once, as it is too costly to poll: { value, problem }.
+ * @template {string} Path
+ * @param {Path} path
+ * @returns {{ value?: Reply<Path>, previous?: Reply<Path>, problem?: string }}
+ */
 export function useSource(path) {
   const denied = useDeniedReason("worker");
   const [loaded, setLoaded] = useState({});

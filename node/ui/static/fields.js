@@ -64,7 +64,7 @@ export function toInputValue(field, value) {
 function toLocalDateTime(text) {
   const date = new Date(text);
   if (!/T.*(Z|[+-]\d\d:?\d\d)$/i.test(text) || Number.isNaN(date.getTime())) return text;
-  return new Date(date - date.getTimezoneOffset() * 60_000).toISOString().slice(0, -1);
+  return new Date(date.getTime() - date.getTimezoneOffset() * 60_000).toISOString().slice(0, -1);
 }
 
 /**

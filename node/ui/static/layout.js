@@ -80,6 +80,7 @@ function WorkspacePicker({ all, selected, requested }) {
 /**
  * A compact mesh summary, with a row for each node and a cell for each slot. The tooltip shows the
  * mesh's health summary (mesh.standing).
+ * @param {Props<{ mesh: API["Nodes"] }>} props
  */
 function MeshStatus({ mesh }) {
   if (!mesh) return null;
@@ -134,7 +135,10 @@ function MeshStatus({ mesh }) {
   `;
 }
 
-/** Links to the same view on other nodes that were last known to be alive. */
+/**
+ * Links to the same view on other nodes that were last known to be alive.
+ * @param {Props<{ mesh: API["Nodes"] }>} props
+ */
 function OtherNodes({ mesh }) {
   const onLoopback = ["localhost", "127.0.0.1", "[::1]"].includes(location.hostname);
   const others = (mesh?.nodes ?? [])
@@ -169,7 +173,10 @@ function ResumeButton({ workspace }) {
   `;
 }
 
-/** The banner that warns when the data may be stale, or the mesh is in an unexpected state. */
+/**
+ * The banner that warns when the data may be stale, or the mesh is in an unexpected state.
+ * @param {Props<{ mesh: API["Nodes"] }>} props
+ */
 function StatusBanner({ mesh, workspace }) {
   if (unreachableSince.value !== null) {
     return html`

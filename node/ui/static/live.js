@@ -93,6 +93,9 @@ export function live(path) {
 /**
  * Polls a path every interval milliseconds and returns { value, problem, refresh }. An empty path
  * fetches nothing.
+ * @template {string} Path
+ * @param {Path} path
+ * @returns {{ value: Reply<Path>, problem: string, refresh: () => void }}
  */
 export function useLive(path, interval = 2000) {
   const doc = path ? live(path) : null;
@@ -104,7 +107,12 @@ export function useLive(path, interval = 2000) {
   };
 }
 
-/** Like useLive, but the value is null instead of a cached one until the first response arrives. */
+/**
+ * Like useLive, but the value is null instead of a cached one until the first response arrives.
+ * @template {string} Path
+ * @param {Path} path
+ * @param {number} [interval]
+ */
 export function useCurrent(path, interval) {
   const result = useLive(path, interval);
   return live(path).stale.value ? { ...result, value: null } : result;

@@ -1,7 +1,7 @@
 // The search dialog (Ctrl-K, ⌘K or /): pages, workflows, runs, nodes, and actions on the current
 // run.
 
-import { topic } from "./api.js";
+import { topic, withQuery } from "./api.js";
 import { now } from "./connection.js";
 import { ago, count } from "./format.js";
 import { useLive } from "./live.js";
@@ -107,7 +107,11 @@ function useEntries(workspace, text) {
   const search = text.length > 1 ? text : "";
   const runs =
     useLive(
-      `/api/runs?${new URLSearchParams({ workspaceId: workspace, limit: search ? MAX_RESULTS : 100, ...(search && { search }) })}`,
+      withQuery("/api/runs", {
+        workspaceId: workspace,
+        limit: search ? MAX_RESULTS : 100,
+        ...(search && { search }),
+      }),
       5000,
     ).value?.runs ?? [];
   const nodes = useLive("/api/nodes", 2000).value?.nodes ?? [];

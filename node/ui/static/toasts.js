@@ -16,7 +16,7 @@ const pending = signal([]);
 const messages = signal([]);
 
 /** Shows a message at the bottom of every view until it is dismissed, or briefly if temporary. */
-export function showToast(title, text, { temporary } = {}) {
+export function showToast(title, text, { temporary = false } = {}) {
   const message = { title, text };
   messages.value = [...messages.value, message];
   if (temporary) setTimeout(() => dismiss(message), TEMPORARY_DURATION);

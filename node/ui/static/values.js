@@ -11,7 +11,10 @@ export const EXPIRED_KEY = "6578706972656400000000000000000000000000000000000000
 /** Returns whether retention has removed a value, or a part of it. Small data remains. */
 export const isExpired = (value) => value?.key === EXPIRED_KEY;
 
-/** Formats a value without loading its blob, which appears as blobText. */
+/**
+ * Formats a value without loading its blob, which appears as blobText.
+ * @param {API["Value"]} v
+ */
 export function valueText(v, blobText) {
   if (isExpired(v)) return v.data ? pretty(v.data, v.references) : "<expired>";
   return v.type === "blob" ? blobText : pretty(v.data, v.references);
@@ -80,7 +83,10 @@ function formatList(items, open, close, indent) {
   return `${open}\n${items.map((text) => `${indent}  ${text},\n`).join("")}${indent}${close}`;
 }
 
-/** Summarizes an asset without fetching it. */
+/**
+ * Summarizes an asset without fetching it.
+ * @param {API["AssetSummary"]} asset
+ */
 export function assetSummary({ name, totalCount, totalSize, expired }) {
   if (expired && !totalCount) return "(expired files)";
   return `${name ? `"${name}"` : "(untitled)"} (${count(Number(totalCount), "file")}, ${bytes(Number(totalSize))}${expired ? ", expired" : ""})`;
@@ -100,7 +106,10 @@ function formatReference(ref) {
   return "<reference>";
 }
 
-/** Formats an error as a Python traceback. */
+/**
+ * Formats an error as a Python traceback.
+ * @param {API["Failure"]} error
+ */
 export function traceback(error) {
   const frames = error.frames.map(formatFrame);
   const head = frames.length ? `Traceback (most recent call last):\n${frames.join("")}` : "";
@@ -110,18 +119,25 @@ export function traceback(error) {
 /**
  * Formats a stack frame as Python does. A frame without a file either separates tracebacks or names
  * the step that the following frames belong to.
+ * @param {API["Frame"]} f
  */
 function formatFrame(f) {
   if (!f.file) return f.name ? `in ${f.name}:\n` : `${f.code ?? ""}\n`;
   return `  File "${f.file}", line ${f.line}${f.name ? `, in ${f.name}` : ""}\n${f.code ? `    ${f.code}\n` : ""}`;
 }
 
-/** Formats a value for interpolation into text. */
+/**
+ * Formats a value for interpolation into text.
+ * @param {API["Value"]} v
+ */
 export function inlineValue(v) {
   return typeof v.data === "string" ? v.data : valueText(v, `<${v.size} bytes>`);
 }
 
-/** Formats a log entry: fills in its placeholders and appends the remaining values. */
+/**
+ * Formats a log entry: fills in its placeholders and appends the remaining values.
+ * @param {API["LogEntry"]} entry
+ */
 export function logText(entry) {
   const used = new Set();
   const text = (entry.template ?? "").replace(/\{(\w+)\}/g, (match, name) => {

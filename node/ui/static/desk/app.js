@@ -16,6 +16,7 @@ const sameWorkflow = (a, b) =>
 /**
  * Returns the workflows that match a name. If no workspace is given, matches in the default
  * workspace take precedence.
+ * @param {API["DeskWorkflow"][]} all
  */
 function matchWorkflows(all, name, workspace) {
   const nameMatches = all.filter(
@@ -36,8 +37,8 @@ function workflowURL(all, workflow, query = {}) {
   const [name, workspace] =
     candidates.find(
       (candidate) =>
-        matchWorkflows(all, ...candidate).length === 1 &&
-        matchWorkflows(all, ...candidate)[0] === workflow,
+        matchWorkflows(all, candidate[0], candidate[1]).length === 1 &&
+        matchWorkflows(all, candidate[0], candidate[1])[0] === workflow,
     ) ?? candidates.at(-1);
   return viewURL(name, { workspace, ...query });
 }
@@ -52,6 +53,7 @@ function Heading({ text, view }) {
   return html`<h1 ref=${heading} tabindex="-1">${text}</h1>`;
 }
 
+/** @param {Props<{ matches: API["DeskWorkflow"][] }>} props */
 function WorkflowList({ all, matches }) {
   const isAmbiguous = (w) => matches.some((other) => other !== w && other.target === w.target);
   return html`
@@ -78,6 +80,7 @@ function WorkflowList({ all, matches }) {
   `;
 }
 
+/** @param {Props<{ runs: API["DeskRun"][] }>} props */
 function RunList({ all, runs }) {
   const runURL = (run) => {
     const workflow = all.find((w) => sameWorkflow(w, run));
@@ -108,6 +111,7 @@ function RunList({ all, runs }) {
   );
 }
 
+/** @param {Props<{ desk: API["Desk"] }>} props */
 function View({ desk: { workflows: all, runs } }) {
   const { name, query } = route.value;
   const run = query.get("run");
@@ -214,7 +218,8 @@ function Desk() {
 // A file dropped outside the drop zone must not replace the page.
 for (const kind of ["dragover", "drop"]) {
   addEventListener(kind, (event) => {
-    if (event.dataTransfer?.types.includes("Files")) event.preventDefault();
+    if (event instanceof DragEvent && event.dataTransfer?.types.includes("Files"))
+      event.preventDefault();
   });
 }
 addEventListener("hashchange", () => location.reload()); // a different link was opened

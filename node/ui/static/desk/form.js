@@ -59,7 +59,7 @@ function readFieldValue({ id, field, initial, optional, selection }) {
     const files = selection.value.map((upload) => ({ asset: upload.asset.value }));
     if (files.length > 0) return JSON.stringify(field.multiple ? files : files[0]);
   } else {
-    const { value, validity } = document.getElementById(id);
+    const { value, validity } = /** @type {HTMLInputElement} */ (document.getElementById(id));
     if (validity.badInput) throw new Error("This value is incomplete.");
     // Choices are always sent, so that the run displays them.
     if (value.trim() !== "") {
@@ -84,7 +84,10 @@ function readFieldValue({ id, field, initial, optional, selection }) {
   );
 }
 
-/** help maps parameter names to their docstring text. runURL(id) returns the URL of a run. */
+/**
+ * help maps parameter names to their docstring text. runURL(id) returns the URL of a run.
+ * @param {Props<{ workflow: API["DeskWorkflow"] }>} props
+ */
 export function Form({ workflow: { workspaceId, module, target, parameters }, help, runURL }) {
   const [fieldErrors, setFieldErrors] = useState({});
   const [busyMessage, setBusyMessage] = useState("");

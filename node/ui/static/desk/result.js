@@ -18,6 +18,7 @@ const MAX_OPEN_PREVIEWS = 6; // files previewed without a click
 const filePath = (run, key) => apiPath("/api/desk/file", { runId: run.runId, key });
 const fileName = (file) => file.path.split("/").pop();
 
+/** @param {Props<{ run: API["DeskResult"], file: API["DeskFile"] }>} props */
 function File({ run, file, open }) {
   const [shown, setShown] = useState(open);
   const url = nodeURL(filePath(run, file.key));
@@ -183,6 +184,7 @@ function ResultValue({ data, name, ...props }) {
     : html`<p class="lines">${toText(data, references)}</p>`;
 }
 
+/** @param {Props<{ run: API["DeskResult"] }>} props */
 export function Result({ run }) {
   const { data, key, size, references } = run.result;
   const [loaded, setLoaded] = useState(key ? {} : { data });
@@ -221,8 +223,12 @@ export function Result({ run }) {
   );
 }
 
-/** The values that the user submitted. */
+/**
+ * The values that the user submitted.
+ * @param {Props<{ run: API["DeskResult"] }>} props
+ */
 export function Inputs({ run }) {
+  /** @param {API["DeskValue"]} value */
   const format = ({ data, key, references }) => {
     if (key === EXPIRED_KEY) return "(expired)";
     const files = references.flatMap((r) => r.files);

@@ -63,6 +63,9 @@ export function Link({ to, children, ...rest }) {
 /**
  * Polls a path and returns { value, error }. interval(value) returns the delay in milliseconds, or
  * 0 to stop. Changing version triggers an immediate fetch.
+ * @template {string} Path
+ * @param {Path} path
+ * @returns {{ value?: Reply<Path>, error?: any }}
  */
 export function usePolling(path, interval, version) {
   const [state, setState] = useState({});
@@ -70,6 +73,7 @@ export function usePolling(path, interval, version) {
     let timer = null;
     let cancelled = false;
     const poll = async () => {
+      /** @type {{ value?: any, error?: any }} */
       const next = await get(path).then(
         (value) => ({ value }),
         (error) => ({ error }),

@@ -17,6 +17,7 @@ function createPollInterval() {
   };
 }
 
+/** @param {Props<{ run: API["DeskResult"] }>} props */
 function EmailForm({ run, onChange }) {
   const [problem, setProblem] = useState("");
   const onSubmit = (event) => {
@@ -50,6 +51,7 @@ function EmailForm({ run, onChange }) {
   `;
 }
 
+/** @param {Props<{ run: API["DeskResult"] }>} props */
 function StatusDetails({ run }) {
   switch (run.status) {
     case "failed":

@@ -128,7 +128,10 @@ function encodeLine(field, line, defaults) {
     : encodeInput(field, line, defaults.includes(line) ? line : "");
 }
 
-/** Rewords an API error for the desk. */
+/**
+ * Rewords an API error for the desk.
+ * @param {Record<string, any>} error
+ */
 export function friendlyError({ status, code, message, hint, outcome, requestId }) {
   if (outcome === "unknown") {
     const advice = requestId

@@ -26,7 +26,8 @@ class Upload {
   problem = signal("");
 
   constructor(file, extensions, workspace) {
-    Object.assign(this, { file, workspace });
+    this.file = file;
+    this.workspace = workspace;
     if (
       extensions.length > 0 &&
       !extensions.some((extension) => file.name.toLowerCase().endsWith(extension))

@@ -1,6 +1,6 @@
 // The home page: a verdict, what needs attention, what is running and what comes next.
 
-import { topic } from "../api.js";
+import { topic, withQuery } from "../api.js";
 import { now, unreachableSince } from "../connection.js";
 import { ago, count, dueTime, duration, runName, timestamp } from "../format.js";
 import { useCurrent, useLive } from "../live.js";
@@ -49,13 +49,14 @@ function loadErrors(sources) {
 export function Home({ workspace }) {
   const { name, state } = useLive("/topics/workspaces", 10_000).value?.[workspace] ?? {};
   const sources = {
-    overview: useCurrent(`/api/overview?${new URLSearchParams({ workspaceId: workspace })}`, 4000),
+    overview: useCurrent(withQuery("/api/overview", { workspaceId: workspace }), 4000),
     health: useHealth(state),
     schedules: useCurrent(topic("workspaces", workspace, "schedules"), 10_000),
     triggers: useCurrent(topic("workspaces", workspace, "triggers"), 15_000),
     webhooks: useCurrent(topic("workspaces", workspace, "webhooks"), 15_000),
     alerts: useCurrent(topic("workspaces", workspace, "alerts"), 15_000),
   };
+  /** @type {import("./assess.js").Documents} */
   const docs = Object.fromEntries(Object.entries(sources).map(([key, s]) => [key, s.value]));
   const { overview } = docs;
   const items = assess(docs, name, now.value);
@@ -147,6 +148,7 @@ export function Home({ workspace }) {
   `;
 }
 
+/** @param {Props<{ overview: API["Overview"] }>} props */
 function LastDay({ overview: { lastDay } }) {
   const counts = {
     completed: lastDay.completed ?? 0,
@@ -239,10 +241,12 @@ function Items({ items, state, ...section }) {
   return rows.length > 0 && html`<${Section} ...${section} rows=${rows} />`;
 }
 
+/** @param {Props<{ overview: API["Overview"] }>} props */
 function Running({ overview: { running, runningCount, queued, queuedCount } }) {
   const mesh = useLive("/api/nodes", 2000).value;
   const nodeLabel = (name) =>
     mesh?.nodes.some((n) => n.name === name && n.state !== "alive") ? `${name} (offline)` : name;
+  /** @param {API["ActiveRun"]} entry */
   const location = ({ run, nodes, reason }) => {
     const blocker = run.cleanupDeadline
       ? "cleaning up"
@@ -290,7 +294,7 @@ function Running({ overview: { running, runningCount, queued, queuedCount } }) {
 
 function UpNext({ workspace, paused }) {
   const { value, problem } = useCurrent(
-    `/api/due_times?${new URLSearchParams({ workspaceId: workspace, hours: UPCOMING_HOURS })}`,
+    withQuery("/api/due_times", { workspaceId: workspace, hours: UPCOMING_HOURS }),
     15_000,
   );
   const upcoming = [

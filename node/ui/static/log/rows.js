@@ -22,7 +22,11 @@ export class Rows {
    * may not be loaded yet.
    */
   constructor(scroller, { onStateChange, name, lineURL, jump }) {
-    Object.assign(this, { scroller, onStateChange, name, lineURL, jump });
+    this.scroller = scroller;
+    this.onStateChange = onStateChange;
+    this.name = name;
+    this.lineURL = lineURL;
+    this.jump = jump;
     this.pool = new Pool(
       scroller.querySelector(".rows"),
       rowHeight(scroller),
@@ -47,7 +51,8 @@ export class Rows {
 
   /** Switches to another source and scrolls to its end, or to the line { at, id }. */
   show(source, line) {
-    Object.assign(this, { source, line });
+    this.source = source;
+    this.line = line;
     this.#select(null);
     this.#first = 0;
     this.#setFollowing(!line);
@@ -67,7 +72,10 @@ export class Rows {
 
   #setFollowing(following) {
     if (this.source) this.source.following = following;
-    if (this.#following !== following) this.#notify((this.#following = following));
+    if (this.#following !== following) {
+      this.#following = following;
+      this.#notify();
+    }
   }
 
   #notify() {

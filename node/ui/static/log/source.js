@@ -50,7 +50,8 @@ export class Source {
    * line. finished() returns whether the run has finished. onChange() is called after each change.
    */
   constructor(run, filter, from, { finished, onChange }) {
-    Object.assign(this, { finished, onChange });
+    this.finished = finished;
+    this.onChange = onChange;
     this.query = {
       run,
       patience: 2000, // timeout in ms

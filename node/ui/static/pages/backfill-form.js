@@ -6,7 +6,10 @@ import { html, useEffect, useRef, useState } from "../view.js";
 import { RefreshField, readRefresh } from "./refresh.js";
 import { scheduleURL } from "./schedule-parts.js";
 
-/** range has the initial from and to. */
+/**
+ * range has the initial from and to.
+ * @param {Props<{ schedule: API["Schedule"] }>} props
+ */
 export function BackfillForm({ workspace, name, schedule, range, close }) {
   const [fields, setFields] = useState({ from: range.from, to: range.to, atMost: "" });
   const [preview, setPreview] = useState(null); // { request, plan }

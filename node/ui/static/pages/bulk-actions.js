@@ -43,13 +43,17 @@ async function forEachRun(runs, action) {
   return true;
 }
 
-/** Returns the finished runs, excluding child runs that a selected parent will call again. */
+/**
+ * Returns the finished runs, excluding child runs that a selected parent will call again.
+ * @param {API["RunSummary"][]} runs
+ */
 export function rerunnable(runs) {
   const finished = runs.filter((r) => !ACTIVE_STATES.includes(r.status));
   const ids = new Set(finished.map((r) => r.runId));
   return finished.filter((r) => !ids.has(r.parent));
 }
 
+/** @param {Props<{ runs: API["RunSummary"][] }>} props */
 export function BulkActions({ workspace, runs, done }) {
   const [busy, setBusy] = useState(false);
   const [problem, setProblem] = useState("");

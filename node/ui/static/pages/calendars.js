@@ -42,6 +42,7 @@ export function Calendars() {
   `;
 }
 
+/** @param {Props<{ calendar: API["Calendar"] }>} props */
 function Calendar({ name, calendar: c }) {
   const [year, setYear] = useState("");
   const days = useCalendars(year)?.[name]?.days;

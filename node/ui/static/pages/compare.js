@@ -1,6 +1,6 @@
 // Compares two runs side by side: their properties, task durations, results, metrics and code.
 
-import { topic } from "../api.js";
+import { withQuery } from "../api.js";
 import { commitText } from "../code.js";
 import { count, duration, timestamp } from "../format.js";
 import { useLive } from "../live.js";
@@ -26,8 +26,8 @@ function useComparedRun(workspace, run) {
 /** Returns the newest other runs of the workflow in a period, once step, the run's first, is known. */
 function useOtherRuns(workspace, run, step, period) {
   const workflow = `${step?.module}/${step?.name}`;
-  const params = new URLSearchParams({ workspaceId: workspace, workflow, limit: 100, ...period });
-  const { value, problem } = useLive(step ? `/api/runs?${params}` : "", 60_000);
+  const path = withQuery("/api/runs", { workspaceId: workspace, workflow, limit: 100, ...period });
+  const { value, problem } = useLive(step ? path : "", 60_000);
   return { runs: value?.runs.filter((r) => r.runId !== run), problem };
 }
 
@@ -69,6 +69,7 @@ export function Compare({ workspace, parts: [run], query }) {
       : [
           {
             runId: other,
+            arguments: "",
             createdAt: before.model?.metadata.createdAt,
             status: before.model?.root.state,
           },
@@ -215,6 +216,7 @@ function TaskSummary({ calls, failed, median }) {
   `;
 }
 
+/** @param {Props<{ root: API["Step"] }>} props */
 function Outcome({ root }) {
   const result = root && outcome(Object.values(root.executions).at(-1).result);
   if (!result) return root ? "none yet" : "Loading…";

@@ -72,7 +72,7 @@ export function Costs({ workspace, query }) {
   const params = new URLSearchParams({
     workspaceId: workspace,
     by,
-    since,
+    since: String(since),
     ...(query.workflow && { workflow: query.workflow }),
   });
   const { value: doc, problem } = useLive(`/api/costs?${params}`, MINUTE);
@@ -165,6 +165,7 @@ function Name({ by, name, query }) {
   return by === "workflow" ? html`<a href=${tasks} title="Show its tasks">${text}</a>` : text;
 }
 
+/** @param {Props<{ row: API["Cost"] }>} props */
 function Row({ row, name, total, columns }) {
   return html`
     <tr>

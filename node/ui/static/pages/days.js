@@ -1,5 +1,6 @@
 // The last 30 days, with a row for each workflow and a cell for each day.
 
+import { withQuery } from "../api.js";
 import { focusWithArrowKeys } from "../arrow-keys.js";
 import { count, isoDate } from "../format.js";
 import { useLive } from "../live.js";
@@ -49,7 +50,7 @@ function Legend() {
 export function Days({ workspace }) {
   const timezone = Intl.DateTimeFormat().resolvedOptions().timeZone;
   const { value: doc, problem } = useLive(
-    `/api/days?${new URLSearchParams({ workspaceId: workspace, days: DAYS, timezone })}`,
+    withQuery("/api/days", { workspaceId: workspace, days: DAYS, timezone }),
     60_000,
   );
   const rows = Object.entries(doc?.workflows ?? {}).sort(([a], [b]) => a.localeCompare(b));

@@ -19,6 +19,8 @@ function canonical(value) {
  * Returns the question to confirm if schedules already run the workflow with the same arguments, or
  * "". Their times do not matter: 02:00 and 03:00 are both a nightly run. named has the new arguments
  * as JSON.
+ * @param {Record<string, API["Schedule"]>} schedules
+ * @param {Props<{ parameters: API["Parameter"][] }>} form
  */
 export function duplicateQuestion(schedules, { module, target, parameters, named }) {
   const fromJSON = (text) => (text ? canonical(parse(text)) : "default");

@@ -7,6 +7,7 @@ import { html, useState } from "../view.js";
 import { CalendarPicker } from "./calendars.js";
 import { parseTiming } from "./new-schedule.js";
 
+/** @type {[string, number][]} */
 const UNITS = [
   ["d", 86_400_000],
   ["h", 3_600_000],
@@ -19,6 +20,7 @@ export function formatInterval(ms) {
   return unit ? `${ms / unitMs}${unit}` : duration(ms);
 }
 
+/** @param {Props<{ schedule: API["Schedule"] }>} props */
 export function EditSchedule({ workspace, name, schedule: s, done }) {
   const [when, setWhen] = useState(s.cron ?? formatInterval(s.every ?? 0));
   const [zone, setZone] = useState(s.timezone);

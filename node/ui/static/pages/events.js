@@ -49,6 +49,7 @@ export function EventKey({ name }) {
   return html`<a href=${href("events", [], { key: name })}>${escapeInvisible(name)}</a>`;
 }
 
+/** @param {Props<{ waits: API["EventWait"][] }>} props */
 function Waits({ waits, total, choose }) {
   const denied = useDeniedReason("submit");
   return html`
@@ -70,6 +71,7 @@ function Waits({ waits, total, choose }) {
   `;
 }
 
+/** @param {Props<{ events: API["PendingEvent"][] }>} props */
 function Pending({ workspace, eventKey, events, total, done }) {
   const [problem, setProblem] = useState("");
   const denied = useDeniedReason("submit");
@@ -118,7 +120,10 @@ function Pending({ workspace, eventKey, events, total, done }) {
   `;
 }
 
-/** Returns when and by whom an event was sent. */
+/**
+ * Returns when and by whom an event was sent.
+ * @param {API["PendingEvent"] | API["EventWait"]} event
+ */
 export function sentText({ sentAt, sentBy }) {
   return timestamp(sentAt) + (sentBy ? ` by ${sentBy}` : "");
 }

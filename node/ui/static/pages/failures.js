@@ -10,13 +10,17 @@ const MIN_GROUP_SIZE = 3;
 /**
  * Returns the grouping key of a failure: its workflow, task and error type. Messages are ignored,
  * because they contain numbers and names.
+ * @param {API["RunSummary"]} run
  */
 function failureSignature(run) {
   const type = run.error?.match(/^([\w.]+)(:|$)/)?.[1] ?? run.error ?? run.status;
   return { key: `${run.module}/${run.target} ${type} ${run.call?.split("(")[0] ?? ""}`, type };
 }
 
-/** Groups runs into { key, runs }, newest first. A group is placed at its newest run. */
+/**
+ * Groups runs into { key, runs }, newest first. A group is placed at its newest run.
+ * @param {API["RunSummary"][]} runs
+ */
 export function groupFailures(runs) {
   const groups = new Map();
   for (const run of runs) {
@@ -51,6 +55,7 @@ export function Failures({ runs, more, selected, onSelect, row }) {
   );
 }
 
+/** @param {Props<{ runs: API["RunSummary"][] }>} props */
 function FailureGroup({ type, runs, more, selected, onSelect, row }) {
   const [open, setOpen] = useState(false);
   const [newest, oldest] = [runs[0], runs.at(-1)];

@@ -17,7 +17,10 @@ const TIMES = {
 };
 const POLL_INTERVAL = 60_000;
 
-/** runs are the listed runs, whose users and labels become the chips' options. */
+/**
+ * runs are the listed runs, whose users and labels become the chips' options.
+ * @param {Props<{ runs: API["RunSummary"][] }>} props
+ */
 export function FilterBar({ workspace, query, runs, workflows }) {
   const [input, setInput] = useState(query);
   const timer = useRef(0);

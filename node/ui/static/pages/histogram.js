@@ -11,6 +11,7 @@ const ORDER = ["failed", "abandoned", "waiting", "running", "queued", "cancelled
 const formatHour = (ms) =>
   new Date(ms).toLocaleTimeString([], { hour: "2-digit", minute: "2-digit", hour12: false });
 
+/** @param {Props<{ hours: API["Hour"][] }>} props */
 export function Histogram({ hours, query, filter }) {
   const [drag, setDrag] = useState(null); // { from, to }, indexes of hours
   const max = Math.max(
@@ -86,6 +87,7 @@ export function Histogram({ hours, query, filter }) {
   `;
 }
 
+/** @param {Props<{ hour: API["Hour"] }>} props */
 function Bar({ hour, max, dim }) {
   const parts = ORDER.filter((state) => hour.counts[state]);
   const text = parts.map((state) => `${hour.counts[state]} ${state}`).join(", ") || "no runs";

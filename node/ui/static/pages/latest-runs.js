@@ -8,6 +8,7 @@ import { html } from "../view.js";
 
 /**
  * The latest runs as bars, the newest on the right. Height shows the duration, and color the state.
+ * @param {Props<{ runs: API["LatestRun"][] }>} props
  */
 export function LatestRuns({ runs }) {
   const elapsed = (r) =>

@@ -36,6 +36,7 @@ export function Limits({ workspace }) {
     await postIdempotent("/api/clear_concurrency", { workspaceId: workspace, name });
     return [`Cleared the override of ${name}.`];
   };
+  /** @param {API["Limit"]} l */
   const row = (name, l) => [
     name,
     l.limit ?? "unlimited",

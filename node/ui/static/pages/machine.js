@@ -23,6 +23,7 @@ function Sparkline({ values, name }) {
   `;
 }
 
+/** @param {Props<{ usage: API["MachineUse"] }>} props */
 export function MachineUsage({ usage }) {
   if (!usage || usage.cpu.length === 0) return null;
   const rows = [

@@ -33,7 +33,7 @@ export function Nodes({ workspace }) {
     .filter((e) => e.assignedAt)
     .sort(
       (a, b) =>
-        waitingForInput.has(a.runId) - waitingForInput.has(b.runId) ||
+        Number(waitingForInput.has(a.runId)) - Number(waitingForInput.has(b.runId)) ||
         a.dependencies.length - b.dependencies.length,
     );
   const workers = sessions.filter((s) => !mesh.nodes.some((n) => n.name === s.node));
@@ -105,7 +105,10 @@ export function Nodes({ workspace }) {
   `;
 }
 
-/** Shows how many node failures the mesh can tolerate. mesh.standing is its health summary. */
+/**
+ * Shows how many node failures the mesh can tolerate. mesh.standing is its health summary.
+ * @param {Props<{ mesh: API["Nodes"] }>} props
+ */
 function FaultTolerance({ mesh }) {
   if (!mesh.quorum) {
     const problem = mesh.fullDisks
@@ -128,7 +131,10 @@ function FaultTolerance({ mesh }) {
   `;
 }
 
-/** One cell per slot. A used slot links to the step running in it. */
+/**
+ * One cell per slot. A used slot links to the step running in it.
+ * @param {Props<{ running: API["QueuedExecution"][] }>} props
+ */
 function Slots({ slots, used, running }) {
   if (slots === null) return html`<p class="muted">has not reported its number of slots</p>`;
   if (slots > 64) return html`<meter max=${slots} value=${used}></meter>`;
@@ -157,7 +163,10 @@ function Slots({ slots, used, running }) {
 
 const MAX_RUNNING = 4; // executions listed by name
 
-/** Lists the running executions by name, because touch screens cannot hover over a cell. */
+/**
+ * Lists the running executions by name, because touch screens cannot hover over a cell.
+ * @param {Props<{ running: API["QueuedExecution"][] }>} props
+ */
 function Running({ running, used }) {
   const shown = running.slice(0, Math.min(used ?? 0, MAX_RUNNING));
   return (
@@ -178,7 +187,10 @@ function Running({ running, used }) {
   );
 }
 
-/** A node's resources, and how much of each is reserved. */
+/**
+ * A node's resources, and how much of each is reserved.
+ * @param {Props<{ resources: API["Node"]["resources"] }>} props
+ */
 function Resources({ resources }) {
   const text = (name, n) => (name === "memory" ? bytes(n) : n);
   const parts = Object.keys(resources ?? {})
@@ -192,6 +204,7 @@ function Resources({ resources }) {
   );
 }
 
+/** @param {Props<{ node: API["Node"] }>} props */
 function Node({ node, isLeader, drain, running }) {
   const down = node.state !== "alive";
   return html`
@@ -252,6 +265,7 @@ const MAX_MODULES = 4; // longer lists are collapsed
 /**
  * A node's modules. Most nodes have the same ones, so only those with problems are shown by
  * default.
+ * @param {Props<{ allModules: API["NodeModule"][] }>} props
  */
 function Modules({ allModules }) {
   const unhealthy = allModules.filter((m) => m.error || !m.serving || m.refused?.length > 0);
@@ -268,6 +282,7 @@ function Modules({ allModules }) {
   `;
 }
 
+/** @param {Props<{ module: API["NodeModule"] }>} props */
 function Module({ module: m }) {
   const state = m.error
     ? m.serving
@@ -295,6 +310,7 @@ function Module({ module: m }) {
 /**
  * Executions on an unreachable node are not replaced, unless a user confirms that the machine is
  * off.
+ * @param {Props<{ node: API["Node"] }>} props
  */
 function UnreachableWarning({ node }) {
   const [problem, setProblem] = useState("");
@@ -325,7 +341,10 @@ function UnreachableWarning({ node }) {
   `;
 }
 
-/** Drains a node, or returns it to service. */
+/**
+ * Drains a node, or returns it to service.
+ * @param {Props<{ drain: API["Drain"] }>} props
+ */
 function Drain({ name, drain }) {
   const [problem, setProblem] = useState("");
   const denied = useDeniedReason("operate");
@@ -365,6 +384,7 @@ function Drain({ name, drain }) {
   `;
 }
 
+/** @param {Props<{ worker: API["Session"] }>} props */
 function Worker({ worker, drain, running }) {
   return html`
     <section class="card node">

@@ -31,6 +31,7 @@ export function Pools({ workspace }) {
   );
 }
 
+/** @param {Props<{ pool: API["Pool"] }>} props */
 function Pool({ pool }) {
   const { spec } = pool;
   const status = STATUSES[pool.status] ?? { state: "cancelled", text: pool.status };

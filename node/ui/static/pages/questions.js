@@ -1,6 +1,6 @@
 // The workspace's open questions, each with a form for the answer.
 
-import { postIdempotent, topic } from "../api.js";
+import { postIdempotent, topic, withQuery } from "../api.js";
 import { now } from "../connection.js";
 import { Field, encode, fieldForSchema, resolveRef, toInputValue } from "../fields.js";
 import { focusContainer } from "../focus.js";
@@ -18,7 +18,7 @@ import { html, useMemo, useRef, useState } from "../view.js";
 export function Questions({ workspace }) {
   const { value, problem, refresh } = useLive(topic("workspaces", workspace, "inputs"), 1500);
   const waiting = useLive(
-    `/api/runs?${new URLSearchParams({ workspaceId: workspace, status: "waiting", limit: 500 })}`,
+    withQuery("/api/runs", { workspaceId: workspace, status: "waiting", limit: 500 }),
     5000,
   ).value;
   const open = Object.entries(value ?? {}).sort(
@@ -43,7 +43,10 @@ export function Questions({ workspace }) {
   `;
 }
 
-/** Returns the fields of an answer: one per property of an object, or a single unnamed field. */
+/**
+ * Returns the fields of an answer: one per property of an object, or a single unnamed field.
+ * @param {API["Input"]} doc
+ */
 function answerFields(doc, id) {
   const schema = doc.schema === null ? undefined : JSON.parse(doc.schema);
   const s = resolveRef(schema, schema);

@@ -71,7 +71,10 @@ const SCOPES = {
   mesh: "All workspaces without their own limit",
 };
 
-/** history is the document of /api/history. */
+/**
+ * history is the document of /api/history.
+ * @param {Props<{ history: API["History"] }>} props
+ */
 export function RetentionForm({ workspace, history, refresh }) {
   const changes = useChanges("admin", refresh);
   const [scope, setScope] = useState("workspace");
@@ -139,6 +142,7 @@ function readLimits(names, fields) {
   return limits;
 }
 
+/** @param {API["RetentionPreview"]} preview */
 function previewText({ freedBytes, expiredRuns, expiredUntil, deletedRuns, deletedUntil }) {
   if (expiredRuns + deletedRuns === 0) return [];
   return [

@@ -21,7 +21,10 @@ export function RunHeadings({ children }) {
   `;
 }
 
-/** The row has a checkbox if onSelect is set. */
+/**
+ * The row has a checkbox if onSelect is set.
+ * @param {Props<{ run: API["RunSummary"] }>} props
+ */
 export function RunRow({ run, median, selected, onSelect }) {
   const finished = run.completedAt !== null;
   const elapsed = (finished ? run.completedAt : now.value) - (run.rerunAt ?? run.createdAt);
@@ -117,7 +120,10 @@ function Duration({ ms, waited, median }) {
   `;
 }
 
-/** Returns the user or schedule that started a run, unless the run's name already shows it. */
+/**
+ * Returns the user or schedule that started a run, unless the run's name already shows it.
+ * @param {API["RunSummary"]} run
+ */
 function startedBy(run) {
   return (
     run.by ??

@@ -211,7 +211,7 @@ function watchWhileHidden(path, model) {
   const timer = setInterval(async () => {
     if (!document.hidden) return;
     const doc = await get(path).catch(() => null);
-    const last = doc && Object.entries(doc.executions).sort(([a], [b]) => b - a)[0][1];
+    const last = doc && Object.values(doc.executions).at(-1);
     if (last?.completedAt) {
       pageTitle.value = `${model.name} ${{ value: "completed", cancelled: "cancelled" }[outcome(last.result).type] ?? "failed"}`;
     }

@@ -1,6 +1,6 @@
 // The run list: a histogram of the last day, a filter bar and selectable rows.
 
-import { topic } from "../api.js";
+import { topic, withQuery } from "../api.js";
 import { now } from "../connection.js";
 import { parseFilter, toParams } from "../filter.js";
 import { useLive } from "../live.js";
@@ -34,21 +34,21 @@ export function Runs({ workspace, query }) {
   const { filter, filterError } = useFilter(filterText);
   const [limit, setLimit] = useState(PAGE_SIZE);
   const [selected, setSelected] = useState(new Map());
-  const search = new URLSearchParams({
+  const path = withQuery("/api/runs", {
     workspaceId: workspace,
     limit,
     ...(filter && toParams(filter)),
   });
-  const { value, problem, refresh } = useLive(filter && `/api/runs?${search}`, 2000);
+  const { value, problem, refresh } = useLive(filter && path, 2000);
   const workflows = useLive(topic("workspaces", workspace, "workflows"), 20_000).value;
-  const histogramParams = new URLSearchParams({
+  const histogramPath = withQuery("/api/runs", {
     workspaceId: workspace,
     limit: 1,
     hours: 24,
     ...(filter?.workflow && { workflow: filter.workflow }),
   });
   // Counting is slower than listing.
-  const hours = useLive(`/api/runs?${histogramParams}`, 10_000).value?.hours;
+  const hours = useLive(histogramPath, 10_000).value?.hours;
   const last = useRef(null);
   if (value) last.current = value; // keep the old rows until the new ones load
   const doc = last.current;

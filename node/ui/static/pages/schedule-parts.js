@@ -12,14 +12,20 @@ import { NON_WORKING_DAY_LABELS } from "./calendars.js";
 export const scheduleURL = (name) => href("schedules", [], { name });
 export const workflowURL = ({ module, target }) => href("workflows", [module, target]);
 
-/** Returns the path of the document with one schedule, and the status of its latest runs. */
+/**
+ * Returns the path of the document with one schedule, and the status of its latest runs.
+ * @returns {`${TopicPath<["workspaces", string, "schedules"]>}?${string}`}
+ */
 export function scheduleTopic(workspace, name) {
   return `${topic("workspaces", workspace, "schedules")}?${new URLSearchParams({ name })}`;
 }
 
 const isFinished = ({ done, failed, total }) => done + failed.length === total;
 
-/** When a schedule is due, or what a backfill runs for. */
+/**
+ * When a schedule is due, or what a backfill runs for.
+ * @param {Props<{ schedule: API["Schedule"] }>} props
+ */
 export function Timing({ schedule: s }) {
   if (s.each?.schedule) {
     return html`Backfill of <a href=${scheduleURL(s.each.schedule)}>${s.each.schedule}</a>`;
@@ -40,7 +46,10 @@ export function Timing({ schedule: s }) {
   `;
 }
 
-/** The outcomes of a backfill's values. */
+/**
+ * The outcomes of a backfill's values.
+ * @param {Props<{ each: API["Each"] }>} props
+ */
 export function Progress({ each: { done, total, running, failed } }) {
   return html`
     <span>
@@ -50,7 +59,10 @@ export function Progress({ each: { done, total, running, failed } }) {
   `;
 }
 
-/** When a schedule starts its next run, or why it does not. */
+/**
+ * When a schedule starts its next run, or why it does not.
+ * @param {Props<{ schedule: API["Schedule"] }>} props
+ */
 export function NextRun({ schedule: s, workspacePaused }) {
   const describe = () => {
     if (s.each && isFinished(s.each)) return "finished";
@@ -77,7 +89,10 @@ export function NextRun({ schedule: s, workspacePaused }) {
   `;
 }
 
-/** Pause or Resume, and Run now for a schedule or Retry failed for a backfill. */
+/**
+ * Pause or Resume, and Run now for a schedule or Retry failed for a backfill.
+ * @param {Props<{ schedule: API["Schedule"] }>} props
+ */
 export function ScheduleButtons({ workspace, name, schedule: s, done, onProblem }) {
   const denied = useDeniedReason("submit");
   const send = async (endpoint) => {
@@ -106,7 +121,10 @@ export function ScheduleButtons({ workspace, name, schedule: s, done, onProblem 
   ];
 }
 
-/** What keeps a schedule from working as intended, and the error of the last action. */
+/**
+ * What keeps a schedule from working as intended, and the error of the last action.
+ * @param {Props<{ schedule: API["Schedule"] }>} props
+ */
 export function Notices({ name, schedule: s, problem }) {
   return html`
     ${s.blocked && html`<p class="problem">${name} cannot start: ${s.blocked}.</p>`}

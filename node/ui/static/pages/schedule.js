@@ -1,6 +1,6 @@
 // The page of a schedule, with its runs and missing times, or of a backfill, with its values.
 
-import { postIdempotent } from "../api.js";
+import { postIdempotent, withQuery } from "../api.js";
 import { count, dueTime } from "../format.js";
 import { useCurrent, useLive } from "../live.js";
 import { PageHeader } from "../page-header.js";
@@ -30,8 +30,12 @@ export function SchedulePage({ workspace, name }) {
   const { value, problem, refresh } = useCurrent(scheduleTopic(workspace, name), 3000);
   const { before, only } = route.value.query;
   const s = value?.[name];
-  const params = new URLSearchParams({ workspaceId: workspace, name, ...(before && { before }) });
-  const runs = useLive(s ? `/api/schedule_runs?${params}` : "", 3000);
+  const path = withQuery("/api/schedule_runs", {
+    workspaceId: workspace,
+    name,
+    ...(before && { before: Number(before) }),
+  });
+  const runs = useLive(s ? path : "", 3000);
   const workspacePaused =
     useLive("/topics/workspaces", 10_000).value?.[workspace]?.state === "paused";
   const [actionProblem, setActionProblem] = useState("");
@@ -66,6 +70,7 @@ export function SchedulePage({ workspace, name }) {
     setRange(null);
   };
   const entries = (runs.value?.entries ?? []).filter((e) => !only || FAILED.includes(e.status));
+  /** @param {API["ScheduleEntry"]} e */
   const row = (e) => [
     e.time ? describeTimes(e) : String(e.value?.text ?? e.value),
     html`
@@ -147,7 +152,10 @@ export function SchedulePage({ workspace, name }) {
   `;
 }
 
-/** Describes the time or times of an entry, which the node has formatted in the schedule's zone. */
+/**
+ * Describes the time or times of an entry, which the node has formatted in the schedule's zone.
+ * @param {API["ScheduleEntry"]} entry
+ */
 function describeTimes({ time, lastTime, count: times }) {
   const local = (text) => text.slice(0, 19).replace("T", " ").replace(/:00$/, "");
   return lastTime ? `${local(time)} to ${local(lastTime)} (${count(times, "time")})` : local(time);
@@ -155,7 +163,7 @@ function describeTimes({ time, lastTime, count: times }) {
 
 /** The due times that follow the next one. */
 function LaterTimes({ workspace, name, zone }) {
-  const params = new URLSearchParams({ workspaceId: workspace, name, count: 5 });
-  const times = useLive(`/api/schedule_times?${params}`, 3000).value?.times ?? [];
+  const path = withQuery("/api/schedule_times", { workspaceId: workspace, name, count: 5 });
+  const times = useLive(path, 3000).value?.times ?? [];
   return times.slice(1).map((at) => html`<p key=${at}>${dueTime(Date.parse(at), zone)}</p>`);
 }

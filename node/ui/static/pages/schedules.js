@@ -157,6 +157,7 @@ function PauseAll({ workspace }) {
   `;
 }
 
+/** @param {Props<{ schedule: API["Schedule"], runs: API["LatestRun"][] }>} props */
 function Schedule({ workspace, name, schedule: s, runs, lookUpStatus, workspacePaused, done }) {
   const [problem, setProblem] = useState("");
   const needsStatusLookup =
@@ -197,7 +198,10 @@ function Schedule({ workspace, name, schedule: s, runs, lookUpStatus, workspaceP
   `;
 }
 
-/** Returns what a schedule runs: a crontab command or a workflow. */
+/**
+ * Returns what a schedule runs: a crontab command or a workflow.
+ * @param {API["Schedule"]} schedule
+ */
 function targetLabel({ module, target, arguments: [first] }) {
   const command = module === "coflux.shell" && first?.data;
   return typeof command === "string"
@@ -209,7 +213,10 @@ function targetLabel({ module, target, arguments: [first] }) {
     : `${module}/${target}`;
 }
 
-/** A marker for each recent due time, showing the state of its run or that it was skipped. */
+/**
+ * A marker for each recent due time, showing the state of its run or that it was skipped.
+ * @param {Props<{ past: API["DueTime"][], older: API["DueTime"][], runs: API["LatestRun"][] }>} props
+ */
 function RecentRuns({ past, older, runs, zone }) {
   const last = past.findLast((p) => p.runId);
   return html`

@@ -25,6 +25,7 @@ export function Secrets({ workspace }) {
     await postIdempotent("/api/delete_secret", { workspaceId: workspace, name });
     return [`Deleted secret ${name}.`];
   };
+  /** @param {API["Secret"]} s */
   const row = (name, s) => [
     name,
     html`

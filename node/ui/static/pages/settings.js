@@ -53,6 +53,10 @@ export function Deployments({ workspace }) {
   `;
 }
 
+/**
+ * @param {string} name
+ * @param {API["Deployment"]} deployment
+ */
 function deploymentRow(
   name,
   { version, versions: [current, ...older], modules, nodes, unmet },
@@ -97,6 +101,7 @@ export function Tokens() {
   // Wait for the role, because a refused request is recorded in the audit log.
   const { value: discovery, problem } = useLive("/api/discover", 60_000);
   const list = useLive(discovery && !denied ? "/topics/tokens" : "", 5000);
+  /** @param {API["Token"]} t */
   const row = (_, t) => [
     t.name ?? html`<span class="muted">unnamed</span>`,
     html`<code>${t.id}</code>`,

@@ -43,6 +43,7 @@ export function Source({ workspace, parts: [run, step = "1"], query: { attempt, 
   `;
 }
 
+/** @param {API["StepSource"]} props */
 function File({ module, file, text = "", tooLarge, line }) {
   const marked = useRef(null);
   useLayoutEffect(() => marked.current?.scrollIntoView({ block: "center" }), [file, line]);

@@ -35,6 +35,7 @@ function useArguments(workspace, run) {
   return args;
 }
 
+/** @param {Props<{ parameters: API["Parameter"][], previous: API["Value"][] }>} props */
 function Form({ workspace, module, target, parameters, help, scheduleCount, previous, recurring }) {
   const form = useRef(null);
   const initialValues = useRef({}); // as normalized by the browser

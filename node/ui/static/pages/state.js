@@ -154,7 +154,10 @@ function editableJSON(content) {
 
 const versionKey = (current) => (current ? `${current.workspaceId}/${current.version}` : "");
 
-/** The field follows the current value until the user edits it. */
+/**
+ * The field follows the current value until the user edits it.
+ * @param {Props<{ current: API["StateVersion"] }>} props
+ */
 function Editor({ workspace, name, current, done }) {
   const [edit, setEdit] = useState(null); // { text, base }; base is the version when editing began
   const initial = editableJSON(current?.content);
@@ -225,6 +228,7 @@ async function confirmOverwrite(workspace, name, base) {
   return confirm(`${name} has ${change} since you began editing. Set your value anyway?`);
 }
 
+/** @param {Props<{ version: API["StateVersion"] }>} props */
 function Change({ workspace, version: { workspaceId, setAt, runId, workflow, setBy } }) {
   const author = runId
     ? html`<a href=${href("run", [runId])}>${workflow} (${runId})</a>`
@@ -232,6 +236,7 @@ function Change({ workspace, version: { workspaceId, setAt, runId, workflow, set
   return html`${timestamp(setAt)} by ${author}${workspaceId !== workspace && " in a base workspace"}`;
 }
 
+/** @param {Props<{ state: API["State"] }>} props */
 function Lock({ state: { lockedBy, waiting } }) {
   if (!lockedBy) return html`<span class="muted">Not locked</span>`;
   return html`

@@ -22,7 +22,10 @@ const SIZES = {
 };
 const SIZE_HEADINGS = ["Runs", ...Object.keys(SIZES)];
 
-/** Loads the disk usage once, and again on request. It is too expensive to poll. */
+/**
+ * Loads the disk usage once, and again on request. It is too expensive to poll.
+ * @returns {Props<{ usage?: API["DiskUsage"] }>}
+ */
 function useDiskUsage() {
   const [state, setState] = useState({ loading: true });
   const refresh = async () => {
@@ -80,6 +83,7 @@ export function Storage({ workspace }) {
   `;
 }
 
+/** @param {Props<{ usage: API["DiskUsage"] }>} props */
 function Summary({ usage }) {
   const { keepDisk, inUseBytes, delay } = usage;
   const uploaded = usage.uploadedFileBytes + usage.uploadedValueBytes;
@@ -120,6 +124,7 @@ function Summary({ usage }) {
   `;
 }
 
+/** @param {Props<{ usage: API["DiskUsage"] }>} props */
 function Details({ usage: { workspaces, largestRuns } }) {
   const workflows = workspaces
     .flatMap((w) => w.workflows.map((sizes) => ({ ...sizes, workspace: w.name })))
@@ -157,13 +162,17 @@ function sizeCells(sizes) {
   return [sizes.runs.toLocaleString("en"), ...Object.values(SIZES).map((f) => bytes(sizes[f]))];
 }
 
+/** @param {API["WorkflowDiskUsage"] & { workspace: string }} usage */
 function workflowRow({ workflow, workspace, ...sizes }) {
   const runs = href("runs", [], { workspace, q: withTerm("", "workflow", workflow) });
   const name = workflow ? html`<a href=${runs}>${workflow}</a>` : "Cached results of removed runs";
   return [name, workspace, ...sizeCells(sizes)];
 }
 
-/** Returns a row for a workspace, and one for each of its workflows that has its own limits. */
+/**
+ * Returns a row for a workspace, and one for each of its workflows that has its own limits.
+ * @param {API["WorkspaceHistory"]} workspace
+ */
 function retentionRows(workspace) {
   const row = (name, own) => {
     const limit = (field) => own[field] ?? workspace[field];

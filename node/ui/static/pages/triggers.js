@@ -1,6 +1,6 @@
 // The triggers view: what each trigger watches, its latest poll and its recent runs.
 
-import { errorMessage, post, postIdempotent, topic } from "../api.js";
+import { errorMessage, post, postIdempotent, topic, withQuery } from "../api.js";
 import { now } from "../connection.js";
 import { ago, count, duration, escapeInvisible, timestamp } from "../format.js";
 import { failedEventsQuery } from "../home/assess.js";
@@ -15,10 +15,7 @@ const MAX_TRIGGERS = 200; // the rest are available through the filter
 
 export function Triggers({ workspace, query }) {
   const { value, problem, refresh } = useLive(topic("workspaces", workspace, "triggers"), 2000);
-  const overview = useLive(
-    `/api/overview?${new URLSearchParams({ workspaceId: workspace })}`,
-    4000,
-  );
+  const overview = useLive(withQuery("/api/overview", { workspaceId: workspace }), 4000);
   const failures = new Map(
     overview.value?.failing
       .filter((group) => group.trigger)
@@ -27,7 +24,8 @@ export function Triggers({ workspace, query }) {
   const needsAttention = (name, t) => isFailing(t) || failures.has(name);
   const [filter, setFilter] = useState("");
   const all = Object.entries(value ?? {}).sort(
-    ([a, x], [b, y]) => needsAttention(b, y) - needsAttention(a, x) || a.localeCompare(b),
+    ([a, x], [b, y]) =>
+      Number(needsAttention(b, y)) - Number(needsAttention(a, x)) || a.localeCompare(b),
   );
   const rows = all.filter(([name, t]) =>
     `${name} ${t.watches}`.toLowerCase().includes(filter.toLowerCase()),
@@ -103,10 +101,12 @@ function timeAgo(at) {
 }
 
 // In the API, trouble is the last error and looked is the latest poll.
+/** @param {API["Trigger"]} t */
 function isFailing(t) {
   return Boolean(t.reason || t.overdue || (!t.paused && (t.trouble || t.looked?.error)));
 }
 
+/** @param {Props<{ trigger: API["Trigger"], failures: API["RunGroup"] }>} props */
 function Trigger({ workspace, name, trigger: t, failures, initiallyOpen, onChange }) {
   const [open, setOpen] = useState(initiallyOpen);
   const [problem, setProblem] = useState("");
@@ -261,7 +261,10 @@ function Trigger({ workspace, name, trigger: t, failures, initiallyOpen, onChang
   `;
 }
 
-/** A summary of a trigger's current status. */
+/**
+ * A summary of a trigger's current status.
+ * @param {Props<{ trigger: API["Trigger"] }>} props
+ */
 export function TriggerStatus({ trigger: t }) {
   const waiting = t.waiting > 0 ? `, ${count(t.waiting, "run")} pending` : "";
   if (t.paused) {
@@ -298,6 +301,7 @@ export function TriggerStatus({ trigger: t }) {
   `;
 }
 
+/** @param {Props<{ poll: API["Look"] }>} props */
 function PollResult({ poll, isTest }) {
   const summary =
     poll.runs > 0

@@ -1,5 +1,6 @@
 // A timeline of the runs scheduled for the next 24 hours.
 
+import { withQuery } from "../api.js";
 import { dueTime } from "../format.js";
 import { useLive } from "../live.js";
 import { html, useState } from "../view.js";
@@ -16,12 +17,14 @@ const TIME_FORMAT = new Intl.DateTimeFormat([], {
 export function Upcoming({ workspace }) {
   const [showAll, setShowAll] = useState(false);
   const doc = useLive(
-    `/api/due_times?${new URLSearchParams({ workspaceId: workspace, hours: 24 })}`,
+    withQuery("/api/due_times", { workspaceId: workspace, hours: 24 }),
     30_000,
   ).value;
   const rows = [
     ...Object.entries(doc?.schedules ?? {}),
-    ...Object.entries(doc?.runs ?? {}).map(([name, planned]) => [`${name} (once)`, planned]),
+    ...Object.entries(doc?.runs ?? {}).map(
+      ([name, planned]) => /** @type {const} */ ([`${name} (once)`, planned]),
+    ),
   ].sort(([, a], [, b]) => a.times[0] - b.times[0]);
   if (rows.length === 0) return null;
   const position = (at) => `${(100 * (at - doc.from)) / (doc.until - doc.from)}%`;

@@ -44,6 +44,7 @@ export function Webhooks({ workspace }) {
   `;
 }
 
+/** @param {Props<{ hook: API["Webhook"] }>} props */
 function Webhook({ workspace, hook: h, onChange }) {
   const [open, setOpen] = useState(false);
   const [problem, setProblem] = useState("");
@@ -145,14 +146,20 @@ function Webhook({ workspace, hook: h, onChange }) {
   `;
 }
 
-/** The outcome of the last request, accepted or not. */
+/**
+ * The outcome of the last request, accepted or not.
+ * @param {Props<{ hook: API["Webhook"] }>} props
+ */
 function LastRequest({ hook: h }) {
   return h.refusedAt > h.calledAt
     ? html`<span>${timestamp(h.refusedAt)}: refused</span>`
     : html`<${LastDelivery} hook=${h} />`;
 }
 
-/** The outcome of the last accepted request. */
+/**
+ * The outcome of the last accepted request.
+ * @param {Props<{ hook: API["Webhook"] }>} props
+ */
 function LastDelivery({ hook: h }) {
   if (!h.calledAt) return html`<span class="muted">no ${h.event ? "events" : "runs"} yet</span>`;
   if (h.event) {
@@ -179,7 +186,10 @@ function LastDelivery({ hook: h }) {
   `;
 }
 
-/** Links to the original run of the last duplicate delivery. */
+/**
+ * Links to the original run of the last duplicate delivery.
+ * @param {Props<{ hook: API["Webhook"] }>} props
+ */
 function FirstRun({ hook: h }) {
   const failed = ["failed", "abandoned", "cancelled"].includes(h.repeatedStatus);
   return html`
@@ -192,7 +202,10 @@ function FirstRun({ hook: h }) {
 
 const PRESETS = ["gitea", "github", "gitlab", "jira", "shopify", "slack", "stripe", "svix"];
 
-/** Edits where the sender puts the signature and the delivery ID. */
+/**
+ * Edits where the sender puts the signature and the delivery ID.
+ * @param {Props<{ hook: API["Webhook"] }>} props
+ */
 function Sender({ hook: h, denied, send }) {
   const [edits, setEdits] = useState({});
   const changed = Object.entries(edits).filter(([name, value]) => value !== (h[name] ?? ""));
@@ -235,7 +248,10 @@ function Sender({ hook: h, denied, send }) {
   `;
 }
 
-/** A webhook's current status. In the API, trouble is the last error. */
+/**
+ * A webhook's current status. In the API, trouble is the last error.
+ * @param {Props<{ hook: API["Webhook"] }>} props
+ */
 function State({ hook: h }) {
   if (h.pausedAt) return html`<span class="wait">paused${h.pausedBy && ` by ${h.pausedBy}`}</span>`;
   if (h.trouble) return html`<span class="bad">${escapeInvisible(h.trouble)}</span>`;
@@ -245,6 +261,7 @@ function State({ hook: h }) {
   return html`<span>active</span>`;
 }
 
+/** @param {Props<{ hook: API["Webhook"] }>} props */
 function RequestSettings({ hook: h }) {
   return html`
     <p>

@@ -1,6 +1,6 @@
 // Onboarding for a mesh without workflows: three steps to the first run, checked off automatically.
 
-import { errorMessage, postIdempotent, topic } from "../api.js";
+import { errorMessage, postIdempotent, topic, withQuery } from "../api.js";
 import { Copyable } from "../copy.js";
 import { useLive } from "../live.js";
 import { href } from "../router.js";
@@ -21,8 +21,7 @@ def numbers(count: int = 10):
 
 export function Welcome({ workspace }) {
   const runs =
-    useLive(`/api/runs?${new URLSearchParams({ workspaceId: workspace, limit: 10 })}`, 1000).value
-      ?.runs ?? [];
+    useLive(withQuery("/api/runs", { workspaceId: workspace, limit: 10 }), 1000).value?.runs ?? [];
   const workflows = useLive(topic("workspaces", workspace, "workflows"), 1000).value ?? {};
   const [copied, setCopied] = useState(false);
   const [problem, setProblem] = useState("");

@@ -1,6 +1,6 @@
 // The overview of a workflow: what starts it, its recent runs, and the form that runs it.
 
-import { topic } from "../api.js";
+import { topic, withQuery } from "../api.js";
 import { parseDocstring } from "../docstring.js";
 import { count, duration } from "../format.js";
 import { useLive } from "../live.js";
@@ -76,7 +76,7 @@ export function Workflow({ workspace, module, target, like, recurring }) {
         workflow &&
         html`
           <div class="workflow-columns">
-            ${!like && (!recurring || schedules.value?.count > 0) && overview}
+            ${!like && overview}
             <section class="card">
               <h2>${recurring ? "New schedule" : "New run"}</h2>
               ${form}
@@ -102,6 +102,7 @@ function Section({ title, all, problem, children }) {
   `;
 }
 
+/** @param {Props<{ value: API["WorkflowSchedules"] }>} props */
 function Schedules({ name, value, problem, workspacePaused }) {
   const rows = (value?.next ?? []).map(({ name: scheduleName, schedule: s }) => {
     const note = s.arguments.map((v) => valueText(v, "…")).join(", ");
@@ -163,8 +164,8 @@ function Triggers({ workspace, name }) {
 function RecentRuns({ workspace, name }) {
   const summaries = useLive(topic("workspaces", workspace, "workflows"), 5000);
   const summary = summaries.value?.[name];
-  const params = new URLSearchParams({ workspaceId: workspace, workflow: name, limit: MAX_RUNS });
-  const { value, problem } = useLive(`/api/runs?${params}`, 5000);
+  const path = withQuery("/api/runs", { workspaceId: workspace, workflow: name, limit: MAX_RUNS });
+  const { value, problem } = useLive(path, 5000);
   const all = { text: "Show runs", to: href("runs", [], { q: `workflow:${name}` }) };
   return html`
     <${Section} title="Recent runs" all=${all} problem=${problem || summaries.problem}>
@@ -183,6 +184,7 @@ function RecentRuns({ workspace, name }) {
   `;
 }
 
+/** @param {Props<{ summary: API["WorkflowSummary"] }>} props */
 function Statistics({ summary: { runs, medianMs } }) {
   const finished = runs.filter((r) => r.completedAt !== null && r.status !== "cancelled");
   const failed = finished.filter((r) => r.status !== "completed").length;

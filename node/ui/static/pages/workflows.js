@@ -75,6 +75,7 @@ function List({ workspace }) {
   `;
 }
 
+/** @param {Props<{ workflow: API["WorkflowSummary"] }>} props */
 function WorkflowRow({ workflow, next }) {
   const untilNext = Number.isFinite(next) ? next - now.value : null;
   return html`

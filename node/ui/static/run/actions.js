@@ -136,6 +136,7 @@ export function Actions({ workspace, run, path, model, selected }) {
   const runActions = [oldCode, reuse, acceptOne, accept, rerunFailed, retry && newRun].filter(
     Boolean,
   );
+  /** @type {Props<{ actions: object[] }>[]} */
   const sections = [{ title: "This run", actions: runActions }];
   if (canRerun && selected && !selected.replacedBy && !selected.client) {
     sections.push({

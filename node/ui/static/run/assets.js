@@ -20,6 +20,7 @@ export function Assets({ assets }) {
   );
 }
 
+/** @param {Props<{ asset: API["AssetSummary"] }>} props */
 function Asset({ id, asset }) {
   const [files, setFiles] = useState(null);
   const [problem, setProblem] = useState("");
@@ -65,6 +66,7 @@ function Asset({ id, asset }) {
   `;
 }
 
+/** @param {Props<{ entry: API["AssetEntry"] }>} props */
 function File({ path, entry }) {
   return html`
     <a class="inline" href=${`blobs/${entry.blobKey}`} download=${path.split("/").pop()}>${path}</a>${" "}

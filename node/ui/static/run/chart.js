@@ -26,6 +26,7 @@ export function chartArea({ clientWidth: width, clientHeight: height }) {
   return { width, height, narrow, left, right: width - (narrow ? 12 : 24) };
 }
 
+/** @returns {Record<string, string>} */
 function themeColors() {
   const style = getComputedStyle(document.documentElement);
   const color = (name) => style.getPropertyValue(name).trim();

@@ -19,6 +19,7 @@ export function CodeChanges({ workspace, before, after }) {
   `;
 }
 
+/** @param {API["CodeChange"]} props */
 function Change({ before, after, same, mixed, files = [], moreFiles, otherFiles, environment }) {
   const unavailable = [
     unavailableText("The other run", before),
@@ -51,6 +52,7 @@ function Change({ before, after, same, mixed, files = [], moreFiles, otherFiles,
   `;
 }
 
+/** @param {API["FileDiff"] & { index: number }} props */
 function FileDiff({ path, change, diff = "", tooLarge, index }) {
   const [open, setOpen] = useState(index < OPEN_FILES && diff.length <= MAX_OPEN_LENGTH);
   const kind = (line) => ({ "+": "added", "-": "removed", "@": "hunk" })[line[0]] ?? "";

@@ -28,6 +28,7 @@ export function outcome(result) {
 /**
  * Returns { doc, problem } for a step, and reloads when the step changes. steps is the path of the
  * run's steps.
+ * @returns {{ doc?: API["Step"], problem?: string }}
  */
 export function useDetails(steps, step) {
   const [state, setState] = useState({});

@@ -60,9 +60,12 @@ function Status({ model }) {
 
 const versionHref = (code) => href("runs", [], { q: withTerm("", "version", code) });
 
-/** The code that the workflow ran: a deployment version, or a short digest of its files. */
+/**
+ * The code that the workflow ran: a deployment version, or a short digest of its files.
+ * @param {Props<{ root: API["Step"] }>} props
+ */
 function Code({ root }) {
-  const last = root && Object.entries(root.executions).sort(([a], [b]) => b - a)[0][1];
+  const last = root && Object.values(root.executions).at(-1);
   if (last?.deployment) {
     return html`
       <span
@@ -85,7 +88,10 @@ function Code({ root }) {
   );
 }
 
-/** children are the actions. */
+/**
+ * children are the actions.
+ * @param {Props<{ model: import("./model.js").Model, root: API["Step"] }>} props
+ */
 export function Header({ run, model, version, root, onToggleFailures, children }) {
   const step = model.root;
   const canReadSource = useDeniedReason("worker") === "";

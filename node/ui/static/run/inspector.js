@@ -91,6 +91,7 @@ export function Inspector({ run, path, model, item, step }) {
   `;
 }
 
+/** @param {Props<{ attempt: API["ShortAttempt"] }>} props */
 function Attempt({ attempt: a, source, usage }) {
   const elapsed = a.assignedAt
     ? duration((a.completedAt ?? now.value) - a.assignedAt)
@@ -125,8 +126,9 @@ function Attempt({ attempt: a, source, usage }) {
   `;
 }
 
+/** @param {Props<{ doc: API["Step"] }>} props */
 function Details({ doc }) {
-  const last = Object.entries(doc.executions).sort(([a], [b]) => b - a)[0][1];
+  const last = Object.values(doc.executions).at(-1);
   const result = outcome(last.result);
   const lastFailure =
     result?.type === "error"
@@ -134,11 +136,11 @@ function Details({ doc }) {
       : Object.values(doc.executions)
           .map((e) => outcome(e.result))
           .findLast((r) => r?.type === "error");
-  const linked = last.result?.execution;
+  const linked = last.result && "execution" in last.result && last.result.execution;
   const written = Object.entries(doc.streams ?? {});
   const consumed = last.result
     ? []
-    : Object.values(last.dependencies).filter((d) => d.type === "stream");
+    : Object.values(last.dependencies).filter((d) => "streamId" in d);
   // Returned files are shown with the result.
   const returned = new Set(result?.value?.references.map((r) => r.assetId));
   const otherFiles = Object.entries(last.assets).filter(([id]) => !returned.has(id));
@@ -217,7 +219,10 @@ function Details({ doc }) {
   `;
 }
 
-/** Lists a step's latest event waits and their outcomes. */
+/**
+ * Lists a step's latest event waits and their outcomes.
+ * @param {Props<{ waits: API["EventWait"][] }>} props
+ */
 function EventWaits({ waits }) {
   const status = (w) =>
     ({

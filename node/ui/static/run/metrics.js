@@ -22,7 +22,8 @@ export class Points {
    * name of a step's target.
    */
   constructor(loadDefinition, name) {
-    Object.assign(this, { loadDefinition, name });
+    this.loadDefinition = loadDefinition;
+    this.name = name;
   }
 
   clear() {

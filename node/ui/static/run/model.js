@@ -15,10 +15,14 @@ const CONTINUED = ["suspended", "recurred"]; // attempt statuses after which the
 class Step {
   children = [];
   groups = null; // grouped children; null after a change
+  kind;
+  /** @type {Step} */
+  replaces;
   constructor(number) {
     this.key = this.number = number;
   }
 
+  /** @param {API["ShortStep"]} summary */
   update({
     module,
     target,
@@ -39,28 +43,26 @@ class Step {
     client,
   }) {
     const last = attempts.at(-1);
-    Object.assign(this, {
-      module,
-      name: target,
-      argumentsText,
-      call: argumentsText ? `${target}(${argumentsText})` : target,
-      parent: parent ?? 0,
-      parentAttempt: parentAttempt ?? 1,
-      memoized,
-      rerunAt,
-      rerunBy,
-      waitedMs,
-      uses: uses ?? [],
-      items,
-      fromBatch: item,
-      attempts,
-      streams: streams ?? {},
-      waitsFor: waitsFor ?? [],
-      sent,
-      client,
-      last,
-      state: last.status,
-    });
+    this.module = module;
+    this.name = target;
+    this.argumentsText = argumentsText;
+    this.call = argumentsText ? `${target}(${argumentsText})` : target;
+    this.parent = parent ?? 0;
+    this.parentAttempt = parentAttempt ?? 1;
+    this.memoized = memoized;
+    this.rerunAt = rerunAt;
+    this.rerunBy = rerunBy;
+    this.waitedMs = waitedMs;
+    this.uses = uses ?? [];
+    this.items = items;
+    this.fromBatch = item;
+    this.attempts = attempts;
+    this.streams = streams ?? {};
+    this.waitsFor = waitsFor ?? [];
+    this.sent = sent;
+    this.client = client;
+    this.last = last;
+    this.state = last.status;
     // Computed once, because thousands of steps are grouped by this key on every change.
     this.kind ??= `${module}/${target}`;
     this.questions = this.finished ? [] : attempts.flatMap((a) => a.questions ?? []);
@@ -101,6 +103,7 @@ class Step {
 }
 
 export class Model {
+  /** @type {API["RunInfo"]} */
   metadata = null; // the run's creation time, creator and so on
   steps = new Map(); // by number
   typical = null; // typical task durations, by module/name
@@ -110,7 +113,10 @@ export class Model {
   #onlyFailures = false;
   #summary = null;
 
-  /** Applies an event. */
+  /**
+   * Applies an event.
+   * @param {API["Steps"]} event
+   */
   merge(event) {
     // A new connection starts with a full snapshot.
     if (event.run) {

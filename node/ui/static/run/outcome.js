@@ -1,6 +1,7 @@
 // The card at the top of a run: why it failed, what it is waiting for, or its result. Answered
 // questions are listed below it.
 
+import { withQuery } from "../api.js";
 import { now } from "../connection.js";
 import { count, duration, timestamp } from "../format.js";
 import { useLive } from "../live.js";
@@ -85,7 +86,7 @@ function AwaitedEvents({ workspace, run, keys }) {
 function Stuck({ workspace, run, model, onSelectStep }) {
   const causes =
     useLive(
-      `/api/why?${new URLSearchParams({ workspaceId: workspace, runId: run })}`,
+      withQuery("/api/why", { workspaceId: workspace, runId: run }),
       3000,
     ).value?.causes.filter((c) => c.kind !== "question") ?? [];
   const idleMs = now.value - model.lastActivityAt;
@@ -150,7 +151,10 @@ function BlockedSteps({ model, onSelectStep }) {
 
 const MAX_ANSWERS = 5;
 
-/** Lists who answered which question, and when. */
+/**
+ * Lists who answered which question, and when.
+ * @param {Props<{ answers: API["AnsweredInput"][] }>} props
+ */
 function Answered({ answers }) {
   if (answers.length === 0) return null;
   const newest = [...answers].sort((a, b) => b.endedAt - a.endedAt);
@@ -244,6 +248,7 @@ function Cause({ step, similarCount, total, model, onSelectStep }) {
 /** Applies to every run, so that a user who is going through their steps hides the result once. */
 const resultHidden = signal(false);
 
+/** @param {Props<{ last: API["Execution"] }>} props */
 function Result({ workspace, last }) {
   const result = outcome(last.result);
   if (result?.type !== "value") return null;

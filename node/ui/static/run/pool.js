@@ -10,7 +10,10 @@ export class Pool {
    * Every row is height pixels tall.
    */
   constructor(container, height, create, fill) {
-    Object.assign(this, { container, height, create, fill });
+    this.container = container;
+    this.height = height;
+    this.create = create;
+    this.fill = fill;
   }
 
   /** Renders the rows of list that are visible in scroller. key returns a row's key. */

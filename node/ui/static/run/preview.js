@@ -196,7 +196,9 @@ export function Attachments({ assets }) {
       const previewable = all.flat().filter(({ path }) => isImage(path) || /\.[ct]sv$/i.test(path));
       if (!cancelled) {
         setFiles(
-          previewable.sort((a, b) => isImage(b.path) - isImage(a.path)).slice(0, MAX_ATTACHMENTS),
+          previewable
+            .sort((a, b) => Number(isImage(b.path)) - Number(isImage(a.path)))
+            .slice(0, MAX_ATTACHMENTS),
         );
       }
     });

@@ -6,7 +6,10 @@ import { html, useLayoutEffect, useRef, useState } from "../view.js";
 import { confirmRerun } from "./confirm-rerun.js";
 import { useDetails } from "./details.js";
 
-/** Describes the repair that a user made in an attempt. */
+/**
+ * Describes the repair that a user made in an attempt.
+ * @param {API["ShortAttempt"]} attempt
+ */
 export function repairText({ repair, by }) {
   // In the API, handedIn means that the result was provided manually.
   const label = repair.handedIn
@@ -109,6 +112,7 @@ export function RepairDialog({ workspace, run, path, step, mode, onClose }) {
   `;
 }
 
+/** @param {Props<{ doc: API["Step"] }>} props */
 function RepairForm({ workspace, run, step, doc, mode, close }) {
   const [edits, setEdits] = useState({});
   const [note, setNote] = useState("");

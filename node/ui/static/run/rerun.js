@@ -40,7 +40,7 @@ export const rerunWithOldCode = (workspace, run) =>
 /** Returns the message of the error with which a run has stopped. */
 async function stopMessage(workspace, run) {
   const root = await get(topic("workspaces", workspace, "runs", run, "steps", 1));
-  const last = Object.entries(root.executions).sort(([a], [b]) => b - a)[0][1];
+  const last = Object.values(root.executions).at(-1);
   return outcome(last.result).error.message;
 }
 

@@ -55,12 +55,13 @@ class View {
   #listeners = new AbortController();
 
   constructor(model, scroller) {
-    Object.assign(this, { model, scroller, selected: null, select: () => {} });
+    this.model = model;
+    this.scroller = scroller;
+    this.selected = null;
+    this.select = (_item) => {};
     const part = (name) => scroller.closest(".timeline").querySelector(name);
-    Object.assign(this, {
-      canvas: part("canvas"),
-      axis: part(".axis"),
-    });
+    this.canvas = part("canvas");
+    this.axis = part(".axis");
     this.pool = new Pool(
       scroller.querySelector(".rows"),
       ROW_HEIGHT,
@@ -104,6 +105,7 @@ class View {
   }
 
   #createRow() {
+    /** @type {HTMLElement & { row?: any }} */
     const element = document.createElement("div");
     element.className = "step";
     element.role = "treeitem";
@@ -115,10 +117,11 @@ class View {
       }),
     );
     element.addEventListener("click", (event) => {
+      const isToggle = event.target === element.querySelector(".toggle");
       // The user is selecting text.
-      if (getSelection().toString() && !event.target.matches(".toggle")) return;
+      if (getSelection().toString() && !isToggle) return;
       const { row } = element;
-      if (event.target.matches(".toggle") || row.item === this.selected || row.item.steps) {
+      if (isToggle || row.item === this.selected || row.item.steps) {
         this.#setOpen(row, !row.open);
       }
       this.selectItem(row.item);

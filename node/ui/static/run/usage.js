@@ -4,7 +4,10 @@ import { bytes, duration } from "../format.js";
 
 const MIN_IO_BYTES = 1 << 20; // every call does a little I/O to talk to the node
 
-/** Returns, for example, "used 3.1 GiB of 8.0 GiB, 4 min 10 s of CPU time". */
+/**
+ * Returns, for example, "used 3.1 GiB of 8.0 GiB, 4 min 10 s of CPU time".
+ * @param {API["Usage"]} usage
+ */
 export function usageText(usage) {
   // In the API, memory is a lower bound unless exact is set.
   const memory =

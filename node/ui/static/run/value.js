@@ -14,7 +14,10 @@ const MAX_LOAD_BYTES = 1 << 20;
 const MAX_STREAM_LINKS = 10; // per value
 const IMAGE = /\.(png|jpe?g|gif|webp)$/i;
 
-/** Renders a Value from the API. A blob is loaded on demand, or immediately if eager is set. */
+/**
+ * Renders a Value from the API. A blob is loaded on demand, or immediately if eager is set.
+ * @param {Props<{ value: API["Value"] }>} props
+ */
 export function Value({ value: v, eager }) {
   const [loaded, setLoaded] = useState(null);
   const assets = html`<${ReferencedAssets} references=${v?.references} />`;
@@ -65,10 +68,13 @@ export function StreamLink({ id, children }) {
   `;
 }
 
-/** Displays the images among the assets that a value references. */
+/**
+ * Displays the images among the assets that a value references.
+ * @param {Props<{ value: API["Value"] }>} props
+ */
 export function Images({ value }) {
   const images = (value?.references ?? [])
-    .map((r) => r.asset?.entry)
+    .map((r) => "asset" in r && r.asset?.entry)
     .filter((entry) => entry && IMAGE.test(entry.path));
   return images.map(
     (entry) => html`
@@ -84,7 +90,10 @@ export function Images({ value }) {
   );
 }
 
-/** An error's message and stack, innermost frame first. Library frames are collapsed. */
+/**
+ * An error's message and stack, innermost frame first. Library frames are collapsed.
+ * @param {Props<{ error: API["Failure"] }>} props
+ */
 export function Failure({ error }) {
   const parts = [];
   for (const f of error.frames.toReversed()) {
@@ -115,6 +124,7 @@ export function Failure({ error }) {
 // Matches installed packages, the standard library, and C extensions, whose paths are relative.
 const LIBRARY = /\/(site|dist)-packages\/|\/lib\/python3[.\d]*\/|^[^/]/;
 
+/** @param {API["Frame"]} props */
 function Frame({ file, line, name, code }) {
   if (!file) return html`<pre class="muted">${name ?? code}</pre>`;
   return html`

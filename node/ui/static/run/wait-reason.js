@@ -3,7 +3,10 @@
 import { href } from "../router.js";
 import { html } from "../view.js";
 
-/** Renders a cause from /api/why, with links to the runs that hold what the step needs. */
+/**
+ * Renders a cause from /api/why, with links to the runs that hold what the step needs.
+ * @param {Props<{ cause: API["Cause"] }>} props
+ */
 export function WaitReason({ cause }) {
   const holders = new Set(cause.holders?.map((id) => id.split(":")[0]));
   const parts = cause.sentence
