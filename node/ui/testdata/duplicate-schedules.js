@@ -38,3 +38,4 @@ const many = Object.fromEntries(
 );
 assert.match(ask(many, {}), /s4: Every day at 02:00 UTC \(paused\)\nand 895 more/);
 process.stdout.write("passed");
+process.exit();
