@@ -159,4 +159,8 @@ assert.match(
   report({ alerts: [{ name: "ops", mutedUntil: NOW + MINUTE }, { name: "loud" }] }).join(),
   /^paused ops alerts: Muted until [^,]+$/,
 );
+const unhandled = run("R1", { unhandledFailures: 2, unhandledError: "ValueError in send(1)" });
+assert.deepEqual(report({ overview: { unhandled: [{ run: unhandled, count: 1 }] } }), [
+  "failing sync run: 2 tasks failed: ValueError in send(1)",
+]);
 process.stdout.write("passed");

@@ -121,3 +121,22 @@ func TestWaitingRunLinksToLimitHolder(t *testing.T) {
 	page.eval(`location.hash = "#/run/` + submit() + `"`)
 	page.awaitEval("#/run/"+holder, `document.querySelector(".outcome p a")?.hash`)
 }
+
+func TestUnhandledFailureInWebUI(t *testing.T) {
+	t.Parallel()
+	n, page := openRides(t)
+	run := e2e.Document[struct{ RunID string }](n, "submit", "rides/newsletter", "--no-wait").RunID
+	page.eval(`location.hash = "#/run/` + run + `"`)
+	page.awaitText("Send?") // the task fails while the page is open
+	n.ExpectCLI("", "inputs", "respond", run+"/i1", "true")
+	const mark = "1 task failed: ValueError: no address"
+	page.awaitText("Completed in", mark)
+	for view, text := range map[string]string{"runs": "Waiting for you", "workflows/rides/newsletter": "Recent runs", "home": "1 failing"} {
+		page.eval(`location.hash = "#/` + view + `"`)
+		page.awaitText(text, mark)
+	}
+	page.eval(`location.hash = "#/alerts"`)
+	page.awaitText("No alerts")
+	page.typeAndPress("Add the alert", "Name", "ops", "Send to", "workflow:rides/audit")
+	page.awaitText("Added alert ops", "failed, task-failed, recovered")
+}

@@ -2,6 +2,7 @@
 
 import { count, dueTime, duration, runName, timestamp } from "../format.js";
 import { stripColors } from "../log/ansi.js";
+import { unhandledText } from "../run/unhandled-text.js";
 
 /**
  * @typedef {object} Documents
@@ -27,6 +28,8 @@ const LATE_REASONS = {
 const CHECK_PAGES = { backups: { url: "docs/recovering" }, tokens: { url: "docs/tokens" } };
 const QUOTA_VIEWS = { events: "events", states: "state", deployments: "deployments" };
 
+const groupName = ({ schedule, module, target }) =>
+  schedule && schedule !== `${module}/${target}` ? schedule : target;
 const runLink = (id) => ({ view: "run", parts: [id] });
 const scheduleLink = (name) => ({ view: "schedules", query: { name } });
 
@@ -42,11 +45,10 @@ export function failedEventsQuery({ run, webhook }) {
 /** @param {API["RunGroup"]} group */
 function failedRuns(group) {
   const { run, count: failures, since, trigger, webhook } = group;
-  const isNamed = run.schedule && run.schedule !== `${run.module}/${run.target}`;
   const isList = (trigger || webhook) && failures > 1;
   const error = stripColors(run.error ?? run.status ?? "") + (run.call ? ` in ${run.call}` : "");
   return {
-    name: isNamed ? run.schedule : run.target,
+    name: groupName(run),
     note: failures > 1 ? `${count(failures, "run")} failed` : (run.labels?.file ?? run.arguments),
     text: run.status === "cancelled" ? "Failed, and its retry was cancelled" : error,
     since,
@@ -145,6 +147,16 @@ export function assess(docs, workspace, now) {
   };
   for (const group of overview?.failing ?? []) {
     if (!schedules?.[group.run.schedule]?.each) result.failing.push(failedRuns(group));
+  }
+  for (const { run, count: runs, since } of overview?.unhandled ?? []) {
+    const note = runs > 1 ? `${count(runs, "run")} with failed tasks` : run.arguments;
+    result.failing.push({
+      name: groupName(run),
+      note,
+      text: unhandledText(run),
+      since,
+      link: runLink(run.runId),
+    });
   }
   const knownRuns = [overview?.running, overview?.queued, overview?.failing].flatMap(
     (list) => list?.map((entry) => entry.run) ?? [],

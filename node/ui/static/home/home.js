@@ -62,7 +62,11 @@ export function Home({ workspace }) {
   const items = assess(docs, name, now.value);
   const unchecked = [...loadErrors(sources), ...uncheckedParts(docs)];
   const omitted = overview && {
-    failing: overview.failingCount - overview.failing.length,
+    failing:
+      overview.failingCount -
+      overview.failing.length +
+      (overview.unhandledCount ?? 0) -
+      (overview.unhandled?.length ?? 0),
     questions: overview.questionCount - overview.questions.length,
   };
   const { level, text } =

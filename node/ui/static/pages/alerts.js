@@ -10,6 +10,7 @@ import { SettingsList } from "./settings-list.js";
 
 const EVENTS = {
   failed: "a run failed, after all retries",
+  "task-failed": "a submitted task failed, and nothing requested its result",
   recovered: "a schedule or workflow succeeded again",
   missed: "a schedule or trigger could not start a run",
   "not-started": "a run did not start in time",
@@ -23,7 +24,14 @@ const EVENTS = {
   "disk-forecast": "a disk will be full within a week",
   alive: "a heartbeat for an external monitor, without other events",
 };
-const DEFAULT_EVENTS = ["failed", "recovered", "missed", "not-started", "not-finished"];
+const DEFAULT_EVENTS = [
+  "failed",
+  "task-failed",
+  "recovered",
+  "missed",
+  "not-started",
+  "not-finished",
+];
 
 /** How long to wait for a test notification, in ms. A delivery attempt times out after 15 s. */
 const TEST_TIMEOUT = 20_000;
@@ -140,7 +148,8 @@ async function createAlert(workspace, fields) {
   const name = fields.name.value.trim();
   const on = [...fields.on].filter((box) => box.checked).map((box) => box.value);
   if (on.length === 0) throw new Error("Select at least one event");
-  const remind = on.includes("failed") && fields.remind.value.trim();
+  const remind =
+    (on.includes("failed") || on.includes("task-failed")) && fields.remind.value.trim();
   await postIdempotent("/api/create_alert", {
     workspaceId,
     name,

@@ -4,6 +4,7 @@ import { now } from "../connection.js";
 import { dueTime, duration, runName, timeAgo, timestamp } from "../format.js";
 import { stripColors } from "../log/ansi.js";
 import { href } from "../router.js";
+import { unhandledText } from "../run/unhandled-text.js";
 import { html } from "../view.js";
 
 /** The column headings above the rows. children precede them. */
@@ -61,7 +62,7 @@ export function RunRow({ run, median, selected, onSelect }) {
         <span
           class=${`run-detail ${run.question || run.event ? "wait" : run.status === "cancelled" ? "muted" : "bad"}`}
         >
-          ${(run.cleanupDeadline && "Cleaning up") ?? run.question ?? (run.error && stripColors(run.error)) ?? (run.event ? `Waiting for the event ${run.event}` : "")}
+          ${(run.cleanupDeadline && "Cleaning up") ?? run.question ?? (run.error && stripColors(run.error)) ?? unhandledText(run) ?? (run.event ? `Waiting for the event ${run.event}` : "")}
           ${run.call && html` <span class="muted" title=${run.call}>in ${run.call}</span>`}
         </span>
         ${

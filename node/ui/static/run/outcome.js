@@ -13,6 +13,7 @@ import { batchFailuresText } from "./calls.js";
 import { outcome } from "./details.js";
 import { StateWait } from "./state-wait.js";
 import { Items } from "./streams.js";
+import { unhandledText } from "./unhandled-text.js";
 import { Images, Value, errorText, shortFile } from "./value.js";
 import { WaitReason } from "./wait-reason.js";
 
@@ -22,6 +23,7 @@ import { WaitReason } from "./wait-reason.js";
  */
 export function Outcome(props) {
   return [
+    html`<${UnhandledFailures} ...${props} />`,
     html`<${OutcomeCard} ...${props} />`,
     html`<${BlockedSteps} model=${props.model} onSelectStep=${props.onSelectStep} />`,
     html`<${Answered} answers=${props.model.summary.answered} />`,
@@ -64,6 +66,32 @@ function OutcomeCard({ workspace, run, model, root, onSelectStep }) {
   }
   if (!step.finished || !root) return null;
   return html`<${Result} workspace=${workspace} last=${Object.values(root.executions).at(-1)} />`;
+}
+
+/** Polls the run's summary, because the event stream has the count only in its first event. */
+function UnhandledFailures({ workspace, run, model }) {
+  const { createdAt } = model.metadata;
+  const path = withQuery("/api/runs", {
+    workspaceId: workspace,
+    workflow: `${model.root.module}/${model.root.name}`,
+    since: createdAt,
+    until: createdAt + 1,
+    limit: 500,
+  });
+  const { failed, abandoned } = model.summary.counts;
+  const { value } = useLive(failed || abandoned || model.metadata.unhandledFailures ? path : "", 5000);
+  const text = unhandledText(value?.runs.find((r) => r.runId === run) ?? model.metadata);
+  if (!text) return null;
+  return html`
+    <div class="outcome failed">
+      <div>
+        <h2>${text}</h2>
+        <p class="muted">
+          Nothing requested the result, so the run did not fail. To clear this, rerun or repair the failed steps.
+        </p>
+      </div>
+    </div>
+  `;
 }
 
 const MAX_EVENT_KEYS = 10;
