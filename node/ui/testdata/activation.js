@@ -48,5 +48,13 @@ const want = [
 assert.equal(lines.length, want.length);
 lines.forEach((line, i) => assert.match(line.text ?? line, want[i]));
 assert.match(activationReport(null, after)[0].text, /could not be compared/);
+const only = (schedules) => ({ schedules, triggers: {} });
+assert.deepEqual(
+  activationReport(
+    only({ a: schedule(), c: schedule({ arguments: [] }) }),
+    only({ b: schedule({ renamedFrom: "a" }), c: schedule({ arguments: [{ data: 1 }] }) }),
+  ),
+  ["Schedule renamed: a to b, 0 2 * * * (UTC).", "Schedule changed: c has new arguments."],
+);
 process.stdout.write("passed");
 process.exit();

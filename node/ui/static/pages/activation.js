@@ -30,22 +30,35 @@ function addedText(name, resumed, description, paused) {
   return `${verb}: ${name}${description}${hint}.`;
 }
 
+/** @param {API["Schedule"]} schedule */
 function declaredTimes({ cron, timezone, every, calendar }) {
   const times = cron ? `${cron} (${timezone})` : `every ${duration(every)}`;
   return calendar ? `${times}, calendar ${calendar}` : times;
 }
 
+/**
+ * @param {Record<string, API["Schedule"]>} before
+ * @param {Record<string, API["Schedule"]>} after
+ */
 function* scheduleChanges(before, after, resumed) {
   const timing = (s) => JSON.stringify([s.cron, s.timezone, s.every, s.calendar]);
+  const renamed = new Set();
   for (const [name, s] of Object.entries(after).filter(([, { declared }]) => declared)) {
-    if (!before[name]) {
+    const old = s.renamedFrom;
+    if (!before[name] && before[old]?.declared && !after[old]?.declared && !renamed.has(old)) {
+      renamed.add(old);
+      yield `Schedule renamed: ${old} to ${name}, ${declaredTimes(s)}${s.paused ? " (paused)" : ""}.`;
+    } else if (!before[name]) {
       yield `Schedule ${addedText(name, resumed, `, ${declaredTimes(s)}`, s.paused)}`;
     } else if (timing(before[name]) !== timing(s)) {
       yield `Schedule changed: ${name}, ${declaredTimes(s)}.`;
+    } else if (JSON.stringify(before[name].arguments) !== JSON.stringify(s.arguments)) {
+      yield `Schedule changed: ${name} has new arguments.`;
     }
   }
   for (const [name, s] of Object.entries(before)) {
-    if (s.declared && !after[name]) yield `Schedule removed: ${name}, ${declaredTimes(s)}.`;
+    if (s.declared && !after[name] && !renamed.has(name))
+      yield `Schedule removed: ${name}, ${declaredTimes(s)}.`;
   }
 }
 
