@@ -28,6 +28,7 @@ const LATE_REASONS = {
 const CHECK_PAGES = { backups: { url: "docs/recovering" }, tokens: { url: "docs/tokens" } };
 const QUOTA_VIEWS = { events: "events", states: "state", deployments: "deployments" };
 
+/** @param {API["RunSummary"]} run */
 const groupName = ({ schedule, module, target }) =>
   schedule && schedule !== `${module}/${target}` ? schedule : target;
 const runLink = (id) => ({ view: "run", parts: [id] });
