@@ -176,7 +176,7 @@ func TestSettingsInBrowser(t *testing.T) {
 		page.call("Input.dispatchKeyEvent", map[string]any{"type": kind, "key": " ", "text": " ", "windowsVirtualKeyCode": 32})
 	}
 	page.typeAndPress("Add and test", "After", "2h")
-	page.awaitText("Delivered a test notification for ops", "in all workspaces after 2 h")
+	page.awaitText("Delivered a test notification for ops", "in all workspaces, after 2 h")
 	page.typeAndPress("Test ops")
 	page.awaitText("was not delivered", "404")
 	page.eval(`window.prompt = () => "3h"`)

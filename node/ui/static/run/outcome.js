@@ -79,7 +79,10 @@ function UnhandledFailures({ workspace, run, model }) {
     limit: 500,
   });
   const { failed, abandoned } = model.summary.counts;
-  const { value } = useLive(failed || abandoned || model.metadata.unhandledFailures ? path : "", 5000);
+  const { value } = useLive(
+    failed || abandoned || model.metadata.unhandledFailures ? path : "",
+    5000,
+  );
   const text = unhandledText(value?.runs.find((r) => r.runId === run) ?? model.metadata);
   if (!text) return null;
   return html`
@@ -87,7 +90,7 @@ function UnhandledFailures({ workspace, run, model }) {
       <div>
         <h2>${text}</h2>
         <p class="muted">
-          Nothing requested the result, so the run did not fail. To clear this, rerun or repair the failed steps.
+          Nothing requested the result, so this does not affect the run's status. To clear this, rerun or repair the failed steps.
         </p>
       </div>
     </div>
