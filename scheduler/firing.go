@@ -345,11 +345,29 @@ func (f *firing) outdated(run string) bool {
 		}
 	}
 	waiting, _ := explainer.Unschedulable(ids...)
+	if waiting != nil && waiting.ID() == root && f.hasNewCode(waiting) && f.versionLacksTarget(waiting.Class()) {
+		return f.Workflow(f.Workspace, f.Plan.Module, f.Plan.Target) != nil
+	}
 	if waiting == nil || f.now-waitingSince(waiting) < maxLateness || unmetReason(&f.View, waiting.Class()) == "" {
 		return false // if nodes do not serve the target at all, the cause may be different
 	}
 	current := f.options(f.Workspace, f.Plan.Module, f.Plan.Target, state.Options{Requires: f.Plan.Requires}, nil)
 	return f.hasNewCode(waiting) && !f.stillHasUnmetRequirement(waiting.Class()) || current.Requires.Canonical() != f.Run(run).Requires.Canonical()
+}
+
+// versionLacksTarget reports whether nodes have imported the deployed code of a class, and have not
+// found its target. Such a run can never start.
+func (f *firing) versionLacksTarget(c state.Class) (imported bool) {
+	for s := range f.SessionsByWorkspace(c.Workspace) {
+		for _, t := range s.Targets {
+			served := t.Class(c.Workspace)
+			if served == c.Untagged() {
+				return false
+			}
+			imported = imported || c.Code != "" && served.Code == c.Code && served.Module == c.Module
+		}
+	}
+	return imported
 }
 
 // stillHasUnmetRequirement reports whether the current code of a target also has a requirement that

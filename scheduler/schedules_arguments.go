@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"bytes"
 	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
@@ -29,6 +30,9 @@ func ScheduleArguments(v *state.View, workspace string, p state.Plan) ([]state.V
 	var arguments []state.Value
 	names := w.ParameterNames()
 	for i, name := range p.Parameters {
+		if bytes.Equal(p.Arguments[i].Data, defaultArgument.Data) {
+			continue
+		}
 		position := slices.Index(names, name)
 		if position < 0 {
 			return p.Arguments, refuse(CodeBadRequest, "%s no longer has the parameter %s: set the schedule again, and resume it", p.Target, name)

@@ -79,8 +79,8 @@ func TestSetScheduleFollowsParameterNames(t *testing.T) {
 			definition := `{"parameters":[{"name":"` + strings.ReplaceAll(names, " ", `"},{"name":"`) + `"}]}`
 			r.ok(&RegisterManifests{Workspace: w, Modules: []ModuleManifest{{Module: "m", Workflows: []WorkflowDefinition{{Name: "flow", Definition: []byte(definition)}}}}})
 		}
-		register("payer payee")
-		plan.Arguments = []state.Value{{Data: []byte("1")}, {Data: []byte("2")}}
+		register("payer fee payee")
+		plan.Arguments = []state.Value{{Data: []byte("1")}, defaultArgument, {Data: []byte("2")}}
 		r.ok(&SetSchedule{Workspace: w, Name: "s", Plan: plan})
 		r.now += 10 * minute
 		register(signature) // the timer fires in the same batch

@@ -272,14 +272,3 @@ func listCountries(_ context.Context, a *app, args []string) (err error) {
 	}
 	return a.table(rows)
 }
-
-// warnAboutCalendars warns about schedules declared in code that cannot start because of their
-// calendar. The warning is advisory, so a failed request is ignored.
-func warnAboutCalendars(ctx context.Context, a *app, c *client.Client, workspace string) {
-	doc, _ := c.Schedules(ctx, workspace)
-	for _, name := range slices.Sorted(maps.Keys(doc.Value)) {
-		if s := doc.Value[name]; s.Declared && s.Blocked != "" {
-			a.logf("warning: schedule %s cannot start: %s", name, s.Blocked)
-		}
-	}
-}

@@ -148,7 +148,7 @@ func (o *deployOptions) deployOnce(ctx context.Context, a *app, dir string) erro
 	if len(d.Modules) == 0 {
 		a.logf("note: no module imports coflux, so there are no workflows. A notebook or script can use the packages with coflux.connect(deployment=%q)", d.Name)
 	}
-	warnAboutCalendars(ctx, a, c, workspace)
+	warnAboutSchedules(ctx, a, c, workspace)
 	if a.json() {
 		return a.printJSONValue(d)
 	}

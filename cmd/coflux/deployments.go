@@ -141,7 +141,7 @@ func (o *rollbackOptions) run(ctx context.Context, a *app, c *client.Client, id 
 			a.logf("warning: %s", printable(warning))
 		}
 	}
-	warnAboutCalendars(ctx, a, c, id)
+	warnAboutSchedules(ctx, a, c, id)
 	result := struct {
 		client.Deployed
 		deploy.Changes

@@ -421,6 +421,9 @@ func (o *schedulesPutOptions) put(ctx context.Context, a *app, c *client.Client,
 	if doc.Value[r.Name].Note != "" {
 		a.logf("note: %s", doc.Value[r.Name].Note)
 	}
+	if s, found := doc.Value[r.Name]; found && o.replace && o.paused && !s.Paused {
+		a.logf("note: the schedule stays active, because --paused applies only to a new one. Use 'coflux schedules pause'")
+	}
 	next, err := c.ScheduleTimes(ctx, r.WorkspaceID, r.Name, 1)
 	if err != nil {
 		return fmt.Errorf("schedule %s was saved, but its next run time cannot be read: %w", r.Name, err)
@@ -504,4 +507,23 @@ func changeSchedule(verb string, change func(*client.Client, context.Context, st
 		}
 		return a.report(map[string]string{"name": args[0]}, "%s schedule '%s'.\n", verb, printable(args[0]))
 	})
+}
+
+// warnAboutSchedules warns about the schedules that cannot start, once for each reason. The warning is
+// advisory, so a failed request is ignored.
+func warnAboutSchedules(ctx context.Context, a *app, c *client.Client, workspace string) {
+	doc, _ := c.Schedules(ctx, workspace)
+	byReason := map[string][]string{}
+	for name, s := range doc.Value {
+		if s.Blocked != "" {
+			byReason[s.Blocked] = append(byReason[s.Blocked], name)
+		}
+	}
+	for _, reason := range slices.Sorted(maps.Keys(byReason)) {
+		names, others := byReason[reason], ""
+		if len(names) > 1 {
+			others = fmt.Sprintf(" and %d more", len(names)-1)
+		}
+		a.logf("warning: schedule %s%s cannot start: %s", slices.Min(names), others, reason)
+	}
 }

@@ -27,6 +27,9 @@ func (s *Server) bindSubmission(ctx context.Context, sub *submission) ([]bind.Ar
 		if sub.applyLimits {
 			bind.ApplyLimits(f.Parameters)
 		}
+		for i, p := range f.Parameters {
+			f.Parameters[i].Optional = p.Optional || sub.omitsDefaults && p.Default != nil
+		}
 		bound, err := bind.Arguments(sub.Target, f.Parameters, sub.positional, sub.named)
 		if registered && err == nil || !stale {
 			return bound, err

@@ -78,6 +78,8 @@ func newScheduleDoc(v *state.View, s *state.Schedule, explainer *scheduler.Expla
 	arguments, err := scheduler.ScheduleArguments(v, s.Workspace, s.Plan)
 	if err != nil {
 		doc.Blocked, doc.Next = asError(err).Message, nil
+	} else if len(p.Parameters) > 0 && v.Workflow(s.Workspace, p.Module, p.Target) == nil {
+		doc.Blocked = "the workflow " + p.Module + "/" + p.Target + " is not registered"
 	}
 	for i := range arguments { // they have no references
 		a := newValueDoc(v, &arguments[i])
@@ -113,7 +115,7 @@ func (s *Server) setSchedule(w http.ResponseWriter, r *http.Request, b *fields.O
 	}
 	put := newPutSchedule(b, &req.UpdateScheduleRequest)
 	put.Create, put.Plan.Module, put.Plan.Target = true, req.Module, req.Target
-	if err := s.bindSchedule(r, b, put, &req.UpdateScheduleRequest); err != nil {
+	if err := s.bindSchedule(r, b, put, &req.UpdateScheduleRequest, true); err != nil {
 		return nil, err
 	}
 	q := &scheduler.SetSchedule{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name, Plan: put.Plan, Paused: req.Paused}
@@ -132,15 +134,15 @@ func newPutSchedule(b *fields.Object, req *apitype.UpdateScheduleRequest) *sched
 
 // putSchedule creates a schedule for a registered workflow, or updates an existing schedule.
 func (s *Server) putSchedule(w http.ResponseWriter, r *http.Request, b *fields.Object, q *scheduler.PutSchedule, req *apitype.UpdateScheduleRequest) error {
-	if err := s.bindSchedule(r, b, q, req); err != nil {
+	if err := s.bindSchedule(r, b, q, req, false); err != nil {
 		return err
 	}
 	return s.changeWorkspace(w, r, q.Workspace, q, &q.RequestID)
 }
 
 // bindSchedule validates a request, and adds its arguments and the values of a backfill to q.
-func (s *Server) bindSchedule(r *http.Request, b *fields.Object, q *scheduler.PutSchedule, req *apitype.UpdateScheduleRequest) (err error) {
-	sub := &submission{positional: bind.ParseList(b, req.Arguments), named: map[string]bind.Argument{}}
+func (s *Server) bindSchedule(r *http.Request, b *fields.Object, q *scheduler.PutSchedule, req *apitype.UpdateScheduleRequest, omitsDefaults bool) (err error) {
+	sub := &submission{positional: bind.ParseList(b, req.Arguments), named: map[string]bind.Argument{}, omitsDefaults: omitsDefaults}
 	maps.Copy(sub.named, bind.ParseNamed(b, req.NamedArguments))
 	if q.Create || b.Has("arguments") {
 		q.Given = append(q.Given, "Arguments")
@@ -187,6 +189,7 @@ func (s *Server) scheduledArguments(ctx context.Context, q *scheduler.PutSchedul
 			return nil, notFound("schedule", q.Name)
 		}
 		sub.Module, sub.Target = old.Plan.Module, old.Plan.Target
+		sub.omitsDefaults = len(old.Plan.Parameters) > 0
 	}
 	arguments, err := s.bindSubmission(ctx, sub)
 	if err != nil {

@@ -18,10 +18,11 @@ import (
 // non-nil, even if empty, the workflow must be registered.
 type submission struct {
 	scheduler.SubmitRun
-	positional  []bind.Argument
-	named       map[string]bind.Argument
-	reloaded    bool // the workflow was just re-registered
-	applyLimits bool // see bind.ApplyLimits
+	positional    []bind.Argument
+	named         map[string]bind.Argument
+	reloaded      bool // the workflow was just re-registered
+	omitsDefaults bool // skipped parameters get the default of the code that runs
+	applyLimits   bool // see bind.ApplyLimits
 }
 
 // submitWorkflow starts a run.

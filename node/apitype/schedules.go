@@ -20,8 +20,8 @@ type Schedule struct {
 	// due times on non-working days: skip, before or after.
 	Calendar string `json:"calendar,omitempty"`
 	FreeDay  string `json:"freeDay,omitempty"`
-	// Blocked explains why the calendar prevents further runs, for example because no calendar has
-	// this name.
+	// Blocked explains what prevents further runs, for example that its calendar or one of its
+	// parameters does not exist.
 	Blocked string `json:"blocked,omitempty"`
 	// Note is advice about a definition that probably does not do what its author expects.
 	Note string `json:"note,omitempty"`

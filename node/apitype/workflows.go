@@ -7,7 +7,7 @@ type Parameter struct {
 	Name       string  `json:"name"`
 	Default    *string `json:"default"`
 	Annotation *string `json:"annotation"`
-	Optional   bool    `json:"optional,omitempty"` // the parameter has a default that JSON cannot express
+	Optional   bool    `json:"optional,omitempty"` // the parameter has a default that JSON cannot express exactly
 	// Schema is a JSON Schema for the valid arguments. Without it, any argument is accepted.
 	Schema json.RawMessage `json:"schema,omitempty"`
 }

@@ -95,7 +95,7 @@ func Arguments(target string, parameters []apitype.Parameter, positional []Argum
 		a, ok := named[p.Name]
 		switch {
 		case ok:
-		case p.Default == nil:
+		case p.Optional:
 			a = Argument{Text: []byte(`{"type":"default"}`)} // the Python package fills it in
 		default:
 			var err error

@@ -24,6 +24,7 @@ func TestArgumentsAreBoundToParameters(t *testing.T) {
 		{[]apitype.Parameter{item, recipient}, "", "item=7", "7"},
 		{[]apitype.Parameter{item, recipient, note}, "7", "note=1", `7 {"type":"dict","items":["a",1]} 1`},
 		{[]apitype.Parameter{item, path}, "7", "", "7"},
+		{[]apitype.Parameter{{Name: "tuple", Default: new("[1]"), Optional: true}, note}, "", "note=1", `{"type":"default"} 1`},
 		{[]apitype.Parameter{item, path, note}, "7", "note=1", `7 {"type":"default"} 1`},
 		{[]apitype.Parameter{item, recipient}, "", "", "ship is missing the argument item"},
 		{[]apitype.Parameter{item, recipient}, "", "who=1", "ship is missing the argument item"},

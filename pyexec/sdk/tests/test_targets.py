@@ -106,6 +106,14 @@ class TargetTest(unittest.TestCase):
             },
         )
 
+    def test_default_that_json_would_change_is_left_to_python(self):
+        @coflux.task
+        def target(a={1: 19}, b=[(1, 2)], c={"x": [1.5, None]}):
+            pass
+
+        optional = [p.get("optional") for p in target.definition["parameters"]]
+        self.assertEqual(optional, [True, True, None])
+
     def test_call_in_a_running_loop_returns_a_coroutine(self):
         async def main():
             return await echo(4)

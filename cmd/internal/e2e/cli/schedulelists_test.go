@@ -49,3 +49,26 @@ func TestDeploysSyncScheduleLists(t *testing.T) {
 	run("us", "us 2020 1")
 	n.ExpectOutput(2, "already defined", "schedules", "create", "us", "sales/report", "us", "--cron", "@yearly")
 }
+
+func TestSetScheduleSurvivesChangedCode(t *testing.T) {
+	t.Parallel()
+	m := e2e.StartMesh(t, 1)
+	n := m.Leader()
+	deploy := func(signature, want string) {
+		t.Helper()
+		source := "from coflux import workflow\n@workflow\ndef " + signature + ":\n    return [fee, amount]\n"
+		n.ExpectOutput(0, want, "deploy", m.WriteProject("bank", map[string]string{"bank.py": source}))
+	}
+	run := func() string { return e2e.Document[struct{ RunID string }](n, "schedules", "run", "rent").RunID }
+	deploy("pay(fee=1, amount=0)", "ready")
+	n.ExpectCLI("Created", "schedules", "set", "rent", "bank/pay", "-a", "amount=500", "--cron", "@yearly")
+	deploy("pay(amount=0, fee=2)", "ready")
+	n.ExpectResult(run(), "[2,500]")
+	deploy("pay(total=0)", "rent cannot start: pay no longer has the parameter amount")
+
+	deploy("transfer(amount=0)", "rent cannot start: the workflow bank/pay is not registered")
+	stuck := run()
+	deploy("pay(fee=3, amount=0)", "ready")
+	n.ExpectCLI("Updated", "schedules", "update", "rent", "--every", "2s")
+	n.ExpectOutput(1, "cancelled", "runs", "result", stuck)
+}

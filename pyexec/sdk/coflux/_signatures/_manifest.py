@@ -104,6 +104,7 @@ def _parameter(parameter: inspect.Parameter) -> dict[str, Any]:
     if parameter.default is not parameter.empty:
         try:
             default = json.dumps(parameter.default, allow_nan=False, separators=(",", ":"))
+            optional = repr(json.loads(default)) != repr(parameter.default)  # as for {1: (2, 3)}
         except (TypeError, ValueError):
             optional = True  # not JSON, so it is not shown, but Python still applies it
     if parameter.annotation is not parameter.empty:
