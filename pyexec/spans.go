@@ -13,6 +13,10 @@ import (
 // the timeout in sdk/coflux/_runtime/_spans.py.
 const exportTimeout = 3 * time.Second
 
+// StrictCaller is a Caller that may kill an execution because it differs from its history. The span
+// of such an execution has an error.
+type StrictCaller interface{ HasDiverged() bool }
+
 // onSpanStarted records that the execution has an OpenTelemetry span, which SIGTERM would lose.
 func onSpanStarted(x *execution, _ int64, _ json.RawMessage) error {
 	x.afterExport.Store(new(sync.OnceFunc(x.exec.terminate)))
@@ -43,7 +47,8 @@ func (e *executor) terminateAfterExport(x *execution) {
 		e.terminate()
 		return
 	}
-	proc.ExportSpans()
+	caller, ok := x.host.(StrictCaller)
+	proc.ExportSpans(ok && caller.HasDiverged())
 	time.AfterFunc(exportTimeout, *terminate)
 }
 

@@ -36,6 +36,8 @@ type execution struct {
 	// queue. seenFailures holds the failed handles that it has waited for, and is guarded by a.mu.
 	wroteState   bool
 	seenFailures map[string]bool
+	// diverged reports that a strict run has stopped it.
+	diverged atomic.Bool
 	// requested holds the handles whose outcomes it has requested but not received. It is guarded by a.mu.
 	requested map[string]struct{}
 	// callCounts counts the calls of a durable run by scheduler.CallKey. It is accessed only from

@@ -294,8 +294,12 @@ func (e *execution) failChanged(message string) { e.stop(message, scheduler.Reas
 func (e *execution) stop(message, reason string) {
 	e.report(state.Result{Type: state.ResultError, Reason: reason,
 		Error: &state.Error{Type: scheduler.ErrorNondeterminism, Message: e.mask.Load().Text(message), Retryable: new(false), Location: e.location()}})
+	e.diverged.Store(true)
 	e.a.Runner.Kill(e.id)
 }
+
+// HasDiverged implements pyexec.StrictCaller.
+func (e *execution) HasDiverged() bool { return e.diverged.Load() }
 
 // warnIfDiverged warns if a new call has replaced a recorded one. complete reports that the
 // function has returned and so can no longer make the recorded call. It is called only from the

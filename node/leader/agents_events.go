@@ -3,7 +3,6 @@ package leader
 import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/wire"
-	"github.com/coflux-mesh/coflux/pyexec/call"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -81,7 +80,7 @@ func AssignFrame(view *state.View, e *state.Execution) *wire.Frame {
 	if s := view.Step(e.ID().StepID()); s != nil {
 		a.Arguments, a.TimeoutMS, a.StepDurable, a.Items, a.Streams = s.Arguments, s.Timeout, s.Durable, s.Items, s.Streams
 		a.Edited, a.Recurrent, a.Sent = s.Edited, s.Recurrent, s.Sent
-		a.Trace, a.LostAttempt = string(s.Trace), lostAttemptBefore(view, e)
+		addTraceDetails(&a.Details, view, s, e)
 		a.Key, a.KeysByIndex = scheduler.IdempotencyKey(view, e), s.Items > 0 && scheduler.CalledByClient(view, s)
 		a.ItemProgress, a.Layouts = string(scheduler.ItemProgressOf(view, s, e)), scheduler.WritesLayouts(view, s, e)
 	}
@@ -99,22 +98,6 @@ func AssignFrame(view *state.View, e *state.Execution) *wire.Frame {
 		a.RunDurable, a.ScheduledAt, a.Zone, a.Memo = run.Durable, run.ScheduledAt, run.Zone, run.Memo && !run.Durable
 	}
 	return &wire.Frame{Assign: a}
-}
-
-// lostAttemptBefore returns the attempt before e if it was lost, or nil.
-func lostAttemptBefore(view *state.View, e *state.Execution) *call.LostAttempt {
-	if e.Attempt == 1 {
-		return nil
-	}
-	prev := view.Execution(state.ExecutionID{Run: e.Run, Step: e.Step, Attempt: e.Attempt - 1})
-	if prev == nil || prev.AssignedAt == 0 || prev.Result == nil || !prev.Result.Lost() {
-		return nil
-	}
-	lost := &call.LostAttempt{StartedAt: prev.AssignedAt, EndedAt: prev.CompletedAt, Reason: prev.Result.Reason}
-	if prev.Result.Error != nil {
-		lost.Reason = prev.Result.Error.Message
-	}
-	return lost
 }
 
 // handleFinishedLocked sends an execution's outcome to the agents that are waiting for it, or for

@@ -30,6 +30,9 @@ type Details struct {
 	Revoked bool `codec:"rv,omitempty" json:"revoked,omitempty"`
 	// Trace is the state.TraceContext of the call.
 	Trace string `codec:"tc,omitempty" json:"trace,omitempty"`
+	// Awaited is the call that the previous attempt was waiting for, if this one resumes it. Spans
+	// that end before the same wait are repetitions.
+	Awaited string `codec:"awd,omitempty" json:"awaited,omitempty"`
 	// LostAttempt is set if the previous attempt was lost, and so could not report its own span.
 	LostAttempt *LostAttempt `codec:"la,omitempty" json:"lost_attempt,omitempty"`
 }

@@ -15,6 +15,8 @@ const (
 	sigUnwind syscall.Signal = 55 // replaces SIGTERM, and raises an exception in the function
 	sigEnded  syscall.Signal = 56 // follows a SIGTERM that user code handles
 	sigExport syscall.Signal = 57 // precedes SIGTERM, in an execution that has a span
+
+	sigExportDiverged syscall.Signal = 58 // like sigExport, and marks the span as failed
 )
 
 // repeatDelay is when sigUnwind is sent again. Python does not notice a signal that arrives just
@@ -60,13 +62,13 @@ func (s *server) interrupt(id uint64) {
 	}
 }
 
-// exportSpans sends sigExport to the main thread of an executor.
-func (s *server) exportSpans(id uint64) {
+// signalMainThread sends a signal to the main thread of an executor.
+func (s *server) signalMainThread(id uint64, signal syscall.Signal) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for pid, owner := range s.procs {
 		if owner == id {
-			unix.Tgkill(pid, pid, sigExport)
+			unix.Tgkill(pid, pid, signal)
 		}
 	}
 }

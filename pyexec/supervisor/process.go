@@ -66,7 +66,13 @@ func (p *Process) Terminate() { p.client.send(message{Op: "end", ID: p.id}, nil)
 func (p *Process) Interrupt() { p.client.send(message{Op: "interrupt", ID: p.id}, nil) }
 
 // ExportSpans asks an executor to export its OpenTelemetry spans, and to wait for Terminate.
-func (p *Process) ExportSpans() { p.client.send(message{Op: "exportSpans", ID: p.id}, nil) }
+func (p *Process) ExportSpans(diverged bool) {
+	m := message{Op: "exportSpans", ID: p.id}
+	if diverged {
+		m.Op = "exportDiverged"
+	}
+	p.client.send(m, nil)
+}
 
 // Lease starts or updates the process's lease, which expires at the Client.AliveUntil deadline plus
 // extra. A process without a lease is not killed at that deadline.

@@ -16,7 +16,8 @@ import (
 // SCM_RIGHTS. When one side exits, its peer reads everything that was already sent, then EOF.
 //
 //	node -> supervisor  spawn (+fds) | fork (+fds, from a fork server) | forkServer (start one)
-//	                    kill | end, interrupt (with a grace period) | lease (start or update) | confine | exportSpans
+//	                    kill | end, interrupt (with a grace period) | lease (start or update) | confine
+//	                    exportSpans | exportDiverged
 //	                    measure | resample | endStrays | killall | alive | peers | quit
 //	supervisor -> node  started | failed | notForked | exited | fenced | memory | childOOM
 //	                    done (reply to confine, measure and endStrays)

@@ -170,7 +170,9 @@ func (s *server) handle(m message, fds []int) {
 	case "interrupt":
 		go s.interrupt(m.ID) // it reads /proc, which must not delay the expiry of leases
 	case "exportSpans":
-		s.exportSpans(m.ID)
+		s.signalMainThread(m.ID, sigExport)
+	case "exportDiverged":
+		s.signalMainThread(m.ID, sigExportDiverged)
 	case "lease":
 		s.lease(m.ID, time.Duration(m.Extra))
 	case "confine":

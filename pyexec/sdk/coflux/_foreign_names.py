@@ -84,6 +84,9 @@ HANDLE_METHODS = {
 }
 RUN_METHODS = {**HANDLE_METHODS, "ready": "use done()", "state": "use status"}
 
+# What Python says about Airflow's a >> b and Prefect's wait_for=.
+_ORDERING_ERRORS = ("for >>: 'Target'", "for >>: 'Execution'", "keyword argument 'wait_for'")
+
 
 def method_hint(kind: str, name: str, method: str) -> str:
     """Returns the error message for a missing method of a task or workflow, or ""."""
@@ -118,6 +121,8 @@ def usage_hint(exc: BaseException) -> str:
             "map() takes one iterable for each parameter, by position. To pass the same value to"
             " each call, use itertools.repeat(value)."
         )
+    if type(exc) is TypeError and any(text in str(exc) for text in _ORDERING_ERRORS):
+        return "To run one task after another, call them in that order, or use the first handle's result()."
     return ""
 
 

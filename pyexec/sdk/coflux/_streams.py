@@ -279,7 +279,10 @@ class _Writer:
             self._context.explain(None)
         except BaseException as exc:
             self._context.explain(exc)
-            end = {"index": self._index, "error": self._context.describe_error(exc)}
+            error = self._context.describe_error(exc)
+            end = {"index": self._index, "error": error}
+            if self._context.span is not None:
+                self._context.span.record_error(error)
         try:
             self._driver.close()
         finally:

@@ -70,5 +70,5 @@ func TestSetScheduleSurvivesChangedCode(t *testing.T) {
 	stuck := run()
 	deploy("pay(fee=3, amount=0)", "ready")
 	n.ExpectCLI("Updated", "schedules", "update", "rent", "--every", "2s")
-	n.ExpectOutput(1, "cancelled", "runs", "result", stuck)
+	n.AwaitOutput(stuck, "runs", "list", "--status", "cancelled")
 }

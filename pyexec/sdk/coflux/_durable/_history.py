@@ -108,6 +108,7 @@ class History:
                 ).append(observation)
         self._deadline_names = [name for name in self._recorded if name[0] == "deadline"]
         self._recorded_calls: int = data.get("calls", 0)
+        self._awaited = context.job.awaited  # until this attempt waits for it too
         self._follows_change: bool = data.get("changed", False)
         self._clock_reads = [q for (kind, _), q in self._recorded.items() if kind in _CLOCK_READS]
 
@@ -115,7 +116,8 @@ class History:
         """Reports whether an earlier attempt got further, with the same code and arguments."""
         if self._follows_change or self._loop_checkpoints:
             return False
-        return self._requests < self._recorded_calls or any(reversed(self._clock_reads))
+        has_calls_ahead = self._requests < self._recorded_calls or bool(self._awaited)
+        return has_calls_ahead or any(reversed(self._clock_reads))
 
     # Observations.
 
@@ -386,7 +388,7 @@ class History:
 
     # Requests and checkpoint updates.
 
-    def request(self, method: str, params: dict[str, object]) -> int:
+    def request(self, method: str, params: dict[str, Any]) -> int:
         """Sends a request after the observations that it may depend on."""
         with self._lock:
             self._undo_last_iteration()
@@ -399,6 +401,8 @@ class History:
                 and self._unsent[-1]["kind"] not in ("empty", "timer")
             ):
                 self.flush()  # the wait may be long
+            if self._awaited and any(h["id"] == self._awaited for h in params.get("handles", ())):
+                self._awaited = ""
             if method not in _CALLS:
                 return self._context.channel.request(method, params)
             self._requests += 1

@@ -34,6 +34,7 @@ class Job:
     follows = ""
     revoked = False
     trace = ""  # see _trace_context.py
+    awaited = ""
     lost_attempt: dict[str, Any] | None = None
 
     working_dir = ""

@@ -101,7 +101,7 @@ class SharedCall(Context):
             if self.channel.killed:
                 _unwind.log_cleanup_error(failure)
                 if self.span is not None:
-                    self.span.stop(interrupted=self.is_cancelled)
+                    self.span.stop("interrupted" if self.is_cancelled else "stopped")
             elif failure is None:
                 _execute.send_result(self, result, {"used": used}, 0)
             else:

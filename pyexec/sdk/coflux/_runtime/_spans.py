@@ -34,7 +34,7 @@ if TYPE_CHECKING:
     from coflux._messages import Error
     from coflux._target import Target
 
-EXPORT = 57  # the signal that precedes SIGTERM; see pyexec/spans.go
+EXPORT, EXPORT_DIVERGED = 57, 58  # the signals that precede SIGTERM; see pyexec/spans.go
 EXPORT_TIMEOUT = 2.0  # seconds
 
 # The outcome for each final message of an execution.
@@ -43,6 +43,11 @@ _OUTCOMES = {
     "execution_error": "failed",
     "continue_as_new": "continued",
     "item_timeout": "interrupted",
+}
+# The status of the outcomes that are errors without an exception.
+_ERRORS = {
+    "interrupted": "cancelled or timed out",
+    "diverged": "NondeterminismError: see the run for the difference",
 }
 
 
@@ -86,7 +91,8 @@ class AttemptSpan:
         self.trace = _trace_context.of_span(self._span) or context.job.trace
         otel_context.attach(trace.set_span_in_context(self._span, self._parent))
         if context.owns_process:
-            _signal.signal(EXPORT, self._export_on_signal)
+            for number in (EXPORT, EXPORT_DIVERGED):
+                _signal.signal(number, self._export_on_signal)
         context.notify("span_started", {})
 
     def _start(self, attempt: int, start_time: int | None) -> trace.Span:
@@ -126,6 +132,8 @@ class AttemptSpan:
 
     def record_error(self, error: Error, item: int | None = None) -> None:
         """Marks the span as failed. item is the index of a batch's failed item."""
+        if not self._span.is_recording():
+            return
         message = self._mask(error["message"])
         attributes: dict[str, str | int] = {
             "exception.type": error["type"],
@@ -159,35 +167,40 @@ class AttemptSpan:
     def end(self, method: str, params: dict[str, Any]) -> None:
         """Ends the span with the execution's final message."""
         with _warning_on_error():
-            if "error" in params and self._span.is_recording():
+            if "error" in params:
                 self.record_error(params["error"])
-            self._end(_OUTCOMES[method])
+            if self._context.open_stream_count and self._context.owns_process:
+                atexit.register(self._end, _OUTCOMES[method])  # its generators are still running
+            else:
+                self._end(_OUTCOMES[method])
 
-    def stop(self, interrupted: bool) -> None:
+    def stop(self, outcome: str) -> None:
         """Ends the spans of an attempt that has no result, unless they have ended."""
         with self._lock, _warning_on_error():
             for reference in self._inner.valuerefs():  # otherwise their calls would have no parent
                 if (span := reference()) is not None and span.is_recording():
                     span.end()
-            self._end("interrupted" if interrupted else "stopped")
+            self._end(outcome)
 
     def _end(self, outcome: str) -> None:
         if self._replayed is not None:
             self._replayed.close()
         if self._span.is_recording():
-            if outcome == "interrupted":
+            if outcome in _ERRORS:
                 self._span.set_attribute("error.type", outcome)
-                self._span.set_status(trace.StatusCode.ERROR, "cancelled or timed out")
+                self._span.set_status(trace.StatusCode.ERROR, _ERRORS[outcome])
             self._span.set_attribute("coflux.outcome", outcome)
             self._span.end()
 
-    def export_before_exit(self) -> None:
+    def export_before_exit(self, outcome: str = "stopped") -> None:
         """Ends and exports the spans of a process that will not run its exit handlers."""
+        if self._context.channel.refuse is not None:
+            outcome = "interrupted"
         if self._context.channel.pid == os.getpid():
-            _export(self._provider, lambda: self.stop(self._context.channel.refuse is not None))
+            _export(self._provider, lambda: self.stop(outcome))
 
-    def _export_on_signal(self, *_: object) -> None:
-        self.export_before_exit()
+    def _export_on_signal(self, number: int, frame: object) -> None:
+        self.export_before_exit("diverged" if number == EXPORT_DIVERGED else "stopped")
         self._context.notify("spans_exported", {})
         while _signal.getsignal(_signal.SIGTERM) == _signal.SIG_DFL:
             time.sleep(1)  # the function must not continue until SIGTERM ends it

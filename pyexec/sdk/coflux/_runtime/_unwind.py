@@ -156,7 +156,7 @@ def finish(context: Context, exc: BaseException | None) -> NoReturn:
         _shutdown.flush()
         if not _has_begun:  # user code has handled SIGTERM, and may rely on its exit handlers
             if context.span is not None:
-                context.span.stop(interrupted=True)
+                context.span.stop("interrupted")
             _shutdown.exit_process()
     finally:
         context.exit()

@@ -119,3 +119,35 @@ def hangs(marker):
 @workflow
 def continues(n):
     return coflux.continue_as_new(n - 1) if n else coflux.current().run_id
+
+
+@task
+def gated(path):
+    while not os.path.exists(path):
+        time.sleep(0.05)
+
+
+@workflow(durable=True)
+def fan_out(directory):
+    for n, call in enumerate([gated.submit(f"{directory}/{n}") for n in range(2)]):
+        with coflux.suspense():
+            call.result()
+        with tracer.start_as_current_span(f"process{n}"):
+            pass
+
+
+@workflow(strict=True)
+def diverges():
+    leaf(coflux.current().attempt)
+    os._exit(3)
+
+
+@task
+def rows():
+    yield 1
+    raise OSError("no more rows")
+
+
+@workflow
+def streams():
+    list(rows())

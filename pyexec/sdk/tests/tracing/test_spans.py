@@ -134,3 +134,24 @@ def test_continuation_starts_a_trace(mesh, client, receiver):
     trace, run = submit(mesh, "continues", 1)
     receiver.expect(receiver.trace_of(client.run(run).result()), "continues")
     receiver.expect(trace, "? continues:continued")
+
+
+def test_replay_lasts_until_the_wait_that_suspended(mesh, receiver, tmp_path):
+    trace, _ = submit(mesh, "fan_out", str(tmp_path))
+    stopped = "? fan_out:stopped"
+    receiver.expect(trace, stopped)
+    (tmp_path / "0").touch()
+    earlier = (stopped, stopped, f"{stopped} gated", f"{stopped} process0")
+    receiver.expect(trace, *earlier)
+    (tmp_path / "1").touch()
+    receiver.expect(trace, *earlier, f"{stopped} gated", "? fan_out", "? fan_out process1")
+
+
+def test_strict_run_that_stops_has_an_error(mesh, receiver):
+    paths = ("? diverges:lost", "? diverges:lost leaf", "? diverges:diverged")
+    assert "Nondeterminism" in receiver.expect(submit(mesh, "diverges")[0], *paths)[paths[2]].error
+
+
+def test_span_covers_a_generator(mesh, receiver):
+    paths = ("? streams:failed", "? streams:failed rows")
+    assert "no more rows" in receiver.expect(submit(mesh, "streams")[0], *paths)[paths[1]].error
