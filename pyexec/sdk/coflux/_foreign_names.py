@@ -85,7 +85,12 @@ HANDLE_METHODS = {
 RUN_METHODS = {**HANDLE_METHODS, "ready": "use done()", "state": "use status"}
 
 # What Python says about Airflow's a >> b and Prefect's wait_for=.
-_ORDERING_ERRORS = ("for >>: 'Target'", "for >>: 'Execution'", "keyword argument 'wait_for'")
+_ORDERING_ERRORS = (
+    "for >>: 'NoneType' and 'NoneType'",
+    "for >>: 'Target'",
+    "for >>: 'Execution'",
+    "keyword argument 'wait_for'",
+)
 
 
 def method_hint(kind: str, name: str, method: str) -> str:

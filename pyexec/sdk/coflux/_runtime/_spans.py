@@ -134,17 +134,17 @@ class AttemptSpan:
         """Marks the span as failed. item is the index of a batch's failed item."""
         if not self._span.is_recording():
             return
-        message = self._mask(error["message"])
+        kind, message = error["type"].removeprefix("builtins."), self._mask(error["message"])
         attributes: dict[str, str | int] = {
-            "exception.type": error["type"],
+            "exception.type": kind,
             "exception.message": message,
             "exception.stacktrace": self._mask(error["traceback"]),
         }
         if item is not None:
             attributes["coflux.item"] = item
         self._span.add_event("exception", attributes)
-        self._span.set_attribute("error.type", error["type"])
-        self._span.set_status(trace.StatusCode.ERROR, f"{error['type']}: {message}")
+        self._span.set_attribute("error.type", kind)
+        self._span.set_status(trace.StatusCode.ERROR, f"{kind}: {message}")
 
     def _mask(self, text: str) -> str:
         """Removes this process's secrets. Spans do not pass through the node, which masks logs."""
@@ -209,7 +209,7 @@ class AttemptSpan:
 class _Observer(sdk.SpanProcessor):
     def on_start(self, span: sdk.Span, parent_context: object = None) -> None:
         context = _context.entered()
-        if context is not None and context.span is not None and context.owns_process:
+        if context is not None and context.span is not None:
             context.span.add_inner(span)
 
     def force_flush(self, timeout_millis: int = 0) -> bool:

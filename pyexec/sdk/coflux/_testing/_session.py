@@ -12,7 +12,7 @@ from contextlib import ExitStack
 from dataclasses import dataclass
 from typing import Any
 
-from coflux import _errors
+from coflux import _errors, _failures
 from coflux._client._client import Client
 from coflux._durable._stack import current_frames
 from coflux._parameters import unwrapped
@@ -61,6 +61,8 @@ class Session:
         self.checks_replay = False
         self.attempts = 0  # the highest attempt number since the last wait began
         self.errors: dict[tuple[str, str], BaseException] = {}  # the first of each kind
+        # The copies of each error that its callers have raised, by function.
+        self._reraised: dict[tuple[str, str], dict[str, BaseException]] = {}
         self._failure: BaseException | None = None
         self._workers: dict[str, Worker] = {}
         self._suspended: set[str] = set()  # the steps whose next attempt continues a call
@@ -175,11 +177,20 @@ class Session:
         if isinstance(exc, self._fatal) or _is_test_assertion(exc):
             worker.abort(exc)
         if isinstance(exc, Exception):
-            self.errors.setdefault(_error_key(exc), exc)
+            is_first = self.errors.setdefault(_error_key(exc), exc) is exc
+            if not is_first and _failures.remote_traceback(exc) is not None:
+                self._reraised.setdefault(_error_key(exc), {})[worker.job.target] = exc
 
     def original_error(self, exc: BaseException) -> BaseException | None:
         """Returns the exception from which the node's copy was made, with its real frames."""
-        return self.errors.get(_error_key(exc))
+        original = self.errors.get(_error_key(exc))
+        for copy in self._reraised.pop(_error_key(exc), {}).values():
+            assert original is not None
+            if (last := copy.__traceback__) is not None:  # put the caller's frames in front
+                while last.tb_next is not None:
+                    last = last.tb_next
+                last.tb_next, original.__traceback__ = original.__traceback__, copy.__traceback__
+        return original
 
     def on_main_thread_end(self) -> None:
         self._django_connections.close_unused()

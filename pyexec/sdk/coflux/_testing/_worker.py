@@ -101,6 +101,8 @@ class Worker(Context):
             try:
                 self.threads.run(self._run)
             finally:
+                if self.span is not None and self.channel.killed:
+                    self.span.stop("interrupted" if self.channel.error is Cancelled else "stopped")
                 self._host.on_main_thread_end()
         except BaseException as exc:
             if not self.channel.killed and not isinstance(exc, Killed):

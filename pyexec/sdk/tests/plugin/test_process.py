@@ -187,6 +187,7 @@ def test_map():
 def test_tracebacks_show_user_frames(project, full):
     output, _ = project(FAILING, *["--full-trace"] * full).communicate()
     assert len(re.findall(r"^> +return 1 / n", output, re.M)) == 3, output
+    assert "return divide.submit(0).result()" in output.partition("_ test_plain _")[0], output
     files = set(re.findall(r"^(\S+\.py):\d+:", output, re.M))
     assert any("/coflux/" in name for name in files) if full else files == {"test_project.py"}, (
         output

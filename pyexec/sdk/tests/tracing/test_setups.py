@@ -1,5 +1,6 @@
 """Other ways to set up the SDK, and the clients and frameworks that pass a context on."""
 
+import os
 import socket
 import textwrap
 from pathlib import Path
@@ -197,3 +198,25 @@ def test_reused_and_shared_processes_export_when_the_node_stops(mesh, project, r
     paths = ("", " reused", " shared", " shared inside{}")
     rounds = [f"warm round{n}{path.format(n)}" for n in range(2) for path in paths]
     receiver.expect(receiver.trace_of(run.id), "warm", *rounds)
+
+
+def test_pytest_fixture(mesh, project, receiver):
+    copy_blocks(project, "tracing.md", "telemetry.py")
+    project.write("flows.py", Path(__file__).with_name("flows.py").read_text())
+    project.write(
+        "test_it.py", "import flows\ndef test(coflux_mesh): coflux_mesh.run(flows.waits, 'sleep')"
+    )
+    body = f"""
+        import os, pytest
+        os.environ["PATH"] = {os.environ["COFLUX_TEST_PROGRAMS"]!r} + ":" + os.environ["PATH"]
+        assert pytest.main(["-p", "coflux.pytest_plugin", "test_it.py"]) == 0
+    """
+    receiver.expect(
+        run_in_span(project, mesh, body),
+        "request",
+        *(
+            f"request waits:stopped{p}"
+            for p in ("", " before", " before leaf", " around", " around leaf")
+        ),
+        *(f"request waits{p}" for p in ("", " around", " around after", " around after leaf")),
+    )
