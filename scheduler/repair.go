@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -57,7 +58,7 @@ func (r *RepairStep) decide(d *decision) (Response, error) {
 	if err != nil {
 		return Response{}, err
 	}
-	if err := r.check(d, chain); err != nil || r.Check {
+	if err := cmp.Or(r.checkNotReplaced(d, chain), r.check(d, chain)); err != nil || r.Check {
 		return Response{}, err
 	}
 	var resp Response
@@ -151,6 +152,17 @@ func (r *RepairStep) chain(d *decision) ([]*state.Execution, error) {
 		chain = chain[1:] // the mistake may have been in its arguments
 	}
 	return chain, nil
+}
+
+// checkNotReplaced checks the innermost step that the repair runs.
+func (r *RepairStep) checkNotReplaced(d *decision, chain []*state.Execution) error {
+	if r.Result != nil {
+		chain = chain[1:]
+	}
+	if len(chain) == 0 {
+		return nil
+	}
+	return d.checkNotReplaced(r.Workspace, chain[0].ID().StepID())
 }
 
 func (r *RepairStep) check(d *decision, chain []*state.Execution) error {

@@ -74,6 +74,9 @@ func (r *RerunStep) check(d *decision, id state.StepID) error {
 	if w := d.Workspace(r.Workspace); w == nil || !w.Live() || !d.Inherits(w.ID, baseWorkspace) {
 		return refuse(CodeNotFound, "step %s does not exist in this workspace", id)
 	}
+	if err := d.checkNotReplaced(r.Workspace, id); err != nil {
+		return err
+	}
 	if parent != nil && baseWorkspace == r.Workspace && d.isBeingCancelled(parent) {
 		// Whether the sweep would cancel the new attempt depends on how far it has progressed.
 		return refuse(CodeCancelled, "step %s is being cancelled through an ancestor: rerun it once the cancellation has finished", id)

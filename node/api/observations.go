@@ -24,6 +24,9 @@ func (s *Server) stepObservations(w http.ResponseWriter, r *http.Request) (*apit
 	doc := apitype.StepObservations{Observations: []apitype.Observation{}, HandledFailure: h.DiscardedFailure, Strict: h.Strict}
 	doc.FailureReplaced = h.DiscardedFailure != "" && scheduler.DiscardsHandledFailure(v, latest)
 	doc.RepeatedCall = scheduler.RepetitionWarning(v, latest, h.Strict)
+	if doc.RepeatedCall == "" && !h.Strict { // a strict run refuses the rerun
+		doc.RepeatedCall = scheduler.ReplacementWarning(v, latest.Workspace, latest.ID().StepID())
+	}
 	for _, o := range h.Observations {
 		entry := apitype.Observation{Kind: string(o.Kind), Subject: o.Key}
 		switch o.Kind {
