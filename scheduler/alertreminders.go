@@ -21,9 +21,10 @@ const (
 // three.
 var varyingWord = regexp.MustCompile(`\S*(\d\S*){4}`)
 
-func isSameError(a, b string) bool {
-	return varyingWord.ReplaceAllString(a, "#") == varyingWord.ReplaceAllString(b, "#")
-}
+// errorPattern returns a string that is equal for errors that count as the same.
+func errorPattern(text string) string { return varyingWord.ReplaceAllString(text, "#") }
+
+func isSameError(a, b string) bool { return errorPattern(a) == errorPattern(b) }
 
 // isRepeat records a failure of a rule with reminders, and reports whether a reminder will cover it.
 func (w *alertEvaluator) isRepeat(condition string, e AlertEvent) bool {

@@ -13,7 +13,7 @@ import (
 // The kinds of events that an alert can report.
 const (
 	AlertFailed        = "failed"        // a run has failed permanently, after its retries
-	AlertTaskFailed    = "task-failed"   // a call has failed permanently, and nothing has requested its result
+	AlertTaskFailed    = "task-failed"   // a call has failed permanently, and nothing has received its error
 	AlertRecovered     = "recovered"     // a run succeeded after a failed run of its schedule or, if unscheduled, its workflow
 	AlertMissed        = "missed"        // a schedule started no run at a due time, and will not catch up
 	AlertTrigger       = "trigger"       // a trigger cannot poll; rules select it with "missed"

@@ -5,28 +5,45 @@ import "github.com/coflux-mesh/coflux/consensus/state"
 // taskFailedPrefix is like failingPrefix, for the reminders of unhandled failures.
 const taskFailedPrefix = AlertTaskFailed + " "
 
-// scanUnhandledFailures adds an event for each run with failures that have become unhandled since
-// the last evaluation, like scanEndedRuns.
+// scanUnhandledFailures adds events for the failures that have become unhandled since the last
+// evaluation, like scanEndedRuns.
 func (w *alertEvaluator) scanUnhandledFailures() {
-	finder := NewFailureFinder(&w.View)
-	var found UnhandledFailures
+	finder, previous := NewFailureFinder(&w.View), ""
 	for e := range w.AllUnrequestedFailures() {
-		if run := w.Run(e.Run); run == nil || run.Workspace != e.Workspace || !w.appliesTo(run.Workspace, run.Module, run.Target) {
+		if e.Run == previous {
 			continue
 		}
-		at, ok := finder.unhandledAt(e)
-		if !ok || at < max(w.EvaluatedUntil, w.MutedUntil) || at >= w.now {
+		previous = e.Run
+		if run := w.Run(e.Run); run != nil && w.appliesTo(run.Workspace, run.Module, run.Target) {
+			for _, group := range w.groupNewFailures(finder, run) {
+				w.addTaskFailed(group)
+			}
+		}
+	}
+}
+
+// groupNewFailures returns a run's new failures as one group or, if the rule has reminders, as one for
+// each error, so that a repeated error does not hide another.
+func (w *alertEvaluator) groupNewFailures(finder *FailureFinder, run *state.Run) (groups []UnhandledFailures) {
+	indexes := map[string]int{}
+	for e := range w.UnrequestedFailures(run.ID) {
+		found, key := finder.inCall(run, e), ""
+		if found.Count == 0 || found.At < max(w.EvaluatedUntil, w.MutedUntil) || found.At >= w.now {
 			continue
 		}
-		if found.Count > 0 && found.Latest.Run != e.Run {
-			w.addTaskFailed(found)
-			found = UnhandledFailures{}
+		if w.Remind != 0 && len(groups) <= maxRepeatedFailures { // with more groups, one is always sent
+			key = errorPattern(found.eventText())
 		}
-		found.add(e, at)
+		if _, ok := indexes[key]; !ok {
+			indexes[key], groups = len(groups), append(groups, UnhandledFailures{})
+		}
+		groups[indexes[key]].add(found)
 	}
-	if found.Count > 0 {
-		w.addTaskFailed(found)
-	}
+	return groups
+}
+
+func (u UnhandledFailures) eventText() string {
+	return truncateLine(u.Latest.Target + ": " + u.Reason())
 }
 
 func (w *alertEvaluator) addTaskFailed(found UnhandledFailures) {
@@ -37,8 +54,8 @@ func (w *alertEvaluator) addTaskFailed(found UnhandledFailures) {
 		}
 	}
 	event := w.event(AlertTaskFailed, e)
-	event.At, event.Workflow, event.Text = found.At, run.Module+"/"+run.Target, truncateLine(e.Target+": "+found.Reason())
-	event.Execution, event.Failures = e.ID().String(), found.Count
+	event.At, event.Workflow, event.Text = found.At, run.Module+"/"+run.Target, found.eventText()
+	event.Execution, event.Failures = found.failed.ID().String(), found.Count
 	if !w.isRepeat(taskFailedPrefix+run.Workspace+" "+event.Workflow+" "+event.Schedule, event) {
 		w.events = append(w.events, event)
 	}

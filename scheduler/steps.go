@@ -351,7 +351,7 @@ func (r *RegisterGroup) decide(d *decision) (Response, error) {
 type AddDependency struct {
 	Session, Execution string
 	On                 []string
-	// Requested lists calls whose results it has requested, as in state.Facts.
+	// Requested lists calls whose failures it has received, as in state.Facts.
 	Requested []string `codec:",omitempty"`
 }
 

@@ -1,23 +1,27 @@
 package scheduler
 
 import (
-	"math"
+	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// This file finds the calls that have failed although nothing has requested their results. See
+// This file finds the calls that have failed although nothing has received their errors. See
 // "Unhandled failures" in DESIGN.md.
 
 // requestReportsSchema is the first schema whose agents send AddDependency.Requested.
 const requestReportsSchema = 5
 
-// withUnrequested returns e, marked if its result is a final failure that nothing has requested yet.
+// withUnrequested marks the call of e if result is its final failure, and returns the updated e.
 func (d *decision) withUnrequested(e *state.Execution, result *state.Result) *state.Execution {
-	if !result.Type.Failed() || d.Step(e.ID().StepID()).Item != nil { // the map has received an item's failure
+	if !result.Type.Failed() {
 		return e
 	}
-	if caller := originalCaller(&d.View, e); caller == nil || caller.Session == state.ClientSession {
+	call := originatingCall(&d.View, e)
+	if call == nil {
+		return e
+	}
+	if s := d.Step(call.ID().StepID()); s == nil || s.Item != nil || CalledByClient(&d.View, s) { // the map has received an item's failure
 		return e
 	}
 	if d.Schema() < requestReportsSchema && len(outdatedNodes(&d.View, requestReportsSchema)) > 0 {
@@ -28,95 +32,168 @@ func (d *decision) withUnrequested(e *state.Execution, result *state.Result) *st
 			return e
 		}
 	}
-	return e.WithFacts(func(f *state.Facts) { f.Unrequested = true })
+	marked := call.WithFacts(func(f *state.Facts) { f.Unrequested = true })
+	if call == e {
+		return marked
+	}
+	d.Put(marked)
+	return e
 }
 
-// markRequested records that an execution in a workspace has requested the result of a handle.
+// markRequested records that an execution in a workspace has received the failure of a handle, or is
+// cancelling it.
 func (d *decision) markRequested(workspace, handle string) {
 	e := Visible(&d.View, workspace, handle)
 	if e != nil {
 		e = Last(&d.View, e.ID())
 	}
-	if e != nil && (e.Result == nil && !factsOf(e).Requested || factsOf(e).Unrequested) {
-		d.Put(e.WithFacts(func(f *state.Facts) { f.Requested, f.Unrequested = true, false }))
+	if e == nil {
+		return
+	}
+	if call := originatingCall(&d.View, e); call != nil && (e.Result == nil && !factsOf(call).Requested || factsOf(call).Unrequested) {
+		d.Put(call.WithFacts(func(f *state.Facts) { f.Requested, f.Unrequested = true, false }))
 	}
 }
 
-// originalCaller is like parentOf, but a continuation has the caller of its first run.
-func originalCaller(v *state.View, e *state.Execution) *state.Execution {
-	if e.Step == 1 {
-		if e = submittedRoot(v, e); e == nil {
-			return nil
-		}
+// originatingCall returns the execution that has e's outcome in the run of its caller: e itself, or the
+// call that has started its workflow. It returns nil if there is none.
+func originatingCall(v *state.View, e *state.Execution) *state.Execution {
+	if e.Step > 1 {
+		return e
 	}
-	return parentOf(v, e.ID().StepID())
-}
-
-// UnhandledFailures summarizes the unhandled failures of one run.
-type UnhandledFailures struct {
-	Count int
-	// Latest is the failure that was the last to become unhandled, at the log time At.
-	Latest *state.Execution
-	At     int64
-}
-
-func (u *UnhandledFailures) add(e *state.Execution, at int64) {
-	if u.Count++; at >= u.At {
-		u.Latest, u.At = e, at
+	root := submittedRoot(v, e)
+	if root == nil {
+		return nil
 	}
-}
-
-// Reason returns the error of the latest failure in one line.
-func (u UnhandledFailures) Reason() string { return failureReason(u.Latest.Result) }
-
-// FailureFinder finds unhandled failures. It visits each execution of its view at most once.
-type FailureFinder struct {
-	view    *state.View
-	ends    map[*state.Execution]int64
-	settled map[*state.Execution]settlement
-}
-
-// unfinished is the end time of work that is still in progress.
-const unfinished = math.MaxInt64
-
-// settlement says whether and when the unrequested failures of a caller's calls are unhandled.
-type settlement struct {
-	// at is when everything that may hold their handles has ended, or unfinished.
-	at int64
-	// counts is false if a caller has failed, or was cancelled or rerun.
-	counts bool
-}
-
-// NewFailureFinder returns a finder for a view, which must not change while it is used.
-func NewFailureFinder(v *state.View) *FailureFinder {
-	return &FailureFinder{v, map[*state.Execution]int64{}, map[*state.Execution]settlement{}}
-}
-
-// InRun returns the unhandled failures of a run's tasks in its own workspace.
-func (f *FailureFinder) InRun(run *state.Run) (found UnhandledFailures) {
-	for e := range f.view.UnrequestedFailures(run.ID) {
-		if e.Step == 1 || e.Workspace != run.Workspace {
-			continue
-		}
-		if at, ok := f.unhandledAt(e); ok {
-			found.add(e, at)
+	var found *state.Execution
+	if first := parentOf(v, root.ID().StepID()); first != nil && first.Step > 1 && v.Run(first.Run) != nil {
+		for call := range v.Attempts(first.ID().StepID()) {
+			if last := Last(v, call.ID()); last != nil && last.ID() == e.ID() {
+				found = call
+			}
 		}
 	}
 	return found
 }
 
-// unhandledAt returns the time at which an unrequested failure became unhandled, if it has.
-func (f *FailureFinder) unhandledAt(e *state.Execution) (at int64, ok bool) {
-	if f.wasRerun(e) {
-		return 0, false
+// UnhandledFailures summarizes unhandled failures of one run.
+type UnhandledFailures struct {
+	Count int
+	// Latest is the call whose failure was the last to become unhandled, at the log time At.
+	Latest *state.Execution
+	At     int64
+	// failed is Latest or, if that has started a workflow that is in the view, the workflow's attempt.
+	failed *state.Execution
+}
+
+func (u *UnhandledFailures) add(other UnhandledFailures) {
+	if u.Count += other.Count; other.Count > 0 && other.At >= u.At {
+		u.Latest, u.At, u.failed = other.Latest, other.At, other.failed
 	}
-	if e.MemoKey != "" {
-		for range f.view.Memoized(e.Run, e.Workspace, e.MemoKey) {
-			return 0, false // the call was made again
+}
+
+// Reason returns the error of the latest failure in one line.
+func (u UnhandledFailures) Reason() string {
+	if link := u.failed.Result.Link; link != "" {
+		return "run " + state.ExtractRunID(link) + " failed"
+	}
+	return failureReason(u.failed.Result)
+}
+
+// FailureFinder finds unhandled failures. It caches what the failures of a run have in common.
+type FailureFinder struct {
+	view          *state.View
+	uses          map[string]handleUses
+	runs          map[string]runFailures
+	finalAttempts map[*state.Execution]*state.Execution
+	current       map[*state.Execution]bool
+}
+
+// runFailures is what applies to all failures of a run.
+type runFailures struct {
+	replacements
+	// coveredUntil is when the run stopped being a failed run, which is reported as such. It is 0 if it
+	// has never failed, and unfinished until a rerun has ended otherwise.
+	coveredUntil int64
+}
+
+// NewFailureFinder returns a finder for a view, which must not change while it is used.
+func NewFailureFinder(v *state.View) *FailureFinder {
+	return &FailureFinder{v, map[string]handleUses{}, map[string]runFailures{}, map[*state.Execution]*state.Execution{}, map[*state.Execution]bool{}}
+}
+
+// InRun returns the unhandled failures of a run's calls in its own workspace.
+func (f *FailureFinder) InRun(run *state.Run) (found UnhandledFailures) {
+	for e := range f.view.UnrequestedFailures(run.ID) {
+		found.add(f.inCall(run, e))
+	}
+	return found
+}
+
+// inCall returns the failure of a marked call if it is unhandled, and otherwise a count of 0.
+func (f *FailureFinder) inCall(run *state.Run, call *state.Execution) (none UnhandledFailures) {
+	if call.Step == 1 || call.Workspace != run.Workspace || !f.isCurrent(call) {
+		return none
+	}
+	failed := call
+	if root := spawnedRoot(f.view, call); root != nil { // a user may have rerun it
+		for e := range f.view.Attempts(root.ID().StepID()) {
+			if e.Workspace == call.Workspace {
+				root = e
+			}
+		}
+		if failed = Last(f.view, root.ID()); failed == nil {
+			failed = call
+		} else if failed.Result == nil || !failed.Result.Type.Failed() {
+			return none
 		}
 	}
-	s := f.settleCallers(e)
-	return max(s.at, e.CompletedAt), s.counts && s.at != unfinished
+	at := f.releasedAt(call)
+	if at == unfinished {
+		return none
+	}
+	r := f.failuresOf(run)
+	if r.coveredUntil == unfinished || r.of(f.view.Step(call.ID().StepID())) != 0 {
+		return none
+	}
+	return UnhandledFailures{Count: 1, Latest: call, At: max(at, failed.CompletedAt, r.coveredUntil), failed: failed}
+}
+
+func (f *FailureFinder) failuresOf(run *state.Run) runFailures {
+	r, known := f.runs[run.ID]
+	if known {
+		return r
+	}
+	r.replacements = newReplacements(f.view, run.ID, run.Workspace)
+	for e := range f.view.Attempts(state.StepID{Run: run.ID, Number: 1}) {
+		switch {
+		case run.Parent != "" || e.Workspace != run.Workspace || e.Result == nil || f.finalAttempt(e) != e:
+		case e.Result.Type == state.ResultRecurred: // otherwise a rerun would report all recurrences again
+			r.coveredUntil = 0
+		case e.Result.Type.Failed():
+			r.coveredUntil = unfinished
+		case r.coveredUntil == unfinished:
+			r.coveredUntil = e.CompletedAt
+		}
+	}
+	f.runs[run.ID] = r
+	return r
+}
+
+// isCurrent reports whether e is still part of its run: it was not rerun, and a current attempt has
+// made or reused its call.
+func (f *FailureFinder) isCurrent(e *state.Execution) bool {
+	current, known := f.current[e]
+	if known {
+		return current
+	}
+	f.current[e] = false // memoized calls can form a cycle
+	current = e.Result == nil || e.Result.Type == state.ResultRecurred || !f.wasRerun(e)
+	if current && e.Step > 1 {
+		current = slices.ContainsFunc(callersOf(f.view, e.ID().StepID()), func(caller *state.Execution) bool { return f.isCurrent(f.finalAttempt(caller)) })
+	}
+	f.current[e] = current
+	return current
 }
 
 // wasRerun reports whether a later attempt in the same workspace has replaced e.
@@ -127,99 +204,4 @@ func (f *FailureFinder) wasRerun(e *state.Execution) bool {
 			return later != nil
 		}
 	}
-}
-
-// settleCallers returns the settlement of e's caller or, if that does not count, of a caller that
-// has reused its step.
-func (f *FailureFinder) settleCallers(e *state.Execution) settlement {
-	caller := originalCaller(f.view, e)
-	if caller == nil || caller.Session == state.ClientSession {
-		return settlement{counts: true}
-	}
-	s := f.settle(caller)
-	for attempt := range f.view.Attempts(e.ID().StepID()) {
-		for hit := range f.view.HitsByExecution(attempt.ID()) {
-			if s.counts {
-				return s
-			}
-			id, _ := state.ParseExecutionID(hit.Parent)
-			if other := f.view.Execution(id); other != nil && other.Workspace == e.Workspace {
-				s = f.settle(other)
-			}
-		}
-	}
-	return s
-}
-
-// settle returns the settlement of the calls that an attempt has made.
-func (f *FailureFinder) settle(e *state.Execution) settlement {
-	s, known := f.settled[e]
-	if known {
-		return s
-	}
-	f.settled[e] = s // memoized calls can form a cycle
-	switch r, next := e.Result, f.nextAttempt(e); {
-	case r == nil:
-		s = settlement{unfinished, true}
-	case next != nil:
-		s = f.settle(next)
-		isResumed := r.Type == state.ResultSuspended || r.Lost() && f.view.Step(e.ID().StepID()).Durable
-		s.counts = s.counts && isResumed
-	case r.Type == state.ResultRecurred, e.Step == 1 && hasContinued(f.view, e.Run):
-		s = settlement{f.end(e), true} // its callers may never end
-	default:
-		s = f.settleCallers(e)
-		s.counts = (s.counts || e.Step == 1) && !r.Type.Failed() && r.Type != state.ResultCancelled && !f.wasRerun(e)
-		if s.at != unfinished {
-			s.at = max(s.at, f.end(e))
-		}
-	}
-	f.settled[e] = s
-	return s
-}
-
-// nextAttempt returns the attempt that retries or resumes e, or nil.
-func (f *FailureFinder) nextAttempt(e *state.Execution) *state.Execution {
-	if e.Result == nil || e.Result.Retry == 0 || e.Result.Type == state.ResultRecurred {
-		return nil
-	}
-	return f.view.Execution(state.ExecutionID{Run: e.Run, Step: e.Step, Attempt: e.Result.Retry})
-}
-
-// end returns when the attempts of e's call or recurrence and their descendants ended. It ignores
-// reruns, so that a rerun of one step does not report the other failures again.
-func (f *FailureFinder) end(e *state.Execution) int64 {
-	for prev := predecessorOf(f.view, e); prev != nil && prev.Result.Type != state.ResultRecurred; prev = predecessorOf(f.view, e) {
-		e = prev
-	}
-	at, known := f.ends[e]
-	if !known {
-		for attempt := e; attempt != nil && at != unfinished; attempt = f.nextAttempt(attempt) {
-			at = max(at, f.attemptEnd(attempt))
-		}
-		f.ends[e] = at
-	}
-	return at
-}
-
-func (f *FailureFinder) attemptEnd(e *state.Execution) int64 {
-	if e.Result == nil {
-		return unfinished
-	}
-	at := e.CompletedAt
-	if e.Step > 1 && e.Result.Link != "" {
-		if last := Last(f.view, e.ID()); last != nil && last.Result == nil {
-			return unfinished
-		} else if last != nil {
-			at = max(at, last.CompletedAt)
-		}
-	}
-	for child := range f.view.LatestChildren(e.ID()) { // these are the most likely to be unfinished
-		if first := f.view.Execution(state.ExecutionID{Run: e.Run, Step: child.Number, Attempt: 1}); first != nil {
-			if at = max(at, f.end(first)); at == unfinished {
-				break
-			}
-		}
-	}
-	return at
 }

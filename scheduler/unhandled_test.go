@@ -27,7 +27,7 @@ func (r *rig) failUnrequested(caller string) (child string) {
 }
 
 // Calls, requests, retries, suspensions and results happen in random order. Exactly the final failures
-// that nothing has requested are reported, once, when the run has ended.
+// that nothing has received are reported, once, when their callers have ended.
 func TestGeneratedUnhandledFailures(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(300) {
@@ -38,9 +38,8 @@ func TestGeneratedUnhandledFailures(t *testing.T) {
 			handles, running := []string{root}, []string{root}
 			requested, hasCalls, retries := map[string]bool{}, map[string]bool{root: true}, map[string]int{}
 			var failures []string
+			callers, reported := map[string]string{}, 0
 			for number := int64(1); len(running) > 0; number++ {
-				r.wantUnhandled(root, 0)
-				r.wantNotifications(r.notifications(alertBatchWindow))
 				i := rng.IntN(len(running))
 				h := running[i]
 				current := Last(r.store.View(), r.execution(h).ID()).ID().String()
@@ -51,15 +50,22 @@ func TestGeneratedUnhandledFailures(t *testing.T) {
 						c.Retries = &state.Retries{Limit: &limit}
 					}
 					child := r.ok(c).ExecutionID
+					callers[child] = h
 					handles, running, hasCalls[h], retries[child] = append(handles, child), append(running, child), true, limit
 				case action == 2:
 					other := handles[rng.IntN(len(handles))]
-					requested[other] = true
-					r.ok(&AddDependency{Session: "S1", Execution: current, Requested: []string{other}})
+					if callers[other] == h && slices.Contains(failures, other) {
+						requested[other] = true
+						r.ok(&AddDependency{Session: "S1", Execution: current, Requested: []string{other}})
+					}
 				case action == 3 && hasCalls[h]:
 					r.ok(&Suspend{Session: "S1", Execution: current})
-				case action < 7 && !hasCalls[h]:
-					r.ok(failed("S1", current, []state.ResultType{state.ResultError, state.ResultTimeout, state.ResultAbandoned}[rng.IntN(3)]))
+				case action < 7 && h != root:
+					kind := state.ResultError // a timeout would cancel its calls
+					if !hasCalls[h] {
+						kind = []state.ResultType{state.ResultError, state.ResultTimeout, state.ResultAbandoned}[rng.IntN(3)]
+					}
+					r.ok(failed("S1", current, kind))
 					if retries[h]--; retries[h] < 0 {
 						failures, running = append(failures, h), slices.Delete(running, i, i+1)
 					}
@@ -67,12 +73,14 @@ func TestGeneratedUnhandledFailures(t *testing.T) {
 					r.ok(reportValue("S1", current, "1"))
 					running = slices.Delete(running, i, i+1)
 				}
-			}
-			want := len(slices.DeleteFunc(failures, func(h string) bool { return requested[h] }))
-			r.wantUnhandled(root, want)
-			events := append(r.sentEvents(minute), r.sentEvents(minute)...)
-			if len(events) != min(want, 1) || want > 0 && events[0].Failures != want {
-				t.Errorf("got events %+v, want %d failures", events, want)
+				want := len(slices.DeleteFunc(slices.Clone(failures), func(h string) bool { return requested[h] || slices.Contains(running, callers[h]) }))
+				r.wantUnhandled(root, want)
+				for _, e := range r.sentEvents(alertBatchWindow) {
+					reported += e.Failures
+				}
+				if reported != want {
+					t.Fatalf("%d failures were reported, want %d", reported, want)
+				}
 			}
 		})
 	}
@@ -138,17 +146,63 @@ func TestTaskFailedRemindersInARecurrentRun(t *testing.T) {
 
 func TestTaskFailedReportsASubmittedWorkflow(t *testing.T) {
 	t.Parallel()
-	r, w := newAlertRig(t, PutAlert{On: []string{AlertFailed, AlertTaskFailed}})
+	r, w := newAlertRig(t, PutAlert{On: []string{AlertFailed, AlertTaskFailed}, Workflow: "m/flow"})
 	root := r.ok(submitRun(w, r.now)).ExecutionID
+	var child string
 	for i, message := range []string{"requested", "unrequested"} {
 		c := call("S1", root, int64(i+1))
 		c.Target, c.Type = "flow", state.TypeWorkflow
 		handle := r.ok(c).ExecutionID
-		r.ok(failure(r.execution(handle).Result.Link, message))
+		child = r.execution(handle).Result.Link
+		r.ok(failure(child, message))
 		if i == 0 {
 			r.ok(&AddDependency{Session: "S1", Execution: root, Requested: []string{handle}})
 		}
 	}
 	r.ok(reportValue("S1", root, "1"))
 	r.wantNotifications(r.notifications(minute), "1 task-failed m/flow flow: ValueError: unrequested")
+	r.wantUnhandled(root, 1)
+	r.ok(r.rerun(r.execution(child).ID().StepID().String()))
+	r.wantUnhandled(root, 0)
+}
+
+func TestRepeatedTaskFailureHidesNoOther(t *testing.T) {
+	t.Parallel()
+	r, w := newAlertRig(t, PutAlert{On: []string{AlertTaskFailed, AlertRecovered}, Remind: hour})
+	run := func(messages ...string) []string {
+		root := r.ok(submitRun(w, r.now)).ExecutionID
+		for i, message := range messages {
+			r.ok(failure(r.ok(call("S1", root, int64(i+1))).ExecutionID, message))
+		}
+		r.ok(reportValue("S1", root, "1"))
+		return r.notifications(minute)
+	}
+	r.wantNotifications(run("old", "old"), "1 task-failed m/flow task: ValueError: old")
+	r.wantNotifications(run("old", "new", "old"), "1 task-failed m/flow task: ValueError: new")
+	r.wantNotifications(run())
+	r.wantNotifications(run("old"))
+}
+
+func TestFailureWaitsOnlyForHoldersOfItsHandle(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	root := r.startDurableRun()
+	handle := func(id string) *state.Value {
+		return &state.Value{Data: []byte(`{"type":"ref","index":0}`), References: []state.Reference{{Kind: state.KindExecution, ID: id}}}
+	}
+	r.durableCall(root, 1, `"never ends"`, 0)
+	caller := r.durableCall(root, 2, "2", 0)
+	child := r.durableCall(caller, 1, "3", 0)
+	r.ok(failure(child, "no"))
+	returned := reportValue("S1", caller, "1")
+	returned.Result.Value = handle(child)
+	r.ok(returned)
+	r.wantUnhandled(root, 0)
+	c := call("S1", root, 3)
+	c.Target, c.Type, c.Arguments = "flow", state.TypeWorkflow, []state.Value{*handle(caller)}
+	holder := r.execution(r.ok(c).ExecutionID).Result.Link
+	r.ok(reportValue("S1", root, "1"))
+	r.wantUnhandled(root, 0)
+	r.ok(reportValue("S1", holder, "1"))
+	r.wantUnhandled(root, 1)
 }

@@ -28,7 +28,7 @@ if the failed node is the previous leader. Events that occur together are sent t
 
 Events:
   failed        a run failed, after all retries
-  task-failed   a task failed, after all retries, and nothing requested its result
+  task-failed   a task failed, after all retries, and nothing received its error
   recovered     a schedule or workflow succeeded again
   missed        a schedule or trigger could not start a run, or its run is waiting for something
                 that no node provides

@@ -15,9 +15,10 @@ type Facts struct {
 	CancelledBy string `codec:"c,omitempty"`
 	// CleanupFailed reports that its clean-up has begun, but not finished.
 	CleanupFailed bool `codec:"f,omitempty"`
-	// Requested reports that another execution has requested its result, and has not received a value.
+	// Requested reports that another execution has received its failure, or has cancelled it.
 	Requested bool `codec:"q,omitempty"`
-	// Unrequested reports that it has failed permanently, and that nothing has requested its result.
+	// Unrequested reports that it, or the workflow that it has started, has failed permanently
+	// without being Requested.
 	Unrequested bool `codec:"u,omitempty"`
 }
 

@@ -38,8 +38,6 @@ type execution struct {
 	seenFailures map[string]bool
 	// diverged reports that a strict run has stopped it.
 	diverged atomic.Bool
-	// requested holds the handles whose outcomes it has requested but not received. It is guarded by a.mu.
-	requested map[string]struct{}
 	// callCounts counts the calls of a durable run by scheduler.CallKey. It is accessed only from
 	// the effects queue.
 	callCounts map[string]int
@@ -432,7 +430,6 @@ func (e *execution) reportOrContinue(result state.Result, next *scheduler.Contin
 		return
 	}
 	e.reported, e.reportedUsage = true, e.usage
-	e.reportRequestedLocked()
 	e.flushStreamsLocked()
 	e.saveLocked()
 	e.releaseSlotLocked()

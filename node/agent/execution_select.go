@@ -5,6 +5,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/pyexec/stack"
+	"github.com/coflux-mesh/coflux/scheduler"
 )
 
 // pendingSelect is an execution's pending wait.
@@ -45,7 +46,6 @@ func (e *execution) Select(req pyexec.SelectRequest, reply func(*pyexec.Outcome,
 		q := &pendingSelect{e: e, request: req, handles: handles, reply: reply, polling: true, cleansUp: e.cleanup.timeoutMS > 0, found: map[int]*wire.Outcome{}}
 		e.a.mu.Lock()
 		defer e.a.mu.Unlock()
-		e.addRequestedLocked(handles)
 		if e.ended || e.timedOut || q.resolveLocked() {
 			return
 		}
@@ -116,7 +116,9 @@ func (q *pendingSelect) resolveLocked() bool {
 		return false
 	}
 	o, reply := q.found[winner], q.reply
-	q.e.settleRequestedLocked(q.handles[winner], o)
+	if h := q.handles[winner]; o.Result != nil && o.Result.Type.Failed() && !q.e.seenFailures[h] {
+		q.e.sendRequestLocked(&scheduler.AddDependency{Execution: q.e.id, Requested: []string{h}}, nil) // the failure is handled
+	}
 	if o.Result != nil && o.Result.Type != state.ResultValue {
 		q.e.recordSeenFailureLocked(q.handles[winner])
 	}

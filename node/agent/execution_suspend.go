@@ -38,7 +38,6 @@ func (e *execution) Suspend(req pyexec.SuspendRequest, reply func(error)) {
 // or with nil right before the process is killed. The caller must hold mu.
 func (e *execution) suspendLocked(r *scheduler.Suspend, done func(refusal *scheduler.Error)) {
 	e.suspending = true
-	e.reportRequestedLocked()
 	e.flushStreamsLocked()
 	e.saveLocked()
 	e.sendRequestLocked(r, func(p scheduler.Reply) {

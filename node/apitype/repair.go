@@ -13,7 +13,7 @@ type StepObservations struct {
 	// FailureReplaced is set if no rerun keeps that failure, because its step was rerun or repaired.
 	FailureReplaced bool `json:"failureReplaced,omitempty"`
 	// RepeatedCall is a warning if a rerun would repeat a call with restart=False that has raised an
-	// exception.
+	// exception, or a call that a later step has replaced.
 	RepeatedCall string `json:"repeatedCall,omitempty"`
 }
 

@@ -16,8 +16,8 @@ type Run struct {
 	// Refresh is set if the run replaces cached results.
 	Refresh *Refresh `json:"refresh,omitempty"`
 	// UnhandledFailures is the number of tasks that have failed permanently although nothing has
-	// requested their results. It does not affect the status, and is omitted until the run's other
-	// steps have ended. A stream has it only in its first event.
+	// received their errors. It does not affect the status. A task counts once the steps that hold its
+	// handle have ended. A stream has it only in its first event.
 	UnhandledFailures int `json:"unhandledFailures,omitempty"`
 	// UnhandledError describes one of those failures, as in "ValueError: no address in send(2)".
 	UnhandledError string `json:"unhandledError,omitempty"`
@@ -37,8 +37,8 @@ type RunDoc struct {
 	// Refresh is set if the run replaces cached results.
 	Refresh *Refresh `json:"refresh,omitempty"`
 	// UnhandledFailures is the number of tasks that have failed permanently although nothing has
-	// requested their results. It does not affect the status, and is omitted until the run's other
-	// steps have ended. A stream has it only in its first event.
+	// received their errors. It does not affect the status. A task counts once the steps that hold its
+	// handle have ended. A stream has it only in its first event.
 	UnhandledFailures int `json:"unhandledFailures,omitempty"`
 	// UnhandledError describes one of those failures, as in "ValueError: no address in send(2)".
 	UnhandledError string `json:"unhandledError,omitempty"`
@@ -298,8 +298,8 @@ type RunSummary struct {
 	// Archived runs have none.
 	ExecutionID string `json:"executionId,omitempty"`
 	// UnhandledFailures is the number of tasks that have failed permanently although nothing has
-	// requested their results. It does not affect the status, and is omitted until the run's other
-	// steps have ended.
+	// received their errors. It does not affect the status. A task counts once the steps that hold its
+	// handle have ended.
 	UnhandledFailures int `json:"unhandledFailures,omitempty"`
 	// UnhandledError describes one of those failures, as in "ValueError: no address in send(2)".
 	UnhandledError string `json:"unhandledError,omitempty"`

@@ -36,7 +36,7 @@ type RunPreview struct {
 	Waited int64 `json:"waited,omitempty"`
 	// Labels are the labels of the run.
 	Labels state.Labels `json:"labels,omitempty"`
-	// UnhandledFailures is the number of failed tasks whose results nothing has requested.
+	// UnhandledFailures is the number of failed tasks whose errors nothing has received.
 	// UnhandledError describes one of them.
 	UnhandledFailures int    `json:"unhandledFailures,omitempty"`
 	UnhandledError    string `json:"unhandledError,omitempty"`

@@ -16,7 +16,7 @@ const reminderKind = "reminder"
 // titleFormats holds the singular and plural format string for each kind of event.
 var titleFormats = map[string][2]string{
 	scheduler.AlertFailed:        {"a run of %s failed", "%d runs failed"},
-	scheduler.AlertTaskFailed:    {"a run of %s has an unhandled failure", "%d runs have unhandled failures"},
+	scheduler.AlertTaskFailed:    {"a run of %s has an unhandled failure", "%d failures were not handled"},
 	reminderKind:                 {"%s has failed again", "%d failures have repeated"},
 	scheduler.AlertRecovered:     {"%s succeeded again", "%d jobs succeeded again"},
 	scheduler.AlertMissed:        {"a run of %s was missed", "%d runs were missed"},

@@ -607,20 +607,6 @@ class ParallelMap:
             except Exception:  # the whole batch failed, and its own step reports that
                 pass
 
-    def _request_remaining(self) -> None:
-        """Polls the unread steps, so that their failures do not count as unhandled."""
-        if not _context.active():
-            return
-        context = _context.execution()
-        try:
-            keys = [part.handle._key for part in self._open if part.handle is not None]
-            if unread := [key for key in keys if context.cached_outcome(key) is None]:
-                context.plain_select(unread, 0, False)
-        except Disconnected:
-            raise
-        except Exception:  # it must not replace the exception that the map is about to raise
-            pass
-
     def _resubmit_remaining(self, part: _Part, done: int, last_failure: Outcome | None) -> None:
         """Resubmits the items that a batch did not reach: in smaller batches, if it took too long."""
         size = min(max(1, int(part.seconds / self._item_seconds)), MAX_BATCH_SIZE)
@@ -637,7 +623,6 @@ class ParallelMap:
     def _raise_or_return(self, exc: BaseException) -> BaseException:
         if not self._return_exceptions:
             self._report_remaining_failures()
-            self._request_remaining()
             raise exc
         hide_frames(exc)
         return exc
