@@ -107,7 +107,7 @@ class TargetTest(unittest.TestCase):
         )
 
     def test_default_that_json_would_change_is_left_to_python(self):
-        @task
+        @cf.task
         def target(a={1: 19}, b=[(1, 2)], c={"x": [1.5, None]}):
             pass
 
