@@ -34,12 +34,12 @@ func samples() []Request {
 		Overlap: state.OverlapQueue, CatchUp: 2, Jitter: 3}
 	sent := &state.SentCode{ID: "sent:3.12::{}", Program: value, Digest: "d", ProcessGroup: "g"}
 	return []Request{
-		&SubmitRun{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Module: "m", Target: "t", Arguments: []state.Value{value},
+		&SubmitRun{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Module: "m", Target: "t", Trace: "c", Arguments: []state.Value{value},
 			Options: root, Given: []string{"Cache"}, IdempotencyKey: "k", At: 6, ForAlert: true, Labels: state.Labels{"customer": "4711"}, Sent: sent,
 			Refresh: &state.Refresh{Tasks: []string{"m/t"}, Since: 5}},
 		&SubmitStep{Session: "S", Parent: "R:1:1", Number: 7, Module: "m", Target: "t", Type: state.TypeTask, Replay: Replay{Call: "c#0", Execution: "R:2:1", OnlyRecorded: true},
 			Arguments: []state.Value{value}, Options: call, Given: []string{"Cache"},
-			CallOptions: CallOptions{Group: &group, Items: 3}, Memo: &Memo{Off: true, Params: Params{All: true, Indexes: []int{1, 0}}}, Equal: 2, CanonicalEqual: 3, Once: true, Streams: `{"buffer":1}`,
+			CallOptions: CallOptions{Group: &group, Items: 3, Trace: "c"}, Memo: &Memo{Off: true, Params: Params{All: true, Indexes: []int{1, 0}}}, Equal: 2, CanonicalEqual: 3, Once: true, Streams: `{"buffer":1}`,
 			Item: &ItemCall{Batch: "R:2:1", Index: 7, Failure: &state.Result{Type: state.ResultTimeout}, Unrecorded: true}, Identity: &CallIdentity{Scope: "k", Call: "c#0", Item: "7 h"}, Sent: sent,
 			Unmatched: []state.UnmatchedCall{{Step: "R:2", Target: "t"}}},
 		&ReportResult{Session: "S", Execution: "R:1:1", Result: state.Result{Type: state.ResultError, Value: &value, Reason: "why",
@@ -125,7 +125,7 @@ func samples() []Request {
 		&WriteStream{Session: "S", Execution: "R:1:1", Index: 1, First: 2, Items: []state.Value{value}, Ending: &state.StreamEnd{Reason: "errored", Error: &state.Error{Type: "E", Message: "m"}}},
 		&MergeChunks{Stream: "R:2_0", First: 1, Next: 3, BlobKey: "ab", RefsKey: "cd", Size: 4},
 		&LabelRun{Session: "S", Execution: "R:1:1", Labels: state.Labels{"customer": "4711"}},
-		&StartRun{Session: "S", Execution: "R:1:1", Module: "m", Target: "t", Arguments: []state.Value{value}, IdempotencyKey: "k", Priority: &limit,
+		&StartRun{Session: "S", Execution: "R:1:1", Module: "m", Target: "t", Trace: "c", Arguments: []state.Value{value}, IdempotencyKey: "k", Priority: &limit,
 			Requires: &state.Tags{}, At: 1, Labels: state.Labels{"a": "b"}},
 		&DrainNode{Node: "n", Back: true},
 		&PauseTrigger{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Name: "m/t", Resume: true},
@@ -139,7 +139,7 @@ func samples() []Request {
 		&AddWebhook{RequestID: "q", Workspace: "W", Name: "n", Terms: state.WebhookConfig{Module: "m", Target: "t", PerMinute: 1, MaxSize: 2}, Sealed: []byte{1}},
 		&ChangeWebhook{RequestID: "q", Workspace: "W", Name: "n", Terms: &state.WebhookConfig{Module: "m", Target: "t"}, Sealed: []byte{1}, Paused: new(false)},
 		&RemoveWebhook{RequestID: "q", Workspace: "W", Name: "n"},
-		&CallWebhook{RequestID: "q", Webhook: "H", Sealed: []byte{1}, Delivery: "d", Ping: true, Module: "m", Target: "t", Arguments: []state.Value{{Data: []byte("1")}}},
+		&CallWebhook{RequestID: "q", Webhook: "H", Sealed: []byte{1}, Delivery: "d", Ping: true, Module: "m", Target: "t", Trace: "c", Arguments: []state.Value{{Data: []byte("1")}}},
 		&NoteRefusal{Webhook: "H", Why: "why", Proven: true},
 		&KeepUpload{Workspace: "w", BlobKey: "l", Entry: state.AssetEntry{Path: "a.csv", BlobKey: "b", Size: 1, Metadata: []byte("{}")}},
 		&StartAtDesk{RequestID: "q", Workspace: "w", Module: "m", Target: "t", Arguments: []state.Value{{Data: []byte("1")}}, Parameters: []string{"a"}},
