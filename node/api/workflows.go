@@ -53,6 +53,7 @@ func newWorkflowSummaries(v *state.View, workspace string) map[string]*apitype.W
 				latest.CompletedAt = timeOrNil(last.CompletedAt)
 			}
 			latest.WaitedMs = archive.IdleTime(v, run, max(run.CreatedAt, latest.RerunAt), last)
+			latest.UnhandledFailures, _ = archive.UnhandledFailures(v, run)
 			if summary.Runs = append(summary.Runs, latest); len(summary.Runs) == maxLatestRuns {
 				break
 			}
@@ -85,7 +86,8 @@ func (s *Server) addArchived(ctx context.Context, v *state.View, workspace strin
 		if summary == nil || len(summary.Runs) == maxLatestRuns {
 			continue
 		}
-		summary.Runs = append(summary.Runs, apitype.LatestRun{RunID: run.Run, CreatedAt: run.CreatedAt, RerunAt: run.RerunAt, CompletedAt: timeOrNil(run.CompletedAt), Status: outcomeStatus(run.Outcome), WaitedMs: run.Waited, Schedule: run.Schedule})
+		summary.Runs = append(summary.Runs, apitype.LatestRun{RunID: run.Run, CreatedAt: run.CreatedAt, RerunAt: run.RerunAt, CompletedAt: timeOrNil(run.CompletedAt), Status: outcomeStatus(run.Outcome), WaitedMs: run.Waited, Schedule: run.Schedule,
+			UnhandledFailures: run.UnhandledFailures})
 		if len(summary.Runs) == maxLatestRuns {
 			if incomplete--; incomplete == 0 {
 				break

@@ -127,6 +127,8 @@ type LatestRun struct {
 	Status      string `json:"status"`
 	WaitedMs    int64  `json:"waitedMs,omitempty"` // as in the list of runs
 	Schedule    string `json:"schedule,omitempty"` // the schedule or backfill that started it
+
+	UnhandledFailures int `json:"unhandledFailures,omitempty"` // as in the list of runs
 }
 
 // MissingWorkflow is what the nodes of a workspace report about an unregistered workflow.

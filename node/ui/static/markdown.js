@@ -16,6 +16,13 @@ export function Markdown({ text }) {
   return html`<div class="markdown">${lexer ? renderTokens(lexer(text)) : text}</div>`;
 }
 
+/** Renders the parts of plain text that are in single or double backticks as code. */
+export function withCodeSpans(text = "") {
+  return text
+    .split(/``?([^`\n]+)``?/)
+    .map((part, i) => (i % 2 ? html`<code>${part}</code>` : part));
+}
+
 const renderTokens = (tokens) => tokens.map(renderToken);
 
 /** HTML entities that the lexer inserts into text tokens. */

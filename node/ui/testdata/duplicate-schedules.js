@@ -25,6 +25,7 @@ for (const [existing, named, isDuplicate] of [
   [schedule([]), { city: '"oslo"' }, true],
   [schedule(["oslo", { type: "default" }]), {}, true],
   [schedule(["oslo", dict]), { options: '{"b": 2.0, "a": 1}' }, true],
+  [schedule([{ type: "default" }, 1]), { city: '"oslo"', options: "1" }, true],
   [schedule(["oslo", dict]), {}, false],
   [schedule(["oslo", null]), {}, false],
   [schedule([]), { city: '"bergen"' }, false],
@@ -37,5 +38,6 @@ const many = Object.fromEntries(
   Array.from({ length: 900 }, (_, i) => [`s${i}`, schedule([], { paused: true })]),
 );
 assert.match(ask(many, {}), /s4: Every day at 02:00 UTC \(paused\)\nand 895 more/);
+assert.match(ask({ old: schedule([], { blocked: "no parameter" }) }, {}), /UTC \(cannot start\)/);
 process.stdout.write("passed");
 process.exit();

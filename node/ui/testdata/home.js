@@ -157,10 +157,18 @@ assert.equal(
 );
 assert.match(
   report({ alerts: [{ name: "ops", mutedUntil: NOW + MINUTE }, { name: "loud" }] }).join(),
-  /^paused ops alerts: Muted until [^,]+$/,
+  /^muted ops alerts: Muted until [^,]+$/,
 );
 const unhandled = run("R1", { unhandledFailures: 2, unhandledError: "ValueError in send(1)" });
 assert.deepEqual(report({ overview: { unhandled: [{ run: unhandled, count: 1 }] } }), [
-  "failing sync run: 2 tasks failed: ValueError in send(1)",
+  "unhandled sync run: 2 tasks failed: ValueError in send(1)",
 ]);
+assert.equal(
+  summary({ overview: { unhandled: [{ run: unhandled, count: 2 }] } }),
+  "bad: 2 runs with failed tasks",
+);
+assert.equal(
+  summary({ alerts: [{ name: "ops", mutedUntil: NOW + MINUTE }] }),
+  "good: No failures, 1 alert muted",
+);
 process.stdout.write("passed");

@@ -17,7 +17,7 @@ def report(city: str = "oslo"):
     """Builds the ride report.
 
     Args:
-        city: whose <b>stations</b> to include
+        city: whose <b>stations</b> to include, such as ` + "`oslo`" + `
     """
     if city == "atlantis":
         raise ValueError("no such city")
@@ -32,6 +32,11 @@ def restock():
 
 @workflow(on=finished("rides.restock"))
 def audit(run):
+    pass
+
+
+@workflow
+def export(city="oslo", later=0):
     pass
 
 
@@ -70,8 +75,13 @@ func TestWorkflowOverview(t *testing.T) {
 	page.eval(`location.hash = "#/workflows/rides/report"`)
 	page.awaitText("declared in code", "none: paused", "webhook reports", "50 % failed", "1 of 2 runs", "median duration", "no such city")
 	page.awaitEval("Builds the ride report.", `document.querySelector(".prompt").innerText`)
-	page.awaitEval("whose <b>stations</b> to include", `document.getElementById("argument-0-help").innerText`)
+	page.awaitEval("whose <b>stations</b> to include, such as oslo", `document.getElementById("argument-0-help").innerText`)
 	page.checkLayouts("workflow")
+	page.fillAndClick("Resume")
+	page.awaitText("-02-29")
+	page.eval(`document.getElementById("schedule-name").closest("details").open = true`)
+	page.awaitText(`Schedule("0 2 * * *", name="report", timezone=`)
+	page.awaitEval("true", `document.getElementById("schedule-zone").getBoundingClientRect().bottom <= innerHeight`)
 
 	page.eval(`location.hash = "#/workflows/rides/report?schedule=new"`)
 	page.awaitText("already has 1 schedule")
@@ -95,6 +105,21 @@ func TestWorkflowOverview(t *testing.T) {
 	page.eval(`location.hash += "&q=city-99"`)
 	page.awaitEval("city-99", `[...document.querySelectorAll(".schedule .name")].map((a) => a.innerText).join()`)
 	page.checkLayouts("workflow-schedules")
+}
+
+func TestScheduleWithSkippedArguments(t *testing.T) {
+	t.Parallel()
+	n, page := openRides(t)
+	n.ExpectCLI("", "schedules", "set", "late", "rides/export", "--cron", "0 3 * * *", "-a", "later=1")
+	page.eval(`location.hash = "#/schedules?name=late"`)
+	page.awaitText("Every day at 03:00")
+	page.typeAndPress("Save", "When", "0 4 * * *")
+	page.awaitText("Every day at 04:00")
+	page.eval(`location.hash = "#/workflows/rides/export?schedule=new"`)
+	page.awaitText("later=1", "already has 1 schedule")
+	page.answerDialogs(false)
+	page.fillAndClick("Create the schedule", "argument-1", "1")
+	page.awaitQuestion("export is already scheduled with these arguments")
 }
 
 func TestResultPanel(t *testing.T) {
@@ -130,11 +155,15 @@ func TestUnhandledFailureInWebUI(t *testing.T) {
 	page.awaitText("Send?") // the task fails while the page is open
 	n.ExpectCLI("", "inputs", "respond", run+"/i1", "true")
 	const mark = "1 task failed: ValueError: no address"
-	page.awaitText("Completed in", mark)
-	for view, text := range map[string]string{"runs": "Waiting for you", "workflows/rides/newsletter": "Recent runs", "home": "1 failing"} {
+	page.awaitText("Completed in", "1 failed task", mark)
+	page.fillAndClick("Show task")
+	page.awaitText("rides · step 2")
+	for view, text := range map[string]string{"runs": "Waiting for you", "workflows/rides/newsletter": "1 with failed tasks", "home": "1 run with failed tasks"} {
 		page.eval(`location.hash = "#/` + view + `"`)
 		page.awaitText(text, mark)
 	}
+	page.eval(`location.hash = "#/run/` + run + `"`)
+	page.awaitText("rides · step 2")
 	page.eval(`location.hash = "#/alerts"`)
 	page.awaitText("No alerts")
 	page.typeAndPress("Add the alert", "Name", "ops", "Send to", "workflow:rides/audit")

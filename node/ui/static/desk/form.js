@@ -2,6 +2,7 @@
 
 import { parse, postIdempotent } from "../api.js";
 import { Field, toInputValue } from "../fields.js";
+import { withCodeSpans } from "../markdown.js";
 import { html, signal, useMemo, useRef, useState } from "../view.js";
 import { apiPath, navigate } from "./router.js";
 import { encodeInput, toField, friendlyError, fieldHints, title } from "./text.js";
@@ -165,11 +166,13 @@ export function Form({ workflow: { workspaceId, module, target, parameters }, he
               }
             </label>
             <p class="hint" id=${`${f.id}-hint`}>
-              ${[help.get(f.name), f.field.schema.description]
-                .filter(Boolean)
-                .map((text) => (/[.!?]$/.test(text) ? text : `${text}.`))
-                .map((text) => text.charAt(0).toUpperCase() + text.slice(1))
-                .join(" ")}${" "}
+              ${withCodeSpans(
+                [help.get(f.name), f.field.schema.description]
+                  .filter(Boolean)
+                  .map((text) => (/[.!?]$/.test(text) ? text : `${text}.`))
+                  .map((text) => text.charAt(0).toUpperCase() + text.slice(1))
+                  .join(" "),
+              )}${" "}
               ${fieldHints(f.field)}
             </p>
             <${Input}

@@ -104,10 +104,10 @@ function checkItem(check, { problem, remedy, subject }, workspace) {
 }
 
 /**
- * Returns the schedules, triggers and webhooks that a user has paused, and the muted alerts.
+ * Returns the schedules, triggers and webhooks that a user has paused.
  * @param {Documents} docs
  */
-function pausedItems({ schedules, triggers, webhooks, alerts }) {
+function pausedItems({ schedules, triggers, webhooks }) {
   const byUser = (docs) => Object.entries(docs ?? {}).filter(([, d]) => d.paused && !d.reason);
   const item = (name, note, { pausedBy, pausedAt }, link) => {
     const text = pausedBy ? `Paused by ${pausedBy}` : "Paused";
@@ -121,26 +121,36 @@ function pausedItems({ schedules, triggers, webhooks, alerts }) {
     ...(webhooks ?? [])
       .filter((hook) => hook.pausedAt)
       .map((hook) => item(hook.name, "webhook", hook, { view: "webhooks" })),
-    ...(alerts ?? [])
-      .filter((alert) => alert.mutedUntil)
-      .map(({ name, mutedUntil }) => ({
-        name,
-        note: "alert",
-        text: `Muted until ${timestamp(mutedUntil)}`,
-        link: { view: "alerts" },
-      })),
   ];
 }
 
 /**
- * Returns the lists { failing, late, questions, health, paused, advice } of items { name, note,
- * text, since, link }. A missing document contributes nothing. workspace is the workspace's name.
+ * Returns the lists { failing, unhandled, late, questions, health, paused, muted, advice } of items
+ * { name, note, text, since, link }. A missing document contributes nothing. workspace is the
+ * workspace's name.
  * @param {Documents} docs
  */
 export function assess(docs, workspace, now) {
   const { overview, health, schedules, triggers, webhooks, alerts } = docs;
   const paused = pausedItems(docs);
-  const result = { failing: [], late: [], questions: [], health: [], paused, advice: [] };
+  const muted = (alerts ?? [])
+    .filter((alert) => alert.mutedUntil)
+    .map(({ name, mutedUntil }) => ({
+      name,
+      note: "alert",
+      text: `Muted until ${timestamp(mutedUntil)}`,
+      link: { view: "alerts" },
+    }));
+  const result = {
+    failing: [],
+    unhandled: [],
+    late: [],
+    questions: [],
+    health: [],
+    paused,
+    muted,
+    advice: [],
+  };
   // Several sources can report the same run. The first has the best explanation.
   const addLate = (item) => {
     const runId = item.link.parts?.[0];
@@ -150,8 +160,9 @@ export function assess(docs, workspace, now) {
     if (!schedules?.[group.run.schedule]?.each) result.failing.push(failedRuns(group));
   }
   for (const { run, count: runs, since } of overview?.unhandled ?? []) {
-    const note = runs > 1 ? `${count(runs, "run")} with failed tasks` : run.arguments;
-    result.failing.push({
+    const note = runs > 1 ? count(runs, "run") : run.arguments;
+    result.unhandled.push({
+      runs,
       name: groupName(run),
       note,
       text: unhandledText(run),
@@ -272,16 +283,19 @@ export function uncheckedParts({ overview, health }) {
 export function verdict(items, { omitted, loading, unchecked }) {
   const { failing, late, questions, health } = items;
   const paused = items.paused.length > 0 ? [`${items.paused.length} paused`] : [];
+  if (items.muted.length > 0) paused.push(`${count(items.muted.length, "alert")} muted`);
+  const unhandled = items.unhandled.reduce((sum, { runs }) => sum + runs, omitted?.unhandled ?? 0);
   const failures = failing.length + (omitted?.failing ?? 0);
   const waiting = questions.length + (omitted?.questions ?? 0);
   const parts = [
     failures > 0 && `${failures.toLocaleString("en")} failing`,
+    unhandled > 0 && `${count(unhandled, "run")} with failed tasks`,
     late.length > 0 && `${late.length} late or stuck`,
     waiting > 0 && `${count(waiting, "question")} waiting`,
     health.length > 0 && count(health.length, "health problem"),
   ].filter(Boolean);
   if (parts.length > 0) {
-    const level = failures > 0 || health.length > 0 ? "bad" : "wait";
+    const level = failures > 0 || unhandled > 0 || health.length > 0 ? "bad" : "wait";
     return { level, text: [...parts, ...paused].join(", ") };
   }
   if (unchecked) return { level: "wait", text: "Some checks could not be run" };

@@ -62,11 +62,8 @@ export function Home({ workspace }) {
   const items = assess(docs, name, now.value);
   const unchecked = [...loadErrors(sources), ...uncheckedParts(docs)];
   const omitted = overview && {
-    failing:
-      overview.failingCount -
-      overview.failing.length +
-      (overview.unhandledCount ?? 0) -
-      (overview.unhandled?.length ?? 0),
+    failing: overview.failingCount - overview.failing.length,
+    unhandled: (overview.unhandledCount ?? 0) - (overview.unhandled?.length ?? 0),
     questions: overview.questionCount - overview.questions.length,
   };
   const { level, text } =
@@ -108,6 +105,13 @@ export function Home({ workspace }) {
         all=${{ text: "All failed runs", to: href("runs", [], { q: "failed" }) }}
       />
       <${Items}
+        title="Runs with failed tasks"
+        state="failed"
+        headings=${["Name", "Latest error", "Failing for"]}
+        items=${items.unhandled}
+        omitted=${omitted?.unhandled}
+      />
+      <${Items}
         title="Late or stuck"
         state="waiting"
         headings=${["Name", "Reason", "Elapsed"]}
@@ -133,6 +137,7 @@ export function Home({ workspace }) {
         headings=${["Name", "Status", "Paused for"]}
         items=${items.paused}
       />
+      <${Items} title="Muted" state="queued" headings=${["Name", "Status"]} items=${items.muted} />
       ${
         overview?.hasRuns &&
         html`
@@ -153,7 +158,7 @@ export function Home({ workspace }) {
 }
 
 /** @param {Props<{ overview: API["Overview"] }>} props */
-function LastDay({ overview: { lastDay } }) {
+function LastDay({ overview: { lastDay, unhandledCount } }) {
   const counts = {
     completed: lastDay.completed ?? 0,
     failed: (lastDay.failed ?? 0) + (lastDay.abandoned ?? 0),
@@ -163,8 +168,8 @@ function LastDay({ overview: { lastDay } }) {
   return html`
     <p class="muted">
       In the last 24 hours, ${link("completed", `${count(counts.completed, "run")} completed`)}
-      ${" "}and${" "}
-      ${counts.failed ? link("failed", `${counts.failed.toLocaleString("en")} failed`) : "none failed"}.
+      ${counts.failed > 0 && html` and ${link("failed", `${counts.failed.toLocaleString("en")} failed`)}`}
+      ${!counts.failed && !unhandledCount && " and none failed"}.
     </p>
   `;
 }

@@ -42,7 +42,7 @@ export function duplicateQuestion(schedules, { module, target, parameters, named
     .slice(0, MAX_LISTED)
     .map(
       ([name, s]) =>
-        `${name}: ${describeTiming(s)}${s.cron ? ` ${s.timezone}` : ""}${s.paused ? " (paused)" : ""}`,
+        `${name}: ${describeTiming(s)}${s.cron ? ` ${s.timezone}` : ""}${s.paused ? " (paused)" : s.blocked ? " (cannot start)" : ""}`,
     );
   if (duplicates.length > MAX_LISTED) lines.push(`and ${duplicates.length - MAX_LISTED} more`);
   return `${target} is already scheduled with these arguments:\n\n${lines.join("\n")}\n\nCreate another schedule?`;

@@ -4,6 +4,7 @@ import { focusWithArrowKeys } from "../arrow-keys.js";
 import { now } from "../connection.js";
 import { duration, timestamp } from "../format.js";
 import { href } from "../router.js";
+import { unhandledText } from "../run/unhandled-text.js";
 import { html } from "../view.js";
 
 /**
@@ -16,6 +17,7 @@ export function LatestRuns({ runs }) {
   const completed = runs.filter((r) => r.status === "completed");
   // A run that waits for days must not flatten the others.
   const max = Math.max(1, ...(completed.length ? completed : runs).map(elapsed));
+  const status = (r) => (r.unhandledFailures ? `${r.status}, ${unhandledText(r)}` : r.status);
   return html`
     <span class="latest" onKeyDown=${focusWithArrowKeys}>
       ${[...runs].reverse().map(
@@ -23,10 +25,10 @@ export function LatestRuns({ runs }) {
           <a
             key=${r.runId}
             tabindex=${r === runs[0] ? 0 : -1}
-            class=${r.status}
+            class=${r.unhandledFailures ? `${r.status} unhandled` : r.status}
             href=${href("run", [r.runId])}
-            title=${`${timestamp(r.createdAt)}: ${r.status}, ${duration(elapsed(r))}`}
-            aria-label=${`${r.status}, ${duration(elapsed(r))}`}
+            title=${`${timestamp(r.createdAt)}: ${status(r)}, ${duration(elapsed(r))}`}
+            aria-label=${`${status(r)}, ${duration(elapsed(r))}`}
           >
             <i
               style=${{ height: `${Math.min(100, Math.max(12, (100 * elapsed(r)) / max))}%` }}

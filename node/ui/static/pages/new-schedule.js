@@ -80,20 +80,28 @@ export function NewSchedule({
     event.preventDefault();
     if (!denied) create(event);
   };
+  // A new decorator would replace the schedules that the workflow declares.
+  const asEntry = scheduleCount > 0;
   const options = {
     every: timing.every !== undefined && when.replace(/\s/g, ""),
     schedule: timing.cron,
+    name: asEntry && name.trim(),
     timezone: needsZone && zone,
     calendar: calendarFields.calendar,
     free_day: calendarFields.freeDay,
   };
-  const code = `@workflow(${Object.entries(options)
+  const keywords = Object.entries(options)
     .filter(([, text]) => text)
-    .map(([option, text]) => `${option}="${text}"`)
-    .join(", ")})`;
+    .map(([option, text]) => `${option}=${JSON.stringify(text)}`)
+    .join(", ");
+  const code = asEntry
+    ? `Schedule(${keywords.replace(/^schedule=/, "")})`
+    : `@workflow(${keywords})`;
+  const onToggle = ({ target: details }) =>
+    details.open && details.scrollIntoView({ block: "nearest" });
   const description = timing.cron && describeTiming(timing);
   return html`
-    <${isPrimary ? "div" : "details"} class="commands" onKeyDown=${onKeyDown}>
+    <${isPrimary ? "div" : "details"} class="commands" onKeyDown=${onKeyDown} onToggle=${onToggle}>
       ${!isPrimary && html`<summary>${scheduleCount > 0 ? "Add another schedule" : "Run it on a schedule"}</summary>`}
       ${
         scheduleCount > 0 &&
@@ -151,7 +159,10 @@ export function NewSchedule({
           Create the schedule
         </button>
       </p>
-      <p class="muted">To declare the same schedule in code, with the default arguments:</p>
+      <p class="muted">
+        To declare the same schedule in code, with the default arguments
+        ${asEntry && html`, add this entry to <a class="inline" href="docs/schedules#multiple-schedules-with-arguments">the workflow's <code>schedule=[…]</code> list</a>`}:
+      </p>
       <${Copyable} text=${code} />
     <//>
   `;

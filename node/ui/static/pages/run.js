@@ -6,6 +6,7 @@ import { useLive } from "../live.js";
 import { Log } from "../log/log.js";
 import { href, pageTitle, updateQuery } from "../router.js";
 import { Actions } from "../run/actions.js";
+import { findUnhandled } from "../run/causes.js";
 import { outcome, useDetails } from "../run/details.js";
 import { Files } from "../run/files.js";
 import { Graph } from "../run/graph.js";
@@ -51,7 +52,8 @@ export function Run({ workspace, parts: [run], query }) {
   useEffect(() => watchWhileHidden(`${path}/1`, model), [path, step?.state]);
   useShortcuts();
   useEffect(() => {
-    if (model.complete && !item) select(model.reveal(model.cause?.step ?? step));
+    if (!model.complete || item) return;
+    select(model.reveal(model.cause?.step ?? findUnhandled(model.current, model.metadata) ?? step));
   }, [model.complete, step?.finished]);
   // After a successful retry, the failure that was selected no longer describes the run.
   useEffect(() => {

@@ -90,10 +90,10 @@ export function NextRun({ schedule: s, workspacePaused }) {
 }
 
 /**
- * Pause or Resume, and Run now for a schedule or Retry failed for a backfill.
+ * Pause or Resume and, unless pauseOnly is set, Run now for a schedule or Retry failed for a backfill.
  * @param {Props<{ schedule: API["Schedule"] }>} props
  */
-export function ScheduleButtons({ workspace, name, schedule: s, done, onProblem }) {
+export function ScheduleButtons({ workspace, name, schedule: s, done, onProblem, pauseOnly }) {
   const denied = useDeniedReason("submit");
   const send = async (endpoint) => {
     onProblem("");
@@ -115,8 +115,9 @@ export function ScheduleButtons({ workspace, name, schedule: s, done, onProblem 
     s.paused
       ? button("pause", "Resume", "resume_schedule")
       : !(s.each && isFinished(s.each)) && button("pause", "Pause", "pause_schedule"),
-    !s.each && button("run", "Run now", "run_schedule"),
-    failures > 0 &&
+    !pauseOnly && !s.each && button("run", "Run now", "run_schedule"),
+    !pauseOnly &&
+      failures > 0 &&
       button("run", "Retry failed", "run_schedule", `Starts ${count(failures, "new run")}`),
   ];
 }

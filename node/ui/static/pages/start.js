@@ -2,6 +2,7 @@
 
 import { errorMessage, get, postIdempotent, topic } from "../api.js";
 import { Field, encode, fieldForSchema, toInputValue } from "../fields.js";
+import { withCodeSpans } from "../markdown.js";
 import { useDeniedReason } from "../permissions.js";
 import { plainJSON } from "../plain-json.js";
 import { href } from "../router.js";
@@ -143,7 +144,7 @@ function Form({ workspace, module, target, parameters, help, scheduleCount, prev
               fallback=${f.fallback}
               describedBy=${`${f.id}-help ${f.id}-problem`}
             />
-            <small class="muted" id=${`${f.id}-help`}>${help.get(f.name)}</small>
+            <small class="muted" id=${`${f.id}-help`}>${withCodeSpans(help.get(f.name))}</small>
             ${
               f.unsupported &&
               html`

@@ -4,13 +4,14 @@ import { topic, withQuery } from "../api.js";
 import { parseDocstring } from "../docstring.js";
 import { count, duration } from "../format.js";
 import { useLive } from "../live.js";
+import { withCodeSpans } from "../markdown.js";
 import { href } from "../router.js";
 import { Table } from "../table.js";
 import { valueText } from "../values.js";
-import { html } from "../view.js";
+import { html, useState } from "../view.js";
 import { LatestRuns } from "./latest-runs.js";
 import { RunHeadings, RunRow } from "./run-row.js";
-import { NextRun, Notices, scheduleURL, Timing } from "./schedule-parts.js";
+import { NextRun, Notices, ScheduleButtons, scheduleURL, Timing } from "./schedule-parts.js";
 import { Start } from "./start.js";
 import { TriggerStatus } from "./triggers.js";
 
@@ -38,7 +39,7 @@ export function Workflow({ workspace, module, target, like, recurring }) {
     workflow &&
     html`
     <div class="overview">
-      <${Schedules} name=${name} ...${schedules} workspacePaused=${current?.state === "paused"} />
+      <${Schedules} workspace=${workspace} parameters=${parameters} name=${name} ...${schedules} workspacePaused=${current?.state === "paused"} />
       ${!recurring && html`<${Triggers} workspace=${workspace} name=${name} />`}
       ${!recurring && html`<${RecentRuns} workspace=${workspace} name=${name} />`}
     </div>
@@ -71,7 +72,7 @@ export function Workflow({ workspace, module, target, like, recurring }) {
         ${parameters && current && !recurring && html`<a class="button" href=${deskURL}>Open it in the desk</a>`}
       </div>
       ${problem && html`<p class="problem">${problem}</p>`}
-      ${text && html`<p class="prompt muted">${text}</p>`}
+      ${text && html`<p class="prompt muted">${withCodeSpans(text)}</p>`}
       ${
         workflow &&
         html`
@@ -102,10 +103,20 @@ function Section({ title, all, problem, children }) {
   `;
 }
 
+/** Formats a schedule's arguments with their names, and omits those that it leaves at the default. */
+function argumentsText(values, parameters) {
+  const prefix = (i) => (parameters?.[i] ? `${parameters[i].name}=` : "");
+  return values
+    .flatMap((v, i) => (v.data?.type === "default" ? [] : prefix(i) + valueText(v, "…")))
+    .join(", ");
+}
+
 /** @param {Props<{ value: API["WorkflowSchedules"] }>} props */
-function Schedules({ name, value, problem, workspacePaused }) {
+function Schedules({ workspace, name, parameters, value, problem, refresh, workspacePaused }) {
+  const [actionProblem, setActionProblem] = useState("");
   const rows = (value?.next ?? []).map(({ name: scheduleName, schedule: s }) => {
-    const note = s.arguments.map((v) => valueText(v, "…")).join(", ");
+    // The arguments of a blocked schedule may belong to parameters that no longer exist.
+    const note = argumentsText(s.arguments, s.blocked ? [] : parameters);
     return [
       html`
         <a href=${scheduleURL(scheduleName)}>${scheduleName}</a>
@@ -114,6 +125,7 @@ function Schedules({ name, value, problem, workspacePaused }) {
       html`<${Timing} schedule=${s} />`,
       html`
         <${NextRun} schedule=${s} workspacePaused=${workspacePaused} />
+        <${ScheduleButtons} pauseOnly workspace=${workspace} name=${scheduleName} schedule=${s} done=${refresh} onProblem=${setActionProblem} />
         ${s.blocked && html`<${Notices} name="It" schedule=${s} />`}
       `,
     ];
@@ -124,7 +136,7 @@ function Schedules({ name, value, problem, workspacePaused }) {
     to: href("schedules", [], { workflow: name }),
   };
   return html`
-    <${Section} title="Schedules" all=${all} problem=${problem}>
+    <${Section} title="Schedules" all=${all} problem=${actionProblem || problem}>
       <${Table} headings=${["Name", "When", "Next run"]} rows=${rows} />
       ${scheduleCount === 0 && html`<p class="muted">This workflow has no schedule.</p>`}
     <//>
@@ -188,6 +200,7 @@ function RecentRuns({ workspace, name }) {
 function Statistics({ summary: { runs, medianMs } }) {
   const finished = runs.filter((r) => r.completedAt !== null && r.status !== "cancelled");
   const failed = finished.filter((r) => r.status !== "completed").length;
+  const unhandled = finished.filter((r) => r.status === "completed" && r.unhandledFailures).length;
   return html`
     <div class="statistics">
       ${
@@ -196,6 +209,15 @@ function Statistics({ summary: { runs, medianMs } }) {
           <p title="Of the latest runs that completed or failed">
             <b class=${failed > 0 ? "bad" : ""}>${Math.ceil((100 * failed) / finished.length)} % failed</b>
             <span class="muted">${failed} of ${count(finished.length, "run")}</span>
+          </p>
+        `
+      }
+      ${
+        unhandled > 0 &&
+        html`
+          <p>
+            <b class="bad">${unhandled} with failed tasks</b>
+            <span class="muted">of ${count(finished.length - failed, "completed run")}</span>
           </p>
         `
       }

@@ -46,3 +46,19 @@ export function findRootCause(steps, root) {
     total: countCalls(steps.filter((s) => s.module === module && s.name === name)),
   };
 }
+
+/**
+ * Returns the failed step that a run's unhandledError describes, or undefined. A step abbreviates
+ * long arguments differently, so this falls back to the error message, and then to the task's name.
+ */
+export function findUnhandled(steps, { unhandledError: text = "" }) {
+  if (!text) return undefined;
+  const failed = [...steps].filter(
+    (s) => (isFailed(s) || s.failedItems > 0) && text.includes(` in ${s.name}(`),
+  );
+  return (
+    failed.findLast((s) => text.endsWith(` in ${s.call}`)) ??
+    failed.findLast((s) => s.last.error && text.includes(s.last.error.message)) ??
+    failed.at(-1)
+  );
+}

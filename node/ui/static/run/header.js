@@ -182,7 +182,7 @@ export function Header({ run, model, version, root, onToggleFailures, children }
               title="Shows only the steps in which errors were raised"
               onClick=${onToggleFailures}
             >
-              ${failed > 0 ? count(failed, "failed call") : "Show all steps"}
+              ${failed > 0 ? count(failed, model.root.state === "completed" ? "failed task" : "failed call") : "Show all steps"}
             </button>
           `
         }

@@ -10,6 +10,7 @@ import { Question } from "../pages/questions.js";
 import { href } from "../router.js";
 import { html, signal } from "../view.js";
 import { batchFailuresText } from "./calls.js";
+import { findUnhandled } from "./causes.js";
 import { outcome } from "./details.js";
 import { StateWait } from "./state-wait.js";
 import { Items } from "./streams.js";
@@ -69,7 +70,7 @@ function OutcomeCard({ workspace, run, model, root, onSelectStep }) {
 }
 
 /** Polls the run's summary, because the event stream has the count only in its first event. */
-function UnhandledFailures({ workspace, run, model }) {
+function UnhandledFailures({ workspace, run, model, onSelectStep }) {
   const { createdAt } = model.metadata;
   const path = withQuery("/api/runs", {
     workspaceId: workspace,
@@ -83,16 +84,21 @@ function UnhandledFailures({ workspace, run, model }) {
     failed || abandoned || model.metadata.unhandledFailures ? path : "",
     5000,
   );
-  const text = unhandledText(value?.runs.find((r) => r.runId === run) ?? model.metadata);
+  const summary = value?.runs.find((r) => r.runId === run) ?? model.metadata;
+  const text = unhandledText(summary);
   if (!text) return null;
+  const step = findUnhandled(model.current, summary);
   return html`
     <div class="outcome failed">
       <div>
         <h2>${text}</h2>
         <p class="muted">
-          Nothing requested the result, so this does not affect the run's status. To clear this, rerun or repair the failed steps.
+          Nothing requested the result, so this does not affect the run's status. To clear this, rerun or repair ${summary.unhandledFailures > 1 ? "each" : "the"} task.
         </p>
       </div>
+      <span class="buttons">
+        ${step && html`<button onClick=${() => onSelectStep(step)}>Show task</button>`}
+      </span>
     </div>
   `;
 }
