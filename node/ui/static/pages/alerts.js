@@ -10,7 +10,7 @@ import { SettingsList } from "./settings-list.js";
 
 const EVENTS = {
   failed: "a run failed, after all retries",
-  "task-failed": "a submitted task failed, and nothing requested its result",
+  "task-failed": "a submitted task failed, and nothing received its error",
   recovered: "a schedule or workflow succeeded again",
   missed: "a schedule or trigger could not start a run",
   "not-started": "a run did not start in time",

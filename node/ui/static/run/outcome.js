@@ -93,7 +93,7 @@ function UnhandledFailures({ workspace, run, model, onSelectStep }) {
       <div>
         <h2>${text}</h2>
         <p class="muted">
-          Nothing requested the result, so this does not affect the run's status. To clear this, rerun or repair ${summary.unhandledFailures > 1 ? "each" : "the"} task.
+          Nothing received the error, so this does not affect the run's status. To clear this, rerun or repair ${summary.unhandledFailures > 1 ? "each" : "the"} task.
         </p>
       </div>
       <span class="buttons">

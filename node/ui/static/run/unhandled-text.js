@@ -1,4 +1,4 @@
-// Describes the tasks that failed although nothing requested their results.
+// Describes the tasks that failed although nothing received their errors.
 
 import { count } from "../format.js";
 import { stripColors } from "../log/ansi.js";
