@@ -292,10 +292,13 @@ func (w *alertEvaluator) scanSchedules() {
 		}
 		event := AlertEvent{Kind: AlertMissed, Workspace: w.workspaceName(s.Workspace), Workflow: s.Plan.Module + "/" + s.Plan.Target, Schedule: s.Name}
 		for _, o := range s.History {
-			if o.Skipped == skippedMissed && o.DecidedAt >= max(w.EvaluatedUntil, w.MutedUntil) && o.DecidedAt < w.now {
+			mismatch, isMismatch := strings.CutPrefix(o.Skipped, skippedMismatch)
+			if (o.Skipped == skippedMissed || isMismatch) && o.DecidedAt >= max(w.EvaluatedUntil, w.MutedUntil) && o.DecidedAt < w.now {
 				event.At, event.Text = o.DecidedAt, "schedule "+s.Name+" missed "+time.UnixMilli(o.At).UTC().Format("2006-01-02 15:04 UTC")
 				if o.Before > 0 {
 					event.Text += " and later times"
+				} else if isMismatch {
+					event.Text = truncateLine(event.Text + ": " + mismatch)
 				}
 				w.events = append(w.events, event)
 			}

@@ -13,6 +13,8 @@ const (
 	maxLateness = 60_000
 	// skippedMissed is the skip reason for a due time at which the mesh was down.
 	skippedMissed = "missed"
+	// skippedMismatch starts the skip reason for a due time at which the arguments did not fit the workflow.
+	skippedMismatch = "missed, because "
 	// skippedOverlap is the skip reason for a due time at which a run was in progress.
 	skippedOverlap = "the previous run had not finished"
 	// maxScheduleHistory is the number of outcomes that a schedule retains.
@@ -220,6 +222,10 @@ func (f *firing) wait(at int64) {
 }
 
 func (f *firing) start(at int64) error {
+	if _, err := ScheduleArguments(&f.View, f.Workspace, f.Plan); err != nil {
+		f.skip(at, 0, skippedMismatch+asError(err).Message) // a pause would outlast a rollback
+		return nil
+	}
 	run, err := f.run(f.newRun(at))
 	if err != nil {
 		return err

@@ -23,9 +23,12 @@ func (d *decision) nameArguments(workspace string, p *state.Plan) {
 // ScheduleArguments returns the arguments of a plan in the current order of the workflow's parameters.
 // With an error, it returns them as they are stored.
 func ScheduleArguments(v *state.View, workspace string, p state.Plan) ([]state.Value, error) {
-	w := v.Workflow(workspace, p.Module, p.Target)
-	if w == nil || len(p.Parameters) != len(p.Arguments) {
+	if len(p.Parameters) == 0 || len(p.Parameters) != len(p.Arguments) {
 		return p.Arguments, nil
+	}
+	w := v.Workflow(workspace, p.Module, p.Target)
+	if w == nil {
+		return p.Arguments, refuse(CodeBadRequest, "the workflow %s/%s is not registered", p.Module, p.Target)
 	}
 	var arguments []state.Value
 	names := w.ParameterNames()
@@ -35,7 +38,7 @@ func ScheduleArguments(v *state.View, workspace string, p state.Plan) ([]state.V
 		}
 		position := slices.Index(names, name)
 		if position < 0 {
-			return p.Arguments, refuse(CodeBadRequest, "%s no longer has the parameter %s: set the schedule again, and resume it", p.Target, name)
+			return p.Arguments, refuse(CodeBadRequest, "%s no longer has the parameter %s: restore it, or set the schedule again", p.Target, name)
 		}
 		for len(arguments) <= position {
 			arguments = append(arguments, defaultArgument)

@@ -71,7 +71,7 @@ func TestSetScheduleFollowsParameterNames(t *testing.T) {
 		"payee payer":      "2 1",
 		"note payer payee": `{"type":"default"} 1 2`,
 		"payer payee note": "1 2",
-		"payer recipient":  "cannot start a run: flow no longer has the parameter payee: set the schedule again, and resume it",
+		"payer recipient":  "missed, because flow no longer has the parameter payee: restore it, or set the schedule again",
 	} {
 		plan := state.Plan{Module: "m", Target: "flow", Cron: "*/10 * * * *"}
 		r, w := newScheduleRig(t, plan)
@@ -85,7 +85,7 @@ func TestSetScheduleFollowsParameterNames(t *testing.T) {
 		r.now += 10 * minute
 		register(signature) // the timer fires in the same batch
 		s := r.store.View().Schedule(w, "s")
-		got := s.Reason
+		got := s.Reason + s.History[0].Skipped
 		for _, run := range s.Runs {
 			for _, a := range r.store.View().Step(state.StepID{Run: run, Number: 1}).Arguments {
 				got += " " + string(a.Data)

@@ -78,8 +78,6 @@ func newScheduleDoc(v *state.View, s *state.Schedule, explainer *scheduler.Expla
 	arguments, err := scheduler.ScheduleArguments(v, s.Workspace, s.Plan)
 	if err != nil {
 		doc.Blocked, doc.Next = asError(err).Message, nil
-	} else if len(p.Parameters) > 0 && v.Workflow(s.Workspace, p.Module, p.Target) == nil {
-		doc.Blocked = "the workflow " + p.Module + "/" + p.Target + " is not registered"
 	}
 	for i := range arguments { // they have no references
 		a := newValueDoc(v, &arguments[i])

@@ -59,16 +59,21 @@ func TestSetScheduleSurvivesChangedCode(t *testing.T) {
 		source := "from coflux import workflow\n@workflow\ndef " + signature + ":\n    return [fee, amount]\n"
 		n.ExpectOutput(0, want, "deploy", m.WriteProject("bank", map[string]string{"bank.py": source}))
 	}
-	run := func() string { return e2e.Document[struct{ RunID string }](n, "schedules", "run", "rent").RunID }
+	run := func(name string) string {
+		return e2e.Document[struct{ RunID string }](n, "schedules", "run", name).RunID
+	}
 	deploy("pay(fee=1, amount=0)", "ready")
 	n.ExpectCLI("Created", "schedules", "set", "rent", "bank/pay", "-a", "amount=500", "--cron", "@yearly")
 	deploy("pay(amount=0, fee=2)", "ready")
-	n.ExpectResult(run(), "[2,500]")
+	n.ExpectResult(run("rent"), "[2,500]")
+	n.ExpectCLI("Created", "schedules", "create", "plain", "bank/pay", "--cron", "@yearly")
 	deploy("pay(total=0)", "rent cannot start: pay no longer has the parameter amount")
 
 	deploy("transfer(amount=0)", "rent cannot start: the workflow bank/pay is not registered")
-	stuck := run()
+	n.ExpectOutput(2, "not registered", "schedules", "run", "rent")
+	stuck := run("plain")
 	deploy("pay(fee=3, amount=0)", "ready")
-	n.ExpectCLI("Updated", "schedules", "update", "rent", "--every", "2s")
+	n.ExpectResult(run("rent"), "[3,500]")
+	n.ExpectCLI("Updated", "schedules", "update", "plain", "--every", "2s")
 	n.AwaitOutput(stuck, "runs", "list", "--status", "cancelled")
 }
