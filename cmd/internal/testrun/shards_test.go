@@ -100,7 +100,7 @@ func TestEveryShardRuns(t *testing.T) {
 		name := path.Base(file)
 		data, _ := fs.ReadFile(repository, file)
 		isEntryPoint := name == "run" || name == "seeds"
-		if strings.HasPrefix(string(data), "#!") && !isEntryPoint && code[name] == "" && !strings.Contains(script(t, "run"), file) {
+		if strings.HasPrefix(string(data), "#!") && !isEntryPoint && code[name] == "" && !strings.Contains(script(t, "run")+script(t, "lint"), file) {
 			t.Errorf("nothing runs %s: make it a shard in .ci/full", file)
 		}
 	}
