@@ -41,7 +41,7 @@ func TestWebUIUnderPathPrefix(t *testing.T) {
 	page.eval(`location.hash = "#/run/` + run + `"`)
 	page.awaitText("Hello, Joe!")
 	page.eval(`document.querySelector("a[href^=docs]").click()`)
-	page.awaitText("Documentation", "Tutorial")
+	page.awaitText("Documentation", "Tutorial", "Finding runs")
 	page.eval(`[...document.querySelectorAll("a")].find((a) => a.innerText === "Finding runs").click()`)
 	page.awaitText("Labels")
 	if path := page.eval("location.pathname"); !strings.Contains(path, "/flows/docs/runs") {
