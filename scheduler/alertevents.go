@@ -283,6 +283,9 @@ func (w *alertEvaluator) scanEndedRuns() {
 	}
 }
 
+// missedPrefix starts the condition of a schedule whose arguments do not fit its workflow.
+const missedPrefix = "missed "
+
 // scanSchedules scans the due times that were decided since the last evaluation, like
 // scanEndedRuns.
 func (w *alertEvaluator) scanSchedules() {
@@ -300,7 +303,9 @@ func (w *alertEvaluator) scanSchedules() {
 				} else if isMismatch {
 					event.Text = truncateLine(event.Text + ": " + mismatch)
 				}
-				w.events = append(w.events, event)
+				if !isMismatch || !w.isRepeat(missedPrefix+s.Workspace+" "+s.Name, event) {
+					w.events = append(w.events, event)
+				}
 			}
 		}
 	}

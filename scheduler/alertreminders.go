@@ -70,6 +70,8 @@ func (w *alertEvaluator) addReminder(r state.RepeatedFailure) {
 	kind := AlertFailed
 	if strings.HasPrefix(r.Condition, taskFailedPrefix) {
 		kind = AlertTaskFailed
+	} else if strings.HasPrefix(r.Condition, missedPrefix) {
+		kind = AlertMissed
 	}
 	w.events = append(w.events, AlertEvent{Kind: kind, At: r.At, Workspace: r.Workspace, Workflow: r.Workflow, Schedule: r.Schedule, Run: r.Run, Text: r.Text, Repeats: r.Count})
 }

@@ -75,15 +75,11 @@ func TestSetScheduleFollowsParameterNames(t *testing.T) {
 	} {
 		plan := state.Plan{Module: "m", Target: "flow", Cron: "*/10 * * * *"}
 		r, w := newScheduleRig(t, plan)
-		register := func(names string) {
-			definition := `{"parameters":[{"name":"` + strings.ReplaceAll(names, " ", `"},{"name":"`) + `"}]}`
-			r.ok(&RegisterManifests{Workspace: w, Modules: []ModuleManifest{{Module: "m", Workflows: []WorkflowDefinition{{Name: "flow", Definition: []byte(definition)}}}}})
-		}
-		register("payer fee payee")
+		r.registerParameters(w, "payer fee payee")
 		plan.Arguments = []state.Value{{Data: []byte("1")}, defaultArgument, {Data: []byte("2")}}
 		r.ok(&SetSchedule{Workspace: w, Name: "s", Plan: plan})
 		r.now += 10 * minute
-		register(signature) // the timer fires in the same batch
+		r.registerParameters(w, signature) // the timer fires in the same batch
 		s := r.store.View().Schedule(w, "s")
 		got := s.Reason + s.History[0].Skipped
 		for _, run := range s.Runs {
@@ -93,6 +89,41 @@ func TestSetScheduleFollowsParameterNames(t *testing.T) {
 		}
 		if got = strings.TrimSpace(got); got != want {
 			t.Errorf("with the parameters %s: got %s, want %s", signature, got, want)
+		}
+	}
+}
+
+// registerParameters registers m/flow with parameters, whose names are separated by spaces.
+func (r *rig) registerParameters(workspace, names string) {
+	r.Helper()
+	definition := `{"parameters":[{"name":"` + strings.ReplaceAll(names, " ", `"},{"name":"`) + `"}]}`
+	r.ok(&RegisterManifests{Workspace: workspace, Modules: []ModuleManifest{{Module: "m", Workflows: []WorkflowDefinition{{Name: "flow", Definition: []byte(definition)}}}}})
+}
+
+func TestAlertsReportArgumentsThatDoNotFit(t *testing.T) {
+	t.Parallel()
+	for remind, want := range map[int64]string{0: "[0 0 0 0 0]", 30 * minute: "[0 3 1]"} {
+		plan := state.Plan{Module: "m", Target: "flow", Cron: "*/10 * * * *", Arguments: []state.Value{{Data: []byte("1")}}}
+		r, w := newScheduleRig(t, plan)
+		r.ok(&PutAlert{Name: "a", On: []string{AlertFailed, AlertMissed}, To: []byte("x"), Remind: remind})
+		r.registerParameters(w, "payee")
+		r.ok(&SetSchedule{Workspace: w, Name: "s", Plan: plan})
+		r.registerParameters(w, "recipient")
+		var repeats []int
+		for n := range 10 {
+			if n == 5 {
+				r.registerParameters(w, "payee")
+			}
+			r.now = r.store.View().Schedule(w, "s").Due
+			r.step()
+			for _, e := range r.sentEvents(alertBatchWindow) {
+				if repeats = append(repeats, e.Repeats); e.Kind != AlertMissed || !strings.Contains(e.Text, "no longer has the parameter payee") {
+					t.Errorf("unexpected event %+v", e)
+				}
+			}
+		}
+		if s := r.store.View().Schedule(w, "s"); fmt.Sprint(repeats) != want || s.History[5].Run == "" {
+			t.Errorf("remind %d: repeats %v, want %s; history %+v", remind, repeats, want, s.History)
 		}
 	}
 }
