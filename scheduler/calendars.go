@@ -78,6 +78,11 @@ func (r *SetCalendar) decide(d *decision) (Response, error) {
 	return Response{}, nil
 }
 
+func (r *SetCalendar) tooLarge(sizes string) *Error {
+	return &Error{Code: CodeTooLarge, Message: "calendar " + r.Name + " was not changed, because it is too large together with the schedules whose next run would move: " + sizes,
+		Hint: "create another calendar with the change, and move the schedules to it with 'coflux schedules update NAME --calendar NEW' or set_schedule()"}
+}
+
 func (r *SetCalendar) setWeek(c *state.Calendar) error {
 	if r.Country != nil {
 		if c.Country = ""; *r.Country != "" {

@@ -3,6 +3,7 @@ package scheduler
 import (
 	"os"
 	"regexp"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -169,4 +170,20 @@ func TestMovedDueTimeDoesNotRunTwice(t *testing.T) {
 	r.advanceTo("30 06:00:00")
 	r.ok(&SetCalendar{Name: "bank", Days: []state.CalendarDay{{Date: "2026-01-30"}, {Date: "2026-02-27"}}})
 	r.wantDays(w, "s", "30, next 26")
+}
+
+func TestCalendarChangeThatMovesTooManySchedules(t *testing.T) {
+	t.Parallel()
+	r, w := newCalendarRig(t, state.Plan{Cron: "0 9 * * *"})
+	plan := r.store.View().Schedule(w, "s").Plan
+	plan.Arguments = []state.Value{{Data: make([]byte, state.MaxEntry/20)}}
+	for n := range 20 {
+		r.ok(&SetSchedule{Workspace: w, Name: strconv.Itoa(n), Plan: plan})
+	}
+	r.step(&SetCalendar{Name: "bank", Days: []state.CalendarDay{{Date: "2026-01-02"}}})
+	if err := r.last.Replies[0].Err; err == nil || err.Code != CodeTooLarge || !strings.Contains(err.Hint, "another calendar") {
+		t.Errorf("got %+v", err)
+	}
+	r.ok(&SetCalendar{Name: "bank", Days: []state.CalendarDay{{Date: "2026-01-05"}}}) // it moves no next run
+	r.wantDays(w, "s", "next 2")
 }

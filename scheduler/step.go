@@ -187,8 +187,17 @@ func (b *batch) request(r Request) (reply Reply, full bool) {
 	reply.Err = asError(err)
 	if reply.Err != nil {
 		reply.Response = Response{}
+		if bulk, ok := unwrapRequest(r).(bulkRequest); ok && errors.As(err, new(*state.TooLargeError)) {
+			reply.Err = bulk.tooLarge(reply.Err.Message)
+		}
 	}
 	return reply, false
+}
+
+// bulkRequest is a request whose effects can be much larger than the request itself.
+type bulkRequest interface {
+	// tooLarge returns the refusal for effects that do not fit in an entry. sizes states by how much.
+	tooLarge(sizes string) *Error
 }
 
 // try runs a decision in its own transaction and keeps its events if it is accepted. If the
