@@ -49,6 +49,9 @@ func dueUntil(v *state.View, s *state.Schedule, until int64) (d apitype.DueTimes
 		return d
 	}
 	timetable, err := scheduler.NewTimetable(v, s.Plan)
+	if err == nil {
+		_, err = scheduler.ScheduleArguments(v, s.Workspace, s.Plan)
+	}
 	if err != nil {
 		return d // the schedule list reports the error
 	}

@@ -77,7 +77,7 @@ func newScheduleDoc(v *state.View, s *state.Schedule, explainer *scheduler.Expla
 	}
 	arguments, err := scheduler.ScheduleArguments(v, s.Workspace, s.Plan)
 	if err != nil {
-		doc.Blocked, doc.Next = asError(err).Message, nil
+		doc.Blocked, doc.Next, doc.ArgumentNames = asError(err).Message, nil, p.Parameters
 	}
 	for i := range arguments { // they have no references
 		a := newValueDoc(v, &arguments[i])

@@ -23,6 +23,9 @@ type Schedule struct {
 	// Blocked explains what prevents further runs, for example that its calendar or one of its
 	// parameters does not exist.
 	Blocked string `json:"blocked,omitempty"`
+	// ArgumentNames has the name of each argument if they no longer fit the workflow. Otherwise the
+	// arguments are in the order of its parameters.
+	ArgumentNames []string `json:"argumentNames,omitempty"`
 	// Note is advice about a definition that probably does not do what its author expects.
 	Note string `json:"note,omitempty"`
 	// Declared indicates that the schedule is declared in the code of its module.

@@ -104,8 +104,8 @@ function Section({ title, all, problem, children }) {
 }
 
 /** Formats a schedule's arguments with their names, and omits those that it leaves at the default. */
-function argumentsText(values, parameters) {
-  const prefix = (i) => (parameters?.[i] ? `${parameters[i].name}=` : "");
+function argumentsText(values, names) {
+  const prefix = (i) => (names?.[i] ? `${names[i]}=` : "");
   return values
     .flatMap((v, i) => (v.data?.type === "default" ? [] : prefix(i) + valueText(v, "…")))
     .join(", ");
@@ -115,8 +115,7 @@ function argumentsText(values, parameters) {
 function Schedules({ workspace, name, parameters, value, problem, refresh, workspacePaused }) {
   const [actionProblem, setActionProblem] = useState("");
   const rows = (value?.next ?? []).map(({ name: scheduleName, schedule: s }) => {
-    // The arguments of a blocked schedule may belong to parameters that no longer exist.
-    const note = argumentsText(s.arguments, s.blocked ? [] : parameters);
+    const note = argumentsText(s.arguments, s.argumentNames ?? parameters?.map((p) => p.name));
     return [
       html`
         <a href=${scheduleURL(scheduleName)}>${scheduleName}</a>

@@ -23,7 +23,7 @@ class ScheduleInfo:
 
     name: its full name.
     workflow: the workflow that it starts, as "module/name".
-    arguments: the arguments by parameter name, or by index if the parameter no longer exists.
+    arguments: the arguments by parameter name, or by index if the name is unknown.
     cron: its cron expression, or None if it has an interval.
     every: its interval, or None if it has a cron expression.
     timezone: its time zone.
@@ -203,9 +203,10 @@ class ScheduleMethods:
 
         def arguments(document: dict[str, Any]) -> dict[str, Any]:
             named = {}
+            recorded = dict(enumerate(document.get("argumentNames", ())))
             for index, value in enumerate(document["arguments"]):
                 if value.get("data") != {"type": "default"}:
-                    names = parameter_names(document["module"], document["target"])
+                    names = recorded or parameter_names(document["module"], document["target"])
                     named[names.get(index, str(index))] = _values._value(self._mesh, value, None)
             return named
 
