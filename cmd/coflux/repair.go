@@ -94,6 +94,12 @@ func (o *runsRepairOptions) run(ctx context.Context, a *app, args []string) erro
 	if err != nil {
 		return err
 	}
+	if len(r.Arguments) > 0 && step.StepNumber > 1 {
+		history, _ := c.StepObservations(ctx, workspace, step.run, strconv.Itoa(step.StepNumber)) // an older node has none
+		if history.Value.RepeatedCall != "" {
+			a.logf("warning: %s", history.Value.RepeatedCall)
+		}
+	}
 	if err := o.confirmReruns(ctx, a, c, workspace, &r); err != nil {
 		return err
 	}

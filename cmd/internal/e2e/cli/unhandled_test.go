@@ -175,12 +175,14 @@ func TestUnhandledFailureAfterRerunOrCancellation(t *testing.T) {
 		})
 	}
 	for target, status := range map[string]int{"strict": 2, "plain": 0} {
-		run := e2e.SubmitNoWait(n, "mailing/"+target)
-		await(run, 2, 1)
-		n.ExpectCLI("", "runs", "rerun", run)
-		await(run, 3, 1)
-		if o := n.CLI("runs", "rerun", run+":2", "--no-wait"); o.Status != status || strings.Count(o.Stderr, "replaced by step "+run+":3") != 1 {
-			t.Errorf("%s: %+v", target, o)
+		for _, command := range [][]string{{"runs", "rerun"}, {"runs", "repair", "--arg", "1=7"}} {
+			run := e2e.SubmitNoWait(n, "mailing/"+target)
+			await(run, 2, 1)
+			n.ExpectCLI("", "runs", "rerun", run)
+			await(run, 3, 1)
+			if o := n.CLI(append(command, run+":2", "--no-wait")...); o.Status != status || strings.Count(o.Stderr, "replaced by step "+run+":3") != 1 {
+				t.Errorf("%s %s: %+v", command, target, o)
+			}
 		}
 	}
 	run := e2e.SubmitNoWait(n, "mailing/sleeps")
