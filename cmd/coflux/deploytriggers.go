@@ -74,6 +74,7 @@ func reportActivation(ctx context.Context, a *app, c *client.Client, workspace s
 func (a *app) reportSchedules(before, after map[string]client.Schedule, resumed []string) *deploy.ScheduleChanges {
 	changes := &deploy.ScheduleChanges{Added: []string{}, Removed: []string{}, Changed: []string{}}
 	renamed := map[string]bool{}
+	var started []string // added, and not paused
 	for _, name := range slices.Sorted(maps.Keys(after)) {
 		s := after[name]
 		switch old, existed := before[name]; {
@@ -89,6 +90,8 @@ func (a *app) reportSchedules(before, after map[string]client.Schedule, resumed 
 			a.logf("schedule %s: %s, %s", addedOrResumed(name, resumed), name, declaredTimes(s))
 			if s.Paused {
 				a.logf("schedule %s starts paused: activate it with 'coflux schedules resume %s%s'", name, name, a.workspaceFlag())
+			} else {
+				started = append(started, name)
 			}
 		case declaredTimes(old) != declaredTimes(s):
 			changes.Changed = append(changes.Changed, name)
@@ -101,8 +104,12 @@ func (a *app) reportSchedules(before, after map[string]client.Schedule, resumed 
 	for _, name := range slices.Sorted(maps.Keys(before)) {
 		if _, stillExists := after[name]; !stillExists && before[name].Declared {
 			changes.Removed = append(changes.Removed, name)
-			if !renamed[name] {
-				a.logf("schedule removed: %s, %s", name, declaredTimes(before[name]))
+			if renamed[name] {
+				continue
+			}
+			a.logf("schedule removed: %s, %s", name, declaredTimes(before[name]))
+			if before[name].Paused && len(started) > 0 {
+				a.logf("warning: %s was paused. If %s replaces it, pause that with 'coflux schedules pause NAME%s'", name, strings.Join(started, " or "), a.workspaceFlag())
 			}
 		}
 	}

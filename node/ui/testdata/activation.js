@@ -56,5 +56,16 @@ assert.deepEqual(
   ),
   ["Schedule renamed: a to b, 0 2 * * * (UTC).", "Schedule changed: c has new arguments."],
 );
+const blocked = { declared: false, blocked: "no parameter" };
+assert.deepEqual(
+  activationReport(
+    only({ a: schedule({ paused: true }) }),
+    only({ b: schedule(), c: blocked, d: blocked }),
+  ).flatMap((line) => line.text ?? []),
+  [
+    "Warning: a was paused. If b replaces it, pause that under Automation.",
+    "Warning: schedule c and 1 more cannot start: no parameter.",
+  ],
+);
 process.stdout.write("passed");
 process.exit();

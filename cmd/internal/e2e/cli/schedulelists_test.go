@@ -2,6 +2,8 @@ package cli
 
 import (
 	"fmt"
+	"os/exec"
+	"strings"
 	"testing"
 
 	"github.com/coflux-mesh/coflux/cmd/internal/e2e"
@@ -48,6 +50,9 @@ func TestDeploysSyncScheduleLists(t *testing.T) {
 	n.ExpectCLI("is unchanged", set...)
 	run("us", "us 2020 1")
 	n.ExpectOutput(2, "already defined", "schedules", "create", "us", "sales/report", "us", "--cron", "@yearly")
+
+	renamed := strings.Replace(fmt.Sprintf(scheduledReport, `"@yearly"`), "def report", "def summary", 1)
+	n.ExpectOutput(0, "sales/report was paused. If sales/summary replaces it", "deploy", m.WriteProject("sales", map[string]string{"sales.py": renamed}))
 }
 
 func TestSetScheduleSurvivesChangedCode(t *testing.T) {
@@ -67,7 +72,12 @@ func TestSetScheduleSurvivesChangedCode(t *testing.T) {
 	deploy("pay(amount=0, fee=2)", "ready")
 	n.ExpectResult(run("rent"), "[2,500]")
 	n.ExpectCLI("Created", "schedules", "create", "plain", "bank/pay", "--cron", "@yearly")
-	deploy("pay(total=0)", "rent cannot start: pay no longer has the parameter amount")
+	deploy("pay(total=0, fee=2)", "rent cannot start: pay no longer has the parameter amount")
+	python := exec.CommandContext(t.Context(), "python3", "-B", "-c", "import coflux; print(coflux.Client().get_schedule('rent').arguments)")
+	python.Env = append(e2e.Environment(), "COFLUX_HOST="+n.Host(), "PYTHONPATH="+e2e.Source("pyexec/sdk"))
+	if out, err := python.CombinedOutput(); err != nil || string(out) != "{'amount': 500}\n" {
+		t.Errorf("the arguments of the blocked schedule: %v\n%s", err, out)
+	}
 
 	deploy("transfer(amount=0)", "rent cannot start: the workflow bank/pay is not registered")
 	n.ExpectOutput(2, "not registered", "schedules", "run", "rent")

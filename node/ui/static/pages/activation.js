@@ -43,12 +43,14 @@ function declaredTimes({ cron, timezone, every, calendar }) {
 function* scheduleChanges(before, after, resumed) {
   const timing = (s) => JSON.stringify([s.cron, s.timezone, s.every, s.calendar]);
   const renamed = new Set();
+  const started = [];
   for (const [name, s] of Object.entries(after).filter(([, { declared }]) => declared)) {
     const old = s.renamedFrom;
     if (!before[name] && before[old]?.declared && !after[old]?.declared && !renamed.has(old)) {
       renamed.add(old);
       yield `Schedule renamed: ${old} to ${name}, ${declaredTimes(s)}${s.paused ? " (paused)" : ""}.`;
     } else if (!before[name]) {
+      if (!s.paused) started.push(name);
       yield `Schedule ${addedText(name, resumed, `, ${declaredTimes(s)}`, s.paused)}`;
     } else if (timing(before[name]) !== timing(s)) {
       yield `Schedule changed: ${name}, ${declaredTimes(s)}.`;
@@ -57,8 +59,13 @@ function* scheduleChanges(before, after, resumed) {
     }
   }
   for (const [name, s] of Object.entries(before)) {
-    if (s.declared && !after[name] && !renamed.has(name))
-      yield `Schedule removed: ${name}, ${declaredTimes(s)}.`;
+    if (!s.declared || after[name] || renamed.has(name)) continue;
+    yield `Schedule removed: ${name}, ${declaredTimes(s)}.`;
+    if (s.paused && started.length > 0) {
+      yield warning(
+        `${name} was paused. If ${started.join(" or ")} replaces it, pause that under Automation.`,
+      );
+    }
   }
 }
 
@@ -93,8 +100,13 @@ function newFilesText({ kind, skipExisting }) {
 
 /** Describes the schedules and triggers that cannot work as declared. */
 function* problems({ schedules, triggers, alerts, manifests }) {
-  for (const [name, s] of Object.entries(schedules)) {
-    if (s.declared && s.blocked) yield `schedule ${name} cannot start: ${s.blocked}.`;
+  const byReason = new Map();
+  for (const [name, { blocked }] of Object.entries(schedules)) {
+    if (byReason.has(blocked)) byReason.get(blocked).others++;
+    else if (blocked) byReason.set(blocked, { name, others: 0 });
+  }
+  for (const [reason, { name, others }] of byReason) {
+    yield `schedule ${name}${others ? ` and ${others} more` : ""} cannot start: ${reason}.`;
   }
   for (const [name, { source, expectedBy, overdue }] of Object.entries(triggers)) {
     if (source.expect && !expectedBy && overdue) yield `trigger ${name}: ${overdue}.`;
