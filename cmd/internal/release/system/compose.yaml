@@ -5,7 +5,7 @@
 # The web UI is at https://localhost:7777, and COFLUX_TOKEN in .env is the admin token.
 #
 # If you have used an earlier version of this file, move its data to the named volumes BEFORE you
-# run "up" or "down": see "Keep the data of an earlier compose.yaml" in the guide to containers.
+# run "up" or "down": see "Keep the data of an earlier compose.yaml" in the guide to upgrading.
 x-node: &node
   build: {context: ., dockerfile: Containerfile}
   command: >-
