@@ -35,6 +35,9 @@ func (deployer *Deployer) reportWorkflows(ctx context.Context, p *Project, modul
 	schedules, _ := deployer.Client.Schedules(ctx, deployer.WorkspaceID)
 	byWorkflow := map[string][]string{}
 	for _, name := range slices.Sorted(maps.Keys(schedules.Value)) {
+		if schedules.Value[name].Each != nil { // a backfill
+			continue
+		}
 		workflow := schedules.Value[name].Module + "/" + schedules.Value[name].Target
 		byWorkflow[workflow] = append(byWorkflow[workflow], name)
 	}
