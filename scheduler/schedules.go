@@ -68,7 +68,7 @@ func (r *PutSchedule) decide(d *decision) (Response, error) {
 					to.Field(i).Set(from.Field(i))
 				}
 			}
-			if len(old.Plan.Parameters) > 0 && slices.Contains(r.Given, "Arguments") {
+			if old.Plan.BindsByName() && slices.Contains(r.Given, "Arguments") {
 				d.nameArguments(r.Workspace, &s.Plan)
 			}
 			if s.Plan.Calendar == "" && !slices.Contains(r.Given, "FreeDay") {

@@ -12,38 +12,59 @@ var defaultArgument = state.Value{Data: []byte(`{"type":"default"}`)}
 
 // nameArguments sets the Parameters of a plan from the workflow's current signature.
 func (d *decision) nameArguments(workspace string, p *state.Plan) {
-	p.Parameters = nil
-	if w := d.Workflow(workspace, p.Module, p.Target); w != nil && len(p.Arguments) > 0 {
-		if names := w.ParameterNames(); len(names) >= len(p.Arguments) {
-			p.Parameters = names[:len(p.Arguments)]
+	p.ByName, p.Parameters = false, nil
+	if w := d.Workflow(workspace, p.Module, p.Target); w != nil {
+		if names := w.Signature().Names; len(names) >= len(p.Arguments) {
+			p.ByName, p.Parameters = true, append(p.Parameters, names[:len(p.Arguments)]...)
 		}
 	}
 }
 
-// ScheduleArguments returns the arguments of a plan in the current order of the workflow's parameters.
-// With an error, it returns them as they are stored.
-func ScheduleArguments(v *state.View, workspace string, p state.Plan) ([]state.Value, error) {
-	if len(p.Parameters) == 0 || len(p.Parameters) != len(p.Arguments) {
+// ScheduleArguments returns the arguments of a schedule in the current order of the workflow's
+// parameters. If they do not fit, it returns them as they are stored, with an error.
+func (ex *Explainer) ScheduleArguments(s *state.Schedule) ([]state.Value, error) {
+	p := s.Plan
+	if !p.BindsByName() {
 		return p.Arguments, nil
 	}
-	w := v.Workflow(workspace, p.Module, p.Target)
+	w := ex.view.Workflow(s.Workspace, p.Module, p.Target)
 	if w == nil {
 		return p.Arguments, refuse(CodeBadRequest, "the workflow %s/%s is not registered", p.Module, p.Target)
 	}
-	var arguments []state.Value
-	names := w.ParameterNames()
+	if _, known := ex.signatures[w]; !known {
+		ex.signatures[w] = w.Signature()
+	}
+	return bindByName(p, ex.signatures[w])
+}
+
+func bindByName(p state.Plan, signature state.Signature) (arguments []state.Value, err error) {
+	var given []string
 	for i, name := range p.Parameters {
 		if bytes.Equal(p.Arguments[i].Data, defaultArgument.Data) {
 			continue
 		}
-		position := slices.Index(names, name)
+		position := slices.Index(signature.Names, name)
 		if position < 0 {
 			return p.Arguments, refuse(CodeBadRequest, "%s no longer has the parameter %s: restore it, or set the schedule again", p.Target, name)
 		}
 		for len(arguments) <= position {
 			arguments = append(arguments, defaultArgument)
 		}
-		arguments[position] = p.Arguments[i]
+		arguments[position], given = p.Arguments[i], append(given, name)
+	}
+	for _, name := range signature.Required {
+		if !slices.Contains(given, name) {
+			return p.Arguments, refuse(CodeBadRequest, "%s now requires the argument %s: give it a default, or set the schedule again", p.Target, name)
+		}
 	}
 	return arguments, nil
+}
+
+// BlockedSchedule returns why a schedule's arguments or its calendar prevent further runs, or "". A
+// backfill is never blocked, because it is paused if a run cannot start.
+func (ex *Explainer) BlockedSchedule(s *state.Schedule) string {
+	if _, err := ex.ScheduleArguments(s); err != nil && s.Plan.Each == nil {
+		return asError(err).Message
+	}
+	return BlockedReason(ex.view, s)
 }

@@ -55,7 +55,7 @@ func (r *SetSchedule) apply(d *decision) (change string, err error) {
 
 // samePlan reports whether two plans, which are not backfills, start the same runs at the same times.
 func samePlan(a, b state.Plan) bool {
-	return a.Module == b.Module && a.Target == b.Target && sameTiming(a, b) && sameArguments(a, b) && slices.Equal(a.Parameters, b.Parameters) &&
+	return a.Module == b.Module && a.Target == b.Target && sameTiming(a, b) && sameArguments(a, b) && a.ByName == b.ByName && slices.Equal(a.Parameters, b.Parameters) &&
 		cmp.Or(a.Overlap, state.OverlapSkip) == cmp.Or(b.Overlap, state.OverlapSkip) && a.CatchUp == b.CatchUp && a.Jitter == b.Jitter &&
 		a.Requires.Canonical() == b.Requires.Canonical() && reflect.DeepEqual(a.Priority, b.Priority) && maps.Equal(a.Labels, b.Labels)
 }

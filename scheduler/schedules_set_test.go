@@ -67,15 +67,16 @@ func TestManyWaitingSchedulesTakeTurns(t *testing.T) {
 func TestSetScheduleFollowsParameterNames(t *testing.T) {
 	t.Parallel()
 	for signature, want := range map[string]string{
-		"payer payee":      "1 2",
-		"payee payer":      "2 1",
-		"note payer payee": `{"type":"default"} 1 2`,
-		"payer payee note": "1 2",
-		"payer recipient":  "missed, because flow no longer has the parameter payee: restore it, or set the schedule again",
+		"payer payee":       "1 2",
+		"payee payer":       "2 1",
+		"note? payer payee": `{"type":"default"} 1 2`,
+		"payer payee note?": "1 2",
+		"payer fee payee":   "missed, because flow now requires the argument fee: give it a default, or set the schedule again",
+		"payer recipient":   "missed, because flow no longer has the parameter payee: restore it, or set the schedule again",
 	} {
 		plan := state.Plan{Module: "m", Target: "flow", Cron: "*/10 * * * *"}
 		r, w := newScheduleRig(t, plan)
-		r.registerParameters(w, "payer fee payee")
+		r.registerParameters(w, "payer fee? payee")
 		plan.Arguments = []state.Value{{Data: []byte("1")}, defaultArgument, {Data: []byte("2")}}
 		r.ok(&SetSchedule{Workspace: w, Name: "s", Plan: plan})
 		r.now += 10 * minute
@@ -93,10 +94,12 @@ func TestSetScheduleFollowsParameterNames(t *testing.T) {
 	}
 }
 
-// registerParameters registers m/flow with parameters, whose names are separated by spaces.
+// registerParameters registers m/flow with parameters, whose names are separated by spaces. Those
+// that end with ? have a default.
 func (r *rig) registerParameters(workspace, names string) {
 	r.Helper()
 	definition := `{"parameters":[{"name":"` + strings.ReplaceAll(names, " ", `"},{"name":"`) + `"}]}`
+	definition = strings.ReplaceAll(definition, `?"`, `","default":"null"`)
 	r.ok(&RegisterManifests{Workspace: workspace, Modules: []ModuleManifest{{Module: "m", Workflows: []WorkflowDefinition{{Name: "flow", Definition: []byte(definition)}}}}})
 }
 

@@ -24,6 +24,7 @@ type Explainer struct {
 	deadlines      *deadlines
 	planners       map[string]*poolPlanner // by workspace
 	poolNotes      map[poolKey]poolNote
+	signatures     map[*state.Workflow]state.Signature
 }
 
 // contentionKey identifies the executions that wait for the same resources.
@@ -35,7 +36,7 @@ type contentionKey struct {
 // NewExplainer returns an Explainer for the state v.
 func NewExplainer(v *state.View) *Explainer {
 	return &Explainer{view: v, classes: map[state.Class]string{}, startEstimates: map[limitKey]string{}, contended: map[contentionKey]string{},
-		queues: map[string]*rankedQueue{}, orders: map[state.ExecutionID]string{}, deadlines: newDeadlines(v, v.Time()),
+		signatures: map[*state.Workflow]state.Signature{}, queues: map[string]*rankedQueue{}, orders: map[state.ExecutionID]string{}, deadlines: newDeadlines(v, v.Time()),
 		planners: map[string]*poolPlanner{}, poolNotes: map[poolKey]poolNote{}}
 }
 

@@ -469,6 +469,9 @@ func listScheduledTimes(ctx context.Context, a *app, args []string) error {
 	if err != nil {
 		return err
 	}
+	if found, _ := c.Schedule(ctx, workspace, args[0]); found.Value[args[0]].Blocked != "" { // only for advice
+		a.logf("warning: schedule %s cannot start: %s", args[0], found.Value[args[0]].Blocked)
+	}
 	if a.json() {
 		return a.printJSON(doc.Raw)
 	}

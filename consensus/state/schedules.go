@@ -72,8 +72,9 @@ type Plan struct {
 	Module    string  `codec:",omitempty"`
 	Target    string  `codec:",omitempty"`
 	Arguments []Value `codec:",omitempty"`
-	// Parameters has the name of each argument, or is empty if they are passed by position. Only a
-	// request of schema 5 sets it.
+	// ByName means that the arguments must fit the workflow's signature at each due time. Parameters
+	// then has the name of each argument. Only a request of schema 5 sets them.
+	ByName     bool     `codec:",omitempty"`
 	Parameters []string `codec:",omitempty"`
 	// Requires, if not empty, replaces the tags with which the workflow is registered.
 	Requires Tags `codec:",omitempty"`
@@ -103,6 +104,11 @@ type Plan struct {
 	FreeDay  string `codec:",omitempty"`
 	// Refresh is applied to the runs of a backfill.
 	Refresh *Refresh `codec:",omitempty"`
+}
+
+// BindsByName reports whether the arguments are passed by name, and not by position.
+func (p Plan) BindsByName() bool {
+	return (p.ByName || len(p.Parameters) > 0) && len(p.Parameters) == len(p.Arguments)
 }
 
 // Backfill defines the runs that a backfill starts. As in Plan, the field names must not change.

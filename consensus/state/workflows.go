@@ -12,7 +12,7 @@ type Workflow struct {
 	Workspace string `codec:"w"`
 	Module    string `codec:"m"`
 	Name      string `codec:"n"`
-	// Definition is the JSON object that the API exposes. The layers below it read only ParameterNames.
+	// Definition is the JSON object that the API exposes. The layers below it read only its Signature.
 	Definition []byte `codec:"d"`
 	// Options are the definition's options, as the scheduler reads them.
 	Options Options `codec:"o,omitempty"`
@@ -22,14 +22,25 @@ type Workflow struct {
 	Alerting *AlertSettings `codec:"x,omitempty"`
 }
 
-// ParameterNames returns the names of the workflow's parameters, in order.
-func (w *Workflow) ParameterNames() (names []string) {
-	var definition struct{ Parameters []struct{ Name string } }
+// Signature has the names of a workflow's parameters in order, and of those without a default.
+type Signature struct{ Names, Required []string }
+
+// Signature parses the workflow's parameters.
+func (w *Workflow) Signature() (s Signature) {
+	var definition struct {
+		Parameters []struct {
+			Name     string
+			Default  *string
+			Optional bool
+		}
+	}
 	_ = json.Unmarshal(w.Definition, &definition) // the API has validated it
 	for _, p := range definition.Parameters {
-		names = append(names, p.Name)
+		if s.Names = append(s.Names, p.Name); p.Default == nil && !p.Optional {
+			s.Required = append(s.Required, p.Name)
+		}
 	}
-	return names
+	return s
 }
 
 // AlertSettings holds the alerting settings that a workflow's code declares. The field names are

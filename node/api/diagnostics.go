@@ -50,6 +50,7 @@ func (s *Server) diagnose(w http.ResponseWriter, r *http.Request, nodes []apityp
 		doc.Stuck = append(doc.Stuck, apitype.StuckRun{Workspace: visible[e.Workspace].Name, RunID: e.Run, Since: max(e.CreatedAt, e.ExecuteAfter),
 			Reason: e.Module + "/" + e.Target + " " + c.Reason})
 	}
+	doc.Blocked = blockedSchedules(snap.View, visible)
 	doc.Stalled, doc.Quotas = stalledSchedules(snap.View, visible, time.Now()), usedQuotas(snap.View, visible)
 	doc.PoolProblems = poolProblems(snap.View, visible)
 	doc.Suspects = suspectCalls(snap.View, visible, time.Now())

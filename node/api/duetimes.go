@@ -21,8 +21,9 @@ func (s *Server) dueTimes(w http.ResponseWriter, r *http.Request, params *apityp
 	}
 	now := snap.View.Time()
 	doc := apitype.Upcoming{From: now, Until: now + params.Hours*hour, Schedules: map[string]apitype.DueTimes{}, Runs: map[string]apitype.DueTimes{}}
+	explainer := scheduler.NewExplainer(snap.View)
 	for row := range snap.View.Schedules(workspace) {
-		if due := dueUntil(snap.View, row, doc.Until); len(due.Times) > 0 {
+		if due := dueUntil(snap.View, row, doc.Until); len(due.Times) > 0 && explainer.BlockedSchedule(row) == "" {
 			doc.Schedules[row.Name] = due
 		}
 	}
@@ -49,9 +50,6 @@ func dueUntil(v *state.View, s *state.Schedule, until int64) (d apitype.DueTimes
 		return d
 	}
 	timetable, err := scheduler.NewTimetable(v, s.Plan)
-	if err == nil {
-		_, err = scheduler.ScheduleArguments(v, s.Workspace, s.Plan)
-	}
 	if err != nil {
 		return d // the schedule list reports the error
 	}

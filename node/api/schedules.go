@@ -70,14 +70,14 @@ func newScheduleDoc(v *state.View, s *state.Schedule, explainer *scheduler.Expla
 		doc.CatchUp = json.RawMessage(`"all"`)
 	}
 	if p.Calendar != "" {
-		doc.Calendar, doc.FreeDay, doc.Blocked = p.Calendar, cmp.Or(p.FreeDay, "skip"), scheduler.BlockedReason(v, s)
+		doc.Calendar, doc.FreeDay = p.Calendar, cmp.Or(p.FreeDay, "skip")
 	}
-	if s.Active() && s.Due > 0 && doc.Blocked == "" {
+	if doc.Blocked = explainer.BlockedSchedule(s); s.Active() && s.Due > 0 && doc.Blocked == "" {
 		doc.Next = timeOrNil(s.Due + s.Delay())
 	}
-	arguments, err := scheduler.ScheduleArguments(v, s.Workspace, s.Plan)
+	arguments, err := explainer.ScheduleArguments(s)
 	if err != nil {
-		doc.Blocked, doc.Next, doc.ArgumentNames = asError(err).Message, nil, p.Parameters
+		doc.ArgumentNames = p.Parameters
 	}
 	for i := range arguments { // they have no references
 		a := newValueDoc(v, &arguments[i])
@@ -187,7 +187,7 @@ func (s *Server) scheduledArguments(ctx context.Context, q *scheduler.PutSchedul
 			return nil, notFound("schedule", q.Name)
 		}
 		sub.Module, sub.Target = old.Plan.Module, old.Plan.Target
-		sub.omitsDefaults = len(old.Plan.Parameters) > 0
+		sub.omitsDefaults = old.Plan.BindsByName()
 	}
 	arguments, err := s.bindSubmission(ctx, sub)
 	if err != nil {

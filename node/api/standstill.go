@@ -10,7 +10,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// maxStalled is the maximum number of stalled schedules that are listed for a workspace.
+// maxStalled is the maximum number of stalled, or of blocked, schedules that are listed for a workspace.
 const maxStalled = 20
 
 func stalledSchedules(v *state.View, workspaces map[string]apitype.Workspace, now time.Time) []apitype.StalledSchedule {
@@ -24,6 +24,22 @@ func stalledSchedules(v *state.View, workspaces map[string]apitype.Workspace, no
 			}
 			if len(list) == limit {
 				break
+			}
+		}
+	}
+	return list
+}
+
+func blockedSchedules(v *state.View, workspaces map[string]apitype.Workspace) (list []apitype.BlockedSchedule) {
+	explainer := scheduler.NewExplainer(v)
+	for _, id := range slices.Sorted(maps.Keys(workspaces)) {
+		limit := len(list) + maxStalled
+		for s := range v.Schedules(id) {
+			if len(list) == limit || workspaces[id].State == state.WorkspaceArchived {
+				break
+			}
+			if reason := explainer.BlockedSchedule(s); reason != "" && s.Active() {
+				list = append(list, apitype.BlockedSchedule{Workspace: workspaces[id].Name, Name: s.Name, Reason: reason})
 			}
 		}
 	}

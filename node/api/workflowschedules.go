@@ -26,12 +26,13 @@ func (s *Server) workflowSchedules(w http.ResponseWriter, r *http.Request) (*api
 		next int64
 	}
 	var entries []entry
+	explainer := scheduler.NewExplainer(snap.View)
 	for row := range snap.View.Schedules(workspace) {
 		if row.Removed || row.Plan.Each != nil || row.Plan.Module != module || row.Plan.Target != target {
 			continue
 		}
 		e := entry{row, math.MaxInt64}
-		if row.Active() && row.Due > 0 && (row.Plan.Calendar == "" || scheduler.BlockedReason(snap.View, row) == "") {
+		if row.Active() && row.Due > 0 && explainer.BlockedSchedule(row) == "" {
 			e.next = row.Due + row.Delay()
 		}
 		entries = append(entries, e)
@@ -39,7 +40,7 @@ func (s *Server) workflowSchedules(w http.ResponseWriter, r *http.Request) (*api
 	slices.SortFunc(entries, func(a, b entry) int {
 		return cmp.Or(cmp.Compare(a.next, b.next), cmp.Compare(a.row.Name, b.row.Name))
 	})
-	doc, explainer := &apitype.WorkflowSchedules{Count: len(entries), Next: []apitype.NamedSchedule{}}, scheduler.NewExplainer(snap.View)
+	doc := &apitype.WorkflowSchedules{Count: len(entries), Next: []apitype.NamedSchedule{}}
 	for _, e := range entries[:min(len(entries), maxNextSchedules)] {
 		doc.Next = append(doc.Next, apitype.NamedSchedule{Name: e.row.Name, Schedule: newScheduleDoc(snap.View, e.row, explainer)})
 	}

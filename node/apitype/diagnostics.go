@@ -15,6 +15,8 @@ type Diagnostics struct {
 	// node is not ready, or too old.
 	Stalled []StalledSchedule `json:"stalled,omitzero"`
 	Quotas  []Quota           `json:"quotas,omitzero"`
+	// Blocked lists up to 20 active schedules of each workspace that cannot start their runs.
+	Blocked []BlockedSchedule `json:"blocked,omitempty"`
 	// Suspects lists up to 20 calls under which a node was lost for at least the second time in the
 	// last 24 hours, newest first. It has one call for each task.
 	Suspects []SuspectCall `json:"suspects,omitempty"`
@@ -108,6 +110,13 @@ type StalledSchedule struct {
 	RunID     string `json:"runId"`
 	Since     int64  `json:"since"` // when the run was created, in ms
 	Text      string `json:"text"`  // a description, phrased to follow "the schedule"
+}
+
+// BlockedSchedule is a schedule whose arguments or calendar prevent further runs.
+type BlockedSchedule struct {
+	Workspace string `json:"workspace"` // name
+	Name      string `json:"name"`
+	Reason    string `json:"reason"`
 }
 
 // Quota is the usage of one of a workspace's limits.

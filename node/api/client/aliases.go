@@ -20,6 +20,7 @@ type (
 	NodeDiagnostics   = apitype.NodeDiagnostics
 	NodeSupport       = apitype.NodeSupport
 	StuckRun          = apitype.StuckRun
+	BlockedSchedule   = apitype.BlockedSchedule
 	StalledSchedule   = apitype.StalledSchedule
 	Quota             = apitype.Quota
 	SuspectCall       = apitype.SuspectCall

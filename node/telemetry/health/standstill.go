@@ -28,6 +28,11 @@ func (c checker) schedules(r *CheckResult) {
 				c.formatTime(s.Since), s.RunID, workspaceFlag(s.Workspace)),
 			"schedule %s %s", s.Name, s.Text)
 	}
+	for _, s := range c.Diagnostics.Blocked {
+		r.note(&Subject{Workspace: s.Workspace, Schedule: s.Name, Reason: "cannot start: " + s.Reason},
+			fmt.Sprintf("fix the cause, then check 'coflux schedules inspect %s%s' for times without a run", s.Name, workspaceFlag(s.Workspace)),
+			"schedule %s cannot start: %s", s.Name, s.Reason)
+	}
 }
 
 func (c checker) quotas(r *CheckResult) {

@@ -71,6 +71,8 @@ func TestSetScheduleSurvivesChangedCode(t *testing.T) {
 	n.ExpectCLI("Created", "schedules", "set", "rent", "bank/pay", "-a", "amount=500", "--cron", "@yearly")
 	deploy("pay(amount=0, fee=2)", "ready")
 	n.ExpectResult(run("rent"), "[2,500]")
+	n.ExpectCLI("", "schedules", "backfill", "rent", "--from", "2020-01-01", "--to", "2020-01-02", "--yes")
+	deploy("pay(amount=0, fee=4)", `scheduled @yearly \(UTC\)\n`) // without the backfill
 	n.ExpectCLI("Created", "schedules", "create", "plain", "bank/pay", "--cron", "@yearly")
 	deploy("pay(total=0, fee=2)", "rent cannot start: pay no longer has the parameter amount")
 	python := exec.CommandContext(t.Context(), "python3", "-B", "-c", "import coflux; print(coflux.Client().get_schedule('rent').arguments)")
@@ -79,7 +81,14 @@ func TestSetScheduleSurvivesChangedCode(t *testing.T) {
 		t.Errorf("the arguments of the blocked schedule: %v\n%s", err, out)
 	}
 
-	deploy("transfer(amount=0)", "rent cannot start: the workflow bank/pay is not registered")
+	n.ExpectOutput(0, "rent cannot start", "schedules", "next", "rent")
+	if o := n.CLI("doctor"); !strings.Contains(o.Stdout, "schedule rent cannot start") {
+		t.Errorf("doctor: %+v", o)
+	}
+
+	n.ExpectCLI("Created", "schedules", "set", "bare", "bank/pay", "--cron", "@yearly")
+	deploy("pay(fee, amount=0)", "bare and 1 more cannot start: pay now requires the argument fee")
+	deploy("transfer(amount=0)", "bare and 1 more cannot start: the workflow bank/pay is not registered")
 	n.ExpectOutput(2, "not registered", "schedules", "run", "rent")
 	stuck := run("plain")
 	deploy("pay(fee=3, amount=0)", "ready")

@@ -180,7 +180,8 @@ export function assess(docs, workspace, now) {
       const { schedule: name, reason, since, runId } = note.subject ?? {};
       if (name && note.subject.workspace === workspace) {
         stalled.add(name);
-        addLate({ name, note: "schedule", text: capitalize(reason), since, link: runLink(runId) });
+        const link = runId ? runLink(runId) : scheduleLink(name);
+        addLate({ name, note: "schedule", text: capitalize(reason), since, link });
       } else {
         result.advice.push(checkItem(check.name, note, workspace));
       }
