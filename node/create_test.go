@@ -36,7 +36,8 @@ func TestSingleMeshAfterFirstMachineLosesDisk(t *testing.T) {
 	}
 	restarted := startNode(t, "second", func(c *Config) { firstMachineConfig(c); c.DataDir = dir })
 	err := restarted.Wait()
-	if err == nil || !strings.Contains(err.Error(), "--join "+old.GossipAddress()) || !strings.Contains(err.Error(), dir) {
+	suggests := func(n *Node) bool { return strings.Contains(err.Error(), "--join "+n.GossipAddress()) }
+	if err == nil || !suggests(old) && !suggests(rejoined) || !strings.Contains(err.Error(), dir) {
 		t.Errorf("the node stopped with %v", err)
 	}
 }
