@@ -38,7 +38,11 @@ install_stopped() (
   fi
   apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "${packages[@]}" >/dev/null || exit
   for entry in "${services[@]}"; do
-    update-rc.d "$entry" disable || exit
+    if [ -e "/etc/init.d/$entry" ]; then
+      update-rc.d "$entry" disable || exit
+    elif command -v systemctl >/dev/null; then
+      systemctl disable "$entry" || exit
+    fi
     systemctl disable "$entry.socket" 2>/dev/null || true # Ubuntu starts sshd through a socket
   done
 ) 9>"$cache/apt.lock"
