@@ -54,7 +54,7 @@ var mutations = []mutation.Bug{
 	{"processes that may be alive are not counted", "SimAttempts", "node/leader/agents.go", "return k == nil || k.held[execution] != nil", "return k == nil && false"},
 	{"blocked callers keep their slots", "SimFifty", "node/leader/agents.go", "			e.blocked = true\n			k.soft.Count(e.sharing, -1, 0)", "			e.blocked = false"},
 	{"completed waits wake later waits", "SimCompletedWaitsHoldNoSlot", "node/leader/agents.go", "\ta.removeWaitLocked(w, e)\n\tif e.blocked && len(e.waits) == 0 {", "	if e.blocked {"},
-	{"freed slots do not wake the scheduler", "SimFiveHundred|SimBlockedRoots", "node/leader/leader.go", "	l.kicked = true\n", ""},
+	{"freed slots do not wake the scheduler", "SimFreedSlot", "node/leader/leader.go", "	l.kicked = true\n", ""},
 	{"a refused proposal ends the leadership", "SimLeaderSurvivesTransientErrors", "node/leader/leader.go", "			if !l.resume() {\n				return\n			}", "			<-l.ctx.Done()\n			return"},
 	{"a failed first request ends the leadership", "SimLeaderSurvivesTransientErrors", "node/leader/coordinator.go", "if !clock.Sleep(ctx, retryDelay) {", "if true || !clock.Sleep(ctx, retryDelay) {"},
 	{"waiters on an attempt are not notified of the last attempt's result", "SimRetry", "node/leader/agents_events.go", "\t\tnotified := a.resolveLocked(outcome)\n", "\t\tvar notified map[string]bool\n\t\tif e.Result == last.Result {\n\t\t\tnotified = a.resolveLocked(outcome)\n\t\t}\n"},

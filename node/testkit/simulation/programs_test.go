@@ -220,6 +220,25 @@ func TestSimFiveHundredRootsOnEightSlots(t *testing.T) {
 	})
 }
 
+// A caller that starts to wait frees its slot, and its call starts although no request has arrived.
+func TestSimFreedSlotIsUsedAtOnce(t *testing.T) {
+	waitsLater := func(p *simProcess, _ string) (string, error) {
+		h, err := p.submit("work", "0s")
+		if err != nil {
+			return "", err
+		}
+		p.sleep(1300 * time.Millisecond)
+		start := time.Now()
+		if _, err := p.result(h); err != nil || time.Since(start) >= 40*time.Millisecond { // less than leader.LazyDelay
+			return time.Since(start).String(), err
+		}
+		return "at once", nil
+	}
+	inCluster(t, 1, 1, map[string]program{"work": work, "waitsLater": waitsLater}, func(t *testing.T, c *simCluster) {
+		c.awaitValue(c.trigger("waitsLater", ""), time.Minute, `"at once"`)
+	})
+}
+
 // Blocked roots use no slots, but they are processes, so at most 16 per slot are alive at a time.
 func TestSimBlockedRootsAreCapped(t *testing.T) {
 	inCluster(t, 1, 2, simPrograms, func(t *testing.T, c *simCluster) {

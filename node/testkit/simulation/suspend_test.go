@@ -136,12 +136,13 @@ func TestSimSuspendingWaits(t *testing.T) {
 			"50ms 300ms":         {"300ms", 2},
 			"10s 300ms":          {"300ms", 1},
 			"10s 300ms 400ms":    {"300ms", 1},
-			"20ms 500ms 100ms":   {"", 2}, // calls made by other runs may still be running
+			"20ms 500ms 100ms":   {"", 2},
 			"30ms 30ms":          {"", 0},
 			"1ms 0s":             {"", 0},
 			"0s 1ms 1ms":         {"", 0},
 			"100ms 99ms 5s 98ms": {"", 0},
 		} {
+			time.Sleep(5 * time.Second) // an earlier case's call would take the slot of a premature attempt
 			id := c.trigger("awaitWork", arg)
 			if r := c.await(id, time.Minute); r == nil || r.Type != state.ResultValue || want.value != "" && string(r.Value.Data) != fmt.Sprintf("%q", want.value) {
 				t.Errorf("%s returned %+v", arg, r)
