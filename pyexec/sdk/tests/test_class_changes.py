@@ -359,19 +359,27 @@ class Migration(Case, AnyFormat):
             members = "; ".join(f"{name} = enum.auto()" for name in names.split())
             return self.define(f"import enum\nclass Price(enum.{base}):", members)
 
-        for base, wrap in itertools.product(
-            ("Enum", "IntEnum", "Flag"), (lambda m: m, lambda m: [m])
+        def by_value(member, protocol):
+            return type(member), (member.value,)
+
+        def by_name(member, protocol):  # as in Python 3.11.2
+            return getattr, (type(member), member.name)
+
+        for base, wrap, reduce in itertools.product(
+            ("Enum", "IntEnum", "Flag"), (lambda m: m, lambda m: [m]), (by_value, by_name)
         ):
-            stored = self.store(wrap(define(base, "NEW PAID SENT").PAID))
+            original = define(base, "NEW PAID SENT")
+            original.__reduce_ex__ = reduce
+            stored = self.store(wrap(original.PAID))
             for names, want in {
                 "NEW PAID SENT LOST": "PAID",
                 "NEW SETTLED SENT": "SETTLED",
-                "NEW CANCELLED PAID SENT": None,
+                "NEW CANCELLED PAID SENT": "PAID" if reduce is by_name else None,
                 "NEW CANCELLED SETTLED SENT": None,
                 "NEW SENT": None,
                 "NEW": None,
             }.items():
-                with self.subTest(base=base, names=names):
+                with self.subTest(base=base, names=names, reduce=reduce.__name__):
                     kind = define(base, names)
                     if want:
                         self.assertEqual(_codec.deserialize(stored), wrap(kind[want]))

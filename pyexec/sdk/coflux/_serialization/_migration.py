@@ -102,7 +102,18 @@ class Migrator(pickle._Unpickler):
         else:
             change.restore(obj, style, self.stack.pop())
 
+    def _find_missing_member(self) -> None:
+        """Looks up an enum's member by value if its name, which Python 3.11.2 pickles, is gone."""
+        kind, name = self.stack[-1][:2]
+        recorded = self._reader.suspects.get(kind) if isinstance(kind, type) else None
+        if recorded and recorded[0] == ENUM and not hasattr(kind, name):
+            stored = _stored_members(recorded[1])
+            if name in stored:
+                self.stack[-2:] = kind, (stored[name],)
+
     def _call(self) -> None:
+        if self.stack[-2] is getattr:
+            self._find_missing_member()
         kind, arguments = self.stack[-2:]
         if kind is getattr(sys.modules.get("msgspec._utils"), "rebuild", None):
             kind, arguments = arguments  # a struct with keyword-only fields, and a dict of them
@@ -123,9 +134,13 @@ class Migrator(pickle._Unpickler):
     }
 
 
+def _stored_members(recorded: Sequence[str]) -> dict[str, int]:
+    return {name: int(number) for name, _, number in (each.rpartition("=") for each in recorded)}
+
+
 def _check_member(kind: Any, recorded: Sequence[str], value: object) -> None:
     """Refuses the value of an enum if it now means another member. Renaming a member is fine."""
-    stored = {name: int(number) for name, _, number in (each.rpartition("=") for each in recorded)}
+    stored = _stored_members(recorded)
     current = {name: member.value for name, member in getattr(kind, "__members__", {}).items()}
     is_flag = issubclass(kind, enum.Flag) and type(value) is int
     is_renumbered = any(current.get(name, number) != number for name, number in stored.items())
