@@ -13,16 +13,7 @@ import (
 
 // ignorableFields lists the unreleased fields, as "request Field", that older leaders may ignore,
 // and the consequence when they do.
-var ignorableFields = map[string]string{
-	"add_dependency Requested": "no failure is marked as unrequested while the mesh has an older node",
-	"report_result Raised":     "it derives the kind from the name of the exception",
-	"put_schedule FailedRuns":  "it starts new runs, as it always has",
-	"update_session Report":    "messages do not say why a worker lacks deployed code",
-	"submit_run Trace":         "its spans lack their parent",
-	"submit_step Trace":        "its spans lack their parent",
-	"start_run Trace":          "its spans lack their parent",
-	"call_webhook Trace":       "its spans lack their parent",
-}
+var ignorableFields = map[string]string{}
 
 // testdata/fields.baseline lists the fields of all requests as of the released schema. A later
 // field needs a row with a higher number in state.Introduced, unless it is listed in

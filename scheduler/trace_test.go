@@ -31,7 +31,7 @@ func TestTraceContextOfCalls(t *testing.T) {
 			t.Errorf("call %d has the context %q, want %q", i+1, got, c.want)
 		}
 	}
-	if got := r.store.View().Schema(); got != schema || got > state.Released {
+	if got := r.store.View().Schema(); got != schema || got > 4 { // 0.3.0 has schema 4, and no tracing
 		t.Errorf("the schema is %d, which prevents a rollback", got)
 	}
 }

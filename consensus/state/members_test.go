@@ -19,6 +19,10 @@ func TestActualVersion(t *testing.T) {
 		{"0.3.0-dev+e7d9da1723.modified", 4, "0.3.0+e7d9da1723.modified"},
 		{"0.3.0-dev+a2b865dd00", 4, "0.3.0-dev+a2b865dd00"},
 		{"0.4.0-dev", 4, "0.4.0-dev"},
+		{"0.4.0-dev", 5, "0.4.0"},
+		{"0.4.0-dev+f4ae0209", 5, "0.4.0+f4ae0209"},
+		{"0.4.0-dev+45ede202", 5, "0.4.0-dev+45ede202"},
+		{"0.5.0-dev", 5, "0.5.0-dev"},
 	} {
 		if got := ActualVersion(tt.reported, tt.schema); got != tt.want {
 			t.Errorf("ActualVersion(%q, %d) = %q, want %q", tt.reported, tt.schema, got, tt.want)
