@@ -58,7 +58,7 @@ func TestDeploymentErrors(t *testing.T) {
 		want        string
 	}{
 		"a path outside the bundle":             {rawBundle(t, tar.Header{Name: "../evil.py"}), "null", `the path \"../evil.py\", which points outside`},
-		"a link that points outside the bundle": {rawBundle(t, tar.Header{Name: "link", Linkname: "/etc"}), "null", `the link \"link\" in the bundle points outside`},
+		"a link that points outside the bundle": {rawBundle(t, tar.Header{Name: "link", Linkname: t.TempDir()}), "null", `the link \"link\" in the bundle points outside`},
 		"a truncated bundle":                    {good[:len(good)/2], "null", "is corrupt"},
 		"not a bundle":                          {[]byte("import coflux"), "null", "is corrupt"},
 		"a missing module":                      {rawBundle(t, tar.Header{Name: "other.py"}), "null", "shop"},

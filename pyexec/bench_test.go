@@ -117,7 +117,7 @@ def run_job():
     os.read(to_write[0], 65536)
 
 line = _json.dumps({"method": "execute", "params": {
-    "execution_id": "R:0:0", "module": _warmup.__name__, "target": "noop", "arguments": [None], "working_dir": ".", "values_dir": "/",
+    "execution_id": "R:0:0", "module": _warmup.__name__, "target": "noop", "arguments": [None], "working_dir": ".", "values_dir": "/nonexistent",
 }}) + b"\n"
 text, concurrency = sys.argv[1], int(sys.argv[2])  # each execution has its own sys.argv
 work = compile(text, "work", "exec")

@@ -37,7 +37,8 @@ func TestValueFileCleanup(t *testing.T) {
 	}
 	e := newEngine(t, func(c *Config) { c.Adapter, c.Warm, c.Modules = []string{python, adapter}, 0, []string{"m"} })
 	h := &holdingHost{scriptHost: scriptHost{ended: make(chan struct{})}}
-	if err := e.pool.Run(Job{ExecutionID: "E:1:1", Module: "m", Target: "t"}, h); err != nil {
+	unrelated := filepath.Join(t.TempDir(), "unrelated")
+	if err := e.pool.Run(Job{ExecutionID: "E:1:1", Module: "m", Target: "t", Arguments: values(t, unrelated)}, h); err != nil {
 		t.Fatal(err)
 	}
 	e.pool.mu.Lock()
@@ -67,8 +68,7 @@ func TestValueFileCleanup(t *testing.T) {
 	if !waitRemoved(fragment.Path) {
 		t.Errorf("the working directory still has %s", fragment.Path)
 	}
-	unrelated := filepath.Join("/tmp", "unrelated_"+temp[strings.LastIndex(temp, "_")+1:])
-	if err := os.Remove(unrelated); err != nil {
+	if _, err := os.Stat(unrelated); err != nil {
 		t.Errorf("a file that does not belong to the package was removed: %v", err)
 	}
 }

@@ -438,11 +438,11 @@ from coflux import task
 @task(reuse_process=True)
 def probe():
     found = " ".join([*seen, *sys.argv, "in", os.getcwd()])
-    os.chdir("/")
+    os.chdir(os.environ["TMPDIR"])
     return found
 `
 	dir := source(t, map[string]string{
-		"restores_cwd.py": "import argparse, os, sys\nseen = sys.argv[:]\nargparse.ArgumentParser().parse_args()\nhere = os.getcwd()\nos.chdir('/')\nos.chdir(here)\n" + probe,
+		"restores_cwd.py": "import argparse, os, sys\nseen = sys.argv[:]\nargparse.ArgumentParser().parse_args()\nhere = os.getcwd()\nos.chdir(os.path.dirname(__file__))\nos.chdir(here)\n" + probe,
 		"changes_cwd.py":  "import os, sys\nseen = sys.argv[:]\nos.chdir(os.path.dirname(__file__))\nsys.argv.append('more')\n" + probe,
 		"names.py":        "import os, sys\nseen = sys.argv[:]\nos.chdir('.')\n" + probe, // already the working directory
 	})

@@ -42,8 +42,11 @@ func workingDirectories(t *testing.T, setMode func(*Config)) {
 	if e.pool.cfg.Executor == "spawn" && os.Getenv("COFLUX_SLOW") == "" {
 		changes = []string{"nested", "create and delete"} // each takes five processes; the executor mode does not affect directories
 	}
+	outside := t.TempDir()
+	victim := filepath.Join(outside, "victim")
+	write(t, victim, "untouched")
 	for _, change := range changes {
-		h := e.run("modify_directory", change)
+		h := e.run("modify_directory", change, outside)
 		var dirtyDir string
 		if err := json.Unmarshal(h.value, &dirtyDir); err != nil {
 			if change == "attribute" {
@@ -60,8 +63,8 @@ func workingDirectories(t *testing.T, setMode func(*Config)) {
 			t.Errorf("%s: %s was not removed", change, dirtyDir)
 		}
 	}
-	if st, err := os.Stat("/tmp"); err != nil || !st.IsDir() {
-		t.Error("the target of a link was removed")
+	if content, err := os.ReadFile(victim); string(content) != "untouched" {
+		t.Errorf("the target of a link was modified or removed: %q, %v", content, err)
 	}
 }
 

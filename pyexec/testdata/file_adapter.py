@@ -41,7 +41,7 @@ def main():
         params={**caller, "module": "m", "target": "t", "arguments": [argument]},
     )
     sys.stdin.readline()
-    outside = f"/tmp/unrelated_{os.getpid()}"
+    outside = params["arguments"][0]["value"]
     send(
         method="log",
         params={

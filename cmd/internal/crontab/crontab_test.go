@@ -56,8 +56,8 @@ RANDOM_DELAY=30
 		t.Error(diff)
 	}
 
-	got = Parse("17 * * * * root cd / && run-parts --report /etc/cron.hourly\n@daily joe\n", true)
-	jobs := []Job{{Line: 1, When: "17 * * * *", User: "root", Command: "cd / && run-parts --report /etc/cron.hourly", Env: map[string]string{}}}
+	got = Parse("17 * * * * root cd / && run-parts --report /nonexistent/cron.hourly\n@daily joe\n", true)
+	jobs := []Job{{Line: 1, When: "17 * * * *", User: "root", Command: "cd / && run-parts --report /nonexistent/cron.hourly", Env: map[string]string{}}}
 	if diff := cmp.Diff(jobs, got.Jobs); diff != "" || len(got.Problems) != 1 {
 		t.Errorf("%s\nproblems: %v", diff, got.Problems)
 	}
@@ -94,7 +94,7 @@ func TestShortName(t *testing.T) {
 	t.Parallel()
 	for command, want := range map[string]string{
 		"/opt/backup.sh --all 2>&1":                            "backup",
-		"cd / && run-parts --report /etc/cron.hourly":          "run-parts",
+		"cd / && run-parts --report /nonexistent/cron.hourly":          "run-parts",
 		"cd /srv/app && ./manage.py clearsessions":             "manage",
 		"/usr/bin/flock -n /tmp/x.lock nice -n 10 /opt/report": "report",
 		"A=1 python3.11 -u /srv/etl/load_all.py eu":            "load_all",

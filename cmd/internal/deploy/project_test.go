@@ -17,7 +17,7 @@ func FuzzProject(f *testing.F) {
 	f.Add("[tool.coflux]\nmodules = 7\nmodule = []")
 	f.Add("[project]\nname = [\"a\"]\n[project.optional-dependencies]\ndev = 1")
 	f.Add("[tool.poetry.dependencies]\npython = \"^3.10\"\nidna = {version = \"*\", optional = true}\n[tool.uv]\nindex = 3")
-	f.Add("[tool.coflux]\ninclude = [\"../..\", \"/\", \"[\", \"**/**/**\"]\nname = \"-\"")
+	f.Add("[tool.coflux]\ninclude = [\"..\", \"/nonexistent\", \"[\", \"**/**/**\"]\nname = \"-\"")
 	f.Fuzz(func(t *testing.T, text string) {
 		dir := t.TempDir()
 		for name, content := range map[string]string{"pyproject.toml": text, "flows.py": "import coflux\n"} {

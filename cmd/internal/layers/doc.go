@@ -1,3 +1,3 @@
-// Package layers tests the structure of the repository: which packages may import which, and
-// whether references in comments and documents resolve.
+// Package layers tests the structure of the repository: which packages may import which, whether
+// references in comments and documents resolve, and that fixtures name no system files.
 package layers

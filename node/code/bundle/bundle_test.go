@@ -48,7 +48,7 @@ var shop = map[string]string{
 	".gitignore": "*.csv\n/out\n!keep.csv\n", "shop.py": "import coflux", "lib/a.py": "a", "lib/.gitignore": "tmp\n", "lib/tmp": "", "data/big.csv": "1", "data/keep.csv": "2",
 	"out/x": "", ".env": "PASSWORD=x", "deep/.env.local": "", "tls/server.key": "", "tls/ca.pem": "", ".venv/bin/python": "", "my/pyvenv.cfg": "", "my/lib/six.py": "",
 	"coflux-data/audit/1.jsonl": "", "n1/raft/log.db": "", "n1/mesh-secret": "", "admin-token": "",
-	"lib/__pycache__/a.pyc": "", "symlink": "-> lib/a.py", "folder": "-> lib", "up": "-> ../..", "dangling": "-> missing",
+	"lib/__pycache__/a.pyc": "", "symlink": "-> lib/a.py", "folder": "-> lib", "up": "-> ..", "dangling": "-> missing",
 }
 
 var shopFiles = []string{".gitignore", "data/keep.csv", "folder", "lib/.gitignore", "lib/a.py", "shop.py", "symlink"}
@@ -96,7 +96,8 @@ func TestBundleContents(t *testing.T) {
 			}
 		}
 	}
-	for _, pattern := range []string{"../x", "/etc/*", "[", "nothing.*"} {
+	outside := project(t, map[string]string{"private.txt": "secret"})
+	for _, pattern := range []string{"../x", filepath.Join(outside, "*"), "[", "nothing.*"} {
 		if _, err := Pack(project(t, shop), Options{Include: []string{pattern}}); err == nil || !strings.Contains(err.Error(), pattern) {
 			t.Errorf("include %q: %v", pattern, err)
 		}
@@ -186,16 +187,18 @@ func TestUnpackStaysInsideDirectory(t *testing.T) {
 	link := func(name, target string) tar.Header {
 		return tar.Header{Typeflag: tar.TypeSymlink, Name: name, Linkname: target, Mode: 0o777}
 	}
+	outside := project(t, map[string]string{"victim": "untouched"})
+	victim := filepath.Join(outside, "victim")
 	for name, headers := range map[string][]tar.Header{
 		"parent":                   {file("../victim")},
 		"nested parent":            {file("a/../../victim")},
-		"absolute":                 {file("/tmp/victim")},
+		"absolute":                 {file(filepath.Join(outside, "new"))},
 		"through a link":           {link("a", ".."), file("a/victim")},
 		"through two links":        {link("a", "."), link("b", "a/.."), file("b/victim")},
 		"through a file":           {link("a", "../victim"), file("a")},
-		"absolute link":            {link("a", "/etc/passwd")},
+		"absolute link":            {link("a", victim)},
 		"link to the parent":       {link("a", "..")},
-		"hard link":                {{Typeflag: tar.TypeLink, Name: "a", Linkname: "/etc/passwd"}},
+		"hard link":                {{Typeflag: tar.TypeLink, Name: "a", Linkname: victim}},
 		"device":                   {{Typeflag: tar.TypeChar, Name: "a", Devmajor: 1, Devminor: 3}},
 		"duplicate file":           {file("a"), file("a")},
 		"file as parent directory": {file("a"), file("a/b")},
@@ -223,6 +226,10 @@ func TestUnpackStaysInsideDirectory(t *testing.T) {
 		}
 		if leftovers, err := os.ReadDir(dir); err != nil || len(leftovers) > 0 {
 			t.Errorf("%s: left behind %v %v", name, leftovers, err)
+		}
+		entries, _ := os.ReadDir(outside)
+		if content, err := os.ReadFile(victim); string(content) != "untouched" || len(entries) != 1 {
+			t.Errorf("%s: another directory was modified: %v, %q, %v", name, entries, content, err)
 		}
 	}
 }

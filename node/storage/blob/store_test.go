@@ -184,9 +184,9 @@ func (failingReader) Read([]byte) (int, error) { return 0, errBroken }
 func badKeys() []string {
 	good := KeyOf(nil)
 	return []string{
-		"", ".", "..", "/", "../../etc/passwd", good[:63], good + "0", strings.ToUpper(good), good + "\n", "\n" + good, good[:62] + "\x00a",
+		"", ".", "..", "/", "../../nonexistent/victim", good[:63], good + "0", strings.ToUpper(good), good + "\n", "\n" + good, good[:62] + "\x00a",
 		"../" + good[3:], good[:31] + "/" + good[32:], "%2e%2e%2f" + good[9:], good[:60] + "..//", strings.Repeat("é", 32), strings.Repeat("g", 64),
-		"/etc/passwd" + strings.Repeat("a", 53), strings.Repeat("../", 21) + "a", good[:2] + "/" + good[2:4] + "/" + good[4:],
+		"/nonexistent/" + strings.Repeat("a", 51), strings.Repeat("../", 17) + "nonexistent/a", good[:2] + "/" + good[2:4] + "/" + good[4:],
 	}
 }
 

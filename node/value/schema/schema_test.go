@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -12,6 +14,10 @@ import (
 
 func TestCheck(t *testing.T) {
 	t.Parallel()
+	file := filepath.Join(t.TempDir(), "valid.json")
+	if err := os.WriteFile(file, []byte(`{}`), 0o600); err != nil {
+		t.Fatal(err)
+	}
 	for _, c := range []struct{ schema, want string }{
 		{`{}`, ""},
 		{`{"type":"object","properties":{"a":{"$ref":"#/$defs/A"}},"$defs":{"A":{"type":"integer"}}}`, ""},
@@ -31,7 +37,7 @@ func TestCheck(t *testing.T) {
 		{`{"pattern":"(?!a"}`, "pattern"},
 		{`{"$ref":"#/$defs/none"}`, "none"},
 		{`{"$ref":"http://127.0.0.1:1/x"}`, "can only refer to itself"},
-		{`{"$ref":"file:///etc/passwd"}`, "can only refer to itself"},
+		{`{"$ref":"file://` + file + `"}`, "can only refer to itself"},
 		{`{"$ref":"other.json"}`, "can only refer to itself"},
 		{`{"$schema":"http://127.0.0.1:1/x"}`, "can only refer to itself"},
 		{`{"minimum":1e999999999}`, "too large"},

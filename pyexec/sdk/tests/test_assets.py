@@ -113,7 +113,8 @@ class AssetTest(EngineTest):
         self.assertEqual(got["sub/b.json"].read_text(), "sub/b.json")
         self.assertEqual(asset["a.txt"].restore(), pathlib.Path.cwd() / "a.txt")
         with self.assertRaisesRegex(ValueError, "stay inside the asset"):
-            asset["a.txt"]._replace(path="../../a").restore()
+            asset["a.txt"]._replace(path="../../a").restore(at="out/sub")
+        self.assertFalse(os.path.exists("a"))
 
     def test_refused_upload(self):
         self.handlers["upload_blob"] = lambda params: (_ for _ in ()).throw(

@@ -52,6 +52,10 @@ class TransferErrorTest(unittest.TestCase):
 
     @unittest.skipUnless(os.path.exists("/dev/full"), "needs /dev/full")
     def test_download_to_a_full_disk(self):
-        with self.assertRaisesRegex(OSError, "/dev/full") as caught:
-            self.mesh.request("GET", "/blobs/key", output="/dev/full")
+        with tempfile.TemporaryDirectory() as directory:
+            # A download that renames or removes its output then affects only the link.
+            os.symlink("/dev/full", output := os.path.join(directory, "download"))
+            with self.assertRaises(OSError) as caught:
+                self.mesh.request("GET", "/blobs/key", output=output)
+        self.assertIn(output, str(caught.exception))
         self.assertEqual(caught.exception.errno, errno.ENOSPC)

@@ -30,7 +30,7 @@ class MissingPathsTest(unittest.TestCase):
         self.addCleanup(_missing_paths.end)
 
     def test_directory_for_large_values_is_not_reported(self):
-        _blobs.BlobFiles("/tmp/coflux-run-77/x7-values").close()
+        _blobs.BlobFiles("/nonexistent/coflux-run-77/x7-values").close()
         self.assertEqual(_missing_paths.end(), {})
 
     def test_reports_paths_that_are_still_missing(self):

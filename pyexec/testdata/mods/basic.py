@@ -330,8 +330,8 @@ def wait_for_file(file):
 
 
 @task()
-def modify_directory(how):
-    """Modifies the working directory, and returns its path."""
+def modify_directory(how, outside=None):
+    """Modifies the working directory, and returns its path. Links point into outside."""
     work = os.getcwd()
     if how == "file":
         open("left", "w").write("secret")
@@ -341,7 +341,7 @@ def modify_directory(how):
         os.makedirs("a/b")
         open("a/b/c", "w").write("secret")
     elif how == "link":
-        os.symlink("missing", "left")  # under a mutation, a later call writes through it
+        os.symlink(os.path.join(outside, "victim"), "left")
     elif how == "mode":
         os.chmod(".", 0o777)
     elif how == "locked":
@@ -357,10 +357,8 @@ def modify_directory(how):
         os.rmdir(work)
         os.mkdir(work, 0o700)
     elif how == "replaced by symlink":
-        import tempfile
-
         os.rmdir(work)
-        os.symlink(tempfile.mkdtemp(), work)
+        os.symlink(outside, work)
     elif how == "create and delete":
         open("left", "w").close()
         os.remove("left")

@@ -47,7 +47,7 @@ def _dirty_state():
     random.seed(1)
     signal.signal(signal.SIGTERM, signal.SIG_IGN)
     signal.alarm(600)
-    os.chdir("/")
+    os.chdir(os.environ["TMPDIR"])
     sys.stdout = sys.stderr
 
 

@@ -150,7 +150,7 @@ async def write_file():
 
 @action
 async def change_directory():
-    os.chdir("/")
+    os.chdir(os.environ["TMPDIR"])
 
 
 @action

@@ -12,6 +12,8 @@ from harness import SDK, base_environment
 from coflux.celery import _checks
 
 APPLICATION = """
+import os
+
 from celery import Celery, bootsteps, schedules, signals
 from kombu import Queue
 from kombu.common import Broadcast
@@ -106,7 +108,7 @@ def test_the_application_must_be_named(discover):
 def test_warnings(discover):
     source = """
 conf.task_always_eager = True
-conf.result_backend = "file:///tmp"
+conf.result_backend = f"file://{os.getcwd()}"
 conf.broker_transport_options = {"visibility_timeout": 60}
 conf.task_queues = [Queue("short", message_ttl=5)]
 app.steps["worker"].add(type("Liveness", (bootsteps.StartStopStep,), {}))
@@ -174,7 +176,7 @@ for limit in "10/m", "7/h", "100/s", 2.5:
 
 
 def test_who_runs_the_schedule(discover, python):
-    source = "beat(60); conf.result_backend = 'file:///tmp'\n"
+    source = "beat(60); conf.result_backend = f'file://{os.getcwd()}'\n"
     scheduled = {name for name, w in workflows(discover(source)).items() if "schedule" in w}
     assert scheduled == {"celery.beat/entry", "celery.beat/celery-backend_cleanup"}
     assert "send each task twice" in python(source, "-m", "celery", "beat").stderr
