@@ -1,57 +1,31 @@
 # shellcheck shell=bash
 # Functions that the scripts in this directory share. Source it from the top of the repository.
 
+# Under root, the script starts again in the sandbox.
+[[ $EUID != 0 || -n ${COFLUX_SANDBOX:-} ]] || exec .ci/sandbox --online bash ".ci/${0##*/}" "$@"
+
 # Build as releases do, so that all steps and later runs share one build cache.
-export GOFLAGS="${GOFLAGS:-} -buildvcs=false -trimpath" CGO_ENABLED=0
+export GOFLAGS="${GOFLAGS:-} -buildvcs=false -trimpath -tags=e2e" CGO_ENABLED=0
 
 # Some shells set this. It hides output that a process would lose in its buffer.
 unset PYTHONUNBUFFERED
 
 # The cache shared between runs. It is safe to delete.
-cache=${XDG_CACHE_HOME:-$HOME/.cache}/coflux-ci
+cache=$(realpath -m "${XDG_CACHE_HOME:-$HOME/.cache}/coflux-ci")
 mkdir -p "$cache/programs" "$cache/durations"
-
-# have PROGRAM [PACKAGE] installs a Debian package if the program is missing, and fails if it cannot.
-have() {
-  command -v "$1" >/dev/null || (
-    flock 9 # apt-get fails while another one runs
-    apt-get update -qq && apt-get install -y -qq --no-install-recommends "${2:-$1}"
-  ) 9>"$cache/apt.lock" >/dev/null 2>&1
-}
-
-# install_stopped PACKAGE[:SERVICE]... installs the missing Debian packages. Their services are not
-# started, neither now nor at the next boot.
-install_stopped() (
-  flock 9
-  local entry packages=() services=() policy=/usr/sbin/policy-rc.d
-  for entry; do
-    [ "$(dpkg-query -W -f '${db:Status-Status}' "${entry%:*}" 2>/dev/null)" != installed ] || continue
-    packages+=("${entry%:*}")
-    [[ $entry != *:* ]] || services+=("${entry#*:}")
-  done
-  [ "${#packages[@]}" != 0 ] || exit 0
-  if [ -e "$policy" ]; then
-    "$policy" ssh start && { echo "$policy lets services start: install ${packages[*]} by hand"; exit 1; }
-  else
-    trap 'rm -f /usr/sbin/policy-rc.d' EXIT
-    printf '#!/bin/sh\nexit 101\n' >"$policy" && chmod +x "$policy" || exit
-  fi
-  apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "${packages[@]}" >/dev/null || exit
-  for entry in "${services[@]}"; do
-    if [ -e "/etc/init.d/$entry" ]; then
-      update-rc.d "$entry" disable || exit
-    elif command -v systemctl >/dev/null; then
-      systemctl disable "$entry" || exit
-    fi
-    systemctl disable "$entry.socket" 2>/dev/null || true # Ubuntu starts sshd through a socket
-  done
-) 9>"$cache/apt.lock"
 
 # skip REASON ends a check that cannot run on this machine. It is reported, and does not count as passed.
 skipped=77
 skip() {
   echo "skipped: $*"
   exit "$skipped"
+}
+
+# need NAME skips a step or shard if its packages in .ci/dependencies are not installed.
+need() {
+  local missing
+  missing=$(.ci/dependencies --missing "$1")
+  [ -z "$missing" ] || skip "missing packages: $missing. To install them, run as root: .ci/dependencies $1"
 }
 
 # python_env NAME REQUIREMENT... prints the path of a virtual environment with these packages. It is
@@ -82,7 +56,7 @@ conda_env() {
 # libraries_env prints the path of the environment with the linters, and with the libraries and
 # clients that the Python package and the examples work with.
 libraries_env() {
-  python_env libraries 'ruff==0.17.*' mypy pytest pytest-xdist uv attrs chardet cloudpickle dask django django-tasks \
+  python_env libraries 'ruff==0.17.*' mypy pytest pytest-xdist uv attrs celery chardet cloudpickle dask django django-tasks \
     flask ipykernel ipywidgets joblib matplotlib msgspec nbclient openpyxl opentelemetry-sdk optuna pandas polars 'psycopg[binary]' pyarrow pydantic \
     python-dotenv scikit-learn sqlalchemy tqdm
 }
@@ -94,17 +68,6 @@ build_programs() (
   go build -o "$cache/programs/current/" ./cmd/coflux ./cmd/coflux-node
   cp "$cache"/programs/current/coflux{,-node} "$1"
 ) 9>"$cache/programs/current.lock"
-
-# need_browser installs Chromium, unless COFLUX_BROWSER names another browser.
-need_browser() {
-  have npm || skip "npm cannot be installed"
-  [ -n "${COFLUX_BROWSER:-}" ] || have chromium || skip "Chromium cannot be installed"
-}
-
-# need_fault_tools installs the programs that cause partitions, power failures and slow disks.
-need_fault_tools() {
-  { have ip iproute2 && have mkfs.ext4 e2fsprogs && have strace; } || skip "ip, mkfs.ext4 or strace cannot be installed"
-}
 
 # A test that fails is retried once. Each retry is a bug to fix: it is logged in this file, and more
 # than three in one run fail it.
@@ -132,7 +95,7 @@ libraries_test() {
 
 # race_test FLAG... -- PACKAGE... is go_test with the race detector.
 race_test() {
-  have gcc build-essential || skip "the race detector needs gcc"
+  need race
   CGO_ENABLED=1 go_test -race "$@"
 }
 
@@ -146,6 +109,28 @@ compare_speed() (
   build_programs "$dir"
   testrun retry "speed$1" "$dir/coflux" bench "$1" "$dir/before"
 )
+
+# run_check NAME COMMAND... runs a step or shard, and sets result to passed, skipped or FAILED, and
+# summary to a line with that and the duration. Do not call it in a condition, which would make the
+# command ignore errors.
+run_check() {
+  local began=$SECONDS
+  printf '\n== %s (after %ss)\n' "$1" "$SECONDS"
+  : >"$COFLUX_CI_DURATIONS"
+  set +e
+  (
+    set -e
+    "${@:2}"
+  ) </dev/null
+  case $? in
+    0) result=passed ;;
+    "$skipped") result=skipped ;;
+    *) result=FAILED ;;
+  esac
+  set -e
+  # shellcheck disable=SC2034 # for the caller
+  printf -v summary '%6ss  %s: %s' "$((SECONDS - began))" "$1" "$result"
+}
 
 # print_retries lists the retries in the log, and those of this run.
 print_retries() {

@@ -2,10 +2,11 @@ package pyexec
 
 import (
 	"context"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/coflux-mesh/coflux/node/testkit/sandbox"
 )
 
 const writerModule = `
@@ -58,9 +59,7 @@ func TestWritesBesideDeployedCodeAreReported(t *testing.T) {
 }
 
 func TestDeniedWritesBesideDeployedCodeAreExplained(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("requires root to run as another user")
-	}
+	sandbox.RequireRoot(t)
 	t.Parallel()
 	p := newOtherUserPool(t, "spawn")
 	check := checkWriteWarning(t, p.engine, filepath.Join(p.dir, "deployed"))

@@ -2,6 +2,7 @@ package pyexec
 
 import (
 	"context"
+	"crypto/rand"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -10,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/coflux-mesh/coflux/node/testkit/sandbox"
 	"github.com/coflux-mesh/coflux/pyexec/confine"
 	"github.com/google/go-cmp/cmp"
 )
@@ -98,7 +100,8 @@ func executionsHaveLowerPriority(t *testing.T, setMode func(*Config)) {
 // process into it.
 func newMemoryCgroup(t *testing.T, size int) func(pid int) {
 	t.Helper()
-	name := fmt.Sprintf("coflux-test-%d", os.Getpid())
+	sandbox.RequireRoot(t)
+	name := "coflux-test-" + rand.Text()
 	for root, limit := range map[string]string{"/sys/fs/cgroup/memory": "memory.limit_in_bytes", "/sys/fs/cgroup": "memory.max"} {
 		dir := filepath.Join(root, name)
 		if os.Mkdir(dir, 0o700) != nil {

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/coflux-mesh/coflux/node/testkit/sandbox"
 	"github.com/coflux-mesh/coflux/pyexec/interpreter"
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
 	"github.com/coflux-mesh/coflux/pyexec/testpython"
@@ -27,6 +28,7 @@ func TestMain(m *testing.M) {
 	if args := os.Getenv(helperEnv); args != "" {
 		helperMain(args)
 	}
+	sandbox.Enter()
 	if err := flag.Set("test.parallel", "6"); err != nil { // the tests wait for other processes most of the time
 		panic(err)
 	}

@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/coflux-mesh/coflux/node/testkit/sandbox"
 	"github.com/coflux-mesh/coflux/pyexec/confine"
 	"github.com/coflux-mesh/coflux/pyexec/interpreter"
 	"golang.org/x/sys/unix"
@@ -24,9 +25,7 @@ const asServiceEnv = "COFLUX_TEST_AS_SERVICE"
 // capabilities.
 func TestOtherUser(t *testing.T) {
 	if os.Getenv(asServiceEnv) == "" {
-		if os.Geteuid() != 0 {
-			t.Skip("requires root to run as another user")
-		}
+		sandbox.RequireRoot(t)
 		t.Run("service", func(t *testing.T) {
 			skipUnlessSlow(t)
 			t.Parallel()

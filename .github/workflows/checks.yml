@@ -13,8 +13,8 @@ jobs:
       arguments: ${{ steps.list.outputs.arguments }}
     steps:
       - uses: actions/checkout@v7
-      - id: list # engines needs cgroup v1, which these runners lack
-        run: echo "arguments=$(.ci/run --full --list | grep -vx engines | jq -Rnc '["", "--full " + inputs]')" >>"$GITHUB_OUTPUT"
+      - id: list
+        run: echo "arguments=$(.ci/run --full --list | jq -Rnc '["", "--full " + inputs]')" >>"$GITHUB_OUTPUT"
 
   run:
     needs: list
@@ -35,4 +35,12 @@ jobs:
         with: {init-shell: none}
       - run: |
           sudo git config --system --add safe.directory '*'
-          sudo env PATH="$PATH" COFLUX_BROWSER=google-chrome .ci/run ${{ matrix.arguments }}
+          status=0
+          sudo env PATH="$PATH" COFLUX_BROWSER=google-chrome .ci/run ${{ matrix.arguments }} || status=$?
+          # These runners lack cgroup v1 and User-mode Linux, which some shards need.
+          [[ $status = 77 && $ARGUMENTS = --full* ]] || exit "$status"
+          message="Skipped, wholly or in part: this runner cannot run .ci/run $ARGUMENTS"
+          echo "::warning::$message"
+          echo "$message" >>"$GITHUB_STEP_SUMMARY"
+        env:
+          ARGUMENTS: ${{ matrix.arguments }}

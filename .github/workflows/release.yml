@@ -45,7 +45,9 @@ jobs:
       - uses: actions/download-artifact@v8
         with: {name: dist, path: dist}
       - name: The wheel, the install script and the container file
-        run: sudo .ci/packages dist || [ $? = 77 ] # parts that this runner cannot run
+        run: |
+          sudo .ci/dependencies packages
+          sudo .ci/packages dist || [ $? = 77 ] # parts that this runner cannot run
       - name: The .deb
         run: |
           sudo dpkg -i dist/*_"$(dpkg --print-architecture)".deb

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/coflux-mesh/coflux/node/testkit/sandbox"
 )
 
 func TestMain(m *testing.M) {
@@ -15,6 +17,7 @@ func TestMain(m *testing.M) {
 		openGroupsMain()
 		return
 	}
+	sandbox.Enter()
 	os.Exit(m.Run())
 }
 

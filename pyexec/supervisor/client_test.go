@@ -3,12 +3,15 @@ package supervisor
 import (
 	"os"
 	"testing"
+
+	"github.com/coflux-mesh/coflux/node/testkit/sandbox"
 )
 
 func TestMain(m *testing.M) {
 	if Main() {
 		return
 	}
+	sandbox.Enter()
 	os.Exit(m.Run())
 }
 

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/coflux-mesh/coflux/node/testkit/sandbox"
 	"github.com/coflux-mesh/coflux/pyexec/confine"
 )
 
@@ -39,9 +40,7 @@ func TestSweep(t *testing.T) {
 // Processes left behind by a killed node and its supervisor are found even if they run as another
 // user.
 func TestSweepOtherUser(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("only root can run a process as another user")
-	}
+	sandbox.RequireRoot(t)
 	u, err := confine.FindUser("nobody")
 	if err != nil {
 		t.Fatal(err)

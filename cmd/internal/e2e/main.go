@@ -14,14 +14,9 @@ import (
 // Bin is the directory that holds the programs under test.
 var Bin string
 
-// Main builds the programs, runs the tests and exits. Each package calls it from TestMain. The tests
-// take minutes, so they run only if -run selects them or COFLUX_SLOW is set.
+// Main builds the programs, runs the tests and exits. Each package calls it from TestMain.
 func Main(m *testing.M) {
 	flag.Parse()
-	if os.Getenv("COFLUX_SLOW") == "" && flag.Lookup("test.run").Value.String() == "" {
-		fmt.Println("skipped: select end-to-end tests with -run, or run all with COFLUX_SLOW=1")
-		os.Exit(0)
-	}
 	// The tests wait for other processes most of the time.
 	if err := flag.Set("test.parallel", strconv.Itoa(4)); err != nil {
 		panic(err)
@@ -38,7 +33,6 @@ func Main(m *testing.M) {
 	}
 	code := testpython.Wrap(m).Run()
 	close(launches)
-	removeBridges()
 	_ = os.RemoveAll(Bin)
 	if err := goleak.Find(); err != nil && code == 0 {
 		fmt.Fprintln(os.Stderr, err)

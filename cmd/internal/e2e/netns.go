@@ -2,10 +2,11 @@ package e2e
 
 import (
 	"fmt"
-	"os"
 	"os/exec"
 	"strings"
 	"testing"
+
+	"github.com/coflux-mesh/coflux/node/testkit/sandbox"
 )
 
 // VirtualNetwork is a set of network namespaces, one per node, on a bridge.
@@ -23,38 +24,17 @@ func IP(args ...string) error {
 	return nil
 }
 
-// bridges lists the bridges that this test binary has created.
-var bridges []string
+// networks counts the virtual networks of this test program.
+var networks int
 
-// removeBridges is called after all tests have finished.
-func removeBridges() {
-	for _, name := range bridges {
-		_ = IP("link", "del", name)
-	}
-}
-
-// NewVirtualNetwork creates the namespaces, or skips the test if that is not possible. It then
-// marks the test as parallel.
-//
-// A browser drops its requests whenever the machine gains or loses an address, which leaves its
-// page empty. So a bridge gets its address while no other test is running and keeps it until the
-// end, and no link gets an IPv6 address, which would appear later.
+// NewVirtualNetwork creates the namespaces, which end with the sandbox, or skips the test if that is
+// not possible. Only then does it mark the test as parallel, because a browser drops its requests
+// whenever an address appears. For the same reason, no link gets an IPv6 address.
 func NewVirtualNetwork(t *testing.T, nodes int) *VirtualNetwork {
 	t.Helper()
-	if os.Geteuid() != 0 {
-		t.Skip("network namespaces need root")
-	}
-	if _, err := exec.LookPath("ip"); err != nil {
-		t.Skip("network namespaces need the ip command")
-	}
-	n := len(bridges) + 1
-	vnet := &VirtualNetwork{T: t, prefix: fmt.Sprintf("cfx%d%c", os.Getpid()%100000, 'a'+n%26), Subnet: fmt.Sprintf("10.77.%d.", (os.Getpid()+n)%250)}
-	bridges = append(bridges, vnet.prefix)
-	t.Cleanup(func() {
-		for i := range nodes {
-			_ = IP("netns", "del", vnet.Namespace(i))
-		}
-	})
+	sandbox.RequireRoot(t)
+	networks++
+	vnet := &VirtualNetwork{T: t, prefix: fmt.Sprintf("cfx%d", networks), Subnet: fmt.Sprintf("10.77.%d.", networks)}
 	steps := [][]string{
 		{"link", "add", vnet.prefix, "type", "bridge"},
 		{"link", "set", vnet.prefix, "addrgenmode", "none"},

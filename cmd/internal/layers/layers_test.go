@@ -56,7 +56,7 @@ var allowedImports = map[string][]string{
 	// Runs and compares benchmarks.
 	"cmd/internal/bench": {"cmd/internal/clierr", "cmd/internal/human", "cmd/internal/localmesh", "cmd/internal/version", "node/api/client"},
 	// The harness of the end-to-end tests.
-	"cmd/internal/e2e": {"cmd/internal/checker", "cmd/internal/contract", "consensus/trust", "node/api/client", "node/testkit/faulttest", "pyexec/testpython", "node/testkit/datadir"},
+	"cmd/internal/e2e": {"cmd/internal/checker", "cmd/internal/contract", "consensus/trust", "node/api/client", "node/testkit/faulttest", "pyexec/testpython", "node/testkit/datadir", "node/testkit/sandbox"},
 	// Runs tests for CI.
 	"cmd/internal/testrun": {"node/testkit/faulttest"},
 	// Parses iCalendar files.
@@ -103,6 +103,8 @@ var allowedImports = map[string][]string{
 	"node/testkit/simulation": nil,
 	// For tests.
 	"node/testkit/mutation": nil,
+	// Isolates the tests that need root.
+	"node/testkit/sandbox": nil,
 	// Seed ranges and the no-retry marker, for tests.
 	"node/testkit/faulttest": nil,
 	// Prepares data directories, for tests.

@@ -99,8 +99,8 @@ func TestEveryShardRuns(t *testing.T) {
 	for _, file := range scripts {
 		name := path.Base(file)
 		data, _ := fs.ReadFile(repository, file)
-		isEntryPoint := name == "run" || name == "seeds"
-		if strings.HasPrefix(string(data), "#!") && !isEntryPoint && code[name] == "" && !strings.Contains(script(t, "run")+script(t, "lint"), file) {
+		isEntryPoint := name == "run" || name == "seeds" || name == "modules" // e2e.MainInSandbox runs the last
+		if strings.HasPrefix(string(data), "#!") && !isEntryPoint && code[name] == "" && !strings.Contains(script(t, "run")+script(t, "lint")+full, file) {
 			t.Errorf("nothing runs %s: make it a shard in .ci/full", file)
 		}
 	}

@@ -23,7 +23,7 @@ func (b *build) testBinary(t *testing.T, pkg string) string {
 		return program
 	}
 	b.writeOverlay(t)
-	if out, err := b.command(t, "go", "test", "-vet=off", "-c", "-o", program, pkg).CombinedOutput(); err != nil {
+	if out, err := b.command(t, "go", "test", "-vet=off", "-tags=e2e", "-c", "-o", program, pkg).CombinedOutput(); err != nil {
 		t.Fatalf("cannot compile the tests of %s: %v\n%s", pkg, err, out)
 	}
 	return program

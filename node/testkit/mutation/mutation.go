@@ -41,10 +41,13 @@ type Suite struct {
 }
 
 // CheckCaught runs the named tests once for each bug, and expects one to fail. It takes many minutes,
-// so it requires COFLUX_SLOW=1.
+// so it requires COFLUX_SLOW=1. It refuses to run as root.
 func (s Suite) CheckCaught(t *testing.T) {
 	if os.Getenv("COFLUX_SLOW") == "" {
 		t.Skip("takes many minutes: set COFLUX_SLOW=1")
+	}
+	if os.Geteuid() == 0 {
+		t.Fatalf("code with injected bugs must not run as root. In the top directory, run:\n\t%s", commandLine(t, t.Name()))
 	}
 	root := repoRoot(t)
 	files, included := switchable(root, s.Bugs)
@@ -56,7 +59,7 @@ func (s Suite) CheckCaught(t *testing.T) {
 			tests := s.namedTests(t, root, b)
 			_, mutated, err := b.apply(root)
 			if err != nil {
-				t.Fatal(staleMessage(b, err))
+				t.Fatal(staleMessage(t, b, err))
 			}
 			unchecked := slices.DeleteFunc(slices.Clone(tests), func(test string) bool { return passesUnmodified[test] })
 			if out, passed := s.run(t, shared, unchecked, ""); !passed {
@@ -130,6 +133,13 @@ func (s Suite) run(t *testing.T, b *build, tests []string, bug string) (output s
 		}
 	}
 	return "", true
+}
+
+// commandLine returns the command that runs mutation tests of the current package.
+func commandLine(t testing.TB, pattern string) string {
+	dir, _ := os.Getwd()
+	pkg := "." + strings.TrimPrefix(dir, repoRoot(t))
+	return fmt.Sprintf(`COFLUX_SLOW=1 .ci/unprivileged go test %s -run "%s"`, pkg, pattern)
 }
 
 // repoRoot returns the root directory of the repository.

@@ -23,13 +23,12 @@ import (
 )
 
 // staleMessage returns the failure message for a row that no longer matches the code.
-func staleMessage(b Bug, reason error) string {
-	dir, _ := os.Getwd()
+func staleMessage(t testing.TB, b Bug, reason error) string {
 	subtest := regexp.QuoteMeta(strings.ReplaceAll(b[0], " ", "_"))
 	return fmt.Sprintf(`mutation %q is stale: %v
 Update its row in mutation_test.go so that it injects the same bug into the current code. Verify
 that a test still catches it:
-	COFLUX_SLOW=1 go test -C %s -run "DetectsMutations/^%s$"`, b[0], reason, dir, subtest)
+	%s`, b[0], reason, commandLine(t, "DetectsMutations/^"+subtest+"$"))
 }
 
 // CheckSource fails for each bug whose text does not occur exactly once in its file, or that names
@@ -54,7 +53,7 @@ func (s Suite) CheckSource(t testing.TB) {
 		}
 		_, _, err := b.apply(root)
 		if err = cmp.Or(err, checkTests(b[1])); err != nil {
-			t.Error(staleMessage(b, err))
+			t.Error(staleMessage(t, b, err))
 		}
 	}
 }
@@ -92,7 +91,7 @@ func (s Suite) CheckTypes(t testing.TB) {
 			err = c.check(filepath.Join(root, b[2]), mutated)
 		}
 		if err != nil {
-			t.Error(staleMessage(b, err))
+			t.Error(staleMessage(t, b, err))
 		}
 	}
 }

@@ -1,13 +1,8 @@
 package browser
 
 import (
-	"archive/tar"
-	"compress/gzip"
 	"encoding/json"
-	"errors"
-	"io"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"testing"
 
@@ -17,42 +12,14 @@ import (
 // checkerPackage is the npm package that checks pages for accessibility (WCAG) violations.
 const checkerPackage = "axe-core@4.14.1"
 
-// accessibilityScript downloads the accessibility checker and returns its source.
+// accessibilityScript returns the source of the accessibility checker.
 func accessibilityScript(t *testing.T) string {
 	t.Helper()
-	dir := t.TempDir()
-	pack := exec.Command("npm", "pack", "--silent", checkerPackage)
-	pack.Dir = dir
-	if out, err := pack.CombinedOutput(); err != nil {
-		t.Fatalf("cannot download %s from the npm registry: %v %s", checkerPackage, err, out)
-	}
-	tarballs, err := filepath.Glob(filepath.Join(dir, "*.tgz"))
-	if err != nil || len(tarballs) != 1 {
-		t.Fatalf("npm wrote %v, %v", tarballs, err)
-	}
-	file, err := os.Open(tarballs[0])
+	script, err := os.ReadFile(filepath.Join(nodeModules, "axe-core", "axe.min.js"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer file.Close()
-	decompressed, err := gzip.NewReader(file)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for files := tar.NewReader(decompressed); ; {
-		switch entry, err := files.Next(); {
-		case errors.Is(err, io.EOF):
-			t.Fatalf("%s does not contain axe.min.js", checkerPackage)
-		case err != nil:
-			t.Fatal(err)
-		case entry.Name == "package/axe.min.js":
-			script, err := io.ReadAll(files)
-			if err != nil {
-				t.Fatal(err)
-			}
-			return string(script)
-		}
-	}
+	return string(script)
 }
 
 // TestWebUIAccessibility checks the accessibility of all pages of a busy mesh: contrast, screen

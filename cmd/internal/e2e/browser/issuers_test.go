@@ -27,10 +27,7 @@ func startProvider(m *e2e.Mesh, uiURL string) (port string) {
 		m.T.Fatal(err)
 	}
 	dir := m.T.TempDir()
-	install := exec.Command("npm", "install", "--prefix", dir, "--prefer-offline", "--ignore-scripts", "--no-audit", "--no-fund", providerPackage)
-	if out, err := install.CombinedOutput(); err != nil {
-		m.T.Fatalf("cannot download %s from the npm registry: %s", providerPackage, out)
-	}
+	m.Must(os.Symlink(nodeModules, filepath.Join(dir, "node_modules")))
 	server := filepath.Join(dir, "server.mjs")
 	if err := os.WriteFile(server, providerServer, 0o600); err != nil {
 		m.T.Fatal(err)

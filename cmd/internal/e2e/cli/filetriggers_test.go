@@ -12,6 +12,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/cmd/internal/e2e"
 	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/testkit/sandbox"
 )
 
 // watchModuleHeader returns the start of a module whose workflows append lines to the file "seen".
@@ -201,9 +202,7 @@ def after():
 // node that would poll.
 func TestUnmountedShare(t *testing.T) {
 	t.Parallel()
-	if exec.Command("unshare", "--mount", "true").Run() != nil {
-		t.Skip("needs mount namespaces")
-	}
+	sandbox.RequireRoot(t)
 	m := e2e.NewMesh(t)
 	code, drop := watchModuleHeader(m)
 	m.Write("shares.py", code+`

@@ -11,15 +11,14 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/cmd/internal/e2e"
+	"github.com/coflux-mesh/coflux/node/testkit/sandbox"
 )
 
 // mountSmallDisk mounts an in-memory disk for a node that has not been added yet, or skips the test
 // if that is not possible.
 func mountSmallDisk(m *e2e.Mesh, name string, mib int) {
 	m.T.Helper()
-	if os.Geteuid() != 0 {
-		m.T.Skip("mounting a separate disk requires root")
-	}
+	sandbox.RequireRoot(m.T)
 	dir := filepath.Join(m.Dir, name)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		m.T.Fatal(err)

@@ -6,4 +6,4 @@ import (
 	"github.com/coflux-mesh/coflux/cmd/internal/e2e"
 )
 
-func TestMain(m *testing.M) { e2e.Main(m) }
+func TestMain(m *testing.M) { e2e.MainInSandbox(m) }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/cmd/internal/e2e"
 	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/testkit/sandbox"
 	"golang.org/x/sys/unix"
 )
 
@@ -20,9 +21,7 @@ import (
 // that is not possible.
 func loopDisk(m *e2e.Mesh, name string) {
 	m.T.Helper()
-	if os.Geteuid() != 0 {
-		m.T.Skip("mounting a loop device requires root")
-	}
+	sandbox.RequireRoot(m.T)
 	dir := filepath.Join(m.Dir, name)
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		m.T.Fatal(err)

@@ -1,13 +1,13 @@
 package faults
 
 import (
-	"os"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/coflux-mesh/coflux/cmd/internal/e2e"
+	"github.com/coflux-mesh/coflux/node/testkit/sandbox"
 )
 
 // TestRemovedNodeCannotRestart restarts a removed node, as a service manager and a container
@@ -28,9 +28,7 @@ func TestRemovedNodeCannotRestart(t *testing.T) {
 		n.Start()
 	}
 	n.Wait(t, e2e.WaitTimeout)
-	if os.Geteuid() != 0 {
-		t.Skip("creating a PID namespace requires root")
-	}
+	sandbox.RequireRoot(t)
 	n.Proc = e2e.LaunchInNamespaces(t, syscall.CLONE_NEWPID, n.Log, m.Dir, append([]string{n.Program}, n.Args...))
 	e2e.Await(t, e2e.WaitTimeout, func() string {
 		if !strings.Contains(n.Tail(1), "until it is stopped") {

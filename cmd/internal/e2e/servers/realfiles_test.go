@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/cmd/internal/e2e"
+	"github.com/coflux-mesh/coflux/node/testkit/sandbox"
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
 )
@@ -32,6 +33,7 @@ func startSSH(t *testing.T, sshd, keygen string) string {
 	account, err := user.Current()
 	s.must(err)
 	if os.Geteuid() == 0 {
+		sandbox.RequireRoot(t)
 		s.must(os.MkdirAll("/run/sshd", 0o755)) // normally created by Debian's service
 	}
 	for _, key := range []string{"host", "client"} {

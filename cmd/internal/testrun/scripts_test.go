@@ -1,0 +1,84 @@
+package main
+
+import (
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// fakeRepository returns a function that runs a shell command in a repository with the real
+// .ci/full, and checks its exit status and output. The shards "one" and "two" print that they ran,
+// and then evaluate the variable with their name.
+func fakeRepository(t *testing.T) (expect func(command string, status int, pattern string)) {
+	dir, home := t.TempDir(), t.TempDir()
+	files := map[string]string{
+		"full":         regexp.MustCompile(`\nshards=\([^)]*\)`).ReplaceAllString(script(t, "full"), "\nshards=(one two)"),
+		"lib.sh":       script(t, "lib.sh"),
+		"dependencies": "",
+		"one":          `echo ran one; eval "$one"`,
+		"two":          `echo ran two; eval "$two"`,
+	}
+	for name, code := range files {
+		if err := os.WriteFile(filepath.Join(home, name), []byte("#!/usr/bin/env bash\n"+code), 0o700); err != nil {
+			t.Fatal(err)
+		}
+	}
+	expect = func(command string, status int, pattern string) {
+		t.Helper()
+		cmd := exec.Command("bash", "-c", command)
+		cmd.Dir, cmd.Env = dir, []string{"PATH=" + os.Getenv("PATH"), "HOME=" + home, "COFLUX_SANDBOX=offline"}
+		out, _ := cmd.CombinedOutput()
+		if got := cmd.ProcessState.ExitCode(); got != status || !regexp.MustCompile("(?s)"+pattern).Match(out) {
+			t.Fatalf("%s: want status %d and %q, got status %d:\n%s", command, status, pattern, got, out)
+		}
+	}
+	expect("cp -r ~ .ci && git init && git config user.name ci && git config user.email ci@localhost && git add . && git commit -m first", 0, "")
+	return expect
+}
+
+func TestFullResumesOnTheSameCommit(t *testing.T) {
+	expect := fakeRepository(t)
+	expect("two=false .ci/full", 1, `ran one.*ran two.*passed \(1 of 2\): one\n  FAILED \(1 of 2\): two`)
+	expect("one=false two='exit 77' .ci/full", exitIncomplete, `ran two.*skipped \(1 of 2\): two`)
+	expect("one=false .ci/full", 0, `ran two.*passed \(2 of 2\)`)
+	expect("one=false two=false .ci/full", 0, `passed \(2 of 2\): one two\n$`)
+	expect("one=false .ci/full one", 1, "ran one")
+	expect(".ci/full --status", 0, `FAILED \(1 of 2\): one\n$`)
+	expect("git commit -q --allow-empty -m second && .ci/full --status", 0, `not run \(2 of 2\)`)
+}
+
+func TestFullRecordsOnlyResultsOfTheCommit(t *testing.T) {
+	expect := fakeRepository(t)
+	expect("COFLUX_SIM_SEEDS=1 .ci/full", 0, `not recorded: COFLUX_SIM_SEEDS is set.*not run \(2 of 2\)`)
+	expect("one='touch new' two='rm new' .ci/full", 0, `not recorded: the working tree.*not run \(2 of 2\)`)
+	expect("one='git commit --allow-empty -m second' .ci/full", 0, `not recorded: another commit.*not run \(2 of 2\)`)
+	expect(".ci/full", 0, `passed \(2 of 2\)`)
+	expect("touch new && one=false .ci/full", 1, "neither recorded nor reused.*ran one.*ran two")
+}
+
+func TestOnlyOneScriptInstallsPackages(t *testing.T) {
+	scripts, _ := fs.Glob(repository, ".ci/*")
+	installs := regexp.MustCompile(`apt(-get)? +(install|update)|policy-rc\.d`)
+	for _, file := range scripts {
+		code, _ := fs.ReadFile(repository, file) // a directory has none
+		if installs.Match(code) != (file == ".ci/dependencies") {
+			t.Errorf("%s: system packages must be installed by .ci/dependencies, and only there", file)
+		}
+	}
+}
+
+func TestEndToEndTestsHaveBuildTag(t *testing.T) {
+	files, _ := fs.Glob(repository, "cmd/internal/e2e/*/*_test.go")
+	if len(files) == 0 {
+		t.Fatal("found no end-to-end tests")
+	}
+	for _, file := range files {
+		if code, _ := fs.ReadFile(repository, file); !strings.HasPrefix(string(code), "//go:build e2e\n") {
+			t.Errorf("%s must start with //go:build e2e", file)
+		}
+	}
+}
