@@ -7,6 +7,9 @@
 # Build as releases do, so that all steps and later runs share one build cache.
 export GOFLAGS="${GOFLAGS:-} -buildvcs=false -trimpath -tags=e2e" CGO_ENABLED=0
 
+# Include the tests that a plain go test skips. See node/testkit/heavy.
+export COFLUX_HEAVY=1
+
 # Some shells set this. It hides output that a process would lose in its buffer.
 unset PYTHONUNBUFFERED
 

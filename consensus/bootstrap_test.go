@@ -8,6 +8,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 )
 
 // clusters returns the number of nodes in each cluster, by cluster ID.
@@ -24,6 +26,7 @@ func (c *testCluster) clusters() map[string]int {
 // Nodes that start at different times, discover each other late and crash in between never create
 // two clusters. Once the faults stop, they form one.
 func TestBootstrapExpectNeverCreatesTwoClusters(t *testing.T) {
+	heavy.Skip(t)
 	t.Parallel()
 	for seed := range seeds(20) {
 		synctest.Test(t, func(t *testing.T) { runBootstrapExpectScenario(t, seed) })

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 )
 
 // An idle leader sends little to its followers, yet they learn of each commit immediately, even
@@ -37,6 +39,7 @@ func TestIdleLeaderSendsLittleTraffic(t *testing.T) {
 
 // A leader that stalls for 200 ms every second keeps its leadership.
 func TestLeadershipSurvivesShortPauses(t *testing.T) {
+	heavy.Skip(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, voters(3))

@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 	"github.com/google/go-cmp/cmp"
 	"github.com/hashicorp/raft"
 	autopilot "github.com/hashicorp/raft-autopilot"
@@ -165,6 +166,7 @@ func TestFreshNodeGetsTheSnapshot(t *testing.T) {
 // Acknowledged writes survive, exactly once and in order, when leaders are killed while nodes join
 // and leave.
 func TestChurn(t *testing.T) {
+	heavy.Skip(t)
 	t.Parallel()
 	for seed := range seeds(2) {
 		t.Run(fmt.Sprint("seed", seed), func(t *testing.T) {

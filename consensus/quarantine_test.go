@@ -15,6 +15,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/logstore"
 	"github.com/coflux-mesh/coflux/consensus/transport"
+	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 	"github.com/google/go-cmp/cmp"
 	"github.com/hashicorp/go-hclog"
 )
@@ -87,6 +88,7 @@ func crashAt(step string) func(string) error {
 }
 
 func TestDamagedNodeRejoinsWithNewID(t *testing.T) {
+	heavy.Skip(t)
 	t.Parallel()
 	corruptions := map[string]func(t testing.TB, dir string){
 		"a flipped bit in an entry":    func(t testing.TB, dir string) { flipBit(t, filepath.Join(dir, "raft", "log.db"), "entry-0010") },
@@ -224,6 +226,7 @@ func TestDamageFoundWhileRunning(t *testing.T) {
 
 // With two of three nodes damaged, there is no quorum, so neither node may discard its log.
 func TestTwoDamagedNodesStayDown(t *testing.T) {
+	heavy.Skip(t)
 	t.Parallel()
 	c := newDiskCluster(t, 3)
 	c.write(0, 20)

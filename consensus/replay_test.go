@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/logstore"
+	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 	"github.com/google/go-cmp/cmp"
 	"github.com/hashicorp/raft"
 )
@@ -228,6 +229,7 @@ func TestPassiveVoterConfirmsNothing(t *testing.T) {
 // However long a voter waits for the other voters to respond, it does not accumulate connections
 // from the one voter that is running.
 func TestPassiveVoterKeepsFewConnections(t *testing.T) {
+	heavy.Skip(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 5)

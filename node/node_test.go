@@ -14,6 +14,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/internal/clock"
 	"github.com/coflux-mesh/coflux/node/testkit/datadir"
+	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
 	"github.com/coflux-mesh/coflux/pyexec/testpython"
 	"github.com/coflux-mesh/coflux/scheduler"
@@ -40,6 +41,7 @@ func TestMain(m *testing.M) {
 // startNode runs a real node on loopback with free ports.
 func startNode(t *testing.T, name string, configure func(*Config)) *Node {
 	t.Helper()
+	heavy.Skip(t, "TestSingleNodeRunsWorkflow")
 	cfg := Default()
 	cfg.Name, cfg.DataDir = name, filepath.Join(t.TempDir(), name)
 	cfg.GossipPort, cfg.PeerPort, cfg.HTTPPort, cfg.Concurrency = 0, 0, 0, 4

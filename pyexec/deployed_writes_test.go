@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 	"github.com/coflux-mesh/coflux/node/testkit/sandbox"
 )
 
@@ -59,6 +60,7 @@ func TestWritesBesideDeployedCodeAreReported(t *testing.T) {
 }
 
 func TestDeniedWritesBesideDeployedCodeAreExplained(t *testing.T) {
+	heavy.Skip(t)
 	sandbox.RequireRoot(t)
 	t.Parallel()
 	p := newOtherUserPool(t, "spawn")

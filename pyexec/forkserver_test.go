@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 	"github.com/google/go-cmp/cmp"
 	"github.com/hashicorp/go-hclog"
 	"golang.org/x/sys/unix"
@@ -254,6 +255,7 @@ func TestForkServerHangs(t *testing.T) {
 }
 
 func TestInvalidExecutor(t *testing.T) {
+	heavy.Skip(t)
 	t.Parallel()
 	for _, c := range []struct {
 		cfg  Config

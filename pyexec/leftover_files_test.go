@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 )
 
 // Files that an execution writes to its working directory are deleted when it ends. Its log reports
@@ -76,6 +78,7 @@ func relativePathMissesAreReported(t *testing.T, setMode func(*Config)) {
 }
 
 func TestLeftoverFileScanIsBounded(t *testing.T) {
+	heavy.Skip(t)
 	t.Parallel()
 	dir := t.TempDir()
 	for i := range maxScanned + 1 {

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 	"github.com/coflux-mesh/coflux/node/testkit/sandbox"
 	"github.com/coflux-mesh/coflux/pyexec/interpreter"
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
@@ -66,6 +67,7 @@ var loadSharedSetup = sync.OnceValues(func() (sharedSetup, error) {
 // interpreter.
 func scratch(t testing.TB) (dir, python string) {
 	t.Helper()
+	heavy.Skip(t, "TestHello", "TestValues", "TestEveryOutcome")
 	b, err := loadSharedSetup()
 	if err != nil {
 		t.Fatal(err)

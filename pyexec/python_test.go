@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 	"github.com/coflux-mesh/coflux/pyexec/interpreter"
 	"github.com/hashicorp/go-hclog"
 )
@@ -15,6 +16,7 @@ import (
 // TestPackage runs the Python package's own tests, in a process for each file. COFLUX_TEST_PYTHON
 // selects the interpreter.
 func TestPackage(t *testing.T) {
+	heavy.Skip(t)
 	t.Parallel()
 	b, err := loadSharedSetup()
 	if err != nil {
@@ -95,6 +97,7 @@ func TestInstalledPackage(t *testing.T) {
 
 // A power failure may leave files empty, truncated or missing. The next start replaces them.
 func TestDamagedPackage(t *testing.T) {
+	heavy.Skip(t)
 	t.Parallel()
 	b, err := loadSharedSetup()
 	if err != nil {

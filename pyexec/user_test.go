@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 	"github.com/coflux-mesh/coflux/node/testkit/sandbox"
 	"github.com/coflux-mesh/coflux/pyexec/confine"
 	"github.com/coflux-mesh/coflux/pyexec/interpreter"
@@ -24,6 +25,7 @@ const asServiceEnv = "COFLUX_TEST_AS_SERVICE"
 // Python runs as another user, both under root and under a service that has only the required
 // capabilities.
 func TestOtherUser(t *testing.T) {
+	heavy.Skip(t)
 	if os.Getenv(asServiceEnv) == "" {
 		sandbox.RequireRoot(t)
 		t.Run("service", func(t *testing.T) {

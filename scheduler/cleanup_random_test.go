@@ -7,11 +7,13 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 )
 
 // TestRandomCleanups applies random requests to nested workflows, several per batch. Nothing but a
 // clean-up call may start under an interrupted workflow, and every clean-up must end on time.
 func TestRandomCleanups(t *testing.T) {
+	heavy.Skip(t)
 	t.Parallel()
 	for seed := range uint64(150) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

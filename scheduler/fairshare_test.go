@@ -9,6 +9,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/testkit/faulttest"
+	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 )
 
 // simNode simulates a node that runs tasks for given durations of log time. Root executions start,
@@ -428,6 +429,7 @@ func TestBacklogWithoutMemoryDoesNotHideOtherLanes(t *testing.T) {
 // With random sweeps keeping the node busy, a call of a new run starts within a time that does not
 // depend on the size of the sweeps.
 func TestWaitIsBounded(t *testing.T) {
+	heavy.Skip(t)
 	t.Parallel()
 	faulttest.NoRetry(t)
 	// The slowest rate has a period of 170 s, and each of the four sweeps may have a turn first.

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 )
 
 // callMany calls the task from the root, once for each of count customers.
@@ -127,6 +128,7 @@ func TestCallsWaitingWithoutGateStart(t *testing.T) {
 
 // If more names have free capacity than one batch examines, all of them get a turn.
 func TestNamesTakeTurns(t *testing.T) {
+	heavy.Skip(t)
 	t.Parallel()
 	const customers = maxGates + 50
 	customer := state.DeclaredLimit{Name: "customer:{id}", Max: 1, Params: []state.LimitParam{{Index: 0}}}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/testkit/faulttest"
+	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 )
 
 // simSchedule is a schedule in a random history, with its own model of the expected state.
@@ -24,6 +25,7 @@ type simSchedule struct {
 // Whatever happens, each due time has exactly one outcome: a run, or a reason why there is none.
 // Runs do not overlap unless the schedule allows it.
 func TestScheduleHistories(t *testing.T) {
+	heavy.Skip(t)
 	t.Parallel()
 	faulttest.NoRetry(t)
 	for seed := range uint64(60) {

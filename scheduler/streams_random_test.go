@@ -9,11 +9,13 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/testkit/faulttest"
+	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 )
 
 // A task opens, writes and closes streams while its process, session and step are terminated in
 // every possible way, and requests are delayed and duplicated.
 func TestStreamsInRandomHistories(t *testing.T) {
+	heavy.Skip(t)
 	t.Parallel()
 	faulttest.NoRetry(t)
 	for seed := range uint64(300) {

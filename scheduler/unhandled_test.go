@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 )
 
 func (r *rig) wantUnhandled(execution string, want int) {
@@ -29,6 +30,7 @@ func (r *rig) failUnrequested(caller string) (child string) {
 // Calls, requests, retries, suspensions and results happen in random order. Exactly the final failures
 // that nothing has received are reported, once, when their callers have ended.
 func TestGeneratedUnhandledFailures(t *testing.T) {
+	heavy.Skip(t)
 	t.Parallel()
 	for seed := range uint64(300) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

@@ -10,6 +10,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 )
 
 // start runs this binary as coflux-node and waits until it logs that it is up.
@@ -53,6 +55,7 @@ func start(t *testing.T, dir string, extraArgs ...string) *exec.Cmd {
 // TestSignalsStopNode stops a node once with each signal. The second process reuses the data
 // directory of the first.
 func TestSignalsStopNode(t *testing.T) {
+	heavy.Skip(t)
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "data")
 	for _, s := range []os.Signal{syscall.SIGTERM, os.Interrupt} {
@@ -68,6 +71,7 @@ func TestSignalsStopNode(t *testing.T) {
 
 // On its first start, a node does not warn about its own election, and logs the URL of its web UI.
 func TestFirstStartOutput(t *testing.T) {
+	heavy.Skip(t)
 	t.Parallel()
 	self, err := os.Executable()
 	if err != nil {
@@ -94,6 +98,7 @@ func TestFirstStartOutput(t *testing.T) {
 // TestDamagedLogExitStatus truncates the log of a stopped node and checks the exit status on
 // restart.
 func TestDamagedLogExitStatus(t *testing.T) {
+	heavy.Skip(t)
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "data")
 	cmd := start(t, dir)
@@ -124,6 +129,7 @@ func TestDamagedLogExitStatus(t *testing.T) {
 // A new node that cannot serve any module exits and reports why. With --reload it waits for a fix
 // instead, and a node that is already a mesh member stays up.
 func TestModuleImportFailure(t *testing.T) {
+	heavy.Skip(t)
 	t.Parallel()
 	dir := t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, "broken.py"), []byte("import no_such_module\n"), 0o600); err != nil {

@@ -6,10 +6,13 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 )
 
 // TestDeployToRealNodes deploys a project and a single file to a mesh, and runs both.
 func TestDeployToRealNodes(t *testing.T) {
+	heavy.Skip(t)
 	t.Parallel()
 	dir := t.TempDir()
 	write := func(name, text string) string {

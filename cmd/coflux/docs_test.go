@@ -23,6 +23,7 @@ import (
 	"github.com/coflux-mesh/coflux/cmd/internal/daemon"
 	"github.com/coflux-mesh/coflux/cmd/internal/deploy"
 	"github.com/coflux-mesh/coflux/cmd/internal/pool"
+	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 )
 
 // snippet is a code block or inline code in the documentation.
@@ -284,6 +285,7 @@ for location, code in json.load(sys.stdin):
 `
 
 func TestPythonInDocs(t *testing.T) {
+	heavy.Skip(t)
 	t.Parallel()
 	_, fragments := examples(t)
 	blocks := [][2]string{}

@@ -19,6 +19,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 )
 
 // selfSigned returns a self-signed certificate for a host name, and the path of a PEM file that
@@ -85,6 +87,7 @@ print(book(inbox({})[0]))
 `
 
 func TestIMAPExampleVerifiesServer(t *testing.T) {
+	heavy.Skip(t)
 	t.Parallel()
 	all := snippets(t)
 	i := slices.IndexFunc(all, func(s snippet) bool { return strings.Contains(s.code, `new_mail("mail.example.com"`) })
@@ -133,6 +136,7 @@ var tlsCall = regexp.MustCompile(`\b(IMAP4_SSL|POP3_SSL|SMTP_SSL|FTP_TLS|starttl
 
 // TestPythonTLSCallsPassContext covers the code that users copy or run.
 func TestPythonTLSCallsPassContext(t *testing.T) {
+	heavy.Skip(t)
 	t.Parallel()
 	check := func(location, code string) {
 		for _, call := range tlsCall.FindAllString(code, -1) {

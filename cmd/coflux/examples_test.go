@@ -9,12 +9,14 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 	"github.com/google/go-cmp/cmp"
 )
 
 // The examples in the documentation run on a node and return the results that their annotations
 // specify.
 func TestExamplesInDocs(t *testing.T) {
+	heavy.Skip(t)
 	t.Parallel()
 	all, _ := examples(t)
 	dir := t.TempDir()

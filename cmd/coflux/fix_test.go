@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 	"github.com/tidwall/gjson"
 )
 
@@ -63,6 +64,7 @@ def collect():
 
 // TestRepairOnARealNode fixes the code of one run, and repairs the steps of others.
 func TestRepairOnARealNode(t *testing.T) {
+	heavy.Skip(t)
 	t.Parallel()
 	dir := t.TempDir()
 	write := func(name, text string) {

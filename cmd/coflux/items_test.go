@@ -12,6 +12,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 )
 
 const billing = `import dataclasses
@@ -47,6 +48,7 @@ def plain(n):
 
 // TestRepairBatchItems checks which items the task is called with after each command.
 func TestRepairBatchItems(t *testing.T) {
+	heavy.Skip(t)
 	t.Parallel()
 	dir := t.TempDir()
 	ledger := filepath.Join(dir, "ledger")

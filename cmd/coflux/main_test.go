@@ -23,6 +23,7 @@ import (
 	"github.com/coflux-mesh/coflux/cmd/internal/human"
 	"github.com/coflux-mesh/coflux/cmd/internal/runview"
 	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
 	"github.com/coflux-mesh/coflux/pyexec/testpython"
 )
@@ -45,6 +46,7 @@ func TestMain(m *testing.M) {
 
 // TestScripts runs the CLI against a fake node.
 func TestScripts(t *testing.T) {
+	heavy.Skip(t)
 	t.Parallel()
 	type key struct{}
 	testscript.Run(t, testscript.Params{

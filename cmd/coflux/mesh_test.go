@@ -10,11 +10,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 	"github.com/rogpeppe/go-internal/testscript"
 )
 
 // TestMeshScripts runs the commands that start nodes.
 func TestMeshScripts(t *testing.T) {
+	heavy.Skip(t)
 	t.Parallel()
 	examples, err := filepath.Abs("../../examples")
 	if err != nil {
@@ -50,6 +52,7 @@ func (b *lockedBuffer) String() string {
 // TestDevRunsUntilInterrupted starts a mesh, follows the printed instructions, and stops it as
 // Ctrl-C does.
 func TestDevRunsUntilInterrupted(t *testing.T) {
+	heavy.Skip(t)
 	t.Parallel()
 	dir := t.TempDir()
 	source := "from coflux import workflow\n\n@workflow()\ndef add(a, b):\n    print('adding')\n    return a + b\n"

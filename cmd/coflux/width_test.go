@@ -7,6 +7,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/coflux-mesh/coflux/cmd/internal/term"
+	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 )
 
 // views are the commands that display mesh state. A run's output and result are not wrapped, so
@@ -19,6 +20,7 @@ var views = []string{
 
 // No line of a view, help text or error message is wider than the terminal.
 func TestOutputFitsTerminalWidth(t *testing.T) {
+	heavy.Skip(t)
 	t.Parallel()
 	n := newFakeNode()
 	defer n.Close()

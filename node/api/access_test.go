@@ -16,6 +16,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/trust"
 	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -131,6 +132,7 @@ func twoNodes(m *memoryNode, noAuth *Server) (leader, lagging *Server) {
 // workspace, or of both, from each route. A response must not contain data that only the other
 // workspace has, unless the request named it.
 func TestOtherWorkspacesStayHidden(t *testing.T) {
+	heavy.Skip(t)
 	t.Parallel()
 	var seen atomic.Int32
 	t.Run("routes", func(t *testing.T) {

@@ -8,10 +8,12 @@ import (
 
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
 func TestStateSizeLimit(t *testing.T) {
+	heavy.Skip(t)
 	t.Parallel()
 	s, workspace := newMemoryNode(t).server(nil)
 	server := httptest.NewServer(s.Handler())

@@ -15,6 +15,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 	"github.com/google/go-cmp/cmp"
 )
 
@@ -28,6 +29,7 @@ const fieldRefusalsHeader = `# The response of each route to a request that is v
 // Clients depend on these responses. The requests are generated from the OpenAPI description, so
 // new routes and fields are covered automatically.
 func TestFieldRefusals(t *testing.T) {
+	heavy.Skip(t)
 	t.Parallel()
 	got := fieldRefusalsHeader
 	sorted := slices.SortedFunc(slices.Values(routes), func(a, b route) int {

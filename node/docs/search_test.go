@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 )
 
 var resultLinks = regexp.MustCompile(`<li><a href="([^"]*)">.*</a>\n<p>`)
@@ -45,6 +47,7 @@ func TestSearchResults(t *testing.T) {
 // Each query in testdata/queries.txt has a page that answers it among the first three results.
 // If an edit pushes the page down, add a term to synonyms.txt.
 func TestSearchQueries(t *testing.T) {
+	heavy.Skip(t)
 	t.Parallel()
 	handler := Handler()
 	queries, err := os.ReadFile("testdata/queries.txt")

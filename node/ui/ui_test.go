@@ -13,6 +13,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 )
 
 func TestHandler(t *testing.T) {
@@ -145,6 +147,7 @@ func TestLibraries(t *testing.T) {
 
 // TestScripts runs the web UI's JavaScript if Node.js is installed.
 func TestScripts(t *testing.T) {
+	heavy.Skip(t)
 	t.Parallel()
 	node, err := exec.LookPath("node")
 	if err != nil {

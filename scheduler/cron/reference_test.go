@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 	"github.com/coflux-mesh/coflux/scheduler/timezones"
 )
 
@@ -186,6 +187,7 @@ func randomExpression(r *rand.Rand) (text string, matches func(wallTime) bool) {
 // The due times of random expressions match those found by checking each minute of five years.
 // COFLUX_SLOW=1 tries more expressions.
 func TestAgreesWithBruteForce(t *testing.T) {
+	heavy.Skip(t)
 	t.Parallel()
 	count := 10
 	if os.Getenv("COFLUX_SLOW") == "1" {

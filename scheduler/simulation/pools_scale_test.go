@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -35,6 +36,7 @@ func BenchmarkPoolScale(b *testing.B) {
 }
 
 func TestPoolAtScale(t *testing.T) {
+	heavy.Skip(t)
 	t.Parallel()
 	if err := catchViolation(func() { runPoolAtScale(200, 3000, 50) }); err != nil {
 		t.Fatal(err)

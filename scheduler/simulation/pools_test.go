@@ -10,6 +10,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/testkit/faulttest"
+	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/oklog/ulid/v2"
 )
@@ -18,6 +19,7 @@ import (
 // loses replies, and an engine that delays, duplicates, kills and forgets jobs. The checks use only
 // what the engine has really done. COFLUX_POOL_SEED=k prints one history.
 func TestPoolSimulator(t *testing.T) {
+	heavy.Skip(t)
 	faulttest.NoRetry(t)
 	if seed, err := strconv.ParseUint(os.Getenv("COFLUX_POOL_SEED"), 10, 64); err == nil {
 		if err := catchViolation(func() { simulatePool(seed, t.Logf) }); err != nil {

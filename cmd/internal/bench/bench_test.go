@@ -7,6 +7,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 )
 
 func TestWorkloads(t *testing.T) {
@@ -77,6 +78,7 @@ func TestBudget(t *testing.T) {
 }
 
 func TestBaselineAndMemory(t *testing.T) {
+	heavy.Skip(t)
 	t.Parallel()
 	base, err := MeasureBaseline(t.Context(), "", t.TempDir(), 2)
 	if err != nil {

@@ -103,6 +103,8 @@ var allowedImports = map[string][]string{
 	"node/testkit/simulation": nil,
 	// For tests.
 	"node/testkit/mutation": nil,
+	// Skips expensive tests by default.
+	"node/testkit/heavy": nil,
 	// Isolates the tests that need root.
 	"node/testkit/sandbox": nil,
 	// Seed ranges and the no-retry marker, for tests.

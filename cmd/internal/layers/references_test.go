@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 )
 
 var (
@@ -48,6 +50,7 @@ func proseFiles(t *testing.T) map[string]string {
 
 // Every reference in the repository can be resolved within the repository.
 func TestReferencesResolve(t *testing.T) {
+	heavy.Skip(t)
 	t.Parallel()
 	all, tests := proseFiles(t), map[string]bool{}
 	for name, text := range all {

@@ -14,6 +14,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/coflux-mesh/coflux/cmd/internal/daemon"
+	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
 	"github.com/coflux-mesh/coflux/pyexec/testpython"
 )
@@ -60,6 +61,7 @@ func start(t *testing.T, cfg Config) *Mesh {
 
 // If another program takes a port at the last moment, startup is only delayed.
 func TestPortInUse(t *testing.T) {
+	heavy.Skip(t)
 	t.Parallel()
 	occupied, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -91,6 +93,7 @@ func TestPortInUse(t *testing.T) {
 }
 
 func TestMeshStartsAndStops(t *testing.T) {
+	heavy.Skip(t)
 	t.Parallel()
 	m := start(t, Config{Nodes: 1, Repos: []string{"flows"}, Path: []string{writeModule(t, flows)}})
 	if err := m.Ready(t.Context(), 30*time.Second); err != nil {
@@ -115,6 +118,7 @@ func TestMeshStartsAndStops(t *testing.T) {
 }
 
 func TestReadyReportsCauseOfFailure(t *testing.T) {
+	heavy.Skip(t)
 	t.Parallel()
 	broken := writeModule(t, "import no_such_module\n")
 	m := start(t, Config{Nodes: 1, Repos: []string{"flows"}, Path: []string{broken}, Reload: true}) // without Reload the node exits

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 	"github.com/google/licensecheck"
 	"golang.org/x/mod/module"
 )
@@ -52,6 +53,7 @@ type component struct {
 // TestNotices checks that the notices and the license expressions of the packages cover exactly
 // what the programs contain.
 func TestNotices(t *testing.T) {
+	heavy.Skip(t)
 	var list strings.Builder
 	var texts []string
 	filesByText := map[string][]string{} // the files that contain each license text

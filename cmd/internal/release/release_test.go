@@ -19,6 +19,7 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/cmd/internal/version"
+	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 )
 
 // These tests compile nothing: a script replaces the go command. .ci/install and .ci/packages use
@@ -65,6 +66,7 @@ func dirNames(dir string) []string {
 }
 
 func TestPlatforms(t *testing.T) {
+	heavy.Skip(t)
 	nativeArchive := "coflux-" + version.Release + "-" + runtime.GOOS + "-" + runtime.GOARCH + ".tar.gz"
 	if got := dirNames(runRelease(t, "--only", "archive")); !slices.Equal(got, []string{"SHA256SUMS", nativeArchive, "install.sh"}) {
 		t.Errorf("by default: %v", got)
@@ -172,6 +174,7 @@ func TestNotes(t *testing.T) {
 }
 
 func TestInstallScript(t *testing.T) {
+	heavy.Skip(t)
 	dist := runRelease(t, "--all", "--only", "archive")
 	server := httptest.NewServer(http.FileServer(http.Dir(dist)))
 	defer server.Close()
@@ -213,6 +216,7 @@ func TestInstallScript(t *testing.T) {
 
 // If the backend cannot build, pip shows a one-line message that explains why.
 func TestBackendReportsMissingPrerequisites(t *testing.T) {
+	heavy.Skip(t)
 	python, err := exec.Command("python3", "-c", "import sys; print(sys.executable, end='')").Output()
 	if err != nil {
 		t.Fatal(err)

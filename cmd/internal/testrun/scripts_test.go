@@ -8,6 +8,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 )
 
 // fakeRepository returns a function that runs a shell command in a repository with the real
@@ -41,6 +43,7 @@ func fakeRepository(t *testing.T) (expect func(command string, status int, patte
 }
 
 func TestFullResumesOnTheSameCommit(t *testing.T) {
+	heavy.Skip(t)
 	expect := fakeRepository(t)
 	expect("two=false .ci/full", 1, `ran one.*ran two.*passed \(1 of 2\): one\n  FAILED \(1 of 2\): two`)
 	expect("one=false two='exit 77' .ci/full", exitIncomplete, `ran two.*skipped \(1 of 2\): two`)
@@ -52,6 +55,7 @@ func TestFullResumesOnTheSameCommit(t *testing.T) {
 }
 
 func TestFullRecordsOnlyResultsOfTheCommit(t *testing.T) {
+	heavy.Skip(t)
 	expect := fakeRepository(t)
 	expect("COFLUX_SIM_SEEDS=1 .ci/full", 0, `not recorded: COFLUX_SIM_SEEDS is set.*not run \(2 of 2\)`)
 	expect("one='touch new' two='rm new' .ci/full", 0, `not recorded: the working tree.*not run \(2 of 2\)`)

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 )
@@ -41,6 +42,7 @@ func sampleFile(t *testing.T, n int) []byte {
 }
 
 func TestRunsRoundTrip(t *testing.T) {
+	heavy.Skip(t)
 	t.Parallel()
 	for _, n := range []int{0, 1, 60} {
 		file := sampleFile(t, n)

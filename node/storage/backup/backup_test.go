@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 	"github.com/google/go-cmp/cmp"
 )
 
@@ -103,6 +104,7 @@ func readContents(t *testing.T, data []byte) (all string, err error) {
 // Any changed or missing byte is either detected or has no effect on the contents (as with a few
 // bits of zstd's headers).
 func TestCorruptionIsDetected(t *testing.T) {
+	heavy.Skip(t)
 	t.Parallel()
 	intact := sampleBackup(t, true)
 	want, err := readContents(t, intact)

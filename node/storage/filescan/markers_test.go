@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 )
 
 var successMarkerSource = state.Source{What: []string{"/**/*.json"}, Marker: "_SUCCESS", Batch: state.BatchAll}
@@ -41,6 +42,7 @@ func TestMarkers(t *testing.T) {
 // A finished tree is copied file by file in any order, with or without preserved times and
 // temporary names, while polls happen at arbitrary times. It gets one run, with all its files.
 func TestCopiedTreeGetsOneRun(t *testing.T) {
+	heavy.Skip(t)
 	t.Parallel()
 	for seed := range uint64(200) {
 		rng := rand.New(rand.NewPCG(seed, 1))

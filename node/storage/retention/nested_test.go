@@ -14,6 +14,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/node/storage/blob"
+	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -115,6 +116,7 @@ var holders = map[string]func(*fixture, state.Value) (release func()){
 }
 
 func TestNestedReferencesAreKept(t *testing.T) {
+	heavy.Skip(t)
 	t.Parallel()
 	for name, hold := range holders {
 		for seed := range uint64(15) {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 	gocmp "github.com/google/go-cmp/cmp"
 )
 
@@ -14,6 +15,7 @@ import (
 // Existing lines are read backward in pages of random size while new lines arrive, and the new
 // lines are read from NewerCursor. Together the two reads return all lines, in order.
 func TestReadingBackwardReturnsAllLines(t *testing.T) {
+	heavy.Skip(t)
 	t.Parallel()
 	for seed := range uint64(40) {
 		rng := rand.New(rand.NewPCG(seed, 5))

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 	"github.com/google/go-cmp/cmp"
 )
 
@@ -20,6 +21,7 @@ import (
 // unavailable. Each matching entry is returned once and, if no journal was unavailable, in order
 // within its execution.
 func TestCopiesAreDeduplicated(t *testing.T) {
+	heavy.Skip(t)
 	t.Parallel()
 	for seed := range uint64(60) {
 		rng := rand.New(rand.NewPCG(seed, 3))

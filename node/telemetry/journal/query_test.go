@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 )
 
 // countingContext reports cancellation from the nth call to Err onward.
@@ -42,6 +44,7 @@ func TestQueryStopsOnCancellation(t *testing.T) {
 // Entries that a search filters out do not count toward its page, and the next search resumes after
 // them.
 func TestSearchResumesAfterFilteredEntries(t *testing.T) {
+	heavy.Skip(t)
 	t.Parallel()
 	j := open(t, t.TempDir(), Options{})
 	text := strings.Repeat("<sometext>", 10_000)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/leader"
+	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/oklog/ulid/v2"
@@ -80,6 +81,7 @@ func TestSimSlowAgentIsDisconnected(t *testing.T) {
 
 // Waits of many kinds race with the results that they wait for. No wake-up or slot is lost.
 func TestSimWakeUpsAreNotLost(t *testing.T) {
+	heavy.Skip(t)
 	programs := map[string]program{"work": work, "race": func(p *simProcess, arg string) (string, error) {
 		r := newProgramRand(arg)
 		for range 40 {

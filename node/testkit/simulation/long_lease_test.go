@@ -14,6 +14,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/leader"
 	"github.com/coflux-mesh/coflux/node/testkit"
+	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/hashicorp/raft"
 )
@@ -158,6 +159,7 @@ func TestSimSoleVoterSleeps(t *testing.T) {
 // Two nodes join the only voter, which is then partitioned. Its executions are fenced before they
 // are abandoned.
 func TestSimNodesJoinSoleVoter(t *testing.T) {
+	heavy.Skip(t)
 	inCluster(t, 1, 2, simPrograms, func(t *testing.T, c *simCluster) {
 		first := c.all()[0]
 		root := c.trigger("retrying@n0", "40s")

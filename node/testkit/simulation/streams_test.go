@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
@@ -217,6 +218,7 @@ var streamPrograms = map[string]program{
 
 // Several readers on other nodes see each item once, in order, while the leader changes.
 func TestSimStreams(t *testing.T) {
+	heavy.Skip(t)
 	for _, buffer := range []int{-1, 0, 7} {
 		t.Run(fmt.Sprint("buffer ", buffer), func(t *testing.T) {
 			inCluster(t, 3, 2, streamPrograms, func(t *testing.T, c *simCluster) {
@@ -233,6 +235,7 @@ func TestSimStreams(t *testing.T) {
 
 // Connections to the leader break at arbitrary times, and all executions continue.
 func TestSimStreamsWhileConnectionsBreak(t *testing.T) {
+	heavy.Skip(t)
 	for _, buffer := range []int{0, 3} {
 		t.Run(fmt.Sprint("buffer ", buffer), func(t *testing.T) {
 			inCluster(t, 3, 2, streamPrograms, func(t *testing.T, c *simCluster) {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/node/agent"
+	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
@@ -89,6 +90,7 @@ var suspendingReaders = map[string]program{
 // connections break. The writer continues because a suspended reader is waiting for an item,
 // although no reader is subscribed.
 func TestSimReadersThatSuspend(t *testing.T) {
+	heavy.Skip(t)
 	inCluster(t, 3, 2, suspendingReaders, func(t *testing.T, c *simCluster) {
 		id := c.trigger("slowWriter", "x")
 		for range 12 {

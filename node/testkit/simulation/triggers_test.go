@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
@@ -25,6 +26,7 @@ import (
 // as does each new version of a file whose size and modification time are unchanged. Each
 // successful run for a file triggers exactly one follow-up run.
 func TestSimTriggers(t *testing.T) {
+	heavy.Skip(t)
 	t.Parallel()
 	forEachSeed(t, 3, 30, func(t *testing.T, seed uint64) {
 		dir := t.TempDir()

@@ -13,6 +13,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/storage/blob"
+	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 	"github.com/hashicorp/go-hclog"
 )
 
@@ -188,6 +189,7 @@ func (s *gcSim) collect(ctx context.Context, node string, c CollectRequest) (rem
 }
 
 func TestSimBlobInUseIsNeverReclaimed(t *testing.T) {
+	heavy.Skip(t)
 	seeds := 2
 	if os.Getenv("COFLUX_SLOW") != "" {
 		seeds = 10

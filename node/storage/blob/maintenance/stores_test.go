@@ -15,6 +15,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/node/storage/blob"
 	"github.com/coflux-mesh/coflux/node/storage/s3/s3test"
+	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 )
 
 // fakeHolders reports all blobs on its nodes as unleased, and returns err if it is set.
@@ -155,6 +156,7 @@ func TestStoresAreReadInOrder(t *testing.T) {
 
 // Blobs of any size survive a round trip through a bucket, whether or not their size is known.
 func TestBucketsStoreBlobsOfAnySize(t *testing.T) {
+	heavy.Skip(t)
 	s3test.New(t)
 	for _, size := range []int{0, 1, 4096, 5<<20 + 1, 65 << 20} {
 		content := bytes.Repeat([]byte("0123456789abcdef"), size/16+1)[:size]
