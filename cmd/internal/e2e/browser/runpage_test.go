@@ -1,3 +1,5 @@
+//go:build e2e
+
 package browser
 
 import (
@@ -196,7 +198,7 @@ var screenshotDir = flag.String("screenshots", "", "write the documentation scre
 
 // TestScreenshots takes the README's screenshot from a real run of its example:
 //
-//	go test ./cmd/internal/e2e/browser -run TestScreenshots -screenshots "$PWD/node/docs/images"
+//	go test -tags e2e ./cmd/internal/e2e/browser -run TestScreenshots -screenshots "$PWD/node/docs/images"
 func TestScreenshots(t *testing.T) {
 	if *screenshotDir == "" {
 		t.Skip("takes screenshots; run with -screenshots DIRECTORY")
