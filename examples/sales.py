@@ -12,7 +12,7 @@ def fetch(store):
     return [random.randint(1, 100) for _ in range(5)]
 
 
-@workflow()
+@workflow(durable=True)
 def report(stores: int = 4):
     sales = fetch.map(range(stores))
     print("sold", sum(map(sum, sales)), "in", stores, "stores")
