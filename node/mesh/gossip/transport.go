@@ -43,6 +43,10 @@ func (g *Gossip) memberlistConfig(startCtx, runCtx context.Context) (*memberlist
 	c.BindAddr, c.BindPort = g.cfg.BindAddr, g.cfg.BindPort
 	c.ProbeInterval, c.ProbeTimeout = 200*time.Millisecond, 100*time.Millisecond
 	c.SuspicionMult = 3
+	// A node sends each update RetransmitMult times, which includes the copies on pings and acks.
+	// These values leave enough for one round to every peer in a mesh of five. With the defaults, 3
+	// and 4, a node sometimes misses an update until the next push/pull.
+	c.GossipNodes, c.RetransmitMult = 4, 6
 	c.GossipInterval = 100 * time.Millisecond // at 200 ms, the probe interval, some updates reach a node only with the next push/pull
 	c.EnableCompression = false               // packets are small, and each one would take 50 kB of memory
 	c.PushPullInterval = 10 * time.Second
