@@ -226,6 +226,12 @@ func expand(text string, first, until time.Time, wallTime func(stamp) time.Time)
 	if err != nil {
 		return nil, fmt.Errorf("has an unsupported recurrence rule: %q: %w", text, err)
 	}
+	defer func() {
+		// The library panics if a day lies outside the year, as with FREQ=MONTHLY;BYDAY=20MO.
+		if recover() != nil {
+			days, err = nil, fmt.Errorf("has an unsupported recurrence rule: %q", text)
+		}
+	}()
 	next := rule.Iterator()
 	for day, ok := next(); ok; day, ok = next() {
 		if days = append(days, day); day.After(until) {

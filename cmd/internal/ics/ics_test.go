@@ -113,6 +113,8 @@ func TestReadErrors(t *testing.T) {
 		calendarFile("DTSTART:20270514 DTEND:20310101"): "within two years", calendarFile("DTSTART:20270514 DTEND:20270513"): "no valid end",
 		calendarFile("DTSTART:20270514 EXDATE:soon"): "invalid excluded date", calendarFile("DTSTART:20270514") + "BEGIN:VCALENDAR": "it may be truncated",
 		calendarFile("DTSTART:20270514 DTEND:2027"): "no valid end", calendarFile("DTSTART:20270514 RRULE:FREQ=SECONDLY"): "has an unsupported recurrence rule",
+		calendarFile("DTSTART:20270514 RRULE:FREQ=MONTHLY;BYDAY=20MO"):   "has an unsupported recurrence rule",
+		calendarFile("DTSTART:20270514 RRULE:FREQ=YEARLY;BYEASTER=-107"): "has an unsupported recurrence rule",
 	} {
 		if _, err := read(text); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v", text, err)
