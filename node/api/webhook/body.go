@@ -7,10 +7,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"mime"
 	"mime/multipart"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -143,7 +145,8 @@ func parseParts(parts *multipart.Reader, charset string) (Body, error) {
 func decodeForm(encoded url.Values, charset string) (Body, error) {
 	charset = cmp.Or(charset, encoded.Get("_charset_"))
 	form, fields := url.Values{}, map[string]any{}
-	for name, values := range encoded {
+	for _, name := range slices.Sorted(maps.Keys(encoded)) {
+		values := encoded[name]
 		name, err := decode(name, charset)
 		for i := 0; err == nil && i < len(values); i++ {
 			values[i], err = decode(values[i], charset)
@@ -151,6 +154,7 @@ func decodeForm(encoded url.Values, charset string) (Body, error) {
 		if err != nil {
 			return Body{}, err
 		}
+		values = append(form[name], values...) // a name may occur both in UTF-8 and in the charset
 		if form[name], fields[name] = values, values; len(values) == 1 {
 			fields[name] = values[0]
 		}
