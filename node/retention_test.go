@@ -126,7 +126,7 @@ func TestReportedHandleKeepsItsRun(t *testing.T) {
 	testkit.Eventually(t, time.Minute, "the schema number is raised", func() bool {
 		scratch := n.store.Scratch()
 		_ = scratch.Try(func(tx *state.Tx) error {
-			tx.Put(&state.Setting{Name: state.SettingSchema, Value: state.HoldsSchema})
+			tx.Put(&state.Setting{Name: state.SettingSchema, Value: int64(state.FeatureHolds.Schema)})
 			return nil
 		})
 		entry, err := scratch.Entry(n.logTime()).Encode()

@@ -95,11 +95,10 @@ func (c Config) checkCopy() (u Upgrade, err error) {
 	if m := view.Member(offline.NodeID); m != nil {
 		u.Version = state.ActualVersion(m.Version, m.Schema)
 	}
-	if slices.ContainsFunc(live, func(m *state.Member) bool { return !m.Supports(3) }) {
+	if slices.ContainsFunc(live, func(m *state.Member) bool { return !state.FeatureHistory.SupportedBy(m.Schema) }) {
 		u.UnrecordedRuns = unfinishedDurableRuns(view)
 	}
-	// Of the baseline commits, only those without schema 2 have the old cron parser.
-	if slices.ContainsFunc(live, func(m *state.Member) bool { return !m.Supports(2) }) {
+	if slices.ContainsFunc(live, func(m *state.Member) bool { return !state.FeatureCronParser.SupportedBy(m.Schema) }) {
 		u.Schedules = changedSchedules(view)
 	}
 	if c.DataDir = tmpDir; !IsLoopback(c.BindAddress()) {

@@ -475,7 +475,7 @@ func (w *alertEvaluator) findUnreachableNodes(since int64, found map[string]Aler
 // leader, has no message text for this event.
 func (w *alertEvaluator) reportNodeRecovery(condition string) {
 	id, isNodeCondition := strings.CutPrefix(condition, AlertNode+" ")
-	if m := w.Member(id); isNodeCondition && m != nil && !m.Removed && m.UnreachableSince == 0 && len(outdatedNodes(&w.View, nodeRecoveryAlertFormat.Schema)) == 0 {
+	if m := w.Member(id); isNodeCondition && m != nil && !m.Removed && m.UnreachableSince == 0 && state.FeatureNodeRecoveryAlert.SupportedByAll(&w.View) {
 		w.urgent = true
 		w.events = append(w.events, AlertEvent{Kind: AlertNodeRecovered, At: w.now, Node: m.Name})
 	}

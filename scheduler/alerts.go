@@ -72,7 +72,7 @@ func (r *PutAlert) decide(d *decision) (Response, error) {
 		return Response{}, err
 	}
 	for _, kind := range r.On {
-		if err := d.allow(alertFormats[kind]); err != nil {
+		if err := d.allow(alertFeatures[kind]); err != nil {
 			return Response{}, err
 		}
 	}

@@ -28,10 +28,6 @@ const (
 	skippedMoved = "it already ran before the calendar was changed"
 )
 
-// workingDayFormat is the format of a schedule such as "last working day", which older versions
-// cannot read.
-var workingDayFormat = state.Format{Schema: 2, Release: "0.1.0", Feature: "a schedule that counts working days"}
-
 // SetCalendar creates a calendar, or updates the fields that the request sets. The next due times
 // of its schedules move accordingly.
 type SetCalendar struct {

@@ -17,9 +17,6 @@ const (
 	CodeCleanedUp = "cleaned_up"
 )
 
-// cleanupSchema is the schema number that the first workflow with the cleanup option requires.
-const cleanupSchema = 4
-
 // reasonNotStarted is the reason of a call that an interrupted workflow made before its clean-up.
 const reasonNotStarted = "it was not started, because its workflow had been cancelled or had timed out"
 

@@ -2,13 +2,10 @@ package scheduler
 
 import "github.com/coflux-mesh/coflux/consensus/state"
 
-// deadlinesSchema is the schema number that every node must support before steps record deadlines.
-// An older node would ignore them, and so leave them open for a later wait to find.
-const deadlinesSchema = 4
-
-// deadlineClock returns the log time for History.Now, or 0 if deadlines cannot be recorded.
+// deadlineClock returns the log time for History.Now, or 0 if deadlines cannot be recorded. An
+// older node would ignore them, and so leave them open for a later wait to find.
 func deadlineClock(v *state.View) int64 {
-	if v.Schema() < deadlinesSchema && len(outdatedNodes(v, deadlinesSchema)) > 0 {
+	if !state.FeatureDeadlines.Available(v) {
 		return 0
 	}
 	return v.Time()

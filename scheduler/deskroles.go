@@ -22,10 +22,7 @@ const (
 	RoleLink = "link"
 )
 
-var (
-	deskRolePattern = regexp.MustCompile(`^(desk:[\w.-]{1,50}(,[\w.-]{1,50}){0,19}|link:[\w.]{1,200}/[\w-]{1,200})$`)
-	deskRoleFormat  = state.Format{Schema: 2, Release: "0.1.0", Feature: "a desk role"}
-)
+var deskRolePattern = regexp.MustCompile(`^(desk:[\w.-]{1,50}(,[\w.-]{1,50}){0,19}|link:[\w.]{1,200}/[\w-]{1,200})$`)
 
 // rolePermissions returns the permissions of a role, or nil if the role does not exist.
 func rolePermissions(role string) []string {
@@ -43,7 +40,7 @@ func (d *decision) allowRole(role string) error {
 	if !deskRolePattern.MatchString(role) {
 		return nil
 	}
-	return d.allow(deskRoleFormat)
+	return d.allow(state.FeatureDeskRoles)
 }
 
 // DeskOnly reports whether the principal may use the desk and nothing else.

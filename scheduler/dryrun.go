@@ -9,9 +9,6 @@ import (
 	"github.com/oklog/ulid/v2"
 )
 
-// checkFormat is what all nodes must support to check a run. It covers the frames of a check.
-var checkFormat = state.Format{Schema: 4, Release: "0.3.0", Feature: "checking a run"}
-
 // RunCheck selects the replay that a DryRun tries.
 type RunCheck struct {
 	By             Principal
@@ -55,7 +52,7 @@ func (c RunCheck) createAttempt(d *decision) error {
 	rerun := *cmp.Or(c.Rerun, &RerunStep{})
 	rerun.Workspace, rerun.Step = c.Workspace, state.StepID{Run: c.Run, Number: 1}.String()
 	rerun.RequestID = ulid.MustNew(uint64(d.now), nil).String()
-	if err := cmp.Or(c.By.authorize(&d.View, &rerun), d.allow(checkFormat), d.requireUnpacked(c.Workspace, c.Run)); err != nil {
+	if err := cmp.Or(c.By.authorize(&d.View, &rerun), d.allow(state.FeatureRunChecks), d.requireUnpacked(c.Workspace, c.Run)); err != nil {
 		return err
 	}
 	e := d.LatestAttempt(state.StepID{Run: c.Run, Number: 1})

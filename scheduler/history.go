@@ -59,19 +59,14 @@ type RecordedCall struct {
 	Target string `codec:"t"`
 }
 
-// historyFormat is the storage format that a mesh must support to record observations.
-var historyFormat = state.Format{Schema: 3, Release: "0.2.0", Feature: "recording what a durable run observes"}
-
 // HistoryOf returns what an attempt replays, or nil if its run is not durable.
 func HistoryOf(v *state.View, e *state.Execution) *History {
 	run := v.Run(e.Run)
 	if run == nil || !run.Durable {
 		return nil
 	}
-	if v.Schema() < historyFormat.Schema {
-		if outdated := outdatedNodes(v, historyFormat.Schema); len(outdated) > 0 {
-			return &History{Unavailable: upgradeNeeded(historyFormat.Feature, historyFormat.Release, outdated).Message}
-		}
+	if err := state.FeatureHistory.Require(v); err != nil {
+		return &History{Unavailable: err.Error()}
 	}
 	if e.Attempt == 1 {
 		return &History{NextID: 1, Strict: run.Strict, Now: deadlineClock(v), Accepted: acceptedDifferences(v, run)}

@@ -227,13 +227,9 @@ func (r *replay) listChanged(h *History, e *state.Execution) {
 	}
 }
 
-// strictRuleSchema is the schema number from which agents compare an attempt with more than the calls
-// of other code.
-const strictRuleSchema = 5
-
 func knowsStrictRule(v *state.View, e *state.Execution) bool {
 	s := v.Session(e.Session)
-	return s != nil && s.Schema >= strictRuleSchema
+	return s != nil && state.FeatureStrictRule.SupportedBy(s.Schema)
 }
 
 // handledFailures returns the steps whose failure the history keeps, and to which a call has reacted.

@@ -10,9 +10,6 @@ import (
 // its progress. See "Progress of batches" in DESIGN.md.
 const itemProgressCheckpoint = "_items"
 
-// itemProgressSchema is the schema number of the nodes that skip the recorded items of a batch.
-const itemProgressSchema = 4
-
 // ItemProgress allows an attempt of a batch to record each item, and says why the attempt starts.
 type ItemProgress string
 
@@ -29,7 +26,7 @@ func ItemProgressOf(v *state.View, s *state.Step, e *state.Execution) ItemProgre
 		return ""
 	}
 	switch prev := predecessorOf(v, e); {
-	case v.Schema() < itemProgressSchema && len(outdatedNodes(v, itemProgressSchema)) > 0:
+	case !state.FeatureItemProgress.Available(v):
 		return ""
 	case prev == nil:
 		return ItemsStart

@@ -78,7 +78,7 @@ func TestFailedItemRunsAgainOnlyAfterRerun(t *testing.T) {
 	if a, b := r.ok(itemCall(root, 1, batch, 1)).ExecutionID, r.ok(retried).ExecutionID; a != steps[1] || b != steps[2] {
 		t.Errorf("items that succeeded as %v are now %s and %s", steps[1:], a, b)
 	}
-	if schema := r.store.View().Schema(); schema > historyFormat.Schema {
+	if schema := r.store.View().Schema(); schema > state.FeatureHistory.Schema {
 		t.Errorf("failed items raised the schema to %d", schema)
 	}
 }

@@ -7,21 +7,12 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// layoutsSchema is the schema number of the nodes that compute the keys of values with layouts
-// (state.Layout). Older versions of the Python package can read such values, so writing them does
-// not raise the committed number.
-const layoutsSchema = 4
-
-// LayoutsSupported reports whether every node and worker supports values with layouts.
-func LayoutsSupported(v *state.View) bool {
-	return v.Schema() >= layoutsSchema || len(outdatedNodes(v, layoutsSchema)) == 0
-}
-
 // WritesLayouts reports whether an attempt of step s may write values with layouts. Outside durable
 // runs, the idempotency keys of its calls depend on the format of their arguments, so a step that
-// started during an upgrade keeps the old format.
+// started during an upgrade keeps the old format. Older versions of the Python package can read
+// such values, so writing them does not raise the committed schema number.
 func WritesLayouts(v *state.View, s *state.Step, e *state.Execution) bool {
-	if !LayoutsSupported(v) {
+	if !state.FeatureLayouts.Available(v) {
 		return false
 	}
 	if e.Attempt == 1 || s.Key == "" || v.Run(e.Run).Durable {
@@ -44,7 +35,7 @@ func sharesObjects(v state.Value) bool { return v.SharesObjects() }
 // warnIfSharingIsLost warns if an older agent, which has connected since the call was made, gets
 // arguments that share objects.
 func (d *decision) warnIfSharingIsLost(e *state.Execution, s *state.Session) {
-	if s.Schema < layoutsSchema && slices.ContainsFunc(d.Step(e.ID().StepID()).Arguments, sharesObjects) {
+	if !state.FeatureLayouts.SupportedBy(s.Schema) && slices.ContainsFunc(d.Step(e.ID().StepID()).Arguments, sharesObjects) {
 		d.warn(e, fmt.Sprintf("The arguments of %s share objects, but %s runs an older version, which gives each argument its own copy of them. Upgrade it, and rerun the step", e.Target, s.NodeName))
 	}
 }

@@ -84,7 +84,7 @@ func TestLayoutsWaitForEveryNode(t *testing.T) {
 	want(child, true)
 	r.failAll(child, root)
 	want(r.ok(r.rerun(r.execution(root).ID().StepID().String())).ExecutionID, false) // it started before the upgrade
-	if r.store.View().Schema() >= layoutsSchema {
+	if state.FeatureLayouts.Committed(r.store.View()) {
 		t.Error("the schema number was raised")
 	}
 }

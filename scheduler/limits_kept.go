@@ -11,9 +11,6 @@ import (
 
 // This file decides which concurrency limits a step keeps between its attempts (RULES.md 17).
 
-// keptLimitsFormat is what all nodes must support before a step keeps a limit.
-var keptLimitsFormat = state.Format{Schema: 4, Release: "0.3.0", Feature: "keeping a limit between attempts"}
-
 // ErrorLimitLost is the type of the error that stops a strict run whose limit another has taken.
 const ErrorLimitLost = "LimitLostError"
 
@@ -73,8 +70,8 @@ func (d *decision) passLimits(e, next *state.Execution, interrupted bool) {
 			d.warnOfRelease(e, names, "while it waits, so other work may take it before the next attempt. "+
 				"Set keep_limits=True if it is a lock, or keep_limits=False if it limits load.")
 		}
-	case d.allow(keptLimitsFormat) != nil:
-		d.warnOfRelease(e, names, "when it was interrupted, because a node runs a version older than "+keptLimitsFormat.Release+".")
+	case d.allow(state.FeatureKeptLimits) != nil:
+		d.warnOfRelease(e, names, "when it was interrupted, because a node runs a version older than "+state.FeatureKeptLimits.Release+".")
 	default:
 		updated.KeptLimits = names
 		d.Put(&updated)

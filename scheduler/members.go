@@ -40,16 +40,8 @@ func (r *RecordMember) decide(d *decision) (Response, error) {
 		}
 		return Response{}, nil
 	}
-	switch {
-	case m.Schema == r.Schema:
-	case m.Schema > 4 && r.Schema == 4: // a downgrade must not look like an upgrade to 4
-		m.SchemaAt = max(m.Schema4At, m.JoinedAt)
-	case m.Schema < 4 && r.Schema > 4:
-		m.SchemaAt, m.Schema4At = d.now, d.now
-	default:
-		m.SchemaAt, m.Schema4At = d.now, old.UpgradedToSchema4At()
-	}
-	m.Name, m.Version, m.Schema, m.UnreachableSince = r.Name, r.Version, r.Schema, 0
+	d.setMemberSchema(&m, r.Schema)
+	m.Name, m.Version, m.UnreachableSince = r.Name, r.Version, 0
 	if m.Name != old.Name || m.Version != old.Version || m.Schema != old.Schema || m.UnreachableSince != old.UnreachableSince {
 		d.Put(&m)
 	}

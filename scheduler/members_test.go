@@ -30,7 +30,7 @@ func TestSchedulePinnedToNodeID(t *testing.T) {
 	}
 	r.ok(&PutSchedule{Workspace: workspace, Name: "nightly", Create: true, Plan: state.Plan{Module: "m", Target: "flow", Every: 1000, Requires: state.Tags{"node": {"x", "node-A"}}}})
 	r.ok(&RecordMember{ID: "old", Name: "old", Schema: 1})
-	if r.store.View().Schema() != nodeIDFormat.Schema {
+	if r.store.View().Schema() != state.FeatureNodeIDTags.Schema {
 		t.Error("a node of an older version can still join, and would start nothing on the pinned node")
 	}
 	r.step(&LoseSession{Session: "A"})

@@ -156,7 +156,7 @@ const callBatchBase = 1 << 40
 // recordCall adds a call with a memo option to the history, in the entry that makes the call. Its
 // memo key alone would not lead a replay to the same step.
 func (d *decision) recordCall(parent *state.Execution, r *SubmitStep, resp Response) {
-	if r.Memo != nil && r.Replay.Call != "" && r.Replay.Execution != resp.ExecutionID && d.allow(historyFormat) == nil {
+	if r.Memo != nil && r.Replay.Call != "" && r.Replay.Execution != resp.ExecutionID && d.allow(state.FeatureHistory) == nil {
 		d.Put(&state.ObservationBatch{Run: parent.Run, Step: parent.Step, Attempt: parent.Attempt, Number: callBatchBase + r.Number,
 			List: []state.Observation{{Kind: state.ObservedCall, Key: resp.ExecutionID, Call: r.Replay.Call, Request: r.Number}}})
 	}

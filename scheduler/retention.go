@@ -6,8 +6,6 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-var retentionFormat = state.Format{Schema: 4, Release: "0.3.0", Feature: "deleting runs and values"}
-
 // EvictCached removes cached values of packed runs. The leader issues it before RewritePack.
 type EvictCached struct {
 	Entries []PackedCacheEntry // their values are ignored
@@ -48,10 +46,8 @@ func (r *RewritePack) decide(d *decision) (Response, error) {
 
 // CheckRetentionSupported returns an error while a node is too old for deleting runs and values.
 func CheckRetentionSupported(v *state.View) error {
-	if f := retentionFormat; v.Schema() < f.Schema {
-		if outdated := outdatedNodes(v, f.Schema); len(outdated) > 0 {
-			return upgradeNeeded(f.Feature, f.Release, outdated)
-		}
+	if err := state.FeatureRetention.Require(v); err != nil {
+		return upgradeNeeded(err)
 	}
 	return nil
 }

@@ -84,7 +84,7 @@ func (r *PutSchedule) decide(d *decision) (Response, error) {
 func (d *decision) savePlan(s, old *state.Schedule) error {
 	p := &s.Plan
 	if slices.ContainsFunc(p.Requires["node"], func(id string) bool { return d.Member(id) != nil }) {
-		if err := d.allow(nodeIDFormat); err != nil {
+		if err := d.allow(state.FeatureNodeIDTags); err != nil {
 			return err
 		}
 	}
@@ -129,7 +129,7 @@ func (d *decision) planTimes(s, old *state.Schedule) error {
 		return nil
 	}
 	if err == nil && timetable.IsPhrase() {
-		err = d.allow(workingDayFormat)
+		err = d.allow(state.FeatureWorkingDays)
 	}
 	if err != nil {
 		return err

@@ -11,25 +11,14 @@ import (
 // then the mesh can be downgraded.
 const schemaRaiseDelay = 24 * 60 * 60 * 1000
 
-// Formats for new values of fields that older versions already have. New fields, requests and
-// tables are listed in state.Introduced.
-var (
-	aliveAlertFormat        = state.Format{Schema: 2, Release: "0.1.0", Feature: "an alert on alive"}
-	nodeRecoveryAlertFormat = state.Format{Schema: 2, Release: "0.1.0", Feature: "reporting node recovery"}
-	nodeIDFormat            = state.Format{Schema: 2, Release: "0.1.0", Feature: "a schedule that targets a node ID"}
-)
-
-// holdsFormat is used early by a value whose references a scan would miss.
-var holdsFormat = state.Format{Schema: state.HoldsSchema, Release: "0.4.0", Feature: "a report of what a value holds"}
-
-// alertFormats holds the formats of the alert kinds that are newer than alerts.
-var alertFormats = map[string]state.Format{
-	AlertAlive:        aliveAlertFormat,
-	AlertSkipped:      {Schema: 4, Release: "0.3.0", Feature: "an alert on skipped"},
-	AlertQuota:        {Schema: 4, Release: "0.3.0", Feature: "an alert on quota"},
-	AlertDiskForecast: {Schema: 4, Release: "0.3.0", Feature: "an alert on disk-forecast"},
-	AlertTaskFailed:   {Schema: 5, Release: "0.4.0", Feature: "an alert on task-failed"},
-	AlertPool:         {Schema: 5, Release: "0.4.0", Feature: "an alert on pool"},
+// alertFeatures holds the version gates of the alert kinds that are newer than alerts.
+var alertFeatures = map[string]state.Format{
+	AlertAlive:        state.FeatureAliveAlert,
+	AlertSkipped:      state.FeatureSkippedAlert,
+	AlertQuota:        state.FeatureQuotaAlert,
+	AlertDiskForecast: state.FeatureDiskForecastAlert,
+	AlertTaskFailed:   state.FeatureTaskFailedAlert,
+	AlertPool:         state.FeaturePoolAlert,
 }
 
 // RaiseSchema raises the committed schema number to the one that every node has supported for long
@@ -58,41 +47,20 @@ func SchemaDue(v *state.View, now int64) int {
 			return 0
 		}
 	}
-	if to == 0 || len(outdatedNodes(v, to)) > 0 {
+	if to == 0 || len(v.OutdatedNodes(to)) > 0 {
 		return 0 // a worker is older
 	}
 	return to
 }
 
-// outdatedNodes returns the names of the nodes and workers that do not support a schema number. For
-// an offline node, its last reported schema number is used, because it would encounter the new
-// formats when it reconnects.
-func outdatedNodes(v *state.View, schema int) (names []string) {
-	for m := range v.Members() {
-		if !m.Removed && !m.Supports(schema) {
-			name := m.Name
-			if m.Version != "" {
-				name += " (" + state.ActualVersion(m.Version, m.Schema) + ")"
-			}
-			names = append(names, name)
-		}
-	}
-	for s := range v.Sessions() {
-		if strings.HasPrefix(s.Node, WorkerPrefix) && s.State != state.SessionLost && max(s.Schema, state.Baseline) < schema {
-			names = append(names, "worker "+s.NodeName)
-		}
-	}
-	return names
-}
-
 // allow raises the committed schema number on the first use of a format, or refuses that use as
 // long as it would break older nodes.
 func (d *decision) allow(f state.Format) error {
-	if d.Schema() >= f.Schema {
+	if f.Committed(&d.View) {
 		return nil
 	}
-	if outdated := outdatedNodes(&d.View, f.Schema); len(outdated) > 0 {
-		return upgradeNeeded(f.Feature, f.Release, outdated)
+	if err := f.Require(&d.View); err != nil {
+		return upgradeNeeded(err)
 	}
 	d.putSchema(f.Schema)
 	return nil
@@ -102,8 +70,9 @@ func (d *decision) putSchema(to int) {
 	d.Put(&state.Setting{Name: state.SettingSchema, Value: int64(to), Release: d.formats.Release(to)})
 }
 
-func upgradeNeeded(feature, release string, outdated []string) *Error {
-	err := refuse(CodeUpgradeNeeded, "%s requires version %s or newer on every node, but these run an older version: %s", feature, release, strings.Join(outdated, ", "))
+// upgradeNeeded returns the refusal for a state.UpgradeNeededError.
+func upgradeNeeded(cause error) *Error {
+	err := refuse(CodeUpgradeNeeded, "%v", cause)
 	err.Hint = "upgrade them; a node that is permanently offline must be removed from the mesh"
 	return err
 }
@@ -132,6 +101,23 @@ func (d *decision) schemaSince(schema int) int64 {
 	return since
 }
 
+// setMemberSchema sets the schema number that a member supports, and the times of its upgrades.
+func (d *decision) setMemberSchema(m *state.Member, schema int) {
+	switch {
+	case m.Schema == schema:
+	case m.Schema > 4 && schema == 4: // a downgrade must not look like an upgrade to 4
+		m.SchemaAt = max(m.Schema4At, m.JoinedAt)
+	case m.Schema < 4 && schema > 4:
+		m.SchemaAt, m.Schema4At = d.now, d.now
+	default:
+		m.SchemaAt, m.Schema4At = d.now, m.UpgradedToSchema4At()
+	}
+	m.Schema = schema
+}
+
+// isTooOld reports whether an agent with a schema number lacks formats that the mesh may write.
+func (d *decision) isTooOld(schema int) bool { return max(schema, state.Baseline) < d.Schema() }
+
 // formatOf returns the format with the highest schema number that a request uses.
 func formatOf(formats *state.FormatIndex, r Request) state.Format {
 	return formats.ForRequest(Name(r), unwrapRequest(r))
@@ -145,7 +131,7 @@ type Unknown struct {
 }
 
 func (r *Unknown) decide(d *decision) (Response, error) {
-	outdated := outdatedNodes(&d.View, r.Schema)
+	outdated := d.OutdatedNodes(r.Schema)
 	if len(outdated) == 0 {
 		outdated = []string{"the leader"} // the leader was just downgraded
 	}
@@ -154,5 +140,5 @@ func (r *Unknown) decide(d *decision) (Response, error) {
 
 // Refuse returns an error reporting that the request requires an upgrade of the named nodes.
 func (r *Unknown) Refuse(outdated ...string) *Error {
-	return upgradeNeeded(r.What, r.Release, outdated)
+	return upgradeNeeded(&state.UpgradeNeededError{Feature: r.What, Release: r.Release, Outdated: outdated})
 }

@@ -6,9 +6,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// WorkerPrefix is the prefix of the node ID of a worker: an agent that runs as a standalone process
-// and is not a node of the mesh. IDs of nodes never start with it.
-const WorkerPrefix = "worker-"
+// WorkerPrefix is the prefix of the node ID of a worker.
+const WorkerPrefix = state.WorkerPrefix
 
 // OpenSession registers an agent. It is idempotent.
 //
@@ -67,7 +66,7 @@ func (r *OpenSession) decide(d *decision) (Response, error) {
 	for s := range d.SessionsByNode(r.Node) {
 		d.loseSession(s, "node "+s.NodeName+" was restarted")
 	}
-	if max(r.Schema, state.Baseline) < d.Schema() {
+	if d.isTooOld(r.Schema) {
 		return Response{}, refuse(CodeUpgradeNeeded, "%s runs a version that is too old for this mesh: install version %s or newer there", r.NodeName, d.SchemaRelease())
 	}
 	w, err := r.resolveWorkspace(d)

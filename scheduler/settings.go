@@ -60,7 +60,7 @@ func (r *PutSetting) decide(d *decision) (Response, error) {
 	}
 	// The default of a new mesh does not keep older nodes from joining.
 	if (name == state.SettingKeepDisk || name == state.SettingKeepValues) && r.Value > 0 && !r.Seed {
-		if err := d.allow(retentionFormat); err != nil {
+		if err := d.allow(state.FeatureRetention); err != nil {
 			return Response{}, err
 		}
 	}

@@ -172,8 +172,8 @@ type batch struct {
 func (b *batch) request(r Request) (reply Reply, full bool) {
 	format := formatOf(b.scratch.Formats(), r)
 	err := b.try(func(d *decision) error {
-		if d.Schema() < holdsFormat.Schema && state.HasHiddenIDs(unwrapRequest(r)) {
-			_ = d.allow(holdsFormat) // an older node's retention would not read the report anyway
+		if !state.FeatureHolds.Committed(&d.View) && state.HasHiddenIDs(unwrapRequest(r)) {
+			_ = d.allow(state.FeatureHolds) // an older node's retention would not read the report anyway
 		}
 		err := d.allow(format)
 		if err == nil {

@@ -68,10 +68,6 @@ func NodeTag(name string) string {
 	return value[:min(len(value), 30)]
 }
 
-// SupportsNodeIDTags reports whether every node accepts a node ID as a value of the node tag, so
-// that any of them may be the leader.
-func SupportsNodeIDTags(v *state.View) bool { return len(outdatedNodes(v, nodeIDFormat.Schema)) == 0 }
-
 var invalidTagChars = regexp.MustCompile(`[^A-Za-z0-9_-]`)
 
 // withNodeTag adds the node tag to the tags that a session provides.

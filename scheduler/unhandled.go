@@ -9,9 +9,6 @@ import (
 // This file finds the calls that have failed although nothing has received their errors. See
 // "Unhandled failures" in DESIGN.md.
 
-// requestReportsSchema is the first schema whose agents send AddDependency.Requested.
-const requestReportsSchema = 5
-
 // withUnrequested marks the call of e if result is its final failure, and returns the updated e.
 func (d *decision) withUnrequested(e *state.Execution, result *state.Result) *state.Execution {
 	if !result.Type.Failed() {
@@ -24,7 +21,7 @@ func (d *decision) withUnrequested(e *state.Execution, result *state.Result) *st
 	if s := d.Step(call.ID().StepID()); s == nil || s.Item != nil || CalledByClient(&d.View, s) { // the map has received an item's failure
 		return e
 	}
-	if d.Schema() < requestReportsSchema && len(outdatedNodes(&d.View, requestReportsSchema)) > 0 {
+	if !state.FeatureRequestReports.Available(&d.View) {
 		return e
 	}
 	for shared := range Chain(&d.View, e.ID()) {

@@ -13,12 +13,8 @@ type Holds struct {
 	IDs []string `codec:"i,omitempty"`
 }
 
-const (
-	// HoldsSchema is the schema number from which values are stored with their Holds.
-	HoldsSchema = 5
-	// maxHeldIDs and maxHeldIDBytes limit the size of a report in a row.
-	maxHeldIDs, maxHeldIDBytes = 128, 32
-)
+// maxHeldIDs and maxHeldIDBytes limit the size of a report in a row.
+const maxHeldIDs, maxHeldIDBytes = 128, 32
 
 // HiddenID is in a report if a scan of the value would not find all of its other IDs.
 const HiddenID = "?"
@@ -57,7 +53,7 @@ func FileID(blobKey string) string { return "F" + blobKey[:min(len(blobKey), max
 func (v *View) withStorableHolds(r Row) Row {
 	reported := false
 	ForEach(r, func(value *Value) { reported = reported || value.Holds != nil })
-	if !reported || v.Schema() >= HoldsSchema {
+	if !reported || FeatureHolds.Committed(v) {
 		return r
 	}
 	effect, err := EncodeRow(r)

@@ -161,7 +161,7 @@ var Introduced = Formats{
 	{Schema: 4, Release: "0.3.0", Feature: "a project with setup or secrets", Request: "deploy", Field: "HasSetup"},
 	{Schema: 4, Release: "0.3.0", Feature: "a project with setup or secrets", Request: "redefine_code"},
 	{Schema: 4, Release: "0.3.0", Feature: "a deployment with only packages", Request: "deploy", Field: "PackagesOnly"},
-	{Schema: HoldsSchema, Release: "0.4.0", Feature: "a report of what a value holds", Table: TableSteps, Field: "Arguments.Holds"}, // Tx.Put omits it until then, in every table
+	{Schema: 5, Release: "0.4.0", Feature: "a report of what a value holds", Table: TableSteps, Field: "Arguments.Holds"}, // Tx.Put omits it until then, in every table
 	{Schema: 5, Release: "0.4.0", Feature: "--accept", Request: "rerun_step", Field: "Accept"},
 	{Schema: 5, Release: "0.4.0", Feature: "--accept", Table: TableRuns, Field: "Accepted"},
 	{Schema: 5, Release: "0.4.0", Feature: "once=", Table: TableOnceKeys},

@@ -5,6 +5,10 @@ import (
 	"slices"
 )
 
+// WorkerPrefix is the prefix of the node ID of a worker: an agent that runs as a standalone process
+// and is not a node of the mesh. IDs of nodes never start with it.
+const WorkerPrefix = "worker-"
+
 // SessionState is the state of a session. The values must never change.
 type SessionState uint8
 

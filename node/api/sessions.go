@@ -35,7 +35,7 @@ func aliveNodes(nodes []apitype.Node) map[string]bool {
 // newSessionsDoc lists the sessions that are not lost. A session is connected if its node is alive.
 // A worker's session counts as connected until it has been out of contact for ten seconds.
 func newSessionsDoc(v *state.View, workspace string, alive map[string]bool) map[string]apitype.Session {
-	doc, allocations, byID := map[string]apitype.Session{}, scheduler.NewAllocations(v), scheduler.SupportsNodeIDTags(v)
+	doc, allocations, byID := map[string]apitype.Session{}, scheduler.NewAllocations(v), state.FeatureNodeIDTags.SupportedByAll(v)
 	for s := range v.SessionsByWorkspace(workspace) {
 		if s.State == state.SessionLost {
 			continue

@@ -18,7 +18,7 @@ func (s *Server) valueFormats(_ http.ResponseWriter, r *http.Request) (apitype.V
 	if err != nil {
 		return apitype.ValueFormats{}, err
 	}
-	return apitype.ValueFormats{Layouts: scheduler.LayoutsSupported(read.View)}, nil
+	return apitype.ValueFormats{Layouts: state.FeatureLayouts.Available(read.View)}, nil
 }
 
 // newActor returns the actor for a creator: the holder of a token, a webhook, or a user

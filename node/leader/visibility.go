@@ -24,8 +24,6 @@ const (
 	resurveyInterval = 30 * time.Second
 	// maxSurveyAge is how long placement relies on a survey's result.
 	maxSurveyAge = 15 * time.Second
-	// probeSchema is the first schema number in which agents respond to probes.
-	probeSchema = 3
 )
 
 // visibility records which nodes see the directories of a file trigger. A share that is not mounted
@@ -116,7 +114,7 @@ func (p *poller) beginSurveyLocked(view *state.View, t *state.Trigger, v *visibi
 	maps.DeleteFunc(v.failed, func(session string, _ bool) bool { return view.Session(session) == nil })
 	v.survey, v.fresh = s, false
 	singleNode := len(s.sessions) == 1 && v.bySession[s.sessions[0].ID] != scheduler.DirectoryMissing
-	if singleNode || slices.ContainsFunc(s.sessions, func(s *state.Session) bool { return s.Schema < probeSchema }) {
+	if singleNode || slices.ContainsFunc(s.sessions, func(s *state.Session) bool { return !state.FeatureProbes.SupportedBy(s.Schema) }) {
 		for _, session := range s.sessions {
 			v.bySession[session.ID] = scheduler.DirectoryVisible
 		}

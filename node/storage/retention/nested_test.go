@@ -20,7 +20,7 @@ import (
 
 // allowReports raises the schema number, as the leader does a day after an upgrade.
 func (f *fixture) allowReports() {
-	f.do(&scheduler.RecordMember{ID: "n", Name: "n", Schema: state.HoldsSchema})
+	f.do(&scheduler.RecordMember{ID: "n", Name: "n", Schema: state.FeatureHolds.Schema})
 	f.now += 25 * 60 * minute
 	f.do(&scheduler.RaiseSchema{})
 }
@@ -66,7 +66,7 @@ func (f *fixture) hide(random *rand.Rand, id string) state.Value {
 		payload, _ := json.Marshal(map[string]any{"text": nil, "exact": content})
 		v.Sealed = &state.Value{Data: payload}
 	case 4:
-		if f.store.View().Schema() < state.HoldsSchema {
+		if f.store.View().Schema() < state.FeatureHolds.Schema {
 			return f.hide(random, id)
 		}
 		if key, isEntry := strings.CutPrefix(id, entryPrefix); isEntry {

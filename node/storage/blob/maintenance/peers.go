@@ -11,6 +11,7 @@ import (
 	"net/url"
 	"time"
 
+	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/storage/blob"
 )
 
@@ -35,7 +36,7 @@ func (j *Jobs) Missing(ctx context.Context, node string, keys []string) ([]strin
 
 // Hold leases blobs on a node. It returns the keys of the blobs that are missing on the node.
 func (j *Jobs) Hold(ctx context.Context, node string, keys []string) ([]string, error) {
-	if m := j.State.View().Member(node); blob.IsUpload(ctx) && m != nil && m.Supports(sharedClaimsSchema) {
+	if m := j.State.View().Member(node); blob.IsUpload(ctx) && m != nil && state.FeatureSharedClaims.SupportedBy(m.Schema) {
 		return j.postKeys(ctx, node, PathHoldUploads, keys)
 	}
 	return j.postKeys(ctx, node, PathHold, keys)

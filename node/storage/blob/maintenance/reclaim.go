@@ -102,10 +102,6 @@ func (c *collector) unreferenced(ctx context.Context, nodes []string) (map[strin
 	return candidates, nil
 }
 
-// sharedClaimsSchema is the schema number of the nodes that share the claims of uploads with the
-// other holders.
-const sharedClaimsSchema = 5
-
 // checkClaimsKnown returns an error if a writer may rely on a node whose claims were not read.
 func checkClaimsKnown(v *state.View, queried []string, now int64) error {
 	isRecent := func(at int64) bool { return at > 0 && now-at < blob.Lease.Milliseconds() }
@@ -114,7 +110,7 @@ func checkClaimsKnown(v *state.View, queried []string, now int64) error {
 		if m.Removed && !isRecent(m.RemovedAt) {
 			continue
 		}
-		if !m.Supports(sharedClaimsSchema) {
+		if !state.FeatureSharedClaims.SupportedBy(m.Schema) {
 			unshared = "node " + m.Name + " runs version 0.3.0 or earlier"
 		} else if m.SchemaAt > m.JoinedAt && isRecent(m.SchemaAt) {
 			unshared = "node " + m.Name + " was upgraded in the last two hours"
