@@ -109,6 +109,9 @@ type Config struct {
 	// Version is the program version reported to others.
 	Version string
 
+	// NewestSchema makes the node raise the schema number as soon as it leads, which rules out a
+	// downgrade. For tests.
+	NewestSchema bool
 	// repairGrace is how long the set of live nodes must be stable before missing copies are
 	// created. Zero means the default. For tests.
 	repairGrace time.Duration

@@ -196,7 +196,7 @@ func (n *Node) targetVoters() int {
 // initialRequests returns the requests that each new leader submits first.
 func (n *Node) initialRequests() []scheduler.Request {
 	n.warnUndecryptableSecrets()
-	return slices.Concat(n.members.PendingUpdates(), n.firstTokenRequests(), n.defaultDiskLimit(), modules.MigrateOptions(n.store.View()), []scheduler.Request{
+	return slices.Concat(n.members.PendingUpdates(), n.cfg.testSchemaRequests(), n.firstTokenRequests(), n.defaultDiskLimit(), modules.MigrateOptions(n.store.View()), []scheduler.Request{
 		&scheduler.EraseLeftovers{},
 		&scheduler.CreateWorkspace{Project: n.cfg.Project, Name: n.cfg.Workspace, Ensure: true, Seed: true},
 		&scheduler.PutSetting{Name: state.SettingVoters, Value: int64(n.cfg.Voters), Seed: true},

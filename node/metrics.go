@@ -47,6 +47,10 @@ var metricDefs = []metricDef{
 			defer cancel()
 			return single(n.health.Current(ctx).Survives)
 		}},
+	{"coflux_schema", "Schema number of the data formats in use across the mesh. A version that supports only a lower number cannot join.", gauge, nil,
+		func(n *snapshot) []sample { return single(n.store.View().Schema()) }},
+	{"coflux_node_schema_supported", "Highest schema number that this node's version supports.", gauge, nil,
+		func(n *snapshot) []sample { return single(n.store.Formats().MaxSchema()) }},
 	{"coflux_node_info", "Always 1, labeled with the name, ID and version of this node.", gauge, []string{"name", "id", "version"},
 		func(n *snapshot) []sample {
 			return []sample{{1, []string{n.cfg.Name, n.dir.Identity().NodeID, n.cfg.Version}}}

@@ -13,6 +13,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/agent"
 	"github.com/coflux-mesh/coflux/node/internal/clock"
 	"github.com/coflux-mesh/coflux/node/testnode"
+	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/hashicorp/go-hclog"
 )
 
@@ -33,6 +34,7 @@ func testNodeConfig(dir, version string) (cfg Config, token string) {
 	cfg.DataDir, cfg.DiskReserve, cfg.NewMesh = filepath.Join(dir, "data"), "0", true
 	cfg.Bind, cfg.GossipPort, cfg.PeerPort, cfg.HTTPPort = "127.0.0.1", 0, 0, 0
 	cfg.ArchiveAfter, cfg.testClock = 365*24*time.Hour, testnode.NewClock()
+	cfg.NewestSchema = true
 	return cfg, token
 }
 
@@ -69,6 +71,14 @@ func ServeTests(ctx context.Context, dir, version string, conn io.ReadWriter, lo
 			Streams: n.streams(),
 		},
 	}, conn)
+}
+
+// testSchemaRequests returns the request that NewestSchema needs, or nil if it is not set.
+func (c Config) testSchemaRequests() []scheduler.Request {
+	if !c.NewestSchema {
+		return nil
+	}
+	return []scheduler.Request{scheduler.RaiseSchemaNow()}
 }
 
 // testLogTime returns the log time of a test node, or nil for any other node.

@@ -1,6 +1,21 @@
 package node
 
-import "testing"
+import (
+	"testing"
+	"time"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/testkit"
+)
+
+func TestTestNodeUsesNewestSchema(t *testing.T) {
+	t.Parallel()
+	cfg, _ := testNodeConfig(t.TempDir(), "test")
+	n := startNode(t, "test", func(c *Config) { *c = cfg })
+	testkit.Eventually(t, 30*time.Second, "the newest schema is committed", func() bool {
+		return state.Introduced.Latest().Committed(n.store.View())
+	})
+}
 
 func TestTestNodesShareNoCredentials(t *testing.T) {
 	seen := map[string]bool{}

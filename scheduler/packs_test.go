@@ -349,4 +349,4 @@ func TestDuplicateSubmissionFindsPackedRun(t *testing.T) {
 }
 
 // encodedRows is a cmp option for comparing encoded rows.
-var encodedRows = cmpopts.IgnoreUnexported(state.Effect{})
+var encodedRows = cmpopts.IgnoreUnexported(state.Effect{}, RaiseSchema{})

@@ -183,7 +183,8 @@ func TestEveryRequestKindRoundTrips(t *testing.T) {
 	seen := map[string]bool{}
 	for _, r := range samples() {
 		for i := range reflect.ValueOf(r).Elem().NumField() {
-			if reflect.ValueOf(r).Elem().Field(i).IsZero() {
+			neverSent := Name(r) == "raise_schema" && reflect.TypeOf(r).Elem().Field(i).Name == "now"
+			if !neverSent && reflect.ValueOf(r).Elem().Field(i).IsZero() {
 				t.Errorf("the sample of %s leaves field %d empty", Name(r), i)
 			}
 		}

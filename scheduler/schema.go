@@ -23,9 +23,17 @@ var alertFeatures = map[string]state.Format{
 
 // RaiseSchema raises the committed schema number to the one that every node has supported for long
 // enough. The leader issues it when SchemaDue returns a number. It is idempotent.
-type RaiseSchema struct{}
+type RaiseSchema struct {
+	now bool // not encoded, so only the leader itself can set it
+}
+
+// RaiseSchemaNow returns a request that has the effect of the first use of the newest format.
+func RaiseSchemaNow() Request { return &RaiseSchema{now: true} }
 
 func (r *RaiseSchema) decide(d *decision) (Response, error) {
+	if r.now {
+		return Response{}, d.allow(d.formats.Latest())
+	}
 	if to := SchemaDue(&d.View, d.now); to > 0 {
 		d.putSchema(to)
 	}

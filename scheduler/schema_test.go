@@ -134,6 +134,17 @@ func TestSchemaIsRaisedAfterADay(t *testing.T) {
 	}
 }
 
+func TestRaiseSchemaNowWaitsOnlyForOlderNodes(t *testing.T) {
+	t.Parallel()
+	r := newFutureFormatsRig(t)
+	r.ok(&RecordMember{ID: "N1", Name: "a", Schema: 2})
+	r.refused(CodeUpgradeNeeded, RaiseSchemaNow())
+	r.wantSchema(1)
+	r.ok(&RecordMember{ID: "N1", Name: "a", Schema: 3})
+	r.ok(RaiseSchemaNow())
+	r.wantSchema(3)
+}
+
 func TestRequestFromNewerVersionIsRefused(t *testing.T) {
 	t.Parallel()
 	var data []byte

@@ -212,10 +212,10 @@ type Format struct {
 type Formats []Format
 
 // MaxSchema returns the highest schema number that a program with these formats supports.
-func (f Formats) MaxSchema() int { return f.latest().Schema }
+func (f Formats) MaxSchema() int { return f.Latest().Schema }
 
-// latest returns a format with the highest schema number.
-func (f Formats) latest() Format {
+// Latest returns a format with the highest schema number.
+func (f Formats) Latest() Format {
 	latest := Format{Schema: Baseline}
 	for _, format := range f {
 		if format.Schema > latest.Schema {

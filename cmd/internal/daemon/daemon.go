@@ -82,6 +82,9 @@ Exit status:
 A service manager should not restart the node after 30, 31 or 64: these need operator intervention.
 `
 
+// newestSchemaEnvVar is set by the harnesses of the end-to-end tests. It is not a public setting.
+const newestSchemaEnvVar = "COFLUX_TEST_NEWEST_SCHEMA"
+
 // commands maps subcommand names to their entry points.
 var commands = map[string]func(program string, args []string, env func(string) (string, bool), stdout, stderr io.Writer) int{
 	"recover": recoverMain, "admin-token": adminTokenMain, "init": initMain, "check-upgrade": checkUpgradeMain,
@@ -129,6 +132,7 @@ func Main(program string, args []string, environment func(string) (string, bool)
 		return exitUsage
 	}
 	s.cfg.Version = version.String()
+	_, s.cfg.NewestSchema = env(newestSchemaEnvVar)
 	s.cfg.Secret, _ = env(keys.SecretEnvVar)
 	s.cfg.JoinToken, _ = env(keys.JoinEnvVar)
 	os.Unsetenv(keys.SecretEnvVar) // task processes do not need them

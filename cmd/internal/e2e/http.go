@@ -15,8 +15,8 @@ type HTTPResponse struct {
 	Elapsed time.Duration
 }
 
-// DoRequest sends one request, without retries.
-func (n *Node) DoRequest(method, path, body string) HTTPResponse {
+// DoRequest sends one request, without retries. header has pairs of names and values.
+func (n *Node) DoRequest(method, path, body string, header ...string) HTTPResponse {
 	n.Mesh.T.Helper()
 	start := time.Now()
 	req, err := http.NewRequestWithContext(n.Mesh.T.Context(), method, n.Client.Base+path, strings.NewReader(body))
@@ -24,6 +24,9 @@ func (n *Node) DoRequest(method, path, body string) HTTPResponse {
 		n.Mesh.T.Fatal(err)
 	}
 	req.Header.Set("Content-Type", "application/json")
+	for i := 0; i < len(header); i += 2 {
+		req.Header.Set(header[i], header[i+1])
+	}
 	res, err := n.Client.HTTPClient.Do(req)
 	if err != nil {
 		n.Mesh.T.Fatal(err)

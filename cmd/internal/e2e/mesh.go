@@ -33,12 +33,16 @@ type Mesh struct {
 	History   *History
 	Transport *http.Transport
 	Retries   map[string]int // allowed retries, by token
+	// DelaySchema makes the mesh raise its schema number only on first need, as on its first day in
+	// production. Otherwise it starts with the newest, and older versions cannot join.
+	DelaySchema bool
 }
 
 // NewMesh returns a mesh with no nodes and a directory that contains the flows module.
 func NewMesh(t *testing.T) *Mesh {
 	t.Helper()
 	m := &Mesh{T: t, Dir: t.TempDir(), Program: filepath.Join(Bin, "coflux-node"), Transport: client.Transport(), History: newHistory(), Retries: map[string]int{}}
+	m.DelaySchema = DelaySchema
 	m.Code = filepath.Join(m.Dir, "code")
 	if err := os.Mkdir(m.Code, 0o700); err != nil {
 		t.Fatal(err)
@@ -121,6 +125,7 @@ func (m *Mesh) Running() (up []*Node) {
 }
 
 // Ready waits until all running nodes see each other, vote, follow a leader and serve the module.
+// Unless DelaySchema is set, they must also use the newest schema.
 func (m *Mesh) Ready() {
 	m.T.Helper()
 	start := time.Now()
@@ -128,6 +133,9 @@ func (m *Mesh) Ready() {
 	for _, n := range m.Nodes {
 		if n.ID == "" {
 			m.identify(n)
+			if !m.DelaySchema {
+				n.awaitNewestSchema()
+			}
 		}
 	}
 	if m.Workspace == "" {

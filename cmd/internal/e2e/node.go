@@ -46,7 +46,7 @@ func (n *Node) Start() {
 		argv = append([]string{"/usr/bin/env", "ip", "netns", "exec", n.netns}, argv...)
 	}
 	n.Starts.Add(1)
-	n.Proc = Launch(n.Mesh.T, n.Log, n.Mesh.Dir, argv, n.Env...)
+	n.Proc = Launch(n.Mesh.T, n.Log, n.Mesh.Dir, argv, append(n.Mesh.schemaEnv(), n.Env...)...)
 }
 
 // HardKill kills the node's process with SIGKILL.

@@ -8,4 +8,7 @@ import (
 	"github.com/coflux-mesh/coflux/cmd/internal/e2e"
 )
 
-func TestMain(m *testing.M) { e2e.Main(m) }
+func TestMain(m *testing.M) {
+	e2e.DelaySchema = true
+	e2e.Main(m)
+}

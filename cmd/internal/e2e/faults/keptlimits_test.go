@@ -117,6 +117,7 @@ func TestKeepLimitsWithOlderNode(t *testing.T) {
 	t.Parallel()
 	commit := e2e.Baseline(t)[e2e.From9a33083f+1]
 	m := e2e.NewMesh(t)
+	m.DelaySchema = true
 	m.Write("withdrawals.py", withdrawalsModule)
 	m.Write("keeping.py", keepingModule)
 	m.Program = e2e.BuildNode(t, e2e.Checkout(t, commit), commit)

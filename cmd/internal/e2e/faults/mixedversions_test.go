@@ -24,6 +24,7 @@ func TestMixedVersionsUnderFaults(t *testing.T) {
 func mixVersionsUnderFaults(t *testing.T, commit string) {
 	old, current := e2e.BuildNode(t, e2e.Checkout(t, commit), commit), filepath.Join(e2e.Bin, "coflux-node")
 	m := e2e.NewMesh(t)
+	m.DelaySchema = true
 	m.Program = old
 	for range 3 {
 		m.Add("--repo", "flows", "--archive-after", "1s")

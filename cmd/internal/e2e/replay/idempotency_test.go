@@ -157,6 +157,7 @@ func TestKeyOfCallFromOlderNode(t *testing.T) {
 	commit := e2e.Baseline(t)[3]
 	old := e2e.BuildNode(t, e2e.Checkout(t, commit), commit)
 	m := e2e.NewMesh(t)
+	m.DelaySchema = true
 	m.Write("keyed.py", keysModule)
 	n := m.Add("--repo", "keyed", "--provides", "new")
 	m.Program = old

@@ -298,6 +298,7 @@ func TestStrictMapAcrossUpgrade(t *testing.T) {
 	t.Parallel()
 	commit := e2e.Baseline(t)[3]
 	m := e2e.NewMesh(t)
+	m.DelaySchema = true
 	m.Write("payouts.py", payoutsModule)
 	m.Program = e2e.BuildNode(t, e2e.Checkout(t, commit), commit)
 	n := m.Add("--repo", "payouts")

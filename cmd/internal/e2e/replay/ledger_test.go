@@ -218,6 +218,7 @@ func startLedgerMesh(t *testing.T, nodes int, programs ...*generatedProgram) *e2
 	t.Helper()
 	m := e2e.NewMesh(t)
 	if againstBaseline() {
+		m.DelaySchema = true
 		m.Program = filepath.Join(os.Getenv("COFLUX_LEDGER_BASELINE"), "coflux-node")
 	}
 	m.Write("world.py", worldModule)

@@ -67,7 +67,12 @@ class Node:
             self.process = subprocess.Popen(
                 [program("coflux-node"), "--name", self.name, "--log-json", *ports, *self._flags],
                 cwd=self.directory,
-                env={**base_environment(), "TEST_NODE": self.name, "TMPDIR": str(self.directory)},
+                env={
+                    **base_environment(),
+                    "COFLUX_TEST_NEWEST_SCHEMA": "1",
+                    "TEST_NODE": self.name,
+                    "TMPDIR": str(self.directory),
+                },
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=log,
@@ -122,7 +127,7 @@ class Mesh:
         return self.nodes[-count:]
 
     def wait_until_ready(self) -> None:
-        """Waits until all nodes serve their modules and vote."""
+        """Waits until all nodes serve their modules and vote, and the schema is the newest."""
         for node in self.nodes:
             node.wait_until_up()
 
@@ -146,6 +151,13 @@ class Mesh:
             )
 
         wait_for(is_ready, "the mesh to be ready")
+        wait_for(self._has_newest_schema, "the newest schema")
+
+    def _has_newest_schema(self) -> bool:
+        with _opener.open(f"http://{self.host}/metrics", timeout=TIMEOUT) as response:
+            lines: list[str] = response.read().decode().splitlines()
+        metrics = dict(line.rsplit(" ", 1) for line in lines)
+        return metrics["coflux_schema"] == metrics["coflux_node_schema_supported"]
 
     @property
     def host(self) -> str:
