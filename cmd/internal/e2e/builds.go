@@ -56,6 +56,7 @@ const (
 	From9a33083f
 	From71f8ef24
 	FromE7d9da17
+	FromF4ae0209
 )
 
 // BuildNode builds the node from the source of a commit, or from the working tree with an overlay.

@@ -30,7 +30,7 @@ func TestRecordBaseline(t *testing.T) {
 			old, format := buildCommit(t, commit), i+1
 			if _, err := os.Stat(formatArchive(format)); errors.Is(err, fs.ErrNotExist) {
 				if e2e.LibrariesPython() == "" {
-					t.Fatal("set COFLUX_TEST_PYTHON to an interpreter with NumPy, pandas, pydantic, cloudpickle, SQLAlchemy, Django and django-tasks")
+					t.Fatal("set COFLUX_TEST_PYTHON to an interpreter with NumPy, pandas, pydantic, cloudpickle, SQLAlchemy, Django, django-tasks and Celery")
 				}
 				writeData(t, old, format, formatArchive(format))
 			}

@@ -335,7 +335,7 @@ var (
 		"title", "template", "attempt", "priority", "limit", "size", "path", "blobKey", "default", "cron", "every",
 		"timezone", "overlap", "catchUp", "jitter", "calendar", "freeDay", "perMinute", "maxSize", "timeout", "delay",
 		"keepMs", "keepRuns", "keepBytes", "archiveAfterMs", "backoffMin", "backoffMax", "totalCount", "totalSize", "instruction",
-		"steps", "stepNumber", "date", "weekend", "what", "slots",
+		"steps", "stepNumber", "date", "weekend", "what", "slots", "change",
 	}, "|") + `)$`)
 	// userData matches the fields that hold the scenario's own values, which are stable at any
 	// depth.

@@ -53,6 +53,9 @@ func (s *scenario) play(format int) contract.Transcript {
 	if format >= 5 {
 		s.playFormat5()
 	}
+	if format >= 6 {
+		s.playFormat6()
+	}
 	s.playOutage()
 	return s.transcript()
 }
@@ -398,6 +401,74 @@ func (s *scenario) playRetention() {
 	)
 	s.record("GET /api/disk_usage", &step{status: s.send("GET /api/disk_usage", "").status}) // its lists depend on timing
 	s.run("coflux runs delete {posted} --dry-run", "coflux runs delete {posted} --yes -o json", "coflux runs result {posted}")
+}
+
+// playFormat6 covers the features added in f4ae0209.
+func (s *scenario) playFormat6() {
+	s.run("coflux deploy sixth --name payments")
+	s.playOnceKeys()
+	s.playScheduleSettings()
+	s.playPools()
+	s.recordStdout("coflux submit --result payments/throttled")
+	s.run(
+		"coflux alerts create ops --on failed,task-failed --remind 1h --to workflow:payments/digest",
+		"coflux alerts create eager --remind 1s --to workflow:payments/digest",
+		"coflux alerts mute ops 2h",
+		"coflux alerts list -o json",
+		"coflux alerts unmute ops",
+		"coflux alerts mute nothing 2h",
+	)
+	s.request(`POST /api/revoke_tasks {"workspaceId":"{workspace}","taskIds":["unsent"]}`)
+
+	s.must(os.WriteFile(filepath.Join(s.Dir, "settings"), []byte("COLOR=red\nDB_PASSWORD=an-example\nDEBUG=1\n"), 0o600))
+	s.run("coflux env import settings --dry-run -o json", "coflux env import settings --skip DEBUG")
+	s.recordStdout("coflux env get COLOR", "coflux env get DB_PASSWORD", "coflux env get DEBUG")
+}
+
+// playOnceKeys covers the keys of once=.
+func (s *scenario) playOnceKeys() {
+	s.recordStdout("coflux submit --result payments/settle a 5", "coflux submit --result payments/settle a 6")
+	s.recordColumns("coflux once list")
+	s.run(
+		"coflux once list charge: --status succeeded -o json",
+		"coflux once inspect charge:a -o json",
+		"coflux once forget charge:a",
+		"coflux once inspect charge:a -o json",
+	)
+	s.recordStdout("coflux submit --result payments/settle a 6")
+	s.request(
+		"GET /api/once_keys?workspaceId={workspace}&limit=1",
+		`POST /api/forget_once {"workspaceId":"{workspace}","key":"charge:a"}`,
+	)
+}
+
+// playScheduleSettings covers lists of schedules, and setting a schedule.
+func (s *scenario) playScheduleSettings() {
+	for _, region := range []string{"us", "us", "asia"} {
+		s.run("coflux schedules set weekly payments/digest --arg region=" + region + " --cron @weekly --paused -o json")
+	}
+	s.run("coflux schedules inspect payments/digest:eu -o json", "coflux schedules delete payments/digest:eu")
+	s.recordValues("python3 program.py 6")
+}
+
+// playPools covers the commands that manage a pool, and the requests of its launcher.
+func (s *scenario) playPools() {
+	const sync = `POST /api/sync_pool {"workspaceId":"{workspace}","name":"farm","launcherId":"L","launcherName":"login",` +
+		`"spec":{"driver":"process","accepts":{"farm":["true"]},"concurrency":1,"maxWorkers":1,"maxPending":1,"timeLimitMs":3600000,"idleTimeoutMs":60000},`
+	s.request(sync + `"sequence":1,"listed":true}`)
+	s.recordColumns("coflux pools")
+	s.run(
+		"coflux pools -o json",
+		"coflux pools disable farm",
+		"coflux pools inspect farm -o json",
+		"coflux pools enable farm",
+		"coflux pools launches farm -o json",
+		"coflux pools logs farm-1",
+		"coflux pools check nothing.toml",
+		"coflux pools remove farm", // it has a launcher
+	)
+	s.request(sync + `"sequence":2,"release":true}`)
+	s.run("coflux pools remove farm", "coflux pools inspect farm")
 }
 
 // playOutage covers a mesh that loses quorum, and then its last node.

@@ -13,14 +13,19 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
 
 	"github.com/coflux-mesh/coflux/cmd/internal/e2e"
+	"github.com/coflux-mesh/coflux/consensus"
+	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
 // TestFormats opens the data written by each commit in .ci/baseline (../testdata/formats/make.py) and
 // checks that it behaves as it did under that commit: finished runs are complete, in-flight runs
 // resume, due runs start, and the options of unchanged code still apply. The values of NumPy,
-// pandas and pydantic, and the outboxes of SQLAlchemy and Django, are checked only if
+// pandas and pydantic, the outboxes of SQLAlchemy and Django, and Celery tasks are checked only if
 // COFLUX_TEST_PYTHON names an interpreter that has them.
 func TestFormats(t *testing.T) {
 	t.Parallel()
@@ -76,6 +81,9 @@ func (f *format) checkAll() {
 	if f.number >= 5 {
 		f.checkFormat5Features()
 	}
+	if f.number >= 6 {
+		f.checkFormat6Features()
+	}
 }
 
 // TestFormatsWithThreeNodes joins two new nodes to the node with the old data, and queries one of
@@ -113,6 +121,9 @@ func TestFormatsWithThreeNodes(t *testing.T) {
 			if f.number >= 5 {
 				f.checkFormat5Features()
 			}
+			if f.number >= 6 {
+				f.checkFormat6Features()
+			}
 		})
 	}
 }
@@ -121,6 +132,7 @@ func TestFormatsWithThreeNodes(t *testing.T) {
 type format struct {
 	*e2e.Mesh
 	number     int
+	openedAt   time.Time
 	queryNode  *e2e.Node
 	effectsDir string
 	mailbox    *mailbox          // from format 4 on
@@ -131,7 +143,7 @@ type format struct {
 func openFormat(t *testing.T, number int, archive string) *format {
 	t.Helper()
 	lockFormat(t, number)
-	f := &format{Mesh: e2e.NewMesh(t), number: number}
+	f := &format{Mesh: e2e.NewMesh(t), number: number, openedAt: time.Now()}
 	formatsDir := e2e.Testdata("formats")
 	if out, err := exec.Command("tar", "-xzf", archive, "-C", f.Dir).CombinedOutput(); err != nil {
 		t.Fatalf("unpack the data of format %d (node/docs/development/recipes.md explains how to write it): %v: %s", number, err, out)
@@ -169,6 +181,10 @@ func openFormat(t *testing.T, number int, archive string) *format {
 			f.flags = append(f.flags, "--repo", "shipping")
 		}
 	}
+	if number >= 6 {
+		f.flags = append(f.flags, "--repo", "payments")
+		f.checkStoredSchema(5)
+	}
 	f.checkUpgradeRequirements()
 	f.queryNode = f.Add(f.flags...)
 	f.awaitOutput("manifests inspect", "promise")
@@ -187,6 +203,19 @@ func lockFormat(t *testing.T, number int) {
 	t.Cleanup(func() { _ = file.Close() })
 	if err := syscall.Flock(int(file.Fd()), syscall.LOCK_EX); err != nil {
 		t.Fatal(err)
+	}
+}
+
+// checkStoredSchema checks that the data had reached a schema number before this build opened it.
+func (f *format) checkStoredSchema(want int) {
+	f.T.Helper()
+	dir, tables := f.T.TempDir(), state.New()
+	f.Must(os.CopyFS(dir, os.DirFS(filepath.Join(f.Dir, "n1"))))
+	offline, err := consensus.OpenOffline(dir, consensus.StoreMachine(tables), hclog.NewNullLogger())
+	f.Must(err)
+	offline.Close()
+	if got := tables.View().Schema(); got < want {
+		f.T.Fatalf("the data has schema %d, want %d", got, want)
 	}
 }
 
@@ -219,7 +248,7 @@ func (f *format) checkUpgradeRequirements() {
 		f.T.Errorf("check-upgrade has the wrong warning about durable runs: %s", o)
 	}
 	// These releases report other versions.
-	if release, ok := map[int]string{4: "0.2.0", 5: "0.3.0"}[f.number]; ok && !regexp.MustCompile(`written by version `+release+`[+.]`).MatchString(o.Stdout) {
+	if release, ok := map[int]string{4: "0.2.0", 5: "0.3.0", 6: "0.4.0"}[f.number]; ok && !regexp.MustCompile(`written by version `+release+`[+.]`).MatchString(o.Stdout) {
 		f.T.Errorf("check-upgrade does not recognize version %s: %s", release, o)
 	}
 }
@@ -341,4 +370,18 @@ func (f *format) checkFormat5Features() {
 	if e2e.LibrariesPython() != "" {
 		f.checkOutboxes()
 	}
+}
+
+// checkFormat6Features checks the features added in f4ae0209.
+func (f *format) checkFormat6Features() {
+	f.T.Helper()
+	f.checkRunningOnceKey()
+	f.checkEndedOnceKeys()
+	f.checkReportedReferences()
+	f.checkPool()
+	if e2e.LibrariesPython() != "" {
+		f.checkCeleryTasks()
+	}
+	f.checkScheduleLists()
+	f.checkReminders()
 }

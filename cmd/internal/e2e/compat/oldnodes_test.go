@@ -90,6 +90,7 @@ func checkOptions(t *testing.T, program string, generation int) {
 		{"runs list --search 4711", "--search", e2e.From9a33083f},
 		{"logs " + run + " --tail 1", "--tail", e2e.From9a33083f},
 		{"submit --refresh hello/greet", "--refresh", e2e.FromE7d9da17},
+		{"alerts create ops --remind 1h --to workflow:hello/greet", "--remind", e2e.FromF4ae0209},
 		{"manifests register shared", "share", e2e.From9a33083f},
 	} {
 		out := coflux(strings.Fields(tt.command)...)
@@ -151,5 +152,7 @@ func checkOptions(t *testing.T, program string, generation int) {
 				t.Errorf("worker %v: %s", args, out)
 			}
 		}
+	} else if out := coflux("worker", "--deployed", "--time-limit", "1h", "--idle-timeout", "1s"); out.Status != 0 {
+		t.Errorf("a worker for deployed code: %s", out)
 	}
 }

@@ -81,6 +81,13 @@ func upgradeAndRollBack(t *testing.T, oldProgram string, format int, nextProgram
 	} else if err != nil {
 		t.Errorf("all nodes support environment variables, and their first use returned: %v", err)
 	}
+	// Reminders belong to schema 5, which was introduced with format 6.
+	remind := strings.Fields("alerts create ops --remind 1h --on failed --workflow flows/hello --to workflow:flows/hello")
+	if format < 6 {
+		m.Nodes[0].ExpectFailure(`requires version 0\.4\.0.*`+last.Name, remind...)
+	} else {
+		m.Nodes[0].ExpectCLI("", remind...)
+	}
 	if out := e2e.RunBinary(t, m.Dir, nil, e2e.WaitTimeout, "coflux", "--host", m.Nodes[0].Host(), "nodes"); !strings.Contains(out.Stdout, "different versions") {
 		t.Errorf("the list of nodes does not mention the different versions: %s", out)
 	}

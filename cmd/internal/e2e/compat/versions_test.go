@@ -41,16 +41,19 @@ func TestVersionsAreToldApart(t *testing.T) {
 	}
 }
 
-// TestReleaseWithDevVersionIsNamed runs 0.3.0, which reports 0.3.0-dev, alongside this build.
+// TestReleaseWithDevVersionIsNamed runs 0.3.0 and 0.4.0, which report the suffix -dev, alongside
+// this build.
 func TestReleaseWithDevVersionIsNamed(t *testing.T) {
 	t.Parallel()
 	m := e2e.NewMesh(t)
 	current := m.Add("--repo", "flows")
-	commit := e2e.Baseline(t)[e2e.FromE7d9da17]
-	m.Program = e2e.BuildNode(t, e2e.Checkout(t, commit), commit)
-	old := m.Add("--repo", "flows")
+	for _, commit := range e2e.Baseline(t)[e2e.FromE7d9da17 : e2e.FromF4ae0209+1] {
+		m.Program = e2e.BuildNode(t, e2e.Checkout(t, commit), commit)
+		m.Add("--repo", "flows")
+	}
 	for _, command := range []string{"nodes", "doctor"} {
-		current.AwaitOutput(`different versions: 0\.3\.0\+e7d9da17 on n2; \S+ on n1`, command)
-		old.AwaitOutput(`different versions: 0\.3\.0-dev\+e7d9da17 on n2; \S+ on n1`, command)
+		current.AwaitOutput(`different versions: 0\.3\.0\+e7d9da17 on n2; 0\.4\.0\+f4ae0209 on n3; \S+ on n1`, command)
+		m.Nodes[1].AwaitOutput(`different versions: 0\.3\.0-dev\+e7d9da17 on n2; 0\.4\.0-dev\+f4ae0209 on n3; \S+ on n1`, command)
+		m.Nodes[2].AwaitOutput(`different versions: 0\.3\.0\+e7d9da17 on n2; 0\.4\.0-dev\+f4ae0209 on n3; \S+ on n1`, command)
 	}
 }

@@ -55,6 +55,15 @@ def refusal() -> list[object]:
         return [error.code, error.status, isinstance(error, coflux.CofluxError), isinstance(error, LookupError), isinstance(error, coflux.OutcomeUnknown)]
 
 
+def scheduled() -> list[object]:
+    schedule = coflux.Schedule("0 6 29 2 *", name="leap", timezone="Europe/Berlin", arguments={"region": "uk"})
+    client.set_schedule("payments/digest", schedule)
+    client.pause_schedule("leap")
+    info = client.get_schedule("leap")
+    client.resume_schedule("leap")
+    return [info.workflow, info.arguments, info.cron, info.timezone, info.declared, info.paused, client.get_schedule("leap").paused]
+
+
 CALLS = {
     "2": {
         "local call": lambda: shop.price(2),
@@ -82,6 +91,13 @@ CALLS = {
         "client error": refusal,
         "timeout": lambda: coflux.Client(timeout=60).submit("ledger/count", 3).result(),
         "no retry key": lambda: client.with_retry_key(None),
+    },
+    "6": {
+        "set schedule": scheduled,
+        "delete schedule": lambda: client.delete_schedule("leap"),
+        "missing schedule": lambda: client.delete_schedule("leap"),
+        "missing ok": lambda: client.delete_schedule("leap", missing_ok=True),
+        "list schedules": lambda: sorted(s.name for s in client.list_schedules() if s.workflow == "payments/digest"),
     },
 }
 print(json.dumps({name: outcome(call) for name, call in CALLS[sys.argv[1]].items()}))

@@ -11,7 +11,7 @@ import coflux
 # Members that only the package itself uses, although they have no leading underscore.
 INTERNAL = {"wire", "bind", "definition", "problem", "accepts", "about"}
 # Classes whose instances come from the package: their constructors are not public.
-RETURNED = {"Target", "Trigger", "Execution", "Input", "Run", "Asset", "AssetEntry", "Stream", "StreamIterator", "ModelSchema", "Call", "ClassChanged"}
+RETURNED = {"Target", "Trigger", "Execution", "Input", "Run", "Asset", "AssetEntry", "Stream", "StreamIterator", "ModelSchema", "Call", "ClassChanged", "ScheduleInfo"}
 PROTOCOLS = {"__call__", "__iter__", "__next__", "__aiter__", "__anext__", "__await__", "__enter__", "__getitem__", "__len__"}
 BASES = {"Exception", "tuple", "Future", "CalledProcessError", "KeyboardInterrupt", "RuntimeError", "ValueError"}
 # From 0.3.0 on, new names are not added to __all__.

@@ -6,7 +6,7 @@ builds the programs of a commit and runs this script.
 
 From format 4 on, MAIL_PORT and MAIL_CA describe an IMAP server with two emails, and PYTHONPATH has
 the commit's Python package. If LIBRARIES is set, the data includes what needs NumPy, pandas,
-pydantic and cloudpickle, and from format 5 on SQLAlchemy and Django.
+pydantic and cloudpickle, from format 5 on SQLAlchemy and Django, and from format 6 on Celery.
 """
 
 from __future__ import annotations
@@ -130,12 +130,15 @@ def write(programs: Path, number: int, home: Path, ports: list[int]) -> None:
     if number >= 5:
         for module in ("operations", "bulk", *(["shipping"] if LIBRARIES else [])):
             more += ["--repo", module]
+    if number >= 6:  # its list of schedules raises the schema to 5 before the first run
+        more += ["--repo", "payments"]
     node = Node(programs, home, "one", ports[0], *modules, *more, archive, "1s")
     try:
         fill(node, home, archive, number)
     finally:
         node.stop()
-    if number >= 4 and re.search("woke|deadline passed", (home / "notes" / "effects").read_text()):
+    expired = "woke|deadline passed|celery retry 1|paged due failed 1"
+    if number >= 4 and re.search(expired, (home / "notes" / "effects").read_text()):
         raise SystemExit("a timer expired before the node had stopped")
     if number >= 5 and LIBRARIES:
         enqueue(node, home, "refused")
@@ -208,6 +211,12 @@ def fill(node: Node, home: Path, archive: str, number: int) -> None:
         runs |= chains(node) | cleanup(node, home / "notes") | parts(node)
         if LIBRARIES:
             outboxes(node, home)
+    if number >= 6:
+        runs |= once_keys(node, home / "notes") | references(node) | schedule_lists(node)
+        runs |= pool(node, home)
+        if LIBRARIES:
+            node.do("env", "set", "CELERY_APP", "mailroom")
+            node.do("deploy", str(home / "code" / "mailroom"))
     node.do("workspaces", "create", "quiet")
     node.do("-w", "quiet", "manifests", "register", "--path", str(home / "code"), "promise")
     runs["quiet"] = node.submit("promise/second", "-w", "quiet")
@@ -226,6 +235,10 @@ def fill(node: Node, home: Path, archive: str, number: int) -> None:
     )
     add_run("waits", "promise/waits", wait_until_finished=False)
     wait(lambda: (home / "notes" / "interrupted").exists() and "/i1" in node.do("inputs", "list"))
+    if number >= 6:
+        reminders(node, home / "notes")
+        if LIBRARIES:
+            celery_tasks(node, home)
     if number >= 4:
         node.wait_until_suspended(runs["order"], runs["observer"], runs["objects"])
         runs |= timers(node)
@@ -590,6 +603,74 @@ def outboxes(node: Node, home: Path) -> None:
     enqueue(node, home, "crashed")
     effects = home / "notes" / "effects"
     wait(lambda: len(re.findall(" (delivered|undeleted) ", effects.read_text())) == 4)
+
+
+def finished_run(node: Node, target: str, *words: str) -> str:
+    """Starts a workflow, and returns its run once that has succeeded or failed."""
+    run = node.submit(target, *words)
+    node.run("runs", "inspect", "--wait", run)
+    return run
+
+
+def once_keys(node: Node, notes: Path) -> dict[str, str]:
+    """Leaves a key of once= in each status, and a call that waits for the running one."""
+    for status in ("succeeded", "failed", "unknown"):
+        finished_run(node, "payments/settle", status)
+    node.do("runs", "delete", finished_run(node, "payments/settle", "erased"), "--yes")
+    finished_run(node, "payments/onboard", "failed")
+    runs = {"once owner": paused_run(node, "payments/onboard", "running")}
+    runs["once waiter"] = node.submit("payments/onboard", "running")
+    node.submit("payments/settle", "interrupted")
+    wait(lambda: (notes / "blocked once").exists())
+    return runs
+
+
+def references(node: Node) -> dict[str, str]:
+    """Leaves a state with a handle that only the report of its value shows."""
+    return {"sealed": finished_run(node, "payments/seal")}
+
+
+def schedule_lists(node: Node) -> dict[str, str]:
+    """Pauses the unnamed entry of a list, whose name is a hash, and sets a schedule."""
+    (unnamed,) = re.findall(r"payments/digest\S*@\w+", node.do("schedules", "list"))
+    node.do("schedules", "pause", unnamed)
+    settings = ("--arg", "region=uk", "--cron", "@weekly", "--paused")
+    node.do("schedules", "set", "weekly", "payments/digest", *settings)
+    return {"unnamed schedule": unnamed}
+
+
+def pool(node: Node, home: Path) -> dict[str, str]:
+    """Leaves a disabled pool with a finished launch, and a run that waits for it."""
+    node.do("deploy", str(home / "code" / "farm"))
+    file = shutil.copy(home / "code" / "farm.toml", home)
+    with subprocess.Popen([*node.client, "pools", "run", file]) as launcher:
+        try:
+            run = node.submit("farming/harvest", "before")
+            wait(lambda: node.status(run) == "completed")
+            wait(lambda: node.document("pools", "launches")[0]["status"] == "finished")
+        finally:
+            launcher.terminate()
+    node.do("pools", "disable", "farm")
+    return {"pooled": node.submit("farming/harvest", "after")}
+
+
+def reminders(node: Node, notes: Path) -> None:
+    """Leaves two alerts that have sent one failure and counted another, and a muted alert."""
+    settings = ("--workflow", "payments/sync", "--to", "workflow:payments/page")
+    for name, interval in (("due", "1m"), ("distant", "36500d"), ("muted", "1m")):
+        node.do("alerts", "create", name, "--remind", interval, *settings)
+    node.do("alerts", "mute", "muted", "366d")
+    for _ in range(2):
+        finished_run(node, "payments/sync", "false")
+    wait(lambda: (notes / "effects").read_text().count("paged ") == 2)
+
+
+def celery_tasks(node: Node, home: Path) -> None:
+    """Leaves Celery tasks that wait for a queue, an ETA and a retry."""
+    program = "import sys; sys.path[0] = 'mailroom'; import mailroom; mailroom.enqueue()"
+    run_python(node, home, "-c", program)
+    (retrying,) = node.document("runs", "list", "--label", "celery_id=retry")["runs"]
+    node.wait_until_suspended(retrying["runId"])
 
 
 def anonymize(file: tarfile.TarInfo) -> tarfile.TarInfo | None:
