@@ -59,12 +59,12 @@ type UnpackRuns struct {
 // UnpackedRun is a run from a pack, or a part of one.
 type UnpackedRun struct {
 	Run, Pack string
-	// Rows are the rows as returned by state.EncodeRun, with the run's own row last.
+	// Rows are the rows as they are stored in the pack, with the run's own row last.
 	Rows []state.Effect
 	// More reports that more parts follow. The parts received so far are erased if the leader
 	// changes before the last one.
 	More bool
-	// Digest is the digest of all the run's rows, as returned by state.EncodeRun.
+	// Digest is the state.RowsDigest of the rows of all parts.
 	Digest uint64
 }
 
@@ -109,7 +109,7 @@ func (d *decision) unpack(r *UnpackedRun) error {
 		d.Put(&state.Sweep{ID: eraseSweepID(r.Run), Kind: state.SweepErase, Subject: r.Run, Held: true})
 		return nil
 	}
-	if _, digest, err := state.EncodeRun(&d.View, r.Run); err != nil || digest != r.Digest {
+	if d.LoadedDigest(r.Run) != r.Digest {
 		return refuse(CodeBusy, "not all rows of run %s have been received", r.Run)
 	}
 	if erase != nil {

@@ -29,8 +29,8 @@ var _ = []interner{(*Execution)(nil), (*Gate)(nil), (*Hold)(nil), (*Request)(nil
 
 // rowCommon holds the fields that every row has. It is embedded in each row type.
 type rowCommon struct {
-	// hash is this row's contribution to the state digest. It is set when the row is applied or
-	// restored.
+	// hash is this row's contribution to the state digest. It is set when the row is applied,
+	// loaded or restored.
 	hash uint64
 	// unknown holds the fields written by a newer version that this version does not recognize, so
 	// that reading, snapshotting or rewriting a row loses nothing (rolling upgrades).
@@ -59,6 +59,7 @@ func newMsgpackHandle() *codec.MsgpackHandle {
 	h.Canonical = true
 	h.TimeNotBuiltin = true
 	h.RawToString = false
+	h.Raw = true // for encodeSorted
 	return h
 }
 
@@ -74,10 +75,24 @@ func encode(v any) ([]byte, error) {
 	return out, nil
 }
 
-// Equal reports whether two rows are stored as the same bytes.
+// encodeSorted encodes a row with all its fields in the order of their names, so that equal rows
+// have equal bytes. The codec alone writes unknown fields last, in random order.
+func encodeSorted(r Row) ([]byte, error) {
+	body, err := encode(r)
+	if err != nil || len(r.common().unknown) == 0 {
+		return body, err
+	}
+	var fields map[string]*codec.Raw
+	if err := decode(body, &fields); err != nil {
+		return nil, err
+	}
+	return encode(fields)
+}
+
+// Equal reports whether two rows have the same stored fields.
 func Equal(a, b Row) bool {
-	first, err := encode(a)
-	second, secondErr := encode(b)
+	first, err := encodeSorted(a)
+	second, secondErr := encodeSorted(b)
 	return err == nil && secondErr == nil && bytes.Equal(first, second)
 }
 

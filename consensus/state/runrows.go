@@ -1,11 +1,8 @@
 package state
 
 import (
-	"fmt"
 	"iter"
 	"strings"
-
-	"github.com/cespare/xxhash/v2"
 )
 
 // runTables lists the tables whose rows belong to a run, each with its key prefix. It excludes the
@@ -84,7 +81,7 @@ func RunOf(r Row) string {
 
 // EncodeRow returns the effect that puts a row.
 func EncodeRow(r Row) (Effect, error) {
-	body, err := encode(r)
+	body, err := encodeSorted(r)
 	return Effect{Table: r.table(), Row: body}, err
 }
 
@@ -101,22 +98,33 @@ func EncodeRun(v *View, run string) (rows []Effect, digest uint64, err error) {
 	return rows, RowsDigest(rows), nil
 }
 
-// RowsDigest returns a digest for comparing lists of rows.
-func RowsDigest(rows []Effect) uint64 {
-	d := xxhash.New()
+// RowsDigest returns a digest for comparing sets of encoded rows.
+func RowsDigest(rows []Effect) (digest uint64) {
 	for _, e := range rows {
-		_, _ = fmt.Fprintf(d, "%d %d ", e.Table, len(e.Row))
-		_, _ = d.Write(e.Row)
+		digest ^= rowHash(e.Table, e.Row)
 	}
-	return d.Sum64()
+	return digest
 }
 
-// Load puts an encoded row.
+// LoadedDigest returns the RowsDigest of the bytes from which the rows of a run were decoded. It is
+// meaningful only for rows that are committed, or were written by [Tx.Load].
+func (v *View) LoadedDigest(run string) (digest uint64) {
+	for r := range v.RunRows(run) {
+		digest ^= r.common().hash
+	}
+	return digest
+}
+
+// Load puts an encoded row. The entry gets the same bytes, whichever version has encoded them.
 func (t *Tx) Load(e Effect) error {
 	r, err := e.row()
 	if err != nil {
 		return err
 	}
+	if t.loaded == nil {
+		t.loaded = map[Row][]byte{}
+	}
+	t.loaded[r] = e.Row
 	t.Put(r)
 	return nil
 }

@@ -80,13 +80,14 @@ func (s *Scratch) Try(decide func(*Tx) error) error {
 }
 
 func (s *Scratch) try(decide func(*Tx) error) error {
-	if err := decide(&Tx{View: View{txn: s.txn, packed: s.packed}}); err != nil {
+	tx := &Tx{View: View{txn: s.txn, packed: s.packed}}
+	if err := decide(tx); err != nil {
 		return err
 	}
 	if err := s.checkFormats(); err != nil {
 		return err
 	}
-	effects, err := encodeChanges(s.txn.tracked.list)
+	effects, err := encodeChanges(s.txn.tracked.list, tx.loaded)
 	if err != nil {
 		return err
 	}
@@ -143,7 +144,7 @@ type idEffect struct {
 	created bool
 }
 
-func encodeChanges(changes []change) ([]idEffect, error) {
+func encodeChanges(changes []change, loaded map[Row][]byte) ([]idEffect, error) {
 	out := make([]idEffect, 0, len(changes))
 	for _, c := range changes {
 		if c.before == nil && c.after == nil {
@@ -155,9 +156,12 @@ func encodeChanges(changes []change) ([]idEffect, error) {
 			continue
 		}
 		row := c.after
-		body, err := encode(row)
-		if err != nil {
-			return nil, err
+		body, isLoaded := loaded[row]
+		if !isLoaded {
+			var err error
+			if body, err = encode(row); err != nil {
+				return nil, err
+			}
 		}
 		out = append(out, idEffect{Effect{Table: row.table(), Row: body}, rowID{row.table(), row.key()}, c.before == nil})
 	}
@@ -172,7 +176,11 @@ func (t *TooLargeError) Error() string {
 }
 
 // Tx is the transaction of one decision. Reads see its own writes.
-type Tx struct{ View }
+type Tx struct {
+	View
+	// loaded holds the bytes of the rows that Load has put.
+	loaded map[Row][]byte
+}
 
 // Put writes a row. The row must not be changed afterwards.
 func (t *Tx) Put(r Row) {

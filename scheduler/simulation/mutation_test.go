@@ -292,7 +292,7 @@ var mutations = []mutation.Bug{
 	{"pack: packs lose runs when they are merged", "", "scheduler/packs.go", "if !copied[run] {", "if false {"},
 	{"pack: a removed run is executed again", "", "scheduler/runs.go", "return rootResponse(run, \"\", \"\"), nil", "return Response{}, nil"},
 	{"unpack: a packed run is never requested", "", "scheduler/unpack.go", "p != nil && p.Has(run) {\n\t\treturn &Error", "p != nil && p.Has(\"\") {\n\t\treturn &Error"},
-	{"unpack: a partial run is treated as complete", "", "scheduler/unpack.go", "err != nil || digest != r.Digest", "err != nil || digest == 0"},
+	{"unpack: a partial run is treated as complete", "", "scheduler/unpack.go", "d.LoadedDigest(r.Run) != r.Digest", "false"},
 	{"unpack: a restored run stays in its pack", "", "scheduler/unpack.go", "if id != r.Run {", "if true {"},
 	{"unpack: a run is restored while it is being erased", "", "scheduler/unpack.go", "erase != nil && !erase.Held", "false"},
 	{"unpack: links are left dangling", "", "scheduler/unpack.go", "run.More || e.Result == nil || e.Result.Link", "true || run.More || e.Result == nil || e.Result.Link"},

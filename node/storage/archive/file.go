@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/cespare/xxhash/v2"
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/klauspost/compress/zstd"
 )
@@ -55,7 +56,7 @@ type Summary struct {
 	RunPreview         // absent in files of older versions
 	Costs       []Cost `json:"costs,omitempty"`  // also absent in files of older versions
 	Owner       string `json:"person,omitempty"` // see RunOwner
-	// Digest is the state.RowsDigest of the run's rows.
+	// Digest is the checksum of the run's rows.
 	Digest uint64 `json:"digest"`
 	// Block and BlockSize locate the run's block in the file. Offset and Size locate the run in the
 	// decompressed block.
@@ -94,7 +95,7 @@ func (p *fileWriter) write(data []byte) {
 
 // Add writes a run. It fills in Digest and the subsequent fields of s.
 func (p *fileWriter) Add(s Summary, rows []state.Effect) {
-	s.Offset, s.Digest = len(p.block), state.RowsDigest(rows)
+	s.Offset, s.Digest = len(p.block), checksum(rows)
 	for _, e := range rows {
 		p.block = binary.AppendUvarint(p.block, uint64(e.Table))
 		p.block = binary.AppendUvarint(p.block, uint64(len(e.Row)))
@@ -252,7 +253,7 @@ func (s *Summary) rows(block []byte) (rows []state.Effect, err error) {
 		return nil, fmt.Errorf("%w: run %s extends beyond its block", errCorrupt, s.Run)
 	}
 	rows, err = decode(block[s.Offset : s.Offset+s.Size])
-	if err == nil && state.RowsDigest(rows) != s.Digest {
+	if err == nil && checksum(rows) != s.Digest {
 		err = fmt.Errorf("%w: checksum mismatch in the rows of run %s", errCorrupt, s.Run)
 	}
 	return rows, err
@@ -274,4 +275,14 @@ func decode(section []byte) (rows []state.Effect, err error) {
 		_, _ = in.Seek(int64(n), io.SeekCurrent)
 	}
 	return rows, nil
+}
+
+// checksum returns the hash of a run's rows. It is stored in files, so it must never change.
+func checksum(rows []state.Effect) uint64 {
+	d := xxhash.New()
+	for _, e := range rows {
+		_, _ = fmt.Fprintf(d, "%d %d ", e.Table, len(e.Row))
+		_, _ = d.Write(e.Row)
+	}
+	return d.Sum64()
 }

@@ -109,10 +109,7 @@ func (p *Archiver) restore(run string) error {
 func restoreRequests(runs []*archivedRun) (out []*scheduler.UnpackRuns) {
 	bytes := restoreBytes + 1
 	for _, r := range runs {
-		// The scheduler compares the rows as this version encodes them. The version that archived
-		// them may have had different fields, and therefore a different order.
-		_, digest, _ := state.EncodeRun(r.view, r.run) // the rows were just decoded
-		part := scheduler.UnpackedRun{Run: r.run, Pack: r.pack, Digest: digest}
+		part := scheduler.UnpackedRun{Run: r.run, Pack: r.pack, Digest: state.RowsDigest(r.rows)}
 		size, from := 0, 0
 		for i, row := range r.rows {
 			if size += row.Size(); size > restoreBytes && i > from {
