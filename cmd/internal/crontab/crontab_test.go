@@ -94,7 +94,7 @@ func TestShortName(t *testing.T) {
 	t.Parallel()
 	for command, want := range map[string]string{
 		"/opt/backup.sh --all 2>&1":                            "backup",
-		"cd / && run-parts --report /nonexistent/cron.hourly":          "run-parts",
+		"cd / && run-parts --report /nonexistent/cron.hourly":  "run-parts",
 		"cd /srv/app && ./manage.py clearsessions":             "manage",
 		"/usr/bin/flock -n /tmp/x.lock nice -n 10 /opt/report": "report",
 		"A=1 python3.11 -u /srv/etl/load_all.py eu":            "load_all",
