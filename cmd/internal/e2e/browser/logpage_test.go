@@ -66,6 +66,14 @@ func (b *tab) release(point [2]float64) {
 	b.call("Input.dispatchMouseEvent", map[string]any{"type": "mouseReleased", "x": point[0], "y": point[1], "button": "left", "clickCount": 1})
 }
 
+// showLog goes to the view "run" or "log" of a run. Both have a log pane, so it waits until the
+// previous view's pane has been replaced.
+func (b *tab) showLog(view, run string) {
+	b.t.Helper()
+	b.eval(`top.previousPane = document.querySelector(".log-pane"); location.hash = "#/` + view + `/` + run + `"`)
+	b.awaitEval("true", `!top.previousPane?.isConnected && document.querySelector(".log-pane") !== null`)
+}
+
 // TestLogPage opens a long log at the end, searches it, copies from it, downloads it, and follows a
 // link to a line.
 func TestLogPage(t *testing.T) {
@@ -81,19 +89,31 @@ func TestLogPage(t *testing.T) {
 	const lineCount = 20_000
 	run := e2e.Document[struct{ RunID string }](n, "submit", "printing/count", fmt.Sprint(lineCount), "--no-wait").RunID
 	n.ExpectCLI("", "runs", "inspect", "--wait", run)
+	// Output is stored asynchronously, and late lines would be added to the first page.
+	e2e.Await(t, e2e.WaitTimeout, func() string {
+		if last := fmt.Sprint("line ", lineCount-1); !strings.Contains(n.ExpectCLI("", "logs", run, "--tail", "1"), last) {
+			return "the log does not end with " + last
+		}
+		return ""
+	})
 	page := openTab(t, "http://"+n.Host()+"/")
 	page.awaitText("Run a workflow")
 	page.call("Runtime.enable", nil)
 
 	// For a run with a single step, the log takes up the free space and opens scrolled to the end.
 	page.emulate(1400, 900, "light")
-	page.eval(`location.hash = "#/run/` + run + `"`)
+	page.showLog("run", run)
 	page.awaitEval(fmt.Sprint("line ", lineCount-1), logText+`.at(-1)`)
 	page.awaitEval("true", `document.querySelector(".log-pane").offsetHeight > 500`)
 	page.awaitEval("500", logLines)
 
+	// It stays at the end if the pane shrinks before the event for its own scroll arrives.
+	page.eval(`{ const lines = document.querySelector(".log-lines"); lines.style.maxHeight = "200px"; lines.dispatchEvent(new Event("scroll")); }`)
+	page.awaitEval("true", logText+`.length < 20`)
+	page.awaitEval(fmt.Sprint("line ", lineCount-1), logText+`.at(-1)`)
+
 	// Earlier lines load when the user scrolls up, and the lines already shown stay in place.
-	page.eval(`location.hash = "#/log/` + run + `"`)
+	page.showLog("log", run)
 	page.awaitEval("500", logLines)
 	page.eval(`document.querySelector(".log-lines").scrollTop = 0`)
 	page.awaitEval("1000", logLines)
@@ -126,8 +146,8 @@ func TestLogPage(t *testing.T) {
 	// A line's timestamp is a link to that line.
 	search("line 1234")
 	page.awaitEval("11", logLines)
-	link := page.eval(`document.querySelectorAll(".line a")[0].closest(".rows").querySelector(".line a").href`)
-	want := page.eval(`document.querySelector(".line").lastChild.textContent`)
+	link := page.eval(`document.querySelector(".line:not([hidden]) a").href`)
+	want := page.eval(`document.querySelector(".line:not([hidden])").lastChild.textContent`)
 	page.eval(`location.hash = "#/runs"`)
 	page.awaitText("Run a workflow")
 	page.eval(`location.href = ` + fmt.Sprintf("%q", link))
@@ -148,7 +168,7 @@ func (b *tab) checkStepLogs(n *e2e.Node) {
 		for _, width := range []int{390, 720, 1024, 1440} {
 			b.emulate(width, 900, scheme)
 			for _, view := range []string{"run", "log"} {
-				b.eval(`location.hash = "#/` + view + `/` + parts + `"`)
+				b.showLog(view, parts)
 				b.awaitEval("end", logText+`.at(-1)`)
 				b.awaitEval("true", `document.documentElement.scrollWidth <= innerWidth && document.querySelector("main").scrollWidth <= innerWidth`)
 				b.awaitEval("true", `[...document.querySelectorAll(".log-pane .strip a, .log-pane .strip button, .log-pane .strip input")].every((el) => el.getBoundingClientRect().right <= innerWidth && el.offsetWidth > 50)`)

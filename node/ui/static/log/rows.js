@@ -13,6 +13,7 @@ export class Rows {
   #frame = 0;
   #first = 0; // number of the first line at the last draw
   #following = true;
+  #followedTop = 0; // scrollTop after the last automatic scroll to the bottom
   #selected = null; // { from, to }: line numbers, in selection order
   #listeners = new AbortController();
 
@@ -84,10 +85,10 @@ export class Rows {
 
   #onScroll() {
     const { scrollHeight, scrollTop, clientHeight } = this.scroller;
-    this.#setFollowing(
-      (this.source.atNewest || this.#following) &&
-        scrollHeight - scrollTop - clientHeight < this.pool.height,
-    );
+    const atBottom = scrollHeight - scrollTop - clientHeight < this.pool.height;
+    // The event for an automatic scroll arrives a frame later, when the pane may have shrunk.
+    const unmoved = scrollTop === this.#followedTop;
+    this.#setFollowing(this.#following ? atBottom || unmoved : atBottom && this.source.atNewest);
     if (scrollTop < PREFETCH_DISTANCE && this.source.hasEarlier && this.source.loaded) {
       this.source.loadEarlier();
     }
@@ -123,6 +124,7 @@ export class Rows {
       }
     } else if (this.#following) {
       scroller.scrollTop = scroller.scrollHeight;
+      this.#followedTop = scroller.scrollTop;
     } else if (first !== this.#first) {
       scroller.scrollTop += (this.#first - first) * pool.height; // keep the visible lines in place
     }
