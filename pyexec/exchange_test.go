@@ -77,6 +77,10 @@ func (h *scriptHost) Select(r SelectRequest, reply func(*Outcome, error)) {
 		s += " suspend"
 	}
 	h.record("%s", s)
+	if len(r.Handles) == 0 { // only waits for the timeout
+		reply(nil, nil)
+		return
+	}
 	if r.Handles[0].ID == "crashed" {
 		reply(&Outcome{Status: StatusError, Error: &Error{Type: TypeInternal, Message: "EOF", Crashed: true}}, nil)
 		return

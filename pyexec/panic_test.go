@@ -43,6 +43,7 @@ func FuzzMessages(f *testing.F) {
 		`{"method":"log","params":{"level":2,"template":"a {b}","values":{"b":{"type":"inline","value":1}}}}`,
 		`{"id":1,"method":"submit_execution","params":{"module":"m","target":"t","type":"workflow","arguments":[{"type":"inline","value":[1]}],"retries":{"limit":1}}}`,
 		`{"id":2,"method":"select","params":{"handles":[{"type":"execution","id":"R1:1:1"}],"timeout_ms":5}}`,
+		`{"id":2,"method":"select","params":{"timeout_ms":5}}`,
 		`{"id":3,"method":"submit_input","params":{"template":"?","placeholders":{"a":{"type":"inline","value":1}}}}`,
 		`{"method":"checkpoint_update","params":{"set":{"a":{"type":"inline","value":1}},"reset":["b"]}}`,
 		`{"id":4,"method":"stream_register","params":{"position":1,"buffer":2}}`,

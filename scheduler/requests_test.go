@@ -13,6 +13,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
 )
 
 var update = flag.Bool("update", false, "regenerate golden files")
@@ -271,9 +272,16 @@ func FuzzDecodeRequest(f *testing.F) {
 		}
 		f.Add(data)
 	}
+	f.Add([]byte("\x81\xa1s\x7f")) // schema 127
 	f.Fuzz(func(t *testing.T, data []byte) {
 		r, err := DecodeRequest(data)
 		if err != nil {
+			return
+		}
+		if unknown, ok := r.(*Unknown); ok { // has lost its body, so it cannot be encoded again
+			if unknown.Schema <= wireFormats.MaxSchema() {
+				t.Errorf("a request of schema %d is unknown", unknown.Schema)
+			}
 			return
 		}
 		reencoded, err := EncodeRequest(r)
@@ -284,7 +292,8 @@ func FuzzDecodeRequest(f *testing.F) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if diff := cmp.Diff(r, decoded, encodedRows); diff != "" {
+		// The encoder omits empty lists and maps, which then become nil.
+		if diff := cmp.Diff(r, decoded, encodedRows, cmpopts.EquateEmpty(), cmpopts.EquateNaNs()); diff != "" {
 			t.Error(diff)
 		}
 		// Any request is either decided or refused; none may trigger a bug.

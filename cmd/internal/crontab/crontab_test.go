@@ -67,6 +67,7 @@ RANDOM_DELAY=30
 func FuzzParse(f *testing.F) {
 	f.Add("MAILTO=ops\n15 2 * * mon-fri /opt/backup.sh%a\\%%b\n@daily root x\n", false)
 	f.Add("\"A B\" = 'c'\nRANDOM_DELAY=-5\n-* * * * * joe -n \\%%\n\x00 \xff\n@reboot\n", true)
+	f.Add(`* * * * * e\\%`, false) // must be unescaped only once
 	f.Fuzz(func(t *testing.T, text string, system bool) {
 		file := Parse(text, system)
 		lines := strings.Split(text, "\n")
@@ -79,8 +80,9 @@ func FuzzParse(f *testing.F) {
 			if file.Problems[job.Line] != nil || job.When == "" || job.Delay < 0 || !utf8.ValidString(job.Command+job.Stdin) {
 				t.Errorf("%+v, %v", job, file.Problems[job.Line])
 			}
-			normalize := func(text string) string { return strings.ReplaceAll(strings.ReplaceAll(text, `\%`, "%"), "%", "\n") }
-			if line := normalize(lines[job.Line-1]); !strings.Contains(line+"\n", normalize(strings.TrimSpace(job.Command+"\n"+job.Stdin))) {
+			normalize := func(text string) string { return strings.ReplaceAll(text, "%", "\n") }
+			line := normalize(strings.ReplaceAll(lines[job.Line-1], `\%`, "%"))
+			if !strings.Contains(line+"\n", normalize(strings.TrimSpace(job.Command+"\n"+job.Stdin))) {
 				t.Errorf("%q became %q and %q", lines[job.Line-1], job.Command, job.Stdin)
 			}
 			if name := ShortName(job.Command); name == "" || len(name) > 40 || invalidNameChars.MatchString(name) {
