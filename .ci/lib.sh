@@ -75,7 +75,7 @@ build_programs() (
 # A test that fails is retried once. Each retry is a bug to fix: it is logged in this file, and more
 # than three in one run fail it.
 export COFLUX_CI_FLAKY=$cache/flaky.log
-export COFLUX_CI_RUN=${COFLUX_CI_RUN:-"$(date -u +%FT%TZ)/$$ $(git rev-parse --short HEAD)"}
+export COFLUX_CI_RUN=${COFLUX_CI_RUN:-"$(date -u +%FT%TZ)/$RANDOM $(git rev-parse --short HEAD)"}
 
 # testrun ARGUMENT... runs cmd/internal/testrun. Unlike go run, it keeps the exit status.
 testrun() {
@@ -120,6 +120,7 @@ run_check() {
   local began=$SECONDS
   printf '\n== %s (after %ss)\n' "$1" "$SECONDS"
   : >"$COFLUX_CI_DURATIONS"
+  trap 'exit 130' INT # an interrupted check has no result
   set +e
   (
     set -e

@@ -49,6 +49,10 @@ func TestFullResumesOnTheSameCommit(t *testing.T) {
 	expect("one=false two='exit 77' .ci/full", exitIncomplete, `ran two.*skipped \(1 of 2\): two`)
 	expect("one=false .ci/full", 0, `ran two.*passed \(2 of 2\)`)
 	expect("one=false two=false .ci/full", 0, `passed \(2 of 2\): one two\n$`)
+	expect("one='exit 77' .ci/full one", exitIncomplete, `passed \(2 of 2\)`)
+	// The shard handles Ctrl-C, as go test does, and exits with an ordinary status.
+	expect(`one='trap "exit 1" INT; kill -INT 0' setsid --wait env --default-signal=INT .ci/full one two`, 130, "ran one\n$")
+	expect(".ci/full --status", 0, `passed \(2 of 2\)`)
 	expect("one=false .ci/full one", 1, "ran one")
 	expect(".ci/full --status", 0, `FAILED \(1 of 2\): one\n$`)
 	expect("git commit -q --allow-empty -m second && .ci/full --status", 0, `not run \(2 of 2\)`)
@@ -58,6 +62,7 @@ func TestFullRecordsOnlyResultsOfTheCommit(t *testing.T) {
 	heavy.Skip(t)
 	expect := fakeRepository(t)
 	expect("COFLUX_SIM_SEEDS=1 .ci/full", 0, `not recorded: COFLUX_SIM_SEEDS is set.*not run \(2 of 2\)`)
+	expect("GOFLAGS=-skip=. .ci/full", 0, `not recorded: -skip in GOFLAGS.*not run \(2 of 2\)`)
 	expect("one='touch new' two='rm new' .ci/full", 0, `not recorded: the working tree.*not run \(2 of 2\)`)
 	expect("one='git commit --allow-empty -m second' .ci/full", 0, `not recorded: another commit.*not run \(2 of 2\)`)
 	expect(".ci/full", 0, `passed \(2 of 2\)`)

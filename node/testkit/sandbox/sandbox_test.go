@@ -2,6 +2,7 @@ package sandbox
 
 import (
 	"errors"
+	"io"
 	"net"
 	"os"
 	"os/exec"
@@ -55,5 +56,22 @@ func TestNothingOutlivesTheSandbox(t *testing.T) {
 	}
 	if link, err := net.InterfaceByName("lo"); err != nil || link.MTU == 1400 {
 		t.Errorf("the link has changed outside: %v, %v", link, err)
+	}
+}
+
+func TestTerminationEndsTheSandbox(t *testing.T) {
+	RequireRoot(t)
+	cmd := exec.Command(findScript(), "sh", "-c", "echo; sleep 60; echo survived")
+	stdout, err := cmd.StdoutPipe()
+	if err := errors.Join(err, cmd.Start()); err != nil {
+		t.Fatal(err)
+	}
+	_, err = stdout.Read(make([]byte, 1))
+	if err := errors.Join(err, cmd.Process.Signal(unix.SIGTERM)); err != nil {
+		t.Fatal(err)
+	}
+	rest, _ := io.ReadAll(stdout)
+	if err := cmd.Wait(); err == nil || len(rest) > 0 {
+		t.Errorf("the command has continued: %q, %v", rest, err)
 	}
 }
