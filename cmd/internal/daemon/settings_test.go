@@ -69,7 +69,7 @@ func TestEveryFieldHasAFlag(t *testing.T) {
 	for i := range after.NumField() {
 		field := after.Type().Field(i)
 		name := field.Name
-		if slices.Contains([]string{"Version", "Secret", "JoinToken", "OnCreated", "OnSecured", "OnStarted", "Flags", "RecentLog"}, name) || !field.IsExported() {
+		if slices.Contains([]string{"Version", "Secret", "JoinToken", "OnCreated", "OnSecured", "OnStarted", "Flags", "RecentLog", "NewestSchema"}, name) || !field.IsExported() {
 			continue
 		}
 		if reflect.DeepEqual(before.Field(i).Interface(), after.Field(i).Interface()) {
