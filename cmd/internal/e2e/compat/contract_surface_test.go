@@ -39,6 +39,9 @@ func commandSurface(t *testing.T, p programs) contract.Transcript {
 	}
 	surface := contract.Transcript{{Name: "coflux", Properties: contract.FlagsInHelp(globals)}}
 	for _, m := range regexp.MustCompile(`(?m)^  ([a-z][a-z.-]*(?: [a-z-]+)?) +[A-Z][a-z]`).FindAllStringSubmatch(overview, -1) {
+		if _, listed := surface.Lookup("coflux " + m[1]); listed { // common commands appear twice
+			continue
+		}
 		commandHelp, _, ok := strings.Cut(captureStdout(p.client(), append([]string{"help"}, strings.Fields(m[1])...)...), "\nGlobal flags:")
 		if !ok {
 			t.Fatalf("cannot parse the help output of coflux %s:\n%s", m[1], commandHelp)
