@@ -24,6 +24,7 @@ var (
 // what its default is.
 func FlagsInHelp(help string) Properties {
 	properties := Properties{}
+	help = strings.ReplaceAll(help, "\\\n", "") // the second line of an example may look like a flag
 	for _, m := range flagHelp.FindAllStringSubmatch(help, -1) {
 		shorthand, name, placeholder, description := m[1], m[2], m[3], strings.Join(strings.Fields(m[4]), " ")
 		property := "switch"
