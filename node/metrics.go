@@ -138,6 +138,25 @@ var metricDefs = []metricDef{
 		poolSamples(func(r scheduler.PoolReport) []sample {
 			return []sample{{float64(r.Used) / 1000, []string{"used"}}, {float64(r.Reserved) / 1000, []string{"reserved"}}, {float64(r.Pool.Spec.MaxPerDay) / 1000, []string{"cap"}}}
 		})},
+	{"coflux_quota_used_ratio", "Used fraction of each quota across the mesh. The workspace is empty for a quota of the whole mesh. Quotas that a workspace does not use are omitted.", gauge, []string{"project", "workspace", "quota"}, quotaSamples},
+}
+
+func quotaSamples(n *snapshot) (samples []sample) {
+	v := n.store.View()
+	add := func(id, project, name string) {
+		for _, q := range scheduler.Quotas(v, id, 0) {
+			if q.Used > 0 || id == "" {
+				samples = append(samples, sample{float64(q.Used) / float64(q.Limit), []string{project, name, q.Kind}})
+			}
+		}
+	}
+	add("", "", "")
+	for ws := range v.WorkspacesOfAllProjects() {
+		if ws.Live() {
+			add(ws.ID, ws.Project, ws.Name)
+		}
+	}
+	return samples
 }
 
 func single[N int | int64 | uint64 | float64](n N) []sample { return []sample{{v: float64(n)}} }

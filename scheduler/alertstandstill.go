@@ -38,24 +38,41 @@ func (w *alertEvaluator) findStalledSchedules(since int64, found map[string]Aler
 
 // findUsedQuotas reports a quota when it is nearly used, and again when it is exhausted.
 func (w *alertEvaluator) findUsedQuotas(_ int64, found map[string]AlertEvent) {
+	w.findUsedQuotasOf("", found)
 	for ws := range w.WorkspacesOfAllProjects() {
-		if ws.State == state.WorkspaceArchived || w.Workspace != "" && w.Workspace != ws.ID {
-			continue
+		if ws.State != state.WorkspaceArchived && (w.Workspace == "" || w.Workspace == ws.ID) {
+			w.findUsedQuotasOf(ws.ID, found)
 		}
-		for _, q := range Quotas(&w.View, ws.ID, QuotaWarningPercent-quotaHysteresis) {
-			for _, threshold := range []int{QuotaWarningPercent, 100} {
-				condition := fmt.Sprintf("%s %s %s %d", AlertQuota, ws.ID, q.Kind, threshold)
-				if threshold < 100 && q.Percent() >= 100 {
-					w.addCondition(condition) // one event is enough if both are crossed at once
-				}
-				if w.reported[condition] && q.Percent() >= threshold-quotaHysteresis {
-					found[condition] = AlertEvent{}
-				} else if q.Percent() >= threshold {
-					found[condition] = AlertEvent{Kind: AlertQuota, At: w.now, Workspace: ws.Name, Text: "the workspace " + q.Describe(q.LargestConsumer(&w.View))}
-				}
+	}
+}
+
+func (w *alertEvaluator) findUsedQuotasOf(workspace string, found map[string]AlertEvent) {
+	for _, q := range Quotas(&w.View, workspace, QuotaWarningPercent-quotaHysteresis) {
+		for _, threshold := range []int{QuotaWarningPercent, 100} {
+			condition := fmt.Sprintf("%s %s %s %d", AlertQuota, workspace, q.Kind, threshold)
+			if threshold < 100 && q.Percent() >= 100 {
+				w.addCondition(condition) // one event is enough if both are crossed at once
+			}
+			if w.reported[condition] && q.Percent() >= threshold-quotaHysteresis {
+				found[condition] = AlertEvent{}
+			} else if q.Percent() >= threshold {
+				found[condition] = w.quotaEvent(q)
 			}
 		}
 	}
+}
+
+func (w *alertEvaluator) quotaEvent(q Quota) AlertEvent {
+	event, owner := AlertEvent{Kind: AlertQuota, At: w.now}, "the mesh"
+	if q.Workspace != "" {
+		event.Workspace, owner = w.workspaceName(q.Workspace), "the workspace"
+	}
+	var largest Consumer
+	if q.Workspace != "" || w.Workspace == "" { // the mesh's consumer may be in another workspace
+		largest = q.LargestConsumer(&w.View)
+	}
+	event.Text = fmt.Sprintf("%s %s; %s", owner, q.Describe(largest), q.Remedy(&w.View, largest))
+	return event
 }
 
 // findFillingDisks reports each disk at most once per forecastAlertInterval, because a forecast

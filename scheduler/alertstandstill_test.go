@@ -120,6 +120,35 @@ func TestQuotasNameTheirLargestConsumer(t *testing.T) {
 		"uses 85% of its quota of 100 deployments; the largest consumer is ci, with 85")
 }
 
+func TestMeshQuotaAlertHasRemedy(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.workspace()
+	r.subscribe(AlertQuota, 0)
+	for i := range maxCalendars * QuotaWarningPercent / 100 {
+		r.write(&state.Calendar{Name: fmt.Sprint("c", i)})
+	}
+	want := "the mesh uses 80% of its quota of 100 calendars; see 'coflux calendars list'"
+	if got := r.notifications(minute); len(got) != 1 || !strings.Contains(got[0], want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestQuotaRemedySelectsConsumer(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.write(&state.Workspace{ID: "W9", Name: "prod"})
+	events := Quotas(r.store.View(), "W9", 0)[0]
+	for want, largest := range map[string]Consumer{
+		"delete --key 'a b' -w prod":    {Name: "a b", IsKey: true},
+		"delete --prefix paid- -w prod": {Name: "paid-", IsPrefix: true},
+	} {
+		if got := events.Remedy(r.store.View(), largest); !strings.HasSuffix(got, want) {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
 func TestDiskForecastIsReportedDaily(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)

@@ -7,44 +7,128 @@ import (
 	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-)
-
-// The kinds of quotas.
-const (
-	QuotaEvents      = "events"
-	QuotaStates      = "states"
-	QuotaDeployments = "deployments"
+	"github.com/coflux-mesh/coflux/node/text/escape"
 )
 
 // QuotaWarningPercent is the usage from which a quota is reported.
 const QuotaWarningPercent = 80
 
-// Quota is the usage of one of a workspace's limits.
+// quotaKind defines a limit that fills up over time. A row in quotaKinds is all that doctor, the
+// home page, the quota alert and the metric need. The request that adds to the usage enforces it.
+type quotaKind struct {
+	name   string // in JSON and in the metric's label; never changes
+	noun   string // follows the limit, as in "100 deployments"
+	ofMesh bool   // the quota belongs to the whole mesh, and the workspace is always ""
+	// usage sets Used, Limit and InBytes. A Limit of 0 means that there is none. It is called for
+	// every evaluation of an alert, so it must not scan a large table.
+	usage func(v *state.View, workspace string) Quota
+	// largest is optional. It is called only to report the quota, and may scan.
+	largest func(v *state.View, q Quota) Consumer
+	// remedy says how to free or raise the quota. {workspace} stands for " -w NAME", and {keys} for
+	// the flag that selects the largest consumer: --key or --prefix.
+	remedy string
+}
+
+var quotaKinds = []quotaKind{
+	{
+		name: "events", noun: "unconsumed events",
+		usage: func(v *state.View, workspace string) Quota {
+			counters := v.EventCounters(workspace)
+			return countOrSize(counters.Pending, maxPendingEvents, counters.Bytes, maxPendingBytes)
+		},
+		largest: largestEventKey,
+		// The command has no quotes around it, because the key may need its own.
+		remedy: "if no run will consume these events, delete them: coflux events delete {keys}{workspace}",
+	},
+	{
+		name: "states", noun: "states",
+		usage: func(v *state.View, workspace string) Quota {
+			return Quota{Used: v.VariableCount(workspace), Limit: maxVariables}
+		},
+		largest: largestStateWriter,
+		remedy:  "see 'coflux state list{workspace}', and remove unneeded states with 'coflux state delete'",
+	},
+	{
+		name: "deployments", noun: "deployments",
+		usage: func(v *state.View, workspace string) Quota {
+			return Quota{Used: len(requiredDeployments(v, workspace)), Limit: maxDeployments}
+		},
+		largest: largestDeployer,
+		remedy:  "see 'coflux deployments{workspace}', and remove unneeded ones with 'coflux deployments remove'",
+	},
+	{
+		name: "env", noun: "environment variables",
+		usage:  envUsage,
+		remedy: "see 'coflux env list{workspace}', and remove unneeded variables with 'coflux env delete'",
+	},
+	{
+		name: "pools", noun: "pools",
+		usage: func(v *state.View, workspace string) Quota {
+			return Quota{Used: len(slices.Collect(v.Pools(workspace))), Limit: maxPools}
+		},
+		remedy: "see 'coflux pools{workspace}', and remove unneeded ones with 'coflux pools remove'",
+	},
+	{
+		name: "calendars", noun: "calendars", ofMesh: true,
+		usage: func(v *state.View, _ string) Quota {
+			return Quota{Used: len(slices.Collect(v.Calendars())), Limit: maxCalendars}
+		},
+		remedy: "see 'coflux calendars list', and remove unneeded ones with 'coflux calendars delete'",
+	},
+	{
+		name: "issuers", noun: "token issuers", ofMesh: true,
+		usage: func(v *state.View, _ string) Quota {
+			return Quota{Used: len(slices.Collect(v.Issuers())), Limit: maxIssuers}
+		},
+		remedy: "see 'coflux issuers list', and remove unneeded ones with 'coflux issuers remove'",
+	},
+}
+
+// Quota is the usage of a limit that fills up over time.
 type Quota struct {
-	Workspace, Kind string
-	Used, Limit     int
-	// InBytes reports that Used and Limit are sizes. Events have both kinds of limits, and the
-	// quota describes the one that is closer.
-	InBytes bool
+	Workspace   string // "" for a quota of the whole mesh
+	Kind        string
+	Used, Limit int
+	InBytes     bool // Used and Limit are sizes
+	kind        *quotaKind
 }
 
 // Percent returns the usage, rounded down. It is at least 100 if the quota is exhausted.
 func (q Quota) Percent() int { return int(100 * int64(q.Used) / int64(q.Limit)) }
 
-// Quotas returns the quotas of a workspace whose usage is at least minPercent. It reads counters,
-// not the events and states themselves.
-func Quotas(v *state.View, workspace string, minPercent int) []Quota {
-	counters := v.EventCounters(workspace)
-	events := Quota{workspace, QuotaEvents, counters.Pending, maxPendingEvents, false}
-	if size := (Quota{workspace, QuotaEvents, counters.Bytes, maxPendingBytes, true}); size.Percent() > events.Percent() {
-		events = size
+// Quotas returns the quotas whose usage is at least minPercent: those of a workspace, or those of
+// the whole mesh if workspace is "".
+func Quotas(v *state.View, workspace string, minPercent int) (quotas []Quota) {
+	for i := range quotaKinds {
+		kind := &quotaKinds[i]
+		if kind.ofMesh != (workspace == "") {
+			continue
+		}
+		if q := kind.usage(v, workspace); q.Limit > 0 && q.Percent() >= minPercent {
+			q.Workspace, q.Kind, q.kind = workspace, kind.name, kind
+			quotas = append(quotas, q)
+		}
 	}
-	deployments := Quota{workspace, QuotaDeployments, len(slices.Collect(v.Deployments(workspace))), maxDeployments, false}
-	if deployments.Percent() >= minPercent {
-		deployments.Used = len(requiredDeployments(v, workspace))
+	return quotas
+}
+
+// countOrSize returns the usage of whichever limit is closer.
+func countOrSize(count, countLimit, size, sizeLimit int) Quota {
+	byCount, bySize := Quota{Used: count, Limit: countLimit}, Quota{Used: size, Limit: sizeLimit, InBytes: true}
+	if bySize.Percent() > byCount.Percent() {
+		return bySize
 	}
-	all := []Quota{events, {workspace, QuotaStates, v.VariableCount(workspace), maxVariables, false}, deployments}
-	return slices.DeleteFunc(all, func(q Quota) bool { return q.Percent() < minPercent })
+	return byCount
+}
+
+func envUsage(v *state.View, workspace string) Quota {
+	count, size := 0, 0
+	if latest := v.LatestEnv(workspace); latest != nil {
+		for _, x := range latest.Vars {
+			count, size = count+1, size+len(x.Name)+len(x.Value)
+		}
+	}
+	return countOrSize(count, maxEnvVars, size, maxEnvBytes)
 }
 
 // requiredDeployments returns the deployments that a new one cannot evict.
@@ -56,37 +140,49 @@ func requiredDeployments(v *state.View, workspace string) []*state.Deployment {
 	return slices.DeleteFunc(all, evictableScripts(v, workspace))
 }
 
-// Consumer is the user of a share of a quota: an event key, the workflow or client that has set
-// states, or the client that has deployed.
+// Consumer is the user of a share of a quota, such as a key, a workflow or a client. The zero value
+// means that it is not known.
 type Consumer struct {
 	Name     string // "" for clients without a name
-	IsPrefix bool   // Name is the start of several event keys
+	IsKey    bool
+	IsPrefix bool // Name is the start of several keys
 	Used     int
 }
 
-// LargestConsumer scans everything that counts toward the quota.
+// LargestConsumer may scan everything that counts toward the quota.
 func (q Quota) LargestConsumer(v *state.View) Consumer {
+	if q.kind.largest == nil {
+		return Consumer{}
+	}
+	return q.kind.largest(v, q)
+}
+
+func largestEventKey(v *state.View, q Quota) Consumer {
 	usage := map[string]int{}
-	switch q.Kind {
-	case QuotaEvents:
-		for e := range v.Events(q.Workspace) {
-			if q.InBytes {
-				usage[e.Key] += eventSize(e)
-			} else {
-				usage[e.Key]++
-			}
+	for e := range v.Events(q.Workspace) {
+		if q.InBytes {
+			usage[e.Key] += eventSize(e)
+		} else {
+			usage[e.Key]++
 		}
-		return largestKeyOrPrefix(usage)
-	case QuotaStates:
-		for x := range v.Variables(q.Workspace) {
-			if x.Value != nil {
-				usage[cmp.Or(x.Workflow, x.SetBy)]++
-			}
+	}
+	return largestKeyOrPrefix(usage)
+}
+
+func largestStateWriter(v *state.View, q Quota) Consumer {
+	usage := map[string]int{}
+	for x := range v.Variables(q.Workspace) {
+		if x.Value != nil {
+			usage[cmp.Or(x.Workflow, x.SetBy)]++
 		}
-	case QuotaDeployments:
-		for _, d := range requiredDeployments(v, q.Workspace) {
-			usage[d.Current().By]++
-		}
+	}
+	return largestConsumer(usage)
+}
+
+func largestDeployer(v *state.View, q Quota) Consumer {
+	usage := map[string]int{}
+	for _, d := range requiredDeployments(v, q.Workspace) {
+		usage[d.Current().By]++
 	}
 	return largestConsumer(usage)
 }
@@ -113,6 +209,7 @@ func largestKeyOrPrefix(byKey map[string]int) Consumer {
 	}
 	key, group := largestConsumer(byKey), largestConsumer(byPrefix)
 	if group.Used <= 2*key.Used {
+		key.IsKey = true
 		return key
 	}
 	prefix := Consumer{Name: group.Name, IsPrefix: true}
@@ -124,22 +221,40 @@ func largestKeyOrPrefix(byKey map[string]int) Consumer {
 	return prefix
 }
 
-// Describe returns a phrase that continues a sentence that starts with the workspace's name.
+// Describe returns a phrase that follows "the workspace" or "the mesh".
 func (q Quota) Describe(largest Consumer) string {
-	noun, consumer := q.Kind, cmp.Or(largest.Name, "an anonymous client")
-	if q.Kind == QuotaEvents {
-		noun, consumer = "unconsumed events", fmt.Sprintf("the key %q", largest.Name)
-	}
-	if largest.IsPrefix {
-		consumer = fmt.Sprintf("the key prefix %q", largest.Name)
-	}
-	limit, share := fmt.Sprint(q.Limit, " ", noun), fmt.Sprint(largest.Used)
+	limit, share := fmt.Sprint(q.Limit, " ", q.kind.noun), fmt.Sprint(largest.Used)
 	if q.InBytes {
-		limit, share = fmt.Sprintf("%d MiB of %s", q.Limit>>20, noun), fmt.Sprintf("%.1f MiB", float64(largest.Used)/(1<<20))
+		unit, name := 1<<20, "MiB"
+		if q.Limit < unit {
+			unit, name = 1<<10, "KiB"
+		}
+		limit, share = fmt.Sprintf("%d %s of %s", q.Limit/unit, name, q.kind.noun), fmt.Sprintf("%.1f %s", float64(largest.Used)/float64(unit), name)
 	}
 	usage := fmt.Sprintf("uses %d%% of its quota of %s", q.Percent(), limit)
 	if q.Used >= q.Limit {
 		usage = fmt.Sprintf("has exhausted its quota of %s, so new ones are refused", limit)
 	}
+	consumer := cmp.Or(largest.Name, "an anonymous client")
+	switch {
+	case largest.Used == 0:
+		return usage
+	case largest.IsPrefix:
+		consumer = fmt.Sprintf("the key prefix %q", largest.Name)
+	case largest.IsKey:
+		consumer = fmt.Sprintf("the key %q", largest.Name)
+	}
 	return fmt.Sprintf("%s; the largest consumer is %s, with %s", usage, consumer, share)
+}
+
+// Remedy says how to free or raise the quota.
+func (q Quota) Remedy(v *state.View, largest Consumer) string {
+	workspace, flag := "", "--key "
+	if ws := v.Workspace(q.Workspace); ws != nil && ws.Name != "default" {
+		workspace = " -w " + escape.ShellQuote(ws.Name)
+	}
+	if largest.IsPrefix {
+		flag = "--prefix "
+	}
+	return strings.NewReplacer("{workspace}", workspace, "{keys}", flag+escape.ShellQuote(largest.Name)).Replace(q.kind.remedy)
 }

@@ -36,7 +36,7 @@ Events:
   not-started   a run did not start within --after, or within its workflow's late_after
   not-finished  a run did not finish within --after, or within its workflow's deadline
   question      a question has been unanswered for an hour
-  quota         the workspace has used 80% or all of its quota of events, states or deployments
+  quota         the workspace or the mesh has used 80% or all of a quota
   pool          a pool's launches keep failing, or it has provided no worker for ten minutes
   node          a node has been unreachable for a minute
   disk          a disk is full

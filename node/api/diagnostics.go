@@ -51,7 +51,7 @@ func (s *Server) diagnose(w http.ResponseWriter, r *http.Request, nodes []apityp
 			Reason: e.Module + "/" + e.Target + " " + c.Reason})
 	}
 	doc.Blocked = blockedSchedules(snap.View, visible)
-	doc.Stalled, doc.Quotas = stalledSchedules(snap.View, visible, time.Now()), usedQuotas(snap.View, visible)
+	doc.Stalled, doc.Quotas = stalledSchedules(snap.View, visible, time.Now()), usedQuotas(snap.View, visible, access)
 	doc.PoolProblems = poolProblems(snap.View, visible)
 	doc.Suspects = suspectCalls(snap.View, visible, time.Now())
 	hideCollectionProblems(doc, visible, access)

@@ -46,16 +46,20 @@ func blockedSchedules(v *state.View, workspaces map[string]apitype.Workspace) (l
 	return list
 }
 
-func usedQuotas(v *state.View, workspaces map[string]apitype.Workspace) []apitype.Quota {
+// usedQuotas returns the nearly used quotas of the workspaces and of the mesh.
+func usedQuotas(v *state.View, workspaces map[string]apitype.Workspace, access scope) []apitype.Quota {
 	list := []apitype.Quota{}
-	for _, id := range slices.Sorted(maps.Keys(workspaces)) {
+	for _, id := range append(slices.Sorted(maps.Keys(workspaces)), "") {
 		if workspaces[id].State == state.WorkspaceArchived {
 			continue
 		}
 		for _, q := range scheduler.Quotas(v, id, scheduler.QuotaWarningPercent) {
-			largest := q.LargestConsumer(v)
+			var largest scheduler.Consumer
+			if id != "" || access.principal.CanAccessAll("") { // the mesh's consumer may be in any workspace
+				largest = q.LargestConsumer(v)
+			}
 			list = append(list, apitype.Quota{Workspace: workspaces[id].Name, Kind: q.Kind, Used: q.Used, Limit: q.Limit, InBytes: q.InBytes,
-				Consumer: largest.Name, IsPrefix: largest.IsPrefix, Text: q.Describe(largest)})
+				Consumer: largest.Name, IsPrefix: largest.IsPrefix, Text: q.Describe(largest), Remedy: q.Remedy(v, largest)})
 		}
 	}
 	return list

@@ -119,10 +119,10 @@ type BlockedSchedule struct {
 	Reason    string `json:"reason"`
 }
 
-// Quota is the usage of one of a workspace's limits.
+// Quota is the usage of a limit that fills up over time.
 type Quota struct {
-	Workspace string `json:"workspace"` // name
-	Kind      string `json:"kind"`      // events, states or deployments
+	Workspace string `json:"workspace"` // name; empty for a quota of the whole mesh
+	Kind      string `json:"kind"`      // such as events, states or deployments
 	Used      int    `json:"used"`
 	Limit     int    `json:"limit"`
 	InBytes   bool   `json:"inBytes,omitempty"` // used and limit are sizes, not counts
@@ -130,7 +130,8 @@ type Quota struct {
 	// or the client that has deployed. It is omitted for anonymous clients.
 	Consumer string `json:"consumer,omitempty"`
 	IsPrefix bool   `json:"isPrefix,omitempty"` // the consumer is the start of several event keys
-	Text     string `json:"text"`               // a description, phrased to follow "the workspace"
+	Text     string `json:"text"`               // a description, phrased to follow "the workspace" or "the mesh"
+	Remedy   string `json:"remedy,omitempty"`   // how to free or raise the quota
 }
 
 // DiskForecast predicts when a node's disk will be full.

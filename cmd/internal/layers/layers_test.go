@@ -197,7 +197,7 @@ var allowedImports = map[string][]string{
 	// Masks secrets in strings.
 	"node/secret/mask": nil,
 	// The scheduling rules for runs.
-	"scheduler": {"consensus/state", "scheduler/cron", "scheduler/holidays"},
+	"scheduler": {"consensus/state", "node/text/escape", "scheduler/cron", "scheduler/holidays"},
 	// Computes the due times of schedules.
 	"scheduler/cron":      {"scheduler/timezones"},
 	"scheduler/timezones": nil,

@@ -57,7 +57,7 @@ type Subject struct {
 	Deployment string `json:"deployment,omitempty"`
 	Schedule   string `json:"schedule,omitempty"`
 	Pool       string `json:"pool,omitempty"`
-	Quota      string `json:"quota,omitempty"`  // events, states or deployments
+	Quota      string `json:"quota,omitempty"`  // such as events, states or deployments
 	Kind       string `json:"kind,omitempty"`   // what is wrong with the trigger: paused, failing or overdue; or the kind of a pool's problem
 	Reason     string `json:"reason,omitempty"` // the cause, for a run, a schedule or a trigger
 	Since      int64  `json:"since,omitempty"`  // when the run got stuck, in ms

@@ -78,7 +78,7 @@ func TestChecks(t *testing.T) {
 		{"runs", "'coflux why R1 -w prod'", false, func(f *Snapshot) { f.Diagnostics.Stuck = []apitype.StuckRun{{Workspace: "prod", RunID: "R1"}} }},
 		{"triggers", "trigger t is failing: refused", false, func(f *Snapshot) { f.Workspaces[0].Triggers = map[string]apitype.Trigger{"t": {Trouble: "refused"}} }},
 		{"quotas", "coflux events delete --key 'a b' -w prod", false, func(f *Snapshot) {
-			f.Diagnostics.Quotas = []apitype.Quota{{Workspace: "prod", Kind: "events", Used: 10, Limit: 10, Consumer: "a b"}}
+			f.Diagnostics.Quotas = []apitype.Quota{{Workspace: "prod", Kind: "events", Used: 10, Limit: 10, Remedy: "coflux events delete --key 'a b' -w prod"}}
 		}},
 		{"tokens", "versions 1, 2 of deployment shop in workspace prod: a.sh contains token T1", false, func(f *Snapshot) {
 			f.Diagnostics.DeployedTokens = []apitype.DeployedToken{{Workspace: "prod", Deployment: "shop", Versions: []int{1, 2}, File: "a.sh", Kind: "api", TokenID: "T1"}}
@@ -158,8 +158,8 @@ func TestNotesDoNotFailChecks(t *testing.T) {
 		"'coflux runs cancel R2 -w prod'": func(f *Snapshot) {
 			f.Diagnostics.Stalled = []apitype.StalledSchedule{{Workspace: "prod", Name: "nightly", RunID: "R2"}}
 		},
-		"coflux events delete --prefix paid-": func(f *Snapshot) {
-			f.Diagnostics.Quotas = []apitype.Quota{{Kind: "events", Used: 9, Limit: 10, Consumer: "paid-", IsPrefix: true}}
+		"the mesh uses 90%; remove the calendars": func(f *Snapshot) {
+			f.Diagnostics.Quotas = []apitype.Quota{{Kind: "calendars", Used: 9, Limit: 10, Text: "uses 90%"}}
 		},
 		"node c is offline":          func(f *Snapshot) { f.Diagnostics.Nodes[0].Collection = &apitype.Collection{Delay: "node c is offline"} },
 		"has no limit":               func(f *Snapshot) { f.Diagnostics.KeepDiskUnset = true },

@@ -1,10 +1,8 @@
 package health
 
 import (
+	"cmp"
 	"fmt"
-
-	"github.com/coflux-mesh/coflux/node/apitype"
-	"github.com/coflux-mesh/coflux/node/text/escape"
 )
 
 const notReportedSummary = "this node does not report it: use --host with an upgraded node that is ready"
@@ -44,24 +42,12 @@ func (c checker) quotas(r *CheckResult) {
 		if q.Used >= q.Limit {
 			report = r.addFor
 		}
-		report(&Subject{Workspace: q.Workspace, Quota: q.Kind}, quotaRemedy(q), "workspace %s %s", q.Workspace, q.Text)
-	}
-}
-
-func quotaRemedy(q apitype.Quota) string {
-	workspace := workspaceFlag(q.Workspace)
-	switch q.Kind {
-	case "events":
-		flag := "--key"
-		if q.IsPrefix {
-			flag = "--prefix"
+		owner := "the mesh"
+		if q.Workspace != "" {
+			owner = "workspace " + q.Workspace
 		}
-		// The command has no quotes around it, because the key may need its own.
-		return fmt.Sprintf("if no run will consume these events, delete them: coflux events delete %s %s%s", flag, escape.ShellQuote(q.Consumer), workspace)
-	case "states":
-		return fmt.Sprintf("see 'coflux state list%s', and remove unneeded states with 'coflux state delete'", workspace)
-	case "deployments":
-		return fmt.Sprintf("see 'coflux deployments%s', and remove unneeded ones with 'coflux deployments remove'", workspace)
+		// Nodes before 0.5.0 send no remedy.
+		remedy := cmp.Or(q.Remedy, fmt.Sprintf("remove the %s that you no longer need", q.Kind))
+		report(&Subject{Workspace: q.Workspace, Quota: q.Kind}, remedy, "%s %s", owner, q.Text)
 	}
-	return "remove what you no longer need"
 }

@@ -30,7 +30,7 @@ var titleFormats = map[string][2]string{
 	scheduler.AlertDisk:          {"the disk of node %s is full", "the disks of %d nodes are full"},
 	scheduler.AlertDiskForecast:  {"the disk of node %s is filling up", "the disks of %d nodes are filling up"},
 	scheduler.AlertSkipped:       {"%s is blocked by an unfinished run", "%d schedules are blocked by unfinished runs"},
-	scheduler.AlertQuota:         {"workspace %s is at or near a quota", "%d quotas are nearly or completely used"},
+	scheduler.AlertQuota:         {"%s is at or near a quota", "%d quotas are nearly or completely used"},
 	scheduler.AlertPool:          {"pool %s cannot provide workers", "pools have %d problems"},
 	scheduler.AlertAlive:         {"the mesh is working%s", "%d heartbeats"},
 	scheduler.AlertTest:          {"a test%s", "%d tests"},
@@ -75,7 +75,10 @@ func subject(e scheduler.AlertEvent) string {
 		return "schedule " + e.Schedule
 	}
 	if e.Kind == scheduler.AlertQuota {
-		return e.Workspace
+		if e.Workspace == "" {
+			return "the mesh"
+		}
+		return "workspace " + e.Workspace
 	}
 	return e.Workflow + e.Node + e.Pool
 }

@@ -32,6 +32,11 @@ groups:
         for: 5m
         annotations:
           summary: "{{ $labels.instance }} will soon refuse values, files and log lines. Free some space on its disk."
+      - alert: CofluxQuotaAlmostUsed
+        expr: max without (instance) (coflux_quota_used_ratio) >= 0.8
+        for: 5m
+        annotations:
+          summary: "The quota of {{ $labels.quota }} is at least 80% used. 'coflux doctor' says how to free it."
       - alert: CofluxSlowCommits
         expr: rate(coflux_node_commit_seconds_sum[5m]) / rate(coflux_node_commit_seconds_count[5m]) > 0.1
         for: 10m

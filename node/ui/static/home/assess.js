@@ -80,7 +80,7 @@ function lateSchedule(name, s, hasCaughtUp) {
  */
 function findingLink(check, { workspace, runId, trigger, deployment, quota, pool } = {}) {
   if (pool) return { view: "nodes", query: { workspace } };
-  if (quota) return { view: QUOTA_VIEWS[quota], query: { workspace } };
+  if (quota) return { view: QUOTA_VIEWS[quota] ?? "nodes", query: { workspace } };
   if (runId) return { ...runLink(runId), query: { workspace } };
   if (trigger) return { view: "triggers", query: { workspace, name: trigger } };
   if (workspace) return { view: deployment ? "deployments" : "schedules", query: { workspace } };

@@ -17,7 +17,7 @@ const EVENTS = {
   "not-finished": "a run did not finish in time",
   skipped: "an unfinished run has held up three runs of its schedule",
   question: "a question has been unanswered for an hour",
-  quota: "the workspace has used 80% of a quota",
+  quota: "the workspace or the mesh has used 80% of a quota",
   pool: "a pool cannot provide workers",
   node: "a node has been unreachable for a minute",
   disk: "a disk is full",
