@@ -9,6 +9,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"runtime/debug"
 	"slices"
 	"time"
 
@@ -56,6 +57,7 @@ func (n *Node) openMesh() (err error) {
 		Boot:            id.Boot,
 		Version:         n.cfg.Version,
 		Schema:          n.store.Formats().MaxSchema(),
+		MemoryLimit:     debug.SetMemoryLimit(-1), // only reads it
 		Label:           gossipLabel,
 		SecretKeys:      keys.GossipKeys(n.keys.Secrets()),
 		BindAddr:        n.cfg.BindAddress(),

@@ -95,11 +95,11 @@ func AssetID(blobKey string) (id string, ok bool) {
 	if err != nil || len(raw) != 32 {
 		return "", false
 	}
-	n, base, digit := new(big.Int).SetBytes(raw), big.NewInt(int64(len(idAlphabet))), new(big.Int)
+	n, base, digit := new(big.Int).SetBytes(raw), big.NewInt(int64(len(state.IDAlphabet))), new(big.Int)
 	buf := []byte{'A'}
 	for range 16 {
 		n.DivMod(n, base, digit)
-		buf = append(buf, idAlphabet[digit.Int64()])
+		buf = append(buf, state.IDAlphabet[digit.Int64()])
 	}
 	return string(buf), true
 }

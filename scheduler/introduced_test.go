@@ -13,7 +13,10 @@ import (
 
 // ignorableFields lists the unreleased fields, as "request Field", that older leaders may ignore,
 // and the consequence when they do.
-var ignorableFields = map[string]string{}
+var ignorableFields = map[string]string{
+	"see_member MemoryLimit": "only the leader issues it",
+	"start_run Transient":       "the key is then kept for 24 hours",
+}
 
 // testdata/fields.baseline lists the fields of all requests as of the released schema. A later
 // field needs a row with a higher number in state.Introduced, unless it is listed in

@@ -25,7 +25,7 @@ type admission uint8
 const (
 	ordinary    admission = iota
 	deferrable            // it waits for the next log entry instead of starting one
-	newWork               // it is refused while the disks are full
+	newWork               // it is refused while the disks or the memory are full
 	conditional           // the request has a method that returns one of the others
 )
 
@@ -150,6 +150,8 @@ var kinds = []requestKind{
 	{166, "remove_pool", new(RemovePool), inWorkspace(RoleWorker), ordinary},
 	{167, "mute_alert", new(MuteAlert), alertAccess, ordinary},
 	{168, "set_schedule", new(SetSchedule), inWorkspace(RoleSubmit), ordinary},
+	{181, "forget_deleted_runs", new(ForgetDeletedRuns), inMesh(RoleAdmin), ordinary},
+	{182, "expire_unused", new(ExpireUnused), inMesh(RoleAdmin), ordinary},
 }
 
 func (k requestKind) newRequest() Request {

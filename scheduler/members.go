@@ -18,6 +18,8 @@ type RecordMember struct {
 	// Version is the node's program version, and Schema the highest schema number that it supports.
 	Version string
 	Schema  int
+	// MemoryLimit is as in state.Member.
+	MemoryLimit int64 `codec:",omitempty"`
 	// Away reports that the node is unreachable from all other nodes. The other fields are then
 	// ignored.
 	Away bool
@@ -26,7 +28,7 @@ type RecordMember struct {
 func (r *RecordMember) decide(d *decision) (Response, error) {
 	old := d.Member(r.ID)
 	if old == nil {
-		d.Put(&state.Member{ID: r.ID, Name: r.Name, JoinedAt: d.now, Version: r.Version, Schema: r.Schema, SchemaAt: d.schemaSince(r.Schema)})
+		d.Put(&state.Member{ID: r.ID, Name: r.Name, JoinedAt: d.now, Version: r.Version, Schema: r.Schema, SchemaAt: d.schemaSince(r.Schema), MemoryLimit: r.MemoryLimit})
 		return Response{}, nil
 	}
 	if old.Removed {
@@ -41,8 +43,8 @@ func (r *RecordMember) decide(d *decision) (Response, error) {
 		return Response{}, nil
 	}
 	d.setMemberSchema(&m, r.Schema)
-	m.Name, m.Version, m.UnreachableSince = r.Name, r.Version, 0
-	if m.Name != old.Name || m.Version != old.Version || m.Schema != old.Schema || m.UnreachableSince != old.UnreachableSince {
+	m.Name, m.Version, m.MemoryLimit, m.UnreachableSince = r.Name, r.Version, r.MemoryLimit, 0
+	if m.Name != old.Name || m.Version != old.Version || m.Schema != old.Schema || m.MemoryLimit != old.MemoryLimit || m.UnreachableSince != old.UnreachableSince {
 		d.Put(&m)
 	}
 	return Response{}, nil

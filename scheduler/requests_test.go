@@ -57,7 +57,7 @@ func samples() []Request {
 		&PutSetting{Name: "voters", Value: 5, Seed: true},
 		&RegisterGroup{Session: "S", Execution: "R:1:1", ID: 3, Name: "g"},
 		&AddDependency{Session: "S", Execution: "R:1:1", On: []string{"R:2:1"}, Requested: []string{"R:3:1"}},
-		&RecordMember{ID: "N", Name: "n", Version: "v", Schema: 1, Away: true},
+		&RecordMember{MemoryLimit: 1, ID: "N", Name: "n", Version: "v", Schema: 1, Away: true},
 		&RemoveMember{ID: "N", Retired: true},
 		&RerunStep{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Step: "R:1", SameVersion: true, KeepFailures: new(true), AcceptChanges: true, Reuse: []string{"R:2"}, Accept: []string{"2-0123456789"}},
 		&MoveRun{Workspace: "W", Run: "R"},
@@ -126,7 +126,7 @@ func samples() []Request {
 		&WriteStream{Session: "S", Execution: "R:1:1", Index: 1, First: 2, Items: []state.Value{value}, Ending: &state.StreamEnd{Reason: "errored", Error: &state.Error{Type: "E", Message: "m"}}},
 		&MergeChunks{Stream: "R:2_0", First: 1, Next: 3, BlobKey: "ab", RefsKey: "cd", Size: 4},
 		&LabelRun{Session: "S", Execution: "R:1:1", Labels: state.Labels{"customer": "4711"}},
-		&StartRun{Session: "S", Execution: "R:1:1", Module: "m", Target: "t", Trace: "c", Arguments: []state.Value{value}, IdempotencyKey: "k", Priority: &limit,
+		&StartRun{Transient: true, Session: "S", Execution: "R:1:1", Module: "m", Target: "t", Trace: "c", Arguments: []state.Value{value}, IdempotencyKey: "k", Priority: &limit,
 			Requires: &state.Tags{}, At: 1, Labels: state.Labels{"a": "b"}},
 		&DrainNode{Node: "n", Back: true},
 		&PauseTrigger{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Name: "m/t", Resume: true},
@@ -176,6 +176,8 @@ func samples() []Request {
 		&RemovePool{Workspace: "W", Name: "gpu", Force: true},
 		&MuteAlert{Workspace: "W", Name: "ops", For: 1},
 		&SetSchedule{RequestID: "q", Workspace: "W", Name: "s", Plan: state.Plan{Cron: "@daily"}, Paused: true},
+		&ForgetDeletedRuns{Packs: []string{"P"}},
+		&ExpireUnused{IDs: []string{"T"}, Before: 1},
 	}
 }
 

@@ -54,8 +54,10 @@ func CheckRetentionSupported(v *state.View) error {
 
 // IsDeleted reports whether a user or the retention settings have removed a run.
 func IsDeleted(v *state.View, run string) bool {
-	p := v.PackByRun(run)
-	return p != nil && p.HasRemoved(run)
+	if p := v.PackByRun(run); p != nil {
+		return p.HasRemoved(run)
+	}
+	return v.IsForgotten(run)
 }
 
 // withDeletedLink returns a copy of e whose result replaces that of the deleted run it links to.

@@ -137,7 +137,7 @@ func (r *SubmitRun) existingRun(d *decision) (run string, err error) {
 
 // runWithKey returns the run that the idempotency key has created, or "".
 func (r *SubmitRun) runWithKey(d *decision) string {
-	if k := d.Request(state.RequestIdempotency, r.Workspace, r.IdempotencyKey); k != nil && k.ExpiresAt > d.now {
+	if k := d.Request(state.RequestIdempotency, r.Workspace, r.IdempotencyKey); k != nil && (k.ExpiresAt > d.now || k.Caller != "") {
 		return k.Result
 	}
 	return ""
@@ -256,11 +256,9 @@ func (d *decision) queue(e *state.Execution, delay int64) {
 	d.onDue(e.ID())
 }
 
-// idAlphabet holds the characters of IDs. It has no vowels and no easily confused characters.
-const idAlphabet = "bcdfghjklmnpqrstvwxyzBCDFGHJKLMNPQRSTVWXYZ23456789"
-
 func (d *decision) newRunID() string {
-	return d.newID("R", 6, func(id string) bool { return d.Run(id) != nil || d.PackByRun(id) != nil })
+	suffix := d.RunIDSuffix()
+	return d.newID("R", state.RunIDLength, func(id string) bool { return d.Run(id+suffix) != nil || d.PackByRun(id+suffix) != nil }) + suffix
 }
 
 // newID returns an ID made of prefix and n random characters, plus one more for each collision.
@@ -268,7 +266,7 @@ func (d *decision) newID(prefix string, n int, taken func(string) bool) string {
 	for {
 		id := []byte(prefix)
 		for range n {
-			id = append(id, idAlphabet[d.random.IntN(len(idAlphabet))])
+			id = append(id, state.IDAlphabet[d.random.IntN(len(state.IDAlphabet))])
 		}
 		if !taken(string(id)) {
 			return string(id)

@@ -11,6 +11,8 @@ type StartRun struct {
 	Module, Target     string
 	Arguments          []state.Value
 	IdempotencyKey     string // required: it also identifies duplicate requests
+	// Transient reports that the key has no other purpose, so it need not outlast the execution.
+	Transient bool `codec:",omitempty"`
 	// Priority and Requires replace the registered options, if they are not nil.
 	Priority *int
 	Requires *state.Tags
@@ -50,6 +52,25 @@ func (r *StartRun) decide(d *decision) (Response, error) {
 	if err != nil {
 		return Response{}, err
 	}
-	submit.recordKey(d, run)
+	if r.Transient && state.FeatureCallerKeys.Committed(&d.View) {
+		d.Put(&state.Request{Kind: state.RequestIdempotency, Workspace: caller.Workspace, ID: r.IdempotencyKey, Result: run,
+			ExpiresAt: d.now + RequestWindow, Caller: r.Execution})
+	} else {
+		submit.recordKey(d, run)
+	}
 	return Response{RunID: run}, nil
+}
+
+// expireRequest deletes a deduplication record. If its caller could still repeat the request, as
+// after a long partition, it becomes an ordinary idempotency key instead.
+func (d *decision) expireRequest(r *state.Request) {
+	if id, ok := state.ParseExecutionID(r.Caller); ok {
+		if e := d.Execution(id); e != nil && (e.Result == nil || d.streaming(e)) {
+			extended := *r
+			extended.Caller, extended.ExpiresAt = "", d.now+IdempotencyWindow
+			d.Put(&extended)
+			return
+		}
+	}
+	d.Delete(r)
 }

@@ -177,7 +177,7 @@ func (b *batch) request(r Request) (reply Reply, full bool) {
 		}
 		err := d.allow(format)
 		if err == nil {
-			reply.Response, err = r.decide(d)
+			reply.Response, err = d.decideWithBackpressure(r)
 		}
 		return err
 	})

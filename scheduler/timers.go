@@ -25,6 +25,10 @@ const (
 // housekeepingDelay lets an idle mesh delete many rows in one wakeup, in milliseconds.
 const housekeepingDelay = 60 * 60 * 1000
 
+// A housekeeping timer fires once more for every requestsPerHousekeeping requests in a batch, so that
+// it keeps up with them.
+const requestsPerHousekeeping = 16
+
 // timers fire in this order.
 var timers = []timer{
 	{nextDueExecution, decided((*decision).queueDueExecution), punctual},
@@ -77,8 +81,10 @@ func (b *batch) fireTimers() {
 				break
 			}
 			if t.kind == housekeeping {
-				t.fire(b)
-				break
+				if !t.fire(b) || n >= len(b.out.Replies)/requestsPerHousekeeping {
+					break
+				}
+				continue
 			}
 			if n == maxDue || !t.fire(b) {
 				b.out.More = true
@@ -140,7 +146,7 @@ func (d *decision) expireRequests() {
 		if r.ExpiresAt > d.now || n == maxPerBatch {
 			break
 		}
-		d.Delete(r)
+		d.expireRequest(r)
 		n++
 	}
 }

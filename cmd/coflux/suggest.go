@@ -18,7 +18,7 @@ var commandSynonyms = map[string]string{
 }
 
 // runID matches a run ID.
-var runID = regexp.MustCompile(`^R[0-9A-Za-z]{6}$`)
+var runID = regexp.MustCompile(`^R[0-9A-Za-z]{6}(0[0-9]+)?$`)
 
 // similarCommand returns the command or command group closest to the unknown command in words, or
 // "" if none is close.

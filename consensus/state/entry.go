@@ -91,7 +91,7 @@ func (e Effect) row() (Row, error) {
 	if err := decode(e.Row, r); err != nil {
 		return nil, err
 	}
-	r.common().hash = rowHash(e.Table, e.Row)
+	r.common().hash, r.common().size = rowHash(e.Table, e.Row), int64(len(e.Row))
 	if s, ok := r.(interner); ok {
 		s.intern(func(field *string) { *field = unique.Make(*field).Value() })
 	}

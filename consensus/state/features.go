@@ -15,6 +15,8 @@ var (
 	FeatureKeptLimits = introducedFeature("keeping a limit between attempts")
 	FeatureRetention  = introducedFeature("deleting runs and values")
 	FeatureHolds      = introducedFeature("a report of what a value holds")
+	FeatureForgetting = introducedFeature("forgetting deleted runs")
+	FeatureCallerKeys = introducedFeature("a key that ends with its caller")
 
 	// New values of fields that older versions already have.
 	FeatureAliveAlert        = newFeature(2, "an alert on alive")

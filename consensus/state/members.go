@@ -31,6 +31,8 @@ type Member struct {
 	RemovedAt int64 `codec:"~r,omitempty"`
 	// Destroyed means that an operator has declared its data lost, so that nothing waits for it.
 	Destroyed bool `codec:"d,omitempty"`
+	// MemoryLimit is the memory that the node's own process may use, in bytes, or 0 if unknown.
+	MemoryLimit int64 `codec:"~~~m,omitempty"`
 }
 
 // Supports reports whether the node supports a schema number.

@@ -25,8 +25,8 @@ type Pack struct {
 	// Runs are the IDs of the runs that are in the pack and not in the tables, sorted and
 	// newline-terminated. The file may contain more.
 	Runs string `codec:"r,omitempty"`
-	// Removed lists, in the same format, the runs that retention has removed from the pack. Their
-	// IDs are not reused.
+	// Removed lists, in the same format, the runs that retention has removed from the pack, until
+	// they are forgotten (runids.go).
 	Removed string `codec:"x,omitempty"`
 	// Targets are the workflows of its runs, as `module/target`, sorted. It is empty if there are
 	// too many to list.
@@ -53,6 +53,9 @@ func (p *Pack) RemovedRuns() []string { return strings.Fields(p.Removed) }
 
 // Count returns the number of runs that should be read from the pack.
 func (p *Pack) Count() int { return strings.Count(p.Runs, "\n") }
+
+// RemovedCount returns the number of runs in Removed.
+func (p *Pack) RemovedCount() int { return strings.Count(p.Removed, "\n") }
 
 // hasLine reports whether text, whose lines are sorted, contains line.
 func hasLine(text, line string) bool {
@@ -139,10 +142,13 @@ func (v *View) OldestCachedValues() iter.Seq[*CachedValue] {
 }
 
 // packIndex maps packed runs to packs. It is only a hint, which is verified against the rows of a
-// view. It is derived from the packs table and is not part of the state. It has one entry for each
-// run that was ever packed, and drops none, because older views may need them. A stale entry, for a
-// run that has moved or whose decision was discarded, costs a scan.
+// view. It is derived from the packs table and is not part of the state. It drops no entry,
+// because older views may need it, so the store replaces it once it is mostly stale. A stale entry,
+// for a run that has moved or was forgotten, costs a scan.
 type packIndex struct {
+	// retained and removed count the IDs in the committed packs. Only Apply and Restore use them.
+	retained, removed int
+
 	mu    sync.RWMutex // guards the fields below
 	packs []string
 	free  []int32          // slots in packs whose pack was deleted
@@ -201,9 +207,31 @@ func (x *packIndex) drop(pack string) {
 	}
 }
 
-// indexPacks builds the pack index of a restored state.
+// count records that a committed row has replaced another. Either may be nil.
+func (x *packIndex) count(old, row Row) {
+	if p, ok := old.(*Pack); ok {
+		x.retained, x.removed = x.retained-p.Count(), x.removed-p.RemovedCount()
+	}
+	if p, ok := row.(*Pack); ok {
+		x.retained, x.removed = x.retained+p.Count(), x.removed+p.RemovedCount()
+	}
+}
+
+// isMostlyStale reports whether the index should be rebuilt. It waits while many IDs are about to be
+// forgotten, as after an upgrade, because a rebuild delays the next entry.
+func (x *packIndex) isMostlyStale() bool {
+	x.mu.RLock()
+	defer x.mu.RUnlock()
+	return len(x.runs) > 2*(x.retained+x.removed) && x.removed <= MaxDeletedRunIDs
+}
+
+// indexPacks builds the pack index of a state.
 func indexPacks(txn *txn) *packIndex {
 	x := newPackIndex()
+	for p := range (&View{txn: txn}).Packs() {
+		x.count(nil, p)
+	}
+	x.runs = make(map[uint64]int32, x.retained+x.removed)
 	for p := range (&View{txn: txn}).Packs() {
 		x.add(p)
 	}

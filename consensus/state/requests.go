@@ -35,6 +35,9 @@ type Request struct {
 	Result string `codec:"a"`
 	// ExpiresAt is the log time in milliseconds.
 	ExpiresAt int64 `codec:"x"`
+	// Caller is the only execution that can repeat the request, or "". The row is extended if that
+	// execution is still running at ExpiresAt.
+	Caller string `codec:"c,omitempty"`
 }
 
 func (*Request) table() Table { return TableRequests }

@@ -32,6 +32,8 @@ type rowCommon struct {
 	// hash is this row's contribution to the state digest. It is set when the row is applied,
 	// loaded or restored.
 	hash uint64
+	// size is the length of its encoding. It is set together with hash.
+	size int64
 	// unknown holds the fields written by a newer version that this version does not recognize, so
 	// that reading, snapshotting or rewriting a row loses nothing (rolling upgrades).
 	unknown map[string]any

@@ -103,7 +103,7 @@ func (r *Run) callerKey() (string, bool) {
 
 // HasRuns reports whether any run exists, archived or not.
 func (v *View) HasRuns() bool {
-	return firstRow[*Run](v, TableRuns, "id", "") != nil || v.AnyPack() != nil
+	return firstRow[*Run](v, TableRuns, "id", "") != nil || v.AnyPack() != nil || v.RunEpoch() > 0
 }
 
 // RunsByWorkspace walks a workspace's runs, newest first, starting with those created before

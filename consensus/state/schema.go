@@ -189,6 +189,13 @@ var Introduced = Formats{
 	{Schema: 5, Release: "0.4.0", Feature: "--remind", Table: TableAlerts, Field: "Repeats"},
 	{Schema: 5, Release: "0.4.0", Feature: "muting an alert", Request: "mute_alert"},
 	{Schema: 5, Release: "0.4.0", Feature: "muting an alert", Table: TableAlerts, Field: "MutedUntil"},
+	{Schema: 6, Release: "0.5.0", Feature: "forgetting deleted runs", Request: "forget_deleted_runs"},
+	{Schema: 6, Release: "0.5.0", Feature: "forgetting deleted runs", Table: TableWorkspaces, Field: "ForgottenRuns"},
+	{Schema: 6, Release: "0.5.0", Feature: "forgetting deleted runs", Table: TableWorkspaces, Field: "ForgottenUntil"},
+	{Schema: 6, Release: "0.5.0", Feature: "deleting unused tokens and workspaces", Request: "expire_unused"},
+	{Schema: 6, Release: "0.5.0", Feature: "deleting unused tokens and workspaces", Table: TableTokens, Field: "UnusedSince"},
+	{Schema: 6, Release: "0.5.0", Feature: "deleting unused tokens and workspaces", Table: TableWorkspaces, Field: "UnusedSince"},
+	{Schema: 6, Release: "0.5.0", Feature: "a key that ends with its caller", Table: TableRequests, Field: "Caller"},
 }
 
 // Format is something that nodes write to the log or send to each other, and that older versions do

@@ -35,7 +35,7 @@ func (s *Store) Scratch() *Scratch {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	scratch := &Scratch{txn: newWriteTxn(s.trees), packed: s.packed, formats: s.formats, effectIndex: map[rowID]int{}, created: map[rowID]bool{}}
-	scratch.base = scratch.View().Index()
+	scratch.base, scratch.txn.rowBytes = scratch.View().Index(), s.rowBytes
 	return scratch
 }
 

@@ -30,17 +30,18 @@ var crcTable = crc64.MakeTable(crc64.ECMA)
 type Frozen struct {
 	trees  []*tree
 	digest uint64
+	packed *packIndex
 }
 
 // Freeze captures the current state.
 func (s *Store) Freeze() *Frozen {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return &Frozen{trees: s.trees, digest: s.digest}
+	return &Frozen{trees: s.trees, digest: s.digest, packed: s.packed}
 }
 
 // View returns a view of the frozen state.
-func (f *Frozen) View() *View { return &View{txn: newReadTxn(f.trees)} }
+func (f *Frozen) View() *View { return &View{txn: newReadTxn(f.trees), packed: f.packed} }
 
 // WriteTo writes the snapshot.
 func (f *Frozen) WriteTo(w io.Writer) (int64, error) {
@@ -125,7 +126,7 @@ func (s *Store) replace(txn *txn, digest uint64) {
 	packed := indexPacks(txn)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.trees, s.digest, s.packed = txn.trees, digest, packed
+	s.trees, s.rowBytes, s.digest, s.packed = txn.trees, txn.rowBytes, digest, packed
 	index := (&View{txn: newReadTxn(s.trees)}).Index()
 	s.digests.startAt(index, digest)
 	s.watches.reset(index)
@@ -187,7 +188,7 @@ func startLoader(txn *txn) (put func(Row), finish func()) {
 		defer close(done)
 		for rows := range batches {
 			for _, r := range rows {
-				txn.put(r)
+				txn.rowBytes += rowMemory(r) - rowMemory(txn.put(r))
 			}
 		}
 	}()

@@ -9,9 +9,10 @@ import (
 // Store is one node's replica of the state. Apply and Restore are called only by the Raft host, one
 // at a time. All other methods may be called from any goroutine.
 type Store struct {
-	formats *FormatIndex
-	mu      sync.RWMutex // guards the next five fields, which are replaced, never modified in place
-	trees   []*tree
+	formats  *FormatIndex
+	mu       sync.RWMutex // guards the next six fields, which are replaced, never modified in place
+	trees    []*tree
+	rowBytes int64 // as in txn
 	// digest is the XOR of the hashes of all rows. It is equal on all replicas at the same index.
 	digest  uint64
 	digests digests
@@ -44,7 +45,7 @@ func newTrees() *txn {
 func (s *Store) View() *View {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return &View{txn: newReadTxn(s.trees), packed: s.packed, watches: s.watches}
+	return &View{txn: &txn{trees: s.trees, rowBytes: s.rowBytes}, packed: s.packed, watches: s.watches}
 }
 
 // Formats returns the formats that this program supports beyond the baseline.
@@ -72,6 +73,12 @@ func (s *Store) Apply(data []byte) error {
 	if err := s.apply(e); err != nil {
 		return err
 	}
+	if s.packed.isMostlyStale() {
+		packed := indexPacks(s.View().txn) // older views keep the old index
+		s.mu.Lock()
+		s.packed = packed
+		s.mu.Unlock()
+	}
 	if len(s.executionChanges) > 0 {
 		s.observer.Applied(s.View(), s.executionChanges)
 	}
@@ -83,7 +90,7 @@ func (s *Store) apply(e *Entry) error {
 	defer s.mu.Unlock()
 	var touched []topic
 	txn := newWriteTxn(s.trees)
-	txn.touched = &touched
+	txn.touched, txn.rowBytes = &touched, s.rowBytes
 	meta := (&View{txn: txn}).Meta()
 	if meta.Index != e.Base {
 		return ErrRefused
@@ -99,7 +106,7 @@ func (s *Store) apply(e *Entry) error {
 	next := *meta
 	next.Index, next.Time = e.Base+1, e.Time
 	txn.put(&next)
-	s.trees, s.digest = txn.trees, digest
+	s.trees, s.rowBytes, s.digest = txn.trees, txn.rowBytes, digest
 	s.digests.add(next.Index, digest)
 	s.watches.touch(next.Index, touched)
 	close(s.advanced)
@@ -121,6 +128,8 @@ func (s *Store) applyEffect(txn *txn, effect Effect) (uint64, error) {
 			s.packed.drop(string(effect.Key))
 		}
 		txn.remove(old)
+		txn.rowBytes -= rowMemory(old)
+		s.packed.count(old, nil)
 		s.recordChange(old, nil)
 		return old.common().hash, nil
 	}
@@ -139,6 +148,8 @@ func (s *Store) applyEffect(txn *txn, effect Effect) (uint64, error) {
 	if old != nil {
 		change ^= old.common().hash
 	}
+	txn.rowBytes += rowMemory(row) - rowMemory(old)
+	s.packed.count(old, row)
 	s.recordChange(old, row)
 	return change, nil
 }

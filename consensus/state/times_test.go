@@ -11,7 +11,7 @@ func TestEveryTimeFieldIsClassified(t *testing.T) {
 	// Numbers that are not times, times that may be in the future, and times that the scheduler
 	// adjusts itself.
 	others := map[string]bool{
-		"After": true, "At": true, "ExecuteAfter": true, "ExpiresAt": true, "First": true, "Last": true, "Lease": true, "Size": true, "Request": true, "OpensAt": true,
+		"After": true, "At": true, "ExecuteAfter": true, "ExpiresAt": true, "First": true, "Last": true, "Lease": true, "MemoryLimit": true, "Size": true, "Request": true, "OpensAt": true,
 		"LimitsVersion": true, "Until": true, "PausedUntil": true, "Delay": true, "Timeout": true, "Due": true, "ScheduledAt": true, "Value": true, "Time": true, "Count": true, "Item": true, "ExpectedMemory": true,
 		"Version": true, "Started": true, "Number": true, "Order": true, "Ticket": true, "Read": true, "LastEvent": true, "LastWait": true, "CleanupTimeout": true,
 		"EnvRevision": true, "Revision": true, "Next": true, "Deadline": true, "Backoff": true, "TimeLimit": true, "Hour": true, "Remind": true, "MutedUntil": true,

@@ -26,6 +26,8 @@ type Token struct {
 	// for a manually created token.
 	Issuer string `codec:"i,omitempty"`
 	User   string `codec:"u,omitempty"`
+	// UnusedSince is when it was found to be invalid, with no row that refers to it, or 0.
+	UnusedSince int64 `codec:"un,omitempty"`
 }
 
 func (*Token) table() Table  { return TableTokens }

@@ -38,6 +38,8 @@ type txn struct {
 	owned   []bool
 	tracked *changes // changes since begin; nil if not needed
 	touched *[]topic // topics changed so far; nil if not needed
+	// rowBytes is the sum of rowMemory over the committed rows.
+	rowBytes int64
 }
 
 // newReadTxn returns a read-only transaction.

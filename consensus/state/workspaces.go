@@ -1,6 +1,9 @@
 package state
 
-import "iter"
+import (
+	"iter"
+	"strings"
+)
 
 // WorkspaceState is the state of a workspace. It is one of the strings below, which must never
 // change.
@@ -32,6 +35,11 @@ type Workspace struct {
 	// predates this field. PausedBy is the user who paused it.
 	PausedAt int64  `codec:"pa,omitempty"`
 	PausedBy string `codec:"pb,omitempty"`
+	// ForgottenRuns counts its deleted runs that no pack lists. None was created after ForgottenUntil.
+	ForgottenRuns  int   `codec:"fr,omitempty"`
+	ForgottenUntil int64 `codec:"fu,omitempty"`
+	// UnusedSince is when it was found to be archived, with no row that refers to it, or 0.
+	UnusedSince int64 `codec:"un,omitempty"`
 }
 
 func (*Workspace) table() Table  { return TableWorkspaces }
@@ -99,4 +107,37 @@ func (v *View) Inherits(id, ancestor string) bool {
 // WorkspacesOfAllProjects walks the workspaces of the mesh, including archived ones.
 func (v *View) WorkspacesOfAllProjects() iter.Seq[*Workspace] {
 	return walk[*Workspace](v, TableWorkspaces, "id", "", "")
+}
+
+// WorkspaceHasRuns reports whether a workspace has a run in the tables or in a pack.
+func (v *View) WorkspaceHasRuns(id string) bool {
+	for p := range v.PacksByWorkspace(id) {
+		if p.Runs != "" {
+			return true
+		}
+	}
+	return firstRow[*Run](v, TableRuns, "created", join(id)) != nil
+}
+
+// WorkspaceLeftovers walks the rows of an archived workspace that outlast its runs.
+func (v *View) WorkspaceLeftovers(id string) iter.Seq[Row] {
+	return func(yield func(Row) bool) {
+		for _, rows := range []iter.Seq[Row]{walk[Row](v, TablePacks, "last", join(id), ""), walk[Row](v, TableCachedValues, "id", join(id), "")} {
+			for row := range rows {
+				if !yield(row) {
+					return
+				}
+			}
+		}
+		for _, counter := range []Row{&EventCounters{Workspace: id}, &VariableCount{Workspace: id}} {
+			if row := getRow[Row](v, counter.table(), "id", counter.key()); row != nil && !yield(row) {
+				return
+			}
+		}
+		for s := range v.SettingsWithPrefix("") {
+			if parts := strings.Fields(s.Name); len(parts) > 1 && parts[1] == id && !yield(s) { // see ScopedName
+				return
+			}
+		}
+	}
 }

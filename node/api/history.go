@@ -37,9 +37,9 @@ func newHistoryDoc(v *state.View, access scope) *apitype.History {
 		if !access.principal.CanAccess(w.Project, w.Name) {
 			continue
 		}
-		rec := &apitype.WorkspaceRecord{Name: w.Name, Keep: retention(w.ID), Workflows: map[string]*apitype.WorkflowKeep{}}
+		rec := &apitype.WorkspaceRecord{Name: w.Name, Removed: w.ForgottenRuns, Keep: retention(w.ID), Workflows: map[string]*apitype.WorkflowKeep{}}
 		for p := range v.PacksByWorkspace(w.ID) {
-			rec.Removed += len(p.RemovedRuns())
+			rec.Removed += p.RemovedCount()
 			if p.Runs == "" {
 				continue
 			}

@@ -244,6 +244,9 @@ func (s *Server) isRunHidden(r *http.Request, run string) (bool, error) {
 		if w := snap.View.RunWorkspace(run); w != "" {
 			return snap.View.Project(w) != access.project, access.checkRun(snap.View, run)
 		}
+		if snap.View.IsForgotten(run) { // its project is unknown, and a node may have yet to erase its lines
+			return true, nil
+		}
 	}
 	return false, nil
 }

@@ -177,7 +177,7 @@ func (s *Server) loadScheduleHistory(ctx context.Context, v *state.View, row *st
 // the range, and oldest is the creation time of the oldest run found so far. Retention removes the
 // oldest runs of a workflow first, so the times after a retained run are covered.
 func (s *Server) noteRemovals(ctx context.Context, v *state.View, h *scheduleHistory, q archive.Query, oldest int64) error {
-	removedUntil := int64(-1)
+	removedUntil := cmp.Or(v.Workspace(q.Workspace).ForgottenUntil, -1)
 	for pack := range v.PacksByWorkspace(q.Workspace) {
 		if pack.Removed != "" {
 			removedUntil = max(removedUntil, cmp.Or(pack.Last, v.Time())) // an empty pack has no times

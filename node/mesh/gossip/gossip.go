@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"net"
 	"slices"
 	"strconv"
@@ -24,8 +25,10 @@ type Config struct {
 	Name    string // display name
 	Boot    string // changes each time the process starts
 	Version string
-	Schema  int    // the highest schema number that the program supports
-	Label   string // isolates different meshes; the same on all nodes
+	Schema  int // the highest schema number that the program supports
+	// MemoryLimit is the memory that the process may use, in bytes, or 0 if unknown.
+	MemoryLimit int64
+	Label       string // isolates different meshes; the same on all nodes
 
 	BindAddr string // IP address
 	BindPort int    // 0: any free port
@@ -124,7 +127,7 @@ func New(cfg Config) (*Gossip, error) {
 		Name: cfg.Name, Boot: cfg.Boot, Version: cfg.Version,
 		PeerPort: uint16(cfg.PeerPort), HTTPPort: uint16(cfg.HTTPPort),
 		ClusterID: cfg.ClusterID, HasState: cfg.HasState, Expect: uint16(cfg.BootstrapExpect),
-		Schema: uint16(cfg.Schema),
+		Schema: uint16(cfg.Schema), MemoryMiB: uint32(min(cfg.MemoryLimit>>20, math.MaxUint32)),
 	}
 	if net.ParseIP(cfg.AdvertiseAddr) == nil {
 		g.meta.Host = cfg.AdvertiseAddr

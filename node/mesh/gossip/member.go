@@ -55,7 +55,8 @@ type Member struct {
 	HasState                       bool
 	BootstrapExpect                int
 	ManifestHash                   string
-	Schema                         int // the highest schema number that its program supports
+	Schema                         int   // the highest schema number that its program supports
+	MemoryLimit                    int64 // as in Config
 	State                          State
 	Since                          time.Time // when this node observed the change to State
 	Self                           bool
@@ -85,7 +86,7 @@ func newMember(n *memberlist.Node, self string) (Member, error) {
 		PeerAddr:   hostPort(host, m.PeerPort),
 		HTTPAddr:   hostPort(host, m.HTTPPort),
 		ClusterID:  m.ClusterID, HasState: m.HasState, BootstrapExpect: int(m.Expect),
-		ManifestHash: m.Manifest, Schema: int(m.Schema), Self: n.Name == self,
+		ManifestHash: m.Manifest, Schema: int(m.Schema), MemoryLimit: int64(m.MemoryMiB) << 20, Self: n.Name == self,
 	}
 	return member, err
 }

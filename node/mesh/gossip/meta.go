@@ -37,6 +37,7 @@ type meta struct {
 	Expect    uint16 `json:"e,omitempty"`
 	Manifest  string `json:"m,omitempty"`
 	Schema    uint16 `json:"f,omitempty"`
+	MemoryMiB uint32 `json:"r,omitempty"`
 }
 
 // encode never returns more than memberlist.MetaMaxSize bytes for a meta that has passed check.

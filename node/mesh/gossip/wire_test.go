@@ -15,7 +15,7 @@ func largestMeta() meta {
 	return meta{
 		Name: strings.Repeat("n", maxName), Boot: strings.Repeat("b", maxBoot), Version: strings.Repeat("v", maxVersion),
 		Host: strings.Repeat("h", maxHost), PeerPort: 65535, HTTPPort: 65535,
-		ClusterID: strings.Repeat("c", maxCluster), HasState: true, Expect: 65535, Manifest: strings.Repeat("f", hashLen), Schema: 65535,
+		ClusterID: strings.Repeat("c", maxCluster), HasState: true, Expect: 65535, Manifest: strings.Repeat("f", hashLen), MemoryMiB: 1<<32 - 1, Schema: 65535,
 	}
 }
 

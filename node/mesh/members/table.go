@@ -146,8 +146,8 @@ func memberUpdates(v *state.View, members []gossip.Member) (requests []scheduler
 		if m.State == gossip.Gone || m.Name == "" || row != nil && row.Removed {
 			continue
 		}
-		if row == nil || row.Name != m.Name || row.Version != m.Version || row.Schema != m.Schema || row.UnreachableSince > 0 {
-			requests = append(requests, &scheduler.RecordMember{ID: m.ID, Name: m.Name, Version: m.Version, Schema: m.Schema})
+		if row == nil || row.Name != m.Name || row.Version != m.Version || row.Schema != m.Schema || row.MemoryLimit != m.MemoryLimit || row.UnreachableSince > 0 {
+			requests = append(requests, &scheduler.RecordMember{ID: m.ID, Name: m.Name, Version: m.Version, Schema: m.Schema, MemoryLimit: m.MemoryLimit})
 		}
 	}
 	return requests

@@ -53,15 +53,18 @@ type Config struct {
 	LogTime func() int64
 	Clock   func() time.Duration
 	Logger  hclog.Logger
+	// MaxCachedResults and MaxDeletedIDs override the limits in tests, unless they are 0.
+	MaxCachedResults, MaxDeletedIDs int
 }
 
 // Archiver moves finished runs from the tables into archive files, and restores a run when a
 // decision needs it. The leader creates one Archiver per term.
 type Archiver struct {
 	Config
-	ctx     context.Context  // cancelled when the term ends
-	writing chan struct{}    // holds a token while files are written; guards blocked
-	blocked map[string]int64 // runs that could not be archived, with the log time of their next check
+	ctx        context.Context  // cancelled when the term ends
+	writing    chan struct{}    // holds a token while files are written; guards the next two fields
+	blocked    map[string]int64 // runs that could not be archived, with the log time of their next check
+	searchedAt int64            // the log time of the last search for unused rows
 	restoreTracker
 }
 
@@ -78,7 +81,7 @@ func (p *Archiver) Run() {
 		p.try("cannot move stream items out of memory right now", p.mergeItems)
 		if p.Clock()-lastRetention >= retentionInterval {
 			lastRetention = p.Clock()
-			p.try("cannot scan the archive right now; keeping all archived runs", func(ctx context.Context) error { return cmp.Or(p.merge(ctx), p.applyRetention(ctx)) })
+			p.try("cannot scan the archive right now; keeping all archived runs", func(ctx context.Context) error { return cmp.Or(p.merge(ctx), p.applyRetention(ctx), p.forget(ctx)) })
 		}
 		for more := true; more && p.ctx.Err() == nil; {
 			more = false
@@ -109,6 +112,9 @@ func (p *Archiver) try(warning string, fn func(context.Context) error) {
 func (p *Archiver) Round(ctx context.Context) (more bool, err error) {
 	v := p.State.View()
 	archiveAfter := v.Setting(state.SettingArchiveAfter, defaultArchiveAfter)
+	if scheduler.StateMemoryOf(v).Exceeds(earlyArchivePercent) {
+		archiveAfter = MinArchiveAge
+	}
 	cutoff := p.LogTime() - archiveAfter
 	for workspace, runs := range p.readyRuns(v, cutoff, 2*archiveAfter) {
 		full := len(runs) > MaxFileRuns
@@ -125,6 +131,10 @@ func (p *Archiver) Round(ctx context.Context) (more bool, err error) {
 // defaultArchiveAfter is how many milliseconds finished runs stay in the tables if the setting has
 // not been set yet.
 const defaultArchiveAfter = 5 * 60 * 1000
+
+// Above earlyArchivePercent of the memory quota, finished runs are archived without delay, so that
+// they do not keep new ones out.
+const earlyArchivePercent = 60
 
 type readyRun struct {
 	id, sortKey string // created orders runs by creation time
@@ -227,7 +237,6 @@ func (p *Archiver) archive(ctx context.Context, v *state.View, workspace string,
 
 // submit removes runs from the tables in batches. It skips runs that have changed in the meantime.
 func (p *Archiver) submit(ctx context.Context, request scheduler.PackRuns, packed []scheduler.PackedRun, sizes []int) (done bool, err error) {
-	request.Evict = p.evictCount()
 	for from := 0; from < len(packed); {
 		to, rows := from, 0
 		for to < len(packed) && (to == from || to-from < maxRequestRuns && rows+sizes[to] <= maxRequestRows) {
@@ -235,7 +244,7 @@ func (p *Archiver) submit(ctx context.Context, request scheduler.PackRuns, packe
 			to++
 		}
 		batch := request
-		batch.Runs = packed[from:to]
+		batch.Runs, batch.Evict = packed[from:to], p.evictCount()
 		reply, err := p.Do(ctx, &batch)
 		if err != nil {
 			return done, err
@@ -243,7 +252,7 @@ func (p *Archiver) submit(ctx context.Context, request scheduler.PackRuns, packe
 		if reply.Err != nil {
 			return done, reply.Err
 		}
-		from, request.Evict = to, 0
+		from = to
 	}
 	row, archived := p.State.View().Pack(request.File.ID), 0
 	if row != nil {
@@ -303,9 +312,6 @@ func (p *Archiver) cacheableResults(ctx context.Context, v *state.View, run stri
 
 // evictCount returns how many cached results to evict now.
 func (p *Archiver) evictCount() int {
-	n := 0
-	for range p.State.View().OldestCachedValues() {
-		n++
-	}
-	return max(0, min(n-maxCachedResults, maxRequestRows))
+	excess := p.State.View().RowCount(state.TableCachedValues) - cmp.Or(p.MaxCachedResults, maxCachedResults)
+	return max(0, min(excess, maxRequestRows))
 }

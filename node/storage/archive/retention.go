@@ -25,8 +25,7 @@ const retentionInterval = 30 * time.Second
 const deleteRunsBatchSize = 2000
 
 // applyRetention removes the runs that exceed the retention limits: runs older than the maximum
-// age, and the oldest runs if the count or size limit is exceeded. Their IDs are recorded, so
-// that they are not reused. Runs that are needed stay.
+// age, and the oldest runs if the count or size limit is exceeded. Runs that are needed stay.
 func (p *Archiver) applyRetention(ctx context.Context) error {
 	v := p.State.View()
 	seen := map[string]bool{}

@@ -87,6 +87,8 @@ func (s *survey) planDeletion(req *apitype.DeleteRunsRequest) (actions, *apitype
 	doc := &apitype.DeletedRuns{Deleted: []string{}, Failed: map[string]string{}, Called: []string{}}
 	for _, id := range req.RunIDs {
 		switch {
+		case s.view.IsForgotten(id):
+			doc.Failed[id] = "it does not exist, or was already deleted"
 		case s.view.RunWorkspace(id) != req.WorkspaceID:
 			doc.Failed[id] = "it does not exist in this workspace"
 		case s.needed.Reason(id) != "" && !scheduler.IsDeleted(s.view, id):

@@ -54,7 +54,7 @@ type Manager struct {
 	busy        chan struct{}  // holds a token during a survey and its use; guards the fields below
 	fileRuns    map[string]int // the number of runs in each archive file, by key
 	compactedAt int64          // the log time of the last compaction
-	removedIDs  int            // the total length of the IDs of deleted runs, at the last round
+	removedIDs  int            // the number of deleted runs, at the last round
 }
 
 // New returns a Manager. Run applies the limits.
@@ -230,9 +230,10 @@ func (s *survey) byPack(planned actions) map[string][]string {
 // compact rewrites the archive files that still contain deleted runs, or earlier versions of
 // restored ones. These keep their blobs, and may be personal data.
 func (m *Manager) compact(ctx context.Context) (lastErr error) {
-	v, fileRuns, removedIDs := m.State.View(), map[string]int{}, 0
+	v := m.State.View()
+	fileRuns, removedIDs := map[string]int{}, v.ForgottenRuns()
 	for pack := range v.Packs() {
-		if removedIDs += len(pack.Removed); pack.Runs == "" {
+		if removedIDs += pack.RemovedCount(); pack.Runs == "" {
 			continue
 		}
 		n, known := m.fileRuns[pack.BlobKey]

@@ -2,6 +2,7 @@ package journal
 
 import (
 	"encoding/binary"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -40,6 +41,42 @@ func (j *Journal) Erase(runs iter.Seq[string]) error {
 		}
 	}
 	return nil
+}
+
+// RunsExcept returns the runs that have entries, but are not among known. It reads only segments
+// with such runs.
+func (j *Journal) RunsExcept(known iter.Seq[string]) (runs []string, err error) {
+	unknown := map[uint64]*segment{}
+	for shard := range shards {
+		if err := j.indexShard(shard); err != nil {
+			return nil, err
+		}
+		j.filesMu.Lock()
+		for _, seg := range j.shards[shard] {
+			for hash := range seg.index {
+				unknown[hash] = seg
+			}
+		}
+		j.filesMu.Unlock()
+	}
+	for run := range known {
+		delete(unknown, runHash(run))
+	}
+	for _, seg := range unknown {
+		b, err := os.ReadFile(seg.path)
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return nil, fmt.Errorf("cannot read log segment: %w", err)
+		}
+		scan(b, 0, func(r record) bool {
+			var head struct{ Run string }
+			if unknown[r.run] != nil && json.Unmarshal(r.payload, &head) == nil {
+				runs = append(runs, head.Run)
+			}
+			delete(unknown, r.run)
+			return true
+		})
+	}
+	return runs, nil
 }
 
 func (j *Journal) eraseFrom(shard int, seg *segment, runs map[uint64]bool) error {

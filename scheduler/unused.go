@@ -1,0 +1,120 @@
+package scheduler
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+)
+
+// unusedBatchSize is the number of tokens, workspaces or leftover rows in one ExpireUnused.
+const unusedBatchSize = 20
+
+// ExpireUnused deletes invalid tokens and archived workspaces in two stages. They are marked once no
+// row refers to them, and deleted once the archived runs that may show their names have expired too.
+// The leader issues it. It is idempotent, and sets Response.Ended unless it has to be repeated.
+type ExpireUnused struct {
+	// IDs are those of tokens and workspaces to which no row refers.
+	IDs []string
+	// Before is the log time before which one must have been marked to be deleted.
+	Before int64
+}
+
+// FindUnused returns the requests that are due, if archived runs are kept for keep milliseconds. It
+// may scan all rows, so it is not part of a decision. The oldest token and each project's oldest
+// workspace stay, because nodes create them if they have never existed.
+func FindUnused(v *state.View, now, keep int64) (requests []*ExpireUnused) {
+	before, candidates := now-keep, map[string]state.Row{}
+	var firstToken *state.Token
+	for t := range v.Tokens() {
+		if t.Issuer != "" || v.LaunchByToken(t.ID) != nil {
+			continue // deleted by the next login, or with its launch
+		}
+		if firstToken == nil || t.CreatedAt < firstToken.CreatedAt {
+			firstToken = t
+		}
+		if !t.Valid(now) && t.UnusedSince <= max(before, 0) {
+			candidates[t.ID] = t
+		}
+	}
+	if firstToken != nil {
+		delete(candidates, firstToken.ID)
+	}
+	firstWorkspaces := map[string]*state.Workspace{}
+	for w := range v.WorkspacesOfAllProjects() {
+		if first := firstWorkspaces[w.Project]; first == nil || w.CreatedAt < first.CreatedAt {
+			firstWorkspaces[w.Project] = w
+		}
+		if !w.Live() && w.UnusedSince <= max(before, 0) {
+			candidates[w.ID] = w
+		}
+	}
+	for _, w := range firstWorkspaces {
+		delete(candidates, w.ID)
+	}
+	dropReferenced(v, candidates)
+	for ids := range slices.Chunk(slices.Sorted(maps.Keys(candidates)), unusedBatchSize) {
+		requests = append(requests, &ExpireUnused{IDs: ids, Before: before})
+	}
+	return requests
+}
+
+// dropReferenced removes the candidates whose ID is in any field of another row.
+func dropReferenced(v *state.View, candidates map[string]state.Row) {
+	for row := range v.Rows() {
+		if len(candidates) == 0 {
+			return
+		}
+		switch row.(type) {
+		case *state.Pack, *state.CachedValue, *state.EventCounters, *state.VariableCount: // see deleteWorkspace
+		case *state.Token: // a token that has created its successor need not stay for it
+		case *state.TargetHistory: // it may list past owners indefinitely
+		default:
+			state.ForEach(row, func(field *string) {
+				if candidates[*field] != row {
+					delete(candidates, *field)
+				}
+			})
+		}
+	}
+}
+
+func (r *ExpireUnused) decide(d *decision) (Response, error) {
+	for _, id := range r.IDs {
+		switch t, w := d.Token(id), d.Workspace(id); {
+		case t != nil && t.Valid(d.now), w != nil && w.Live(): // log time was rewound
+		case t != nil && t.UnusedSince == 0:
+			marked := *t
+			marked.UnusedSince = d.now
+			d.Put(&marked)
+		case t != nil && t.UnusedSince <= r.Before:
+			d.Delete(t)
+		case w != nil && w.UnusedSince == 0:
+			marked := *w
+			marked.UnusedSince = d.now
+			d.Put(&marked)
+		case w != nil && w.UnusedSince <= r.Before && !d.WorkspaceHasRuns(id):
+			if !d.deleteWorkspace(id) {
+				return Response{}, nil
+			}
+		}
+	}
+	return Response{Ended: true}, nil
+}
+
+// deleteWorkspace deletes an archived workspace without runs. It returns false if rows remain.
+func (d *decision) deleteWorkspace(id string) (done bool) {
+	deleted := 0
+	for row := range d.WorkspaceLeftovers(id) {
+		if deleted++; deleted > unusedBatchSize {
+			return false
+		}
+		if pack, ok := row.(*state.Pack); ok {
+			d.forgetDeletedRuns(pack)
+		} else {
+			d.Delete(row)
+		}
+	}
+	d.Delete(d.Workspace(id))
+	return true
+}
