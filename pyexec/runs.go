@@ -8,9 +8,10 @@ type StartRunRequest struct {
 	Target         string              `json:"target"`
 	Arguments      []Value             `json:"arguments"`
 	IdempotencyKey string              `json:"key"`
-	Priority       *int                `json:"priority"` // nil keeps the registered priority
-	Requires       map[string][]string `json:"requires"` // nil keeps the registered tags
-	At             int64               `json:"at"`       // in ms since 1970; 0 means now
+	Transient      bool                `json:"transient"` // the key is random, and used only for this request
+	Priority       *int                `json:"priority"`  // nil keeps the registered priority
+	Requires       map[string][]string `json:"requires"`  // nil keeps the registered tags
+	At             int64               `json:"at"`        // in ms since 1970; 0 means now
 	Labels         map[string]string   `json:"labels"`
 	Trace          string              `json:"trace"` // as in call.Details
 }

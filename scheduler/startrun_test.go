@@ -45,3 +45,27 @@ func TestStartRun(t *testing.T) {
 	}
 	r.refused(CodeFenced, start("late"))
 }
+
+func TestTransientKeyLastsWhileItsCallerRuns(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.ok(RaiseSchemaNow())
+	w := r.ok(&OpenSession{Session: "S1", Project: "p", Workspace: "w", Node: "N", Slots: 8, Schema: state.Introduced.MaxSchema()}).WorkspaceID
+	r.markReady("S1", w)
+	r.ok(&RegisterManifests{Workspace: w, Modules: []ModuleManifest{{Module: "m", Workflows: []WorkflowDefinition{{Name: "flow"}}}}})
+	start := func(caller string) string {
+		return r.ok(&StartRun{Session: "S1", Execution: caller, Module: "m", Target: "flow", IdempotencyKey: caller, Transient: true}).RunID
+	}
+	short, long := r.ok(submitRun(w, r.now)).ExecutionID, r.ok(submitRun(w, r.now)).ExecutionID
+	start(short)
+	r.ok(reportValue("S1", short, "1"))
+	want := start(long)
+	for range 3 {
+		if r.now += 2 * RequestWindow; start(long) != want {
+			t.Error("a late duplicate started another run")
+		}
+	}
+	if r.store.View().Request(state.RequestIdempotency, w, short) != nil {
+		t.Error("the key of a finished caller remains")
+	}
+}

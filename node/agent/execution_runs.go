@@ -11,7 +11,7 @@ import (
 // StartRun starts a run that is independent of the execution.
 func (e *execution) StartRun(req pyexec.StartRunRequest, reply func(string, error)) {
 	e.do(func() {
-		r := &scheduler.StartRun{Execution: e.id, Module: req.Module, Target: req.Target, IdempotencyKey: req.IdempotencyKey,
+		r := &scheduler.StartRun{Execution: e.id, Module: req.Module, Target: req.Target, IdempotencyKey: req.IdempotencyKey, Transient: req.Transient,
 			Priority: req.Priority, At: req.At, Labels: state.Labels{}, Trace: state.TraceContext(req.Trace)}
 		if req.Requires != nil {
 			r.Requires = new(state.Tags(req.Requires))

@@ -123,7 +123,7 @@ def submit(client: Client, job: Job, key: str | None = None) -> str:
         return client._submit_workflow(body)
 
 
-def start(job: Job, key: str) -> str:
+def start(job: Job, key: str | None = None) -> str:
     """Starts a job from the current execution, in its workspace, and returns its run ID.
 
     It raises LookupError if no run has the idempotency key and the workflow is not registered.
@@ -133,8 +133,9 @@ def start(job: Job, key: str) -> str:
         context.serve(workflow)
     source = f"{job.target}() was given"
     arguments = _context.keeping_json(context.serialize_call, job.arguments, source, False)
+    keys = {"key": key or f"job {new_id()}", "transient": key is None}
     try:
-        reply = context.request("start_run", {**vars(job), "arguments": arguments, "key": key})
+        reply = context.request("start_run", {**vars(job), "arguments": arguments, **keys})
     except RuntimeError as exc:
         code, _, message = str(exc).partition(": ")
         if code == "not_found":
@@ -143,7 +144,7 @@ def start(job: Job, key: str) -> str:
     return str(reply["run_id"])
 
 
-def send(client: Callable[[], Client], job: Job, key: str) -> str:
+def send(client: Callable[[], Client], job: Job, key: str | None) -> str:
     """Starts a job from the current execution, or else with the client, and returns its run ID."""
     return start(job, key) if _context.active() else submit(client(), job, key)
 

@@ -15,7 +15,7 @@ from kombu.serialization import loads
 from kombu.transport import memory, virtual
 
 from coflux import _context, _jobs
-from coflux._client._errors import ClientError
+from coflux._client._errors import ClientError, OutcomeUnknown
 from coflux._errors import CofluxError
 from coflux.celery import _internals, _messages, _schedules
 from coflux.celery._options import NAMES, Options
@@ -39,6 +39,31 @@ is_replacement = contextvars.ContextVar("coflux_celery_replacement", default=Fal
 class Unsupported(CofluxError, NotImplementedError):
     """The application has used a feature of Celery's brokers or workers that a mesh lacks."""
 
+_DELIVERY = "coflux_delivery"  # the message property that holds a _Delivery
+
+
+class _Delivery:
+    """Sends one message at most once, however often Kombu retries.
+
+    Only scheduled tasks have an idempotency key, because every node would keep it for a day.
+    """
+
+    key: str | None = None
+    retry_key: str | None = None
+
+    def send(self, options: Options, job: _jobs.Job) -> None:
+        try:
+            if self.retry_key is None:
+                _jobs.send(options.client, job, self.key)
+            else:
+                _jobs.submit(options.client().with_retry_key(self.retry_key), job, self.key)
+        except ClientError as exc:
+            if isinstance(exc, OutcomeUnknown):
+                self.retry_key = self.retry_key or exc.retry_key
+            if exc.code == "overloaded":  # so that Celery's retry policy applies
+                raise ConnectionError(str(exc)) from exc
+            raise
+
 
 class Channel(virtual.Channel):  # type: ignore[misc]
     def prepare_message(
@@ -50,10 +75,8 @@ class Channel(virtual.Channel):  # type: ignore[misc]
         headers: dict[str, Any] | None = None,
         properties: dict[str, Any] | None = None,
     ) -> dict[str, Any]:
-        # Kombu passes the same properties when it retries. The task ID would not do as the key,
-        # because retries, replacements and applications reuse it.
         properties = {} if properties is None else properties
-        properties.setdefault(_schedules.KEY, _jobs.new_id())
+        properties.setdefault(_DELIVERY, _Delivery())  # Kombu retries with the same properties
         return {
             "body": body.encode() if isinstance(body, str) else body,
             "content_type": content_type,
@@ -75,13 +98,15 @@ class Channel(virtual.Channel):  # type: ignore[misc]
             raise Unsupported("the mesh accepts only Celery tasks, with task_protocol = 2")
         properties = {name: v for name, v in message["properties"].items() if v is not None}
         _check_delivery(message["headers"], properties)
-        key = f"celery {properties.pop(_schedules.KEY)} {_messages.label(message['headers']['id'])}"
+        delivery = properties.pop(_DELIVERY)
+        if key := properties.pop(_schedules.KEY, None):
+            delivery.key = f"celery {key} {_messages.label(message['headers']['id'])}"[:200]
         queue = self._route(exchange, routing_key) if exchange else routing_key
         if exchange:
             properties["delivery_info"] = {"exchange": exchange, "routing_key": routing_key}
         task = _messages.Message(**{**message, "properties": properties}, queue=queue)
         if (take := take_retry.get()) is None or not take(task):
-            _publish(options, task, key[:200])
+            _publish(options, task, delivery)
         return None
 
     def _route(self, exchange: str, routing_key: str) -> str:
@@ -167,7 +192,7 @@ def _check_delivery(headers: dict[str, Any], properties: dict[str, Any]) -> None
             raise Unsupported(_SECOND_BEAT)
 
 
-def _publish(options: Options, message: _messages.Message, key: str) -> None:
+def _publish(options: Options, message: _messages.Message, delivery: _Delivery) -> None:
     name, job = message.headers["task"], options.job(message)
     _jobs.check_not_forked(name)
     if getattr(sys.modules.get("coflux.pytest_plugin"), "_mesh", None) is not None:
@@ -197,7 +222,7 @@ def _publish(options: Options, message: _messages.Message, key: str) -> None:
                 )
             return _transactions.enqueue(options, job, _jobs.new_id(), lambda run_id: None)
     try:
-        _jobs.send(options.client, job, key)
+        delivery.send(options, job)
     except LookupError as exc:
         exc.args = (f"the mesh has no Celery task {name}. {_DEPLOY_FIRST} ({exc})",)
         raise

@@ -79,7 +79,7 @@ class Backend(_api.BaseTaskBackend):  # type: ignore[misc]
         if is_durable:
             run_id = entry.enqueue_step(call.args, call.kwargs, envelope)
         elif _context.active():
-            run_id = _jobs.start(job, f"enqueue {_jobs.new_id()}")
+            run_id = _jobs.start(job)
         else:
             run_id = _jobs.submit(self.config.client(), job)
         result = _calls.new_result(task, run_id, call)
