@@ -69,6 +69,14 @@ var quotaKinds = []quotaKind{
 		remedy: "see 'coflux pools{workspace}', and remove unneeded ones with 'coflux pools remove'",
 	},
 	{
+		name: "memory", noun: "memory for runs", ofMesh: true,
+		usage: func(v *state.View, _ string) Quota {
+			memory := StateMemoryOf(v)
+			return Quota{Used: int(memory.Used), Limit: int(memory.Limit), InBytes: true}
+		},
+		remedy: stateMemoryRemedy,
+	},
+	{
 		name: "calendars", noun: "calendars", ofMesh: true,
 		usage: func(v *state.View, _ string) Quota {
 			return Quota{Used: len(slices.Collect(v.Calendars())), Limit: maxCalendars}
