@@ -20,15 +20,17 @@ records from all nodes, oldest first.`
 
 // auditOptions implements 'coflux audit', which shows the audit log.
 type auditOptions struct {
-	since string
-	actor string
-	limit int
+	since         string
+	actor         string
+	limit         int
+	noSubmissions bool
 }
 
 func (o *auditOptions) AddFlags(f *pflag.FlagSet) {
 	f.StringVar(&o.since, "since", "24h", "show entries since `TIME`: 2d or 30m ago, 18:30, yesterday, 2026-12-24; 0s = all retained entries")
 	f.StringVar(&o.actor, "who", "", "show only requests made with the token that has this `NAME` or ID; use anonymous for clients without a token")
 	f.IntVar(&o.limit, "limit", 1000, "show only the newest `N` entries, at most 10000")
+	f.BoolVar(&o.noSubmissions, "no-submissions", false, "omit submitted runs, sent events and webhook calls")
 }
 
 func (o *auditOptions) run(ctx context.Context, a *app, c *client.Client, _ []string) error {
@@ -38,7 +40,11 @@ func (o *auditOptions) run(ctx context.Context, a *app, c *client.Client, _ []st
 			return fmt.Errorf("--since: %w", err)
 		}
 	}
-	doc, err := c.Audit(ctx, since, o.actor, o.limit)
+	read := c.Audit
+	if o.noSubmissions {
+		read = c.AuditWithoutSubmissions
+	}
+	doc, err := read(ctx, since, o.actor, o.limit)
 	if err != nil {
 		return fmt.Errorf("failed to get the audit log: %w", err)
 	}

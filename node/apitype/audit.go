@@ -24,4 +24,6 @@ type AuditQuery struct {
 	Since int64  `json:"since,omitempty" range:"0,9007199254740992"`     // only entries from this time on, in milliseconds since 1970
 	Who   string `json:"who,omitempty"`                                  // only entries for the token with this name or id
 	Limit int64  `json:"limit,omitempty" range:"1,10000" default:"1000"` // maximum number of entries, keeping the newest; default 1000, at most 10000
+
+	NoSubmissions bool `json:"noSubmissions,omitempty"` // omit submitted runs, sent events and webhook calls
 }

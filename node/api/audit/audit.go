@@ -42,14 +42,22 @@ const Allowed = "allowed"
 // must not cost an fsync each.
 const refusalSyncDelay = time.Second
 
-// Log is the audit log of one node. Refusals go to separate files, so that a flood of them cannot
-// displace the record of changes.
+// submissionRoutes are the requests that applications make for every job.
+var submissionRoutes = map[string]bool{
+	"POST /api/submit_workflow": true, "POST /api/submit_code": true, "POST /api/send_event": true, "POST /hooks/{webhook}": true,
+}
+
+// outcomeOverloaded is the Outcome of a submission to a full mesh.
+const outcomeOverloaded = "overloaded"
+
+// Log is the audit log of one node. Submissions and refusals go to separate files, so that a flood
+// of them cannot displace the record of other changes, or of denied access.
 type Log struct {
-	mu       sync.Mutex // guards the files
-	allowed  series
-	refused  series
-	closed   bool
-	fileSize int64
+	mu                   sync.Mutex // guards the files
+	allowed, submissions series
+	refused, overloaded  series
+	closed               bool
+	fileSize             int64
 	// syncTimer is the pending sync of refusals, or nil.
 	syncTimer *time.Timer
 	syncErr   error // from the last delayed sync; cleared once Append returns it
@@ -80,10 +88,24 @@ func Open(dir string) (*Log, error) {
 		return nil, fmt.Errorf("create the audit log directory: %w", err)
 	}
 	return &Log{
-		fileSize: 8 << 20,
-		allowed:  series{base: filepath.Join(dir, "changes"), keep: 8, fsync: (*os.File).Sync},
-		refused:  series{base: filepath.Join(dir, "refused"), keep: 2, fsync: (*os.File).Sync},
+		fileSize:    8 << 20,
+		allowed:     series{base: filepath.Join(dir, "changes"), keep: 8, fsync: (*os.File).Sync},
+		refused:     series{base: filepath.Join(dir, "refused"), keep: 2, fsync: (*os.File).Sync},
+		submissions: series{base: filepath.Join(dir, "submissions"), keep: 8, fsync: (*os.File).Sync},
+		overloaded:  series{base: filepath.Join(dir, "overloaded"), keep: 2, fsync: (*os.File).Sync},
 	}, nil
+}
+
+func (l *Log) seriesFor(e Entry) *series {
+	switch {
+	case e.Outcome == outcomeOverloaded:
+		return &l.overloaded
+	case e.Outcome != Allowed:
+		return &l.refused
+	case submissionRoutes[e.Request]:
+		return &l.submissions
+	}
+	return &l.allowed
 }
 
 // Append writes an entry. An allowed request is on disk when Append returns. A refusal is synced
@@ -93,12 +115,9 @@ func (l *Log) Append(e Entry) error {
 	if err != nil {
 		return fmt.Errorf("encode an audit log entry: %w", err)
 	}
-	dest := &l.allowed
-	if e.Outcome != Allowed {
-		dest = &l.refused
-	}
+	dest := l.seriesFor(e)
 	count, err := l.write(dest, append(line, '\n'))
-	if err == nil && dest == &l.allowed {
+	if err == nil && e.Outcome == Allowed {
 		err = l.sync(dest, count)
 	}
 	if err != nil {
@@ -115,7 +134,7 @@ func (l *Log) write(s *series, line []byte) (count int64, err error) {
 		return 0, fs.ErrClosed
 	}
 	err = s.write(line, l.fileSize)
-	if s == &l.refused {
+	if s == &l.refused || s == &l.overloaded {
 		err, l.syncErr = errors.Join(err, l.syncErr), nil
 		if l.syncTimer == nil {
 			l.syncTimer = time.AfterFunc(refusalSyncDelay, l.syncRefusals)
@@ -126,10 +145,10 @@ func (l *Log) write(s *series, line []byte) (count int64, err error) {
 
 func (l *Log) syncRefusals() {
 	l.mu.Lock()
-	count := l.refused.written
+	refused, overloaded := l.refused.written, l.overloaded.written
 	l.syncTimer = nil
 	l.mu.Unlock()
-	if err := l.sync(&l.refused, count); err != nil {
+	if err := errors.Join(l.sync(&l.refused, refused), l.sync(&l.overloaded, overloaded)); err != nil {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		l.syncErr = err
@@ -167,7 +186,7 @@ func (l *Log) Close() error {
 	if l.syncTimer != nil {
 		l.syncTimer.Stop()
 	}
-	return errors.Join(l.allowed.close(), l.refused.close())
+	return errors.Join(l.allowed.close(), l.submissions.close(), l.refused.close(), l.overloaded.close())
 }
 
 func (s *series) name(i int) string {
@@ -247,12 +266,14 @@ type Query struct {
 	Since int64  `json:"since"` // Unix milliseconds
 	Who   string `json:"who"`   // name or id of a token; empty = all
 	Limit int    `json:"limit"` // maximum number of entries; the newest are kept
+	// NoSubmissions omits submissionRoutes. Older nodes ignore it.
+	NoSubmissions bool `json:"noSubmissions,omitempty"`
 }
 
 // Read returns the matching entries, oldest first. It reads only the files that it needs, and does
 // not block concurrent writes.
 func (l *Log) Read(q Query) ([]Entry, error) {
-	files, err := l.open()
+	files, err := l.open(q)
 	defer func() {
 		for _, f := range slices.Concat(files...) {
 			f.Close()
@@ -275,10 +296,13 @@ func (l *Log) Read(q Query) ([]Entry, error) {
 }
 
 // open opens the files of each series for reading, before rotation can rename them.
-func (l *Log) open() (files [][]*os.File, err error) {
+func (l *Log) open(q Query) (files [][]*os.File, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for _, s := range []*series{&l.allowed, &l.refused} {
+	for _, s := range []*series{&l.allowed, &l.submissions, &l.refused, &l.overloaded} {
+		if q.NoSubmissions && s == &l.submissions {
+			continue
+		}
 		var all []*os.File
 		for i := range s.keep {
 			f, openErr := os.Open(s.name(i))
@@ -323,7 +347,7 @@ func readFile(f *os.File, q Query) (found []Entry) {
 
 // matches reports whether an encoded entry matches q. It is much faster than decoding the entry.
 func (q Query) matches(line string) bool {
-	if gjson.Get(line, "time").Int() < q.Since {
+	if gjson.Get(line, "time").Int() < q.Since || q.NoSubmissions && submissionRoutes[gjson.Get(line, "request").String()] {
 		return false
 	}
 	return q.Who == "" || strings.EqualFold(q.Who, gjson.Get(line, "who").String()) || q.Who == gjson.Get(line, "token").String()

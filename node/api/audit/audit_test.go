@@ -47,6 +47,16 @@ func TestLog(t *testing.T) {
 		}
 	}
 
+	// A flood of submissions, accepted or not, evicts nothing else.
+	for i := range 200 {
+		if err := l.Append(Entry{Who: "shop", Request: "POST /api/submit_workflow", Outcome: []string{Allowed, outcomeOverloaded}[i%2]}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if others, flood := read(Query{NoSubmissions: true, Limit: 9}), read(Query{Who: "shop", Limit: 2}); others != "1 2 3 " || flood != "0 0 " {
+		t.Errorf("after a flood of submissions: %s and %s", others, flood)
+	}
+
 	// A flood of refusals does not evict any recorded change, and occupies at most two files.
 	for i := range 100 {
 		add(int64(10+i), "eve", "unauthorized")
@@ -153,7 +163,7 @@ func BenchmarkRead(b *testing.B) {
 		b.Fatal(err)
 	}
 	defer l.Close()
-	l.allowed.fsync = func(*os.File) error { return nil }
+	l.submissions.fsync = func(*os.File) error { return nil }
 	for i := range 300_000 {
 		e := Entry{Time: int64(i), Who: "ann", Token: "T1", From: "10.0.0.1", Request: "POST /api/submit_workflow", Outcome: Allowed, About: map[string]string{"runId": "R1", "workspaceId": "W1"}}
 		if err := l.Append(e); err != nil {

@@ -9,7 +9,15 @@ import (
 
 // Audit reads the audit log. actor is the name or id of a token, or "" for all callers.
 func (c *Client) Audit(ctx context.Context, since time.Time, actor string, limit int) (Document[Audit], error) {
-	params := apitype.AuditQuery{Who: actor, Limit: int64(limit)}
+	return c.audit(ctx, since, apitype.AuditQuery{Who: actor, Limit: int64(limit)})
+}
+
+// AuditWithoutSubmissions is like Audit, but omits submitted runs, sent events and webhook calls.
+func (c *Client) AuditWithoutSubmissions(ctx context.Context, since time.Time, actor string, limit int) (Document[Audit], error) {
+	return c.audit(ctx, since, apitype.AuditQuery{Who: actor, Limit: int64(limit), NoSubmissions: true})
+}
+
+func (c *Client) audit(ctx context.Context, since time.Time, params apitype.AuditQuery) (Document[Audit], error) {
 	if !since.IsZero() {
 		params.Since = since.UnixMilli()
 	}

@@ -102,6 +102,9 @@ var Added = Table{
 	"POST /api/test_alert": {
 		{Name: "timeoutMs", Ignorable: true}, // older nodes respond immediately, without an outcome
 	},
+	"GET /api/audit": {
+		{Name: "?noSubmissions", Flag: "--no-submissions"},
+	},
 	"GET /api/runs": {
 		{Name: "?hours", Probe: since4ed3e10},
 		{Name: "?since", Flag: "--since", Probe: since4ed3e10},
