@@ -97,6 +97,7 @@ func (n *Node) openAgent() (err error) {
 		RunURL:             n.runURL,
 		OutdatedWarning:    func(module string) string { return n.modules.OutdatedWarning(module) },
 		LoadCode:           func(ctx context.Context, code string) (func(), error) { return n.modules.LoadCode(ctx, code) },
+		OnCodeRefused:      func() { n.modules.Republish() },
 		Saturated:          new(machine.Saturation).Saturated,
 		Values:             agent.Values{Blobs: n.blobs, Inline: n.cfg.Threshold(), User: n.pool.User()},
 		Lines:              n.logs,

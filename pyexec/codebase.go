@@ -18,7 +18,7 @@ import (
 // codebase is a search path with the modules served from it: either the pool's own or deployed
 // code. This lets several versions of a module run side by side. All codebases share the
 // supervisor, because its report that no process is alive must cover all of them. The pool's mu
-// guards code, envs and moduleStates; the other fields are immutable.
+// guards code, envs, moduleStates and usedAt; the other fields are immutable.
 type codebase struct {
 	name         string             // selected by jobs; "" for the pool's own
 	modules      []string           // to import
@@ -28,6 +28,7 @@ type codebase struct {
 	code         codeStore
 	envs         map[string]moduleEnv // by configured module
 	moduleStates map[string]Module    // the last reported state of each module
+	usedAt       time.Time            // when its last execution ended
 }
 
 // Code is deployed code.
@@ -139,15 +140,31 @@ func (e *ImportError) Error() string {
 	return fmt.Sprintf("module %s cannot be imported: %s", e.Module, e.Reason)
 }
 
+// LastUsed returns when the last execution of deployed code ended, and whether one is running.
+func (p *Pool) LastUsed(name string) (at time.Time, running bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if c := p.deployed[name]; c != nil {
+		return c.usedAt, p.isInUse(c)
+	}
+	return at, false
+}
+
+// isInUse reports whether a codebase has executions. p.mu must be held.
+func (p *Pool) isInUse(c *codebase) bool {
+	for _, x := range p.executions {
+		if x.codebase == c {
+			return true
+		}
+	}
+	return false
+}
+
 // Unload stops serving deployed code. It returns false if executions are still using the code.
 func (p *Pool) Unload(name string) bool {
 	p.mu.Lock()
 	c := p.deployed[name]
-	inUse := false
-	for _, x := range p.executions {
-		inUse = inUse || x.codebase == c
-	}
-	if c == nil || inUse {
+	if c == nil || p.isInUse(c) {
 		p.mu.Unlock()
 		return c == nil
 	}

@@ -307,6 +307,7 @@ func (p *Pool) removeExecution(x *execution) {
 	p.mu.Lock()
 	delete(p.running, x)
 	delete(p.executions, x.job.ExecutionID)
+	x.codebase.usedAt = time.Now()
 	removable := x.codebase.code.release(x.snapshot)
 	if x.group != nil && len(p.waiting) > 0 && p.state == stateRunning { // its process may have exited
 		p.match()

@@ -73,7 +73,7 @@ func (d *decision) startCleanup(old *state.Execution, outcome state.ResultType, 
 		}
 		return
 	}
-	e.Interruption = &state.Interruption{Outcome: outcome, Reason: reason, At: d.now, Deadline: d.now + e.CleanupTimeout}
+	e.Interruption = &state.Interruption{Outcome: outcome, Reason: reason, At: d.now, Deadline: d.cleanupDeadline(&e)}
 	if e.Session == "" {
 		e.Due, e.ExecuteAfter, e.Wait, e.DeferKey = true, 0, state.WaitNone, ""
 		d.queue(&e, 0)
@@ -155,7 +155,7 @@ func (d *decision) resumeCleanup(e, next *state.Execution) {
 	markReplay(e, next)
 	inheritCleanup(e, next)
 	next.Interruption = new(*e.Interruption)
-	next.Interruption.Deadline = d.now + e.CleanupTimeout
+	next.Interruption.Deadline = d.cleanupDeadline(next)
 	next.Warnings = append(next.Warnings, "This attempt only finishes the clean-up of "+e.Target+", so the run ends as before.")
 }
 

@@ -14,7 +14,7 @@ const (
 	// maxDeployments limits the deployments of a workspace, because each new run scans all of them.
 	maxDeployments = 100
 	// maxEnvironmentBytes limits the size of an environment's description in bytes, because a
-	// deployment is one row, including all its versions.
+	// deploy writes two versions in one entry.
 	maxEnvironmentBytes = 64 << 10
 )
 
@@ -86,7 +86,7 @@ func (r *Deploy) decide(d *decision) (Response, error) {
 	}
 	next := state.Deployment{Workspace: r.Workspace, Name: r.Name}
 	old := d.Deployment(r.Workspace, r.Name)
-	if err := r.checkExpectedVersion(old); err != nil {
+	if err := r.checkExpectedVersion(&d.View, old); err != nil {
 		return Response{}, err
 	}
 	if old != nil {
@@ -104,7 +104,7 @@ func (r *Deploy) decide(d *decision) (Response, error) {
 		if current := cmp.Or(old.Current().Git, &state.GitCommit{}); r.Git != nil && !r.Git.Dirty && r.Git.Time >= max(current.Time, 1) {
 			next.Versions = slices.Clone(next.Versions) // a later commit has the same files, as after a revert
 			next.Versions[len(next.Versions)-1].Git = r.Git
-			d.Put(&next)
+			d.putDeployment(&next)
 		}
 		d.storeResponse(r.RequestID, strconv.Itoa(r.Expects))
 		return Response{Version: r.Expects}, nil // nothing would change, and it would evict an older version
@@ -116,7 +116,7 @@ func (r *Deploy) decide(d *decision) (Response, error) {
 	next.ServedModules, next.Versions = version.Modules, append(slices.Clone(next.Versions), version)
 	d.pruneVersions(&next)
 	next.EnvRevision = d.EnvRevision(r.Workspace)
-	d.Put(&next)
+	d.putDeployment(&next)
 	d.resetEstimatesForVersion(r.Workspace, version)
 	modules := slices.Clone(r.Modules)
 	if next.Script {
@@ -138,7 +138,7 @@ func (r *Deploy) CheckUpToDate(v *state.View) error {
 	if r.RequestID != "" && v.Request(state.RequestULID, "", r.RequestID) != nil {
 		return nil // a retry of a decided request
 	}
-	return r.checkExpectedVersion(v.Deployment(r.Workspace, r.Name))
+	return r.checkExpectedVersion(v, v.Deployment(r.Workspace, r.Name))
 }
 
 // check validates the request itself, and returns the blobs that the environment needs.
@@ -164,7 +164,7 @@ func (r *Deploy) check() (files []state.DeployedFile, err error) {
 }
 
 // checkExpectedVersion refuses a new version if its deployer has not seen the current version.
-func (r *Deploy) checkExpectedVersion(old *state.Deployment) error {
+func (r *Deploy) checkExpectedVersion(v *state.View, old *state.Deployment) error {
 	if old == nil {
 		if r.Expects != 0 {
 			return refuse(CodeNotFound, "deployment %s does not exist in this workspace", r.Name)
@@ -180,7 +180,8 @@ func (r *Deploy) checkExpectedVersion(old *state.Deployment) error {
 		return &Error{Code: CodeConcurrentDeploy, Message: "version " + strconv.Itoa(current.Number) + " of " + r.Name + " was deployed" + by + " in the meantime",
 			Hint: "review what has changed, then deploy again", Details: map[string]string{"version": strconv.Itoa(current.Number), "by": current.By}}
 	}
-	if r.From != 0 && old.Version(r.From) == nil {
+	isSource := func(version state.DeployedVersion) bool { return version.Number == r.From }
+	if r.From != 0 && !slices.ContainsFunc(old.Versions, isSource) && v.OldVersion(old, r.From) == nil {
 		return refuse(CodeNotFound, "version %d of %s is no longer retained", r.From, r.Name)
 	}
 	return nil
@@ -209,7 +210,7 @@ func (d *decision) claimModules(target *state.Deployment, modules []string, repl
 		case other != nil:
 			updated := *other
 			updated.ServedModules = slices.DeleteFunc(slices.Clone(other.ServedModules), func(m string) bool { return m == module })
-			d.Put(&updated)
+			d.putDeployment(&updated)
 		}
 	}
 	return nil
@@ -258,8 +259,9 @@ func (d *decision) reactivateCode(e *state.Execution) error {
 	if deployment == nil {
 		return &Error{Code: CodeNotFound, Message: "the version that the execution ran with was removed", Hint: "rerun it with the current version"}
 	}
-	unchanged := *deployment
-	d.Put(&unchanged) // writing the row makes nodes recheck which versions are needed
+	if !state.FeatureOldVersions.Available(&d.View) {
+		d.Put(new(*deployment)) // older nodes recheck which versions are needed only when the row is written
+	}
 	return nil
 }
 

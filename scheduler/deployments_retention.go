@@ -3,6 +3,7 @@ package scheduler
 import (
 	"maps"
 	"slices"
+	"sync"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
@@ -12,8 +13,8 @@ const (
 	// and five others.
 	retainedVersions = 6
 	// An older version is retained for failedVersionRetention milliseconds after a durable run has
-	// failed with it, for --same-version. That applies to the newest maxFailedVersions, as far as all
-	// versions fit in maxVersionsBytes.
+	// failed with it, for --same-version. While older nodes require all versions to share a row, that
+	// applies to the newest maxFailedVersions, as far as all versions fit in maxVersionsBytes.
 	failedVersionRetention = 90 * dayMillis
 	maxFailedVersions      = 50
 	maxVersionsBytes       = state.MaxEntry / 2
@@ -22,37 +23,41 @@ const (
 
 // pruneVersions removes the old versions that no unfinished execution or failed durable run needs.
 func (d *decision) pruneVersions(deployment *state.Deployment) {
-	versions := deployment.Versions
-	if len(versions) <= retainedVersions {
-		return
-	}
-	inUse, seen := d.CodeInUse(deployment.Workspace), map[string]bool{}
-	var kept []state.DeployedVersion
-	bytes, failed := 0, 0
-	for _, v := range slices.Backward(versions) {
-		failedAt, size := deployment.FailedAt[v.Code], versionSize(&v)
+	const maxDeletedRows = 1000 // the next deploy continues
+	inUse := sync.OnceValue(func() map[string]int { return d.CodeInUse(deployment.Workspace) })
+	sharesRow := !state.FeatureOldVersions.Available(&d.View)
+	// A rollback then replaces the version that it repeats, so that a full row does not grow.
+	isCrowded := sharesRow && inlineBytes(deployment) > maxVersionsBytes
+	var inline []state.DeployedVersion
+	seen, failures := map[string]bool{}, map[string]int64{}
+	kept, bytes, failed, deleted := 0, 0, 0, 0
+	for v := range d.Versions(deployment) {
+		row, failedAt := d.OldVersion(deployment, v.Number), deployment.FailedAt[v.Code]
+		if row != nil {
+			failedAt = max(failedAt, row.FailedAt)
+		}
+		if failedAt > failures[v.Code] {
+			failures[v.Code] = failedAt // a rollback inherits it
+		}
+		hasRoom := !sharesRow || failed < maxFailedVersions && bytes+versionSize(v) <= maxVersionsBytes
 		switch redeployed := seen[v.Code]; {
-		case len(kept) < retainedVersions, inUse[v.Code] > 0 && !redeployed:
-		case !redeployed && failedAt > 0 && d.now-failedAt < failedVersionRetention+dayMillis && failed < maxFailedVersions && bytes+size <= maxVersionsBytes:
+		case kept < retainedVersions && !(redeployed && isCrowded), !redeployed && inUse()[v.Code] > 0:
+		case !redeployed && failedAt > 0 && d.now-failedAt < failedVersionRetention+dayMillis && hasRoom:
 			failed++
 		default:
+			if deleted++; row != nil && deleted <= maxDeletedRows {
+				d.Delete(row)
+			}
 			continue
 		}
-		kept, seen[v.Code], bytes = append(kept, v), true, bytes+size
+		kept, seen[v.Code] = kept+1, true
+		if v.Number >= deployment.Versions[0].Number {
+			inline, bytes = append(inline, *v), bytes+versionSize(v)
+		}
 	}
-	slices.Reverse(kept)
-	deployment.Versions, deployment.FailedAt = kept, maps.Clone(deployment.FailedAt)
-	maps.DeleteFunc(deployment.FailedAt, func(code string, _ int64) bool { return !seen[code] })
-}
-
-// versionSize returns an upper bound on the size of a version in its row.
-func versionSize(v *state.DeployedVersion) int {
-	const fixed, perFile = 512, 80
-	size := fixed + len(v.Environment) + perFile*len(v.Files)
-	for _, module := range slices.Concat(v.Imports, v.Modules) {
-		size += len(module) + 2
-	}
-	return size
+	slices.Reverse(inline)
+	maps.DeleteFunc(failures, func(code string, _ int64) bool { return !seen[code] })
+	deployment.Versions, deployment.FailedAt = inline, failures
 }
 
 // keepVersionOfFailedRun records the code of a durable run whose last attempt is e, unless it has
@@ -62,15 +67,18 @@ func (d *decision) keepVersionOfFailedRun(e *state.Execution) {
 		return
 	}
 	code := state.DeployedCode(attemptBeforeStop(&d.View, e).Code)
-	old, _ := d.DeploymentByCode(e.Workspace, code)
-	if old == nil || old.FailedAt[code] > 0 && d.now-old.FailedAt[code] < dayMillis { // each write makes the nodes check their versions
+	old, version := d.DeploymentByCode(e.Workspace, code)
+	if old == nil || old.FailedAt[code] > 0 && d.now-old.FailedAt[code] < dayMillis { // the rows are large
 		return
 	}
-	bytes := 0
-	for i := range old.Versions {
-		bytes += versionSize(&old.Versions[i])
+	if version.Number < old.Versions[0].Number {
+		if row := *d.OldVersion(old, version.Number); row.FailedAt == 0 || d.now-row.FailedAt >= dayMillis {
+			row.FailedAt = d.now
+			d.Put(&row)
+		}
+		return
 	}
-	if bytes > maxVersionsBytes { // the result must fit in the same entry
+	if inlineBytes(old) > maxVersionsBytes { // the result must fit in the same entry
 		return
 	}
 	updated := *old

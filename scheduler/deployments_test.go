@@ -152,8 +152,8 @@ func TestOldVersionsAreRemoved(t *testing.T) {
 	r.ok(deployment(w, "a", 0))
 	sleepingRoot := r.ok(submitRun(w, r.now)).ExecutionID
 	retainedVersions := func() (numbers []int) {
-		for _, v := range r.store.View().Deployment(w, "shop").Versions {
-			numbers = append(numbers, v.Number)
+		for v := range r.store.View().Versions(r.store.View().Deployment(w, "shop")) {
+			numbers = slices.Insert(numbers, 0, v.Number)
 		}
 		return numbers
 	}

@@ -180,7 +180,9 @@ func noSessionReason(v *state.View, c state.Class, node string) string {
 		switch {
 		case s.State == state.SessionLost || node != "" && s.Node != node:
 		case !s.Serves(c):
-			moduleServed = moduleServed || slices.ContainsFunc(s.Targets, func(t state.DeclaredTarget) bool { return t.Module == c.Module && (c.Code == "" || t.Code == c.Code) })
+			moduleServed = moduleServed || slices.ContainsFunc(s.Targets, func(t state.DeclaredTarget) bool {
+				return t.Module == c.Module && !t.Partial && (c.Code == "" || t.Code == c.Code)
+			})
 		case s.State == state.SessionDraining:
 			stopping = append(stopping, s)
 		default:
@@ -202,6 +204,8 @@ func noSessionReason(v *state.View, c state.Class, node string) string {
 		return noRuntimeReason(v, c)
 	case len(serving) == 0 && c.Code != "" && moduleServed:
 		return target + " is not in version " + formatCodeVersion(v, c)
+	case len(serving) == 0 && v.IsOldCode(c.Workspace, c.Code):
+		return "no node has imported version " + formatCodeVersion(v, c) + " yet. Nodes import an old version when a run needs it: 'coflux deployments' shows any errors"
 	case len(serving) == 0 && c.Code != "":
 		return "no node has imported version " + formatCodeVersion(v, c) + " yet: 'coflux deployments' shows what is blocking it"
 	case len(serving) == 0 && moduleServed:

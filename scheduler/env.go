@@ -194,7 +194,7 @@ func (r *RedefineCode) decide(d *decision) (Response, error) {
 	}
 	if updated.EnvRevision != r.EnvRevision || len(updated.ServedModules) > len(deployment.ServedModules) {
 		updated.EnvRevision = r.EnvRevision
-		d.Put(updated)
+		d.putDeployment(updated)
 	}
 	modules := slices.DeleteFunc(slices.Clone(r.Modules), func(m ModuleManifest) bool { return !slices.Contains(updated.ServedModules, m.Module) })
 	if deployment.Script {

@@ -370,7 +370,7 @@ func (f *firing) versionLacksTarget(c state.Class) (imported bool) {
 			if served == c.Untagged() {
 				return false
 			}
-			imported = imported || c.Code != "" && served.Code == c.Code && served.Module == c.Module
+			imported = imported || c.Code != "" && !t.Partial && served.Code == c.Code && served.Module == c.Module
 		}
 	}
 	return imported

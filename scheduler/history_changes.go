@@ -313,8 +313,13 @@ func targetIsGone(v *state.View, call *state.Step, e *state.Execution) bool {
 	isTarget := func(t state.DeclaredTarget) bool { return t.Module == call.Module && t.Name == call.Target }
 	if session := v.Session(e.Session); session != nil {
 		module := slices.DeleteFunc(slices.Clone(session.Targets), func(t state.DeclaredTarget) bool { return t.Module != call.Module || t.Code != e.Code })
-		if len(module) > 0 {
+		if len(module) > 0 && !module[0].Partial {
 			return !slices.ContainsFunc(module, isTarget)
+		}
+		if v.IsOldCode(e.Workspace, e.Code) {
+			if has, ok := oldCodeHasTarget(v, e, call.Module, call.Target); ok {
+				return !has
+			}
 		}
 	}
 	// Nodes keep serving an old version, so a module of the caller's deployment must be in the new one.

@@ -86,6 +86,9 @@ func (d *decision) concurrencyLimits(e *state.Execution, names []string) []strin
 	if s := d.Session(e.Session); s != nil && s.State == state.SessionLost { // it may have been the only one
 		limits.declareTargets(s)
 	}
+	if limits.targets[e.Class().Untagged()] == nil && d.IsOldCode(e.Workspace, e.Code) {
+		return names // its agent withdrew the target just as it was assigned
+	}
 	return slices.DeleteFunc(slices.Clone(names), func(name string) bool {
 		return limits.Bound(e.Workspace, name).MaxConcurrency == math.MaxInt
 	})

@@ -80,6 +80,7 @@ func (d *decision) assign(m move) error {
 	d.dropKeptLimits(&assigned)
 	assigned.Session, assigned.Node, assigned.AssignedAt = s.ID, s.Node, d.now
 	recordFiles(&assigned, s)
+	d.endImportAllowance(&assigned)
 	d.Put(&assigned)
 	tally := &state.Tally{Session: s.ID, Executions: 1}
 	if prev := d.Tally(s.ID); prev != nil {

@@ -356,7 +356,7 @@ func (pl *poolPlanner) poolsFor(c state.Class) (pools []*poolPlan, needs state.A
 }
 
 // poolNeeds returns the resources that a class needs. It returns false if no worker could get its code.
-// A pool may have no worker, so the needs come from the nodes, which import every deployment.
+// A pool may have no worker, so the needs come from the nodes, which import all queued code.
 func poolNeeds(v *state.View, c state.Class) (needs state.Amounts, ok bool) {
 	if state.IsSent(c.Code) {
 		code := state.DeployedCode(c.Code)

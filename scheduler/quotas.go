@@ -57,6 +57,11 @@ var quotaKinds = []quotaKind{
 		remedy:  "see 'coflux deployments{workspace}', and remove unneeded ones with 'coflux deployments remove'",
 	},
 	{
+		name: "targets", noun: "task and workflow declarations",
+		usage:  targetsUsage,
+		remedy: "remove tasks or deployments that you no longer need, or move a project to another workspace",
+	},
+	{
 		name: "env", noun: "environment variables",
 		usage:  envUsage,
 		remedy: "see 'coflux env list{workspace}', and remove unneeded variables with 'coflux env delete'",

@@ -87,6 +87,8 @@ func (t rewinder) rewindRow(old state.Row) (state.Row, bool) {
 		for i := range row.Repeats {
 			changed = clamp(&row.Repeats[i].NotifiedAt, t.to) || changed
 		}
+	case *state.OldVersion:
+		changed = clamp(&row.Version.At, t.to) || changed
 	case *state.Deployment:
 		row.Versions = slices.Clone(row.Versions)
 		for i := range row.Versions {

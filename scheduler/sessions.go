@@ -168,3 +168,12 @@ func (d *decision) loseSession(old *state.Session, reason string) {
 	d.Put(&state.Sweep{ID: "session " + s.ID, Kind: state.SweepSession, Subject: s.ID, Reason: reason})
 	d.emit(EventSessionLost, s.ID, state.ExecutionID{})
 }
+
+// targetsUsage returns the size of the largest declaration in a workspace, which must fit in an entry.
+func targetsUsage(v *state.View, workspace string) Quota {
+	q := Quota{Limit: state.MaxEntry, InBytes: true}
+	for s := range v.SessionsByWorkspace(workspace) {
+		q.Used = max(q.Used, state.DeclaredBytes(s.Targets))
+	}
+	return q
+}

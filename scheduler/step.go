@@ -181,6 +181,10 @@ func (b *batch) request(r Request) (reply Reply, full bool) {
 		}
 		return err
 	})
+	if deploy, ok := unwrapRequest(r).(deploymentRequest); ok && errors.As(err, new(*state.TooLargeError)) {
+		err = b.copyVersions(deploy.deploymentWorkspace(), err)
+		b.out.More = true
+	}
 	if errors.Is(err, state.ErrBatchFull) {
 		return Reply{}, true
 	}

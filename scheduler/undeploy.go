@@ -48,7 +48,7 @@ const maxListedRuns = 5
 // runsUsing returns the runs with unfinished executions that use any version of a deployment.
 func (d *decision) runsUsing(deployment *state.Deployment) (runs []string) {
 	for e := range d.Unfinished(deployment.Workspace) {
-		if slices.ContainsFunc(deployment.Versions, func(v state.DeployedVersion) bool { return v.Code == state.DeployedCode(e.Code) }) {
+		if strings.HasPrefix(state.DeployedCode(e.Code), deployment.Name+"@") {
 			runs = append(runs, e.Run)
 		}
 	}
@@ -64,6 +64,9 @@ func (d *decision) undeploy(old *state.Deployment) error {
 		modules = append(modules, ModuleManifest{Module: m})
 	}
 	d.Delete(old)
+	for version := range d.OldVersions(old.Workspace, old.Name) {
+		d.Delete(version)
+	}
 	return d.registerAll(old.Workspace, modules, registration{})
 }
 
@@ -93,7 +96,7 @@ func (d *decision) makeRoom(workspace string) error {
 func evictableScripts(v *state.View, workspace string) func(*state.Deployment) bool {
 	uses, scheduled := v.CodeInUse(workspace), scheduledModules(v, workspace)
 	return func(d *state.Deployment) bool {
-		return d.Script && !slices.ContainsFunc(d.Versions, func(v state.DeployedVersion) bool { return uses[v.Code] > 0 }) &&
+		return d.Script && !slices.ContainsFunc(slices.Collect(v.Versions(d)), func(v *state.DeployedVersion) bool { return uses[v.Code] > 0 }) &&
 			!slices.ContainsFunc(d.ServedModules, func(m string) bool { return scheduled[m] })
 	}
 }

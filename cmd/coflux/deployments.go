@@ -57,6 +57,11 @@ func listDeployments(ctx context.Context, a *app, c *client.Client, id string, _
 				warnings = append(warnings, fmt.Sprintf("Worker %s is not running version %d of %s yet: %s", worker, d.Version, name, printable(reason)))
 			}
 		}
+		for _, v := range d.Versions {
+			for _, host := range slices.Sorted(maps.Keys(v.ImportErrors)) {
+				warnings = append(warnings, fmt.Sprintf("Queued runs need version %d of %s, but %s %s", v.Version, name, host, printable(v.ImportErrors[host])))
+			}
+		}
 		for _, reason := range d.Unmet {
 			warnings = append(warnings, unmetWarning(reason))
 		}

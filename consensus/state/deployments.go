@@ -16,7 +16,8 @@ type Deployment struct {
 	Name      string `codec:"n"`
 	// ServedModules lists the modules that new runs load from the current version.
 	ServedModules []string `codec:"s,omitempty"`
-	// Versions are the retained versions, oldest first. The last one is current.
+	// Versions ends with the current version. Before FeatureOldVersions is committed, it has all
+	// retained ones, oldest first. View.Versions reads both layouts.
 	Versions []DeployedVersion `codec:"v"`
 	// Script marks a single file that was uploaded only to be run. Its schedules do not start, and
 	// it is evicted when other deployments need space.
@@ -86,15 +87,6 @@ func (d *Deployment) key() string { return join(d.Workspace, d.Name) }
 // Current returns the version that new runs use.
 func (d *Deployment) Current() *DeployedVersion { return &d.Versions[len(d.Versions)-1] }
 
-// Version returns the version with the given number, or nil if it is not retained.
-func (d *Deployment) Version(number int) *DeployedVersion {
-	i := slices.IndexFunc(d.Versions, func(v DeployedVersion) bool { return v.Number == number })
-	if i < 0 {
-		return nil
-	}
-	return &d.Versions[i]
-}
-
 // Deployment returns the named deployment, or nil if there is none.
 func (v *View) Deployment(workspace, name string) *Deployment {
 	return getRow[*Deployment](v, TableDeployments, "id", join(workspace, name))
@@ -130,20 +122,6 @@ func (v *View) CodeForModule(workspace, module string) string {
 	return ""
 }
 
-// DeploymentByCode returns the newest version with the given code ID and its deployment, or nil if
-// there is none.
-func (v *View) DeploymentByCode(workspace, code string) (*Deployment, *DeployedVersion) {
-	name, _, _ := strings.Cut(code, "@")
-	if d := v.Deployment(workspace, name); code != "" && d != nil {
-		for i := range slices.Backward(d.Versions) {
-			if d.Versions[i].Code == code {
-				return d, &d.Versions[i]
-			}
-		}
-	}
-	return nil, nil
-}
-
 // CodeInUse counts the unfinished executions of a workspace by the deployed code that they need.
 func (v *View) CodeInUse(workspace string) map[string]int {
 	counts := map[string]int{}
@@ -153,41 +131,6 @@ func (v *View) CodeInUse(workspace string) map[string]int {
 		}
 	}
 	return counts
-}
-
-// NeededVersions yields the versions that the agents of a workspace must serve: the current ones, and
-// those that unfinished executions use. A watching view watches only the deployments.
-func (v *View) NeededVersions(workspace string) iter.Seq2[*Deployment, *DeployedVersion] {
-	return func(yield func(*Deployment, *DeployedVersion) bool) {
-		var useCounts map[string]int
-		for d := range v.Deployments(workspace) {
-			if useCounts == nil {
-				useCounts = v.unwatched().CodeInUse(workspace)
-			}
-			for i := range d.Versions {
-				version := &d.Versions[i]
-				if (version == d.Current() && d.Active() || useCounts[version.Code] > 0) && !yield(d, version) {
-					return
-				}
-			}
-		}
-	}
-}
-
-// ImportEnv returns the variables with which code is imported. Code that only earlier runs need gets
-// the variables of one of them, because the current ones may no longer suit it.
-func (v *View) ImportEnv(workspace, code string) map[string]string {
-	revision := v.EnvRevision(workspace)
-	if d, _ := v.DeploymentByCode(workspace, code); revision != 0 && d != nil && d.Current().Code != code {
-		for e := range v.unwatched().Unfinished(workspace) {
-			if DeployedCode(e.Code) == code {
-				revision = e.EnvRevision
-				break
-			}
-		}
-	}
-	vars, _ := v.Env(workspace, revision) // the revisions of unfinished executions are retained
-	return vars
 }
 
 // EnvFingerprint returns a string that changes with the variables and secrets of a workspace.

@@ -82,13 +82,9 @@ func (v *View) Env(workspace string, revision int64) (vars map[string]string, ok
 
 // ownEnv is like Env, without the inherited variables.
 func (v *View) ownEnv(workspace string, revision int64) (vars []EnvVar, ok bool) {
-	for version := range v.EnvVersions(workspace) {
-		if revision < version.First {
-			return nil, true
-		}
-		if version.Revision <= revision {
-			return version.Vars, version.Next == 0 || revision < version.Next
-		}
+	for version := range walk[*EnvVersion](v, TableEnvVersions, "id", join(workspace), join(workspace)+be8(math.MaxInt64-revision)) {
+		return version.Vars, version.Next == 0 || revision < version.Next
 	}
-	return nil, v.LatestEnv(workspace).Revision == 0
+	latest := v.LatestEnv(workspace)
+	return nil, latest.Revision == 0 || revision < latest.First
 }

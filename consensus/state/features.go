@@ -10,13 +10,14 @@ import (
 // methods below instead of comparing schema numbers.
 var (
 	// Formats in Introduced that are also checked before their use.
-	FeatureHistory    = introducedFeature("recording what a durable run observes")
-	FeatureCleanup    = introducedFeature("cleanup=")
-	FeatureKeptLimits = introducedFeature("keeping a limit between attempts")
-	FeatureRetention  = introducedFeature("deleting runs and values")
-	FeatureHolds      = introducedFeature("a report of what a value holds")
-	FeatureForgetting = introducedFeature("forgetting deleted runs")
-	FeatureCallerKeys = introducedFeature("a key that ends with its caller")
+	FeatureHistory     = introducedFeature("recording what a durable run observes")
+	FeatureCleanup     = introducedFeature("cleanup=")
+	FeatureKeptLimits  = introducedFeature("keeping a limit between attempts")
+	FeatureRetention   = introducedFeature("deleting runs and values")
+	FeatureHolds       = introducedFeature("a report of what a value holds")
+	FeatureForgetting  = introducedFeature("forgetting deleted runs")
+	FeatureCallerKeys  = introducedFeature("a key that ends with its caller")
+	FeatureOldVersions = introducedFeature("keeping this many versions of a deployment")
 
 	// New values of fields that older versions already have.
 	FeatureAliveAlert        = newFeature(2, "an alert on alive")

@@ -181,6 +181,14 @@ func schema5Rows() []Row {
 	}
 }
 
+// versionRows returns the rows for old versions, which are part of schema 6.
+func versionRows() []Row {
+	return []Row{
+		&OldVersion{Workspace: "W1", Deployment: "shop", Version: DeployedVersion{Number: 1, Code: "shop@1"}, FailedAt: 3, Targets: []uint64{TargetHash("m", "t")}},
+		&Session{ID: "S1", Targets: []DeclaredTarget{{Module: "m", Name: "t", Code: "shop@1", Partial: true}}},
+	}
+}
+
 func golden(t *testing.T, name, got string) string {
 	t.Helper()
 	path := filepath.Join("testdata", name)
@@ -203,7 +211,7 @@ func TestGoldenRows(t *testing.T) {
 	t.Parallel()
 	var got strings.Builder
 	tables := map[Table]bool{TableMeta: true} // written only by Apply
-	for _, r := range slices.Concat(goldenRows(), schema2Rows(), schema3Rows(), schema4Rows(), schema5Rows()) {
+	for _, r := range slices.Concat(goldenRows(), schema2Rows(), schema3Rows(), schema4Rows(), schema5Rows(), versionRows()) {
 		body, err := encode(r)
 		if err != nil {
 			t.Fatal(err)
@@ -216,7 +224,7 @@ func TestGoldenRows(t *testing.T) {
 			t.Errorf("no golden row for %v", s.number)
 		}
 	}
-	rows := slices.Concat(goldenRows(), schema2Rows(), schema3Rows(), schema4Rows(), schema5Rows())
+	rows := slices.Concat(goldenRows(), schema2Rows(), schema3Rows(), schema4Rows(), schema5Rows(), versionRows())
 	for i, line := range strings.Split(strings.TrimSpace(golden(t, "rows.golden", got.String())), "\n") {
 		body, _ := hex.DecodeString(strings.Fields(line)[2])
 		r, err := Effect{Table: rows[i].table(), Row: body}.row()

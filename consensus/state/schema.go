@@ -196,6 +196,7 @@ var Introduced = Formats{
 	{Schema: 6, Release: "0.5.0", Feature: "deleting unused tokens and workspaces", Table: TableTokens, Field: "UnusedSince"},
 	{Schema: 6, Release: "0.5.0", Feature: "deleting unused tokens and workspaces", Table: TableWorkspaces, Field: "UnusedSince"},
 	{Schema: 6, Release: "0.5.0", Feature: "a key that ends with its caller", Table: TableRequests, Field: "Caller"},
+	{Schema: 6, Release: "0.5.0", Feature: "keeping this many versions of a deployment", Table: TableOldVersions},
 }
 
 // Format is something that nodes write to the log or send to each other, and that older versions do

@@ -51,6 +51,24 @@ type DeclaredTarget struct {
 	// Trigger is the digest of the trigger source that the code declares for a workflow, or "" for
 	// none.
 	Trigger string `codec:"tr,omitempty"`
+	// Partial reports that the session omits other targets of the same old code, because they have no
+	// queued or running executions. An older leader drops it.
+	Partial bool `codec:"~~~p,omitempty"`
+}
+
+// DeclaredBytes returns about how much of a session's row the targets take.
+func DeclaredBytes(targets []DeclaredTarget) (bytes int) {
+	for i := range targets {
+		t := &targets[i]
+		if len(t.Limits)+len(t.Resources)+len(t.Requires) > 0 {
+			encoded, _ := encode(t) // it has only plain fields
+			bytes += len(encoded)
+			continue
+		}
+		const overhead = 20
+		bytes += overhead + len(t.Module) + len(t.Name) + len(t.Type) + len(t.Secrets) + len(t.ProjectSecrets) + len(t.Code) + len(t.Files) + len(t.Trigger)
+	}
+	return bytes
 }
 
 // Class returns the class of the target in a workspace, without tags.

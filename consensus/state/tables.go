@@ -71,6 +71,7 @@ const (
 	TablePools           Table = 63
 	TableLaunches        Table = 64
 	TablePoolUsage       Table = 65
+	TableOldVersions     Table = 66
 )
 
 // spec describes one table: its number, its name, a constructor for an empty row, and its secondary
@@ -296,6 +297,7 @@ var specs = []spec{
 	{TablePoolUsage, "pool_usage", func() Row { return &PoolUsage{} }, []index{
 		newIndex("hour", func(u *PoolUsage) (string, bool) { return be8(u.Hour) + u.key(), true }),
 	}, 0},
+	{TableOldVersions, "old_versions", func() Row { return &OldVersion{} }, []index{newIndex("code", (*OldVersion).codeKey)}, 0},
 }
 
 // maxIndexes is the maximum number of indexes of a table, including "id".

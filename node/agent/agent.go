@@ -108,6 +108,8 @@ type Config struct {
 	OnTooOld func(error)
 	// OnRefused is called whenever the leader refuses the session. May be nil.
 	OnRefused func(reason string)
+	// OnCodeRefused is called when the result of RefusedCode has changed. May be nil.
+	OnCodeRefused func()
 }
 
 // Agent is the part of a node that runs executions. It has one connection to the leader at a time,
@@ -127,6 +129,10 @@ type Agent struct {
 	targets        []state.DeclaredTarget
 	manifests      []scheduler.ModuleManifest // to register before the targets are declared; may be nil
 	report         *state.CodeReport          // nil except on a worker that runs deployed code
+	declarations   int                        // counts the changes of targets
+	acceptedCode   map[string]int             // the number of targets that the leader has, by code
+	withdrawn      map[string]string          // why code was removed from targets
+	refusedCode    map[string]string          // withdrawn, as of the last accepted declaration
 	lastContact    time.Duration              // like lease.lastContact, but across sessions
 	idleSince      time.Duration              // when the last execution was removed
 	stopCause      string                     // ends a sentence about the agent, such as "was stopped"
@@ -234,6 +240,7 @@ func (a *Agent) Declare(targets []state.DeclaredTarget, manifests []scheduler.Mo
 	defer a.mu.Unlock()
 	previous := a.manifests
 	a.targets, a.manifests, a.targetsChanged = targets, manifests, true
+	a.declarations, a.withdrawn = a.declarations+1, map[string]string{}
 	if a.fresh {
 		return a.offered
 	}
@@ -242,7 +249,7 @@ func (a *Agent) Declare(targets []state.DeclaredTarget, manifests []scheduler.Mo
 	a.registerLocked(slices.DeleteFunc(slices.Clone(manifests), func(m scheduler.ModuleManifest) bool {
 		return containsManifest(previous, m)
 	}))
-	a.sendRequestLocked(a.updateLocked(), func(scheduler.Reply) { close(acked) })
+	a.declareLocked(func(scheduler.Reply) { close(acked) })
 	return acked
 }
 
@@ -255,7 +262,7 @@ func (a *Agent) SetCodeReport(r *state.CodeReport) {
 
 // updateLocked returns the request that describes the session. The caller must hold mu.
 func (a *Agent) updateLocked() *scheduler.UpdateSession {
-	r := &scheduler.UpdateSession{Session: a.session, Targets: a.targets, Draining: a.draining, Report: a.report}
+	r := &scheduler.UpdateSession{Session: a.session, Targets: a.targets, Draining: a.draining, Report: a.reportLocked()}
 	if a.Deadline != 0 {
 		r.TimeLeft = max((a.Deadline - a.Clock()).Milliseconds(), 1)
 	}
@@ -447,7 +454,9 @@ func (a *Agent) hello() *wire.Hello {
 	if a.fresh && (a.manifests != nil || a.Deadline != 0) {
 		h.Open.Targets = nil // declared once the manifests are registered, and together with the deadline
 	}
-	a.targetsChanged = false
+	if a.targetsChanged = state.DeclaredBytes(h.Open.Targets) > state.MaxEntry/2; a.targetsChanged {
+		h.Open.Targets = nil // if they are too many, the session must still open
+	}
 	for _, id := range slices.Sorted(maps.Keys(a.executions)) {
 		h.Held = append(h.Held, id)
 		if a.executions[id].ended {
@@ -484,7 +493,7 @@ func (a *Agent) handleWelcome(conn wire.Conn, w *wire.Welcome, sentAt time.Durat
 	if !wasFresh || a.targetsChanged || a.manifests != nil || a.Deadline != 0 || a.report != nil {
 		// The targets may have changed since hello or while disconnected. Declaring them again is
 		// harmless.
-		a.sendRequestLocked(a.updateLocked(), func(r scheduler.Reply) {
+		a.declareLocked(func(r scheduler.Reply) {
 			if r.Err != nil && r.Err.Code == scheduler.CodeUpgradeNeeded && a.OnTooOld != nil {
 				a.OnTooOld(r.Err)
 				return

@@ -40,7 +40,7 @@ func (a *Agent) Resume() {
 	}
 	a.draining, a.drainAckedAt, a.drainKilled = false, 0, false
 	if !a.fresh {
-		a.sendRequestLocked(a.updateLocked(), nil)
+		a.declareLocked(func(scheduler.Reply) {})
 	}
 	close(a.resumed)
 	a.sessionLost, a.resumed = make(chan struct{}), make(chan struct{})
@@ -61,7 +61,7 @@ func (a *Agent) Drain(ctx context.Context, stopping bool) {
 		a.stopping = true
 		close(a.stopped)
 	}
-	a.sendRequestLocked(a.updateLocked(), func(scheduler.Reply) {
+	a.declareLocked(func(scheduler.Reply) {
 		a.mu.Lock()
 		a.drainAckedAt = a.Clock()
 		a.mu.Unlock()

@@ -187,7 +187,9 @@ func (e *execution) start() {
 			e.a.runnerFenced() // nothing was started
 			continue
 		}
-		if err != nil {
+		if errors.Is(err, pyexec.ErrUnloaded) && e.a.LoadCode != nil {
+			e.requeue(err)
+		} else if err != nil {
 			e.fail(err.Error())
 		} else if e.obsolete() {
 			e.a.Runner.Kill(e.id) // an abort received in the meantime found no process to kill
@@ -196,7 +198,26 @@ func (e *execution) start() {
 	}
 }
 
-// runJob starts a job. The leader may have assigned it before it learned that its code was unloaded.
+// requeue returns an execution whose code cannot be loaded to the queue. Nothing has run, so that is
+// not a failure. The agent has withdrawn the code, and reports the cause.
+func (e *execution) requeue(cause error) {
+	refused := make(chan struct{})
+	e.a.mu.Lock()
+	e.suspendLocked(&scheduler.Suspend{Execution: e.id, Replays: true}, func(refusal *scheduler.Error) {
+		if refusal != nil {
+			close(refused)
+		}
+	})
+	e.a.mu.Unlock()
+	select {
+	case <-refused:
+		e.fail(cause.Error())
+	case <-e.ctx.Done():
+		e.Terminated()
+	}
+}
+
+// runJob starts a job. Old code may be declared without being loaded.
 func (e *execution) runJob(job pyexec.Job) error {
 	err := e.a.Runner.Run(job, e)
 	if !errors.Is(err, pyexec.ErrUnloaded) || e.a.LoadCode == nil {

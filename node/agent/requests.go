@@ -136,5 +136,7 @@ func (a *Agent) handleResponse(response *wire.Response) {
 	a.mu.Unlock()
 	if q != nil && q.done != nil {
 		q.done(response.Reply)
+	} else if err := response.Reply.Err; q != nil && err != nil && (err.Code == scheduler.CodeTooLarge || err.Code == scheduler.CodeInternal) {
+		a.Log.Error("the leader refused a request", "reason", err.Message) // other refusals mean that the request is obsolete
 	}
 }

@@ -99,7 +99,7 @@ func (g tokenGuard) credentials(ctx context.Context, key string) ([]bundle.Crede
 
 func isDeployed(v *state.View, key string) bool {
 	for d := range v.AllDeployments() {
-		if slices.ContainsFunc(d.Versions, func(version state.DeployedVersion) bool { return version.BlobKey == key }) {
+		if slices.ContainsFunc(slices.Collect(v.Versions(d)), func(version *state.DeployedVersion) bool { return version.BlobKey == key }) {
 			return true
 		}
 	}
@@ -148,7 +148,7 @@ func (s *Server) deployedTokens(ctx context.Context, v *state.View, workspaces m
 		if !visible {
 			continue
 		}
-		for _, version := range d.Versions {
+		for _, version := range slices.Backward(slices.Collect(v.Versions(d))) {
 			found, err := s.guard.credentials(ctx, version.BlobKey)
 			if err != nil {
 				unchecked++

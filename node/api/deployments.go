@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"iter"
+	"maps"
 	"net/http"
 	"regexp"
 	"slices"
@@ -58,13 +59,33 @@ func (s *Server) newDeploymentsDoc(v *state.View, workspace string) map[string]a
 	for d := range v.Deployments(workspace) {
 		doc[d.Name] = newDeploymentDoc(v, d, executionCounts, s.Modules.CodeHosts(v.Workspace(workspace), d.Current().Code))
 	}
+	for code, demand := range v.CodeDemand(workspace) {
+		if d, version := v.DeploymentByCode(workspace, code); d != nil && demand.Queued {
+			versions := doc[d.Name].Versions
+			i := slices.IndexFunc(versions, func(entry apitype.DeploymentVersion) bool { return entry.Version == version.Number })
+			versions[i].ImportErrors = s.oldCodeErrors(v, workspace, code)
+		}
+	}
 	return doc
+}
+
+// oldCodeErrors returns why nodes and workers cannot import old code, by their names.
+func (s *Server) oldCodeErrors(v *state.View, workspace, code string) map[string]string {
+	reasons := map[string]string{}
+	for _, host := range s.Modules.CodeHosts(v.Workspace(workspace), code) {
+		reasons[host.Name] = host.ImportError
+	}
+	for worker := range deployedWorkers(v, workspace) {
+		reasons[worker.NodeName] = worker.Report.Errors[code]
+	}
+	maps.DeleteFunc(reasons, func(_, reason string) bool { return reason == "" || strings.HasPrefix(reason, apitype.EnvImportFailed) })
+	return reasons
 }
 
 func newDeploymentDoc(v *state.View, d *state.Deployment, executionCounts map[string]int, hosts []apitype.DeploymentHost) apitype.Deployment {
 	current := d.Current()
 	doc := apitype.Deployment{Version: current.Number, Modules: apitype.OrEmpty(d.ServedModules), TakenOver: len(d.ServedModules) < len(current.Modules), Script: d.Script, Nodes: map[string]string{}, Unmet: []string{}}
-	for _, version := range slices.Backward(d.Versions) {
+	for version := range v.Versions(d) {
 		entry := apitype.DeploymentVersion{Version: version.Number, Bundle: version.BlobKey, Size: version.Size, Modules: apitype.OrEmpty(version.Modules),
 			Environment: json.RawMessage("null"), CreatedAt: version.At, CreatedBy: apitype.OrNil(version.By), Executions: executionCounts[version.Code], Repair: version.Repair, Git: (*apitype.GitCommit)(version.Git)}
 		if version.Environment != nil {
@@ -155,7 +176,7 @@ func (s *Server) rollback(w http.ResponseWriter, r *http.Request, b *fields.Obje
 	if q.Expects == 0 {
 		q.Expects = d.Current().Number
 	}
-	version := olderVersion(d, q.From)
+	version := olderVersion(snap.View, d, q.From)
 	if version == nil {
 		refusal := &apitype.Error{Code: scheduler.CodeNotFound, Message: "no older version of " + q.Name + " is retained"}
 		if q.From != 0 {
@@ -180,10 +201,9 @@ func (s *Server) removeDeployment(w http.ResponseWriter, r *http.Request, req *a
 
 // olderVersion returns the older version of a deployment with the given number or, if number is 0,
 // the newest version whose code differs from the current one.
-func olderVersion(d *state.Deployment, number int) *state.DeployedVersion {
-	for i := range slices.Backward(d.Versions[:len(d.Versions)-1]) {
-		v := &d.Versions[i]
-		if v.Number == number || number == 0 && v.Code != d.Current().Code {
+func olderVersion(view *state.View, d *state.Deployment, number int) *state.DeployedVersion {
+	for v := range view.Versions(d) {
+		if v.Number == number && v != d.Current() || number == 0 && v.Code != d.Current().Code {
 			return v
 		}
 	}

@@ -58,6 +58,9 @@ type DeploymentVersion struct {
 	Executions  int             `json:"executions"`       // number of unfinished executions that use this version
 	Repair      bool            `json:"repair,omitempty"` // created by 'coflux fix'
 	Git         *GitCommit      `json:"git,omitempty"`    // the commit that it was deployed from, if any
+	// ImportErrors has the reasons why nodes and workers cannot import an old version that queued
+	// executions need, by their names.
+	ImportErrors map[string]string `json:"importErrors,omitempty"`
 }
 
 // DeploymentCode identifies the code of a deployment that nodes import.

@@ -35,6 +35,16 @@ type WorkerCodeRequest struct {
 type WorkerCode struct {
 	Digest   string                   `json:"digest"`   // also changes with the workspace's variables and secrets
 	Versions map[string]WorkerVersion `json:"versions"` // by code ID
+	// Demand lists the other versions that have queued or running executions, by code ID.
+	Demand         map[string]WorkerDemand `json:"demand,omitempty"`
+	VersionsDigest string                  `json:"versionsDigest,omitempty"` // like digest, but independent of the demand
+}
+
+// WorkerDemand describes the queued and running executions of an old version.
+type WorkerDemand struct {
+	Targets []string `json:"targets,omitempty"` // sorted, as MODULE/NAME
+	Queued  bool     `json:"queued,omitempty"`  // one of them waits for a node or worker
+	Urgent  bool     `json:"urgent,omitempty"`  // it has a deadline to start
 }
 
 // WorkerVersion is what a worker needs to import a deployed version.

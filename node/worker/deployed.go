@@ -7,20 +7,27 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/code/modules"
 	"github.com/coflux-mesh/coflux/node/internal/clock"
 )
 
 // refusedDelay is the pause after a node has refused to list the deployed code.
 const refusedDelay = 5 * time.Second
 
+// codeInterval is the pause after a change, because the demand for old code may change constantly.
+const codeInterval = 250 * time.Millisecond
+
 // followCode keeps the worker's deployed code up to date, until ctx is done. It halts the worker if
 // its first request is refused.
 func (w *Worker) followCode(ctx context.Context) {
+	versionsDigest := ""
 	for digest, warned := "", false; ctx.Err() == nil; {
 		code, err := w.readCode(ctx, digest, "")
-		if err == nil && code.Digest != digest {
+		latest := cmp.Or(code.VersionsDigest, code.Digest) // older nodes send no demand
+		if err == nil && latest != versionsDigest {
 			err = w.env.refresh(ctx) // for the secrets
 		}
 		apiErr, responded := errors.AsType[*client.Error](err)
@@ -48,14 +55,19 @@ func (w *Worker) followCode(ctx context.Context) {
 			needed[id] = deploymentCode(v)
 		}
 		w.env.setCode(code.Versions)
-		w.deployed.SetNeeded(needed)
+		old := map[string]state.CodeDemand{}
+		for id, demand := range code.Demand {
+			old[id] = state.CodeDemand(demand)
+		}
+		w.deployed.SetNeeds(modules.Needs{Current: needed, Old: old}, latest != versionsDigest)
 		if digest == "" && len(needed) == 0 {
 			w.log.Warn("nothing is deployed in this workspace: check --workspace, unless this worker is only for notebooks", "workspace", w.cfg.Workspace)
 		}
 		if digest == "" {
 			w.declare(func() { w.hasCode = true })
 		}
-		digest = code.Digest
+		digest, versionsDigest = code.Digest, latest
+		clock.Sleep(ctx, codeInterval)
 	}
 }
 
@@ -75,16 +87,17 @@ func deploymentCode(v apitype.WorkerVersion) apitype.DeploymentCode {
 	return code
 }
 
-// loadCode implements agent.Config.LoadCode.
-func (w *Worker) loadCode(ctx context.Context, id string) (release func(), err error) {
+// readVersion returns a stored version, whether or not it is current.
+func (w *Worker) readVersion(ctx context.Context, id string) (apitype.WorkerVersion, error) {
 	code, err := w.readCode(ctx, "", id)
-	if err != nil {
-		return nil, err
-	}
 	version, found := code.Versions[id]
-	if !found {
-		return nil, errors.New("its version is no longer stored")
+	if err == nil && !found {
+		err = errors.New("its version is no longer stored")
 	}
-	w.env.setCode(code.Versions)
-	return w.deployed.Load(ctx, deploymentCode(version))
+	return version, err
+}
+
+func (w *Worker) describeCode(ctx context.Context, id string) (apitype.DeploymentCode, error) {
+	version, err := w.readVersion(ctx, id)
+	return deploymentCode(version), err
 }

@@ -21,6 +21,7 @@ const envPollInterval = 5 * time.Second
 type remoteEnv struct {
 	link          *link
 	workspaceName string
+	readVersion   func(ctx context.Context, code string) (apitype.WorkerVersion, error)
 
 	mu        sync.Mutex // guards the fields below
 	workspace string     // "" until it exists
@@ -29,7 +30,7 @@ type remoteEnv struct {
 	secrets   map[string][]wire.Secret         // by the names that a project lists
 	failed    bool                             // the secrets could not be read
 	changed   bool                             // since follow last checked
-	code      map[string]apitype.WorkerVersion // has the variables of deployed code
+	code      map[string]apitype.WorkerVersion // has the variables of current code
 }
 
 // refresh reads the variables and the list of secrets. After an error, the previous ones remain.
@@ -84,9 +85,18 @@ func (r *remoteEnv) setCode(code map[string]apitype.WorkerVersion) {
 // read is the worker's modules.EnvSource.
 func (r *remoteEnv) read(ctx context.Context, code string, names []string) (map[string]string, []wire.Secret, error) {
 	r.mu.Lock()
+	version, isCurrent := r.code[code]
+	r.mu.Unlock()
+	if code != "" && !isCurrent {
+		var err error
+		if version, err = r.readVersion(ctx, code); err != nil {
+			return nil, nil, fmt.Errorf("cannot read the variables: %w", err)
+		}
+	}
+	r.mu.Lock()
 	defer r.mu.Unlock()
 	vars := r.vars
-	if version, isDeployed := r.code[code]; isDeployed {
+	if code != "" {
 		vars = version.Variables
 	}
 	key := strings.Join(names, " ")

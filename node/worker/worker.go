@@ -131,7 +131,7 @@ func New(cfg Config, logger hclog.Logger) (_ *Worker, err error) {
 	if w.pool, err = cfg.Pool(w.temp.Path, w.id+"/"+strconv.Itoa(os.Getpid()), logger, nil); err != nil {
 		return nil, err
 	}
-	w.env = &remoteEnv{link: w.link, workspaceName: cfg.Workspace}
+	w.env = &remoteEnv{link: w.link, workspaceName: cfg.Workspace, readVersion: w.readVersion}
 	w.pool.SetEnvSource(modules.EnvSource(w.env.read))
 	// An adapter may assume that workflows can be submitted as soon as an executor starts.
 	startWarm := w.pool.DeferWarm()
@@ -151,7 +151,8 @@ func New(cfg Config, logger hclog.Logger) (_ *Worker, err error) {
 	var loadCode func(context.Context, string) (func(), error)
 	importCtx, stopImports := context.WithCancel(w.runCtx)
 	if w.stopImports = stopImports; cfg.Deployed {
-		w.deployed, loadCode = modules.NewRemote(importCtx, w.pool, blobs, w.temp.Path, logger, func() { w.declare(func() {}) }), w.loadCode
+		w.deployed = modules.NewRemote(importCtx, w.pool, blobs, w.temp.Path, logger, func() { w.declare(func() {}) }, w.describeCode)
+		loadCode = w.deployed.Load
 	}
 	w.agent = agent.New(agent.Config{
 		Open:            session,

@@ -120,6 +120,7 @@ type (
 	EnvVar            = apitype.EnvVar
 	WorkerSecret      = apitype.WorkerSecret
 	WorkerCode        = apitype.WorkerCode
+	WorkerDemand      = apitype.WorkerDemand
 	WorkerVersion     = apitype.WorkerVersion
 	Secret            = apitype.Secret
 	State             = apitype.State

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"reflect"
 	"strings"
+	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
@@ -114,6 +115,8 @@ func (l *loader) load(ctx context.Context, name string, code apitype.DeploymentC
 	l.mu.Lock()
 	if c.err != nil {
 		delete(l.codes, name)
+	} else if old := l.old[name]; old != nil {
+		old.targets, old.usedAt = codeTargets(name, c.discovery), time.Now()
 	}
 	l.mu.Unlock()
 	close(c.ready)

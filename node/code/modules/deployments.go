@@ -4,50 +4,69 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/internal/clock"
 )
 
 // deployments serves the code deployed in the node's workspace.
 type deployments struct {
 	*loader
-	mods  *Modules
-	guard *importGuard
+	mods    *Modules
+	guard   *importGuard
+	endWait atomic.Pointer[context.CancelFunc] // starts the next pass of reconcileLoop
 }
 
 // reconcileLoop serves the code that the workspace needs: the current versions, and older ones that
-// runs were started with.
+// have queued executions.
 func (d *deployments) reconcileLoop(ctx context.Context) {
-	swept := false
-	for ctx.Err() == nil {
-		view := d.mods.Store.View().Watching()
-		interval := time.Minute
-		if workspace := d.mods.ServedWorkspace(view); workspace != "" {
-			interval = d.fetchNeeded(ctx, view, workspace)
-			// Read the state again: a request that just ended may have made its code current.
-			needed := d.unloadUnused(func() map[string]apitype.DeploymentCode { return d.needed(d.mods.Store.View(), workspace) })
-			d.guard.drop(func(code string) bool { _, ok := needed[code]; return ok })
+	d.mods.awaitCatchUp(ctx) // the log that a node replays at startup names code that is no longer needed
+	for swept := false; ctx.Err() == nil; {
+		waitCtx, cancel := context.WithCancel(ctx)
+		d.endWait.Store(&cancel)
+		view, interval, start := d.mods.Store.View().Watching(), time.Minute, time.Now()
+		if d.mods.ServedWorkspace(view) != "" {
+			needs, dropped := d.unloadUnused(func() Needs {
+				view = d.mods.Store.View().Watching() // a request that just ended may have made its code current
+				return needsOf(view, d.mods.ServedWorkspace(view))
+			})
+			interval = d.fetchNeeded(ctx, d.mods.Store.View(), d.mods.ServedWorkspace(view))
+			if d.guard.drop(needs.has); dropped {
+				d.guard.forgetServed(func(code string) bool { return needs.isStored(code) || d.loaded(code) != nil })
+			}
 			if !swept && interval == time.Minute { // all needed code is served, so anything else is left over from a crash
 				swept = true
 				d.sweep()
 			}
 		}
-		waitCtx, cancel := context.WithTimeout(ctx, interval)
+		timer := time.AfterFunc(interval, cancel)
 		_ = view.Changed().Wait(waitCtx)
+		timer.Stop()
 		cancel()
+		clock.Sleep(ctx, demandInterval-time.Since(start))
 	}
 }
 
-// needed returns the code that the node must serve. Only the deployments are watched, because
-// nothing new can use a version that is neither current nor in use.
-func (d *deployments) needed(v *state.View, workspace string) map[string]apitype.DeploymentCode {
-	needed := map[string]apitype.DeploymentCode{}
-	for deployment, version := range v.NeededVersions(workspace) {
-		needed[version.Code] = codeOf(deployment, version)
+// requestPass implements loader.wake.
+func (d *deployments) requestPass() {
+	if endWait := d.endWait.Load(); endWait != nil {
+		(*endWait)()
 	}
-	return needed
+}
+
+// needsOf returns the code that a node must serve.
+func needsOf(v *state.View, workspace string) Needs {
+	needs := Needs{Current: map[string]apitype.DeploymentCode{}, Old: v.CodeDemand(workspace), isStored: func(code string) bool {
+		deployment, _ := v.DeploymentByCode(workspace, code)
+		return deployment != nil
+	}}
+	for deployment, version := range v.CurrentVersions(workspace) {
+		needs.Current[version.Code] = codeOf(deployment, version)
+	}
+	return needs
 }
 
 func codeOf(d *state.Deployment, v *state.DeployedVersion) apitype.DeploymentCode {
@@ -56,7 +75,7 @@ func codeOf(d *state.Deployment, v *state.DeployedVersion) apitype.DeploymentCod
 
 // fetchNeeded imports the missing code whose turn has come, and returns the delay until the next call.
 func (d *deployments) fetchNeeded(ctx context.Context, view *state.View, workspace string) time.Duration {
-	return d.fetch(ctx, d.needed(view, workspace), func(name string, delay *time.Duration, changed *bool) bool {
+	return d.fetch(ctx, func(name string, delay *time.Duration, changed *bool) bool {
 		return d.deferImport(view, workspace, name, delay, changed)
 	})
 }
@@ -79,13 +98,18 @@ func (d *deployments) guardImport(name string) (end func(imported bool), err err
 
 // LoadCode imports a deployed version, if it is not loaded, and keeps it until release is called.
 func (mods *Modules) LoadCode(ctx context.Context, code string) (release func(), err error) {
+	defer mods.deployments.wake()
+	return mods.deployments.loadAssigned(ctx, code)
+}
+
+// describeCode implements loader.describe.
+func (mods *Modules) describeCode(_ context.Context, code string) (apitype.DeploymentCode, error) {
 	v := mods.Store.View()
 	deployment, version := v.DeploymentByCode(mods.ServedWorkspace(v), code)
 	if version == nil {
-		return nil, errors.New("its version is no longer stored")
+		return apitype.DeploymentCode{}, errors.New("its version is no longer stored")
 	}
-	_, release, err = mods.deployments.acquire(ctx, codeOf(deployment, version))
-	return release, err
+	return codeOf(deployment, version), nil
 }
 
 // addToManifest adds the served code, and the reasons why other code is not served, to the
@@ -96,8 +120,8 @@ func (d *deployments) addToManifest(m *manifest) {
 	m.Errors, m.Suspects = d.errorsLocked(), d.guard.suspected(true)
 	counts := map[string]int{}
 	m.Provides = map[string][]string{}
-	for _, c := range d.codes {
-		if c.isReady() {
+	for name, c := range d.codes {
+		if c.isReady() && d.old[name] == nil {
 			for _, mod := range c.discovery.Modules {
 				counts[mod.Name] = max(counts[mod.Name], len(mod.Targets))
 				m.Provides[mod.Name] = slices.Compact(slices.Sorted(slices.Values(append(provided(mod.Name, mod.Targets), m.Provides[mod.Name]...))))

@@ -5,16 +5,14 @@
 // workflows stay as they were registered. The manifest in gossip lists a node's modules and why any
 // of them failed. It is for display only: work is placed according to what sessions have declared.
 //
-// A deployment is one row with its versions. The name of a version's code is a hash of its bundle,
+// A deployment has a row for each version. The name of a version's code is a hash of its bundle,
 // modules and environment, so a rollback to an older version reuses the existing code. The node
 // that receives the client's request imports the code first. One request then makes the version
 // current, provided that the version the client saw is still the latest.
 //
-// Every node reconciles the code that it serves with its workspace's rows whenever one of the rows
-// is written, and once a minute. It must serve the current versions and the versions that
-// unfinished executions refer to. That is sufficient, because only unfinished executions can create
-// new executions that use old code. "runs rerun --same-version" is the exception, and therefore
-// writes the row.
+// Every node keeps the current versions of its workspace imported. It watches the queue for
+// executions of older ones, which it imports on demand (oldcode.go). A version whose runs are all
+// suspended therefore costs only its row and its blobs.
 //
 // A worker uses the same loader, with the list of needed code from a node (remote.go).
 //

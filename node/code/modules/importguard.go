@@ -28,8 +28,8 @@ const (
 	// counts as lost. Gossip about a node that has just restarted may race with older messages.
 	nodeLostTimeout = 5 * time.Second
 	// maxToleratedCrashes is how many consecutive starts may crash while importing previously
-	// served code before that code is suspected. Every start imports all code, so the cause is
-	// usually something else.
+	// served code before that code is suspected. Every start imports the current code, so the cause
+	// is usually something else.
 	maxToleratedCrashes = 3
 	// servedRecordTTL is how long a node keeps the record that it has served a code version. It is
 	// longer than the time for which other nodes avoid new code.
@@ -126,6 +126,20 @@ func (g *importGuard) markServed(code string) {
 	defer g.mu.Unlock()
 	g.served[code] = true
 	_ = os.WriteFile(filepath.Join(g.servedDir, code), nil, 0o600) // on error, the next start is merely more cautious
+}
+
+// forgetServed removes the records of code that no longer exists.
+func (g *importGuard) forgetServed(exists func(code string) bool) {
+	g.mu.Lock()
+	codes := slices.Collect(maps.Keys(g.served))
+	g.mu.Unlock()
+	codes = slices.DeleteFunc(codes, exists)
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for _, code := range codes {
+		delete(g.served, code)
+		_ = os.Remove(filepath.Join(g.servedDir, code)) // a later start tries again
+	}
 }
 
 // hasServed reports whether this node has served the code before. If so, it ignores other nodes'

@@ -3,6 +3,7 @@ package modules
 import (
 	"context"
 	"io"
+	"maps"
 	"os"
 	"path/filepath"
 	"sync"
@@ -87,7 +88,8 @@ func (mods *Modules) Open() error {
 	mods.failedFingerprints = map[string]string{}
 	d := &deployments{mods: mods, guard: guard}
 	d.loader = &loader{Pool: mods.Pool, Blobs: mods.Blobs, Disk: mods.Disk, Log: mods.Log, Lifetime: mods.Lifetime, scratch: filepath.Join(mods.Dir, "scratch"),
-		work: &mods.work, startPool: mods.startPool, declare: mods.declare, admit: d.guardImport, codes: map[string]*deployedCode{}, loadErrors: map[string]*loadError{}}
+		work: &mods.work, startPool: mods.startPool, declare: mods.declare, admit: d.guardImport, wake: d.requestPass, describe: mods.describeCode,
+		old: map[string]*oldCode{}, codes: map[string]*deployedCode{}, loadErrors: map[string]*loadError{}}
 	mods.deployments = d
 	return os.RemoveAll(d.codeDir()) // a power failure may have corrupted it, and unpacking is fast
 }
@@ -205,10 +207,23 @@ func (mods *Modules) declareLocked() {
 	}
 }
 
+// Republish announces the node's manifest again.
+func (mods *Modules) Republish() {
+	mods.declareMu.Lock()
+	defer mods.declareMu.Unlock()
+	mods.publish()
+}
+
 // publish announces the node's manifest. The caller must hold declareMu.
 func (mods *Modules) publish() {
 	m := newManifest(mods.Settings, mods.localModules)
 	mods.deployments.addToManifest(&m)
+	refused := mods.Agent.RefusedCode()
+	maps.Copy(m.Errors, refused)
+	delete(m.Errors, "")
+	for i := 0; i < len(m.Modules) && refused[""] != ""; i++ {
+		m.Modules[i].Error, m.Modules[i].Targets = refused[""], nil
+	}
 	if python := mods.Pool.Interpreter(); python.Executable != "" {
 		m.Python, m.Platform = python.Release(), python.Platform
 	}

@@ -25,16 +25,18 @@ type Remote struct {
 	loader *loader
 	work   sync.WaitGroup
 	wake   chan struct{} // capacity 1
-	// needed is guarded by the loader's mutex. It is replaced, never modified.
-	needed map[string]apitype.DeploymentCode
+	needs  Needs         // guarded by the loader's mutex
 }
 
 // NewRemote returns a Remote for a pool with its files under dir. The pool must have started before
 // Run is called. onChange is called whenever the result of Declaration may have changed.
-func NewRemote(lifetime context.Context, pool *pyexec.Pool, blobs Blobs, dir string, log hclog.Logger, onChange func()) *Remote {
+// describe returns what is needed to import old code.
+func NewRemote(lifetime context.Context, pool *pyexec.Pool, blobs Blobs, dir string, log hclog.Logger, onChange func(),
+	describe func(ctx context.Context, code string) (apitype.DeploymentCode, error)) *Remote {
 	r := &Remote{wake: make(chan struct{}, 1)}
 	r.loader = &loader{Pool: pool, Blobs: blobs, Disk: disk.New("", dir, 0), Log: log, Lifetime: lifetime, scratch: filepath.Join(dir, "scratch"),
 		work: &r.work, declare: onChange, codes: map[string]*deployedCode{}, loadErrors: map[string]*loadError{},
+		old: map[string]*oldCode{}, wake: r.signal, describe: describe,
 		startPool: func(context.Context) error { return nil },
 		admit:     func(string) (func(bool), error) { return func(bool) { r.signal() }, nil }} // its variables may have changed meanwhile
 	return r
@@ -47,12 +49,15 @@ func (r *Remote) signal() {
 	}
 }
 
-// SetNeeded sets the code to serve, by ID. It must also be called when variables or secrets change.
-func (r *Remote) SetNeeded(needed map[string]apitype.DeploymentCode) {
+// SetNeeds sets the code to serve. It must also be called when variables or secrets change. retry
+// repeats failed imports at once.
+func (r *Remote) SetNeeds(needs Needs, retry bool) {
 	r.loader.mu.Lock()
-	r.needed = needed
+	r.needs = needs
 	r.loader.mu.Unlock()
-	r.loader.endBackoff()
+	if retry {
+		r.loader.endBackoff()
+	}
 	r.signal()
 }
 
@@ -60,9 +65,9 @@ func (r *Remote) SetNeeded(needed map[string]apitype.DeploymentCode) {
 func (r *Remote) Run() {
 	defer r.work.Wait()
 	for l, ctx := r.loader, r.loader.Lifetime; ctx.Err() == nil; {
-		needed := l.unloadUnused(func() map[string]apitype.DeploymentCode { return r.needed })
-		delay := l.fetch(ctx, needed, nil)
-		for name := range needed {
+		needs, _ := l.unloadUnused(func() Needs { return r.needs })
+		delay := l.fetch(ctx, nil)
+		for name := range needs.Current {
 			if c := l.loaded(name); c != nil && l.reimport(ctx, name, c) {
 				l.setEnvError(name, c, l.importError(name, l.discoveryOf(c)))
 			}
@@ -76,9 +81,8 @@ func (r *Remote) Run() {
 }
 
 // Load imports code, if it is not loaded, and keeps it until release is called.
-func (r *Remote) Load(ctx context.Context, code apitype.DeploymentCode) (release func(), err error) {
-	_, release, err = r.loader.acquire(ctx, code)
-	return release, err
+func (r *Remote) Load(ctx context.Context, code string) (release func(), err error) {
+	return r.loader.loadAssigned(ctx, code)
 }
 
 // IsImporting reports whether needed code is neither served nor known to fail.
@@ -86,7 +90,7 @@ func (r *Remote) IsImporting() bool {
 	l := r.loader
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return slices.ContainsFunc(slices.Collect(maps.Keys(r.needed)), func(name string) bool {
+	return slices.ContainsFunc(slices.AppendSeq(l.awaitedLocked(), maps.Keys(r.needs.Current)), func(name string) bool {
 		return l.loadErrors[name] == nil && (l.codes[name] == nil || !l.codes[name].isReady())
 	})
 }

@@ -2,12 +2,12 @@ package modules
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/coflux-mesh/coflux/node/apitype"
@@ -96,8 +96,8 @@ func (l *loader) sweep() {
 		return // the next sweep will remove them
 	}
 	defer l.envMu.Unlock()
-	var used []json.RawMessage
 	l.mu.Lock()
+	used := slices.Clone(l.spare)
 	for _, c := range l.codes {
 		if c.environment != nil {
 			used = append(used, c.environment)

@@ -2,7 +2,6 @@ package archive
 
 import (
 	"cmp"
-	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
@@ -20,8 +19,8 @@ func ExecutedVersion(v *state.View, e *state.Execution) (*state.Deployment, *sta
 	if deployment == nil || started == 0 {
 		return deployment, newest
 	}
-	for i := range slices.Backward(deployment.Versions) {
-		if version := &deployment.Versions[i]; version.Code == code && version.At <= started {
+	for version := range v.VersionsWithCode(deployment, code) {
+		if version.At <= started {
 			return deployment, version
 		}
 	}

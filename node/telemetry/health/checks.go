@@ -261,6 +261,13 @@ func (c checker) modules(r *CheckResult) {
 	}
 	for _, w := range c.Workspaces {
 		for _, name := range slices.Sorted(maps.Keys(w.Deployments)) {
+			for _, v := range w.Deployments[name].Versions {
+				if hosts := slices.Sorted(maps.Keys(v.ImportErrors)); len(hosts) > 0 {
+					r.addFor(&Subject{Workspace: w.Name, Deployment: name},
+						"restore what the import needs, or continue its runs on the current version with 'coflux runs move' or 'coflux runs rerun'",
+						"queued runs need version %d of deployment %s of workspace %s, but %s %s", v.Version, name, w.Name, hosts[0], v.ImportErrors[hosts[0]])
+				}
+			}
 			nodes := w.Deployments[name].Nodes
 			for _, node := range slices.Sorted(maps.Keys(nodes)) {
 				if nodes[node] != "" {

@@ -1,0 +1,49 @@
+package scheduler
+
+import (
+	"slices"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+)
+
+// Agents import old code only once it has queued executions, and may declare only the targets of
+// those (RULES.md 9). So the sessions do not show what such code contains.
+
+// importAllowance is how long, in milliseconds, a clean-up may wait for the import of old code
+// before its time limit starts.
+const importAllowance = 10 * 60 * 1000
+
+// cleanupDeadline returns the deadline of a clean-up that is requested now.
+func (d *decision) cleanupDeadline(e *state.Execution) int64 {
+	if e.Session == "" && d.IsOldCode(e.Workspace, state.DeployedCode(e.Code)) && len(capableSessions(&d.View, e)) == 0 {
+		return d.now + e.CleanupTimeout + importAllowance
+	}
+	return d.now + e.CleanupTimeout
+}
+
+// endImportAllowance starts the time limit of a clean-up that has waited for an import. e is a copy
+// that the caller writes.
+func (d *decision) endImportAllowance(e *state.Execution) {
+	if deadline := d.now + e.CleanupTimeout; e.Interruption != nil && e.CleanupTimeout > 0 && e.Interruption.Deadline > deadline {
+		e.Interruption = new(*e.Interruption)
+		e.Interruption.Deadline = deadline
+	}
+}
+
+// oldCodeHasTarget reports whether the old code of e has a target. ok is false if the module is not
+// one of its own.
+func oldCodeHasTarget(v *state.View, e *state.Execution, module, name string) (has, ok bool) {
+	deployment, version := v.DeploymentByCode(e.Workspace, e.Code)
+	if version == nil || !slices.Contains(version.Modules, module) {
+		return false, false
+	}
+	if row := v.OldVersion(deployment, version.Number); row != nil && len(row.Targets) > 0 {
+		return slices.Contains(row.Targets, state.TargetHash(module, name)), true
+	}
+	for s := range v.SessionsByWorkspace(e.Workspace) { // it predates that record, so the current code is the best evidence
+		has = has || slices.ContainsFunc(s.Targets, func(t state.DeclaredTarget) bool {
+			return t.Module == module && t.Name == name && (t.Code == e.Code || t.Code == deployment.Current().Code)
+		})
+	}
+	return has, true
+}
