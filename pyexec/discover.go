@@ -188,6 +188,8 @@ func (p *Pool) importModule(ctx context.Context, c *codebase, name string) disco
 	switch {
 	case err != nil:
 		f.reason = err.Error()
+	case len(out) >= maxManifest:
+		f.reason = fmt.Sprintf("the definitions of its tasks and workflows exceed %d MiB: split the module, or use smaller default values", maxManifest>>20)
 	case status.Failed():
 		f.reason = fmt.Sprintf("discovery failed (%s)", status)
 		if last := lastLine(errText); last != "" {

@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"slices"
 	"strconv"
@@ -199,10 +200,19 @@ func (w *alertEvaluator) collectEvents(includeConditions bool) {
 			w.reportNodeRecovery(condition)
 		}
 	}
+	totals := map[string]int{}
+	for _, event := range active {
+		totals[event.Kind]++
+	}
 	for _, condition := range slices.Sorted(maps.Keys(active)) {
 		if w.addCondition(condition) {
+			event := active[condition]
+			if total := totals[event.Kind]; total > maxReportedConditions {
+				event.Text += fmt.Sprintf(" (this alert reports %d of %d such cases, and the others as these are resolved)", maxReportedConditions, total)
+				delete(totals, event.Kind)
+			}
 			w.urgent = true
-			w.events = append(w.events, active[condition])
+			w.events = append(w.events, event)
 		}
 	}
 }

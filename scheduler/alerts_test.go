@@ -336,8 +336,8 @@ func TestManyLateRunsDoNotHideOtherConditions(t *testing.T) {
 		r.ok(submitRun(w, r.now))
 	}
 	got := r.notifications(60_000)
-	if len(got) != 1 || !strings.HasPrefix(got[0], fmt.Sprint(maxReportedConditions, " not-finished m/flow")) {
-		t.Errorf("got notifications %.100q", got)
+	if len(got) != 1 || !strings.HasPrefix(got[0], fmt.Sprint(maxReportedConditions, " not-finished m/flow")) || strings.Count(got[0], "1000 of 1010") != 1 {
+		t.Errorf("got notifications %.300q", got)
 	}
 	r.wantNotifications(r.notifications(60_000, "host2"), "1 disk host2")
 }

@@ -124,11 +124,7 @@ func (r *SetCalendar) setDays(c *state.Calendar) (err error) {
 		c.Imports = append(slices.DeleteFunc(c.Imports, func(old state.CalendarImport) bool { return old.File == i.File }), i)
 		slices.SortFunc(c.Imports, func(a, b state.CalendarImport) int { return strings.Compare(a.File, b.File) })
 	}
-	total := len(c.Days)
-	for _, i := range c.Imports {
-		total += len(i.Days)
-	}
-	if total > maxCalendarDays || len(c.Imports) > maxImports {
+	if total := customDays(c); total > maxCalendarDays || len(c.Imports) > maxImports {
 		return refuse(CodeTooLarge, "a calendar can have at most %d custom days and %d files, but this one would have %d and %d: first remove old ones with 'coflux calendars set --forget'",
 			maxCalendarDays, maxImports, total, len(c.Imports))
 	}
@@ -240,4 +236,13 @@ func (r *DeleteCalendar) decide(d *decision) (Response, error) {
 
 func calendarNotFound(name string) *Error {
 	return refuse(CodeNotFound, "calendar %s does not exist: create it with 'coflux calendars set %[1]s --country CODE'", name)
+}
+
+// customDays counts the manual and imported days of a calendar.
+func customDays(c *state.Calendar) int {
+	total := len(c.Days)
+	for _, i := range c.Imports {
+		total += len(i.Days)
+	}
+	return total
 }

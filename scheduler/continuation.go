@@ -68,7 +68,7 @@ func (d *decision) continuedCall(e *state.Execution, arguments []state.Value) (_
 		return nil, err
 	}
 	if size := sizeOf(call.Arguments) + sizeOf(programOf(call.Sent)); size > maxSpawnArguments {
-		return nil, refuse(CodeTooLarge, "the arguments of continue_as_new() total %d bytes: the maximum is %d", size, maxSpawnArguments)
+		return nil, refuse(CodeTooLarge, "the arguments of continue_as_new() total %d bytes: the maximum is %d. Combine them into one list or dict, with fewer files and handles", size, maxSpawnArguments)
 	}
 	return &call, nil
 }

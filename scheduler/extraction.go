@@ -24,6 +24,9 @@ func (d *decision) unmatchedFor(c *stepCall) []state.UnmatchedCall {
 		return c.replaces != 0 && id.Number >= c.replaces
 	})
 	list = append(list, d.inheritedUnmatched(c.caller)...)
+	if len(list) > maxUnmatched {
+		d.warnPartlyCompared(c.caller, maxUnmatched, "tasks that it has not called again")
+	}
 	return list[:min(len(list), maxUnmatched)]
 }
 

@@ -148,11 +148,11 @@ func (r *SubmitInput) check() error {
 	case r.Template == "":
 		return refuse(CodeBadRequest, "a prompt requires a template")
 	case size > maxInputText:
-		return refuse(CodeTooLarge, "the prompt's text fields total %d bytes: the maximum is %d", size, maxInputText)
+		return refuse(CodeTooLarge, "the prompt's text fields total %d bytes: the maximum is %d. Pass long text in a placeholder", size, maxInputText)
 	case len(r.Placeholders) > maxPlaceholders:
-		return refuse(CodeTooLarge, "a prompt can have at most %d placeholders, not %d", maxPlaceholders, len(r.Placeholders))
+		return refuse(CodeTooLarge, "a prompt can have at most %d placeholders, not %d: combine some of them", maxPlaceholders, len(r.Placeholders))
 	case placeholderBytes > maxPlaceholderBytes:
-		return refuse(CodeTooLarge, "the prompt's placeholders total %d bytes: the maximum is %d", placeholderBytes, maxPlaceholderBytes)
+		return refuse(CodeTooLarge, "the prompt's placeholders total %d bytes: the maximum is %d. Combine them, or show the data as an asset", placeholderBytes, maxPlaceholderBytes)
 	case strings.ContainsRune(r.Key, 0):
 		return refuse(CodeBadRequest, "a prompt key must not contain NUL")
 	case len(r.Actions) != 0 && len(r.Actions) != 2:

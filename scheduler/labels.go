@@ -25,7 +25,7 @@ var unicodeName = sync.OnceValue(func() *regexp.Regexp {
 // CheckLabels returns an error if labels are invalid.
 func CheckLabels(labels state.Labels) error {
 	if len(labels) > maxLabels {
-		return refuse(CodeBadRequest, "a run can have at most %d labels, not %d", maxLabels, len(labels))
+		return refuse(CodeBadRequest, "a run can have at most %d labels, not %d: pass other data as arguments", maxLabels, len(labels))
 	}
 	for name, value := range labels.Sorted() {
 		if !unicodeName().MatchString(name) {

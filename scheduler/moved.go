@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"cmp"
+	"fmt"
 	"iter"
 	"slices"
 
@@ -69,10 +70,13 @@ func (d *decision) findMovedCall(c *stepCall, change *codeChange) (earlier *stat
 		return nil, false
 	}
 	like := &state.Step{Target: c.Target, Arguments: c.resolved}
-	for _, run := range d.relatedRuns(change.runs) {
+	for _, run := range d.relatedRuns(c.caller, change.runs) {
 		examined := 0
 		for s := range d.SimilarSteps(run, like) {
 			if examined++; examined > maxComparedCalls {
+				if parentOf(&d.View, s.ID()).CreatedAt < change.since {
+					d.warnPartlyCompared(c.caller, maxComparedCalls, "equal calls")
+				}
 				break
 			}
 			caller := parentOf(&d.View, s.ID())
@@ -91,11 +95,13 @@ func (d *decision) findMovedCall(c *stepCall, change *codeChange) (earlier *stat
 }
 
 // relatedRuns returns the given runs, and those that the last of them has called, directly or not.
-func (d *decision) relatedRuns(runs []string) []string {
+// It warns caller if there are too many.
+func (d *decision) relatedRuns(caller *state.Execution, runs []string) []string {
 	related := slices.Clone(runs)
 	for i := 0; i < len(related); i++ {
 		for called := range d.CalledRuns(related[i]) {
 			if len(related) >= len(runs)+maxComparedRuns {
+				d.warnPartlyCompared(caller, maxComparedRuns, "child workflows")
 				return related
 			}
 			if !slices.Contains(runs, called.ID) {
@@ -104,6 +110,13 @@ func (d *decision) relatedRuns(runs []string) []string {
 		}
 	}
 	return related
+}
+
+// warnPartlyCompared warns that the search for repeated calls has ended at a limit. The warning goes
+// to the root, so that a run has it only once.
+func (d *decision) warnPartlyCompared(caller *state.Execution, limit int, noun string) {
+	d.warn(d.LatestAttempt(state.StepID{Run: caller.Run, Number: 1}), fmt.Sprintf("The code has changed, and the search for calls that have moved to another function covers only %d %s. "+
+		"Check that the new code does not repeat the others, or protect their effects with once=.", limit, noun))
 }
 
 func equalArguments(a, b []state.Value) bool {

@@ -41,9 +41,10 @@ func (d *decision) checkMovedDecision(caller *state.Execution, name string, equa
 // name of that function.
 func (d *decision) findMovedDecision(caller *state.Execution, change *codeChange, equals func(*state.Input) bool) (found *state.Input, asker string) {
 	examined := 0
-	for _, run := range d.relatedRuns(change.runs) {
+	for _, run := range d.relatedRuns(caller, change.runs) {
 		for in := range d.RunInputs(run) {
 			if examined++; examined > maxComparedInputs {
+				d.warnPartlyCompared(caller, maxComparedInputs, "questions and event waits")
 				return found, asker
 			}
 			if !isDecided(in) || !equals(in) {

@@ -51,6 +51,10 @@ var quotaKinds = []quotaKind{
 	{
 		name: "deployments", noun: "deployments",
 		usage: func(v *state.View, workspace string) Quota {
+			all := slices.Collect(v.Deployments(workspace))
+			if len(all) < maxDeployments/2 { // finding the scripts in use is expensive
+				return Quota{Used: len(slices.DeleteFunc(all, func(d *state.Deployment) bool { return d.Script })), Limit: maxDeployments}
+			}
 			return Quota{Used: len(requiredDeployments(v, workspace)), Limit: maxDeployments}
 		},
 		largest: largestDeployer,
@@ -88,6 +92,8 @@ var quotaKinds = []quotaKind{
 		},
 		remedy: "see 'coflux calendars list', and remove unneeded ones with 'coflux calendars delete'",
 	},
+	calendarQuota("calendar-days", "custom days in one calendar", maxCalendarDays, customDays),
+	calendarQuota("calendar-files", "imported files in one calendar", maxImports, func(c *state.Calendar) int { return len(c.Imports) }),
 	{
 		name: "issuers", noun: "token issuers", ofMesh: true,
 		usage: func(v *state.View, _ string) Quota {
@@ -132,6 +138,22 @@ func countOrSize(count, countLimit, size, sizeLimit int) Quota {
 		return bySize
 	}
 	return byCount
+}
+
+// calendarQuota defines a limit of each calendar. Its usage is that of the fullest one.
+func calendarQuota(name, noun string, limit int, used func(*state.Calendar) int) quotaKind {
+	fullest := func(v *state.View, _ Quota) Consumer {
+		usage := map[string]int{}
+		for c := range v.Calendars() {
+			usage[c.Name] = used(c)
+		}
+		return largestConsumer(usage)
+	}
+	return quotaKind{
+		name: name, noun: noun, ofMesh: true, largest: fullest,
+		usage:  func(v *state.View, _ string) Quota { return Quota{Used: fullest(v, Quota{}).Used, Limit: limit} },
+		remedy: "remove old ones with 'coflux calendars set --forget'",
+	}
 }
 
 func envUsage(v *state.View, workspace string) Quota {

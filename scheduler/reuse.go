@@ -20,7 +20,7 @@ const maxReuse = 1000
 func (d *decision) checkReuse(root state.StepID, steps []string) error {
 	switch {
 	case len(steps) > maxReuse:
-		return refuse(CodeBadRequest, "%d steps cannot be reused at once: the maximum is %d", len(steps), maxReuse)
+		return refuse(CodeBadRequest, "%d steps cannot be reused at once: the maximum is %d. Reuse the steps that have called them instead", len(steps), maxReuse)
 	case len(steps) > 0 && !d.Run(root.Run).Durable:
 		return refuse(CodeBadRequest, "run %s is not durable, so a rerun cannot reuse a step", root.Run)
 	}

@@ -131,7 +131,7 @@ func (d *decision) newStepCall(parent *state.Execution, r *SubmitStep) (*stepCal
 		return nil, err
 	}
 	if size := sizeOf(c.resolved) + sizeOf(programOf(r.Sent)); r.Type == state.TypeWorkflow && size > maxSpawnArguments {
-		return nil, refuse(CodeTooLarge, "the workflow's arguments total %d bytes: the maximum is %d", size, maxSpawnArguments)
+		return nil, refuse(CodeTooLarge, "the workflow's arguments total %d bytes: the maximum is %d. Combine them into one list or dict, with fewer files and handles", size, maxSpawnArguments)
 	}
 	if r.SameNode {
 		c.requires = requireCallerNode(parent, r.Requires)

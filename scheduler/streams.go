@@ -49,7 +49,7 @@ func (r *OpenStream) decide(d *decision) (Response, error) {
 		}
 	}
 	if !exists && opened >= maxStreams {
-		return Response{}, refuse(CodeTooLarge, "execution %s has opened %d streams, which is the maximum", e.ID(), maxStreams)
+		return Response{}, refuse(CodeTooLarge, "execution %s has opened %d streams, which is the maximum: write the others in separate tasks", e.ID(), maxStreams)
 	}
 	if !exists || s.Paused {
 		s.Paused = false

@@ -1,27 +1,34 @@
 package scheduler
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/text/truncate"
 )
 
 // maxWarnings is the maximum number of warnings per execution, and maxWarningLen the maximum length
 // of each, in bytes.
 const maxWarnings, maxWarningLen = 5, 2000
 
+var moreWarnings = fmt.Sprintf("This attempt has more warnings, but only the first %d are recorded. Fix their causes to see the others.", maxWarnings)
+
 // warn adds a warning to an execution. If it belongs to a called workflow, the caller's run shows
 // the warning too, because that is the run that users look at.
 func (d *decision) warn(e *state.Execution, text string) {
 	for depth := 0; e != nil && text != "" && depth <= maxCallers; depth++ {
 		e = d.Execution(e.ID())
-		text = strings.ToValidUTF8(text[:min(len(text), maxWarningLen)], "")
-		if len(e.Warnings) >= maxWarnings || slices.Contains(e.Warnings, text) {
+		text = truncate.FitBytes(strings.ToValidUTF8(text, ""), maxWarningLen, "…")
+		if slices.Contains(e.Warnings, text) || slices.Contains(e.Warnings, moreWarnings) {
 			return
 		}
-		updated := *e
-		updated.Warnings = append(slices.Clip(e.Warnings), text)
+		updated, stored := *e, text
+		if len(e.Warnings) >= maxWarnings {
+			stored = moreWarnings
+		}
+		updated.Warnings = append(slices.Clip(e.Warnings), stored)
 		d.Put(&updated)
 		if e = d.callerOfRun(e.Run); depth == 0 {
 			text = "In run " + updated.Run + ": " + text

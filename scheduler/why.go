@@ -187,12 +187,22 @@ type Cause struct {
 // maxCauses is the maximum number of causes to search for.
 const maxCauses = 20
 
+// MayHaveMoreAhead reports whether Ahead is only a lower bound.
+func (c Cause) MayHaveMoreAhead() bool { return c.Ahead >= maxSearch }
+
 // Causes returns the root causes of an execution's wait. It follows calls, arguments, retries and
 // called runs. It returns nothing for finished work.
 func (ex *Explainer) Causes(id state.ExecutionID, now int64) (causes []Cause) {
 	seen, indexByReason := map[state.ExecutionID]bool{}, map[string]int{}
 	queue := []string{id.String()}
-	for len(queue) > 0 && len(causes) < maxCauses && len(seen) < maxSearch {
+	for len(queue) > 0 && len(causes) < maxCauses && len(seen) < 2*maxSearch {
+		if len(seen) >= maxSearch {
+			if len(causes) > 0 {
+				break
+			}
+			// A wide level of callers has used up the search, so descend to one cause.
+			queue[0], queue[len(queue)-1] = queue[len(queue)-1], queue[0]
+		}
 		id, _ := state.ParseExecutionID(queue[0])
 		queue = queue[1:]
 		e := Last(ex.view, id)

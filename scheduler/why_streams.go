@@ -50,6 +50,7 @@ func (ex *Explainer) RunStreamingCauses(run string) (causes []Cause) {
 			causes = append(causes, ex.streamingCauses(e)...)
 		}
 		if len(causes) >= maxCauses {
+			causes[0].Truncated = true
 			break
 		}
 	}

@@ -10,9 +10,8 @@ const (
 	// stuckAfter is how long, in milliseconds, an execution waits before it counts as stuck. A
 	// restart or a deployment takes less time.
 	stuckAfter = 10 * 60 * 1000
-	// maxStuck is the maximum number of causes reported for each workspace, and maxStuckClasses the
-	// maximum number of classes examined for each target.
-	maxStuck, maxStuckClasses = 20, 50
+	// maxStuckClasses is the maximum number of classes examined for each target.
+	maxStuckClasses = 50
 )
 
 // Stuck returns the causes that have blocked queued executions for a long time and will do so until
@@ -29,7 +28,7 @@ func (ex *Explainer) Stuck(now int64, visible func(workspace string) bool) (caus
 		if examined++; examined == maxStuckClasses {
 			next = c.PositionAfter("")
 		}
-		if w := ex.view.Workspace(c.Workspace); w != nil && w.State == state.WorkspaceActive && visible(c.Workspace) && len(reasons[c.Workspace]) < maxStuck {
+		if w := ex.view.Workspace(c.Workspace); w != nil && w.State == state.WorkspaceActive && visible(c.Workspace) {
 			cause, stuck := ex.stuckCause(c, now)
 			if stuck && !slices.Contains(reasons[c.Workspace], cause.Reason) {
 				causes = append(causes, cause)

@@ -230,12 +230,17 @@ func (a *app) printBackfillWarnings(ctx context.Context, c *client.Client, r cli
 		return
 	}
 	const maxWarnings = 20
-	printed := map[string]bool{"": true}
+	seen := map[string]bool{}
 	for _, entry := range doc.Value.Entries {
-		if entry.Status == "completed" && !printed[entry.Detail] && len(printed) <= maxWarnings {
-			printed[entry.Detail] = true
+		if entry.Status != "completed" || seen[entry.Detail] || entry.Detail == "" {
+			continue
+		}
+		if seen[entry.Detail] = true; len(seen) <= maxWarnings {
 			a.logf("warning: run %s: %s", entry.RunID, human.OneLine(entry.Detail))
 		}
+	}
+	if len(seen) > maxWarnings {
+		a.logf("showing %d of %d warnings: 'coflux schedules inspect %s' lists every run", maxWarnings, len(seen), r.Name)
 	}
 }
 

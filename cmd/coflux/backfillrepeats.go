@@ -42,7 +42,7 @@ func succeededElsewhere(ctx context.Context, c *client.Client, r client.Schedule
 	const maxShown = 10
 	shown := strings.Join(repeated[:min(len(repeated), maxShown)], ", ")
 	if len(repeated) > maxShown {
-		shown += ", ..."
+		shown += fmt.Sprintf(" (%d of %d: 'coflux schedules inspect' lists a backfill's values)", maxShown, len(repeated))
 	}
 	return fmt.Sprintf("%s already succeeded in backfill %s and will run again, which repeats side effects: %s",
 		human.Count(len(repeated), "value"), strings.Join(slices.Compact(backfills), ", "), shown)

@@ -43,6 +43,10 @@ func listLimits(ctx context.Context, a *app, c *client.Client, id string, _ []st
 				override += " by " + *l.Set.SetBy
 			}
 		}
+		waiting := strconv.Itoa(l.Waiting)
+		if l.MoreWaiting {
+			waiting = "at least " + waiting
+		}
 		var declared []string
 		for _, d := range l.Declared {
 			declared = append(declared, fmt.Sprintf("%s (%s/%s)", formatLimit(d.Limit, d.Rate), d.Module, d.Target))
@@ -50,7 +54,7 @@ func listLimits(ctx context.Context, a *app, c *client.Client, id string, _ []st
 		if len(declared) == 0 {
 			declared = []string{"-"}
 		}
-		rows = append(rows, []string{printable(name), limit, strconv.Itoa(len(l.Running)), strconv.Itoa(l.Waiting), strings.Join(declared, ", "), override})
+		rows = append(rows, []string{printable(name), limit, strconv.Itoa(len(l.Running)), waiting, strings.Join(declared, ", "), override})
 	}
 	return a.printList(doc.Raw, rows, `No limits found. Tasks declare them: @task(concurrency={"warehouse": 3}).`)
 }

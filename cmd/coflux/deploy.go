@@ -232,7 +232,7 @@ func (a *app) printWorkflows(d *deploy.Result) {
 			times = append(times, text)
 		}
 		if more := len(w.Schedules) - len(times); more > 0 {
-			times = append(times, fmt.Sprintf("and %d more", more))
+			times = append(times, fmt.Sprintf("and %d more, which 'coflux schedules' lists", more))
 		}
 		if len(times) > 0 {
 			a.logf("serving %s, scheduled %s", printable(w.Name), printable(strings.Join(times, "; ")))

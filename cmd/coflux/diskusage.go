@@ -57,7 +57,7 @@ func (a *app) printDiskUsage(usage *client.DiskUsage) error {
 		workspaces = append(workspaces, row(w.Name, w.DiskSizes))
 		for i, workflow := range w.Workflows {
 			if i == maxListedWorkflows {
-				workspaces = append(workspaces, []string{fmt.Sprintf("  ... and %d more", len(w.Workflows)-i), "", "", "", "", "", ""})
+				workspaces = append(workspaces, []string{fmt.Sprintf("  ... and %d more (-o json)", len(w.Workflows)-i), "", "", "", "", "", ""})
 				break
 			}
 			workspaces = append(workspaces, row("  "+cmp.Or(workflow.Workflow, "(cached results)"), workflow.DiskSizes))

@@ -31,10 +31,15 @@ func (o *inputsListOptions) AddFlags(f *pflag.FlagSet) {
 
 func (o *inputsListOptions) run(ctx context.Context, a *app, c *client.Client, workspace string, _ []string) error {
 	prompts := map[string]string{} // by id
+	warned := false
 	return a.showTable(ctx, o.watch, "No pending inputs.", func() ([][]string, []byte, error) {
 		doc, err := c.Inputs(ctx, workspace)
 		if err != nil {
 			return nil, nil, fmt.Errorf("failed to get inputs: %w", err)
+		}
+		if doc.Omitted > 0 && !warned {
+			warned = true
+			a.logf("This list covers %d of %d questions: 'coflux runs --status waiting' lists all waiting runs, and 'coflux why RUN' their questions.", len(doc.Value), len(doc.Value)+doc.Omitted)
 		}
 		if o.runID == "" {
 			return a.inputRows(ctx, c, doc.Value, prompts), doc.Raw, nil

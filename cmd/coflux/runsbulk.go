@@ -149,7 +149,7 @@ func (a *app) listSelected(runs []client.RunSummary) error {
 		return err
 	}
 	if more := len(runs) - maxBulkListed; more > 0 {
-		a.logf("... and %d more", more)
+		a.logf("... and %d more: 'coflux runs list --limit %d' with the same filters shows them", more, len(runs))
 	}
 	return nil
 }

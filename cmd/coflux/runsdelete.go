@@ -117,6 +117,9 @@ func (o *runsDeleteOptions) preview(a *app, listed []client.RunSummary, plan cli
 	}
 	if n := len(plan.Called); n > 0 {
 		a.logf("note: called workflows have runs of their own, which stay without --with-called: %s (%s)", human.Count(n, "run"), strings.Join(plan.Called[:min(n, maxBulkListed)], " "))
+		if n > maxBulkListed {
+			a.logf("showing %d of %d: add --dry-run -o json to list them all", maxBulkListed, n)
+		}
 	}
 	if plan.Dependents > 0 {
 		a.logf("warning: this also removes results that %s used, which may prevent reruns", human.Count(plan.Dependents, "other finished run"))

@@ -137,6 +137,9 @@ func (o *runsListOptions) run(ctx context.Context, a *app, words []string) error
 	}
 	if len(doc.Value.Runs) == 0 {
 		fmt.Fprintln(a.stdout, "No runs found.")
+		if a.stdoutTTY && slices.ContainsFunc(words, func(word string) bool { return !strings.Contains(word, ":") }) {
+			a.logf("Only the beginning of long arguments and errors is searched. Labels are always searched in full.")
+		}
 		if o.workflow != "" {
 			if _, _, err := a.resolveWorkflow(ctx, o.workflow); client.IsCode(err, client.CodeNotFound) {
 				a.logf("%s: %s", clierr.Message(err), hintFor(err))

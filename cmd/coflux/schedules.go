@@ -21,6 +21,7 @@ import (
 	"github.com/coflux-mesh/coflux/cmd/internal/human"
 	"github.com/coflux-mesh/coflux/cmd/internal/wait"
 	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/text/escape"
 	"github.com/coflux-mesh/coflux/node/text/truncate"
 	"github.com/coflux-mesh/coflux/scheduler/timezones"
 )
@@ -216,6 +217,9 @@ func inspectSchedule(ctx context.Context, a *app, c *client.Client, workspace st
 	}
 	if !hasEntries {
 		return printPastOutcomes(a, s)
+	}
+	if runs.Value.Cursor != nil {
+		defer a.logf("Showing the latest %d. To see more: coflux runs list %s", len(runs.Value.Entries), escape.ShellQuote("schedule:"+args[0]))
 	}
 	slices.Reverse(runs.Value.Entries)
 	return printScheduleEntries(a, s, runs.Value.Entries)

@@ -51,7 +51,7 @@ func sessionRows(sessions map[string]client.Session) [][]string {
 			load += " (disconnected)"
 		}
 		if more := len(targets) - maxShownTargets; more > 0 {
-			targets = append(targets[:maxShownTargets], fmt.Sprintf("%d more", more))
+			targets = append(targets[:maxShownTargets], fmt.Sprintf("%d more (-o json)", more))
 		}
 		rows = append(rows, []string{id, pool, orDash(strings.Join(targets, ", ")), formatTags(s.Provides), load})
 	}

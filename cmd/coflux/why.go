@@ -29,6 +29,9 @@ func explainWait(ctx context.Context, a *app, c *client.Client, workspace string
 	for _, cause := range doc.Value.Causes {
 		a.note("%s", cause.Sentence)
 	}
+	if doc.Value.Truncated {
+		a.logf("Not every step was examined: 'coflux runs inspect %s' lists them, and 'coflux why %[1]s:STEP' explains one.", e.run)
+	}
 	if !doc.Value.Over || len(doc.Value.Causes) > 0 {
 		return nil
 	}

@@ -37,6 +37,8 @@ func listWorkflows(ctx context.Context, a *app, c *client.Client, workspace stri
 		last, started, median := "-", "-", "-"
 		if len(w.Runs) > 0 {
 			last, started = w.Runs[0].Status, human.FormatTime(w.Runs[0].CreatedAt)
+		} else if w.Truncated {
+			last = "none recently"
 		}
 		if w.MedianMs != nil {
 			median = human.FormatElapsed(time.Duration(*w.MedianMs) * time.Millisecond)
@@ -120,6 +122,9 @@ func inspectWorkflow(ctx context.Context, a *app, args []string) error {
 	}
 	if err := a.section("Latest runs", rows[1:], rows[0]...); err != nil {
 		return err
+	}
+	if runs.Value.Cursor != nil {
+		a.note("\nTo see more: coflux runs --workflow %s/%s", module, target)
 	}
 	a.note("\nTo start it: %s submit %s/%s%s", a.program(c), module, target, exampleArguments(doc.Value.Parameters))
 	return nil

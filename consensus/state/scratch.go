@@ -96,7 +96,11 @@ func (s *Scratch) try(decide func(*Tx) error) error {
 		size += e.Size()
 	}
 	if size > MaxEntry-maxEntryHeader {
-		return &TooLargeError{Bytes: size}
+		tooLarge := &TooLargeError{Bytes: size, ByTable: map[Table]int{}}
+		for _, e := range effects {
+			tooLarge.ByTable[e.Table] += e.Size()
+		}
+		return tooLarge
 	}
 	if s.bytes+size > MaxEntry-maxEntryHeader {
 		return ErrBatchFull
@@ -169,7 +173,10 @@ func encodeChanges(changes []change, loaded map[Row][]byte) ([]idEffect, error) 
 }
 
 // TooLargeError is the error for a decision whose effects would not fit in an entry.
-type TooLargeError struct{ Bytes int }
+type TooLargeError struct {
+	Bytes   int
+	ByTable map[Table]int // the share of Bytes in each table
+}
 
 func (t *TooLargeError) Error() string {
 	return fmt.Sprintf("the change is %d bytes, but the limit per change is %d", t.Bytes, MaxEntry)

@@ -57,7 +57,7 @@ func explainRepetition(earlier scheduler.ChangedCall, target string) string {
 	case earlier.Target == target && earlier.Failed && earlier.Handled:
 		return "The earlier call has failed, and other calls have already reacted to that.\n"
 	case earlier.Target == target && earlier.Failed && len(earlier.Nested) > 0:
-		return fmt.Sprintf("The earlier call has failed after it called %s, which the new one would not reuse.\n", strings.Join(earlier.Nested[:min(len(earlier.Nested), 5)], ", "))
+		return fmt.Sprintf("The earlier call has failed after it called %s, which the new one would not reuse.\n", strings.Join(earlier.Nested, ", "))
 	case earlier.Target == target && earlier.Failed && earlier.KeyRead:
 		return "The earlier call has failed after it read its idempotency key, so it may have had its effect. The new call would get another key.\n"
 	case earlier.Target == target && earlier.Failed:

@@ -57,7 +57,7 @@ func (s *series) getLocked(key string) *metricSeries {
 	}
 	if metric == nil && !s.full {
 		s.full = true
-		s.warn(fmt.Sprintf("an execution recorded more than %d metrics: the rest are dropped", maxSeries), key)
+		s.warn(fmt.Sprintf("an execution recorded more than %d metrics: the rest are dropped. Keep IDs out of their keys", maxSeries), key)
 	}
 	return metric
 }

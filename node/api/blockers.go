@@ -47,6 +47,7 @@ func (s *Server) why(w http.ResponseWriter, r *http.Request, params *apitype.Why
 		}
 	}
 	for _, c := range causes {
+		doc.Truncated = doc.Truncated || c.Truncated
 		doc.Causes = append(doc.Causes, s.newCauseDoc(r.Context(), v, c))
 	}
 	return &doc, nil
@@ -64,7 +65,9 @@ func (s *Server) newCauseDoc(ctx context.Context, v *state.View, c scheduler.Cau
 		msg += fmt.Sprintf(" (and %d more)", c.Others)
 	}
 	msg += " " + c.Reason + "."
-	if c.Ahead > 0 {
+	if c.MayHaveMoreAhead() {
+		msg += fmt.Sprintf(" At least %d calls are ahead of it in the queue for a slot there.", c.Ahead)
+	} else if c.Ahead > 0 {
 		msg += fmt.Sprintf(" Its position in the queue for a slot there is %d.", c.Ahead+1)
 	}
 	if c.Advice != "" {

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"reflect"
 	"slices"
+	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
@@ -22,7 +23,7 @@ func (s *Server) concurrency(w http.ResponseWriter, r *http.Request) (map[string
 	return newLimitsDoc(snap.View, id), nil
 }
 
-// maxWaitingCounted is the maximum number of waiting executions that are counted.
+// maxWaitingCounted is the maximum number of waiting executions that are counted for each target.
 const maxWaitingCounted = 10_000
 
 func newLimitsDoc(v *state.View, workspace string) map[string]*apitype.Limit {
@@ -66,6 +67,13 @@ func newLimitsDoc(v *state.View, workspace string) map[string]*apitype.Limit {
 		d.Running = append(d.Running, apitype.RunningLimit{ExecutionID: k.Execution, Module: e.Module, Target: e.Target, AssignedAt: e.CreatedAt})
 	}
 	countWaiting(v, workspace, limits, entryFor)
+	for pattern, declared := range doc {
+		if prefix, _, isPattern := strings.Cut(pattern, "{"); isPattern && declared.MoreWaiting {
+			for name, d := range doc {
+				d.MoreWaiting = d.MoreWaiting || strings.HasPrefix(name, prefix)
+			}
+		}
+	}
 	for _, d := range doc {
 		slices.SortFunc(d.Declared, func(a, b apitype.DeclaredLimit) int {
 			return cmp.Or(compareLimits(a.Limit, b.Limit), cmp.Compare(a.Module, b.Module), cmp.Compare(a.Target, b.Target))
@@ -96,14 +104,17 @@ func compareLimits(a, b *int) int {
 
 // countWaiting counts the queued executions that are subject to each named limit.
 func countWaiting(v *state.View, workspace string, limits *scheduler.Limits, entryFor func(string) *apitype.Limit) {
-	remaining := maxWaitingCounted
+	counted := map[state.Class]int{}
 	for c := range v.Classes() {
 		if c.Workspace != workspace || len(limits.Targets()[c.Untagged()]) == 0 {
 			continue
 		}
 		for e := range v.Queue(c) {
-			if remaining--; remaining < 0 {
-				return
+			if counted[c.Untagged()]++; counted[c.Untagged()] > maxWaitingCounted {
+				for _, l := range limits.Targets()[c.Untagged()] {
+					entryFor(l.Name).MoreWaiting = true
+				}
+				break
 			}
 			for _, name := range limits.NamesFor(e) {
 				if !slices.Contains(e.KeptLimits, name) {

@@ -18,6 +18,7 @@ const (
 	levelWarning = 4
 
 	moreWarningsMessage        = "There are more warnings than are shown here."
+	uncheckedWarningsMessage   = "Many results came from other runs. If those had warnings, some may not be shown here."
 	warningsUnavailableMessage = "Could not check for warnings about your files. Reload this page to try again."
 )
 
@@ -29,7 +30,10 @@ func (s *Server) deskWarnings(ctx context.Context, v *state.View, run *state.Des
 	ctx, cancel := context.WithTimeout(ctx, deskWarningsTimeout)
 	defer cancel()
 	var warnings []string
-	for _, q := range s.warningQueries(ctx, v, run) {
+	for i, q := range s.warningQueries(ctx, v, run) {
+		if i > maxReusedSteps {
+			return append(warnings, uncheckedWarningsMessage)
+		}
 		q.Level, q.Grep = levelWarning, "shown_to=sender"
 		for more := true; more; {
 			page, err := s.Logs.Query(ctx, q)
@@ -64,7 +68,7 @@ func (s *Server) warningQueries(ctx context.Context, v *state.View, run *state.D
 			if err != nil || len(steps) == 0 { // history removed; an empty list would select all steps
 				steps = journal.Steps{{id.Step, id.Step}}
 			}
-			if queries = append(queries, journal.Query{RunID: id.Run, Steps: steps}); len(queries) > maxReusedSteps {
+			if queries = append(queries, journal.Query{RunID: id.Run, Steps: steps}); len(queries) > 1+maxReusedSteps { // one more shows that the list is incomplete
 				break
 			}
 		}

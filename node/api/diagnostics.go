@@ -45,15 +45,12 @@ func (s *Server) diagnose(w http.ResponseWriter, r *http.Request, nodes []apityp
 	}
 	doc.KeepDisk, doc.KeepDiskUnset = snap.View.Setting(state.SettingKeepDisk, 0), snap.View.Setting(state.SettingKeepDisk, -1) < 0
 	visible := workspacesDoc(snap.View, access)
-	for _, c := range scheduler.NewExplainer(snap.View).Stuck(max(snap.View.Time(), time.Now().UnixMilli()), func(id string) bool { _, ok := visible[id]; return ok }) {
-		e := c.Execution
-		doc.Stuck = append(doc.Stuck, apitype.StuckRun{Workspace: visible[e.Workspace].Name, RunID: e.Run, Since: max(e.CreatedAt, e.ExecuteAfter),
-			Reason: e.Module + "/" + e.Target + " " + c.Reason})
-	}
-	doc.Blocked = blockedSchedules(snap.View, visible)
-	doc.Stalled, doc.Quotas = stalledSchedules(snap.View, visible, time.Now()), usedQuotas(snap.View, visible, access)
+	now := max(snap.View.Time(), time.Now().UnixMilli())
+	addStuckRuns(doc, snap.View, visible, now)
+	addScheduleProblems(doc, snap.View, visible, now)
+	doc.Quotas = usedQuotas(snap.View, visible, access)
 	doc.PoolProblems = poolProblems(snap.View, visible)
-	doc.Suspects = suspectCalls(snap.View, visible, time.Now())
+	doc.Suspects = firstProblems(doc, "suspects", "", suspectCalls(snap.View, visible, time.Now()))
 	hideCollectionProblems(doc, visible, access)
 	doc.DeployedTokens, doc.UncheckedVersions = s.deployedTokens(r.Context(), snap.View, visible)
 	return doc, nil
@@ -67,6 +64,9 @@ func hideCollectionProblems(doc *apitype.Diagnostics, visible map[string]apitype
 	}
 	for _, d := range doc.Nodes {
 		if c := d.Collection; c != nil {
+			if !access.principal.CanAccessAll("") {
+				c.Omitted = 0
+			}
 			c.Unscanned = slices.DeleteFunc(c.Unscanned, func(h apitype.UnscannedHolder) bool { return isHidden(h.WorkspaceID) })
 			c.LostFiles = slices.DeleteFunc(c.LostFiles, func(f apitype.LostArchiveFile) bool { return isHidden(f.WorkspaceID) })
 		}
@@ -75,7 +75,6 @@ func hideCollectionProblems(doc *apitype.Diagnostics, visible map[string]apitype
 
 // Limits of apitype.Diagnostics.Suspects.
 const (
-	maxSuspects   = 20
 	maxSuspectAge = 24 * time.Hour
 )
 
@@ -92,7 +91,7 @@ func suspectCalls(v *state.View, workspaces map[string]apitype.Workspace, now ti
 	slices.SortFunc(calls, func(a, b apitype.SuspectCall) int {
 		return cmp.Or(cmp.Compare(b.LostAt, a.LostAt), cmp.Compare(a.StepID, b.StepID))
 	})
-	return calls[:min(len(calls), maxSuspects)]
+	return calls
 }
 
 // checkHealth runs the health checks on what the caller may see.

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"fmt"
 	"maps"
 	"net/http"
 	"slices"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/text/truncate"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -71,6 +73,6 @@ func (rec *auditRecord) addNames(subject string, names []string) {
 	const maxBytes = 1000
 	list := strings.Join(slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !scheduler.ValidSecret(name) }), ",")
 	if rec != nil && list != "" {
-		rec.About[subject] = list[:min(len(list), maxBytes)]
+		rec.About[subject] = truncate.Bytes(list, maxBytes, fmt.Sprintf("… (%d in total)", len(names)))
 	}
 }

@@ -86,7 +86,7 @@ func (s *Server) showInput(w http.ResponseWriter, r *http.Request, id string, as
 		active := scheduler.IsAwaited(snap.View, in.ID())
 		doc.Active = &active
 		if in.Response == nil {
-			doc.Files = latestRunAssets(snap.View, in)
+			doc.Files, doc.FileCount = latestRunAssets(snap.View, in)
 		}
 	}
 	if doc.Response != nil && in.Response.Value != nil {
@@ -134,19 +134,20 @@ func newInputDoc(v *state.View, in *state.Input) *apitype.InputDoc {
 }
 
 // latestRunAssets returns the latest assets of an input's run that were created in the input's
-// workspace.
-func latestRunAssets(v *state.View, in *state.Input) (files []apitype.AssetReference) {
+// workspace, and the number of all of them.
+func latestRunAssets(v *state.View, in *state.Input) (files []apitype.AssetReference, total int) {
 	for e := range v.RunExecutions(in.Run, 0) {
 		if e.Workspace != in.Workspace {
 			continue
 		}
 		for p := range v.PersistedBy(e.ID()) {
+			total++
 			files = append(files, newAssetReference(v, state.Reference{ID: p.Asset, BlobKey: p.BlobKey}))
 		}
 		files = files[max(0, len(files)-maxQuestionFiles):]
 	}
 	slices.Reverse(files)
-	return files
+	return files, total
 }
 
 func newInputStatus(v *state.View, in *state.Input) apitype.InputStatus {

@@ -18,9 +18,6 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// maxSourceFiles limits the list of files in a source document.
-const maxSourceFiles = 5000
-
 // stepSource returns a Python file at the version that an attempt ran.
 func (s *Server) stepSource(w http.ResponseWriter, r *http.Request, q *apitype.SourceQuery) (*apitype.StepSource, error) {
 	v, run, err := s.readVisibleRun(w, r)
@@ -52,7 +49,7 @@ func (s *Server) stepSource(w http.ResponseWriter, r *http.Request, q *apitype.S
 		return nil, err
 	}
 	maps.DeleteFunc(files, func(_ string, f bundle.SourceFile) bool { return !f.Python })
-	doc.Files = slices.Sorted(maps.Keys(files))[:min(len(files), maxSourceFiles)]
+	doc.Files = slices.Sorted(maps.Keys(files))
 	if doc.File = firstPresent(candidates, files); doc.File == "" {
 		if q.File != "" {
 			return nil, notFound("Python file", q.File)

@@ -68,12 +68,12 @@ func (s *Server) codeChanges(w http.ResponseWriter, r *http.Request, q *apitype.
 	before, after := newRunCode(otherView, other), newRunCode(v, run)
 	pairs := [][2]string{{before.workflow, after.workflow}}
 	for _, key := range slices.Sorted(maps.Keys(after.latest)) {
-		if before.latest[key] != nil && pairs[0] != [2]string{key, key} && len(pairs) < maxCodeChanges {
+		if before.latest[key] != nil && pairs[0] != [2]string{key, key} {
 			pairs = append(pairs, [2]string{key, key})
 		}
 	}
-	doc, budget := &apitype.CodeChanges{}, maxDiffBytes
-	for _, keys := range pairs {
+	doc, budget := &apitype.CodeChanges{MoreChanges: max(0, len(pairs)-maxCodeChanges)}, maxDiffBytes
+	for _, keys := range pairs[:len(pairs)-doc.MoreChanges] {
 		a, b := before.latest[keys[0]], after.latest[keys[1]]
 		change := apitype.CodeChange{Mixed: before.mixed[keys[0]] || after.mixed[keys[1]]}
 		var from, to *state.DeployedVersion

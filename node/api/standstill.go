@@ -3,47 +3,61 @@ package api
 import (
 	"maps"
 	"slices"
-	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// maxStalled is the maximum number of stalled, or of blocked, schedules that are listed for a workspace.
-const maxStalled = 20
+// maxDiagnosed is the maximum length of each list of problems in a workspace.
+const maxDiagnosed = 20
 
-func stalledSchedules(v *state.View, workspaces map[string]apitype.Workspace, now time.Time) []apitype.StalledSchedule {
-	list, explainer := []apitype.StalledSchedule{}, scheduler.NewExplainer(v)
-	for _, id := range slices.Sorted(maps.Keys(workspaces)) {
-		limit := len(list) + maxStalled
-		for s := range v.Schedules(id) {
-			if stall := scheduler.FindStall(v, s); stall != nil {
-				list = append(list, apitype.StalledSchedule{Workspace: workspaces[id].Name, Name: s.Name, RunID: stall.Run.ID,
-					Since: stall.Run.CreatedAt, Text: explainer.Stalled(stall, max(v.Time(), now.UnixMilli()))})
-			}
-			if len(list) == limit {
-				break
-			}
-		}
+// firstProblems truncates a list of one workspace's problems, and records that in doc.
+func firstProblems[T any](doc *apitype.Diagnostics, list, workspace string, all []T) []T {
+	if len(all) <= maxDiagnosed {
+		return all
 	}
-	return list
+	doc.Truncated = append(doc.Truncated, apitype.TruncatedList{List: list, Workspace: workspace, Shown: maxDiagnosed, Total: len(all)})
+	return all[:maxDiagnosed]
 }
 
-func blockedSchedules(v *state.View, workspaces map[string]apitype.Workspace) (list []apitype.BlockedSchedule) {
+func addStuckRuns(doc *apitype.Diagnostics, v *state.View, workspaces map[string]apitype.Workspace, now int64) {
+	stuck := map[string][]apitype.StuckRun{}
+	for _, c := range scheduler.NewExplainer(v).Stuck(now, func(id string) bool { _, ok := workspaces[id]; return ok }) {
+		e := c.Execution
+		stuck[e.Workspace] = append(stuck[e.Workspace], apitype.StuckRun{Workspace: workspaces[e.Workspace].Name, RunID: e.Run, Since: max(e.CreatedAt, e.ExecuteAfter),
+			Reason: e.Module + "/" + e.Target + " " + c.Reason})
+	}
+	for _, id := range slices.Sorted(maps.Keys(stuck)) {
+		doc.Stuck = append(doc.Stuck, firstProblems(doc, "stuck", workspaces[id].Name, stuck[id])...)
+	}
+}
+
+func addScheduleProblems(doc *apitype.Diagnostics, v *state.View, workspaces map[string]apitype.Workspace, now int64) {
 	explainer := scheduler.NewExplainer(v)
+	doc.Stalled = []apitype.StalledSchedule{}
 	for _, id := range slices.Sorted(maps.Keys(workspaces)) {
-		limit := len(list) + maxStalled
+		ws := workspaces[id]
+		var stalled []*state.Schedule
+		var blocked []apitype.BlockedSchedule
 		for s := range v.Schedules(id) {
-			if len(list) == limit || workspaces[id].State == state.WorkspaceArchived {
-				break
+			if scheduler.FindStall(v, s) != nil {
+				stalled = append(stalled, s)
 			}
-			if reason := explainer.BlockedSchedule(s); reason != "" && s.Active() {
-				list = append(list, apitype.BlockedSchedule{Workspace: workspaces[id].Name, Name: s.Name, Reason: reason})
+			if ws.State == state.WorkspaceArchived || !s.Active() {
+				continue
+			}
+			if reason := explainer.BlockedSchedule(s); reason != "" {
+				blocked = append(blocked, apitype.BlockedSchedule{Workspace: ws.Name, Name: s.Name, Reason: reason})
 			}
 		}
+		for _, s := range firstProblems(doc, "stalled", ws.Name, stalled) {
+			stall := scheduler.FindStall(v, s)
+			doc.Stalled = append(doc.Stalled, apitype.StalledSchedule{Workspace: ws.Name, Name: s.Name, RunID: stall.Run.ID,
+				Since: stall.Run.CreatedAt, Text: explainer.Stalled(stall, now)})
+		}
+		doc.Blocked = append(doc.Blocked, firstProblems(doc, "blocked", ws.Name, blocked)...)
 	}
-	return list
 }
 
 // usedQuotas returns the nearly used quotas of the workspaces and of the mesh.

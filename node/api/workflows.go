@@ -80,6 +80,9 @@ func (s *Server) addArchived(ctx context.Context, v *state.View, workspace strin
 			return err
 		}
 		if scanned++; scanned > maxSummarized {
+			for _, summary := range doc {
+				summary.Truncated = len(summary.Runs) < maxLatestRuns
+			}
 			break
 		}
 		summary := doc[run.Module+"/"+run.Target]

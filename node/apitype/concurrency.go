@@ -16,7 +16,9 @@ type Limit struct {
 	Declared []DeclaredLimit `json:"declared"` // limits declared in the served code
 	Set      *SetLimit       `json:"set"`      // limit set by a user, which overrides the declared ones
 	Running  []RunningLimit  `json:"running"`
-	Waiting  int             `json:"waiting"` // queued executions subject to the limit; at most 10000 are counted
+	Waiting  int             `json:"waiting"` // queued executions subject to the limit; at most 10000 of each task are counted
+	// MoreWaiting means that Waiting is only a lower bound.
+	MoreWaiting bool `json:"moreWaiting,omitempty"`
 	// Bound repeats Limit and Rate. Client.Concurrency in package client sets it.
 	Bound Bound `json:"-"`
 }

@@ -26,6 +26,16 @@ type Diagnostics struct {
 	UncheckedVersions int             `json:"uncheckedVersions,omitempty"`
 	// PoolProblems lists what keeps pools from providing workers.
 	PoolProblems []PoolProblem `json:"poolProblems,omitempty"`
+	// Truncated has an entry for each list that is incomplete.
+	Truncated []TruncatedList `json:"truncated,omitempty"`
+}
+
+// TruncatedList gives the full length of a list of problems.
+type TruncatedList struct {
+	List      string `json:"list"`                // stuck, stalled, blocked or suspects
+	Workspace string `json:"workspace,omitempty"` // name; omitted for suspects
+	Shown     int    `json:"shown"`
+	Total     int    `json:"total"`
 }
 
 // DeployedToken is a token that grants access to the mesh, in a file of deployed code.
@@ -53,6 +63,7 @@ type Collection struct {
 	// Unscanned and LostFiles each have up to 20 entries.
 	Unscanned []UnscannedHolder `json:"unscanned,omitempty"`
 	LostFiles []LostArchiveFile `json:"lostFiles,omitempty"`
+	Omitted   int               `json:"omitted,omitempty"` // the number of further entries of both lists
 }
 
 // UnscannedHolder is a run, state, event or schedule with a value whose references are unknown.

@@ -42,6 +42,8 @@ type InputDoc struct {
 	// Files lists the run's latest assets, newest first, as context for the user who answers. It is
 	// set only in topics, and only while the input is open.
 	Files []AssetReference `json:"files,omitempty"`
+	// FileCount is the number of assets, including those that Files omits.
+	FileCount int `json:"fileCount,omitempty"`
 }
 
 // InputStatus is an input as it appears in the run document. Status is null while the input is

@@ -405,6 +405,8 @@ func (r *Run) Apply(e RunEvent) {
 type Why struct {
 	Over   bool    `json:"over"` // whether the run or step has finished
 	Causes []Cause `json:"causes"`
+	// Truncated means that not every step was examined. Pass step to examine another one.
+	Truncated bool `json:"truncated,omitempty"`
 }
 
 // Cause is one reason why a run or step is waiting.

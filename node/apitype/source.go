@@ -39,7 +39,7 @@ type StepSource struct {
 	Module   string      `json:"module"`
 	Target   string      `json:"target"`
 	Code     CodeVersion `json:"code"`
-	Files    []string    `json:"files,omitempty"`    // the first 5,000 .py files of the version, sorted
+	Files    []string    `json:"files,omitempty"`    // the .py files of the version, sorted
 	File     string      `json:"file,omitempty"`     // omitted if the module is not one of the .py files
 	Text     string      `json:"text,omitempty"`     // the content of the file
 	TooLarge bool        `json:"tooLarge,omitempty"` // the text is omitted, because it exceeds 512 KiB
@@ -57,6 +57,8 @@ type CodeChanges struct {
 	// Changes starts with the code of the workflows, followed by other deployments that their
 	// tasks used, up to 10 entries.
 	Changes []CodeChange `json:"changes"`
+	// MoreChanges is the number of further deployments, which were not compared.
+	MoreChanges int `json:"moreChanges,omitempty"`
 }
 
 // CodeChange compares two versions. If a run used several versions of a deployment, the one that

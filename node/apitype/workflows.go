@@ -110,6 +110,8 @@ type WorkflowSummary struct {
 	// Runs lists the latest 30 runs, newest first, from the runs in memory and the newest 100,000
 	// archived runs.
 	Runs []LatestRun `json:"runs"`
+	// Truncated means that older archived runs could add to Runs.
+	Truncated bool `json:"truncated,omitempty"`
 	// Success is the fraction of these runs that completed, out of the runs that completed or
 	// failed. It is null if there are none.
 	Success *float64 `json:"success"`

@@ -70,13 +70,8 @@ func printUpgrade(out io.Writer, s *settings, u node.Upgrade) {
 			c.Name, c.Project, c.Workspace, effect, c.Cron, c.Equivalent)
 	}
 	if runs := u.UnrecordedRuns; len(runs) > 0 {
-		const maxListed = 20
-		list := strings.Join(runs[:min(len(runs), maxListed)], ", ")
-		if len(runs) > maxListed {
-			list += fmt.Sprintf(" and %d more", len(runs)-maxListed)
-		}
 		fmt.Fprintf(out, "Warning: until every node runs version 0.2.0 or newer, a durable run repeats its failed tasks whenever its node restarts, "+
-			"even if it has handled the failure. If that would do harm, let these runs finish first: %s.\n", list)
+			"even if it has handled the failure. If that would do harm, let these runs finish first: %s.\n", strings.Join(runs, ", "))
 	}
 	for _, warning := range s.deprecations {
 		fmt.Fprintln(out, warning)

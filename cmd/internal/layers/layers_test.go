@@ -45,7 +45,7 @@ var allowedImports = map[string][]string{
 	"cmd/internal/download": {"cmd/internal/output", "cmd/internal/clierr", "node/api/client"},
 	// Packs a project and deploys it.
 	"cmd/internal/dotenv": nil,
-	"cmd/internal/deploy": {"cmd/internal/dotenv", "node/text/decode", "node/text/truncate", "pyexec/project", "cmd/internal/clierr", "cmd/internal/human", "cmd/internal/jsonfile", "cmd/internal/wait", "node/api/client", "node/code/bundle", "node/code/environment", "node/text/bytesize", "node/text/escape"},
+	"cmd/internal/deploy": {"cmd/internal/dotenv", "node/text/decode", "pyexec/project", "cmd/internal/clierr", "cmd/internal/human", "cmd/internal/jsonfile", "cmd/internal/wait", "node/api/client", "node/code/bundle", "node/code/environment", "node/text/bytesize", "node/text/escape"},
 	// The local directory in which a failed step is debugged.
 	"cmd/internal/fix":    {"cmd/internal/clierr", "cmd/internal/deploy", "cmd/internal/download", "cmd/internal/jsonfile", "cmd/internal/runview", "node/api/client", "node/code/bundle", "node/code/environment", "pyexec/interpreter", "pyexec/project", "pyexec/sdk"},
 	"cmd/internal/doctor": {"cmd/internal/output", "node/api/client", "node/telemetry/health", "node/telemetry/support"},
@@ -197,7 +197,7 @@ var allowedImports = map[string][]string{
 	// Masks secrets in strings.
 	"node/secret/mask": nil,
 	// The scheduling rules for runs.
-	"scheduler": {"consensus/state", "node/text/escape", "scheduler/cron", "scheduler/holidays"},
+	"scheduler": {"consensus/state", "node/text/escape", "node/text/truncate", "scheduler/cron", "scheduler/holidays"},
 	// Computes the due times of schedules.
 	"scheduler/cron":      {"scheduler/timezones"},
 	"scheduler/timezones": nil,

@@ -94,14 +94,22 @@ var errInBlob = errors.New("value is stored in a blob")
 // details renders a step's warnings, streams and checkpoints.
 func (t *tree) details(s *client.Step, depth int) {
 	indent := term.Plain(strings.Repeat("  ", depth))
-	for _, warning := range Warnings(s) {
+	truncated := func(total int, noun string) {
+		t.lines = append(t.lines, term.Line{indent, term.Dim(fmt.Sprintf("%d of %d %s: 'coflux runs inspect -o json' shows all", maxDetails, total, noun))})
+	}
+	warnings := Warnings(s)
+	for i, warning := range warnings {
+		if i == maxDetails {
+			truncated(len(warnings), "warnings")
+			break
+		}
 		for text := range strings.Lines("warning: " + warning) {
 			t.lines = append(t.lines, term.Line{indent, term.Yellow(strings.TrimRight(text, "\n"))})
 		}
 	}
 	for i, id := range slices.Sorted(maps.Keys(s.Streams)) {
 		if i == maxDetails {
-			t.lines = append(t.lines, term.Line{indent, term.Dim(fmt.Sprintf("and %s", human.Count(len(s.Streams)-i, "more stream")))})
+			truncated(len(s.Streams), "streams")
 			break
 		}
 		stream := s.Streams[id]
@@ -109,20 +117,20 @@ func (t *tree) details(s *client.Step, depth int) {
 	}
 	for i, name := range slices.Sorted(maps.Keys(s.Checkpoints)) {
 		if i == maxDetails {
-			t.lines = append(t.lines, term.Line{indent, term.Dim(fmt.Sprintf("and %s", human.Count(len(s.Checkpoints)-i, "more checkpoint")))})
+			truncated(len(s.Checkpoints), "checkpoints")
 			break
 		}
 		t.lines = append(t.lines, term.Line{indent, term.Dim("checkpoint "), term.Plain(render.Quoted(name) + " = " + checkpointText(s.Checkpoints[name]))})
 	}
 }
 
-// Warnings returns the first few distinct warnings across all attempts.
+// Warnings returns the distinct warnings across all attempts.
 func Warnings(s *client.Step) (warnings []string) {
 	latest, _ := s.Latest()
 	for attempt := 1; attempt <= latest; attempt++ {
 		if e := s.Executions[strconv.Itoa(attempt)]; e != nil {
 			for _, text := range e.Warnings {
-				if len(warnings) < maxDetails && !slices.Contains(warnings, text) {
+				if !slices.Contains(warnings, text) {
 					warnings = append(warnings, text)
 				}
 			}

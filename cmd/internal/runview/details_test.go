@@ -27,7 +27,7 @@ func TestTreeShowsStreamsAndCheckpoints(t *testing.T) {
 	}
 	long := ` = "` + strings.Repeat("a", maxCheckpointLen-1) + "…"
 	want := []string{"  stream R1:1_0 1 item, open", "  stream R1:1_1 20 items, ended (errored)", `  checkpoint "large" = 4.9KiB`, `  checkpoint "page" = 7`,
-		`  checkpoint "x0"` + long, `  checkpoint "x1"` + long, `  checkpoint "x2"` + long, "  and 2 more checkpoints"}
+		`  checkpoint "x0"` + long, `  checkpoint "x1"` + long, `  checkpoint "x2"` + long, "  5 of 7 checkpoints: 'coflux runs inspect -o json' shows all"}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Error(diff)
 	}

@@ -23,6 +23,7 @@ type (
 	BlockedSchedule   = apitype.BlockedSchedule
 	StalledSchedule   = apitype.StalledSchedule
 	Quota             = apitype.Quota
+	TruncatedList     = apitype.TruncatedList
 	SuspectCall       = apitype.SuspectCall
 	Support           = apitype.Support
 	Awaited           = apitype.Awaited

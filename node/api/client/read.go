@@ -19,6 +19,7 @@ type Document[T any] struct {
 	Index    uint64        // log index of the state that was read
 	Stale    bool          // read without contacting the leader
 	StaleFor time.Duration // time since the node's last contact with a leader, negative if never; valid only if Stale
+	Omitted  int           // entries that the node has left out of a long list of inputs or of the queue
 }
 
 // read fetches a document. It falls back to the node's local replica if there is no quorum and the
@@ -58,6 +59,9 @@ func readCall[T any](ctx context.Context, c *Client, cl call, query url.Values) 
 	}
 	if n, ok := headerInt(rep.header, "Coflux-Stale-For"); ok {
 		doc.StaleFor = time.Duration(n) * time.Millisecond
+	}
+	if n, ok := headerInt(rep.header, "Coflux-Left-Off"); ok {
+		doc.Omitted = int(n)
 	}
 	doc.Raw = rep.body
 	if err := json.Unmarshal(rep.body, &doc.Value); err != nil {

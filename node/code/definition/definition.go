@@ -89,13 +89,13 @@ func readDefinition(raw json.RawMessage) (d apitype.Definition, err error) {
 func checkDefinition(d apitype.Definition) error {
 	switch {
 	case len(d.Parameters) > maxParameters:
-		return fmt.Errorf("it has %d parameters, more than the maximum of %d", len(d.Parameters), maxParameters)
+		return fmt.Errorf("it has %d parameters, more than the maximum of %d: group some in a dataclass or dict", len(d.Parameters), maxParameters)
 	case len(d.WaitFor) > maxWaitFor:
 		return fmt.Errorf("it waits for %d parameters, more than the maximum of %d", len(d.WaitFor), maxWaitFor)
 	case !fields.IsMillis(d.Delay) || !fields.IsMillis(d.Timeout):
 		return errors.New("delay and timeout must be non-negative milliseconds")
 	case d.Instruction != nil && (len(*d.Instruction) > 4*maxInstruction || len([]rune(*d.Instruction)) > maxInstruction):
-		return fmt.Errorf("its instruction is longer than %d characters", maxInstruction)
+		return fmt.Errorf("its instruction is longer than %d characters: shorten the docstring", maxInstruction)
 	case d.Cache != nil && (!validParams(d.Cache.Params) || d.Cache.MaxAge != nil && !fields.IsMillis(*d.Cache.MaxAge)):
 		return errors.New("cache requires params (true, false or a list of indexes), and maxAge must be in milliseconds if set")
 	case d.Defer != nil && !validParams(d.Defer.Params):

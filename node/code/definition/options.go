@@ -86,9 +86,9 @@ func parseParams(b *fields.Object, field string, raw json.RawMessage) *state.Par
 	if json.Unmarshal(raw, &p.All) == nil && p.All {
 		return p
 	}
-	if json.Unmarshal(raw, &p.Indexes) != nil || p.Indexes == nil || len(p.Indexes) > 20 ||
+	if json.Unmarshal(raw, &p.Indexes) != nil || p.Indexes == nil || len(p.Indexes) > maxParameters ||
 		slices.ContainsFunc(p.Indexes, func(i int) bool { return i < 0 || i >= 100 }) {
-		b.Invalid(field, "true, or zero-based argument indexes")
+		b.Invalid(field, fmt.Sprintf("true, or at most %d zero-based argument indexes", maxParameters))
 	}
 	return p
 }
@@ -97,7 +97,7 @@ func parseParams(b *fields.Object, field string, raw json.RawMessage) *state.Par
 // before the run starts.
 func checkWaitFor(b *fields.Object, indexes []int) []int {
 	if len(indexes) > maxWaitFor || slices.ContainsFunc(indexes, func(i int) bool { return i < 0 || i >= 100 }) {
-		b.Invalid("waitFor", "zero-based argument indexes")
+		b.Invalid("waitFor", fmt.Sprintf("at most %d zero-based argument indexes", maxWaitFor))
 	}
 	return indexes
 }

@@ -32,8 +32,11 @@ func (t uvTool) compile(ctx context.Context, input string, args []string) ([]byt
 			return out, nil
 		}
 		match := withoutWheel.FindStringSubmatch(err.Error())
-		if match == nil || slices.Contains(fromSource, match[1]) || len(fromSource) == maxSourcePackages {
+		if match == nil || slices.Contains(fromSource, match[1]) {
 			return nil, err
+		}
+		if len(fromSource) == maxSourcePackages {
+			return nil, fmt.Errorf("at most %d packages can be built from source, so choose versions that have wheels: %w", maxSourcePackages, err)
 		}
 		fromSource, args = append(fromSource, match[1]), append(args, "--no-binary", match[1])
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"iter"
 	"math/rand/v2"
 	"slices"
@@ -65,7 +66,10 @@ func (mods *Modules) CurrentWarnings() []string {
 			}
 		}
 	}
-	return warnings[:min(len(warnings), maxCurrentWarnings)]
+	if total := len(warnings); total > maxCurrentWarnings {
+		return append(warnings[:maxCurrentWarnings:maxCurrentWarnings], fmt.Sprintf("showing %d of %d warnings: fix these to see the others", maxCurrentWarnings, total))
+	}
+	return warnings
 }
 
 // checkCanServe refuses code that this node would not serve. The error names a node that would

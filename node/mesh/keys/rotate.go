@@ -30,8 +30,8 @@ const (
 	rotationTimeout = 30 * time.Second
 	// stepDelay is the pause after each step, which lets in-flight requests finish.
 	stepDelay = time.Second
-	// maxSecretsBytes limits the encoded size of a mesh's secrets. It is enough for 900 rotations.
-	maxSecretsBytes = 64 << 10
+	// maxSecretsBytes limits the encoded size of a mesh's secrets. It is enough for 14,000 rotations.
+	maxSecretsBytes = 1 << 20
 )
 
 // secretsDoc is a request to apply a rotation step, and the response to it. If Secrets is empty,

@@ -14,8 +14,6 @@ import (
 const (
 	// maxArgumentBytes and maxErrorBytes limit how much of a run is searchable.
 	maxArgumentBytes, maxErrorBytes = 8 << 10, 4 << 10
-	// maxIndexedSteps limits the number of steps whose errors and nodes are searchable.
-	maxIndexedSteps = 10_000
 	// shortDigestLen is the displayed length of the digest of a module's files.
 	shortDigestLen = 7
 )
@@ -53,12 +51,9 @@ func SearchText(names, v *state.View, run string) string {
 		w.addLine(in.Title)
 		w.addLine(in.Template)
 	}
-	steps, errorBytes := 0, 0
+	errorBytes := 0
 	var lastVersion *state.DeployedVersion
 	for e := range v.RunExecutions(run, 0) {
-		if steps++; steps > maxIndexedSteps {
-			break
-		}
 		if e.Node != "" && !w.seen[e.Node] {
 			w.seen[e.Node] = true
 			w.addLine("node:" + nodeName(names, e.Node))

@@ -67,7 +67,7 @@ func Encode(l List) ([]byte, error) {
 	}
 	data, err := json.Marshal(l) // the keys of maps are sorted
 	if err == nil && len(data) > MaxListBytes {
-		err = fmt.Errorf("the asset's file list is %d MiB, and the limit is %d MiB", len(data)>>20, MaxListBytes>>20)
+		err = fmt.Errorf("the asset's file list is %d MiB, and the limit is %d MiB: split the asset, or pack its files into an archive", len(data)>>20, MaxListBytes>>20)
 	}
 	return data, err
 }
@@ -103,7 +103,7 @@ func (l List) check() error {
 	case len(l.Entries) == 0:
 		return errors.New("an asset must contain at least one file")
 	case len(l.Entries) > MaxEntries:
-		return fmt.Errorf("an asset can have at most %d files, not %d", MaxEntries, len(l.Entries))
+		return fmt.Errorf("an asset can have at most %d files, not %d: split it, or pack them into an archive", MaxEntries, len(l.Entries))
 	case l.Name != nil && len(*l.Name) > maxName:
 		return fmt.Errorf("an asset name can be at most %d bytes long, not %d", maxName, len(*l.Name))
 	}

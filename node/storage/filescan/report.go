@@ -90,6 +90,9 @@ func (p *Poll) Notes() (notes []string) {
 	for _, f := range l.Files {
 		delete(l.unmatched, f.Path) // another pattern matches it
 	}
+	if len(l.Files) >= l.limit*4/5 {
+		notes = append(notes, fmt.Sprintf("%d files match, and the trigger stops above %d: move old files elsewhere, or narrow the pattern", len(l.Files), l.limit))
+	}
 	var unmatched tally
 	for name := range l.unmatched {
 		unmatched.add(name)

@@ -50,6 +50,7 @@ func (m *Manager) Collection(ctx context.Context) *apitype.Collection {
 	v, doc := m.State.View(), &apitype.Collection{Delay: m.delay()}
 	name := func(workspace string) string { return cmp.Or(v.Workspace(workspace), &state.Workspace{}).Name }
 	holders, packs := m.Reader.Unscanned(), m.Reader.LostPacks(ctx, v)
+	doc.Omitted = max(0, len(holders)-maxProblems) + max(0, len(packs)-maxProblems)
 	for _, h := range holders[:min(len(holders), maxProblems)] {
 		workspace := v.RunWorkspace(h.Run)
 		doc.Unscanned = append(doc.Unscanned, apitype.UnscannedHolder{Workspace: name(workspace), WorkspaceID: workspace, RunID: h.Run, Text: h.Description})

@@ -423,6 +423,8 @@ func (c checker) runs(r *CheckResult) {
 			"%s/%s may be crashing its machines: step %s was running each time a node was lost (%s), most recently at %s",
 			s.Module, s.Target, s.StepID, strings.Join(s.Nodes, ", then "), c.formatTime(s.LostAt))
 	}
+	c.noteTruncated(r, "stuck", "causes of stuck runs", "queue")
+	c.noteTruncated(r, "suspects", "tasks that may be crashing their machines", "runs --status running,failed,abandoned")
 }
 
 func workspaceFlag(name string) string {

@@ -158,6 +158,9 @@ func TestNotesDoNotFailChecks(t *testing.T) {
 		"'coflux runs cancel R2 -w prod'": func(f *Snapshot) {
 			f.Diagnostics.Stalled = []apitype.StalledSchedule{{Workspace: "prod", Name: "nightly", RunID: "R2"}}
 		},
+		"showing 20 of 450 schedules that cannot start; see 'coflux schedules -w prod'": func(f *Snapshot) {
+			f.Diagnostics.Truncated = []apitype.TruncatedList{{List: "blocked", Workspace: "prod", Shown: 20, Total: 450}}
+		},
 		"the mesh uses 90%; remove the calendars": func(f *Snapshot) {
 			f.Diagnostics.Quotas = []apitype.Quota{{Kind: "calendars", Used: 9, Limit: 10, Text: "uses 90%"}}
 		},

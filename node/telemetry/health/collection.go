@@ -40,9 +40,16 @@ func (c checker) collectionProblems(r *CheckResult) {
 		}
 		r.addFor(subject, remedy, "%s. Files and results that it refers to may be removed", h.Text)
 	}
+	if shown := len(collection.Unscanned) + len(collection.LostFiles); collection.Omitted > 0 {
+		r.note(nil, "resolve these, and check again", "showing %d of %d unreadable values and archive files", shown, shown+collection.Omitted)
+	}
 	for _, f := range collection.LostFiles {
+		rest := ""
+		if f.Runs > len(f.RunIDs) {
+			rest = fmt.Sprintf(" (%d of %d: check again for the others)", len(f.RunIDs), f.Runs)
+		}
 		r.addFor(&Subject{Workspace: f.Workspace},
-			fmt.Sprintf("restore a backup, or run 'coflux runs delete %s%s'. Their values are freed once none of them is left", strings.Join(f.RunIDs, " "), workspaceFlag(f.Workspace)),
+			fmt.Sprintf("restore a backup, or run 'coflux runs delete %s%s'%s. Their values are freed once none of them is left", strings.Join(f.RunIDs, " "), workspaceFlag(f.Workspace), rest),
 			"no node has an archive file of workspace %s, so %d of its runs cannot be read", f.Workspace, f.Runs)
 	}
 }

@@ -31,6 +31,17 @@ func (c checker) schedules(r *CheckResult) {
 			fmt.Sprintf("fix the cause, then check 'coflux schedules inspect %s%s' for times without a run", s.Name, workspaceFlag(s.Workspace)),
 			"schedule %s cannot start: %s", s.Name, s.Reason)
 	}
+	c.noteTruncated(r, "stalled", "schedules that an unfinished run blocks", "schedules")
+	c.noteTruncated(r, "blocked", "schedules that cannot start", "schedules")
+}
+
+// noteTruncated gives the total of an incomplete list, and the command that shows the rest.
+func (c checker) noteTruncated(r *CheckResult, list, noun, command string) {
+	for _, t := range c.Diagnostics.Truncated {
+		if t.List == list {
+			r.note(nil, fmt.Sprintf("see 'coflux %s%s' for the others", command, workspaceFlag(cmp.Or(t.Workspace, "default"))), "showing %d of %d %s", t.Shown, t.Total, noun)
+		}
+	}
 }
 
 func (c checker) quotas(r *CheckResult) {

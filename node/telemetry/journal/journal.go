@@ -17,6 +17,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/atomicfile"
 )
 
+const defaultMaxBytes = 1 << 30
+
 // ErrStopped is returned by a journal that was stopped.
 var ErrStopped = errors.New("the journal is stopped and no longer accepts entries")
 
@@ -55,7 +57,7 @@ type Journal struct {
 // incomplete.
 func Open(dir string, logger hclog.Logger, o Options) (*Journal, error) {
 	if o.MaxBytes == 0 {
-		o.MaxBytes = 1 << 30
+		o.MaxBytes = defaultMaxBytes
 	}
 	if o.MaxBytes < 0 {
 		return nil, errors.New("the journal's size must not be negative")

@@ -196,9 +196,8 @@ function SearchDialog({ workspace }) {
   const [text, setText] = useState("");
   const [cursor, setCursor] = useState(0);
   const query = text.trim().replace(RUN_ID, "$1");
-  const results = rank(useEntries(workspace, query), query).filter(
-    (entry, i) => i < MAX_RESULTS || entry.isFallback,
-  );
+  const matches = rank(useEntries(workspace, query), query);
+  const results = matches.filter((entry, i) => i < MAX_RESULTS || entry.isFallback);
   const active = Math.min(cursor, results.length - 1);
   useEffect(() => {
     dialog.current.showModal();
@@ -265,6 +264,7 @@ function SearchDialog({ workspace }) {
         )}
       </ul>
       ${results.length === 0 && html`<p class="muted">No results.</p>`}
+      ${query && matches.length > results.length && html`<p class="muted">Showing the best ${MAX_RESULTS} matches. Keep typing to find others.</p>`}
     </dialog>
   `;
 }

@@ -25,7 +25,7 @@ const (
 var ErrBusy = errors.New("this node is busy validating other answers")
 
 // errTooLong is reported before an overly expensive match starts, not after it has run.
-var errTooLong = errors.New("the string is too long to be matched against the schema's patterns")
+var errTooLong = errors.New("the string is too long to be matched against the schema's patterns: shorten it, or simplify the patterns")
 
 // limits tracks the budget of one check.
 type limits struct {

@@ -2,6 +2,7 @@ package schema
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -65,7 +66,7 @@ func newViolation(err *jsonschema.ValidationError) *Violation {
 	}
 	const maxMessages = 5
 	if len(messages) > maxMessages {
-		messages = append(messages[:maxMessages:maxMessages], "and more")
+		messages = append(messages[:maxMessages:maxMessages], fmt.Sprintf("and %d more", len(messages)-maxMessages))
 	}
 	v.Reason, v.Message = truncateMessage(strings.Join(reasons, "; ")), "the answer does not fit the schema: "+truncateMessage(strings.Join(messages, "; "))
 	return v

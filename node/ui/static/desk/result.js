@@ -5,6 +5,7 @@ import { bytes, count } from "../format.js";
 import { Markdown } from "../markdown.js";
 import { Table, asTable } from "../run/data.js";
 import { Preview, isImage } from "../run/preview.js";
+import { useTruncated } from "../truncated.js";
 import { EXPIRED_KEY } from "../values.js";
 import { html, useEffect, useState } from "../view.js";
 import { apiPath } from "./router.js";
@@ -113,12 +114,13 @@ function isLarge(data, references) {
 
 function ResultValue({ data, name, ...props }) {
   const { run, references, open } = props;
-  const truncationNote = (n, noun) =>
-    n > 0 && html`<p class="muted">${count(n, `more ${noun}`)} cannot be shown here.</p>`;
   const asset = findAsset(data, references);
   const table = asTable(data);
-  const pairs = toPairs(data)?.slice(0, MAX_ITEMS);
-  const items = toItems(data)?.slice(0, MAX_ITEMS);
+  const allPairs = toPairs(data);
+  const allItems = toItems(data);
+  const [shown, more] = useTruncated(allPairs ?? allItems ?? [], MAX_ITEMS, "line");
+  const pairs = allPairs && shown;
+  const items = allItems && shown;
   if (asset) {
     return html`
       ${asset.files.map(
@@ -126,7 +128,7 @@ function ResultValue({ data, name, ...props }) {
           <${File} key=${file.path} run=${run} file=${file} open=${open.includes(file)} />
         `,
       )}
-      ${truncationNote(asset.more, "file")}
+      ${asset.more > 0 && html`<p class="muted">Showing ${asset.files.length} of ${count(asset.files.length + asset.more, "file")}. Ask the author of this form for the others.</p>`}
     `;
   }
   if (table) {
@@ -166,7 +168,7 @@ function ResultValue({ data, name, ...props }) {
             <${ResultValue} ...${props} data=${part} name=${toText(key, references)} />
           `,
         )}
-      ${truncationNote(data.items.length / 2 - MAX_ITEMS, "line")}
+      ${more}
     `;
   }
   if (items) {
@@ -176,7 +178,7 @@ function ResultValue({ data, name, ...props }) {
           ? items.map((item) => html`<${ResultValue} ...${props} data=${item} name=${name} />`)
           : html`<ul>${items.map((item) => html`<li>${toText(item, references)}</li>`)}</ul>`
       }
-      ${truncationNote(toItems(data).length - MAX_ITEMS, "line")}
+      ${more}
     `;
   }
   return typeof data === "string" && /^\s*#{1,3} \S/.test(data)

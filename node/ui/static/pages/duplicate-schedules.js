@@ -44,6 +44,7 @@ export function duplicateQuestion(schedules, { module, target, parameters, named
       ([name, s]) =>
         `${name}: ${describeTiming(s)}${s.cron ? ` ${s.timezone}` : ""}${s.paused ? " (paused)" : s.blocked ? " (cannot start)" : ""}`,
     );
-  if (duplicates.length > MAX_LISTED) lines.push(`and ${duplicates.length - MAX_LISTED} more`);
+  if (duplicates.length > MAX_LISTED)
+    lines.push(`and ${duplicates.length - MAX_LISTED} more on the Schedules page`);
   return `${target} is already scheduled with these arguments:\n\n${lines.join("\n")}\n\nCreate another schedule?`;
 }

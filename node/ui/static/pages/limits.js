@@ -42,7 +42,7 @@ export function Limits({ workspace }) {
     l.limit ?? "unlimited",
     l.rate ?? "unlimited",
     l.running.length.toLocaleString("en"),
-    l.waiting.toLocaleString("en"),
+    (l.moreWaiting ? "at least " : "") + l.waiting.toLocaleString("en"),
     [...new Set(l.declared.map(boundText))].join(", ") || "none",
     l.set ? `${boundText(l.set)}, set ${changedText(l.set.setAt, l.set.setBy)}` : "none",
   ];
@@ -102,6 +102,9 @@ function unusedWarnings(name, limits) {
   const covers = (other) =>
     other === name || (other.includes("{") && name.startsWith(other.split("{")[0]));
   if (declared.some(covers)) return [];
-  const known = declared.slice(0, MAX_SUGGESTIONS).join(", ");
+  const more = declared.length - MAX_SUGGESTIONS;
+  const known =
+    declared.slice(0, MAX_SUGGESTIONS).join(", ") +
+    (more > 0 ? `, and ${more} more in the table` : "");
   return [warning(`no available task uses ${name}.${known && ` The code uses: ${known}.`}`)];
 }

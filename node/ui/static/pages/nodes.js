@@ -181,7 +181,7 @@ function Running({ running, used }) {
             </li>
           `,
         )}
-        ${used > shown.length && html`<li class="muted">and ${used - shown.length} more</li>`}
+        ${used > shown.length && html`<li class="muted">and ${used - shown.length} more: <code>coflux queue</code></li>`}
       </ul>
     `
   );

@@ -5,6 +5,7 @@ import { now } from "../connection.js";
 import { count, duration } from "../format.js";
 import { useLive } from "../live.js";
 import { Table } from "../table.js";
+import { useTruncated } from "../truncated.js";
 import { html } from "../view.js";
 
 const STATUSES = {
@@ -35,10 +36,12 @@ export function Pools({ workspace }) {
 function Pool({ pool }) {
   const { spec } = pool;
   const status = STATUSES[pool.status] ?? { state: "cancelled", text: pool.status };
-  const launches = [
-    ...pool.launches.filter((launch) => !launch.endedAt),
-    ...pool.launches.filter((launch) => launch.endedAt).slice(0, MAX_ENDED),
-  ];
+  const [ended, more] = useTruncated(
+    pool.launches.filter((launch) => launch.endedAt),
+    MAX_ENDED,
+    "finished job",
+  );
+  const launches = [...pool.launches.filter((launch) => !launch.endedAt), ...ended];
   const cap = spec.maxPerDayMs
     ? `, and ${hours(pool.reservedMs)} reserved, of at most ${hours(spec.maxPerDayMs)}`
     : "";
@@ -73,6 +76,7 @@ function Pool({ pool }) {
           launch.reason,
         ])}
       />
+      ${more}
       ${pool.launcher && html`<footer class="muted"><span>Launcher: ${pool.launcher}</span></footer>`}
     </section>
   `;

@@ -15,6 +15,8 @@ import { undoable } from "../toasts.js";
 import { inlineValue } from "../values.js";
 import { html, useMemo, useRef, useState } from "../view.js";
 
+const MAX_LISTED = 10_000; // by the node
+
 export function Questions({ workspace }) {
   const { value, problem, refresh } = useLive(topic("workspaces", workspace, "inputs"), 1500);
   const waiting = useLive(
@@ -24,11 +26,24 @@ export function Questions({ workspace }) {
   const open = Object.entries(value ?? {}).sort(
     ([a, x], [b, y]) => x.createdAt - y.createdAt || a.localeCompare(b),
   );
+  const total = useLive(
+    open.length >= MAX_LISTED ? withQuery("/api/overview", { workspaceId: workspace }) : "",
+    5000,
+  ).value?.questionCount;
   return html`
     <div class="page">
       <${PageHeader} />
       ${problem && html`<p class="problem">${problem}</p>`}
       ${value && open.length === 0 && html`<p class="muted">No runs are waiting for an answer.</p>`}
+      ${
+        total > open.length &&
+        html`
+          <p class="muted">
+            Showing ${open.length} of ${total} questions. The others are on the pages of the${" "}
+            <a class="inline" href=${href("runs", [], { q: "waiting" })}>waiting runs</a>.
+          </p>
+        `
+      }
       ${open.map(
         ([id, { runId }]) => html`
           <${Question}
@@ -205,6 +220,10 @@ export function Question({ id, run, done }) {
         </p>
       </div>
       ${doc.files && html`<${Attachments} assets=${doc.files} />`}
+      ${
+        doc.fileCount > doc.files?.length &&
+        html`<p class="muted">Previews cover the latest ${doc.files.length} of ${doc.fileCount} assets. The run's Files tab has them all.</p>`
+      }
     </form>
   `;
 }

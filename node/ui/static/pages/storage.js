@@ -8,6 +8,7 @@ import { useLive } from "../live.js";
 import { PageHeader } from "../page-header.js";
 import { href } from "../router.js";
 import { Table } from "../table.js";
+import { useTruncated } from "../truncated.js";
 import { html, useEffect, useState } from "../view.js";
 import { RetentionForm } from "./retention.js";
 
@@ -129,6 +130,7 @@ function Details({ usage: { workspaces, largestRuns } }) {
   const workflows = workspaces
     .flatMap((w) => w.workflows.map((sizes) => ({ ...sizes, workspace: w.name })))
     .sort((a, b) => b.bytes - a.bytes);
+  const [largest, more] = useTruncated(workflows, MAX_WORKFLOWS, "workflow");
   return html`
     <${Section}
       title="Workspaces"
@@ -136,10 +138,11 @@ function Details({ usage: { workspaces, largestRuns } }) {
       rows=${workspaces.map((w) => [w.name, ...sizeCells(w)])}
     />
     <${Section}
-      title=${workflows.length > MAX_WORKFLOWS ? `The ${MAX_WORKFLOWS} largest workflows` : "Workflows"}
+      title="Workflows"
       headings=${["Workflow", "Workspace", ...SIZE_HEADINGS]}
-      rows=${workflows.slice(0, MAX_WORKFLOWS).map(workflowRow)}
+      rows=${largest.map(workflowRow)}
     />
+    ${more}
     <${Section}
       title="Largest runs"
       headings=${["Run", "Workflow", "Workspace", "Size", "Finished"]}

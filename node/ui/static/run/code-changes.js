@@ -16,6 +16,7 @@ export function CodeChanges({ workspace, before, after }) {
     <h2>Code changes</h2>
     ${!value && html`<p class="muted">${problem ?? "Loading…"}</p>`}
     ${value?.changes.map((change, i) => html`<${Change} key=${`${before} ${after} ${i}`} ...${change} />`)}
+    ${value?.moreChanges && html`<p class="muted">Showing ${value.changes.length} of ${value.changes.length + value.moreChanges} deployments. For the others, open the source of their steps.</p>`}
   `;
 }
 

@@ -2,6 +2,7 @@
 
 import { errorMessage, get, topic } from "../api.js";
 import { bytes, count } from "../format.js";
+import { Truncated } from "../truncated.js";
 import { html, useEffect, useMemo, useState } from "../view.js";
 import { Preview, isImage } from "./preview.js";
 
@@ -37,8 +38,11 @@ export function Files({ model, version, tabs }) {
             </p>
           `
         }
-        ${assets.slice(0, MAX_LISTED).map(
-          ({ id, step, asset }, i) => html`
+        <${Truncated}
+          items=${assets}
+          limit=${MAX_LISTED}
+          noun="asset"
+          row=${({ id, step, asset }, i) => html`
             <${Asset}
               key=${id}
               id=${id}
@@ -48,16 +52,8 @@ export function Files({ model, version, tabs }) {
               selected=${selected}
               onSelect=${onSelect}
             />
-          `,
-        )}
-        ${
-          assets.length > MAX_LISTED &&
-          html`
-            <p class="muted">
-              and ${count(assets.length - MAX_LISTED, "more asset")} from earlier steps
-            </p>
-          `
-        }
+          `}
+        />
       </div>
     </div>
     <section class="inspector" aria-label="Selected file">

@@ -6,10 +6,13 @@ import { withTerm } from "../filter.js";
 import { count, dueTime, duration, timestamp } from "../format.js";
 import { useDeniedReason } from "../permissions.js";
 import { href } from "../router.js";
+import { Truncated } from "../truncated.js";
 import { valueText } from "../values.js";
 import { html } from "../view.js";
 import { countStates } from "./calls.js";
 import { repairText } from "./repair.js";
+
+const MAX_WARNINGS = 5;
 
 const STATE_LABELS = {
   completed: "Completed in",
@@ -217,9 +220,12 @@ export function Header({ run, model, version, root, onToggleFailures, children }
           </p>
         `
       }
-      ${[...warnings]
-        .slice(0, 5)
-        .map((text) => html`<p key=${text} class="wait run-warning" role="status">${text}</p>`)}
+      <${Truncated}
+        items=${[...warnings]}
+        limit=${MAX_WARNINGS}
+        noun="warning"
+        row=${(text) => html`<p key=${text} class="wait run-warning" role="status">${text}</p>`}
+      />
       ${children}
     </header>
   `;

@@ -7,6 +7,7 @@ import { useLive } from "../live.js";
 import { EventKey, sentText } from "../pages/events.js";
 import { useDeniedReason } from "../permissions.js";
 import { href } from "../router.js";
+import { Truncated } from "../truncated.js";
 import { html } from "../view.js";
 import { Assets } from "./assets.js";
 import { callCountText, countStates, stateCountsText } from "./calls.js";
@@ -16,6 +17,7 @@ import { repairText } from "./repair.js";
 import { usageText } from "./usage.js";
 import { Failure, Images, StreamLink, Value } from "./value.js";
 
+const MAX_ATTEMPTS = 20;
 const MAX_STREAMS = 20;
 const MAX_EVENTS = 20;
 
@@ -61,16 +63,20 @@ export function Inspector({ run, path, model, item, step }) {
         typical &&
         html`<p class="muted">usually ${duration(typical.medianMs)} in recent successful runs</p>`
       }
-      ${step.attempts.slice(-20).map(
-        (a) => html`
+      <${Truncated}
+        items=${step.attempts}
+        limit=${MAX_ATTEMPTS}
+        noun="attempt"
+        fromEnd
+        row=${(a) => html`
           <${Attempt}
             key=${a.number}
             attempt=${a}
             source=${canReadSource && a.assignedAt && href("source", [run, step.number], { attempt: a.number })}
             usage=${(liveDoc ?? doc)?.executions[a.number]?.used}
           />
-        `,
-      )}
+        `}
+      />
       ${problem && html`<p class="problem">${problem}</p>`}
       ${(liveDoc ?? doc) && html`<${Details} doc=${liveDoc ?? doc} />`}
       ${
@@ -177,17 +183,16 @@ function Details({ doc }) {
       written.length > 0 &&
       html`
         <h3>Streams</h3>
-        ${written.slice(0, MAX_STREAMS).map(
-          ([id, s]) => html`
+        <${Truncated}
+          items=${written}
+          limit=${MAX_STREAMS}
+          noun="stream"
+          row=${([id, s]) => html`
             <${StreamLink} key=${id} id=${id}>
               <span class="muted"> ${count(s.length, "item")}, ${s.state}</span>
             <//>
-          `,
-        )}
-        ${
-          written.length > MAX_STREAMS &&
-          html`<p class="muted">and ${written.length - MAX_STREAMS} more</p>`
-        }
+          `}
+        />
       `
     }
     ${
@@ -231,12 +236,15 @@ function EventWaits({ waits }) {
     })[w.status] ?? `waiting${w.deadline ? ` until ${timestamp(w.deadline)}` : ""}`;
   return html`
     <h3>Events</h3>
-    ${waits.length > MAX_EVENTS && html`<p class="muted">The latest ${MAX_EVENTS} waits</p>`}
-    ${waits.slice(-MAX_EVENTS).map(
-      (w) => html`
+    <${Truncated}
+      items=${waits}
+      limit=${MAX_EVENTS}
+      noun="recent wait"
+      fromEnd
+      row=${(w) => html`
         <p><${EventKey} name=${w.key} /> <span class="muted">${status(w)}</span></p>
         ${w.value && html`<${Value} key=${w.eventId} value=${w.value} />`}
-      `,
-    )}
+      `}
+    />
   `;
 }

@@ -4,6 +4,7 @@
 import { get, getText, subscribe } from "../api.js";
 import { now } from "../connection.js";
 import { count } from "../format.js";
+import { Truncated, useTruncated } from "../truncated.js";
 import { html, useEffect, useMemo, useRef, useState } from "../view.js";
 
 const MAX_LINES = 50; // per chart
@@ -186,8 +187,11 @@ export function Metrics({ run, path, model, tabs }) {
           inProgress.length > 0 &&
           html`
             <section class="in-progress">
-              ${inProgress.slice(0, MAX_PROGRESS_BARS).map(
-                ({ line, name, done, total }) => html`
+              <${Truncated}
+                items=${inProgress}
+                limit=${MAX_PROGRESS_BARS}
+                noun="step"
+                row=${({ line, name, done, total }) => html`
                   <p key=${line.id}>
                     <span>${name} <span class="muted">step ${line.step}</span></span>
                     <progress max=${total} value=${done} aria-label=${name}></progress>
@@ -195,16 +199,8 @@ export function Metrics({ run, path, model, tabs }) {
                       ${done.toLocaleString("en")} of ${total.toLocaleString("en")}
                     </span>
                   </p>
-                `,
-              )}
-              ${
-                inProgress.length > MAX_PROGRESS_BARS &&
-                html`
-                  <p class="muted">
-                    and ${count(inProgress.length - MAX_PROGRESS_BARS, "more step")}
-                  </p>
-                `
-              }
+                `}
+              />
             </section>
           `
         }
@@ -321,7 +317,7 @@ function Chart({ title, lines: allLines }) {
   const box = useRef(null);
   const plot = useRef(null);
   const [library, setLibrary] = useState(null);
-  const lines = allLines.slice(0, MAX_LINES);
+  const [lines, more] = useTruncated(allLines, MAX_LINES, "line");
   const keys = [...new Set(lines.map((line) => line.key))];
   const [hovered, setHovered] = useState("");
   const shape = lines.map((line) => line.id).join();
@@ -354,12 +350,7 @@ function Chart({ title, lines: allLines }) {
   useEffect(() => {
     plot.current?.setData(data());
   }, [size]);
-  const caption =
-    allLines.length > MAX_LINES
-      ? `the first ${MAX_LINES} of ${count(allLines.length, "line")}`
-      : allLines.length > keys.length
-        ? count(allLines.length, "line")
-        : "";
+  const caption = !more && lines.length > keys.length ? count(lines.length, "line") : "";
   return html`
     <section>
       <h3>
@@ -377,6 +368,7 @@ function Chart({ title, lines: allLines }) {
         <span class="muted">${hovered || caption}</span>
       </h3>
       <div ref=${box}></div>
+      ${more}
     </section>
   `;
 }

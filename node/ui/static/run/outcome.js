@@ -8,6 +8,7 @@ import { useLive } from "../live.js";
 import { EventSender } from "../pages/events.js";
 import { Question } from "../pages/questions.js";
 import { href } from "../router.js";
+import { Truncated } from "../truncated.js";
 import { html, signal } from "../view.js";
 import { batchFailuresText } from "./calls.js";
 import { findUnhandled } from "./causes.js";
@@ -17,6 +18,8 @@ import { Items } from "./streams.js";
 import { unhandledText } from "./unhandled-text.js";
 import { Images, Value, errorText, shortFile } from "./value.js";
 import { WaitReason } from "./wait-reason.js";
+
+const MAX_QUESTIONS = 3;
 
 /**
  * root is the document of step 1, or null until loaded. onSelectStep(step) selects a step in the
@@ -34,13 +37,16 @@ export function Outcome(props) {
 function OutcomeCard({ workspace, run, model, root, onSelectStep }) {
   const questions = model.summary.questions;
   if (questions.length > 0) {
-    return questions.slice(0, 3).map(
-      (id) => html`
+    return html`<${Truncated}
+      items=${questions}
+      limit=${MAX_QUESTIONS}
+      noun="question"
+      row=${(id) => html`
         <div key=${id} class="outcome waiting">
           <${Question} id=${id} run=${{ runId: run }} done=${() => {}} />
         </div>
-      `,
-    );
+      `}
+    />`;
   }
   if (model.summary.eventKeys.length > 0 && !model.root.finished) {
     return html`<${AwaitedEvents} workspace=${workspace} run=${run} keys=${[...new Set(model.summary.eventKeys)]} />`;
@@ -111,8 +117,12 @@ function AwaitedEvents({ workspace, run, keys }) {
     <div class="outcome waiting">
       <div>
         <h2>Waiting for ${keys.length === 1 ? "an event" : "events"}</h2>
-        ${keys.slice(0, MAX_EVENT_KEYS).map((key) => html`<${EventSender} key=${key} workspace=${workspace} run=${run} eventKey=${key} />`)}
-        ${keys.length > MAX_EVENT_KEYS && html`<p class="muted">and ${keys.length - MAX_EVENT_KEYS} more</p>`}
+        <${Truncated}
+          items=${keys}
+          limit=${MAX_EVENT_KEYS}
+          noun="event"
+          row=${(key) => html`<${EventSender} key=${key} workspace=${workspace} run=${run} eventKey=${key} />`}
+        />
       </div>
       <span class="buttons"><a class="button" href=${href("events")}>Events</a></span>
     </div>
@@ -121,11 +131,8 @@ function AwaitedEvents({ workspace, run, keys }) {
 
 /** Shows the node's explanation of why the run is not making progress. */
 function Stuck({ workspace, run, model, onSelectStep }) {
-  const causes =
-    useLive(
-      withQuery("/api/why", { workspaceId: workspace, runId: run }),
-      3000,
-    ).value?.causes.filter((c) => c.kind !== "question") ?? [];
+  const why = useLive(withQuery("/api/why", { workspaceId: workspace, runId: run }), 3000).value;
+  const causes = why?.causes.filter((c) => c.kind !== "question") ?? [];
   const idleMs = now.value - model.lastActivityAt;
   // Work is about to start, or has just started.
   if (causes.length === 0 || idleMs < 2000) return null;
@@ -141,6 +148,7 @@ function Stuck({ workspace, run, model, onSelectStep }) {
           }
         </h2>
         ${causes.map((c) => html`<${WaitReason} key=${c.sentence} cause=${c} />`)}
+        ${why.truncated && html`<p class="muted">Not every step was examined. <code>coflux why ${run}:STEP</code> explains any other.</p>`}
       </div>
       <span class="buttons">
         ${
@@ -173,15 +181,17 @@ function BlockedSteps({ model, onSelectStep }) {
   if (byReason.size === 0) return null;
   return html`
     <div class="blocked-steps">
-      ${[...byReason].slice(0, MAX_REASONS).map(
-        ([reason, { first, total }]) => html`
+      <${Truncated}
+        items=${[...byReason]}
+        limit=${MAX_REASONS}
+        noun="reason"
+        row=${([reason, { first, total }]) => html`
           <p key=${reason}>
             <button class="link" onClick=${() => onSelectStep(first)}>${first.call}</button>
             ${total > 1 && ` and ${count(total - 1, "more step")}`}: <span class="wait">${reason}</span>
           </p>
-        `,
-      )}
-      ${byReason.size > MAX_REASONS && html`<p class="muted">and ${count(byReason.size - MAX_REASONS, "more reason")}</p>`}
+        `}
+      />
     </div>
   `;
 }
@@ -197,8 +207,11 @@ function Answered({ answers }) {
   const newest = [...answers].sort((a, b) => b.endedAt - a.endedAt);
   return html`
     <div class="answered">
-      ${newest.slice(0, MAX_ANSWERS).map(
-        (q) => html`
+      <${Truncated}
+        items=${newest}
+        limit=${MAX_ANSWERS}
+        noun="answer"
+        row=${(q) => html`
           <p key=${q.inputId}>
             <time class="muted">${timestamp(q.endedAt)}</time> ${q.endedBy || "someone"}${" "}
             ${
@@ -208,12 +221,8 @@ function Answered({ answers }) {
             }${" "}
             <span class="muted">${q.question}</span>
           </p>
-        `,
-      )}
-      ${
-        answers.length > MAX_ANSWERS &&
-        html`<p class="muted">and ${count(answers.length - MAX_ANSWERS, "earlier answer")}</p>`
-      }
+        `}
+      />
     </div>
   `;
 }

@@ -4,6 +4,7 @@
 import { ExactNumber, get, parse, topic } from "../api.js";
 import { bytes } from "../format.js";
 import { Markdown } from "../markdown.js";
+import { Truncated } from "../truncated.js";
 import { html, useEffect, useState } from "../view.js";
 
 const IMAGE = /\.(png|jpe?g|gif|webp|avif|bmp|ico)$/i;
@@ -106,7 +107,7 @@ function Text({ path, text, complete }) {
     const truncated = complete && parseDelimited(text, separator, MAX_ROWS + 1)?.length > MAX_ROWS;
     return html`
       <${Cells} rows=${complete || rows.length === MAX_ROWS ? rows : rows.slice(0, -1)} />
-      ${truncated && html`<p class="muted">Showing the first ${MAX_ROWS} rows.</p>`}
+      ${truncated && html`<p class="muted">Showing the first ${MAX_ROWS} rows. Download the file for the rest.</p>`}
     `;
   }
   if (/\.(md|markdown)$/i.test(path) && complete) return html`<${Markdown} text=${text} />`;
@@ -152,6 +153,11 @@ export function Preview({ path, entry }) {
   if (problem) {
     return html`<div class="preview problem">Could not load the file: ${problem}.</div>`;
   }
+  if (text === null && IMAGE.test(path)) {
+    return html`
+      <div class="preview muted">Images above ${bytes(MAX_IMAGE_BYTES)} have no preview. Download the file.</div>
+    `;
+  }
   if (text === null) {
     return html`
       <div class="preview muted">No preview: this file is neither text nor an image.</div>
@@ -195,11 +201,7 @@ export function Attachments({ assets }) {
     Promise.all(assets.filter(({ asset }) => !asset.expired).map(listFiles)).then((all) => {
       const previewable = all.flat().filter(({ path }) => isImage(path) || /\.[ct]sv$/i.test(path));
       if (!cancelled) {
-        setFiles(
-          previewable
-            .sort((a, b) => Number(isImage(b.path)) - Number(isImage(a.path)))
-            .slice(0, MAX_ATTACHMENTS),
-        );
+        setFiles(previewable.sort((a, b) => Number(isImage(b.path)) - Number(isImage(a.path))));
       }
     });
     return () => {
@@ -210,8 +212,11 @@ export function Attachments({ assets }) {
     files.length > 0 &&
     html`
       <div class="attachments">
-        ${files.map(
-          (entry) => html`
+        <${Truncated}
+          items=${files}
+          limit=${MAX_ATTACHMENTS}
+          noun="file"
+          row=${(entry) => html`
             <figure key=${entry.blobKey}>
               <${Preview} path=${entry.path} entry=${entry} />
               <figcaption>
@@ -220,8 +225,8 @@ export function Attachments({ assets }) {
                 </a>
               </figcaption>
             </figure>
-          `,
-        )}
+          `}
+        />
       </div>
     `
   );

@@ -4,6 +4,7 @@ import { errorMessage, get, topic } from "../api.js";
 import { bytes, count } from "../format.js";
 import { live, useLive } from "../live.js";
 import { updateQuery } from "../router.js";
+import { Truncated } from "../truncated.js";
 import { valueText } from "../values.js";
 import { html, useEffect, useLayoutEffect, useRef, useState } from "../view.js";
 import { Failure, Value } from "./value.js";
@@ -58,8 +59,11 @@ export function Streams({ workspace, model, tabs, selectedId }) {
             </p>
           `
         }
-        ${streams.slice(0, MAX_STREAMS).map(
-          (s) => html`
+        <${Truncated}
+          items=${streams}
+          limit=${MAX_STREAMS}
+          noun="stream"
+          row=${(s) => html`
             <button
               key=${s.id}
               class="file"
@@ -72,16 +76,8 @@ export function Streams({ workspace, model, tabs, selectedId }) {
               </span>
               <span class="muted">${s.id}</span>
             </button>
-          `,
-        )}
-        ${
-          streams.length > MAX_STREAMS &&
-          html`
-            <p class="muted">
-              and ${count(streams.length - MAX_STREAMS, "more stream")} from earlier steps
-            </p>
-          `
-        }
+          `}
+        />
       </div>
     </div>
     <section class="inspector filled" aria-label="Selected stream">

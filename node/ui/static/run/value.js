@@ -5,6 +5,7 @@ import { Copy } from "../copy.js";
 import { bytes, count } from "../format.js";
 import { stripColors } from "../log/ansi.js";
 import { href } from "../router.js";
+import { Truncated } from "../truncated.js";
 import { findStreams, isExpired, traceback } from "../values.js";
 import { html, useEffect, useState } from "../view.js";
 import { ReferencedAssets } from "./assets.js";
@@ -43,9 +44,12 @@ export function Value({ value: v, eager }) {
   if (v.type !== "blob") {
     return html`
       <${Data} data=${v.data} references=${v.references} />
-      ${findStreams(v.data)
-        .slice(0, MAX_STREAM_LINKS)
-        .map((id) => html`<${StreamLink} key=${id} id=${id} />`)}
+      <${Truncated}
+        items=${findStreams(v.data)}
+        limit=${MAX_STREAM_LINKS}
+        noun="stream"
+        row=${(id) => html`<${StreamLink} key=${id} id=${id} />`}
+      />
     `;
   }
   if (loaded) return loaded;

@@ -1,0 +1,27 @@
+package api
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+
+	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/oklog/ulid/v2"
+)
+
+func TestDiagnosticsGiveTheTotalOfLongLists(t *testing.T) {
+	t.Parallel()
+	m := newMemoryNode(t)
+	_, workspace := m.server(nil)
+	for i := range 45 {
+		m.must(&scheduler.SubmitRun{RequestID: ulid.Make().String(), Workspace: workspace, Module: "m", Target: fmt.Sprint("unserved", i)})
+	}
+	var doc apitype.Diagnostics
+	v := m.store.View()
+	addStuckRuns(&doc, v, map[string]apitype.Workspace{workspace: {Name: "prod"}}, v.Time()+hour)
+	want := []apitype.TruncatedList{{List: "stuck", Workspace: "prod", Shown: 20, Total: 45}}
+	if len(doc.Stuck) != 20 || !slices.Equal(doc.Truncated, want) {
+		t.Errorf("got %d runs and %+v, want %+v", len(doc.Stuck), doc.Truncated, want)
+	}
+}
