@@ -11,8 +11,9 @@ import (
 // A key cannot know that its effect was undone, as by a refund. But a run shows when that is possible:
 // it has made a call in its clean-up, after another call had failed, or before its own exception.
 
-// maxUndoneKeys is the maximum number of keys that one run marks, which limits the size of a log entry.
-const maxUndoneKeys = 1000
+// maxUndoneKeys and maxUndoneBytes limit the keys that one run marks, because they are rewritten
+// with their values in the log entry that ends the run.
+const maxUndoneKeys, maxUndoneBytes = 1000, state.MaxEntry / 2
 
 // markUndoneKeys marks the keys whose effects a run may have undone, once its root has ended.
 func (d *decision) markUndoneKeys(root *state.Execution) {
@@ -20,7 +21,7 @@ func (d *decision) markUndoneKeys(root *state.Execution) {
 	if compensation == nil {
 		return
 	}
-	marked := 0
+	marked, size, skipped := 0, 0, map[string]bool{}
 	for _, call := range effectsOf(&d.View, d.Step(root.ID().StepID())) {
 		e := d.LatestAttempt(call.ID())
 		if call.ID() == root.ID().StepID() || call.Cleanup || e.Result == nil || e.Result.Type != state.ResultSpawned && e.CompletedAt > compensation.CreatedAt {
@@ -34,13 +35,22 @@ func (d *decision) markUndoneKeys(root *state.Execution) {
 			if old.Status != state.OnceSucceeded || old.MaybeUndone {
 				continue
 			}
+			if size += len(old.Key) + len(old.Arguments) + len(old.Target) + len(old.IdempotencyKey); old.Value != nil {
+				size += storedSize(*old.Value)
+			}
+			if marked == maxUndoneKeys || size > maxUndoneBytes {
+				skipped[old.Key] = true
+				continue
+			}
 			k := *old
 			k.MaybeUndone = true
 			d.Put(&k)
-			if marked++; marked == maxUndoneKeys {
-				return
-			}
+			marked++
 		}
+	}
+	if len(skipped) > 0 {
+		d.warn(root, fmt.Sprintf("This run may have undone the effects of calls with once=, but later runs are warned about only %d of %d keys. "+
+			"Run 'coflux once forget' for each effect that it has undone.", marked, marked+len(skipped)))
 	}
 }
 

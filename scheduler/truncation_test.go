@@ -73,3 +73,22 @@ func TestWhyFindsCauseBelowManyWaitingCalls(t *testing.T) {
 		t.Errorf("causes = %+v", causes)
 	}
 }
+
+// The keys are rewritten with their values, in the entry that ends the run.
+func TestRunWithManyUndoneKeysEnds(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	root := r.startRoot()
+	for i := range 200 {
+		charge := r.ok(call("S1", root, int64(i+1))).ExecutionID
+		claim := r.claim(charge)
+		claim.Key = fmt.Sprint("charge:", i)
+		r.ok(claim)
+		r.ok(reportValue("S1", charge, strings.Repeat("1", 4000)))
+	}
+	r.failAll(root)
+	r.wantOneWarning(root, "of 200 keys")
+	if k := r.store.View().OnceKey(r.execution(root).Workspace, "charge:0"); !k.MaybeUndone || r.result(root) != "error" {
+		t.Errorf("MaybeUndone = %t, result = %s", k.MaybeUndone, r.result(root))
+	}
+}
