@@ -192,7 +192,7 @@ func (b *batch) request(r Request) (reply Reply, full bool) {
 	if reply.Err != nil {
 		reply.Response = Response{}
 		if bulk, ok := unwrapRequest(r).(bulkRequest); ok && errors.As(err, new(*state.TooLargeError)) {
-			reply.Err = bulk.tooLarge(reply.Err.Message)
+			reply.Err = bulk.tooLarge(err.Error())
 		}
 	}
 	return reply, false
@@ -249,7 +249,7 @@ func asError(err error) *Error {
 	case errors.As(err, &e):
 		return e
 	case errors.As(err, &tooLargeErr):
-		return refuse(CodeTooLarge, "%s", tooLargeErr)
+		return tooLargeRefusal(tooLargeErr)
 	default:
 		return refuse(CodeInternal, "the scheduler could not decide this request; this is a bug: %s", err)
 	}
