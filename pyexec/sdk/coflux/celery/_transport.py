@@ -152,7 +152,8 @@ class Transport(virtual.Transport):  # type: ignore[misc]
     Channel = Channel
     driver_type = driver_name = "coflux"
     can_parse_url = True  # keeps broker_url whole
-    connection_errors = (ConnectionError,)
+    # Without the second name, Kombu retries only once, whatever the retry policy says.
+    connection_errors = recoverable_connection_errors = (ConnectionError,)
 
     def __new__(cls, client: Any, **kwargs: Any) -> Any:
         if str(client.hostname).startswith("memory://"):  # the application's tests
