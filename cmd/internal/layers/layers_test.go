@@ -101,6 +101,8 @@ var allowedImports = map[string][]string{
 	"node/testkit": {"node/wire", "consensus/transport", "consensus/state", "scheduler"},
 	// Contains only tests.
 	"node/testkit/simulation": nil,
+	// Contains only tests.
+	"node/testkit/year": nil,
 	// For tests.
 	"node/testkit/mutation": nil,
 	// Skips expensive tests by default.

@@ -1,0 +1,211 @@
+package year
+
+import (
+	"encoding/json"
+	"fmt"
+	"strconv"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler"
+)
+
+// waitDays is the number of working days for which a run waits on each version.
+const waitDays = 30
+
+// team simulates the users and agents of a mesh.
+type team struct {
+	*mesh
+	scale
+	workspace, webhook string
+	nodes              [3]string           // their sessions
+	declared           map[string][]string // the code of each session
+	finished           map[string]int      // by target
+	questions, unpaid  []string            // until the next working day
+	syncs              int
+}
+
+var secret = []byte("a sealed secret")
+
+func newTeam(m *mesh, s scale) *team {
+	t := &team{mesh: m, scale: s, declared: map[string][]string{}, finished: map[string]int{}}
+	t.workspace = t.ok(scheduler.RaiseSchemaNow(), &scheduler.CreateWorkspace{Project: "default", Name: "default"}).WorkspaceID
+	t.deploy(t.workspace)
+	for i := range t.nodes {
+		t.startNode(i)
+	}
+	t.webhook = t.ok(
+		&scheduler.PutSetting{Name: state.SettingKeepDisk, Value: 1 << 40},
+		&scheduler.PutSetting{Name: state.SettingKeepValues, Value: 30 * day},
+		&scheduler.PutAlert{Name: "on-call", To: secret, After: hour, Remind: day, On: []string{scheduler.AlertFailed, scheduler.AlertTaskFailed,
+			scheduler.AlertRecovered, scheduler.AlertQuestion, scheduler.AlertNode, scheduler.AlertQuota, scheduler.AlertPool}},
+		&scheduler.AddWebhook{Workspace: t.workspace, Name: "orders", Sealed: secret, Terms: state.WebhookConfig{Module: module, Target: "hook", PerMinute: 6000, MaxSize: 1 << 20}},
+	).Webhook
+	return t
+}
+
+// workingDay simulates the nth day on which the team is active.
+func (t *team) workingDay(n int) {
+	midnight := start + int64(n)*t.interval
+	t.passUntil(midnight + 8*hour)
+	t.answer()
+	for i := range int64(3) {
+		t.passUntil(midnight + (9+3*i)*hour)
+		t.ok(&scheduler.ChangeEnv{Workspace: t.workspace, Set: []state.EnvVar{{Name: "RELEASE", Value: t.newID()}}})
+		t.deploy(t.workspace)
+		t.ok(t.submission(t.workspace, "trial"))
+		t.work()
+	}
+	t.submitJobs()
+	t.usePool()
+	t.previewBranch()
+	if (midnight-start)%(7*day) < t.interval {
+		t.loseNode(n % len(t.nodes))
+	}
+	t.passUntil(midnight + 23*hour)
+	t.deliverAlerts()
+}
+
+func (t *team) deploy(workspace string) {
+	request := &scheduler.Deploy{RequestID: t.newID(), Workspace: workspace, Name: module, BlobKey: t.newHash(), Size: 1 << 20, Imports: []string{module},
+		Modules: []scheduler.ModuleManifest{{Module: module}}}
+	if d := t.store.View().Deployment(workspace, module); d != nil {
+		request.Expects = d.Current().Number
+	}
+	environment := map[string][]string{}
+	for i := range 100 {
+		release := (request.Expects + i) / 100 // each deploy upgrades one package
+		environment["blobs"] = append(environment["blobs"], fmt.Sprintf("%032x%032x", i, release))
+		environment["wheels"] = append(environment["wheels"], fmt.Sprintf("package_%d-1.%03d.0-cp312-cp312-manylinux2014_x86_64.whl", i, release))
+	}
+	request.Environment, _ = json.Marshal(environment)
+	for _, name := range workflows {
+		w := scheduler.WorkflowDefinition{Name: name, Definition: []byte(`{"parameters":[]}`), Options: state.Options{Durable: name != "celery_task"}}
+		switch name {
+		case "nightly":
+			w.Schedule = &state.Plan{Module: module, Target: name, Cron: fmt.Sprintf("0 2 * * */%d", t.interval/day)}
+		case "import":
+			w.Trigger = &state.Source{Kind: state.SourceFunction, What: []string{"new_rows"}, Every: hour, Timeout: minute}
+		case "on_failure":
+			w.Trigger = &state.Source{Kind: state.SourceFinished, What: []string{module + "/celery_task"}, Failed: true}
+		case "train":
+			w.Options.Requires = gpu
+		}
+		request.Modules[0].Workflows = append(request.Modules[0].Workflows, w)
+	}
+	t.ok(request)
+}
+
+func (t *team) submission(workspace, workflow string) *scheduler.SubmitRun {
+	return &scheduler.SubmitRun{RequestID: t.newID(), Workspace: workspace, Module: module, Target: workflow}
+}
+
+// as returns a request that is made with a token, unless that is "".
+func (t *team) as(token string, r scheduler.Request) scheduler.Request {
+	if token == "" {
+		return r
+	}
+	return &scheduler.Authenticated{By: scheduler.TokenPrincipal(t.store.View().Token(token)), Request: r}
+}
+
+func (t *team) newToken(expiresAt int64) string {
+	return t.ok(&scheduler.CreateToken{Name: "ci", Hash: t.newHash(), Role: scheduler.RoleAdmin, Workspaces: []string{scheduler.AllWorkspaces}, ExpiresAt: expiresAt}).TokenID
+}
+
+// submitJobs starts runs in every way.
+func (t *team) submitJobs() {
+	token, one := t.newToken(t.now+hour), state.Value{Data: []byte("1")}
+	poll := &scheduler.NoteFound{Session: t.nodes[0], Name: module + "/import", Look: t.newID(), Last: true,
+		Version: t.store.View().Trigger(t.workspace, module+"/import").Version}
+	for range t.jobs {
+		order, task := t.submission(t.workspace, "order"), t.submission(t.workspace, "celery_task")
+		order.IdempotencyKey, task.Labels = t.newID(), state.Labels{"celery_id": t.newID()}
+		hook := &scheduler.CallWebhook{RequestID: t.newID(), Webhook: t.webhook, Sealed: secret, Delivery: t.newID(), Module: module, Target: "hook"}
+		t.unpaid = append(t.unpaid, t.ok(t.as(token, order), task, hook, t.submission(t.workspace, "approval"), t.submission(t.workspace, "payment")).RunID)
+		poll.Found = append(poll.Found, scheduler.Found{Argument: one, What: t.newID()})
+	}
+	variable := "migration_" + t.newID()
+	t.ok(poll, &scheduler.RevokeTasks{Workspace: t.workspace, IDs: []string{t.newID()}},
+		&scheduler.SetVariable{Workspace: t.workspace, Name: variable, Value: one}, &scheduler.DeleteVariable{Workspace: t.workspace, Name: variable})
+	t.work()
+}
+
+// answer ends the waits of the last working day. Nothing waits for one of the events.
+func (t *team) answer() {
+	yes := state.Value{Data: []byte("true")}
+	for _, question := range t.questions {
+		t.ok(&scheduler.RespondInput{RequestID: t.newID(), Input: question, Value: yes})
+	}
+	for _, run := range append(t.unpaid, t.newID()) {
+		t.ok(&scheduler.SendEvent{RequestID: t.newID(), Workspace: t.workspace, Key: "paid:" + run, Value: yes, IdempotencyKey: run})
+	}
+	t.questions, t.unpaid = nil, nil
+}
+
+var gpu = state.Tags{"gpu": {"a100"}}
+
+// usePool runs some jobs, each on a new worker.
+func (t *team) usePool() {
+	sync := func(r scheduler.SyncPool) int {
+		t.syncs++
+		r.Workspace, r.Name, r.Launcher, r.LauncherName, r.Sequence = t.workspace, "gpu", "L", "login", t.syncs
+		r.Spec = state.PoolSpec{Driver: "slurm", Provides: gpu, Slots: 1, MaxWorkers: 5, MaxPending: 5, TimeLimit: hour, IdleTimeout: minute}
+		return t.ok(&r).Pool.Launch
+	}
+	for range 4 {
+		t.ok(t.submission(t.workspace, "train"))
+		sync(scheduler.SyncPool{Listed: true})
+		number := sync(scheduler.SyncPool{TokenHash: t.newHash()})
+		if number == 0 {
+			t.Fatal("the pool has launched no worker")
+		}
+		sync(scheduler.SyncPool{Submitted: number})
+		pool := t.store.View().Pool(t.workspace, "gpu")
+		launch := t.store.View().Launch(pool, number)
+		session := t.connect(t.workspace, state.WorkerPrefix+t.newID()+"."+launch.WorkerName(), launch.Token, gpu)
+		t.work()
+		t.ok(&scheduler.UpdateSession{Session: session, Draining: true})
+		t.disconnect(session)
+		sync(scheduler.SyncPool{Listed: true, Jobs: []scheduler.PoolJob{{Name: pool.JobPrefix() + strconv.Itoa(number), ID: "1", State: scheduler.JobExited}}})
+	}
+}
+
+// previewBranch uses a workspace, a token and a worker for an hour.
+func (t *team) previewBranch() {
+	token, worker := t.newToken(0), "runner-"+t.newID()
+	w := t.ok(&scheduler.CreateWorkspace{Project: "default", Name: "branch/" + t.newID(), Base: t.workspace}).WorkspaceID
+	t.deploy(w)
+	session := t.connect(w, state.WorkerPrefix+t.newID()+"."+worker, token, nil)
+	payment := t.ok(&scheduler.PutSetting{Name: state.ScopedName(state.SettingKeepAge, w, ""), Value: 14 * day},
+		&scheduler.ChangeEnv{Workspace: w, Set: []state.EnvVar{{Name: "DEBUG", Value: "1"}}}, &scheduler.SetSecret{Workspace: w, Name: "KEY", Sealed: secret},
+		t.as(token, t.submission(w, "order")), t.submission(w, "nightly"), t.submission(w, "trial"), t.submission(w, "payment")).RunID
+	t.work()
+	t.ok(&scheduler.SendEvent{RequestID: t.newID(), Workspace: w, Key: "paid:" + payment, Value: state.Value{Data: []byte("1")}})
+	t.passUntil(t.now + hour)
+	t.disconnect(session)
+	t.ok(&scheduler.ArchiveWorkspace{Workspace: w}, &scheduler.RevokeToken{Token: token})
+}
+
+func (t *team) startNode(i int) {
+	id := fmt.Sprint("node", i)
+	t.ok(&scheduler.RecordMember{ID: id, Name: id, Schema: state.Introduced.MaxSchema()})
+	t.nodes[i] = t.connect(t.workspace, id, "", nil)
+}
+
+// loseNode stops a node with running executions for two hours.
+func (t *team) loseNode(i int) {
+	t.ok(t.submission(t.workspace, "hook"), t.submission(t.workspace, "hook"), t.submission(t.workspace, "hook"),
+		&scheduler.RecordContact{Session: t.nodes[i], Silent: minute})
+	t.disconnect(t.nodes[i])
+	t.ok(&scheduler.RecordMember{ID: fmt.Sprint("node", i), Away: true})
+	t.passUntil(t.now + 2*hour)
+	t.deliverAlerts()
+	t.startNode(i)
+}
+
+func (t *team) deliverAlerts() {
+	t.ok(&scheduler.EvaluateAlerts{})
+	for n := range t.store.View().Notifications() {
+		t.ok(&scheduler.SettleNotification{ID: n.ID})
+		t.finished["notification"]++
+	}
+}
