@@ -193,7 +193,7 @@ func (w *alertEvaluator) collectEvents(includeConditions bool) {
 	for condition := range w.reported {
 		_, isActive := active[condition]
 		if strings.HasPrefix(condition, failingPrefix) {
-			isActive = !w.belongsToDeletedSchedule(condition)
+			isActive = !w.cannotRecover(condition)
 		}
 		if !isActive {
 			w.clearCondition(condition)
@@ -249,10 +249,12 @@ func (w *alertEvaluator) hasOtherBackfillFailures(e *state.Execution, schedule s
 	return s != nil && s.Plan.Each != nil && (len(s.Failed)+len(s.Waiting) > 0 || slices.ContainsFunc(s.Runs, func(run string) bool { return run != e.Run }))
 }
 
-// belongsToDeletedSchedule reports whether a condition belongs to a deleted schedule, which cannot
-// recover.
-func (w *alertEvaluator) belongsToDeletedSchedule(condition string) bool {
+// cannotRecover reports whether a condition belongs to an archived workspace or a deleted schedule.
+func (w *alertEvaluator) cannotRecover(condition string) bool {
 	parts := strings.SplitN(condition, " ", 4)
+	if _, err := w.workspace(parts[1]); err != nil {
+		return true
+	}
 	return len(parts) == 4 && parts[3] != "" && w.Schedule(parts[1], parts[3]) == nil
 }
 

@@ -12,7 +12,8 @@ const unusedBatchSize = 20
 
 // ExpireUnused deletes invalid tokens and archived workspaces in two stages. They are marked once no
 // row refers to them, and deleted once the archived runs that may show their names have expired too.
-// The leader issues it. It is idempotent, and sets Response.Ended unless it has to be repeated.
+// It also deletes the histories of targets that no longer run. The leader issues it. It is idempotent,
+// and sets Response.Ended unless it has to be repeated.
 type ExpireUnused struct {
 	// IDs are those of tokens and workspaces to which no row refers.
 	IDs []string
@@ -56,7 +57,28 @@ func FindUnused(v *state.View, now, keep int64) (requests []*ExpireUnused) {
 	for ids := range slices.Chunk(slices.Sorted(maps.Keys(candidates)), unusedBatchSize) {
 		requests = append(requests, &ExpireUnused{IDs: ids, Before: before})
 	}
+	if len(requests) == 0 && len(staleHistories(v, now, before)) > 0 {
+		return []*ExpireUnused{{Before: before}}
+	}
 	return requests
+}
+
+// memoryEstimateRetention lets a yearly job keep its memory estimate.
+const memoryEstimateRetention = 400 * dayMillis
+
+// staleHistories returns a batch of the histories of targets that last ran before a log time.
+func staleHistories(v *state.View, now, before int64) (stale []*state.TargetHistory) {
+	for w := range v.WorkspacesOfAllProjects() {
+		for h := range v.TargetHistories(w.ID) {
+			if h.At >= before || len(h.Peaks) > 0 && now-h.At < memoryEstimateRetention {
+				continue
+			}
+			if stale = append(stale, h); len(stale) == unusedBatchSize {
+				return stale
+			}
+		}
+	}
+	return stale
 }
 
 // dropReferenced removes the candidates whose ID is in any field of another row.
@@ -99,7 +121,11 @@ func (r *ExpireUnused) decide(d *decision) (Response, error) {
 			}
 		}
 	}
-	return Response{Ended: true}, nil
+	stale := staleHistories(&d.View, d.now, r.Before)
+	for _, h := range stale {
+		d.Delete(h)
+	}
+	return Response{Ended: len(stale) < unusedBatchSize}, nil
 }
 
 // deleteWorkspace deletes an archived workspace without runs. It returns false if rows remain.
