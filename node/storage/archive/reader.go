@@ -74,6 +74,10 @@ type recentFile struct {
 // to view runs from the same period in succession.
 const maxRecentBytes = 32 << 20
 
+// summaryBytes is the approximate memory of a run in the directory of an open file. For small runs,
+// that is ten times their size in the file.
+const summaryBytes = 600
+
 // maxCachedRuns is the number of archived runs that are cached.
 const maxCachedRuns = 4
 
@@ -101,7 +105,8 @@ func (p *Reader) open(ctx context.Context, key string) (*file, error) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.recent, p.bytes = append(p.recent, recentFile{key, len(data), reader}), p.bytes+len(data)
+	size := len(data) + summaryBytes*len(reader.Runs())
+	p.recent, p.bytes = append(p.recent, recentFile{key, size, reader}), p.bytes+size
 	for p.bytes > maxRecentBytes && len(p.recent) > 1 {
 		p.bytes -= p.recent[0].size
 		p.recent = slices.Delete(p.recent, 0, 1)
