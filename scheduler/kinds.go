@@ -150,6 +150,7 @@ var kinds = []requestKind{
 	{166, "remove_pool", new(RemovePool), inWorkspace(RoleWorker), ordinary},
 	{167, "mute_alert", new(MuteAlert), alertAccess, ordinary},
 	{168, "set_schedule", new(SetSchedule), inWorkspace(RoleSubmit), ordinary},
+	{175, "forget_once_keys", new(ForgetOnceKeys), inWorkspace(RoleOperate), ordinary},
 	{181, "forget_deleted_runs", new(ForgetDeletedRuns), inMesh(RoleAdmin), ordinary},
 	{182, "expire_unused", new(ExpireUnused), inMesh(RoleAdmin), ordinary},
 }

@@ -58,7 +58,7 @@ func (r *ClaimOnce) decide(d *decision) (Response, error) {
 	}
 	switch {
 	case k == nil && d.OnceKeyCount() >= maxOnceKeys:
-		return Response{}, &Error{Code: CodeOnceRefused, Message: fmt.Sprintf("the mesh has %d keys of once=, which is the maximum", maxOnceKeys), Hint: "free some with 'coflux once forget'"}
+		return Response{}, &Error{Code: CodeOnceRefused, Message: fmt.Sprintf("the mesh has %d keys of once=, which is the maximum", maxOnceKeys), Hint: onceQuotaRemedy}
 	case k == nil:
 		resp := d.claimOnce(e, &state.OnceKey{Workspace: e.Workspace, Key: r.Key, IdempotencyKey: d.usedIdempotencyKey(e)}, arguments)
 		d.warnIfClaimedInBase(e, r.Key)

@@ -6,9 +6,40 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// OnceKeyLifetime is how long a key is kept after its call has ended, in milliseconds. It covers a
-// yearly job that is a month late.
+// OnceKeyLifetime is how long a key is kept by default after its call has ended, in milliseconds.
+// It covers a yearly job that is a month late.
 const OnceKeyLifetime = 400 * dayMillis
+
+// The range of state.SettingOnceLifetime.
+const minOnceKeyLifetime, maxOnceKeyLifetime = dayMillis, 36_500 * dayMillis
+
+const onceQuotaRemedy = "in the workspaces that use once=, shorten the lifetime of keys with 'coflux once lifetime DURATION', " +
+	"or run 'coflux once forget --prefix PREFIX --older-than DURATION'"
+
+// CheckOnceLifetime returns an error if a lifetime in milliseconds is out of range.
+func CheckOnceLifetime(lifetime int64) error {
+	if lifetime < minOnceKeyLifetime || lifetime > maxOnceKeyLifetime {
+		return refuse(CodeBadRequest, "the lifetime of once= keys must be from %dd to %dd", minOnceKeyLifetime/dayMillis, maxOnceKeyLifetime/dayMillis)
+	}
+	return nil
+}
+
+// OnceLifetime returns the lifetime of a workspace's keys, in milliseconds.
+func OnceLifetime(v *state.View, workspace string) int64 {
+	return v.ScopedSetting(state.SettingOnceLifetime, workspace, "", OnceKeyLifetime)
+}
+
+// OnceKeyExpiry returns the log time from which a key whose call has ended is deleted.
+func OnceKeyExpiry(v *state.View, k *state.OnceKey) int64 {
+	if w := v.Workspace(k.Workspace); w == nil || !w.Live() {
+		return 1 // at once: no call can claim it again
+	}
+	lifetime := OnceLifetime(v, k.Workspace)
+	if k.InDoubt() { // it waits for an operator's decision
+		lifetime = max(lifetime, OnceKeyLifetime)
+	}
+	return k.UsedAt + lifetime
+}
 
 // onceKeysPerDecision is how many keys one decision erases or expires.
 const onceKeysPerDecision = 200
@@ -36,6 +67,33 @@ func (r *ForgetOnce) decide(d *decision) (Response, error) {
 	return Response{}, nil
 }
 
+// ForgetOnceKeys is an external request that deletes those of the keys that are still forgettable.
+// It sets Response.Deletion. A duplicate does nothing if Before is not in the future.
+type ForgetOnceKeys struct {
+	Workspace string
+	Keys      []string
+	Before    int64 // log time
+}
+
+func (r *ForgetOnceKeys) decide(d *decision) (Response, error) {
+	if _, err := d.workspace(r.Workspace); err != nil {
+		return Response{}, err
+	}
+	deletion := &EventDeletion{Done: true}
+	for _, key := range r.Keys {
+		if k := d.OnceKey(r.Workspace, key); k != nil && IsForgettable(k, r.Before) {
+			d.Delete(k)
+			deletion.Count++
+		}
+	}
+	return Response{Deletion: deletion}, nil
+}
+
+// IsForgettable reports whether the call of a key has ended before a log time, with a known outcome.
+func IsForgettable(k *state.OnceKey, before int64) bool {
+	return k.UsedAt < before && k.Status != state.OnceRunning && !k.InDoubt()
+}
+
 // OnceKeyNotFound returns the error for a key without a record.
 func OnceKeyNotFound(key string) *Error {
 	return &Error{Code: CodeNotFound, Message: "the key " + strconv.Quote(key) + " does not exist in this workspace", Hint: "'coflux once list' shows the keys"}
@@ -56,21 +114,27 @@ func (r *EraseOnce) decide(d *decision) (Response, error) {
 	return Response{}, nil
 }
 
-func nextOnceKeyExpiry(v *state.View) int64 {
+func nextOnceKeyExpiry(v *state.View) (earliest int64) {
 	for k := range v.OldestOnceKeys() {
-		return k.UsedAt + OnceKeyLifetime
+		if at := OnceKeyExpiry(v, k); earliest == 0 || at < earliest {
+			earliest = at
+		}
 	}
-	return 0
+	return earliest
 }
 
-// expireOnceKeys deletes some of the keys whose lifetime has ended.
+// expireOnceKeys deletes some of the keys whose lifetime has ended, or whose workspace is archived.
 func (d *decision) expireOnceKeys() {
 	n := 0
-	for k := range d.OldestOnceKeys() {
-		if k.UsedAt+OnceKeyLifetime > d.now || n == onceKeysPerDecision {
-			break
+	for oldest := range d.OldestOnceKeys() {
+		for k := range d.OnceKeysByAge(oldest) {
+			if OnceKeyExpiry(&d.View, k) > d.now {
+				break
+			}
+			d.Delete(k)
+			if n++; n == onceKeysPerDecision {
+				return
+			}
 		}
-		d.Delete(k)
-		n++
 	}
 }

@@ -65,7 +65,7 @@ type Response struct {
 	Stale bool  `codec:"es,omitempty"`
 	// Wait is the response to AwaitEvent.
 	Wait *WaitResponse `codec:"ew,omitempty"`
-	// Deletion is the response to DeleteEvents.
+	// Deletion is the response to DeleteEvents and ForgetOnceKeys.
 	Deletion *EventDeletion `codec:"ed,omitempty"`
 	// Key is the response to ClaimOnce.
 	Key string `codec:"ok,omitempty"`

@@ -176,6 +176,7 @@ func samples() []Request {
 		&RemovePool{Workspace: "W", Name: "gpu", Force: true},
 		&MuteAlert{Workspace: "W", Name: "ops", For: 1},
 		&SetSchedule{RequestID: "q", Workspace: "W", Name: "s", Plan: state.Plan{Cron: "@daily"}, Paused: true},
+		&ForgetOnceKeys{Workspace: "W", Keys: []string{"k"}, Before: 1},
 		&ForgetDeletedRuns{Packs: []string{"P"}},
 		&ExpireUnused{IDs: []string{"T"}, Before: 1},
 	}

@@ -31,13 +31,16 @@ var settingRanges = map[string][2]int64{
 	state.SettingKeepDisk:   {0, 1 << 60},
 	state.SettingKeepValues: {0, 1000 * 365 * 24 * 60 * 60 * 1000},
 	state.SettingPaused:     {0, 1},
+
+	state.SettingOnceLifetime: {minOnceKeyLifetime, maxOnceKeyLifetime},
 }
 
 // Check returns an error if the setting's name or value is invalid.
 func (r *PutSetting) Check() error {
 	name, _, scoped := strings.Cut(r.Name, " ")
 	limit, ok := settingRanges[name]
-	if !ok || scoped && (!strings.HasPrefix(name, "keep_") || name == state.SettingKeepDisk) {
+	mayBeScoped := strings.HasPrefix(name, "keep_") && name != state.SettingKeepDisk || name == state.SettingOnceLifetime
+	if !ok || scoped && !mayBeScoped {
 		return refuse(CodeBadRequest, "unknown setting %q", r.Name)
 	}
 	if r.Value < limit[0] || r.Value > limit[1] {
@@ -61,6 +64,11 @@ func (r *PutSetting) decide(d *decision) (Response, error) {
 	// The default of a new mesh does not keep older nodes from joining.
 	if (name == state.SettingKeepDisk || name == state.SettingKeepValues) && r.Value > 0 && !r.Seed {
 		if err := d.allow(state.FeatureRetention); err != nil {
+			return Response{}, err
+		}
+	}
+	if name == state.SettingOnceLifetime {
+		if err := d.allow(state.FeatureOnceLifetime); err != nil {
 			return Response{}, err
 		}
 	}

@@ -8,7 +8,6 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/coflux-mesh/coflux/cmd/internal/human"
-	"github.com/coflux-mesh/coflux/cmd/internal/wait"
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
@@ -22,11 +21,6 @@ A task or workflow with once= has a key for each effect. Its status says what th
   erased      it fails, because the run of the first call was deleted
 
   coflux once list charge: --status unknown
-`
-
-const onceForgetHelp = `
-The next call with the key runs, even if an earlier one has had its effect. It gets the same
-idempotency key as that call. The audit log records who has forgotten the key.
 `
 
 // onceListOptions implements 'coflux once list'.
@@ -52,11 +46,7 @@ func (o *onceListOptions) run(ctx context.Context, a *app, c *client.Client, wor
 		fmt.Fprintln(a.stdout, "No keys found.")
 		return nil
 	}
-	rows := [][]string{{"Key", "Status", "Changed", "Target", "Step"}}
-	for _, k := range doc.Value.Keys {
-		rows = append(rows, []string{k.Key, k.Status, human.FormatTime(k.ChangedAt), cmp.Or(k.Target, "-"), cmp.Or(k.StepID, "-")})
-	}
-	if err := a.table(rows); err != nil {
+	if err := a.table(onceKeyRows(doc.Value.Keys)); err != nil {
 		return err
 	}
 	if doc.Value.Next != "" {
@@ -87,16 +77,10 @@ func inspectOnceKey(ctx context.Context, a *app, c *client.Client, workspace str
 	return nil
 }
 
-// forgetOnceKey deletes the record of a key.
-func forgetOnceKey(ctx context.Context, a *app, c *client.Client, workspace string, args []string) error {
-	ctx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
-	defer cancel()
-	if err := c.ForgetOnceKey(ctx, workspace, args[0]); err != nil {
-		return err
+func onceKeyRows(keys []client.OnceKey) [][]string {
+	rows := [][]string{{"Key", "Status", "Changed", "Target", "Step"}}
+	for _, k := range keys {
+		rows = append(rows, []string{k.Key, k.Status, human.FormatTime(k.ChangedAt), cmp.Or(k.Target, "-"), cmp.Or(k.StepID, "-")})
 	}
-	if a.json() {
-		return a.printJSONValue(map[string]string{"key": args[0]})
-	}
-	fmt.Fprintf(a.stdout, "Forgot the key %s. The next call with it runs.\n", printable(args[0]))
-	return nil
+	return rows
 }

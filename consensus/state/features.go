@@ -30,6 +30,7 @@ var (
 	FeatureDiskForecastAlert = newFeature(4, "an alert on disk-forecast")
 	FeatureTaskFailedAlert   = newFeature(5, "an alert on task-failed")
 	FeaturePoolAlert         = newFeature(5, "an alert on pool")
+	FeatureOnceLifetime = newFeature(6, "changing the lifetime of once= keys")
 
 	// Frames and behavior that older nodes and workers lack.
 	FeatureCronParser     = newFeature(2, "the current cron syntax")

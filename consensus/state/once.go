@@ -68,6 +68,23 @@ func (k *OnceKey) ownerKey() (string, bool) {
 	return executionKey(owner), true // an attempt claims at most one key
 }
 
+// InDoubt reports whether later calls are refused because the outcome is unknown.
+func (k *OnceKey) InDoubt() bool {
+	return k.Status == OnceUnknown || k.Status == OnceFailed && k.Partial
+}
+
+// expiryGroup is equal for keys that always have the same lifetime.
+func (k *OnceKey) expiryGroup() string {
+	if k.InDoubt() {
+		return k.Workspace + "\x00u"
+	}
+	return k.Workspace + "\x00k"
+}
+
+func (k *OnceKey) expiryKey() (string, bool) {
+	return k.expiryGroup() + be8(k.UsedAt) + k.Key, k.Status != OnceRunning
+}
+
 // OnceKey returns the record of a key, or nil if there is none.
 func (v *View) OnceKey(workspace, key string) *OnceKey {
 	return getRow[*OnceKey](v, TableOnceKeys, "id", join(workspace, key))
@@ -92,9 +109,26 @@ func (v *View) OnceKeysByStep(id StepID) iter.Seq[*OnceKey] {
 	return walk[*OnceKey](v, TableOnceKeys, "owner", id.Run+"\x00"+be4(id.Number), "")
 }
 
-// OldestOnceKeys walks the keys whose calls have ended, by UsedAt.
+// OldestOnceKeys walks two keys of each workspace, at most: the oldest one that is in doubt, and the
+// oldest other one whose call has ended.
 func (v *View) OldestOnceKeys() iter.Seq[*OnceKey] {
-	return walk[*OnceKey](v, TableOnceKeys, "claimed", "", "")
+	return func(yield func(*OnceKey) bool) {
+		for from := ""; ; {
+			var oldest *OnceKey
+			for oldest = range walk[*OnceKey](v, TableOnceKeys, "expiry", "", from) {
+				break
+			}
+			if oldest == nil || !yield(oldest) {
+				return
+			}
+			from = oldest.expiryGroup() + "\xff"
+		}
+	}
+}
+
+// OnceKeysByAge walks a key from OldestOnceKeys, and then the others of its group, by UsedAt.
+func (v *View) OnceKeysByAge(oldest *OnceKey) iter.Seq[*OnceKey] {
+	return walk[*OnceKey](v, TableOnceKeys, "expiry", oldest.expiryGroup(), "")
 }
 
 // OnceKeyCount returns the number of keys in all workspaces.

@@ -189,6 +189,7 @@ var Introduced = Formats{
 	{Schema: 5, Release: "0.4.0", Feature: "--remind", Table: TableAlerts, Field: "Repeats"},
 	{Schema: 5, Release: "0.4.0", Feature: "muting an alert", Request: "mute_alert"},
 	{Schema: 5, Release: "0.4.0", Feature: "muting an alert", Table: TableAlerts, Field: "MutedUntil"},
+	{Schema: 6, Release: "0.5.0", Feature: "forgetting several once= keys", Request: "forget_once_keys"},
 	{Schema: 6, Release: "0.5.0", Feature: "forgetting deleted runs", Request: "forget_deleted_runs"},
 	{Schema: 6, Release: "0.5.0", Feature: "forgetting deleted runs", Table: TableWorkspaces, Field: "ForgottenRuns"},
 	{Schema: 6, Release: "0.5.0", Feature: "forgetting deleted runs", Table: TableWorkspaces, Field: "ForgottenUntil"},

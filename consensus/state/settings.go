@@ -40,6 +40,9 @@ const (
 	// how many milliseconds they keep their large values, and may be scoped. 0 means no limit.
 	SettingKeepDisk   = "keep_disk"
 	SettingKeepValues = "keep_values_ms"
+	// SettingOnceLifetime is how long once= keys are kept, in milliseconds. It may be scoped to a
+	// workspace.
+	SettingOnceLifetime = "once_lifetime_ms"
 	// SettingPaused is 1 while nothing is started anywhere in the mesh, from when it is recovered
 	// or restored until an operator resumes it.
 	SettingPaused = "paused"

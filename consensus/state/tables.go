@@ -281,7 +281,7 @@ var specs = []spec{
 	{TableEnvVersions, "env_versions", func() Row { return &EnvVersion{} }, nil, 0},
 	{TableOnceKeys, "once_keys", func() Row { return &OnceKey{} }, []index{
 		newIndex("owner", (*OnceKey).ownerKey),
-		newIndex("claimed", func(k *OnceKey) (string, bool) { return be8(k.UsedAt) + k.key(), k.Status != OnceRunning }),
+		newIndex("expiry", (*OnceKey).expiryKey),
 	}, 0},
 	{TablePools, "pools", func() Row { return &Pool{} }, []index{
 		newIndex("lease", func(p *Pool) (string, bool) { return be8(p.RenewedAt) + p.key(), p.Launcher != "" }),

@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
@@ -32,7 +33,7 @@ func (s *Server) onceKeys(w http.ResponseWriter, r *http.Request, q *apitype.Onc
 			doc.Next = doc.Keys[len(doc.Keys)-1].Key
 			break
 		}
-		doc.Keys = append(doc.Keys, newOnceKeyDoc(k))
+		doc.Keys = append(doc.Keys, newOnceKeyDoc(snap.View, k))
 	}
 	return doc, nil
 }
@@ -47,16 +48,16 @@ func (s *Server) onceKey(w http.ResponseWriter, r *http.Request, q *apitype.Once
 	if k == nil {
 		return nil, scheduler.OnceKeyNotFound(q.Key)
 	}
-	return new(newOnceKeyDoc(k)), nil
+	return new(newOnceKeyDoc(snap.View, k)), nil
 }
 
-func newOnceKeyDoc(k *state.OnceKey) apitype.OnceKey {
+func newOnceKeyDoc(v *state.View, k *state.OnceKey) apitype.OnceKey {
 	doc := apitype.OnceKey{Key: k.Key, Status: string(k.Status), Target: k.Target, ChangedAt: k.UsedAt}
 	if k.Execution != "" {
 		doc.StepID = k.Owner().StepID().String()
 	}
 	if k.Status != state.OnceRunning {
-		doc.ExpiresAt = k.UsedAt + scheduler.OnceKeyLifetime
+		doc.ExpiresAt = scheduler.OnceKeyExpiry(v, k)
 	}
 	if k.Value != nil {
 		doc.Result = preview.Arguments([]state.Value{*k.Value})
@@ -73,4 +74,85 @@ func (s *Server) forgetOnce(w http.ResponseWriter, r *http.Request, req *apitype
 	}
 	q := &scheduler.ForgetOnce{RequestID: req.RequestID, Workspace: req.WorkspaceID, Key: req.Key}
 	return s.changeWorkspace(w, r, q.Workspace, q, &q.RequestID)
+}
+
+// onceSampleSize is the length of apitype.OnceSummary.Sample.
+const onceSampleSize = 10
+
+// onceSummary serves the preview for forgetOnceKeys and setOnceLifetime.
+func (s *Server) onceSummary(w http.ResponseWriter, r *http.Request, q *apitype.OnceSummaryQuery) (*apitype.OnceSummary, error) {
+	snap, err := s.readWorkspace(w, r, q.WorkspaceID)
+	if err != nil {
+		return nil, err
+	}
+	v := snap.View
+	now := max(v.Time(), time.Now().UnixMilli()) // log time stands still in an idle mesh
+	doc := &apitype.OnceSummary{Sample: []apitype.OnceKey{}, Before: min(now-q.OlderThanMS, v.Time()) + 1, LifetimeMS: scheduler.OnceLifetime(v, q.WorkspaceID)}
+	for k := range v.OnceKeys(q.WorkspaceID, q.Prefix, "") {
+		switch {
+		case scheduler.IsForgettable(k, doc.Before):
+			if doc.Count++; doc.Count <= onceSampleSize {
+				doc.Sample = append(doc.Sample, newOnceKeyDoc(v, k))
+			}
+		case k.UsedAt >= doc.Before:
+		case k.InDoubt():
+			doc.Unknown++
+		default:
+			doc.Running++
+		}
+	}
+	return doc, nil
+}
+
+// How many keys one log entry and one HTTP request forget.
+const forgetBatchSize, forgetPageSize = 1000, 10_000
+
+// forgetOnceKeys selects the keys on this node, so that no decision has to scan them.
+func (s *Server) forgetOnceKeys(w http.ResponseWriter, r *http.Request, req *apitype.ForgetOnceKeysRequest) (*apitype.ForgottenOnceKeys, error) {
+	snap, err := s.readWorkspace(w, r, req.WorkspaceID)
+	if err != nil {
+		return nil, err
+	}
+	doc, before := &apitype.ForgottenOnceKeys{}, min(req.Before, snap.View.Time()+1)
+	record := requestAuditRecord(r)
+	record.addSubject("prefix", req.Prefix)
+	record.addSubject("before", time.UnixMilli(before).UTC().Format(time.RFC3339))
+	defer func() { record.addSubject("count", strconv.Itoa(doc.Count)) }()
+	var keys []string
+	for k := range snap.View.OnceKeys(req.WorkspaceID, req.Prefix, req.After) {
+		if !scheduler.IsForgettable(k, before) {
+			continue
+		}
+		if keys = append(keys, k.Key); len(keys) == forgetPageSize {
+			doc.Next = k.Key
+			break
+		}
+	}
+	for batch := range slices.Chunk(keys, forgetBatchSize) {
+		reply, err := s.decideAsCaller(w, r, &scheduler.ForgetOnceKeys{Workspace: req.WorkspaceID, Keys: batch, Before: before})
+		if err != nil {
+			return nil, err
+		}
+		doc.Count += reply.Deletion.Count
+	}
+	return doc, s.waitApplied(r.Context(), w)
+}
+
+func (s *Server) setOnceLifetime(w http.ResponseWriter, r *http.Request, req *apitype.SetOnceLifetimeRequest) error {
+	snap, err := s.readWorkspace(w, r, req.WorkspaceID)
+	if err != nil {
+		return err
+	}
+	if err := scheduler.CheckOnceLifetime(req.LifetimeMS); err != nil {
+		return err
+	}
+	if err := state.FeatureOnceLifetime.Require(snap.View); err != nil { // an older leader would not name the cause
+		return &scheduler.Error{Code: scheduler.CodeUpgradeNeeded, Message: err.Error(), Hint: "upgrade them"}
+	}
+	requestAuditRecord(r).addSubject("lifetimeMs", strconv.FormatInt(req.LifetimeMS, 10))
+	name := state.ScopedName(state.SettingOnceLifetime, req.WorkspaceID, "")
+	if _, err := s.decideAsCaller(w, r, &scheduler.PutSetting{Name: name, Value: req.LifetimeMS}); err != nil {
+		return err
+	}
+	return s.waitApplied(r.Context(), w)
 }

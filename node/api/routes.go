@@ -377,6 +377,13 @@ var sections = []section{
 			"one key of once="),
 		action("/api/forget_once", permOperate, (*Server).forgetOnce,
 			"forget a key of once=, so that the next call with it runs"),
+		getQuery("/api/once_summary", permRead, (*Server).onceSummary,
+			"the number of once= keys with a prefix and an age, and their lifetime"),
+		call("/api/forget_once_keys", permOperate, (*Server).forgetOnceKeys,
+			"forget once= keys by prefix and age, except running and unknown ones").
+			withNotes("Take `before` from /api/once_summary. Keys that have changed since then are kept, so the request is safe to repeat."),
+		action("/api/set_once_lifetime", permAdmin, (*Server).setOnceLifetime,
+			"set how long a workspace keeps its once= keys"),
 		get("/topics/workspaces/{workspace}/env", permRead, (*Server).env,
 			"the environment variables of a workspace by name, including inherited ones").
 			withQuery(apitype.ReadQuery{}),

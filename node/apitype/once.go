@@ -41,3 +41,43 @@ type ForgetOnceRequest struct {
 	Key         string `json:"key"`
 	Idempotent
 }
+
+// OnceSummaryQuery is the query of GET /api/once_summary.
+type OnceSummaryQuery struct {
+	WorkspaceID string `json:"workspaceId"`
+	Prefix      string `json:"prefix,omitempty"` // only keys that begin with it
+	// OlderThanMS selects only the keys whose status has not changed for this long.
+	OlderThanMS int64 `json:"olderThanMs,omitempty" range:"0,100000000000000"`
+	ReadQuery
+}
+
+// OnceSummary is the response of GET /api/once_summary.
+type OnceSummary struct {
+	Count   int       `json:"count"`   // the selected keys that /api/forget_once_keys would forget
+	Sample  []OnceKey `json:"sample"`  // the first ten of them
+	Running int       `json:"running"` // the selected keys that it would skip because their calls are running
+	Unknown int       `json:"unknown"` // those that it would skip because their outcomes are unknown
+	Before  int64     `json:"before"`  // the time to pass to it, ms
+	// LifetimeMS is how long the workspace keeps a key after its call has ended.
+	LifetimeMS int64 `json:"lifetimeMs"`
+}
+
+// ForgetOnceKeysRequest is the body of POST /api/forget_once_keys.
+type ForgetOnceKeysRequest struct {
+	WorkspaceID string `json:"workspaceId" check:"text"`
+	Prefix      string `json:"prefix,omitempty"` // only keys that begin with it
+	Before      int64  `json:"before"`           // only keys whose calls have ended earlier, ms
+	After       string `json:"after,omitempty"`  // only later keys: the cursor of the previous response
+}
+
+// ForgottenOnceKeys is the response of POST /api/forget_once_keys.
+type ForgottenOnceKeys struct {
+	Count int    `json:"count"`
+	Next  string `json:"next,omitempty"` // if present, repeat the request with this cursor
+}
+
+// SetOnceLifetimeRequest is the body of POST /api/set_once_lifetime.
+type SetOnceLifetimeRequest struct {
+	WorkspaceID string `json:"workspaceId" check:"text"`
+	LifetimeMS  int64  `json:"lifetimeMs"` // from 1 to 36,500 days; it also applies to the existing keys
+}

@@ -12,6 +12,8 @@ type (
 	OnceKey       = apitype.OnceKey
 	OnceKeys      = apitype.OnceKeys
 	OnceKeysQuery = apitype.OnceKeysQuery
+	OnceSummary = apitype.OnceSummary
+	OnceSummaryQuery = apitype.OnceSummaryQuery
 )
 
 // OnceKeys returns a page of the keys of effects that must not repeat.
@@ -28,4 +30,28 @@ func (c *Client) OnceKey(ctx context.Context, workspace, key string) (Document[O
 // ForgetOnceKey deletes the record of a key, so that the next call with that key runs.
 func (c *Client) ForgetOnceKey(ctx context.Context, workspace, key string) error {
 	return c.change(ctx, "/api/forget_once", apitype.ForgetOnceRequest{WorkspaceID: workspace, Key: key}, nil)
+}
+
+// OnceSummary counts the keys with a prefix and an age.
+func (c *Client) OnceSummary(ctx context.Context, q OnceSummaryQuery) (Document[OnceSummary], error) {
+	return read[OnceSummary](ctx, c, "/api/once_summary", q)
+}
+
+// ForgetOnceKeys forgets the keys that OnceSummary has counted, given its Before. It returns how
+// many it has forgotten, also after an error.
+func (c *Client) ForgetOnceKeys(ctx context.Context, workspace, prefix string, before int64) (count int, err error) {
+	req := apitype.ForgetOnceKeysRequest{WorkspaceID: workspace, Prefix: prefix, Before: before}
+	for {
+		var page apitype.ForgottenOnceKeys
+		err := c.changeWith(ctx, call{path: "/api/forget_once_keys", idempotent: true}, req, &page)
+		if count += page.Count; err != nil || page.Next == "" {
+			return count, err
+		}
+		req.After = page.Next
+	}
+}
+
+// SetOnceLifetime sets how long a workspace keeps its keys, including the existing ones.
+func (c *Client) SetOnceLifetime(ctx context.Context, workspace string, lifetimeMS int64) error {
+	return c.change(ctx, "/api/set_once_lifetime", apitype.SetOnceLifetimeRequest{WorkspaceID: workspace, LifetimeMS: lifetimeMS}, nil)
 }

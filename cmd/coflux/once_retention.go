@@ -1,0 +1,186 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/spf13/pflag"
+
+	"github.com/coflux-mesh/coflux/cmd/internal/human"
+	"github.com/coflux-mesh/coflux/cmd/internal/wait"
+	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/scheduler"
+)
+
+const onceForgetHelp = `
+The next call with the key runs, even if an earlier one has had its effect. It gets the same
+idempotency key as that call. The audit log records who has forgotten the key.
+
+With --prefix or --older-than, the command shows the matching keys and asks for confirmation. It
+skips the keys whose calls are running or have an unknown outcome.
+
+  coflux once forget charge:A-17
+  coflux once forget --prefix reminder: --older-than 30d
+`
+
+const onceLifetimeHelp = `
+A key expires this long after its call has ended, and a call with it then runs again. The default is
+400d, and the minimum 1d. A key with an unknown outcome is kept for at least 400 days.
+
+The lifetime also applies to the existing keys. If some of them would expire now, the command shows
+them and asks for confirmation.
+
+  coflux once lifetime 90d
+`
+
+// onceForgetOptions implements 'coflux once forget'.
+type onceForgetOptions struct {
+	prefix, olderThan string
+	yes, dryRun       bool
+	flags             *pflag.FlagSet
+}
+
+func (o *onceForgetOptions) AddFlags(f *pflag.FlagSet) {
+	o.flags = f
+	f.StringVar(&o.prefix, "prefix", "", "forget the keys that start with this `PREFIX`")
+	f.StringVar(&o.olderThan, "older-than", "", "forget the keys whose calls ended at least this `DURATION` ago, such as 90d")
+	f.BoolVar(&o.dryRun, "dry-run", false, "show which keys the flags select, and change nothing")
+	f.BoolVarP(&o.yes, "yes", "y", false, "do not prompt; required to forget by prefix or age without a terminal")
+}
+
+// validate checks the command line, and returns the query of its flags.
+func (o *onceForgetOptions) validate(args []string) (query client.OnceSummaryQuery, err error) {
+	hasPrefix, hasAge := o.flags.Changed("prefix"), o.flags.Changed("older-than")
+	switch query.Prefix = o.prefix; {
+	case len(args) == 0 && !hasPrefix && !hasAge:
+		err = errors.New("pass a KEY, or select keys with --prefix or --older-than")
+	case len(args) > 0 && (hasPrefix || hasAge || o.dryRun):
+		err = errors.New("a KEY cannot be combined with --prefix, --older-than or --dry-run")
+	case hasPrefix && o.prefix == "": // such as an unset "$PREFIX"
+		err = errors.New("--prefix is empty")
+	case hasAge:
+		query.OlderThanMS, err = human.ParseDuration(o.olderThan)
+	}
+	return query, err
+}
+
+func (o *onceForgetOptions) run(ctx context.Context, a *app, args []string) error {
+	query, err := o.validate(args)
+	if err != nil {
+		return err
+	}
+	c, workspace, err := a.workspace(ctx)
+	if err != nil {
+		return err
+	}
+	if len(args) > 0 {
+		return forgetOnceKey(ctx, a, c, workspace, args[0])
+	}
+	query.WorkspaceID = workspace
+	doc, err := c.OnceSummary(ctx, query)
+	if err != nil {
+		return err
+	}
+	selected, count, verb := doc.Value, doc.Value.Count, "Forgot"
+	if selected.Running+selected.Unknown > 0 {
+		a.logf("Skipping %s and %s with an unknown outcome.", human.Count(selected.Running, "running key"), human.Count(selected.Unknown, "key"))
+	}
+	if err := a.previewOnceKeys(selected, !o.yes && !o.dryRun); err != nil {
+		return err
+	}
+	if o.dryRun {
+		verb = "Would forget"
+	} else if count > 0 {
+		if count, err = c.ForgetOnceKeys(ctx, workspace, o.prefix, selected.Before); err != nil {
+			if count > 0 {
+				a.logf("Forgot at least %s. Repeat the command to forget the rest.", human.Count(count, "key"))
+			}
+			return err
+		}
+	}
+	if a.json() {
+		return a.printJSONValue(map[string]any{"count": count, "running": selected.Running, "unknown": selected.Unknown, "dryRun": o.dryRun})
+	}
+	fmt.Fprintf(a.stdout, "%s %s.\n", verb, human.Count(count, "key"))
+	return nil
+}
+
+// forgetOnceKey deletes the record of a key.
+func forgetOnceKey(ctx context.Context, a *app, c *client.Client, workspace, key string) error {
+	ctx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
+	defer cancel()
+	if err := c.ForgetOnceKey(ctx, workspace, key); err != nil {
+		return err
+	}
+	if a.json() {
+		return a.printJSONValue(map[string]string{"key": key})
+	}
+	fmt.Fprintf(a.stdout, "Forgot the key %s. The next call with it runs.\n", printable(key))
+	return nil
+}
+
+// previewOnceKeys lists the keys that are about to be forgotten on stderr, if there are any.
+func (a *app) previewOnceKeys(selected client.OnceSummary, confirm bool) error {
+	if selected.Count == 0 {
+		return nil
+	}
+	stderrApp := *a
+	stderrApp.stdout = a.stderr
+	if err := stderrApp.table(onceKeyRows(selected.Sample)); err != nil {
+		return err
+	}
+	if len(selected.Sample) < selected.Count {
+		a.logf("Showing %d of %d keys. 'coflux once list' shows the others.", len(selected.Sample), selected.Count)
+	}
+	if !confirm {
+		return nil
+	}
+	a.logf("A call with a forgotten key runs again, and repeats its effect.")
+	return a.confirmAction("forget " + human.Count(selected.Count, "key"))
+}
+
+// onceLifetimeOptions implements 'coflux once lifetime'.
+type onceLifetimeOptions struct{ yes bool }
+
+func (o *onceLifetimeOptions) AddFlags(f *pflag.FlagSet) {
+	f.BoolVarP(&o.yes, "yes", "y", false, "do not prompt; required without a terminal if keys would expire now")
+}
+
+func (o *onceLifetimeOptions) run(ctx context.Context, a *app, c *client.Client, workspace string, args []string) error {
+	if len(args) > 0 {
+		if err := o.set(ctx, a, c, workspace, args[0]); err != nil {
+			return err
+		}
+	}
+	doc, err := c.OnceSummary(ctx, client.OnceSummaryQuery{WorkspaceID: workspace})
+	if err != nil {
+		return err
+	}
+	lifetime, keys := doc.Value.LifetimeMS, doc.Value.Count+doc.Value.Running+doc.Value.Unknown
+	if a.json() {
+		return a.printJSONValue(map[string]any{"lifetimeMs": lifetime, "keys": keys})
+	}
+	fmt.Fprintf(a.stdout, "Keys are kept for %s after their calls have ended. The workspace has %s.\n", human.FormatDuration(lifetime), human.Count(keys, "key"))
+	return nil
+}
+
+func (o *onceLifetimeOptions) set(ctx context.Context, a *app, c *client.Client, workspace, text string) error {
+	lifetime, err := human.ParseDuration(text)
+	if err != nil {
+		return err
+	}
+	if err := scheduler.CheckOnceLifetime(lifetime); err != nil {
+		return err
+	}
+	expiring, err := c.OnceSummary(ctx, client.OnceSummaryQuery{WorkspaceID: workspace, OlderThanMS: lifetime})
+	if err != nil {
+		return err
+	}
+	if err := a.previewOnceKeys(expiring.Value, !o.yes); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
+	defer cancel()
+	return c.SetOnceLifetime(ctx, workspace, lifetime)
+}
