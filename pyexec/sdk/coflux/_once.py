@@ -25,6 +25,8 @@ _KEY_TYPES = {"datetime": "date", "decimal": "Decimal", "uuid": "UUID"}
 
 _NO_DEFAULT = object()
 
+_MAX_KEY_BYTES = 200  # see scheduler.CheckOnceKey
+
 
 def check(template: object, target: Target[..., Any]) -> str:
     """Returns the option of a target, or raises an error if it is invalid."""
@@ -50,6 +52,22 @@ def check(template: object, target: Target[..., Any]) -> str:
                 f" {', '.join(target.parameters.kinds) or 'none'}"
             )
     return template
+
+
+def template_problems(target: Target[..., Any]) -> list[str]:
+    """Returns the reason if no arguments can give a valid key.
+
+    It fails a deploy but not the import, which versions that are already deployed must pass.
+    """
+    parts = Formatter().parse(target.once)
+    shortest = "".join(literal + "x" * (field is not None) for literal, field, _, _ in parts)
+    if (size := len(shortest.encode(errors="replace"))) > _MAX_KEY_BYTES:
+        problem = f"has at least {size} bytes, but the limit is {_MAX_KEY_BYTES}. Shorten it"
+    elif any(c < " " or "\x7f" <= c <= "\x9f" for c in shortest):
+        problem = "has a control character, such as a newline. Remove it"
+    else:
+        return []
+    return [f"{target.module}.{target.name} cannot run: its once= key {problem}"]
 
 
 def claim(context: Context, target: Target[..., Any], arguments: Sequence[object]) -> None:

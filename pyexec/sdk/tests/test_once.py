@@ -65,6 +65,17 @@ class OnceTest(unittest.TestCase):
         with self.assertRaisesRegex(TypeError, "cannot have once="):
             cf.task(once="a", recurrent=True)(function)
 
+    def test_templates_without_a_valid_key(self):
+        for template, message in [
+            ("k" * 200, "^$"),
+            ("k" * 198 + "{{{other}", "^$"),
+            ("k" * 300, "at least 300 bytes"),
+            ("é" * 100 + "{x}", "at least 201 bytes"),
+            ("a\n{x}", "control character"),
+        ]:
+            problems = _once.template_problems(cf.task(once=template)(function))
+            self.assertRegex("".join(problems), message)
+
     def test_strict_and_once_imply_durable(self):
         for options in ({"strict": True}, {"once": "a"}):
             self.assertTrue(cf.workflow(**options)(function).wire()["durable"])

@@ -173,6 +173,34 @@ func followHint(t *testing.T, n *e2e.Node, run, pattern string, replacements ...
 	n.ExpectCLI("", strings.Fields(strings.NewReplacer(append(replacements, "'", "")...).Replace(command))...)
 }
 
+func TestOnceForgetAndLifetime(t *testing.T) {
+	t.Parallel()
+	n, expect := startOnceMesh(t, 1)
+	pay := func(order string) { n.ExpectResult(e2e.SubmitNoWait(n, "once/pay", order), "5") }
+	pay("a")
+	pay("s1")
+	e2e.SubmitNoWait(n, "once/pay", "slow")
+	n.AwaitOutput("running", "once", "list", "charge:slow")
+	n.ExpectFailure("--prefix is empty", "once", "forget", "--prefix", "", "--yes")
+	n.ExpectFailure("cannot be combined", "once", "forget", "charge:a", "--dry-run")
+	n.ExpectFailure("(?s)Skipping 1 running key.*charge:s1.*--yes", "once", "forget", "--prefix", "charge:s")
+	n.ExpectCLI("Would forget 2 keys", "once", "forget", "--older-than", "0s", "--dry-run")
+	n.ExpectCLI("Forgot 0 keys", "once", "forget", "--prefix", "charge:", "--older-than", "1d", "--yes")
+	n.ExpectCLI("Forgot 1 key", "once", "forget", "--prefix", "charge:s", "--yes")
+	n.ExpectCLI("forget_once_keys.*charge:s", "audit")
+	expect("go", "")
+	pay("a")
+	pay("s1")
+	expect("a", "charge")
+	expect("s1", "charge, charge")
+
+	n.ExpectCLI("400 days.* 3 keys", "once", "lifetime")
+	n.ExpectFailure("from 1d", "once", "lifetime", "3m")
+	n.ExpectCLI("30 days", "once", "lifetime", "30d")
+	n.ExpectFailure("at least 300 bytes", "deploy", n.Mesh.WriteProject("long", map[string]string{
+		"long.py": "import coflux\n@coflux.workflow(once='k' * 300)\ndef f(): pass\n"}))
+}
+
 func TestOnceTasks(t *testing.T) {
 	t.Parallel()
 	n, expect := startOnceMesh(t, 1)

@@ -68,6 +68,11 @@ def main(names: list[str]) -> int:
                 description["warnings"] = own
                 warnings += own
     refused = [target.problem() for target in targets if target.refusal]
+    for target in targets:
+        if target.once:
+            from coflux import _once
+
+            refused += _once.template_problems(target)
     if refused:
         manifest["refused"] = refused
     undecorated = _undecorated(loaded)
