@@ -66,6 +66,28 @@ def send():
     handle.result()
     coflux.send_event("hidden", Compressed(handle))
     return handle.id
+
+class Envelope:
+    def __init__(self, body):
+        self.body = body
+
+def send_pickled(wrap):
+    handle = produce.submit()
+    handle.result()
+    coflux.send_event("bytes", wrap(pickle.dumps(handle)))
+    return handle.id
+
+@coflux.workflow
+def send_bytes():
+    return send_pickled(bytes)
+
+@coflux.workflow
+def send_bytes_in_object():
+    return send_pickled(Envelope)
+
+@coflux.workflow
+def send_large_bytes():
+    return send_pickled(lambda data: Envelope(bytes(2 << 20) + data))
 `
 
 const sealedHandleFlows = `
@@ -118,7 +140,7 @@ func TestHandleBesideASecretKeepsItsRun(t *testing.T) {
 	awaitKeptByEvent(t, n, submit(t, n, "sealed", "send"))
 }
 
-// No scan could find this handle.
+// No scan could find the first handle, and no report has the others.
 func TestReportedHandleKeepsItsRun(t *testing.T) {
 	t.Parallel()
 	ctx, dir := t.Context(), module(t, "hidden", hiddenHandleFlows)
@@ -132,5 +154,7 @@ func TestReportedHandleKeepsItsRun(t *testing.T) {
 		entry, err := scratch.Entry(n.logTime()).Encode()
 		return n.retention.Load() != nil && err == nil && n.host.Propose(ctx, entry) == nil
 	})
-	awaitKeptByEvent(t, n, submit(t, n, "hidden", "send"))
+	for _, workflow := range []string{"send", "send_bytes", "send_bytes_in_object", "send_large_bytes"} {
+		awaitKeptByEvent(t, n, submit(t, n, "hidden", workflow))
+	}
 }

@@ -65,7 +65,7 @@ type Inventory struct {
 
 // inventoryFormat is the suffix of the file that caches the inventories of an archive file, as a
 // gob. Like an index file, it can be deleted at any time.
-const inventoryFormat = ".inventory2"
+const inventoryFormat = ".inventory3"
 
 // Inventories describes all runs in the file of a pack, including those that the pack no longer has.
 func (p *Reader) Inventories(ctx context.Context, v *state.View, pack *state.Pack) (runs []Inventory, err error) {
@@ -211,10 +211,8 @@ func (s *scanner) addValue(v *state.Value) {
 		return // it cannot be read, so it keeps nothing that is nested in it
 	}
 	nested := v.HeldIDs()
-	if v.Holds == nil {
-		if s.Unreported = append(s.Unreported, unreportedParts(v)...); v.Pickle != "" {
-			nested = idsInPickle(s.view, v.Pickle)
-		}
+	if s.Unreported = append(s.Unreported, unreportedParts(v)...); v.Pickle != "" {
+		nested = slices.Concat(nested, idsInPickle(s.view, v.Pickle))
 	}
 	if s.addNested(nested) {
 		v.BlobKey, v.Size, v.Data, v.Pickle = state.ExpiredKey, v.Size+int64(len(v.Data)), nil, ""

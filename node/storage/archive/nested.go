@@ -20,8 +20,9 @@ import (
 	"github.com/coflux-mesh/coflux/node/storage/blob"
 )
 
-// Unreported is a part of a value without a report (state.Holds). It is scanned for IDs once
-// something in use can read it, because reading all stored values would take hours.
+// Unreported is a part of a value whose references no report (state.Holds) lists completely. It is
+// scanned for IDs once something in use can read it, because reading all stored values would take
+// hours.
 type Unreported struct {
 	BlobKey string
 	Data    []byte // instead of BlobKey
@@ -29,9 +30,10 @@ type Unreported struct {
 }
 
 // unreportedParts returns the parts of a value that may hide references, other than its Data and
-// Pickle.
+// Pickle. A report is complete only for the JSON: any other part may contain bytes into which the
+// user's code has pickled a reference before the serializer saw them.
 func unreportedParts(v *state.Value) (parts []Unreported) {
-	if v.BlobKey != "" {
+	if v.BlobKey != "" && v.Holds == nil {
 		parts = append(parts, Unreported{BlobKey: v.BlobKey})
 	}
 	if s := v.Sealed; s != nil {

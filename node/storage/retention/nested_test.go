@@ -74,6 +74,9 @@ func (f *fixture) hide(random *rand.Rand, id string) state.Value {
 		}
 		v.Pickle, v.Holds = "opaque", state.NewHolds([]string{state.ExtractRunID(id)})
 	}
+	if v.Holds == nil && v.BlobKey == "" && random.IntN(2) == 0 { // in bytes, which the serializer does not inspect
+		v.Holds = state.NewHolds([]string{})
+	}
 	return v
 }
 
