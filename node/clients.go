@@ -50,6 +50,7 @@ func newAPI(n *Node) *api.Server {
 		Project:              n.cfg.Project,
 		HashSeed:             n.hashSeed,
 		StoreValue:           agent.Values{Blobs: n.blobs}.StoreJSON,
+		ReleaseUploads:       n.blobJobs.ReleaseUploads,
 		ParseCall:            agent.ClientCall,
 		RegisterStreamReader: n.notifyStreamRead,
 		TriggerPoller:        n.poller,

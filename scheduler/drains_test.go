@@ -88,3 +88,28 @@ func TestDrainedNodeAcceptsIndirectCalls(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+func TestFullWorkerTakesNoWork(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.openTagged("S1", "", "")
+	s := r.store.View().Session("S1")
+	report := func(disk *state.FullDisk) { r.ok(&UpdateSession{Session: "S1", Targets: s.Targets, FullDisk: disk}) }
+	expect := func(execution string, isPlaced bool) {
+		t.Helper()
+		if got := r.placementOf(execution); isPlaced && got != "S1" || !isPlaced && !strings.Contains(got, "until 5 MiB are free in /tmp") {
+			t.Fatalf("%s: %q", execution, got)
+		}
+	}
+	root := r.ok(submitRun(s.Workspace, r.now)).ExecutionID
+	report(&state.FullDisk{Directory: "/tmp", Needed: 5 << 20})
+	child, other := r.ok(call("S1", root, 1)).ExecutionID, r.ok(submitRun(s.Workspace, r.now)).ExecutionID
+	r.ok(&DrainNode{Node: "S1"})
+	r.ok(&DrainNode{Node: "S1", Back: true})
+	expect(child, false)
+	report(&state.FullDisk{Directory: "/tmp", Needed: 5 << 20, InUse: true})
+	expect(child, true)
+	expect(other, false)
+	report(nil)
+	expect(other, true)
+}

@@ -74,7 +74,7 @@ func drainingSessionFor(v *state.View, e *state.Execution) *state.Session {
 		return nil
 	}
 	s := v.Session(caller.Session)
-	if s == nil || s.State != state.SessionDraining || !onlyEligible(v, s, e) {
+	if s == nil || s.State != state.SessionDraining || refusesOwnCalls(s) || !onlyEligible(v, s, e) {
 		return nil
 	}
 	if node, _ := splitCallerNode(e.Requires); node == "" && v.Step(caller.ID().StepID()).Durable && !hasOpenedStream(v, caller) && drainingSessionFor(v, caller) == nil {

@@ -14,8 +14,12 @@ import (
 // ignorableFields lists the unreleased fields, as "request Field", that older leaders may ignore,
 // and the consequence when they do.
 var ignorableFields = map[string]string{
-	"see_member MemoryLimit": "only the leader issues it",
-	"start_run Transient":       "the key is then kept for 24 hours",
+	"update_session FullDisk":           "a full worker still gets work",
+	"update_session FullDisk.Directory": "the same",
+	"update_session FullDisk.Needed":    "the same",
+	"update_session FullDisk.InUse":     "the same",
+	"see_member MemoryLimit":            "only the leader issues it",
+	"start_run Transient":               "the key is then kept for 24 hours",
 }
 
 // testdata/fields.baseline lists the fields of all requests as of the released schema. A later

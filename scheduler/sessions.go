@@ -115,6 +115,7 @@ type UpdateSession struct {
 	// relative because clocks differ.
 	TimeLeft int64             `codec:",omitempty"`
 	Report   *state.CodeReport `codec:",omitempty"`
+	FullDisk *state.FullDisk   `codec:",omitempty"`
 }
 
 func (r *UpdateSession) session() *string { return &r.Session }
@@ -130,7 +131,7 @@ func (r *UpdateSession) decide(d *decision) (Response, error) {
 	if deadline := d.now + r.TimeLeft; r.TimeLeft > 0 && (s.Deadline == 0 || deadline < s.Deadline) { // a delayed request overstates it
 		s.Deadline = deadline
 	}
-	if r.Draining {
+	if s.FullDisk = r.FullDisk; r.Draining {
 		s.State, s.Drained = state.SessionDraining, false
 		d.Put(&s)
 	} else {

@@ -30,7 +30,7 @@ var (
 	FeatureDiskForecastAlert = newFeature(4, "an alert on disk-forecast")
 	FeatureTaskFailedAlert   = newFeature(5, "an alert on task-failed")
 	FeaturePoolAlert         = newFeature(5, "an alert on pool")
-	FeatureOnceLifetime = newFeature(6, "changing the lifetime of once= keys")
+	FeatureOnceLifetime      = newFeature(6, "changing the lifetime of once= keys")
 
 	// Frames and behavior that older nodes and workers lack.
 	FeatureCronParser     = newFeature(2, "the current cron syntax")
@@ -42,6 +42,7 @@ var (
 	FeatureStrictRule     = newFeature(5, "comparing an attempt with more than the calls of other code")
 	FeatureRequestReports = newFeature(5, "reporting which results an execution has requested")
 	FeatureSharedClaims   = newFeature(5, "sharing the claims of uploads with the other holders")
+	FeatureNamedUploads   = newFeature(6, "releasing the uploads of a worker")
 )
 
 // introducedFeature returns the version gate of a feature in Introduced.

@@ -14,6 +14,7 @@ import (
 // version depends. Older versions preserve unknown fields. A field in the rows of a run must also
 // pass TestReleasedLeadersRestoreRows in cmd/internal/e2e/compat.
 var preservedFields = []string{
+	"sessions FullDisk", "sessions FullDisk.Directory", "sessions FullDisk.Needed", "sessions FullDisk.InUse",
 	"members MemoryLimit", // an older leader applies no backpressure
 }
 

@@ -117,8 +117,8 @@ type Session struct {
 	UnresponsiveSince int64 `codec:"ss,omitempty"`
 	// Resources are the resources available to its executions.
 	Resources Amounts `codec:"rs,omitempty"`
-	// Drained means that the session is draining only because an operator has drained its machine.
-	// Its agent is not notified, and keeps running.
+	// Drained means that the session is draining only because an operator has drained its machine,
+	// or because its disk is full. Its agent keeps running.
 	Drained bool `codec:"dr,omitempty"`
 	// Failed means that the session was lost while it was open, not during a drain or a shutdown.
 	Failed bool `codec:"~~f,omitempty"`
@@ -126,6 +126,23 @@ type Session struct {
 	Deadline int64 `codec:"~~~d,omitempty"`
 	// Report is nil unless the session is a worker that runs deployed code. No decision depends on it.
 	Report *CodeReport `codec:"~~~r,omitempty"`
+	// FullDisk is set while a worker lacks disk space. An older leader ignores it.
+	FullDisk *FullDisk `codec:"~~~~f,omitempty"`
+}
+
+// FullDisk describes the disk of a worker that takes no work. The field names are part of the wire
+// format of scheduler requests and must not change.
+type FullDisk struct {
+	Directory string
+	Needed    int64 // the free bytes at which the worker resumes
+	// InUse reports that the space is taken by values that its executions have read, and so returns
+	// only when they end.
+	InUse bool `codec:",omitempty"`
+}
+
+// WaitsForDisk reports whether the session takes no work because its disk is full.
+func (s *Session) WaitsForDisk() bool {
+	return s.FullDisk != nil && s.State == SessionDraining && s.Drained
 }
 
 // CodeReport describes which deployed code a worker can run. Nodes publish the same by gossip. The

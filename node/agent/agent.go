@@ -102,6 +102,9 @@ type Config struct {
 	LoadCode func(ctx context.Context, code string) (release func(), err error)
 	// Saturated reports whether the machine has no CPU time to spare. May be nil.
 	Saturated func() bool
+	// CheckDisk is called before a failure is reported, so that SetFullDisk precedes the retry. May
+	// be nil.
+	CheckDisk func()
 	// Deadline is when a worker with a time limit interrupts its executions, by Clock, or 0.
 	// OnTooOld is called if the mesh does not support that.
 	Deadline time.Duration
@@ -139,12 +142,13 @@ type Agent struct {
 	stopped        chan struct{}              // closed when stopping is set
 	targetsChanged bool                       // targets changed since they were last sent
 	draining       bool
-	drainAckedAt   time.Duration // when the leader acknowledged the drain; 0 = not yet
-	drainKilled    bool          // the drain has killed the remaining executions; start no more
-	stopping       bool          // the agent will never take work again
-	refusalReason  string        // why the leader last refused the session; "" once welcomed
-	term           uint64        // highest term seen; older leaders are refused (node/RULES.md 3)
-	conn           wire.Conn     // nil while disconnected
+	drainAckedAt   time.Duration   // when the leader acknowledged the drain; 0 = not yet
+	fullDisk       *state.FullDisk // see SetFullDisk
+	drainKilled    bool            // the drain has killed the remaining executions; start no more
+	stopping       bool            // the agent will never take work again
+	refusalReason  string          // why the leader last refused the session; "" once welcomed
+	term           uint64          // highest term seen; older leaders are refused (node/RULES.md 3)
+	conn           wire.Conn       // nil while disconnected
 	lastRequestID  uint64
 	answered       uint64       // no request up to this ID is pending
 	endedClaims    []endedClaim // in the order of their last requests
@@ -262,11 +266,23 @@ func (a *Agent) SetCodeReport(r *state.CodeReport) {
 
 // updateLocked returns the request that describes the session. The caller must hold mu.
 func (a *Agent) updateLocked() *scheduler.UpdateSession {
-	r := &scheduler.UpdateSession{Session: a.session, Targets: a.targets, Draining: a.draining, Report: a.reportLocked()}
+	r := &scheduler.UpdateSession{Session: a.session, Targets: a.targets, Draining: a.draining, FullDisk: a.fullDisk, Report: a.reportLocked()}
 	if a.Deadline != 0 {
 		r.TimeLeft = max((a.Deadline - a.Clock()).Milliseconds(), 1)
 	}
 	return r
+}
+
+// SetFullDisk stops the assignment of work because the disk is full, or resumes it if disk is nil.
+func (a *Agent) SetFullDisk(disk *state.FullDisk) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if reflect.DeepEqual(disk, a.fullDisk) {
+		return
+	}
+	if a.fullDisk, a.targetsChanged = disk, true; !a.fresh {
+		a.declareLocked(func(scheduler.Reply) {})
+	}
 }
 
 // LastContact returns when a leader last responded, by Clock, or 0 if none has.
@@ -451,7 +467,7 @@ func (a *Agent) hello() *wire.Hello {
 	defer a.mu.Unlock()
 	h := &wire.Hello{Open: a.Open, Fresh: a.fresh}
 	h.Open.Session, h.Open.Targets, h.Open.WorkspaceID = a.session, a.targets, a.workspace
-	if a.fresh && (a.manifests != nil || a.Deadline != 0) {
+	if a.fresh && (a.manifests != nil || a.Deadline != 0 || a.fullDisk != nil) {
 		h.Open.Targets = nil // declared once the manifests are registered, and together with the deadline
 	}
 	if a.targetsChanged = state.DeclaredBytes(h.Open.Targets) > state.MaxEntry/2; a.targetsChanged {
@@ -490,7 +506,7 @@ func (a *Agent) handleWelcome(conn wire.Conn, w *wire.Welcome, sentAt time.Durat
 	if wasFresh {
 		a.registerLocked(a.manifests)
 	}
-	if !wasFresh || a.targetsChanged || a.manifests != nil || a.Deadline != 0 || a.report != nil {
+	if !wasFresh || a.targetsChanged || a.manifests != nil || a.Deadline != 0 || a.report != nil || a.fullDisk != nil {
 		// The targets may have changed since hello or while disconnected. Declaring them again is
 		// harmless.
 		a.declareLocked(func(r scheduler.Reply) {

@@ -92,6 +92,9 @@ func (c *check) run(assign *wire.Assign, report *wire.CheckReport) {
 	c.agent.mu.Lock()
 	e := c.agent.executions[assign.Execution]
 	c.agent.mu.Unlock()
+	if e != nil {
+		context.AfterFunc(ctx, e.claim.Release) // its last requests may never be answered
+	}
 	if e == nil || e.history == nil {
 		return
 	}

@@ -317,13 +317,6 @@ func (a *Agent) handleAbort(id string, unwind bool) {
 	}
 }
 
-// IsIdle reports whether the agent holds no executions.
-func (a *Agent) IsIdle() bool {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return len(a.executions) == 0
-}
-
 // removeIfDoneLocked drops an execution whose process has exited and whose result is settled. The
 // caller must hold mu.
 func (a *Agent) removeIfDoneLocked(e *execution) {
@@ -378,6 +371,9 @@ func (e *execution) Result(r pyexec.Result) {
 		}
 		if result.Error != nil {
 			result.Error.Location = e.location()
+			if e.a.CheckDisk != nil {
+				e.a.CheckDisk()
+			}
 		}
 		if result.Type == state.ResultTimeout {
 			result.Reason = e.timeoutReason()

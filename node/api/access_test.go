@@ -25,6 +25,7 @@ import (
 var unscopedRoutes = []string{
 	"GET /api/discover", "GET /api/value_formats", "GET /api/nodes", "GET /api/diagnostics", "GET /api/health", "GET /topics/workspaces", "GET /api/history", "GET /api/disk_usage", "POST /api/create_token", "GET /topics/tokens",
 	"GET /blobs/{key...}", "HEAD /blobs/{key...}", "PUT /blobs/{key...}", "POST /api/hold_blobs", // knowing a blob's hash grants access to it
+	"POST /api/release_blobs",                                                                                // only the uploader knows the name of a claim
 	"GET /api/desk", "GET /api/desk/run", "GET /api/desk/file", "POST /api/desk/stop", "POST /api/desk/mail", // limited to the caller's own runs
 	"GET /api/worker",       // checks the workspace in the first frame: TestRelayRefuses, TestRequestsRequireWorkspaceAccess
 	"GET /topics/calendars", // schedules in any workspace may reference calendars

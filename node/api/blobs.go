@@ -6,6 +6,8 @@ import (
 	"io"
 	"maps"
 	"net/http"
+	"regexp"
+	"slices"
 	"strconv"
 	"time"
 
@@ -109,9 +111,13 @@ func (s *Server) putBlob(w http.ResponseWriter, r *http.Request) error {
 	if r.ContentLength > apitype.MaxBlobSize {
 		return bodyTooLarge(apitype.MaxBlobSize)
 	}
+	ctx, err := withClaimName(r.Context(), r.URL.Query().Get("claim"))
+	if err != nil {
+		return err
+	}
 	control := http.NewResponseController(w)
 	body := http.MaxBytesReader(w, r.Body, apitype.MaxBlobSize)
-	err := s.Blobs.PutKey(r.Context(), key, &idleTimeoutReader{body, control})
+	err = s.Blobs.PutKey(ctx, key, &idleTimeoutReader{body, control})
 	_ = control.SetWriteDeadline(time.Now().Add(replyTimeout)) // also needed to send an error
 	if err != nil {
 		return err
@@ -131,7 +137,34 @@ func (s *Server) holdBlobs(w http.ResponseWriter, r *http.Request, b *fields.Obj
 	if err := b.Err(); err != nil {
 		return err
 	}
-	return s.Blobs.Hold(r.Context(), req.Keys)
+	ctx, err := withClaimName(r.Context(), req.Claim)
+	if err != nil {
+		return err
+	}
+	return s.Blobs.Hold(ctx, req.Keys)
+}
+
+var claimName = regexp.MustCompile(`^[A-Za-z0-9]{16,64}$`)
+
+// withClaimName returns the context for an upload. name may be "".
+func withClaimName(ctx context.Context, name string) (context.Context, error) {
+	if name != "" && !claimName.MatchString(name) {
+		return nil, invalid("claim", "invalid", "a claim must have 16 to 64 letters and digits")
+	}
+	return blob.WithUploadName(ctx, name), nil
+}
+
+func (s *Server) releaseBlobs(_ http.ResponseWriter, r *http.Request, req *apitype.ReleaseBlobsRequest) error {
+	if len(req.Claims) > maxHeldBlobs || slices.ContainsFunc(req.Claims, func(name string) bool { return !claimName.MatchString(name) }) {
+		return invalid("claims", "invalid", fmt.Sprintf("pass at most %d claims, each with 16 to 64 letters and digits", maxHeldBlobs))
+	}
+	if s.ReleaseUploads == nil {
+		return nil
+	}
+	if err := s.ReleaseUploads(r.Context(), req.Claims); err != nil {
+		return &apitype.Error{Code: apitype.CodeTimeout, Message: "a node has not released the claims: " + err.Error(), Hint: "repeat the request"}
+	}
+	return nil
 }
 
 // idleTimeoutReader reads a request body with an idle timeout but no overall deadline.

@@ -50,6 +50,11 @@ func (s *Server) diagnose(w http.ResponseWriter, r *http.Request, nodes []apityp
 	addScheduleProblems(doc, snap.View, visible, now)
 	doc.Quotas = usedQuotas(snap.View, visible, access)
 	doc.PoolProblems = poolProblems(snap.View, visible)
+	for session := range snap.View.Sessions() {
+		if workspace, ok := visible[session.Workspace]; ok && session.WaitsForDisk() {
+			doc.FullWorkers = append(doc.FullWorkers, apitype.FullWorker{Workspace: workspace.Name, Name: session.NodeName, Text: scheduler.DescribeFullDisk(session)})
+		}
+	}
 	doc.Suspects = firstProblems(doc, "suspects", "", suspectCalls(snap.View, visible, time.Now()))
 	hideCollectionProblems(doc, visible, access)
 	doc.DeployedTokens, doc.UncheckedVersions = s.deployedTokens(r.Context(), snap.View, visible)

@@ -145,6 +145,7 @@ func (m *memoryNode) asset(session, execution, name string) string {
 var genericValues = fieldValues{
 	"arguments": []any{}, "modules": []any{"new"}, "on": []any{"failed"}, "to": "https://localhost", "url": "https://localhost/issuer",
 	"secret": "correct horse battery staple",
+	"claims": []any{"0123456789abcdef"}, "lifetimeMs": scheduler.OnceKeyLifetime,
 	"grants": []any{map[string]any{"role": "read"}},
 	"python": "3.12", "call": sentCall(state.TypeWorkflow), "calls": []any{sentCall(state.TypeTask)},
 }

@@ -291,7 +291,7 @@ var sections = []section{
 			withReply(content("")),
 		raw("PUT", "/blobs/{key...}", permSubmit, (*Server).putBlob,
 			"store a blob; its key is the SHA-256 of its content").
-			withBody(content("application/octet-stream")),
+			withQuery(apitype.PutBlobQuery{}).withBody(content("application/octet-stream")),
 		get("/api/value_formats", permRead, (*Server).valueFormats,
 			"the formats in which a Python client may send values"),
 		raw("PUT", "/api/upload_file", permDesk, (*Server).uploadFile,
@@ -526,5 +526,7 @@ var sections = []section{
 			"report that a worker has died, along with everything that it was running"),
 		actionUnchecked("/api/hold_blobs", permWorker, (*Server).holdBlobs,
 			"protect blobs from garbage collection for an hour, until a row refers to them"),
+		action("/api/release_blobs", permWorker, (*Server).releaseBlobs,
+			"end the protection of the blobs that were stored or held with some claims"),
 	}},
 }

@@ -47,6 +47,8 @@ type Config struct {
 	// StoreValue converts JSON to a value. A small value is kept inline; a large one is stored as a
 	// blob before StoreValue returns.
 	StoreValue func(ctx context.Context, json []byte) (state.Value, error)
+	// ReleaseUploads ends the claims with the given names on all nodes. It may be nil.
+	ReleaseUploads func(ctx context.Context, names []string) error
 	// ParseCall converts the options of a call from the form in which Python sends them. If code is
 	// not nil, the call runs it.
 	ParseCall func(options json.RawMessage, code *state.SentCode) (*scheduler.SubmitStep, error)

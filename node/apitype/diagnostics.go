@@ -26,8 +26,17 @@ type Diagnostics struct {
 	UncheckedVersions int             `json:"uncheckedVersions,omitempty"`
 	// PoolProblems lists what keeps pools from providing workers.
 	PoolProblems []PoolProblem `json:"poolProblems,omitempty"`
+	// FullWorkers lists the workers that take no work because their disks are full.
+	FullWorkers []FullWorker `json:"fullWorkers,omitempty"`
 	// Truncated has an entry for each list that is incomplete.
 	Truncated []TruncatedList `json:"truncated,omitempty"`
+}
+
+// FullWorker is a worker that lacks disk space.
+type FullWorker struct {
+	Workspace string `json:"workspace"` // name
+	Name      string `json:"name"`
+	Text      string `json:"text"` // names the directory and the space that it needs
 }
 
 // TruncatedList gives the full length of a list of problems.

@@ -9,7 +9,20 @@ type WorkerDiedRequest struct {
 
 // HoldBlobsRequest is the body of POST /api/hold_blobs.
 type HoldBlobsRequest struct {
-	Keys []string `json:"keys"` // at most 10,000
+	Keys  []string `json:"keys"`            // at most 10,000
+	Claim string   `json:"claim,omitempty"` // as for PUT /blobs/{key}
+}
+
+// PutBlobQuery is the query of PUT /blobs/{key}.
+type PutBlobQuery struct {
+	// Claim is a random name of 16 to 64 letters and digits, with which /api/release_blobs can end
+	// the protection from garbage collection early.
+	Claim string `json:"claim,omitempty"`
+}
+
+// ReleaseBlobsRequest is the body of POST /api/release_blobs.
+type ReleaseBlobsRequest struct {
+	Claims []string `json:"claims"` // at most 10,000
 }
 
 // PostLogsRequest is the body of POST /logs.

@@ -9,13 +9,11 @@ import (
 	"net"
 	"net/http"
 	"net/url"
-	"slices"
 	"sync"
 	"time"
 
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/api/compat"
-	"github.com/coflux-mesh/coflux/node/internal/clock"
 	"github.com/coflux-mesh/coflux/node/storage/blob"
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
@@ -134,7 +132,9 @@ func (r *remoteBlobs) Put(ctx context.Context, _, key string, open func() (io.Re
 		return err
 	}
 	defer body.Close()
-	err = r.link.call(ctx, func(ctx context.Context, c *client.Client) error { return c.UploadBlob(ctx, key, body) })
+	err = r.link.call(ctx, func(ctx context.Context, c *client.Client) error {
+		return c.UploadClaimedBlob(ctx, blob.UploadName(ctx), key, body)
+	})
 	r.setVerified(key, err == nil)
 	var apiErr *client.Error
 	if errors.As(err, &apiErr) && apiErr.Status == http.StatusInsufficientStorage {
@@ -157,7 +157,9 @@ func (r *remoteBlobs) Retain(ctx context.Context, _, key string) bool {
 	}
 	ctx, cancel := context.WithTimeout(ctx, retainTimeout)
 	defer cancel()
-	return r.link.call(ctx, func(ctx context.Context, c *client.Client) error { return c.HoldBlobs(ctx, []string{key}) }) == nil
+	return r.link.call(ctx, func(ctx context.Context, c *client.Client) error {
+		return c.HoldClaimedBlobs(ctx, blob.UploadName(ctx), []string{key})
+	}) == nil
 }
 
 // Get fetches a blob.
@@ -170,73 +172,6 @@ func (r *remoteBlobs) Get(ctx context.Context, _, key string) (io.ReadCloser, er
 	}
 	return body, err
 }
-
-// workerBlobs is the blob store of an agent-only process.
-type workerBlobs struct {
-	*blob.Mesh
-	local *blob.Local
-	link  *link
-}
-
-// Path leases the local copy of a blob and returns its path, so that dropUnused does not remove it
-// while an execution uses it.
-func (b workerBlobs) Path(ctx context.Context, key string) (string, error) {
-	if _, err := b.local.Hold(ctx, []string{key}); err != nil {
-		return "", err
-	}
-	return b.Mesh.Path(ctx, key)
-}
-
-// trimInterval is how often a worker checks for blob copies that it no longer needs.
-const trimInterval = 10 * time.Minute
-
-// dropUnused removes local copies of blobs that have been unused for the duration of a lease; the
-// mesh has its own copies. It does so only while no running execution could be using their files.
-func dropUnused(ctx context.Context, local *blob.Local, idle func() bool) (removed int, err error) {
-	for key, err := range local.Unleased() {
-		if err != nil || !idle() {
-			return removed, err
-		}
-		ok, err := local.Remove(ctx, key)
-		if err != nil {
-			return removed, err
-		}
-		if ok {
-			removed++
-		}
-	}
-	return removed, nil
-}
-
-func (w *Worker) trimBlobs(ctx context.Context) {
-	for clock.Sleep(ctx, trimInterval) {
-		removed, err := dropUnused(ctx, w.local, w.agent.IsIdle)
-		if err != nil {
-			w.log.Warn("cannot remove unused blob copies", "error", err)
-		}
-		if removed > 0 {
-			w.log.Debug("removed unused blob copies", "removed", removed)
-		}
-	}
-}
-
-// Hold asks the node to lease blobs.
-func (b workerBlobs) Hold(ctx context.Context, keys []string) error {
-	for batch := range slices.Chunk(keys, holdBatchSize) {
-		err := b.link.retry(ctx, func(ctx context.Context, c *client.Client) error { return c.HoldBlobs(ctx, batch) })
-		var apiErr *client.Error
-		if errors.As(err, &apiErr) && apiErr.Status == http.StatusNotFound {
-			return fmt.Errorf("%w: %s", blob.ErrNotFound, apiErr.Message)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// holdBatchSize is the maximum number of blobs that a worker leases in one request.
-const holdBatchSize = 5000
 
 // isRejected reports whether the node has refused a batch of log lines or metrics because of its
 // content, in which case a retry would fail too.

@@ -18,7 +18,6 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/code/modules"
 	"github.com/coflux-mesh/coflux/node/internal/clock"
-	"github.com/coflux-mesh/coflux/node/storage/blob"
 	"github.com/coflux-mesh/coflux/node/telemetry/logs"
 	"github.com/coflux-mesh/coflux/node/telemetry/machine"
 	"github.com/coflux-mesh/coflux/pyexec"
@@ -82,7 +81,8 @@ type Worker struct {
 	log      hclog.Logger
 	id       string          // serves as its node ID in the mesh
 	temp     *pyexec.TempDir // all its files
-	local    *blob.Local
+	cache    *cache
+	blobs    *workerBlobs
 	pool     *pyexec.Pool
 	link     *link
 	env      *remoteEnv
@@ -91,6 +91,9 @@ type Worker struct {
 	logs     *logs.Queue
 	// metrics queues the metrics of its executions for the node.
 	metrics *logs.Queue
+
+	diskMu     sync.Mutex // held during checkDisk
+	isDiskFull bool
 
 	declareMu    sync.Mutex // guards the next four fields
 	localModules pyexec.Discovery
@@ -125,7 +128,7 @@ func New(cfg Config, logger hclog.Logger) (_ *Worker, err error) {
 	if w.temp, err = pyexec.NewTempDir("worker"); err != nil {
 		return nil, err
 	}
-	if w.local, err = blob.Open(w.temp.Path, nil); err != nil {
+	if w.cache, err = openCache(w.temp.Path, func() (diskSpace, error) { return measureDisk(w.temp.Path) }, logger); err != nil {
 		return nil, err
 	}
 	if w.pool, err = cfg.Pool(w.temp.Path, w.id+"/"+strconv.Itoa(os.Getpid()), logger, nil); err != nil {
@@ -147,7 +150,8 @@ func New(cfg Config, logger hclog.Logger) (_ *Worker, err error) {
 	session.Schema = state.Introduced.MaxSchema()
 	w.logs = logs.NewRemoteQueue(logs.LineBatchDelay, w.link.poster((*client.Client).PostLogs), isRejected, logger)
 	w.metrics = logs.NewRemoteQueue(logs.MetricBatchDelay, w.link.poster((*client.Client).PostMetrics), isRejected, logger)
-	blobs := workerBlobs{blob.NewMesh(blob.Config{Self: w.id, Local: w.local, Peers: &remoteBlobs{link: w.link}, Log: logger}), w.local, w.link}
+	blobs := newWorkerBlobs(w.id, w.cache, w.link, logger)
+	w.blobs = blobs
 	var loadCode func(context.Context, string) (func(), error)
 	importCtx, stopImports := context.WithCancel(w.runCtx)
 	if w.stopImports = stopImports; cfg.Deployed {
@@ -173,6 +177,7 @@ func New(cfg Config, logger hclog.Logger) (_ *Worker, err error) {
 		LoadCode:        loadCode,
 		Deadline:        deadlineFor(cfg),
 		OnTooOld:        w.halt,
+		CheckDisk:       w.checkDisk,
 		OnRefused: func(reason string) {
 			if cfg.Launch != nil {
 				w.halt(errors.New("the mesh has refused this worker: " + reason))
@@ -193,7 +198,10 @@ func (w *Worker) outdatedWarning(module string) string {
 func (w *Worker) start(ctx context.Context) error {
 	w.wg.Go(func() { w.logs.Run(w.runCtx) })
 	w.wg.Go(func() { w.metrics.Run(w.runCtx) })
-	w.wg.Go(func() { w.trimBlobs(w.runCtx) })
+	w.checkDisk()
+	w.every(diskInterval, w.checkDisk)
+	w.every(expireInterval, w.cache.expire)
+	w.every(releaseInterval, func() { w.blobs.releaseUploads(w.runCtx, w.logs.Drain) })
 	w.setDeathReport()
 	if err := w.pool.Start(ctx); err != nil {
 		return err
@@ -217,6 +225,15 @@ func (w *Worker) start(ctx context.Context) error {
 	}
 	w.agent.Start()
 	return nil
+}
+
+// every calls f periodically until the worker stops.
+func (w *Worker) every(interval time.Duration, f func()) {
+	w.wg.Go(func() {
+		for clock.Sleep(w.runCtx, interval) {
+			f()
+		}
+	})
 }
 
 // handleDiscovery is called with the current result of module discovery.
@@ -276,6 +293,9 @@ func (w *Worker) stop(ctx context.Context, cause error) error {
 	}
 	w.logs.Flush(killCtx)
 	w.metrics.Flush(killCtx)
+	releaseCtx, cancel := context.WithTimeout(killCtx, 2*time.Second) // the mesh may be gone
+	defer cancel()
+	w.blobs.releaseUploads(releaseCtx, w.logs.Drain)
 	w.cancelRun()
 	w.wg.Wait()
 	w.release()
@@ -285,8 +305,8 @@ func (w *Worker) stop(ctx context.Context, cause error) error {
 // release frees the resources that New acquired.
 func (w *Worker) release() {
 	w.cancelRun()
-	if w.local != nil {
-		w.local.Close()
+	if w.cache != nil && w.cache.local != nil {
+		w.cache.local.Close()
 	}
 	if w.temp != nil {
 		w.temp.Remove()

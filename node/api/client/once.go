@@ -9,10 +9,10 @@ import (
 
 // The documents of once=.
 type (
-	OnceKey       = apitype.OnceKey
-	OnceKeys      = apitype.OnceKeys
-	OnceKeysQuery = apitype.OnceKeysQuery
-	OnceSummary = apitype.OnceSummary
+	OnceKey          = apitype.OnceKey
+	OnceKeys         = apitype.OnceKeys
+	OnceKeysQuery    = apitype.OnceKeysQuery
+	OnceSummary      = apitype.OnceSummary
 	OnceSummaryQuery = apitype.OnceSummaryQuery
 )
 

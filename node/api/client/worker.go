@@ -54,11 +54,22 @@ func (c *Client) PostMetrics(ctx context.Context, batch string, entries []json.R
 	return err
 }
 
+// FullWorker is a worker that lacks disk space.
+type FullWorker = apitype.FullWorker
+
 // UploadBlob stores a blob under its key, the SHA-256 of the content. It has no timeout other than
 // ctx, and does not retry.
 func (c *Client) UploadBlob(ctx context.Context, key string, content io.Reader) error {
-	node := c.node()
-	req, err := http.NewRequestWithContext(ctx, http.MethodPut, node+"/blobs/"+url.PathEscape(key), content)
+	return c.UploadClaimedBlob(ctx, "", key, content)
+}
+
+// UploadClaimedBlob is like UploadBlob. claim is a random name for ReleaseBlobs, or "".
+func (c *Client) UploadClaimedBlob(ctx context.Context, claim, key string, content io.Reader) error {
+	node, path := c.node(), "/blobs/"+url.PathEscape(key)
+	if claim != "" {
+		path += "?claim=" + url.QueryEscape(claim)
+	}
+	req, err := http.NewRequestWithContext(ctx, http.MethodPut, node+path, content)
 	if err != nil {
 		return fmt.Errorf("request failed: %w", err)
 	}
@@ -86,7 +97,19 @@ func (c *Client) OpenBlob(ctx context.Context, key string) (io.ReadCloser, error
 // HoldBlobs protects blobs from garbage collection for an hour, until a row refers to them. It
 // returns a not_found error if the mesh does not have one of them.
 func (c *Client) HoldBlobs(ctx context.Context, keys []string) error {
-	_, err := c.withRetries(ctx, call{method: http.MethodPost, path: "/api/hold_blobs", body: apitype.HoldBlobsRequest{Keys: keys}, idempotent: true})
+	return c.HoldClaimedBlobs(ctx, "", keys)
+}
+
+// HoldClaimedBlobs is like HoldBlobs. claim is as in UploadClaimedBlob.
+func (c *Client) HoldClaimedBlobs(ctx context.Context, claim string, keys []string) error {
+	_, err := c.withRetries(ctx, call{method: http.MethodPost, path: "/api/hold_blobs", body: apitype.HoldBlobsRequest{Keys: keys, Claim: claim}, idempotent: true})
+	return err
+}
+
+// ReleaseBlobs ends claims. Every request that refers to their blobs must have been committed or
+// refused.
+func (c *Client) ReleaseBlobs(ctx context.Context, claims []string) error {
+	_, err := c.withRetries(ctx, call{method: http.MethodPost, path: "/api/release_blobs", body: apitype.ReleaseBlobsRequest{Claims: claims}, idempotent: true})
 	return err
 }
 

@@ -124,6 +124,12 @@ var Added = Table{
 	"GET /metrics": {
 		{Name: "?cursor", Ignorable: true}, // as for logs
 	},
+	"PUT /blobs/{key}": {
+		{Name: "?claim", Ignorable: true}, // older nodes keep the blob for two hours
+	},
+	"POST /api/hold_blobs": {
+		{Name: "claim", Ignorable: true},
+	},
 	"GET /blobs/{key}": {
 		{Name: "?page", Ignorable: true}, // older nodes send the report as a download
 	},

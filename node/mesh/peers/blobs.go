@@ -19,6 +19,7 @@ const (
 
 	paramReserve = "reserve" // of a PUT: see blob.WithReserve
 	paramUpload  = "upload"  // of a PUT or a retain: see blob.IsUpload
+	paramClaim   = "claim"   // of an upload: see blob.UploadName
 )
 
 // ServeBlobs returns the routes for the blobs on this node's disk. openAlias provides content that
@@ -32,6 +33,12 @@ func ServeBlobs(local *blob.Local, jobs *maintenance.Jobs, openAlias func(contex
 				writeResult(w, missing, err)
 			}
 		}
+	}
+	holdUploads := func(w http.ResponseWriter, r *http.Request) {
+		missingHandler(func(ctx context.Context, keys []string) ([]string, error) {
+			local.ClaimUploads(r.PathValue("name"), keys...)
+			return local.Hold(ctx, keys)
+		})(w, r)
 	}
 	return Routes{
 		"GET " + pathBlob + "{key}": func(w http.ResponseWriter, r *http.Request) {
@@ -53,7 +60,7 @@ func ServeBlobs(local *blob.Local, jobs *maintenance.Jobs, openAlias func(contex
 				ctx = blob.WithReserve(ctx)
 			}
 			if r.URL.Query().Has(paramUpload) {
-				local.ClaimUploads(r.PathValue("key"))
+				local.ClaimUploads(r.URL.Query().Get(paramClaim), r.PathValue("key"))
 			}
 			if err := local.PutKey(ctx, r.PathValue("key"), r.Body); err != nil {
 				blobError(w, err)
@@ -61,18 +68,23 @@ func ServeBlobs(local *blob.Local, jobs *maintenance.Jobs, openAlias func(contex
 		},
 		"POST " + pathRetain + "{key}": func(w http.ResponseWriter, r *http.Request) {
 			if r.URL.Query().Has(paramUpload) {
-				local.ClaimUploads(r.PathValue("key"))
+				local.ClaimUploads(r.URL.Query().Get(paramClaim), r.PathValue("key"))
 			}
 			if err := local.Retain(r.Context(), r.PathValue("key")); err != nil {
 				blobError(w, err)
 			}
 		},
-		"POST " + maintenance.PathMissing: missingHandler(local.Missing),
-		"POST " + maintenance.PathHold:    missingHandler(local.Hold),
-		"POST " + maintenance.PathHoldUploads: missingHandler(func(ctx context.Context, keys []string) ([]string, error) {
-			local.ClaimUploads(keys...)
-			return local.Hold(ctx, keys)
-		}),
+		"POST " + maintenance.PathMissing:                 missingHandler(local.Missing),
+		"POST " + maintenance.PathHold:                    missingHandler(local.Hold),
+		"POST " + maintenance.PathHoldUploads:             holdUploads,
+		"POST " + maintenance.PathHoldUploads + "/{name}": holdUploads,
+		"POST " + maintenance.PathReleaseUploads: func(w http.ResponseWriter, r *http.Request) {
+			var names []string
+			if decode(w, r, 1<<20, &names) {
+				local.ReleaseUploads(names)
+				writeResult(w, []string{}, nil)
+			}
+		},
 		"GET " + maintenance.PathUnleased: jobs.ServeUnleased,
 		"GET " + maintenance.PathStored:   jobs.ServeStored,
 		"GET " + maintenance.PathClaimed:  jobs.ServeClaimed,
@@ -143,6 +155,7 @@ func writeQuery(ctx context.Context) url.Values {
 	}
 	if blob.IsUpload(ctx) {
 		query.Set(paramUpload, "true")
+		query.Set(paramClaim, blob.UploadName(ctx))
 	}
 	return query
 }

@@ -150,8 +150,8 @@ func (m *Mesh) Open(ctx context.Context, key string) (io.ReadCloser, int64, erro
 
 // Path is like Open, but returns the path of a read-only file, for a process on this node.
 func (m *Mesh) Path(ctx context.Context, key string) (string, error) {
-	if c := claimFrom(ctx); c != nil && c.CoversReads {
-		m.Local.claims.add(c, key)
+	if c := ClaimFrom(ctx); c != nil && c.CoversReads {
+		m.Local.claims.add(claimant{claim: c}, key)
 	}
 	for attempt := 1; ; attempt++ {
 		path, err := m.Local.Path(ctx, key)

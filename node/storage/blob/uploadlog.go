@@ -26,12 +26,12 @@ func (l *Local) RecordUploads() {
 	t := l.claims
 	t.log.path = filepath.Join(l.dir, "uploads")
 	if content, err := os.ReadFile(t.log.path); err == nil {
-		t.add(nil, strings.Fields(string(content))...)
+		t.add(claimant{}, strings.Fields(string(content))...)
 		// Appending needs no free space yet, unlike replacing the file.
 		t.unsaved, t.log.complete = nil, len(content) == 0 || content[len(content)-1] == '\n'
 	} else {
 		for range l.Keys() {
-			t.add(nil, anyKey)
+			t.add(claimant{}, anyKey)
 			break
 		}
 	}
@@ -45,7 +45,12 @@ func (t *claims) saveUploads() {
 	t.mu.Lock()
 	keys, replace := t.unsaved, t.log.path != "" && (t.obsolete || !t.log.complete)
 	if replace {
-		keys = slices.Collect(maps.Keys(t.byWriter[nil]))
+		keys, t.released = nil, 0
+		for c, claimed := range t.byWriter {
+			if c.claim == nil {
+				keys = slices.AppendSeq(keys, maps.Keys(claimed))
+			}
+		}
 	}
 	t.unsaved, t.obsolete = nil, false
 	t.mu.Unlock()

@@ -349,6 +349,11 @@ const (
 func (c checker) disks(r *CheckResult) {
 	defer c.diskLimit(r)
 	defer c.collectionProblems(r)
+	if c.Diagnostics != nil {
+		for _, w := range c.Diagnostics.FullWorkers {
+			r.add("free some space, or restart the worker with another TMPDIR", "%s", w.Text)
+		}
+	}
 	remedy := c.fullDiskRemedy()
 	var unreported []string
 	defer func() { r.noteUnreported(unreported) }()

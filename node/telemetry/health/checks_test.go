@@ -71,6 +71,7 @@ func TestChecks(t *testing.T) {
 		{"clocks", "is wrong", false, fault("clock")},
 		{"timezones", "is wrong", false, fault("time zones")},
 		{"disks", "the disk of b is full", false, func(f *Snapshot) { f.Mesh.Nodes[1].DiskFull = true }},
+		{"disks", "worker w is full", false, func(f *Snapshot) { f.Diagnostics.FullWorkers = []apitype.FullWorker{{Text: "worker w is full"}} }},
 		{"disks", "has only 10.0GiB", false, func(f *Snapshot) { f.Mesh.Nodes[1].Machine.DiskUsed = 990 << 30 }},
 		{"versions", "0.1.0 on b; 0.2.0 on a", false, func(f *Snapshot) { f.Mesh.Nodes[1].Version = "0.1.0" }},
 		{"certificates", "of a expires", false, func(f *Snapshot) { f.Diagnostics.Nodes[0].CertificateExpires = now.Add(day).UnixMilli() }},

@@ -13,13 +13,14 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/storage/blob"
+	"golang.org/x/sync/errgroup"
 )
 
 // Paths at which nodes serve each other's requests about blobs.
 const (
 	PathMissing = "/v1/missing" // POST keys: returns the keys that the node does not have
 	PathHold    = "/v1/hold"    // POST keys to lease: returns the keys that the node does not have
-	// PathHoldUploads is like PathHold, and claims the blobs as uploads.
+	// PathHoldUploads is like PathHold, and claims the blobs as uploads. Their name may follow it.
 	PathHoldUploads = "/v1/hold-uploads"
 	PathUnleased    = "/v1/unleased" // GET the keys of blobs whose lease has expired
 	PathLogRefs     = "/v1/logged"   // GET the keys of blobs that the node's log lines refer to
@@ -27,6 +28,8 @@ const (
 	PathStored      = "/v1/stored"   // GET the keys of all blobs
 	PathMark        = "/v1/mark"     // POST: returns the current blob.Mark
 	PathClaimed     = "/v1/claimed"  // GET the keys that the node's writers have claimed
+
+	PathReleaseUploads = "/v1/release-uploads" // POST the names of uploads
 )
 
 // Missing queries a node and returns the keys of the blobs that it does not have.
@@ -37,9 +40,28 @@ func (j *Jobs) Missing(ctx context.Context, node string, keys []string) ([]strin
 // Hold leases blobs on a node. It returns the keys of the blobs that are missing on the node.
 func (j *Jobs) Hold(ctx context.Context, node string, keys []string) ([]string, error) {
 	if m := j.State.View().Member(node); blob.IsUpload(ctx) && m != nil && state.FeatureSharedClaims.SupportedBy(m.Schema) {
-		return j.postKeys(ctx, node, PathHoldUploads, keys)
+		path := PathHoldUploads
+		if name := blob.UploadName(ctx); name != "" && state.FeatureNamedUploads.SupportedBy(m.Schema) {
+			path += "/" + name
+		}
+		return j.postKeys(ctx, node, path, keys)
 	}
 	return j.postKeys(ctx, node, PathHold, keys)
+}
+
+// ReleaseUploads ends the claims of named uploads on all live nodes. On any other node, they expire.
+func (j *Jobs) ReleaseUploads(ctx context.Context, names []string) error {
+	j.Local.ReleaseUploads(names)
+	var group errgroup.Group
+	for _, node := range j.liveNodes() {
+		if m := j.State.View().Member(node); node != j.Node && m != nil && state.FeatureNamedUploads.SupportedBy(m.Schema) {
+			group.Go(func() error {
+				_, err := j.postKeys(ctx, node, PathReleaseUploads, names)
+				return err
+			})
+		}
+	}
+	return group.Wait()
 }
 
 func (j *Jobs) postKeys(ctx context.Context, node, path string, keys []string) (missing []string, err error) {

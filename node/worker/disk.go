@@ -1,0 +1,56 @@
+package worker
+
+import (
+	"path/filepath"
+	"time"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/dustin/go-humanize"
+	"golang.org/x/sys/unix"
+)
+
+const (
+	// diskInterval is how often a worker checks its free space, and expireInterval how often it
+	// checks for old copies.
+	diskInterval, expireInterval = 250 * time.Millisecond, 10 * time.Minute
+	// diskReserve is the free space below which a worker with a large disk takes no work.
+	diskReserve = 256 << 20
+)
+
+// diskSpace describes a file system, in bytes. Both are 0 if it reports no size.
+type diskSpace struct{ free, total int64 }
+
+func measureDisk(dir string) (diskSpace, error) {
+	var s unix.Statfs_t
+	err := unix.Statfs(dir, &s)
+	return diskSpace{int64(s.Bavail) * int64(s.Bsize), int64(s.Blocks) * int64(s.Bsize)}, err
+}
+
+// stopAt returns the free space below which the disk is full. It stays so until resumeAt.
+func (s diskSpace) stopAt() int64 { return min(s.total/10, diskReserve) }
+
+func (s diskSpace) resumeAt() int64 { return s.stopAt() * 3 / 2 }
+
+// checkDisk makes room, and stops or resumes taking work.
+func (w *Worker) checkDisk() {
+	w.diskMu.Lock()
+	defer w.diskMu.Unlock()
+	w.cache.trim()
+	space, err := w.cache.measure()
+	if err != nil {
+		return // a write will report it
+	}
+	dir, wasFull := filepath.Dir(w.temp.Path), w.isDiskFull
+	w.isDiskFull = space.free < space.stopAt() || wasFull && space.free < space.resumeAt()
+	switch {
+	case w.isDiskFull:
+		if !wasFull {
+			w.log.Warn("the disk is full, so this worker takes no work: free some space, or restart it with another TMPDIR",
+				"directory", dir, "free", humanize.IBytes(uint64(space.free)), "needed", humanize.IBytes(uint64(space.resumeAt())))
+		}
+		w.agent.SetFullDisk(&state.FullDisk{Directory: dir, Needed: space.resumeAt(), InUse: space.free+w.cache.bytesInUse() >= space.stopAt()})
+	case wasFull:
+		w.log.Info("the disk has room again, so this worker takes work", "directory", dir, "free", humanize.IBytes(uint64(space.free)))
+		w.agent.SetFullDisk(nil)
+	}
+}
