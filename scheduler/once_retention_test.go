@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -94,4 +95,13 @@ func TestArchivedWorkspaceReleasesItsKeys(t *testing.T) {
 		r.step()
 	}
 	r.expectKeys(w, "")
+}
+
+func TestOnceKeysCountTowardAQuota(t *testing.T) {
+	t.Parallel()
+	r, _, _ := newOnceRig(t)
+	quotas := Quotas(r.store.View(), "", 0)
+	if !slices.ContainsFunc(quotas, func(q Quota) bool { return q.Kind == "once" && q.Used == 4 && q.Limit == 2_000_000 }) {
+		t.Errorf("the quotas of the mesh are %+v", quotas)
+	}
 }

@@ -78,6 +78,13 @@ var quotaKinds = []quotaKind{
 		remedy: "see 'coflux pools{workspace}', and remove unneeded ones with 'coflux pools remove'",
 	},
 	{
+		name: "once", noun: "once= keys", ofMesh: true,
+		usage: func(v *state.View, _ string) Quota {
+			return Quota{Used: v.OnceKeyCount(), Limit: maxOnceKeys}
+		},
+		remedy: onceQuotaRemedy,
+	},
+	{
 		name: "memory", noun: "memory for runs", ofMesh: true,
 		usage: func(v *state.View, _ string) Quota {
 			memory := StateMemoryOf(v)
