@@ -30,14 +30,14 @@ func (r *rig) useKey(root string, number int64, key string, results ...state.Res
 }
 
 func (r *rig) expectKeys(workspace, want string) {
-	r.t.Helper()
+	r.Helper()
 	r.step()
 	var keys []string
 	for k := range r.store.View().OnceKeys(workspace, "", "") {
 		keys = append(keys, k.Key)
 	}
 	if got := strings.Join(keys, " "); got != want {
-		r.t.Fatalf("the keys are %q, want %q", got, want)
+		r.Fatalf("the keys are %q, want %q", got, want)
 	}
 }
 
