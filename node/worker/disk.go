@@ -51,6 +51,8 @@ func (w *Worker) checkDisk() {
 		w.agent.SetFullDisk(&state.FullDisk{Directory: dir, Needed: space.resumeAt(), InUse: space.free+w.cache.bytesInUse() >= space.stopAt()})
 	case wasFull:
 		w.log.Info("the disk has room again, so this worker takes work", "directory", dir, "free", humanize.IBytes(uint64(space.free)))
-		w.agent.SetFullDisk(nil)
+		if w.agent.SetFullDisk(nil); w.deployed != nil {
+			w.deployed.Retry()
+		}
 	}
 }

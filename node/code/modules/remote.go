@@ -61,6 +61,13 @@ func (r *Remote) SetNeeds(needs Needs, retry bool) {
 	r.signal()
 }
 
+// Retry repeats failed imports at once.
+func (r *Remote) Retry() {
+	if r.loader.endBackoff() {
+		r.signal()
+	}
+}
+
 // Run keeps the needed code imported until the lifetime ends.
 func (r *Remote) Run() {
 	defer r.work.Wait()
