@@ -4,6 +4,9 @@ Generated from node/api/compat/added.go by 'go test ./node/api -run TestOpenAPI 
 """
 
 ADDED: dict[str, dict[str, str]] = {
+    "GET /api/audit": {
+        "?noSubmissions": "",
+    },
     "GET /api/runs": {
         "?hours": "/api/remove_deployment",
         "?since": "/api/remove_deployment",
