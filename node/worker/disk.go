@@ -1,6 +1,8 @@
 package worker
 
 import (
+	"fmt"
+	"os"
 	"path/filepath"
 	"time"
 
@@ -30,6 +32,14 @@ func measureDisk(dir string) (diskSpace, error) {
 func (s diskSpace) stopAt() int64 { return min(s.total/10, diskReserve) }
 
 func (s diskSpace) resumeAt() int64 { return s.stopAt() * 3 / 2 }
+
+// explainFullDisk adds the likely cause to an error at startup, if the disk is full.
+func explainFullDisk(cause error) error {
+	if space, err := measureDisk(os.TempDir()); err == nil && space.free < space.stopAt() {
+		return fmt.Errorf("%w (%s has only %s free: free some space, or set TMPDIR)", cause, os.TempDir(), humanize.IBytes(uint64(space.free)))
+	}
+	return cause
+}
 
 // checkDisk makes room, and stops or resumes taking work.
 func (w *Worker) checkDisk() {

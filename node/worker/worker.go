@@ -122,6 +122,7 @@ func New(cfg Config, logger hclog.Logger) (_ *Worker, err error) {
 	w.runCtx, w.cancelRun = context.WithCancel(context.Background())
 	defer func() {
 		if err != nil {
+			err = explainFullDisk(err)
 			w.release()
 		}
 	}()

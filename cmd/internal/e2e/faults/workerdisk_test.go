@@ -29,7 +29,7 @@ def logger(letter):
 
 @coflux.task
 def frame(i):
-    return os.urandom(4 << 20)
+    return os.urandom(8 << 20)
 
 @coflux.task
 def measure(handle):
@@ -79,7 +79,7 @@ func awaitWorkerLog(m *e2e.Mesh, text string) {
 func TestWorkerWithSmallDisk(t *testing.T) {
 	t.Parallel()
 	m := e2e.NewMesh(t)
-	mountSmallDisk(m, "small", 64)
+	mountSmallDisk(m, "small", 160)
 	disk := &e2e.Node{Mesh: m, Dir: filepath.Join(m.Dir, "small")}
 	m.Write("kept.py", workerDiskFlows)
 	m.Add()
@@ -93,13 +93,13 @@ func TestWorkerWithSmallDisk(t *testing.T) {
 		}
 	}
 
-	fillDisk(disk, 6<<20)
+	fillDisk(disk, 15<<20)
 	worker := e2e.Launch(t, filepath.Join(m.Dir, "worker.log"), m.Dir,
 		[]string{filepath.Join(e2e.Bin, "coflux"), "--host", n.Host(), "worker", "--name", "w", "--path", m.Code, "--register", "kept"}, "TMPDIR="+disk.Dir)
 	t.Cleanup(func() { worker.Kill(t) })
 	awaitWorkerLog(m, "the disk is full")
 	awaitWorkerLog(m, "worker is up")
-	run := submitDetached(n, "kept/frames", "30")
+	run := submitDetached(n, "kept/frames", "25")
 	expectWaiting(run)
 	freeDisk(disk)
 	awaitPath(t, filepath.Join(m.Code, "frames.waiting"))
@@ -109,5 +109,5 @@ func TestWorkerWithSmallDisk(t *testing.T) {
 	m.Write("frames", "")
 	expectWaiting(run)
 	freeDisk(disk)
-	n.ExpectResult(run, "120")
+	n.ExpectResult(run, "200")
 }
