@@ -73,7 +73,7 @@ var mutations = []mutation.Bug{
 	{"reclaim ignores new rows", "SimBlobInUse", "node/storage/blob/maintenance/reclaim.go", "view, nodes, keep)", "view, nodes, func(string) {})"},
 	{"reclaim ignores new leases", "SimBlobInUse", "node/storage/blob/lease.go", " && l.leases.written[key].Before(since)", ""},
 	{"reclaim accepts a mark from before a restart", "MarkFromBeforeARestart", "node/storage/blob/lease.go", "mark.Process == l.leases.process && ", ""},
-	{"reclaim forgets uploads at a restart", "SimBlobInUse", "node/storage/blob/uploadlog.go", "t.add(nil, strings.Fields(string(content))...)", ""},
+	{"reclaim forgets uploads at a restart", "SimBlobInUse", "node/storage/blob/uploadlog.go", "t.add(claimant{}, strings.Fields(string(content))...)", ""},
 	{"another bucket's content is not checked", "StoresAreRead", "node/storage/blob/maintenance/sync.go", "blob.NewVerifyingReader(key, r)", "r"},
 	{"an unreachable bucket is treated as empty", "StoresAreRead", "node/storage/blob/maintenance/buckets.go", "if len(failed) > 0 {", "if false {"},
 	{"nodes without the store are ignored", "NodeWithoutStoreRefusesDrops", "node/storage/blob/maintenance/peers.go", "store != \"\" && store != j.Buckets.primaryLocation()", "store == j.Buckets.primaryLocation() && false"},
