@@ -25,6 +25,9 @@ type deployments struct {
 func (d *deployments) reconcileLoop(ctx context.Context) {
 	d.mods.awaitCatchUp(ctx) // the log that a node replays at startup names code that is no longer needed
 	for swept := false; ctx.Err() == nil; {
+		if d.hasNewCode() {
+			d.awaitLatestState(ctx)
+		}
 		waitCtx, cancel := context.WithCancel(ctx)
 		d.endWait.Store(&cancel)
 		view, interval, start := d.mods.Store.View().Watching(), time.Minute, time.Now()
@@ -47,6 +50,41 @@ func (d *deployments) reconcileLoop(ctx context.Context) {
 		timer.Stop()
 		cancel()
 		clock.Sleep(ctx, demandInterval-time.Since(start))
+	}
+}
+
+// hasNewCode reports whether the node has yet to try importing a current version.
+func (d *deployments) hasNewCode() bool {
+	v := d.mods.Store.View()
+	workspace := d.mods.ServedWorkspace(v)
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, version := range v.CurrentVersions(workspace) {
+		if d.codes[version.Code] == nil && d.loadErrors[version.Code] == nil {
+			return true
+		}
+	}
+	return false
+}
+
+// awaitLatestState waits until the node has what the leader has committed, or makes no progress. A
+// node that joins or reconnects would otherwise import every version that was once current.
+func (d *deployments) awaitLatestState(ctx context.Context) {
+	var target uint64
+	for ctx.Err() == nil {
+		before := d.mods.Store.View().Index()
+		waitCtx, cancel := context.WithTimeout(ctx, catchUpWait)
+		for target == 0 && waitCtx.Err() == nil {
+			if index, err := d.mods.Leader.ReadIndex(waitCtx); err == nil {
+				target = max(index, 1)
+			} else {
+				clock.Sleep(waitCtx, turnPollInterval)
+			}
+		}
+		reached := target > 0 && d.mods.Store.WaitIndex(waitCtx, target) == nil
+		if cancel(); reached || d.mods.Store.View().Index() == before {
+			return
+		}
 	}
 }
 

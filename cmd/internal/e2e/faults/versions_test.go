@@ -27,9 +27,12 @@ func startVersionsMesh(t *testing.T, versions int) versionsMesh {
 	for version := 1; version <= versions; version++ {
 		m.deployVersion(version)
 		m.runs[version] = e2e.SubmitNoWait(m.first, "shop/trial")
-		if m.awaitAttempts(version, 2); version%50 == 10 {
+		if version%50 == 10 {
 			t.Logf("%d versions: %+v", version, countResources(m.first))
 		}
+	}
+	for version := range m.runs {
+		m.awaitAttempts(version, 2)
 	}
 	m.deployVersion(versions + 1)
 	return m
@@ -126,6 +129,11 @@ func TestManyVersionsInUse(t *testing.T) {
 	m.Add().ServesModules = true
 	m.Add().ServesModules = true
 	m.Ready()
+	for _, joined := range m.Others(n) {
+		if imports := countImports(joined); imports > 3 { // the replay of the log may stall
+			t.Errorf("%s has imported %d versions while it joined", joined.Name, imports)
+		}
+	}
 	m.LaunchWorker(n.Host(), "worker.log", "--deployed", "--provides", "worker")
 	m.startLauncher(m.writePool("local", ""), "launcher.log")
 	for version := range m.runs {
