@@ -4,13 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/spf13/pflag"
 
 	"github.com/coflux-mesh/coflux/cmd/internal/human"
 	"github.com/coflux-mesh/coflux/cmd/internal/wait"
 	"github.com/coflux-mesh/coflux/node/api/client"
-	"github.com/coflux-mesh/coflux/scheduler"
 )
 
 const onceForgetHelp = `
@@ -170,8 +170,8 @@ func (o *onceLifetimeOptions) set(ctx context.Context, a *app, c *client.Client,
 	if err != nil {
 		return err
 	}
-	if err := scheduler.CheckOnceLifetime(lifetime); err != nil {
-		return err
+	if lifetime < (24 * time.Hour).Milliseconds() { // the node would refuse it only after the confirmation
+		return fmt.Errorf("%s is too short: use a lifetime from 1d, such as 90d", text)
 	}
 	expiring, err := c.OnceSummary(ctx, client.OnceSummaryQuery{WorkspaceID: workspace, OlderThanMS: lifetime})
 	if err != nil {
