@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
+	"reflect"
 	"slices"
 	"testing"
 	"time"
@@ -247,5 +248,19 @@ func (k *archiveFixture) merge() {
 	k.Helper()
 	if err := k.archiver.mergeItems(k.Context()); err != nil {
 		k.Fatal(err)
+	}
+}
+
+// Small runs compress so well that most of an open file's memory is its directory.
+func TestCachedFilesCountTheirDirectories(t *testing.T) {
+	t.Parallel()
+	k := newArchiveFixture(t)
+	k.archive(k.createFinishedRuns("a", 50)...)
+	reader, pack := k.archiver.Reader, k.archiver.State.View().AnyPack()
+	if _, err := reader.open(k.Context(), pack.BlobKey); err != nil {
+		t.Fatal(err)
+	}
+	if want := int(pack.Size) + 50*int(reflect.TypeFor[Summary]().Size()); reader.bytes < want {
+		t.Errorf("the cache counts %d bytes, want at least %d", reader.bytes, want)
 	}
 }

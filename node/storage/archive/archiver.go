@@ -7,6 +7,7 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
@@ -61,10 +62,11 @@ type Config struct {
 // decision needs it. The leader creates one Archiver per term.
 type Archiver struct {
 	Config
-	ctx        context.Context  // cancelled when the term ends
-	writing    chan struct{}    // holds a token while files are written; guards the next two fields
-	blocked    map[string]int64 // runs that could not be archived, with the log time of their next check
-	searchedAt int64            // the log time of the last search for unused rows
+	ctx         context.Context  // cancelled when the term ends
+	writing     chan struct{}    // holds a token while files are written; guards the next two fields
+	blocked     map[string]int64 // runs that could not be archived, with the log time of their next check
+	searchedAt  int64            // the log time of the last search for unused rows
+	logEviction sync.Once
 	restoreTracker
 }
 
@@ -313,5 +315,10 @@ func (p *Archiver) cacheableResults(ctx context.Context, v *state.View, run stri
 // evictCount returns how many cached results to evict now.
 func (p *Archiver) evictCount() int {
 	excess := p.State.View().RowCount(state.TableCachedValues) - cmp.Or(p.MaxCachedResults, maxCachedResults)
+	if excess > 0 {
+		p.logEviction.Do(func() {
+			p.Logger.Info("the cache is full: calls whose results are the oldest will run again", "limit", maxCachedResults)
+		})
+	}
 	return max(0, min(excess, maxRequestRows))
 }
