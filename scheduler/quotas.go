@@ -71,6 +71,14 @@ var quotaKinds = []quotaKind{
 		remedy: "see 'coflux env list{workspace}', and remove unneeded variables with 'coflux env delete'",
 	},
 	{
+		name: "trigger-files", noun: "files for one trigger",
+		usage: func(v *state.View, workspace string) Quota {
+			return Quota{Used: largestTrigger(v, workspace).Used, Limit: state.MaxTriggerFiles}
+		},
+		largest: func(v *state.View, q Quota) Consumer { return largestTrigger(v, q.Workspace) },
+		remedy:  "move old files elsewhere, or narrow the trigger's pattern",
+	},
+	{
 		name: "pools", noun: "pools",
 		usage: func(v *state.View, workspace string) Quota {
 			return Quota{Used: len(slices.Collect(v.Pools(workspace))), Limit: maxPools}
@@ -219,6 +227,15 @@ func largestStateWriter(v *state.View, q Quota) Consumer {
 		}
 	}
 	return largestConsumer(usage)
+}
+
+func largestTrigger(v *state.View, workspace string) (largest Consumer) {
+	for t := range v.Triggers(workspace) {
+		if !t.Removed && t.Files > largest.Used {
+			largest = Consumer{Name: t.Name(), Used: t.Files}
+		}
+	}
+	return largest
 }
 
 func largestDeployer(v *state.View, q Quota) Consumer {

@@ -133,7 +133,7 @@ func samples() []Request {
 		&PauseTrigger{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Name: "m/t", Resume: true},
 		&ResetTrigger{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Name: "m/t"},
 		&NotePollError{Workspace: "W", Name: "m/t", Trouble: "t"},
-		&NoteFound{Session: "S", Name: "m/t", Look: "L", Version: 1, From: 2, Found: []Found{{Argument: value, What: "a"}}, Assets: []PersistAsset{{Name: "a", Count: 2, Size: 3, BlobKey: "l"}},
+		&NoteFound{Files: 1, Session: "S", Name: "m/t", Look: "L", Version: 1, From: 2, Found: []Found{{Argument: value, What: "a"}}, Assets: []PersistAsset{{Name: "a", Count: 2, Size: 3, BlobKey: "l"}},
 			Last: true, Memory: []state.TriggerStatePart{{Name: "state", Value: value}}, Dropped: []string{"seen"}},
 		&SetCalendar{RequestID: "r", Name: "bank", Country: new("DE"), Weekend: []int{0}, NoWeekend: true, Forget: []string{"12-31"}, Days: []state.CalendarDay{{Date: "12-24"}},
 			Import: &state.CalendarImport{File: "a.ics"}},

@@ -49,6 +49,8 @@ type NoteFound struct {
 	Last    bool
 	Memory  []state.TriggerStatePart
 	Dropped []string
+	// Files is as in state.Trigger.
+	Files int `codec:",omitempty"`
 }
 
 // Found is a trigger event from a poll: the argument of one run, with a brief description in What.
@@ -96,6 +98,7 @@ func (r *NoteFound) decide(d *decision) (Response, error) {
 			d.recordEventTime(&t)
 		}
 		t.LastPoll, t.Waiting, t.Staging, t.Staged = r.Look, t.Staged, "", 0
+		t.Files = r.Files
 		t.Version++
 	}
 	d.Put(&t)

@@ -302,3 +302,17 @@ func TestManualResultFiresTriggerOnce(t *testing.T) {
 		t.Errorf("run arguments are %q", got)
 	}
 }
+
+func TestTriggerFilesQuota(t *testing.T) {
+	t.Parallel()
+	r := newTriggerRig(t, dropSource)
+	for i, percent := range []int{79, 80, 10} {
+		poll := r.pollRequest(fmt.Sprint(i), 0, true)
+		poll.Files = state.MaxTriggerFiles / 100 * percent
+		r.ok(poll)
+		quotas := Quotas(r.store.View(), r.w, QuotaWarningPercent)
+		if warns := len(quotas) == 1 && quotas[0].LargestConsumer(r.store.View()).Name == "m/flow"; warns != (percent == 80) {
+			t.Errorf("at %d%%, the reported quotas are %+v", percent, quotas)
+		}
+	}
+}

@@ -15,6 +15,7 @@ import (
 // pass TestReleasedLeadersRestoreRows in cmd/internal/e2e/compat.
 var preservedFields = []string{
 	"sessions FullDisk", "sessions FullDisk.Directory", "sessions FullDisk.Needed", "sessions FullDisk.InUse",
+	"triggers Files",
 	"members MemoryLimit", // an older leader applies no backpressure
 }
 

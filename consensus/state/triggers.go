@@ -41,6 +41,8 @@ type Trigger struct {
 	Staged  int    `codec:"sd,omitempty"`
 	// HasOrphans means that there may be orphaned events from polls that were not committed.
 	HasOrphans bool `codec:"u,omitempty"`
+	// Files is the number of files that matched in the last committed poll. Only its quota reads it.
+	Files int `codec:"~f,omitempty"`
 
 	// Started counts all its runs. History holds the most recent runs, newest last.
 	Started int64          `codec:"n,omitempty"`
@@ -120,6 +122,9 @@ type Source struct {
 func (s *Source) OnAllNodes() bool {
 	return s.Kind == SourceFiles && s.Node == "" && slices.ContainsFunc(s.What, func(pattern string) bool { return strings.HasPrefix(pattern, "/") })
 }
+
+// MaxTriggerFiles is the maximum number of files that match a trigger.
+const MaxTriggerFiles = 500_000
 
 // BatchAll is the Batch value for an unlimited batch.
 const BatchAll = -1

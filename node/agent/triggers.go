@@ -37,6 +37,7 @@ type triggerPoll struct {
 	assets     map[string]scheduler.PersistAsset // by ID
 	newState   []state.TriggerStatePart
 	dropped    []string
+	files      int // the number that match
 	pollResult wire.PollResult
 }
 
@@ -142,7 +143,7 @@ func (tp *triggerPoll) commit(session string) error {
 			r.Found, size = append(r.Found, f), size+128+len(f.What)+estimateValueSize(&f.Argument)
 		}
 		if r.Last = from == len(tp.findings) && len(tp.assets) == 0; r.Last {
-			r.Memory, r.Dropped = tp.newState, tp.dropped
+			r.Memory, r.Dropped, r.Files = tp.newState, tp.dropped, tp.files
 		}
 		if err := tp.submitAndWait(r); err != nil || r.Last {
 			return err

@@ -103,7 +103,7 @@ func (f *filesPoll) run() error {
 		result.Error = failure.Error()
 	}
 	f.mu.Lock()
-	f.pollResult = result
+	f.pollResult, f.files = result, len(listing.Files)
 	f.mu.Unlock()
 	for _, files := range runs {
 		if err := f.start(files); err != nil {

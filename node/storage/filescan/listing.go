@@ -16,7 +16,7 @@ import (
 )
 
 // MaxFiles is the maximum number of files that the patterns of a trigger may match.
-const MaxFiles = 500_000
+const MaxFiles = state.MaxTriggerFiles
 
 var errTooManyFiles = fmt.Errorf("more than %d files match: move old files elsewhere, or narrow the pattern", MaxFiles)
 
