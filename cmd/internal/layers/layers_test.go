@@ -75,7 +75,7 @@ var allowedImports = map[string][]string{
 	// The test node that the pytest plugin uses.
 	"node/testnode": {"node/agent", "node/leader", "node/code/modules", "node/internal/clock", "scheduler", "consensus/state", "pyexec", "pyexec/confine"},
 	// The Python code that a node serves.
-	"node/code/modules": {"node/wire", "node/text/truncate", "node/text/bytesize", "node/secret/mask", "node/mesh/members", "node/agent", "node/mesh/gossip", "node/storage/blob", "node/code/bundle", "node/internal/panics", "node/storage/disk", "node/code/environment", "scheduler", "consensus/state", "pyexec", "pyexec/confine", "node/apitype", "node/code/definition"},
+	"node/code/modules": {"node/internal/clock", "node/wire", "node/text/truncate", "node/text/bytesize", "node/secret/mask", "node/mesh/members", "node/agent", "node/mesh/gossip", "node/storage/blob", "node/code/bundle", "node/internal/panics", "node/storage/disk", "node/code/environment", "scheduler", "consensus/state", "pyexec", "pyexec/confine", "node/apitype", "node/code/definition"},
 	// Reserves disk space for the state.
 	"node/storage/disk": {"node/storage/blob", "node/internal/clock", "node/apitype", "node/text/bytesize", "consensus/atomicfile"},
 	// Backup, restore, and recovery from the loss of quorum.
