@@ -20,17 +20,17 @@ records from all nodes, oldest first.`
 
 // auditOptions implements 'coflux audit', which shows the audit log.
 type auditOptions struct {
-	since         string
-	actor         string
-	limit         int
-	noSubmissions bool
+	since  string
+	actor  string
+	limit  int
+	noRuns bool
 }
 
 func (o *auditOptions) AddFlags(f *pflag.FlagSet) {
 	f.StringVar(&o.since, "since", "24h", "show entries since `TIME`: 2d or 30m ago, 18:30, yesterday, 2026-12-24; 0s = all retained entries")
 	f.StringVar(&o.actor, "who", "", "show only requests made with the token that has this `NAME` or ID; use anonymous for clients without a token")
 	f.IntVar(&o.limit, "limit", 1000, "show only the newest `N` entries, at most 10000")
-	f.BoolVar(&o.noSubmissions, "no-submissions", false, "omit submitted runs, sent events and webhook calls")
+	f.BoolVar(&o.noRuns, "no-runs", false, "omit submissions, events, cancellations, reruns and moves")
 }
 
 func (o *auditOptions) run(ctx context.Context, a *app, c *client.Client, _ []string) error {
@@ -41,8 +41,8 @@ func (o *auditOptions) run(ctx context.Context, a *app, c *client.Client, _ []st
 		}
 	}
 	read := c.Audit
-	if o.noSubmissions {
-		read = c.AuditWithoutSubmissions
+	if o.noRuns {
+		read = c.AuditWithoutRuns
 	}
 	doc, err := read(ctx, since, o.actor, o.limit)
 	if err != nil {

@@ -25,5 +25,5 @@ type AuditQuery struct {
 	Who   string `json:"who,omitempty"`                                  // only entries for the token with this name or id
 	Limit int64  `json:"limit,omitempty" range:"1,10000" default:"1000"` // maximum number of entries, keeping the newest; default 1000, at most 10000
 
-	NoSubmissions int64 `json:"noSubmissions,omitempty" range:"0,1"` // 1 omits submitted runs, sent events and webhook calls
+	NoRuns int64 `json:"noRuns,omitempty" range:"0,1"` // 1 omits submissions, events, cancellations, reruns and moves
 }

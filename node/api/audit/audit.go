@@ -47,17 +47,24 @@ var submissionRoutes = map[string]bool{
 	"POST /api/submit_workflow": true, "POST /api/submit_code": true, "POST /api/send_event": true, "POST /hooks/{webhook}": true,
 }
 
+// runRoutes are the requests that a bulk command makes for each run.
+var runRoutes = map[string]bool{
+	"POST /api/cancel_execution": true, "POST /api/rerun_step": true, "POST /api/move_run": true, "POST /api/revoke_tasks": true,
+}
+
+func isAboutRun(route string) bool { return submissionRoutes[route] || runRoutes[route] }
+
 // outcomeOverloaded is the Outcome of a submission to a full mesh.
 const outcomeOverloaded = "overloaded"
 
-// Log is the audit log of one node. Submissions and refusals go to separate files, so that a flood
-// of them cannot displace the record of other changes, or of denied access.
+// Log is the audit log of one node. Requests that come in floods have files of their own, so that
+// they cannot displace the record of other changes, or of denied access.
 type Log struct {
-	mu                   sync.Mutex // guards the files
-	allowed, submissions series
-	refused, overloaded  series
-	closed               bool
-	fileSize             int64
+	mu                         sync.Mutex // guards the files
+	allowed, submissions, runs series
+	refused, overloaded        series
+	closed                     bool
+	fileSize                   int64
 	// syncTimer is the pending sync of refusals, or nil.
 	syncTimer *time.Timer
 	syncErr   error // from the last delayed sync; cleared once Append returns it
@@ -92,6 +99,7 @@ func Open(dir string) (*Log, error) {
 		allowed:     series{base: filepath.Join(dir, "changes"), keep: 8, fsync: (*os.File).Sync},
 		refused:     series{base: filepath.Join(dir, "refused"), keep: 2, fsync: (*os.File).Sync},
 		submissions: series{base: filepath.Join(dir, "submissions"), keep: 8, fsync: (*os.File).Sync},
+		runs:        series{base: filepath.Join(dir, "runs"), keep: 8, fsync: (*os.File).Sync},
 		overloaded:  series{base: filepath.Join(dir, "overloaded"), keep: 2, fsync: (*os.File).Sync},
 	}, nil
 }
@@ -104,6 +112,8 @@ func (l *Log) seriesFor(e Entry) *series {
 		return &l.refused
 	case submissionRoutes[e.Request]:
 		return &l.submissions
+	case runRoutes[e.Request]:
+		return &l.runs
 	}
 	return &l.allowed
 }
@@ -186,7 +196,7 @@ func (l *Log) Close() error {
 	if l.syncTimer != nil {
 		l.syncTimer.Stop()
 	}
-	return errors.Join(l.allowed.close(), l.submissions.close(), l.refused.close(), l.overloaded.close())
+	return errors.Join(l.allowed.close(), l.submissions.close(), l.runs.close(), l.refused.close(), l.overloaded.close())
 }
 
 func (s *series) name(i int) string {
@@ -266,8 +276,8 @@ type Query struct {
 	Since int64  `json:"since"` // Unix milliseconds
 	Who   string `json:"who"`   // name or id of a token; empty = all
 	Limit int    `json:"limit"` // maximum number of entries; the newest are kept
-	// NoSubmissions omits submissionRoutes. Older nodes ignore it.
-	NoSubmissions bool `json:"noSubmissions,omitempty"`
+	// NoRuns omits submissionRoutes and runRoutes. Older nodes ignore it.
+	NoRuns bool `json:"noRuns,omitempty"`
 }
 
 // Read returns the matching entries, oldest first. It reads only the files that it needs, and does
@@ -299,8 +309,8 @@ func (l *Log) Read(q Query) ([]Entry, error) {
 func (l *Log) open(q Query) (files [][]*os.File, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for _, s := range []*series{&l.allowed, &l.submissions, &l.refused, &l.overloaded} {
-		if q.NoSubmissions && s == &l.submissions {
+	for _, s := range []*series{&l.allowed, &l.submissions, &l.runs, &l.refused, &l.overloaded} {
+		if q.NoRuns && (s == &l.submissions || s == &l.runs) {
 			continue
 		}
 		var all []*os.File
@@ -347,7 +357,7 @@ func readFile(f *os.File, q Query) (found []Entry) {
 
 // matches reports whether an encoded entry matches q. It is much faster than decoding the entry.
 func (q Query) matches(line string) bool {
-	if gjson.Get(line, "time").Int() < q.Since || q.NoSubmissions && submissionRoutes[gjson.Get(line, "request").String()] {
+	if gjson.Get(line, "time").Int() < q.Since || q.NoRuns && isAboutRun(gjson.Get(line, "request").String()) {
 		return false
 	}
 	return q.Who == "" || strings.EqualFold(q.Who, gjson.Get(line, "who").String()) || q.Who == gjson.Get(line, "token").String()

@@ -48,12 +48,12 @@ func TestLog(t *testing.T) {
 	}
 
 	// A flood of submissions, accepted or not, evicts nothing else.
-	for i := range 200 {
-		if err := l.Append(Entry{Who: "shop", Request: "POST /api/submit_workflow", Outcome: []string{Allowed, outcomeOverloaded}[i%2]}); err != nil {
+	for i := range 400 {
+		if err := l.Append(Entry{Who: "shop", Request: []string{"POST /api/submit_workflow", "POST /api/cancel_execution"}[i/200], Outcome: []string{Allowed, outcomeOverloaded}[i%2]}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if others, flood := read(Query{NoSubmissions: true, Limit: 9}), read(Query{Who: "shop", Limit: 2}); others != "1 2 3 " || flood != "0 0 " {
+	if others, flood := read(Query{NoRuns: true, Limit: 9}), read(Query{Who: "shop", Limit: 2}); others != "1 2 3 " || flood != "0 0 " {
 		t.Errorf("after a flood of submissions: %s and %s", others, flood)
 	}
 

@@ -12,9 +12,9 @@ func (c *Client) Audit(ctx context.Context, since time.Time, actor string, limit
 	return c.audit(ctx, since, apitype.AuditQuery{Who: actor, Limit: int64(limit)})
 }
 
-// AuditWithoutSubmissions is like Audit, but omits submitted runs, sent events and webhook calls.
-func (c *Client) AuditWithoutSubmissions(ctx context.Context, since time.Time, actor string, limit int) (Document[Audit], error) {
-	return c.audit(ctx, since, apitype.AuditQuery{Who: actor, Limit: int64(limit), NoSubmissions: 1})
+// AuditWithoutRuns is like Audit, but omits submissions, events, cancellations, reruns and moves.
+func (c *Client) AuditWithoutRuns(ctx context.Context, since time.Time, actor string, limit int) (Document[Audit], error) {
+	return c.audit(ctx, since, apitype.AuditQuery{Who: actor, Limit: int64(limit), NoRuns: 1})
 }
 
 func (c *Client) audit(ctx context.Context, since time.Time, params apitype.AuditQuery) (Document[Audit], error) {

@@ -103,7 +103,7 @@ var Added = Table{
 		{Name: "timeoutMs", Ignorable: true}, // older nodes respond immediately, without an outcome
 	},
 	"GET /api/audit": {
-		{Name: "?noSubmissions", Flag: "--no-submissions"},
+		{Name: "?noRuns", Flag: "--no-runs"},
 	},
 	"GET /api/runs": {
 		{Name: "?hours", Probe: since4ed3e10},

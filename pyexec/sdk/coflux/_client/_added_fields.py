@@ -5,7 +5,7 @@ Generated from node/api/compat/added.go by 'go test ./node/api -run TestOpenAPI 
 
 ADDED: dict[str, dict[str, str]] = {
     "GET /api/audit": {
-        "?noSubmissions": "",
+        "?noRuns": "",
     },
     "GET /api/runs": {
         "?hours": "/api/remove_deployment",
