@@ -42,7 +42,25 @@ func StateMemoryOf(v *state.View) StateMemory {
 // Exceeds reports whether the usage is above a percentage of the quota.
 func (m StateMemory) Exceeds(percent int64) bool { return m.Limit > 0 && m.Used > m.Limit*percent/100 }
 
-const stateMemoryRemedy = "let the backlog drain, cancel runs with 'coflux runs cancel --status queued', or give the smallest node more memory"
+const stateMemoryRemedy = "let the backlog drain, cancel an unwanted one with 'coflux runs cancel --status queued --workflow NAME', " +
+	"or raise the smallest node's memory (and its GOMEMLIMIT, if set)"
+
+// largestBacklog returns the workflow whose runs have the most steps in the tables.
+func largestBacklog(v *state.View, _ Quota) Consumer {
+	usage := map[string]int{}
+	for w := range v.WorkspacesOfAllProjects() {
+		steps := map[[2]string]int{}
+		for run := range v.RunsByWorkspace(w.ID, 0, "") {
+			steps[[2]string{run.Module, run.Target}] += run.Steps
+		}
+		for target, n := range steps {
+			usage[target[0]+"/"+target[1]+" in workspace "+w.Name] += n
+		}
+	}
+	largest := largestConsumer(usage)
+	largest.Unit = "steps"
+	return largest
+}
 
 // decideWithBackpressure decides a request, but refuses it if it adds work to a full mesh. The
 // duplicate of an accepted request adds nothing, so it gets its response.
@@ -62,7 +80,7 @@ func (d *decision) decideWithBackpressure(r Request) (Response, error) {
 	if !memory.Exceeds(percent) {
 		return response, nil
 	}
-	return Response{}, &Error{Code: CodeOverloaded, Hint: "retry later; " + stateMemoryRemedy,
+	return Response{}, &Error{Code: CodeOverloaded, Hint: "retry later; 'coflux doctor' names the largest backlog, and how to free memory",
 		Message: fmt.Sprintf("the mesh is full: its state, with %d runs, has reached the quota of %d MiB of memory on node %s",
 			d.RowCount(state.TableRuns), memory.Limit>>20, memory.Node)}
 }

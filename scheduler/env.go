@@ -78,7 +78,10 @@ func (r *ChangeEnv) apply(d *decision, before []state.EnvVar) ([]state.EnvVar, e
 		size += len(v.Name) + len(v.Value)
 	}
 	if size > maxEnvBytes || len(vars) > maxEnvVars {
-		err := refuse(CodeTooLarge, "the workspace would have %d variables with %d bytes: the maximum is %d with %d", len(vars), size, maxEnvVars, maxEnvBytes)
+		err := refuse(CodeTooLarge, "the workspace's variables would have %d bytes: the maximum is %d", size, maxEnvBytes)
+		if len(vars) > maxEnvVars {
+			err = refuse(CodeTooLarge, "the workspace would have %d variables: the maximum is %d", len(vars), maxEnvVars)
+		}
 		err.Hint = "put large settings in a file of the project"
 		return nil, err
 	}

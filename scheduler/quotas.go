@@ -98,7 +98,8 @@ var quotaKinds = []quotaKind{
 			memory := StateMemoryOf(v)
 			return Quota{Used: int(memory.Used), Limit: int(memory.Limit), InBytes: true}
 		},
-		remedy: stateMemoryRemedy,
+		largest: largestBacklog,
+		remedy:  stateMemoryRemedy,
 	},
 	{
 		name: "calendars", noun: "calendars", ofMesh: true,
@@ -195,7 +196,8 @@ func requiredDeployments(v *state.View, workspace string) []*state.Deployment {
 type Consumer struct {
 	Name     string // "" for clients without a name
 	IsKey    bool
-	IsPrefix bool // Name is the start of several keys
+	IsPrefix bool   // Name is the start of several keys
+	Unit     string // of Used, if it is not that of the quota
 	Used     int
 }
 
@@ -293,6 +295,9 @@ func (q Quota) Describe(largest Consumer) string {
 	usage := fmt.Sprintf("uses %d%% of its quota of %s", q.Percent(), limit)
 	if q.Used >= q.Limit {
 		usage = fmt.Sprintf("has exhausted its quota of %s, so new ones are refused", limit)
+	}
+	if largest.Unit != "" {
+		share = fmt.Sprint(largest.Used, " ", largest.Unit)
 	}
 	consumer := cmp.Or(largest.Name, "an anonymous client")
 	switch {

@@ -96,8 +96,10 @@ func (a *app) newClient(token string, baseURLs ...string) *client.Client {
 	c.OnRetry = func(err error) {
 		retryOnce.Do(func() {
 			text := fmt.Sprintf("not confirmed yet, retrying for up to %s: %s", wait.RequestTimeout, clierr.Message(err))
-			if !errors.As(err, new(*client.Error)) { // if no node has ever responded, the client gives up soon
+			if refusal, ok := errors.AsType[*client.Error](err); !ok { // if no node has ever responded, the client gives up soon
 				text = fmt.Sprintf("no response yet, retrying: %s", clierr.Message(err))
+			} else if refusal.Code == client.CodeOverloaded {
+				text = fmt.Sprintf("retrying for up to %s: %s", wait.RequestTimeout, clierr.Message(err))
 			}
 			a.logf("%s", text)
 		})

@@ -61,6 +61,9 @@ func listDeployments(ctx context.Context, a *app, c *client.Client, id string, _
 			for _, host := range slices.Sorted(maps.Keys(v.ImportErrors)) {
 				warnings = append(warnings, fmt.Sprintf("Queued runs need version %d of %s, but %s %s", v.Version, name, host, printable(v.ImportErrors[host])))
 			}
+			if len(v.ImportErrors) > 0 {
+				warnings = append(warnings, "A deploy does not reach these runs. Restore what the import needs, or use 'coflux runs move'.")
+			}
 		}
 		for _, reason := range d.Unmet {
 			warnings = append(warnings, unmetWarning(reason))

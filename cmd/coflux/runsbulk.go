@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -150,6 +151,15 @@ func (a *app) listSelected(runs []client.RunSummary) error {
 	}
 	if more := len(runs) - maxBulkListed; more > 0 {
 		a.logf("... and %d more: 'coflux runs list --limit %d' with the same filters shows them", more, len(runs))
+		counts := map[string]int{}
+		for _, run := range runs {
+			counts[run.Module+"/"+run.Target]++
+		}
+		if len(counts) > 1 {
+			for _, workflow := range slices.Sorted(maps.Keys(counts)) {
+				a.logf("%7d of %s", counts[workflow], printable(workflow))
+			}
+		}
 	}
 	return nil
 }

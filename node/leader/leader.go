@@ -50,6 +50,8 @@ type leader struct {
 	wake chan struct{} // capacity 1
 	// committedAt is when the loop last committed an entry, by Clock.
 	committedAt time.Duration
+	// nextOverloadLog is when the loop may next log that the mesh is full, by Clock.
+	nextOverloadLog time.Duration
 
 	mu          sync.Mutex // guards the next five fields
 	waiting     []*pending
@@ -435,6 +437,10 @@ func (l *leader) sendReply(p *pending, r scheduler.Reply) {
 	if run := requiredArchivedRun(r); run != "" && l.Archiver != nil {
 		l.Archiver.Restore(run, func(err error) { l.retryAfterRestore(run, p, err) })
 		return
+	}
+	if r.Err != nil && r.Err.Code == scheduler.CodeOverloaded && l.Clock() >= l.nextOverloadLog {
+		l.nextOverloadLog = l.Clock() + time.Minute
+		l.Log.Warn("refusing new runs", "reason", r.Err.Message)
 	}
 	p.done(r, nil)
 }

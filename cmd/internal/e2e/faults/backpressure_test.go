@@ -35,7 +35,9 @@ func TestFloodOfSubmissionsIsRefused(t *testing.T) {
 		}
 	}
 	n.AwaitMention("has exhausted its quota of 30 MiB", "doctor")
-	n.ExpectCLI("pause_workspace", "audit", "--no-submissions", "--limit", "1")
-	n.ExpectCLI("", "runs", "cancel", "--status", "queued", "--yes")
+	n.AwaitMention("largest consumer is flows/unserved in workspace default", "doctor")
+	n.AwaitLog("refusing new runs")
+	n.ExpectCLI("", "runs", "cancel", "--status", "queued", "--workflow", "flows/unserved", "--yes")
+	n.ExpectCLI("pause_workspace", "audit", "--no-runs", "--limit", "1")
 	n.AwaitOutput("submitted", "submit", "--no-wait", "flows/hello", `"Joe"`)
 }
