@@ -52,7 +52,7 @@ var mutations = []mutation.Bug{
 	{"executions being cancelled are placed", "", "scheduler/placement.go", "if d.isBeingCancelled(e) {", "if false {"},
 	{"a duplicate call creates a new step", "", "scheduler/steps.go", "StepByCause(parent.ID(), r.Number); s != nil", "StepByCause(parent.ID(), r.Number); s != nil && false"},
 	{"a duplicate submission creates a new run", "", "scheduler/runs.go", `"", requestID); k != nil`, `"", requestID); k != nil && false`},
-	{"an idempotency key is not looked up", "", "scheduler/runs.go", "k != nil && k.ExpiresAt > d.now", "k != nil && false"},
+	{"an idempotency key is not looked up", "", "scheduler/runs.go", `k != nil && (k.ExpiresAt > d.now || k.Caller != "")`, "k != nil && false"},
 	{"an expired request is executed", "", "scheduler/runs.go", "at <= d.now-RequestWindow || ", ""},
 	{"a lost session's work is never swept", "", "scheduler/sessions.go", `d.Put(&state.Sweep{ID: "session " + s.ID, Kind: state.SweepSession, Subject: s.ID, Reason: reason})`, ""},
 	{"a node has two live sessions", "", "scheduler/sessions.go", `d.loseSession(s, "node "+s.NodeName+" was restarted")`, "_ = s"},
