@@ -52,7 +52,7 @@ func (o *auditOptions) run(ctx context.Context, a *app, c *client.Client, _ []st
 		a.logf("incomplete: no response from %s", strings.Join(missing, ", "))
 	}
 	if len(doc.Value.Entries) == o.limit {
-		a.logf("there may be more entries: showing the newest %d; use --limit to show more", o.limit)
+		a.logf("there may be more entries: showing the newest %d; use --limit to show more, or --no-runs", o.limit)
 	}
 	if a.json() {
 		return a.printJSON(doc.Raw)

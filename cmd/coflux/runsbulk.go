@@ -153,11 +153,15 @@ func (a *app) listSelected(runs []client.RunSummary) error {
 		a.logf("... and %d more: 'coflux runs list --limit %d' with the same filters shows them", more, len(runs))
 		counts := map[string]int{}
 		for _, run := range runs {
-			counts[run.Module+"/"+run.Target]++
+			group := run.Module + "/" + run.Target
+			if run.Event != "" { // its status is queued, like that of a backlog
+				group += ", awaiting an event"
+			}
+			counts[group]++
 		}
 		if len(counts) > 1 {
-			for _, workflow := range slices.Sorted(maps.Keys(counts)) {
-				a.logf("%7d of %s", counts[workflow], printable(workflow))
+			for _, group := range slices.Sorted(maps.Keys(counts)) {
+				a.logf("%7d of %s", counts[group], printable(group))
 			}
 		}
 	}
