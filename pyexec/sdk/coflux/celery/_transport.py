@@ -39,6 +39,7 @@ is_replacement = contextvars.ContextVar("coflux_celery_replacement", default=Fal
 class Unsupported(CofluxError, NotImplementedError):
     """The application has used a feature of Celery's brokers or workers that a mesh lacks."""
 
+
 _DELIVERY = "coflux_delivery"  # the message property that holds a _Delivery
 
 
