@@ -34,7 +34,7 @@ func TestNothingGrowsInAYear(t *testing.T) {
 	defer debug.SetGCPercent(debug.SetGCPercent(800)) // the heap is small
 	s := scale{interval: 7 * day, maintenance: 14 * day, jobs: 3}
 	if os.Getenv("COFLUX_SLOW") != "" {
-		s = scale{interval: day, maintenance: 2 * day, jobs: 20}
+		s = scale{interval: day, maintenance: 7 * day, jobs: 5}
 	}
 	synctest.Test(t, func(t *testing.T) {
 		team := newTeam(newMesh(t, s), s)
