@@ -127,6 +127,9 @@ func (l *loader) oldByUseLocked() []string {
 // oldTargetsLocked returns the targets to declare for old code. The caller must hold mu.
 func (l *loader) oldTargetsLocked() (targets []state.DeclaredTarget) {
 	complete, room, partialRoom := 0, completeBytes-l.currentBytes, partialBytes
+	if len(l.needs.Old) > maxComplete {
+		complete = maxComplete // the declaration now changes constantly, and each one is a log entry
+	}
 	for _, name := range l.oldByUseLocked() {
 		all := l.old[name].targets
 		demand, inDemand := l.needs.Old[name]

@@ -43,7 +43,7 @@ func TestOldCodeDeclaresWhatIsInDemand(t *testing.T) {
 			wanted++
 		}
 	}
-	if complete != 200*(maxComplete+1) || wanted != 300 || len(l.awaitedLocked()) > 0 {
+	if complete != 200 || wanted != 300 || len(l.awaitedLocked()) > 0 {
 		t.Errorf("%d targets of complete versions, %d in demand, and imports of %v", complete, wanted, l.awaitedLocked())
 	}
 	for name := range l.old {
