@@ -63,6 +63,10 @@ type Deploy struct {
 	// PackagesOnly allows a version without modules, whose environment is for sent code. Older
 	// nodes would not serve it.
 	PackagesOnly bool `codec:",omitempty"`
+	// KeepQueued leaves all queued runs on their versions.
+	KeepQueued bool `codec:",omitempty"`
+	// QueuedLatest reports that the project has queued-runs = "latest", which older nodes would ignore.
+	QueuedLatest bool `codec:",omitempty"`
 }
 
 // HasSchedules reports whether the version would activate any schedule or trigger.
@@ -114,6 +118,9 @@ func (r *Deploy) decide(d *decision) (Response, error) {
 	}
 	removed := slices.DeleteFunc(slices.Clone(next.ServedModules), func(m string) bool { return slices.Contains(version.Modules, m) })
 	next.ServedModules, next.Versions = version.Modules, append(slices.Clone(next.Versions), version)
+	if old != nil {
+		next.Versions[len(next.Versions)-2].Parameters = recordParameters(&d.View, r.Workspace, old.ServedModules)
+	}
 	d.pruneVersions(&next)
 	next.EnvRevision = d.EnvRevision(r.Workspace)
 	d.putDeployment(&next)
@@ -128,8 +135,19 @@ func (r *Deploy) decide(d *decision) (Response, error) {
 	if err := d.registerAll(r.Workspace, modules, registration{paused: r.PauseSchedules || ws.Base != "", confirmRenames: r.ConfirmRenames, carryOver: r.CarryOver}); err != nil {
 		return Response{}, err
 	}
+	if !r.KeepQueued {
+		d.moveBacklog(&next, r.withdrawnCode(old))
+	}
 	d.storeResponse(r.RequestID, strconv.Itoa(version.Number))
 	return Response{Version: version.Number}, nil
+}
+
+// withdrawnCode returns the code that a rollback replaces, or "" for a deploy.
+func (r *Deploy) withdrawnCode(old *state.Deployment) string {
+	if r.From == 0 || old == nil {
+		return ""
+	}
+	return old.Current().Code
 }
 
 // CheckUpToDate returns an error if the request would be refused because another version is

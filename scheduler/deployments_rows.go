@@ -95,8 +95,8 @@ func inlineBytes(deployment *state.Deployment) (bytes int) {
 
 // versionSize returns an upper bound on the size of a version in its row.
 func versionSize(v *state.DeployedVersion) int {
-	const fixed, perFile = 512, 80
-	size := fixed + len(v.Environment) + perFile*len(v.Files)
+	const fixed, perFile, perHash = 512, 80, 5
+	size := fixed + len(v.Environment) + perFile*len(v.Files) + perHash*len(v.Parameters)
 	for _, module := range slices.Concat(v.Imports, v.Modules) {
 		size += len(module) + 2
 	}

@@ -47,12 +47,17 @@ func recordFiles(e *state.Execution, s *state.Session) {
 // useCurrentCode assigns the current code and environment variables to an execution that starts new
 // work. Sent code does not change, but it gets the current packages of its deployment.
 func (d *decision) useCurrentCode(e *state.Execution) {
-	e.EnvRevision = d.EnvRevision(e.Workspace)
-	if state.IsSent(e.Code) {
-		e.Code = d.withCurrentPackages(e.Workspace, e.Code)
-		return
+	e.Code, e.EnvRevision = currentCode(&d.View, e), d.EnvRevision(e.Workspace)
+	if !state.IsSent(e.Code) {
+		e.Files = ""
 	}
-	e.Code, e.Files = d.CodeForModule(e.Workspace, e.Module), ""
+}
+
+func currentCode(v *state.View, e *state.Execution) string {
+	if state.IsSent(e.Code) {
+		return withCurrentPackages(v, e.Workspace, e.Code)
+	}
+	return v.CodeForModule(e.Workspace, e.Module)
 }
 
 // hasFiles reports whether the agent has the preferred files of e, or e has no preference.

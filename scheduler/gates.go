@@ -153,6 +153,9 @@ func (p *placer) createMissingGates(first state.Class) {
 // add adds the executions of a class to the placement. Draining sessions accept only a few
 // executions, so for these sessions the queue is searched past its head.
 func (p *placer) add(c state.Class, eligible []*candidate) {
+	if p.moving && awaitsMove(p.view, c) {
+		return
+	}
 	class := &openClass{eligible: eligible}
 	// With deadlines, draining sessions are listed beside open ones, which take the calls of any run.
 	takesAny := p.deadlines.any(c.Workspace) && slices.ContainsFunc(eligible, func(a *candidate) bool { return !a.isDraining() && a.hasRoom() })

@@ -18,6 +18,7 @@ var ignorableFields = map[string]string{
 	"update_session FullDisk.Directory": "the same",
 	"update_session FullDisk.Needed":    "the same",
 	"update_session FullDisk.InUse":     "the same",
+	"deploy KeepQueued":                 "an older leader never moves queued runs",
 	"note_found Files":                  "only the warning is missing",
 	"see_member MemoryLimit":            "only the leader issues it",
 	"start_run Transient":               "the key is then kept for 24 hours",

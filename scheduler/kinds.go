@@ -153,6 +153,7 @@ var kinds = []requestKind{
 	{175, "forget_once_keys", new(ForgetOnceKeys), inWorkspace(RoleOperate), ordinary},
 	{181, "forget_deleted_runs", new(ForgetDeletedRuns), inMesh(RoleAdmin), ordinary},
 	{182, "expire_unused", new(ExpireUnused), inMesh(RoleAdmin), ordinary},
+	{183, "move_queued_run", new(MoveQueuedRun), ownAccess, ordinary},
 }
 
 func (k requestKind) newRequest() Request {

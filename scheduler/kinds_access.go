@@ -105,6 +105,10 @@ func (r *MoveRun) access(v *state.View) (string, []accessScope) {
 	return RoleSubmit, workspaceScopes(v, r.Workspace, v.RunWorkspace(r.Run))
 }
 
+func (r *MoveQueuedRun) access(v *state.View) (string, []accessScope) {
+	return (*MoveRun)(r).access(v)
+}
+
 func (r *RepairStep) access(v *state.View) (string, []accessScope) {
 	scopes := workspaceScopes(v, r.Workspace, v.RunWorkspace(state.ExtractRunID(r.Step)))
 	if r.manual() {

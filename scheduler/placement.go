@@ -79,6 +79,9 @@ func (d *decision) assign(m move) error {
 	assigned := *e
 	d.dropKeptLimits(&assigned)
 	assigned.Session, assigned.Node, assigned.AssignedAt = s.ID, s.Node, d.now
+	if NewMover(&d.View).takesVariablesAtStart(e) {
+		assigned.EnvRevision = d.EnvRevision(e.Workspace)
+	}
 	recordFiles(&assigned, s)
 	d.endImportAllowance(&assigned)
 	d.Put(&assigned)
@@ -185,6 +188,7 @@ type placer struct {
 	// nonVoterDeadline is the earliest time at which a wait for a non-voter ends, or 0.
 	nonVoterDeadline int64
 	deadlines        *deadlines
+	moving           bool // a backlog is being moved to other code
 }
 
 // move is the placement decision for a queued execution: it is assigned to an agent or waits behind
@@ -208,7 +212,7 @@ type move struct {
 const maxGatedPerBatch = 200
 
 func newPlacer(v *state.View, soft Soft, now int64) *placer {
-	p := &placer{view: v, soft: soft, candidates: map[string][]*candidate{}, now: now, deadlines: newDeadlines(v, now)}
+	p := &placer{view: v, soft: soft, candidates: map[string][]*candidate{}, now: now, deadlines: newDeadlines(v, now), moving: isMovingBacklog(v)}
 	sentNeeds := map[string]state.Amounts{}
 	for _, id := range slices.Sorted(maps.Keys(soft.Sessions)) {
 		if s := v.Session(id); s != nil && s.State != state.SessionLost {

@@ -194,7 +194,7 @@ func (r *RepairStep) check(d *decision, chain []*state.Execution) error {
 			return err
 		}
 		if state.IsSent(e.Code) && (i > 0 || r.Result == nil) {
-			if err := d.checkSentPackages(e.Workspace, d.withCurrentPackages(e.Workspace, e.Code)); err != nil {
+			if err := d.checkSentPackages(e.Workspace, currentCode(&d.View, e)); err != nil {
 				return err
 			}
 		}

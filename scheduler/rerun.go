@@ -174,6 +174,7 @@ func (r *RerunStep) recordDecisions(d *decision, e *state.Execution) {
 
 // selectCode sets the code of the attempt e, which follows latest.
 func (r *RerunStep) selectCode(d *decision, e, latest *state.Execution) error {
+	e.Job.Unpinned = e.Step == 1 && !r.SameVersion && state.FeatureQueuedMoves.Available(&d.View)
 	if !r.SameVersion {
 		d.useCurrentCode(e)
 	} else if before := attemptBeforeStop(&d.View, latest); before != latest && latest.Workspace == r.Workspace {

@@ -68,10 +68,10 @@ func programOf(code *state.SentCode) []state.Value {
 
 // withCurrentPackages returns the ID of sent code, changed to use the current version of its
 // deployment if it has one.
-func (d *decision) withCurrentPackages(workspace, code string) string {
+func withCurrentPackages(v *state.View, workspace, code string) string {
 	runtime := state.SentRuntime(code)
 	name, _, _ := strings.Cut(runtime.Code, "@")
-	deployment := d.Deployment(workspace, name)
+	deployment := v.Deployment(workspace, name)
 	if deployment == nil {
 		return code
 	}

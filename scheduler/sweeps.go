@@ -68,6 +68,8 @@ func (d *decision) advanceSweep(id string, limit int) (used int, done bool) {
 		used, done = d.sweepErase(s, limit)
 	case state.SweepEvents:
 		used, done = d.sweepEvents(s, limit)
+	case state.SweepMove:
+		used, done = d.sweepMove(s, limit)
 	default:
 		panic("sweep kind is unknown to this version: " + id)
 	}

@@ -102,14 +102,12 @@ func nextDueExecution(v *state.View) int64 {
 }
 
 func (d *decision) queueDueExecution() {
-	next := d.NextDue()
-	e := *next
+	e := *d.NextDue()
 	e.Due = true
-	if d.startsNewWork(&e) {
+	if NewMover(&d.View).movesWhenDue(&e) {
 		d.useCurrentCode(&e) // not the code from when it was scheduled (RULES.md 9)
-		if d.wasRemovedFromDeployment(next) {
-			e.Code = next.Code
-		}
+	} else if startsNewWork(&d.View, &e) {
+		e.EnvRevision = d.EnvRevision(e.Workspace)
 	}
 	d.Put(&e)
 	d.onDue(e.ID())
@@ -117,18 +115,19 @@ func (d *decision) queueDueExecution() {
 
 // startsNewWork reports whether an execution is the first of a run that has no caller, or the first
 // of a recurrence.
-func (d *decision) startsNewWork(e *state.Execution) bool {
+func startsNewWork(v *state.View, e *state.Execution) bool {
 	if e.Attempt == 1 {
-		return e.Step == 1 && d.Run(e.Run).Parent == ""
+		return e.Step == 1 && v.Run(e.Run).Parent == ""
 	}
 	return e.RecurrenceStart == e.Attempt
 }
 
-// wasRemovedFromDeployment reports whether a delayed run has a workflow that its version of deployed
-// code has, but that is no longer registered. No node could run it with the current code.
-func (d *decision) wasRemovedFromDeployment(e *state.Execution) bool {
-	_, version := d.DeploymentByCode(e.Workspace, e.Code)
-	return version != nil && e.Attempt == 1 && e.Type == state.TypeWorkflow && d.Workflow(e.Workspace, e.Module, e.Target) == nil
+// movesWhenDue reports whether a delayed execution gets the current code when its time has come.
+func (m *Mover) movesWhenDue(e *state.Execution) bool {
+	if !startsNewWork(m.view, e) {
+		return m.followsLatest(e)
+	}
+	return e.Attempt > 1 || e.Code == "" || m.misfit(e, true) == nil
 }
 
 func nextRequestExpiry(v *state.View) int64 {

@@ -58,6 +58,9 @@ type DeployedVersion struct {
 	Repair bool `codec:"~r,omitempty"`
 	// Git is nil unless the code was deployed from a Git repository. Only clients read it.
 	Git *GitCommit `codec:"~s,omitempty"`
+	// Parameters has sorted hashes of the parameters of its workflows, once it has been replaced. If an
+	// older node drops them, a move cannot detect renamed or reordered parameters.
+	Parameters []uint32 `codec:"~t,omitempty"`
 }
 
 // GitCommit is the commit that was checked out when code was deployed. The field names are part of

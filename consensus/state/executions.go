@@ -397,6 +397,11 @@ func (v *View) Unfinished(workspace string) iter.Seq[*Execution] {
 	return walk[*Execution](v, TableExecutions, "open", join(workspace), "")
 }
 
+// UnfinishedFrom is like Unfinished, but starts at an ID.
+func (v *View) UnfinishedFrom(workspace string, from ExecutionID) iter.Seq[*Execution] {
+	return walk[*Execution](v, TableExecutions, "open", join(workspace), join(workspace)+executionKey(from))
+}
+
 // Queue walks one class lane by lane, children before roots.
 func (v *View) Queue(c Class) iter.Seq[*Execution] {
 	return walk[*Execution](v, TableExecutions, "queue", c.key(), "")

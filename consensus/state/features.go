@@ -16,6 +16,7 @@ var (
 	FeatureRetention   = introducedFeature("deleting runs and values")
 	FeatureHolds       = introducedFeature("a report of what a value holds")
 	FeatureForgetting  = introducedFeature("forgetting deleted runs")
+	FeatureQueuedMoves = introducedFeature("moving queued runs")
 	FeatureCallerKeys  = introducedFeature("a key that ends with its caller")
 	FeatureOldVersions = introducedFeature("keeping this many versions of a deployment")
 

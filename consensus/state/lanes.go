@@ -17,6 +17,9 @@ type Job struct {
 	Owner string `codec:"o,omitempty"` // the CreatedBy of the outermost run
 	Run   string `codec:"r,omitempty"` // the outermost run, or "" if it is the execution's own
 	Start int64  `codec:"s,omitempty"` // when its root was assigned; 0 for the root itself
+	// Unpinned marks a rerun without --same-version, and its retries. It is here so that it is never
+	// archived. If an older node drops it, the run keeps its code.
+	Unpinned bool `codec:"u,omitempty"`
 }
 
 // JobID returns the ID of the outermost run that led to the execution.

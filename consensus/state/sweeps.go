@@ -18,6 +18,8 @@ const (
 	SweepErase
 	// SweepEvents requeues the events that a finished execution has not consumed.
 	SweepEvents
+	// SweepMove gives queued runs the current code of a deployment. Its subject is the workspace.
+	SweepMove
 )
 
 // Sweep marks a bulk change. It applies to every decision from the entry that wrote it onward, is
@@ -41,6 +43,16 @@ type Sweep struct {
 	SparesCleanup bool `codec:"~c,omitempty"`
 	// Force means that a cancellation ends called workflows without a clean-up.
 	Force bool `codec:"~f,omitempty"`
+	// Move is set for SweepMove.
+	Move *BacklogMove `codec:"~m,omitempty"`
+}
+
+// BacklogMove is the state of a SweepMove.
+type BacklogMove struct {
+	// Withdrawn lists the IDs of the code that rollbacks have replaced.
+	Withdrawn []string `codec:"w,omitempty"`
+	// Next is the ID of the execution at which the walk resumes, or "" for the first.
+	Next string `codec:"n,omitempty"`
 }
 
 func (*Sweep) table() Table  { return TableSweeps }

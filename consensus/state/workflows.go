@@ -12,7 +12,8 @@ type Workflow struct {
 	Workspace string `codec:"w"`
 	Module    string `codec:"m"`
 	Name      string `codec:"n"`
-	// Definition is the JSON object that the API exposes. The layers below it read only its Signature.
+	// Definition is the JSON object that the API exposes. The layers below it read only its
+	// parameters and queuedRuns.
 	Definition []byte `codec:"d"`
 	// Options are the definition's options, as the scheduler reads them.
 	Options Options `codec:"o,omitempty"`

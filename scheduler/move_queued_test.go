@@ -1,0 +1,280 @@
+package scheduler
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+)
+
+// backlogRig has a deployment, and a session that serves nothing until serveBundles.
+type backlogRig struct {
+	*rig
+	w       string
+	version int
+}
+
+const latestDefinition = `{"queuedRuns":"latest"}`
+
+// newBacklogRig deploys the bundles "good" and then "bad".
+func newBacklogRig(t *testing.T, definition string) *backlogRig {
+	r := &backlogRig{rig: newRig(t)}
+	r.w = r.workspace()
+	r.session("S1", 4)
+	r.change(r.deploy("good", definition, 0))
+	r.change(r.deploy("bad", definition, 0))
+	return r
+}
+
+func (r *backlogRig) deploy(bundle, definition string, from int) *Deploy {
+	d := deployment(r.w, bundle, r.version)
+	d.From, d.Modules = from, []ModuleManifest{module("m", "flow "+definition)}
+	r.version++
+	return d
+}
+
+func (r *backlogRig) setEnv(value string) Request {
+	return &ChangeEnv{Workspace: r.w, Set: []state.EnvVar{{Name: "X", Value: value}}}
+}
+
+// change commits a request, and returns the counts as "MOVED MOVABLE CODE=COUNT...".
+func (r *backlogRig) change(request Request) string {
+	r.Helper()
+	before := r.store.View()
+	r.ok(request)
+	b := CountBacklog(before, r.store.View(), r.w, "shop")
+	text := fmt.Sprint(b.Moved, b.Movable)
+	for _, s := range b.Staying {
+		text += fmt.Sprintf(" %s=%d", s.Reason.Code, s.Count)
+	}
+	return text
+}
+
+func (r *backlogRig) submit(edits ...func(*SubmitRun)) string {
+	submit := submitRun(r.w, r.now)
+	for _, edit := range edits {
+		edit(submit)
+	}
+	return r.ok(submit).ExecutionID
+}
+
+// started returns a run that is running on the bundle "bad".
+func (r *backlogRig) started(edits ...func(*SubmitRun)) string {
+	r.serveBundles("S1", r.w, "bad")
+	defer r.serveBundles("S1", r.w)
+	return r.submit(edits...)
+}
+
+// fail fails a first attempt, and returns the ID of the second.
+func (r *backlogRig) fail(id string) string {
+	r.ok(&ReportResult{Session: "S1", Execution: id, Result: state.Result{Type: state.ResultError, Error: &state.Error{Type: "E"}}})
+	return strings.TrimSuffix(id, "1") + "2"
+}
+
+func (r *backlogRig) rerun(sameVersion bool) string {
+	step := strings.TrimSuffix(r.fail(r.started()), ":2")
+	return r.ok(&RerunStep{RequestID: ulidAt(r.now), Workspace: r.w, Step: step, SameVersion: sameVersion}).ExecutionID
+}
+
+func asCeleryTask(s *SubmitRun) { s.Labels = state.Labels{celeryIDLabel: "id"} }
+func withRetry(s *SubmitRun)    { s.Retries = &state.Retries{Limit: new(1)} }
+
+func TestWhichQueuedRunsMove(t *testing.T) {
+	t.Parallel()
+	const moved, movable, ignored = "1 0", "0 1", "0 0"
+	for _, tt := range []struct {
+		name           string
+		queue          func(*backlogRig) string
+		deploy, latest string // the counts. A rollback has those of latest
+		refusal        string
+	}{
+		{"new", func(r *backlogRig) string { return r.submit() }, movable, moved, ""},
+		{"durable", func(r *backlogRig) string { return r.submit(func(s *SubmitRun) { s.Durable = true }) }, movable, moved, ""},
+		{"Celery", func(r *backlogRig) string { return r.submit(asCeleryTask) }, moved, moved, ""},
+		{"Celery after a failed import", func(r *backlogRig) string { return r.fail(r.started(asCeleryTask, withRetry)) }, moved, moved, ""},
+		{"running", func(r *backlogRig) string { return r.started() }, ignored, ignored, CodeStarted},
+		{"between retries", func(r *backlogRig) string { return r.fail(r.started(withRetry)) }, movable, movable, ""},
+		{"retry with calls", func(r *backlogRig) string {
+			root := r.started(withRetry)
+			r.ok(call("S1", root, 1))
+			return r.fail(root)
+		}, ignored, ignored, CodeStarted},
+		{"rerun", func(r *backlogRig) string { return r.rerun(false) }, movable, moved, ""},
+		{"same version", func(r *backlogRig) string { return r.rerun(true) }, "0 0 same_version=1", "0 0 same_version=1", CodeSameVersion},
+		{"called", func(r *backlogRig) string {
+			c := call("S1", r.started(), 1)
+			c.Target, c.Type = "flow", state.TypeWorkflow
+			return r.execution(r.ok(c).ExecutionID).Result.Link
+		}, "0 0 caller_version=1", "0 0 caller_version=1", CodeCallerVersion},
+	} {
+		for how, want := range map[string]string{"deploy": tt.deploy, "latest": tt.latest, "rollback": tt.latest, "keep": strings.Replace(tt.deploy, moved, movable, 1)} {
+			t.Run(tt.name+"/"+how, func(t *testing.T) {
+				r := newBacklogRig(t, "{}")
+				id := tt.queue(r)
+				d := r.deploy("good", map[string]string{"latest": latestDefinition}[how], map[string]int{"rollback": 1, "keep": 1}[how])
+				d.KeepQueued = how == "keep"
+				if got := r.change(d); got != want || (r.bundle(id) == "good") != (want == moved) {
+					t.Fatalf("counts %q and bundle %s, want %q", got, r.bundle(id), want)
+				}
+				if raised := state.FeatureQueuedMoves.Committed(r.store.View()); raised != (want == moved) {
+					t.Errorf("the schema number was raised: %v", raised)
+				}
+				r.ok(r.setEnv("1"))
+				move := &MoveQueuedRun{Workspace: r.w, Run: state.ExtractRunID(id)}
+				if tt.refusal != "" {
+					r.refused(tt.refusal, move)
+				} else if r.ok(move).Repeated || !r.ok(move).Repeated || r.bundle(id) != "good" || r.execution(id).EnvRevision != 1 {
+					t.Errorf("after two moves: %+v", r.execution(id))
+				}
+			})
+		}
+	}
+}
+
+func TestVariablesOfQueuedRuns(t *testing.T) {
+	t.Parallel()
+	for definition, want := range map[string]string{"{}": "1 1, 2 1, 0 2", latestDefinition: "2 0, 2 0, 2 2"} {
+		r := newBacklogRig(t, definition)
+		plain, task := r.submit(), r.submit(asCeleryTask)
+		set, rollback := r.change(r.setEnv("1")), r.change(r.deploy("good", definition, 1))
+		r.ok(r.setEnv("2"))
+		r.serveBundles("S1", r.w, "good")
+		r.drain()
+		if got := fmt.Sprintf("%s, %s, %d %d", set, rollback, r.execution(plain).EnvRevision, r.execution(task).EnvRevision); got != want {
+			t.Errorf("%s: counts and revisions %q, want %q", definition, got, want)
+		}
+	}
+}
+
+func TestArgumentsMustFitTheCurrentCode(t *testing.T) {
+	t.Parallel()
+	const a, b, optional = `{"name":"a"}`, `{"name":"b"}`, `{"name":"c","default":"1"}`
+	parameters := func(list ...string) string { return `{"parameters":[` + strings.Join(list, ",") + `]}` }
+	typed := func(schema string) string { return parameters(a, `{"name":"b","schema":`+schema+`}`) }
+	dict := func(items string) string { return `{"type":"dict","items":[` + items + `]}` }
+	task := func(format string) string {
+		return `{"taskSignature":{"format":"` + format + `","positional":["a","b"],"keywords":["a","b"],"required":["a"]}}`
+	}
+	model := typed(`{"type":"object","properties":{"n":{"type":"array","items":{"enum":[1]}}},"required":["n"],"additionalProperties":false}`)
+	for _, tt := range []struct{ definition, arguments, problem string }{
+		{parameters(a, b, optional), "1 2", ""},
+		{"", "1 2", "lacks its workflow"},
+		{parameters(a), "1 2", "at most 1"},
+		{parameters(a, b), "1", "requires the argument b"},
+		{parameters(a, b), `{"type":"default"} 2`, "requires the argument a"},
+		{parameters(b, a), "1 2", "another position"},
+		{parameters(a, optional), "1 2", "in place of another"},
+		{typed(`{"type":"integer"}`), "1 2", ""},
+		{typed(`{"type":"integer"}`), "1 2.5", "another type"},
+		{typed(`{"type":"string"}`), `1 {"type":"ref","index":0}`, ""},
+		{typed(`{"anyOf":[{"type":["string"]},{"type":"null"}]}`), "1 null", ""},
+		{typed(`{"anyOf":[{"type":["string"]},{"type":"null"}]}`), "1 true", "another type"},
+		{model, "1 " + dict(`"n",[1]`), ""},
+		{model, "1 " + dict(`"n",[2]`), "other fields"},
+		{model, "1 " + dict(``), "other fields"},
+		{model, "1 " + dict(`"n",[],"x",1`), "other fields"},
+		{task("celery"), "[1] " + dict(`"b",2`), ""},
+		{task("celery"), `"(1,2,3)" "{}"`, ""},
+		{task("celery"), "[1,2,3] " + dict(``), "at most 2"},
+		{task("celery"), "[1] " + dict(`"a",2`), "a twice"},
+		{task("celery"), "[] " + dict(`"b",2`), "requires the argument a"},
+		{task("django"), "1 2 3 " + dict(`"task_arguments",["",null,"b"]`), ""},
+		{task("django"), "[1] " + dict(`"x",2`) + " " + dict(`"task_arguments",["*","**"]`), "no parameter x"},
+	} {
+		r := newBacklogRig(t, parameters(a, b))
+		withArguments := func(s *SubmitRun) {
+			for text := range strings.FieldsSeq(tt.arguments) {
+				s.Arguments = append(s.Arguments, state.Value{Data: []byte(text)})
+			}
+		}
+		id, delayed := r.submit(withArguments), r.submit(withArguments, func(s *SubmitRun) { s.Delay = 5 })
+		d := r.deploy("good", tt.definition, 1)
+		if tt.definition == "" {
+			d.Modules[0].Workflows[0].Name = "other"
+		}
+		r.ok(d)
+		r.now += 5
+		moved := r.bundle(id) == "good"
+		err := r.step(&MoveQueuedRun{Workspace: r.w, Run: state.ExtractRunID(id)})[0].Err
+		if moved != (tt.problem == "") || moved != (err == nil) || err != nil && !strings.Contains(err.Message, tt.problem) {
+			t.Errorf("%+v: moved %v, %v", tt, moved, err)
+		}
+		if (r.bundle(delayed) == "good") != (moved || tt.problem == "in place of another") {
+			t.Errorf("%+v: the delayed run has the bundle %s", tt, r.bundle(delayed))
+		}
+	}
+}
+
+// The rig keeps nothing but the tables between batches, so each is like the first of a new leader.
+func TestNothingStartsOnWithdrawnCode(t *testing.T) {
+	t.Parallel()
+	r, total := newBacklogRig(t, "{}"), 2000
+	if os.Getenv("COFLUX_SLOW") != "" {
+		total = 100_000
+	}
+	oldest := r.submit()
+	for queued := 1; queued < total; {
+		r.now++
+		var batch []Request
+		for range min(100, total-queued) {
+			batch = append(batch, submitRun(r.w, r.now))
+		}
+		queued += len(r.step(batch...))
+	}
+	r.serveBundles("S1", r.w, "good", "bad", "fixed")
+	began := time.Now()
+	if got := r.change(r.deploy("good", "{}", 1)); got != fmt.Sprint(total, 0) || !r.last.More {
+		t.Fatalf("counts %q, more %v", got, r.last.More)
+	}
+	t.Log("the rollback and its counts took", time.Since(began))
+	r.ok(r.deploy("fixed", "{}", 0)) // it must not end the rollback's sweep
+	batches := 0
+	for ; isMovingBacklog(r.store.View()); batches++ {
+		if r.store.View().Tally("S1") != nil || !r.last.More || r.entrySize > 3*state.BatchBytes {
+			t.Fatalf("during the sweep: %+v, and an entry of %d bytes", r.last, r.entrySize)
+		}
+		r.step()
+	}
+	t.Log(batches, "batches ended after", time.Since(began))
+	for e := range r.store.View().Unfinished(r.w) {
+		if r.bundle(e.ID().String()) == "bad" {
+			t.Fatalf("%s was not moved", e.ID())
+		}
+	}
+	if r.execution(oldest).Session == "" {
+		t.Error("the oldest run has lost its place")
+	}
+}
+
+func TestMovedRunLeavesGateAndCache(t *testing.T) {
+	t.Parallel()
+	r := newBacklogRig(t, "{}")
+	id := r.submit(func(s *SubmitRun) { s.Cache = &state.Cache{All: true, Version: "bad"} })
+	e := *r.execution(id)
+	e.BlockedBy = "user:1"
+	gate := &state.Gate{Workspace: r.w, Module: e.Module, Target: e.Target, Type: e.Type, Code: e.Code, Name: e.BlockedBy}
+	r.write(&e)
+	r.write(gate)
+	r.serveBundles("S1", r.w, "good")
+	r.ok(r.deploy("good", "{}", 1))
+	if moved := r.execution(id); moved.Session == "" || e.CacheKey == "" || moved.CacheKey != "" || r.store.View().HasGate(gate) {
+		t.Errorf("the gate remains, or the run is %+v", moved)
+	}
+}
+
+func TestQueuedRunsStayBesideAnOlderNode(t *testing.T) {
+	t.Parallel()
+	r := newBacklogRig(t, "{}")
+	r.write(&state.Member{ID: "N1", Name: "old", Schema: 5})
+	id := r.submit()
+	if got := r.change(r.deploy("good", "{}", 1)); got != "0 0 upgrade_needed=1" || r.bundle(id) != "bad" {
+		t.Errorf("counts %q, bundle %s", got, r.bundle(id))
+	}
+	r.refused(CodeUpgradeNeeded, &MoveQueuedRun{Workspace: r.w, Run: state.ExtractRunID(id)})
+	d := r.deploy("next", latestDefinition, 0)
+	d.QueuedLatest = true
+	r.refused(CodeUpgradeNeeded, d)
+}
