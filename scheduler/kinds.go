@@ -154,6 +154,8 @@ var kinds = []requestKind{
 	{181, "forget_deleted_runs", new(ForgetDeletedRuns), inMesh(RoleAdmin), ordinary},
 	{182, "expire_unused", new(ExpireUnused), inMesh(RoleAdmin), ordinary},
 	{183, "move_queued_run", new(MoveQueuedRun), ownAccess, ordinary},
+	{190, "retry_run", new(RetryRun), inWorkspace(RoleSubmit), newWork},
+	{191, "dismiss_run", new(DismissRun), inWorkspace(RoleSubmit), ordinary},
 }
 
 func (k requestKind) newRequest() Request {

@@ -88,7 +88,7 @@ func (b *bulkOptions) run(ctx context.Context, a *app, action, pastTense string,
 			return err
 		}
 	}
-	result := changeRuns(runs, func(run client.RunSummary) error { return change(c, workspace, run) })
+	result := a.changeRuns(runs, func(run client.RunSummary) error { return change(c, workspace, run) })
 	switch {
 	case a.json():
 		if err := a.printJSONValue(result); err != nil {
@@ -190,9 +190,11 @@ func (a *app) terminalInput() func() (string, error) {
 	return a.readLine
 }
 
-func changeRuns(runs []client.RunSummary, change func(client.RunSummary) error) bulkResult {
+func (a *app) changeRuns(runs []client.RunSummary, change func(client.RunSummary) error) bulkResult {
 	result := bulkResult{Changed: []string{}, Failed: map[string]bulkError{}}
-	var mu sync.Mutex // guards result
+	progress := a.newProgress(len(runs), "")
+	defer progress.close()
+	var mu sync.Mutex // guards result and progress
 	var workers errgroup.Group
 	workers.SetLimit(bulkConcurrency)
 	for _, run := range runs {
@@ -205,6 +207,7 @@ func changeRuns(runs []client.RunSummary, change func(client.RunSummary) error) 
 			} else {
 				result.Changed = append(result.Changed, run.RunID)
 			}
+			progress.update(len(result.Changed) + len(result.Failed))
 			return nil
 		})
 	}

@@ -230,7 +230,7 @@ func (o *runsMoveOptions) run(ctx context.Context, a *app, args []string) error 
 			return err
 		}
 	}
-	result := changeRuns(matching, func(run client.RunSummary) error {
+	result := a.changeRuns(matching, func(run client.RunSummary) error {
 		_, err := c.MoveRun(ctx, workspace, run.RunID)
 		return err
 	})

@@ -94,10 +94,8 @@ func (o *runsDeleteOptions) validate(a *app, ids []string) (query client.RunQuer
 			return query, fmt.Errorf("%q is not a run ID: only whole runs can be deleted; to select by words, use --search", id)
 		}
 	}
-	for _, name := range []string{"workflow", "search", "since", "until", "status"} {
-		if f := o.flags.Lookup(name); f.Changed && strings.Trim(f.Value.String(), "[] ") == "" { // such as an unset "$ID"
-			return query, fmt.Errorf("--%s is empty", name)
-		}
+	if err := checkNoEmptyFilter(o.flags); err != nil {
+		return query, err
 	}
 	for _, status := range o.statuses {
 		if slices.Contains(openStatuses, status) {
@@ -120,6 +118,9 @@ func (o *runsDeleteOptions) preview(a *app, listed []client.RunSummary, plan cli
 		if n > maxBulkListed {
 			a.logf("showing %d of %d: add --dry-run -o json to list them all", maxBulkListed, n)
 		}
+	}
+	for _, id := range plan.Unknown {
+		a.logf("warning: run %s was deleted long ago, or has never existed: check its ID", id)
 	}
 	if plan.Dependents > 0 {
 		a.logf("warning: this also removes results that %s used, which may prevent reruns", human.Count(plan.Dependents, "other finished run"))

@@ -48,6 +48,16 @@ func (s *runSelection) isSet() bool {
 	return len(s.statuses) > 0 || s.workflow != "" || s.search != "" || len(s.labels) > 0 || s.since != "" || s.until != ""
 }
 
+// checkNoEmptyFilter refuses a flag such as --workflow "$UNSET", which would select more runs.
+func checkNoEmptyFilter(flags *pflag.FlagSet) error {
+	for _, name := range []string{"workflow", "search", "since", "until", "status"} {
+		if f := flags.Lookup(name); f.Changed && strings.Trim(f.Value.String(), "[] ") == "" {
+			return fmt.Errorf("--%s is empty", name)
+		}
+	}
+	return nil
+}
+
 // query validates the flags and converts them to a query.
 func (s *runSelection) query(now time.Time) (q client.RunQuery, err error) {
 	for _, status := range s.statuses {
@@ -104,12 +114,13 @@ func searchQuery(words []string) string {
 // runsListOptions implements 'coflux runs list'.
 type runsListOptions struct {
 	runSelection
-	limit  int
-	before string
+	limit           int
+	before, failure string
 }
 
 func (o *runsListOptions) AddFlags(f *pflag.FlagSet) {
 	o.runSelection.AddFlags(f)
+	f.StringVar(&o.failure, "failure", "", "select the runs of this `GROUP` from 'coflux failures', or with open, of all groups")
 	f.IntVar(&o.limit, "limit", 50, "show at most `N` runs")
 	f.StringVar(&o.before, "before", "", "continue after this `CURSOR`, which was printed at the end of a previous list")
 }
@@ -127,7 +138,7 @@ func (o *runsListOptions) run(ctx context.Context, a *app, words []string) error
 	if err != nil {
 		return err
 	}
-	query.Limit, query.Before = o.limit, o.before
+	query.Limit, query.Before, query.Failure, query.Count = o.limit, o.before, o.failure, o.before == ""
 	doc, err := c.Runs(ctx, workspace, query)
 	if err != nil {
 		return fmt.Errorf("failed to list runs: %w", err)
@@ -140,20 +151,29 @@ func (o *runsListOptions) run(ctx context.Context, a *app, words []string) error
 		if a.stdoutTTY && slices.ContainsFunc(words, func(word string) bool { return !strings.Contains(word, ":") }) {
 			a.logf("Only the beginning of long arguments and errors is searched. Labels are always searched in full.")
 		}
-		if o.workflow != "" {
-			if _, _, err := a.resolveWorkflow(ctx, o.workflow); client.IsCode(err, client.CodeNotFound) {
-				a.logf("%s: %s", clierr.Message(err), hintFor(err))
-			}
-		}
+		a.warnAboutUnknownWorkflow(ctx, o.workflow)
 		return nil
 	}
 	if err := a.table(runRows(doc.Value.Runs)); err != nil {
 		return err
 	}
 	if doc.Value.Cursor != nil && *doc.Value.Cursor != "" {
+		if doc.Value.Total != nil {
+			a.logf("Showing %d of %d runs.", len(doc.Value.Runs), *doc.Value.Total)
+		}
 		a.logf("To list more runs, add --before %s", *doc.Value.Cursor)
 	}
 	return nil
+}
+
+// warnAboutUnknownWorkflow explains an empty result if the value of --workflow is misspelled.
+func (a *app) warnAboutUnknownWorkflow(ctx context.Context, workflow string) {
+	if workflow == "" {
+		return
+	}
+	if _, _, err := a.resolveWorkflow(ctx, workflow); client.IsCode(err, client.CodeNotFound) {
+		a.logf("%s: %s", clierr.Message(err), hintFor(err))
+	}
 }
 
 // runRows returns a table of runs, including the header. Empty columns are omitted.
@@ -185,6 +205,9 @@ func runRows(runs []client.RunSummary) [][]string {
 		}
 		if r.CleanupDeadline != 0 {
 			status = "cleaning up"
+		}
+		if r.Dismissed {
+			status += ", dismissed"
 		}
 		if r.UnhandledFailures > 0 {
 			status += ", " + human.Count(r.UnhandledFailures, "task") + " failed"

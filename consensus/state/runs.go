@@ -60,6 +60,8 @@ type Run struct {
 	// Accepted holds the IDs of the differences that users have accepted with --accept. They also
 	// apply to the runs that it calls.
 	Accepted []string `codec:"~~~a,omitempty"`
+	// DismissedAttempt is the attempt of its workflow whose failure a user has dismissed, or 0.
+	DismissedAttempt int `codec:"~~~d,omitempty"`
 }
 
 // Continuation records what follows a run that has continued as new. The Parent of every later run

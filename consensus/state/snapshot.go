@@ -130,6 +130,7 @@ func (s *Store) replace(txn *txn, digest uint64) {
 	index := (&View{txn: newReadTxn(s.trees)}).Index()
 	s.digests.startAt(index, digest)
 	s.watches.reset(index)
+	s.runChanges.reset(index)
 	close(s.advanced)
 	s.advanced = make(chan struct{})
 }

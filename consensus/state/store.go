@@ -17,9 +17,10 @@ type Store struct {
 	digest  uint64
 	digests digests
 	// advanced is closed and replaced whenever the index changes.
-	advanced chan struct{}
-	packed   *packIndex
-	watches  *watches
+	advanced   chan struct{}
+	packed     *packIndex
+	watches    *watches
+	runChanges runChanges
 
 	// Used only by Apply and Restore, without the lock.
 	observer         Observer          // nil for none
@@ -45,7 +46,7 @@ func newTrees() *txn {
 func (s *Store) View() *View {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return &View{txn: &txn{trees: s.trees, rowBytes: s.rowBytes}, packed: s.packed, watches: s.watches}
+	return &View{txn: &txn{trees: s.trees, rowBytes: s.rowBytes}, packed: s.packed, watches: s.watches, runChanges: &s.runChanges}
 }
 
 // Formats returns the formats that this program supports beyond the baseline.
@@ -97,7 +98,7 @@ func (s *Store) apply(e *Entry) error {
 	}
 	digest := s.digest
 	for _, effect := range e.Effects {
-		d, err := s.applyEffect(txn, effect)
+		d, err := s.applyEffect(txn, effect, e.Base+1)
 		if err != nil {
 			return err
 		}
@@ -115,7 +116,7 @@ func (s *Store) apply(e *Entry) error {
 }
 
 // applyEffect puts or deletes one row and returns the change to the digest.
-func (s *Store) applyEffect(txn *txn, effect Effect) (uint64, error) {
+func (s *Store) applyEffect(txn *txn, effect Effect, index uint64) (uint64, error) {
 	if tableRegistry.byNumber[effect.Table] == nil {
 		return 0, unknownTable(effect.Table)
 	}
@@ -131,6 +132,7 @@ func (s *Store) applyEffect(txn *txn, effect Effect) (uint64, error) {
 		txn.rowBytes -= rowMemory(old)
 		s.packed.count(old, nil)
 		s.recordChange(old, nil)
+		s.runChanges.record(txn, old, index)
 		return old.common().hash, nil
 	}
 	row, err := effect.row()
@@ -151,6 +153,7 @@ func (s *Store) applyEffect(txn *txn, effect Effect) (uint64, error) {
 	txn.rowBytes += rowMemory(row) - rowMemory(old)
 	s.packed.count(old, row)
 	s.recordChange(old, row)
+	s.runChanges.record(txn, row, index)
 	return change, nil
 }
 

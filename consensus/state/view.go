@@ -12,6 +12,8 @@ type View struct {
 	// watch records what is read, for Changed. It is nil if the view is not watching.
 	watch   *Watch
 	watches *watches // nil if watching is not supported
+	// runChanges is nil unless the view is of a store.
+	runChanges *runChanges
 	// packed locates packed runs. It is nil if not needed.
 	packed *packIndex
 	// fallback provides additional rows (see WithFallback), or is nil.

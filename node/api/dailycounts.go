@@ -7,7 +7,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
-	"github.com/coflux-mesh/coflux/node/storage/archive"
+	"github.com/coflux-mesh/coflux/node/storage/runindex"
 	"github.com/coflux-mesh/coflux/scheduler/timezones"
 )
 
@@ -38,36 +38,18 @@ func (s *Server) days(w http.ResponseWriter, r *http.Request) (*apitype.Days, er
 	}
 	now := time.UnixMilli(max(time.Now().UnixMilli(), snap.View.Time())).In(zone)
 	doc := apitype.Days{Workflows: map[string][]map[string]int{}}
-	dayIndex := map[int]int{} // index in doc.Days, by year and day of year
 	for daysAgo := int(params.Days) - 1; daysAgo >= 0; daysAgo-- {
-		day := dayBefore(now, daysAgo)
-		dayIndex[day.Year()*1000+day.YearDay()] = len(doc.Days)
-		doc.Days = append(doc.Days, day.UnixMilli())
+		doc.Days = append(doc.Days, dayBefore(now, daysAgo).UnixMilli())
 	}
-	add := func(name, status string, createdAt int64) {
-		at := time.UnixMilli(createdAt).In(zone)
-		i, found := dayIndex[at.Year()*1000+at.YearDay()]
-		if !found {
-			return // the mesh clock is ahead
-		}
+	runs := s.indexRuns(r.Context(), snap.View, runindex.Query{Workspace: filter.workspace, Since: doc.Days[0]})
+	runs.countByPeriod(filter.matchesWorkflow, doc.Days, func(k *runindex.Kind, day, count int) {
+		name := k.Module + "/" + k.Target
 		if doc.Workflows[name] == nil {
 			for range doc.Days {
 				doc.Workflows[name] = append(doc.Workflows[name], map[string]int{})
 			}
 		}
-		doc.Workflows[name][i][status]++
-	}
-	filter.since = doc.Days[0]
-	waiting := newWaitingRuns(snap.View, filter.workspace)
-	for run := range filter.live(snap.View) {
-		status, _, _ := waiting.status(snap.View, run)
-		add(run.Module+"/"+run.Target, status, run.CreatedAt)
-	}
-	for run, err := range s.Archive.Each(r.Context(), snap.View, archive.Query{Workspace: filter.workspace, Module: filter.module, Target: filter.target, Since: filter.since}) {
-		if err != nil {
-			return nil, err
-		}
-		add(run.Module+"/"+run.Target, outcomeStatus(run.Outcome), run.CreatedAt)
-	}
-	return &doc, nil
+		doc.Workflows[name][day][kindStatus(k)] += count
+	})
+	return &doc, cmp.Or(runs.Err, r.Context().Err())
 }

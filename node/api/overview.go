@@ -2,13 +2,15 @@ package api
 
 import (
 	"cmp"
+	"iter"
 	"maps"
+	"math"
 	"net/http"
 	"slices"
-	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/storage/runindex"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -18,58 +20,59 @@ const (
 	// A run is slow if it has taken slowFactor times the median duration, and at least minSlowdown
 	// milliseconds more than the median.
 	slowFactor, minSlowdown = 2, 5 * 60 * 1000
+	// minDurations is the number of successful runs that a median duration requires.
+	minDurations = 3
 )
 
-// overview summarizes a workspace in one pass over its unarchived runs. Only the runs that it lists
-// are read in full.
+// overview summarizes a workspace. Only the runs that are active or listed are read.
 func (s *Server) overview(w http.ResponseWriter, r *http.Request, params *apitype.OverviewQuery) (*apitype.Overview, error) {
 	workspace := params.WorkspaceID
 	snap, err := s.readWorkspace(w, r, workspace)
 	if err != nil {
 		return nil, err
 	}
-	v := snap.View
-	now := max(time.Now().UnixMilli(), v.Time())
-	doc := &apitype.Overview{LastDay: map[string]int{}}
-	count := func(createdAt int64, status string) {
-		if createdAt >= now-24*hour {
-			doc.LastDay[status]++
-		}
-	}
-	archived := s.archivedOutcomes(v, workspace, now)
-	runHistory, active := newHistory(v, workspace, archived.outcomes, now), newActiveRuns(v, workspace)
-	finder := scheduler.NewFailureFinder(v)
-	for run := range v.RunsByWorkspace(workspace, 0, "") {
+	v, runs := snap.View, s.indexRuns(r.Context(), snap.View, allRuns(workspace))
+	doc := &apitype.Overview{LastDay: map[string]int{}, Truncated: runs.Incomplete, CaughtUp: runs.CaughtUp()}
+	runs.countByPeriod(nil, []int64{runs.now - 24*hour}, func(k *runindex.Kind, _, count int) { doc.LastDay[kindStatus(k)] += count })
+	for range runs.Runs(nil) {
 		doc.HasRuns = true
-		status, root, last := active.waiting.status(v, run)
-		count(run.CreatedAt, status)
-		if unhandled := finder.InRun(run); last != nil && (last.Result != nil || unhandled.Count > 0) {
-			runHistory.live.addLive(v, run, status, root, last, unhandled)
-		}
-		if last != nil {
-			active.add(run, status, root, last)
-		}
-	}
-	for status, times := range archived.lastDay {
-		for _, createdAt := range times {
-			count(createdAt, status)
-		}
-	}
-	doc.Truncated = archived.truncatedAt > 0 && runHistory.needsRunsUntil(archived.truncatedAt)
-	if archived.err != nil {
-		doc.ArchiveError = asError(archived.err).Message
+		break
 	}
 	for range v.PacksByWorkspace(workspace) {
 		doc.HasRuns = true
 		break
 	}
-	doc.Failing, doc.FailingCount = runHistory.failing(active.waiting)
-	doc.Unhandled, doc.UnhandledCount = runHistory.unhandled(active.waiting)
-	doc.CaughtUp = runHistory.caughtUp()
+	active := newActiveRuns(runs)
+	doc.Failing, doc.FailingCount = runs.groupBySource(runs.OpenFailures(nil))
+	doc.Unhandled, doc.UnhandledCount = runs.groupBySource(runs.UnhandledFailures())
 	doc.Queued, doc.QueuedCount = active.listQueued()
-	doc.Running, doc.RunningCount = active.listRunning(runHistory, now)
-	doc.Questions, doc.QuestionCount = openQuestions(v, workspace, active.waiting)
+	doc.Running, doc.RunningCount = active.listRunning(runs)
+	doc.Questions, doc.QuestionCount = openQuestions(v, workspace, runs.waiting)
+	doc.ArchiveError = runs.archiveError()
 	return doc, nil
+}
+
+// groupBySource groups failed runs by their schedule, trigger, webhook or workflow.
+func (x *indexedRuns) groupBySource(runs iter.Seq[runindex.Run]) (list []apitype.RunGroup, total int) {
+	groups := runindex.GroupBy(runs, func(k *runindex.Kind) runindex.Kind { return runindex.Kind{Series: k.Series, Source: k.Source} })
+	for _, g := range firstEntries(groups) {
+		list = append(list, apitype.RunGroup{Run: x.summary(g.Last), Count: g.Count, Since: g.First.EndedAt, Trigger: g.Last.Trigger, Webhook: g.Last.Webhook})
+	}
+	return apitype.OrEmpty(list), len(groups)
+}
+
+func seriesOf(run *state.Run) runindex.Series {
+	return runindex.Series{Module: run.Module, Target: run.Target, Schedule: run.Schedule}
+}
+
+// medianDuration returns the median duration of a series in milliseconds, or 0 if it is unknown.
+func (x *indexedRuns) medianDuration(series runindex.Series) int64 {
+	durations := x.Durations(series, maxLatestRuns)
+	if len(durations) < minDurations {
+		return 0
+	}
+	slices.Sort(durations)
+	return max(1, durations[len(durations)/2])
 }
 
 func firstEntries[T any](all []T) []T { return all[:min(len(all), maxOverviewEntries)] }
@@ -80,15 +83,22 @@ type activeRuns struct {
 	waiting   waitingRuns
 	explainer *scheduler.Explainer
 	nodes     map[string][]string // the node name of each assigned execution, by run
-	queued    map[series]*runQueue
+	queued    map[runindex.Series]*runQueue
 	running   []runningRun
 }
 
-// runQueue is the queued runs of a series. first is the execution that has waited longest.
+// runQueue is the queued runs of a series. first is the ID of the run that has waited longest.
 type runQueue struct {
-	first *state.Execution
-	run   *state.Run
+	first string
+	since int64
 	count int
+}
+
+func (a *activeRuns) queue(series runindex.Series) *runQueue {
+	if a.queued[series] == nil {
+		a.queued[series] = &runQueue{since: math.MaxInt64}
+	}
+	return a.queued[series]
 }
 
 type runningRun struct {
@@ -97,11 +107,34 @@ type runningRun struct {
 	median int64 // set only if the run is slow
 }
 
-func newActiveRuns(v *state.View, workspace string) *activeRuns {
-	a := &activeRuns{view: v, waiting: newWaitingRuns(v, workspace), explainer: scheduler.NewExplainer(v), nodes: map[string][]string{}, queued: map[series]*runQueue{}}
+func newActiveRuns(runs *indexedRuns) *activeRuns {
+	v, workspace := runs.View, runs.Workspace
+	a := &activeRuns{view: v, waiting: runs.waiting, explainer: scheduler.NewExplainer(v), nodes: map[string][]string{}, queued: map[runindex.Series]*runQueue{}}
 	for session := range v.SessionsByWorkspace(workspace) {
 		for e := range v.Assigned(session.ID) {
 			a.nodes[e.Run] = append(a.nodes[e.Run], session.NodeName)
+		}
+	}
+	var kind *runindex.Kind
+	var q *runQueue
+	for run := range runs.Runs(func(k *runindex.Kind) bool { return k.Phase == runindex.Queued }) {
+		if run.Kind != kind {
+			kind, q = run.Kind, a.queue(run.Series)
+		}
+		if q.count++; run.DueAt < q.since {
+			q.first, q.since = run.ID(), run.DueAt
+		}
+	}
+	for _, run := range runs.Active {
+		if status, root, last := a.waiting.status(v, run); last != nil && last.Result == nil {
+			a.add(run, status, root, last)
+		}
+	}
+	for id := range a.nodes { // steps can outlive their workflow
+		if run := v.Run(id); run != nil && run.Workspace == workspace {
+			if _, last := scheduler.LatestRoot(v, run); last != nil && last.Result != nil {
+				a.running = append(a.running, runningRun{Run: run, last: last})
+			}
 		}
 	}
 	return a
@@ -111,18 +144,12 @@ func queuedSince(e *state.Execution) int64 { return max(e.CreatedAt, e.ExecuteAf
 
 func (a *activeRuns) add(run *state.Run, status string, root, last *state.Execution) {
 	switch executing := len(a.nodes[run.ID]); {
-	case last.Result != nil && executing == 0: // steps can outlive their workflow
 	case status == statusWaiting && executing <= 1: // listed with its question
 	case root.Attempt == 1 && startsAt(root) > 0: // submitted for a later time
 	case last.Queued() && executing == 0:
-		key := seriesOf(run)
-		q := a.queued[key]
-		if q == nil {
-			q = &runQueue{}
-			a.queued[key] = q
-		}
-		if q.count++; q.first == nil || queuedSince(last) <= queuedSince(q.first) {
-			q.first, q.run = last, run
+		q := a.queue(seriesOf(run))
+		if q.count++; queuedSince(last) < q.since {
+			q.first, q.since = run.ID, queuedSince(last)
 		}
 	default:
 		a.running = append(a.running, runningRun{Run: run, last: last})
@@ -142,23 +169,25 @@ func (a *activeRuns) blocker(e *state.Execution) string {
 
 func (a *activeRuns) listQueued() (list []apitype.RunGroup, total int) {
 	queues := slices.SortedFunc(maps.Values(a.queued), func(x, y *runQueue) int {
-		return cmp.Or(cmp.Compare(queuedSince(x.first), queuedSince(y.first)), cmp.Compare(x.run.ID, y.run.ID))
+		return cmp.Or(cmp.Compare(x.since, y.since), cmp.Compare(x.first, y.first))
 	})
 	for _, q := range firstEntries(queues) {
-		list = append(list, apitype.RunGroup{Run: a.waiting.summary(a.view, q.run), Count: q.count, Since: queuedSince(q.first), Reason: a.blocker(q.first)})
+		run := a.view.Run(q.first)
+		_, last := scheduler.LatestRoot(a.view, run)
+		list = append(list, apitype.RunGroup{Run: a.waiting.summary(a.view, run), Count: q.count, Since: q.since, Reason: a.blocker(last)})
 	}
 	return apitype.OrEmpty(list), len(queues)
 }
 
-func (a *activeRuns) listRunning(runHistory *history, now int64) (list []apitype.ActiveRun, total int) {
+func (a *activeRuns) listRunning(runs *indexedRuns) (list []apitype.ActiveRun, total int) {
 	for i, run := range a.running {
 		// Only the current attempt counts, which leaves out suspensions and the delays of retries.
 		// The time that it has spent waiting for answers is known only after it ends.
-		elapsed := now - run.last.AssignedAt
+		elapsed := runs.now - run.last.AssignedAt
 		if run.last.AssignedAt == 0 || run.last.Result != nil || run.Inputs > 0 || elapsed <= minSlowdown {
 			continue
 		}
-		if median := runHistory.median(seriesOf(run.Run)); elapsed > max(slowFactor*median, median+minSlowdown) {
+		if median := runs.medianDuration(seriesOf(run.Run)); elapsed > max(slowFactor*median, median+minSlowdown) {
 			a.running[i].median = median
 		}
 	}

@@ -2,7 +2,6 @@ package api
 
 import (
 	"encoding/json"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -52,8 +51,8 @@ func TestOverview(t *testing.T) {
 		t.Error(doc.HasRuns, diff)
 	}
 	m.finish("s1", m.submit(w, "sales", "forecast").ExecutionID, state.Result{Type: state.ResultValue, Value: &state.Value{Data: []byte("1")}})
-	if doc := getOverview(t, s, w); doc.FailingCount != 0 {
-		t.Errorf("still failing after a successful run: %+v", doc.Failing)
+	if doc := getOverview(t, s, w); doc.FailingCount != 1 {
+		t.Errorf("a run with other arguments has resolved the failure: %+v", doc.Failing)
 	}
 }
 
@@ -110,15 +109,29 @@ func TestOverviewRecovery(t *testing.T) {
 		r.Arguments, r.By = arguments, scheduler.WebhookCreator("paid")
 		return r
 	}
+	job := func(r archive.Run, arguments uint64) archive.Run { // the others are from older versions
+		r.Job = archive.Job{ArgumentsHash: arguments, Tries: []archive.Try{{DueAt: r.CreatedAt}}}
+		if r.Outcome == failed.String() {
+			r.Failure = &archive.Failure{Type: "OSError"}
+		}
+		return r
+	}
 	childRun := event(2, failed, "a.csv")
 	childRun.Parent = "R0"
 	for name, c := range map[string]struct {
 		runs []archive.Run
 		want string // the latest run and the size of each group
 	}{
-		"no runs":                         {nil, ""},
-		"failures since the last success": {[]archive.Run{run(2, failed, ""), run(4, failed, ""), run(1, state.ResultAbandoned, ""), run(3, ok, "")}, "R1×2 "},
-		"recovered":                       {[]archive.Run{run(1, ok, ""), run(2, failed, "")}, ""},
+		"other arguments":                            {[]archive.Run{job(run(1, ok, ""), 1), job(run(2, failed, ""), 2)}, "R2×1 "},
+		"the same arguments":                         {[]archive.Run{job(run(1, ok, ""), 1), job(run(2, failed, ""), 1)}, ""},
+		"the same arguments earlier":                 {[]archive.Run{job(run(3, ok, ""), 1), job(run(2, failed, ""), 1)}, "R2×1 "},
+		"an old job":                                 {[]archive.Run{job(run(900, failed, ""), 1)}, "R900×1 "},
+		"a schedule with new arguments":              {[]archive.Run{job(run(1, ok, "a"), 1), job(run(2, failed, "a"), 2)}, ""},
+		"a corrected file":                           {[]archive.Run{job(event(1, ok, "a.csv"), 1), job(event(2, failed, "a.csv"), 2)}, ""},
+		"an equal delivery":                          {[]archive.Run{job(delivery(1, ok, "1"), 1), job(delivery(2, failed, "1"), 1)}, "R2×1 "},
+		"no runs":                                    {nil, ""},
+		"failures since the last success":            {[]archive.Run{run(2, failed, ""), run(4, failed, ""), run(1, state.ResultAbandoned, ""), run(3, ok, "")}, "R1×2 "},
+		"recovered":                                  {[]archive.Run{run(1, ok, ""), run(2, failed, "")}, ""},
 		"a cancelled run does not count as recovery": {[]archive.Run{run(1, state.ResultCancelled, ""), run(2, failed, "")}, "R2×1 "},
 		"schedules recover separately":               {[]archive.Run{run(1, ok, "a"), run(2, ok, ""), run(3, failed, "b"), run(4, failed, "a")}, "R3×1 "},
 		"a schedule recovers its workflow":           {[]archive.Run{run(1, ok, "a"), run(2, failed, "")}, ""},
@@ -143,6 +156,7 @@ func TestOverviewRecovery(t *testing.T) {
 			m.must(&scheduler.PutSchedule{Workspace: w, Name: schedule, Create: true, Plan: state.Plan{Module: "m", Target: "flow", Cron: "@yearly"}})
 		}
 		m.archive.runs = c.runs
+		m.putPack(w)
 		got := ""
 		for _, g := range getOverview(t, s, w).Failing {
 			got += fmt.Sprintf("%s×%d ", g.Run.RunID, g.Count)
@@ -165,6 +179,7 @@ func TestOverviewKeepsOldScheduleFailure(t *testing.T) {
 	start = m.store.View().Schedule(w, "monthly").Due
 	m.submit(w, "m", "other") // any request lets the schedule fire
 	m.archive.runs = []archive.Run{{Run: "Rold", Module: "m", Target: "flow", CreatedAt: start + hour, CompletedAt: start + hour, Outcome: "error", RunPreview: archive.RunPreview{Schedule: "monthly"}}}
+	m.putPack(w)
 	if doc := getOverview(t, s, w); len(doc.Failing) != 1 || doc.Failing[0].Run.RunID != "Rold" {
 		t.Errorf("want the archived failure, got %+v", doc.Failing)
 	}
@@ -181,13 +196,14 @@ func TestOverviewSlowRunsAndLimits(t *testing.T) {
 	first := m.submit(w, "m", "quick") // only its rerun is slow
 	m.finish("s1", first.ExecutionID, state.Result{Type: state.ResultError, Error: &state.Error{Type: "OSError"}})
 	m.must(&scheduler.RerunStep{RequestID: requestIDAt(m.now()), Workspace: w, Step: first.RunID + ":1"})
-	for i := range maxSummarized + 1 {
+	for i := range 10 {
 		run := archive.Run{Module: "m", Target: "quick", CreatedAt: start - hour, CompletedAt: start - hour + 1000, Outcome: state.ResultValue.String()}
 		if i%2 == 0 {
 			run.Target, run.CompletedAt = "long", start
 		}
 		m.archive.runs = append(m.archive.runs, run)
 	}
+	m.putPack(w)
 	for i := range maxOverviewEntries + 1 {
 		m.submit(w, "m", fmt.Sprint("unserved", i))
 	}
@@ -195,7 +211,7 @@ func TestOverviewSlowRunsAndLimits(t *testing.T) {
 	if r := doc.Running; len(r) != 2 || r[0].Run.Target != "quick" || r[0].MedianMs != 1000 || r[1].MedianMs != 0 {
 		t.Errorf("want only quick to be slow, got %+v", r)
 	}
-	if !doc.Truncated || len(doc.Queued) != maxOverviewEntries || doc.QueuedCount != maxOverviewEntries+1 {
+	if doc.Truncated || len(doc.Queued) != maxOverviewEntries || doc.QueuedCount != maxOverviewEntries+1 {
 		t.Errorf("truncated: %t, %d of %d queues", doc.Truncated, len(doc.Queued), doc.QueuedCount)
 	}
 }
@@ -221,31 +237,21 @@ func TestHealthReportsStuckRun(t *testing.T) {
 	t.Errorf("run %s is not reported: %s", id, resp.Body)
 }
 
-func TestOverviewIgnoresTruncationOfOldRuns(t *testing.T) {
-	t.Parallel()
-	m := newMemoryNode(t)
-	s, w := m.server(nil)
-	old := time.Now().UnixMilli() - 2*failureWindow
-	m.archive.runs = slices.Repeat([]archive.Run{{CreatedAt: old, CompletedAt: old, Outcome: state.ResultCancelled.String()}}, maxSummarized+1)
-	if getOverview(t, s, w).Truncated {
-		t.Error("the overview is truncated although all recent runs were examined")
-	}
-}
-
 func TestOverviewScansArchiveOnlyAfterChange(t *testing.T) {
 	t.Parallel()
 	m := newMemoryNode(t)
 	s, w := m.server(nil)
 	now := time.Now().UnixMilli()
 	m.archive.runs = []archive.Run{{Run: "R1", CreatedAt: now, CompletedAt: now, Outcome: "error"}}
-	m.archive.err = errors.New("damaged file")
+	m.putPack(w)
+	m.putRow(&state.Pack{ID: "P1", Workspace: w, BlobKey: "damaged", Runs: "R2\n"})
 	for range 3 {
 		if doc := getOverview(t, s, w); doc.ArchiveError == "" || doc.FailingCount != 1 || doc.LastDay[statusFailed] != 1 {
 			t.Errorf("want the readable run and an error, got %+v", doc)
 		}
 	}
-	m.archive.err = nil
-	m.putRow(&state.Pack{ID: "P1", Workspace: w, BlobKey: "key", Runs: "R1\n"})
+	m.putRow(&state.Pack{ID: "P1", Workspace: w, Removed: "R2\n"})
+	m.putRow(&state.Pack{ID: "P2", Workspace: w, BlobKey: "key", Runs: "R3\n"})
 	before := m.archive.scans.Load()
 	for range 3 {
 		if doc := getOverview(t, s, w); doc.ArchiveError != "" {
@@ -281,6 +287,7 @@ func TestOverviewReportsScheduleThatCaughtUp(t *testing.T) {
 		m.archive.runs = append(m.archive.runs, archive.Run{Module: "m", Target: "flow", CreatedAt: at, CompletedAt: at, Outcome: state.ResultValue.String(),
 			RunPreview: archive.RunPreview{Schedule: name}})
 	}
+	m.putPack(w)
 	if got := getOverview(t, s, w).CaughtUp; !slices.Equal(got, []string{"later"}) {
 		t.Errorf("got %q, want only the schedule that succeeded later", got)
 	}
@@ -382,9 +389,9 @@ func TestOverviewListsUnhandledFailures(t *testing.T) {
 	now := time.Now().UnixMilli()
 	m.now = func() int64 { now++; return now }
 	earlier := now - hour
-	m.putRow(&state.Setting{Name: state.SettingSchema, Value: 5}) // the members of the fixture report no version
 	m.archive.runs = []archive.Run{{Run: "Rold", Module: "m", Target: "flow", CreatedAt: earlier, CompletedAt: earlier, Outcome: state.ResultValue.String(),
 		RunPreview: archive.RunPreview{UnhandledFailures: 3}}}
+	m.putPack(w)
 	success := state.Result{Type: state.ResultValue, Value: &state.Value{Data: []byte("1")}}
 	root := m.submit(w, "m", "flow").ExecutionID
 	child := m.must(&scheduler.SubmitStep{Session: "s1", Parent: root, Number: 1, Module: "m", Target: "task", Type: state.TypeTask}).ExecutionID

@@ -29,6 +29,13 @@ var sections = []section{
 			withNotes("A run must match all filter parameters."),
 		getQuery("/api/overview", permRead, (*Server).overview,
 			"the runs of a workspace that have failed and not recovered, are in progress, or wait for an answer"),
+		getQuery("/api/failures", permRead, (*Server).failures,
+			"the failed runs that nobody has dealt with, grouped by workflow and error"),
+		getQuery("/api/flow", permRead, (*Server).flow,
+			"completions, failures, backlog and waiting time over an hour, a day or a week"),
+		callUnchecked("/api/change_runs", permSubmit, (*Server).changeRuns,
+			"retry, dismiss, cancel or move all runs that match a filter").
+			withNotes("A request without a cursor only counts the runs. Repeat it with the cursor of each reply until that is null. Any cursor can be used again, on any node, and no run is retried twice."),
 		get("/api/costs", permRead, (*Server).costs,
 			"the resource usage of runs, by workflow, task, user, label or node").
 			withQuery(apitype.CostsQuery{}),

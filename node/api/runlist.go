@@ -15,6 +15,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
+	"github.com/coflux-mesh/coflux/node/storage/runindex"
 	"github.com/coflux-mesh/coflux/node/value/preview"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
@@ -43,6 +44,9 @@ type runFilter struct {
 	before         int64    // created before, or at the same time with a smaller id
 	beforeID       string
 	search         []string // see archive.ParseSearch
+	// Only the index applies these. Otherwise, before includes until.
+	until   int64
+	failure string
 }
 
 func (f *runFilter) matchesStatus(status string) bool {
@@ -94,6 +98,12 @@ func parseRunFilter(query url.Values) (f runFilter, err error) {
 	}
 	var params apitype.RunFilter
 	rangeErr := fields.DecodeQuery(query, &params)
+	f, err = newRunFilter(f.workspace, params)
+	return f, cmp.Or(err, rangeErr)
+}
+
+func newRunFilter(workspace string, params apitype.RunFilter) (f runFilter, err error) {
+	f.workspace = workspace
 	if text := params.Status; text != "" {
 		for status := range strings.SplitSeq(text, ",") {
 			if !slices.Contains(statusNames, status) {
@@ -118,12 +128,12 @@ func parseRunFilter(query url.Values) (f runFilter, err error) {
 	if f.search, err = archive.ParseSearch(params.Search); err != nil {
 		return f, invalid("search", "invalid", err.Error())
 	}
-	f.since = params.Since
+	f.since, f.until = params.Since, params.Until
 	f.before, f.beforeID, err = parseRunsCursor(params.Before)
 	if params.Until > 0 && (f.before == 0 || params.Until < f.before) {
 		f.before, f.beforeID = params.Until, ""
 	}
-	return f, cmp.Or(rangeErr, err)
+	return f, err
 }
 
 func (s *Server) listRuns(w http.ResponseWriter, r *http.Request) (*apitype.RunPage, error) {
@@ -132,26 +142,49 @@ func (s *Server) listRuns(w http.ResponseWriter, r *http.Request) (*apitype.RunP
 	if err != nil {
 		return nil, err
 	}
-	limit := int(cmp.Or(params.Limit, defaultRunsLimit))
+	if err := filter.setFailure(params.Failure); err != nil {
+		return nil, err
+	}
 	snap, err := s.readWorkspace(w, r, filter.workspace)
 	if err != nil {
 		return nil, err
 	}
-	var archived []archive.Run
-	if q, ok := filter.query(limit + 1); ok {
-		if archived, err = s.Archive.List(r.Context(), snap.View, q); err != nil {
-			return nil, err
-		}
+	page, err := s.runsPage(r.Context(), snap.View, filter, int(cmp.Or(params.Limit, defaultRunsLimit)), params.Count == 1)
+	if err != nil {
+		return nil, err
 	}
-	waiting := newWaitingRuns(snap.View, filter.workspace)
-	page := newRunsPage(snap.View, filter, limit, archived, waiting)
 	page.Searched = r.URL.Query().Has("search")
 	if params.Hours > 0 {
-		if page.Hours, err = s.countHours(r.Context(), snap.View, filter, int(params.Hours), waiting); err != nil {
+		if page.Hours, err = s.countHours(r.Context(), snap.View, filter, int(params.Hours)); err != nil {
 			return nil, err
 		}
 	}
 	return &page, nil
+}
+
+// runsPage returns a page of a run list. Without the index, it reads only the files of that page, so
+// it also works while others are unavailable.
+func (s *Server) runsPage(ctx context.Context, v *state.View, filter runFilter, limit int, count bool) (page apitype.RunPage, err error) {
+	if count || filter.failure != "" {
+		runs := s.indexRuns(ctx, v, allRuns(filter.workspace))
+		if !runs.Incomplete {
+			if page = runs.page(&filter, limit); runs.Err != nil {
+				page.Total = nil
+			}
+		} else if filter.failure != "" {
+			return page, errIndexing
+		}
+		if page.Total != nil || filter.failure != "" {
+			return page, nil
+		}
+	}
+	var archived []archive.Run
+	if q, ok := filter.query(limit + 1); ok {
+		if archived, err = s.Archive.List(ctx, v, q); err != nil {
+			return page, err
+		}
+	}
+	return newRunsPage(v, filter, limit, archived, newWaitingRuns(v, filter.workspace)), nil
 }
 
 // newRunsPage merges the live runs that match a filter with the archived ones, newest first.
@@ -176,6 +209,11 @@ func newRunsPage(v *state.View, filter runFilter, limit int, archived []archive.
 	slices.SortFunc(page.Runs, func(a, b apitype.RunSummary) int {
 		return cmp.Or(cmp.Compare(b.CreatedAt, a.CreatedAt), cmp.Compare(b.RunID, a.RunID))
 	})
+	return truncatePage(page, limit)
+}
+
+// truncatePage replaces the runs beyond limit with a cursor.
+func truncatePage(page apitype.RunPage, limit int) apitype.RunPage {
 	if len(page.Runs) > limit {
 		page.Runs = page.Runs[:limit]
 		last := page.Runs[limit-1]
@@ -196,29 +234,17 @@ func startsAt(e *state.Execution) int64 {
 
 // countHours counts the runs of recent hours by status. It uses only the workspace and workflow of
 // the filter.
-func (s *Server) countHours(ctx context.Context, v *state.View, filter runFilter, hours int, waiting waitingRuns) ([]apitype.Hour, error) {
+func (s *Server) countHours(ctx context.Context, v *state.View, filter runFilter, hours int) ([]apitype.Hour, error) {
 	now := max(time.Now().UnixMilli(), v.Time())
 	first := now - now%hour - int64(hours-1)*hour
-	out := make([]apitype.Hour, hours)
+	out, starts := make([]apitype.Hour, hours), make([]int64, hours)
 	for i := range out {
-		out[i] = apitype.Hour{At: first + int64(i)*hour, Counts: map[string]int{}}
+		starts[i] = first + int64(i)*hour
+		out[i] = apitype.Hour{At: starts[i], Counts: map[string]int{}}
 	}
-	count := func(createdAt int64, status string) {
-		out[min((createdAt-first)/hour, int64(hours-1))].Counts[status]++
-	}
-	unfiltered := runFilter{workspace: filter.workspace, module: filter.module, target: filter.target, since: first}
-	for run := range unfiltered.live(v) {
-		status, _, _ := waiting.status(v, run)
-		count(run.CreatedAt, status)
-	}
-	q, _ := unfiltered.query(0)
-	for run, err := range s.Archive.Each(ctx, v, q) {
-		if err != nil {
-			return nil, err
-		}
-		count(run.CreatedAt, outcomeStatus(run.Outcome))
-	}
-	return out, nil
+	runs := s.indexRuns(ctx, v, runindex.Query{Workspace: filter.workspace, Since: first})
+	runs.countByPeriod(filter.matchesWorkflow, starts, func(k *runindex.Kind, i, count int) { out[i].Counts[kindStatus(k)] += count })
+	return out, cmp.Or(runs.Err, ctx.Err())
 }
 
 // parseRunsCursor parses a pagination cursor, which is empty for the first page.
@@ -279,6 +305,7 @@ func (w waitingRuns) summary(v *state.View, run *state.Run) apitype.RunSummary {
 	summary.Status, summary.Priority, summary.CleanupDeadline = status, runPriority(run), cleanupDeadline(last)
 	if root != nil {
 		summary.ExecutionID, summary.StartsAt = root.ID().String(), startsAt(root)
+		summary.Dismissed = run.DismissedAttempt == root.Attempt
 	}
 	if status == statusWaiting {
 		summary.Question = questionLine(w[run.ID])

@@ -3,6 +3,8 @@ package api
 import (
 	"context"
 	"encoding/json"
+	"errors"
+	"fmt"
 	"iter"
 	"slices"
 	"strings"
@@ -179,8 +181,7 @@ func TestWorkflowSummaries(t *testing.T) {
 type fakeArchive struct {
 	*archive.Reader
 	runs  []archive.Run
-	scans atomic.Int32 // number of calls to Each
-	err   error        // Each returns it after the runs
+	scans atomic.Int32 // number of calls to Directory
 }
 
 func (a *fakeArchive) List(_ context.Context, _ *state.View, q archive.Query) (out []archive.Run, err error) {
@@ -195,14 +196,36 @@ func (a *fakeArchive) List(_ context.Context, _ *state.View, q archive.Query) (o
 
 func (a *fakeArchive) Each(_ context.Context, _ *state.View, q archive.Query) iter.Seq2[*archive.Run, error] {
 	return func(yield func(*archive.Run, error) bool) {
-		a.scans.Add(1)
 		for i := range a.runs {
 			if a.runs[i].CreatedAt >= q.Since && !yield(&a.runs[i], nil) {
 				return
 			}
 		}
-		if a.err != nil {
-			yield(nil, a.err)
-		}
 	}
+}
+
+func (a *fakeArchive) Directory(_ context.Context, pack *state.Pack) ([]archive.Run, error) {
+	if a.scans.Add(1); pack.BlobKey == "damaged" {
+		return nil, errors.New("the file is damaged")
+	}
+	return a.runs, nil
+}
+
+func (a *fakeArchive) Find(_ context.Context, _ *state.Pack, id string) (archive.Run, error) {
+	return a.runs[slices.IndexFunc(a.runs, func(r archive.Run) bool { return r.Run == id })], nil
+}
+
+// putPack adds the row of a file with all runs of the fake archive.
+func (m *memoryNode) putPack(workspace string) {
+	pack := &state.Pack{ID: "P0", Workspace: workspace, BlobKey: "key"}
+	var ids []string
+	for i := range m.archive.runs {
+		run := &m.archive.runs[i]
+		if run.Run == "" {
+			run.Run = fmt.Sprint("R", i)
+		}
+		ids, pack.Last = append(ids, run.Run), max(pack.Last, run.CreatedAt)
+	}
+	pack.Runs = state.JoinIDs(ids...)
+	m.putRow(pack)
 }

@@ -10,11 +10,16 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
+	"github.com/coflux-mesh/coflux/node/storage/runindex"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
 // Archive provides access to the runs that have been moved out of the state tables.
 type Archive interface {
+	runindex.Archive
+	// Find returns a run of a pack, and Search the IDs of those that contain all terms.
+	Find(ctx context.Context, pack *state.Pack, id string) (archive.Run, error)
+	Search(ctx context.Context, v *state.View, pack *state.Pack, terms []string) (map[string]bool, error)
 	// WithRelated returns v extended with the archived rows that a run's document needs: the run
 	// itself, or other runs that it refers to.
 	WithRelated(ctx context.Context, v *state.View, run string) (*state.View, error)

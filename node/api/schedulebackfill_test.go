@@ -193,13 +193,13 @@ func TestIntervalNote(t *testing.T) {
 // The failure of a scheduled run is resolved by a backfill of its time, but not of another time.
 func TestBackfillResolvesScheduledFailure(t *testing.T) {
 	t.Parallel()
-	r := newBackfillRig(t, state.Schedule{Plan: state.Plan{Cron: "@daily"}})
-	failed := &archive.Run{Module: "m", Target: "t", CreatedAt: 100, CompletedAt: 101, RunPreview: archive.RunPreview{Schedule: "s", ScheduledAt: 100}}
-	for at, want := range map[int64]bool{100: true, 50: false} {
-		archived := newOutcomes(300)
-		archived.add(&archive.Run{Module: "m", Target: "t", CreatedAt: 200,
-			RunPreview: archive.RunPreview{Schedule: "b", ScheduledAt: at, Labels: state.Labels{scheduler.BackfillLabel: "s"}}}, statusCompleted, nil)
-		if got := newHistory(r.store.View(), r.workspace, archived, 300).resolved(failed); got != want {
+	failed := archive.Run{Module: "m", Target: "t", CreatedAt: 2000, CompletedAt: 2001, Outcome: "error", RunPreview: archive.RunPreview{Schedule: "s", ScheduledAt: 2000}}
+	for at, want := range map[int64]bool{2000: true, 1000: false} {
+		r := newBackfillRig(t, state.Schedule{Plan: state.Plan{Cron: "@daily"}})
+		r.archive.runs = []archive.Run{failed, {Module: "m", Target: "t", CreatedAt: 3000, Outcome: "value",
+			RunPreview: archive.RunPreview{Schedule: "b", ScheduledAt: at, Labels: state.Labels{scheduler.BackfillLabel: "s"}}}}
+		r.putPack(r.workspace)
+		if got := getOverview(t, r.api, r.workspace).FailingCount == 0; got != want {
 			t.Errorf("after a backfill of %d: resolved = %t", at, got)
 		}
 	}

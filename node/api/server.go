@@ -17,10 +17,10 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/openid"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/code/bundle"
+	"github.com/coflux-mesh/coflux/node/storage/runindex"
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/hashicorp/go-hclog"
 	lru "github.com/hashicorp/golang-lru/v2"
-	"golang.org/x/sync/singleflight"
 )
 
 // Config holds the dependencies of a Server. All methods and functions must be safe for concurrent
@@ -132,8 +132,7 @@ type Server struct {
 	// unverifiedBytes is bounded by maxUnverifiedBytes.
 	unverifiedBytes atomic.Int64
 
-	outcomesCache *lru.Cache[string, *archivedOutcomes] // by workspace
-	archiveScans  singleflight.Group
+	runIndex *runindex.Index
 
 	guard       tokenGuard
 	bundleScans *lru.Cache[string, []bundle.Credentials] // by blob key
@@ -159,7 +158,7 @@ func New(c Config) *Server {
 	s.Blobs = s.guard
 	s.bundleScans, _ = lru.New[string, []bundle.Credentials](maxScannedBundles)
 	s.codeLists, _ = lru.New[string, codeList](maxCodeLists)
-	s.outcomesCache, _ = lru.New[string, *archivedOutcomes](maxCachedOutcomes) // fails only if the size is not positive
+	s.runIndex = runindex.New(c.Archive)
 	s.providers = openid.New(s.stopCtx)
 	s.handler = s.withAudit(s.withGuards(s.mux()))
 	return s

@@ -109,7 +109,7 @@ func (s *Server) sendShort(_ context.Context, out *eventWriter, v *state.View, r
 
 func newRunInfo(v *state.View, run visibleRun) *apitype.RunInfo {
 	doc := emptyRunDoc(v, run.Run)
-	return &apitype.RunInfo{CreatedAt: doc.CreatedAt, CreatedBy: doc.CreatedBy, Schedule: doc.Schedule, Labels: doc.Labels, Parent: doc.Parent, Requires: doc.Requires, Resumes: run.Durable || run.Memo, Priority: runPriority(run.Run),
+	return &apitype.RunInfo{CreatedAt: doc.CreatedAt, CreatedBy: doc.CreatedBy, Schedule: doc.Schedule, Labels: doc.Labels, Parent: doc.Parent, Requires: doc.Requires, Dismissed: doc.Dismissed, Resumes: run.Durable || run.Memo, Priority: runPriority(run.Run),
 		ValuesExpiredAt: doc.ValuesExpiredAt, Refresh: doc.Refresh, UnhandledFailures: doc.UnhandledFailures, UnhandledError: doc.UnhandledError}
 }
 

@@ -9,8 +9,8 @@ type OverviewQuery struct {
 // Overview summarizes the runs of a workspace. Each list has at most 50 entries. Times are in
 // milliseconds.
 type Overview struct {
-	// Failing groups the failed runs that no later run has resolved, by schedule, trigger,
-	// webhook or workflow. Unscheduled runs are listed for 7 days. The latest failure is first.
+	// Failing groups the runs of /api/failures by schedule, trigger, webhook or workflow. The latest
+	// failure is first.
 	Failing      []RunGroup `json:"failing"`
 	FailingCount int        `json:"failingCount"`
 	// Unhandled is like Failing, for the runs that have unhandledFailures. A run is listed for 7 days,
@@ -34,8 +34,8 @@ type Overview struct {
 	LastDay map[string]int `json:"lastDay"`
 	// HasRuns is false if the workspace has no runs, whether archived or not.
 	HasRuns bool `json:"hasRuns"`
-	// Truncated indicates that only the newest 100,000 archived runs were examined, and that
-	// older ones could add to Failing.
+	// Truncated indicates that the node is still counting older archived runs, which could add to
+	// Failing.
 	Truncated bool `json:"truncated,omitempty"`
 	// ArchiveError is set if some archived runs could not be read.
 	ArchiveError string `json:"archiveError,omitempty"`
@@ -44,7 +44,7 @@ type Overview struct {
 // RunGroup is a set of failed or queued runs of one workflow.
 type RunGroup struct {
 	Run    RunSummary `json:"run"`              // the latest failed run, or the longest queued one
-	Count  int        `json:"count"`            // number of runs; for failures, counts only the runs that were examined
+	Count  int        `json:"count"`            // number of runs
 	Since  int64      `json:"since"`            // when the first run failed or was queued
 	Reason string     `json:"reason,omitempty"` // why the queued run has not started
 	// Trigger or Webhook is set if each failed run is for an event of the workflow's trigger, or

@@ -83,6 +83,8 @@ type DeletedRuns struct {
 	Called            []string          `json:"called"`            // the remaining runs that the deleted ones have called
 	Dependents        int               `json:"dependents"`        // the number of remaining runs that refer to deleted results
 	Delay             string            `json:"delay,omitempty"`   // why space is currently freed late
+	// Unknown lists the IDs in Deleted whose runs were deleted long ago, or have never existed.
+	Unknown []string `json:"unknown,omitempty"`
 }
 
 // ExpiredKey is the blob key of a value that retention has removed. Downloading it fails with an

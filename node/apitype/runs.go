@@ -42,6 +42,8 @@ type RunDoc struct {
 	UnhandledFailures int `json:"unhandledFailures,omitempty"`
 	// UnhandledError describes one of those failures, as in "ValueError: no address in send(2)".
 	UnhandledError string `json:"unhandledError,omitempty"`
+	// Dismissed indicates that a user has dismissed its failure.
+	Dismissed bool `json:"dismissed,omitempty"`
 }
 
 // Step is a step of a run.
@@ -303,12 +305,17 @@ type RunSummary struct {
 	UnhandledFailures int `json:"unhandledFailures,omitempty"`
 	// UnhandledError describes one of those failures, as in "ValueError: no address in send(2)".
 	UnhandledError string `json:"unhandledError,omitempty"`
+	// Dismissed indicates that a user has dismissed its failure.
+	Dismissed bool `json:"dismissed,omitempty"`
 }
 
 // RunPage is a page of runs, newest first. Cursor, if set, requests the next page.
 type RunPage struct {
 	Runs   []RunSummary `json:"runs"`
 	Cursor *string      `json:"cursor"` // cursor of the next page; null on the last page
+	// Total is the number of runs on all pages, if count or failure is set. It is omitted if some
+	// archived runs could not be read, or are still being counted.
+	Total *int `json:"total,omitempty"`
 	// Searched indicates that the runs were filtered by the search parameter, which older nodes do
 	// not support.
 	Searched bool `json:"searched,omitempty"`

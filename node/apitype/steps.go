@@ -32,6 +32,8 @@ type RunInfo struct {
 	UnhandledFailures int `json:"unhandledFailures,omitempty"`
 	// UnhandledError describes one of those failures, as in "ValueError: no address in send(2)".
 	UnhandledError string `json:"unhandledError,omitempty"`
+	// Dismissed indicates that a user has dismissed its failure.
+	Dismissed bool `json:"dismissed,omitempty"`
 }
 
 // ShortStep is a step in short form.

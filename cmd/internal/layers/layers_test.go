@@ -114,7 +114,7 @@ var allowedImports = map[string][]string{
 	// Prepares data directories, for tests.
 	"node/testkit/datadir": {"consensus", "pyexec"},
 	// Serves HTTP requests. It imports bundle and environment for errors that a client can fix.
-	"node/api": {"node/internal/clock", "pyexec/parts", "node/wire", "node/telemetry/health", "node/value/render", "node/api/webhook", "node/storage/archive", "node/telemetry/costs", "node/api/audit", "node/value/preview", "node/telemetry/notify", "node/api/openid", "node/api/compat", "scheduler", "consensus/state", "consensus/trust", "node/storage/asset", "node/storage/blob", "node/code/bundle", "node/code/environment", "node/telemetry/journal", "node/value/schema", "node/text/suggest", "node/text/escape", "scheduler/timezones", "node/apitype", "node/code/definition", "node/internal/fields", "node/api/bind", "node/text/truncate"},
+	"node/api": {"node/internal/clock", "pyexec/parts", "node/wire", "node/telemetry/health", "node/value/render", "node/api/webhook", "node/storage/archive", "node/storage/runindex", "node/telemetry/costs", "node/api/audit", "node/value/preview", "node/telemetry/notify", "node/api/openid", "node/api/compat", "scheduler", "consensus/state", "consensus/trust", "node/storage/asset", "node/storage/blob", "node/code/bundle", "node/code/environment", "node/telemetry/journal", "node/value/schema", "node/text/suggest", "node/text/escape", "scheduler/timezones", "node/apitype", "node/code/definition", "node/internal/fields", "node/api/bind", "node/text/truncate"},
 	// The requests, documents and errors of the HTTP API.
 	"node/apitype": nil,
 	// Decodes JSON objects field by field.
@@ -160,6 +160,8 @@ var allowedImports = map[string][]string{
 	"node/storage/retention": {"node/storage/blob", "node/storage/archive", "node/telemetry/journal", "node/apitype", "node/internal/clock", "scheduler", "consensus/state"},
 	// Aggregated resource usage of runs.
 	"node/telemetry/costs": {"node/storage/archive", "node/apitype"},
+	// Counts of runs.
+	"node/storage/runindex": {"node/storage/archive", "node/apitype", "node/value/preview", "scheduler", "consensus/state"},
 	// One-line previews of values and calls.
 	"node/value/preview": {"consensus/state", "node/text/truncate"},
 	// Log lines on the disk of one node.

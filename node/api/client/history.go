@@ -73,6 +73,7 @@ func (c *Client) DeleteRuns(ctx context.Context, workspace string, runs []string
 		maps.Copy(all.Failed, out.Failed)
 		all.Deleted, all.Delay = append(all.Deleted, out.Deleted...), out.Delay
 		all.FreedBytes, all.Dependents = all.FreedBytes+out.FreedBytes, all.Dependents+out.Dependents
+		all.Unknown = append(all.Unknown, out.Unknown...)
 		all.UploadedFileBytes += out.UploadedFileBytes
 		for _, id := range out.Called {
 			if !listed[id] {

@@ -102,6 +102,8 @@ type RunQuery struct {
 	Since, Until int64  // creation time range, ms
 	Limit        int    // page size
 	Before       string // the cursor of an earlier page
+	Failure      string // the ID of a group of failures, or "open" for all
+	Count        bool   // also report the total
 }
 
 // Runs lists the runs of a workspace.
@@ -117,7 +119,11 @@ func (c *Client) Runs(ctx context.Context, workspace string, query RunQuery) (Do
 }
 
 func (query RunQuery) params(workspace string) apitype.RunsQuery {
-	return apitype.RunsQuery{WorkspaceID: workspace, Limit: int64(max(query.Limit, 0)), RunFilter: apitype.RunFilter{
+	var count int64
+	if query.Count {
+		count = 1
+	}
+	return apitype.RunsQuery{WorkspaceID: workspace, Failure: query.Failure, Count: count, Limit: int64(max(query.Limit, 0)), RunFilter: apitype.RunFilter{
 		Status: strings.Join(query.Statuses, ","), Workflow: query.Workflow, Search: query.Search,
 		Since: max(query.Since, 0), Until: max(query.Until, 0), Before: query.Before,
 	}}

@@ -112,6 +112,8 @@ var Added = Table{
 		{Name: "?until", Flag: "--until", Probe: since4ed3e10},
 		{Name: "?workflow", Flag: "--workflow", Probe: since4ed3e10},
 		{Name: "?search", Flag: "--search, --label", Probe: since9a33083f},
+		{Name: "?failure", Flag: "--failure"},
+		{Name: "?count", Ignorable: true}, // older nodes report no total
 	},
 	"GET /logs": {
 		{Name: "?before", Probe: since9a33083f},

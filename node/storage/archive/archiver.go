@@ -145,14 +145,17 @@ type readyRun struct {
 // readyRuns returns the runs to archive now, by workspace, oldest first. The runs of a workspace
 // wait until there are enough for a file, but no longer than maxWait.
 func (p *Archiver) readyRuns(v *state.View, cutoff, maxWait int64) map[string][]readyRun {
-	seen, scanned := map[string]bool{}, 0
+	seen, scanned, now := map[string]bool{}, 0, p.LogTime()
 	waiting, oldest := map[string][]readyRun{}, map[string]int64{}
 	for e := range v.EndedRoots() {
+		if p.blocked[e.Run] > now { // such as retried runs, which must not hide those after them
+			continue
+		}
 		if scanned++; e.CompletedAt > cutoff || scanned > maxScannedRuns {
 			break
 		}
 		run := v.Run(e.Run)
-		if run == nil || seen[e.Run] || p.blocked[e.Run] > p.LogTime() || p.justRestored(e.Run) {
+		if run == nil || seen[e.Run] || p.justRestored(e.Run) {
 			continue
 		}
 		seen[e.Run] = true
@@ -246,7 +249,7 @@ func (p *Archiver) submit(ctx context.Context, request scheduler.PackRuns, packe
 			to++
 		}
 		batch := request
-		batch.Runs, batch.Evict = packed[from:to], p.evictCount()
+		batch.Runs = packed[from:to]
 		reply, err := p.Do(ctx, &batch)
 		if err != nil {
 			return done, err
@@ -255,6 +258,11 @@ func (p *Archiver) submit(ctx context.Context, request scheduler.PackRuns, packe
 			return done, reply.Err
 		}
 		from = to
+	}
+	for request.Evict = p.evictCount(); request.Evict > 0; request.Evict = p.evictCount() {
+		if err := p.request(ctx, new(request)); err != nil {
+			return done, err
+		}
 	}
 	row, archived := p.State.View().Pack(request.File.ID), 0
 	if row != nil {
@@ -273,10 +281,9 @@ func (p *Archiver) submit(ctx context.Context, request scheduler.PackRuns, packe
 // workspace.
 func summarize(v *state.View, run *state.Run) Summary {
 	s := Summary{Run: run.ID, Module: run.Module, Target: run.Target, CreatedAt: run.CreatedAt, Steps: run.Steps, Costs: RunCosts(v, run.ID), Owner: RunOwner(v, run)}
-	for e := range v.Attempts(state.StepID{Run: run.ID, Number: 1}) {
-		if last := scheduler.Last(v, e.ID()); e.Workspace == run.Workspace && last != nil && last.Result != nil {
-			s.CompletedAt, s.Outcome, s.RunPreview = last.CompletedAt, last.Result.Type.String(), NewRunPreview(v, run.ID, e, last)
-		}
+	if root, last := scheduler.LatestRoot(v, run); last != nil && last.Result != nil {
+		s.CompletedAt, s.Outcome = last.CompletedAt, last.Result.Type.String()
+		s.RunPreview, s.Job = NewRunPreview(v, run.ID, root, last), NewJob(v, run, root, last)
 	}
 	return s
 }

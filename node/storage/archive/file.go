@@ -54,8 +54,9 @@ type Summary struct {
 	Outcome     string `json:"outcome"`
 	Steps       int    `json:"steps"`
 	RunPreview         // absent in files of older versions
-	Costs       []Cost `json:"costs,omitempty"`  // also absent in files of older versions
-	Owner       string `json:"person,omitempty"` // see RunOwner
+	Job
+	Costs []Cost `json:"costs,omitempty"`  // also absent in files of older versions
+	Owner string `json:"person,omitempty"` // see RunOwner
 	// Digest is the checksum of the run's rows.
 	Digest uint64 `json:"digest"`
 	// Block and BlockSize locate the run's block in the file. Offset and Size locate the run in the

@@ -42,6 +42,7 @@ type Run struct {
 	Outcome string
 	Steps   int
 	RunPreview
+	Job
 	Costs []Cost
 	Owner string
 }
@@ -111,7 +112,7 @@ func (p *Reader) files(ctx context.Context, v *state.View, q Query, err *error) 
 				}
 			}
 			var runs []Run
-			if runs, *err = p.list(ctx, pack.BlobKey); *err != nil {
+			if runs, *err = p.list(ctx, pack); *err != nil {
 				return
 			}
 			if pack.Count() < len(runs) || found != nil { // the other runs were removed or restored, or do not match
@@ -139,12 +140,37 @@ func (q *Query) matches(r *Run) bool {
 		(len(q.Outcomes) == 0 || slices.Contains(q.Outcomes, r.Outcome))
 }
 
-// list returns the runs in a file, without their rows.
-func (p *Reader) list(ctx context.Context, key string) ([]Run, error) {
-	if runs, ok := p.lists.Get(key); ok {
+// Search returns the IDs of the runs in a file that contain all terms.
+func (p *Reader) Search(ctx context.Context, v *state.View, pack *state.Pack, terms []string) (map[string]bool, error) {
+	return p.matchingRuns(ctx, v, pack, &Query{Search: terms})
+}
+
+// Find returns a run of a pack.
+func (p *Reader) Find(ctx context.Context, pack *state.Pack, id string) (Run, error) {
+	runs, err := p.list(ctx, pack)
+	for i := range runs {
+		if runs[i].Run == id {
+			return runs[i], nil
+		}
+	}
+	return Run{}, cmp.Or(err, fmt.Errorf("archive file %s does not contain run %s", pack.ID, id))
+}
+
+// list is like Directory, and caches the result.
+func (p *Reader) list(ctx context.Context, pack *state.Pack) ([]Run, error) {
+	runs, err := p.Directory(ctx, pack)
+	if err == nil {
+		p.lists.Add(pack.BlobKey, runs)
+	}
+	return runs, err
+}
+
+// Directory returns the runs in a file, without their rows. Some may have left the pack.
+func (p *Reader) Directory(ctx context.Context, pack *state.Pack) ([]Run, error) {
+	if runs, ok := p.lists.Get(pack.BlobKey); ok {
 		return runs, nil
 	}
-	path, err := p.filePath(ctx, key)
+	path, err := p.filePath(ctx, pack.BlobKey)
 	if err != nil {
 		return nil, err
 	}
@@ -177,8 +203,7 @@ func (p *Reader) list(ctx context.Context, key string) ([]Run, error) {
 			c.Task, c.Node = intern(c.Task), intern(c.Node)
 		}
 		runs = append(runs, Run{Run: s.Run, Module: intern(s.Module), Target: intern(s.Target), CreatedAt: s.CreatedAt, CompletedAt: s.CompletedAt,
-			Outcome: intern(s.Outcome), Steps: s.Steps, RunPreview: runPreview, Costs: s.Costs, Owner: intern(s.Owner)})
+			Outcome: intern(s.Outcome), Steps: s.Steps, RunPreview: runPreview, Job: s.Job, Costs: s.Costs, Owner: intern(s.Owner)})
 	}
-	p.lists.Add(key, runs)
 	return runs, nil
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	lru "github.com/hashicorp/golang-lru/v2"
+	"golang.org/x/sync/singleflight"
 )
 
 // Blobs stores the archive files.
@@ -46,6 +47,7 @@ type Reader struct {
 	// scanned caches the IDs that occur in blobs, by key.
 	scanned *lru.Cache[string, []string]
 
+	loads     singleflight.Group // by file key
 	unscanned atomic.Pointer[[]UnscannedHolder]
 	lostFiles sync.Map // the keys of archive files that were found to be lost
 
@@ -95,6 +97,13 @@ func (p *Reader) open(ctx context.Context, key string) (*file, error) {
 	if err != nil {
 		return nil, err
 	}
+	// A bulk retry restores many runs of a file at once.
+	reader, err, _ := p.loads.Do(key, func() (any, error) { return p.load(key, path) })
+	return reader.(*file), err
+}
+
+// load reads a local archive file into the cache.
+func (p *Reader) load(key, path string) (*file, error) {
 	data, err := os.ReadFile(path)
 	if err != nil {
 		return nil, fmt.Errorf("read the archive file: %w", err)

@@ -88,7 +88,7 @@ func (s *survey) planDeletion(req *apitype.DeleteRunsRequest) (actions, *apitype
 	for _, id := range req.RunIDs {
 		switch {
 		case s.view.IsForgotten(id):
-			doc.Failed[id] = "it does not exist, or was already deleted"
+			doc.Deleted, doc.Unknown = append(doc.Deleted, id), append(doc.Unknown, id)
 		case s.view.RunWorkspace(id) != req.WorkspaceID:
 			doc.Failed[id] = "it does not exist in this workspace"
 		case s.needed.Reason(id) != "" && !scheduler.IsDeleted(s.view, id):

@@ -14,6 +14,7 @@ ADDED: dict[str, dict[str, str]] = {
         "?until": "/api/remove_deployment",
         "?workflow": "/api/remove_deployment",
         "?search": "/api/repair_step",
+        "?failure": "",
     },
     "GET /logs": {
         "?before": "/api/repair_step",

@@ -1,0 +1,122 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/pflag"
+
+	"github.com/coflux-mesh/coflux/cmd/internal/human"
+	"github.com/coflux-mesh/coflux/cmd/internal/term"
+	"github.com/coflux-mesh/coflux/node/api/client"
+)
+
+const failuresHelp = `
+A failed run is listed until it is retried or dismissed, or a later run has done the same work. A
+group has the runs of one workflow in which the same statement has raised the same exception.
+
+  coflux runs list --failure F3a9c01d2e4
+  coflux failures retry F3a9c01d2e4
+`
+
+// failuresOptions implements 'coflux failures'.
+type failuresOptions struct {
+	workflow string
+	limit    int64
+}
+
+func (o *failuresOptions) AddFlags(f *pflag.FlagSet) {
+	f.StringVar(&o.workflow, "workflow", "", "list only the failures of this `WORKFLOW`: its name, or MODULE/NAME")
+	f.Int64Var(&o.limit, "limit", 50, "show at most `N` groups")
+}
+
+func (o *failuresOptions) run(ctx context.Context, a *app, c *client.Client, workspace string, _ []string) error {
+	doc, err := c.Failures(ctx, client.FailuresQuery{WorkspaceID: workspace, Workflow: o.workflow, Limit: o.limit})
+	if err != nil {
+		return fmt.Errorf("failed to list failures: %w", err)
+	}
+	failures := doc.Value
+	if a.warnAboutArchive(failures.ArchiveError); failures.Total == 0 {
+		a.warnAboutUnknownWorkflow(ctx, o.workflow)
+	}
+	if a.json() {
+		return a.printJSON(doc.Raw)
+	}
+	if failures.Total == 0 {
+		fmt.Fprintln(a.stdout, "No open failures.")
+		return nil
+	}
+	rows := [][]string{{"Group", "Workflow", "Runs", "First", "Last", "Began in", "Latest error"}}
+	for _, g := range failures.Groups {
+		version := "-"
+		if v := g.FirstVersion; v != nil {
+			version = fmt.Sprintf("%s@%d", v.Deployment, v.Version)
+		}
+		rows = append(rows, []string{g.ID, g.Module + "/" + g.Target, strconv.Itoa(g.Count), human.FormatTime(g.FirstAt), human.FormatTime(g.LastAt), version,
+			term.Truncate(cmp.Or(formatReason(g.Run), g.ErrorType), 100)})
+	}
+	if err := a.table(rows); err != nil {
+		return err
+	}
+	if len(failures.Groups) < failures.GroupCount {
+		a.logf("Showing %d of %d groups: --limit shows more.", len(failures.Groups), failures.GroupCount)
+	}
+	a.logf("%s in all. Deal with them with 'coflux failures retry GROUP' or 'coflux failures dismiss GROUP'.", human.Count(failures.Total, "failed run"))
+	return nil
+}
+
+const failuresRetryHelp = `
+The command counts the open failures of a group, of the given runs, or of those that match the flags.
+It asks for confirmation, and reruns their workflows with the current code, oldest first:
+
+  coflux failures retry F3a9c01d2e4
+  coflux failures retry --workflow send_mail --since 3h
+  coflux failures retry --all --yes
+
+It skips and explains the runs that could repeat an effect, and then exits with status 1.
+`
+
+// changeFailuresOptions implements 'coflux failures retry' and 'coflux failures dismiss'.
+type changeFailuresOptions struct {
+	bulkOptions
+	action, pastTense string
+	all, repeatSteps  bool
+	resume            string
+	flags             *pflag.FlagSet
+}
+
+func (o *changeFailuresOptions) AddFlags(f *pflag.FlagSet) {
+	o.bulkOptions.AddFlags(f)
+	o.flags = f
+	f.Lookup("status").Usage = "select runs with this `STATUS`: failed (including abandoned), abandoned, or cancelled for a cancelled retry"
+	f.BoolVar(&o.all, "all", false, "select all open failures of the workspace")
+	f.StringVar(&o.resume, "resume", "", "continue an interrupted command from the `CURSOR` that it has printed, without the runs that have failed since it began")
+	if o.action == "retry" {
+		f.BoolVar(&o.repeatSteps, "repeat-steps", false, "also retry runs that may do some of their work twice, such as those that are not durable")
+	}
+}
+
+func (o *changeFailuresOptions) run(ctx context.Context, a *app, args []string) error {
+	if err := checkNoEmptyFilter(o.flags); err != nil {
+		return err
+	}
+	if len(args) == 0 && !o.isSet() && !o.all {
+		return errors.New("no failures specified: pass a group from 'coflux failures', run IDs, flags such as --workflow, or --all")
+	}
+	req := client.ChangeRunsRequest{Action: o.action, RepeatSteps: o.repeatSteps, Cursor: o.resume, Filter: client.RunSelection{Failure: "open"}}
+	for _, id := range args {
+		switch {
+		case strings.HasPrefix(id, "R") && !strings.Contains(id, ":"):
+			req.RunIDs = append(req.RunIDs, id)
+		case id == "" || len(args) > 1:
+			return fmt.Errorf("%q is not a run ID: pass either one group, or any number of runs", id)
+		default:
+			req.Filter.Failure = id
+		}
+	}
+	return o.changeAll(ctx, a, req, o.pastTense)
+}

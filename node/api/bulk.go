@@ -1,0 +1,170 @@
+package api
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"regexp"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/internal/fields"
+	"github.com/coflux-mesh/coflux/node/storage/runindex"
+	"github.com/coflux-mesh/coflux/scheduler"
+)
+
+const (
+	// A request changes up to bulkBatchSize runs, but starts no more after bulkBatchTime.
+	bulkBatchSize = 1000
+	bulkBatchTime = 2 * time.Second
+	// bulkConcurrency is the number of decisions in flight, which can share a log entry.
+	bulkConcurrency = 64
+)
+
+// changeRuns applies an action to the next batch of the selected runs, oldest first. The node keeps
+// nothing between batches, so a client can continue on any other.
+func (s *Server) changeRuns(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.ChangeRunsRequest) (*apitype.ChangedRuns, error) {
+	selection, err := parseBulkSelection(b, req)
+	if err != nil {
+		return nil, err
+	}
+	runs, err := s.readAllRuns(w, r, req.WorkspaceID)
+	if err != nil {
+		return nil, err
+	}
+	doc := &apitype.ChangedRuns{Skipped: []apitype.SkippedRuns{}}
+	audit := requestAuditRecord(r)
+	audit.addSubject("action", req.Action)
+	audit.addSubject("failure", req.Filter.Failure)
+	audit.addSubject("workflow", req.Filter.Workflow)
+	defer func() { audit.addSubject("changed", fmt.Sprint(doc.Changed)) }()
+	if req.Cursor == "" || req.DryRun {
+		selection.asOf = cmp.Or(selection.asOf, runs.View.Time())
+		doc.Total, doc.Cursor, doc.ArchiveError = new(selection.count(runs)), new(selection.cursor()), runs.archiveError()
+		return doc, nil
+	}
+	batch := selection.next(runs, bulkBatchSize)
+	if len(batch) == 1 {
+		audit.addSubject("runId", batch[0].ID())
+	}
+	if req.Action == "retry" {
+		if err := s.reloadWorkflows(r, req.WorkspaceID, batch); err != nil {
+			return nil, err
+		}
+	}
+	decided := 0 // the runs before the first one that the next batch must try again
+	for i, err := range s.decideBatch(r, batch, func(run string) scheduler.Request { return bulkRequest(runs, req, selection.asOf, run) }) {
+		refusal := refusalOfOneRun(err)
+		switch {
+		case err == nil:
+			doc.Changed++
+		case refusal == nil && i == 0:
+			return nil, err
+		case refusal == nil || i > decided:
+			continue
+		default:
+			doc.Skipped = addSkipped(doc.Skipped, batch[i].ID(), refusal)
+		}
+		if i == decided {
+			decided, selection.afterTime, selection.afterID = i+1, batch[i].CreatedAt, batch[i].ID()
+		}
+	}
+	if len(batch) == bulkBatchSize || decided < len(batch) {
+		doc.Cursor = new(selection.cursor())
+	}
+	doc.ArchiveError = runs.archiveError()
+	return doc, nil
+}
+
+func bulkRequest(runs *indexedRuns, req *apitype.ChangeRunsRequest, asOf int64, run string) scheduler.Request {
+	switch req.Action {
+	case "retry":
+		return &scheduler.RetryRun{Workspace: req.WorkspaceID, Run: run, EndedBy: asOf, RepeatSteps: req.RepeatSteps}
+	case "dismiss":
+		return &scheduler.DismissRun{Workspace: req.WorkspaceID, Run: run, EndedBy: asOf}
+	}
+	root, _ := scheduler.LatestRoot(runs.View, runs.View.Run(run))
+	return &scheduler.Cancel{Workspace: req.WorkspaceID, Execution: root.ID().String()}
+}
+
+// reloadWorkflows waits until the node has imported the saved code of the runs. It refuses to retry
+// them all with the code that a user has just tried to fix.
+func (s *Server) reloadWorkflows(r *http.Request, workspace string, batch []runindex.Run) error {
+	reloaded := map[string]bool{}
+	for _, run := range batch {
+		if reloaded[run.Module] {
+			continue
+		}
+		reloaded[run.Module] = true
+		if stale, err := s.reloadStep(r, workspace, run.ID()+":1"); err != nil {
+			return err
+		} else if stale != "" {
+			return &apitype.Error{Code: scheduler.CodeBadRequest, Message: stale, Hint: "fix the module before you retry its runs"}
+		}
+	}
+	return nil
+}
+
+// decideBatch submits a request for each run, until the time is up or an error concerns all runs. It
+// returns the results of those that it has sent.
+func (s *Server) decideBatch(r *http.Request, batch []runindex.Run, request func(run string) scheduler.Request) []error {
+	ctx, cancel := context.WithTimeout(r.Context(), decideTimeout)
+	defer cancel()
+	group, stopped := errgroup.WithContext(ctx)
+	group.SetLimit(bulkConcurrency)
+	results, sent := make([]error, len(batch)), 0
+	var mayBeApplied atomic.Bool
+	for end := time.Now().Add(bulkBatchTime); sent < len(batch) && stopped.Err() == nil && time.Now().Before(end); sent++ {
+		result, q := &results[sent], &scheduler.Authenticated{By: PrincipalFromContext(ctx), Request: request(batch[sent].ID())}
+		group.Go(func() error {
+			reply, err := s.State.Decide(ctx, q)
+			if reply.Err != nil {
+				err = reply.Err
+			} else {
+				mayBeApplied.Store(true)
+			}
+			if errors.Is(err, context.DeadlineExceeded) {
+				err = apitype.NoQuorum()
+			}
+			if *result = err; refusalOfOneRun(err) != nil {
+				return nil
+			}
+			return err
+		})
+	}
+	_ = group.Wait() // the errors are in results
+	requestWriteRecord(r).mayBeApplied = mayBeApplied.Load()
+	return results[:sent]
+}
+
+// refusalOfOneRun returns err if it is a refusal that other runs need not share, and otherwise nil.
+func refusalOfOneRun(err error) *scheduler.Error {
+	refusal, ok := errors.AsType[*scheduler.Error](err)
+	if !ok || statuses[refusal.Code] >= http.StatusTooManyRequests || denialCodes[refusal.Code] || refusal.Code == scheduler.CodeUpgradeNeeded {
+		return nil
+	}
+	return refusal
+}
+
+var stepIDPattern = regexp.MustCompile(`\bR[A-Za-z0-9]+(:\d+)+`)
+
+// addSkipped counts a refusal together with those that differ only in their IDs.
+func addSkipped(skipped []apitype.SkippedRuns, run string, refusal *scheduler.Error) []apitype.SkippedRuns {
+	reason := refusal.Message
+	if refusal.Hint != "" {
+		reason += ": " + refusal.Hint
+	}
+	reason = stepIDPattern.ReplaceAllString(strings.ReplaceAll(reason, run, "RUN"), "STEP")
+	if i := slices.IndexFunc(skipped, func(s apitype.SkippedRuns) bool { return s.Reason == reason }); i >= 0 {
+		skipped[i].Count++
+		return skipped
+	}
+	return append(skipped, apitype.SkippedRuns{Code: cmp.Or(refusal.Details["skipped"], refusal.Code), Reason: reason, Count: 1, RunID: run})
+}

@@ -1,0 +1,100 @@
+package api
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"strings"
+
+	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/internal/fields"
+	"github.com/coflux-mesh/coflux/node/storage/runindex"
+)
+
+// bulkActions has the kinds of runs to which each action applies.
+var bulkActions = map[string]func(*runindex.Kind) bool{
+	"retry":   func(k *runindex.Kind) bool { return k.Phase == runindex.Ended },
+	"dismiss": (*runindex.Kind).Failed,
+	"cancel":  func(k *runindex.Kind) bool { return k.Phase != runindex.Ended },
+}
+
+// bulkSelection selects the runs of a bulk change.
+type bulkSelection struct {
+	filter    runFilter
+	appliesTo func(*runindex.Kind) bool
+	ids       map[string]bool // nil for any
+	// The other fields are the cursor. Runs that were created, or have ended, after the log time asOf
+	// are left out. So is a run that has failed again, which makes it safe to repeat a batch.
+	asOf, afterTime int64
+	afterID         string
+}
+
+func parseBulkSelection(b *fields.Object, req *apitype.ChangeRunsRequest) (*bulkSelection, error) {
+	if err := b.Err(); err != nil {
+		return nil, err
+	}
+	s, f := &bulkSelection{appliesTo: bulkActions[req.Action], afterID: "R"}, &req.Filter
+	if s.appliesTo == nil {
+		return nil, invalid("action", "invalid", "unknown action "+fields.Quote(req.Action)+": use retry, dismiss, cancel or move")
+	}
+	if b.Has("filter") {
+		decoder := json.NewDecoder(bytes.NewReader(b.Raw("filter")))
+		decoder.DisallowUnknownFields() // a misspelled filter must not select all runs
+		if err := decoder.Decode(f); err != nil {
+			return nil, invalid("filter", "invalid", "the filter is not valid: it takes the strings status, workflow, search and failure, and the numbers since and until")
+		}
+	}
+	if req.RunIDs != nil {
+		s.ids = map[string]bool{}
+		for _, id := range req.RunIDs {
+			s.ids[id] = true
+		}
+	}
+	if req.Action == "dismiss" || req.Action == "retry" && f.Status == "" {
+		f.Failure = cmp.Or(f.Failure, apitype.OpenFailures)
+	}
+	if req.Cursor != "" {
+		if _, err := fmt.Sscanln(strings.ReplaceAll(req.Cursor, ".", " "), &s.asOf, &s.afterTime, &s.afterID); err != nil {
+			return nil, invalid("cursor", "invalid", "the cursor did not come from this API: omit it to start again")
+		}
+	}
+	var err error
+	if s.filter, err = newRunFilter(req.WorkspaceID, apitype.RunFilter{Status: f.Status, Workflow: f.Workflow, Search: f.Search, Since: f.Since, Until: f.Until}); err != nil {
+		return nil, err
+	}
+	return s, s.filter.setFailure(f.Failure)
+}
+
+func (s *bulkSelection) cursor() string {
+	return fmt.Sprintf("%d.%d.%s", s.asOf, s.afterTime, s.afterID)
+}
+
+func (s *bulkSelection) matchesKind(k *runindex.Kind) bool {
+	return s.appliesTo(k) && s.filter.matchesKind(k)
+}
+
+func (s *bulkSelection) matches(runs *indexedRuns, run runindex.Run) bool {
+	return run.CreatedAt <= s.asOf && (run.Phase != runindex.Ended || run.EndedAt <= s.asOf) && run.Compare(s.afterTime, s.afterID) > 0 &&
+		(s.ids == nil || s.ids[run.ID()]) && runs.matches(&s.filter, run)
+}
+
+func (s *bulkSelection) count(runs *indexedRuns) (count int) {
+	for run := range runs.Runs(s.matchesKind) {
+		if s.matches(runs, run) {
+			count++
+		}
+	}
+	return count
+}
+
+// next returns up to n runs that follow the cursor.
+func (s *bulkSelection) next(runs *indexedRuns, n int) []runindex.Run {
+	batch := runindex.Page{Size: n}
+	for run := range runs.Runs(s.matchesKind) {
+		if batch.Fits(run) && s.matches(runs, run) {
+			batch.Add(run)
+		}
+	}
+	return batch.Runs()
+}

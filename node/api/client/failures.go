@@ -1,0 +1,34 @@
+package client
+
+import (
+	"context"
+	"time"
+
+	"github.com/coflux-mesh/coflux/node/apitype"
+)
+
+// The documents of failures and bulk changes.
+type (
+	Failures          = apitype.Failures
+	FailuresQuery     = apitype.FailuresQuery
+	FailureGroup      = apitype.FailureGroup
+	VersionName       = apitype.VersionName
+	ChangeRunsRequest = apitype.ChangeRunsRequest
+	RunSelection      = apitype.RunSelection
+	ChangedRuns       = apitype.ChangedRuns
+	SkippedRuns       = apitype.SkippedRuns
+)
+
+// Failures groups the failed runs that nobody has dealt with.
+func (c *Client) Failures(ctx context.Context, q FailuresQuery) (Document[Failures], error) {
+	return read[Failures](ctx, c, "/api/failures", q)
+}
+
+// ChangeRuns counts the selected runs or, with a cursor, changes the next batch of them. It is safe to
+// repeat after any error.
+func (c *Client) ChangeRuns(ctx context.Context, req ChangeRunsRequest) (out ChangedRuns, err error) {
+	// The cursor replaces the retry key of the caller's operation.
+	ctx = WithOperation(ctx, &Operation{})
+	err = c.post(ctx, call{path: "/api/change_runs", body: req, idempotent: true, timeout: time.Minute}, &out)
+	return out, err
+}

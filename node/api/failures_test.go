@@ -1,0 +1,261 @@
+package api
+
+import (
+	"encoding/json"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/storage/runindex"
+	"github.com/coflux-mesh/coflux/scheduler"
+)
+
+// jobQueue is a node that serves m/mail, m/child and m/task, in virtual time.
+type jobQueue struct {
+	*memoryNode
+	t *testing.T
+	s *Server
+	w string
+}
+
+func withJobQueue(t *testing.T, test func(*testing.T, *jobQueue)) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		q := &jobQueue{memoryNode: newMemoryNode(t), t: t}
+		q.s, q.w = q.server(nil)
+		q.openSession("s1", "n1", "alpha", workflowTarget("m", "mail"), workflowTarget("m", "child"), taskTarget("m", "task"))
+		q.putRow(&state.Setting{Name: state.SettingSchema, Value: int64(state.Introduced.MaxSchema())})
+		test(t, q)
+	})
+}
+
+var returned = state.Result{Type: state.ResultValue, Value: &state.Value{Data: []byte("1")}}
+
+func raised(name, statement string, line int) state.Result {
+	return state.Result{Type: state.ResultError, Error: &state.Error{Type: "builtins." + name, Message: fmt.Sprint("user ", line),
+		Frames: []state.Frame{{File: "m.py", Line: line, Name: "mail", Code: statement}}}}
+}
+
+func (q *jobQueue) start(target string, argument int) scheduler.Response {
+	time.Sleep(time.Millisecond)
+	return q.submit(q.w, "m", target, state.Value{Data: fmt.Append(nil, argument)})
+}
+
+func (q *jobQueue) job(argument int, result state.Result) string {
+	run := q.start("mail", argument)
+	q.finish("s1", run.ExecutionID, result)
+	return run.RunID
+}
+
+func (q *jobQueue) failures() apitype.Failures {
+	return decodeReply[apitype.Failures](q.t, doRequest(q.s, "GET", "/api/failures?workspaceId="+q.w, ""))
+}
+
+func (q *jobQueue) post(req apitype.ChangeRunsRequest) apitype.ChangedRuns {
+	time.Sleep(time.Millisecond)
+	req.WorkspaceID = q.w
+	body, _ := json.Marshal(req)
+	return decodeReply[apitype.ChangedRuns](q.t, doRequest(q.s, "POST", "/api/change_runs", string(body)))
+}
+
+// change follows the cursors to the end.
+func (q *jobQueue) change(req apitype.ChangeRunsRequest) (changed int, skipped string) {
+	for {
+		batch := q.post(req)
+		for _, s := range batch.Skipped {
+			skipped += s.Code
+		}
+		if changed += batch.Changed; batch.Cursor == nil {
+			return changed, skipped
+		}
+		req.Cursor = *batch.Cursor
+	}
+}
+
+func TestFailureGroups(t *testing.T) {
+	withJobQueue(t, func(t *testing.T, q *jobQueue) {
+		for i := range 9 {
+			q.job(i, []state.Result{raised("KeyError", "a[k]", i), raised("KeyError", "b[k]", i), raised("OSError", "a[k]", i)}[i%3])
+		}
+		q.job(100, returned)
+		q.job(0, returned)
+		doc, got := q.failures(), ""
+		for _, g := range doc.Groups {
+			got += fmt.Sprintf("%d in %d ms, %s; ", g.Count, g.LastAt-g.FirstAt, g.Run.Error)
+		}
+		if want := "3 in 6 ms, OSError: user 8; 3 in 6 ms, KeyError: user 7; 2 in 3 ms, KeyError: user 6; "; got != want || doc.Total != 8 {
+			t.Fatalf("%d runs: %s", doc.Total, got)
+		}
+		group := doc.Groups[0]
+		page := decodeReply[apitype.RunPage](t, doRequest(q.s, "GET", "/api/runs?limit=1&workspaceId="+q.w+"&failure="+group.ID, ""))
+		if *page.Total != 3 || page.Runs[0].RunID != group.Run.RunID || page.Cursor == nil {
+			t.Errorf("%+v", page)
+		}
+		if n, _ := q.change(apitype.ChangeRunsRequest{Action: "dismiss", Filter: apitype.RunSelection{Failure: group.ID}}); n != 3 || q.failures().Total != 5 {
+			t.Errorf("dismissed %d, leaving %+v", n, q.failures())
+		}
+		again := q.must(&scheduler.RerunStep{RequestID: requestIDAt(q.now()), Workspace: q.w, Step: group.Run.RunID + ":1"})
+		q.finish("s1", again.ExecutionID, raised("OSError", "a[k]", 1))
+		if g := q.failures().Groups[0]; g.ID != group.ID || g.Count != 1 || g.Run.Dismissed {
+			t.Errorf("a dismissed run that fails again: %+v", g)
+		}
+	})
+}
+
+func TestResumedRetryRepeatsNoRun(t *testing.T) {
+	withJobQueue(t, func(t *testing.T, q *jobQueue) {
+		const jobs = bulkBatchSize + 5
+		for i := range jobs {
+			q.job(i, raised("OSError", "", 1))
+		}
+		req := apitype.ChangeRunsRequest{Action: "retry"}
+		preview, asOf := q.post(req), q.store.View().Time()
+		if req.Cursor = *preview.Cursor; *preview.Total != jobs || q.failures().Total != jobs {
+			t.Fatalf("%d runs, of which %d are still open", *preview.Total, q.failures().Total)
+		}
+		q.post(req) // its reply is lost
+		again := 0
+		for e := range q.store.View().Assigned("s1") {
+			q.finish("s1", e.ID().String(), raised("OSError", "", 1))
+			q.must(&scheduler.RetryRun{Workspace: q.w, Run: e.Run, EndedBy: asOf}) // a late duplicate
+			again++
+		}
+		if n, _ := q.change(req); n != 5 || again == 0 || q.failures().Total != again {
+			t.Errorf("retried %d more; %d failed again, and %d are open", n, again, q.failures().Total)
+		}
+		if n, _ := q.change(apitype.ChangeRunsRequest{Action: "cancel"}); n != jobs-again {
+			t.Errorf("cancelled %d", n)
+		}
+	})
+}
+
+func TestRetrySkipsRunsThatMayRepeatEffects(t *testing.T) {
+	crashed := state.Result{Type: state.ResultError, Error: &state.Error{Type: "internal", Message: "killed", Crashed: true}}
+	failed := raised("OSError", "", 1)
+	for name, c := range map[string]struct {
+		durable, once, workflow bool
+		call, root              state.Result
+		want                    string // the result without RepeatSteps, and then with it
+	}{
+		"failed step":             {call: failed, root: failed, want: "1 0"},
+		"successful step":         {call: returned, root: failed, want: "0repeats_steps 1"},
+		"durable":                 {durable: true, call: returned, root: failed, want: "1 0"},
+		"lost process":            {call: failed, root: crashed, want: "0repeats_steps 1"},
+		"restart=False raised":    {durable: true, once: true, call: failed, root: failed, want: "0repeats_steps 1"},
+		"restart=False was lost":  {durable: true, once: true, call: crashed, root: failed, want: "0unknown_outcome 0unknown_outcome"},
+		"child of a failed run":   {durable: true, workflow: true, call: failed, root: failed, want: "1called 0called"},
+		"child of a complete run": {workflow: true, call: failed, root: returned, want: "1 0"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withJobQueue(t, func(t *testing.T, q *jobQueue) {
+				submit := &scheduler.SubmitRun{RequestID: requestIDAt(q.now()), Workspace: q.w, Module: "m", Target: "mail"}
+				submit.Durable = c.durable
+				root := q.must(submit).ExecutionID
+				call := &scheduler.SubmitStep{Session: "s1", Parent: root, Number: 1, Module: "m", Target: "task", Type: state.TypeTask}
+				if call.Once = c.once; c.workflow {
+					call.Target, call.Type = "child", state.TypeWorkflow
+				}
+				id, _ := state.ParseExecutionID(q.must(call).ExecutionID)
+				q.finish("s1", scheduler.Last(q.store.View(), id).ID().String(), c.call)
+				q.finish("s1", root, c.root)
+				got := fmt.Sprint(q.change(apitype.ChangeRunsRequest{Action: "retry"})) + " " + fmt.Sprint(q.change(apitype.ChangeRunsRequest{Action: "retry", RepeatSteps: true}))
+				if got != c.want {
+					t.Errorf("got %q, want %q", got, c.want)
+				}
+			})
+		})
+	}
+}
+
+func TestChangeRunsSelectsNothingByMistake(t *testing.T) {
+	withJobQueue(t, func(t *testing.T, q *jobQueue) {
+		q.start("mail", 1)
+		for fields, want := range map[string]string{
+			`"filter":{"worklfow":"x"}`: "filter is not valid", `"filter":{"failure":"F1"}`: "not the ID of a group", `"cursor":"1"`: "cursor did not come", `"runIds":[]`: `"total":0`,
+		} {
+			if got := doRequest(q.s, "POST", "/api/change_runs", `{"action":"cancel","workspaceId":"`+q.w+`",`+fields+`}`).Body.String(); !strings.Contains(got, want) {
+				t.Errorf("%s: %s", fields, got)
+			}
+		}
+	})
+}
+
+func TestFlow(t *testing.T) {
+	withJobQueue(t, func(t *testing.T, q *jobQueue) {
+		flow := func() apitype.Flow {
+			return decodeReply[apitype.Flow](t, doRequest(q.s, "GET", "/api/flow?workflow=mail&workspaceId="+q.w, ""))
+		}
+		q.job(0, raised("OSError", "", 1))
+		q.change(apitype.ChangeRunsRequest{Action: "retry"})
+		q.start("other", 0)
+		for i := 1; flow().Queued < 100; i++ {
+			q.start("mail", i)
+		}
+		if f := flow(); f.DoneAt != 0 {
+			t.Errorf("a growing backlog is done at %d", f.DoneAt)
+		}
+		time.Sleep(time.Minute)
+		for range 40 {
+			time.Sleep(time.Second + time.Millisecond)
+			for e := range q.store.View().Assigned("s1") {
+				q.finish("s1", e.ID().String(), returned)
+				break
+			}
+		}
+		f := flow()
+		got := fmt.Sprint(f.Completed[57:], f.Failed[57:], f.Backlog[57:], f.WaitMs[57], *f.WaitMs[59]/1000, f.StartsPerMinute, f.DoneAt-q.now())
+		if want := "[0 0 40] [0 1 0] [0 100 60] <nil> 80 60 60000"; got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+		time.Sleep(5 * time.Minute)
+		if f := flow(); f.DoneAt != 0 {
+			t.Errorf("a stalled backlog is done at %d", f.DoneAt)
+		}
+	})
+}
+
+// An index that has followed random changes agrees with a new one, and with the list that uses none.
+func TestIndexFollowsChanges(t *testing.T) {
+	withJobQueue(t, func(t *testing.T, q *jobQueue) {
+		random := rand.New(rand.NewPCG(1, 2))
+		get := func(path string) string { return doRequest(q.s, "GET", path+"workspaceId="+q.w, "").Body.String() }
+		documents := func() string { return get("/api/overview?") + get("/api/failures?") + get("/api/flow?") }
+		var runs []string
+		for round := range 40 {
+			older := q.store.View()
+			for range 20 {
+				time.Sleep(time.Duration(random.IntN(400)) * time.Millisecond)
+				runs = append(runs, q.start("mail", random.IntN(50)).RunID)
+			}
+			for e := range q.store.View().Assigned("s1") {
+				if random.IntN(5) == 0 {
+					q.must(&scheduler.SubmitStep{Session: "s1", Parent: e.ID().String(), Number: 1, Module: "m", Target: "task", Type: state.TypeTask})
+				}
+				q.finish("s1", e.ID().String(), []state.Result{returned, raised("OSError", "", 1)}[random.IntN(2)])
+			}
+			if round%10 == 9 { // new runs take the slots of old ones in the record of changes
+				time.Sleep(2040 * time.Second)
+			}
+			q.change(apitype.ChangeRunsRequest{Action: []string{"retry", "dismiss", "cancel"}[round%3], RunIDs: runs[random.IntN(len(runs)-9):][:9]})
+			q.s.runIndex.Snapshot(t.Context(), older, runindex.Query{Workspace: q.w}) // a slow request
+			kept, got := q.s.runIndex, documents()
+			q.s.runIndex = runindex.New(q.s.Archive)
+			if diff := cmp.Diff(documents(), got); diff != "" {
+				t.Fatalf("round %d: %s", round, diff)
+			}
+			q.s.runIndex = kept
+			list := "/api/runs?limit=500&workspaceId=" + q.w + "&status=" + statusNames[round%len(statusNames)]
+			plain, counted := decodeReply[apitype.RunPage](t, doRequest(q.s, "GET", list, "")), decodeReply[apitype.RunPage](t, doRequest(q.s, "GET", list+"&count=1", ""))
+			if diff := cmp.Diff(plain.Runs, counted.Runs); diff != "" || min(*counted.Total, 500) != len(plain.Runs) {
+				t.Fatalf("round %d: total %d: %s", round, *counted.Total, diff)
+			}
+		}
+	})
+}

@@ -1,0 +1,52 @@
+package api
+
+import (
+	"cmp"
+	"net/http"
+	"slices"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/internal/fields"
+)
+
+var flowPeriods = map[string]struct {
+	stepMS int64
+	steps  int
+}{"hour": {hour / 60, 60}, "day": {hour / 4, 96}, "week": {2 * hour, 84}}
+
+// flow charts the runs of a workspace or a workflow.
+func (s *Server) flow(w http.ResponseWriter, r *http.Request, params *apitype.FlowQuery) (*apitype.Flow, error) {
+	period, ok := flowPeriods[cmp.Or(params.Period, "hour")]
+	if !ok {
+		return nil, invalid("period", "invalid", "unknown period "+fields.Quote(params.Period)+": use hour, day or week")
+	}
+	filter, err := newRunFilter(params.WorkspaceID, apitype.RunFilter{Workflow: params.Workflow})
+	if err != nil {
+		return nil, err
+	}
+	runs, err := s.readAllRuns(w, r, filter.workspace)
+	if err != nil {
+		return nil, err
+	}
+	doc := runs.Flow(filter.matchesWorkflow, runs.now, period.stepMS, period.steps)
+	doc.Deploys, doc.ArchiveError = deploysSince(runs.View, filter.workspace, filter.module, doc.Start), runs.archiveError()
+	return doc, nil
+}
+
+// deploysSince returns the deploys that contain a module, or all if it is "".
+func deploysSince(v *state.View, workspace, module string, since int64) []apitype.FlowDeploy {
+	deploys := []apitype.FlowDeploy{}
+	for d := range v.Deployments(workspace) {
+		for version := range v.Versions(d) {
+			if version.At < since {
+				break
+			}
+			if module == "" && !d.Script || slices.Contains(version.Modules, module) {
+				deploys = append(deploys, apitype.FlowDeploy{At: version.At, VersionName: apitype.VersionName{Deployment: d.Name, Version: version.Number}})
+			}
+		}
+	}
+	slices.SortFunc(deploys, func(a, b apitype.FlowDeploy) int { return cmp.Compare(a.At, b.At) })
+	return deploys
+}

@@ -1,0 +1,47 @@
+package apitype
+
+// ChangeRunsRequest is the body of POST /api/change_runs.
+type ChangeRunsRequest struct {
+	WorkspaceID string `json:"workspaceId" check:"text"`
+	// Action is retry (for finished runs; without a status, for open failures), dismiss (for open
+	// failures), cancel (for unfinished runs) or move (for queued runs, to the current code).
+	Action string       `json:"action" check:"text"`
+	Filter RunSelection `json:"filter,omitzero" check:"deferred"`
+	RunIDs []string     `json:"runIds,omitempty"` // only these runs
+	// Cursor is from an earlier reply to the same request. Without it, nothing is changed.
+	Cursor string `json:"cursor,omitempty"`
+	// DryRun only counts the remaining runs, even with a cursor.
+	DryRun bool `json:"dryRun,omitempty"`
+	// RepeatSteps also retries the runs that are otherwise skipped with the code repeats_steps.
+	RepeatSteps bool `json:"repeatSteps,omitempty"`
+}
+
+// RunSelection has the filters of GET /api/runs.
+type RunSelection struct {
+	Status   string `json:"status,omitempty"`
+	Workflow string `json:"workflow,omitempty"`
+	Search   string `json:"search,omitempty"`
+	Since    int64  `json:"since,omitempty"`
+	Until    int64  `json:"until,omitempty"`
+	Failure  string `json:"failure,omitempty"`
+}
+
+// ChangedRuns is the result for one batch of runs.
+type ChangedRuns struct {
+	Changed int           `json:"changed"`
+	Skipped []SkippedRuns `json:"skipped"`
+	Cursor  *string       `json:"cursor"` // null after the last batch
+	// Total is the number of selected runs. Only a request that changes nothing gets it.
+	Total *int `json:"total,omitempty"`
+	// ArchiveError is set if some archived runs could not be read, and are left out.
+	ArchiveError string `json:"archiveError,omitempty"`
+}
+
+// SkippedRuns counts the runs that were left unchanged for one reason.
+type SkippedRuns struct {
+	// Code is repeats_steps, unknown_outcome, called, shared_outcome, or the code of an error.
+	Code   string `json:"code"`
+	Reason string `json:"reason"`
+	Count  int    `json:"count"`
+	RunID  string `json:"runId"` // one of them
+}

@@ -1,0 +1,45 @@
+package apitype
+
+// OpenFailures is the value of a failure filter that selects all groups.
+const OpenFailures = "open"
+
+// FailuresQuery is the query of GET /api/failures.
+type FailuresQuery struct {
+	WorkspaceID string `json:"workspaceId"`
+	Workflow    string `json:"workflow,omitempty"`              // module/name, or the name alone
+	Limit       int64  `json:"limit,omitempty" range:"1,10000"` // maximum number of groups; default 50
+	ReadQuery
+}
+
+// Failures has the failed runs that were neither retried, dismissed, nor resolved by a later run.
+type Failures struct {
+	Groups     []FailureGroup `json:"groups"` // the latest failure is first
+	GroupCount int            `json:"groupCount"`
+	Total      int            `json:"total"` // number of runs in all groups
+	// ArchiveError is set if some archived runs could not be read.
+	ArchiveError string `json:"archiveError,omitempty"`
+}
+
+// FailureGroup has the runs of a workflow in which the same statement has raised the same type of
+// exception. Times are in milliseconds.
+type FailureGroup struct {
+	ID     string `json:"id"`
+	Module string `json:"module"`
+	Target string `json:"target"`
+	// ErrorType is the name of the exception, or else error, timeout, abandoned, or cancelled for a
+	// cancelled retry.
+	ErrorType string `json:"errorType"`
+	Task      string `json:"task,omitempty"` // the task that has raised it, unless the workflow has
+	Count     int    `json:"count"`
+	FirstAt   int64  `json:"firstAt"`
+	LastAt    int64  `json:"lastAt"`
+	// FirstVersion is the deployed code of the first failure.
+	FirstVersion *VersionName `json:"firstVersion,omitempty"`
+	Run          RunSummary   `json:"run"` // the latest failure
+}
+
+// VersionName identifies a version of a deployment.
+type VersionName struct {
+	Deployment string `json:"deployment"`
+	Version    int    `json:"version"`
+}

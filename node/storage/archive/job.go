@@ -1,0 +1,123 @@
+package archive
+
+import (
+	"cmp"
+	"strings"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler"
+)
+
+// Job holds what is needed to group the failures of runs and to chart their flow. Files of versions
+// before 0.5.0 lack it.
+type Job struct {
+	// ArgumentsHash is equal for equal arguments. It is 0 until the run has ended.
+	ArgumentsHash uint64 `json:"argumentsHash,omitempty"`
+	// Tries has an entry for the submission and for each rerun by a user.
+	Tries   []Try    `json:"tries,omitempty"`
+	Failure *Failure `json:"failure,omitempty"`
+}
+
+// Try is a run's way through the queue. Automatic retries are part of it. The times are log times in
+// milliseconds, or 0.
+type Try struct {
+	DueAt     int64            `json:"d"`
+	StartedAt int64            `json:"s,omitempty"`
+	EndedAt   int64            `json:"e,omitempty"`
+	Result    state.ResultType `json:"r,omitempty"`
+}
+
+// Failure describes why a run has failed, without anything that is specific to that run.
+type Failure struct {
+	// Type is the name of the exception, or else of the result type.
+	Type string `json:"type"`
+	// Task has raised the error, or is "" for the workflow itself.
+	Task string `json:"task,omitempty"`
+	// Statement is a hash of the code that has raised it, which survives edits of other lines.
+	Statement  uint64 `json:"statement,omitempty"`
+	Deployment string `json:"deployment,omitempty"`
+	Version    int    `json:"version,omitempty"`
+	Dismissed  bool   `json:"dismissed,omitempty"`
+	// Shared means that the failure is that of another run of the workspace.
+	Shared bool `json:"shared,omitempty"`
+}
+
+// NewJob describes a run. root and last are as for NewRunPreview.
+func NewJob(v *state.View, run *state.Run, root, last *state.Execution) Job {
+	job := Job{Tries: tries(v, run)}
+	if last == nil || last.Result == nil {
+		return job
+	}
+	if step := v.Step(root.ID().StepID()); step != nil {
+		job.ArgumentsHash = hashArguments(step.Arguments)
+	}
+	if last.Result.Type.Failed() || RetryCancelled(v, root, last) {
+		job.Failure = newFailure(v, run, root, last)
+	}
+	return job
+}
+
+// hashArguments returns a value that is stored in files, so it must never change.
+func hashArguments(arguments []state.Value) uint64 {
+	var b strings.Builder
+	for _, a := range arguments {
+		b.WriteString(cmp.Or(a.Canonical, a.Key, a.BlobKey+string(a.Data)+a.Pickle) + "\x00")
+		for _, ref := range a.References {
+			if a.Canonical == "" {
+				b.WriteString(ref.ID + ref.BlobKey + "\x01")
+			}
+		}
+	}
+	return xxhash.Sum64String(b.String())
+}
+
+func tries(v *state.View, run *state.Run) (all []Try) {
+	retry := 0 // the attempt that continues the last try
+	for e := range v.Attempts(state.StepID{Run: run.ID, Number: 1}) {
+		if e.Workspace != run.Workspace {
+			continue
+		}
+		if e.Attempt != retry {
+			all = append(all, Try{DueAt: max(e.CreatedAt, e.ExecuteAfter)})
+		}
+		try := &all[len(all)-1]
+		if try.StartedAt = cmp.Or(try.StartedAt, e.AssignedAt); e.Result == nil {
+			continue
+		}
+		if e.Result.Link != "" { // it has left the queue
+			try.StartedAt = cmp.Or(try.StartedAt, e.CompletedAt)
+		}
+		if retry = e.Result.Retry; retry != 0 {
+			continue
+		}
+		if last := scheduler.Last(v, e.ID()); last != nil && last.Result != nil {
+			try.EndedAt, try.Result = max(last.CompletedAt, e.CompletedAt), last.Result.Type
+		}
+	}
+	return all
+}
+
+func newFailure(v *state.View, run *state.Run, root, last *state.Execution) *Failure {
+	f := &Failure{Type: last.Result.Type.String(), Dismissed: run.DismissedAttempt == root.Attempt, Shared: last.Run != run.ID && last.Workspace == run.Workspace}
+	if deployment, version := ExecutedVersion(v, last); version != nil {
+		f.Deployment, f.Version = deployment.Name, version.Number
+	}
+	err := last.Result.Error
+	if err == nil {
+		return f
+	}
+	if err.Type != "internal" {
+		f.Type = err.Type[strings.LastIndexByte(err.Type, '.')+1:]
+	}
+	if origin := scheduler.Origin(v, run.ID); origin != nil && origin.Step > 1 {
+		f.Task, err = origin.Target, origin.Result.Error
+	}
+	for _, frame := range err.Frames {
+		if frame.File != "" {
+			f.Statement = xxhash.Sum64String(frame.Name + " " + strings.TrimSpace(frame.Code))
+		}
+	}
+	return f
+}

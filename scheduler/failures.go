@@ -1,0 +1,169 @@
+package scheduler
+
+import (
+	"github.com/coflux-mesh/coflux/consensus/state"
+)
+
+// This file has the requests with which users deal with failed runs in bulk. Both apply only to a run
+// that had ended by a log time, so they can be repeated at any later time, and need no request ID.
+
+// The reasons why RetryRun is refused, in Details["skipped"].
+const (
+	// SkippedRepeats is the only reason that RetryRun.RepeatSteps overrides.
+	SkippedRepeats = "repeats_steps"
+	SkippedUnknown = "unknown_outcome"
+	SkippedCalled  = "called"
+	SkippedShared  = "shared_outcome"
+)
+
+func skip(reason, message string) error {
+	return &Error{Code: CodeBadRequest, Message: message, Details: map[string]string{"skipped": reason}}
+}
+
+// LatestRoot returns the latest attempt of a run's workflow in its own workspace, and the execution
+// that has its outcome. Either may be nil.
+func LatestRoot(v *state.View, run *state.Run) (root, last *state.Execution) {
+	root = v.LatestAttempt(state.StepID{Run: run.ID, Number: 1})
+	for root != nil && root.Workspace != run.Workspace {
+		root = v.Execution(state.ExecutionID{Run: run.ID, Step: 1, Attempt: root.Attempt - 1})
+	}
+	if root == nil {
+		return nil, nil
+	}
+	return root, Last(v, root.ID())
+}
+
+// endedRoot is like LatestRoot, but returns nil if the run has been active after a log time.
+func (d *decision) endedRoot(workspace, id string, endedBy int64) (root, last *state.Execution, err error) {
+	if err := d.requireUnpacked(workspace, id); err != nil {
+		return nil, nil, err
+	}
+	run := d.Run(id)
+	if run == nil || run.Workspace != workspace {
+		return nil, nil, refuse(CodeNotFound, "run %s does not exist in this workspace", id)
+	}
+	root, last = LatestRoot(&d.View, run)
+	if last == nil || last.Result == nil || max(root.CreatedAt, last.CompletedAt) > endedBy {
+		return nil, nil, nil
+	}
+	return root, last, nil
+}
+
+// DismissRun marks the failure of a run as dealt with, until the run is rerun.
+type DismissRun struct {
+	Workspace, Run string
+	EndedBy        int64
+}
+
+func (r *DismissRun) decide(d *decision) (Response, error) {
+	root, _, err := d.endedRoot(r.Workspace, r.Run, r.EndedBy)
+	if root != nil && d.Run(r.Run).DismissedAttempt != root.Attempt {
+		run := *d.Run(r.Run)
+		run.DismissedAttempt = root.Attempt
+		d.Put(&run)
+	}
+	return Response{}, err
+}
+
+// RetryRun reruns the workflow of a run, like RerunStep. Nobody has looked at the run, so it is refused
+// wherever the rerun of a single run would warn.
+type RetryRun struct {
+	Workspace, Run string
+	EndedBy        int64
+	// RepeatSteps accepts that work may be done twice.
+	RepeatSteps bool `codec:",omitempty"`
+}
+
+func (r *RetryRun) decide(d *decision) (Response, error) {
+	root, last, err := d.endedRoot(r.Workspace, r.Run, r.EndedBy)
+	if root == nil {
+		return Response{}, err
+	}
+	if last.Run != root.Run && last.Workspace == root.Workspace {
+		return Response{}, skip(SkippedShared, "it has only the outcome of another run: retry that run instead")
+	}
+	if err := d.checkCallerCompleted(d.Run(r.Run)); err != nil {
+		return Response{}, err
+	}
+	if d.hasUnknownOutcome(root) {
+		return Response{}, skip(SkippedUnknown, "a call that must not repeat may or may not have had its effect: check that, and then repair or rerun its step")
+	}
+	rerun, step := &RerunStep{Workspace: r.Workspace}, root.ID().StepID()
+	if err := rerun.check(d, step); err != nil {
+		return Response{}, err
+	}
+	if risk := repetitionRisk(&d.View, root); risk != "" && !r.RepeatSteps {
+		return Response{}, skip(SkippedRepeats, risk)
+	}
+	_, err = rerun.start(d, step)
+	return Response{}, err
+}
+
+// checkCallerCompleted refuses a run whose caller would call its workflow again if it were retried
+// too, or has already done so.
+func (d *decision) checkCallerCompleted(run *state.Run) error {
+	if err := d.requireFirstRunUnpacked(run); err != nil {
+		return err
+	}
+	call, ok := state.ParseExecutionID(firstRun(&d.View, run).Parent)
+	if !ok {
+		return nil
+	}
+	if err := d.requireUnpacked(run.Workspace, call.Run); err != nil || d.Run(call.Run) == nil {
+		return err
+	}
+	_, last := LatestRoot(&d.View, d.Run(call.Run))
+	if e := d.Execution(call); e == nil || last == nil || last.Result == nil || last.Result.Type != state.ResultValue || !NewFailureFinder(&d.View).isCurrent(e) {
+		return skip(SkippedCalled, "another run has called it, and calls it again when that run is retried")
+	}
+	return d.checkCallerCompleted(d.Run(call.Run))
+}
+
+// hasUnknownOutcome reports whether a step of a run must not run again until a user has checked it.
+func (d *decision) hasUnknownOutcome(root *state.Execution) bool {
+	for s := range d.Steps(root.Run) {
+		e := interruptedAttempt(&d.View, &state.Execution{Run: s.Run, Step: s.Number, Workspace: root.Workspace})
+		if e == nil || e.Result == nil {
+			continue
+		}
+		if outcome := Outcome(&d.View, d.LatestAttempt(s.ID()).ID()); outcome != nil && outcome.Type == state.ResultValue {
+			continue // a user has provided its result
+		}
+		if d.unknownOnceKey(e) != nil || !factsOf(e).Claimed && (s.Once || e.Result.Reason == ReasonEffectUnknown) {
+			return true
+		}
+	}
+	return false
+}
+
+// repetitionRisk says what a rerun of a finished workflow may do twice, or returns "". It is the same
+// text for all similar runs.
+func repetitionRisk(v *state.View, root *state.Execution) string {
+	run := v.Run(root.Run)
+	switch {
+	case root.Result.Type == state.ResultValue:
+		return "it has succeeded"
+	case run.Labels["trigger"] == "files":
+		return "a file trigger has started it, and starts another run if the file is corrected"
+	case RepetitionWarning(v, root, run.Strict) != "":
+		return "a call with restart=False has raised an exception, and would run again"
+	case ReplacementWarning(v, root.Workspace, root.ID().StepID()) != "":
+		return "its caller has already called it again"
+	case run.Durable:
+		if h := HistoryThrough(v, root); h.DiscardedFailure != "" && (!h.Strict || DiscardsHandledFailure(v, root)) {
+			return "it has handled a failure, and may now take the other branch as well"
+		}
+		return ""
+	case root.Result.Lost():
+		return "its process was lost, so it may have had its effect"
+	}
+	for e := range v.RunExecutions(run.ID, 2) {
+		if e.Workspace != run.Workspace || e.MemoKey != "" || factsOf(e).Claimed {
+			continue
+		}
+		if outcome := Outcome(v, e.ID()); outcome == nil || outcome.Type == state.ResultValue || v.Step(e.ID().StepID()).Type == state.TypeWorkflow {
+			return "it is not durable, so its steps that have succeeded would run again"
+		}
+	}
+	return ""
+}
