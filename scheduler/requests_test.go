@@ -61,6 +61,8 @@ func samples() []Request {
 		&RecordMember{MemoryLimit: 1, ID: "N", Name: "n", Version: "v", Schema: 1, Away: true},
 		&RemoveMember{ID: "N", Retired: true},
 		&RerunStep{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Step: "R:1", SameVersion: true, KeepFailures: new(true), AcceptChanges: true, Reuse: []string{"R:2"}, Accept: []string{"2-0123456789"}},
+		&RetryRun{Workspace: "W", Run: "R", EndedBy: 1, RepeatSteps: true},
+		&DismissRun{Workspace: "W", Run: "R", EndedBy: 1},
 		&MoveRun{Workspace: "W", Run: "R"},
 		&MoveQueuedRun{Workspace: "W", Run: "R"},
 		&KeepLimits{Session: "S", Execution: "R:1:1", Keep: true},

@@ -89,6 +89,8 @@ func bulkRequest(runs *indexedRuns, req *apitype.ChangeRunsRequest, asOf int64, 
 		return &scheduler.RetryRun{Workspace: req.WorkspaceID, Run: run, EndedBy: asOf, RepeatSteps: req.RepeatSteps}
 	case "dismiss":
 		return &scheduler.DismissRun{Workspace: req.WorkspaceID, Run: run, EndedBy: asOf}
+	case "move":
+		return &scheduler.MoveQueuedRun{Workspace: req.WorkspaceID, Run: run}
 	}
 	root, _ := scheduler.LatestRoot(runs.View, runs.View.Run(run))
 	return &scheduler.Cancel{Workspace: req.WorkspaceID, Execution: root.ID().String()}

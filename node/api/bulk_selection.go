@@ -10,6 +10,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/node/storage/runindex"
+	"github.com/coflux-mesh/coflux/scheduler"
 )
 
 // bulkActions has the kinds of runs to which each action applies.
@@ -17,6 +18,7 @@ var bulkActions = map[string]func(*runindex.Kind) bool{
 	"retry":   func(k *runindex.Kind) bool { return k.Phase == runindex.Ended },
 	"dismiss": (*runindex.Kind).Failed,
 	"cancel":  func(k *runindex.Kind) bool { return k.Phase != runindex.Ended },
+	"move":    func(k *runindex.Kind) bool { return k.Phase != runindex.Ended },
 }
 
 // bulkSelection selects the runs of a bulk change.
@@ -24,6 +26,8 @@ type bulkSelection struct {
 	filter    runFilter
 	appliesTo func(*runindex.Kind) bool
 	ids       map[string]bool // nil for any
+	// outdated selects only runs with older code or variables. Named runs get a refusal instead.
+	outdated bool
 	// The other fields are the cursor. Runs that were created, or have ended, after the log time asOf
 	// are left out. So is a run that has failed again, which makes it safe to repeat a batch.
 	asOf, afterTime int64
@@ -34,7 +38,7 @@ func parseBulkSelection(b *fields.Object, req *apitype.ChangeRunsRequest) (*bulk
 	if err := b.Err(); err != nil {
 		return nil, err
 	}
-	s, f := &bulkSelection{appliesTo: bulkActions[req.Action], afterID: "R"}, &req.Filter
+	s, f := &bulkSelection{appliesTo: bulkActions[req.Action], outdated: req.Action == "move" && req.RunIDs == nil, afterID: "R"}, &req.Filter
 	if s.appliesTo == nil {
 		return nil, invalid("action", "invalid", "unknown action "+fields.Quote(req.Action)+": use retry, dismiss, cancel or move")
 	}
@@ -76,7 +80,12 @@ func (s *bulkSelection) matchesKind(k *runindex.Kind) bool {
 
 func (s *bulkSelection) matches(runs *indexedRuns, run runindex.Run) bool {
 	return run.CreatedAt <= s.asOf && (run.Phase != runindex.Ended || run.EndedAt <= s.asOf) && run.Compare(s.afterTime, s.afterID) > 0 &&
-		(s.ids == nil || s.ids[run.ID()]) && runs.matches(&s.filter, run)
+		(s.ids == nil || s.ids[run.ID()]) && runs.matches(&s.filter, run) && (!s.outdated || isOutdated(runs, run))
+}
+
+func isOutdated(runs *indexedRuns, run runindex.Run) bool {
+	root, _ := scheduler.LatestRoot(runs.View, runs.View.Run(run.ID()))
+	return root != nil && scheduler.NewMover(runs.View).IsOutdated(root)
 }
 
 func (s *bulkSelection) count(runs *indexedRuns) (count int) {

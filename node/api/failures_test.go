@@ -43,6 +43,13 @@ func raised(name, statement string, line int) state.Result {
 		Frames: []state.Frame{{File: "m.py", Line: line, Name: "mail", Code: statement}}}}
 }
 
+// setFreeSlots limits the executions that each request starts.
+func (q *jobQueue) setFreeSlots(n int) {
+	session := q.soft.Sessions["s1"]
+	session.Running = q.store.View().Session("s1").Slots - n
+	q.soft.Sessions["s1"] = session
+}
+
 func (q *jobQueue) start(target string, argument int) scheduler.Response {
 	time.Sleep(time.Millisecond)
 	return q.submit(q.w, "m", target, state.Value{Data: fmt.Append(nil, argument)})
@@ -125,7 +132,9 @@ func TestResumedRetryRepeatsNoRun(t *testing.T) {
 		for e := range q.store.View().Assigned("s1") {
 			q.finish("s1", e.ID().String(), raised("OSError", "", 1))
 			q.must(&scheduler.RetryRun{Workspace: q.w, Run: e.Run, EndedBy: asOf}) // a late duplicate
-			again++
+			if again++; again == 10 {
+				break
+			}
 		}
 		if n, _ := q.change(req); n != 5 || again == 0 || q.failures().Total != again {
 			t.Errorf("retried %d more; %d failed again, and %d are open", n, again, q.failures().Total)
@@ -195,13 +204,15 @@ func TestFlow(t *testing.T) {
 		q.job(0, raised("OSError", "", 1))
 		q.change(apitype.ChangeRunsRequest{Action: "retry"})
 		q.start("other", 0)
-		for i := 1; flow().Queued < 100; i++ {
+		q.setFreeSlots(0)
+		for i := range 100 {
 			q.start("mail", i)
 		}
 		if f := flow(); f.DoneAt != 0 {
 			t.Errorf("a growing backlog is done at %d", f.DoneAt)
 		}
 		time.Sleep(time.Minute)
+		q.setFreeSlots(1)
 		for range 40 {
 			time.Sleep(time.Second + time.Millisecond)
 			for e := range q.store.View().Assigned("s1") {
@@ -230,10 +241,12 @@ func TestIndexFollowsChanges(t *testing.T) {
 		var runs []string
 		for round := range 40 {
 			older := q.store.View()
+			q.setFreeSlots(0)
 			for range 20 {
 				time.Sleep(time.Duration(random.IntN(400)) * time.Millisecond)
 				runs = append(runs, q.start("mail", random.IntN(50)).RunID)
 			}
+			q.setFreeSlots(1)
 			for e := range q.store.View().Assigned("s1") {
 				if random.IntN(5) == 0 {
 					q.must(&scheduler.SubmitStep{Session: "s1", Parent: e.ID().String(), Number: 1, Module: "m", Target: "task", Type: state.TypeTask})

@@ -158,6 +158,7 @@ const issuerKey = `{"keys":[{"kty":"EC","crv":"P-256","x":"MKBCTNIcKUSDii11ySs35
 // fixture value.
 var routeOverrides = map[string]fieldValues{
 	"POST /api/submit_workflow":   {"workspaceId": nil},
+	"POST /api/change_runs":       {"action": "cancel", "cursor": "99999999999999.0.R"},
 	"POST /api/send_event":        {"workspaceId": nil},
 	"POST /api/create_schedule":   {"cron": "@daily", "name": "new"},
 	"POST /api/set_schedule":      {"cron": "@daily"},

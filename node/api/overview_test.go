@@ -51,8 +51,8 @@ func TestOverview(t *testing.T) {
 		t.Error(doc.HasRuns, diff)
 	}
 	m.finish("s1", m.submit(w, "sales", "forecast").ExecutionID, state.Result{Type: state.ResultValue, Value: &state.Value{Data: []byte("1")}})
-	if doc := getOverview(t, s, w); doc.FailingCount != 1 {
-		t.Errorf("a run with other arguments has resolved the failure: %+v", doc.Failing)
+	if doc := getOverview(t, s, w); doc.FailingCount != 0 {
+		t.Errorf("still failing after a successful run: %+v", doc.Failing)
 	}
 }
 

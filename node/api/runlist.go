@@ -98,6 +98,9 @@ func parseRunFilter(query url.Values) (f runFilter, err error) {
 	}
 	var params apitype.RunFilter
 	rangeErr := fields.DecodeQuery(query, &params)
+	if rangeErr != nil {
+		params.Before = "" // its error is reported last
+	}
 	f, err = newRunFilter(f.workspace, params)
 	return f, cmp.Or(err, rangeErr)
 }

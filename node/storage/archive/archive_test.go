@@ -3,6 +3,7 @@ package archive
 import (
 	"context"
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"reflect"
 	"slices"
@@ -262,5 +263,21 @@ func TestCachedFilesCountTheirDirectories(t *testing.T) {
 	}
 	if want := int(pack.Size) + 50*int(reflect.TypeFor[Summary]().Size()); reader.bytes < want {
 		t.Errorf("the cache counts %d bytes, want at least %d", reader.bytes, want)
+	}
+}
+
+func TestEvictionKeepsUpWithALargeRun(t *testing.T) {
+	t.Parallel()
+	k := newArchiveFixture(t)
+	k.archiver.MaxCachedResults = 10
+	run := scheduler.PackedRun{ID: k.createFinishedRuns("t", 1)[0]}
+	_, run.Digest, _ = state.EncodeRun(k.store.View(), run.ID)
+	for i := range 3 * maxRequestRows {
+		run.Kept = append(run.Kept, scheduler.PackedCacheEntry{Workspace: k.workspace, Key: fmt.Sprint(i), Execution: fmt.Sprintf("%s:%d:1", run.ID, i+1)})
+	}
+	request := scheduler.PackRuns{File: scheduler.PackFile{ID: "P"}, Workspace: k.workspace, Before: k.archiver.LogTime()}
+	_, err := k.archiver.submit(t.Context(), request, []scheduler.PackedRun{run}, []int{1})
+	if n := k.store.View().RowCount(state.TableCachedValues); n != 10 || err != nil {
+		t.Errorf("%d cached results: %v", n, err)
 	}
 }

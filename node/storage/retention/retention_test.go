@@ -311,3 +311,14 @@ func TestRandomPlans(t *testing.T) {
 		}
 	}
 }
+
+func TestDeletingAForgottenRunAgainSucceeds(t *testing.T) {
+	f := newFixture(t)
+	f.do(&scheduler.RecordMember{ID: "n", Name: "n", Schema: state.Introduced.MaxSchema()})
+	run := f.finished(value("a"))
+	f.delete(run)
+	f.do(&scheduler.ForgetDeletedRuns{Packs: []string{f.store.View().PackByRun(run).ID}})
+	if doc := f.delete(run); len(doc.Deleted) != 1 || len(doc.Unknown) != 1 || len(doc.Failed) != 0 {
+		t.Errorf("%+v", doc)
+	}
+}
