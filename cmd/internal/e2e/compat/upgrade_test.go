@@ -84,7 +84,7 @@ func upgradeAndRollBack(t *testing.T, oldProgram string, format int, nextProgram
 	// Reminders belong to schema 5, which was introduced with format 6.
 	remind := strings.Fields("alerts create ops --remind 1h --on failed --workflow flows/hello --to workflow:flows/hello")
 	if format < 6 {
-		m.Nodes[0].ExpectFailure(`requires version 0\.4\.0.*`+last.Name, remind...)
+		m.Nodes[0].ExpectFailure(`(requires|needs) version 0\.4\.0.*`+last.Name, remind...) // the old node may be the leader
 	} else {
 		m.Nodes[0].ExpectCLI("", remind...)
 	}
