@@ -64,6 +64,11 @@ class _Delivery:
             if exc.code == "overloaded":  # so that Celery's retry policy applies
                 raise ConnectionError(str(exc)) from exc
             raise
+        except RuntimeError as exc:  # the same refusal, inside a task
+            code, _, message = str(exc).partition(": ")
+            if code == "overloaded":
+                raise ConnectionError(message) from exc
+            raise
 
 
 class Channel(virtual.Channel):  # type: ignore[misc]
