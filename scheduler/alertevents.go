@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
 	"maps"
@@ -38,6 +39,9 @@ type EvaluateAlerts struct {
 	Faults []NodeFault `codec:",omitempty"`
 	// FillingDisks maps the names of the nodes whose disks will soon be full to their forecasts.
 	FillingDisks map[string]string `codec:",omitempty"`
+	// ToWorkflows are the encrypted destinations of the rules that lack state.Alert.ToWorkflow,
+	// because an older version has created them.
+	ToWorkflows [][]byte `codec:",omitempty"`
 }
 
 // NodeFault is a node problem that does not stop the mesh from working. Text is a message that
@@ -49,6 +53,11 @@ type NodeFault struct {
 
 func (r *EvaluateAlerts) decide(d *decision) (Response, error) {
 	for _, a := range slices.Collect(d.Alerts()) {
+		if !a.ToWorkflow && slices.ContainsFunc(r.ToWorkflows, func(to []byte) bool { return bytes.Equal(to, a.To) }) {
+			a = new(*a)
+			a.ToWorkflow = true
+			d.Put(a)
+		}
 		if err := d.evaluateAlert(a, r, false); err != nil {
 			return Response{}, err
 		}
@@ -57,7 +66,8 @@ func (r *EvaluateAlerts) decide(d *decision) (Response, error) {
 }
 
 // evaluateAlert creates a notification if a rule has something to report. If flush is set, runs are
-// about to be removed from the tables, so the rule cannot wait for more events.
+// about to be removed from the tables, so the rule cannot wait for more events. A handler may need
+// several evaluations, and has Resume set until the last.
 func (d *decision) evaluateAlert(old *state.Alert, req *EvaluateAlerts, flush bool) error {
 	w := &alertEvaluator{decision: d, Alert: *old, reported: map[string]bool{}, reportedByKind: map[string]int{}, req: req}
 	for _, condition := range old.Reported {
@@ -65,26 +75,24 @@ func (d *decision) evaluateAlert(old *state.Alert, req *EvaluateAlerts, flush bo
 	}
 	isMuted := d.now < old.MutedUntil
 	w.Repeats = slices.Clone(old.Repeats)
-	if w.collectEvents(!flush && !isMuted); isMuted {
+	w.selectPage(w.IsHandler() && !isMuted)
+	isPaging := old.Resume != nil || w.Resume != nil
+	if w.collectEvents(!flush && !isMuted && w.Resume == nil); isMuted {
 		w.events, w.Repeats = nil, nil
 	}
 	w.addDueReminders()
 	if w.subscribesTo(AlertAlive) && !flush {
 		w.addHeartbeat(old)
 	}
-	if len(w.events) > 0 && !flush && (!w.urgent && d.now-w.firstEventAt() < alertBatchWindow || d.notifiedRecently(old)) {
+	if len(w.events) > 0 && !flush && !isPaging && (!w.urgent && d.now-w.firstEventAt() < alertBatchWindow || d.notifiedRecently(old)) {
 		return nil // the next evaluation finds the same events
 	}
 	w.Reported = slices.Sorted(maps.Keys(w.reported))
-	if w.EvaluatedUntil = d.now; len(w.events) == 0 && w.scannedRuns < maxRescannedRuns && slices.Equal(w.Reported, old.Reported) && slices.Equal(w.Repeats, old.Repeats) {
+	if w.EvaluatedUntil = w.until.At; len(w.events) == 0 && !isPaging && w.scannedRuns < maxRescannedRuns && slices.Equal(w.Reported, old.Reported) && slices.Equal(w.Repeats, old.Repeats) {
 		return nil // nothing is written
 	}
 	d.Put(&w.Alert)
-	if len(w.events) == 0 {
-		return nil
-	}
-	_, err := d.putNotification(&w.Alert, w.events)
-	return err
+	return d.putNotifications(&w.Alert, w.events)
 }
 
 // addHeartbeat adds an event reporting that the mesh is working, unless one was sent recently or
@@ -122,6 +130,7 @@ type alertEvaluator struct {
 	reported       map[string]bool
 	reportedByKind map[string]int // number of conditions in reported, keyed by their first word
 	req            *EvaluateAlerts
+	from, until    state.AlertPosition // the page that is evaluated, excluding until
 	events         []AlertEvent
 	urgent         bool // skip the batch window, because a condition has already persisted for a while
 	scannedRuns    int  // number of finished runs scanned
@@ -261,10 +270,7 @@ func (w *alertEvaluator) cannotRecover(condition string) bool {
 // scanEndedRuns scans the runs that have ended since the last evaluation. Runs that ended in the
 // current millisecond are left for the next evaluation, because more may follow.
 func (w *alertEvaluator) scanEndedRuns() {
-	for e := range w.EndedRootsSince(w.EvaluatedUntil) {
-		if e.CompletedAt >= w.now {
-			return
-		}
+	for e := range w.endedRoots() {
 		w.scannedRuns++
 		if e.Result.Retry > 0 || !w.appliesTo(e.Workspace, e.Module, e.Target) {
 			continue
@@ -283,15 +289,49 @@ func (w *alertEvaluator) scanEndedRuns() {
 		condition := failingCondition(e) + " " + event.Schedule
 		if result.Type.Failed() {
 			event.Text = failureReason(result)
-			w.addCondition(condition)
-		} else if event.Kind = AlertRecovered; w.hasOtherBackfillFailures(e, event.Schedule) || !w.clearCondition(condition) && !recovered {
-			continue
-		} else {
-			w.endRepeats(condition)
+			w.addFailure(condition, event)
+		} else if !w.hasOtherBackfillFailures(e, event.Schedule) {
+			event.Kind = AlertRecovered
+			w.addSuccess(condition, event, w.clearCondition(condition) || recovered)
 		}
-		if w.subscribesTo(event.Kind) && e.CompletedAt >= w.MutedUntil && (event.Kind != AlertFailed || !w.isRepeat(condition, event)) {
-			w.events = append(w.events, event)
+	}
+}
+
+// sends reports whether the rule has selected an event, and was not muted at its time.
+func (w *alertEvaluator) sends(e AlertEvent) bool {
+	return w.subscribesTo(e.Kind) && e.At >= w.MutedUntil
+}
+
+// addFailure handles a failed run. One that is held back for a reminder does not set the condition,
+// so there are no more recoveries than reported failures.
+func (w *alertEvaluator) addFailure(condition string, e AlertEvent) {
+	for r := range w.repeatsOf(condition) {
+		r.SuccessRun, r.SuccessAt = "", 0
+	}
+	if w.sends(e) {
+		if w.isRepeat(condition, e) {
+			return
 		}
+		w.events = append(w.events, e)
+	}
+	w.addCondition(condition)
+}
+
+// addSuccess handles a successful run. A recovery reports the failures that were held back. Any
+// other success is recorded, so that it follows their reminder.
+func (w *alertEvaluator) addSuccess(condition string, e AlertEvent, isRecovery bool) {
+	if !w.sends(e) {
+		return
+	}
+	for r := range w.repeatsOf(condition) {
+		if isRecovery {
+			e.Repeats, r.Count = e.Repeats+r.Count, 0
+		} else if r.Count > 0 && r.SuccessRun == "" {
+			r.SuccessRun, r.SuccessAt = e.Run, e.At
+		}
+	}
+	if isRecovery {
+		w.events = append(w.events, e)
 	}
 }
 
@@ -308,7 +348,7 @@ func (w *alertEvaluator) scanSchedules() {
 		event := AlertEvent{Kind: AlertMissed, Workspace: w.workspaceName(s.Workspace), Workflow: s.Plan.Module + "/" + s.Plan.Target, Schedule: s.Name}
 		for _, o := range s.History {
 			mismatch, isMismatch := strings.CutPrefix(o.Skipped, skippedMismatch)
-			if (o.Skipped == skippedMissed || isMismatch) && o.DecidedAt >= max(w.EvaluatedUntil, w.MutedUntil) && o.DecidedAt < w.now {
+			if (o.Skipped == skippedMissed || isMismatch) && o.DecidedAt >= w.MutedUntil && w.inPage(o.DecidedAt, "") {
 				event.At, event.Text = o.DecidedAt, "schedule "+s.Name+" missed "+time.UnixMilli(o.At).UTC().Format("2006-01-02 15:04 UTC")
 				if o.Before > 0 {
 					event.Text += " and later times"

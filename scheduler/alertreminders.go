@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"iter"
 	"regexp"
 	"slices"
 	"strings"
@@ -44,15 +45,15 @@ func (w *alertEvaluator) isRepeat(condition string, e AlertEvent) bool {
 	return true
 }
 
-// endRepeats forgets the failures of a workflow that has recovered, after a last reminder of those that
-// were not reported.
-func (w *alertEvaluator) endRepeats(condition string) {
-	w.Repeats = slices.DeleteFunc(w.Repeats, func(r state.RepeatedFailure) bool {
-		if r.Condition == condition && r.Count > 0 {
-			w.addReminder(r)
+// repeatsOf yields the recent errors of a workflow or schedule, which the caller may modify.
+func (w *alertEvaluator) repeatsOf(condition string) iter.Seq[*state.RepeatedFailure] {
+	return func(yield func(*state.RepeatedFailure) bool) {
+		for i := range w.Repeats {
+			if w.Repeats[i].Condition == condition && !yield(&w.Repeats[i]) {
+				return
+			}
 		}
-		return r.Condition == condition
-	})
+	}
 }
 
 // addDueReminders also forgets the failures that have not repeated, so that the next one is sent at once.
@@ -64,6 +65,11 @@ func (w *alertEvaluator) addDueReminders() {
 			w.Repeats[i].Count, w.Repeats[i].NotifiedAt, w.urgent = 0, w.now, true
 		}
 	}
+	for _, r := range w.Repeats {
+		if r.SuccessRun != "" && w.clearCondition(r.Condition) { // a reminder has just set it
+			w.addSuccess(r.Condition, AlertEvent{Kind: AlertRecovered, At: r.SuccessAt, Workspace: r.Workspace, Workflow: r.Workflow, Schedule: r.Schedule, Run: r.SuccessRun}, true)
+		}
+	}
 }
 
 func (w *alertEvaluator) addReminder(r state.RepeatedFailure) {
@@ -72,6 +78,8 @@ func (w *alertEvaluator) addReminder(r state.RepeatedFailure) {
 		kind = AlertTaskFailed
 	} else if strings.HasPrefix(r.Condition, missedPrefix) {
 		kind = AlertMissed
+	} else {
+		w.addCondition(r.Condition)
 	}
 	w.events = append(w.events, AlertEvent{Kind: kind, At: r.At, Workspace: r.Workspace, Workflow: r.Workflow, Schedule: r.Schedule, Run: r.Run, Text: r.Text, Repeats: r.Count})
 }
@@ -99,10 +107,13 @@ func (r *MuteAlert) decide(d *decision) (Response, error) {
 		return Response{}, err
 	}
 	a := *d.Alert(r.Workspace, r.Name)
+	if r.For == 0 && a.Resume != nil {
+		return Response{}, nil // it is not muted, and has more to report
+	}
 	if a.MutedUntil = 0; r.For > 0 {
 		a.MutedUntil = d.now + r.For
 	}
-	a.EvaluatedUntil = d.now
+	a.EvaluatedUntil, a.Resume = d.now, nil
 	d.Put(&a)
 	return Response{}, nil
 }

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"math/rand/v2"
+	"strings"
 	"testing"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
@@ -48,7 +49,37 @@ func TestOutageSendsReminders(t *testing.T) {
 		}
 	}
 	r.wantNotifications(got, "0 failed 0 ValueError: HTTP 500", "60 failed 60 ValueError: HTTP 500", "70 failed 0 ValueError: HTTP 403", "120 failed 59 ValueError: HTTP 500",
-		"130 failed 9 ValueError: HTTP 500", "130 recovered 0 ")
+		"130 recovered 9 ")
+}
+
+func TestAlternatingErrorsAreHeldBack(t *testing.T) {
+	t.Parallel()
+	// A letter is an error, + is a success, and | is the end of an interval.
+	for runs, want := range map[string]string{
+		"a+a+a+a+":     "failed 0, recovered 0",
+		"aa+aa+aa+":    "failed 0, recovered 1",
+		"a+a+a+||":     "failed 0, recovered 0, |, failed 2, recovered 0, |",
+		"a+a+|a+a+|":   "failed 0, recovered 0, |, failed 1, recovered 0, |, failed 2, recovered 0",
+		"a+a+a||+":     "failed 0, recovered 0, |, failed 2, |, recovered 0",
+		"a+|a+":        "failed 0, recovered 0, |, failed 0, recovered 0",
+		"a+a+b+a+b+a+": "failed 0, recovered 0, failed 0, recovered 1",
+	} {
+		r, w := newAlertRig(t, PutAlert{On: []string{AlertFailed, AlertRecovered}, Remind: hour})
+		var got []string
+		for _, run := range strings.Split(runs, "") {
+			if run == "|" {
+				r.now, got = r.now+hour, append(got, run)
+			} else {
+				r.endRun(w, strings.Trim(run, "+"))
+			}
+			for _, e := range r.sentEvents(minute) {
+				got = append(got, fmt.Sprint(e.Kind, " ", e.Repeats))
+			}
+		}
+		if got := strings.Join(got, ", "); got != want {
+			t.Errorf("%s sent %q, want %q", runs, got, want)
+		}
+	}
 }
 
 // Every failure is sent or counted exactly once, whenever the alert is evaluated.
@@ -56,11 +87,13 @@ func TestRemindersCountEveryFailure(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(20) {
 		rng := rand.New(rand.NewPCG(seed, 0))
-		r, w := newAlertRig(t, PutAlert{On: []string{AlertFailed}, Remind: minute})
+		r, w := newAlertRig(t, PutAlert{On: []string{AlertFailed, AlertRecovered}[:1+seed%2], Remind: minute})
 		failures, reported := 0, 0
 		count := func(after int64) {
 			for _, e := range r.sentEvents(after) {
-				reported += max(e.Repeats, 1)
+				if reported += e.Repeats; e.Kind == AlertFailed && e.Repeats == 0 {
+					reported++
+				}
 			}
 		}
 		for range 100 {

@@ -52,8 +52,9 @@ type PutAlert struct {
 	On                        []string
 	After                     int64
 	To                        []byte
-	// Remind is as in state.Alert.
-	Remind int64 `codec:",omitempty"`
+	// Remind and ToWorkflow are as in state.Alert.
+	Remind     int64 `codec:",omitempty"`
+	ToWorkflow bool  `codec:",omitempty"`
 }
 
 // alertName matches valid alert names.
@@ -79,7 +80,7 @@ func (r *PutAlert) decide(d *decision) (Response, error) {
 	if d.Alert(r.Workspace, r.Name) != nil {
 		return Response{}, &Error{Code: CodeBadRequest, Message: "an alert named " + r.Name + " is already defined", Hint: "delete it first, or choose another name", Details: map[string]string{"name": "exists"}}
 	}
-	d.Put(&state.Alert{Workspace: r.Workspace, Name: r.Name, Workflow: r.Workflow, On: r.On, After: r.After, To: r.To, Remind: r.Remind, CreatedAt: d.now, EvaluatedUntil: d.now})
+	d.Put(&state.Alert{Workspace: r.Workspace, Name: r.Name, Workflow: r.Workflow, On: r.On, After: r.After, To: r.To, ToWorkflow: r.ToWorkflow, Remind: r.Remind, CreatedAt: d.now, EvaluatedUntil: d.now})
 	d.storeResponse(r.RequestID, r.Name)
 	return Response{}, nil
 }
@@ -179,7 +180,7 @@ func (r *TestAlert) decide(d *decision) (Response, error) {
 	if a == nil {
 		return Response{}, alertNotFound(r.Name)
 	}
-	id, err := d.putNotification(a, []AlertEvent{{Kind: AlertTest, At: d.now, Text: "this is a test"}})
+	id, err := d.putNotification(a, []AlertEvent{{Kind: AlertTest, At: d.now, Text: "this is a test"}}, 0)
 	return Response{NotificationID: id}, err
 }
 
@@ -223,7 +224,8 @@ type NotificationContent struct {
 	Alert     string `json:"alert"`
 	Workspace string `json:"workspace,omitempty"` // its name; absent for an alert of all workspaces
 	CreatedAt int64  `json:"createdAt"`           // milliseconds since 1970
-	// Count is the total number of events. Events may be truncated to the first ones.
+	// Count is the total number of events. Events may be truncated, but not the failures that a
+	// handler gets.
 	Count  int          `json:"count"`
 	Events []AlertEvent `json:"events"`
 }
@@ -245,22 +247,26 @@ type AlertEvent struct {
 	Failures  int    `json:"failures,omitempty"`
 	Execution string `json:"execution,omitempty"`
 	// Repeats is set in a reminder: the number of times that the failure has occurred since it was last
-	// reported. The other fields describe the latest.
+	// reported. The other fields describe the latest. In a recovery, it counts the failures that
+	// were held back.
 	Repeats int `json:"repeats,omitempty"`
 	// The remaining fields are added when the notification is sent: the failed call, the last lines
 	// that it printed, and the run's URL in the web UI.
 	Call   string `json:"call,omitempty"`
 	Output string `json:"output,omitempty"`
 	Link   string `json:"link,omitempty"`
+	// Arguments are those of the failed run. They are added for a handler in its workspace.
+	Arguments []json.RawMessage `json:"arguments,omitzero"`
 }
 
-// maxEvents is the maximum number of events that a notification lists.
+// maxEvents is the maximum number of events that a message lists.
 const maxEvents = 20
 
-// putNotification commits an alert's notification before it is first sent (RULES.md 5).
-func (d *decision) putNotification(a *state.Alert, events []AlertEvent) (id string, err error) {
+// putNotification commits an alert's notification before it is first sent (RULES.md 5). omitted is
+// the number of further events, which it only counts.
+func (d *decision) putNotification(a *state.Alert, events []AlertEvent, omitted int) (id string, err error) {
 	id = d.newNotificationID()
-	content := NotificationContent{ID: id, Alert: a.Name, CreatedAt: d.now, Count: len(events), Events: events[:min(len(events), maxEvents)]}
+	content := NotificationContent{ID: id, Alert: a.Name, CreatedAt: d.now, Count: len(events) + omitted, Events: events}
 	if w := d.Workspace(a.Workspace); w != nil {
 		content.Workspace = w.Name
 	}
@@ -268,6 +274,7 @@ func (d *decision) putNotification(a *state.Alert, events []AlertEvent) (id stri
 	if err != nil {
 		return "", err
 	}
+	d.notificationBytes += len(data)
 	d.Put(&state.Notification{ID: id, Workspace: a.Workspace, Alert: a.Name, CreatedAt: d.now, Content: data})
 	return id, nil
 }

@@ -28,7 +28,7 @@ func (w *alertEvaluator) groupNewFailures(finder *FailureFinder, run *state.Run)
 	indexes := map[string]int{}
 	for e := range w.UnrequestedFailures(run.ID) {
 		found, key := finder.inCall(run, e), ""
-		if found.Count == 0 || found.At < max(w.EvaluatedUntil, w.MutedUntil) || found.At >= w.now {
+		if found.Count == 0 || found.At < w.MutedUntil || !w.inPage(found.At, run.ID) {
 			continue
 		}
 		if w.Remind != 0 && len(groups) <= maxRepeatedFailures { // with more groups, one is always sent

@@ -19,6 +19,8 @@ var ignorableFields = map[string]string{
 	"update_session FullDisk.Needed":    "the same",
 	"update_session FullDisk.InUse":     "the same",
 	"deploy KeepQueued":                 "an older leader never moves queued runs",
+	"put_alert ToWorkflow":              "the next newer leader sets it",
+	"look_for_alerts ToWorkflows":       "only the leader issues it",
 	"note_found Files":                  "only the warning is missing",
 	"see_member MemoryLimit":            "only the leader issues it",
 	"start_run Transient":               "the key is then kept for 24 hours",

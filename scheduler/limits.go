@@ -226,6 +226,17 @@ func (l *Limits) NamesFor(e *state.Execution) (names []string) {
 	return names
 }
 
+// PatternOf returns the declared name, such as customer:{id}, of one of the results of NamesFor.
+func (l *Limits) PatternOf(e *state.Execution, name string) string {
+	arguments := l.view.Step(e.ID().StepID()).Arguments
+	for _, d := range l.targets[e.Class().Untagged()] {
+		if len(d.Params) > 0 && expandLimitName(d, arguments) == name {
+			return d.Name
+		}
+	}
+	return name
+}
+
 // closed reports whether a full limit that applies to the whole class prevents all its executions
 // from starting.
 func (l *Limits) closed(c state.Class) bool {

@@ -73,6 +73,7 @@ func (r *PackRuns) decide(d *decision) (Response, error) {
 		}
 		*pack = *old
 	}
+	before := r.Before
 	for _, a := range slices.Collect(d.Alerts()) {
 		if a.EvaluatedUntil > r.Before {
 			continue // already evaluated for all these runs
@@ -80,12 +81,15 @@ func (r *PackRuns) decide(d *decision) (Response, error) {
 		if err := d.evaluateAlert(a, nil, true); err != nil { // alerts do not evaluate archived runs
 			return Response{}, err
 		}
+		if a = d.Alert(a.Workspace, a.Name); a.Resume != nil {
+			before = min(before, a.EvaluatedUntil-1)
+		}
 	}
 	if err := d.createDeskEmails(); err != nil { // while the results are still available
 		return Response{}, err
 	}
 	ids := slices.Collect(pack.RunIDs())
-	packed := r.packable(d)
+	packed := r.packable(d, before)
 	for _, run := range packed {
 		d.eraseRun(run.ID)
 		for i := range run.Kept {
@@ -108,7 +112,7 @@ func (r *PackRuns) decide(d *decision) (Response, error) {
 
 // packable returns the runs of the request that can be packed: those that are unchanged since they
 // were written and that nothing else needs.
-func (r *PackRuns) packable(d *decision) (out []PackedRun) {
+func (r *PackRuns) packable(d *decision, before int64) (out []PackedRun) {
 	batchRuns := map[string]bool{}
 	for _, run := range r.Runs {
 		row := d.Run(run.ID)
@@ -122,7 +126,7 @@ func (r *PackRuns) packable(d *decision) (out []PackedRun) {
 	for changed := true; changed; {
 		changed = false
 		for run := range batchRuns {
-			if !Packable(&d.View, run, r.Before, batchRuns) {
+			if !Packable(&d.View, run, before, batchRuns) {
 				delete(batchRuns, run)
 				changed = true
 			}

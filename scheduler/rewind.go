@@ -25,6 +25,9 @@ func Rewind(scratch *state.Scratch, now, to int64, random *rand.Rand) (complete 
 			return false, ignoreBatchFull(err)
 		}
 	}
+	if AlertsAreBehind(scratch.View()) {
+		return false, nil
+	}
 	t := rewinder{scratch.View(), now, to, map[string][]state.Outcome{}}
 	for row := range scratch.View().Rows() {
 		if run, ok := row.(*state.Run); ok && run.Schedule != "" && run.Parent == "" && run.ScheduledAt > to {

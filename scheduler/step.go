@@ -127,6 +127,8 @@ type decision struct {
 	sizes     Sizes
 	formats   *state.FormatIndex
 	soft      *Soft
+	// notificationBytes is the size of the notifications that the decision has created.
+	notificationBytes int
 }
 
 func (d *decision) emit(kind EventKind, session string, e state.ExecutionID) {

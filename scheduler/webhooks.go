@@ -301,7 +301,7 @@ func LastRejection(h *state.Webhook) (at int64, reason string) {
 func (w *alertEvaluator) refusedDeliveries() {
 	for h := range w.AllWebhooks() {
 		report := func(at int64, text string) {
-			if at != 0 && at >= w.EvaluatedUntil && at < w.now && w.appliesTo(h.Workspace, h.Terms.Module, h.Terms.Target) {
+			if at != 0 && w.inPage(at, "") && w.appliesTo(h.Workspace, h.Terms.Module, h.Terms.Target) {
 				w.events = append(w.events, AlertEvent{Kind: AlertMissed, At: at, Workspace: w.workspaceName(h.Workspace),
 					Workflow: strings.TrimPrefix(h.Terms.Module+"/"+h.Terms.Target, "/"), Text: truncateLine("webhook " + h.Name + " refused " + text)})
 			}

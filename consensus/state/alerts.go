@@ -35,6 +35,20 @@ type Alert struct {
 	Repeats []RepeatedFailure `codec:"yr,omitempty"`
 	// MutedUntil is the log time before which its events are dropped.
 	MutedUntil int64 `codec:"z,omitempty"`
+	// Resume is set while the rule has more failures to report than fitted in one log entry. It
+	// refines EvaluatedUntil, and is void if an older leader has changed that since.
+	Resume *AlertPosition `codec:"~r,omitempty"`
+	// ToWorkflow reports that To is a workflow, which the scheduler cannot see for itself.
+	ToWorkflow bool `codec:"~w,omitempty"`
+}
+
+// IsHandler reports whether the rule runs a workflow, which must get every failure.
+func (a *Alert) IsHandler() bool { return a.FailureHandler != "" || a.ToWorkflow }
+
+// AlertPosition orders the events of alerts: by log time, and then by run.
+type AlertPosition struct {
+	At  int64  `codec:"a"`
+	Run string `codec:"r,omitempty"`
 }
 
 // RepeatedFailure is an error of one workflow or schedule that an alert has reported recently.
@@ -51,6 +65,9 @@ type RepeatedFailure struct {
 	// Count is the number of failures since the error was last reported, at NotifiedAt.
 	Count      int   `codec:"n,omitempty"`
 	NotifiedAt int64 `codec:"l"`
+	// SuccessRun is the first run that has succeeded since the latest failure, at SuccessAt.
+	SuccessRun string `codec:"~r,omitempty"`
+	SuccessAt  int64  `codec:"~t,omitempty"`
 }
 
 func (*Alert) table() Table  { return TableAlerts }
@@ -93,7 +110,7 @@ func (v *View) Notifications() iter.Seq[*Notification] {
 }
 
 // EndedRootsSince walks the executions of root steps whose result was recorded at or after the
-// given log time, in order of that time.
-func (v *View) EndedRootsSince(at int64) iter.Seq[*Execution] {
-	return walk[*Execution](v, TableExecutions, "ended", "", be8(at))
+// given position, in that order.
+func (v *View) EndedRootsSince(from AlertPosition) iter.Seq[*Execution] {
+	return walk[*Execution](v, TableExecutions, "ended", "", be8(from.At)+from.Run)
 }

@@ -15,6 +15,8 @@ import (
 // pass TestReleasedLeadersRestoreRows in cmd/internal/e2e/compat.
 var preservedFields = []string{
 	"sessions FullDisk", "sessions FullDisk.Directory", "sessions FullDisk.Needed", "sessions FullDisk.InUse",
+	"alerts ToWorkflow", "alerts Resume", "alerts Resume.At", "alerts Resume.Run", // an older leader lists 20 events
+	"alerts Repeats.SuccessRun", "alerts Repeats.SuccessAt",
 	"triggers Files",
 	"members MemoryLimit", // an older leader applies no backpressure
 }
