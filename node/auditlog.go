@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"time"
@@ -51,4 +52,25 @@ func (n nodes) AuditLog(ctx context.Context, q audit.Query) (entries []audit.Ent
 	wg.Wait()
 	slices.Sort(missing)
 	return audit.Newest(entries, q.Limit), missing
+}
+
+// AuditCount counts the matching entries in the audit logs of all nodes.
+func (n nodes) AuditCount(ctx context.Context, q audit.Query) (total int, ok bool) {
+	ctx, cancel := context.WithTimeout(ctx, auditTimeout)
+	defer cancel()
+	members := n.gossip.Members()
+	counts, errs := make([]int, len(members)), make([]error, len(members))
+	var wg sync.WaitGroup
+	for i, m := range members {
+		if m.Self {
+			wg.Go(func() { counts[i], errs[i] = n.audit.Count(q) })
+		} else if !n.members.Removed(m.ID) {
+			wg.Go(func() { errs[i] = n.peers.PostJSON(ctx, m.ID, pathAuditCount, q, &counts[i]) })
+		}
+	}
+	wg.Wait()
+	for _, count := range counts {
+		total += count
+	}
+	return total, errors.Join(errs...) == nil
 }

@@ -154,7 +154,7 @@ func (n *Node) checkRun(ctx context.Context, q scheduler.RunCheck) (*apitype.Run
 
 // attachWorker serves the connection of an agent-only process until it ends.
 func (n *Node) attachWorker(ctx context.Context, project string, conn *websocket.Conn) {
-	if err := worker.Relay(ctx, project, api.PrincipalFromContext(ctx), wire.NewSocketConn(conn), n.router.Open, n.streams()); err != nil {
+	if err := worker.Relay(ctx, project, api.PrincipalFromContext(ctx), wire.NewSocketConn(conn), n.router.Open, n.streams(), &n.workerReports); err != nil {
 		n.log.Debug("worker stream ended", "error", err)
 	}
 }

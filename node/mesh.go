@@ -123,6 +123,7 @@ func (n *Node) openLeader() {
 		Fence:              n.fenceFrom,
 		Disks:              n.voterDisks,
 		Notify:             n.deliverNotification,
+		UnmarkedHandlers:   n.unmarkedHandlers,
 		TransferLeadership: n.host.TransferLeadershipTo,
 		Vault:              n.keys.Vault,
 		ValuesKeys:         func() []byte { return bytes.Join(n.keys.Secrets().Keys("values"), nil) },

@@ -14,6 +14,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
 	"github.com/coflux-mesh/coflux/node/telemetry/prom"
 	"github.com/coflux-mesh/coflux/node/telemetry/trace"
+	"github.com/coflux-mesh/coflux/node/worker"
 	"github.com/coflux-mesh/coflux/scheduler/timezones"
 	"github.com/hashicorp/go-hclog"
 )
@@ -32,6 +33,9 @@ type Node struct {
 	store *state.Store
 	keys  *keys.Ring
 	trace *trace.Tracer
+
+	handlerStarts chan struct{} // holds a token for each handler that is being started
+	workerReports worker.Reports
 
 	ports
 	files
@@ -53,7 +57,8 @@ func New(cfg Config, logger hclog.Logger) (_ *Node, err error) {
 		return nil, err
 	}
 	timezones.Refresh()
-	n := &Node{cfg: cfg, log: logger, store: state.New(), trace: trace.New(cfg.Name), fatal: make(chan error, 1), done: make(chan struct{})}
+	n := &Node{cfg: cfg, log: logger, store: state.New(), trace: trace.New(cfg.Name), fatal: make(chan error, 1), done: make(chan struct{}),
+		handlerStarts: make(chan struct{}, maxHandlerStarts)}
 	n.executions = prom.NewExecutions(n.store)
 	n.lifetimeCtx, n.stop = context.WithCancel(context.Background())
 	defer func() {

@@ -87,7 +87,10 @@ func (n nodes) List(ctx context.Context) apitype.Nodes {
 	for i := range out.Nodes {
 		out.Nodes[i].Leaving = health.Leaving[out.Nodes[i].ID]
 	}
+	var wg sync.WaitGroup
+	wg.Go(func() { out.Workers = n.listWorkers(ctx, view) })
 	out.Faults = n.queryLoad(ctx, out.Nodes)
+	wg.Wait()
 	if !out.Quorum && slices.ContainsFunc(out.Nodes, func(node apitype.Node) bool { return node.DiskFull }) {
 		out.FullDisks = n.fullDisks(ctx)
 	}
@@ -154,10 +157,13 @@ func describeNode(m gossip.Member, role string, manifest []byte) apitype.Node {
 	return node
 }
 
+// loadTimeout is how long the list of nodes waits for the load of a node and of its workers.
+const loadTimeout = 500 * time.Millisecond
+
 // queryLoad fills in the slots of the nodes that respond promptly, and returns the faults that they
 // report.
 func (n nodes) queryLoad(ctx context.Context, list []apitype.Node) []apitype.Fault {
-	ctx, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
+	ctx, cancel := context.WithTimeout(ctx, loadTimeout)
 	defer cancel()
 	var wg sync.WaitGroup
 	var mu sync.Mutex // guards faults

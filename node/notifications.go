@@ -5,11 +5,20 @@ import (
 	"fmt"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/agent"
 	"github.com/coflux-mesh/coflux/node/api"
 	"github.com/coflux-mesh/coflux/node/api/bind"
+	"github.com/coflux-mesh/coflux/node/leader"
 	"github.com/coflux-mesh/coflux/node/telemetry/notify"
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/oklog/ulid/v2"
+)
+
+const (
+	// maxHandlerStarts is the number of notifications for handlers that are prepared concurrently.
+	maxHandlerStarts = 4
+	// maxInlineNotification is the size in bytes above which a handler's argument is a blob.
+	maxInlineNotification = 16 << 10
 )
 
 // deliverNotification delivers a notification to its alert's destination.
@@ -25,28 +34,36 @@ func (n *Node) deliverNotification(ctx context.Context, notification *state.Noti
 	if a == nil {
 		return nil // the alert has since been deleted
 	}
-	detailed := *notification
-	detailed.Content = n.withDetails(ctx, notification.Content)
-	notification = &detailed
-	if a.FailureHandler != "" {
-		destination, err := notify.Workflow(a.FailureHandler)
-		if err != nil {
-			return err
-		}
-		return n.startForNotification(ctx, a, destination, notification)
-	}
-	rawDestination, err := n.keys.Vault.Open(a.Workspace, api.AlertSecret(a.Name), a.To)
-	if err != nil {
-		return fmt.Errorf("cannot read the alert's destination: %w", err)
-	}
-	destination, err := notify.Parse(rawDestination)
+	destination, err := n.alertDestination(a)
 	if err != nil {
 		return err
 	}
 	if destination.Module != "" {
 		return n.startForNotification(ctx, a, destination, notification)
 	}
-	return destination.Deliver(ctx, notification.Content)
+	return destination.Deliver(ctx, n.withDetails(ctx, notification.Content))
+}
+
+func (n *Node) alertDestination(a *state.Alert) (notify.Address, error) {
+	if a.FailureHandler != "" {
+		return notify.Workflow(a.FailureHandler)
+	}
+	text, err := n.keys.Vault.Open(a.Workspace, api.AlertSecret(a.Name), a.To)
+	if err != nil {
+		return notify.Address{}, fmt.Errorf("cannot read the alert's destination: %w", err)
+	}
+	return notify.Parse(text)
+}
+
+// unmarkedHandlers returns the encrypted destinations that are workflows, for the alerts that do not
+// record this.
+func (n *Node) unmarkedHandlers() (destinations [][]byte) {
+	for a := range n.store.View().Alerts() {
+		if destination, err := n.alertDestination(a); err == nil && destination.IsWorkflow() && !a.IsHandler() {
+			destinations = append(destinations, a.To)
+		}
+	}
+	return destinations
 }
 
 // findWorkflowWorkspace returns the first workspace, by name, in which a workflow is registered, or
@@ -63,6 +80,16 @@ func findWorkflowWorkspace(v *state.View, project, module, target string) *state
 // startForNotification runs a workflow with the notification as its argument. The notification's ID
 // is the idempotency key, so the workflow runs once.
 func (n *Node) startForNotification(ctx context.Context, a *state.Alert, destination notify.Address, notification *state.Notification) error {
+	select {
+	case n.handlerStarts <- struct{}{}:
+		defer func() { <-n.handlerStarts }()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	current := n.coord.Leader()
+	if current == nil {
+		return leader.ErrNotLeading
+	}
 	workspace := a.Workspace
 	if workspace == "" {
 		w := findWorkflowWorkspace(n.store.View(), n.cfg.Project, destination.Module, destination.Target)
@@ -74,7 +101,14 @@ func (n *Node) startForNotification(ctx context.Context, a *state.Alert, destina
 		}
 		workspace = w.ID
 	}
-	rawArgs, err := destination.Arguments(notification.Content)
+	content := n.withDetails(ctx, notification.Content)
+	if destination.IsWorkflow() {
+		var err error
+		if content, err = n.api.WithRunArguments(ctx, n.store.View(), workspace, content, current.LogTime()); err != nil {
+			return err
+		}
+	}
+	rawArgs, err := destination.Arguments(content)
 	if err != nil {
 		return err
 	}
@@ -84,9 +118,14 @@ func (n *Node) startForNotification(ctx context.Context, a *state.Alert, destina
 		if err != nil {
 			return err
 		}
-		arguments = append(arguments, value)
+		stored, err := agent.Values{Blobs: n.blobs, Inline: maxInlineNotification}.StoreJSON(ctx, value.Data)
+		if err != nil {
+			return err
+		}
+		stored.Key = value.Key
+		arguments = append(arguments, stored)
 	}
-	id := ulid.MustNew(uint64(n.coord.Leader().LogTime()), ulid.DefaultEntropy()).String()
+	id := ulid.MustNew(uint64(current.LogTime()), ulid.DefaultEntropy()).String()
 	reply, err := n.router.Decide(ctx, &scheduler.SubmitRun{RequestID: id, Workspace: workspace, Module: destination.Module, Target: destination.Target, Arguments: arguments, ForAlert: true, IdempotencyKey: "notice " + notification.ID})
 	if err == nil && reply.Err != nil {
 		err = reply.Err

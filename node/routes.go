@@ -14,6 +14,8 @@ import (
 const (
 	pathManifest    = "/v1/manifest/"   // GET a manifest by hash
 	pathAudit       = "/v1/audit"       // POST a query of this node's audit log
+	pathAuditCount  = "/v1/audit-count" // POST the same, for the number of its entries
+	pathWorkers     = "/v1/workers"     // GET the reports of the workers attached to this node
 	pathDiagnostics = "/v1/diagnostics" // GET this node's diagnostics
 	pathSupport     = "/v1/support"     // GET this node's settings and recent log
 	pathLogUsage    = "/v1/log-usage"   // GET the size of each run's logs on this node
@@ -32,6 +34,8 @@ func (n *Node) routes() peers.Routes {
 			_, _ = w.Write(content)
 		},
 		"POST " + pathAudit:      peers.PostJSONHandler(func(_ context.Context, q audit.Query) (any, error) { return n.localAudit(q) }),
+		"POST " + pathAuditCount: peers.PostJSONHandler(func(_ context.Context, q audit.Query) (any, error) { return n.audit.Count(q) }),
+		"GET " + pathWorkers:     peers.GetJSONHandler(func(*http.Request) (any, error) { return n.workerReports.BySession(), nil }),
 		"GET " + pathDiagnostics: peers.GetJSONHandler(func(r *http.Request) (any, error) { return n.localDiagnostics(r.Context()), nil }),
 		"GET " + pathSupport:     peers.GetJSONHandler(func(r *http.Request) (any, error) { return n.localSupport(r.Context()), nil }),
 		"POST " + pathAlias:      peers.PostJSONHandler(func(_ context.Context, a joined.Alias) (any, error) { return struct{}{}, n.pickles.Add(a) }),

@@ -51,7 +51,9 @@ func (o *auditOptions) run(ctx context.Context, a *app, c *client.Client, _ []st
 	if missing := doc.Value.Missing; len(missing) > 0 {
 		a.logf("incomplete: no response from %s", strings.Join(missing, ", "))
 	}
-	if len(doc.Value.Entries) == o.limit {
+	if shown, total := len(doc.Value.Entries), doc.Value.Total; total > shown {
+		a.logf("showing the newest %d of %d entries; use --limit to show more, or --no-runs", shown, total)
+	} else if total == 0 && shown == o.limit {
 		a.logf("there may be more entries: showing the newest %d; use --limit to show more, or --no-runs", o.limit)
 	}
 	if a.json() {

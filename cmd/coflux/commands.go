@@ -239,7 +239,7 @@ func scheduleCommands() []command {
 func nodeAdminCommands() []command {
 	return []command{
 		{name: "doctor", short: "Check the health of the mesh, and suggest remedies", long: doctorHelp, make: func() options { return clientCommand{&doctorOptions{}} }},
-		{name: "nodes", hasListAlias: true, short: "List the nodes of the mesh, and how many failures it tolerates", make: func() options { return clientCommand{&nodesOptions{}} }},
+		{name: "nodes", hasListAlias: true, short: "List the nodes and workers of the mesh, and how many failures it tolerates", make: func() options { return clientCommand{&nodesOptions{}} }},
 		{name: "nodes inspect", args: "NODE", short: "Show a node: its state, its resources, and what it serves", min: 1, max: 1, make: func() options { return clientCommand{&nodesInspectOptions{}} }},
 		{name: "nodes drain", args: "NODE", short: "Stop assigning new work to a node, for example before maintenance", long: nodesDrainHelp, min: 1, max: 1,
 			make: func() options { return clientCommand{&nodesDrainOptions{}} }},

@@ -3,6 +3,8 @@ package main
 import (
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"time"
 
@@ -67,7 +69,8 @@ func findItem(doc any, name string) any {
 		return item
 	}
 	items, _ := doc.([]any)
-	for _, value := range byKey {
+	for _, key := range slices.Sorted(maps.Keys(byKey)) {
+		value := byKey[key]
 		if list, ok := value.([]any); ok {
 			items = append(items, list...)
 		} else {
@@ -89,6 +92,12 @@ const refreshInterval = time.Second
 // the header; if there are no other rows, showTable prints emptyMessage. With watch, a terminal
 // shows the table live until Ctrl-C.
 func (a *app) showTable(ctx context.Context, watch bool, emptyMessage string, read func() (rows [][]string, raw []byte, err error)) error {
+	return a.showSummarizedTable(ctx, watch, emptyMessage, new(string), read)
+}
+
+// showSummarizedTable is like showTable, with a summary that read may set. It is shown above a live
+// table, and otherwise on stderr.
+func (a *app) showSummarizedTable(ctx context.Context, watch bool, emptyMessage string, summary *string, read func() (rows [][]string, raw []byte, err error)) error {
 	live := watch && a.stdoutTTY && !a.json()
 	s := a.newScreen()
 	for {
@@ -99,7 +108,10 @@ func (a *app) showTable(ctx context.Context, watch bool, emptyMessage string, re
 		case err != nil:
 			return err
 		case !live:
-			return a.printList(raw, rows, emptyMessage)
+			if err = a.printList(raw, rows, emptyMessage); err == nil && *summary != "" {
+				a.logf("%s", *summary)
+			}
+			return err
 		}
 		lines := []term.Line{{term.Dim(emptyMessage)}}
 		if len(rows) > 1 {
@@ -109,7 +121,11 @@ func (a *app) showTable(ctx context.Context, watch bool, emptyMessage string, re
 				lines = append(lines, term.Line{term.Dim(term.OmittedNote(omitted))})
 			}
 		}
-		s.Draw(lines)
+		var heading []term.Line
+		for line := range strings.Lines(*summary) {
+			heading = append(heading, term.Line{term.Dim(strings.TrimSpace(line))})
+		}
+		s.Draw(append(heading, lines...))
 		if err := wait.Sleep(ctx, refreshInterval); err != nil {
 			return nil
 		}

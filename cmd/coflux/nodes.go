@@ -88,11 +88,22 @@ func (o *nodesInspectOptions) run(ctx context.Context, a *app, c *client.Client,
 		doc.Value.Nodes = slices.DeleteFunc(doc.Value.Nodes, func(n client.Node) bool { return n.Past })
 	}
 	doctor.CorrectVersions(ctx, c, doc.Value.Nodes)
+	if slices.ContainsFunc(doc.Value.Nodes, func(n client.Node) bool { return n.Name == args[0] }) {
+		doc.Value.Workers = nil // a worker on the node's machine may have the same name
+	}
 	return a.printItem(args[0], doc.Raw, nodeRows(doc.Value, a.stdoutTTY), "")
 }
 
-// nodeRows returns the table of nodes. It removes the tag "node" from the nodes.
+// nodeRows returns the table of nodes and workers. It removes the tag "node" from them.
 func nodeRows(mesh client.Nodes, isTerminal bool) [][]string {
+	isListedWorker := func(n client.Node) bool {
+		return slices.ContainsFunc(mesh.Workers, func(w client.Node) bool { return w.ID == n.ID })
+	}
+	mesh.Nodes = slices.DeleteFunc(slices.Clone(mesh.Nodes), isListedWorker)
+	for _, w := range mesh.Workers {
+		w.HTTP, w.Version = "-", orDash(w.Version)
+		mesh.Nodes = append(mesh.Nodes, w)
+	}
 	rows := [][]string{{"Name", "Address", "Role", "State", "Version", "Slots", "Resources", "Modules"}}
 	for _, n := range mesh.Nodes {
 		delete(n.Provides, "node") // every node has this tag, set to its name

@@ -49,7 +49,9 @@ func (o *onceListOptions) run(ctx context.Context, a *app, c *client.Client, wor
 	if err := a.table(onceKeyRows(doc.Value.Keys)); err != nil {
 		return err
 	}
-	if doc.Value.Next != "" {
+	if doc.Value.Total > 0 {
+		a.logf("Showing %d of %d keys. To continue, pass the last one to --after.", len(doc.Value.Keys), doc.Value.Total)
+	} else if doc.Value.Next != "" {
 		a.logf("There are more keys. To continue, pass the last one to --after.")
 	}
 	return nil

@@ -18,7 +18,7 @@ The next call with the key runs, even if an earlier one has had its effect. It g
 idempotency key as that call. The audit log records who has forgotten the key.
 
 With --prefix or --older-than, the command shows the matching keys and asks for confirmation. It
-skips the keys whose calls are running or have an unknown outcome.
+skips the keys whose calls are running or have an unknown outcome. Forget the latter one at a time.
 
   coflux once forget charge:A-17
   coflux once forget --prefix reminder: --older-than 30d
@@ -85,6 +85,9 @@ func (o *onceForgetOptions) run(ctx context.Context, a *app, args []string) erro
 	selected, count, verb := doc.Value, doc.Value.Count, "Forgot"
 	if selected.Running+selected.Unknown > 0 {
 		a.logf("Skipping %s and %s with an unknown outcome.", human.Count(selected.Running, "running key"), human.Count(selected.Unknown, "key"))
+	}
+	if selected.Unknown > 0 {
+		a.logf("'coflux once list' shows the latter as unknown or failed. To forget one, check that its call had no effect, and run 'coflux once forget KEY'.")
 	}
 	if err := a.previewOnceKeys(selected, !o.yes && !o.dryRun); err != nil {
 		return err

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -16,13 +17,24 @@ import (
 )
 
 // queueOptions implements 'coflux queue', which shows the executions that have no result yet.
-type queueOptions struct{ noWatch bool }
+type queueOptions struct{ noWatch, totals bool }
 
 func (o *queueOptions) AddFlags(f *pflag.FlagSet) {
 	f.BoolVar(&o.noWatch, "no-watch", false, "print the queue once; by default, a terminal shows it live until Ctrl-C")
+	f.BoolVar(&o.totals, "totals", false, "count the executions of each task, workflow and Celery queue instead of listing them")
 }
 
 func (o *queueOptions) run(ctx context.Context, a *app, c *client.Client, workspace string, _ []string) error {
+	if o.totals {
+		return a.showTable(ctx, !o.noWatch, "Queue is empty.", func() ([][]string, []byte, error) {
+			doc, err := c.QueueTotals(ctx, workspace)
+			if err != nil {
+				return nil, nil, fmt.Errorf("failed to count the queue: %w", err)
+			}
+			return queueTotalRows(doc.Value), doc.Raw, nil
+		})
+	}
+	var summary string
 	read := func() ([][]string, []byte, error) {
 		workspaces, err := c.Workspaces(ctx)
 		if err != nil {
@@ -32,9 +44,45 @@ func (o *queueOptions) run(ctx context.Context, a *app, c *client.Client, worksp
 		if err != nil {
 			return nil, nil, fmt.Errorf("failed to get queue: %w", err)
 		}
+		if summary = ""; doc.Omitted > 0 || len(doc.Value) > 0 && !a.json() {
+			summary = summarizeQueue(ctx, c, workspace, len(doc.Value), doc.Omitted)
+		}
 		return queueRows(doc.Value, workspaces.Value[workspace].State == "paused", a.now()), doc.Raw, nil
 	}
-	return a.showTable(ctx, !o.noWatch, "Queue is empty.", read)
+	return a.showSummarizedTable(ctx, !o.noWatch, "Queue is empty.", &summary, read)
+}
+
+func summarizeQueue(ctx context.Context, c *client.Client, workspace string, listed, omitted int) string {
+	var lines []string
+	if doc, err := c.QueueTotals(ctx, workspace); err == nil { // older nodes lack the route
+		t := doc.Value.Total
+		lines = append(lines, fmt.Sprintf("%d running, %d queued, %d waiting, %d scheduled (--totals for details)", t.Running, t.Queued, t.Waiting, t.Scheduled))
+	}
+	if omitted > 0 {
+		lines = append(lines, fmt.Sprintf("Showing %d of %d executions. 'coflux runs list' finds the others.", listed, listed+omitted))
+	}
+	return strings.Join(lines, "\n")
+}
+
+func queueTotalRows(totals client.QueueTotals) [][]string {
+	rows := [][]string{{"Name", "Running", "Queued", "Waiting", "Scheduled", "Queued since"}}
+	add := func(name string, c client.QueueCounts) {
+		since := "-"
+		if c.OldestAt != 0 {
+			since = human.FormatTime(c.OldestAt)
+		}
+		rows = append(rows, []string{name, strconv.Itoa(c.Running), strconv.Itoa(c.Queued), strconv.Itoa(c.Waiting), strconv.Itoa(c.Scheduled), since})
+	}
+	if len(totals.Targets) > 0 {
+		add("all", totals.Total)
+	}
+	for _, name := range slices.Sorted(maps.Keys(totals.Queues)) {
+		add("queue="+name, totals.Queues[name])
+	}
+	for _, name := range slices.Sorted(maps.Keys(totals.Targets)) {
+		add(name, totals.Targets[name])
+	}
+	return rows
 }
 
 func queueRows(queue map[string]client.Queued, paused bool, now time.Time) [][]string {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
 	"github.com/coflux-mesh/coflux/cmd/internal/daemon"
+	"github.com/coflux-mesh/coflux/cmd/internal/version"
 	"github.com/coflux-mesh/coflux/cmd/internal/wait"
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/code/modules"
@@ -159,7 +160,7 @@ const deployedDrainTimeout = 20 * time.Second
 // config builds the worker's configuration from flags, environment variables and the configuration
 // file.
 func (o *workerOptions) config(a *app, args []string) (worker.Config, error) {
-	cfg := worker.Config{DrainTimeout: o.drain, Settings: modules.Settings{Name: o.name, Workspace: a.opts.workspace, Path: o.path, Python: o.python, Executor: o.executor, RunAs: o.runAs,
+	cfg := worker.Config{Version: version.String(), DrainTimeout: o.drain, Settings: modules.Settings{Name: o.name, Workspace: a.opts.workspace, Path: o.path, Python: o.python, Executor: o.executor, RunAs: o.runAs,
 		Reload: o.watch || o.dev, Register: o.register || o.dev || o.agentRun,
 		Limits: o.limits, KillGrace: o.grace, Linger: o.linger, Resources: o.resources, FitAllocation: o.fit},
 		Deployed: o.deployed, IdleTimeout: o.idle, ConnectTimeout: o.connect, TimeLimit: o.timeLimit, StartedAt: time.Now()}

@@ -102,6 +102,8 @@ type Config struct {
 	LoadCode func(ctx context.Context, code string) (release func(), err error)
 	// Saturated reports whether the machine has no CPU time to spare. May be nil.
 	Saturated func() bool
+	// WorkerReport returns the report for the next lease renewal. It must not block. May be nil.
+	WorkerReport func() *wire.WorkerReport
 	// CheckDisk is called before a failure is reported, so that SetFullDisk precedes the retry. May
 	// be nil.
 	CheckDisk func()

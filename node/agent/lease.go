@@ -93,7 +93,11 @@ func (a *Agent) renew(ctx context.Context, conn wire.Conn) {
 			conn.Close()
 			return
 		}
-		conn.Send(&wire.Frame{Renew: &wire.Renew{Seq: seq, Memory: memory.next()}})
+		renewal := &wire.Renew{Seq: seq, Memory: memory.next()}
+		if a.WorkerReport != nil {
+			renewal.Worker = a.WorkerReport()
+		}
+		conn.Send(&wire.Frame{Renew: renewal})
 	}
 }
 

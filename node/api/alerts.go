@@ -58,9 +58,11 @@ func (s *Server) createAlert(w http.ResponseWriter, r *http.Request, b *fields.O
 	q := &scheduler.PutAlert{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name,
 		Workflow: req.Workflow, After: req.After, On: req.On, Remind: req.RemindMs}
 	if !b.Failed("to") {
-		if _, err := notify.Parse(req.To); err != nil {
+		destination, err := notify.Parse(req.To)
+		if err != nil {
 			b.Reject("to", "invalid", err.Error())
 		}
+		q.ToWorkflow = destination.IsWorkflow()
 	}
 	if err := b.Err(); err != nil {
 		return err

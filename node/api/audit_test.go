@@ -96,7 +96,7 @@ func TestAudit(t *testing.T) {
 
 	body := doRequest(leader, "GET", "/api/audit?limit=3&since=1", "", "Authorization", "Bearer "+admin).Body.String()
 	var doc apitype.Audit
-	if err := json.Unmarshal([]byte(body), &doc); err != nil || len(doc.Entries) != 3 || doc.Missing == nil {
+	if err := json.Unmarshal([]byte(body), &doc); err != nil || len(doc.Entries) != 3 || doc.Total <= 3 || doc.Missing == nil {
 		t.Errorf("%v: %s", err, body)
 	}
 	if strings.Contains(body, admin) {

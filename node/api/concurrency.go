@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"reflect"
 	"slices"
-	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
@@ -23,8 +22,8 @@ func (s *Server) concurrency(w http.ResponseWriter, r *http.Request) (map[string
 	return newLimitsDoc(snap.View, id), nil
 }
 
-// maxWaitingCounted is the maximum number of waiting executions that are counted for each target.
-const maxWaitingCounted = 10_000
+// maxLimitNames is the length of the list beyond which queued executions add no names to it.
+const maxLimitNames = 10_000
 
 func newLimitsDoc(v *state.View, workspace string) map[string]*apitype.Limit {
 	doc, limits := map[string]*apitype.Limit{}, scheduler.NewLimits(v, v.Time())
@@ -66,14 +65,7 @@ func newLimitsDoc(v *state.View, workspace string) map[string]*apitype.Limit {
 		d, e := entryFor(k.Name), v.Execution(id)
 		d.Running = append(d.Running, apitype.RunningLimit{ExecutionID: k.Execution, Module: e.Module, Target: e.Target, AssignedAt: e.CreatedAt})
 	}
-	countWaiting(v, workspace, limits, entryFor)
-	for pattern, declared := range doc {
-		if prefix, _, isPattern := strings.Cut(pattern, "{"); isPattern && declared.MoreWaiting {
-			for name, d := range doc {
-				d.MoreWaiting = d.MoreWaiting || strings.HasPrefix(name, prefix)
-			}
-		}
-	}
+	countWaiting(v, workspace, limits, doc, entryFor)
 	for _, d := range doc {
 		slices.SortFunc(d.Declared, func(a, b apitype.DeclaredLimit) int {
 			return cmp.Or(compareLimits(a.Limit, b.Limit), cmp.Compare(a.Module, b.Module), cmp.Compare(a.Target, b.Target))
@@ -102,24 +94,23 @@ func compareLimits(a, b *int) int {
 	return 0
 }
 
-// countWaiting counts the queued executions that are subject to each named limit.
-func countWaiting(v *state.View, workspace string, limits *scheduler.Limits, entryFor func(string) *apitype.Limit) {
-	counted := map[state.Class]int{}
+// countWaiting counts the queued executions that are subject to each named limit. A name that does
+// not fit in the list is counted for its pattern.
+func countWaiting(v *state.View, workspace string, limits *scheduler.Limits, doc map[string]*apitype.Limit, entryFor func(string) *apitype.Limit) {
 	for c := range v.Classes() {
-		if c.Workspace != workspace || len(limits.Targets()[c.Untagged()]) == 0 {
+		declared := limits.Targets()[c.Untagged()]
+		if c.Workspace != workspace || len(declared) == 0 {
 			continue
 		}
 		for e := range v.Queue(c) {
-			if counted[c.Untagged()]++; counted[c.Untagged()] > maxWaitingCounted {
-				for _, l := range limits.Targets()[c.Untagged()] {
-					entryFor(l.Name).MoreWaiting = true
-				}
-				break
-			}
 			for _, name := range limits.NamesFor(e) {
-				if !slices.Contains(e.KeptLimits, name) {
-					entryFor(name).Waiting++
+				if slices.Contains(e.KeptLimits, name) {
+					continue
 				}
+				if len(doc) >= maxLimitNames && doc[name] == nil {
+					name = limits.PatternOf(e, name)
+				}
+				entryFor(name).Waiting++
 			}
 		}
 	}

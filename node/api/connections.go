@@ -134,7 +134,7 @@ func (s *Server) awaitCalls(w http.ResponseWriter, r *http.Request, b *fields.Ob
 }
 
 func newAwaitedCallsDoc(v *state.View, workspace string, executions []string) *apitype.AwaitedCalls {
-	doc := &apitype.AwaitedCalls{Calls: map[string]apitype.AwaitedRun{}, Started: []string{}, Runs: map[string]string{}, NestedRuns: map[string][]string{}}
+	doc := &apitype.AwaitedCalls{Calls: map[string]apitype.AwaitedRun{}, Started: []string{}, Runs: map[string]string{}, NestedRuns: map[string][]string{}, NestedRunTotals: map[string]int{}}
 	for _, name := range executions {
 		e := scheduler.Visible(v, workspace, name)
 		if e == nil {
@@ -150,7 +150,9 @@ func newAwaitedCallsDoc(v *state.View, workspace string, executions []string) *a
 			if run := doc.Runs[name]; run != "" {
 				step = state.StepID{Run: run, Number: 1}
 			}
-			if nested := nestedRuns(v, e.Workspace, step); len(nested) > 0 {
+			if nested := nestedRuns(v, e.Workspace, step); len(nested) > maxNestedRuns {
+				doc.NestedRuns[name], doc.NestedRunTotals[name] = nested[:maxNestedRuns], len(nested)
+			} else if len(nested) > 0 {
 				doc.NestedRuns[name] = nested
 			}
 		} else if scheduler.Started(e) {
@@ -162,6 +164,7 @@ func newAwaitedCallsDoc(v *state.View, workspace string, executions []string) *a
 
 // nestedRuns returns the runs that a step's descendants in a workspace have started, nearest first.
 func nestedRuns(v *state.View, workspace string, step state.StepID) (runs []string) {
+	seen := map[string]bool{}
 	for pending := []state.StepID{step}; len(pending) > 0; pending = pending[1:] {
 		for e := range v.Attempts(pending[0]) {
 			if e.Workspace != workspace {
@@ -173,10 +176,8 @@ func nestedRuns(v *state.View, workspace string, step state.StepID) (runs []stri
 			if e.Result == nil || e.Result.Type != state.ResultSpawned {
 				continue
 			}
-			if run := state.ExtractRunID(e.Result.Link); !slices.Contains(runs, run) {
-				if runs = append(runs, run); len(runs) == maxNestedRuns {
-					return runs
-				}
+			if run := state.ExtractRunID(e.Result.Link); !seen[run] {
+				runs, seen[run] = append(runs, run), true
 				pending = append(pending, state.StepID{Run: run, Number: 1})
 			}
 		}

@@ -154,6 +154,17 @@ func TestAwaitCallsListsNestedRuns(t *testing.T) {
 	if got := newAwaitedCallsDoc(m.store.View(), w, calls).NestedRuns; !maps.EqualFunc(got, want, slices.Equal) {
 		t.Errorf("nested runs = %v, want %v", got, want)
 	}
+
+	calls = m.must(&scheduler.SubmitCalls{Workspace: w, Run: run, Calls: []scheduler.SubmitStep{sentTask(4, "caller")}}).Executions.IDs
+	for range maxNestedRuns + 5 {
+		workflow.Number++
+		workflow.Arguments = []state.Value{{Data: []byte(decimal(int(workflow.Number)))}}
+		callWorkflow(calls[0])
+	}
+	m.must(&scheduler.CancelCalls{Workspace: w, Executions: calls})
+	if doc := newAwaitedCallsDoc(m.store.View(), w, calls); len(doc.NestedRuns[calls[0]]) != maxNestedRuns || doc.NestedRunTotals[calls[0]] != maxNestedRuns+5 {
+		t.Errorf("%d nested runs are listed, with the totals %v", len(doc.NestedRuns[calls[0]]), doc.NestedRunTotals)
+	}
 }
 
 func runIDs(executions ...string) (runs []string) {

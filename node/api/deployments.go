@@ -101,6 +101,7 @@ func newDeploymentDoc(v *state.View, d *state.Deployment, executionCounts map[st
 		return doc
 	}
 	doc.Unmet = apitype.OrEmpty(scheduler.UnmetRequirements(v, d.Workspace, current.Code))
+	doc.MissingSecrets = missingSecrets(v, d.Workspace, current.Code)
 	for _, host := range hosts {
 		doc.Nodes[host.Name] = cmp.Or(host.ImportError, apitype.WorkerImporting)
 		if strings.HasPrefix(host.ImportError, apitype.EnvImportFailed) {

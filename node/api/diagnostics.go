@@ -49,6 +49,7 @@ func (s *Server) diagnose(w http.ResponseWriter, r *http.Request, nodes []apityp
 	addStuckRuns(doc, snap.View, visible, now)
 	addScheduleProblems(doc, snap.View, visible, now)
 	doc.Quotas = usedQuotas(snap.View, visible, access)
+	doc.MissingSecrets = allMissingSecrets(snap.View, visible)
 	doc.PoolProblems = poolProblems(snap.View, visible)
 	for session := range snap.View.Sessions() {
 		if workspace, ok := visible[session.Workspace]; ok && session.WaitsForDisk() {

@@ -40,7 +40,7 @@ func (s *Server) dueTimes(w http.ResponseWriter, r *http.Request, params *apityp
 func insertDueTime(d apitype.DueTimes, at int64) apitype.DueTimes {
 	i, _ := slices.BinarySearch(d.Times, at)
 	if d.Times = slices.Insert(d.Times, i, at); len(d.Times) > maxDueTimes {
-		d.Times, d.More = d.Times[:maxDueTimes], true
+		d.Times, d.More, d.Total = d.Times[:maxDueTimes], true, max(d.Total, maxDueTimes)+1
 	}
 	return d
 }

@@ -25,6 +25,8 @@ type Nodes interface {
 	// AuditLog reads the audit logs of all nodes, and also returns the names of the nodes that did
 	// not respond.
 	AuditLog(ctx context.Context, q audit.Query) (entries []audit.Entry, missing []string)
+	// AuditCount counts the matching entries of all nodes. ok is false if one of them cannot.
+	AuditCount(ctx context.Context, q audit.Query) (total int, ok bool)
 	// Diagnostics and Support query all nodes, and need no quorum.
 	Diagnostics(ctx context.Context) []apitype.NodeDiagnostics
 	Support(ctx context.Context) []apitype.NodeSupport
@@ -49,6 +51,9 @@ func (s *Server) nodes(w http.ResponseWriter, r *http.Request) (*apitype.Nodes, 
 			n.Modules, n.Importing, n.Workspace, n.Provides = []apitype.NodeModule{}, nil, "", nil
 		}
 	}
+	doc.Workers = slices.DeleteFunc(doc.Workers, func(n apitype.Node) bool {
+		return n.Project != access.project || !access.principal.CanAccess(n.Project, n.Workspace)
+	})
 	for name, d := range doc.Drains {
 		switch {
 		case d.Project == access.project && access.principal.CanAccess(d.Project, d.Workspace):

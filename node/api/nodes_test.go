@@ -68,6 +68,11 @@ func (n *fakeNodes) Diagnostics(context.Context) []apitype.NodeDiagnostics {
 
 func (n *fakeNodes) Support(context.Context) []apitype.NodeSupport { return nil }
 
+func (n *fakeNodes) AuditCount(_ context.Context, q audit.Query) (int, bool) {
+	count, err := n.audit.Count(q)
+	return count, err == nil
+}
+
 func (n *fakeNodes) AuditLog(_ context.Context, q audit.Query) ([]audit.Entry, []string) {
 	entries, err := n.audit.Read(q)
 	if err != nil {

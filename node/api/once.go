@@ -24,16 +24,19 @@ func (s *Server) onceKeys(w http.ResponseWriter, r *http.Request, q *apitype.Onc
 	if err != nil {
 		return nil, err
 	}
-	doc := &apitype.OnceKeys{Keys: []apitype.OnceKey{}}
+	doc, count := &apitype.OnceKeys{Keys: []apitype.OnceKey{}}, 0
 	for k := range snap.View.OnceKeys(q.WorkspaceID, q.Prefix, q.After) {
 		if status != "" && k.Status != status {
 			continue
 		}
-		if len(doc.Keys) == int(q.Limit) {
-			doc.Next = doc.Keys[len(doc.Keys)-1].Key
-			break
+		if count++; count <= int(q.Limit) {
+			doc.Keys = append(doc.Keys, newOnceKeyDoc(snap.View, k))
+			continue
 		}
-		doc.Keys = append(doc.Keys, newOnceKeyDoc(snap.View, k))
+		if doc.Next = doc.Keys[len(doc.Keys)-1].Key; q.After != "" {
+			break // counting on every page would take quadratic time
+		}
+		doc.Total = count
 	}
 	return doc, nil
 }

@@ -92,6 +92,8 @@ var sections = []section{
 			withNotes("Setting arguments or a result requires the operate role. With neither, the run resumes with the current code. If successful steps would be rerun, the error is would_repeat."),
 		getQuery("/topics/workspaces/{workspace}/queue", permRead, (*Server).queue,
 			"the queued and running executions, by id"),
+		getQuery("/api/queue_totals", permRead, (*Server).queueTotals,
+			"the number of queued and running executions, by target and by queue"),
 		getQuery("/api/why", permRead, (*Server).why,
 			"what a run or a step is waiting for, and what would unblock it"),
 		getQuery("/api/trace", permRead, (*Server).trace,

@@ -25,7 +25,7 @@ func (s *Server) search(w http.ResponseWriter, r *http.Request, params *apitype.
 	if err != nil {
 		return nil, err
 	}
-	return &apitype.Matches{Matches: newMatches(snap.View, params.WorkspaceID, params.Query)}, nil
+	return newMatches(snap.View, params.WorkspaceID, params.Query), nil
 }
 
 // target identifies a workflow or task that is registered or served.
@@ -34,7 +34,7 @@ type target struct {
 	module, name string
 }
 
-func newMatches(v *state.View, workspace, query string) []any {
+func newMatches(v *state.View, workspace, query string) *apitype.Matches {
 	targets, modules := map[target]bool{}, map[string]bool{}
 	for f := range v.Workflows(workspace) {
 		targets[target{state.TypeWorkflow, f.Module, f.Name}], modules[f.Module] = true, true
@@ -68,7 +68,7 @@ func newMatches(v *state.View, workspace, query string) []any {
 	for _, m := range found[:min(len(found), maxMatches)] {
 		matches = append(matches, m.doc)
 	}
-	return matches
+	return &apitype.Matches{Matches: matches, Total: len(found)}
 }
 
 // newestRun returns the root step of a workflow's newest run in memory, or nil if there is none.

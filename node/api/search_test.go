@@ -36,7 +36,7 @@ func TestSearch(t *testing.T) {
 		"...":         nil,
 	} {
 		var got []string
-		for _, match := range newMatches(m.store.View(), w, query) {
+		for _, match := range newMatches(m.store.View(), w, query).Matches {
 			switch x := match.(type) {
 			case apitype.ModuleMatch:
 				got = append(got, x.Type+" "+x.Name)

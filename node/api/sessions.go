@@ -41,7 +41,7 @@ func newSessionsDoc(v *state.View, workspace string, alive map[string]bool) map[
 			continue
 		}
 		entry := apitype.Session{Connected: s.UnresponsiveSince == 0 && (alive[s.Node] || strings.HasPrefix(s.Node, scheduler.WorkerPrefix)), SilentSince: timeOrNil(s.UnresponsiveSince), Concurrency: s.Slots,
-			Node: s.NodeName, Targets: map[string][]string{}, Provides: apitype.NormalizeTags(s.Provides), Accepts: apitype.NormalizeTags(s.Accepts), Resources: SessionResources(s, allocations)}
+			Node: s.NodeName, Targets: SessionTargets(s), Provides: apitype.NormalizeTags(s.Provides), Accepts: apitype.NormalizeTags(s.Accepts), Resources: SessionResources(s, allocations)}
 		if byID && !strings.HasPrefix(s.Node, scheduler.WorkerPrefix) {
 			entry.NodeID = s.Node
 		}
@@ -57,15 +57,6 @@ func newSessionsDoc(v *state.View, workspace string, alive map[string]bool) map[
 		if tally := v.Tally(s.ID); tally != nil {
 			entry.Executions = tally.Executions
 		}
-		for _, t := range s.Targets {
-			if t.Name != "" && t.Name != definition.ExecutorTask { // an offer to run sent code has no name
-				entry.Targets[t.Module] = append(entry.Targets[t.Module], t.Name)
-			}
-		}
-		for module, names := range entry.Targets {
-			slices.Sort(names)
-			entry.Targets[module] = slices.Compact(names) // several versions may share a target
-		}
 		if s.State == state.SessionDraining {
 			draining := "draining"
 			entry.WorkerState = &draining
@@ -73,6 +64,21 @@ func newSessionsDoc(v *state.View, workspace string, alive map[string]bool) map[
 		doc[s.ID] = entry
 	}
 	return doc
+}
+
+// SessionTargets returns the names of the targets that a session serves, by module.
+func SessionTargets(s *state.Session) map[string][]string {
+	targets := map[string][]string{}
+	for _, t := range s.Targets {
+		if t.Name != "" && t.Name != definition.ExecutorTask { // an offer to run sent code has no name
+			targets[t.Module] = append(targets[t.Module], t.Name)
+		}
+	}
+	for module, names := range targets {
+		slices.Sort(names)
+		targets[module] = slices.Compact(names) // several versions may share a target
+	}
+	return targets
 }
 
 // SessionResources returns the resources of a session by name.

@@ -161,6 +161,11 @@ func (s *Server) plainJSON(ctx context.Context, v *state.View, value *state.Valu
 		}
 		return io.ReadAll(content)
 	}
+	return renderJSON(v, value, load)
+}
+
+// renderJSON is like plainJSON, with a function that reads blobs.
+func renderJSON(v *state.View, value *state.Value, load func(key string) ([]byte, error)) (json.RawMessage, error) {
 	var clientValue apitype.Value // as clients read it
 	encoded, err := encodeJSON(newValueDoc(v, value))
 	if err == nil {

@@ -17,6 +17,8 @@ type AuditEntry struct {
 type Audit struct {
 	Entries []AuditEntry `json:"entries"` // oldest first
 	Missing []string     `json:"missing"` // names of nodes that did not respond
+	// Total is the number of matching entries, if they reach the limit and every node can count them.
+	Total int `json:"total,omitempty"`
 }
 
 // AuditQuery is the query of GET /api/audit.

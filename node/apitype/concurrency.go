@@ -16,8 +16,8 @@ type Limit struct {
 	Declared []DeclaredLimit `json:"declared"` // limits declared in the served code
 	Set      *SetLimit       `json:"set"`      // limit set by a user, which overrides the declared ones
 	Running  []RunningLimit  `json:"running"`
-	Waiting  int             `json:"waiting"` // queued executions subject to the limit; at most 10000 of each task are counted
-	// MoreWaiting means that Waiting is only a lower bound.
+	Waiting  int             `json:"waiting"` // queued executions subject to the limit; a name with braces counts those whose own name is not listed
+	// MoreWaiting means that Waiting is only a lower bound. Only nodes before 0.5.0 set it.
 	MoreWaiting bool `json:"moreWaiting,omitempty"`
 	// Bound repeats Limit and Rate. Client.Concurrency in package client sets it.
 	Bound Bound `json:"-"`

@@ -93,6 +93,8 @@ type AwaitedCalls struct {
 	// NestedRuns lists the runs that the descendants of a finished call have started, at most 100,
 	// by execution id.
 	NestedRuns map[string][]string `json:"nestedRuns,omitempty"`
+	// NestedRunTotals has the number of all such runs, for the calls that have more than 100.
+	NestedRunTotals map[string]int `json:"nestedRunTotals,omitempty"`
 	// Reasons explain why calls cannot start, even with free slots. They are set only if the
 	// timeout has expired.
 	Reasons []string `json:"reasons,omitempty"`

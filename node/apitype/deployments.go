@@ -43,6 +43,8 @@ type Deployment struct {
 	// Unmet lists the requirements of the current version's targets that no node meets, one message
 	// each. Executions of these targets wait.
 	Unmet []string `json:"unmet"`
+	// MissingSecrets lists the secrets that the current version declares, but that are not set.
+	MissingSecrets []MissingSecret `json:"missingSecrets,omitempty"`
 }
 
 // DeploymentVersion is one version of a deployment.

@@ -28,6 +28,8 @@ type Diagnostics struct {
 	PoolProblems []PoolProblem `json:"poolProblems,omitempty"`
 	// FullWorkers lists the workers that take no work because their disks are full.
 	FullWorkers []FullWorker `json:"fullWorkers,omitempty"`
+	// MissingSecrets lists the secrets that the current code declares, but that are not set.
+	MissingSecrets []MissingSecret `json:"missingSecrets,omitempty"`
 	// Truncated has an entry for each list that is incomplete.
 	Truncated []TruncatedList `json:"truncated,omitempty"`
 }

@@ -39,6 +39,9 @@ type Nodes struct {
 	Survives int    `json:"survives"`
 	Standing string `json:"standing"`
 	Nodes    []Node `json:"nodes"`
+	// Workers lists the workers of the workspaces that the caller may see. They have the role worker
+	// and no addresses. Their version and utilization need 0.5.0 on the worker and on its node.
+	Workers []Node `json:"workers,omitempty"`
 	// FullDisks names the voters whose disks are full, if that is why there is no quorum.
 	FullDisks []string `json:"fullDisks,omitempty"`
 	// Faults lists problems with machines and their network that do not stop the mesh from working.
@@ -86,7 +89,8 @@ type Fault struct {
 // RoleOther is the role of a node that has this mesh's secret but belongs to another mesh.
 const RoleOther = "other mesh"
 
-// IsWorker reports whether n stands for a worker, which is listed only while it is out of contact.
+// IsWorker reports whether n stands for a worker, which Nodes.Nodes lists only while it is out of
+// contact.
 func (n Node) IsWorker() bool { return strings.HasPrefix(n.ID, "worker-") }
 
 // Node is one member of the mesh.
@@ -140,6 +144,9 @@ type Node struct {
 	// Hidden indicates that the node serves a workspace that the caller may not see, so its modules
 	// and tags are omitted.
 	Hidden bool `json:"hidden,omitempty"`
+	// Session is the id of a worker's session, and Pool is the pool that has launched the worker.
+	Session string `json:"session,omitempty"`
+	Pool    string `json:"pool,omitempty"`
 }
 
 // ResourceUse is the capacity of a resource and the amount that executions have reserved. Memory is

@@ -12,8 +12,9 @@ type OnceKeysQuery struct {
 
 // OnceKeys is the response of GET /api/once_keys.
 type OnceKeys struct {
-	Keys []OnceKey `json:"keys"`           // in bytewise order
-	Next string    `json:"next,omitempty"` // the cursor of the next page, if there is one
+	Keys  []OnceKey `json:"keys"`            // in bytewise order
+	Next  string    `json:"next,omitempty"`  // the cursor of the next page, if there is one
+	Total int       `json:"total,omitempty"` // the number of keys on all pages; only on the first of several
 }
 
 // OnceKeyQuery is the query of GET /api/once_key.

@@ -27,3 +27,25 @@ type QueueQuery struct {
 	Limit int64 `json:"limit,omitempty" range:"1,10000" default:"10000"` // at most 10,000. The Coflux-Left-Off header reports the number omitted
 	ReadQuery
 }
+
+// QueueTotalsQuery is the query of GET /api/queue_totals.
+type QueueTotalsQuery struct {
+	WorkspaceID string `json:"workspaceId"`
+	ReadQuery
+}
+
+// QueueTotals counts all executions of a workspace that have no result yet.
+type QueueTotals struct {
+	Total   QueueCounts            `json:"total"`
+	Targets map[string]QueueCounts `json:"targets"` // by task or workflow, as module/name
+	Queues  map[string]QueueCounts `json:"queues"`  // the first steps of runs by their label queue, such as Celery tasks
+}
+
+// QueueCounts counts executions by their state.
+type QueueCounts struct {
+	Running   int   `json:"running"`            // assigned to a node or worker
+	Queued    int   `json:"queued"`             // ready to start
+	Waiting   int   `json:"waiting"`            // suspended, or waiting for their arguments
+	Scheduled int   `json:"scheduled"`          // delayed, or between retries
+	OldestAt  int64 `json:"oldestAt,omitempty"` // when the oldest queued one was due, ms
+}

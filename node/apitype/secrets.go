@@ -33,3 +33,11 @@ type DeleteSecretRequest struct {
 	Name        string `json:"name" check:"text"`
 	Idempotent
 }
+
+// MissingSecret is a secret that served code declares, but that its workspace does not have.
+type MissingSecret struct {
+	Workspace string `json:"workspace"` // name
+	Name      string `json:"name"`
+	Target    string `json:"target"`  // the first task or workflow that declares it, as module/name
+	Targets   int    `json:"targets"` // the number of those that declare it
+}

@@ -183,6 +183,7 @@ type SearchQuery struct {
 // Matches is the response of GET /api/search.
 type Matches struct {
 	Matches []any `json:"matches"` // at most 20, best first
+	Total   int   `json:"total"`   // the number of all matches
 }
 
 // ModuleMatch is a search result for a module. A higher score is better.

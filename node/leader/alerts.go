@@ -30,7 +30,11 @@ func (l *leader) evaluateAlerts(deliveries map[string]*delivery) {
 		return
 	}
 	if v := l.Store.View(); nonEmpty(v.Alerts()) || nonEmpty(v.DeskRunsNeedingEmail()) {
-		_, _ = l.decide(l.ctx, l.alertRequest()) // on failure, the next evaluation retries
+		req, start := l.alertRequest(), time.Now()
+		for isBehind := true; isBehind && time.Since(start) < alertInterval; {
+			reply, err := l.decide(l.ctx, req) // on failure, the next evaluation retries
+			isBehind = err == nil && reply.Err == nil && scheduler.AlertsAreBehind(l.Store.View())
+		}
 	}
 	l.deliver(deliveries)
 }
@@ -99,6 +103,9 @@ func (l *leader) sendNotification(n *state.Notification, d *delivery) {
 // voters report.
 func (l *leader) alertRequest() *scheduler.EvaluateAlerts {
 	req := &scheduler.EvaluateAlerts{FillingDisks: map[string]string{}}
+	if l.UnmarkedHandlers != nil {
+		req.ToWorkflows = l.UnmarkedHandlers()
+	}
 	if l.Disks == nil {
 		return req
 	}

@@ -67,6 +67,8 @@ type Config struct {
 	Disks func(ctx context.Context) VoterDisks
 	// Notify delivers an alert's notification. It is nil in tests without alerts.
 	Notify func(ctx context.Context, n *state.Notification) error
+	// UnmarkedHandlers returns scheduler.EvaluateAlerts.ToWorkflows. May be nil.
+	UnmarkedHandlers func() [][]byte
 	// TransferLeadership transfers leadership to another voter.
 	TransferLeadership func(ctx context.Context, to string) error
 	// Vault decrypts the secrets of executions.

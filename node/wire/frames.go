@@ -130,6 +130,8 @@ type Renew struct {
 	// Memory replaces the agent's previous report on this connection. It is nil if nothing has
 	// changed. An older leader ignores it and relies on estimates alone.
 	Memory *MemoryReport `codec:"m,omitempty"`
+	// Worker is for the node to which a worker is attached, and never reaches the leader.
+	Worker *WorkerReport `codec:"w,omitempty"`
 }
 
 // MemoryReport holds the measured memory of an agent's executions, except for those that have not

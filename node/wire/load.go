@@ -21,3 +21,11 @@ type Load struct {
 
 	Forecast *apitype.DiskForecast `json:",omitempty"` // nil unless the disk will soon be full
 }
+
+// WorkerReport is what the list of nodes shows of a worker beyond its session. The field names are
+// part of the wire format.
+type WorkerReport struct {
+	Version string
+	Used    int                 // slots
+	Machine *apitype.MachineUse // nil if unknown
+}

@@ -15,7 +15,7 @@ import (
 // Relay forwards frames between an agent that is attached to this node and the leader, until either
 // connection ends. The agent then reconnects. The agent is not a node: it may act only for its own
 // session, in the project of its connection, and with the permissions of its token.
-func Relay(ctx context.Context, project string, principal scheduler.Principal, agent wire.Conn, dial func(context.Context) (wire.Conn, error), source streams.Source) error {
+func Relay(ctx context.Context, project string, principal scheduler.Principal, agent wire.Conn, dial func(context.Context) (wire.Conn, error), source streams.Source, reports *Reports) error {
 	defer agent.Close()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -34,6 +34,7 @@ func Relay(ctx context.Context, project string, principal scheduler.Principal, a
 	}
 	hello.Open.Project, hello.Principal = project, &principal
 	session := hello.Open.Session
+	defer reports.remove(hello)
 	leader, err := dial(ctx)
 	if err != nil {
 		return err
@@ -75,6 +76,7 @@ func Relay(ctx context.Context, project string, principal scheduler.Principal, a
 				agent.Send(refusal)
 				continue
 			}
+			reports.take(hello, f)
 			leader.Send(f)
 		}
 		if batch, err = agent.Recv(ctx); err != nil {

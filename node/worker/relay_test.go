@@ -27,7 +27,7 @@ func startRelay(t *testing.T, dialErr error) (worker, leader wire.Conn, relayErr
 	upstreamConn, leader := wire.Pipe()
 	relayErr = make(chan error, 1)
 	go func() {
-		relayErr <- Relay(t.Context(), "acme", scheduler.Unlimited("anonymous"), relayConn, func(context.Context) (wire.Conn, error) { return upstreamConn, dialErr }, streams.Source{})
+		relayErr <- Relay(t.Context(), "acme", scheduler.Unlimited("anonymous"), relayConn, func(context.Context) (wire.Conn, error) { return upstreamConn, dialErr }, streams.Source{}, &Reports{})
 	}()
 	return worker, leader, relayErr
 }

@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
@@ -20,6 +21,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/internal/clock"
 	"github.com/coflux-mesh/coflux/node/telemetry/logs"
 	"github.com/coflux-mesh/coflux/node/telemetry/machine"
+	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/coflux-mesh/coflux/scheduler/timezones"
@@ -34,6 +36,8 @@ type Config struct {
 	Client      *client.Client
 	WorkspaceID string
 	Hosts       []string
+	// Version is the version of the program.
+	Version string
 	// Deployed makes the worker run deployed and sent code.
 	Deployed bool
 	// The worker stops after IdleTimeout without work, after ConnectTimeout without a leader, and before
@@ -91,6 +95,7 @@ type Worker struct {
 	logs     *logs.Queue
 	// metrics queues the metrics of its executions for the node.
 	metrics *logs.Queue
+	report  atomic.Pointer[wire.WorkerReport] // nil once it has been sent
 
 	diskMu     sync.Mutex // held during checkDisk
 	isDiskFull bool
@@ -177,6 +182,7 @@ func New(cfg Config, logger hclog.Logger) (_ *Worker, err error) {
 		OutdatedWarning: w.outdatedWarning,
 		LoadCode:        loadCode,
 		Deadline:        deadlineFor(cfg),
+		WorkerReport:    func() *wire.WorkerReport { return w.report.Swap(nil) },
 		OnTooOld:        w.halt,
 		CheckDisk:       w.checkDisk,
 		OnRefused: func(reason string) {
@@ -225,6 +231,7 @@ func (w *Worker) start(ctx context.Context) error {
 		w.wg.Go(func() { w.followCode(w.runCtx) })
 	}
 	w.agent.Start()
+	w.startReporting()
 	return nil
 }
 

@@ -229,6 +229,7 @@ func (deployer *Deployer) Deploy(ctx context.Context, p *Project) (*Result, erro
 	}
 	deployed, err := awaitNodes(ctx, c, workspace, result.Deployed, progress)
 	result.Nodes, result.Unmet = deployed.Nodes, deployed.Unmet
+	reportMissingSecrets(deployed, result)
 	if err == nil && !deployer.Repair {
 		deployer.reportWorkflows(ctx, p, deployed.Modules, result)
 	}

@@ -5,6 +5,9 @@ import (
 	"maps"
 	"slices"
 	"sync"
+
+	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/telemetry/health"
 )
 
 // Workflow is a workflow that a deployment serves.
@@ -46,5 +49,13 @@ func (deployer *Deployer) reportWorkflows(ctx context.Context, p *Project, modul
 		for _, name := range slices.Sorted(maps.Keys(manifests.Value[module])) {
 			result.Workflows = append(result.Workflows, Workflow{module + "/" + name, append([]string{}, byWorkflow[module+"/"+name]...)})
 		}
+	}
+}
+
+// reportMissingSecrets adds a warning for each secret that the version declares, but that is not set.
+func reportMissingSecrets(d client.Deployment, result *Result) {
+	for _, s := range d.MissingSecrets {
+		finding := health.DescribeMissingSecret(s)
+		result.Warnings = append(result.Warnings, finding.Problem+": "+finding.Remedy)
 	}
 }

@@ -285,11 +285,7 @@ type Query struct {
 // not block concurrent writes.
 func (l *Log) Read(q Query) ([]Entry, error) {
 	files, err := l.open(q)
-	defer func() {
-		for _, f := range slices.Concat(files...) {
-			f.Close()
-		}
-	}()
+	defer closeAll(files)
 	if err != nil {
 		return nil, fmt.Errorf("read the audit log: %w", err)
 	}
@@ -304,6 +300,30 @@ func (l *Log) Read(q Query) ([]Entry, error) {
 		all = append(all, found...)
 	}
 	return Newest(all, q.Limit), nil
+}
+
+// Count returns the number of matching entries, regardless of q.Limit.
+func (l *Log) Count(q Query) (count int, err error) {
+	files, err := l.open(q)
+	defer closeAll(files)
+	if err != nil {
+		return 0, fmt.Errorf("read the audit log: %w", err)
+	}
+	for _, f := range slices.Concat(files...) {
+		lines := bufio.NewReader(f)
+		for line, err := lines.ReadString('\n'); err == nil; line, err = lines.ReadString('\n') {
+			if q.matches(line) && gjson.Valid(line) {
+				count++
+			}
+		}
+	}
+	return count, nil
+}
+
+func closeAll(files [][]*os.File) {
+	for _, f := range slices.Concat(files...) {
+		f.Close()
+	}
 }
 
 // open opens the files of each series for reading, before rotation can rename them.

@@ -89,6 +89,7 @@ type (
 	Look              = apitype.Look
 	DiskForecast      = apitype.DiskForecast
 	MachineUse        = apitype.MachineUse
+	MissingSecret     = apitype.MissingSecret
 	MetricDefinition  = apitype.MetricDefinition
 	MetricPage        = apitype.MetricPage
 	MetricPoint       = apitype.MetricPoint
@@ -98,6 +99,8 @@ type (
 	Observation       = apitype.Observation
 	OpenedLink        = apitype.OpenedLink
 	Parameter         = apitype.Parameter
+	QueueCounts       = apitype.QueueCounts
+	QueueTotals       = apitype.QueueTotals
 	Queued            = apitype.Queued
 	Reference         = apitype.Reference
 	Removal           = apitype.Removal

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
 )
 
@@ -94,6 +95,11 @@ func topic(parts ...string) string {
 // Queue lists the queued and running executions of a workspace by id.
 func (c *Client) Queue(ctx context.Context, workspace string) (Document[map[string]Queued], error) {
 	return read[map[string]Queued](ctx, c, topic("workspaces", workspace, "queue"), nil)
+}
+
+// QueueTotals counts the queued and running executions of a workspace.
+func (c *Client) QueueTotals(ctx context.Context, workspace string) (Document[QueueTotals], error) {
+	return read[QueueTotals](ctx, c, "/api/queue_totals", apitype.QueueTotalsQuery{WorkspaceID: workspace})
 }
 
 // Sessions lists the sessions of a workspace by id.

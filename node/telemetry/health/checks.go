@@ -227,6 +227,7 @@ func (s Snapshot) nodeDiagnostics(n apitype.Node) apitype.NodeDiagnostics {
 }
 
 func (c checker) modules(r *CheckResult) {
+	c.noteMissingSecrets(r)
 	warned := map[string]bool{} // nodes that serve the same code have the same warnings
 	for _, n := range c.Mesh.Nodes {
 		if n.State != "alive" {

@@ -47,6 +47,9 @@ func Workflow(name string) (a Address, err error) {
 	return Address{kind: "workflow", Module: name[:slash], Target: name[slash+1:]}, nil
 }
 
+// IsWorkflow reports whether the address has the form workflow:MODULE/NAME.
+func (a Address) IsWorkflow() bool { return a.kind == "workflow" }
+
 // Arguments returns the workflow's JSON-encoded arguments for a notification. A command gets the
 // notification on its standard input.
 func (a Address) Arguments(notification []byte) ([][]byte, error) {

@@ -41,7 +41,7 @@ func Title(n scheduler.NotificationContent) string {
 	var kinds []string
 	byKind := map[string][]scheduler.AlertEvent{}
 	for _, e := range n.Events {
-		if e.Repeats > 0 {
+		if e.Repeats > 0 && e.Kind != scheduler.AlertRecovered {
 			e.Kind = reminderKind
 		}
 		if byKind[e.Kind] == nil {
@@ -90,13 +90,17 @@ func hasNamedSchedule(e scheduler.AlertEvent) bool {
 }
 
 func describeRepeats(e scheduler.AlertEvent) string {
+	prefix := ""
+	if e.Kind == scheduler.AlertRecovered {
+		prefix = "had failed "
+	}
 	switch e.Repeats {
 	case 0:
 		return ""
 	case 1:
-		return "once since the last message"
+		return prefix + "once since the last message"
 	}
-	return fmt.Sprintf("%d times since the last message", e.Repeats)
+	return fmt.Sprintf("%s%d times since the last message", prefix, e.Repeats)
 }
 
 func describeFailures(e scheduler.AlertEvent) string {

@@ -341,7 +341,8 @@ def workflow(
     deadline: how long after its planned time a run must have finished. Otherwise, 'not-finished'
         alerts fire.
     on_failure: the workflow that is run when a run has failed after all retries: its name, or
-        "module/name". Its argument is the notification that alerts send, a dict.
+        "module/name". Its argument is the notification that alerts send, a dict whose "events"
+        list one or more failed runs with their arguments.
     share: the user groups that may start the workflow at the desk (self-service forms). A token
         with the role desk:office is in the group "office".
     reuse_process: run consecutive calls in the same process, as for a task.

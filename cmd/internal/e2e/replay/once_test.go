@@ -181,6 +181,7 @@ func TestOnceForgetAndLifetime(t *testing.T) {
 	pay("s1")
 	e2e.SubmitNoWait(n, "once/pay", "slow")
 	n.AwaitOutput("running", "once", "list", "charge:slow")
+	n.ExpectOutput(0, "Showing 1 of 3 keys", "once", "list", "--limit", "1")
 	n.ExpectFailure("--prefix is empty", "once", "forget", "--prefix", "", "--yes")
 	n.ExpectFailure("cannot be combined", "once", "forget", "charge:a", "--dry-run")
 	n.ExpectFailure("(?s)Skipping 1 running key.*charge:s1.*--yes", "once", "forget", "--prefix", "charge:s")
@@ -242,6 +243,7 @@ func TestOnceTasks(t *testing.T) {
 		second := submit("pay", order)
 		n.AwaitFailure(second, "EffectUnknown.*may or may not")
 		n.ExpectCLI("charge:"+order, "once", "list", "--status", "unknown")
+		n.ExpectOutput(0, "1 key with an unknown outcome.\n.*'coflux once forget KEY'", "once", "forget", "--prefix", "charge:"+order, "--dry-run")
 		if order == "lost" {
 			followHint(t, n, second, `runs repair \S+ --value VALUE`, "VALUE", "7 --alone")
 			n.AwaitFailure(submit("pay", order), "'int' object has no attribute")

@@ -6,6 +6,7 @@ import concurrent.futures
 import contextlib
 import itertools
 import queue
+import sys
 import threading
 import time
 from collections.abc import Callable
@@ -59,7 +60,7 @@ class Delivery:
         self._queue: queue.SimpleQueue[Outcomes | None] = queue.SimpleQueue()
         self._watched: dict[str, Call] = {}  # accepted and not yet delivered, by step
         self._workflow_runs: dict[Call, str] = {}  # the runs that calls of workflows have started
-        self._nested_runs: dict[Call, list[str]] = {}  # known only once a call has finished
+        self._nested_runs: dict[Call, tuple[list[str], int]] = {}  # of finished calls
         self._latest_run, self._latest_cell = "", Cell()
         self.thread = threading.Thread(target=self._run, name="coflux-delivery", daemon=True)
 
@@ -72,9 +73,12 @@ class Delivery:
         """Starts to print the output of the run that a call has started."""
         self._workflow_runs[call] = run
 
-    def add_nested_runs(self, call: Call, runs: list[str]) -> None:
-        """Includes the runs started by a finished call's descendants in the call's output."""
-        self._nested_runs[call] = runs
+    def add_nested_runs(self, call: Call, runs: list[str], total: int) -> None:
+        """Includes the runs started by a finished call's descendants in the call's output.
+
+        total: their number, including those that the node has not listed.
+        """
+        self._nested_runs[call] = runs, total
 
     def put(self, outcomes: Outcomes) -> None:
         self._queue.put(outcomes)
@@ -113,10 +117,13 @@ class Delivery:
                 self._latest_cell.run(self._output.skip, run)
         for call in finished:
             self._watched.pop(_step_of(call.id), None)
-            runs = [self._workflow_runs.pop(call, ""), *self._nested_runs.pop(call, ())]
+            nested, total = self._nested_runs.pop(call, ([], 0))
+            runs = [self._workflow_runs.pop(call, ""), *nested]
             for run in filter(None, runs):
                 self._print_workflow(call, run, deadline if call.cancelling else None)
                 self._output.drop_cursor(run)
+            if total > len(nested):
+                call.cell.run(_warn_of_omitted_runs, call, len(nested), total)
         for call, run in itertools.islice(self._workflow_runs.copy().items(), MAX_FOLLOWED_RUNS):
             self._print_workflow(call, run, deadline)
         ended = {call.cell for call in finished}
@@ -129,6 +136,15 @@ class Delivery:
         """Returns the cell that made a call. Nested calls use the latest call's cell."""
         call = self._watched.get(_step_of(execution))
         return call.cell if call else self._latest_cell
+
+
+def _warn_of_omitted_runs(call: Call, shown: int, total: int) -> None:
+    with contextlib.suppress(OSError, ValueError):  # a closed stream must not stop the thread
+        print(
+            f"showing the output of {shown} of the {total} runs that {call.name} has started:"
+            " for the others, see 'coflux runs list' and 'coflux logs RUN'",
+            file=sys.stderr,
+        )
 
 
 def _run_of(execution: str) -> str:

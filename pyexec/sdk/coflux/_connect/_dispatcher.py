@@ -511,7 +511,8 @@ class Dispatcher:
         for execution, run in reply["runs"].items():
             self._delivery.follow(self._sent[execution], run)
         for execution, runs in reply.get("nestedRuns", {}).items():
-            self._delivery.add_nested_runs(self._sent[execution], runs)
+            total = reply.get("nestedRunTotals", {}).get(execution, len(runs))
+            self._delivery.add_nested_runs(self._sent[execution], runs, total)
         finished = [(self._sent[name], outcome) for name, outcome in reply["calls"].items()]
         if self._is_open and any(
             outcome["status"] == "cancelled" and not call.cancelling for call, outcome in finished
