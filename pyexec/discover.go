@@ -207,6 +207,7 @@ func (p *Pool) importModule(ctx context.Context, c *codebase, name string) disco
 		p.protectSecrets(&f, importEnv.ImportEnv)
 		for i := range f.manifest.Targets {
 			f.manifest.Targets[i].ProjectSecrets = py.project.Secrets
+			f.manifest.Targets[i].QueuedRuns = py.project.QueuedRuns
 			p.limitSharing(&f.manifest.Targets[i], py)
 		}
 		_ = confine.AsOwner(f.snapshot, func() error { // without a digest, the module is treated as changed

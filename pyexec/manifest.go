@@ -89,7 +89,10 @@ type Target struct {
 	Watch        json.RawMessage     `json:"watch,omitempty"`   // parsed by node/api
 	Trigger      json.RawMessage     `json:"trigger,omitempty"` // parsed by node/api
 
+	TaskSignature json.RawMessage `json:"task_signature,omitempty"` // parsed by the scheduler
+
 	ProjectSecrets []string `json:"-"` // the secrets that its project lists
+	QueuedRuns     string   `json:"-"` // as in project.Settings
 }
 
 // SharedLimit is a named concurrency or rate limit. {x} in the name is a placeholder for the value

@@ -205,7 +205,7 @@ func noSessionReason(v *state.View, c state.Class, node string) string {
 	case len(serving) == 0 && c.Code != "" && moduleServed:
 		return target + " is not in version " + formatCodeVersion(v, c)
 	case len(serving) == 0 && v.IsOldCode(c.Workspace, c.Code):
-		return "no node has imported version " + formatCodeVersion(v, c) + " yet. Nodes import an old version when a run needs it. If 'coflux deployments' shows that this fails, use 'coflux runs move'"
+		return "no node serves version " + formatCodeVersion(v, c) + oldCodeNote
 	case len(serving) == 0 && c.Code != "":
 		return "no node has imported version " + formatCodeVersion(v, c) + " yet: 'coflux deployments' shows what is blocking it"
 	case len(serving) == 0 && moduleServed:

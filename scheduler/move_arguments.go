@@ -74,10 +74,7 @@ func (m *Mover) misfit(e *state.Execution, allowRenames bool) *Error {
 		return &Error{Code: CodeWorkflowMissing, Message: "the current code lacks its workflow " + e.Module + "/" + e.Target, Hint: hint}
 	}
 	arguments := m.view.Step(e.ID().StepID()).Arguments
-	problem, isTask := m.definition(w).TaskSignature.check(arguments)
-	if !isTask {
-		problem = m.checkArguments(e, w, arguments, allowRenames)
-	}
+	problem := m.checkArguments(e, w, arguments, allowRenames)
 	if problem == "" {
 		return nil
 	}
@@ -88,7 +85,10 @@ func (m *Mover) misfit(e *state.Execution, allowRenames bool) *Error {
 func (m *Mover) checkArguments(e *state.Execution, w *state.Workflow, arguments []state.Value, allowRenames bool) string {
 	parameters := m.definition(w).Parameters
 	if len(arguments) > len(parameters) {
-		return fmt.Sprintf("takes at most %d, not %d", len(parameters), len(arguments))
+		return "has fewer parameters"
+	}
+	if problem, isTask := m.definition(w).TaskSignature.check(arguments); isTask {
+		return problem
 	}
 	_, version := m.view.DeploymentByCode(e.Workspace, e.Code)
 	had := func(position int, name string, schema []byte) (found bool) {

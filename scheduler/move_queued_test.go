@@ -156,13 +156,13 @@ func TestArgumentsMustFitTheCurrentCode(t *testing.T) {
 	typed := func(schema string) string { return parameters(a, `{"name":"b","schema":`+schema+`}`) }
 	dict := func(items string) string { return `{"type":"dict","items":[` + items + `]}` }
 	task := func(format string) string {
-		return `{"taskSignature":{"format":"` + format + `","positional":["a","b"],"keywords":["a","b"],"required":["a"]}}`
+		return `{"parameters":[{},{},{}],"taskSignature":{"format":"` + format + `","positional":["a","b"],"keywords":["a","b"],"required":["a"]}}`
 	}
 	model := typed(`{"type":"object","properties":{"n":{"type":"array","items":{"enum":[1]}}},"required":["n"],"additionalProperties":false}`)
 	for _, tt := range []struct{ definition, arguments, problem string }{
 		{parameters(a, b, optional), "1 2", ""},
 		{"", "1 2", "lacks its workflow"},
-		{parameters(a), "1 2", "at most 1"},
+		{parameters(a), "1 2", "fewer parameters"},
 		{parameters(a, b), "1", "requires the argument b"},
 		{parameters(a, b), `{"type":"default"} 2`, "requires the argument a"},
 		{parameters(b, a), "1 2", "another position"},
@@ -181,7 +181,8 @@ func TestArgumentsMustFitTheCurrentCode(t *testing.T) {
 		{task("celery"), "[1,2,3] " + dict(``), "at most 2"},
 		{task("celery"), "[1] " + dict(`"a",2`), "a twice"},
 		{task("celery"), "[] " + dict(`"b",2`), "requires the argument a"},
-		{task("django"), "1 2 3 " + dict(`"task_arguments",["",null,"b"]`), ""},
+		{task("django"), "1 2 " + dict(`"task_arguments",[null,"a"]`), ""},
+		{task("django"), "1 2 3 " + dict(`"task_arguments",["",null,"b"]`), "fewer parameters"},
 		{task("django"), "[1] " + dict(`"x",2`) + " " + dict(`"task_arguments",["*","**"]`), "no parameter x"},
 	} {
 		r := newBacklogRig(t, parameters(a, b))
@@ -277,4 +278,17 @@ func TestQueuedRunsStayBesideAnOlderNode(t *testing.T) {
 	d := r.deploy("next", latestDefinition, 0)
 	d.QueuedLatest = true
 	r.refused(CodeUpgradeNeeded, d)
+}
+
+func TestAdviceForOldCodeNamesTheRun(t *testing.T) {
+	t.Parallel()
+	r := newBacklogRig(t, "{}")
+	commands := map[string]string{r.rerun(true): "rerun ", r.submit(): "move --queued "}
+	r.ok(r.deploy("next", "{}", 0))
+	for id, command := range commands {
+		v, e := r.store.View(), r.execution(id)
+		if got := withMoveAdvice(v, e, NoSessionReason(v, e.Class())); !strings.Contains(got, "'coflux runs "+command+e.Run+"'") {
+			t.Errorf("the reason is %q", got)
+		}
+	}
 }

@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
@@ -46,4 +47,22 @@ func oldCodeHasTarget(v *state.View, e *state.Execution, module, name string) (h
 		})
 	}
 	return has, true
+}
+
+// oldCodeNote ends the reason why a class of old code waits. The state does not show whether its
+// import has failed.
+const oldCodeNote = ". Nodes import an old version when a run needs it, and 'coflux deployments' shows whether that has failed"
+
+// withMoveAdvice adds the command that takes the run of e off its code, if it waits for old code.
+func withMoveAdvice(v *state.View, e *state.Execution, reason string) string {
+	if !strings.Contains(reason, oldCodeNote) {
+		return reason
+	}
+	command := "rerun " + e.Run
+	if m := NewMover(v); m.IsOutdated(e) && m.obstacle(e) == nil {
+		command = "move --queued " + e.Run
+	} else if e.Step == 1 && v.Run(e.Run).Durable {
+		command = "move " + e.Run
+	}
+	return strings.Replace(reason, oldCodeNote, oldCodeNote+". If so, 'coflux runs "+command+"' uses the current version", 1)
 }

@@ -318,6 +318,7 @@ func (ex *Explainer) cause(e *state.Execution, now int64) Cause {
 		}
 	default:
 		reason, name := ex.queuedReason(e)
+		reason = withMoveAdvice(ex.view, e, reason)
 		isHolder := func(h *state.Hold) bool { return h.Workspace == e.Workspace && slices.Contains(h.Limits(), name) }
 		waitsForRoom := reason == ""
 		if waitsForRoom {

@@ -140,7 +140,7 @@ func controlCommands() []command {
 			make: func() options { return &runsRerunOptions{} }},
 		{name: "runs check", args: "[RUN...]", short: "Replay durable runs with the current code, and show how they would differ", max: -1, long: checkHelp,
 			make: func() options { return &runsCheckOptions{} }},
-		{name: "runs move", args: "[RUN...]", short: "Continue unfinished durable runs on the current code", max: -1, long: moveHelp,
+		{name: "runs move", args: "[RUN...]", short: "Move durable or queued runs to the current code", max: -1, long: moveHelp,
 			make: func() options { return &runsMoveOptions{} }},
 		{name: "runs delete", args: "[RUN...]", short: "Delete finished runs with their values and logs", max: -1, long: runsDeleteHelp,
 			make: func() options { return &runsDeleteOptions{} }},

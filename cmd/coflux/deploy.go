@@ -290,6 +290,9 @@ func (o *deployOptions) deploy(ctx context.Context, a *app, c *client.Client, wo
 		for _, note := range result.Notes {
 			a.logf("note: %s", printable(note))
 		}
+		if !o.script { // each 'coflux run' means to run the file as it was then
+			a.reportQueued(result.Queued)
+		}
 	}
 	return result, err
 }

@@ -22,8 +22,8 @@ import (
 
 const rollbackHelp = `Makes new runs use an older version of a deployment: the previous version, unless --to specifies
 another. That version gets a new number, and becomes current once a node has imported it. Runs that
-have already started keep their version. The command lists the schedules and triggers that it adds,
-changes, removes and resumes.
+have not started move off the withdrawn version, and the others keep it. The command counts the
+queued runs, and lists the schedules and triggers that it adds, changes, removes and resumes.
 
   coflux rollback shop
   coflux rollback shop --to 4`
@@ -41,9 +41,15 @@ func listDeployments(ctx context.Context, a *app, c *client.Client, id string, _
 	if err := a.printList(doc.Raw, deploymentRows(doc.Value), noDeploymentsMessage); err != nil || a.json() {
 		return err
 	}
+	a.warnAboutDeployments(doc.Value)
+	return nil
+}
+
+// warnAboutDeployments prints what keeps the code of deployments from running.
+func (a *app) warnAboutDeployments(deployments map[string]client.Deployment) {
 	var warnings []string
-	for _, name := range slices.Sorted(maps.Keys(doc.Value)) {
-		d := doc.Value[name]
+	for _, name := range slices.Sorted(maps.Keys(deployments)) {
+		d := deployments[name]
 		if d.TakenOver {
 			warnings = append(warnings, fmt.Sprintf("Another deployment has taken over from %s. New runs still use these modules from %s: %s.", name, name, cmp.Or(strings.Join(d.Modules, ", "), "none")))
 		}
@@ -62,7 +68,8 @@ func listDeployments(ctx context.Context, a *app, c *client.Client, id string, _
 				warnings = append(warnings, fmt.Sprintf("Queued runs need version %d of %s, but %s %s", v.Version, name, host, printable(v.ImportErrors[host])))
 			}
 			if len(v.ImportErrors) > 0 {
-				warnings = append(warnings, "A deploy does not reach these runs. Restore what the import needs, or use 'coflux runs move'.")
+				warnings = append(warnings, fmt.Sprintf("Restore what that import needs, or give the runs the current version: 'coflux runs move --queued --search version:%s@%d'. "+
+					"For durable runs that have started, omit --queued.", name, v.Version))
 			}
 		}
 		for _, reason := range d.Unmet {
@@ -72,7 +79,6 @@ func listDeployments(ctx context.Context, a *app, c *client.Client, id string, _
 	if len(warnings) > 0 {
 		a.note("\n%s", strings.Join(warnings, "\n"))
 	}
-	return nil
 }
 
 const noDeploymentsMessage = "Nothing is deployed in this workspace."
@@ -83,7 +89,11 @@ func inspectDeployment(ctx context.Context, a *app, c *client.Client, workspace 
 	if err != nil {
 		return err
 	}
-	return a.printItem(args[0], doc.Raw, deploymentRows(doc.Value), noDeploymentsMessage)
+	if err := a.printItem(args[0], doc.Raw, deploymentRows(doc.Value), noDeploymentsMessage); err != nil || a.json() {
+		return err
+	}
+	a.warnAboutDeployments(map[string]client.Deployment{args[0]: doc.Value[args[0]]})
+	return nil
 }
 
 func deploymentRows(deployments map[string]client.Deployment) [][]string {
@@ -118,12 +128,14 @@ func versionRow(name string, d client.Deployment, v client.DeploymentVersion) []
 
 // rollbackOptions implements 'coflux rollback', which reverts to an older version.
 type rollbackOptions struct {
-	to int
+	to         int
+	keepQueued bool
 	renameOptions
 }
 
 func (o *rollbackOptions) AddFlags(f *pflag.FlagSet) {
 	f.IntVar(&o.to, "to", 0, "roll back to this `VERSION`; defaults to the newest version whose code differs from the current one")
+	f.BoolVar(&o.keepQueued, "keep-queued", false, "leave the runs that have not started on their version")
 	o.renameOptions.AddFlags(f)
 }
 
@@ -138,7 +150,7 @@ func (o *rollbackOptions) run(ctx context.Context, a *app, c *client.Client, id 
 	}
 	var deployed client.Deployed
 	changes, err := o.activate(ctx, a, c, id, func(renames client.Renames) (_ client.Deployed, err error) {
-		deployed, err = c.RollbackWith(ctx, id, args[0], o.to, d.Version, renames)
+		deployed, err = c.RollbackWithOptions(ctx, id, args[0], client.RollbackOptions{Version: o.to, Expects: d.Version, Renames: renames, KeepQueued: o.keepQueued})
 		return deployed, err
 	})
 	if err != nil {
@@ -154,7 +166,15 @@ func (o *rollbackOptions) run(ctx context.Context, a *app, c *client.Client, id 
 		client.Deployed
 		deploy.Changes
 	}{deployed, changes}
-	return a.report(result, "New runs use version %d of %s, which restores the code of an older version.\n", deployed.Version, deployed.Name)
+	a.reportQueued(deployed.Queued)
+	restored := "an older version"
+	if from := cmp.Or(o.to, deployed.From); from != 0 {
+		restored = "version " + strconv.Itoa(from)
+	}
+	if deployed.From == 0 && deployed.Version != d.Version && !o.keepQueued && deploy.FindVersion(d, d.Version).Executions > 0 {
+		a.logf("warning: queued runs may stay on version %d, because moving them requires 0.5.0 or newer on every node", d.Version)
+	}
+	return a.report(result, "New runs use version %d of %s, which restores the code of %s.\n", deployed.Version, deployed.Name, restored)
 }
 
 // removeDeployment removes a deployment.

@@ -15,8 +15,8 @@ import (
 )
 
 const envSetHelp = `Sets environment variables in the workspace. They are present when modules are imported, and apply
-to new runs without a deploy. A run keeps the variables that it started with. Workspaces based on
-this one inherit them.
+to new runs without a deploy. Other runs keep their variables, except for queued Celery tasks and
+projects with queued-runs = "latest". Workspaces based on this one inherit them.
 
   coflux env set DB_NAME shop
   coflux env set DB_HOST=10.0.0.5 DB_USER=web     # no run sees one without the other
@@ -72,7 +72,7 @@ func (a *app) changeEnv(ctx context.Context, set map[string]string, remove []str
 	if err != nil {
 		return err
 	}
-	warnings, err := a.applyEnv(ctx, c, workspace, set, remove)
+	changed, err := a.applyEnv(ctx, c, workspace, set, remove)
 	if err != nil {
 		return err
 	}
@@ -80,24 +80,29 @@ func (a *app) changeEnv(ctx context.Context, set map[string]string, remove []str
 	if len(set) > 0 {
 		verb, names = "Set", slices.Sorted(maps.Keys(set))
 	}
-	return a.report(map[string][]string{"names": names, "warnings": warnings}, "%s %s in workspace '%s'. This applies to new runs.\n", verb, strings.Join(names, ", "), printable(a.opts.workspace))
+	result := struct {
+		Names []string `json:"names"`
+		client.EnvChanged
+	}{names, changed}
+	return a.report(result, "%s %s in workspace '%s'. This applies to new runs.\n", verb, strings.Join(names, ", "), printable(a.opts.workspace))
 }
 
 // applyEnv changes variables, and prints the warnings and the effect on schedules and triggers.
-func (a *app) applyEnv(ctx context.Context, c *client.Client, workspace string, set map[string]string, remove []string) (warnings []string, err error) {
+func (a *app) applyEnv(ctx context.Context, c *client.Client, workspace string, set map[string]string, remove []string) (client.EnvChanged, error) {
 	ctx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 	defer cancel()
 	oldTriggers, _ := c.Triggers(ctx, workspace, "") // without them, no changes are reported
 	oldSchedules, _ := c.Schedules(ctx, workspace)
 	changed, err := c.ChangeEnv(ctx, workspace, set, remove)
 	if err != nil {
-		return nil, err
+		return changed, err
 	}
 	for _, warning := range changed.Warnings {
 		a.logf("warning: %s", warning)
 	}
 	reportActivation(ctx, a, c, workspace, oldTriggers.Value, oldSchedules.Value, client.Resumed{})
-	return changed.Warnings, nil
+	a.reportQueued(changed.Queued)
+	return changed, nil
 }
 
 // getEnv implements 'coflux env get'.

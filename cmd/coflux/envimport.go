@@ -84,7 +84,7 @@ func (o *envImportOptions) run(ctx context.Context, a *app, args []string) error
 		if err != nil {
 			return clierr.WithHint(fmt.Errorf("nothing was imported: %w", err), "leave out a name with --skip NAME")
 		}
-		warnings = append(warnings, changed...)
+		warnings = append(warnings, changed.Warnings...)
 	}
 	for i, name := range secrets {
 		if !o.dryRun {

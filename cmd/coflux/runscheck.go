@@ -42,6 +42,12 @@ run, as 'coflux runs check' does, and continues those that match on the current 
 questions and calls in progress are not interrupted. The other runs stay as they are.
 
   coflux runs move --search version:shop@3
+
+With --queued, it takes the runs that have not started instead, durable or not, and jobs of one step
+between retries. They get the current code and variables, unless that code lacks their workflow or
+does not accept their arguments. Without IDs or filters, it takes all of them:
+
+  coflux runs move --queued
 `
 
 // The statuses of a check that the commands distinguish.
@@ -193,12 +199,13 @@ func describeCheck(check client.RunCheck) string {
 // runsMoveOptions implements 'coflux runs move'.
 type runsMoveOptions struct {
 	runSelection
-	yes bool
+	yes, queued bool
 }
 
 func (o *runsMoveOptions) AddFlags(f *pflag.FlagSet) {
 	o.runSelection.AddFlags(f)
 	f.BoolVarP(&o.yes, "yes", "y", false, "do not prompt before moving the runs that flags select; required without a terminal")
+	f.BoolVar(&o.queued, "queued", false, "move runs that have not started, and jobs of one step between retries")
 }
 
 func (o *runsMoveOptions) run(ctx context.Context, a *app, args []string) error {
@@ -206,6 +213,9 @@ func (o *runsMoveOptions) run(ctx context.Context, a *app, args []string) error 
 		if slices.Contains(finalStatuses, status) {
 			return clierr.WithHint(fmt.Errorf("runs that are %s cannot be moved", status), "'coflux runs rerun' resumes them with the current code")
 		}
+	}
+	if o.queued {
+		return o.moveQueued(ctx, a, args)
 	}
 	c, workspace, runs, err := a.selectRuns(ctx, &o.runSelection, args, openStatuses)
 	if err != nil {
@@ -216,6 +226,9 @@ func (o *runsMoveOptions) run(ctx context.Context, a *app, args []string) error 
 		return err
 	}
 	different := slices.DeleteFunc(slices.Clone(checks), isMatch)
+	if len(checks) < len(runs) || slices.ContainsFunc(different, func(c client.RunCheck) bool { return c.Status == checkUnknown }) {
+		a.logf("note: --queued moves runs that have not started, even if they are not durable")
+	}
 	if !a.json() {
 		a.printChecks(different)
 	}

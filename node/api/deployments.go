@@ -79,8 +79,14 @@ func (s *Server) oldCodeErrors(v *state.View, workspace, code string) map[string
 		reasons[worker.NodeName] = worker.Report.Errors[code]
 	}
 	maps.DeleteFunc(reasons, func(_, reason string) bool { return reason == "" || strings.HasPrefix(reason, apitype.EnvImportFailed) })
+	for name, reason := range reasons {
+		reasons[name] = newVersionAdvice.ReplaceAllString(reason, "")
+	}
 	return reasons
 }
+
+// newVersionAdvice matches the remedies in import errors that help only the current version.
+var newVersionAdvice = regexp.MustCompile(`(: deploy it again|\. If \w+ is a package, list |\. Set it with 'coflux env set).*`)
 
 func newDeploymentDoc(v *state.View, d *state.Deployment, executionCounts map[string]int, hosts []apitype.DeploymentHost) apitype.Deployment {
 	current := d.Current()
@@ -139,7 +145,7 @@ var commitPattern = regexp.MustCompile(`^([0-9a-f]{40}|[0-9a-f]{64})$`)
 func (s *Server) deploy(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.DeployRequest) (*apitype.Deployed, error) {
 	q := &scheduler.Deploy{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name,
 		BlobKey: req.Bundle, By: PrincipalFromContext(r.Context()).Label(), Expects: req.Expects, Imports: req.Modules, Environment: req.Environment,
-		Replace: req.Replace, Script: req.Script, Repair: req.Repair, HasSetup: req.HasSetup, ConfirmRenames: req.ConfirmRenames, CarryOver: req.CarryOver}
+		Replace: req.Replace, Script: req.Script, Repair: req.Repair, HasSetup: req.HasSetup, QueuedLatest: req.QueuedLatest, ConfirmRenames: req.ConfirmRenames, CarryOver: req.CarryOver}
 	if q.Git = (*state.GitCommit)(req.Git); q.Git != nil && !commitPattern.MatchString(q.Git.Commit) {
 		b.Invalid("git", "an object whose commit is a full Git hash")
 	}
@@ -162,7 +168,7 @@ func (s *Server) deploy(w http.ResponseWriter, r *http.Request, b *fields.Object
 
 func (s *Server) rollback(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.RollbackRequest) (*apitype.Deployed, error) {
 	q := &scheduler.Deploy{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name,
-		By: PrincipalFromContext(r.Context()).Label(), Expects: req.Expects, From: req.Version}
+		By: PrincipalFromContext(r.Context()).Label(), Expects: req.Expects, From: req.Version, KeepQueued: req.KeepQueued}
 	if err := b.Err(); err != nil {
 		return nil, err
 	}
@@ -234,6 +240,10 @@ func (s *Server) deployVersion(w http.ResponseWriter, r *http.Request, q *schedu
 	defer release()
 	q.Modules, q.Size, q.PackagesOnly = modules, size, len(q.Imports) == 0
 	q.PauseSchedules = s.PauseSchedules && q.HasSchedules()
+	before, err := s.State.Read(r.Context(), true) // more runs were queued during the import
+	if err != nil {
+		return nil, err
+	}
 	reply, err := s.decideOnce(w, r, q, &q.RequestID)
 	if err != nil {
 		return nil, err
@@ -248,6 +258,11 @@ func (s *Server) deployVersion(w http.ResponseWriter, r *http.Request, q *schedu
 	// The version is current, so a failed read must not fail the request.
 	if after, err := s.State.Read(r.Context(), true); err == nil {
 		deployed.Resumed = resumedBetween(snap.View, after.View, q.Workspace)
+		deployed.Queued = queuedRuns(before.View, after.View, q.Workspace, q.Name)
+		// A repeated request has derived q.From from the state after the rollback.
+		if d := after.View.Deployment(q.Workspace, q.Name); q.From != 0 && d != nil && d.Current().Number == reply.Version && d.Current().From != 0 {
+			deployed.From, deployed.Withdrawn = d.Current().From, reply.Version-1
+		}
 	}
 	return deployed, nil
 }

@@ -41,13 +41,18 @@ func (s *Server) changeEnv(w http.ResponseWriter, r *http.Request, req *apitype.
 	if err := s.changeWorkspace(w, r, q.Workspace, q, &q.RequestID); err != nil {
 		return nil, err
 	}
-	warnings := apitype.OrEmpty(s.Modules.AwaitEnv(r.Context(), q.Workspace))
 	// The change has been made, so a failed read must not fail the request.
-	if snap, err := s.State.Read(r.Context(), true); err == nil && snap.View.HasCachedResults(q.Workspace) {
+	var queued *apitype.QueuedRuns
+	snap, err := s.State.Read(r.Context(), true)
+	if err == nil {
+		queued = queuedRuns(snap.View, snap.View, q.Workspace, "") // the change itself rewrites no run
+	}
+	warnings := apitype.OrEmpty(s.Modules.AwaitEnv(r.Context(), q.Workspace))
+	if err == nil && snap.View.HasCachedResults(q.Workspace) {
 		warnings = append(warnings, "tasks with cache= still return results from before this change. If one depends on these variables, "+
 			"pass them as arguments, or read them into module-level constants and use Cache(code=True)")
 	}
-	return &apitype.EnvChanged{Warnings: warnings}, nil
+	return &apitype.EnvChanged{Warnings: warnings, Queued: queued}, nil
 }
 
 // workerSecrets returns the secrets that a worker's project lists. A worker can get the same values

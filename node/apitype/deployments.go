@@ -17,6 +17,27 @@ type Deployed struct {
 	Warnings *[]string `json:"warnings,omitempty"` // a pointer, so that Deployed stays comparable
 	// Resumed is set only in the response to a deploy or a rollback that has resumed something.
 	Resumed *Resumed `json:"resumed,omitempty"`
+	// Queued is set only in the response to a deploy or a rollback that concerns queued runs.
+	Queued *QueuedRuns `json:"queued,omitempty"`
+	// From is the version that a rollback has restored, and Withdrawn the one that it has replaced.
+	From      int `json:"from,omitempty"`
+	Withdrawn int `json:"withdrawn,omitempty"`
+}
+
+// QueuedRuns describes what a change of code or variables means for the runs that have not started,
+// and for runs of one step between retries.
+type QueuedRuns struct {
+	Moved   int           `json:"moved"`   // the number that start with the change
+	Movable int           `json:"movable"` // the number that keep older code or variables unless they are moved
+	Staying []StayingRuns `json:"staying"` // those that cannot move
+}
+
+// StayingRuns counts the queued runs that cannot move for one kind of reason.
+type StayingRuns struct {
+	Code   string `json:"code"`   // workflow_missing, arguments_mismatch, caller_version, same_version or upgrade_needed
+	Reason string `json:"reason"` // the explanation for runId
+	Count  int    `json:"count"`
+	RunID  string `json:"runId"` // one of them
 }
 
 // Resumed names the schedules and triggers that earlier code had removed, and that a version declares
@@ -94,6 +115,9 @@ type DeployRequest struct {
 	Repair      bool            `json:"repair,omitempty"`        // the code is a repair that the project may lack; 'coflux deploy' warns before undoing it
 	HasSetup    bool            `json:"hasSetup,omitempty"`      // the project has setup or secrets in [tool.coflux]: refuse it while any node is too old to apply them
 	Git         *GitCommit      `json:"git,omitempty"`           // the commit that the code is from
+	// QueuedLatest declares that the project has queued-runs = "latest" in [tool.coflux]. It is then refused
+	// while any node is too old to apply that.
+	QueuedLatest bool `json:"queuedLatest,omitempty"`
 	RenameOptions
 	Idempotent
 }
@@ -108,8 +132,9 @@ type RenameOptions struct {
 type RollbackRequest struct {
 	WorkspaceID   string `json:"workspaceId" check:"text"`
 	Name          string `json:"name" check:"deployment"`
-	Version       int    `json:"version,omitempty"` // version to roll back to; defaults to the newest one whose code differs from the current version
-	Expects       int    `json:"expects,omitempty"` // optional; the version that you expect to be current
+	Version       int    `json:"version,omitempty"`    // version to roll back to; defaults to the newest one whose code differs from the current version
+	Expects       int    `json:"expects,omitempty"`    // optional; the version that you expect to be current
+	KeepQueued    bool   `json:"keepQueued,omitempty"` // leave the runs that have not started on their version
 	RenameOptions `check:"deferred"`
 	Idempotent
 }

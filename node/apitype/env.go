@@ -25,6 +25,8 @@ type ChangeEnvRequest struct {
 type EnvChanged struct {
 	// Warnings describe the code that the node cannot import with the new variables.
 	Warnings []string `json:"warnings"`
+	// Queued is set if the change concerns queued runs of this workspace.
+	Queued *QueuedRuns `json:"queued,omitempty"`
 }
 
 // WorkerSecretsRequest is the body of POST /api/worker_secrets.

@@ -34,6 +34,10 @@ type Definition struct {
 	Schedules   []json.RawMessage   `json:"schedules,omitempty"` // several schedules, each with an optional name, and arguments as an object of JSON values
 	Watch       json.RawMessage     `json:"watch,omitempty"`     // the alert settings: lateAfter, deadline, onFailure
 	Trigger     json.RawMessage     `json:"trigger,omitempty"`   // which events start the workflow automatically: the fields of a Source
+	// QueuedRuns is "latest" if its runs take the current code and variables until they start.
+	QueuedRuns string `json:"queuedRuns,omitempty"`
+	// TaskSignature describes the function of a Celery or Django task, for checking queued calls.
+	TaskSignature json.RawMessage `json:"taskSignature,omitempty"`
 }
 
 // Cache defines which earlier results may be reused. Params is true or a list of indexes.

@@ -26,10 +26,12 @@ type Settings struct {
 	// ImportCalls is what happens when an import calls a task or workflow: "warn", "error" or "allow".
 	// It is "" if the project does not choose.
 	ImportCalls string
+	// QueuedRuns is "latest" if runs take the current code and variables until they start, or else "".
+	QueuedRuns string
 }
 
 // Keys lists the keys of these settings.
-var Keys = []string{"setup", "secrets", "import-calls"}
+var Keys = []string{"setup", "secrets", "import-calls", "queued-runs"}
 
 // SetupModule returns the module of the setup function, or "".
 func (s Settings) SetupModule() string {
@@ -42,7 +44,7 @@ func (s Settings) NeedsSetup() bool { return s.Setup != "" || len(s.Secrets) > 0
 
 // Equal reports whether two settings are the same.
 func (s Settings) Equal(other Settings) bool {
-	return s.Dir == other.Dir && s.Setup == other.Setup && s.ImportCalls == other.ImportCalls && slices.Equal(s.Secrets, other.Secrets)
+	return s.Dir == other.Dir && s.Setup == other.Setup && s.ImportCalls == other.ImportCalls && s.QueuedRuns == other.QueuedRuns && slices.Equal(s.Secrets, other.Secrets)
 }
 
 // ErrUnreadable is wrapped by the error for a file that cannot be read or parsed, unless the file
@@ -120,6 +122,7 @@ func Read(dir string) (Settings, error) {
 			Coflux struct {
 				Setup, Secrets any
 				ImportCalls    any `toml:"import-calls"`
+				QueuedRuns     any `toml:"queued-runs"`
 			}
 		}
 	}
@@ -147,6 +150,9 @@ func Read(dir string) (Settings, error) {
 			return Settings{}, fmt.Errorf(`%s has an invalid import-calls %#v in [tool.coflux]: use "warn", "error" or "allow"`, file, table.ImportCalls)
 		}
 	}
+	if s.QueuedRuns, _ = table.QueuedRuns.(string); table.QueuedRuns != nil && s.QueuedRuns != "latest" {
+		return Settings{}, fmt.Errorf(`%s has an invalid queued-runs %#v in [tool.coflux]: use "latest", or remove it so that queued runs keep their version`, file, table.QueuedRuns)
+	}
 	items, isList := table.Secrets.([]any)
 	if !isList && table.Secrets != nil {
 		items = []any{table.Secrets}
@@ -159,7 +165,7 @@ func Read(dir string) (Settings, error) {
 		s.Secrets = append(s.Secrets, name)
 	}
 	slices.Sort(s.Secrets)
-	if s.Secrets = slices.Compact(s.Secrets); s.NeedsSetup() || s.ImportCalls != "" {
+	if s.Secrets = slices.Compact(s.Secrets); s.NeedsSetup() || s.ImportCalls != "" || s.QueuedRuns != "" {
 		s.Dir = dir
 	}
 	return s, nil

@@ -51,6 +51,8 @@ type (
 	Dependency        = apitype.Dependency
 	Deployed          = apitype.Deployed
 	Resumed           = apitype.Resumed
+	QueuedRuns        = apitype.QueuedRuns
+	StayingRuns       = apitype.StayingRuns
 	Deployment        = apitype.Deployment
 	DeploymentVersion = apitype.DeploymentVersion
 	Desk              = apitype.Desk

@@ -28,6 +28,8 @@ type Deploy struct {
 	// HasSetup indicates that the project has setup or secrets in [tool.coflux]. It is then refused
 	// while any node is too old to apply them.
 	HasSetup bool `json:"hasSetup,omitempty"`
+	// QueuedLatest is like HasSetup, for queued-runs = "latest".
+	QueuedLatest bool `json:"queuedLatest,omitempty"`
 	// Git is the commit that the code is from, or nil.
 	Git *GitCommit `json:"git,omitempty"`
 	// Renames controls what happens if a trigger appears to have been renamed.
@@ -59,7 +61,7 @@ const (
 // as the import.
 func (c *Client) Deploy(ctx context.Context, workspace string, d Deploy) (out Deployed, err error) {
 	req := apitype.DeployRequest{WorkspaceID: workspace, Name: d.Name, Bundle: d.Bundle, Modules: d.Modules, Expects: d.Expects,
-		Environment: d.Environment, Replace: d.Replace, Script: d.Script, Repair: d.Repair, HasSetup: d.HasSetup, Git: d.Git, RenameOptions: d.Renames.options()}
+		Environment: d.Environment, Replace: d.Replace, Script: d.Script, Repair: d.Repair, HasSetup: d.HasSetup, QueuedLatest: d.QueuedLatest, Git: d.Git, RenameOptions: d.Renames.options()}
 	err = c.changeWith(ctx, importCall("/api/deploy"), req, &out)
 	return out, err
 }
@@ -79,7 +81,20 @@ func (c *Client) Rollback(ctx context.Context, workspace, name string, version, 
 // RollbackWith is like Rollback, but controls what happens to triggers that appear to have been
 // renamed.
 func (c *Client) RollbackWith(ctx context.Context, workspace, name string, version, expects int, renames Renames) (out Deployed, err error) {
-	req := apitype.RollbackRequest{WorkspaceID: workspace, Name: name, Version: version, Expects: expects, RenameOptions: renames.options()}
+	return c.RollbackWithOptions(ctx, workspace, name, RollbackOptions{Version: version, Expects: expects, Renames: renames})
+}
+
+// RollbackOptions has the arguments of RollbackWith, and further options.
+type RollbackOptions struct {
+	Version, Expects int
+	Renames          Renames
+	// KeepQueued leaves the runs that have not started on their version.
+	KeepQueued bool
+}
+
+// RollbackWithOptions is like Rollback, with all options.
+func (c *Client) RollbackWithOptions(ctx context.Context, workspace, name string, o RollbackOptions) (out Deployed, err error) {
+	req := apitype.RollbackRequest{WorkspaceID: workspace, Name: name, Version: o.Version, Expects: o.Expects, KeepQueued: o.KeepQueued, RenameOptions: o.Renames.options()}
 	err = c.changeWith(ctx, importCall("/api/rollback"), req, &out)
 	return out, err
 }

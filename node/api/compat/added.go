@@ -44,6 +44,7 @@ var Added = Table{
 	},
 	"POST /api/deploy": {
 		{Name: "hasSetup", Flag: "setup or secrets in [tool.coflux]"},
+		{Name: "queuedLatest", Flag: "queued-runs in [tool.coflux]"},
 		{Name: "git", Ignorable: true},            // it is only displayed
 		{Name: "git.time", Ignorable: true},       // the next deployment compares with the time of this one instead
 		{Name: "repair", Ignorable: true},         // only affects a warning in the next deployment
@@ -51,6 +52,7 @@ var Added = Table{
 		{Name: "carryOver", Flag: "--carry-over"},
 	},
 	"POST /api/rollback": {
+		{Name: "keepQueued", Flag: "--keep-queued"}, // the leader may be newer than the node
 		{Name: "confirmRenames", Ignorable: true},
 		{Name: "carryOver", Flag: "--carry-over"},
 	},
@@ -73,6 +75,8 @@ var Added = Table{
 		{Name: "manifests.*.*.trigger.freeDay"},
 		{Name: "manifests.*.*.schedules"},
 		{Name: "manifests.*.*.retries.exponential"},
+		{Name: "manifests.*.*.queuedRuns"},
+		{Name: "manifests.*.*.taskSignature", Ignorable: true}, // older nodes move no runs
 		// These two are derived from the signature; older nodes just validate less.
 		{Name: "manifests.*.*.parameters.*.optional", Ignorable: true},
 		{Name: "manifests.*.*.parameters.*.schema", Ignorable: true},

@@ -98,6 +98,8 @@ func checkDefinition(d apitype.Definition) error {
 		return fmt.Errorf("its instruction is longer than %d characters: shorten the docstring", maxInstruction)
 	case d.Cache != nil && (!validParams(d.Cache.Params) || d.Cache.MaxAge != nil && !fields.IsMillis(*d.Cache.MaxAge)):
 		return errors.New("cache requires params (true, false or a list of indexes), and maxAge must be in milliseconds if set")
+	case d.QueuedRuns != "" && d.QueuedRuns != "latest":
+		return errors.New(`queuedRuns must be "latest", if it is set`)
 	case d.Defer != nil && !validParams(d.Defer.Params):
 		return errors.New("defer requires params (true, false or a list of indexes)")
 	}

@@ -244,6 +244,8 @@ func (l *loader) errorsLocked() map[string]string {
 	for _, name := range slices.Sorted(maps.Keys(l.loadErrors)) {
 		if _, isCurrent := l.needs.Current[name]; isCurrent || len(reasons) < maxOldErrors {
 			reasons[name] = l.loadErrors[name].reason
+		} else {
+			reasons[name] = cannotServePrefix + "see its log"
 		}
 	}
 	for name, c := range l.codes {

@@ -28,7 +28,7 @@ const (
 	maxComplete   = 8
 	completeBytes = state.MaxEntry / 2
 	partialBytes  = state.MaxEntry / 8
-	// maxOldErrors is the number of old versions whose import errors are published.
+	// maxOldErrors is the number of old versions whose import errors are published in full.
 	maxOldErrors = 10
 	// spareEnvironments is the number of environments of unloaded old code that stay on disk.
 	spareEnvironments = 3

@@ -265,7 +265,7 @@ func (c checker) modules(r *CheckResult) {
 			for _, v := range w.Deployments[name].Versions {
 				if hosts := slices.Sorted(maps.Keys(v.ImportErrors)); len(hosts) > 0 {
 					r.addFor(&Subject{Workspace: w.Name, Deployment: name},
-						"restore what the import needs, or continue its runs on the current version with 'coflux runs move' or 'coflux runs rerun'",
+						"restore what the import needs, or continue its runs on the current version with 'coflux runs move', adding --queued for those that have not started",
 						"queued runs need version %d of deployment %s of workspace %s, but %s %s", v.Version, name, w.Name, hosts[0], v.ImportErrors[hosts[0]])
 				}
 			}

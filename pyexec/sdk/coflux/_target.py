@@ -82,6 +82,9 @@ class Target(Generic[P, T, C]):
     reuse: int  # max calls per process; 0 disables reuse
     shared_calls = 0  # max concurrent calls per process; 0 gives each its own
     process_group = ""  # targets with the same group reuse each other's processes
+    # The format of its arguments, the function of its Celery or Django task, and the number of
+    # arguments that the framework passes first.
+    wrapped_task: tuple[str, Callable[..., Any], int] | None = None
     linger: float | None  # seconds that threads may run after the result; None is the node default
     original: Target[P, T] | None  # set on copies made by with_...
     changed: tuple[str, ...]  # the options that with_... has set

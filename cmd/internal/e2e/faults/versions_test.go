@@ -172,6 +172,7 @@ func TestOldVersionsThatCannotBeImported(t *testing.T) {
 	awaitLoadedAtMost(n, 5)
 	n.ExpectCLI(``, "concurrency", "clear", "trials")
 	n.AwaitMention("the database is gone", "deployments", "-o", "json")
+	n.ExpectCLI(`(?s)the database is gone.*runs move --queued --search version:shop@`, "deployments", "inspect", "shop")
 	n.ExpectOutput(1, "queued runs need version", "doctor")
 	for version := range m.runs {
 		m.Must(os.Remove(filepath.Join(m.Code, fmt.Sprint("broken-", version))))

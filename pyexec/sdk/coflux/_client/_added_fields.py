@@ -42,6 +42,7 @@ ADDED: dict[str, dict[str, str]] = {
     },
     "POST /api/deploy": {
         "hasSetup": "",
+        "queuedLatest": "",
         "carryOver": "",
     },
     "POST /api/register_manifests": {
@@ -63,6 +64,7 @@ ADDED: dict[str, dict[str, str]] = {
         "manifests.*.*.trigger.freeDay": "",
         "manifests.*.*.schedules": "",
         "manifests.*.*.retries.exponential": "",
+        "manifests.*.*.queuedRuns": "",
     },
     "POST /api/repair_step": {
         "resultValue": "",
@@ -75,6 +77,7 @@ ADDED: dict[str, dict[str, str]] = {
         "sameVersion": "/api/remove_deployment",
     },
     "POST /api/rollback": {
+        "keepQueued": "",
         "carryOver": "",
     },
     "POST /api/set_history": {

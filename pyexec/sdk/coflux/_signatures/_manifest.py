@@ -37,6 +37,8 @@ def describe_target(target: Target[..., Any]) -> dict[str, Any]:
         description["watch"] = target.watch
     if target.share:
         description["share"] = target.share
+    if target.wrapped_task:
+        description["task_signature"] = _task_signature(*target.wrapped_task)
     text = inspect.getdoc(target.fn)
     if text:
         description["instruction"] = text[:5000]
@@ -80,13 +82,35 @@ def _shared_limit(
     }
 
 
-def _signature(fn: Any) -> inspect.Signature:
+def _signature(fn: Any, **options: Any) -> inspect.Signature:
     if sys.version_info >= (3, 14):
         import annotationlib
 
         # As strings, because evaluating an undefined name would raise.
-        return inspect.signature(fn, annotation_format=annotationlib.Format.STRING)
-    return inspect.signature(fn)
+        return inspect.signature(fn, annotation_format=annotationlib.Format.STRING, **options)
+    return inspect.signature(fn, **options)
+
+
+def _task_signature(layout: str, fn: Any, skipped: int) -> dict[str, Any]:
+    """Describes which calls a function accepts, for scheduler/move_arguments.go."""
+    try:  # a decorator may supply or remove arguments, so only its own signature counts
+        found = [*_signature(fn, follow_wrapped=False).parameters.values()]
+    except (TypeError, ValueError):
+        return {"format": layout, "varArgs": True, "varKeywords": True}
+    supplied = [p.name for p in found if p.kind < p.VAR_POSITIONAL][:skipped]
+    named = [
+        p
+        for p in found
+        if p.kind not in (p.VAR_POSITIONAL, p.VAR_KEYWORD) and p.name not in supplied
+    ]
+    return {
+        "format": layout,
+        "positional": [p.name for p in named if p.kind != p.KEYWORD_ONLY],
+        "keywords": [p.name for p in named if p.kind != p.POSITIONAL_ONLY],
+        "required": [p.name for p in named if p.default is p.empty],
+        "varArgs": any(p.kind == p.VAR_POSITIONAL for p in found),
+        "varKeywords": any(p.kind == p.VAR_KEYWORD for p in found),
+    }
 
 
 def _parameters(fn: Any) -> list[dict[str, Any]]:

@@ -11,7 +11,7 @@ import sys
 from collections.abc import Callable
 from typing import Any
 
-from celery import Celery, signals
+from celery import Celery, Task, signals
 from celery.exceptions import ImproperlyConfigured
 from celery.utils.time import rate
 
@@ -118,7 +118,7 @@ def _define_task(task: Any, options: Options) -> None:
         return _attempts.Attempt(task, options, [args, kwargs, celery]).run()
 
     run_task.__doc__, run_task.__annotations__ = inspect.getdoc(task.run), {}
-    _define(
+    target = _define(
         task.app,
         _messages.workflow_name(task.name),
         run_task,
@@ -129,6 +129,8 @@ def _define_task(task: Any, options: Options) -> None:
         priority=options.priority(task.priority),
         lease=options.lease,
     )
+    if type(task).__call__ is Task.__call__:  # its own may supply or remove arguments
+        target.wrapped_task = "celery", getattr(task, "_orig_run", task.run), 0  # for autoretry_for
 
 
 def _send_replacement(on_replace: Callable[[Any], object], signature: Any) -> object:
@@ -159,7 +161,9 @@ def _rate(task: Any) -> dict[str, str] | None:
     return {"celery:" + _messages.target_name(task.name): f"{count}/{seconds}s"}
 
 
-def _define(app: Any, name: tuple[str, str], function: Callable[..., Any], **options: Any) -> None:
+def _define(
+    app: Any, name: tuple[str, str], function: Callable[..., Any], **options: Any
+) -> _target.Target[..., Any]:
     if _target.find(*name) is not None:
         raise ImproperlyConfigured(
             f"two tasks, workflows or schedules would have the name {'/'.join(name)}: rename one"
@@ -170,3 +174,4 @@ def _define(app: Any, name: tuple[str, str], function: Callable[..., Any], **opt
     target = workflow(name=name[1], reuse_process=reuse, **options)(function)
     target.process_group = "celery"
     _target.declare(target, name[0])
+    return target

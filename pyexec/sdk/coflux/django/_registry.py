@@ -37,6 +37,7 @@ class Entry:
         options.update(requires=self._tags(task, config), priority=_priority(task.priority))
         name = task.func.__qualname__.replace(".", "-")
         self.workflow: _target.Target[..., Any] = workflow(name=name, **options)(runner)
+        self.workflow.wrapped_task = "django", task.func, int(task.takes_context)
         self._ignore_envelope()
         self.signature.needs_names = bool(
             options.get("cache")

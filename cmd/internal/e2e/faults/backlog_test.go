@@ -1,0 +1,65 @@
+//go:build e2e
+
+package faults
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/coflux-mesh/coflux/cmd/internal/e2e"
+)
+
+const backlogSource = `import os, coflux
+@coflux.workflow()
+def job(): return %q + os.environ["MODE"]
+@coflux.workflow()
+def mail(%s): return [%[1]q, to]
+`
+
+func TestFixReachesTheBacklog(t *testing.T) {
+	t.Parallel()
+	m := e2e.NewMesh(t)
+	n, _, _ := m.Add(), m.Add(), m.Add()
+	m.Ready()
+	project := func(name, parameters, setting string) string {
+		return m.WriteProject("shop", map[string]string{"shop.py": fmt.Sprintf(backlogSource, name, parameters), "pyproject.toml": "[tool.coflux]\npackages = false\n" + setting})
+	}
+	queue := func() string {
+		n.ExpectCLI(``, "workspaces", "pause")
+		return e2e.SubmitNoWait(n, "shop/job")
+	}
+	finish := func(run, want string) {
+		t.Helper()
+		n.ExpectCLI(``, "workspaces", "resume")
+		n.ExpectResult(run, want)
+	}
+	n.ExpectCLI(``, "env", "set", "MODE=1")
+	n.ExpectCLI(``, "deploy", project("good", "to, text", ""))
+	n.ExpectCLI(``, "deploy", project("bad", "text, to", ""))
+
+	run, swapped := queue(), e2e.SubmitNoWait(n, "shop/mail", "1", "2")
+	n.ExpectOutput(0, `(?s)1 queued run will start.*cannot move, such as `+swapped+`.*another position`, "rollback", "shop")
+	n.ExpectFailure(`another position`, "runs", "move", "--queued", swapped)
+	leader := m.Leader()
+	leader.HardKill()
+	n = m.Others(leader)[0]
+	m.Leader()
+	finish(run, `"good1"`)
+	n.ExpectResult(swapped, `["bad",2]`)
+
+	kept, moved := queue(), queue()
+	n.ExpectCLI(`restores the code of version 2`, "rollback", "shop", "--keep-queued")
+	n.ExpectOutput(0, `2 runs, queued.*runs move --queued`, "env", "set", "MODE=2")
+	n.ExpectCLI(`1 run moved`, "runs", "move", "--queued", moved)
+	finish(kept, `"good1"`)
+	n.ExpectResult(moved, `"bad2"`)
+
+	run = queue()
+	n.ExpectOutput(0, `1 run, queued`, "deploy", project("next", "to", ""))
+	n.ExpectCLI(`1 run moved`, "runs", "move", "--queued", "--yes", "--search", "version:shop@4")
+	n.ExpectCLI(`No runs found`, "runs", "move", "--queued")
+	n.ExpectFailure(`invalid queued-runs`, "deploy", project("fixed", "to", "queued-runs = true"))
+	n.ExpectOutput(0, `1 queued run will start`, "deploy", project("fixed", "to", "queued-runs = 'latest'"))
+	n.ExpectOutput(0, `1 queued run will start`, "env", "set", "MODE=3")
+	finish(run, `"fixed3"`)
+}
