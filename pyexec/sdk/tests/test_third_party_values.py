@@ -138,7 +138,7 @@ class ThirdPartyValuesTest(unittest.TestCase):
 
     @unittest.skipIf(pydantic is None, "pydantic is not installed")
     def test_model_decimal_fields(self):
-        """Pydantic validates models, so the schema lists only the Decimal fields."""
+        """Pydantic validates models, so the schema marks only the Decimal fields."""
 
         class Price(pydantic.BaseModel):
             amount: decimal.Decimal
@@ -163,7 +163,41 @@ class ThirdPartyValuesTest(unittest.TestCase):
                 "unitPrice": price,
             }
         }
-        self.assertEqual(_schemas.schemas(flow), {"bill": want, "day": {"type": "integer"}})
+        self.assertEqual(_schemas._schema(Bill), want)
+        found = _schemas.schemas(flow)["bill"]["properties"]
+        for schema in found.values():
+            schema.pop("field", None)
+        self.assertEqual(found, {**want["properties"], "previous": {}, "days": {}})
+
+    @unittest.skipIf(pydantic is None, "pydantic is not installed")
+    def test_model_form_fields(self):
+        """Forms get a description of each field, which does not constrain the argument."""
+
+        def schema(annotation):
+            def flow(x): ...
+
+            flow.__annotations__ = {"x": annotation}
+            return _schemas.schemas(flow).get("x")
+
+        model = pydantic.create_model
+        cart = model(
+            "Cart",
+            id=(int, pydantic.Field(alias="cartId", description="From the shop")),
+            to=(model("Address", city=(str, "Rome")) | None, ...),
+        )
+        city = {"field": {"type": "string", "optional": True}}
+        want = {
+            "cartId": {"field": {"type": "integer", "description": "From the shop"}},
+            "to": {"field": {"anyOf": [{"properties": {"city": city}}, {"type": "null"}]}},
+        }
+        self.assertEqual(schema(cart), {"properties": want})
+        self.assertEqual(schema(cart | None), {"properties": want})
+        self.assertIsNone(schema(pydantic.RootModel[list[int]]))
+        path = pydantic.Field(validation_alias=pydantic.AliasPath("a", 0))
+        self.assertIsNone(schema(model("Nested", a=(int, path))))
+        # A description that is too long must not displace the mark of a Decimal.
+        long = model("Long", a=(decimal.Decimal, pydantic.Field(description="x" * 5000)))
+        self.assertEqual(schema(long), {"properties": {"a": {"title": "a decimal number"}}})
 
     @unittest.skipIf(pandas is None, "pandas is not installed")
     def test_dataframes_round_trip(self):

@@ -85,13 +85,18 @@ def schemas(fn: Any) -> dict[str, _Schema]:
     for name, kind in parameters.kinds.items():
         if name not in annotations:
             continue
-        schema = _schema(_eval_annotation(annotations[name], fn))
+        annotation = _eval_annotation(annotations[name], fn)
+        schema = _schema(annotation)
         if kind == _VAR_POSITIONAL:
             schema = {"type": "array", "items": schema}
         elif kind == _VAR_KEYWORD:
             schema = {"type": "object", "additionalProperties": schema}
         elif schema and parameters.defaults.get(name, ...) is None:
             schema = _any_of([schema, {"type": "null"}])  # `day: date = None` is common
+        if not _in_progress and kind not in (_VAR_POSITIONAL, _VAR_KEYWORD):
+            described = _with_form_fields(schema, annotation)
+            if len(json.dumps(described)) <= _MAX_SCHEMA_LENGTH:
+                schema = described
         if schema and len(json.dumps(schema)) <= _MAX_SCHEMA_LENGTH:
             found[name] = schema
     return found
@@ -193,7 +198,7 @@ def _class_schema(kind: type[Any]) -> _Schema:
     pathlib = sys.modules.get("pathlib")
     if pathlib is not None and issubclass(kind, pathlib.PurePath):
         return {"title": "a path", "type": "string"}
-    if hasattr(kind, "model_validate") and isinstance(getattr(kind, "model_fields", None), dict):
+    if _is_model(kind):
         return _model(kind)
     if hasattr(kind, "__dataclass_fields__") and not hasattr(kind, "model_validate"):
         return _dataclass(kind)
@@ -224,6 +229,10 @@ def _record_schema(kind: type[Any]) -> _Schema:
     )
 
 
+def _is_model(kind: Any) -> bool:
+    return hasattr(kind, "model_validate") and isinstance(getattr(kind, "model_fields", None), dict)
+
+
 def _model(kind: Any) -> _Schema:
     """Marks a model's Decimal fields, so that a node keeps their digits.
 
@@ -248,6 +257,58 @@ def _model(kind: Any) -> _Schema:
     finally:
         _in_progress.pop()
     return {"properties": found} if found else {}
+
+
+def _with_form_fields(schema: _Schema, annotation: Any) -> _Schema:
+    """Describes the fields of a model, or of an optional model, for forms.
+
+    A model may accept more than its annotations say, so each description is under the keyword
+    "field", which validation ignores.
+    """
+    kind = _without_none(annotation)
+    if not _is_model(kind) or kind in _in_progress or getattr(kind, "__pydantic_root_model__", 0):
+        return schema
+    if "anyOf" in schema:
+        options = [o if "type" in o else _with_form_fields(o, kind) for o in schema["anyOf"]]
+        return {**schema, "anyOf": options}
+    known, found = schema.get("properties", {}), {}
+    by_alias = getattr(kind, "model_config", {}).get("validate_by_alias", True)
+    _in_progress.append(kind)
+    try:
+        for name, field in kind.model_fields.items():
+            key = (by_alias and field.validation_alias) or name
+            description = _form_field(field)
+            if not isinstance(key, str) or '"a file"' in json.dumps(description):
+                return schema  # an alias path, or a file: neither has a form field
+            found[key] = {**known.get(key, {}), "field": description}
+    finally:
+        _in_progress.pop()
+    others = {key: value for key, value in known.items() if key not in found}
+    return {**schema, "properties": found | others} if found else schema
+
+
+def _form_field(field: Any) -> _Schema:
+    kind = _without_none(field.annotation)
+    schema = _with_form_fields({}, kind) or _schema(kind)
+    if "choices" in schema:  # pydantic accepts only the values of an enum
+        schema = {"enum": [m.value for m in kind if type(m.value) in (bool, int, float, str)]}
+    if type(None) in typing.get_args(field.annotation) and kind is not field.annotation:
+        schema = {"anyOf": [schema, {"type": "null"}]}
+    if field.description:
+        schema = {**schema, "description": str(field.description)}
+    if type(field.default) in (bool, int):  # a string could be a credential
+        schema = {**schema, "default": field.default}
+    return schema if field.is_required() else {**schema, "optional": True}
+
+
+def _without_none(annotation: Any) -> Any:
+    """Returns T for `T | None` and for `Annotated[T, ...]`."""
+    origin = typing.get_origin(annotation)
+    parts = [part for part in typing.get_args(annotation) if part is not type(None)]
+    is_optional = origin in (typing.Union, types.UnionType) and len(parts) == 1
+    if is_optional or (origin is typing.Annotated and parts):
+        return _without_none(parts[0])
+    return annotation
 
 
 # The classes being described, to stop recursion.
