@@ -64,8 +64,9 @@ var (
 	docLinkPattern     = regexp.MustCompile(`"docs/([^"#]+)`)
 	// absoluteURLPattern matches host-relative URLs. api.js makes the URLs of get, post and
 	// subscribe relative.
-	absoluteURLPattern = regexp.MustCompile("(?:href|src|action)=(?:\\$\\{)?[\"'`]/[^\"'`]*|(?:fetch|assign|EventSource)\\([\"'`]/[^\"'`]*")
-	linkPattern        = regexp.MustCompile(`(?:src|href)="([^"#]+)"`)
+	absoluteURLPattern  = regexp.MustCompile("(?:href|src|action)=(?:\\$\\{)?[\"'`]/[^\"'`]*|(?:fetch|assign|EventSource)\\([\"'`]/[^\"'`]*")
+	nativeDialogPattern = regexp.MustCompile(`\b(confirm|prompt|alert)\(`)
+	linkPattern         = regexp.MustCompile(`(?:src|href)="([^"#]+)"`)
 )
 
 // Everything that the web UI needs is embedded, and nothing in it needs a laxer policy than
@@ -114,6 +115,9 @@ func TestUIIsSelfContained(t *testing.T) {
 			if strings.Contains(f.body, bad) {
 				t.Errorf("%s contains %q", name, bad)
 			}
+		}
+		if call := nativeDialogPattern.FindString(f.body); call != "" {
+			t.Errorf("%s calls %s): use dialog.js", name, call)
 		}
 		if path.Ext(name) != ".svg" && strings.Contains(f.body, "http://") {
 			t.Errorf("%s references another host", name)

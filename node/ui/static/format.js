@@ -137,3 +137,8 @@ export function count(n, singular, plural = `${singular}s`) {
 export function runName(run) {
   return (run.module === "coflux.shell" && run.schedule) || run.target;
 }
+
+/** Returns the name to show for a user. A mesh creates the token "first" for its administrator. */
+export function userName(name) {
+  return name === "first" ? "administrator" : name;
+}

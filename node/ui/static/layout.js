@@ -2,7 +2,7 @@
 
 import { errorMessage, postIdempotent, topic } from "./api.js";
 import { staleFor, unreachableSince } from "./connection.js";
-import { count, duration, timestamp } from "./format.js";
+import { count, duration, timestamp, userName } from "./format.js";
 import { live, useLive } from "./live.js";
 import { LogoutButton } from "./login.js";
 import { useDeniedReason } from "./permissions.js";
@@ -217,7 +217,7 @@ function StatusBanner({ mesh, workspace }) {
   const paused = workspace?.state === "paused";
   if (!clockFault && !paused) return null;
   const pauseDetails =
-    (workspace?.pausedBy ? ` by ${workspace.pausedBy}` : "") +
+    (workspace?.pausedBy ? ` by ${userName(workspace.pausedBy)}` : "") +
     (workspace?.pausedAt ? ` since ${timestamp(workspace.pausedAt)}` : "");
   return html`
     <p id="status-banner" role="status">

@@ -1,6 +1,7 @@
 // The login form, shown when the mesh requires a token.
 
 import { errorMessage, get, nodeURL, post, rootPath } from "./api.js";
+import { userName } from "./format.js";
 import { html, useEffect, useRef, useState } from "./view.js";
 
 const RETURN_URL_KEY = "coflux-return";
@@ -95,5 +96,5 @@ export function Login({ done, desk }) {
 /** The logout button. Hidden for anonymous users. */
 export function LogoutButton({ who }) {
   if (!who || who === "anonymous") return null;
-  return html`<button class="link" title=${who} onClick=${logOut}>Log out</button>`;
+  return html`<button class="link" title=${userName(who)} onClick=${logOut}>Log out</button>`;
 }

@@ -56,12 +56,13 @@ func TestWebUIResumesStoppedRun(t *testing.T) {
 		t.Helper()
 		button := fmt.Sprintf(`[...document.querySelectorAll(%q)].find((b) => b.textContent.includes(%q) && !b.disabled)`, selector, label)
 		page.awaitEval("true", "!!"+button)
-		page.eval("window.confirm = (text) => (window.asked = text); " + button + ".click()")
+		page.answerDialogs(true)
+		page.eval(button + ".click()")
 	}
 	for _, choice := range []struct{ label, outcome string }{{"Retry with the old code", "no label"}, {"Accept the changes", "has accepted its changes"}} {
 		click(".actions button", "Retry from failure")
 		page.awaitText("its code has changed")
-		page.awaitEval("true", `window.asked.includes("A new call may repeat")`)
+		page.awaitEval("true", `questions.includes("A new call may repeat")`)
 		click(".actions [aria-haspopup]", "")
 		click(".actions button", choice.label)
 		page.awaitEval("false", `document.querySelector(".outcome")?.textContent.includes("its code has changed") ?? true`)

@@ -42,7 +42,8 @@ func TestWebUIConfirmsRetryOfCaughtFailure(t *testing.T) {
 	run := e2e.SubmitNoWait(n, "saga/order")
 	page := openTab(t, "http://"+n.Host()+"/#/run/"+run)
 	page.awaitText("Retry from failure")
-	page.eval(`window.confirm = (text) => { window.confirmText = text; return true; }; document.querySelector(".actions .primary").click()`)
+	page.answerDialogs(true)
+	page.eval(`document.querySelector(".actions .primary").click()`)
 	page.awaitText("This attempt does not replay that failure")
-	page.awaitEval("true", `/charge .* continued and called release/.test(window.confirmText)`)
+	page.awaitEval("true", `/charge .* continued and called release/.test(questions)`)
 }

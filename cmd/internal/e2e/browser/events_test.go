@@ -37,7 +37,8 @@ func TestEventsInWebUI(t *testing.T) {
 	page.eval(`document.querySelector("[role=treeitem]").click()`)
 	visit("run/"+run, "Attempts", "sent ", `{"amount": 12345678901234567890}`)
 	visit("events", "No run is waiting", "paid:8")
-	page.eval(`window.confirm = () => true; document.querySelector("td button:last-child").click()`)
+	page.answerDialogs(true)
+	page.eval(`document.querySelector("td button:last-child").click()`)
 	page.awaitText("There are no unconsumed events")
 	if len(page.scriptErrors) > 0 {
 		t.Errorf("script errors: %s", page.scriptErrors)

@@ -16,9 +16,9 @@ const controlName = `((e) => (e.ariaLabel ?? (e.labels?.[0] ?? e).innerText ?? "
 func (b *tab) tabTo(name string) {
 	b.t.Helper()
 	const maxTabStops = 200
-	matches := `((e) => e.matches("main :is(button, input, select, textarea, summary)") && ` + controlName + `(e).startsWith(` + strconv.Quote(name) + `))`
-	b.awaitEval("true", `[...document.querySelectorAll("main *")].some(`+matches+`)`)
-	b.awaitEval("0", `document.querySelectorAll("main [aria-disabled=true]").length`) // a report would take the focus
+	matches := `((e) => e.matches(":is(main, .confirmation) :is(button, input, select, textarea, summary)") && ` + controlName + `(e).startsWith(` + strconv.Quote(name) + `))`
+	b.awaitEval("true", `[...document.querySelectorAll(":is(main, .confirmation) *")].some(`+matches+`)`)
+	b.awaitEval("0", `document.querySelectorAll("body:not(:has(.confirmation)) main [aria-disabled=true]").length`) // a report would take the focus
 	for range maxTabStops {
 		if b.eval(matches+`(document.activeElement)`) == "true" {
 			return
@@ -41,13 +41,22 @@ func (b *tab) typeAndPress(button string, fields ...string) {
 	b.call("Input.dispatchKeyEvent", map[string]any{"type": "keyDown", "key": "Enter", "text": "\r", "windowsVirtualKeyCode": 13})
 }
 
-// answerDialogs makes confirm() return answer, and record its questions in window.questions.
+// answerDialogs accepts or declines every dialog from now on, and records their text in
+// window.questions.
 func (b *tab) answerDialogs(answer bool) {
 	b.t.Helper()
-	b.eval(`window.questions = ""; window.confirm = (text) => { questions += text; return ` + strconv.FormatBool(answer) + `; }; 0`)
+	b.eval(`window.questions = "";
+	window.dialogObserver?.disconnect();
+	window.dialogObserver = new MutationObserver(() => {
+	  const dialog = document.querySelector(".confirmation[open]");
+	  if (!dialog) return;
+	  questions += dialog.innerText;
+	  dialog.querySelector(` + strconv.FormatBool(answer) + ` ? ".primary" : "[type=button]").click();
+	});
+	dialogObserver.observe(document.body, { childList: true })`)
 }
 
-// awaitQuestion waits until confirm() has been called with a question that contains text.
+// awaitQuestion waits until answerDialogs has answered a dialog that contains text.
 func (b *tab) awaitQuestion(text string) {
 	b.t.Helper()
 	b.awaitEval("found", `questions.includes(`+strconv.Quote(text)+`) ? "found" : questions`)

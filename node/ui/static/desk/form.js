@@ -3,6 +3,7 @@
 import { parse, postIdempotent } from "../api.js";
 import { Field, toInputValue } from "../fields.js";
 import { withCodeSpans } from "../markdown.js";
+import { ObjectField, objectMembers, readObject } from "../object-field.js";
 import { html, signal, useMemo, useRef, useState } from "../view.js";
 import { apiPath, navigate } from "./router.js";
 import { encodeInput, toField, friendlyError, fieldHints, title } from "./text.js";
@@ -18,8 +19,11 @@ function initialText(field, text) {
   return field.freeForm && typeof value === "string" ? value : toInputValue(field, value);
 }
 
-function Input({ f: { id, field, initial, optional }, ...rest }) {
+function Input({ f: { id, name, field, members, initial, optional }, ...rest }) {
   const describedBy = `${id}-hint ${id}-problem`;
+  if (members) {
+    return html`<${ObjectField} id=${id} name=${name} members=${members} label=${title} describedBy=${describedBy} />`;
+  }
   if (field.kind === "files") {
     return html`<${Uploads} id=${id} field=${field} describedBy=${describedBy} ...${rest} />`;
   }
@@ -50,7 +54,8 @@ function Input({ f: { id, field, initial, optional }, ...rest }) {
  * Returns a field's value as JSON, or undefined to use the default. Throws a user-facing error if
  * the value is invalid.
  */
-function readFieldValue({ id, field, initial, optional, selection }) {
+function readFieldValue({ id, field, members, initial, optional, selection }) {
+  if (members) return readObject({ members, optional, field }, id);
   if (field.kind === "files") {
     const failed = selection.value.filter((upload) => !upload.asset.value);
     if (failed.some((upload) => !upload.retryable)) {
@@ -102,6 +107,7 @@ export function Form({ workflow: { workspaceId, module, target, parameters }, he
           name: p.name,
           id: `field-${p.name}`,
           field,
+          members: objectMembers(p.schema),
           initial: field.kind === "files" ? "" : initialText(field, p.default),
           optional: p.default !== null || p.optional,
           selection: uploadsByName.get(p.name),
@@ -110,9 +116,11 @@ export function Form({ workflow: { workspaceId, module, target, parameters }, he
     [parameters],
   );
   const setError = (name, text) => setFieldErrors((old) => ({ ...old, [name]: text }));
-  const showErrors = (errors) => {
+  const showErrors = (errors, inputId) => {
     setFieldErrors(errors);
-    document.getElementById(fields.find((f) => Object.hasOwn(errors, f.name))?.id)?.focus();
+    document
+      .getElementById(inputId ?? fields.find((f) => Object.hasOwn(errors, f.name))?.id)
+      ?.focus();
   };
   const startRun = async () => {
     setBusyMessage("The run will start once the files are uploaded. Keep this page open.");
@@ -122,15 +130,17 @@ export function Form({ workflow: { workspaceId, module, target, parameters }, he
     setBusyMessage("Starting…");
     const values = [];
     const errors = {};
+    let firstInvalid; // the ID of an input
     for (const f of fields) {
       try {
         const text = readFieldValue(f);
         if (text !== undefined) values.push(`${JSON.stringify(f.name)}:${text}`);
       } catch (error) {
         errors[f.name] = error.message;
+        firstInvalid ??= error.inputId ?? f.id;
       }
     }
-    showErrors(errors);
+    showErrors(errors, firstInvalid);
     if (Object.keys(errors).length > 0) return;
     const { runId } = await postIdempotent(
       apiPath("/api/desk/start"),
@@ -173,7 +183,7 @@ export function Form({ workflow: { workspaceId, module, target, parameters }, he
                   .map((text) => text.charAt(0).toUpperCase() + text.slice(1))
                   .join(" "),
               )}${" "}
-              ${fieldHints(f.field)}
+              ${!f.members && fieldHints(f.field)}
             </p>
             <${Input}
               f=${f}

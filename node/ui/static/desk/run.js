@@ -1,6 +1,7 @@
 // The desk's run view: status, result and inputs.
 
 import { post, rootPath } from "../api.js";
+import { confirmAction } from "../dialog.js";
 import { html, useState } from "../view.js";
 import { Inputs, Result } from "./result.js";
 import { Link, apiPath, usePolling, viaLink } from "./router.js";
@@ -96,8 +97,13 @@ export function Run({ id, formURL }) {
     version,
   );
   const onChange = () => setVersion((n) => n + 1);
-  const stop = () =>
-    confirm("Stop it? Work that is already done will not be undone.") &&
+  const stop = async () =>
+    (await confirmAction(
+      "Stop it",
+      "Stop it?",
+      "Work that is already done will not be undone.",
+      "Let it run",
+    )) &&
     post(apiPath("/api/desk/stop"), { runId: id }).then(onChange, (failure) =>
       setProblem(friendlyError(failure)),
     );

@@ -1,6 +1,6 @@
 // Decides what needs attention in a workspace, and summarizes it in one line.
 
-import { count, dueTime, duration, runName, timestamp } from "../format.js";
+import { count, dueTime, duration, runName, timestamp, userName } from "../format.js";
 import { stripColors } from "../log/ansi.js";
 import { unhandledText } from "../run/unhandled-text.js";
 
@@ -110,7 +110,7 @@ function checkItem(check, { problem, remedy, subject }, workspace) {
 function pausedItems({ schedules, triggers, webhooks }) {
   const byUser = (docs) => Object.entries(docs ?? {}).filter(([, d]) => d.paused && !d.reason);
   const item = (name, note, { pausedBy, pausedAt }, link) => {
-    const text = pausedBy ? `Paused by ${pausedBy}` : "Paused";
+    const text = pausedBy ? `Paused by ${userName(pausedBy)}` : "Paused";
     return { name, note, text, since: pausedAt, link };
   };
   return [

@@ -2,6 +2,7 @@
 
 import { errorMessage, post, postIdempotent, topic } from "../api.js";
 import { ChangeForm, ItemButton, TextField, useChanges, warning } from "../changes.js";
+import { confirmAction, showDialog } from "../dialog.js";
 import { interval, timestamp } from "../format.js";
 import { useLive } from "../live.js";
 import { parseDuration } from "../units.js";
@@ -178,9 +179,13 @@ async function testAlert(alert, showProgress) {
 }
 
 async function muteAlert(alert) {
-  const answer = prompt(`Mute the alert ${alert.name} for how long?`, "2h");
+  const answer = await showDialog({
+    action: "Mute",
+    question: `Mute the alert ${alert.name}?`,
+    fields: html`<${TextField} name="duration" label="For how long" help="such as 30m or 2d" defaultValue="2h" required autofocus />`,
+  });
   if (answer === null) return null;
-  const forMs = parseDuration(answer);
+  const forMs = parseDuration(answer.get("duration"));
   await post("/api/mute_alert", { ...alert, forMs });
   return [`Muted alert ${alert.name} for ${interval(forMs)}.`];
 }
@@ -192,7 +197,8 @@ async function unmuteAlert(alert) {
 
 async function deleteAlert(alert) {
   const scope = alert.workspaceId ? "" : " for all workspaces";
-  if (!confirm(`Delete the alert ${alert.name}${scope}, with its undelivered notifications?`)) {
+  const details = "Its undelivered notifications are deleted too.";
+  if (!(await confirmAction("Delete", `Delete the alert ${alert.name}${scope}?`, details))) {
     return null;
   }
   await post("/api/delete_alert", alert);

@@ -1,6 +1,7 @@
 // Actions on the selected runs.
 
 import { errorMessage, post, postIdempotent } from "../api.js";
+import { confirmAction } from "../dialog.js";
 import { count } from "../format.js";
 import { useDeniedReason } from "../permissions.js";
 import { href } from "../router.js";
@@ -71,11 +72,18 @@ export function BulkActions({ workspace, runs, done }) {
     }
     setBusy(false);
   };
-  const cancelAll = () => {
+  const cancelAll = async () => {
     const cancelActive = () => forEachRun(active, cancel);
     if (active.length < CONFIRM_THRESHOLD) {
       runAction(() => undoable(`Cancelling ${count(active.length, "run")}`, cancelActive));
-    } else if (confirm(`Cancel ${active.length} runs? Their progress will be lost.`)) {
+    } else if (
+      await confirmAction(
+        "Cancel the runs",
+        `Cancel ${active.length} runs?`,
+        "Their progress will be lost.",
+        "Keep them",
+      )
+    ) {
       runAction(cancelActive);
     }
   };
@@ -84,6 +92,11 @@ export function BulkActions({ workspace, runs, done }) {
   const rerun = async (run) =>
     (await confirmRerun(workspace, run.runId, 1)) &&
     postIdempotent("/api/rerun_step", { workspaceId: workspace, stepId: `${run.runId}:1` });
+  const rerunAll = async () =>
+    (finished.length < CONFIRM_THRESHOLD ||
+      (await confirmAction("Run again", `Run ${finished.length} runs again?`))) &&
+    (await confirmFileRuns(finished)) &&
+    runAction(() => forEachRun(finished, rerun));
   return html`
     <div class="selected" role="toolbar" aria-label="Selected runs">
       <b>${count(runs.length, "run")} selected</b>
@@ -97,10 +110,7 @@ export function BulkActions({ workspace, runs, done }) {
       <button
         disabled=${busy || denied !== "" || finished.length === 0}
         title=${denied}
-        onClick=${() =>
-          (finished.length < CONFIRM_THRESHOLD || confirm(`Run ${finished.length} runs again?`)) &&
-          confirmFileRuns(finished) &&
-          runAction(() => forEachRun(finished, rerun))}
+        onClick=${rerunAll}
       >
         Run ${finished.length || ""} again
       </button>

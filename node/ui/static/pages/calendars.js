@@ -1,7 +1,7 @@
 // The mesh's calendars, and the calendar picker for schedules. The API field freeDay is the policy
 // for non-working days.
 
-import { withWeekday } from "../format.js";
+import { userName, withWeekday } from "../format.js";
 import { useLive } from "../live.js";
 import { PageHeader } from "../page-header.js";
 import { Headings } from "../table.js";
@@ -88,7 +88,7 @@ function Calendar({ name, calendar: c }) {
         )}
       </ul>
       <p class="muted">
-        ${c.changedBy && `Last changed by ${c.changedBy}. `}To add a non-working day:${" "}
+        ${c.changedBy && `Last changed by ${userName(c.changedBy)}. `}To add a non-working day:${" "}
         <code>coflux calendars set ${name} --free DATE</code>
       </p>
     </details>

@@ -2,7 +2,7 @@
 
 import { withQuery } from "../api.js";
 import { commitText } from "../code.js";
-import { count, duration, timestamp } from "../format.js";
+import { count, duration, timestamp, userName } from "../format.js";
 import { useLive } from "../live.js";
 import { href, pageTitle, updateQuery } from "../router.js";
 import { CodeChanges } from "../run/code-changes.js";
@@ -118,7 +118,7 @@ const PROPERTIES = {
   Run: ({ run }) => html`<a href=${href("run", [run])}>${run}</a>`,
   Started: ({ model }) => timestamp(model.from),
   By: ({ model: { metadata } }) =>
-    metadata.createdBy?.name ?? (metadata.schedule && `schedule ${metadata.schedule}`),
+    userName(metadata.createdBy?.name) ?? (metadata.schedule && `schedule ${metadata.schedule}`),
   Arguments: ({ model }) => model.root.argumentsText,
   Code: ({ root }) => {
     const last = root && Object.values(root.executions).at(-1);

@@ -2,6 +2,7 @@
 
 import { postIdempotent, topic } from "../api.js";
 import { ChangeForm, ItemButton, TextField, useChanges, warning } from "../changes.js";
+import { confirmAction } from "../dialog.js";
 import { useLive } from "../live.js";
 import { html, useState } from "../view.js";
 import { activationReport, readAutomation } from "./activation.js";
@@ -34,14 +35,25 @@ export function Environment({ workspace }) {
     const current = list.value?.[name];
     const replaces =
       current?.workspaceId === workspace && ![original, value].includes(current.value);
-    if (replaces && !confirm(`Replace the variable ${name}? Its value is:\n\n${current.value}`)) {
+    if (
+      replaces &&
+      !(await confirmAction(
+        "Replace",
+        `Replace the variable ${name}?`,
+        `Its value is:\n\n${current.value}`,
+      ))
+    ) {
       return null;
     }
-    const question =
+    const advice =
       `Everyone who can read the workspace can read ${name}. If it holds a credential, set it ` +
-      `under Secrets, and list it in pyproject.toml: [tool.coflux] secrets = ["${name}"]` +
-      "\n\nSet it as a variable anyway?";
-    if (LOOKS_SECRET.test(`${name}=${value}`) && !confirm(question)) return null;
+      `under Secrets, and list it in pyproject.toml: [tool.coflux] secrets = ["${name}"]`;
+    if (
+      LOOKS_SECRET.test(`${name}=${value}`) &&
+      !(await confirmAction("Set the variable", `Set ${name} as a variable?`, advice))
+    ) {
+      return null;
+    }
     const lines = await change(`Set ${name}`, { set: { [name]: value } });
     setPrefill(null);
     if (!unedited && original?.includes("\r")) {
@@ -49,8 +61,9 @@ export function Environment({ workspace }) {
     }
     return [...lines, ...whitespaceWarnings(name, value)];
   };
-  const remove = (name) =>
-    confirm(`Delete the variable ${name}?`) && change(`Deleted ${name}`, { delete: [name] });
+  const remove = async (name) =>
+    (await confirmAction("Delete", `Delete the variable ${name}?`)) &&
+    change(`Deleted ${name}`, { delete: [name] });
   const actions = (name, { value, workspaceId }) => html`
     <${ItemButton} changes=${changes} label="Change" name=${name} onClick=${() => setPrefill({ name, value })} />
     ${

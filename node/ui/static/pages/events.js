@@ -1,8 +1,9 @@
 // The events view: the keys that runs are waiting for, and the unconsumed events.
 
 import { errorMessage, get, postIdempotent, topic } from "../api.js";
+import { confirmAction } from "../dialog.js";
 import { focusContainer } from "../focus.js";
-import { count, escapeInvisible, timestamp } from "../format.js";
+import { count, escapeInvisible, timestamp, userName } from "../format.js";
 import { useLive } from "../live.js";
 import { PageHeader } from "../page-header.js";
 import { RoleNote, useDeniedReason } from "../permissions.js";
@@ -75,14 +76,14 @@ function Waits({ waits, total, choose }) {
 function Pending({ workspace, eventKey, events, total, done }) {
   const [problem, setProblem] = useState("");
   const denied = useDeniedReason("submit");
-  const remove = (e) =>
-    confirm(`Delete the event ${e.id} with the key ${e.key}?`) &&
+  const remove = async (e) =>
+    (await confirmAction("Delete", `Delete the event ${e.id} with the key ${e.key}?`)) &&
     postIdempotent("/api/delete_event", { workspaceId: workspace, eventId: e.id }).then(
       done,
       (error) => setProblem(errorMessage(error)),
     );
-  const removeAll = () =>
-    confirm(`Delete all unconsumed events with the key ${eventKey}?`) &&
+  const removeAll = async () =>
+    (await confirmAction("Delete all", `Delete all unconsumed events with the key ${eventKey}?`)) &&
     postIdempotent("/api/delete_events", { workspaceId: workspace, key: eventKey }).then(
       done,
       (error) => setProblem(errorMessage(error)),
@@ -125,7 +126,7 @@ function Pending({ workspace, eventKey, events, total, done }) {
  * @param {API["PendingEvent"] | API["EventWait"]} event
  */
 export function sentText({ sentAt, sentBy }) {
-  return timestamp(sentAt) + (sentBy ? ` by ${sentBy}` : "");
+  return timestamp(sentAt) + (sentBy ? ` by ${userName(sentBy)}` : "");
 }
 
 /**
@@ -186,7 +187,11 @@ async function confirmRecipient(workspace, run, key) {
   return (
     !oldest ||
     oldest.runId === run ||
-    confirm(`Run ${oldest.runId} has waited longer for ${key}, and will get this event. Send it?`)
+    confirmAction(
+      "Send",
+      "Send the event to another run?",
+      `Run ${oldest.runId} has waited longer for ${key}, and will get this event.`,
+    )
   );
 }
 

@@ -3,6 +3,7 @@
 
 import { topic } from "../api.js";
 import { getTerm, splitTerms, toggleState, withTerm } from "../filter.js";
+import { userName } from "../format.js";
 import { useLive } from "../live.js";
 import { updateQuery } from "../router.js";
 import { html, useEffect, useRef, useState } from "../view.js";
@@ -76,7 +77,7 @@ export function FilterBar({ workspace, query, runs, workflows }) {
           targets.filter((n) => n === w.target).length > 1 ? `${w.module}/${w.target}` : w.target,
         )}
       />
-      <${TermChip} query=${query} name="by" title="User" values=${runs.map((r) => r.by)} />
+      <${TermChip} query=${query} name="by" title="User" values=${runs.map((r) => r.by)} label=${userName} />
       <${TermChip} query=${query} name="node" title="Node" values=${nodes.map((n) => n.name)} />
       <${TermChip}
         query=${query}
@@ -97,7 +98,7 @@ export function FilterBar({ workspace, query, runs, workflows }) {
         name="since"
         title="Time"
         values=${Object.keys(TIMES)}
-        labels=${TIMES}
+        label=${(value) => TIMES[value] ?? value}
       />
       <${SavedViews} workspace=${workspace} query=${query} />
     </div>
@@ -105,7 +106,7 @@ export function FilterBar({ workspace, query, runs, workflows }) {
 }
 
 /** A chip that sets or clears a term such as by:ann. Hidden if there are no options. */
-function TermChip({ query, name, title, values, labels = {} }) {
+function TermChip({ query, name, title, values, label = String }) {
   const current = getTerm(query, name);
   const options = [
     ...new Set([
@@ -124,9 +125,7 @@ function TermChip({ query, name, title, values, labels = {} }) {
       onChange=${(event) => updateQuery({ q: withTerm(query, name, event.target.value) })}
     >
       <option value="">${current ? `${title}: any` : title}</option>
-      ${options.map(
-        (value) => html`<option key=${value} value=${value}>${labels[value] ?? value}</option>`,
-      )}
+      ${options.map((value) => html`<option key=${value} value=${value}>${label(value)}</option>`)}
     </select>
   `;
 }

@@ -2,6 +2,7 @@
 
 import { postIdempotent, topic } from "../api.js";
 import { ChangeForm, ItemButton, TextField, useChanges, warning } from "../changes.js";
+import { confirmAction } from "../dialog.js";
 import { count } from "../format.js";
 import { useLive } from "../live.js";
 import { parseCount } from "../units.js";
@@ -20,7 +21,9 @@ export function Limits({ workspace }) {
     const [name, text] = [fields.name.value.trim(), fields.value.value.trim()];
     const bound = text.includes("/") ? { rate: text } : { limit: parseCount(text) };
     const question = otherKindQuestion(name, bound, list.value?.[name]);
-    if (question && !confirm(question)) return null;
+    if (question && !(await confirmAction("Set the limit", `Change ${name}?`, question))) {
+      return null;
+    }
     await postIdempotent("/api/set_concurrency", { workspaceId: workspace, name, ...bound });
     return [
       bound.rate
@@ -30,9 +33,8 @@ export function Limits({ workspace }) {
     ];
   };
   const clear = async (name) => {
-    if (!confirm(`Clear the override of ${name}? Only the limit in the code will apply.`)) {
-      return null;
-    }
+    const details = "Only the limit in the code will apply.";
+    if (!(await confirmAction("Clear", `Clear the override of ${name}?`, details))) return null;
     await postIdempotent("/api/clear_concurrency", { workspaceId: workspace, name });
     return [`Cleared the override of ${name}.`];
   };

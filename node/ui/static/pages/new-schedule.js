@@ -3,7 +3,8 @@
 import { errorMessage, get, postIdempotent, topic } from "../api.js";
 import { Copyable } from "../copy.js";
 import { describeTiming } from "../cron.js";
-import { count, escapeInvisible } from "../format.js";
+import { confirmAction } from "../dialog.js";
+import { count } from "../format.js";
 import { useDeniedReason } from "../permissions.js";
 import { href } from "../router.js";
 import { html, useState } from "../view.js";
@@ -56,7 +57,13 @@ export function NewSchedule({
       const question = duplicateQuestion(schedules, { module, target, parameters, named });
       // The node rejects a name that is in use, so there is nothing to confirm then.
       const isNew = !Object.hasOwn(schedules, name.trim());
-      if (isNew && question && !confirm(escapeInvisible(question))) return undefined;
+      if (
+        isNew &&
+        question &&
+        !(await confirmAction("Create the schedule", "Duplicate schedule", question))
+      ) {
+        return undefined;
+      }
       await postIdempotent("/api/create_schedule", {
         workspaceId: workspace,
         name: name.trim(),

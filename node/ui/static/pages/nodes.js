@@ -2,7 +2,8 @@
 
 import { errorMessage, post, topic } from "../api.js";
 import { now } from "../connection.js";
-import { bytes, count, duration } from "../format.js";
+import { confirmAction } from "../dialog.js";
+import { bytes, count, duration, userName } from "../format.js";
 import { useLive } from "../live.js";
 import { PageHeader } from "../page-header.js";
 import { useDeniedReason } from "../permissions.js";
@@ -317,10 +318,12 @@ function UnreachableWarning({ node }) {
   const denied = useDeniedReason("operate");
   const markLost = async () => {
     if (
-      !confirm(
-        `Is ${node.name} powered off? Its executions will be abandoned and may restart elsewhere. ` +
+      !(await confirmAction(
+        "Declare it lost",
+        `Is ${node.name} powered off?`,
+        "Its executions will be abandoned and may restart elsewhere. " +
           "If the machine is still running, that work will run twice.",
-      )
+      ))
     ) {
       return;
     }
@@ -355,7 +358,7 @@ function Drain({ name, drain }) {
     );
   const status =
     drain &&
-    `Drained${drain.by ? ` by ${drain.by}` : ""} ` +
+    `Drained${drain.by ? ` by ${userName(drain.by)}` : ""} ` +
       `${duration(Math.max(0, now.value - drain.at))} ago and not accepting new work. ` +
       (drain.busy
         ? `${count(drain.busy, "execution")} still running.`

@@ -2,6 +2,7 @@
 
 import { get, post, topic } from "../api.js";
 import { ChangeForm, Report, TextField, useChanges, warning } from "../changes.js";
+import { confirmAction } from "../dialog.js";
 import { bytes, count, duration, timestamp } from "../format.js";
 import { parseCount, parseDuration, parseSize } from "../units.js";
 import { html, useState } from "../view.js";
@@ -101,8 +102,15 @@ export function RetentionForm({ workspace, history, refresh }) {
       showProgress("Measuring what the limits remove…");
       effects.push(...previewText(await post("/api/preview_history", request, PREVIEW_TIMEOUT)));
     }
-    const question = "Deleted runs, values and files cannot be recovered. Change the limits?";
-    if (effects.length > 0 && !confirm([...effects, question].join("\n\n"))) return null;
+    const details = [...effects, "Deleted runs, values and files cannot be recovered."].join(
+      "\n\n",
+    );
+    if (
+      effects.length > 0 &&
+      !(await confirmAction("Change the limits", "Change the limits?", details))
+    ) {
+      return null;
+    }
     await post("/api/set_history", request);
     setScope("workspace");
     return ["Changed the retention limits.", ...(await workflowWarnings(workspace, workflow))];

@@ -2,6 +2,8 @@
 
 import { postIdempotent } from "../api.js";
 import { warning } from "../changes.js";
+import { showDialog } from "../dialog.js";
+import { html } from "../view.js";
 import { activationReport, readAutomation } from "./activation.js";
 
 /** How long a node may take to import a version, in ms. */
@@ -13,7 +15,12 @@ const IMPORT_TIMEOUT = 10 * 60_000;
  */
 export async function rollBack({ workspace, name, version, expects, modules }, showProgress) {
   const current = await readAutomation(workspace);
-  if (!confirm(rollbackQuestion(name, version, modules, current))) return null;
+  const answer = await showDialog({
+    action: "Roll back",
+    question: `Roll ${name} back to version ${version}?`,
+    details: rollbackEffects(version, modules, current),
+  });
+  if (!answer) return null;
   showProgress(`A node is importing version ${version} of ${name}…`);
   const before = await readAutomation(workspace);
   const request = { workspaceId: workspace, name, version, expects };
@@ -24,9 +31,14 @@ export async function rollBack({ workspace, name, version, expects, modules }, s
     deployed = await send({ confirmRenames: true });
   } catch (error) {
     if (error.code !== "trigger_renamed") throw error;
-    const carryOver = confirm(renameQuestion(error.details, before?.triggers ?? {}));
-    if (!carryOver && !confirm("Roll back without the state of these triggers?")) return null;
-    deployed = await send(carryOver ? { carryOver } : {});
+    const choice = await showDialog({
+      action: "Roll back",
+      question: "Roll back with renamed triggers?",
+      details: renameEffects(error.details, before?.triggers ?? {}),
+      fields: checkbox("carryOver", "Carry over the state and paused status"),
+    });
+    if (!choice) return null;
+    deployed = await send(choice.has("carryOver") ? { carryOver: true } : {});
   }
   const lines = activationReport(before, await readAutomation(workspace), deployed.resumed);
   return [
@@ -36,8 +48,11 @@ export async function rollBack({ workspace, name, version, expects, modules }, s
   ];
 }
 
+const checkbox = (name, label) =>
+  html`<label class="choice"><input type="checkbox" name=${name} defaultChecked />${label}</label>`;
+
 /** What an earlier version declares is known only after a node has imported it. */
-function rollbackQuestion(name, version, modules, automation) {
+function rollbackEffects(version, modules, automation) {
   const declared = [
     ...Object.entries(automation?.schedules ?? {})
       .filter(([, s]) => s.declared && modules.includes(s.module))
@@ -47,7 +62,7 @@ function rollbackQuestion(name, version, modules, automation) {
       .map((trigger) => `trigger ${trigger}`),
   ];
   return [
-    `Roll ${name} back to version ${version}? New runs will use its code. Runs that have started keep their version.`,
+    "New runs will use its code. Runs that have started keep their version.",
     `The schedules and triggers that version ${version} declares replace the current ones, so some may be added, changed or removed.`,
     declared.length > 0 &&
       `Each of these is removed unless version ${version} also declares it: ${declared.join(", ")}.`,
@@ -57,7 +72,7 @@ function rollbackQuestion(name, version, modules, automation) {
 }
 
 /** renamed maps the new names of triggers to their old ones. */
-function renameQuestion(renamed, triggers) {
+function renameEffects(renamed, triggers) {
   const lines = Object.entries(renamed).map(([name, oldName]) => {
     const { source, paused } = triggers[oldName] ?? {};
     const effect = source?.skipExisting
@@ -70,5 +85,5 @@ function renameQuestion(renamed, triggers) {
       `${paused ? ", and it will no longer be paused" : ""}.`
     );
   });
-  return [...lines, "Carry over the state and paused status?"].join("\n\n");
+  return lines.join("\n\n");
 }

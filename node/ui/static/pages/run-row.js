@@ -1,7 +1,7 @@
 // A run in a list.
 
 import { now } from "../connection.js";
-import { dueTime, duration, runName, timeAgo, timestamp } from "../format.js";
+import { dueTime, duration, runName, timeAgo, timestamp, userName } from "../format.js";
 import { stripColors } from "../log/ansi.js";
 import { href } from "../router.js";
 import { unhandledText } from "../run/unhandled-text.js";
@@ -91,7 +91,7 @@ export function RunRow({ run, median, selected, onSelect }) {
         }
         <time
           class="muted"
-          title=${`${run.runId}, created ${timestamp(run.createdAt)}${run.by || run.schedule ? ` by ${run.by ?? `schedule ${run.schedule}`}` : ""}`}
+          title=${`${run.runId}, created ${timestamp(run.createdAt)}${run.by || run.schedule ? ` by ${userName(run.by) ?? `schedule ${run.schedule}`}` : ""}`}
         >
           ${timeAgo(now.value - run.createdAt)}
         </time>
@@ -127,7 +127,7 @@ function Duration({ ms, waited, median }) {
  */
 function startedBy(run) {
   return (
-    run.by ??
+    userName(run.by) ??
     ([runName(run), `${run.module}/${run.target}`].includes(run.schedule)
       ? ""
       : (run.schedule ?? ""))

@@ -3,7 +3,7 @@
 import { errorMessage, postIdempotent, topic } from "../api.js";
 import { now } from "../connection.js";
 import { describeTiming } from "../cron.js";
-import { count, dueTime, duration } from "../format.js";
+import { count, dueTime, duration, userName } from "../format.js";
 import { useDeniedReason } from "../permissions.js";
 import { href } from "../router.js";
 import { html } from "../view.js";
@@ -67,7 +67,7 @@ export function NextRun({ schedule: s, workspacePaused }) {
   const describe = () => {
     if (s.each && isFinished(s.each)) return "finished";
     if (s.paused)
-      return `none: paused${s.pausedBy ? ` by ${s.pausedBy}` : ""}${s.reason ? `: ${s.reason}` : ""}`;
+      return `none: paused${s.pausedBy ? ` by ${userName(s.pausedBy)}` : ""}${s.reason ? `: ${s.reason}` : ""}`;
     if (workspacePaused) return "paused with the workspace";
     if (s.stranded) {
       return html`

@@ -2,6 +2,7 @@
 
 import { postIdempotent, topic } from "../api.js";
 import { ChangeForm, ItemButton, TextField, useChanges, warning } from "../changes.js";
+import { confirmAction } from "../dialog.js";
 import { useLive } from "../live.js";
 import { html, useState } from "../view.js";
 import { SettingsList, originText } from "./settings-list.js";
@@ -10,18 +11,19 @@ export function Secrets({ workspace }) {
   const list = useLive(topic("workspaces", workspace, "secrets"), 5000);
   const changes = useChanges("operate", list.refresh);
   const [prefill, setPrefill] = useState(null);
+  const loss = "Its value cannot be recovered.";
   const set = async (fields) => {
     const name = fields.name.value.trim();
     const value = fields.value.value.replace(/\n$/, ""); // as in the CLI
     const replaces = list.value?.[name]?.workspaceId === workspace;
-    if (replaces && !confirm(`Replace the secret ${name}? Its value cannot be recovered.`)) {
+    if (replaces && !(await confirmAction("Replace", `Replace the secret ${name}?`, loss))) {
       return null;
     }
     await postIdempotent("/api/set_secret", { workspaceId: workspace, name, value });
     return [`Set secret ${name}.`, ...whitespaceWarnings(name, value)];
   };
   const remove = async (name) => {
-    if (!confirm(`Delete the secret ${name}? Its value cannot be recovered.`)) return null;
+    if (!(await confirmAction("Delete", `Delete the secret ${name}?`, loss))) return null;
     await postIdempotent("/api/delete_secret", { workspaceId: workspace, name });
     return [`Deleted secret ${name}.`];
   };

@@ -1,7 +1,7 @@
 // The layout that the pages under Settings share.
 
 import { Report } from "../changes.js";
-import { timestamp } from "../format.js";
+import { timestamp, userName } from "../format.js";
 import { PageHeader } from "../page-header.js";
 import { Table } from "../table.js";
 import { html } from "../view.js";
@@ -43,7 +43,7 @@ export function SettingsList({
   `;
 }
 
-export const changedText = (at, by) => timestamp(at) + (by ? ` by ${by}` : "");
+export const changedText = (at, by) => timestamp(at) + (by ? ` by ${userName(by)}` : "");
 
 /** Describes when and where a secret or a variable was set. */
 export function originText({ setAt, setBy, workspaceId }, workspace) {

@@ -3,7 +3,7 @@
 import { topic } from "../api.js";
 import { ItemButton, useChanges } from "../changes.js";
 import { Commit } from "../code.js";
-import { bytes, timestamp } from "../format.js";
+import { bytes, timestamp, userName } from "../format.js";
 import { useLive } from "../live.js";
 import { useDeniedReason } from "../permissions.js";
 import { html } from "../view.js";
@@ -103,7 +103,9 @@ export function Tokens() {
   const list = useLive(discovery && !denied ? "/topics/tokens" : "", 5000);
   /** @param {API["Token"]} t */
   const row = (_, t) => [
-    t.name ?? html`<span class="muted">unnamed</span>`,
+    userName(t.name) !== t.name
+      ? `${t.name} (${userName(t.name)})`
+      : (t.name ?? html`<span class="muted">unnamed</span>`),
     html`<code>${t.id}</code>`,
     t.role,
     t.workspaces.map((pattern) => (pattern === "*" ? "all" : pattern)).join(", "),

@@ -3,6 +3,7 @@
 import { errorMessage, get, postIdempotent, topic } from "../api.js";
 import { Field, encode, fieldForSchema, toInputValue } from "../fields.js";
 import { withCodeSpans } from "../markdown.js";
+import { ObjectField, canShow, objectMembers, readObject } from "../object-field.js";
 import { useDeniedReason } from "../permissions.js";
 import { plainJSON } from "../plain-json.js";
 import { href } from "../router.js";
@@ -45,6 +46,7 @@ function Form({ workspace, module, target, parameters, help, scheduleCount, prev
   const [refresh, setRefresh] = useState();
   const denied = useDeniedReason("submit");
   const [busy, setBusy] = useState(false);
+  const [asJSON, setAsJSON] = useState({}); // by name, for objects
   const fields = parameters.map((p, i) => {
     const field = fieldForSchema(p.schema);
     const value = previous[i] ? plainJSON(previous[i]) : undefined;
@@ -52,8 +54,11 @@ function Form({ workspace, module, target, parameters, help, scheduleCount, prev
     // Sent unchanged unless the field is edited.
     const original =
       value === null || typeof value === "string" ? JSON.stringify(value) : undefined;
+    const members = objectMembers(p.schema);
     return {
       ...p,
+      value,
+      members: members && canShow(members, value) ? members : null,
       id: `argument-${i}`,
       field,
       initial,
@@ -66,33 +71,43 @@ function Form({ workspace, module, target, parameters, help, scheduleCount, prev
       unsupported: previous[i] && value === undefined && previous[i].data?.type !== "default",
     };
   });
+  const showsMembers = (f) => f.members && !asJSON[f.name];
   /** Returns the entered values as JSON and the validation errors, both keyed by name. */
   const readArguments = () => {
     const values = {};
     const errors = {};
+    let firstInvalid; // the ID of an input
     for (const f of fields) {
       const text = form.current.elements[f.id].value;
       try {
-        if (f.original !== undefined && text === initialValues.current[f.name]) {
+        if (showsMembers(f)) {
+          const object = readObject(
+            { ...f, optional: f.fallback !== undefined },
+            `${f.id}-members`,
+            f.value,
+          );
+          if (object !== undefined) values[f.name] = object;
+        } else if (f.original !== undefined && text === initialValues.current[f.name]) {
           values[f.name] = f.original;
         } else if (text.trim() !== "") {
           values[f.name] = encode(f.field, text, f.initial);
         } else if (f.fallback === undefined) {
-          errors[f.name] = "This field is required.";
+          throw new Error("This field is required.");
         }
       } catch (error) {
         errors[f.name] = error.message;
+        firstInvalid ??= error.inputId ?? f.id;
       }
     }
-    return { values, errors };
+    return { values, errors, firstInvalid };
   };
   // Runs before the user can submit.
   useLayoutEffect(() => {
     initialValues.current = Object.fromEntries(
       fields.map((f) => [f.name, form.current.elements[f.id].value]),
     );
-    setNamed(readArguments().values);
   }, []);
+  useLayoutEffect(() => setNamed(readArguments().values), [asJSON]);
   const onInput = () => {
     const { values, errors } = readArguments();
     setNamed(values);
@@ -102,10 +117,10 @@ function Form({ workspace, module, target, parameters, help, scheduleCount, prev
   };
   const onSubmit = async (event) => {
     event.preventDefault();
-    const { values, errors } = readArguments();
+    const { values, errors, firstInvalid } = readArguments();
     setProblems(errors);
-    if (Object.keys(errors).length > 0) {
-      form.current.elements[fields.find((f) => errors[f.name]).id].focus();
+    if (firstInvalid) {
+      form.current.elements[firstInvalid].focus();
       return;
     }
     setBusy(true);
@@ -137,13 +152,32 @@ function Form({ workspace, module, target, parameters, help, scheduleCount, prev
         (f) => html`
           <div class="field" key=${f.name}>
             <label for=${f.id}>${f.name} <span class="muted">${typeHint(f)}</span></label>
-            <${Field}
-              id=${f.id}
-              field=${f.field}
-              initial=${f.initial}
-              fallback=${f.fallback}
-              describedBy=${`${f.id}-help ${f.id}-problem`}
-            />
+            <div hidden=${showsMembers(f)}>
+              <${Field}
+                id=${f.id}
+                field=${f.field}
+                initial=${f.initial}
+                fallback=${f.fallback}
+                describedBy=${`${f.id}-help ${f.id}-problem`}
+              />
+            </div>
+            ${
+              f.members &&
+              html`
+                <div hidden=${!showsMembers(f)}>
+                  <${ObjectField}
+                    id=${`${f.id}-members`}
+                    name=${f.name}
+                    members=${f.members}
+                    initial=${f.value}
+                    describedBy=${`${f.id}-help ${f.id}-problem`}
+                  />
+                </div>
+                <button type="button" class="link input-mode" onClick=${() => setAsJSON({ ...asJSON, [f.name]: !asJSON[f.name] })}>
+                  ${showsMembers(f) ? "Enter JSON instead" : "Use the fields instead"}
+                </button>
+              `
+            }
             <small class="muted" id=${`${f.id}-help`}>${withCodeSpans(help.get(f.name))}</small>
             ${
               f.unsupported &&

@@ -2,8 +2,9 @@
 
 import { errorMessage, get, postIdempotent, topic } from "../api.js";
 import { ItemButton, Report, useChanges } from "../changes.js";
+import { confirmAction } from "../dialog.js";
 import { toJSON } from "../fields.js";
-import { count, escapeInvisible, timestamp } from "../format.js";
+import { count, escapeInvisible, timestamp, userName } from "../format.js";
 import { useLive } from "../live.js";
 import { PageHeader } from "../page-header.js";
 import { RoleNote, useDeniedReason } from "../permissions.js";
@@ -81,8 +82,8 @@ function Details({ workspace, name }) {
   const current = state?.current;
   const changes = useChanges("operate", refresh);
   const restore = async ({ version, preview }) => {
-    if (!confirm(`Set ${name} to ${escapeInvisible(preview)}, its value in version ${version}?`))
-      return null;
+    const details = `This sets ${name} to ${preview}.`;
+    if (!(await confirmAction("Restore", `Restore version ${version}?`, details))) return null;
     await postIdempotent("/api/set_state", { workspaceId: workspace, name, version });
     return [`Restored the value of version ${version}.`];
   };
@@ -198,8 +199,10 @@ function Editor({ workspace, name, current, done }) {
     }
     send("/api/set_state", `${target.slice(0, -1)},"value":${text}}`); // preserves precision
   };
-  const remove = () => {
-    if (confirm(`Delete the value of ${name}?`)) send("/api/delete_state", target);
+  const remove = async () => {
+    if (await confirmAction("Delete", `Delete the value of ${name}?`)) {
+      send("/api/delete_state", target);
+    }
   };
   return html`
     <section>
@@ -224,15 +227,19 @@ function Editor({ workspace, name, current, done }) {
 async function confirmOverwrite(workspace, name, base) {
   const { current } = await get(topic("workspaces", workspace, "state", name));
   if (versionKey(current) === base) return true;
-  const change = current ? `changed to ${escapeInvisible(current.preview)}` : "been deleted";
-  return confirm(`${name} has ${change} since you began editing. Set your value anyway?`);
+  const change = current ? `changed to ${current.preview}` : "been deleted";
+  return confirmAction(
+    "Set",
+    "Set your value anyway?",
+    `${name} has ${change} since you began editing.`,
+  );
 }
 
 /** @param {Props<{ version: API["StateVersion"] }>} props */
 function Change({ workspace, version: { workspaceId, setAt, runId, workflow, setBy } }) {
   const author = runId
     ? html`<a href=${href("run", [runId])}>${workflow} (${runId})</a>`
-    : (setBy ?? "a user");
+    : (userName(setBy) ?? "a user");
   return html`${timestamp(setAt)} by ${author}${workspaceId !== workspace && " in a base workspace"}`;
 }
 

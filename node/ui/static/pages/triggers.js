@@ -2,7 +2,7 @@
 
 import { errorMessage, post, postIdempotent, topic, withQuery } from "../api.js";
 import { now } from "../connection.js";
-import { ago, count, duration, escapeInvisible, timestamp } from "../format.js";
+import { ago, count, duration, escapeInvisible, timestamp, userName } from "../format.js";
 import { failedEventsQuery } from "../home/assess.js";
 import { useLive } from "../live.js";
 import { PageHeader } from "../page-header.js";
@@ -270,7 +270,7 @@ export function TriggerStatus({ trigger: t }) {
   if (t.paused) {
     return html`
       <span class=${t.reason ? "bad" : "wait"}>
-        paused${t.pausedBy && ` by ${t.pausedBy}`}${t.reason && `: ${escapeInvisible(t.reason)}`}
+        paused${t.pausedBy && ` by ${userName(t.pausedBy)}`}${t.reason && `: ${escapeInvisible(t.reason)}`}
         ${waiting}
       </span>
     `;

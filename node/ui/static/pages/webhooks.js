@@ -2,7 +2,7 @@
 
 import { errorMessage, nodeURL, postIdempotent, topic } from "../api.js";
 import { Copyable } from "../copy.js";
-import { bytes, count, duration, escapeInvisible, timestamp } from "../format.js";
+import { bytes, count, duration, escapeInvisible, timestamp, userName } from "../format.js";
 import { useLive } from "../live.js";
 import { PageHeader } from "../page-header.js";
 import { RoleNote, useDeniedReason } from "../permissions.js";
@@ -104,7 +104,7 @@ function Webhook({ workspace, hook: h, onChange }) {
               }
               <p class="muted">
                 The secret was created ${timestamp(h.renewedAt)}
-                ${h.renewedBy && ` by ${h.renewedBy}`}.
+                ${h.renewedBy && ` by ${userName(h.renewedBy)}`}.
               </p>
               <${DestructiveActions} button=${button} send=${send} />
             </div>
@@ -253,7 +253,8 @@ function Sender({ hook: h, denied, send }) {
  * @param {Props<{ hook: API["Webhook"] }>} props
  */
 function State({ hook: h }) {
-  if (h.pausedAt) return html`<span class="wait">paused${h.pausedBy && ` by ${h.pausedBy}`}</span>`;
+  if (h.pausedAt)
+    return html`<span class="wait">paused${h.pausedBy && ` by ${userName(h.pausedBy)}`}</span>`;
   if (h.trouble) return html`<span class="bad">${escapeInvisible(h.trouble)}</span>`;
   if (h.refusedAt > h.calledAt) {
     return html`<span class="bad">${escapeInvisible(h.refusal)}</span>`;

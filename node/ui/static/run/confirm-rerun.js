@@ -2,6 +2,7 @@
 // handled, that would differ from the recorded calls, or that could process a file twice.
 
 import { get, post, topic } from "../api.js";
+import { confirmAction } from "../dialog.js";
 
 /** Returns whether to proceed. */
 export async function confirmRerun(workspace, run, step) {
@@ -9,10 +10,12 @@ export async function confirmRerun(workspace, run, step) {
     topic("workspaces", workspace, "runs", run, "steps", step, "observations"),
   ).catch(() => null);
   if (!observations?.handledFailure || observations.strict) return true;
-  return confirm(
+  return confirmAction(
+    "Run again",
+    "Discard a failure that the workflow has handled?",
     `In run ${run}, ${observations.handledFailure}. ` +
       "If that step succeeds now, the workflow may take a different branch. Any calls that it " +
-      "made because of the failure are not undone. Continue?",
+      "made because of the failure are not undone.",
   );
 }
 
@@ -21,19 +24,22 @@ export async function confirmDifferences(workspaceId, runId) {
   const request = { workspaceId, runId, rerun: true, onlyChanged: true };
   const check = await post("/api/check_run", request).catch(() => null);
   return (
-    !["repeats", "differs"].includes(check?.status) || confirm(`${check.message}\n\nContinue?`)
+    !["repeats", "differs"].includes(check?.status) ||
+    confirmAction("Run again", "Run it again with the changed code?", check.message)
   );
 }
 
 /** Asks for confirmation if a file trigger started any of the runs. Returns whether to proceed. */
-export function confirmFileRuns(runs) {
+export async function confirmFileRuns(runs) {
   const files = runs.filter((run) => run.labels?.trigger === "files").map((run) => run.labels.file);
   const name = (files.length === 1 && files[0]) || "a file";
   return (
     files.length === 0 ||
-    confirm(
+    confirmAction(
+      "Retry",
+      "Retry the run of a file?",
       `If ${name} has been corrected, the trigger starts a new run for it, ` +
-        "and retrying the old run would process it twice. Continue?",
+        "and retrying the old run would process it twice.",
     )
   );
 }

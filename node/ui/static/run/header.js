@@ -3,7 +3,7 @@
 import { Commit } from "../code.js";
 import { now } from "../connection.js";
 import { withTerm } from "../filter.js";
-import { count, dueTime, duration, timestamp } from "../format.js";
+import { count, dueTime, duration, timestamp, userName } from "../format.js";
 import { useDeniedReason } from "../permissions.js";
 import { href } from "../router.js";
 import { Truncated } from "../truncated.js";
@@ -72,7 +72,7 @@ function Code({ root }) {
   if (last?.deployment) {
     return html`
       <span
-        title=${`Deployed ${timestamp(last.deployment.at)}${last.deployment.by ? ` by ${last.deployment.by}` : ""}`}
+        title=${`Deployed ${timestamp(last.deployment.at)}${last.deployment.by ? ` by ${userName(last.deployment.by)}` : ""}`}
       >
         <a href=${versionHref(`${last.deployment.name}@${last.deployment.version}`)}>
           ${last.deployment.name} version ${last.deployment.version}
@@ -132,10 +132,10 @@ export function Header({ run, model, version, root, onToggleFailures, children }
         <${Status} model=${model} version=${version} />
         <span>
           started ${timestamp(createdAt)}
-          ${(createdBy?.name ?? schedule) && ` by ${createdBy?.name ?? `schedule ${schedule}`}`}
+          ${(createdBy?.name ?? schedule) && ` by ${userName(createdBy?.name) ?? `schedule ${schedule}`}`}
           ${
             step.rerunAt &&
-            `, rerun ${timestamp(step.rerunAt)}${step.rerunBy ? ` by ${step.rerunBy}` : ""}`
+            `, rerun ${timestamp(step.rerunAt)}${step.rerunBy ? ` by ${userName(step.rerunBy)}` : ""}`
           }
         </span>
         <span>${model.complete ? count(model.steps.size, "step") : "loading steps…"}</span>
@@ -203,7 +203,7 @@ export function Header({ run, model, version, root, onToggleFailures, children }
               ${
                 repaired.length > 1
                   ? count(repaired.length, "repair")
-                  : `${repaired[0][0].name} repaired${repaired[0][1].by ? ` by ${repaired[0][1].by}` : ""}`
+                  : `${repaired[0][0].name} repaired${repaired[0][1].by ? ` by ${userName(repaired[0][1].by)}` : ""}`
               }
             </span>
           `

@@ -2,7 +2,7 @@
 
 import { now } from "../connection.js";
 import { Copyable } from "../copy.js";
-import { count, duration, timestamp } from "../format.js";
+import { count, duration, timestamp, userName } from "../format.js";
 import { useLive } from "../live.js";
 import { EventKey, sentText } from "../pages/events.js";
 import { useDeniedReason } from "../permissions.js";
@@ -107,7 +107,7 @@ function Attempt({ attempt: a, source, usage }) {
       <i class=${`state ${a.status}`} title=${a.status}></i>
       <b>#${a.number}</b>${" "}
       <span>
-        ${elapsed}${a.node && ` on ${a.node}`}${a.by && !a.repair && `, run again by ${a.by}`}
+        ${elapsed}${a.node && ` on ${a.node}`}${a.by && !a.repair && `, run again by ${userName(a.by)}`}
       </span>
       <span class=${a.status === "failed" ? "bad" : ""}>
         ${

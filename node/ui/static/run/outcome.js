@@ -3,7 +3,7 @@
 
 import { withQuery } from "../api.js";
 import { now } from "../connection.js";
-import { count, duration, timestamp } from "../format.js";
+import { count, duration, timestamp, userName } from "../format.js";
 import { useLive } from "../live.js";
 import { EventSender } from "../pages/events.js";
 import { Question } from "../pages/questions.js";
@@ -213,7 +213,7 @@ function Answered({ answers }) {
         noun="answer"
         row=${(q) => html`
           <p key=${q.inputId}>
-            <time class="muted">${timestamp(q.endedAt)}</time> ${q.endedBy || "someone"}${" "}
+            <time class="muted">${timestamp(q.endedAt)}</time> ${userName(q.endedBy) || "someone"}${" "}
             ${
               q.status === "dismissed"
                 ? "dismissed"

@@ -1,6 +1,8 @@
 // Reruns a step with different arguments, or provides its result manually.
 
 import { ExactNumber, errorMessage, postIdempotent } from "../api.js";
+import { confirmAction } from "../dialog.js";
+import { userName } from "../format.js";
 import { pretty } from "../values.js";
 import { html, useLayoutEffect, useRef, useState } from "../view.js";
 import { confirmRerun } from "./confirm-rerun.js";
@@ -19,7 +21,7 @@ export function repairText({ repair, by }) {
       : repair.arguments
         ? "Arguments added"
         : "Repaired";
-  return `${label}${by ? ` by ${by}` : ""}${repair.note ? `: ${repair.note}` : ""}`;
+  return `${label}${by ? ` by ${userName(by)}` : ""}${repair.note ? `: ${repair.note}` : ""}`;
 }
 
 /**
@@ -160,9 +162,10 @@ function RepairForm({ workspace, run, step, doc, mode, close }) {
     if (!(await confirmRerun(workspace, run, 1))) return;
     setBusy(true);
     try {
-      const response = await request(false).catch((error) => {
+      const response = await request(false).catch(async (error) => {
         if (error.code !== "would_repeat") throw error;
-        return confirm(`${error.message.replace(/^t/, "T")}. Continue?`) && request(true);
+        const details = `${error.message.replace(/^t/, "T")}.`;
+        return (await confirmAction("Repair", "Repair the step anyway?", details)) && request(true);
       });
       if (response) close();
     } catch (error) {

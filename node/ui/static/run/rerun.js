@@ -1,6 +1,7 @@
 // Reruns steps, after asking for confirmation wherever that could repeat side effects unexpectedly.
 
 import { get, postIdempotent, topic } from "../api.js";
+import { confirmAction } from "../dialog.js";
 import { count } from "../format.js";
 import { tryEachRun } from "../pages/bulk-actions.js";
 import { confirmDifferences, confirmFileRuns, confirmRerun } from "./confirm-rerun.js";
@@ -16,14 +17,16 @@ export const canResume = (model) => model.metadata.resumes && model.root.state !
 
 /** Reruns the workflow within its run. */
 export async function rerunWorkflow(workspace, run, model) {
-  if (!confirmFileRuns([model.metadata])) return;
+  if (!(await confirmFileRuns([model.metadata]))) return;
   const repeated = model.repeatableSteps;
   if (
     repeated > 0 &&
-    !confirm(
+    !(await confirmAction(
+      "Run again",
+      "Repeat steps that succeeded?",
       `The workflow restarts from the beginning, ` +
-        `so ${count(repeated, "step")} that succeeded may run again. Continue?`,
-    )
+        `so ${count(repeated, "step")} that succeeded may run again.`,
+    ))
   ) {
     return;
   }
@@ -49,7 +52,8 @@ export async function reuseResult(workspace, run) {
   const message = await stopMessage(workspace, run);
   const step = /earlier result with .*--reuse (\w+:\d+)/.exec(message)?.[1];
   if (!step) throw new Error("No earlier result fits the call at which this run has stopped.");
-  if (confirm(`The new call will not run, and gets the result of step ${step}. Continue?`)) {
+  const details = `The new call will not run, and gets the result of step ${step}.`;
+  if (await confirmAction("Reuse the result", "Reuse the earlier result?", details)) {
     await postRerun(workspace, `${run}:1`, { reuse: [step] });
   }
 }
@@ -58,14 +62,16 @@ export async function reuseResult(workspace, run) {
 export async function acceptDifference(workspace, run) {
   const id = /--accept (i?\d+-\w+)/.exec(await stopMessage(workspace, run))?.[1];
   if (!id) throw new Error("This difference cannot be accepted on its own.");
-  if (confirm("The call in the error will run, even if it repeats an effect. Continue?")) {
+  const details = "The call in the error will run, even if it repeats an effect.";
+  if (await confirmAction("Accept", "Accept this difference?", details)) {
     await postRerun(workspace, `${run}:1`, { accept: [id] });
   }
 }
 
 /** Resumes a stopped run, and lets it make the calls that differ. */
 export async function acceptChanges(workspace, run) {
-  if (confirm("The new calls will run, even if they repeat calls that have succeeded. Continue?")) {
+  const details = "The new calls will run, even if they repeat calls that have succeeded.";
+  if (await confirmAction("Accept", "Accept the changes?", details)) {
     await postRerun(workspace, `${run}:1`, { acceptChanges: true });
   }
 }
@@ -74,10 +80,12 @@ export async function rerunStep(workspace, run, step) {
   const partlyFailed = step.items > 1 && step.state === "completed" && step.failedItems > 0;
   if (
     partlyFailed &&
-    !confirm(
+    !(await confirmAction(
+      "Run again",
+      "Run the whole batch again?",
       "This reruns every item in the batch, including items that succeeded. " +
-        "To rerun a single failed item, select that item's step. Continue?",
-    )
+        "To rerun a single failed item, select that item's step.",
+    ))
   ) {
     return;
   }
@@ -88,7 +96,10 @@ export async function rerunStep(workspace, run, step) {
 
 /** Reruns several steps. If some are refused, it tries the others before it throws. */
 export async function rerunSteps(workspace, run, steps) {
-  if (steps.length >= CONFIRM_THRESHOLD && !confirm(`Run ${count(steps.length, "step")} again?`)) {
+  if (
+    steps.length >= CONFIRM_THRESHOLD &&
+    !(await confirmAction("Run again", `Run ${count(steps.length, "step")} again?`))
+  ) {
     return;
   }
   const errors = await tryEachRun(
