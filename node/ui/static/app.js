@@ -1,5 +1,6 @@
 // Entry point of the web UI. The URL fragment selects the view.
 
+import { restoreChanges } from "./bulk/change.js";
 import { loginRequired } from "./connection.js";
 import { Home } from "./home/home.js";
 import { Layout } from "./layout.js";
@@ -11,6 +12,7 @@ import { Costs } from "./pages/costs.js";
 import { Days } from "./pages/days.js";
 import { Environment } from "./pages/environment.js";
 import { Events } from "./pages/events.js";
+import { Failures } from "./pages/failures.js";
 import { Limits } from "./pages/limits.js";
 import { LogPage } from "./pages/log.js";
 import { Nodes } from "./pages/nodes.js";
@@ -33,6 +35,7 @@ import { Component, html, render } from "./view.js";
 const views = {
   home: Home,
   runs: Runs,
+  failures: Failures,
   events: Events,
   run: Run,
   compare: Compare,
@@ -89,6 +92,7 @@ function App() {
   `;
 }
 
+restoreChanges();
 const root = document.getElementById("app");
 root.replaceChildren();
 if (!returnToDesk()) render(html`<${App} />`, root);

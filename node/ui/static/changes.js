@@ -54,7 +54,7 @@ export function Report({ changes: { report } }) {
   if (lines.length === 0 && !error) return null;
   return html`
     <div class="card change-report" ref=${element} tabindex="-1" role=${error ? "alert" : "status"}>
-      ${lines.map((line) => html`<p class=${line.class}>${line.text ?? line}</p>`)}
+      ${lines.map((line) => html`<p class=${line.class}>${line.text ?? line} ${line.control}</p>`)}
       ${error && html`<p class="problem">${errorMessage(error)}</p>`}
       ${error?.details?.traceback && html`<pre>${error.details.traceback}</pre>`}
     </div>

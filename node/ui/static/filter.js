@@ -42,13 +42,13 @@ export function splitTerms(query) {
 }
 
 /**
- * Parses a query into { statuses, workflow, since, until, search }, with times in ms. Throws a
- * user-facing error if the query is invalid.
+ * Parses a query into { statuses, workflow, failure, since, until, search }, with times in ms.
+ * Throws a user-facing error if the query is invalid.
  */
 export function parseFilter(query, now) {
-  const filter = { statuses: [], workflow: "", since: 0, until: 0, search: [] };
+  const filter = { statuses: [], workflow: "", failure: "", since: 0, until: 0, search: [] };
   for (const term of splitTerms(query)) {
-    const [, key, text] = term.match(/^(status|workflow|since|until):(.*)$/) ?? [
+    const [, key, text] = term.match(/^(status|workflow|failure|since|until):(.*)$/) ?? [
       null,
       STATES.includes(term) ? "status" : "search",
       term,
@@ -60,8 +60,8 @@ export function parseFilter(query, now) {
       filter.statuses.push(...text.split(","));
     } else if (key === "status") {
       throw new Error(`Unknown state "${text}". Valid states: ${STATES.join(", ")}`);
-    } else if (key === "workflow") {
-      filter.workflow = text.replaceAll('"', "");
+    } else if (key === "workflow" || key === "failure") {
+      filter[key] = text.replaceAll('"', "");
     } else {
       filter[key] = parseTime(key, text.replaceAll('"', ""), now);
     }
@@ -74,6 +74,7 @@ export function toParams(filter) {
   const params = {
     status: filter.statuses.join(","),
     workflow: filter.workflow,
+    failure: filter.failure,
     since: filter.since,
     until: filter.until,
     search: filter.search.join(" "),

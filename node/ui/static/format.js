@@ -55,6 +55,12 @@ export function isoDate(ms) {
   return `${date.getFullYear()}-${pad(date.getMonth() + 1)}-${pad(date.getDate())}`;
 }
 
+/** Formats a local time of day: "08:30". */
+export function clockTime(ms) {
+  const date = new Date(ms);
+  return `${pad(date.getHours())}:${pad(date.getMinutes())}`;
+}
+
 /** Formats a timestamp, omitting the date if it is today. */
 export function timestamp(ms) {
   const date = new Date(ms);

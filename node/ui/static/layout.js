@@ -1,10 +1,12 @@
 // The layout around every view: the sidebar with navigation and mesh status, and the status banner.
 
 import { errorMessage, postIdempotent, topic } from "./api.js";
+import { BulkProgress } from "./bulk/progress.js";
 import { staleFor, unreachableSince } from "./connection.js";
 import { count, duration, timestamp, userName } from "./format.js";
 import { live, useLive } from "./live.js";
 import { LogoutButton } from "./login.js";
+import { machines } from "./machines.js";
 import { useDeniedReason } from "./permissions.js";
 import { href, pageTitle, route, updateQuery } from "./router.js";
 import { sectionOf, sections } from "./routes.js";
@@ -78,14 +80,16 @@ function WorkspacePicker({ all, selected, requested }) {
 }
 
 /**
- * A compact mesh summary, with a row for each node and a cell for each slot. The tooltip shows the
- * mesh's health summary (mesh.standing).
+ * A compact mesh summary, with a row for each machine and a cell for each slot. The tooltip shows
+ * the mesh's health summary (mesh.standing).
  * @param {Props<{ mesh: API["Nodes"] }>} props
  */
 function MeshStatus({ mesh }) {
   if (!mesh) return null;
-  const nodes = mesh.nodes.filter((n) => n.role !== "other mesh");
-  const down = nodes.filter((n) => n.state !== "alive");
+  const { workers, all } = machines(mesh);
+  const hosts = all.filter((n) => n.role !== "other mesh");
+  const nodes = hosts.filter((n) => !workers.includes(n));
+  const down = hosts.filter((n) => n.state !== "alive");
   const drained = Object.keys(mesh.drains ?? {});
   const [status, kind] =
     unreachableSince.value !== null
@@ -106,11 +110,11 @@ function MeshStatus({ mesh }) {
                 : mesh.survives
                   ? ["healthy", "good"]
                   : ["no spare", "wait"];
-  const slots = nodes.reduce((n, { slots }) => n + (slots ?? 0), 0);
-  const used = nodes.reduce((n, { used }) => n + (used ?? 0), 0);
+  const slots = hosts.reduce((n, { slots }) => n + (slots ?? 0), 0);
+  const used = hosts.reduce((n, { used }) => n + (used ?? 0), 0);
   const cells =
-    nodes.length <= 6 && nodes.every((n) => (n.slots ?? 0) <= 24)
-      ? nodes.map(
+    hosts.length <= 6 && hosts.every((n) => (n.slots ?? 0) <= 24)
+      ? hosts.map(
           (n) => html`
             <span key=${n.id} class="cells" title=${n.name}>
               ${Array.from(
@@ -130,7 +134,7 @@ function MeshStatus({ mesh }) {
       <span>${count(nodes.length, "node")} · <b class=${kind}>${status}</b></span>
       ${status === "no spare" && html`<span>Losing one node can stop the mesh.</span>`}
       ${cells}
-      <span>${used} of ${count(slots, "slot")}</span>
+      <span>${used} of ${count(slots, "slot")}${workers.length > 0 && ` · ${count(workers.length, "worker")}`}</span>
     </a>
   `;
 }
@@ -288,6 +292,7 @@ export function Layout({ children }) {
     </aside>
     <div class="view">
       <${StatusBanner} mesh=${mesh} workspace=${selected} />
+      <${BulkProgress} workspace=${selected?.id} />
       <main id="main" key=${selected?.id}>
         ${selected ? children(selected.id) : html`<p class="page problem">${emptyMessage}</p>`}
       </main>

@@ -15,6 +15,7 @@ export const sections = [
     title: "Runs",
     pages: [
       { name: "runs", title: "Runs", keywords: "history jobs executions logs" },
+      { name: "failures", title: "Failures", keywords: "errors retry dismiss dead letter" },
       { name: "events", title: "Events", keywords: "signals messages waiting unconsumed" },
     ],
     details: ["run", "compare", "source", "log"],

@@ -1,30 +1,21 @@
-// Grouping similar failures.
+// The versions that the failures page offers to roll back to.
 import assert from "node:assert/strict";
 
 globalThis.document = { hidden: true };
+globalThis.location = { hash: "" };
 globalThis.addEventListener = () => {};
-const { groupFailures } = await import("./pages/failures.js");
+const { suspectVersions } = await import("./pages/failures.js");
 
-const run = (runId, createdAt, error, call) => ({
-  runId,
-  createdAt,
-  error,
-  call,
-  module: "m",
-  target: "year",
-  status: "failed",
-});
-const list = [
-  run("A", 9, "KeyError: 7", "read(7)"),
-  run("B", 8, "OSError"),
-  run("C", 7, "KeyError: 8", "read(8)"),
-  run("D", 6, "KeyError: 9"),
-  run("E", 5, "KeyError: 7", "read(7)"),
-  run("F", 4, "OSError: no"),
-];
-assert.deepEqual(
-  groupFailures(list).map((group) => group.runs.map((r) => r.runId).join("")),
-  ["ACE", "B", "D", "F"],
-);
+const began = (version, deployment = "shop") => ({ firstVersion: { deployment, version } });
+const v = (version, bundle, from = null) => ({ version, bundle, from });
+const offers = (groups, ...versions) =>
+  suspectVersions(groups, { shop: { versions } }).map((s) => [s.began, s.version]);
+
+assert.deepEqual(offers([began(2), began(2), began(1), {}], v(2, "b"), v(1, "a")), [[2, 1]]);
+assert.deepEqual(offers([began(3)], v(3, "b"), v(2, "b"), v(1, "a")), [[1, 1]]);
+assert.deepEqual(offers([began(1), began(2, "other")], v(2, "b"), v(1, "a")), []);
+assert.deepEqual(offers([began(1)], v(1, "a")), []);
+// The version before a rollback is the bad one.
+assert.deepEqual(offers([began(2), began(3)], v(3, "a", 1), v(2, "b"), v(1, "a")), []);
 process.stdout.write("passed");
 process.exit();

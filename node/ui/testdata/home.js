@@ -124,7 +124,7 @@ assert.equal(assess(overdue, "prod", NOW).late[0].since, NOW);
 const deliveries = { failing: [{ run: run("R1"), count: 2, webhook: "paid" }] };
 assert.equal(
   assess({ overview: deliveries }, "prod", NOW).failing[0].link.query.q,
-  'failed workflow:shop/sync by:"webhook paid"',
+  'failure:open workflow:shop/sync by:"webhook paid"',
 );
 
 assert.deepEqual(uncheckedParts({ overview: {}, health: check("nodes", "b is offline") }), []);
@@ -171,4 +171,21 @@ assert.equal(
   summary({ alerts: [{ name: "ops", mutedUntil: NOW + MINUTE }] }),
   "good: No failures, 1 alert muted",
 );
+
+// Jobs are listed by error, and open failures never have a good verdict.
+const jobs = {
+  overview: { failing: [{ run: run("R2", { error: "OSError" }), count: 450 }] },
+  failures: {
+    groupCount: 2,
+    groups: ["OSError", "KeyError"].map((error) => ({ run: run("R1", { error }), count: 225 })),
+  },
+};
+assert.deepEqual(report(jobs), [
+  "failing sync failures: OSError",
+  "failing sync failures: KeyError",
+]);
+assert.equal(summary(jobs, { failedRuns: 450 }), "bad: 2 failing, 450 failed runs");
+assert.equal(summary({}, { failedRuns: 1 }), "bad: 1 failed run");
+jobs.failures.groupCount++; // the list of errors is incomplete
+assert.equal(assess(jobs, "prod", NOW).failing[0].note, "450 runs failed");
 process.stdout.write("passed");

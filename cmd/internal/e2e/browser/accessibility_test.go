@@ -44,7 +44,7 @@ func TestWebUIAccessibility(t *testing.T) {
 	page.eval(script + "; 0")
 	for view, text := range map[string]string{"home": "lisbon is offline", "webhooks": "new-order", "calendars": "office", "deployments": "Earlier versions", "secrets": "DATABASE_URL",
 		"tokens": "never", "settings": "No alerts are configured", "workflows/sales/import_orders?schedule=new": "Every day at 02:00",
-		"runs": "export_table", "workflows": "close_month", "days": "close_month", "costs": "close_month", "limits": "warehouse-db", "workflows/sales/import_orders": "import_orders", "schedules": "Europe/Berlin", "triggers": "import_statement", "state": "last_statement", "events": "paid:89412", "questions": "EUR for order", "nodes": "lisbon",
+		"runs": "export_table", "failures": "Retry all", "workflows": "close_month", "days": "close_month", "costs": "close_month", "limits": "warehouse-db", "workflows/sales/import_orders": "import_orders", "schedules": "Europe/Berlin", "triggers": "import_statement", "state": "last_statement", "events": "paid:89412", "questions": "EUR for order", "nodes": "lisbon",
 		"run/" + failedRun: "HTTPError", "run/" + failedRun + "?tab=graph": "read_page", "run/" + trainingRun + "?tab=metrics": "fit_model · training", "log/" + failedRun: "read_page", "compare/" + trainingRun: "fit_model · training"} {
 		for _, scheme := range []string{"light", "dark"} {
 			page.emulate(1440, 900, scheme)

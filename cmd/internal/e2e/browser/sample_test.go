@@ -69,6 +69,7 @@ func TestWebUIWithBusyMesh(t *testing.T) {
 		"costs":                                 {"close_month", "All"},
 		"runs":                                  {"export_table", "1 h ago", "in 19 h"},
 		"home":                                  {"lisbon is offline", "Refund 129.9 EUR for order 94711?", "Up next"},
+		"failures":                              {"Retry all"},
 		"triggers":                              {"bank/dispute"},
 		"webhooks":                              {"new-order"},
 		"calendars":                             {"office"},

@@ -66,11 +66,11 @@ func TestHomePage(t *testing.T) {
 
 	path := filepath.Join(t.TempDir(), "warehouse")
 	n.CLI("submit", "shop/sync", path)
-	failed := e2e.SubmitNoWait(n, "shop/sync", path)
+	e2e.SubmitNoWait(n, "shop/sync", path)
 	page.eval(`location.reload()`) // leaves the welcome steps
 	page.awaitText("1 failing")
 	awaitSection("Failing", "sync 2 runs failed.*the <b>warehouse</b> is down")
-	awaitLink("Failing", "#/run/"+failed)
+	awaitLink("Failing", "#/failures")
 	if err := os.WriteFile(path, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}

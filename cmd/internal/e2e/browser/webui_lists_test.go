@@ -57,6 +57,7 @@ func TestWebUILists(t *testing.T) {
 	for _, c := range []struct{ view, text string }{
 		{"home", "lisbon is offline"},
 		{"runs", "export_table"},
+		{"failures", "Retry all"},
 		{"events", "paid:89412"},
 		{"workflows", "close_month"},
 		{"state", "last_statement"},

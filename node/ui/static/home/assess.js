@@ -7,6 +7,7 @@ import { unhandledText } from "../run/unhandled-text.js";
 /**
  * @typedef {object} Documents
  * @property {API["Overview"]} [overview]
+ * @property {API["Failures"]} [failures]
  * @property {API["Report"]} [health]
  * @property {Record<string, API["Schedule"]>} [schedules]
  * @property {Record<string, API["Trigger"]>} [triggers]
@@ -40,7 +41,7 @@ const scheduleLink = (name) => ({ view: "schedules", query: { name } });
  */
 export function failedEventsQuery({ run, webhook }) {
   const source = webhook ? `by:"webhook ${webhook}"` : "label:trigger";
-  return `failed workflow:${run.module}/${run.target} ${source}`;
+  return `failure:open workflow:${run.module}/${run.target} ${source}`;
 }
 
 /** @param {API["RunGroup"]} group */
@@ -55,6 +56,28 @@ function failedRuns(group) {
     since,
     link: isList ? { view: "runs", query: { q: failedEventsQuery(group) } } : runLink(run.runId),
   };
+}
+
+/**
+ * Returns the items for a group of the overview. Jobs get one item per error, if no schedule,
+ * trigger or webhook shares those errors.
+ * @param {API["RunGroup"]} group
+ * @param {Documents} docs
+ */
+function failedItems(group, { overview, failures }) {
+  const { module, target, schedule } = group.run;
+  if (schedule || group.trigger || group.webhook || !(group.count > 1)) return [failedRuns(group)];
+  const isSame = ({ run }) => run.module === module && run.target === target;
+  const errors = failures?.groups.filter(isSame) ?? [];
+  const canSplit =
+    errors.length > 0 &&
+    failures.groups.length === failures.groupCount &&
+    overview.failing.filter(isSame).length === 1;
+  const groups = canSplit
+    ? errors.map((e) => ({ ...e, since: e.firstAt })).sort((a, b) => b.since - a.since)
+    : [group];
+  const link = { view: "failures", query: { workflow: `${module}/${target}` } };
+  return groups.map((g) => ({ ...failedRuns(g), link }));
 }
 
 /**
@@ -157,7 +180,7 @@ export function assess(docs, workspace, now) {
     if (!runId || !result.late.some((i) => i.link.parts?.[0] === runId)) result.late.push(item);
   };
   for (const group of overview?.failing ?? []) {
-    if (!schedules?.[group.run.schedule]?.each) result.failing.push(failedRuns(group));
+    if (!schedules?.[group.run.schedule]?.each) result.failing.push(...failedItems(group, docs));
   }
   for (const { run, count: runs, since } of overview?.unhandled ?? []) {
     const note = runs > 1 ? count(runs, "run") : run.arguments;
@@ -263,12 +286,13 @@ export function assess(docs, workspace, now) {
  * Returns a message for each part of the documents that the node could not check.
  * @param {Documents} docs
  */
-export function uncheckedParts({ overview, health }) {
+export function uncheckedParts({ overview, failures, health }) {
+  const archiveError = overview?.archiveError ?? failures?.archiveError;
   const checks = health?.checks ?? [];
   const unreported = [...new Set(checks.flatMap((check) => check.unreported ?? []))];
   return [
-    overview?.archiveError && `Could not read all archived runs: ${overview.archiveError}`,
-    overview?.truncated && "Only the newest 100,000 archived runs were checked.",
+    archiveError && `Could not read all archived runs: ${archiveError}`,
+    overview?.truncated && "The node is still counting older runs.",
     ...checks
       .filter((check) => check.status === "unknown")
       .map((check) => `Health check "${check.name}": ${check.summary}.`),
@@ -279,9 +303,10 @@ export function uncheckedParts({ overview, health }) {
 
 /**
  * Returns the verdict { level, text } for an assessment. omitted counts the failures and questions
- * that the node did not list. The level is "good" only if nothing is loading or unchecked.
+ * that the node did not list, and failedRuns the open failures. The level is "good" only if nothing
+ * is loading or unchecked.
  */
-export function verdict(items, { omitted, loading, unchecked }) {
+export function verdict(items, { omitted, failedRuns = 0, loading, unchecked }) {
   const { failing, late, questions, health } = items;
   const paused = items.paused.length > 0 ? [`${items.paused.length} paused`] : [];
   if (items.muted.length > 0) paused.push(`${count(items.muted.length, "alert")} muted`);
@@ -290,13 +315,14 @@ export function verdict(items, { omitted, loading, unchecked }) {
   const waiting = questions.length + (omitted?.questions ?? 0);
   const parts = [
     failures > 0 && `${failures.toLocaleString("en")} failing`,
+    failedRuns > failures && count(failedRuns, "failed run"),
     unhandled > 0 && `${count(unhandled, "run")} with failed tasks`,
     late.length > 0 && `${late.length} late or stuck`,
     waiting > 0 && `${count(waiting, "question")} waiting`,
     health.length > 0 && count(health.length, "health problem"),
   ].filter(Boolean);
   if (parts.length > 0) {
-    const level = failures > 0 || unhandled > 0 || health.length > 0 ? "bad" : "wait";
+    const level = failures + failedRuns > 0 || unhandled > 0 || health.length > 0 ? "bad" : "wait";
     return { level, text: [...parts, ...paused].join(", ") };
   }
   if (unchecked) return { level: "wait", text: "Some checks could not be run" };

@@ -2,6 +2,7 @@
 
 import { topic, withQuery } from "../api.js";
 import { now, unreachableSince } from "../connection.js";
+import { Flow } from "../flow/flow.js";
 import { ago, count, dueTime, duration, runName, timestamp } from "../format.js";
 import { useCurrent, useLive } from "../live.js";
 import { PageHeader } from "../page-header.js";
@@ -16,6 +17,7 @@ const UPCOMING_HOURS = 7 * 24;
 
 const SOURCE_LABELS = {
   overview: "runs",
+  failures: "failures",
   health: "health checks",
   schedules: "schedules",
   triggers: "triggers",
@@ -50,6 +52,7 @@ export function Home({ workspace }) {
   const { name, state } = useLive("/topics/workspaces", 10_000).value?.[workspace] ?? {};
   const sources = {
     overview: useCurrent(withQuery("/api/overview", { workspaceId: workspace }), 4000),
+    failures: useCurrent(withQuery("/api/failures", { workspaceId: workspace }), 4000),
     health: useHealth(state),
     schedules: useCurrent(topic("workspaces", workspace, "schedules"), 10_000),
     triggers: useCurrent(topic("workspaces", workspace, "triggers"), 15_000),
@@ -71,6 +74,7 @@ export function Home({ workspace }) {
       ? { level: "muted", text: "The current status is unknown" }
       : verdict(items, {
           omitted,
+          failedRuns: docs.failures?.total,
           loading: !name || Object.values(docs).includes(null),
           unchecked: unchecked.length > 0,
         });
@@ -92,6 +96,7 @@ export function Home({ workspace }) {
                 <p role="status">${text.split(/(?<=,) /).map((part) => html`<span>${part}</span>${" "}`)}</p>
                 ${overview && html`<${LastDay} overview=${overview} />`}
               </div>
+              ${docs.failures?.total > 0 && html`<a class="button" href=${href("failures")}>Review failures</a>`}
             </div>
           `
       }
@@ -102,7 +107,7 @@ export function Home({ workspace }) {
         headings=${["Name", "Latest error", "Failing for"]}
         items=${items.failing}
         omitted=${omitted?.failing}
-        all=${{ text: "All failed runs", to: href("runs", [], { q: "failed" }) }}
+        all=${{ text: "All open failures", to: href("failures") }}
       />
       <${Items}
         title="Runs with failed tasks"
@@ -141,6 +146,7 @@ export function Home({ workspace }) {
       ${
         overview?.hasRuns &&
         html`
+          <${Flow} workspace=${workspace} />
           <div class="activity">
             <${Running} overview=${overview} />
             <${UpNext} workspace=${workspace} paused=${state === "paused"} />

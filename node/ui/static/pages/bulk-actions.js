@@ -1,6 +1,7 @@
 // Actions on the selected runs.
 
 import { errorMessage, post, postIdempotent } from "../api.js";
+import { dismissRuns } from "../bulk/change.js";
 import { confirmAction } from "../dialog.js";
 import { count } from "../format.js";
 import { useDeniedReason } from "../permissions.js";
@@ -60,6 +61,12 @@ export function BulkActions({ workspace, runs, done }) {
   const [problem, setProblem] = useState("");
   const active = runs.filter((r) => ACTIVE_STATES.includes(r.status));
   const finished = rerunnable(runs);
+  const failed = runs.filter((r) => ["failed", "abandoned"].includes(r.status) && !r.dismissed);
+  const dismiss = () =>
+    dismissRuns(
+      workspace,
+      failed.map((r) => r.runId),
+    );
   const denied = useDeniedReason("submit");
   const [older, newer] = [...runs].sort((a, b) => a.createdAt - b.createdAt);
   const runAction = async (action) => {
@@ -114,6 +121,14 @@ export function BulkActions({ workspace, runs, done }) {
       >
         Run ${finished.length || ""} again
       </button>
+      ${
+        failed.length > 0 &&
+        html`
+          <button disabled=${busy || denied !== ""} title=${denied} onClick=${() => runAction(() => undoable(`Dismissing ${count(failed.length, "run")}`, dismiss))}>
+            Dismiss ${failed.length}
+          </button>
+        `
+      }
       ${
         runs.length === 2 &&
         html`

@@ -6,6 +6,7 @@ import { confirmAction } from "../dialog.js";
 import { useLive } from "../live.js";
 import { html, useState } from "../view.js";
 import { activationReport, readAutomation } from "./activation.js";
+import { queuedReport } from "./queued-report.js";
 import { whitespaceWarnings } from "./secrets.js";
 import { SettingsList, originText } from "./settings-list.js";
 
@@ -22,6 +23,7 @@ export function Environment({ workspace }) {
     const reply = await postIdempotent("/api/change_env", { workspaceId: workspace, ...fields });
     return [
       `${summary}. This applies to new runs.`,
+      ...queuedReport(workspace, reply.queued),
       ...reply.warnings.map(warning),
       ...activationReport(before, await readAutomation(workspace)),
     ];

@@ -1,92 +1,170 @@
-// Groups similar failed runs into one row.
+// The open failures of a workspace, which the node groups by workflow and error.
 
+import { topic, withQuery } from "../api.js";
+import { BulkButton } from "../bulk/button.js";
+import { Report, useChanges } from "../changes.js";
 import { now } from "../connection.js";
-import { isoDate, timeAgo, timestamp } from "../format.js";
+import { count, runName, timeAgo, timestamp } from "../format.js";
+import { useCurrent, useLive } from "../live.js";
 import { stripColors } from "../log/ansi.js";
+import { PageHeader } from "../page-header.js";
+import { RoleNote } from "../permissions.js";
+import { href } from "../router.js";
 import { html, useState } from "../view.js";
+import { rollBack } from "./rollback.js";
+import { changedText } from "./settings-list.js";
 
-const MIN_GROUP_SIZE = 3;
+const PAGE_SIZE = 50;
+const MAX_GROUPS = 500;
 
-/**
- * Returns the grouping key of a failure: its workflow, task and error type. Messages are ignored,
- * because they contain numbers and names.
- * @param {API["RunSummary"]} run
- */
-function failureSignature(run) {
-  const type = run.error?.match(/^([\w.]+)(:|$)/)?.[1] ?? run.error ?? run.status;
-  return { key: `${run.module}/${run.target} ${type} ${run.call?.split("(")[0] ?? ""}`, type };
+export function Failures({ workspace, query: { workflow } }) {
+  const [limit, setLimit] = useState(PAGE_SIZE);
+  const scope = workflow ? { workflow } : {};
+  const { value, problem } = useCurrent(
+    withQuery("/api/failures", { workspaceId: workspace, limit, ...scope }),
+    2000,
+  );
+  const deployments = useLive(topic("workspaces", workspace, "deployments"), 5000);
+  const changes = useChanges("worker", deployments.refresh);
+  // The node sorts by the latest failure, which would move the buttons while runs are failing.
+  const groups = [...(value?.groups ?? [])].sort(
+    (a, b) => b.firstAt - a.firstAt || a.id.localeCompare(b.id),
+  );
+  const suspects = suspectVersions(groups, deployments.value ?? {});
+  const all = {
+    workspace,
+    filter: { failure: "open", ...scope },
+    subject: `All open failures${workflow ? ` of ${workflow}` : ""}`,
+  };
+  return html`
+    <div class="page failures">
+      <${PageHeader} />
+      <p class="muted">
+        Failed runs ${workflow && `of ${workflow} `}that have not been retried, dismissed or${" "}
+        <a class="inline" href="docs/failures">resolved</a>.${" "}
+        ${workflow && html`<a class="inline" href=${href("failures")}>Show all workflows</a>`}
+      </p>
+      <${RoleNote} role="submit" action="Retrying or dismissing runs" />
+      ${problem && html`<p class="problem">${problem}</p>`}
+      ${value?.archiveError && html`<p class="problem">Some failures may be missing: ${value.archiveError}</p>`}
+      <${Report} changes=${changes} />
+      ${suspects.map((suspect) => html`<${Suspect} key=${suspect.name} workspace=${workspace} changes=${changes} ...${suspect} />`)}
+      ${value?.total === 0 && !value.archiveError && html`<p>There are no open failures.</p>`}
+      ${
+        groups.length > 0 &&
+        html`
+          <div class="matching">
+            <p><b>${count(value.total, "failed run")}</b> in ${count(value.groupCount, "group")}</p>
+            <${BulkButton} ...${all} action="retry" primary>Retry all<//>
+            <${BulkButton} ...${all} action="dismiss">Dismiss all<//>
+          </div>
+          <div class="failure headings" aria-hidden="true">
+            ${["Runs", "Workflow and latest error", "First", "Last"].map((name) => html`<span>${name}</span>`)}
+          </div>
+          <div role="list">
+            ${groups.map((group) => html`<${Group} key=${group.id} workspace=${workspace} group=${group} />`)}
+          </div>
+        `
+      }
+      ${
+        value?.groupCount > groups.length &&
+        html`
+          <p class="muted">
+            Showing the latest ${groups.length} of ${count(value.groupCount, "group")}.${" "}
+            ${limit < MAX_GROUPS ? html`<button onClick=${() => setLimit(MAX_GROUPS)}>Show more</button>` : "A workflow's page links to its own."}
+          </p>
+        `
+      }
+    </div>
+  `;
 }
 
 /**
- * Groups runs into { key, runs }, newest first. A group is placed at its newest run.
- * @param {API["RunSummary"][]} runs
+ * Returns the deployments whose current version is the one in which some groups began, with the
+ * version before it. A rollback is no suspect: undoing it would restore code that was withdrawn.
+ * @param {API["FailureGroup"][]} groups
+ * @param {Record<string, API["Deployment"]>} deployments
  */
-export function groupFailures(runs) {
-  const groups = new Map();
-  for (const run of runs) {
-    const { key, type } = failureSignature(run);
-    if (!groups.has(key)) groups.set(key, { key, type, runs: [] });
-    groups.get(key).runs.push(run);
-  }
-  return [...groups.values()]
-    .flatMap((group) =>
-      group.runs.length >= MIN_GROUP_SIZE
-        ? [group]
-        : group.runs.map((run) => ({ key: run.runId, runs: [run] })),
-    )
-    .sort((a, b) => b.runs[0].createdAt - a.runs[0].createdAt);
-}
-
-/** Lists grouped failures. more is true if the list is truncated. row renders a single run. */
-export function Failures({ runs, more, selected, onSelect, row }) {
-  return groupFailures(runs).map((group) =>
-    group.runs.length === 1
-      ? row(group.runs[0])
-      : html`
-        <${FailureGroup}
-          key=${group.key}
-          ...${group}
-          more=${more}
-          selected=${selected}
-          onSelect=${onSelect}
-          row=${row}
-        />
-      `,
+export function suspectVersions(groups, deployments) {
+  return Object.entries(deployments).flatMap(
+    ([
+      name,
+      {
+        versions: [current, ...older],
+        modules,
+      },
+    ]) => {
+      const began = groups.filter(
+        ({ firstVersion: v }) => v?.deployment === name && v.version === current.version,
+      ).length;
+      const previous = older.find((v) => v.bundle !== current.bundle);
+      return began > 0 && previous && !current.from
+        ? { name, modules, began, current, version: previous.version }
+        : [];
+    },
   );
 }
 
-/** @param {Props<{ runs: API["RunSummary"][] }>} props */
-function FailureGroup({ type, runs, more, selected, onSelect, row }) {
-  const [open, setOpen] = useState(false);
-  const [newest, oldest] = [runs[0], runs.at(-1)];
-  const allSelected = runs.every((run) => selected.has(run.runId));
-  const messages = new Set(runs.map((run) => run.error));
+function Suspect({ workspace, changes, name, modules, began, current, version }) {
+  const target = { workspace, name, version, expects: current.version, modules };
   return html`
-    <div class=${allSelected ? "row is-selected" : "row"} role="listitem">
-      <input
-        type="checkbox"
-        aria-label=${`Select ${runs.length} runs of ${newest.target}`}
-        checked=${allSelected}
-        onChange=${() => onSelect(runs, !allSelected)}
-      />
-      <button class="failure-group" aria-expanded=${open} onClick=${() => setOpen(!open)}>
-        <span class="run-name">
-          <i class="state failed" role="img" aria-label="failed"></i>
-          <b>${newest.target}</b>${" "}
-          <span class="muted">
-            ${runs.length}${more ? "+" : ""} runs since ${isoDate(oldest.createdAt)}
-          </span>
-        </span>
-        <span class="run-detail bad">
-          ${stripColors((messages.size === 1 ? newest.error : type) ?? "")}
-          ${newest.call && html` <span class="muted">in ${newest.call.split("(")[0]}</span>`}
-        </span>
-        <span class="duration muted">${open ? "Hide" : "Show all"}</span>
-        <time class="muted" title=${`most recent: ${timestamp(newest.createdAt)}`}>
-          ${timeAgo(now.value - newest.createdAt)}
-        </time>
+    <div class="card suspect">
+      <p>
+        <b>${count(began, "group")} began in version ${current.version} of ${name},</b>${" "}
+        which is still current. Deployed ${changedText(current.createdAt, current.createdBy)}.${" "}
+        ${changes.denied && "Rolling back requires the worker role."}
+      </p>
+      <button
+        disabled=${changes.denied !== ""}
+        aria-disabled=${changes.report.busy}
+        onClick=${() => changes.run((show) => rollBack(target, show))}
+      >
+        Roll back to version ${version}
       </button>
     </div>
-    ${open && runs.map(row)}
+  `;
+}
+
+/** @param {Props<{ group: API["FailureGroup"] }>} props */
+function Group({ workspace, group }) {
+  const { id, module, target, errorType, task, firstAt, lastAt, firstVersion, run } = group;
+  const runs = href("runs", [], { q: `workflow:${module}/${target} failure:${id}` });
+  const place = task && task !== target ? ` in ${task}` : "";
+  const bulk = { workspace, filter: { failure: id }, subject: `${target}: ${errorType}${place}` };
+  const time = (at) => html`<time title=${timestamp(at)}>${timeAgo(now.value - at)}</time>`;
+  return html`
+    <div class="failure" role="listitem">
+      <a class="total inline" href=${runs} aria-label=${`${count(group.count, "run")} of ${bulk.subject}`}>
+        ${group.count.toLocaleString("en")}
+      </a>
+      <div>
+        <p>
+          <a href=${runs}>
+            <b>${group.count === 1 ? runName(run) : target}</b> <span class="muted">${module}${place && `,${place}`}</span>
+          </a>
+        </p>
+        <p>
+          <a class="bad" href=${href("run", [run.runId])} title="Open the latest run">
+            ${run.status === "cancelled" ? "Failed, and its retry was cancelled" : stripColors(run.error ?? errorType)}
+          </a>
+        </p>
+      </div>
+      <div data-label="First">
+        ${time(firstAt)}
+        ${
+          firstVersion &&
+          html`
+            <p class="muted">
+              in <a class="inline" href=${href("deployments")}>version ${firstVersion.version} of ${firstVersion.deployment}</a>
+            </p>
+          `
+        }
+      </div>
+      <div data-label="Last">${time(lastAt)}</div>
+      <div class="buttons">
+        <${BulkButton} ...${bulk} action="retry">Retry<//>
+        <${BulkButton} ...${bulk} action="dismiss">Dismiss<//>
+      </div>
+    </div>
   `;
 }

@@ -5,6 +5,7 @@ import { topic } from "../api.js";
 import { getTerm, splitTerms, toggleState, withTerm } from "../filter.js";
 import { userName } from "../format.js";
 import { useLive } from "../live.js";
+import { machines } from "../machines.js";
 import { updateQuery } from "../router.js";
 import { html, useEffect, useRef, useState } from "../view.js";
 
@@ -39,7 +40,7 @@ export function FilterBar({ workspace, query, runs, workflows }) {
     clearTimeout(timer.current);
     timer.current = setTimeout(() => updateQuery({ q: (lastWritten.current = text.trim()) }), 250);
   };
-  const nodes = useLive("/api/nodes", POLL_INTERVAL).value?.nodes ?? [];
+  const nodes = machines(useLive("/api/nodes", POLL_INTERVAL).value).all;
   const deploymentEntries = Object.entries(
     useLive(topic("workspaces", workspace, "deployments"), POLL_INTERVAL).value ?? {},
   );

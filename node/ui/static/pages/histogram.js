@@ -1,6 +1,7 @@
-// A histogram of the last day's runs by hour and state. Dragging selects a time range.
+// A histogram of recent runs by creation time and state. Dragging selects a time range.
 
 import { withTimeRange } from "../filter.js";
+import { clockTime, count, dueTime, isoDate } from "../format.js";
 import { updateQuery } from "../router.js";
 import { html, useState } from "../view.js";
 
@@ -8,12 +9,18 @@ const HOUR = 3_600_000;
 // Top to bottom.
 const ORDER = ["failed", "abandoned", "waiting", "running", "queued", "cancelled", "completed"];
 
-const formatHour = (ms) =>
-  new Date(ms).toLocaleTimeString([], { hour: "2-digit", minute: "2-digit", hour12: false });
+/** Returns the parameters of /api/runs for a histogram that fits the start of a filter. */
+export function histogramRange(since, now) {
+  const age = since ? now - since : 24 * HOUR;
+  if (age <= 3 * HOUR) return { minutes: 60 * Math.max(1, Math.ceil(age / HOUR)) };
+  return { hours: age <= 24 * HOUR ? 24 : 24 * Math.min(7, Math.ceil(age / (24 * HOUR))) };
+}
 
 /** @param {Props<{ hours: API["Hour"][] }>} props */
 export function Histogram({ hours, query, filter }) {
   const [drag, setDrag] = useState(null); // { from, to }, indexes of hours
+  const step = hours[1].at - hours[0].at;
+  const label = hours.length * step > 24 * HOUR ? isoDate : clockTime;
   const max = Math.max(
     1,
     ...hours.map(({ counts }) => Object.values(counts).reduce((a, b) => a + b, 0)),
@@ -35,7 +42,7 @@ export function Histogram({ hours, query, filter }) {
       q: withTimeRange(
         query,
         hours[first].at,
-        last === hours.length - 1 ? 0 : hours[last].at + HOUR,
+        last === hours.length - 1 ? 0 : hours[last].at + step,
       ),
     });
     setDrag(null);
@@ -43,13 +50,27 @@ export function Histogram({ hours, query, filter }) {
   const inRange = (i) =>
     drag
       ? i >= Math.min(drag.from, drag.to) && i <= Math.max(drag.from, drag.to)
-      : (!filter?.since || hours[i].at + HOUR > filter.since) &&
+      : (!filter?.since || hours[i].at + step > filter.since) &&
         (!filter?.until || hours[i].at < filter.until);
-  const allInRange = !drag && hours.every((_, i) => inRange(i));
   return html`
     <div class="histogram">
+      <div class="scale muted">
+        <span>${count(max, "run")} per ${step < HOUR ? "minute" : "hour"}</span>
+        ${
+          (filter?.search.length > 0 || filter?.failure) &&
+          html`<span>All runs${filter.workflow && ` of ${filter.workflow}`}, ignoring the other filter terms</span>`
+        }
+        ${
+          Boolean(filter?.since || filter?.until) &&
+          html`
+            <button class="link" onClick=${() => updateQuery({ q: withTimeRange(query) })}>
+              Clear time range
+            </button>
+          `
+        }
+      </div>
       <div
-        class="bars"
+        class=${hours.length > 60 ? "bars dense" : "bars"}
         onPointerDown=${(e) => {
           e.currentTarget.setPointerCapture(e.pointerId);
           setDrag({ from: indexAt(e), to: indexAt(e) });
@@ -59,44 +80,28 @@ export function Histogram({ hours, query, filter }) {
         onPointerCancel=${() => setDrag(null)}
       >
         ${hours.map(
-          (hour, i) => html`<${Bar} key=${hour.at} hour=${hour} max=${max} dim=${!inRange(i)} />`,
+          (hour, i) =>
+            html`<${Bar} key=${hour.at} hour=${hour} step=${step} max=${max} dim=${!inRange(i)} />`,
         )}
       </div>
       <div class="hours muted">
-        ${hours.map(({ at }, i) => i % 6 === 0 && html`<span key=${at}>${formatHour(at)}</span>`)}
+        ${hours.map(({ at }, i) => i % (hours.length / 4) === 0 && html`<span key=${at}>${label(at)}</span>`)}
         <span>now</span>
       </div>
-      ${
-        filter?.search.length > 0 &&
-        html`
-          <span class="muted summary">
-            All runs${filter.workflow && ` of ${filter.workflow}`}, ignoring the other filter terms
-          </span>
-        `
-      }
-      ${
-        !allInRange &&
-        !drag &&
-        html`
-          <button class="link" onClick=${() => updateQuery({ q: withTimeRange(query) })}>
-            Clear time range
-          </button>
-        `
-      }
     </div>
   `;
 }
 
 /** @param {Props<{ hour: API["Hour"] }>} props */
-function Bar({ hour, max, dim }) {
+function Bar({ hour, step, max, dim }) {
   const parts = ORDER.filter((state) => hour.counts[state]);
   const text = parts.map((state) => `${hour.counts[state]} ${state}`).join(", ") || "no runs";
   return html`
     <div
       class=${dim ? "bar dim" : "bar"}
       role="img"
-      aria-label=${`${formatHour(hour.at)}: ${text}`}
-      title=${`${formatHour(hour.at)} to ${formatHour(hour.at + HOUR)}: ${text}`}
+      aria-label=${`${dueTime(hour.at)}: ${text}`}
+      title=${`${dueTime(hour.at)} to ${clockTime(hour.at + step)}: ${text}`}
     >
       ${parts.map(
         (state) => html`

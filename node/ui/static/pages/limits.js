@@ -44,7 +44,7 @@ export function Limits({ workspace }) {
     l.limit ?? "unlimited",
     l.rate ?? "unlimited",
     l.running.length.toLocaleString("en"),
-    (l.moreWaiting ? "at least " : "") + l.waiting.toLocaleString("en"),
+    l.waiting.toLocaleString("en"),
     [...new Set(l.declared.map(boundText))].join(", ") || "none",
     l.set ? `${boundText(l.set)}, set ${changedText(l.set.setAt, l.set.setBy)}` : "none",
   ];

@@ -5,6 +5,7 @@ import { now } from "../connection.js";
 import { confirmAction } from "../dialog.js";
 import { bytes, count, duration, userName } from "../format.js";
 import { useLive } from "../live.js";
+import { machines } from "../machines.js";
 import { PageHeader } from "../page-header.js";
 import { useDeniedReason } from "../permissions.js";
 import { href } from "../router.js";
@@ -16,9 +17,6 @@ export function Nodes({ workspace }) {
   const { value: mesh, problem } = useLive("/api/nodes", 1000);
   const [showAll, setShowAll] = useState(false);
   const queue = useLive(`${topic("workspaces", workspace, "queue")}?limit=1000`, 2000).value;
-  const sessions = Object.values(
-    useLive(topic("workspaces", workspace, "sessions"), 3000).value ?? {},
-  );
   // Runs that are waiting for input release their slots.
   const waitingForInput = new Set(
     Object.values(useLive(topic("workspaces", workspace, "inputs"), 3000).value ?? {}).map(
@@ -37,8 +35,17 @@ export function Nodes({ workspace }) {
         Number(waitingForInput.has(a.runId)) - Number(waitingForInput.has(b.runId)) ||
         a.dependencies.length - b.dependencies.length,
     );
-  const workers = sessions.filter((s) => !mesh.nodes.some((n) => n.name === s.node));
-  const longOfflineCount = mesh.nodes.filter((n) => n.past).length;
+  const { nodes, workers } = machines(mesh);
+  const longOfflineCount = nodes.filter((n) => n.past).length;
+  const card = (node) => html`
+    <${Node}
+      key=${node.id}
+      node=${node}
+      isLeader=${node.id === mesh.leader}
+      drain=${mesh.drains?.[node.name]}
+      running=${running.filter((e) => e.node === node.name)}
+    />
+  `;
   return html`
     <div class="page">
       <${PageHeader} />
@@ -58,19 +65,7 @@ export function Nodes({ workspace }) {
         `,
       )}
       <div class="nodes">
-        ${mesh.nodes
-          .filter((node) => showAll || !node.past)
-          .map(
-            (node) => html`
-              <${Node}
-                key=${node.id}
-                node=${node}
-                isLeader=${node.id === mesh.leader}
-                drain=${mesh.drains?.[node.name]}
-                running=${running.filter((e) => e.node === node.name)}
-              />
-            `,
-          )}
+        ${[...nodes.filter((node) => showAll || !node.past), ...workers].map(card)}
       </div>
       ${
         longOfflineCount > 0 &&
@@ -84,24 +79,6 @@ export function Nodes({ workspace }) {
         `
       }
       <${Pools} workspace=${workspace} />
-      ${
-        workers.length > 0 &&
-        html`
-          <h2>Workers</h2>
-          <div class="nodes">
-            ${workers.map(
-              (w, i) => html`
-                <${Worker}
-                  key=${w.node + i}
-                  worker=${w}
-                  drain=${mesh.drains?.[w.node]}
-                  running=${running.filter((e) => e.node === w.node)}
-                />
-              `,
-            )}
-          </div>
-        `
-      }
     </div>
   `;
 }
@@ -218,6 +195,7 @@ function Node({ node, isLeader, drain, running }) {
             isLeader ? "leader" : node.role === "none" ? "not a member" : node.role,
             node.state,
             node.self && "this node",
+            node.pool && `pool ${node.pool}`,
           ]
             .filter(Boolean)
             .join(" · ")}
@@ -384,32 +362,5 @@ function Drain({ name, drain }) {
       </button>
     </p>
     ${problem && html`<p class="problem" role="alert">${problem}</p>`}
-  `;
-}
-
-/** @param {Props<{ worker: API["Session"] }>} props */
-function Worker({ worker, drain, running }) {
-  return html`
-    <section class="card node">
-      <header>
-        <i class=${`state ${worker.connected ? "completed" : "failed"}`}></i>
-        <b>${worker.node}</b>${" "}
-        <span class="muted">
-          ${(drain ? null : worker.workerState) ?? (worker.connected ? "worker" : "disconnected")}
-        </span>
-      </header>
-      <${Slots} slots=${worker.concurrency} used=${worker.executing} running=${running} />
-      <${Resources} resources=${worker.resources} />
-      <ul>
-        ${Object.entries(worker.targets).map(
-          ([name, targets]) => html`
-            <li key=${name}>
-              ${name} <span class="muted">${count(targets.length, "target")}</span>
-            </li>
-          `,
-        )}
-      </ul>
-      <${Drain} name=${worker.node} drain=${drain} />
-    </section>
   `;
 }

@@ -5,6 +5,7 @@ import { warning } from "../changes.js";
 import { showDialog } from "../dialog.js";
 import { html } from "../view.js";
 import { activationReport, readAutomation } from "./activation.js";
+import { queuedReport } from "./queued-report.js";
 
 /** How long a node may take to import a version, in ms. */
 const IMPORT_TIMEOUT = 10 * 60_000;
@@ -19,11 +20,18 @@ export async function rollBack({ workspace, name, version, expects, modules }, s
     action: "Roll back",
     question: `Roll ${name} back to version ${version}?`,
     details: rollbackEffects(version, modules, current),
+    fields: checkbox("moveQueued", "Also move the runs that have not started"),
   });
   if (!answer) return null;
   showProgress(`A node is importing version ${version} of ${name}…`);
   const before = await readAutomation(workspace);
-  const request = { workspaceId: workspace, name, version, expects };
+  const request = {
+    workspaceId: workspace,
+    name,
+    version,
+    expects,
+    ...(!answer.has("moveQueued") && { keepQueued: true }),
+  };
   const send = (options) =>
     postIdempotent("/api/rollback", { ...request, ...options }, IMPORT_TIMEOUT);
   let deployed;
@@ -43,6 +51,7 @@ export async function rollBack({ workspace, name, version, expects, modules }, s
   const lines = activationReport(before, await readAutomation(workspace), deployed.resumed);
   return [
     `New runs use version ${deployed.version} of ${name}, which restores the code of version ${version}.`,
+    ...queuedReport(workspace, deployed.queued),
     ...(deployed.warnings ?? []).map(warning),
     ...(lines.length > 0 ? lines : ["No schedule or trigger was added or removed."]),
   ];

@@ -56,6 +56,7 @@ export function RunRow({ run, median, selected, onSelect }) {
             ${run.arguments ?? ""}
             ${Object.entries(run.labels ?? {}).map((pair) => ` · ${pair.join("=")}`)}
             ${startedBy(run) && ` · ${startedBy(run)}`}
+            ${run.dismissed && " · dismissed"}
             ${run.priority !== undefined && !finished && ` · priority ${run.priority}`}
           </span>
         </span>

@@ -1,16 +1,17 @@
-// The run list: a histogram of the last day, a filter bar and selectable rows.
+// The run list: a histogram, a filter bar and selectable rows.
 
 import { topic, withQuery } from "../api.js";
 import { now } from "../connection.js";
 import { parseFilter, toParams } from "../filter.js";
+import { count } from "../format.js";
 import { useLive } from "../live.js";
 import { PageHeader } from "../page-header.js";
 import { href } from "../router.js";
 import { html, useEffect, useMemo, useRef, useState } from "../view.js";
 import { BulkActions } from "./bulk-actions.js";
-import { Failures } from "./failures.js";
 import { FilterBar } from "./filter-bar.js";
-import { Histogram } from "./histogram.js";
+import { Histogram, histogramRange } from "./histogram.js";
+import { MatchingRuns } from "./matching-runs.js";
 import { RunHeadings, RunRow } from "./run-row.js";
 import { Welcome } from "./welcome.js";
 
@@ -34,21 +35,25 @@ export function Runs({ workspace, query }) {
   const { filter, filterError } = useFilter(filterText);
   const [limit, setLimit] = useState(PAGE_SIZE);
   const [selected, setSelected] = useState(new Map());
-  const path = withQuery("/api/runs", {
-    workspaceId: workspace,
-    limit,
-    ...(filter && toParams(filter)),
-  });
+  const params = { workspaceId: workspace, ...(filter && toParams(filter)) };
+  // To count the results of a search, the node reads every run. The rows do not wait for that.
+  const isSearch = filter?.search.length > 0;
+  const path = withQuery("/api/runs", { ...params, limit, ...(!isSearch && { count: 1 }) });
   const { value, problem, refresh } = useLive(filter && path, 2000);
+  const countPath = withQuery("/api/runs", { ...params, limit: 1, count: 1 });
+  const counted = useLive(isSearch && value?.cursor ? countPath : "", 10_000).value;
+  const total = value?.cursor ? (value.total ?? counted?.total) : value?.runs.length;
   const workflows = useLive(topic("workspaces", workspace, "workflows"), 20_000).value;
   const histogramPath = withQuery("/api/runs", {
     workspaceId: workspace,
     limit: 1,
-    hours: 24,
+    ...histogramRange(filter?.since, now.value),
     ...(filter?.workflow && { workflow: filter.workflow }),
   });
   // Counting is slower than listing.
-  const hours = useLive(histogramPath, 10_000).value?.hours;
+  const lastHours = useRef(null);
+  const hours = (lastHours.current =
+    useLive(histogramPath, 10_000).value?.hours ?? lastHours.current);
   const last = useRef(null);
   if (value) last.current = value; // keep the old rows until the new ones load
   const doc = last.current;
@@ -69,9 +74,6 @@ export function Runs({ workspace, query }) {
       onSelect=${onSelect}
     />
   `;
-  const onlyFailures =
-    filter?.statuses.length > 0 &&
-    filter.statuses.every((state) => state === "failed" || state === "abandoned");
   useShortcuts();
   const onboarding = useRef(false); // keep the welcome steps until the user navigates away
   if (value && workflows && !filterText && value.runs.length === 0) onboarding.current = true;
@@ -80,6 +82,7 @@ export function Runs({ workspace, query }) {
       <div class="page"><${PageHeader} /><${Welcome} workspace=${workspace} /></div>
     `;
   }
+  const showing = `Showing the newest ${doc?.runs.length} ${total ? `of ${count(total, "run")}` : "runs"}.`;
   const allSelected = doc && doc.runs.length > 0 && doc.runs.every((r) => selected.has(r.runId));
   return html`
     <div class="page runs">
@@ -94,6 +97,19 @@ export function Runs({ workspace, query }) {
       ${
         (filterError || problem) &&
         html`<p class="problem" role="alert">${filterError ?? problem}</p>`
+      }
+      ${
+        filter &&
+        doc?.runs.length > 0 &&
+        html`
+          <${MatchingRuns}
+            workspace=${workspace}
+            query=${filterText}
+            filter=${filter}
+            total=${total}
+            hasActions=${Boolean(filterText) || allSelected}
+          />
+        `
       }
       ${
         doc?.runs.length > 0 &&
@@ -127,19 +143,7 @@ export function Runs({ workspace, query }) {
         `
       }
       <div class=${value ? "rows" : "rows stale"} role="list">
-        ${
-          onlyFailures && doc
-            ? html`
-              <${Failures}
-                runs=${doc.runs}
-                more=${Boolean(doc.cursor)}
-                selected=${selected}
-                onSelect=${onSelect}
-                row=${row}
-              />
-            `
-            : doc?.runs.map(row)
-        }
+        ${doc?.runs.map(row)}
       </div>
       ${
         value?.runs.length === 0 &&
@@ -151,12 +155,13 @@ export function Runs({ workspace, query }) {
         (limit < MAX_RUNS
           ? html`
             <p>
+              <span class="muted">${showing}</span>${" "}
               <button onClick=${() => setLimit(Math.min(MAX_RUNS, limit * 5))}>Show more</button>
             </p>
           `
           : html`
             <p class="muted">
-              Showing the newest ${MAX_RUNS} runs. Add until: or another filter to see older ones.
+              ${showing} Add until: or another filter to see older ones.
             </p>
           `)
       }
@@ -181,7 +186,7 @@ function useShortcuts() {
       if (event.key === "j" || event.key === "k") {
         rows
           .at(event.key === "j" ? Math.min(index + 1, rows.length - 1) : Math.max(index - 1, 0))
-          ?.querySelector("a, .failure-group")
+          ?.querySelector("a")
           .focus();
       } else if (event.key === "x") {
         rows[index]?.querySelector("input").click();

@@ -47,7 +47,7 @@ export function Upcoming({ workspace }) {
         </div>
       </div>
       ${rows.slice(0, showAll ? undefined : MAX_ROWS).map(
-        ([name, { times, more }]) => html`
+        ([name, { times, more, total }]) => html`
           <div key=${name} class="lane">
             <span title=${name}>${name.split("/").pop()}</span>
             <div>
@@ -80,7 +80,7 @@ export function Upcoming({ workspace }) {
               ${
                 more &&
                 html`
-                  <span class="muted" style=${{ left: position(times.at(-1)) }}>and more</span>
+                  <span class="muted" style=${{ left: position(times.at(-1)) }}>${total.toLocaleString("en")} in total</span>
                 `
               }
             </div>

@@ -2,6 +2,7 @@
 
 import { topic, withQuery } from "../api.js";
 import { parseDocstring } from "../docstring.js";
+import { Flow } from "../flow/flow.js";
 import { count, duration } from "../format.js";
 import { useLive } from "../live.js";
 import { withCodeSpans } from "../markdown.js";
@@ -73,6 +74,7 @@ export function Workflow({ workspace, module, target, like, recurring }) {
       </div>
       ${problem && html`<p class="problem">${problem}</p>`}
       ${text && html`<p class="prompt muted">${withCodeSpans(text)}</p>`}
+      ${workflow && !like && !recurring && html`<${OpenFailures} workspace=${workspace} name=${name} />`}
       ${
         workflow &&
         html`
@@ -85,8 +87,20 @@ export function Workflow({ workspace, module, target, like, recurring }) {
           </div>
         `
       }
+      ${workflow && !like && !recurring && html`<${Flow} workspace=${workspace} workflow=${name} />`}
     </div>
   `;
+}
+
+function OpenFailures({ workspace, name }) {
+  const path = withQuery("/api/failures", { workspaceId: workspace, workflow: name, limit: 1 });
+  const total = useLive(path, 5000).value?.total;
+  return (
+    total > 0 &&
+    html`
+      <p><a class="bad inline" href=${href("failures", [], { workflow: name })}>${count(total, "open failure")}</a></p>
+    `
+  );
 }
 
 /** all is a link { text, to } to the full list. */
@@ -175,9 +189,17 @@ function Triggers({ workspace, name }) {
 function RecentRuns({ workspace, name }) {
   const summaries = useLive(topic("workspaces", workspace, "workflows"), 5000);
   const summary = summaries.value?.[name];
-  const path = withQuery("/api/runs", { workspaceId: workspace, workflow: name, limit: MAX_RUNS });
+  const path = withQuery("/api/runs", {
+    workspaceId: workspace,
+    workflow: name,
+    limit: MAX_RUNS,
+    count: 1,
+  });
   const { value, problem } = useLive(path, 5000);
-  const all = { text: "Show runs", to: href("runs", [], { q: `workflow:${name}` }) };
+  const all = {
+    text: value?.total > MAX_RUNS ? `All ${count(value.total, "run")}` : "Show runs",
+    to: href("runs", [], { q: `workflow:${name}` }),
+  };
   return html`
     <${Section} title="Recent runs" all=${all} problem=${problem || summaries.problem}>
       ${summary?.runs.length > 0 && html`<${Statistics} summary=${summary} />`}

@@ -1,13 +1,14 @@
-// The actions on a run: Cancel, Compare, and a split button whose menu lists the retry and rerun
-// options.
+// The actions on a run: Cancel, Dismiss, Compare, and a split button whose menu lists the retry and
+// rerun options.
 
 import { errorMessage, post } from "../api.js";
+import { dismissRuns } from "../bulk/change.js";
 import { focusContainer } from "../focus.js";
 import { count } from "../format.js";
 import { RoleNote, useDeniedReason } from "../permissions.js";
 import { href } from "../router.js";
 import { undoable } from "../toasts.js";
-import { html, useRef, useState } from "../view.js";
+import { html, useLayoutEffect, useRef, useState } from "../view.js";
 import { useDetails } from "./details.js";
 import { RepairDialog } from "./repair.js";
 import {
@@ -51,6 +52,17 @@ export function Actions({ workspace, run, path, model, selected }) {
       }),
     ),
   );
+
+  const [dismissedAttempt, setDismissedAttempt] = useState(0);
+  const hasFailed = root.finished && ["failed", "abandoned"].includes(root.state);
+  useLayoutEffect(() => {
+    if (model.metadata.dismissed) setDismissedAttempt(root.last.number);
+  }, [model.metadata.dismissed]);
+  const dismissed = dismissedAttempt === root.last.number;
+  const dismiss = perform(async () => {
+    await dismissRuns(workspace, [run]);
+    setDismissedAttempt(root.last.number);
+  });
 
   const canRerun = !model.metadata.valuesExpiredAt;
   const retry = canRerun &&
@@ -149,6 +161,18 @@ export function Actions({ workspace, run, path, model, selected }) {
       ${
         !root.finished &&
         html`<button disabled=${busy || denied !== ""} title=${denied} onClick=${cancel}>${force ? "Force cancel" : "Cancel"}</button>`
+      }
+      ${
+        hasFailed &&
+        html`
+          <button
+            disabled=${busy || dismissed || denied !== ""}
+            title=${denied || "A dismissed run does not count as an open failure"}
+            onClick=${dismiss}
+          >
+            ${dismissed ? "Dismissed" : "Dismiss"}
+          </button>
+        `
       }
       <a
         class="button"

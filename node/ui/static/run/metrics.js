@@ -4,8 +4,9 @@
 import { get, getText, subscribe } from "../api.js";
 import { now } from "../connection.js";
 import { count } from "../format.js";
+import { AXIS, color, usePlot } from "../plot.js";
 import { Truncated, useTruncated } from "../truncated.js";
-import { html, useEffect, useMemo, useRef, useState } from "../view.js";
+import { html, useEffect, useMemo, useState } from "../view.js";
 
 const MAX_LINES = 50; // per chart
 const MAX_PROGRESS_BARS = 8;
@@ -215,24 +216,16 @@ export function Charts({ charts }) {
 }
 
 const STROKES = ["--accent", "--text", "--faint"]; // for the metrics of a group
-const color = (name) => () => getComputedStyle(document.documentElement).getPropertyValue(name);
-
 /**
  * Returns the uPlot options for the lines. Metrics with the same scale share an axis, and those
  * without a scale share the first.
  */
-function plotOptions(lines, width) {
+function plotOptions(lines) {
   const scales = [...new Set(lines.map((line) => line.definition.scale ?? "y"))];
   const keys = [...new Set(lines.map((line) => line.key))];
   const scaleDefinition = (scale) =>
     lines.find((line) => (line.definition.scale ?? "y") === scale).definition;
   const { groupLower, groupUpper, groupUnits } = lines[0].definition;
-  const axis = {
-    stroke: color("--muted"),
-    grid: { stroke: color("--line"), width: 1 },
-    ticks: { show: false },
-    font: "11px system-ui",
-  };
   const range = (lower, upper) => (_, from, to) => {
     const [low, high] = [lower ?? Math.min(from, upper ?? from), Math.max(upper ?? to, to)];
     return low < high
@@ -241,7 +234,6 @@ function plotOptions(lines, width) {
   };
   return {
     // Focus highlights the line under the cursor.
-    width,
     height: 190,
     legend: { show: false },
     focus: { alpha: 0.25 },
@@ -262,13 +254,13 @@ function plotOptions(lines, width) {
       ),
     },
     axes: [
-      { ...axis, label: groupUnits ?? undefined, labelSize: 16, size: 26 },
+      { ...AXIS, label: groupUnits ?? undefined, labelSize: 16, size: 26 },
       ...scales.slice(0, 2).map((scale, i) => ({
-        ...axis,
+        ...AXIS,
         scale,
         side: i ? 1 : 3,
         size: 62,
-        grid: { ...axis.grid, show: i === 0 },
+        grid: { ...AXIS.grid, show: i === 0 },
         values: (_, ticks) =>
           ticks.map(
             (n) =>
@@ -314,42 +306,15 @@ function hoverHooks(onHover) {
 }
 
 function Chart({ title, lines: allLines }) {
-  const box = useRef(null);
-  const plot = useRef(null);
-  const [library, setLibrary] = useState(null);
   const [lines, more] = useTruncated(allLines, MAX_LINES, "line");
   const keys = [...new Set(lines.map((line) => line.key))];
   const [hovered, setHovered] = useState("");
-  const shape = lines.map((line) => line.id).join();
-  useEffect(() => {
-    import("../vendor/uplot.js").then(setLibrary, () => {});
-  }, []);
-  const data = () => library.default.join(lines.map((line) => [line.x, line.y]));
-  useEffect(() => {
-    if (!library) return undefined;
-    plot.current = new library.default(
-      { ...plotOptions(lines, box.current.clientWidth), hooks: hoverHooks(setHovered) },
-      data(),
-      box.current,
-    );
-    const resizeObserver = new ResizeObserver(() =>
-      plot.current.setSize({ width: box.current.clientWidth, height: 190 }),
-    );
-    resizeObserver.observe(box.current);
-    const scheme = matchMedia("(prefers-color-scheme: dark)");
-    const redraw = () => plot.current.redraw();
-    scheme.addEventListener("change", redraw);
-    return () => {
-      scheme.removeEventListener("change", redraw);
-      resizeObserver.disconnect();
-      plot.current.destroy();
-      plot.current = null;
-    };
-  }, [library, shape]);
-  const size = lines.reduce((sum, line) => sum + line.x.length, 0);
-  useEffect(() => {
-    plot.current?.setData(data());
-  }, [size]);
+  const box = usePlot({
+    options: () => ({ ...plotOptions(lines), hooks: hoverHooks(setHovered) }),
+    shape: lines.map((line) => line.id).join(),
+    data: (Plot) => Plot.join(lines.map((line) => [line.x, line.y])),
+    version: lines.reduce((sum, line) => sum + line.x.length, 0),
+  });
   const caption = !more && lines.length > keys.length ? count(lines.length, "line") : "";
   return html`
     <section>

@@ -1,0 +1,81 @@
+// The button that starts a bulk change, after the user has confirmed the number of runs.
+
+import { errorMessage } from "../api.js";
+import { confirmAction } from "../dialog.js";
+import { count } from "../format.js";
+import { useDeniedReason } from "../permissions.js";
+import { showToast } from "../toasts.js";
+import { html, useState } from "../view.js";
+import { previewChange, startChange } from "./change.js";
+
+export const ACTIONS = {
+  retry: {
+    verb: "Retry",
+    active: "Retrying",
+    past: "Retried",
+    effect:
+      "They run again on the current code, so fix the cause first. Runs that would repeat steps that succeeded are skipped and reported.",
+  },
+  dismiss: {
+    verb: "Dismiss",
+    active: "Dismissing",
+    past: "Dismissed",
+    effect: "They no longer count as open failures. You can still find and retry them under Runs.",
+    none: "No matching run is an open failure.",
+  },
+  cancel: {
+    verb: "Cancel",
+    active: "Cancelling",
+    past: "Cancelled",
+    effect: "Their progress will be lost.",
+    decline: "Keep them",
+  },
+  move: {
+    verb: "Move",
+    active: "Moving",
+    past: "Moved",
+    effect:
+      "They will start with the current code and variables. Runs that cannot move are reported.",
+    none: "No matching run is queued on older code or variables.",
+  },
+};
+
+/** filter has the parameters of /api/runs, and subject describes the runs that it selects. */
+export function BulkButton({ workspace, action, filter, subject, primary, children }) {
+  const [busy, setBusy] = useState(false);
+  const denied = useDeniedReason("submit");
+  const { verb, effect, decline, none = "No run matches." } = ACTIONS[action];
+  const start = async () => {
+    const request = { workspaceId: workspace, action, filter };
+    const preview = await previewChange(request);
+    const label = `${verb} ${count(preview.total ?? 0, "run")}`;
+    const incomplete = preview.archiveError && `Some runs are left out: ${preview.archiveError}.`;
+    const scope =
+      action === "retry" &&
+      !filter.failure &&
+      "This includes failures that were dismissed or resolved. To leave them out, add failure:open to the filter.";
+    const details = [subject, effect, scope, incomplete].filter(Boolean).join("\n\n");
+    if (!preview.total) {
+      showToast(`Nothing to ${action}`, incomplete || none, { temporary: true });
+    } else if (await confirmAction(label, `${label}?`, details, decline)) {
+      startChange(request, subject, preview);
+    }
+  };
+  const onClick = async () => {
+    if (busy) return;
+    setBusy(true);
+    await start().catch((error) => showToast("Error", errorMessage(error)));
+    setBusy(false);
+  };
+  return html`
+    <button
+      class=${primary ? "primary" : null}
+      disabled=${denied !== ""}
+      aria-disabled=${busy}
+      title=${denied || subject}
+      onClick=${onClick}
+    >
+      ${children}
+    </button>
+  `;
+}

@@ -1,0 +1,104 @@
+// The progress and the report of each bulk change, above every view.
+
+import { confirmAction } from "../dialog.js";
+import { focusContainer } from "../focus.js";
+import { count } from "../format.js";
+import { useLive } from "../live.js";
+import { href } from "../router.js";
+import { html } from "../view.js";
+import { ACTIONS } from "./button.js";
+import { bulkChanges, closeChange, repeatSteps, resumeChange, stopChange } from "./change.js";
+
+export function BulkProgress({ workspace }) {
+  const workspaces = useLive("/topics/workspaces", 10_000).value;
+  const otherName = ({ request: { workspaceId } }) =>
+    workspaceId === workspace ? undefined : workspaces?.[workspaceId]?.name;
+  return (
+    bulkChanges.value.length > 0 &&
+    html`
+      <section class="bulk-changes" aria-label="Bulk changes">
+        ${bulkChanges.value.map((change) => report(change, otherName(change)))}
+      </section>
+    `
+  );
+}
+
+/** workspace is the name of the change's workspace, unless that is the current one. */
+function report(change, workspace) {
+  const { request, subject, state, total, changed, skipped, problem } = change;
+  const { active, past } = ACTIONS[request.action];
+  const handled = skipped.reduce((sum, entry) => sum + entry.count, changed);
+  const isActive = state === "running" || state === "stopping";
+  const amount =
+    changed >= total
+      ? count(changed, "run")
+      : `${changed.toLocaleString("en")} of ${count(total, "run")}`;
+  const title = {
+    running: `${active} ${count(total, "run")}`,
+    stopping: "Stopping…",
+    stopped: `Stopped: ${past.toLowerCase()} ${amount}`,
+    done: `${past} ${amount}`,
+  }[state];
+  const close = () => {
+    focusContainer(document.getElementById("main"));
+    closeChange(change);
+  };
+  const retryAnyway = async (runs) => {
+    const details = "Work that has already succeeded may be done again, with its side effects.";
+    const question = `Retry ${count(runs, "skipped run")}?`;
+    if (await confirmAction("Retry anyway", question, details)) repeatSteps(change);
+  };
+  return html`
+    <div key=${change}>
+      <div class="summary">
+        <p>
+          <b role="status">${title}</b>${" "}
+          <span class="muted">${subject}${workspace && ` in ${workspace}`}</span>
+        </p>
+        ${
+          state !== "done" &&
+          html`
+            <progress max=${total} value=${handled} aria-label="Progress"></progress>
+            <button onClick=${() => (isActive ? stopChange(change) : resumeChange(change))}>
+              ${isActive ? "Stop" : "Resume"}
+            </button>
+          `
+        }
+        ${!isActive && html`<button onClick=${close}>Close</button>`}
+      </div>
+      ${isActive && html`<p class="muted">${handled.toLocaleString("en")} so far. Keep this tab open.</p>`}
+      ${
+        problem &&
+        html`
+          <p class=${isActive ? "wait" : "problem"} role="alert">
+            ${problem} ${isActive ? "Trying again…" : "Resuming does not repeat any run."}
+          </p>
+        `
+      }
+      ${change.archiveError && html`<p class="problem">Some runs are left out: ${change.archiveError}.</p>`}
+      ${skipped.map(
+        ({ code, reason, count: runs, runId }) => html`
+          <p key=${code} class="wait">
+            Skipped ${count(runs, "run")}, ${runs > 1 && "such as "}
+            <a class="inline" href=${href("run", [runId], workspace && { workspace })}>${runId}</a>: ${reason}.${" "}
+            ${
+              code === "repeats_steps" &&
+              state === "done" &&
+              html`<button onClick=${() => retryAnyway(runs)}>Retry anyway…</button>`
+            }
+          </p>
+        `,
+      )}
+      ${
+        state === "done" &&
+        handled < total &&
+        html`
+          <p class="muted">
+            ${count(total - handled, "other run")} no longer matched, or had been ${past.toLowerCase()}${" "}
+            by a request whose response was lost.
+          </p>
+        `
+      }
+    </div>
+  `;
+}

@@ -1,0 +1,28 @@
+// The forecast for a backlog, and the time range of the run list's histogram.
+import assert from "node:assert/strict";
+
+globalThis.document = { hidden: true };
+globalThis.location = { hash: "" };
+globalThis.addEventListener = () => {};
+const { forecast } = await import("./flow/flow.js");
+const { histogramRange } = await import("./pages/histogram.js");
+
+for (const [queued, startsPerMinute, doneAt, want] of [
+  [0, 50, undefined, "Nothing is queued"],
+  [9, 0, undefined, "Too few runs are starting for an estimate"],
+  [9, 0.25, undefined, "Not shrinking, at 0.25 starts/min"],
+  [9, 50, 10_000, "Done in under a minute, at 50 starts/min"],
+  [9000, 1234.5, 430_000, "Done in about 7 min, at 1,230 starts/min"],
+]) {
+  assert.equal(forecast({ queued, startsPerMinute, doneAt }, 0), want);
+}
+
+const NOW = 1_800_000_000_000;
+const range = (hours) => histogramRange(hours && NOW - hours * 3_600_000, NOW);
+assert.deepEqual([-1, 1, 2.5].map(range), [{ minutes: 60 }, { minutes: 60 }, { minutes: 180 }]);
+assert.deepEqual(
+  [0, 4, 30, 720].map((hours) => range(hours).hours),
+  [24, 24, 48, 168],
+);
+process.stdout.write("passed");
+process.exit();
