@@ -217,6 +217,11 @@ func TestQueueIsBounded(t *testing.T) {
 	if err := json.Unmarshal(resp.Body.Bytes(), &doc); err != nil || len(doc) != 2 || resp.Header().Get("Coflux-Left-Off") != "3" {
 		t.Errorf("%v %v %s", err, resp.Header(), resp.Body)
 	}
+	resp = doRequest(s, "GET", "/topics/workspaces/"+w+"/queue?running=1", "")
+	clear(doc)
+	if err := json.Unmarshal(resp.Body.Bytes(), &doc); err != nil || len(doc) != 0 {
+		t.Errorf("queued executions are listed as running: %s", resp.Body)
+	}
 }
 
 func TestRunStatus(t *testing.T) {

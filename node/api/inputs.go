@@ -27,13 +27,13 @@ const maxInputs = 10_000
 const maxQuestionFiles = 5
 
 // inputs lists the open inputs of a workspace that an execution is waiting for.
-func (s *Server) inputs(w http.ResponseWriter, r *http.Request) (map[string]apitype.InputSummary, error) {
+func (s *Server) inputs(w http.ResponseWriter, r *http.Request, params *apitype.InputsQuery) (map[string]apitype.InputSummary, error) {
 	workspace := r.PathValue("workspace")
 	snap, err := s.readWorkspace(w, r, workspace)
 	if err != nil {
 		return nil, err
 	}
-	doc, omitted := newInputsDoc(snap.View, workspace, maxInputs)
+	doc, omitted := newInputsDoc(snap.View, workspace, cmp.Or(int(params.Limit), maxInputs))
 	if omitted > 0 {
 		w.Header().Set("Coflux-Left-Off", decimal(omitted))
 	}

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"iter"
 	"net/http"
 	"slices"
 
@@ -15,17 +16,34 @@ func (s *Server) queue(w http.ResponseWriter, r *http.Request, params *apitype.Q
 	if err != nil {
 		return nil, err
 	}
-	doc, omitted := newQueueDoc(snap.View, workspace, int(params.Limit))
+	executions := snap.View.Unfinished(workspace)
+	if params.Running == 1 {
+		executions = assignedExecutions(snap.View, workspace)
+	}
+	doc, omitted := newQueueDoc(snap.View, workspace, executions, int(params.Limit))
 	if omitted > 0 {
 		w.Header().Set("Coflux-Left-Off", decimal(omitted))
 	}
 	return doc, nil
 }
 
-func newQueueDoc(v *state.View, workspace string, limit int) (doc map[string]apitype.Queued, omitted int) {
+// assignedExecutions walks the running executions of a workspace without reading its backlog.
+func assignedExecutions(v *state.View, workspace string) iter.Seq[*state.Execution] {
+	return func(yield func(*state.Execution) bool) {
+		for session := range v.Sessions() {
+			for e := range v.Assigned(session.ID) {
+				if e.Workspace == workspace && !yield(e) {
+					return
+				}
+			}
+		}
+	}
+}
+
+func newQueueDoc(v *state.View, workspace string, executions iter.Seq[*state.Execution], limit int) (doc map[string]apitype.Queued, omitted int) {
 	doc = map[string]apitype.Queued{}
 	reasons := newReasons(v)
-	for e := range v.Unfinished(workspace) {
+	for e := range executions {
 		if len(doc) == limit {
 			omitted++
 			continue

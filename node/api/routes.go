@@ -249,9 +249,8 @@ var sections = []section{
 			"the due times of all schedules in the coming hours"),
 	}},
 	{"Questions", []route{
-		get("/topics/workspaces/{workspace}/inputs", permRead, (*Server).inputs,
-			"the open questions that a run is waiting for, by id").
-			withQuery(apitype.ReadQuery{}),
+		getQuery("/topics/workspaces/{workspace}/inputs", permRead, (*Server).inputs,
+			"the open questions that a run is waiting for, by id"),
 		get("/topics/inputs/{input}", permRead, (*Server).input,
 			"a question, and whether a run is waiting for the answer").
 			withQuery(apitype.ReadQuery{}),

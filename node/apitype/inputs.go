@@ -90,3 +90,9 @@ type DismissInputRequest struct {
 	InputID string `json:"inputId" check:"text"`
 	Idempotent
 }
+
+// InputsQuery is the query of GET /topics/workspaces/{workspace}/inputs.
+type InputsQuery struct {
+	Limit int64 `json:"limit,omitempty" range:"1,10000"` // at most 10,000, which is the default. The Coflux-Left-Off header reports the number omitted
+	ReadQuery
+}

@@ -24,7 +24,8 @@ type Queued struct {
 
 // QueueQuery is the query of GET /topics/workspaces/{workspace}/queue.
 type QueueQuery struct {
-	Limit int64 `json:"limit,omitempty" range:"1,10000" default:"10000"` // at most 10,000. The Coflux-Left-Off header reports the number omitted
+	Running int64 `json:"running,omitempty" range:"0,1"`                   // 1 lists only the executions that a node or worker is running
+	Limit   int64 `json:"limit,omitempty" range:"1,10000" default:"10000"` // at most 10,000. The Coflux-Left-Off header reports the number omitted
 	ReadQuery
 }
 

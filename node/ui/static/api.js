@@ -99,18 +99,23 @@ function withStaleRead(path) {
 }
 
 /**
- * Fetches a response body. Without a quorum, it falls back to the node's local state, and the
+ * Fetches { response, text }. Without a quorum, it falls back to the node's local state, and the
  * layout shows a banner.
  */
-export async function getText(path, options) {
+export async function getResponse(path, options) {
   try {
-    return (await request(path, options)).text;
+    return await request(path, options);
   } catch (error) {
     if (error.code !== "no_quorum") throw error;
     const { response, text } = await request(withStaleRead(path), options);
     staleFor.value = Number(response.headers.get("Coflux-Stale-For"));
-    return text;
+    return { response, text };
   }
+}
+
+/** Fetches a response body. */
+export async function getText(path, options) {
+  return (await getResponse(path, options)).text;
 }
 
 /**

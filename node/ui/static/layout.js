@@ -1,6 +1,6 @@
 // The layout around every view: the sidebar with navigation and mesh status, and the status banner.
 
-import { errorMessage, postIdempotent, topic } from "./api.js";
+import { errorMessage, postIdempotent, topic, withQuery } from "./api.js";
 import { BulkProgress } from "./bulk/progress.js";
 import { staleFor, unreachableSince } from "./connection.js";
 import { count, duration, timestamp, userName } from "./format.js";
@@ -244,9 +244,11 @@ export function Layout({ children }) {
   const { all, selected, requested, problem, loaded } = useWorkspace();
   const mesh = useLive("/api/nodes", 2000).value;
   const discovery = useLive("/api/discover", 60_000).value;
-  const questions = Object.keys(
-    useLive(selected && topic("workspaces", selected.id, "inputs"), 3000).value ?? {},
-  ).length;
+  const inputs = useLive(
+    selected && withQuery(topic("workspaces", selected.id, "inputs"), { limit: 1 }),
+    3000,
+  );
+  const questions = Object.keys(inputs.value ?? {}).length + inputs.omitted;
   useEffect(() => {
     if (mesh?.quorum) staleFor.value = null;
   }, [mesh?.quorum]);

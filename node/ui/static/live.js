@@ -1,7 +1,7 @@
 // Documents that are polled while a component displays them. Components that request the same path
 // share one document.
 
-import { errorMessage, getText, parse } from "./api.js";
+import { errorMessage, getResponse, parse } from "./api.js";
 import { signal, useEffect } from "./view.js";
 
 const CACHE_SIZE = 50; // unused documents stay cached, so that a reopened view renders immediately
@@ -11,6 +11,7 @@ const documents = new Map(); // by path
 
 class LiveDocument {
   value = signal(null); // null until loaded
+  omitted = signal(0); // number of entries beyond the limit of a list
   problem = signal(""); // user-facing message if the last fetch failed
   stale = signal(false); // whether the value is left over from an earlier subscription
   #text = "";
@@ -52,7 +53,8 @@ class LiveDocument {
     if (this.#fetching) return;
     this.#fetching = true;
     try {
-      const text = await getText(this.path);
+      const { response, text } = await getResponse(this.path);
+      this.omitted.value = Number(response.headers.get("Coflux-Left-Off"));
       // Skip rendering if nothing changed.
       if (text !== this.#text) this.value.value = parse(text);
       this.#text = text;
@@ -91,17 +93,18 @@ export function live(path) {
 }
 
 /**
- * Polls a path every interval milliseconds and returns { value, problem, refresh }. An empty path
- * fetches nothing.
+ * Polls a path every interval milliseconds and returns { value, omitted, problem, refresh }. An
+ * empty path fetches nothing.
  * @template {string} Path
  * @param {Path} path
- * @returns {{ value: Reply<Path>, problem: string, refresh: () => void }}
+ * @returns {{ value: Reply<Path>, omitted: number, problem: string, refresh: () => void }}
  */
 export function useLive(path, interval = 2000) {
   const doc = path ? live(path) : null;
   useEffect(() => doc?.subscribe(interval), [path, interval]);
   return {
     value: doc?.value.value ?? null,
+    omitted: doc?.omitted.value ?? 0,
     problem: doc?.problem.value ?? "",
     refresh: () => doc?.refresh(),
   };

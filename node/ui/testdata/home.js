@@ -42,7 +42,7 @@ for (const [docs, ...want] of [
   [{ health: noted("quorum") }],
   [
     { overview: { failing: [{ run: run("R1", { error: "OSError", call: "f(1)" }), count: 2 }] } },
-    "failing sync run: OSError in f(1)",
+    "failing sync failures: OSError in f(1)",
   ],
   [
     { overview: { failing: [{ run: run("R1", { status: "abandoned", schedule: "eu" }) }] } },

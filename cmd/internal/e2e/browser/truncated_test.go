@@ -33,4 +33,5 @@ func TestTruncatedListGivesItsTotalAndTheRest(t *testing.T) {
 	page.awaitText("Showing 3 of 5 questions")
 	page.eval(`[...document.querySelectorAll("button")].find((b) => b.textContent === "Show more").click()`)
 	page.awaitEval("5", `document.querySelectorAll(".outcome.waiting").length`)
+	page.awaitEval("5", `document.querySelector(".sidebar nav b")?.textContent`)
 }

@@ -95,6 +95,9 @@ func TestHomePage(t *testing.T) {
 	awaitSection("Late or stuck", "retrain.*gpu")
 	awaitSection("Running now", "compute\\s+("+m.Nodes[0].Name+"|"+m.Nodes[1].Name+"|"+m.Nodes[2].Name+")")
 	awaitSection("Up next", "retrain")
+	page.eval(`location.hash = "#/nodes"`)
+	page.awaitText("compute for")
+	page.eval(`location.hash = "#/home"`)
 
 	m.Nodes[2].HardKill()
 	awaitSection("Health problems", m.Nodes[2].Name+" is offline")

@@ -1,6 +1,6 @@
 // The nodes view: the mesh's fault tolerance, and each node's workload and errors.
 
-import { errorMessage, post, topic } from "../api.js";
+import { errorMessage, post, topic, withQuery } from "../api.js";
 import { now } from "../connection.js";
 import { confirmAction } from "../dialog.js";
 import { bytes, count, duration, userName } from "../format.js";
@@ -16,25 +16,21 @@ import { Pools } from "./pools.js";
 export function Nodes({ workspace }) {
   const { value: mesh, problem } = useLive("/api/nodes", 1000);
   const [showAll, setShowAll] = useState(false);
-  const queue = useLive(`${topic("workspaces", workspace, "queue")}?limit=1000`, 2000).value;
-  // Runs that are waiting for input release their slots.
-  const waitingForInput = new Set(
-    Object.values(useLive(topic("workspaces", workspace, "inputs"), 3000).value ?? {}).map(
-      (q) => q.runId,
-    ),
-  );
+  const queue = useLive(
+    withQuery(topic("workspaces", workspace, "queue"), { running: 1, limit: 1000 }),
+    2000,
+  ).value;
   if (!mesh) {
     return html`
       <div class="page"><${PageHeader} />${problem && html`<p class="problem">${problem}</p>`}</div>
     `;
   }
-  const running = Object.values(queue ?? {})
-    .filter((e) => e.assignedAt)
-    .sort(
-      (a, b) =>
-        Number(waitingForInput.has(a.runId)) - Number(waitingForInput.has(b.runId)) ||
-        a.dependencies.length - b.dependencies.length,
-    );
+  // Executions that are waiting release their slots.
+  const running = Object.values(queue ?? {}).sort(
+    (a, b) =>
+      (a.inputs?.length ?? 0) - (b.inputs?.length ?? 0) ||
+      a.dependencies.length - b.dependencies.length,
+  );
   const { nodes, workers } = machines(mesh);
   const longOfflineCount = nodes.filter((n) => n.past).length;
   const card = (node) => html`

@@ -4,7 +4,7 @@ import { postIdempotent, topic, withQuery } from "../api.js";
 import { now } from "../connection.js";
 import { Field, encode, fieldForSchema, resolveRef, toInputValue } from "../fields.js";
 import { focusContainer } from "../focus.js";
-import { duration, timestamp } from "../format.js";
+import { count, duration, timestamp } from "../format.js";
 import { useLive } from "../live.js";
 import { Markdown } from "../markdown.js";
 import { PageHeader } from "../page-header.js";
@@ -15,10 +15,15 @@ import { undoable } from "../toasts.js";
 import { inlineValue } from "../values.js";
 import { html, useMemo, useRef, useState } from "../view.js";
 
+const PAGE_SIZE = 100;
 const MAX_LISTED = 10_000; // by the node
 
 export function Questions({ workspace }) {
-  const { value, problem, refresh } = useLive(topic("workspaces", workspace, "inputs"), 1500);
+  const [limit, setLimit] = useState(PAGE_SIZE);
+  const list = useLive(withQuery(topic("workspaces", workspace, "inputs"), { limit }), 1500);
+  const { omitted, problem, refresh } = list;
+  const last = useRef(null); // keeps unsent answers while a longer list loads
+  const value = (last.current = list.value ?? last.current);
   const waiting = useLive(
     withQuery("/api/runs", { workspaceId: workspace, status: "waiting", limit: 500 }),
     5000,
@@ -26,21 +31,18 @@ export function Questions({ workspace }) {
   const open = Object.entries(value ?? {}).sort(
     ([a, x], [b, y]) => x.createdAt - y.createdAt || a.localeCompare(b),
   );
-  const total = useLive(
-    open.length >= MAX_LISTED ? withQuery("/api/overview", { workspaceId: workspace }) : "",
-    5000,
-  ).value?.questionCount;
   return html`
     <div class="page">
       <${PageHeader} />
       ${problem && html`<p class="problem">${problem}</p>`}
       ${value && open.length === 0 && html`<p class="muted">No runs are waiting for an answer.</p>`}
       ${
-        total > open.length &&
+        omitted > 0 &&
         html`
           <p class="muted">
-            Showing ${open.length} of ${total} questions. The others are on the pages of the${" "}
-            <a class="inline" href=${href("runs", [], { q: "waiting" })}>waiting runs</a>.
+            Showing ${open.length} of ${count(open.length + omitted, "question")}. The others are on the pages of the${" "}
+            <a class="inline" href=${href("runs", [], { q: "waiting" })}>waiting runs</a>.${" "}
+            ${limit < MAX_LISTED && html`<button onClick=${() => setLimit(limit * 10)}>Show more</button>`}
           </p>
         `
       }
