@@ -157,8 +157,12 @@ func (s *Server) listRuns(w http.ResponseWriter, r *http.Request) (*apitype.RunP
 		return nil, err
 	}
 	page.Searched = r.URL.Query().Has("search")
-	if params.Hours > 0 {
-		if page.Hours, err = s.countHours(r.Context(), snap.View, filter, int(params.Hours)); err != nil {
+	periods, step := params.Hours, int64(hour)
+	if params.Minutes > 0 {
+		periods, step = params.Minutes, time.Minute.Milliseconds()
+	}
+	if periods > 0 {
+		if page.Hours, err = s.countHours(r.Context(), snap.View, filter, periods, step); err != nil {
 			return nil, err
 		}
 	}
@@ -235,14 +239,14 @@ func startsAt(e *state.Execution) int64 {
 	return e.ExecuteAfter
 }
 
-// countHours counts the runs of recent hours by status. It uses only the workspace and workflow of
-// the filter.
-func (s *Server) countHours(ctx context.Context, v *state.View, filter runFilter, hours int) ([]apitype.Hour, error) {
+// countHours counts the runs of recent periods of step ms by status. It uses only the workspace and
+// workflow of the filter.
+func (s *Server) countHours(ctx context.Context, v *state.View, filter runFilter, periods, step int64) ([]apitype.Hour, error) {
 	now := max(time.Now().UnixMilli(), v.Time())
-	first := now - now%hour - int64(hours-1)*hour
-	out, starts := make([]apitype.Hour, hours), make([]int64, hours)
+	first := now - now%step - (periods-1)*step
+	out, starts := make([]apitype.Hour, periods), make([]int64, periods)
 	for i := range out {
-		starts[i] = first + int64(i)*hour
+		starts[i] = first + int64(i)*step
 		out[i] = apitype.Hour{At: starts[i], Counts: map[string]int{}}
 	}
 	runs := s.indexRuns(ctx, v, runindex.Query{Workspace: filter.workspace, Since: first})

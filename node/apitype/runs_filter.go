@@ -25,6 +25,8 @@ type RunsQuery struct {
 	// Also count the runs of this many recent hours by status, at most 168. Of the other
 	// parameters, only workflow affects the counts.
 	Hours int64 `json:"hours,omitempty" range:"0,168"`
+	// Like hours, but each entry of the result covers a minute. At most 180.
+	Minutes int64 `json:"minutes,omitempty" range:"0,180"`
 	ReadQuery
 }
 

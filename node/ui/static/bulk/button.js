@@ -14,7 +14,7 @@ export const ACTIONS = {
     active: "Retrying",
     past: "Retried",
     effect:
-      "They run again on the current code, so fix the cause first. Runs that would repeat steps that succeeded are skipped and reported.",
+      "They run again on the current code, so fix the cause first. Runs that may do work twice are skipped and reported.",
   },
   dismiss: {
     verb: "Dismiss",
