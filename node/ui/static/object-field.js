@@ -20,11 +20,11 @@ export function objectMembers(schema) {
 function member(name, schema, optional) {
   const { choices } =
     schema.anyOf?.length === 2 && schema.anyOf[1].type === "null" ? schema.anyOf[0] : schema;
-  const { description, default: fallback, optional: _, ...type } = schema;
+  const { description, optional: _, ...type } = schema;
   const field = fieldForSchema(type);
   if (field.decimal) field.kind = "number";
   if (choices) field.choices = choices.map(toJSON);
-  return { name, field, optional, description, fallback, members: objectMembers(schema) };
+  return { name, field, optional, description, members: objectMembers(schema) };
 }
 
 /** Reports whether the members' fields can show all of a value. */
@@ -95,9 +95,7 @@ export function ObjectField({ id, name, members, initial, describedBy, label = S
         const common = { id: `${id}-${i}`, describedBy: `${id}-${i}-help` };
         const value = initial?.[m.name];
         const optional = m.optional || m.field.nullable;
-        const fallback =
-          (value === null || value === "" ? undefined : toJSON(m.fallback)) ??
-          (optional ? "" : undefined);
+        const fallback = optional && m.field.kind !== "json" ? "" : undefined;
         return html`
           <div key=${m.name}>
             <label for=${common.id}>

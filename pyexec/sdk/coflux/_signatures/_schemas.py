@@ -296,8 +296,6 @@ def _form_field(field: Any) -> _Schema:
         schema = {"anyOf": [schema, {"type": "null"}]}
     if field.description:
         schema = {**schema, "description": str(field.description)}
-    if type(field.default) in (bool, int):  # a string could be a credential
-        schema = {**schema, "default": field.default}
     return schema if field.is_required() else {**schema, "optional": True}
 
 
