@@ -109,7 +109,14 @@ var Added = Table{
 	"GET /api/audit": {
 		{Name: "?noRuns", Flag: "--no-runs"},
 	},
+	"GET /topics/workspaces/{workspace}/inputs": {
+		{Name: "?limit"},
+	},
+	"GET /topics/workspaces/{workspace}/queue": {
+		{Name: "?running"},
+	},
 	"GET /api/runs": {
+		{Name: "?minutes"},
 		{Name: "?hours", Probe: since4ed3e10},
 		{Name: "?since", Flag: "--since", Probe: since4ed3e10},
 		{Name: "?status", Flag: "--status", Probe: since4ed3e10},

@@ -184,7 +184,7 @@ assert.deepEqual(report(jobs), [
   "failing sync failures: OSError",
   "failing sync failures: KeyError",
 ]);
-assert.equal(summary(jobs, { failedRuns: 450 }), "bad: 2 failing, 450 failed runs");
+assert.equal(summary(jobs, { failedRuns: 450 }), "bad: 2 failing (450 runs)");
 assert.equal(summary({}, { failedRuns: 1 }), "bad: 1 failed run");
 jobs.failures.groupCount++; // the list of errors is incomplete
 assert.equal(assess(jobs, "prod", NOW).failing[0].note, "450 runs failed");

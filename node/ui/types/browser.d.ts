@@ -10,6 +10,7 @@ interface JSON {
 
 // The scripts only select HTML elements.
 interface ParentNode {
+  querySelector(selectors: "dialog"): HTMLDialogElement | null;
   querySelector(selectors: string): HTMLElement | null;
   querySelectorAll(selectors: string): NodeListOf<HTMLElement>;
 }

@@ -63,7 +63,7 @@ func TestBadDeployInWebUI(t *testing.T) {
 	page.submitMails(160, 170)
 
 	page.eval(`location.hash = "#/home"`)
-	page.awaitText("3 failing, 120 failed runs", "10 queued", "The latest is version 2 of shop")
+	page.awaitText("3 failing (120 runs)", "10 queued", "The latest is version 2 of shop")
 	page.awaitEval("3", `document.querySelectorAll(".flow-chart canvas").length`)
 	page.clickText("a", "Review failures")
 	page.awaitText("120 failed runs in 3 groups", "3 groups began in version 2", "<b>no mailbox</b>")

@@ -36,7 +36,7 @@ export async function dismissRuns(workspaceId, runIds) {
 }
 
 /** Starts a change from its preview. subject describes its runs. Resolves when it ends or stops. */
-export function startChange(request, subject, { total, cursor }) {
+export function startChange(request, subject, { total = 0, cursor }) {
   const change = { request, subject, total, cursor, firstCursor: cursor, changed: 0, skipped: [] };
   bulkChanges.value = [...bulkChanges.value, change];
   return resumeChange(change);

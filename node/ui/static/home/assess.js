@@ -102,6 +102,7 @@ function lateSchedule(name, s, hasCaughtUp) {
  * @param {Partial<API["Subject"]>} subject
  */
 function findingLink(check, { workspace, runId, trigger, deployment, quota, pool } = {}) {
+  if (check === "secrets") return { view: "secrets", query: { workspace } };
   if (pool) return { view: "nodes", query: { workspace } };
   if (quota) return { view: QUOTA_VIEWS[quota] ?? "nodes", query: { workspace } };
   if (runId) return { ...runLink(runId), query: { workspace } };
@@ -313,9 +314,10 @@ export function verdict(items, { omitted, failedRuns = 0, loading, unchecked }) 
   const unhandled = items.unhandled.reduce((sum, { runs }) => sum + runs, omitted?.unhandled ?? 0);
   const failures = failing.length + (omitted?.failing ?? 0);
   const waiting = questions.length + (omitted?.questions ?? 0);
+  const runs = failedRuns > failures ? ` (${count(failedRuns, "run")})` : "";
   const parts = [
-    failures > 0 && `${failures.toLocaleString("en")} failing`,
-    failedRuns > failures && count(failedRuns, "failed run"),
+    failures > 0 && `${failures.toLocaleString("en")} failing${runs}`,
+    failures === 0 && failedRuns > 0 && count(failedRuns, "failed run"),
     unhandled > 0 && `${count(unhandled, "run")} with failed tasks`,
     late.length > 0 && `${late.length} late or stuck`,
     waiting > 0 && `${count(waiting, "question")} waiting`,

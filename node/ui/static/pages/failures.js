@@ -58,7 +58,7 @@ export function Failures({ workspace, query: { workflow } }) {
             <${BulkButton} ...${all} action="retry" primary>Retry all<//>
             <${BulkButton} ...${all} action="dismiss">Dismiss all<//>
           </div>
-          <div class="failure headings" aria-hidden="true">
+          <div class="failure-group headings" aria-hidden="true">
             ${["Runs", "Workflow and latest error", "First", "Last"].map((name) => html`<span>${name}</span>`)}
           </div>
           <div role="list">
@@ -133,7 +133,7 @@ function Group({ workspace, group }) {
   const bulk = { workspace, filter: { failure: id }, subject: `${target}: ${errorType}${place}` };
   const time = (at) => html`<time title=${timestamp(at)}>${timeAgo(now.value - at)}</time>`;
   return html`
-    <div class="failure" role="listitem">
+    <div class="failure-group" role="listitem">
       <a class="total inline" href=${runs} aria-label=${`${count(group.count, "run")} of ${bulk.subject}`}>
         ${group.count.toLocaleString("en")}
       </a>

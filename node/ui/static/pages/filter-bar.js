@@ -9,7 +9,12 @@ import { machines } from "../machines.js";
 import { updateQuery } from "../router.js";
 import { html, useEffect, useRef, useState } from "../view.js";
 
-const STATES = { failed: "Failed", running: "Running", waiting: "Waiting for you" };
+const STATES = {
+  failed: "Failed",
+  queued: "Queued",
+  running: "Running",
+  waiting: "Waiting for you",
+};
 const TIMES = {
   "1h": "Last hour",
   today: "Today",

@@ -107,7 +107,7 @@ export function Runs({ workspace, query }) {
             query=${filterText}
             filter=${filter}
             total=${total}
-            hasActions=${Boolean(filterText) || allSelected}
+            hasActions=${filter.statuses.length > 0 || filter.failure !== "" || selected.size > 0}
           />
         `
       }
