@@ -102,7 +102,6 @@ function lateSchedule(name, s, hasCaughtUp) {
  * @param {Partial<API["Subject"]>} subject
  */
 function findingLink(check, { workspace, runId, trigger, deployment, quota, pool } = {}) {
-  if (check === "secrets") return { view: "secrets", query: { workspace } };
   if (pool) return { view: "nodes", query: { workspace } };
   if (quota) return { view: QUOTA_VIEWS[quota] ?? "nodes", query: { workspace } };
   if (runId) return { ...runLink(runId), query: { workspace } };

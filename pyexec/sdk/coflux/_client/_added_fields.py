@@ -8,6 +8,7 @@ ADDED: dict[str, dict[str, str]] = {
         "?noRuns": "",
     },
     "GET /api/runs": {
+        "?minutes": "",
         "?hours": "/api/remove_deployment",
         "?since": "/api/remove_deployment",
         "?status": "/api/remove_deployment",
@@ -21,6 +22,12 @@ ADDED: dict[str, dict[str, str]] = {
         "?last": "/api/repair_step",
         "?steps": "/api/repair_step",
         "?until": "/api/repair_step",
+    },
+    "GET /topics/workspaces/{workspace}/inputs": {
+        "?limit": "",
+    },
+    "GET /topics/workspaces/{workspace}/queue": {
+        "?running": "",
     },
     "POST /api/add_webhook": {
         "sender": "",
