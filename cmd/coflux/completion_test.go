@@ -28,7 +28,7 @@ func TestCompletion(t *testing.T) {
 		"--host x:1 runs c":           "cancel check",
 		"submit --re":                 "--result --refresh --refresh-task --retries --requires --retry-key",
 		"runs list -":                 "--status --workflow --search --label --since --until --limit --before --config --host --workspace --output --project --retry-key --help --version",
-		"queue ":                      "--no-watch --config --host --workspace --output --project --retry-key --help --version",
+		"queue ":                      "--no-watch --totals --config --host --workspace --output --project --retry-key --help --version",
 		"submit ex":                   "example1.repo/my_workflow",
 		"submit --no-wait -o json ex": "example1.repo/my_workflow",
 		"submit -- ex":                "example1.repo/my_workflow",

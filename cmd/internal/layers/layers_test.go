@@ -45,7 +45,7 @@ var allowedImports = map[string][]string{
 	"cmd/internal/download": {"cmd/internal/output", "cmd/internal/clierr", "node/api/client"},
 	// Packs a project and deploys it.
 	"cmd/internal/dotenv": nil,
-	"cmd/internal/deploy": {"cmd/internal/dotenv", "node/text/decode", "pyexec/project", "cmd/internal/clierr", "cmd/internal/human", "cmd/internal/jsonfile", "cmd/internal/wait", "node/api/client", "node/code/bundle", "node/code/environment", "node/text/bytesize", "node/text/escape"},
+	"cmd/internal/deploy": {"node/telemetry/health", "cmd/internal/dotenv", "node/text/decode", "pyexec/project", "cmd/internal/clierr", "cmd/internal/human", "cmd/internal/jsonfile", "cmd/internal/wait", "node/api/client", "node/code/bundle", "node/code/environment", "node/text/bytesize", "node/text/escape"},
 	// The local directory in which a failed step is debugged.
 	"cmd/internal/fix":    {"cmd/internal/clierr", "cmd/internal/deploy", "cmd/internal/download", "cmd/internal/jsonfile", "cmd/internal/runview", "node/api/client", "node/code/bundle", "node/code/environment", "pyexec/interpreter", "pyexec/project", "pyexec/sdk"},
 	"cmd/internal/doctor": {"cmd/internal/output", "node/api/client", "node/telemetry/health", "node/telemetry/support"},
@@ -114,7 +114,7 @@ var allowedImports = map[string][]string{
 	// Prepares data directories, for tests.
 	"node/testkit/datadir": {"consensus", "pyexec"},
 	// Serves HTTP requests. It imports bundle and environment for errors that a client can fix.
-	"node/api": {"node/internal/clock", "pyexec/parts", "node/wire", "node/telemetry/health", "node/value/render", "node/api/webhook", "node/storage/archive", "node/storage/runindex", "node/telemetry/costs", "node/api/audit", "node/value/preview", "node/telemetry/notify", "node/api/openid", "node/api/compat", "scheduler", "consensus/state", "consensus/trust", "node/storage/asset", "node/storage/blob", "node/code/bundle", "node/code/environment", "node/telemetry/journal", "node/value/schema", "node/text/suggest", "node/text/escape", "scheduler/timezones", "node/apitype", "node/code/definition", "node/internal/fields", "node/api/bind", "node/text/truncate"},
+	"node/api": {"node/secret/mask", "node/internal/clock", "pyexec/parts", "node/wire", "node/telemetry/health", "node/value/render", "node/api/webhook", "node/storage/archive", "node/storage/runindex", "node/telemetry/costs", "node/api/audit", "node/value/preview", "node/telemetry/notify", "node/api/openid", "node/api/compat", "scheduler", "consensus/state", "consensus/trust", "node/storage/asset", "node/storage/blob", "node/code/bundle", "node/code/environment", "node/telemetry/journal", "node/value/schema", "node/text/suggest", "node/text/escape", "scheduler/timezones", "node/apitype", "node/code/definition", "node/internal/fields", "node/api/bind", "node/text/truncate"},
 	// The requests, documents and errors of the HTTP API.
 	"node/apitype": nil,
 	// Decodes JSON objects field by field.
