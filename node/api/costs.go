@@ -10,6 +10,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
+	"github.com/coflux-mesh/coflux/node/storage/runindex"
 	"github.com/coflux-mesh/coflux/node/telemetry/costs"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
@@ -73,10 +74,10 @@ func (s *Server) sumCosts(w http.ResponseWriter, r *http.Request, defaultRows in
 }
 
 func (s *Server) addRuns(ctx context.Context, v *state.View, filter runFilter, sum *costs.Sum) error {
-	waiting := newWaitingRuns(v, filter.workspace)
-	for run := range filter.live(v) {
-		if status, _, _ := waiting.status(v, run); filter.matchesStatus(status) && (len(filter.search) == 0 || archive.MatchesSearch(archive.SearchText(v, v, run.ID), filter.search)) {
-			sum.Add(withCosts(v, run))
+	live := s.indexRuns(ctx, v, runindex.Query{Workspace: filter.workspace, Unarchived: true})
+	for run := range live.NewestRuns(func(k *runindex.Kind) bool { return !k.New && filter.matchesKind(k) }) {
+		if (filter.before == 0 || run.Compare(filter.before, filter.beforeID) < 0) && live.matches(&filter, run) {
+			sum.Add(withCosts(v, v.Run(run.ID())))
 		}
 	}
 	q, ok := filter.query(0)

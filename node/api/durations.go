@@ -30,13 +30,11 @@ func (s *Server) typicalDurations(w http.ResponseWriter, r *http.Request) (*apit
 	if err != nil {
 		return nil, err
 	}
-	q, _ := filter.query(maxSampledRuns + 1)
-	archived, err := s.Archive.List(r.Context(), snap.View, q)
+	page, err := s.runsPage(r.Context(), snap.View, filter, maxSampledRuns, false)
 	if err != nil {
 		return nil, err
 	}
 	times := map[string][]int64{}
-	page := newRunsPage(snap.View, filter, maxSampledRuns, archived, newWaitingRuns(snap.View, filter.workspace))
 	remaining := maxSampledSteps
 	for _, run := range page.Runs {
 		v, err := s.Archive.WithRelated(r.Context(), snap.View, run.RunID)

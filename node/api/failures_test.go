@@ -232,7 +232,7 @@ func TestFlow(t *testing.T) {
 	})
 }
 
-// An index that has followed random changes agrees with a new one, and with the list that uses none.
+// An index that has followed random changes agrees with a new one, and with the tables.
 func TestIndexFollowsChanges(t *testing.T) {
 	withJobQueue(t, func(t *testing.T, q *jobQueue) {
 		random := rand.New(rand.NewPCG(1, 2))
@@ -264,10 +264,19 @@ func TestIndexFollowsChanges(t *testing.T) {
 				t.Fatalf("round %d: %s", round, diff)
 			}
 			q.s.runIndex = kept
-			list := "/api/runs?limit=500&workspaceId=" + q.w + "&status=" + statusNames[round%len(statusNames)]
-			plain, counted := decodeReply[apitype.RunPage](t, doRequest(q.s, "GET", list, "")), decodeReply[apitype.RunPage](t, doRequest(q.s, "GET", list+"&count=1", ""))
-			if diff := cmp.Diff(plain.Runs, counted.Runs); diff != "" || min(*counted.Total, 500) != len(plain.Runs) {
-				t.Fatalf("round %d: total %d: %s", round, *counted.Total, diff)
+			status, v := statusNames[round%len(statusNames)], q.store.View()
+			var want, listed []string
+			for run := range v.RunsByWorkspace(q.w, 0, "") {
+				if actual, _, _ := newWaitingRuns(v, q.w).status(v, run); actual == status {
+					want = append(want, run.ID)
+				}
+			}
+			page := decodeReply[apitype.RunPage](t, doRequest(q.s, "GET", "/api/runs?count=1&workspaceId="+q.w+"&status="+status, ""))
+			for _, run := range page.Runs {
+				listed = append(listed, run.RunID)
+			}
+			if diff := cmp.Diff(want[:min(len(want), defaultRunsLimit)], listed); diff != "" || *page.Total != len(want) {
+				t.Fatalf("round %d: total %d, want %d: %s", round, *page.Total, len(want), diff)
 			}
 		}
 	})

@@ -122,18 +122,22 @@ func (x *indexedRuns) summary(run runindex.Run) apitype.RunSummary {
 	return newRunSummary(entry)
 }
 
-// page returns a page of a run list with its total.
-func (x *indexedRuns) page(f *runFilter, limit int) apitype.RunPage {
+// page returns a page of a run list, with its total if count is set.
+func (x *indexedRuns) page(f *runFilter, limit int, count bool) apitype.RunPage {
 	newest, total := runindex.Page{Size: limit + 1, Newest: true}, 0
 	for run := range x.NewestRuns(f.matchesKind) {
-		if !x.matches(f, run) {
+		fits := (f.before == 0 || run.Compare(f.before, f.beforeID) < 0) && newest.Fits(run)
+		if !fits && !count || !x.matches(f, run) {
 			continue
 		}
-		if total++; f.before == 0 || run.Compare(f.before, f.beforeID) < 0 {
+		if total++; fits {
 			newest.Add(run)
 		}
 	}
-	page, streaming := apitype.RunPage{Runs: []apitype.RunSummary{}, Total: &total}, scheduler.StreamingRuns(x.View)
+	page, streaming := apitype.RunPage{Runs: []apitype.RunSummary{}}, scheduler.StreamingRuns(x.View)
+	if count && x.Err == nil {
+		page.Total = &total
+	}
 	for _, run := range newest.Runs() {
 		summary := x.summary(run)
 		summary.Writes = streaming[summary.RunID]

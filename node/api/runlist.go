@@ -169,15 +169,13 @@ func (s *Server) listRuns(w http.ResponseWriter, r *http.Request) (*apitype.RunP
 	return &page, nil
 }
 
-// runsPage returns a page of a run list. Without the index, it reads only the files of that page, so
+// runsPage returns a page of a run list. Without a total, it reads only the files of that page, so
 // it also works while others are unavailable.
 func (s *Server) runsPage(ctx context.Context, v *state.View, filter runFilter, limit int, count bool) (page apitype.RunPage, err error) {
 	if count || filter.failure != "" {
 		runs := s.indexRuns(ctx, v, allRuns(filter.workspace))
 		if !runs.Incomplete {
-			if page = runs.page(&filter, limit); runs.Err != nil {
-				page.Total = nil
-			}
+			page = runs.page(&filter, limit, true)
 		} else if filter.failure != "" {
 			return page, errIndexing
 		}
@@ -191,32 +189,30 @@ func (s *Server) runsPage(ctx context.Context, v *state.View, filter runFilter, 
 			return page, err
 		}
 	}
-	return newRunsPage(v, filter, limit, archived, newWaitingRuns(v, filter.workspace)), nil
-}
-
-// newRunsPage merges the live runs that match a filter with the archived ones, newest first.
-func newRunsPage(v *state.View, filter runFilter, limit int, archived []archive.Run, waiting waitingRuns) apitype.RunPage {
-	page := apitype.RunPage{Runs: []apitype.RunSummary{}}
+	page = apitype.RunPage{Runs: s.liveSummaries(ctx, v, filter, limit+1)}
 	for _, run := range archived {
 		page.Runs = append(page.Runs, newRunSummary(run))
-	}
-	live, streamingRuns := 0, scheduler.StreamingRuns(v)
-	for run := range filter.live(v) {
-		status, _, _ := waiting.status(v, run)
-		if !filter.matchesStatus(status) || len(filter.search) > 0 && !archive.MatchesSearch(archive.SearchText(v, v, run.ID), filter.search) {
-			continue
-		}
-		if live++; live > limit+1 {
-			break
-		}
-		summary := waiting.summary(v, run)
-		summary.Writes = streamingRuns[run.ID]
-		page.Runs = append(page.Runs, summary)
 	}
 	slices.SortFunc(page.Runs, func(a, b apitype.RunSummary) int {
 		return cmp.Or(cmp.Compare(b.CreatedAt, a.CreatedAt), cmp.Compare(b.RunID, a.RunID))
 	})
-	return truncatePage(page, limit)
+	return truncatePage(page, limit), nil
+}
+
+// liveSummaries returns the newest unarchived runs that match a filter.
+func (s *Server) liveSummaries(ctx context.Context, v *state.View, filter runFilter, limit int) []apitype.RunSummary {
+	if len(filter.statuses)+len(filter.search) > 0 {
+		return s.indexRuns(ctx, v, runindex.Query{Workspace: filter.workspace, Unarchived: true}).page(&filter, limit, false).Runs
+	}
+	list, waiting, streaming := []apitype.RunSummary{}, newWaitingRuns(v, filter.workspace), scheduler.StreamingRuns(v)
+	for run := range filter.live(v) {
+		summary := waiting.summary(v, run)
+		summary.Writes = streaming[run.ID]
+		if list = append(list, summary); len(list) == limit {
+			break
+		}
+	}
+	return list
 }
 
 // truncatePage replaces the runs beyond limit with a cursor.

@@ -48,10 +48,12 @@ func New(a Archive) *Index {
 
 // cache holds the segments of a workspace.
 type cache struct {
-	mu    sync.Mutex // guards the fields below
-	index uint64     // of the view that live describes
-	live  []*liveSegment
-	files map[string]file // by pack ID
+	liveMu sync.Mutex // guards the next two fields
+	live   []*liveSegment
+	index  uint64 // of the view that live describes
+
+	filesMu sync.Mutex      // guards files, and is held while one is read
+	files   map[string]file // by pack ID
 }
 
 // file is the segment of an archive file, or the reason why there is none.
@@ -64,6 +66,8 @@ type file struct {
 // Query specifies a Snapshot.
 type Query struct {
 	Workspace string
+	// Unarchived leaves out all archived runs.
+	Unarchived bool
 	// Since allows leaving out runs that were created before that time.
 	Since int64
 	// Deadline, unless it is zero, is when no more archive files are read.
@@ -97,14 +101,23 @@ func (x *Index) Snapshot(ctx context.Context, v *state.View, q Query) *Snapshot 
 		}
 	}
 	s := &Snapshot{View: v, Workspace: q.Workspace}
-	s.addLive(x.update(ctx, c, s, q), q.Waiting)
+	if !q.Unarchived {
+		x.addArchived(ctx, c, s, q)
+	}
+	s.addLive(c.liveSegments(v, q.Workspace), q.Waiting)
 	return s
 }
 
-// update adds the archived runs to s, and returns the segments of the others.
-func (x *Index) update(ctx context.Context, c *cache, s *Snapshot, q Query) []*liveSegment {
-	c.mu.Lock()
-	defer c.mu.Unlock()
+func (c *cache) liveSegments(v *state.View, workspace string) []*liveSegment {
+	c.liveMu.Lock()
+	defer c.liveMu.Unlock()
+	c.live, c.index = updateLive(v, workspace, c.live, c.index), v.Index()
+	return c.live
+}
+
+func (x *Index) addArchived(ctx context.Context, c *cache, s *Snapshot, q Query) {
+	c.filesMu.Lock()
+	defer c.filesMu.Unlock()
 	files := make(map[string]file, len(c.files))
 	for pack := range s.View.PacksByWorkspace(q.Workspace) {
 		f := c.files[pack.ID]
@@ -126,8 +139,7 @@ func (x *Index) update(ctx context.Context, c *cache, s *Snapshot, q Query) []*l
 		}
 	}
 	slices.Reverse(s.segments)
-	c.files, c.live, c.index = files, updateLive(s.View, q.Workspace, c.live, c.index), s.View.Index()
-	return c.live
+	c.files = files
 }
 
 func (x *Index) read(ctx context.Context, pack *state.Pack) file {

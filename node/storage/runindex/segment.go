@@ -47,6 +47,8 @@ type Kind struct {
 	Failure archive.Failure
 	// Unhandled reports that it has failed tasks that nothing waits for.
 	Unhandled bool
+	// New reports that its first attempt has not started.
+	New bool
 
 	backfills string // the schedule for which a backfill has started it
 	hasFile   bool
@@ -62,9 +64,8 @@ func (k *Kind) Succeeded() bool { return k.Outcome == state.ResultValue.String()
 // Record is what is specific to a run. It has no pointers, so the garbage collector skips it.
 type Record struct {
 	CreatedAt int64
-	// DueAt, StartedAt and EndedAt are those of its latest archive.Try, with two exceptions. If it is
-	// Queued, DueAt is that of its current attempt. A recurrent workflow has the EndedAt of its latest
-	// unhandled failure.
+	// DueAt, StartedAt and EndedAt are those of its latest archive.Try. A queued automatic retry counts
+	// as a try. A recurrent workflow has the EndedAt of its latest unhandled failure.
 	DueAt, StartedAt, EndedAt int64
 	job                       uint64 // a hash of the workflow and its arguments
 	busyMS                    uint32
@@ -143,6 +144,7 @@ func (b *builder) finish(ids string, pack *state.Pack) *segment {
 func kindOf(run *archive.Run, phase Phase) Kind {
 	k := Kind{Series: Series{run.Module, run.Target, run.Schedule}, Phase: phase, Outcome: run.Outcome, Unhandled: run.UnhandledFailures > 0,
 		hasFile: run.Labels["file"] != "" && run.Labels["trigger"] != "" && run.Parent == "", legacy: len(run.Tries) == 0}
+	k.New = phase != Ended && len(run.Tries) == 1 && run.Tries[0].StartedAt == 0
 	if run.Schedule != "" {
 		k.backfills = run.Labels[scheduler.BackfillLabel]
 	}
