@@ -33,6 +33,10 @@ func LatestRoot(v *state.View, run *state.Run) (root, last *state.Execution) {
 	return root, Last(v, root.ID())
 }
 
+// HappenedSince reports whether an event is more recent than a log time. One in the future is not: it
+// was archived before log time was rewound.
+func HappenedSince(at, since, now int64) bool { return since < at && at <= now }
+
 // endedRoot is like LatestRoot, but returns nil if the run has been active after a log time.
 func (d *decision) endedRoot(workspace, id string, endedBy int64) (root, last *state.Execution, err error) {
 	if err := d.requireUnpacked(workspace, id); err != nil {
@@ -43,7 +47,7 @@ func (d *decision) endedRoot(workspace, id string, endedBy int64) (root, last *s
 		return nil, nil, refuse(CodeNotFound, "run %s does not exist in this workspace", id)
 	}
 	root, last = LatestRoot(&d.View, run)
-	if last == nil || last.Result == nil || max(root.CreatedAt, last.CompletedAt) > endedBy {
+	if last == nil || last.Result == nil || HappenedSince(max(root.CreatedAt, last.CompletedAt), endedBy, d.now) {
 		return nil, nil, nil
 	}
 	return root, last, nil

@@ -27,7 +27,7 @@ func TestCompletion(t *testing.T) {
 		"completion ":                 "bash zsh fish",
 		"--host x:1 runs c":           "cancel check",
 		"submit --re":                 "--result --refresh --refresh-task --retries --requires --retry-key",
-		"runs list -":                 "--status --workflow --search --label --since --until --limit --before --config --host --workspace --output --project --retry-key --help --version",
+		"runs list -":                 "--status --workflow --search --label --since --until --failure --limit --before --config --host --workspace --output --project --retry-key --help --version",
 		"queue ":                      "--no-watch --totals --config --host --workspace --output --project --retry-key --help --version",
 		"submit ex":                   "example1.repo/my_workflow",
 		"submit --no-wait -o json ex": "example1.repo/my_workflow",

@@ -154,6 +154,9 @@ func (s *Store) applyEffect(txn *txn, effect Effect, index uint64) (uint64, erro
 	s.packed.count(old, row)
 	s.recordChange(old, row)
 	s.runChanges.record(txn, row, index)
+	if effect.Table == TableRuns { // rewinding log time changes its creation time
+		s.runChanges.record(txn, old, index)
+	}
 	return change, nil
 }
 

@@ -79,7 +79,11 @@ func (s *bulkSelection) matchesKind(k *runindex.Kind) bool {
 }
 
 func (s *bulkSelection) matches(runs *indexedRuns, run runindex.Run) bool {
-	return run.CreatedAt <= s.asOf && (run.Phase != runindex.Ended || run.EndedAt <= s.asOf) && run.Compare(s.afterTime, s.afterID) > 0 &&
+	at := run.CreatedAt
+	if run.Phase == runindex.Ended {
+		at = run.EndedAt
+	}
+	return (at <= s.asOf || !scheduler.HappenedSince(at, s.asOf, runs.View.Time())) && run.Compare(s.afterTime, s.afterID) > 0 &&
 		(s.ids == nil || s.ids[run.ID()]) && runs.matches(&s.filter, run) && (!s.outdated || isOutdated(runs, run))
 }
 

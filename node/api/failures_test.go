@@ -256,6 +256,8 @@ func TestIndexFollowsChanges(t *testing.T) {
 			if round%10 == 9 { // new runs take the slots of old ones in the record of changes
 				time.Sleep(2040 * time.Second)
 			}
+			rewound, _ := state.ClampTimes(q.store.View().Run(runs[len(runs)/2]), q.store.View().Run(runs[0]).CreatedAt)
+			q.putRow(rewound)
 			q.change(apitype.ChangeRunsRequest{Action: []string{"retry", "dismiss", "cancel"}[round%3], RunIDs: runs[random.IntN(len(runs)-9):][:9]})
 			q.s.runIndex.Snapshot(t.Context(), older, runindex.Query{Workspace: q.w}) // a slow request
 			kept, got := q.s.runIndex, documents()
