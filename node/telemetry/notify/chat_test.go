@@ -2,6 +2,7 @@ package notify
 
 import (
 	"encoding/json"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -65,7 +66,17 @@ func TestLongMessages(t *testing.T) {
 			t.Errorf("%s got %d bytes, %v: %s", format, len(body), err, body)
 		}
 	}
-	if !slices.Equal(n.Events, original) {
+	if !reflect.DeepEqual(n.Events, original) {
 		t.Error("the notification itself was modified")
+	}
+}
+
+func TestRecoveryWithRepeatsIsNotAReminder(t *testing.T) {
+	t.Parallel()
+	n := scheduler.NotificationContent{Count: 1, Events: []scheduler.AlertEvent{{Kind: scheduler.AlertRecovered, Workflow: "m/t"}}}
+	want := Title(n)
+	n.Events[0].Repeats = 9
+	if got, count := Title(n), describeRepeats(n.Events[0]); got != want || count != "had failed 9 times since the last message" {
+		t.Errorf("the title is %q, want %q; the count is %q", got, want, count)
 	}
 }
