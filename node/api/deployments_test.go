@@ -138,3 +138,13 @@ func (m *fakeModules) AwaitReload(context.Context, *state.View, string, string) 
 func (m *fakeModules) Missing(_ *state.View, flow state.Class) apitype.MissingWorkflow {
 	return m.missing[flow.Module]
 }
+
+func TestErrorsOfOldVersionsOmitAdviceToDeploy(t *testing.T) {
+	t.Parallel()
+	for _, advice := range []string{"", ": deploy it again while this node or worker is up", ". Set it with 'coflux env set'. If it is a secret",
+		". If yaml is a package, list pyyaml in requirements.txt or pyproject.toml and deploy the project again"} {
+		if got := newVersionAdvice.ReplaceAllString("the cause"+advice, ""); got != "the cause" {
+			t.Errorf("the error is %q", got)
+		}
+	}
+}

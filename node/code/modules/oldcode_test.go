@@ -71,3 +71,15 @@ func TestIdleOldCodeIsUnloaded(t *testing.T) {
 		t.Errorf("later, %s stay loaded, with %d records", got, len(l.old))
 	}
 }
+
+func TestEveryFailedVersionIsPublished(t *testing.T) {
+	t.Parallel()
+	l, name := &loader{loadErrors: map[string]*loadError{}}, "shop@"
+	for range maxOldErrors + 1 {
+		name += "a"
+		l.loadErrors[name] = &loadError{reason: "details"}
+	}
+	if got := l.errorsLocked(); len(got) != maxOldErrors+1 || got[name] == "details" || got["shop@a"] != "details" {
+		t.Errorf("the errors are %v", got)
+	}
+}
