@@ -47,6 +47,15 @@ await bulk.repeatSteps(current());
 assert.deepEqual(sent, [{ action: "retry", cursor: "a", repeatSteps: true }]);
 assert.deepEqual([summary(), current().skipped], ["done 6", []]);
 
+serve({ changed: 0, skipped: ["a", "b", "a"].map((reason) => ({ code: "c", reason, count: 1 })) });
+await start();
+assert.equal(
+  current()
+    .skipped.map((entry) => entry.reason + entry.count)
+    .join(),
+  "a2,b1",
+);
+
 serve(403);
 await start();
 assert.deepEqual([cursors(), summary(), current().problem], ["a", "stopped 0", "refused."]);

@@ -39,6 +39,7 @@ for (const [docs, ...want] of [
   [{ health: noted("disks") }, "advice Disks nodes: a note"],
   [{ health: noted("quotas", quota) }, "advice Quotas state: a note"],
   [{ health: check("quotas", "exhausted", quota) }, "health Quotas state: exhausted"],
+  [{ health: noted("modules", { workspace: "prod" }) }, "advice Modules secrets: a note"],
   [{ health: noted("quorum") }],
   [
     { overview: { failing: [{ run: run("R1", { error: "OSError", call: "f(1)" }), count: 2 }] } },

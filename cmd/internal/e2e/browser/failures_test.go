@@ -75,12 +75,21 @@ func TestBadDeployInWebUI(t *testing.T) {
 	page.clickText("dialog button", "Roll back")
 	page.awaitText("10 queued runs will start with this change")
 
+	page.eval(`location.hash = "#/environment"`)
+	page.typeAndPress("Set the variable", "Name", "REGION", "Value", "eu")
+	page.awaitText("10 queued runs will keep older code or variables")
+	page.clickText("button", "Move to current code")
+	page.clickText("dialog button", "Move 10 runs")
+	page.awaitText("Moved 10 runs")
+	page.checkLayouts("move")
+
 	dismissed := e2e.Document[struct {
 		Runs []struct{ RunID, Arguments string }
 	}](n, "runs", "list", "--status", "failed").Runs[0]
 	page.eval(`location.hash = "#/run/` + dismissed.RunID + `"`)
 	page.clickText("button", "Dismiss")
 	page.awaitText("Dismissed")
+	page.checkLayouts("dismissed")
 
 	page.submitMails(77700, 77703)
 	page.eval(`location.hash = "#/runs?q=queued 7770 since:1h"`)
@@ -141,6 +150,7 @@ func TestObjectFormOnWorker(t *testing.T) {
 	m.StartWorker(n.Host(), "shop")
 	page := openTab(t, "http://"+n.Host()+"/#/nodes")
 	page.awaitText("worker · alive", "1 worker", "shop 1 target")
+	page.checkLayouts("workers")
 	page.eval(`location.hash = "#/workflows/shop/checkout"`)
 	page.typeAndPress("Run", "total", "1.10")
 	page.awaitText("number: This field is required")

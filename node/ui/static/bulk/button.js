@@ -41,7 +41,7 @@ export const ACTIONS = {
 };
 
 /** filter has the parameters of /api/runs, and subject describes the runs that it selects. */
-export function BulkButton({ workspace, action, filter, subject, primary, children }) {
+export function BulkButton({ workspace, action, filter, subject, primary, disabled, children }) {
   const [busy, setBusy] = useState(false);
   const denied = useDeniedReason("submit");
   const { verb, effect, decline, none = "No run matches." } = ACTIONS[action];
@@ -70,7 +70,7 @@ export function BulkButton({ workspace, action, filter, subject, primary, childr
   return html`
     <button
       class=${primary ? "primary" : null}
-      disabled=${denied !== ""}
+      disabled=${disabled || denied !== ""}
       aria-disabled=${busy}
       title=${denied || subject}
       onClick=${onClick}

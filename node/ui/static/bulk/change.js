@@ -65,7 +65,8 @@ export async function resumeChange(change) {
       });
     } catch (error) {
       const temporary = [0, 429, 502, 503, 504].includes(error.status);
-      update(change, { problem: temporary ? "The mesh is not available." : errorMessage(error) });
+      const noResponse = temporary && error.outcome === "unknown";
+      update(change, { problem: noResponse ? "The mesh is not available." : errorMessage(error) });
       if (!temporary || Date.now() - change.progressAt > RETRY_WINDOW) break;
       await new Promise((resolve) => setTimeout(resolve, RETRY_DELAY));
     }
@@ -103,14 +104,14 @@ export function restoreChanges() {
   }
 }
 
-/** Adds up the skipped runs by code, and keeps the first example of each. */
+/** Adds up the skipped runs by reason, and keeps the first example of each. */
 function mergeSkipped(earlier, added) {
-  const byCode = new Map();
+  const byReason = new Map();
   for (const entry of [...earlier, ...added]) {
-    const first = byCode.get(entry.code);
-    byCode.set(entry.code, first ? { ...first, count: first.count + entry.count } : entry);
+    const first = byReason.get(entry.reason);
+    byReason.set(entry.reason, first ? { ...first, count: first.count + entry.count } : entry);
   }
-  return [...byCode.values()];
+  return [...byReason.values()];
 }
 
 function update(change, fields) {

@@ -43,9 +43,11 @@ function report(change, workspace) {
     focusContainer(document.getElementById("main"));
     closeChange(change);
   };
-  const retryAnyway = async (runs) => {
+  const risky = skipped.filter((entry) => entry.code === "repeats_steps");
+  const riskyRuns = risky.reduce((sum, entry) => sum + entry.count, 0);
+  const retryAnyway = async () => {
     const details = "Work that has already succeeded may be done again, with its side effects.";
-    const question = `Retry ${count(runs, "skipped run")}?`;
+    const question = `Retry ${count(riskyRuns, "skipped run")}?`;
     if (await confirmAction("Retry anyway", question, details)) repeatSteps(change);
   };
   return html`
@@ -77,18 +79,18 @@ function report(change, workspace) {
       }
       ${change.archiveError && html`<p class="problem">Some runs are left out: ${change.archiveError}.</p>`}
       ${skipped.map(
-        ({ code, reason, count: runs, runId }) => html`
-          <p key=${code} class="wait">
+        ({ reason, count: runs, runId }) => html`
+          <p key=${reason} class="wait">
             Skipped ${count(runs, "run")}, ${runs > 1 && "such as "}
-            <a class="inline" href=${href("run", [runId], workspace && { workspace })}>${runId}</a>: ${reason}.${" "}
-            ${
-              code === "repeats_steps" &&
-              state === "done" &&
-              html`<button onClick=${() => retryAnyway(runs)}>Retry anyway…</button>`
-            }
+            <a class="inline" href=${href("run", [runId], workspace && { workspace })}>${runId}</a>: ${reason}.
           </p>
         `,
       )}
+      ${
+        state === "done" &&
+        riskyRuns > 0 &&
+        html`<button onClick=${retryAnyway}>Retry ${count(riskyRuns, "run")} anyway…</button>`
+      }
       ${
         state === "done" &&
         handled < total &&

@@ -106,6 +106,9 @@ function findingLink(check, { workspace, runId, trigger, deployment, quota, pool
   if (quota) return { view: QUOTA_VIEWS[quota] ?? "nodes", query: { workspace } };
   if (runId) return { ...runLink(runId), query: { workspace } };
   if (trigger) return { view: "triggers", query: { workspace, name: trigger } };
+  if (workspace && !deployment && check === "modules") {
+    return { view: "secrets", query: { workspace } };
+  }
   if (workspace) return { view: deployment ? "deployments" : "schedules", query: { workspace } };
   return CHECK_PAGES[check] ?? { view: "nodes" };
 }

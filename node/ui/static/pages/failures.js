@@ -31,7 +31,9 @@ export function Failures({ workspace, query: { workflow } }) {
     (a, b) => b.firstAt - a.firstAt || a.id.localeCompare(b.id),
   );
   const suspects = suspectVersions(groups, deployments.value ?? {});
+  const disabled = changes.report.busy; // until a rollback has finished, a retry gets the bad code
   const all = {
+    disabled,
     workspace,
     filter: { failure: "open", ...scope },
     subject: `All open failures${workflow ? ` of ${workflow}` : ""}`,
@@ -62,7 +64,7 @@ export function Failures({ workspace, query: { workflow } }) {
             ${["Runs", "Workflow and latest error", "First", "Last"].map((name) => html`<span>${name}</span>`)}
           </div>
           <div role="list">
-            ${groups.map((group) => html`<${Group} key=${group.id} workspace=${workspace} group=${group} />`)}
+            ${groups.map((group) => html`<${Group} key=${group.id} workspace=${workspace} group=${group} disabled=${disabled} />`)}
           </div>
         `
       }
@@ -126,11 +128,16 @@ function Suspect({ workspace, changes, name, modules, began, current, version })
 }
 
 /** @param {Props<{ group: API["FailureGroup"] }>} props */
-function Group({ workspace, group }) {
+function Group({ workspace, group, disabled }) {
   const { id, module, target, errorType, task, firstAt, lastAt, firstVersion, run } = group;
   const runs = href("runs", [], { q: `workflow:${module}/${target} failure:${id}` });
   const place = task && task !== target ? ` in ${task}` : "";
-  const bulk = { workspace, filter: { failure: id }, subject: `${target}: ${errorType}${place}` };
+  const bulk = {
+    workspace,
+    disabled,
+    filter: { failure: id },
+    subject: `${target}: ${errorType}${place}`,
+  };
   const time = (at) => html`<time title=${timestamp(at)}>${timeAgo(now.value - at)}</time>`;
   return html`
     <div class="failure-group" role="listitem">

@@ -266,7 +266,8 @@ def _with_form_fields(schema: _Schema, annotation: Any) -> _Schema:
     "field", which validation ignores.
     """
     kind = _without_none(annotation)
-    if not _is_model(kind) or kind in _in_progress or getattr(kind, "__pydantic_root_model__", 0):
+    is_root_model = getattr(kind, "__pydantic_root_model__", False)
+    if not _is_model(kind) or is_root_model or kind in _in_progress:
         return schema
     if "anyOf" in schema:
         options = [o if "type" in o else _with_form_fields(o, kind) for o in schema["anyOf"]]
