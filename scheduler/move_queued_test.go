@@ -232,6 +232,9 @@ func TestNothingStartsOnWithdrawnCode(t *testing.T) {
 	}
 	t.Log("the rollback and its counts took", time.Since(began))
 	r.ok(r.deploy("fixed", "{}", 0)) // it must not end the rollback's sweep
+	if got := NewExplainer(r.store.View()).Queued(r.execution(oldest)); !strings.Contains(got, "being moved") {
+		t.Errorf("the reason during the sweep is %q", got)
+	}
 	batches := 0
 	for ; isMovingBacklog(r.store.View()); batches++ {
 		if r.store.View().Tally("S1") != nil || !r.last.More || r.entrySize > 3*state.BatchBytes {

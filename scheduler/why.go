@@ -131,6 +131,9 @@ func (ex *Explainer) classReason(c state.Class) string {
 	if reason := NoSessionReason(ex.view, c); reason != "" {
 		return reason + unfitWorkersSuffix(ex.view, c)
 	}
+	if awaitsMove(ex.view, c) {
+		return "the queued runs of its workflow are being moved to the current code, and start when that is done"
+	}
 	return ""
 }
 
