@@ -42,7 +42,7 @@ func StateMemoryOf(v *state.View) StateMemory {
 // Exceeds reports whether the usage is above a percentage of the quota.
 func (m StateMemory) Exceeds(percent int64) bool { return m.Limit > 0 && m.Used > m.Limit*percent/100 }
 
-const stateMemoryRemedy = "let the backlog drain, cancel an unwanted one with 'coflux runs cancel --status queued --workflow NAME', " +
+const stateMemoryRemedy = "let the backlog drain, cancel it with 'coflux runs cancel --status backlog --workflow NAME', " +
 	"or raise the smallest node's memory (and its GOMEMLIMIT, if set)"
 
 // largestBacklog returns the workflow whose runs have the most steps in the tables.

@@ -13,7 +13,9 @@ const (
 	SkippedRepeats = "repeats_steps"
 	SkippedUnknown = "unknown_outcome"
 	SkippedCalled  = "called"
-	SkippedShared  = "shared_outcome"
+	// SkippedCallerRuns needs no action by the user.
+	SkippedCallerRuns = "caller_running"
+	SkippedShared     = "shared_outcome"
 )
 
 func skip(reason, message string) error {
@@ -117,7 +119,10 @@ func (d *decision) checkCallerCompleted(run *state.Run) error {
 		return err
 	}
 	_, last := LatestRoot(&d.View, d.Run(call.Run))
-	if e := d.Execution(call); e == nil || last == nil || last.Result == nil || last.Result.Type != state.ResultValue || !NewFailureFinder(&d.View).isCurrent(e) {
+	if last != nil && last.Result == nil {
+		return skip(SkippedCallerRuns, "the run that has called it is in progress, and calls it again if necessary")
+	}
+	if e := d.Execution(call); e == nil || last == nil || last.Result.Type != state.ResultValue || !NewFailureFinder(&d.View).isCurrent(e) {
 		return skip(SkippedCalled, "another run has called it, and calls it again when that run is retried")
 	}
 	return d.checkCallerCompleted(d.Run(call.Run))
@@ -157,17 +162,26 @@ func repetitionRisk(v *state.View, root *state.Execution) string {
 		if h := HistoryThrough(v, root); h.DiscardedFailure != "" && (!h.Strict || DiscardsHandledFailure(v, root)) {
 			return "it has handled a failure, and may now take the other branch as well"
 		}
-		return ""
+		if changed := root.Code != currentCode(v, root) || root.EnvRevision != v.EnvRevision(root.Workspace); changed && !run.Strict && mayHaveEffects(v, run, true) {
+			return "it is not strict, so a successful call runs again if the new code or variables change its arguments: 'coflux runs check' shows whether they do"
+		}
 	case root.Result.Lost():
 		return "its process was lost, so it may have had its effect"
+	case mayHaveEffects(v, run, false):
+		return "it is not durable, so its steps that have succeeded would run again"
 	}
+	return ""
+}
+
+// mayHaveEffects reports whether a run has a call without once= that has not simply failed.
+func mayHaveEffects(v *state.View, run *state.Run, includeMemoized bool) bool {
 	for e := range v.RunExecutions(run.ID, 2) {
-		if e.Workspace != run.Workspace || e.MemoKey != "" || factsOf(e).Claimed {
+		if e.Workspace != run.Workspace || e.MemoKey != "" && !includeMemoized || factsOf(e).Claimed {
 			continue
 		}
 		if outcome := Outcome(v, e.ID()); outcome == nil || outcome.Type == state.ResultValue || v.Step(e.ID().StepID()).Type == state.TypeWorkflow {
-			return "it is not durable, so its steps that have succeeded would run again"
+			return true
 		}
 	}
-	return ""
+	return false
 }

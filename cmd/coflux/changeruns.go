@@ -54,11 +54,19 @@ func (b *bulkOptions) changeAll(ctx context.Context, a *app, req client.ChangeRu
 	}
 	a.warnAboutArchive(preview.ArchiveError)
 	result := changedRuns{Total: *preview.Total, Skipped: []client.SkippedRuns{}}
-	if missing := len(req.RunIDs) - result.Total; missing > 0 && req.Cursor == "" {
-		a.logf("warning: %d of the IDs select no run that can be %s", missing, pastTense)
+	if req.Cursor == "" && req.Filter.Failure != "" {
+		if err := checkNamedFailures(ctx, c, req, result.Total); err != nil {
+			return err
+		}
+	} else if missing := len(req.RunIDs) - result.Total; missing > 0 && req.Cursor == "" {
+		a.logf("warning: %d of the runs have finished, or do not exist", missing)
 	}
 	if result.Total == 0 {
-		a.warnAboutUnknownWorkflow(ctx, q.Workflow)
+		if q.Workflow != "" {
+			if _, _, err := a.resolveWorkflow(ctx, q.Workflow); client.IsCode(err, client.CodeNotFound) {
+				return err
+			}
+		}
 		return a.printChangedRuns(result, pastTense)
 	}
 	if !b.yes && len(req.RunIDs) == 0 {
@@ -121,10 +129,16 @@ func (a *app) printChangedRuns(result changedRuns, pastTense string) error {
 			a.logf("Skipped %s, such as %s: %s", human.Count(s.Count, "run"), s.RunID, printable(s.Reason))
 		}
 	}
-	if result.skipped == 0 {
+	failed := result.skipped
+	for _, s := range result.Skipped {
+		if s.Code == "caller_running" {
+			failed -= s.Count
+		}
+	}
+	if failed == 0 {
 		return nil
 	}
-	return clierr.Failed(fmt.Errorf("%s could not be %s", human.Count(result.skipped, "run"), pastTense))
+	return clierr.Failed(fmt.Errorf("%s could not be %s", human.Count(failed, "run"), pastTense))
 }
 
 func (a *app) warnAboutArchive(message string) {

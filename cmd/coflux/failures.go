@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
 	"github.com/coflux-mesh/coflux/cmd/internal/human"
 	"github.com/coflux-mesh/coflux/cmd/internal/term"
 	"github.com/coflux-mesh/coflux/node/api/client"
@@ -77,7 +78,8 @@ It asks for confirmation, and reruns their workflows with the current code, olde
   coflux failures retry --workflow send_mail --since 3h
   coflux failures retry --all --yes
 
-It skips and explains the runs that could repeat an effect, and then exits with status 1.
+A function that has failed runs again from its start, with the same idempotency key. The command skips
+and explains the runs that could repeat more than that, and then exits with status 1.
 `
 
 // changeFailuresOptions implements 'coflux failures retry' and 'coflux failures dismiss'.
@@ -119,4 +121,25 @@ func (o *changeFailuresOptions) run(ctx context.Context, a *app, args []string) 
 		}
 	}
 	return o.changeAll(ctx, a, req, o.pastTense)
+}
+
+// checkNamedFailures returns an error if a group or a run in req selects nothing. total is the number
+// of runs that all of req selects.
+func checkNamedFailures(ctx context.Context, c *client.Client, req client.ChangeRunsRequest, total int) error {
+	const hint = "nothing was changed; 'coflux failures' lists the open failures, and 'coflux runs rerun' also takes dismissed ones"
+	if total == 0 && req.Filter.Failure != "open" {
+		return clierr.WithHint(fmt.Errorf("no open failure matches the group %s", req.Filter.Failure), hint)
+	}
+	if total == len(req.RunIDs) {
+		return nil
+	}
+	for _, id := range req.RunIDs {
+		req.RunIDs = []string{id}
+		if one, err := c.ChangeRuns(ctx, req); err != nil {
+			return err
+		} else if *one.Total == 0 {
+			return clierr.WithHint(fmt.Errorf("run %s is not among the selected open failures", printable(id)), hint)
+		}
+	}
+	return nil
 }

@@ -260,7 +260,7 @@ func (o *runsCancelOptions) run(ctx context.Context, a *app, args []string) erro
 		return errNoRun
 	}
 	if len(args) == 0 {
-		return o.bulkOptions.run(ctx, a, "cancel %s", "cancelled", openStatuses, openStatuses, func(c *client.Client, workspace string, run client.RunSummary) error {
+		return o.bulkOptions.run(ctx, a, "cancel %s", "cancelled", openFilters, openStatuses, func(c *client.Client, workspace string, run client.RunSummary) error {
 			return o.cancel(ctx, c, workspace, run.ExecutionID)
 		})
 	}

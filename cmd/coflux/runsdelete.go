@@ -98,7 +98,7 @@ func (o *runsDeleteOptions) validate(a *app, ids []string) (query client.RunQuer
 		return query, err
 	}
 	for _, status := range o.statuses {
-		if slices.Contains(openStatuses, status) {
+		if slices.Contains(openFilters, status) {
 			return query, fmt.Errorf("runs that are %s cannot be deleted: cancel them first with 'coflux runs cancel'", status)
 		}
 	}

@@ -32,10 +32,12 @@ type runSelection struct {
 var (
 	openStatuses  = []string{"queued", "running", "waiting"}
 	finalStatuses = []string{"completed", "failed", "cancelled", "abandoned"}
+	// openFilters adds a subset of the queued runs, which older nodes do not know.
+	openFilters = append(slices.Clone(openStatuses), "backlog")
 )
 
 func (s *runSelection) AddFlags(f *pflag.FlagSet) {
-	f.StringSliceVar(&s.statuses, "status", nil, "select runs with this `STATUS`: queued, running, waiting (for human input), completed, failed (including abandoned), cancelled or abandoned. Separate multiple values with commas")
+	f.StringSliceVar(&s.statuses, "status", nil, "select runs with this `STATUS`: queued (including delayed and suspended runs), backlog (due, but not started), running, waiting (for human input), completed, failed (including abandoned), cancelled or abandoned. Separate multiple values with commas")
 	f.StringVar(&s.workflow, "workflow", "", "select runs of this `WORKFLOW`: its name, or MODULE/NAME")
 	f.StringVar(&s.search, "search", "", "select runs with these `WORDS` in their arguments, errors, IDs or questions: '4711 by:ann'. See 'coflux help runs list' for by:, schedule:, node:, version: and label:")
 	f.StringArrayVar(&s.labels, "label", nil, "select runs with the label `NAME=VALUE`, or NAME with any value (repeatable)")
@@ -61,7 +63,7 @@ func checkNoEmptyFilter(flags *pflag.FlagSet) error {
 // query validates the flags and converts them to a query.
 func (s *runSelection) query(now time.Time) (q client.RunQuery, err error) {
 	for _, status := range s.statuses {
-		if !slices.Contains(openStatuses, status) && !slices.Contains(finalStatuses, status) {
+		if !slices.Contains(openFilters, status) && !slices.Contains(finalStatuses, status) {
 			all := slices.Concat(openStatuses, finalStatuses)
 			return q, didYouMean(fmt.Errorf("unknown status %q: --status must be one of %s", status, strings.Join(all, ", ")), status, all, "")
 		}

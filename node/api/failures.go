@@ -24,7 +24,7 @@ func (s *Server) failures(w http.ResponseWriter, r *http.Request, params *apityp
 		if doc.Total += g.Count; int64(i) >= cmp.Or(params.Limit, defaultRunsLimit) {
 			continue
 		}
-		first := g.First.Failure
+		first := g.Oldest
 		entry := apitype.FailureGroup{ID: g.First.GroupID(), Module: g.First.Module, Target: g.First.Target, ErrorType: first.Type, Task: first.Task,
 			Count: g.Count, FirstAt: g.First.EndedAt, LastAt: g.Last.EndedAt, Run: runs.summary(g.Last)}
 		if first.Deployment != "" {

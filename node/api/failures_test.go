@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -149,17 +150,18 @@ func TestRetrySkipsRunsThatMayRepeatEffects(t *testing.T) {
 	crashed := state.Result{Type: state.ResultError, Error: &state.Error{Type: "internal", Message: "killed", Crashed: true}}
 	failed := raised("OSError", "", 1)
 	for name, c := range map[string]struct {
-		durable, once, workflow bool
-		call, root              state.Result
-		want                    string // the result without RepeatSteps, and then with it
+		durable, once, workflow, changed bool
+		call, root                       state.Result
+		want                             string // the result without RepeatSteps, and then with it
 	}{
 		"failed step":             {call: failed, root: failed, want: "1 0"},
 		"successful step":         {call: returned, root: failed, want: "0repeats_steps 1"},
 		"durable":                 {durable: true, call: returned, root: failed, want: "1 0"},
+		"durable on new code":     {durable: true, changed: true, call: returned, root: failed, want: "0repeats_steps 1"},
 		"lost process":            {call: failed, root: crashed, want: "0repeats_steps 1"},
 		"restart=False raised":    {durable: true, once: true, call: failed, root: failed, want: "0repeats_steps 1"},
 		"restart=False was lost":  {durable: true, once: true, call: crashed, root: failed, want: "0unknown_outcome 0unknown_outcome"},
-		"child of a failed run":   {durable: true, workflow: true, call: failed, root: failed, want: "1called 0called"},
+		"child of a failed run":   {durable: true, workflow: true, call: failed, root: failed, want: "1caller_running 0caller_running"},
 		"child of a complete run": {workflow: true, call: failed, root: returned, want: "1 0"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -174,6 +176,9 @@ func TestRetrySkipsRunsThatMayRepeatEffects(t *testing.T) {
 				id, _ := state.ParseExecutionID(q.must(call).ExecutionID)
 				q.finish("s1", scheduler.Last(q.store.View(), id).ID().String(), c.call)
 				q.finish("s1", root, c.root)
+				if c.changed {
+					q.deploy()
+				}
 				got := fmt.Sprint(q.change(apitype.ChangeRunsRequest{Action: "retry"})) + " " + fmt.Sprint(q.change(apitype.ChangeRunsRequest{Action: "retry", RepeatSteps: true}))
 				if got != c.want {
 					t.Errorf("got %q, want %q", got, c.want)
@@ -279,6 +284,51 @@ func TestIndexFollowsChanges(t *testing.T) {
 			}
 			if diff := cmp.Diff(want[:min(len(want), defaultRunsLimit)], listed); diff != "" || *page.Total != len(want) {
 				t.Fatalf("round %d: total %d, want %d: %s", round, *page.Total, len(want), diff)
+			}
+		}
+	})
+}
+
+// deploy adds a version of m, which the node serves.
+func (q *jobQueue) deploy() {
+	d := state.Deployment{Workspace: q.w, Name: "shop", ServedModules: []string{"m"}}
+	if old := q.store.View().Deployment(q.w, d.Name); old != nil {
+		d.Versions = slices.Clone(old.Versions)
+	}
+	code := fmt.Sprint("shop@", len(d.Versions))
+	d.Versions = append(d.Versions, state.DeployedVersion{Number: len(d.Versions) + 1, Code: code, Modules: d.ServedModules, At: q.now()})
+	q.putRow(&d)
+	q.soft.Sessions["s1"].Serves[state.Class{Workspace: q.w, Module: "m", Target: "mail", Type: state.TypeWorkflow, Code: code}] = true
+}
+
+func TestFailedRetryKeepsFirstVersion(t *testing.T) {
+	withJobQueue(t, func(t *testing.T, q *jobQueue) {
+		q.deploy()
+		run := q.job(1, raised("OSError", "", 1))
+		q.deploy()
+		q.job(2, raised("OSError", "", 1))
+		q.change(apitype.ChangeRunsRequest{Action: "retry", RunIDs: []string{run}})
+		q.finish("s1", run+":1:2", raised("OSError", "", 1))
+		if g := q.failures().Groups[0]; g.Count != 2 || g.FirstVersion.Version != 1 {
+			t.Errorf("%d runs since %+v", g.Count, g.FirstVersion)
+		}
+	})
+}
+
+func TestBacklogOmitsDelayedAndStartedRuns(t *testing.T) {
+	withJobQueue(t, func(t *testing.T, q *jobQueue) {
+		submit := func(options state.Options) scheduler.Response {
+			time.Sleep(time.Millisecond)
+			return q.must(&scheduler.SubmitRun{RequestID: requestIDAt(q.now()), Workspace: q.w, Module: "m", Target: "mail", Options: options})
+		}
+		started := submit(state.Options{Retries: &state.Retries{Limit: new(1)}})
+		q.setFreeSlots(0)
+		q.finish("s1", started.ExecutionID, raised("OSError", "", 1))
+		submit(state.Options{Delay: hour})
+		submit(state.Options{})
+		for status, want := range map[string]int{statusQueued: 3, statusBacklog: 1} {
+			if got := *q.post(apitype.ChangeRunsRequest{Action: "cancel", Filter: apitype.RunSelection{Status: status}}).Total; got != want {
+				t.Errorf("%s: %d runs, want %d", status, got, want)
 			}
 		}
 	})

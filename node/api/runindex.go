@@ -90,7 +90,7 @@ func (f *runFilter) matchesWorkflow(k *runindex.Kind) bool {
 }
 
 func (f *runFilter) matchesKind(k *runindex.Kind) bool {
-	return f.matchesWorkflow(k) && f.matchesStatus(kindStatus(k)) &&
+	return f.matchesWorkflow(k) && (f.matchesStatus(kindStatus(k)) || k.Backlog && f.matchesStatus(statusBacklog)) &&
 		(f.failure == "" || k.Failed() && (f.failure == apitype.OpenFailures || f.failure == k.GroupID()))
 }
 

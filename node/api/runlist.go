@@ -30,6 +30,8 @@ const (
 const (
 	statusQueued, statusRunning, statusWaiting                      = "queued", "running", "waiting"
 	statusCompleted, statusFailed, statusCancelled, statusAbandoned = "completed", "failed", "cancelled", "abandoned"
+	// statusBacklog is only a filter. It leaves out the queued runs that are delayed or suspended.
+	statusBacklog = "backlog"
 )
 
 var statusNames = []string{statusQueued, statusRunning, statusWaiting, statusCompleted, statusFailed, statusCancelled, statusAbandoned}
@@ -109,7 +111,7 @@ func newRunFilter(workspace string, params apitype.RunFilter) (f runFilter, err 
 	f.workspace = workspace
 	if text := params.Status; text != "" {
 		for status := range strings.SplitSeq(text, ",") {
-			if !slices.Contains(statusNames, status) {
+			if !slices.Contains(statusNames, status) && status != statusBacklog {
 				return f, invalid("status", "invalid", "unknown status "+fields.Quote(status)+": use one or more of "+strings.Join(statusNames, ","))
 			}
 			f.statuses = append(f.statuses, status)

@@ -39,7 +39,8 @@ type ChangedRuns struct {
 
 // SkippedRuns counts the runs that were left unchanged for one reason.
 type SkippedRuns struct {
-	// Code is repeats_steps, unknown_outcome, called, shared_outcome, or the code of an error.
+	// Code is repeats_steps, unknown_outcome, called, caller_running, shared_outcome, or the code of
+	// an error.
 	Code   string `json:"code"`
 	Reason string `json:"reason"`
 	Count  int    `json:"count"`

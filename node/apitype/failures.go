@@ -33,7 +33,7 @@ type FailureGroup struct {
 	Count     int    `json:"count"`
 	FirstAt   int64  `json:"firstAt"`
 	LastAt    int64  `json:"lastAt"`
-	// FirstVersion is the deployed code of the first failure.
+	// FirstVersion is the oldest deployed code with which one of the runs has failed in this way.
 	FirstVersion *VersionName `json:"firstVersion,omitempty"`
 	Run          RunSummary   `json:"run"` // the latest failure
 }

@@ -6,7 +6,8 @@ package apitype
 type RunFilter struct {
 	Before string `json:"before,omitempty"` // cursor of an earlier page to continue after
 	// One or more of these, separated by commas: queued, running, waiting (for a user), completed,
-	// failed (includes abandoned runs), cancelled, abandoned.
+	// failed (includes abandoned runs), cancelled, abandoned, backlog (queued runs that are due and have
+	// not started).
 	Status   string `json:"status,omitempty"`
 	Workflow string `json:"workflow,omitempty"`                        // module/name, or the name alone
 	Since    int64  `json:"since,omitempty" range:"0,100000000000000"` // only runs created at or after this time, ms

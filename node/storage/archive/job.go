@@ -36,7 +36,8 @@ type Failure struct {
 	// Task has raised the error, or is "" for the workflow itself.
 	Task string `json:"task,omitempty"`
 	// Statement is a hash of the code that has raised it, which survives edits of other lines.
-	Statement  uint64 `json:"statement,omitempty"`
+	Statement uint64 `json:"statement,omitempty"`
+	// Deployment and Version are the code with which the run has first failed in this way.
 	Deployment string `json:"deployment,omitempty"`
 	Version    int    `json:"version,omitempty"`
 	Dismissed  bool   `json:"dismissed,omitempty"`
@@ -99,9 +100,27 @@ func tries(v *state.View, run *state.Run) (all []Try) {
 	return all
 }
 
+// firstWithError returns the first of the consecutive attempts that have failed like e, so that a
+// failed retry does not blame the version that was meant to fix it.
+func firstWithError(v *state.View, e *state.Execution) *state.Execution {
+	errorType := func(r *state.Result) string { return cmp.Or(r.Error, &state.Error{Type: r.Type.String()}).Type }
+	for earlier := range v.AttemptsBefore(e.ID()) {
+		if earlier.Workspace != e.Workspace || earlier.Result == nil || earlier.Result.Type == state.ResultSuspended {
+			continue
+		}
+		if errorType(earlier.Result) != errorType(e.Result) {
+			break
+		}
+		if _, version := ExecutedVersion(v, earlier); version != nil {
+			e = earlier
+		}
+	}
+	return e
+}
+
 func newFailure(v *state.View, run *state.Run, root, last *state.Execution) *Failure {
 	f := &Failure{Type: last.Result.Type.String(), Dismissed: run.DismissedAttempt == root.Attempt, Shared: last.Run != run.ID && last.Workspace == run.Workspace}
-	if deployment, version := ExecutedVersion(v, last); version != nil {
+	if deployment, version := ExecutedVersion(v, firstWithError(v, last)); version != nil {
 		f.Deployment, f.Version = deployment.Name, version.Number
 	}
 	err := last.Result.Error

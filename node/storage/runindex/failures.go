@@ -11,6 +11,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/storage/archive"
 )
 
 // reportWindow is how long, in milliseconds, unhandled failures are reported, and the failures of
@@ -155,6 +156,8 @@ type Group struct {
 	Count int
 	// First and Last are the runs that have ended first and last.
 	First, Last Run
+	// Oldest is the failure with the lowest version, which is 0 for code that was not deployed.
+	Oldest *archive.Failure
 }
 
 // GroupBy groups runs by a key. The group with the latest run comes first.
@@ -164,7 +167,10 @@ func GroupBy[K comparable](runs iter.Seq[Run], keyOf func(*Kind) K) []*Group {
 		g := byKind[r.Kind]
 		if g == nil {
 			key := keyOf(r.Kind)
-			g = cmp.Or(byKey[key], &Group{First: r, Last: r})
+			g = cmp.Or(byKey[key], &Group{First: r, Last: r, Oldest: &r.Failure})
+			if r.Failure.Version < g.Oldest.Version {
+				g.Oldest = &r.Failure
+			}
 			byKey[key], byKind[r.Kind] = g, g
 		}
 		g.Count++

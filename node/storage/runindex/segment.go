@@ -49,6 +49,8 @@ type Kind struct {
 	Unhandled bool
 	// New reports that its first attempt has not started.
 	New bool
+	// Backlog reports that it is Queued, and has not started since it was submitted or rerun.
+	Backlog bool
 
 	backfills string // the schedule for which a backfill has started it
 	hasFile   bool
@@ -144,6 +146,7 @@ func (b *builder) finish(ids string, pack *state.Pack) *segment {
 func kindOf(run *archive.Run, phase Phase) Kind {
 	k := Kind{Series: Series{run.Module, run.Target, run.Schedule}, Phase: phase, Outcome: run.Outcome, Unhandled: run.UnhandledFailures > 0,
 		hasFile: run.Labels["file"] != "" && run.Labels["trigger"] != "" && run.Parent == "", legacy: len(run.Tries) == 0}
+	k.Backlog = phase == Queued && (len(run.Tries) == 1 || run.Tries[len(run.Tries)-2].EndedAt != 0)
 	k.New = phase != Ended && len(run.Tries) == 1 && run.Tries[0].StartedAt == 0
 	if run.Schedule != "" {
 		k.backfills = run.Labels[scheduler.BackfillLabel]

@@ -54,6 +54,8 @@ func TestFailures(t *testing.T) {
 	n.ExpectFailure("no failures specified", "failures", "retry", "--yes")
 	n.ExpectFailure("--workflow is empty", "failures", "retry", "--since=1h", "--workflow=", "--yes")
 	n.ExpectFailure("retry 4 runs without a terminal", "failures", "retry", template)
+	n.ExpectFailure("Rnope12 is not among", "failures", "retry", groups[0].Run.RunID, "Rnope12")
+	n.ExpectFailure("no open failure matches", "failures", "retry", "F0123456789", "--yes")
 	n.ExpectCLI("", "rollback", "shop")
 
 	leader.HardKill()
