@@ -141,7 +141,7 @@ class Channel(virtual.Channel):  # type: ignore[misc]
         return super().queue_declare(queue, **kwargs)
 
     def queue_purge(self, *args: object, **kwargs: object) -> NoReturn:
-        _refuse("purge", "coflux runs cancel --status queued")
+        _refuse("purge", "coflux runs cancel --status queued --label celery_id")
 
     def basic_consume(self, *args: object, **kwargs: object) -> NoReturn:
         raise Unsupported(
