@@ -13,7 +13,7 @@ func (a *app) reportQueued(q *client.QueuedRuns) {
 		return
 	}
 	if q.Moved > 0 {
-		a.logf("%s will start with this change.", human.Count(q.Moved, "queued run"))
+		a.logf("%s will get this change too.", human.Count(q.Moved, "queued run"))
 	}
 	if q.Movable > 0 {
 		a.logf("note: %s, queued or between retries, will keep older code or variables. To change that: coflux runs move --queued", human.Count(q.Movable, "run"))

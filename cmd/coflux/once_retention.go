@@ -87,7 +87,7 @@ func (o *onceForgetOptions) run(ctx context.Context, a *app, args []string) erro
 		a.logf("Skipping %s and %s with an unknown outcome.", human.Count(selected.Running, "running key"), human.Count(selected.Unknown, "key"))
 	}
 	if selected.Unknown > 0 {
-		a.logf("'coflux once list' shows the latter as unknown or failed. To forget one, check that its call had no effect, and run 'coflux once forget KEY'.")
+		a.logf("In 'coflux once list', a key with an unknown outcome has the status unknown or failed. To forget one, check that its call had no effect, and run 'coflux once forget KEY'.")
 	}
 	if err := a.previewOnceKeys(selected, !o.yes && !o.dryRun); err != nil {
 		return err

@@ -13,6 +13,7 @@ export function resolveRef(schema, root) {
   return group ? { ...root[group]?.[name], ...schema } : schema;
 }
 
+const LIST_EXAMPLES = { string: '["a", "b"]', integer: "[1, 2]", number: "[1, 2.5]" };
 const TYPES = { date: "date", time: "time", "date-time": "datetime-local" };
 
 /**
@@ -41,6 +42,7 @@ export function fieldForSchema(schema, root = schema) {
     kind: "json",
     freeForm: !s || Object.keys(s).length === 0,
     type: s?.type,
+    items: s?.items?.type,
     decimal: s?.title === "a decimal number",
   };
 }
@@ -156,7 +158,11 @@ export function Field({ id, field, initial, fallback, describedBy }) {
           autocomplete="off"
           placeholder=${
             fallback ??
-            (field.freeForm ? "text or JSON" : field.type === "array" ? '["a", 1]' : '{"a": 1}')
+            (field.freeForm
+              ? "text or JSON"
+              : field.type === "array"
+                ? (LIST_EXAMPLES[field.items] ?? "[…]")
+                : '{"a": 1}')
           }
           defaultValue=${initial}
         ></textarea>

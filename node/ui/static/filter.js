@@ -9,6 +9,7 @@ export const STATES = [
   "failed",
   "cancelled",
   "abandoned",
+  "backlog",
 ];
 
 const UNITS = { m: 60_000, h: 3_600_000, d: 86_400_000 };

@@ -14,7 +14,7 @@ export const ACTIONS = {
     active: "Retrying",
     past: "Retried",
     effect:
-      "They run again on the current code, so fix the cause first. Runs that may do work twice are skipped and reported.",
+      "The function that failed starts again on the current code, so fix the cause first. Whatever it did before its error happens again, with the same idempotency key. Runs that may repeat more than that are skipped and reported.",
   },
   dismiss: {
     verb: "Dismiss",
@@ -54,7 +54,11 @@ export function BulkButton({ workspace, action, filter, subject, primary, disabl
       action === "retry" &&
       !filter.failure &&
       "This includes failures that were dismissed or resolved. To leave them out, add failure:open to the filter.";
-    const details = [subject, effect, scope, incomplete].filter(Boolean).join("\n\n");
+    const waiters =
+      action === "cancel" &&
+      filter.status?.includes("queued") &&
+      "This includes runs that are delayed, asleep or waiting for an event. To leave them out, filter by backlog.";
+    const details = [subject, effect, scope, waiters, incomplete].filter(Boolean).join("\n\n");
     if (!preview.total) {
       showToast(`Nothing to ${action}`, incomplete || none, { temporary: true });
     } else if (await confirmAction(label, `${label}?`, details, decline)) {

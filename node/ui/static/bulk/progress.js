@@ -73,7 +73,8 @@ function report(change, workspace) {
         problem &&
         html`
           <p class=${isActive ? "wait" : "problem"} role="alert">
-            ${problem} ${isActive ? "Trying again…" : "Resuming does not repeat any run."}
+            ${problem} ${isActive ? "Trying again…" : "Resuming does not repeat any run."}${" "}
+            If you switch to another node, start it again there for the remaining runs.
           </p>
         `
       }

@@ -94,7 +94,7 @@ function Charts({ flow, period, workflow }) {
       <div class="card">
         <h3>Backlog</h3>
         <p>
-          <a href=${href("runs", [], { q: workflow ? `queued workflow:${workflow}` : "queued" })}>
+          <a href=${href("runs", [], { q: workflow ? `backlog workflow:${workflow}` : "backlog" })}>
             <b>${number(pick(backlog, queued))}</b> queued
           </a>
         </p>

@@ -164,7 +164,8 @@ export function Home({ workspace }) {
 }
 
 /** @param {Props<{ overview: API["Overview"] }>} props */
-function LastDay({ overview: { lastDay, unhandledCount } }) {
+function LastDay({ overview: { lastDay, unhandledCount, truncated } }) {
+  if (truncated) return null;
   const counts = {
     completed: lastDay.completed ?? 0,
     failed: (lastDay.failed ?? 0) + (lastDay.abandoned ?? 0),
@@ -175,7 +176,7 @@ function LastDay({ overview: { lastDay, unhandledCount } }) {
     <p class="muted">
       In the last 24 hours, ${link("completed", `${count(counts.completed, "run")} completed`)}
       ${counts.failed > 0 && html` and ${link("failed", `${counts.failed.toLocaleString("en")} failed`)}`}
-      ${!counts.failed && !unhandledCount && " and none failed"}.
+      ${!counts.failed && !unhandledCount && " and none remains failed"}.
     </p>
   `;
 }

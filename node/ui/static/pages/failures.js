@@ -97,7 +97,10 @@ export function suspectVersions(groups, deployments) {
       },
     ]) => {
       const began = groups.filter(
-        ({ firstVersion: v }) => v?.deployment === name && v.version === current.version,
+        ({ firstVersion: v, errorType }) =>
+          v?.deployment === name &&
+          v.version === current.version &&
+          errorType !== "NondeterminismError", // a strict run also stops at a correct fix
       ).length;
       const previous = older.find((v) => v.bundle !== current.bundle);
       return began > 0 && previous && !current.from

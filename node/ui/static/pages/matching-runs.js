@@ -26,7 +26,7 @@ export function matchingActions(filter) {
       };
     }
     const statuses = filter.statuses.length
-      ? filter.statuses.filter((s) => states.includes(s))
+      ? filter.statuses.filter((s) => states.includes(s === "backlog" ? "queued" : s))
       : states;
     if (statuses.length === 0) return [];
     const isNarrower = statuses.length !== filter.statuses.length && action !== "move";
