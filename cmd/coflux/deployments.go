@@ -171,7 +171,7 @@ func (o *rollbackOptions) run(ctx context.Context, a *app, c *client.Client, id 
 	if from := cmp.Or(o.to, deployed.From); from != 0 {
 		restored = "version " + strconv.Itoa(from)
 	}
-	if previous := deploy.FindVersion(d, d.Version); o.to == 0 && previous.From != 0 && deployed.Version != d.Version {
+	if previous := deploy.FindVersion(d, d.Version); o.to == 0 && previous.From != nil && deployed.Version != d.Version {
 		a.logf("warning: version %d was itself a rollback, which this has undone. If that was a mistake, run 'coflux rollback %s --to %[1]d'", d.Version, deployed.Name)
 	}
 	if deployed.From == 0 && deployed.Version != d.Version && !o.keepQueued && deploy.FindVersion(d, d.Version).Executions > 0 {

@@ -159,8 +159,9 @@ func TestWorkflowSummaries(t *testing.T) {
 	m, s, w, names := nodeWithRuns(t)
 	m.register(w, "sales", map[string]apitype.Definition{"forecast": {Instruction: ptr("Predicts sales.\n\nSlowly.")}, "never": {}})
 	for range 40 {
-		m.archive.runs = append(m.archive.runs, archive.Run{Run: "Rolder", Module: "sales", Target: "forecast", CreatedAt: 0, CompletedAt: 5, Outcome: "value", RunPreview: archive.RunPreview{Schedule: "nightly"}})
+		m.archive.runs = append(m.archive.runs, archive.Run{Module: "sales", Target: "forecast", CreatedAt: 0, CompletedAt: 5, Outcome: "value", RunPreview: archive.RunPreview{Schedule: "nightly"}})
 	}
+	m.putPack(w)
 	var doc map[string]apitype.WorkflowSummary
 	if err := json.Unmarshal(doRequest(s, "GET", "/topics/workspaces/"+w+"/workflows", "").Body.Bytes(), &doc); err != nil {
 		t.Fatal(err)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -11,15 +12,12 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
+	"github.com/coflux-mesh/coflux/node/storage/runindex"
 	"github.com/coflux-mesh/coflux/node/value/preview"
 )
 
-const (
-	// maxLatestRuns is the number of runs per workflow in the summary.
-	maxLatestRuns = 30
-	// maxSummarized is the maximum number of archived runs scanned for a summary.
-	maxSummarized = 100_000
-)
+// maxLatestRuns is the number of runs per workflow in the summary.
+const maxLatestRuns = 30
 
 // workflows summarizes the registered workflows of a workspace.
 func (s *Server) workflows(w http.ResponseWriter, r *http.Request) (map[string]*apitype.WorkflowSummary, error) {
@@ -66,38 +64,30 @@ func newWorkflowSummaries(v *state.View, workspace string) map[string]*apitype.W
 // addArchived adds archived runs to the summaries until they are full. With few exceptions, these
 // are older than the unarchived runs.
 func (s *Server) addArchived(ctx context.Context, v *state.View, workspace string, doc map[string]*apitype.WorkflowSummary) error {
-	incomplete, scanned := 0, 0 // workflows that need more runs; runs scanned
-	for _, summary := range doc {
-		if len(summary.Runs) < maxLatestRuns {
-			incomplete++
-		}
+	needsMore := func(summary *apitype.WorkflowSummary) bool {
+		return summary != nil && len(summary.Runs) < maxLatestRuns
 	}
-	if incomplete == 0 {
+	if v.AnyPack() == nil || !slices.ContainsFunc(slices.Collect(maps.Values(doc)), needsMore) {
 		return nil
 	}
-	for run, err := range s.Archive.Each(ctx, v, archive.Query{Workspace: workspace}) {
-		if err != nil {
-			return err
-		}
-		if scanned++; scanned > maxSummarized {
-			for _, summary := range doc {
-				summary.Truncated = len(summary.Runs) < maxLatestRuns
-			}
-			break
-		}
+	runs := s.indexRuns(ctx, v, allRuns(workspace))
+	for run := range runs.NewestRuns(func(k *runindex.Kind) bool { return needsMore(doc[k.Module+"/"+k.Target]) }) {
 		summary := doc[run.Module+"/"+run.Target]
-		if summary == nil || len(summary.Runs) == maxLatestRuns {
+		if run.Pack() == nil || !needsMore(summary) {
 			continue
 		}
-		summary.Runs = append(summary.Runs, apitype.LatestRun{RunID: run.Run, CreatedAt: run.CreatedAt, RerunAt: run.RerunAt, CompletedAt: timeOrNil(run.CompletedAt), Status: outcomeStatus(run.Outcome), WaitedMs: run.Waited, Schedule: run.Schedule,
-			UnhandledFailures: run.UnhandledFailures})
-		if len(summary.Runs) == maxLatestRuns {
-			if incomplete--; incomplete == 0 {
-				break
-			}
+		latest := apitype.LatestRun{RunID: run.ID(), CreatedAt: run.CreatedAt, CompletedAt: timeOrNil(run.EndedAt), Status: outcomeStatus(run.Outcome), Schedule: run.Schedule}
+		var known bool
+		if latest.WaitedMs, known = run.IdleTime(); !known || run.Unhandled {
+			full := runs.summary(run)
+			latest.RerunAt, latest.WaitedMs, latest.UnhandledFailures = full.RerunAt, full.WaitedMs, full.UnhandledFailures
 		}
+		summary.Runs = append(summary.Runs, latest)
 	}
-	return nil
+	for _, summary := range doc {
+		summary.Truncated = (runs.Incomplete || runs.Err != nil) && needsMore(summary)
+	}
+	return ctx.Err()
 }
 
 // finishSummary sorts the runs and computes their success rate and median duration.

@@ -111,8 +111,7 @@ type WorkflowSummary struct {
 	Module      string `json:"module"`
 	Target      string `json:"target"`
 	Description string `json:"description,omitempty"` // the first line of its docstring
-	// Runs lists the latest 30 runs, newest first, from the runs in memory and the newest 100,000
-	// archived runs.
+	// Runs lists the latest 30 runs, newest first.
 	Runs []LatestRun `json:"runs"`
 	// Truncated means that older archived runs could add to Runs.
 	Truncated bool `json:"truncated,omitempty"`

@@ -12,9 +12,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// maxCachedLists is the number of files whose run lists are cached. It covers more than 100,000
-// runs, in about 40 MB.
-const maxCachedLists = 128
+// maxCachedLists and maxCachedListRuns limit the cached run lists of files, to about 60 MB.
+const maxCachedLists, maxCachedListRuns = 512, 128 * MaxFileRuns
 
 // Query selects archived runs of a workspace.
 type Query struct {
@@ -159,10 +158,19 @@ func (p *Reader) Find(ctx context.Context, pack *state.Pack, id string) (Run, er
 // list is like Directory, and caches the result.
 func (p *Reader) list(ctx context.Context, pack *state.Pack) ([]Run, error) {
 	runs, err := p.Directory(ctx, pack)
-	if err == nil {
-		p.lists.Add(pack.BlobKey, runs)
+	if err != nil || p.lists.Contains(pack.BlobKey) {
+		return runs, err
 	}
-	return runs, err
+	total := len(runs)
+	for _, cached := range p.lists.Values() {
+		total += len(cached)
+	}
+	for total > maxCachedListRuns && p.lists.Len() > 0 {
+		_, oldest, _ := p.lists.RemoveOldest()
+		total -= len(oldest)
+	}
+	p.lists.Add(pack.BlobKey, runs)
+	return runs, nil
 }
 
 // Directory returns the runs in a file, without their rows. Some may have left the pack.

@@ -53,6 +53,7 @@ type Kind struct {
 	Backlog bool
 
 	backfills string // the schedule for which a backfill has started it
+	rerun     bool
 	hasFile   bool
 	legacy    bool // a version before 0.5.0 has archived it
 }
@@ -102,6 +103,11 @@ func (r Run) ID() string {
 	return id
 }
 
+// IdleTime returns the archive.IdleTime of a finished run, unless it was rerun or took many weeks.
+func (r Run) IdleTime() (ms int64, known bool) {
+	return r.EndedAt - r.CreatedAt - int64(r.busyMS), !r.rerun && r.busyMS < math.MaxUint32
+}
+
 // Pack returns the pack of an archived run, or nil.
 func (r Run) Pack() *state.Pack { return r.segment.pack }
 
@@ -145,7 +151,7 @@ func (b *builder) finish(ids string, pack *state.Pack) *segment {
 
 func kindOf(run *archive.Run, phase Phase) Kind {
 	k := Kind{Series: Series{run.Module, run.Target, run.Schedule}, Phase: phase, Outcome: run.Outcome, Unhandled: run.UnhandledFailures > 0,
-		hasFile: run.Labels["file"] != "" && run.Labels["trigger"] != "" && run.Parent == "", legacy: len(run.Tries) == 0}
+		hasFile: run.Labels["file"] != "" && run.Labels["trigger"] != "" && run.Parent == "", rerun: run.RerunAt != 0, legacy: len(run.Tries) == 0}
 	k.Backlog = phase == Queued && (len(run.Tries) == 1 || run.Tries[len(run.Tries)-2].EndedAt != 0)
 	k.New = phase != Ended && len(run.Tries) == 1 && run.Tries[0].StartedAt == 0
 	if run.Schedule != "" {

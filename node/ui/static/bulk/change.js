@@ -66,7 +66,9 @@ export async function resumeChange(change) {
     } catch (error) {
       const temporary = [0, 429, 502, 503, 504].includes(error.status);
       const noResponse = temporary && error.outcome === "unknown";
-      update(change, { problem: noResponse ? "The last request got no response." : errorMessage(error) });
+      update(change, {
+        problem: noResponse ? "The last request got no response." : errorMessage(error),
+      });
       if (!temporary || Date.now() - change.progressAt > RETRY_WINDOW) break;
       await new Promise((resolve) => setTimeout(resolve, RETRY_DELAY));
     }
