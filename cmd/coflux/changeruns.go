@@ -99,7 +99,7 @@ func (a *app) changeBatches(ctx context.Context, c *client.Client, req client.Ch
 			err = errors.New("interrupted")
 		}
 		if _, unknown := client.UnknownOutcome(err); err != nil && (unknown || result.Changed > 0 || ctx.Err() != nil) {
-			return clierr.WithHint(clierr.Failed(fmt.Errorf("stopped after about %d of %d runs: %s", result.Changed+result.skipped, result.Total, clierr.Message(err))), "to continue, "+resume)
+			return clierr.WithHint(clierr.Failed(fmt.Errorf("stopped after at least %d of %d runs: %s", result.Changed+result.skipped, result.Total, clierr.Message(err))), "to continue, "+resume)
 		} else if err != nil {
 			return fmt.Errorf("failed to %s the runs: %w", req.Action, err)
 		}

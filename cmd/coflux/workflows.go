@@ -38,7 +38,7 @@ func listWorkflows(ctx context.Context, a *app, c *client.Client, workspace stri
 		if len(w.Runs) > 0 {
 			last, started = w.Runs[0].Status, human.FormatTime(w.Runs[0].CreatedAt)
 		} else if w.Truncated {
-			last = "none recently"
+			last = "unknown"
 		}
 		if w.MedianMs != nil {
 			median = human.FormatElapsed(time.Duration(*w.MedianMs) * time.Millisecond)

@@ -100,6 +100,7 @@ export function suspectVersions(groups, deployments) {
         ({ firstVersion: v, errorType }) =>
           v?.deployment === name &&
           v.version === current.version &&
+          errorType !== "cancelled" &&
           errorType !== "NondeterminismError", // a strict run also stops at a correct fix
       ).length;
       const previous = older.find((v) => v.bundle !== current.bundle);
