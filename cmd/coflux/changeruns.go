@@ -62,10 +62,8 @@ func (b *bulkOptions) changeAll(ctx context.Context, a *app, req client.ChangeRu
 		a.logf("warning: %d of the runs have finished, or do not exist", missing)
 	}
 	if result.Total == 0 {
-		if q.Workflow != "" {
-			if _, _, err := a.resolveWorkflow(ctx, q.Workflow); client.IsCode(err, client.CodeNotFound) {
-				return err
-			}
+		if err := a.checkWorkflowExists(ctx, q.Workflow); err != nil {
+			return err
 		}
 		return a.printChangedRuns(result, pastTense)
 	}
@@ -126,7 +124,11 @@ func (a *app) printChangedRuns(result changedRuns, pastTense string) error {
 			a.logf("%d more had changed in the meantime, or were %s by a request whose reply was lost.", others, pastTense)
 		}
 		for _, s := range result.Skipped {
-			a.logf("Skipped %s, such as %s: %s", human.Count(s.Count, "run"), s.RunID, printable(s.Reason))
+			which := "run " + s.RunID
+			if s.Count > 1 {
+				which = fmt.Sprintf("%d runs, such as %s", s.Count, s.RunID)
+			}
+			a.logf("Skipped %s: %s", which, printable(s.Reason))
 		}
 	}
 	failed := result.skipped

@@ -170,12 +170,28 @@ func (o *runsListOptions) run(ctx context.Context, a *app, words []string) error
 
 // warnAboutUnknownWorkflow explains an empty result if the value of --workflow is misspelled.
 func (a *app) warnAboutUnknownWorkflow(ctx context.Context, workflow string) {
-	if workflow == "" {
-		return
-	}
-	if _, _, err := a.resolveWorkflow(ctx, workflow); client.IsCode(err, client.CodeNotFound) {
+	if err := a.checkWorkflowExists(ctx, workflow); err != nil {
 		a.logf("%s: %s", clierr.Message(err), hintFor(err))
 	}
+}
+
+// checkWorkflowExists returns an error only if a workflow is known not to be registered.
+func (a *app) checkWorkflowExists(ctx context.Context, workflow string) error {
+	module, name, err := a.resolveWorkflow(ctx, workflow)
+	if client.IsCode(err, client.CodeNotFound) {
+		return err
+	} else if err != nil {
+		return nil
+	}
+	c, workspace, err := a.workspace(ctx)
+	if err != nil {
+		return nil
+	}
+	doc, err := c.Manifests(ctx, workspace)
+	if _, found := doc.Value[module][name]; err != nil || found {
+		return nil
+	}
+	return clierr.WithHint(notFound("workflow not found: "+workflow), "'coflux workflows' lists them")
 }
 
 // runRows returns a table of runs, including the header. Empty columns are omitted.

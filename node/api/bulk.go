@@ -59,8 +59,11 @@ func (s *Server) changeRuns(w http.ResponseWriter, r *http.Request, b *fields.Ob
 			return nil, err
 		}
 	}
+	request := func(run string) scheduler.Request { return bulkRequest(runs, req, selection.asOf, run) }
+	results := s.decideBatch(r, batch, request)
+	s.recheckCalledRuns(r, batch, request, results)
 	decided := 0 // the runs before the first one that the next batch must try again
-	for i, err := range s.decideBatch(r, batch, func(run string) scheduler.Request { return bulkRequest(runs, req, selection.asOf, run) }) {
+	for i, err := range results {
 		refusal := refusalOfOneRun(err)
 		switch {
 		case err == nil:
@@ -142,8 +145,24 @@ func (s *Server) decideBatch(r *http.Request, batch []runindex.Run, request func
 		})
 	}
 	_ = group.Wait() // the errors are in results
-	requestWriteRecord(r).mayBeApplied = mayBeApplied.Load()
+	if mayBeApplied.Load() {
+		requestWriteRecord(r).mayBeApplied = true
+	}
 	return results[:sent]
+}
+
+// recheckCalledRuns updates the results of runs that may have been decided before their callers.
+func (s *Server) recheckCalledRuns(r *http.Request, batch []runindex.Run, request func(run string) scheduler.Request, results []error) {
+	var called []runindex.Run
+	var positions []int
+	for i, err := range results {
+		if refusal := refusalOfOneRun(err); refusal != nil && refusal.Details["skipped"] == scheduler.SkippedCalled {
+			called, positions = append(called, batch[i]), append(positions, i)
+		}
+	}
+	for i, err := range s.decideBatch(r, called, request) {
+		results[positions[i]] = err
+	}
 }
 
 // refusalOfOneRun returns err if it is a refusal that other runs need not share, and otherwise nil.

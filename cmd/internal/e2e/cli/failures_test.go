@@ -56,6 +56,7 @@ func TestFailures(t *testing.T) {
 	n.ExpectFailure("retry 4 runs without a terminal", "failures", "retry", template)
 	n.ExpectFailure("Rnope12 is not among", "failures", "retry", groups[0].Run.RunID, "Rnope12")
 	n.ExpectFailure("no open failure matches", "failures", "retry", "F0123456789", "--yes")
+	n.ExpectFailure("workflow not found", "failures", "retry", "--workflow=jobs/mial", "--yes")
 	n.ExpectCLI("", "rollback", "shop")
 
 	leader.HardKill()
