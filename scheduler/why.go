@@ -128,11 +128,11 @@ func (ex *Explainer) classReason(c state.Class) string {
 	if w := ex.view.Workspace(c.Workspace); w != nil && w.State == state.WorkspacePaused {
 		return "the workspace is paused until 'coflux workspaces resume'"
 	}
-	if reason := NoSessionReason(ex.view, c); reason != "" {
-		return reason + unfitWorkersSuffix(ex.view, c)
-	}
 	if awaitsMove(ex.view, c) {
 		return "the queued runs of its workflow are being moved to the current code, and start when that is done"
+	}
+	if reason := NoSessionReason(ex.view, c); reason != "" {
+		return reason + unfitWorkersSuffix(ex.view, c)
 	}
 	return ""
 }
