@@ -306,7 +306,7 @@ func (w *alertEvaluator) sends(e AlertEvent) bool {
 // so there are no more recoveries than reported failures.
 func (w *alertEvaluator) addFailure(condition string, e AlertEvent) {
 	for r := range w.repeatsOf(condition) {
-		r.SuccessRun, r.SuccessAt = "", 0
+		r.SuccessRun = ""
 	}
 	if w.sends(e) {
 		if w.isRepeat(condition, e) {
@@ -320,6 +320,9 @@ func (w *alertEvaluator) addFailure(condition string, e AlertEvent) {
 // addSuccess handles a successful run. A recovery reports the failures that were held back. Any
 // other success is recorded, so that it follows their reminder.
 func (w *alertEvaluator) addSuccess(condition string, e AlertEvent, isRecovery bool) {
+	if isRecovery {
+		w.endOutages(condition, e.At)
+	}
 	if !w.sends(e) {
 		return
 	}

@@ -56,6 +56,20 @@ func (w *alertEvaluator) repeatsOf(condition string) iter.Seq[*state.RepeatedFai
 	}
 }
 
+// endOutages sends a last reminder of the errors that have not alternated with successes so far.
+func (w *alertEvaluator) endOutages(condition string, at int64) {
+	for r := range w.repeatsOf(condition) {
+		if r.SuccessAt != 0 {
+			continue
+		}
+		if r.Count > 0 {
+			w.addReminder(*r)
+			w.clearCondition(condition)
+		}
+		r.Count, r.SuccessAt = 0, at
+	}
+}
+
 // addDueReminders also forgets the failures that have not repeated, so that the next one is sent at once.
 func (w *alertEvaluator) addDueReminders() {
 	w.Repeats = slices.DeleteFunc(w.Repeats, func(r state.RepeatedFailure) bool { return r.Count == 0 && w.now-r.NotifiedAt >= w.Remind })

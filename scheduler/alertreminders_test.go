@@ -49,7 +49,7 @@ func TestOutageSendsReminders(t *testing.T) {
 		}
 	}
 	r.wantNotifications(got, "0 failed 0 ValueError: HTTP 500", "60 failed 60 ValueError: HTTP 500", "70 failed 0 ValueError: HTTP 403", "120 failed 59 ValueError: HTTP 500",
-		"130 recovered 9 ")
+		"130 failed 9 ValueError: HTTP 500", "130 recovered 0 ")
 }
 
 func TestAlternatingErrorsAreHeldBack(t *testing.T) {
@@ -57,7 +57,7 @@ func TestAlternatingErrorsAreHeldBack(t *testing.T) {
 	// A letter is an error, + is a success, and | is the end of an interval.
 	for runs, want := range map[string]string{
 		"a+a+a+a+":     "failed 0, recovered 0",
-		"aa+aa+aa+":    "failed 0, recovered 1",
+		"aa+aa+aa+":    "failed 0, failed 1, recovered 0",
 		"a+a+a+||":     "failed 0, recovered 0, |, failed 2, recovered 0, |",
 		"a+a+|a+a+|":   "failed 0, recovered 0, |, failed 1, recovered 0, |, failed 2, recovered 0",
 		"a+a+a||+":     "failed 0, recovered 0, |, failed 2, |, recovered 0",

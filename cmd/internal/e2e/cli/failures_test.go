@@ -32,7 +32,7 @@ func TestFailures(t *testing.T) {
 	leader := m.Leader()
 	n := m.Others(leader)[0]
 	for _, broken := range []string{"False", "True"} {
-		n.ExpectCLI("", "deploy", "--yes", m.WriteProject("shop", map[string]string{"jobs.py": fmt.Sprintf(mailModule, m.Dir+"/mails", broken)}))
+		n.ExpectCLI("", "deploy", "--yes", m.WriteProject("shop", map[string]string{"jobs.py": fmt.Sprintf(mailModule, m.Code+"/mails", broken)}))
 	}
 	const jobs = 12
 	for i := range jobs {
