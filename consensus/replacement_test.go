@@ -27,11 +27,16 @@ func (c *testCluster) watchVoters(minimum int) (stop func()) {
 		defer close(stopped)
 		for {
 			c.mu.Lock()
-			nodes := slices.Clone(c.nodes)
+			hosts := map[string]*Host{}
+			for _, n := range c.nodes {
+				if n.up { // otherwise a restart may be replacing its host
+					hosts[n.name] = n.host
+				}
+			}
 			c.mu.Unlock()
-			for _, n := range nodes {
-				if _, _, isLeader := n.host.Leader(); isLeader && len(n.host.voterIDs()) < minimum {
-					c.t.Errorf("%s is the leader with only %d voters", n.name, len(n.host.voterIDs()))
+			for name, host := range hosts {
+				if _, _, isLeader := host.Leader(); isLeader && len(host.voterIDs()) < minimum {
+					c.t.Errorf("%s is the leader with only %d voters", name, len(host.voterIDs()))
 				}
 			}
 			select {
