@@ -66,6 +66,7 @@ type RepeatedFailure struct {
 	Count      int   `codec:"n,omitempty"`
 	NotifiedAt int64 `codec:"l"`
 	// SuccessRun is the first run that has succeeded since the latest failure, at SuccessAt.
+	// SuccessAt stays set once the error has alternated with successes.
 	SuccessRun string `codec:"~r,omitempty"`
 	SuccessAt  int64  `codec:"~t,omitempty"`
 }
