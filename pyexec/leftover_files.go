@@ -17,6 +17,10 @@ const (
 
 	maxListed  = 3      // max files listed in a log line
 	maxScanned = 10_000 // max directory entries scanned
+
+	// copiedAt is the modification time, in Unix seconds, of the unchanged files in a copy of the
+	// project (sdk/coflux/_runtime/_project_copy.py).
+	copiedAt = 946_684_800
 )
 
 // ignoredFiles matches the names of files and directories that programs create as a side effect.
@@ -53,6 +57,10 @@ func findLeftoverFiles(dir string, known map[string]bool) (leftover leftoverFile
 		}
 		info, err := e.Info()
 		if err != nil {
+			return nil
+		}
+		if info.ModTime().Unix() == copiedAt {
+			scanned--
 			return nil
 		}
 		known[path] = true

@@ -30,7 +30,7 @@ func (py *python) forProject(log hclog.Logger, dirs ...string) *python {
 		c.projectError = err.Error()
 	}
 	// Empty values override those of a node that another node's task has started.
-	c.env = append(slices.Clone(py.env), "COFLUX_SETUP="+c.project.Setup, "COFLUX_PROJECT_ERROR="+c.projectError,
+	c.env = append(slices.Clone(py.env), "COFLUX_SETUP="+c.project.Setup, "COFLUX_PROJECT_ERROR="+c.projectError, "COFLUX_WORKING_DIRECTORY="+c.project.WorkingDirectory,
 		"COFLUX_IMPORT_CALLS="+c.project.ImportCalls, "COFLUX_PROJECT_DIR="+c.project.Dir, "COFLUX_PROJECT_SECRETS="+strings.Join(c.project.Secrets, ","))
 	return &c
 }
@@ -85,6 +85,6 @@ func (p *Pool) warnIfProjectsChanged(stamp *string) {
 		return py.sameProject(py.forProject(hclog.NewNullLogger(), project.ModuleDirs(name, py.path)...))
 	})
 	if len(changed) > 0 {
-		p.log.Warn("setup, secrets or import-calls have changed in "+project.FileName+": restart this program to apply them", "modules", strings.Join(changed, ", "))
+		p.log.Warn("working-directory, setup, secrets or import-calls have changed in "+project.FileName+": restart this program to apply them", "modules", strings.Join(changed, ", "))
 	}
 }

@@ -67,6 +67,8 @@ type Deploy struct {
 	KeepQueued bool `codec:",omitempty"`
 	// QueuedLatest reports that the project has queued-runs = "latest", which older nodes would ignore.
 	QueuedLatest bool `codec:",omitempty"`
+	// HasLayout is like QueuedLatest, for a bundle.Layout or working-directory = "project".
+	HasLayout bool `codec:",omitempty"`
 }
 
 // HasSchedules reports whether the version would activate any schedule or trigger.

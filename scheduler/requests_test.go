@@ -120,7 +120,7 @@ func samples() []Request {
 		&DeleteSchedule{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Name: "s"},
 		&RunSchedule{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Name: "s"},
 		&SetLimit{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Name: "n", Most: 1, Rate: &state.Rate{Count: 1, Period: 2}, Clear: true, By: "who"},
-		&Deploy{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Name: "n", Expects: 1, HasSetup: true, PackagesOnly: true, KeepQueued: true, QueuedLatest: true, From: 2, BlobKey: "ab", Size: 3, Imports: []string{"m"},
+		&Deploy{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Name: "n", Expects: 1, HasSetup: true, PackagesOnly: true, KeepQueued: true, QueuedLatest: true, HasLayout: true, From: 2, BlobKey: "ab", Size: 3, Imports: []string{"m"},
 			Modules: []ModuleManifest{{Module: "m"}}, Environment: []byte("{}"), Replace: true, By: "who", Script: true, Repair: true, ConfirmRenames: true, PauseSchedules: true, CarryOver: true,
 			Git: &state.GitCommit{Commit: "c0ffee", Dirty: true}},
 		&RemoveDeployment{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Name: "n"},

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -15,8 +16,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
-	"github.com/coflux-mesh/coflux/cmd/internal/deploy"
 	"github.com/coflux-mesh/coflux/cmd/internal/human"
+	"github.com/coflux-mesh/coflux/cmd/internal/layout"
 	"github.com/coflux-mesh/coflux/cmd/internal/localmesh"
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/pyexec"
@@ -29,7 +30,7 @@ is ready.
 
 With --run, the command serves MODULE, runs its workflow TARGET, shows the steps and output, and
 then stops the mesh. The exit status is 0 if the workflow returned a value, and 1 otherwise. Without
---run, the mesh stays up until Ctrl-C. Without --path, modules are also found in ./src.
+--run, the mesh stays up until Ctrl-C. Without --path, modules are found as in a deploy.
 
   coflux dev --run shop/report 2026-12             # the function report in shop.py
   coflux dev --nodes 3 --repo shop
@@ -78,6 +79,16 @@ func (o *devOptions) run(ctx context.Context, a *app, args []string) error {
 			return fmt.Errorf("--listen %s: %v: specify a free port, as in 0.0.0.0:8777", o.listen, err)
 		}
 		defer ln.Close()
+	}
+	if len(o.path) == 0 {
+		generated, err := os.MkdirTemp("", "coflux-layout-*")
+		if err != nil {
+			return err
+		}
+		defer os.RemoveAll(generated)
+		if err := o.findPath(ctx, a, generated); err != nil {
+			return err
+		}
 	}
 	mesh, err := o.start(a, o.module == "")
 	if err != nil {
@@ -141,9 +152,6 @@ func (o *devOptions) start(a *app, defaultPorts bool) (*localmesh.Mesh, error) {
 	if o.module != "" && !slices.Contains(repos, o.module) {
 		repos = append(append([]string{}, repos...), o.module)
 	}
-	if len(o.path) == 0 {
-		o.path = deploy.SrcLayoutPath(".", repos, o.lacksModule)
-	}
 	return localmesh.Start(localmesh.Config{
 		Nodes: o.nodes, Repos: repos, Required: required, Path: o.path, Python: o.python, Concurrency: o.concurrency,
 		Workspace: a.opts.workspace, Project: a.opts.project, Reload: o.reload, BasePort: o.basePort, DefaultPorts: defaultPorts,
@@ -151,11 +159,33 @@ func (o *devOptions) start(a *app, defaultPorts bool) (*localmesh.Mesh, error) {
 	})
 }
 
-// lacksModule reports whether the nodes' interpreter is known not to have a module's package.
-func (o *devOptions) lacksModule(module string) bool {
+// findPath sets the search path to that of a deployment of the current directory, and writes its
+// generated files to out.
+func (o *devOptions) findPath(ctx context.Context, a *app, out string) error {
+	dir, err := os.Getwd()
+	if err != nil {
+		return err
+	}
+	var warnings []string
+	o.path, warnings, err = layout.Read(dir).LocalPath(ctx, slices.Concat(o.repos, strings.Fields(o.module)), out, o.findInstalled)
+	for _, warning := range warnings {
+		a.logf("warning: %s", warning)
+	}
+	return err
+}
+
+// findInstalled returns the names that the nodes' interpreter has as a module or a distribution.
+func (o *devOptions) findInstalled(names []string) []string {
+	const script = `import sys
+sys.path = [entry for entry in sys.path if entry]
+from importlib import metadata, util
+print(*(name for name in sys.argv[1:] if "." not in name and util.find_spec(name) or [*metadata.distributions(name=name)]))`
 	python, _, err := interpreter.Choose(exec.CommandContext, o.python, nil)
-	const script = "import importlib.util, sys; sys.exit(bool(importlib.util.find_spec(sys.argv[1].split('.')[0])))"
-	return err == nil && exec.Command(python.Executable, "-c", script, module).Run() == nil
+	if err != nil { // the nodes report it
+		return nil
+	}
+	out, _ := exec.Command(python.Executable, append([]string{"-c", script}, names...)...).Output()
+	return strings.Fields(string(out))
 }
 
 // runMesh waits for the mesh to be ready and prints its nodes. It then runs the workflow or waits

@@ -145,7 +145,7 @@ var commitPattern = regexp.MustCompile(`^([0-9a-f]{40}|[0-9a-f]{64})$`)
 func (s *Server) deploy(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.DeployRequest) (*apitype.Deployed, error) {
 	q := &scheduler.Deploy{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name,
 		BlobKey: req.Bundle, By: PrincipalFromContext(r.Context()).Label(), Expects: req.Expects, Imports: req.Modules, Environment: req.Environment,
-		Replace: req.Replace, Script: req.Script, Repair: req.Repair, HasSetup: req.HasSetup, QueuedLatest: req.QueuedLatest, ConfirmRenames: req.ConfirmRenames, CarryOver: req.CarryOver}
+		Replace: req.Replace, Script: req.Script, Repair: req.Repair, HasSetup: req.HasSetup, QueuedLatest: req.QueuedLatest, HasLayout: req.HasLayout, ConfirmRenames: req.ConfirmRenames, CarryOver: req.CarryOver}
 	if q.Git = (*state.GitCommit)(req.Git); q.Git != nil && !commitPattern.MatchString(q.Git.Commit) {
 		b.Invalid("git", "an object whose commit is a full Git hash")
 	}

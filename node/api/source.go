@@ -40,11 +40,17 @@ func (s *Server) stepSource(w http.ResponseWriter, r *http.Request, q *apitype.S
 	if version == nil {
 		return doc, nil
 	}
-	candidates := bundle.ModuleFiles(e.Module)
+	candidates := bundle.Layout{}.ModuleFiles(e.Module)
 	if q.File != "" {
 		candidates = []string{q.File}
 	}
-	files, err := s.readSource(r.Context(), version, func(path string) bool { return slices.Contains(candidates, path) })
+	isCandidate := func(path string) bool { return slices.Contains(candidates, path) }
+	files, err := s.readSource(r.Context(), version, isCandidate)
+	moduleFiles := bundle.ParseLayout(files[bundle.LayoutFile].Text).ModuleFiles(e.Module)
+	if q.File == "" && firstPresent(moduleFiles, files) != firstPresent(candidates, files) {
+		candidates = moduleFiles
+		files, err = s.readSource(r.Context(), version, isCandidate)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -58,7 +64,7 @@ func (s *Server) stepSource(w http.ResponseWriter, r *http.Request, q *apitype.S
 	}
 	text := files[doc.File].Text
 	doc.Text, doc.TooLarge = string(text), text == nil
-	if doc.File == firstPresent(bundle.ModuleFiles(e.Module), files) {
+	if doc.File == firstPresent(moduleFiles, files) {
 		doc.Line = definitionLine(text, e.Target)
 	}
 	return doc, nil

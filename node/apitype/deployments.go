@@ -118,6 +118,9 @@ type DeployRequest struct {
 	// QueuedLatest declares that the project has queued-runs = "latest" in [tool.coflux]. It is then refused
 	// while any node is too old to apply that.
 	QueuedLatest bool `json:"queuedLatest,omitempty"`
+	// HasLayout declares that the bundle's imports depend on its .coflux-layout.json, or that it has
+	// working-directory in [tool.coflux]. It is then refused while any node is too old for that.
+	HasLayout bool `json:"hasLayout,omitempty"`
 	RenameOptions
 	Idempotent
 }

@@ -18,6 +18,9 @@ import (
 // FileName is the name of the file that holds a project's settings.
 const FileName = "pyproject.toml"
 
+// LayoutFile is the name of the generated file that describes how a project is imported.
+const LayoutFile = ".coflux-layout.json"
+
 // Settings holds the import settings in the [tool.coflux] table.
 type Settings struct {
 	Dir     string   // the directory of pyproject.toml; "" if no file has any of these settings
@@ -28,10 +31,12 @@ type Settings struct {
 	ImportCalls string
 	// QueuedRuns is "latest" if runs take the current code and variables until they start, or else "".
 	QueuedRuns string
+	// WorkingDirectory is "project" if executions start in a copy of Dir, or else "".
+	WorkingDirectory string
 }
 
 // Keys lists the keys of these settings.
-var Keys = []string{"setup", "secrets", "import-calls", "queued-runs"}
+var Keys = []string{"setup", "secrets", "import-calls", "queued-runs", "working-directory"}
 
 // SetupModule returns the module of the setup function, or "".
 func (s Settings) SetupModule() string {
@@ -44,7 +49,7 @@ func (s Settings) NeedsSetup() bool { return s.Setup != "" || len(s.Secrets) > 0
 
 // Equal reports whether two settings are the same.
 func (s Settings) Equal(other Settings) bool {
-	return s.Dir == other.Dir && s.Setup == other.Setup && s.ImportCalls == other.ImportCalls && s.QueuedRuns == other.QueuedRuns && slices.Equal(s.Secrets, other.Secrets)
+	return s.Dir == other.Dir && s.Setup == other.Setup && s.ImportCalls == other.ImportCalls && s.QueuedRuns == other.QueuedRuns && s.WorkingDirectory == other.WorkingDirectory && slices.Equal(s.Secrets, other.Secrets)
 }
 
 // ErrUnreadable is wrapped by the error for a file that cannot be read or parsed, unless the file
@@ -82,8 +87,14 @@ func Candidates(dirs ...string) []string {
 }
 
 // ModuleDirs returns the directory of a search path that holds a module. For any other module, such
-// as an installed one, it returns the whole path.
+// as an installed one, it returns the whole path. A path that ends with a generated layout
+// belongs to a single project, whose directory comes first.
 func ModuleDirs(module string, path []string) []string {
+	if len(path) > 1 {
+		if _, err := os.Stat(filepath.Join(path[len(path)-1], LayoutFile)); err == nil {
+			return path[:1]
+		}
+	}
 	top, _, _ := strings.Cut(module, ".")
 	for _, name := range []string{module, top} {
 		if i := slices.IndexFunc(path, func(dir string) bool { return HasModule(dir, name) }); i >= 0 {
@@ -120,9 +131,10 @@ func Read(dir string) (Settings, error) {
 	var document struct {
 		Tool struct {
 			Coflux struct {
-				Setup, Secrets any
-				ImportCalls    any `toml:"import-calls"`
-				QueuedRuns     any `toml:"queued-runs"`
+				Setup, Secrets   any
+				ImportCalls      any `toml:"import-calls"`
+				QueuedRuns       any `toml:"queued-runs"`
+				WorkingDirectory any `toml:"working-directory"`
 			}
 		}
 	}
@@ -153,6 +165,9 @@ func Read(dir string) (Settings, error) {
 	if s.QueuedRuns, _ = table.QueuedRuns.(string); table.QueuedRuns != nil && s.QueuedRuns != "latest" {
 		return Settings{}, fmt.Errorf(`%s has an invalid queued-runs %#v in [tool.coflux]: use "latest", or remove it so that queued runs keep their version`, file, table.QueuedRuns)
 	}
+	if s.WorkingDirectory, _ = table.WorkingDirectory.(string); table.WorkingDirectory != nil && s.WorkingDirectory != "project" {
+		return Settings{}, fmt.Errorf(`%s has an invalid working-directory %#v in [tool.coflux]: use "project", or remove it so that executions start in an empty directory`, file, table.WorkingDirectory)
+	}
 	items, isList := table.Secrets.([]any)
 	if !isList && table.Secrets != nil {
 		items = []any{table.Secrets}
@@ -165,7 +180,7 @@ func Read(dir string) (Settings, error) {
 		s.Secrets = append(s.Secrets, name)
 	}
 	slices.Sort(s.Secrets)
-	if s.Secrets = slices.Compact(s.Secrets); s.NeedsSetup() || s.ImportCalls != "" || s.QueuedRuns != "" {
+	if s.Secrets = slices.Compact(s.Secrets); s.NeedsSetup() || s.ImportCalls != "" || s.QueuedRuns != "" || s.WorkingDirectory != "" {
 		s.Dir = dir
 	}
 	return s, nil

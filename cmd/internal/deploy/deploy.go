@@ -157,6 +157,10 @@ func (deployer *Deployer) Deploy(ctx context.Context, p *Project) (*Result, erro
 		return nil, fmt.Errorf("failed to get the deployments: %w", err)
 	}
 	current := deployments.Value[p.Name]
+	keptNames, err := p.keepNames(deployments.Value)
+	if err != nil {
+		return nil, err
+	}
 	if deployer.ExpectedVersion > 0 && current.Version != deployer.ExpectedVersion {
 		return nil, clierr.WithHint(fmt.Errorf("%w: version %d of %s is not the one that you deployed", ErrSuperseded, current.Version, p.Name), "'coflux deployments' shows the versions. Repeat the command to continue with your version")
 	}
@@ -164,6 +168,10 @@ func (deployer *Deployer) Deploy(ctx context.Context, p *Project) (*Result, erro
 		return nil, err
 	}
 	result := &Result{Deployed: client.Deployed{Name: p.Name, Version: current.Version}, Bundle: p.Bundle.Key, Files: len(p.Bundle.Files), Size: p.Bundle.Size, Modules: p.Modules}
+	result.Warnings, result.Notes = slices.Concat(p.readWarnings, p.layoutWarnings), keptNames
+	if p.settings.WorkingDirectory != "" {
+		result.Notes = append(result.Notes, workingDirectoryNote)
+	}
 	if result.Environment, err = p.prepare(ctx, c, workspace, deployer.WorkspaceName, current, progress); err != nil {
 		return nil, err
 	}
@@ -195,7 +203,8 @@ func (deployer *Deployer) Deploy(ctx context.Context, p *Project) (*Result, erro
 			for {
 				progress("a node is importing " + cmp.Or(strings.Join(p.Modules, ", "), "the packages") + " (times out after 10 minutes)")
 				result.Deployed, err = c.Deploy(ctx, workspace, client.Deploy{Name: p.Name, Bundle: p.Bundle.Key, Modules: p.Modules, Environment: spec,
-					Expects: current.Version, Replace: deployer.Replace, Script: deployer.Script, Repair: deployer.Repair, HasSetup: p.hasSetup, QueuedLatest: p.queuedLatest, Git: git, Renames: renames})
+					Expects: current.Version, Replace: deployer.Replace, Script: deployer.Script, Repair: deployer.Repair, HasSetup: p.hasSetup, QueuedLatest: p.queuedLatest,
+					HasLayout: p.layout.AffectsImports() || p.settings.WorkingDirectory != "", Git: git, Renames: renames})
 				warning := p.skipFailedModules(err, current)
 				if warning == "" {
 					return result.Deployed, err
@@ -207,12 +216,18 @@ func (deployer *Deployer) Deploy(ctx context.Context, p *Project) (*Result, erro
 		if conflicting := conflictingDeployment(ctx, c, workspace, p.Name, err); p.isCurrent(conflicting, spec) {
 			result.Deployed, result.Changed, err = client.Deployed{Name: p.Name, Version: conflicting.Version}, false, nil
 		}
+		if p.dropLayout(err) {
+			return deployer.deployForOlderNodes(ctx, p)
+		}
 		if err != nil {
 			if deployer.Script && client.IsCode(err, client.CodeModuleServed) {
 				return nil, clierr.WithHint(errors.New(clierr.Message(err)), "rename the file, or deploy the project that contains it. With --replace, the file replaces the existing module for new runs, and the schedules in that module's code stop")
 			}
 			if len(p.Modules) == 0 && missesField(err, "modules") {
 				return nil, clierr.WithHint(errors.New("this node is too old for a deployment with only packages"), "upgrade all nodes to 0.3.0, or add a module with a @task")
+			}
+			if len(keptNames) > 0 && missingModulePattern.MatchString(err.Error()) {
+				return nil, clierr.WithHint(explainError(err, p.Name), keptNames[0])
 			}
 			return nil, explainError(err, p.Name)
 		}

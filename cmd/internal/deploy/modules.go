@@ -36,7 +36,7 @@ func isDjangoModule(name string) bool {
 
 // findModules selects the modules to import for a project that does not list them.
 func (p *Project) findModules(s project.Settings) error {
-	found, misnamed, err := bundle.Modules(p.Dir, p.Bundle.Files)
+	found, misnamed, err := p.layout.Modules(p.Dir, p.Bundle.Files)
 	if err != nil {
 		return err
 	}
@@ -112,18 +112,4 @@ func (p *Project) skipFailedModules(refusal error, current client.Deployment) (w
 	p.Modules = slices.DeleteFunc(slices.Clone(p.Modules), func(name string) bool { return slices.Contains(failed, name) })
 	return fmt.Sprintf(`skipped %s, in which no @task or @workflow was found: %s. To choose the modules, list them in pyproject.toml: [tool.coflux] modules = ["%s"]`,
 		strings.Join(failed, ", "), strings.TrimRight(apiErr.Message, "."), strings.Join(p.Modules, `", "`))
-}
-
-// SrcLayoutPath returns the search path that a deployment of dir would have, if one of the modules is
-// only in its src directory. Otherwise it returns nil. An installed copy may have compiled or generated
-// files, so it takes precedence: isMissing reports whether there is none.
-func SrcLayoutPath(dir string, modules []string, isMissing func(module string) bool) []string {
-	path := bundle.SearchPath(dir)
-	for _, module := range modules {
-		hasOwnInterpreter := strings.Contains(module, "@")
-		if !hasOwnInterpreter && project.ModuleDirs(module, path)[0] != dir && isMissing(module) {
-			return path
-		}
-	}
-	return nil
 }

@@ -32,9 +32,10 @@ func (p *Project) unservedWarnings(served []string) (warnings []string) {
 	var ignored, unserved, modules []string
 	files := slices.Concat(p.Bundle.Files, p.Bundle.LeftOut())
 	for _, file := range bundle.WorkflowFiles(p.Dir, files) {
-		switch name := bundle.ModuleName(p.Dir, file); {
+		switch name := p.layout.ModuleName(p.Dir, file); {
 		case !slices.Contains(p.Bundle.Files, file):
 			ignored = append(ignored, file)
+		case slices.ContainsFunc(served, func(module string) bool { return p.isInstalledFrom(module, file) }):
 		case !slices.Contains(served, name) && !slices.ContainsFunc(p.Misnamed, func(m bundle.MisnamedFile) bool { return m.File == file }):
 			unserved, modules = append(unserved, file), append(modules, name)
 		}
@@ -51,6 +52,12 @@ func (p *Project) unservedWarnings(served []string) (warnings []string) {
 		warnings = append(warnings, fmt.Sprintf("the workflows in %s are not deployed, because Git ignores their files. To deploy such a file, add it to include in [tool.coflux]", listNames(ignored)))
 	}
 	return warnings
+}
+
+// isInstalledFrom reports whether a module that is not on the project's search path, but in a wheel,
+// appears to be built from a file.
+func (p *Project) isInstalledFrom(module, file string) bool {
+	return strings.HasSuffix(p.layout.ModuleName(p.Dir, file), "."+module) && p.layout.Locate(p.Dir, module) == ""
 }
 
 var (

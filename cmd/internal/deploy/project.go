@@ -1,6 +1,7 @@
 package deploy
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -14,6 +15,7 @@ import (
 	"github.com/BurntSushi/toml"
 
 	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
+	"github.com/coflux-mesh/coflux/cmd/internal/layout"
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/code/bundle"
 	"github.com/coflux-mesh/coflux/node/code/environment"
@@ -46,6 +48,13 @@ type Project struct {
 	// optional lists the Modules that are not expected to define targets, such as a view that uses
 	// the client. They are skipped, with a warning, if they cannot be imported.
 	optional []string
+
+	settings                     project.Settings
+	declared                     *layout.Project // nil for a single file
+	layout                       bundle.Layout
+	metadata                     map[string]string // the generated .dist-info files
+	forOlderNodes                bool              // see dropLayout
+	readWarnings, layoutWarnings []string
 }
 
 // Settings holds a project's settings from pyproject.toml.
@@ -114,7 +123,7 @@ func ReadSettings(dir string) (s Settings, err error) {
 	}
 	for _, key := range meta.Undecoded() {
 		if len(key) == 3 && key[0] == "tool" && key[1] == "coflux" && !slices.Contains(project.Keys, key[2]) {
-			return s, fmt.Errorf("%s has an unknown setting %s in [tool.coflux]: valid settings are name, modules, include, packages, requirements, exclude-packages, setup, secrets, import-calls and queued-runs", file, key[2])
+			return s, fmt.Errorf("%s has an unknown setting %s in [tool.coflux]: valid settings are name, modules, include, packages, requirements, exclude-packages, setup, secrets, import-calls, queued-runs and working-directory", file, key[2])
 		}
 	}
 	s.Import, err = project.Read(dir)
@@ -157,7 +166,9 @@ func ReadProject(dir, name string, maxSize int64) (*Project, error) {
 				"write it as in an import statement. Rename a file whose name has a hyphen or starts with a digit")
 		}
 	}
-	if p.Bundle, err = bundle.Pack(dir, bundle.Options{Include: s.include(), MaxSize: maxSize}); err != nil {
+	p.settings, p.declared = s.Import, layout.Read(dir)
+	p.metadata, p.readWarnings = p.declared.Metadata(context.Background(), nil) // it may write the version files
+	if p.Bundle, err = bundle.Select(dir, bundle.Options{Include: slices.Concat(s.include(), p.declared.VersionFiles()), MaxSize: maxSize}); err != nil {
 		var tooLarge *bundle.TooLargeError
 		if errors.As(err, &tooLarge) {
 			err = clierr.WithHint(err, "exclude files with .gitignore, or raise the limit with --max-size")
@@ -172,10 +183,8 @@ func ReadProject(dir, name string, maxSize int64) (*Project, error) {
 		return nil, err
 	}
 	p.NeedsDjangoSetup = s.Import.Setup == "" && isDjango(dir)
-	if len(p.Modules) == 0 {
-		err = p.findModules(s.Import)
-	}
-	if err != nil {
+	sources, _ := p.declared.Sources(p.Bundle.Files, p.Modules)
+	if err := p.pack(sources); err != nil {
 		return nil, err
 	}
 	return p, nil

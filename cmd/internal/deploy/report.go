@@ -24,7 +24,7 @@ func (deployer *Deployer) reportSettings(ctx context.Context, p *Project, result
 		secrets, _ := deployer.Client.Secrets(ctx, deployer.WorkspaceID)
 		return Environment{slices.Collect(maps.Keys(variables.Value)), slices.Collect(maps.Keys(secrets.Value))}
 	}))
-	result.Warnings, result.Notes = append(result.Warnings, warnings...), notes
+	result.Warnings, result.Notes = append(result.Warnings, warnings...), append(result.Notes, notes...)
 }
 
 // reportWorkflows adds the workflows of the served modules, and warnings about the project's others.

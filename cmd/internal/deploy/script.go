@@ -9,6 +9,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
 	"github.com/coflux-mesh/coflux/cmd/internal/human"
+	"github.com/coflux-mesh/coflux/cmd/internal/layout"
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/code/bundle"
 	"github.com/coflux-mesh/coflux/node/code/environment"
@@ -38,22 +39,37 @@ func ReadScript(file string) (*Project, error) {
 	if p.packages, err = environment.FindInScript(dir, base); err != nil {
 		return nil, err
 	}
-	options := bundle.Options{Only: []string{base}}
-	if setting := importCalls(filepath.Clean(dir)); setting != "" {
-		options.Generated = map[string]string{project.FileName: fmt.Sprintf("[tool.coflux]\nimport-calls = %q\n", setting)}
+	if p.Bundle, err = bundle.Select(dir, bundle.Options{Only: []string{base}}); err != nil {
+		return nil, err
 	}
-	p.Bundle, err = bundle.Pack(dir, options)
-	return p, err
+	generated, root := map[string]string{}, enclosingProject(filepath.Clean(dir))
+	// The other settings need the project's files, so they do not apply, and neither do errors in them.
+	settings, _ := project.Read(root)
+	if settings.ImportCalls != "" {
+		generated[project.FileName] = fmt.Sprintf("[tool.coflux]\nimport-calls = %q\n", settings.ImportCalls)
+	}
+	if settings.WorkingDirectory != "" {
+		p.readWarnings = []string{fmt.Sprintf(`'coflux run' sends only one file, so working-directory = "project" does not apply, and relative paths find nothing. Use 'coflux deploy %s'`, human.ShortPath(root))}
+	}
+	declared := layout.Read(root)
+	sources, _ := declared.Sources(nil, nil)
+	relative, _ := filepath.Rel(root, file) // root contains it
+	if leftOut := declared.LeftOut(sources, []string{filepath.ToSlash(relative)}); len(leftOut) > 0 {
+		generated[bundle.LayoutFile] = layout.Encode(bundle.Layout{LeftOut: leftOut})
+	}
+	return p, p.Bundle.Pack(generated)
 }
 
-// importCalls returns that setting of the closest pyproject.toml. The others need the project's files,
-// so they do not apply to a script, and neither do errors in them.
-func importCalls(dir string) string {
-	if _, err := os.Stat(filepath.Join(dir, project.FileName)); err != nil && filepath.Dir(dir) != dir {
-		return importCalls(filepath.Dir(dir))
+// enclosingProject returns the closest directory with a pyproject.toml, or else dir.
+func enclosingProject(dir string) string {
+	for parent := dir; ; parent = filepath.Dir(parent) {
+		if _, err := os.Stat(filepath.Join(parent, project.FileName)); err == nil {
+			return parent
+		}
+		if parent == filepath.Dir(parent) {
+			return dir
+		}
 	}
-	settings, _ := project.Read(dir)
-	return settings.ImportCalls
 }
 
 var missingModulePattern = regexp.MustCompile(`No module named '(\w+)`)

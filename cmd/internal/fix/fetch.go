@@ -113,7 +113,7 @@ func Fetch(ctx context.Context, c *client.Client, r Request) (_ *Folder, err err
 		return nil, err
 	}
 	node := f.findNode(ctx)
-	f.Setup, f.Entry = settings.Setup, f.findEntry(node)
+	f.Setup, f.WorkingDirectory, f.Entry = settings.Setup, settings.WorkingDirectory, f.findEntry(node)
 	for _, name := range settings.Secrets {
 		if _, set := os.LookupEnv(name); !set {
 			f.addDifference("the project's secret %s is missing. The mesh does not reveal secrets, so set it in your environment", name)

@@ -37,8 +37,7 @@ func (f *Folder) Project() (*deploy.Project, error) {
 		}
 	}
 	slices.Sort(files)
-	p.Bundle, err = bundle.Pack(f.CodeDir(), bundle.Options{Only: slices.Compact(files), MaxSize: maxSize})
-	return p, err
+	return p, p.Repack(bundle.Options{Only: slices.Compact(files), MaxSize: maxSize})
 }
 
 // The layout of the 'coflux fix' folder. The coflux package reads it in _runtime/_fix.py.
@@ -70,6 +69,8 @@ type Folder struct {
 	// found the step's module. Either may be "".
 	Setup string `json:"setup,omitempty"`
 	Entry string `json:"entry,omitempty"`
+	// WorkingDirectory is that setting of the project.
+	WorkingDirectory string `json:"workingDirectory,omitempty"`
 	// Deployment is "" if the nodes have their own copy of the code. Bundle is the bundle that the
 	// folder is based on, and Files holds the digests of its files.
 	Deployment  string            `json:"deployment"`

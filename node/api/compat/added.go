@@ -45,6 +45,7 @@ var Added = Table{
 	"POST /api/deploy": {
 		{Name: "hasSetup", Flag: "setup or secrets in [tool.coflux]"},
 		{Name: "queuedLatest", Flag: "queued-runs in [tool.coflux]"},
+		{Name: "hasLayout", Flag: "the project's layout, or working-directory in [tool.coflux]"},
 		{Name: "git", Ignorable: true},            // it is only displayed
 		{Name: "git.time", Ignorable: true},       // the next deployment compares with the time of this one instead
 		{Name: "repair", Ignorable: true},         // only affects a warning in the next deployment

@@ -28,8 +28,6 @@ type Options struct {
 	Include []string // patterns to pack even if Git or the built-in exclusions omit them
 	MaxSize int64    // total size in bytes; 0 = DefaultMaxSize
 	Only    []string // slash-separated files to pack; nil = the project's files
-	// Generated holds files to add that do not exist in the directory, by name. Bundle.Files omits them.
-	Generated map[string]string
 }
 
 // Bundle is a packed project. The same files always produce the same bytes.
@@ -68,6 +66,15 @@ func (e *TooLargeError) Error() string {
 // Pack packs the project in dir: the files that Git tracks or does not ignore, except for secrets
 // and virtual environments.
 func Pack(dir string, o Options) (*Bundle, error) {
+	b, err := Select(dir, o)
+	if err != nil {
+		return nil, err
+	}
+	return b, b.Pack(nil)
+}
+
+// Select is like Pack, but leaves Content and Key to Bundle.Pack.
+func Select(dir string, o Options) (*Bundle, error) {
 	root, err := os.OpenRoot(dir)
 	if err != nil {
 		return nil, err
@@ -87,28 +94,41 @@ func Pack(dir string, o Options) (*Bundle, error) {
 	if err := b.measure(root, names, maxSize); err != nil {
 		return nil, err
 	}
+	return b, nil
+}
+
+// Pack sets Content and Key. It adds or replaces the generated files, without listing them in Files.
+func (b *Bundle) Pack(generated map[string]string) error {
+	root, err := os.OpenRoot(b.dir)
+	if err != nil {
+		return err
+	}
+	defer root.Close()
 	var out bytes.Buffer
 	compressor, err := zstd.NewWriter(&out, zstd.WithEncoderConcurrency(1)) // concurrency would make block boundaries nondeterministic
 	if err != nil {
-		return nil, err
+		return err
 	}
 	tw := tar.NewWriter(compressor)
 	for _, name := range b.Files {
+		if _, replaced := generated[name]; replaced {
+			continue
+		}
 		if err := b.add(tw, root, name); err != nil {
-			return nil, fmt.Errorf("pack %s: %w", filepath.Join(dir, name), err)
+			return fmt.Errorf("pack %s: %w", filepath.Join(b.dir, name), err)
 		}
 	}
-	for _, name := range slices.Sorted(maps.Keys(o.Generated)) {
-		if err := writeFile(tw, name, []byte(o.Generated[name]), 0o644); err != nil {
-			return nil, err
+	for _, name := range slices.Sorted(maps.Keys(generated)) {
+		if err := writeFile(tw, name, []byte(generated[name]), 0o644); err != nil {
+			return err
 		}
 	}
 	if err := errors.Join(tw.Close(), compressor.Close()); err != nil {
-		return nil, err
+		return err
 	}
 	sum := sha256.Sum256(out.Bytes())
 	b.Content, b.Key = out.Bytes(), hex.EncodeToString(sum[:])
-	return b, nil
+	return nil
 }
 
 // Fingerprint returns a hash that changes whenever a file of the project or the list of files

@@ -1,9 +1,7 @@
 package bundle
 
 import (
-	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path"
 	"path/filepath"
@@ -11,17 +9,6 @@ import (
 	"slices"
 	"strings"
 )
-
-// SearchPath returns the directories in which Python finds a project's modules: the project
-// directory, and src if packages are located there.
-func SearchPath(dir string) []string {
-	src := filepath.Join(dir, "src")
-	_, initErr := os.Stat(filepath.Join(src, "__init__.py"))
-	if info, err := os.Stat(src); err == nil && info.IsDir() && errors.Is(initErr, fs.ErrNotExist) {
-		return []string{dir, src}
-	}
-	return []string{dir}
-}
 
 var (
 	importsCoflux    = regexp.MustCompile(`(?m)^\s*(from\s+coflux(\.\w+)*\s+import|import\s+(\w[\w. ]*,\s*)*coflux)\b`)
@@ -47,21 +34,20 @@ type Module struct {
 }
 
 // Modules returns the modules among a project's files whose source imports coflux, excluding tests.
-func Modules(dir string, files []string) (modules []Module, misnamed []MisnamedFile, err error) {
-	hasSrcLayout := len(SearchPath(dir)) > 1
+func (l Layout) Modules(dir string, files []string) (modules []Module, misnamed []MisnamedFile, err error) {
 	for _, file := range files {
-		parts := moduleParts(file, hasSrcLayout)
-		if !strings.HasSuffix(file, ".py") || slices.ContainsFunc(parts, skipName) {
+		if !MayBeServed(file) {
 			continue
 		}
 		source, err := os.ReadFile(filepath.Join(dir, filepath.FromSlash(file)))
 		if err != nil {
 			return nil, nil, fmt.Errorf("search for modules: %w", err)
 		}
+		prefix, parts := l.moduleParts(dir, file)
 		switch source = []byte(cleanSource(source)); {
 		case !importsCoflux.Match(source):
 		case slices.ContainsFunc(parts, func(part string) bool { return !identifier.MatchString(part) }):
-			misnamed = append(misnamed, MisnamedFile{file, importablePath(file)})
+			misnamed = append(misnamed, MisnamedFile{file, prefix + importablePath(file[len(prefix):])})
 		default:
 			modules = append(modules, Module{strings.Join(parts, "."), path.Base(file) == "__init__.py", usesDecorators.Match(source), usesClient.Match(source)})
 		}
@@ -70,20 +56,9 @@ func Modules(dir string, files []string) (modules []Module, misnamed []MisnamedF
 	return slices.CompactFunc(modules, func(a, b Module) bool { return a.Name == b.Name }), misnamed, nil
 }
 
-// ModuleName returns the name under which a project's Python file is imported.
-func ModuleName(dir, file string) string {
-	return strings.Join(moduleParts(file, len(SearchPath(dir)) > 1), ".")
-}
-
-func moduleParts(file string, hasSrcLayout bool) []string {
-	name := strings.TrimSuffix(file, ".py")
-	if hasSrcLayout {
-		name = strings.TrimPrefix(name, "src/")
-	}
-	if path.Base(name) == "__init__" {
-		name = path.Dir(name)
-	}
-	return strings.Split(name, "/")
+// MayBeServed reports whether a file is a Python module other than a test or an entry point.
+func MayBeServed(file string) bool {
+	return strings.HasSuffix(file, ".py") && !slices.ContainsFunc(splitModulePath(file), skipName)
 }
 
 // cleanSource removes a byte order mark and the carriage returns of Windows.

@@ -17,7 +17,7 @@ func TestModulesThatImportCoflux(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	found, misnamed, err := Modules(dir, b.Files)
+	found, misnamed, err := Layout{}.Modules(dir, b.Files)
 	var got []string
 	for _, m := range found {
 		got = append(got, m.Name)
@@ -47,7 +47,7 @@ func TestModulesThatUseDecorators(t *testing.T) {
 		"import coflux\ntask = Task.objects.get()":               false,
 		"from coflux import Client\nfrom shop import workflow":   false,
 	} {
-		found, _, err := Modules(project(t, map[string]string{"m.py": source}), []string{"m.py"})
+		found, _, err := Layout{}.Modules(project(t, map[string]string{"m.py": source}), []string{"m.py"})
 		if err != nil || len(found) != 1 || found[0].UsesDecorators != want {
 			t.Errorf("%q: %+v, %v", source, found, err)
 		}

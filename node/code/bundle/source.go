@@ -25,7 +25,7 @@ type SourceFile struct {
 	Digest [sha256.Size]byte
 	// Python reports whether it is a regular .py file. A link is not, as its target may be any file.
 	Python bool
-	// Text is nil unless it is a Python file that was requested and is within the size limits.
+	// Text is nil unless it is LayoutFile or a requested Python file, and is within the size limits.
 	Text []byte
 }
 
@@ -57,7 +57,7 @@ func ReadSource(r io.Reader, want func(path string) bool) (map[string]SourceFile
 		name, hash := path.Clean(header.Name), sha256.New()
 		file := SourceFile{Python: header.Typeflag == tar.TypeReg && strings.HasSuffix(name, ".py")}
 		hash.Write([]byte(header.Linkname))
-		if file.Python && want(name) && header.Size <= min(MaxSourceBytes, maxTotalSourceBytes-held) {
+		if (file.Python && want(name) || name == LayoutFile) && header.Size <= min(MaxSourceBytes, maxTotalSourceBytes-held) {
 			file.Text, held = make([]byte, header.Size), held+header.Size
 			_, err = io.ReadFull(io.TeeReader(tr, hash), file.Text)
 		} else {
@@ -69,11 +69,4 @@ func ReadSource(r io.Reader, want func(path string) bool) (map[string]SourceFile
 		hash.Sum(file.Digest[:0])
 		files[name] = file
 	}
-}
-
-// ModuleFiles returns the paths at which a bundle may have a module, in the order in which Python
-// searches them (see SearchPath).
-func ModuleFiles(module string) []string {
-	name := strings.ReplaceAll(module, ".", "/")
-	return []string{name + "/__init__.py", name + ".py", "src/" + name + "/__init__.py", "src/" + name + ".py"}
 }

@@ -135,7 +135,7 @@ def asset(
 
     entries: one or more paths, relative to the directory; another Asset; or a dict from paths in
         the asset to files, assets or asset entries. None means all files under the directory.
-    at: the directory; by default, the current one.
+    at: the directory; by default, the current one, without the unchanged files of the project.
     match: only files whose path in the asset matches this pattern, with `*`, `?` and `[...]`. A `*`
         also matches slashes.
     name: a display name.
@@ -147,6 +147,8 @@ def asset(
             " the current directory"
         )
     files, reused = _collect(entries, Path.cwd() if at is None else Path(at), match)
+    if entries is None and at is None and (copy := getattr(context, "project_copy", None)):
+        files = {path: file for path, file in files.items() if not copy.is_original(str(file))}
     if not files and not reused:
         raise ValueError("No files found to create asset")
     stored: dict[str, list[Any]] = {

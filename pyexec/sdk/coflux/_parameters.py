@@ -31,7 +31,7 @@ class Parameters:
 
     def __init__(self, fn: Any) -> None:
         """Raises ValueError if fn has no signature."""
-        fn = unwrapped(fn)
+        decorated, fn = fn, unwrapped(fn)
         if type(fn) is _Function:
             self._read(fn.__code__, fn.__defaults__ or (), fn.__kwdefaults__ or {})
         else:
@@ -44,6 +44,8 @@ class Parameters:
                 for parameter in declared
                 if parameter.default is not parameter.empty
             }
+        if self.kinds and decorated is not fn and _has_hydra_main(decorated):
+            self.defaults.setdefault(next(iter(self.kinds)), None)
         for name, kind in self.kinds.items():
             if kind in (_VAR_POSITIONAL, _VAR_KEYWORD):
                 self.defaults[name] = () if kind == _VAR_POSITIONAL else {}
@@ -137,6 +139,15 @@ def unwrapped(fn: Any) -> Any:
     while hasattr(fn, "__wrapped__"):
         fn = fn.__wrapped__
     return fn
+
+
+def _has_hydra_main(fn: Any) -> bool:
+    """Reports whether @hydra.main wraps a function. It supplies the argument if that is None."""
+    while hasattr(fn, "__wrapped__"):
+        if type(fn) is _Function and fn.__globals__.get("__name__") == "hydra.main":
+            return True
+        fn = fn.__wrapped__
+    return False
 
 
 def _too_many_arguments_error(function: str, expected: int, given: int) -> TypeError:

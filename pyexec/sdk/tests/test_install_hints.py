@@ -2,10 +2,13 @@
 
 import os
 import sys
+import tempfile
 import unittest
 import unittest.mock
+from importlib.metadata import PackageNotFoundError
+from pathlib import Path
 
-from coflux._runtime import _install_hints
+from coflux._runtime import _discover, _error_hints, _install_hints
 
 
 class InstallHintsTest(unittest.TestCase):
@@ -25,6 +28,27 @@ class InstallHintsTest(unittest.TestCase):
                 COFLUX_PYTHON_REASON="it was specified explicitly",
             ):
                 self.assertRegex(_install_hints.hint(ModuleNotFoundError(name=module)), pattern)
+
+    def test_project_files(self):
+        with (
+            tempfile.TemporaryDirectory() as root,
+            unittest.mock.patch.dict(os.environ, COFLUX_DEPLOYED=root),
+        ):
+            for name in ("lib/common.py", "a-b/shop/db/models.py", "code/job.py", ".tool/config"):
+                Path(root, name).parent.mkdir(parents=True)
+                Path(root, name).touch()
+            for module, text in {
+                "common": "import it as lib.common",
+                "shop": "The project has a-b/shop,",
+                "code.job": "code is imported from the standard library",
+            }.items():
+                hint = _install_hints.hint(ModuleNotFoundError(name=module))
+                self.assertIn(text, hint)
+                self.assertNotIn("requirements.txt", hint)
+            error = _discover._describe_error("shop.flows", PackageNotFoundError("shop"))
+            self.assertIn("[build-system]", error["hint"])
+            hint = _error_hints.for_missing_paths({".tool/config": False}, f"{root}/a.py", root)
+            self.assertIn('working-directory = "project"', hint)
 
 
 if __name__ == "__main__":

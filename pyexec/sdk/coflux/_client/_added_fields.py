@@ -48,6 +48,7 @@ ADDED: dict[str, dict[str, str]] = {
         "labels.*": "/api/repair_step",
     },
     "POST /api/deploy": {
+        "hasLayout": "",
         "hasSetup": "",
         "queuedLatest": "",
         "carryOver": "",

@@ -25,7 +25,7 @@ from types import (
     SimpleNamespace,
 )
 
-from coflux._code import _bytecode, _lazy_imports, _snapshot
+from coflux._code import _bytecode, _layout, _lazy_imports, _snapshot
 from coflux._package import ROOT, stable_name
 from coflux._parameters import unwrapped
 
@@ -314,7 +314,7 @@ class _Hasher:
         for name in sorted(
             {f"{parent}.{name}".strip(".") for parent in parents for name in imported}
         ):
-            self._whole_module(name)
+            self._whole_module(_layout.full_name(name))
 
     def _whole_module(self, name: str) -> None:
         if name not in self._seen and (found := _snapshot.recorded(name)) is not None:

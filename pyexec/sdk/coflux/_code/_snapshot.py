@@ -62,11 +62,13 @@ class Recorder:
     def find_spec(
         self, name: str, path: Sequence[str] | None = None, target: ModuleType | None = None
     ) -> ModuleSpec | None:
-        spec = PathFinder.find_spec(name, path, target)
+        return self.track(PathFinder.find_spec(name, path, target))
+
+    def track(self, spec: ModuleSpec | None) -> ModuleSpec | None:
         if spec is None or spec.origin is None or type(spec.loader) is not SourceFileLoader:
             return spec
         if self.covers(spec.origin):
-            loader = _RecordingLoader(name, spec.origin)
+            loader = _RecordingLoader(spec.name, spec.origin)
             loader.recorder = self
             spec.loader = loader
         return spec
@@ -230,6 +232,11 @@ def record(directory: str, roots: list[str]) -> Recorder:
     _recording = Recorder(directory, roots)
     sys.meta_path.insert(0, _recording)
     return _recording
+
+
+def track(spec: ModuleSpec | None) -> ModuleSpec | None:
+    """Has the snapshot that is being recorded include a module that another finder has found."""
+    return spec if _recording is None else _recording.track(spec)
 
 
 def install(directory: str) -> None:

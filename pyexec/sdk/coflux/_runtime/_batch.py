@@ -272,22 +272,28 @@ class _BatchRunner:
         }
 
     def _reset(self) -> None:
-        """Restores seeded RNGs, and an empty working directory unless the module chose one."""
+        """Restores seeded RNGs, and a fresh working directory unless the module chose one."""
         if _loader.directory():
             os.chdir(_loader.directory())
+        elif (copy := self._context.project_copy) is not None:
+            if self._results and not copy.is_unchanged():
+                self._create_directory()
+                copy.move(self._directory)
+            os.chdir(self._directory)
         elif self._context.owns_directory and (
             self._clean_stamp is None or self._directory_stamp() != self._clean_stamp
         ):
             os.chdir(self._directory)
             if _missing_paths.listdir():
-                self._directory = os.path.join(
-                    self._root, f"item-{self._first + len(self._results)}"
-                )
-                os.mkdir(self._directory)
+                self._create_directory()
                 os.chdir(self._directory)
             self._clean_stamp = self._directory_stamp()
         for restore in self._rng_restorers:
             restore()
+
+    def _create_directory(self) -> None:
+        self._directory = os.path.join(self._root, f"item-{self._first + len(self._results)}")
+        os.mkdir(self._directory)
 
     def _directory_stamp(self) -> tuple[int, int] | None:
         """Returns the working directory's inode and mtime, or None if they are too recent."""

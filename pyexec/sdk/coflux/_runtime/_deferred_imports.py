@@ -11,7 +11,7 @@ import os
 import sys
 from collections.abc import Iterator
 
-from coflux._code import _lazy_imports
+from coflux._code import _layout, _lazy_imports
 from coflux._code._snapshot import Recorder
 
 
@@ -87,7 +87,7 @@ def _imported_names(tree: ast.AST, parent_package: str) -> Iterator[str]:
     for node in ast.walk(tree):
         if isinstance(node, ast.Import):
             for alias in node.names:
-                yield alias.name
+                yield _layout.full_name(alias.name)
         elif isinstance(node, ast.ImportFrom):
             outer = (
                 parent_package.split(".")[: len(parent_package.split(".")) - node.level + 1]
@@ -95,6 +95,7 @@ def _imported_names(tree: ast.AST, parent_package: str) -> Iterator[str]:
                 else []
             )
             base = ".".join([*outer, *([node.module] if node.module else [])])
+            base = base and _layout.full_name(base)
             yield base
             for alias in node.names:
                 yield f"{base}.{alias.name}"

@@ -10,7 +10,7 @@ from types import FunctionType, ModuleType
 from typing import Any
 
 from coflux import _context, _errors, _target
-from coflux._code import _snapshot
+from coflux._code import _layout, _snapshot
 from coflux._runtime import (
     _deferred_imports,
     _django_storage,
@@ -59,7 +59,7 @@ def main(names: list[str]) -> int:
     manifest: dict[str, Any] = {"targets": []}
     calls = list(_import_calls.warnings.values())
     effects = calls + _import_warnings.for_locks()
-    warnings = effects + observer.for_values() + _context.setup_warnings
+    warnings = effects + observer.for_values() + _context.setup_warnings + _layout.warnings
     for target in targets:
         if not target.refusal:
             manifest["targets"].append(description := describe_target(target))
@@ -186,9 +186,11 @@ def _describe_error(name: str, exc: BaseException) -> dict[str, Any]:
 
 def _hint(name: str, exc: BaseException) -> str:
     """Returns a hint for a file name given as a module, a missing module, or an unset variable."""
-    if isinstance(exc, ModuleNotFoundError) and exc.name and f"{name}.".startswith(f"{exc.name}."):
+    if type(exc) is ModuleNotFoundError and exc.name and f"{name}.".startswith(f"{exc.name}."):
         if name.endswith(".py"):
             return f": omit .py, as in an import statement: {name[:-3]}"
+        if cause := _install_hints.for_project_file(exc.name):
+            return f": {cause}"
         if os.environ.get("COFLUX_DEPLOYED"):
             return (
                 ": the project has no such module. Check modules in [tool.coflux] of its"

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 
 from coflux import _errors
-from coflux._runtime import _missing_paths
+from coflux._runtime import _loader, _missing_paths
 
 TYPE_CHECKING = False
 
@@ -20,6 +20,14 @@ _PASS_FILE_HINT = (
     " To pass a file between tasks, return coflux.asset(path) from one and call restore() on it in"
     " the other."
 )
+
+_SETTING_HINT = (
+    " To start each execution in a copy of the project, add to pyproject.toml: [tool.coflux]"
+    ' working-directory = "project".'
+)
+
+# What tools probe for, without reading the project's settings from it.
+_PROBED = (".", ".git", ".gitignore", ".hg", ".svn", ".venv", ".python-version", ".cache")
 
 _SQLITE_ACCESS_ERRORS = ("unable to open database file", "attempt to write a readonly database")
 
@@ -48,6 +56,8 @@ def hint(exc: BaseException | None, file: str, node_dir: str) -> str:
                 'The joblib backend "coflux" is not registered. Call coflux.register_joblib() at the'
                 " top of the module."
             )
+        if type(exc).__name__ == "MissingConfigException" and not _loader.copied_project:
+            return "Hydra has not found its configuration." + _SETTING_HINT
         if isinstance(exc, FileNotFoundError):
             return _missing_file_hint(exc, file, node_dir)
         if found := _for_denied_write(exc):
@@ -55,7 +65,7 @@ def hint(exc: BaseException | None, file: str, node_dir: str) -> str:
         if type(exc).__module__ == "sqlite3" and str(exc) == "unable to open database file":
             return (
                 "A relative database path is resolved against this execution's working directory,"
-                " which starts empty." + _suggestion("jobs.db")
+                f" which {_initial_state()}." + _suggestion("jobs.db")
             )
         if _failed_on_missing_file(exc) or "No files found" in str(exc):  # DuckDB's message
             for path in _candidate_paths(
@@ -129,11 +139,11 @@ def for_missing_paths(missing: dict[str, bool], file: str, node_dir: str) -> str
                 if _missing_paths.belongs_to_other_execution(path)
                 else _not_deployed_hint(os.path.relpath(path, deployed))
             )
-        if path.startswith(".") and path != ".env" and not path.startswith(".."):
-            continue  # the working directory, or a path that tools probe for, such as .git
+        if path.partition(os.sep)[0] in _PROBED:
+            continue
         if hint := _found_in_project(path, file, node_dir):
             return f"The task found nothing at {path}. {hint}"
-        if listed and deployed and not path.startswith(".."):
+        if listed and deployed and not path.startswith("."):
             return (
                 f"The task found no files at {path}. {_relative_path_hint(path)}"
                 f" {_not_deployed_hint(path)}"
@@ -143,7 +153,7 @@ def for_missing_paths(missing: dict[str, bool], file: str, node_dir: str) -> str
     ):
         return (
             "The task searched its working directory, which starts empty. There are files in"
-            f" {found}. For files next to the module, use Path(__file__).parent."
+            f" {found}. For files next to the module, use Path(__file__).parent.{_SETTING_HINT}"
         )
     return ""
 
@@ -220,6 +230,8 @@ def _missing_file_hint(exc: FileNotFoundError, file: str, node_dir: str) -> str:
             return hint
     if filename is None or not paths or not paths[0] or _is_program(exc, paths[0]):
         return ""
+    if _loader.copied_project:
+        return _relative_path_hint(paths[0]) + _PASS_FILE_HINT
     return _relative_path_hint(paths[0]) + _suggestion(paths[0])
 
 
@@ -241,13 +253,17 @@ def _removed_hint(path: str) -> str:
 def _found_in_project(path: str, file: str, node_dir: str) -> str:
     """Returns a hint if the path exists in the project instead of the working directory, or ""."""
     folder = os.path.dirname(os.path.abspath(file))
+    if _loader.copied_project and os.path.exists(os.path.join(_loader.copied_project, path)):
+        return ""  # the task has removed its copy
     for location, parents in ((folder, 1), (os.path.dirname(folder), 2), (node_dir, 0)):
         found = os.path.normpath(os.path.join(location, path))
         if os.path.exists(found):
             kind = "folder" if os.path.isdir(found) else "file"
-            return f"{_relative_path_hint(path)} The {kind} is at {found}." + _suggestion(
-                path, parents, found, kind
-            )
+            advice = _suggestion(path, parents, found, kind)
+            root = os.environ.get("COFLUX_DEPLOYED") or location
+            if not _loader.copied_project and os.path.exists(os.path.join(root, path)):
+                advice += _SETTING_HINT
+            return f"{_relative_path_hint(path)} The {kind} is at {found}.{advice}"
     return ""
 
 
@@ -288,8 +304,12 @@ def _is_program(exc: BaseException, path: str) -> bool:
 def _relative_path_hint(path: str) -> str:
     return (
         f'Relative paths such as "{path}" are resolved against this execution\'s working'
-        " directory, which starts empty."
+        f" directory, which {_initial_state()}."
     )
+
+
+def _initial_state() -> str:
+    return "is a new copy of the project" if _loader.copied_project else "starts empty"
 
 
 def _suggestion(path: str, parents: int = 1, found: str = "", kind: str = "file") -> str:

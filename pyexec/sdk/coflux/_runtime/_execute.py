@@ -96,7 +96,7 @@ def run_job(context: Context, find: Callable[[str, str], Target]) -> bool:
         if process is None:
             prepare_import(job)
         target = find(job.module, job.target)
-        if import_dir := enter_directory(job):
+        if import_dir := enter_directory(context):
             _missing_paths.begin()
             context.explain = lambda exc: _explain(context, exc, target, import_dir)
         if process is None:
@@ -164,12 +164,13 @@ def prepare_import(job: Job) -> None:
         _snapshot.install(job.snapshot)
 
 
-def enter_directory(job: Job) -> str:
+def enter_directory(context: Context) -> str:
     """Changes to the job's working directory, and returns that of the import.
 
     It returns "" if the import has chosen a directory itself, or the job has none.
     """
     global _import_dir
+    job = context.job
     if _log_files.descriptors:
         _log_files.seek_to_end()
     if directory := _loader.directory():
@@ -179,6 +180,10 @@ def enter_directory(job: Job) -> str:
         if _process is None:
             _import_dir = os.getcwd()
         os.chdir(job.working_dir)
+        if _loader.copied_project and job.working_dir != ".":  # not in a fork server's warmup
+            from coflux._runtime._project_copy import ProjectCopy
+
+            context.project_copy = ProjectCopy(_loader.copied_project, job.working_dir)
         return _import_dir
     return ""
 

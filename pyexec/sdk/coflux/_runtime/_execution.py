@@ -30,6 +30,7 @@ if TYPE_CHECKING:
     from coflux._handles import Execution
     from coflux._messages import Error, Handle, Log, Outcome, Select, Suspend, Value
     from coflux._runtime._job import Job
+    from coflux._runtime._project_copy import ProjectCopy
     from coflux._runtime._spans import AttemptSpan
     from coflux._serialization._blobs import BlobFile, BlobFiles, Chunks
     from coflux._serialization._reader import Graphs
@@ -99,6 +100,7 @@ class Context:
     clock: Clock = time
     owns_process = True  # no other execution runs in the process at the same time
     owns_directory = True  # it may change the working directory
+    project_copy: ProjectCopy | None = None  # in the working directory
     max_replayed_calls = 100_000  # the max of attempts * calls for a wait to suspend
     delays_deadlines = True  # a deadline is not sent until its wait has lasted a second
 

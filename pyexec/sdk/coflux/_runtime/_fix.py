@@ -26,7 +26,7 @@ from coflux import (
     _wire,
 )
 from coflux._client import _values
-from coflux._runtime import _loader
+from coflux._runtime import _loader, _project_copy
 from coflux._signatures import _conversion
 
 # The calls that the step has made, by module and name.
@@ -142,6 +142,7 @@ def _run(folder: str) -> tuple[str, Any]:
                 file=sys.stderr,
             )
     os.environ["COFLUX_SETUP"] = layout.get("setup", "")
+    os.environ["COFLUX_WORKING_DIRECTORY"] = layout.get("workingDirectory", "")
     os.environ["COFLUX_PROJECT_DIR"] = os.getcwd()
     if layout.get("entry"):
         _loader.load(layout["entry"])
@@ -156,10 +157,12 @@ def _run(folder: str) -> tuple[str, Any]:
                 " secrets, so set it in your environment",
                 file=sys.stderr,
             )
-    # As on a node, each attempt starts in an empty directory.
+    # As on a node, each attempt starts in a new directory.
     work_dir = os.path.join(folder, "work")
     shutil.rmtree(work_dir, ignore_errors=True)
     os.makedirs(work_dir, exist_ok=True)
+    if _loader.copied_project:
+        _project_copy.ProjectCopy(_loader.copied_project, work_dir)
     os.chdir(_loader.directory() or work_dir)
     if step["scheduledAt"]:
         _schedules.recorded = types.SimpleNamespace(

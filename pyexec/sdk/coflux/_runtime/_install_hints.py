@@ -1,9 +1,14 @@
-"""Hints on how to install a missing package."""
+"""Hints on a missing module: how to install it, unless it is a file of the project."""
 
 from __future__ import annotations
 
 import os
 import sys
+
+from coflux._code import _layout
+
+# The max number of directories that are searched for a file of code that is not deployed.
+MAX_DIRECTORIES = 5000
 
 # Distribution names that differ from the module name.
 _NAMES = {
@@ -21,8 +26,16 @@ _NAMES = {
 
 def hint(exc: ModuleNotFoundError) -> str:
     """Returns how to install the missing module, or "" for a submodule of an installed package."""
-    if not exc.name or "." in exc.name:
+    if not exc.name:
         return ""
+    if type(exc).__name__ == "PackageNotFoundError":
+        return (
+            f"No distribution named {exc.name} is installed. A project has its own metadata if its"
+            " pyproject.toml has that name, a version and a [build-system], and it runs through"
+            " 'coflux deploy' or 'coflux dev'."
+        )
+    if (cause := for_project_file(exc.name)) or "." in exc.name:
+        return cause
     package = _NAMES.get(exc.name, exc.name)
     if os.environ.get("COFLUX_DEPLOYED"):
         return (
@@ -43,3 +56,53 @@ def hint(exc: ModuleNotFoundError) -> str:
         f"Tasks run with {sys.executable}{explanation}. If {exc.name} is a package, install it there"
         f" with: {install} {package}"
     )
+
+
+def for_project_file(module: str) -> str:
+    """Returns why a file of the project cannot be imported under a name, or "" if there is none."""
+    top = module.partition(".")[0]
+    if file := _layout.left_out.get(top):
+        return (
+            f"{file} is in the project, but was not sent to the nodes. 'coflux run' sends only one"
+            " file, and 'coflux deploy' sends a file that Git ignores only if pyproject.toml lists"
+            f' it: [tool.coflux] include = ["{file}"].'
+        )
+    deployed = os.environ.get("COFLUX_DEPLOYED")
+    # The first entry of PYTHONPATH is this package.
+    for root in [deployed] if deployed else os.environ.get("PYTHONPATH", "").split(os.pathsep)[1:]:
+        if not (file := _search(root, module, not deployed)):
+            continue
+        if top != module:
+            other = getattr(sys.modules.get(top), "__file__", None) or "another directory"
+            where = "the standard library" if top in sys.stdlib_module_names else other
+            return f"The project has {file}, but {top} is imported from {where}. Rename {top}."
+        parts = file.removesuffix(".py").split(os.sep)
+        if parts[0] == "src" and os.path.join(root, "src") in sys.path:
+            del parts[0]
+        remedy = "move it next to the module that imports it"
+        if all(map(str.isidentifier, parts)):
+            remedy = f"import it as {'.'.join(parts)}"
+        if not deployed:
+            remedy += ", or add its directory with --path"
+        return (
+            f"The project has {file}, but its directory is not on the module search path. If that"
+            f" is the module, {remedy}."
+        )
+    return ""
+
+
+def _search(root: str, module: str, is_limited: bool) -> str:
+    """Returns the relative path of a file or package under root that has a module's name, or ""."""
+    for count, (directory, subdirectories, files) in enumerate(os.walk(root)):
+        if is_limited and count == MAX_DIRECTORIES:
+            break
+        skipped = ("__pycache__", "node_modules", "site-packages", "coflux-data")
+        subdirectories[:] = sorted(n for n in subdirectories if n[0] != "." and n not in skipped)
+        suffix = os.sep + module.replace(".", os.sep)
+        for file in files:
+            path = os.path.join(directory[len(root) :] or os.sep, file)
+            if path.endswith(suffix + ".py"):
+                return path[1:]
+            if file.endswith(".py") and (index := path.find(suffix + os.sep)) >= 0:
+                return path[1 : index + len(suffix)]
+    return ""

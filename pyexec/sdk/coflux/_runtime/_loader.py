@@ -7,7 +7,7 @@ import sys
 import time
 
 from coflux import _target
-from coflux._code import _snapshot
+from coflux._code import _layout, _snapshot
 from coflux._runtime import _import_calls, _setup
 
 TYPE_CHECKING = False
@@ -20,6 +20,7 @@ _arguments: list[str] = []  # the sys.argv given to the last module
 _directory = ""  # see directory()
 _seconds = 0.0  # see seconds()
 _is_set_up = False
+copied_project = ""  # the project's directory, if it has working-directory = "project"
 
 # Every fork server runs this module, including the one that belongs to no project and must leave
 # the setup to its executors, which get the variables and secrets of their run first.
@@ -47,9 +48,15 @@ def load(name: str, even_if_declared: bool = False) -> None:
 
 
 def set_up() -> None:
-    """Calls the project's setup function, unless this process or its fork server already has."""
-    global _is_set_up
+    """Applies the project's settings and setup, unless this process or its fork server already has."""
+    global _is_set_up, copied_project
     if not _is_set_up:
+        _layout.install()
+        if os.environ.get("COFLUX_WORKING_DIRECTORY"):
+            from coflux._runtime import _project_copy
+
+            copied_project = os.environ["COFLUX_PROJECT_DIR"]
+            os.environ.update(_project_copy.library_defaults())
         _run_top_level(_setup.run)
         _is_set_up = True
 

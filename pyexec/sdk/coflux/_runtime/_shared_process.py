@@ -53,7 +53,7 @@ def serve(channel: Channel) -> None:
     try:
         _execute.prepare_import(job)
         target = _execute.find(job.module, job.target)
-        _execute.enter_directory(job)
+        _execute.enter_directory(context)
         _execute.prepare_calls(job, target)
     except BaseException as exc:
         _fail_calls(channel, messages, exc)

@@ -15,9 +15,10 @@ from coflux import _context, _local
 from coflux._runtime import _execute, _unwind
 from coflux._runtime._job import Job
 from coflux._runtime._execution import DEPLOYED, Context
+from coflux._runtime._project_copy import ProjectCopy, library_defaults
 from coflux._serialization._engine_paths import EnginePaths
 from coflux._target import Target
-from coflux._testing import _moved_clock, _process_state
+from coflux._testing import _moved_clock, _process_state, _project
 from coflux._testing._channel import ThreadChannel
 from coflux._testing._clock import Clock, real_time
 from coflux._testing._errors import Cancelled, Killed, is_cleaning_up
@@ -112,12 +113,18 @@ class Worker(Context):
             self._mark_stopped()
 
     def _run(self) -> None:
+        project = _project.copied_project(self.job.module)
+        variables = library_defaults(_process_state.original_variable) if project else {}
         with self._lock:
             self.channel.raise_if_killed()
             self._cleanup.enter_context(
-                _process_state.secrets_in_environment(self.fields.get("secrets") or {})
+                _process_state.secrets_in_environment(
+                    variables | (self.fields.get("secrets") or {})
+                )
             )
         self.owns_directory = _process_state.enter_directory(self.fields["working_dir"])
+        if project and self.owns_directory:
+            self.project_copy = ProjectCopy(project, self.fields["working_dir"])
         target = self._host.prepare(self)
         if target.shared_calls:  # refuse what a shared process would
             self.channel.share(self.main_thread, self.fields["working_dir"])

@@ -1,0 +1,93 @@
+package deploy
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/coflux-mesh/coflux/cmd/internal/layout"
+	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/code/bundle"
+)
+
+const workingDirectoryNote = `with working-directory = "project", each execution runs in its own copy of the project. What it writes there is deleted when it ends: return files with coflux.asset(path), or write to an absolute path`
+
+// pack selects the modules under a layout with source directories, completes the layout, and packs
+// the bundle with it.
+func (p *Project) pack(sources bundle.Layout) error {
+	p.layout = sources
+	if !p.listsModules {
+		p.Modules, p.optional = nil, nil
+		if err := p.findModules(p.settings); err != nil {
+			return err
+		}
+	}
+	if !p.forOlderNodes {
+		entries := slices.Clone(p.Modules)
+		if p.settings.Setup != "" {
+			entries = append(entries, p.settings.SetupModule())
+		}
+		p.layout.Neighbors, p.layoutWarnings = p.declared.Neighbors(p.layout, entries)
+	}
+	p.layout.LeftOut = p.declared.LeftOut(p.layout, p.Bundle.Files)
+	generated := maps.Clone(p.metadata)
+	if text := layout.Encode(p.layout); text != "{}" || slices.Contains(p.Bundle.Files, bundle.LayoutFile) {
+		generated[bundle.LayoutFile] = text
+	}
+	return p.Bundle.Pack(generated)
+}
+
+// Repack packs the project again, with other files.
+func (p *Project) Repack(o bundle.Options) (err error) {
+	if p.Bundle, err = bundle.Select(p.Dir, o); err != nil {
+		return err
+	}
+	return p.pack(p.layout)
+}
+
+// keepNames packs the project again if its layout would rename modules that the workspace serves.
+// It returns notes about those.
+func (p *Project) keepNames(deployments map[string]client.Deployment) (notes []string, err error) {
+	if p.listsModules || len(p.layout.Path)+len(p.layout.Packages) == 0 {
+		return nil, nil
+	}
+	var served []string
+	for _, name := range slices.Sorted(maps.Keys(deployments)) { // the deployment may have been renamed
+		served = append(served, deployments[name].Modules...)
+	}
+	sources, notes := p.declared.Sources(p.Bundle.Files, served)
+	if slices.Equal(sources.Path, p.layout.Path) && maps.Equal(sources.Packages, p.layout.Packages) {
+		return notes, nil
+	}
+	return notes, p.pack(sources)
+}
+
+// dropLayout packs the project as older releases did, if it was refused because nodes are too old
+// for its layout. It reports whether the deploy should be repeated.
+func (p *Project) dropLayout(refusal error) bool {
+	if !client.IsCode(refusal, client.CodeUpgradeNeeded) || !p.layout.AffectsImports() || p.settings.WorkingDirectory != "" {
+		return false
+	}
+	p.forOlderNodes = true
+	return p.pack(bundle.Layout{}) == nil && len(p.Modules) > 0
+}
+
+// deployForOlderNodes repeats a deploy after dropLayout, and reports the difference.
+func (deployer *Deployer) deployForOlderNodes(ctx context.Context, p *Project) (*Result, error) {
+	text := "modules are imported only from the project directory and src, because other source directories and the neighbors of scripts need version 0.5.0 on every node and worker"
+	var skipped []string
+	for _, m := range p.Misnamed {
+		skipped = append(skipped, m.File)
+	}
+	if len(skipped) > 0 {
+		text += ". Not served: " + listNames(skipped)
+	}
+	text += ". Upgrade, and deploy again"
+	result, err := deployer.Deploy(ctx, p)
+	if err != nil {
+		return result, fmt.Errorf("%s\n%w", text, err)
+	}
+	result.Warnings = append(result.Warnings, text)
+	return result, nil
+}

@@ -1,0 +1,74 @@
+//go:build e2e
+
+package cli
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/coflux-mesh/coflux/cmd/internal/e2e"
+)
+
+func packageTOML(name string) string {
+	return "[project]\nname = '" + name + "'\nversion = '1.4'\n[build-system]\nrequires = ['setuptools']\n"
+}
+
+func workflowSource(imports, result string) string {
+	return "import coflux, " + imports + "\n@coflux.workflow\ndef main(): return " + result + "\n"
+}
+
+func TestProjectLayouts(t *testing.T) {
+	t.Parallel()
+	m := e2e.NewMesh(t)
+	n := m.Add()
+	m.Ready()
+	const root = "[tool.uv.workspace]\nmembers = ['packages/*']\n[tool.coflux]\npackages = false\nworking-directory = 'project'\n"
+	dir := m.WriteProject("mono", map[string]string{
+		"pyproject.toml":                          root + "modules = ['packages.old.src.old.flows']",
+		"rate.txt":                                "7",
+		"packages/old/pyproject.toml":             packageTOML("old"),
+		"packages/old/src/old/flows.py":           workflowSource("os", "1"),
+		"packages/shop-jobs/pyproject.toml":       packageTOML("shop-jobs") + "[project.entry-points.'shop.plugins']\nrate = 'core:RATE'",
+		"packages/shop-jobs/src/jobs/__init__.py": "from importlib.metadata import *\nVERSION = version('shop-jobs')",
+		"packages/shop-jobs/src/jobs/flows.py":    workflowSource("jobs", `f"{jobs.VERSION} {jobs.entry_points(group='shop.plugins')['rate'].load()} {open('rate.txt').read()}"`),
+		"packages/core/pyproject.toml":            packageTOML("core") + "[tool.setuptools.package-dir]\ncore = 'lib'",
+		"packages/core/lib/__init__.py":           "RATE = 19",
+		"code/report.py":                          workflowSource("jobs", "int(jobs.VERSION + open('rate.txt').read())"),
+		"scripts/nightly.py":                      workflowSource("common", "common.main.module"),
+		"scripts/common.py":                       workflowSource("os", "1"),
+	})
+	n.ExpectOutput(0, `serving packages.old.src.old.flows/main`, "deploy", dir)
+	m.WriteProject("mono", map[string]string{"pyproject.toml": root})
+	n.ExpectOutput(0, `^note: packages.old.src.old.flows keeps the name.*\nnote: .*its own copy.*
+serving jobs.flows/main
+serving packages.old.src.old.flows/main
+serving report/main
+serving scripts.common/main
+serving scripts.nightly/main
+`, "deploy", dir)
+	n.ExpectOutput(0, `already deployed`, "deploy", dir)
+	expect := func(dir, want string, args ...string) {
+		t.Helper()
+		if o := e2e.RunBinary(t, dir, []string{"COFLUX_HOST=" + n.Host()}, e2e.WaitTimeout, "coflux", args...); !strings.Contains(o.Stdout+o.Stderr, want) {
+			t.Errorf("%v: want %s\n%s", args, want, o)
+		}
+	}
+	for workflow, want := range map[string]string{"jobs.flows/main": `"1.4 19 7"`, "scripts.nightly/main": `"scripts.common"`} {
+		n.ExpectResult(e2e.SubmitNoWait(n, workflow), want)
+		expect(dir, want, "dev", "--run", workflow)
+	}
+
+	// A repair runs and deploys with the same layout.
+	run := e2e.SubmitNoWait(n, "report/main")
+	n.AwaitFailure(run, "invalid literal")
+	expect(m.Dir, "'1.47'", "fix", run)
+	m.Must(os.WriteFile(filepath.Join(m.Dir, "fix-"+run, "code/code/report.py"), []byte(workflowSource("jobs", "jobs.VERSION")), 0o600))
+	n.ExpectOutput(0, `mono 3`, "fix", run, "--done")
+	n.ExpectResult(run, `"1.4"`)
+
+	if o := n.CLI("run", filepath.Join(dir, "scripts/nightly.py")); !strings.Contains(o.Stderr, "scripts/common.py is in the project") || strings.Contains(o.Stderr, "requirements.txt") {
+		t.Errorf("a single file that imports its neighbor: %s", o)
+	}
+}

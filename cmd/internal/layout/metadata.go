@@ -1,0 +1,165 @@
+package layout
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	_ "embed"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+)
+
+// metadata holds the files of a .dist-info directory.
+type metadata struct{ core, entryPoints string }
+
+var (
+	nameField     = regexp.MustCompile(`(?m)^Name: *(\S+)`)
+	normalVersion = regexp.MustCompile(`^(0|[1-9]\d*)(\.(0|[1-9]\d*))*((a|b|rc)\d+)?(\.post\d+)?(\.dev\d+)?$`)
+)
+
+// Metadata returns the files in which importlib.metadata finds the project and its members. They
+// belong in the project directory, which nodes of every release have on their search path. It skips
+// the distributions in installed.
+func (p *Project) Metadata(ctx context.Context, installed []string) (files map[string]string, warnings []string) {
+	files = map[string]string{}
+	for _, m := range p.members {
+		if !m.isPackage() || slices.Contains(installed, m.name()) {
+			continue
+		}
+		var data metadata
+		var err error
+		switch {
+		case !m.isDynamic():
+			data = m.declaredMetadata()
+		case p.hasMetadata(m): // the code is from 'coflux fix', and has no Git history
+			continue
+		default:
+			data, err = m.builtMetadata(ctx)
+		}
+		name := nameField.FindStringSubmatch(data.core)
+		if name == nil {
+			warnings = append(warnings, fmt.Sprintf("importlib.metadata will not find %s, because its build backend has not provided the metadata: %v. 'uv build --wheel' shows the details. To do without the backend, set a static version in %s",
+				cmp.Or(m.name(), "the project"), cmp.Or(err, errors.New("it has no name")), path.Join(m.rel, "pyproject.toml")))
+			continue
+		}
+		dir := normalize(name[1]) + ".dist-info/"
+		files[dir+"METADATA"], files[dir+"entry_points.txt"] = data.core, data.entryPoints
+	}
+	return files, warnings
+}
+
+func (p *Project) hasMetadata(m member) bool {
+	found, _ := fs.Glob(os.DirFS(p.dir), cmp.Or(normalize(m.name()), "*")+".dist-info/METADATA")
+	return slices.ContainsFunc(found, func(file string) bool { return !strings.Contains(strings.TrimSuffix(file, ".dist-info/METADATA"), "-") })
+}
+
+func (m member) version() string {
+	return cmp.Or(m.pyproject.text("project.version"), m.pyproject.text("tool.poetry.version"))
+}
+
+// isDynamic reports whether only the build backend knows the version or the entry points.
+func (m member) isDynamic() bool {
+	return m.name() == "" || !normalVersion.MatchString(m.version()) || m.pyproject.get("tool.poetry-dynamic-versioning.enable") == true ||
+		slices.ContainsFunc(m.pyproject.texts("project.dynamic"), func(field string) bool { return field == "entry-points" || strings.HasSuffix(field, "scripts") })
+}
+
+// declaredMetadata converts pyproject.toml, which needs neither uv nor a registry.
+func (m member) declaredMetadata() metadata {
+	project, poetry := m.pyproject.table("project"), m.pyproject.table("tool.poetry")
+	var core, entryPoints strings.Builder
+	add := func(field string, values ...string) {
+		for _, value := range values {
+			if value != "" {
+				fmt.Fprintf(&core, "%s: %s\n", field, strings.Join(strings.Fields(value), " "))
+			}
+		}
+	}
+	add("Metadata-Version", "2.4")
+	add("Name", m.name())
+	add("Version", m.version())
+	add("Summary", cmp.Or(project.text("description"), poetry.text("description")))
+	var authors, addresses []string
+	for _, author := range project.tables("authors") {
+		if email := author.text("email"); email != "" {
+			addresses = append(addresses, author.text("name")+" <"+email+">")
+		} else {
+			authors = append(authors, author.text("name"))
+		}
+	}
+	add("Author", strings.Join(authors, ", "))
+	add("Author-email", strings.Join(addresses, ", "))
+	add("License", cmp.Or(project.text("license.text"), poetry.text("license")))
+	add("License-Expression", project.text("license"))
+	for label, url := range project.table("urls").pairs() {
+		add("Project-URL", label+", "+url)
+	}
+	add("Requires-Python", project.text("requires-python"))
+	add("Requires-Dist", project.texts("dependencies")...)
+
+	groups := table{}
+	for _, declared := range []table{poetry.table("plugins"), {"console_scripts": poetry["scripts"]}, project.table("entry-points"), {"console_scripts": project["scripts"], "gui_scripts": project["gui-scripts"]}} {
+		for group, entries := range declared {
+			if entries != nil {
+				groups[group] = entries
+			}
+		}
+	}
+	for _, group := range groups.keys() {
+		fmt.Fprintf(&entryPoints, "[%s]\n", group)
+		for name, object := range asTable(groups[group]).pairs() {
+			fmt.Fprintf(&entryPoints, "%s = %s\n", name, object)
+		}
+	}
+	return metadata{core.String(), entryPoints.String()}
+}
+
+//go:embed backend.py
+var backendScript string
+
+const backendTimeout = 2 * time.Minute
+
+// builtMetadata calls the build backend. It runs in the member's directory, as for an editable
+// install, because the version may come from Git.
+func (m member) builtMetadata(ctx context.Context) (metadata, error) {
+	backend := cmp.Or(m.pyproject.text("build-system.build-backend"), "setuptools.build_meta:__legacy__")
+	if strings.HasPrefix(backend, "setuptools.") && m.has("setup.py") && !usesSetuptools.MatchString(m.read("setup.py")) {
+		return metadata{}, errors.New("it would run setup.py, which is not a setuptools script")
+	}
+	out, err := os.MkdirTemp("", "coflux-metadata-*")
+	if err != nil {
+		return metadata{}, err
+	}
+	defer os.RemoveAll(out)
+	requires := m.pyproject.texts("build-system.requires")
+	if m.pyproject.get("build-system.requires") == nil {
+		requires = []string{"setuptools"}
+	}
+	args := []string{"--quiet", "--color", "never", "run", "--no-project", "--isolated", "--no-python-downloads"}
+	for _, requirement := range requires {
+		args = append(args, "--with="+requirement)
+	}
+	args = append(args, "python", "-I", "-B", "-c", backendScript, out, backend, strings.Join(m.pyproject.texts("build-system.backend-path"), "\n"))
+	ctx, cancel := context.WithTimeout(ctx, backendTimeout)
+	defer cancel()
+	var stderr bytes.Buffer
+	cmd := exec.CommandContext(ctx, "uv", append(args, m.versionFiles()...)...)
+	cmd.Dir, cmd.Stderr, cmd.WaitDelay = m.dir, &stderr, time.Second
+	if err := cmd.Run(); errors.Is(err, exec.ErrNotFound) {
+		return metadata{}, errors.New("uv is not installed (pip install uv)")
+	} else if err != nil {
+		text := strings.TrimSpace(stderr.String())
+		return metadata{}, errors.New(cmp.Or(strings.Trim(text[strings.LastIndexByte(text, '\n')+1:], " ."), err.Error()))
+	}
+	core, err := os.ReadFile(filepath.Join(out, "result", "METADATA"))
+	entryPoints, _ := os.ReadFile(filepath.Join(out, "result", "entry_points.txt")) // optional
+	return metadata{string(core), string(entryPoints)}, err
+}

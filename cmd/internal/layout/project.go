@@ -1,0 +1,202 @@
+// Package layout derives how a project's own code is imported under 'uv run' or as a script: its
+// source directories, the neighbors of its scripts, and its package metadata. The project is never
+// installed on a node. The result travels with its code instead, as generated files.
+package layout
+
+import (
+	"cmp"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/BurntSushi/toml"
+	"github.com/bmatcuk/doublestar/v4"
+
+	"github.com/coflux-mesh/coflux/node/text/decode"
+)
+
+// Project is a directory with the declarations of its Python packages.
+type Project struct {
+	dir     string
+	members []member // the project itself, followed by the members of its uv workspace
+}
+
+// member is a directory that a build backend may turn into a distribution.
+type member struct {
+	dir, rel  string // rel is slash-separated, and relative to the project
+	pyproject table
+	setup     string // the text of setup.cfg and setup.py, if they are for setuptools
+}
+
+// Read reads the declarations in dir. It ignores invalid ones, which the project's own tool reports.
+func Read(dir string) *Project {
+	p := &Project{dir: dir, members: []member{readMember(dir, ".")}}
+	workspace := p.members[0].pyproject.table("tool.uv.workspace")
+	for _, pattern := range workspace.texts("members") {
+		files, _ := doublestar.Glob(os.DirFS(dir), path.Join(pattern, "pyproject.toml"))
+		for _, file := range files {
+			rel := path.Dir(file)
+			excluded := slices.ContainsFunc(workspace.texts("exclude"), func(pattern string) bool { return doublestar.MatchUnvalidated(path.Clean(pattern), rel) })
+			if excluded || slices.ContainsFunc(p.members, func(m member) bool { return m.rel == rel }) {
+				continue
+			}
+			if m := readMember(dir, rel); !m.needsBuild() {
+				p.members = append(p.members, m)
+			}
+		}
+	}
+	return p
+}
+
+var (
+	usesSetuptools = regexp.MustCompile(`(?m)^\s*(from|import)\s+(setuptools|distutils)\b|^\[(options|metadata)\]`)
+	installsItself = regexp.MustCompile(`(?m)^\s*((-e|--editable)[\s=]*)?\./?(\[.*\])?\s*$|\bpath\s*=\s*"\./?"`)
+	extensions     = regexp.MustCompile(`ext_modules|cffi_modules|rust_extensions|cmdclass`)
+	pureBackend    = regexp.MustCompile(`^($|setuptools\.|hatchling\.|poetry\.|pdm\.|flit(_core|_scm)?\b|uv_build$)`)
+)
+
+func readMember(dir, rel string) member {
+	m := member{dir: filepath.Join(dir, rel), rel: rel}
+	_, _ = toml.Decode(m.read("pyproject.toml"), &m.pyproject)
+	for _, name := range []string{"setup.cfg", "setup.py"} {
+		if text := m.read(name); usesSetuptools.MatchString(text) {
+			m.setup += text + "\n"
+		}
+	}
+	return m
+}
+
+// read returns the text of a file, or "".
+func (m member) read(name string) string {
+	text, _ := decode.File(filepath.Join(m.dir, name))
+	return text
+}
+
+func (m member) has(name string) bool {
+	_, err := os.Stat(filepath.Join(m.dir, name))
+	return err == nil
+}
+
+func (m member) name() string {
+	return cmp.Or(m.pyproject.text("project.name"), m.pyproject.text("tool.poetry.name"))
+}
+
+// isPackage reports whether the project's tool installs the member itself.
+func (m member) isPackage() bool {
+	for _, key := range []string{"tool.uv.package", "tool.poetry.package-mode", "tool.pdm.distribution"} {
+		if choice, isSet := m.pyproject.get(key).(bool); isSet {
+			return choice
+		}
+	}
+	return m.setup != "" || m.name() != "" && (m.pyproject.get("build-system") != nil || m.pyproject.get("tool.poetry") != nil ||
+		installsItself.MatchString(m.read("requirements.txt")+"\n"+m.read("Pipfile")))
+}
+
+// needsBuild reports whether the build may compile or generate code. The sources of such a member
+// must not shadow its wheel.
+func (m member) needsBuild() bool {
+	t := m.pyproject
+	for _, key := range []string{"tool.hatch.build.hooks", "tool.hatch.build.targets.wheel.hooks"} {
+		for hook := range t.table(key) {
+			if hook != "vcs" && hook != "version" {
+				return true
+			}
+		}
+	}
+	keys := []string{"tool.setuptools.ext-modules", "tool.setuptools.cmdclass", "tool.setuptools-rust", "tool.poetry.build", "tool.pdm.build.custom-hook", "tool.hatch.build.targets.wheel.force-include"}
+	return !pureBackend.MatchString(t.text("build-system.build-backend")) || extensions.MatchString(m.setup) || m.has("pdm_build.py") ||
+		slices.ContainsFunc(keys, func(key string) bool { return t.get(key) != nil })
+}
+
+// source is a directory of top-level modules or, if pkg is set, the directory of that package.
+type source struct{ dir, pkg string }
+
+var (
+	packageDirOption = regexp.MustCompile(`package_dir\s*=\s*\{([^}]*)\}|(?m)^package_dir[ \t]*=(.*(?:\n[ \t]+.*)*)`)
+	packageDirItem   = regexp.MustCompile(`["']?([\w.]*)["']?[ \t]*[:=][ \t]*["']?([\w./-]*)`)
+)
+
+// sources returns the source directories of the member, relative to the project.
+func (m member) sources() (all []source) {
+	add := func(dir, pkg string) {
+		if parent, found := strings.CutSuffix("./"+path.Clean(dir), "/"+strings.ReplaceAll(pkg, ".", "/")); found {
+			dir, pkg = parent, ""
+		}
+		if rel := path.Join(m.rel, dir); fs.ValidPath(rel) && m.has(dir) {
+			all = append(all, source{rel, pkg})
+		}
+	}
+	tool := m.pyproject.table("tool")
+	for _, key := range []string{"setuptools.packages.find.where", "pdm.build.package-dir", "uv.build-backend.module-root"} {
+		for _, dir := range tool.texts(key) {
+			add(dir, "")
+		}
+	}
+	for pkg, dir := range tool.table("setuptools.package-dir").pairs() {
+		add(dir, pkg)
+	}
+	if option := packageDirOption.FindStringSubmatch(m.setup); option != nil {
+		for _, item := range packageDirItem.FindAllStringSubmatch(option[1]+option[2], -1) {
+			add(item[2], item[1])
+		}
+	}
+	for _, hatch := range []table{tool.table("hatch.build.targets.wheel"), tool.table("hatch.build")} {
+		for _, dir := range slices.Concat(hatch.texts("dev-mode-dirs"), hatch.texts("sources")) {
+			add(dir, "")
+		}
+		for dir, pkg := range hatch.table("sources").pairs() {
+			add(dir, strings.ReplaceAll(strings.Trim(pkg, "/"), "/", "."))
+		}
+		for _, dir := range hatch.texts("packages") {
+			add(path.Dir(path.Clean(dir)), "")
+		}
+	}
+	for _, pkg := range tool.tables("poetry.packages") {
+		add(pkg.text("from"), "")
+	}
+	switch { // every backend has these defaults, and flit has no others
+	case len(all) > 0:
+	case m.has("src") && !m.has("src/__init__.py") && !m.has(path.Join(normalize(m.name()), "__init__.py")),
+		m.isPackage() && m.name() != "" && m.has(path.Join("src", normalize(m.name()), "__init__.py")):
+		add("src", "")
+	case m.isPackage() || !modulePath.MatchString(m.rel):
+		add(".", "")
+	}
+	return all
+}
+
+var (
+	modulePath = regexp.MustCompile(`^[\pL_][\pL\pN_]*(/[\pL_][\pL\pN_]*)*$`)
+	separators = regexp.MustCompile(`[^A-Za-z0-9]+`)
+)
+
+// normalize returns the form of a distribution's name that file names use.
+func normalize(name string) string { return strings.ToLower(separators.ReplaceAllString(name, "_")) }
+
+// versionFiles returns the files to which the build writes the version, relative to the member.
+func (m member) versionFiles() (files []string) {
+	for _, key := range []string{"setuptools_scm.version_file", "setuptools_scm.write_to", "hatch.build.hooks.vcs.version-file", "hatch.build.hooks.version.path",
+		"hatch.build.targets.wheel.hooks.vcs.version-file", "versioningit.write.file"} {
+		if file := m.pyproject.text("tool." + key); filepath.IsLocal(file) {
+			files = append(files, file)
+		}
+	}
+	return files
+}
+
+// VersionFiles returns the existing files to which a build has written a version. The code imports
+// them, although Git usually ignores them.
+func (p *Project) VersionFiles() (files []string) {
+	for _, m := range p.members {
+		for _, file := range m.versionFiles() {
+			if m.has(file) {
+				files = append(files, path.Join(m.rel, file))
+			}
+		}
+	}
+	return files
+}

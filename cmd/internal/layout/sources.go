@@ -1,0 +1,104 @@
+package layout
+
+import (
+	"fmt"
+	"maps"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/coflux-mesh/coflux/node/code/bundle"
+)
+
+// Sources returns a layout with the project's source directories.
+//
+// A source directory shortens the names of its modules, such as lib.shop.flows to shop.flows. It is
+// left out if a long name is among the served modules or in an import statement, because workflows
+// must keep their names, and a file with two names would run its schedules twice.
+func (p *Project) Sources(files, served []string) (l bundle.Layout, notes []string) {
+	var sources []source
+	for i, m := range p.members {
+		if i > 0 || !m.needsBuild() {
+			sources = append(sources, m.sources()...)
+		}
+	}
+	defaults := l.SearchPath(p.dir)
+	sources = slices.DeleteFunc(sources, func(s source) bool { return s.pkg == "" && slices.Contains(defaults, filepath.Join(p.dir, s.dir)) })
+	var imported []string
+	if len(sources) > 0 {
+		for _, file := range files {
+			if bundle.MayBeServed(file) {
+				imported = append(imported, bundle.Imports(p.dir, file)...)
+			}
+		}
+		slices.Sort(imported)
+		imported = slices.Compact(imported)
+	}
+	servedFiles, importedFiles := p.locateAll(served), p.locateAll(imported)
+	for _, s := range sources {
+		extended := bundle.Layout{Path: slices.Clone(l.Path), Packages: maps.Clone(l.Packages)}
+		s.addTo(&extended)
+		isRenamed := func(m located) bool {
+			if s.dir != "." && !strings.HasPrefix(m.file+"/", s.dir+"/") {
+				return false
+			}
+			if strings.HasSuffix(m.file, ".py") {
+				return extended.ModuleName(p.dir, m.file) != m.name
+			}
+			return extended.Locate(p.dir, m.name) == m.file // otherwise, it is a member named like its package
+		}
+		if slices.ContainsFunc(importedFiles, isRenamed) {
+			continue
+		}
+		if i := slices.IndexFunc(servedFiles, isRenamed); i < 0 {
+			l = extended
+		} else {
+			m := servedFiles[i]
+			notes = append(notes, fmt.Sprintf("%s keeps the name under which it is deployed, although the project's tool imports it as %s. To rename the workflows in %s, list the new names under modules in [tool.coflux]",
+				m.name, extended.ModuleName(p.dir, m.file), s.dir))
+		}
+	}
+	for _, dir := range p.shadowedDirs(l, files) {
+		source{dir: dir}.addTo(&l)
+	}
+	return l, notes
+}
+
+type located struct{ name, file string }
+
+// locateAll returns the modules that can be imported without a layout.
+func (p *Project) locateAll(modules []string) (found []located) {
+	for _, name := range modules {
+		if file := (bundle.Layout{}).Locate(p.dir, name); file != "" {
+			found = append(found, located{name, file})
+		}
+	}
+	return found
+}
+
+func (s source) addTo(l *bundle.Layout) {
+	switch {
+	case s.pkg != "" && l.Packages == nil:
+		l.Packages = map[string]string{s.pkg: s.dir}
+	case s.pkg != "":
+		l.Packages[s.pkg] = s.dir
+	case !slices.Contains(l.Path, s.dir):
+		l.Path = append(l.Path, s.dir)
+	}
+}
+
+// shadowedDirs returns the directories with modules to serve that cannot be packages, because the
+// standard library has their name, such as code.
+func (p *Project) shadowedDirs(l bundle.Layout, files []string) (dirs []string) {
+	for _, file := range files {
+		top, _, isNested := strings.Cut(file, "/")
+		if !isNested || !slices.Contains(stdlib, top) || slices.Contains(dirs, top) || slices.Contains(files, path.Join(top, "__init__.py")) {
+			continue
+		}
+		if found, _, _ := l.Modules(p.dir, []string{file}); len(found) > 0 && strings.HasPrefix(found[0].Name, top+".") {
+			dirs = append(dirs, top)
+		}
+	}
+	return dirs
+}

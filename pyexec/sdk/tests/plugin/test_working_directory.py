@@ -1,0 +1,54 @@
+"""working-directory = "project" gives each execution and each item its own copy of the project."""
+
+import importlib
+import os
+import sys
+
+import pytest
+
+SOURCE = """
+import os
+from pathlib import Path
+import coflux
+
+@coflux.task
+def item(number):
+    seen = [Path("conf/rate").read_text(), sorted(os.listdir())]
+    if number == 1:
+        Path("conf/rate").write_text("20")
+    elif number == 2:
+        os.rename("conf", "moved")
+    elif number == 3:
+        Path("new").touch()
+    return seen
+
+@coflux.workflow
+def main():
+    Path("out.csv").touch()
+    assets = coflux.asset(), coflux.asset(at="conf")
+    return item.map(range(5), chunksize=5), [e.path for asset in assets for e in asset.entries]
+
+@coflux.workflow
+def directory():
+    return os.getcwd()
+"""
+
+
+def test_copies(coflux_mesh, tmp_path, monkeypatch, request):
+    for name, text in {
+        "pyproject.toml": "[tool.coflux]\nworking-directory = 'project'",
+        "copied.py": SOURCE,
+        "conf/rate": "19",
+        "env/pyvenv.cfg": "",
+    }.items():
+        (tmp_path / name).parent.mkdir(exist_ok=True)
+        (tmp_path / name).write_text(text)
+    monkeypatch.syspath_prepend(tmp_path)
+    module = importlib.import_module("copied")
+    request.addfinalizer(lambda: sys.modules.pop("copied"))
+    if coflux_mesh.run(module.directory) == os.getcwd():
+        pytest.skip("threads cannot have their own working directory")
+    seen, assets = coflux_mesh.run(module.main)
+    assert seen == [["19", ["conf", "copied.py", "pyproject.toml"]]] * 5
+    assert assets == ["out.csv", "rate"]
+    assert (tmp_path / "conf/rate").read_text() == "19"
