@@ -73,8 +73,13 @@ def template_problems(target: Target[..., Any]) -> list[str]:
 def claim(context: Context, target: Target[..., Any], arguments: Sequence[object]) -> None:
     """Returns if the function may be called. Ends the process if it gets another call's outcome."""
     given = dict(zip(target.parameters.kinds, arguments))
+    values = {**target.parameters.defaults, **given}
+    if target.parameters.has_placeholders():
+        from coflux._signatures import _placeholders
+
+        values = dict(zip(values, _placeholders.with_constants(values.values())))
     params = {
-        "key": _format_key(target, {**target.parameters.defaults, **given}),
+        "key": _format_key(target, values),
         "arguments": _hash_arguments(context, target, given),
     }
     try:

@@ -23,6 +23,10 @@ _POSITIONAL_ONLY, _POSITIONAL_OR_KEYWORD, _VAR_POSITIONAL, _KEYWORD_ONLY, _VAR_K
 # external calls.
 DEFAULT = object()
 
+# The base classes of the defaults that describe a parameter, with their packages.
+_PLACEHOLDERS = {"ParameterInfo": "typer.", "FieldInfo": "pydantic.", "Depends": "fastapi."}
+_PLAIN_TYPES = frozenset((str, int, float, bool, type(None), tuple, list, dict))
+
 
 class Parameters:
     kinds: dict[str, int]  # by name, in definition order
@@ -130,8 +134,21 @@ class Parameters:
                 )
         return args, kwargs
 
+    def has_placeholders(self) -> bool:
+        """Reports whether a default needs _signatures/_placeholders.py."""
+        values = self.defaults.values()
+        return not _PLAIN_TYPES.issuperset(map(type, values)) and any(map(is_placeholder, values))
+
     def _name_of_kind(self, kind: int) -> str | None:
         return next((name for name, candidate in self.kinds.items() if candidate == kind), None)
+
+
+def is_placeholder(default: object) -> bool:
+    """Reports whether a default describes its parameter, as typer.Option(False) does."""
+    return any(
+        base.__module__.startswith(_PLACEHOLDERS.get(base.__name__, ()))
+        for base in type(default).__mro__
+    )
 
 
 def unwrapped(fn: Any) -> Any:

@@ -47,6 +47,17 @@ if TYPE_CHECKING:
 # The targets defined at import time, by module and name. Executors look them up here.
 _importable: dict[tuple[str, str], Target[..., Any]] = {}
 _declared_modules: set[str] = set()  # see declare()
+_replaced: dict[tuple[str, str], Target[..., Any]] = {}  # by a later target with the same name
+
+# The attributes that a target reads from its function. Copies would change the digest of sent code.
+_FORWARDED = ("__code__", "__defaults__", "__kwdefaults__", "__annotate__", "__type_params__")
+
+
+class _Annotations(dict[str, object]):
+    """The annotations of Target, which give each instance those of its function instead."""
+
+    def __get__(self, target: Any, owner: type | None = None) -> Any:
+        return self if target is None else getattr(target.fn, "__annotations__", {})
 
 
 class Target(Generic[P, T, C]):
@@ -91,6 +102,9 @@ class Target(Generic[P, T, C]):
     refusal: str  # why it cannot run in its own process, with advice; "" if it can
     defined_in_run = False  # it was defined by a running task or workflow
 
+    if not TYPE_CHECKING:
+        __annotations__ = _Annotations(__annotations__)
+
     def __init__(
         self,
         fn: Callable[P, T],
@@ -133,6 +147,8 @@ class Target(Generic[P, T, C]):
                 " and never None. Call suspend() at the end of the function"
             )
         if importable:
+            if (earlier := find(self.module, self.name)) is not None:
+                _replaced[self.module, self.name] = earlier
             _importable[self.module, self.name] = self  # the last definition wins, as in Python
         elif _context.active():
             self.defined_in_run = True
@@ -178,6 +194,18 @@ class Target(Generic[P, T, C]):
                 "version": f"{cache.version or ''}+{_hash.digest(self.fn)}",
             }
         return options
+
+    def _unpack(self, packed: Sequence[Any]) -> tuple[Sequence[Any], dict[str, Any]]:
+        """Returns the args and kwargs with which a packed call runs the function."""
+        call = self.parameters.unpack(self.name, packed)
+        return self._resolve_placeholders(*call) if self.parameters.defaults else call
+
+    def _resolve_placeholders(self, args: Any, kwargs: Any) -> tuple[Any, Any]:
+        if not self.parameters.has_placeholders():
+            return args, kwargs
+        from coflux._signatures import _placeholders
+
+        return _placeholders.resolve(self.name, self.fn, self.parameters, args, kwargs)
 
     def submit(self, *args: P.args, **kwargs: P.kwargs) -> Execution[T]:
         """Starts a call and returns its handle immediately.
@@ -306,6 +334,7 @@ class Target(Generic[P, T, C]):
             _context.report_call(self.name)
 
             def start(*args: Any, **kwargs: Any) -> Any:
+                args, kwargs = self._resolve_placeholders(args, kwargs)
                 value = self.fn(*args, **kwargs)
                 return _local.await_call(value) if hasattr(type(value), "cr_await") else value
 
@@ -541,7 +570,7 @@ class Target(Generic[P, T, C]):
         from coflux import _continuation, _local
 
         def call() -> Any:
-            return run(self.fn, args, kwargs)
+            return run(self.fn, *self._resolve_placeholders(args, kwargs))
 
         try:
             while True:
@@ -611,6 +640,12 @@ class Target(Generic[P, T, C]):
     if not TYPE_CHECKING:  # type checkers would accept any attribute
 
         def __getattr__(self, name):
+            if name == "__globals__" or name == "__code__" and _has_async_wrapper(self.fn):
+                # The innermost function has the names in the annotations, and decides whether a
+                # call returns a coroutine.
+                return getattr(unwrapped(self.fn), name)
+            if name in _FORWARDED:
+                return getattr(self.fn, name)
             if not name.startswith("_") and "kind" in vars(self):
                 from coflux._foreign_names import method_hint
 
@@ -732,6 +767,21 @@ def unregister(target: Target[..., Any]) -> None:
 def importable() -> list[Target[..., Any]]:
     """Returns the targets of all imported modules."""
     return [target for (module, _), target in sorted(_importable.items()) if is_loaded(module)]
+
+
+def name_conflicts() -> list[str]:
+    """Describes the targets that cannot be called, because a later one has taken their name."""
+    problems = (target.problem() for target in _replaced.values() if _is_still_defined(target))
+    return [problem for problem in problems if problem]
+
+
+def _is_still_defined(replaced: Target[..., Any]) -> bool:
+    """Reports whether a target's module is loaded, and has not simply been imported again."""
+    current = find(replaced.module, replaced.name)
+    if current is None or not is_loaded(replaced.module):
+        return False
+    old, new = (getattr(unwrapped(target.fn), "__code__", None) for target in (replaced, current))
+    return old is new or _location(replaced.fn) != _location(current.fn)
 
 
 def is_loaded(module: str) -> bool:

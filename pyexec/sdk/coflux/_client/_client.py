@@ -14,7 +14,7 @@ from collections.abc import Sequence
 from typing import Any, overload
 
 from coflux import _context, _costs, _state
-from coflux._client import _cost_report, _credentials, _errors, _outcome, _values
+from coflux._client import _as_data, _cost_report, _credentials, _errors, _outcome, _values
 from coflux._client._runs import Run, RunPoller
 from coflux._client._schedules import ScheduleMethods
 from coflux._client._transport import Call, Mesh, Refusal, parse
@@ -22,6 +22,7 @@ from coflux._client._uploads import Uploads
 from coflux._generic import P, T
 from coflux._labels import encode_labels
 from coflux._options import priority as _checked_priority
+from coflux._signatures import _placeholders
 from coflux._target import Target
 
 _log = logging.getLogger("coflux")
@@ -39,7 +40,8 @@ class Client(ScheduleMethods):
 
     A client and the mesh trust each other, because both unpickle the values that they receive. A
     token also identifies its mesh, so it is sent to no other server. Sending objects that JSON
-    cannot represent requires the `worker` role.
+    cannot represent requires the `worker` role, except for the models and dataclasses that
+    submit() can send as data.
 
     address: one or more nodes, each as NAME, NAME:PORT or http://NAME:PORT. By default,
         localhost:7777. The client discovers the other nodes of the mesh, and fails over to them.
@@ -122,7 +124,9 @@ class Client(ScheduleMethods):
         """Starts a workflow and returns its run.
 
         Arguments are passed as in a call between tasks: they are not checked against annotations,
-        or converted. For a parameter annotated with File, pass the path of a local file.
+        or converted. For a parameter annotated with File, pass the path of a local file. If the
+        token may not send pickles, a pydantic model or dataclass is sent as data, provided that its
+        parameter is annotated with its class and the data restores it.
 
         It returns once a majority of the mesh has stored the run. The workflow starts only once,
         even if the request is retried. It raises LookupError if the workflow is not registered,
@@ -153,7 +157,6 @@ class Client(ScheduleMethods):
             options["refresh"] = {"tasks": self._refresh}
         if self._labels:
             options["labels"] = self._labels
-        source = f"{name}() was given"
         workspace = self._find_workspace(create=True)
         if any(map(_values.may_be_path, (*args, *kwargs.values()))):
             schemas = self._schemas(workspace, module, name)
@@ -162,20 +165,68 @@ class Client(ScheduleMethods):
                 key: _values.with_files(value, schemas.get(key, {}))
                 for key, value in kwargs.items()
             }
-        with _values.embedding():
-            values = [*args, *kwargs.values()]
-            texts = _values.send_all(self._mesh, workspace, values, source, Uploads(self))
-        arguments = [["value", text] for text in texts]
         body = {
             **options,
             "workspaceId": workspace,
             "module": module,
             "target": name,
-            "arguments": arguments[: len(args)],
-            "namedArguments": dict(zip(kwargs, arguments[len(args) :])),
             "idempotencyKey": self._key,
         }
+        given: dict[int | str, Any] = dict([*enumerate(args), *kwargs.items()])
+        if not self._mesh.refuses_pickles:
+            try:
+                return self._submit_arguments(body, given)
+            except _errors.ClientError as exc:
+                if not _refuses_pickles(exc):
+                    raise
+                self._mesh.refuses_pickles = True
+        problems = self._replace_with_data(workflow, body, given)
+        try:
+            return self._submit_arguments(body, given)
+        except _errors.ClientError as exc:
+            if problems and _refuses_pickles(exc):
+                exc.args = (". ".join([exc.args[0], *problems]),)
+            raise
+
+    def _submit_arguments(self, body: dict[str, Any], given: dict[int | str, Any]) -> Run[Any]:
+        """Sends a submission with its arguments, which are keyed by position or name."""
+        workspace, source = body["workspaceId"], f"{body['target']}() was given"
+        with _values.embedding():
+            values = [*given.values()]
+            texts = _values.send_all(self._mesh, workspace, values, source, Uploads(self))
+        encoded = [(key, ["value", text]) for key, text in zip(given, texts)]
+        body = {
+            **body,
+            "arguments": [value for key, value in encoded if isinstance(key, int)],
+            "namedArguments": {key: value for key, value in encoded if isinstance(key, str)},
+        }
         return Run(self, self._submit_workflow(body))
+
+    def _replace_with_data(
+        self, workflow: Target[..., Any] | str, body: dict[str, Any], given: dict[int | str, Any]
+    ) -> list[str]:
+        """Replaces the arguments that need no pickle, and returns why other models need one."""
+        problems: list[str] = []
+        registered = None
+        for key, value in zip([*given], _placeholders.with_constants(given.values())):
+            given[key] = value
+            if (kind := _as_data.record_class(value)) is None:
+                continue
+            if isinstance(workflow, Target) and not workflow.stub:
+                name = [*workflow.parameters.kinds][int(key)]
+                annotation = _as_data.local_annotation(workflow, name)
+            else:
+                registered = registered or self._parameters(
+                    body["workspaceId"], body["module"], body["target"]
+                )
+                parameter = next((p for i, p in enumerate(registered) if key in (i, p["name"])), {})
+                name = parameter.get("name", key)
+                annotation = _as_data.registered_annotation(parameter, kind)
+            try:
+                given[key] = _as_data.convert(value, annotation)
+            except ValueError as exc:
+                problems.append(f"The argument '{name}' cannot be sent as data, because {exc}")
+        return problems
 
     def _submit_workflow(self, body: dict[str, Any]) -> str:
         """Sends a submission and returns its run ID. It logs a warning if the code is outdated."""
@@ -424,17 +475,21 @@ class Client(ScheduleMethods):
 
     def _schemas(self, workspace: str, module: str, name: str) -> dict[str, dict[str, Any]]:
         """Returns the schemas of a workflow's parameters, in order."""
+        return {
+            parameter["name"]: parameter.get("schema") or {}
+            for parameter in self._parameters(workspace, module, name)
+        }
+
+    def _parameters(self, workspace: str, module: str, name: str) -> list[dict[str, Any]]:
+        """Returns the parameters with which a workflow is registered."""
         try:
             workflow = self._request(
                 "GET",
                 urllib.parse.quote(f"/topics/workspaces/{workspace}/workflows/{module}/{name}"),
             )
         except LookupError:
-            return {}  # the submission will report the error
-        return {
-            parameter["name"]: parameter.get("schema") or {}
-            for parameter in workflow["parameters"] or ()
-        }
+            return []  # the submission will report the error
+        return workflow["parameters"] or []
 
     def _request(self, method: str, path: str, body: Any = None, **options: Any) -> Any:
         """Calls Mesh.request, and gives API errors the built-in class for their cause."""
@@ -537,6 +592,11 @@ class Client(ScheduleMethods):
             "timeoutMs": int(wait * 1000),
         }
         return self._request("POST", "/api/await_runs", body, wait=wait, call=call)["runs"]  # type: ignore[no-any-return]
+
+
+def _refuses_pickles(exc: _errors.ClientError) -> bool:
+    # In released nodes, only the message tells this refusal from others.
+    return exc.code == "forbidden" and "is a Python object" in str(exc)
 
 
 def _options(workflow: Target[..., Any]) -> dict[str, object]:

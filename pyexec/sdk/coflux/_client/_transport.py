@@ -184,6 +184,7 @@ class Mesh:
         self._retry_timeout = retry_timeout
         self._timeout = timeout
         self.workspace_id = ""  # cached here, so that the copies of a client share it
+        self.refuses_pickles = False  # a submission has shown that the token lacks the role
         self._lock = PerProcess(threading.Lock)
         self._idle = PerProcess(IdleConnections)
         self._nodes = [*self._configured, *others]

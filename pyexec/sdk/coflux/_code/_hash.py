@@ -27,7 +27,7 @@ from types import (
 
 from coflux._code import _bytecode, _layout, _lazy_imports, _snapshot
 from coflux._package import ROOT, stable_name
-from coflux._parameters import unwrapped
+from coflux._parameters import is_placeholder, unwrapped
 
 TYPE_CHECKING = False
 
@@ -76,6 +76,7 @@ def digest(fn: Any) -> str:
 
         hasher = _Hasher()
         hasher.visit(fn)
+        hasher.placeholders(fn)
         _digests[fn] = hashlib.sha256(
             "\n".join(hasher.lines).encode("utf-8", "surrogatepass")
         ).hexdigest()[:16]
@@ -115,6 +116,8 @@ class _Hasher:
             self.visit((value.fget, value.fset, value.fdel))
         elif unwrapped(value) is not value:  # a target, static method or functools wrapper
             self.visit(value.__wrapped__)
+            if type(value).__module__ == "coflux._target":
+                self.placeholders(value)
         elif type(value).__module__ == "re":
             self.visit((value.pattern, value.flags))
         elif type(value).__module__ == "functools" and hasattr(value, "func"):
@@ -133,6 +136,14 @@ class _Hasher:
                 self._slots(value)
             elif isinstance(value, MethodType) and _is_user_function(unwrapped(value.__func__)):
                 self.visit((value.__func__, value.__self__))
+
+    def placeholders(self, fn: Any) -> None:
+        """Hashes the values that a target receives for defaults such as typer.Option(1)."""
+        if isinstance(fn := unwrapped(fn), FunctionType):
+            for default in (*(fn.__defaults__ or ()), *(fn.__kwdefaults__ or {}).values()):
+                if is_placeholder(default):
+                    self.visit(getattr(default, "default", None))
+                    self._member(getattr(default, "default_factory", None))
 
     def _member(self, value: Any, name: str = "") -> None:
         """Hashes an item of a collection, or the value of a name.

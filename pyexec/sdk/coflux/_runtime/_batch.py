@@ -182,7 +182,7 @@ class _BatchRunner:
             value = copy_context().run(
                 self._run,
                 self._target.fn,
-                *self._target.parameters.unpack(self._target.name, packed),
+                *self._target._unpack(packed),
             )
             self._context.settle()
             value, size = _isolate_result(self._result_copier, value)

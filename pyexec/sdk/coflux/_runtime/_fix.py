@@ -239,7 +239,7 @@ def _formats(document: dict[str, Any]) -> list[list[Any]]:
 
 def _call(target: _target.Target[..., Any], function: Any, arguments: list[Any]) -> Any:
     def call() -> Any:
-        value = _target.run(function, *target.parameters.unpack(target.name, arguments))
+        value = _target.run(function, *target._unpack(arguments))
         return list(value) if _is_generator(function) else value
 
     return _local.call(call, target.kind == "workflow")

@@ -119,7 +119,7 @@ class SharedCall(Context):
         else:
             arguments = _execute.read_arguments(self, target)
         _execute.run_stages(self, target, arguments)
-        args, kwargs = target.parameters.unpack(target.name, arguments)
+        args, kwargs = target._unpack(arguments)
         try:
             with ExitStack() as stack:
                 for hook in _context.call_hooks:

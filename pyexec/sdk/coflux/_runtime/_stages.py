@@ -93,6 +93,6 @@ def wrap(context: Context, target: Target, arguments: list[Any]) -> tuple[Any, .
         from coflux._runtime import _batch
 
         return _batch.run, context, target, *arguments
-    call = (_target.run, target.fn, *target.parameters.unpack(target.name, arguments))
+    call = (_target.run, target.fn, *target._unpack(arguments))
     hooked: tuple[Any, ...] = (_context.with_hooks, *call) if _context.call_hooks else call
     return hooked if context.cleanup is None else (context.cleanup.run, *hooked)

@@ -9,7 +9,7 @@ import sys
 from typing import TYPE_CHECKING, Any
 
 from coflux import _limits
-from coflux._signatures import _schemas
+from coflux._signatures import _placeholders, _schemas
 
 if TYPE_CHECKING:
     from coflux._target import Target
@@ -20,7 +20,7 @@ def describe_target(target: Target[..., Any]) -> dict[str, Any]:
         "module": target.module,
         "name": target.name,
         "type": target.kind,
-        "parameters": _parameters(target.fn),
+        "parameters": _parameters(target),
     }
     options = target.wire()
     if options.get("memo") is False:  # only meaningful in calls
@@ -51,7 +51,7 @@ def declaration(target: Target[..., Any]) -> dict[str, Any]:
     if target.limits:
         declared["limits"] = target.limits
     if target.shared:
-        parameters = _parameters(target.fn)
+        parameters = _parameters(target)
         declared["concurrency"] = [
             _shared_limit(name, bound, parameters) for name, bound in target.shared
         ]
@@ -113,13 +113,25 @@ def _task_signature(layout: str, fn: Any, skipped: int) -> dict[str, Any]:
     }
 
 
-def _parameters(fn: Any) -> list[dict[str, Any]]:
-    description = [_parameter(parameter) for parameter in _signature(fn).parameters.values()]
-    schemas = _schemas.schemas(fn)
+def _parameters(target: Target[..., Any]) -> list[dict[str, Any]]:
+    placeholders = _placeholders.find(target.fn, target.parameters)
+    description = [
+        _placeholder(target, parameter) if name in placeholders else _parameter(parameter)
+        for name, parameter in _signature(target.fn).parameters.items()
+    ]
+    schemas = _schemas.schemas(target.fn)
     return [
         {**entry, "schema": schemas[entry["name"]]} if entry["name"] in schemas else entry
         for entry in description
     ]
+
+
+def _placeholder(target: Target[..., Any], parameter: inspect.Parameter) -> dict[str, Any]:
+    default = _placeholders.declared(parameter.default)
+    # A node would refuse the whole module for a scheduled workflow with a required parameter.
+    if default is _placeholders.REQUIRED and not (target.schedule or target.schedules or target.on):
+        return _parameter(parameter.replace(default=parameter.empty))
+    return {**_parameter(parameter.replace(default=default)), "optional": True}
 
 
 def _parameter(parameter: inspect.Parameter) -> dict[str, Any]:

@@ -14,8 +14,8 @@ import types
 import typing
 from typing import Any
 
-from coflux._parameters import _VAR_KEYWORD, _VAR_POSITIONAL, Parameters, unwrapped
-from coflux._signatures import _constraints
+from coflux._parameters import _VAR_KEYWORD, _VAR_POSITIONAL, Parameters, is_placeholder, unwrapped
+from coflux._signatures import _constraints, _placeholders
 from coflux._signatures._annotations import _eval_annotation, _raw_annotations
 
 _Schema = dict[str, Any]
@@ -91,7 +91,7 @@ def schemas(fn: Any) -> dict[str, _Schema]:
             schema = {"type": "array", "items": schema}
         elif kind == _VAR_KEYWORD:
             schema = {"type": "object", "additionalProperties": schema}
-        elif schema and parameters.defaults.get(name, ...) is None:
+        elif schema and _defaults_to_none(parameters.defaults.get(name, ...)):
             schema = _any_of([schema, {"type": "null"}])  # `day: date = None` is common
         if not _in_progress and kind not in (_VAR_POSITIONAL, _VAR_KEYWORD):
             described = _with_form_fields(schema, annotation)
@@ -100,6 +100,10 @@ def schemas(fn: Any) -> dict[str, _Schema]:
         if schema and len(json.dumps(schema)) <= _MAX_SCHEMA_LENGTH:
             found[name] = schema
     return found
+
+
+def _defaults_to_none(default: object) -> bool:
+    return (_placeholders.declared(default) if is_placeholder(default) else default) is None
 
 
 def _schema(annotation: Any) -> _Schema:

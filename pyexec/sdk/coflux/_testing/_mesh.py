@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import sys
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import ExitStack
@@ -29,6 +30,7 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 _UNSET: Any = object()
+_ROLES = ("read", "submit", "worker", "operate", "admin")
 __tracebackhide__ = True  # pytest omits the frames of this module
 
 
@@ -83,6 +85,7 @@ class Mesh:
     timeout: float = 60.0
 
     def __init__(self, node: Node, fatal: tuple[type[BaseException], ...]) -> None:
+        self._node = node
         self._runs: list[MeshRun[Any]] = []
         with ExitStack() as stack:
             workspace = node.call("begin")
@@ -91,7 +94,8 @@ class Mesh:
                 _redirection.client_settings(node.url, node.token, workspace["workspace"])
             )
             self._client = _Client(workspace["workspace_id"])
-            self._session = Session(node, self._client, fatal)
+            self._admin = _Client(workspace["workspace_id"])  # set_role() does not affect it
+            self._session = Session(node, self._admin, fatal)
             # These outlive the executions, which may use a client while they are unwound.
             stack.enter_context(_redirection.redirecting_clients(self._client, self._session.serve))
             stack.enter_context(
@@ -257,7 +261,7 @@ class Mesh:
         state: the State or its name.
         value: the new value.
         """
-        self._client.set_state(state if isinstance(state, str) else state.name, value)
+        self._admin.set_state(state if isinstance(state, str) else state.name, value)
 
     def get_state(self, state: State[T] | str) -> T:
         """Returns the committed value of a State, or its default. For a name, the default is None.
@@ -265,7 +269,7 @@ class Mesh:
         state: the State or its name.
         """
         name, default = (state, None) if isinstance(state, str) else (state.name, state.default)
-        value: T = self._client.get_state(name, default)
+        value: T = self._admin.get_state(name, default)
         return value
 
     def set_secret(self, name: str, value: str) -> None:
@@ -275,6 +279,23 @@ class Mesh:
         value: at least 8 characters.
         """
         self._session.set_secret(name, value)
+
+    def set_role(self, role: str) -> None:
+        """Gives the rest of the test a token with a role, so that it is refused what production is.
+
+        It applies to every Client, and to run(), submit(), check_replay(), send_event() and
+        cancel(). The fixture's other methods keep all permissions.
+
+        role: "read", "submit", "worker", "operate" or "admin". A test starts as "admin".
+        """
+        if role not in _ROLES:
+            raise ValueError(f"{role!r} is not a role: use one of {', '.join(_ROLES)}")
+        if role not in self._node.tokens:
+            body = {"name": f"pytest-{role}", "role": role}
+            self._node.tokens[role] = self._admin._request("POST", "/api/create_token", body)["token"]
+        token = os.environ["COFLUX_TOKEN"] = self._node.tokens[role]
+        self._client._mesh._headers["Authorization"] = f"Bearer {token}"
+        self._client._mesh.refuses_pickles = False
 
     def now(self) -> datetime:
         """Returns the time that coflux.now() would return in a run."""

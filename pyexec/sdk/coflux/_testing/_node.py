@@ -84,6 +84,7 @@ class Node:
             )
         self.url: str = hello["url"]
         self.token: str = hello["token"]
+        self.tokens = {"admin": self.token}  # by role; tests create the others
 
     def call(self, method: str, params: object = None) -> Any:
         """Sends a command and returns its result. A refusal is raised as a ValueError."""

@@ -72,9 +72,10 @@ def redirecting_clients(
         def initialize(client: Client, initial: object) -> None:
             vars(client).setdefault(name, initial)
 
-        return property(
-            lambda client: vars(test_client)[name] if client is test_client else value, initialize
-        )
+        def get(client: Client) -> object:
+            return vars(client)[name] if type(client) is type(test_client) else value
+
+        return property(get, initialize)
 
     connection = {
         "_mesh": test_client._mesh,
