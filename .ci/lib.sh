@@ -61,7 +61,7 @@ conda_env() {
 libraries_env() {
   python_env libraries 'ruff==0.17.*' mypy pytest pytest-xdist uv attrs celery chardet cloudpickle dask django django-tasks \
     flask ipykernel ipywidgets joblib matplotlib msgspec nbclient openpyxl opentelemetry-sdk optuna pandas polars 'psycopg[binary]' pyarrow pydantic \
-    python-dotenv scikit-learn sqlalchemy tqdm
+    python-dotenv scikit-learn sqlalchemy tqdm fastapi httpx typer
 }
 
 # build_programs DIRECTORY puts coflux and coflux-node there. Like the end-to-end tests, it links them

@@ -22,6 +22,8 @@ type codeStore struct {
 	good       map[string]goodCode // configured module -> the code being served
 	byModule   map[string]string   // module with targets -> configured module that provides its code
 	refCounts  map[string]int      // snapshot -> number of executions using it
+
+	samples map[*Target]*isolationSample // new code clears it
 }
 
 // goodCode is a module as of its last successful import.
@@ -35,7 +37,7 @@ type goodCode struct {
 }
 
 func newCodeStore(dir string) codeStore {
-	return codeStore{dir: dir, good: map[string]goodCode{}, byModule: map[string]string{}, refCounts: map[string]int{}}
+	return codeStore{dir: dir, good: map[string]goodCode{}, byModule: map[string]string{}, refCounts: map[string]int{}, samples: map[*Target]*isolationSample{}}
 }
 
 // acquire adds a reference to the module's snapshot and returns the snapshot, or "" to use the live
@@ -78,6 +80,7 @@ func (c *codeStore) replace(updated map[string]goodCode) []string {
 		return nil
 	}
 	c.generation++
+	clear(c.samples)
 	var old []string
 	for name, code := range updated {
 		if prev := c.good[name].snapshot; prev != "" && prev != code.snapshot {

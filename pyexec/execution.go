@@ -32,6 +32,8 @@ type execution struct {
 
 	cpus float64 // CPUs that the target needs; 0 if unspecified
 
+	checksIsolation bool // see isolation.go
+
 	childOOM    atomic.Bool // the OOM kill of a subprocess was logged
 	killed      atomic.Bool // the host receives no more calls except the final one
 	fenced      atomic.Bool // the last call to the host is Lost

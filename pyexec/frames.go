@@ -87,6 +87,7 @@ var handlers = map[string]messageHandler{
 	"cleanup":            {request: true, code: "cleanup_error", handle: onCleanup},
 	"await_interruption": {request: true, code: "cleanup_error", handle: onAwaitInterruption},
 
+	"isolation_warning": {handle: onIsolationWarning},
 	"checkpoint_update": {handle: onCheckpoints},
 	"flush":             {request: true, code: "flush_error", handle: onFlush},
 

@@ -90,6 +90,7 @@ func (e *executor) executeLine(x *execution) ([]byte, error) {
 		SharedCalls int     `json:"shared_calls,omitempty"`
 		URL         string  `json:"url,omitempty"`
 		Poll        bool    `json:"look,omitempty"`
+		Isolation   bool    `json:"check_isolation,omitempty"`
 		Reuse       bool    `json:"reuse,omitempty"`
 		CPUs        float64 `json:"processors,omitempty"` // number of CPUs required
 
@@ -143,6 +144,7 @@ func (e *executor) executeLine(x *execution) ([]byte, error) {
 			maps.Copy(p.Environment, job.Environment)
 		}
 		p.CPUs, p.Poll, p.History, p.SharedCalls = x.cpus, job.Poll, job.History, x.kind.concurrent
+		p.Isolation = x.checksIsolation
 		p.Reuse, p.Offset, p.Grace = x.kind.maxCalls > 0, job.ZoneOffset, e.pool.cfg.KillGrace.Milliseconds()
 	}
 	line, err := json.Marshal(struct {

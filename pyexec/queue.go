@@ -46,6 +46,7 @@ func (p *Pool) Run(job Job, host Caller) error {
 	if job.Sent == nil {
 		x.warnings = append(x.warnings, target.Warnings...)
 	}
+	x.checksIsolation = cb.code.sampleIsolation(&job, target)
 	if job.Poll { // the workflow's options do not apply to a poll
 		target = &Target{Reuse: pollsPerProcess}
 	} else if job.Sent != nil {

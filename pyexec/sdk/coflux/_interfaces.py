@@ -15,6 +15,7 @@ if TYPE_CHECKING:
     from coflux._durable._event_order import Wait
     from coflux._durable._history import History
     from coflux._handles import Execution
+    from coflux._isolation._check import Check
     from coflux._target import Target
 
 
@@ -82,6 +83,9 @@ class Submitter(_Common, Protocol):
 
     @property
     def memo(self) -> bool: ...
+
+    @property
+    def isolation(self) -> Check | None: ...
 
     @property
     def send(self) -> Callable[[Target[..., Any], dict[str, Any]], Execution[Any]] | None:

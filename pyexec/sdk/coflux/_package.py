@@ -4,6 +4,7 @@ import os
 
 # The directory of the package, with a trailing separator.
 ROOT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "")
+_STDLIB_DIR = os.path.join(os.path.dirname(os.__file__), "")
 
 # Stored pickles and Cache(code=True) hashes contain qualified names. For names that have moved
 # since version 0.1.0, this maps (former module, top-level name) to the current module.
@@ -22,3 +23,10 @@ _FORMER = {(current, name): former for (former, name), current in MOVED.items()}
 def stable_name(module: str, qualname: str) -> str:
     """Returns the qualified name of a class or function as it was in version 0.1.0."""
     return f"{_FORMER.get((module, qualname.partition('.')[0]), module)}.{qualname}"
+
+
+def is_user_code(file: str) -> bool:
+    if not file or file.startswith(("<", ROOT)):
+        return False
+    installed = f"{os.sep}site-packages{os.sep}" in file or f"{os.sep}dist-packages{os.sep}" in file
+    return not installed and not file.startswith(_STDLIB_DIR)

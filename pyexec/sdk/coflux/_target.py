@@ -197,8 +197,9 @@ class Target(Generic[P, T, C]):
 
     def _unpack(self, packed: Sequence[Any]) -> tuple[Sequence[Any], dict[str, Any]]:
         """Returns the args and kwargs with which a packed call runs the function."""
-        call = self.parameters.unpack(self.name, packed)
-        return self._resolve_placeholders(*call) if self.parameters.defaults else call
+        if self.parameters.simple and not self.parameters.defaults:
+            return packed, {}
+        return self._resolve_placeholders(*self.parameters.unpack(self.name, packed))
 
     def _resolve_placeholders(self, args: Any, kwargs: Any) -> tuple[Any, Any]:
         if not self.parameters.has_placeholders():
@@ -232,6 +233,8 @@ class Target(Generic[P, T, C]):
             raise TypeError(problem)
         label = f"{self.name}() was given"
         packed = self.parameters.pack(self.name, args, kwargs)
+        if context.isolation is not None:
+            context.isolation.before_call(self, packed)
         canonical = self._needs_canonical_key(context)
         if self.stub or self.kind == "workflow":
             serialize = self.stub and context.serialize_for_stub or context.serialize_call
@@ -245,6 +248,8 @@ class Target(Generic[P, T, C]):
     ) -> Execution[Any]:
         """Submits a batch of calls as one step. Only map() uses this."""
         context = _context.submitter()
+        if context.isolation is not None:
+            context.isolation.before_call(self, calls[0])
         if settings.get("single"):
             packed: list[Any] = [value for (value,) in calls]
         else:

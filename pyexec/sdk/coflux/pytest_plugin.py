@@ -6,6 +6,7 @@ until a test uses the fixture.
 
 from __future__ import annotations
 
+import warnings
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 
@@ -57,7 +58,24 @@ def coflux_mesh(request: pytest.FixtureRequest) -> Iterator[Mesh]:
         yield mesh
     finally:
         _mesh = None
+        _report_isolation(request, mesh)
         mesh._close()
+
+
+def _report_isolation(request: pytest.FixtureRequest, mesh: Mesh) -> None:
+    """Adds to pytest's warnings summary. warnings.warn() would fail a suite that has -W error."""
+    for text, name in list(mesh._session.isolation_warnings.items()):
+        file, line = mesh._session.targets.location(name)
+        request.node.ihook.pytest_warning_recorded.call_historic(
+            kwargs={
+                "warning_message": warnings.WarningMessage(
+                    RuntimeWarning(text), RuntimeWarning, file, line
+                ),
+                "when": "runtest",
+                "nodeid": request.node.nodeid,
+                "location": None,
+            }
+        )
 
 
 if hasattr(pytest, "version_tuple"):  # pytest 6 would refuse the hook's parameter

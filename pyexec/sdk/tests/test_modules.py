@@ -321,6 +321,28 @@ class Model:
         return x
 
 
+class NameConflictTest(unittest.TestCase):
+    def test_discovery_warns_and_still_serves_the_last(self):
+        for text in (
+            "@task(name='load')\ndef a(): ...\n@task(name='load')\ndef b(): ...",
+            "@task\ndef load(): ...\n@workflow\ndef load(): ...",
+            "def make():\n    @task\n    def load(): ...\n    return load\na, b = make(), make()",
+        ):
+            with self.subTest(text):
+                manifest = Project(self, flows=text).discover("flows")
+                self.assertEqual([target["name"] for target in manifest["targets"]], ["load"])
+                (warning,) = manifest["warnings"]
+                self.assertRegex(warning, r"flows/load \(.*line \d\).* same name \(.*line \d\)")
+
+    def test_one_function_may_be_decorated_or_imported_twice(self):
+        project = Project(
+            self,
+            lib="def f(): ...\na, b = task(f), task(retries=1)(f)",
+            flows="import sys, lib\ndel sys.modules['lib']\nimport lib",
+        )
+        self.assertNotIn("warnings", project.discover("flows"))
+
+
 class OutsideRunTest(unittest.TestCase):
     def test_methods(self):
         self.assertEqual(

@@ -86,7 +86,7 @@ def _encode(value: Any, uses_serializers: bool) -> Any:
             return encode(value.value)
         if _is_model(value):
             if uses_serializers:
-                return value.model_dump(mode="json", by_alias=True, round_trip=True)
+                return value.model_dump(mode="json", by_alias=True, round_trip=True, warnings=False)
             return encode(value.root if value.__pydantic_root_model__ else _model_fields(value))
         if hasattr(type(value), "__dataclass_fields__"):
             fields = dataclasses.fields(value)

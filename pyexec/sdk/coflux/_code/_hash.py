@@ -26,7 +26,8 @@ from types import (
 )
 
 from coflux._code import _bytecode, _layout, _lazy_imports, _snapshot
-from coflux._package import ROOT, stable_name
+from coflux._package import is_user_code as _is_user_code
+from coflux._package import stable_name
 from coflux._parameters import is_placeholder, unwrapped
 
 TYPE_CHECKING = False
@@ -35,7 +36,6 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
     from typing import Any
 
-_STDLIB_DIR = os.path.join(os.path.dirname(os.__file__), "")
 _PRIMITIVE_TYPES = (
     bool,
     int,
@@ -372,10 +372,3 @@ def _is_user_module(module: object) -> bool:
 
 def _is_user_function(value: object) -> bool:
     return isinstance(value, FunctionType) and _is_user_code(value.__code__.co_filename)
-
-
-def _is_user_code(file: str) -> bool:
-    if not file or file.startswith(("<", ROOT)):
-        return False
-    installed = f"{os.sep}site-packages{os.sep}" in file or f"{os.sep}dist-packages{os.sep}" in file
-    return not installed and not file.startswith(_STDLIB_DIR)

@@ -271,6 +271,14 @@ def recorded(name: str) -> tuple[CodeType, str] | None:
         return marshal.loads(file.read()), name if package else name.rpartition(".")[0]
 
 
+def source(file: str) -> str:
+    """Returns the source of a file as it was imported, or "" if it has none."""
+    try:
+        return _installed is not None and _installed.source(file) or _read_source(file)
+    except OSError:
+        return ""
+
+
 def prime_lines(files: set[str]) -> None:
     """Makes tracebacks quote the recorded source: the file may have changed since."""
     if _installed is None:

@@ -228,6 +228,7 @@ class _Group(Caller):
 
     history = None
     durable_run = memo = False
+    isolation = None  # each call is sent with the current variables
     execution_id, no_history_reason = "client:1", ""
 
     def __init__(

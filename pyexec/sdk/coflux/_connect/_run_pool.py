@@ -77,6 +77,8 @@ class Pool:
             if problem := task.problem():
                 raise TypeError(problem)
             packed = task.parameters.pack(task.name, (*first, *args), kwargs)
+            if context.isolation is not None:
+                context.isolation.before_call(task, packed)
             encode = task.stub and context.serialize_for_stub or context.serialize_call
             label = f"{getattr(fn, '__name__', task.name)}() was given"
             arguments = encode(packed, label, task._needs_canonical_key(context))

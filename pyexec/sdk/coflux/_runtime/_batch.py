@@ -179,11 +179,15 @@ class _BatchRunner:
             if needs_own_step or self._target.once:  # a stub or older code has made the batch
                 raise NeedsOwnStep
             packed = _isolate_arguments(self._argument_copier, packed)
+            if check := None if self._results else self._context.isolation:
+                check.watch_arguments(packed)
             value = copy_context().run(
                 self._run,
                 self._target.fn,
                 *self._target._unpack(packed),
             )
+            if check:
+                check.check_arguments(value)
             self._context.settle()
             value, size = _isolate_result(self._result_copier, value)
         except NeedsOwnStep:

@@ -60,7 +60,6 @@ def main(names: list[str]) -> int:
     calls = list(_import_calls.warnings.values())
     effects = calls + _import_warnings.for_locks()
     warnings = effects + observer.for_values() + _context.setup_warnings + _layout.warnings
-    warnings = effects + observer.for_values() + _context.setup_warnings
     warnings += _target.name_conflicts()
     for target in targets:
         if not target.refusal:

@@ -123,6 +123,8 @@ def run_job(context: Context, find: Callable[[str, str], Target]) -> bool:
             context.has_had_effect = True
         if channel.refuse is not None:
             channel.refuse("")
+        if context.isolation is not None:
+            context.isolation.finish(value)
         if not context.open_stream_count:  # otherwise its stream has only just started
             context.explain(None)
         result = value if job.items else context.serialize(value, f"{target.name}() returned")
@@ -236,6 +238,8 @@ def run_stages(context: Context, target: Target, arguments: list[Any]) -> None:
     stages = _stages.composed.get(target)
     for stage in _stages.compose(target) if stages is None else stages:
         stage(context, target, arguments)
+    if context.job.check_isolation:
+        _stages.check_isolation(context, target, arguments)
 
 
 def is_return(context: Context, exc: BaseException) -> bool:

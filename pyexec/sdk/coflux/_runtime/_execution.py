@@ -28,6 +28,7 @@ if TYPE_CHECKING:
     from coflux._durable._event_order import Wait
     from coflux._durable._history import History
     from coflux._handles import Execution
+    from coflux._isolation._check import Check
     from coflux._messages import Error, Handle, Log, Outcome, Select, Suspend, Value
     from coflux._runtime._job import Job
     from coflux._runtime._project_copy import ProjectCopy
@@ -137,6 +138,7 @@ class Context:
     cleanup: Cleanup | None = None  # set for a workflow with the cleanup option
     futures: Calls | None = None  # set once the function has used an Executor
     span: AttemptSpan | None = None  # set if the project has set up OpenTelemetry
+    isolation: Check | None = None  # set if the node has chosen it for that check
     is_workflow = False
     workflow: Target[..., Any] | None = None  # the target, if it is a workflow
     next_arguments: list[Value] | None = None  # set by continue_as_new()
@@ -516,6 +518,11 @@ class Context:
         if text not in self._warnings:
             self._warnings += (text,)
             self.log(4, text, {})
+
+    def warn_about_isolation(self, text: str) -> None:
+        """Logs a warning, unless the node already has for this run."""
+        if self.is_connected():
+            self.notify("isolation_warning", {"text": text})
 
     def describe_error(self, exc: BaseException) -> Error:
         from coflux._runtime import _traceback

@@ -44,6 +44,7 @@ class Job:
     secrets: dict[str, str] | None = None
     processors = 0.0
     reuse = False
+    check_isolation = False
     shared_calls = 0  # the size of the shared process that it runs in
     linger_ms = 0
     timeout_ms = 0

@@ -136,6 +136,8 @@ class SharedCall(Context):
                 raise _execute.caught_continuation(target)
         if os.getpid() != self.channel.pid:
             os._exit(0)
+        if self.isolation is not None:
+            self.isolation.finish(value)
         return value
 
     async def _join_work_items(self) -> None:

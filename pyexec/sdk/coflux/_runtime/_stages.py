@@ -83,6 +83,17 @@ def _warn_if_sent(context: Context, target: Target, arguments: list[Any]) -> Non
         )
 
 
+def check_isolation(context: Context, target: Target, arguments: list[Any]) -> None:
+    try:
+        from coflux._isolation._check import Check
+
+        context.isolation = Check(target, not context.job.outside, context.warn_about_isolation)
+    except Exception:  # for example, the task's limits allow no import
+        return
+    if not context.job.items:
+        context.isolation.watch_arguments(arguments)
+
+
 def wrap(context: Context, target: Target, arguments: list[Any]) -> tuple[Any, ...]:
     """Returns a function and its arguments that make a call, a batch of calls or a trigger poll."""
     if context.job.look:

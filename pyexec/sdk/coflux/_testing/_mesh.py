@@ -292,7 +292,9 @@ class Mesh:
             raise ValueError(f"{role!r} is not a role: use one of {', '.join(_ROLES)}")
         if role not in self._node.tokens:
             body = {"name": f"pytest-{role}", "role": role}
-            self._node.tokens[role] = self._admin._request("POST", "/api/create_token", body)["token"]
+            self._node.tokens[role] = self._admin._request("POST", "/api/create_token", body)[
+                "token"
+            ]
         token = os.environ["COFLUX_TOKEN"] = self._node.tokens[role]
         self._client._mesh._headers["Authorization"] = f"Bearer {token}"
         self._client._mesh.refuses_pickles = False

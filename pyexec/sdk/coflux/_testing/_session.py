@@ -7,6 +7,7 @@ import re
 import threading
 import time
 import urllib.parse
+from collections import Counter
 from collections.abc import Iterator
 from contextlib import ExitStack
 from dataclasses import dataclass
@@ -30,6 +31,7 @@ from coflux._testing._worker import Worker
 GRACE_PERIOD = 1.0
 _POLL_INTERVAL = 0.0005  # initial interval between thread status checks, in seconds
 _MAX_POLL_INTERVAL = 0.02  # upper bound while the threads stay busy
+_MAX_CHECKED_CALLS = 16  # the executions of each target that get the isolation check
 
 _sleep = time.sleep  # tests often replace it
 
@@ -59,6 +61,8 @@ class Session:
         self._environment: dict[str, str] = {}  # the node's copy, for the declared secrets
         self._environment_lock = threading.Lock()
         self.checks_replay = False
+        self.isolation_warnings: dict[str, _targets.Name] = {}  # with the target that caused each
+        self._executions: Counter[_targets.Name] = Counter()
         self.attempts = 0  # the highest attempt number since the last wait began
         self.errors: dict[tuple[str, str], BaseException] = {}  # the first of each kind
         # The copies of each error that its callers have raised, by function.
@@ -141,6 +145,8 @@ class Session:
         target = self.targets.runnable(name, worker, counted=not is_resuming)
         worker.job.zone = self.zones.get(worker.job.scheduled_at or 0)
         worker.job.zone_offset = None
+        self._executions[name] += 1
+        worker.job.check_isolation = self._executions[name] <= _MAX_CHECKED_CALLS
         if self.checks_replay and target.kind == "workflow" and worker.durable_run:
             self._check_replay(worker, target, is_resuming)
         else:

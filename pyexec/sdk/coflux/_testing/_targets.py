@@ -108,6 +108,9 @@ class Targets:
         vars(copy).update(vars(target), fn=call, limits={})
         return copy
 
+    def location(self, name: Name) -> tuple[str, int]:
+        return definition_site(self._served[name])
+
     def extend_mocks(self) -> None:
         """Makes the mocks that mock.patch has put in place of targets behave like tasks.
 

@@ -46,6 +46,7 @@ class Host(Protocol):
     """The interface through which a worker accesses the test."""
 
     clock: Clock
+    isolation_warnings: dict[str, tuple[str, str]]
 
     def send(self, worker: Worker, line: bytes) -> None: ...
     def serve(self, target: Target[..., Any]) -> None: ...
@@ -270,6 +271,11 @@ class Worker(Context):
         others = [f"{key}={value}" for key, value in values.items() if f"{{{key}}}" not in template]
         text = " ".join([_local.fill_template(template, values), *others]).strip()
         _logger.log(_LOG_LEVELS.get(level, logging.ERROR), "%s", text, stacklevel=3)
+
+    def warn_about_isolation(self, text: str) -> None:
+        name = self.job.module, self.job.target
+        if self._host.isolation_warnings.setdefault(text, name) is name:
+            _logger.warning("%s", text)
 
     def start(self, method: str, params: Mapping[str, object]) -> int:
         params = dict(params)

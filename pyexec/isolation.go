@@ -1,0 +1,65 @@
+package pyexec
+
+import (
+	"encoding/json"
+	"slices"
+	"time"
+)
+
+// The isolation check (sdk/coflux/_isolation) costs about as much as a small call, so it covers only
+// the first calls of a target in the first runs of its code.
+const (
+	maxCheckedRuns  = 10
+	maxCheckedCalls = 16 // of one target in one run
+	// recheckInterval is the pause after which code that is not deployed gets another checked run.
+	recheckInterval = time.Minute
+)
+
+// isolationSample selects the checked calls of one target.
+type isolationSample struct {
+	runs    []checkedRun // oldest first
+	addedAt time.Time    // of the last run
+}
+
+type checkedRun struct {
+	id    string
+	calls int
+}
+
+// take reports whether to check a call in a run, and counts the call.
+func (s *isolationSample) take(run string, deployed bool, now time.Time) bool {
+	if i := slices.IndexFunc(s.runs, func(r checkedRun) bool { return r.id == run }); i >= 0 {
+		s.runs[i].calls++
+		return s.runs[i].calls <= maxCheckedCalls
+	}
+	if len(s.runs) == maxCheckedRuns {
+		if deployed || now.Sub(s.addedAt) < recheckInterval {
+			return false
+		}
+		s.runs = slices.Delete(s.runs, 0, 1)
+	}
+	s.runs, s.addedAt = append(s.runs, checkedRun{run, 1}), now
+	return true
+}
+
+// sampleIsolation reports whether a job gets the isolation check. The pool's mu must be held.
+func (c *codeStore) sampleIsolation(job *Job, target *Target) bool {
+	if job.Sent != nil || job.Poll || target.Name == "" {
+		return false
+	}
+	if c.samples[target] == nil {
+		c.samples[target] = &isolationSample{}
+	}
+	return c.samples[target].take(job.Run, job.Code != "", time.Now())
+}
+
+func onIsolationWarning(x *execution, _ int64, params json.RawMessage) error {
+	var p struct {
+		Text string `json:"text"`
+	}
+	if err := parse(params, &p); err != nil {
+		return err
+	}
+	x.call(func(h Caller) { h.WarnOnce(p.Text) })
+	return nil
+}
