@@ -651,6 +651,8 @@ class Target(Generic[P, T, C]):
                 return getattr(unwrapped(self.fn), name)
             if name in _FORWARDED:
                 return getattr(self.fn, name)
+            if name == "__get_pydantic_core_schema__":  # a method would also apply to the class
+                return lambda source, handler: handler.generate_schema(_as_function(self))
             if not name.startswith("_") and "kind" in vars(self):
                 from coflux._foreign_names import method_hint
 
@@ -825,6 +827,13 @@ def _changed(original: Target[P, T], options: Options, changed: tuple[str, ...])
     copy: Target[P, T] = Target.__new__(Target)
     vars(copy).update(vars(original), original=original, options=options, changed=changed)
     return copy
+
+
+def _as_function(target: Target[..., Any]) -> Callable[..., Any]:
+    """Returns a plain function that calls a target."""
+    import functools
+
+    return functools.wraps(target.fn)(lambda *args, **kwargs: target(*args, **kwargs))
 
 
 def _blank() -> Target[..., Any]:

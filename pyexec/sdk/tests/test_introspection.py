@@ -146,6 +146,9 @@ class LibraryTest(unittest.TestCase):
     """)
     def test_pydantic(self, module):
         self.assertEqual(module.checked("a"), (Path("a"), None))
+        adapter = module.pydantic.TypeAdapter(module.plain)
+        self.assertEqual(adapter.json_schema()["required"], ["path"])
+        self.assertEqual(adapter.validate_python({"path": "a", "n": "2"}), (Path("a"), 2))
         self.assertEqual([module.wrapped("a"), module.plain(Path("a"))], [(Path("a"), 0)] * 2)
 
 
