@@ -126,9 +126,11 @@ func isRefusal(err error) bool {
 
 // release lets another launcher take over without waiting for the lease to expire.
 func (l *Launcher) release(ctx context.Context) {
+	// A first request that was interrupted may have taken the lease.
+	mayHaveLease := l.reply.Active || ctx.Err() != nil && l.sequence == 1 && l.reply.Launcher == ""
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
 	defer cancel()
-	if req := l.request; l.reply.Active {
+	if req := l.request; mayHaveLease {
 		req.Release = true
 		_, _ = l.send(ctx, req) // otherwise it expires
 	}

@@ -123,3 +123,22 @@ func TestJobsOfAnArchivedWorkspaceAreStopped(t *testing.T) {
 		t.Errorf("%v, %v", err, d.calls)
 	}
 }
+
+func TestLeaseIsReleasedIfTheFirstRequestIsInterrupted(t *testing.T) {
+	t.Parallel()
+	ctx, interrupt := context.WithCancel(t.Context())
+	stopped, released := make(chan struct{}), make(chan bool, 1)
+	defer close(stopped)
+	l := newTestLauncher(t, &fakeDriver{}, func(req client.SyncPoolRequest) (int, *client.NewLaunch) {
+		if interrupt(); req.Release {
+			released <- true
+		} else {
+			<-stopped
+		}
+		return 200, nil
+	})
+	l.reply = client.SyncPoolResponse{}
+	if err := l.Run(ctx); err != nil || len(released) == 0 {
+		t.Errorf("the lease was not released: %v", err)
+	}
+}
