@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
 	"github.com/coflux-mesh/coflux/cmd/internal/human"
@@ -32,6 +33,11 @@ func setEnv(ctx context.Context, a *app, args []string) error {
 	vars, err := parseEnvArguments(args)
 	if err != nil {
 		return err
+	}
+	for name, value := range vars {
+		if !utf8.ValidString(value) {
+			return fmt.Errorf("the value of %s is not UTF-8: convert it, for example with 'iconv -f WINDOWS-1252 -t UTF-8'", printable(name))
+		}
 	}
 	if err := a.changeEnv(ctx, vars, nil); err != nil {
 		return err

@@ -5,9 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/spf13/pflag"
 
@@ -63,8 +63,12 @@ func (o *envImportOptions) run(ctx context.Context, a *app, args []string) error
 	}
 	variables, secrets, warnings := map[string]string{}, []string{}, []string{}
 	var tooShort []string
+	guessed := map[string]string{}
 	for _, name := range slices.Sorted(maps.Keys(values)) {
 		_, isSecret := existing.Value[name]
+		if !isSecret && !slices.Contains(o.secrets, name) && !slices.Contains(o.variables, name) {
+			guessed[name] = values[name]
+		}
 		isSecret = slices.Contains(o.secrets, name) || (isSecret || mayBeSecret(name, values[name])) && !slices.Contains(o.variables, name)
 		switch {
 		case !isSecret:
@@ -92,6 +96,10 @@ func (o *envImportOptions) run(ctx context.Context, a *app, args []string) error
 				return clierr.WithHint(fmt.Errorf("the secrets %s were not imported: %w", strings.Join(secrets[i:], ", "), err), "repeat the command; --skip NAME leaves out a name")
 			}
 		}
+	}
+	for _, warning := range classificationWarnings(guessed, !o.dryRun) {
+		a.logf("warning: %s", printable(warning))
+		warnings = append(warnings, warning)
 	}
 	return o.print(a, append([]string{}, slices.Sorted(maps.Keys(variables))...), secrets, warnings)
 }
@@ -127,24 +135,15 @@ func (o *envImportOptions) read(a *app, name string) (map[string]string, error) 
 		} else if dotenv.IsReserved(variable) {
 			delete(file.Values, variable)
 			a.logf("warning: skipped %s, which a workspace cannot have. If the tasks need it, set it in the environment of each node", printable(variable))
+		} else if !utf8.ValidString(file.Values[variable]) {
+			return nil, clierr.WithHint(fmt.Errorf("the value of %s in %s is not UTF-8, but probably Windows-1252. Nothing was imported", printable(variable), name),
+				"save the file as UTF-8, or convert it with 'iconv -f WINDOWS-1252 -t UTF-8'")
 		}
 	}
 	if len(file.Values) == 0 {
 		return nil, errors.New(name + " has nothing to import: write one NAME=VALUE on each line")
 	}
 	return file.Values, nil
-}
-
-// These patterns match more than looksSecret, because the user has not chosen to publish the value.
-var (
-	passwordName     = regexp.MustCompile(`(?i)(PASS|PASSWORD|PASSWD|PASSPHRASE|PWD|(^|_)PW)$`)
-	credentialName   = regexp.MustCompile(`(?i)(KEY|PASS|PASSWORD|SECRET|TOKEN|CREDENTIALS|SALT|DSN|WEBHOOK)(_|$)`)
-	credentialInText = regexp.MustCompile(`(?i)PRIVATE KEY|(password|pwd|key|secret|token|signature|sig)=|^\w+/[^@/\s]+@`)
-)
-
-func mayBeSecret(name, value string) bool {
-	return looksSecret.MatchString(name+"="+value) || value != "" && passwordName.MatchString(name) ||
-		len(value) >= minSecretLength && (credentialName.MatchString(name) || credentialInText.MatchString(value))
 }
 
 func (o *envImportOptions) print(a *app, variables, secrets, warnings []string) error {
