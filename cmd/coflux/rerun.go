@@ -97,7 +97,7 @@ func (o *runsRerunOptions) run(ctx context.Context, a *app, args []string) error
 	if err := a.confirmBatch(ctx, c, workspace, e, o.yes); err != nil {
 		return err
 	}
-	a.warnAboutFileRun(ctx, c, workspace, e)
+	a.warnAboutRepeats(ctx, c, workspace, e)
 	history, _ := c.StepObservations(ctx, workspace, e.run, strconv.Itoa(e.step)) // an older node has none
 	if history.Value.RepeatedCall != "" {
 		a.logf("warning: %s", history.Value.RepeatedCall)
@@ -191,14 +191,27 @@ const correctedFileWarning = "A file that you correct gets a new run, so rerunni
 // isFileRun reports whether labels indicate that a file trigger started the run.
 func isFileRun(labels map[string]string) bool { return labels["trigger"] == "files" }
 
-// warnAboutFileRun warns before rerunning the workflow of a run that a file trigger has started. It
-// does not prompt, because scripts that run in a terminal would block.
-func (a *app) warnAboutFileRun(ctx context.Context, c *client.Client, workspace string, e execution) {
+// warnAboutRepeats says what the rerun of a workflow may do twice. It does not prompt, because scripts
+// that run in a terminal would block.
+func (a *app) warnAboutRepeats(ctx context.Context, c *client.Client, workspace string, e execution) {
 	if e.step != 1 {
 		return
 	}
-	if doc, err := c.Run(ctx, workspace, e.run); err == nil && isFileRun(doc.Value.Labels) {
+	doc, err := c.Run(ctx, workspace, e.run)
+	if err != nil {
+		return
+	}
+	if isFileRun(doc.Value.Labels) {
 		a.logf("warning: a file trigger started this run. %s", correctedFileWarning)
+	}
+	if root := doc.Value.Steps[e.stepID()]; root == nil || root.Durable {
+		return
+	}
+	for _, step := range doc.Value.Steps {
+		if _, x := step.Latest(); step.StepNumber > 1 && x != nil && x.Result != nil && x.Result.OK() {
+			a.logf("note: the workflow is not durable, so the tasks that have succeeded run again, unless they use memo=, cache= or once=")
+			return
+		}
 	}
 }
 
