@@ -24,6 +24,7 @@ from coflux._runtime import (
     _traceback,
     _write_guard,
 )
+from coflux._signatures import _secret_types
 from coflux._signatures._manifest import describe_target
 
 # The max number of undecorated functions in a manifest.
@@ -68,6 +69,7 @@ def main(names: list[str]) -> int:
             if own := own + effects * (target.kind == "workflow"):
                 description["warnings"] = own
                 warnings += own
+    warnings += _secret_types.warnings(target for target in targets if not target.refusal)
     refused = [target.problem() for target in targets if target.refusal]
     for target in targets:
         if target.once:

@@ -20,6 +20,16 @@ def generic_aliases(fn: typing.Any, generic: type) -> dict[int, typing.Any]:
     return found
 
 
+def secret_type(annotation: object) -> str:
+    """Returns SecretStr, SecretBytes or Secret for pydantic's types and their subclasses, or ""."""
+    kind = typing.get_origin(annotation) or annotation
+    for base in kind.__mro__ if isinstance(kind, type) else ():
+        is_secret = base.__name__ in ("SecretStr", "SecretBytes", "Secret")
+        if is_secret and base.__module__.startswith("pydantic."):
+            return base.__name__
+    return ""
+
+
 def _raw_annotations(fn: typing.Any) -> dict[str, typing.Any]:
     if sys.version_info >= (3, 14):
         import annotationlib

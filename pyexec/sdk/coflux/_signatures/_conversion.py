@@ -15,7 +15,7 @@ from typing import Any
 
 from coflux import _wire
 from coflux._parameters import _VAR_KEYWORD, _VAR_POSITIONAL, DEFAULT, Parameters, unwrapped
-from coflux._signatures._annotations import _eval_annotation, _raw_annotations
+from coflux._signatures._annotations import _eval_annotation, _raw_annotations, secret_type
 
 _CONTAINERS: dict[Any, Callable[[Any], Any]] = {
     list: list,
@@ -96,6 +96,8 @@ def _value(value: Any, annotation: Any) -> Any:
         return _value(value, parts[0] if parts else annotation.__supertype__)
     if origin in (typing.Union, types.UnionType):
         return _convert_union(value, parts)
+    if "pydantic" in sys.modules and (secret := secret_type(annotation)):
+        return _convert_secret(value, annotation, secret)
     if origin is tuple and isinstance(value, (list, tuple)):
         item_types = parts[:1] * len(value) if parts[1:] == (...,) else parts
         return (
@@ -137,6 +139,17 @@ def _convert_union(value: Any, kinds: Sequence[Any]) -> Any:
     if last_error is not None and value is not None:
         raise last_error
     return value
+
+
+def _convert_secret(value: Any, annotation: Any, base_name: str) -> Any:
+    if value is None or secret_type(type(value)):
+        return value
+    if base_name == "Secret":
+        return sys.modules["pydantic"].TypeAdapter(annotation).validate_python(value)
+    if not isinstance(value, (str, bytes)):
+        raise ValueError("it is not a string")
+    is_encoded = base_name == "SecretBytes" and isinstance(value, str)
+    return annotation(str(value).encode() if is_encoded else value)
 
 
 def _convert_to_class(value: Any, kind: type[Any]) -> Any:

@@ -16,7 +16,7 @@ from typing import Any
 
 from coflux._parameters import _VAR_KEYWORD, _VAR_POSITIONAL, Parameters, is_placeholder, unwrapped
 from coflux._signatures import _constraints, _placeholders
-from coflux._signatures._annotations import _eval_annotation, _raw_annotations
+from coflux._signatures._annotations import _eval_annotation, _raw_annotations, secret_type
 
 _Schema = dict[str, Any]
 
@@ -197,6 +197,8 @@ def _class_schema(kind: type[Any]) -> _Schema:
     known = _TYPE_SCHEMAS.get(f"{kind.__module__}.{kind.__qualname__}")
     if known is not None:
         return known
+    if secret_type(kind) in ("SecretStr", "SecretBytes"):
+        return {"type": "string"}
     if issubclass(kind, enum.Enum):
         return _enum(kind)
     pathlib = sys.modules.get("pathlib")
