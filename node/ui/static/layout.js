@@ -1,6 +1,7 @@
 // The layout around every view: the sidebar with navigation and mesh status, and the status banner.
 
 import { errorMessage, postIdempotent, topic, withQuery } from "./api.js";
+import { exportChanges } from "./bulk/change.js";
 import { BulkProgress } from "./bulk/progress.js";
 import { staleFor, unreachableSince } from "./connection.js";
 import { count, duration, timestamp, userName } from "./format.js";
@@ -150,13 +151,16 @@ function OtherNodes({ mesh }) {
       (n) => !n.self && n.http && n.state === "alive" && (onLoopback || !n.http.startsWith("127.")),
     )
     .slice(0, 5);
+  const { name, parts, query } = route.value;
+  const resume = exportChanges();
+  const view = resume ? href(name, parts, { ...query, resume }) : location.hash;
   return (
     others.length > 0 &&
     html`
       <span>
         Try another node:${" "}
         ${others.map(
-          (n) => html`<a href=${`${location.protocol}//${n.http}/${location.hash}`}>${n.name}</a> `,
+          (n) => html`<a href=${`${location.protocol}//${n.http}/${view}`}>${n.name}</a> `,
         )}
       </span>
     `

@@ -84,6 +84,22 @@ for (const [delay, want] of [
   assert.equal(summary(), want);
 }
 
+// A link carries an unfinished change to another node, but not the consent to repeat steps.
+const request = {
+  workspaceId: "W",
+  action: "retry",
+  filter: { failure: "open" },
+  repeatSteps: true,
+};
+bulk.closeChange(current());
+assert.equal(bulk.exportChanges(), "");
+serve(batch("b"), 403);
+await bulk.startChange(request, "", { total: 6, cursor: "a" });
+assert.deepEqual(bulk.importChanges(bulk.exportChanges()), [
+  { workspace: "W", action: "retry", filter: request.filter, cursor: "a", subject: "failure:open" },
+]);
+assert.deepEqual([undefined, "{}", "[1]"].flatMap(bulk.importChanges), []);
+
 // An action keeps every term of the filter, and never retries a run that has succeeded.
 const actions = (query) =>
   Object.fromEntries(matchingActions(parseFilter(query, 0)).map((a) => [a.action, a.filter]));

@@ -121,6 +121,38 @@ func TestBadDeployInWebUI(t *testing.T) {
 	}
 }
 
+// The browsed node dies during a retry. The runs that have failed again must not be retried twice.
+func TestRetryResumesOnAnotherNode(t *testing.T) {
+	t.Parallel()
+	chromium(t)
+	m := e2e.NewMesh(t)
+	for range 3 {
+		m.Add()
+	}
+	m.Ready()
+	browsed, other := m.Nodes[0], m.Nodes[1]
+	shopProject(m, fmt.Sprintf(mailCode, "True", filepath.Join(t.TempDir(), "sent")))
+	other.ExpectCLI("", "deploy", m.Code)
+	page := openTab(t, "http://"+browsed.Host()+"/#/workflows/shop/mail")
+	page.awaitText("Nothing is queued")
+	page.submitMails(0, 4)
+	page.eval(`location.hash = "#/runs?q=failure:open"`)
+	page.awaitText("3 runs match")
+	page.clickText("button", "Retry all")
+	page.awaitText("Retry 3 runs?")
+	failed := e2e.Document[struct{ Runs []struct{ RunID string } }](other, "runs", "list", "--status", "failed").Runs
+	other.ExpectFailure("", "runs", "rerun", failed[0].RunID) // as a first batch would have done
+	browsed.HardKill()
+	page.clickText("dialog button", "Retry 3 runs")
+	page.awaitText("Trying again")
+	other.AwaitOutput("Set", "env", "set", "ELECTED", "yes")
+	page.clickText("a", other.Name)
+	page.awaitText("Retrying runs was interrupted on another node")
+	page.clickText("button", "Resume")
+	page.clickText("dialog button", "Retry 2 runs")
+	page.awaitText("Retried 2 runs")
+}
+
 const checkoutModule = `
 from dataclasses import dataclass
 from decimal import Decimal

@@ -40,14 +40,18 @@ export const ACTIONS = {
   },
 };
 
-/** filter has the parameters of /api/runs, and subject describes the runs that it selects. */
-export function BulkButton({ workspace, action, filter, subject, primary, disabled, children }) {
+/**
+ * filter has the parameters of /api/runs, and subject describes the runs that it selects. With a
+ * cursor, the button resumes a change.
+ */
+export function BulkButton(props) {
+  const { workspace, action, filter, subject, cursor, primary, disabled, children } = props;
   const [busy, setBusy] = useState(false);
   const denied = useDeniedReason("submit");
   const { verb, effect, decline, none = "No run matches." } = ACTIONS[action];
   const start = async () => {
     const request = { workspaceId: workspace, action, filter };
-    const preview = await previewChange(request);
+    const preview = await previewChange(cursor ? { ...request, cursor, dryRun: true } : request);
     const label = `${verb} ${count(preview.total ?? 0, "run")}`;
     const incomplete = preview.archiveError && `Some runs are left out: ${preview.archiveError}.`;
     const scope =

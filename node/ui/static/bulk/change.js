@@ -1,6 +1,7 @@
 // Changes every run that matches a filter, one batch per request.
 
 import { errorMessage, post } from "../api.js";
+import { timestamp } from "../format.js";
 import { signal } from "../view.js";
 
 const STORAGE_KEY = "coflux.changes";
@@ -103,6 +104,34 @@ export function restoreChanges() {
     const isRecent = Date.now() - change.progressAt < RETRY_WINDOW;
     if (change.state === "running" && isRecent) resumeChange(change);
     else update(change, { state: change.cursor ? "stopped" : "done" });
+  }
+}
+
+/** Describes the unfinished changes for a link to another node, which cannot read this tab's storage. */
+export function exportChanges() {
+  const requests = bulkChanges.value
+    .filter((change) => change.cursor)
+    .map(({ request, firstCursor }) => ({ ...request, cursor: firstCursor }));
+  return requests.length > 0 ? JSON.stringify(requests) : "";
+}
+
+/** Parses the result of exportChanges. Anyone can write a link, so the user must confirm each change. */
+export function importChanges(text) {
+  try {
+    return JSON.parse(text).map(({ workspaceId, action, filter, cursor }) => {
+      const terms = Object.entries(filter).map(([key, value]) =>
+        typeof value === "number" ? `${key}:${timestamp(value)}` : `${key}:${value}`,
+      );
+      return {
+        workspace: workspaceId,
+        action,
+        filter,
+        cursor,
+        subject: terms.join(" ") || "All runs",
+      };
+    });
+  } catch {
+    return [];
   }
 }
 

@@ -4,23 +4,51 @@ import { confirmAction } from "../dialog.js";
 import { focusContainer } from "../focus.js";
 import { count } from "../format.js";
 import { useLive } from "../live.js";
-import { href } from "../router.js";
+import { href, route, updateQuery } from "../router.js";
 import { html } from "../view.js";
-import { ACTIONS } from "./button.js";
-import { bulkChanges, closeChange, repeatSteps, resumeChange, stopChange } from "./change.js";
+import { ACTIONS, BulkButton } from "./button.js";
+import {
+  bulkChanges,
+  closeChange,
+  importChanges,
+  repeatSteps,
+  resumeChange,
+  stopChange,
+} from "./change.js";
 
 export function BulkProgress({ workspace }) {
   const workspaces = useLive("/topics/workspaces", 10_000).value;
   const otherName = ({ request: { workspaceId } }) =>
     workspaceId === workspace ? undefined : workspaces?.[workspaceId]?.name;
+  const imported = importChanges(route.value.query.resume).filter(
+    (c) =>
+      c.workspace === workspace &&
+      Object.hasOwn(ACTIONS, c.action) &&
+      !bulkChanges.value.some((change) => change.firstCursor === c.cursor),
+  );
   return (
-    bulkChanges.value.length > 0 &&
+    bulkChanges.value.length + imported.length > 0 &&
     html`
       <section class="bulk-changes" aria-label="Bulk changes">
+        ${imported.map(offerToResume)}
         ${bulkChanges.value.map((change) => report(change, otherName(change)))}
       </section>
     `
   );
+}
+
+function offerToResume(change) {
+  return html`
+    <div key=${change.cursor}>
+      <div class="summary">
+        <p>
+          <b>${ACTIONS[change.action].active} runs was interrupted on another node</b>${" "}
+          <span class="muted">${change.subject}</span>
+        </p>
+        <${BulkButton} primary ...${change}>Resume<//>
+      </div>
+    </div>
+  `;
 }
 
 /** workspace is the name of the change's workspace, unless that is the current one. */
@@ -42,6 +70,7 @@ function report(change, workspace) {
   const close = () => {
     focusContainer(document.getElementById("main"));
     closeChange(change);
+    if (route.value.query.resume) updateQuery({ resume: "" });
   };
   const risky = skipped.filter((entry) => entry.code === "repeats_steps");
   const riskyRuns = risky.reduce((sum, entry) => sum + entry.count, 0);
@@ -73,8 +102,7 @@ function report(change, workspace) {
         problem &&
         html`
           <p class=${isActive ? "wait" : "problem"} role="alert">
-            ${problem} ${isActive ? "Trying again…" : "Resuming does not repeat any run."}${" "}
-            If you switch to another node, start it again there for the remaining runs.
+            ${problem} ${isActive ? "Trying again…" : "Resuming does not repeat any run."}
           </p>
         `
       }
