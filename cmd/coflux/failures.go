@@ -47,6 +47,9 @@ func (o *failuresOptions) run(ctx context.Context, a *app, c *client.Client, wor
 	if a.json() {
 		return a.printJSON(doc.Raw)
 	}
+	if failures.Unhandled > 0 {
+		defer a.logf("note: tasks that nothing waits for have failed in %s: see 'coflux runs list --failure unhandled'", human.Count(failures.Unhandled, "run"))
+	}
 	if failures.Total == 0 {
 		fmt.Fprintln(a.stdout, "No open failures.")
 		return nil

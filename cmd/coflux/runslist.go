@@ -122,7 +122,7 @@ type runsListOptions struct {
 
 func (o *runsListOptions) AddFlags(f *pflag.FlagSet) {
 	o.runSelection.AddFlags(f)
-	f.StringVar(&o.failure, "failure", "", "select the runs of this `GROUP` from 'coflux failures', or with open, of all groups")
+	f.StringVar(&o.failure, "failure", "", "select the runs of this `GROUP` from 'coflux failures', or with open, of all groups; unhandled selects those with failed tasks")
 	f.IntVar(&o.limit, "limit", 50, "show at most `N` runs")
 	f.StringVar(&o.before, "before", "", "continue after this `CURSOR`, which was printed at the end of a previous list")
 }

@@ -11,7 +11,7 @@ import (
 func newRunSummary(run archive.Run) apitype.RunSummary {
 	return apitype.RunSummary{RunID: run.Run, Parent: run.Parent, Module: run.Module, Target: run.Target, CreatedAt: run.CreatedAt, CompletedAt: timeOrNil(run.CompletedAt),
 		Status: outcomeStatus(run.Outcome), Steps: run.Steps, Arguments: run.Arguments, Error: run.Error, Call: run.Call, RerunAt: run.RerunAt, By: run.By, Schedule: run.Schedule, Labels: run.Labels, WaitedMs: run.Waited,
-		UnhandledFailures: run.UnhandledFailures, UnhandledError: run.UnhandledError, Dismissed: run.Failure != nil && run.Failure.Dismissed}
+		UnhandledFailures: run.UnhandledFailures, UnhandledError: run.UnhandledError, Dismissed: run.IsDismissed()}
 }
 
 // runNotFound returns the error for a run that is not visible from a workspace.

@@ -58,6 +58,12 @@ func parseBulkSelection(b *fields.Object, req *apitype.ChangeRunsRequest) (*bulk
 	if req.Action == "dismiss" || req.Action == "retry" && f.Status == "" {
 		f.Failure = cmp.Or(f.Failure, apitype.OpenFailures)
 	}
+	if f.Failure == apitype.UnhandledFailures {
+		if req.Action != "dismiss" {
+			return nil, invalid("filter", "invalid", "runs with failed tasks can only be dismissed in bulk: rerun a task with 'coflux runs rerun RUN:STEP'")
+		}
+		s.appliesTo = func(k *runindex.Kind) bool { return k.Phase == runindex.Ended && !k.Failed() }
+	}
 	if req.Cursor != "" {
 		if _, err := fmt.Sscanln(strings.ReplaceAll(req.Cursor, ".", " "), &s.asOf, &s.afterTime, &s.afterID); err != nil {
 			return nil, invalid("cursor", "invalid", "the cursor did not come from this API: omit it to start again")

@@ -32,6 +32,11 @@ func (s *Server) failures(w http.ResponseWriter, r *http.Request, params *apityp
 		}
 		doc.Groups = append(doc.Groups, entry)
 	}
+	for run := range runs.UnhandledFailures() {
+		if !run.Failed() && filter.matchesWorkflow(run.Kind) {
+			doc.Unhandled++
+		}
+	}
 	doc.ArchiveError = runs.archiveError()
 	return doc, nil
 }

@@ -333,3 +333,30 @@ func TestBacklogOmitsDelayedAndStartedRuns(t *testing.T) {
 		}
 	})
 }
+
+func TestFailedTasksStayUntilDealtWith(t *testing.T) {
+	withJobQueue(t, func(t *testing.T, q *jobQueue) {
+		failure := raised("KeyError", "a[k]", 1)
+		for i, c := range []struct {
+			argument int
+			task     state.Result
+			want     int
+		}{{1, failure, 1}, {2, failure, 2}, {3, returned, 2}, {1, failure, 3}, {1, returned, 1}} {
+			root := q.start("mail", c.argument).ExecutionID
+			child := q.must(&scheduler.SubmitStep{Session: "s1", Parent: root, Number: 1, Module: "m", Target: "task", Type: state.TypeTask}).ExecutionID
+			q.finish("s1", root, returned)
+			q.finish("s1", child, c.task)
+			page := decodeReply[apitype.RunPage](t, doRequest(q.s, "GET", "/api/runs?failure=unhandled&workspaceId="+q.w, ""))
+			if doc := q.failures(); doc.Unhandled != c.want || len(page.Runs) != c.want {
+				t.Fatalf("after run %d: %d counted and %d listed, want %d", i, doc.Unhandled, len(page.Runs), c.want)
+			}
+		}
+		retry := fmt.Sprintf(`{"workspaceId":%q,"action":"retry","filter":{"failure":"unhandled"}}`, q.w)
+		if body := doRequest(q.s, "POST", "/api/change_runs", retry).Body.String(); !strings.Contains(body, "can only be dismissed") {
+			t.Errorf("a retry of completed runs: %s", body)
+		}
+		if n, _ := q.change(apitype.ChangeRunsRequest{Action: "dismiss", Filter: apitype.RunSelection{Failure: "unhandled"}}); n != 1 || q.failures().Unhandled != 0 {
+			t.Errorf("dismissed %d, leaving %+v", n, q.failures())
+		}
+	})
+}

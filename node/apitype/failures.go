@@ -3,6 +3,9 @@ package apitype
 // OpenFailures is the value of a failure filter that selects all groups.
 const OpenFailures = "open"
 
+// UnhandledFailures is the value of a failure filter that selects the runs in Overview.Unhandled.
+const UnhandledFailures = "unhandled"
+
 // FailuresQuery is the query of GET /api/failures.
 type FailuresQuery struct {
 	WorkspaceID string `json:"workspaceId"`
@@ -13,9 +16,11 @@ type FailuresQuery struct {
 
 // Failures has the failed runs that were neither retried, dismissed, nor resolved by a later run.
 type Failures struct {
-	Groups     []FailureGroup `json:"groups"` // the latest failure is first
-	GroupCount int            `json:"groupCount"`
-	Total      int            `json:"total"` // number of runs in all groups
+	Groups []FailureGroup `json:"groups"` // the latest failure is first
+	// Unhandled is the number of runs with failed tasks that nothing waits for. They form no groups.
+	Unhandled  int `json:"unhandled,omitempty"`
+	GroupCount int `json:"groupCount"`
+	Total      int `json:"total"` // number of runs in all groups
 	// ArchiveError is set if some archived runs could not be read.
 	ArchiveError string `json:"archiveError,omitempty"`
 }

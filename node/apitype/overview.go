@@ -14,8 +14,9 @@ type Overview struct {
 	Failing      []RunGroup `json:"failing"`
 	FailingCount int        `json:"failingCount"`
 	// Unhandled is like Failing, for the runs that have unhandledFailures. A run is listed for 7 days,
-	// or until a later run of its schedule or workflow completes without any. A later run does not
-	// resolve the run of a trigger or webhook. Both fields are omitted if there are none.
+	// or until it is dismissed, or a later run of its schedule or with its arguments completes without
+	// any. A later run does not resolve the run of a trigger or webhook. Both fields are omitted if
+	// there are none.
 	Unhandled      []RunGroup `json:"unhandled,omitempty"`
 	UnhandledCount int        `json:"unhandledCount,omitempty"`
 	// Queued has an entry for each schedule or workflow whose runs wait for a node, oldest first.

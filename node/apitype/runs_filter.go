@@ -20,7 +20,8 @@ type RunsQuery struct {
 	WorkspaceID string `json:"workspaceId"`
 	Limit       int64  `json:"limit,omitempty" range:"1,500"` // 1 to 500; default 50
 	RunFilter
-	// Only failed runs that nobody has dealt with: open for all of them, or the ID of a group.
+	// Only failed runs that nobody has dealt with: open for all of them, or the ID of a group. With
+	// unhandled, the runs with failed tasks that nothing waits for.
 	Failure string `json:"failure,omitempty"`
 	Count   int64  `json:"count,omitempty" range:"0,1"` // 1 adds the total
 	// Also count the runs of this many recent hours by status, at most 168. Of the other

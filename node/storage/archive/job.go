@@ -18,6 +18,8 @@ type Job struct {
 	// Tries has an entry for the submission and for each rerun by a user.
 	Tries   []Try    `json:"tries,omitempty"`
 	Failure *Failure `json:"failure,omitempty"`
+	// TasksDismissed means that a user has dismissed the failed tasks of a run without a Failure.
+	TasksDismissed bool `json:"tasksDismissed,omitempty"`
 }
 
 // Try is a run's way through the queue. Automatic retries are part of it. The times are log times in
@@ -56,9 +58,14 @@ func NewJob(v *state.View, run *state.Run, root, last *state.Execution) Job {
 	}
 	if last.Result.Type.Failed() || RetryCancelled(v, root, last) {
 		job.Failure = newFailure(v, run, root, last)
+	} else {
+		job.TasksDismissed = run.DismissedAttempt == root.Attempt
 	}
 	return job
 }
+
+// IsDismissed reports whether a user has dismissed the failure of the run, or those of its tasks.
+func (j *Job) IsDismissed() bool { return j.TasksDismissed || j.Failure != nil && j.Failure.Dismissed }
 
 // hashArguments returns a value that is stored in files, so it must never change.
 func hashArguments(arguments []state.Value) uint64 {

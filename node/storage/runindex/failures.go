@@ -22,10 +22,10 @@ const reportWindow = 7 * 24 * 60 * 60 * 1000
 type successes struct {
 	cutoff    int64 // the start of reportWindow
 	schedules map[Series]*state.Schedule
-	// clean is like bySeries, without the runs that have unhandled failures.
+	// clean and cleanByJob are like bySeries and byJob, without the runs that have unhandled failures.
 	bySeries, clean, byWorkflow map[Series]int64
 	byDueTime                   map[dueTime]int64
-	byJob                       map[uint64]int64 // at least for the jobs that have failed
+	byJob, cleanByJob           map[uint64]int64 // at least for the jobs that have failed
 }
 
 // dueTime is a time of a schedule for which a backfill has run.
@@ -37,7 +37,7 @@ type dueTime struct {
 func (k *Kind) workflow() Series { return Series{Module: k.Module, Target: k.Target} }
 
 // mayBeOpen reports whether only a later success can resolve the failures.
-func (k *Kind) mayBeOpen() bool { return k.Failed() && !k.Failure.Dismissed && !k.Failure.Shared }
+func (k *Kind) mayBeOpen() bool { return k.Failed() && !k.dismissed && !k.Failure.Shared }
 
 // jobFilter is a Bloom filter, which keeps successes.byJob small however many runs have failed.
 type jobFilter [1 << 15]uint64
@@ -51,21 +51,23 @@ func (s *Snapshot) latestSuccesses() *successes {
 		return s.successes
 	}
 	x := &successes{max(time.Now().UnixMilli(), s.View.Time()) - reportWindow, map[Series]*state.Schedule{},
-		map[Series]int64{}, map[Series]int64{}, map[Series]int64{}, map[dueTime]int64{}, map[uint64]int64{}}
+		map[Series]int64{}, map[Series]int64{}, map[Series]int64{}, map[dueTime]int64{}, map[uint64]int64{}, map[uint64]int64{}}
 	for schedule := range s.View.Schedules(s.Workspace) {
 		if !schedule.Removed && schedule.Plan.Each == nil { // each value of a backfill is separate work
 			x.schedules[Series{schedule.Plan.Module, schedule.Plan.Target, schedule.Name}] = schedule
 		}
 	}
 	failed := new(jobFilter)
-	for r := range s.Runs((*Kind).mayBeOpen) {
+	for r := range s.Runs(func(k *Kind) bool { return k.mayBeOpen() || k.Unhandled }) {
 		word, bits := failed.locate(r.job)
 		*word |= bits
 	}
 	var previous *Kind
 	for r := range s.NewestRuns((*Kind).Succeeded) {
 		if word, bits := failed.locate(r.job); *word&bits == bits {
-			raise(x.byJob, r.job, r.CreatedAt)
+			if raise(x.byJob, r.job, r.CreatedAt); !r.Unhandled {
+				raise(x.cleanByJob, r.job, r.CreatedAt)
+			}
 		}
 		if r.backfills != "" {
 			raise(x.byDueTime, dueTime{Series{r.Module, r.Target, r.backfills}, r.scheduledAt}, r.CreatedAt)
@@ -114,13 +116,26 @@ func (s *Snapshot) OpenFailures(matches func(*Kind) bool) iter.Seq[Run] {
 	return filter(s.Runs(func(k *Kind) bool { return k.mayBeOpen() && (matches == nil || matches(k)) }), s.IsOpen)
 }
 
-// UnhandledFailures iterates over the recent runs with failed tasks that nothing waits for, unless a
-// later run of their series has had none.
+// IsUnhandled is like IsOpen, for the recent runs with failed tasks that nothing waits for.
+func (s *Snapshot) IsUnhandled(r Run) bool {
+	if !r.Unhandled || r.dismissed {
+		return false
+	}
+	switch x := s.latestSuccesses(); {
+	case r.EndedAt < x.cutoff:
+		return false
+	case r.Source != Source{}:
+		return true
+	case r.legacy || r.Phase != Ended || x.schedules[r.Series] != nil:
+		return x.clean[r.Series] < r.EndedAt
+	default:
+		return x.cleanByJob[r.job] < r.EndedAt
+	}
+}
+
+// UnhandledFailures iterates over the runs for which IsUnhandled is true.
 func (s *Snapshot) UnhandledFailures() iter.Seq[Run] {
-	return filter(s.Runs(func(k *Kind) bool { return k.Unhandled }), func(r Run) bool {
-		x := s.latestSuccesses()
-		return r.EndedAt >= x.cutoff && (r.Source != Source{} || x.clean[r.Series] < r.EndedAt)
-	})
+	return filter(s.Runs(func(k *Kind) bool { return k.Unhandled }), s.IsUnhandled)
 }
 
 func filter(runs iter.Seq[Run], keep func(Run) bool) iter.Seq[Run] {

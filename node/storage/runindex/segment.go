@@ -47,6 +47,7 @@ type Kind struct {
 	Failure archive.Failure
 	// Unhandled reports that it has failed tasks that nothing waits for.
 	Unhandled bool
+	dismissed bool
 	// New reports that its first attempt has not started.
 	New bool
 	// Backlog reports that it is Queued, and has not started since it was submitted or rerun.
@@ -151,7 +152,7 @@ func (b *builder) finish(ids string, pack *state.Pack) *segment {
 
 func kindOf(run *archive.Run, phase Phase) Kind {
 	k := Kind{Series: Series{run.Module, run.Target, run.Schedule}, Phase: phase, Outcome: run.Outcome, Unhandled: run.UnhandledFailures > 0,
-		hasFile: run.Labels["file"] != "" && run.Labels["trigger"] != "" && run.Parent == "", rerun: run.RerunAt != 0, legacy: len(run.Tries) == 0}
+		hasFile: run.Labels["file"] != "" && run.Labels["trigger"] != "" && run.Parent == "", dismissed: run.IsDismissed(), rerun: run.RerunAt != 0, legacy: len(run.Tries) == 0}
 	k.Backlog = phase == Queued && (len(run.Tries) == 1 || run.Tries[len(run.Tries)-2].EndedAt != 0)
 	k.New = phase != Ended && len(run.Tries) == 1 && run.Tries[0].StartedAt == 0
 	if run.Schedule != "" {

@@ -115,6 +115,7 @@ export function Home({ workspace }) {
         headings=${["Name", "Latest error", "Failing for"]}
         items=${items.unhandled}
         omitted=${omitted?.unhandled}
+        all=${{ text: "Review or dismiss", to: href("runs", [], { q: "failure:unhandled" }) }}
       />
       <${Items}
         title="Late or stuck"

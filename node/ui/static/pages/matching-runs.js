@@ -17,6 +17,7 @@ const BUTTONS = [
 /** Returns the actions that fit a filter, each with the filter narrowed to the states it changes. */
 export function matchingActions(filter) {
   return BUTTONS.flatMap(({ action, label, states }) => {
+    if (filter.failure === "unhandled" && action !== "dismiss") return [];
     if (filter.failure) return states === FAILED ? { action, label, filter: toParams(filter) } : [];
     if (states === FAILED && filter.statuses.length === 0) {
       return {
