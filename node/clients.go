@@ -47,6 +47,7 @@ func newAPI(n *Node) *api.Server {
 			return apitype.WorkerSecret(n.resolveSecret(v, workspace, name))
 		},
 		Secrets:              n.keys.Vault,
+		UnsealValue:          n.unsealValue,
 		Project:              n.cfg.Project,
 		HashSeed:             n.hashSeed,
 		StoreValue:           agent.Values{Blobs: n.blobs}.StoreJSON,

@@ -105,7 +105,7 @@ func viewCommands() []command {
 			long: inspectHelp, make: func() options { return &runsInspectOptions{} }},
 		{name: "runs observations", args: "RUN[:STEP]", short: "Show the observations that a durable workflow has recorded and replays when it resumes", min: 1, max: 1, long: observationsHelp,
 			run: inWorkspace(listObservations)},
-		{name: "runs result", args: "RUN[:STEP[:ATTEMPT]]", short: "Show the result of a run, a step or an attempt", min: 1, max: 1, long: valuesHelp, run: showResult},
+		{name: "runs result", args: "RUN[:STEP[:ATTEMPT]]", short: "Show the result of a run, a step or an attempt", min: 1, max: 1, long: valuesHelp, make: func() options { return &runsResultOptions{} }},
 		{name: "workflows list", short: "List the workflows, their latest outcomes, and when they run next", run: inWorkspace(listWorkflows)},
 		{name: "workflows inspect", args: "MODULE/NAME", short: "Show a workflow's description, parameters, schedules and latest runs", min: 1, max: 1,
 			run: inspectWorkflow},

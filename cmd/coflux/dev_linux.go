@@ -394,6 +394,7 @@ func (a *app) showRun(ctx context.Context, out io.Writer, c *client.Client, work
 		a.printFailure(result)
 		return errQuiet
 	}
+	a.warnIfMasked(result, run)
 	if shown, err := a.printReadable(ctx, c, "Result:\n", result); shown {
 		return err
 	}

@@ -226,8 +226,14 @@ func (e execution) find(doc *client.Run) (*client.Execution, error) {
 	return x, nil
 }
 
-// showResult prints a result.
-func showResult(ctx context.Context, a *app, args []string) error {
+// runsResultOptions implements 'coflux runs result'.
+type runsResultOptions struct{ unmask bool }
+
+func (o *runsResultOptions) AddFlags(f *pflag.FlagSet) {
+	f.BoolVar(&o.unmask, "unmask", false, "show secrets instead of ***. This needs the worker or admin role, and is audited")
+}
+
+func (o *runsResultOptions) run(ctx context.Context, a *app, args []string) error {
 	e, err := parseExecution(args[0])
 	if err != nil {
 		return err
@@ -247,6 +253,13 @@ func showResult(ctx context.Context, a *app, args []string) error {
 	case x.Result == nil, e.step <= 1 && x.Result.Type == client.ResultSpawned && x.Result.Open(), // it has continued as new
 		!a.json() && x.Result.Type == client.ResultCached && x.Result.Open(): // it shares the outcome of another call
 		return clierr.WithHint(clierr.Failed(fmt.Errorf("no result yet")), fmt.Sprintf("'coflux runs inspect --wait %s' waits for it", e.run))
+	case o.unmask && x.Result.OK():
+		if x.Result, err = c.UnmaskResult(ctx, workspace, x.ExecutionID); err != nil {
+			return fmt.Errorf("failed to unmask the result: %w", err)
+		}
+	}
+	a.warnIfMasked(x.Result, args[0])
+	switch {
 	case a.json(): // the JSON includes the outcome, and scripts expect status 0
 		return a.printJSON(x.Result.Raw)
 	case resultStream(x.Result) != "":

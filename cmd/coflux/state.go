@@ -93,6 +93,9 @@ func getState(ctx context.Context, a *app, c *client.Client, id string, args []s
 	if err := json.Unmarshal(current.Content.Value, &value); err != nil {
 		return fmt.Errorf("decode the value: %w", err)
 	}
+	if current.Content.Masked {
+		a.logf("warning: the value has *** in place of a secret. Only tasks receive the real value")
+	}
 	text, err := human.ValueJSON(ctx, c, &value)
 	if err != nil {
 		return err

@@ -26,12 +26,16 @@ func resultStream(r *client.Result) string {
 
 // printStream prints the items of a stream as they arrive, one line of JSON each.
 func (a *app) printStream(ctx context.Context, c *client.Client, workspace, stream string) error {
-	for next := int64(0); ; {
+	for next, warned := int64(0), false; ; {
 		page, err := c.ReadStream(ctx, workspace, stream, next, streamPollTimeout)
 		if err != nil {
 			return err
 		}
 		for _, item := range page.Items {
+			if item.Value != nil && item.Value.Masked && !warned {
+				warned = true
+				a.logf("warning: the stream has *** in place of a secret. Only tasks receive the real items")
+			}
 			text, err := human.ValueJSON(ctx, c, item.Value)
 			if err != nil {
 				return err

@@ -43,5 +43,15 @@ func pythonResultHint(r *client.Result, host, run string) string {
 	return fmt.Sprintf("JSON cannot fully represent this value; in Python: coflux.Client(%s).run(%s).result()", quoted(host), quoted(run))
 }
 
+// warnIfMasked warns if a result, of the run or step with the given ID, is not what its function returned.
+func (a *app) warnIfMasked(r *client.Result, id string) {
+	for r.Result != nil {
+		r = r.Result
+	}
+	if r.Value != nil && r.Value.Masked {
+		a.logf("warning: the result has *** in place of a secret. With the worker or admin role, 'coflux runs result --unmask %s' shows the real result", id)
+	}
+}
+
 // quoted returns text as a JSON string.
 func quoted(text string) string { return render.Quoted(text) }

@@ -39,6 +39,7 @@ func (a *app) waitRun(ctx context.Context, c *client.Client, workspace, run stri
 		return detachedError(ctx, run, err)
 	}
 	if a.json() {
+		a.warnIfMasked(result, run)
 		doc, err := c.Run(ctx, workspace, run)
 		if err != nil {
 			return fmt.Errorf("failed to get run: %w", err)
@@ -70,6 +71,7 @@ func (a *app) printOutcome(ctx context.Context, c *client.Client, workspace, run
 		}
 		return clierr.Failed(fmt.Errorf("interrupted: 'coflux runs result %s' prints the items again from the beginning", run))
 	}
+	a.warnIfMasked(result, run)
 	text, err := a.formatResult(ctx, c, result)
 	if err != nil {
 		return err
@@ -174,6 +176,7 @@ func (a *app) printTreeOutcome(ctx context.Context, c *client.Client, run string
 		a.printFailure(root)
 		return errQuiet
 	}
+	a.warnIfMasked(root, run)
 	if shown, err := a.printReadable(ctx, c, "Result:\n", root); shown {
 		return err
 	}

@@ -120,14 +120,6 @@ func (f Values) redactPrompt(m *mask.Masker, req *pyexec.InputRequest) error {
 	return nil
 }
 
-// sealed is the form in which tasks receive a value that contains a secret.
-type sealed struct {
-	Text  json.RawMessage `json:"text"`
-	Exact string          `json:"exact,omitempty"`
-	// Secrets lists the secrets in the value, so that the next execution redacts them too.
-	Secrets []string `json:"secrets"`
-}
-
 // storeValue stores a value for other executions. If it contains a secret, users see a redacted
 // value and tasks receive an encrypted copy.
 func (e *execution) storeValue(ctx context.Context, v *pyexec.Value) (state.Value, error) {
@@ -150,7 +142,7 @@ func (e *execution) storeValue(ctx context.Context, v *pyexec.Value) (state.Valu
 		}
 		visible = split.own // with its keys, which must not depend on other arguments
 	}
-	payload := sealed{Secrets: m.Secrets()}
+	payload := mask.Original{Secrets: m.Secrets()}
 	if payload.Text, err = e.a.Values.readJSON(v); err != nil {
 		return state.Value{}, err
 	}
@@ -211,7 +203,7 @@ func (e *execution) loadValue(ctx context.Context, v *state.Value) (pyexec.Value
 	if err != nil {
 		return out, fmt.Errorf("cannot read a value that contains a secret: %w", err)
 	}
-	var payload sealed
+	var payload mask.Original
 	if err := json.Unmarshal([]byte(plaintext), &payload); err != nil {
 		return out, fmt.Errorf("cannot read a value that contains a secret: %w", err)
 	}

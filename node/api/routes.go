@@ -74,6 +74,9 @@ var sections = []section{
 			withNotes("This is for inspecting a stream: it returns at most 100 items, and the caller does not count as a reader."),
 		callUnchecked("/api/await_runs", permRead, (*Server).awaitRuns,
 			"wait until one of several runs has finished"),
+		call("/api/unmask_result", permWorker, (*Server).unmaskResult,
+			"the result of a run or an execution, with its secrets instead of ***").
+			withNotes("Each request is recorded in the audit log. Errors and the items of streams stay masked."),
 		call("/api/cancel_execution", permSubmit, (*Server).cancelExecution,
 			"cancel an execution and everything that it called"),
 		call("/api/revoke_tasks", permSubmit, (*Server).revokeTasks,

@@ -38,6 +38,8 @@ type Config struct {
 	// may be nil.
 	HashJoined func(ctx context.Context, joinedKey string) (string, error)
 	Secrets    Secrets
+	// UnsealValue decrypts a value that contains a secret.
+	UnsealValue func(sealed []byte) (string, error)
 	// ResolveSecret returns a secret as an execution would get it.
 	ResolveSecret func(v *state.View, workspace, name string) apitype.WorkerSecret
 	// Project is the default project for requests that do not specify one.

@@ -59,6 +59,7 @@ func newValueDoc(v *state.View, in *state.Value) *apitype.ValueDoc {
 	if in.BlobKey != "" {
 		out = &apitype.ValueDoc{Type: "blob", Key: in.BlobKey, Size: in.Size, References: []any{}}
 	}
+	out.Masked = in.Sealed != nil
 	for _, ref := range in.References {
 		out.References = append(out.References, newReference(v, ref))
 	}

@@ -7,6 +7,12 @@ type AwaitRunsRequest struct {
 	TimeoutMs   int64    `json:"timeoutMs,omitempty" check:"millis"` // at most 300,000
 }
 
+// UnmaskResultRequest is the body of POST /api/unmask_result.
+type UnmaskResultRequest struct {
+	WorkspaceID string `json:"workspaceId" check:"text"`
+	ExecutionID string `json:"executionId" check:"text,200"` // RUN:STEP:ATTEMPT, or RUN for the result of its workflow
+}
+
 // CancelExecutionRequest is the body of POST /api/cancel_execution.
 type CancelExecutionRequest struct {
 	WorkspaceID string `json:"workspaceId" check:"text"`

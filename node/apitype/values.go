@@ -13,15 +13,17 @@ type Value struct {
 	Key        string          `json:"key,omitempty"`
 	Size       int64           `json:"size,omitempty"`
 	References []Reference     `json:"references"`
+	Masked     bool            `json:"masked,omitempty"` // a secret in the value was replaced with ***
 }
 
 // ValueDoc is the server's form of [Value].
 type ValueDoc struct {
-	Type       string          `json:"type"`           // raw or blob
-	Data       json.RawMessage `json:"data,omitempty"` // as Python encodes it: an object is {"type":"dict","items":[key, value, ...]}
-	Key        string          `json:"key,omitempty"`  // key of the blob that holds data too large to inline
-	Size       int64           `json:"size,omitempty"` // size of that blob in bytes
-	References []any           `json:"references"`     // what the data refers to with {"type":"ref","index":...}
+	Type       string          `json:"type"`             // raw or blob
+	Data       json.RawMessage `json:"data,omitempty"`   // as Python encodes it: an object is {"type":"dict","items":[key, value, ...]}
+	Key        string          `json:"key,omitempty"`    // key of the blob that holds data too large to inline
+	Size       int64           `json:"size,omitempty"`   // size of that blob in bytes
+	References []any           `json:"references"`       // what the data refers to with {"type":"ref","index":...}
+	Masked     bool            `json:"masked,omitempty"` // a secret in the value was replaced with ***
 }
 
 // Reference is what {"type":"ref","index":n} inside the data of a Value points to. An asset's name

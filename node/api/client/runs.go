@@ -94,6 +94,17 @@ func (c *Client) Run(ctx context.Context, workspace, run string) (Document[Run],
 	return read[Run](ctx, c, topic("workspaces", workspace, "runs", run), nil)
 }
 
+// UnmaskResult returns the result of a run or an execution with its secrets. It requires the worker
+// role, and is audited.
+func (c *Client) UnmaskResult(ctx context.Context, workspace, id string) (*Result, error) {
+	body := apitype.UnmaskResultRequest{WorkspaceID: workspace, ExecutionID: id}
+	doc, err := readCall[struct{ Result *Result }](ctx, c, call{method: http.MethodPost, path: "/api/unmask_result", body: body, idempotent: true, timeout: time.Minute}, nil)
+	if err == nil && doc.Value.Result == nil {
+		err = fmt.Errorf("%s has no result yet", id)
+	}
+	return doc.Value.Result, err
+}
+
 // RunQuery selects runs. The zero value selects all.
 type RunQuery struct {
 	Statuses     []string

@@ -4,6 +4,7 @@ package cli
 
 import (
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -85,6 +86,13 @@ func TestSecretsDoNotLeak(t *testing.T) {
 		t.Fatalf("%s, %v", result.Raw, err)
 	}
 
+	if out := n.CLI("runs", "result", run); !strings.Contains(out.Stderr, "--unmask "+run) || strings.Contains(out.Stdout, "warning") {
+		t.Errorf("want a warning on stderr: %+v", out)
+	}
+	n.ExpectCLI(canary, "runs", "result", "--unmask", run)
+	n.ExpectCLI(canary, "runs", "result", "--unmask", run+":2", "-o", "json")
+	n.ExpectCLI("unmask_result", "audit")
+
 	var responses strings.Builder
 	for _, args := range [][]string{{"runs", "inspect", run}, {"logs", run, "--recursive"}, {"runs", "result", run}, {"secrets", "list"}} {
 		responses.WriteString(n.ExpectCLI("", append(args, "-o", "json")...))
@@ -112,5 +120,51 @@ func TestSecretsDoNotLeak(t *testing.T) {
 	}
 	if found["marker-in-logs"] < 3 || found["marker-in-state"] < 3 {
 		t.Errorf("the search found too few markers: %v", found)
+	}
+}
+
+const maskedResultsModule = `
+import collections, os, types, warnings
+import coflux
+
+def values(secret):
+    shared = types.SimpleNamespace(data=bytes(100_000))
+    return [
+        {secret: 7},
+        [secret] * 10_000,
+        collections.OrderedDict(key=secret),
+        {"key": secret, "data": bytes(100_000)},
+        {"key": secret, "first": shared, "second": shared},
+    ]
+
+@coflux.workflow(secrets="KEY")
+def value(index):
+    return values(os.environ["KEY"])[index]
+
+def check():
+    for index, expected in enumerate(values("customer_id")):
+        run = coflux.Client().submit(value, index)
+        with warnings.catch_warnings(record=True) as caught:
+            warnings.simplefilter("always", RuntimeWarning)
+            real = run.result(unmask=True)
+            assert real == expected and type(real) is type(expected) and not caught, index
+            assert run.result() != expected, index
+        assert [w.filename for w in caught] == [__file__], (index, caught)
+    assert real["first"] is real["second"]
+`
+
+func TestPythonClientUnmasksResults(t *testing.T) {
+	t.Parallel()
+	m := e2e.NewMesh(t)
+	m.Write("masked.py", maskedResultsModule)
+	m.Write("key.txt", "customer_id")
+	n := m.Add("--repo", "masked")
+	m.Ready()
+	n.ExpectCLI("", "secrets", "set", "KEY", "--file", filepath.Join(m.Code, "key.txt"))
+	python := exec.CommandContext(t.Context(), "python3", "-B", "-c", "import masked; masked.check()")
+	python.Env = append(e2e.Environment(), "COFLUX_HOST="+n.Host(), "PYTHONPATH="+e2e.Source("pyexec/sdk"))
+	python.Dir = m.Code
+	if out, err := python.CombinedOutput(); err != nil {
+		t.Errorf("%v: %s", err, out)
 	}
 }

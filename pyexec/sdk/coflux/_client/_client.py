@@ -421,6 +421,7 @@ class Client(ScheduleMethods):
         if current is None:
             return default
         content = current["content"]
+        _values.warn_if_masked(content, "the state")
         return _values._value(self._mesh, content["value"], content.get("exact"))
 
     def set_state(self, name: str, value: object) -> None:

@@ -11,7 +11,13 @@ _PREFIX = "retry-"
 _ALPHABET = "0123456789ABCDEFGHJKMNPQRSTVWXYZ"
 
 # The POST routes that change nothing.
-_READS = ("/api/await_runs", "/api/await_calls", "/api/check_runtime", "/api/hold_blobs")
+_READS = (
+    "/api/await_runs",
+    "/api/await_calls",
+    "/api/check_runtime",
+    "/api/hold_blobs",
+    "/api/unmask_result",
+)
 
 
 def is_write(method: str, path: str) -> bool:

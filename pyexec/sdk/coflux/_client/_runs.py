@@ -34,6 +34,8 @@ POLL_TIMEOUT, MAX_RUNS_PER_POLL = 5.0, 1000
 # so makes no request besides the submission.
 POLL_DELAY = 0.05
 
+_UNMASK_HINT = "With the worker or admin role, result(unmask=True) returns the real result"
+
 _log = logging.getLogger("coflux")
 
 
@@ -53,7 +55,7 @@ class Run(concurrent.futures.Future[T]):
         self._client, self._poller = client, client._poller
         self._logged_reasons: set[str] = set()  # reasons for being queued
         self._decode_lock = PerProcess(threading.Lock)
-        self._decoded: list[T] = []  # the value, once decoded
+        self._decoded: dict[bool, T] = {}  # the value, by whether it is unmasked
         self._callbacks_pid = os.getpid()
         self.set_running_or_notify_cancel()
         self._polled_by = 0
@@ -79,22 +81,29 @@ class Run(concurrent.futures.Future[T]):
     def _condition(self, _: threading.Condition) -> None:
         """Ignores the lock that Future.__init__ creates."""
 
-    def result(self, timeout: float | None = None) -> T:
+    def result(self, timeout: float | None = None, *, unmask: bool = False) -> T:
         """Waits for the run to finish, and returns the workflow's result or raises its exception.
 
         timeout: how many seconds to wait; None means forever. On timeout, TimeoutError is raised
             and the run continues.
+        unmask: whether to return the secrets in the result, which are otherwise replaced with
+            `***` and cause a warning. This needs the worker or admin role, and is audited.
         """
         outcome: Any = self._outcome(super().result, timeout)
         with self._decode_lock.get():
-            if not self._decoded:
+            if unmask not in self._decoded:
                 mesh, workspace = self._client._mesh, self._client._find_workspace()
+                if unmask:
+                    body = {"workspaceId": workspace, "executionId": self.id}
+                    outcome = self._client._request("POST", "/api/unmask_result", body)
+                    if outcome["status"] != "completed":
+                        raise RuntimeError(f"run {self.id} was rerun, and has no result now")
                 try:
-                    self._decoded.append(_values.receive(mesh, outcome, workspace))
+                    self._decoded[unmask] = _values.receive(mesh, outcome, workspace, _UNMASK_HINT)
                 except _errors.ClassChanged as exc:
                     remedy = f"compute it again with 'coflux runs rerun {self.id}'"
                     raise exc.about(f"the result of run {self.id}", remedy) from None
-        return self._decoded[0]
+        return self._decoded[unmask]
 
     def exception(self, timeout: float | None = None) -> BaseException | None:
         """Waits for the run to finish, and returns the workflow's exception, or None.

@@ -9,9 +9,11 @@ import mmap
 import os
 import pathlib
 import shutil
+import sys
 import tempfile
 import threading
 import urllib.parse
+import warnings
 from collections.abc import Callable, Iterator, Sequence
 from types import FunctionType
 from typing import TYPE_CHECKING, Any
@@ -20,6 +22,7 @@ from coflux import _errors, _failures, _files, _json, _local, _wire
 from coflux._assets import Asset, AssetMetadata
 from coflux._client._transport import Mesh, Refusal
 from coflux._client._uploads import MAX_BLOB_BYTES, Uploaded, Uploads
+from coflux._package import ROOT
 from coflux._serialization import _codec
 
 if TYPE_CHECKING:
@@ -196,9 +199,22 @@ def _upload(mesh: Mesh, path: str) -> str:
     return digest.hexdigest()
 
 
-def receive(mesh: Mesh, run: dict[str, Any], workspace: str) -> Any:
+def warn_if_masked(document: dict[str, Any], subject: str, remedy: str = "") -> None:
+    """Warns, at the user's line, if a value is not what the task has produced."""
+    if not document.get("masked"):
+        return
+    level, frame = 1, sys._getframe()
+    while frame.f_back is not None and frame.f_code.co_filename.startswith(ROOT):
+        level, frame = level + 1, frame.f_back
+    remedy = remedy or "Only tasks receive the real value"
+    message = f"{subject} has '***' in place of a secret. {remedy}"
+    warnings.warn(message, RuntimeWarning, stacklevel=level)
+
+
+def receive(mesh: Mesh, run: dict[str, Any], workspace: str, masked_remedy: str = "") -> Any:
     """Returns the result of a successful run."""
     document = run["result"]["value"]
+    warn_if_masked(document, "the result", masked_remedy)
     _register_streams(mesh, workspace, document.get("data"))
     return _value(mesh, document, run.get("exact"))
 
@@ -301,6 +317,7 @@ def _items(
                 raise _exception(mesh, error, end)
             for item in page["items"][::step]:
                 if stop is None or position < stop:
+                    warn_if_masked(item["value"], "an item of the stream")
                     yield _value(mesh, item["value"], item.get("exact"))
                     position += step
     finally:

@@ -98,6 +98,7 @@ def _from_step(client: Client, result_id: str, step: dict[str, Any]) -> Any:
         return result
     _calls.update(result, status=status.FAILED, finished_at=_calls.to_datetime(last["completedAt"]))
     if outcome["type"] == "value":
+        _values.warn_if_masked(outcome["value"], "the task's return value")
         _calls.update(result, status=status.SUCCESSFUL, _return_value=value(outcome["value"]))
     return result
 

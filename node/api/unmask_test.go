@@ -1,0 +1,49 @@
+package api
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/api/audit"
+	"github.com/coflux-mesh/coflux/scheduler"
+)
+
+func TestUnmaskResult(t *testing.T) {
+	t.Parallel()
+	m := newMemoryNode(t)
+	open, w := m.server(nil)
+	log := openAudit(t)
+	s := m.serve(Config{Logger: open.Logger, NeedsToken: true, Audit: log, UnsealValue: func(sealed []byte) (string, error) { return string(sealed), nil }})
+	derived := m.must(&scheduler.CreateWorkspace{Project: "default", Name: "derived", Base: w}).WorkspaceID
+	m.openSession("s1", "n1", "alpha", workflowTarget("m", "flow"))
+	run := m.submit(w, "m", "flow")
+	sealed := &state.Value{Data: []byte(`{"text":"correct-horse","secrets":["correct-horse","unrelated"]}`)}
+	m.finish("s1", run.ExecutionID, state.Result{Type: state.ResultValue, Value: &state.Value{Data: []byte(`"***"`), Sealed: sealed}})
+
+	for i, c := range []struct {
+		role, scope, workspace, id string
+		status                     int
+	}{
+		{scheduler.RoleWorker, "default", w, run.RunID, 200},
+		{scheduler.RoleAdmin, "*", w, run.ExecutionID, 200},
+		{scheduler.RoleRead, "*", w, run.RunID, 403},
+		{scheduler.RoleSubmit, "*", w, run.RunID, 403},
+		{scheduler.RoleOperate, "*", w, run.RunID, 403},
+		{scheduler.RoleWorker, "derived", derived, run.RunID, 403},
+		{scheduler.RoleWorker, "derived", w, run.RunID, 403},
+		{scheduler.RoleWorker, "*", w, run.RunID + ":9:1", 404},
+		{scheduler.RoleWorker, "*", w, run.RunID + ":x", 404},
+	} {
+		token, _ := m.token(c.role, 0, c.scope)
+		reply := doRequest(s, "POST", "/api/unmask_result", fmt.Sprintf(`{"workspaceId":%q,"executionId":%q}`, c.workspace, c.id), "Authorization", "Bearer "+token)
+		body := reply.Body.String()
+		if reply.Code != c.status || strings.Contains(body, "correct-horse") != (c.status == 200) || strings.Contains(body, "unrelated") {
+			t.Errorf("%+v: %d %s", c, reply.Code, body)
+		}
+		if entries, err := log.Read(audit.Query{Limit: 100}); c.status == 200 && (len(entries) != i+1 || entries[i].About["executionId"] != c.id) {
+			t.Errorf("%+v is not audited: %+v, %v", c, entries, err)
+		}
+	}
+}
