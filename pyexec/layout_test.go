@@ -28,7 +28,8 @@ def deep():
 			"a/lazy.py": "import coflux\n@coflux.task\ndef later(): return 1",
 			"b/run.py":  script, "b/common.py": "", "common/data.txt": "", "both.py": "import a.run, b.run",
 		}
-		e, dir := newEngine(t, func(c *Config) { c.Executor, c.Modules, c.Warm = mode, nil, 0 }), source(t, files)
+		dir := source(t, files)
+		e := newEngine(t, func(c *Config) { c.Executor, c.Path, c.Modules, c.Warm = mode, []string{dir}, []string{"b.run"}, 0 })
 		d, err := e.load("v1", dir, "a.run", "b.run")
 		if err != nil || len(d.Modules[0].Targets) != 3 {
 			t.Fatalf("%+v, %v", d, err)

@@ -51,6 +51,16 @@ func (m *memoryNode) runVersion(w string, version int, files map[string]string) 
 	return root.RunID
 }
 
+func TestSourceFollowsLayout(t *testing.T) {
+	t.Parallel()
+	m := newMemoryNode(t)
+	s, w := m.server(nil)
+	run := m.runVersion(w, 1, map[string]string{bundle.LayoutFile: `{"path":["lib"]}`, "lib/m.py": "def flow(): pass"})
+	if got := doRequest(s, "GET", "/topics/workspaces/"+w+"/runs/"+run+"/steps/1/source", ""); !strings.Contains(got.Body.String(), "def flow") {
+		t.Errorf("%d %s", got.Code, got.Body)
+	}
+}
+
 func TestSourceAndCodeChanges(t *testing.T) {
 	t.Parallel()
 	m := newMemoryNode(t)

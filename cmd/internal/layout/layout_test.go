@@ -96,6 +96,14 @@ func TestModuleNames(t *testing.T) {
 	}
 }
 
+func TestUnrelatedMembersShadowNothing(t *testing.T) {
+	contents := files{"pyproject.toml": workspace, "web-app/pyproject.toml": "", "web-app/redis.py": "", "job-app/pyproject.toml": "", "job-app/run.py": flow,
+		"mail/pyproject.toml": shop, "mail/email.py": "", "core/pyproject.toml": shop}
+	if l, _ := write(t, contents).Sources(slices.Sorted(maps.Keys(contents)), nil); !slices.Equal(l.Path, []string{"core", "job-app"}) {
+		t.Errorf("the search path has %q", l.Path)
+	}
+}
+
 func TestNeighbors(t *testing.T) {
 	p := write(t, files{
 		"scripts/run.py":    "import os, common as c, secrets, utils # import unused\n'''\nimport unused\n'''",

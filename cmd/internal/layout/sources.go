@@ -19,8 +19,14 @@ import (
 func (p *Project) Sources(files, served []string) (l bundle.Layout, notes []string) {
 	var sources []source
 	for i, m := range p.members {
-		if i > 0 || !m.needsBuild() {
-			sources = append(sources, m.sources()...)
+		if i == 0 && m.needsBuild() {
+			continue
+		}
+		for _, s := range m.sources() {
+			// The search path precedes the standard library, so an unrelated application must not be on it.
+			if i == 0 || m.isPackage() && !p.shadowsStdlib(s) || p.hasServedModule(s, files, served) {
+				sources = append(sources, s)
+			}
 		}
 	}
 	defaults := l.SearchPath(p.dir)
@@ -63,6 +69,20 @@ func (p *Project) Sources(files, served []string) (l bundle.Layout, notes []stri
 		source{dir: dir}.addTo(&l)
 	}
 	return l, notes
+}
+
+func (p *Project) shadowsStdlib(s source) bool {
+	return s.pkg == "" && slices.ContainsFunc(stdlib, func(name string) bool {
+		return name != "test" && strings.HasSuffix(findModule(p.dir, s.dir, name), ".py")
+	})
+}
+
+func (p *Project) hasServedModule(s source, files, served []string) bool {
+	var l bundle.Layout
+	s.addTo(&l)
+	isOutside := func(file string) bool { return !strings.HasPrefix(file, s.dir+"/") }
+	found, _, _ := l.Modules(p.dir, slices.DeleteFunc(slices.Clone(files), isOutside))
+	return len(found) > 0 || slices.ContainsFunc(served, func(module string) bool { return !isOutside(l.Locate(p.dir, module)) })
 }
 
 type located struct{ name, file string }

@@ -26,18 +26,15 @@ warnings: list[str] = []
 _finder: _Finder | None = None
 
 
-def install() -> None:
-    """Applies the layout on the search path, if there is one. It must follow the snapshot."""
+def install(path: str) -> None:
+    """Applies a layout file. Its finder must be installed after that of the snapshot."""
     global _finder
-    for directory in sys.path:
-        if os.path.exists(path := os.path.join(directory, ".coflux-layout.json")):
-            with open(path, "rb") as file:
-                layout = _json.loads(file.read())
-            left_out.update(layout.get("leftOut", {}))
-            if _finder is None and ("neighbors" in layout or "packages" in layout):
-                _finder = _Finder(directory, layout)
-                sys.meta_path.insert(0, _finder)
-            return
+    with open(path, "rb") as file:
+        layout = _json.loads(file.read())
+    left_out.update(layout.get("leftOut", {}))
+    if _finder is None and ("neighbors" in layout or "packages" in layout):
+        _finder = _Finder(os.path.dirname(path), layout)
+        sys.meta_path.insert(0, _finder)
 
 
 def full_name(name: str) -> str:

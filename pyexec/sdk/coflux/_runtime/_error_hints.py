@@ -139,7 +139,9 @@ def for_missing_paths(missing: dict[str, bool], file: str, node_dir: str) -> str
                 if _missing_paths.belongs_to_other_execution(path)
                 else _not_deployed_hint(os.path.relpath(path, deployed))
             )
-        if path.partition(os.sep)[0] in _PROBED:
+        top = path.partition(os.sep)[0]
+        is_hidden = top.startswith(".") and top not in ("..", ".env")
+        if top in _PROBED or is_hidden and not _is_in_project(path):
             continue
         if hint := _found_in_project(path, file, node_dir):
             return f"The task found nothing at {path}. {hint}"
@@ -260,11 +262,18 @@ def _found_in_project(path: str, file: str, node_dir: str) -> str:
         if os.path.exists(found):
             kind = "folder" if os.path.isdir(found) else "file"
             advice = _suggestion(path, parents, found, kind)
-            root = os.environ.get("COFLUX_DEPLOYED") or location
-            if not _loader.copied_project and os.path.exists(os.path.join(root, path)):
+            if not _loader.copied_project and _is_in_project(path):
                 advice += _SETTING_HINT
             return f"{_relative_path_hint(path)} The {kind} is at {found}.{advice}"
     return ""
+
+
+def _is_in_project(path: str) -> bool:
+    """Reports whether a relative path would exist in a copy of the project."""
+    # PYTHONPATH starts with this package, followed by the project.
+    search_path = os.environ.get("PYTHONPATH", "").split(os.pathsep)
+    root = os.environ.get("COFLUX_DEPLOYED") or "".join(search_path[1:2])
+    return bool(root) and not path.startswith("..") and os.path.exists(os.path.join(root, path))
 
 
 def _candidate_paths(text: str) -> list[str]:

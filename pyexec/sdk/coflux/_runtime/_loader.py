@@ -7,7 +7,7 @@ import sys
 import time
 
 from coflux import _target
-from coflux._code import _layout, _snapshot
+from coflux._code import _snapshot
 from coflux._runtime import _import_calls, _setup
 
 TYPE_CHECKING = False
@@ -51,7 +51,12 @@ def set_up() -> None:
     """Applies the project's settings and setup, unless this process or its fork server already has."""
     global _is_set_up, copied_project
     if not _is_set_up:
-        _layout.install()
+        for entry in sys.path:
+            if os.path.exists(layout := f"{entry or '.'}/.coflux-layout.json"):
+                from coflux._code import _layout
+
+                _layout.install(layout)
+                break
         if os.environ.get("COFLUX_WORKING_DIRECTORY"):
             from coflux._runtime import _project_copy
 

@@ -119,6 +119,9 @@ def _parameters(target: Target[..., Any]) -> list[dict[str, Any]]:
         _placeholder(target, parameter) if name in placeholders else _parameter(parameter)
         for name, parameter in _signature(target.fn).parameters.items()
     ]
+    for entry in description[:1]:  # a decorator may supply it, as @hydra.main does
+        if entry["default"] is None and target.parameters.defaults.get(entry["name"], ...) is None:
+            entry["optional"] = True
     schemas = _schemas.schemas(target.fn)
     return [
         {**entry, "schema": schemas[entry["name"]]} if entry["name"] in schemas else entry

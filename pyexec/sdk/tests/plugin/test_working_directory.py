@@ -1,10 +1,14 @@
 """working-directory = "project" gives each execution and each item its own copy of the project."""
 
+import functools
 import importlib
 import os
 import sys
 
 import pytest
+
+import coflux
+from coflux._signatures._manifest import describe_target
 
 SOURCE = """
 import os
@@ -52,3 +56,16 @@ def test_copies(coflux_mesh, tmp_path, monkeypatch, request):
     assert seen == [["19", ["conf", "copied.py", "pyproject.toml"]]] * 5
     assert assets == ["out.csv", "rate"]
     assert (tmp_path / "conf/rate").read_text() == "19"
+
+
+def test_hydra_supplies_the_configuration(coflux_mesh):
+    hydra = {"__name__": "hydra.main"}
+    exec("def main(fn): return lambda config=None: fn(config or {'rate': 3})", hydra)
+
+    def train(config):
+        return config["rate"]
+
+    flow = coflux.workflow(functools.wraps(train)(hydra["main"](train)))
+    assert describe_target(flow)["parameters"][0]["optional"]
+    assert coflux_mesh.run(flow) == 3
+    assert coflux_mesh.run(flow, {"rate": 4}) == 4
