@@ -50,7 +50,7 @@ _declared_modules: set[str] = set()  # see declare()
 _replaced: dict[tuple[str, str], Target[..., Any]] = {}  # by a later target with the same name
 
 # The attributes that a target reads from its function. Copies would change the digest of sent code.
-_FORWARDED = ("__code__", "__defaults__", "__kwdefaults__", "__annotate__", "__type_params__")
+_FORWARDED = ("__defaults__", "__kwdefaults__", "__annotate__", "__type_params__")
 
 
 class _Annotations(dict[str, object]):
@@ -645,10 +645,12 @@ class Target(Generic[P, T, C]):
     if not TYPE_CHECKING:  # type checkers would accept any attribute
 
         def __getattr__(self, name):
-            if name == "__globals__" or name == "__code__" and _has_async_wrapper(self.fn):
-                # The innermost function has the names in the annotations, and decides whether a
-                # call returns a coroutine.
-                return getattr(unwrapped(self.fn), name)
+            if name == "__globals__":  # it has the names that the annotations use
+                return unwrapped(self.fn).__globals__
+            # With the code of a coroutine or a generator, inspect would report the target as one. A
+            # decorator above it would then return a coroutine, which a synchronous caller never runs.
+            if name == "__code__" and not self.fn.__code__.co_flags & 0x2A0:
+                return self.fn.__code__
             if name in _FORWARDED:
                 return getattr(self.fn, name)
             if name == "__get_pydantic_core_schema__":  # a method would also apply to the class

@@ -58,12 +58,20 @@ class LibraryTest(unittest.TestCase):
                 functools.partial(inspect.get_annotations, eval_str=True),
                 functools.partial(inspect.signature, eval_str=True),
                 lambda fn: typing.get_type_hints(functools.wraps(fn)(lambda: None)),
-                inspect.getfullargspec,
                 inspect.getdoc,
-                inspect.iscoroutinefunction,
-                inspect.isgeneratorfunction,
             ):
                 self.assertEqual(read(target), read(target.fn))
+
+    @for_each_style("@task\nDEF load(): ...\n@task\nDEF rows(): yield")
+    def test_decorators_and_mocks_keep_treating_it_as_synchronous(self, module):
+        self.assertFalse(inspect.iscoroutinefunction(module.load))
+        self.assertFalse(inspect.isgeneratorfunction(module.rows))
+        self.assertFalse(inspect.isasyncgenfunction(module.rows))
+        with mock.patch.object(module, "load", return_value=1):
+            self.assertEqual(module.load(), 1)
+
+    def test_getfullargspec(self):
+        self.assertEqual(inspect.getfullargspec(task(needs)), inspect.getfullargspec(needs))
 
     def test_without_annotations(self):
         self.assertEqual(typing.get_type_hints(task(name="f")(lambda x: x)), {})

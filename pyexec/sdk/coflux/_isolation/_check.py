@@ -98,9 +98,11 @@ class Check:
                 is_deliberate = is_environment and variable in own.writes and target is callee
                 if is_deliberate or usage.may_read(variable):
                     advice = ", or set it with 'coflux env set'" if is_environment else ""
+                    is_executor = target.__module__ == "coflux._plain_calls"
+                    reader = "the executor's function" if is_executor else target.name
                     yield (
                         name,
-                        f", but {target.name} will not see the change, because it runs in another"
+                        f", but {reader} will not see the change, because it runs in another"
                         f" process on a node. Pass the value as an argument{advice}",
                     )
 

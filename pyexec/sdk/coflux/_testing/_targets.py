@@ -182,14 +182,9 @@ def _mock_task(patched: mock.Mock, name: str) -> Target[..., Any]:
         return restore(await step._call_async(args, kwargs))
 
     def dispatch(_: mock.Mock, /, *args: Any, **kwargs: Any) -> Any:
-        if not _context.active():
+        if not _context.active() or _context.execution().history is None:
             return call_mock(*args, **kwargs)
-        # Like an async task, its mock returns the value to a synchronous caller.
-        is_awaited = is_async and _target._is_awaited(sys._getframe(1))
-        if _context.execution().history is None:
-            result = call_mock(*args, **kwargs)
-            return asyncio.run(result) if is_async and not is_awaited else result
-        return await_step(args, kwargs) if is_awaited else restore(step(*args, **kwargs))
+        return await_step(args, kwargs) if is_async else restore(step(*args, **kwargs))
 
     # Each mock has its own class.
     type(patched).__call__ = dispatch  # type: ignore[method-assign,assignment]

@@ -2,11 +2,6 @@
 
 import subprocess
 import sys
-from unittest import mock
-
-import pytest
-
-from coflux import task, workflow
 
 SUITE = """
 import os
@@ -38,22 +33,3 @@ def test_warnings_are_in_the_summary_and_fail_no_test(tmp_path):
     assert "test_suite.py:11: RuntimeWarning: rehearse has changed test_suite.DRY_RUN" in output
     assert "purge has changed its argument 'rows'" in output
     assert output.count("has changed") == 2
-
-
-@task
-async def fetch():
-    return "real"
-
-
-@pytest.mark.parametrize("durable", [False, True])
-def test_patched_async_task_serves_both_kinds_of_callers(coflux_mesh, durable):
-    @workflow(durable=durable)
-    def calls():
-        return fetch().lower()
-
-    @workflow(durable=durable)
-    async def awaits():
-        return await fetch() + await calls.submit()
-
-    with mock.patch(f"{__name__}.fetch", return_value="mock"):
-        assert coflux_mesh.run(awaits) == "mockmock"
