@@ -48,9 +48,9 @@ ADDED: dict[str, dict[str, str]] = {
         "labels.*": "/api/repair_step",
     },
     "POST /api/deploy": {
-        "hasLayout": "",
         "hasSetup": "",
         "queuedLatest": "",
+        "hasLayout": "",
         "carryOver": "",
     },
     "POST /api/register_manifests": {
