@@ -226,7 +226,11 @@ func (deployer *Deployer) Deploy(ctx context.Context, p *Project) (*Result, erro
 			if len(p.Modules) == 0 && missesField(err, "modules") {
 				return nil, clierr.WithHint(errors.New("this node is too old for a deployment with only packages"), "upgrade all nodes to 0.3.0, or add a module with a @task")
 			}
-			if len(keptNames) > 0 && missingModulePattern.MatchString(err.Error()) {
+			if len(keptNames) > 0 && needsShortNames(err) {
+				if !p.shortNames {
+					p.shortNames = true
+					return deployer.Deploy(ctx, p)
+				}
 				return nil, clierr.WithHint(explainError(err, p.Name), keptNames[0])
 			}
 			return nil, explainError(err, p.Name)

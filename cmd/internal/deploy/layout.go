@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 
 	"github.com/coflux-mesh/coflux/cmd/internal/layout"
@@ -29,6 +30,7 @@ func (p *Project) pack(sources bundle.Layout) error {
 			entries = append(entries, p.settings.SetupModule())
 		}
 		p.layout.Neighbors, p.layoutWarnings = p.declared.Neighbors(p.layout, entries)
+		p.declared.AddShortNames(&p.layout, p.Bundle.Files)
 	}
 	p.layout.LeftOut = p.declared.LeftOut(p.layout, p.Bundle.Files)
 	generated := maps.Clone(p.metadata)
@@ -46,21 +48,32 @@ func (p *Project) Repack(o bundle.Options) (err error) {
 	return p.pack(p.layout)
 }
 
-// keepNames packs the project again if its layout would rename modules that the workspace serves.
-// It returns notes about those.
+// keepNames packs the project again without the source directories that would rename workflows. It
+// returns notes about those.
 func (p *Project) keepNames(deployments map[string]client.Deployment) (notes []string, err error) {
-	if p.listsModules || len(p.layout.Path)+len(p.layout.Packages) == 0 {
+	if p.listsModules || p.forOlderNodes || !p.shortNames && len(p.layout.Path)+len(p.layout.Packages) == 0 {
 		return nil, nil
 	}
-	var served []string
+	var kept []string
 	for _, name := range slices.Sorted(maps.Keys(deployments)) { // the deployment may have been renamed
-		served = append(served, deployments[name].Modules...)
+		kept = append(kept, deployments[name].Modules...)
 	}
-	sources, notes := p.declared.Sources(p.Bundle.Files, served)
+	if !p.shortNames {
+		kept = append(kept, p.declared.LongNames(p.Bundle.Files, deployments[p.Name].Modules)...)
+	}
+	sources, notes := p.declared.Sources(p.Bundle.Files, kept)
 	if slices.Equal(sources.Path, p.layout.Path) && maps.Equal(sources.Packages, p.layout.Packages) {
 		return notes, nil
 	}
 	return notes, p.pack(sources)
+}
+
+// wrongNamePattern matches the errors of code that expects to be imported under another name.
+var wrongNamePattern = regexp.MustCompile(`No module named|cannot import name|module '.*' has no attribute|No package metadata`)
+
+// needsShortNames reports whether a deploy may have failed because modules have their long names.
+func needsShortNames(refusal error) bool {
+	return client.IsCode(refusal, client.CodeImportFailed) && wrongNamePattern.MatchString(refusal.Error())
 }
 
 // dropLayout packs the project as older releases did, if it was refused because nodes are too old

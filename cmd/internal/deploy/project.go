@@ -54,6 +54,7 @@ type Project struct {
 	layout                       bundle.Layout
 	metadata                     map[string]string // the generated .dist-info files
 	forOlderNodes                bool              // see dropLayout
+	shortNames                   bool              // the modules cannot be imported under their long names
 	readWarnings, layoutWarnings []string
 }
 

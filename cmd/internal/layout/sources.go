@@ -61,7 +61,7 @@ func (p *Project) Sources(files, served []string) (l bundle.Layout, notes []stri
 			l = extended
 		} else {
 			m := servedFiles[i]
-			notes = append(notes, fmt.Sprintf("%s keeps the name under which it is deployed, although the project's tool imports it as %s. To rename the workflows in %s, list the new names under modules in [tool.coflux]",
+			notes = append(notes, fmt.Sprintf("%s is named after its path, but the project's tool imports it as %s. To use such names for the workflows in %s, list all modules in [tool.coflux]: modules = [%[2]q]",
 				m.name, extended.ModuleName(p.dir, m.file), s.dir))
 		}
 	}

@@ -26,10 +26,10 @@ func TestProjectLayouts(t *testing.T) {
 	m.Ready()
 	const root = "[tool.uv.workspace]\nmembers = ['packages/*']\n[tool.coflux]\npackages = false\nworking-directory = 'project'\n"
 	dir := m.WriteProject("mono", map[string]string{
-		"pyproject.toml":                          root + "modules = ['packages.old.src.old.flows']",
+		"pyproject.toml":                          root,
 		"rate.txt":                                "7",
 		"packages/old/pyproject.toml":             packageTOML("old"),
-		"packages/old/src/old/flows.py":           workflowSource("os", "1"),
+		"packages/old/src/old/flows.py":           "import coflux\n@coflux.workflow\ndef main():\n    import old.flows\n    return old.flows.main is main",
 		"packages/shop-jobs/pyproject.toml":       packageTOML("shop-jobs") + "[project.entry-points.'shop.plugins']\nrate = 'core:RATE'",
 		"packages/shop-jobs/src/jobs/__init__.py": "from importlib.metadata import *\nVERSION = version('shop-jobs')",
 		"packages/shop-jobs/src/jobs/flows.py":    workflowSource("jobs", `f"{jobs.VERSION} {jobs.entry_points(group='shop.plugins')['rate'].load()} {open('rate.txt').read()}"`),
@@ -39,9 +39,7 @@ func TestProjectLayouts(t *testing.T) {
 		"scripts/nightly.py":                      workflowSource("common", "common.main.module"),
 		"scripts/common.py":                       workflowSource("os", "1"),
 	})
-	n.ExpectOutput(0, `serving packages.old.src.old.flows/main`, "deploy", dir)
-	m.WriteProject("mono", map[string]string{"pyproject.toml": root})
-	n.ExpectOutput(0, `^note: packages.old.src.old.flows keeps the name.*\nnote: .*its own copy.*
+	n.ExpectOutput(0, `^(waiting.*\n)*note: packages.old.src.old.flows is named after its path.*\nnote: .*its own copy.*
 serving jobs.flows/main
 serving packages.old.src.old.flows/main
 serving report/main
@@ -60,12 +58,21 @@ serving scripts.nightly/main
 		expect(dir, want, "dev", "--run", workflow)
 	}
 
+	n.ExpectResult(e2e.SubmitNoWait(n, "packages.old.src.old.flows/main"), "true")
+
+	// Code that cannot be imported under its long names gets the short ones, and keeps them.
+	for _, imports := range []string{"shop.rates", "os"} {
+		n.ExpectOutput(0, `^(waiting.*\n)*serving shop.flows/main\n`, "deploy", m.WriteProject("shop", map[string]string{
+			"pyproject.toml": "[tool.pdm.build]\npackage-dir = 'lib'", "lib/shop/rates.py": "", "lib/shop/flows.py": workflowSource(imports, "1"),
+		}))
+	}
+
 	// A repair runs and deploys with the same layout.
 	run := e2e.SubmitNoWait(n, "report/main")
 	n.AwaitFailure(run, "invalid literal")
 	expect(m.Dir, "'1.47'", "fix", run)
 	m.Must(os.WriteFile(filepath.Join(m.Dir, "fix-"+run, "code/code/report.py"), []byte(workflowSource("jobs", "jobs.VERSION")), 0o600))
-	n.ExpectOutput(0, `mono 3`, "fix", run, "--done")
+	n.ExpectOutput(0, `mono 2`, "fix", run, "--done")
 	n.ExpectResult(run, `"1.4"`)
 
 	if o := n.CLI("run", filepath.Join(dir, "scripts/nightly.py")); !strings.Contains(o.Stderr, "scripts/common.py is in the project") || strings.Contains(o.Stderr, "requirements.txt") {

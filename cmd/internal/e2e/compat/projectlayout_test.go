@@ -20,9 +20,9 @@ func TestProjectLayoutWithOlderNodes(t *testing.T) {
 	const pyproject = "[project]\nname = 'shop'\nversion = '1.4'\n[build-system]\n[tool.pdm.build]\npackage-dir = 'lib'\n[tool.coflux]\npackages = false\n"
 	const flows = "import coflux, importlib.metadata\nVERSION = importlib.metadata.version('shop')\n@coflux.workflow\ndef main(): return VERSION"
 	for _, n := range m.Nodes {
-		dir := m.WriteProject("shop-"+n.Name, map[string]string{"pyproject.toml": pyproject, "lib/" + n.Name + ".py": flows})
+		dir := m.WriteProject("shop-"+n.Name, map[string]string{"pyproject.toml": pyproject, "lib/rates.py": "", n.Name + ".py": flows})
 		n.ExpectOutput(0, `(?s)warning: modules are imported only from.*2 nodes`, "deploy", dir, "--name", n.Name)
-		n.ExpectResult(e2e.SubmitNoWait(n, "lib."+n.Name+"/main"), `"1.4"`)
+		n.ExpectResult(e2e.SubmitNoWait(n, n.Name+"/main"), `"1.4"`)
 		m.WriteProject("shop-"+n.Name, map[string]string{"pyproject.toml": pyproject + "working-directory = 'project'"})
 		n.ExpectFailure(`older version`, "deploy", dir, "--name", n.Name)
 	}
