@@ -219,7 +219,11 @@ func inspectSchedule(ctx context.Context, a *app, c *client.Client, workspace st
 		return printPastOutcomes(a, s)
 	}
 	if runs.Value.Cursor != nil {
-		defer a.logf("Showing the latest %d. To see more: coflux runs list %s", len(runs.Value.Entries), escape.ShellQuote("schedule:"+args[0]))
+		total := ""
+		if runs.Value.RunCount > 0 {
+			total = " It has " + human.Count(runs.Value.RunCount, "run") + " in all."
+		}
+		defer a.logf("Showing the latest %d.%s To see more: coflux runs list %s", len(runs.Value.Entries), total, escape.ShellQuote("schedule:"+args[0]))
 	}
 	slices.Reverse(runs.Value.Entries)
 	return printScheduleEntries(a, s, runs.Value.Entries)

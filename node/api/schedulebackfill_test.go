@@ -126,7 +126,7 @@ func TestScheduleHistory(t *testing.T) {
 	add("Rfixed", "deleted-backfill", "value", day(4), day(12), archive.RunPreview{Labels: state.Labels{scheduler.BackfillLabel: "s"}})
 	add("Rmanual", "s", "value", day(5)+hour, day(5)+hour, archive.RunPreview{Manual: true})
 	add("Rother", "other", "value", day(6), day(6), archive.RunPreview{})
-	r.putRow(&state.Pack{ID: "P1", Workspace: r.workspace, First: day(1), Last: day(10), Removed: "Rdeleted\nRold\n"})
+	r.putRow(&state.Pack{ID: "P1", Workspace: r.workspace, First: day(1), Last: day(10), Runs: state.JoinIDs("Rgood", "Rbad", "Rfixed", "Rmanual", "Rother"), Removed: "Rdeleted\nRold\n"})
 
 	const want = `05-11 x2 missing skipped: paused
 05-10 unknown the record of run Rdeleted was removed
@@ -146,7 +146,9 @@ func TestScheduleHistory(t *testing.T) {
 				line := fmt.Sprintf("%s x%d %s %s %s %s manual=%t", e.Time[5:10], e.Count, e.RunID, e.Status, e.Detail, e.Backfill, e.Manual)
 				lines = append(lines, strings.Join(strings.Fields(strings.NewReplacer("x0", "", "manual=false", "", "=true", "").Replace(line)), " "))
 			}
-			before = page.Cursor
+			if before = page.Cursor; page.RunCount != 4 {
+				t.Errorf("counted %d runs, want 4", page.RunCount)
+			}
 		}
 		if got := strings.Join(lines, "\n"); got != want {
 			t.Errorf("pages of %d:\n%s", limit, got)

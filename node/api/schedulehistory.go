@@ -45,6 +45,11 @@ func (s *Server) scheduleRuns(w http.ResponseWriter, r *http.Request, params *ap
 	for n := limit; ; n = min(n*30, maxScannedTimes) { // a long gap is only a few entries
 		doc, err := s.schedulePage(r.Context(), v, row, to, n, limit)
 		if err != nil || doc.Cursor == nil || len(doc.Entries) >= limit || n == maxScannedTimes {
+			if err == nil && (doc.Cursor != nil || params.Before > 0) {
+				if runs := s.indexRuns(r.Context(), v, allRuns(row.Workspace)); !runs.Incomplete && runs.Err == nil {
+					doc.RunCount = runs.CountScheduled(row)
+				}
+			}
 			return doc, err
 		}
 	}

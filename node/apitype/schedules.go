@@ -189,6 +189,9 @@ type ScheduleRuns struct {
 	// backfill, it has all values in order, each with its latest run.
 	Entries []ScheduleEntry `json:"entries"`
 	Cursor  *int64          `json:"cursor"` // the parameter before for the next page; null on the last page
+	// RunCount is the number of runs on all pages. It is omitted if there is only one page, or the
+	// node cannot count them yet.
+	RunCount int `json:"runCount,omitempty"`
 }
 
 // ScheduleEntry is a run of a schedule or backfill, or a due time or value that has none.

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"iter"
 	"slices"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
 // Runs iterates over the runs of the kinds that match, roughly oldest first. nil matches all.
@@ -87,4 +89,15 @@ func (s *Snapshot) Durations(series Series, n int) (durations []int64) {
 		}
 	}
 	return durations
+}
+
+// CountScheduled counts the runs of a schedule, including those of its backfills and earlier names.
+func (s *Snapshot) CountScheduled(schedule *state.Schedule) (count int) {
+	workflow := Series{Module: schedule.Plan.Module, Target: schedule.Plan.Target}
+	for r := range s.Runs(func(k *Kind) bool { return k.Schedule != "" && k.workflow() == workflow }) {
+		if at := int64(r.scheduledAt) * 1000; schedule.HadName(r.Schedule, at) || schedule.HadName(r.backfills, at) {
+			count++
+		}
+	}
+	return count
 }

@@ -147,6 +147,7 @@ export function SchedulePage({ workspace, name }) {
       <p class="buttons">
         ${before && html`<a href=${scheduleURL(name)}>Latest</a>`}
         ${runs.value?.cursor && html`<a href=${href("schedules", [], { name, before: runs.value.cursor })}>Older</a>`}
+        ${runs.value?.runCount && html`<span class="muted">${count(runs.value.runCount, "run")} in all</span>`}
       </p>
     </div>
   `;
