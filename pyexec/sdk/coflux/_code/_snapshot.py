@@ -252,6 +252,11 @@ def file(name: str) -> str:
     )
 
 
+def module_names() -> list[str]:
+    """Returns the modules in the snapshot, or [] if there is none."""
+    return list(_installed.modules) if _installed is not None else []
+
+
 def entry(name: str) -> list[Any] | None:
     """Returns the item of a module in the snapshot's entries, if it has one."""
     return _installed.entries.get(name) if _installed is not None else None

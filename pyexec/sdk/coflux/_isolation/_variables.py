@@ -10,6 +10,7 @@ import os
 import sys
 from types import ModuleType, SimpleNamespace
 
+from coflux._code import _snapshot
 from coflux._package import is_user_code
 
 TYPE_CHECKING = False
@@ -34,7 +35,10 @@ class Snapshot:
     def __init__(self) -> None:
         self._scopes: dict[int, tuple[str, object, dict[object, object]]] = {}  # with their names
         pending: list[tuple[str, object, int]] = [("os.environ", os.environ, 0)]
-        pending += [(name, m, 0) for name, m in sys.modules.copy().items() if is_project_module(m)]
+        # In a forked process, reading all modules would copy a page for each.
+        for name in _snapshot.module_names() or list(sys.modules):
+            if is_project_module(module := sys.modules.get(name)):
+                pending.append((name, module, 0))
         remaining = _MAX_ENTRIES
         for name, scope, depth in pending:
             if id(scope) in self._scopes or remaining < 0:
