@@ -48,6 +48,9 @@ A package that has no wheel is built if it is pure Python, and refused otherwise
 the modules run with each node's own Python. A project with packages needs no modules, if it is only
 for notebooks and scripts.
 
+The lock files of uv, Poetry, PDM, Hatch and pipenv determine the versions, also from the root of a uv
+workspace. The command names a lock file that is unused or outdated, and never changes one.
+
 One node imports the modules before the new version becomes current. If the import fails, the
 command shows the error and nothing changes. New runs use the new version. Runs that have already
 started keep their version.
@@ -283,16 +286,20 @@ func (o *deployOptions) deploy(ctx context.Context, a *app, c *client.Client, wo
 		},
 	}
 	result, err := d.Deploy(ctx, p)
+	var warnings, notes []string
 	if result != nil {
-		for _, warning := range result.Warnings {
-			a.logf("warning: %s", printable(warning))
-		}
-		for _, note := range result.Notes {
-			a.logf("note: %s", printable(note))
-		}
-		if !o.script { // each 'coflux run' means to run the file as it was then
-			a.reportQueued(result.Queued)
-		}
+		warnings, notes = result.Warnings, result.Notes
+	} else {
+		warnings, notes = p.PackageMessages()
+	}
+	for _, warning := range warnings {
+		a.logf("warning: %s", printable(warning))
+	}
+	for _, note := range notes {
+		a.logf("note: %s", printable(note))
+	}
+	if result != nil && !o.script { // each 'coflux run' means to run the file as it was then
+		a.reportQueued(result.Queued)
 	}
 	return result, err
 }

@@ -232,6 +232,7 @@ func (a *app) deployFix(ctx context.Context, folder *fix.Folder, c *client.Clien
 			fmt.Sprintf("move or rename the folder, fetch the step with 'coflux fix %s --current', and change %s there", folder.StepArg, strings.Join(changed, ", ")))
 	}
 	a.seenVersions().Record(workspace, folder.Deployment, current.Version)
+	p.Edited = changed
 	d, err := (&deployOptions{lastVersion: current.Version, script: folder.Script, repair: true}).deploy(ctx, a, c, workspace, p)
 	if err != nil {
 		return err

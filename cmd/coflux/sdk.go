@@ -19,6 +19,9 @@ The package is installed into the environment that a node would use: the active 
 .venv, venv, or the poetry or uv environment. Rerun the command after an upgrade.
 'pip uninstall coflux' removes the package. The coflux-node wheel already includes it; in that case,
 the command only repairs files that another package has damaged.
+
+'pip freeze' lists the package as coflux, which is another project's name on PyPI, and 'uv sync'
+removes it. In a project, depend on the coflux-node wheel instead.
 `
 
 // sdkInstallOptions implements 'coflux sdk install', which installs the Python package into an
@@ -33,6 +36,10 @@ func (o *sdkInstallOptions) run(_ context.Context, a *app, _ []string) error {
 	installed, err := interpreter.Install(o.python)
 	if err != nil {
 		return err
+	}
+	if installed.ListedAsCoflux() {
+		a.logf("note: 'pip freeze' lists this package as coflux==%s, which is another project on PyPI, so pass '--exclude coflux'. "+
+			"'uv sync' removes it. In a project, install the coflux-node wheel instead, with 'uv add' or 'pip install'", installed.Version)
 	}
 	if a.json() {
 		return a.printJSONValue(installed)

@@ -22,6 +22,12 @@ type Installation struct {
 	AlreadyInstalled bool   `json:"already"` // the same package was present, so nothing was written
 }
 
+// ListedAsCoflux reports whether installers know the package as coflux, rather than as part of the
+// coflux-node wheel.
+func (i Installation) ListedAsCoflux() bool {
+	return len(globIn(filepath.Dir(i.Directory), otherDistInfo)) > 0
+}
+
 // sitesScript prints an interpreter's package directory, and whether only the system's package
 // manager may write there (PEP 668).
 const sitesScript = ScriptPreamble + `

@@ -175,6 +175,7 @@ func (deployer *Deployer) Deploy(ctx context.Context, p *Project) (*Result, erro
 	if result.Environment, err = p.prepare(ctx, c, workspace, deployer.WorkspaceName, current, progress); err != nil {
 		return nil, err
 	}
+	result.Warnings, result.Notes = p.PackageMessages()
 	var spec json.RawMessage
 	if result.Environment != nil {
 		spec = result.Environment.spec

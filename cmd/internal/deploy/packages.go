@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net/http"
 	"os"
+	"path/filepath"
 	"slices"
 	"sync/atomic"
 
@@ -39,7 +40,19 @@ func (p *Packages) String() string {
 // and uploads those that the mesh lacks. The packages resolved for the current version are reused as
 // long as the file that lists them is unchanged.
 func (p *Project) prepare(ctx context.Context, c *client.Client, workspaceID, workspace string, current client.Deployment, progress func(string)) (*Packages, error) {
-	source := p.packages
+	source, deployed := p.packages, FindVersion(current, current.Version).Environment
+	spec := &environment.Spec{}
+	hasSpec := json.Unmarshal(deployed, spec) == nil && spec.From != ""
+	if p.Edited != nil && !slices.ContainsFunc(p.Edited, func(name string) bool { return source.DependsOn(p.Dir, name) }) {
+		if !hasSpec {
+			return nil, nil
+		}
+		return &Packages{spec: deployed, From: spec.From, Packages: spec.Packages()}, nil
+	}
+	if _, err := os.Stat(filepath.Join(p.Dir, spec.From)); p.Edited != nil && hasSpec && !slices.Contains(p.Edited, spec.From) && (err != nil || !filepath.IsLocal(spec.From)) {
+		return nil, clierr.WithHint(fmt.Errorf("the packages cannot be changed here, because they come from %s, which is not part of the deployed code", spec.From),
+			"make this change in the project, and deploy that")
+	}
 	if source == nil {
 		return nil, nil
 	}
@@ -70,23 +83,40 @@ func (p *Project) prepare(ctx context.Context, c *client.Client, workspaceID, wo
 			targets = append(targets, environment.Target{Python: cmp.Or(pool.Python, targets[0].Python), Platform: cmp.Or(pool.Platform, targets[0].Platform)})
 		}
 	}
-	for _, v := range current.Versions {
-		var spec environment.Spec
-		if v.Version == current.Version && json.Unmarshal(v.Environment, &spec) == nil && spec.Lock == source.Lock && spec.Covers(targets) {
-			return &Packages{spec: v.Environment, From: source.From, Packages: spec.Packages()}, nil
+	progress("resolving packages from " + source.From)
+	source.CheckLock(ctx)
+	var wheels []environment.Wheel
+	if !hasSpec || spec.Lock != source.Lock || !spec.Covers(targets) {
+		if spec, wheels, err = source.Resolve(ctx, environment.MinimalTargets(targets)); err != nil {
+			return nil, err
 		}
 	}
-	progress("resolving packages from " + source.From)
-	spec, wheels, err := source.Resolve(ctx, environment.MinimalTargets(targets))
+	added, err := spec.AddPathOrder()
 	if err != nil {
 		return nil, err
 	}
-	uploaded, err := uploadWheels(ctx, c, wheels, progress)
+	if p.resolved = *spec; len(added) == 0 {
+		return &Packages{spec: deployed, From: source.From, Packages: spec.Packages()}, nil
+	}
+	uploaded, err := uploadWheels(ctx, c, append(wheels, added...), progress)
 	if err != nil {
 		return nil, err
 	}
 	specJSON, err := json.Marshal(spec)
 	return &Packages{spec: specJSON, From: source.From, Packages: spec.Packages(), New: uploaded}, err
+}
+
+// PackageMessages describes how the packages differ from those of the project's own tool. They are
+// part of a Result, and may also explain why a deploy has failed.
+func (p *Project) PackageMessages() (warnings, notes []string) {
+	if p.Edited == nil && !p.singleFile {
+		warnings, notes = p.packages.UnusedLocks(p.Dir)
+	}
+	if p.packages == nil || p.Edited != nil && p.resolved.From == "" {
+		return warnings, notes
+	}
+	moreWarnings, moreNotes := p.packages.Differences(p.resolved)
+	return append(warnings, moreWarnings...), append(notes, moreNotes...)
 }
 
 // installTargets returns a target for each node that needs the packages of a workspace's

@@ -43,6 +43,11 @@ type Project struct {
 	listsModules bool                // pyproject.toml lists the Modules
 	singleFile   bool                // a single file rather than a project
 
+	// Edited lists the files that 'coflux fix' has changed in a copy of the current version. The
+	// packages stay as they are unless they depend on one.
+	Edited []string
+	// resolved is the environment, once it is known.
+	resolved environment.Spec
 	// NeedsDjangoSetup is set for a Django project that has no setup.
 	NeedsDjangoSetup bool
 	// optional lists the Modules that are not expected to define targets, such as a view that uses

@@ -104,6 +104,7 @@ func (t uvTool) build(ctx context.Context, pkgDir, outDir string) (string, error
 	}
 	var wheel string
 	if err == nil {
+		t.noTags = true
 		wheel, err = t.buildWheel(ctx, sourceDir, out)
 	}
 	if err != nil {
@@ -156,8 +157,11 @@ func walk(dir string, visit func(name string, info fs.FileInfo) error) error {
 	})
 }
 
-// digest returns a hash that changes whenever a file in the directory does.
+// digest returns a hash that changes whenever a file in the directory does. It also accepts a file.
 func digest(dir string) []byte {
+	if content, err := os.ReadFile(dir); err == nil {
+		return []byte(hashOf(content))
+	}
 	sum := sha256.New()
 	err := walk(dir, func(name string, _ fs.FileInfo) error {
 		file, err := os.Open(filepath.Join(dir, name))

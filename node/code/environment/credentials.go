@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 
@@ -69,6 +70,32 @@ func findCredentials(t uvTool, packages []byte) *credentials {
 		file = filepath.Join(home, ".netrc")
 	}
 	c.netrc, _ = netrc.Parse(file) // most users have none
+	return c
+}
+
+// credentials collects the credentials for a Source and for the registries that it has added.
+func (s *Source) credentials(t uvTool, indexes []namedIndex) *credentials {
+	var text []byte
+	for _, file := range append(slices.Clone(s.inputs), s.file) {
+		if filepath.Ext(file) != ".whl" {
+			text = append(append(text, readOptional(file)...), '\n')
+		}
+	}
+	for _, index := range indexes {
+		text = append(text, index.URL+"\n"...)
+	}
+	if s.workspace.root.dir != "" { // uv reads its settings there
+		t.dir = s.workspace.root.dir
+		text = append(text, readOptional(s.projects[0].file())...)
+	}
+	c := findCredentials(t, text)
+	c.addNamedIndexes(readOptional(s.projects[0].file()))
+	for _, index := range indexes {
+		c.addFromEnv(index.Name, index.URL)
+	}
+	for _, source := range s.projects[0].Tool.Poetry.Source {
+		c.addFromEnv(source.Name, source.URL)
+	}
 	return c
 }
 

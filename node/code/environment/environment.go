@@ -113,10 +113,13 @@ func (s Spec) Supports(python, platform string) bool {
 	return err == nil
 }
 
-// Packages returns the largest number of packages that any node installs.
+// Packages returns the largest number of the project's packages that any node installs.
 func (s Spec) Packages() (n int) {
 	for _, t := range s.Targets {
 		n = max(n, len(t.Wheels))
+	}
+	if n > 0 && slices.Contains(s.Names, pathOrderName) {
+		n--
 	}
 	return n
 }

@@ -20,14 +20,33 @@ import (
 
 // uvTool runs uv on the client's machine, in the project directory, so that uv reads the project's
 // settings.
-type uvTool struct{ dir string }
+type uvTool struct {
+	dir     string
+	indexes []namedIndex // in addition to the user's
+	// noTags supplies a version to builds that would take it from Git. It would also override that
+	// of a source distribution.
+	noTags bool
+}
+
+const (
+	ownPackage     = "coflux-node" // never deployed, because every node has the SDK
+	unknownVersion = "0+unknown"
+)
 
 func (t uvTool) run(ctx context.Context, input string, args ...string) ([]byte, error) {
 	cmd := exec.CommandContext(ctx, "uv", append([]string{"--quiet", "--color", "never"}, args...)...)
 	cmd.Dir, cmd.Stdin = t.dir, strings.NewReader(input)
-	// Make wheels reproducible, and supply a version, because a directory is built without the Git
-	// tags that may define it.
-	cmd.Env = append([]string{"SOURCE_DATE_EPOCH=315532800", "SETUPTOOLS_SCM_PRETEND_VERSION=0+unknown"}, cmd.Environ()...)
+	cmd.Env = append([]string{"SOURCE_DATE_EPOCH=315532800"}, cmd.Environ()...) // makes wheels reproducible
+	if t.noTags {
+		cmd.Env = slices.Insert(cmd.Env, 0, "SETUPTOOLS_SCM_PRETEND_VERSION="+unknownVersion)
+	}
+	if len(t.indexes) > 0 { // --index would replace the variable, and show passwords to other users
+		indexes := strings.Fields(os.Getenv("UV_INDEX"))
+		for _, index := range t.indexes {
+			indexes = append(indexes, strings.TrimPrefix(index.Name+"="+index.URL, "="))
+		}
+		cmd.Env = append(cmd.Env, "UV_INDEX="+strings.Join(indexes, " "))
+	}
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()
@@ -40,86 +59,126 @@ func (t uvTool) run(ctx context.Context, input string, args ...string) ([]byte, 
 	return out, nil
 }
 
-// request lists the packages to select wheels for, as a file or as requirements.txt-style text.
-type request struct {
-	file, text   string
-	args         []string
-	builtDir     string         // directory of the wheels built for the deployment
-	projectWheel string         // omitted, because the project's code is sent anyway
-	builder      *sourceBuilder // nil if only wheels may be selected
-}
-
 // selectWheels finds, for each package, a wheel that runs on the given kind of node.
 func (t uvTool) selectWheels(ctx context.Context, kind Target, r request) ([]Wheel, error) {
 	platform, err := uvPlatform(kind.Platform)
 	if err != nil {
 		return nil, err
 	}
-	args := append([]string{"pip", "compile", cmp.Or(r.file, "-"), "--format", "pylock.toml", "--no-header", "--only-binary", ":all:", "--no-python-downloads",
+	args := append([]string{"pip", "compile", "-", "--format", "pylock.toml", "--no-header", "--only-binary", ":all:", "--no-python-downloads",
 		"--python-version", kind.Python, "--python-platform", platform}, r.args...)
+	var output string
+	if r.preferred != "" { // uv prefers the versions in its output file
+		file, err := writeTemp(r.workDir, standardLock, r.preferred)
+		if err != nil {
+			return nil, err
+		}
+		output, args = file, append(args, "--output-file", file)
+	}
+	t.indexes = r.indexes
 	out, err := t.compile(ctx, r.text, args)
 	if err != nil {
 		return nil, err
 	}
-	var lock struct {
-		Packages []struct {
-			Name, Version string
-			Directory     struct{ Path string }
-			Archive       struct { // a wheel on this machine
-				Path   string
-				Hashes struct{ SHA256 string }
-			}
-			Wheels []distribution
-			Sdist  distribution
+	base := t.dir // of the relative paths in the result
+	if output != "" {
+		if out, err = os.ReadFile(output); err != nil {
+			return nil, err
 		}
+		base = filepath.Dir(output)
 	}
+	var lock pylock
 	if err := toml.Unmarshal(out, &lock); err != nil {
 		return nil, fmt.Errorf("uv produced invalid TOML: %w", err)
 	}
 	var wheels []Wheel
 	for _, p := range lock.Packages {
-		if p.Directory.Path == "." || p.Name == "coflux-node" { // the project's code is sent anyway, and every node has the SDK
+		if p.Directory.Path != "" {
+			p.Directory.Path = absPath(base, p.Directory.Path)
+			settings, _ := readPyproject(p.Directory.Path) // uv has read it
+			if isPackage := settings.Tool.UV.Package; p.Directory.Path == t.dir || isPackage != nil && !*isPackage {
+				continue // the project's code is sent anyway
+			}
+		}
+		if p.Archive.Path != "" {
+			p.Archive.Path = absPath(base, p.Archive.Path)
+			p.Archive.URL = fileURL(p.Archive.Path)
+		}
+		if p.Name == ownPackage || r.projectWheel != "" && p.Archive.Path == r.projectWheel {
 			continue
 		}
-		if file := p.Archive.Path; strings.HasSuffix(file, ".whl") {
-			if file = absPath(t.dir, file); file == r.projectWheel {
-				continue
-			}
-			w := Wheel{Name: filepath.Base(file), Key: p.Archive.Hashes.SHA256, Sources: []string{(&url.URL{Scheme: "file", Path: filepath.ToSlash(file)}).String()}}
-			if r.builtDir != "" && strings.HasPrefix(file, r.builtDir) {
-				if w.content, err = os.ReadFile(file); err != nil {
-					return nil, err
-				}
-			}
-			wheels = append(wheels, w)
-			continue
+		w, err := r.wheelOf(ctx, p)
+		if err != nil {
+			return nil, err
 		}
-		var candidates []Wheel
-		for _, w := range p.Wheels {
-			if candidate, ok := w.download(); ok {
-				candidates = append(candidates, candidate)
-			}
-		}
-		if source, ok := p.Sdist.download(); ok && len(candidates) == 0 && r.builder != nil {
-			built, err := r.builder.build(ctx, source)
-			if err != nil {
-				return nil, err
-			}
-			wheels = append(wheels, built)
-			continue
-		}
-		if len(candidates) == 0 {
-			return nil, fmt.Errorf("no registry has a wheel for %s: build one with 'uv build', list its folder in UV_FIND_LINKS, and require the package by name", strings.TrimSpace(p.Name+" "+p.Version))
-		}
-		wheels = append(wheels, bestWheel(candidates))
+		wheels = append(wheels, w)
 	}
 	return wheels, nil
 }
 
+// wheelOf chooses or builds the wheel of a resolved package.
+func (r request) wheelOf(ctx context.Context, p pylockPackage) (Wheel, error) {
+	if p.Archive.Path != "" && r.workDir != "" && isInside(r.workDir, p.Archive.Path) {
+		return readWheel(p.Archive.Path)
+	}
+	if archive, ok := p.Archive.download(); ok && strings.HasSuffix(archive.Name, ".whl") {
+		p.Wheels = append(p.Wheels, p.Archive)
+	} else if ok && p.Archive.Subdirectory == "" {
+		p.Sdist = p.Archive
+	}
+	var candidates []Wheel
+	var mismatch error
+	for _, file := range p.Wheels {
+		if w, ok := file.download(); !ok {
+			continue
+		} else if err := r.hashes.verify(p.Name, p.Version, w); err != nil {
+			mismatch = err
+		} else {
+			candidates = append(candidates, w)
+		}
+	}
+	switch source, hasSource := p.Sdist.download(); {
+	case len(candidates) > 0:
+		return bestWheel(candidates), nil
+	case mismatch != nil:
+		return Wheel{}, mismatch
+	case r.builder == nil:
+	case hasSource:
+		if err := r.hashes.verify(p.Name, p.Version, source); err != nil {
+			return Wheel{}, err
+		}
+		return r.builder.fromArchive(ctx, source)
+	case p.Directory.Path != "":
+		return r.builder.fromDirectory(ctx, p.Directory.Path)
+	case p.VCS.Commit != "":
+		return r.builder.fromGit(ctx, p.Name, p.VCS)
+	}
+	return Wheel{}, fmt.Errorf("no registry has a wheel for %s: build one with 'uv build', list its folder in UV_FIND_LINKS, and require the package by name", strings.TrimSpace(p.Name+" "+p.Version))
+}
+
+// pylock is the contents of pylock.toml.
+type pylock struct {
+	CreatedBy string `toml:"created-by"`
+	Packages  []pylockPackage
+}
+
+type pylockPackage struct {
+	Name, Version  string
+	Directory      struct{ Path string }
+	VCS            gitSource
+	Wheels         []distribution
+	Sdist, Archive distribution // Archive is a file that is required by its path or URL
+}
+
+type gitSource struct {
+	URL, Subdirectory string
+	Commit            string `toml:"commit-id"`
+}
+
 // distribution is a file in pylock.toml.
 type distribution struct {
-	URL    string
-	Hashes struct{ SHA256 string }
+	URL, Path, Subdirectory string
+	Hashes                  struct{ SHA256 string }
 }
 
 // download describes how to download the file, if its location and hash are known.

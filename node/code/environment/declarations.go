@@ -1,0 +1,139 @@
+package environment
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/BurntSushi/toml"
+)
+
+// addDeclarations adds the dependencies that the project declares, and its tool's settings.
+func (s *Source) addDeclarations(ctx context.Context, t uvTool, r *request) (err error) {
+	var assigned map[string]bool
+	switch s.format {
+	case formatScript:
+		r.args = append(r.args, s.From)
+	case formatPoetry:
+		assigned, err = s.addPoetry(ctx, t, r)
+	case formatBuild:
+		if r.projectWheel, err = t.build(ctx, s.dir, r.workDir); err != nil {
+			return fmt.Errorf("the packages can be determined only by building the project: %w; or list them in requirements.txt", err)
+		}
+		r.text = filepath.ToSlash(r.projectWheel)
+	default:
+		for _, p := range s.projects {
+			err = errors.Join(err, r.addProject(p))
+		}
+	}
+	p := s.projects[0]
+	for _, group := range p.deployedGroups() {
+		r.args = append(r.args, "--group", group)
+	}
+	if err != nil || s.lock != nil && s.lock.tool == "uv" {
+		return err
+	}
+	for _, source := range p.Tool.Poetry.Source {
+		if source.Priority != "explicit" && (source.Priority != "supplemental" || !assigned[source.Name]) {
+			r.addIndex(namedIndex{source.Name, source.URL})
+		}
+	}
+	return r.addPDMSettings(p)
+}
+
+// addProject adds a pyproject.toml that uv reads itself.
+func (r *request) addProject(p pyproject) (err error) {
+	const hatchRoot = "{root:uri}"
+	file := p.file()
+	if strings.Contains(fmt.Sprint(p.Project.Dependencies, p.Project.Extras), hatchRoot) {
+		file, err = writeTemp(r.workDir, "pyproject.toml", strings.ReplaceAll(string(readOptional(file)), hatchRoot, fileURL(p.dir)))
+	}
+	if len(p.Project.Dependencies) > 0 || p.isDynamic() {
+		r.args = append(r.args, file)
+	}
+	return err
+}
+
+func (r *request) addPDMSettings(p pyproject) error {
+	for _, source := range p.Tool.PDM.Source {
+		if source.Type == "find_links" {
+			r.text += "\n--find-links " + source.URL
+		} else {
+			r.addIndex(namedIndex{source.Name, source.URL})
+		}
+	}
+	var overrides []string
+	for name, version := range p.Tool.PDM.Resolution.Overrides {
+		if strings.Contains(version, "://") {
+			name += " @ "
+		} else if !strings.ContainsAny(version, "<=>") {
+			name += "=="
+		}
+		overrides = append(overrides, name+version)
+	}
+	return errors.Join(r.addList("--overrides", overrides), r.addList("--excludes", p.Tool.PDM.Resolution.Excludes))
+}
+
+// poetryScript translates Poetry's requirements with Poetry's own library.
+const poetryScript = `import json, pathlib, sys
+from poetry.core.factory import Factory
+package = Factory().create_poetry(pathlib.Path(sys.argv[1])).package
+main = package.dependency_group("main")
+requires = [{"line": dep.to_pep_508(), "source": dep.source_name}
+            for dep in getattr(main, "dependencies_for_locking", main.dependencies) if not dep.is_optional()]
+print(json.dumps({"requires": requires, "python": str(package.python_constraint)}))`
+
+// addPoetry adds the dependencies in Poetry's own syntax. It returns the names of the registries
+// that are assigned to particular packages.
+func (s *Source) addPoetry(ctx context.Context, t uvTool, r *request) (assigned map[string]bool, err error) {
+	out, err := t.run(ctx, "", "run", "--no-project", "--isolated", "--no-python-downloads", "--with", "poetry-core", "python", "-I", "-c", poetryScript, s.dir)
+	if err != nil {
+		return nil, err
+	}
+	var parsed struct {
+		Requires []struct{ Line, Source string }
+		Python   string
+	}
+	if err := json.Unmarshal(out, &parsed); err != nil {
+		return nil, fmt.Errorf("poetry-core did not list the packages: %w", err)
+	}
+	if parsed.Python != "*" && !strings.Contains(parsed.Python, "||") {
+		s.requiresPython = parsed.Python
+	}
+	assigned = map[string]bool{}
+	for i, dependency := range parsed.Requires {
+		r.text += dependency.Line + "\n"
+		for _, source := range s.projects[0].Tool.Poetry.Source {
+			if strings.EqualFold(source.Name, dependency.Source) && source.URL != "" {
+				assigned[source.Name] = true
+				err = errors.Join(err, r.assignIndex(i, dependency.Line, namedIndex{source.Name, source.URL}))
+			}
+		}
+	}
+	return assigned, err
+}
+
+// assignIndex takes the nth requirement from one registry, which only a pyproject.toml can express.
+func (r *request) assignIndex(n int, requirement string, index namedIndex) error {
+	if os.Getenv("UV_OFFLINE") != "" { // the wheels are in a directory
+		return nil
+	}
+	name := invalidEnvChars.ReplaceAllString(index.Name, "-")
+	text, err := toml.Marshal(table{
+		"project": table{"name": fmt.Sprint("poetry-dependency-", n), "version": "0", "dependencies": []string{requirement}},
+		"tool": table{"uv": table{
+			"sources": table{requirementName(requirement): table{"index": name}},
+			"index":   []table{{"name": name, "url": index.URL, "explicit": true}},
+		}},
+	})
+	if err != nil {
+		return err
+	}
+	file, err := writeTemp(r.workDir, "pyproject.toml", string(text))
+	r.args = append(r.args, file)
+	return err
+}

@@ -1,0 +1,166 @@
+package environment
+
+import (
+	"fmt"
+	"maps"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// Differences describes how the packages of a deployment differ from those that the project's own
+// tool installs. The Spec is empty if they have not been resolved.
+func (s *Source) Differences(spec Spec) (warnings, notes []string) {
+	if warning := s.lockWarning(spec); warning != "" {
+		warnings = append(warnings, warning)
+	}
+	if s.format == formatPipenv && !s.lock.hasProject && setupFile(s.dir) != "" {
+		notes = append(notes, fmt.Sprintf("as in 'pipenv run', the packages in %s are not installed. To add them, run 'pipenv install -e .'", setupFile(s.dir)))
+	}
+	if s.requiresOtherCoflux(spec) {
+		warnings = append(warnings, s.From+" requires coflux, which is another project's package on PyPI. 'pip freeze' lists it after 'coflux sdk install'. "+
+			"Remove it: the nodes have their own package. For your machine, depend on the coflux-node wheel instead")
+	}
+	for _, file := range spec.Names {
+		if name, version := splitWheelName(file); version == unknownVersion {
+			notes = append(notes, fmt.Sprintf("%s has version %s on the nodes, because it is built without its Git tags", name, version))
+		}
+	}
+	if omitted := s.omitted(); len(omitted) > 0 {
+		notes = append(notes, fmt.Sprintf("development packages are not deployed (%s). If a task needs one, make it a dependency of the project", strings.Join(omitted, ", ")))
+	}
+	return warnings, notes
+}
+
+func splitWheelName(file string) (name, version string) {
+	name, rest, _ := strings.Cut(file, "-")
+	version, _, _ = strings.Cut(rest, "-")
+	return normalize(name), version
+}
+
+var otherCofluxLine = regexp.MustCompile(`(?mi)^coflux[ \t\r]*(?:$|[=<>~!;\[#])`)
+
+func (s *Source) requiresOtherCoflux(spec Spec) bool {
+	if len(spec.Names) == 0 { // the requirement may be why the resolution has failed
+		return otherCofluxLine.Match(readOptional(s.file)) || slices.ContainsFunc(s.projects[0].Project.Dependencies, otherCofluxLine.MatchString)
+	}
+	return slices.ContainsFunc(spec.Names, func(file string) bool { return strings.HasPrefix(file, "coflux-") })
+}
+
+func (s *Source) lockWarning(spec Spec) string {
+	l := s.lock
+	if l == nil || l.state == lockCurrent {
+		return ""
+	}
+	name, remedy := s.From, "Run '"+l.tool+" lock'"
+	if s.format == formatScript {
+		name, remedy = l.name, "Run 'uv lock --script "+s.From+"'"
+	} else if l.tool == "" {
+		remedy = "Regenerate it"
+	}
+	switch changes := l.changes(spec); {
+	case l.checkError != nil:
+		reason, _, _ := strings.Cut(l.checkError.Error(), "\n")
+		return fmt.Sprintf("%s is deployed as it is, but may be outdated. 'uv lock --check' failed: %s", name, reason)
+	case l.state == lockOutdated && s.format == formatPipenv:
+		return fmt.Sprintf("%s is outdated, and is deployed without the changes to Pipfile. %s", name, remedy)
+	case len(changes) > 0:
+		return fmt.Sprintf("%s is outdated, so the deployment has %s. %s", name, strings.Join(changes, ", "), remedy)
+	case l.state == lockOutdated:
+		return fmt.Sprintf("%s is outdated. Its versions are kept where they fit the declared dependencies. %s", name, remedy)
+	}
+	return ""
+}
+
+// changes lists the packages of a Spec that the lock file lacks, or has in another version.
+func (l *lockFile) changes(spec Spec) (changes []string) {
+	for i, file := range spec.Names {
+		name, version := splitWheelName(file)
+		switch locked := l.versions(name); {
+		case file == pathOrderName || slices.ContainsFunc(spec.Targets, func(t Target) bool { return t.Tool == i }):
+		case len(locked) == 0:
+			changes = append(changes, fmt.Sprintf("%s %s (not locked)", name, version))
+		case !slices.Contains(locked, version) && !slices.Contains(locked, "") && version != unknownVersion:
+			changes = append(changes, fmt.Sprintf("%s %s (locked: %s)", name, version, strings.Join(locked, " or ")))
+		}
+	}
+	slices.Sort(changes)
+	return slices.Compact(changes)
+}
+
+// omitted names the sets of packages that the project's tool installs by default, but a deploy
+// does not.
+func (s *Source) omitted() (sets []string) {
+	if s.format == formatPipenv && s.lock.hasDev {
+		return []string{"dev-packages in Pipfile"}
+	}
+	if s.format == formatPipenv || s.format == formatRequirements {
+		return nil
+	}
+	p := s.projects[0]
+	var groups []string
+	for _, m := range s.projects {
+		groups = append(groups, m.defaultGroups()...)
+	}
+	if s.format == formatPoetry || s.lock != nil && (s.lock.tool == "poetry" || s.lock.tool == "pdm") {
+		groups = slices.AppendSeq(groups, maps.Keys(p.Groups))
+	}
+	groups = slices.AppendSeq(slices.AppendSeq(groups, maps.Keys(p.Tool.Poetry.Group)), maps.Keys(p.Tool.PDM.Dev))
+	if len(p.Tool.Poetry.Dev) > 0 {
+		groups = append(groups, "dev")
+	}
+	slices.Sort(groups)
+	for _, group := range slices.Compact(groups) {
+		if group != "main" && !p.Tool.Poetry.Group[group].Optional && !slices.Contains(p.deployedGroups(), group) {
+			sets = append(sets, "group "+group)
+		}
+	}
+	if env := p.Tool.Hatch.Envs.Default; len(env.Dependencies)+len(env.Extra)+len(env.Features)+len(env.Groups) > 0 {
+		sets = append(sets, "those of Hatch's default environment")
+	}
+	return sets
+}
+
+// UnusedLocks names the lock files that a tool would use in dir, but the Source does not. They get
+// a note if the project has chosen its file, and a warning otherwise. The Source may be nil.
+func (s *Source) UnusedLocks(dir string) (warnings, notes []string) {
+	p, err := readPyproject(realPath(dir))
+	if enabled := p.Tool.Coflux.Packages; err != nil || enabled != nil && !*enabled {
+		return nil, nil
+	}
+	reason := "this directory declares no dependencies"
+	if s != nil {
+		reason = "the packages come from " + s.From
+	}
+	for _, file := range applicableLocks(p) {
+		if s != nil && file == s.file {
+			continue
+		}
+		name := relPath(p.dir, file)
+		switch text := name + " is not used, because " + reason; {
+		case p.Tool.Coflux.Requirements != "" || !isLockFile(name) || s == nil && p.Project.Name != "":
+			notes = append(notes, text)
+		default:
+			warnings = append(warnings, fmt.Sprintf("%s. To use it, add to pyproject.toml: [tool.coflux] requirements = %q", text, name))
+		}
+	}
+	return warnings, notes
+}
+
+// applicableLocks returns the lock files of the closest project, and that of its workspace.
+func applicableLocks(p pyproject) (files []string) {
+	for _, name := range slices.Concat(lockNames, []string{"pixi.lock", "conda-lock.yml", "requirements.lock"}) {
+		if file := filepath.Join(p.dir, name); exists(file) {
+			files = append(files, file)
+		}
+	}
+	if root := findWorkspace(p).root.dir; root != p.dir && exists(filepath.Join(root, uvLock)) {
+		files = append(files, filepath.Join(root, uvLock))
+	}
+	if len(files) > 0 || p.Project.Name != "" || p.hasDependencies() || exists(filepath.Join(p.dir, ".git")) || filepath.Dir(p.dir) == p.dir {
+		return files
+	}
+	parent, _ := readPyproject(filepath.Dir(p.dir)) // it may be unrelated
+	return applicableLocks(parent)
+}

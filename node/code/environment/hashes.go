@@ -1,0 +1,65 @@
+package environment
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// hashCheck verifies files against the hashes in a lock or requirements file. The zero value
+// allows every file.
+type hashCheck struct {
+	from string
+	keys map[string]bool
+	lock *lockFile // nil if every file needs a hash
+}
+
+var hashPattern = regexp.MustCompile(`--hash=sha256:([0-9a-f]{64})`)
+
+// requirementsHashes returns the check for requirements.txt-style text.
+func requirementsHashes(from string, text []byte) hashCheck {
+	c := hashCheck{from: from, keys: map[string]bool{}}
+	for _, match := range hashPattern.FindAllSubmatch(text, -1) {
+		c.keys[string(match[1])] = true
+	}
+	return c
+}
+
+func lockHashes(from string, l *lockFile) hashCheck {
+	c := hashCheck{from: from, keys: map[string]bool{}, lock: l}
+	for _, p := range l.packages {
+		for _, key := range p.keys() {
+			c.keys[key] = true
+		}
+	}
+	return c
+}
+
+// keys returns the SHA-256 hashes of the package's files.
+func (p lockedPackage) keys() (keys []string) {
+	for _, hash := range p.hashes {
+		if key, ok := strings.CutPrefix(hash, "sha256:"); ok && key != "" {
+			keys = append(keys, key)
+		}
+	}
+	return keys
+}
+
+// verify checks a file of a package. A version that is not locked is allowed unless the lock file
+// is known to be current.
+func (c hashCheck) verify(name, version string, file Wheel) error {
+	if len(c.keys) == 0 || c.keys[file.Key] {
+		return nil
+	}
+	if c.lock != nil {
+		i := slices.IndexFunc(c.lock.packages, func(p lockedPackage) bool { return p.name == name && (p.version == version || p.version == "") })
+		if i < 0 && c.lock.state == lockCurrent {
+			return fmt.Errorf("%s %s is required, but is not in %s: regenerate the lock file", name, version, c.from)
+		}
+		if i < 0 || len(c.lock.packages[i].keys()) == 0 {
+			return nil
+		}
+	}
+	return fmt.Errorf("%s does not match the SHA-256 in %s: regenerate the lock file, or find out who replaced the package", file.Name, c.from)
+}

@@ -1,0 +1,235 @@
+package environment
+
+import (
+	"cmp"
+	"encoding/json"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/BurntSushi/toml"
+
+	"github.com/coflux-mesh/coflux/node/text/decode"
+)
+
+const (
+	uvLock       = "uv.lock"
+	poetryLock   = "poetry.lock"
+	pdmLock      = "pdm.lock"
+	standardLock = "pylock.toml" // PEP 751
+	pipenvLock   = "Pipfile.lock"
+)
+
+var lockNames = []string{uvLock, poetryLock, pdmLock, standardLock, pipenvLock}
+
+func isLockFile(file string) bool { return slices.Contains(lockNames, filepath.Base(file)) }
+
+// lockFile is the lock file of any tool.
+type lockFile struct {
+	name, dir  string
+	tool       string // the program that maintains it, if known
+	state      lockState
+	checkError error // why uv could not determine the state
+	packages   []lockedPackage
+	indexes    []namedIndex
+	hasProject bool // Pipfile.lock: it covers the dependencies of the project in dir
+	hasDev     bool // Pipfile.lock: it has development packages
+}
+
+type lockedPackage struct {
+	name, version, marker string
+	hashes                []string // each with the prefix of its algorithm
+	path                  string   // the absolute path of a local package
+	url                   string   // of an archive or a commit
+}
+
+// readLock reads a lock file. The result is never nil.
+func readLock(file string) (*lockFile, error) {
+	l := &lockFile{name: filepath.Base(file), dir: filepath.Dir(file)}
+	text, err := decode.File(file)
+	if err != nil {
+		return l, err
+	}
+	switch l.name {
+	case poetryLock:
+		return l, l.parsePoetry(text)
+	case pdmLock:
+		return l, l.parsePDM(text)
+	case standardLock:
+		return l, l.parseStandard(text)
+	case pipenvLock:
+		return l, l.parsePipenv(text)
+	}
+	return l, l.parseUV(text)
+}
+
+func (l *lockFile) add(p lockedPackage) {
+	if p.name = normalize(p.name); p.path != "" {
+		p.path = absPath(l.dir, p.path)
+	}
+	l.packages = append(l.packages, p)
+}
+
+func (l *lockFile) addIndex(name, url string) {
+	if index := (namedIndex{name, url}); url != "" && !slices.Contains(l.indexes, index) {
+		l.indexes = append(l.indexes, index)
+	}
+}
+
+// versions returns the locked versions of a package. That of a local package may be "".
+func (l *lockFile) versions(name string) (versions []string) {
+	for _, p := range l.packages {
+		if p.name == name && !slices.Contains(versions, p.version) {
+			versions = append(versions, p.version)
+		}
+	}
+	return versions
+}
+
+type lockedFile struct{ Hash string }
+
+func hashesOf(files []lockedFile) (hashes []string) {
+	for _, f := range files {
+		hashes = append(hashes, f.Hash)
+	}
+	return hashes
+}
+
+// gitURL returns the URL of a commit as a requirement has it, or "" if repository is "".
+func gitURL(repository, commit, subdirectory string) string {
+	if repository == "" {
+		return ""
+	}
+	if !strings.Contains(repository, "://") { // git@host:path
+		repository = "ssh://" + strings.Replace(repository, ":", "/", 1)
+	}
+	url := strings.TrimSuffix("git+"+strings.TrimPrefix(repository, "git+")+"@"+commit, "@")
+	if subdirectory != "" {
+		url += "#subdirectory=" + subdirectory
+	}
+	return url
+}
+
+func (l *lockFile) parseUV(text string) error {
+	var lock struct {
+		Package []struct {
+			Name, Version string
+			Source        struct{ Registry, Editable, Directory, Path string }
+			Sdist         lockedFile
+			Wheels        []lockedFile
+		}
+	}
+	_, err := toml.Decode(text, &lock)
+	l.tool = "uv"
+	for _, p := range lock.Package {
+		l.add(lockedPackage{name: p.Name, version: p.Version, hashes: hashesOf(append(p.Wheels, p.Sdist)), path: cmp.Or(p.Source.Editable, p.Source.Directory, p.Source.Path)})
+		if strings.HasPrefix(p.Source.Registry, "http") {
+			l.addIndex("", p.Source.Registry)
+		}
+	}
+	return err
+}
+
+func (l *lockFile) parsePoetry(text string) error {
+	var lock struct {
+		Package []struct {
+			Name, Version string
+			Groups        []string
+			Markers       any // a string, or one for each group
+			Files         []lockedFile
+			Source        struct {
+				Type, URL, Reference, Subdirectory string
+				Commit                             string `toml:"resolved_reference"`
+			}
+		}
+		Metadata struct {
+			Hash string `toml:"content-hash"`
+		}
+	}
+	_, err := toml.Decode(text, &lock)
+	l.tool, l.state = "poetry", stateOf(lock.Metadata.Hash, poetryHashes(l.dir))
+	for _, p := range lock.Package {
+		if len(p.Groups) > 0 && !slices.Contains(p.Groups, "main") {
+			continue
+		}
+		locked := lockedPackage{name: p.Name, version: p.Version, hashes: hashesOf(p.Files)}
+		if byGroup, ok := p.Markers.(map[string]any); ok {
+			p.Markers = byGroup["main"]
+		}
+		locked.marker, _ = p.Markers.(string)
+		switch p.Source.Type {
+		case "directory", "file":
+			locked.path = p.Source.URL
+		case "git":
+			locked.url = gitURL(p.Source.URL, p.Source.Commit, p.Source.Subdirectory)
+		case "legacy":
+			l.addIndex(p.Source.Reference, p.Source.URL)
+		}
+		l.add(locked)
+	}
+	return err
+}
+
+func (l *lockFile) parsePDM(text string) error {
+	var lock struct {
+		Package []struct {
+			Name, Version, Marker, Path, Git, Revision, Subdirectory string
+			Files                                                    []lockedFile
+		}
+		Metadata struct {
+			Hash string `toml:"content_hash"`
+		}
+	}
+	_, err := toml.Decode(text, &lock)
+	l.tool, l.state = "pdm", stateOf(strings.TrimPrefix(lock.Metadata.Hash, "sha256:"), pdmHashes(l.dir))
+	for _, p := range lock.Package {
+		l.add(lockedPackage{name: p.Name, version: p.Version, marker: p.Marker, hashes: hashesOf(p.Files), path: p.Path, url: gitURL(p.Git, p.Revision, p.Subdirectory)})
+	}
+	return err
+}
+
+func (l *lockFile) parseStandard(text string) error {
+	var lock pylock
+	_, err := toml.Decode(text, &lock)
+	if lock.CreatedBy == "pdm" {
+		l.tool = "pdm"
+	}
+	for _, p := range lock.Packages {
+		locked := lockedPackage{name: p.Name, version: p.Version, path: p.Directory.Path, url: gitURL(p.VCS.URL, p.VCS.Commit, p.VCS.Subdirectory)}
+		for _, file := range append(p.Wheels, p.Sdist, p.Archive) {
+			locked.hashes = append(locked.hashes, "sha256:"+file.Hashes.SHA256)
+		}
+		l.add(locked)
+	}
+	return err
+}
+
+func (l *lockFile) parsePipenv(text string) error {
+	var lock struct {
+		Meta struct {
+			Hash    struct{ SHA256 string }
+			Sources []namedIndex
+		} `json:"_meta"`
+		Default map[string]struct {
+			Version, Markers, Path, File, Git, Ref, Subdirectory string
+			Hashes                                               []string
+		}
+		Develop map[string]any
+	}
+	err := json.Unmarshal([]byte(text), &lock)
+	l.tool, l.state = "pipenv", stateOf(lock.Meta.Hash.SHA256, pipenvHashes(l.dir))
+	l.indexes, l.hasDev = lock.Meta.Sources, len(lock.Develop) > 0
+	for _, name := range slices.Sorted(maps.Keys(lock.Default)) {
+		p := lock.Default[name]
+		locked := lockedPackage{name: name, version: strings.TrimLeft(p.Version, "="), marker: p.Markers, hashes: p.Hashes, url: gitURL(p.Git, p.Ref, p.Subdirectory)}
+		if location := strings.TrimPrefix(cmp.Or(p.Path, p.File), "file://"); strings.Contains(location, "://") {
+			locked.url = location
+		} else if locked.path = location; location != "" && absPath(l.dir, location) == l.dir {
+			l.hasProject = true
+			continue
+		}
+		l.add(locked)
+	}
+	return err
+}

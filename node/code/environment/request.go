@@ -1,0 +1,194 @@
+package environment
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"os"
+	"path"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/coflux-mesh/coflux/node/text/decode"
+)
+
+// request is the input of 'uv pip compile', to which every Source is translated.
+type request struct {
+	text         string   // in the format of requirements.txt
+	args         []string // further files, and options
+	preferred    string   // a pylock.toml with the versions to keep if they fit
+	indexes      []namedIndex
+	hashes       hashCheck
+	workDir      string         // for generated inputs, and the wheels built for the deployment
+	projectWheel string         // omitted, because the project's code is sent anyway
+	builder      *sourceBuilder // nil if only wheels may be selected
+}
+
+// addList passes lines as the file of an option, unless there are none.
+func (r *request) addList(option string, lines []string) error {
+	if len(lines) == 0 {
+		return nil
+	}
+	file, err := writeTemp(r.workDir, strings.TrimPrefix(option, "--")+".txt", strings.Join(lines, "\n"))
+	r.args = append(r.args, option, file)
+	return err
+}
+
+var pypiURL = regexp.MustCompile(`^https?://pypi\.(?:python\.)?org/simple/?$`)
+
+// addIndex adds a registry. PyPI is left to uv's settings, which may name a mirror.
+func (r *request) addIndex(index namedIndex) {
+	index = namedIndex{invalidEnvChars.ReplaceAllString(index.Name, "-"), os.ExpandEnv(index.URL)}
+	if index.URL != "" && !pypiURL.MatchString(index.URL) && !slices.ContainsFunc(r.indexes, func(i namedIndex) bool {
+		return i == index || i.Name != "" && i.Name == index.Name
+	}) {
+		r.indexes = append(r.indexes, index)
+	}
+}
+
+// addLockedIndexes adds the registries of a lock file that pins every package. Any registry may
+// then supply a package, because the hashes are verified.
+func (r *request) addLockedIndexes(l *lockFile) {
+	for _, index := range l.indexes {
+		r.addIndex(index)
+	}
+	if len(r.indexes) > 0 && (len(r.hashes.keys) > 0 || l.name == uvLock) {
+		r.args = append(r.args, "--index-strategy", "unsafe-best-match")
+	}
+}
+
+// request returns the packages to choose wheels for.
+func (s *Source) request(ctx context.Context, t uvTool, workDir string) (r request, err error) {
+	if r.workDir = workDir; s.lock != nil {
+		r.hashes = lockHashes(s.From, s.lock)
+	}
+	switch {
+	case s.format == formatRequirements:
+		err = s.addRequirements(ctx, t, &r)
+	case s.format == formatPipenv:
+		err = s.addPipenvLock(ctx, t, &r)
+	case s.lock != nil && s.lock.name == uvLock && s.lock.state != lockOutdated:
+		err = s.addUVLock(ctx, t, &r)
+	default:
+		if err = s.addDeclarations(ctx, t, &r); err == nil && s.lock != nil {
+			err = s.addPins(&r)
+		}
+	}
+	if err == nil {
+		err = r.addList("--excludes", s.excluded)
+	}
+	return r, err
+}
+
+func (s *Source) addRequirements(ctx context.Context, t uvTool, r *request) error {
+	text, err := readText(s.file)
+	text = []byte(decode.Value(string(text)))
+	if r.hashes = requirementsHashes(s.From, text); len(localDirs(s.dir, text)) == 0 {
+		r.args = append(r.args, s.From)
+		return err
+	}
+	text, err = t.withWheels(ctx, rebaseIncludes(text, path.Dir(s.From)), r.workDir)
+	r.text = string(text)
+	return err
+}
+
+// exportedPath matches a path in the output of 'uv export'. It is relative to the workspace's root.
+var exportedPath = regexp.MustCompile(`(?m)^(?:-e )?\.\S*`)
+
+func (s *Source) addUVLock(ctx context.Context, t uvTool, r *request) error {
+	args := []string{"export", "--frozen", "--no-dev", "--no-emit-project", "--no-emit-package", ownPackage, "--no-header", "--no-annotate", "--no-python-downloads"}
+	for _, name := range s.excluded {
+		args = append(args, "--prune", name)
+	}
+	var text []byte
+	for _, p := range s.projects {
+		out, err := uvTool{dir: p.dir}.run(ctx, "", args...)
+		if err != nil {
+			return err
+		}
+		if text = append(text, out...); p.Project.Name == "" { // this export has all members
+			break
+		}
+	}
+	text = exportedPath.ReplaceAllFunc(text, func(line []byte) []byte {
+		return []byte("./" + relPath(s.dir, absPath(s.lock.dir, strings.TrimPrefix(string(line), "-e "))))
+	})
+	return s.addComplete(ctx, t, r, text)
+}
+
+func (s *Source) addPipenvLock(ctx context.Context, t uvTool, r *request) error {
+	var text []byte
+	for _, p := range s.lock.packages {
+		line := p.name + "==" + p.version
+		switch {
+		case p.name == ownPackage:
+			continue
+		case p.path != "":
+			line = "./" + relPath(s.dir, p.path)
+		case p.url != "":
+			line = p.name + " @ " + p.url
+		case p.version == "":
+			return fmt.Errorf("%s does not come from a registry, a path, a URL or Git: build a wheel for it", p.name)
+		}
+		text = fmt.Appendln(text, withMarker(line, p.marker))
+	}
+	return s.addComplete(ctx, t, r, text)
+}
+
+// addComplete adds a list that has every package of a lock file, so that nothing is resolved.
+func (s *Source) addComplete(ctx context.Context, t uvTool, r *request, text []byte) error {
+	r.addLockedIndexes(s.lock)
+	text, err := t.withWheels(ctx, text, r.workDir)
+	r.text, r.args = string(text), append(r.args, "--no-deps")
+	return err
+}
+
+func withMarker(requirement, marker string) string {
+	return strings.TrimSuffix(requirement+" ; "+marker, " ; ")
+}
+
+// addPins applies a lock file to the declarations. Its versions are mandatory if it is current,
+// and preferred otherwise.
+func (s *Source) addPins(r *request) error {
+	var constraints, commits []string
+	declared := slices.Concat(strings.Split(r.text, "\n"), s.projects[0].Project.Dependencies)
+	r.preferred = "lock-version = \"1.0\"\ncreated-by = \"uv\"\n"
+	for _, p := range s.lock.packages {
+		switch {
+		case p.url != "" && s.lock.state != lockOutdated:
+			name := p.name
+			if i := slices.IndexFunc(declared, func(line string) bool { return requirementName(line) == p.name }); i >= 0 {
+				name = requirementStart.FindString(declared[i]) // an override replaces the extras too
+			}
+			commits = append(commits, withMarker(name+" @ "+p.url, p.marker))
+		case p.url == "" && p.path == "" && p.version != "":
+			r.preferred += fmt.Sprintf("[[packages]]\nname = %q\nversion = %q\n", p.name, p.version)
+			if len(s.lock.versions(p.name)) == 1 {
+				constraints = append(constraints, p.name+"=="+p.version)
+			} else if p.marker != "" { // older lock files do not say where each version applies
+				constraints = append(constraints, withMarker(p.name+"=="+p.version, p.marker))
+			}
+		}
+	}
+	if err := r.addList("--overrides", commits); err != nil {
+		return err
+	}
+	if s.lock.state == lockCurrent {
+		r.addLockedIndexes(s.lock)
+		return r.addList("--constraints", constraints)
+	}
+	// A private package must not be looked up on PyPI just because the variable that named its
+	// registry is not set here.
+	settings := readOptional(filepath.Join(s.lock.dir, "uv.toml"))
+	for _, p := range s.workspace.all() {
+		settings = append(settings, readOptional(p.file())...)
+	}
+	for _, index := range s.lock.indexes {
+		if s.lock.name == uvLock && !bytes.Contains(settings, []byte(strings.TrimSuffix(index.URL, "/"))) {
+			r.addIndex(index)
+		}
+	}
+	return nil
+}
