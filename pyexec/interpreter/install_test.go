@@ -20,7 +20,7 @@ func TestInstall(t *testing.T) {
 	var got Installation
 	for _, wantAlreadyInstalled := range []bool{false, true} {
 		var err error
-		if got, err = Install(python); err != nil || got.AlreadyInstalled != wantAlreadyInstalled {
+		if got, err = Install(python); err != nil || got.AlreadyInstalled != wantAlreadyInstalled || !got.ListedAsCoflux() {
 			t.Fatal(got, err)
 		}
 	}

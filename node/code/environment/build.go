@@ -141,7 +141,8 @@ func walk(dir string, visit func(name string, info fs.FileInfo) error) error {
 		}
 		if e.IsDir() {
 			_, statErr := os.Stat(filepath.Join(path, "pyvenv.cfg"))
-			if e.Name()[0] == '.' || statErr == nil || slices.Contains([]string{"__pycache__", "build", "dist", "node_modules"}, e.Name()) || strings.HasSuffix(name, ".egg-info") {
+			isOutput := slices.Contains([]string{"__pycache__", "build", "dist", "node_modules"}, e.Name()) && !exists(filepath.Join(path, "__init__.py"))
+			if e.Name()[0] == '.' || statErr == nil || isOutput || strings.HasSuffix(name, ".egg-info") {
 				return fs.SkipDir
 			}
 			return nil

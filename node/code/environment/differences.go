@@ -62,7 +62,7 @@ func (s *Source) lockWarning(spec Spec) string {
 	switch changes := l.changes(spec); {
 	case l.checkError != nil:
 		reason, _, _ := strings.Cut(l.checkError.Error(), "\n")
-		return fmt.Sprintf("%s is deployed as it is, but may be outdated. 'uv lock --check' failed: %s", name, reason)
+		return fmt.Sprintf("%s is deployed as it is, but may be outdated. uv could not check it: %s", name, reason)
 	case l.state == lockOutdated && s.format == formatPipenv:
 		return fmt.Sprintf("%s is outdated, and is deployed without the changes to Pipfile. %s", name, remedy)
 	case len(changes) > 0:
@@ -139,7 +139,7 @@ func (s *Source) UnusedLocks(dir string) (warnings, notes []string) {
 		}
 		name := relPath(p.dir, file)
 		switch text := name + " is not used, because " + reason; {
-		case p.Tool.Coflux.Requirements != "" || !isLockFile(name) || s == nil && p.Project.Name != "":
+		case p.Tool.Coflux.Requirements != "" || !isLockFile(name) || s == nil && (p.Project.Name != "" || p.Tool.Poetry.Dependencies != nil):
 			notes = append(notes, text)
 		default:
 			warnings = append(warnings, fmt.Sprintf("%s. To use it, add to pyproject.toml: [tool.coflux] requirements = %q", text, name))

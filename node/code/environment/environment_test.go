@@ -91,7 +91,7 @@ func TestFindDependencyDeclarations(t *testing.T) {
 		"setup.cfg":         {map[string]string{"setup.py": "setup()", "setup.cfg": "[options]\ninstall_requires =\n  six"}, "setup.cfg "},
 		"pipenv":            {map[string]string{"Pipfile": "", "Pipfile.lock": "{}"}, "Pipfile.lock "},
 		"not locked":        {map[string]string{"Pipfile": ""}, "Pipfile lists the project's packages, but its format is not supported"},
-		"UTF-16":            {map[string]string{"requirements.txt": "\xff\xfes\x00i\x00x\x00"}, "read requirements.txt: the input is encoded as UTF-16: save it as UTF-8, or convert it with 'iconv -f UTF-16 -t UTF-8'"},
+		"UTF-16":            {map[string]string{"requirements.txt": "\xff\xfes\x00i\x00x\x00"}, "requirements.txt "},
 		"conda":             {map[string]string{"environment.yml": ""}, "environment.yml lists the project's packages, but its format is not supported"},
 		"packages disabled": {map[string]string{"environment.yml": "", "pyproject.toml": "[tool.coflux]\npackages = false"}, "nil"},
 		"byte order mark":   {map[string]string{"x.py": "\ufeff# /// script\r\n# dependencies = ['six']\r\n# ///\r\n"}, "x.py "},

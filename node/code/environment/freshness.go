@@ -3,11 +3,14 @@ package environment
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
+	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"unicode/utf16"
 
@@ -31,6 +34,10 @@ var uvOutdated = regexp.MustCompile(`needs\s+to\s+be\s+updated|No\s+solution\s+f
 func (s *Source) CheckLock(ctx context.Context) {
 	l := s.lock
 	if l == nil || l.name != uvLock || l.state != lockUnchecked || l.checkError != nil {
+		return
+	}
+	if frozen, _ := strconv.ParseBool(os.Getenv("UV_FROZEN")); frozen { // 'uv run' would use it too
+		l.checkError = errors.New("UV_FROZEN is set")
 		return
 	}
 	switch _, err := (uvTool{dir: s.dir}).run(ctx, "", "lock", "--locked", "--no-python-downloads"); {

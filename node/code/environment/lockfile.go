@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"maps"
+	"net/url"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -41,7 +42,8 @@ type lockedPackage struct {
 	name, version, marker string
 	hashes                []string // each with the prefix of its algorithm
 	path                  string   // the absolute path of a local package
-	url                   string   // of an archive or a commit
+	url                   string   // of an archive
+	git                   gitSource
 }
 
 // readLock reads a lock file. The result is never nil.
@@ -96,26 +98,36 @@ func hashesOf(files []lockedFile) (hashes []string) {
 	return hashes
 }
 
-// gitURL returns the URL of a commit as a requirement has it, or "" if repository is "".
-func gitURL(repository, commit, subdirectory string) string {
-	if repository == "" {
-		return ""
+// repository returns the URL of the repository in its standard form.
+func (g gitSource) repository() string {
+	if !strings.Contains(g.URL, "://") { // git@host:path
+		return "ssh://" + strings.Replace(g.URL, ":", "/", 1)
 	}
-	if !strings.Contains(repository, "://") { // git@host:path
-		repository = "ssh://" + strings.Replace(repository, ":", "/", 1)
+	return strings.TrimPrefix(g.URL, "git+")
+}
+
+// requirement returns the URL of the commit as a requirement has it.
+func (g gitSource) requirement() string {
+	text := strings.TrimSuffix("git+"+g.repository()+"@"+g.Commit, "@")
+	if g.Subdirectory != "" {
+		text += "#subdirectory=" + g.Subdirectory
 	}
-	url := strings.TrimSuffix("git+"+strings.TrimPrefix(repository, "git+")+"@"+commit, "@")
-	if subdirectory != "" {
-		url += "#subdirectory=" + subdirectory
-	}
-	return url
+	return text
+}
+
+// parseUVGit parses URL?REFERENCE#COMMIT.
+func parseUVGit(text string) gitSource {
+	rest, commit, _ := strings.Cut(text, "#")
+	repository, rest, _ := strings.Cut(rest, "?")
+	query, _ := url.ParseQuery(rest) // uv has written it
+	return gitSource{repository, query.Get("subdirectory"), cmp.Or(query.Get("rev"), query.Get("tag"), query.Get("branch")), commit}
 }
 
 func (l *lockFile) parseUV(text string) error {
 	var lock struct {
 		Package []struct {
 			Name, Version string
-			Source        struct{ Registry, Editable, Directory, Path string }
+			Source        struct{ Registry, Editable, Directory, Path, Git string }
 			Sdist         lockedFile
 			Wheels        []lockedFile
 		}
@@ -123,7 +135,7 @@ func (l *lockFile) parseUV(text string) error {
 	_, err := toml.Decode(text, &lock)
 	l.tool = "uv"
 	for _, p := range lock.Package {
-		l.add(lockedPackage{name: p.Name, version: p.Version, hashes: hashesOf(append(p.Wheels, p.Sdist)), path: cmp.Or(p.Source.Editable, p.Source.Directory, p.Source.Path)})
+		l.add(lockedPackage{name: p.Name, version: p.Version, hashes: hashesOf(append(p.Wheels, p.Sdist)), path: cmp.Or(p.Source.Editable, p.Source.Directory, p.Source.Path), git: parseUVGit(p.Source.Git)})
 		if strings.HasPrefix(p.Source.Registry, "http") {
 			l.addIndex("", p.Source.Registry)
 		}
@@ -162,7 +174,7 @@ func (l *lockFile) parsePoetry(text string) error {
 		case "directory", "file":
 			locked.path = p.Source.URL
 		case "git":
-			locked.url = gitURL(p.Source.URL, p.Source.Commit, p.Source.Subdirectory)
+			locked.git = gitSource{p.Source.URL, p.Source.Subdirectory, p.Source.Reference, p.Source.Commit}
 		case "legacy":
 			l.addIndex(p.Source.Reference, p.Source.URL)
 		}
@@ -174,8 +186,8 @@ func (l *lockFile) parsePoetry(text string) error {
 func (l *lockFile) parsePDM(text string) error {
 	var lock struct {
 		Package []struct {
-			Name, Version, Marker, Path, Git, Revision, Subdirectory string
-			Files                                                    []lockedFile
+			Name, Version, Marker, Path, Git, Ref, Revision, Subdirectory string
+			Files                                                         []lockedFile
 		}
 		Metadata struct {
 			Hash string `toml:"content_hash"`
@@ -184,7 +196,7 @@ func (l *lockFile) parsePDM(text string) error {
 	_, err := toml.Decode(text, &lock)
 	l.tool, l.state = "pdm", stateOf(strings.TrimPrefix(lock.Metadata.Hash, "sha256:"), pdmHashes(l.dir))
 	for _, p := range lock.Package {
-		l.add(lockedPackage{name: p.Name, version: p.Version, marker: p.Marker, hashes: hashesOf(p.Files), path: p.Path, url: gitURL(p.Git, p.Revision, p.Subdirectory)})
+		l.add(lockedPackage{name: p.Name, version: p.Version, marker: p.Marker, hashes: hashesOf(p.Files), path: p.Path, git: gitSource{p.Git, p.Subdirectory, p.Ref, p.Revision}})
 	}
 	return err
 }
@@ -196,7 +208,7 @@ func (l *lockFile) parseStandard(text string) error {
 		l.tool = "pdm"
 	}
 	for _, p := range lock.Packages {
-		locked := lockedPackage{name: p.Name, version: p.Version, path: p.Directory.Path, url: gitURL(p.VCS.URL, p.VCS.Commit, p.VCS.Subdirectory)}
+		locked := lockedPackage{name: p.Name, version: p.Version, path: p.Directory.Path, git: p.VCS}
 		for _, file := range append(p.Wheels, p.Sdist, p.Archive) {
 			locked.hashes = append(locked.hashes, "sha256:"+file.Hashes.SHA256)
 		}
@@ -222,7 +234,7 @@ func (l *lockFile) parsePipenv(text string) error {
 	l.indexes, l.hasDev = lock.Meta.Sources, len(lock.Develop) > 0
 	for _, name := range slices.Sorted(maps.Keys(lock.Default)) {
 		p := lock.Default[name]
-		locked := lockedPackage{name: name, version: strings.TrimLeft(p.Version, "="), marker: p.Markers, hashes: p.Hashes, url: gitURL(p.Git, p.Ref, p.Subdirectory)}
+		locked := lockedPackage{name: name, version: strings.TrimLeft(p.Version, "="), marker: p.Markers, hashes: p.Hashes, git: gitSource{URL: p.Git, Subdirectory: p.Subdirectory, Commit: p.Ref}}
 		if location := strings.TrimPrefix(cmp.Or(p.Path, p.File), "file://"); strings.Contains(location, "://") {
 			locked.url = location
 		} else if locked.path = location; location != "" && absPath(l.dir, location) == l.dir {

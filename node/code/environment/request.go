@@ -129,6 +129,8 @@ func (s *Source) addPipenvLock(ctx context.Context, t uvTool, r *request) error 
 			line = "./" + relPath(s.dir, p.path)
 		case p.url != "":
 			line = p.name + " @ " + p.url
+		case p.git.URL != "":
+			line = p.name + " @ " + p.git.requirement()
 		case p.version == "":
 			return fmt.Errorf("%s does not come from a registry, a path, a URL or Git: build a wheel for it", p.name)
 		}
@@ -157,13 +159,18 @@ func (s *Source) addPins(r *request) error {
 	r.preferred = "lock-version = \"1.0\"\ncreated-by = \"uv\"\n"
 	for _, p := range s.lock.packages {
 		switch {
-		case p.url != "" && s.lock.state != lockOutdated:
+		case p.git.URL != "" && s.lock.state == lockCurrent:
 			name := p.name
 			if i := slices.IndexFunc(declared, func(line string) bool { return requirementName(line) == p.name }); i >= 0 {
 				name = requirementStart.FindString(declared[i]) // an override replaces the extras too
 			}
-			commits = append(commits, withMarker(name+" @ "+p.url, p.marker))
-		case p.url == "" && p.path == "" && p.version != "":
+			commits = append(commits, withMarker(name+" @ "+p.git.requirement(), p.marker))
+		case p.git.URL != "":
+			r.preferred += fmt.Sprintf("[[packages]]\nname = %q\n[packages.vcs]\ntype = \"git\"\nurl = %q\ncommit-id = %q\n", p.name, p.git.repository(), p.git.Commit)
+			if p.git.Reference != "" && p.git.Reference != "HEAD" {
+				r.preferred += fmt.Sprintf("requested-revision = %q\n", p.git.Reference)
+			}
+		case p.path == "" && p.version != "":
 			r.preferred += fmt.Sprintf("[[packages]]\nname = %q\nversion = %q\n", p.name, p.version)
 			if len(s.lock.versions(p.name)) == 1 {
 				constraints = append(constraints, p.name+"=="+p.version)

@@ -172,6 +172,7 @@ type pylockPackage struct {
 
 type gitSource struct {
 	URL, Subdirectory string
+	Reference         string `toml:"requested-revision"`
 	Commit            string `toml:"commit-id"`
 }
 

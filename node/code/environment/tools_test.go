@@ -126,7 +126,8 @@ func TestEnvironmentsWithRealTools(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		rename := strings.NewReplacer("lib-1.0-py3-none-any", name+"-1.0-"+tags, "'lib'", "'"+name+"'")
+		rename := strings.NewReplacer("lib-1.0-py3-none-any", name+"-1.0-"+tags, "'lib'", "'"+name+"'",
+			"os.environ['SETUPTOOLS_SCM_PRETEND_VERSION']", "assert 'SETUPTOOLS_SCM_PRETEND_VERSION' not in os.environ")
 		out, err := os.Create(filepath.Join(wheels, name+"-1.0.zip"))
 		if err != nil {
 			t.Fatal(err)
