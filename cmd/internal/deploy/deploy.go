@@ -175,7 +175,8 @@ func (deployer *Deployer) Deploy(ctx context.Context, p *Project) (*Result, erro
 	if result.Environment, err = p.prepare(ctx, c, workspace, deployer.WorkspaceName, current, progress); err != nil {
 		return nil, err
 	}
-	result.Warnings, result.Notes = p.PackageMessages()
+	warnings, notes := p.PackageMessages()
+	result.Warnings, result.Notes = append(result.Warnings, warnings...), append(result.Notes, notes...)
 	var spec json.RawMessage
 	if result.Environment != nil {
 		spec = result.Environment.spec
