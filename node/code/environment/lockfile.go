@@ -43,6 +43,7 @@ type lockedPackage struct {
 	hashes                []string // each with the prefix of its algorithm
 	path                  string   // the absolute path of a local package
 	url                   string   // of an archive
+	index                 string   // the URL of its registry, if known
 	git                   gitSource
 }
 
@@ -135,7 +136,8 @@ func (l *lockFile) parseUV(text string) error {
 	_, err := toml.Decode(text, &lock)
 	l.tool = "uv"
 	for _, p := range lock.Package {
-		l.add(lockedPackage{name: p.Name, version: p.Version, hashes: hashesOf(append(p.Wheels, p.Sdist)), path: cmp.Or(p.Source.Editable, p.Source.Directory, p.Source.Path), git: parseUVGit(p.Source.Git)})
+		l.add(lockedPackage{name: p.Name, version: p.Version, hashes: hashesOf(append(p.Wheels, p.Sdist)), path: cmp.Or(p.Source.Editable, p.Source.Directory, p.Source.Path),
+			index: p.Source.Registry, git: parseUVGit(p.Source.Git)})
 		if strings.HasPrefix(p.Source.Registry, "http") {
 			l.addIndex("", p.Source.Registry)
 		}
@@ -176,6 +178,7 @@ func (l *lockFile) parsePoetry(text string) error {
 		case "git":
 			locked.git = gitSource{p.Source.URL, p.Source.Subdirectory, p.Source.Reference, p.Source.Commit}
 		case "legacy":
+			locked.index = p.Source.URL
 			l.addIndex(p.Source.Reference, p.Source.URL)
 		}
 		l.add(locked)

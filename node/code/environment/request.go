@@ -172,6 +172,9 @@ func (s *Source) addPins(r *request) error {
 			}
 		case p.path == "" && p.version != "":
 			r.preferred += fmt.Sprintf("[[packages]]\nname = %q\nversion = %q\n", p.name, p.version)
+			if strings.HasPrefix(p.index, "http") { // needed if the project assigns the registry
+				r.preferred += fmt.Sprintf("index = %q\n", p.index)
+			}
 			if len(s.lock.versions(p.name)) == 1 {
 				constraints = append(constraints, p.name+"=="+p.version)
 			} else if p.marker != "" { // older lock files do not say where each version applies
