@@ -161,5 +161,6 @@ func (m member) builtMetadata(ctx context.Context) (metadata, error) {
 	}
 	core, err := os.ReadFile(filepath.Join(out, "result", "METADATA"))
 	entryPoints, _ := os.ReadFile(filepath.Join(out, "result", "entry_points.txt")) // optional
-	return metadata{string(core), string(entryPoints)}, err
+	// Hatchling writes entry points only into a wheel.
+	return metadata{string(core), cmp.Or(string(entryPoints), m.declaredMetadata().entryPoints)}, err
 }
