@@ -168,7 +168,7 @@ func repetitionRisk(v *state.View, root *state.Execution) string {
 	case root.Result.Lost():
 		return "its process was lost, so it may have had its effect"
 	case mayHaveEffects(v, run, false):
-		return "it is not durable, so its steps that have succeeded would run again"
+		return "it is not durable, so its successful steps, or the workflows that it has called, would run again"
 	}
 	return ""
 }

@@ -56,6 +56,7 @@ func (b *bulkOptions) changeAll(ctx context.Context, a *app, req client.ChangeRu
 	result := changedRuns{Total: *preview.Total, Skipped: []client.SkippedRuns{}}
 	if req.Cursor == "" && req.Filter.Failure != "" {
 		if err := checkNamedFailures(ctx, c, req, result.Total); err != nil {
+			a.warnAboutUnknownWorkflow(ctx, q.Workflow)
 			return err
 		}
 	} else if missing := len(req.RunIDs) - result.Total; missing > 0 && req.Cursor == "" {

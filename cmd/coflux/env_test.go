@@ -40,7 +40,7 @@ func TestVariablesThatLookSecret(t *testing.T) {
 func TestDoubtfulClassifications(t *testing.T) {
 	for want, variables := range map[string][]string{
 		"--variable": {"PRIMARY_KEY=customer_id", "S3_KEY_PREFIX=exports/live", "TOKEN_URL=https://id.example/token", "PROXY_BYPASS=localhost"},
-		"--secret":   {"API_KEYS=dummy-one,dummy-two", "GITHUB_PAT=dummy", "AUTH_HEADER=Bearer dummy-value", "STRIPE=a1b2c3d4e5f6a7b8c9", "CARD_PIN=4711"},
+		"--secret":   {"API_KEYS=dummy-one,dummy-two", "GITHUB_PAT=dummy", "AUTH_HEADER=Bearer dummy-value", "STRIPE=a1b2c3d4e5f6a7b8c9", "CARD_PIN=4711", "SK=sk_test_dummyvalue"},
 		"": {"DB_PASSWORD=correct-horse", "DB_PASS=correct-horse", "MAPS_KEY=a1b2c3d4e5f6a7b8c9", "URL=postgresql://joe:pw@db/shop",
 			"REGION=eu-central-1", "USE_AUTH=true", "MAX_TOKENS=4096", "API_KEYS=", "DATA_PATH=/srv/exports2026/quarterlyreports2026"},
 	} {

@@ -24,7 +24,7 @@ func mayBeSecret(name, value string) bool {
 var (
 	clearCredentialName    = regexp.MustCompile(`(?i)((^|_)(PASS|PWD|PW|SALT)|PASSWORD|PASSWD|PASSPHRASE)$`)
 	possibleCredentialName = regexp.MustCompile(`(?i)(^|_)(\w*(KEY|SECRET|TOKEN|PASSWORD|CREDENTIAL)S?|PAT|PIN|JWT|AUTH|AUTHORIZATION|COOKIE|LICENSE)(_?\d+|_HEADERS?)?$`)
-	authorizationValue     = regexp.MustCompile(`(?i)\b(bearer|basic|token) \S{8,}$|"(password|secret|token|api_?key)" *:`)
+	authorizationValue     = regexp.MustCompile(`(?i)\b(bearer|basic|token) \S{8,}$|^([sr]k[-_](live|test|proj|ant)|gh[pos]|github_pat|glpat|xox[abp]|whsec)[-_]\S{8,}|"(password|secret|token|api_?key)" *:`)
 	switchValue            = regexp.MustCompile(`(?i)^(true|false|yes|no|on|off|none|\d{0,3})$`)
 	countName              = regexp.MustCompile(`(?i)(^|_)(MAX|MIN|NUM)_`)
 	longWord               = regexp.MustCompile(`[A-Za-z0-9]{16,}`)
@@ -65,7 +65,7 @@ func classificationWarnings(values map[string]string, imported bool) (warnings [
 		if len(c.names) == 0 {
 			continue
 		}
-		remedy := fmt.Sprintf("import with --%s %s", c.flag, strings.Join(c.names, ","))
+		remedy := fmt.Sprintf("add to this and later imports: --%s %s", c.flag, strings.Join(c.names, ","))
 		if imported {
 			remedy = fmt.Sprintf("run 'coflux %s delete NAME' for each, and %s", c.command, remedy)
 		}

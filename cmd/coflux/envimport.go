@@ -97,7 +97,16 @@ func (o *envImportOptions) run(ctx context.Context, a *app, args []string) error
 			}
 		}
 	}
-	for _, warning := range classificationWarnings(guessed, !o.dryRun) {
+	doubts := classificationWarnings(guessed, !o.dryRun)
+	current, _ := c.Env(ctx, workspace) // only for warnings
+	for _, name := range slices.Sorted(maps.Keys(values)) {
+		_, wasSecret := existing.Value[name]
+		_, wasVariable := current.Value[name]
+		if isSecret := slices.Contains(secrets, name); isSecret && wasVariable || !isSecret && wasSecret {
+			doubts = append(doubts, fmt.Sprintf("with this import, %s is both a secret and a variable: remove one with 'coflux secrets delete %[1]s' or 'coflux env delete %[1]s'", name))
+		}
+	}
+	for _, warning := range doubts {
 		a.logf("warning: %s", printable(warning))
 		warnings = append(warnings, warning)
 	}

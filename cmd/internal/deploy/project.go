@@ -110,6 +110,9 @@ var deploymentName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$`)
 
 var invalidNameChars = regexp.MustCompile(`[^A-Za-z0-9._-]+`)
 
+// settingAfterHeader matches a setting that was pasted from one of our messages.
+var settingAfterHeader = regexp.MustCompile(`(?m)^\s*\[tool\.coflux\] +\w`)
+
 // ReadSettings reads the pyproject.toml in dir. A missing file means empty settings.
 func ReadSettings(dir string) (s Settings, err error) {
 	if info, err := os.Stat(dir); err == nil && !info.IsDir() {
@@ -124,7 +127,9 @@ func ReadSettings(dir string) (s Settings, err error) {
 		return s, err
 	}
 	meta, err := toml.Decode(text, &s)
-	if err != nil {
+	if err != nil && settingAfterHeader.MatchString(text) {
+		return s, fmt.Errorf("read %s: %w. Put each setting on a line of its own, below a single [tool.coflux]", file, err)
+	} else if err != nil {
 		return s, fmt.Errorf("read %s: %w", file, err)
 	}
 	for _, key := range meta.Undecoded() {

@@ -18,6 +18,7 @@ from unittest import mock
 
 from coflux import task, workflow
 from coflux._code import _hash
+from coflux._signatures import _placeholders
 
 
 def needs(*names):
@@ -211,6 +212,15 @@ class PlaceholderTest(unittest.TestCase):
         self.assertIs(f(), False)
         with mock.patch.dict(os.environ, DRY="1"), self.assertRaisesRegex(TypeError, "from DRY"):
             f()
+
+    def test_environment_variable_of_an_annotation_is_named(self):
+        def f(dry=False):
+            return dry
+
+        f.__annotations__ = {"dry": typing.Annotated[bool, self.option(..., envvar="DRY")]}
+        self.assertEqual(_placeholders.ignored_variables("f", f), [])
+        with mock.patch.dict(os.environ, DRY="1"):
+            self.assertRegex(*_placeholders.ignored_variables("f", f), "DRY is set.*'dry'")
 
     def test_code_hash_covers_the_value(self):
         digests = [_hash.digest(lambda n=self.option(n): n) for n in (1, 1, 2)]

@@ -14,7 +14,7 @@ from coflux import _target
 from coflux._isolation._check import Check
 
 SOURCE = """
-import argparse, collections, dataclasses, enum, functools, os, random, threading
+import argparse, collections, contextvars, dataclasses, enum, functools, os, random, threading
 from os import environ
 from coflux import task, workflow
 import iso_config as config
@@ -41,7 +41,8 @@ class Point:
 class Proxy:
     def __getattribute__(self, name): raise SystemExit(name)
 
-settings, proxy = Settings(), Proxy()
+settings, proxy, point = Settings(), Proxy(), Point(1)
+STOP, TENANT = threading.Event(), contextvars.ContextVar("tenant")
 
 def logged(fn):
     @functools.wraps(fn)
@@ -149,6 +150,9 @@ class IsolationTest(unittest.TestCase):
             ("OPTIONS['db']['host'] = 'test'", "print(**OPTIONS['db'])", "iso.OPTIONS"),
             ("ROWS.extend(range(999))", "return ROWS[0]", "iso.ROWS"),
             ("settings.dry = True", "settings.is_dry()", "iso.settings.dry"),
+            ("point.x = 2", "return point.x", "iso.point.x"),
+            ("STOP.set()", "STOP.is_set()", "iso.STOP"),
+            ("TENANT.set('a')", "TENANT.get()", "iso.TENANT"),
             ("Settings.level = 2", "return settings.level", "iso.Settings.level"),
             ("os.environ['ISO'] = '1'", "pass", ENV),
             ("environ.update(ISO='1')", "pass", ENV),
@@ -162,6 +166,7 @@ class IsolationTest(unittest.TestCase):
         cases = [
             ("pass", "return DRY, NAN, proxy"),
             (SET_DRY, "return COUNT"),
+            ("TENANT.set('a')", "TENANT.set(x); TENANT.get()"),
             (SET_DRY, "DRY = x; return DRY"),
             (SET_DRY, "global DRY; DRY = x; is_dry()"),
             (SET_DRY + "; DRY = False", "return DRY"),

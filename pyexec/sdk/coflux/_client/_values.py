@@ -207,7 +207,9 @@ def warn_if_masked(document: dict[str, Any], subject: str, remedy: str = "") -> 
     while frame.f_back is not None and frame.f_code.co_filename.startswith(ROOT):
         level, frame = level + 1, frame.f_back
     remedy = remedy or "Only tasks receive the real value"
-    message = f"{subject} has '***' in place of a secret. {remedy}"
+    message = (
+        f"{subject} has '***' in place of a secret, and its objects may be plain data. {remedy}"
+    )
     warnings.warn(message, RuntimeWarning, stacklevel=level)
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from itertools import islice
 
-from coflux._isolation._variables import SCALARS, entries, is_collection, is_scope
+from coflux._isolation._variables import SCALARS, entries, is_collection, is_scope, slots
 
 TYPE_CHECKING = False
 
@@ -64,9 +64,7 @@ def _public_attributes(value: object) -> list[tuple[str, object]]:
         for name, item in entries(value).items()
         if not hasattr(type(declared.get(name)), "__get__")
     }
-    for name, item in declared.items():
-        if type(item).__name__ == "member_descriptor":  # a slot
-            attributes[name] = getattr(value, name, None)
+    attributes |= slots(value)
     return [(name, item) for name, item in attributes.items() if not name.startswith("_")]
 
 

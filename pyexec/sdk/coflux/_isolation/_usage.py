@@ -17,7 +17,14 @@ from types import FunctionType, MethodType, ModuleType
 from typing import TYPE_CHECKING, Any
 
 from coflux._code import _snapshot
-from coflux._isolation._variables import ANY, entries, is_collection, is_project_class, is_scope
+from coflux._isolation._variables import (
+    ANY,
+    entries,
+    is_cell,
+    is_collection,
+    is_project_class,
+    is_scope,
+)
 from coflux._package import is_user_code
 from coflux._target import Target
 
@@ -162,6 +169,11 @@ class _Function(ast.NodeVisitor):
             self._usage.reads.add((id(os.environ), key))
         elif name == "setattr" and len(node.args) == 3:
             self._write([(id(self._resolve(node.args[0])[1]), _key(node.args[1]))])
+        elif name in ("set", "clear") and isinstance(callee, ast.Attribute):
+            path, receiver, _ = self._resolve(callee.value)
+            if is_cell(receiver):
+                self._write(path)
+                return
         if not isinstance(callee, ast.Attribute) or name not in (*_MUTATORS, *_KEYED):
             self.visit(callee)
             return

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import os
 import sys
-from types import ModuleType, SimpleNamespace
+from types import MemberDescriptorType, ModuleType, SimpleNamespace
 
 from coflux._code import _snapshot
 from coflux._package import is_user_code
@@ -23,6 +23,8 @@ if TYPE_CHECKING:
 
 ANY = object()  # the key that stands for all entries of a scope
 SCALARS = frozenset((str, int, float, bool, bytes, type(None)))
+
+_CELLS = (("_contextvars", "ContextVar"), ("threading", "Event"))
 
 _MAX_ITEMS = 200  # larger collections are compared by their length
 _MAX_ENTRIES = 10_000  # in all the scopes inside modules
@@ -95,7 +97,25 @@ def entries(scope: Any) -> dict[Any, Any]:
     try:
         return object.__getattribute__(scope, "__dict__")  # type: ignore[no-any-return]
     except AttributeError:
-        return {}
+        return slots(scope) if is_project_class(type(scope)) else {}
+
+
+def slots(instance: object) -> dict[str, object]:
+    """Returns the values of the slots that are set."""
+    found = {}
+    for base in reversed(type(instance).__mro__):
+        for name, item in vars(base).items():
+            if type(item) is MemberDescriptorType:
+                try:
+                    found[name] = item.__get__(instance)
+                except AttributeError:
+                    pass
+    return found
+
+
+def is_cell(value: object) -> bool:
+    """Reports whether a value holds a single one, which its method set() changes."""
+    return (type(value).__module__, type(value).__name__) in _CELLS
 
 
 def _state(scope: Any) -> dict[object, object]:
@@ -114,8 +134,10 @@ def _state(scope: Any) -> dict[object, object]:
     }
 
 
-def _identify(value: object) -> object:
+def _identify(value: Any) -> object:
     """Returns what identifies a value, without keeping an object alive."""
+    if type(value) not in SCALARS and is_cell(value):
+        value = value.is_set() if hasattr(value, "is_set") else value.get(ANY)
     return value if type(value) in SCALARS and value == value else (id(value),)
 
 

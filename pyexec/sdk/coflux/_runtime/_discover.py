@@ -24,7 +24,7 @@ from coflux._runtime import (
     _traceback,
     _write_guard,
 )
-from coflux._signatures import _secret_types
+from coflux._signatures import _placeholders, _secret_types
 from coflux._signatures._manifest import describe_target
 
 # The max number of undecorated functions in a manifest.
@@ -66,6 +66,8 @@ def main(names: list[str]) -> int:
         if not target.refusal:
             manifest["targets"].append(description := describe_target(target))
             own = observer.for_secrets(target.secrets) + observer.for_values(target.module)
+            if target.kind == "workflow" and "typer" in sys.modules:
+                own += _placeholders.ignored_variables(target.name, target.fn)
             if own := own + effects * (target.kind == "workflow"):
                 description["warnings"] = own
                 warnings += own

@@ -77,14 +77,33 @@ def resolve(
     return args, kwargs
 
 
+def ignored_variables(function: str, fn: Any) -> list[str]:
+    """Returns a warning for each Annotated[..., typer.Option(envvar=...)] whose variable is set.
+
+    Such a parameter has an ordinary default, which a call that omits it must get.
+    """
+    fn = unwrapped(fn)
+    return [
+        f"{variable} is set, but only Typer reads it: a run of {function} without the argument"
+        f" '{name}' gets the function's default. Pass the argument"
+        for name, annotation in _annotations._raw_annotations(fn).items()
+        for option in getattr(_annotations._eval_annotation(annotation, fn), "__metadata__", ())
+        if is_placeholder(option) and (variable := _set_variable(option))
+    ]
+
+
+def _set_variable(placeholder: object) -> str:
+    """Returns the environment variable from which Typer would take a value, or ""."""
+    names = getattr(placeholder, "envvar", None) or ()
+    return next(filter(os.environ.get, [names] if isinstance(names, str) else names), "")
+
+
 def _value(function: str, fn: Any, name: str, placeholder: Any) -> object:
     missing = f"{function}() is missing the argument '{name}'"
-    variables = getattr(placeholder, "envvar", None) or ()
-    for variable in [variables] if isinstance(variables, str) else variables:
-        if os.environ.get(variable):
-            raise TypeError(
-                f"{missing}: only Typer reads it from {variable}, which is set. Pass the argument"
-            )
+    if variable := _set_variable(placeholder):
+        raise TypeError(
+            f"{missing}: only Typer reads it from {variable}, which is set. Pass the argument"
+        )
     value = declared(placeholder)
     if value is REQUIRED:
         raise TypeError(
