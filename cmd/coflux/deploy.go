@@ -290,7 +290,7 @@ func (o *deployOptions) deploy(ctx context.Context, a *app, c *client.Client, wo
 	if result != nil {
 		warnings, notes = result.Warnings, result.Notes
 	} else {
-		warnings, notes = p.PackageMessages()
+		warnings, notes = d.FailureMessages(ctx, p, err)
 	}
 	for _, warning := range warnings {
 		a.logf("warning: %s", printable(warning))

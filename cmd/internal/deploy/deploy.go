@@ -157,6 +157,7 @@ func (deployer *Deployer) Deploy(ctx context.Context, p *Project) (*Result, erro
 		return nil, fmt.Errorf("failed to get the deployments: %w", err)
 	}
 	current := deployments.Value[p.Name]
+	p.isNew = current.Version == 0
 	keptNames, err := p.keepNames(deployments.Value)
 	if err != nil {
 		return nil, err
@@ -175,7 +176,7 @@ func (deployer *Deployer) Deploy(ctx context.Context, p *Project) (*Result, erro
 	if result.Environment, err = p.prepare(ctx, c, workspace, deployer.WorkspaceName, current, progress); err != nil {
 		return nil, err
 	}
-	warnings, notes := p.PackageMessages()
+	warnings, notes := p.packageMessages()
 	result.Warnings, result.Notes = append(result.Warnings, warnings...), append(result.Notes, notes...)
 	var spec json.RawMessage
 	if result.Environment != nil {
@@ -222,6 +223,7 @@ func (deployer *Deployer) Deploy(ctx context.Context, p *Project) (*Result, erro
 			return deployer.deployForOlderNodes(ctx, p)
 		}
 		if err != nil {
+			p.importFailed = client.IsCode(err, client.CodeImportFailed)
 			if deployer.Script && client.IsCode(err, client.CodeModuleServed) {
 				return nil, clierr.WithHint(errors.New(clierr.Message(err)), "rename the file, or deploy the project that contains it. With --replace, the file replaces the existing module for new runs, and the schedules in that module's code stop")
 			}

@@ -106,11 +106,12 @@ func (p *Project) prepare(ctx context.Context, c *client.Client, workspaceID, wo
 	return &Packages{spec: specJSON, From: source.From, Packages: spec.Packages(), New: uploaded}, err
 }
 
-// PackageMessages describes how the packages differ from those of the project's own tool. They are
+// packageMessages describes how the packages differ from those of the project's own tool. They are
 // part of a Result, and may also explain why a deploy has failed.
-func (p *Project) PackageMessages() (warnings, notes []string) {
+func (p *Project) packageMessages() (warnings, notes []string) {
 	if p.Edited == nil && !p.singleFile {
 		warnings, notes = p.packages.UnusedLocks(p.Dir)
+		warnings = append(warnings, p.unusedRequirements()...)
 	}
 	if p.packages == nil || p.Edited != nil && p.resolved.From == "" {
 		return warnings, notes

@@ -58,6 +58,9 @@ type Project struct {
 	declared                     *layout.Project // nil for a single file
 	layout                       bundle.Layout
 	metadata                     map[string]string // the generated .dist-info files
+	usesNodePackages             bool              // packages = false
+	isNew                        bool              // the workspace has no version of it yet
+	importFailed                 bool              // a node has refused it for that reason
 	forOlderNodes                bool              // see dropLayout
 	shortNames                   bool              // the modules cannot be imported under their long names
 	readWarnings, layoutWarnings []string
@@ -193,6 +196,7 @@ func ReadProject(dir, name string, maxSize int64) (*Project, error) {
 		}
 		return nil, err
 	}
+	p.usesNodePackages = s.Tool.Coflux.Packages != nil && !*s.Tool.Coflux.Packages
 	p.NeedsDjangoSetup = s.Import.Setup == "" && isDjango(dir)
 	sources, _ := p.declared.Sources(p.Bundle.Files, p.Modules)
 	if err := p.pack(sources); err != nil {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/coflux-mesh/coflux/node/api/client"
@@ -16,15 +17,35 @@ type Workflow struct {
 	Schedules []string `json:"schedules"` // the names of its schedules, including those created by hand
 }
 
-// reportSettings adds the messages about the settings files that are left out.
+// reportSettings adds the messages about the settings and files that the code will not find.
 func (deployer *Deployer) reportSettings(ctx context.Context, p *Project, result *Result) {
-	warnings, notes := p.settingsMessages(sync.OnceValue(func() Environment {
+	readEnv := sync.OnceValue(func() Environment {
 		// If a list cannot be read, or the node is too old to have it, its names count as missing.
 		variables, _ := deployer.Client.Env(ctx, deployer.WorkspaceID)
 		secrets, _ := deployer.Client.Secrets(ctx, deployer.WorkspaceID)
 		return Environment{slices.Collect(maps.Keys(variables.Value)), slices.Collect(maps.Keys(secrets.Value))}
-	}))
+	})
+	warnings, notes := p.settingsMessages(readEnv)
+	if !p.singleFile {
+		if warnings = append(warnings, p.variableWarnings(readEnv)...); p.isNew {
+			notes = append(notes, p.dataFileNotes()...)
+		}
+	}
 	result.Warnings, result.Notes = append(result.Warnings, warnings...), append(result.Notes, notes...)
+}
+
+// FailureMessages returns the differences that may explain why a deploy has failed, so that the user
+// can deal with all of them at once.
+func (deployer *Deployer) FailureMessages(ctx context.Context, p *Project, err error) (warnings, notes []string) {
+	var r Result
+	r.Warnings, r.Notes = p.packageMessages()
+	if p.importFailed && !deployer.Repair {
+		deployer.reportSettings(ctx, p, &r)
+		if !p.singleFile && strings.Contains(err.Error(), "No module named") {
+			r.Notes = append(r.Notes, p.optionalPackagesNotes()...)
+		}
+	}
+	return r.Warnings, r.Notes
 }
 
 // reportWorkflows adds the workflows of the served modules, and warnings about the project's others.

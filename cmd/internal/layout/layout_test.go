@@ -166,3 +166,18 @@ func TestLocalPathPrefersInstalledCopy(t *testing.T) {
 		}
 	}
 }
+
+func TestOutdatedVersionsAreNamed(t *testing.T) {
+	t.Parallel()
+	const setup = "from setuptools import setup\nsetup(use_scm_version={'write_to': 'shop/_version.py'})"
+	const installed = ".venv/lib/python3.13/site-packages/shop-1.0.dist-info/METADATA"
+	for want, contents := range map[string]files{
+		"":                             {"setup.py": setup, "shop/_version.py": "version = '2.0'"},
+		"shop/_version.py is deployed": {"setup.py": setup, "shop/_version.py": "version = '1.0'"},
+		"still reports 1.0":            {"setup.py": setup, installed: "Version: 1.0"},
+	} {
+		if got := write(t, contents).members[0].metadataDifference("shop", metadata{core: "Version: 2.0"}); !strings.Contains(got, want) || want == "" && got != "" {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}

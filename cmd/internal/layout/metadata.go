@@ -23,6 +23,7 @@ type metadata struct{ core, entryPoints string }
 
 var (
 	nameField     = regexp.MustCompile(`(?m)^Name: *(\S+)`)
+	versionField  = regexp.MustCompile(`(?m)^Version: *(\S+)`)
 	normalVersion = regexp.MustCompile(`^(0|[1-9]\d*)(\.(0|[1-9]\d*))*((a|b|rc)\d+)?(\.post\d+)?(\.dev\d+)?$`)
 )
 
@@ -51,10 +52,37 @@ func (p *Project) Metadata(ctx context.Context, installed []string) (files map[s
 				cmp.Or(m.name(), "the project"), cmp.Or(err, errors.New("it has no name")), path.Join(m.rel, "pyproject.toml")))
 			continue
 		}
+		if warning := m.metadataDifference(name[1], data); warning != "" {
+			warnings = append(warnings, warning)
+		}
 		dir := normalize(name[1]) + ".dist-info/"
 		files[dir+"METADATA"], files[dir+"entry_points.txt"] = data.core, data.entryPoints
 	}
 	return files, warnings
+}
+
+// metadataDifference says how dynamic metadata differs from that on this machine, or returns "".
+func (m member) metadataDifference(name string, data metadata) string {
+	version := versionField.FindStringSubmatch(data.core)
+	if !m.isDynamic() || version == nil {
+		return ""
+	}
+	if m.hasDynamicEntryPoints() && strings.HasPrefix(m.pyproject.text("build-system.build-backend"), "hatchling.") {
+		return "importlib.metadata will not find the entry points of " + name + " that a Hatch hook computes. Declare them in pyproject.toml"
+	}
+	const remedy = "Reinstall the project to update that"
+	for _, file := range m.versionFiles() {
+		if m.has(file) && !strings.Contains(m.read(file), version[1]) {
+			return fmt.Sprintf("%s now has the version %s, but %s is deployed with an earlier one. %s", name, version[1], path.Join(m.rel, file), remedy)
+		}
+	}
+	installed, _ := fs.Glob(os.DirFS(m.dir), "*venv/lib/*/site-packages/"+normalize(name)+"-*.dist-info/METADATA")
+	for _, file := range installed {
+		if local := versionField.FindStringSubmatch(m.read(file)); local != nil && local[1] != version[1] {
+			return fmt.Sprintf("%s is deployed with its current version, %s, but your environment still reports %s. %s", name, version[1], local[1], remedy)
+		}
+	}
+	return ""
 }
 
 func (p *Project) hasMetadata(m member) bool {
@@ -68,8 +96,11 @@ func (m member) version() string {
 
 // isDynamic reports whether only the build backend knows the version or the entry points.
 func (m member) isDynamic() bool {
-	return m.name() == "" || !normalVersion.MatchString(m.version()) || m.pyproject.get("tool.poetry-dynamic-versioning.enable") == true ||
-		slices.ContainsFunc(m.pyproject.texts("project.dynamic"), func(field string) bool { return field == "entry-points" || strings.HasSuffix(field, "scripts") })
+	return m.name() == "" || !normalVersion.MatchString(m.version()) || m.pyproject.get("tool.poetry-dynamic-versioning.enable") == true || m.hasDynamicEntryPoints()
+}
+
+func (m member) hasDynamicEntryPoints() bool {
+	return slices.ContainsFunc(m.pyproject.texts("project.dynamic"), func(field string) bool { return field == "entry-points" || strings.HasSuffix(field, "scripts") })
 }
 
 // declaredMetadata converts pyproject.toml, which needs neither uv nor a registry.

@@ -177,6 +177,9 @@ var (
 // normalize returns the form of a distribution's name that file names use.
 func normalize(name string) string { return strings.ToLower(separators.ReplaceAllString(name, "_")) }
 
+// versionFileOption matches the setting of setuptools-scm in setup.py or setup.cfg.
+var versionFileOption = regexp.MustCompile(`\b(?:write_to|version_file)["']?\s*[:=]\s*["']?([\w./-]+\.(?:py|txt))\b`)
+
 // versionFiles returns the files to which the build writes the version, relative to the member.
 func (m member) versionFiles() (files []string) {
 	for _, key := range []string{"setuptools_scm.version_file", "setuptools_scm.write_to", "hatch.build.hooks.vcs.version-file", "hatch.build.hooks.version.path",
@@ -184,6 +187,9 @@ func (m member) versionFiles() (files []string) {
 		if file := m.pyproject.text("tool." + key); filepath.IsLocal(file) {
 			files = append(files, file)
 		}
+	}
+	if match := versionFileOption.FindStringSubmatch(m.setup); match != nil && filepath.IsLocal(match[1]) {
+		files = append(files, match[1])
 	}
 	return files
 }

@@ -41,6 +41,7 @@ func (p *Project) Sources(files, served []string) (l bundle.Layout, notes []stri
 		slices.Sort(imported)
 		imported = slices.Compact(imported)
 	}
+	var long, short []string // one module of each source that is left out
 	servedFiles, importedFiles := p.locateAll(served), p.locateAll(imported)
 	for _, s := range sources {
 		extended := bundle.Layout{Path: slices.Clone(l.Path), Packages: maps.Clone(l.Packages)}
@@ -61,9 +62,12 @@ func (p *Project) Sources(files, served []string) (l bundle.Layout, notes []stri
 			l = extended
 		} else {
 			m := servedFiles[i]
-			notes = append(notes, fmt.Sprintf("%s is named after its path, but the project's tool imports it as %s. To use such names for the workflows in %s, list all modules in [tool.coflux]: modules = [%[2]q]",
-				m.name, extended.ModuleName(p.dir, m.file), s.dir))
+			long, short = append(long, m.name), append(short, extended.ModuleName(p.dir, m.file))
 		}
+	}
+	if len(long) > 0 {
+		notes = []string{fmt.Sprintf(`%s is named after its path, but the project's tool imports it as %s. To use such names for workflows, list all modules in [tool.coflux], as in modules = ["%s"]`,
+			long[0], short[0], strings.Join(short, `", "`))}
 	}
 	for _, dir := range p.shadowedDirs(l, files) {
 		source{dir: dir}.addTo(&l)

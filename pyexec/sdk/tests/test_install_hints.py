@@ -40,6 +40,7 @@ class InstallHintsTest(unittest.TestCase):
             for module, text in {
                 "common": "import it as lib.common",
                 "shop": "The project has a-b/shop,",
+                "lib._version": 'include = ["lib/_version.py"]',
                 "code.job": "code is imported from the standard library",
             }.items():
                 hint = _install_hints.hint(ModuleNotFoundError(name=module))
@@ -49,6 +50,11 @@ class InstallHintsTest(unittest.TestCase):
             self.assertIn("[build-system]", error["hint"])
             hint = _error_hints.for_missing_paths({".tool/config": False}, f"{root}/a.py", root)
             self.assertIn('working-directory = "project"', hint)
+            wrapper = ValueError("as Click raises it")
+            wrapper.cmd, wrapper.__context__ = object(), FileNotFoundError(2, "", ".tool/config")
+            hint = _error_hints.hint(wrapper, f"{root}/a/b/c.py", root)
+            self.assertIn('working-directory = "project"', hint)
+            self.assertNotIn("Use ", hint)
 
 
 if __name__ == "__main__":

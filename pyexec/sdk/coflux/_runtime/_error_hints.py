@@ -117,13 +117,11 @@ def _subprocess_arguments(exc: BaseException) -> str:
 
 def _failed_on_missing_file(exc: BaseException) -> bool:
     """Reports whether a subprocess likely failed on a missing file: status 2 or 127, and no cd."""
+    if type(exc).__name__ != "CalledProcessError":  # Click's errors have another kind of cmd
+        return False
     command = getattr(exc, "cmd", "")
     text = command if isinstance(command, str) else " ".join(map(str, command))
-    return (
-        type(exc).__name__ == "CalledProcessError"
-        and getattr(exc, "returncode", 0) in (2, 127)
-        and "cd " not in text
-    )
+    return getattr(exc, "returncode", 0) in (2, 127) and "cd " not in text
 
 
 def for_missing_paths(missing: dict[str, bool], file: str, node_dir: str) -> str:
@@ -269,6 +267,8 @@ def _found_in_project(path: str, file: str, node_dir: str) -> str:
             kind = "folder" if os.path.isdir(found) else "file"
             advice = _suggestion(path, parents, found, kind)
             if not _loader.copied_project and _is_in_project(path):
+                if not parents and os.environ.get("COFLUX_DEPLOYED"):
+                    advice = ""  # the absolute path changes with each version
                 advice += _SETTING_HINT
             return f"{_relative_path_hint(path)} The {kind} is at {found}.{advice}"
     return ""

@@ -35,7 +35,7 @@ def hint(exc: ModuleNotFoundError) -> str:
             " 'coflux deploy' or 'coflux dev'."
         )
     if (cause := for_project_file(exc.name)) or "." in exc.name:
-        return cause
+        return cause or _for_submodule(exc.name)
     package = _NAMES.get(exc.name, exc.name)
     if os.environ.get("COFLUX_DEPLOYED"):
         return (
@@ -89,6 +89,20 @@ def for_project_file(module: str) -> str:
             f" is the module, {remedy}."
         )
     return ""
+
+
+def _for_submodule(module: str) -> str:
+    """Returns a hint for a module that a package of the deployed project lacks, or ""."""
+    package, _, name = module.rpartition(".")
+    deployed = os.environ.get("COFLUX_DEPLOYED")
+    if not deployed or not (directory := _search(deployed, package, False)):
+        return ""
+    if directory.endswith(".py"):
+        return ""
+    return (
+        f"The deployment does not contain {directory}/{name}.py. If Git ignores it, list it in"
+        f' pyproject.toml: [tool.coflux] include = ["{directory}/{name}.py"].'
+    )
 
 
 def _search(root: str, module: str, is_limited: bool) -> str:
