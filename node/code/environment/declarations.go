@@ -14,12 +14,11 @@ import (
 
 // addDeclarations adds the dependencies that the project declares, and its tool's settings.
 func (s *Source) addDeclarations(ctx context.Context, t uvTool, r *request) (err error) {
-	var assigned map[string]bool
 	switch s.format {
 	case formatScript:
 		r.args = append(r.args, s.From)
 	case formatPoetry:
-		assigned, err = s.addPoetry(ctx, t, r)
+		err = s.addPoetry(ctx, t, r)
 	case formatBuild:
 		if r.projectWheel, err = t.build(ctx, s.dir, r.workDir); err != nil {
 			return fmt.Errorf("the packages can be determined only by building the project: %w; or list them in requirements.txt", err)
@@ -37,12 +36,26 @@ func (s *Source) addDeclarations(ctx context.Context, t uvTool, r *request) (err
 	if err != nil || s.lock != nil && s.lock.tool == "uv" {
 		return err
 	}
+	r.addPoetrySources(p)
+	return r.addPDMSettings(p)
+}
+
+// addPoetrySources adds the registries in which Poetry may look for any package.
+func (r *request) addPoetrySources(p pyproject) {
 	for _, source := range p.Tool.Poetry.Source {
-		if source.Priority != "explicit" && (source.Priority != "supplemental" || !assigned[source.Name]) {
+		if source.Priority != "explicit" && source.Priority != "supplemental" {
 			r.addIndex(namedIndex{source.Name, source.URL})
 		}
 	}
-	return r.addPDMSettings(p)
+	prefersPyPI := len(r.indexes) == 0 && os.Getenv("UV_INDEX") == ""
+	for _, source := range p.Tool.Poetry.Source {
+		if source.Priority == "supplemental" {
+			r.addIndex(namedIndex{source.Name, source.URL})
+		}
+	}
+	if prefersPyPI && len(r.indexes) > 0 { // uv asks PyPI last, so an old copy would hide its packages
+		r.searchAllIndexes()
+	}
 }
 
 // addProject adds a pyproject.toml that uv reads itself.
@@ -87,34 +100,31 @@ requires = [{"line": dep.to_pep_508(), "source": dep.source_name}
             for dep in getattr(main, "dependencies_for_locking", main.dependencies) if not dep.is_optional()]
 print(json.dumps({"requires": requires, "python": str(package.python_constraint)}))`
 
-// addPoetry adds the dependencies in Poetry's own syntax. It returns the names of the registries
-// that are assigned to particular packages.
-func (s *Source) addPoetry(ctx context.Context, t uvTool, r *request) (assigned map[string]bool, err error) {
+// addPoetry adds the dependencies in Poetry's own syntax.
+func (s *Source) addPoetry(ctx context.Context, t uvTool, r *request) error {
 	out, err := t.run(ctx, "", "run", "--no-project", "--isolated", "--no-python-downloads", "--with", "poetry-core", "python", "-I", "-c", poetryScript, s.dir)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	var parsed struct {
 		Requires []struct{ Line, Source string }
 		Python   string
 	}
 	if err := json.Unmarshal(out, &parsed); err != nil {
-		return nil, fmt.Errorf("poetry-core did not list the packages: %w", err)
+		return fmt.Errorf("poetry-core did not list the packages: %w", err)
 	}
 	if parsed.Python != "*" && !strings.Contains(parsed.Python, "||") {
 		s.requiresPython = parsed.Python
 	}
-	assigned = map[string]bool{}
 	for i, dependency := range parsed.Requires {
 		r.text += dependency.Line + "\n"
 		for _, source := range s.projects[0].Tool.Poetry.Source {
 			if strings.EqualFold(source.Name, dependency.Source) && source.URL != "" {
-				assigned[source.Name] = true
 				err = errors.Join(err, r.assignIndex(i, dependency.Line, namedIndex{source.Name, source.URL}))
 			}
 		}
 	}
-	return assigned, err
+	return err
 }
 
 // assignIndex takes the nth requirement from one registry, which only a pyproject.toml can express.

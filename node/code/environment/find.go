@@ -138,7 +138,7 @@ func (s *Source) chooseDeclarations() (string, error) {
 		for _, name := range []string{poetryLock, pdmLock, standardLock, pipenvLock} {
 			switch l, err := readLock(filepath.Join(s.dir, name)); {
 			case !has(name):
-			case name == pipenvLock && !l.hasProject:
+			case name == pipenvLock && (!l.hasProject || slices.ContainsFunc(s.projects[0].Project.Dependencies, l.lacks)):
 			case name == standardLock && l.tool != "pdm" && !hatch.LockEnvs && !hatch.Envs.Default.Locked: // an export
 			case err == nil && l.state != lockOutdated:
 				return name, nil
@@ -149,7 +149,7 @@ func (s *Source) chooseDeclarations() (string, error) {
 		return cmp.Or(fallback, "pyproject.toml"), nil
 	}
 	setup := setupFile(s.dir)
-	if has(pipenvLock) && (setup == "" || pipenvErr != nil || len(pipenv.packages) > 0) {
+	if has(pipenvLock) && (setup == "" || pipenvErr == nil && pipenv.state != lockOutdated && len(pipenv.packages) > 0) {
 		return pipenvLock, nil
 	}
 	for _, file := range unsupportedFiles {

@@ -2,6 +2,7 @@ package environment
 
 import (
 	"errors"
+	"fmt"
 	"maps"
 	"os"
 	"os/exec"
@@ -60,7 +61,9 @@ func TestChoiceOfFileAndMessages(t *testing.T) {
 		{files{"pyproject.toml": needsSix, "pylock.toml": "created-by = 'pip'"}, "pyproject.toml", "^pylock.toml is not used"},
 		{files{"pyproject.toml": needsSix, "pylock.toml": "created-by = 'pdm'"}, "pylock.toml", "^$"},
 		{files{"pyproject.toml": needsSix, "Pipfile.lock": pipenvSix}, "pyproject.toml", "^Pipfile.lock is not used"},
-		{files{"pyproject.toml": needsSix, "Pipfile.lock": `{"default": {"app": {"file": "."}}}`}, "Pipfile.lock", "^$"},
+		{files{"pyproject.toml": needsSix, "Pipfile.lock": `{"default": {"app": {"file": "."}, "six": {"version": "==1"}}}`}, "Pipfile.lock", "^$"},
+		{files{"pyproject.toml": needsSix, "Pipfile.lock": `{"default": {"app": {"file": "."}}}`}, "pyproject.toml", "^Pipfile.lock is not used"},
+		{files{"setup.py": setup, "Pipfile.lock": "corrupt"}, "setup.py", "^Pipfile.lock is not used"},
 		{files{"pyproject.toml": needsSix + choose + "'Pipfile.lock'", "Pipfile.lock": pipenvSix}, "Pipfile.lock", "^$"},
 		{files{"setup.py": setup, "Pipfile.lock": pipenvSix}, "Pipfile.lock", "the packages in setup.py are not installed"},
 		{files{"setup.py": setup, "Pipfile.lock": "{}"}, "setup.py", "^Pipfile.lock is not used"},
@@ -195,5 +198,29 @@ print(*(m.__file__.split("/")[-2] for m in (a, b, c, sitecustomize)))`)
 	cmd.Dir, cmd.Env = dir, append(os.Environ(), "COFLUX_DEPLOYED="+dir+"/code", "PYTHONPATH="+dir+"/code:"+dir+"/code2")
 	if out, err := cmd.CombinedOutput(); string(out) != "code venv code2 code2\n" {
 		t.Errorf("%s %v", out, err)
+	}
+}
+
+func TestLockThatIsDeployedAsItIsAllowsNoOtherFile(t *testing.T) {
+	t.Parallel()
+	s := mustFind(t, projectDir(t, files{"Pipfile.lock": `{"default": {"six": {"version": "==1", "hashes": ["sha256:good"]}}}`}))
+	if r, err := s.request(t.Context(), uvTool{dir: s.dir}, t.TempDir()); err != nil || r.hashes.verify("six", "1+local", Wheel{Key: "bad"}) == nil {
+		t.Errorf("another file passes: %v", err)
+	}
+}
+
+func TestPoetrySources(t *testing.T) {
+	t.Setenv("UV_INDEX", "")
+	t.Setenv("REGISTRY_USER", "ci")
+	const extra = "[[tool.poetry.source]]\nname = 'extra'\nurl = 'https://${REGISTRY_USER}:pa$word@a.example'\npriority = 'supplemental'\n"
+	for text, want := range map[string]string{
+		extra: "[{extra https://ci:pa$word@a.example}] [--index-strategy unsafe-best-match]",
+		extra + "[[tool.poetry.source]]\nname = 'own'\nurl = 'https://b.example'": "[{own https://b.example} {extra https://ci:pa$word@a.example}] []",
+	} {
+		p, err := readPyproject(projectDir(t, files{"pyproject.toml": text}))
+		var r request
+		if r.addPoetrySources(p); err != nil || fmt.Sprint(r.indexes, r.args) != want {
+			t.Errorf("got %v %v (%v), want %s", r.indexes, r.args, err, want)
+		}
 	}
 }

@@ -13,6 +13,8 @@ type hashCheck struct {
 	from string
 	keys map[string]bool
 	lock *lockFile // nil if every file needs a hash
+	// complete means that every package must be in the lock file.
+	complete bool
 }
 
 var hashPattern = regexp.MustCompile(`--hash=sha256:([0-9a-f]{64})`)
@@ -27,7 +29,7 @@ func requirementsHashes(from string, text []byte) hashCheck {
 }
 
 func lockHashes(from string, l *lockFile) hashCheck {
-	c := hashCheck{from: from, keys: map[string]bool{}, lock: l}
+	c := hashCheck{from: from, keys: map[string]bool{}, lock: l, complete: l.state == lockCurrent}
 	for _, p := range l.packages {
 		for _, key := range p.keys() {
 			c.keys[key] = true
@@ -46,15 +48,14 @@ func (p lockedPackage) keys() (keys []string) {
 	return keys
 }
 
-// verify checks a file of a package. A version that is not locked is allowed unless the lock file
-// is known to be current.
+// verify checks a file of a package.
 func (c hashCheck) verify(name, version string, file Wheel) error {
 	if len(c.keys) == 0 || c.keys[file.Key] {
 		return nil
 	}
 	if c.lock != nil {
 		i := slices.IndexFunc(c.lock.packages, func(p lockedPackage) bool { return p.name == name && (p.version == version || p.version == "") })
-		if i < 0 && c.lock.state == lockCurrent {
+		if i < 0 && c.complete {
 			return fmt.Errorf("%s %s is required, but is not in %s: regenerate the lock file", name, version, c.from)
 		}
 		if i < 0 || len(c.lock.packages[i].keys()) == 0 {

@@ -248,3 +248,8 @@ func (l *lockFile) parsePipenv(text string) error {
 	}
 	return err
 }
+
+// lacks reports whether the lock file has no package for a requirement that applies everywhere.
+func (l *lockFile) lacks(requirement string) bool {
+	return !strings.Contains(requirement, ";") && len(l.versions(requirementName(requirement))) == 0
+}

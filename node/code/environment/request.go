@@ -38,9 +38,28 @@ func (r *request) addList(option string, lines []string) error {
 
 var pypiURL = regexp.MustCompile(`^https?://pypi\.(?:python\.)?org/simple/?$`)
 
+var variableReference = regexp.MustCompile(`\$\w+|\$\{\w+\}`)
+
+// expandVariables is like os.ExpandEnv, but keeps $NAME if it is not set: it may be part of a password.
+func expandVariables(text string) string {
+	return variableReference.ReplaceAllStringFunc(text, func(reference string) string {
+		if value, isSet := os.LookupEnv(strings.Trim(reference, "${}")); isSet || reference[1] == '{' {
+			return value
+		}
+		return reference
+	})
+}
+
+// searchAllIndexes lets any registry supply a package, instead of only the first that has its name.
+func (r *request) searchAllIndexes() {
+	if !slices.Contains(r.args, "--index-strategy") {
+		r.args = append(r.args, "--index-strategy", "unsafe-best-match")
+	}
+}
+
 // addIndex adds a registry. PyPI is left to uv's settings, which may name a mirror.
 func (r *request) addIndex(index namedIndex) {
-	index = namedIndex{invalidEnvChars.ReplaceAllString(index.Name, "-"), os.ExpandEnv(index.URL)}
+	index = namedIndex{invalidEnvChars.ReplaceAllString(index.Name, "-"), expandVariables(index.URL)}
 	if index.URL != "" && !pypiURL.MatchString(index.URL) && !slices.ContainsFunc(r.indexes, func(i namedIndex) bool {
 		return i == index || i.Name != "" && i.Name == index.Name
 	}) {
@@ -55,7 +74,7 @@ func (r *request) addLockedIndexes(l *lockFile) {
 		r.addIndex(index)
 	}
 	if len(r.indexes) > 0 && (len(r.hashes.keys) > 0 || l.name == uvLock) {
-		r.args = append(r.args, "--index-strategy", "unsafe-best-match")
+		r.searchAllIndexes()
 	}
 }
 
@@ -141,6 +160,7 @@ func (s *Source) addPipenvLock(ctx context.Context, t uvTool, r *request) error 
 
 // addComplete adds a list that has every package of a lock file, so that nothing is resolved.
 func (s *Source) addComplete(ctx context.Context, t uvTool, r *request, text []byte) error {
+	r.hashes.complete = true
 	r.addLockedIndexes(s.lock)
 	text, err := t.withWheels(ctx, text, r.workDir)
 	r.text, r.args = string(text), append(r.args, "--no-deps")
