@@ -34,6 +34,7 @@ func (p *Project) pack(sources bundle.Layout) error {
 	}
 	p.layout.LeftOut = p.declared.LeftOut(p.layout, p.Bundle.Files)
 	generated := maps.Clone(p.metadata)
+	p.declared.RemoveUnusedMetadata(generated, p.Bundle.Files, p.Modules)
 	if text := layout.Encode(p.layout); text != "{}" || slices.Contains(p.Bundle.Files, bundle.LayoutFile) {
 		generated[bundle.LayoutFile] = text
 	}
@@ -51,7 +52,7 @@ func (p *Project) Repack(o bundle.Options) (err error) {
 // keepNames packs the project again without the source directories that would rename workflows. It
 // returns notes about those.
 func (p *Project) keepNames(deployments map[string]client.Deployment) (notes []string, err error) {
-	if p.listsModules || p.forOlderNodes || !p.shortNames && len(p.layout.Path)+len(p.layout.Packages) == 0 {
+	if p.listsModules || p.forOlderNodes || p.singleFile {
 		return nil, nil
 	}
 	var kept []string

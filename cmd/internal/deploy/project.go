@@ -197,6 +197,7 @@ func ReadProject(dir, name string, maxSize int64) (*Project, error) {
 		return nil, err
 	}
 	p.usesNodePackages = s.Tool.Coflux.Packages != nil && !*s.Tool.Coflux.Packages
+	p.declared.HasWheels = p.packages != nil && (p.packages.From == "uv.lock" || p.packages.From == project.FileName)
 	p.NeedsDjangoSetup = s.Import.Setup == "" && isDjango(dir)
 	sources, _ := p.declared.Sources(p.Bundle.Files, p.Modules)
 	if err := p.pack(sources); err != nil {

@@ -72,6 +72,9 @@ func TestDeclaredSources(t *testing.T) {
 		if got := moduleNames(t, contents); got != "lib.shop.flows" {
 			t.Errorf("%q renames an imported module to %s", text, got)
 		}
+		if got := moduleNames(t, contents, "shop.flows"); got != "shop.flows" {
+			t.Errorf("%q lets an import rename a served module to %s", text, got)
+		}
 	}
 }
 
@@ -179,5 +182,29 @@ func TestOutdatedVersionsAreNamed(t *testing.T) {
 		if got := write(t, contents).members[0].metadataDifference("shop", metadata{core: "Version: 2.0"}); !strings.Contains(got, want) || want == "" && got != "" {
 			t.Errorf("got %q, want %q", got, want)
 		}
+	}
+}
+
+func TestOnlyUsedAndCompleteSourcesAreOnThePath(t *testing.T) {
+	t.Parallel()
+	project := func(name, dependencies string) string {
+		return "[build-system]\n[project]\nversion = '1'\nname = '" + name + "'\ndependencies = [" + dependencies + "]\n"
+	}
+	contents := files{
+		"pyproject.toml": project("root", "'Core>=1'") + workspace + "[tool.coflux]\nmodules = ['flows']", "flows.py": flow, "code/demo.py": flow,
+		"core/pyproject.toml": project("core", "'api'"), "core/src/core.py": "",
+		"api/pyproject.toml": project("api", ""), "api/src/api.py": "",
+		"web/pyproject.toml": project("web", ""), "web/redis.py": "",
+	}
+	deployed := slices.Sorted(maps.Keys(contents))
+	contents["api/src/api_pb2.py"], contents["core/src/__pycache__/core.pyc"] = "", ""
+	p := write(t, contents)
+	p.HasWheels = true
+	if l, _ := p.Sources(deployed, p.listed); !slices.Equal(l.Path, []string{"core/src"}) {
+		t.Errorf("the path is %q", l.Path)
+	}
+	generated, _ := p.Metadata(t.Context(), nil)
+	if p.RemoveUnusedMetadata(generated, deployed, p.listed); generated["web.dist-info/METADATA"] != "" || generated["api.dist-info/METADATA"] == "" {
+		t.Errorf("the metadata is %q", generated)
 	}
 }

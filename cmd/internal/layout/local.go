@@ -26,6 +26,7 @@ func (p *Project) LocalPath(ctx context.Context, modules []string, out string, f
 		return nil, nil, nil
 	}
 	files, _ := fs.Glob(os.DirFS(p.dir), "*/*.py") // the directory may be far larger than a project
+	p.listed = modules
 	l, _ := p.Sources(files, modules)
 	l.Neighbors, warnings = p.Neighbors(l, modules)
 	roots, names := l.SearchPath(p.dir)[1:], slices.Collect(maps.Keys(l.Packages))
@@ -62,6 +63,7 @@ func (p *Project) LocalPath(ctx context.Context, modules []string, out string, f
 		}
 	}
 	generated, more := p.Metadata(ctx, installed)
+	p.RemoveUnusedMetadata(generated, files, modules)
 	if l.AffectsImports() {
 		generated[bundle.LayoutFile] = Encode(l)
 	}

@@ -21,6 +21,10 @@ import (
 
 // Project is a directory with the declarations of its Python packages.
 type Project struct {
+	// HasWheels means that the members on which others depend are also installed, from wheels.
+	HasWheels bool
+
+	listed  []string // the only modules to serve, or nil
 	dir     string
 	members []member // the project itself, followed by the members of its uv workspace
 }
@@ -35,6 +39,7 @@ type member struct {
 // Read reads the declarations in dir. It ignores invalid ones, which the project's own tool reports.
 func Read(dir string) *Project {
 	p := &Project{dir: dir, members: []member{readMember(dir, ".")}}
+	p.listed = p.members[0].pyproject.texts("tool.coflux.modules")
 	workspace := p.members[0].pyproject.table("tool.uv.workspace")
 	for _, pattern := range workspace.texts("members") {
 		files, _ := doublestar.Glob(os.DirFS(dir), path.Join(pattern, "pyproject.toml"))

@@ -18,13 +18,14 @@ import (
 // must keep their names, and a file with two names would run its schedules twice.
 func (p *Project) Sources(files, served []string) (l bundle.Layout, notes []string) {
 	var sources []source
+	used := p.usedMembers(files, served)
 	for i, m := range p.members {
 		if i == 0 && m.needsBuild() {
 			continue
 		}
 		for _, s := range m.sources() {
 			// The search path precedes the standard library, so an unrelated application must not be on it.
-			if i == 0 || m.isPackage() && !p.shadowsStdlib(s) || p.hasServedModule(s, files, served) {
+			if i == 0 || m.isPackage() && used[m.rel] && !p.shadowsStdlib(s) && !p.prefersWheel(m, s, files) || p.hasServedModule(s, files, served) {
 				sources = append(sources, s)
 			}
 		}
@@ -55,8 +56,11 @@ func (p *Project) Sources(files, served []string) (l bundle.Layout, notes []stri
 			}
 			return extended.Locate(p.dir, m.name) == m.file // otherwise, it is a member named like its package
 		}
-		if slices.ContainsFunc(importedFiles, isRenamed) {
-			continue
+		if i := slices.IndexFunc(importedFiles, isRenamed); i >= 0 {
+			if !slices.ContainsFunc(served, func(name string) bool { return l.Locate(p.dir, name) == "" && extended.Locate(p.dir, name) != "" }) {
+				continue
+			}
+			notes = append(notes, fmt.Sprintf("the project imports %s, but the modules in %s are served without that directory in their names. Change the import, or it loads a second copy", importedFiles[i].name, s.dir))
 		}
 		if i := slices.IndexFunc(servedFiles, isRenamed); i < 0 {
 			l = extended
@@ -66,8 +70,8 @@ func (p *Project) Sources(files, served []string) (l bundle.Layout, notes []stri
 		}
 	}
 	if len(long) > 0 {
-		notes = []string{fmt.Sprintf(`%s is named after its path, but the project's tool imports it as %s. To use such names for workflows, list all modules in [tool.coflux], as in modules = ["%s"]`,
-			long[0], short[0], strings.Join(short, `", "`))}
+		notes = append(notes, fmt.Sprintf(`%s is named after its path, but the project's tool imports it as %s. To use such names for workflows, list all modules in [tool.coflux], as in modules = ["%s"]`,
+			long[0], short[0], strings.Join(short, `", "`)))
 	}
 	for _, dir := range p.shadowedDirs(l, files) {
 		source{dir: dir}.addTo(&l)
@@ -120,7 +124,10 @@ func (p *Project) shadowedDirs(l bundle.Layout, files []string) (dirs []string) 
 		if !isNested || !slices.Contains(stdlib, top) || slices.Contains(dirs, top) || slices.Contains(files, path.Join(top, "__init__.py")) {
 			continue
 		}
-		if found, _, _ := l.Modules(p.dir, []string{file}); len(found) > 0 && strings.HasPrefix(found[0].Name, top+".") {
+		if p.listed != nil && !p.hasServedModule(source{dir: top}, nil, p.listed) {
+			continue
+		}
+		if found, _, _ := l.Modules(p.dir, []string{file}); len(found) > 0 && strings.HasPrefix(found[0].Name, top+".") && !p.shadowsStdlib(source{dir: top}) {
 			dirs = append(dirs, top)
 		}
 	}
