@@ -21,7 +21,7 @@ func (p *Project) variableWarnings(readEnv func() Environment) (warnings []strin
 			return dotenv.IsReserved(name) || slices.Contains(readEnv().Variables, name) || slices.Contains(readEnv().Secrets, name)
 		})
 		if len(missing) > 0 {
-			warnings = append(warnings, fmt.Sprintf("%s sets %s, which the workspace lacks, so the code uses its defaults. Set each with 'coflux env set'", s.Place, listNames(missing)))
+			warnings = append(warnings, fmt.Sprintf("%s sets %s, which the workspace lacks. Set each with 'coflux env set'", s.Place, listNames(missing)))
 		}
 	}
 	return warnings

@@ -45,3 +45,24 @@ func TestDifferencesFromLocalCommands(t *testing.T) {
 		}
 	}
 }
+
+func TestIgnoredFilesThatConfigurationNames(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	for name, text := range map[string]string{
+		"flows.py": "import coflux\n", ".gitignore": "*.csv\n*.sqlite3\n", "job.yaml": "input: ./sales.csv\ndb: club.sqlite3",
+		"sales.csv": "", "other.csv": "", "club.sqlite3": "",
+	} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	p, err := ReadProject(dir, "shop", 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	warnings, _ := p.settingsMessages(nil)
+	if !regexp.MustCompile(`^.*club.sqlite3.*absolute path.*\n.* get sales.csv\. .*include.*$`).MatchString(strings.Join(warnings, "\n")) {
+		t.Errorf("got %q", warnings)
+	}
+}

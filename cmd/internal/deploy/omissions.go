@@ -2,6 +2,7 @@ package deploy
 
 import (
 	"fmt"
+	"io/fs"
 	"maps"
 	"os"
 	"path"
@@ -64,6 +65,9 @@ var (
 	dotenvName   = regexp.MustCompile(`^\.env\b|\.env$`)
 	templateName = regexp.MustCompile(`\.(example|sample|template|dist|bak|swp)$`)
 	settingsName = regexp.MustCompile(`(?i)(setting|config|secret|credential).*\.(py|toml|ya?ml|json|ini|cfg|conf)$`)
+	databaseName = regexp.MustCompile(`\.(sqlite3?|duckdb)$`)
+	configName   = regexp.MustCompile(`\.(toml|ya?ml|json|ini|cfg|conf)$`)
+	filePath     = regexp.MustCompile(`[\w./-]+\.[A-Za-z]\w*`)
 	toolDir      = regexp.MustCompile(`(^|/)(\.[^/]+|node_modules)/`) // those of editors, caches and the like
 	fileName     = regexp.MustCompile(`[\w.-]+\.\w+["']|(?:from|import)\s+[\w.]+`)
 	readsEnv     = regexp.MustCompile(`dotenv|env_file|environ|getenv|decouple`)
@@ -76,8 +80,12 @@ type Environment struct{ Variables, Secrets []string }
 // from them. Notes are about files whose variables the workspace has.
 func (p *Project) settingsMessages(readEnv func() Environment) (warnings, notes []string) {
 	mentioned, usesEnv := map[string]bool{}, !p.singleFile
+	leftOut := p.Bundle.LeftOut()
 	for _, file := range p.Bundle.Files {
 		if !strings.HasSuffix(file, ".py") {
+			for _, name := range p.leftOutInConfiguration(file) {
+				mentioned[path.Base(name)], leftOut = true, append(leftOut, name)
+			}
 			continue
 		}
 		source, _ := os.ReadFile(filepath.Join(p.Dir, file)) // it has just been packed
@@ -91,7 +99,8 @@ func (p *Project) settingsMessages(readEnv func() Environment) (warnings, notes 
 		}
 	}
 	var others []string
-	for _, file := range p.Bundle.LeftOut() {
+	slices.Sort(leftOut)
+	for _, file := range slices.Compact(leftOut) {
 		switch base := path.Base(file); {
 		case templateName.MatchString(base), base == "coflux.toml", path.Ext(base) == ".log", p.singleFile && base != file:
 		case dotenvName.MatchString(base):
@@ -104,6 +113,8 @@ func (p *Project) settingsMessages(readEnv func() Environment) (warnings, notes 
 				notes = append(notes, text)
 			}
 		case toolDir.MatchString(file) && !strings.Contains(base, "secret"):
+		case mentioned[base] && databaseName.MatchString(base):
+			warnings = append(warnings, "the nodes do not get "+file+". A database that tasks change needs an absolute path that every node has, or a database server")
 		case mentioned[base] || settingsName.MatchString(base) && !p.singleFile:
 			others = append(others, file)
 		}
@@ -116,6 +127,26 @@ func (p *Project) settingsMessages(readEnv func() Environment) (warnings, notes 
 		warnings = append(warnings, "the nodes do not get "+listNames(others)+". "+remedy)
 	}
 	return warnings, notes
+}
+
+// leftOutInConfiguration returns the files that a configuration file names, but the bundle lacks. It
+// takes a large file for data.
+func (p *Project) leftOutInConfiguration(file string) (names []string) {
+	if !configName.MatchString(file) || developmentFile.MatchString(file) {
+		return nil
+	}
+	file = filepath.Join(p.Dir, file)
+	if info, err := os.Stat(file); err != nil || info.Size() > 64<<10 {
+		return nil
+	}
+	text, _ := os.ReadFile(file) // it has just been packed
+	for _, name := range filePath.FindAllString(string(text), -1) {
+		name = path.Clean(name)
+		if info, err := fs.Stat(os.DirFS(p.Dir), name); err == nil && !info.IsDir() && !slices.Contains(p.Bundle.Files, name) {
+			names = append(names, name)
+		}
+	}
+	return names
 }
 
 // describeDotenv describes a .env file that is left out, and reports whether the workspace lacks any

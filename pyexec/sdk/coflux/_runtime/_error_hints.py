@@ -231,10 +231,15 @@ def _missing_file_hint(exc: FileNotFoundError, file: str, node_dir: str) -> str:
     if filename is None or not paths or not paths[0] or _is_program(exc, paths[0]):
         return ""
     if _loader.copied_project:
-        advice = f" {_not_deployed_hint(paths[0])}" if deployed else _PASS_FILE_HINT
+        advice = _PASS_FILE_HINT
+        if deployed:
+            advice = (
+                " To read a file that Git ignores, list it in pyproject.toml: [tool.coflux]"
+                f' include = ["{paths[0]}"].'
+            )
         if (parent := os.path.dirname(paths[0])) and not os.path.isdir(parent):
             advice += (
-                " Empty directories are not deployed: to write the file, first call"
+                " To write the file, first create its directory:"
                 f' os.makedirs("{parent}", exist_ok=True).'
             )
         return _relative_path_hint(paths[0]) + advice
