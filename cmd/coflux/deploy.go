@@ -289,7 +289,7 @@ func (o *deployOptions) deploy(ctx context.Context, a *app, c *client.Client, wo
 	var warnings, notes []string
 	if result != nil {
 		warnings, notes = result.Warnings, result.Notes
-	} else {
+	} else if !a.json() {
 		warnings, notes = d.FailureMessages(ctx, p, err)
 	}
 	for _, warning := range warnings {

@@ -97,7 +97,7 @@ func (o *runsRerunOptions) run(ctx context.Context, a *app, args []string) error
 	if err := a.confirmBatch(ctx, c, workspace, e, o.yes); err != nil {
 		return err
 	}
-	a.warnAboutRepeats(ctx, c, workspace, e)
+	repeats := a.inspectBeforeRerun(ctx, c, workspace, e)
 	history, _ := c.StepObservations(ctx, workspace, e.run, strconv.Itoa(e.step)) // an older node has none
 	if history.Value.RepeatedCall != "" {
 		a.logf("warning: %s", history.Value.RepeatedCall)
@@ -129,6 +129,9 @@ func (o *runsRerunOptions) run(ctx context.Context, a *app, args []string) error
 		return fmt.Errorf("failed to rerun step: %w", err)
 	}
 	c.Stale = false // the request succeeded, so there is a leader
+	if repeats {
+		a.logf("note: the workflow is not durable, so the tasks that have succeeded run again, unless they use memo=, cache= or once=")
+	}
 	if rerun.Warning != "" {
 		a.logf("warning: %s", rerun.Warning)
 	}
@@ -191,28 +194,28 @@ const correctedFileWarning = "A file that you correct gets a new run, so rerunni
 // isFileRun reports whether labels indicate that a file trigger started the run.
 func isFileRun(labels map[string]string) bool { return labels["trigger"] == "files" }
 
-// warnAboutRepeats says what the rerun of a workflow may do twice. It does not prompt, because scripts
-// that run in a terminal would block.
-func (a *app) warnAboutRepeats(ctx context.Context, c *client.Client, workspace string, e execution) {
+// inspectBeforeRerun warns if a file trigger started the run, and reports whether a rerun repeats
+// tasks that have succeeded. It does not prompt, because scripts that run in a terminal would block.
+func (a *app) inspectBeforeRerun(ctx context.Context, c *client.Client, workspace string, e execution) bool {
 	if e.step != 1 {
-		return
+		return false
 	}
 	doc, err := c.Run(ctx, workspace, e.run)
 	if err != nil {
-		return
+		return false
 	}
 	if isFileRun(doc.Value.Labels) {
 		a.logf("warning: a file trigger started this run. %s", correctedFileWarning)
 	}
 	if root := doc.Value.Steps[e.stepID()]; root == nil || root.Durable {
-		return
+		return false
 	}
 	for _, step := range doc.Value.Steps {
 		if _, x := step.Latest(); step.StepNumber > 1 && x != nil && x.Result != nil && x.Result.OK() {
-			a.logf("note: the workflow is not durable, so the tasks that have succeeded run again, unless they use memo=, cache= or once=")
-			return
+			return true
 		}
 	}
+	return false
 }
 
 // confirmBatch warns before rerunning a batch in which only some items have failed. On a terminal
