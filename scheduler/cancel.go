@@ -37,9 +37,6 @@ func (d *decision) cancelReason() string {
 	return "cancelled on request"
 }
 
-// cancelledByExecution is followed by the ID of the execution in the reason of a result.
-const cancelledByExecution = "cancelled by execution "
-
 // CancelHandles is a running execution's request to cancel executions, with their descendants, and
 // inputs in its project. Handles that are unknown in the project or have already ended are skipped.
 type CancelHandles struct {
@@ -64,7 +61,7 @@ func (r *CancelHandles) decide(d *decision) (Response, error) {
 		}
 		if e := Visible(&d.View, caller.Workspace, h); e != nil {
 			before := lastAttempt(&d.View, e)
-			d.cancel(e, cancelledByExecution+r.Execution)
+			d.cancel(e, state.ReasonCancelledByExecution.Text()+r.Execution)
 			if ended := d.Execution(before.ID()); before.Result == nil && ended.Result != nil && d.Run(e.Run).Durable {
 				d.Put(ended.WithFacts(func(f *state.Facts) { f.CancelledBy = r.Execution }))
 			}

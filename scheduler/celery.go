@@ -109,8 +109,8 @@ func celeryMayHaveBadEnv(v *state.View, e *state.Execution) bool {
 // which may never have had a process. A task that cancels itself has already done so, and one
 // that is rerun continues.
 func (d *decision) recordCeleryCancellation(e *state.Execution) {
-	if e.Result.Type != state.ResultCancelled || e.Result.Reason == cancelledByExecution+e.ID().String() ||
-		e.Result.Reason == stepWasRerun || celeryID(&d.View, e) == "" || d.Workflow(e.Workspace, celeryModule, celeryCancelled) == nil {
+	if e.Result.Type != state.ResultCancelled || e.Result.CancelledBy() == e.ID().String() ||
+		e.Result.ReasonCode() == state.ReasonRerun || celeryID(&d.View, e) == "" || d.Workflow(e.Workspace, celeryModule, celeryCancelled) == nil {
 		return
 	}
 	wasRunning := state.Value{Data: strconv.AppendBool(nil, celeryStarted(&d.View, e))}
@@ -132,7 +132,7 @@ func Redelivery(v *state.View, e *state.Execution) (follows string, revoked bool
 	// Attempts that have not begun to run the task say nothing about it, however they ended.
 	follows = "submission"
 	for earlier := e; earlier.Attempt > 1 && (id != "" || started > 0); {
-		if earlier = predecessorOf(v, earlier); earlier == nil || earlier.Result.Reason == stepWasRepaired {
+		if earlier = predecessorOf(v, earlier); earlier == nil || earlier.Result.ReasonCode() == state.ReasonRepaired {
 			return "rerun", false // a user has asked for it
 		}
 		if earlier.Attempt == started {

@@ -17,9 +17,6 @@ const (
 	CodeCleanedUp = "cleaned_up"
 )
 
-// reasonNotStarted is the reason of a call that an interrupted workflow made before its clean-up.
-const reasonNotStarted = "it was not started, because its workflow had been cancelled or had timed out"
-
 // SyncCleanup records the cleanup option of a running workflow, and what has happened to its
 // process. It sets Response.Interruption and Response.Ready. It is idempotent.
 type SyncCleanup struct {
@@ -184,8 +181,7 @@ func wasNotStarted(v *state.View, caller *state.Execution, s *state.Step) bool {
 	if caller.Interruption == nil {
 		return false
 	}
-	r := v.Execution(state.ExecutionID{Run: s.Run, Step: s.Number, Attempt: 1}).Result
-	return r != nil && r.Reason == reasonNotStarted
+	return v.Execution(state.ExecutionID{Run: s.Run, Step: s.Number, Attempt: 1}).Result.ReasonCode() == state.ReasonNotStarted
 }
 
 // finishCleanup is finish for an interrupted workflow. Unless the clean-up resumes in another

@@ -32,7 +32,7 @@ func effectOf(v *state.View, s *state.Step) (e effect, ok bool) {
 		e.exclusive = interruptedAttempt(v, latest) != nil
 		e.declared = e.declared || e.exclusive || latest.Node != ""
 	}
-	e.declared = e.declared || outcome.Reason == ReasonEffectUnknown || wasSwallowed(v, s)
+	e.declared = e.declared || outcome.ReasonCode() == state.ReasonEffectUnknown || wasSwallowed(v, s)
 	return e, e.declared || hasItemProgress(v, latest) || hasReceivedDecision(v, s.ID())
 }
 

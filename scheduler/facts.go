@@ -15,9 +15,7 @@ func factsOf(e *state.Execution) (facts state.Facts) {
 	switch r := e.Result; {
 	case r == nil:
 	case r.Type == state.ResultCancelled && facts.CancelledBy == "":
-		if by, ok := strings.CutPrefix(r.Reason, cancelledByExecution); ok {
-			facts.CancelledBy = by
-		}
+		facts.CancelledBy = r.CancelledBy()
 	case r.Error == nil || facts.Raised != "":
 	case strings.HasSuffix(r.Error.Type, "TimeoutError"):
 		facts.Raised = state.ErrorTimeout

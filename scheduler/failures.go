@@ -138,7 +138,7 @@ func (d *decision) hasUnknownOutcome(root *state.Execution) bool {
 		if outcome := Outcome(&d.View, d.LatestAttempt(s.ID()).ID()); outcome != nil && outcome.Type == state.ResultValue {
 			continue // a user has provided its result
 		}
-		if d.unknownOnceKey(e) != nil || !factsOf(e).Claimed && (s.Once || e.Result.Reason == ReasonEffectUnknown) {
+		if d.unknownOnceKey(e) != nil || !factsOf(e).Claimed && (s.Once || e.Result.ReasonCode() == state.ReasonEffectUnknown) {
 			return true
 		}
 	}

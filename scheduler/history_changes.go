@@ -12,10 +12,6 @@ import (
 // ErrorNondeterminism is the type of the error with which an agent stops a strict execution.
 const ErrorNondeterminism = "NondeterminismError"
 
-// ReasonChangedCode is the Reason of such a result if a new call may repeat or contradict something
-// recorded. It has this text whatever has changed, because it is stored.
-const ReasonChangedCode = "the code has changed"
-
 // Two values of History.Change, which completes a sentence about the step.
 const (
 	ChangeOfCode = "its code has changed"

@@ -24,7 +24,7 @@ func (r *replay) policyFor(prev, next *state.Execution) retryPolicy {
 		keepHandledFailures: keepsFailures(next, r.strict),
 		keepEventTimeouts:   !next.ForgetFailures,
 		renewLastTimeout:    next.ForgetFailures || timedOut(prev),
-		keepUnusedTime:      prev.Result != nil && prev.Result.Reason == ReasonChangedCode,
+		keepUnusedTime:      prev.Result.ReasonCode() == state.ReasonChangedCode,
 	}
 }
 

@@ -320,7 +320,7 @@ func (d *decision) applyOnceResult(k *state.OnceKey, e *state.Execution, continu
 // isSafeToRepeat reports whether the function of a failed execution has raised an exception itself, or
 // else has read its idempotency key, with which the receiver recognizes a repetition.
 func isSafeToRepeat(e *state.Execution) bool {
-	if r := e.Result; r.Reason == ReasonEffectUnknown {
+	if r := e.Result; r.ReasonCode() == state.ReasonEffectUnknown {
 		return false
 	} else if hasKnownOutcome(r) && r.Error != nil && r.Error.Type != errorInternal { // not a result that could not be stored
 		return true

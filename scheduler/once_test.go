@@ -37,7 +37,7 @@ func TestOnceStatus(t *testing.T) {
 	t.Parallel()
 	raised := state.Result{Type: state.ResultError, Error: &state.Error{Type: "E"}}
 	crashed := state.Result{Type: state.ResultError, Error: &state.Error{Type: "internal", Crashed: true}}
-	doubted := state.Result{Type: state.ResultError, Error: raised.Error, Reason: ReasonEffectUnknown}
+	doubted := state.Result{Type: state.ResultError, Error: raised.Error, Reason: state.ReasonEffectUnknown.Text()}
 	for name, c := range map[string]struct {
 		result             state.Result
 		keyRead, noRestart bool

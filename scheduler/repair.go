@@ -240,7 +240,7 @@ func (r *RepairStep) countRepeatedCalls(d *decision, chain []*state.Execution) m
 		}
 		for s := range d.Children(e.ID()) {
 			outcome := Outcome(&d.View, d.LatestAttempt(s.ID()).ID())
-			if !inChain[s.ID()] && s.MemoKey == "" && (outcome == nil || outcome.Type == state.ResultValue || outcome.Reason == deletedReason) {
+			if !inChain[s.ID()] && s.MemoKey == "" && (outcome == nil || outcome.Type == state.ResultValue || outcome.ReasonCode() == state.ReasonOutcomeDeleted) {
 				counts[s.Target] += max(s.Items, 1)
 			}
 		}
@@ -318,18 +318,15 @@ func (d *decision) newManualAttempt(s *state.Step, latest *state.Execution) *sta
 	return e
 }
 
-// stepWasRepaired is the reason of the result of an attempt that a repair supersedes.
-const stepWasRepaired = "the step was repaired"
-
 // supersede ends an unfinished attempt. Unlike with a cancellation, its callers keep waiting and
 // receive the outcome of the next attempt.
 func (d *decision) supersede(old, next *state.Execution) {
 	if old = d.Execution(old.ID()); old.Result != nil {
-		d.cancelStreams(old, stepWasRepaired)
+		d.cancelStreams(old, state.ReasonRepaired.Text())
 		return
 	}
 	d.closeEventWaits(old, nil)
-	d.end(old, &state.Result{Type: state.ResultAbandoned, Reason: stepWasRepaired, Retry: next.Attempt}, nil, 0)
+	d.end(old, &state.Result{Type: state.ResultAbandoned, Reason: state.ReasonRepaired.Text(), Retry: next.Attempt}, nil, 0)
 	d.passLimits(old, next, true)
 	if next.Repair != nil && next.Repair.ResultProvided {
 		d.cancelDescendants(d.resumedFrom(old).ID(), old.Attempt, false)

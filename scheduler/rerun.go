@@ -135,9 +135,6 @@ func (r *RerunStep) start(d *decision, id state.StepID) (*state.Execution, error
 	return e, nil
 }
 
-// stepWasRerun is the reason of the results of the attempts that a rerun ends.
-const stepWasRerun = "the step was rerun"
-
 // cancelAttempts cancels what the step is still doing in the workspace, and returns its unfinished
 // attempt, or nil.
 func (r *RerunStep) cancelAttempts(d *decision, step *state.Step) (unfinished *state.Execution) {
@@ -147,9 +144,9 @@ func (r *RerunStep) cancelAttempts(d *decision, step *state.Step) (unfinished *s
 			unfinished = e
 		}
 		if e.Workspace == r.Workspace && (e.Result == nil || d.spawned(e) != nil && Outcome(&d.View, e.ID()) == nil) {
-			d.cancelCall(e, stepWasRerun, resumes)
+			d.cancelCall(e, state.ReasonRerun.Text(), resumes)
 		} else if e.Workspace == r.Workspace {
-			d.cancelStreams(e, stepWasRerun)
+			d.cancelStreams(e, state.ReasonRerun.Text())
 		}
 	}
 	return unfinished

@@ -64,16 +64,13 @@ func IsDeleted(v *state.View, run string) bool {
 // Without an outcome, the run of e would appear to be unfinished forever.
 func withDeletedLink(e *state.Execution) *state.Execution {
 	resolved := *e
-	resolved.Result = &state.Result{Type: state.ResultAbandoned, Reason: deletedReason}
+	resolved.Result = &state.Result{Type: state.ResultAbandoned, Reason: state.ReasonOutcomeDeleted.Text()}
 	return &resolved
 }
 
-const deletedReason = "its outcome is no longer known, because the run that provided it was deleted"
-
 // outcomeWasDeleted reports whether e has the outcome of a deleted run, which may have succeeded.
 func outcomeWasDeleted(v *state.View, e *state.Execution) bool {
-	outcome := Outcome(v, e.ID())
-	return outcome != nil && outcome.Reason == deletedReason
+	return Outcome(v, e.ID()).ReasonCode() == state.ReasonOutcomeDeleted
 }
 
 // holdsDeletedHandle reports whether a value has the handle of a deleted run. value may be nil.
@@ -108,7 +105,7 @@ func (d *decision) checkValuesKept(id state.StepID, checked map[string]bool) err
 			continue
 		}
 		switch outcome := last.Result; {
-		case outcome.Value.Expired(), outcome.Reason == deletedReason:
+		case outcome.Value.Expired(), outcome.ReasonCode() == state.ReasonOutcomeDeleted:
 			return &Error{Code: CodeBadRequest, Hint: submitAgainHint,
 				Message: "step " + id.String() + " cannot run again: the result of step " + step.String() + " came from run " + state.ExtractRunID(e.Result.Link) + ", and was deleted or has expired"}
 		case outcome.Type != state.ResultValue && e.Result.Type == state.ResultSpawned && !checked[last.Run] && d.Run(last.Run) != nil: // it would be resumed

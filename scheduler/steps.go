@@ -192,7 +192,7 @@ func (d *decision) startCall(c *stepCall) (Response, error) {
 		d.recordFailure(c.item, first)
 	} else if tooLate {
 		first.Wait = state.WaitNone
-		d.end(first, &state.Result{Type: state.ResultCancelled, Reason: reasonNotStarted}, nil, 0)
+		d.end(first, &state.Result{Type: state.ResultCancelled, Reason: state.ReasonNotStarted.Text()}, nil, 0)
 	} else {
 		d.queue(first, step.Delay)
 	}

@@ -36,7 +36,7 @@ func (d *decision) staysUnknown(e *state.Execution, c *stepCall) bool {
 			return d.unknownOnceKey(e) != nil
 		}
 	}
-	return c.Once || e.Once && e.Result != nil && e.Result.Reason == ReasonEffectUnknown
+	return c.Once || e.Once && e.Result.ReasonCode() == state.ReasonEffectUnknown
 }
 
 // interruptedAttempt returns the last attempt of e's step that has started in e's workspace, unless
@@ -53,13 +53,10 @@ func interruptedAttempt(v *state.View, e *state.Execution) (started *state.Execu
 	return started
 }
 
-// ReasonEffectUnknown is the Reason of a result if the function has raised coflux.EffectUnknown.
-const ReasonEffectUnknown = "its effect is unknown"
-
 // hasKnownOutcome reports whether the function has returned a result, which may be nil, or has
 // raised it without doubting its effect.
 func hasKnownOutcome(r *state.Result) bool {
-	return r != nil && !r.Lost() && r.Reason != ReasonEffectUnknown && (r.Type == state.ResultValue || r.Type == state.ResultError || r.Type == state.ResultRecurred)
+	return r != nil && !r.Lost() && r.ReasonCode() != state.ReasonEffectUnknown && (r.Type == state.ResultValue || r.Type == state.ResultError || r.Type == state.ResultRecurred)
 }
 
 // warnIfRepeated warns that a retry or rerun makes a call with restart=False again, after it has

@@ -139,7 +139,7 @@ type Result struct {
 	Value *Value     `codec:"v,omitempty"`
 	Error *Error     `codec:"e,omitempty"`
 	// Reason is a message that explains why an execution was abandoned, cancelled or timed out. It
-	// may be empty.
+	// may be empty. Decisions use ReasonCode instead.
 	Reason string `codec:"w,omitempty"`
 	// Retry is the number of the attempt that follows this failure, recurrence or suspension; 0 =
 	// none.

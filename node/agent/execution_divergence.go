@@ -289,7 +289,7 @@ func (e *execution) failIfHeld() bool {
 func (e *execution) failStrict(message string) { e.stop(message, "") }
 
 // failChanged is like failStrict, and also stops the execution's strict callers.
-func (e *execution) failChanged(message string) { e.stop(message, scheduler.ReasonChangedCode) }
+func (e *execution) failChanged(message string) { e.stop(message, state.ReasonChangedCode.Text()) }
 
 func (e *execution) stop(message, reason string) {
 	e.report(state.Result{Type: state.ResultError, Reason: reason,

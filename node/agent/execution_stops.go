@@ -194,7 +194,7 @@ func (e *execution) failIfContinuingEarly() bool {
 // reports whether it did so. An except clause would otherwise treat the stop as a failure of the call.
 // It may be called from any goroutine.
 func (e *execution) stopWithCallee(r *state.Result) bool {
-	if r == nil || r.Error == nil || r.Reason != scheduler.ReasonChangedCode {
+	if r == nil || r.Error == nil || r.ReasonCode() != state.ReasonChangedCode {
 		return false
 	}
 	e.a.mu.Lock()

@@ -13,7 +13,6 @@ import (
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/pyexec/confine"
-	"github.com/coflux-mesh/coflux/scheduler"
 	"golang.org/x/sync/errgroup"
 )
 
@@ -317,7 +316,7 @@ func resultToState(r pyexec.Result) state.Result {
 	}
 	result := state.Result{Type: state.ResultError, Error: truncateError(out)}
 	if state.ErrorKind(r.Error.Kind) == state.ErrorEffectUnknown {
-		result.Reason = scheduler.ReasonEffectUnknown
+		result.Reason = state.ReasonEffectUnknown.Text()
 	}
 	return result
 }

@@ -119,7 +119,7 @@ var mutations = []mutation.Bug{
 	{"kept limit: it lapses although a node can run it", "KeptLimitDoesNotLapse$", "scheduler/limits_keepers.go", "case !l.canResume(row):", "case true:"},
 	{"kept limit: it is shared after it has lapsed", "KeptLimitLapses$", "scheduler/placement.go", "d.takeLapsedLimit(k, e)", "_ = k"},
 	{"limit: arguments are ignored", "", "scheduler/limits.go", "return limitNamePart(arguments[p.Index])", "return d.Name"},
-	{"a rerun does not cancel the earlier attempt", "", "scheduler/rerun.go", `d.cancelCall(e, stepWasRerun, resumes)`, "_ = resumes"},
+	{"a rerun does not cancel the earlier attempt", "", "scheduler/rerun.go", `d.cancelCall(e, state.ReasonRerun.Text(), resumes)`, "_ = resumes"},
 	{"a run's tags are not inherited", "", "scheduler/tags.go", "maps.Copy(tags, run.Requires)", ""},
 	{"a step's tags are ignored", "", "scheduler/tags.go", "maps.Copy(tags, s.Requires)", ""},
 	{"an empty list does not remove a tag", "", "scheduler/tags.go", "func(_ string, values []string) bool { return len(values) == 0 }", "func(name string, values []string) bool { v := run.Requires[name]; if len(values) == 0 && len(v) > 0 { tags[name] = v }; return len(tags[name]) == 0 }"},

@@ -1,0 +1,73 @@
+package state
+
+import "strings"
+
+// ReasonCode identifies a reason of a result on which decisions depend. It is stored and sent as its
+// Text, in Result.Reason, which is what older versions write and compare.
+type ReasonCode int
+
+// The reason codes.
+const (
+	// ReasonOther is any reason that is only displayed, or none.
+	ReasonOther ReasonCode = iota
+	// ReasonEffectUnknown means that the function has raised coflux.EffectUnknown.
+	ReasonEffectUnknown
+	// ReasonChangedCode means that a replay was stopped because a new call may repeat or contradict
+	// something recorded, whatever has changed.
+	ReasonChangedCode
+	// ReasonNotStarted marks a call that an interrupted workflow made before its clean-up.
+	ReasonNotStarted
+	// ReasonRerun marks an attempt that a rerun has ended.
+	ReasonRerun
+	// ReasonRepaired marks an attempt that a repair has superseded.
+	ReasonRepaired
+	// ReasonOutcomeDeleted means that the run that provided the outcome was deleted.
+	ReasonOutcomeDeleted
+	// ReasonCancelledByExecution is followed by the ID of the execution that cancelled this one.
+	ReasonCancelledByExecution
+
+	reasonCodeCount
+)
+
+// Text returns the Result.Reason for the code. These texts are persisted, and must never change.
+func (c ReasonCode) Text() string {
+	switch c {
+	case ReasonEffectUnknown:
+		return "its effect is unknown"
+	case ReasonChangedCode:
+		return "the code has changed"
+	case ReasonNotStarted:
+		return "it was not started, because its workflow had been cancelled or had timed out"
+	case ReasonRerun:
+		return "the step was rerun"
+	case ReasonRepaired:
+		return "the step was repaired"
+	case ReasonOutcomeDeleted:
+		return "its outcome is no longer known, because the run that provided it was deleted"
+	case ReasonCancelledByExecution:
+		return "cancelled by execution "
+	default:
+		return ""
+	}
+}
+
+// ReasonCode classifies the reason of r, which may be nil.
+func (r *Result) ReasonCode() ReasonCode {
+	if r == nil {
+		return ReasonOther
+	}
+	for c := range reasonCodeCount {
+		if r.Reason == c.Text() || c == ReasonCancelledByExecution && r.CancelledBy() != "" {
+			return c
+		}
+	}
+	return ReasonOther
+}
+
+// CancelledBy returns the execution ID of ReasonCancelledByExecution, or "" for any other reason.
+func (r *Result) CancelledBy() string {
+	if id, ok := strings.CutPrefix(r.Reason, ReasonCancelledByExecution.Text()); ok {
+		return id
+	}
+	return ""
+}
