@@ -15,6 +15,7 @@ import (
 	"github.com/coflux-mesh/coflux/cmd/internal/human"
 	"github.com/coflux-mesh/coflux/cmd/internal/wait"
 	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/text/durations"
 )
 
 const alertsHelp = `Sends notifications when something goes wrong in the workspace. The current leader sends them, even
@@ -271,7 +272,7 @@ func alertRows(alerts []client.Alert, workspace string) [][]string {
 			on += " after " + (time.Duration(*alert.After) * time.Millisecond).String()
 		}
 		if alert.RemindMs != 0 {
-			on += "; reminders every " + human.FormatDuration(alert.RemindMs)
+			on += "; reminders every " + durations.Format(alert.RemindMs)
 		}
 		if alert.MutedUntil != 0 {
 			lastNotification = "muted until " + human.FormatTime(alert.MutedUntil)

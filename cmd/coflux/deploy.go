@@ -18,6 +18,7 @@ import (
 	"github.com/coflux-mesh/coflux/cmd/internal/human"
 	"github.com/coflux-mesh/coflux/cmd/internal/term"
 	"github.com/coflux-mesh/coflux/cmd/internal/wait"
+	"github.com/coflux-mesh/coflux/node/api/activation"
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/text/bytesize"
 )
@@ -228,7 +229,7 @@ func (a *app) printWorkflows(d *deploy.Result) {
 	for _, w := range d.Workflows {
 		var times []string
 		for _, name := range w.Schedules[:min(len(w.Schedules), maxSchedulesListed)] {
-			text := declaredTimes(d.ScheduleDetails[name])
+			text := activation.DeclaredTimes(d.ScheduleDetails[name])
 			if d.ScheduleDetails[name].Paused {
 				text += ", paused"
 			}

@@ -16,6 +16,7 @@ import (
 	"github.com/coflux-mesh/coflux/cmd/internal/wait"
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/text/bytesize"
+	"github.com/coflux-mesh/coflux/node/text/durations"
 )
 
 // showHistory shows the size of the archive, the retention settings and the disk usage.
@@ -44,21 +45,21 @@ func showHistory(ctx context.Context, a *app, c *client.Client, _ []string) erro
 		if w.Oldest != nil {
 			oldest = human.FormatTime(*w.Oldest)
 		}
-		keptFor := human.FormatDuration(w.KeepMs)
+		keptFor := durations.Format(w.KeepMs)
 		if w.KeepValuesMs > 0 {
-			keptFor += ", values " + human.FormatDuration(w.KeepValuesMs)
+			keptFor += ", values " + durations.Format(w.KeepValuesMs)
 		}
 		rows = append(rows, []string{w.Name, strconv.Itoa(w.Runs), strconv.Itoa(w.Packs), bytesize.Format(float64(w.Bytes)), oldest, strconv.Itoa(w.Removed),
 			keptFor, fmt.Sprintf("%d runs, %s", w.KeepRuns, bytesize.Format(float64(w.KeepBytes)))})
 		for _, name := range slices.Sorted(maps.Keys(w.Workflows)) {
 			age, maxRuns := "", ""
 			if k := w.Workflows[name].KeepMs; k != nil {
-				age = human.FormatDuration(*k)
+				age = durations.Format(*k)
 			}
 			if k := w.Workflows[name].KeepValuesMs; k != nil {
 				values := "as long as runs"
 				if *k > 0 {
-					values = human.FormatDuration(*k)
+					values = durations.Format(*k)
 				}
 				age = strings.TrimPrefix(age+", values "+values, ", ")
 			}
@@ -71,7 +72,7 @@ func showHistory(ctx context.Context, a *app, c *client.Client, _ []string) erro
 	if err := a.table(rows); err != nil {
 		return err
 	}
-	_, err = fmt.Fprintf(a.stdout, "Finished runs are moved from memory to the archive after %s.\n", human.FormatDuration(doc.Value.ArchiveAfterMs))
+	_, err = fmt.Fprintf(a.stdout, "Finished runs are moved from memory to the archive after %s.\n", durations.Format(doc.Value.ArchiveAfterMs))
 	if err != nil || usage == nil {
 		return err
 	}

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/cmd/internal/human"
+	"github.com/coflux-mesh/coflux/node/text/durations"
 )
 
 func TestParseAndFormatDuration(t *testing.T) {
@@ -19,8 +20,8 @@ func TestParseAndFormatDuration(t *testing.T) {
 		}
 	}
 	for ms, want := range map[int64]string{7_776_000_000: "90 days", 129_600_000: "36h", 300_000: "5m", 1000: "1s", 90_000: "1m30s", 5_400_000: "1h30m"} {
-		if got := human.FormatDuration(ms); got != want {
-			t.Errorf("FormatDuration(%d) = %q, want %q", ms, got, want)
+		if got := durations.Format(ms); got != want {
+			t.Errorf("durations.Format(%d) = %q, want %q", ms, got, want)
 		}
 	}
 }

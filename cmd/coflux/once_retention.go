@@ -11,6 +11,7 @@ import (
 	"github.com/coflux-mesh/coflux/cmd/internal/human"
 	"github.com/coflux-mesh/coflux/cmd/internal/wait"
 	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/text/durations"
 )
 
 const onceForgetHelp = `
@@ -164,7 +165,7 @@ func (o *onceLifetimeOptions) run(ctx context.Context, a *app, c *client.Client,
 	if a.json() {
 		return a.printJSONValue(map[string]any{"lifetimeMs": lifetime, "keys": keys})
 	}
-	fmt.Fprintf(a.stdout, "Keys are kept for %s after their calls have ended. The workspace has %s.\n", human.FormatDuration(lifetime), human.Count(keys, "key"))
+	fmt.Fprintf(a.stdout, "Keys are kept for %s after their calls have ended. The workspace has %s.\n", durations.Format(lifetime), human.Count(keys, "key"))
 	return nil
 }
 

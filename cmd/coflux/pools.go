@@ -17,6 +17,7 @@ import (
 	"github.com/coflux-mesh/coflux/cmd/internal/human"
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/text/bytesize"
+	"github.com/coflux-mesh/coflux/node/text/durations"
 	"github.com/coflux-mesh/coflux/node/text/escape"
 )
 
@@ -116,7 +117,7 @@ func inspectPool(ctx context.Context, a *app, c *client.Client, workspace string
 	for _, field := range [][2]string{
 		{"Pool", p.Name}, {"Status", p.Status}, {"Driver", s.Driver}, {"Launcher", cmp.Or(p.Launcher, "none")},
 		{"Workers", fmt.Sprintf("%d connected and %d pending, of at most %d", p.Workers, p.Pending, s.MaxWorkers)}, {"Hours", formatPoolHours(p)},
-		{"Time limit", human.FormatDuration(s.TimeLimitMs)}, {"Idle timeout", human.FormatDuration(s.IdleTimeoutMs)}, {"Each worker", strings.Join(resources, ", ")},
+		{"Time limit", durations.Format(s.TimeLimitMs)}, {"Idle timeout", durations.Format(s.IdleTimeoutMs)}, {"Each worker", strings.Join(resources, ", ")},
 		{"Provides", formatTags(s.Provides)}, {"Accepts", formatTags(s.Accepts)}, {"Python", cmp.Or(strings.TrimSpace(p.Python+" "+p.Platform), "not known yet")},
 	} {
 		fmt.Fprintf(a.stdout, "%-14s%s\n", field[0]+":", printable(field[1]))

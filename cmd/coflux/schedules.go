@@ -21,6 +21,7 @@ import (
 	"github.com/coflux-mesh/coflux/cmd/internal/human"
 	"github.com/coflux-mesh/coflux/cmd/internal/wait"
 	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/text/durations"
 	"github.com/coflux-mesh/coflux/node/text/escape"
 	"github.com/coflux-mesh/coflux/node/text/truncate"
 	"github.com/coflux-mesh/coflux/scheduler/timezones"
@@ -172,7 +173,7 @@ func inspectSchedule(ctx context.Context, a *app, c *client.Client, workspace st
 	}
 	catchUp := "all missed times"
 	if ms, err := strconv.ParseInt(string(s.CatchUp), 10, 64); err == nil {
-		catchUp = "the latest missed time, if it is less than " + human.FormatDuration(ms) + " old"
+		catchUp = "the latest missed time, if it is less than " + durations.Format(ms) + " old"
 	}
 	origin := "created manually"
 	if s.Declared {
@@ -524,17 +525,5 @@ func changeSchedule(verb string, change func(*client.Client, context.Context, st
 // advisory, so a failed request is ignored.
 func warnAboutSchedules(ctx context.Context, a *app, c *client.Client, workspace string) {
 	doc, _ := c.Schedules(ctx, workspace)
-	byReason := map[string][]string{}
-	for name, s := range doc.Value {
-		if s.Blocked != "" {
-			byReason[s.Blocked] = append(byReason[s.Blocked], name)
-		}
-	}
-	for _, reason := range slices.Sorted(maps.Keys(byReason)) {
-		names, others := byReason[reason], ""
-		if len(names) > 1 {
-			others = fmt.Sprintf(" and %d more", len(names)-1)
-		}
-		a.logf("warning: schedule %s%s cannot start: %s", slices.Min(names), others, reason)
-	}
+	a.activationReporter().BlockedSchedules(doc.Value)
 }

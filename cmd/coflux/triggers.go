@@ -14,6 +14,7 @@ import (
 	"github.com/coflux-mesh/coflux/cmd/internal/human"
 	"github.com/coflux-mesh/coflux/cmd/internal/wait"
 	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/text/durations"
 )
 
 const triggersHelp = `A trigger starts its workflow when an event occurs. It is declared in code and named after its
@@ -225,7 +226,7 @@ func sourceRows(s client.Source) (rows [][]string) {
 		rows = append(rows, []string{"Expects", expect})
 	}
 	if s.Every > 0 {
-		rows = append(rows, []string{"Polls", "every " + human.FormatDuration(s.Every)})
+		rows = append(rows, []string{"Polls", "every " + durations.Format(s.Every)})
 	}
 	argument := "the path"
 	switch {
@@ -243,7 +244,7 @@ func sourceRows(s client.Source) (rows [][]string) {
 	if s.Marker != "" {
 		readyWhen = "when its marker " + s.Marker + " exists"
 	} else if s.Rest > 0 {
-		readyWhen = "when it has not changed for " + human.FormatDuration(s.Rest)
+		readyWhen = "when it has not changed for " + durations.Format(s.Rest)
 	}
 	if s.ByContent {
 		readyWhen += ", unless its content has already triggered a run"

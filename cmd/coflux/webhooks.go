@@ -21,6 +21,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/webhook"
 	"github.com/coflux-mesh/coflux/node/text/bytesize"
 	"github.com/coflux-mesh/coflux/node/text/decode"
+	"github.com/coflux-mesh/coflux/node/text/durations"
 )
 
 const webhooksHelp = `A POST request to a webhook's URL starts its workflow. The URL works on every node, and requires the
@@ -259,7 +260,7 @@ func webhookRows(c *client.Client, webhooks []client.Webhook, details bool) [][]
 		case details:
 			response := "immediately"
 			if h.Wait > 0 {
-				response = "with the result, within " + human.FormatDuration(h.Wait)
+				response = "with the result, within " + durations.Format(h.Wait)
 			}
 			unit := "run"
 			if h.Event != "" {

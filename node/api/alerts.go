@@ -21,19 +21,23 @@ func (s *Server) alerts(w http.ResponseWriter, r *http.Request) ([]apitype.Alert
 	if err != nil {
 		return nil, err
 	}
+	return s.newAlertDocs(r, snap.View, id), nil
+}
+
+func (s *Server) newAlertDocs(r *http.Request, v *state.View, workspace string) []apitype.Alert {
 	docs := []apitype.Alert{}
-	for a := range snap.View.Alerts() {
-		if a.Workspace != id && (a.Workspace != "" || !PrincipalFromContext(r.Context()).CanAccessAll("")) {
+	for a := range v.Alerts() {
+		if a.Workspace != workspace && (a.Workspace != "" || !PrincipalFromContext(r.Context()).CanAccessAll("")) {
 			continue
 		}
 		doc := apitype.Alert{WorkspaceID: apitype.OrNil(a.Workspace), Name: a.Name, Workflow: apitype.OrNil(a.Workflow), On: a.On, After: timeOrNil(a.After),
 			To: s.displayDestination(a), CreatedAt: a.CreatedAt, SentAt: timeOrNil(a.SentAt), Trouble: apitype.OrNil(a.LastError), RemindMs: a.Remind}
-		if a.MutedUntil > meshTime(snap.View) {
+		if a.MutedUntil > meshTime(v) {
 			doc.MutedUntil = a.MutedUntil
 		}
 		docs = append(docs, doc)
 	}
-	return docs, nil
+	return docs
 }
 
 func (s *Server) displayDestination(a *state.Alert) string {

@@ -170,6 +170,9 @@ var sections = []section{
 		callUnchecked("/api/rollback", permWorker, (*Server).rollback,
 			"roll back to an older version of a deployment").
 			withNotes("The version gets a new number. The node that receives the request imports it first."),
+		callUnchecked("/api/compare_automation", permRead, (*Server).compareAutomation,
+			"what new code or variables have done to schedules and triggers").
+			withNotes("Call it before the change, and again afterwards with the snapshot from the first response. It changes nothing. Its advice refers to the web UI."),
 		action("/api/remove_deployment", permWorker, (*Server).removeDeployment,
 			"remove a deployment with all its versions").
 			withNotes("Its workflows are unregistered. The request is refused while unfinished executions need the deployment."),

@@ -37,12 +37,24 @@ func (s *Server) triggers(w http.ResponseWriter, r *http.Request, params *apityp
 	if poller != nil {
 		polls = poller.PollStatuses(workspace)
 	}
-	doc, nameFilter := map[string]apitype.Trigger{}, params.Name
-	v, predecessors := snap.View, map[string]string{}
+	doc, waiting := newTriggerDocs(snap.View, workspace, params.Name, polls), newWaitingRuns(snap.View, workspace)
+	for _, entry := range doc {
+		for i := range entry.Past {
+			s.addOutcome(r.Context(), snap.View, workspace, &entry.Past[i], waiting, params.Name != "")
+		}
+	}
+	if stale, _ := wantsStale(r); notLeaderErr != nil && len(doc) > 0 && !stale && !HasForwardedHeader(r) {
+		return nil, notLeaderErr
+	}
+	return doc, nil
+}
+
+// newTriggerDocs returns the triggers by name, without the outcomes of their runs.
+func newTriggerDocs(v *state.View, workspace, nameFilter string, polls map[string]wire.PollStatus) map[string]apitype.Trigger {
+	doc, predecessors := map[string]apitype.Trigger{}, map[string]string{}
 	for t := range v.Triggers(workspace) {
 		predecessors[t.Successor] = t.Name()
 	}
-	waiting := newWaitingRuns(v, workspace)
 	for t := range v.Triggers(workspace) {
 		if t.Removed || nameFilter != "" && nameFilter != t.Name() {
 			continue
@@ -50,15 +62,9 @@ func (s *Server) triggers(w http.ResponseWriter, r *http.Request, params *apityp
 		entry := newTriggerDoc(t, polls[t.Name()])
 		entry.Succeeds = predecessors[t.Name()]
 		entry.ExpectedBy, entry.Overdue = scheduler.ExpectedBy(v, t, time.Now().UnixMilli())
-		for i := range entry.Past {
-			s.addOutcome(r.Context(), v, workspace, &entry.Past[i], waiting, nameFilter != "")
-		}
 		doc[t.Name()] = entry
 	}
-	if stale, _ := wantsStale(r); notLeaderErr != nil && len(doc) > 0 && !stale && !HasForwardedHeader(r) {
-		return nil, notLeaderErr
-	}
-	return doc, nil
+	return doc
 }
 
 // addOutcome fills in the status and error of a run. An archived run may require reading a separate

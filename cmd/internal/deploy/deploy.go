@@ -15,6 +15,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
 	"github.com/coflux-mesh/coflux/cmd/internal/wait"
+	"github.com/coflux-mesh/coflux/node/api/activation"
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/text/bytesize"
 )
@@ -280,23 +281,8 @@ func (deployer *Deployer) checkCommit(ctx context.Context, p *Project, head *cli
 // Changes is the effect of a deploy or a rollback on the workspace. A field is nil if nothing has
 // changed.
 type Changes struct {
-	Schedules *ScheduleChanges `json:"schedules,omitempty"`
-	Triggers  *TriggerChanges  `json:"triggers,omitempty"`
-}
-
-// ScheduleChanges lists, by name, the schedules of a workspace that a deployment has changed.
-type ScheduleChanges struct {
-	Added   []string `json:"added"` // including the resumed ones
-	Removed []string `json:"removed"`
-	Changed []string `json:"changed"` // schedules whose times or arguments have changed
-}
-
-// TriggerChanges lists, by name, the triggers of a workspace that a deployment has changed.
-type TriggerChanges struct {
-	Added   []string          `json:"added"` // including the resumed ones
-	Removed []string          `json:"removed"`
-	Changed []string          `json:"changed"` // triggers whose watched source has changed
-	Renamed map[string]string `json:"renamed"` // new name to old name
+	Schedules *activation.ScheduleChanges `json:"schedules,omitempty"`
+	Triggers  *activation.TriggerChanges  `json:"triggers,omitempty"`
 }
 
 // FindVersion returns a version of a deployment, or the zero value if that version is not retained.

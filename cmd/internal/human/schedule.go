@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/text/durations"
 )
 
 // FormatSchedule formats a schedule, such as "0 2 * * * Europe/Berlin" or "every 15m".
@@ -15,7 +16,7 @@ func FormatSchedule(s client.Schedule) string {
 		return fmt.Sprintf("each %s, %d values", s.Each.Argument, s.Each.Total)
 	}
 	if s.Cron == nil {
-		return "every " + FormatDuration(*s.Every) + calendarSuffix(s)
+		return "every " + durations.Format(*s.Every) + calendarSuffix(s)
 	}
 	return *s.Cron + " " + s.Timezone + calendarSuffix(s)
 }

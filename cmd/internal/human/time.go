@@ -141,21 +141,6 @@ func (s *SecondsFlag) String() string { return strconv.FormatFloat(float64(*s), 
 
 func (s *SecondsFlag) Type() string { return "float64" }
 
-// FormatDuration formats milliseconds as a human-readable duration.
-func FormatDuration(ms int64) string {
-	const day = 24 * 60 * 60 * 1000
-	if ms >= 2*day {
-		return strconv.FormatInt(ms/day, 10) + " days"
-	}
-	text := (time.Duration(ms) * time.Millisecond).String()
-	for _, zero := range []string{"m0s", "h0m"} {
-		if strings.HasSuffix(text, zero) {
-			text = strings.TrimSuffix(text, zero[1:])
-		}
-	}
-	return text
-}
-
 // FormatTime formats a timestamp in local time, in a format that ParseTime accepts.
 func FormatTime(ms int64) string { return time.UnixMilli(ms).Format(time.DateTime) }
 

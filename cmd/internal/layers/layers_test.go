@@ -21,7 +21,7 @@ const module = "github.com/coflux-mesh/coflux"
 // comment above a row describes the package.
 var allowedImports = map[string][]string{
 	"cmd/coflux-node":    {"pyexec/supervisor", "cmd/internal/..."},
-	"cmd/coflux":         {"cmd/internal/layout", "pyexec/confine", "consensus/trust", "node/api/client", "node/telemetry/health", "node/api/webhook", "node/code/modules", "node/mesh/recovery", "node/storage/backup", "node/text/decode", "node/text/escape", "node/text/suggest", "node/value/render", "node/value/schema", "node/worker", "pyexec", "pyexec/parts", "pyexec/interpreter", "pyexec/supervisor", "scheduler/holidays", "scheduler/timezones", "cmd/internal/...", "consensus/atomicfile", "node/text/truncate", "node/text/bytesize"},
+	"cmd/coflux":         {"node/api/activation", "node/text/durations", "cmd/internal/layout", "pyexec/confine", "consensus/trust", "node/api/client", "node/telemetry/health", "node/api/webhook", "node/code/modules", "node/mesh/recovery", "node/storage/backup", "node/text/decode", "node/text/escape", "node/text/suggest", "node/value/render", "node/value/schema", "node/worker", "pyexec", "pyexec/parts", "pyexec/interpreter", "pyexec/supervisor", "scheduler/holidays", "scheduler/timezones", "cmd/internal/...", "consensus/atomicfile", "node/text/truncate", "node/text/bytesize"},
 	"cmd/coflux-checker": {"cmd/internal/..."},
 	// Starts a node from its flags. It needs consensus and logstore for the exit statuses of their
 	// errors, transport to query the mesh about a damaged node, and trust to recognize tokens.
@@ -36,7 +36,7 @@ var allowedImports = map[string][]string{
 	"cmd/internal/jsonfile": {"cmd/internal/output"},
 	"cmd/internal/output":   {"consensus/atomicfile"},
 	// Parses and formats times, sizes and values.
-	"cmd/internal/human": {"node/api/client", "node/value/render"},
+	"cmd/internal/human": {"node/text/durations", "node/api/client", "node/value/render"},
 	// Styled lines, tables and redrawing.
 	"cmd/internal/term": {"node/text/escape"},
 	// Renders a run as a tree.
@@ -46,7 +46,7 @@ var allowedImports = map[string][]string{
 	// Packs a project and deploys it.
 	"cmd/internal/dotenv": nil,
 	"cmd/internal/layout": {"node/code/bundle", "node/text/decode", "pyexec/project"},
-	"cmd/internal/deploy": {"cmd/internal/layout", "node/telemetry/health", "cmd/internal/dotenv", "node/text/decode", "pyexec/project", "cmd/internal/clierr", "cmd/internal/human", "cmd/internal/jsonfile", "cmd/internal/wait", "node/api/client", "node/code/bundle", "node/code/environment", "node/text/bytesize", "node/text/escape"},
+	"cmd/internal/deploy": {"node/api/activation", "cmd/internal/layout", "node/telemetry/health", "cmd/internal/dotenv", "node/text/decode", "pyexec/project", "cmd/internal/clierr", "cmd/internal/human", "cmd/internal/jsonfile", "cmd/internal/wait", "node/api/client", "node/code/bundle", "node/code/environment", "node/text/bytesize", "node/text/escape"},
 	// The local directory in which a failed step is debugged.
 	"cmd/internal/fix":    {"cmd/internal/clierr", "cmd/internal/deploy", "cmd/internal/download", "cmd/internal/jsonfile", "cmd/internal/runview", "node/api/client", "node/code/bundle", "node/code/environment", "pyexec/interpreter", "pyexec/project", "pyexec/sdk"},
 	"cmd/internal/doctor": {"cmd/internal/output", "node/api/client", "node/telemetry/health", "node/telemetry/support"},
@@ -115,7 +115,7 @@ var allowedImports = map[string][]string{
 	// Prepares data directories, for tests.
 	"node/testkit/datadir": {"consensus", "pyexec"},
 	// Serves HTTP requests. It imports bundle and environment for errors that a client can fix.
-	"node/api": {"node/secret/mask", "node/internal/clock", "pyexec/parts", "node/wire", "node/telemetry/health", "node/value/render", "node/api/webhook", "node/storage/archive", "node/storage/runindex", "node/telemetry/costs", "node/api/audit", "node/value/preview", "node/telemetry/notify", "node/api/openid", "node/api/compat", "scheduler", "consensus/state", "consensus/trust", "node/storage/asset", "node/storage/blob", "node/code/bundle", "node/code/environment", "node/telemetry/journal", "node/value/schema", "node/text/suggest", "node/text/escape", "scheduler/timezones", "node/apitype", "node/code/definition", "node/internal/fields", "node/api/bind", "node/text/truncate"},
+	"node/api": {"node/api/activation", "node/secret/mask", "node/internal/clock", "pyexec/parts", "node/wire", "node/telemetry/health", "node/value/render", "node/api/webhook", "node/storage/archive", "node/storage/runindex", "node/telemetry/costs", "node/api/audit", "node/value/preview", "node/telemetry/notify", "node/api/openid", "node/api/compat", "scheduler", "consensus/state", "consensus/trust", "node/storage/asset", "node/storage/blob", "node/code/bundle", "node/code/environment", "node/telemetry/journal", "node/value/schema", "node/text/suggest", "node/text/escape", "scheduler/timezones", "node/apitype", "node/code/definition", "node/internal/fields", "node/api/bind", "node/text/truncate"},
 	// The requests, documents and errors of the HTTP API.
 	"node/apitype": nil,
 	// Decodes JSON objects field by field.
@@ -138,6 +138,8 @@ var allowedImports = map[string][]string{
 	"node/mesh/gossip": nil,
 	// Asset manifests (file lists).
 	"node/storage/asset": nil,
+	// Reports changes to schedules and triggers.
+	"node/api/activation": {"node/apitype", "node/text/durations"},
 	// The audit log.
 	"node/api/audit": {"consensus/atomicfile"},
 	// The format and locations of backups.
@@ -193,6 +195,8 @@ var allowedImports = map[string][]string{
 	"node/text/decode": nil,
 	// Parses sizes such as "25M".
 	"node/text/bytesize": nil,
+	// Formats durations.
+	"node/text/durations": nil,
 	// Truncates strings.
 	"node/text/truncate": nil,
 	// Encrypts secrets.

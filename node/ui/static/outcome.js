@@ -3,7 +3,8 @@
 const MAY_BE_APPLIED = "the change may have been applied, or may be applied later";
 
 /** The POST routes whose outcome is not reported, because they change no workspace or node. */
-const UNREPORTED = /^\/api\/(check_run|test_trigger|preview_history|login|open_link)\b/;
+const UNREPORTED =
+  /^\/api\/(check_run|compare_automation|test_trigger|preview_history|login|open_link)\b/;
 
 /** Reports whether a POST request may be applied despite its error. */
 export function mayBeApplied(path, { status, code, outcome }) {

@@ -5,7 +5,7 @@ import { ChangeForm, ItemButton, TextField, useChanges, warning } from "../chang
 import { confirmAction } from "../dialog.js";
 import { useLive } from "../live.js";
 import { html, useState } from "../view.js";
-import { activationReport, readAutomation } from "./activation.js";
+import { prepareReport } from "./automation-report.js";
 import { queuedReport } from "./queued-report.js";
 import { whitespaceWarnings } from "./secrets.js";
 import { SettingsList, originText } from "./settings-list.js";
@@ -19,13 +19,13 @@ export function Environment({ workspace }) {
   const changes = useChanges("worker", list.refresh);
   const [prefill, setPrefill] = useState(null);
   const change = async (summary, fields) => {
-    const before = await readAutomation(workspace);
+    const report = await prepareReport(workspace);
     const reply = await postIdempotent("/api/change_env", { workspaceId: workspace, ...fields });
     return [
       `${summary}. This applies to new runs.`,
       ...queuedReport(workspace, reply.queued),
       ...reply.warnings.map(warning),
-      ...activationReport(before, await readAutomation(workspace)),
+      ...(await report()),
     ];
   };
   const set = async (fields) => {

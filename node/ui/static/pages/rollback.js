@@ -1,10 +1,10 @@
 // Rolls a deployment back to an earlier version.
 
-import { postIdempotent } from "../api.js";
+import { get, postIdempotent, topic } from "../api.js";
 import { warning } from "../changes.js";
 import { showDialog } from "../dialog.js";
 import { html } from "../view.js";
-import { activationReport, readAutomation } from "./activation.js";
+import { prepareReport } from "./automation-report.js";
 import { queuedReport } from "./queued-report.js";
 
 /** How long a node may take to import a version, in ms. */
@@ -24,7 +24,7 @@ export async function rollBack({ workspace, name, version, expects, modules }, s
   });
   if (!answer) return null;
   showProgress(`A node is importing version ${version} of ${name}…`);
-  const before = await readAutomation(workspace);
+  const report = await prepareReport(workspace);
   const request = {
     workspaceId: workspace,
     name,
@@ -42,19 +42,25 @@ export async function rollBack({ workspace, name, version, expects, modules }, s
     const choice = await showDialog({
       action: "Roll back",
       question: "Roll back with renamed triggers?",
-      details: renameEffects(error.details, before?.triggers ?? {}),
+      details: renameEffects(error.details, (await readAutomation(workspace))?.triggers ?? {}),
       fields: checkbox("carryOver", "Carry over the state and paused status"),
     });
     if (!choice) return null;
     deployed = await send(choice.has("carryOver") ? { carryOver: true } : {});
   }
-  const lines = activationReport(before, await readAutomation(workspace), deployed.resumed);
+  const lines = await report(deployed.resumed);
   return [
     `New runs use version ${deployed.version} of ${name}, which restores the code of version ${version}.`,
     ...queuedReport(workspace, deployed.queued),
     ...(deployed.warnings ?? []).map(warning),
     ...(lines.length > 0 ? lines : ["No schedule or trigger was added or removed."]),
   ];
+}
+
+/** Fetches the schedules and triggers. Resolves to null if that fails. */
+function readAutomation(workspace) {
+  const read = async (name) => [name, await get(topic("workspaces", workspace, name))];
+  return Promise.all(["schedules", "triggers"].map(read)).then(Object.fromEntries, () => null);
 }
 
 const checkbox = (name, label) =>
