@@ -22,7 +22,7 @@ type RunCheck struct {
 
 // DryRun is an attempt of a workflow that exists only in a scratch that is never committed. Its
 // requests are decided like any others, but nothing is placed, so the calls that it makes never
-// start. See "Checking a run" in DESIGN.md.
+// start. See "Checking a run" in replay/DESIGN.md.
 type DryRun struct {
 	batch *batch
 	// Execution is the attempt, which is assigned to an agent.

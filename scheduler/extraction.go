@@ -7,7 +7,7 @@ import (
 )
 
 // Changed code may move a call into a task or child workflow, whose history does not have it. A step
-// therefore stores the calls that its callers have not made again. See "Strict runs" in DESIGN.md.
+// therefore stores the calls that its callers have not made again. See "Strict runs" in replay/DESIGN.md.
 
 // CodeExtractedCall is the error code for a new call of a strict run that may repeat an earlier call
 // of another function. Details["step"] is that call. For the other details, see movedCallError.

@@ -10,7 +10,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// History is what an attempt of a step in a durable run replays. See DESIGN.md for the rules.
+// History is what an attempt of a step in a durable run replays. See replay/DESIGN.md for the rules.
 type History struct {
 	// Observations are in the order in which they were made.
 	Observations []state.Observation `codec:"o,omitempty"`

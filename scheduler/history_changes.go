@@ -53,7 +53,7 @@ func hasNewArguments(e *state.Execution) bool {
 }
 
 // changedCalls collects the calls of a step that a later attempt must not repeat. See "Strict runs"
-// in DESIGN.md.
+// in replay/DESIGN.md.
 type changedCalls struct {
 	// active is false if the step has neither changed nor been retried. History.Calls is then complete.
 	active bool

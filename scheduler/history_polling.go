@@ -8,7 +8,7 @@ import (
 
 // After suspend(), a function observes everything anew, so even unchanged code makes other calls. An
 // earlier call therefore counts only after a change, and only as far as the run shows that the
-// function would have made it again. See "Strict runs" in DESIGN.md.
+// function would have made it again. See "Strict runs" in replay/DESIGN.md.
 
 // polling is what the attempts that called suspend() show about their calls.
 type polling struct {

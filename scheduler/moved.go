@@ -10,7 +10,7 @@ import (
 )
 
 // Changed code may move a call out of a task or child workflow whose result is reused. No history
-// has that call, so a new call is looked up in the whole run. See "Strict runs" in DESIGN.md.
+// has that call, so a new call is looked up in the whole run. See "Strict runs" in replay/DESIGN.md.
 
 const (
 	// maxComparedRuns is the number of called workflows in which a new call is looked up.

@@ -214,9 +214,7 @@ func (c *check) fromLeader(f *wire.Frame) {
 func (c *check) progress(e *execution) (blocked, complete bool) {
 	c.agent.mu.Lock()
 	defer c.agent.mu.Unlock()
-	h := e.history
-	held := len(h.held) + len(h.operations.waiting)
-	blocked = held > 0
+	blocked = e.history.attempt.IsHolding()
 	for number, answered := range c.waits {
 		q := e.selects[number]
 		if q == nil && !e.idleWaits[number] {
@@ -225,7 +223,7 @@ func (c *check) progress(e *execution) (blocked, complete bool) {
 			blocked = true
 		}
 	}
-	return blocked && len(c.agent.requests) == 0, len(h.unmatched)+len(h.changed.unmatched)+len(h.operations.missing)+len(h.operations.changed)+len(h.operations.decided)+held == 0
+	return blocked && len(c.agent.requests) == 0, e.history.attempt.IsComplete()
 }
 
 // checkRunner runs the process of a check under its own ID, so that a real attempt with the same

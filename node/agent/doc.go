@@ -18,6 +18,10 @@
 // decided on the outcomes that are final by then. Pending waits get a reply right before the
 // process is killed.
 //
+// Replay: package scheduler/replay decides which calls of a durable run start. The agent provides the
+// lock, the timers and the requests (execution_replay.go), and the text of each conflict
+// (execution_conflicts.go).
+//
 // Checkpoints may be written faster than they can be committed. While a request with checkpoints is
 // in flight, the agent buffers later writes and keeps only the newest for each name. They are sent
 // before the execution's result, so the next attempt sees the last write.

@@ -18,6 +18,7 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/pyexec/stack"
 	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/replay"
 	"github.com/coflux-mesh/coflux/scheduler/timezones"
 	"golang.org/x/sync/semaphore"
 )
@@ -108,7 +109,7 @@ func (a *Agent) handleAssign(w *wire.Assign) {
 		reads: map[int64]*subscription{}, idleWaits: map[int64]bool{}, backlog: semaphore.NewWeighted(maxBacklog)}
 	e.claim.CoversReads = true
 	e.ctx, e.cancel = context.WithCancel(e.claim.Context(a.Ctx))
-	e.history = newHistory(w.History, w.Checkpoints)
+	e.history = newHistory(e.run, w.Target, w.History, w.Checkpoints)
 	e.series = newSeries(e.storeMetric, e.warnMetric)
 	a.executions[e.id] = e
 	a.signalBusy()
@@ -346,7 +347,7 @@ func (e *execution) Result(r pyexec.Result) {
 	e.a.Trace.Record(e.id, "body_result")
 	e.series.end()
 	e.do(func() {
-		if r.NextArguments != nil && e.failIfContinuingEarly() {
+		if r.NextArguments != nil && e.stopAtConflict((*replay.Attempt).ContinueAsNew) {
 			if r.Release != nil {
 				r.Release()
 			}

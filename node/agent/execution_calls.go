@@ -42,10 +42,8 @@ func (e *execution) Submit(req pyexec.SubmitRequest, reply func(pyexec.SubmitRep
 		r.Identity = e.identityOf(r, req.CallOrigin)
 		e.a.mu.Lock()
 		defer e.a.mu.Unlock()
-		if e.calls++; e.history != nil {
-			e.history.blockedOn = nil
-		}
-		e.callLocked(&call{r, hints, func(p scheduler.Reply) {
+		e.calls++
+		e.callLocked(r, hints, func(p scheduler.Reply) {
 			e.callCompleted()
 			if p.Err != nil {
 				reply(pyexec.SubmitReply{}, &pyexec.RequestError{Code: "submit_error", Message: p.Err.Message})
@@ -56,7 +54,7 @@ func (e *execution) Submit(req pyexec.SubmitRequest, reply func(pyexec.SubmitRep
 			}
 			e.a.Trace.RecordAt(p.Response.ExecutionID, "submit_received", received)
 			reply(pyexec.SubmitReply{ExecutionID: p.Response.ExecutionID, Module: p.Response.Module, Target: p.Response.Target}, nil)
-		}})
+		})
 	})
 }
 

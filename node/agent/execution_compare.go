@@ -3,11 +3,40 @@ package agent
 import (
 	"cmp"
 	"fmt"
+	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/value/preview"
 	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/replay"
 )
+
+// readTimeout is how long the leader may take to describe a recorded call.
+const readTimeout = 10 * time.Second
+
+// readCalls fetches a recorded call from the leader. It returns nil if there is no response. A step
+// without a run belongs to the execution's own.
+func (e *execution) readCalls(step state.StepID) *scheduler.Calls {
+	response := make(chan *scheduler.Calls, 1)
+	e.sendRequest(&scheduler.ReadCalls{Execution: e.id, Run: step.Run, Step: step.Number}, func(p scheduler.Reply) { response <- p.Response.Calls })
+	select {
+	case found := <-response:
+		return found
+	case <-time.After(readTimeout):
+	case <-e.ctx.Done():
+	}
+	return nil
+}
+
+// readEarlier fetches the earlier call of a conflict. It returns only the target if there is no
+// response.
+func (e *execution) readEarlier(c *replay.Conflict) *scheduler.Calls {
+	step, target := state.StepID{Number: c.Earlier.Step}, c.Earlier.Target
+	if id, ok := state.ParseStepID(c.Step); ok {
+		step, target = id, c.Call.Target
+	}
+	return cmp.Or(e.readCalls(step), &scheduler.Calls{Recorded: scheduler.Call{Target: target}})
+}
 
 func callOf(r *scheduler.SubmitStep) scheduler.Call {
 	return scheduler.Call{Module: r.Module, Target: r.Target, Arguments: r.Arguments}

@@ -1,99 +1,255 @@
 package agent
 
 import (
+	"cmp"
+	"fmt"
+	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/value/preview"
 	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/replay"
 )
 
-// conflict is the recorded effect that a new call may repeat, or the recorded decision that it may
-// contradict. At most one field is set.
-type conflict struct {
-	call    scheduler.ChangedCall
-	nested  state.UnmatchedCall
-	decided *scheduler.Operation
+// This file renders a replay.Conflict as an error or a warning. Its functions may read calls from the
+// leader, and are called only from the effects queue.
+
+// describeStop explains why a strict execution has stopped, and how to continue.
+func (e *execution) describeStop(c *replay.Conflict) string {
+	switch c.Kind {
+	case replay.ReplacesCall:
+		recorded, advice := e.readEarlier(c).Recorded, acceptAllAdvice(e.run)
+		if recorded.Target == c.Call.Target {
+			advice = reuseAdvice(e.stepName(c.Earlier.Step), e.run) + "\n" + advice
+		}
+		return e.describeDivergence(recorded, callOf(c.Call.SubmitStep)) + " The new call was not started.\n" + advice
+	case replay.ReplacesOperation:
+		if c.Call != nil {
+			return e.describeReplacement(c) + " The new call was not started."
+		}
+		return e.describeReplacement(c) + " The new operation was not started."
+	case replay.RepeatsCall, replay.RepeatsNestedCall:
+		return e.describeRepetition(c)
+	case replay.RepeatsMovedCall:
+		earlier := e.readEarlier(c)
+		return fmt.Sprintf("%s was stopped: after a change, a new call may repeat one that %s made earlier (step %s).\n%sThe new call was not started.\n%s",
+			e.assign.Target, cmp.Or(c.Caller, "a caller"), c.Step, compareCalls(earlier.Recorded, callOf(c.Call.SubmitStep)),
+			e.describeChoices(scheduler.ChangeOfCode, c, e.describeRemedy(c, earlier)))
+	case replay.ContradictsDecision:
+		change := e.history.attempt.Change()
+		return fmt.Sprintf("%s was stopped: %s, and it may contradict an earlier decision.\n%sThe new one was not started.\n%s",
+			e.assign.Target, change, compareWithDecision(c.EarlierOperation, formatNew(c)), e.describeChoices(change, c, nil))
+	case replay.RepeatsMovedDecision:
+		return fmt.Sprintf("%s was stopped: the code has changed, and it may contradict an earlier decision: %s.\n%s",
+			e.assign.Target, c.Refusal.Message, e.describeChoices(scheduler.ChangeOfCode, c, nil))
+	case replay.ContinuesEarly:
+		recorded, change, advice := e.readEarlier(c).Recorded, e.history.attempt.Change(), acceptAllAdvice(e.run)
+		if change == scheduler.ChangeOfCode {
+			advice = e.oldCodeAdvice(e.run) + "\n" + advice
+		}
+		return fmt.Sprintf("%s was stopped: %s, and the next run may repeat an earlier call.\n  before: %s\n  now:    continue_as_new()\nThe next run was not started.\n%s",
+			e.assign.Target, change, preview.Call(recorded.Target, recorded.Arguments), advice)
+	}
+	panic(fmt.Sprintf("conflict of kind %d has no error message", c.Kind))
 }
 
-// hasConflict is the rule of strict runs. It is cheap, unlike conflictOf.
-func (d *divergence) hasConflict(c *call) bool {
-	return !c.Replay.Accepted && (d.changed.mayBeRepeatedBy(c) || d.changed.nestedRepeatedBy(c).Step != "" || d.contradictedByCall(c) != nil)
+// describeWarning explains a conflict past which the execution has continued. It returns "" if there is
+// nothing to show.
+func (e *execution) describeWarning(c *replay.Conflict) string {
+	switch c.Kind {
+	case replay.ReplacesOperation:
+		if e.history.attempt.Strict {
+			return e.describeReplacement(c)
+		}
+		return e.describeReplacement(c) + " With strict=True, the run fails before such an operation starts."
+	case replay.ReusesCall:
+		outcome := "A new call was not started, and got the result of step %s instead.\n"
+		if c.Earlier.Failed {
+			outcome = "A new call has taken over the idempotency key of step %s.\n"
+		}
+		if earlier := e.readCalls(state.StepID{Number: c.Earlier.Step}); earlier != nil {
+			return fmt.Sprintf(outcome, e.stepName(c.Earlier.Step)) + compareCalls(earlier.Recorded, callOf(c.Call.SubmitStep))
+		}
+	case replay.RepeatsWaitingCall:
+		return e.describeChange() + "a new call may have repeated one from before suspend(), unless that was part of the wait.\n" +
+			strings.TrimSpace(compareCalls(e.readEarlier(c).Recorded, callOf(c.Call.SubmitStep)))
+	case replay.OmitsCall:
+		if earlier := e.readEarlier(c); earlier.Replacement != nil {
+			return e.describeDivergence(earlier.Recorded, *earlier.Replacement) + " With strict=True, the run fails before such a call starts."
+		}
+	case replay.OmitsEffect:
+		return e.describeOmittedEffect(c)
+	case replay.OmitsDecision:
+		return e.describeChange() + "it has not replayed the outcome of " + formatOperation(*c.EarlierOperation) + ", so it may have acted against that decision."
+	}
+	return ""
 }
 
-// conflictOf returns the conflict of a new call.
-func (d *divergence) conflictOf(c *call) conflict {
+// describeCalleeStop returns the error of a caller that stops with its callee. It suggests rerunning the
+// caller instead, which continues both runs. The callee's stored result has only the text of its
+// conflict, and any version may have written it.
+func (e *execution) describeCalleeStop(message string) string {
+	return rerunCommand.ReplaceAllString(message, "${1}"+e.run+"'")
+}
+
+var rerunCommand = regexp.MustCompile(`('coflux runs rerun (?:--[^']+ )?)R\w+'`)
+
+// describeDivergence explains a difference between two attempts that ran the same code.
+func (e *execution) describeDivergence(recorded, actual scheduler.Call) string {
+	return e.assign.Target + " is not deterministic: on replay, it made a new call in place of an earlier one.\n" + compareCalls(recorded, actual) +
+		determinismAdvice
+}
+
+const determinismAdvice = "Get the time from coflux.now(), and get random numbers and external data from tasks. " +
+	"The order of threads is not recorded: use submit(), select() or asyncio instead."
+
+// describeReplacement shows a new operation and what it replaces.
+func (e *execution) describeReplacement(c *replay.Conflict) string {
+	before, now, detail := c.Earlier.Target, formatNew(c), ""
+	if c.EarlierOperation != nil {
+		before = formatOperation(*c.EarlierOperation)
+	} else if earlier := e.readCalls(state.StepID{Number: c.Earlier.Step}); earlier != nil {
+		before = preview.Call(earlier.Recorded.Target, earlier.Recorded.Arguments)
+	}
+	if c.Call == nil && before == now {
+		detail = "They differ in a part that is not shown, such as an idempotency key or a large value.\n"
+	}
+	return fmt.Sprintf("%s is not deterministic: on replay, it made a new operation in place of an earlier one.\n  before: %s\n  now:    %s\n%s%s",
+		e.assign.Target, before, now, detail, determinismAdvice)
+}
+
+// describeRepetition returns the error for a call that may repeat an earlier one.
+func (e *execution) describeRepetition(c *replay.Conflict) string {
+	earlier, change := e.readEarlier(c), e.history.attempt.Change()
+	text := compareCalls(earlier.Recorded, callOf(c.Call.SubmitStep))
+	if c.Kind == replay.RepeatsNestedCall {
+		text += "The earlier call is step " + c.Step + ", inside a task or workflow whose result was reused. It may have moved here.\n"
+	} else {
+		text += explainRepetition(c.Earlier, c.Call.Target)
+	}
+	if c.Remedy == replay.CancelEarlier {
+		text += "Before you accept the new call, run 'coflux runs cancel " + e.stepName(c.Earlier.Step) + "'.\n"
+	}
+	return fmt.Sprintf("%s was stopped: %s, and a new call may repeat an earlier one.\n%sThe new call was not started.\n%s",
+		e.assign.Target, change, text, e.describeChoices(change, c, e.describeRemedy(c, earlier)))
+}
+
+// explainRepetition returns a line that says why a new call of target may repeat an earlier call, or ""
+// if that is evident.
+func explainRepetition(earlier scheduler.ChangedCall, target string) string {
 	switch {
-	case c.Replay.Accepted:
-		return conflict{}
-	case d.changed.mayBeRepeatedBy(c):
-		return conflict{call: d.changed.repeatedBy(c)}
-	case d.changed.nestedRepeatedBy(c).Step != "":
-		return conflict{nested: d.changed.nestedRepeatedBy(c)}
+	case earlier.Unrunnable:
+		return fmt.Sprintf("The earlier call has not finished, and %s no longer exists. It may have started before it was interrupted.\n", earlier.Target)
+	case earlier.Target == target && earlier.Items > 1:
+		return fmt.Sprintf("The earlier call is a batch of %d items of a map. If one item differs, all of them run again, and so may later batches.\n", earlier.Items)
+	case earlier.Target == target && earlier.Failed && earlier.Handled:
+		return "The earlier call has failed, and other calls have already reacted to that.\n"
+	case earlier.Target == target && earlier.Failed && len(earlier.Nested) > 0:
+		return fmt.Sprintf("The earlier call has failed after it called %s, which the new one would not reuse.\n", strings.Join(earlier.Nested, ", "))
+	case earlier.Target == target && earlier.Failed && earlier.KeyRead:
+		return "The earlier call has failed after it read its idempotency key, so it may have had its effect. The new call would get another key.\n"
+	case earlier.Target == target && earlier.Failed:
+		return "The earlier call has failed, but may have had its effect.\n"
+	case earlier.Target == target:
+		return ""
+	case replay.IncludesTarget(earlier, target):
+		return fmt.Sprintf("%s has already called %s.\n", earlier.Target, target)
+	case earlier.Gone:
+		return fmt.Sprintf("%s no longer exists, so any new call before it could be its replacement.\n", earlier.Target)
 	}
-	return conflict{decided: d.contradictedByCall(c)}
+	return fmt.Sprintf("%s or one of its calls has restart=False, so any new call before it could be its replacement.\n", earlier.Target)
 }
 
-func (d *divergence) contradictedByCall(c *call) *scheduler.Operation {
-	if c.ContinuesMap {
-		return nil
+func compareWithDecision(decided *scheduler.Operation, now string) string {
+	outcome := "The earlier question was answered, and has not been asked again. A question with with_key() keeps its answer when it is reworded."
+	if decided.Decision.TimedOut {
+		outcome = "The earlier wait has timed out, other calls have reacted to that, and it has not been made again."
+	} else if decided.Kind == scheduler.OperationWait {
+		outcome = "The earlier wait has received its event, and has not been made again."
 	}
-	return d.contradicted(c.Once)
+	return fmt.Sprintf("  before: %s\n  now:    %s\n%s\n", formatOperation(*decided), now, outcome)
 }
 
-// contradicted returns the oldest decision that has not been replayed, or nil. Unless anywhere is set,
-// it counts only once the replay has reached its place, so that a call can be added further up.
-func (d *divergence) contradicted(anywhere bool) *scheduler.Operation {
-	if decided := d.operations.decided; len(decided) > 0 && (anywhere || !d.changed.isBefore(decided[0].Decision.Follows)) {
-		first := decided[0]
-		return &first
+func (e *execution) describeOmittedEffect(c *replay.Conflict) string {
+	earlier, msg := e.readEarlier(c), e.describeChange()
+	if now := earlier.Replacement; now != nil && !e.history.attempt.Strict && (c.Earlier.Exclusive || replay.IncludesTarget(c.Earlier, now.Target)) {
+		msg += "a new call may have repeated an earlier one.\n" + compareCalls(earlier.Recorded, *now) + "With strict=True, the run stops before such a call starts."
+	} else {
+		msg += "it has not made this earlier call again: " + preview.Call(earlier.Recorded.Target, earlier.Recorded.Arguments) + "."
+	}
+	if c.Others > 0 {
+		msg += fmt.Sprintf(" Other earlier calls that it has not made again: %d.", c.Others)
+	}
+	return msg
+}
+
+// describeChange returns the beginning of a warning about the effects of a change.
+func (e *execution) describeChange() string {
+	if change := e.history.attempt.Change(); change != scheduler.ChangeOfCode {
+		return e.assign.Target + " has resumed, but " + change + ", and "
+	}
+	return "The code of " + e.assign.Target + " has changed, and "
+}
+
+// describeRemedy returns the choice that the remedy of a conflict adds, if any.
+func (e *execution) describeRemedy(c *replay.Conflict, earlier *scheduler.Calls) []string {
+	switch step := cmp.Or(c.Step, e.stepName(c.Earlier.Step)); {
+	case c.Remedy == replay.ReuseResult:
+		return []string{reuseAdvice(step, c.Run)}
+	case c.Remedy == replay.ReuseKey:
+		return []string{"If both calls mean the same, make the new one with the earlier idempotency key: 'coflux runs rerun --reuse " + step + " " + c.Run + "'."}
+	case c.Remedy == replay.RepairItem && earlier.FailedItem != "":
+		return []string{"To skip or correct the failed item instead, restore the items, and run 'coflux runs repair " + earlier.FailedItem + " --value null', or the same with --arg."}
 	}
 	return nil
 }
 
-func parseAccepted(ids []string) (byHash map[string][]string) {
-	for _, id := range ids {
-		if byHash == nil {
-			byHash = map[string][]string{}
-		}
-		recorded, hash := scheduler.SplitDifferenceID(id)
-		byHash[hash] = append(byHash[hash], recorded)
+// describeChoices explains how to continue a run that has stopped, one way per line.
+func (e *execution) describeChoices(change string, c *replay.Conflict, advice []string) string {
+	switch change {
+	case scheduler.NoChange: // the next attempt would probably make yet another call
+		return strings.Join(append(advice, acceptAllAdvice(c.Run), determinismAdvice), "\n")
+	case scheduler.ChangeOfCode:
+		advice = slices.Insert(advice, 0, e.oldCodeAdvice(c.Run))
 	}
-	return byHash
+	return strings.Join(append(advice, "To accept only this difference, even if that repeats an effect, run 'coflux runs rerun --accept "+c.DifferenceID+" "+c.Run+"'.",
+		"(--accept-changes would also accept all differences that have not been shown.)"), "\n")
 }
 
-// acceptsCall reports whether a user has accepted a call by the function caller. If it takes the place
-// of the earlier call that was shown, that one no longer counts.
-func (d *divergence) acceptsCall(caller string, c *call) bool {
-	if len(d.accepted) == 0 {
-		return false
+func (e *execution) oldCodeAdvice(run string) string {
+	if e.assign.Code == "" {
+		return "To continue as before, restore the old code and run 'coflux runs rerun " + run + "'."
 	}
-	shown := d.accepted[scheduler.NewCallHash(caller, c.Replay.Call)]
-	for _, recorded := range shown {
-		step, _ := strconv.Atoi(recorded) // there is no step 0
-		if earlier := d.changed.unmatched[step]; earlier.Target == c.Target || earlier.Gone {
-			d.changed.remove(step)
-		}
-	}
-	return len(shown) > 0
+	return "To continue with the old code, run 'coflux runs rerun --same-version " + run + "'."
 }
 
-// acceptsOperation is like acceptsCall for a question or an event.
-func (d *divergence) acceptsOperation(caller string, o *operation) bool {
-	if len(d.accepted) == 0 {
-		return false
+func reuseAdvice(step, run string) string {
+	return "If both calls mean the same, use the earlier result with 'coflux runs rerun --reuse " + step + " " + run + "'."
+}
+
+func acceptAllAdvice(run string) string {
+	return "To make every new call, even if that repeats an effect, run 'coflux runs rerun --accept-changes " + run + "'."
+}
+
+// formatNew shows the new call or operation of a conflict.
+func formatNew(c *replay.Conflict) string {
+	if c.Call != nil {
+		return preview.Call(c.Call.Target, c.Call.Arguments)
 	}
-	shown := d.accepted[operationHash(caller, o)]
-	d.operations.decided = slices.DeleteFunc(d.operations.decided, func(earlier scheduler.Operation) bool {
-		return earlier.Kind == o.Kind && slices.Contains(shown, decisionName(&earlier))
-	})
-	return len(shown) > 0
+	return formatOperation(c.Operation.Operation)
 }
 
-func operationHash(caller string, o *operation) string {
-	return scheduler.NewCallHash(caller, strings.Join(o.Names[:min(len(o.Names), 1)], ""))
+func formatOperation(o scheduler.Operation) string {
+	text := fmt.Sprintf("%s(%q)", o.Kind, o.Subject)
+	if len(o.Values) > 0 {
+		return preview.Call(text, o.Values)
+	}
+	return text
 }
 
-// decisionName returns the first part of the ID of a difference with a decision.
-func decisionName(o *scheduler.Operation) string { return "i" + strconv.Itoa(o.Decision.Input) }
+// stepName returns the ID of a step of the execution's run.
+func (e *execution) stepName(number int) string {
+	return state.StepID{Run: e.run, Number: number}.String()
+}

@@ -10,6 +10,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/replay"
 )
 
 const (
@@ -23,7 +24,8 @@ const (
 
 // history holds the observations that an execution of a durable run replays and records. It is
 // guarded by a.mu, except that the effects queue may read the following fields without the lock
-// because it is their only writer: done, resolvedTo, callByRequest, current, previous and strict.
+// because it is their only writer: done, resolvedTo, callByRequest, current, previous and
+// attempt.Strict.
 type history struct {
 	// done holds the records of calls that preceded a checkpoint, by call.
 	done map[string]state.Observation
@@ -38,18 +40,19 @@ type history struct {
 	current, previous map[string]*state.Value
 	size              int   // number of observations across all attempts
 	batches           int64 // number of batches sent by this attempt
-	strict            bool
-	deadlineLost      bool // as in pyexec.CheckpointUpdate
-	divergence
+	deadlineLost      bool  // as in pyexec.CheckpointUpdate
+	// attempt decides which calls and operations start. The timers limit how long it holds them.
+	attempt                   *replay.Attempt
+	callTimer, operationTimer Timer
 }
 
 // newHistory returns nil if nothing is recorded.
-func newHistory(h *scheduler.History, checkpoints []scheduler.CheckpointWrite) *history {
+func newHistory(run, target string, h *scheduler.History, checkpoints []scheduler.CheckpointWrite) *history {
 	if h == nil || h.Unavailable != "" {
 		return nil
 	}
 	result := &history{done: map[string]state.Observation{}, resolvedTo: map[string]string{}, callByRequest: map[int64]string{}, callsByExecution: map[string][]string{},
-		size: len(h.Observations), strict: h.Strict, divergence: newDivergence(h)}
+		size: len(h.Observations), attempt: replay.New(run, target, h)}
 	result.current, result.previous = map[string]*state.Value{}, map[string]*state.Value{}
 	for _, c := range checkpoints {
 		result.current[c.Name] = c.Value
@@ -154,7 +157,7 @@ func (e *execution) warnAmbiguous(subject string) {
 	msg := subject + " preceded a checkpoint in an earlier attempt, and the function has reached it again with the same arguments. " +
 		"This may be a replay or the next iteration of a loop. If each iteration needs its own call, wrap it in a 'while' loop on the checkpoint, " +
 		"or pass the checkpoint's value as an argument."
-	if e.history.strict {
+	if e.history.attempt.Strict {
 		e.failStrict(msg)
 	} else {
 		e.warn(msg + " The earlier result was reused.")
@@ -169,12 +172,11 @@ func (e *execution) observedLocked(update *pyexec.CheckpointUpdate) (list []stat
 		return nil, nil
 	}
 	if update.Strict != nil {
-		h.strict = *update.Strict
+		h.attempt.Strict = *update.Strict
 		e.sendRequestLocked(&scheduler.SaveCheckpoints{Execution: e.id, Observed: &scheduler.Observed{Strict: update.Strict}}, nil)
 	}
 	if h.deadlineLost = h.deadlineLost || update.DeadlineLost; len(update.BlockedOn) > 0 {
-		h.blockedOn = update.BlockedOn
-		e.releaseLocked()
+		e.applyLocked(h.attempt.Blocked(update.BlockedOn))
 	}
 	var received []state.Observation
 	if len(update.Observations) > 0 {

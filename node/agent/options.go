@@ -7,6 +7,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/replay"
 )
 
 // options are the options of a call, in the form in which Python sends them (Options.wire in
@@ -14,7 +15,7 @@ import (
 type options struct {
 	// CallOptions is shared with the scheduler, so adding an option there requires no change here.
 	scheduler.CallOptions
-	callHints
+	replay.CallHints
 	WaitFor   []int               `json:"wait_for"`
 	Cache     *pyexec.Cache       `json:"cache"`
 	Defer     *pyexec.Defer       `json:"defer"`
@@ -31,14 +32,14 @@ type options struct {
 }
 
 // readOptions decodes the options of a call into r. This is the only place where they are decoded.
-func readOptions(r *scheduler.SubmitStep, raw json.RawMessage) (callHints, error) {
+func readOptions(r *scheduler.SubmitStep, raw json.RawMessage) (replay.CallHints, error) {
 	var o options
 	if len(raw) > 0 {
 		if err := json.Unmarshal(raw, &o); err != nil {
-			return callHints{}, &pyexec.RequestError{Code: "parse_error", Message: err.Error()}
+			return replay.CallHints{}, &pyexec.RequestError{Code: "parse_error", Message: err.Error()}
 		}
 	}
-	return o.callHints, o.fill(r)
+	return o.CallHints, o.fill(r)
 }
 
 // fill copies the options into a request.

@@ -86,7 +86,7 @@ var allowedImports = map[string][]string{
 	// Makes scheduling decisions and dispatches them to the agents.
 	"node/leader": {"pyexec/call", "node/wire", "node/telemetry/trace", "node/internal/panics", "node/storage/archive", "node/secret/vault", "node/internal/clock", "scheduler", "consensus", "consensus/state", "scheduler/timezones"},
 	// Runs the executions that the leader assigns.
-	"node/agent": {"pyexec/parts", "pyexec/stack", "node/storage/filescan", "node/storage/s3", "node/value/preview", "node/wire", "node/telemetry/trace", "node/internal/panics", "node/storage/asset", "node/storage/blob", "node/internal/clock", "node/telemetry/journal", "node/secret/mask", "node/internal/dedupe", "node/value/schema", "node/secret/vault", "scheduler", "consensus/state", "pyexec", "pyexec/confine", "scheduler/timezones", "node/apitype", "consensus/atomicfile"},
+	"node/agent": {"scheduler/replay", "pyexec/parts", "pyexec/stack", "node/storage/filescan", "node/storage/s3", "node/value/preview", "node/wire", "node/telemetry/trace", "node/internal/panics", "node/storage/asset", "node/storage/blob", "node/internal/clock", "node/telemetry/journal", "node/secret/mask", "node/internal/dedupe", "node/value/schema", "node/secret/vault", "scheduler", "consensus/state", "pyexec", "pyexec/confine", "scheduler/timezones", "node/apitype", "consensus/atomicfile"},
 	// The protocol between agents and the leader.
 	"node/wire": {"consensus/state", "scheduler", "node/apitype", "pyexec/call"},
 	// The health checks of a mesh.
@@ -246,6 +246,8 @@ var allowedImports = map[string][]string{
 	// For tests.
 	"pyexec/testpython": nil,
 
+	// The rule of strict runs.
+	"scheduler/replay": {"consensus/state", "scheduler"},
 	// Simulation tests of the scheduler.
 	"scheduler/simulation": nil,
 }

@@ -9,7 +9,7 @@ import (
 
 // purePackages lists the packages whose results depend only on their arguments. Time and randomness
 // are passed in as arguments too.
-var purePackages = []string{"scheduler", "consensus/state"}
+var purePackages = []string{"scheduler", "scheduler/replay", "consensus/state"}
 
 // impureImports lists the packages that pure packages must not import.
 var impureImports = []string{"os", "net", "net/http", "math/rand", "crypto/rand", "syscall", "os/exec", "golang.org/x/sys/unix"}

@@ -1,4 +1,4 @@
-package agent
+package replay
 
 import (
 	"cmp"
@@ -96,7 +96,7 @@ func (c *changedCalls) match(step int) {
 
 // noteCall records that a call has the given step. If that is from after the change, it may have
 // replaced the last earlier call.
-func (c *changedCalls) noteCall(made *call, step int) {
+func (c *changedCalls) noteCall(made *Call, step int) {
 	if c.last != nil && step > c.last.Step && (made.Target == c.last.Target || len(c.unmatched) == 0) {
 		c.last = nil
 	}
@@ -104,7 +104,7 @@ func (c *changedCalls) noteCall(made *call, step int) {
 
 // takeWaiting returns the step of a call from before a suspend() that a new call may have repeated, or
 // 0. It returns each step once.
-func (c *changedCalls) takeWaiting(newCall *call) int {
+func (c *changedCalls) takeWaiting(newCall *Call) int {
 	step := c.waiting[newCall.Target]
 	delete(c.waiting, newCall.Target)
 	return step
@@ -129,7 +129,7 @@ func (c *changedCalls) oldestByTarget(run string, ahead []string) (calls []state
 }
 
 // mayBeRepeatedBy reports whether a new call may repeat an unmatched one.
-func (c *changedCalls) mayBeRepeatedBy(newCall *call) bool {
+func (c *changedCalls) mayBeRepeatedBy(newCall *Call) bool {
 	for target, n := range c.exclusiveByTarget {
 		if n > 0 && newCall.mustFollow(target) {
 			return true
@@ -141,7 +141,7 @@ func (c *changedCalls) mayBeRepeatedBy(newCall *call) bool {
 
 // nestedRepeatedBy returns a nested call that a new one may repeat, because the new one has its target
 // and is inserted among the earlier calls. Its Step is "" if there is none.
-func (c *changedCalls) nestedRepeatedBy(newCall *call) state.UnmatchedCall {
+func (c *changedCalls) nestedRepeatedBy(newCall *Call) state.UnmatchedCall {
 	if c.last == nil || newCall.Target == c.last.Target || !newCall.mustFollow(c.last.Target) {
 		return state.UnmatchedCall{}
 	}
@@ -155,20 +155,21 @@ func (c *changedCalls) isBefore(step int) bool {
 
 // mustFollow reports whether the recorded calls of another target are expected before c. Those of
 // a map are not, because their number so far depends on timing.
-func (c *call) mustFollow(target string) bool {
+func (c *Call) mustFollow(target string) bool {
 	return !c.ContinuesMap && !slices.Contains(c.Ahead, target)
 }
 
 // repeatedBy returns the oldest unmatched call that a new call may repeat, of the same target if
 // possible.
-func (c *changedCalls) repeatedBy(newCall *call) scheduler.ChangedCall {
+func (c *changedCalls) repeatedBy(newCall *Call) scheduler.ChangedCall {
 	if c.byTarget[newCall.Target] > 0 {
-		return c.oldest(func(call scheduler.ChangedCall) bool { return includesTarget(call, newCall.Target) })
+		return c.oldest(func(call scheduler.ChangedCall) bool { return IncludesTarget(call, newCall.Target) })
 	}
 	return c.oldest(func(call scheduler.ChangedCall) bool { return call.Exclusive && newCall.mustFollow(call.Target) })
 }
 
-func includesTarget(call scheduler.ChangedCall, target string) bool {
+// IncludesTarget reports whether an earlier call or one of its nested calls has the target.
+func IncludesTarget(call scheduler.ChangedCall, target string) bool {
 	return call.Target == target || slices.Contains(call.Nested, target)
 }
 

@@ -1,0 +1,86 @@
+package replay
+
+import (
+	"slices"
+
+	"github.com/coflux-mesh/coflux/scheduler"
+)
+
+// Attempt compares an attempt of a step in a durable run with the earlier ones. It is not safe for
+// concurrent use.
+type Attempt struct {
+	// Strict reports that the attempt stops at a conflict. The driver updates it when the function
+	// declares its option.
+	Strict bool
+
+	run, target string
+	operations  operations
+	unmatched   map[int]string // targets of the recorded calls not made yet, by step number
+	byTarget    map[string]int // number of unmatched calls by target
+	changed     changedCalls
+	reusable    []scheduler.ChangedCall // the rest of scheduler.History.Reusable
+	// accepted has what was recorded in each accepted difference, by the hash of the new call.
+	accepted map[string][]string
+	// blockedOn is the latest argument of Blocked, until the process makes another request.
+	blockedOn []int64
+	// ahead is CallHints.Ahead of the latest call that does not continue a map.
+	ahead []string
+	// mayHaveDiverged reports that a new call was made while recorded ones were unmatched.
+	mayHaveDiverged bool
+	held            []*Call
+	inflight        int // calls that are awaiting the leader's response
+}
+
+// New returns an attempt of the function target in a run. It never modifies the history.
+func New(run, target string, h *scheduler.History) *Attempt {
+	a := &Attempt{Strict: h.Strict, run: run, target: target, operations: newOperations(h.Journal), unmatched: map[int]string{}, byTarget: map[string]int{},
+		changed: newChangedCalls(h), reusable: slices.Clone(h.Reusable), accepted: parseAccepted(h.Accepted)}
+	for _, c := range h.Calls {
+		a.unmatched[c.Step] = c.Target
+		a.byTarget[c.Target]++
+	}
+	return a
+}
+
+// Change returns what has changed since the earlier attempts, as in scheduler.History. It is constant.
+func (a *Attempt) Change() string { return a.changed.change }
+
+// Decision is what the driver has to do after an event.
+type Decision struct {
+	// Send lists the requests for the leader, in order.
+	Send []Request
+	// Held reports that the function must not receive the reply. A later decision sends the call again,
+	// or stops the attempt.
+	Held bool
+	// CallTimer leads to Attempt.CallTimeout, and OperationTimer to Attempt.OperationTimeout for
+	// HeldOperation.
+	CallTimer, OperationTimer Timer
+	HeldOperation             *Operation
+	// Stop is the conflict at which the attempt must fail, or nil.
+	Stop *Conflict
+	// Warning is a conflict past which the attempt continues, or nil.
+	Warning *Conflict
+}
+
+// Request is a *Call or an *Operation.
+type Request interface{ isRequest() }
+
+func (*Call) isRequest()      {}
+func (*Operation) isRequest() {}
+
+// Timer is a change to a timer that limits a hold. The driver chooses the durations.
+type Timer uint8
+
+// All values after TimerStopped restart the timer.
+const (
+	TimerUnchanged Timer = iota
+	TimerStopped
+	// TimerProgress waits for the function to replay more of its history.
+	TimerProgress
+	// TimerReuse does so while a held call can get the result of a reusable one.
+	TimerReuse
+	// TimerBlocked follows a report that the process only waits for held calls.
+	TimerBlocked
+	// TimerImmediate means that the process can do nothing else.
+	TimerImmediate
+)

@@ -1,0 +1,131 @@
+package replay
+
+import (
+	"slices"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler"
+)
+
+// CallHints holds the hints that Python sends with a call of a durable run.
+type CallHints struct {
+	// Ahead lists the targets of parallel maps. How far ahead a map submits calls depends on
+	// timing.
+	Ahead []string `json:"ahead"`
+	// ContinuesMap reports that the call is for later items of such a map. A replay may submit more
+	// items than the earlier attempt did, so only recorded calls of the same target can hold these
+	// calls back.
+	ContinuesMap bool `json:"continues_map"`
+	// Blocks reports that the process can do nothing else until the call gets a response.
+	Blocks bool `json:"blocks"`
+}
+
+// Call is a call of a task or a workflow.
+type Call struct {
+	*scheduler.SubmitStep
+	CallHints
+	// Done is the driver's callback for the reply. This package never calls it.
+	Done func(scheduler.Reply)
+}
+
+// Call handles a call by the function. Only the leader can tell whether a call is new, so every call
+// is sent. One that must not start yet has Replay.OnlyRecorded.
+func (a *Attempt) Call(c *Call) (d Decision) {
+	a.blockedOn = nil
+	a.send(&d, c)
+	return d
+}
+
+func (a *Attempt) send(d *Decision, c *Call) {
+	c.Replay.Accepted = c.Replay.Accepted || a.acceptsCall(c)
+	if c.Replay.OnlyRecorded = a.holds(c); !c.ContinuesMap {
+		a.ahead = c.Ahead
+	}
+	if a.Strict {
+		c.Unmatched = a.changed.oldestByTarget(a.run, c.Ahead)
+	}
+	a.inflight++
+	d.Send = append(d.Send, c)
+}
+
+// CallReply handles the leader's reply to a call. The function receives the reply unless the decision
+// has Held or Stop.
+func (a *Attempt) CallReply(c *Call, p scheduler.Reply) (d Decision) {
+	if p.Err != nil && p.Err.Code == scheduler.CodeExtractedCall {
+		// The call stays in flight, so that no held call is released before the attempt has stopped.
+		return Decision{Stop: a.movedCall(c, p.Err.Details)}
+	}
+	a.inflight--
+	if d.Held = p.Err != nil && p.Err.Code == scheduler.CodeNewCall; d.Held {
+		a.held = append(a.held, c)
+	} else if id, ok := state.ParseExecutionID(p.Response.ExecutionID); ok {
+		a.match(id.Step)
+		a.match(p.Response.Replaces)
+		if p.Response.New {
+			d.Warning = a.noteNewCall(c)
+		}
+		a.changed.noteCall(c, id.Step)
+	}
+	a.releaseCalls(&d)
+	a.releaseOperations(&d)
+	return d
+}
+
+// noteNewCall records that a call which no earlier attempt has made was started.
+func (a *Attempt) noteNewCall(c *Call) (warning *Conflict) {
+	a.mayHaveDiverged = a.mayHaveDiverged || a.expects(c)
+	a.operations.noteNewCall(c)
+	if step := a.changed.takeWaiting(c); step != 0 {
+		return &Conflict{Kind: RepeatsWaitingCall, Call: c, Earlier: earlierCall(step, c.Target)}
+	}
+	return nil
+}
+
+// holds reports whether c must wait if it is a new call.
+func (a *Attempt) holds(c *Call) bool {
+	return c.Replay.Reuse == 0 && (a.Strict || len(a.reusable) > 0) && a.expects(c)
+}
+
+// expects reports whether any unmatched recorded calls should have preceded the new call c.
+func (a *Attempt) expects(c *Call) bool {
+	if a.hasConflict(c) || a.operations.precede(c) {
+		return true
+	}
+	if c.ContinuesMap {
+		return a.byTarget[c.Target] > 0
+	}
+	n := len(a.unmatched)
+	for _, target := range c.Ahead {
+		n -= a.byTarget[target]
+	}
+	return n > 0
+}
+
+// match marks step as called if it belongs to a recorded call.
+func (a *Attempt) match(step int) {
+	a.changed.match(step)
+	a.reusable = slices.DeleteFunc(a.reusable, func(c scheduler.ChangedCall) bool { return c.Step == step })
+	if target, ok := a.unmatched[step]; ok {
+		delete(a.unmatched, step)
+		a.byTarget[target]--
+	}
+}
+
+// firstUnmatched returns the step of the oldest unmatched recorded call whose target satisfies the
+// filter, or 0.
+func (a *Attempt) firstUnmatched(filter func(target string) bool) (first int) {
+	for step, target := range a.unmatched {
+		if (first == 0 || step < first) && filter(target) {
+			first = step
+		}
+	}
+	return first
+}
+
+// expectedBefore returns the step of the call in scheduler.History.Calls that should have preceded
+// the new call c, or 0.
+func (a *Attempt) expectedBefore(c *Call) int {
+	return a.firstUnmatched(func(target string) bool {
+		return c.ContinuesMap && target == c.Target || c.mustFollow(target)
+	})
+}

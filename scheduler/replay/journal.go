@@ -1,0 +1,91 @@
+package replay
+
+import (
+	"slices"
+
+	"github.com/coflux-mesh/coflux/scheduler"
+)
+
+// operations compares the questions, sends and event waits of a workflow with its earlier attempts.
+type operations struct {
+	journal *scheduler.Journal // nil if nothing is compared
+	byName  map[string][]int   // the indexes into the journal that are still expected, for every known name
+	missing map[int]bool
+	changed map[int]bool          // like missing, for the operations of different code
+	decided []scheduler.Operation // the rest of scheduler.Journal.Decided
+	waiting []*Operation          // new operations that a strict run holds back
+	// replacement is the first new operation that was made while something recorded was unmatched.
+	replacement *Operation
+}
+
+func newOperations(j *scheduler.Journal) operations {
+	if j == nil {
+		return operations{}
+	}
+	ops := operations{journal: j, byName: map[string][]int{}, missing: map[int]bool{}, changed: map[int]bool{}, decided: slices.Clone(j.Decided)}
+	for i, o := range j.Operations {
+		for _, name := range o.Names {
+			indexes := ops.byName[name]
+			if o.Expected {
+				indexes, ops.missing[i] = append(indexes, i), true
+			} else if o.Changed {
+				indexes, ops.changed[i] = append(indexes, i), true
+			}
+			ops.byName[name] = indexes
+		}
+	}
+	return ops
+}
+
+// match reports whether an attempt has made the operation before, and stops expecting it.
+func (ops *operations) match(o *Operation) (known bool) {
+	isSame := func(earlier scheduler.Operation) bool {
+		return slices.ContainsFunc(earlier.Names, func(name string) bool { return slices.Contains(o.Names, name) })
+	}
+	if len(ops.decided) > 0 && isSame(ops.decided[0]) { // the usual case, in constant time
+		ops.decided = ops.decided[1:]
+	} else {
+		ops.decided = slices.DeleteFunc(ops.decided, isSame)
+	}
+	for _, name := range o.Names {
+		indexes, ok := ops.byName[name]
+		for _, i := range indexes {
+			delete(ops.missing, i)
+			delete(ops.changed, i)
+		}
+		if ok {
+			known, ops.byName[name] = true, nil
+		}
+	}
+	return known || len(o.Names) == 0
+}
+
+// firstMissing returns the oldest unmatched operation of a kind, or of any kind for "", or nil.
+func (ops *operations) firstMissing(kind scheduler.OperationKind) *scheduler.Operation {
+	return ops.oldest(ops.missing, kind)
+}
+
+func (ops *operations) oldest(indexes map[int]bool, kind scheduler.OperationKind) *scheduler.Operation {
+	first := -1
+	for i := range indexes {
+		if (first < 0 || i < first) && (kind == "" || ops.journal.Operations[i].Kind == kind) {
+			first = i
+		}
+	}
+	if first < 0 {
+		return nil
+	}
+	return &ops.journal.Operations[first]
+}
+
+// precede reports whether an unmatched operation should have preceded the new call c. How many
+// operations the iterable of a map has made depends on timing.
+func (ops *operations) precede(c *Call) bool {
+	return len(ops.missing) > 0 && len(c.Ahead) == 0 && !c.ContinuesMap
+}
+
+func (ops *operations) noteNewCall(c *Call) {
+	if ops.replacement == nil && ops.precede(c) {
+		ops.replacement = &Operation{call: c}
+	}
+}

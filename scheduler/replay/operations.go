@@ -1,0 +1,131 @@
+package replay
+
+import (
+	"slices"
+
+	"github.com/coflux-mesh/coflux/scheduler"
+)
+
+// OperationHints is pyexec.OperationHints: what else the process may do while an operation is held.
+type OperationHints struct {
+	Ahead                                       []string
+	ContinuesMap, Blocks, Concurrent, Unordered bool
+}
+
+// Operation is a question, a send of an event, or a wait for one.
+type Operation struct {
+	Request scheduler.Request
+	OperationHints
+	// Done is as in Call.
+	Done func(scheduler.Reply)
+	// Operation describes Request. Attempt.Operation sets it.
+	scheduler.Operation
+
+	accepted bool  // by a user, whatever it may contradict
+	call     *Call // set instead of the other fields if it is a call
+}
+
+// Operation handles an operation by the function. A strict attempt holds a new one back while it may
+// replace something recorded.
+func (a *Attempt) Operation(o *Operation) (d Decision) {
+	journal := a.operations.journal
+	if journal == nil {
+		return Decision{Send: []Request{o}}
+	}
+	switch r := o.Request.(type) {
+	case *scheduler.SubmitInput:
+		o.Operation = journal.Question(r)
+	case *scheduler.EmitEvent:
+		o.Operation = journal.Send(r)
+	case *scheduler.AwaitEvent:
+		o.Operation = scheduler.EventWait(r.Key)
+	}
+	a.blockedOn, o.accepted = nil, a.acceptsOperation(o)
+	if a.operations.match(o) {
+		d.Send = append(d.Send, o)
+		a.releaseCalls(&d)
+	} else {
+		a.operations.waiting = append(a.operations.waiting, o)
+	}
+	a.releaseOperations(&d)
+	return d
+}
+
+// OperationReply returns the conflict for which the leader has refused an operation, or nil if the
+// function receives the reply.
+func OperationReply(p scheduler.Reply) *Conflict {
+	if p.Err == nil || p.Err.Code != scheduler.CodeMovedDecision {
+		return nil
+	}
+	return &Conflict{Kind: RepeatsMovedDecision, Refusal: p.Err, Run: p.Err.Details["run"], DifferenceID: p.Err.Details["difference"]}
+}
+
+// releaseOperations sends the new operations that need not wait, once the calls before them have been
+// matched, and sets the timer for the others.
+func (a *Attempt) releaseOperations(d *Decision) {
+	ops := &a.operations
+	if len(ops.waiting) == 0 || a.inflight > 0 && len(a.unmatched)+len(ops.decided) > 0 {
+		return
+	}
+	ops.waiting = slices.DeleteFunc(ops.waiting, func(o *Operation) bool {
+		contradicts, replaces := a.contradictedBy(o) != nil, a.replacementBy(o) != nil
+		if (contradicts || replaces) && a.Strict && !o.Unordered {
+			return false
+		}
+		a.mayHaveDiverged = a.mayHaveDiverged || contradicts
+		if replaces && ops.replacement == nil {
+			ops.replacement = o
+		}
+		d.Send = append(d.Send, o)
+		return true
+	})
+	switch {
+	case len(ops.waiting) == 0:
+		d.OperationTimer = TimerStopped
+	case ops.waiting[0].Blocks:
+		d.OperationTimer, d.HeldOperation = TimerImmediate, ops.waiting[0]
+	default:
+		d.OperationTimer, d.HeldOperation = TimerProgress, ops.waiting[0]
+	}
+}
+
+// OperationTimeout handles the expiry of Decision.OperationTimer, and returns the conflict at which the
+// attempt stops, or nil. Once the function has finished, only a decision counts.
+func (a *Attempt) OperationTimeout(o *Operation, finished bool) *Conflict {
+	if found := a.replacementBy(o); found != nil && !finished {
+		return found
+	}
+	decided := a.contradictedBy(o)
+	if decided == nil || !slices.Contains(a.operations.waiting, o) {
+		return nil
+	}
+	return &Conflict{Kind: ContradictsDecision, Operation: o, EarlierOperation: decided,
+		Run: a.run, DifferenceID: scheduler.DifferenceID(decisionName(decided), a.operationHash(o))}
+}
+
+// replacementBy returns the result of replacedBy as a conflict, or nil.
+func (a *Attempt) replacementBy(o *Operation) *Conflict {
+	switch recorded, step := a.replacedBy(o); {
+	case recorded == nil && step == 0:
+		return nil
+	case o.call != nil:
+		return &Conflict{Kind: ReplacesOperation, Call: o.call, EarlierOperation: recorded}
+	default:
+		return &Conflict{Kind: ReplacesOperation, Operation: o, EarlierOperation: recorded, Earlier: earlierCall(step, a.unmatched[step])}
+	}
+}
+
+// replacedBy returns the recorded operation, or else the step of the recorded call, that a new
+// operation may replace. Beside other coroutines, only an operation of the same kind counts.
+func (a *Attempt) replacedBy(o *Operation) (*scheduler.Operation, int) {
+	if a.operations.journal.Task != 0 {
+		return nil, 0
+	}
+	if recorded := a.operations.firstMissing(o.Kind); recorded != nil || o.Concurrent || o.ContinuesMap || o.call != nil {
+		return recorded, 0
+	}
+	if recorded := a.operations.firstMissing(""); recorded != nil && len(o.Ahead) == 0 {
+		return recorded, 0
+	}
+	return nil, a.firstUnmatched(func(target string) bool { return !slices.Contains(o.Ahead, target) })
+}
