@@ -1,0 +1,43 @@
+package replay
+
+import (
+	"os"
+	"testing"
+
+	"github.com/coflux-mesh/coflux/node/testkit/mutation"
+)
+
+func TestDetectsMutations(t *testing.T) { mutationSuite.CheckCaught(t) }
+
+// TestMutationsNamePassingTests runs the tests that catch the bugs, without the bugs.
+func TestMutationsNamePassingTests(t *testing.T) { mutationSuite.CheckPass(t) }
+
+// TestMutationsMatchSource fails when a mutation no longer matches the source code.
+func TestMutationsMatchSource(t *testing.T) { mutationSuite.CheckSource(t) }
+
+func TestMutationsCompile(t *testing.T) {
+	if os.Getenv("COFLUX_SLOW") == "" {
+		t.Skip("slow test: set COFLUX_SLOW=1 to run it")
+	}
+	mutationSuite.CheckTypes(t)
+}
+
+var mutationSuite = mutation.Suite{
+	Packages:     []string{"./scheduler/replay"},
+	DefaultTests: "StrictSimulator",
+	Env:          []string{"COFLUX_STRICT_SEEDS=1000"},
+	Bugs: []mutation.Bug{
+		{"a changed argument repeats a call", "", "scheduler/replay/changes.go", "return c.byTarget[newCall.Target] > 0 &&", "return false &&"},
+		{"a renamed task repeats a call", "", "scheduler/replay/changes.go", "n > 0 && newCall", "n < 0 && newCall"},
+		{"an inlined task repeats its calls", "", "scheduler/replay/changes.go", "c.byTarget[target] += n", "_ = target"},
+		{"an extracted task repeats a call", "", "scheduler/replay/calls.go", "c.Unmatched = ", "_ = "},
+		{"a random argument repeats a call", "", "scheduler/replay/calls.go", "return n > 0", "return false"},
+		{"a reworded question is asked again", "", "scheduler/replay/operations.go", "(contradicts || replaces)", "replaces"},
+		{"a random question is asked again", "", "scheduler/replay/operations.go", "(contradicts || replaces)", "contradicts"},
+		{"held calls are never released", "", "scheduler/replay/holds.go", "if a.holds(c) {", "if true {"},
+		{"a replayed operation releases no call", "ReplayedOperationReleasesCall", "scheduler/replay/operations.go", "\t\ta.releaseCalls(&d)\n", ""},
+		{"a replayed call releases no operation", "", "scheduler/replay/calls.go", "\ta.releaseOperations(&d)\n", ""},
+		{"a reused call runs again", "", "scheduler/replay/holds.go", "c.Replay.Reuse = a.held[1:], earlier.Step", "c.Replay.Accepted = a.held[1:], true"},
+		{"a caller handles its callee's stop", "ManualRows", "scheduler/replay/rule.go", "a.Strict && r.Error != nil", "false"},
+	},
+}

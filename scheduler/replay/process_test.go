@@ -1,0 +1,279 @@
+package replay_test
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/replay"
+)
+
+// process stands in for both Python and the agent: it interprets a function, and drives its Attempt.
+type process struct {
+	w         *world
+	execution *state.Execution
+	id, call  string
+	hasEffect bool
+	history   *scheduler.History
+	attempt   *replay.Attempt
+	threads   []*thread
+	number    int64          // of the latest request
+	counts    map[string]int // of equal calls
+	// outbox decides the requests in order, and inbox delivers their replies in order.
+	outbox, inbox []func()
+	// callTimer and heldOperation are set while their timers run.
+	callTimer     bool
+	heldOperation *replay.Operation
+	ended         bool
+}
+
+type thread struct {
+	rest []statement
+	// waiting returns the action that ends the current statement, or nil if it cannot end yet.
+	waiting func() func()
+}
+
+var null = state.Value{Data: []byte("null")}
+
+func newProcess(w *world, e *state.Execution) *process {
+	v, body := w.store.View(), w.code[e.Target]
+	p := &process{w: w, execution: e, id: e.ID().String(), call: formatCall(e.Target, v.Step(e.ID().StepID()).Arguments), hasEffect: body == "",
+		history: scheduler.HistoryOf(v, e), threads: parseThreads(body), counts: map[string]int{}}
+	p.attempt = replay.New(e.Run, e.Target, p.history)
+	p.log("starts")
+	if e.Step == 1 {
+		p.attempt.Strict = w.strict
+		p.save(scheduler.Observed{Strict: &w.strict})
+	}
+	return p
+}
+
+func (p *process) log(event string) { p.w.t.Logf("%s %s %s", p.id, p.call, event) }
+
+// actions returns what the process can do next.
+func (p *process) actions() (actions []func()) {
+	next := func(queue *[]func()) {
+		if len(*queue) > 0 {
+			actions = append(actions, func() {
+				first := (*queue)[0]
+				*queue = (*queue)[1:]
+				first()
+			})
+		}
+	}
+	if next(&p.outbox); p.ended {
+		return actions
+	}
+	next(&p.inbox)
+	if !slices.ContainsFunc(p.threads, func(t *thread) bool { return t.waiting != nil || len(t.rest) > 0 }) {
+		return append(actions, p.succeed)
+	}
+	for _, t := range p.threads {
+		if t.waiting != nil {
+			if resume := t.waiting(); resume != nil {
+				actions = append(actions, func() { t.waiting = nil; resume() })
+			}
+		} else if len(t.rest) > 0 {
+			actions = append(actions, func() { p.execute(t) })
+		}
+	}
+	return actions
+}
+
+// timeouts returns the expiry of each timer that is running.
+func (p *process) timeouts() (actions []func()) {
+	if p.callTimer && !p.ended {
+		actions = append(actions, func() {
+			p.callTimer = false
+			p.apply(p.attempt.CallTimeout())
+		})
+	}
+	if o := p.heldOperation; o != nil && !p.ended {
+		actions = append(actions, func() {
+			p.heldOperation = nil
+			p.apply(replay.Decision{Stop: p.attempt.OperationTimeout(o, false)})
+		})
+	}
+	return actions
+}
+
+func (p *process) execute(t *thread) {
+	s := t.rest[0]
+	t.rest = t.rest[1:]
+	p.number++
+	switch s.name {
+	case "fail":
+		p.fail()
+	case "key":
+		p.save(scheduler.Observed{KeyRead: true})
+	case "ask":
+		p.awaitInput(t, s, &scheduler.SubmitInput{Session: session, Execution: p.id, Number: p.number, Key: s.argument, Template: s.argument, Ordinal: 1})
+	case "wait", "expire":
+		r := &scheduler.AwaitEvent{EventCall: scheduler.EventCall{Session: session, Execution: p.id, Number: p.number, Key: s.argument, Call: s.argument + "#0"},
+			SkipBefore: math.MaxInt}
+		p.awaitInput(t, s, r)
+	default:
+		p.callTask(t, s)
+	}
+}
+
+// await blocks a thread, and returns the callback for the reply to its request. Once that has arrived,
+// resume is as in thread.waiting.
+func (p *process) await(t *thread, resume func(scheduler.Response) func()) func(scheduler.Reply) {
+	t.waiting = func() func() { return nil }
+	return func(reply scheduler.Reply) {
+		if reply.Err != nil {
+			p.w.t.Fatalf("%s received an error: %v", p.id, reply.Err)
+		}
+		t.waiting = func() func() { return resume(reply.Response) }
+	}
+}
+
+func (p *process) callTask(t *thread, s statement) {
+	r := &scheduler.SubmitStep{Session: session, Parent: p.id, Number: p.number, Module: "m", Target: s.name, Type: state.TypeTask,
+		Arguments: []state.Value{{Data: []byte(strconv.Quote(s.argument))}}, Once: strings.HasSuffix(s.name, "_once")}
+	key := formatCall(r.Target, r.Arguments)
+	r.Equal, r.Replay.Call = p.counts[key], fmt.Sprintf("%s#%d", key, p.counts[key])
+	p.counts[key]++
+	for _, o := range p.history.Observations {
+		if o.Call == r.Replay.Call {
+			r.Replay.Execution = o.Key
+		}
+	}
+	done := p.await(t, func(response scheduler.Response) func() {
+		id, _ := state.ParseExecutionID(response.ExecutionID)
+		switch result := scheduler.Outcome(p.w.store.View(), id); {
+		case result == nil:
+			return nil
+		case result.Type == state.ResultValue:
+			return func() {}
+		case p.attempt.StopsWith(result):
+			return func() { p.end(*result) }
+		}
+		return func() {
+			if p.observe(state.Observation{Kind: state.ObservedFailure, Key: response.ExecutionID, Call: r.Replay.Call}); !s.try {
+				p.fail()
+			}
+		}
+	})
+	p.apply(p.attempt.Call(&replay.Call{SubmitStep: r, Done: done}))
+}
+
+// awaitInput asks a question or waits for an event. The outside world responds at a later step.
+func (p *process) awaitInput(t *thread, s statement, r scheduler.Request) {
+	w := p.w
+	done := p.await(t, func(response scheduler.Response) func() {
+		return func() {
+			switch id, _ := state.ParseInputID(response.InputID); {
+			case w.store.View().Input(id).Response != nil:
+				return
+			case s.name == "expire":
+				p.observe(state.Observation{Kind: state.ObservedEmpty, Key: "timeout " + response.InputID})
+				return
+			case s.name == "ask":
+				w.ok(&scheduler.RespondInput{RequestID: w.requestID(), Input: response.InputID, Value: null})
+			default:
+				for w.store.View().Input(id).Response == nil { // an abandoned wait of another step may come first
+					w.ok(&scheduler.SendEvent{RequestID: w.requestID(), Workspace: w.workspace, Key: s.argument, Value: null})
+				}
+				w.ok(&scheduler.ConsumeEvent{Session: session, Execution: p.id, Input: response.InputID})
+			}
+			p.noteEffect(s.name + "(" + s.argument + ")")
+		}
+	})
+	p.apply(p.attempt.Operation(&replay.Operation{Request: r, Done: done}))
+}
+
+func (p *process) noteEffect(effect string) {
+	p.log("has the effect " + effect)
+	p.w.effects = append(p.w.effects, effect)
+}
+
+// apply carries out a decision.
+func (p *process) apply(d replay.Decision) {
+	for _, r := range d.Send {
+		switch r := r.(type) {
+		case *replay.Call:
+			p.send(r.SubmitStep, r.Done, func(reply scheduler.Reply) replay.Decision { return p.attempt.CallReply(r, reply) })
+		case *replay.Operation:
+			p.send(r.Request, r.Done, func(reply scheduler.Reply) replay.Decision {
+				return replay.Decision{Stop: replay.OperationReply(reply)}
+			})
+		}
+	}
+	if d.CallTimer != replay.TimerUnchanged {
+		p.callTimer = d.CallTimer != replay.TimerStopped
+	}
+	if d.OperationTimer != replay.TimerUnchanged {
+		p.heldOperation = d.HeldOperation
+	}
+	if d.Warning != nil {
+		p.w.warnings = append(p.w.warnings, d.Warning)
+	}
+	if d.Stop != nil {
+		p.log(fmt.Sprintf("stops at a conflict of kind %d", d.Stop.Kind))
+		p.w.stops = append(p.w.stops, d.Stop)
+		result := state.Result{Type: state.ResultError, Error: &state.Error{Type: scheduler.ErrorNondeterminism, Retryable: new(false)}}
+		if d.Stop.StopsCallers() {
+			result.Reason = state.ReasonChangedCode.Text()
+		}
+		p.end(result)
+	}
+}
+
+func (p *process) send(r scheduler.Request, done func(scheduler.Reply), decide func(scheduler.Reply) replay.Decision) {
+	p.outbox = append(p.outbox, func() {
+		reply := p.w.commit(r)[0]
+		p.inbox = append(p.inbox, func() {
+			d := decide(reply)
+			if p.apply(d); !d.Held && d.Stop == nil {
+				done(reply)
+			}
+		})
+	})
+}
+
+// observe records an observation, unless the attempt replays it.
+func (p *process) observe(o state.Observation) {
+	if !slices.ContainsFunc(p.history.Observations, func(old state.Observation) bool { return old.Kind == o.Kind && old.Key == o.Key }) {
+		o.ID, o.Request = p.history.NextID, p.number+1
+		p.history.NextID++
+		p.save(scheduler.Observed{Number: o.ID, List: []state.Observation{o}})
+	}
+}
+
+func (p *process) save(o scheduler.Observed) {
+	p.outbox = append(p.outbox, func() { p.w.ok(&scheduler.SaveCheckpoints{Session: session, Execution: p.id, Observed: &o}) })
+}
+
+func (p *process) succeed() {
+	p.w.warnings = slices.AppendSeq(p.w.warnings, p.attempt.Warnings(true))
+	p.end(state.Result{Type: state.ResultValue, Value: &null})
+}
+
+func (p *process) fail() {
+	p.log("fails")
+	p.end(state.Result{Type: state.ResultError, Error: &state.Error{Type: "ValueError"}})
+}
+
+// crash ends the process at once. The requests that the leader has not decided are lost.
+func (p *process) crash() {
+	p.log("crashes")
+	p.report(state.Result{Type: state.ResultError, Error: &state.Error{Type: "internal", Crashed: true}})
+}
+
+func (p *process) end(result state.Result) {
+	p.ended, p.outbox = true, append(p.outbox, func() { p.report(result) })
+}
+
+// report commits a result. The effect is atomic with it, so only a second call can repeat an effect.
+func (p *process) report(result state.Result) {
+	if p.hasEffect && result.Type == state.ResultValue {
+		p.noteEffect(p.call)
+	}
+	p.w.ok(&scheduler.ReportResult{Session: session, Execution: p.id, Result: result})
+}
