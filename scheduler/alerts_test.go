@@ -159,16 +159,16 @@ func TestBackfillRecoversAsAWhole(t *testing.T) {
 // Earlier builds recorded which workflow was failing, but not which of its schedules.
 func TestFailuresRecordedByEarlierBuild(t *testing.T) {
 	t.Parallel()
-	for _, schedules := range [][]string{{}, {"backup"}, {"backup", "hello"}} {
+	for _, names := range [][]string{{}, {"backup"}, {"backup", "hello"}} {
 		r, w := newAlertRig(t, PutAlert{On: []string{AlertRecovered}})
-		for _, name := range schedules {
+		for _, name := range names {
 			r.ok(&PutSchedule{Workspace: w, Name: name, Create: true, Plan: state.Plan{Module: "m", Target: "flow", Cron: "@yearly"}})
 		}
 		recorded := *r.store.View().Alert("", "a")
 		recorded.Reported = []string{"failing " + w + " m/flow"}
 		r.write(&recorded)
 		r.ok(reportValue("S1", r.ok(submitRun(w, r.now)).ExecutionID, "1"))
-		if len(schedules) <= 1 {
+		if len(names) <= 1 {
 			r.wantNotifications(r.notifications(alertBatchWindow+1), "1 recovered m/flow")
 		} else {
 			r.wantNotifications(r.notifications(alertBatchWindow + 1)) // it is unknown which schedule failed

@@ -18,7 +18,7 @@ const (
 
 // findStalledSchedules reports each run that stalls its schedule once.
 func (w *alertEvaluator) findStalledSchedules(since int64, found map[string]AlertEvent) {
-	explainer := NewExplainer(&w.View)
+	explainer := NewScheduleExplainer(&w.View)
 	for s := range w.AllSchedules() {
 		if !w.appliesTo(s.Workspace, s.Plan.Module, s.Plan.Target) {
 			continue

@@ -12,7 +12,9 @@ func TestEveryActionRecordsItsAuthor(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	token := r.ok(&CreateToken{Name: "ann", Hash: strings.Repeat("00", 32), Role: RoleAdmin, Workspaces: []string{AllWorkspaces}}).TokenID
-	asAnn := func(q Request) Response { return r.ok(&Authenticated{TokenPrincipal(r.store.View().Token(token)), q}) }
+	asAnn := func(q Request) Response {
+		return r.ok(&Authenticated{By: TokenPrincipal(r.store.View().Token(token)), Request: q})
+	}
 
 	root := r.startRoot()
 	input := r.ok(question("S1", root, 1, "")).InputID

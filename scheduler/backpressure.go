@@ -7,10 +7,7 @@ import (
 )
 
 const (
-	// maxStateMemoryPercent is the share of a node's memory limit up to which clients may add work.
-	// A node that installs a snapshot holds the state twice.
-	maxStateMemoryPercent = 50
-	// followUpPercent is the share of that quota up to which running tasks may enqueue jobs. It is
+	// followUpPercent is the share of the memory quota up to which running tasks may enqueue jobs. It is
 	// higher so that accepted work, such as a Celery chain, can finish.
 	followUpPercent = 150
 	// minBacklog is the number of executions that a mesh always accepts, even if other rows use up
@@ -84,3 +81,7 @@ func (d *decision) decideWithBackpressure(r Request) (Response, error) {
 		Message: fmt.Sprintf("the mesh is full: its state, with %d runs, has reached the quota of %d MiB of memory on node %s",
 			d.RowCount(state.TableRuns), memory.Limit>>20, memory.Node)}
 }
+
+// maxStateMemoryPercent is the share of a node's memory limit up to which clients may add work.
+// A node that installs a snapshot holds the state twice.
+const maxStateMemoryPercent = 50

@@ -18,7 +18,6 @@ const (
 	failedVersionRetention = 90 * dayMillis
 	maxFailedVersions      = 50
 	maxVersionsBytes       = state.MaxEntry / 2
-	dayMillis              = 24 * 60 * 60 * 1000
 )
 
 // pruneVersions removes the old versions that no unfinished execution or failed durable run needs.
@@ -87,3 +86,6 @@ func (d *decision) keepVersionOfFailedRun(e *state.Execution) {
 	updated.FailedAt[code] = d.now
 	d.Put(&updated)
 }
+
+// dayMillis is a day in log time.
+const dayMillis = 24 * 60 * 60 * 1000

@@ -12,7 +12,7 @@ import (
 func (r *rig) startAtDesk(principal Principal, workspace string) Response {
 	r.Helper()
 	r.now++
-	return r.ok(&Authenticated{principal, &StartAtDesk{RequestID: submitRun(workspace, r.now).RequestID, Workspace: workspace, Module: "m", Target: "flow"}})
+	return r.ok(&Authenticated{By: principal, Request: &StartAtDesk{RequestID: submitRun(workspace, r.now).RequestID, Workspace: workspace, Module: "m", Target: "flow"}})
 }
 
 var deskUser = Principal{User: "ann", Role: "desk:office", Workspaces: []string{AllWorkspaces}}
@@ -31,7 +31,7 @@ func TestDeskRolesAllowNothingElse(t *testing.T) {
 		return &CreateToken{Hash: strings.Repeat("ab", 32), Role: role, Workspaces: []string{AllWorkspaces}, ExpiresAt: expiresAt}
 	}
 	r.refused(CodeBadRequest, token("link:m/flow", 0))
-	r.refused(CodeForbidden, &Authenticated{deskUser, submitRun(r.workspace(), r.now)})
+	r.refused(CodeForbidden, &Authenticated{By: deskUser, Request: submitRun(r.workspace(), r.now)})
 	r.ok(&RecordMember{ID: "old", Name: "old"})
 	r.refused(CodeUpgradeNeeded, token("desk:office", 0))
 }
@@ -42,17 +42,17 @@ func TestDeskSendsOneEmailWhenRunEnds(t *testing.T) {
 	run := r.startAtDesk(deskUser, r.workspace()).RunID
 	other := deskUser
 	other.User = "bob"
-	r.refused(CodeNotFound, &Authenticated{other, &RequestMail{Run: run, To: "bob@example.com"}})
-	r.refused(CodeNotFound, &Authenticated{other, &StopAtDesk{Run: run}})
+	r.refused(CodeNotFound, &Authenticated{By: other, Request: &RequestMail{Run: run, To: "bob@example.com"}})
+	r.refused(CodeNotFound, &Authenticated{By: other, Request: &StopAtDesk{Run: run}})
 	notifications := func(to string) []*state.Notification {
-		r.ok(&Authenticated{deskUser, &RequestMail{Run: run, To: to}})
+		r.ok(&Authenticated{By: deskUser, Request: &RequestMail{Run: run, To: to}})
 		r.ok(&EvaluateAlerts{})
 		return slices.Collect(r.store.View().Notifications())
 	}
 	if emails := notifications("typo@example.com"); len(emails) > 0 {
 		t.Fatal("an email was sent before the run ended")
 	}
-	r.ok(&Authenticated{deskUser, &StopAtDesk{Run: run}})
+	r.ok(&Authenticated{By: deskUser, Request: &StopAtDesk{Run: run}})
 	notifications("ann@example.com")
 	var mail DeskMail
 	if all := notifications("again@example.com"); len(all) != 1 || json.Unmarshal(all[0].Content, &mail) != nil || mail != (DeskMail{To: "ann@example.com", Workflow: "flow", Ending: "was stopped"}) {
@@ -65,7 +65,7 @@ func TestDeskPrunesOldRuns(t *testing.T) {
 	r := newRig(t)
 	w := r.workspace()
 	withMail := r.startAtDesk(deskUser, w).RunID
-	r.ok(&Authenticated{deskUser, &RequestMail{Run: withMail, To: "ann@example.com"}})
+	r.ok(&Authenticated{By: deskUser, Request: &RequestMail{Run: withMail, To: "ann@example.com"}})
 	for range MaxDeskRuns + 5 {
 		r.startAtDesk(deskUser, w)
 	}
@@ -98,7 +98,7 @@ func TestLinkHoldersShareEmailRateLimit(t *testing.T) {
 	r := newRig(t)
 	w := r.workspace()
 	request := func(principal Principal) *Authenticated {
-		return &Authenticated{principal, &RequestMail{Run: r.startAtDesk(principal, w).RunID, To: "ann@example.com"}}
+		return &Authenticated{By: principal, Request: &RequestMail{Run: r.startAtDesk(principal, w).RunID, To: "ann@example.com"}}
 	}
 	holder := Principal{User: "adviser", Role: "link:m/flow", Workspaces: []string{AllWorkspaces}}
 	for range maxDeskEmails {

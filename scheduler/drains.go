@@ -85,7 +85,7 @@ func (ex *Explainer) Busy(name string) (busy []*state.Execution) {
 				continue
 			}
 			if ex.view.Step(e.ID().StepID()).Durable && !hasOpenedStream(ex.view, e) {
-				if awaited, pendingInputs := ex.waitsFor(e); len(awaited)+len(pendingInputs) > 0 {
+				if awaited, pendingInputs := pendingWaits(ex.view, e); len(awaited)+len(pendingInputs) > 0 {
 					continue
 				}
 			}

@@ -31,8 +31,7 @@ type DryRun struct {
 
 // StartDryRun creates and assigns the attempt. It takes ownership of the scratch.
 func StartDryRun(scratch *state.Scratch, in Input, c RunCheck) (*DryRun, *Error) {
-	r := &DryRun{batch: &batch{Input: in, scratch: scratch}}
-	r.batch.Sizes = in.Sizes.orDefault()
+	r := &DryRun{batch: newBatch(scratch, in, hooks)}
 	if err := asError(r.batch.try(func(d *decision) error { return c.createAttempt(d) })); err != nil {
 		return nil, err
 	}

@@ -248,7 +248,7 @@ func unmetRequirement(v *state.View, serving []*state.Session, c state.Class, ta
 
 // slotWaitReason describes the nodes that could run an execution, returns the executions running
 // there, and counts the executions queued ahead of it.
-func (ex *Explainer) slotWaitReason(e *state.Execution) (reason string, holders []string, ahead int) {
+func (ex *QueueExplainer) slotWaitReason(e *state.Execution) (reason string, holders []string, ahead int) {
 	var names, unreachable []string
 	var eligible []*state.Session
 	required := state.ParseRequires(e.Requires)
@@ -269,7 +269,7 @@ func (ex *Explainer) slotWaitReason(e *state.Execution) (reason string, holders 
 }
 
 // hasRoom reports whether a session has the resources for an execution now.
-func (ex *Explainer) hasRoom(s *state.Session, e *state.Execution) bool {
+func (ex *QueueExplainer) hasRoom(s *state.Session, e *state.Execution) bool {
 	if ex.capacity == nil {
 		ex.capacity = newCapacity(ex.view, ex.view.Time())
 	}
@@ -283,7 +283,7 @@ func (ex *Explainer) hasRoom(s *state.Session, e *state.Execution) bool {
 
 // resourcesInUse describes the resources that an execution waits for because others hold them, and
 // returns a predicate that matches those holds. The reason is "" if some session has capacity.
-func (ex *Explainer) resourcesInUse(e *state.Execution) (reason string, matchHold func(*state.Hold) bool) {
+func (ex *QueueExplainer) resourcesInUse(e *state.Execution) (reason string, matchHold func(*state.Hold) bool) {
 	var parts []string
 	needed, shortages := "", map[string][]string{} // by session
 	required := state.ParseRequires(e.Requires)

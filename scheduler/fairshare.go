@@ -170,7 +170,7 @@ func (s *shares) updateUsage() {
 // keep one of them in use forever.
 func (s *shares) poolOf(e *state.Execution) pool {
 	c := e.Class().Untagged()
-	limits, resources := s.limits.targets[c], s.limits.resources[c]
+	limits, resources := s.limits.Targets()[c], s.limits.resources[c]
 	switch {
 	case len(limits) == 1 && len(limits[0].Params) == 0 && len(resources) == 0:
 		return pool{c.Workspace, "limit", limits[0].Name}

@@ -222,7 +222,7 @@ func (f *firing) wait(at int64) {
 }
 
 func (f *firing) start(at int64) error {
-	if _, err := NewExplainer(&f.View).ScheduleArguments(&f.Schedule); err != nil {
+	if _, err := NewScheduleExplainer(&f.View).ScheduleArguments(&f.Schedule); err != nil {
 		f.skip(at, 0, skippedMismatch+asError(err).Message) // a pause would outlast a rollback
 		return nil
 	}
@@ -244,7 +244,7 @@ func (f *firing) newRun(at int64) *SubmitRun {
 // run starts a run and tracks it.
 func (f *firing) run(r *SubmitRun) (run string, err error) {
 	if f.Plan.BindsByName() {
-		if r.Arguments, err = NewExplainer(&f.View).ScheduleArguments(&f.Schedule); err != nil {
+		if r.Arguments, err = NewScheduleExplainer(&f.View).ScheduleArguments(&f.Schedule); err != nil {
 			return "", err
 		}
 	}

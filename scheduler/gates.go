@@ -33,7 +33,7 @@ func (l *Limits) fingerprint(c state.Class) int64 {
 		sum ^= xxhash.Sum64String(fmt.Sprint(kind, maxRunning, " ", FormatRate(rate), " ", name))
 	}
 	for _, d := range l.declared[c.Workspace] {
-		if slices.ContainsFunc(l.targets[c], func(targetLimit state.DeclaredLimit) bool { return mayOverlap(targetLimit.Name, d.Name) }) {
+		if slices.ContainsFunc(l.Targets()[c], func(targetLimit state.DeclaredLimit) bool { return mayOverlap(targetLimit.Name, d.Name) }) {
 			add("declared ", d.Name, d.Max, d.Rate)
 		}
 	}

@@ -53,5 +53,5 @@ func TestIssuers(t *testing.T) {
 	q := r.newToken(RoleRead, "", AllWorkspaces)
 	q.Issuer = issuer
 	r.refused(CodeUnauthorized, q)
-	r.refused(CodeUnauthorized, &Authenticated{Principal{Issuer: issuer, User: "ann", Role: RoleAdmin, Workspaces: []string{AllWorkspaces}}, &CreateWorkspace{Project: "p", Name: "w"}})
+	r.refused(CodeUnauthorized, &Authenticated{By: Principal{Issuer: issuer, User: "ann", Role: RoleAdmin, Workspaces: []string{AllWorkspaces}}, Request: &CreateWorkspace{Project: "p", Name: "w"}})
 }

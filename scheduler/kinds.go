@@ -26,35 +26,35 @@ const (
 	ordinary    admission = iota
 	deferrable            // it waits for the next log entry instead of starting one
 	newWork               // it is refused while the disks or the memory are full
-	conditional           // the request has a method that returns one of the others
+	conditional           // admissionOf selects one of the others
 )
 
 // kinds lists all request types. Their numbers and names are released, and never change.
 var kinds = []requestKind{
-	{1, "submit_run", new(SubmitRun), ownAccess, newWork},
+	{1, "submit_run", new(SubmitRun), custom(submitRunAccess), newWork},
 	{2, "submit_step", new(SubmitStep), inMesh(RoleAdmin), ordinary},
 	{3, "report_result", new(ReportResult), inMesh(RoleAdmin), ordinary},
 	{4, "cancel", new(Cancel), inWorkspace(RoleSubmit), ordinary},
 	{5, "cancel_handles", new(CancelHandles), inMesh(RoleAdmin), ordinary},
-	{6, "open_session", new(OpenSession), ownAccess, ordinary},
+	{6, "open_session", new(OpenSession), custom(openSessionAccess), ordinary},
 	{7, "update_session", new(UpdateSession), inMesh(RoleAdmin), ordinary},
-	{8, "lose_session", new(LoseSession), ownAccess, ordinary},
-	{9, "create_workspace", new(CreateWorkspace), ownAccess, ordinary},
-	{10, "put_setting", new(PutSetting), ownAccess, ordinary},
+	{8, "lose_session", new(LoseSession), custom(loseSessionAccess), ordinary},
+	{9, "create_workspace", new(CreateWorkspace), custom(createWorkspaceAccess), ordinary},
+	{10, "put_setting", new(PutSetting), custom(putSettingAccess), ordinary},
 	{11, "register_group", new(RegisterGroup), inMesh(RoleAdmin), deferrable},
 	{12, "add_dependency", new(AddDependency), inMesh(RoleAdmin), deferrable},
 	{13, "see_member", new(RecordMember), inMesh(RoleAdmin), ordinary},
-	{14, "rerun_step", new(RerunStep), ownAccess, newWork},
+	{14, "rerun_step", new(RerunStep), custom(rerunStepAccess), newWork},
 	{15, "remove_member", new(RemoveMember), inMesh(RoleAdmin), ordinary},
-	{16, "update_workspace", new(UpdateWorkspace), ownAccess, ordinary},
+	{16, "update_workspace", new(UpdateWorkspace), custom(updateWorkspaceAccess), ordinary},
 	{17, "pause_workspace", new(PauseWorkspace), inWorkspace(RoleOperate), ordinary},
 	{18, "resume_workspace", new(ResumeWorkspace), inWorkspace(RoleOperate), ordinary},
 	{19, "archive_workspace", new(ArchiveWorkspace), inWorkspace(RoleOperate), ordinary},
 	{20, "register_manifests", new(RegisterManifests), inWorkspace(RoleSubmit), ordinary},
 	{21, "archive_module", new(ArchiveModule), inWorkspace(RoleSubmit), ordinary},
 	{22, "submit_input", new(SubmitInput), inMesh(RoleAdmin), ordinary},
-	{23, "respond_input", new(RespondInput), ownAccess, ordinary},
-	{24, "dismiss_input", new(DismissInput), ownAccess, ordinary},
+	{23, "respond_input", new(RespondInput), custom(respondInputAccess), ordinary},
+	{24, "dismiss_input", new(DismissInput), custom(dismissInputAccess), ordinary},
 	{25, "suspend", new(Suspend), inMesh(RoleAdmin), ordinary},
 	{26, "pack_runs", new(PackRuns), inMesh(RoleAdmin), ordinary},
 	{27, "unpack_runs", new(UnpackRuns), inMesh(RoleAdmin), ordinary},
@@ -111,9 +111,9 @@ var kinds = []requestKind{
 	{84, "note_refusal", new(NoteRefusal), inMesh(RoleAdmin), ordinary},
 	{85, "keep_upload", new(KeepUpload), inWorkspace(RoleDesk), ordinary},
 	{86, "start_at_desk", new(StartAtDesk), inWorkspace(RoleDesk), newWork},
-	{87, "stop_at_desk", new(StopAtDesk), ownAccess, ordinary},
-	{88, "wish_mail", new(RequestMail), ownAccess, ordinary},
-	{90, "repair_step", new(RepairStep), ownAccess, newWork},
+	{87, "stop_at_desk", new(StopAtDesk), custom(stopAtDeskAccess), ordinary},
+	{88, "wish_mail", new(RequestMail), custom(requestMailAccess), ordinary},
+	{90, "repair_step", new(RepairStep), custom(repairStepAccess), newWork},
 	{92, "read_calls", new(ReadCalls), inMesh(RoleAdmin), ordinary},
 	{93, "forget_memory", new(ResetMemoryEstimate), inWorkspace(RoleOperate), ordinary},
 	{100, "read_variable", new(ReadVariable), inMesh(RoleAdmin), ordinary},
@@ -130,7 +130,7 @@ var kinds = []requestKind{
 	{121, "submit_calls", new(SubmitCalls), inWorkspace(RoleWorker), conditional},
 	{122, "cancel_calls", new(CancelCalls), inWorkspace(RoleWorker), ordinary},
 	{123, "close_connection", new(CloseConnection), inWorkspace(RoleWorker), ordinary},
-	{132, "move_run", new(MoveRun), ownAccess, ordinary},
+	{132, "move_run", new(MoveRun), custom(moveRunAccess), ordinary},
 	{133, "keep_limits", new(KeepLimits), inMesh(RoleAdmin), conditional},
 	{134, "sync_cleanup", new(SyncCleanup), inMesh(RoleAdmin), ordinary},
 	{135, "reject_cached", new(RejectCached), inMesh(RoleAdmin), ordinary},
@@ -153,7 +153,7 @@ var kinds = []requestKind{
 	{175, "forget_once_keys", new(ForgetOnceKeys), inWorkspace(RoleOperate), ordinary},
 	{181, "forget_deleted_runs", new(ForgetDeletedRuns), inMesh(RoleAdmin), ordinary},
 	{182, "expire_unused", new(ExpireUnused), inMesh(RoleAdmin), ordinary},
-	{183, "move_queued_run", new(MoveQueuedRun), ownAccess, ordinary},
+	{183, "move_queued_run", new(MoveQueuedRun), custom(moveQueuedRunAccess), ordinary},
 	{190, "retry_run", new(RetryRun), inWorkspace(RoleSubmit), newWork},
 	{191, "dismiss_run", new(DismissRun), inWorkspace(RoleSubmit), ordinary},
 }
@@ -187,29 +187,22 @@ func IsDeferrable(r Request) bool { return admissionOf(r) == deferrable }
 func StartsNewWork(r Request) bool { return admissionOf(unwrapRequest(r)) == newWork }
 
 func admissionOf(r Request) admission {
-	if a := kindsByType[reflect.TypeOf(r)].admission; a != conditional {
-		return a
+	switch r := r.(type) {
+	case *KeepLimits:
+		if r.Keep {
+			return ordinary // the function waits for the reply
+		}
+		return deferrable
+	case *SaveCheckpoints:
+		if len(r.Writes) == 0 && r.Observed == nil {
+			return ordinary // it checks whether earlier ones are stored
+		}
+		return deferrable
+	case *SubmitCalls:
+		if len(r.Calls) == 0 {
+			return ordinary // it only keeps the connection open
+		}
+		return newWork
 	}
-	return r.(interface{ admission() admission }).admission()
-}
-
-func (r *KeepLimits) admission() admission {
-	if r.Keep {
-		return ordinary // the function waits for the reply
-	}
-	return deferrable
-}
-
-func (r *SaveCheckpoints) admission() admission {
-	if len(r.Writes) == 0 && r.Observed == nil {
-		return ordinary // it checks whether earlier ones are stored
-	}
-	return deferrable
-}
-
-func (r *SubmitCalls) admission() admission {
-	if len(r.Calls) == 0 {
-		return ordinary // it only keeps the connection open
-	}
-	return newWork
+	return kindsByType[reflect.TypeOf(r)].admission
 }

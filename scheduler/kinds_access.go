@@ -75,41 +75,39 @@ func alertAccess(v *state.View, r Request) (string, []accessScope) {
 // tokenAccess leaves it to the decision to check the scope of the token.
 func tokenAccess(*state.View, Request) (string, []accessScope) { return RoleAdmin, nil }
 
-// ownAccess calls the method access of the request.
-func ownAccess(v *state.View, r Request) (string, []accessScope) {
-	return r.(interface {
-		access(*state.View) (string, []accessScope)
-	}).access(v)
+// custom returns the rule of a request type that has its own function.
+func custom[R Request](rule func(*state.View, R) (string, []accessScope)) accessRule {
+	return func(v *state.View, r Request) (string, []accessScope) { return rule(v, r.(R)) }
 }
 
-func (r *SubmitRun) access(v *state.View) (string, []accessScope) {
+func submitRunAccess(v *state.View, r *SubmitRun) (string, []accessScope) {
 	if r.Sent != nil {
 		return RoleWorker, workspaceScopes(v, r.Workspace)
 	}
 	return RoleSubmit, workspaceScopes(v, r.Workspace)
 }
 
-func (r *StopAtDesk) access(v *state.View) (string, []accessScope) {
+func stopAtDeskAccess(v *state.View, r *StopAtDesk) (string, []accessScope) {
 	return RoleDesk, workspaceScopes(v, v.RunWorkspace(r.Run)) // the decision checks ownership
 }
 
-func (r *RequestMail) access(v *state.View) (string, []accessScope) {
+func requestMailAccess(v *state.View, r *RequestMail) (string, []accessScope) {
 	return RoleDesk, workspaceScopes(v, v.RunWorkspace(r.Run))
 }
 
-func (r *RerunStep) access(v *state.View) (string, []accessScope) {
+func rerunStepAccess(v *state.View, r *RerunStep) (string, []accessScope) {
 	return RoleSubmit, workspaceScopes(v, r.Workspace, v.RunWorkspace(state.ExtractRunID(r.Step)))
 }
 
-func (r *MoveRun) access(v *state.View) (string, []accessScope) {
+func moveRunAccess(v *state.View, r *MoveRun) (string, []accessScope) {
 	return RoleSubmit, workspaceScopes(v, r.Workspace, v.RunWorkspace(r.Run))
 }
 
-func (r *MoveQueuedRun) access(v *state.View) (string, []accessScope) {
-	return (*MoveRun)(r).access(v)
+func moveQueuedRunAccess(v *state.View, r *MoveQueuedRun) (string, []accessScope) {
+	return moveRunAccess(v, (*MoveRun)(r))
 }
 
-func (r *RepairStep) access(v *state.View) (string, []accessScope) {
+func repairStepAccess(v *state.View, r *RepairStep) (string, []accessScope) {
 	scopes := workspaceScopes(v, r.Workspace, v.RunWorkspace(state.ExtractRunID(r.Step)))
 	if r.manual() {
 		return RoleOperate, scopes // it calls a task with arguments that no workflow has checked
@@ -117,19 +115,19 @@ func (r *RepairStep) access(v *state.View) (string, []accessScope) {
 	return RoleSubmit, scopes
 }
 
-func (r *RespondInput) access(v *state.View) (string, []accessScope) {
+func respondInputAccess(v *state.View, r *RespondInput) (string, []accessScope) {
 	return RoleSubmit, workspaceScopes(v, inputWorkspace(v, r.Input))
 }
 
-func (r *DismissInput) access(v *state.View) (string, []accessScope) {
+func dismissInputAccess(v *state.View, r *DismissInput) (string, []accessScope) {
 	return RoleSubmit, workspaceScopes(v, inputWorkspace(v, r.Input))
 }
 
-func (r *CreateWorkspace) access(v *state.View) (string, []accessScope) {
+func createWorkspaceAccess(v *state.View, r *CreateWorkspace) (string, []accessScope) {
 	return RoleSubmit, append(workspaceScopes(v, r.Base), accessScope{r.Project, r.Name})
 }
 
-func (r *UpdateWorkspace) access(v *state.View) (string, []accessScope) {
+func updateWorkspaceAccess(v *state.View, r *UpdateWorkspace) (string, []accessScope) {
 	scopes := workspaceScopes(v, r.Workspace, r.Base)
 	if r.Name != "" {
 		scopes = append(scopes, accessScope{v.Project(r.Workspace), r.Name})
@@ -137,18 +135,18 @@ func (r *UpdateWorkspace) access(v *state.View) (string, []accessScope) {
 	return RoleOperate, scopes
 }
 
-func (r *OpenSession) access(v *state.View) (string, []accessScope) {
+func openSessionAccess(v *state.View, r *OpenSession) (string, []accessScope) {
 	return RoleWorker, append(workspaceScopes(v, r.WorkspaceID), accessScope{r.Project, r.Workspace})
 }
 
-func (r *LoseSession) access(v *state.View) (string, []accessScope) {
+func loseSessionAccess(v *state.View, r *LoseSession) (string, []accessScope) {
 	if s := v.Session(r.Session); s != nil {
 		return RoleWorker, workspaceScopes(v, s.Workspace)
 	}
 	return RoleWorker, nil
 }
 
-func (r *PutSetting) access(v *state.View) (string, []accessScope) {
+func putSettingAccess(v *state.View, r *PutSetting) (string, []accessScope) {
 	if r.Name == state.SettingPaused {
 		return RoleOperate, meshScopes
 	}

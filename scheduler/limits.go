@@ -12,23 +12,30 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// Limits tracks the concurrency limit, rate limit and current usage of each limit name. It is valid
-// for a single state.
-type Limits struct {
+// DeclaredLimits holds the limits that targets declare and users set, without their usage. It is
+// valid for a single state.
+type DeclaredLimits struct {
 	view    *state.View
-	now     int64
 	targets map[state.Class][]state.DeclaredLimit
 	// resources holds the names of the resources that a target needs on some node.
 	resources map[state.Class]map[string]bool
 	// shared holds the share_process options that some node declares.
 	shared SharedTargets
-	// reserved holds the reservations, which Full counts as usage.
-	reserved reservations
 	// declared holds the limits of all targets, by workspace.
 	declared map[string][]state.DeclaredLimit
+	bounds   map[limitKey]*Bound // cache, filled on demand
+}
+
+// Limits tracks the concurrency limit, rate limit and current usage of each limit name. It is valid
+// for a single state.
+type Limits struct {
+	*DeclaredLimits
+	view *state.View
+	now  int64
+	// reserved holds the reservations, which Full counts as usage.
+	reserved reservations
 	running  map[limitKey]int
-	bounds   map[limitKey]*Bound              // cache, filled on demand
-	starts   map[limitKey]*state.RecentStarts // likewise; includes the starts of this batch
+	starts   map[limitKey]*state.RecentStarts // cache; includes the starts of this batch
 	// reopensAt is the earliest log time at which a rate limit that was found exhausted allows
 	// another start, or 0 if there is none.
 	reopensAt    int64
@@ -56,7 +63,8 @@ type limitKey struct{ workspace, name string }
 
 // NewLimits returns the limits in v and counts the executions that hold them. now is log time.
 func NewLimits(v *state.View, now int64) *Limits {
-	l := newDeclaredLimits(v, now)
+	l := &Limits{DeclaredLimits: newDeclaredLimits(v), view: v, now: now,
+		running: map[limitKey]int{}, starts: map[limitKey]*state.RecentStarts{}, fingerprints: map[state.Class]int64{}}
 	for h := range v.Holds() {
 		l.acquire(h.Workspace, h.Limits())
 	}
@@ -64,9 +72,8 @@ func NewLimits(v *state.View, now int64) *Limits {
 }
 
 // newDeclaredLimits returns the limits in v without their usage.
-func newDeclaredLimits(v *state.View, now int64) *Limits {
-	l := &Limits{view: v, now: now, targets: map[state.Class][]state.DeclaredLimit{}, declared: map[string][]state.DeclaredLimit{},
-		running: map[limitKey]int{}, bounds: map[limitKey]*Bound{}, starts: map[limitKey]*state.RecentStarts{}, fingerprints: map[state.Class]int64{}}
+func newDeclaredLimits(v *state.View) *DeclaredLimits {
+	l := &DeclaredLimits{view: v, targets: map[state.Class][]state.DeclaredLimit{}, declared: map[string][]state.DeclaredLimit{}, bounds: map[limitKey]*Bound{}}
 	for s := range v.Sessions() {
 		if s.State != state.SessionLost {
 			l.declareTargets(s)
@@ -77,7 +84,7 @@ func newDeclaredLimits(v *state.View, now int64) *Limits {
 }
 
 // declareTargets adds the limits and resources of a session's targets.
-func (l *Limits) declareTargets(s *state.Session) {
+func (l *DeclaredLimits) declareTargets(s *state.Session) {
 	for _, t := range s.Targets {
 		if len(t.Limits) > 0 {
 			l.declare(t.Class(s.Workspace), t.Limits)
@@ -96,7 +103,7 @@ func (l *Limits) declareTargets(s *state.Session) {
 
 // declare adds the limits that one session declares for a target. If nodes have different code, the
 // limits of all of them apply.
-func (l *Limits) declare(c state.Class, limits []state.DeclaredLimit) {
+func (l *DeclaredLimits) declare(c state.Class, limits []state.DeclaredLimit) {
 	for _, d := range limits {
 		same := func(other state.DeclaredLimit) bool {
 			return other.Name == d.Name && other.Max == d.Max && sameRate(other.Rate, d.Rate)
@@ -111,7 +118,7 @@ func (l *Limits) declare(c state.Class, limits []state.DeclaredLimit) {
 	}
 }
 
-func (l *Limits) addResourceNeed(c state.Class, resource string) {
+func (l *DeclaredLimits) addResourceNeed(c state.Class, resource string) {
 	if l.resources == nil {
 		l.resources = map[state.Class]map[string]bool{}
 	}
@@ -122,7 +129,7 @@ func (l *Limits) addResourceNeed(c state.Class, resource string) {
 }
 
 // Targets returns the limits that apply to the executions of each target, by untagged class.
-func (l *Limits) Targets() map[state.Class][]state.DeclaredLimit { return l.targets }
+func (l *DeclaredLimits) Targets() map[state.Class][]state.DeclaredLimit { return l.targets }
 
 func (l *Limits) acquire(workspace string, names []string) {
 	for _, name := range names {
@@ -132,7 +139,7 @@ func (l *Limits) acquire(workspace string, names []string) {
 
 // Bound returns the effective limit for a name: the one that a user has set for the name or for a
 // matching template, or else the lowest that any target declares.
-func (l *Limits) Bound(workspace, name string) *Bound {
+func (l *DeclaredLimits) Bound(workspace, name string) *Bound {
 	key := limitKey{workspace, name}
 	if _, cached := l.bounds[key]; !cached {
 		l.bounds[key] = l.computeBound(workspace, name)
@@ -140,7 +147,7 @@ func (l *Limits) Bound(workspace, name string) *Bound {
 	return l.bounds[key]
 }
 
-func (l *Limits) computeBound(workspace, name string) *Bound {
+func (l *DeclaredLimits) computeBound(workspace, name string) *Bound {
 	declared, configured := &Bound{MaxConcurrency: math.MaxInt}, &Bound{MaxConcurrency: math.MaxInt}
 	for _, d := range l.declared[workspace] {
 		if Covers(d.Name, name) {
@@ -209,7 +216,7 @@ func (l *Limits) rateExhausted(workspace, name string) bool {
 }
 
 // NamesFor returns the distinct names of the limits that apply to an execution.
-func (l *Limits) NamesFor(e *state.Execution) (names []string) {
+func (l *DeclaredLimits) NamesFor(e *state.Execution) (names []string) {
 	var step *state.Step
 	for _, d := range l.targets[e.Class().Untagged()] {
 		name := d.Name
@@ -227,7 +234,7 @@ func (l *Limits) NamesFor(e *state.Execution) (names []string) {
 }
 
 // PatternOf returns the declared name, such as customer:{id}, of one of the results of NamesFor.
-func (l *Limits) PatternOf(e *state.Execution, name string) string {
+func (l *DeclaredLimits) PatternOf(e *state.Execution, name string) string {
 	arguments := l.view.Step(e.ID().StepID()).Arguments
 	for _, d := range l.targets[e.Class().Untagged()] {
 		if len(d.Params) > 0 && expandLimitName(d, arguments) == name {
@@ -243,7 +250,7 @@ func (l *Limits) closed(c state.Class) bool {
 	if c.KeepsLimits {
 		return false
 	}
-	for _, d := range l.targets[c.Untagged()] {
+	for _, d := range l.Targets()[c.Untagged()] {
 		if len(d.Params) == 0 && l.Full(c.Workspace, d.Name) {
 			return true
 		}
@@ -254,7 +261,7 @@ func (l *Limits) closed(c state.Class) bool {
 // gateClosed reports whether a class waits behind a limit that still applies to it and is full.
 func (l *Limits) gateClosed(c state.Class) bool {
 	applies := func(d state.DeclaredLimit) bool { return Covers(d.Name, c.BlockedBy) }
-	return c.BlockedBy != "" && slices.ContainsFunc(l.targets[c.Untagged()], applies) && l.Full(c.Workspace, c.BlockedBy)
+	return c.BlockedBy != "" && slices.ContainsFunc(l.Targets()[c.Untagged()], applies) && l.Full(c.Workspace, c.BlockedBy)
 }
 
 // placeholderPattern matches a placeholder for an argument value in a limit name.

@@ -134,7 +134,7 @@ func keepsSuffix(e *state.Execution) string {
 
 // keptSuffix returns a sentence about a step that keeps the named limit, to append to the reason why
 // others wait for it, or "".
-func (ex *Explainer) keptSuffix(workspace, name string) string {
+func (ex *QueueExplainer) keptSuffix(workspace, name string) string {
 	active := ex.limits.keepersOf(limitKey{workspace, name}).active
 	if len(active) == 0 {
 		return ""

@@ -82,7 +82,7 @@ func (d *decision) passLimits(e, next *state.Execution, interrupted bool) {
 // concurrencyLimits returns the names, among those that an assigned execution needs, that have a
 // concurrency limit and not only a rate limit.
 func (d *decision) concurrencyLimits(e *state.Execution, names []string) []string {
-	limits := newDeclaredLimits(&d.View, d.now)
+	limits := newDeclaredLimits(&d.View)
 	if s := d.Session(e.Session); s != nil && s.State == state.SessionLost { // it may have been the only one
 		limits.declareTargets(s)
 	}

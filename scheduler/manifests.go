@@ -83,7 +83,7 @@ func (d *decision) registerAll(workspace string, modules []ModuleManifest, opts 
 		if !d.isNewestVersion(workspace, m, opts.node) {
 			continue
 		}
-		d.declareAlerts(workspace, m)
+		d.hooks.DeclareAlerts(d, workspace, m)
 		if err := d.declareSchedules(workspace, m, opts.paused); err != nil {
 			return err
 		}

@@ -91,7 +91,7 @@ func inheritedEstimate(e *state.Execution, target state.TargetHistory) int64 {
 
 // memoryWaitReason returns the reason why an execution waits because of estimated memory use, and a
 // predicate that matches the holds it waits for. The reason is "" if it does not wait for memory.
-func (ex *Explainer) memoryWaitReason(e *state.Execution) (reason string, matchHold func(*state.Hold) bool) {
+func (ex *QueueExplainer) memoryWaitReason(e *state.Execution) (reason string, matchHold func(*state.Hold) bool) {
 	m, eligible := ex.demand(e), eligibleSessions(ex.view, e)
 	if len(eligible) == 0 || slices.ContainsFunc(eligible, func(s *state.Session) bool { return ex.hasRoom(s, e) }) {
 		return "", nil
@@ -133,7 +133,7 @@ func (ex *Explainer) memoryWaitReason(e *state.Execution) (reason string, matchH
 	}
 }
 
-func (ex *Explainer) demand(e *state.Execution) demand {
+func (ex *QueueExplainer) demand(e *state.Execution) demand {
 	return newDemand(ex.view, e, ex.view.TargetHistory(e.Workspace, e.Module, e.Target), ex.view.Time())
 }
 

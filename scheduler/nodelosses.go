@@ -26,13 +26,12 @@ func (d *decision) nodeLoss(e *state.Execution) *state.NodeLoss {
 	if s == nil || s.State != state.SessionOpen && !s.Failed || d.archived(e.Workspace) || d.Paused() {
 		return nil
 	}
-	ex := NewExplainer(&d.View)
-	if calls, questions := ex.waitsFor(e); len(calls)+len(questions) > 0 {
+	if calls, questions := pendingWaits(&d.View, e); len(calls)+len(questions) > 0 {
 		return nil
 	}
 	// The node may have failed a lease and an election ago.
 	since := max(e.AssignedAt, d.now-LeaseOf(s, e)-ShortLease)
-	return &state.NodeLoss{NodeName: s.NodeName, Waiting: len(ex.awaitedStreams(e)) > 0 || d.hadOpenCall(e, since)}
+	return &state.NodeLoss{NodeName: s.NodeName, Waiting: len(awaitedStreams(&d.View, e)) > 0 || d.hadOpenCall(e, since)}
 }
 
 // hadOpenCall reports whether a call of e was unfinished at any time after since. Its node may have

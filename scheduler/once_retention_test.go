@@ -100,8 +100,8 @@ func TestArchivedWorkspaceReleasesItsKeys(t *testing.T) {
 func TestOnceKeysCountTowardAQuota(t *testing.T) {
 	t.Parallel()
 	r, _, _ := newOnceRig(t)
-	quotas := Quotas(r.store.View(), "", 0)
-	if !slices.ContainsFunc(quotas, func(q Quota) bool { return q.Kind == "once" && q.Used == 4 && q.Limit == 2_000_000 }) {
-		t.Errorf("the quotas of the mesh are %+v", quotas)
+	usage := Quotas(r.store.View(), "", 0)
+	if !slices.ContainsFunc(usage, func(q Quota) bool { return q.Kind == "once" && q.Used == 4 && q.Limit == 2_000_000 }) {
+		t.Errorf("the quotas of the mesh are %+v", usage)
 	}
 }

@@ -260,7 +260,7 @@ func TestOnlyUsableCachedValuesAreRetained(t *testing.T) {
 	w := r.workspace()
 	cacheValue := func(name string, created, completed int64) {
 		scratch := r.store.Scratch()
-		if err := (&batch{scratch: scratch, Input: Input{Now: r.now}}).try(func(d *decision) error {
+		if err := newBatch(scratch, Input{Now: r.now}, &Hooks{}).try(func(d *decision) error {
 			d.cacheValue(&PackedCacheEntry{Workspace: w, Key: "k", Execution: name, CreatedAt: created, CompletedAt: completed})
 			return nil
 		}); err != nil {

@@ -9,6 +9,9 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
+// maxPlace is the number of executions placed in one batch.
+const maxPlace = 500
+
 // place assigns queued executions to agents. They are ordered by priority, and within a priority by
 // fair share. Each goes to the least loaded agent that serves it. The cost is proportional to the
 // number of competing lanes and of placed executions, regardless of the backlog.
@@ -288,7 +291,7 @@ func (p *placer) classFrom(from string) (state.Class, bool) {
 // waits for a slot.
 func (p *placer) eligibleAgents(c state.Class) (eligible []*candidate, after string) {
 	var serving []*candidate
-	limited := len(p.limits.targets[c.Untagged()]) > 0
+	limited := len(p.limits.Targets()[c.Untagged()]) > 0
 	for _, a := range p.candidates[c.Workspace] {
 		if (a.hasRoom() || limited) && a.serves(c) {
 			serving = append(serving, a)

@@ -171,7 +171,7 @@ const maxCounted = 10_000
 
 // countWaiting counts the executions that wait for the named limit, up to maxCounted.
 func (l *Limits) countWaiting(workspace, name string) (n int) {
-	for c, declared := range l.targets {
+	for c, declared := range l.Targets() {
 		if c.Workspace != workspace || !slices.ContainsFunc(declared, func(d state.DeclaredLimit) bool { return Covers(d.Name, name) }) {
 			continue
 		}
@@ -193,7 +193,7 @@ func (l *Limits) countWaiting(workspace, name string) (n int) {
 
 // describeStarts describes when the next execution that waits for a rate limit will start, and when
 // the last one will if nothing else delays them.
-func (ex *Explainer) describeStarts(workspace, name string) string {
+func (ex *QueueExplainer) describeStarts(workspace, name string) string {
 	key := limitKey{workspace, name}
 	if text, cached := ex.startEstimates[key]; cached {
 		return text

@@ -18,8 +18,6 @@ const (
 	CodeWouldRepeat = "would_repeat"
 	// maxNoteLength is the maximum length of a repair note, in characters.
 	maxNoteLength = 500
-	// maxCallers is the maximum number of callers above a step that a repair reruns.
-	maxCallers = 100
 )
 
 // RepairStep repairs a step and reruns its failed callers, up to the outermost workflow. Their
@@ -396,3 +394,6 @@ func (d *decision) substitutes(e, parent *state.Execution) bool {
 	}
 	return true
 }
+
+// maxCallers is the maximum number of callers above a step that a repair reruns.
+const maxCallers = 100

@@ -44,9 +44,9 @@ func TestDurableRunResumesWithProvidedResult(t *testing.T) {
 	q := r.repair(bad, "30")
 	q.Note = "by phone"
 	token := r.ok(&CreateToken{Hash: strings.Repeat("a", 64), Role: RoleSubmit, Workspaces: []string{AllWorkspaces}}).TokenID
-	r.refused(CodeForbidden, &Authenticated{Principal{Token: token}, q})
+	r.refused(CodeForbidden, &Authenticated{By: Principal{Token: token}, Request: q})
 	token = r.ok(&CreateToken{Hash: strings.Repeat("b", 64), Role: RoleOperate, Workspaces: []string{AllWorkspaces}}).TokenID
-	resp := r.ok(&Authenticated{Principal{Token: token}, q})
+	resp := r.ok(&Authenticated{By: Principal{Token: token}, Request: q})
 	if e := r.execution(resp.ExecutionID); resp.RunID != e.Run || e.CreatedBy != token || !e.Repair.ResultProvided || e.Repair.Note != "by phone" || e.Session != "" {
 		t.Errorf("%+v: %+v", resp, e)
 	}

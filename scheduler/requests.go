@@ -134,6 +134,9 @@ const (
 	// CodeModuleServed means that the module is served by another deployment, or directly by a
 	// node.
 	CodeModuleServed = "module_served"
+	// CodeRateLimited means that a webhook has reached its limit of runs per minute, or that the
+	// desk has reached its limit of emails per hour.
+	CodeRateLimited = "rate_limited"
 )
 
 func refuse(code, format string, args ...any) *Error {

@@ -146,12 +146,12 @@ func (r *reservations) blocks(used Allocations, s *state.Session, needs state.Am
 // limit or resource.
 func (l *Limits) mayReserve(e *state.Execution) bool {
 	c := e.Class().Untagged()
-	return l.now-waitingSince(e) >= reserveAfter && len(l.targets[c])+len(l.resources[c]) > 0 && !l.reserved.targets[c]
+	return l.now-waitingSince(e) >= reserveAfter && len(l.Targets()[c])+len(l.resources[c]) > 0 && !l.reserved.targets[c]
 }
 
 // needsSeveral reports whether a class needs more than one limit, or a limit and a resource.
 func (l *Limits) needsSeveral(c state.Class) bool {
-	return len(l.targets[c.Untagged()])+len(l.resources[c.Untagged()]) > 1
+	return len(l.Targets()[c.Untagged()])+len(l.resources[c.Untagged()]) > 1
 }
 
 // reserve withholds the capacity that the head of a lane needs from the lanes that rank behind it.

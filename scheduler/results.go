@@ -186,10 +186,10 @@ func (d *decision) end(e *state.Execution, result *state.Result, next *state.Exe
 	if next != nil {
 		d.queue(next, delay)
 	} else {
-		d.fireCompletionTriggers(&done)
+		d.hooks.FireTriggers(d, &done)
 		d.recordCeleryCancellation(&done)
 		d.warnIfNotRefreshed(&done)
-		d.keepVersionOfFailedRun(&done)
+		d.hooks.KeepVersion(d, &done)
 	}
 	d.wake(e.ID())
 }

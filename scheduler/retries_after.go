@@ -36,7 +36,7 @@ func (d *decision) applyRetryAfter(e *state.Execution, result *state.Result, r *
 		annotated.Message += ". The call is not retried, because it has no retries: set retries="
 		result.Error = &annotated
 	}
-	for _, limit := range newDeclaredLimits(&d.View, d.now).targets[e.Class().Untagged()] {
+	for _, limit := range newDeclaredLimits(&d.View).targets[e.Class().Untagged()] {
 		if limit.Rate != nil && limit.Name == r.Pause {
 			d.pause(e.Workspace, expandLimitName(limit, step.Arguments), d.now+delay)
 		}

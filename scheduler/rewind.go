@@ -14,10 +14,9 @@ import (
 // changes do not fit in one log entry. They are then committed without a new log time, and the next
 // call continues.
 func Rewind(scratch *state.Scratch, now, to int64, random *rand.Rand) (complete bool, err error) {
+	b := newBatch(scratch, Input{Now: now, Random: random}, hooks)
 	try := func(decide func(*decision) error) bool {
-		err = scratch.Try(func(tx *state.Tx) error {
-			return decide(&decision{Tx: tx, now: now, random: random, sizes: Sizes{}.orDefault(), formats: scratch.Formats()})
-		})
+		err = b.tryOnce(decide)
 		return err == nil
 	}
 	for _, a := range slices.Collect(scratch.View().Alerts()) { // afterward, finished work cannot be found by its time

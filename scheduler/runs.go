@@ -211,7 +211,7 @@ func (d *decision) newAttempt(s *state.Step, workspace string, attempt int, tier
 		Code: d.codeFor(s, workspace, attempt), Job: state.Job{Owner: cmp.Or(run.CreatedBy, run.OriginCreatedBy)},
 	}
 	if s.Number == 1 && attempt > 1 && run.Schedule != "" && workspace == run.Workspace {
-		d.reopenBackfillValue(run)
+		d.hooks.ReopenBackfill(d, run)
 	}
 	d.inheritJob(e, cmp.Or(s.Parent, run.Parent))
 	e.Files, e.EnvRevision = d.preferredFiles(e, s), d.envFor(e, cmp.Or(s.Parent, run.Parent))

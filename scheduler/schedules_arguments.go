@@ -20,9 +20,21 @@ func (d *decision) nameArguments(workspace string, p *state.Plan) {
 	}
 }
 
+// ScheduleExplainer explains why schedules start no runs. It is valid for a single view of the state.
+type ScheduleExplainer struct {
+	*Explainer
+	view       *state.View
+	signatures map[*state.Workflow]state.Signature
+}
+
+// NewScheduleExplainer returns a ScheduleExplainer for the state v.
+func NewScheduleExplainer(v *state.View) *ScheduleExplainer {
+	return &ScheduleExplainer{Explainer: NewExplainer(v), view: v, signatures: map[*state.Workflow]state.Signature{}}
+}
+
 // ScheduleArguments returns the arguments of a schedule in the current order of the workflow's
 // parameters. If they do not fit, it returns them as they are stored, with an error.
-func (ex *Explainer) ScheduleArguments(s *state.Schedule) ([]state.Value, error) {
+func (ex *ScheduleExplainer) ScheduleArguments(s *state.Schedule) ([]state.Value, error) {
 	p := s.Plan
 	if !p.BindsByName() {
 		return p.Arguments, nil
@@ -62,7 +74,7 @@ func bindByName(p state.Plan, signature state.Signature) (arguments []state.Valu
 
 // BlockedSchedule returns why a schedule's arguments or its calendar prevent further runs, or "". A
 // backfill is never blocked, because it is paused if a run cannot start.
-func (ex *Explainer) BlockedSchedule(s *state.Schedule) string {
+func (ex *ScheduleExplainer) BlockedSchedule(s *state.Schedule) string {
 	if _, err := ex.ScheduleArguments(s); err != nil && s.Plan.Each == nil {
 		return asError(err).Message
 	}

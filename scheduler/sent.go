@@ -99,7 +99,7 @@ func sentNeeds(code string) state.Amounts {
 }
 
 // declareSent adds the limits and resources of the sent code that has unfinished executions.
-func (l *Limits) declareSent() {
+func (l *DeclaredLimits) declareSent() {
 	for c := range l.view.SentClasses() {
 		declared, _ := state.SentDeclaration(c.Code)
 		if len(declared.Limits) > 0 {

@@ -103,11 +103,11 @@ func TestSentCodeIsLimited(t *testing.T) {
 			t.Parallel()
 			r := newRig(t)
 			r.openRuntime("S1", 8, func(q *OpenSession) { q.Resources = state.Amounts{"cpu": 4 * state.AmountUnit} })
-			var calls []*SubmitStep
+			var steps []*SubmitStep
 			for _, customer := range []int{1, 1, 1, 2} {
-				calls = append(calls, sentTask(withSentDeclaration(tt.declared), func(q *SubmitStep) { q.Arguments = intArgs(customer) }))
+				steps = append(steps, sentTask(withSentDeclaration(tt.declared), func(q *SubmitStep) { q.Arguments = intArgs(customer) }))
 			}
-			ids := r.connect().submit(calls...)
+			ids := r.connect().submit(steps...)
 			r.drain()
 			r.wantAssigned(ids, tt.before...)
 			r.ok(reportValue("S1", ids[0], "1"))

@@ -73,7 +73,7 @@ func (r *OpenSession) decide(d *decision) (Response, error) {
 	if err != nil {
 		return Response{}, err
 	}
-	if err := d.admitWorker(r, w.ID); err != nil {
+	if err := d.hooks.AdmitWorker(d, r, w.ID); err != nil {
 		return Response{}, err
 	}
 	d.resetEstimatesForFiles(w.ID, r.Targets)
@@ -161,7 +161,7 @@ func (d *decision) loseSession(old *state.Session, reason string) {
 	if old.State == state.SessionLost {
 		return
 	}
-	d.recordWorkerEnd(old, reason)
+	d.hooks.RecordWorkerEnd(d, old, reason)
 	s := *old
 	s.State, s.Reason = state.SessionLost, reason
 	s.Failed = old.State == state.SessionOpen

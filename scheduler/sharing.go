@@ -126,7 +126,7 @@ func awaitRoom(agents []*candidate, e *state.Execution) {
 }
 
 // slotAdvice names the options that would let an execution that waits for a slot start sooner.
-func (ex *Explainer) slotAdvice(e *state.Execution) string {
+func (ex *QueueExplainer) slotAdvice(e *state.Execution) string {
 	switch {
 	case ex.limits.shared[e.Class().Untagged()] == 0:
 		return "To run more at once, raise the node's --concurrency, or set share_process= on async functions that mostly wait."

@@ -12,12 +12,8 @@ import (
 const (
 	// MaxRequests is the maximum number of requests in one batch.
 	MaxRequests = 512
-	// maxSweep is the number of rows that sweeps change in one batch.
-	maxSweep = 500
 	// sweepChunk is the number of rows that a sweep changes in one transaction.
 	sweepChunk = 50
-	// maxPlace is the number of executions placed in one batch.
-	maxPlace = 500
 	// maxDue is the number of timers that fire in one batch.
 	maxDue = 500
 )
@@ -48,6 +44,9 @@ type Input struct {
 	// Sizes are set in tests only.
 	Sizes Sizes
 }
+
+// maxSweep is the number of rows that sweeps change in one batch.
+const maxSweep = 500
 
 // Sizes overrides constants with its non-zero fields, so that a test can observe a partial sweep
 // without thousands of rows.
@@ -127,6 +126,7 @@ type decision struct {
 	sizes     Sizes
 	formats   *state.FormatIndex
 	soft      *Soft
+	hooks     *Hooks
 	// notificationBytes is the size of the notifications that the decision has created.
 	notificationBytes int
 }
@@ -138,8 +138,7 @@ func (d *decision) emit(kind EventKind, session string, e state.ExecutionID) {
 // Step decides a batch on the scratch: the requests in order, then due timers, sweeps and
 // placement. It is the only place where decisions are made, and it depends only on its arguments.
 func Step(scratch *state.Scratch, in Input) Output {
-	b := &batch{Input: in, scratch: scratch}
-	b.Sizes = b.Sizes.orDefault()
+	b := newBatch(scratch, in, hooks)
 	for _, r := range in.Requests {
 		if len(b.out.Replies) == MaxRequests || scratch.Bytes() >= state.BatchBytes {
 			break
@@ -163,11 +162,28 @@ func Step(scratch *state.Scratch, in Input) Output {
 	return b.out
 }
 
+// hooks connects the core to the features that react to its decisions.
+var hooks = &Hooks{
+	FireTriggers:    (*decision).fireCompletionTriggers,
+	KeepVersion:     (*decision).keepVersionOfFailedRun,
+	ReopenBackfill:  (*decision).reopenBackfillValue,
+	AdmitWorker:     (*decision).admitWorker,
+	RecordWorkerEnd: (*decision).recordWorkerEnd,
+	DeclareAlerts:   (*decision).declareAlerts,
+}
+
 // batch is one call of Step.
 type batch struct {
 	Input
 	scratch *state.Scratch
 	out     Output
+	hooks   *Hooks
+}
+
+// newBatch returns a batch whose decisions change the scratch.
+func newBatch(scratch *state.Scratch, in Input, hooks *Hooks) *batch {
+	in.Sizes = in.Sizes.orDefault()
+	return &batch{Input: in, scratch: scratch, hooks: hooks}
 }
 
 // request decides one request. full means that the batch has no room for it.
@@ -223,10 +239,11 @@ func (b *batch) try(decide func(*decision) error) error {
 	})
 }
 
+// tryOnce is like try, but never raises the schema number.
 func (b *batch) tryOnce(decide func(*decision) error) error {
 	var events []Event
 	err := b.scratch.Try(func(tx *state.Tx) error {
-		d := &decision{Tx: tx, now: b.Now, random: b.Random, sizes: b.Sizes, formats: b.scratch.Formats(), soft: &b.Soft}
+		d := &decision{Tx: tx, now: b.Now, random: b.Random, sizes: b.Sizes, formats: b.scratch.Formats(), soft: &b.Soft, hooks: b.hooks}
 		err := decide(d)
 		events = d.events
 		return err

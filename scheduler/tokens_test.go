@@ -47,7 +47,7 @@ func (r *rig) onBehalfOf(principal *Principal, q Request) Request {
 	if principal == nil {
 		return q
 	}
-	return &Authenticated{*principal, q}
+	return &Authenticated{By: *principal, Request: q}
 }
 
 // A token's creator can grant at most its own role, workspaces, project and lifetime.
@@ -73,21 +73,21 @@ func TestTokenCannotExceedCreatorPermissions(t *testing.T) {
 		{r.token(root, RoleOperate, "", "*"), r.newToken(RoleRead, "", "*"), CodeForbidden},
 	} {
 		if tt.wantCode == "" {
-			r.ok(&Authenticated{*tt.by, tt.request})
+			r.ok(&Authenticated{By: *tt.by, Request: tt.request})
 		} else {
-			r.refused(tt.wantCode, &Authenticated{*tt.by, tt.request})
+			r.refused(tt.wantCode, &Authenticated{By: *tt.by, Request: tt.request})
 		}
 	}
 	shortLived := r.newToken(RoleAdmin, "", "*")
 	shortLived.ExpiresAt = r.now + 1000
 	id := r.ok(shortLived).TokenID
 	principal := TokenPrincipal(r.store.View().Token(id))
-	r.refused(CodeForbidden, &Authenticated{principal, r.newToken(RoleRead, "", "*")})
+	r.refused(CodeForbidden, &Authenticated{By: principal, Request: r.newToken(RoleRead, "", "*")})
 	longerLived := r.newToken(RoleRead, "", "*")
 	longerLived.ExpiresAt = shortLived.ExpiresAt + 1
-	r.refused(CodeForbidden, &Authenticated{principal, longerLived})
+	r.refused(CodeForbidden, &Authenticated{By: principal, Request: longerLived})
 	longerLived.ExpiresAt--
-	r.ok(&Authenticated{principal, longerLived})
+	r.ok(&Authenticated{By: principal, Request: longerLived})
 }
 
 func TestCreateToken(t *testing.T) {
@@ -122,27 +122,27 @@ func TestRevokedTokenIsRefused(t *testing.T) {
 	w := r.workspace()
 	root := r.token(nil, RoleAdmin, "", "*")
 	team := r.token(root, RoleAdmin, "p", "w")
-	submit := &Authenticated{*team, submitRun(w, r.now)}
+	submit := &Authenticated{By: *team, Request: submitRun(w, r.now)}
 	r.ok(submit)
-	r.refused(CodeForbidden, &Authenticated{*team, &RevokeToken{Token: root.Token}})
-	r.ok(&Authenticated{*root, &RevokeToken{Token: team.Token}})
-	r.ok(&Authenticated{*root, &RevokeToken{Token: team.Token}})
-	r.refused(CodeNotFound, &Authenticated{*root, &RevokeToken{Token: "T"}})
+	r.refused(CodeForbidden, &Authenticated{By: *team, Request: &RevokeToken{Token: root.Token}})
+	r.ok(&Authenticated{By: *root, Request: &RevokeToken{Token: team.Token}})
+	r.ok(&Authenticated{By: *root, Request: &RevokeToken{Token: team.Token}})
+	r.refused(CodeNotFound, &Authenticated{By: *root, Request: &RevokeToken{Token: "T"}})
 	r.refused(CodeUnauthorized, submit)
 
 	forged := *root // permissions come from the state, not from the request
 	forged.Token = r.token(nil, RoleRead, "", "*").Token
-	r.refused(CodeForbidden, &Authenticated{forged, submitRun(w, r.now)})
+	r.refused(CodeForbidden, &Authenticated{By: forged, Request: submitRun(w, r.now)})
 	forged.Token = "T"
-	r.refused(CodeUnauthorized, &Authenticated{forged, submitRun(w, r.now)})
+	r.refused(CodeUnauthorized, &Authenticated{By: forged, Request: submitRun(w, r.now)})
 
 	shortLived := r.newToken(RoleSubmit, "", "*")
 	shortLived.ExpiresAt = r.now + 10
 	id := r.ok(shortLived).TokenID
 	holder := TokenPrincipal(r.store.View().Token(id))
-	r.ok(&Authenticated{holder, submitRun(w, r.now)})
+	r.ok(&Authenticated{By: holder, Request: submitRun(w, r.now)})
 	r.now += 10
-	r.refused(CodeUnauthorized, &Authenticated{holder, submitRun(w, r.now)})
+	r.refused(CodeUnauthorized, &Authenticated{By: holder, Request: submitRun(w, r.now)})
 }
 
 // A request requires access to the workspace that owns the object, regardless of which workspace
@@ -178,7 +178,7 @@ func TestRequestsRequireWorkspaceAccess(t *testing.T) {
 	}
 	limited := r.token(nil, RoleAdmin, "p", "dev", "dev/*")
 	for name, newRequest := range requests {
-		reply := r.step(&Authenticated{*limited, newRequest(prod)})[0]
+		reply := r.step(&Authenticated{By: *limited, Request: newRequest(prod)})[0]
 		if reply.Err == nil || reply.Err.Code != CodeForbidden || !strings.Contains(reply.Err.Message, "dev, dev/* in project p") {
 			t.Errorf("%s in another workspace: %+v %v", name, reply.Response, reply.Err)
 		}
@@ -186,16 +186,16 @@ func TestRequestsRequireWorkspaceAccess(t *testing.T) {
 	for _, ref := range []state.Reference{{Kind: state.KindExecution, ID: run.ExecutionID}, {Kind: state.KindInput, ID: run.RunID + "/i1"}} {
 		leak := submitRun(dev, r.now)
 		leak.Arguments = []state.Value{{Data: []byte(`{"type":"ref","index":0}`), References: []state.Reference{ref}}}
-		r.refused(CodeForbidden, &Authenticated{*limited, leak}) // its tasks could read the result of a run in prod
+		r.refused(CodeForbidden, &Authenticated{By: *limited, Request: leak}) // its tasks could read the result of a run in prod
 	}
-	r.refused(CodeForbidden, &Authenticated{*limited, requests["re-run"](dev)}) // it would show the arguments of a run in prod
+	r.refused(CodeForbidden, &Authenticated{By: *limited, Request: requests["re-run"](dev)}) // it would show the arguments of a run in prod
 	admin := r.token(nil, RoleAdmin, "", "*")
 	for _, name := range []string{"submit", "register", "pause", "resume", "re-run", "new base", "worker", "old worker", "history", "setting"} {
-		r.ok(&Authenticated{*admin, requests[name](prod)})
+		r.ok(&Authenticated{By: *admin, Request: requests[name](prod)})
 	}
 	reader := r.token(nil, RoleRead, "", "*")
 	for name, newRequest := range requests {
-		if reply := r.step(&Authenticated{*reader, newRequest(prod)})[0]; reply.Err == nil || reply.Err.Code != CodeForbidden {
+		if reply := r.step(&Authenticated{By: *reader, Request: newRequest(prod)})[0]; reply.Err == nil || reply.Err.Code != CodeForbidden {
 			t.Errorf("%s was not forbidden for a read-only token: %+v", name, reply)
 		}
 	}
@@ -204,7 +204,7 @@ func TestRequestsRequireWorkspaceAccess(t *testing.T) {
 func TestPrincipalSurvivesEncoding(t *testing.T) {
 	t.Parallel()
 	principal := Principal{Token: "T", Name: "n", Role: RoleRead, Project: "p", Workspaces: []string{"a"}}
-	data, err := EncodeRequest(&Authenticated{principal, &RevokeToken{Token: "T2"}})
+	data, err := EncodeRequest(&Authenticated{By: principal, Request: &RevokeToken{Token: "T2"}})
 	if err != nil {
 		t.Fatal(err)
 	}

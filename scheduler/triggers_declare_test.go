@@ -102,7 +102,7 @@ func TestNamedTriggerKeepsState(t *testing.T) {
 	r.wantState("m/b=9 n/c=2,paused")
 	r.refused(CodeOutdated, &NoteFound{Session: "S1", Name: "m/a", Look: "late", Version: r.trigger("m/a").Version, Last: true})
 	r.ok(&PauseTrigger{Workspace: r.w, Name: "n/c", Resume: true})
-	if got := (&triggerRig{r.rig, r.w}).runArguments("n"); got != "x y" || len(slices.Collect(r.store.View().AllTriggerEvents(r.w))) > 0 {
+	if got := (&triggerRig{rig: r.rig, w: r.w}).runArguments("n"); got != "x y" || len(slices.Collect(r.store.View().AllTriggerEvents(r.w))) > 0 {
 		t.Errorf("the pending events started runs for %q", got)
 	}
 

@@ -177,7 +177,7 @@ func (d *decision) blockedByLimit(e *state.Execution, lock *state.VariableLock) 
 			}
 		}
 	}
-	limits := NewLimits(&d.View, d.now)
+	limits := newDeclaredLimits(&d.View)
 	exhausted := slices.DeleteFunc(hold.Limits(), func(name string) bool { return waiters[name] < limits.Bound(e.Workspace, name).MaxConcurrency })
 	for predecessor := range d.VariableQueue(lock.Workspace, lock.Name, 0) {
 		if predecessor.Run == e.Run || len(exhausted) == 0 {
@@ -275,17 +275,22 @@ func (d *decision) warnUnfinishedCalls(e *state.Execution, name string) {
 	}
 }
 
-// lockCauses returns the locks that an execution waits for, and the workflows that hold them.
-func (ex *Explainer) lockCauses(e *state.Execution) (causes []Cause) {
+// awaitedLock is the lock of a variable, and the workflow that holds it.
+type awaitedLock struct {
+	name   string
+	holder state.ExecutionID
+}
+
+// awaitedLocks returns the locks that an execution waits for.
+func awaitedLocks(v *state.View, e *state.Execution) (locks []awaitedLock) {
 	if e.Step != 1 || e.Session == "" && e.Wait == state.WaitNone {
 		return nil
 	}
-	for lock := range ex.view.ActiveVariableLocks(e.Run) {
-		holder := ex.view.VariableHolder(lock.Workspace, lock.Name)
-		if root := lockRoot(ex.view, holder); lock.Workspace == e.Workspace && holder.Run != e.Run && root != nil {
-			causes = append(causes, Cause{Kind: CauseState, Execution: e, Holders: []string{root.ID().String()},
-				Reason: fmt.Sprintf("is waiting for state %s, which is locked until %s ends", lock.Name, describeRun(ex.view, holder.Run))})
+	for lock := range v.ActiveVariableLocks(e.Run) {
+		holder := v.VariableHolder(lock.Workspace, lock.Name)
+		if root := lockRoot(v, holder); lock.Workspace == e.Workspace && holder.Run != e.Run && root != nil {
+			locks = append(locks, awaitedLock{lock.Name, root.ID()})
 		}
 	}
-	return causes
+	return locks
 }

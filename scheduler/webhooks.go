@@ -25,10 +25,8 @@ const (
 	pausedMessage    = "the webhook is paused"
 	rateLimitMessage = "the webhook has reached its limit of runs"
 
-	// CodePaused means that the webhook is paused. CodeRateLimited means that it has reached its
-	// limit of runs per minute, or that the desk has reached its limit of emails per hour.
-	CodePaused      = "paused"
-	CodeRateLimited = "rate_limited"
+	// CodePaused means that the webhook is paused.
+	CodePaused = "paused"
 )
 
 // Outcomes of a request that a webhook has accepted.

@@ -13,6 +13,14 @@ import (
 // single view of the state, can be used on any node, and caches its results for executions that can
 // run on the same sessions.
 type Explainer struct {
+	*QueueExplainer
+	view  *state.View
+	pools *PoolExplainer
+}
+
+// QueueExplainer explains why placement does not assign queued executions. It is valid for a single
+// view of the state.
+type QueueExplainer struct {
 	view           *state.View
 	limits         *Limits
 	capacity       *capacity
@@ -22,9 +30,15 @@ type Explainer struct {
 	queues         map[string]*rankedQueue      // by workspace
 	orders         map[state.ExecutionID]string // by the head of a lane
 	deadlines      *deadlines
-	planners       map[string]*poolPlanner // by workspace
-	poolNotes      map[poolKey]poolNote
-	signatures     map[*state.Workflow]state.Signature
+	pools          Launcher
+}
+
+// Launcher describes the workers that could be started for an execution.
+type Launcher interface {
+	// CanRun reports whether a new worker could run e.
+	CanRun(e *state.Execution) bool
+	// WithPools adds those workers to the reason why no session can run e.
+	WithPools(e *state.Execution, reason string) string
 }
 
 // contentionKey identifies the executions that wait for the same resources.
@@ -35,14 +49,19 @@ type contentionKey struct {
 
 // NewExplainer returns an Explainer for the state v.
 func NewExplainer(v *state.View) *Explainer {
-	return &Explainer{view: v, classes: map[state.Class]string{}, startEstimates: map[limitKey]string{}, contended: map[contentionKey]string{},
-		signatures: map[*state.Workflow]state.Signature{}, queues: map[string]*rankedQueue{}, orders: map[state.ExecutionID]string{}, deadlines: newDeadlines(v, v.Time()),
-		planners: map[string]*poolPlanner{}, poolNotes: map[poolKey]poolNote{}}
+	launcher := NewPoolExplainer(v)
+	return &Explainer{QueueExplainer: NewQueueExplainer(v, launcher), view: v, pools: launcher}
+}
+
+// NewQueueExplainer returns a QueueExplainer for the state v.
+func NewQueueExplainer(v *state.View, pools Launcher) *QueueExplainer {
+	return &QueueExplainer{view: v, classes: map[state.Class]string{}, startEstimates: map[limitKey]string{}, contended: map[contentionKey]string{},
+		queues: map[string]*rankedQueue{}, orders: map[state.ExecutionID]string{}, deadlines: newDeadlines(v, v.Time()), pools: pools}
 }
 
 // Queued returns the reason why a queued execution cannot start, even with free slots, or "" if it
 // is only waiting for a slot.
-func (ex *Explainer) Queued(e *state.Execution) string {
+func (ex *QueueExplainer) Queued(e *state.Execution) string {
 	if reason, _ := ex.queuedReason(e); reason != "" {
 		return reason
 	}
@@ -56,15 +75,15 @@ func (ex *Explainer) Queued(e *state.Execution) string {
 	return ex.contended[c]
 }
 
-func (ex *Explainer) queuedReason(e *state.Execution) (reason, name string) {
+func (ex *QueueExplainer) queuedReason(e *state.Execution) (reason, name string) {
 	if reason = ex.cachedClassReason(e.Class()); reason == "" {
 		reason = ex.timeLimitReason(e)
 	}
 	if reason != "" && ex.runsDuringDrain(e) {
 		reason = ""
 	}
-	if reason != "" && !ex.poolNote(e).canRun {
-		return ex.withPools(e, reason), ""
+	if reason != "" && !ex.pools.CanRun(e) {
+		return ex.pools.WithPools(e, reason), ""
 	}
 	if ex.limits == nil {
 		ex.limits = NewLimits(ex.view, ex.view.Time())
@@ -75,12 +94,12 @@ func (ex *Explainer) queuedReason(e *state.Execution) (reason, name string) {
 	if alive := earlierAttemptAlive(ex.view, e); alive != "" || reason == "" {
 		return alive, ""
 	}
-	return ex.withPools(e, reason), ""
+	return ex.pools.WithPools(e, reason), ""
 }
 
 // limitReachedReason returns the reason why the named limit prevents executions from starting.
 // limitName is set if a running execution must end first. kept reports that they keep the limit.
-func (ex *Explainer) limitReachedReason(workspace, name string, kept bool) (reason, limitName string) {
+func (ex *QueueExplainer) limitReachedReason(workspace, name string, kept bool) (reason, limitName string) {
 	b := ex.limits.Bound(workspace, name)
 	switch {
 	case b.MaxConcurrency == 0:
@@ -101,13 +120,13 @@ func (ex *Explainer) limitReachedReason(workspace, name string, kept bool) (reas
 }
 
 // runsDuringDrain reports whether a node accepts an execution even though it is stopping.
-func (ex *Explainer) runsDuringDrain(e *state.Execution) bool {
+func (ex *QueueExplainer) runsDuringDrain(e *state.Execution) bool {
 	w := ex.view.Workspace(e.Workspace)
 	return w != nil && w.State == state.WorkspaceActive && !ex.view.Paused() && drainingSessionFor(ex.view, e) != nil
 }
 
 // mayAccept reports whether a session may accept an execution, given enough capacity.
-func (ex *Explainer) mayAccept(s *state.Session, e *state.Execution) bool {
+func (ex *QueueExplainer) mayAccept(s *state.Session, e *state.Execution) bool {
 	if s.State == state.SessionDraining {
 		draining := drainingSessionFor(ex.view, e)
 		return draining != nil && draining.ID == s.ID
@@ -116,7 +135,7 @@ func (ex *Explainer) mayAccept(s *state.Session, e *state.Execution) bool {
 }
 
 // cachedClassReason is a cached classReason.
-func (ex *Explainer) cachedClassReason(c state.Class) string {
+func (ex *QueueExplainer) cachedClassReason(c state.Class) string {
 	c.BlockedBy = ""
 	if _, cached := ex.classes[c]; !cached {
 		ex.classes[c] = ex.classReason(c)
@@ -124,7 +143,7 @@ func (ex *Explainer) cachedClassReason(c state.Class) string {
 	return ex.classes[c]
 }
 
-func (ex *Explainer) classReason(c state.Class) string {
+func (ex *QueueExplainer) classReason(c state.Class) string {
 	if w := ex.view.Workspace(c.Workspace); w != nil && w.State == state.WorkspacePaused {
 		return "the workspace is paused until 'coflux workspaces resume'"
 	}
@@ -217,7 +236,7 @@ func (ex *Explainer) Causes(id state.ExecutionID, now int64) (causes []Cause) {
 			causes = append(causes, ex.streamingCauses(e)...)
 			continue
 		}
-		awaitedIDs, questions := ex.waitsFor(e)
+		awaitedIDs, questions := pendingWaits(ex.view, e)
 		found := ex.lockCauses(e)
 		for _, q := range questions {
 			if in := VisibleInput(ex.view, e.Workspace, q); in.Event != nil {
@@ -239,7 +258,7 @@ func (ex *Explainer) Causes(id state.ExecutionID, now int64) (causes []Cause) {
 			causes = append(causes, c)
 		}
 		queue = append(queue, awaitedIDs...)
-		for _, s := range ex.awaitedStreams(e) {
+		for _, s := range awaitedStreams(ex.view, e) {
 			queue = append(queue, s.Writer().String())
 		}
 	}
@@ -249,31 +268,31 @@ func (ex *Explainer) Causes(id state.ExecutionID, now int64) (causes []Cause) {
 	return causes
 }
 
-// waitsFor returns the unfinished executions and unanswered questions that an execution waits for,
+// pendingWaits returns the unfinished executions and unanswered questions that an execution waits for,
 // before it starts or while it runs.
-func (ex *Explainer) waitsFor(e *state.Execution) (awaitedIDs, questions []string) {
+func pendingWaits(v *state.View, e *state.Execution) (awaitedIDs, questions []string) {
 	add := func(id string) {
 		if parsed, ok := state.ParseExecutionID(id); ok {
-			if Outcome(ex.view, parsed) == nil {
+			if Outcome(v, parsed) == nil {
 				awaitedIDs = append(awaitedIDs, id)
 			}
-		} else if in := VisibleInput(ex.view, e.Workspace, id); in != nil && in.Response == nil {
+		} else if in := VisibleInput(v, e.Workspace, id); in != nil && in.Response == nil {
 			questions = append(questions, id)
 		}
 	}
-	for _, c := range ex.lockCauses(e) {
-		add(c.Holders[0])
+	for _, lock := range awaitedLocks(v, e) {
+		add(lock.holder.String())
 	}
-	for _, r := range WaitsFor(ex.view, e) {
+	for _, r := range WaitsFor(v, e) {
 		add(r.ID)
 	}
 	if e.Session != "" {
-		for d := range ex.view.Dependencies(e.ID()) {
+		for d := range v.Dependencies(e.ID()) {
 			add(d.On)
 		}
 	}
 	if e.Session == state.ClientSession || e.Session != "" && len(awaitedIDs) > 0 { // it waits for its calls one at a time
-		for call := range ex.view.Children(e.ID()) {
+		for call := range v.Children(e.ID()) {
 			if first := (state.ExecutionID{Run: call.Run, Step: call.Number, Attempt: 1}).String(); !slices.Contains(awaitedIDs, first) {
 				add(first)
 			}
@@ -281,7 +300,7 @@ func (ex *Explainer) waitsFor(e *state.Execution) (awaitedIDs, questions []strin
 				break
 			}
 		}
-		for call := range ex.view.Hits(e.ID()) { // calls of an earlier attempt that it has resumed
+		for call := range v.Hits(e.ID()) { // calls of an earlier attempt that it has resumed
 			if len(awaitedIDs) > maxSearch {
 				break
 			}
@@ -295,7 +314,7 @@ func (ex *Explainer) waitsFor(e *state.Execution) (awaitedIDs, questions []strin
 
 // cause returns what blocks an execution that waits for no other execution.
 func (ex *Explainer) cause(e *state.Execution, now int64) Cause {
-	c, streams := Cause{Kind: CauseQueued, Execution: e}, ex.awaitedStreams(e)
+	c, streams := Cause{Kind: CauseQueued, Execution: e}, awaitedStreams(ex.view, e)
 	switch {
 	case e.Session == state.ClientSession:
 		c.Kind, c.Reason = CauseRunning, "is open for more calls from its notebook or script"
@@ -339,7 +358,7 @@ func (ex *Explainer) cause(e *state.Execution, now int64) Cause {
 			}
 		}
 		if waitsForRoom {
-			c.Advice = cmp.Or(ex.poolAdvice(e), c.Advice)
+			c.Advice = cmp.Or(ex.pools.poolAdvice(e), c.Advice)
 		}
 		c.Reason, c.Order = "is queued: "+reason, ex.Order(e)
 		if isHolder != nil {
@@ -351,14 +370,14 @@ func (ex *Explainer) cause(e *state.Execution, now int64) Cause {
 
 // findHolders returns the executions that hold or keep the named limit, or hold the resources that
 // e waits for.
-func (ex *Explainer) findHolders(e *state.Execution, name string, isHolder func(*state.Hold) bool) (ids []string, deadlocked bool) {
+func (ex *QueueExplainer) findHolders(e *state.Execution, name string, isHolder func(*state.Hold) bool) (ids []string, deadlocked bool) {
 	waiting, _ := transitiveWaiters(ex.view, e)
 	deadlocked = true
 	for h := range ex.view.Holds() {
 		if isHolder(h) {
 			ids = append(ids, h.Execution)
 			id, _ := state.ParseExecutionID(h.Execution)
-			deadlocked = deadlocked && ex.blocked(id) && (waiting[id] || name != "" && ex.waitsForLimit(id, name))
+			deadlocked = deadlocked && isWaiting(ex.view, id) && (waiting[id] || name != "" && ex.waitsForLimit(id, name))
 		}
 	}
 	if name != "" {
@@ -373,7 +392,7 @@ func (ex *Explainer) findHolders(e *state.Execution, name string, isHolder func(
 
 // waitsForLimit reports whether an execution transitively waits for a queued execution that is
 // subject to the named limit.
-func (ex *Explainer) waitsForLimit(id state.ExecutionID, name string) bool {
+func (ex *QueueExplainer) waitsForLimit(id state.ExecutionID, name string) bool {
 	seen, queue := map[string]bool{}, []string{id.String()}
 	for len(queue) > 0 && len(seen) < maxSearch {
 		current := queue[0]
@@ -387,28 +406,28 @@ func (ex *Explainer) waitsForLimit(id state.ExecutionID, name string) bool {
 		if e.Session == "" && e.Result == nil && slices.Contains(ex.limits.NamesFor(e), name) && !slices.Contains(e.KeptLimits, name) {
 			return true
 		}
-		awaitedIDs, _ := ex.waitsFor(e)
+		awaitedIDs, _ := pendingWaits(ex.view, e)
 		queue = append(queue, awaitedIDs...)
 	}
 	return false
 }
 
-// blocked reports whether a started execution is waiting for another one.
-func (ex *Explainer) blocked(id state.ExecutionID) bool {
-	for d := range ex.view.Dependencies(id) {
-		if dependency, ok := state.ParseExecutionID(d.On); ok && Outcome(ex.view, dependency) == nil {
+// isWaiting reports whether a started execution is waiting for another one.
+func isWaiting(v *state.View, id state.ExecutionID) bool {
+	for d := range v.Dependencies(id) {
+		if dependency, ok := state.ParseExecutionID(d.On); ok && Outcome(v, dependency) == nil {
 			return true
 		}
 	}
-	e := ex.view.Execution(id)
-	return e != nil && len(ex.lockCauses(e)) > 0
+	e := v.Execution(id)
+	return e != nil && len(awaitedLocks(v, e)) > 0
 }
 
 // running returns the executions on the given sessions that are not waiting for others.
-func (ex *Explainer) running(sessions []*state.Session) (ids []string) {
+func (ex *QueueExplainer) running(sessions []*state.Session) (ids []string) {
 	for _, s := range sessions {
 		for e := range ex.view.Leased(s.ID) {
-			if (e.Result == nil || writesStreams(ex.view, e)) && !ex.blocked(e.ID()) {
+			if (e.Result == nil || writesStreams(ex.view, e)) && !isWaiting(ex.view, e.ID()) {
 				ids = append(ids, e.ID().String())
 			}
 		}
@@ -421,4 +440,13 @@ func (ex *Explainer) nodeName(e *state.Execution) string {
 		return s.NodeName
 	}
 	return state.NameFromID(e.Node)
+}
+
+// lockCauses returns the locks that an execution waits for, and the workflows that hold them.
+func (ex *Explainer) lockCauses(e *state.Execution) (causes []Cause) {
+	for _, lock := range awaitedLocks(ex.view, e) {
+		causes = append(causes, Cause{Kind: CauseState, Execution: e, Holders: []string{lock.holder.String()},
+			Reason: fmt.Sprintf("is waiting for state %s, which is locked until %s ends", lock.name, describeRun(ex.view, lock.holder.Run))})
+	}
+	return causes
 }

@@ -38,7 +38,7 @@ type rankedReservation struct {
 }
 
 // workspaceQueue returns the rankedQueue of a workspace.
-func (ex *Explainer) workspaceQueue(workspace string) *rankedQueue {
+func (ex *QueueExplainer) workspaceQueue(workspace string) *rankedQueue {
 	if l := ex.queues[workspace]; l != nil {
 		return l
 	}
@@ -91,7 +91,7 @@ func (l *rankedQueue) laneOf(e *state.Execution) rankedLane {
 
 // competes reports whether two executions need the same limit or resource or, if e needs neither,
 // whether other can take a slot now.
-func (ex *Explainer) competes(l *rankedQueue, e, other *state.Execution) bool {
+func (ex *QueueExplainer) competes(l *rankedQueue, e, other *state.Execution) bool {
 	names, resources := l.limits.NamesFor(e), l.limits.resources[e.Class().Untagged()]
 	if len(names)+len(resources) == 0 {
 		return ex.Queued(other) == ""
@@ -121,7 +121,7 @@ func (l *rankedQueue) beyondLaneLimit(head *state.Execution) bool {
 
 // Order explains which run gets the next capacity that a queued execution needs, and why. It
 // returns "" if no other run competes for it.
-func (ex *Explainer) Order(e *state.Execution) string {
+func (ex *QueueExplainer) Order(e *state.Execution) string {
 	if !e.Queued() || ex.cachedClassReason(e.Class()) != "" {
 		return ""
 	}
@@ -179,8 +179,8 @@ func compareUsage(first, second int) string {
 
 // reservedReason describes the reservation that withholds free capacity from an execution, or
 // returns "" if there is none.
-func (ex *Explainer) reservedReason(e *state.Execution) string {
-	if c := e.Class().Untagged(); len(ex.limits.targets[c])+len(ex.limits.resources[c]) == 0 {
+func (ex *QueueExplainer) reservedReason(e *state.Execution) string {
+	if c := e.Class().Untagged(); len(ex.limits.Targets()[c])+len(ex.limits.resources[c]) == 0 {
 		return ""
 	}
 	l := ex.workspaceQueue(e.Workspace)
@@ -213,7 +213,7 @@ func (ex *Explainer) reservedReason(e *state.Execution) string {
 
 // countAhead estimates how many queued executions get a slot on one of the sessions before e, up to
 // maxSearch. It assumes that lanes of the same priority are served round-robin.
-func (ex *Explainer) countAhead(e *state.Execution, sessions []*state.Session) int {
+func (ex *QueueExplainer) countAhead(e *state.Execution, sessions []*state.Session) int {
 	l := ex.workspaceQueue(e.Workspace)
 	count := func(head *state.Execution, limit int, isAhead func(*state.Execution) bool) (n int) {
 		for q := range ex.view.Lane(head) {

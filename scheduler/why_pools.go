@@ -270,7 +270,26 @@ type poolNote struct {
 	text        string
 }
 
-func (ex *Explainer) poolNote(e *state.Execution) poolNote {
+// PoolExplainer explains what pools can do for queued executions. It is valid for a single view of
+// the state.
+type PoolExplainer struct {
+	view      *state.View
+	planners  map[string]*poolPlanner // by workspace
+	poolNotes map[poolKey]poolNote
+}
+
+// NewPoolExplainer returns a PoolExplainer for the state v.
+func NewPoolExplainer(v *state.View) *PoolExplainer {
+	return &PoolExplainer{view: v, planners: map[string]*poolPlanner{}, poolNotes: map[poolKey]poolNote{}}
+}
+
+// CanRun reports whether the workers of some pool could run e.
+func (ex *PoolExplainer) CanRun(e *state.Execution) bool { return ex.poolNote(e).canRun }
+
+// IsAvailable reports whether such a pool is expected to launch one.
+func (ex *PoolExplainer) IsAvailable(e *state.Execution) bool { return ex.poolNote(e).isAvailable }
+
+func (ex *PoolExplainer) poolNote(e *state.Execution) poolNote {
 	pl, cached := ex.planners[e.Workspace]
 	if !cached {
 		pl = newPoolPlanner(ex.view, e.Workspace, ex.view.Time())
@@ -313,8 +332,8 @@ func (pl *poolPlanner) explain(e *state.Execution) poolNote {
 	return poolNote{text: strings.Join(unable, "; ")}
 }
 
-// withPools returns the reason why no session can run an execution, taking pools into account.
-func (ex *Explainer) withPools(e *state.Execution, reason string) string {
+// WithPools returns the reason why no session can run an execution, taking pools into account.
+func (ex *PoolExplainer) WithPools(e *state.Execution, reason string) string {
 	switch note := ex.poolNote(e); {
 	case note.canRun:
 		return "it is waiting for a worker of " + note.text + unfitWorkersSuffix(ex.view, e.Class())
@@ -325,7 +344,7 @@ func (ex *Explainer) withPools(e *state.Execution, reason string) string {
 }
 
 // poolAdvice returns a sentence about the pools of an execution that waits for busy sessions, or "".
-func (ex *Explainer) poolAdvice(e *state.Execution) string {
+func (ex *PoolExplainer) poolAdvice(e *state.Execution) string {
 	if note := ex.poolNote(e); note.canRun {
 		return "It could also use a new worker of " + note.text + "."
 	}

@@ -68,7 +68,7 @@ func countAfter(times []int64, after int64) (n int) {
 }
 
 // Stalled explains a stall. The text continues a sentence that starts with the schedule's name.
-func (ex *Explainer) Stalled(s *Stall, now int64) string {
+func (ex *ScheduleExplainer) Stalled(s *Stall, now int64) string {
 	verb, count := "skipped", s.skipped
 	if s.queued > s.skipped {
 		verb, count = "queued", s.queued

@@ -8,19 +8,19 @@ import (
 
 // awaitedStreams returns the open streams whose items an execution is waiting for, or has waited
 // for while running.
-func (ex *Explainer) awaitedStreams(e *state.Execution) (open []*state.Stream) {
+func awaitedStreams(v *state.View, e *state.Execution) (open []*state.Stream) {
 	add := func(name string) {
 		if id, ok := state.ParseStreamID(name); ok {
-			if s := ex.view.Stream(id); s != nil && s.End == nil {
+			if s := v.Stream(id); s != nil && s.End == nil {
 				open = append(open, s)
 			}
 		}
 	}
-	for _, r := range WaitsFor(ex.view, e) {
+	for _, r := range WaitsFor(v, e) {
 		add(r.ID)
 	}
 	if e.Session != "" {
-		for d := range ex.view.Dependencies(e.ID()) {
+		for d := range v.Dependencies(e.ID()) {
 			add(d.On)
 		}
 	}

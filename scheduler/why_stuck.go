@@ -50,7 +50,7 @@ func (ex *Explainer) stuckCause(c state.Class, now int64) (cause Cause, stuck bo
 		if cause.Deadlocked {
 			cause.Reason += "; its holders are waiting for it, which is a deadlock"
 		}
-		if cause.Deadlocked || ex.cachedClassReason(c) != "" && !ex.runsDuringDrain(e) && !ex.poolNote(e).isAvailable || name != "" && ex.limits.Bound(e.Workspace, name).MaxConcurrency == 0 {
+		if cause.Deadlocked || ex.cachedClassReason(c) != "" && !ex.runsDuringDrain(e) && !ex.pools.IsAvailable(e) || name != "" && ex.limits.Bound(e.Workspace, name).MaxConcurrency == 0 {
 			return cause, true
 		}
 	}

@@ -53,17 +53,17 @@ func (ex *Explainer) Unschedulable(ids ...string) (blocked *state.Execution, rea
 			continue
 		}
 		seen[e.ID()] = true
-		awaitedIDs, questions := ex.waitsFor(e)
+		awaitedIDs, questions := pendingWaits(ex.view, e)
 		if queue = append(queue, awaitedIDs...); len(awaitedIDs) > 0 && len(questions) == 0 && len(seen) < maxSearch {
 			continue
 		}
 		if len(questions) > 0 || e.Session != "" || !e.Due || len(seen) == maxSearch {
 			return nil, ""
 		}
-		if cause := ex.unschedulable(e.Class()); cause == "" || ex.poolNote(e).isAvailable {
+		if cause := ex.unschedulable(e.Class()); cause == "" || ex.pools.IsAvailable(e) {
 			return nil, ""
 		} else if blocked == nil {
-			blocked, reason = e, ex.withPools(e, cause)
+			blocked, reason = e, ex.pools.WithPools(e, cause)
 		}
 	}
 	return blocked, reason
@@ -71,7 +71,7 @@ func (ex *Explainer) Unschedulable(ids ...string) (blocked *state.Execution, rea
 
 // unschedulable returns the reason why no node can run a class although its workspace is not
 // paused, or "" if one can.
-func (ex *Explainer) unschedulable(c state.Class) string {
+func (ex *QueueExplainer) unschedulable(c state.Class) string {
 	if w := ex.view.Workspace(c.Workspace); ex.view.Paused() || w != nil && w.State == state.WorkspacePaused {
 		return ""
 	}

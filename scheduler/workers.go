@@ -119,7 +119,7 @@ func (p *placer) lacksTime(candidates []*candidate, e *state.Execution) bool {
 }
 
 // timeLimitReason returns a message if only their deadlines keep all sessions from running e, or "".
-func (ex *Explainer) timeLimitReason(e *state.Execution) string {
+func (ex *QueueExplainer) timeLimitReason(e *state.Execution) string {
 	obstacles := ex.deadlines.obstacles(e)
 	if len(obstacles) == 0 {
 		return ""

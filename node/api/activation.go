@@ -25,7 +25,7 @@ func (s *Server) compareAutomation(w http.ResponseWriter, r *http.Request, b *fi
 	if err != nil {
 		return nil, err
 	}
-	v, explainer := read.View, scheduler.NewExplainer(read.View)
+	v, explainer := read.View, scheduler.NewScheduleExplainer(read.View)
 	schedules, triggers := map[string]apitype.Schedule{}, newTriggerDocs(v, workspace, "", nil)
 	for row := range v.Schedules(workspace) {
 		if !row.Removed {

@@ -21,7 +21,7 @@ func (s *Server) dueTimes(w http.ResponseWriter, r *http.Request, params *apityp
 	}
 	now := snap.View.Time()
 	doc := apitype.Upcoming{From: now, Until: now + params.Hours*hour, Schedules: map[string]apitype.DueTimes{}, Runs: map[string]apitype.DueTimes{}}
-	explainer := scheduler.NewExplainer(snap.View)
+	explainer := scheduler.NewScheduleExplainer(snap.View)
 	for row := range snap.View.Schedules(workspace) {
 		if due := dueUntil(snap.View, row, doc.Until); len(due.Times) > 0 && explainer.BlockedSchedule(row) == "" {
 			doc.Schedules[row.Name] = due

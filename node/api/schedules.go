@@ -40,7 +40,7 @@ func (s *Server) schedules(w http.ResponseWriter, r *http.Request, params *apity
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
 	defer cancel()
-	doc, explainer, waiting, nameFilter := map[string]apitype.Schedule{}, scheduler.NewExplainer(snap.View), newWaitingRuns(snap.View, workspace), params.Name
+	doc, explainer, waiting, nameFilter := map[string]apitype.Schedule{}, scheduler.NewScheduleExplainer(snap.View), newWaitingRuns(snap.View, workspace), params.Name
 	rows, archived := snap.View.Schedules(workspace), archivedStatuses{}
 	if nameFilter != "" {
 		rows = slices.Values([]*state.Schedule{snap.View.Schedule(workspace, nameFilter)})
@@ -55,7 +55,7 @@ func (s *Server) schedules(w http.ResponseWriter, r *http.Request, params *apity
 	return doc, nil
 }
 
-func newScheduleDoc(v *state.View, s *state.Schedule, explainer *scheduler.Explainer) apitype.Schedule {
+func newScheduleDoc(v *state.View, s *state.Schedule, explainer *scheduler.ScheduleExplainer) apitype.Schedule {
 	p := s.Plan
 	doc := apitype.Schedule{Module: p.Module, Target: p.Target, Arguments: []apitype.Value{}, Requires: apitype.NormalizeTags(p.Requires), Cron: apitype.OrNil(p.Cron), Every: timeOrNil(p.Every),
 		Timezone: cmp.Or(p.Zone, "UTC"), Overlap: p.Overlap, CatchUp: json.RawMessage(strconv.FormatInt(p.CatchUp, 10)), Jitter: p.Jitter, Priority: p.Priority, Labels: p.Labels, Declared: s.Declared, Paused: s.Paused, Reason: apitype.OrNil(s.Reason), PausedAt: s.PausedAt, PausedBy: s.PausedBy,

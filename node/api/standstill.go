@@ -34,7 +34,7 @@ func addStuckRuns(doc *apitype.Diagnostics, v *state.View, workspaces map[string
 }
 
 func addScheduleProblems(doc *apitype.Diagnostics, v *state.View, workspaces map[string]apitype.Workspace, now int64) {
-	explainer := scheduler.NewExplainer(v)
+	explainer := scheduler.NewScheduleExplainer(v)
 	doc.Stalled = []apitype.StalledSchedule{}
 	for _, id := range slices.Sorted(maps.Keys(workspaces)) {
 		ws := workspaces[id]

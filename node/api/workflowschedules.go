@@ -26,7 +26,7 @@ func (s *Server) workflowSchedules(w http.ResponseWriter, r *http.Request) (*api
 		next int64
 	}
 	var entries []entry
-	explainer := scheduler.NewExplainer(snap.View)
+	explainer := scheduler.NewScheduleExplainer(snap.View)
 	for row := range snap.View.Schedules(workspace) {
 		if row.Removed || row.Plan.Each != nil || row.Plan.Module != module || row.Plan.Target != target {
 			continue

@@ -12,8 +12,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/internal/clock"
 )
 
-// deployments serves the code deployed in the node's workspace.
-type deployments struct {
+// deploymentSet serves the code deployed in the node's workspace.
+type deploymentSet struct {
 	*loader
 	mods    *Modules
 	guard   *importGuard
@@ -22,7 +22,7 @@ type deployments struct {
 
 // reconcileLoop serves the code that the workspace needs: the current versions, and older ones that
 // have queued executions.
-func (d *deployments) reconcileLoop(ctx context.Context) {
+func (d *deploymentSet) reconcileLoop(ctx context.Context) {
 	d.mods.awaitCatchUp(ctx) // the log that a node replays at startup names code that is no longer needed
 	for swept := false; ctx.Err() == nil; {
 		if d.hasNewCode() {
@@ -54,7 +54,7 @@ func (d *deployments) reconcileLoop(ctx context.Context) {
 }
 
 // hasNewCode reports whether the node has yet to try importing a current version.
-func (d *deployments) hasNewCode() bool {
+func (d *deploymentSet) hasNewCode() bool {
 	v := d.mods.Store.View()
 	workspace := d.mods.ServedWorkspace(v)
 	d.mu.Lock()
@@ -69,7 +69,7 @@ func (d *deployments) hasNewCode() bool {
 
 // awaitLatestState waits until the node has what the leader has committed, or makes no progress. A
 // node that joins or reconnects would otherwise import every version that was once current.
-func (d *deployments) awaitLatestState(ctx context.Context) {
+func (d *deploymentSet) awaitLatestState(ctx context.Context) {
 	var target uint64
 	for ctx.Err() == nil {
 		before := d.mods.Store.View().Index()
@@ -89,7 +89,7 @@ func (d *deployments) awaitLatestState(ctx context.Context) {
 }
 
 // requestPass implements loader.wake.
-func (d *deployments) requestPass() {
+func (d *deploymentSet) requestPass() {
 	if endWait := d.endWait.Load(); endWait != nil {
 		(*endWait)()
 	}
@@ -112,14 +112,14 @@ func codeOf(d *state.Deployment, v *state.DeployedVersion) apitype.DeploymentCod
 }
 
 // fetchNeeded imports the missing code whose turn has come, and returns the delay until the next call.
-func (d *deployments) fetchNeeded(ctx context.Context, view *state.View, workspace string) time.Duration {
+func (d *deploymentSet) fetchNeeded(ctx context.Context, view *state.View, workspace string) time.Duration {
 	return d.fetch(ctx, func(name string, delay *time.Duration, changed *bool) bool {
 		return d.deferImport(view, workspace, name, delay, changed)
 	})
 }
 
 // guardImport implements loader.admit.
-func (d *deployments) guardImport(name string) (end func(imported bool), err error) {
+func (d *deploymentSet) guardImport(name string) (end func(imported bool), err error) {
 	if reason := d.suspectReasonFor(name); reason != "" {
 		return nil, &apitype.Error{Code: apitype.CodeImportFailed, Message: reason}
 	}
@@ -152,7 +152,7 @@ func (mods *Modules) describeCode(_ context.Context, code string) (apitype.Deplo
 
 // addToManifest adds the served code, and the reasons why other code is not served, to the
 // manifest.
-func (d *deployments) addToManifest(m *manifest) {
+func (d *deploymentSet) addToManifest(m *manifest) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	m.Errors, m.Suspects = d.errorsLocked(), d.guard.suspected(true)

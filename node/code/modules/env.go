@@ -221,7 +221,7 @@ func (mods *Modules) awaitRemoteEnv(ctx context.Context, workspace *state.Worksp
 
 // applyEnv imports the current code of each deployment again if its environment has changed, and
 // registers the workflows that it then defines. It returns an error if it should be retried.
-func (d *deployments) applyEnv(ctx context.Context, view *state.View, workspace string) (err error) {
+func (d *deploymentSet) applyEnv(ctx context.Context, view *state.View, workspace string) (err error) {
 	revision := view.EnvRevision(workspace)
 	for deployment := range view.Deployments(workspace) {
 		code := deployment.Current().Code
@@ -245,7 +245,7 @@ func (d *deployments) applyEnv(ctx context.Context, view *state.View, workspace 
 
 // redefine registers the workflows of a deployment as an import has found them. refusal is the
 // reason why they are not valid, and failure a failure to reach the leader.
-func (d *deployments) redefine(ctx context.Context, deployment *state.Deployment, revision int64, discovery pyexec.Discovery) (refusal, failure error) {
+func (d *deploymentSet) redefine(ctx context.Context, deployment *state.Deployment, revision int64, discovery pyexec.Discovery) (refusal, failure error) {
 	modules, err := deployableManifests(discovery)
 	if err != nil {
 		return err, nil

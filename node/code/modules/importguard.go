@@ -257,7 +257,7 @@ func isNew(v *state.View, workspace, code string) bool {
 // deferImport reports whether the node should postpone importing code, and lowers delay to the time
 // of the next check. It sets changed if there is a reason that has not been published yet. The
 // caller must hold mu.
-func (d *deployments) deferImport(v *state.View, workspace, code string, delay *time.Duration, changed *bool) bool {
+func (d *deploymentSet) deferImport(v *state.View, workspace, code string, delay *time.Duration, changed *bool) bool {
 	reason, postpone := d.mustPostpone(v, workspace, code)
 	if !postpone {
 		return false
@@ -281,7 +281,7 @@ const cannotServePrefix = "cannot serve it: "
 
 // mustPostpone reports whether this node must postpone importing code that its workspace needs. An
 // empty reason means that other nodes come first.
-func (d *deployments) mustPostpone(v *state.View, workspace, code string) (reason string, postpone bool) {
+func (d *deploymentSet) mustPostpone(v *state.View, workspace, code string) (reason string, postpone bool) {
 	if suspectReason := d.suspectReasonFor(code); suspectReason != "" {
 		return suspectReason, true
 	}
@@ -302,7 +302,7 @@ func (d *deployments) mustPostpone(v *state.View, workspace, code string) (reaso
 
 // suspectReasonFor returns the reason why no node should import code, or "" if the code is not
 // suspected.
-func (d *deployments) suspectReasonFor(code string) string {
+func (d *deploymentSet) suspectReasonFor(code string) string {
 	const crashMessage = " died while importing this code. Deploy different code. If this code was not the cause, stop and start "
 	if _, suspected := d.guard.suspected(false)[code]; suspected {
 		return "this node" + crashMessage + "the node to retry"

@@ -40,7 +40,7 @@ type Modules struct {
 	Halt          func(error)     // stops the node
 	Lifetime      context.Context // the node's lifetime
 
-	deployments *deployments
+	deployments *deploymentSet
 	work        sync.WaitGroup
 
 	startMu sync.Mutex // serializes the start of Pool and Agent; guards started
@@ -86,7 +86,7 @@ func (mods *Modules) Open() error {
 		mods.Pool.SetEnvSource(EnvSource(mods.readEnv))
 	}
 	mods.failedFingerprints = map[string]string{}
-	d := &deployments{mods: mods, guard: guard}
+	d := &deploymentSet{mods: mods, guard: guard}
 	d.loader = &loader{Pool: mods.Pool, Blobs: mods.Blobs, Disk: mods.Disk, Log: mods.Log, Lifetime: mods.Lifetime, scratch: filepath.Join(mods.Dir, "scratch"),
 		work: &mods.work, startPool: mods.startPool, declare: mods.declare, admit: d.guardImport, wake: d.requestPass, describe: mods.describeCode,
 		old: map[string]*oldCode{}, codes: map[string]*deployedCode{}, loadErrors: map[string]*loadError{}}
