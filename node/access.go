@@ -11,7 +11,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/node/internal/clock"
 	"github.com/coflux-mesh/coflux/node/mesh/keys"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // secured reports whether this node's clients need a token and use HTTPS, either to the node or to
@@ -52,7 +52,7 @@ func (n *Node) URL() string {
 
 // firstTokenRequests returns the request that creates the first token of a mesh whose clients need
 // one. It also displays the token, unless a new mesh's join instructions will include it.
-func (n *Node) firstTokenRequests() []scheduler.Request {
+func (n *Node) firstTokenRequests() []core.Request {
 	token, err := keys.FirstToken(n.keys.Current())
 	if err != nil || !n.cfg.secured() || n.store.View().TokenByHash(token.Hash()) != nil {
 		return nil
@@ -60,7 +60,7 @@ func (n *Node) firstTokenRequests() []scheduler.Request {
 	if printsJoinInstructions := n.store.Index() == 0 && !IsLoopback(n.cfg.BindAddress()); !printsJoinInstructions && n.cfg.OnSecured != nil {
 		n.cfg.OnSecured(n.URL(), token.Text())
 	}
-	return []scheduler.Request{keys.FirstTokenRequest(token)}
+	return []core.Request{keys.FirstTokenRequest(token)}
 }
 
 // refuseInsecure warns that clients on other machines need no token. It stops the node if the mesh

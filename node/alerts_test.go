@@ -15,7 +15,8 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/api"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/alerts"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 func TestProjectWideAlertsFindTheirWorkflow(t *testing.T) {
@@ -55,13 +56,13 @@ func TestNextLeaderDeliversNotifications(t *testing.T) {
 	nodes := startMesh(t, 3, module(t, "greetings", greetings), "greetings")
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
-	mustDecide := func(r scheduler.Request) {
+	mustDecide := func(r core.Request) {
 		if reply, err := decideWithRetry(ctx, nodes[0], r); err != nil || reply.Err != nil {
 			t.Fatal(err, reply.Err)
 		}
 	}
-	mustDecide(&scheduler.PutAlert{Name: "ops", On: []string{scheduler.AlertFailed}, To: nodes[0].keys.Vault.Seal("", api.AlertSecret("ops"), receiver.URL)})
-	mustDecide(&scheduler.TestAlert{Name: "ops"})
+	mustDecide(&alerts.PutAlert{Name: "ops", On: []string{alerts.AlertFailed}, To: nodes[0].keys.Vault.Seal("", api.AlertSecret("ops"), receiver.URL)})
+	mustDecide(&alerts.TestAlert{Name: "ops"})
 	wait := func(from chan string) (id string) {
 		select {
 		case id = <-from:
@@ -88,9 +89,9 @@ func TestNextLeaderDeliversNotifications(t *testing.T) {
 // the web UI.
 func TestNotificationsExplainFailures(t *testing.T) {
 	t.Parallel()
-	received := make(chan scheduler.NotificationContent, 1)
+	received := make(chan alerts.NotificationContent, 1)
 	receiver := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
-		var notification scheduler.NotificationContent
+		var notification alerts.NotificationContent
 		_ = json.NewDecoder(r.Body).Decode(&notification)
 		received <- notification
 	}))
@@ -111,7 +112,7 @@ def report():
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	sealedURL := n.keys.Vault.Seal("", api.AlertSecret("ops"), receiver.URL)
-	if reply, err := decideWithRetry(ctx, n, &scheduler.PutAlert{Name: "ops", On: []string{scheduler.AlertFailed}, To: sealedURL}); err != nil || reply.Err != nil {
+	if reply, err := decideWithRetry(ctx, n, &alerts.PutAlert{Name: "ops", On: []string{alerts.AlertFailed}, To: sealedURL}); err != nil || reply.Err != nil {
 		t.Fatal(err, reply.Err)
 	}
 	submit(t, n, "nightly", "report")

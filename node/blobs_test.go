@@ -19,7 +19,10 @@ import (
 	"github.com/coflux-mesh/coflux/node/internal/clock"
 	"github.com/coflux-mesh/coflux/node/storage/blob"
 	"github.com/coflux-mesh/coflux/node/storage/s3/s3test"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/connections"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 	"github.com/johannesboyne/gofakes3/backend/s3mem"
 	"github.com/oklog/ulid/v2"
 )
@@ -188,7 +191,7 @@ func submitArgument(ctx context.Context, t *testing.T, n *Node, value state.Valu
 		}
 		return workspace != ""
 	})
-	reply, err := decideWithRetry(ctx, n, &scheduler.SubmitRun{RequestID: ulid.Make().String(), Workspace: workspace, Module: "m", Target: "t", Arguments: []state.Value{value}})
+	reply, err := decideWithRetry(ctx, n, &core.SubmitRun{RequestID: ulid.Make().String(), Workspace: workspace, Module: "m", Target: "t", Arguments: []state.Value{value}})
 	if err != nil || reply.Err != nil {
 		t.Fatal(err, reply.Err)
 	}
@@ -314,12 +317,12 @@ func TestUnavailableStoreBlocksNothing(t *testing.T) {
 
 // startNodeWithBlob starts a node with a workspace, and stores a value as a blob. It also returns a
 // function that submits a request and fails the test on error.
-func startNodeWithBlob(t *testing.T) (*Node, func(scheduler.Request) scheduler.Response, string, state.Value) {
+func startNodeWithBlob(t *testing.T) (*Node, func(core.Request) core.Response, string, state.Value) {
 	t.Helper()
 	n := startNode(t, "a", func(*Config) {})
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	t.Cleanup(cancel)
-	decide := func(r scheduler.Request) scheduler.Response {
+	decide := func(r core.Request) core.Response {
 		t.Helper()
 		reply, err := decideWithRetry(ctx, n, r)
 		if err != nil || reply.Err != nil {
@@ -327,7 +330,7 @@ func startNodeWithBlob(t *testing.T) (*Node, func(scheduler.Request) scheduler.R
 		}
 		return reply.Response
 	}
-	workspace := decide(&scheduler.CreateWorkspace{Project: "p", Name: "w", Ensure: true}).WorkspaceID
+	workspace := decide(&workspaces.CreateWorkspace{Project: "p", Name: "w", Ensure: true}).WorkspaceID
 	key, size, err := n.blobs.Put(ctx, bytes.NewReader([]byte(`"a large value"`)))
 	if err != nil {
 		t.Fatal(err)
@@ -340,7 +343,7 @@ func TestStateKeepsItsBlobs(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
 	n, decide, workspace, value := startNodeWithBlob(t)
-	decide(&scheduler.SetVariable{Workspace: workspace, Name: "a", Value: value})
+	decide(&core.SetVariable{Workspace: workspace, Name: "a", Value: value})
 	const versions = 20
 	for changes := range versions + 1 {
 		n.local.Age(blob.Lease)
@@ -350,7 +353,7 @@ func TestStateKeepsItsBlobs(t *testing.T) {
 		if has, err := n.local.Has(ctx, value.BlobKey); has != (changes < versions) || err != nil {
 			t.Fatalf("after %d further changes, the blob exists: %t, %v", changes, has, err)
 		}
-		decide(&scheduler.SetVariable{Workspace: workspace, Name: "a", Value: state.Value{Data: []byte("1")}})
+		decide(&core.SetVariable{Workspace: workspace, Name: "a", Value: state.Value{Data: []byte("1")}})
 	}
 }
 
@@ -369,9 +372,9 @@ func TestPendingEventKeepsItsBlob(t *testing.T) {
 			t.Fatalf("the blob exists: %t, %v; want %t", has, err, want)
 		}
 	}
-	event := decide(&scheduler.SendEvent{RequestID: ulid.Make().String(), Workspace: workspace, Key: "k", Value: value}).Event
+	event := decide(&calls.SendEvent{RequestID: ulid.Make().String(), Workspace: workspace, Key: "k", Value: value}).Event
 	expectBlob(true)
-	decide(&scheduler.DeleteEvent{RequestID: ulid.Make().String(), Workspace: workspace, Event: event})
+	decide(&calls.DeleteEvent{RequestID: ulid.Make().String(), Workspace: workspace, Event: event})
 	expectBlob(false)
 }
 
@@ -379,10 +382,10 @@ func TestPendingEventKeepsItsBlob(t *testing.T) {
 func TestSentCodeKeepsItsBlob(t *testing.T) {
 	t.Parallel()
 	n, decide, workspace, program := startNodeWithBlob(t)
-	run := decide(&scheduler.OpenConnection{RequestID: ulid.Make().String(), Workspace: workspace, Name: "notebook", Python: "2.7"}).RunID
+	run := decide(&connections.OpenConnection{RequestID: ulid.Make().String(), Workspace: workspace, Name: "notebook", Python: "2.7"}).RunID
 	code := &state.SentCode{ID: state.SentCodeOffer("2.7").Code, Program: program, Digest: "d"}
-	decide(&scheduler.SubmitCalls{Workspace: workspace, Run: run, Calls: []scheduler.SubmitStep{{Number: 1, Module: "m", Target: "t", Type: state.TypeTask, Sent: code}}})
-	decide(&scheduler.CloseConnection{Workspace: workspace, Run: run})
+	decide(&connections.SubmitCalls{Workspace: workspace, Run: run, Calls: []calls.SubmitStep{{Number: 1, Module: "m", Target: "t", Type: state.TypeTask, Sent: code}}})
+	decide(&connections.CloseConnection{Workspace: workspace, Run: run})
 	n.local.Age(blob.Lease)
 	if _, err := n.blobJobs.CollectOnce(t.Context()); err != nil {
 		t.Fatal(err)

@@ -19,6 +19,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/node/worker"
 	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // newAPI creates the HTTP API server and connects it to the node's components.
@@ -101,7 +102,7 @@ func uiHandler() http.Handler {
 type replica struct{ *Node }
 
 // Decide submits a request to the leader.
-func (r replica) Decide(ctx context.Context, q scheduler.Request) (scheduler.Reply, error) {
+func (r replica) Decide(ctx context.Context, q core.Request) (core.Reply, error) {
 	return r.router.Decide(ctx, q)
 }
 

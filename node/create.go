@@ -11,7 +11,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/api"
 	"github.com/coflux-mesh/coflux/node/internal/clock"
 	"github.com/coflux-mesh/coflux/node/mesh/keys"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/auth"
 )
 
 // discoveryPeriod is how long a node waits to discover an existing mesh before it creates one, if
@@ -102,7 +102,7 @@ func (n *Node) announceNewMesh(ctx context.Context) {
 		instructions.AdminToken = token.Text()
 	}
 	for {
-		reply, err := n.router.Decide(ctx, &scheduler.CreateJoinToken{Hash: token.Hash(), Uses: instructions.Uses, For: instructions.TTL.Milliseconds()})
+		reply, err := n.router.Decide(ctx, &auth.CreateJoinToken{Hash: token.Hash(), Uses: instructions.Uses, For: instructions.TTL.Milliseconds()})
 		if err == nil && reply.Err == nil {
 			n.cfg.OnCreated(instructions)
 			return

@@ -7,6 +7,8 @@ import (
 
 	"github.com/coflux-mesh/coflux/node/internal/clock"
 	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 )
 
 // While too few voters have disk space, the leader refuses new work but still handles other
@@ -16,7 +18,7 @@ func TestNewWorkIsRefusedWhenDiskIsFull(t *testing.T) {
 	n := startNode(t, "a", func(c *Config) { c.DiskReserve = "1PiB" })
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	do := func(r scheduler.Request) *scheduler.Error {
+	do := func(r core.Request) *core.Error {
 		t.Helper()
 		for {
 			reply, err := n.router.Decide(ctx, r)
@@ -28,14 +30,14 @@ func TestNewWorkIsRefusedWhenDiskIsFull(t *testing.T) {
 			}
 		}
 	}
-	for _, r := range []scheduler.Request{&scheduler.SubmitRun{}, &scheduler.RerunStep{}, &scheduler.Authenticated{Request: &scheduler.SubmitRun{}}} {
-		for err := do(r); err == nil || err.Code != scheduler.CodeDiskFull; err = do(r) { // until the leader has checked the disks
+	for _, r := range []core.Request{&core.SubmitRun{}, &core.RerunStep{}, &scheduler.Authenticated{Request: &core.SubmitRun{}}} {
+		for err := do(r); err == nil || err.Code != core.CodeDiskFull; err = do(r) { // until the leader has checked the disks
 			if !clock.Sleep(ctx, 20*time.Millisecond) {
 				t.Fatalf("new work is not refused: %v", err)
 			}
 		}
 	}
-	if err := do(&scheduler.CreateWorkspace{Project: "p", Name: "w", Ensure: true}); err != nil {
+	if err := do(&workspaces.CreateWorkspace{Project: "p", Name: "w", Ensure: true}); err != nil {
 		t.Error(err)
 	}
 }

@@ -18,14 +18,14 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/transport"
 	"github.com/coflux-mesh/coflux/consensus/trust"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/auth"
 )
 
 // joinToken creates a join token through n.
 func joinToken(t *testing.T, n *Node, uses int) string {
 	t.Helper()
 	token := trust.NewToken(trust.JoinPrefix, n.keys.Fingerprint())
-	if reply, err := decideWithRetry(t.Context(), n, &scheduler.CreateJoinToken{Hash: token.Hash(), Uses: uses, For: 60_000}); err != nil || reply.Err != nil {
+	if reply, err := decideWithRetry(t.Context(), n, &auth.CreateJoinToken{Hash: token.Hash(), Uses: uses, For: 60_000}); err != nil || reply.Err != nil {
 		t.Fatal(err, reply.Err)
 	}
 	return token.Text()

@@ -26,8 +26,10 @@ import (
 	"github.com/coflux-mesh/coflux/node/mesh/peers"
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/packs"
 	"github.com/coflux-mesh/coflux/scheduler/timezones"
+	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 )
 
 // mesh holds a node's components for discovery, consensus and requests to peers.
@@ -197,13 +199,13 @@ func (n *Node) targetVoters() int {
 }
 
 // initialRequests returns the requests that each new leader submits first.
-func (n *Node) initialRequests() []scheduler.Request {
+func (n *Node) initialRequests() []core.Request {
 	n.warnUndecryptableSecrets()
-	return slices.Concat(n.members.PendingUpdates(), n.cfg.testSchemaRequests(), n.firstTokenRequests(), n.defaultDiskLimit(), modules.MigrateOptions(n.store.View()), []scheduler.Request{
-		&scheduler.EraseLeftovers{},
-		&scheduler.CreateWorkspace{Project: n.cfg.Project, Name: n.cfg.Workspace, Ensure: true, Seed: true},
-		&scheduler.PutSetting{Name: state.SettingVoters, Value: int64(n.cfg.Voters), Seed: true},
-		&scheduler.PutSetting{Name: state.SettingArchiveAfter, Value: n.cfg.ArchiveAfter.Milliseconds(), Seed: true},
+	return slices.Concat(n.members.PendingUpdates(), n.cfg.testSchemaRequests(), n.firstTokenRequests(), n.defaultDiskLimit(), modules.MigrateOptions(n.store.View()), []core.Request{
+		&packs.EraseLeftovers{},
+		&workspaces.CreateWorkspace{Project: n.cfg.Project, Name: n.cfg.Workspace, Ensure: true, Seed: true},
+		&core.PutSetting{Name: state.SettingVoters, Value: int64(n.cfg.Voters), Seed: true},
+		&core.PutSetting{Name: state.SettingArchiveAfter, Value: n.cfg.ArchiveAfter.Milliseconds(), Seed: true},
 	})
 }
 

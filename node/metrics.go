@@ -7,7 +7,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/mesh/gossip"
 	"github.com/coflux-mesh/coflux/node/mesh/members"
 	"github.com/coflux-mesh/coflux/node/wire"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/pools"
+	"github.com/coflux-mesh/coflux/scheduler/quotas"
 	"github.com/prometheus/client_golang/prometheus"
 )
 
@@ -32,7 +33,7 @@ type snapshot struct {
 	load     wire.Load
 	raft     consensus.Stats
 	isLeader bool
-	pools    map[string]map[string]scheduler.PoolReport // by workspace and name; nil until needed
+	pools    map[string]map[string]pools.PoolReport // by workspace and name; nil until needed
 }
 
 const (
@@ -125,17 +126,17 @@ var metricDefs = []metricDef{
 			return []sample{{float64(n.logs.Dropped()), []string{"logs"}}, {float64(n.metrics.Dropped()), []string{"metrics"}}}
 		}},
 	{"coflux_pool_launches", "Launches of each pool across the mesh, by state: connected, pending, or wanted but not yet made.", gauge, poolLabels("state"),
-		poolSamples(func(r scheduler.PoolReport) []sample {
+		poolSamples(func(r pools.PoolReport) []sample {
 			return []sample{{float64(r.Workers), []string{"connected"}}, {float64(r.Pending), []string{"pending"}}, {float64(r.Wanted), []string{"wanted"}}}
 		})},
 	{"coflux_pool_launches_total", "Launches that each pool has made across the mesh.", counter, poolLabels(),
-		poolSamples(func(r scheduler.PoolReport) []sample { return single(r.Pool.LastLaunch) })},
+		poolSamples(func(r pools.PoolReport) []sample { return single(r.Pool.LastLaunch) })},
 	{"coflux_pool_failures", "Launches of each pool that have failed in a row, across the mesh.", gauge, poolLabels(),
-		poolSamples(func(r scheduler.PoolReport) []sample { return single(r.Pool.Failures) })},
+		poolSamples(func(r pools.PoolReport) []sample { return single(r.Pool.Failures) })},
 	{"coflux_pool_launcher", "1 if the pool has a launcher anywhere across the mesh, otherwise 0.", gauge, poolLabels(),
-		poolSamples(func(r scheduler.PoolReport) []sample { return single(boolValue(r.Pool.Launcher != "")) })},
+		poolSamples(func(r pools.PoolReport) []sample { return single(boolValue(r.Pool.Launcher != "")) })},
 	{"coflux_pool_day_seconds", "Running time of each pool's jobs in the last day across the mesh, by kind: used, reserved, or the cap (0 for none).", gauge, poolLabels("kind"),
-		poolSamples(func(r scheduler.PoolReport) []sample {
+		poolSamples(func(r pools.PoolReport) []sample {
 			return []sample{{float64(r.Used) / 1000, []string{"used"}}, {float64(r.Reserved) / 1000, []string{"reserved"}}, {float64(r.Pool.Spec.MaxPerDay) / 1000, []string{"cap"}}}
 		})},
 	{"coflux_quota_used_ratio", "Used fraction of each quota across the mesh. The workspace is empty for a quota of the whole mesh. Quotas that a workspace does not use are omitted.", gauge, []string{"project", "workspace", "quota"}, quotaSamples},
@@ -144,7 +145,7 @@ var metricDefs = []metricDef{
 func quotaSamples(n *snapshot) (samples []sample) {
 	v := n.store.View()
 	add := func(id, project, name string) {
-		for _, q := range scheduler.Quotas(v, id, 0) {
+		for _, q := range quotas.Quotas(v, id, 0) {
 			if q.Used > 0 || id == "" {
 				samples = append(samples, sample{float64(q.Used) / float64(q.Limit), []string{project, name, q.Kind}})
 			}

@@ -3,19 +3,19 @@ package node
 import (
 	"time"
 
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/pools"
 )
 
 // poolSamples returns the values function of a metric with the labels project, workspace and pool,
 // followed by those that values adds.
-func poolSamples(values func(scheduler.PoolReport) []sample) func(*snapshot) []sample {
+func poolSamples(values func(pools.PoolReport) []sample) func(*snapshot) []sample {
 	return func(n *snapshot) (all []sample) {
 		v := n.store.View()
 		if n.pools == nil {
-			n.pools = map[string]map[string]scheduler.PoolReport{}
+			n.pools = map[string]map[string]pools.PoolReport{}
 			for p := range v.AllPools() {
 				if n.pools[p.Workspace] == nil {
-					n.pools[p.Workspace] = scheduler.ReportPools(v, p.Workspace, max(v.Time(), time.Now().UnixMilli()))
+					n.pools[p.Workspace] = pools.ReportPools(v, p.Workspace, max(v.Time(), time.Now().UnixMilli()))
 				}
 			}
 		}

@@ -13,7 +13,8 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/testkit"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/pools"
+	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/prometheus/client_golang/prometheus/testutil/promlint"
@@ -85,12 +86,12 @@ func checkMetricsDoc(t *testing.T, families map[string]*dto.MetricFamily) {
 func TestPrometheusMetrics(t *testing.T) {
 	t.Parallel()
 	nodes := startMesh(t, 3, module(t, "greetings", greetings), "greetings")
-	workspace, err := decideWithRetry(t.Context(), nodes[0], &scheduler.CreateWorkspace{Project: "p", Name: "pooled", Ensure: true})
+	workspace, err := decideWithRetry(t.Context(), nodes[0], &workspaces.CreateWorkspace{Project: "p", Name: "pooled", Ensure: true})
 	if err != nil || workspace.Err != nil {
 		t.Fatal(workspace, err)
 	}
 	spec := state.PoolSpec{Driver: "slurm", Slots: 1, MaxWorkers: 1, MaxPending: 1, MaxPerDay: 7_200_000, TimeLimit: 60_000, IdleTimeout: 1000}
-	reply, err := decideWithRetry(t.Context(), nodes[0], &scheduler.SyncPool{Workspace: workspace.Response.WorkspaceID, Name: "gpu", Spec: spec, Launcher: "L", Sequence: 1})
+	reply, err := decideWithRetry(t.Context(), nodes[0], &pools.SyncPool{Workspace: workspace.Response.WorkspaceID, Name: "gpu", Spec: spec, Launcher: "L", Sequence: 1})
 	if err != nil || reply.Err != nil {
 		t.Fatal(reply, err)
 	}

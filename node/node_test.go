@@ -17,7 +17,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
 	"github.com/coflux-mesh/coflux/pyexec/testpython"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 	"github.com/hashicorp/go-hclog"
 	"github.com/oklog/ulid/v2"
 	"go.uber.org/goleak"
@@ -94,8 +95,8 @@ func retryUntilLeader[T any](ctx context.Context, call func(context.Context) (T,
 }
 
 // decideWithRetry sends a request to the leader, retrying until one is elected.
-func decideWithRetry(ctx context.Context, n *Node, r scheduler.Request) (scheduler.Reply, error) {
-	return retryUntilLeader(ctx, func(ctx context.Context) (scheduler.Reply, error) { return n.router.Decide(ctx, r) })
+func decideWithRetry(ctx context.Context, n *Node, r core.Request) (core.Reply, error) {
+	return retryUntilLeader(ctx, func(ctx context.Context) (core.Reply, error) { return n.router.Decide(ctx, r) })
 }
 
 // submit starts a run and waits for its outcome.
@@ -105,12 +106,12 @@ func submit(t *testing.T, n *Node, module, target string, args ...string) *state
 	defer cancel()
 	// On a busy machine, the agent may not have created the workspace yet. If the workspace already
 	// exists, this request is refused.
-	_, _ = decideWithRetry(ctx, n, &scheduler.CreateWorkspace{RequestID: ulid.Make().String(), Project: "default", Name: "default"})
+	_, _ = decideWithRetry(ctx, n, &workspaces.CreateWorkspace{RequestID: ulid.Make().String(), Project: "default", Name: "default"})
 	view, err := retryUntilLeader(ctx, n.router.LinearizableView)
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := &scheduler.SubmitRun{RequestID: ulid.Make().String(), Workspace: view.WorkspaceByName("default", "default").ID, Module: module, Target: target}
+	r := &core.SubmitRun{RequestID: ulid.Make().String(), Workspace: view.WorkspaceByName("default", "default").ID, Module: module, Target: target}
 	for _, a := range args {
 		r.Arguments = append(r.Arguments, state.Value{Data: []byte(a)})
 	}
@@ -121,7 +122,7 @@ func submit(t *testing.T, n *Node, module, target string, args ...string) *state
 	id, _ := state.ParseExecutionID(reply.Response.ExecutionID)
 	for {
 		view := n.store.View().Watching()
-		if result := scheduler.Outcome(view, id); result != nil {
+		if result := core.Outcome(view, id); result != nil {
 			return result
 		}
 		if err := view.Changed().Wait(ctx); err != nil {

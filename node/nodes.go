@@ -18,7 +18,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/mesh/members"
 	"github.com/coflux-mesh/coflux/node/mesh/peers"
 	"github.com/coflux-mesh/coflux/node/wire"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/placement"
 )
 
 // nodes exposes the mesh's nodes to the HTTP API.
@@ -125,7 +125,7 @@ func markOutOfContact(view *state.View, nodes []apitype.Node) []apitype.Node {
 // withResources adds information from the nodes' sessions: resources and their usage, tags, and
 // drain status.
 func withResources(view *state.View, nodes []apitype.Node) []apitype.Node {
-	allocations := scheduler.NewAllocations(view)
+	allocations := placement.NewAllocations(view)
 	for i := range nodes {
 		for s := range view.SessionsByNode(nodes[i].ID) {
 			if s.State != state.SessionLost {

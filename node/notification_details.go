@@ -12,7 +12,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
 	"github.com/coflux-mesh/coflux/node/text/truncate"
 	"github.com/coflux-mesh/coflux/node/value/preview"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/alerts"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 const (
@@ -26,7 +27,7 @@ const (
 // withDetails adds context for failures to a notification: the run's URL in the web UI, the failed
 // call, and its last output.
 func (n *Node) withDetails(ctx context.Context, content []byte) []byte {
-	var notification scheduler.NotificationContent
+	var notification alerts.NotificationContent
 	if json.Unmarshal(content, &notification) != nil {
 		return content // the receiver reports the error
 	}
@@ -39,7 +40,7 @@ func (n *Node) withDetails(ctx context.Context, content []byte) []byte {
 			continue
 		}
 		e.Link = n.runURL(e.Run, e.Workspace)
-		if e.Kind != scheduler.AlertFailed && e.Execution == "" || failed == maxDetailedRuns {
+		if e.Kind != alerts.AlertFailed && e.Execution == "" || failed == maxDetailedRuns {
 			continue
 		}
 		failed++
@@ -56,11 +57,11 @@ func (n *Node) withDetails(ctx context.Context, content []byte) []byte {
 }
 
 // failedCall returns the execution that raised the error of an event, or nil.
-func failedCall(v *state.View, e *scheduler.AlertEvent) *state.Execution {
+func failedCall(v *state.View, e *alerts.AlertEvent) *state.Execution {
 	if id, ok := state.ParseExecutionID(e.Execution); ok {
 		return v.Execution(id)
 	}
-	return scheduler.Origin(v, e.Run)
+	return core.Origin(v, e.Run)
 }
 
 // runURL returns the URL of a run in the web UI.

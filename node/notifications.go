@@ -10,7 +10,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/bind"
 	"github.com/coflux-mesh/coflux/node/leader"
 	"github.com/coflux-mesh/coflux/node/telemetry/notify"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/auth"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/oklog/ulid/v2"
 )
 
@@ -23,7 +24,7 @@ const (
 
 // deliverNotification delivers a notification to its alert's destination.
 func (n *Node) deliverNotification(ctx context.Context, notification *state.Notification) error {
-	if notification.Alert == scheduler.DeskAlert {
+	if notification.Alert == auth.DeskAlert {
 		server, err := api.MailServer(n.store.View(), n.keys.Vault, notification.Workspace)
 		if err != nil {
 			return err
@@ -126,7 +127,7 @@ func (n *Node) startForNotification(ctx context.Context, a *state.Alert, destina
 		arguments = append(arguments, stored)
 	}
 	id := ulid.MustNew(uint64(current.LogTime()), ulid.DefaultEntropy()).String()
-	reply, err := n.router.Decide(ctx, &scheduler.SubmitRun{RequestID: id, Workspace: workspace, Module: destination.Module, Target: destination.Target, Arguments: arguments, ForAlert: true, IdempotencyKey: "notice " + notification.ID})
+	reply, err := n.router.Decide(ctx, &core.SubmitRun{RequestID: id, Workspace: workspace, Module: destination.Module, Target: destination.Target, Arguments: arguments, ForAlert: true, IdempotencyKey: "notice " + notification.ID})
 	if err == nil && reply.Err != nil {
 		err = reply.Err
 	}

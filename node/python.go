@@ -14,7 +14,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/telemetry/machine"
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/pyexec"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/hashicorp/go-hclog"
 )
 
@@ -118,7 +118,7 @@ func (n *Node) openAgent() (err error) {
 
 // reportLeftoverResult delivers a result left over from before a restart. A refusal by the leader
 // is final.
-func (n *Node) reportLeftoverResult(ctx context.Context, q scheduler.Request) error {
+func (n *Node) reportLeftoverResult(ctx context.Context, q core.Request) error {
 	_, err := n.router.Decide(ctx, q)
 	return err
 }

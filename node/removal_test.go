@@ -14,11 +14,13 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
 	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/membership"
 	"github.com/oklog/ulid/v2"
 )
 
 // mustDecide sends a request to the leader and fails the test if it is refused.
-func mustDecide(t *testing.T, n *Node, r scheduler.Request) {
+func mustDecide(t *testing.T, n *Node, r core.Request) {
 	t.Helper()
 	if reply, err := decideWithRetry(t.Context(), n, r); err != nil || reply.Err != nil {
 		t.Fatal(scheduler.Name(r), err, reply.Err)
@@ -62,7 +64,7 @@ func TestRemoveTheOnlyVoter(t *testing.T) {
 	testkit.Eventually(t, time.Minute, "both are members", func() bool {
 		return second.store.View().Member(id) != nil && second.store.View().Member(second.dir.Identity().NodeID) != nil
 	})
-	mustDecide(t, second, &scheduler.RetireMember{ID: id})
+	mustDecide(t, second, &membership.RetireMember{ID: id})
 	awaitRemoved(t, second, id)
 	var removed *consensus.RemovedError
 	if err := first.Wait(); !errors.As(err, &removed) {
@@ -99,11 +101,11 @@ func TestRemoveADeadNodeWithTheOnlyCopy(t *testing.T) {
 		t.Fatal(err)
 	}
 	ws := first.store.View().WorkspaceByName("default", "default").ID
-	mustDecide(t, first, &scheduler.SubmitRun{RequestID: ulid.Make().String(), Workspace: ws, Module: "m", Target: "t",
+	mustDecide(t, first, &core.SubmitRun{RequestID: ulid.Make().String(), Workspace: ws, Module: "m", Target: "t",
 		Arguments: []state.Value{{BlobKey: key, Size: size}}})
 	last.shutdown(context.Background())
 	testkit.Eventually(t, time.Minute, "the node is gone", func() bool { return len(first.members.LivePeers()) == 1 })
-	mustDecide(t, first, &scheduler.RetireMember{ID: id, Off: true})
+	mustDecide(t, first, &membership.RetireMember{ID: id, Off: true})
 	blockers := func() string { return first.removal.Waiting()[id] + second.removal.Waiting()[id] } // either node may be the leader
 	testkit.Eventually(t, 3*time.Minute, "the removal waits for the only copy", func() bool {
 		return strings.Contains(blockers(), "no live node has a copy of 1 value") && strings.Contains(blockers(), "--destroyed")
@@ -111,7 +113,7 @@ func TestRemoveADeadNodeWithTheOnlyCopy(t *testing.T) {
 	if first.store.View().Member(id).Removed {
 		t.Fatal("the node was removed although it has the only copy")
 	}
-	mustDecide(t, first, &scheduler.RetireMember{ID: id, Destroyed: true})
+	mustDecide(t, first, &membership.RetireMember{ID: id, Destroyed: true})
 	awaitRemoved(t, first, id)
 }
 
@@ -123,11 +125,11 @@ func TestRemovalIsCancelled(t *testing.T) {
 	id := n.dir.Identity().NodeID
 	testkit.Eventually(t, time.Minute, "the node is a member", func() bool { return n.store.View().Member(id) != nil })
 	for range 2 {
-		mustDecide(t, n, &scheduler.RetireMember{ID: id}) // the only voter can never be removed
+		mustDecide(t, n, &membership.RetireMember{ID: id}) // the only voter can never be removed
 		testkit.Eventually(t, time.Minute, "the node is ready to leave", func() bool {
 			return n.removal.Ready() && n.removal.Waiting()[id] != ""
 		})
-		mustDecide(t, n, &scheduler.KeepMember{ID: id})
+		mustDecide(t, n, &membership.KeepMember{ID: id})
 		testkit.Eventually(t, time.Minute, "the removal is cancelled", func() bool { return !n.removal.Ready() && n.removal.Waiting()[id] == "" })
 	}
 }

@@ -18,6 +18,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/transport"
 	"github.com/coflux-mesh/coflux/node/internal/clock"
 	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 	"github.com/hashicorp/go-hclog"
 	"github.com/oklog/ulid/v2"
 )
@@ -130,14 +132,14 @@ type writer struct {
 	store *state.Store
 	ids   *rand.Rand
 	now   int64
-	soft  scheduler.Soft
+	soft  core.Soft
 }
 
-func (w *writer) step(requests ...scheduler.Request) (out []scheduler.Reply) {
+func (w *writer) step(requests ...core.Request) (out []core.Reply) {
 	for len(requests) > 0 {
 		w.now++
 		scratch := w.store.Scratch()
-		replies := scheduler.Step(scratch, scheduler.Input{Now: w.now, Random: w.ids, Soft: w.soft, Requests: requests}).Replies
+		replies := scheduler.Step(scratch, core.Input{Now: w.now, Random: w.ids, Soft: w.soft, Requests: requests}).Replies
 		data, err := scratch.Entry(w.now).Encode()
 		if err == nil {
 			err = w.host.Propose(w.Context(), data)
@@ -157,19 +159,19 @@ func (w *writer) step(requests ...scheduler.Request) (out []scheduler.Reply) {
 
 func (w *writer) write(runs int) {
 	const batch = 20
-	opened := w.step(&scheduler.CreateWorkspace{Project: "default", Name: "default", Ensure: true},
-		&scheduler.OpenSession{Session: "S1", Project: "default", Workspace: "default", Node: "node", NodeName: "n", Boot: "1", Slots: batch})
+	opened := w.step(&workspaces.CreateWorkspace{Project: "default", Name: "default", Ensure: true},
+		&core.OpenSession{Session: "S1", Project: "default", Workspace: "default", Node: "node", NodeName: "n", Boot: "1", Slots: batch})
 	workspace := opened[0].Response.WorkspaceID
-	w.soft = scheduler.Soft{Sessions: map[string]scheduler.SoftSession{"S1": {Serves: map[state.Class]bool{
+	w.soft = core.Soft{Sessions: map[string]core.SoftSession{"S1": {Serves: map[state.Class]bool{
 		{Workspace: workspace, Module: "m", Target: "flow", Type: state.TypeWorkflow}: true}}}}
 	value := state.Value{Data: []byte(`"Hello, Joe!"`)}
 	for i := 0; i < runs; i += batch {
-		var submits, results []scheduler.Request
+		var submits, results []core.Request
 		for range batch {
-			submits = append(submits, &scheduler.SubmitRun{RequestID: ulid.MustNew(uint64(w.now), crand.Reader).String(), Workspace: workspace, Module: "m", Target: "flow", Arguments: []state.Value{value}})
+			submits = append(submits, &core.SubmitRun{RequestID: ulid.MustNew(uint64(w.now), crand.Reader).String(), Workspace: workspace, Module: "m", Target: "flow", Arguments: []state.Value{value}})
 		}
 		for _, r := range w.step(submits...) {
-			results = append(results, &scheduler.ReportResult{Session: "S1", Execution: r.Response.ExecutionID, Result: state.Result{Type: state.ResultValue, Value: &value}})
+			results = append(results, &core.ReportResult{Session: "S1", Execution: r.Response.ExecutionID, Result: state.Result{Type: state.ResultValue, Value: &value}})
 		}
 		w.step(results...)
 	}

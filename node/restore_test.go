@@ -10,6 +10,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/oklog/ulid/v2"
 )
 
@@ -26,7 +27,7 @@ func TestRequestRestoresArchivedRun(t *testing.T) {
 	})
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	decide := func(r scheduler.Request) scheduler.Response {
+	decide := func(r core.Request) core.Response {
 		t.Helper()
 		reply, err := decideWithRetry(ctx, n, r)
 		if err != nil || reply.Err != nil {
@@ -34,9 +35,9 @@ func TestRequestRestoresArchivedRun(t *testing.T) {
 		}
 		return reply.Response
 	}
-	run := decide(&scheduler.SubmitRun{RequestID: ulid.Make().String(), Workspace: workspace, Module: "m", Target: "t"})
-	decide(&scheduler.Cancel{Workspace: workspace, Execution: run.ExecutionID})
-	decide(&scheduler.PutSetting{Name: state.SettingArchiveAfter, Value: 1000})
+	run := decide(&core.SubmitRun{RequestID: ulid.Make().String(), Workspace: workspace, Module: "m", Target: "t"})
+	decide(&core.Cancel{Workspace: workspace, Execution: run.ExecutionID})
+	decide(&core.PutSetting{Name: state.SettingArchiveAfter, Value: 1000})
 	archiver := archive.NewArchiver(ctx, n.coord.Leader().Archiver.Config)
 	testkit.Eventually(t, time.Minute, "the run is archived", func() bool {
 		if _, err := archiver.Round(ctx); err != nil {
@@ -44,7 +45,7 @@ func TestRequestRestoresArchivedRun(t *testing.T) {
 		}
 		return n.store.View().Run(run.RunID) == nil
 	})
-	rerun := decide(&scheduler.RerunStep{RequestID: ulid.Make().String(), Workspace: workspace, Step: run.RunID + ":1"})
+	rerun := decide(&core.RerunStep{RequestID: ulid.Make().String(), Workspace: workspace, Step: run.RunID + ":1"})
 	if rerun.ExecutionID != run.RunID+":1:2" || n.store.View().Run(run.RunID) == nil {
 		t.Errorf("%+v", rerun)
 	}

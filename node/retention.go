@@ -10,7 +10,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/api"
 	"github.com/coflux-mesh/coflux/node/storage/retention"
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // runRetention applies the limits on disk space while this node is the leader.
@@ -32,7 +32,7 @@ func (n *Node) leaderRetention() (api.Retention, error) {
 		return m, nil
 	}
 	if n.cfg.testClock != nil {
-		return nil, &scheduler.Error{Code: scheduler.CodeBadRequest, Message: "a test node keeps all its runs, and does not measure them"}
+		return nil, &core.Error{Code: core.CodeBadRequest, Message: "a test node keeps all its runs, and does not measure them"}
 	}
 	return nil, n.lagError()
 }
@@ -42,7 +42,7 @@ const minDefaultDiskLimit = 1 << 30
 
 // defaultDiskLimit returns the request that limits a new mesh to half of this node's free space.
 // Existing meshes get no limit, because an upgrade must delete nothing, nor do those that use S3.
-func (n *Node) defaultDiskLimit() []scheduler.Request {
+func (n *Node) defaultDiskLimit() []core.Request {
 	v := n.store.View()
 	free, err := n.disk.Free()
 	if err != nil || v.Setting(state.SettingVoters, 0) != 0 || v.HasRuns() {
@@ -52,7 +52,7 @@ func (n *Node) defaultDiskLimit() []scheduler.Request {
 	if len(n.cfg.BlobStores) > 0 {
 		limit = 0
 	}
-	return []scheduler.Request{&scheduler.PutSetting{Name: state.SettingKeepDisk, Value: limit, Seed: true}}
+	return []core.Request{&core.PutSetting{Name: state.SettingKeepDisk, Value: limit, Seed: true}}
 }
 
 // logUsageTimeout limits the wait for one node's log usage.

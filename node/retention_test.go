@@ -11,7 +11,9 @@ import (
 	"github.com/coflux-mesh/coflux/node/storage/blob"
 	"github.com/coflux-mesh/coflux/node/storage/s3/s3test"
 	"github.com/coflux-mesh/coflux/node/testkit"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/auth"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 )
 
 func TestDeletedRunLeavesDiskAndBucket(t *testing.T) {
@@ -34,7 +36,7 @@ func TestDeletedRunLeavesDiskAndBucket(t *testing.T) {
 		t.Errorf("a mesh that stores its values in S3 has the limit %d", limit)
 	}
 	for run := range v.RunsByWorkspace(v.WorkspaceByName("default", "default").ID, 0, "") {
-		_, cancelErr := decideWithRetry(ctx, n, &scheduler.Cancel{Workspace: run.Workspace, Execution: run.ID + ":1:1"})
+		_, cancelErr := decideWithRetry(ctx, n, &core.Cancel{Workspace: run.Workspace, Execution: run.ID + ":1:1"})
 		doc, err := n.retention.Load().Delete(ctx, &apitype.DeleteRunsRequest{WorkspaceID: run.Workspace, RunIDs: []string{run.ID}})
 		if err := errors.Join(cancelErr, err); err != nil || len(doc.Deleted) != 1 {
 			t.Fatal(doc, err)
@@ -129,12 +131,12 @@ func TestHandleBesideASecretKeepsItsRun(t *testing.T) {
 	t.Parallel()
 	dir := module(t, "sealed", sealedHandleFlows)
 	n := startNode(t, "one", func(c *Config) { c.Repos, c.Path = []string{"sealed"}, []string{dir} })
-	workspace, err := decideWithRetry(t.Context(), n, &scheduler.CreateWorkspace{Project: "default", Name: "default", Ensure: true})
+	workspace, err := decideWithRetry(t.Context(), n, &workspaces.CreateWorkspace{Project: "default", Name: "default", Ensure: true})
 	if err != nil {
 		t.Fatal(err)
 	}
 	id := workspace.Response.WorkspaceID
-	if reply, err := decideWithRetry(t.Context(), n, &scheduler.SetSecret{Workspace: id, Name: "API_KEY", Sealed: n.keys.Vault.Seal(id, "API_KEY", "a long secret")}); err != nil || reply.Err != nil {
+	if reply, err := decideWithRetry(t.Context(), n, &auth.SetSecret{Workspace: id, Name: "API_KEY", Sealed: n.keys.Vault.Seal(id, "API_KEY", "a long secret")}); err != nil || reply.Err != nil {
 		t.Fatal(err, reply.Err)
 	}
 	awaitKeptByEvent(t, n, submit(t, n, "sealed", "send"))

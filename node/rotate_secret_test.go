@@ -14,7 +14,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/mesh/keys"
 	"github.com/coflux-mesh/coflux/node/testkit"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/auth"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/hashicorp/go-hclog"
 )
 
@@ -41,7 +42,7 @@ func TestRotateSecret(t *testing.T) {
 		t.Fatal(err)
 	}
 	durableToken := trust.NewToken(trust.APIPrefix, first.Mesh)
-	if reply, err := decideWithRetry(t.Context(), nodes[0], &scheduler.CreateToken{Name: "load", Hash: durableToken.Hash(), Role: scheduler.RoleAdmin, Workspaces: []string{"*"}}); err != nil || reply.Err != nil {
+	if reply, err := decideWithRetry(t.Context(), nodes[0], &auth.CreateToken{Name: "load", Hash: durableToken.Hash(), Role: core.RoleAdmin, Workspaces: []string{"*"}}); err != nil || reply.Err != nil {
 		t.Fatal(err, reply.Err)
 	}
 	clientFor := func(n *Node, token string) *client.Client {

@@ -13,7 +13,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/agent"
 	"github.com/coflux-mesh/coflux/node/internal/clock"
 	"github.com/coflux-mesh/coflux/node/testnode"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/hashicorp/go-hclog"
 )
 
@@ -74,11 +74,11 @@ func ServeTests(ctx context.Context, dir, version string, conn io.ReadWriter, lo
 }
 
 // testSchemaRequests returns the request that NewestSchema needs, or nil if it is not set.
-func (c Config) testSchemaRequests() []scheduler.Request {
+func (c Config) testSchemaRequests() []core.Request {
 	if !c.NewestSchema {
 		return nil
 	}
-	return []scheduler.Request{scheduler.RaiseSchemaNow()}
+	return []core.Request{core.RaiseSchemaNow()}
 }
 
 // testLogTime returns the log time of a test node, or nil for any other node.

@@ -13,13 +13,13 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/mesh/gossip"
 	"github.com/coflux-mesh/coflux/node/wire"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/placement"
 )
 
 // listWorkers describes the workers of all workspaces like nodes.
 func (n *Node) listWorkers(ctx context.Context, v *state.View) (workers []apitype.Node) {
 	reports := sync.OnceValue(func() map[string]*wire.WorkerReport { return n.queryWorkerReports(ctx) })
-	allocations := scheduler.NewAllocations(v)
+	allocations := placement.NewAllocations(v)
 	for s := range v.Sessions() {
 		if !strings.HasPrefix(s.Node, state.WorkerPrefix) || s.State == state.SessionLost || v.Workspace(s.Workspace) == nil {
 			continue

@@ -14,15 +14,15 @@ type EventRequest struct {
 	Iteration
 	OperationHints
 
-	// Timeout, Continues and SkipBefore are as in scheduler.AwaitEvent.
+	// Timeout, Continues and SkipBefore are as in calls.AwaitEvent.
 	Timeout    *int64 `json:"timeout_ms"`
 	Continues  string `json:"continues"`
 	SkipBefore int    `json:"skip_before"`
 
-	// Input is as in scheduler.ConsumeEvent.
+	// Input is as in calls.ConsumeEvent.
 	Input string `json:"input"`
 
-	// Value, IdempotencyKey and Cleanup are as in scheduler.EmitEvent.
+	// Value, IdempotencyKey and Cleanup are as in calls.EmitEvent.
 	Value          Value  `json:"value"`
 	IdempotencyKey string `json:"idempotency_key"`
 	Cleanup        bool   `json:"cleanup"`
@@ -32,7 +32,7 @@ type EventRequest struct {
 type EventReply struct {
 	ID    string `json:"id"`
 	Stale bool   `json:"stale,omitempty"` // as in the scheduler's request
-	// Void, Consumed and Order are as in scheduler.WaitResponse.
+	// Void, Consumed and Order are as in core.WaitResponse.
 	Void     bool    `json:"void,omitempty"`
 	Consumed bool    `json:"consumed,omitempty"`
 	Order    []int64 `json:"order,omitempty"`

@@ -173,9 +173,9 @@ type InputRequest struct {
 	Actions      []string            `json:"actions"` // labels: respond, dismiss
 	Initial      json.RawMessage     `json:"initial"`
 	Requires     map[string][]string `json:"requires"`
-	Alias        string              `json:"alias"`    // as in scheduler.SubmitInput
+	Alias        string              `json:"alias"`    // as in calls.SubmitInput
 	Unshared     bool                `json:"unshared"` // reuse_answer=False: each call creates a new question
-	Reused       string              `json:"reused"`   // as in scheduler.SubmitInput
+	Reused       string              `json:"reused"`   // as in calls.SubmitInput
 	Iteration
 	OperationHints
 }
@@ -274,7 +274,7 @@ func (m *Millis) UnmarshalJSON(b []byte) error {
 // Duration returns m as a time.Duration.
 func (m Millis) Duration() time.Duration { return time.Duration(m) * time.Millisecond }
 
-// RejectRequest reports that the value of a handle cannot be loaded. See scheduler.RejectCached.
+// RejectRequest reports that the value of a handle cannot be loaded. See calls.RejectCached.
 type RejectRequest struct {
 	Handle      string `json:"handle"`
 	Reason      string `json:"reason"`

@@ -1,7 +1,7 @@
 package pyexec
 
 // ItemRequest marks a call for a map item that was previously part of a batch. Its fields mirror
-// scheduler.ItemCall.
+// calls.ItemCall.
 type ItemRequest struct {
 	Batch      string       `json:"batch"`
 	Index      int          `json:"index"`

@@ -40,7 +40,7 @@ type Error struct {
 	Location string `json:"where,omitempty"`
 }
 
-// RetryAfter is a scheduler.RetryAfter.
+// RetryAfter is a core.RetryAfter.
 type RetryAfter struct {
 	Delay *int64 `json:"delay_ms"`
 	Pause string `json:"pause"`

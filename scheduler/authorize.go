@@ -4,96 +4,42 @@ import (
 	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/connections"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/repair"
 )
 
 // Authenticated is a client's request, together with the principal that made it. The node that
 // received it has checked the principal's permissions. They are checked again here, against the
 // state that the decision is based on, so that a revoked token can no longer change anything.
 type Authenticated struct {
-	By Principal
-	Request
+	By core.Principal
+	core.Request
 }
 
-func (r *Authenticated) decide(d *decision) (Response, error) {
-	principal, err := r.By.Current(&d.View, d.now)
+func (r *Authenticated) Decide(d *core.Decision) (core.Response, error) {
+	principal, err := r.By.Current(&d.View, d.Now)
 	if err == nil {
-		err = principal.authorize(&d.View, r.Request)
+		err = authorize(principal, &d.View, r.Request)
 	}
 	if err != nil {
-		return Response{}, err
+		return core.Response{}, err
 	}
-	d.requester = &principal
-	return r.Request.decide(d)
-}
-
-// Current returns the principal as defined by its token in the current state. It returns an error
-// if the token is not valid.
-func (p Principal) Current(v *state.View, now int64) (Principal, error) {
-	if p.Token == "" {
-		return p, p.checkIssuerToken(v, now)
-	}
-	t := v.Token(p.Token)
-	if t == nil || !t.Valid(now) {
-		return p, Unauthorized(t)
-	}
-	current := TokenPrincipal(t)
-	current.Visitor = p.Visitor
-	return current, nil
-}
-
-// checkIssuerToken refuses a principal whose issuer has been removed, or whose token from that
-// issuer has expired.
-func (p Principal) checkIssuerToken(v *state.View, now int64) error {
-	if p.Issuer == "" || v.Issuer(p.Issuer) != nil && (p.ExpiresAt == 0 || now < p.ExpiresAt) {
-		return nil
-	}
-	e := refuse(CodeUnauthorized, "the token of %s has expired, or the mesh no longer accepts tokens from its issuer", p)
-	e.Hint = "log in again"
-	return e
-}
-
-// creator returns the Creator of the requesting client, or "" for none.
-func (d *decision) creator() string {
-	if d.requester == nil {
-		return ""
-	}
-	return d.requester.Creator()
-}
-
-// author returns the name that rows show for the requesting client, or "" for clients without a
-// token.
-func (d *decision) author() string {
-	if d.requester == nil {
-		return ""
-	}
-	return d.requester.Label()
+	d.Requester = &principal
+	return r.Request.Decide(d)
 }
 
 // unwrapRequest returns the request itself, without the principal.
-func unwrapRequest(r Request) Request {
+func unwrapRequest(r core.Request) core.Request {
 	if a, ok := r.(*Authenticated); ok {
 		return a.Request
 	}
 	return r
 }
 
-// Unauthorized returns an error that explains why a token is rejected. t is nil for an unknown
-// token.
-func Unauthorized(t *state.Token) error {
-	e := refuse(CodeUnauthorized, "this mesh does not recognize the token: it may belong to another mesh, or was not copied completely")
-	switch {
-	case t == nil:
-	case t.RevokedAt != 0:
-		e.Message = TokenPrincipal(t).String() + " was revoked"
-	default:
-		e.Message = TokenPrincipal(t).String() + " has expired"
-	}
-	e.Hint = "log in with another token"
-	return e
-}
-
 // authorize returns an error if the principal may not make the request.
-func (p Principal) authorize(v *state.View, r Request) error {
+func authorize(p core.Principal, v *state.View, r core.Request) error {
 	role, scopes := requiredAccess(v, r)
 	if err := p.CheckRole(role); err != nil {
 		return err
@@ -103,20 +49,20 @@ func (p Principal) authorize(v *state.View, r Request) error {
 			return p.OutOfScope(scope.String())
 		}
 	}
-	if change := sentCodeChange(v, r); change != "" && !p.Allows(RoleWorker) {
-		return &Error{Code: CodeForbidden, Hint: "run the code from the notebook or script, or use a token with the admin role",
+	if change := sentCodeChange(v, r); change != "" && !p.Allows(core.RoleWorker) {
+		return &core.Error{Code: core.CodeForbidden, Hint: "run the code from the notebook or script, or use a token with the admin role",
 			Message: "the code of the step was sent from a notebook or script, so running it " + change + " also requires the worker role, but " + p.String() + " has the role " + p.Role}
 	}
-	if send, ok := r.(*SendEvent); ok {
+	if send, ok := r.(*calls.SendEvent); ok {
 		for _, ref := range send.Value.References {
-			if !p.canReference(v, ref) {
+			if !canReference(p, v, ref) {
 				return p.OutOfScope("the workspace of " + ref.ID + ", which the value refers to")
 			}
 		}
 	}
 	for _, a := range argumentsOf(r) {
 		for _, ref := range a.References {
-			if !p.canReference(v, ref) {
+			if !canReference(p, v, ref) {
 				return p.OutOfScope("the workspace of " + ref.ID + ", which an argument refers to")
 			}
 		}
@@ -127,12 +73,12 @@ func (p Principal) authorize(v *state.View, r Request) error {
 // sentCodeChange describes how a request would run sent code in a way that its sender did not
 // request, or returns "". Sent code can be any function, such as os.system, and can request any
 // secret of the workspace that it runs in.
-func sentCodeChange(v *state.View, r Request) string {
+func sentCodeChange(v *state.View, r core.Request) string {
 	var step, workspace, change string
 	switch q := r.(type) {
-	case *RerunStep:
+	case *core.RerunStep:
 		step, workspace = q.Step, q.Workspace
-	case *RepairStep:
+	case *repair.RepairStep:
 		if step, workspace = q.Step, q.Workspace; len(q.Arguments) > 0 {
 			change = "with other arguments"
 		}
@@ -151,11 +97,11 @@ func sentCodeChange(v *state.View, r Request) string {
 }
 
 // argumentsOf returns the arguments of the calls that a client's request makes.
-func argumentsOf(r Request) (arguments []state.Value) {
+func argumentsOf(r core.Request) (arguments []state.Value) {
 	switch q := r.(type) {
-	case *SubmitRun:
+	case *core.SubmitRun:
 		return q.Arguments
-	case *SubmitCalls:
+	case *connections.SubmitCalls:
 		for i := range q.Calls {
 			arguments = append(arguments, q.Calls[i].Arguments...)
 		}
@@ -165,7 +111,7 @@ func argumentsOf(r Request) (arguments []state.Value) {
 
 // canReference reports whether the principal may use a reference in a value. A reference to an
 // object that does not exist is allowed.
-func (p Principal) canReference(v *state.View, ref state.Reference) bool {
+func canReference(p core.Principal, v *state.View, ref state.Reference) bool {
 	var workspaces []string // access to one of them is enough
 	switch ref.Kind {
 	case state.KindExecution:

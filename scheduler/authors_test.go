@@ -1,50 +1,55 @@
-package scheduler
+package scheduler_test
 
 import (
 	"strings"
 	"testing"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/auth"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/schedules"
 )
 
 // Every user action on a run or a schedule records its author.
 func TestEveryActionRecordsItsAuthor(t *testing.T) {
 	t.Parallel()
-	r := newRig(t)
-	token := r.ok(&CreateToken{Name: "ann", Hash: strings.Repeat("00", 32), Role: RoleAdmin, Workspaces: []string{AllWorkspaces}}).TokenID
-	asAnn := func(q Request) Response {
-		return r.ok(&Authenticated{By: TokenPrincipal(r.store.View().Token(token)), Request: q})
+	r := rig.New(t)
+	token := r.OK(&auth.CreateToken{Name: "ann", Hash: strings.Repeat("00", 32), Role: core.RoleAdmin, Workspaces: []string{core.AllWorkspaces}}).TokenID
+	asAnn := func(q core.Request) core.Response {
+		return r.OK(&scheduler.Authenticated{By: core.TokenPrincipal(r.Store.View().Token(token)), Request: q})
 	}
 
-	root := r.startRoot()
-	input := r.ok(question("S1", root, 1, "")).InputID
-	asAnn(answerTo(input, "true"))
-	if author := r.input(input).Response.CreatedBy; author != token {
+	root := r.StartRoot()
+	input := r.OK(rig.Question("S1", root, 1, "")).InputID
+	asAnn(rig.AnswerTo(input, "true"))
+	if author := r.Input(input).Response.CreatedBy; author != token {
 		t.Errorf("the question was answered by %q", author)
 	}
-	asAnn(r.cancel(root))
-	if reason := r.execution(root).Result.Reason; reason != "cancelled by ann" {
+	asAnn(r.Cancel(root))
+	if reason := r.Execution(root).Result.Reason; reason != "cancelled by ann" {
 		t.Errorf("got cancellation reason %q", reason)
 	}
-	rerunID := asAnn(r.rerun(r.execution(root).ID().StepID().String())).ExecutionID
-	if author := r.execution(rerunID).CreatedBy; author != token {
+	rerunID := asAnn(r.Rerun(r.Execution(root).ID().StepID().String())).ExecutionID
+	if author := r.Execution(rerunID).CreatedBy; author != token {
 		t.Errorf("the step was rerun by %q", author)
 	}
 
-	w := r.workspace()
-	asAnn(&PutSchedule{Workspace: w, Name: "nightly", Create: true, Plan: state.Plan{Module: "m", Target: "flow", Cron: "0 2 * * *"}})
+	w := r.Workspace()
+	asAnn(&schedules.PutSchedule{Workspace: w, Name: "nightly", Create: true, Plan: state.Plan{Module: "m", Target: "flow", Cron: "0 2 * * *"}})
 	pausedBy := func() string {
-		s := r.store.View().Schedule(w, "nightly")
+		s := r.Store.View().Schedule(w, "nightly")
 		if s.Paused != (s.PausedAt > 0) {
 			t.Errorf("paused %t at %d", s.Paused, s.PausedAt)
 		}
 		return s.PausedBy
 	}
-	asAnn(&PauseSchedule{Workspace: w, Name: "nightly"})
+	asAnn(&schedules.PauseSchedule{Workspace: w, Name: "nightly"})
 	if author := pausedBy(); author != "ann" {
 		t.Errorf("the schedule was paused by %q", author)
 	}
-	r.ok(&PauseSchedule{Workspace: w, Name: "nightly", Resume: true})
+	r.OK(&schedules.PauseSchedule{Workspace: w, Name: "nightly", Resume: true})
 	if author := pausedBy(); author != "" {
 		t.Errorf("a resumed schedule is still marked as paused by %q", author)
 	}

@@ -1,4 +1,4 @@
-package scheduler
+package scheduler_test
 
 import (
 	"bytes"
@@ -8,20 +8,26 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/deployments"
+	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/membership"
+	"github.com/coflux-mesh/coflux/scheduler/quotas"
 )
 
 // flood submits n runs with an argument of some size, and returns the last reply.
-func (r *rig) flood(n, size int) (last Reply) {
-	var requests []Request
-	for w := r.workspace(); len(requests) < n; {
-		q := submitRun(w, r.now)
+func flood(r *rig.Rig, n, size int) (last core.Reply) {
+	var requests []core.Request
+	for w := r.Workspace(); len(requests) < n; {
+		q := rig.SubmitRun(w, r.Now)
 		if size > 0 {
-			q.Arguments, q.Labels = []state.Value{{Data: bytes.Repeat([]byte("1"), size)}}, state.Labels{celeryIDLabel: fmt.Sprintf("%036d", len(requests))}
+			q.Arguments, q.Labels = []state.Value{{Data: bytes.Repeat([]byte("1"), size)}}, state.Labels{core.CeleryIDLabel: fmt.Sprintf("%036d", len(requests))}
 		}
 		requests = append(requests, q)
 	}
 	for len(requests) > 0 {
-		replies := r.step(requests...)
+		replies := r.Step(requests...)
 		requests, last = requests[len(replies):], replies[len(replies)-1]
 	}
 	return last
@@ -29,32 +35,32 @@ func (r *rig) flood(n, size int) (last Reply) {
 
 func TestFloodIsRefused(t *testing.T) {
 	t.Parallel()
-	r := newRig(t)
-	root, w := r.startRoot(), r.workspace()
-	clear(r.soft.Sessions)
-	r.ok(&RegisterManifests{Workspace: w, Modules: []ModuleManifest{{Module: "m", Workflows: []WorkflowDefinition{{Name: "flow"}}}}})
+	r := rig.New(t)
+	root, w := r.StartRoot(), r.Workspace()
+	clear(r.Soft.Sessions)
+	r.OK(&deployments.RegisterManifests{Workspace: w, Modules: []core.ModuleManifest{{Module: "m", Workflows: []core.WorkflowDefinition{{Name: "flow"}}}}})
 
 	for id, limit := range map[string]int64{"A": 1 << 40, "B": 10 << 20, "older": 0} {
-		r.ok(&RecordMember{ID: id, Name: id, Schema: state.Released, MemoryLimit: limit})
+		r.OK(&membership.RecordMember{ID: id, Name: id, Schema: state.Released, MemoryLimit: limit})
 	}
-	accepted := submitRun(w, r.now)
-	run := r.ok(accepted).RunID
-	if err := r.flood(2500, 0).Err; err == nil || err.Code != CodeOverloaded || !strings.Contains(err.Message, "5 MiB of memory on node B") {
+	accepted := rig.SubmitRun(w, r.Now)
+	run := r.OK(accepted).RunID
+	if err := flood(r, 2500, 0).Err; err == nil || err.Code != core.CodeOverloaded || !strings.Contains(err.Message, "5 MiB of memory on node B") {
 		t.Fatalf("the last submission returned %v", err)
 	}
-	if memory := StateMemoryOf(r.store.View()); memory.Exceeds(110) {
+	if memory := quotas.StateMemoryOf(r.Store.View()); memory.Exceeds(110) {
 		t.Errorf("the usage is %+v", memory)
 	}
-	if got := r.ok(accepted).RunID; got != run {
+	if got := r.OK(accepted).RunID; got != run {
 		t.Errorf("a duplicate returned run %s, want %s", got, run)
 	}
-	r.ok(&StartRun{Session: "S1", Execution: root, Module: "m", Target: "flow", IdempotencyKey: "1"})
-	r.ok(&RecordMember{ID: "B", Name: "B", Schema: state.Released, MemoryLimit: 5 << 20})
-	r.refused(CodeOverloaded, &StartRun{Session: "S1", Execution: root, Module: "m", Target: "flow", IdempotencyKey: "2"})
-	r.ok(call("S1", root, 1))
-	r.ok(&Cancel{Workspace: w, Execution: root})
-	r.ok(&RemoveMember{ID: "B"})
-	r.ok(submitRun(w, r.now))
+	r.OK(&calls.StartRun{Session: "S1", Execution: root, Module: "m", Target: "flow", IdempotencyKey: "1"})
+	r.OK(&membership.RecordMember{ID: "B", Name: "B", Schema: state.Released, MemoryLimit: 5 << 20})
+	r.Refused(core.CodeOverloaded, &calls.StartRun{Session: "S1", Execution: root, Module: "m", Target: "flow", IdempotencyKey: "2"})
+	r.OK(rig.Call("S1", root, 1))
+	r.OK(&core.Cancel{Workspace: w, Execution: root})
+	r.OK(&membership.RemoveMember{ID: "B"})
+	r.OK(rig.SubmitRun(w, r.Now))
 }
 
 // It is not parallel, because it measures the heap.
@@ -68,23 +74,23 @@ func TestMemoryEstimate(t *testing.T) {
 	}
 	const runs = 2000
 	for _, size := range []int{0, 400, 4000} {
-		r := newRig(t)
-		r.flood(1000, size) // fills the store's fixed buffers
-		heapBefore, before := heap(), r.store.View().MemoryBytes()
-		r.flood(runs, size)
-		actual, estimate := (heap()-heapBefore)/runs, float64(r.store.View().MemoryBytes()-before)/runs
+		r := rig.New(t)
+		flood(r, 1000, size) // fills the store's fixed buffers
+		heapBefore, before := heap(), r.Store.View().MemoryBytes()
+		flood(r, runs, size)
+		actual, estimate := (heap()-heapBefore)/runs, float64(r.Store.View().MemoryBytes()-before)/runs
 		if t.Logf("with %d bytes of arguments, a run takes %.0f bytes, estimated at %.0f", size, actual, estimate); estimate < 0.85*actual || estimate > 1.3*actual {
 			t.Error("the estimate is inaccurate")
 		}
-		if size <= 400 && 1e6*estimate > 15e9*0.7*maxStateMemoryPercent/100 {
+		if size <= 400 && 1e6*estimate > 15e9*0.7*quotas.MaxStateMemoryPercent/100 {
 			t.Error("a million runs do not fit on a node with 16 GB")
 		}
 		var snapshot bytes.Buffer
 		restored := state.New()
-		if _, err := r.store.Freeze().WriteTo(&snapshot); err != nil || restored.Restore(&snapshot) != nil {
+		if _, err := r.Store.Freeze().WriteTo(&snapshot); err != nil || restored.Restore(&snapshot) != nil {
 			t.Fatal("cannot restore a snapshot", err)
 		}
-		if difference := restored.View().MemoryBytes() - r.store.View().MemoryBytes(); max(difference, -difference) > 100 {
+		if difference := restored.View().MemoryBytes() - r.Store.View().MemoryBytes(); max(difference, -difference) > 100 {
 			t.Errorf("a restore changes the estimate by %d bytes", difference)
 		}
 	}
@@ -92,12 +98,12 @@ func TestMemoryEstimate(t *testing.T) {
 
 func TestRequestExpiryKeepsUpWithLargeBatches(t *testing.T) {
 	t.Parallel()
-	r := newRig(t)
+	r := rig.New(t)
 	for range 2 {
-		r.now += RequestWindow
-		r.flood(600, 0)
+		r.Now += core.RequestWindow
+		flood(r, 600, 0)
 	}
-	if n := r.store.View().RowCount(state.TableRequests); n != 600 {
+	if n := r.Store.View().RowCount(state.TableRequests); n != 600 {
 		t.Errorf("%d requests are recorded, want 600", n)
 	}
 }

@@ -1,28 +1,31 @@
-package scheduler
+package scheduler_test
 
 import (
 	"strings"
 	"testing"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
 )
 
 // brokenRequest is a request whose decision hits a bug or is refused after it has written to the
 // state.
 type brokenRequest struct{ failureMode string }
 
-func (b *brokenRequest) decide(d *decision) (Response, error) {
+func (b *brokenRequest) Decide(d *core.Decision) (core.Response, error) {
 	d.Put(&state.Setting{Name: "trace", Value: 1})
-	d.emit(EventFinished, "trace", state.ExecutionID{Run: "R", Step: 1, Attempt: 1})
-	response := Response{RunID: "trace"}
+	d.Emit(core.EventFinished, "trace", state.ExecutionID{Run: "R", Step: 1, Attempt: 1})
+	response := core.Response{RunID: "trace"}
 	switch b.failureMode {
 	case "panics":
 		panic("a bug")
 	case "nil":
 		var s *state.Session
-		return response, refuse(CodeBadRequest, "%s", s.ID)
+		return response, core.Refuse(core.CodeBadRequest, "%s", s.ID)
 	case "refused":
-		return response, refuse(CodeBadRequest, "no")
+		return response, core.Refuse(core.CodeBadRequest, "no")
 	case "too large":
 		d.Put(&state.Run{ID: strings.Repeat("x", state.MaxEntry)})
 	}
@@ -31,28 +34,28 @@ func (b *brokenRequest) decide(d *decision) (Response, error) {
 
 func TestBadRequestDoesNotAffectBatch(t *testing.T) {
 	t.Parallel()
-	for failureMode, code := range map[string]string{"panics": CodeInternal, "nil": CodeInternal, "refused": CodeBadRequest, "too large": CodeTooLarge} {
+	for failureMode, code := range map[string]string{"panics": core.CodeInternal, "nil": core.CodeInternal, "refused": core.CodeBadRequest, "too large": core.CodeTooLarge} {
 		t.Run(failureMode, func(t *testing.T) {
 			t.Parallel()
-			r := newRig(t)
-			w := r.workspace()
+			r := rig.New(t)
+			w := r.Workspace()
 			logged := 0
-			scratch := r.store.Scratch()
-			out := Step(scratch, Input{Now: r.now, Random: r.ids, Log: func(string, ...any) { logged++ },
-				Requests: []Request{submitRun(w, r.now), &brokenRequest{failureMode}, submitRun(w, r.now)}})
+			scratch := r.Store.Scratch()
+			out := scheduler.Step(scratch, core.Input{Now: r.Now, Random: r.IDs, Log: func(string, ...any) { logged++ },
+				Requests: []core.Request{rig.SubmitRun(w, r.Now), &brokenRequest{failureMode}, rig.SubmitRun(w, r.Now)}})
 			if len(out.Replies) != 3 || out.Replies[0].Err != nil || out.Replies[2].Err != nil {
 				t.Fatalf("replies %+v", out.Replies)
 			}
-			if e := out.Replies[1].Err; e == nil || e.Code != code || out.Replies[1].Response != (Response{}) {
+			if e := out.Replies[1].Err; e == nil || e.Code != code || out.Replies[1].Response != (core.Response{}) {
 				t.Errorf("the bad request returned %+v", out.Replies[1])
 			}
-			if (code == CodeInternal) != (logged == 1) {
+			if (code == core.CodeInternal) != (logged == 1) {
 				t.Errorf("%d bugs logged", logged)
 			}
 			if scratch.View().Setting("trace", -1) != -1 || len(out.Events) != 0 {
 				t.Errorf("the bad request had side effects; events: %v", out.Events)
 			}
-			for _, effect := range scratch.Entry(r.now).Effects {
+			for _, effect := range scratch.Entry(r.Now).Effects {
 				if effect.Table == state.TableSettings {
 					t.Error("the entry contains an effect of the bad request")
 				}
@@ -63,8 +66,8 @@ func TestBadRequestDoesNotAffectBatch(t *testing.T) {
 
 func TestBatchLimits(t *testing.T) {
 	t.Parallel()
-	requestOfSize := func(w string, bytes int) *SubmitRun {
-		s := submitRun(w, start)
+	requestOfSize := func(w string, bytes int) *core.SubmitRun {
+		s := rig.SubmitRun(w, rig.Start)
 		s.Arguments = []state.Value{{Data: make([]byte, bytes)}}
 		return s
 	}
@@ -80,22 +83,22 @@ func TestBatchLimits(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			r := newRig(t)
-			w := r.workspace()
-			var batch []Request
+			r := rig.New(t)
+			w := r.Workspace()
+			var batch []core.Request
 			for _, n := range c.sizes {
 				batch = append(batch, requestOfSize(w, n))
 			}
-			first := len(r.step(batch...))
+			first := len(r.Step(batch...))
 			if name == "many small requests" {
-				if first < 50 || r.entrySize > state.BatchBytes+2_000 || r.entrySize < state.BatchBytes-8_000 {
-					t.Errorf("%d decided in %d bytes", first, r.entrySize)
+				if first < 50 || r.EntrySize > state.BatchBytes+2_000 || r.EntrySize < state.BatchBytes-8_000 {
+					t.Errorf("%d decided in %d bytes", first, r.EntrySize)
 				}
 			} else if first != c.want {
 				t.Errorf("%d decided, want %d", first, c.want)
 			}
 			for remaining := batch[first:]; len(remaining) > 0; {
-				n := len(r.step(remaining...))
+				n := len(r.Step(remaining...))
 				if n == 0 {
 					t.Fatal("no progress")
 				}
@@ -105,13 +108,13 @@ func TestBatchLimits(t *testing.T) {
 	}
 	t.Run("requests", func(t *testing.T) {
 		t.Parallel()
-		r := newRig(t)
-		batch := make([]Request, MaxRequests+10)
+		r := rig.New(t)
+		batch := make([]core.Request, scheduler.MaxRequests+10)
 		for i := range batch {
-			batch[i] = &LoseSession{Session: "S9"}
+			batch[i] = &core.LoseSession{Session: "S9"}
 		}
-		if n := len(r.step(batch...)); n != MaxRequests {
-			t.Errorf("%d decided, want %d", n, MaxRequests)
+		if n := len(r.Step(batch...)); n != scheduler.MaxRequests {
+			t.Errorf("%d decided, want %d", n, scheduler.MaxRequests)
 		}
 	})
 }
@@ -119,21 +122,21 @@ func TestBatchLimits(t *testing.T) {
 func TestStepIsDeterministic(t *testing.T) {
 	t.Parallel()
 	run := func() (uint64, string) {
-		r := newRig(t)
-		w := r.workspace()
+		r := rig.New(t)
+		w := r.Workspace()
 		for _, s := range []string{"S1", "S2", "S3"} {
-			r.session(s, 3)
+			r.Session(s, 3)
 		}
 		var text strings.Builder
-		var batch []Request
+		var batch []core.Request
 		for i := range 20 {
-			s := submitRun(w, start)
+			s := rig.SubmitRun(w, rig.Start)
 			s.RequestID = "01HF7YAT" + strings.Repeat("0", 16) + string(rune('A'+i/10)) + string(rune('0'+i%10))
 			batch = append(batch, s)
 		}
-		r.step(batch...)
-		text.WriteString(strings.Join(r.events(), "\n"))
-		_, digest := r.store.Digest()
+		r.Step(batch...)
+		text.WriteString(strings.Join(r.Events(), "\n"))
+		_, digest := r.Store.Digest()
 		return digest, text.String()
 	}
 	d1, e1 := run()

@@ -1,4 +1,4 @@
-package scheduler
+package scheduler_test
 
 import (
 	"os"
@@ -9,6 +9,11 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/deployments"
+	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/schedules"
 )
 
 // ignorableFields lists the unreleased fields, as "request Field", that older leaders may ignore,
@@ -36,15 +41,39 @@ func TestNewFieldsAreIntroduced(t *testing.T) {
 		t.Fatal(err)
 	}
 	known := strings.Split(string(text), "\n")
-	for _, k := range kinds {
-		for _, f := range reflect.VisibleFields(reflect.TypeOf(k.newRequest()).Elem()) {
-			name := k.name + " " + f.Name
+	for _, k := range scheduler.Kinds {
+		for _, f := range reflect.VisibleFields(reflect.TypeOf(k.NewRequest()).Elem()) {
+			name := k.Name + " " + f.Name
 			introduced := func(f state.Format) bool {
-				return f.Schema > state.Released && f.Request == k.name && (f.Field == "" || k.name+" "+f.Field == name)
+				return f.Schema > state.Released && f.Request == k.Name && (f.Field == "" || k.Name+" "+f.Field == name)
 			}
 			if !f.Anonymous && f.IsExported() && !slices.Contains(known, name) && ignorableFields[name] == "" && !slices.ContainsFunc(state.Introduced, introduced) {
 				t.Errorf("%s is not in a released schema: add a row with Schema: %d to state.Introduced, or list it in ignorableFields", name, state.Released+1)
 			}
 		}
 	}
+}
+
+func TestMissingCalendarIsReported(t *testing.T) {
+	t.Parallel()
+	r, w := rig.NewScheduleRig(t, state.Plan{Cron: "@yearly"})
+	plan := state.Plan{Cron: "0 6 * * *", Calendar: "bank"}
+	r.Refused(core.CodeNotFound, &schedules.PutSchedule{Workspace: w, Name: "s", Plan: plan, Given: []string{"Calendar"}})
+	register := &deployments.RegisterManifests{Workspace: w, Modules: []core.ModuleManifest{{Module: "m", Workflows: []core.WorkflowDefinition{{Name: "flow", Schedule: &plan}}}}}
+	if f := scheduler.FormatOf(scheduler.WireFormats, register); f.Feature != "a calendar" {
+		t.Errorf("an older leader would drop the calendar: %+v", f)
+	}
+	r.OK(register)
+	blockedReason := func() string { return schedules.BlockedReason(r.Store.View(), r.Store.View().Schedule(w, "m/flow")) }
+	r.AdvanceTo("2 12:00:00")
+	if r.WantDays(w, "m/flow", ""); !strings.Contains(blockedReason(), "calendar bank") {
+		t.Error(blockedReason())
+	}
+	r.OK(&schedules.SetCalendar{Name: "bank"})
+	if r.WantDays(w, "m/flow", "next 5"); blockedReason() != "" {
+		t.Error(blockedReason())
+	}
+	r.Refused(core.CodeBadRequest, &schedules.DeleteCalendar{Name: "bank"})
+	r.OK(&deployments.ArchiveModule{Workspace: w, Module: "m"})
+	r.OK(&schedules.DeleteCalendar{Name: "bank"})
 }

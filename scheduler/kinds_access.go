@@ -5,6 +5,12 @@ import (
 	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler/auth"
+	"github.com/coflux-mesh/coflux/scheduler/backlog"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/repair"
+	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 )
 
 // This file has the values of the column "access" in kinds.
@@ -16,28 +22,28 @@ import (
 // accessRule returns the role that a client needs for a request, and the workspaces that the request
 // affects, including the workspace of the run, step or input itself. An object that does not exist has
 // no workspace, and is refused by the decision.
-type accessRule func(v *state.View, r Request) (role string, scopes []accessScope)
+type accessRule func(v *state.View, r core.Request) (role string, scopes []accessScope)
 
 // accessScope identifies one workspace by name or, with AllWorkspaces, all workspaces of a project
 // or of the mesh.
 type accessScope struct{ project, workspace string }
 
 func (p accessScope) String() string {
-	if p.workspace == AllWorkspaces {
+	if p.workspace == core.AllWorkspaces {
 		return "the whole mesh"
 	}
 	return p.workspace
 }
 
 // requiredAccess applies the rule of a request's kind.
-func requiredAccess(v *state.View, r Request) (role string, scopes []accessScope) {
+func requiredAccess(v *state.View, r core.Request) (role string, scopes []accessScope) {
 	if k, ok := kindsByType[reflect.TypeOf(r)]; ok {
 		return k.access(v, r)
 	}
-	return RoleAdmin, meshScopes
+	return core.RoleAdmin, meshScopes
 }
 
-var meshScopes = []accessScope{{"", AllWorkspaces}}
+var meshScopes = []accessScope{{"", core.AllWorkspaces}}
 
 // workspaceScopes returns the scopes of the workspaces that exist.
 func workspaceScopes(v *state.View, ids ...string) (scopes []accessScope) {
@@ -51,110 +57,110 @@ func workspaceScopes(v *state.View, ids ...string) (scopes []accessScope) {
 
 // inMesh requires a role in all workspaces.
 func inMesh(role string) accessRule {
-	return func(*state.View, Request) (string, []accessScope) { return role, meshScopes }
+	return func(*state.View, core.Request) (string, []accessScope) { return role, meshScopes }
 }
 
 // inWorkspace requires a role in the workspace whose ID is in the request's field Workspace. The
 // decision must refuse runs and executions of other workspaces.
 func inWorkspace(role string) accessRule {
-	return func(v *state.View, r Request) (string, []accessScope) { return role, ownWorkspace(v, r) }
+	return func(v *state.View, r core.Request) (string, []accessScope) { return role, ownWorkspace(v, r) }
 }
 
-func ownWorkspace(v *state.View, r Request) []accessScope {
+func ownWorkspace(v *state.View, r core.Request) []accessScope {
 	return workspaceScopes(v, reflect.ValueOf(r).Elem().FieldByName("Workspace").Interface().(string))
 }
 
 // alertAccess is the rule for an alert, which covers one workspace or all of them.
-func alertAccess(v *state.View, r Request) (string, []accessScope) {
+func alertAccess(v *state.View, r core.Request) (string, []accessScope) {
 	if scopes := ownWorkspace(v, r); len(scopes) > 0 {
-		return RoleAdmin, scopes
+		return core.RoleAdmin, scopes
 	}
-	return RoleAdmin, meshScopes
+	return core.RoleAdmin, meshScopes
 }
 
 // tokenAccess leaves it to the decision to check the scope of the token.
-func tokenAccess(*state.View, Request) (string, []accessScope) { return RoleAdmin, nil }
+func tokenAccess(*state.View, core.Request) (string, []accessScope) { return core.RoleAdmin, nil }
 
 // custom returns the rule of a request type that has its own function.
-func custom[R Request](rule func(*state.View, R) (string, []accessScope)) accessRule {
-	return func(v *state.View, r Request) (string, []accessScope) { return rule(v, r.(R)) }
+func custom[R core.Request](rule func(*state.View, R) (string, []accessScope)) accessRule {
+	return func(v *state.View, r core.Request) (string, []accessScope) { return rule(v, r.(R)) }
 }
 
-func submitRunAccess(v *state.View, r *SubmitRun) (string, []accessScope) {
+func submitRunAccess(v *state.View, r *core.SubmitRun) (string, []accessScope) {
 	if r.Sent != nil {
-		return RoleWorker, workspaceScopes(v, r.Workspace)
+		return core.RoleWorker, workspaceScopes(v, r.Workspace)
 	}
-	return RoleSubmit, workspaceScopes(v, r.Workspace)
+	return core.RoleSubmit, workspaceScopes(v, r.Workspace)
 }
 
-func stopAtDeskAccess(v *state.View, r *StopAtDesk) (string, []accessScope) {
-	return RoleDesk, workspaceScopes(v, v.RunWorkspace(r.Run)) // the decision checks ownership
+func stopAtDeskAccess(v *state.View, r *auth.StopAtDesk) (string, []accessScope) {
+	return core.RoleDesk, workspaceScopes(v, v.RunWorkspace(r.Run)) // the decision checks ownership
 }
 
-func requestMailAccess(v *state.View, r *RequestMail) (string, []accessScope) {
-	return RoleDesk, workspaceScopes(v, v.RunWorkspace(r.Run))
+func requestMailAccess(v *state.View, r *auth.RequestMail) (string, []accessScope) {
+	return core.RoleDesk, workspaceScopes(v, v.RunWorkspace(r.Run))
 }
 
-func rerunStepAccess(v *state.View, r *RerunStep) (string, []accessScope) {
-	return RoleSubmit, workspaceScopes(v, r.Workspace, v.RunWorkspace(state.ExtractRunID(r.Step)))
+func rerunStepAccess(v *state.View, r *core.RerunStep) (string, []accessScope) {
+	return core.RoleSubmit, workspaceScopes(v, r.Workspace, v.RunWorkspace(state.ExtractRunID(r.Step)))
 }
 
-func moveRunAccess(v *state.View, r *MoveRun) (string, []accessScope) {
-	return RoleSubmit, workspaceScopes(v, r.Workspace, v.RunWorkspace(r.Run))
+func moveRunAccess(v *state.View, r *backlog.MoveRun) (string, []accessScope) {
+	return core.RoleSubmit, workspaceScopes(v, r.Workspace, v.RunWorkspace(r.Run))
 }
 
-func moveQueuedRunAccess(v *state.View, r *MoveQueuedRun) (string, []accessScope) {
-	return moveRunAccess(v, (*MoveRun)(r))
+func moveQueuedRunAccess(v *state.View, r *backlog.MoveQueuedRun) (string, []accessScope) {
+	return moveRunAccess(v, (*backlog.MoveRun)(r))
 }
 
-func repairStepAccess(v *state.View, r *RepairStep) (string, []accessScope) {
+func repairStepAccess(v *state.View, r *repair.RepairStep) (string, []accessScope) {
 	scopes := workspaceScopes(v, r.Workspace, v.RunWorkspace(state.ExtractRunID(r.Step)))
-	if r.manual() {
-		return RoleOperate, scopes // it calls a task with arguments that no workflow has checked
+	if r.Manual() {
+		return core.RoleOperate, scopes // it calls a task with arguments that no workflow has checked
 	}
-	return RoleSubmit, scopes
+	return core.RoleSubmit, scopes
 }
 
-func respondInputAccess(v *state.View, r *RespondInput) (string, []accessScope) {
-	return RoleSubmit, workspaceScopes(v, inputWorkspace(v, r.Input))
+func respondInputAccess(v *state.View, r *calls.RespondInput) (string, []accessScope) {
+	return core.RoleSubmit, workspaceScopes(v, inputWorkspace(v, r.Input))
 }
 
-func dismissInputAccess(v *state.View, r *DismissInput) (string, []accessScope) {
-	return RoleSubmit, workspaceScopes(v, inputWorkspace(v, r.Input))
+func dismissInputAccess(v *state.View, r *calls.DismissInput) (string, []accessScope) {
+	return core.RoleSubmit, workspaceScopes(v, inputWorkspace(v, r.Input))
 }
 
-func createWorkspaceAccess(v *state.View, r *CreateWorkspace) (string, []accessScope) {
-	return RoleSubmit, append(workspaceScopes(v, r.Base), accessScope{r.Project, r.Name})
+func createWorkspaceAccess(v *state.View, r *workspaces.CreateWorkspace) (string, []accessScope) {
+	return core.RoleSubmit, append(workspaceScopes(v, r.Base), accessScope{r.Project, r.Name})
 }
 
-func updateWorkspaceAccess(v *state.View, r *UpdateWorkspace) (string, []accessScope) {
+func updateWorkspaceAccess(v *state.View, r *workspaces.UpdateWorkspace) (string, []accessScope) {
 	scopes := workspaceScopes(v, r.Workspace, r.Base)
 	if r.Name != "" {
 		scopes = append(scopes, accessScope{v.Project(r.Workspace), r.Name})
 	}
-	return RoleOperate, scopes
+	return core.RoleOperate, scopes
 }
 
-func openSessionAccess(v *state.View, r *OpenSession) (string, []accessScope) {
-	return RoleWorker, append(workspaceScopes(v, r.WorkspaceID), accessScope{r.Project, r.Workspace})
+func openSessionAccess(v *state.View, r *core.OpenSession) (string, []accessScope) {
+	return core.RoleWorker, append(workspaceScopes(v, r.WorkspaceID), accessScope{r.Project, r.Workspace})
 }
 
-func loseSessionAccess(v *state.View, r *LoseSession) (string, []accessScope) {
+func loseSessionAccess(v *state.View, r *core.LoseSession) (string, []accessScope) {
 	if s := v.Session(r.Session); s != nil {
-		return RoleWorker, workspaceScopes(v, s.Workspace)
+		return core.RoleWorker, workspaceScopes(v, s.Workspace)
 	}
-	return RoleWorker, nil
+	return core.RoleWorker, nil
 }
 
-func putSettingAccess(v *state.View, r *PutSetting) (string, []accessScope) {
+func putSettingAccess(v *state.View, r *core.PutSetting) (string, []accessScope) {
 	if r.Name == state.SettingPaused {
-		return RoleOperate, meshScopes
+		return core.RoleOperate, meshScopes
 	}
 	if _, scope, scoped := strings.Cut(r.Name, " "); scoped {
 		workspace, _, _ := strings.Cut(scope, " ")
-		return RoleAdmin, workspaceScopes(v, workspace)
+		return core.RoleAdmin, workspaceScopes(v, workspace)
 	}
-	return RoleAdmin, meshScopes
+	return core.RoleAdmin, meshScopes
 }
 
 // inputWorkspace returns the workspace of an input, or of its run if the run is packed.

@@ -1,24 +1,27 @@
-package scheduler
+package scheduler_test
 
 import (
 	"reflect"
 	"testing"
+
+	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // Every request that has a session comes from an agent, except OpenSession, which a relay never
 // forwards as a request.
 func TestSessionField(t *testing.T) {
 	t.Parallel()
-	for _, k := range kinds {
-		r := k.newRequest()
+	for _, k := range scheduler.Kinds {
+		r := k.NewRequest()
 		field := reflect.ValueOf(r).Elem().FieldByName("Session")
 		if field.IsValid() {
 			field.SetString("S1")
 		}
-		_, isOpenSession := r.(*OpenSession)
-		session := SessionField(r)
+		_, isOpenSession := r.(*core.OpenSession)
+		session := core.SessionField(r)
 		if want := field.IsValid() && !isOpenSession; (session != nil) != want || want && *session != "S1" {
-			t.Errorf("%s: %v", k.name, session)
+			t.Errorf("%s: %v", k.Name, session)
 		}
 	}
 }

@@ -1,4 +1,4 @@
-package scheduler
+package scheduler_test
 
 import (
 	"encoding/hex"
@@ -12,6 +12,22 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/alerts"
+	"github.com/coflux-mesh/coflux/scheduler/auth"
+	"github.com/coflux-mesh/coflux/scheduler/backlog"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/connections"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/deployments"
+	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/membership"
+	"github.com/coflux-mesh/coflux/scheduler/packs"
+	"github.com/coflux-mesh/coflux/scheduler/pools"
+	"github.com/coflux-mesh/coflux/scheduler/repair"
+	"github.com/coflux-mesh/coflux/scheduler/schedules"
+	"github.com/coflux-mesh/coflux/scheduler/triggers"
+	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 )
@@ -19,12 +35,12 @@ import (
 var update = flag.Bool("update", false, "regenerate golden files")
 
 // samples returns one request of each kind with every field set.
-func samples() []Request {
+func samples() []core.Request {
 	used := &state.Usage{CPU: 1, Memory: 2}
 	group, retry, limit, age := 3, true, 4, int64(5)
 	cache := &state.Cache{All: true, Params: []int{1}, MaxAge: &age, Namespace: "n", Version: "v"}
 	retries := &state.Retries{Limit: &limit, BackoffMin: 5, BackoffMax: 6}
-	options := state.Options{Delay: 1, Timeout: 2, Retries: retries, Defer: &Params{All: true, Indexes: []int{1}}, Cache: cache,
+	options := state.Options{Delay: 1, Timeout: 2, Retries: retries, Defer: &core.Params{All: true, Indexes: []int{1}}, Cache: cache,
 		Requires: state.Tags{"a": {"1"}}, Memo: true, Recurrent: true, WaitFor: []int{0}, Durable: true, Lease: 3}
 	call, root := options, options
 	root.Priority = &limit
@@ -34,155 +50,155 @@ func samples() []Request {
 	plan := state.Plan{Module: "m", Target: "t", Arguments: []state.Value{value}, Requires: state.Tags{"a": {"1"}}, Cron: "@daily", Every: 1, Zone: "Europe/Berlin",
 		Overlap: state.OverlapQueue, CatchUp: 2, Jitter: 3}
 	sent := &state.SentCode{ID: "sent:3.12::{}", Program: value, Digest: "d", ProcessGroup: "g"}
-	return []Request{
-		&SubmitRun{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Module: "m", Target: "t", Trace: "c", Arguments: []state.Value{value},
+	return []core.Request{
+		&core.SubmitRun{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Module: "m", Target: "t", Trace: "c", Arguments: []state.Value{value},
 			Options: root, Given: []string{"Cache"}, IdempotencyKey: "k", At: 6, ForAlert: true, Labels: state.Labels{"customer": "4711"}, Sent: sent,
 			Refresh: &state.Refresh{Tasks: []string{"m/t"}, Since: 5}},
-		&SubmitStep{Session: "S", Parent: "R:1:1", Number: 7, Module: "m", Target: "t", Type: state.TypeTask, Replay: Replay{Call: "c#0", Execution: "R:2:1", OnlyRecorded: true},
+		&calls.SubmitStep{Session: "S", Parent: "R:1:1", Number: 7, Module: "m", Target: "t", Type: state.TypeTask, Replay: calls.Replay{Call: "c#0", Execution: "R:2:1", OnlyRecorded: true},
 			Arguments: []state.Value{value}, Options: call, Given: []string{"Cache"},
-			CallOptions: CallOptions{Group: &group, Items: 3, Trace: "c"}, Memo: &Memo{Off: true, Params: Params{All: true, Indexes: []int{1, 0}}}, Equal: 2, CanonicalEqual: 3, Once: true, Streams: `{"buffer":1}`,
-			Item: &ItemCall{Batch: "R:2:1", Index: 7, Failure: &state.Result{Type: state.ResultTimeout}, Unrecorded: true}, Identity: &CallIdentity{Scope: "k", Call: "c#0", Item: "7 h"}, Sent: sent,
+			CallOptions: calls.CallOptions{Group: &group, Items: 3, Trace: "c"}, Memo: &calls.Memo{Off: true, Params: core.Params{All: true, Indexes: []int{1, 0}}}, Equal: 2, CanonicalEqual: 3, Once: true, Streams: `{"buffer":1}`,
+			Item: &calls.ItemCall{Batch: "R:2:1", Index: 7, Failure: &state.Result{Type: state.ResultTimeout}, Unrecorded: true}, Identity: &core.CallIdentity{Scope: "k", Call: "c#0", Item: "7 h"}, Sent: sent,
 			Unmatched: []state.UnmatchedCall{{Step: "R:2", Target: "t"}}},
-		&ReportResult{Session: "S", Execution: "R:1:1", Result: state.Result{Type: state.ResultError, Value: &value, Reason: "why",
+		&core.ReportResult{Session: "S", Execution: "R:1:1", Result: state.Result{Type: state.ResultError, Value: &value, Reason: "why",
 			Error: &state.Error{Type: "E", Message: "m", Retryable: &retry, Frames: []state.Frame{{File: "f", Line: 3, Name: "n", Code: "c"}}}}, Used: used, FailedItems: 2, Raised: state.ErrorTimeout,
-			RetryAfter: &RetryAfter{Delay: new(int64(5)), Pause: "api"}, Continue: &ContinueAsNew{Arguments: []state.Value{value}}},
-		&Cancel{Workspace: "W", Execution: "R:1:1", Force: true},
-		&CancelHandles{Session: "S", Execution: "R:1:1", Handles: []string{"R:2:1"}},
-		&OpenSession{Session: "S", Project: "p", Workspace: "w", WorkspaceID: "W", Node: "N", NodeName: "n", Boot: "b", Slots: 4,
+			RetryAfter: &core.RetryAfter{Delay: new(int64(5)), Pause: "api"}, Continue: &core.ContinueAsNew{Arguments: []state.Value{value}}},
+		&core.Cancel{Workspace: "W", Execution: "R:1:1", Force: true},
+		&core.CancelHandles{Session: "S", Execution: "R:1:1", Handles: []string{"R:2:1"}},
+		&core.OpenSession{Session: "S", Project: "p", Workspace: "w", WorkspaceID: "W", Node: "N", NodeName: "n", Boot: "b", Slots: 4,
 			Targets: []state.DeclaredTarget{{Module: "m", Name: "t", Type: state.TypeWorkflow}}, Provides: state.Tags{"a": {"1"}}, Accepts: state.Tags{"b": {"2"}}, Schema: 1, Resources: state.Amounts{"gpu": 1000}},
-		&UpdateSession{Session: "S", Targets: []state.DeclaredTarget{{Module: "m", Name: "t", Type: state.TypeTask}}, Draining: true, TimeLeft: 1,
+		&core.UpdateSession{Session: "S", Targets: []state.DeclaredTarget{{Module: "m", Name: "t", Type: state.TypeTask}}, Draining: true, TimeLeft: 1,
 			FullDisk: &state.FullDisk{Directory: "/tmp", Needed: 1, InUse: true},
 			Report:   &state.CodeReport{Python: "3.12.1", Platform: "p", Errors: map[string]string{"c": "e"}}},
-		&LoseSession{Session: "S", Reason: "r"},
-		&CreateWorkspace{RequestID: "01HF7YAT00000000000000000A", Project: "p", Name: "w", Base: "W", Ensure: true, Seed: true},
-		&PutSetting{Name: "voters", Value: 5, Seed: true},
-		&RegisterGroup{Session: "S", Execution: "R:1:1", ID: 3, Name: "g"},
-		&AddDependency{Session: "S", Execution: "R:1:1", On: []string{"R:2:1"}, Requested: []string{"R:3:1"}},
-		&RecordMember{MemoryLimit: 1, ID: "N", Name: "n", Version: "v", Schema: 1, Away: true},
-		&RemoveMember{ID: "N", Retired: true},
-		&RerunStep{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Step: "R:1", SameVersion: true, KeepFailures: new(true), AcceptChanges: true, Reuse: []string{"R:2"}, Accept: []string{"2-0123456789"}},
-		&RetryRun{Workspace: "W", Run: "R", EndedBy: 1, RepeatSteps: true},
-		&DismissRun{Workspace: "W", Run: "R", EndedBy: 1},
-		&MoveRun{Workspace: "W", Run: "R"},
-		&MoveQueuedRun{Workspace: "W", Run: "R"},
-		&KeepLimits{Session: "S", Execution: "R:1:1", Keep: true},
-		&SyncCleanup{Session: "S", Execution: "R:1:1", Timeout: 1000, TimedOut: "too slow", Raised: true},
-		&RejectCached{Session: "S", Execution: "R:1:1", Handle: "R:2:1", Reason: "changed", ListSimilar: true},
-		&ReleaseUploads{Assets: []string{"A"}},
-		&ChangeEnv{RequestID: "r", Workspace: "W", Set: []state.EnvVar{{Name: "A", Value: "b"}}, Delete: []string{"C"}},
-		&RedefineCode{Workspace: "W", Code: "shop@1", EnvRevision: 2, Modules: []ModuleManifest{{Module: "m"}}, PauseSchedules: true},
-		&EvictCached{Entries: []PackedCacheEntry{{Workspace: "W", Key: "k", Execution: "R:2:1"}}},
-		&RewritePack{File: PackFile{ID: "P2"}, From: MergedPack{Pack: "P1", Runs: []string{"R1"}}, Deleted: []string{"R2"}},
-		&UpdateWorkspace{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Name: "n", Rebase: true, Base: "B"},
-		&PauseWorkspace{RequestID: "01HF7YAT00000000000000000A", Workspace: "W"},
-		&ResumeWorkspace{RequestID: "01HF7YAT00000000000000000A", Workspace: "W"},
-		&ArchiveWorkspace{RequestID: "01HF7YAT00000000000000000A", Workspace: "W"},
-		&RegisterManifests{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Session: "S",
-			Modules: []ModuleManifest{{Module: "m", Workflows: []WorkflowDefinition{{Name: "t", Definition: []byte(`{}`), Options: options, Schedule: &plan}}}}, PauseSchedules: true, Worker: "worker-1"},
-		&ArchiveModule{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Module: "m"},
-		&SubmitInput{Session: "S", Execution: "R:1:1", Number: 8, Key: "k", FormerKey: "f", Alias: "a", Ordinal: 1, Reused: "R/i1", Template: "{x}?", Placeholders: []state.Placeholder{{Name: "x", Value: value}},
+		&core.LoseSession{Session: "S", Reason: "r"},
+		&workspaces.CreateWorkspace{RequestID: "01HF7YAT00000000000000000A", Project: "p", Name: "w", Base: "W", Ensure: true, Seed: true},
+		&core.PutSetting{Name: "voters", Value: 5, Seed: true},
+		&calls.RegisterGroup{Session: "S", Execution: "R:1:1", ID: 3, Name: "g"},
+		&calls.AddDependency{Session: "S", Execution: "R:1:1", On: []string{"R:2:1"}, Requested: []string{"R:3:1"}},
+		&membership.RecordMember{MemoryLimit: 1, ID: "N", Name: "n", Version: "v", Schema: 1, Away: true},
+		&membership.RemoveMember{ID: "N", Retired: true},
+		&core.RerunStep{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Step: "R:1", SameVersion: true, KeepFailures: new(true), AcceptChanges: true, Reuse: []string{"R:2"}, Accept: []string{"2-0123456789"}},
+		&repair.RetryRun{Workspace: "W", Run: "R", EndedBy: 1, RepeatSteps: true},
+		&repair.DismissRun{Workspace: "W", Run: "R", EndedBy: 1},
+		&backlog.MoveRun{Workspace: "W", Run: "R"},
+		&backlog.MoveQueuedRun{Workspace: "W", Run: "R"},
+		&core.KeepLimits{Session: "S", Execution: "R:1:1", Keep: true},
+		&core.SyncCleanup{Session: "S", Execution: "R:1:1", Timeout: 1000, TimedOut: "too slow", Raised: true},
+		&calls.RejectCached{Session: "S", Execution: "R:1:1", Handle: "R:2:1", Reason: "changed", ListSimilar: true},
+		&auth.ReleaseUploads{Assets: []string{"A"}},
+		&deployments.ChangeEnv{RequestID: "r", Workspace: "W", Set: []state.EnvVar{{Name: "A", Value: "b"}}, Delete: []string{"C"}},
+		&deployments.RedefineCode{Workspace: "W", Code: "shop@1", EnvRevision: 2, Modules: []core.ModuleManifest{{Module: "m"}}, PauseSchedules: true},
+		&packs.EvictCached{Entries: []packs.PackedCacheEntry{{Workspace: "W", Key: "k", Execution: "R:2:1"}}},
+		&packs.RewritePack{File: packs.PackFile{ID: "P2"}, From: packs.MergedPack{Pack: "P1", Runs: []string{"R1"}}, Deleted: []string{"R2"}},
+		&workspaces.UpdateWorkspace{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Name: "n", Rebase: true, Base: "B"},
+		&workspaces.PauseWorkspace{RequestID: "01HF7YAT00000000000000000A", Workspace: "W"},
+		&workspaces.ResumeWorkspace{RequestID: "01HF7YAT00000000000000000A", Workspace: "W"},
+		&workspaces.ArchiveWorkspace{RequestID: "01HF7YAT00000000000000000A", Workspace: "W"},
+		&deployments.RegisterManifests{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Session: "S",
+			Modules: []core.ModuleManifest{{Module: "m", Workflows: []core.WorkflowDefinition{{Name: "t", Definition: []byte(`{}`), Options: options, Schedule: &plan}}}}, PauseSchedules: true, Worker: "worker-1"},
+		&deployments.ArchiveModule{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Module: "m"},
+		&calls.SubmitInput{Session: "S", Execution: "R:1:1", Number: 8, Key: "k", FormerKey: "f", Alias: "a", Ordinal: 1, Reused: "R/i1", Template: "{x}?", Placeholders: []state.Placeholder{{Name: "x", Value: value}},
 			Schema: `{"type":"string"}`, Initial: []byte(`"a"`), Title: "h", Actions: []string{"Yes", "No"}, Requires: state.Tags{"a": {"1"}}},
-		&RespondInput{RequestID: "01HF7YAT00000000000000000A", Input: "R/i1", Value: value},
-		&DismissInput{RequestID: "01HF7YAT00000000000000000A", Input: "R/i1"},
-		&Suspend{Session: "S", Execution: "R:1:1", Delay: 1, ExecuteAfter: 2, Handles: []state.Reference{{Kind: "execution", ID: "R:2:1"}}, Stream: "R:2_0", Item: 3, Replays: true},
-		&PackRuns{File: PackFile{"P", "ab", 1, 2, 3, []string{"m/t"}, "cd"}, Workspace: "W", Before: 4, Evict: 5,
-			Runs: []PackedRun{{ID: "R", Digest: 6, Kept: []PackedCacheEntry{{Workspace: "W", Key: "k", Execution: "R:1:1", CreatedAt: 7, CompletedAt: 8, Value: value}}}}},
-		&UnpackRuns{Runs: []UnpackedRun{{Run: "R", Pack: "P", Rows: []state.Effect{{Table: state.TableRuns, Row: []byte("r"), Key: []byte{}}}, More: true, Digest: 9}}},
-		&EraseLeftovers{},
-		&DeletePackedRuns{Pack: "P", Runs: []string{"R"}},
-		&MergePacks{File: PackFile{"P", "ab", 1, 2, 3, []string{"m/t"}, "cd"}, From: []MergedPack{{Pack: "Q", Runs: []string{"R"}}}},
-		&PersistAsset{Session: "S", Execution: "R:1:1", Name: "n", Count: 1, Size: 2, BlobKey: "ab", Entry: &state.AssetEntry{Path: "p", BlobKey: "cd", Size: 2, Metadata: []byte("{}")}},
-		&UseAsset{Session: "S", Execution: "R:1:1", Asset: "A1"},
-		&DeleteAssets{Assets: []string{"A1"}, Before: 3},
-		&RaiseSchema{},
-		&RetireMember{ID: "N", Off: true, Destroyed: true},
-		&ExtendLease{Session: "S", Execution: "R:1:1"},
-		&EndLease{Session: "S", Execution: "R:1:1", Reason: "r", Used: used},
-		&RecordContact{Session: "S", Silent: 1},
-		&LoseNode{Node: "n"},
-		&KeepMember{ID: "N"},
-		&PutAlert{Remind: 7, ToWorkflow: true, RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Name: "a", Workflow: "m/t", On: []string{"failed"}, After: 1, To: []byte{1}},
-		&DeleteAlert{Workspace: "W", Name: "a"},
-		&TestAlert{Workspace: "W", Name: "a"},
-		&SettleNotification{ID: "A", Trouble: "why", GivenUp: true},
-		&EvaluateAlerts{FullDisks: []string{"n"}, ToWorkflows: [][]byte{{1}}, FillingDisks: map[string]string{"m": "t"}, Faults: []NodeFault{{Kind: "clock", Node: "N", Name: "n", Text: "t", Since: 1}}},
-		&SetSecret{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Name: "N", Sealed: []byte{1}, By: "who"},
-		&DeleteSecret{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Name: "N"},
-		&CreateToken{Name: "n", Hash: "ab", Role: "submit", Project: "p", Workspaces: []string{"a/*"}, ExpiresAt: 1, First: true, Issuer: "I1", User: "ann"},
-		&RevokeToken{Token: "T"},
-		&AddIssuer{URL: "https://login.example.com", Project: "p", ClientID: "c", Audiences: []string{"a"}, ClientSecret: []byte("s"), Grants: []state.Grant{{Role: "read", Workspaces: []string{"*"}}}, Keys: []byte("{}"), Fixed: true},
-		&RemoveIssuer{URL: "https://login.example.com"},
-		&RenewIssuerKeys{Issuer: "I1", Keys: []byte("{}")},
-		&CreateJoinToken{Hash: "ab", Uses: 2, For: 3},
-		&UseJoinToken{Hash: "ab", Machine: "cd"},
-		&PutSchedule{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Name: "s", Create: true, Plan: plan, Given: []string{"Cron"}, Paused: true, FailedRuns: []string{"R"}},
-		&PauseSchedule{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Name: "s", Resume: true},
-		&DeleteSchedule{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Name: "s"},
-		&RunSchedule{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Name: "s"},
-		&SetLimit{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Name: "n", Most: 1, Rate: &state.Rate{Count: 1, Period: 2}, Clear: true, By: "who"},
-		&Deploy{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Name: "n", Expects: 1, HasSetup: true, PackagesOnly: true, KeepQueued: true, QueuedLatest: true, HasLayout: true, From: 2, BlobKey: "ab", Size: 3, Imports: []string{"m"},
-			Modules: []ModuleManifest{{Module: "m"}}, Environment: []byte("{}"), Replace: true, By: "who", Script: true, Repair: true, ConfirmRenames: true, PauseSchedules: true, CarryOver: true,
+		&calls.RespondInput{RequestID: "01HF7YAT00000000000000000A", Input: "R/i1", Value: value},
+		&calls.DismissInput{RequestID: "01HF7YAT00000000000000000A", Input: "R/i1"},
+		&core.Suspend{Session: "S", Execution: "R:1:1", Delay: 1, ExecuteAfter: 2, Handles: []state.Reference{{Kind: "execution", ID: "R:2:1"}}, Stream: "R:2_0", Item: 3, Replays: true},
+		&packs.PackRuns{File: packs.PackFile{ID: "P", BlobKey: "ab", Size: 1, First: 2, Last: 3, Targets: []string{"m/t"}, RefsKey: "cd"}, Workspace: "W", Before: 4, Evict: 5,
+			Runs: []packs.PackedRun{{ID: "R", Digest: 6, Kept: []packs.PackedCacheEntry{{Workspace: "W", Key: "k", Execution: "R:1:1", CreatedAt: 7, CompletedAt: 8, Value: value}}}}},
+		&packs.UnpackRuns{Runs: []packs.UnpackedRun{{Run: "R", Pack: "P", Rows: []state.Effect{{Table: state.TableRuns, Row: []byte("r"), Key: []byte{}}}, More: true, Digest: 9}}},
+		&packs.EraseLeftovers{},
+		&packs.DeletePackedRuns{Pack: "P", Runs: []string{"R"}},
+		&packs.MergePacks{File: packs.PackFile{ID: "P", BlobKey: "ab", Size: 1, First: 2, Last: 3, Targets: []string{"m/t"}, RefsKey: "cd"}, From: []packs.MergedPack{{Pack: "Q", Runs: []string{"R"}}}},
+		&core.PersistAsset{Session: "S", Execution: "R:1:1", Name: "n", Count: 1, Size: 2, BlobKey: "ab", Entry: &state.AssetEntry{Path: "p", BlobKey: "cd", Size: 2, Metadata: []byte("{}")}},
+		&core.UseAsset{Session: "S", Execution: "R:1:1", Asset: "A1"},
+		&core.DeleteAssets{Assets: []string{"A1"}, Before: 3},
+		&core.RaiseSchema{},
+		&membership.RetireMember{ID: "N", Off: true, Destroyed: true},
+		&core.ExtendLease{Session: "S", Execution: "R:1:1"},
+		&core.EndLease{Session: "S", Execution: "R:1:1", Reason: "r", Used: used},
+		&core.RecordContact{Session: "S", Silent: 1},
+		&core.LoseNode{Node: "n"},
+		&membership.KeepMember{ID: "N"},
+		&alerts.PutAlert{Remind: 7, ToWorkflow: true, RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Name: "a", Workflow: "m/t", On: []string{"failed"}, After: 1, To: []byte{1}},
+		&alerts.DeleteAlert{Workspace: "W", Name: "a"},
+		&alerts.TestAlert{Workspace: "W", Name: "a"},
+		&alerts.SettleNotification{ID: "A", Trouble: "why", GivenUp: true},
+		&alerts.EvaluateAlerts{FullDisks: []string{"n"}, ToWorkflows: [][]byte{{1}}, FillingDisks: map[string]string{"m": "t"}, Faults: []alerts.NodeFault{{Kind: "clock", Node: "N", Name: "n", Text: "t", Since: 1}}},
+		&auth.SetSecret{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Name: "N", Sealed: []byte{1}, By: "who"},
+		&auth.DeleteSecret{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Name: "N"},
+		&auth.CreateToken{Name: "n", Hash: "ab", Role: "submit", Project: "p", Workspaces: []string{"a/*"}, ExpiresAt: 1, First: true, Issuer: "I1", User: "ann"},
+		&auth.RevokeToken{Token: "T"},
+		&auth.AddIssuer{URL: "https://login.example.com", Project: "p", ClientID: "c", Audiences: []string{"a"}, ClientSecret: []byte("s"), Grants: []state.Grant{{Role: "read", Workspaces: []string{"*"}}}, Keys: []byte("{}"), Fixed: true},
+		&auth.RemoveIssuer{URL: "https://login.example.com"},
+		&auth.RenewIssuerKeys{Issuer: "I1", Keys: []byte("{}")},
+		&auth.CreateJoinToken{Hash: "ab", Uses: 2, For: 3},
+		&auth.UseJoinToken{Hash: "ab", Machine: "cd"},
+		&schedules.PutSchedule{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Name: "s", Create: true, Plan: plan, Given: []string{"Cron"}, Paused: true, FailedRuns: []string{"R"}},
+		&schedules.PauseSchedule{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Name: "s", Resume: true},
+		&schedules.DeleteSchedule{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Name: "s"},
+		&schedules.RunSchedule{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Name: "s"},
+		&core.SetLimit{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Name: "n", Most: 1, Rate: &state.Rate{Count: 1, Period: 2}, Clear: true, By: "who"},
+		&deployments.Deploy{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Name: "n", Expects: 1, HasSetup: true, PackagesOnly: true, KeepQueued: true, QueuedLatest: true, HasLayout: true, From: 2, BlobKey: "ab", Size: 3, Imports: []string{"m"},
+			Modules: []core.ModuleManifest{{Module: "m"}}, Environment: []byte("{}"), Replace: true, By: "who", Script: true, Repair: true, ConfirmRenames: true, PauseSchedules: true, CarryOver: true,
 			Git: &state.GitCommit{Commit: "c0ffee", Dirty: true}},
-		&RemoveDeployment{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Name: "n"},
-		&SaveCheckpoints{Session: "S", Execution: "R:1:1", Writes: []CheckpointWrite{{Name: "page", Value: &value}, {Name: "old"}},
-			Observed: &Observed{Number: 1, List: []state.Observation{{ID: 2, Kind: state.ObservedEmpty, Key: "R:2:1", Value: 3, Call: "c#0", Request: 4}}, More: true, Strict: new(true), Warning: "w"}},
-		&OpenStream{Session: "S", Execution: "R:1:1", Position: 1},
-		&WriteStream{Session: "S", Execution: "R:1:1", Index: 1, First: 2, Items: []state.Value{value}, Ending: &state.StreamEnd{Reason: "errored", Error: &state.Error{Type: "E", Message: "m"}}},
-		&MergeChunks{Stream: "R:2_0", First: 1, Next: 3, BlobKey: "ab", RefsKey: "cd", Size: 4},
-		&LabelRun{Session: "S", Execution: "R:1:1", Labels: state.Labels{"customer": "4711"}},
-		&StartRun{Transient: true, Session: "S", Execution: "R:1:1", Module: "m", Target: "t", Trace: "c", Arguments: []state.Value{value}, IdempotencyKey: "k", Priority: &limit,
+		&deployments.RemoveDeployment{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Name: "n"},
+		&calls.SaveCheckpoints{Session: "S", Execution: "R:1:1", Writes: []core.CheckpointWrite{{Name: "page", Value: &value}, {Name: "old"}},
+			Observed: &calls.Observed{Number: 1, List: []state.Observation{{ID: 2, Kind: state.ObservedEmpty, Key: "R:2:1", Value: 3, Call: "c#0", Request: 4}}, More: true, Strict: new(true), Warning: "w"}},
+		&core.OpenStream{Session: "S", Execution: "R:1:1", Position: 1},
+		&core.WriteStream{Session: "S", Execution: "R:1:1", Index: 1, First: 2, Items: []state.Value{value}, Ending: &state.StreamEnd{Reason: "errored", Error: &state.Error{Type: "E", Message: "m"}}},
+		&core.MergeChunks{Stream: "R:2_0", First: 1, Next: 3, BlobKey: "ab", RefsKey: "cd", Size: 4},
+		&core.LabelRun{Session: "S", Execution: "R:1:1", Labels: state.Labels{"customer": "4711"}},
+		&calls.StartRun{Transient: true, Session: "S", Execution: "R:1:1", Module: "m", Target: "t", Trace: "c", Arguments: []state.Value{value}, IdempotencyKey: "k", Priority: &limit,
 			Requires: &state.Tags{}, At: 1, Labels: state.Labels{"a": "b"}},
-		&DrainNode{Node: "n", Back: true},
-		&PauseTrigger{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Name: "m/t", Resume: true},
-		&ResetTrigger{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Name: "m/t"},
-		&NotePollError{Workspace: "W", Name: "m/t", Trouble: "t"},
-		&NoteFound{Files: 1, Session: "S", Name: "m/t", Look: "L", Version: 1, From: 2, Found: []Found{{Argument: value, What: "a"}}, Assets: []PersistAsset{{Name: "a", Count: 2, Size: 3, BlobKey: "l"}},
+		&membership.DrainNode{Node: "n", Back: true},
+		&triggers.PauseTrigger{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Name: "m/t", Resume: true},
+		&triggers.ResetTrigger{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Name: "m/t"},
+		&triggers.NotePollError{Workspace: "W", Name: "m/t", Trouble: "t"},
+		&triggers.NoteFound{Files: 1, Session: "S", Name: "m/t", Look: "L", Version: 1, From: 2, Found: []triggers.Found{{Argument: value, What: "a"}}, Assets: []core.PersistAsset{{Name: "a", Count: 2, Size: 3, BlobKey: "l"}},
 			Last: true, Memory: []state.TriggerStatePart{{Name: "state", Value: value}}, Dropped: []string{"seen"}},
-		&SetCalendar{RequestID: "r", Name: "bank", Country: new("DE"), Weekend: []int{0}, NoWeekend: true, Forget: []string{"12-31"}, Days: []state.CalendarDay{{Date: "12-24"}},
+		&schedules.SetCalendar{RequestID: "r", Name: "bank", Country: new("DE"), Weekend: []int{0}, NoWeekend: true, Forget: []string{"12-31"}, Days: []state.CalendarDay{{Date: "12-24"}},
 			Import: &state.CalendarImport{File: "a.ics"}},
-		&DeleteCalendar{RequestID: "r", Name: "bank"},
-		&AddWebhook{RequestID: "q", Workspace: "W", Name: "n", Terms: state.WebhookConfig{Module: "m", Target: "t", PerMinute: 1, MaxSize: 2}, Sealed: []byte{1}},
-		&ChangeWebhook{RequestID: "q", Workspace: "W", Name: "n", Terms: &state.WebhookConfig{Module: "m", Target: "t"}, Sealed: []byte{1}, Paused: new(false)},
-		&RemoveWebhook{RequestID: "q", Workspace: "W", Name: "n"},
-		&CallWebhook{RequestID: "q", Webhook: "H", Sealed: []byte{1}, Delivery: "d", Ping: true, Module: "m", Target: "t", Trace: "c", Arguments: []state.Value{{Data: []byte("1")}}},
-		&NoteRefusal{Webhook: "H", Why: "why", Proven: true},
-		&KeepUpload{Workspace: "w", BlobKey: "l", Entry: state.AssetEntry{Path: "a.csv", BlobKey: "b", Size: 1, Metadata: []byte("{}")}},
-		&StartAtDesk{RequestID: "q", Workspace: "w", Module: "m", Target: "t", Arguments: []state.Value{{Data: []byte("1")}}, Parameters: []string{"a"}},
-		&StopAtDesk{Run: "R"},
-		&RequestMail{Run: "R", To: "a@b", Link: "l"},
-		&RepairStep{RequestID: "q", Workspace: "W", Step: "R:2", Arguments: []state.Argument{{Index: 1}}, Result: &state.Value{Data: []byte("1")}, Note: "n", Alone: true, Repeat: true, Check: true},
-		&ReadCalls{Session: "S", Execution: "R:1:2", Step: 2, Run: "Q"},
-		&ResetMemoryEstimate{RequestID: "q", Workspace: "W", Module: "m", Target: "t"},
-		&ReadVariable{Session: "S", Execution: "R:1:1", Number: 2, Name: "last_id", Peek: true, Replays: 3},
-		&WriteVariable{Session: "S", Execution: "R:1:1", Number: 2, Name: "last_id", Value: state.Value{Data: []byte("7")}},
-		&SetVariable{RequestID: "q", Workspace: "W", Name: "last_id", Value: state.Value{Data: []byte("7")}},
-		&DeleteVariable{RequestID: "q", Workspace: "W", Name: "last_id"},
-		&SendEvent{RequestID: "q", Workspace: "W", Key: "k", Value: value, IdempotencyKey: "i"},
-		&EmitEvent{EventCall: EventCall{Session: "S", Execution: "R:1:1", Number: 1, Key: "k", Call: "c", Item: new(2)}, Value: value, IdempotencyKey: "i", Cleanup: true},
-		&DeleteEvent{RequestID: "q", Workspace: "W", Event: 1},
-		&DeleteEvents{RequestID: "q", Workspace: "W", Key: "k", Prefix: true},
-		&AwaitEvent{EventCall: EventCall{Session: "S", Execution: "R:1:1", Number: 1, Key: "k", Call: "c"}, Timeout: new(int64(2)), Continues: "R/i1", SkipBefore: 3},
-		&CallEventWebhook{RequestID: "q", Webhook: "H", Sealed: []byte{1}, Delivery: "d", Key: "k", Value: value},
-		&ConsumeEvent{Session: "S", Execution: "R:1:1", Input: "R/i1"},
-		&OpenConnection{RequestID: "q", Workspace: "W", Name: "n", Python: "3.12", Priority: &limit, Requires: state.Tags{"a": {"1"}}, Labels: state.Labels{"customer": "4711"}},
-		&SubmitCalls{Workspace: "W", Run: "R", Calls: []SubmitStep{{Number: 1, Module: "m", Target: "t", Type: state.TypeTask, Sent: sent}}},
-		&CancelCalls{Workspace: "W", Executions: []string{"R:2:1"}, OnlyQueued: true},
-		&CloseConnection{Workspace: "W", Run: "R", Cancel: true},
-		&ClaimOnce{Session: "S", Execution: "R:1:1", Key: "k", Arguments: "a"},
-		&ForgetOnce{RequestID: "q", Workspace: "W", Key: "k"},
-		&EraseOnce{Run: "R"},
-		&RevokeTasks{Session: "S", Execution: "R:1:1", Workspace: "W", IDs: []string{"i"}, Terminate: true},
-		&SyncPool{Workspace: "W", Name: "gpu", Launcher: "L", LauncherName: "login", Sequence: 1, Submitted: 2, StartError: "s", Listed: true, ListError: "l", TokenHash: "ab", Release: true,
-			Jobs: []PoolJob{{Name: "n", ID: "1", State: JobExited, Reason: "r", Output: "o"}},
+		&schedules.DeleteCalendar{RequestID: "r", Name: "bank"},
+		&triggers.AddWebhook{RequestID: "q", Workspace: "W", Name: "n", Terms: state.WebhookConfig{Module: "m", Target: "t", PerMinute: 1, MaxSize: 2}, Sealed: []byte{1}},
+		&triggers.ChangeWebhook{RequestID: "q", Workspace: "W", Name: "n", Terms: &state.WebhookConfig{Module: "m", Target: "t"}, Sealed: []byte{1}, Paused: new(false)},
+		&triggers.RemoveWebhook{RequestID: "q", Workspace: "W", Name: "n"},
+		&triggers.CallWebhook{RequestID: "q", Webhook: "H", Sealed: []byte{1}, Delivery: "d", Ping: true, Module: "m", Target: "t", Trace: "c", Arguments: []state.Value{{Data: []byte("1")}}},
+		&triggers.NoteRefusal{Webhook: "H", Why: "why", Proven: true},
+		&auth.KeepUpload{Workspace: "w", BlobKey: "l", Entry: state.AssetEntry{Path: "a.csv", BlobKey: "b", Size: 1, Metadata: []byte("{}")}},
+		&auth.StartAtDesk{RequestID: "q", Workspace: "w", Module: "m", Target: "t", Arguments: []state.Value{{Data: []byte("1")}}, Parameters: []string{"a"}},
+		&auth.StopAtDesk{Run: "R"},
+		&auth.RequestMail{Run: "R", To: "a@b", Link: "l"},
+		&repair.RepairStep{RequestID: "q", Workspace: "W", Step: "R:2", Arguments: []state.Argument{{Index: 1}}, Result: &state.Value{Data: []byte("1")}, Note: "n", Alone: true, Repeat: true, Check: true},
+		&calls.ReadCalls{Session: "S", Execution: "R:1:2", Step: 2, Run: "Q"},
+		&core.ResetMemoryEstimate{RequestID: "q", Workspace: "W", Module: "m", Target: "t"},
+		&core.ReadVariable{Session: "S", Execution: "R:1:1", Number: 2, Name: "last_id", Peek: true, Replays: 3},
+		&core.WriteVariable{Session: "S", Execution: "R:1:1", Number: 2, Name: "last_id", Value: state.Value{Data: []byte("7")}},
+		&core.SetVariable{RequestID: "q", Workspace: "W", Name: "last_id", Value: state.Value{Data: []byte("7")}},
+		&core.DeleteVariable{RequestID: "q", Workspace: "W", Name: "last_id"},
+		&calls.SendEvent{RequestID: "q", Workspace: "W", Key: "k", Value: value, IdempotencyKey: "i"},
+		&calls.EmitEvent{EventCall: calls.EventCall{Session: "S", Execution: "R:1:1", Number: 1, Key: "k", Call: "c", Item: new(2)}, Value: value, IdempotencyKey: "i", Cleanup: true},
+		&calls.DeleteEvent{RequestID: "q", Workspace: "W", Event: 1},
+		&calls.DeleteEvents{RequestID: "q", Workspace: "W", Key: "k", Prefix: true},
+		&calls.AwaitEvent{EventCall: calls.EventCall{Session: "S", Execution: "R:1:1", Number: 1, Key: "k", Call: "c"}, Timeout: new(int64(2)), Continues: "R/i1", SkipBefore: 3},
+		&triggers.CallEventWebhook{RequestID: "q", Webhook: "H", Sealed: []byte{1}, Delivery: "d", Key: "k", Value: value},
+		&calls.ConsumeEvent{Session: "S", Execution: "R:1:1", Input: "R/i1"},
+		&connections.OpenConnection{RequestID: "q", Workspace: "W", Name: "n", Python: "3.12", Priority: &limit, Requires: state.Tags{"a": {"1"}}, Labels: state.Labels{"customer": "4711"}},
+		&connections.SubmitCalls{Workspace: "W", Run: "R", Calls: []calls.SubmitStep{{Number: 1, Module: "m", Target: "t", Type: state.TypeTask, Sent: sent}}},
+		&connections.CancelCalls{Workspace: "W", Executions: []string{"R:2:1"}, OnlyQueued: true},
+		&connections.CloseConnection{Workspace: "W", Run: "R", Cancel: true},
+		&calls.ClaimOnce{Session: "S", Execution: "R:1:1", Key: "k", Arguments: "a"},
+		&calls.ForgetOnce{RequestID: "q", Workspace: "W", Key: "k"},
+		&calls.EraseOnce{Run: "R"},
+		&core.RevokeTasks{Session: "S", Execution: "R:1:1", Workspace: "W", IDs: []string{"i"}, Terminate: true},
+		&pools.SyncPool{Workspace: "W", Name: "gpu", Launcher: "L", LauncherName: "login", Sequence: 1, Submitted: 2, StartError: "s", Listed: true, ListError: "l", TokenHash: "ab", Release: true,
+			Jobs: []pools.PoolJob{{Name: "n", ID: "1", State: pools.JobExited, Reason: "r", Output: "o"}},
 			Spec: state.PoolSpec{Driver: "slurm", Digest: "d", Python: "3.12", Platform: "p", Provides: state.Tags{"a": {"1"}}, Accepts: state.Tags{"b": {"2"}}, Resources: state.Amounts{"cpu": 1000},
 				Slots: 1, MaxWorkers: 2, MaxPending: 3, TimeLimit: 4, MaxPerDay: 5, IdleTimeout: 6, ScaleUpDelay: 7, Check: true}},
-		&EnablePool{Workspace: "W", Name: "gpu", Enabled: true},
-		&RemovePool{Workspace: "W", Name: "gpu", Force: true},
-		&MuteAlert{Workspace: "W", Name: "ops", For: 1},
-		&SetSchedule{RequestID: "q", Workspace: "W", Name: "s", Plan: state.Plan{Cron: "@daily"}, Paused: true},
-		&ForgetOnceKeys{Workspace: "W", Keys: []string{"k"}, Before: 1},
-		&ForgetDeletedRuns{Packs: []string{"P"}},
-		&ExpireUnused{IDs: []string{"T"}, Before: 1},
+		&pools.EnablePool{Workspace: "W", Name: "gpu", Enabled: true},
+		&pools.RemovePool{Workspace: "W", Name: "gpu", Force: true},
+		&alerts.MuteAlert{Workspace: "W", Name: "ops", For: 1},
+		&schedules.SetSchedule{RequestID: "q", Workspace: "W", Name: "s", Plan: state.Plan{Cron: "@daily"}, Paused: true},
+		&calls.ForgetOnceKeys{Workspace: "W", Keys: []string{"k"}, Before: 1},
+		&packs.ForgetDeletedRuns{Packs: []string{"P"}},
+		&packs.ExpireUnused{IDs: []string{"T"}, Before: 1},
 	}
 }
 
@@ -191,30 +207,30 @@ func TestEveryRequestKindRoundTrips(t *testing.T) {
 	seen := map[string]bool{}
 	for _, r := range samples() {
 		for i := range reflect.ValueOf(r).Elem().NumField() {
-			neverSent := Name(r) == "raise_schema" && reflect.TypeOf(r).Elem().Field(i).Name == "now"
+			neverSent := scheduler.Name(r) == "raise_schema" && reflect.TypeOf(r).Elem().Field(i).Name == "now"
 			if !neverSent && reflect.ValueOf(r).Elem().Field(i).IsZero() {
-				t.Errorf("the sample of %s leaves field %d empty", Name(r), i)
+				t.Errorf("the sample of %s leaves field %d empty", scheduler.Name(r), i)
 			}
 		}
-		data, err := EncodeRequest(r)
+		data, err := scheduler.EncodeRequest(r)
 		if err != nil {
 			t.Fatal(err)
 		}
-		decoded, err := DecodeRequest(data)
+		decoded, err := scheduler.DecodeRequest(data)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if diff := cmp.Diff(r, decoded, encodedRows); diff != "" {
-			t.Errorf("%s: %s", Name(r), diff)
+		if diff := cmp.Diff(r, decoded, rig.EncodedRows); diff != "" {
+			t.Errorf("%s: %s", scheduler.Name(r), diff)
 		}
-		seen[Name(r)] = true
+		seen[scheduler.Name(r)] = true
 	}
-	for i, k := range kinds {
-		if !seen[k.name] {
-			t.Errorf("no sample of %s", k.name)
+	for i, k := range scheduler.Kinds {
+		if !seen[k.Name] {
+			t.Errorf("no sample of %s", k.Name)
 		}
-		if i > 0 && k.kind <= kinds[i-1].kind {
-			t.Errorf("%s has number %d in row %d: numbers are appended, never reused", k.name, k.kind, i)
+		if i > 0 && k.Kind <= scheduler.Kinds[i-1].Kind {
+			t.Errorf("%s has number %d in row %d: numbers are appended, never reused", k.Name, k.Kind, i)
 		}
 	}
 }
@@ -225,11 +241,11 @@ func TestGoldenRequests(t *testing.T) {
 	path := filepath.Join("testdata", "requests.golden")
 	var current strings.Builder
 	for _, r := range samples() {
-		data, err := EncodeRequest(r)
+		data, err := scheduler.EncodeRequest(r)
 		if err != nil {
 			t.Fatal(err)
 		}
-		fmt.Fprintf(&current, "%s %s\n", Name(r), hex.EncodeToString(data))
+		fmt.Fprintf(&current, "%s %s\n", scheduler.Name(r), hex.EncodeToString(data))
 	}
 	if *update {
 		if err := os.WriteFile(path, []byte(current.String()), 0o644); err != nil {
@@ -246,11 +262,11 @@ func TestGoldenRequests(t *testing.T) {
 	for i, line := range strings.Split(strings.TrimSpace(string(golden)), "\n") {
 		_, text, _ := strings.Cut(line, " ")
 		data, _ := hex.DecodeString(text)
-		r, err := DecodeRequest(data)
+		r, err := scheduler.DecodeRequest(data)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if diff := cmp.Diff(samples()[i], r, encodedRows); diff != "" {
+		if diff := cmp.Diff(samples()[i], r, rig.EncodedRows); diff != "" {
 			t.Error(diff)
 		}
 	}
@@ -262,18 +278,18 @@ func TestDecodeRequestRefusesUnknownInput(t *testing.T) {
 		"empty": "", "garbage": "c1c1", "unknown kind": "82a16bccffa162c0", "kind without body": "81a16b01",
 	} {
 		data, _ := hex.DecodeString(text)
-		if r, err := DecodeRequest(data); err == nil {
+		if r, err := scheduler.DecodeRequest(data); err == nil {
 			t.Errorf("%s: decoded as %+v", name, r)
 		}
 	}
-	if _, err := EncodeRequest(&brokenRequest{}); err == nil {
+	if _, err := scheduler.EncodeRequest(&brokenRequest{}); err == nil {
 		t.Error("an unregistered request type was encoded")
 	}
 }
 
 func FuzzDecodeRequest(f *testing.F) {
 	for _, r := range samples() {
-		data, err := EncodeRequest(r)
+		data, err := scheduler.EncodeRequest(r)
 		if err != nil {
 			f.Fatal(err)
 		}
@@ -281,31 +297,31 @@ func FuzzDecodeRequest(f *testing.F) {
 	}
 	f.Add([]byte("\x81\xa1s\x7f")) // schema 127
 	f.Fuzz(func(t *testing.T, data []byte) {
-		r, err := DecodeRequest(data)
+		r, err := scheduler.DecodeRequest(data)
 		if err != nil {
 			return
 		}
-		if unknown, ok := r.(*Unknown); ok { // has lost its body, so it cannot be encoded again
-			if unknown.Schema <= wireFormats.MaxSchema() {
+		if unknown, ok := r.(*core.Unknown); ok { // has lost its body, so it cannot be encoded again
+			if unknown.Schema <= scheduler.WireFormats.MaxSchema() {
 				t.Errorf("a request of schema %d is unknown", unknown.Schema)
 			}
 			return
 		}
-		reencoded, err := EncodeRequest(r)
+		reencoded, err := scheduler.EncodeRequest(r)
 		if err != nil {
 			t.Fatal(err)
 		}
-		decoded, err := DecodeRequest(reencoded)
+		decoded, err := scheduler.DecodeRequest(reencoded)
 		if err != nil {
 			t.Fatal(err)
 		}
 		// The encoder omits empty lists and maps, which then become nil.
-		if diff := cmp.Diff(r, decoded, encodedRows, cmpopts.EquateEmpty(), cmpopts.EquateNaNs()); diff != "" {
+		if diff := cmp.Diff(r, decoded, rig.EncodedRows, cmpopts.EquateEmpty(), cmpopts.EquateNaNs()); diff != "" {
 			t.Error(diff)
 		}
 		// Any request is either decided or refused; none may trigger a bug.
 		store := state.New()
-		Step(store.Scratch(), Input{Now: start, Random: newRig(t).ids, Requests: []Request{r}, Log: func(msg string, args ...any) {
+		scheduler.Step(store.Scratch(), core.Input{Now: rig.Start, Random: rig.New(t).IDs, Requests: []core.Request{r}, Log: func(msg string, args ...any) {
 			t.Errorf("%s %v", msg, args)
 		}})
 	})
@@ -314,9 +330,9 @@ func FuzzDecodeRequest(f *testing.F) {
 func TestDeferrableRequests(t *testing.T) {
 	t.Parallel()
 	for _, r := range samples() {
-		name := Name(r)
-		if want := slices.Contains([]string{"register_group", "add_dependency", "extend_lease", "end_lease", "save_checkpoints"}, name); IsDeferrable(r) != want {
-			t.Errorf("IsDeferrable(%s) = %v", name, IsDeferrable(r))
+		name := scheduler.Name(r)
+		if want := slices.Contains([]string{"register_group", "add_dependency", "extend_lease", "end_lease", "save_checkpoints"}, name); scheduler.IsDeferrable(r) != want {
+			t.Errorf("IsDeferrable(%s) = %v", name, scheduler.IsDeferrable(r))
 		}
 	}
 }
@@ -324,14 +340,14 @@ func TestDeferrableRequests(t *testing.T) {
 // A full disk stops new calls, but not the requests that renew or close a connection.
 func TestConnectionRequestsThatStartNewWork(t *testing.T) {
 	t.Parallel()
-	for r, want := range map[Request]bool{
-		&OpenConnection{}:                          true,
-		&SubmitCalls{Calls: make([]SubmitStep, 1)}: true,
-		&SubmitCalls{Run: "renewed"}:               false,
-		&CancelCalls{}:                             false,
-		&CloseConnection{}:                         false,
+	for r, want := range map[core.Request]bool{
+		&connections.OpenConnection{}:                                true,
+		&connections.SubmitCalls{Calls: make([]calls.SubmitStep, 1)}: true,
+		&connections.SubmitCalls{Run: "renewed"}:                     false,
+		&connections.CancelCalls{}:                                   false,
+		&connections.CloseConnection{}:                               false,
 	} {
-		if got := StartsNewWork(&Authenticated{Request: r}); got != want {
+		if got := scheduler.StartsNewWork(&scheduler.Authenticated{Request: r}); got != want {
 			t.Errorf("StartsNewWork(%T) = %v, want %v", r, got, want)
 		}
 	}
@@ -340,9 +356,9 @@ func TestConnectionRequestsThatStartNewWork(t *testing.T) {
 // A row of kinds must not name a field or a method that its request lacks.
 func TestEveryKindHasItsAccessAndAdmission(t *testing.T) {
 	t.Parallel()
-	for _, k := range kinds {
-		if role, _ := requiredAccess(state.New().View(), k.newRequest()); role == "" || admissionOf(k.newRequest()) == conditional {
-			t.Errorf("%s has the role %q and the admission %d", k.name, role, admissionOf(k.newRequest()))
+	for _, k := range scheduler.Kinds {
+		if role, _ := scheduler.RequiredAccess(state.New().View(), k.NewRequest()); role == "" || scheduler.AdmissionOf(k.NewRequest()) == scheduler.Conditional {
+			t.Errorf("%s has the role %q and the admission %d", k.Name, role, scheduler.AdmissionOf(k.NewRequest()))
 		}
 	}
 }

@@ -7,6 +7,10 @@ import (
 	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler/alerts"
+	"github.com/coflux-mesh/coflux/scheduler/connections"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/schedules"
 )
 
 // Rewind prepares the tables for moving log time backward (RULES.md 4). Afterward no recorded event
@@ -14,17 +18,17 @@ import (
 // changes do not fit in one log entry. They are then committed without a new log time, and the next
 // call continues.
 func Rewind(scratch *state.Scratch, now, to int64, random *rand.Rand) (complete bool, err error) {
-	b := newBatch(scratch, Input{Now: now, Random: random}, hooks)
-	try := func(decide func(*decision) error) bool {
-		err = b.tryOnce(decide)
+	b := core.NewBatch(scratch, core.Input{Now: now, Random: random}, hooks)
+	try := func(decide func(*core.Decision) error) bool {
+		err = b.TryOnce(decide)
 		return err == nil
 	}
 	for _, a := range slices.Collect(scratch.View().Alerts()) { // afterward, finished work cannot be found by its time
-		if !try(func(d *decision) error { return d.evaluateAlert(a, nil, true) }) {
+		if !try(func(d *core.Decision) error { return alerts.EvaluateAlert(d, a, nil, true) }) {
 			return false, ignoreBatchFull(err)
 		}
 	}
-	if AlertsAreBehind(scratch.View()) {
+	if alerts.AlertsAreBehind(scratch.View()) {
 		return false, nil
 	}
 	t := rewinder{scratch.View(), now, to, map[string][]state.Outcome{}}
@@ -35,7 +39,7 @@ func Rewind(scratch *state.Scratch, now, to int64, random *rand.Rand) (complete 
 		}
 	}
 	for row := range scratch.View().Rows() {
-		if next, changed := t.rewindRow(row); changed && !try(func(d *decision) error { d.Put(next); return nil }) {
+		if next, changed := t.rewindRow(row); changed && !try(func(d *core.Decision) error { d.Put(next); return nil }) {
 			return false, ignoreBatchFull(err)
 		}
 	}
@@ -115,7 +119,7 @@ func (t rewinder) rewindRow(old state.Row) (state.Row, bool) {
 			row.ExpiresAt = t.shift(row.ExpiresAt)
 		}
 	case *state.Connection:
-		changed = clamp(&row.ExpiresAt, t.to+ConnectionTimeout)
+		changed = clamp(&row.ExpiresAt, t.to+connections.ConnectionTimeout)
 	case *state.Gate:
 		changed = clamp(&row.OpensAt, t.to) || changed // so that it is checked again
 	case *state.RecentStarts:
@@ -149,14 +153,14 @@ func clamp(at *int64, to int64) bool {
 func (t rewinder) rewindSchedule(s *state.Schedule) (changed bool) {
 	since := t.to - s.Delay()
 	s.History = slices.DeleteFunc(slices.Clone(s.History), func(o state.Outcome) bool {
-		missedPrematurely := o.Skipped == skippedMissed && o.DecidedAt >= t.to && max(o.At, o.Before) > since
+		missedPrematurely := o.Skipped == schedules.SkippedMissed && o.DecidedAt >= t.to && max(o.At, o.Before) > since
 		changed = changed || missedPrematurely
 		return missedPrematurely
 	})
 	for i := range s.History {
 		changed = clamp(&s.History[i].DecidedAt, t.to-1) || changed
 	}
-	timetable, err := NewTimetable(t.View, s.Plan)
+	timetable, err := schedules.NewTimetable(t.View, s.Plan)
 	if err != nil || s.Due == 0 || s.Plan.Each != nil {
 		return changed
 	}

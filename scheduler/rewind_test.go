@@ -1,78 +1,56 @@
-package scheduler
+package scheduler_test
 
 import (
 	"fmt"
-	"math/rand/v2"
 	"testing"
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/alerts"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/schedules"
 )
-
-// rewindClock rewinds the rig's log time and returns the number of entries that the rewind took.
-func (r *rig) rewindClock(delta int64) (entries int) {
-	r.Helper()
-	for to := r.now - delta; ; {
-		entries++
-		scratch := r.store.Scratch()
-		done, err := Rewind(scratch, r.now, to, rand.New(rand.NewPCG(1, 2)))
-		if err != nil {
-			r.Fatal(err)
-		}
-		if done {
-			r.now = to
-		}
-		data, err := scratch.Entry(r.now).Encode()
-		if err == nil {
-			err = r.store.Apply(data)
-		}
-		if err != nil {
-			r.Fatal(err)
-		}
-		if done {
-			return entries
-		}
-	}
-}
 
 // The clock was two hours ahead for a while. Due times that were missed in those hours become due
 // again after the correction. Runs that were started are not started again.
 func TestDueTimesAfterClockCorrection(t *testing.T) {
 	t.Parallel()
 	const hour = 3_600_000
-	r := newRig(t)
-	r.openTagged("S1", "", "")
-	w := r.workspace()
-	r.now = time.Date(2026, 12, 24, 11, 30, 0, 0, time.UTC).UnixMilli()
+	r := rig.New(t)
+	r.OpenTagged("S1", "", "")
+	w := r.Workspace()
+	r.Now = time.Date(2026, 12, 24, 11, 30, 0, 0, time.UTC).UnixMilli()
 	for name, plan := range map[string]state.Plan{"daily": {Cron: "0 12 * * *", CatchUp: 1}, "hourly": {Cron: "0 * * * *", CatchUp: 4 * hour}, "interval": {Every: 10 * 60_000},
 		"jittered": {Cron: "0 12 * * *", Jitter: hour, CatchUp: 1}, "minutely": {Cron: "* * * * *", CatchUp: state.CatchUpAll}} {
 		plan.Module, plan.Target, plan.Overlap = "m", "flow", state.OverlapAllow
-		r.ok(&PutSchedule{Workspace: w, Name: name, Create: true, Plan: plan})
+		r.OK(&schedules.PutSchedule{Workspace: w, Name: name, Create: true, Plan: plan})
 	}
 	runs := func(schedule string) (n int) {
-		for row := range r.store.View().Rows() {
+		for row := range r.Store.View().Rows() {
 			if run, ok := row.(*state.Run); ok && run.Schedule == schedule {
 				n++
 			}
 		}
 		return n
 	}
-	r.now += 2 * hour
-	r.step() // 13:30: the daily schedule misses its due time, and the hourly schedule catches up
-	if r.now += 1000; runs("daily") != 0 || runs("hourly") != 1 {
+	r.Now += 2 * hour
+	r.Step() // 13:30: the daily schedule misses its due time, and the hourly schedule catches up
+	if r.Now += 1000; runs("daily") != 0 || runs("hourly") != 1 {
 		t.Fatalf("with the clock ahead: %d daily runs, %d hourly runs", runs("daily"), runs("hourly"))
 	}
 	intervalRunsBefore := runs("interval")
-	r.rewindClock(2 * hour)
+	r.RewindClock(2 * hour)
 	for range 180 { // until 14:30
-		r.now += 60_000
-		r.step()
+		r.Now += 60_000
+		r.Step()
 	}
 	if runs("jittered") != 1 || runs("minutely") != 180 {
 		t.Errorf("at 14:30: %d jittered runs, %d per-minute runs", runs("jittered"), runs("minutely"))
 	}
 	started := map[string]bool{}
-	for row := range r.store.View().Rows() {
+	for row := range r.Store.View().Rows() {
 		if run, ok := row.(*state.Run); ok {
 			if key := fmt.Sprint(run.Schedule, " ", time.UnixMilli(run.ScheduledAt).UTC()); started[key] {
 				t.Errorf("%s was started twice", key)
@@ -93,12 +71,12 @@ func TestLagMustPersist(t *testing.T) {
 		ahead, duration time.Duration
 		want            bool
 	}{
-		"two hours, for a long time": {2 * time.Hour, 2 * minLagDuration, true},
+		"two hours, for a long time": {2 * time.Hour, 2 * scheduler.MinLagDuration, true},
 		"for a minute":               {2 * time.Hour, time.Minute, false},
 		"by half a minute":           {30 * time.Second, time.Hour, false},
 	} {
 		wall := time.UnixMilli(1_800_000_000_000)
-		clock := NewClock(wall.Add(c.ahead).UnixMilli(), wall)
+		clock := scheduler.NewClock(wall.Add(c.ahead).UnixMilli(), wall)
 		for elapsed := time.Duration(0); elapsed < c.duration; elapsed += 5 * time.Second {
 			clock.Advance(5 * time.Second)
 			wall = wall.Add(5 * time.Second)
@@ -118,49 +96,49 @@ func TestLagMustPersist(t *testing.T) {
 // Alerts have already processed the runs that ended before the rewind.
 func TestAlertsAreSentOnceAfterClockCorrection(t *testing.T) {
 	t.Parallel()
-	r, w := newAlertRig(t, PutAlert{On: []string{AlertFailed, AlertMissed}})
-	r.now += 2 * 3_600_000
+	r, w := rig.NewAlertRig(t, alerts.PutAlert{On: []string{alerts.AlertFailed, alerts.AlertMissed}})
+	r.Now += 2 * 3_600_000
 	fail := func() {
-		r.ok(&ReportResult{Session: "S1", Execution: r.ok(submitRun(w, r.now)).ExecutionID, Result: state.Result{Type: state.ResultError, Error: &state.Error{Type: "E"}}})
+		r.OK(&core.ReportResult{Session: "S1", Execution: r.OK(rig.SubmitRun(w, r.Now)).ExecutionID, Result: state.Result{Type: state.ResultError, Error: &state.Error{Type: "E"}}})
 	}
 	fail()
-	r.wantNotifications(r.notifications(alertBatchWindow), "1 failed m/flow E:")
+	r.WantNotifications(r.Notifications(alerts.AlertBatchWindow), "1 failed m/flow E:")
 	fail() // notified during the rewind
-	r.now += 1000
-	r.rewindClock(2 * 3_600_000)
-	r.wantNotifications(r.notifications(alertBatchWindow), "1 failed m/flow E:")
-	r.wantNotifications(r.notifications(2 * 3_600_000))
+	r.Now += 1000
+	r.RewindClock(2 * 3_600_000)
+	r.WantNotifications(r.Notifications(alerts.AlertBatchWindow), "1 failed m/flow E:")
+	r.WantNotifications(r.Notifications(2 * 3_600_000))
 }
 
 func TestRunsSubmittedWhileClockWasWrong(t *testing.T) {
 	t.Parallel()
 	const hour = 3_600_000
-	r := newRig(t)
-	r.openTagged("S1", "", "")
-	w, startedAt := r.workspace(), r.now
+	r := rig.New(t)
+	r.OpenTagged("S1", "", "")
+	w, startedAt := r.Workspace(), r.Now
 	delayed := func(delay int64) string {
-		s := submitRun(w, r.now)
+		s := rig.SubmitRun(w, r.Now)
 		s.Delay = delay
-		return r.ok(s).ExecutionID
+		return r.OK(s).ExecutionID
 	}
 	before := delayed(3 * hour)
-	r.now += 2 * hour
+	r.Now += 2 * hour
 	during := delayed(hour)
-	planned := submitRun(w, r.now)
+	planned := rig.SubmitRun(w, r.Now)
 	planned.At = startedAt + 5*hour
-	plannedID := r.ok(planned).ExecutionID
-	r.ok(&ReportResult{Session: "S1", Execution: r.ok(submitRun(w, r.now)).ExecutionID, Result: state.Result{Type: state.ResultValue, Value: &state.Value{Data: []byte("1")}}})
-	r.rewindClock(2 * hour)
+	plannedID := r.OK(planned).ExecutionID
+	r.OK(&core.ReportResult{Session: "S1", Execution: r.OK(rig.SubmitRun(w, r.Now)).ExecutionID, Result: state.Result{Type: state.ResultValue, Value: &state.Value{Data: []byte("1")}}})
+	r.RewindClock(2 * hour)
 	for name, c := range map[string]struct {
 		id   string
 		want int64
 	}{"before": {before, startedAt + 3*hour}, "during": {during, startedAt + hour}, "planned": {plannedID, startedAt + 5*hour}} {
-		if e := r.execution(c.id); e.ExecuteAfter != c.want || e.CreatedAt > r.now {
+		if e := r.Execution(c.id); e.ExecuteAfter != c.want || e.CreatedAt > r.Now {
 			t.Errorf("%s: starts after %v, want %v", name, time.Duration(e.ExecuteAfter-startedAt)*time.Millisecond, time.Duration(c.want-startedAt)*time.Millisecond)
 		}
 	}
-	for row := range r.store.View().Rows() {
-		if _, clamped := state.ClampTimes(row, r.now); clamped {
+	for row := range r.Store.View().Rows() {
+		if _, clamped := state.ClampTimes(row, r.Now); clamped {
 			t.Errorf("row has a timestamp in the future: %+v", row)
 		}
 	}
@@ -169,15 +147,15 @@ func TestRunsSubmittedWhileClockWasWrong(t *testing.T) {
 // Each entry holds a limited number of changes, and the last entry sets the time.
 func TestRewindSpansMultipleEntries(t *testing.T) {
 	t.Parallel()
-	r := newRig(t)
-	w := r.workspace()
-	r.now += 3_600_000
+	r := rig.New(t)
+	w := r.Workspace()
+	r.Now += 3_600_000
 	for i := range 3000 {
-		s := submitRun(w, r.now)
+		s := rig.SubmitRun(w, r.Now)
 		s.Arguments = []state.Value{{Data: fmt.Appendf(nil, `"%0500d"`, i)}}
-		r.ok(s)
+		r.OK(s)
 	}
-	if entries := r.rewindClock(3_600_000); entries < 2 || entries > 50 {
+	if entries := r.RewindClock(3_600_000); entries < 2 || entries > 50 {
 		t.Errorf("the rewind took %d entries", entries)
 	}
 }

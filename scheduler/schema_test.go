@@ -1,4 +1,4 @@
-package scheduler
+package scheduler_test
 
 import (
 	"reflect"
@@ -7,6 +7,11 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+	"github.com/coflux-mesh/coflux/scheduler/membership"
+	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 	"github.com/hashicorp/go-msgpack/v2/codec"
 )
 
@@ -22,8 +27,8 @@ func TestIntroducedRequestsExist(t *testing.T) {
 	t.Parallel()
 	for _, f := range slices.Concat(state.Introduced, futureFormats) {
 		found := f.Request == ""
-		for _, k := range kinds {
-			found = found || k.name == f.Request && (f.Field == "" || hasField(reflect.TypeOf(k.newRequest()).Elem(), f.Field))
+		for _, k := range scheduler.Kinds {
+			found = found || k.Name == f.Request && (f.Field == "" || hasField(reflect.TypeOf(k.NewRequest()).Elem(), f.Field))
 		}
 		if !found {
 			t.Errorf("%s: request %s with field %q does not exist", f.Feature, f.Request, f.Field)
@@ -45,17 +50,10 @@ func hasField(typ reflect.Type, path string) bool {
 	return true
 }
 
-func newFutureFormatsRig(t *testing.T) *rig {
-	r := newRig(t)
-	r.store = state.NewWithFormats(futureFormats)
+func newFutureFormatsRig(t *testing.T) *rig.Rig {
+	r := rig.New(t)
+	r.Store = state.NewWithFormats(futureFormats)
 	return r
-}
-
-func (r *rig) wantSchema(want int) {
-	r.Helper()
-	if got := r.store.View().Schema(); got != want {
-		r.Errorf("the schema number is %d, want %d", got, want)
-	}
 }
 
 // A new feature also waits for an offline node, because that node would otherwise shut down when it
@@ -63,46 +61,46 @@ func (r *rig) wantSchema(want int) {
 func TestNewFeatureWaitsForEveryNode(t *testing.T) {
 	t.Parallel()
 	r := newFutureFormatsRig(t)
-	w := r.workspace()
-	r.ok(&RecordMember{ID: "N1", Name: "a", Version: "0.3.0", Schema: 3})
-	r.ok(&RecordMember{ID: "N2", Name: "b", Version: "0.1.0", Schema: 1})
-	r.ok(&RecordMember{ID: "N3", Name: "c"}) // has reported nothing
-	r.ok(&RecordMember{ID: "N4", Name: "d", Version: "0.1.0", Schema: 1})
-	r.ok(&RemoveMember{ID: "N4"})
-	worker := &OpenSession{Session: "S", Project: "p", Workspace: "w", Node: WorkerPrefix + "1", NodeName: "w1", Boot: "1", Schema: 1}
-	r.ok(worker)
-	pause := &PauseWorkspace{RequestID: ulidAt(r.now), Workspace: w}
+	w := r.Workspace()
+	r.OK(&membership.RecordMember{ID: "N1", Name: "a", Version: "0.3.0", Schema: 3})
+	r.OK(&membership.RecordMember{ID: "N2", Name: "b", Version: "0.1.0", Schema: 1})
+	r.OK(&membership.RecordMember{ID: "N3", Name: "c"}) // has reported nothing
+	r.OK(&membership.RecordMember{ID: "N4", Name: "d", Version: "0.1.0", Schema: 1})
+	r.OK(&membership.RemoveMember{ID: "N4"})
+	worker := &core.OpenSession{Session: "S", Project: "p", Workspace: "w", Node: core.WorkerPrefix + "1", NodeName: "w1", Boot: "1", Schema: 1}
+	r.OK(worker)
+	pause := &workspaces.PauseWorkspace{RequestID: rig.ULIDAt(r.Now), Workspace: w}
 	wantRefused := func(blockers string) {
 		t.Helper()
-		reply := r.step(pause)[0]
-		if reply.Err == nil || reply.Err.Code != CodeUpgradeNeeded || !strings.HasSuffix(reply.Err.Message, ": "+blockers) {
+		reply := r.Step(pause)[0]
+		if reply.Err == nil || reply.Err.Code != core.CodeUpgradeNeeded || !strings.HasSuffix(reply.Err.Message, ": "+blockers) {
 			t.Errorf("got %v, want a refusal that names %s", reply.Err, blockers)
 		}
-		r.wantSchema(1)
+		r.WantSchema(1)
 	}
 	wantRefused("b (0.1.0), c, worker w1")
-	r.ok(&RecordMember{ID: "N2", Name: "b", Version: "0.3.0", Schema: 3})
+	r.OK(&membership.RecordMember{ID: "N2", Name: "b", Version: "0.3.0", Schema: 3})
 	wantRefused("c, worker w1")
-	r.ok(&RecordMember{ID: "N3", Name: "c", Version: "0.2.0", Schema: 2})
+	r.OK(&membership.RecordMember{ID: "N3", Name: "c", Version: "0.2.0", Schema: 2})
 	wantRefused("worker w1")
-	r.ok(&LoseSession{Session: "S"})
-	r.ok(pause)
-	r.wantSchema(2)
-	r.ok(&ResumeWorkspace{RequestID: ulidAt(r.now), Workspace: w})
+	r.OK(&core.LoseSession{Session: "S"})
+	r.OK(pause)
+	r.WantSchema(2)
+	r.OK(&workspaces.ResumeWorkspace{RequestID: rig.ULIDAt(r.Now), Workspace: w})
 
-	tagged := submitRun(w, r.now)
+	tagged := rig.SubmitRun(w, r.Now)
 	tagged.Requires = state.Tags{"a": {"1"}}
-	r.refused(CodeUpgradeNeeded, tagged)
-	r.ok(submitRun(w, r.now)) // a run without tags is unaffected
-	r.wantSchema(2)
-	r.ok(&RecordMember{ID: "N3", Name: "c", Version: "0.3.0", Schema: 3})
-	r.ok(tagged)
-	r.wantSchema(3)
+	r.Refused(core.CodeUpgradeNeeded, tagged)
+	r.OK(rig.SubmitRun(w, r.Now)) // a run without tags is unaffected
+	r.WantSchema(2)
+	r.OK(&membership.RecordMember{ID: "N3", Name: "c", Version: "0.3.0", Schema: 3})
+	r.OK(tagged)
+	r.WantSchema(3)
 
-	worker.Session, worker.Node = "S2", WorkerPrefix+"2"
-	r.refused(CodeUpgradeNeeded, worker)
+	worker.Session, worker.Node = "S2", core.WorkerPrefix+"2"
+	r.Refused(core.CodeUpgradeNeeded, worker)
 	worker.Schema = 3
-	r.ok(worker)
+	r.OK(worker)
 }
 
 // If no new feature is used, the schema is raised only after a day, during which the mesh can still
@@ -112,24 +110,24 @@ func TestSchemaIsRaisedAfterADay(t *testing.T) {
 	r := newFutureFormatsRig(t)
 	wantDue := func(want int) {
 		t.Helper()
-		if got := SchemaDue(r.store.View(), r.now); got != want {
+		if got := core.SchemaDue(r.Store.View(), r.Now); got != want {
 			t.Errorf("SchemaDue() = %d, want %d", got, want)
 		}
-		r.ok(&RaiseSchema{})
-		r.wantSchema(max(want, 1))
+		r.OK(&core.RaiseSchema{})
+		r.WantSchema(max(want, 1))
 	}
 	wantDue(0)
-	r.ok(&RecordMember{ID: "N1", Name: "a", Schema: 3})
-	r.ok(&RecordMember{ID: "N2", Name: "b", Schema: 1})
-	r.now += 2 * schemaRaiseDelay
+	r.OK(&membership.RecordMember{ID: "N1", Name: "a", Schema: 3})
+	r.OK(&membership.RecordMember{ID: "N2", Name: "b", Schema: 1})
+	r.Now += 2 * core.SchemaRaiseDelay
 	wantDue(0)
-	r.ok(&RecordMember{ID: "N2", Name: "b", Schema: 2})
-	r.now += schemaRaiseDelay - 1
+	r.OK(&membership.RecordMember{ID: "N2", Name: "b", Schema: 2})
+	r.Now += core.SchemaRaiseDelay - 1
 	wantDue(0)
-	r.ok(&RecordMember{ID: "N3", Name: "c", Schema: 2}) // a new node does not reset the one-day period
-	r.now++
+	r.OK(&membership.RecordMember{ID: "N3", Name: "c", Schema: 2}) // a new node does not reset the one-day period
+	r.Now++
 	wantDue(2)
-	if got := r.store.View().SchemaRelease(); got != "0.2.0" {
+	if got := r.Store.View().SchemaRelease(); got != "0.2.0" {
 		t.Errorf("required release is %q", got)
 	}
 }
@@ -137,29 +135,29 @@ func TestSchemaIsRaisedAfterADay(t *testing.T) {
 func TestRaiseSchemaNowWaitsOnlyForOlderNodes(t *testing.T) {
 	t.Parallel()
 	r := newFutureFormatsRig(t)
-	r.ok(&RecordMember{ID: "N1", Name: "a", Schema: 2})
-	r.refused(CodeUpgradeNeeded, RaiseSchemaNow())
-	r.wantSchema(1)
-	r.ok(&RecordMember{ID: "N1", Name: "a", Schema: 3})
-	r.ok(RaiseSchemaNow())
-	r.wantSchema(3)
+	r.OK(&membership.RecordMember{ID: "N1", Name: "a", Schema: 2})
+	r.Refused(core.CodeUpgradeNeeded, core.RaiseSchemaNow())
+	r.WantSchema(1)
+	r.OK(&membership.RecordMember{ID: "N1", Name: "a", Schema: 3})
+	r.OK(core.RaiseSchemaNow())
+	r.WantSchema(3)
 }
 
 func TestRequestFromNewerVersionIsRefused(t *testing.T) {
 	t.Parallel()
 	var data []byte
-	e := envelope{Kind: 250, Body: []byte("?"), Schema: 1000, Feature: "alerts", Release: "9.0.0"}
-	if err := codec.NewEncoderBytes(&data, wire).Encode(e); err != nil {
+	e := scheduler.Envelope{Kind: 250, Body: []byte("?"), Schema: 1000, Feature: "alerts", Release: "9.0.0"}
+	if err := codec.NewEncoderBytes(&data, scheduler.Wire).Encode(e); err != nil {
 		t.Fatal(err)
 	}
-	unknown, err := DecodeRequest(data)
+	unknown, err := scheduler.DecodeRequest(data)
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := newRig(t)
-	r.ok(&RecordMember{ID: "N1", Name: "a", Version: "0.1.0", Schema: 1})
-	r.refused(CodeUpgradeNeeded, unknown)
-	if reply := r.step(unknown)[0]; !strings.Contains(reply.Err.Message, "a (0.1.0)") {
+	r := rig.New(t)
+	r.OK(&membership.RecordMember{ID: "N1", Name: "a", Version: "0.1.0", Schema: 1})
+	r.Refused(core.CodeUpgradeNeeded, unknown)
+	if reply := r.Step(unknown)[0]; !strings.Contains(reply.Err.Message, "a (0.1.0)") {
 		t.Error(reply.Err)
 	}
 }

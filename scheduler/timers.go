@@ -1,13 +1,22 @@
 package scheduler
 
-import "github.com/coflux-mesh/coflux/consensus/state"
+import (
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler/backlog"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/connections"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/placement"
+	"github.com/coflux-mesh/coflux/scheduler/pools"
+	"github.com/coflux-mesh/coflux/scheduler/schedules"
+)
 
 // timer acts on rows when their time has come.
 type timer struct {
 	// next returns the earliest log time at which the timer must fire, or 0 for never.
 	next func(v *state.View) int64
 	// fire handles the row with that time. It returns false if the batch has no room for it.
-	fire func(*batch) bool
+	fire func(*core.Batch) bool
 	kind timerKind
 }
 
@@ -31,23 +40,23 @@ const requestsPerHousekeeping = 16
 
 // timers fire in this order.
 var timers = []timer{
-	{nextDueExecution, decided((*decision).queueDueExecution), punctual},
-	{NextEventTimer, decided((*decision).fireEventTimer), punctual},
-	{NextConnectionExpiry, (*batch).expireConnection, punctual},
-	{nextCleanupDeadline, decided((*decision).expireCleanup), punctual},
-	{nextPoolLeaseExpiry, decided((*decision).expirePoolLease), punctual},
-	{nextScheduleTime, (*batch).fireSchedule, startsRuns},
-	{nextRequestExpiry, decided((*decision).expireRequests), housekeeping},
-	{nextStartsExpiry, decided((*decision).expireStarts), housekeeping},
-	{nextVariableExpiry, decided((*decision).expireVariable), housekeeping},
-	{nextOnceKeyExpiry, decided((*decision).expireOnceKeys), housekeeping},
-	{nextPoolUsageExpiry, decided((*decision).expirePoolUsage), housekeeping},
+	{backlog.NextDueExecution, decided(backlog.QueueDueExecution), punctual},
+	{calls.NextEventTimer, decided(calls.FireEventTimer), punctual},
+	{connections.NextConnectionExpiry, connections.ExpireConnection, punctual},
+	{core.NextCleanupDeadline, decided((*core.Decision).ExpireCleanup), punctual},
+	{pools.NextPoolLeaseExpiry, decided(pools.ExpirePoolLease), punctual},
+	{schedules.NextScheduleTime, schedules.FireSchedule, startsRuns},
+	{core.NextRequestExpiry, decided((*core.Decision).ExpireRequests), housekeeping},
+	{placement.NextStartsExpiry, decided(placement.ExpireStarts), housekeeping},
+	{core.NextVariableExpiry, decided((*core.Decision).ExpireVariable), housekeeping},
+	{calls.NextOnceKeyExpiry, decided(calls.ExpireOnceKeys), housekeeping},
+	{pools.NextPoolUsageExpiry, decided(pools.ExpirePoolUsage), housekeeping},
 }
 
 // decided returns the fire function of a timer that makes one decision.
-func decided(decide func(*decision)) func(*batch) bool {
-	return func(b *batch) bool {
-		return b.try(func(d *decision) error { decide(d); return nil }) == nil
+func decided(decide func(*core.Decision)) func(*core.Batch) bool {
+	return func(b *core.Batch) bool {
+		return b.Try(func(d *core.Decision) error { decide(d); return nil }) == nil
 	}
 }
 
@@ -74,78 +83,22 @@ func NextWakeup(v *state.View, noRuns bool) (earliest int64) {
 }
 
 // fireTimers fires the timers that are due.
-func (b *batch) fireTimers() {
+func fireTimers(b *core.Batch) {
 	for _, t := range timers {
 		for n := 0; ; n++ {
-			if at := t.dueAt(b.scratch.View(), b.NoRuns); at == 0 || at > b.Now {
+			if at := t.dueAt(b.Scratch.View(), b.NoRuns); at == 0 || at > b.Now {
 				break
 			}
 			if t.kind == housekeeping {
-				if !t.fire(b) || n >= len(b.out.Replies)/requestsPerHousekeeping {
+				if !t.fire(b) || n >= len(b.Out.Replies)/requestsPerHousekeeping {
 					break
 				}
 				continue
 			}
 			if n == maxDue || !t.fire(b) {
-				b.out.More = true
+				b.Out.More = true
 				break
 			}
 		}
-	}
-}
-
-func nextDueExecution(v *state.View) int64 {
-	if e := v.NextDue(); e != nil {
-		return max(e.ExecuteAfter, 1)
-	}
-	return 0
-}
-
-func (d *decision) queueDueExecution() {
-	e := *d.NextDue()
-	e.Due = true
-	if NewMover(&d.View).movesWhenDue(&e) {
-		d.useCurrentCode(&e) // not the code from when it was scheduled (RULES.md 9)
-	} else if startsNewWork(&d.View, &e) {
-		e.EnvRevision = d.EnvRevision(e.Workspace)
-	}
-	d.Put(&e)
-	d.onDue(e.ID())
-}
-
-// startsNewWork reports whether an execution is the first of a run that has no caller, or the first
-// of a recurrence.
-func startsNewWork(v *state.View, e *state.Execution) bool {
-	if e.Attempt == 1 {
-		return e.Step == 1 && v.Run(e.Run).Parent == ""
-	}
-	return e.RecurrenceStart == e.Attempt
-}
-
-// movesWhenDue reports whether a delayed execution gets the current code when its time has come.
-func (m *Mover) movesWhenDue(e *state.Execution) bool {
-	if !startsNewWork(m.view, e) {
-		return m.followsLatest(e)
-	}
-	return e.Attempt > 1 || e.Code == "" || m.misfit(e, true) == nil
-}
-
-func nextRequestExpiry(v *state.View) int64 {
-	for r := range v.RequestsByExpiry() {
-		return r.ExpiresAt
-	}
-	return 0
-}
-
-// expireRequests deletes some of the expired deduplication records.
-func (d *decision) expireRequests() {
-	const maxPerBatch = 50
-	n := 0
-	for r := range d.RequestsByExpiry() {
-		if r.ExpiresAt > d.now || n == maxPerBatch {
-			break
-		}
-		d.expireRequest(r)
-		n++
 	}
 }

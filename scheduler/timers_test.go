@@ -1,74 +1,78 @@
-package scheduler
+package scheduler_test
 
 import (
 	"math/rand/v2"
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
 )
 
 func TestTimersFireInOrder(t *testing.T) {
 	t.Parallel()
-	r := newRig(t)
-	root := r.startRoot()
+	r := rig.New(t)
+	root := r.StartRoot()
 	var want []string
 	for i, delay := range []int64{30, 10, 20} {
-		c := call("S1", root, int64(i+1))
+		c := rig.Call("S1", root, int64(i+1))
 		c.Delay = delay
-		want = append(want, "S1 "+r.ok(c).ExecutionID)
+		want = append(want, "S1 "+r.OK(c).ExecutionID)
 	}
-	r.now += 30
-	r.step()
-	if got := r.assigned(); !slices.Equal(got, []string{want[1], want[2], want[0]}) {
+	r.Now += 30
+	r.Step()
+	if got := r.Assigned(); !slices.Equal(got, []string{want[1], want[2], want[0]}) {
 		t.Errorf("placed %v", got)
 	}
-	if r.store.View().NextDue() != nil {
+	if r.Store.View().NextDue() != nil {
 		t.Error("a timer is still pending")
 	}
 }
 
 func TestManyTimersAreSpreadOverBatches(t *testing.T) {
 	t.Parallel()
-	r := newRig(t)
-	root := r.startRoot()
-	r.soft = Soft{}
+	r := rig.New(t)
+	root := r.StartRoot()
+	r.Soft = core.Soft{}
 	for n := int64(1); n <= 1_200; n += 100 {
-		var batch []Request
+		var batch []core.Request
 		for i := range int64(100) {
-			c := call("S1", root, n+i)
+			c := rig.Call("S1", root, n+i)
 			c.Delay = 10
 			batch = append(batch, c)
 		}
-		r.step(batch...)
+		r.Step(batch...)
 	}
-	r.now += 10
+	r.Now += 10
 	batches := 0
-	for r.last.More = true; r.last.More; batches++ {
-		r.step()
+	for r.Last.More = true; r.Last.More; batches++ {
+		r.Step()
 	}
-	if batches != 3 || r.store.View().NextDue() != nil {
-		t.Errorf("%d batches, next due %v", batches, r.store.View().NextDue())
+	if batches != 3 || r.Store.View().NextDue() != nil {
+		t.Errorf("%d batches, next due %v", batches, r.Store.View().NextDue())
 	}
 }
 
 func TestCancelledTimerNeverFires(t *testing.T) {
 	t.Parallel()
-	r := newRig(t)
-	root := r.startRoot()
-	c := call("S1", root, 1)
+	r := rig.New(t)
+	root := r.StartRoot()
+	c := rig.Call("S1", root, 1)
 	c.Delay = 10
-	id := r.ok(c).ExecutionID
-	r.ok(r.cancel(id))
-	r.now += 10
-	r.step()
-	if e := r.execution(id); e.Due || e.Session != "" || r.store.View().NextDue() != nil {
+	id := r.OK(c).ExecutionID
+	r.OK(r.Cancel(id))
+	r.Now += 10
+	r.Step()
+	if e := r.Execution(id); e.Due || e.Session != "" || r.Store.View().NextDue() != nil {
 		t.Errorf("execution is %+v", e)
 	}
 }
 
 // runClock advances a clock by d, comparing it with the voters' clocks every 5 seconds, and returns
 // the resulting log time.
-func runClock(c *Clock, wall *time.Time, d time.Duration) int64 {
+func runClock(c *scheduler.Clock, wall *time.Time, d time.Duration) int64 {
 	now := c.Advance(0)
 	for range d / (5 * time.Second) {
 		*wall = wall.Add(5 * time.Second)
@@ -101,7 +105,7 @@ func TestClock(t *testing.T) {
 		"an hour behind: in sync after ten hours": {last: hour, start: hour, jump: -time.Hour, after: 12 * time.Hour, want: 12 * hour},
 	} {
 		wall := time.UnixMilli(c.start)
-		clock := NewClock(c.last, wall)
+		clock := scheduler.NewClock(c.last, wall)
 		wall = wall.Add(c.jump)
 		got := runClock(clock, &wall, c.duration)
 		if c.duration > 0 {
@@ -118,7 +122,7 @@ func TestClock(t *testing.T) {
 func TestClockIsMonotonic(t *testing.T) {
 	t.Parallel()
 	random := rand.New(rand.NewPCG(9, 9))
-	c := NewClock(10_000, time.UnixMilli(10_000))
+	c := scheduler.NewClock(10_000, time.UnixMilli(10_000))
 	wall, last := time.UnixMilli(10_000), int64(10_000)
 	for range 10_000 {
 		elapsed := time.Duration(random.Int64N(int64(20 * time.Second)))
@@ -141,16 +145,16 @@ func TestClockIsMonotonic(t *testing.T) {
 // A leader that sleeps until NextWakeup misses no timer, and then sleeps forever.
 func TestNextWakeupLeadsToAnIdleMesh(t *testing.T) {
 	t.Parallel()
-	r := newRig(t)
-	request := submitRun(r.workspace(), r.now)
+	r := rig.New(t)
+	request := rig.SubmitRun(r.Workspace(), r.Now)
 	request.Delay = 5000
-	id, began := r.ok(request).ExecutionID, r.now
+	id, began := r.OK(request).ExecutionID, r.Now
 	var wakeups []int64
-	for at := NextWakeup(r.store.View(), false); at != 0 && len(wakeups) < 10; at = NextWakeup(r.store.View(), false) {
-		r.now, wakeups = at, append(wakeups, at-began)
-		r.drain()
+	for at := scheduler.NextWakeup(r.Store.View(), false); at != 0 && len(wakeups) < 10; at = scheduler.NextWakeup(r.Store.View(), false) {
+		r.Now, wakeups = at, append(wakeups, at-began)
+		r.Drain()
 	}
-	if len(wakeups) != 2 || wakeups[0] != 5000 || wakeups[1] < housekeepingDelay || !r.execution(id).Due || nextRequestExpiry(r.store.View()) != 0 {
-		t.Errorf("wakeups after %v ms, due: %v", wakeups, r.execution(id).Due)
+	if len(wakeups) != 2 || wakeups[0] != 5000 || wakeups[1] < scheduler.HousekeepingDelay || !r.Execution(id).Due || core.NextRequestExpiry(r.Store.View()) != 0 {
+		t.Errorf("wakeups after %v ms, due: %v", wakeups, r.Execution(id).Due)
 	}
 }

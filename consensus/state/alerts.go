@@ -11,7 +11,7 @@ type Alert struct {
 	Name      string `codec:"n"`
 	// Workflow (module/target) narrows the rule to the runs of one workflow; "" = all.
 	Workflow string `codec:"f,omitempty"`
-	// On lists the kinds of events: scheduler.AlertKinds.
+	// On lists the kinds of events: alerts.AlertKinds.
 	On []string `codec:"o"`
 	// After is how long a condition must last, in milliseconds; 0 = the default for its kind.
 	After int64 `codec:"a,omitempty"`
@@ -91,7 +91,7 @@ type Notification struct {
 	Workspace string `codec:"w,omitempty"`
 	Alert     string `codec:"n"`
 	CreatedAt int64  `codec:"c"`
-	// Content is JSON: scheduler.NotificationContent.
+	// Content is JSON: alerts.NotificationContent.
 	Content []byte `codec:"d"`
 	// LastError is the error from the first delivery attempt; "" = not attempted yet.
 	LastError string `codec:"x,omitempty"`

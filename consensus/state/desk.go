@@ -6,7 +6,7 @@ import "iter"
 // the run is archived.
 type DeskRun struct {
 	rowCommon
-	// Owner is scheduler.Principal.Owner.
+	// Owner is core.Principal.Owner.
 	Owner     string `codec:"o"`
 	Run       string `codec:"r"`
 	Workspace string `codec:"w"`

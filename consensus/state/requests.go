@@ -12,10 +12,10 @@ const (
 	RequestIdempotency RequestKind = "k"
 	// RequestDelivery is a webhook's ID followed by the ID that the sender assigned to a delivery.
 	RequestDelivery RequestKind = "d"
-	// RequestUpload is an owner (scheduler.Principal.Owner) and the asset that it has uploaded to a
+	// RequestUpload is an owner (core.Principal.Owner) and the asset that it has uploaded to a
 	// workspace.
 	RequestUpload RequestKind = "f"
-	// RequestEmailCount is keyed by a creator (scheduler.Principal.Creator). Its Result field holds
+	// RequestEmailCount is keyed by a creator (core.Principal.Creator). Its Result field holds
 	// the number of emails that the creator has requested at the desk in the current hour.
 	RequestEmailCount RequestKind = "m"
 	// RequestEvent is the key of an event, a newline and the idempotency key of its sender.

@@ -31,7 +31,7 @@ type Run struct {
 	// Strict reports that a step fails instead of making a new call in place of a recorded one.
 	Strict bool `codec:"~t,omitempty"`
 	// CreatedBy is the ID of the token with which it was submitted, or a user
-	// (scheduler.Principal.Creator); "" = none.
+	// (core.Principal.Creator); "" = none.
 	CreatedBy string `codec:"by,omitempty"`
 	// ScheduledAt is the time for which the run was scheduled, in milliseconds; 0 = none. Runs that
 	// it calls inherit it.

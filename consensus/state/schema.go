@@ -14,7 +14,7 @@ const Released = 5
 // Introduced lists the schema number that introduced each format. It is the only table of formats
 // that older versions of the program do not support. The leader writes such a format only if the
 // committed schema number allows it, and raises that number once every node supports it
-// (scheduler/schema.go). Rows are permanent.
+// (scheduler/core/schema.go). Rows are permanent.
 var Introduced = Formats{
 	// A table: {Schema: 6, Release: "0.5.0", Feature: "alerts", Table: TableAlerts},
 	// A request: {Schema: 6, Release: "0.5.0", Feature: "muting a workflow's alerts", Request: "mute_alerts"},

@@ -9,7 +9,7 @@ type Token struct {
 	Name string `codec:"n,omitempty"`
 	// Hash is the hex-encoded SHA-256 of the token.
 	Hash string `codec:"h"`
-	// Role is one of the scheduler's roles (scheduler/access.go).
+	// Role is one of the scheduler's roles (scheduler/core/access.go).
 	Role string `codec:"r"`
 	// Project is the project that the token is valid for, or "" for all.
 	Project string `codec:"p,omitempty"`
@@ -17,7 +17,7 @@ type Token struct {
 	Workspaces []string `codec:"w"`
 	CreatedAt  int64    `codec:"c"`
 	// CreatedBy is the ID of the token with which it was created, or a user
-	// (scheduler.Principal.Creator); "" = none.
+	// (core.Principal.Creator); "" = none.
 	CreatedBy string `codec:"b,omitempty"`
 	// ExpiresAt and RevokedAt are log times, 0 for never.
 	ExpiresAt int64 `codec:"e,omitempty"`

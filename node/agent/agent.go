@@ -20,7 +20,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/telemetry/trace"
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/pyexec"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/deployments"
 	"github.com/hashicorp/go-hclog"
 )
 
@@ -54,7 +55,7 @@ type Timer interface {
 // Config holds the settings and dependencies of an agent.
 type Config struct {
 	// Open describes the agent. The agent fills in Session and Targets itself.
-	Open   scheduler.OpenSession
+	Open   core.OpenSession
 	Runner Runner
 	Values Values
 	// UseHashSeed receives Welcome.HashSeed before any execution is assigned. It may be nil.
@@ -132,17 +133,17 @@ type Agent struct {
 	fresh          bool // no Welcome has been received for the session yet
 	workspace      string
 	targets        []state.DeclaredTarget
-	manifests      []scheduler.ModuleManifest // to register before the targets are declared; may be nil
-	report         *state.CodeReport          // nil except on a worker that runs deployed code
-	declarations   int                        // counts the changes of targets
-	acceptedCode   map[string]int             // the number of targets that the leader has, by code
-	withdrawn      map[string]string          // why code was removed from targets
-	refusedCode    map[string]string          // withdrawn, as of the last accepted declaration
-	lastContact    time.Duration              // like lease.lastContact, but across sessions
-	idleSince      time.Duration              // when the last execution was removed
-	stopCause      string                     // ends a sentence about the agent, such as "was stopped"
-	stopped        chan struct{}              // closed when stopping is set
-	targetsChanged bool                       // targets changed since they were last sent
+	manifests      []core.ModuleManifest // to register before the targets are declared; may be nil
+	report         *state.CodeReport     // nil except on a worker that runs deployed code
+	declarations   int                   // counts the changes of targets
+	acceptedCode   map[string]int        // the number of targets that the leader has, by code
+	withdrawn      map[string]string     // why code was removed from targets
+	refusedCode    map[string]string     // withdrawn, as of the last accepted declaration
+	lastContact    time.Duration         // like lease.lastContact, but across sessions
+	idleSince      time.Duration         // when the last execution was removed
+	stopCause      string                // ends a sentence about the agent, such as "was stopped"
+	stopped        chan struct{}         // closed when stopping is set
+	targetsChanged bool                  // targets changed since they were last sent
 	draining       bool
 	drainAckedAt   time.Duration   // when the leader acknowledged the drain; 0 = not yet
 	fullDisk       *state.FullDisk // see SetFullDisk
@@ -241,7 +242,7 @@ func (a *Agent) Stop() {
 // Declare sets the targets that the agent offers. Their manifests, if any, are registered first, so
 // that every served target can be submitted. The returned channel is closed when the leader has
 // acknowledged the targets.
-func (a *Agent) Declare(targets []state.DeclaredTarget, manifests []scheduler.ModuleManifest) <-chan struct{} {
+func (a *Agent) Declare(targets []state.DeclaredTarget, manifests []core.ModuleManifest) <-chan struct{} {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	previous := a.manifests
@@ -252,10 +253,10 @@ func (a *Agent) Declare(targets []state.DeclaredTarget, manifests []scheduler.Mo
 	}
 	acked := make(chan struct{})
 	// A workflow that has since been archived is restored only if its code has changed.
-	a.registerLocked(slices.DeleteFunc(slices.Clone(manifests), func(m scheduler.ModuleManifest) bool {
+	a.registerLocked(slices.DeleteFunc(slices.Clone(manifests), func(m core.ModuleManifest) bool {
 		return containsManifest(previous, m)
 	}))
-	a.declareLocked(func(scheduler.Reply) { close(acked) })
+	a.declareLocked(func(core.Reply) { close(acked) })
 	return acked
 }
 
@@ -267,8 +268,8 @@ func (a *Agent) SetCodeReport(r *state.CodeReport) {
 }
 
 // updateLocked returns the request that describes the session. The caller must hold mu.
-func (a *Agent) updateLocked() *scheduler.UpdateSession {
-	r := &scheduler.UpdateSession{Session: a.session, Targets: a.targets, Draining: a.draining, FullDisk: a.fullDisk, Report: a.reportLocked()}
+func (a *Agent) updateLocked() *core.UpdateSession {
+	r := &core.UpdateSession{Session: a.session, Targets: a.targets, Draining: a.draining, FullDisk: a.fullDisk, Report: a.reportLocked()}
 	if a.Deadline != 0 {
 		r.TimeLeft = max((a.Deadline - a.Clock()).Milliseconds(), 1)
 	}
@@ -283,7 +284,7 @@ func (a *Agent) SetFullDisk(disk *state.FullDisk) {
 		return
 	}
 	if a.fullDisk, a.targetsChanged = disk, true; !a.fresh {
-		a.declareLocked(func(scheduler.Reply) {})
+		a.declareLocked(func(core.Reply) {})
 	}
 }
 
@@ -310,7 +311,7 @@ func (a *Agent) IdleSince(ignoreMovable bool) time.Duration {
 
 // registerLocked registers manifests. Each module gets its own request, so that a refused one does
 // not block the others. The caller must hold mu.
-func (a *Agent) registerLocked(manifests []scheduler.ModuleManifest) {
+func (a *Agent) registerLocked(manifests []core.ModuleManifest) {
 	for _, m := range manifests {
 		a.registerModuleLocked(m, false)
 	}
@@ -319,12 +320,12 @@ func (a *Agent) registerLocked(manifests []scheduler.ModuleManifest) {
 // registerRetryInterval is how often a module is registered again while it needs newer nodes.
 const registerRetryInterval = 10 * time.Second
 
-func (a *Agent) registerModuleLocked(m scheduler.ModuleManifest, isRetry bool) {
-	a.sendRequestLocked(&scheduler.RegisterManifests{Session: a.session, Modules: []scheduler.ModuleManifest{m}, PauseSchedules: a.PauseSchedules}, func(r scheduler.Reply) {
-		if r.Err == nil || r.Err.Code == scheduler.CodeFenced {
+func (a *Agent) registerModuleLocked(m core.ModuleManifest, isRetry bool) {
+	a.sendRequestLocked(&deployments.RegisterManifests{Session: a.session, Modules: []core.ModuleManifest{m}, PauseSchedules: a.PauseSchedules}, func(r core.Reply) {
+		if r.Err == nil || r.Err.Code == core.CodeFenced {
 			return
 		}
-		needsUpgrade := r.Err.Code == scheduler.CodeUpgradeNeeded
+		needsUpgrade := r.Err.Code == core.CodeUpgradeNeeded
 		if !isRetry || !needsUpgrade {
 			a.Log.Error("failed to register a module's workflows", "module", m.Module, "reason", r.Err.Message)
 		}
@@ -340,18 +341,18 @@ func (a *Agent) registerModuleLocked(m scheduler.ModuleManifest, isRetry bool) {
 	})
 }
 
-func containsManifest(list []scheduler.ModuleManifest, m scheduler.ModuleManifest) bool {
-	return slices.ContainsFunc(list, func(other scheduler.ModuleManifest) bool { return reflect.DeepEqual(m, other) })
+func containsManifest(list []core.ModuleManifest, m core.ModuleManifest) bool {
+	return slices.ContainsFunc(list, func(other core.ModuleManifest) bool { return reflect.DeepEqual(m, other) })
 }
 
 // SlotUsage returns the number of slots in use and the total number of slots.
 func (a *Agent) SlotUsage() (used, slots int) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	var load scheduler.SoftSession
+	var load core.SoftSession
 	for _, e := range a.executions {
 		if w := e.assign; !e.ended && !e.blockedLocked() {
-			load.Count(scheduler.Sharing{Class: state.Class{Module: w.Module, Target: w.Target, Code: w.Code}, Calls: w.SharedCalls}, 1, 0)
+			load.Count(core.Sharing{Class: state.Class{Module: w.Module, Target: w.Target, Code: w.Code}, Calls: w.SharedCalls}, 1, 0)
 		}
 	}
 	return load.Running, a.Open.Slots
@@ -511,8 +512,8 @@ func (a *Agent) handleWelcome(conn wire.Conn, w *wire.Welcome, sentAt time.Durat
 	if !wasFresh || a.targetsChanged || a.manifests != nil || a.Deadline != 0 || a.report != nil || a.fullDisk != nil {
 		// The targets may have changed since hello or while disconnected. Declaring them again is
 		// harmless.
-		a.declareLocked(func(r scheduler.Reply) {
-			if r.Err != nil && r.Err.Code == scheduler.CodeUpgradeNeeded && a.OnTooOld != nil {
+		a.declareLocked(func(r core.Reply) {
+			if r.Err != nil && r.Err.Code == core.CodeUpgradeNeeded && a.OnTooOld != nil {
 				a.OnTooOld(r.Err)
 				return
 			}

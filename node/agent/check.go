@@ -13,6 +13,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // checkQuietPeriod is how long a check lets other threads and coroutines make the remaining recorded
@@ -32,10 +34,10 @@ type check struct {
 	// frames holds the frames in both directions. Those from the leader are wrapped in a wire.Check.
 	frames *wire.FrameQueue
 
-	pendingCalls map[uint64]*scheduler.SubmitStep // by request ID
-	newCalls     []*scheduler.SubmitStep          // that no earlier attempt has made
-	repeatsMoved *scheduler.SubmitStep            // the first of them that another function has made
-	waits        map[int64]bool                   // by number: whether the leader has responded
+	pendingCalls map[uint64]*calls.SubmitStep // by request ID
+	newCalls     []*calls.SubmitStep          // that no earlier attempt has made
+	repeatsMoved *calls.SubmitStep            // the first of them that another function has made
+	waits        map[int64]bool               // by number: whether the leader has responded
 }
 
 // handleCheck starts a check, or passes a frame to a running one.
@@ -66,7 +68,7 @@ func (a *Agent) handleCheck(f *wire.Frame) {
 
 // newCheck returns a check with its private agent. The caller must hold mu.
 func (a *Agent) newCheck(id string) *check {
-	c := &check{id: id, parent: a, conn: a.conn, frames: wire.NewFrameQueue(), pendingCalls: map[uint64]*scheduler.SubmitStep{}, waits: map[int64]bool{}}
+	c := &check{id: id, parent: a, conn: a.conn, frames: wire.NewFrameQueue(), pendingCalls: map[uint64]*calls.SubmitStep{}, waits: map[int64]bool{}}
 	c.agent = New(Config{Open: a.Open, Runner: checkRunner{a.Runner, id}, Values: a.Values, Lines: discard{}, Points: discard{}, Log: a.Log,
 		Clock: a.Clock, AfterFunc: a.AfterFunc, Getenv: a.Getenv, Streams: a.Streams})
 	c.agent.session, c.agent.workspace, c.agent.conn = a.session, a.workspace, checkConn{c.frames}
@@ -143,9 +145,9 @@ func (c *check) relay(ctx context.Context, e *execution) (end *state.Result, ok 
 }
 
 // readCall fetches a recorded call after the replay has ended. It returns nil if there is no response.
-func (c *check) readCall(ctx context.Context, e *execution, step int) *scheduler.Call {
+func (c *check) readCall(ctx context.Context, e *execution, step int) *core.Call {
 	const requestID = math.MaxUint64 // the private agent counts from 1
-	body, err := scheduler.EncodeRequest(&scheduler.ReadCalls{Session: c.agent.Session(), Execution: e.id, Step: step})
+	body, err := scheduler.EncodeRequest(&calls.ReadCalls{Session: c.agent.Session(), Execution: e.id, Step: step})
 	if err != nil {
 		return nil
 	}
@@ -177,14 +179,14 @@ func (c *check) toLeader(f *wire.Frame) *state.Result {
 		c.waits[f.Select.Number] = false
 	case f.Request != nil:
 		switch r, _ := scheduler.DecodeRequest(f.Request.Body); r := r.(type) {
-		case *scheduler.ReportResult:
+		case *core.ReportResult:
 			if r.Continue != nil {
 				return &state.Result{Type: state.ResultValue}
 			}
 			return &r.Result
-		case *scheduler.Suspend:
+		case *core.Suspend:
 			return &state.Result{Type: state.ResultSuspended}
-		case *scheduler.SubmitStep:
+		case *calls.SubmitStep:
 			c.pendingCalls[f.Request.ID] = r
 		}
 	default:

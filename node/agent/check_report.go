@@ -8,7 +8,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/value/preview"
 	"github.com/coflux-mesh/coflux/node/wire"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/replay"
 )
 
@@ -18,7 +18,7 @@ func (c *check) report(ctx context.Context, e *execution, end *state.Result) wir
 	found, strict, deadlineLost := e.history.attempt.Compare(c.newCalls), e.history.attempt.Strict, e.history.deadlineLost
 	c.agent.mu.Unlock()
 	step, conflict := found.Step, c.describeOtherConflict(found.Other)
-	var recorded scheduler.Call
+	var recorded core.Call
 	if step != 0 {
 		call := c.readCall(ctx, e, step)
 		if call == nil {
@@ -31,7 +31,7 @@ func (c *check) report(ctx context.Context, e *execution, end *state.Result) wir
 	switch {
 	case found.Repeating != nil:
 		report.Status, report.Message = wire.CheckRepeats, "A new call may repeat an earlier one.\n"+compareCalls(recorded, callOf(found.Repeating.SubmitStep))+consequence(strict)
-	case end.Error != nil && end.Error.Type == scheduler.ErrorNondeterminism:
+	case end.Error != nil && end.Error.Type == core.ErrorNondeterminism:
 		report = wire.CheckReport{Status: wire.CheckRepeats, Message: end.Error.Message}
 	case conflict != "":
 		report = wire.CheckReport{Status: wire.CheckRepeats, Message: conflict + consequence(strict)}

@@ -5,17 +5,17 @@ import (
 	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // declareLocked sends the targets, and calls done with the final reply. If they are too many, it
 // withdraws the code that has caused that and sends the rest, so that other work continues. The
 // caller must hold mu.
-func (a *Agent) declareLocked(done func(scheduler.Reply)) {
+func (a *Agent) declareLocked(done func(core.Reply)) {
 	request, number := a.updateLocked(), a.declarations
-	a.sendRequestLocked(request, func(r scheduler.Reply) {
+	a.sendRequestLocked(request, func(r core.Reply) {
 		a.mu.Lock()
-		if r.Err != nil && r.Err.Code == scheduler.CodeTooLarge && len(request.Targets) > 0 {
+		if r.Err != nil && r.Err.Code == core.CodeTooLarge && len(request.Targets) > 0 {
 			if number == a.declarations {
 				a.withdrawLargestLocked(r.Err)
 			}
@@ -32,7 +32,7 @@ func (a *Agent) declareLocked(done func(scheduler.Reply)) {
 					a.Log.Error("the leader refused the targets of some code", "code", code, "reason", reason)
 				}
 			}
-		} else if r.Err.Code != scheduler.CodeFenced {
+		} else if r.Err.Code != core.CodeFenced {
 			a.Log.Error("the leader refused this agent's targets", "reason", r.Err.Message)
 		}
 		a.mu.Unlock()
@@ -45,7 +45,7 @@ func (a *Agent) declareLocked(done func(scheduler.Reply)) {
 
 // withdrawLargestLocked removes the code whose number of targets has grown most since the last
 // accepted declaration. The caller must hold mu.
-func (a *Agent) withdrawLargestLocked(refusal *scheduler.Error) {
+func (a *Agent) withdrawLargestLocked(refusal *core.Error) {
 	counts := countByCode(a.targets)
 	code := slices.MaxFunc(slices.Sorted(maps.Keys(counts)), func(x, y string) int {
 		return counts[x] - a.acceptedCode[x] - (counts[y] - a.acceptedCode[y])

@@ -9,6 +9,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/hashicorp/go-hclog"
 )
 
@@ -19,7 +20,7 @@ func TestRefusedTargetsAreReported(t *testing.T) {
 	a.fresh = false
 	a.SetCodeReport(&state.CodeReport{})
 	// declare acts as a leader that accepts at most four targets.
-	declare := func(first, second int) (accepted *scheduler.UpdateSession) {
+	declare := func(first, second int) (accepted *core.UpdateSession) {
 		acked := a.Declare(append(slices.Repeat([]state.DeclaredTarget{{Code: "a@1"}}, first), slices.Repeat([]state.DeclaredTarget{{Code: "b@1"}}, second)...), nil)
 		for len(a.requests) > 0 {
 			r, err := scheduler.DecodeRequest(a.requests[a.lastRequestID].body)
@@ -27,8 +28,8 @@ func TestRefusedTargetsAreReported(t *testing.T) {
 				t.Fatal(err)
 			}
 			response := &wire.Response{ID: a.lastRequestID}
-			if accepted = r.(*scheduler.UpdateSession); len(accepted.Targets) > 4 {
-				response.Reply.Err = &scheduler.Error{Code: scheduler.CodeTooLarge, Message: "no room"}
+			if accepted = r.(*core.UpdateSession); len(accepted.Targets) > 4 {
+				response.Reply.Err = &core.Error{Code: core.CodeTooLarge, Message: "no room"}
 			}
 			a.handleResponse(response)
 		}

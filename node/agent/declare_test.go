@@ -10,6 +10,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/deployments"
 	"github.com/google/go-cmp/cmp"
 	"github.com/hashicorp/go-hclog"
 )
@@ -19,7 +21,7 @@ type leaderEnd struct {
 	t       *testing.T
 	streams chan wire.Conn
 	conn    wire.Conn
-	refusal *scheduler.Error // the reply to all requests, or nil to accept them
+	refusal *core.Error // the reply to all requests, or nil to accept them
 }
 
 // hello accepts the next stream and returns its first frame.
@@ -34,7 +36,7 @@ func (l *leaderEnd) hello() *wire.Hello {
 }
 
 // nextRequests returns the next n requests of the stream.
-func (l *leaderEnd) nextRequests(n int) (out []scheduler.Request) {
+func (l *leaderEnd) nextRequests(n int) (out []core.Request) {
 	l.t.Helper()
 	for len(out) < n {
 		frames, err := l.conn.Recv(l.t.Context())
@@ -53,7 +55,7 @@ func (l *leaderEnd) nextRequests(n int) (out []scheduler.Request) {
 				l.t.Fatal(err)
 			}
 			out = append(out, r)
-			l.conn.Send(&wire.Frame{Response: &wire.Response{ID: f.Request.ID, Reply: scheduler.Reply{Err: l.refusal}}})
+			l.conn.Send(&wire.Frame{Response: &wire.Response{ID: f.Request.ID, Reply: core.Reply{Err: l.refusal}}})
 		}
 	}
 	return out
@@ -78,13 +80,13 @@ func TestAgentRegistersBeforeItDeclares(t *testing.T) {
 				}
 			}})
 		targets := []state.DeclaredTarget{{Module: "m", Name: "f", Type: state.TypeWorkflow}}
-		manifests := []scheduler.ModuleManifest{{Module: "m", Workflows: []scheduler.WorkflowDefinition{{Name: "f", Definition: []byte("{}")}}}}
+		manifests := []core.ModuleManifest{{Module: "m", Workflows: []core.WorkflowDefinition{{Name: "f", Definition: []byte("{}")}}}}
 		a.Declare(targets, manifests)
 		a.Start()
 		defer a.Stop()
 		checkDeclaration := func(session string) {
 			t.Helper()
-			want := []scheduler.Request{&scheduler.RegisterManifests{Session: session, Modules: manifests}, &scheduler.UpdateSession{Session: session, Targets: targets}}
+			want := []core.Request{&deployments.RegisterManifests{Session: session, Modules: manifests}, &core.UpdateSession{Session: session, Targets: targets}}
 			if diff := cmp.Diff(want, l.nextRequests(2)); diff != "" {
 				t.Error(diff)
 			}
@@ -98,12 +100,12 @@ func TestAgentRegistersBeforeItDeclares(t *testing.T) {
 		checkDeclaration(first.Open.Session)
 
 		a.Declare(targets, manifests)
-		update := []scheduler.Request{&scheduler.UpdateSession{Session: first.Open.Session, Targets: targets}}
+		update := []core.Request{&core.UpdateSession{Session: first.Open.Session, Targets: targets}}
 		if diff := cmp.Diff(update, l.nextRequests(1)); diff != "" {
 			t.Errorf("without a change: %s", diff)
 		}
 		targets = targets[:0:0]
-		manifests = []scheduler.ModuleManifest{{Module: "m"}}
+		manifests = []core.ModuleManifest{{Module: "m"}}
 		a.Declare(targets, manifests)
 		checkDeclaration(first.Open.Session)
 
@@ -119,10 +121,10 @@ func TestAgentRegistersBeforeItDeclares(t *testing.T) {
 			t.Errorf("after a refusal, session %s was requested after %s; the previous session was %s", third.Open.Session, waited, second.Open.Session)
 		}
 		l.conn.Send(&wire.Frame{Welcome: &wire.Welcome{Term: 1, Workspace: "W2", LeaseMS: 60_000}})
-		l.refusal = &scheduler.Error{Code: scheduler.CodeUpgradeNeeded}
+		l.refusal = &core.Error{Code: core.CodeUpgradeNeeded}
 		checkDeclaration(third.Open.Session)
 		l.refusal = nil
-		again := []scheduler.Request{&scheduler.RegisterManifests{Session: third.Open.Session, Modules: manifests}}
+		again := []core.Request{&deployments.RegisterManifests{Session: third.Open.Session, Modules: manifests}}
 		if diff := cmp.Diff(again, l.nextRequests(1)); diff != "" {
 			t.Errorf("after a registration that needed newer nodes: %s", diff)
 		}

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // drainTick is how often a drain checks for executions that can continue elsewhere. Every
@@ -40,7 +40,7 @@ func (a *Agent) Resume() {
 	}
 	a.draining, a.drainAckedAt, a.drainKilled = false, 0, false
 	if !a.fresh {
-		a.declareLocked(func(scheduler.Reply) {})
+		a.declareLocked(func(core.Reply) {})
 	}
 	close(a.resumed)
 	a.sessionLost, a.resumed = make(chan struct{}), make(chan struct{})
@@ -61,7 +61,7 @@ func (a *Agent) Drain(ctx context.Context, stopping bool) {
 		a.stopping = true
 		close(a.stopped)
 	}
-	a.declareLocked(func(scheduler.Reply) {
+	a.declareLocked(func(core.Reply) {
 		a.mu.Lock()
 		a.drainAckedAt = a.Clock()
 		a.mu.Unlock()
@@ -101,8 +101,8 @@ func (a *Agent) Drain(ctx context.Context, stopping bool) {
 		a.mu.Unlock()
 		return
 	}
-	a.sendRequestLocked(&scheduler.LoseSession{Session: a.session, Reason: a.stopReasonLocked()},
-		func(scheduler.Reply) { close(released) })
+	a.sendRequestLocked(&core.LoseSession{Session: a.session, Reason: a.stopReasonLocked()},
+		func(core.Reply) { close(released) })
 	connected = a.conn != nil
 	a.mu.Unlock()
 	if connected {
@@ -112,7 +112,7 @@ func (a *Agent) Drain(ctx context.Context, stopping bool) {
 
 // kind returns what users call the agent's process.
 func (a *Agent) kind() string {
-	if strings.HasPrefix(a.Open.Node, scheduler.WorkerPrefix) {
+	if strings.HasPrefix(a.Open.Node, core.WorkerPrefix) {
 		return "worker"
 	}
 	return "node"
@@ -246,11 +246,11 @@ func (a *Agent) moveLocked() (running, stuck []string, computing bool) {
 		case e.movableLocked():
 			e.migrating = true
 			stuck = append(stuck, e.describeLocked()+" and will continue on another node")
-			var moveRequest scheduler.Request = &scheduler.Suspend{Execution: id, Replays: true}
+			var moveRequest core.Request = &core.Suspend{Execution: id, Replays: true}
 			if len(e.sameNode) > 0 { // the files of same-node calls stay here, so the next attempt repeats the calls, as after a loss
-				moveRequest = &scheduler.ReportResult{Execution: id, Result: state.Result{Type: state.ResultAbandoned, Reason: a.stopReasonLocked()}}
+				moveRequest = &core.ReportResult{Execution: id, Result: state.Result{Type: state.ResultAbandoned, Reason: a.stopReasonLocked()}}
 			}
-			e.sendRequestLocked(moveRequest, func(r scheduler.Reply) {
+			e.sendRequestLocked(moveRequest, func(r core.Reply) {
 				if r.Err == nil {
 					a.abort(id)
 					return

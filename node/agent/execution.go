@@ -17,7 +17,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/pyexec/stack"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/replay"
 	"github.com/coflux-mesh/coflux/scheduler/timezones"
 	"golang.org/x/sync/semaphore"
@@ -39,7 +39,7 @@ type execution struct {
 	seenFailures map[string]bool
 	// diverged reports that a strict run has stopped it.
 	diverged atomic.Bool
-	// callCounts counts the calls of a durable run by scheduler.CallKey. It is accessed only from
+	// callCounts counts the calls of a durable run by calls.CallKey. It is accessed only from
 	// the effects queue.
 	callCounts map[string]int
 	identities callIdentities
@@ -92,7 +92,7 @@ type execution struct {
 	usage, reportedUsage *state.Usage            // the latest usage, and the usage sent with the result
 	failedItems          int                     // number of failed items, if the execution is a batch
 	raised               state.ErrorKind         // the kind of its exception
-	retryAfter           *scheduler.RetryAfter   // what its exception requests
+	retryAfter           *core.RetryAfter        // what its exception requests
 }
 
 var _ pyexec.Caller = (*execution)(nil)
@@ -204,7 +204,7 @@ func (e *execution) start() {
 func (e *execution) requeue(cause error) {
 	refused := make(chan struct{})
 	e.a.mu.Lock()
-	e.suspendLocked(&scheduler.Suspend{Execution: e.id, Replays: true}, func(refusal *scheduler.Error) {
+	e.suspendLocked(&core.Suspend{Execution: e.id, Replays: true}, func(refusal *core.Error) {
 		if refusal != nil {
 			close(refused)
 		}
@@ -329,7 +329,7 @@ func (a *Agent) removeIfDoneLocked(e *execution) {
 	a.recentlyEnded.Add(e.id)
 	a.endClaimLocked(&e.claim)
 	if unreported := e.unreportedUsageLocked(); (e.extended || len(e.writes) > 0 || unreported != nil) && !e.sessionLost {
-		a.sendRequestLocked(&scheduler.EndLease{Session: a.session, Execution: e.id, Used: unreported}, nil)
+		a.sendRequestLocked(&core.EndLease{Session: a.session, Execution: e.id, Used: unreported}, nil)
 	}
 	if c := a.runs[e.run]; c != nil {
 		if c.live--; c.live == 0 {
@@ -354,7 +354,7 @@ func (e *execution) Result(r pyexec.Result) {
 			return
 		}
 		result, err := e.result(r)
-		var next *scheduler.ContinueAsNew
+		var next *core.ContinueAsNew
 		if r.NextArguments != nil {
 			next, err = e.continuation(r.NextArguments)
 		}
@@ -381,7 +381,7 @@ func (e *execution) Result(r pyexec.Result) {
 		}
 		e.a.mu.Lock()
 		if e.failedItems = r.FailedItems; r.Error != nil {
-			e.raised, e.retryAfter = state.ErrorKind(r.Error.Kind), (*scheduler.RetryAfter)(r.Error.RetryAfter)
+			e.raised, e.retryAfter = state.ErrorKind(r.Error.Kind), (*core.RetryAfter)(r.Error.RetryAfter)
 		}
 		e.a.mu.Unlock()
 		if !result.Lost() { // otherwise the next attempt may still make the recorded calls
@@ -404,8 +404,8 @@ func (e *execution) awaitLines() {
 }
 
 // continuation stores the arguments of continue_as_new().
-func (e *execution) continuation(arguments []pyexec.Value) (*scheduler.ContinueAsNew, error) {
-	next := &scheduler.ContinueAsNew{}
+func (e *execution) continuation(arguments []pyexec.Value) (*core.ContinueAsNew, error) {
+	next := &core.ContinueAsNew{}
 	for i := range arguments {
 		value, err := e.storeValue(e.ctx, &arguments[i])
 		if err != nil {
@@ -441,7 +441,7 @@ func (e *execution) location() string {
 
 func (e *execution) report(result state.Result) { e.reportOrContinue(result, nil) }
 
-func (e *execution) reportOrContinue(result state.Result, next *scheduler.ContinueAsNew) {
+func (e *execution) reportOrContinue(result state.Result, next *core.ContinueAsNew) {
 	e.a.mu.Lock()
 	defer e.a.mu.Unlock()
 	if e.reported || e.aborted || e.sessionLost {
@@ -452,14 +452,14 @@ func (e *execution) reportOrContinue(result state.Result, next *scheduler.Contin
 	e.saveLocked()
 	e.releaseSlotLocked()
 	e.applyTimeoutLocked()
-	e.a.sendRequestLocked(&scheduler.ReportResult{Session: e.a.session, Execution: e.id, Result: result, Used: e.usage, FailedItems: e.failedItems, Raised: e.raised,
+	e.a.sendRequestLocked(&core.ReportResult{Session: e.a.session, Execution: e.id, Result: result, Used: e.usage, FailedItems: e.failedItems, Raised: e.raised,
 		RetryAfter: e.retryAfter, Continue: next}, e.handleResultReply)
 }
 
 // handleResultReply is called when the result is committed, or permanently refused because the
 // leader has decided otherwise.
-func (e *execution) handleResultReply(reply scheduler.Reply) {
-	if reply.Err != nil && reply.Err.Code != scheduler.CodeFenced {
+func (e *execution) handleResultReply(reply core.Reply) {
+	if reply.Err != nil && reply.Err.Code != core.CodeFenced {
 		// For example, the result is too large. The execution still needs a result, so report an
 		// error instead.
 		e.a.mu.Lock()
@@ -500,9 +500,9 @@ func (e *execution) Lost() {
 }
 
 func (e *execution) end(lostReason string) {
-	reason := scheduler.StreamCrashed
+	reason := core.StreamCrashed
 	if lostReason != "" {
-		reason = scheduler.StreamAbandoned
+		reason = core.StreamAbandoned
 		e.report(state.Result{Type: state.ResultAbandoned, Reason: lostReason})
 	}
 	e.series.end()
@@ -517,7 +517,7 @@ func (e *execution) end(lostReason string) {
 	}
 	e.endReadsLocked()
 	if e.migrating {
-		reason = scheduler.StreamAbandoned
+		reason = core.StreamAbandoned
 	}
 	e.abandonStreamsLocked(reason, lostReason)
 	if a.conn == nil {

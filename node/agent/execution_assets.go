@@ -21,7 +21,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/storage/asset"
 	"github.com/coflux-mesh/coflux/node/storage/blob"
 	"github.com/coflux-mesh/coflux/pyexec"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // maxParallelFiles is the maximum number of files that an execution stores or writes concurrently.
@@ -160,7 +160,7 @@ func writeCopy(src io.Reader, target string) error {
 func (e *execution) PersistAsset(req pyexec.AssetRequest, reply func(pyexec.AssetReply, error)) {
 	e.do(func() {
 		list, err := e.assetList(req)
-		var r *scheduler.PersistAsset
+		var r *core.PersistAsset
 		if err == nil {
 			r, err = e.a.Values.storeAssetList(e.ctx, list)
 		}
@@ -169,7 +169,7 @@ func (e *execution) PersistAsset(req pyexec.AssetRequest, reply func(pyexec.Asse
 			return
 		}
 		r.Execution = e.id
-		e.sendRequest(r, func(p scheduler.Reply) {
+		e.sendRequest(r, func(p core.Reply) {
 			if p.Err != nil {
 				reply(pyexec.AssetReply{}, errors.New(p.Err.Message))
 				return
@@ -233,10 +233,10 @@ func fileMetadata(name string) map[string]any {
 // GetAsset reads an asset's file list and records the asset as a dependency of the execution.
 func (e *execution) GetAsset(id string, reply func(pyexec.AssetEntries, error)) {
 	e.do(func() {
-		e.sendRequest(&scheduler.UseAsset{Execution: e.id, Asset: id}, func(p scheduler.Reply) {
+		e.sendRequest(&core.UseAsset{Execution: e.id, Asset: id}, func(p core.Reply) {
 			if p.Err != nil {
 				message := p.Err.Message
-				if p.Err.Code == scheduler.CodeNotFound {
+				if p.Err.Code == core.CodeNotFound {
 					message = "not_found: " + message
 				}
 				reply(pyexec.AssetEntries{}, errors.New(message))
@@ -248,12 +248,12 @@ func (e *execution) GetAsset(id string, reply func(pyexec.AssetEntries, error)) 
 }
 
 // storeAssetList stores an asset's file list and returns the request that creates its row.
-func (v Values) storeAssetList(ctx context.Context, list asset.List) (*scheduler.PersistAsset, error) {
+func (v Values) storeAssetList(ctx context.Context, list asset.List) (*core.PersistAsset, error) {
 	data, err := asset.Encode(list)
 	if err != nil {
 		return nil, err
 	}
-	r := &scheduler.PersistAsset{Count: len(list.Entries), Size: list.Size()}
+	r := &core.PersistAsset{Count: len(list.Entries), Size: list.Size()}
 	if list.Name != nil {
 		r.Name = *list.Name
 	}

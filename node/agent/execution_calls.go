@@ -13,7 +13,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/pyexec"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // Submit submits a call. An execution's requests are sent in order, without waiting for earlier
@@ -43,7 +44,7 @@ func (e *execution) Submit(req pyexec.SubmitRequest, reply func(pyexec.SubmitRep
 		e.a.mu.Lock()
 		defer e.a.mu.Unlock()
 		e.calls++
-		e.callLocked(r, hints, func(p scheduler.Reply) {
+		e.callLocked(r, hints, func(p core.Reply) {
 			e.callCompleted()
 			if p.Err != nil {
 				reply(pyexec.SubmitReply{}, &pyexec.RequestError{Code: "submit_error", Message: p.Err.Message})
@@ -59,9 +60,9 @@ func (e *execution) Submit(req pyexec.SubmitRequest, reply func(pyexec.SubmitRep
 }
 
 // newSubmitStep returns the request for a call, without its caller, options and arguments.
-func newSubmitStep(req pyexec.SubmitRequest) *scheduler.SubmitStep {
-	return &scheduler.SubmitStep{Number: req.Number, Module: req.Module, Target: req.Target, Type: state.TargetType(req.Type),
-		Given: scheduler.ExplicitOptions(slices.Values(req.Fields))}
+func newSubmitStep(req pyexec.SubmitRequest) *calls.SubmitStep {
+	return &calls.SubmitStep{Number: req.Number, Module: req.Module, Target: req.Target, Type: state.TargetType(req.Type),
+		Given: core.ExplicitOptions(slices.Values(req.Fields))}
 }
 
 // markSameNode records a call that only this node may run.
@@ -83,19 +84,19 @@ func (e *execution) callCompleted() {
 
 // numberCall numbers the identical calls of an execution in a durable run, so that each of them
 // matches its own earlier result.
-func (e *execution) numberCall(r *scheduler.SubmitStep, iteration pyexec.Iteration) {
-	if r.Type == scheduler.TypeItem && r.Item != nil && e.history != nil { // identified by its position in its batch
+func (e *execution) numberCall(r *calls.SubmitStep, iteration pyexec.Iteration) {
+	if r.Type == calls.TypeItem && r.Item != nil && e.history != nil { // identified by its position in its batch
 		r.Replay.Call = fmt.Sprintf("item %s %d", r.Item.Batch, r.Item.Index)
 		r.Replay.Execution = e.history.resolvedTo[r.Replay.Call]
 	}
-	if !e.assign.RunDurable || r.Type == scheduler.TypeItem {
+	if !e.assign.RunDurable || r.Type == calls.TypeItem {
 		return
 	}
 	if e.callCounts == nil {
 		e.callCounts = map[string]int{}
 	}
-	key := scheduler.CallKey(r)
-	stable := cmp.Or(scheduler.CanonicalCallKey(r), key) // the same in every attempt
+	key := calls.CallKey(r)
+	stable := cmp.Or(calls.CanonicalCallKey(r), key) // the same in every attempt
 	ordinal := e.callCounts[stable]
 	if e.history != nil {
 		r.Replay.Call = e.identify(r.Number, "The call to "+r.Target, stable[:20], &ordinal, iteration)
@@ -110,17 +111,17 @@ func (e *execution) numberCall(r *scheduler.SubmitStep, iteration pyexec.Iterati
 }
 
 // sendRequest sends a request on behalf of the execution's session.
-func (e *execution) sendRequest(r scheduler.Request, done func(scheduler.Reply)) {
+func (e *execution) sendRequest(r core.Request, done func(core.Reply)) {
 	e.a.mu.Lock()
 	defer e.a.mu.Unlock()
 	e.sendRequestLocked(r, done)
 }
 
-func (e *execution) sendRequestLocked(r scheduler.Request, done func(scheduler.Reply)) {
+func (e *execution) sendRequestLocked(r core.Request, done func(core.Reply)) {
 	if e.sessionLost || e.aborted {
 		return // the process is being killed
 	}
-	if session := scheduler.SessionField(r); session != nil {
+	if session := core.SessionField(r); session != nil {
 		*session = e.a.session
 	}
 	e.a.sendRequestLocked(r, done)
@@ -162,11 +163,11 @@ func (e *execution) cancelHandles(handles []string, done func(error)) {
 // cancelChunk cancels executions and inputs in one request. Inputs may be large, so if the changes
 // do not fit in a log entry, it splits the request in half and sends the halves sequentially.
 func (e *execution) cancelChunk(handles []string, done func(error)) {
-	e.sendRequest(&scheduler.CancelHandles{Execution: e.id, Handles: handles}, func(p scheduler.Reply) {
+	e.sendRequest(&core.CancelHandles{Execution: e.id, Handles: handles}, func(p core.Reply) {
 		switch half := len(handles) / 2; {
 		case p.Err == nil:
 			done(nil)
-		case p.Err.Code == scheduler.CodeTooLarge && half > 0:
+		case p.Err.Code == core.CodeTooLarge && half > 0:
 			e.cancelChunk(handles[:half], func(err error) {
 				if err != nil {
 					done(err)
@@ -183,8 +184,8 @@ func (e *execution) cancelChunk(handles []string, done func(error)) {
 // RejectCached turns a cache hit into a miss.
 func (e *execution) RejectCached(req pyexec.RejectRequest, reply func(pyexec.RejectReply, error)) {
 	e.do(func() {
-		r := &scheduler.RejectCached{Execution: e.id, Handle: req.Handle, Reason: e.mask.Load().Text(req.Reason), ListSimilar: req.ListSimilar}
-		e.sendRequest(r, func(p scheduler.Reply) {
+		r := &calls.RejectCached{Execution: e.id, Handle: req.Handle, Reason: e.mask.Load().Text(req.Reason), ListSimilar: req.ListSimilar}
+		e.sendRequest(r, func(p core.Reply) {
 			if p.Err != nil {
 				reply(pyexec.RejectReply{}, &pyexec.RequestError{Code: "cache_error", Message: p.Err.Message})
 				return
@@ -201,7 +202,7 @@ func (e *execution) RejectCached(req pyexec.RejectRequest, reply func(pyexec.Rej
 // Group names a group of calls.
 func (e *execution) Group(id int, name string) {
 	e.do(func() {
-		e.sendRequest(&scheduler.RegisterGroup{Execution: e.id, ID: id, Name: e.mask.Load().Text(name)}, nil)
+		e.sendRequest(&calls.RegisterGroup{Execution: e.id, ID: id, Name: e.mask.Load().Text(name)}, nil)
 	})
 }
 
@@ -212,7 +213,7 @@ func (e *execution) Label(labels map[string]string, reply func(error)) {
 		for name, value := range labels {
 			redacted[m.Text(name)] = m.Text(value)
 		}
-		e.sendRequest(&scheduler.LabelRun{Execution: e.id, Labels: redacted}, func(p scheduler.Reply) {
+		e.sendRequest(&core.LabelRun{Execution: e.id, Labels: redacted}, func(p core.Reply) {
 			if p.Err != nil {
 				reply(&pyexec.RequestError{Code: "label_error", Message: p.Err.Message})
 				return

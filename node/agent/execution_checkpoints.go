@@ -8,7 +8,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
 	"github.com/coflux-mesh/coflux/pyexec"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // maxUnsaved is the maximum number of checkpoint bytes buffered for one request, which must fit in
@@ -18,16 +19,16 @@ const maxUnsaved = 64 << 10
 // checkpointWrites buffers writes while an earlier checkpoint request is in flight, because a loop
 // may write faster than writes can be committed.
 type checkpointWrites struct {
-	list  []scheduler.CheckpointWrite
+	list  []core.CheckpointWrite
 	bytes int
 	// observed is committed together with the writes.
 	observed []state.Observation
 }
 
 // add buffers a group of related writes. The newest write to each checkpoint wins.
-func (c *checkpointWrites) add(writes ...scheduler.CheckpointWrite) {
+func (c *checkpointWrites) add(writes ...core.CheckpointWrite) {
 	for _, w := range writes {
-		c.list = slices.DeleteFunc(c.list, func(old scheduler.CheckpointWrite) bool { return old.Name == w.Name })
+		c.list = slices.DeleteFunc(c.list, func(old core.CheckpointWrite) bool { return old.Name == w.Name })
 		c.list = append(c.list, w)
 	}
 	c.bytes = 0
@@ -55,17 +56,17 @@ func (e *execution) checkpoints() (map[string]pyexec.Value, error) {
 func (e *execution) SaveCheckpoints(update pyexec.CheckpointUpdate, done func()) {
 	e.do(func() {
 		defer done()
-		var writes []scheduler.CheckpointWrite
+		var writes []core.CheckpointWrite
 		for name, v := range update.Set {
 			value, err := e.storeValue(e.ctx, &v)
 			if err != nil {
 				e.saveFailed(fmt.Sprintf("checkpoint %s: %v", name, err))
 				return
 			}
-			writes = append(writes, scheduler.CheckpointWrite{Name: name, Value: &value})
+			writes = append(writes, core.CheckpointWrite{Name: name, Value: &value})
 		}
 		for _, name := range update.Reset {
-			writes = append(writes, scheduler.CheckpointWrite{Name: name})
+			writes = append(writes, core.CheckpointWrite{Name: name})
 		}
 		if len(writes) > 0 && e.failIfHeld() { // the checkpoint would claim that the held call was made
 			return
@@ -83,7 +84,7 @@ func (e *execution) SaveCheckpoints(update pyexec.CheckpointUpdate, done func())
 			e.saveFailed(err.Error())
 		}
 		if update.KeyRead {
-			e.sendRequest(&scheduler.SaveCheckpoints{Execution: e.id, Observed: &scheduler.Observed{KeyRead: true}}, nil)
+			e.sendRequest(&calls.SaveCheckpoints{Execution: e.id, Observed: &calls.Observed{KeyRead: true}}, nil)
 		}
 		for _, warning := range update.Warnings {
 			e.warn(warning)
@@ -98,16 +99,16 @@ func (e *execution) saveLocked() {
 		return
 	}
 	e.flushStreamsLocked() // a checkpoint may record that an item was written
-	r := &scheduler.SaveCheckpoints{Execution: e.id, Writes: e.unsaved.list}
+	r := &calls.SaveCheckpoints{Execution: e.id, Writes: e.unsaved.list}
 	for _, batch := range e.history.batchesLocked(e.unsaved.observed) {
 		if r.Observed = batch; batch.More {
-			e.sendRequestLocked(&scheduler.SaveCheckpoints{Execution: e.id, Observed: batch}, nil)
+			e.sendRequestLocked(&calls.SaveCheckpoints{Execution: e.id, Observed: batch}, nil)
 		}
 	}
 	e.unsaved = checkpointWrites{}
 	e.savesInFlight++
-	e.sendRequestLocked(r, func(p scheduler.Reply) {
-		if p.Err != nil && p.Err.Code != scheduler.CodeFenced && p.Err.Code != scheduler.CodeCancelled {
+	e.sendRequestLocked(r, func(p core.Reply) {
+		if p.Err != nil && p.Err.Code != core.CodeFenced && p.Err.Code != core.CodeCancelled {
 			e.do(func() { e.saveFailed(p.Err.Message) })
 		}
 		e.a.mu.Lock()
@@ -132,7 +133,7 @@ func (e *execution) Flush(reply func(error)) {
 		e.a.mu.Lock()
 		defer e.a.mu.Unlock()
 		e.saveLocked()
-		e.sendRequestLocked(&scheduler.SaveCheckpoints{Execution: e.id}, func(p scheduler.Reply) {
+		e.sendRequestLocked(&calls.SaveCheckpoints{Execution: e.id}, func(p core.Reply) {
 			e.do(func() {
 				switch {
 				case p.Err != nil:

@@ -6,7 +6,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/pyexec"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // cleanup is the state of a workflow with the cleanup option. It is accessed only from the
@@ -18,13 +18,13 @@ type cleanup struct {
 }
 
 // errInterrupted refuses the requests of a workflow that has to clean up.
-var errInterrupted = &pyexec.RequestError{Code: scheduler.CodeInterrupted, Message: "the workflow was cancelled or has timed out"}
+var errInterrupted = &pyexec.RequestError{Code: core.CodeInterrupted, Message: "the workflow was cancelled or has timed out"}
 
 // Cleanup records the cleanup option, and replies with the state of the clean-up.
 func (e *execution) Cleanup(req pyexec.CleanupRequest, reply func(pyexec.CleanupReply, error)) {
 	e.do(func() {
 		e.cleanup.timeoutMS = int64(req.Timeout)
-		e.sendRequest(&scheduler.SyncCleanup{Execution: e.id, Timeout: int64(req.Timeout), Raised: req.Started}, func(p scheduler.Reply) {
+		e.sendRequest(&core.SyncCleanup{Execution: e.id, Timeout: int64(req.Timeout), Raised: req.Started}, func(p core.Reply) {
 			if p.Err != nil {
 				reply(pyexec.CleanupReply{}, &pyexec.RequestError{Code: "cleanup_error", Message: p.Err.Message})
 				return
@@ -49,7 +49,7 @@ func (e *execution) AwaitInterruption(reply func(pyexec.Interruption)) {
 // StartCleanup starts the clean-up of a workflow that has exceeded its timeout.
 func (e *execution) StartCleanup() {
 	e.do(func() {
-		e.sendRequest(&scheduler.SyncCleanup{Execution: e.id, Timeout: e.cleanup.timeoutMS, TimedOut: e.timeoutReason()}, nil)
+		e.sendRequest(&core.SyncCleanup{Execution: e.id, Timeout: e.cleanup.timeoutMS, TimedOut: e.timeoutReason()}, nil)
 	})
 }
 

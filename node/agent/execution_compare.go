@@ -7,7 +7,8 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/value/preview"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/replay"
 )
 
@@ -16,9 +17,9 @@ const readTimeout = 10 * time.Second
 
 // readCalls fetches a recorded call from the leader. It returns nil if there is no response. A step
 // without a run belongs to the execution's own.
-func (e *execution) readCalls(step state.StepID) *scheduler.Calls {
-	response := make(chan *scheduler.Calls, 1)
-	e.sendRequest(&scheduler.ReadCalls{Execution: e.id, Run: step.Run, Step: step.Number}, func(p scheduler.Reply) { response <- p.Response.Calls })
+func (e *execution) readCalls(step state.StepID) *core.Calls {
+	response := make(chan *core.Calls, 1)
+	e.sendRequest(&calls.ReadCalls{Execution: e.id, Run: step.Run, Step: step.Number}, func(p core.Reply) { response <- p.Response.Calls })
 	select {
 	case found := <-response:
 		return found
@@ -30,20 +31,20 @@ func (e *execution) readCalls(step state.StepID) *scheduler.Calls {
 
 // readEarlier fetches the earlier call of a conflict. It returns only the target if there is no
 // response.
-func (e *execution) readEarlier(c *replay.Conflict) *scheduler.Calls {
+func (e *execution) readEarlier(c *replay.Conflict) *core.Calls {
 	step, target := state.StepID{Number: c.Earlier.Step}, c.Earlier.Target
 	if id, ok := state.ParseStepID(c.Step); ok {
 		step, target = id, c.Call.Target
 	}
-	return cmp.Or(e.readCalls(step), &scheduler.Calls{Recorded: scheduler.Call{Target: target}})
+	return cmp.Or(e.readCalls(step), &core.Calls{Recorded: core.Call{Target: target}})
 }
 
-func callOf(r *scheduler.SubmitStep) scheduler.Call {
-	return scheduler.Call{Module: r.Module, Target: r.Target, Arguments: r.Arguments}
+func callOf(r *calls.SubmitStep) core.Call {
+	return core.Call{Module: r.Module, Target: r.Target, Arguments: r.Arguments}
 }
 
 // compareCalls returns lines that show two calls, and the first argument in which they differ.
-func compareCalls(recorded, actual scheduler.Call) string {
+func compareCalls(recorded, actual core.Call) string {
 	msg := fmt.Sprintf("  before: %s\n  now:    %s\n", preview.Call(recorded.Target, recorded.Arguments), preview.Call(actual.Target, actual.Arguments))
 	if recorded.Target != actual.Target {
 		return msg
@@ -53,7 +54,7 @@ func compareCalls(recorded, actual scheduler.Call) string {
 	}
 	key := func(v state.Value) string {
 		canonical, _ := state.SplitCanonical(v.Canonical)
-		return cmp.Or(canonical, scheduler.CallKey(&scheduler.SubmitStep{Arguments: []state.Value{v}}))
+		return cmp.Or(canonical, calls.CallKey(&calls.SubmitStep{Arguments: []state.Value{v}}))
 	}
 	for i := range min(len(recorded.Arguments), len(actual.Arguments)) {
 		if key(recorded.Arguments[i]) == key(actual.Arguments[i]) {

@@ -9,7 +9,8 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/value/preview"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/replay"
 )
 
@@ -36,17 +37,17 @@ func (e *execution) describeStop(c *replay.Conflict) string {
 		earlier := e.readEarlier(c)
 		return fmt.Sprintf("%s was stopped: after a change, a new call may repeat one that %s made earlier (step %s).\n%sThe new call was not started.\n%s",
 			e.assign.Target, cmp.Or(c.Caller, "a caller"), c.Step, compareCalls(earlier.Recorded, callOf(c.Call.SubmitStep)),
-			e.describeChoices(scheduler.ChangeOfCode, c, e.describeRemedy(c, earlier)))
+			e.describeChoices(calls.ChangeOfCode, c, e.describeRemedy(c, earlier)))
 	case replay.ContradictsDecision:
 		change := e.history.attempt.Change()
 		return fmt.Sprintf("%s was stopped: %s, and it may contradict an earlier decision.\n%sThe new one was not started.\n%s",
 			e.assign.Target, change, compareWithDecision(c.EarlierOperation, formatNew(c)), e.describeChoices(change, c, nil))
 	case replay.RepeatsMovedDecision:
 		return fmt.Sprintf("%s was stopped: the code has changed, and it may contradict an earlier decision: %s.\n%s",
-			e.assign.Target, c.Refusal.Message, e.describeChoices(scheduler.ChangeOfCode, c, nil))
+			e.assign.Target, c.Refusal.Message, e.describeChoices(calls.ChangeOfCode, c, nil))
 	case replay.ContinuesEarly:
 		recorded, change, advice := e.readEarlier(c).Recorded, e.history.attempt.Change(), acceptAllAdvice(e.run)
-		if change == scheduler.ChangeOfCode {
+		if change == calls.ChangeOfCode {
 			advice = e.oldCodeAdvice(e.run) + "\n" + advice
 		}
 		return fmt.Sprintf("%s was stopped: %s, and the next run may repeat an earlier call.\n  before: %s\n  now:    continue_as_new()\nThe next run was not started.\n%s",
@@ -97,7 +98,7 @@ func (e *execution) describeCalleeStop(message string) string {
 var rerunCommand = regexp.MustCompile(`('coflux runs rerun (?:--[^']+ )?)R\w+'`)
 
 // describeDivergence explains a difference between two attempts that ran the same code.
-func (e *execution) describeDivergence(recorded, actual scheduler.Call) string {
+func (e *execution) describeDivergence(recorded, actual core.Call) string {
 	return e.assign.Target + " is not deterministic: on replay, it made a new call in place of an earlier one.\n" + compareCalls(recorded, actual) +
 		determinismAdvice
 }
@@ -138,7 +139,7 @@ func (e *execution) describeRepetition(c *replay.Conflict) string {
 
 // explainRepetition returns a line that says why a new call of target may repeat an earlier call, or ""
 // if that is evident.
-func explainRepetition(earlier scheduler.ChangedCall, target string) string {
+func explainRepetition(earlier calls.ChangedCall, target string) string {
 	switch {
 	case earlier.Unrunnable:
 		return fmt.Sprintf("The earlier call has not finished, and %s no longer exists. It may have started before it was interrupted.\n", earlier.Target)
@@ -162,11 +163,11 @@ func explainRepetition(earlier scheduler.ChangedCall, target string) string {
 	return fmt.Sprintf("%s or one of its calls has restart=False, so any new call before it could be its replacement.\n", earlier.Target)
 }
 
-func compareWithDecision(decided *scheduler.Operation, now string) string {
+func compareWithDecision(decided *calls.Operation, now string) string {
 	outcome := "The earlier question was answered, and has not been asked again. A question with with_key() keeps its answer when it is reworded."
 	if decided.Decision.TimedOut {
 		outcome = "The earlier wait has timed out, other calls have reacted to that, and it has not been made again."
-	} else if decided.Kind == scheduler.OperationWait {
+	} else if decided.Kind == calls.OperationWait {
 		outcome = "The earlier wait has received its event, and has not been made again."
 	}
 	return fmt.Sprintf("  before: %s\n  now:    %s\n%s\n", formatOperation(*decided), now, outcome)
@@ -187,14 +188,14 @@ func (e *execution) describeOmittedEffect(c *replay.Conflict) string {
 
 // describeChange returns the beginning of a warning about the effects of a change.
 func (e *execution) describeChange() string {
-	if change := e.history.attempt.Change(); change != scheduler.ChangeOfCode {
+	if change := e.history.attempt.Change(); change != calls.ChangeOfCode {
 		return e.assign.Target + " has resumed, but " + change + ", and "
 	}
 	return "The code of " + e.assign.Target + " has changed, and "
 }
 
 // describeRemedy returns the choice that the remedy of a conflict adds, if any.
-func (e *execution) describeRemedy(c *replay.Conflict, earlier *scheduler.Calls) []string {
+func (e *execution) describeRemedy(c *replay.Conflict, earlier *core.Calls) []string {
 	switch step := cmp.Or(c.Step, e.stepName(c.Earlier.Step)); {
 	case c.Remedy == replay.ReuseResult:
 		return []string{reuseAdvice(step, c.Run)}
@@ -209,9 +210,9 @@ func (e *execution) describeRemedy(c *replay.Conflict, earlier *scheduler.Calls)
 // describeChoices explains how to continue a run that has stopped, one way per line.
 func (e *execution) describeChoices(change string, c *replay.Conflict, advice []string) string {
 	switch change {
-	case scheduler.NoChange: // the next attempt would probably make yet another call
+	case calls.NoChange: // the next attempt would probably make yet another call
 		return strings.Join(append(advice, acceptAllAdvice(c.Run), determinismAdvice), "\n")
-	case scheduler.ChangeOfCode:
+	case calls.ChangeOfCode:
 		advice = slices.Insert(advice, 0, e.oldCodeAdvice(c.Run))
 	}
 	return strings.Join(append(advice, "To accept only this difference, even if that repeats an effect, run 'coflux runs rerun --accept "+c.DifferenceID+" "+c.Run+"'.",
@@ -241,7 +242,7 @@ func formatNew(c *replay.Conflict) string {
 	return formatOperation(c.Operation.Operation)
 }
 
-func formatOperation(o scheduler.Operation) string {
+func formatOperation(o calls.Operation) string {
 	text := fmt.Sprintf("%s(%q)", o.Kind, o.Subject)
 	if len(o.Values) > 0 {
 		return preview.Call(text, o.Values)

@@ -7,7 +7,8 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/pyexec"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // AwaitEvent creates the input that receives an event. The process waits for it with Select.
@@ -18,18 +19,18 @@ func (e *execution) AwaitEvent(req pyexec.EventRequest, reply func(pyexec.EventR
 			reply(pyexec.EventReply{}, err)
 			return
 		}
-		r := &scheduler.AwaitEvent{EventCall: call, Timeout: req.Timeout, Continues: req.Continues}
+		r := &calls.AwaitEvent{EventCall: call, Timeout: req.Timeout, Continues: req.Continues}
 		if e.history == nil || len(e.history.done) == 0 && req.CompletedBy == "" { // otherwise identify chooses each ordinal
 			r.SkipBefore = req.SkipBefore
 		}
-		e.sendOperation(r, req.OperationHints, func(p scheduler.Reply) {
+		e.sendOperation(r, req.OperationHints, func(p core.Reply) {
 			if p.Err != nil {
 				reply(pyexec.EventReply{}, eventError(p.Err))
 				return
 			}
 			e.evictOutcome(p.Response.InputID) // an earlier attempt may have returned its event
 			e.setEventKey(p.Response.InputID, req.Key)
-			wait := cmp.Or(p.Response.Wait, &scheduler.WaitResponse{})
+			wait := cmp.Or(p.Response.Wait, &core.WaitResponse{})
 			e.do(func() { // Python sends no other wait until it has the reply
 				e.skipEventCalls(&req, wait.Skipped)
 				reply(pyexec.EventReply{ID: p.Response.InputID, Stale: p.Response.Stale, Void: wait.Void, Consumed: wait.Consumed, Order: wait.Order}, nil)
@@ -51,7 +52,7 @@ func (e *execution) setEventKey(input, key string) {
 // ConsumeEvent makes the outcome of a wait final.
 func (e *execution) ConsumeEvent(req pyexec.EventRequest, reply func(pyexec.EventReply, error)) {
 	e.do(func() {
-		e.sendRequest(&scheduler.ConsumeEvent{Execution: e.id, Input: req.Input}, func(p scheduler.Reply) {
+		e.sendRequest(&calls.ConsumeEvent{Execution: e.id, Input: req.Input}, func(p core.Reply) {
 			if p.Err != nil {
 				reply(pyexec.EventReply{}, eventError(p.Err))
 				return
@@ -83,7 +84,7 @@ func (e *execution) evictOutcome(handle string) {
 func (e *execution) SendEvent(req pyexec.EventRequest, reply func(pyexec.EventReply, error)) {
 	e.do(func() {
 		call, err := e.eventCall(&req, "send", "Sending the event ")
-		r := &scheduler.EmitEvent{EventCall: call, IdempotencyKey: req.IdempotencyKey, Cleanup: req.Cleanup}
+		r := &calls.EmitEvent{EventCall: call, IdempotencyKey: req.IdempotencyKey, Cleanup: req.Cleanup}
 		if err == nil {
 			r.Value, err = e.storeValue(e.ctx, &req.Value)
 		}
@@ -91,7 +92,7 @@ func (e *execution) SendEvent(req pyexec.EventRequest, reply func(pyexec.EventRe
 			reply(pyexec.EventReply{}, err)
 			return
 		}
-		e.sendOperation(r, req.OperationHints, func(p scheduler.Reply) {
+		e.sendOperation(r, req.OperationHints, func(p core.Reply) {
 			if p.Err != nil {
 				reply(pyexec.EventReply{}, eventError(p.Err))
 				return
@@ -103,9 +104,9 @@ func (e *execution) SendEvent(req pyexec.EventRequest, reply func(pyexec.EventRe
 
 // eventCall numbers the sends or waits of an execution that have the same key, so that each of them
 // matches its counterpart in an earlier attempt.
-func (e *execution) eventCall(req *pyexec.EventRequest, verb, descriptionPrefix string) (scheduler.EventCall, error) {
+func (e *execution) eventCall(req *pyexec.EventRequest, verb, descriptionPrefix string) (calls.EventCall, error) {
 	if e.mask.Load().Text(req.Key+"\n"+req.IdempotencyKey) != req.Key+"\n"+req.IdempotencyKey {
-		return scheduler.EventCall{}, &pyexec.RequestError{Code: "event_error", Message: "the key contains a secret, but keys are visible to everyone who can read the workspace"}
+		return calls.EventCall{}, &pyexec.RequestError{Code: "event_error", Message: "the key contains a secret, but keys are visible to everyone who can read the workspace"}
 	}
 	if e.promptCounts == nil {
 		e.promptCounts = map[string]int{}
@@ -116,10 +117,10 @@ func (e *execution) eventCall(req *pyexec.EventRequest, verb, descriptionPrefix 
 		e.identify(req.Number, descriptionPrefix+req.Key, counter, &ordinal, req.Iteration)
 	}
 	e.promptCounts[counter] = ordinal
-	return scheduler.EventCall{Execution: e.id, Number: req.Number, Key: req.Key, Call: name + " " + strconv.Itoa(ordinal), Item: req.Item}, nil
+	return calls.EventCall{Execution: e.id, Number: req.Number, Key: req.Key, Call: name + " " + strconv.Itoa(ordinal), Item: req.Item}, nil
 }
 
-// eventCallNames returns the prefix of a request's scheduler.EventCall.Call, and its key in
+// eventCallNames returns the prefix of a request's calls.EventCall.Call, and its key in
 // promptCounts.
 func eventCallNames(req *pyexec.EventRequest, verb string) (name, counter string) {
 	name = fmt.Sprintf("%s %q %q", verb, req.Position, req.IdempotencyKey)
@@ -130,8 +131,8 @@ func eventCallNames(req *pyexec.EventRequest, verb string) (name, counter string
 	return name, counter
 }
 
-func eventError(refusal *scheduler.Error) error {
-	if refusal.Code == scheduler.CodeInterrupted {
+func eventError(refusal *core.Error) error {
+	if refusal.Code == core.CodeInterrupted {
 		return errInterrupted
 	}
 	message := refusal.Message

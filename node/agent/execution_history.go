@@ -9,7 +9,8 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/pyexec"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/replay"
 )
 
@@ -47,7 +48,7 @@ type history struct {
 }
 
 // newHistory returns nil if nothing is recorded.
-func newHistory(run, target string, h *scheduler.History, checkpoints []scheduler.CheckpointWrite) *history {
+func newHistory(run, target string, h *calls.History, checkpoints []core.CheckpointWrite) *history {
 	if h == nil || h.Unavailable != "" {
 		return nil
 	}
@@ -71,12 +72,12 @@ func newHistory(run, target string, h *scheduler.History, checkpoints []schedule
 }
 
 // track records the values of checkpoints, and appends the writes that revert some of them.
-func (h *history) track(writes []scheduler.CheckpointWrite, update *pyexec.CheckpointUpdate) []scheduler.CheckpointWrite {
+func (h *history) track(writes []core.CheckpointWrite, update *pyexec.CheckpointUpdate) []core.CheckpointWrite {
 	if h == nil {
 		return writes
 	}
 	for _, name := range update.Revert {
-		writes = append(writes, scheduler.CheckpointWrite{Name: name, Value: h.previous[name]})
+		writes = append(writes, core.CheckpointWrite{Name: name, Value: h.previous[name]})
 	}
 	for _, w := range writes {
 		if update.SavePrevious || len(update.Revert) > 0 {
@@ -98,7 +99,7 @@ func (e *execution) historyForPython() *pyexec.History {
 		return &pyexec.History{Unavailable: "recording the history of a durable run requires version 0.2.0 or newer on every node, but the leader is running an older version"}
 	}
 	out := &pyexec.History{NextID: h.NextID, Strict: h.Strict, Suspensions: h.Suspensions, Unavailable: h.Unavailable, Calls: len(h.Calls) + len(h.ChangedCalls),
-		Recurrent: e.assign.Recurrent, Changed: h.Change != scheduler.NoChange}
+		Recurrent: e.assign.Recurrent, Changed: h.Change != calls.NoChange}
 	if h.Journal != nil {
 		out.Calls += len(h.Journal.Operations)
 	}
@@ -173,7 +174,7 @@ func (e *execution) observedLocked(update *pyexec.CheckpointUpdate) (list []stat
 	}
 	if update.Strict != nil {
 		h.attempt.Strict = *update.Strict
-		e.sendRequestLocked(&scheduler.SaveCheckpoints{Execution: e.id, Observed: &scheduler.Observed{Strict: update.Strict}}, nil)
+		e.sendRequestLocked(&calls.SaveCheckpoints{Execution: e.id, Observed: &calls.Observed{Strict: update.Strict}}, nil)
 	}
 	if h.deadlineLost = h.deadlineLost || update.DeadlineLost; len(update.BlockedOn) > 0 {
 		e.applyLocked(h.attempt.Blocked(update.BlockedOn))
@@ -221,10 +222,10 @@ func (e *execution) observedLocked(update *pyexec.CheckpointUpdate) (list []stat
 
 // batchesLocked splits observations into requests. They take effect only once the last one is
 // committed.
-func (h *history) batchesLocked(list []state.Observation) (batches []*scheduler.Observed) {
+func (h *history) batchesLocked(list []state.Observation) (batches []*calls.Observed) {
 	for part := range slices.Chunk(list, maxBatch) {
 		h.batches++
-		batches = append(batches, &scheduler.Observed{Number: h.batches, List: part, More: true})
+		batches = append(batches, &calls.Observed{Number: h.batches, List: part, More: true})
 	}
 	if len(batches) > 0 {
 		batches[len(batches)-1].More = false
@@ -237,6 +238,6 @@ func (e *execution) warn(msg string) {
 	msg = e.mask.Load().Text(msg)
 	e.Log(levelWarning, &msg, nil)
 	if e.history != nil || e.cleanup.timeoutMS > 0 {
-		e.sendRequest(&scheduler.SaveCheckpoints{Execution: e.id, Observed: &scheduler.Observed{Warning: msg}}, nil)
+		e.sendRequest(&calls.SaveCheckpoints{Execution: e.id, Observed: &calls.Observed{Warning: msg}}, nil)
 	}
 }

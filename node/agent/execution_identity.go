@@ -7,7 +7,8 @@ import (
 	"strings"
 
 	"github.com/coflux-mesh/coflux/pyexec"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // callIdentities numbers the equal calls and maps of an execution, for their idempotency keys. It is
@@ -29,11 +30,11 @@ func (c *callIdentities) number(scope, content string) string {
 }
 
 // identityOf returns the identity of a call that numberCall has seen, or nil if it has none.
-func (e *execution) identityOf(r *scheduler.SubmitStep, origin pyexec.CallOrigin) *scheduler.CallIdentity {
+func (e *execution) identityOf(r *calls.SubmitStep, origin pyexec.CallOrigin) *core.CallIdentity {
 	if e.assign.Items > 0 && origin.Scope == "" {
 		return nil
 	}
-	id, ids, part := &scheduler.CallIdentity{Scope: origin.Scope}, &e.identities, origin.Part
+	id, ids, part := &core.CallIdentity{Scope: origin.Scope}, &e.identities, origin.Part
 	if part != nil && r.Items == 0 {
 		id.Item = strconv.Itoa(part.Index) + " " + part.Hash
 	}
@@ -68,10 +69,10 @@ func (e *execution) identityOf(r *scheduler.SubmitStep, origin pyexec.CallOrigin
 }
 
 // numberedCall returns the content of a call, followed by "#" and the number of earlier equal calls.
-func (e *execution) numberedCall(r *scheduler.SubmitStep, origin pyexec.CallOrigin) string {
+func (e *execution) numberedCall(r *calls.SubmitStep, origin pyexec.CallOrigin) string {
 	if r.Replay.Call != "" && origin.Scope == "" { // its number skips completed loop iterations
 		return r.Replay.Call
 	}
 	// It has the form of Replay.Call, because an item may run in a batch or alone.
-	return e.identities.number(origin.Scope, cmp.Or(scheduler.CanonicalCallKey(r), scheduler.CallKey(r))[:20]+origin.Checkpoints)
+	return e.identities.number(origin.Scope, cmp.Or(calls.CanonicalCallKey(r), calls.CallKey(r))[:20]+origin.Checkpoints)
 }

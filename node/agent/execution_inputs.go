@@ -10,7 +10,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/value/schema"
 	"github.com/coflux-mesh/coflux/pyexec"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // Input prompts a user for input. The schema is validated once, here, because it never changes.
@@ -29,7 +30,7 @@ func (e *execution) Input(req pyexec.InputRequest, reply func(pyexec.InputReply,
 			fail(inputError(err.Error()))
 			return
 		}
-		r := &scheduler.SubmitInput{Execution: e.id, Number: req.Number, Key: req.Key, FormerKey: req.LegacyKey, Template: req.Template, Schema: req.Schema,
+		r := &calls.SubmitInput{Execution: e.id, Number: req.Number, Key: req.Key, FormerKey: req.LegacyKey, Template: req.Template, Schema: req.Schema,
 			Initial: req.Initial, Title: req.Title, Actions: req.Actions, Requires: req.Requires, Reused: req.Reused, Alias: req.Alias}
 		if req.Unshared {
 			r.Ordinal = e.countPrompt(&req)
@@ -43,7 +44,7 @@ func (e *execution) Input(req pyexec.InputRequest, reply func(pyexec.InputReply,
 			}
 			r.Placeholders = append(r.Placeholders, state.Placeholder{Name: name, Value: value})
 		}
-		e.sendOperation(r, req.OperationHints, func(p scheduler.Reply) {
+		e.sendOperation(r, req.OperationHints, func(p core.Reply) {
 			if p.Err != nil {
 				fail(inputError(p.Err.Error()))
 				return

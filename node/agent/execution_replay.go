@@ -5,7 +5,8 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/pyexec"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/replay"
 )
 
@@ -21,7 +22,7 @@ var holdTimeouts = map[replay.Timer]time.Duration{
 }
 
 // callLocked sends a call, subject to the execution's history.
-func (e *execution) callLocked(r *scheduler.SubmitStep, hints replay.CallHints, done func(scheduler.Reply)) {
+func (e *execution) callLocked(r *calls.SubmitStep, hints replay.CallHints, done func(core.Reply)) {
 	if e.history == nil {
 		e.sendRequestLocked(r, done)
 		return
@@ -30,7 +31,7 @@ func (e *execution) callLocked(r *scheduler.SubmitStep, hints replay.CallHints, 
 }
 
 // sendOperation is like callLocked for a question or an event.
-func (e *execution) sendOperation(r scheduler.Request, hints pyexec.OperationHints, done func(scheduler.Reply)) {
+func (e *execution) sendOperation(r core.Request, hints pyexec.OperationHints, done func(core.Reply)) {
 	e.a.mu.Lock()
 	defer e.a.mu.Unlock()
 	if e.history == nil {
@@ -46,7 +47,7 @@ func (e *execution) applyLocked(d replay.Decision) {
 	for _, r := range d.Send {
 		switch r := r.(type) {
 		case *replay.Call:
-			e.sendRequestLocked(r.SubmitStep, func(p scheduler.Reply) { e.handleCallReply(r, p) })
+			e.sendRequestLocked(r.SubmitStep, func(p core.Reply) { e.handleCallReply(r, p) })
 		case *replay.Operation:
 			e.sendRequestLocked(r.Request, e.stopIfMoved(r.Done))
 		}
@@ -70,7 +71,7 @@ func (e *execution) setHoldTimerLocked(timer *Timer, change replay.Timer, expire
 	}
 }
 
-func (e *execution) handleCallReply(c *replay.Call, p scheduler.Reply) {
+func (e *execution) handleCallReply(c *replay.Call, p core.Reply) {
 	h := e.history
 	e.a.mu.Lock()
 	if id := p.Response.ExecutionID; id != "" {
@@ -91,8 +92,8 @@ func (e *execution) handleCallReply(c *replay.Call, p scheduler.Reply) {
 
 // stopIfMoved returns a callback for the reply to an operation, which calls done unless the reply is a
 // conflict.
-func (e *execution) stopIfMoved(done func(scheduler.Reply)) func(scheduler.Reply) {
-	return func(p scheduler.Reply) {
+func (e *execution) stopIfMoved(done func(core.Reply)) func(core.Reply) {
+	return func(p core.Reply) {
 		if found := replay.OperationReply(p); found != nil {
 			e.do(func() { e.stopAt(found) })
 		} else {
@@ -175,7 +176,7 @@ func (e *execution) failChanged(message string) { e.stop(message, state.ReasonCh
 
 func (e *execution) stop(message, reason string) {
 	e.report(state.Result{Type: state.ResultError, Reason: reason,
-		Error: &state.Error{Type: scheduler.ErrorNondeterminism, Message: e.mask.Load().Text(message), Retryable: new(false), Location: e.location()}})
+		Error: &state.Error{Type: core.ErrorNondeterminism, Message: e.mask.Load().Text(message), Retryable: new(false), Location: e.location()}})
 	e.diverged.Store(true)
 	e.a.Runner.Kill(e.id)
 }

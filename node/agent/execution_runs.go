@@ -5,13 +5,14 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/pyexec"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // StartRun starts a run that is independent of the execution.
 func (e *execution) StartRun(req pyexec.StartRunRequest, reply func(string, error)) {
 	e.do(func() {
-		r := &scheduler.StartRun{Execution: e.id, Module: req.Module, Target: req.Target, IdempotencyKey: req.IdempotencyKey, Transient: req.Transient,
+		r := &calls.StartRun{Execution: e.id, Module: req.Module, Target: req.Target, IdempotencyKey: req.IdempotencyKey, Transient: req.Transient,
 			Priority: req.Priority, At: req.At, Labels: state.Labels{}, Trace: state.TraceContext(req.Trace)}
 		if req.Requires != nil {
 			r.Requires = new(state.Tags(req.Requires))
@@ -28,7 +29,7 @@ func (e *execution) StartRun(req pyexec.StartRunRequest, reply func(string, erro
 			}
 			r.Arguments = append(r.Arguments, argument)
 		}
-		e.sendRequest(r, func(p scheduler.Reply) {
+		e.sendRequest(r, func(p core.Reply) {
 			if p.Err != nil {
 				reply("", &pyexec.RequestError{Code: p.Err.Code, Message: p.Err.Message})
 				return
@@ -41,7 +42,7 @@ func (e *execution) StartRun(req pyexec.StartRunRequest, reply func(string, erro
 // RevokeTasks revokes Celery tasks in the execution's workspace.
 func (e *execution) RevokeTasks(req pyexec.RevokeRequest, reply func(error)) {
 	e.do(func() {
-		e.sendRequest(&scheduler.RevokeTasks{Execution: e.id, IDs: req.IDs, Terminate: req.Terminate}, func(p scheduler.Reply) {
+		e.sendRequest(&core.RevokeTasks{Execution: e.id, IDs: req.IDs, Terminate: req.Terminate}, func(p core.Reply) {
 			if p.Err != nil {
 				reply(&pyexec.RequestError{Code: p.Err.Code, Message: p.Err.Message})
 				return

@@ -5,7 +5,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/pyexec/stack"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
 )
 
 // pendingSelect is an execution's pending wait.
@@ -117,7 +117,7 @@ func (q *pendingSelect) resolveLocked() bool {
 	}
 	o, reply := q.found[winner], q.reply
 	if h := q.handles[winner]; o.Result != nil && o.Result.Type.Failed() && !q.e.seenFailures[h] {
-		q.e.sendRequestLocked(&scheduler.AddDependency{Execution: q.e.id, Requested: []string{h}}, nil) // the failure is handled
+		q.e.sendRequestLocked(&calls.AddDependency{Execution: q.e.id, Requested: []string{h}}, nil) // the failure is handled
 	}
 	if o.Result != nil && o.Result.Type != state.ResultValue {
 		q.e.recordSeenFailureLocked(q.handles[winner])

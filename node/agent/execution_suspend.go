@@ -4,7 +4,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/pyexec"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // Suspend ends the execution without an outcome, so that another attempt can resume it later. The
@@ -15,7 +15,7 @@ func (e *execution) Suspend(req pyexec.SuspendRequest, reply func(error)) {
 			return
 		}
 		e.warnIfDiverged(false)
-		r := &scheduler.Suspend{Execution: e.id, Delay: int64(req.Delay), ExecuteAfter: int64(req.ExecuteAfter), Replays: req.Replay}
+		r := &core.Suspend{Execution: e.id, Delay: int64(req.Delay), ExecuteAfter: int64(req.ExecuteAfter), Replays: req.Replay}
 		if r.Delay > 0 {
 			r.ExecuteAfter = 0 // it was computed with a different clock
 		}
@@ -24,7 +24,7 @@ func (e *execution) Suspend(req pyexec.SuspendRequest, reply func(error)) {
 		}
 		e.a.mu.Lock()
 		defer e.a.mu.Unlock()
-		e.suspendLocked(r, func(err *scheduler.Error) {
+		e.suspendLocked(r, func(err *core.Error) {
 			if err != nil {
 				reply(&pyexec.RequestError{Code: "suspend_error", Message: err.Message})
 				return
@@ -36,11 +36,11 @@ func (e *execution) Suspend(req pyexec.SuspendRequest, reply func(error)) {
 
 // suspendLocked requests the suspension. done is called with the reason if the request is refused,
 // or with nil right before the process is killed. The caller must hold mu.
-func (e *execution) suspendLocked(r *scheduler.Suspend, done func(refusal *scheduler.Error)) {
+func (e *execution) suspendLocked(r *core.Suspend, done func(refusal *core.Error)) {
 	e.suspending = true
 	e.flushStreamsLocked()
 	e.saveLocked()
-	e.sendRequestLocked(r, func(p scheduler.Reply) {
+	e.sendRequestLocked(r, func(p core.Reply) {
 		if p.Err != nil {
 			e.a.mu.Lock()
 			e.suspending = false
@@ -57,13 +57,13 @@ func (e *execution) suspendLocked(r *scheduler.Suspend, done func(refusal *sched
 // its limits: a mesh that refuses the option releases them anyway.
 func (e *execution) KeepLimits(keep bool, reply func(error)) {
 	e.do(func() {
-		r := &scheduler.KeepLimits{Execution: e.id, Keep: keep}
+		r := &core.KeepLimits{Execution: e.id, Keep: keep}
 		if !keep {
 			e.sendRequest(r, nil)
 			reply(nil)
 			return
 		}
-		e.sendRequest(r, func(p scheduler.Reply) {
+		e.sendRequest(r, func(p core.Reply) {
 			if p.Err != nil {
 				reply(&pyexec.RequestError{Code: "keep_limits_error", Message: p.Err.Message})
 				return
@@ -78,7 +78,7 @@ func (e *execution) KeepLimits(keep bool, reply func(error)) {
 // hold mu.
 func (q *pendingSelect) suspendLocked() {
 	q.suspending = true
-	r := &scheduler.Suspend{Execution: q.e.id}
+	r := &core.Suspend{Execution: q.e.id}
 	for _, h := range q.handles {
 		kind := state.KindExecution
 		if _, isInput := state.ParseInputID(h); isInput {
@@ -88,7 +88,7 @@ func (q *pendingSelect) suspendLocked() {
 		}
 		r.Handles = append(r.Handles, state.Reference{Kind: kind, ID: h})
 	}
-	q.e.suspendLocked(r, func(refusal *scheduler.Error) {
+	q.e.suspendLocked(r, func(refusal *core.Error) {
 		if refusal == nil {
 			return // abandonWaitsLocked completes this wait along with all others
 		}

@@ -7,7 +7,8 @@ import (
 
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/pyexec"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // State reads or writes a variable. If another run holds its lock, the reply has a handle to wait
@@ -18,17 +19,17 @@ func (e *execution) State(req pyexec.StateRequest, reply func(pyexec.StateReply,
 			reply(pyexec.StateReply{}, fmt.Errorf("a state name must not contain a secret"))
 			return
 		}
-		var r scheduler.Request = &scheduler.ReadVariable{Execution: e.id, Number: req.Number, Name: req.Name, Peek: req.Peek, Replays: req.ReplayOf}
+		var r core.Request = &core.ReadVariable{Execution: e.id, Number: req.Number, Name: req.Name, Peek: req.Peek, Replays: req.ReplayOf}
 		if req.Value != nil {
 			value, err := e.storeValue(e.ctx, req.Value)
 			if err != nil {
 				reply(pyexec.StateReply{}, fmt.Errorf("state %s: %w", req.Name, err))
 				return
 			}
-			r = &scheduler.WriteVariable{Execution: e.id, Number: req.Number, Name: req.Name, Value: value}
+			r = &core.WriteVariable{Execution: e.id, Number: req.Number, Name: req.Name, Value: value}
 			e.wroteState = true
 		}
-		e.sendRequest(r, func(p scheduler.Reply) {
+		e.sendRequest(r, func(p core.Reply) {
 			go func() { reply(e.stateReply(req.Name, p)) }() // it may have to fetch blobs
 		})
 	})
@@ -44,7 +45,7 @@ func (e *execution) reportSeenFailures() {
 	e.a.mu.Lock()
 	defer e.a.mu.Unlock()
 	for chunk := range slices.Chunk(slices.Sorted(maps.Keys(e.seenFailures)), wire.HandlesPerRequest) {
-		e.sendRequestLocked(&scheduler.AddDependency{Execution: e.id, On: chunk}, nil)
+		e.sendRequestLocked(&calls.AddDependency{Execution: e.id, On: chunk}, nil)
 	}
 }
 
@@ -57,10 +58,10 @@ func (e *execution) recordSeenFailureLocked(handle string) {
 	e.seenFailures[handle] = true
 }
 
-func (e *execution) stateReply(name string, p scheduler.Reply) (pyexec.StateReply, error) {
+func (e *execution) stateReply(name string, p core.Reply) (pyexec.StateReply, error) {
 	switch {
 	case p.Err == nil:
-	case p.Err.Code == scheduler.CodeBadRequest || p.Err.Code == scheduler.CodeTooLarge: // a retry cannot help
+	case p.Err.Code == core.CodeBadRequest || p.Err.Code == core.CodeTooLarge: // a retry cannot help
 		return pyexec.StateReply{}, &pyexec.RequestError{Code: "state_refused", Message: p.Err.Message}
 	default:
 		return pyexec.StateReply{}, &pyexec.RequestError{Code: "state_error", Message: p.Err.Message}

@@ -9,7 +9,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/pyexec"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 const (
@@ -46,7 +46,7 @@ type streamWriter struct {
 // OpenStream opens a stream, to which the function writes items while it runs.
 func (e *execution) OpenStream(req pyexec.StreamRequest, sink pyexec.Streams, reply func(pyexec.StreamReply, error)) {
 	e.do(func() {
-		e.sendRequest(&scheduler.OpenStream{Execution: e.id, Position: req.Position}, func(p scheduler.Reply) {
+		e.sendRequest(&core.OpenStream{Execution: e.id, Position: req.Position}, func(p core.Reply) {
 			if p.Err != nil {
 				reply(pyexec.StreamReply{}, &pyexec.RequestError{Code: "stream_error", Message: p.Err.Message})
 				return
@@ -57,14 +57,14 @@ func (e *execution) OpenStream(req pyexec.StreamRequest, sink pyexec.Streams, re
 			e.a.mu.Lock()
 			e.writes = append(e.writes, w)
 			if w.timeout = req.Timeout.Duration(); w.timeout > 0 {
-				w.timer = e.a.AfterFunc(w.timeout, func() { w.end(scheduler.StreamTimeout) })
+				w.timer = e.a.AfterFunc(w.timeout, func() { w.end(core.StreamTimeout) })
 			}
 			e.a.mu.Unlock()
 			head := p.Response.Length - 1 // items may follow as soon as the process has the reply
 			reply(pyexec.StreamReply{ID: w.id, Index: w.index, Head: head}, nil)
 			switch {
 			case p.Response.Ended: // an earlier attempt closed the stream
-				sink.Close(w.index, scheduler.StreamComplete)
+				sink.Close(w.index, core.StreamComplete)
 			case req.Buffer != nil:
 				w.grantCredit(head) // as for a stream without readers
 				e.a.send(&wire.Frame{StreamDemand: &wire.StreamDemand{Stream: w.id, Query: true}})
@@ -118,7 +118,7 @@ func (e *execution) StreamItem(index int, item pyexec.StreamItem, done func()) {
 		switch {
 		case alreadyEnded:
 		case err != nil:
-			w.ending = &state.StreamEnd{Reason: scheduler.StreamErrored, Error: &state.Error{Type: pyexec.TypeInternal, Message: fmt.Sprintf("item %d: %v", item.Number, err)}}
+			w.ending = &state.StreamEnd{Reason: core.StreamErrored, Error: &state.Error{Type: pyexec.TypeInternal, Message: fmt.Sprintf("item %d: %v", item.Number, err)}}
 			w.sendLocked()
 		default:
 			w.items = append(w.items, value)
@@ -135,7 +135,7 @@ func (e *execution) StreamItem(index int, item pyexec.StreamItem, done func()) {
 			e.backlog.Release(int64(size))
 		}
 		if !alreadyEnded && err != nil {
-			w.sink.Close(index, scheduler.StreamErrored)
+			w.sink.Close(index, core.StreamErrored)
 		}
 	})
 }
@@ -155,9 +155,9 @@ func (e *execution) estimateSize(v *pyexec.Value) int {
 // CloseStream marks the end of a stream.
 func (e *execution) CloseStream(index int, failure *pyexec.Error) {
 	e.do(func() {
-		ending := &state.StreamEnd{Reason: scheduler.StreamComplete}
+		ending := &state.StreamEnd{Reason: core.StreamComplete}
 		if failure != nil {
-			ending.Reason, ending.Error = scheduler.StreamErrored, resultToState(pyexec.Result{Error: redactError(e.mask.Load(), failure)}).Error
+			ending.Reason, ending.Error = core.StreamErrored, resultToState(pyexec.Result{Error: redactError(e.mask.Load(), failure)}).Error
 			ending.Error.Location = e.location()
 		}
 		e.a.mu.Lock()
@@ -190,14 +190,14 @@ func (w *streamWriter) sendLocked() {
 		return
 	}
 	e, size := w.e, int64(w.bytes)
-	r := &scheduler.WriteStream{Execution: e.id, Index: w.index, First: w.next, Items: w.items, Ending: w.ending}
+	r := &core.WriteStream{Execution: e.id, Index: w.index, First: w.next, Items: w.items, Ending: w.ending}
 	w.next += int64(len(w.items))
 	w.items, w.bytes, w.closed = nil, 0, w.ending != nil
 	if w.closed && w.timer != nil {
 		w.timer.Stop()
 	}
 	w.inflight++
-	e.sendRequestLocked(r, func(p scheduler.Reply) {
+	e.sendRequestLocked(r, func(p core.Reply) {
 		e.backlog.Release(size)
 		e.a.mu.Lock()
 		w.inflight--
@@ -209,18 +209,18 @@ func (w *streamWriter) sendLocked() {
 		}
 		e.a.mu.Unlock()
 		if refused {
-			w.sink.Close(w.index, scheduler.StreamErrored)
+			w.sink.Close(w.index, core.StreamErrored)
 		}
 	})
 }
 
 // handleRefusalLocked ends a stream whose items the leader refused, so that its readers do not have
 // to wait for the process to exit. The caller must hold a.mu.
-func (w *streamWriter) handleRefusalLocked(refusal *scheduler.Error) {
+func (w *streamWriter) handleRefusalLocked(refusal *core.Error) {
 	w.e.backlog.Release(int64(w.bytes))
 	w.items, w.bytes, w.closed = nil, 0, true
-	if refusal.Code != scheduler.CodeFenced && refusal.Code != scheduler.CodeCancelled {
-		w.e.sendRequestLocked(&scheduler.WriteStream{Execution: w.e.id, Index: w.index, Ending: &state.StreamEnd{Reason: scheduler.StreamErrored,
+	if refusal.Code != core.CodeFenced && refusal.Code != core.CodeCancelled {
+		w.e.sendRequestLocked(&core.WriteStream{Execution: w.e.id, Index: w.index, Ending: &state.StreamEnd{Reason: core.StreamErrored,
 			Error: &state.Error{Type: pyexec.TypeInternal, Message: "an item was refused: " + refusal.Message}}}, nil)
 	}
 }
@@ -292,7 +292,7 @@ func (e *execution) applyTimeoutLocked() {
 	}
 	remaining := time.Duration(e.assign.TimeoutMS)*time.Millisecond - (e.a.Clock() - e.acceptedAt)
 	for _, w := range e.writes {
-		e.a.AfterFunc(max(remaining, 0), func() { w.end(scheduler.StreamTimeout) }) // no effect on streams that have ended by then
+		e.a.AfterFunc(max(remaining, 0), func() { w.end(core.StreamTimeout) }) // no effect on streams that have ended by then
 	}
 }
 
@@ -325,7 +325,7 @@ func (a *Agent) handleStreamDemand(f *wire.StreamDemand) {
 		case !f.NoReaders:
 			w.grantCredit(f.Item)
 		case w.credit.Buffer != nil: // unbounded streams do not depend on readers
-			w.end(scheduler.StreamCancelled)
+			w.end(core.StreamCancelled)
 		}
 	}
 }

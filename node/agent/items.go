@@ -3,15 +3,15 @@ package agent
 import (
 	"github.com/coflux-mesh/coflux/node/secret/mask"
 	"github.com/coflux-mesh/coflux/pyexec"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
 )
 
 // newItemCall returns SubmitStep.Item for a call that Python has sent, or nil for a regular call.
-func newItemCall(item *pyexec.ItemRequest, masker *mask.Masker) *scheduler.ItemCall {
+func newItemCall(item *pyexec.ItemRequest, masker *mask.Masker) *calls.ItemCall {
 	if item == nil {
 		return nil
 	}
-	call := &scheduler.ItemCall{Batch: item.Batch, Index: item.Index, Unrecorded: item.Unrecorded, Retried: item.Retried}
+	call := &calls.ItemCall{Batch: item.Batch, Index: item.Index, Unrecorded: item.Unrecorded, Retried: item.Retried}
 	if item.Failure == nil {
 		return call
 	}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/node/internal/clock"
 	"github.com/coflux-mesh/coflux/node/wire"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 const (
@@ -139,12 +139,12 @@ func (a *Agent) extendLocked(now time.Duration) {
 	for _, id := range slices.Sorted(maps.Keys(a.executions)) {
 		if e := a.executions[id]; !e.extended && !e.ended && now-e.acceptedAt >= extendAfter {
 			e.extended = true
-			a.sendRequestLocked(&scheduler.ExtendLease{Session: a.session, Execution: id}, e.extend)
+			a.sendRequestLocked(&core.ExtendLease{Session: a.session, Execution: id}, e.extend)
 		}
 	}
 }
 
-func (e *execution) extend(reply scheduler.Reply) {
+func (e *execution) extend(reply core.Reply) {
 	a := e.a
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -6,7 +6,8 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/pyexec"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/replay"
 )
 
@@ -14,7 +15,7 @@ import (
 // pyexec/sdk/coflux/_options.py).
 type options struct {
 	// CallOptions is shared with the scheduler, so adding an option there requires no change here.
-	scheduler.CallOptions
+	calls.CallOptions
 	replay.CallHints
 	WaitFor   []int               `json:"wait_for"`
 	Cache     *pyexec.Cache       `json:"cache"`
@@ -32,7 +33,7 @@ type options struct {
 }
 
 // readOptions decodes the options of a call into r. This is the only place where they are decoded.
-func readOptions(r *scheduler.SubmitStep, raw json.RawMessage) (replay.CallHints, error) {
+func readOptions(r *calls.SubmitStep, raw json.RawMessage) (replay.CallHints, error) {
 	var o options
 	if len(raw) > 0 {
 		if err := json.Unmarshal(raw, &o); err != nil {
@@ -43,7 +44,7 @@ func readOptions(r *scheduler.SubmitStep, raw json.RawMessage) (replay.CallHints
 }
 
 // fill copies the options into a request.
-func (o *options) fill(r *scheduler.SubmitStep) (err error) {
+func (o *options) fill(r *calls.SubmitStep) (err error) {
 	r.CallOptions, r.Once = o.CallOptions, o.Restart != nil && !*o.Restart
 	r.Options = state.Options{WaitFor: o.WaitFor, Delay: int64(o.Delay), Timeout: int64(o.Timeout), Lease: int64(o.Lease), Requires: o.Requires,
 		Recurrent: o.Recurrent, Durable: o.Durable}
@@ -73,11 +74,11 @@ func (o *options) fill(r *scheduler.SubmitStep) (err error) {
 }
 
 // parseMemo parses a call's memo option: absent, true, false or a list of indexes.
-func parseMemo(raw json.RawMessage) (*scheduler.Memo, error) {
+func parseMemo(raw json.RawMessage) (*calls.Memo, error) {
 	if len(raw) == 0 || string(raw) == "null" {
 		return nil, nil
 	}
-	memo := &scheduler.Memo{}
+	memo := &calls.Memo{}
 	if json.Unmarshal(raw, &memo.All) == nil {
 		memo.Off = !memo.All
 		return memo, nil
@@ -89,8 +90,8 @@ func parseMemo(raw json.RawMessage) (*scheduler.Memo, error) {
 }
 
 // parseParams parses the arguments that a call option applies to: true or a list of indexes.
-func parseParams(option string, raw json.RawMessage) (*scheduler.Params, error) {
-	p := &scheduler.Params{}
+func parseParams(option string, raw json.RawMessage) (*core.Params, error) {
+	p := &core.Params{}
 	if err := json.Unmarshal(raw, &p.All); err == nil && p.All {
 		return p, nil
 	}

@@ -6,6 +6,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // These constants limit the in-flight requests on one connection; further requests queue in the
@@ -20,13 +21,13 @@ const (
 type pendingRequest struct {
 	id   uint64
 	body []byte
-	done func(scheduler.Reply)
+	done func(core.Reply)
 	// leasedAt is when the request was made, or when the leases of its blobs were last renewed.
 	leasedAt  time.Duration
-	request   scheduler.Request // set only if the request refers to blobs
-	renewing  bool              // the blobs' leases are being renewed
-	isResult  bool              // the request reports a result
-	persisted bool              // the request is on disk
+	request   core.Request // set only if the request refers to blobs
+	renewing  bool         // the blobs' leases are being renewed
+	isResult  bool         // the request reports a result
+	persisted bool         // the request is on disk
 }
 
 // requestWindow tracks the requests sent on the current connection.
@@ -38,7 +39,7 @@ type requestWindow struct {
 
 // sendRequestLocked queues a request for the leader. The request is resent on each new connection
 // until it gets a response. done may be nil. The caller must hold mu.
-func (a *Agent) sendRequestLocked(r scheduler.Request, done func(scheduler.Reply)) {
+func (a *Agent) sendRequestLocked(r core.Request, done func(core.Reply)) {
 	body, err := scheduler.EncodeRequest(r)
 	if err != nil {
 		a.Log.Error("failed to encode a request, so it was dropped; this is a bug", "error", err)
@@ -50,7 +51,7 @@ func (a *Agent) sendRequestLocked(r scheduler.Request, done func(scheduler.Reply
 		q.request = r
 		break
 	}
-	_, q.isResult = r.(*scheduler.ReportResult)
+	_, q.isResult = r.(*core.ReportResult)
 	a.requests[q.id] = q
 	a.signalBusy()
 	a.flushRequestsLocked()
@@ -136,7 +137,7 @@ func (a *Agent) handleResponse(response *wire.Response) {
 	a.mu.Unlock()
 	if q != nil && q.done != nil {
 		q.done(response.Reply)
-	} else if err := response.Reply.Err; q != nil && err != nil && (err.Code == scheduler.CodeTooLarge || err.Code == scheduler.CodeInternal) {
+	} else if err := response.Reply.Err; q != nil && err != nil && (err.Code == core.CodeTooLarge || err.Code == core.CodeInternal) {
 		a.Log.Error("the leader refused a request", "reason", err.Message) // other refusals mean that the request is obsolete
 	}
 }

@@ -17,6 +17,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/hashicorp/go-hclog"
 )
 
@@ -76,7 +78,7 @@ func TestManyRequestsReachNextLeader(t *testing.T) {
 	a, _ := newDisconnectedAgent(t)
 	a.mu.Lock()
 	for i := range numRequests {
-		a.sendRequestLocked(&scheduler.RegisterGroup{Execution: "R:1:1", ID: i}, nil)
+		a.sendRequestLocked(&calls.RegisterGroup{Execution: "R:1:1", ID: i}, nil)
 	}
 	a.mu.Unlock()
 	agentConn, leader := wire.Pipe()
@@ -151,7 +153,7 @@ func TestResultFileOutlivesTheProcess(t *testing.T) {
 	for _, q := range a.requests {
 		if got, err := scheduler.DecodeRequest(q.body); err != nil {
 			t.Error(err)
-		} else if r := got.(*scheduler.ReportResult).Result; r.Type != state.ResultValue || string(r.Value.Data) != `"large"` {
+		} else if r := got.(*core.ReportResult).Result; r.Type != state.ResultValue || string(r.Value.Data) != `"large"` {
 			t.Errorf("the result is %s", fmt.Sprintf("%+v", r))
 		}
 	}

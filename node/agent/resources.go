@@ -11,7 +11,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/pyexec/confine"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // visibleGPUs is the environment variable that lists the GPUs a process may use, by number or ID.
@@ -21,7 +21,7 @@ const visibleGPUs = "CUDA_VISIBLE_DEVICES"
 // Resources returns an agent's detected resources, overridden by the --resource values in items.
 // gpus lists the names of the agent's GPUs in order.
 func Resources(items []string) (all state.Amounts, gpus []string, err error) {
-	overrides, err := scheduler.ParseResources(items)
+	overrides, err := core.ParseResources(items)
 	if err != nil {
 		return nil, nil, fmt.Errorf("--resource: %w", err)
 	}

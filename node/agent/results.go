@@ -14,6 +14,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/internal/clock"
 	"github.com/coflux-mesh/coflux/node/storage/blob"
 	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/hashicorp/go-hclog"
 )
 
@@ -66,7 +67,7 @@ func (r *results) flush() {
 // Deliver sends the results left over from before a restart. It runs before the agent opens a new
 // session, because opening one ends the earlier sessions. It returns when all results are decided
 // or ctx is done.
-func (r *results) Deliver(ctx context.Context, blobs BlobStore, submit func(context.Context, scheduler.Request) error) {
+func (r *results) Deliver(ctx context.Context, blobs BlobStore, submit func(context.Context, core.Request) error) {
 	entries, err := os.ReadDir(r.dir)
 	if err != nil {
 		r.log.Error("cannot deliver results saved before the restart", "error", err)
@@ -80,7 +81,7 @@ func (r *results) Deliver(ctx context.Context, blobs BlobStore, submit func(cont
 			continue
 		}
 		if entry.Name()[0] != '.' {
-			var q scheduler.Request
+			var q core.Request
 			if q, err = scheduler.DecodeRequest(body); err == nil {
 				renewBlobLeases(ctx, blobs, q, r.log)
 				for err = submit(ctx, q); err != nil && clock.Sleep(ctx, time.Second); err = submit(ctx, q) {
@@ -99,7 +100,7 @@ func (r *results) Deliver(ctx context.Context, blobs BlobStore, submit func(cont
 
 // renewBlobLeases renews the leases of a request's blobs, because the request may have been queued
 // for longer than the leases last. It retries until it succeeds or ctx is done.
-func renewBlobLeases(ctx context.Context, blobs BlobStore, q scheduler.Request, log hclog.Logger) {
+func renewBlobLeases(ctx context.Context, blobs BlobStore, q core.Request, log hclog.Logger) {
 	keys := slices.Collect(state.BlobKeys(q))
 	if len(keys) == 0 || blobs == nil {
 		return

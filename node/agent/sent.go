@@ -9,7 +9,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/pyexec/confine"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
 )
 
 // processOptions is state.Declaration.Process. Its JSON is stored.
@@ -30,7 +30,7 @@ func withTarget(code state.SentCode, runtime state.Runtime, t pyexec.Target) *st
 
 // ClientCall converts a call from a client, whose options are in the form in which an execution
 // sends them. If code is not nil, the call runs it, and its ID need only specify the runtime.
-func ClientCall(options json.RawMessage, code *state.SentCode) (*scheduler.SubmitStep, error) {
+func ClientCall(options json.RawMessage, code *state.SentCode) (*calls.SubmitStep, error) {
 	var req pyexec.SubmitRequest
 	if err := json.Unmarshal(options, &req); err != nil {
 		return nil, err
@@ -49,7 +49,7 @@ func ClientCall(options json.RawMessage, code *state.SentCode) (*scheduler.Submi
 
 // setSentCode makes r run the caller's sent code if the request marks its target as part of that
 // code.
-func setSentCode(r *scheduler.SubmitStep, req pyexec.SubmitRequest, code *state.SentCode) error {
+func setSentCode(r *calls.SubmitStep, req pyexec.SubmitRequest, code *state.SentCode) error {
 	switch {
 	case req.Sent == nil:
 		return nil

@@ -10,7 +10,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/internal/panics"
 	"github.com/coflux-mesh/coflux/node/wire"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/triggers"
 )
 
 const (
@@ -33,8 +34,8 @@ type triggerPoll struct {
 	request *wire.Poll
 
 	mu         sync.Mutex // guards the fields below
-	findings   []scheduler.Found
-	assets     map[string]scheduler.PersistAsset // by ID
+	findings   []triggers.Found
+	assets     map[string]core.PersistAsset // by ID
 	newState   []state.TriggerStatePart
 	dropped    []string
 	files      int // the number that match
@@ -43,7 +44,7 @@ type triggerPoll struct {
 
 // poll runs the poll that the leader requested, and replies once its findings are committed.
 func (a *Agent) poll(request *wire.Poll) {
-	tp := &triggerPoll{request: request, assets: map[string]scheduler.PersistAsset{}, pollResult: wire.PollResult{ID: request.ID}}
+	tp := &triggerPoll{request: request, assets: map[string]core.PersistAsset{}, pollResult: wire.PollResult{ID: request.ID}}
 	tp.execution = &execution{a: a, id: "poll-" + request.ID, assign: &wire.Assign{Secrets: request.Secrets}, files: newAssetFiles()}
 	tp.ctx, tp.cancel = context.WithTimeout(tp.claim.Context(a.Ctx), pollTimeout)
 	a.mu.Lock()
@@ -72,10 +73,10 @@ func (a *Agent) poll(request *wire.Poll) {
 		tp.mu.Lock()
 		result := tp.pollResult
 		tp.mu.Unlock()
-		var refusal *scheduler.Error
+		var refusal *core.Error
 		switch {
 		case errors.As(err, &refusal):
-			result = wire.PollResult{ID: request.ID, Error: refusal.Message, Outdated: refusal.Code == scheduler.CodeOutdated || refusal.Code == scheduler.CodeFenced}
+			result = wire.PollResult{ID: request.ID, Error: refusal.Message, Outdated: refusal.Code == triggers.CodeOutdated || refusal.Code == core.CodeFenced}
 		case err != nil:
 			result = wire.PollResult{ID: request.ID, Error: err.Error(), Output: result.Output}
 		}
@@ -110,7 +111,7 @@ func (tp *triggerPoll) add(argument state.Value, description string) error {
 	if len(tp.findings) == MaxRunsPerPoll {
 		return fmt.Errorf("a poll may start at most %d runs, but this one found more: return fewer items at a time, or group several into each run with batch=", MaxRunsPerPoll)
 	}
-	tp.findings = append(tp.findings, scheduler.Found{Argument: argument, What: description})
+	tp.findings = append(tp.findings, triggers.Found{Argument: argument, What: description})
 	if tp.pollResult.Runs++; len(tp.pollResult.Found) < maxDescribedFindings {
 		tp.pollResult.Found = append(tp.pollResult.Found, description)
 	}
@@ -128,7 +129,7 @@ func (tp *triggerPoll) note(format string, args ...any) {
 // carries the trigger's state.
 func (tp *triggerPoll) commit(session string) error {
 	for from := 0; ; {
-		r := &scheduler.NoteFound{Session: session, Name: tp.request.Module + "/" + tp.request.Target, Look: tp.request.ID, Version: tp.request.Version, From: from}
+		r := &triggers.NoteFound{Session: session, Name: tp.request.Module + "/" + tp.request.Target, Look: tp.request.ID, Version: tp.request.Version, From: from}
 		size := 0
 		// Assets go first, because a batch may refer to more of them than fit in a request.
 		for id, a := range tp.assets {
@@ -160,10 +161,10 @@ func estimateValueSize(v *state.Value) int {
 }
 
 // submitAndWait sends a request and waits for the response.
-func (tp *triggerPoll) submitAndWait(r scheduler.Request) error {
-	response := make(chan *scheduler.Error, 1)
+func (tp *triggerPoll) submitAndWait(r core.Request) error {
+	response := make(chan *core.Error, 1)
 	tp.a.mu.Lock()
-	tp.a.sendRequestLocked(r, func(p scheduler.Reply) { response <- p.Err })
+	tp.a.sendRequestLocked(r, func(p core.Reply) { response <- p.Err })
 	tp.a.mu.Unlock()
 	select {
 	case refusal := <-response:

@@ -16,7 +16,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/storage/blob"
 	"github.com/coflux-mesh/coflux/node/storage/filescan"
 	"github.com/coflux-mesh/coflux/node/storage/s3"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 	"golang.org/x/sync/errgroup"
 )
 
@@ -150,7 +150,7 @@ func (tp *triggerPoll) addAsset(list asset.List) (state.Reference, error) {
 	if err != nil {
 		return state.Reference{}, err
 	}
-	id, _ := scheduler.AssetID(r.BlobKey)
+	id, _ := core.AssetID(r.BlobKey)
 	tp.mu.Lock()
 	defer tp.mu.Unlock()
 	tp.assets[id] = *r

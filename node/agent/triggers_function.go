@@ -11,7 +11,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/value/preview"
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/pyexec"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // maxOutputLines is the maximum number of lines of a function's output that a poll keeps, and
@@ -162,7 +162,7 @@ func (f *functionPoll) Lost()       { f.Terminated() }
 
 // The methods below apply only to runs. The SDK calls none of them in a poll.
 
-var errNoRun = &pyexec.RequestError{Code: scheduler.CodeNotSupported, Message: "not supported in a trigger: do this in its workflow instead"}
+var errNoRun = &pyexec.RequestError{Code: core.CodeNotSupported, Message: "not supported in a trigger: do this in its workflow instead"}
 
 func (*functionPoll) Select(_ pyexec.SelectRequest, reply func(*pyexec.Outcome, error)) {
 	reply(nil, errNoRun)

@@ -10,7 +10,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/trust"
 	"github.com/coflux-mesh/coflux/node/api/openid"
 	"github.com/coflux-mesh/coflux/node/apitype"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // permission is the access that a route requires: a role, and whether the role must cover the whole
@@ -23,14 +23,14 @@ type permission struct {
 var (
 	permOpen        = permission{"none", false}
 	permSuper       = permission{"super", true} // only the super token
-	permRead        = permission{scheduler.RoleRead, false}
-	permDesk        = permission{scheduler.RoleDesk, false} // the only permission of the desk roles
-	permSubmit      = permission{scheduler.RoleSubmit, false}
-	permWorker      = permission{scheduler.RoleWorker, false}
-	permOperate     = permission{scheduler.RoleOperate, false}
-	permAdmin       = permission{scheduler.RoleAdmin, false}
-	permOperateMesh = permission{scheduler.RoleOperate, true}
-	permAdminMesh   = permission{scheduler.RoleAdmin, true}
+	permRead        = permission{core.RoleRead, false}
+	permDesk        = permission{core.RoleDesk, false} // the only permission of the desk roles
+	permSubmit      = permission{core.RoleSubmit, false}
+	permWorker      = permission{core.RoleWorker, false}
+	permOperate     = permission{core.RoleOperate, false}
+	permAdmin       = permission{core.RoleAdmin, false}
+	permOperateMesh = permission{core.RoleOperate, true}
+	permAdminMesh   = permission{core.RoleAdmin, true}
 )
 
 type (
@@ -40,10 +40,10 @@ type (
 
 // PrincipalFromContext returns the authenticated client stored in ctx. If there is none, it returns
 // a principal with no permissions.
-func PrincipalFromContext(ctx context.Context) scheduler.Principal {
-	p, ok := ctx.Value(principalKey{}).(scheduler.Principal)
+func PrincipalFromContext(ctx context.Context) core.Principal {
+	p, ok := ctx.Value(principalKey{}).(core.Principal)
 	if !ok {
-		return scheduler.Principal{Name: "nobody"}
+		return core.Principal{Name: "nobody"}
 	}
 	return p
 }
@@ -67,7 +67,7 @@ func (s *Server) authorize(r *http.Request, required permission) (*http.Request,
 		return r, nil
 	}
 	if required == permSuper && !s.isSuperToken(s.requestToken(r)) {
-		return nil, &apitype.Error{Code: scheduler.CodeForbidden, Message: "this requires the super token",
+		return nil, &apitype.Error{Code: core.CodeForbidden, Message: "this requires the super token",
 			Hint: "send it as Authorization: Bearer TOKEN; the node verifies it against --super-token-hash"}
 	}
 	principal, err := s.authenticate(r)
@@ -89,26 +89,26 @@ func (s *Server) authorize(r *http.Request, required permission) (*http.Request,
 
 // authenticate identifies the client that makes a request. An invalid token is refused even if no
 // token is required.
-func (s *Server) authenticate(r *http.Request) (principal scheduler.Principal, err error) {
+func (s *Server) authenticate(r *http.Request) (principal core.Principal, err error) {
 	bearerToken := s.requestToken(r)
 	allowAnonymous := !s.NeedsToken || isForwarded(r) && r.Header.Get(anonymousHeader) != ""
 	switch {
 	case bearerToken == "" && r.Header.Get("Authorization") == "" && allowAnonymous:
-		return scheduler.Unlimited("anonymous"), nil
+		return core.Unlimited("anonymous"), nil
 	case bearerToken == "":
-		return principal, &apitype.Error{Code: scheduler.CodeUnauthorized, Message: "this mesh needs a token", Hint: "log in with 'coflux login', or set COFLUX_TOKEN; programs send it as Authorization: Bearer TOKEN. Administrators create tokens with 'coflux tokens create'; to get the first token, run 'coflux-node admin-token' on a node"}
+		return principal, &apitype.Error{Code: core.CodeUnauthorized, Message: "this mesh needs a token", Hint: "log in with 'coflux login', or set COFLUX_TOKEN; programs send it as Authorization: Bearer TOKEN. Administrators create tokens with 'coflux tokens create'; to get the first token, run 'coflux-node admin-token' on a node"}
 	case s.isSuperToken(bearerToken):
-		return scheduler.Unlimited("the super token"), nil
+		return core.Unlimited("the super token"), nil
 	case openid.IsJWT(bearerToken):
 		return s.authenticateOpenID(r, bearerToken)
 	}
 	bearerToken, visitor, _ := strings.Cut(bearerToken, visitorSeparator)
 	token, err := trust.ParseToken(trust.APIPrefix, bearerToken)
 	if err != nil {
-		return principal, &apitype.Error{Code: scheduler.CodeUnauthorized, Message: "invalid token: " + err.Error(), Hint: "copy the whole token again"}
+		return principal, &apitype.Error{Code: core.CodeUnauthorized, Message: "invalid token: " + err.Error(), Hint: "copy the whole token again"}
 	}
 	if s.IsSignedToken != nil && s.IsSignedToken(token) {
-		principal = scheduler.Unlimited("the administrator of a node")
+		principal = core.Unlimited("the administrator of a node")
 		principal.Signed = true
 		return principal, nil
 	}
@@ -128,14 +128,14 @@ func (s *Server) authenticate(r *http.Request) (principal scheduler.Principal, e
 	}
 	if row == nil || !row.Valid(max(now, time.Now().UnixMilli())) {
 		if row != nil {
-			requestAuditRecord(r).setPrincipal(scheduler.TokenPrincipal(row))
+			requestAuditRecord(r).setPrincipal(core.TokenPrincipal(row))
 		}
-		return principal, scheduler.Unauthorized(row)
+		return principal, core.Unauthorized(row)
 	}
-	if principal = scheduler.TokenPrincipal(row); principal.IsLink() {
+	if principal = core.TokenPrincipal(row); principal.IsLink() {
 		if principal.Visitor = visitor; visitor == "" { // all such callers would share one identity
 			requestAuditRecord(r).setPrincipal(principal)
-			return scheduler.Principal{}, linkTokenError()
+			return core.Principal{}, linkTokenError()
 		}
 	}
 	return principal, nil
@@ -143,7 +143,7 @@ func (s *Server) authenticate(r *http.Request) (principal scheduler.Principal, e
 
 // watchToken calls onInvalid when the principal's token stops granting access. It runs until ctx is
 // done.
-func (s *Server) watchToken(ctx context.Context, principal scheduler.Principal, onInvalid func()) {
+func (s *Server) watchToken(ctx context.Context, principal core.Principal, onInvalid func()) {
 	for ctx.Err() == nil {
 		waitCtx, cancel := context.WithTimeout(ctx, recheckInterval)
 		snap, err := s.State.Read(waitCtx, true)
@@ -183,7 +183,7 @@ func (s *Server) watchSignedToken(ctx context.Context, bearerToken string, onInv
 // scope is what a request may access: one project and, within it, the workspaces of the principal.
 type scope struct {
 	project   string
-	principal scheduler.Principal
+	principal core.Principal
 }
 
 // scope returns the scope of a request.

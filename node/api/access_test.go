@@ -17,7 +17,9 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/trust"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/testkit/heavy"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/auth"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 )
 
 // unscopedRoutes lists the routes that are not scoped to a workspace, excluding the mesh-wide ones.
@@ -35,7 +37,7 @@ var unscopedRoutes = []string{
 func (m *memoryNode) token(role string, expiresAt int64, workspaces ...string) (text, id string) {
 	m.t.Helper()
 	token := trust.NewToken(trust.APIPrefix, trust.Fingerprint{})
-	id = m.must(&scheduler.CreateToken{Hash: token.Hash(), Role: role, Workspaces: workspaces, ExpiresAt: expiresAt}).TokenID
+	id = m.must(&auth.CreateToken{Hash: token.Hash(), Role: role, Workspaces: workspaces, ExpiresAt: expiresAt}).TokenID
 	return token.Text(), id
 }
 
@@ -48,14 +50,14 @@ type caller struct {
 
 func callers(m *memoryNode) (all []caller) {
 	other := trust.NewToken(trust.APIPrefix, trust.Fingerprint{}).Text()
-	revoked, id := m.token(scheduler.RoleAdmin, 0, "*")
-	m.must(&scheduler.RevokeToken{Token: id})
-	expired, _ := m.token(scheduler.RoleAdmin, m.now()+3, "*") // expires while the remaining tokens are created
+	revoked, id := m.token(core.RoleAdmin, 0, "*")
+	m.must(&auth.RevokeToken{Token: id})
+	expired, _ := m.token(core.RoleAdmin, m.now()+3, "*") // expires while the remaining tokens are created
 	all = []caller{{name: "no token"}, {name: "empty", header: "Bearer "}, {name: "malformed", header: "Bearer cflx_x"}, {name: "another scheme", header: "Basic " + other},
 		{name: "another mesh", header: "Bearer " + other}, {name: "revoked", header: "Bearer " + revoked}, {name: "expired", header: "Bearer " + expired},
 		{name: "join token", header: "Bearer " + trust.NewToken(trust.JoinPrefix, trust.Fingerprint{}).Text()}}
 	var inWorkspace []caller // these go last, because their requests change the state
-	for _, role := range []string{scheduler.RoleRead, scheduler.RoleSubmit, scheduler.RoleWorker, scheduler.RoleOperate, scheduler.RoleAdmin} {
+	for _, role := range []string{core.RoleRead, core.RoleSubmit, core.RoleWorker, core.RoleOperate, core.RoleAdmin} {
 		token, _ := m.token(role, 0, "*")
 		other, _ := m.token(role, 0, "elsewhere", "default/*", "defaul")
 		inWorkspace = append(inWorkspace, caller{role, "Bearer " + token, role, false})
@@ -75,7 +77,7 @@ func (c caller) want(rt route) int {
 		return 403
 	case c.role == "":
 		return 401
-	case !scheduler.Principal{Role: c.role}.Allows(rt.required.role), c.otherWorkspace && (rt.required.meshWide || !unscoped):
+	case !core.Principal{Role: c.role}.Allows(rt.required.role), c.otherWorkspace && (rt.required.meshWide || !unscoped):
 		return 403
 	}
 	return 0
@@ -143,7 +145,7 @@ func TestOtherWorkspacesStayHidden(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) { // streams stay open until the client disconnects
 					m, noAuth, foreign := newPopulatedNode(t, "shop")
 					own := m.populate("staging", "mine")
-					token, _ := m.token(scheduler.RoleAdmin, 0, "staging")
+					token, _ := m.token(core.RoleAdmin, 0, "staging")
 					leader, lagging := twoNodes(m, noAuth)
 					if strings.Contains(captureResponse(noAuth, (&requestBuilder{route: rt, value: foreign.value}).build(), "", false), "shop") {
 						seen.Add(1)
@@ -221,7 +223,7 @@ func TestTokensOverHTTP(t *testing.T) {
 	m := newMemoryNode(t)
 	plain, w := m.server(nil)
 	s := m.serve(Config{Logger: plain.Logger, NeedsToken: true, MeshFingerprints: func() []trust.Fingerprint { return []trust.Fingerprint{{7}} }})
-	root, rootID := m.token(scheduler.RoleAdmin, 0, "*")
+	root, rootID := m.token(core.RoleAdmin, 0, "*")
 	authHeader := func(token string) []string { return []string{"Authorization", "Bearer " + token} }
 	created := decodeReply[struct{ Token, TokenID, ExternalID string }](t, doRequest(s, "POST", "/api/create_token", `{"name":"ci","workspaces":["default"],"expiresAt":4000000000}`, authHeader(root)...))
 	parsed, err := trust.ParseToken(trust.APIPrefix, created.Token)
@@ -253,7 +255,7 @@ func TestTokensOverHTTP(t *testing.T) {
 	if len(list) != 2 || *ci.Name != "ci" || ci.Role != "submit" || !slices.Equal(ci.Workspaces, []string{"default"}) || *ci.ExpiresAt != 4000000000 || ci.CreatedBy.ExternalID != rootID {
 		t.Errorf("%+v", list)
 	}
-	team, _ := m.token(scheduler.RoleAdmin, 0, "default")
+	team, _ := m.token(core.RoleAdmin, 0, "default")
 	if list := decodeReply[map[string]apitype.Token](t, doRequest(s, "GET", "/topics/tokens", "", authHeader(team)...)); len(list) != 2 || list[rootID].ID != "" {
 		t.Errorf("an administrator of one workspace sees %+v", list)
 	}
@@ -270,8 +272,8 @@ func TestTokensOverHTTP(t *testing.T) {
 func TestLogsOfOtherWorkspaces(t *testing.T) {
 	t.Parallel()
 	m, s, w, run := nodeWithInputs(t)
-	other := m.must(&scheduler.CreateWorkspace{Project: "default", Name: "other", Base: w}).WorkspaceID
-	token, _ := m.token(scheduler.RoleRead, 0, "default")
+	other := m.must(&workspaces.CreateWorkspace{Project: "default", Name: "other", Base: w}).WorkspaceID
+	token, _ := m.token(core.RoleRead, 0, "default")
 	if resp := doRequest(s, "GET", "/logs?run="+run, "", "Authorization", "Bearer "+token); resp.Code != 200 || !slices.Equal(m.logs.lastQuery.Workspaces, []string{w}) {
 		t.Errorf("%d %s, queried workspaces %v", resp.Code, resp.Body, m.logs.lastQuery.Workspaces)
 	}
@@ -305,7 +307,7 @@ func TestLogin(t *testing.T) {
 	follower := newMemoryNode(t)
 	follower.behind, follower.nodes.leader = true, s
 	lagging := follower.serve(Config{Logger: noAuth.Logger, NeedsToken: true})
-	token, id := m.token(scheduler.RoleRead, 0, "*")
+	token, id := m.token(core.RoleRead, 0, "*")
 	checkRefusal(t, doRequest(s, "POST", "/api/login", `{"token":"cflx_x"}`), 401, "unauthorized", nil)
 	checkRefusal(t, doRequest(s, "POST", "/api/login", `{"token":"`+token+`"}`, "Origin", "http://evil.test"), 403, "forbidden_origin", nil)
 	for name, srv := range map[string]*Server{"the leader": s, "a lagging node": lagging} {
@@ -327,7 +329,7 @@ func TestLogin(t *testing.T) {
 	if resp := doRequest(s, "POST", "/api/logout", ""); resp.Code != 204 || !strings.Contains(resp.Header().Get("Set-Cookie"), "Max-Age=0") {
 		t.Errorf("%d %v", resp.Code, resp.Header())
 	}
-	m.must(&scheduler.RevokeToken{Token: id})
+	m.must(&auth.RevokeToken{Token: id})
 	checkRefusal(t, doRequest(s, "POST", "/api/login", `{"token":"`+token+`"}`), 401, "unauthorized", nil)
 }
 
@@ -351,14 +353,14 @@ func TestStreamsEndWhenTokenIsRevoked(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		m, s, w, run := nodeWithInputs(t)
-		token, id := m.token(scheduler.RoleRead, 0, "*")
+		token, id := m.token(core.RoleRead, 0, "*")
 		ended := make(chan int, 1)
 		go func() {
 			ended <- doRequest(s, "GET", "/api/await_run?timeoutMs=300000&workspaceId="+w+"&runId="+run, "", "Authorization", "Bearer "+token).Code
 		}()
 		synctest.Wait()
 		start := time.Now()
-		m.must(&scheduler.RevokeToken{Token: id})
+		m.must(&auth.RevokeToken{Token: id})
 		if code := <-ended; code != 200 || time.Since(start) > time.Second {
 			t.Errorf("the stream ended with %d after %s", code, time.Since(start))
 		}

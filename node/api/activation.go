@@ -7,7 +7,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/activation"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/schedules"
 )
 
 // compareAutomation serves the web UI's report of a change. The response to the change cannot
@@ -25,7 +25,7 @@ func (s *Server) compareAutomation(w http.ResponseWriter, r *http.Request, b *fi
 	if err != nil {
 		return nil, err
 	}
-	v, explainer := read.View, scheduler.NewScheduleExplainer(read.View)
+	v, explainer := read.View, schedules.NewScheduleExplainer(read.View)
 	schedules, triggers := map[string]apitype.Schedule{}, newTriggerDocs(v, workspace, "", nil)
 	for row := range v.Schedules(workspace) {
 		if !row.Removed {

@@ -10,7 +10,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/api/bind"
 	"github.com/coflux-mesh/coflux/node/secret/mask"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/alerts"
 )
 
 const (
@@ -26,7 +26,7 @@ var errArgumentsTooLarge = fmt.Errorf("the run's arguments exceed %d KiB", maxHa
 // WithRunArguments returns a notification for a handler in a workspace, with the arguments of the
 // runs that have failed in that workspace. now is the log time.
 func (s *Server) WithRunArguments(ctx context.Context, v *state.View, workspace string, content []byte, now int64) ([]byte, error) {
-	var notification scheduler.NotificationContent
+	var notification alerts.NotificationContent
 	if err := json.Unmarshal(content, &notification); err != nil {
 		return nil, fmt.Errorf("decode the notification: %w", err)
 	}
@@ -35,7 +35,7 @@ func (s *Server) WithRunArguments(ctx context.Context, v *state.View, workspace 
 	masker := s.workspaceMasker(v, workspace)
 	for i := range notification.Events {
 		e := &notification.Events[i]
-		if e.Kind != scheduler.AlertFailed && e.Kind != scheduler.AlertTaskFailed {
+		if e.Kind != alerts.AlertFailed && e.Kind != alerts.AlertTaskFailed {
 			continue
 		}
 		arguments, err := s.failedRunArguments(ctx, v, workspace, e.Run, masker)

@@ -6,7 +6,8 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/auth"
+	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 	"github.com/tidwall/gjson"
 )
 
@@ -14,8 +15,8 @@ func TestHandlerArguments(t *testing.T) {
 	t.Parallel()
 	m := newMemoryNode(t)
 	s, w := m.server(nil)
-	other := m.must(&scheduler.CreateWorkspace{Project: "default", Name: "other"}).WorkspaceID
-	m.must(&scheduler.SetSecret{RequestID: requestIDAt(m.now()), Workspace: w, Name: "KEY", Sealed: s.Secrets.Seal(w, "KEY", "correct-horse")})
+	other := m.must(&workspaces.CreateWorkspace{Project: "default", Name: "other"}).WorkspaceID
+	m.must(&auth.SetSecret{RequestID: requestIDAt(m.now()), Workspace: w, Name: "KEY", Sealed: s.Secrets.Seal(w, "KEY", "correct-horse")})
 	inline := func(text string) state.Value { return state.Value{Data: []byte(text)} }
 	submit := func(arguments ...state.Value) string { return m.submit(w, "m", "t", arguments...).RunID }
 	stored, err := s.StoreValue(t.Context(), []byte(`"`+strings.Repeat("x", 100_000)+`"`))

@@ -10,7 +10,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/node/telemetry/notify"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/alerts"
 )
 
 // alerts lists the alerts of a workspace, plus the mesh-wide alerts if the caller may see all
@@ -59,7 +59,7 @@ func (s *Server) displayDestination(a *state.Alert) string {
 func AlertSecret(name string) string { return "alert " + name }
 
 func (s *Server) createAlert(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.CreateAlertRequest) error {
-	q := &scheduler.PutAlert{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name,
+	q := &alerts.PutAlert{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name,
 		Workflow: req.Workflow, After: req.After, On: req.On, Remind: req.RemindMs}
 	if !b.Failed("to") {
 		destination, err := notify.Parse(req.To)
@@ -102,12 +102,12 @@ func (s *Server) checkAlertWorkflow(ctx context.Context, workspace, workflow str
 }
 
 func (s *Server) deleteAlert(w http.ResponseWriter, r *http.Request, req *apitype.DeleteAlertRequest) error {
-	q := &scheduler.DeleteAlert{Workspace: req.WorkspaceID, Name: req.Name}
+	q := &alerts.DeleteAlert{Workspace: req.WorkspaceID, Name: req.Name}
 	return s.changeAlert(r, q.Workspace, func() error { _, err := s.decideAsCaller(w, r, q); return err })
 }
 
 func (s *Server) muteAlert(w http.ResponseWriter, r *http.Request, req *apitype.MuteAlertRequest) error {
-	q := &scheduler.MuteAlert{Workspace: req.WorkspaceID, Name: req.Name, For: req.ForMs}
+	q := &alerts.MuteAlert{Workspace: req.WorkspaceID, Name: req.Name, For: req.ForMs}
 	return s.changeAlert(r, q.Workspace, func() error { _, err := s.decideAsCaller(w, r, q); return err })
 }
 
@@ -118,7 +118,7 @@ const maxTestWaitMs = 25_000
 // testAlert responds once the test notification has been delivered or has failed, or when the
 // timeout expires.
 func (s *Server) testAlert(w http.ResponseWriter, r *http.Request, req *apitype.TestAlertRequest) (*apitype.Tested, error) {
-	q := &scheduler.TestAlert{Workspace: req.WorkspaceID, Name: req.Name}
+	q := &alerts.TestAlert{Workspace: req.WorkspaceID, Name: req.Name}
 	timeout := min(req.TimeoutMs, maxTestWaitMs)
 	if err := s.checkAlertScope(r, q.Workspace); err != nil {
 		return nil, err

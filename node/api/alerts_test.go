@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/node/apitype"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/alerts"
 )
 
 func TestAlerts(t *testing.T) {
@@ -42,14 +42,14 @@ func TestAlertTestReportsOutcome(t *testing.T) {
 	t.Parallel()
 	m := newMemoryNode(t)
 	s, _ := m.server(nil)
-	m.must(&scheduler.PutAlert{Name: "ops", On: []string{scheduler.AlertFailed}, To: []byte("x")})
+	m.must(&alerts.PutAlert{Name: "ops", On: []string{alerts.AlertFailed}, To: []byte("x")})
 	for problem, want := range map[string]string{"": `{"delivered":true,"trouble":null}`, "the server returned 500": `{"delivered":false,"trouble":"the server returned 500"}`} {
 		done := make(chan struct{})
 		go func() {
 			defer close(done)
 			for settled := false; !settled; time.Sleep(time.Millisecond) {
 				for n := range m.store.View().Notifications() {
-					m.must(&scheduler.SettleNotification{ID: n.ID, Trouble: problem})
+					m.must(&alerts.SettleNotification{ID: n.ID, Trouble: problem})
 					settled = true
 				}
 			}
@@ -59,7 +59,7 @@ func TestAlertTestReportsOutcome(t *testing.T) {
 		}
 		<-done
 		for n := range m.store.View().Notifications() {
-			m.must(&scheduler.SettleNotification{ID: n.ID})
+			m.must(&alerts.SettleNotification{ID: n.ID})
 		}
 	}
 	checkRefusal(t, doRequest(s, "POST", "/api/test_alert", `{"name":"typo","timeoutMs":20000}`), 404, "not_found", nil)

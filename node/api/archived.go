@@ -4,7 +4,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // newRunSummary returns the list entry for a live or archived run.
@@ -17,11 +17,11 @@ func newRunSummary(run archive.Run) apitype.RunSummary {
 // runNotFound returns the error for a run that is not visible from a workspace.
 func runNotFound(v *state.View, workspace, id string) error {
 	const hint = "finished runs are kept only as long as the retention settings allow, or until they are deleted"
-	if p := scheduler.VisiblePack(v, workspace, id); p != nil && p.HasRemoved(id) {
-		return &apitype.Error{Code: scheduler.CodeNotFound, Message: "the record of run " + id + " was removed", Hint: hint}
+	if p := core.VisiblePack(v, workspace, id); p != nil && p.HasRemoved(id) {
+		return &apitype.Error{Code: core.CodeNotFound, Message: "the record of run " + id + " was removed", Hint: hint}
 	}
 	if v.IsForgotten(id) {
-		return &apitype.Error{Code: scheduler.CodeNotFound, Message: "run " + id + " does not exist, or its record was removed", Hint: hint}
+		return &apitype.Error{Code: core.CodeNotFound, Message: "run " + id + " does not exist, or its record was removed", Hint: hint}
 	}
 	return notFound("run", id)
 }

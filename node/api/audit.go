@@ -12,7 +12,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/audit"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // unauditedRoutes lists the routes other than GET and HEAD that are not audited, because they
@@ -32,7 +32,7 @@ var auditedGetRoutes = map[string]bool{"GET /api/worker": true, "GET /api/backup
 // denialCodes lists the error codes that are audited for every request, because they mean that
 // access was denied.
 var denialCodes = map[string]bool{
-	scheduler.CodeUnauthorized: true, scheduler.CodeForbidden: true, apitype.CodeMisdirected: true, apitype.CodeForbiddenOrigin: true,
+	core.CodeUnauthorized: true, core.CodeForbidden: true, apitype.CodeMisdirected: true, apitype.CodeForbiddenOrigin: true,
 }
 
 // subjectFields lists the body fields that identify what a request acts on.
@@ -109,7 +109,7 @@ func (rec *auditRecord) setRoute(matched route) {
 }
 
 // setPrincipal records the caller.
-func (rec *auditRecord) setPrincipal(p scheduler.Principal) {
+func (rec *auditRecord) setPrincipal(p core.Principal) {
 	if rec != nil {
 		rec.Who, rec.Token, rec.Role = cmp.Or(p.Name, p.Token), p.Token, p.Role
 	}
@@ -140,7 +140,7 @@ func (rec *auditRecord) addBodySubjects(b *fields.Object) {
 }
 
 // addResponseSubjects records the ids of the objects that the request created or reused.
-func (rec *auditRecord) addResponseSubjects(a scheduler.Response) {
+func (rec *auditRecord) addResponseSubjects(a core.Response) {
 	rec.addSubject("runId", a.RunID)
 	rec.addSubject("executionId", a.ExecutionID)
 	rec.addSubject("workspaceId", a.WorkspaceID)

@@ -9,7 +9,8 @@ import (
 
 	"github.com/coflux-mesh/coflux/node/api/audit"
 	"github.com/coflux-mesh/coflux/node/apitype"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/auth"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 func openAudit(t *testing.T) *audit.Log {
@@ -44,10 +45,10 @@ func auditLines(t *testing.T, l *audit.Log) (lines []string) {
 func TestAudit(t *testing.T) {
 	t.Parallel()
 	m, noAuth, w, run := nodeWithInputs(t)
-	reader, _ := m.token(scheduler.RoleRead, 0, "*")
-	admin, _ := m.token(scheduler.RoleAdmin, 0, "*")
-	revoked, id := m.token(scheduler.RoleAdmin, 0, "*")
-	m.must(&scheduler.RevokeToken{Token: id})
+	reader, _ := m.token(core.RoleRead, 0, "*")
+	admin, _ := m.token(core.RoleAdmin, 0, "*")
+	revoked, id := m.token(core.RoleAdmin, 0, "*")
+	m.must(&auth.RevokeToken{Token: id})
 	leaderLog, laggingLog := openAudit(t), openAudit(t)
 	m.nodes.audit = leaderLog
 	leader := m.serve(Config{Logger: noAuth.Logger, NeedsToken: true, Audit: leaderLog})

@@ -8,7 +8,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // maxAwaited is the maximum number of runs that one request can wait for.
@@ -30,7 +30,7 @@ func (s *Server) awaitRuns(w http.ResponseWriter, r *http.Request, b *fields.Obj
 		for _, id := range ids {
 			runView, result, err := s.outcome(ctx, v, workspace, id)
 			switch {
-			case err != nil && asError(err).Code == scheduler.CodeNotFound:
+			case err != nil && asError(err).Code == core.CodeNotFound:
 				runs[id] = apitype.AwaitedRun{Status: "missing", Reasons: []string{asError(err).Message}}
 			case err != nil:
 				return false, err
@@ -58,7 +58,7 @@ func addPendingRuns(v *state.View, workspace string, ids []string, runs map[stri
 			continue
 		}
 		if root := run.latest(v, 1); root != nil {
-			last := scheduler.Last(v, root.ID())
+			last := core.Last(v, root.ID())
 			runs[id] = apitype.AwaitedRun{Status: runStatus(last), ExecutionID: root.ID().String(), Reasons: reasons.forRun(id)}
 		}
 	}

@@ -10,14 +10,14 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/code/definition"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/schedules"
 )
 
 // bindBackfill parses the values of a backfill and checks that the workflow accepts each of them.
 // The first value is left in the submission's arguments.
-func (s *Server) bindBackfill(ctx context.Context, b *fields.Object, q *scheduler.PutSchedule, sub *submission) error {
+func (s *Server) bindBackfill(ctx context.Context, b *fields.Object, q *schedules.PutSchedule, sub *submission) error {
 	var in apitype.BackfillOptions
-	if b.Field("each", &in); b.Err() != nil || len(in.Values) == 0 || len(in.Values) > scheduler.MaxBackfillValues {
+	if b.Field("each", &in); b.Err() != nil || len(in.Values) == 0 || len(in.Values) > schedules.MaxBackfillValues {
 		return invalid("each", "invalid", "each requires an argument, 1 to 1000 values, and atMost")
 	}
 	snap, err := s.State.Read(ctx, false)
@@ -48,7 +48,7 @@ func (s *Server) bindBackfill(ctx context.Context, b *fields.Object, q *schedule
 	return nil
 }
 
-// failedRunsOfOthers returns scheduler.PutSchedule.FailedRuns for a new backfill of an argument: the runs
+// failedRunsOfOthers returns schedules.PutSchedule.FailedRuns for a new backfill of an argument: the runs
 // that have failed in other backfills of the same calls.
 func failedRunsOfOthers(v *state.View, workspace string, p *state.Plan) (runs []string) {
 	indexes := map[string]int{}

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
 )
 
 // wideRun returns a run of 10,000 steps.
@@ -15,7 +15,7 @@ func wideRun(b *testing.B) (m *memoryNode, s *Server, w, run string) {
 	m.openSession("s1", "n1", "alpha", workflowTarget("m", "flow"))
 	a := m.submit(w, "m", "flow")
 	for n := range int64(9999) {
-		m.must(&scheduler.SubmitStep{Session: "s1", Parent: a.ExecutionID, Number: n + 1, Module: "m", Target: "task", Type: state.TypeTask,
+		m.must(&calls.SubmitStep{Session: "s1", Parent: a.ExecutionID, Number: n + 1, Module: "m", Target: "task", Type: state.TypeTask,
 			Arguments: []state.Value{{Data: []byte("1")}}})
 	}
 	return m, s, w, a.RunID

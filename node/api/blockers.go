@@ -8,7 +8,8 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/why"
 )
 
 func (s *Server) why(w http.ResponseWriter, r *http.Request, params *apitype.WhyQuery) (*apitype.Why, error) {
@@ -36,11 +37,11 @@ func (s *Server) why(w http.ResponseWriter, r *http.Request, params *apitype.Why
 	}
 	e := visible.latest(v, int(step))
 	if e == nil {
-		return nil, &apitype.Error{Code: scheduler.CodeNotFound, Message: fmt.Sprintf("run %s has no step %d", run, step)}
+		return nil, &apitype.Error{Code: core.CodeNotFound, Message: fmt.Sprintf("run %s has no step %d", run, step)}
 	}
-	explainer := scheduler.NewExplainer(v)
+	explainer := why.NewExplainer(v)
 	causes := explainer.Causes(e.ID(), v.Time())
-	if doc.Over = scheduler.Outcome(v, e.ID()) != nil; doc.Over {
+	if doc.Over = core.Outcome(v, e.ID()) != nil; doc.Over {
 		doc.Causes = []apitype.Cause{}
 		if step == 1 {
 			causes = explainer.RunStreamingCauses(run)
@@ -56,7 +57,7 @@ func (s *Server) why(w http.ResponseWriter, r *http.Request, params *apitype.Why
 // maxHolders is the maximum number of limit holders named in a message.
 const maxHolders = 5
 
-func (s *Server) newCauseDoc(ctx context.Context, v *state.View, c scheduler.Cause) apitype.Cause {
+func (s *Server) newCauseDoc(ctx context.Context, v *state.View, c why.Cause) apitype.Cause {
 	doc := apitype.Cause{Kind: c.Kind, ExecutionID: c.Execution.ID().String(), Others: c.Others, Holders: c.Holders}
 	msg := executionLabel(c.Execution)
 	if c.Others > 0 && c.Truncated {
@@ -76,7 +77,7 @@ func (s *Server) newCauseDoc(ctx context.Context, v *state.View, c scheduler.Cau
 	if c.Order != "" {
 		msg += " In the queue, " + c.Order + "."
 	}
-	if c.Kind == scheduler.CauseQueued {
+	if c.Kind == why.CauseQueued {
 		msg += s.importErrors(ctx, c.Execution)
 	}
 	if len(c.Holders) > 0 {
@@ -91,7 +92,7 @@ func (s *Server) newCauseDoc(ctx context.Context, v *state.View, c scheduler.Cau
 			names = append(names, fmt.Sprintf("%d more", more))
 		}
 		intro := " It is currently used by "
-		if c.Kind == scheduler.CauseSlot {
+		if c.Kind == why.CauseSlot {
 			intro = " Currently running there: "
 		}
 		msg += intro + strings.Join(names, ", ") + "."

@@ -7,7 +7,8 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/oklog/ulid/v2"
 )
 
@@ -17,7 +18,7 @@ func TestWhyOverHTTP(t *testing.T) {
 	t.Parallel()
 	m := newMemoryNode(t)
 	s, w := m.server(nil)
-	run := m.must(&scheduler.SubmitRun{RequestID: ulid.Make().String(), Workspace: w, Module: "shop.flows", Target: "t"}).RunID
+	run := m.must(&core.SubmitRun{RequestID: ulid.Make().String(), Workspace: w, Module: "shop.flows", Target: "t"}).RunID
 	problem := "ModuleNotFoundError: No module named 'x'"
 	m.nodes.doc = apitype.Nodes{Nodes: []apitype.Node{{Name: "n1", Modules: []apitype.NodeModule{{Name: "shop", Error: &problem}, {Name: "other", Error: &problem}}}}}
 	path := "/api/why?workspaceId=" + w + "&runId=" + run
@@ -39,11 +40,11 @@ func TestWhyOverHTTP(t *testing.T) {
 	check("quorum", "is queued")
 	m.noQuorum = false
 	checkRefusal(t, doRequest(s, "GET", path+"&step=7", ""), 404, "not_found", nil)
-	m.must(&scheduler.Cancel{Workspace: w, Execution: run + ":1:1"})
+	m.must(&core.Cancel{Workspace: w, Execution: run + ":1:1"})
 	m.openSession("S1", "n1", "alpha", workflowTarget("shop.flows", "t"))
-	m.soft.Sessions["S1"] = scheduler.SoftSession{Serves: m.soft.Sessions["S1"].Serves, Running: 4}
+	m.soft.Sessions["S1"] = core.SoftSession{Serves: m.soft.Sessions["S1"].Serves, Running: 4}
 	for _, priority := range []int{3, 2, 1} {
-		run = m.must(&scheduler.SubmitRun{RequestID: ulid.Make().String(), Workspace: w, Module: "shop.flows", Target: "t", Options: state.Options{Priority: &priority}}).RunID
+		run = m.must(&core.SubmitRun{RequestID: ulid.Make().String(), Workspace: w, Module: "shop.flows", Target: "t", Options: state.Options{Priority: &priority}}).RunID
 	}
 	finishedPath := path
 	path = "/api/why?workspaceId=" + w + "&runId=" + run
@@ -56,16 +57,16 @@ func TestWhyOverHTTP(t *testing.T) {
 // The search for causes is bounded, so a large count must not appear to be exact.
 func TestWhyMarksCountsAsLowerBounds(t *testing.T) {
 	t.Parallel()
-	for calls, want := range map[int64]string{3: "(and 2 more)", 1100: "(and at least 998 more)"} {
+	for count, want := range map[int64]string{3: "(and 2 more)", 1100: "(and at least 998 more)"} {
 		m, s, w := newWatchFixture(t)
 		a := m.submit(w, "m", "flow")
 		var last string
-		for n := range calls {
-			last = m.must(&scheduler.SubmitStep{Session: "s1", Parent: a.ExecutionID, Number: n + 1, Module: "other", Target: "task", Type: state.TypeTask}).ExecutionID
+		for n := range count {
+			last = m.must(&calls.SubmitStep{Session: "s1", Parent: a.ExecutionID, Number: n + 1, Module: "other", Target: "task", Type: state.TypeTask}).ExecutionID
 		}
-		m.must(&scheduler.AddDependency{Session: "s1", Execution: a.ExecutionID, On: []string{last}})
+		m.must(&calls.AddDependency{Session: "s1", Execution: a.ExecutionID, On: []string{last}})
 		if body := doRequest(s, "GET", "/api/why?workspaceId="+w+"&runId="+a.RunID, "").Body.String(); !strings.Contains(body, want) {
-			t.Errorf("%d calls: want %q in %s", calls, want, body)
+			t.Errorf("%d calls: want %q in %s", count, want, body)
 		}
 	}
 }

@@ -7,14 +7,14 @@ import (
 	"net/http"
 
 	"github.com/coflux-mesh/coflux/node/apitype"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 const (
 	// maxBody limits the size of JSON bodies.
 	maxBody = 1 << 20
 	// maxStateBody replaces maxBody for setStatePath. It leaves room for indentation.
-	maxStateBody = 2 * scheduler.MaxVariableBytes
+	maxStateBody = 2 * core.MaxVariableBytes
 	setStatePath = "/api/set_state"
 	// maxDiscarded is how much of an oversized body is read beyond its limit.
 	maxDiscarded = 256 << 20
@@ -50,12 +50,12 @@ func (b *limitedBody) Read(p []byte) (int, error) {
 
 // bodyTooLarge returns the refusal of a body that exceeds the given limit.
 func bodyTooLarge(limit int64) *apitype.Error {
-	e := &apitype.Error{Code: scheduler.CodeTooLarge, Details: map[string]int64{"limit": limit},
+	e := &apitype.Error{Code: core.CodeTooLarge, Details: map[string]int64{"limit": limit},
 		Message: fmt.Sprintf("the request is larger than the maximum of %d MiB", limit>>20),
 		Hint:    "send a larger argument or event with the Python client, or use a File parameter"}
 	switch limit {
 	case maxStateBody:
-		e.Message += fmt.Sprintf(", and the value of a state can be at most %d MiB", scheduler.MaxVariableBytes>>20)
+		e.Message += fmt.Sprintf(", and the value of a state can be at most %d MiB", core.MaxVariableBytes>>20)
 		e.Hint = "store the data elsewhere, and its location in the state"
 	case apitype.MaxBlobSize:
 		e.Message = fmt.Sprintf("the upload is larger than the maximum of %d GiB", limit>>30)

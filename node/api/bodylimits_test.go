@@ -9,7 +9,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/testkit/heavy"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 func TestStateSizeLimit(t *testing.T) {
@@ -22,10 +22,10 @@ func TestStateSizeLimit(t *testing.T) {
 	set := func(size int) error { // json.Marshal would turn each "<" into six bytes
 		return c.SetState(t.Context(), workspace, "seen", []byte(`"`+strings.Repeat("<", size-2)+`"`))
 	}
-	if err := set(scheduler.MaxVariableBytes); err != nil {
+	if err := set(core.MaxVariableBytes); err != nil {
 		t.Error(err)
 	}
-	if err := set(scheduler.MaxVariableBytes + 1); !client.IsCode(err, client.CodeTooLarge) || !strings.Contains(err.Error(), "16 MiB") {
+	if err := set(core.MaxVariableBytes + 1); !client.IsCode(err, client.CodeTooLarge) || !strings.Contains(err.Error(), "16 MiB") {
 		t.Errorf("got %v, want a refusal that names the limit", err)
 	}
 }

@@ -18,6 +18,9 @@ import (
 	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/node/storage/runindex"
 	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/backlog"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/repair"
 )
 
 const (
@@ -59,7 +62,7 @@ func (s *Server) changeRuns(w http.ResponseWriter, r *http.Request, b *fields.Ob
 			return nil, err
 		}
 	}
-	request := func(run string) scheduler.Request { return bulkRequest(runs, req, selection.asOf, run) }
+	request := func(run string) core.Request { return bulkRequest(runs, req, selection.asOf, run) }
 	results := s.decideBatch(r, batch, request)
 	s.recheckCalledRuns(r, batch, request, results)
 	decided := 0 // the runs before the first one that the next batch must try again
@@ -86,17 +89,17 @@ func (s *Server) changeRuns(w http.ResponseWriter, r *http.Request, b *fields.Ob
 	return doc, nil
 }
 
-func bulkRequest(runs *indexedRuns, req *apitype.ChangeRunsRequest, asOf int64, run string) scheduler.Request {
+func bulkRequest(runs *indexedRuns, req *apitype.ChangeRunsRequest, asOf int64, run string) core.Request {
 	switch req.Action {
 	case "retry":
-		return &scheduler.RetryRun{Workspace: req.WorkspaceID, Run: run, EndedBy: asOf, RepeatSteps: req.RepeatSteps}
+		return &repair.RetryRun{Workspace: req.WorkspaceID, Run: run, EndedBy: asOf, RepeatSteps: req.RepeatSteps}
 	case "dismiss":
-		return &scheduler.DismissRun{Workspace: req.WorkspaceID, Run: run, EndedBy: asOf}
+		return &repair.DismissRun{Workspace: req.WorkspaceID, Run: run, EndedBy: asOf}
 	case "move":
-		return &scheduler.MoveQueuedRun{Workspace: req.WorkspaceID, Run: run}
+		return &backlog.MoveQueuedRun{Workspace: req.WorkspaceID, Run: run}
 	}
-	root, _ := scheduler.LatestRoot(runs.View, runs.View.Run(run))
-	return &scheduler.Cancel{Workspace: req.WorkspaceID, Execution: root.ID().String()}
+	root, _ := repair.LatestRoot(runs.View, runs.View.Run(run))
+	return &core.Cancel{Workspace: req.WorkspaceID, Execution: root.ID().String()}
 }
 
 // reloadWorkflows waits until the node has imported the saved code of the runs. It refuses to retry
@@ -111,7 +114,7 @@ func (s *Server) reloadWorkflows(r *http.Request, workspace string, batch []runi
 		if stale, err := s.reloadStep(r, workspace, run.ID()+":1"); err != nil {
 			return err
 		} else if stale != "" {
-			return &apitype.Error{Code: scheduler.CodeBadRequest, Message: stale, Hint: "fix the module before you retry its runs"}
+			return &apitype.Error{Code: core.CodeBadRequest, Message: stale, Hint: "fix the module before you retry its runs"}
 		}
 	}
 	return nil
@@ -119,7 +122,7 @@ func (s *Server) reloadWorkflows(r *http.Request, workspace string, batch []runi
 
 // decideBatch submits a request for each run, until the time is up or an error concerns all runs. It
 // returns the results of those that it has sent.
-func (s *Server) decideBatch(r *http.Request, batch []runindex.Run, request func(run string) scheduler.Request) []error {
+func (s *Server) decideBatch(r *http.Request, batch []runindex.Run, request func(run string) core.Request) []error {
 	ctx, cancel := context.WithTimeout(r.Context(), decideTimeout)
 	defer cancel()
 	group, stopped := errgroup.WithContext(ctx)
@@ -152,11 +155,11 @@ func (s *Server) decideBatch(r *http.Request, batch []runindex.Run, request func
 }
 
 // recheckCalledRuns updates the results of runs that may have been decided before their callers.
-func (s *Server) recheckCalledRuns(r *http.Request, batch []runindex.Run, request func(run string) scheduler.Request, results []error) {
+func (s *Server) recheckCalledRuns(r *http.Request, batch []runindex.Run, request func(run string) core.Request, results []error) {
 	var called []runindex.Run
 	var positions []int
 	for i, err := range results {
-		if refusal := refusalOfOneRun(err); refusal != nil && refusal.Details["skipped"] == scheduler.SkippedCalled {
+		if refusal := refusalOfOneRun(err); refusal != nil && refusal.Details["skipped"] == repair.SkippedCalled {
 			called, positions = append(called, batch[i]), append(positions, i)
 		}
 	}
@@ -166,9 +169,9 @@ func (s *Server) recheckCalledRuns(r *http.Request, batch []runindex.Run, reques
 }
 
 // refusalOfOneRun returns err if it is a refusal that other runs need not share, and otherwise nil.
-func refusalOfOneRun(err error) *scheduler.Error {
-	refusal, ok := errors.AsType[*scheduler.Error](err)
-	if !ok || statuses[refusal.Code] >= http.StatusTooManyRequests || denialCodes[refusal.Code] || refusal.Code == scheduler.CodeUpgradeNeeded {
+func refusalOfOneRun(err error) *core.Error {
+	refusal, ok := errors.AsType[*core.Error](err)
+	if !ok || statuses[refusal.Code] >= http.StatusTooManyRequests || denialCodes[refusal.Code] || refusal.Code == core.CodeUpgradeNeeded {
 		return nil
 	}
 	return refusal
@@ -177,7 +180,7 @@ func refusalOfOneRun(err error) *scheduler.Error {
 var stepIDPattern = regexp.MustCompile(`\bR[A-Za-z0-9]+(:\d+)+`)
 
 // addSkipped counts a refusal together with those that differ only in their IDs.
-func addSkipped(skipped []apitype.SkippedRuns, run string, refusal *scheduler.Error) []apitype.SkippedRuns {
+func addSkipped(skipped []apitype.SkippedRuns, run string, refusal *core.Error) []apitype.SkippedRuns {
 	reason := refusal.Message
 	if refusal.Hint != "" {
 		reason += ": " + refusal.Hint

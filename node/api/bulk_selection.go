@@ -10,7 +10,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/node/storage/runindex"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/backlog"
+	"github.com/coflux-mesh/coflux/scheduler/repair"
 )
 
 // bulkActions has the kinds of runs to which each action applies.
@@ -89,13 +90,13 @@ func (s *bulkSelection) matches(runs *indexedRuns, run runindex.Run) bool {
 	if run.Phase == runindex.Ended {
 		at = run.EndedAt
 	}
-	return (at <= s.asOf || !scheduler.HappenedSince(at, s.asOf, runs.View.Time())) && run.Compare(s.afterTime, s.afterID) > 0 &&
+	return (at <= s.asOf || !repair.HappenedSince(at, s.asOf, runs.View.Time())) && run.Compare(s.afterTime, s.afterID) > 0 &&
 		(s.ids == nil || s.ids[run.ID()]) && runs.matches(&s.filter, run) && (!s.outdated || isOutdated(runs, run))
 }
 
 func isOutdated(runs *indexedRuns, run runindex.Run) bool {
-	root, _ := scheduler.LatestRoot(runs.View, runs.View.Run(run.ID()))
-	return root != nil && scheduler.NewMover(runs.View).IsOutdated(root)
+	root, _ := repair.LatestRoot(runs.View, runs.View.Run(run.ID()))
+	return root != nil && backlog.NewMover(runs.View).IsOutdated(root)
 }
 
 func (s *bulkSelection) count(runs *indexedRuns) (count int) {

@@ -11,7 +11,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/trust"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/code/bundle"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // tokenGuard refuses a bundle with a live token to callers who could gain access by it. It wraps the
@@ -39,7 +39,7 @@ func (g tokenGuard) Hold(ctx context.Context, keys []string) error {
 }
 
 func (g tokenGuard) check(ctx context.Context, key string) error {
-	if PrincipalFromContext(ctx).Allows(scheduler.RoleWorker) {
+	if PrincipalFromContext(ctx).Allows(core.RoleWorker) {
 		return nil
 	}
 	found, err := g.credentials(ctx, key)
@@ -53,7 +53,7 @@ func (g tokenGuard) check(ctx context.Context, key string) error {
 	if len(g.s.liveTokens(snap.View, found)) == 0 {
 		return nil
 	}
-	return &apitype.Error{Code: scheduler.CodeForbidden, Message: "this code contains a token of this mesh, so downloading it requires the worker or admin role",
+	return &apitype.Error{Code: core.CodeForbidden, Message: "this code contains a token of this mesh, so downloading it requires the worker or admin role",
 		Hint: "ask a mesh administrator to revoke that token; 'coflux doctor' names it"}
 }
 

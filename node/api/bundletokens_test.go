@@ -7,14 +7,15 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/node/apitype"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/auth"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 func TestBundleWithLiveTokenNeedsWorkerRole(t *testing.T) {
 	t.Parallel()
 	m := newMemoryNode(t)
 	s, w := m.server(nil)
-	leaked, leakedID := m.token(scheduler.RoleWorker, 0, "*")
+	leaked, leakedID := m.token(core.RoleWorker, 0, "*")
 	m.runVersion(w, 1, map[string]string{"m.py": "", "deploy.sh": "COFLUX_TOKEN=" + leaked})
 	m.runVersion(w, 2, map[string]string{"m.py": "", "prod.env": "PASSWORD=1"})
 	versions := m.store.View().Deployment(w, "shop").Versions
@@ -27,8 +28,8 @@ func TestBundleWithLiveTokenNeedsWorkerRole(t *testing.T) {
 			}
 		}
 	}
-	for role, status := range map[string]int{scheduler.RoleRead: http.StatusForbidden, scheduler.RoleSubmit: http.StatusForbidden,
-		scheduler.RoleOperate: http.StatusForbidden, scheduler.RoleWorker: http.StatusOK, scheduler.RoleAdmin: http.StatusOK} {
+	for role, status := range map[string]int{core.RoleRead: http.StatusForbidden, core.RoleSubmit: http.StatusForbidden,
+		core.RoleOperate: http.StatusForbidden, core.RoleWorker: http.StatusOK, core.RoleAdmin: http.StatusOK} {
 		expect(role, versions[0].BlobKey, status)
 		expect(role, versions[1].BlobKey, http.StatusOK)
 	}
@@ -44,6 +45,6 @@ func TestBundleWithLiveTokenNeedsWorkerRole(t *testing.T) {
 	if len(found) != 1 || found[0].TokenID != leakedID || found[0].File != "deploy.sh" || !slices.Equal(found[0].Versions, []int{1}) {
 		t.Errorf("%+v", found)
 	}
-	m.must(&scheduler.RevokeToken{Token: leakedID})
-	expect(scheduler.RoleRead, versions[0].BlobKey, http.StatusOK)
+	m.must(&auth.RevokeToken{Token: leakedID})
+	expect(core.RoleRead, versions[0].BlobKey, http.StatusOK)
 }

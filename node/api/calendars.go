@@ -9,7 +9,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/schedules"
 )
 
 // weekdays holds the names of the days of the week, indexed by time.Weekday.
@@ -39,7 +39,7 @@ func newCalendarDoc(c *state.Calendar, from time.Time) apitype.Calendar {
 	for _, i := range c.Imports {
 		doc.Files = append(doc.Files, i.File)
 	}
-	days, err := scheduler.NewWorkdays(c)
+	days, err := schedules.NewWorkdays(c)
 	if err != nil {
 		doc.Problem = asError(err).Message
 		return doc
@@ -61,7 +61,7 @@ func newCalendarDoc(c *state.Calendar, from time.Time) apitype.Calendar {
 }
 
 func (s *Server) setCalendar(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.SetCalendarRequest) error {
-	q := &scheduler.SetCalendar{RequestID: req.RequestID, Name: req.Name, Country: req.Country, Forget: req.Forget}
+	q := &schedules.SetCalendar{RequestID: req.RequestID, Name: req.Name, Country: req.Country, Forget: req.Forget}
 	for _, name := range req.Weekend {
 		day := slices.IndexFunc(weekdays, func(short string) bool { return strings.HasPrefix(strings.ToLower(name), short) })
 		if day < 0 {
@@ -88,7 +88,7 @@ func calendarDays(requested []apitype.CalendarDay) (days []state.CalendarDay) {
 }
 
 func (s *Server) deleteCalendar(w http.ResponseWriter, r *http.Request, req *apitype.CalendarRequest) error {
-	q := &scheduler.DeleteCalendar{RequestID: req.RequestID, Name: req.Name}
+	q := &schedules.DeleteCalendar{RequestID: req.RequestID, Name: req.Name}
 	_, err := s.decideOnce(w, r, q, &q.RequestID)
 	return err
 }

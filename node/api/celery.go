@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/coflux-mesh/coflux/node/apitype"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // revokeTasks revokes Celery tasks.
@@ -17,7 +17,7 @@ func (s *Server) revokeTasks(w http.ResponseWriter, r *http.Request, req *apityp
 		return nil, err
 	}
 	requestAuditRecord(r).addSubject("tasks", strings.Join(req.TaskIDs, " "))
-	if _, err := s.decideAsCaller(w, r, &scheduler.RevokeTasks{Workspace: req.WorkspaceID, IDs: req.TaskIDs, Terminate: req.Terminate}); err != nil {
+	if _, err := s.decideAsCaller(w, r, &core.RevokeTasks{Workspace: req.WorkspaceID, IDs: req.TaskIDs, Terminate: req.Terminate}); err != nil {
 		return nil, err
 	}
 	return &struct{}{}, nil

@@ -8,6 +8,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/backlog"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // CheckFunc replays a run without changing anything. Only the leader can do that, so other nodes
@@ -33,7 +35,7 @@ func (s *Server) checkRun(w http.ResponseWriter, r *http.Request, req *apitype.C
 	defer done()
 	q := scheduler.RunCheck{By: PrincipalFromContext(r.Context()), Workspace: req.WorkspaceID, Run: req.RunID, OnlyChanged: req.OnlyChanged}
 	if req.Rerun {
-		q.Rerun = &scheduler.RerunStep{KeepFailures: req.KeepFailures}
+		q.Rerun = &core.RerunStep{KeepFailures: req.KeepFailures}
 	}
 	result, err := s.CheckRun(ctx, q)
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(replyTimeout)) // some test writers do not support deadlines
@@ -42,5 +44,5 @@ func (s *Server) checkRun(w http.ResponseWriter, r *http.Request, req *apitype.C
 
 // moveRun continues an unfinished run on the current code.
 func (s *Server) moveRun(w http.ResponseWriter, r *http.Request, req *apitype.MoveRunRequest) (*apitype.Rerun, error) {
-	return s.decideAttempt(w, r, req.WorkspaceID, req.RunID+":1", &scheduler.MoveRun{Workspace: req.WorkspaceID, Run: req.RunID}, &req.RequestID)
+	return s.decideAttempt(w, r, req.WorkspaceID, req.RunID+":1", &backlog.MoveRun{Workspace: req.WorkspaceID, Run: req.RunID}, &req.RequestID)
 }

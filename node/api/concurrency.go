@@ -10,7 +10,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/placement"
 )
 
 func (s *Server) concurrency(w http.ResponseWriter, r *http.Request) (map[string]*apitype.Limit, error) {
@@ -26,12 +27,12 @@ func (s *Server) concurrency(w http.ResponseWriter, r *http.Request) (map[string
 const maxLimitNames = 10_000
 
 func newLimitsDoc(v *state.View, workspace string) map[string]*apitype.Limit {
-	doc, limits := map[string]*apitype.Limit{}, scheduler.NewLimits(v, v.Time())
+	doc, limits := map[string]*apitype.Limit{}, placement.NewLimits(v, v.Time())
 	entryFor := func(name string) *apitype.Limit {
 		if doc[name] == nil {
 			doc[name] = &apitype.Limit{Declared: []apitype.DeclaredLimit{}, Running: []apitype.RunningLimit{}}
 			bound := limits.Bound(workspace, name)
-			doc[name].Limit, doc[name].Rate = limitOrNil(bound.MaxConcurrency), apitype.OrNil(scheduler.FormatRate(bound.Rate))
+			doc[name].Limit, doc[name].Rate = limitOrNil(bound.MaxConcurrency), apitype.OrNil(core.FormatRate(bound.Rate))
 		}
 		return doc[name]
 	}
@@ -39,7 +40,7 @@ func newLimitsDoc(v *state.View, workspace string) map[string]*apitype.Limit {
 		for _, l := range declared {
 			if c.Workspace == workspace {
 				d := entryFor(l.Name)
-				entry := apitype.DeclaredLimit{Module: c.Module, Target: c.Target, Limit: limitOrNil(scheduler.DeclaredConcurrency(l)), Rate: apitype.OrNil(scheduler.FormatRate(l.Rate))}
+				entry := apitype.DeclaredLimit{Module: c.Module, Target: c.Target, Limit: limitOrNil(core.DeclaredConcurrency(l)), Rate: apitype.OrNil(core.FormatRate(l.Rate))}
 				if !slices.ContainsFunc(d.Declared, func(other apitype.DeclaredLimit) bool { return reflect.DeepEqual(entry, other) }) { // another version may declare the same limit
 					d.Declared = append(d.Declared, entry)
 				}
@@ -47,7 +48,7 @@ func newLimitsDoc(v *state.View, workspace string) map[string]*apitype.Limit {
 		}
 	}
 	for l := range v.Limits(workspace) {
-		entryFor(l.Name).Set = &apitype.SetLimit{Limit: limitOrNil(scheduler.ConfiguredConcurrency(l)), Rate: apitype.OrNil(scheduler.FormatRate(l.Rate)), SetAt: l.SetAt, SetBy: apitype.OrNil(l.SetBy)}
+		entryFor(l.Name).Set = &apitype.SetLimit{Limit: limitOrNil(core.ConfiguredConcurrency(l)), Rate: apitype.OrNil(core.FormatRate(l.Rate)), SetAt: l.SetAt, SetBy: apitype.OrNil(l.SetBy)}
 	}
 	for h := range v.Holds() {
 		id, _ := state.ParseExecutionID(h.Execution)
@@ -96,7 +97,7 @@ func compareLimits(a, b *int) int {
 
 // countWaiting counts the queued executions that are subject to each named limit. A name that does
 // not fit in the list is counted for its pattern.
-func countWaiting(v *state.View, workspace string, limits *scheduler.Limits, doc map[string]*apitype.Limit, entryFor func(string) *apitype.Limit) {
+func countWaiting(v *state.View, workspace string, limits *placement.Limits, doc map[string]*apitype.Limit, entryFor func(string) *apitype.Limit) {
 	for c := range v.Classes() {
 		declared := limits.Targets()[c.Untagged()]
 		if c.Workspace != workspace || len(declared) == 0 {
@@ -132,10 +133,10 @@ func (s *Server) clearConcurrency(w http.ResponseWriter, r *http.Request, b *fie
 }
 
 func (s *Server) changeLimit(w http.ResponseWriter, r *http.Request, req *apitype.SetConcurrencyRequest, clearing bool) (err error) {
-	q := &scheduler.SetLimit{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name, Most: valueOr(req.Limit, 0),
+	q := &core.SetLimit{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name, Most: valueOr(req.Limit, 0),
 		Clear: clearing, By: PrincipalFromContext(r.Context()).Label()}
 	if req.Rate != nil {
-		if q.Rate, err = scheduler.ParseRate(*req.Rate); err != nil {
+		if q.Rate, err = core.ParseRate(*req.Rate); err != nil {
 			return err
 		}
 	}

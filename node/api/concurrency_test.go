@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/google/go-cmp/cmp"
 	"github.com/oklog/ulid/v2"
 )
@@ -19,7 +19,7 @@ func TestConcurrency(t *testing.T) {
 	older.Code = "shop@1"
 	m.openSession("S1", "N1", "n1", flow, older)
 	for range 3 {
-		m.must(&scheduler.SubmitRun{RequestID: ulid.Make().String(), Workspace: w, Module: "m", Target: "t"})
+		m.must(&core.SubmitRun{RequestID: ulid.Make().String(), Workspace: w, Module: "m", Target: "t"})
 	}
 	readLimit := func() (limit, running, waiting int) {
 		l := newLimitsDoc(m.store.View(), w)["db"]

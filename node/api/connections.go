@@ -10,7 +10,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/connections"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // maxAwaitedCalls is the maximum number of calls that one request can wait for.
@@ -24,19 +25,19 @@ func (s *Server) openConnection(w http.ResponseWriter, r *http.Request, req *api
 	if err := checkPython(req.Python); err != nil {
 		return nil, err
 	}
-	q := &scheduler.OpenConnection{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name, Python: req.Python,
+	q := &connections.OpenConnection{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name, Python: req.Python,
 		Priority: req.Priority, Requires: req.Requires, Labels: req.Labels}
 	reply, err := s.decideInWorkspace(w, r, q.Workspace, q, &q.RequestID)
 	if err != nil {
 		return nil, err
 	}
-	return &apitype.Connection{RunID: reply.RunID, TimeoutMs: scheduler.ConnectionTimeout}, nil
+	return &apitype.Connection{RunID: reply.RunID, TimeoutMs: connections.ConnectionTimeout}, nil
 }
 
 // submitCalls adds calls to the run of a connection, and keeps the connection open.
 func (s *Server) submitCalls(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.SubmitCallsRequest) (*apitype.Executions, error) {
-	if len(req.Calls) > scheduler.MaxCalls {
-		b.Invalid("calls", fmt.Sprintf("a list of at most %d calls", scheduler.MaxCalls))
+	if len(req.Calls) > connections.MaxCalls {
+		b.Invalid("calls", fmt.Sprintf("a list of at most %d calls", connections.MaxCalls))
 	}
 	if err := b.Err(); err != nil {
 		return nil, err
@@ -45,7 +46,7 @@ func (s *Server) submitCalls(w http.ResponseWriter, r *http.Request, b *fields.O
 	if err != nil {
 		return nil, err
 	}
-	q := &scheduler.SubmitCalls{Workspace: req.WorkspaceID, Run: req.RunID}
+	q := &connections.SubmitCalls{Workspace: req.WorkspaceID, Run: req.RunID}
 	if len(req.Calls) > 0 {
 		runtime, err := resolveRuntime(snap.View, req.WorkspaceID, req.Runtime)
 		if err != nil {
@@ -60,8 +61,8 @@ func (s *Server) submitCalls(w http.ResponseWriter, r *http.Request, b *fields.O
 
 // cancelCalls cancels calls, and lists those that are now cancelled.
 func (s *Server) cancelCalls(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.CancelCallsRequest) (*apitype.Executions, error) {
-	if len(req.ExecutionIDs) > scheduler.MaxCalls {
-		b.Invalid("executionIds", fmt.Sprintf("a list of at most %d execution ids", scheduler.MaxCalls))
+	if len(req.ExecutionIDs) > connections.MaxCalls {
+		b.Invalid("executionIds", fmt.Sprintf("a list of at most %d execution ids", connections.MaxCalls))
 	}
 	if err := b.Err(); err != nil {
 		return nil, err
@@ -69,11 +70,11 @@ func (s *Server) cancelCalls(w http.ResponseWriter, r *http.Request, b *fields.O
 	if _, err := s.readRuns(w, r, req.WorkspaceID, runsOf(req.ExecutionIDs)...); err != nil {
 		return nil, err
 	}
-	return s.decideCalls(w, r, &scheduler.CancelCalls{Workspace: req.WorkspaceID, Executions: req.ExecutionIDs, OnlyQueued: req.OnlyQueued})
+	return s.decideCalls(w, r, &connections.CancelCalls{Workspace: req.WorkspaceID, Executions: req.ExecutionIDs, OnlyQueued: req.OnlyQueued})
 }
 
 // decideCalls submits a scheduler request and returns the executions listed in the reply.
-func (s *Server) decideCalls(w http.ResponseWriter, r *http.Request, q scheduler.Request) (*apitype.Executions, error) {
+func (s *Server) decideCalls(w http.ResponseWriter, r *http.Request, q core.Request) (*apitype.Executions, error) {
 	reply, err := s.decideAsCaller(w, r, q)
 	if err != nil {
 		return nil, err
@@ -85,7 +86,7 @@ func (s *Server) closeConnection(w http.ResponseWriter, r *http.Request, req *ap
 	if _, err := s.readRuns(w, r, req.WorkspaceID, req.RunID); err != nil {
 		return err
 	}
-	_, err := s.decideAsCaller(w, r, &scheduler.CloseConnection{Workspace: req.WorkspaceID, Run: req.RunID, Cancel: req.Cancel})
+	_, err := s.decideAsCaller(w, r, &connections.CloseConnection{Workspace: req.WorkspaceID, Run: req.RunID, Cancel: req.Cancel})
 	return err
 }
 
@@ -136,7 +137,7 @@ func (s *Server) awaitCalls(w http.ResponseWriter, r *http.Request, b *fields.Ob
 func newAwaitedCallsDoc(v *state.View, workspace string, executions []string) *apitype.AwaitedCalls {
 	doc := &apitype.AwaitedCalls{Calls: map[string]apitype.AwaitedRun{}, Started: []string{}, Runs: map[string]string{}, NestedRuns: map[string][]string{}, NestedRunTotals: map[string]int{}}
 	for _, name := range executions {
-		e := scheduler.Visible(v, workspace, name)
+		e := core.Visible(v, workspace, name)
 		if e == nil {
 			doc.Calls[name] = apitype.AwaitedRun{Status: "missing", Reasons: []string{"execution " + name + " does not exist in this workspace"}}
 			continue
@@ -144,7 +145,7 @@ func newAwaitedCallsDoc(v *state.View, workspace string, executions []string) *a
 		if e.Result != nil && e.Result.Type == state.ResultSpawned {
 			doc.Runs[name] = state.ExtractRunID(e.Result.Link)
 		}
-		if result := scheduler.Outcome(v, e.ID()); result != nil {
+		if result := core.Outcome(v, e.ID()); result != nil {
 			doc.Calls[name] = newAwaitedRun(v, result)
 			step := e.ID().StepID()
 			if run := doc.Runs[name]; run != "" {
@@ -155,7 +156,7 @@ func newAwaitedCallsDoc(v *state.View, workspace string, executions []string) *a
 			} else if len(nested) > 0 {
 				doc.NestedRuns[name] = nested
 			}
-		} else if scheduler.Started(e) {
+		} else if connections.Started(e) {
 			doc.Started = append(doc.Started, name)
 		}
 	}

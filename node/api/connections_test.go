@@ -9,7 +9,10 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/connections"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 )
 
 // The access matrix takes the roles from the route table, so they are pinned here.
@@ -17,7 +20,7 @@ func TestSendingCodeRequiresWorkerRole(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"check_runtime", "open_connection", "submit_calls", "await_calls", "cancel_calls", "close_connection", "submit_code"} {
 		rt := routeNamed("POST /api/" + name)
-		for role, allowed := range map[string]bool{scheduler.RoleRead: false, scheduler.RoleSubmit: false, scheduler.RoleOperate: false, scheduler.RoleWorker: true, scheduler.RoleAdmin: true} {
+		for role, allowed := range map[string]bool{core.RoleRead: false, core.RoleSubmit: false, core.RoleOperate: false, core.RoleWorker: true, core.RoleAdmin: true} {
 			m, s, fixtures := newPopulatedNode(t, "shop")
 			token, _ := m.token(role, 0, "default")
 			q := (&requestBuilder{route: *rt, value: fixtures.value}).build()
@@ -37,8 +40,8 @@ func TestConnectionsOfOtherWorkspaces(t *testing.T) {
 		t.Run(project, func(t *testing.T) {
 			t.Parallel()
 			m, s, foreign := newPopulatedNode(t, "shop")
-			own := m.must(&scheduler.CreateWorkspace{Project: project, Name: "staging"}).WorkspaceID
-			token, _ := m.token(scheduler.RoleWorker, 0, "staging")
+			own := m.must(&workspaces.CreateWorkspace{Project: project, Name: "staging"}).WorkspaceID
+			token, _ := m.token(core.RoleWorker, 0, "staging")
 			run, calls := foreign["connection"].(string), foreign["executionIds"]
 			for path, body := range map[string]object{
 				"/api/submit_calls":     {"runId": run, "python": "3.12", "calls": []any{sentCall(state.TypeTask)}},
@@ -61,7 +64,7 @@ func TestSentValuesCannotReferToOtherWorkspaces(t *testing.T) {
 	t.Parallel()
 	m, s, foreign := newPopulatedNode(t, "shop")
 	own := m.populate("staging", "mine")
-	token, _ := m.token(scheduler.RoleWorker, 0, "staging")
+	token, _ := m.token(core.RoleWorker, 0, "staging")
 	handle := func(values fieldValues) string {
 		return jsonText(object{"data": 0, "references": []any{object{"type": "execution", "executionId": values["executionId"]}}})
 	}
@@ -102,7 +105,7 @@ func TestCheckRuntime(t *testing.T) {
 	if checkRefusal(t, resp, 422, apitype.CodeImportFailed, nil); !strings.Contains(resp.Body.String(), "node alpha has Python 3.12") {
 		t.Errorf("the refusal does not name the node: %s", resp.Body)
 	}
-	checkRefusal(t, doRequest(s, "POST", "/api/check_runtime", body("3.12", "other")), 404, scheduler.CodeNotFound, nil)
+	checkRefusal(t, doRequest(s, "POST", "/api/check_runtime", body("3.12", "other")), 404, core.CodeNotFound, nil)
 }
 
 func TestAwaitCalls(t *testing.T) {
@@ -120,7 +123,7 @@ func TestAwaitCalls(t *testing.T) {
 		done := make(chan apitype.AwaitedCalls)
 		go func() { done <- await() }()
 		synctest.Wait()
-		m.must(&scheduler.CancelCalls{Workspace: w, Executions: []string{queued}})
+		m.must(&connections.CancelCalls{Workspace: w, Executions: []string{queued}})
 		if doc := <-done; doc.Calls[queued].Status != "cancelled" {
 			t.Errorf("after the cancellation: %+v", doc)
 		}
@@ -131,39 +134,39 @@ func TestAwaitCallsListsNestedRuns(t *testing.T) {
 	t.Parallel()
 	m := newMemoryNode(t)
 	_, w := m.server(nil)
-	m.must(&scheduler.OpenSession{Session: "S", Project: "default", Workspace: "default", Node: "n", NodeName: "n", Boot: "1", Slots: 9,
+	m.must(&core.OpenSession{Session: "S", Project: "default", Workspace: "default", Node: "n", NodeName: "n", Boot: "1", Slots: 9,
 		Schema: state.Introduced.MaxSchema(), Targets: []state.DeclaredTarget{state.SentCodeOffer("3.12")}})
-	m.soft.Sessions["S"] = scheduler.SoftSession{}
-	run := m.must(&scheduler.OpenConnection{RequestID: requestIDAt(m.now()), Workspace: w, Name: "notebook", Python: "3.12"}).RunID
+	m.soft.Sessions["S"] = core.SoftSession{}
+	run := m.must(&connections.OpenConnection{RequestID: requestIDAt(m.now()), Workspace: w, Name: "notebook", Python: "3.12"}).RunID
 	workflow := sentTask(3, "flow")
 	workflow.Type = state.TypeWorkflow
-	calls := m.must(&scheduler.SubmitCalls{Workspace: w, Run: run, Calls: []scheduler.SubmitStep{sentTask(1, "leaf"), sentTask(2, "caller"), workflow}}).Executions.IDs
-	rootOf := func(call string) string { return scheduler.Visible(m.store.View(), w, call).Result.Link }
+	ids := m.must(&connections.SubmitCalls{Workspace: w, Run: run, Calls: []calls.SubmitStep{sentTask(1, "leaf"), sentTask(2, "caller"), workflow}}).Executions.IDs
+	rootOf := func(call string) string { return core.Visible(m.store.View(), w, call).Result.Link }
 	callWorkflow := func(parent string) (root string) {
 		call := workflow
 		call.Session, call.Parent = "S", parent
 		return rootOf(m.must(&call).ExecutionID)
 	}
-	outer := callWorkflow(calls[1])
-	inner, workflowChild := callWorkflow(outer), callWorkflow(rootOf(calls[2]))
-	if doc := newAwaitedCallsDoc(m.store.View(), w, calls); len(doc.NestedRuns) > 0 {
+	outer := callWorkflow(ids[1])
+	inner, workflowChild := callWorkflow(outer), callWorkflow(rootOf(ids[2]))
+	if doc := newAwaitedCallsDoc(m.store.View(), w, ids); len(doc.NestedRuns) > 0 {
 		t.Errorf("unfinished calls have the nested runs %v", doc.NestedRuns)
 	}
-	m.must(&scheduler.CancelCalls{Workspace: w, Executions: calls})
-	want := map[string][]string{calls[1]: runIDs(outer, inner), calls[2]: runIDs(workflowChild)}
-	if got := newAwaitedCallsDoc(m.store.View(), w, calls).NestedRuns; !maps.EqualFunc(got, want, slices.Equal) {
+	m.must(&connections.CancelCalls{Workspace: w, Executions: ids})
+	want := map[string][]string{ids[1]: runIDs(outer, inner), ids[2]: runIDs(workflowChild)}
+	if got := newAwaitedCallsDoc(m.store.View(), w, ids).NestedRuns; !maps.EqualFunc(got, want, slices.Equal) {
 		t.Errorf("nested runs = %v, want %v", got, want)
 	}
 
-	calls = m.must(&scheduler.SubmitCalls{Workspace: w, Run: run, Calls: []scheduler.SubmitStep{sentTask(4, "caller")}}).Executions.IDs
+	ids = m.must(&connections.SubmitCalls{Workspace: w, Run: run, Calls: []calls.SubmitStep{sentTask(4, "caller")}}).Executions.IDs
 	for range maxNestedRuns + 5 {
 		workflow.Number++
 		workflow.Arguments = []state.Value{{Data: []byte(decimal(int(workflow.Number)))}}
-		callWorkflow(calls[0])
+		callWorkflow(ids[0])
 	}
-	m.must(&scheduler.CancelCalls{Workspace: w, Executions: calls})
-	if doc := newAwaitedCallsDoc(m.store.View(), w, calls); len(doc.NestedRuns[calls[0]]) != maxNestedRuns || doc.NestedRunTotals[calls[0]] != maxNestedRuns+5 {
-		t.Errorf("%d nested runs are listed, with the totals %v", len(doc.NestedRuns[calls[0]]), doc.NestedRunTotals)
+	m.must(&connections.CancelCalls{Workspace: w, Executions: ids})
+	if doc := newAwaitedCallsDoc(m.store.View(), w, ids); len(doc.NestedRuns[ids[0]]) != maxNestedRuns || doc.NestedRunTotals[ids[0]] != maxNestedRuns+5 {
+		t.Errorf("%d nested runs are listed, with the totals %v", len(doc.NestedRuns[ids[0]]), doc.NestedRunTotals)
 	}
 }
 
@@ -179,7 +182,7 @@ func TestSentCodeOfferIsNotListed(t *testing.T) {
 	t.Parallel()
 	m := newMemoryNode(t)
 	_, w := m.server(nil)
-	m.must(&scheduler.OpenSession{Session: "S", Project: "default", Workspace: "default", Node: "n", NodeName: "n", Boot: "1", Slots: 1,
+	m.must(&core.OpenSession{Session: "S", Project: "default", Workspace: "default", Node: "n", NodeName: "n", Boot: "1", Slots: 1,
 		Targets: []state.DeclaredTarget{state.SentCodeOffer("3.12")}})
 	if targets := newSessionsDoc(m.store.View(), w, nil)["S"].Targets; len(targets) > 0 {
 		t.Errorf("targets = %v", targets)

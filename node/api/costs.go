@@ -12,7 +12,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/node/storage/runindex"
 	"github.com/coflux-mesh/coflux/node/telemetry/costs"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // defaultCostsPeriod is how far back costs are summed unless the client specifies a start.
@@ -109,6 +109,6 @@ func newUsageDoc(e *state.Execution) *apitype.Usage {
 
 // forgetMemory discards the memory estimate of a task or workflow.
 func (s *Server) forgetMemory(w http.ResponseWriter, r *http.Request, req *apitype.ForgetMemoryRequest) error {
-	q := &scheduler.ResetMemoryEstimate{RequestID: req.RequestID, Workspace: req.WorkspaceID, Module: req.Module, Target: req.Target}
+	q := &core.ResetMemoryEstimate{RequestID: req.RequestID, Workspace: req.WorkspaceID, Module: req.Module, Target: req.Target}
 	return s.changeWorkspace(w, r, q.Workspace, q, &q.RequestID)
 }

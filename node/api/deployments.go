@@ -16,7 +16,9 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/node/storage/blob"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/deployments"
+	"github.com/coflux-mesh/coflux/scheduler/why"
 )
 
 // Modules provides access to the code that the nodes serve.
@@ -24,7 +26,7 @@ type Modules interface {
 	// TryCode imports code on this node before it is deployed to a workspace, and returns the
 	// module manifests and the bundle size. The code stays imported until release is called. If
 	// other nodes run the workspace's code, the error names one of them.
-	TryCode(ctx context.Context, workspace *state.Workspace, code apitype.DeploymentCode) (modules []scheduler.ModuleManifest, size int64, release func(), err error)
+	TryCode(ctx context.Context, workspace *state.Workspace, code apitype.DeploymentCode) (modules []core.ModuleManifest, size int64, release func(), err error)
 	// ImportWarnings returns the warnings from this node's import of the given code.
 	ImportWarnings(code string) []string
 	// CodeHosts returns the live nodes that serve a workspace's deployments, each with the error,
@@ -106,7 +108,7 @@ func newDeploymentDoc(v *state.View, d *state.Deployment, executionCounts map[st
 	if !d.Active() {
 		return doc
 	}
-	doc.Unmet = apitype.OrEmpty(scheduler.UnmetRequirements(v, d.Workspace, current.Code))
+	doc.Unmet = apitype.OrEmpty(why.UnmetRequirements(v, d.Workspace, current.Code))
 	doc.MissingSecrets = missingSecrets(v, d.Workspace, current.Code)
 	for _, host := range hosts {
 		doc.Nodes[host.Name] = cmp.Or(host.ImportError, apitype.WorkerImporting)
@@ -143,7 +145,7 @@ func deployedWorkers(v *state.View, workspace string) iter.Seq[*state.Session] {
 var commitPattern = regexp.MustCompile(`^([0-9a-f]{40}|[0-9a-f]{64})$`)
 
 func (s *Server) deploy(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.DeployRequest) (*apitype.Deployed, error) {
-	q := &scheduler.Deploy{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name,
+	q := &deployments.Deploy{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name,
 		BlobKey: req.Bundle, By: PrincipalFromContext(r.Context()).Label(), Expects: req.Expects, Imports: req.Modules, Environment: req.Environment,
 		Replace: req.Replace, Script: req.Script, Repair: req.Repair, HasSetup: req.HasSetup, QueuedLatest: req.QueuedLatest, HasLayout: req.HasLayout, ConfirmRenames: req.ConfirmRenames, CarryOver: req.CarryOver}
 	if q.Git = (*state.GitCommit)(req.Git); q.Git != nil && !commitPattern.MatchString(q.Git.Commit) {
@@ -167,7 +169,7 @@ func (s *Server) deploy(w http.ResponseWriter, r *http.Request, b *fields.Object
 }
 
 func (s *Server) rollback(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.RollbackRequest) (*apitype.Deployed, error) {
-	q := &scheduler.Deploy{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name,
+	q := &deployments.Deploy{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name,
 		By: PrincipalFromContext(r.Context()).Label(), Expects: req.Expects, From: req.Version, KeepQueued: req.KeepQueued}
 	if err := b.Err(); err != nil {
 		return nil, err
@@ -185,7 +187,7 @@ func (s *Server) rollback(w http.ResponseWriter, r *http.Request, b *fields.Obje
 	}
 	version := olderVersion(snap.View, d, q.From)
 	if version == nil {
-		refusal := &apitype.Error{Code: scheduler.CodeNotFound, Message: "no older version of " + q.Name + " is retained"}
+		refusal := &apitype.Error{Code: core.CodeNotFound, Message: "no older version of " + q.Name + " is retained"}
 		if q.From != 0 {
 			refusal.Message = "version " + decimal(q.From) + " of " + q.Name + " is no longer retained or is already the current version"
 		}
@@ -202,7 +204,7 @@ func (s *Server) rollback(w http.ResponseWriter, r *http.Request, b *fields.Obje
 }
 
 func (s *Server) removeDeployment(w http.ResponseWriter, r *http.Request, req *apitype.RemoveDeploymentRequest) error {
-	q := &scheduler.RemoveDeployment{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name}
+	q := &deployments.RemoveDeployment{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name}
 	return s.changeWorkspace(w, r, q.Workspace, q, &q.RequestID)
 }
 
@@ -219,7 +221,7 @@ func olderVersion(view *state.View, d *state.Deployment, number int) *state.Depl
 
 // deployVersion imports the code of a version on this node and, if that succeeds, makes the version
 // current.
-func (s *Server) deployVersion(w http.ResponseWriter, r *http.Request, q *scheduler.Deploy) (*apitype.Deployed, error) {
+func (s *Server) deployVersion(w http.ResponseWriter, r *http.Request, q *deployments.Deploy) (*apitype.Deployed, error) {
 	snap, err := s.readWorkspace(w, r, q.Workspace)
 	if err != nil {
 		return nil, err

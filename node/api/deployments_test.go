@@ -11,7 +11,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/google/go-cmp/cmp"
 )
 
@@ -105,7 +105,7 @@ type fakeModules struct {
 
 // TryCode finds one workflow per module, regardless of the bundle. The module "broken" fails to
 // import.
-func (m *fakeModules) TryCode(_ context.Context, _ *state.Workspace, c apitype.DeploymentCode) (modules []scheduler.ModuleManifest, size int64, release func(), err error) {
+func (m *fakeModules) TryCode(_ context.Context, _ *state.Workspace, c apitype.DeploymentCode) (modules []core.ModuleManifest, size int64, release func(), err error) {
 	if other := m.forwardTo; other != "" {
 		m.forwardTo = ""
 		return nil, 0, nil, &apitype.Error{Code: apitype.CodeImportFailed, Message: "the workspace is no longer served on this node", ForwardTo: other}
@@ -114,7 +114,7 @@ func (m *fakeModules) TryCode(_ context.Context, _ *state.Workspace, c apitype.D
 		if name == "broken" {
 			return nil, 0, nil, &apitype.Error{Code: apitype.CodeImportFailed, Message: "it is broken"}
 		}
-		modules = append(modules, scheduler.ModuleManifest{Module: name, Workflows: []scheduler.WorkflowDefinition{{Name: "flow", Definition: []byte("{}")}}})
+		modules = append(modules, core.ModuleManifest{Module: name, Workflows: []core.WorkflowDefinition{{Name: "flow", Definition: []byte("{}")}}})
 	}
 	return modules, 7, func() {}, nil
 }

@@ -15,7 +15,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/code/definition"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/node/telemetry/notify"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/auth"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // desk lists the workflows that the caller may start at the desk (self-service forms), and the runs
@@ -47,7 +48,7 @@ func (s *Server) desk(w http.ResponseWriter, r *http.Request) (*apitype.Desk, er
 			}
 		}
 	}
-	for _, row := range scheduler.ListDeskRuns(v, access.principal.Owner()) {
+	for _, row := range auth.ListDeskRuns(v, access.principal.Owner()) {
 		if _, err := access.workspace(v, row.Workspace); err != nil || deskRunExpired(v, row) {
 			continue
 		}
@@ -70,7 +71,7 @@ func (s *Server) desk(w http.ResponseWriter, r *http.Request) (*apitype.Desk, er
 // deskRunExpired reports whether a run is too old for the desk. Its row remains until the next run
 // is started.
 func deskRunExpired(v *state.View, row *state.DeskRun) bool {
-	return row.CreatedAt <= max(v.Time(), time.Now().UnixMilli())-scheduler.DeskRetention
+	return row.CreatedAt <= max(v.Time(), time.Now().UnixMilli())-auth.DeskRetention
 }
 
 // deskWorkflow returns the definition of a workflow, and reports whether the caller may start it at
@@ -86,7 +87,7 @@ func (c scope) deskWorkflow(v *state.View, workspace, module, target string) (f 
 
 // startAtDesk starts a run. Unlike a submission, it accepts no options, and only JSON arguments.
 func (s *Server) startAtDesk(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.DeskStartRequest) (*apitype.DeskStarted, error) {
-	q := &scheduler.StartAtDesk{RequestID: req.RequestID, Workspace: req.WorkspaceID,
+	q := &auth.StartAtDesk{RequestID: req.RequestID, Workspace: req.WorkspaceID,
 		Module: req.Module, Target: req.Target}
 	named := map[string]bind.Argument{}
 	for name, raw := range req.Values {
@@ -119,7 +120,7 @@ func (s *Server) startAtDesk(w http.ResponseWriter, r *http.Request, b *fields.O
 
 // deskDefinition returns the latest definition of the workflow to start. A workflow that is not
 // shared with the caller is reported as not found.
-func (s *Server) deskDefinition(r *http.Request, q *scheduler.StartAtDesk) (f apitype.Definition, err error) {
+func (s *Server) deskDefinition(r *http.Request, q *auth.StartAtDesk) (f apitype.Definition, err error) {
 	access, err := s.scope(r)
 	if err != nil {
 		return f, err
@@ -135,7 +136,7 @@ func (s *Server) deskDefinition(r *http.Request, q *scheduler.StartAtDesk) (f ap
 	}
 	f, ok := access.deskWorkflow(snap.View, q.Workspace, q.Module, q.Target)
 	if !ok {
-		return f, &apitype.Error{Code: scheduler.CodeNotFound, Message: q.Target + " does not exist or is not shared with you", Hint: "ask the person who gave you the URL"}
+		return f, &apitype.Error{Code: core.CodeNotFound, Message: q.Target + " does not exist or is not shared with you", Hint: "ask the person who gave you the URL"}
 	}
 	return f, nil
 }
@@ -153,14 +154,14 @@ func (s *Server) ownRun(w http.ResponseWriter, r *http.Request, id string) (*sta
 	v := snap.View
 	row := v.DeskRun(access.principal.Owner(), id)
 	if row == nil || deskRunExpired(v, row) {
-		return nil, nil, &apitype.Error{Code: scheduler.CodeNotFound, Message: "this run was not found among the runs that you started here"}
+		return nil, nil, &apitype.Error{Code: core.CodeNotFound, Message: "this run was not found among the runs that you started here"}
 	}
 	_, err = access.workspace(v, row.Workspace)
 	return v, row, err
 }
 
 func (s *Server) stopAtDesk(w http.ResponseWriter, r *http.Request, req *apitype.DeskRunRequest) error {
-	q := &scheduler.StopAtDesk{Run: req.RunID}
+	q := &auth.StopAtDesk{Run: req.RunID}
 	if _, _, err := s.ownRun(w, r, q.Run); err != nil {
 		return err
 	}
@@ -170,7 +171,7 @@ func (s *Server) stopAtDesk(w http.ResponseWriter, r *http.Request, req *apitype
 
 // requestMail requests an email notification when a run ends.
 func (s *Server) requestMail(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.DeskMailRequest) error {
-	q := &scheduler.RequestMail{Run: req.RunID}
+	q := &auth.RequestMail{Run: req.RunID}
 	to, parseErr := mail.ParseAddress(req.To)
 	if parseErr != nil && !b.Failed("to") {
 		b.Reject("to", "invalid", "this is not a valid email address: use the form ann@example.com")
@@ -187,7 +188,7 @@ func (s *Server) requestMail(w http.ResponseWriter, r *http.Request, b *fields.O
 		return err
 	}
 	if _, err := MailServer(v, s.Secrets, row.Workspace); err != nil {
-		return &apitype.Error{Code: scheduler.CodeBadRequest, Message: "email notifications are not available", Hint: "report this to the person who gave you the URL: " + err.Error()}
+		return &apitype.Error{Code: core.CodeBadRequest, Message: "email notifications are not available", Hint: "report this to the person who gave you the URL: " + err.Error()}
 	}
 	q.To, q.Link = to.Address, s.deskLink(r, uiPath, row)
 	_, err = s.decideAsCaller(w, r, q)

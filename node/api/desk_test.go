@@ -18,11 +18,12 @@ import (
 	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/node/storage/blob"
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/auth"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // setDeskOwner marks a run as started at the desk by the given principal.
-func (m *memoryNode) setDeskOwner(id string, owner scheduler.Principal) {
+func (m *memoryNode) setDeskOwner(id string, owner core.Principal) {
 	m.t.Helper()
 	run := m.store.View().Run(id)
 	m.putRow(&state.DeskRun{Owner: owner.Owner(), Run: id, Workspace: run.Workspace, Module: run.Module, Target: run.Target, Parameters: []string{"a"}, CreatedAt: run.CreatedAt})
@@ -155,7 +156,7 @@ func TestDeskUsersSeeOnlyTheirOwnRuns(t *testing.T) {
 			}
 		}
 	}
-	m.must(&scheduler.RevokeToken{Token: id})
+	m.must(&auth.RevokeToken{Token: id})
 	checkRefusal(t, doRequest(s, "GET", path("/api/desk"), "", users[2]...), 401, "unauthorized", nil)
 }
 
@@ -264,8 +265,8 @@ func TestDeskListsRunsFor90Days(t *testing.T) {
 		m := newMemoryNode(t)
 		s, w := m.server(nil)
 		run := m.submit(w, "m", "flow").RunID
-		m.setDeskOwner(run, scheduler.Unlimited("anonymous"))
-		damagedRun := *m.store.View().DeskRun(scheduler.Unlimited("anonymous").Owner(), run)
+		m.setDeskOwner(run, core.Unlimited("anonymous"))
+		damagedRun := *m.store.View().DeskRun(core.Unlimited("anonymous").Owner(), run)
 		damagedRun.Run, damagedRun.CreatedAt = "Rlost", damagedRun.CreatedAt-1
 		m.putRow(&damagedRun)
 		s.Archive = brokenArchive{s.Archive, damagedRun.Run}
@@ -275,7 +276,7 @@ func TestDeskListsRunsFor90Days(t *testing.T) {
 		if runs := listed(); len(runs) != 2 || runs[0].Status != "queued" || runs[1].Status != statusUnavailable {
 			t.Errorf("%+v", runs)
 		}
-		time.Sleep(scheduler.DeskRetention * time.Millisecond)
+		time.Sleep(auth.DeskRetention * time.Millisecond)
 		if runs := listed(); len(runs) != 0 {
 			t.Errorf("after 90 days: %+v", runs)
 		}
@@ -289,7 +290,7 @@ func TestPreviewsKeepCSPThroughLaggingNode(t *testing.T) {
 	open, w := m.server(nil)
 	s, lagging := twoNodes(m, open)
 	m.register(w, "m", map[string]apitype.Definition{"report": {Parameters: []apitype.Parameter{{Name: "file", Schema: json.RawMessage(fileSchema)}}}})
-	token, _ := m.token(scheduler.RoleSubmit, 0, "default")
+	token, _ := m.token(core.RoleSubmit, 0, "default")
 	auth := []string{"Authorization", "Bearer " + token}
 	file := decodeReply[apitype.File](t, doRequest(s, "PUT", "/api/upload_file?name=a&workspaceId="+w, "content", auth...))
 	run := decodeReply[apitype.DeskStarted](t, doRequest(s, "POST", "/api/desk/start", `{"workspaceId":"`+w+`","module":"m","target":"report","values":{"file":{"asset":"`+file.Asset+`"}}}`, auth...))

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/node/apitype"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // visitorSeparator separates the token of a link from a per-browser secret. Many people may share a
@@ -20,7 +20,7 @@ func linkCookie(token string) string { return "coflux-link-" + token }
 
 // linkTokenError returns the error for a link token that is used as a regular token.
 func linkTokenError() *apitype.Error {
-	return &apitype.Error{Code: scheduler.CodeUnauthorized, Message: "this is part of a link, not a login token", Hint: "open the whole link in a browser"}
+	return &apitype.Error{Code: core.CodeUnauthorized, Message: "this is part of a link, not a login token", Hint: "open the whole link in a browser"}
 }
 
 // openLink stores the token of a link in a cookie, for requests that select it with link=ID.
@@ -35,7 +35,7 @@ func (s *Server) openLink(w http.ResponseWriter, r *http.Request, req *apitype.O
 	}
 	requestAuditRecord(r).setPrincipal(principal)
 	if !principal.IsLink() {
-		return nil, &apitype.Error{Code: scheduler.CodeBadRequest, Message: "this is not a link token", Hint: "create one with 'coflux links create'"}
+		return nil, &apitype.Error{Code: core.CodeBadRequest, Message: "this is not a link token", Hint: "create one with 'coflux links create'"}
 	}
 	visitorCookie := newLoginCookie(s.MeshFingerprints()[0], visitor, int(3*sessionTTL/time.Second))
 	visitorCookie.Name = linkCookie(principal.Token)

@@ -10,7 +10,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/telemetry/health"
 	"github.com/coflux-mesh/coflux/node/wire"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/triggers"
 )
 
 // diagnostics serves the diagnostics of the nodes and the list of stuck runs. Only the stuck runs
@@ -53,7 +54,7 @@ func (s *Server) diagnose(w http.ResponseWriter, r *http.Request, nodes []apityp
 	doc.PoolProblems = poolProblems(snap.View, visible)
 	for session := range snap.View.Sessions() {
 		if workspace, ok := visible[session.Workspace]; ok && session.WaitsForDisk() {
-			doc.FullWorkers = append(doc.FullWorkers, apitype.FullWorker{Workspace: workspace.Name, Name: session.NodeName, Text: scheduler.DescribeFullDisk(session)})
+			doc.FullWorkers = append(doc.FullWorkers, apitype.FullWorker{Workspace: workspace.Name, Name: session.NodeName, Text: core.DescribeFullDisk(session)})
 		}
 	}
 	doc.Suspects = firstProblems(doc, "suspects", "", suspectCalls(snap.View, visible, time.Now()))
@@ -137,7 +138,7 @@ func (s *Server) workspaceSnapshots(w http.ResponseWriter, r *http.Request, node
 		for t := range v.Triggers(id) {
 			if !t.Removed {
 				doc := newTriggerDoc(t, wire.PollStatus{}) // the checks do not use the leader's poll results
-				_, doc.Overdue = scheduler.ExpectedBy(v, t, time.Now().UnixMilli())
+				_, doc.Overdue = triggers.ExpectedBy(v, t, time.Now().UnixMilli())
 				snapshot.Triggers[t.Name()] = doc
 			}
 		}

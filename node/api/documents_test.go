@@ -13,7 +13,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/storage/blob"
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/google/go-cmp/cmp"
 	"github.com/oklog/ulid/v2"
 )
@@ -60,17 +61,17 @@ func newClockedNode(t testing.TB) *memoryNode {
 	return m
 }
 
-func (m *memoryNode) submit(workspace, module, target string, arguments ...state.Value) scheduler.Response {
+func (m *memoryNode) submit(workspace, module, target string, arguments ...state.Value) core.Response {
 	var id ulid.ULID
 	_ = id.SetTime(uint64(m.now()))
 	m.mu.Lock()
 	_ = id.SetEntropy([]byte{byte(m.random.IntN(256)), byte(m.random.IntN(256)), 0, 0, 0, 0, 0, 0, 0, 0})
 	m.mu.Unlock()
-	return m.must(&scheduler.SubmitRun{RequestID: id.String(), Workspace: workspace, Module: module, Target: target, Arguments: arguments})
+	return m.must(&core.SubmitRun{RequestID: id.String(), Workspace: workspace, Module: module, Target: target, Arguments: arguments})
 }
 
 func (m *memoryNode) finish(session, execution string, r state.Result) {
-	m.must(&scheduler.ReportResult{Session: session, Execution: execution, Result: r})
+	m.must(&core.ReportResult{Session: session, Execution: execution, Result: r})
 }
 
 // example returns a node with one object of each kind, and the ID of its run.
@@ -84,16 +85,16 @@ func example(t testing.TB) (*memoryNode, *Server, string, string) {
 	group := 3
 	call := func(n int64, target string) string {
 		retries := map[string]*state.Retries{"pay": {Limit: ptr(1), BackoffMin: 60_000, BackoffMax: 90_000}}[target]
-		return m.must(&scheduler.SubmitStep{Session: "sess1", Parent: a.ExecutionID, Number: n, Module: "shop.flows", Target: target,
-			Type: state.TypeTask, Options: state.Options{Timeout: 2000, Retries: retries}, CallOptions: scheduler.CallOptions{Group: &group}}).ExecutionID
+		return m.must(&calls.SubmitStep{Session: "sess1", Parent: a.ExecutionID, Number: n, Module: "shop.flows", Target: target,
+			Type: state.TypeTask, Options: state.Options{Timeout: 2000, Retries: retries}, CallOptions: calls.CallOptions{Group: &group}}).ExecutionID
 	}
-	m.must(&scheduler.RegisterGroup{Session: "sess1", Execution: a.ExecutionID, ID: 3, Name: "payments"})
+	m.must(&calls.RegisterGroup{Session: "sess1", Execution: a.ExecutionID, ID: 3, Name: "payments"})
 	pay, ask, cancelledID := call(1, "pay"), call(2, "ask"), call(3, "nobody")
-	m.must(&scheduler.AddDependency{Session: "sess1", Execution: a.ExecutionID, On: []string{pay, ask}})
+	m.must(&calls.AddDependency{Session: "sess1", Execution: a.ExecutionID, On: []string{pay, ask}})
 	retryable := true
 	m.finish("sess1", pay, state.Result{Type: state.ResultError, Error: &state.Error{Type: "shop.Declined", Message: "no <money>",
 		Retryable: &retryable, Frames: []state.Frame{{File: "flows.py", Line: 12, Name: "pay", Code: "raise Declined()"}, {File: "x.py", Line: 1}}}})
-	m.must(&scheduler.Cancel{Workspace: w, Execution: cancelledID})
+	m.must(&core.Cancel{Workspace: w, Execution: cancelledID})
 	m.finish("sess1", ask, state.Result{Type: state.ResultTimeout})
 	m.finish("sess1", a.ExecutionID, state.Result{Type: state.ResultValue, Value: &state.Value{
 		Data: []byte(`[{"type":"ref","index":0}]`), References: []state.Reference{{Kind: "execution", ID: pay},
@@ -152,7 +153,7 @@ func TestRunsNameTheFailedCall(t *testing.T) {
 	s, w := m.server(nil)
 	m.openSession("s1", "n1", "alpha", workflowTarget("m", "t"), taskTarget("m", "read"))
 	root := submit(t, s, map[string]any{"workspaceId": w, "module": "m", "target": "t", "arguments": [][]string{}})
-	call := m.must(&scheduler.SubmitStep{Session: "s1", Parent: root.ExecutionID, Number: 1, Module: "m", Target: "read", Type: state.TypeTask, Arguments: []state.Value{{Data: []byte(`"b.csv"`)}}})
+	call := m.must(&calls.SubmitStep{Session: "s1", Parent: root.ExecutionID, Number: 1, Module: "m", Target: "read", Type: state.TypeTask, Arguments: []state.Value{{Data: []byte(`"b.csv"`)}}})
 	broken := state.Result{Type: state.ResultError, Error: &state.Error{Type: "builtins.ValueError", Message: "missing column"}}
 	m.finish("s1", call.ExecutionID, broken)
 	m.finish("s1", root.ExecutionID, broken)
@@ -250,10 +251,10 @@ func TestQueueShowsPendingDependencies(t *testing.T) {
 	m.openSession("s1", "n1", "alpha", workflowTarget("m", "flow"), taskTarget("m", "task"))
 	root := m.submit(w, "m", "flow").ExecutionID
 	call := func(n int64) string {
-		return m.must(&scheduler.SubmitStep{Session: "s1", Parent: root, Number: n, Module: "m", Target: "task", Type: state.TypeTask}).ExecutionID
+		return m.must(&calls.SubmitStep{Session: "s1", Parent: root, Number: n, Module: "m", Target: "task", Type: state.TypeTask}).ExecutionID
 	}
 	first, second := call(1), call(2)
-	m.must(&scheduler.AddDependency{Session: "s1", Execution: root, On: []string{first, second}})
+	m.must(&calls.AddDependency{Session: "s1", Execution: root, On: []string{first, second}})
 	m.finish("s1", first, state.Result{Type: state.ResultValue, Value: &state.Value{Data: []byte("1")}})
 	var doc map[string]apitype.Queued
 	resp := doRequest(s, "GET", "/topics/workspaces/"+w+"/queue", "")

@@ -6,12 +6,13 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/membership"
+	"github.com/coflux-mesh/coflux/scheduler/why"
 )
 
 // drainNode stops or resumes the assignment of new work to a node or worker.
 func (s *Server) drainNode(w http.ResponseWriter, r *http.Request, req *apitype.DrainNodeRequest) error {
-	request := &scheduler.DrainNode{Node: req.Node, Back: req.Back}
+	request := &membership.DrainNode{Node: req.Node, Back: req.Back}
 	if _, err := s.decideAsCaller(w, r, request); err != nil {
 		return err
 	}
@@ -23,7 +24,7 @@ const maxDrainRuns = 5
 
 // Drains returns the drained nodes and workers by name.
 func Drains(v *state.View) map[string]apitype.Drain {
-	drains, explainer := map[string]apitype.Drain{}, scheduler.NewExplainer(v)
+	drains, explainer := map[string]apitype.Drain{}, why.NewExplainer(v)
 	for row := range v.Drains() {
 		busy := explainer.Busy(row.Name)
 		d := apitype.Drain{At: row.At, By: row.By, Busy: len(busy)}

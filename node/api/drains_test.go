@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/membership"
 )
 
 // laggingState is a replica that applies decisions only when a read needs them.
@@ -30,7 +30,7 @@ func TestDrainIsVisibleOnTheNodeThatAcceptedIt(t *testing.T) {
 	t.Parallel()
 	m := newMemoryNode(t)
 	s, _ := m.server(nil)
-	m.must(&scheduler.RecordMember{ID: "n1", Name: "alpha", Schema: state.Introduced.MaxSchema()})
+	m.must(&membership.RecordMember{ID: "n1", Name: "alpha", Schema: state.Introduced.MaxSchema()})
 	replica := &laggingState{State: m, view: m.store.View()}
 	s.State = replica
 	r, got := httptest.NewRequest("POST", "http://localhost/api/drain_node", strings.NewReader(`{"node":"alpha"}`)), httptest.NewRecorder()

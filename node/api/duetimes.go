@@ -6,7 +6,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/schedules"
 )
 
 // maxDueTimes is the maximum number of due times returned per schedule.
@@ -21,7 +21,7 @@ func (s *Server) dueTimes(w http.ResponseWriter, r *http.Request, params *apityp
 	}
 	now := snap.View.Time()
 	doc := apitype.Upcoming{From: now, Until: now + params.Hours*hour, Schedules: map[string]apitype.DueTimes{}, Runs: map[string]apitype.DueTimes{}}
-	explainer := scheduler.NewScheduleExplainer(snap.View)
+	explainer := schedules.NewScheduleExplainer(snap.View)
 	for row := range snap.View.Schedules(workspace) {
 		if due := dueUntil(snap.View, row, doc.Until); len(due.Times) > 0 && explainer.BlockedSchedule(row) == "" {
 			doc.Schedules[row.Name] = due
@@ -49,7 +49,7 @@ func dueUntil(v *state.View, s *state.Schedule, until int64) (d apitype.DueTimes
 	if !s.Active() || s.Due == 0 || s.Plan.Each != nil {
 		return d
 	}
-	timetable, err := scheduler.NewTimetable(v, s.Plan)
+	timetable, err := schedules.NewTimetable(v, s.Plan)
 	if err != nil {
 		return d // the schedule list reports the error
 	}

@@ -10,7 +10,9 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/text/truncate"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/auth"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/deployments"
 )
 
 func (s *Server) env(w http.ResponseWriter, r *http.Request) (map[string]apitype.EnvVar, error) {
@@ -31,7 +33,7 @@ func (s *Server) env(w http.ResponseWriter, r *http.Request) (map[string]apitype
 }
 
 func (s *Server) changeEnv(w http.ResponseWriter, r *http.Request, req *apitype.ChangeEnvRequest) (*apitype.EnvChanged, error) {
-	q := &scheduler.ChangeEnv{RequestID: req.RequestID, Workspace: req.WorkspaceID, Delete: req.Delete}
+	q := &deployments.ChangeEnv{RequestID: req.RequestID, Workspace: req.WorkspaceID, Delete: req.Delete}
 	names := slices.Sorted(maps.Keys(req.Set))
 	for _, name := range names {
 		q.Set = append(q.Set, state.EnvVar{Name: name, Value: req.Set[name]})
@@ -65,8 +67,8 @@ func (s *Server) workerSecrets(w http.ResponseWriter, r *http.Request, req *apit
 	}
 	secrets := []apitype.WorkerSecret{}
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(req.Names))) {
-		if !scheduler.ValidSecret(name) {
-			return nil, &apitype.Error{Code: scheduler.CodeBadRequest, Message: "a secret's name must consist of letters, digits and _, and must not start with a digit"}
+		if !auth.ValidSecret(name) {
+			return nil, &apitype.Error{Code: core.CodeBadRequest, Message: "a secret's name must consist of letters, digits and _, and must not start with a digit"}
 		}
 		secrets = append(secrets, s.ResolveSecret(snap.View, req.WorkspaceID, name))
 	}
@@ -76,7 +78,7 @@ func (s *Server) workerSecrets(w http.ResponseWriter, r *http.Request, req *apit
 // addNames records the valid variable names in a list as a subject of the request.
 func (rec *auditRecord) addNames(subject string, names []string) {
 	const maxBytes = 1000
-	list := strings.Join(slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !scheduler.ValidSecret(name) }), ",")
+	list := strings.Join(slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !auth.ValidSecret(name) }), ",")
 	if rec != nil && list != "" {
 		rec.About[subject] = truncate.Bytes(list, maxBytes, fmt.Sprintf("… (%d in total)", len(names)))
 	}

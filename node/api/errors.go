@@ -14,57 +14,62 @@ import (
 	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/node/storage/blob"
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/backlog"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/connections"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/repair"
+	"github.com/coflux-mesh/coflux/scheduler/triggers"
 )
 
 // statuses maps error codes to HTTP statuses. Any other code maps to 500.
 var statuses = map[string]int{
-	scheduler.CodeNotFound:         http.StatusNotFound,
-	scheduler.CodeBadRequest:       http.StatusBadRequest,
-	scheduler.CodeNotDurable:       http.StatusBadRequest,
-	scheduler.CodeExpired:          http.StatusConflict,
-	scheduler.CodeNotSupported:     http.StatusBadRequest,
-	scheduler.CodeFenced:           http.StatusConflict,
-	scheduler.CodeCancelled:        http.StatusConflict,
-	scheduler.CodeConnectionClosed: http.StatusConflict,
-	scheduler.CodeWouldRepeat:      http.StatusConflict,
-	scheduler.CodeCleanedUp:        http.StatusConflict,
-	scheduler.CodeTooLarge:         http.StatusRequestEntityTooLarge,
-	scheduler.CodeInternal:         http.StatusInternalServerError,
-	apitype.CodeMethod:             http.StatusMethodNotAllowed,
-	apitype.CodeVersionMismatch:    http.StatusConflict,
-	apitype.CodeNoQuorum:           http.StatusServiceUnavailable,
-	apitype.CodeBehind:             http.StatusServiceUnavailable,
-	scheduler.CodeOverloaded:       http.StatusServiceUnavailable,
-	scheduler.CodeUnavailable:      http.StatusServiceUnavailable,
-	apitype.CodeImporting:          http.StatusServiceUnavailable,
-	apitype.CodeTimeout:            http.StatusGatewayTimeout,
-	apitype.CodeMisdirected:        http.StatusMisdirectedRequest,
-	apitype.CodeForbiddenOrigin:    http.StatusForbidden,
-	apitype.CodeProjectMismatch:    http.StatusForbidden,
-	apitype.CodeRunRequired:        http.StatusBadRequest,
-	apitype.CodeRunOrExecution:     http.StatusBadRequest,
-	apitype.CodeHashMismatch:       http.StatusBadRequest,
-	apitype.CodeInvalidKey:         http.StatusBadRequest,
-	apitype.CodeAmbiguousNode:      http.StatusConflict,
-	apitype.CodeValidationFailed:   http.StatusUnprocessableEntity,
-	apitype.CodeImportFailed:       http.StatusUnprocessableEntity,
-	apitype.CodeRunFailed:          http.StatusUnprocessableEntity,
+	core.CodeNotFound:                http.StatusNotFound,
+	core.CodeBadRequest:              http.StatusBadRequest,
+	backlog.CodeNotDurable:           http.StatusBadRequest,
+	core.CodeExpired:                 http.StatusConflict,
+	core.CodeNotSupported:            http.StatusBadRequest,
+	core.CodeFenced:                  http.StatusConflict,
+	core.CodeCancelled:               http.StatusConflict,
+	connections.CodeConnectionClosed: http.StatusConflict,
+	repair.CodeWouldRepeat:           http.StatusConflict,
+	core.CodeCleanedUp:               http.StatusConflict,
+	core.CodeTooLarge:                http.StatusRequestEntityTooLarge,
+	core.CodeInternal:                http.StatusInternalServerError,
+	apitype.CodeMethod:               http.StatusMethodNotAllowed,
+	apitype.CodeVersionMismatch:      http.StatusConflict,
+	apitype.CodeNoQuorum:             http.StatusServiceUnavailable,
+	apitype.CodeBehind:               http.StatusServiceUnavailable,
+	core.CodeOverloaded:              http.StatusServiceUnavailable,
+	core.CodeUnavailable:             http.StatusServiceUnavailable,
+	apitype.CodeImporting:            http.StatusServiceUnavailable,
+	apitype.CodeTimeout:              http.StatusGatewayTimeout,
+	apitype.CodeMisdirected:          http.StatusMisdirectedRequest,
+	apitype.CodeForbiddenOrigin:      http.StatusForbidden,
+	apitype.CodeProjectMismatch:      http.StatusForbidden,
+	apitype.CodeRunRequired:          http.StatusBadRequest,
+	apitype.CodeRunOrExecution:       http.StatusBadRequest,
+	apitype.CodeHashMismatch:         http.StatusBadRequest,
+	apitype.CodeInvalidKey:           http.StatusBadRequest,
+	apitype.CodeAmbiguousNode:        http.StatusConflict,
+	apitype.CodeValidationFailed:     http.StatusUnprocessableEntity,
+	apitype.CodeImportFailed:         http.StatusUnprocessableEntity,
+	apitype.CodeRunFailed:            http.StatusUnprocessableEntity,
 
-	scheduler.CodeUnauthorized:     http.StatusUnauthorized,
-	scheduler.CodeForbidden:        http.StatusForbidden,
-	scheduler.CodeInputMismatch:    http.StatusConflict,
-	scheduler.CodeAlreadyResponded: http.StatusConflict,
-	scheduler.CodeLocked:           http.StatusConflict,
-	scheduler.CodeInContact:        http.StatusConflict,
-	scheduler.CodePaused:           http.StatusConflict,
-	scheduler.CodeRateLimited:      http.StatusTooManyRequests,
-	scheduler.CodeTooManyEvents:    http.StatusTooManyRequests,
-	scheduler.CodeDiskFull:         http.StatusInsufficientStorage,
-	scheduler.CodeUpgradeNeeded:    http.StatusConflict,
-	scheduler.CodeConcurrentDeploy: http.StatusConflict,
-	scheduler.CodeTriggerRenamed:   http.StatusConflict,
-	scheduler.CodeModuleServed:     http.StatusConflict,
+	core.CodeUnauthorized:       http.StatusUnauthorized,
+	core.CodeForbidden:          http.StatusForbidden,
+	core.CodeInputMismatch:      http.StatusConflict,
+	core.CodeAlreadyResponded:   http.StatusConflict,
+	core.CodeLocked:             http.StatusConflict,
+	core.CodeInContact:          http.StatusConflict,
+	triggers.CodePaused:         http.StatusConflict,
+	core.CodeRateLimited:        http.StatusTooManyRequests,
+	calls.CodeTooManyEvents:     http.StatusTooManyRequests,
+	core.CodeDiskFull:           http.StatusInsufficientStorage,
+	core.CodeUpgradeNeeded:      http.StatusConflict,
+	core.CodeConcurrentDeploy:   http.StatusConflict,
+	triggers.CodeTriggerRenamed: http.StatusConflict,
+	core.CodeModuleServed:       http.StatusConflict,
 }
 
 // BehindError returns the error for a request that this node cannot serve because its replica lags
@@ -96,23 +101,23 @@ func attributeToDisks(e *apitype.Error, nodes []string) {
 
 // upgradeNeeded returns the error for a request with fields that a node does not support.
 func upgradeNeeded(node string, cause *compat.Error) *apitype.Error {
-	return &apitype.Error{Code: scheduler.CodeUpgradeNeeded, Message: cause.Message(node), Hint: compat.Hint, Details: cause.Details()}
+	return &apitype.Error{Code: core.CodeUpgradeNeeded, Message: cause.Message(node), Hint: compat.Hint, Details: cause.Details()}
 }
 
 func notFound(kind, id string) *apitype.Error {
-	return &apitype.Error{Code: scheduler.CodeNotFound, Message: kind + " " + fields.Quote(id) + " does not exist"}
+	return &apitype.Error{Code: core.CodeNotFound, Message: kind + " " + fields.Quote(id) + " does not exist"}
 }
 
 // invalid returns the error for an invalid request field.
 func invalid(field, reason, message string) *apitype.Error {
-	return &apitype.Error{Code: scheduler.CodeBadRequest, Message: message, Details: map[string]string{field: reason}}
+	return &apitype.Error{Code: core.CodeBadRequest, Message: message, Details: map[string]string{field: reason}}
 }
 
 // asError converts any error to the error that the client sees. Unrecognized errors become internal
 // errors.
 func asError(err error) *apitype.Error {
 	var e *apitype.Error
-	var refusal *scheduler.Error
+	var refusal *core.Error
 	var tooLarge *http.MaxBytesError
 	var patternErr *journal.BadPatternError
 	var bundleErr *bundle.InvalidError
@@ -131,17 +136,17 @@ func asError(err error) *apitype.Error {
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
 		return &apitype.Error{Code: apitype.CodeTimeout, Message: "the request took too long, so the node aborted it", Hint: "try again, or use another node"}
 	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
-		return &apitype.Error{Code: scheduler.CodeDiskFull, Message: "this node's disk is full", Hint: "free some disk space on this node, or use another node"}
+		return &apitype.Error{Code: core.CodeDiskFull, Message: "this node's disk is full", Hint: "free some disk space on this node, or use another node"}
 	case errors.Is(err, blob.ErrFull):
-		return &apitype.Error{Code: scheduler.CodeDiskFull, Message: err.Error(), Hint: "free some disk space on that node, or use another node"}
+		return &apitype.Error{Code: core.CodeDiskFull, Message: err.Error(), Hint: "free some disk space on that node, or use another node"}
 	case errors.Is(err, blob.ErrNotFound), errors.Is(err, blob.ErrExpired):
-		return &apitype.Error{Code: scheduler.CodeNotFound, Message: err.Error()}
+		return &apitype.Error{Code: core.CodeNotFound, Message: err.Error()}
 	case errors.Is(err, blob.ErrBadKey):
 		return &apitype.Error{Code: apitype.CodeInvalidKey, Message: err.Error()}
 	case errors.Is(err, blob.ErrHashMismatch):
 		return &apitype.Error{Code: apitype.CodeHashMismatch, Message: err.Error()}
 	case errors.Is(err, blob.ErrUnavailable), errors.Is(err, blob.ErrUnderReplicated):
-		return &apitype.Error{Code: scheduler.CodeUnavailable, Message: err.Error(), Hint: "try again when more nodes are reachable"}
+		return &apitype.Error{Code: core.CodeUnavailable, Message: err.Error(), Hint: "try again when more nodes are reachable"}
 	case errors.As(err, &bundleErr):
 		return &apitype.Error{Code: apitype.CodeImportFailed, Message: bundleErr.Reason, Hint: "fix the bundle, store it, and deploy it with its new key"}
 	case errors.As(err, &envErr):
@@ -151,5 +156,5 @@ func asError(err error) *apitype.Error {
 	case errors.As(err, &patternErr):
 		return invalid("grep", "invalid", err.Error())
 	}
-	return &apitype.Error{Code: scheduler.CodeInternal, Message: "internal error: see the node's log for the cause"}
+	return &apitype.Error{Code: core.CodeInternal, Message: "internal error: see the node's log for the cause"}
 }

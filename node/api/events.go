@@ -13,7 +13,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/node/value/preview"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // maxEvents is the maximum number of events, and of waits, in one list.
@@ -25,10 +26,10 @@ func (s *Server) sendEvent(w http.ResponseWriter, r *http.Request, b *fields.Obj
 		b.RequiredString("workspaceId", fields.PlainText, fields.MaxName)
 	}
 	value := parseEventValue(b, req)
-	if err := cmp.Or(b.Err(), scheduler.CheckEventKey(req.Key)); err != nil {
+	if err := cmp.Or(b.Err(), calls.CheckEventKey(req.Key)); err != nil {
 		return nil, err
 	}
-	q := &scheduler.SendEvent{RequestID: req.RequestID, Workspace: req.WorkspaceID, Key: req.Key, IdempotencyKey: req.IdempotencyKey}
+	q := &calls.SendEvent{RequestID: req.RequestID, Workspace: req.WorkspaceID, Key: req.Key, IdempotencyKey: req.IdempotencyKey}
 	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
 	defer cancel()
 	var err error
@@ -40,8 +41,8 @@ func (s *Server) sendEvent(w http.ResponseWriter, r *http.Request, b *fields.Obj
 	if err := s.checkWorkspace(ctx, r, q.Workspace); err != nil {
 		return nil, err
 	}
-	if principal := PrincipalFromContext(r.Context()); value.RunsCode() && !principal.Allows(scheduler.RoleWorker) {
-		return nil, &apitype.Error{Code: scheduler.CodeForbidden, Message: "the value is a Python object, which can run arbitrary code when it is read: this requires the role worker, but " + principal.String() + " has the role " + principal.Role,
+	if principal := PrincipalFromContext(r.Context()); value.RunsCode() && !principal.Allows(core.RoleWorker) {
+		return nil, &apitype.Error{Code: core.CodeForbidden, Message: "the value is a Python object, which can run arbitrary code when it is read: this requires the role worker, but " + principal.String() + " has the role " + principal.Role,
 			Hint: "send numbers, strings, lists and dicts, or use a token with the role worker"}
 	}
 	if q.Value, err = s.storeArgument(r.Context(), value); err != nil {
@@ -55,7 +56,7 @@ func (s *Server) sendEvent(w http.ResponseWriter, r *http.Request, b *fields.Obj
 	return newSentEvent(reply), nil
 }
 
-func newSentEvent(a scheduler.Response) *apitype.SentEvent {
+func newSentEvent(a core.Response) *apitype.SentEvent {
 	return &apitype.SentEvent{EventID: state.EventID(a.Event), RunID: a.RunID, Repeated: a.Repeated}
 }
 
@@ -87,7 +88,7 @@ func (s *Server) deleteEvent(w http.ResponseWriter, r *http.Request, req *apityp
 		return err
 	}
 	requestAuditRecord(r).addSubject("eventId", req.EventID)
-	q := &scheduler.DeleteEvent{RequestID: req.RequestID, Workspace: req.WorkspaceID, Event: number}
+	q := &calls.DeleteEvent{RequestID: req.RequestID, Workspace: req.WorkspaceID, Event: number}
 	_, err := s.decideOnce(w, r, q, &q.RequestID)
 	return err
 }
@@ -96,7 +97,7 @@ func (s *Server) deleteEvent(w http.ResponseWriter, r *http.Request, req *apityp
 func (s *Server) deleteEvents(w http.ResponseWriter, r *http.Request, req *apitype.DeleteEventsRequest) (*apitype.DeletedEvents, error) {
 	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
 	defer cancel()
-	if err := cmp.Or(scheduler.CheckEventKey(req.Key), s.checkWorkspace(ctx, r, req.WorkspaceID)); err != nil {
+	if err := cmp.Or(calls.CheckEventKey(req.Key), s.checkWorkspace(ctx, r, req.WorkspaceID)); err != nil {
 		return nil, err
 	}
 	if req.Prefix {
@@ -104,7 +105,7 @@ func (s *Server) deleteEvents(w http.ResponseWriter, r *http.Request, req *apity
 	} else {
 		requestAuditRecord(r).addSubject("key", req.Key)
 	}
-	q := &scheduler.DeleteEvents{RequestID: req.RequestID, Workspace: req.WorkspaceID, Key: req.Key, Prefix: req.Prefix}
+	q := &calls.DeleteEvents{RequestID: req.RequestID, Workspace: req.WorkspaceID, Key: req.Key, Prefix: req.Prefix}
 	for {
 		reply, err := s.decideOnce(w, r, q, &q.RequestID)
 		if err != nil {
@@ -135,7 +136,7 @@ func (s *Server) listEvents(w http.ResponseWriter, r *http.Request, params *apit
 		}
 	}
 	for in := range waits {
-		if scheduler.EventReceiver(v, in) == nil {
+		if core.EventReceiver(v, in) == nil {
 			continue
 		}
 		if doc.WaitCount++; doc.WaitCount <= maxEvents {

@@ -7,7 +7,9 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/triggers"
 	"github.com/oklog/ulid/v2"
 )
 
@@ -23,12 +25,12 @@ func TestPickledEventsNeedTheWorkerRole(t *testing.T) {
 		role, value string
 		want        int
 	}{
-		{scheduler.RoleRead, `"value":1`, http.StatusForbidden},
-		{scheduler.RoleSubmit, `"value":1`, http.StatusOK},
-		{scheduler.RoleSubmit, pickle, http.StatusForbidden},
-		{scheduler.RoleOperate, pickle, http.StatusForbidden},
-		{scheduler.RoleWorker, pickle, http.StatusOK},
-		{scheduler.RoleWorker, pickle + `,"value":1`, http.StatusBadRequest},
+		{core.RoleRead, `"value":1`, http.StatusForbidden},
+		{core.RoleSubmit, `"value":1`, http.StatusOK},
+		{core.RoleSubmit, pickle, http.StatusForbidden},
+		{core.RoleOperate, pickle, http.StatusForbidden},
+		{core.RoleWorker, pickle, http.StatusOK},
+		{core.RoleWorker, pickle + `,"value":1`, http.StatusBadRequest},
 	} {
 		token, _ := m.token(tt.role, 0, "*")
 		resp := doRequest(s, "POST", "/api/send_event", `{"workspaceId":"`+workspace+`","key":"k",`+tt.value+`}`, "Authorization", "Bearer "+token)
@@ -44,7 +46,7 @@ func TestEventWebhookNeedsNoToken(t *testing.T) {
 	m := newMemoryNode(t)
 	open, workspace := m.server(nil)
 	s := m.serve(Config{Logger: open.Logger, NeedsToken: true})
-	hook := m.must(&scheduler.AddWebhook{Workspace: workspace, Name: "paid", Sealed: m.secrets.Seal(workspace, webhookSecretName("paid"), "secret"),
+	hook := m.must(&triggers.AddWebhook{Workspace: workspace, Name: "paid", Sealed: m.secrets.Seal(workspace, webhookSecretName("paid"), "secret"),
 		Terms: state.WebhookConfig{Event: "paid:{id}", PerMinute: 2, MaxSize: 1000}}).Webhook
 	for _, want := range []int{http.StatusOK, http.StatusOK, http.StatusTooManyRequests} {
 		if resp := doRequest(s, "POST", hookPath+hook+"?secret=secret", `{"id":7,"type":"ref","index":0}`); resp.Code != want {
@@ -52,7 +54,7 @@ func TestEventWebhookNeedsNoToken(t *testing.T) {
 		}
 	}
 	e := m.store.View().Event(workspace, 1)
-	if e == nil || e.Key != "paid:7" || e.CreatedBy != scheduler.WebhookCreator("paid") || !bytes.HasPrefix(e.Value.Data, []byte(`{"type":"dict"`)) {
+	if e == nil || e.Key != "paid:7" || e.CreatedBy != triggers.WebhookCreator("paid") || !bytes.HasPrefix(e.Value.Data, []byte(`{"type":"dict"`)) {
 		t.Errorf("unexpected event: %+v", e)
 	}
 }
@@ -64,10 +66,10 @@ func TestFullEventQueueIsReportedAndCanBeEmptied(t *testing.T) {
 	s := m.serve(Config{Logger: open.Logger, NeedsToken: true})
 	value := state.Value{Data: bytes.Repeat([]byte("1"), 28<<10)}
 	for range 2100 { // more than one log entry deletes
-		m.must(&scheduler.SendEvent{RequestID: ulid.Make().String(), Workspace: workspace, Key: "flood", Value: value})
+		m.must(&calls.SendEvent{RequestID: ulid.Make().String(), Workspace: workspace, Key: "flood", Value: value})
 	}
-	owner, _ := m.token(scheduler.RoleSubmit, 0, "*")
-	outsider, _ := m.token(scheduler.RoleSubmit, 0, "other")
+	owner, _ := m.token(core.RoleSubmit, 0, "*")
+	outsider, _ := m.token(core.RoleSubmit, 0, "other")
 	deletion := `{"workspaceId":"` + workspace + `","key":"flood"}`
 	for _, step := range []struct{ token, method, path, body, want string }{
 		{outsider, "GET", "/api/diagnostics", "", `"quotas":[]`},

@@ -15,7 +15,9 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/storage/runindex"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/repair"
 )
 
 // jobQueue is a node that serves m/mail, m/child and m/task, in virtual time.
@@ -51,7 +53,7 @@ func (q *jobQueue) setFreeSlots(n int) {
 	q.soft.Sessions["s1"] = session
 }
 
-func (q *jobQueue) start(target string, argument int) scheduler.Response {
+func (q *jobQueue) start(target string, argument int) core.Response {
 	time.Sleep(time.Millisecond)
 	return q.submit(q.w, "m", target, state.Value{Data: fmt.Append(nil, argument)})
 }
@@ -109,7 +111,7 @@ func TestFailureGroups(t *testing.T) {
 		if n, _ := q.change(apitype.ChangeRunsRequest{Action: "dismiss", Filter: apitype.RunSelection{Failure: group.ID}}); n != 3 || q.failures().Total != 5 {
 			t.Errorf("dismissed %d, leaving %+v", n, q.failures())
 		}
-		again := q.must(&scheduler.RerunStep{RequestID: requestIDAt(q.now()), Workspace: q.w, Step: group.Run.RunID + ":1"})
+		again := q.must(&core.RerunStep{RequestID: requestIDAt(q.now()), Workspace: q.w, Step: group.Run.RunID + ":1"})
 		q.finish("s1", again.ExecutionID, raised("OSError", "a[k]", 1))
 		if g := q.failures().Groups[0]; g.ID != group.ID || g.Count != 1 || g.Run.Dismissed {
 			t.Errorf("a dismissed run that fails again: %+v", g)
@@ -132,7 +134,7 @@ func TestResumedRetryRepeatsNoRun(t *testing.T) {
 		again := 0
 		for e := range q.store.View().Assigned("s1") {
 			q.finish("s1", e.ID().String(), raised("OSError", "", 1))
-			q.must(&scheduler.RetryRun{Workspace: q.w, Run: e.Run, EndedBy: asOf}) // a late duplicate
+			q.must(&repair.RetryRun{Workspace: q.w, Run: e.Run, EndedBy: asOf}) // a late duplicate
 			if again++; again == 10 {
 				break
 			}
@@ -166,15 +168,15 @@ func TestRetrySkipsRunsThatMayRepeatEffects(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			withJobQueue(t, func(t *testing.T, q *jobQueue) {
-				submit := &scheduler.SubmitRun{RequestID: requestIDAt(q.now()), Workspace: q.w, Module: "m", Target: "mail"}
+				submit := &core.SubmitRun{RequestID: requestIDAt(q.now()), Workspace: q.w, Module: "m", Target: "mail"}
 				submit.Durable = c.durable
 				root := q.must(submit).ExecutionID
-				call := &scheduler.SubmitStep{Session: "s1", Parent: root, Number: 1, Module: "m", Target: "task", Type: state.TypeTask}
+				call := &calls.SubmitStep{Session: "s1", Parent: root, Number: 1, Module: "m", Target: "task", Type: state.TypeTask}
 				if call.Once = c.once; c.workflow {
 					call.Target, call.Type = "child", state.TypeWorkflow
 				}
 				id, _ := state.ParseExecutionID(q.must(call).ExecutionID)
-				q.finish("s1", scheduler.Last(q.store.View(), id).ID().String(), c.call)
+				q.finish("s1", core.Last(q.store.View(), id).ID().String(), c.call)
 				q.finish("s1", root, c.root)
 				if c.changed {
 					q.deploy()
@@ -254,7 +256,7 @@ func TestIndexFollowsChanges(t *testing.T) {
 			q.setFreeSlots(1)
 			for e := range q.store.View().Assigned("s1") {
 				if random.IntN(5) == 0 {
-					q.must(&scheduler.SubmitStep{Session: "s1", Parent: e.ID().String(), Number: 1, Module: "m", Target: "task", Type: state.TypeTask})
+					q.must(&calls.SubmitStep{Session: "s1", Parent: e.ID().String(), Number: 1, Module: "m", Target: "task", Type: state.TypeTask})
 				}
 				q.finish("s1", e.ID().String(), []state.Result{returned, raised("OSError", "", 1)}[random.IntN(2)])
 			}
@@ -317,9 +319,9 @@ func TestFailedRetryKeepsFirstVersion(t *testing.T) {
 
 func TestBacklogOmitsDelayedAndStartedRuns(t *testing.T) {
 	withJobQueue(t, func(t *testing.T, q *jobQueue) {
-		submit := func(options state.Options) scheduler.Response {
+		submit := func(options state.Options) core.Response {
 			time.Sleep(time.Millisecond)
-			return q.must(&scheduler.SubmitRun{RequestID: requestIDAt(q.now()), Workspace: q.w, Module: "m", Target: "mail", Options: options})
+			return q.must(&core.SubmitRun{RequestID: requestIDAt(q.now()), Workspace: q.w, Module: "m", Target: "mail", Options: options})
 		}
 		started := submit(state.Options{Retries: &state.Retries{Limit: new(1)}})
 		q.setFreeSlots(0)
@@ -343,7 +345,7 @@ func TestFailedTasksStayUntilDealtWith(t *testing.T) {
 			want     int
 		}{{1, failure, 1}, {2, failure, 2}, {3, returned, 2}, {1, failure, 3}, {1, returned, 1}} {
 			root := q.start("mail", c.argument).ExecutionID
-			child := q.must(&scheduler.SubmitStep{Session: "s1", Parent: root, Number: 1, Module: "m", Target: "task", Type: state.TypeTask}).ExecutionID
+			child := q.must(&calls.SubmitStep{Session: "s1", Parent: root, Number: 1, Module: "m", Target: "task", Type: state.TypeTask}).ExecutionID
 			q.finish("s1", root, returned)
 			q.finish("s1", child, c.task)
 			page := decodeReply[apitype.RunPage](t, doRequest(q.s, "GET", "/api/runs?failure=unhandled&workspaceId="+q.w, ""))

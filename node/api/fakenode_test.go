@@ -24,6 +24,10 @@ import (
 	"github.com/coflux-mesh/coflux/node/storage/blob"
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/deployments"
+	"github.com/coflux-mesh/coflux/scheduler/membership"
+	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 	"github.com/hashicorp/go-hclog"
 	"go.uber.org/goleak"
 )
@@ -46,7 +50,7 @@ type memoryNode struct {
 
 	mu             sync.Mutex // guards the rest
 	random         *rand.Rand
-	soft           scheduler.Soft
+	soft           core.Soft
 	requestedItems []string // stream items
 	noQuorum       bool
 	behind         bool
@@ -61,7 +65,7 @@ func newMemoryNode(t testing.TB) *memoryNode {
 	return &memoryNode{t: t, store: state.New(), now: func() int64 { return time.Now().UnixMilli() },
 		archive: &fakeArchive{Reader: archive.NewReader(nil, "")}, nodes: &fakeNodes{t: t}, modules: &fakeModules{}, logs: &fakeEntries{pageSize: 2}, metrics: &fakeEntries{pageSize: 100},
 		blobs: &fakeBlobs{content: map[string][]byte{}}, secrets: secrets,
-		random: rand.New(rand.NewPCG(1, 2)), soft: scheduler.Soft{Sessions: map[string]scheduler.SoftSession{}}}
+		random: rand.New(rand.NewPCG(1, 2)), soft: core.Soft{Sessions: map[string]core.SoftSession{}}}
 }
 
 // serve returns the API of the node.
@@ -101,11 +105,11 @@ func (m *memoryNode) serve(c Config) *Server {
 
 // server returns the API of a node with the workspace "default", and that workspace's ID.
 func (m *memoryNode) server(ui http.Handler) (*Server, string) {
-	a := m.must(&scheduler.CreateWorkspace{Project: "default", Name: "default", Ensure: true})
+	a := m.must(&workspaces.CreateWorkspace{Project: "default", Name: "default", Ensure: true})
 	return m.serve(Config{Logger: hclog.NewNullLogger(), Version: "test", AllowedHosts: []string{"node1", "10.1.2.3", "", "0.0.0.0", "::"}, UI: ui}), a.WorkspaceID
 }
 
-func (m *memoryNode) must(r scheduler.Request) scheduler.Response {
+func (m *memoryNode) must(r core.Request) core.Response {
 	m.t.Helper()
 	reply, err := m.Decide(m.t.Context(), r)
 	if err != nil || reply.Err != nil {
@@ -114,25 +118,25 @@ func (m *memoryNode) must(r scheduler.Request) scheduler.Response {
 	return reply.Response
 }
 
-func (m *memoryNode) Decide(_ context.Context, r scheduler.Request) (scheduler.Reply, error) {
+func (m *memoryNode) Decide(_ context.Context, r core.Request) (core.Reply, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	switch {
 	case m.noQuorum:
-		return scheduler.Reply{}, apitype.NoQuorum()
+		return core.Reply{}, apitype.NoQuorum()
 	case m.busy:
-		return scheduler.Reply{}, fmt.Errorf("send request to leader: %w", &scheduler.Error{Code: scheduler.CodeOverloaded, Message: "too many requests are waiting to be decided"})
+		return core.Reply{}, fmt.Errorf("send request to leader: %w", &core.Error{Code: core.CodeOverloaded, Message: "too many requests are waiting to be decided"})
 	}
 	scratch := m.store.Scratch()
 	now := m.now()
-	out := scheduler.Step(scratch, scheduler.Input{Now: now, Random: m.random, Soft: m.soft, Requests: []scheduler.Request{r}})
+	out := scheduler.Step(scratch, core.Input{Now: now, Random: m.random, Soft: m.soft, Requests: []core.Request{r}})
 	if !scratch.Empty() {
 		data, err := scratch.Entry(now).Encode()
 		if err != nil {
-			return scheduler.Reply{}, err
+			return core.Reply{}, err
 		}
 		if err := m.store.Apply(data); err != nil {
-			return scheduler.Reply{}, err
+			return core.Reply{}, err
 		}
 	}
 	reply := out.Replies[0]
@@ -174,7 +178,7 @@ func (m *memoryNode) registerStreamReader(stream string, item int64) (func(), er
 // register registers the workflows of a module.
 func (m *memoryNode) register(workspace, module string, flows map[string]apitype.Definition) {
 	m.t.Helper()
-	manifest := scheduler.ModuleManifest{Module: module}
+	manifest := core.ModuleManifest{Module: module}
 	for name, f := range flows {
 		w, err := definition.Registration(name, f)
 		if err != nil {
@@ -182,21 +186,21 @@ func (m *memoryNode) register(workspace, module string, flows map[string]apitype
 		}
 		manifest.Workflows = append(manifest.Workflows, w)
 	}
-	m.must(&scheduler.RegisterManifests{Workspace: workspace, Modules: []scheduler.ModuleManifest{manifest}})
+	m.must(&deployments.RegisterManifests{Workspace: workspace, Modules: []core.ModuleManifest{manifest}})
 }
 
 // openSession opens a session in which the node can be assigned the given targets.
 func (m *memoryNode) openSession(id, node, name string, targets ...state.DeclaredTarget) {
-	r := &scheduler.OpenSession{Session: id, Project: "default", Workspace: "default", Node: node, NodeName: name, Boot: "1", Slots: 4, Targets: targets, Schema: m.store.View().Schema()}
+	r := &core.OpenSession{Session: id, Project: "default", Workspace: "default", Node: node, NodeName: name, Boot: "1", Slots: 4, Targets: targets, Schema: m.store.View().Schema()}
 	w := m.must(r).WorkspaceID
-	m.must(&scheduler.RecordMember{ID: node, Name: name})
+	m.must(&membership.RecordMember{ID: node, Name: name})
 	serves := map[state.Class]bool{}
 	for _, t := range targets {
 		serves[state.Class{Workspace: w, Module: t.Module, Target: t.Name, Type: t.Type}] = true
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.soft.Sessions[id] = scheduler.SoftSession{Serves: serves}
+	m.soft.Sessions[id] = core.SoftSession{Serves: serves}
 }
 
 // doRequest sends a request to the handler and returns the response.

@@ -17,7 +17,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/node/storage/asset"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/auth"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // maxFileName is the longest file name that file systems allow, in bytes.
@@ -35,7 +36,7 @@ func (s *Server) uploadFile(w http.ResponseWriter, r *http.Request) error {
 		return invalid("name", "invalid", fmt.Sprintf("a file name must be 1 to %d bytes long, with no slashes or control characters: rename %s", maxFileName, fields.Quote(name)))
 	}
 	if r.ContentLength > apitype.MaxBlobSize {
-		return &apitype.Error{Code: scheduler.CodeTooLarge, Message: fmt.Sprintf("%s is larger than %d GiB, which is the maximum file size", name, apitype.MaxBlobSize>>30)}
+		return &apitype.Error{Code: core.CodeTooLarge, Message: fmt.Sprintf("%s is larger than %d GiB, which is the maximum file size", name, apitype.MaxBlobSize>>30)}
 	}
 	control := http.NewResponseController(w)
 	key, size, err := s.Blobs.Put(r.Context(), &idleTimeoutReader{http.MaxBytesReader(w, r.Body, apitype.MaxBlobSize), control})
@@ -53,7 +54,7 @@ func (s *Server) uploadFile(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	metadata, _ := json.Marshal(entry.Metadata) // marshaling strings cannot fail
-	request := &scheduler.KeepUpload{Workspace: workspace, Entry: state.AssetEntry{Path: name, BlobKey: key, Size: size, Metadata: metadata}}
+	request := &auth.KeepUpload{Workspace: workspace, Entry: state.AssetEntry{Path: name, BlobKey: key, Size: size, Metadata: metadata}}
 	if request.BlobKey, _, err = s.Blobs.Put(r.Context(), bytes.NewReader(list)); err != nil {
 		return err
 	}

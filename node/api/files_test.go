@@ -8,7 +8,8 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/auth"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 const fileSchema = `{"title": "a file", "type": "object", "properties": {"asset": {"type": "string"}}, "required": ["asset"], "additionalProperties": false}`
@@ -23,7 +24,7 @@ func TestUploadedFileAsArgument(t *testing.T) {
 		checkRefusal(t, doRequest(s, "PUT", path+url.QueryEscape(name), "x"), 400, "bad_request", map[string]any{"name": "invalid"})
 	}
 	file := decodeReply[apitype.File](t, doRequest(s, "PUT", path+url.QueryEscape("Umsätze 2026.csv"), "a;b"))
-	m.must(&scheduler.DeleteAssets{Assets: []string{file.Asset}, Before: m.now() + scheduler.UploadWindow/2})
+	m.must(&core.DeleteAssets{Assets: []string{file.Asset}, Before: m.now() + auth.UploadWindow/2})
 	if a := m.store.View().Asset(file.Asset); a == nil || a.Entry.Path != "Umsätze 2026.csv" || a.Size != 3 {
 		t.Fatalf("uploaded asset = %+v", a)
 	}

@@ -19,7 +19,18 @@ import (
 	"github.com/coflux-mesh/coflux/node/storage/blob"
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
 	"github.com/coflux-mesh/coflux/node/telemetry/notify"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/alerts"
+	"github.com/coflux-mesh/coflux/scheduler/auth"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/connections"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/deployments"
+	"github.com/coflux-mesh/coflux/scheduler/membership"
+	"github.com/coflux-mesh/coflux/scheduler/pools"
+	"github.com/coflux-mesh/coflux/scheduler/repair"
+	"github.com/coflux-mesh/coflux/scheduler/schedules"
+	"github.com/coflux-mesh/coflux/scheduler/triggers"
+	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 	"github.com/oklog/ulid/v2"
 )
 
@@ -31,21 +42,21 @@ type fieldValues map[string]any
 // contain word.
 func (m *memoryNode) populate(workspace, word string) fieldValues {
 	m.t.Helper()
-	w := m.must(&scheduler.CreateWorkspace{Project: "default", Name: workspace, Ensure: true}).WorkspaceID
-	base := m.must(&scheduler.CreateWorkspace{Project: "default", Name: workspace + "-base", Ensure: true}).WorkspaceID
+	w := m.must(&workspaces.CreateWorkspace{Project: "default", Name: workspace, Ensure: true}).WorkspaceID
+	base := m.must(&workspaces.CreateWorkspace{Project: "default", Name: workspace + "-base", Ensure: true}).WorkspaceID
 	stringValue := func(suffix string) state.Value { return state.Value{Data: []byte(`"` + word + " " + suffix + `"`)} }
 	name, module, session, worker := word+"_name", word+".flows", "S"+workspace, "Sworker"+workspace
 	tags := state.Tags{"customer": {word}}
 	targets := []state.DeclaredTarget{workflowTarget(module, word+"_flow"), taskTarget(module, word+"_task")}
 	openSession := func(id, node string) {
-		m.must(&scheduler.OpenSession{Session: id, Project: "default", Workspace: workspace, Node: node, NodeName: node, Boot: "1", Slots: 9, Targets: targets, Provides: tags, Schema: state.Introduced.MaxSchema()})
-		m.must(&scheduler.RecordMember{ID: node, Name: node, Schema: state.Introduced.MaxSchema()})
+		m.must(&core.OpenSession{Session: id, Project: "default", Workspace: workspace, Node: node, NodeName: node, Boot: "1", Slots: 9, Targets: targets, Provides: tags, Schema: state.Introduced.MaxSchema()})
+		m.must(&membership.RecordMember{ID: node, Name: node, Schema: state.Introduced.MaxSchema()})
 		serves := map[state.Class]bool{}
 		for _, t := range targets {
 			serves[state.Class{Workspace: w, Module: t.Module, Target: t.Name, Type: t.Type}] = true
 		}
 		m.mu.Lock()
-		m.soft.Sessions[id] = scheduler.SoftSession{Serves: serves}
+		m.soft.Sessions[id] = core.SoftSession{Serves: serves}
 		m.mu.Unlock()
 	}
 	openSession(session, "n-"+workspace)
@@ -54,43 +65,43 @@ func (m *memoryNode) populate(workspace, word string) fieldValues {
 	argument := stringValue("argument")
 	argument.References = []state.Reference{{Kind: "fragment", Format: "bytes", BlobKey: blob.KeyOf([]byte("content of " + workspace))}}
 	root := m.submit(w, module, word+"_flow", argument)
-	m.setDeskOwner(root.RunID, scheduler.Unlimited("anonymous"))
-	m.must(&scheduler.SetSecret{Workspace: w, Name: notify.DeskSecret, Sealed: m.secrets.Seal(w, notify.DeskSecret, "smtp://localhost/?from=desk@example.com")})
+	m.setDeskOwner(root.RunID, core.Unlimited("anonymous"))
+	m.must(&auth.SetSecret{Workspace: w, Name: notify.DeskSecret, Sealed: m.secrets.Seal(w, notify.DeskSecret, "smtp://localhost/?from=desk@example.com")})
 	execution := root.ExecutionID
-	step := m.must(&scheduler.SubmitStep{Session: session, Parent: execution, Number: 1, Module: module, Target: word + "_task", Type: state.TypeTask, Arguments: []state.Value{stringValue("argument")}}).ExecutionID
-	m.must(&scheduler.ClaimOnce{Session: session, Execution: step, Key: blob.KeyOf([]byte("content of " + workspace))}) // the value of every field "key"
+	step := m.must(&calls.SubmitStep{Session: session, Parent: execution, Number: 1, Module: module, Target: word + "_task", Type: state.TypeTask, Arguments: []state.Value{stringValue("argument")}}).ExecutionID
+	m.must(&calls.ClaimOnce{Session: session, Execution: step, Key: blob.KeyOf([]byte("content of " + workspace))}) // the value of every field "key"
 	m.finish(session, step, state.Result{Type: state.ResultError, Error: &state.Error{Type: word, Message: word}})
-	m.must(&scheduler.SyncPool{Workspace: w, Name: "gpu", Spec: parsePoolSpec(examplePool), Launcher: "L", LauncherName: word, Sequence: 1})
-	m.must(&scheduler.SyncPool{Workspace: w, Name: "gpu", Spec: parsePoolSpec(examplePool), Launcher: "L", Sequence: 2, Listed: true, ListError: word, Release: true})
+	m.must(&pools.SyncPool{Workspace: w, Name: "gpu", Spec: parsePoolSpec(examplePool), Launcher: "L", LauncherName: word, Sequence: 1})
+	m.must(&pools.SyncPool{Workspace: w, Name: "gpu", Spec: parsePoolSpec(examplePool), Launcher: "L", Sequence: 2, Listed: true, ListError: word, Release: true})
 	var questions []string
 	for n := range int64(2) {
-		questions = append(questions, m.must(&scheduler.SubmitInput{Session: session, Execution: execution, Number: 2 + n, Template: word + "?", Title: word, Requires: tags}).InputID)
+		questions = append(questions, m.must(&calls.SubmitInput{Session: session, Execution: execution, Number: 2 + n, Template: word + "?", Title: word, Requires: tags}).InputID)
 	}
-	m.must(&scheduler.AddDependency{Session: session, Execution: execution, On: questions})
-	event := m.must(&scheduler.EmitEvent{EventCall: scheduler.EventCall{Session: session, Execution: execution, Number: 4, Key: word + " sent"}, Value: stringValue("event")}).Event
-	m.must(&scheduler.AwaitEvent{EventCall: scheduler.EventCall{Session: session, Execution: execution, Number: 5, Key: word + " awaited"}})
-	stream := m.must(&scheduler.OpenStream{Session: session, Execution: execution}).Stream
-	m.must(&scheduler.WriteStream{Session: session, Execution: execution, Items: []state.Value{stringValue("item")}})
+	m.must(&calls.AddDependency{Session: session, Execution: execution, On: questions})
+	event := m.must(&calls.EmitEvent{EventCall: calls.EventCall{Session: session, Execution: execution, Number: 4, Key: word + " sent"}, Value: stringValue("event")}).Event
+	m.must(&calls.AwaitEvent{EventCall: calls.EventCall{Session: session, Execution: execution, Number: 5, Key: word + " awaited"}})
+	stream := m.must(&core.OpenStream{Session: session, Execution: execution}).Stream
+	m.must(&core.WriteStream{Session: session, Execution: execution, Items: []state.Value{stringValue("item")}})
 
-	connection := m.must(&scheduler.OpenConnection{RequestID: requestIDAt(m.now()), Workspace: w, Name: word + ".ipynb", Python: "3.12"}).RunID
-	calls := m.must(&scheduler.SubmitCalls{Workspace: w, Run: connection, Calls: []scheduler.SubmitStep{sentTask(1, word+"_done"), sentTask(2, word+"_queued")}}).Executions.IDs
-	m.must(&scheduler.RepairStep{RequestID: requestIDAt(m.now()), Workspace: w, Step: connection + ":2", Result: new(stringValue("result"))})
+	connection := m.must(&connections.OpenConnection{RequestID: requestIDAt(m.now()), Workspace: w, Name: word + ".ipynb", Python: "3.12"}).RunID
+	calls := m.must(&connections.SubmitCalls{Workspace: w, Run: connection, Calls: []calls.SubmitStep{sentTask(1, word+"_done"), sentTask(2, word+"_queued")}}).Executions.IDs
+	m.must(&repair.RepairStep{RequestID: requestIDAt(m.now()), Workspace: w, Step: connection + ":2", Result: new(stringValue("result"))})
 
-	openSession(worker, scheduler.WorkerPrefix+workspace) // opened late, so that the worker is not assigned the runs above
-	m.must(&scheduler.SetLimit{Workspace: w, Name: name, Most: 1})
-	m.must(&scheduler.SetCalendar{Name: "bank", Country: new("DE")})
+	openSession(worker, core.WorkerPrefix+workspace) // opened late, so that the worker is not assigned the runs above
+	m.must(&core.SetLimit{Workspace: w, Name: name, Most: 1})
+	m.must(&schedules.SetCalendar{Name: "bank", Country: new("DE")})
 	for _, scope := range []string{w, ""} {
-		m.must(&scheduler.PutAlert{Workspace: scope, Name: name, On: []string{scheduler.AlertFailed}, To: m.secrets.Seal(scope, AlertSecret(name), "https://localhost/"+word)})
+		m.must(&alerts.PutAlert{Workspace: scope, Name: name, On: []string{alerts.AlertFailed}, To: m.secrets.Seal(scope, AlertSecret(name), "https://localhost/"+word)})
 	}
-	m.must(&scheduler.SetSecret{Workspace: w, Name: name, Sealed: m.secrets.Seal(w, name, word)})
-	m.must(&scheduler.SetVariable{Workspace: w, Name: name, Value: stringValue("state")})
-	hook := m.must(&scheduler.AddWebhook{Workspace: w, Name: name, Sealed: m.secrets.Seal(w, webhookSecretName(name), genericValues["secret"].(string)),
+	m.must(&auth.SetSecret{Workspace: w, Name: name, Sealed: m.secrets.Seal(w, name, word)})
+	m.must(&core.SetVariable{Workspace: w, Name: name, Value: stringValue("state")})
+	hook := m.must(&triggers.AddWebhook{Workspace: w, Name: name, Sealed: m.secrets.Seal(w, webhookSecretName(name), genericValues["secret"].(string)),
 		Terms: state.WebhookConfig{Module: module, Target: word + "_flow", PerMinute: 1000, MaxSize: 1000, Signature: "X-Signature"}}).Webhook
-	m.must(&scheduler.PutSchedule{Workspace: w, Name: name, Create: true, Plan: state.Plan{Module: module, Target: word + "_flow", Cron: "@daily"}})
+	m.must(&schedules.PutSchedule{Workspace: w, Name: name, Create: true, Plan: state.Plan{Module: module, Target: word + "_flow", Cron: "@daily"}})
 	for i, bundle := range []string{"aa", "bb"} {
-		m.must(&scheduler.Deploy{Workspace: w, Name: name, Expects: i, BlobKey: bundle, Imports: []string{word}, Modules: []scheduler.ModuleManifest{{Module: word}}})
+		m.must(&deployments.Deploy{Workspace: w, Name: name, Expects: i, BlobKey: bundle, Imports: []string{word}, Modules: []core.ModuleManifest{{Module: word}}})
 	}
-	token, id := m.token(scheduler.RoleRead, 0, workspace)
+	token, id := m.token(core.RoleRead, 0, workspace)
 	m.mu.Lock()
 	m.logs.list = append(m.logs.list, journal.Entry{RunID: root.RunID, ExecutionID: execution, WorkspaceID: w, Template: &word})
 	m.metrics.list = append(m.metrics.list, journal.Entry{RunID: root.RunID, ExecutionID: execution, WorkspaceID: w, Metric: &journal.Metric{Key: word}})
@@ -116,9 +127,9 @@ func (m *memoryNode) populate(workspace, word string) fieldValues {
 func requestIDAt(ms int64) string { return ulid.MustNew(uint64(ms), rand.Reader).String() }
 
 // sentTask returns a call of a task with sent code.
-func sentTask(number int64, name string) scheduler.SubmitStep {
+func sentTask(number int64, name string) calls.SubmitStep {
 	code := &state.SentCode{ID: state.SentCodeOffer("3.12").Code, Program: state.Value{Data: []byte("null")}, Digest: "d"}
-	return scheduler.SubmitStep{Number: number, Module: "__main__", Target: name, Type: state.TypeTask, Sent: code}
+	return calls.SubmitStep{Number: number, Module: "__main__", Target: name, Type: state.TypeTask, Sent: code}
 }
 
 // sentCall returns a call with sent code, as a client encodes it.
@@ -138,14 +149,14 @@ func (m *memoryNode) asset(session, execution, name string) string {
 	if err := m.blobs.PutKey(m.t.Context(), key, bytes.NewReader(list)); err != nil {
 		m.t.Fatal(err)
 	}
-	return m.must(&scheduler.PersistAsset{Session: session, Execution: execution, Name: name, Count: 2, Size: 9, BlobKey: key}).Asset.ID
+	return m.must(&core.PersistAsset{Session: session, Execution: execution, Name: name, Count: 2, Size: 9, BlobKey: key}).Asset.ID
 }
 
 // genericValues holds the values of fields that do not refer to an object in a workspace.
 var genericValues = fieldValues{
 	"arguments": []any{}, "modules": []any{"new"}, "on": []any{"failed"}, "to": "https://localhost", "url": "https://localhost/issuer",
 	"secret": "correct horse battery staple",
-	"claims": []any{"0123456789abcdef"}, "lifetimeMs": scheduler.OnceKeyLifetime,
+	"claims": []any{"0123456789abcdef"}, "lifetimeMs": calls.OnceKeyLifetime,
 	"grants": []any{map[string]any{"role": "read"}},
 	"python": "3.12", "call": sentCall(state.TypeWorkflow), "calls": []any{sentCall(state.TypeTask)},
 }
@@ -330,7 +341,7 @@ func newPopulatedNode(t testing.TB, word string) (*memoryNode, *Server, fieldVal
 	s, _ := m.server(nil)
 	s.Prometheus = http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.Header().Set("Content-Type", "text/plain") })
 	s.CACertificate = func(trust.Fingerprint) []byte { return nil }
-	m.must(&scheduler.AddIssuer{URL: genericValues["url"].(string), ClientID: "mesh", Grants: []state.Grant{{Role: scheduler.RoleRead, Workspaces: []string{scheduler.AllWorkspaces}}}, Keys: []byte(issuerKey)})
+	m.must(&auth.AddIssuer{URL: genericValues["url"].(string), ClientID: "mesh", Grants: []state.Grant{{Role: core.RoleRead, Workspaces: []string{core.AllWorkspaces}}}, Keys: []byte(issuerKey)})
 	return m, s, m.populate("default", word)
 }
 

@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 
 	"github.com/coflux-mesh/coflux/consensus/trust"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // A lagging node forwards every request that needs missing state to the leader. A request is
@@ -61,7 +61,7 @@ func TestForwardingWithoutToken(t *testing.T) {
 	checkRefusal(t, doRequest(leader, "GET", "/topics/workspaces", "", anonymousHeader, "1", forwardedHeader, "1"), 401, "unauthorized", nil)
 	// A worker's handshake is forwarded intact. It fails only because the test's recorder has no
 	// connection to hijack.
-	worker, _ := m.token(scheduler.RoleWorker, 0, "*")
+	worker, _ := m.token(core.RoleWorker, 0, "*")
 	if resp := doRequest(lagging, "GET", "/api/worker", "", "Authorization", "Bearer "+worker, "Connection", "keep-alive, Upgrade", "Upgrade", "websocket",
 		"Sec-WebSocket-Version", "13", "Sec-WebSocket-Key", "dGhlIHNhbXBsZSBub25jZQ=="); resp.Code != http.StatusNotImplemented {
 		t.Errorf("worker handshake: %d %s", resp.Code, resp.Body)

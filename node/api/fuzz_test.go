@@ -12,14 +12,14 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 )
 
 // FuzzUnauthenticatedRequests sends complete requests without a valid token. They must not change
 // the state, and no handler may panic.
 func FuzzUnauthenticatedRequests(f *testing.F) {
 	m := newMemoryNode(f)
-	m.must(&scheduler.CreateWorkspace{Project: "default", Name: "default", Ensure: true})
+	m.must(&workspaces.CreateWorkspace{Project: "default", Name: "default", Ensure: true})
 	s := m.serve(Config{Logger: hclog.NewNullLogger(), NeedsToken: true})
 	publicPaths := []string{"/healthz", "/readyz", "/ca.pem", "/api/logins", "/api/logout"}
 	f.Add("POST /api/login HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: 13\r\n\r\n{\"token\":\"a\"}")

@@ -7,7 +7,7 @@ import (
 	"net/http/httptest"
 	"testing"
 
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 )
 
 // Large documents are compressed for clients that accept gzip. Small documents, and responses to
@@ -17,7 +17,7 @@ func TestCompression(t *testing.T) {
 	s, _ := m.server(nil)
 	const short, long = "/api/discover", "/topics/workspaces"
 	for i := range 50 {
-		m.must(&scheduler.CreateWorkspace{Project: "default", Name: fmt.Sprintf("workspace%d", i)})
+		m.must(&workspaces.CreateWorkspace{Project: "default", Name: fmt.Sprintf("workspace%d", i)})
 	}
 	for _, c := range []struct{ path, acceptEncoding, want string }{
 		{long, "gzip, deflate, br", "gzip"}, {long, "", ""}, {long, "br", ""}, {short, "gzip", ""},

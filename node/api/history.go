@@ -8,7 +8,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // history describes the project's archived runs.
@@ -89,7 +89,7 @@ func (s *Server) setHistory(w http.ResponseWriter, r *http.Request, b *fields.Ob
 }
 
 // historySettings returns the valid settings of a request. Those that the mesh may refuse come first.
-func (s *Server) historySettings(r *http.Request, b *fields.Object, req *apitype.SetHistoryRequest) ([]*scheduler.PutSetting, error) {
+func (s *Server) historySettings(r *http.Request, b *fields.Object, req *apitype.SetHistoryRequest) ([]*core.PutSetting, error) {
 	workspace, workflow := req.WorkspaceID, req.Workflow
 	for _, field := range []string{"workspaceId", "workflow"} {
 		if string(b.Raw(field)) == "false" { // as for required strings
@@ -111,12 +111,12 @@ func (s *Server) historySettings(r *http.Request, b *fields.Object, req *apitype
 		{"keepBytes", state.SettingKeepBytes, req.KeepBytes},
 	}
 	requestAuditRecord(r).addSubject("workflow", workflow)
-	var puts []*scheduler.PutSetting
+	var puts []*core.PutSetting
 	for _, f := range settings {
 		if !b.Has(f.field) {
 			continue
 		}
-		put := &scheduler.PutSetting{Name: f.setting, Value: valueOr(f.value, 0)}
+		put := &core.PutSetting{Name: f.setting, Value: valueOr(f.value, 0)}
 		switch {
 		case f.setting == state.SettingKeepBytes && workflow != "":
 			b.Reject(f.field, "not_scoped", f.field+" applies to a whole workspace, not to a single workflow")

@@ -16,7 +16,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/node/value/preview"
 	"github.com/coflux-mesh/coflux/node/value/schema"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
 )
 
 // maxInputs is the maximum number of inputs listed. The Coflux-Left-Off header reports the number
@@ -44,7 +44,7 @@ func newInputsDoc(v *state.View, workspace string, limit int) (doc map[string]ap
 	doc = map[string]apitype.InputSummary{}
 	for in := range v.OpenInputs(workspace) {
 		switch {
-		case !scheduler.IsAwaited(v, in.ID()):
+		case !calls.IsAwaited(v, in.ID()):
 		case len(doc) == limit:
 			omitted++
 		default:
@@ -83,7 +83,7 @@ func (s *Server) showInput(w http.ResponseWriter, r *http.Request, id string, as
 	}
 	doc := newInputDoc(snap.View, in)
 	if asTopic {
-		active := scheduler.IsAwaited(snap.View, in.ID())
+		active := calls.IsAwaited(snap.View, in.ID())
 		doc.Active = &active
 		if in.Response == nil {
 			doc.Files, doc.FileCount = latestRunAssets(snap.View, in)
@@ -229,7 +229,7 @@ func (s *Server) findInput(r *http.Request, id string) (*state.Input, error) {
 // here, against the replicated schema. Schemas never change, so a check against any replica stays
 // valid, and the scheduler only has to check that the input is still open.
 func (s *Server) respondInput(w http.ResponseWriter, r *http.Request, req *apitype.RespondInputRequest) (*struct{}, error) {
-	q := &scheduler.RespondInput{Input: req.InputID, RequestID: req.RequestID}
+	q := &calls.RespondInput{Input: req.InputID, RequestID: req.RequestID}
 	in, err := s.findInput(r, q.Input)
 	if err != nil {
 		return nil, err
@@ -278,7 +278,7 @@ func checkAnswer(in *state.Input, value []byte) error {
 
 // dismissInput closes an input without an answer.
 func (s *Server) dismissInput(w http.ResponseWriter, r *http.Request, req *apitype.DismissInputRequest) (*struct{}, error) {
-	q := &scheduler.DismissInput{Input: req.InputID, RequestID: req.RequestID}
+	q := &calls.DismissInput{Input: req.InputID, RequestID: req.RequestID}
 	if _, err := s.findInput(r, q.Input); err != nil {
 		return nil, err
 	}

@@ -11,7 +11,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/storage/blob"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/oklog/ulid/v2"
 )
 
@@ -21,20 +22,20 @@ func nodeWithInputs(t testing.TB) (m *memoryNode, s *Server, workspace, run stri
 	s, workspace = m.server(nil)
 	m.openSession("sess1", "n1", "alpha", workflowTarget("shop.flows", "checkout"), taskTarget("shop.flows", "pay"))
 	root := m.submit(workspace, "shop.flows", "checkout")
-	submitInput := func(n int64, q scheduler.SubmitInput) string {
+	submitInput := func(n int64, q calls.SubmitInput) string {
 		q.Session, q.Execution, q.Number = "sess1", root.ExecutionID, n
 		return m.must(&q).InputID
 	}
-	first := submitInput(1, scheduler.SubmitInput{Key: "ship", Template: "Ship {order} to **{who}**?", Title: "Ship <it>?", Actions: []string{"Ship", "Keep"},
+	first := submitInput(1, calls.SubmitInput{Key: "ship", Template: "Ship {order} to **{who}**?", Title: "Ship <it>?", Actions: []string{"Ship", "Keep"},
 		Schema: `{"type":"object","properties":{"a":{"type":"integer"}},"required":["a"]}`, Initial: []byte(`{"a":1.0}`), Requires: state.Tags{"team": {"eu", "us"}},
 		Placeholders: []state.Placeholder{{Name: "order", Value: state.Value{Data: []byte(`7.0`)}}, {Name: "who", Value: state.Value{Data: []byte(`"Joe"`)}}}})
-	second := submitInput(2, scheduler.SubmitInput{Template: "Go on?"})
-	submitInput(3, scheduler.SubmitInput{Template: "Nobody waits for this"})
-	submitInput(4, scheduler.SubmitInput{Template: "Go on?", Key: "k"})
-	submitInput(5, scheduler.SubmitInput{Template: "Go on?", Key: "k"})
-	m.must(&scheduler.SubmitStep{Session: "sess1", Parent: root.ExecutionID, Number: 6, Module: "shop.flows", Target: "pay", Type: state.TypeTask,
+	second := submitInput(2, calls.SubmitInput{Template: "Go on?"})
+	submitInput(3, calls.SubmitInput{Template: "Nobody waits for this"})
+	submitInput(4, calls.SubmitInput{Template: "Go on?", Key: "k"})
+	submitInput(5, calls.SubmitInput{Template: "Go on?", Key: "k"})
+	m.must(&calls.SubmitStep{Session: "sess1", Parent: root.ExecutionID, Number: 6, Module: "shop.flows", Target: "pay", Type: state.TypeTask,
 		Arguments: []state.Value{{Data: []byte(`{"type":"ref","index":0}`), References: []state.Reference{{Kind: "input", ID: first}}}}})
-	m.must(&scheduler.AddDependency{Session: "sess1", Execution: root.ExecutionID, On: []string{first, second}})
+	m.must(&calls.AddDependency{Session: "sess1", Execution: root.ExecutionID, On: []string{first, second}})
 	return m, s, workspace, root.RunID
 }
 
@@ -57,10 +58,10 @@ func TestInputDocuments(t *testing.T) {
 	get("input", "i1")
 	checkGolden("input_topic", "GET", "/topics/inputs/"+url.PathEscape(run+"/i3"), "")
 	for i, value := range []string{`{"a":3.0,"b":[1e2]}`, `false`} {
-		m.must(&scheduler.RespondInput{RequestID: ulidAt(m.now()), Input: run + "/i" + strconv.Itoa(i+1), Value: state.Value{Data: []byte(value)}})
+		m.must(&calls.RespondInput{RequestID: ulidAt(m.now()), Input: run + "/i" + strconv.Itoa(i+1), Value: state.Value{Data: []byte(value)}})
 	}
-	m.must(&scheduler.DismissInput{RequestID: ulidAt(m.now()), Input: run + "/i3"})
-	m.must(&scheduler.CancelHandles{Session: "sess1", Execution: run + ":1:1", Handles: []string{run + "/i4"}})
+	m.must(&calls.DismissInput{RequestID: ulidAt(m.now()), Input: run + "/i3"})
+	m.must(&core.CancelHandles{Session: "sess1", Execution: run + ":1:1", Handles: []string{run + "/i4"}})
 	get("input_value", "i1")
 	get("input_false", "i2")
 	get("input_dismissed", "i3")
@@ -141,7 +142,7 @@ func TestInputResponsesAreIdempotent(t *testing.T) {
 			}
 		}
 	}
-	expired := `{"inputId":"` + run + `/i4","requestId":"` + ulidAt(m.now()-2*scheduler.RequestWindow) + `"}`
+	expired := `{"inputId":"` + run + `/i4","requestId":"` + ulidAt(m.now()-2*core.RequestWindow) + `"}`
 	if resp := doRequest(s, "POST", "/api/respond_input", expired); resp.Code != 409 || !strings.Contains(resp.Body.String(), `"error":"expired"`) {
 		t.Errorf("expired request: %d %s", resp.Code, resp.Body)
 	}
@@ -153,7 +154,7 @@ func TestQuestionsShowFiles(t *testing.T) {
 	m, s, _, run := nodeWithInputs(t)
 	var want []string
 	for i := range 7 {
-		a := m.must(&scheduler.PersistAsset{Session: "sess1", Execution: run + ":1:1", Name: "plot", Count: 2, Size: int64(i), BlobKey: blob.KeyOf([]byte{byte(i)})})
+		a := m.must(&core.PersistAsset{Session: "sess1", Execution: run + ":1:1", Name: "plot", Count: 2, Size: int64(i), BlobKey: blob.KeyOf([]byte{byte(i)})})
 		want = append(want, a.Asset.ID)
 	}
 	files := func() (ids []string) {
@@ -175,7 +176,7 @@ func TestQuestionsShowFiles(t *testing.T) {
 	if len(got) != maxQuestionFiles {
 		t.Errorf("%d files are shown", len(got))
 	}
-	m.must(&scheduler.DismissInput{RequestID: ulidAt(m.now()), Input: run + "/i2"})
+	m.must(&calls.DismissInput{RequestID: ulidAt(m.now()), Input: run + "/i2"})
 	if got := files(); got != nil {
 		t.Errorf("an answered question shows %v", got)
 	}

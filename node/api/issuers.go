@@ -12,11 +12,12 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/openid"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/auth"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // authenticateOpenID returns the principal identified by a token from an OpenID provider.
-func (s *Server) authenticateOpenID(r *http.Request, token string) (principal scheduler.Principal, err error) {
+func (s *Server) authenticateOpenID(r *http.Request, token string) (principal core.Principal, err error) {
 	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
 	defer cancel()
 	url := openid.UnverifiedIssuer(token)
@@ -63,7 +64,7 @@ func (s *Server) verifiedHost(r *http.Request) string {
 }
 
 func openIDError(message, hint string) error {
-	return &apitype.Error{Code: scheduler.CodeUnauthorized, Message: message, Hint: hint}
+	return &apitype.Error{Code: core.CodeUnauthorized, Message: message, Hint: hint}
 }
 
 // issuer looks up an issuer, which may have just been added on another node. It returns nil if
@@ -105,7 +106,7 @@ func (s *Server) verifyClaims(ctx context.Context, i *state.Issuer, token string
 			return nil, fetchErr
 		}
 		if fetchErr != nil {
-			return nil, &apitype.Error{Code: scheduler.CodeUnavailable, Message: "the token cannot be verified: " + fetchErr.Error(), Hint: "try again when this node can reach the issuer, or use another node"}
+			return nil, &apitype.Error{Code: core.CodeUnavailable, Message: "the token cannot be verified: " + fetchErr.Error(), Hint: "try again when this node can reach the issuer, or use another node"}
 		}
 		if claims, err = keys.Verify(ctx, i.URL, token); !errors.Is(err, openid.ErrUnknownKey) {
 			break
@@ -131,7 +132,7 @@ func (s *Server) refreshKeys(ctx context.Context, i *state.Issuer) (openid.Keys,
 	if err != nil || keys == nil {
 		return nil, err
 	}
-	if _, err := s.State.Decide(ctx, &scheduler.RenewIssuerKeys{Issuer: i.ID, Keys: keys}); err != nil {
+	if _, err := s.State.Decide(ctx, &auth.RenewIssuerKeys{Issuer: i.ID, Keys: keys}); err != nil {
 		s.Logger.Warn("failed to save an issuer's keys for the other nodes", "issuer", i.URL, "error", err)
 		return keys, nil
 	}
@@ -154,16 +155,16 @@ func (s *Server) runInBackground(do func(context.Context)) {
 }
 
 // principalFromClaims returns the principal for the claims of a verified token.
-func principalFromClaims(i *state.Issuer, claims openid.Claims) (scheduler.Principal, error) {
+func principalFromClaims(i *state.Issuer, claims openid.Claims) (core.Principal, error) {
 	user := claims.Value("sub")
 	if !fields.PlainText.MatchString(user) {
-		return scheduler.Principal{}, openIDError("the token does not identify its user: its sub claim is missing or invalid", "the issuer must set the sub claim")
+		return core.Principal{}, openIDError("the token does not identify its user: its sub claim is missing or invalid", "the issuer must set the sub claim")
 	}
 	name := claims.Value("email")
 	if !fields.PlainText.MatchString(name) || len(name) > fields.MaxName {
 		name = user[:min(len(user), fields.MaxName)]
 	}
-	principal, err := scheduler.PrincipalFromClaims(i, user, strings.ToValidUTF8(name, ""), claims.Values)
+	principal, err := auth.PrincipalFromClaims(i, user, strings.ToValidUTF8(name, ""), claims.Values)
 	principal.ExpiresAt = claims.Expires().UnixMilli()
 	return principal, err
 }
@@ -188,10 +189,10 @@ func (s *Server) issuers(w http.ResponseWriter, r *http.Request) ([]apitype.Issu
 // addIssuer adds an issuer. Unless the request supplies the keys, it fetches them from the
 // provider, so that a wrong URL is detected immediately.
 func (s *Server) addIssuer(w http.ResponseWriter, r *http.Request, req *apitype.AddIssuerRequest) error {
-	q := &scheduler.AddIssuer{URL: req.URL, ClientID: req.ClientID, Audiences: req.Audiences}
+	q := &auth.AddIssuer{URL: req.URL, ClientID: req.ClientID, Audiences: req.Audiences}
 	for _, g := range req.Grants {
 		if len(g.Workspaces) == 0 {
-			g.Workspaces = []string{scheduler.AllWorkspaces}
+			g.Workspaces = []string{core.AllWorkspaces}
 		}
 		q.Grants = append(q.Grants, state.Grant(g))
 	}
@@ -226,7 +227,7 @@ func (s *Server) addIssuer(w http.ResponseWriter, r *http.Request, req *apitype.
 func issuerSecret(url string) string { return "issuer " + url }
 
 func (s *Server) removeIssuer(w http.ResponseWriter, r *http.Request, req *apitype.RemoveIssuerRequest) error {
-	q := &scheduler.RemoveIssuer{URL: req.URL}
+	q := &auth.RemoveIssuer{URL: req.URL}
 	snap, err := s.read(w, r)
 	if err != nil {
 		return err
@@ -239,7 +240,7 @@ func (s *Server) removeIssuer(w http.ResponseWriter, r *http.Request, req *apity
 	return s.changeIssuers(w, r, q)
 }
 
-func (s *Server) changeIssuers(w http.ResponseWriter, r *http.Request, q scheduler.Request) error {
+func (s *Server) changeIssuers(w http.ResponseWriter, r *http.Request, q core.Request) error {
 	if _, err := s.decideAsCaller(w, r, q); err != nil {
 		return err
 	}

@@ -17,7 +17,9 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/trust"
 	"github.com/coflux-mesh/coflux/node/apitype"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/auth"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 	"github.com/go-jose/go-jose/v4"
 )
 
@@ -95,7 +97,7 @@ func withTokens(t *testing.T) (m *memoryNode, s *Server, adminToken string) {
 	m = newMemoryNode(t)
 	open, _ := m.server(nil)
 	s = m.serve(Config{Logger: open.Logger, NeedsToken: true})
-	adminToken, _ = m.token(scheduler.RoleAdmin, 0, "*")
+	adminToken, _ = m.token(core.RoleAdmin, 0, "*")
 	return m, s, adminToken
 }
 
@@ -211,7 +213,7 @@ func TestIssuersWithoutNetwork(t *testing.T) {
 func TestIssuerUserPermissions(t *testing.T) {
 	t.Parallel()
 	m, s, adminToken := withTokens(t)
-	w := m.must(&scheduler.CreateWorkspace{Project: "default", Name: "default", Ensure: true}).WorkspaceID
+	w := m.must(&workspaces.CreateWorkspace{Project: "default", Name: "default", Ensure: true}).WorkspaceID
 	key := edKey(t, "a")
 	i := newIssuer(t, key)
 	i.add(s, adminToken, `"audiences":["mesh"],"grants":[{"role":"admin","claim":"email","value":"ann@example.com"},
@@ -309,7 +311,7 @@ func TestLogoutInvalidatesLoginToken(t *testing.T) {
 	i.add(s, adminToken, `"clientId":"mesh","grants":[{"role":"read"}]`)
 	checkRefusal(t, doRequest(s, "GET", "/api/discover", "", bearerHeader(i.sign(key.Key, "a", jose.EdDSA, nil))...), 401, "unauthorized", nil) // this issuer is configured for logins only
 	login := trust.NewToken(trust.APIPrefix, trust.Fingerprint{})
-	m.must(&scheduler.CreateToken{Hash: login.Hash(), Role: "read", Workspaces: []string{"*"}, Issuer: m.store.View().IssuerByURL(i.url).ID, User: "ann"})
+	m.must(&auth.CreateToken{Hash: login.Hash(), Role: "read", Workspaces: []string{"*"}, Issuer: m.store.View().IssuerByURL(i.url).ID, User: "ann"})
 	for token, want := range map[string]int{login.Text(): 401, adminToken: 200} {
 		cookie := cookieName(trust.Fingerprint{}) + "=" + token
 		if resp := doRequest(s, "GET", "/api/discover", "", "Cookie", cookie); resp.Code != 200 {

@@ -8,7 +8,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/trust"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/auth"
 )
 
 // DefaultJoinUses and DefaultJoinTTL are the default number of machines that may join with a token,
@@ -29,7 +29,7 @@ func (s *Server) createJoinToken(w http.ResponseWriter, r *http.Request, b *fiel
 	}
 	token, doc := trust.NewToken(trust.JoinPrefix, s.MeshFingerprints()[0]), s.Nodes.List(r.Context())
 	expires := time.Now().Add(time.Duration(seconds) * time.Second)
-	if _, err := s.decideAsCaller(w, r, &scheduler.CreateJoinToken{Hash: token.Hash(), Uses: uses, For: seconds * 1000}); err != nil {
+	if _, err := s.decideAsCaller(w, r, &auth.CreateJoinToken{Hash: token.Hash(), Uses: uses, For: seconds * 1000}); err != nil {
 		return nil, err
 	}
 	out := apitype.JoinToken{Token: token.Text(), Uses: uses, ExpiresAt: expires.Unix()}

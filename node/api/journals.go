@@ -13,7 +13,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // Entries provides access to the log lines or metric points in the journals of all nodes.
@@ -169,7 +169,7 @@ func waitSignal(ctx context.Context, signal <-chan struct{}) {
 const maxOrigin = 64
 
 func appendError(err error) error {
-	return &apitype.Error{Code: scheduler.CodeUnavailable, Message: "the entries cannot be stored right now: " + err.Error(), Hint: "send them again"}
+	return &apitype.Error{Code: core.CodeUnavailable, Message: "the entries cannot be stored right now: " + err.Error(), Hint: "send them again"}
 }
 
 // checkEntries refuses entries that do not belong to an execution of a run in the caller's project,

@@ -6,20 +6,20 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // loseNode accepts an operator's assertion that a machine is powered off, so that the mesh stops
 // waiting for the work it was running.
 func (s *Server) loseNode(w http.ResponseWriter, r *http.Request, req *apitype.LoseNodeRequest) error {
-	_, err := s.decideAsCaller(w, r, &scheduler.LoseNode{Node: req.Node})
+	_, err := s.decideAsCaller(w, r, &core.LoseNode{Node: req.Node})
 	return err
 }
 
 // setLease changes how long executions may be out of contact, unless their tasks override it.
 func (s *Server) setLease(w http.ResponseWriter, r *http.Request, req *apitype.SetLeaseRequest) error {
-	lease := cmp.Or(req.Lease, scheduler.LongLease)
-	_, err := s.decideAsCaller(w, r, &scheduler.PutSetting{Name: state.SettingLease, Value: lease})
+	lease := cmp.Or(req.Lease, core.LongLease)
+	_, err := s.decideAsCaller(w, r, &core.PutSetting{Name: state.SettingLease, Value: lease})
 	return err
 }
 

@@ -8,7 +8,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/trust"
 	"github.com/coflux-mesh/coflux/node/apitype"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/auth"
 )
 
 // sessionTTL is how long a browser stays logged in, provided that its token is valid that long.
@@ -63,7 +63,7 @@ func (s *Server) login(w http.ResponseWriter, r *http.Request, req *apitype.Logi
 // this browser has it.
 func (s *Server) logout(w http.ResponseWriter, r *http.Request) error {
 	if principal, err := s.authenticate(r); err == nil && principal.Issuer != "" && principal.Token != "" {
-		if _, err := s.State.Decide(r.Context(), &scheduler.RevokeToken{Token: principal.Token}); err != nil {
+		if _, err := s.State.Decide(r.Context(), &auth.RevokeToken{Token: principal.Token}); err != nil {
 			return err
 		}
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
 	"github.com/coflux-mesh/coflux/node/text/escape"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // levelNames holds the names of levels 0 to 5.
@@ -97,7 +97,7 @@ func (s *Server) writeFailure(ctx context.Context, lw *logWriter, run string) {
 	}
 	var result *state.Result
 	for e := range v.Attempts(state.StepID{Run: run, Number: 1}) {
-		result = scheduler.Outcome(v, e.ID())
+		result = core.Outcome(v, e.ID())
 	}
 	switch {
 	case result == nil || result.Type == state.ResultValue:

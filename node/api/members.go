@@ -11,7 +11,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/membership"
 )
 
 // Values of the optional "action" field in the body of /api/remove_node.
@@ -45,7 +46,7 @@ func (s *Server) removeNode(w http.ResponseWriter, r *http.Request, b *fields.Ob
 	notLeaving := m.LeavingAt == 0 && !m.Removed
 	switch {
 	case action == removalCancel:
-		if _, err := s.decideAsCaller(w, r, &scheduler.KeepMember{ID: m.ID}); err != nil {
+		if _, err := s.decideAsCaller(w, r, &membership.KeepMember{ID: m.ID}); err != nil {
 			return nil, err
 		}
 		notLeaving = true
@@ -54,7 +55,7 @@ func (s *Server) removeNode(w http.ResponseWriter, r *http.Request, b *fields.Ob
 			return nil, err
 		}
 		poweredOff := i < 0 || doc.Nodes[i].State == "gone" // removing an unreachable node asserts that its machine is off
-		if _, err := s.decideAsCaller(w, r, &scheduler.RetireMember{ID: m.ID, Off: poweredOff, Destroyed: destroyed}); err != nil {
+		if _, err := s.decideAsCaller(w, r, &membership.RetireMember{ID: m.ID, Off: poweredOff, Destroyed: destroyed}); err != nil {
 			return nil, err
 		}
 		notLeaving = false
@@ -71,7 +72,7 @@ func (s *Server) removeNode(w http.ResponseWriter, r *http.Request, b *fields.Ob
 // destroyed.
 func checkRemoval(v *state.View, m *state.Member, aliveButDestroyed bool) error {
 	if aliveButDestroyed {
-		return &apitype.Error{Code: scheduler.CodeBadRequest, Message: "node " + fields.Quote(m.Name) + " is responding, so it is not destroyed",
+		return &apitype.Error{Code: core.CodeBadRequest, Message: "node " + fields.Quote(m.Name) + " is responding, so it is not destroyed",
 			Hint: "remove it without declaring it destroyed: data stored only on that node is copied first"}
 	}
 	for other := range v.Members() {
@@ -79,7 +80,7 @@ func checkRemoval(v *state.View, m *state.Member, aliveButDestroyed bool) error 
 			return nil
 		}
 	}
-	return &apitype.Error{Code: scheduler.CodeBadRequest, Message: "no other node would be left in the mesh",
+	return &apitype.Error{Code: core.CodeBadRequest, Message: "no other node would be left in the mesh",
 		Hint: "start another node with --join first; to shut down the mesh, stop its nodes"}
 }
 
@@ -114,7 +115,7 @@ func findMember(v *state.View, idOrName string) (*state.Member, error) {
 	case len(removed) > 0:
 		return removed[0], nil
 	}
-	return nil, &apitype.Error{Code: scheduler.CodeNotFound, Message: "no node is named " + fields.Quote(idOrName), Hint: "'coflux nodes' lists the nodes"}
+	return nil, &apitype.Error{Code: core.CodeNotFound, Message: "no node is named " + fields.Quote(idOrName), Hint: "'coflux nodes' lists the nodes"}
 }
 
 func ambiguousNodeError(message string, candidates []*state.Member) error {

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/node/apitype"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/membership"
 )
 
 func TestRemoveNode(t *testing.T) {
@@ -15,7 +15,7 @@ func TestRemoveNode(t *testing.T) {
 	now := int64(1_800_000_000_000)
 	m.now = func() int64 { now++; return now }
 	s, _ := m.server(nil)
-	addMember := func(id, name string) { m.must(&scheduler.RecordMember{ID: id, Name: name}) }
+	addMember := func(id, name string) { m.must(&membership.RecordMember{ID: id, Name: name}) }
 	remove := func(body string) (int, string) {
 		w := doRequest(s, "POST", "/api/remove_node", body)
 		return w.Code, w.Body.String()
@@ -57,7 +57,7 @@ func TestRemoveNode(t *testing.T) {
 	// Another machine joins under the same name, so the request must specify which one it means.
 	addMember("N3", "b")
 	check(`{"node":"b"}`, 409, "ambiguous_node", "N2", "N3")
-	m.must(&scheduler.RemoveMember{ID: "N2"})
+	m.must(&membership.RemoveMember{ID: "N2"})
 	check(`{"node":"N2","action":"cancel"}`, 400, "has already left the mesh")
 	m.nodes.doc.Nodes = m.nodes.doc.Nodes[:1]
 	check(`{"node":"b"}`, 409, "was removed recently", "N3")
@@ -66,7 +66,7 @@ func TestRemoveNode(t *testing.T) {
 	addMember("N3", "b2")
 	addMember("N3", "b")
 	check(`{"node":"b"}`, 200, `"id":"N3"`)
-	m.must(&scheduler.RemoveMember{ID: "N3"})
+	m.must(&membership.RemoveMember{ID: "N3"})
 	var doc apitype.Removal
 	if _, respBody := remove(`{"node":"b"}`); json.Unmarshal([]byte(respBody), &doc) != nil || doc.ID != "N3" || !doc.Removed {
 		t.Errorf("a repeated request returned %s", respBody)

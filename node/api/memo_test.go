@@ -6,7 +6,8 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/google/go-cmp/cmp"
 	"github.com/oklog/ulid/v2"
 )
@@ -20,13 +21,13 @@ func TestMemoInTheRunDocument(t *testing.T) {
 	got := submit(t, s, map[string]any{"workspaceId": w, "module": "m", "target": "t", "arguments": [][]string{}, "memo": true})
 	group := 3
 	number := int64(0)
-	call := func(argument string, memo *scheduler.Memo, group *int) scheduler.Response {
+	call := func(argument string, memo *calls.Memo, group *int) core.Response {
 		number++
-		return m.must(&scheduler.SubmitStep{Session: "s1", Parent: got.ExecutionID, Number: number, Module: "m", Target: "pay",
-			Type: state.TypeTask, Arguments: []state.Value{{Data: []byte(argument)}}, Memo: memo, CallOptions: scheduler.CallOptions{Group: group}})
+		return m.must(&calls.SubmitStep{Session: "s1", Parent: got.ExecutionID, Number: number, Module: "m", Target: "pay",
+			Type: state.TypeTask, Arguments: []state.Value{{Data: []byte(argument)}}, Memo: memo, CallOptions: calls.CallOptions{Group: group}})
 	}
 	first := call("1", nil, nil)
-	rerun := m.must(&scheduler.RerunStep{RequestID: ulid.Make().String(), Workspace: w, Step: first.StepID})
+	rerun := m.must(&core.RerunStep{RequestID: ulid.Make().String(), Workspace: w, Step: first.StepID})
 	watch := newRunWatch(visibleRun{Run: m.store.View().Run(got.RunID)})
 	watch.scan(m.store.View())
 	for range 3 { // three memo hits on the rerun
@@ -37,7 +38,7 @@ func TestMemoInTheRunDocument(t *testing.T) {
 	if steps, _ := watch.scan(m.store.View()); len(steps) != 1 || steps[0].ID().String() != got.StepID {
 		t.Errorf("the stream received %v, want the calling step", steps)
 	}
-	last := call("1", &scheduler.Memo{Off: true}, nil)
+	last := call("1", &calls.Memo{Off: true}, nil)
 	resp := doRequest(s, "GET", "/topics/workspaces/"+w+"/runs/"+got.RunID, "")
 	var doc apitype.RunDoc
 	if err := json.Unmarshal(resp.Body.Bytes(), &doc); err != nil {

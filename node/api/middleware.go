@@ -13,7 +13,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/node/api/compat"
 	"github.com/coflux-mesh/coflux/node/apitype"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 const (
@@ -128,7 +128,7 @@ func (s *Server) admit(r *http.Request, origins *http.CrossOriginProtection, tru
 	}
 	if r.Method == http.MethodPost && r.ContentLength != 0 {
 		if mediaType, _, err := mime.ParseMediaType(r.Header.Get("Content-Type")); err != nil || mediaType != "application/json" {
-			return &apitype.Error{Code: scheduler.CodeBadRequest, Message: "the body must be JSON, with a matching content type",
+			return &apitype.Error{Code: core.CodeBadRequest, Message: "the body must be JSON, with a matching content type",
 				Hint: "send the header Content-Type: application/json", Details: map[string]string{"contentType": "invalid"}}
 		}
 	}
@@ -185,6 +185,6 @@ func (s *Server) recoverPanic(w http.ResponseWriter, r *http.Request) {
 		panic(p)
 	}
 	s.Logger.Error("request panicked", "method", r.Method, "path", r.URL.Path, "panic", p, "stack", string(debug.Stack()))
-	requestAuditRecord(r).setErrorCode(scheduler.CodeInternal)
+	requestAuditRecord(r).setErrorCode(core.CodeInternal)
 	writeJSON(w, http.StatusInternalServerError, errorWithOutcome(r, &apitype.UnknownOutcomeError{Err: fmt.Errorf("panic: %v", p)}))
 }

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/trust"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 func TestHosts(t *testing.T) {
@@ -52,7 +52,7 @@ func TestAnyHostIsAllowedWithToken(t *testing.T) {
 	m := newMemoryNode(t)
 	plain, _ := m.server(nil)
 	s := m.serve(Config{Logger: plain.Logger, NeedsToken: true})
-	token, _ := m.token(scheduler.RoleRead, 0, "*")
+	token, _ := m.token(core.RoleRead, 0, "*")
 	for _, tt := range []struct {
 		server *Server
 		header []string

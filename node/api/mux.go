@@ -7,7 +7,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // mux registers one handler per path, to distinguish a wrong method from a wrong path.
@@ -107,7 +107,7 @@ func (s *Server) refuse(w http.ResponseWriter, r *http.Request, err error) {
 	if isForwarded(r) {
 		w.Header().Set(errorCodeHeader, e.Code)
 	}
-	if e.Code == scheduler.CodeInternal && r.Context().Err() == nil {
+	if e.Code == core.CodeInternal && r.Context().Err() == nil {
 		s.Logger.Error("request failed", "method", r.Method, "path", r.URL.Path, "error", err)
 	}
 	status := statuses[e.Code]

@@ -10,7 +10,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/node/api/audit"
 	"github.com/coflux-mesh/coflux/node/apitype"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // If the token does not cover a node's workspace, the node is listed as hidden, without details of
@@ -25,7 +25,7 @@ func TestNodesOfOtherWorkspaces(t *testing.T) {
 		{ID: "n2", State: "gone"},
 	}}
 	for workspace, served := range map[string]int{"default": 1, "staging": 0} {
-		token, _ := m.token(scheduler.RoleAdmin, 0, workspace)
+		token, _ := m.token(core.RoleAdmin, 0, workspace)
 		doc := decodeReply[apitype.Nodes](t, doRequest(s, "GET", "/api/nodes", "", "Authorization", "Bearer "+token))
 		if n := doc.Nodes[0]; len(n.Modules) != served || len(n.Provides) != served || n.Hidden != (served == 0) || (n.Workspace == "") != n.Hidden {
 			t.Errorf("a token for %s sees %+v", workspace, n)

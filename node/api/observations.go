@@ -6,7 +6,8 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // stepObservations serves the observations that a step of a durable run would replay.
@@ -20,12 +21,12 @@ func (s *Server) stepObservations(w http.ResponseWriter, r *http.Request) (*apit
 	if latest == nil {
 		return nil, notFound("step", r.PathValue("step"))
 	}
-	h := scheduler.HistoryThrough(v, latest)
+	h := calls.HistoryThrough(v, latest)
 	doc := apitype.StepObservations{Observations: []apitype.Observation{}, HandledFailure: h.DiscardedFailure, Strict: h.Strict}
-	doc.FailureReplaced = h.DiscardedFailure != "" && scheduler.DiscardsHandledFailure(v, latest)
-	doc.RepeatedCall = scheduler.RepetitionWarning(v, latest, h.Strict)
+	doc.FailureReplaced = h.DiscardedFailure != "" && calls.DiscardsHandledFailure(v, latest)
+	doc.RepeatedCall = calls.RepetitionWarning(v, latest, h.Strict)
 	if doc.RepeatedCall == "" && !h.Strict { // a strict run refuses the rerun
-		doc.RepeatedCall = scheduler.ReplacementWarning(v, latest.Workspace, latest.ID().StepID())
+		doc.RepeatedCall = core.ReplacementWarning(v, latest.Workspace, latest.ID().StepID())
 	}
 	for _, o := range h.Observations {
 		entry := apitype.Observation{Kind: string(o.Kind), Subject: o.Key}

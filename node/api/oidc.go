@@ -20,7 +20,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/openid"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/auth"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 const (
@@ -63,7 +64,7 @@ func (s *Server) startLogin(w http.ResponseWriter, r *http.Request) error {
 	}
 	authURL, err := s.providers.AuthURL(ctx, login)
 	if err != nil {
-		return writeLoginError(w, r, &apitype.Error{Code: scheduler.CodeUnavailable, Message: "cannot start the login: " + err.Error(), Hint: "try again, or use another node"})
+		return writeLoginError(w, r, &apitype.Error{Code: core.CodeUnavailable, Message: "cannot start the login: " + err.Error(), Hint: "try again, or use another node"})
 	}
 	http.SetCookie(w, pendingLoginCookie(id+"."+secret+"."+uiPath, int(loginTimeout/time.Second)))
 	http.Redirect(w, r, authURL, http.StatusSeeOther)
@@ -84,7 +85,7 @@ func (s *Server) prepareLogin(ctx context.Context, r *http.Request, id, secret, 
 	case err != nil:
 		return nil, login, err
 	case i == nil || i.ClientID == "" || !s.NeedsToken:
-		return nil, login, &apitype.Error{Code: scheduler.CodeNotFound, Message: "this login method is not available", Hint: "start again from this node's web UI"}
+		return nil, login, &apitype.Error{Code: core.CodeNotFound, Message: "this login method is not available", Hint: "start again from this node's web UI"}
 	}
 	login = openid.Login{Issuer: i.URL, ClientID: i.ClientID, RedirectURL: "https://" + r.Host + strings.TrimSuffix(uiPath, "/") + loginCallbackPath, Secret: secret}
 	if len(i.ClientSecret) > 0 {
@@ -111,7 +112,7 @@ func (s *Server) finishLogin(w http.ResponseWriter, r *http.Request) error {
 	}
 	requestAuditRecord(r).setPrincipal(principal)
 	token := trust.NewToken(trust.APIPrefix, s.MeshFingerprints()[0])
-	reply, err := s.State.Decide(ctx, &scheduler.CreateToken{Name: principal.Name, Hash: token.Hash(), Role: principal.Role, Project: principal.Project, Workspaces: principal.Workspaces,
+	reply, err := s.State.Decide(ctx, &auth.CreateToken{Name: principal.Name, Hash: token.Hash(), Role: principal.Role, Project: principal.Project, Workspaces: principal.Workspaces,
 		ExpiresAt: time.Now().Add(providerLoginTTL).UnixMilli(), Issuer: issuer.ID, User: principal.User})
 	if err == nil && reply.Err != nil {
 		err = reply.Err
@@ -127,9 +128,9 @@ func (s *Server) finishLogin(w http.ResponseWriter, r *http.Request) error {
 
 // verifyLoginCallback verifies the redirect from a provider. It returns the issuer, the user and
 // the base path of the web UI.
-func (s *Server) verifyLoginCallback(ctx context.Context, r *http.Request) (i *state.Issuer, principal scheduler.Principal, uiPath string, err error) {
+func (s *Server) verifyLoginCallback(ctx context.Context, r *http.Request) (i *state.Issuer, principal core.Principal, uiPath string, err error) {
 	refuse := func(format string, args ...any) error {
-		return &apitype.Error{Code: scheduler.CodeBadRequest, Message: "the login failed: " + fmt.Sprintf(format, args...), Hint: "start again from this node's web UI"}
+		return &apitype.Error{Code: core.CodeBadRequest, Message: "the login failed: " + fmt.Sprintf(format, args...), Hint: "start again from this node's web UI"}
 	}
 	cookie, err := r.Cookie(pendingLoginCookie("", 0).Name)
 	if err != nil {

@@ -9,7 +9,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/value/preview"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 var onceStatuses = []state.OnceStatus{state.OnceRunning, state.OnceSucceeded, state.OnceFailed, state.OnceUnknown, state.OnceErased}
@@ -49,7 +50,7 @@ func (s *Server) onceKey(w http.ResponseWriter, r *http.Request, q *apitype.Once
 	}
 	k := snap.View.OnceKey(q.WorkspaceID, q.Key)
 	if k == nil {
-		return nil, scheduler.OnceKeyNotFound(q.Key)
+		return nil, calls.OnceKeyNotFound(q.Key)
 	}
 	return new(newOnceKeyDoc(snap.View, k)), nil
 }
@@ -60,7 +61,7 @@ func newOnceKeyDoc(v *state.View, k *state.OnceKey) apitype.OnceKey {
 		doc.StepID = k.Owner().StepID().String()
 	}
 	if k.Status != state.OnceRunning {
-		doc.ExpiresAt = scheduler.OnceKeyExpiry(v, k)
+		doc.ExpiresAt = calls.OnceKeyExpiry(v, k)
 	}
 	if k.Value != nil {
 		doc.Result = preview.Arguments([]state.Value{*k.Value})
@@ -69,13 +70,13 @@ func newOnceKeyDoc(v *state.View, k *state.OnceKey) apitype.OnceKey {
 }
 
 func (s *Server) forgetOnce(w http.ResponseWriter, r *http.Request, req *apitype.ForgetOnceRequest) error {
-	if err := scheduler.CheckOnceKey(req.Key); err != nil {
+	if err := calls.CheckOnceKey(req.Key); err != nil {
 		return err
 	}
 	if record := requestAuditRecord(r); record != nil {
 		record.About["key"] = req.Key
 	}
-	q := &scheduler.ForgetOnce{RequestID: req.RequestID, Workspace: req.WorkspaceID, Key: req.Key}
+	q := &calls.ForgetOnce{RequestID: req.RequestID, Workspace: req.WorkspaceID, Key: req.Key}
 	return s.changeWorkspace(w, r, q.Workspace, q, &q.RequestID)
 }
 
@@ -90,10 +91,10 @@ func (s *Server) onceSummary(w http.ResponseWriter, r *http.Request, q *apitype.
 	}
 	v := snap.View
 	now := max(v.Time(), time.Now().UnixMilli()) // log time stands still in an idle mesh
-	doc := &apitype.OnceSummary{Sample: []apitype.OnceKey{}, Before: min(now-q.OlderThanMS, v.Time()) + 1, LifetimeMS: scheduler.OnceLifetime(v, q.WorkspaceID)}
+	doc := &apitype.OnceSummary{Sample: []apitype.OnceKey{}, Before: min(now-q.OlderThanMS, v.Time()) + 1, LifetimeMS: calls.OnceLifetime(v, q.WorkspaceID)}
 	for k := range v.OnceKeys(q.WorkspaceID, q.Prefix, "") {
 		switch {
-		case scheduler.IsForgettable(k, doc.Before):
+		case calls.IsForgettable(k, doc.Before):
 			if doc.Count++; doc.Count <= onceSampleSize {
 				doc.Sample = append(doc.Sample, newOnceKeyDoc(v, k))
 			}
@@ -123,7 +124,7 @@ func (s *Server) forgetOnceKeys(w http.ResponseWriter, r *http.Request, req *api
 	defer func() { record.addSubject("count", strconv.Itoa(doc.Count)) }()
 	var keys []string
 	for k := range snap.View.OnceKeys(req.WorkspaceID, req.Prefix, req.After) {
-		if !scheduler.IsForgettable(k, before) {
+		if !calls.IsForgettable(k, before) {
 			continue
 		}
 		if keys = append(keys, k.Key); len(keys) == forgetPageSize {
@@ -132,7 +133,7 @@ func (s *Server) forgetOnceKeys(w http.ResponseWriter, r *http.Request, req *api
 		}
 	}
 	for batch := range slices.Chunk(keys, forgetBatchSize) {
-		reply, err := s.decideAsCaller(w, r, &scheduler.ForgetOnceKeys{Workspace: req.WorkspaceID, Keys: batch, Before: before})
+		reply, err := s.decideAsCaller(w, r, &calls.ForgetOnceKeys{Workspace: req.WorkspaceID, Keys: batch, Before: before})
 		if err != nil {
 			return nil, err
 		}
@@ -146,15 +147,15 @@ func (s *Server) setOnceLifetime(w http.ResponseWriter, r *http.Request, req *ap
 	if err != nil {
 		return err
 	}
-	if err := scheduler.CheckOnceLifetime(req.LifetimeMS); err != nil {
+	if err := calls.CheckOnceLifetime(req.LifetimeMS); err != nil {
 		return err
 	}
 	if err := state.FeatureOnceLifetime.Require(snap.View); err != nil { // an older leader would not name the cause
-		return &scheduler.Error{Code: scheduler.CodeUpgradeNeeded, Message: err.Error(), Hint: "upgrade them"}
+		return &core.Error{Code: core.CodeUpgradeNeeded, Message: err.Error(), Hint: "upgrade them"}
 	}
 	requestAuditRecord(r).addSubject("lifetimeMs", strconv.FormatInt(req.LifetimeMS, 10))
 	name := state.ScopedName(state.SettingOnceLifetime, req.WorkspaceID, "")
-	if _, err := s.decideAsCaller(w, r, &scheduler.PutSetting{Name: name, Value: req.LifetimeMS}); err != nil {
+	if _, err := s.decideAsCaller(w, r, &core.PutSetting{Name: name, Value: req.LifetimeMS}); err != nil {
 		return err
 	}
 	return s.waitApplied(r.Context(), w)

@@ -11,7 +11,9 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/storage/runindex"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/repair"
+	"github.com/coflux-mesh/coflux/scheduler/why"
 )
 
 const (
@@ -81,7 +83,7 @@ func firstEntries[T any](all []T) []T { return all[:min(len(all), maxOverviewEnt
 type activeRuns struct {
 	view      *state.View
 	waiting   waitingRuns
-	explainer *scheduler.Explainer
+	explainer *why.Explainer
 	nodes     map[string][]string // the node name of each assigned execution, by run
 	queued    map[runindex.Series]*runQueue
 	running   []runningRun
@@ -109,7 +111,7 @@ type runningRun struct {
 
 func newActiveRuns(runs *indexedRuns) *activeRuns {
 	v, workspace := runs.View, runs.Workspace
-	a := &activeRuns{view: v, waiting: runs.waiting, explainer: scheduler.NewExplainer(v), nodes: map[string][]string{}, queued: map[runindex.Series]*runQueue{}}
+	a := &activeRuns{view: v, waiting: runs.waiting, explainer: why.NewExplainer(v), nodes: map[string][]string{}, queued: map[runindex.Series]*runQueue{}}
 	for session := range v.SessionsByWorkspace(workspace) {
 		for e := range v.Assigned(session.ID) {
 			a.nodes[e.Run] = append(a.nodes[e.Run], session.NodeName)
@@ -132,7 +134,7 @@ func newActiveRuns(runs *indexedRuns) *activeRuns {
 	}
 	for id := range a.nodes { // steps can outlive their workflow
 		if run := v.Run(id); run != nil && run.Workspace == workspace {
-			if _, last := scheduler.LatestRoot(v, run); last != nil && last.Result != nil {
+			if _, last := repair.LatestRoot(v, run); last != nil && last.Result != nil {
 				a.running = append(a.running, runningRun{Run: run, last: last})
 			}
 		}
@@ -160,7 +162,7 @@ func (a *activeRuns) add(run *state.Run, status string, root, last *state.Execut
 // from starting. It returns "" if there is none.
 func (a *activeRuns) blocker(e *state.Execution) string {
 	for _, c := range a.explainer.Causes(e.ID(), a.view.Time()) {
-		if c.Execution.Session == "" || c.Kind != scheduler.CauseRunning {
+		if c.Execution.Session == "" || c.Kind != why.CauseRunning {
 			return c.Execution.Target + " " + c.Reason
 		}
 	}
@@ -173,7 +175,7 @@ func (a *activeRuns) listQueued() (list []apitype.RunGroup, total int) {
 	})
 	for _, q := range firstEntries(queues) {
 		run := a.view.Run(q.first)
-		_, last := scheduler.LatestRoot(a.view, run)
+		_, last := repair.LatestRoot(a.view, run)
 		list = append(list, apitype.RunGroup{Run: a.waiting.summary(a.view, run), Count: q.count, Since: q.since, Reason: a.blocker(last)})
 	}
 	return apitype.OrEmpty(list), len(queues)
@@ -217,7 +219,7 @@ func (a *activeRuns) listRunning(runs *indexedRuns) (list []apitype.ActiveRun, t
 func openQuestions(v *state.View, workspace string, waiting waitingRuns) (list []apitype.OpenQuestion, total int) {
 	var open []*state.Input
 	for in := range v.OpenInputs(workspace) {
-		if scheduler.IsAwaited(v, in.ID()) && v.Run(in.Run) != nil {
+		if calls.IsAwaited(v, in.ID()) && v.Run(in.Run) != nil {
 			open = append(open, in)
 		}
 	}

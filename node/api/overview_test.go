@@ -12,7 +12,11 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/node/telemetry/health"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/schedules"
+	"github.com/coflux-mesh/coflux/scheduler/triggers"
+	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 	"github.com/google/go-cmp/cmp"
 )
 
@@ -62,7 +66,7 @@ func TestOverviewListsStepsThatOutliveTheirWorkflow(t *testing.T) {
 	s, w := m.server(nil)
 	m.openSession("s1", "n1", "alpha", workflowTarget("m", "flow"), taskTarget("m", "task"))
 	root := m.submit(w, "m", "flow").ExecutionID
-	child := m.must(&scheduler.SubmitStep{Session: "s1", Parent: root, Number: 1, Module: "m", Target: "task", Type: state.TypeTask}).ExecutionID
+	child := m.must(&calls.SubmitStep{Session: "s1", Parent: root, Number: 1, Module: "m", Target: "task", Type: state.TypeTask}).ExecutionID
 	success := state.Result{Type: state.ResultValue, Value: &state.Value{Data: []byte("1")}}
 	m.finish("s1", root, success)
 	if r := getOverview(t, s, w).Running; len(r) != 1 || r[0].Run.Status != statusCompleted || len(r[0].Nodes) != 1 {
@@ -80,8 +84,8 @@ func TestOverviewExplainsBlockedCall(t *testing.T) {
 	s, w := m.server(nil)
 	m.openSession("s1", "n1", "alpha", workflowTarget("m", "flow"))
 	root := m.submit(w, "m", "flow").ExecutionID
-	child := m.must(&scheduler.SubmitStep{Session: "s1", Parent: root, Number: 1, Module: "m", Target: "fit", Type: state.TypeTask}).ExecutionID
-	m.must(&scheduler.AddDependency{Session: "s1", Execution: root, On: []string{child}})
+	child := m.must(&calls.SubmitStep{Session: "s1", Parent: root, Number: 1, Module: "m", Target: "fit", Type: state.TypeTask}).ExecutionID
+	m.must(&calls.AddDependency{Session: "s1", Execution: root, On: []string{child}})
 	if r := getOverview(t, s, w).Running; len(r) != 1 || !strings.HasPrefix(r[0].Reason, "fit is queued: ") {
 		t.Errorf("want the reason why fit is queued, got %+v", r)
 	}
@@ -106,7 +110,7 @@ func TestOverviewRecovery(t *testing.T) {
 	}
 	delivery := func(hoursAgo int64, outcome state.ResultType, arguments string) archive.Run {
 		r := run(hoursAgo, outcome, "")
-		r.Arguments, r.By = arguments, scheduler.WebhookCreator("paid")
+		r.Arguments, r.By = arguments, triggers.WebhookCreator("paid")
 		return r
 	}
 	job := func(r archive.Run, arguments uint64) archive.Run { // the others are from older versions
@@ -153,7 +157,7 @@ func TestOverviewRecovery(t *testing.T) {
 		s, w := m.server(nil)
 		m.register(w, "m", map[string]apitype.Definition{"flow": {}})
 		for _, schedule := range []string{"a", "b"} {
-			m.must(&scheduler.PutSchedule{Workspace: w, Name: schedule, Create: true, Plan: state.Plan{Module: "m", Target: "flow", Cron: "@yearly"}})
+			m.must(&schedules.PutSchedule{Workspace: w, Name: schedule, Create: true, Plan: state.Plan{Module: "m", Target: "flow", Cron: "@yearly"}})
 		}
 		m.archive.runs = c.runs
 		m.putPack(w)
@@ -175,7 +179,7 @@ func TestOverviewKeepsOldScheduleFailure(t *testing.T) {
 	m.now = func() int64 { return start }
 	s, w := m.server(nil)
 	m.register(w, "m", map[string]apitype.Definition{"flow": {}})
-	m.must(&scheduler.PutSchedule{Workspace: w, Name: "monthly", Create: true, Plan: state.Plan{Module: "m", Target: "flow", Every: 30 * 24 * hour}})
+	m.must(&schedules.PutSchedule{Workspace: w, Name: "monthly", Create: true, Plan: state.Plan{Module: "m", Target: "flow", Every: 30 * 24 * hour}})
 	start = m.store.View().Schedule(w, "monthly").Due
 	m.submit(w, "m", "other") // any request lets the schedule fire
 	m.archive.runs = []archive.Run{{Run: "Rold", Module: "m", Target: "flow", CreatedAt: start + hour, CompletedAt: start + hour, Outcome: "error", RunPreview: archive.RunPreview{Schedule: "monthly"}}}
@@ -195,7 +199,7 @@ func TestOverviewSlowRunsAndLimits(t *testing.T) {
 	m.submit(w, "m", "long")
 	first := m.submit(w, "m", "quick") // only its rerun is slow
 	m.finish("s1", first.ExecutionID, state.Result{Type: state.ResultError, Error: &state.Error{Type: "OSError"}})
-	m.must(&scheduler.RerunStep{RequestID: requestIDAt(m.now()), Workspace: w, Step: first.RunID + ":1"})
+	m.must(&core.RerunStep{RequestID: requestIDAt(m.now()), Workspace: w, Step: first.RunID + ":1"})
 	for i := range 10 {
 		run := archive.Run{Module: "m", Target: "quick", CreatedAt: start - hour, CompletedAt: start - hour + 1000, Outcome: state.ResultValue.String()}
 		if i%2 == 0 {
@@ -269,8 +273,8 @@ func TestOverviewSeparatesQueuedSchedules(t *testing.T) {
 	s, w := m.server(nil)
 	m.register(w, "m", map[string]apitype.Definition{"flow": {}})
 	for _, name := range []string{"a", "b"} {
-		m.must(&scheduler.PutSchedule{Workspace: w, Name: name, Create: true, Plan: state.Plan{Module: "m", Target: "flow", Cron: "@yearly"}})
-		m.must(&scheduler.RunSchedule{RequestID: requestIDAt(m.now()), Workspace: w, Name: name})
+		m.must(&schedules.PutSchedule{Workspace: w, Name: name, Create: true, Plan: state.Plan{Module: "m", Target: "flow", Cron: "@yearly"}})
+		m.must(&schedules.RunSchedule{RequestID: requestIDAt(m.now()), Workspace: w, Name: name})
 	}
 	if q := getOverview(t, s, w).Queued; len(q) != 2 || q[0].Run.Schedule == q[1].Run.Schedule {
 		t.Errorf("want an entry for each schedule, got %+v", q)
@@ -299,13 +303,13 @@ func TestOverviewHidesRunOfBaseWorkspace(t *testing.T) {
 	m := newClockedNode(t)
 	s, w := m.server(nil)
 	run := m.submit(w, "shop", "payroll", state.Value{Data: []byte(`"salaries"`)}).RunID
-	dev := m.must(&scheduler.CreateWorkspace{Project: "default", Name: "dev", Base: w}).WorkspaceID
-	m.must(&scheduler.OpenSession{Session: "s1", Project: "default", Workspace: "dev", Node: "n1", NodeName: "alpha", Boot: "1", Slots: 1,
+	dev := m.must(&workspaces.CreateWorkspace{Project: "default", Name: "dev", Base: w}).WorkspaceID
+	m.must(&core.OpenSession{Session: "s1", Project: "default", Workspace: "dev", Node: "n1", NodeName: "alpha", Boot: "1", Slots: 1,
 		Targets: []state.DeclaredTarget{workflowTarget("shop", "payroll")}, Schema: m.store.View().Schema()})
-	m.soft.Sessions["s1"] = scheduler.SoftSession{Serves: map[state.Class]bool{{Workspace: dev, Module: "shop", Target: "payroll", Type: state.TypeWorkflow}: true}}
-	execution := m.must(&scheduler.RerunStep{RequestID: requestIDAt(m.now()), Workspace: dev, Step: run + ":1"}).ExecutionID
-	input := m.must(&scheduler.SubmitInput{Session: "s1", Execution: execution, Number: 1, Template: "Pay?"}).InputID
-	m.must(&scheduler.AddDependency{Session: "s1", Execution: execution, On: []string{input}})
+	m.soft.Sessions["s1"] = core.SoftSession{Serves: map[state.Class]bool{{Workspace: dev, Module: "shop", Target: "payroll", Type: state.TypeWorkflow}: true}}
+	execution := m.must(&core.RerunStep{RequestID: requestIDAt(m.now()), Workspace: dev, Step: run + ":1"}).ExecutionID
+	input := m.must(&calls.SubmitInput{Session: "s1", Execution: execution, Number: 1, Template: "Pay?"}).InputID
+	m.must(&calls.AddDependency{Session: "s1", Execution: execution, On: []string{input}})
 	if q := getOverview(t, s, dev).Questions; len(q) != 1 || !cmp.Equal(q[0].Run, apitype.RunSummary{RunID: run}) {
 		t.Errorf("want a question with only the ID of its run, got %+v", q)
 	}
@@ -318,7 +322,7 @@ func TestDiagnosticsListStuckRunsOfEachWorkspace(t *testing.T) {
 	start := time.Now().UnixMilli() - hour
 	m.now = func() int64 { start++; return start }
 	s, w := m.server(nil)
-	other := m.must(&scheduler.CreateWorkspace{Project: "default", Name: "other"}).WorkspaceID
+	other := m.must(&workspaces.CreateWorkspace{Project: "default", Name: "other"}).WorkspaceID
 	for i := range 25 {
 		m.submit(w, "m", fmt.Sprint("unserved", i))
 		m.submit(other, "m", fmt.Sprint("unserved", i))
@@ -340,7 +344,7 @@ func TestWebhookRejection(t *testing.T) {
 	m.now = func() int64 { return at }
 	s, w := m.server(nil)
 	m.register(w, "m", map[string]apitype.Definition{"flow": {}})
-	hook := m.must(&scheduler.AddWebhook{Workspace: w, Name: "paid", Sealed: m.secrets.Seal(w, webhookSecretName("paid"), "secret"),
+	hook := m.must(&triggers.AddWebhook{Workspace: w, Name: "paid", Sealed: m.secrets.Seal(w, webhookSecretName("paid"), "secret"),
 		Terms: state.WebhookConfig{Module: "m", Target: "flow", PerMinute: 1, MaxSize: 1}}).Webhook
 	wantReason := ""
 	for _, authenticated := range []bool{false, true, true, false} {
@@ -349,7 +353,7 @@ func TestWebhookRejection(t *testing.T) {
 		if authenticated {
 			reason, wantReason = "no body", "no body"
 		}
-		m.must(&scheduler.NoteRefusal{Webhook: hook, Why: reason, Proven: authenticated})
+		m.must(&triggers.NoteRefusal{Webhook: hook, Why: reason, Proven: authenticated})
 		doc := decodeReply[[]apitype.Webhook](t, doRequest(s, "GET", "/topics/workspaces/"+w+"/webhooks", ""))[0]
 		if doc.Rejection != wantReason || (doc.RejectedAt == at) != authenticated {
 			t.Errorf("authenticated: %t, rejected at %d: %q", authenticated, doc.RejectedAt, doc.Rejection)
@@ -369,8 +373,8 @@ func TestOverviewKeepsFailureAfterCancelledRetry(t *testing.T) {
 		first := m.submit(w, "m", "flow")
 		m.finish("s1", first.ExecutionID, result)
 		for range 2 {
-			retry := m.must(&scheduler.RerunStep{RequestID: requestIDAt(m.now()), Workspace: w, Step: first.RunID + ":1"}).ExecutionID
-			m.must(&scheduler.Cancel{Workspace: w, Execution: retry})
+			retry := m.must(&core.RerunStep{RequestID: requestIDAt(m.now()), Workspace: w, Step: first.RunID + ":1"}).ExecutionID
+			m.must(&core.Cancel{Workspace: w, Execution: retry})
 			v := m.store.View()
 			root := v.LatestAttempt(state.StepID{Run: first.RunID, Number: 1})
 			archived := archive.NewRunPreview(v, first.RunID, root, root)
@@ -394,7 +398,7 @@ func TestOverviewListsUnhandledFailures(t *testing.T) {
 	m.putPack(w)
 	success := state.Result{Type: state.ResultValue, Value: &state.Value{Data: []byte("1")}}
 	root := m.submit(w, "m", "flow").ExecutionID
-	child := m.must(&scheduler.SubmitStep{Session: "s1", Parent: root, Number: 1, Module: "m", Target: "task", Type: state.TypeTask}).ExecutionID
+	child := m.must(&calls.SubmitStep{Session: "s1", Parent: root, Number: 1, Module: "m", Target: "task", Type: state.TypeTask}).ExecutionID
 	m.finish("s1", root, success)
 	m.finish("s1", child, state.Result{Type: state.ResultTimeout, Reason: "too slow"})
 	doc := getOverview(t, s, w)

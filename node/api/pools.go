@@ -11,7 +11,8 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/pools"
 )
 
 // meshTime estimates the current log time.
@@ -24,7 +25,7 @@ func (s *Server) pools(w http.ResponseWriter, r *http.Request) (map[string]apity
 		return nil, err
 	}
 	v, now, doc := snap.View, meshTime(snap.View), map[string]apitype.Pool{}
-	for name, report := range scheduler.ReportPools(v, workspace, now) {
+	for name, report := range pools.ReportPools(v, workspace, now) {
 		p := report.Pool
 		entry := apitype.Pool{Name: name, Status: report.Status, Spec: newPoolSpecDoc(p.Spec), UsedMs: report.Used, ReservedMs: report.Reserved,
 			Workers: report.Workers, Pending: report.Pending, Problems: newPoolProblemDocs(v, report), Launches: []apitype.Launch{}}
@@ -32,8 +33,8 @@ func (s *Server) pools(w http.ResponseWriter, r *http.Request) (map[string]apity
 			entry.Launcher = p.LauncherName
 		}
 		for l := range v.Launches(p) {
-			entry.Launches = append(entry.Launches, apitype.Launch{Name: l.WorkerName(), Number: l.Number, Status: scheduler.LaunchStatus(l), Reason: scheduler.LaunchReason(l),
-				JobName: p.JobPrefix() + strconv.Itoa(l.Number), JobID: l.JobID, Calls: scheduler.LaunchCalls(v, l),
+			entry.Launches = append(entry.Launches, apitype.Launch{Name: l.WorkerName(), Number: l.Number, Status: pools.LaunchStatus(l), Reason: pools.LaunchReason(l),
+				JobName: p.JobPrefix() + strconv.Itoa(l.Number), JobID: l.JobID, Calls: pools.LaunchCalls(v, l),
 				CreatedAt: l.CreatedAt, ConnectedAt: l.ConnectedAt, EndedAt: l.EndedAt, RunningMs: l.RunningTime(now), Output: l.Output})
 		}
 		doc[name] = entry
@@ -51,7 +52,7 @@ func newPoolSpecDoc(s state.PoolSpec) apitype.PoolSpec {
 	return doc
 }
 
-func newPoolProblemDocs(v *state.View, r scheduler.PoolReport) []apitype.PoolProblem {
+func newPoolProblemDocs(v *state.View, r pools.PoolReport) []apitype.PoolProblem {
 	docs := []apitype.PoolProblem{}
 	for _, p := range r.Problems {
 		docs = append(docs, apitype.PoolProblem{Workspace: v.Workspace(r.Pool.Workspace).Name, Pool: r.Pool.Name, Kind: p.Kind, Since: p.Since, Text: p.Text, Output: p.Output})
@@ -63,8 +64,8 @@ func newPoolProblemDocs(v *state.View, r scheduler.PoolReport) []apitype.PoolPro
 func poolProblems(v *state.View, workspaces map[string]apitype.Workspace) (problems []apitype.PoolProblem) {
 	now := meshTime(v)
 	for id := range workspaces {
-		for _, report := range scheduler.ReportPools(v, id, now) {
-			report.Problems = slices.DeleteFunc(report.Problems, func(p scheduler.PoolProblem) bool { return p.Kind == "pending" && now-p.Since < scheduler.SlowLaunch })
+		for _, report := range pools.ReportPools(v, id, now) {
+			report.Problems = slices.DeleteFunc(report.Problems, func(p pools.PoolProblem) bool { return p.Kind == "pending" && now-p.Since < pools.SlowLaunch })
 			problems = append(problems, newPoolProblemDocs(v, report)...)
 		}
 	}
@@ -102,18 +103,18 @@ func poolCosts(v *state.View, workspace string, since, until int64) (costs []api
 }
 
 func (s *Server) enablePool(w http.ResponseWriter, r *http.Request, req *apitype.PoolRequest) error {
-	return s.changePool(w, r, req.WorkspaceID, &scheduler.EnablePool{Workspace: req.WorkspaceID, Name: req.Name, Enabled: true})
+	return s.changePool(w, r, req.WorkspaceID, &pools.EnablePool{Workspace: req.WorkspaceID, Name: req.Name, Enabled: true})
 }
 
 func (s *Server) disablePool(w http.ResponseWriter, r *http.Request, req *apitype.PoolRequest) error {
-	return s.changePool(w, r, req.WorkspaceID, &scheduler.EnablePool{Workspace: req.WorkspaceID, Name: req.Name})
+	return s.changePool(w, r, req.WorkspaceID, &pools.EnablePool{Workspace: req.WorkspaceID, Name: req.Name})
 }
 
 func (s *Server) removePool(w http.ResponseWriter, r *http.Request, req *apitype.RemovePoolRequest) error {
-	return s.changePool(w, r, req.WorkspaceID, &scheduler.RemovePool{Workspace: req.WorkspaceID, Name: req.Name, Force: req.Force})
+	return s.changePool(w, r, req.WorkspaceID, &pools.RemovePool{Workspace: req.WorkspaceID, Name: req.Name, Force: req.Force})
 }
 
-func (s *Server) changePool(w http.ResponseWriter, r *http.Request, workspace string, q scheduler.Request) error {
+func (s *Server) changePool(w http.ResponseWriter, r *http.Request, workspace string, q core.Request) error {
 	if _, err := s.readWorkspace(w, r, workspace); err != nil {
 		return err
 	}

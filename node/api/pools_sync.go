@@ -12,22 +12,22 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/trust"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/internal/clock"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/pools"
 )
 
 const (
 	// maxPoolWait is short enough for a launcher to keep its lease.
-	maxPoolWait = scheduler.PoolLease / 3 * time.Millisecond
+	maxPoolWait = pools.PoolLease / 3 * time.Millisecond
 	// demandInterval is how often a waiting request computes the demand while work is queued.
 	demandInterval = 250 * time.Millisecond
 )
 
 // syncPool serves a launcher.
 func (s *Server) syncPool(w http.ResponseWriter, r *http.Request, req *apitype.SyncPoolRequest) (*apitype.SyncPoolResponse, error) {
-	q := &scheduler.SyncPool{Workspace: req.WorkspaceID, Name: req.Name, Spec: parsePoolSpec(req.Spec), Launcher: req.LauncherID, LauncherName: req.LauncherName, Sequence: req.Sequence,
+	q := &pools.SyncPool{Workspace: req.WorkspaceID, Name: req.Name, Spec: parsePoolSpec(req.Spec), Launcher: req.LauncherID, LauncherName: req.LauncherName, Sequence: req.Sequence,
 		Submitted: req.Submitted, StartError: req.StartError, Listed: req.Listed, ListError: req.ListError, Release: req.Release}
 	for _, job := range req.Jobs {
-		q.Jobs = append(q.Jobs, scheduler.PoolJob{Name: job.Name, ID: job.ID, State: scheduler.JobState(job.State), Reason: job.Reason, Output: job.Output})
+		q.Jobs = append(q.Jobs, pools.PoolJob{Name: job.Name, ID: job.ID, State: pools.JobState(job.State), Reason: job.Reason, Output: job.Output})
 	}
 	token := trust.Token{Prefix: trust.APIPrefix, Mesh: s.MeshFingerprints()[0]}
 	if req.TokenSeed != "" { // the launcher chooses it, so that a retry gets the same token
@@ -56,7 +56,7 @@ func (s *Server) syncPool(w http.ResponseWriter, r *http.Request, req *apitype.S
 		return nil, err
 	}
 	v, doc := snap.View, &apitype.SyncPoolResponse{Active: reply.Pool.Active, Stop: reply.Pool.Stop, JobPrefix: reply.Pool.JobPrefix}
-	if report, ok := scheduler.ReportPools(v, q.Workspace, meshTime(v))[q.Name]; ok {
+	if report, ok := pools.ReportPools(v, q.Workspace, meshTime(v))[q.Name]; ok {
 		doc.Launcher, doc.Problems = report.Pool.LauncherName, newPoolProblemDocs(v, report)
 	}
 	if l := (state.Launch{Pool: q.Name, Number: reply.Pool.Launch}); l.Number != 0 {
@@ -77,7 +77,7 @@ func parsePoolSpec(doc apitype.PoolSpec) state.PoolSpec {
 }
 
 // awaitPoolWork returns when the request would get the lease or a launch, or after the timeout.
-func (s *Server) awaitPoolWork(w http.ResponseWriter, r *http.Request, q *scheduler.SyncPool, timeout time.Duration) error {
+func (s *Server) awaitPoolWork(w http.ResponseWriter, r *http.Request, q *pools.SyncPool, timeout time.Duration) error {
 	ctx, done, err := s.beginLongRequest(r)
 	if err != nil {
 		return err
@@ -102,7 +102,7 @@ func (s *Server) awaitPoolWork(w http.ResponseWriter, r *http.Request, q *schedu
 			_ = v.Changed().Wait(ctx)
 		}
 		began := time.Now()
-		if snap, err = s.State.Read(ctx, true); err == nil && p.Launcher == q.Launcher && q.TokenHash != "" && scheduler.NeedsSync(snap.View, p, meshTime(snap.View)) {
+		if snap, err = s.State.Read(ctx, true); err == nil && p.Launcher == q.Launcher && q.TokenHash != "" && pools.NeedsSync(snap.View, p, meshTime(snap.View)) {
 			break
 		}
 		clock.Sleep(ctx, max(demandInterval, 20*time.Since(began)))

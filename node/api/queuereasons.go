@@ -5,7 +5,9 @@ import (
 	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/why"
 )
 
 // reasons explains why executions cannot start even though slots are free. It caches the result for
@@ -13,12 +15,12 @@ import (
 // recomputed for each document, and a stream resends a step when its reason changes.
 type reasons struct {
 	view      *state.View
-	explainer *scheduler.Explainer
+	explainer *why.Explainer
 	runs      map[string][]string
 }
 
 func newReasons(v *state.View) reasons {
-	return reasons{v, scheduler.NewExplainer(v), map[string][]string{}}
+	return reasons{v, why.NewExplainer(v), map[string][]string{}}
 }
 
 // forExecution returns the reason that an execution is blocked or, if it called a workflow, a
@@ -30,7 +32,7 @@ func (r reasons) forExecution(e *state.Execution) string {
 	case e.Result == nil || e.Result.Link == "":
 		return ""
 	}
-	linked := scheduler.Last(r.view, e.ID())
+	linked := core.Last(r.view, e.ID())
 	switch {
 	case linked == nil || linked.Result != nil:
 		return ""
@@ -64,7 +66,7 @@ func awaitedInputs(v *state.View, run string) (ids []string) {
 	seen := map[string]bool{run: true}
 	for runs := []string{run}; len(runs) > 0; runs = runs[1:] {
 		for in := range v.RunInputs(runs[0]) {
-			if in.Event == nil && !hasResponse(in) && scheduler.IsAwaited(v, in.ID()) {
+			if in.Event == nil && !hasResponse(in) && calls.IsAwaited(v, in.ID()) {
 				ids = append(ids, in.ID().String())
 			}
 		}
@@ -72,7 +74,7 @@ func awaitedInputs(v *state.View, run string) (ids []string) {
 			if e.Result == nil || e.Result.Link == "" {
 				continue
 			}
-			if linked := scheduler.Last(v, e.ID()); linked != nil && linked.Result == nil && !seen[linked.Run] {
+			if linked := core.Last(v, e.ID()); linked != nil && linked.Result == nil && !seen[linked.Run] {
 				seen[linked.Run] = true
 				runs = append(runs, linked.Run)
 			}

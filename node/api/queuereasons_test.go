@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
 )
 
 // A run reports the steps that no node can run, including steps of the workflows that it called,
@@ -20,7 +20,7 @@ func TestQueueReasons(t *testing.T) {
 		a := m.submit(w, "m", "flow")
 		call := func(n int64, parent, module string, kind state.TargetType) state.ExecutionID {
 			session := m.store.View().Execution(executionID(parent)).Session
-			return executionID(m.must(&scheduler.SubmitStep{Session: session, Parent: parent, Number: n, Module: module, Target: "t", Type: kind}).ExecutionID)
+			return executionID(m.must(&calls.SubmitStep{Session: session, Parent: parent, Number: n, Module: module, Target: "t", Type: kind}).ExecutionID)
 		}
 		call(1, a.ExecutionID, "steps", state.TypeTask)
 		call(2, a.ExecutionID, "steps", state.TypeTask)
@@ -74,8 +74,8 @@ func TestQueueReasons(t *testing.T) {
 			t.Errorf("got questions %q before any were asked", got)
 		}
 		session := m.store.View().Execution(executionID(inner)).Session
-		question := m.must(&scheduler.SubmitInput{Session: session, Execution: inner, Number: 2, Template: "Go on?"}).InputID
-		m.must(&scheduler.AddDependency{Session: session, Execution: inner, On: []string{question}})
+		question := m.must(&calls.SubmitInput{Session: session, Execution: inner, Number: 2, Template: "Go on?"}).InputID
+		m.must(&calls.AddDependency{Session: session, Execution: inner, On: []string{question}})
 		if got := await().Questions; !slices.Equal(got, []string{question}) {
 			t.Errorf("a called workflow asked question %s, but the run is waiting for %q", question, got)
 		}

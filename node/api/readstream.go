@@ -6,7 +6,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // readStream responds as soon as there are items at or after an index, or the stream has ended. The
@@ -38,7 +38,7 @@ func (s *Server) readStream(w http.ResponseWriter, r *http.Request, params *apit
 		if err := s.appendItems(ctx, &page, v, id); err != nil {
 			return false, err
 		}
-		if ending := scheduler.StreamEnding(v, stream); ending != nil && len(page.Items) == 0 {
+		if ending := core.StreamEnding(v, stream); ending != nil && len(page.Items) == 0 {
 			page.Ended = newStreamEnd(ending)
 		}
 		return len(page.Items) > 0 || page.Ended != nil, nil

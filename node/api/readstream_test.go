@@ -8,7 +8,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/google/go-cmp/cmp"
 )
 
@@ -17,9 +17,9 @@ func TestReadStream(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, s, w := newWatchFixture(t)
 		a := m.submit(w, "m", "flow")
-		id := m.must(&scheduler.OpenStream{Session: "s1", Execution: a.ExecutionID}).Stream
+		id := m.must(&core.OpenStream{Session: "s1", Execution: a.ExecutionID}).Stream
 		write := func(first int64, ending *state.StreamEnd, items ...string) {
-			r := &scheduler.WriteStream{Session: "s1", Execution: a.ExecutionID, First: first, Ending: ending}
+			r := &core.WriteStream{Session: "s1", Execution: a.ExecutionID, First: first, Ending: ending}
 			for _, item := range items {
 				r.Items = append(r.Items, state.Value{Data: []byte(item), Pickle: "gA=="})
 			}

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/google/go-cmp/cmp"
 	"github.com/oklog/ulid/v2"
 )
@@ -210,7 +210,7 @@ func TestWithoutQuorum(t *testing.T) {
 	t.Parallel()
 	m := newMemoryNode(t)
 	s, w := m.server(nil)
-	run := m.must(&scheduler.SubmitRun{RequestID: ulid.Make().String(), Workspace: w, Module: "m", Target: "t"}).RunID
+	run := m.must(&core.SubmitRun{RequestID: ulid.Make().String(), Workspace: w, Module: "m", Target: "t"}).RunID
 	m.noQuorum = true
 	body := `{"workspaceId":"` + w + `","module":"m","target":"t","arguments":[]}`
 	checkRefusal(t, doRequest(s, "POST", "/api/submit_workflow", body), 503, "no_quorum", nil)
@@ -242,8 +242,8 @@ func TestWithoutQuorum(t *testing.T) {
 // TestEveryCodeHasStatus guards against a scheduler error code that would map to status 500.
 func TestEveryCodeHasStatus(t *testing.T) {
 	t.Parallel()
-	for _, code := range []string{scheduler.CodeNotFound, scheduler.CodeBadRequest, scheduler.CodeExpired, scheduler.CodeNotSupported, scheduler.CodeUpgradeNeeded,
-		scheduler.CodeFenced, scheduler.CodeCancelled, scheduler.CodeTooLarge, scheduler.CodeUpgradeNeeded} {
+	for _, code := range []string{core.CodeNotFound, core.CodeBadRequest, core.CodeExpired, core.CodeNotSupported, core.CodeUpgradeNeeded,
+		core.CodeFenced, core.CodeCancelled, core.CodeTooLarge, core.CodeUpgradeNeeded} {
 		if statuses[code] == 0 || statuses[code] == http.StatusInternalServerError {
 			t.Errorf("%s has no status", code)
 		}

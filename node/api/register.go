@@ -6,11 +6,11 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/code/definition"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/deployments"
 )
 
 func (s *Server) registerManifests(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.RegisterManifestsRequest) error {
-	q := &scheduler.RegisterManifests{RequestID: req.RequestID, Workspace: req.WorkspaceID, Worker: req.Worker}
+	q := &deployments.RegisterManifests{RequestID: req.RequestID, Workspace: req.WorkspaceID, Worker: req.Worker}
 	q.Modules = definition.ParseManifests(b, "manifests")
 	if err := b.Err(); err != nil {
 		return err
@@ -19,7 +19,7 @@ func (s *Server) registerManifests(w http.ResponseWriter, r *http.Request, b *fi
 }
 
 func (s *Server) archiveModule(w http.ResponseWriter, r *http.Request, req *apitype.ArchiveModuleRequest) error {
-	q := &scheduler.ArchiveModule{RequestID: req.RequestID, Workspace: req.WorkspaceID,
+	q := &deployments.ArchiveModule{RequestID: req.RequestID, Workspace: req.WorkspaceID,
 		Module: req.ModuleName}
 	return s.changeWorkspace(w, r, q.Workspace, q, &q.RequestID)
 }

@@ -13,12 +13,13 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/node/value/preview"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/repair"
 )
 
 // repairStep sets new arguments or a result for a step, or resumes it with the current code.
 func (s *Server) repairStep(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.RepairStepRequest) (*apitype.Repaired, error) {
-	q := &scheduler.RepairStep{RequestID: req.RequestID, Workspace: req.WorkspaceID, Step: req.Step,
+	q := &repair.RepairStep{RequestID: req.RequestID, Workspace: req.WorkspaceID, Step: req.Step,
 		Note: req.Note, Alone: req.Alone, Repeat: req.Repeat, Check: req.Check}
 	supplied := map[int]bind.Argument{} // by 1-based position; 0 is the result
 	parse := func(position int, field, text string) {
@@ -53,8 +54,8 @@ func (s *Server) repairStep(w http.ResponseWriter, r *http.Request, b *fields.Ob
 	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
 	defer cancel()
 	for position, a := range supplied {
-		if principal := PrincipalFromContext(r.Context()); a.RunsCode() && !principal.Allows(scheduler.RoleWorker) {
-			return nil, &apitype.Error{Code: scheduler.CodeForbidden, Message: "the result is a Python object, which can run arbitrary code when it is read: this also requires the permissions of the role worker, but " + principal.String() + " has the role " + principal.Role,
+		if principal := PrincipalFromContext(r.Context()); a.RunsCode() && !principal.Allows(core.RoleWorker) {
+			return nil, &apitype.Error{Code: core.CodeForbidden, Message: "the result is a Python object, which can run arbitrary code when it is read: this also requires the permissions of the role worker, but " + principal.String() + " has the role " + principal.Role,
 				Hint: "pass the result as JSON with 'coflux runs repair --value', or use a token with the admin role"}
 		}
 		value, err := s.storeArgument(ctx, a)
@@ -108,7 +109,7 @@ func (s *Server) stepValues(w http.ResponseWriter, r *http.Request) (*apitype.St
 		return nil, notFound("step", r.PathValue("step"))
 	}
 	if state.IsSent(v.LatestAttempt(step.ID()).Code) {
-		return nil, &apitype.Error{Code: scheduler.CodeBadRequest, Message: "the code of step " + step.ID().String() + " was sent from a notebook or script, so it is not in your project",
+		return nil, &apitype.Error{Code: core.CodeBadRequest, Message: "the code of step " + step.ID().String() + " was sent from a notebook or script, so it is not in your project",
 			Hint: "debug the function there, by calling it without coflux.connect()"}
 	}
 	var latest *state.Execution
@@ -149,7 +150,7 @@ func (c *valueCollector) addCall(id state.StepID) {
 	if s == nil || e == nil || !c.run.showsExecution(e) {
 		return
 	}
-	result := scheduler.Outcome(c.v, e.ID())
+	result := core.Outcome(c.v, e.ID())
 	if result == nil || result.Value == nil || s.Items == 0 && !c.hasRoom() {
 		return
 	}
@@ -210,7 +211,7 @@ func (c *valueCollector) value(value *state.Value) apitype.ExactValue {
 		if e := c.v.Execution(id); e == nil || !c.run.showsExecution(e) {
 			continue
 		}
-		if result := scheduler.Outcome(c.v, id); result != nil && result.Value != nil && c.hasRoom() {
+		if result := core.Outcome(c.v, id); result != nil && result.Value != nil && c.hasRoom() {
 			c.doc.Results[ref.ID] = apitype.ExactValue{} // values may refer to each other
 			c.doc.Results[ref.ID] = c.value(result.Value)
 		}

@@ -13,6 +13,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/triggers"
 	"github.com/oklog/ulid/v2"
 )
 
@@ -28,7 +30,7 @@ func readBody(w http.ResponseWriter, r *http.Request) (*fields.Object, error) {
 		return nil, err
 	case err != nil:
 		w.Header().Set("Connection", "close") // do not wait for the rest of the body
-		return nil, &apitype.Error{Code: scheduler.CodeBadRequest, Message: "the request body was not received"}
+		return nil, &apitype.Error{Code: core.CodeBadRequest, Message: "the request body was not received"}
 	}
 	_ = http.NewResponseController(w).SetReadDeadline(time.Time{}) // set by withGuards
 	r.Body = io.NopCloser(bytes.NewReader(data))                   // for forward
@@ -41,11 +43,11 @@ func readBody(w http.ResponseWriter, r *http.Request) (*fields.Object, error) {
 
 // decideAsCaller submits a request on behalf of the client, waits for the decision, and reports its
 // log index in the response headers.
-func (s *Server) decideAsCaller(w http.ResponseWriter, r *http.Request, req scheduler.Request) (scheduler.Response, error) {
+func (s *Server) decideAsCaller(w http.ResponseWriter, r *http.Request, req core.Request) (core.Response, error) {
 	ctx, cancel := context.WithTimeout(r.Context(), decideTimeout)
 	defer cancel()
 	switch req.(type) {
-	case *scheduler.CallWebhook, *scheduler.CallEventWebhook: // these have a secret instead of a principal
+	case *triggers.CallWebhook, *triggers.CallEventWebhook: // these have a secret instead of a principal
 	default:
 		req = &scheduler.Authenticated{By: PrincipalFromContext(ctx), Request: req}
 	}
@@ -54,13 +56,13 @@ func (s *Server) decideAsCaller(w http.ResponseWriter, r *http.Request, req sche
 		requestWriteRecord(r).mayBeApplied = true
 	}
 	if errors.Is(err, context.DeadlineExceeded) && r.Context().Err() == nil {
-		return scheduler.Response{}, &apitype.Error{Code: apitype.CodeNoQuorum, Message: "a majority of the voting nodes did not decide on this request in time"}
+		return core.Response{}, &apitype.Error{Code: apitype.CodeNoQuorum, Message: "a majority of the voting nodes did not decide on this request in time"}
 	}
 	if err != nil {
-		return scheduler.Response{}, err
+		return core.Response{}, err
 	}
 	if reply.Err != nil {
-		return scheduler.Response{}, reply.Err
+		return core.Response{}, reply.Err
 	}
 	w.Header().Set("Coflux-Index", strconv.FormatUint(reply.Index, 10))
 	requestAuditRecord(r).addResponseSubjects(reply.Response)
@@ -70,7 +72,7 @@ func (s *Server) decideAsCaller(w http.ResponseWriter, r *http.Request, req sche
 // decideOnce is like decideAsCaller, for a request that must not be decided twice. If the client
 // supplied no id, the node generates one. Log time can differ so much from the local clock that a
 // fresh id counts as expired; in that case the node generates another id from log time.
-func (s *Server) decideOnce(w http.ResponseWriter, r *http.Request, req scheduler.Request, id *string) (scheduler.Response, error) {
+func (s *Server) decideOnce(w http.ResponseWriter, r *http.Request, req core.Request, id *string) (core.Response, error) {
 	defer func() { requestWriteRecord(r).requestID = *id }()
 	if *id != "" {
 		return s.decideAsCaller(w, r, req)
@@ -78,8 +80,8 @@ func (s *Server) decideOnce(w http.ResponseWriter, r *http.Request, req schedule
 	*id = ulid.Make().String()
 	requestAuditRecord(r).addSubject("requestId", *id)
 	reply, err := s.decideAsCaller(w, r, req)
-	var refusal *scheduler.Error
-	if !errors.As(err, &refusal) || refusal.Code != scheduler.CodeExpired {
+	var refusal *core.Error
+	if !errors.As(err, &refusal) || refusal.Code != core.CodeExpired {
 		return reply, err
 	}
 	logTime, parseErr := strconv.ParseUint(refusal.Details["logTime"], 10, 64)

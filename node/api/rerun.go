@@ -8,18 +8,18 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // rerunStep creates a new attempt of a step.
 func (s *Server) rerunStep(w http.ResponseWriter, r *http.Request, req *apitype.RerunStepRequest) (*apitype.Rerun, error) {
-	q := &scheduler.RerunStep{RequestID: req.RequestID, Workspace: req.WorkspaceID, Step: req.StepID,
+	q := &core.RerunStep{RequestID: req.RequestID, Workspace: req.WorkspaceID, Step: req.StepID,
 		SameVersion: req.SameVersion, KeepFailures: req.KeepFailures, AcceptChanges: req.AcceptChanges, Reuse: req.Reuse, Accept: req.Accept}
 	return s.decideAttempt(w, r, q.Workspace, q.Step, q, &q.RequestID)
 }
 
 // decideAttempt sends a request that creates a new attempt of a step, with the latest saved code.
-func (s *Server) decideAttempt(w http.ResponseWriter, r *http.Request, workspace, step string, q scheduler.Request, requestID *string) (*apitype.Rerun, error) {
+func (s *Server) decideAttempt(w http.ResponseWriter, r *http.Request, workspace, step string, q core.Request, requestID *string) (*apitype.Rerun, error) {
 	staleWarning, err := s.reloadStep(r, workspace, step)
 	if err != nil {
 		return nil, err
@@ -54,7 +54,7 @@ func (s *Server) reloadStep(r *http.Request, workspace, stepID string) (staleWar
 	}
 	staleWarning, importing := s.Modules.AwaitReload(r.Context(), v, workspace, step.Module)
 	if importing {
-		return "", &apitype.Error{Code: scheduler.CodeUnavailable, Message: "the code of " + step.Module + " has changed, and is still being imported", Hint: "try again once the import has finished"}
+		return "", &apitype.Error{Code: core.CodeUnavailable, Message: "the code of " + step.Module + " has changed, and is still being imported", Hint: "try again once the import has finished"}
 	}
 	if staleWarning != "" {
 		err = r.Context().Err() // the client may have given up, and would not see the warning

@@ -10,7 +10,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/packs"
 )
 
 // Retention measures and frees the disk space of finished runs. See package retention.
@@ -26,7 +26,7 @@ func withRetention[T any](s *Server, w http.ResponseWriter, r *http.Request, fn 
 	if r.Method == http.MethodPost { // an older leader would only report an unknown route
 		snap, err := s.read(w, r)
 		if err == nil {
-			err = scheduler.CheckRetentionSupported(snap.View)
+			err = packs.CheckRetentionSupported(snap.View)
 		}
 		if err != nil {
 			return nil, err

@@ -9,7 +9,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/repair"
 )
 
 func newDependency(v *state.View, d *state.Dependency) any {
@@ -86,7 +86,7 @@ func emptyRunDoc(v *state.View, run *state.Run) *apitype.RunDoc {
 	doc := &apitype.RunDoc{CreatedAt: run.CreatedAt, CreatedBy: newActor(v, run.CreatedBy), Schedule: run.Schedule, Labels: run.Labels, ValuesExpiredAt: run.ValuesExpiredAt, Requires: apitype.NormalizeTags(run.Requires), Steps: map[string]*apitype.StepDoc{}}
 	doc.Refresh = newRefresh(run.Refresh)
 	if run.DismissedAttempt != 0 {
-		root, _ := scheduler.LatestRoot(v, run)
+		root, _ := repair.LatestRoot(v, run)
 		doc.Dismissed = root != nil && root.Attempt == run.DismissedAttempt
 	}
 	doc.UnhandledFailures, doc.UnhandledError = archive.UnhandledFailures(v, run)

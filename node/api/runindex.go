@@ -12,13 +12,13 @@ import (
 	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/node/storage/runindex"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // indexTimeout is how long a request adds archive files to the index, as after a restart.
 const indexTimeout = 4 * time.Second
 
-var errIndexing = &apitype.Error{Code: scheduler.CodeUnavailable, Message: "this node is still counting its archived runs", Hint: "try again in a few seconds"}
+var errIndexing = &apitype.Error{Code: core.CodeUnavailable, Message: "this node is still counting its archived runs", Hint: "try again in a few seconds"}
 
 // indexedRuns applies filters to the index of a workspace, for one request.
 type indexedRuns struct {
@@ -138,7 +138,7 @@ func (x *indexedRuns) page(f *runFilter, limit int, count bool) apitype.RunPage 
 			newest.Add(run)
 		}
 	}
-	page, streaming := apitype.RunPage{Runs: []apitype.RunSummary{}}, scheduler.StreamingRuns(x.View)
+	page, streaming := apitype.RunPage{Runs: []apitype.RunSummary{}}, core.StreamingRuns(x.View)
 	if count && x.Err == nil {
 		page.Total = &total
 	}

@@ -17,7 +17,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/node/storage/runindex"
 	"github.com/coflux-mesh/coflux/node/value/preview"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 const (
@@ -206,7 +207,7 @@ func (s *Server) liveSummaries(ctx context.Context, v *state.View, filter runFil
 	if len(filter.statuses)+len(filter.search) > 0 {
 		return s.indexRuns(ctx, v, runindex.Query{Workspace: filter.workspace, Unarchived: true}).page(&filter, limit, false).Runs
 	}
-	list, waiting, streaming := []apitype.RunSummary{}, newWaitingRuns(v, filter.workspace), scheduler.StreamingRuns(v)
+	list, waiting, streaming := []apitype.RunSummary{}, newWaitingRuns(v, filter.workspace), core.StreamingRuns(v)
 	for run := range filter.live(v) {
 		summary := waiting.summary(v, run)
 		summary.Writes = streaming[run.ID]
@@ -272,7 +273,7 @@ type waitingRuns map[string]*state.Input
 func newWaitingRuns(v *state.View, workspace string) waitingRuns {
 	runs := waitingRuns{}
 	for in := range v.OpenInputs(workspace) {
-		if !scheduler.IsAwaited(v, in.ID()) {
+		if !calls.IsAwaited(v, in.ID()) {
 			continue
 		}
 		for id := in.Run; id != "" && runs[id] == nil; {
@@ -291,7 +292,7 @@ func newWaitingRuns(v *state.View, workspace string) waitingRuns {
 // and last is the execution that root ultimately led to. Both are nil if there is no attempt.
 func (w waitingRuns) status(v *state.View, run *state.Run) (status string, root, last *state.Execution) {
 	if root = (visibleRun{run, run.Workspace}).latest(v, 1); root != nil {
-		last = scheduler.Last(v, root.ID())
+		last = core.Last(v, root.ID())
 	}
 	if status = runStatus(last); w[run.ID] != nil && (last == nil || last.Result == nil) {
 		status = statusWaiting

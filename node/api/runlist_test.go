@@ -15,7 +15,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/google/go-cmp/cmp"
 	"github.com/oklog/ulid/v2"
 )
@@ -36,10 +37,10 @@ func nodeWithRuns(t testing.TB) (m *memoryNode, s *Server, workspace string, nam
 	}
 	m.finish("s1", start("done", "sales", "forecast", state.Value{Data: []byte(`{"type":"dict","items":["days",30]}`)}), state.Result{Type: state.ResultValue, Value: &state.Value{Data: []byte("1")}})
 	m.finish("s1", start("broken", "sales", "forecast"), state.Result{Type: state.ResultError, Error: &state.Error{Type: "shop.OutOfStock", Message: "no tea\nat all"}})
-	m.must(&scheduler.Cancel{Workspace: workspace, Execution: start("cancelled", "shop", "forecast")})
+	m.must(&core.Cancel{Workspace: workspace, Execution: start("cancelled", "shop", "forecast")})
 	waiting := start("waiting", "shop", "ship")
-	question := m.must(&scheduler.SubmitInput{Session: "s1", Execution: waiting, Number: 1, Template: "Ship it?\nNow?"}).InputID
-	m.must(&scheduler.AddDependency{Session: "s1", Execution: waiting, On: []string{question}})
+	question := m.must(&calls.SubmitInput{Session: "s1", Execution: waiting, Number: 1, Template: "Ship it?\nNow?"}).InputID
+	m.must(&calls.AddDependency{Session: "s1", Execution: waiting, On: []string{question}})
 	start("running", "shop", "ship")
 	start("queued", "shop", "unknown")
 	m.archive.runs = []archive.Run{{Run: "Rold", Module: "sales", Target: "forecast", CreatedAt: 1, CompletedAt: 9, Outcome: "abandoned"}}
@@ -111,7 +112,7 @@ func TestRerunAt(t *testing.T) {
 	m, s, w, names := nodeWithRuns(t)
 	for id, name := range names {
 		if name == "broken" {
-			m.must(&scheduler.RerunStep{RequestID: ulid.Make().String(), Workspace: w, Step: id + ":1"})
+			m.must(&core.RerunStep{RequestID: ulid.Make().String(), Workspace: w, Step: id + ":1"})
 		}
 	}
 	var page apitype.RunPage
@@ -139,7 +140,7 @@ func TestRunsReferenceTheirParent(t *testing.T) {
 	s, w := m.server(nil)
 	m.openSession("s1", "n1", "alpha", workflowTarget("shop", "ship"), workflowTarget("shop", "bill"))
 	caller := m.submit(w, "shop", "ship")
-	m.must(&scheduler.SubmitStep{Session: "s1", Parent: caller.ExecutionID, Number: 1, Module: "shop", Target: "bill", Type: state.TypeWorkflow})
+	m.must(&calls.SubmitStep{Session: "s1", Parent: caller.ExecutionID, Number: 1, Module: "shop", Target: "bill", Type: state.TypeWorkflow})
 	m.archive.runs = []archive.Run{{Run: "Rold", Module: "shop", Target: "old", CreatedAt: 1, CompletedAt: 9, Outcome: "value", RunPreview: archive.RunPreview{Parent: "Rolder"}}}
 	var page apitype.RunPage
 	if err := json.Unmarshal(doRequest(s, "GET", "/api/runs?workspaceId="+w, "").Body.Bytes(), &page); err != nil {

@@ -11,7 +11,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/node/storage/runindex"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // Archive provides access to the runs that have been moved out of the state tables.
@@ -144,7 +144,7 @@ func (s *Server) outcome(ctx context.Context, v *state.View, workspace, id strin
 		return v, nil, runNotFound(v, workspace, id)
 	}
 	if root := run.latest(v, 1); root != nil {
-		return v, scheduler.Outcome(v, root.ID()), nil
+		return v, core.Outcome(v, root.ID()), nil
 	}
 	return v, nil, nil
 }

@@ -14,7 +14,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/schedules"
 	"github.com/coflux-mesh/coflux/scheduler/timezones"
 )
 
@@ -50,7 +51,7 @@ func (s *Server) backfillSchedule(w http.ResponseWriter, r *http.Request, req *a
 	if old := v.Schedule(q.Workspace, q.Name); old != nil && old.Plan.Each != nil && old.Plan.Each.Fingerprint == q.Plan.Each.Fingerprint {
 		return &apitype.ScheduleBackfill{Backfill: q.Name, Exists: true, Summary: "Backfill " + q.Name + " already exists for this range."}, nil
 	}
-	timetable, err := scheduler.NewTimetable(v, row.Plan)
+	timetable, err := schedules.NewTimetable(v, row.Plan)
 	if err != nil {
 		return nil, err
 	}
@@ -67,7 +68,7 @@ func (s *Server) backfillSchedule(w http.ResponseWriter, r *http.Request, req *a
 	}
 	times, doc := h.selectTimes(times, req.SkipSucceeded, &q.Plan)
 	if q.Plan.Refresh != nil && doc.InProgress > 0 {
-		return nil, &apitype.Error{Code: scheduler.CodeBadRequest,
+		return nil, &apitype.Error{Code: core.CodeBadRequest,
 			Message: "cannot refresh this range: it has " + countTimes(doc.InProgress) + " with a run that is queued or in progress, and may use the old results",
 			Hint:    "wait for those runs or cancel them, or choose a range without them"}
 	}
@@ -86,7 +87,7 @@ func (s *Server) backfillSchedule(w http.ResponseWriter, r *http.Request, req *a
 var nonNameCharacters = regexp.MustCompile(`[^A-Za-z0-9_.-]`)
 
 // newScheduleBackfill returns the request that creates a backfill of a schedule, without its values.
-func newScheduleBackfill(row *state.Schedule, req *apitype.BackfillScheduleRequest, from, to int64) *scheduler.PutSchedule {
+func newScheduleBackfill(row *state.Schedule, req *apitype.BackfillScheduleRequest, from, to int64) *schedules.PutSchedule {
 	p := row.Plan
 	each := &state.Backfill{Schedule: row.Name, AtMost: 1}
 	if req.AtMost != nil {
@@ -105,7 +106,7 @@ func newScheduleBackfill(row *state.Schedule, req *apitype.BackfillScheduleReque
 	each.Fingerprint = fmt.Sprintf("%x", digest[:8])
 	stem := nonNameCharacters.ReplaceAllString(row.Name[strings.LastIndex(row.Name, "/")+1:], "_")
 	name := cmp.Or(req.Backfill, fmt.Sprintf("%.60s-%.10s-%.6s", stem, formatInZone(from, p.Zone), each.Fingerprint))
-	return &scheduler.PutSchedule{RequestID: req.RequestID, Workspace: row.Workspace, Name: name, Create: true, Plan: state.Plan{
+	return &schedules.PutSchedule{RequestID: req.RequestID, Workspace: row.Workspace, Name: name, Create: true, Plan: state.Plan{
 		Module: p.Module, Target: p.Target, Arguments: p.Arguments, ByName: p.ByName, Parameters: p.Parameters, Requires: p.Requires, Zone: p.Zone,
 		Priority: cmp.Or(req.Priority, p.Priority), Labels: p.Labels.With(req.Labels), Each: each, Refresh: refresh}}
 }

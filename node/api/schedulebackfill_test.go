@@ -11,7 +11,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/schedules"
 )
 
 // backfillRig is a node with a schedule named s.
@@ -24,7 +25,7 @@ type backfillRig struct {
 func newBackfillRig(t *testing.T, row state.Schedule) backfillRig {
 	m := newMemoryNode(t)
 	s, w := m.server(nil)
-	m.must(&scheduler.SetCalendar{Name: "bank", Country: new("DE")})
+	m.must(&schedules.SetCalendar{Name: "bank", Country: new("DE")})
 	row.Workspace, row.Name, row.Plan.Module, row.Plan.Target = w, "s", "m", "t"
 	m.putRow(&row)
 	return backfillRig{m, s, w}
@@ -123,7 +124,7 @@ func TestScheduleHistory(t *testing.T) {
 	}
 	add("Rgood", "s", "value", day(3), day(3), archive.RunPreview{})
 	add("Rbad", "s", "error", day(4), day(4), archive.RunPreview{})
-	add("Rfixed", "deleted-backfill", "value", day(4), day(12), archive.RunPreview{Labels: state.Labels{scheduler.BackfillLabel: "s"}})
+	add("Rfixed", "deleted-backfill", "value", day(4), day(12), archive.RunPreview{Labels: state.Labels{schedules.BackfillLabel: "s"}})
 	add("Rmanual", "s", "value", day(5)+hour, day(5)+hour, archive.RunPreview{Manual: true})
 	add("Rother", "other", "value", day(6), day(6), archive.RunPreview{})
 	r.putRow(&state.Pack{ID: "P1", Workspace: r.workspace, First: day(1), Last: day(10), Runs: state.JoinIDs("Rgood", "Rbad", "Rfixed", "Rmanual", "Rother"), Removed: "Rdeleted\nRold\n"})
@@ -164,7 +165,7 @@ func TestScheduleHistory(t *testing.T) {
 	if rest := r.backfill("2025-05-03", "2025-05-05", `,"skipSucceeded":true`); rest.Runs != 1 || rest.Warning != "" {
 		t.Errorf("without the successes: %+v", rest)
 	}
-	add("Rrefresh", "deleted-backfill", "error", day(3), day(12), archive.RunPreview{Labels: state.Labels{scheduler.BackfillLabel: "s"}})
+	add("Rrefresh", "deleted-backfill", "error", day(3), day(12), archive.RunPreview{Labels: state.Labels{schedules.BackfillLabel: "s"}})
 	if rest := r.backfill("2025-05-03", "2025-05-04", `,"skipSucceeded":true`); rest.Runs != 1 || !strings.Contains(rest.Warning, "1 scheduled time failed after an earlier success") {
 		t.Errorf("after a failure that followed a success: %+v", rest)
 	}
@@ -185,7 +186,7 @@ func TestIntervalNote(t *testing.T) {
 	} {
 		r := newBackfillRig(t, state.Schedule{Plan: c.plan})
 		body := doRequest(r.api, "GET", "/topics/workspaces/"+r.workspace+"/schedules", "").Body.String()
-		deployed := scheduleNotes([]scheduler.ModuleManifest{{Module: "m", Workflows: []scheduler.WorkflowDefinition{{Name: "t", Schedule: &c.plan}, {Name: "plain"}}}})
+		deployed := scheduleNotes([]core.ModuleManifest{{Module: "m", Workflows: []core.WorkflowDefinition{{Name: "t", Schedule: &c.plan}, {Name: "plain"}}}})
 		if strings.Contains(body, "use a cron expression") != c.want || len(deployed) > 0 != c.want {
 			t.Errorf("%+v: %s, on deploy %q", c.plan, body, deployed)
 		}
@@ -199,7 +200,7 @@ func TestBackfillResolvesScheduledFailure(t *testing.T) {
 	for at, want := range map[int64]bool{2000: true, 1000: false} {
 		r := newBackfillRig(t, state.Schedule{Plan: state.Plan{Cron: "@daily"}})
 		r.archive.runs = []archive.Run{failed, {Module: "m", Target: "t", CreatedAt: 3000, Outcome: "value",
-			RunPreview: archive.RunPreview{Schedule: "b", ScheduledAt: at, Labels: state.Labels{scheduler.BackfillLabel: "s"}}}}
+			RunPreview: archive.RunPreview{Schedule: "b", ScheduledAt: at, Labels: state.Labels{schedules.BackfillLabel: "s"}}}}
 		r.putPack(r.workspace)
 		if got := getOverview(t, r.api, r.workspace).FailingCount == 0; got != want {
 			t.Errorf("after a backfill of %d: resolved = %t", at, got)

@@ -13,7 +13,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/schedules"
 	"github.com/coflux-mesh/coflux/scheduler/timezones"
 )
 
@@ -63,7 +63,7 @@ func currentTime(v *state.View) int64 { return max(time.Now().UnixMilli(), v.Tim
 func (s *Server) schedulePage(ctx context.Context, v *state.View, row *state.Schedule, to int64, n, limit int) (*apitype.ScheduleRuns, error) {
 	doc, from := &apitype.ScheduleRuns{Entries: []apitype.ScheduleEntry{}}, int64(0)
 	var times []int64
-	if timetable, err := scheduler.NewTimetable(v, row.Plan); err == nil { // the schedule's document reports the error
+	if timetable, err := schedules.NewTimetable(v, row.Plan); err == nil { // the schedule's document reports the error
 		if times = timetable.LatestBetween(max(row.CreatedAt, row.TimingChangedAt)+1, to, n+1); len(times) > n {
 			times, from, doc.Cursor = times[:n], times[n-1], new(times[n-1])
 		}
@@ -102,7 +102,7 @@ func (s *Server) schedulePage(ctx context.Context, v *state.View, row *state.Sch
 // too long for one backfill.
 func extendsGap(gap, next apitype.ScheduleEntry) bool {
 	return gap.RunID == "" && next.RunID == "" && gap.Status == next.Status && gap.Detail == next.Detail && gap.Backfill == next.Backfill &&
-		gap.Count < scheduler.MaxBackfillValues
+		gap.Count < schedules.MaxBackfillValues
 }
 
 // scheduleHistory holds what is recorded about a range of a schedule's times.
@@ -123,7 +123,7 @@ type scheduleHistory struct {
 func (s *Server) loadScheduleHistory(ctx context.Context, v *state.View, row *state.Schedule, from, to int64) (*scheduleHistory, error) {
 	h := &scheduleHistory{row: row, runs: map[int64][]apitype.ScheduleEntry{}, pending: pendingTimes(v, row)}
 	belongs := func(schedule string, labels state.Labels, at int64) bool {
-		return row.HadName(schedule, at) || schedule != "" && row.HadName(labels[scheduler.BackfillLabel], at)
+		return row.HadName(schedule, at) || schedule != "" && row.HadName(labels[schedules.BackfillLabel], at)
 	}
 	type scheduledRun struct {
 		apitype.RunSummary
@@ -140,7 +140,7 @@ func (s *Server) loadScheduleHistory(ctx context.Context, v *state.View, row *st
 	}
 	filter.since = from // no run is created before its scheduled time
 	q, _ := filter.query(0)
-	lookups := scheduler.MaxBackfillValues
+	lookups := schedules.MaxBackfillValues
 	for run, err := range s.Archive.Each(ctx, v, q) {
 		if err != nil {
 			return nil, err
@@ -151,7 +151,7 @@ func (s *Server) loadScheduleHistory(ctx context.Context, v *state.View, row *st
 		at := run.ScheduledAt
 		// Older versions listed runs without their scheduled time. Reading it is slow, so it is only
 		// done for runs that were created in or soon after the range.
-		if at == 0 && lookups > 0 && run.CreatedAt <= to+row.Delay()+max(row.Plan.CatchUp, scheduler.DefaultCatchUp) {
+		if at == 0 && lookups > 0 && run.CreatedAt <= to+row.Delay()+max(row.Plan.CatchUp, schedules.DefaultCatchUp) {
 			lookups--
 			withRun, err := s.Archive.WithRun(ctx, v, run.Run)
 			if err != nil {
@@ -206,7 +206,7 @@ func pendingTimes(v *state.View, row *state.Schedule) map[int64]string {
 		if each := b.Plan.Each; each != nil && row.HadName(each.Schedule, b.CreatedAt) {
 			for n := range each.Values {
 				if isPendingValue(b, n) {
-					pending[scheduler.BackfillTime(each, n)] = b.Name
+					pending[schedules.BackfillTime(each, n)] = b.Name
 				}
 			}
 		}
@@ -266,7 +266,7 @@ func (s *Server) backfillEntries(ctx context.Context, v *state.View, row *state.
 	entries, archivedFailures := make([]apitype.ScheduleEntry, len(each.Values)), map[string]*apitype.ScheduleEntry{}
 	for n := range entries {
 		entry := &entries[n]
-		if entry.At = scheduler.BackfillTime(each, n); entry.At > 0 {
+		if entry.At = schedules.BackfillTime(each, n); entry.At > 0 {
 			entry.Time = formatInZone(entry.At, row.Plan.Zone)
 		} else {
 			entry.Value = backfillValue(row, n)
@@ -319,7 +319,7 @@ func (s *Server) backfillEntries(ctx context.Context, v *state.View, row *state.
 
 // backfillValue returns value n of a backfill as it is shown to users.
 func backfillValue(s *state.Schedule, n int) json.RawMessage {
-	if at := scheduler.BackfillTime(s.Plan.Each, n); at > 0 {
+	if at := schedules.BackfillTime(s.Plan.Each, n); at > 0 {
 		return json.RawMessage(`"` + formatInZone(at, s.Plan.Zone) + `"`)
 	}
 	return json.RawMessage(s.Plan.Each.Values[n])

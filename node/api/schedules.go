@@ -14,7 +14,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/code/definition"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/schedules"
 )
 
 func newBackfillDoc(s *state.Schedule) *apitype.Each {
@@ -40,7 +41,7 @@ func (s *Server) schedules(w http.ResponseWriter, r *http.Request, params *apity
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
 	defer cancel()
-	doc, explainer, waiting, nameFilter := map[string]apitype.Schedule{}, scheduler.NewScheduleExplainer(snap.View), newWaitingRuns(snap.View, workspace), params.Name
+	doc, explainer, waiting, nameFilter := map[string]apitype.Schedule{}, schedules.NewScheduleExplainer(snap.View), newWaitingRuns(snap.View, workspace), params.Name
 	rows, archived := snap.View.Schedules(workspace), archivedStatuses{}
 	if nameFilter != "" {
 		rows = slices.Values([]*state.Schedule{snap.View.Schedule(workspace, nameFilter)})
@@ -55,11 +56,11 @@ func (s *Server) schedules(w http.ResponseWriter, r *http.Request, params *apity
 	return doc, nil
 }
 
-func newScheduleDoc(v *state.View, s *state.Schedule, explainer *scheduler.ScheduleExplainer) apitype.Schedule {
+func newScheduleDoc(v *state.View, s *state.Schedule, explainer *schedules.ScheduleExplainer) apitype.Schedule {
 	p := s.Plan
 	doc := apitype.Schedule{Module: p.Module, Target: p.Target, Arguments: []apitype.Value{}, Requires: apitype.NormalizeTags(p.Requires), Cron: apitype.OrNil(p.Cron), Every: timeOrNil(p.Every),
 		Timezone: cmp.Or(p.Zone, "UTC"), Overlap: p.Overlap, CatchUp: json.RawMessage(strconv.FormatInt(p.CatchUp, 10)), Jitter: p.Jitter, Priority: p.Priority, Labels: p.Labels, Declared: s.Declared, Paused: s.Paused, Reason: apitype.OrNil(s.Reason), PausedAt: s.PausedAt, PausedBy: s.PausedBy,
-		Waiting: apitype.OrEmpty(s.Waiting), Past: []apitype.ScheduleOutcome{}, Each: newBackfillDoc(s), Note: scheduler.IntervalNote(p)}
+		Waiting: apitype.OrEmpty(s.Waiting), Past: []apitype.ScheduleOutcome{}, Each: newBackfillDoc(s), Note: schedules.IntervalNote(p)}
 	if p.Each != nil {
 		doc.Waiting = []int64{} // for a backfill, these are not times
 	}
@@ -116,7 +117,7 @@ func (s *Server) setSchedule(w http.ResponseWriter, r *http.Request, b *fields.O
 	if err := s.bindSchedule(r, b, put, &req.UpdateScheduleRequest, true); err != nil {
 		return nil, err
 	}
-	q := &scheduler.SetSchedule{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name, Plan: put.Plan, Paused: req.Paused}
+	q := &schedules.SetSchedule{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name, Plan: put.Plan, Paused: req.Paused}
 	reply, err := s.decideInWorkspace(w, r, q.Workspace, q, &q.RequestID)
 	if err != nil {
 		return nil, err
@@ -124,14 +125,14 @@ func (s *Server) setSchedule(w http.ResponseWriter, r *http.Request, b *fields.O
 	return &apitype.SetScheduleResponse{Change: reply.ScheduleChange}, s.waitApplied(r.Context(), w)
 }
 
-func newPutSchedule(b *fields.Object, req *apitype.UpdateScheduleRequest) *scheduler.PutSchedule {
-	q := &scheduler.PutSchedule{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name}
+func newPutSchedule(b *fields.Object, req *apitype.UpdateScheduleRequest) *schedules.PutSchedule {
+	q := &schedules.PutSchedule{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name}
 	q.Plan, q.Given = definition.ParsePlan(b, req.ScheduleOptions)
 	return q
 }
 
 // putSchedule creates a schedule for a registered workflow, or updates an existing schedule.
-func (s *Server) putSchedule(w http.ResponseWriter, r *http.Request, b *fields.Object, q *scheduler.PutSchedule, req *apitype.UpdateScheduleRequest) error {
+func (s *Server) putSchedule(w http.ResponseWriter, r *http.Request, b *fields.Object, q *schedules.PutSchedule, req *apitype.UpdateScheduleRequest) error {
 	if err := s.bindSchedule(r, b, q, req, false); err != nil {
 		return err
 	}
@@ -139,7 +140,7 @@ func (s *Server) putSchedule(w http.ResponseWriter, r *http.Request, b *fields.O
 }
 
 // bindSchedule validates a request, and adds its arguments and the values of a backfill to q.
-func (s *Server) bindSchedule(r *http.Request, b *fields.Object, q *scheduler.PutSchedule, req *apitype.UpdateScheduleRequest, omitsDefaults bool) (err error) {
+func (s *Server) bindSchedule(r *http.Request, b *fields.Object, q *schedules.PutSchedule, req *apitype.UpdateScheduleRequest, omitsDefaults bool) (err error) {
 	sub := &submission{positional: bind.ParseList(b, req.Arguments), named: map[string]bind.Argument{}, omitsDefaults: omitsDefaults}
 	maps.Copy(sub.named, bind.ParseNamed(b, req.NamedArguments))
 	if q.Create || b.Has("arguments") {
@@ -175,7 +176,7 @@ func (s *Server) bindSchedule(r *http.Request, b *fields.Object, q *scheduler.Pu
 }
 
 // scheduledArguments returns the arguments that a schedule passes to its workflow.
-func (s *Server) scheduledArguments(ctx context.Context, q *scheduler.PutSchedule, sub *submission) (out []state.Value, err error) {
+func (s *Server) scheduledArguments(ctx context.Context, q *schedules.PutSchedule, sub *submission) (out []state.Value, err error) {
 	sub.Workspace, sub.Module, sub.Target = q.Workspace, q.Plan.Module, q.Plan.Target
 	if !q.Create {
 		snap, err := s.State.Read(ctx, false)
@@ -207,23 +208,23 @@ func (s *Server) scheduledArguments(ctx context.Context, q *scheduler.PutSchedul
 }
 
 func (s *Server) pauseSchedule(w http.ResponseWriter, r *http.Request, req *apitype.ScheduleRequest) error {
-	q := &scheduler.PauseSchedule{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name}
+	q := &schedules.PauseSchedule{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name}
 	return s.changeWorkspace(w, r, q.Workspace, q, &q.RequestID)
 }
 
 func (s *Server) resumeSchedule(w http.ResponseWriter, r *http.Request, req *apitype.ScheduleRequest) error {
-	q := &scheduler.PauseSchedule{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name, Resume: true}
+	q := &schedules.PauseSchedule{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name, Resume: true}
 	return s.changeWorkspace(w, r, q.Workspace, q, &q.RequestID)
 }
 
 func (s *Server) deleteSchedule(w http.ResponseWriter, r *http.Request, req *apitype.ScheduleRequest) error {
-	q := &scheduler.DeleteSchedule{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name}
+	q := &schedules.DeleteSchedule{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name}
 	return s.changeWorkspace(w, r, q.Workspace, q, &q.RequestID)
 }
 
 // runSchedule starts a run of a schedule immediately.
 func (s *Server) runSchedule(w http.ResponseWriter, r *http.Request, req *apitype.ScheduleRequest) (*apitype.RunScheduleResponse, error) {
-	q := &scheduler.RunSchedule{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name}
+	q := &schedules.RunSchedule{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name}
 	reply, err := s.decideInWorkspace(w, r, q.Workspace, q, &q.RequestID)
 	if err != nil {
 		return nil, err
@@ -244,7 +245,7 @@ func (s *Server) scheduleTimes(w http.ResponseWriter, r *http.Request, params *a
 	if row.Plan.Each != nil {
 		return &apitype.ScheduleTimes{Times: []string{}}, nil
 	}
-	timetable, err := scheduler.NewTimetable(snap.View, row.Plan)
+	timetable, err := schedules.NewTimetable(snap.View, row.Plan)
 	if err != nil {
 		return nil, invalid("name", "invalid", asError(err).Message)
 	}
@@ -256,10 +257,10 @@ func (s *Server) scheduleTimes(w http.ResponseWriter, r *http.Request, params *a
 }
 
 // scheduleNotes returns the advice about the schedules that modules declare.
-func scheduleNotes(modules []scheduler.ModuleManifest) (notes []string) {
+func scheduleNotes(modules []core.ModuleManifest) (notes []string) {
 	for _, m := range modules {
-		for _, s := range m.DeclaredSchedules() {
-			if note := scheduler.IntervalNote(s.Plan); note != "" {
+		for _, s := range schedules.DeclaredSchedules(m) {
+			if note := schedules.IntervalNote(s.Plan); note != "" {
 				notes = append(notes, "schedule "+s.Name+": "+note)
 			}
 		}

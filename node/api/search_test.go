@@ -7,7 +7,8 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/deployments"
 	"github.com/google/go-cmp/cmp"
 	"github.com/oklog/ulid/v2"
 )
@@ -16,15 +17,15 @@ func TestSearch(t *testing.T) {
 	t.Parallel()
 	m := newMemoryNode(t)
 	s, w := m.server(nil)
-	flow := func(name string) scheduler.WorkflowDefinition {
-		return scheduler.WorkflowDefinition{Name: name, Definition: []byte(`{}`)}
+	flow := func(name string) core.WorkflowDefinition {
+		return core.WorkflowDefinition{Name: name, Definition: []byte(`{}`)}
 	}
-	m.must(&scheduler.RegisterManifests{Workspace: w, Modules: []scheduler.ModuleManifest{
-		{Module: "shop.orders", Workflows: []scheduler.WorkflowDefinition{flow("daily_report"), flow("orderAll")}},
-		{Module: "shop.mail", Workflows: []scheduler.WorkflowDefinition{flow("report")}}}})
-	m.must(&scheduler.OpenSession{Session: "S", Project: "default", Workspace: "default", Node: "n", NodeName: "n", Boot: "1", Slots: 1,
+	m.must(&deployments.RegisterManifests{Workspace: w, Modules: []core.ModuleManifest{
+		{Module: "shop.orders", Workflows: []core.WorkflowDefinition{flow("daily_report"), flow("orderAll")}},
+		{Module: "shop.mail", Workflows: []core.WorkflowDefinition{flow("report")}}}})
+	m.must(&core.OpenSession{Session: "S", Project: "default", Workspace: "default", Node: "n", NodeName: "n", Boot: "1", Slots: 1,
 		Targets: []state.DeclaredTarget{{Module: "shop.mail", Name: "send_report", Type: state.TypeTask}}})
-	m.must(&scheduler.SubmitRun{RequestID: ulid.Make().String(), Workspace: w, Module: "shop.mail", Target: "report"})
+	m.must(&core.SubmitRun{RequestID: ulid.Make().String(), Workspace: w, Module: "shop.mail", Target: "report"})
 	for query, want := range map[string][]string{
 		"report":      {"workflow shop.mail/report", "task shop.mail/send_report", "workflow shop.orders/daily_report"},
 		"Rep":         {"workflow shop.mail/report", "task shop.mail/send_report", "workflow shop.orders/daily_report"},

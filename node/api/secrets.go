@@ -9,7 +9,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/auth"
 )
 
 // Secrets encrypts strings for storage in the state.
@@ -52,7 +52,7 @@ func newSecretsDoc(v *state.View, workspace string, canOpen func([]byte) bool) m
 }
 
 func (s *Server) setSecret(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.SetSecretRequest) error {
-	q := &scheduler.SetSecret{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name, By: PrincipalFromContext(r.Context()).Label()}
+	q := &auth.SetSecret{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name, By: PrincipalFromContext(r.Context()).Label()}
 	checkSecretName(b, req.Name)
 	if !b.Has("value") || !b.Failed("value") {
 		if problem := secretProblem(req.Value); problem != "" {
@@ -71,7 +71,7 @@ func (s *Server) setSecret(w http.ResponseWriter, r *http.Request, b *fields.Obj
 }
 
 func (s *Server) deleteSecret(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.DeleteSecretRequest) error {
-	q := &scheduler.DeleteSecret{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name}
+	q := &auth.DeleteSecret{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name}
 	checkSecretName(b, req.Name)
 	if err := b.Err(); err != nil {
 		return err
@@ -83,7 +83,7 @@ func (s *Server) deleteSecret(w http.ResponseWriter, r *http.Request, b *fields.
 func checkSecretName(b *fields.Object, name string) {
 	switch {
 	case b.Failed("name"):
-	case !scheduler.ValidSecret(name):
+	case !auth.ValidSecret(name):
 		b.Reject("name", "invalid", "a secret becomes an environment variable: its name must consist of letters, digits and _, and must not start with a digit")
 	case strings.HasPrefix(name, "COFLUX_"):
 		b.Reject("name", "invalid", "names that start with COFLUX_ are reserved for coflux-node settings")

@@ -12,7 +12,9 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/bind"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/pools"
 )
 
 // pythonRelease matches a Python release without its patch number.
@@ -34,7 +36,7 @@ func resolveRuntime(v *state.View, workspace string, r apitype.Runtime) (state.R
 	if r.Deployment != "" {
 		d := v.Deployment(workspace, r.Deployment)
 		if d == nil || !d.Active() {
-			return runtime, &apitype.Error{Code: scheduler.CodeNotFound, Message: "this workspace has no active deployment " + r.Deployment, Hint: "'coflux deployments' lists them"}
+			return runtime, &apitype.Error{Code: core.CodeNotFound, Message: "this workspace has no active deployment " + r.Deployment, Hint: "'coflux deployments' lists them"}
 		}
 		runtime.Code = d.Current().Code
 	}
@@ -70,7 +72,7 @@ func (s *Server) runtimeHosts(v *state.View, workspace *state.Workspace, runtime
 		hosts = append(hosts, apitype.DeploymentHost{Name: worker.NodeName, ImportError: worker.Report.Errors[runtime.Code], Python: worker.SentPython(), Slots: worker.Slots})
 	}
 	for p := range v.Pools(workspace.ID) {
-		if python := scheduler.PoolPython(p); python != "" && p.Launcher != "" && !p.Disabled && !p.Spec.Check {
+		if python := pools.PoolPython(p); python != "" && p.Launcher != "" && !p.Disabled && !p.Spec.Check {
 			unlaunched := p.Spec.MaxWorkers - len(slices.Collect(v.LiveLaunches(p)))
 			hosts = append(hosts, apitype.DeploymentHost{Name: "pool " + p.Name, Python: python, Slots: p.Spec.Slots * max(unlaunched, 1)})
 		}
@@ -103,8 +105,8 @@ func (s *Server) runtimeHosts(v *state.View, workspace *state.Workspace, runtime
 
 // parseCalls converts calls from a client. Their blobs must exist, and are protected from garbage
 // collection until steps refer to them.
-func (s *Server) parseCalls(ctx context.Context, runtime state.Runtime, calls []apitype.Call) ([]scheduler.SubmitStep, error) {
-	steps, blobs := make([]scheduler.SubmitStep, len(calls)), map[string]bool{}
+func (s *Server) parseCalls(ctx context.Context, runtime state.Runtime, docs []apitype.Call) ([]calls.SubmitStep, error) {
+	steps, blobs := make([]calls.SubmitStep, len(docs)), map[string]bool{}
 	parseValue := func(text string) (state.Value, error) {
 		a, ok := bind.FromPython(text)
 		if !ok {
@@ -115,7 +117,7 @@ func (s *Server) parseCalls(ctx context.Context, runtime state.Runtime, calls []
 		}
 		return s.storeArgumentUnchecked(ctx, a)
 	}
-	for i, call := range calls {
+	for i, call := range docs {
 		var code *state.SentCode
 		if c := call.Code; c != nil {
 			if max(len(c.Digest), len(c.CacheDigest), len(c.ProcessGroup)) > maxDigest {
@@ -153,7 +155,7 @@ func (s *Server) parseCalls(ctx context.Context, runtime state.Runtime, calls []
 }
 
 func invalidCall(reason string) error {
-	return &apitype.Error{Code: scheduler.CodeBadRequest, Message: "a call is invalid: " + reason}
+	return &apitype.Error{Code: core.CodeBadRequest, Message: "a call is invalid: " + reason}
 }
 
 // submitCode starts a run of a workflow whose code is in the request.
@@ -170,7 +172,7 @@ func (s *Server) submitCode(w http.ResponseWriter, r *http.Request, req *apitype
 	if call.Type != state.TypeWorkflow || call.Sent == nil {
 		return nil, invalidCall("it must be a call of a workflow, with its code")
 	}
-	q := &scheduler.SubmitRun{RequestID: req.RequestID, Workspace: req.WorkspaceID, Module: call.Module, Target: call.Target, Arguments: call.Arguments,
+	q := &core.SubmitRun{RequestID: req.RequestID, Workspace: req.WorkspaceID, Module: call.Module, Target: call.Target, Arguments: call.Arguments,
 		Options: call.Options, IdempotencyKey: req.IdempotencyKey, Labels: req.Labels, Sent: call.Sent, Trace: traceContext(r)}
 	q.Memo, q.Priority = call.Memo != nil && call.Memo.All, req.Priority
 	reply, err := s.decideOnce(w, r, q, &q.RequestID)

@@ -18,7 +18,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/code/bundle"
 	"github.com/coflux-mesh/coflux/node/storage/runindex"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/hashicorp/go-hclog"
 	lru "github.com/hashicorp/golang-lru/v2"
 )
@@ -53,7 +54,7 @@ type Config struct {
 	ReleaseUploads func(ctx context.Context, names []string) error
 	// ParseCall converts the options of a call from the form in which Python sends them. If code is
 	// not nil, the call runs it.
-	ParseCall func(options json.RawMessage, code *state.SentCode) (*scheduler.SubmitStep, error)
+	ParseCall func(options json.RawMessage, code *state.SentCode) (*calls.SubmitStep, error)
 	// RegisterStreamReader registers a client's demand for an item of a stream until the returned
 	// function is called. Only the leader can notify the task, so other nodes return an error that
 	// makes the server forward the request to the leader.
@@ -196,7 +197,7 @@ func (s *Server) beginLongRequest(r *http.Request) (ctx context.Context, done fu
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.stopCtx.Err() != nil {
-		return nil, nil, &apitype.Error{Code: scheduler.CodeUnavailable, Message: "this node is stopping", Hint: "try again, or use another node"}
+		return nil, nil, &apitype.Error{Code: core.CodeUnavailable, Message: "this node is stopping", Hint: "try again, or use another node"}
 	}
 	s.longRequests.Add(1)
 	ctx, cancel := context.WithCancel(r.Context())

@@ -9,7 +9,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/code/definition"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/placement"
 )
 
 func (s *Server) sessions(w http.ResponseWriter, r *http.Request) (map[string]apitype.Session, error) {
@@ -35,14 +36,14 @@ func aliveNodes(nodes []apitype.Node) map[string]bool {
 // newSessionsDoc lists the sessions that are not lost. A session is connected if its node is alive.
 // A worker's session counts as connected until it has been out of contact for ten seconds.
 func newSessionsDoc(v *state.View, workspace string, alive map[string]bool) map[string]apitype.Session {
-	doc, allocations, byID := map[string]apitype.Session{}, scheduler.NewAllocations(v), state.FeatureNodeIDTags.SupportedByAll(v)
+	doc, allocations, byID := map[string]apitype.Session{}, placement.NewAllocations(v), state.FeatureNodeIDTags.SupportedByAll(v)
 	for s := range v.SessionsByWorkspace(workspace) {
 		if s.State == state.SessionLost {
 			continue
 		}
-		entry := apitype.Session{Connected: s.UnresponsiveSince == 0 && (alive[s.Node] || strings.HasPrefix(s.Node, scheduler.WorkerPrefix)), SilentSince: timeOrNil(s.UnresponsiveSince), Concurrency: s.Slots,
+		entry := apitype.Session{Connected: s.UnresponsiveSince == 0 && (alive[s.Node] || strings.HasPrefix(s.Node, core.WorkerPrefix)), SilentSince: timeOrNil(s.UnresponsiveSince), Concurrency: s.Slots,
 			Node: s.NodeName, Targets: SessionTargets(s), Provides: apitype.NormalizeTags(s.Provides), Accepts: apitype.NormalizeTags(s.Accepts), Resources: SessionResources(s, allocations)}
-		if byID && !strings.HasPrefix(s.Node, scheduler.WorkerPrefix) {
+		if byID && !strings.HasPrefix(s.Node, core.WorkerPrefix) {
 			entry.NodeID = s.Node
 		}
 		if l := v.LaunchByNode(s.Node); l != nil {
@@ -82,7 +83,7 @@ func SessionTargets(s *state.Session) map[string][]string {
 }
 
 // SessionResources returns the resources of a session by name.
-func SessionResources(s *state.Session, allocations scheduler.Allocations) map[string]apitype.ResourceUse {
+func SessionResources(s *state.Session, allocations placement.Allocations) map[string]apitype.ResourceUse {
 	resources := map[string]apitype.ResourceUse{}
 	for name, n := range s.Resources {
 		if n > 0 {

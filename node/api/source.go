@@ -15,7 +15,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/code/bundle"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // stepSource returns a Python file at the version that an attempt ran.
@@ -117,7 +117,7 @@ func (s *Server) readSource(ctx context.Context, version *state.DeployedVersion,
 	defer content.Close()
 	files, err := bundle.ReadSource(content, want)
 	if errors.As(err, new(*bundle.InvalidError)) {
-		return nil, &apitype.Error{Code: scheduler.CodeTooLarge, Message: err.Error(), Hint: "download it with 'coflux fix', or read it in Git"}
+		return nil, &apitype.Error{Code: core.CodeTooLarge, Message: err.Error(), Hint: "download it with 'coflux fix', or read it in Git"}
 	}
 	return files, err
 }

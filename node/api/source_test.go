@@ -15,7 +15,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/code/bundle"
 	"github.com/coflux-mesh/coflux/node/storage/blob"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/deployments"
 )
 
 // runVersion deploys files, in which "-> TARGET" is a link, and returns a finished run of them.
@@ -39,12 +40,12 @@ func (m *memoryNode) runVersion(w string, version int, files map[string]string) 
 	if err := m.blobs.PutKey(m.t.Context(), key, bytes.NewReader(content)); err != nil {
 		m.t.Fatal(err)
 	}
-	m.must(&scheduler.Deploy{Workspace: w, Name: "shop", Expects: version - 1, BlobKey: key, Imports: []string{"m"}, Modules: []scheduler.ModuleManifest{{Module: "m"}},
+	m.must(&deployments.Deploy{Workspace: w, Name: "shop", Expects: version - 1, BlobKey: key, Imports: []string{"m"}, Modules: []core.ModuleManifest{{Module: "m"}},
 		Git: &state.GitCommit{Commit: fmt.Sprint("commit", version)}})
 	session, target := fmt.Sprint("S", version), state.DeclaredTarget{Module: "m", Name: "flow", Type: state.TypeWorkflow, Code: m.store.View().CodeForModule(w, "m")}
 	m.openSession(session, session, session, target)
 	m.mu.Lock()
-	m.soft.Sessions[session] = scheduler.SoftSession{Serves: map[state.Class]bool{target.Class(w): true}}
+	m.soft.Sessions[session] = core.SoftSession{Serves: map[state.Class]bool{target.Class(w): true}}
 	m.mu.Unlock()
 	root := m.submit(w, "m", "flow")
 	m.finish(session, root.ExecutionID, state.Result{Type: state.ResultValue, Value: &state.Value{Data: []byte("1")}})

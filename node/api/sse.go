@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/node/apitype"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 const (
@@ -46,7 +46,7 @@ func (s *streams) acquire(client string) (release func(), err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	limitError := func(n int, scope string) error {
-		return &apitype.Error{Code: scheduler.CodeOverloaded, Message: fmt.Sprintf("%d live streams%s are open on this node, which is the maximum", n, scope),
+		return &apitype.Error{Code: core.CodeOverloaded, Message: fmt.Sprintf("%d live streams%s are open on this node, which is the maximum", n, scope),
 			Hint: "close some of them, or use another node"}
 	}
 	switch {

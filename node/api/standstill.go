@@ -6,7 +6,9 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/quotas"
+	"github.com/coflux-mesh/coflux/scheduler/schedules"
+	"github.com/coflux-mesh/coflux/scheduler/why"
 )
 
 // maxDiagnosed is the maximum length of each list of problems in a workspace.
@@ -23,7 +25,7 @@ func firstProblems[T any](doc *apitype.Diagnostics, list, workspace string, all 
 
 func addStuckRuns(doc *apitype.Diagnostics, v *state.View, workspaces map[string]apitype.Workspace, now int64) {
 	stuck := map[string][]apitype.StuckRun{}
-	for _, c := range scheduler.NewExplainer(v).Stuck(now, func(id string) bool { _, ok := workspaces[id]; return ok }) {
+	for _, c := range why.NewExplainer(v).Stuck(now, func(id string) bool { _, ok := workspaces[id]; return ok }) {
 		e := c.Execution
 		stuck[e.Workspace] = append(stuck[e.Workspace], apitype.StuckRun{Workspace: workspaces[e.Workspace].Name, RunID: e.Run, Since: max(e.CreatedAt, e.ExecuteAfter),
 			Reason: e.Module + "/" + e.Target + " " + c.Reason})
@@ -34,14 +36,14 @@ func addStuckRuns(doc *apitype.Diagnostics, v *state.View, workspaces map[string
 }
 
 func addScheduleProblems(doc *apitype.Diagnostics, v *state.View, workspaces map[string]apitype.Workspace, now int64) {
-	explainer := scheduler.NewScheduleExplainer(v)
+	explainer := schedules.NewScheduleExplainer(v)
 	doc.Stalled = []apitype.StalledSchedule{}
 	for _, id := range slices.Sorted(maps.Keys(workspaces)) {
 		ws := workspaces[id]
 		var stalled []*state.Schedule
 		var blocked []apitype.BlockedSchedule
 		for s := range v.Schedules(id) {
-			if scheduler.FindStall(v, s) != nil {
+			if schedules.FindStall(v, s) != nil {
 				stalled = append(stalled, s)
 			}
 			if ws.State == state.WorkspaceArchived || !s.Active() {
@@ -52,7 +54,7 @@ func addScheduleProblems(doc *apitype.Diagnostics, v *state.View, workspaces map
 			}
 		}
 		for _, s := range firstProblems(doc, "stalled", ws.Name, stalled) {
-			stall := scheduler.FindStall(v, s)
+			stall := schedules.FindStall(v, s)
 			doc.Stalled = append(doc.Stalled, apitype.StalledSchedule{Workspace: ws.Name, Name: s.Name, RunID: stall.Run.ID,
 				Since: stall.Run.CreatedAt, Text: explainer.Stalled(stall, now)})
 		}
@@ -67,8 +69,8 @@ func usedQuotas(v *state.View, workspaces map[string]apitype.Workspace, access s
 		if workspaces[id].State == state.WorkspaceArchived {
 			continue
 		}
-		for _, q := range scheduler.Quotas(v, id, scheduler.QuotaWarningPercent) {
-			var largest scheduler.Consumer
+		for _, q := range quotas.Quotas(v, id, quotas.QuotaWarningPercent) {
+			var largest quotas.Consumer
 			if id != "" || access.principal.CanAccessAll("") { // the mesh's consumer may be in any workspace
 				largest = q.LargestConsumer(v)
 			}

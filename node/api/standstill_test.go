@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/node/apitype"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/oklog/ulid/v2"
 )
 
@@ -15,7 +15,7 @@ func TestDiagnosticsGiveTheTotalOfLongLists(t *testing.T) {
 	m := newMemoryNode(t)
 	_, workspace := m.server(nil)
 	for i := range 45 {
-		m.must(&scheduler.SubmitRun{RequestID: ulid.Make().String(), Workspace: workspace, Module: "m", Target: fmt.Sprint("unserved", i)})
+		m.must(&core.SubmitRun{RequestID: ulid.Make().String(), Workspace: workspace, Module: "m", Target: fmt.Sprint("unserved", i)})
 	}
 	var doc apitype.Diagnostics
 	v := m.store.View()

@@ -14,7 +14,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/node/text/truncate"
 	"github.com/coflux-mesh/coflux/node/value/preview"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 const (
@@ -178,14 +179,14 @@ func newShortStep(v *state.View, run visibleRun, s *state.Step, queueReasons rea
 	if last != nil {
 		doc.Sent, doc.Client = s.Sent != nil, last.Session == state.ClientSession
 		for in := range v.EventWaitsByStep(s.ID(), last.Workspace) {
-			if scheduler.EventReceiver(v, in) != nil {
+			if core.EventReceiver(v, in) != nil {
 				doc.WaitsFor = append(doc.WaitsFor, in.Event.Key)
 			}
 		}
 	}
 	if s.Number == 1 && last != nil {
 		doc.RerunAt, doc.RerunBy = archive.RerunAt(v, last), archive.RerunBy(v, last)
-		doc.WaitedMs = archive.IdleTime(v, run.Run, max(run.CreatedAt, doc.RerunAt), scheduler.Last(v, last.ID()))
+		doc.WaitedMs = archive.IdleTime(v, run.Run, max(run.CreatedAt, doc.RerunAt), core.Last(v, last.ID()))
 	}
 	return doc
 }
@@ -220,8 +221,8 @@ func newShortAttempt(v *state.View, e *state.Execution, queueReasons reasons) ap
 	}
 	result := e.Result
 	if result != nil && result.Link != "" {
-		result = scheduler.Outcome(v, e.ID()) // nil while the linked execution is still running
-		last := scheduler.Last(v, e.ID())
+		result = core.Outcome(v, e.ID()) // nil while the linked execution is still running
+		last := core.Last(v, e.ID())
 		if doc.CleanupDeadline = cleanupDeadline(last); last != nil && last.CompletedAt > e.CompletedAt {
 			doc.ResultAt = last.CompletedAt
 		}
@@ -241,7 +242,7 @@ func newShortAttempt(v *state.View, e *state.Execution, queueReasons reasons) ap
 		doc.Error = newShortError(result.Error)
 	}
 	for in := range v.InputsByExecution(e.ID()) {
-		if in.Event == nil && !hasResponse(in) && scheduler.IsAwaited(v, in.ID()) {
+		if in.Event == nil && !hasResponse(in) && calls.IsAwaited(v, in.ID()) {
 			doc.Questions = append(doc.Questions, in.ID().String())
 		}
 	}

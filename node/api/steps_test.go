@@ -10,7 +10,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/storage/blob"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/google/go-cmp/cmp"
 	"github.com/oklog/ulid/v2"
 )
@@ -51,7 +52,7 @@ func TestStepSummariesSendOnlyChanges(t *testing.T) {
 		}
 		expect(true, map[string]string{"1": "running"})
 		call := func(n int64) string {
-			return m.must(&scheduler.SubmitStep{Session: "s1", Parent: a.ExecutionID, Number: n, Module: "m", Target: "task", Type: state.TypeTask}).ExecutionID
+			return m.must(&calls.SubmitStep{Session: "s1", Parent: a.ExecutionID, Number: n, Module: "m", Target: "task", Type: state.TypeTask}).ExecutionID
 		}
 		first := call(1)
 		call(2)
@@ -68,13 +69,13 @@ func TestStepSummariesIdentifyCallingAttempt(t *testing.T) {
 	t.Parallel()
 	m, s, w := newWatchFixture(t)
 	a := m.submit(w, "m", "flow")
-	first := m.must(&scheduler.SubmitStep{Session: "s1", Parent: a.ExecutionID, Number: 1, Module: "m", Target: "task", Type: state.TypeTask}).ExecutionID
+	first := m.must(&calls.SubmitStep{Session: "s1", Parent: a.ExecutionID, Number: 1, Module: "m", Target: "task", Type: state.TypeTask}).ExecutionID
 	m.finish("s1", first, state.Result{Type: state.ResultError, Error: &state.Error{Type: "E"}})
 	m.finish("s1", a.ExecutionID, state.Result{Type: state.ResultError, Error: &state.Error{Type: "E"}})
 	if resp := doRequest(s, "POST", "/api/rerun_step", `{"workspaceId": "`+w+`", "stepId": "`+a.RunID+`:1"}`); resp.Code != 200 {
 		t.Fatal(resp.Code, resp.Body)
 	}
-	m.must(&scheduler.SubmitStep{Session: "s1", Parent: a.RunID + ":1:2", Number: 1, Module: "m", Target: "task", Type: state.TypeTask})
+	m.must(&calls.SubmitStep{Session: "s1", Parent: a.RunID + ":1:2", Number: 1, Module: "m", Target: "task", Type: state.TypeTask})
 
 	var doc apitype.Steps
 	if err := json.Unmarshal(doRequest(s, "GET", "/topics/workspaces/"+w+"/runs/"+a.RunID+"/steps", "").Body.Bytes(), &doc); err != nil {
@@ -91,18 +92,18 @@ func TestStepSummariesIncludeDependenciesAssetsAndPriority(t *testing.T) {
 	t.Parallel()
 	m, s, w := newWatchFixture(t)
 	low := 0
-	a := m.must(&scheduler.SubmitRun{RequestID: ulid.Make().String(), Workspace: w, Module: "m", Target: "flow", Options: state.Options{Priority: &low}})
+	a := m.must(&core.SubmitRun{RequestID: ulid.Make().String(), Workspace: w, Module: "m", Target: "flow", Options: state.Options{Priority: &low}})
 	call := func(n int64, dependencies ...string) string {
 		value := state.Value{Data: []byte(`1`)}
 		for _, id := range dependencies {
 			value.References = append(value.References, state.Reference{Kind: state.KindExecution, ID: id})
 		}
-		return m.must(&scheduler.SubmitStep{Session: "s1", Parent: a.ExecutionID, Number: n, Module: "m", Target: "task", Type: state.TypeTask, Arguments: []state.Value{value}}).ExecutionID
+		return m.must(&calls.SubmitStep{Session: "s1", Parent: a.ExecutionID, Number: n, Module: "m", Target: "task", Type: state.TypeTask, Arguments: []state.Value{value}}).ExecutionID
 	}
 	first := call(1)
 	second := call(2, first)
 	call(3, first, second, first)
-	asset := m.must(&scheduler.PersistAsset{Session: "s1", Execution: first, Name: "plot", Count: 2, Size: 9, BlobKey: blob.KeyOf([]byte("list"))}).Asset.ID
+	asset := m.must(&core.PersistAsset{Session: "s1", Execution: first, Name: "plot", Count: 2, Size: 9, BlobKey: blob.KeyOf([]byte("list"))}).Asset.ID
 
 	var doc apitype.Steps
 	if err := json.Unmarshal(doRequest(s, "GET", "/topics/workspaces/"+w+"/runs/"+a.RunID+"/steps", "").Body.Bytes(), &doc); err != nil {
@@ -132,11 +133,11 @@ func TestStepSummariesIncludeDependenciesAssetsAndPriority(t *testing.T) {
 func TestStepSummariesReplacePrecedingFailure(t *testing.T) {
 	t.Parallel()
 	m, s, w := newWatchFixture(t)
-	a := m.must(&scheduler.SubmitRun{RequestID: ulid.Make().String(), Workspace: w, Module: "m", Target: "flow", Options: state.Options{Memo: true}})
+	a := m.must(&core.SubmitRun{RequestID: ulid.Make().String(), Workspace: w, Module: "m", Target: "flow", Options: state.Options{Memo: true}})
 	failure := state.Result{Type: state.ResultError, Error: &state.Error{Type: "E"}}
 	failThreeCalls := func(parent string) {
 		for n := range int64(3) {
-			m.finish("s1", m.must(&scheduler.SubmitStep{Session: "s1", Parent: parent, Number: n + 1, Module: "m", Target: "task", Type: state.TypeTask}).ExecutionID, failure)
+			m.finish("s1", m.must(&calls.SubmitStep{Session: "s1", Parent: parent, Number: n + 1, Module: "m", Target: "task", Type: state.TypeTask}).ExecutionID, failure)
 		}
 		m.finish("s1", parent, failure)
 	}

@@ -7,7 +7,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 func newStreamSummary(v *state.View, s *state.Stream) apitype.StreamFacts {
@@ -42,7 +42,7 @@ func (s *Server) showStream(w http.ResponseWriter, r *http.Request, params *apit
 		return nil, notFound("stream", name)
 	}
 	doc := apitype.Stream{StreamFacts: newStreamSummary(v, stream), Writer: newExecRef(v, stream.Writer().String(), "", ""), Items: []*apitype.ValueDoc{}}
-	if ending := scheduler.StreamEnding(v, stream); ending != nil && ending.Error != nil {
+	if ending := core.StreamEnding(v, stream); ending != nil && ending.Error != nil {
 		e := newErrorDoc(ending.Error)
 		doc.Error = &e
 	}
@@ -68,7 +68,7 @@ func (s *Server) showStream(w http.ResponseWriter, r *http.Request, params *apit
 // except those internal to the Python package.
 func newCheckpointDocs(v *state.View, e *state.Execution) map[string]*apitype.ValueDoc {
 	docs := map[string]*apitype.ValueDoc{}
-	for _, c := range scheduler.Checkpoints(v, e) {
+	for _, c := range core.Checkpoints(v, e) {
 		if !strings.HasPrefix(c.Name, "_") {
 			docs[c.Name] = newValueDoc(v, c.Value)
 		}

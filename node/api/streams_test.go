@@ -11,7 +11,8 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/google/go-cmp/cmp"
 )
 
@@ -20,11 +21,11 @@ func TestShowStream(t *testing.T) {
 	t.Parallel()
 	m, s, w := newWatchFixture(t)
 	a := m.submit(w, "m", "flow")
-	id := m.must(&scheduler.OpenStream{Session: "s1", Execution: a.ExecutionID}).Stream
+	id := m.must(&core.OpenStream{Session: "s1", Execution: a.ExecutionID}).Stream
 	write := func(items int, ending *state.StreamEnd) {
 		v := m.store.View()
 		parsed, _ := state.ParseStreamID(id)
-		r := &scheduler.WriteStream{Session: "s1", Execution: a.ExecutionID, First: v.StreamLength(parsed), Ending: ending}
+		r := &core.WriteStream{Session: "s1", Execution: a.ExecutionID, First: v.StreamLength(parsed), Ending: ending}
 		for n := range items {
 			r.Items = append(r.Items, state.Value{Data: fmt.Append(nil, r.First+int64(n))})
 		}
@@ -92,16 +93,16 @@ func TestStepsShowStreams(t *testing.T) {
 			}
 		}
 		expect()
-		m.must(&scheduler.OpenStream{Session: "s1", Execution: a.ExecutionID})
+		m.must(&core.OpenStream{Session: "s1", Execution: a.ExecutionID})
 		expect("open")
-		m.must(&scheduler.OpenStream{Session: "s1", Execution: a.ExecutionID, Position: 1})
+		m.must(&core.OpenStream{Session: "s1", Execution: a.ExecutionID, Position: 1})
 		expect("open", "open")
-		m.must(&scheduler.SaveCheckpoints{Session: "s1", Execution: a.ExecutionID, Writes: []scheduler.CheckpointWrite{
+		m.must(&calls.SaveCheckpoints{Session: "s1", Execution: a.ExecutionID, Writes: []core.CheckpointWrite{
 			{Name: "page", Value: &state.Value{Data: []byte("7")}}, {Name: "_cursor", Value: &state.Value{Data: []byte("1")}}}})
 		m.finish("s1", a.ExecutionID, state.Result{Type: state.ResultValue, Value: &state.Value{Data: []byte("1")}})
 		expect("open", "open")
 		time.Sleep(time.Second)
-		m.must(&scheduler.WriteStream{Session: "s1", Execution: a.ExecutionID, Items: []state.Value{{Data: []byte("5")}}, Ending: &state.StreamEnd{Reason: "complete"}})
+		m.must(&core.WriteStream{Session: "s1", Execution: a.ExecutionID, Items: []state.Value{{Data: []byte("5")}}, Ending: &state.StreamEnd{Reason: "complete"}})
 		expect("complete", "open")
 
 		var doc apitype.StepDoc

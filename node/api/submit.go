@@ -11,13 +11,13 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/code/definition"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // submission is the body of submit_workflow, with arguments in the executor format. If named is
 // non-nil, even if empty, the workflow must be registered.
 type submission struct {
-	scheduler.SubmitRun
+	core.SubmitRun
 	positional    []bind.Argument
 	named         map[string]bind.Argument
 	reloaded      bool // the workflow was just re-registered
@@ -56,8 +56,8 @@ func (s *Server) submitWorkflow(w http.ResponseWriter, r *http.Request, b *field
 	}
 	principal := PrincipalFromContext(r.Context())
 	for _, a := range arguments {
-		if a.RunsCode() && !principal.Allows(scheduler.RoleWorker) {
-			return nil, &apitype.Error{Code: scheduler.CodeForbidden, Message: "an argument is a Python object, which can run arbitrary code when it is read: this requires the role worker, but " + principal.String() + " has the role " + principal.Role,
+		if a.RunsCode() && !principal.Allows(core.RoleWorker) {
+			return nil, &apitype.Error{Code: core.CodeForbidden, Message: "an argument is a Python object, which can run arbitrary code when it is read: this requires the role worker, but " + principal.String() + " has the role " + principal.Role,
 				Hint: "pass numbers, strings, lists and dicts, or use a token with the role worker"}
 		}
 		v, err := s.storeArgument(r.Context(), a)
@@ -96,7 +96,7 @@ func parseSubmission(b *fields.Object, req *apitype.SubmitWorkflowRequest) (*sub
 		b.RequiredString("workspaceId", fields.PlainText, fields.MaxName)
 	}
 	sub := &submission{
-		SubmitRun: scheduler.SubmitRun{RequestID: req.RequestID, Workspace: req.WorkspaceID, Module: req.Module, Target: req.Target,
+		SubmitRun: core.SubmitRun{RequestID: req.RequestID, Workspace: req.WorkspaceID, Module: req.Module, Target: req.Target,
 			IdempotencyKey: req.IdempotencyKey, At: req.At, Labels: req.Labels, Refresh: parseRefresh(req.Refresh)},
 		positional: bind.ParseList(b, req.Arguments),
 		named:      bind.ParseNamed(b, req.NamedArguments),
@@ -104,7 +104,7 @@ func parseSubmission(b *fields.Object, req *apitype.SubmitWorkflowRequest) (*sub
 	if sub.named == nil && slices.ContainsFunc(sub.positional, bind.Argument.IsTyped) { // a typed argument's meaning depends on its parameter
 		sub.named = map[string]bind.Argument{}
 	}
-	sub.Options, sub.Given = definition.ParseOptions(b, req), scheduler.ExplicitOptions(b.Names())
+	sub.Options, sub.Given = definition.ParseOptions(b, req), core.ExplicitOptions(b.Names())
 	if err := b.Err(); err != nil {
 		return nil, err
 	}
@@ -138,7 +138,7 @@ func (s *Server) cancelExecution(w http.ResponseWriter, r *http.Request, req *ap
 	if err := s.checkWorkspace(ctx, r, workspace); err != nil {
 		return nil, err
 	}
-	if _, err := s.decideAsCaller(w, r, &scheduler.Cancel{Workspace: workspace, Execution: execution, Force: req.Force}); err != nil {
+	if _, err := s.decideAsCaller(w, r, &core.Cancel{Workspace: workspace, Execution: execution, Force: req.Force}); err != nil {
 		return nil, err
 	}
 	return &struct{}{}, nil

@@ -9,7 +9,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/google/go-cmp/cmp"
 	"github.com/oklog/ulid/v2"
 )
@@ -105,7 +106,7 @@ func TestSpawnedRuns(t *testing.T) {
 	s, w := m.server(nil)
 	m.openSession("sess1", "n1", "alpha", workflowTarget("m", "t"))
 	caller := submit(t, s, map[string]any{"workspaceId": w, "module": "m", "target": "t", "arguments": [][]string{}})
-	call := m.must(&scheduler.SubmitStep{Session: "sess1", Parent: caller.ExecutionID, Number: 1, Module: "m", Target: "t", Type: state.TypeWorkflow})
+	call := m.must(&calls.SubmitStep{Session: "sess1", Parent: caller.ExecutionID, Number: 1, Module: "m", Target: "t", Type: state.TypeWorkflow})
 	id, _ := state.ParseExecutionID(call.ExecutionID)
 	root := m.store.View().Execution(id).Result.Link
 	doc := doRequest(s, "GET", "/topics/workspaces/"+w+"/runs/"+caller.RunID, "").Body.String()
@@ -139,7 +140,7 @@ func TestSubmitDeferred(t *testing.T) {
 	if got := result(); got != ref+`null}` {
 		t.Error(got)
 	}
-	m.must(&scheduler.Cancel{Workspace: w, Execution: second.ExecutionID})
+	m.must(&core.Cancel{Workspace: w, Execution: second.ExecutionID})
 	if got := result(); !strings.HasPrefix(got, ref+`{"type":"cancelled"`) {
 		t.Error(got)
 	}
@@ -208,7 +209,7 @@ func TestRerun(t *testing.T) {
 	m := newMemoryNode(t)
 	s, w := m.server(nil)
 	got := submit(t, s, map[string]any{"workspaceId": w, "module": "m", "target": "t", "arguments": [][]string{}})
-	m.must(&scheduler.Cancel{Workspace: w, Execution: got.ExecutionID})
+	m.must(&core.Cancel{Workspace: w, Execution: got.ExecutionID})
 	body := `{"workspaceId":"` + w + `","stepId":"` + got.StepID + `"}`
 	checkRefusal(t, doRequest(s, "POST", "/api/rerun_step", body, "X-Project", "acme"), 404, "not_found", nil)
 	checkRefusal(t, doRequest(s, "POST", "/api/rerun_step", `{}`), 400, "bad_request", details{"workspaceId": "required", "stepId": "required"})

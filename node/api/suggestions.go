@@ -8,7 +8,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/text/suggest"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // missingHint returns advice about a workflow that is not registered, or "" if there is none.
@@ -58,7 +58,7 @@ func (s *Server) workflowNotFound(v *state.View, workspace, module, target strin
 // its workflows, or "" if there is none.
 func startingWorker(v *state.View, workspace string) string {
 	for s := range v.SessionsByWorkspace(workspace) {
-		if strings.HasPrefix(s.Node, scheduler.WorkerPrefix) && s.State != state.SessionLost && len(s.Targets) == 0 && v.Time()-s.OpenedAt < registrationGracePeriod.Milliseconds() {
+		if strings.HasPrefix(s.Node, core.WorkerPrefix) && s.State != state.SessionLost && len(s.Targets) == 0 && v.Time()-s.OpenedAt < registrationGracePeriod.Milliseconds() {
 			return "worker " + s.NodeName
 		}
 	}

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/node/apitype"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 func TestWorkflowSuggestions(t *testing.T) {
@@ -36,7 +36,7 @@ func TestWorkflowSuggestions(t *testing.T) {
 	if resp := doRequest(s, "GET", "/topics/workspaces/"+w+"/workflows/shop.late/ship", ""); resp.Code != 503 || !strings.Contains(resp.Body.String(), "the node alpha is still importing module shop.late") {
 		t.Errorf("%d %s", resp.Code, resp.Body)
 	}
-	m.openSession("s9", scheduler.WorkerPrefix+"9", "gpu-box") // a worker opens its session before it declares any targets
+	m.openSession("s9", core.WorkerPrefix+"9", "gpu-box") // a worker opens its session before it declares any targets
 	if resp := doRequest(s, "GET", "/topics/workspaces/"+w+"/workflows/new/flow", ""); resp.Code != 503 || !strings.Contains(resp.Body.String(), "worker gpu-box is still importing module new") {
 		t.Errorf("%d %s", resp.Code, resp.Body)
 	}

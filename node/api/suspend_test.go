@@ -5,7 +5,8 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // TestSuspension checks that a suspended execution gets a successor attempt, that the queue shows
@@ -16,8 +17,8 @@ func TestSuspension(t *testing.T) {
 	s, w := m.server(nil)
 	m.openSession("s1", "n1", "alpha", workflowTarget("m", "t"))
 	got := submit(t, s, map[string]any{"workspaceId": w, "module": "m", "target": "t", "arguments": [][]string{}})
-	child := m.must(&scheduler.SubmitStep{Session: "s1", Parent: got.ExecutionID, Number: 1, Module: "m", Target: "other", Type: state.TypeTask}).ExecutionID
-	m.must(&scheduler.Suspend{Session: "s1", Execution: got.ExecutionID, Handles: []state.Reference{{Kind: state.KindExecution, ID: child}}})
+	child := m.must(&calls.SubmitStep{Session: "s1", Parent: got.ExecutionID, Number: 1, Module: "m", Target: "other", Type: state.TypeTask}).ExecutionID
+	m.must(&core.Suspend{Session: "s1", Execution: got.ExecutionID, Handles: []state.Reference{{Kind: state.KindExecution, ID: child}}})
 	doc := doRequest(s, "GET", "/topics/workspaces/"+w+"/runs/"+got.RunID, "").Body.String()
 	if !strings.Contains(doc, `"result":{"type":"suspended","createdBy":null,"successor":2}`) {
 		t.Error(doc)
@@ -30,7 +31,7 @@ func TestSuspension(t *testing.T) {
 	if doc := doRequest(s, "GET", await, "").Body.String(); !strings.Contains(doc, `"done":false`) {
 		t.Error(doc)
 	}
-	m.must(&scheduler.Cancel{Workspace: w, Execution: child})
+	m.must(&core.Cancel{Workspace: w, Execution: child})
 	queue = doRequest(s, "GET", "/topics/workspaces/"+w+"/queue", "").Body.String()
 	if !strings.Contains(queue, `"dependencies":[]`) {
 		t.Error(queue)

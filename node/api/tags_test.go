@@ -6,7 +6,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/google/go-cmp/cmp"
 )
 
@@ -15,7 +15,7 @@ func TestTags(t *testing.T) {
 	t.Parallel()
 	m := newMemoryNode(t)
 	s, w := m.server(nil)
-	m.must(&scheduler.OpenSession{Session: "s1", Project: "default", Workspace: "default", Node: "n1", NodeName: "alpha", Boot: "1",
+	m.must(&core.OpenSession{Session: "s1", Project: "default", Workspace: "default", Node: "n1", NodeName: "alpha", Boot: "1",
 		Slots: 4, Targets: []state.DeclaredTarget{workflowTarget("m", "t")}, Provides: state.Tags{"region": {"eu"}}, Accepts: state.Tags{"disk": {"ssd"}}})
 	got := submit(t, s, map[string]any{"workspaceId": w, "module": "m", "target": "t", "arguments": [][]string{},
 		"requires": map[string]any{"gpu": true, "cpu": false, "region": "eu", "disk": []string{"ssd", "nvme"}, "off": []string{}}})
@@ -48,7 +48,7 @@ func TestTags(t *testing.T) {
 	if s := sessions["s1"]; cmp.Diff(map[string][]string{"node": {"alpha"}, "region": {"eu"}}, s.Provides) != "" || cmp.Diff(map[string][]string{"disk": {"ssd"}}, s.Accepts) != "" {
 		t.Errorf("%+v", s)
 	}
-	m.must(&scheduler.UpdateSession{Session: "s1", Targets: []state.DeclaredTarget{workflowTarget("m", "t")}})
+	m.must(&core.UpdateSession{Session: "s1", Targets: []state.DeclaredTarget{workflowTarget("m", "t")}})
 	if s := m.store.View().Session("s1"); cmp.Diff(state.Tags{"node": {"alpha"}, "region": {"eu"}}, s.Provides) != "" {
 		t.Error("an update removed the tags")
 	}
@@ -58,12 +58,12 @@ func TestTags(t *testing.T) {
 func TestSameNodeTagShowsNodeName(t *testing.T) {
 	t.Parallel()
 	m := newMemoryNode(t)
-	m.must(&scheduler.OpenSession{Session: "s1", Project: "default", Workspace: "default", Node: "01ABC", NodeName: "alpha one", Boot: "1", Slots: 4})
+	m.must(&core.OpenSession{Session: "s1", Project: "default", Workspace: "default", Node: "01ABC", NodeName: "alpha one", Boot: "1", Slots: 4})
 	view := m.store.View()
 	for _, c := range []struct{ required, want state.Tags }{
 		{nil, state.Tags{}},
 		{state.Tags{"gpu": {"a"}}, state.Tags{"gpu": {"a"}}},
-		{state.Tags{"gpu": {"a"}, scheduler.SameNode: {"01ABC"}}, state.Tags{"gpu": {"a"}, "node": {"alpha-one"}}},
+		{state.Tags{"gpu": {"a"}, core.SameNode: {"01ABC"}}, state.Tags{"gpu": {"a"}, "node": {"alpha-one"}}},
 	} {
 		if diff := cmp.Diff(map[string][]string(c.want), requiredTags(view, c.required)); diff != "" {
 			t.Error(diff)

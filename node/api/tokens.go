@@ -9,7 +9,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/trust"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/auth"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // tokens lists the valid tokens that the caller could have created.
@@ -21,7 +22,7 @@ func (s *Server) tokens(w http.ResponseWriter, r *http.Request) (map[string]apit
 	return tokensDoc(snap.View, PrincipalFromContext(r.Context()), time.Now().UnixMilli()), nil
 }
 
-func tokensDoc(v *state.View, principal scheduler.Principal, now int64) map[string]apitype.Token {
+func tokensDoc(v *state.View, principal core.Principal, now int64) map[string]apitype.Token {
 	doc := map[string]apitype.Token{}
 	for t := range v.Tokens() {
 		if !t.Valid(now) || slices.ContainsFunc(t.Workspaces, func(p string) bool { return !principal.CanAccess(t.Project, p) }) {
@@ -42,7 +43,7 @@ func tokensDoc(v *state.View, principal scheduler.Principal, now int64) map[stri
 // caller's own, except the role, which defaults to "submit".
 func (s *Server) createToken(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.CreateTokenRequest) (*apitype.CreateTokenResponse, error) {
 	principal := PrincipalFromContext(r.Context())
-	q := &scheduler.CreateToken{Name: req.Name, Role: scheduler.RoleSubmit, Project: principal.Project, Workspaces: slices.Clone(principal.Workspaces)}
+	q := &auth.CreateToken{Name: req.Name, Role: core.RoleSubmit, Project: principal.Project, Workspaces: slices.Clone(principal.Workspaces)}
 	if b.Has("role") {
 		q.Role = req.Role
 	}
@@ -74,7 +75,7 @@ func (s *Server) createToken(w http.ResponseWriter, r *http.Request, b *fields.O
 }
 
 func (s *Server) revokeToken(w http.ResponseWriter, r *http.Request, req *apitype.RevokeTokenRequest) error {
-	q := &scheduler.RevokeToken{Token: req.ExternalID}
+	q := &auth.RevokeToken{Token: req.ExternalID}
 	if _, err := s.decideAsCaller(w, r, q); err != nil {
 		return err
 	}

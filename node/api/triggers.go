@@ -11,7 +11,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/node/wire"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/triggers"
 )
 
 // Poller is the part of the leader that schedules trigger polls on agents.
@@ -61,7 +62,7 @@ func newTriggerDocs(v *state.View, workspace, nameFilter string, polls map[strin
 		}
 		entry := newTriggerDoc(t, polls[t.Name()])
 		entry.Succeeds = predecessors[t.Name()]
-		entry.ExpectedBy, entry.Overdue = scheduler.ExpectedBy(v, t, time.Now().UnixMilli())
+		entry.ExpectedBy, entry.Overdue = triggers.ExpectedBy(v, t, time.Now().UnixMilli())
 		doc[t.Name()] = entry
 	}
 	return doc
@@ -126,17 +127,17 @@ func describeSource(s *state.Source) string {
 }
 
 func (s *Server) pauseTrigger(w http.ResponseWriter, r *http.Request, req *apitype.TriggerRequest) error {
-	q := &scheduler.PauseTrigger{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name}
+	q := &triggers.PauseTrigger{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name}
 	return s.changeWorkspace(w, r, q.Workspace, q, &q.RequestID)
 }
 
 func (s *Server) resumeTrigger(w http.ResponseWriter, r *http.Request, req *apitype.TriggerRequest) error {
-	q := &scheduler.PauseTrigger{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name, Resume: true}
+	q := &triggers.PauseTrigger{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name, Resume: true}
 	return s.changeWorkspace(w, r, q.Workspace, q, &q.RequestID)
 }
 
 func (s *Server) forgetTrigger(w http.ResponseWriter, r *http.Request, req *apitype.TriggerRequest) error {
-	q := &scheduler.ResetTrigger{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name}
+	q := &triggers.ResetTrigger{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name}
 	return s.changeWorkspace(w, r, q.Workspace, q, &q.RequestID)
 }
 
@@ -154,7 +155,7 @@ func (s *Server) readPollRequest(w http.ResponseWriter, r *http.Request, b *fiel
 	t := snap.View.Trigger(workspace, name)
 	switch {
 	case t == nil || t.Removed:
-		return nil, nil, scheduler.TriggerNotFound(name)
+		return nil, nil, triggers.TriggerNotFound(name)
 	case t.Source.Kind == state.SourceFinished:
 		return nil, nil, invalid("name", "invalid", "trigger "+name+" does not poll: it starts when a run of "+strings.Join(t.Source.What, " or ")+" ends")
 	}
@@ -169,7 +170,7 @@ func (s *Server) pollTrigger(w http.ResponseWriter, r *http.Request, b *fields.O
 		return err
 	}
 	if t.Paused {
-		return &apitype.Error{Code: scheduler.CodeBadRequest, Message: "trigger " + t.Name() + " is paused", Hint: "resume it, or test it to see what it would find"}
+		return &apitype.Error{Code: core.CodeBadRequest, Message: "trigger " + t.Name() + " is paused", Hint: "resume it, or test it to see what it would find"}
 	}
 	poller.PollSoon(t.Workspace, t.Name())
 	return nil

@@ -10,7 +10,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/secret/mask"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // unmaskResult returns a result as a calling task would receive it.
@@ -33,11 +33,11 @@ func (s *Server) unmaskResult(w http.ResponseWriter, r *http.Request, req *apity
 		return nil, notFound("execution", req.ExecutionID)
 	}
 	if e.Workspace != req.WorkspaceID { // the caller may be allowed only to read it
-		return nil, &apitype.Error{Code: scheduler.CodeForbidden, Message: "the result of " + req.ExecutionID + " belongs to another workspace", Hint: "select that workspace to unmask it"}
+		return nil, &apitype.Error{Code: core.CodeForbidden, Message: "the result of " + req.ExecutionID + " belongs to another workspace", Hint: "select that workspace to unmask it"}
 	}
-	outcome := scheduler.Outcome(v, e.ID())
+	outcome := core.Outcome(v, e.ID())
 	if outcome == nil {
-		return &apitype.AwaitedRun{Status: runStatus(scheduler.Last(v, e.ID()))}, nil
+		return &apitype.AwaitedRun{Status: runStatus(core.Last(v, e.ID()))}, nil
 	}
 	result := *outcome
 	if result.Value, err = s.unmaskValue(r.Context(), result.Value); err != nil {
@@ -63,7 +63,7 @@ func (s *Server) unmaskValue(ctx context.Context, value *state.Value) (*state.Va
 	}
 	plaintext, err := s.UnsealValue(sealed)
 	if err != nil {
-		return nil, &apitype.Error{Code: scheduler.CodeBadRequest, Message: "the result cannot be decrypted: " + err.Error(), Hint: "rerun its step"}
+		return nil, &apitype.Error{Code: core.CodeBadRequest, Message: "the result cannot be decrypted: " + err.Error(), Hint: "rerun its step"}
 	}
 	var original mask.Original
 	if err := json.Unmarshal([]byte(plaintext), &original); err != nil {

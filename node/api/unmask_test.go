@@ -7,7 +7,8 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/api/audit"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 )
 
 func TestUnmaskResult(t *testing.T) {
@@ -16,7 +17,7 @@ func TestUnmaskResult(t *testing.T) {
 	open, w := m.server(nil)
 	log := openAudit(t)
 	s := m.serve(Config{Logger: open.Logger, NeedsToken: true, Audit: log, UnsealValue: func(sealed []byte) (string, error) { return string(sealed), nil }})
-	derived := m.must(&scheduler.CreateWorkspace{Project: "default", Name: "derived", Base: w}).WorkspaceID
+	derived := m.must(&workspaces.CreateWorkspace{Project: "default", Name: "derived", Base: w}).WorkspaceID
 	m.openSession("s1", "n1", "alpha", workflowTarget("m", "flow"))
 	run := m.submit(w, "m", "flow")
 	sealed := &state.Value{Data: []byte(`{"text":"correct-horse","secrets":["correct-horse","unrelated"]}`)}
@@ -26,15 +27,15 @@ func TestUnmaskResult(t *testing.T) {
 		role, scope, workspace, id string
 		status                     int
 	}{
-		{scheduler.RoleWorker, "default", w, run.RunID, 200},
-		{scheduler.RoleAdmin, "*", w, run.ExecutionID, 200},
-		{scheduler.RoleRead, "*", w, run.RunID, 403},
-		{scheduler.RoleSubmit, "*", w, run.RunID, 403},
-		{scheduler.RoleOperate, "*", w, run.RunID, 403},
-		{scheduler.RoleWorker, "derived", derived, run.RunID, 403},
-		{scheduler.RoleWorker, "derived", w, run.RunID, 403},
-		{scheduler.RoleWorker, "*", w, run.RunID + ":9:1", 404},
-		{scheduler.RoleWorker, "*", w, run.RunID + ":x", 404},
+		{core.RoleWorker, "default", w, run.RunID, 200},
+		{core.RoleAdmin, "*", w, run.ExecutionID, 200},
+		{core.RoleRead, "*", w, run.RunID, 403},
+		{core.RoleSubmit, "*", w, run.RunID, 403},
+		{core.RoleOperate, "*", w, run.RunID, 403},
+		{core.RoleWorker, "derived", derived, run.RunID, 403},
+		{core.RoleWorker, "derived", w, run.RunID, 403},
+		{core.RoleWorker, "*", w, run.RunID + ":9:1", 404},
+		{core.RoleWorker, "*", w, run.RunID + ":x", 404},
 	} {
 		token, _ := m.token(c.role, 0, c.scope)
 		reply := doRequest(s, "POST", "/api/unmask_result", fmt.Sprintf(`{"workspaceId":%q,"executionId":%q}`, c.workspace, c.id), "Authorization", "Bearer "+token)

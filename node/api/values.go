@@ -8,7 +8,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/triggers"
 )
 
 func (s *Server) valueFormats(_ http.ResponseWriter, r *http.Request) (apitype.ValueFormats, error) {
@@ -28,10 +29,10 @@ func newActor(v *state.View, creator string) *apitype.Actor {
 		return nil
 	}
 	name := archive.Creator(v, creator)
-	if user, ok := scheduler.CreatorUser(creator); ok {
+	if user, ok := core.CreatorUser(creator); ok {
 		return &apitype.Actor{Type: "user", ExternalID: user, Name: name}
 	}
-	if hook, ok := scheduler.ParseWebhookCreator(creator); ok {
+	if hook, ok := triggers.ParseWebhookCreator(creator); ok {
 		return &apitype.Actor{Type: "webhook", ExternalID: hook, Name: name}
 	}
 	return &apitype.Actor{Type: "token", ExternalID: creator, Name: name}
@@ -116,7 +117,7 @@ func newResultDoc(v *state.View, r *state.Result) any {
 	case state.ResultDeferred, state.ResultCached, state.ResultSpawned:
 		out := apitype.LinkedResult{Type: name, Execution: newExecRef(v, r.Link, "", "")}
 		if id, ok := state.ParseExecutionID(r.Link); ok {
-			out.Result = newResultDoc(v, scheduler.Outcome(v, id))
+			out.Result = newResultDoc(v, core.Outcome(v, id))
 		}
 		return out
 	case state.ResultCancelled:

@@ -11,7 +11,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/node/value/preview"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // variables serves the variables of a workspace that have a value or a lock, by name.
@@ -48,7 +48,7 @@ func (s *Server) variable(w http.ResponseWriter, r *http.Request) (*apitype.Stat
 	if err != nil {
 		return nil, err
 	}
-	if err := scheduler.CheckVariableName(name); err != nil {
+	if err := core.CheckVariableName(name); err != nil {
 		return nil, err
 	}
 	v := snap.View
@@ -134,15 +134,15 @@ func (s *Server) setVariable(w http.ResponseWriter, r *http.Request, b *fields.O
 	if err := s.checkWorkspace(ctx, r, req.WorkspaceID); err != nil {
 		return err
 	}
-	if principal := PrincipalFromContext(r.Context()); a.RunsCode() && !principal.Allows(scheduler.RoleWorker) {
-		return &apitype.Error{Code: scheduler.CodeForbidden, Message: "the value is a Python object, which can run arbitrary code when it is read: this also requires the permissions of the role worker, but " + principal.String() + " has the role " + principal.Role,
+	if principal := PrincipalFromContext(r.Context()); a.RunsCode() && !principal.Allows(core.RoleWorker) {
+		return &apitype.Error{Code: core.CodeForbidden, Message: "the value is a Python object, which can run arbitrary code when it is read: this also requires the permissions of the role worker, but " + principal.String() + " has the role " + principal.Role,
 			Hint: "pass a value that JSON can represent, or use a token with the admin role"}
 	}
 	value, err := s.storeArgument(r.Context(), a)
 	if err != nil {
 		return err
 	}
-	q := &scheduler.SetVariable{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name, Value: value}
+	q := &core.SetVariable{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name, Value: value}
 	return s.changeWorkspace(w, r, q.Workspace, q, &q.RequestID)
 }
 
@@ -154,20 +154,20 @@ func (s *Server) restoreVariable(w http.ResponseWriter, r *http.Request, req *ap
 	if err != nil {
 		return err
 	}
-	if err := scheduler.CheckVariableName(req.Name); err != nil {
+	if err := core.CheckVariableName(req.Name); err != nil {
 		return err
 	}
 	for x := range snap.View.VariableHistory(req.WorkspaceID, req.Name) {
 		if x.Version == req.Version && x.Value != nil {
-			q := &scheduler.SetVariable{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name, Value: *x.Value}
+			q := &core.SetVariable{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name, Value: *x.Value}
 			return s.changeWorkspace(w, r, q.Workspace, q, &q.RequestID)
 		}
 	}
-	return &apitype.Error{Code: scheduler.CodeNotFound, Message: "the history of state " + req.Name + " has no value with version " + strconv.FormatInt(req.Version, 10),
+	return &apitype.Error{Code: core.CodeNotFound, Message: "the history of state " + req.Name + " has no value with version " + strconv.FormatInt(req.Version, 10),
 		Hint: "'coflux state history' lists the retained versions"}
 }
 
 func (s *Server) deleteVariable(w http.ResponseWriter, r *http.Request, req *apitype.DeleteStateRequest) error {
-	q := &scheduler.DeleteVariable{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name}
+	q := &core.DeleteVariable{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name}
 	return s.changeWorkspace(w, r, q.Workspace, q, &q.RequestID)
 }

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/node/apitype"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 func fetchState[T any](t *testing.T, s *Server, workspace, path string) (doc T) {
@@ -79,10 +79,10 @@ func TestStateRolesAndAudit(t *testing.T) {
 		role, value string
 		want        int
 	}{
-		{scheduler.RoleSubmit, `"value":1`, http.StatusForbidden},
-		{scheduler.RoleOperate, pickle, http.StatusForbidden},
-		{scheduler.RoleAdmin, pickle, http.StatusNoContent},
-		{scheduler.RoleOperate, `"value":1`, http.StatusNoContent},
+		{core.RoleSubmit, `"value":1`, http.StatusForbidden},
+		{core.RoleOperate, pickle, http.StatusForbidden},
+		{core.RoleAdmin, pickle, http.StatusNoContent},
+		{core.RoleOperate, `"value":1`, http.StatusNoContent},
 	} {
 		token, _ := m.token(tt.role, 0, "*")
 		if resp := doRequest(s, "POST", "/api/set_state", `{"workspaceId":"`+w+`","name":"count",`+tt.value+`}`, "Authorization", "Bearer "+token); resp.Code != tt.want {

@@ -14,7 +14,8 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/google/go-cmp/cmp"
 )
 
@@ -143,13 +144,13 @@ func TestRunStreamSendsOnlyChanges(t *testing.T) {
 		}
 		expect(map[string]string{"1": "alpha"})
 		call := func(n int64) string {
-			return m.must(&scheduler.SubmitStep{Session: "s1", Parent: a.ExecutionID, Number: n, Module: "m", Target: "task", Type: state.TypeTask}).ExecutionID
+			return m.must(&calls.SubmitStep{Session: "s1", Parent: a.ExecutionID, Number: n, Module: "m", Target: "task", Type: state.TypeTask}).ExecutionID
 		}
 		first, second := call(1), call(2)
 		expect(map[string]string{"1": "alpha child child", "2": "alpha", "3": "alpha"})
 		m.finish("s1", first, state.Result{Type: state.ResultTimeout})
 		expect(map[string]string{"2": "alpha timeout"})
-		m.must(&scheduler.AddDependency{Session: "s1", Execution: a.ExecutionID, On: []string{second}})
+		m.must(&calls.AddDependency{Session: "s1", Execution: a.ExecutionID, On: []string{second}})
 		expect(map[string]string{"1": "alpha child child dep"})
 		m.submit(w, "m", "flow") // another run causes no event
 		time.Sleep(20 * time.Second)
@@ -175,7 +176,7 @@ func TestStreamCoalescesChanges(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		c, done := openEventStream(ctx, s, "/topics/workspaces/"+w+"/runs/"+a.RunID)
 		for n := range int64(200) {
-			m.must(&scheduler.SubmitStep{Session: "s1", Parent: a.ExecutionID, Number: n + 1, Module: "m", Target: "task", Type: state.TypeTask})
+			m.must(&calls.SubmitStep{Session: "s1", Parent: a.ExecutionID, Number: n + 1, Module: "m", Target: "task", Type: state.TypeTask})
 			time.Sleep(time.Millisecond)
 		}
 		time.Sleep(time.Second)
@@ -266,7 +267,7 @@ func TestAwaitRun(t *testing.T) {
 			t.Errorf("zero timeout: %+v after %s", doc, time.Since(start))
 		}
 		time.AfterFunc(1700*time.Millisecond, func() {
-			m.must(&scheduler.Cancel{Workspace: w, Execution: a.ExecutionID})
+			m.must(&core.Cancel{Workspace: w, Execution: a.ExecutionID})
 		})
 		start = time.Now()
 		if doc := await(""); !doc.Done || doc.Result.Type != "cancelled" || time.Since(start) != 1700*time.Millisecond {
@@ -394,7 +395,7 @@ func TestWideRunsAreSentInBatches(t *testing.T) {
 		m, s, w := newWatchFixture(t)
 		a := m.submit(w, "m", "flow")
 		for n := range int64(eventSteps) {
-			m.must(&scheduler.SubmitStep{Session: "s1", Parent: a.ExecutionID, Number: n + 1, Module: "m", Target: "task", Type: state.TypeTask})
+			m.must(&calls.SubmitStep{Session: "s1", Parent: a.ExecutionID, Number: n + 1, Module: "m", Target: "task", Type: state.TypeTask})
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		c, done := openEventStream(ctx, s, "/topics/workspaces/"+w+"/runs/"+a.RunID)

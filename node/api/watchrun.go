@@ -9,7 +9,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // runStreamFormat defines how a stream encodes the steps of a run.
@@ -196,7 +196,7 @@ func (w *runWatch) scan(v *state.View) ([]*state.Step, *state.Watch) {
 // checkLinked marks the step of a linked execution as dirty once the execution's outcome becomes
 // available.
 func (w *runWatch) checkLinked(watchedView *state.View, id state.ExecutionID, dirty map[state.StepID]bool) {
-	if scheduler.Outcome(watchedView, id) == nil {
+	if core.Outcome(watchedView, id) == nil {
 		w.unresolved[id] = true
 	} else if w.unresolved[id] {
 		delete(w.unresolved, id)

@@ -18,7 +18,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/code/definition"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/node/text/truncate"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/triggers"
 )
 
 // hookPath is the path prefix of webhook URLs. The secret is never part of the path, so the path is
@@ -35,7 +36,7 @@ func (s *Server) findWebhook(r *http.Request) (*state.View, *state.Webhook, erro
 	}
 	h := snap.View.WebhookByID(r.PathValue("webhook"))
 	if h == nil {
-		return nil, nil, &apitype.Error{Code: scheduler.CodeNotFound, Message: "no webhook exists at this URL", Hint: "'coflux webhooks list' shows the URLs"}
+		return nil, nil, &apitype.Error{Code: core.CodeNotFound, Message: "no webhook exists at this URL", Hint: "'coflux webhooks list' shows the URLs"}
 	}
 	requestAuditRecord(r).addSubject("workspaceId", h.Workspace)
 	requestAuditRecord(r).addSubject("name", h.Name)
@@ -81,7 +82,7 @@ func (s *Server) callWebhook(w http.ResponseWriter, r *http.Request) error {
 	unverified.release()
 	authenticated := err == nil
 	if authenticated {
-		requestAuditRecord(r).setPrincipal(scheduler.Principal{Name: scheduler.WebhookCreator(h.Name)})
+		requestAuditRecord(r).setPrincipal(core.Principal{Name: triggers.WebhookCreator(h.Name)})
 		var call acceptedCall
 		if call, err = s.deliver(w, r, v, h, now, body); err == nil {
 			return s.respondToCall(w, r, h, call)
@@ -92,7 +93,7 @@ func (s *Server) callWebhook(w http.ResponseWriter, r *http.Request) error {
 		w.Header().Set("Retry-After", details["retryAfter"])
 	}
 	undecided := needsForwarding(err) || e.Code == apitype.CodeNoQuorum || requestWriteRecord(r).mayBeApplied // not a refusal
-	if refusalReq := (&scheduler.NoteRefusal{Webhook: h.ID, Why: truncate.Middle(e.Message, maxRefusalLength), Proven: authenticated}); !undecided && refusalReq.ShouldRecord(h, now) {
+	if refusalReq := (&triggers.NoteRefusal{Webhook: h.ID, Why: truncate.Middle(e.Message, maxRefusalLength), Proven: authenticated}); !undecided && refusalReq.ShouldRecord(h, now) {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), readTimeout)
 		defer cancel()
 		if _, err := s.State.Decide(ctx, refusalReq); err != nil {
@@ -114,17 +115,17 @@ func (s *Server) deliver(w http.ResponseWriter, r *http.Request, v *state.View, 
 	}
 	delivery, err := webhookSender(h.Terms).Identify(r.Header, data)
 	if err != nil {
-		return acceptedCall{}, &apitype.Error{Code: scheduler.CodeBadRequest, Message: err.Error(), Hint: "set the location of the delivery id with 'coflux webhooks update --id'"}
+		return acceptedCall{}, &apitype.Error{Code: core.CodeBadRequest, Message: err.Error(), Hint: "set the location of the delivery id with 'coflux webhooks update --id'"}
 	}
 	if h.Terms.Event != "" && !delivery.Ping {
 		return s.deliverEvent(w, r, h, delivery.ID, data)
 	}
-	q := &scheduler.CallWebhook{Webhook: h.ID, Sealed: h.Sealed, Delivery: delivery.ID, Ping: delivery.Ping, Module: h.Terms.Module, Target: h.Terms.Target,
+	q := &triggers.CallWebhook{Webhook: h.ID, Sealed: h.Sealed, Delivery: delivery.ID, Ping: delivery.Ping, Module: h.Terms.Module, Target: h.Terms.Target,
 		Trace: traceContext(r)}
 	// Build the arguments even for a duplicate delivery whose record is about to expire, in case
 	// the leader treats it as new.
-	if !q.Ping && scheduler.RunForDelivery(v, h, q.Delivery, now+scheduler.RequestWindow) == "" {
-		if err := scheduler.CheckWebhookOpen(h, now); err != nil { // before any blob is stored
+	if !q.Ping && triggers.RunForDelivery(v, h, q.Delivery, now+core.RequestWindow) == "" {
+		if err := triggers.CheckWebhookOpen(h, now); err != nil { // before any blob is stored
 			return acceptedCall{}, err
 		}
 		if q.Arguments, err = s.hookArguments(r, v, h, data); err != nil {
@@ -145,14 +146,14 @@ func lazyHookBody(w http.ResponseWriter, r *http.Request, h *state.Webhook, src 
 		_ = controller.SetWriteDeadline(time.Now().Add(replyTimeout))
 		switch {
 		case errors.As(err, new(*http.MaxBytesError)):
-			return nil, &apitype.Error{Code: scheduler.CodeTooLarge, Message: fmt.Sprintf("the body is larger than the %d bytes that the webhook accepts", h.Terms.MaxSize),
+			return nil, &apitype.Error{Code: core.CodeTooLarge, Message: fmt.Sprintf("the body is larger than the %d bytes that the webhook accepts", h.Terms.MaxSize),
 				Hint: "send a smaller body, or raise the limit with 'coflux webhooks update --max-size'"}
 		case errors.Is(err, errUnverifiedLimit):
 			w.Header().Set("Connection", "close")
-			return nil, &apitype.Error{Code: scheduler.CodeOverloaded, Message: err.Error(), Hint: "retry the request in a second, or send it to another node"}
+			return nil, &apitype.Error{Code: core.CodeOverloaded, Message: err.Error(), Hint: "retry the request in a second, or send it to another node"}
 		case err != nil:
 			w.Header().Set("Connection", "close")
-			return nil, &apitype.Error{Code: scheduler.CodeBadRequest, Message: "the request body was not received"}
+			return nil, &apitype.Error{Code: core.CodeBadRequest, Message: "the request body was not received"}
 		}
 		_ = controller.SetReadDeadline(time.Time{})
 		r.Body = io.NopCloser(bytes.NewReader(data)) // so that the request can be forwarded
@@ -173,12 +174,12 @@ func (s *Server) authenticateSender(r *http.Request, h *state.Webhook, body func
 	if webhookSender(h.Terms).GeneratesSecret() {
 		hint = "check the clocks, and set the sender's signing secret on the webhook with 'coflux webhooks renew --secret-file'"
 	}
-	return &apitype.Error{Code: scheduler.CodeUnauthorized, Message: err.Error(), Hint: hint}
+	return &apitype.Error{Code: core.CodeUnauthorized, Message: err.Error(), Hint: hint}
 }
 
 // hookArguments builds the arguments of a run and validates them like those of any submission.
 func (s *Server) hookArguments(r *http.Request, v *state.View, h *state.Webhook, data []byte) (values []state.Value, err error) {
-	sub := &submission{SubmitRun: scheduler.SubmitRun{Workspace: h.Workspace, Module: h.Terms.Module, Target: h.Terms.Target}, applyLimits: true}
+	sub := &submission{SubmitRun: core.SubmitRun{Workspace: h.Workspace, Module: h.Terms.Module, Target: h.Terms.Target}, applyLimits: true}
 	if sub.named, err = namedArguments(h.Terms, webhookParameters(v, h), r.Header, data); err != nil {
 		return nil, err
 	}
@@ -198,7 +199,7 @@ func (s *Server) hookArguments(r *http.Request, v *state.View, h *state.Webhook,
 	defer cancel()
 	for _, a := range arguments {
 		if len(a.Extra.References) > 0 {
-			return nil, &apitype.Error{Code: scheduler.CodeForbidden, Message: "the sender of a webhook cannot refer to files in the mesh", Hint: "submit the workflow with a token"}
+			return nil, &apitype.Error{Code: core.CodeForbidden, Message: "the sender of a webhook cannot refer to files in the mesh", Hint: "submit the workflow with a token"}
 		}
 		value, err := s.storeArgument(ctx, a)
 		if err != nil {
@@ -224,7 +225,7 @@ func webhookParameters(v *state.View, h *state.Webhook) map[string]apitype.Param
 func namedArguments(t state.WebhookConfig, parameters map[string]apitype.Parameter, header http.Header, data []byte) (map[string]bind.Argument, error) {
 	body, err := webhookSender(t).Parse(header, data)
 	if err != nil {
-		return nil, &apitype.Error{Code: scheduler.CodeBadRequest, Message: err.Error()}
+		return nil, &apitype.Error{Code: core.CodeBadRequest, Message: err.Error()}
 	}
 	var values map[string]json.RawMessage
 	switch {
@@ -232,13 +233,13 @@ func namedArguments(t state.WebhookConfig, parameters map[string]apitype.Paramet
 	case t.Body != "":
 		values, body.Form = map[string]json.RawMessage{t.Body: body.JSON}, nil
 	case json.Unmarshal(body.JSON, &values) != nil:
-		return nil, &apitype.Error{Code: scheduler.CodeBadRequest, Message: "the body is neither a JSON object nor a form, so it has no named arguments",
+		return nil, &apitype.Error{Code: core.CodeBadRequest, Message: "the body is neither a JSON object nor a form, so it has no named arguments",
 			Hint: "with 'coflux webhooks update --body PARAMETER', one parameter receives the whole body"}
 	}
 	named := map[string]bind.Argument{}
 	for name, text := range values {
 		if _, taken := t.Headers[name]; taken {
-			return nil, &apitype.Error{Code: scheduler.CodeBadRequest, Message: "the body has a field " + fields.Quote(name) + ", but that argument comes from a header"}
+			return nil, &apitype.Error{Code: core.CodeBadRequest, Message: "the body has a field " + fields.Quote(name) + ", but that argument comes from a header"}
 		}
 		if body.Form != nil {
 			named[name], err = bind.FromForm(parameters[name], body.Form[name])
@@ -246,7 +247,7 @@ func namedArguments(t state.WebhookConfig, parameters map[string]apitype.Paramet
 			named[name], err = bind.FromJSON(text)
 		}
 		if err != nil {
-			return nil, &apitype.Error{Code: scheduler.CodeBadRequest, Message: "the body is " + err.Error()}
+			return nil, &apitype.Error{Code: core.CodeBadRequest, Message: "the body is " + err.Error()}
 		}
 	}
 	for parameter, name := range t.Headers {

@@ -10,7 +10,9 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/webhook"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/triggers"
 )
 
 // checkEventWebhook validates the configuration of a webhook that sends events.
@@ -21,7 +23,7 @@ func checkEventWebhook(b *fields.Object, t state.WebhookConfig) {
 	case t.Body != "" || len(t.Headers) > 0 || t.Wait != 0:
 		b.Reject("event", "invalid", "the value of the event is the whole body and nothing is awaited, so body, headers and wait do not apply")
 	}
-	if err := scheduler.CheckEventKey(t.Event); err != nil {
+	if err := calls.CheckEventKey(t.Event); err != nil {
 		b.Reject("event", "invalid", asError(err).Message)
 	} else if err := webhook.CheckKeyTemplate(t.Event); err != nil {
 		b.Reject("event", "invalid", fields.Quote(t.Event)+" is not a valid event key: "+err.Error())
@@ -30,20 +32,20 @@ func checkEventWebhook(b *fields.Object, t state.WebhookConfig) {
 
 // deliverEvent sends the body of an authenticated request as an event.
 func (s *Server) deliverEvent(w http.ResponseWriter, r *http.Request, h *state.Webhook, delivery string, data []byte) (acceptedCall, error) {
-	q, t := &scheduler.CallEventWebhook{Webhook: h.ID, Sealed: h.Sealed, Delivery: delivery}, h.Terms
+	q, t := &triggers.CallEventWebhook{Webhook: h.ID, Sealed: h.Sealed, Delivery: delivery}, h.Terms
 	body, err := webhookSender(t).Parse(r.Header, data)
 	if err == nil {
 		q.Key, err = webhookSender(t).EventKey(t.Event, r.Header, data)
 	}
 	if err != nil {
-		return acceptedCall{}, &apitype.Error{Code: scheduler.CodeBadRequest, Message: err.Error(), Hint: "'coflux webhooks update --event' changes the key"}
+		return acceptedCall{}, &apitype.Error{Code: core.CodeBadRequest, Message: err.Error(), Hint: "'coflux webhooks update --event' changes the key"}
 	}
-	if err := scheduler.CheckEventKey(q.Key); err != nil {
+	if err := calls.CheckEventKey(q.Key); err != nil {
 		return acceptedCall{}, err
 	}
 	argument, err := bind.FromJSON([]byte(cmp.Or(string(body.JSON), "null")))
 	if err != nil {
-		return acceptedCall{}, &apitype.Error{Code: scheduler.CodeBadRequest, Message: "the body is " + err.Error()}
+		return acceptedCall{}, &apitype.Error{Code: core.CodeBadRequest, Message: "the body is " + err.Error()}
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), replyTimeout/2)
 	defer cancel()
@@ -55,7 +57,7 @@ func (s *Server) deliverEvent(w http.ResponseWriter, r *http.Request, h *state.W
 }
 
 // respondToEvent responds to a webhook request that has sent an event.
-func respondToEvent(w http.ResponseWriter, r *http.Request, h *state.Webhook, decision scheduler.Response) {
+func respondToEvent(w http.ResponseWriter, r *http.Request, h *state.Webhook, decision core.Response) {
 	if webhookSender(h.Terms).ShowsResponse(r.Header) {
 		writeMessage(w, nil)
 		return

@@ -14,12 +14,12 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/value/preview"
 	"github.com/coflux-mesh/coflux/node/value/render"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // acceptedCall is the leader's decision on a webhook request, along with the request's challenge.
 type acceptedCall struct {
-	scheduler.Response
+	core.Response
 	challenge string
 }
 

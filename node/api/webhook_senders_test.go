@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/alerts"
 )
 
 const formType = "application/x-www-form-urlencoded"
@@ -114,23 +114,23 @@ func TestRefusedDeliveriesRaiseAlerts(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		h := newWebhookFixture(t, `,"perMinute":1`)
-		h.must(&scheduler.PutAlert{Workspace: h.workspace, Name: "ops", On: []string{scheduler.AlertMissed}, To: []byte("x")})
+		h.must(&alerts.PutAlert{Workspace: h.workspace, Name: "ops", On: []string{alerts.AlertMissed}, To: []byte("x")})
 		checkAlerts := func(want string) {
 			t.Helper()
 			var messages []string
 			for range 4 {
 				time.Sleep(15 * time.Second)
-				h.must(&scheduler.EvaluateAlerts{})
+				h.must(&alerts.EvaluateAlerts{})
 			}
 			for n := range h.store.View().Notifications() {
-				var content scheduler.NotificationContent
+				var content alerts.NotificationContent
 				if err := json.Unmarshal(n.Content, &content); err != nil {
 					t.Fatal(err)
 				}
 				for _, e := range content.Events {
 					messages = append(messages, e.Workflow+": "+e.Text)
 				}
-				h.must(&scheduler.SettleNotification{ID: n.ID})
+				h.must(&alerts.SettleNotification{ID: n.ID})
 			}
 			if len(messages) != min(len(want), 1) || !strings.Contains(strings.Join(messages, ""), want) {
 				t.Errorf("alerts %q, want %q", messages, want)

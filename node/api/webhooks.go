@@ -14,7 +14,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/code/definition"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/triggers"
 )
 
 // Defaults and bounds of a webhook's limits. GitHub sends at most 25 MB.
@@ -51,10 +52,10 @@ func (s *Server) newWebhookDoc(ctx context.Context, v *state.View, h *state.Webh
 		CalledAt: timeOrNil(h.UsedAt), Outcome: apitype.OrNil(h.Outcome), RunID: apitype.OrNil(h.Run), RefusedAt: timeOrNil(h.RefusedAt), Refusal: apitype.OrNil(h.Refusal)}
 	maps.Copy(doc.Headers, cfg.Headers)
 	doc.Event = cfg.Event
-	doc.RejectedAt, doc.Rejection = scheduler.LastRejection(h)
+	doc.RejectedAt, doc.Rejection = triggers.LastRejection(h)
 	doc.Sender, doc.Signature, doc.DeliveryID = apitype.OrNil(cfg.Sender), apitype.OrNil(cfg.Signature), apitype.OrNil(cfg.DeliveryID)
 	doc.RepeatedAt, doc.RepeatedRunID = timeOrNil(h.RepeatedAt), apitype.OrNil(h.RepeatedRun)
-	if h.RepeatedRun != "" && v.Time() < h.RepeatedAt+scheduler.DeliveryWindow {
+	if h.RepeatedRun != "" && v.Time() < h.RepeatedAt+triggers.DeliveryWindow {
 		doc.RepeatedStatus = apitype.OrNil(s.deliveryStatus(ctx, v, h, h.RepeatedRun))
 	}
 	if run, ok := findVisibleRun(v, h.Workspace, h.Run); ok {
@@ -69,7 +70,7 @@ func (s *Server) newWebhookDoc(ctx context.Context, v *state.View, h *state.Webh
 }
 
 func lockedWebhookError() *apitype.Error {
-	return &apitype.Error{Code: scheduler.CodeUnavailable, Message: "the webhook needs a new secret, because its secret was encrypted by another mesh", Hint: "'coflux webhooks renew' creates one"}
+	return &apitype.Error{Code: core.CodeUnavailable, Message: "the webhook needs a new secret, because its secret was encrypted by another mesh", Hint: "'coflux webhooks renew' creates one"}
 }
 
 // applyOptions applies the options set in a request to a webhook's configuration, and validates the
@@ -131,7 +132,7 @@ func (s *Server) checkWebhookConfig(v *state.View, workspace string, cfg state.W
 		return s.workflowNotFound(v, workspace, cfg.Module, cfg.Target)
 	}
 	refuse := func(message string) error {
-		return &apitype.Error{Code: scheduler.CodeBadRequest, Message: message, Hint: "the signature is " + bind.Signature(cfg.Target, f.Parameters)}
+		return &apitype.Error{Code: core.CodeBadRequest, Message: message, Hint: "the signature is " + bind.Signature(cfg.Target, f.Parameters)}
 	}
 	boundNames := slices.Sorted(maps.Keys(cfg.Headers))
 	if cfg.Body != "" {
@@ -162,7 +163,7 @@ func (s *Server) newHookSecret(b *fields.Object, workspace, name string) []byte 
 }
 
 func (s *Server) addWebhook(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.AddWebhookRequest) (*apitype.WebhookSecret, error) {
-	q := &scheduler.AddWebhook{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name,
+	q := &triggers.AddWebhook{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name,
 		Terms: state.WebhookConfig{PerMinute: defaultPerMinute, MaxSize: defaultHookSize}}
 	if valueOr(req.Event, "") == "" || b.Has("module") || b.Has("target") {
 		q.Terms.Module = b.RequiredString("module", fields.ModuleName, fields.MaxName)
@@ -189,7 +190,7 @@ func (s *Server) addWebhook(w http.ResponseWriter, r *http.Request, b *fields.Ob
 
 // webhookSecret returns the secret recorded in the decision. For a retried request, it differs from
 // the secret that was just generated.
-func (s *Server) webhookSecret(workspace, name string, decision scheduler.Response) (*apitype.WebhookSecret, error) {
+func (s *Server) webhookSecret(workspace, name string, decision core.Response) (*apitype.WebhookSecret, error) {
 	if decision.Webhook == "" {
 		return nil, notFound("webhook", name)
 	}
@@ -201,8 +202,8 @@ func (s *Server) webhookSecret(workspace, name string, decision scheduler.Respon
 }
 
 // newWebhookChange returns an empty change request for a webhook.
-func newWebhookChange(req apitype.WebhookRequest) *scheduler.ChangeWebhook {
-	return &scheduler.ChangeWebhook{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name}
+func newWebhookChange(req apitype.WebhookRequest) *triggers.ChangeWebhook {
+	return &triggers.ChangeWebhook{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name}
 }
 
 func (s *Server) updateWebhook(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.UpdateWebhookRequest) error {
@@ -262,6 +263,6 @@ func (s *Server) resumeWebhook(w http.ResponseWriter, r *http.Request, req *apit
 }
 
 func (s *Server) removeWebhook(w http.ResponseWriter, r *http.Request, req *apitype.WebhookRequest) error {
-	q := &scheduler.RemoveWebhook{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name}
+	q := &triggers.RemoveWebhook{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name}
 	return s.changeWorkspace(w, r, q.Workspace, q, &q.RequestID)
 }

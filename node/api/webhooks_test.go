@@ -14,7 +14,9 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/secret/vault"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/deployments"
+	"github.com/coflux-mesh/coflux/scheduler/triggers"
+	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 	"github.com/oklog/ulid/v2"
 )
 
@@ -140,7 +142,7 @@ func TestWebhookOptions(t *testing.T) {
 	if got := h.getWebhook(); got.Wait != 1000 || got.PerMinute != 5 || got.Headers["count"] != "X-Count" || got.Path != h.Path || got.Trouble != nil {
 		t.Errorf("%+v", got)
 	}
-	h.must(&scheduler.ArchiveModule{Workspace: h.workspace, Module: "shop"})
+	h.must(&deployments.ArchiveModule{Workspace: h.workspace, Module: "shop"})
 	if h.checkResponse(h.call(`{"item":1}`), 404, "shop/order"); h.getWebhook().Trouble == nil {
 		t.Error("the list does not report that the workflow no longer exists")
 	}
@@ -184,7 +186,7 @@ func TestLeaderRechecksWebhookCalls(t *testing.T) {
 		row := h.store.View().Webhook(h.workspace, "orders")
 		decide := func(id, delivery, want string) {
 			t.Helper()
-			reply, err := h.Decide(t.Context(), &scheduler.CallWebhook{RequestID: id, Webhook: row.ID, Sealed: row.Sealed, Delivery: delivery, Module: "shop", Target: "order"})
+			reply, err := h.Decide(t.Context(), &triggers.CallWebhook{RequestID: id, Webhook: row.ID, Sealed: row.Sealed, Delivery: delivery, Module: "shop", Target: "order"})
 			got := fmt.Sprint(len(h.runs()))
 			if reply.Err != nil {
 				got = reply.Err.Code
@@ -204,7 +206,7 @@ func TestLeaderRechecksWebhookCalls(t *testing.T) {
 		decide(id(), "b", "paused")
 		h.manage("renew", "")
 		decide(id(), "a", "unauthorized")
-		h.must(&scheduler.ArchiveWorkspace{Workspace: h.workspace})
+		h.must(&workspaces.ArchiveWorkspace{Workspace: h.workspace})
 		if decide(id(), "a", "not_found"); h.store.View().WebhookByID(row.ID) != nil {
 			t.Error("the webhook outlives its workspace")
 		}

@@ -7,7 +7,7 @@ import (
 	"github.com/coder/websocket"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // worker attaches an agent-only process and relays its frames to the leader. Accept refuses
@@ -18,7 +18,7 @@ func (s *Server) worker(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if !strings.EqualFold(r.Header.Get("Upgrade"), "websocket") {
-		return &apitype.Error{Code: scheduler.CodeBadRequest, Message: "this path is for workers, which use WebSocket",
+		return &apitype.Error{Code: core.CodeBadRequest, Message: "this path is for workers, which use WebSocket",
 			Hint: "start one with: coflux worker MODULE"}
 	}
 	ctx, done, err := s.beginLongRequest(r)
@@ -53,13 +53,13 @@ func (s *Server) workerDied(w http.ResponseWriter, r *http.Request, b *fields.Ob
 	}
 	if row := read.View.Session(id); row != nil {
 		workspace, err := access.workspace(read.View, row.Workspace)
-		if workspace == nil || !strings.HasPrefix(row.Node, scheduler.WorkerPrefix) {
+		if workspace == nil || !strings.HasPrefix(row.Node, core.WorkerPrefix) {
 			return notFound("session", id)
 		}
 		if err != nil {
 			return err
 		}
-		if _, err := s.decideAsCaller(w, r, &scheduler.LoseSession{Session: id, Reason: "worker " + row.NodeName + " died"}); err != nil {
+		if _, err := s.decideAsCaller(w, r, &core.LoseSession{Session: id, Reason: "worker " + row.NodeName + " died"}); err != nil {
 			return err
 		}
 	}

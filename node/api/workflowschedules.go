@@ -8,7 +8,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/schedules"
 )
 
 const maxNextSchedules = 5
@@ -26,7 +26,7 @@ func (s *Server) workflowSchedules(w http.ResponseWriter, r *http.Request) (*api
 		next int64
 	}
 	var entries []entry
-	explainer := scheduler.NewScheduleExplainer(snap.View)
+	explainer := schedules.NewScheduleExplainer(snap.View)
 	for row := range snap.View.Schedules(workspace) {
 		if row.Removed || row.Plan.Each != nil || row.Plan.Module != module || row.Plan.Target != target {
 			continue

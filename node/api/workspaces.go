@@ -8,7 +8,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 )
 
 func (s *Server) workspaces(w http.ResponseWriter, r *http.Request) (map[string]apitype.Workspace, error) {
@@ -34,7 +35,7 @@ func workspacesDoc(v *state.View, access scope) map[string]apitype.Workspace {
 }
 
 func (s *Server) createWorkspace(w http.ResponseWriter, r *http.Request, req *apitype.CreateWorkspaceRequest) (*apitype.IDResponse, error) {
-	q := &scheduler.CreateWorkspace{RequestID: req.RequestID, Name: req.Name, Base: req.BaseID}
+	q := &workspaces.CreateWorkspace{RequestID: req.RequestID, Name: req.Name, Base: req.BaseID}
 	var err error
 	if q.Project, err = s.project(r); err != nil {
 		return nil, err
@@ -51,7 +52,7 @@ func (s *Server) createWorkspace(w http.ResponseWriter, r *http.Request, req *ap
 
 func (s *Server) updateWorkspace(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.UpdateWorkspaceRequest) error {
 	rebase := b.Raw("baseId") != nil // null removes the base
-	q := &scheduler.UpdateWorkspace{RequestID: req.RequestID, Workspace: req.WorkspaceID,
+	q := &workspaces.UpdateWorkspace{RequestID: req.RequestID, Workspace: req.WorkspaceID,
 		Name: req.Name, Rebase: rebase, Base: req.BaseID}
 	if err := b.Err(); err != nil {
 		return err
@@ -60,22 +61,22 @@ func (s *Server) updateWorkspace(w http.ResponseWriter, r *http.Request, b *fiel
 }
 
 func (s *Server) pauseWorkspace(w http.ResponseWriter, r *http.Request, req *apitype.WorkspaceRequest) error {
-	q := &scheduler.PauseWorkspace{RequestID: req.RequestID, Workspace: req.WorkspaceID}
+	q := &workspaces.PauseWorkspace{RequestID: req.RequestID, Workspace: req.WorkspaceID}
 	return s.changeWorkspace(w, r, q.Workspace, q, &q.RequestID)
 }
 
 func (s *Server) resumeWorkspace(w http.ResponseWriter, r *http.Request, req *apitype.WorkspaceRequest) error {
-	q := &scheduler.ResumeWorkspace{RequestID: req.RequestID, Workspace: req.WorkspaceID}
+	q := &workspaces.ResumeWorkspace{RequestID: req.RequestID, Workspace: req.WorkspaceID}
 	return s.changeWorkspace(w, r, q.Workspace, q, &q.RequestID)
 }
 
 func (s *Server) archiveWorkspace(w http.ResponseWriter, r *http.Request, req *apitype.WorkspaceRequest) error {
-	q := &scheduler.ArchiveWorkspace{RequestID: req.RequestID, Workspace: req.WorkspaceID}
+	q := &workspaces.ArchiveWorkspace{RequestID: req.RequestID, Workspace: req.WorkspaceID}
 	return s.changeWorkspace(w, r, q.Workspace, q, &q.RequestID)
 }
 
 // changeWorkspace submits a workspace change and waits until the local replica has applied it.
-func (s *Server) changeWorkspace(w http.ResponseWriter, r *http.Request, workspace string, q scheduler.Request, id *string) error {
+func (s *Server) changeWorkspace(w http.ResponseWriter, r *http.Request, workspace string, q core.Request, id *string) error {
 	if _, err := s.decideInWorkspace(w, r, workspace, q, id); err != nil {
 		return err
 	}
@@ -84,11 +85,11 @@ func (s *Server) changeWorkspace(w http.ResponseWriter, r *http.Request, workspa
 
 // decideInWorkspace is like decideOnce, but first checks that the client has access to the
 // workspace.
-func (s *Server) decideInWorkspace(w http.ResponseWriter, r *http.Request, workspace string, q scheduler.Request, id *string) (scheduler.Response, error) {
+func (s *Server) decideInWorkspace(w http.ResponseWriter, r *http.Request, workspace string, q core.Request, id *string) (core.Response, error) {
 	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
 	defer cancel()
 	if err := s.checkWorkspace(ctx, r, workspace); err != nil {
-		return scheduler.Response{}, err
+		return core.Response{}, err
 	}
 	return s.decideOnce(w, r, q, id)
 }

@@ -6,7 +6,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/google/go-cmp/cmp"
 	"github.com/oklog/ulid/v2"
 )
@@ -72,7 +72,7 @@ func TestWorkspaceLifecycle(t *testing.T) {
 	mustChange(t, s, "update_workspace", bodyPrefix+`}`)
 	mustChange(t, s, "resume_workspace", bodyPrefix+`}`)
 	expect("dev/jim", nil, "active")
-	run := m.must(&scheduler.SubmitRun{RequestID: ulid.Make().String(), Workspace: id, Module: "m", Target: "t"})
+	run := m.must(&core.SubmitRun{RequestID: ulid.Make().String(), Workspace: id, Module: "m", Target: "t"})
 	mustChange(t, s, "archive_workspace", bodyPrefix+`}`)
 	expect("dev/jim", nil, "archived")
 	for path, extraFields := range map[string]string{"update_workspace": `,"name":"x"`, "pause_workspace": "", "resume_workspace": "", "archive_workspace": "",
@@ -119,7 +119,7 @@ func TestRunVisibilityAcrossWorkspaces(t *testing.T) {
 	m := newMemoryNode(t)
 	s, w := m.server(nil)
 	m.openSession("s1", "n1", "alpha", workflowTarget("m", "flow"))
-	run := m.must(&scheduler.SubmitRun{RequestID: ulid.Make().String(), Workspace: w, Module: "m", Target: "flow"})
+	run := m.must(&core.SubmitRun{RequestID: ulid.Make().String(), Workspace: w, Module: "m", Target: "flow"})
 	m.finish("s1", run.ExecutionID, state.Result{Type: state.ResultValue, Value: &state.Value{Data: []byte("1")}})
 	derived, other := mustCreateWorkspace(t, s, `{"name":"derived","baseId":"`+w+`"}`), mustCreateWorkspace(t, s, `{"name":"other"}`)
 	foreign := mustCreateWorkspace(t, s, `{"name":"derived"}`, "X-Project", "acme")

@@ -9,7 +9,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/storage/blob"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // writeRecord tracks the effects of a request, so that any error can report its outcome.
@@ -59,16 +59,16 @@ func errorWithOutcome(r *http.Request, err error) *apitype.Error {
 		advice := "check whether it was applied before you repeat it"
 		if isHook(r) {
 			advice = "a retry is safe only if both requests have the same delivery ID"
-		} else if record.requestID != "" && e.Code != scheduler.CodeExpired {
+		} else if record.requestID != "" && e.Code != core.CodeExpired {
 			e.RequestID = record.requestID
 			advice = "to retry safely, send the same request with this requestId within ten minutes"
 		}
 		// The hints of these codes are about reads, or recommend an unsafe retry.
-		if e.Hint != "" && e.Code != apitype.CodeNoQuorum && e.Code != apitype.CodeTimeout && e.Code != scheduler.CodeExpired {
+		if e.Hint != "" && e.Code != apitype.CodeNoQuorum && e.Code != apitype.CodeTimeout && e.Code != core.CodeExpired {
 			advice = e.Hint + "; " + advice
 		}
 		e.Hint = advice
-	case e.Code == scheduler.CodeExpired && record.requestID != "":
+	case e.Code == core.CodeExpired && record.requestID != "":
 		e.Hint = "if this was a retry, check whether an earlier attempt was applied before you use a new ID; if the ID was new, the client's clock is off by more than ten minutes"
 	case statuses[e.Code] >= 500:
 		e.Outcome = apitype.OutcomeNotApplied // explicit, because older nodes never report an outcome

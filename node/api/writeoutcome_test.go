@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/node/apitype"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/hashicorp/go-hclog"
 	"github.com/oklog/ulid/v2"
 )
@@ -19,9 +19,9 @@ type lossyState struct {
 	err error
 }
 
-func (s lossyState) Decide(ctx context.Context, r scheduler.Request) (scheduler.Reply, error) {
+func (s lossyState) Decide(ctx context.Context, r core.Request) (core.Reply, error) {
 	_, _ = s.State.Decide(ctx, r)
-	return scheduler.Reply{}, &apitype.UnknownOutcomeError{Err: s.err}
+	return core.Reply{}, &apitype.UnknownOutcomeError{Err: s.err}
 }
 
 func checkWriteOutcome(t *testing.T, s *Server, path, body string, status int, outcome string) (e apitype.Error) {
@@ -44,7 +44,7 @@ func TestUnknownOutcomeIsRetriedSafely(t *testing.T) {
 	t.Parallel()
 	m := newMemoryNode(t)
 	s, _ := m.server(nil)
-	for status, cause := range map[int]error{503: apitype.NoQuorum(), 507: &scheduler.Error{Code: scheduler.CodeDiskFull}, 404: &scheduler.Error{Code: scheduler.CodeNotFound}} {
+	for status, cause := range map[int]error{503: apitype.NoQuorum(), 507: &core.Error{Code: core.CodeDiskFull}, 404: &core.Error{Code: core.CodeNotFound}} {
 		s.State = lossyState{m, cause}
 		if e := checkWriteOutcome(t, s, "/api/create_token", eventWithID(ulid.Make().String()), status, "unknown"); e.RequestID != "" {
 			t.Errorf("a route that does not deduplicate offers a request ID: %+v", e)
@@ -90,7 +90,7 @@ func TestWebhookWithUnknownOutcome(t *testing.T) {
 	if err := json.Unmarshal(added.Body.Bytes(), &hook); err != nil {
 		t.Fatal(err)
 	}
-	s.State = lossyState{m, &scheduler.Error{Code: scheduler.CodeOverloaded, Message: "overloaded"}}
+	s.State = lossyState{m, &core.Error{Code: core.CodeOverloaded, Message: "overloaded"}}
 	if e := checkWriteOutcome(t, s, hook.Path+"?secret="+hook.Secret, `{}`, 503, "unknown"); e.RequestID != "" || !strings.Contains(e.Hint, "delivery ID") {
 		t.Errorf("got %+v", e)
 	}

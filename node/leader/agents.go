@@ -8,7 +8,8 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/wire"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // agents is the leader's in-memory information about its agents, beyond the replicated state. It is
@@ -46,17 +47,17 @@ type agentConn struct {
 	session   string
 	workspace string
 	conn      wire.Conn
-	shared    scheduler.SharedTargets
+	shared    core.SharedTargets
 	// held contains the executions assigned to the agent whose processes may still be alive.
 	held      map[string]*heldExecution
 	saturated bool // see wire.Terminated
 	// soft counts the held executions. Its Serves and Memory are replaced, never modified.
-	soft scheduler.SoftSession
+	soft core.SoftSession
 }
 
 type heldExecution struct {
 	roots   int // 1 if it is a root
-	sharing scheduler.Sharing
+	sharing core.Sharing
 	heldAt  time.Duration      // when it was assigned or its agent connected, by Clock
 	blocked bool               // in a wait, using no slot
 	waits   map[int64][]string // the handles of each wait, by wait number
@@ -95,10 +96,10 @@ func (a *agents) SendValuesKeys() {
 }
 
 // Soft returns the scheduler's view of the reachable agents.
-func (a *agents) Soft() scheduler.Soft {
+func (a *agents) Soft() core.Soft {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	soft := scheduler.Soft{Sessions: make(map[string]scheduler.SoftSession, len(a.conns)), Holds: a.holds, Working: a.activeExecutions, LastMessageAge: func(session string) int64 {
+	soft := core.Soft{Sessions: make(map[string]core.SoftSession, len(a.conns)), Holds: a.holds, Working: a.activeExecutions, LastMessageAge: func(session string) int64 {
 		sinceContact, _ := a.timeSinceContact(session)
 		return sinceContact.Milliseconds()
 	}}
@@ -115,7 +116,7 @@ func (a *agents) Soft() scheduler.Soft {
 	return soft
 }
 
-// isVoter implements scheduler.Soft.IsVoter.
+// isVoter implements core.Soft.IsVoter.
 func (a *agents) isVoter(node string) bool {
 	for _, s := range a.l.Host.Servers() {
 		if s.ID == node {
@@ -132,7 +133,7 @@ func (a *agents) recordMemoryReport(session string, report *wire.MemoryReport) {
 	}
 	a.mu.Lock()
 	if k := a.conns[session]; k != nil {
-		k.soft.Memory = map[string]scheduler.MemoryUsage{}
+		k.soft.Memory = map[string]core.MemoryUsage{}
 		maps.Copy(k.soft.Memory, report.Executions)
 	}
 	a.mu.Unlock()
@@ -186,7 +187,7 @@ func (a *agents) attach(hello *wire.Hello, s wire.Conn, welcome *wire.Welcome) b
 	if old = a.conns[id]; old != nil {
 		a.dropLocked(old)
 	}
-	k := &agentConn{session: id, workspace: row.Workspace, conn: s, held: map[string]*heldExecution{}, shared: scheduler.SharedTargetsOf(row)}
+	k := &agentConn{session: id, workspace: row.Workspace, conn: s, held: map[string]*heldExecution{}, shared: core.SharedTargetsOf(row)}
 	k.soft.Serves = servedClasses(row)
 	welcome.ValuesKeys = a.l.ValuesKeys()
 	s.Send(&wire.Frame{Welcome: welcome})
@@ -208,7 +209,7 @@ func (a *agents) attach(hello *wire.Hello, s wire.Conn, welcome *wire.Welcome) b
 	}
 	for name := range known {
 		if !slices.Contains(hello.Ended, name) {
-			k.hold(name, false, scheduler.Sharing{}, a.l.Clock())
+			k.hold(name, false, core.Sharing{}, a.l.Clock())
 		}
 		if mayKeepRunning(view, id, name) {
 			continue
@@ -233,7 +234,7 @@ func mayKeepRunning(view *state.View, session, execution string) bool {
 		if s.Attempt == e.Attempt && s.End == nil {
 			return true
 		}
-		cancelled = cancelled || s.Attempt == e.Attempt && s.End.Reason == scheduler.StreamCancelled
+		cancelled = cancelled || s.Attempt == e.Attempt && s.End.Reason == core.StreamCancelled
 	}
 	return !cancelled
 }
@@ -257,7 +258,7 @@ func (a *agents) dropLocked(k *agentConn) {
 // refreshTargets reloads the targets that a session declares.
 func (a *agents) refreshTargets(session string) {
 	row := a.l.Store.View().Session(session)
-	classes, shared := servedClasses(row), scheduler.SharedTargetsOf(row)
+	classes, shared := servedClasses(row), core.SharedTargetsOf(row)
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if k := a.conns[session]; k != nil {
@@ -276,7 +277,7 @@ func servedClasses(s *state.Session) map[state.Class]bool {
 	return classes
 }
 
-func (k *agentConn) hold(execution string, root bool, sharing scheduler.Sharing, now time.Duration) {
+func (k *agentConn) hold(execution string, root bool, sharing core.Sharing, now time.Duration) {
 	if k.held[execution] != nil {
 		return
 	}
@@ -386,8 +387,8 @@ func (l *leader) recordDependencies(session string, q *wire.Select) {
 		added = append(added, q.Stream)
 	}
 	for chunk := range slices.Chunk(added, wire.HandlesPerRequest) {
-		r := &scheduler.AddDependency{Session: session, Execution: q.Execution, On: chunk}
-		_ = l.Enqueue(r, false, func(scheduler.Reply, error) {})
+		r := &calls.AddDependency{Session: session, Execution: q.Execution, On: chunk}
+		_ = l.Enqueue(r, false, func(core.Reply, error) {})
 	}
 }
 
@@ -408,26 +409,26 @@ func (a *agents) sendOutcomesLocked(k *agentConn, q *wire.Select) (sent bool) {
 // there is none yet.
 func lookupOutcome(view *state.View, workspace, name string) *wire.Outcome {
 	if state.IsLockHandle(name) {
-		if scheduler.LockPending(view, name) {
+		if core.LockPending(view, name) {
 			return nil
 		}
 		return lockOutcome(name)
 	}
 	if _, ok := state.ParseInputID(name); ok {
-		in := scheduler.VisibleInput(view, workspace, name)
+		in := core.VisibleInput(view, workspace, name)
 		switch {
 		case in == nil:
 			return &wire.Outcome{Execution: name, Unknown: true}
 		case in.Response == nil:
 			return nil
 		}
-		return &wire.Outcome{Execution: name, Response: in.Response, At: scheduler.ArrivedAt(in)}
+		return &wire.Outcome{Execution: name, Response: in.Response, At: calls.ArrivedAt(in)}
 	}
-	e := scheduler.Visible(view, workspace, name)
+	e := core.Visible(view, workspace, name)
 	if e == nil {
 		return &wire.Outcome{Execution: name, Unknown: true}
 	}
-	if last := scheduler.Last(view, e.ID()); last != nil && last.Result != nil {
+	if last := core.Last(view, e.ID()); last != nil && last.Result != nil {
 		return &wire.Outcome{Execution: name, Result: last.Result, At: last.CompletedAt}
 	}
 	return nil

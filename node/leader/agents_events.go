@@ -3,12 +3,13 @@ package leader
 import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/wire"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // sendEvents sends the events of a committed entry to the agents. It never blocks: connections have
 // queues, and are closed when those are full.
-func (a *agents) sendEvents(events []scheduler.Event) {
+func (a *agents) sendEvents(events []core.Event) {
 	if len(events) == 0 {
 		return
 	}
@@ -17,38 +18,38 @@ func (a *agents) sendEvents(events []scheduler.Event) {
 	defer a.mu.Unlock()
 	for _, e := range events {
 		switch e.Kind {
-		case scheduler.EventAssigned:
+		case core.EventAssigned:
 			a.handleAssignedLocked(view, e)
-		case scheduler.EventFinished:
+		case core.EventFinished:
 			a.handleFinishedLocked(view, e.Execution)
-		case scheduler.EventAbort:
+		case core.EventAbort:
 			if k := a.conns[e.Session]; k != nil {
 				k.conn.Send(abortFrame(view, e.Execution.String()))
 			}
-		case scheduler.EventInterrupted:
+		case core.EventInterrupted:
 			if k := a.conns[e.Session]; k != nil {
 				k.sendInterruption(view.Execution(e.Execution))
 			}
-		case scheduler.EventSessionLost:
+		case core.EventSessionLost:
 			if k := a.conns[e.Session]; k != nil {
 				k.conn.Send(&wire.Frame{Fenced: &wire.Fenced{Reason: "the leader declared the session lost"}})
 				a.dropLocked(k)
 			}
 			delete(a.renewals, e.Session)
 			a.removeReadersLocked(view, e.Session)
-		case scheduler.EventResponded:
+		case core.EventResponded:
 			if in := view.Input(e.Input); in != nil && in.Response != nil {
-				a.resolveLocked(&wire.Outcome{Execution: e.Input.String(), Response: in.Response, At: scheduler.ArrivedAt(in)})
+				a.resolveLocked(&wire.Outcome{Execution: e.Input.String(), Response: in.Response, At: calls.ArrivedAt(in)})
 			}
-		case scheduler.EventLocked:
+		case core.EventLocked:
 			a.resolveLocked(lockOutcome(e.Lock))
-		case scheduler.EventStreamDemand:
+		case core.EventStreamDemand:
 			a.notifyWritersLocked(view, e.Stream)
 		}
 	}
 }
 
-func (a *agents) handleAssignedLocked(view *state.View, e scheduler.Event) {
+func (a *agents) handleAssignedLocked(view *state.View, e core.Event) {
 	k, execution := a.conns[e.Session], view.Execution(e.Execution)
 	if k == nil || execution == nil || execution.Result != nil {
 		return // reconciled when the agent reconnects
@@ -68,7 +69,7 @@ func (k *agentConn) sendInterruption(e *state.Execution) {
 
 // assign returns the frame that assigns an execution to its agent, including the secrets that it
 // requests.
-func (a *agents) assign(view *state.View, e *state.Execution, sharing scheduler.Sharing) *wire.Frame {
+func (a *agents) assign(view *state.View, e *state.Execution, sharing core.Sharing) *wire.Frame {
 	f := AssignFrame(view, e)
 	f.Assign.Secrets, f.Assign.SharedCalls = a.l.secretsFor(view, e), sharing.Calls
 	return f
@@ -81,11 +82,11 @@ func AssignFrame(view *state.View, e *state.Execution) *wire.Frame {
 		a.Arguments, a.TimeoutMS, a.StepDurable, a.Items, a.Streams = s.Arguments, s.Timeout, s.Durable, s.Items, s.Streams
 		a.Edited, a.Recurrent, a.Sent = s.Edited, s.Recurrent, s.Sent
 		addTraceDetails(&a.Details, view, s, e)
-		a.Key, a.KeysByIndex = scheduler.IdempotencyKey(view, e), s.Items > 0 && scheduler.CalledByClient(view, s)
-		a.ItemProgress, a.Layouts = string(scheduler.ItemProgressOf(view, s, e)), scheduler.WritesLayouts(view, s, e)
+		a.Key, a.KeysByIndex = core.IdempotencyKey(view, e), s.Items > 0 && core.CalledByClient(view, s)
+		a.ItemProgress, a.Layouts = string(core.ItemProgressOf(view, s, e)), core.WritesLayouts(view, s, e)
 	}
-	a.Follows, a.Revoked = scheduler.Redelivery(view, e)
-	a.Checkpoints, a.History = scheduler.Checkpoints(view, e), scheduler.HistoryOf(view, e)
+	a.Follows, a.Revoked = core.Redelivery(view, e)
+	a.Checkpoints, a.History = core.Checkpoints(view, e), calls.HistoryOf(view, e)
 	if w := view.Workspace(e.Workspace); w != nil {
 		a.WorkspaceName = w.Name
 	}
@@ -105,11 +106,11 @@ func AssignFrame(view *state.View, e *state.Execution) *wire.Frame {
 // parent, so that most later waits are resolved locally on that node. A failure that is followed by
 // another attempt is not sent.
 func (a *agents) handleFinishedLocked(view *state.View, id state.ExecutionID) {
-	last := scheduler.Last(view, id)
+	last := core.Last(view, id)
 	if last == nil || last.Result == nil {
 		return
 	}
-	for e := range scheduler.Chain(view, id) {
+	for e := range core.Chain(view, id) {
 		name := e.ID().String()
 		outcome := &wire.Outcome{Execution: name, Result: last.Result, At: last.CompletedAt}
 		notified := a.resolveLocked(outcome)

@@ -13,7 +13,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/internal/clock"
 	"github.com/coflux-mesh/coflux/node/wire"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // An execution with two threads waits for two children. As long as either thread is waiting, the
@@ -71,7 +71,7 @@ func TestLostSessionIsNotAttached(t *testing.T) {
 	t.Parallel()
 	h, put := newTestAgents(t, clock.Boot, &state.Session{ID: "S1", State: state.SessionOpen})
 	put(&state.Session{ID: "S1", State: state.SessionLost})
-	h.sendEvents([]scheduler.Event{{Kind: scheduler.EventSessionLost, Session: "S1"}})
+	h.sendEvents([]core.Event{{Kind: core.EventSessionLost, Session: "S1"}})
 	agent, s := wire.Pipe()
 	defer agent.Close()
 	if h.attach(helloFor("S1"), s, &wire.Welcome{}) {
@@ -262,7 +262,7 @@ func TestReadersInOtherProjectsAreIgnored(t *testing.T) {
 // detect that its stream was cancelled.
 func TestStreamCancelledWhileWriterIsDisconnected(t *testing.T) {
 	t.Parallel()
-	for reason, want := range map[string]string{scheduler.StreamCancelled: "abort", scheduler.StreamComplete: ""} {
+	for reason, want := range map[string]string{core.StreamCancelled: "abort", core.StreamComplete: ""} {
 		h, _ := newTestAgents(t, clock.Boot, writerAndReaders(&state.StreamEnd{Reason: reason})...)
 		if got := attachReaders(t, h, nil)(); got != want {
 			t.Errorf("%s: the agent received %q, want %q", reason, got, want)

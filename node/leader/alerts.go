@@ -8,7 +8,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/internal/panics"
 	"github.com/coflux-mesh/coflux/node/wire"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/alerts"
 )
 
 const (
@@ -33,7 +33,7 @@ func (l *leader) evaluateAlerts(deliveries map[string]*delivery) {
 		req, start := l.alertRequest(), time.Now()
 		for isBehind := true; isBehind && time.Since(start) < alertInterval; {
 			reply, err := l.decide(l.ctx, req) // on failure, the next evaluation retries
-			isBehind = err == nil && reply.Err == nil && scheduler.AlertsAreBehind(l.Store.View())
+			isBehind = err == nil && reply.Err == nil && alerts.AlertsAreBehind(l.Store.View())
 		}
 	}
 	l.deliver(deliveries)
@@ -80,7 +80,7 @@ func (l *leader) deliver(deliveries map[string]*delivery) {
 }
 
 func (l *leader) sendNotification(n *state.Notification, d *delivery) {
-	req := &scheduler.SettleNotification{ID: n.ID}
+	req := &alerts.SettleNotification{ID: n.ID}
 	var err error
 	if panicErr := panics.Call(l.Log, "notification "+n.ID, func() { err = l.Notify(l.ctx, n) }); panicErr != nil {
 		err = panicErr
@@ -101,8 +101,8 @@ func (l *leader) sendNotification(n *state.Notification, d *delivery) {
 
 // alertRequest returns the request to evaluate alerts, with the disk problems and faults that the
 // voters report.
-func (l *leader) alertRequest() *scheduler.EvaluateAlerts {
-	req := &scheduler.EvaluateAlerts{FillingDisks: map[string]string{}}
+func (l *leader) alertRequest() *alerts.EvaluateAlerts {
+	req := &alerts.EvaluateAlerts{FillingDisks: map[string]string{}}
 	if l.UnmarkedHandlers != nil {
 		req.ToWorkflows = l.UnmarkedHandlers()
 	}
@@ -121,7 +121,7 @@ func (l *leader) alertRequest() *scheduler.EvaluateAlerts {
 		}
 	}
 	for _, f := range wire.MergeFaults(faults) {
-		req.Faults = append(req.Faults, scheduler.NodeFault{Kind: f.Kind, Node: f.Node, Name: f.Name, Text: f.Text, Since: l.LogTime() - f.For.Milliseconds()})
+		req.Faults = append(req.Faults, alerts.NodeFault{Kind: f.Kind, Node: f.Node, Name: f.Name, Text: f.Text, Since: l.LogTime() - f.For.Milliseconds()})
 	}
 	slices.Sort(req.FullDisks)
 	return req

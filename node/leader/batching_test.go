@@ -7,32 +7,33 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/wire"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // The leader delays a commit only while queued work would keep all CPUs busy anyway.
 func TestBatchDelay(t *testing.T) {
 	t.Parallel()
 	const sinceCommit = time.Millisecond
-	result, call := &scheduler.ReportResult{}, &scheduler.SubmitStep{}
+	result, call := &core.ReportResult{}, &calls.SubmitStep{}
 	for name, c := range map[string]struct {
 		running  []int // by agent; each has 2 CPUs and 4 slots
 		age      time.Duration
 		noQueue  bool
-		requests []scheduler.Request
+		requests []core.Request
 		overdue  bool
 		idleCPU  bool
 		delayed  bool
 	}{
-		"all CPUs are busy":           {running: []int{2}, requests: []scheduler.Request{result, result}, delayed: true},
+		"all CPUs are busy":           {running: []int{2}, requests: []core.Request{result, result}, delayed: true},
 		"the executions use no CPU":   {running: []int{4}, idleCPU: true},
 		"a CPU has no execution":      {running: []int{1}},
 		"nothing is queued":           {running: []int{4}, noQueue: true},
 		"the executions are long":     {running: []int{4}, age: recentStartWindow},
 		"the max delay has passed":    {running: []int{4}, overdue: true},
-		"an execution awaits a reply": {running: []int{2}, requests: []scheduler.Request{call}},
-		"others still keep CPUs busy": {running: []int{3}, requests: []scheduler.Request{call}, delayed: true},
-		"a lazy request is waiting":   {running: []int{2}, requests: []scheduler.Request{&scheduler.AddDependency{}}, delayed: true},
+		"an execution awaits a reply": {running: []int{2}, requests: []core.Request{call}},
+		"others still keep CPUs busy": {running: []int{3}, requests: []core.Request{call}, delayed: true},
+		"a lazy request is waiting":   {running: []int{2}, requests: []core.Request{&calls.AddDependency{}}, delayed: true},
 		"another agent is idle":       {running: []int{4, 0}},
 		"all agents are busy":         {running: []int{4, 2}, delayed: true},
 		"there is no agent":           {},

@@ -11,6 +11,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 const (
@@ -46,25 +47,25 @@ func (l *leader) CheckRun(ctx context.Context, q scheduler.RunCheck) (report wir
 	}
 	for {
 		report, node, err = l.checkOnce(ctx, q)
-		var refusal *scheduler.Error
-		if !errors.As(err, &refusal) || refusal.Code != scheduler.CodePacked || l.Archiver == nil {
+		var refusal *core.Error
+		if !errors.As(err, &refusal) || refusal.Code != core.CodePacked || l.Archiver == nil {
 			return report, node, err
 		}
 		restored := make(chan error, 1)
 		l.Archiver.Restore(refusal.Details["run"], func(err error) { restored <- err })
 		if err := <-restored; err != nil {
-			return report, "", &scheduler.Error{Code: scheduler.CodeUnavailable, Message: "run " + refusal.Details["run"] + " is archived and cannot be read right now: " + err.Error()}
+			return report, "", &core.Error{Code: core.CodeUnavailable, Message: "run " + refusal.Details["run"] + " is archived and cannot be read right now: " + err.Error()}
 		}
 	}
 }
 
 func (l *leader) checkOnce(ctx context.Context, q scheduler.RunCheck) (wire.CheckReport, string, error) {
-	input := scheduler.Input{Now: l.LogTime(), Random: rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64())), Soft: l.Agents.Soft(), Log: l.Log.Error}
+	input := core.Input{Now: l.LogTime(), Random: rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64())), Soft: l.Agents.Soft(), Log: l.Log.Error}
 	dryRun, refusal := scheduler.StartDryRun(l.Store.Scratch(), input, q)
 	if refusal != nil {
 		return wire.CheckReport{}, "", refusal
 	}
-	assign := l.Agents.assign(dryRun.View(), dryRun.Execution, scheduler.Sharing{})
+	assign := l.Agents.assign(dryRun.View(), dryRun.Execution, core.Sharing{})
 	if q.OnlyChanged && !assign.Assign.History.FollowsChange() {
 		return wire.CheckReport{Status: wire.CheckUnknown, Message: "The workflow was not replayed, because nothing has changed since its calls."}, "", nil
 	}
@@ -79,7 +80,7 @@ func (l *leader) checkOnce(ctx context.Context, q scheduler.RunCheck) (wire.Chec
 	return report, session.NodeName, err
 }
 
-var errCheckInterrupted = &scheduler.Error{Code: scheduler.CodeUnavailable, Message: "the check lost its connection to the node that was running it", Hint: "try again"}
+var errCheckInterrupted = &core.Error{Code: core.CodeUnavailable, Message: "the check lost its connection to the node that was running it", Hint: "try again"}
 
 // handleCheck passes a frame to its check, unless that has ended.
 func (l *leader) handleCheck(session string, f *wire.Frame) {
@@ -144,7 +145,7 @@ func (c *check) handle(f *wire.Frame) error {
 	case f.Select != nil:
 		view, workspace := c.dryRun.View(), c.dryRun.Execution.Workspace
 		if run := archivedRunOf(view, workspace, f.Select.Handles); run != "" {
-			return &scheduler.Error{Code: scheduler.CodePacked, Details: map[string]string{"run": run}}
+			return &core.Error{Code: core.CodePacked, Details: map[string]string{"run": run}}
 		}
 		for _, handle := range f.Select.Handles {
 			if o := lookupOutcome(view, workspace, handle); o != nil {

@@ -12,7 +12,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/secret/vault"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/node/telemetry/trace"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/hashicorp/go-hclog"
 )
 
@@ -37,7 +37,7 @@ var (
 	// again.
 	ErrNotLeading = errors.New("this node is not the leader")
 	// ErrOverloaded means that too many requests are waiting for a decision.
-	ErrOverloaded error = &scheduler.Error{Code: scheduler.CodeOverloaded, Message: "too many requests are waiting to be decided", Hint: "try again in a second"}
+	ErrOverloaded error = &core.Error{Code: core.CodeOverloaded, Message: "too many requests are waiting to be decided", Hint: "try again in a second"}
 )
 
 // Config holds a leader's dependencies, which are the same in every term.
@@ -59,7 +59,7 @@ type Config struct {
 	// (agent.FenceFrom). It is nil if the node has no agent.
 	Fence func(at time.Duration)
 	// InitialRequests returns the requests that every new leader submits first.
-	InitialRequests func() []scheduler.Request
+	InitialRequests func() []core.Request
 	// Archive stores finished runs. If it is nil, they stay in the tables.
 	Archive *archive.Reader
 	// Disks queries the voters about their disks. If it is nil, disk space is assumed to be
@@ -67,7 +67,7 @@ type Config struct {
 	Disks func(ctx context.Context) VoterDisks
 	// Notify delivers an alert's notification. It is nil in tests without alerts.
 	Notify func(ctx context.Context, n *state.Notification) error
-	// UnmarkedHandlers returns scheduler.EvaluateAlerts.ToWorkflows. May be nil.
+	// UnmarkedHandlers returns alerts.EvaluateAlerts.ToWorkflows. May be nil.
 	UnmarkedHandlers func() [][]byte
 	// TransferLeadership transfers leadership to another voter.
 	TransferLeadership func(ctx context.Context, to string) error
@@ -201,10 +201,10 @@ func (c *Coordinator) Waiting() int {
 }
 
 // Decide submits a request to the leader on this node, and waits for the reply.
-func (c *Coordinator) Decide(ctx context.Context, r scheduler.Request) (scheduler.Reply, error) {
+func (c *Coordinator) Decide(ctx context.Context, r core.Request) (core.Reply, error) {
 	l := c.Leader()
 	if l == nil {
-		return scheduler.Reply{}, ErrNotLeading
+		return core.Reply{}, ErrNotLeading
 	}
 	return l.decide(ctx, r)
 }

@@ -7,11 +7,11 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/testkit"
 	"github.com/coflux-mesh/coflux/node/wire"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 func helloFor(session string) *wire.Hello {
-	return &wire.Hello{Open: scheduler.OpenSession{Session: session}}
+	return &wire.Hello{Open: core.OpenSession{Session: session}}
 }
 
 // newTestAgents returns the agents of a leader that makes no decisions, on a state with the given

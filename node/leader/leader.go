@@ -17,7 +17,10 @@ import (
 	"github.com/coflux-mesh/coflux/node/internal/clock"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/connections"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/timezones"
+	"github.com/coflux-mesh/coflux/scheduler/triggers"
 )
 
 const (
@@ -75,11 +78,11 @@ type leader struct {
 
 // pending is a request that is waiting for its decision.
 type pending struct {
-	request scheduler.Request
+	request core.Request
 	check   func(*state.View) error // a condition for the decision, or nil; see decideIf
 	lazy    bool
-	at      time.Time                    // when it arrived, for traces
-	done    func(scheduler.Reply, error) // called once; never blocks
+	at      time.Time               // when it arrived, for traces
+	done    func(core.Reply, error) // called once; never blocks
 }
 
 // newLeader waits until this node has applied everything that earlier leaders committed, and
@@ -110,37 +113,37 @@ func newLeader(ctx context.Context, c Config) (*leader, error) {
 }
 
 // decide submits a request and waits for the reply.
-func (l *leader) decide(ctx context.Context, r scheduler.Request) (scheduler.Reply, error) {
+func (l *leader) decide(ctx context.Context, r core.Request) (core.Reply, error) {
 	return l.decideIf(ctx, r, nil)
 }
 
 // decideIf is like decide, but fails with the error of check unless that is nil. The loop calls check
 // with the state on which it decides the request, so no other decision can come between them.
-func (l *leader) decideIf(ctx context.Context, r scheduler.Request, check func(*state.View) error) (scheduler.Reply, error) {
+func (l *leader) decideIf(ctx context.Context, r core.Request, check func(*state.View) error) (core.Reply, error) {
 	if l.diskFull.Load() && scheduler.StartsNewWork(r) {
-		return scheduler.Reply{Err: &scheduler.Error{Code: scheduler.CodeDiskFull, Message: "too few voting nodes have free disk space, so no new work is started",
+		return core.Reply{Err: &core.Error{Code: core.CodeDiskFull, Message: "too few voting nodes have free disk space, so no new work is started",
 			Hint: "free up space on them ('coflux nodes' shows which); work in progress continues"}}, nil
 	}
 	type result struct {
-		reply scheduler.Reply
+		reply core.Reply
 		err   error
 	}
 	ch := make(chan result, 1)
-	done := func(reply scheduler.Reply, err error) { ch <- result{reply, err} }
+	done := func(reply core.Reply, err error) { ch <- result{reply, err} }
 	if err := l.enqueue(&pending{request: r, check: check, done: done}, true); err != nil {
-		return scheduler.Reply{}, err
+		return core.Reply{}, err
 	}
 	select {
 	case res := <-ch:
 		return res.reply, res.err
 	case <-ctx.Done():
-		return scheduler.Reply{}, ctx.Err()
+		return core.Reply{}, ctx.Err()
 	}
 }
 
 // Enqueue queues a request. If it returns nil, done is called exactly once. If bounded is set, the
 // request is refused when too many are waiting.
-func (l *leader) Enqueue(r scheduler.Request, bounded bool, done func(scheduler.Reply, error)) error {
+func (l *leader) Enqueue(r core.Request, bounded bool, done func(core.Reply, error)) error {
 	return l.enqueue(&pending{request: r, done: done}, bounded)
 }
 
@@ -182,7 +185,7 @@ func (l *leader) wakeUp() {
 func (l *leader) run() {
 	defer l.close()
 	for _, r := range l.InitialRequests() {
-		_ = l.Enqueue(r, false, func(scheduler.Reply, error) {})
+		_ = l.Enqueue(r, false, func(core.Reply, error) {})
 	}
 	defer func() {
 		if l.Archiver != nil {
@@ -234,7 +237,7 @@ func (l *leader) close() {
 	l.mu.Unlock()
 	l.Agents.close()
 	for _, p := range waiting {
-		p.done(scheduler.Reply{}, ErrNotLeading)
+		p.done(core.Reply{}, ErrNotLeading)
 	}
 }
 
@@ -311,7 +314,7 @@ func (l *leader) nextWork() (due bool, wait time.Duration) {
 			return true, 0
 		}
 	}
-	for range scheduler.ReadyTriggers(view) {
+	for range triggers.ReadyTriggers(view) {
 		if !view.Paused() && !l.noRuns() {
 			return true, 0
 		}
@@ -341,22 +344,22 @@ func (l *leader) processBatch(batch []*pending) (more bool, err error) {
 	}
 	if len(batch) > 0 && batch[0].check != nil {
 		if err := state.Recover(func() error { return batch[0].check(l.Store.View()) }); err != nil {
-			batch[0].done(scheduler.Reply{}, err)
+			batch[0].done(core.Reply{}, err)
 			batch = batch[1:]
 		}
 	}
 	now := l.LogTime()
 	scratch := l.Store.Scratch()
-	requests := make([]scheduler.Request, len(batch))
+	requests := make([]core.Request, len(batch))
 	for i, p := range batch {
 		requests[i] = p.request
 	}
 	started := time.Now()
-	var out scheduler.Output
+	var out core.Output
 	tzVersion := timezones.Version()
 	err = panics.Call(l.Log, "a batch of decisions", func() {
-		out = scheduler.Step(scratch, scheduler.Input{Now: now, Random: l.random, Soft: l.Agents.Soft(), Requests: requests, NoRuns: l.noRuns(), Unreadable: l.takeUnreadable(),
-			NewLeader: l.Clock()-l.electedAt < scheduler.ConnectionGracePeriod*time.Millisecond, Replan: tzVersion != l.checkedTZVersion, ScheduleCursor: l.scheduleCursor, Log: l.Log.Error})
+		out = scheduler.Step(scratch, core.Input{Now: now, Random: l.random, Soft: l.Agents.Soft(), Requests: requests, NoRuns: l.noRuns(), Unreadable: l.takeUnreadable(),
+			NewLeader: l.Clock()-l.electedAt < connections.ConnectionGracePeriod*time.Millisecond, Replan: tzVersion != l.checkedTZVersion, ScheduleCursor: l.scheduleCursor, Log: l.Log.Error})
 	})
 	if err != nil {
 		failBatch(batch, err)
@@ -406,13 +409,13 @@ func (l *leader) processBatch(batch []*pending) (more bool, err error) {
 // failBatch returns an internal error to requests that hit a bug.
 func failBatch(batch []*pending, err error) {
 	for _, p := range batch {
-		p.done(scheduler.Reply{Err: &scheduler.Error{Code: scheduler.CodeInternal, Message: "the scheduler could not decide this request (this is a bug): " + err.Error()}}, nil)
+		p.done(core.Reply{Err: &core.Error{Code: core.CodeInternal, Message: "the scheduler could not decide this request (this is a bug): " + err.Error()}}, nil)
 	}
 }
 
 // replyUnchanged replies to requests that changed nothing, once a majority has confirmed that they
 // were decided on the latest state.
-func (l *leader) replyUnchanged(decided []*pending, out scheduler.Output) error {
+func (l *leader) replyUnchanged(decided []*pending, out core.Output) error {
 	if len(decided) == 0 {
 		return nil
 	}
@@ -433,12 +436,12 @@ func (l *leader) replyUnchanged(decided []*pending, out scheduler.Output) error 
 }
 
 // sendReply replies to a request, unless an archived run must be restored first.
-func (l *leader) sendReply(p *pending, r scheduler.Reply) {
+func (l *leader) sendReply(p *pending, r core.Reply) {
 	if run := requiredArchivedRun(r); run != "" && l.Archiver != nil {
 		l.Archiver.Restore(run, func(err error) { l.retryAfterRestore(run, p, err) })
 		return
 	}
-	if r.Err != nil && r.Err.Code == scheduler.CodeOverloaded && l.Clock() >= l.nextOverloadLog {
+	if r.Err != nil && r.Err.Code == core.CodeOverloaded && l.Clock() >= l.nextOverloadLog {
 		l.nextOverloadLog = l.Clock() + time.Minute
 		l.Log.Warn("refusing new runs", "reason", r.Err.Message)
 	}

@@ -8,7 +8,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus"
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/wire"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // checkLeases expires the leases of executions whose agents have been out of contact for too long.
@@ -55,7 +55,7 @@ func (l *leader) checkSessionLeases(view *state.View, s *state.Session) {
 	leaseFree := contacted && s.Node == l.Self && l.Host.IsSoleVoter()
 	if leaseFree || sinceContact < wire.Millis(s.Lease) {
 		if s.UnresponsiveSince != 0 && contacted {
-			l.enqueueBestEffort(&scheduler.RecordContact{Session: s.ID})
+			l.enqueueBestEffort(&core.RecordContact{Session: s.ID})
 		}
 		return
 	}
@@ -64,7 +64,7 @@ func (l *leader) checkSessionLeases(view *state.View, s *state.Session) {
 	var expired []*state.Execution
 	anyAlive := false
 	for e := range view.Leased(s.ID) {
-		if sinceContact < wire.Millis(scheduler.LeaseOf(s, e)) {
+		if sinceContact < wire.Millis(core.LeaseOf(s, e)) {
 			anyAlive = true
 		} else {
 			expired = append(expired, e)
@@ -74,17 +74,17 @@ func (l *leader) checkSessionLeases(view *state.View, s *state.Session) {
 	if !anyAlive {
 		if l.Agents.beginExpiry(s.ID, wire.Millis(s.Lease), 1) {
 			l.Log.Warn("session lost: its last lease has expired", "session", s.ID, "node", s.NodeName)
-			l.submitExpiry(s.ID, &scheduler.LoseSession{Session: s.ID, Reason: reason})
+			l.submitExpiry(s.ID, &core.LoseSession{Session: s.ID, Reason: reason})
 		}
 		return
 	}
 	if s.UnresponsiveSince == 0 {
 		l.Log.Warn("agent is unreachable; its executions will be abandoned when their leases expire", "session", s.ID, "node", s.NodeName)
-		l.enqueueBestEffort(&scheduler.RecordContact{Session: s.ID, Silent: sinceContact.Milliseconds()})
+		l.enqueueBestEffort(&core.RecordContact{Session: s.ID, Silent: sinceContact.Milliseconds()})
 	}
 	if len(expired) > 0 && l.Agents.beginExpiry(s.ID, sinceContact, len(expired)) {
 		for _, e := range expired {
-			l.submitExpiry(s.ID, &scheduler.EndLease{Session: s.ID, Execution: e.ID().String(), Reason: reason})
+			l.submitExpiry(s.ID, &core.EndLease{Session: s.ID, Execution: e.ID().String(), Reason: reason})
 		}
 	}
 }
@@ -97,14 +97,14 @@ func (l *leader) isLeaseFree(session string) bool {
 
 // enqueueBestEffort submits a request whose reply is not needed. If it fails, the next check
 // resubmits it.
-func (l *leader) enqueueBestEffort(r scheduler.Request) {
-	_ = l.Enqueue(r, false, func(scheduler.Reply, error) {})
+func (l *leader) enqueueBestEffort(r core.Request) {
+	_ = l.Enqueue(r, false, func(core.Reply, error) {})
 }
 
 // submitExpiry submits a request that ends leases of a session. The session is not renewed until
 // that is decided.
-func (l *leader) submitExpiry(session string, r scheduler.Request) {
-	if l.Enqueue(r, false, func(scheduler.Reply, error) { l.Agents.expiryDecided(session) }) != nil {
+func (l *leader) submitExpiry(session string, r core.Request) {
+	if l.Enqueue(r, false, func(core.Reply, error) { l.Agents.expiryDecided(session) }) != nil {
 		l.Agents.expiryDecided(session)
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/hashicorp/go-hclog"
 )
 
@@ -55,7 +56,7 @@ func TestNewSessionIsNotUnresponsive(t *testing.T) {
 	l.waiting = nil
 	l.mu.Unlock()
 	testkit.Decide(t, l.Store, time.UnixMilli(5), batch[0].request)
-	batch[0].done(scheduler.Reply{}, nil)
+	batch[0].done(core.Reply{}, nil)
 	if err := <-admitted; err != nil {
 		t.Fatal(err)
 	}

@@ -13,7 +13,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/internal/clock"
 	"github.com/coflux-mesh/coflux/node/wire"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/triggers"
 )
 
 const (
@@ -141,7 +142,7 @@ func (p *poller) startPollLocked(view *state.View, key triggerKey) bool {
 	}
 	ps.version = t.Version
 	if t.Source.Kind == state.SourceFinished {
-		p.finishPollLocked(t, ps, &wire.PollResult{Error: cmp.Or(unknownWorkflow(view, t), scheduler.TriggerCycle(view, t)), NextPollMS: idlePollTick.Milliseconds()}, "")
+		p.finishPollLocked(t, ps, &wire.PollResult{Error: cmp.Or(unknownWorkflow(view, t), triggers.TriggerCycle(view, t)), NextPollMS: idlePollTick.Milliseconds()}, "")
 		return true
 	}
 	poll, reason, temporary := p.chooseAgentLocked(view, t, ps)
@@ -177,7 +178,7 @@ func unknownWorkflow(view *state.View, t *state.Trigger) string {
 func (p *poller) chooseAgentLocked(view *state.View, t *state.Trigger, ps *pollState) (poll *openPoll, reason string, temporary bool) {
 	// After a restart, the agents need a moment to connect and to import their code.
 	starting := p.l.Uptime()-p.l.Agents.started < HelloTimeout
-	candidates, reason, temporary := scheduler.PollCandidates(view, t)
+	candidates, reason, temporary := triggers.PollCandidates(view, t)
 	if len(candidates) == 0 {
 		return nil, reason, temporary || starting
 	}
@@ -189,7 +190,7 @@ func (p *poller) chooseAgentLocked(view *state.View, t *state.Trigger, ps *pollS
 		return nil, "", false
 	}
 	if v := p.visible[triggerKey{t.Workspace, t.Name()}]; v != nil {
-		if withAccess := slices.DeleteFunc(slices.Clone(candidates), func(s *state.Session) bool { return v.bySession[s.ID] != scheduler.DirectoryVisible }); len(withAccess) > 0 {
+		if withAccess := slices.DeleteFunc(slices.Clone(candidates), func(s *state.Session) bool { return v.bySession[s.ID] != core.DirectoryVisible }); len(withAccess) > 0 {
 			candidates = withAccess
 		}
 	}
@@ -291,7 +292,7 @@ func (p *poller) finishPollLocked(t *state.Trigger, ps *pollState, result *wire.
 		if lastError != "" {
 			p.l.Log.Warn("trigger poll failed", "trigger", t.Name(), "reason", lastError)
 		}
-		_ = p.l.Enqueue(&scheduler.NotePollError{Workspace: t.Workspace, Name: t.Name(), Trouble: lastError}, false, func(scheduler.Reply, error) {}) // on failure, the next poll retries
+		_ = p.l.Enqueue(&triggers.NotePollError{Workspace: t.Workspace, Name: t.Name(), Trouble: lastError}, false, func(core.Reply, error) {}) // on failure, the next poll retries
 	}
 }
 
@@ -347,6 +348,6 @@ func (l *leader) TestPoll(ctx context.Context, t *state.Trigger) (wire.PollStatu
 	case <-ctx.Done():
 		return wire.PollStatus{}, ctx.Err()
 	case <-l.ctx.Done():
-		return wire.PollStatus{}, &scheduler.Error{Code: scheduler.CodeUnavailable, Message: "the leader changed during the request", Hint: "try again"}
+		return wire.PollStatus{}, &core.Error{Code: core.CodeUnavailable, Message: "the leader changed during the request", Hint: "try again"}
 	}
 }

@@ -6,12 +6,12 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/node/wire"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // requiredArchivedRun returns the archived run that a decision needs, or "" if it needs none.
-func requiredArchivedRun(r scheduler.Reply) string {
-	if r.Err != nil && r.Err.Code == scheduler.CodePacked {
+func requiredArchivedRun(r core.Reply) string {
+	if r.Err != nil && r.Err.Code == core.CodePacked {
 		return r.Err.Details["run"]
 	}
 	return ""
@@ -26,15 +26,15 @@ func (l *leader) retryAfterRestore(run string, p *pending, err error) {
 		}
 	}
 	if l.ctx.Err() != nil {
-		p.done(scheduler.Reply{}, ErrNotLeading)
+		p.done(core.Reply{}, ErrNotLeading)
 		return
 	}
 	if errors.Is(err, archive.ErrLost) {
-		p.done(scheduler.Reply{Err: new(*archive.ErrLost)}, nil)
+		p.done(core.Reply{Err: new(*archive.ErrLost)}, nil)
 		return
 	}
 	l.Log.Error("cannot read archived run", "run", run, "error", err)
-	p.done(scheduler.Reply{Err: &scheduler.Error{Code: scheduler.CodeUnavailable, Message: "run " + run + " is archived and cannot be read right now: " + err.Error(),
+	p.done(core.Reply{Err: &core.Error{Code: core.CodeUnavailable, Message: "run " + run + " is archived and cannot be read right now: " + err.Error(),
 		Hint: "archived runs are read from the nodes that store their files: try again when those nodes are up"}}, nil)
 }
 
@@ -53,7 +53,7 @@ func (l *leader) restoreForBackfills(runs []string) {
 	}
 }
 
-// takeUnreadable returns scheduler.Input.Unreadable, and clears it.
+// takeUnreadable returns core.Input.Unreadable, and clears it.
 func (l *leader) takeUnreadable() (reasons map[string]string) {
 	for run, reason := range l.unreadable.Range {
 		if l.unreadable.Delete(run); reasons == nil {
@@ -85,7 +85,7 @@ func archivedRunOf(view *state.View, workspace string, handles []string) string 
 		if view.Run(run) != nil {
 			continue
 		}
-		if p := scheduler.VisiblePack(view, workspace, run); p != nil && p.Has(run) {
+		if p := core.VisiblePack(view, workspace, run); p != nil && p.Has(run) {
 			return run
 		}
 	}

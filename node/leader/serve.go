@@ -10,6 +10,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/internal/panics"
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // HelloTimeout is how long a new connection may take to send Hello.
@@ -64,10 +65,10 @@ func (l *leader) handshake(ctx context.Context, conn wire.Conn) (h *wire.Hello, 
 	}
 	receivedAt := l.Uptime()
 	if err := l.admit(helloCtx, h); err != nil {
-		var refused *scheduler.Error
+		var refused *core.Error
 		if errors.As(err, &refused) {
 			rejection := &wire.Frame{Refused: &wire.Refused{Reason: refused.Message}}
-			if refused.Code == scheduler.CodeFenced {
+			if refused.Code == core.CodeFenced {
 				rejection = &wire.Frame{Fenced: &wire.Fenced{Reason: refused.Message}}
 			}
 			conn.Send(rejection)
@@ -102,7 +103,7 @@ func (l *leader) admit(ctx context.Context, h *wire.Hello) error {
 	row := view.Session(h.Open.Session)
 	if row == nil && h.Fresh {
 		l.Agents.recordRenewal(h.Open.Session, l.Uptime()) // otherwise it would count as unreachable since the start of the term
-		var open scheduler.Request = &h.Open
+		var open core.Request = &h.Open
 		if h.Principal != nil {
 			open = &scheduler.Authenticated{By: *h.Principal, Request: open}
 		}
@@ -113,7 +114,7 @@ func (l *leader) admit(ctx context.Context, h *wire.Hello) error {
 		return err
 	}
 	if row == nil || row.State == state.SessionLost {
-		return &scheduler.Error{Code: scheduler.CodeFenced, Message: "session " + h.Open.Session + " was lost"}
+		return &core.Error{Code: core.CodeFenced, Message: "session " + h.Open.Session + " was lost"}
 	}
 	if w := view.Workspace(row.Workspace); h.Principal != nil && w != nil {
 		principal, err := h.Principal.Current(view, l.LogTime())
@@ -159,19 +160,19 @@ func (l *leader) handleFrame(ctx context.Context, session string, conn wire.Conn
 
 // handleRequest queues an agent's request and sends the reply once the request is decided.
 func (l *leader) handleRequest(session string, conn wire.Conn, req *wire.Request) {
-	respond := func(reply scheduler.Reply, err error) {
+	respond := func(reply core.Reply, err error) {
 		if err == nil { // otherwise the leadership is ending; the agent retries with the next leader
 			conn.Send(&wire.Frame{Response: &wire.Response{ID: req.ID, Reply: reply}})
 		}
 	}
 	r, err := scheduler.DecodeRequest(req.Body)
 	if err != nil {
-		respond(scheduler.Reply{Err: &scheduler.Error{Code: scheduler.CodeBadRequest, Message: err.Error()}}, nil)
+		respond(core.Reply{Err: &core.Error{Code: core.CodeBadRequest, Message: err.Error()}}, nil)
 		return
 	}
-	if _, ok := r.(*scheduler.UpdateSession); ok {
+	if _, ok := r.(*core.UpdateSession); ok {
 		send := respond
-		respond = func(reply scheduler.Reply, err error) {
+		respond = func(reply core.Reply, err error) {
 			send(reply, err)
 			l.Agents.refreshTargets(session)
 			l.kick()

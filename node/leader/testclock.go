@@ -1,6 +1,6 @@
 package leader
 
-import "github.com/coflux-mesh/coflux/scheduler"
+import "github.com/coflux-mesh/coflux/scheduler/calls"
 
 // The methods in this file let a test node (node/testnode) skip to the next timer.
 
@@ -9,7 +9,7 @@ import "github.com/coflux-mesh/coflux/scheduler"
 func (l *leader) Flush() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	next := Earliest(l.NextTimer(), scheduler.NextEventTimer(l.Store.View()))
+	next := Earliest(l.NextTimer(), calls.NextEventTimer(l.Store.View()))
 	due := len(l.waiting) > 0 || next > 0 && next <= l.LogTime()
 	if due {
 		l.lazy = 0

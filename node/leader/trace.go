@@ -4,19 +4,20 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/node/telemetry/trace"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // traceBatch records the stages of one iteration of the leader's loop for all calls and results in
 // the batch.
-func traceBatch(t *trace.Tracer, decided []*pending, out scheduler.Output, started, proposed time.Time) {
+func traceBatch(t *trace.Tracer, decided []*pending, out core.Output, started, proposed time.Time) {
 	if t == nil {
 		return
 	}
 	committed := time.Now()
 	t.Commits.Observe(committed.Sub(proposed).Seconds())
 	for _, e := range out.Events {
-		if e.Kind == scheduler.EventAssigned {
+		if e.Kind == core.EventAssigned {
 			id := e.Execution.String()
 			t.RecordAt(id, "batch_started", started)
 			t.RecordAt(id, "proposed", proposed)
@@ -25,9 +26,9 @@ func traceBatch(t *trace.Tracer, decided []*pending, out scheduler.Output, start
 	}
 	for i, p := range decided {
 		switch r := p.request.(type) {
-		case *scheduler.SubmitStep:
+		case *calls.SubmitStep:
 			t.RecordAt(out.Replies[i].Response.ExecutionID, "request_queued", p.at)
-		case *scheduler.ReportResult:
+		case *core.ReportResult:
 			t.RecordAt(r.Execution, "result_queued", p.at)
 			t.RecordAt(r.Execution, "result_proposed", proposed)
 			t.RecordAt(r.Execution, "result_committed", committed)

@@ -13,6 +13,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/transport"
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/hashicorp/go-hclog"
 )
 
@@ -74,9 +75,9 @@ func Store(t testing.TB, rows ...state.Row) (*state.Store, func(...state.Row)) {
 }
 
 // Decider returns a function that decides requests on store, as a leader would.
-func Decider(store *state.Store) func(context.Context, scheduler.Request) (scheduler.Reply, error) {
+func Decider(store *state.Store) func(context.Context, core.Request) (core.Reply, error) {
 	var mu sync.Mutex
-	return func(_ context.Context, r scheduler.Request) (scheduler.Reply, error) {
+	return func(_ context.Context, r core.Request) (core.Reply, error) {
 		mu.Lock()
 		defer mu.Unlock()
 		return decide(store, time.Now(), r)
@@ -84,7 +85,7 @@ func Decider(store *state.Store) func(context.Context, scheduler.Request) (sched
 }
 
 // Decide decides requests with now as the current time, and fails the test if any is refused.
-func Decide(t testing.TB, store *state.Store, now time.Time, requests ...scheduler.Request) {
+func Decide(t testing.TB, store *state.Store, now time.Time, requests ...core.Request) {
 	t.Helper()
 	for _, r := range requests {
 		if reply, err := decide(store, now, r); err != nil || reply.Err != nil {
@@ -93,9 +94,9 @@ func Decide(t testing.TB, store *state.Store, now time.Time, requests ...schedul
 	}
 }
 
-func decide(store *state.Store, now time.Time, r scheduler.Request) (scheduler.Reply, error) {
+func decide(store *state.Store, now time.Time, r core.Request) (core.Reply, error) {
 	scratch := store.Scratch()
-	reply := scheduler.Step(scratch, scheduler.Input{Now: now.UnixMilli(), Requests: []scheduler.Request{r}}).Replies[0]
+	reply := scheduler.Step(scratch, core.Input{Now: now.UnixMilli(), Requests: []core.Request{r}}).Replies[0]
 	if scratch.Empty() {
 		return reply, nil
 	}

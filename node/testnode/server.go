@@ -21,7 +21,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/agent"
 	"github.com/coflux-mesh/coflux/node/internal/clock"
 	"github.com/coflux-mesh/coflux/node/leader"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // Protocol is the version of the protocol. The plugin refuses a node with another version.
@@ -137,7 +138,7 @@ func withParams[P any](c command, handle func(P) (any, error)) (any, error) {
 }
 
 // decide submits a request, and returns a refusal as an error.
-func (s *server) decide(r scheduler.Request) (scheduler.Response, error) {
+func (s *server) decide(r core.Request) (core.Response, error) {
 	reply, err := s.Coord.Decide(s.ctx, r)
 	if err == nil && reply.Err != nil {
 		err = reply.Err
@@ -176,7 +177,7 @@ func (s *server) settle(runs []string) (any, error) {
 		st.NextTimer = new(max(next-s.Clock.Now(), 0))
 	}
 	for _, run := range runs {
-		if scheduler.Outcome(view, state.ExecutionID{Run: run, Step: 1, Attempt: 1}) != nil {
+		if core.Outcome(view, state.ExecutionID{Run: run, Step: 1, Attempt: 1}) != nil {
 			st.Finished = append(st.Finished, run)
 		}
 	}
@@ -200,7 +201,7 @@ func (s *server) recordedCalls(execution string) (any, error) {
 	steps, view := []string{}, s.Store.View()
 	id, _ := state.ParseExecutionID(execution)
 	if e := view.Execution(id); e != nil {
-		if history := scheduler.HistoryOf(view, e); history != nil {
+		if history := calls.HistoryOf(view, e); history != nil {
 			for _, call := range history.Calls {
 				steps = append(steps, fmt.Sprintf("%s:%d", id.Run, call.Step))
 			}

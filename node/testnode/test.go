@@ -12,7 +12,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/code/modules"
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/pyexec/confine"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 )
 
 // test holds the resources of one test. Its workspace isolates it from other tests: caches, limits,
@@ -21,7 +22,7 @@ type test struct {
 	agent     *agent.Agent
 	threads   *pyexec.Threads
 	targets   []pyexec.Target
-	manifests []scheduler.ModuleManifest
+	manifests []core.ModuleManifest
 	dir       string
 	// environment holds the test process's environment variables that targets declare as secrets.
 	environment sync.Map
@@ -99,7 +100,7 @@ func (s *server) end() error {
 	t := s.test
 	s.test = nil
 	t.agent.Stop()
-	if _, err := s.decide(&scheduler.ArchiveWorkspace{Workspace: t.agent.Workspace()}); err != nil {
+	if _, err := s.decide(&workspaces.ArchiveWorkspace{Workspace: t.agent.Workspace()}); err != nil {
 		return err
 	}
 	if _, err := s.settle(nil); err != nil {

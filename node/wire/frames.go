@@ -10,7 +10,8 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/pyexec/call"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/hashicorp/go-msgpack/v2/codec"
 )
 
@@ -56,9 +57,9 @@ type Frame struct {
 // Hello is the first frame of a connection: it describes the agent, and reports all the work that
 // it holds (node/RULES.md 2 and 3).
 type Hello struct {
-	Open scheduler.OpenSession `codec:"o"`
+	Open core.OpenSession `codec:"o"`
 	// Principal is the principal that runs the worker, or nil for a node's agent.
-	Principal *scheduler.Principal `codec:"p,omitempty"`
+	Principal *core.Principal `codec:"p,omitempty"`
 	// Fresh indicates that the session has never received a Welcome, so the leader may create it. A
 	// session that is unknown to the leader and is not fresh is fenced.
 	Fresh bool `codec:"f"`
@@ -79,8 +80,8 @@ type Request struct {
 
 // Response is the reply to a Request.
 type Response struct {
-	ID    uint64          `codec:"i"`
-	Reply scheduler.Reply `codec:"r"`
+	ID    uint64     `codec:"i"`
+	Reply core.Reply `codec:"r"`
 }
 
 // Select reports that an execution is waiting for the first of Handles, which are executions or
@@ -137,7 +138,7 @@ type Renew struct {
 // MemoryReport holds the measured memory of an agent's executions, except for those that have not
 // been sampled yet.
 type MemoryReport struct {
-	Executions map[string]scheduler.MemoryUsage `codec:"e"`
+	Executions map[string]core.MemoryUsage `codec:"e"`
 }
 
 // Welcome is the response to Hello. It also counts as the response to a lease renewal.
@@ -187,9 +188,9 @@ type Assign struct {
 	// GPUs lists the indexes of the GPUs that the execution may use, among those of its session.
 	GPUs []int `codec:"g,omitempty"`
 	// Checkpoints holds the checkpoints saved by earlier attempts.
-	Checkpoints []scheduler.CheckpointWrite `codec:"cp,omitempty"`
+	Checkpoints []core.CheckpointWrite `codec:"cp,omitempty"`
 	// History is what a step of a durable run replays. An older leader sends none.
-	History *scheduler.History `codec:"hi,omitempty"`
+	History *calls.History `codec:"hi,omitempty"`
 	// Recurrent and Streams are copied from the step.
 	Recurrent bool   `codec:"rc,omitempty"`
 	Streams   string `codec:"sm,omitempty"`

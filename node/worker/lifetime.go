@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/node/internal/clock"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/pools"
 )
 
 const (
@@ -23,7 +23,7 @@ func deadlineFor(c Config) time.Duration {
 	if c.TimeLimit == 0 {
 		return 0
 	}
-	return clock.Boot() - time.Since(c.StartedAt) + scheduler.WorkingTime(c.TimeLimit)
+	return clock.Boot() - time.Since(c.StartedAt) + pools.WorkingTime(c.TimeLimit)
 }
 
 // NoMeshError reports that no node with a leader has responded for the connect timeout.

@@ -10,12 +10,13 @@ import (
 	"github.com/coflux-mesh/coflux/node/storage/streams"
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // Relay forwards frames between an agent that is attached to this node and the leader, until either
 // connection ends. The agent then reconnects. The agent is not a node: it may act only for its own
 // session, in the project of its connection, and with the permissions of its token.
-func Relay(ctx context.Context, project string, principal scheduler.Principal, agent wire.Conn, dial func(context.Context) (wire.Conn, error), source streams.Source, reports *Reports) error {
+func Relay(ctx context.Context, project string, principal core.Principal, agent wire.Conn, dial func(context.Context) (wire.Conn, error), source streams.Source, reports *Reports) error {
 	defer agent.Close()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -29,7 +30,7 @@ func Relay(ctx context.Context, project string, principal scheduler.Principal, a
 	switch {
 	case hello == nil:
 		return errors.New("the first frame of a stream must be hello")
-	case !strings.HasPrefix(hello.Open.Node, scheduler.WorkerPrefix):
+	case !strings.HasPrefix(hello.Open.Node, core.WorkerPrefix):
 		return fmt.Errorf("a worker must not identify itself as node %q", hello.Open.Node)
 	}
 	hello.Open.Project, hello.Principal = project, &principal
@@ -96,10 +97,10 @@ func authorizeFrame(f *wire.Frame, session string) (response *wire.Frame, err er
 		if err != nil {
 			return nil, err
 		}
-		if unknown, ok := r.(*scheduler.Unknown); ok {
-			return &wire.Frame{Response: &wire.Response{ID: f.Request.ID, Reply: scheduler.Reply{Err: unknown.Refuse("the node to which this worker is attached")}}}, nil
+		if unknown, ok := r.(*core.Unknown); ok {
+			return &wire.Frame{Response: &wire.Response{ID: f.Request.ID, Reply: core.Reply{Err: unknown.Refuse("the node to which this worker is attached")}}}, nil
 		}
-		if requestSession := scheduler.SessionField(r); requestSession == nil || *requestSession != session {
+		if requestSession := core.SessionField(r); requestSession == nil || *requestSession != session {
 			return nil, fmt.Errorf("a worker may request %s only in its own session", scheduler.Name(r))
 		}
 	}

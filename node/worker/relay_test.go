@@ -15,6 +15,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/storage/streams"
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/go-msgpack/v2/codec"
 )
@@ -27,16 +28,16 @@ func startRelay(t *testing.T, dialErr error) (worker, leader wire.Conn, relayErr
 	upstreamConn, leader := wire.Pipe()
 	relayErr = make(chan error, 1)
 	go func() {
-		relayErr <- Relay(t.Context(), "acme", scheduler.Unlimited("anonymous"), relayConn, func(context.Context) (wire.Conn, error) { return upstreamConn, dialErr }, streams.Source{}, &Reports{})
+		relayErr <- Relay(t.Context(), "acme", core.Unlimited("anonymous"), relayConn, func(context.Context) (wire.Conn, error) { return upstreamConn, dialErr }, streams.Source{}, &Reports{})
 	}()
 	return worker, leader, relayErr
 }
 
 func helloFrom(node string) *wire.Frame {
-	return &wire.Frame{Hello: &wire.Hello{Fresh: true, Open: scheduler.OpenSession{Session: "S1", Node: node, Project: "other"}}}
+	return &wire.Frame{Hello: &wire.Hello{Fresh: true, Open: core.OpenSession{Session: "S1", Node: node, Project: "other"}}}
 }
 
-func requestFrame(t *testing.T, r scheduler.Request) *wire.Frame {
+func requestFrame(t *testing.T, r core.Request) *wire.Frame {
 	t.Helper()
 	body, err := scheduler.EncodeRequest(r)
 	if err != nil {
@@ -51,7 +52,7 @@ func TestRelay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		worker, leader, relayErr := startRelay(t, nil)
 		worker.Send(helloFrom("worker-a"))
-		worker.Send(requestFrame(t, &scheduler.UpdateSession{Session: "S1"}))
+		worker.Send(requestFrame(t, &core.UpdateSession{Session: "S1"}))
 		worker.Send(&wire.Frame{Renew: &wire.Renew{Seq: 7}})
 		var got []*wire.Frame
 		for len(got) < 3 {
@@ -89,9 +90,9 @@ func TestRelayRefuses(t *testing.T) {
 		"node":                   {[]*wire.Frame{helloFrom("01M8AHCRJ8KJPWQ5P2YSJGJSAY")}, "identify itself as node"},
 		"no hello":               {[]*wire.Frame{{Renew: &wire.Renew{Seq: 1}}}, "must be hello"},
 		"two hellos":             {[]*wire.Frame{helloFrom("worker-a"), helloFrom("worker-b")}, "twice"},
-		"other session":          {[]*wire.Frame{helloFrom("worker-a"), requestFrame(t, &scheduler.ReportResult{Session: "S2", Execution: "R1:1:1"})}, "own session"},
-		"non-session request":    {[]*wire.Frame{helloFrom("worker-a"), requestFrame(t, &scheduler.PutSetting{Name: state.SettingVoters, Value: 1})}, "own session"},
-		"opens a second session": {[]*wire.Frame{helloFrom("worker-a"), requestFrame(t, &scheduler.OpenSession{Session: "S1", Node: "n"})}, "own session"},
+		"other session":          {[]*wire.Frame{helloFrom("worker-a"), requestFrame(t, &core.ReportResult{Session: "S2", Execution: "R1:1:1"})}, "own session"},
+		"non-session request":    {[]*wire.Frame{helloFrom("worker-a"), requestFrame(t, &core.PutSetting{Name: state.SettingVoters, Value: 1})}, "own session"},
+		"opens a second session": {[]*wire.Frame{helloFrom("worker-a"), requestFrame(t, &core.OpenSession{Session: "S1", Node: "n"})}, "own session"},
 		"garbage":                {[]*wire.Frame{helloFrom("worker-a"), {Request: &wire.Request{ID: 1, Body: []byte{1, 2, 3}}}}, "decode"},
 	}
 	for name, tt := range tests {
@@ -140,7 +141,7 @@ func TestRelayRefusesNewerRequests(t *testing.T) {
 		worker.Send(helloFrom("worker-a"))
 		worker.Send(&wire.Frame{Request: &wire.Request{ID: 5, Body: body}})
 		frames, err := worker.Recv(t.Context())
-		if err != nil || frames[0].Response == nil || frames[0].Response.ID != 5 || frames[0].Response.Reply.Err.Code != scheduler.CodeUpgradeNeeded {
+		if err != nil || frames[0].Response == nil || frames[0].Response.ID != 5 || frames[0].Response.Reply.Err.Code != core.CodeUpgradeNeeded {
 			t.Errorf("got response %+v, %v", frames, err)
 		}
 		leader.Close()

@@ -23,7 +23,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/telemetry/machine"
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/pyexec"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/pools"
 	"github.com/coflux-mesh/coflux/scheduler/timezones"
 	"github.com/hashicorp/go-hclog"
 )
@@ -64,8 +65,8 @@ func (c Config) Validate() error {
 			return fmt.Errorf("--%s %s is negative: use 0 for no limit, or a duration such as 30s", flag, d)
 		}
 	}
-	if c.TimeLimit != 0 && c.TimeLimit < scheduler.MinTimeLimit {
-		return fmt.Errorf("--time-limit %s is too short: use at least %s", c.TimeLimit, scheduler.MinTimeLimit)
+	if c.TimeLimit != 0 && c.TimeLimit < pools.MinTimeLimit {
+		return fmt.Errorf("--time-limit %s is too short: use at least %s", c.TimeLimit, pools.MinTimeLimit)
 	}
 	if c.Deployed && len(c.Adapter) > 0 {
 		return errors.New("--deployed needs Python, so it cannot be combined with --adapter")
@@ -103,7 +104,7 @@ type Worker struct {
 	declareMu    sync.Mutex // guards the next four fields
 	localModules pyexec.Discovery
 	// registered holds the manifests that this process most recently registered.
-	registered          []scheduler.ModuleManifest
+	registered          []core.ModuleManifest
 	hasModules, hasCode bool // whether the worker knows its modules and the deployed code, if it has any
 
 	// up is closed by markUp once the mesh has the targets and workflows of all the worker's modules.
@@ -122,7 +123,7 @@ type Worker struct {
 func New(cfg Config, logger hclog.Logger) (_ *Worker, err error) {
 	cfg = cfg.withDefaults()
 	timezones.Refresh()
-	w := &Worker{cfg: cfg, log: logger, id: scheduler.WorkerPrefix + strings.ToLower(rand.Text()) + "." + cfg.Name, // see state.NameFromID
+	w := &Worker{cfg: cfg, log: logger, id: core.WorkerPrefix + strings.ToLower(rand.Text()) + "." + cfg.Name, // see state.NameFromID
 		link: newLink(cfg.Client, cfg.Hosts), fatal: make(chan error, 1), hasModules: len(cfg.Repos) == 0, hasCode: !cfg.Deployed}
 	w.runCtx, w.cancelRun = context.WithCancel(context.Background())
 	defer func() {

@@ -5,7 +5,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 func parseAccepted(ids []string) (byHash map[string][]string) {
@@ -13,7 +14,7 @@ func parseAccepted(ids []string) (byHash map[string][]string) {
 		if byHash == nil {
 			byHash = map[string][]string{}
 		}
-		recorded, hash := scheduler.SplitDifferenceID(id)
+		recorded, hash := core.SplitDifferenceID(id)
 		byHash[hash] = append(byHash[hash], recorded)
 	}
 	return byHash
@@ -41,17 +42,17 @@ func (a *Attempt) acceptsOperation(o *Operation) bool {
 		return false
 	}
 	shown := a.accepted[a.operationHash(o)]
-	a.operations.decided = slices.DeleteFunc(a.operations.decided, func(earlier scheduler.Operation) bool {
+	a.operations.decided = slices.DeleteFunc(a.operations.decided, func(earlier calls.Operation) bool {
 		return earlier.Kind == o.Kind && slices.Contains(shown, decisionName(&earlier))
 	})
 	return len(shown) > 0
 }
 
-func (a *Attempt) callHash(c *Call) string { return scheduler.NewCallHash(a.target, c.Replay.Call) }
+func (a *Attempt) callHash(c *Call) string { return core.NewCallHash(a.target, c.Replay.Call) }
 
 func (a *Attempt) operationHash(o *Operation) string {
-	return scheduler.NewCallHash(a.target, strings.Join(o.Names[:min(len(o.Names), 1)], ""))
+	return core.NewCallHash(a.target, strings.Join(o.Names[:min(len(o.Names), 1)], ""))
 }
 
 // decisionName returns the first part of the ID of a difference with a decision.
-func decisionName(o *scheduler.Operation) string { return "i" + strconv.Itoa(o.Decision.Input) }
+func decisionName(o *calls.Operation) string { return "i" + strconv.Itoa(o.Decision.Input) }

@@ -3,7 +3,7 @@ package replay
 import (
 	"slices"
 
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
 )
 
 // Attempt compares an attempt of a step in a durable run with the earlier ones. It is not safe for
@@ -18,7 +18,7 @@ type Attempt struct {
 	unmatched   map[int]string // targets of the recorded calls not made yet, by step number
 	byTarget    map[string]int // number of unmatched calls by target
 	changed     changedCalls
-	reusable    []scheduler.ChangedCall // the rest of scheduler.History.Reusable
+	reusable    []calls.ChangedCall // the rest of calls.History.Reusable
 	// accepted has what was recorded in each accepted difference, by the hash of the new call.
 	accepted map[string][]string
 	// blockedOn is the latest argument of Blocked, until the process makes another request.
@@ -32,7 +32,7 @@ type Attempt struct {
 }
 
 // New returns an attempt of the function target in a run. It never modifies the history.
-func New(run, target string, h *scheduler.History) *Attempt {
+func New(run, target string, h *calls.History) *Attempt {
 	a := &Attempt{Strict: h.Strict, run: run, target: target, operations: newOperations(h.Journal), unmatched: map[int]string{}, byTarget: map[string]int{},
 		changed: newChangedCalls(h), reusable: slices.Clone(h.Reusable), accepted: parseAccepted(h.Accepted)}
 	for _, c := range h.Calls {
@@ -42,7 +42,7 @@ func New(run, target string, h *scheduler.History) *Attempt {
 	return a
 }
 
-// Change returns what has changed since the earlier attempts, as in scheduler.History. It is constant.
+// Change returns what has changed since the earlier attempts, as in calls.History. It is constant.
 func (a *Attempt) Change() string { return a.changed.change }
 
 // Decision is what the driver has to do after an event.

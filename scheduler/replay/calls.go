@@ -4,7 +4,8 @@ import (
 	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // CallHints holds the hints that Python sends with a call of a durable run.
@@ -22,10 +23,10 @@ type CallHints struct {
 
 // Call is a call of a task or a workflow.
 type Call struct {
-	*scheduler.SubmitStep
+	*calls.SubmitStep
 	CallHints
 	// Done is the driver's callback for the reply. This package never calls it.
-	Done func(scheduler.Reply)
+	Done func(core.Reply)
 }
 
 // Call handles a call by the function. Only the leader can tell whether a call is new, so every call
@@ -50,13 +51,13 @@ func (a *Attempt) send(d *Decision, c *Call) {
 
 // CallReply handles the leader's reply to a call. The function receives the reply unless the decision
 // has Held or Stop.
-func (a *Attempt) CallReply(c *Call, p scheduler.Reply) (d Decision) {
-	if p.Err != nil && p.Err.Code == scheduler.CodeExtractedCall {
+func (a *Attempt) CallReply(c *Call, p core.Reply) (d Decision) {
+	if p.Err != nil && p.Err.Code == calls.CodeExtractedCall {
 		// The call stays in flight, so that no held call is released before the attempt has stopped.
 		return Decision{Stop: a.movedCall(c, p.Err.Details)}
 	}
 	a.inflight--
-	if d.Held = p.Err != nil && p.Err.Code == scheduler.CodeNewCall; d.Held {
+	if d.Held = p.Err != nil && p.Err.Code == calls.CodeNewCall; d.Held {
 		a.held = append(a.held, c)
 	} else if id, ok := state.ParseExecutionID(p.Response.ExecutionID); ok {
 		a.match(id.Step)
@@ -104,7 +105,7 @@ func (a *Attempt) expects(c *Call) bool {
 // match marks step as called if it belongs to a recorded call.
 func (a *Attempt) match(step int) {
 	a.changed.match(step)
-	a.reusable = slices.DeleteFunc(a.reusable, func(c scheduler.ChangedCall) bool { return c.Step == step })
+	a.reusable = slices.DeleteFunc(a.reusable, func(c calls.ChangedCall) bool { return c.Step == step })
 	if target, ok := a.unmatched[step]; ok {
 		delete(a.unmatched, step)
 		a.byTarget[target]--
@@ -122,7 +123,7 @@ func (a *Attempt) firstUnmatched(filter func(target string) bool) (first int) {
 	return first
 }
 
-// expectedBefore returns the step of the call in scheduler.History.Calls that should have preceded
+// expectedBefore returns the step of the call in calls.History.Calls that should have preceded
 // the new call c, or 0.
 func (a *Attempt) expectedBefore(c *Call) int {
 	return a.firstUnmatched(func(target string) bool {

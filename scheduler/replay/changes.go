@@ -6,14 +6,14 @@ import (
 	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
 )
 
-// changedCalls tracks the scheduler.History.ChangedCalls that this attempt has not made again. It may
+// changedCalls tracks the calls.History.ChangedCalls that this attempt has not made again. It may
 // add and remove calls, so only a new call that may repeat one of them counts as a divergence.
 type changedCalls struct {
-	change    string                        // as in scheduler.History
-	unmatched map[int]scheduler.ChangedCall // by step number
+	change    string                    // as in calls.History
+	unmatched map[int]calls.ChangedCall // by step number
 	// byTarget counts the unmatched calls by their own and their nested targets. exclusiveByTarget
 	// counts those that are Exclusive.
 	byTarget, exclusiveByTarget map[string]int
@@ -24,19 +24,19 @@ type changedCalls struct {
 	skippable []int
 	// reached is the highest step that has been matched.
 	reached int
-	// guarded has the scheduler.ChangedCall.Guarded of the matched calls, by target. They count until
+	// guarded has the calls.ChangedCall.Guarded of the matched calls, by target. They count until
 	// the replay has passed last.
 	guarded map[string]state.UnmatchedCall
-	last    *scheduler.RecordedCall
-	waiting map[string]int // the latest unmatched step of each target in scheduler.History.WaitingCalls
+	last    *calls.RecordedCall
+	waiting map[string]int // the latest unmatched step of each target in calls.History.WaitingCalls
 }
 
-func newChangedCalls(h *scheduler.History) changedCalls {
-	c := changedCalls{change: cmp.Or(h.Change, scheduler.ChangeOfCode), last: h.LastCall}
+func newChangedCalls(h *calls.History) changedCalls {
+	c := changedCalls{change: cmp.Or(h.Change, calls.ChangeOfCode), last: h.LastCall}
 	if len(h.ChangedCalls)+len(h.WaitingCalls) == 0 {
 		return c
 	}
-	c.unmatched, c.byTarget, c.exclusiveByTarget, c.steps = map[int]scheduler.ChangedCall{}, map[string]int{}, map[string]int{}, map[string][]int{}
+	c.unmatched, c.byTarget, c.exclusiveByTarget, c.steps = map[int]calls.ChangedCall{}, map[string]int{}, map[string]int{}, map[string][]int{}
 	c.guarded, c.waiting = map[string]state.UnmatchedCall{}, map[string]int{}
 	for _, call := range h.ChangedCalls {
 		c.unmatched[call.Step] = call
@@ -55,7 +55,7 @@ func newChangedCalls(h *scheduler.History) changedCalls {
 	return c
 }
 
-func (c *changedCalls) count(call scheduler.ChangedCall, n int) {
+func (c *changedCalls) count(call calls.ChangedCall, n int) {
 	for _, target := range call.Nested {
 		c.byTarget[target] += n
 	}
@@ -112,8 +112,8 @@ func (c *changedCalls) takeWaiting(newCall *Call) int {
 
 // oldestByTarget returns the oldest unmatched call of each target, except the targets of maps that
 // are in progress.
-func (c *changedCalls) oldestByTarget(run string, ahead []string) (calls []state.UnmatchedCall) {
-	if len(c.unmatched) == 0 || c.change == scheduler.NoChange {
+func (c *changedCalls) oldestByTarget(run string, ahead []string) (oldest []state.UnmatchedCall) {
+	if len(c.unmatched) == 0 || c.change == calls.NoChange {
 		return nil
 	}
 	for _, target := range slices.Sorted(maps.Keys(c.steps)) {
@@ -122,10 +122,10 @@ func (c *changedCalls) oldestByTarget(run string, ahead []string) (calls []state
 			steps = steps[1:]
 		}
 		if c.steps[target] = steps; len(steps) > 0 && !slices.Contains(ahead, c.unmatched[steps[0]].Target) {
-			calls = append(calls, state.UnmatchedCall{Step: state.StepID{Run: run, Number: steps[0]}.String(), Target: target})
+			oldest = append(oldest, state.UnmatchedCall{Step: state.StepID{Run: run, Number: steps[0]}.String(), Target: target})
 		}
 	}
-	return calls
+	return oldest
 }
 
 // mayBeRepeatedBy reports whether a new call may repeat an unmatched one.
@@ -136,7 +136,7 @@ func (c *changedCalls) mayBeRepeatedBy(newCall *Call) bool {
 		}
 	}
 	// A map that was left early may have submitted more items than its replay does.
-	return c.byTarget[newCall.Target] > 0 && (c.change != scheduler.NoChange || !slices.Contains(newCall.Ahead, newCall.Target))
+	return c.byTarget[newCall.Target] > 0 && (c.change != calls.NoChange || !slices.Contains(newCall.Ahead, newCall.Target))
 }
 
 // nestedRepeatedBy returns a nested call that a new one may repeat, because the new one has its target
@@ -161,20 +161,20 @@ func (c *Call) mustFollow(target string) bool {
 
 // repeatedBy returns the oldest unmatched call that a new call may repeat, of the same target if
 // possible.
-func (c *changedCalls) repeatedBy(newCall *Call) scheduler.ChangedCall {
+func (c *changedCalls) repeatedBy(newCall *Call) calls.ChangedCall {
 	if c.byTarget[newCall.Target] > 0 {
-		return c.oldest(func(call scheduler.ChangedCall) bool { return IncludesTarget(call, newCall.Target) })
+		return c.oldest(func(call calls.ChangedCall) bool { return IncludesTarget(call, newCall.Target) })
 	}
-	return c.oldest(func(call scheduler.ChangedCall) bool { return call.Exclusive && newCall.mustFollow(call.Target) })
+	return c.oldest(func(call calls.ChangedCall) bool { return call.Exclusive && newCall.mustFollow(call.Target) })
 }
 
 // IncludesTarget reports whether an earlier call or one of its nested calls has the target.
-func IncludesTarget(call scheduler.ChangedCall, target string) bool {
+func IncludesTarget(call calls.ChangedCall, target string) bool {
 	return call.Target == target || slices.Contains(call.Nested, target)
 }
 
 // oldest returns the oldest unmatched call that satisfies the filter. Its Step is 0 if there is none.
-func (c *changedCalls) oldest(filter func(scheduler.ChangedCall) bool) (first scheduler.ChangedCall) {
+func (c *changedCalls) oldest(filter func(calls.ChangedCall) bool) (first calls.ChangedCall) {
 	for _, call := range c.unmatched {
 		if (first.Step == 0 || call.Step < first.Step) && filter(call) {
 			first = call

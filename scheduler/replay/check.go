@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
 )
 
 // IsHolding reports whether a call or an operation is held.
@@ -27,13 +27,13 @@ type Comparison struct {
 	// Other is the first conflict with a decision or a nested call, or nil.
 	Other *Conflict
 	// Omitted is an operation that was not made again, or nil.
-	Omitted *scheduler.Operation
+	Omitted *calls.Operation
 }
 
 // Compare compares the held calls, and the new calls that the leader has started, with the history.
-func (a *Attempt) Compare(started []*scheduler.SubmitStep) Comparison {
+func (a *Attempt) Compare(started []*calls.SubmitStep) Comparison {
 	ops := &a.operations
-	omitted := a.changed.oldest(func(c scheduler.ChangedCall) bool { return a.isOutsideMaps(c.Target) })
+	omitted := a.changed.oldest(func(c calls.ChangedCall) bool { return a.isOutsideMaps(c.Target) })
 	result := Comparison{Step: cmp.Or(a.firstUnmatched(a.isOutsideMaps), omitted.Step),
 		Omitted: cmp.Or(ops.firstMissing(""), ops.oldest(ops.changed, ""), a.contradicted(true))}
 	newCalls := slices.Clone(a.held)

@@ -3,7 +3,8 @@ package replay
 import (
 	"slices"
 
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // Kind classifies a Conflict.
@@ -37,7 +38,7 @@ const (
 	RepeatsWaitingCall
 	// OmitsCall means that an unchanged function has not made Earlier again.
 	OmitsCall
-	// OmitsEffect is like OmitsCall for one of scheduler.History.ChangedCalls.
+	// OmitsEffect is like OmitsCall for one of calls.History.ChangedCalls.
 	OmitsEffect
 	// OmitsDecision means that the decided EarlierOperation was not replayed.
 	OmitsDecision
@@ -50,13 +51,13 @@ type Conflict struct {
 	Call      *Call
 	Operation *Operation
 	// Earlier or EarlierOperation is what the function has requested in an earlier attempt.
-	Earlier          scheduler.ChangedCall
-	EarlierOperation *scheduler.Operation
+	Earlier          calls.ChangedCall
+	EarlierOperation *calls.Operation
 	// Step is the ID of an earlier call by another function. Caller is that function, if the leader has
 	// named it.
 	Step, Caller string
 	// Refusal is the leader's error, for RepeatsMovedDecision.
-	Refusal *scheduler.Error
+	Refusal *core.Error
 	// Others is the number of further omitted calls, for OmitsEffect.
 	Others int
 	// DifferenceID lets a user accept this conflict in a rerun of Run. Both are "" if it has no ID.
@@ -83,7 +84,7 @@ const (
 	CancelEarlier
 )
 
-func remedyFor(earlier scheduler.ChangedCall, target string) Remedy {
+func remedyFor(earlier calls.ChangedCall, target string) Remedy {
 	// The result of a call with other items, or of a task that has made the call, is not a substitute.
 	switch same := (earlier.Target == target || earlier.Gone) && !slices.Contains(earlier.Nested, target); {
 	case earlier.Unrunnable:
@@ -99,10 +100,10 @@ func remedyFor(earlier scheduler.ChangedCall, target string) Remedy {
 }
 
 // hasOtherItems reports whether an earlier batch can differ from a new call of target only in its items.
-func hasOtherItems(earlier scheduler.ChangedCall, target string) bool {
+func hasOtherItems(earlier calls.ChangedCall, target string) bool {
 	return earlier.Items > 1 && earlier.Target == target && !earlier.Gone
 }
 
-func earlierCall(step int, target string) scheduler.ChangedCall {
-	return scheduler.ChangedCall{RecordedCall: scheduler.RecordedCall{Step: step, Target: target}}
+func earlierCall(step int, target string) calls.ChangedCall {
+	return calls.ChangedCall{RecordedCall: calls.RecordedCall{Step: step, Target: target}}
 }

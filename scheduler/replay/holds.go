@@ -3,7 +3,7 @@ package replay
 import (
 	"slices"
 
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
 )
 
 // Blocked handles a report that the process only waits for the requests with these numbers.
@@ -90,5 +90,5 @@ func (a *Attempt) HeldConflict() *Conflict {
 	if found := a.conflictOf(c); found != nil {
 		return found
 	}
-	return a.repetition(c, scheduler.ChangedCall{}) // its cause has gone without releasing it
+	return a.repetition(c, calls.ChangedCall{}) // its cause has gone without releasing it
 }

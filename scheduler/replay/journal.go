@@ -3,22 +3,22 @@ package replay
 import (
 	"slices"
 
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
 )
 
 // operations compares the questions, sends and event waits of a workflow with its earlier attempts.
 type operations struct {
-	journal *scheduler.Journal // nil if nothing is compared
-	byName  map[string][]int   // the indexes into the journal that are still expected, for every known name
+	journal *calls.Journal   // nil if nothing is compared
+	byName  map[string][]int // the indexes into the journal that are still expected, for every known name
 	missing map[int]bool
-	changed map[int]bool          // like missing, for the operations of different code
-	decided []scheduler.Operation // the rest of scheduler.Journal.Decided
-	waiting []*Operation          // new operations that a strict run holds back
+	changed map[int]bool      // like missing, for the operations of different code
+	decided []calls.Operation // the rest of calls.Journal.Decided
+	waiting []*Operation      // new operations that a strict run holds back
 	// replacement is the first new operation that was made while something recorded was unmatched.
 	replacement *Operation
 }
 
-func newOperations(j *scheduler.Journal) operations {
+func newOperations(j *calls.Journal) operations {
 	if j == nil {
 		return operations{}
 	}
@@ -39,7 +39,7 @@ func newOperations(j *scheduler.Journal) operations {
 
 // match reports whether an attempt has made the operation before, and stops expecting it.
 func (ops *operations) match(o *Operation) (known bool) {
-	isSame := func(earlier scheduler.Operation) bool {
+	isSame := func(earlier calls.Operation) bool {
 		return slices.ContainsFunc(earlier.Names, func(name string) bool { return slices.Contains(o.Names, name) })
 	}
 	if len(ops.decided) > 0 && isSame(ops.decided[0]) { // the usual case, in constant time
@@ -61,11 +61,11 @@ func (ops *operations) match(o *Operation) (known bool) {
 }
 
 // firstMissing returns the oldest unmatched operation of a kind, or of any kind for "", or nil.
-func (ops *operations) firstMissing(kind scheduler.OperationKind) *scheduler.Operation {
+func (ops *operations) firstMissing(kind calls.OperationKind) *calls.Operation {
 	return ops.oldest(ops.missing, kind)
 }
 
-func (ops *operations) oldest(indexes map[int]bool, kind scheduler.OperationKind) *scheduler.Operation {
+func (ops *operations) oldest(indexes map[int]bool, kind calls.OperationKind) *calls.Operation {
 	first := -1
 	for i := range indexes {
 		if (first < 0 || i < first) && (kind == "" || ops.journal.Operations[i].Kind == kind) {

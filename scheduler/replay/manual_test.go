@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/replay"
 )
 
@@ -75,7 +75,7 @@ func (c ruleCase) start(t *testing.T, strict bool) *world {
 }
 
 // checkRerun reruns the workflow, and compares the outcome with stop and effects as in ruleCase.
-func (w *world) checkRerun(r scheduler.RerunStep, stop replay.Kind, effects string) {
+func (w *world) checkRerun(r core.RerunStep, stop replay.Kind, effects string) {
 	w.t.Helper()
 	w.effects, w.stops = nil, nil
 	w.rerun(r)
@@ -93,10 +93,10 @@ func TestManualRows(t *testing.T) {
 	t.Parallel()
 	for _, cases := range manualRows {
 		for _, c := range cases {
-			t.Run(c.name, func(t *testing.T) { c.start(t, true).checkRerun(scheduler.RerunStep{}, c.stop, c.effects) })
+			t.Run(c.name, func(t *testing.T) { c.start(t, true).checkRerun(core.RerunStep{}, c.stop, c.effects) })
 			t.Run(c.name+", not strict", func(t *testing.T) {
 				w := c.start(t, false)
-				if w.rerun(scheduler.RerunStep{}); !w.finish() {
+				if w.rerun(core.RerunStep{}); !w.finish() {
 					t.Error("the rerun has failed")
 				}
 			})
@@ -126,17 +126,17 @@ func TestEveryManualRowHasCases(t *testing.T) {
 // Each choice but --accept-changes resolves only the conflict that was shown.
 func TestContinueAfterStop(t *testing.T) {
 	t.Parallel()
-	reuse := func(w *world) scheduler.RerunStep {
-		return scheduler.RerunStep{Reuse: []string{w.earlierStep(w.stops[0]).ID().String()}}
+	reuse := func(w *world) core.RerunStep {
+		return core.RerunStep{Reuse: []string{w.earlierStep(w.stops[0]).ID().String()}}
 	}
-	accept := func(w *world) scheduler.RerunStep {
-		return scheduler.RerunStep{Accept: []string{w.stops[0].DifferenceID}}
+	accept := func(w *world) core.RerunStep {
+		return core.RerunStep{Accept: []string{w.stops[0].DifferenceID}}
 	}
-	acceptAll := func(*world) scheduler.RerunStep { return scheduler.RerunStep{AcceptChanges: true} }
+	acceptAll := func(*world) core.RerunStep { return core.RerunStep{AcceptChanges: true} }
 	for _, tt := range []struct {
 		ruleCase
 		remedy replay.Remedy
-		choose func(*world) scheduler.RerunStep
+		choose func(*world) core.RerunStep
 	}{
 		{ruleCase{"reuse a result", "charge(1) ship(1)", "charge(2) bill(1) ship(2)", nil, replay.RepeatsCall, "bill(1)"}, replay.ReuseResult, reuse},
 		{ruleCase{"reuse a key", "keyed(1)", "keyed(2)", program{"keyed": ""}, 0, "keyed(2)"}, replay.ReuseKey, reuse},
@@ -148,7 +148,7 @@ func TestContinueAfterStop(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			w := tt.start(t, true)
-			if w.rerun(scheduler.RerunStep{}); w.finish() || len(w.stops) != 1 || w.stops[0].Remedy != tt.remedy {
+			if w.rerun(core.RerunStep{}); w.finish() || len(w.stops) != 1 || w.stops[0].Remedy != tt.remedy {
 				t.Fatalf("want one stop with remedy %d", tt.remedy)
 			}
 			w.checkRerun(tt.choose(w), tt.stop, tt.effects)
@@ -181,9 +181,9 @@ func TestStopsAndWarnings(t *testing.T) {
 				}
 				return w
 			}
-			start(true).checkRerun(scheduler.RerunStep{}, tt.stop, "")
+			start(true).checkRerun(core.RerunStep{}, tt.stop, "")
 			w := start(false)
-			if w.checkRerun(scheduler.RerunStep{}, 0, tt.after); len(w.warnings) == 0 || w.warnings[0].Kind != tt.warning {
+			if w.checkRerun(core.RerunStep{}, 0, tt.after); len(w.warnings) == 0 || w.warnings[0].Kind != tt.warning {
 				t.Errorf("want a warning of kind %d", tt.warning)
 			}
 		})

@@ -3,7 +3,8 @@ package replay
 import (
 	"slices"
 
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // OperationHints is pyexec.OperationHints: what else the process may do while an operation is held.
@@ -14,12 +15,12 @@ type OperationHints struct {
 
 // Operation is a question, a send of an event, or a wait for one.
 type Operation struct {
-	Request scheduler.Request
+	Request core.Request
 	OperationHints
 	// Done is as in Call.
-	Done func(scheduler.Reply)
+	Done func(core.Reply)
 	// Operation describes Request. Attempt.Operation sets it.
-	scheduler.Operation
+	calls.Operation
 
 	accepted bool  // by a user, whatever it may contradict
 	call     *Call // set instead of the other fields if it is a call
@@ -33,12 +34,12 @@ func (a *Attempt) Operation(o *Operation) (d Decision) {
 		return Decision{Send: []Request{o}}
 	}
 	switch r := o.Request.(type) {
-	case *scheduler.SubmitInput:
+	case *calls.SubmitInput:
 		o.Operation = journal.Question(r)
-	case *scheduler.EmitEvent:
+	case *calls.EmitEvent:
 		o.Operation = journal.Send(r)
-	case *scheduler.AwaitEvent:
-		o.Operation = scheduler.EventWait(r.Key)
+	case *calls.AwaitEvent:
+		o.Operation = calls.EventWait(r.Key)
 	}
 	a.blockedOn, o.accepted = nil, a.acceptsOperation(o)
 	if a.operations.match(o) {
@@ -53,8 +54,8 @@ func (a *Attempt) Operation(o *Operation) (d Decision) {
 
 // OperationReply returns the conflict for which the leader has refused an operation, or nil if the
 // function receives the reply.
-func OperationReply(p scheduler.Reply) *Conflict {
-	if p.Err == nil || p.Err.Code != scheduler.CodeMovedDecision {
+func OperationReply(p core.Reply) *Conflict {
+	if p.Err == nil || p.Err.Code != calls.CodeMovedDecision {
 		return nil
 	}
 	return &Conflict{Kind: RepeatsMovedDecision, Refusal: p.Err, Run: p.Err.Details["run"], DifferenceID: p.Err.Details["difference"]}
@@ -100,7 +101,7 @@ func (a *Attempt) OperationTimeout(o *Operation, finished bool) *Conflict {
 		return nil
 	}
 	return &Conflict{Kind: ContradictsDecision, Operation: o, EarlierOperation: decided,
-		Run: a.run, DifferenceID: scheduler.DifferenceID(decisionName(decided), a.operationHash(o))}
+		Run: a.run, DifferenceID: core.DifferenceID(decisionName(decided), a.operationHash(o))}
 }
 
 // replacementBy returns the result of replacedBy as a conflict, or nil.
@@ -117,7 +118,7 @@ func (a *Attempt) replacementBy(o *Operation) *Conflict {
 
 // replacedBy returns the recorded operation, or else the step of the recorded call, that a new
 // operation may replace. Beside other coroutines, only an operation of the same kind counts.
-func (a *Attempt) replacedBy(o *Operation) (*scheduler.Operation, int) {
+func (a *Attempt) replacedBy(o *Operation) (*calls.Operation, int) {
 	if a.operations.journal.Task != 0 {
 		return nil, 0
 	}

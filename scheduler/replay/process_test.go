@@ -8,7 +8,8 @@ import (
 	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/replay"
 )
 
@@ -18,7 +19,7 @@ type process struct {
 	execution *state.Execution
 	id, call  string
 	hasEffect bool
-	history   *scheduler.History
+	history   *calls.History
 	attempt   *replay.Attempt
 	threads   []*thread
 	number    int64          // of the latest request
@@ -42,12 +43,12 @@ var null = state.Value{Data: []byte("null")}
 func newProcess(w *world, e *state.Execution) *process {
 	v, body := w.store.View(), w.code[e.Target]
 	p := &process{w: w, execution: e, id: e.ID().String(), call: formatCall(e.Target, v.Step(e.ID().StepID()).Arguments), hasEffect: body == "",
-		history: scheduler.HistoryOf(v, e), threads: parseThreads(body), counts: map[string]int{}}
+		history: calls.HistoryOf(v, e), threads: parseThreads(body), counts: map[string]int{}}
 	p.attempt = replay.New(e.Run, e.Target, p.history)
 	p.log("starts")
 	if e.Step == 1 {
 		p.attempt.Strict = w.strict
-		p.save(scheduler.Observed{Strict: &w.strict})
+		p.save(calls.Observed{Strict: &w.strict})
 	}
 	return p
 }
@@ -109,11 +110,11 @@ func (p *process) execute(t *thread) {
 	case "fail":
 		p.fail()
 	case "key":
-		p.save(scheduler.Observed{KeyRead: true})
+		p.save(calls.Observed{KeyRead: true})
 	case "ask":
-		p.awaitInput(t, s, &scheduler.SubmitInput{Session: session, Execution: p.id, Number: p.number, Key: s.argument, Template: s.argument, Ordinal: 1})
+		p.awaitInput(t, s, &calls.SubmitInput{Session: session, Execution: p.id, Number: p.number, Key: s.argument, Template: s.argument, Ordinal: 1})
 	case "wait", "expire":
-		r := &scheduler.AwaitEvent{EventCall: scheduler.EventCall{Session: session, Execution: p.id, Number: p.number, Key: s.argument, Call: s.argument + "#0"},
+		r := &calls.AwaitEvent{EventCall: calls.EventCall{Session: session, Execution: p.id, Number: p.number, Key: s.argument, Call: s.argument + "#0"},
 			SkipBefore: math.MaxInt}
 		p.awaitInput(t, s, r)
 	default:
@@ -123,9 +124,9 @@ func (p *process) execute(t *thread) {
 
 // await blocks a thread, and returns the callback for the reply to its request. Once that has arrived,
 // resume is as in thread.waiting.
-func (p *process) await(t *thread, resume func(scheduler.Response) func()) func(scheduler.Reply) {
+func (p *process) await(t *thread, resume func(core.Response) func()) func(core.Reply) {
 	t.waiting = func() func() { return nil }
-	return func(reply scheduler.Reply) {
+	return func(reply core.Reply) {
 		if reply.Err != nil {
 			p.w.t.Fatalf("%s received an error: %v", p.id, reply.Err)
 		}
@@ -134,7 +135,7 @@ func (p *process) await(t *thread, resume func(scheduler.Response) func()) func(
 }
 
 func (p *process) callTask(t *thread, s statement) {
-	r := &scheduler.SubmitStep{Session: session, Parent: p.id, Number: p.number, Module: "m", Target: s.name, Type: state.TypeTask,
+	r := &calls.SubmitStep{Session: session, Parent: p.id, Number: p.number, Module: "m", Target: s.name, Type: state.TypeTask,
 		Arguments: []state.Value{{Data: []byte(strconv.Quote(s.argument))}}, Once: strings.HasSuffix(s.name, "_once")}
 	key := formatCall(r.Target, r.Arguments)
 	r.Equal, r.Replay.Call = p.counts[key], fmt.Sprintf("%s#%d", key, p.counts[key])
@@ -144,9 +145,9 @@ func (p *process) callTask(t *thread, s statement) {
 			r.Replay.Execution = o.Key
 		}
 	}
-	done := p.await(t, func(response scheduler.Response) func() {
+	done := p.await(t, func(response core.Response) func() {
 		id, _ := state.ParseExecutionID(response.ExecutionID)
-		switch result := scheduler.Outcome(p.w.store.View(), id); {
+		switch result := core.Outcome(p.w.store.View(), id); {
 		case result == nil:
 			return nil
 		case result.Type == state.ResultValue:
@@ -164,9 +165,9 @@ func (p *process) callTask(t *thread, s statement) {
 }
 
 // awaitInput asks a question or waits for an event. The outside world responds at a later step.
-func (p *process) awaitInput(t *thread, s statement, r scheduler.Request) {
+func (p *process) awaitInput(t *thread, s statement, r core.Request) {
 	w := p.w
-	done := p.await(t, func(response scheduler.Response) func() {
+	done := p.await(t, func(response core.Response) func() {
 		return func() {
 			switch id, _ := state.ParseInputID(response.InputID); {
 			case w.store.View().Input(id).Response != nil:
@@ -175,12 +176,12 @@ func (p *process) awaitInput(t *thread, s statement, r scheduler.Request) {
 				p.observe(state.Observation{Kind: state.ObservedEmpty, Key: "timeout " + response.InputID})
 				return
 			case s.name == "ask":
-				w.ok(&scheduler.RespondInput{RequestID: w.requestID(), Input: response.InputID, Value: null})
+				w.ok(&calls.RespondInput{RequestID: w.requestID(), Input: response.InputID, Value: null})
 			default:
 				for w.store.View().Input(id).Response == nil { // an abandoned wait of another step may come first
-					w.ok(&scheduler.SendEvent{RequestID: w.requestID(), Workspace: w.workspace, Key: s.argument, Value: null})
+					w.ok(&calls.SendEvent{RequestID: w.requestID(), Workspace: w.workspace, Key: s.argument, Value: null})
 				}
-				w.ok(&scheduler.ConsumeEvent{Session: session, Execution: p.id, Input: response.InputID})
+				w.ok(&calls.ConsumeEvent{Session: session, Execution: p.id, Input: response.InputID})
 			}
 			p.noteEffect(s.name + "(" + s.argument + ")")
 		}
@@ -198,9 +199,9 @@ func (p *process) apply(d replay.Decision) {
 	for _, r := range d.Send {
 		switch r := r.(type) {
 		case *replay.Call:
-			p.send(r.SubmitStep, r.Done, func(reply scheduler.Reply) replay.Decision { return p.attempt.CallReply(r, reply) })
+			p.send(r.SubmitStep, r.Done, func(reply core.Reply) replay.Decision { return p.attempt.CallReply(r, reply) })
 		case *replay.Operation:
-			p.send(r.Request, r.Done, func(reply scheduler.Reply) replay.Decision {
+			p.send(r.Request, r.Done, func(reply core.Reply) replay.Decision {
 				return replay.Decision{Stop: replay.OperationReply(reply)}
 			})
 		}
@@ -217,7 +218,7 @@ func (p *process) apply(d replay.Decision) {
 	if d.Stop != nil {
 		p.log(fmt.Sprintf("stops at a conflict of kind %d", d.Stop.Kind))
 		p.w.stops = append(p.w.stops, d.Stop)
-		result := state.Result{Type: state.ResultError, Error: &state.Error{Type: scheduler.ErrorNondeterminism, Retryable: new(false)}}
+		result := state.Result{Type: state.ResultError, Error: &state.Error{Type: core.ErrorNondeterminism, Retryable: new(false)}}
 		if d.Stop.StopsCallers() {
 			result.Reason = state.ReasonChangedCode.Text()
 		}
@@ -225,7 +226,7 @@ func (p *process) apply(d replay.Decision) {
 	}
 }
 
-func (p *process) send(r scheduler.Request, done func(scheduler.Reply), decide func(scheduler.Reply) replay.Decision) {
+func (p *process) send(r core.Request, done func(core.Reply), decide func(core.Reply) replay.Decision) {
 	p.outbox = append(p.outbox, func() {
 		reply := p.w.commit(r)[0]
 		p.inbox = append(p.inbox, func() {
@@ -242,12 +243,12 @@ func (p *process) observe(o state.Observation) {
 	if !slices.ContainsFunc(p.history.Observations, func(old state.Observation) bool { return old.Kind == o.Kind && old.Key == o.Key }) {
 		o.ID, o.Request = p.history.NextID, p.number+1
 		p.history.NextID++
-		p.save(scheduler.Observed{Number: o.ID, List: []state.Observation{o}})
+		p.save(calls.Observed{Number: o.ID, List: []state.Observation{o}})
 	}
 }
 
-func (p *process) save(o scheduler.Observed) {
-	p.outbox = append(p.outbox, func() { p.w.ok(&scheduler.SaveCheckpoints{Session: session, Execution: p.id, Observed: &o}) })
+func (p *process) save(o calls.Observed) {
+	p.outbox = append(p.outbox, func() { p.w.ok(&calls.SaveCheckpoints{Session: session, Execution: p.id, Observed: &o}) })
 }
 
 func (p *process) succeed() {
@@ -275,5 +276,5 @@ func (p *process) report(result state.Result) {
 	if p.hasEffect && result.Type == state.ResultValue {
 		p.noteEffect(p.call)
 	}
-	p.w.ok(&scheduler.ReportResult{Session: session, Execution: p.id, Result: result})
+	p.w.ok(&core.ReportResult{Session: session, Execution: p.id, Result: result})
 }

@@ -13,7 +13,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/testkit/faulttest"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/replay"
 )
 
@@ -96,7 +96,7 @@ func (w *world) runWithFaults() {
 		for n := w.random.IntN(40); n > 0 && w.step(); n-- {
 		}
 		if r := w.result(); r != nil && r.Type != state.ResultValue {
-			w.rerun(scheduler.RerunStep{})
+			w.rerun(core.RerunStep{})
 		}
 		if len(w.processes) == 0 {
 			continue
@@ -139,13 +139,13 @@ func (w *world) restart(code program, hidden bool) {
 		p.crash()
 	}
 	if w.result() != nil {
-		w.rerun(scheduler.RerunStep{})
+		w.rerun(core.RerunStep{})
 	}
 }
 
 // chooseRerun acts as a user who knows the purpose of each call: it reuses the result of an equivalent
 // call, and accepts a call that the edit has added.
-func (w *world) chooseRerun() (r scheduler.RerunStep) {
+func (w *world) chooseRerun() (r core.RerunStep) {
 	if len(w.stops) == 0 || w.stops[len(w.stops)-1].Call == nil {
 		return r
 	}

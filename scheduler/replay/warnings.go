@@ -4,7 +4,7 @@ import (
 	"iter"
 	"slices"
 
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
 )
 
 // Warnings yields the differences that remain when the function ends or suspends. returned reports that
@@ -21,7 +21,7 @@ func (a *Attempt) Warnings(returned bool) iter.Seq[*Conflict] {
 }
 
 func (a *Attempt) omittedEffect(returned bool) *Conflict {
-	if n := len(a.changed.unmatched); n > 0 && (returned && a.Change() != scheduler.NoChange || a.mayHaveDiverged) {
+	if n := len(a.changed.unmatched); n > 0 && (returned && a.Change() != calls.NoChange || a.mayHaveDiverged) {
 		return &Conflict{Kind: OmitsEffect, Earlier: a.changed.oldest(anyCall), Others: n - 1}
 	}
 	return nil

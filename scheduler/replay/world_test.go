@@ -10,6 +10,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/replay"
 	"github.com/oklog/ulid/v2"
 )
@@ -36,18 +37,18 @@ type world struct {
 
 func newWorld(t *testing.T, random *rand.Rand, code program, strict bool) *world {
 	w := &world{t: t, random: random, store: state.New(), now: 1_700_000_000_000, strict: strict}
-	w.workspace = w.ok(&scheduler.OpenSession{Session: session, Project: "p", Workspace: "w", Node: "n", NodeName: "n", Boot: "1", Slots: 100, Schema: state.Introduced.MaxSchema()}).WorkspaceID
+	w.workspace = w.ok(&core.OpenSession{Session: session, Project: "p", Workspace: "w", Node: "n", NodeName: "n", Boot: "1", Slots: 100, Schema: state.Introduced.MaxSchema()}).WorkspaceID
 	w.deploy(code)
-	w.run = w.ok(&scheduler.SubmitRun{RequestID: w.requestID(), Workspace: w.workspace, Module: "m", Target: "flow", Options: state.Options{Durable: true}}).RunID
+	w.run = w.ok(&core.SubmitRun{RequestID: w.requestID(), Workspace: w.workspace, Module: "m", Target: "flow", Options: state.Options{Durable: true}}).RunID
 	return w
 }
 
 // commit decides and applies a batch, and starts and kills processes accordingly.
-func (w *world) commit(requests ...scheduler.Request) []scheduler.Reply {
+func (w *world) commit(requests ...core.Request) []core.Reply {
 	w.now++
 	scratch := w.store.Scratch()
-	soft := scheduler.Soft{Sessions: map[string]scheduler.SoftSession{session: {Serves: w.serves}}}
-	out := scheduler.Step(scratch, scheduler.Input{Now: w.now, Random: w.random, Soft: soft, Requests: requests})
+	soft := core.Soft{Sessions: map[string]core.SoftSession{session: {Serves: w.serves}}}
+	out := scheduler.Step(scratch, core.Input{Now: w.now, Random: w.random, Soft: soft, Requests: requests})
 	data, err := scratch.Entry(w.now).Encode()
 	if err == nil {
 		err = w.store.Apply(data)
@@ -57,7 +58,7 @@ func (w *world) commit(requests ...scheduler.Request) []scheduler.Reply {
 	}
 	v := w.store.View()
 	for _, event := range out.Events {
-		if event.Kind == scheduler.EventAssigned {
+		if event.Kind == core.EventAssigned {
 			w.processes = append(w.processes, newProcess(w, v.Execution(event.Execution)))
 		}
 	}
@@ -65,7 +66,7 @@ func (w *world) commit(requests ...scheduler.Request) []scheduler.Reply {
 	return out.Replies
 }
 
-func (w *world) ok(r scheduler.Request) scheduler.Response {
+func (w *world) ok(r core.Request) core.Response {
 	w.t.Helper()
 	reply := w.commit(r)[0]
 	if reply.Err != nil {
@@ -84,10 +85,10 @@ func (w *world) deploy(code program) {
 	for _, target := range targets {
 		w.serves[target.Class(w.workspace)] = true
 	}
-	w.ok(&scheduler.UpdateSession{Session: session, Targets: targets})
+	w.ok(&core.UpdateSession{Session: session, Targets: targets})
 }
 
-func (w *world) rerun(r scheduler.RerunStep) {
+func (w *world) rerun(r core.RerunStep) {
 	w.t.Logf("rerun: reuse %v, accept %v", r.Reuse, r.Accept)
 	r.RequestID, r.Workspace, r.Step = w.requestID(), w.workspace, w.run+":1"
 	w.ok(&r)

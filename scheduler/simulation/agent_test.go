@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/oklog/ulid/v2"
 )
 
@@ -26,7 +26,7 @@ type simUser struct {
 	n           int
 	submitCount int
 	waiting     bool
-	request     scheduler.Request
+	request     core.Request
 }
 
 func (u *simUser) act() {
@@ -43,13 +43,13 @@ func (u *simUser) act() {
 		case u.chance(5):
 			if id := u.oracle.anyExecution(u.rng); id != "" {
 				step, _ := state.ParseExecutionID(id)
-				u.request = &scheduler.RerunStep{RequestID: u.ulid(u.now), Workspace: u.pickWorkspace(u.oracle.originWorkspace(step)), Step: step.StepID().String()}
+				u.request = &core.RerunStep{RequestID: u.ulid(u.now), Workspace: u.pickWorkspace(u.oracle.originWorkspace(step)), Step: step.StepID().String()}
 			}
 		case u.chance(7):
 			u.request = u.changeWorkspaces()
 		case u.chance(6):
 			if id := u.oracle.anyExecution(u.rng); id != "" {
-				u.request = &scheduler.Cancel{Workspace: u.pickWorkspace(u.oracle.execs[id].workspace), Execution: id}
+				u.request = &core.Cancel{Workspace: u.pickWorkspace(u.oracle.execs[id].workspace), Execution: id}
 			}
 		}
 		if u.request == nil {
@@ -57,15 +57,15 @@ func (u *simUser) act() {
 		}
 	}
 	u.waiting = true
-	u.send(u.request, func(scheduler.Reply) { u.waiting, u.request = false, nil })
+	u.send(u.request, func(core.Reply) { u.waiting, u.request = false, nil })
 }
 
-func (u *simUser) submission() scheduler.Request {
+func (u *simUser) submission() core.Request {
 	at := u.now
 	if u.chance(10) {
 		at -= int64(u.rng.IntN(1_200_000)) - 600_000
 	}
-	r := &scheduler.SubmitRun{RequestID: u.ulid(at), Workspace: u.pickWorkspace(""), Module: "m", Target: "flow",
+	r := &core.SubmitRun{RequestID: u.ulid(at), Workspace: u.pickWorkspace(""), Module: "m", Target: "flow",
 		Arguments: []state.Value{program(3, u.rng.Uint64())}}
 	r.Requires, r.Memo = randomRequires(u.rng), u.chance(60)
 	r.Recurrent, r.Durable = u.chance(20), u.chance(40)
@@ -185,7 +185,7 @@ func (a *simAgent) fault() {
 		if a.reconciled {
 			a.tracef("%s starts draining", a.node)
 			a.draining = true
-			a.send(&scheduler.UpdateSession{Session: a.session, Targets: a.declaredTargets(), Draining: true}, nil)
+			a.send(&core.UpdateSession{Session: a.session, Targets: a.declaredTargets(), Draining: true}, nil)
 		}
 	case 0, 1:
 		a.tracef("%s loses its stream", a.node)
@@ -198,14 +198,14 @@ func (a *simAgent) fault() {
 		if a.frozen = !a.chance(70); !a.frozen {
 			a.procs = map[string]*simExecution{}
 		}
-		a.send(&scheduler.LoseSession{Session: old, Reason: "lease"}, nil)
+		a.send(&core.LoseSession{Session: old, Reason: "lease"}, nil)
 	case 3:
 		a.tracef("%s restarts", a.node)
 		for _, id := range slices.Sorted(maps.Keys(a.results)) {
 			a.sent = append(a.sent, a.report(id)) // sent just before the node went down
 		}
 		if a.chance(50) {
-			a.send(&scheduler.LoseSession{Session: a.session, Reason: "guard"}, nil)
+			a.send(&core.LoseSession{Session: a.session, Reason: "guard"}, nil)
 		}
 		a.restart()
 	}
@@ -234,7 +234,7 @@ func (a *simAgent) act() {
 	for _, id := range slices.Sorted(maps.Keys(a.results)) {
 		if !a.posted[id] {
 			a.posted[id] = true
-			a.sendOnStream(a.report(id), func(scheduler.Reply) {
+			a.sendOnStream(a.report(id), func(core.Reply) {
 				delete(a.results, id)
 				a.releaseLease(id)
 			})
@@ -242,14 +242,14 @@ func (a *simAgent) act() {
 	}
 }
 
-func (a *simAgent) report(id string) *scheduler.ReportResult {
-	return &scheduler.ReportResult{Session: a.session, Execution: id, Result: a.results[id], Used: a.reportedUsage(id, a.results[id])}
+func (a *simAgent) report(id string) *core.ReportResult {
+	return &core.ReportResult{Session: a.session, Execution: id, Result: a.results[id], Used: a.reportedUsage(id, a.results[id])}
 }
 
 // sendOnStream sends a request whose reply is lost if the stream disconnects.
-func (a *simAgent) sendOnStream(r scheduler.Request, done func(scheduler.Reply)) {
+func (a *simAgent) sendOnStream(r core.Request, done func(core.Reply)) {
 	generation := a.generation
-	a.send(r, func(reply scheduler.Reply) {
+	a.send(r, func(reply core.Reply) {
 		if generation == a.generation {
 			done(reply)
 		}
@@ -262,10 +262,10 @@ func (a *simAgent) open() {
 		return
 	}
 	a.opening = true
-	a.sendOnStream(&scheduler.OpenSession{Session: a.session, Project: a.project, Workspace: a.name, WorkspaceID: a.workspaceID, Node: a.node,
-		NodeName: a.node, Boot: fmt.Sprint(a.boot), Slots: a.slots, Targets: a.declaredTargets(), Provides: a.provides, Accepts: a.accepts, Resources: a.resources, Schema: state.Introduced.MaxSchema()}, func(r scheduler.Reply) {
+	a.sendOnStream(&core.OpenSession{Session: a.session, Project: a.project, Workspace: a.name, WorkspaceID: a.workspaceID, Node: a.node,
+		NodeName: a.node, Boot: fmt.Sprint(a.boot), Slots: a.slots, Targets: a.declaredTargets(), Provides: a.provides, Accepts: a.accepts, Resources: a.resources, Schema: state.Introduced.MaxSchema()}, func(r core.Reply) {
 		a.opening = false
-		a.refused = r.Err != nil && r.Err.Code == scheduler.CodeNotFound
+		a.refused = r.Err != nil && r.Err.Code == core.CodeNotFound
 		if a.refused {
 			return // it will retry
 		}
@@ -301,7 +301,7 @@ func (a *simAgent) reconcile() {
 	}
 }
 
-func (a *simAgent) event(e scheduler.Event) {
+func (a *simAgent) event(e core.Event) {
 	if !a.reconciled || e.Session != a.session {
 		return
 	}
@@ -311,13 +311,13 @@ func (a *simAgent) event(e scheduler.Event) {
 	}
 	id := e.Execution.String()
 	switch e.Kind {
-	case scheduler.EventAssigned:
+	case core.EventAssigned:
 		a.accept(id)
-	case scheduler.EventAbort:
+	case core.EventAbort:
 		delete(a.procs, id)
 		delete(a.results, id)
 		a.releaseLease(id)
-	case scheduler.EventSessionLost:
+	case core.EventSessionLost:
 		a.resetSession()
 	}
 }
@@ -341,8 +341,8 @@ func (a *simAgent) idle() bool {
 }
 
 // soft returns the leader's soft state for the connected agents.
-func (s *sim) soft() scheduler.Soft {
-	soft := scheduler.Soft{Sessions: map[string]scheduler.SoftSession{}, Holds: s.holds, LastMessageAge: func(session string) int64 { return s.leases.lastMessageAge[session] }}
+func (s *sim) soft() core.Soft {
+	soft := core.Soft{Sessions: map[string]core.SoftSession{}, Holds: s.holds, LastMessageAge: func(session string) int64 { return s.leases.lastMessageAge[session] }}
 	v := s.view()
 	for _, a := range s.agents {
 		if !a.reconciled || a.stream != s.term {
@@ -352,7 +352,7 @@ func (s *sim) soft() scheduler.Soft {
 		if row == nil {
 			continue
 		}
-		ss := scheduler.SoftSession{Serves: map[state.Class]bool{}}
+		ss := core.SoftSession{Serves: map[state.Class]bool{}}
 		for _, t := range row.Targets {
 			ss.Serves[t.Class(row.Workspace)] = true
 			for kind, code := range simSentCode {

@@ -7,7 +7,8 @@ import (
 	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // simTouchInterval is how far an asset's UsedAt may lag in the simulator.
@@ -38,14 +39,14 @@ func (b *simExecution) maybeUseAssets() bool {
 	case n < 10:
 		k.remaining--
 		i := k.rng.IntN(len(assetKeys))
-		b.request = &scheduler.PersistAsset{Session: b.session, Execution: b.id, Count: i + 2, Size: int64(i), BlobKey: assetKeys[i]}
+		b.request = &core.PersistAsset{Session: b.session, Execution: b.id, Count: i + 2, Size: int64(i), BlobKey: assetKeys[i]}
 	default:
 		k.remaining--
-		id, _ := scheduler.AssetID(assetKeys[k.rng.IntN(len(assetKeys))])
-		b.request = &scheduler.UseAsset{Session: b.session, Execution: b.id, Asset: id}
+		id, _ := core.AssetID(assetKeys[k.rng.IntN(len(assetKeys))])
+		b.request = &core.UseAsset{Session: b.session, Execution: b.id, Asset: id}
 	}
-	b.onReply = func(reply scheduler.Reply) {
-		if reply.Err != nil && reply.Err.Code == scheduler.CodeNotFound {
+	b.onReply = func(reply core.Reply) {
+		if reply.Err != nil && reply.Err.Code == core.CodeNotFound {
 			return
 		}
 		if b.exitIfRefused(reply); reply.Err == nil {
@@ -69,7 +70,7 @@ func (k *assetUser) randomRefs() (refs []state.Reference) {
 type simAssetCollector struct {
 	*sim
 	rng     *rand.Rand
-	pending *scheduler.DeleteAssets
+	pending *core.DeleteAssets
 }
 
 func (c *simAssetCollector) act() {
@@ -79,7 +80,7 @@ func (c *simAssetCollector) act() {
 		c.pending = nil
 	case c.pending == nil && c.rng.IntN(3) == 0:
 		v := c.stores[c.leaderIndex].View()
-		c.pending = &scheduler.DeleteAssets{Before: v.Meta().Time - simTouchInterval}
+		c.pending = &core.DeleteAssets{Before: v.Meta().Time - simTouchInterval}
 		used := c.usedKeys(v)
 		for a := range v.Assets() {
 			if !used[a.BlobKey] {
@@ -130,20 +131,20 @@ func addKeys(set map[string]bool, keys []string) map[string]bool {
 }
 
 // checkAssetReply reports whether a reply is about assets, and checks it if so.
-func (o *oracle) checkAssetReply(r scheduler.Request, reply scheduler.Reply) (handled bool, err error) {
+func (o *oracle) checkAssetReply(r core.Request, reply core.Reply) (handled bool, err error) {
 	switch r := r.(type) {
-	case *scheduler.SaveCheckpoints:
+	case *calls.SaveCheckpoints:
 		return true, o.recordCheckpoints(r, reply)
-	case *scheduler.PersistAsset:
+	case *core.PersistAsset:
 		return true, o.checkAssetResponse(r.Session, r.Execution, reply, r.BlobKey, true)
-	case *scheduler.UseAsset:
+	case *core.UseAsset:
 		for _, key := range assetKeys {
-			if id, _ := scheduler.AssetID(key); id == r.Asset {
+			if id, _ := core.AssetID(key); id == r.Asset {
 				err = o.checkAssetResponse(r.Session, r.Execution, reply, key, false)
 			}
 		}
 		return true, err
-	case *scheduler.DeleteAssets:
+	case *core.DeleteAssets:
 		for _, id := range r.Assets {
 			delete(o.assets, id)
 		}
@@ -156,18 +157,18 @@ func (o *oracle) checkAssetReply(r scheduler.Request, reply scheduler.Reply) (ha
 }
 
 // checkAssetResponse checks the reply to a request that creates or uses the asset with a blob key.
-func (o *oracle) checkAssetResponse(session, execution string, reply scheduler.Reply, key string, creates bool) error {
-	id, _ := scheduler.AssetID(key)
+func (o *oracle) checkAssetResponse(session, execution string, reply core.Reply, key string, creates bool) error {
+	id, _ := core.AssetID(key)
 	e, code := o.authorize(session, execution)
 	switch {
 	case e == nil:
 		return expectRefusal(reply, code)
 	case e.result != "":
-		return expectRefusal(reply, scheduler.CodeFenced)
+		return expectRefusal(reply, core.CodeFenced)
 	case e.markedCancelled:
-		return expectRefusal(reply, scheduler.CodeCancelled)
+		return expectRefusal(reply, core.CodeCancelled)
 	case !creates && !slices.Contains(o.assets[id], o.workspaces[e.workspace].project) && reply.Err != nil:
-		return expectRefusal(reply, scheduler.CodeNotFound)
+		return expectRefusal(reply, core.CodeNotFound)
 	case reply.Err != nil:
 		return fmt.Errorf("an authorized session was refused")
 	}

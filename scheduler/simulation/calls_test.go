@@ -6,14 +6,15 @@ import (
 	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
-func (o *oracle) submitRun(r *scheduler.SubmitRun, reply scheduler.Reply, now int64) error {
+func (o *oracle) submitRun(r *core.SubmitRun, reply core.Reply, now int64) error {
 	expired := expired(r.RequestID, now)
 	existingRun := o.byULID[r.RequestID]
 	if reply.Err != nil {
-		if reply.Err.Code == scheduler.CodeExpired && expired {
+		if reply.Err.Code == core.CodeExpired && expired {
 			return nil
 		}
 		if existingRun == "" && !o.live(r.Workspace) {
@@ -43,7 +44,7 @@ func (o *oracle) submitRun(r *scheduler.SubmitRun, reply scheduler.Reply, now in
 	o.runs[run] = 0
 	o.byULID[r.RequestID] = run
 	if r.IdempotencyKey != "" {
-		o.byKey[key] = oracleKey{run, now + scheduler.IdempotencyWindow}
+		o.byKey[key] = oracleKey{run, now + core.IdempotencyWindow}
 	}
 	root := &oracleExec{id: reply.Response.ExecutionID, workspace: r.Workspace, due: now + r.Delay, retries: r.Retries, notBefore: earliestStart(now, r.Delay),
 		deferKey: computeDeferKey(r.Module, r.Target, r.Defer, r.Arguments), recurrent: r.Recurrent, delay: r.Delay, durable: r.Durable}
@@ -53,8 +54,8 @@ func (o *oracle) submitRun(r *scheduler.SubmitRun, reply scheduler.Reply, now in
 }
 
 // rerun records a new attempt of a step. Unfinished attempts are cancelled with their descendants.
-func (o *oracle) rerun(r *scheduler.RerunStep, reply scheduler.Reply, now int64) error {
-	if reply.Err != nil && reply.Err.Code == scheduler.CodeExpired && expired(r.RequestID, now) {
+func (o *oracle) rerun(r *core.RerunStep, reply core.Reply, now int64) error {
+	if reply.Err != nil && reply.Err.Code == core.CodeExpired && expired(r.RequestID, now) {
 		return nil
 	}
 	if existingID := o.byULID[r.RequestID]; existingID != "" {
@@ -133,13 +134,13 @@ func (o *oracle) add(e *oracleExec, run string, now int64) error {
 	return o.activate(e, now)
 }
 
-func (o *oracle) submitStep(r *scheduler.SubmitStep, reply scheduler.Reply, now int64) error {
+func (o *oracle) submitStep(r *calls.SubmitStep, reply core.Reply, now int64) error {
 	parent, code := o.authorize(r.Session, r.Parent)
 	return o.recordCall(parent, code, r, reply, now)
 }
 
 // recordCall records a call. code is the refusal that is expected unless the call is a duplicate.
-func (o *oracle) recordCall(parent *oracleExec, code string, r *scheduler.SubmitStep, reply scheduler.Reply, now int64) error {
+func (o *oracle) recordCall(parent *oracleExec, code string, r *calls.SubmitStep, reply core.Reply, now int64) error {
 	if r.Sent != nil { // each version of the code is a different target
 		call := *r
 		call.Target += " " + r.Sent.Digest

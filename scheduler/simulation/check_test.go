@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // compare checks the tables against the oracle's model.
@@ -93,7 +93,7 @@ func (o *oracle) checkExecution(t *turn, v *state.View, want *oracleExec, e *sta
 		return fmt.Errorf("is due at %d, want %d to %d", e.ExecuteAfter, want.due, want.latestDue)
 	}
 	if want.result == "suspended" && !want.aborted {
-		if want.aborted = hasEvent(t.out, scheduler.EventAbort, e.Session, e.ID()); !want.aborted {
+		if want.aborted = hasEvent(t.out, core.EventAbort, e.Session, e.ID()); !want.aborted {
 			return errors.New("is suspended but its process was not aborted")
 		}
 	}
@@ -121,7 +121,7 @@ func (o *oracle) checkAssigned(t *turn, v *state.View, want *oracleExec, e *stat
 		return fmt.Errorf("assigned to session %s, which is not ready", e.Session)
 	case !o.tagsMatch(e.Session, want):
 		return fmt.Errorf("needs %v but is assigned to session %s, which is %+v", want.needs, e.Session, o.sessions[e.Session])
-	case !hasEvent(t.out, scheduler.EventAssigned, e.Session, e.ID()):
+	case !hasEvent(t.out, core.EventAssigned, e.Session, e.ID()):
 		return fmt.Errorf("assigned to session %s, which was not notified", e.Session)
 	}
 	if earlier := o.liveEarlierAttempt(t, v, e); earlier != nil {
@@ -168,7 +168,7 @@ func (o *oracle) liveEarlierAttempt(t *turn, v *state.View, e *state.Execution) 
 			v.Session(earlier.Session) == nil || o.execs[earlier.ID().String()].exited || earlier.Lease == state.LeaseEnded {
 			continue
 		}
-		if t.soft.LastMessageAge(earlier.Session) >= scheduler.LeaseOf(v.Session(earlier.Session), earlier) {
+		if t.soft.LastMessageAge(earlier.Session) >= core.LeaseOf(v.Session(earlier.Session), earlier) {
 			continue
 		}
 		if _, reachable := t.soft.Sessions[earlier.Session]; !reachable || t.soft.Holds(earlier.Session, earlier.ID().String()) {
@@ -186,14 +186,14 @@ func (o *oracle) checkRetryNode(t *turn, v *state.View, want *oracleExec, e *sta
 	}
 	assigned := map[string]int{}
 	for _, ev := range t.out.Events {
-		if ev.Kind == scheduler.EventAssigned {
+		if ev.Kind == core.EventAssigned {
 			assigned[ev.Session]++
 		}
 	}
 	for id, soft := range t.soft.Sessions {
 		s := v.Session(id)
 		if s != nil && s.State == state.SessionOpen && s.Node != want.node && soft.Serves[e.Class().Untagged()] && o.tagsMatch(id, want) && hasCapacity(v, s, e) && soft.Running+assigned[id] < s.Slots &&
-			soft.Roots+assigned[id] < scheduler.RootsPerSlot*s.Slots {
+			soft.Roots+assigned[id] < core.RootsPerSlot*s.Slots {
 			return fmt.Errorf("assigned to %s, where the previous attempt failed, although %s could take it", want.node, s.Node)
 		}
 	}
@@ -222,10 +222,10 @@ func (o *oracle) checkResult(t *turn, want *oracleExec, e *state.Execution) erro
 	default:
 		return fmt.Errorf("result is %s, which was never reported (marked cancelled %v, session lost %v)", got, want.markedCancelled, want.sessionLost)
 	}
-	if !hasEvent(t.out, scheduler.EventFinished, "", e.ID()) {
+	if !hasEvent(t.out, core.EventFinished, "", e.ID()) {
 		return errors.New("has ended without a finished event")
 	}
-	if e.Session != "" && !hasEvent(t.out, scheduler.EventAbort, e.Session, e.ID()) {
+	if e.Session != "" && !hasEvent(t.out, core.EventAbort, e.Session, e.ID()) {
 		return errors.New("has ended but its process was not aborted")
 	}
 	want.result = got
@@ -259,7 +259,7 @@ func (o *oracle) checkPlacement(t *turn, v *state.View) error {
 	assigned := map[string]int{}
 	newRuns := map[string][]*state.Execution{} // runs that started without a long wait
 	for _, ev := range t.out.Events {
-		if ev.Kind == scheduler.EventAssigned {
+		if ev.Kind == core.EventAssigned {
 			assigned[ev.Session]++
 			e := v.Execution(ev.Execution)
 			delete(o.overtakeCounts, e.JobID())
@@ -358,7 +358,7 @@ func (o *oracle) checkFinal(v *state.View) error {
 	return nil
 }
 
-func hasEvent(out scheduler.Output, kind scheduler.EventKind, session string, id state.ExecutionID) bool {
+func hasEvent(out core.Output, kind core.EventKind, session string, id state.ExecutionID) bool {
 	for _, e := range out.Events {
 		if e.Kind == kind && e.Session == session && e.Execution == id {
 			return true

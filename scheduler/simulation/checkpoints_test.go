@@ -7,7 +7,8 @@ import (
 	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // maybeSaveCheckpoints occasionally writes checkpoints, and reports whether it did.
@@ -15,9 +16,9 @@ func (b *simExecution) maybeSaveCheckpoints() bool {
 	if b.checkpointRNG.IntN(10) > 0 {
 		return false
 	}
-	r := &scheduler.SaveCheckpoints{Session: b.session, Execution: b.id}
+	r := &calls.SaveCheckpoints{Session: b.session, Execution: b.id}
 	for _, name := range []string{"a", "b", "c"} {
-		w := scheduler.CheckpointWrite{Name: name}
+		w := core.CheckpointWrite{Name: name}
 		switch b.checkpointRNG.IntN(4) {
 		case 0, 1:
 			w.Value = &state.Value{Data: fmt.Append(nil, b.checkpointRNG.IntN(100))}
@@ -31,7 +32,7 @@ func (b *simExecution) maybeSaveCheckpoints() bool {
 }
 
 // recordCheckpoints records written checkpoints.
-func (o *oracle) recordCheckpoints(r *scheduler.SaveCheckpoints, reply scheduler.Reply) error {
+func (o *oracle) recordCheckpoints(r *calls.SaveCheckpoints, reply core.Reply) error {
 	e, code := o.authorize(r.Session, r.Execution)
 	if err := expectRefusal(reply, code); err != nil || code != "" || len(r.Writes) == 0 {
 		return err
@@ -66,7 +67,7 @@ func (o *oracle) initialCheckpoints(e *oracleExec) map[string]string {
 // inheritCheckpoints copies the checkpoints of the latest identical failed call to a new step of a
 // durable run, if the step has received any checkpoints.
 func (o *oracle) inheritCheckpoints(v *state.View, e *oracleExec, row *state.Execution) {
-	if row.MemoKey == "" || o.initialCheckpoints(e) != nil || len(scheduler.Checkpoints(v, row)) == 0 {
+	if row.MemoKey == "" || o.initialCheckpoints(e) != nil || len(core.Checkpoints(v, row)) == 0 {
 		return
 	}
 	for earlier := range v.RunExecutions(row.Run, 0) {
@@ -90,7 +91,7 @@ func (o *oracle) compareCheckpoints(v *state.View) error {
 			continue
 		}
 		var got, want []string
-		for _, c := range scheduler.Checkpoints(v, row) {
+		for _, c := range core.Checkpoints(v, row) {
 			got = append(got, c.Name+"="+string(c.Value.Data))
 		}
 		expected := o.initialCheckpoints(e)

@@ -8,7 +8,9 @@ import (
 	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/connections"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // simOffer lets a session run the sent code of the simulation.
@@ -28,7 +30,7 @@ type simClient struct {
 	rng            *rand.Rand
 	workspace, run string
 	lastCallNumber int64
-	request        scheduler.Request // in flight
+	request        core.Request // in flight
 	sentInTerm     int
 	disconnected   bool
 }
@@ -47,7 +49,7 @@ func (c *simClient) act() {
 	}
 	if c.disconnected || c.faultsDisabled {
 		// Advance log time exactly to the expiry, because a later time would count as an outage.
-		if at := scheduler.NextConnectionExpiry(c.view()); at > c.now && len(c.inbox) == 0 && (c.faultsDisabled || c.rng.IntN(3) == 0) {
+		if at := connections.NextConnectionExpiry(c.view()); at > c.now && len(c.inbox) == 0 && (c.faultsDisabled || c.rng.IntN(3) == 0) {
 			c.now = at
 		}
 		return
@@ -60,25 +62,25 @@ func (c *simClient) act() {
 	}
 	c.sentInTerm = c.term
 	request := c.request
-	c.send(request, func(reply scheduler.Reply) {
-		_, closed := request.(*scheduler.CloseConnection)
+	c.send(request, func(reply core.Reply) {
+		_, closed := request.(*connections.CloseConnection)
 		if c.request, c.disconnected = nil, closed || reply.Err != nil; c.run == "" {
 			c.run = reply.Response.RunID
 		}
 	})
 }
 
-func (c *simClient) nextRequest() scheduler.Request {
+func (c *simClient) nextRequest() core.Request {
 	switch n := c.rng.IntN(100); {
 	case c.run == "":
 		c.workspace = c.pickWorkspace("")
-		return &scheduler.OpenConnection{RequestID: randomULID(c.now, c.rng), Workspace: c.workspace, Name: "notebook", Python: "3.12"}
+		return &connections.OpenConnection{RequestID: randomULID(c.now, c.rng), Workspace: c.workspace, Name: "notebook", Python: "3.12"}
 	case n < 6:
-		return &scheduler.CloseConnection{Workspace: c.workspace, Run: c.run}
+		return &connections.CloseConnection{Workspace: c.workspace, Run: c.run}
 	case n < 10:
 		c.disconnected = true
 	case n < 50:
-		r := &scheduler.SubmitCalls{Workspace: c.workspace, Run: c.run}
+		r := &connections.SubmitCalls{Workspace: c.workspace, Run: c.run}
 		for n := c.rng.IntN(4); n > 0 && c.lastCallNumber < 6; n-- {
 			r.Calls = append(r.Calls, c.nextCall())
 		}
@@ -87,10 +89,10 @@ func (c *simClient) nextRequest() scheduler.Request {
 	return nil
 }
 
-func (c *simClient) nextCall() scheduler.SubmitStep {
+func (c *simClient) nextCall() calls.SubmitStep {
 	c.lastCallNumber++
 	t := simTargets[c.rng.IntN(len(simTargets))]
-	r := scheduler.SubmitStep{Number: c.lastCallNumber, Module: t.Module, Target: t.Name, Type: t.Type, Once: c.rng.IntN(4) == 0}
+	r := calls.SubmitStep{Number: c.lastCallNumber, Module: t.Module, Target: t.Name, Type: t.Type, Once: c.rng.IntN(4) == 0}
 	r.Durable = c.rng.IntN(2) == 0
 	randomizeMemo(&r, 1, c.rng)
 	if c.rng.IntN(3) > 0 {
@@ -109,7 +111,7 @@ func (c *simClient) nextCall() scheduler.SubmitStep {
 	return r
 }
 
-func (o *oracle) openConnection(r *scheduler.OpenConnection, reply scheduler.Reply, now int64) error {
+func (o *oracle) openConnection(r *connections.OpenConnection, reply core.Reply, now int64) error {
 	run, existing := reply.Response.RunID, o.byULID[r.RequestID]
 	switch {
 	case reply.Err != nil && (expired(r.RequestID, now) || existing == "" && !o.live(r.Workspace)):
@@ -127,26 +129,26 @@ func (o *oracle) openConnection(r *scheduler.OpenConnection, reply scheduler.Rep
 	root.setNeeds(nil, nil)
 	o.execs[root.id], o.order = root, append(o.order, root.id)
 	o.runs[run], o.runDurable[run], o.byULID[r.RequestID] = 1, true, run
-	o.connections[run] = now + scheduler.ConnectionTimeout
+	o.connections[run] = now + connections.ConnectionTimeout
 	return nil
 }
 
-func (o *oracle) submitCalls(r *scheduler.SubmitCalls, reply scheduler.Reply, now int64) error {
+func (o *oracle) submitCalls(r *connections.SubmitCalls, reply core.Reply, now int64) error {
 	root, code := o.execs[r.Run+":1:1"], ""
 	if root.result != "" || !o.live(r.Workspace) {
-		code = scheduler.CodeConnectionClosed // unless every call is a duplicate
+		code = connections.CodeConnectionClosed // unless every call is a duplicate
 	} else {
-		o.connections[r.Run] = now + scheduler.ConnectionTimeout
+		o.connections[r.Run] = now + connections.ConnectionTimeout
 	}
 	if reply.Err != nil || len(r.Calls) == 0 {
 		return expectRefusal(reply, code)
 	}
 	for i, call := range r.Calls {
 		if call.Memo == nil {
-			call.Memo = &scheduler.Memo{Off: true}
+			call.Memo = &calls.Memo{Off: true}
 		}
 		id := reply.Response.Executions.IDs[i]
-		if err := o.recordCall(root, code, &call, scheduler.Reply{Response: scheduler.Response{RunID: r.Run, ExecutionID: id}}, now); err != nil {
+		if err := o.recordCall(root, code, &call, core.Reply{Response: core.Response{RunID: r.Run, ExecutionID: id}}, now); err != nil {
 			return err
 		}
 	}
@@ -173,7 +175,7 @@ func (o *oracle) expireConnections(now int64, v *state.View) error {
 	for _, run := range slices.Sorted(maps.Keys(o.connections)) {
 		switch overdueBy := now - o.connections[run]; {
 		case overdueBy > 2000:
-			o.connections[run] = now + scheduler.ConnectionTimeout
+			o.connections[run] = now + connections.ConnectionTimeout
 		case overdueBy >= 0:
 			o.closeConnection(run)
 		}

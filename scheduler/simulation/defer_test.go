@@ -7,12 +7,12 @@ import (
 	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // randomParams selects either all arguments or none. With none, all calls of a target are
 // equivalent.
-func randomParams(rng *rand.Rand) *scheduler.Params { return &scheduler.Params{All: rng.IntN(4) == 0} }
+func randomParams(rng *rand.Rand) *core.Params { return &core.Params{All: rng.IntN(4) == 0} }
 
 // earliestStart returns the earliest start time of a call made at now, or 0 for immediately.
 func earliestStart(now, delay int64) int64 {
@@ -24,7 +24,7 @@ func earliestStart(now, delay int64) int64 {
 
 // computeDeferKey returns a call's defer key, or "" if it has none. Among calls that share a key,
 // only the last one runs.
-func computeDeferKey(module, target string, p *scheduler.Params, arguments []state.Value) string {
+func computeDeferKey(module, target string, p *core.Params, arguments []state.Value) string {
 	if p == nil {
 		return ""
 	}

@@ -5,14 +5,14 @@ import (
 	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
 )
 
 // tooManyLosses is the prefix of the result of a durable execution that was lost too often.
 const tooManyLosses = "error lost 3 times in a row without completing another step"
 
 // durableCallKey returns the key that identical calls share.
-func durableCallKey(r *scheduler.SubmitStep) string {
+func durableCallKey(r *calls.SubmitStep) string {
 	parts := []string{r.Module, r.Target}
 	for _, a := range r.Arguments {
 		parts = append(parts, fmt.Sprintf("%x", a.Data))
@@ -27,7 +27,7 @@ func (b *simExecution) crash() {
 
 // countIdenticalCalls sets r.Equal to the number of identical calls that the execution has already
 // made, as agents do.
-func (b *simExecution) countIdenticalCalls(r *scheduler.SubmitStep) {
+func (b *simExecution) countIdenticalCalls(r *calls.SubmitStep) {
 	if b.callCounts == nil {
 		b.callCounts = map[string]int{}
 	}

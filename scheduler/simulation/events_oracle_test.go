@@ -6,7 +6,8 @@ import (
 	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // simPendingEvents is the maximum number of pending events in a workspace.
@@ -66,7 +67,7 @@ func (o *eventOracle) offer(e oracleEvent) {
 		w.receive(e)
 		return
 	}
-	e.expiresAt = o.now + scheduler.EventRetention
+	e.expiresAt = o.now + core.EventRetention
 	o.pending = append(o.pending, e)
 	slices.SortStableFunc(o.pending, func(a, b oracleEvent) int { return cmp.Compare(a.number, b.number) })
 }
@@ -76,16 +77,16 @@ func (o *eventOracle) pendingIn(workspace string) (events []oracleEvent) {
 }
 
 // send records a send. Duplicate sends have the same call.
-func (o *eventOracle) send(call, idempotencyKey string, e oracleEvent, reply scheduler.Reply) error {
+func (o *eventOracle) send(call, idempotencyKey string, e oracleEvent, reply core.Reply) error {
 	name := fmt.Sprint(e.workspace, e.key, idempotencyKey)
 	first, repeated := o.byIdempotencyKey[name]
 	switch {
 	case o.sent[call] != 0:
 		e.number = o.sent[call]
-	case repeated && o.now < first.sentAt+scheduler.EventRetention:
+	case repeated && o.now < first.sentAt+core.EventRetention:
 		e.number = first.number
 	case o.receiver(e) == nil && len(o.pendingIn(e.workspace)) >= simPendingEvents:
-		return expectRefusal(reply, scheduler.CodeTooManyEvents)
+		return expectRefusal(reply, calls.CodeTooManyEvents)
 	default:
 		o.numbers[e.workspace]++
 		e.number, e.sentAt = o.numbers[e.workspace], o.now
@@ -100,7 +101,7 @@ func (o *eventOracle) send(call, idempotencyKey string, e oracleEvent, reply sch
 	return nil
 }
 
-func (o *eventOracle) find(owner *simWaiter, r *scheduler.AwaitEvent) *oracleWait {
+func (o *eventOracle) find(owner *simWaiter, r *calls.AwaitEvent) *oracleWait {
 	for _, w := range o.waits {
 		if w.owner == owner && w.key == r.Key && w.call == r.Call {
 			return w
@@ -110,7 +111,7 @@ func (o *eventOracle) find(owner *simWaiter, r *scheduler.AwaitEvent) *oracleWai
 }
 
 // visibleWait returns the wait of an earlier attempt that a request resolves to, or nil.
-func (o *eventOracle) visibleWait(owner *simWaiter, r *scheduler.AwaitEvent) *oracleWait {
+func (o *eventOracle) visibleWait(owner *simWaiter, r *calls.AwaitEvent) *oracleWait {
 	w := o.find(owner, r)
 	if inherited := o.find(owner.base, r); w == nil && inherited != nil && inherited.outcome != "" && !inherited.holdsEvent() {
 		return inherited
@@ -125,7 +126,7 @@ func (w *oracleWait) isVoid(caller *simWaiter) bool {
 }
 
 // await records a wait. ordinal is the number in its Call.
-func (o *eventOracle) await(owner *simWaiter, request *scheduler.AwaitEvent, ordinal int, continued *oracleWait, reply scheduler.Reply) (*oracleWait, error) {
+func (o *eventOracle) await(owner *simWaiter, request *calls.AwaitEvent, ordinal int, continued *oracleWait, reply core.Reply) (*oracleWait, error) {
 	r, skipped := new(*request), 0
 	w := o.visibleWait(owner, r)
 	for ; w != nil && r.SkipBefore > 0 && w.isVoid(owner); w = o.visibleWait(owner, r) {
@@ -181,7 +182,7 @@ func (o *eventOracle) withdraw(caller *simWaiter, w *oracleWait) {
 	}
 }
 
-func (o *eventOracle) consume(caller *simWaiter, w *oracleWait, reply scheduler.Reply) error {
+func (o *eventOracle) consume(caller *simWaiter, w *oracleWait, reply core.Reply) error {
 	if reply.Err != nil || reply.Response.Stale != (w.outcome == "cancelled") {
 		return fmt.Errorf("unexpected reply for a wait with outcome %s", w.outcome)
 	}

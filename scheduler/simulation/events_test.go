@@ -10,6 +10,10 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/testkit/faulttest"
 	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/repair"
+	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 )
 
 // TestEventSimulator runs seeded histories of sends, waits, failures and timers, and compares the
@@ -32,7 +36,7 @@ func TestEventSimulator(t *testing.T) {
 type eventSim struct {
 	rng        *rand.Rand
 	store      *state.Store
-	soft       scheduler.Soft
+	soft       core.Soft
 	now        int64
 	workspaces []string // base workspace first
 	steps      []*simWaiter
@@ -54,18 +58,18 @@ type simWaiter struct {
 
 // eventAction is a request and the corresponding change to the oracle.
 type eventAction struct {
-	request scheduler.Request
-	apply   func(scheduler.Reply) error
+	request core.Request
+	apply   func(core.Reply) error
 }
 
 func newEventSim(seed uint64) *eventSim {
 	s := &eventSim{rng: rand.New(rand.NewPCG(seed, 7)), store: state.New(), now: 1_700_000_000_000,
-		soft: scheduler.Soft{Sessions: map[string]scheduler.SoftSession{}}, oracle: newEventOracle()}
+		soft: core.Soft{Sessions: map[string]core.SoftSession{}}, oracle: newEventOracle()}
 	base := ""
 	for _, name := range []string{"base", "derived"} {
-		id := s.must(&scheduler.CreateWorkspace{RequestID: s.requestID(), Project: "p", Name: name, Base: base}).WorkspaceID
-		s.must(&scheduler.OpenSession{Session: id, Project: "p", Workspace: name, Node: name, NodeName: name, Boot: "1", Slots: 100, Schema: state.Introduced.MaxSchema()})
-		s.soft.Sessions[id] = scheduler.SoftSession{Serves: map[state.Class]bool{
+		id := s.must(&workspaces.CreateWorkspace{RequestID: s.requestID(), Project: "p", Name: name, Base: base}).WorkspaceID
+		s.must(&core.OpenSession{Session: id, Project: "p", Workspace: name, Node: name, NodeName: name, Boot: "1", Slots: 100, Schema: state.Introduced.MaxSchema()})
+		s.soft.Sessions[id] = core.SoftSession{Serves: map[state.Class]bool{
 			{Workspace: id, Module: "m", Target: "flow", Type: state.TypeWorkflow}: true,
 			{Workspace: id, Module: "m", Target: "task", Type: state.TypeTask}:     true,
 		}}
@@ -85,17 +89,17 @@ func (s *eventSim) key() string       { return []string{"a", "a", "b"}[s.rng.Int
 func (s *eventSim) addWaiter() {
 	w := &simWaiter{workspace: s.workspaces[s.rng.IntN(4)/3], durable: s.rng.IntN(2) == 0}
 	options := state.Options{Retries: &state.Retries{Limit: new(1000)}, Durable: w.durable}
-	id := s.must(&scheduler.SubmitRun{RequestID: s.requestID(), Workspace: w.workspace, Module: "m", Target: "flow", Options: options}).ExecutionID
+	id := s.must(&core.SubmitRun{RequestID: s.requestID(), Workspace: w.workspace, Module: "m", Target: "flow", Options: options}).ExecutionID
 	if s.rng.IntN(2) == 0 {
-		id = s.must(&scheduler.SubmitStep{Session: w.workspace, Parent: id, Number: 1, Module: "m", Target: "task", Type: state.TypeTask, Options: options}).ExecutionID
+		id = s.must(&calls.SubmitStep{Session: w.workspace, Parent: id, Number: 1, Module: "m", Target: "task", Type: state.TypeTask, Options: options}).ExecutionID
 	}
 	execution, _ := state.ParseExecutionID(id)
 	w.step = execution.StepID()
 	s.steps = append(s.steps, w)
 }
 
-func (s *eventSim) must(r scheduler.Request) (resp scheduler.Response) {
-	s.commit(eventAction{r, func(reply scheduler.Reply) error {
+func (s *eventSim) must(r core.Request) (resp core.Response) {
+	s.commit(eventAction{r, func(reply core.Reply) error {
 		resp = reply.Response
 		return expectRefusal(reply, "")
 	}})
@@ -104,7 +108,7 @@ func (s *eventSim) must(r scheduler.Request) (resp scheduler.Response) {
 
 // commit decides one batch, and checks the replies and the tables.
 func (s *eventSim) commit(actions ...eventAction) {
-	in := scheduler.Input{Now: s.now, Random: s.rng, Soft: s.soft, Sizes: scheduler.Sizes{PendingEvents: simPendingEvents},
+	in := core.Input{Now: s.now, Random: s.rng, Soft: s.soft, Sizes: core.Sizes{PendingEvents: simPendingEvents},
 		Log: func(msg string, args ...any) { panic(violation{fmt.Errorf("%s: %v", msg, args)}) }}
 	for _, m := range actions {
 		in.Requests = append(in.Requests, m.request)
@@ -133,7 +137,7 @@ func (s *eventSim) commit(actions ...eventAction) {
 func (s *eventSim) act() {
 	s.startAttempts()
 	if s.now += int64(s.rng.IntN(30)); s.rng.IntN(40) == 0 {
-		s.now += scheduler.EventRetention / 2
+		s.now += core.EventRetention / 2
 	}
 	var actions []eventAction
 	actionsTaken := map[string]bool{}
@@ -153,7 +157,7 @@ func (s *eventSim) startAttempts() {
 	for _, session := range s.workspaces {
 		for e := range s.store.View().Leased(session) {
 			if e.Result != nil {
-				s.must(&scheduler.EndLease{Session: session, Execution: e.ID().String()})
+				s.must(&core.EndLease{Session: session, Execution: e.ID().String()})
 			}
 		}
 	}
@@ -176,18 +180,18 @@ func (s *eventSim) maybeDuplicate(m eventAction) []eventAction {
 }
 
 func (s *eventSim) send() []eventAction {
-	r := &scheduler.SendEvent{RequestID: s.requestID(), Workspace: s.workspaces[s.rng.IntN(4)/3], Key: s.key(),
+	r := &calls.SendEvent{RequestID: s.requestID(), Workspace: s.workspaces[s.rng.IntN(4)/3], Key: s.key(),
 		Value: state.Value{Data: fmt.Append(nil, s.rng.Uint32())}, IdempotencyKey: []string{"", "", "x", "y"}[s.rng.IntN(4)]}
-	return s.maybeDuplicate(eventAction{r, func(reply scheduler.Reply) error {
+	return s.maybeDuplicate(eventAction{r, func(reply core.Reply) error {
 		return s.oracle.send("request "+r.RequestID, r.IdempotencyKey, oracleEvent{workspace: r.Workspace, key: r.Key, value: string(r.Value.Data)}, reply)
 	}})
 }
 
-func (s *eventSim) call(w *simWaiter, verb string) scheduler.EventCall {
+func (s *eventSim) call(w *simWaiter, verb string) calls.EventCall {
 	key := s.key()
 	w.number++
 	w.calls[verb+key]++
-	return scheduler.EventCall{Session: w.workspace, Execution: w.execution, Number: w.number, Key: key, Call: fmt.Sprint(verb, w.calls[verb+key])}
+	return calls.EventCall{Session: w.workspace, Execution: w.execution, Number: w.number, Key: key, Call: fmt.Sprint(verb, w.calls[verb+key])}
 }
 
 func (s *eventSim) randomActions(w *simWaiter) []eventAction {
@@ -203,15 +207,15 @@ func (s *eventSim) randomActions(w *simWaiter) []eventAction {
 		if wait.outcome == "" {
 			return nil
 		}
-		return s.maybeDuplicate(eventAction{&scheduler.ConsumeEvent{Session: w.workspace, Execution: w.execution, Input: wait.id},
-			func(reply scheduler.Reply) error { return s.oracle.consume(w, wait, reply) }})
+		return s.maybeDuplicate(eventAction{&calls.ConsumeEvent{Session: w.workspace, Execution: w.execution, Input: wait.id},
+			func(reply core.Reply) error { return s.oracle.consume(w, wait, reply) }})
 	case n < 65 && len(w.waits) > 0:
 		wait := w.waits[s.rng.IntN(len(w.waits))]
-		return s.maybeDuplicate(eventAction{&scheduler.CancelHandles{Session: w.workspace, Execution: w.execution, Handles: []string{wait.id}},
-			func(reply scheduler.Reply) error { s.oracle.withdraw(w, wait); return expectRefusal(reply, "") }})
+		return s.maybeDuplicate(eventAction{&core.CancelHandles{Session: w.workspace, Execution: w.execution, Handles: []string{wait.id}},
+			func(reply core.Reply) error { s.oracle.withdraw(w, wait); return expectRefusal(reply, "") }})
 	case n < 80:
-		r := &scheduler.EmitEvent{EventCall: s.call(w, "send"), Value: state.Value{Data: fmt.Append(nil, s.rng.Uint32())}}
-		return s.maybeDuplicate(eventAction{r, func(reply scheduler.Reply) error {
+		r := &calls.EmitEvent{EventCall: s.call(w, "send"), Value: state.Value{Data: fmt.Append(nil, s.rng.Uint32())}}
+		return s.maybeDuplicate(eventAction{r, func(reply core.Reply) error {
 			return s.oracle.send(fmt.Sprint(w.step, w.workspace, r.Key, r.Call), "", oracleEvent{workspace: w.workspace, key: r.Key, value: string(r.Value.Data)}, reply)
 		}})
 	}
@@ -219,7 +223,7 @@ func (s *eventSim) randomActions(w *simWaiter) []eventAction {
 }
 
 func (s *eventSim) await(w *simWaiter) []eventAction {
-	r := &scheduler.AwaitEvent{EventCall: s.call(w, "wait")}
+	r := &calls.AwaitEvent{EventCall: s.call(w, "wait")}
 	ordinal := w.calls["wait"+r.Key]
 	if s.rng.IntN(3) == 0 {
 		r.SkipBefore = math.MaxInt32
@@ -234,7 +238,7 @@ func (s *eventSim) await(w *simWaiter) []eventAction {
 			break
 		}
 	}
-	return s.maybeDuplicate(eventAction{r, func(reply scheduler.Reply) error {
+	return s.maybeDuplicate(eventAction{r, func(reply core.Reply) error {
 		wait, err := s.oracle.await(w, r, ordinal, continued, reply)
 		if err == nil {
 			w.waits, w.calls["wait"+r.Key] = append(w.waits, wait), ordinal+reply.Response.Wait.Skipped
@@ -245,11 +249,11 @@ func (s *eventSim) await(w *simWaiter) []eventAction {
 
 // end ends the running attempt with a random outcome that its process could produce.
 func (s *eventSim) end(w *simWaiter) []eventAction {
-	report := func(result state.Result) scheduler.Request {
-		return &scheduler.ReportResult{Session: w.workspace, Execution: w.execution, Result: result}
+	report := func(result state.Result) core.Request {
+		return &core.ReportResult{Session: w.workspace, Execution: w.execution, Result: result}
 	}
-	suspend := &scheduler.Suspend{Session: w.workspace, Execution: w.execution}
-	var request scheduler.Request = suspend
+	suspend := &core.Suspend{Session: w.workspace, Execution: w.execution}
+	var request core.Request = suspend
 	resumes := false
 	switch n := s.rng.IntN(6); {
 	case n == 0:
@@ -261,7 +265,7 @@ func (s *eventSim) end(w *simWaiter) []eventAction {
 	case n >= 4 && len(w.waits) > 0:
 		suspend.Handles, resumes = []state.Reference{{Kind: state.KindInput, ID: w.waits[len(w.waits)-1].id}}, true
 	}
-	return []eventAction{{request, func(reply scheduler.Reply) error {
+	return []eventAction{{request, func(reply core.Reply) error {
 		if !resumes {
 			s.oracle.restart(w)
 		}
@@ -273,13 +277,13 @@ func (s *eventSim) end(w *simWaiter) []eventAction {
 func (s *eventSim) userActions(w *simWaiter) []eventAction {
 	if w.step.Number > 1 && w.base == nil && s.rng.IntN(3) == 0 {
 		root := state.ExecutionID{Run: w.step.Run, Step: 1, Attempt: 1}.String()
-		return []eventAction{{&scheduler.Cancel{Workspace: w.workspace, Execution: root}, func(reply scheduler.Reply) error {
+		return []eventAction{{&core.Cancel{Workspace: w.workspace, Execution: root}, func(reply core.Reply) error {
 			s.oracle.cancelled[w] = true
 			return expectRefusal(reply, "")
 		}}}
 	}
 	if latest := s.store.View().LatestAttempt(w.step); w.step.Number == 1 && w.base == nil && latest.ID().String() == w.execution && s.rng.IntN(2) == 0 {
-		return []eventAction{{&scheduler.RepairStep{RequestID: s.requestID(), Workspace: w.workspace, Step: w.step.String()}, func(reply scheduler.Reply) error {
+		return []eventAction{{&repair.RepairStep{RequestID: s.requestID(), Workspace: w.workspace, Step: w.step.String()}, func(reply core.Reply) error {
 			s.oracle.restart(w)
 			return expectRefusal(reply, "")
 		}}}
@@ -288,7 +292,7 @@ func (s *eventSim) userActions(w *simWaiter) []eventAction {
 		w = &simWaiter{step: w.step, workspace: s.workspaces[1], base: w, durable: w.durable}
 		s.steps = append(s.steps, w)
 	}
-	return []eventAction{{&scheduler.RerunStep{RequestID: s.requestID(), Workspace: w.workspace, Step: w.step.String()}, func(reply scheduler.Reply) error {
+	return []eventAction{{&core.RerunStep{RequestID: s.requestID(), Workspace: w.workspace, Step: w.step.String()}, func(reply core.Reply) error {
 		s.oracle.restart(w)
 		return expectRefusal(reply, "")
 	}}}

@@ -5,7 +5,8 @@ import (
 	"math/rand/v2"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // simExecution simulates user code: it calls, waits, cancels, raises or returns, as its argument
@@ -23,13 +24,13 @@ type simExecution struct {
 	callsLeft           int // number of calls left to make
 	number              int64
 	children            []string
-	callCounts          map[string]int                   // number of calls made so far, by key
-	calls               map[string]*scheduler.SubmitStep // keyed by the child ID in the reply
-	awaitedChild        string                           // ID of the child being awaited
+	callCounts          map[string]int               // number of calls made so far, by key
+	calls               map[string]*calls.SubmitStep // keyed by the child ID in the reply
+	awaitedChild        string                       // ID of the child being awaited
 	blocked             bool
 	awaitingReply       bool
-	request             scheduler.Request
-	onReply             func(scheduler.Reply)
+	request             core.Request
+	onReply             func(core.Reply)
 	inputUser           inputUser
 	assetUser           assetUser
 	checkpointRNG       *rand.Rand // random source for checkpoints
@@ -41,7 +42,7 @@ func newSimExecution(a *simAgent, id string) *simExecution {
 	e := execution(a.view(), id)
 	step := a.view().Step(e.ID().StepID())
 	arguments := step.Arguments[0].Data
-	b := &simExecution{simAgent: a, id: id, calls: map[string]*scheduler.SubmitStep{}, depth: arguments[0], rng: rand.New(rand.NewPCG(binary.BigEndian.Uint64(arguments[1:]), uint64(2+e.Attempt)))}
+	b := &simExecution{simAgent: a, id: id, calls: map[string]*calls.SubmitStep{}, depth: arguments[0], rng: rand.New(rand.NewPCG(binary.BigEndian.Uint64(arguments[1:]), uint64(2+e.Attempt)))}
 	b.recurrent, b.durable, b.positional = step.Recurrent, step.Durable, a.view().Run(e.Run).Durable
 	b.assetUser = assetUser{rng: rand.New(rand.NewPCG(binary.BigEndian.Uint64(arguments[1:]), uint64(2000+e.Attempt))), remaining: 2}
 	b.checkpointRNG = rand.New(rand.NewPCG(binary.BigEndian.Uint64(arguments[1:]), uint64(3000+e.Attempt)))
@@ -60,7 +61,7 @@ func (b *simExecution) run() {
 		switch {
 		case b.request != nil:
 			b.awaitingReply = true
-			b.sendOnStream(b.request, func(r scheduler.Reply) {
+			b.sendOnStream(b.request, func(r core.Reply) {
 				b.awaitingReply, b.request = false, nil
 				b.onReply(r)
 			})
@@ -94,9 +95,9 @@ func (b *simExecution) next() {
 		b.awaitedChild = b.children[b.rng.IntN(len(b.children))]
 	case len(b.children) > 0 && n < 80:
 		child := b.children[b.rng.IntN(len(b.children))]
-		b.request = &scheduler.CancelHandles{Session: b.session, Execution: b.id, Handles: []string{child, "Rnone:1:1"}}
+		b.request = &core.CancelHandles{Session: b.session, Execution: b.id, Handles: []string{child, "Rnone:1:1"}}
 		if b.rng.IntN(4) == 0 { // or any other execution, in any project
-			b.request = &scheduler.CancelHandles{Session: b.session, Execution: b.id, Handles: []string{b.oracle.anyExecution(b.rng)}}
+			b.request = &core.CancelHandles{Session: b.session, Execution: b.id, Handles: []string{b.oracle.anyExecution(b.rng)}}
 		}
 		b.onReply = b.exitIfRefused
 	case n < 83 && attempt(b.id) < maxSimSuspensions && !b.faultsDisabled:
@@ -131,7 +132,7 @@ func (b *simExecution) next() {
 func (b *simExecution) makeCall() {
 	b.number++
 	t := simTargets[b.rng.IntN(len(simTargets))]
-	r := &scheduler.SubmitStep{Session: b.session, Parent: b.id, Number: b.number, Module: t.Module, Target: t.Name, Type: t.Type,
+	r := &calls.SubmitStep{Session: b.session, Parent: b.id, Number: b.number, Module: t.Module, Target: t.Name, Type: t.Type,
 		Arguments: []state.Value{program(b.depth-1, b.rng.Uint64())}, Options: state.Options{Requires: randomRequires(b.rng)}}
 	r.Recurrent, r.Durable, r.Once = b.rng.IntN(5) == 0, b.rng.IntN(3) == 0, b.rng.IntN(4) == 0
 	if b.rng.IntN(4) > 0 {
@@ -162,7 +163,7 @@ func (b *simExecution) makeCall() {
 	r.SameNode = b.first && r.Type == state.TypeTask && r.Arguments[0].Data[1]%8 == 0 // only the first agent is guaranteed to be able to run everything eventually
 	b.countIdenticalCalls(r)
 	b.request = r
-	b.onReply = func(reply scheduler.Reply) {
+	b.onReply = func(reply core.Reply) {
 		b.exitIfRefused(reply)
 		b.children = append(b.children, reply.Response.ExecutionID)
 		b.calls[reply.Response.ExecutionID] = r
@@ -171,7 +172,7 @@ func (b *simExecution) makeCall() {
 
 // exitIfRefused handles a reply. A refusal means that the mesh considers the execution finished, so
 // the agent kills it.
-func (b *simExecution) exitIfRefused(r scheduler.Reply) {
+func (b *simExecution) exitIfRefused(r core.Reply) {
 	if r.Err != nil {
 		delete(b.procs, b.id)
 	}
@@ -180,7 +181,7 @@ func (b *simExecution) exitIfRefused(r scheduler.Reply) {
 // pollOutcome reads the outcome of the awaited execution, and reports whether there is one.
 func (b *simExecution) pollOutcome() bool {
 	id, _ := state.ParseExecutionID(b.awaitedChild)
-	r := scheduler.Outcome(b.view(), id)
+	r := core.Outcome(b.view(), id)
 	b.blocked = r == nil
 	if r == nil {
 		return false

@@ -7,7 +7,9 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/testkit/faulttest"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/connections"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // maxOvertakes is the number of times one target of another job may start ahead of a job that has
@@ -27,7 +29,7 @@ func (o *oracle) checkBoundedWait(t *turn, v *state.View, e *state.Execution, se
 	}
 	counts := o.overtakeCounts[e.JobID()]
 	for _, ev := range t.out.Events {
-		if ev.Kind != scheduler.EventAssigned || ev.Session != session {
+		if ev.Kind != core.EventAssigned || ev.Session != session {
 			continue
 		}
 		other := v.Execution(ev.Execution)
@@ -107,14 +109,14 @@ func simulateBacklog(lanes []int) {
 	}
 	submit := func(lanes []int) (root *oracleExec) {
 		s.now += 10
-		s.send(&scheduler.OpenConnection{RequestID: randomULID(s.now, s.rng), Workspace: workspace, Name: "notebook", Python: "3.12"},
-			func(r scheduler.Reply) { root = s.oracle.execs[r.Response.ExecutionID] })
+		s.send(&connections.OpenConnection{RequestID: randomULID(s.now, s.rng), Workspace: workspace, Name: "notebook", Python: "3.12"},
+			func(r core.Reply) { root = s.oracle.execs[r.Response.ExecutionID] })
 		s.settleInbox()
-		r := &scheduler.SubmitCalls{Workspace: workspace, Run: runOf(root.id)}
+		r := &connections.SubmitCalls{Workspace: workspace, Run: runOf(root.id)}
 		for i, n := range lanes {
 			tag, value, _ := strings.Cut(simTags[i], ":")
 			for range n {
-				r.Calls = append(r.Calls, scheduler.SubmitStep{Number: int64(len(r.Calls) + 1), Module: "n", Target: "b", Type: state.TypeTask,
+				r.Calls = append(r.Calls, calls.SubmitStep{Number: int64(len(r.Calls) + 1), Module: "n", Target: "b", Type: state.TypeTask,
 					Arguments: []state.Value{program(0, 1)}, Options: state.Options{Requires: state.Tags{tag: {value}}}})
 			}
 		}

@@ -8,7 +8,8 @@ import (
 	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // inputUser holds an execution's input state. It has its own random source, so that executions that
@@ -32,7 +33,7 @@ func (b *simExecution) maybeUseInputs() bool {
 		user.awaitedInput = user.inputs[user.rng.IntN(len(user.inputs))]
 	case len(user.inputs) > 0 && n < 33 && !b.faultsDisabled:
 		inputIDs := slices.Sorted(maps.Keys(b.oracle.inputs)) // from any run and project
-		b.request = &scheduler.CancelHandles{Session: b.session, Execution: b.id, Handles: []string{"Rnone/i1", inputIDs[user.rng.IntN(len(inputIDs))]}}
+		b.request = &core.CancelHandles{Session: b.session, Execution: b.id, Handles: []string{"Rnone/i1", inputIDs[user.rng.IntN(len(inputIDs))]}}
 		b.onReply = b.exitIfRefused
 	default:
 		return false
@@ -43,10 +44,10 @@ func (b *simExecution) maybeUseInputs() bool {
 func (b *simExecution) submitQuestion() {
 	rng := b.inputUser.rng
 	b.number++
-	b.request = &scheduler.SubmitInput{Session: b.session, Execution: b.id, Number: b.number, Key: []string{"", "k", "k", "l"}[rng.IntN(4)],
+	b.request = &calls.SubmitInput{Session: b.session, Execution: b.id, Number: b.number, Key: []string{"", "k", "k", "l"}[rng.IntN(4)],
 		Template: []string{"a", "a", "a", "b"}[rng.IntN(4)], Title: fmt.Sprint(rng.IntN(2))}
-	b.onReply = func(reply scheduler.Reply) {
-		if reply.Err != nil && reply.Err.Code == scheduler.CodeInputMismatch {
+	b.onReply = func(reply core.Reply) {
+		if reply.Err != nil && reply.Err.Code == core.CodeInputMismatch {
 			return
 		}
 		b.exitIfRefused(reply)
@@ -64,7 +65,7 @@ func (b *simExecution) pollInput() bool {
 	b.blocked = in.Response == nil
 	if b.blocked {
 		if !b.view().HasDependency(b.id, b.inputUser.awaitedInput) {
-			b.send(&scheduler.AddDependency{Session: b.session, Execution: b.id, On: []string{b.inputUser.awaitedInput}}, nil)
+			b.send(&calls.AddDependency{Session: b.session, Execution: b.id, On: []string{b.inputUser.awaitedInput}}, nil)
 		}
 		return false
 	}
@@ -80,7 +81,7 @@ type simResponder struct {
 	*sim
 	rng     *rand.Rand
 	waiting bool
-	request scheduler.Request
+	request core.Request
 }
 
 func newSimResponder(s *sim, seed uint64) *simResponder {
@@ -146,20 +147,20 @@ func (p *simResponder) act() {
 		if !p.faultsDisabled && p.rng.IntN(10) == 0 {
 			at -= int64(p.rng.IntN(1_200_000))
 		}
-		p.request = &scheduler.RespondInput{RequestID: randomULID(at, p.rng), Input: input, Value: state.Value{Data: fmt.Append(nil, p.rng.IntN(100))}}
+		p.request = &calls.RespondInput{RequestID: randomULID(at, p.rng), Input: input, Value: state.Value{Data: fmt.Append(nil, p.rng.IntN(100))}}
 		if p.rng.IntN(3) == 0 {
-			p.request = &scheduler.DismissInput{RequestID: randomULID(at, p.rng), Input: input}
+			p.request = &calls.DismissInput{RequestID: randomULID(at, p.rng), Input: input}
 		}
 	}
 	p.waiting = true
-	p.send(p.request, func(scheduler.Reply) { p.waiting, p.request = false, nil })
+	p.send(p.request, func(core.Reply) { p.waiting, p.request = false, nil })
 }
 
 // findAwaitedInput returns an awaited input, as users see it, or "" if there is none.
 func (p *simResponder) findAwaitedInput() string {
 	for _, workspace := range p.oracle.workspaceIDs() {
 		for in := range p.view().OpenInputs(workspace) {
-			if scheduler.IsAwaited(p.view(), in.ID()) {
+			if calls.IsAwaited(p.view(), in.ID()) {
 				return in.ID().String()
 			}
 		}
@@ -187,7 +188,7 @@ func responseText(in *state.Input) string {
 	return in.Response.Type.String()
 }
 
-func (o *oracle) submitInput(r *scheduler.SubmitInput, reply scheduler.Reply) error {
+func (o *oracle) submitInput(r *calls.SubmitInput, reply core.Reply) error {
 	requester, code := o.authorize(r.Session, r.Execution)
 	if requester != nil && requester.inputIDs[r.Number] != "" {
 		if reply.Err != nil || reply.Response.InputID != requester.inputIDs[r.Number] {
@@ -195,7 +196,7 @@ func (o *oracle) submitInput(r *scheduler.SubmitInput, reply scheduler.Reply) er
 		}
 		return nil
 	}
-	if err := expectRefusal(reply, code); err != nil && (code != "" || reply.Err.Code != scheduler.CodeInputMismatch) || code != "" {
+	if err := expectRefusal(reply, code); err != nil && (code != "" || reply.Err.Code != core.CodeInputMismatch) || code != "" {
 		return err
 	}
 	run := runOf(requester.id)
@@ -210,7 +211,7 @@ func (o *oracle) submitInput(r *scheduler.SubmitInput, reply scheduler.Reply) er
 	want := existing
 	switch {
 	case existing != "" && o.inputs[existing].template != r.Template:
-		return expectRefusal(reply, scheduler.CodeInputMismatch)
+		return expectRefusal(reply, core.CodeInputMismatch)
 	case reply.Err != nil:
 		return errors.New("a valid input request was refused")
 	case existing == "":
@@ -234,24 +235,24 @@ func (o *oracle) submitInput(r *scheduler.SubmitInput, reply scheduler.Reply) er
 }
 
 // recordResponse records an answer or a dismissal.
-func (o *oracle) recordResponse(input, request, response string, reply scheduler.Reply, now int64) error {
+func (o *oracle) recordResponse(input, request, response string, reply core.Reply, now int64) error {
 	in := o.inputs[input]
 	switch {
 	case in == nil:
-		return expectRefusal(reply, scheduler.CodeNotFound)
+		return expectRefusal(reply, core.CodeNotFound)
 	case in.response != "" && in.request == request && in.response[:5] == response[:5]:
 		return expectRefusal(reply, "")
 	case in.response != "":
-		return expectRefusal(reply, scheduler.CodeAlreadyResponded)
+		return expectRefusal(reply, core.CodeAlreadyResponded)
 	case expired(request, now):
-		return expectRefusal(reply, scheduler.CodeExpired)
+		return expectRefusal(reply, core.CodeExpired)
 	}
 	in.response, in.request = response, request
 	return expectRefusal(reply, "")
 }
 
 // recordDependency records the inputs that an execution waits for.
-func (o *oracle) recordDependency(r *scheduler.AddDependency, reply scheduler.Reply) error {
+func (o *oracle) recordDependency(r *calls.AddDependency, reply core.Reply) error {
 	waiter, code := o.authorize(r.Session, r.Execution)
 	if err := expectRefusal(reply, code); err != nil || code != "" {
 		return err
@@ -285,7 +286,7 @@ func (o *oracle) compareInputs(t *turn, v *state.View) error {
 			return fmt.Errorf("input %s is %+v, want %+v", id, in, want)
 		}
 		if want.response != "" && !want.notified {
-			if want.notified = slices.Contains(t.out.Events, scheduler.Event{Kind: scheduler.EventResponded, Input: parsed}); !want.notified {
+			if want.notified = slices.Contains(t.out.Events, core.Event{Kind: core.EventResponded, Input: parsed}); !want.notified {
 				return fmt.Errorf("input %s has a response but no event was emitted", id)
 			}
 		}
@@ -297,7 +298,7 @@ func (o *oracle) compareInputs(t *turn, v *state.View) error {
 			}
 			awaited = awaited || e.result == ""
 		}
-		if got := scheduler.IsAwaited(v, parsed); got != awaited {
+		if got := calls.IsAwaited(v, parsed); got != awaited {
 			return fmt.Errorf("IsAwaited(%s) = %v, want %v (awaited by %v)", id, got, awaited, want.awaitedBy)
 		}
 	}

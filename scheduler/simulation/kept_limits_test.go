@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // keptLimitTimeout is how long a queued attempt that no node can run keeps its limits.
@@ -23,7 +23,7 @@ type oracleKeeper struct {
 // declareKeepLimits makes some tasks start by declaring keep_limits. All attempts of a step agree.
 func (b *simExecution) declareKeepLimits(e *state.Execution, programSeed uint64) {
 	if choice := programSeed % 4; choice < 2 && e.Type == state.TypeTask {
-		b.request = &scheduler.KeepLimits{Session: b.session, Execution: b.id, Keep: choice == 0}
+		b.request = &core.KeepLimits{Session: b.session, Execution: b.id, Keep: choice == 0}
 		b.onReply = b.exitIfRefused
 	}
 }
@@ -33,7 +33,7 @@ func (b *simExecution) declareKeepLimits(e *state.Execution, programSeed uint64)
 func (l *simLimiter) provokeLapse(workspace string) bool {
 	for k := range l.view().KeptLimits(workspace) {
 		if k.QueuedAt > 0 && l.rng.IntN(3) == 0 {
-			l.inbox, l.changed = append(l.inbox, pendingRequest{&scheduler.SetLimit{Workspace: workspace, Name: k.Name, Most: 1}, nil}), true
+			l.inbox, l.changed = append(l.inbox, pendingRequest{&core.SetLimit{Workspace: workspace, Name: k.Name, Most: 1}, nil}), true
 			l.now += keptLimitTimeout
 			return true
 		}
@@ -41,7 +41,7 @@ func (l *simLimiter) provokeLapse(workspace string) bool {
 	return false
 }
 
-func (o *oracle) recordKeepLimits(r *scheduler.KeepLimits, reply scheduler.Reply) error {
+func (o *oracle) recordKeepLimits(r *core.KeepLimits, reply core.Reply) error {
 	e, code := o.authorize(r.Session, r.Execution)
 	if code == "" {
 		e.keeper.option = &r.Keep
@@ -126,8 +126,8 @@ func (s *sim) checkLapse(t *turn, want *oracleExec, e *state.Execution) {
 			s.failf("%s has lost its limits, although %s can run it", want.id, session.ID)
 		}
 	}
-	if !slices.ContainsFunc(t.out.Events, func(ev scheduler.Event) bool {
-		return ev.Kind == scheduler.EventAssigned && slices.ContainsFunc(requiredLimits(v, v.Execution(ev.Execution)), func(name string) bool {
+	if !slices.ContainsFunc(t.out.Events, func(ev core.Event) bool {
+		return ev.Kind == core.EventAssigned && slices.ContainsFunc(requiredLimits(v, v.Execution(ev.Execution)), func(name string) bool {
 			return slices.Contains(requiredLimits(v, e), name)
 		})
 	}) {
@@ -140,7 +140,7 @@ func (s *sim) checkLapse(t *turn, want *oracleExec, e *state.Execution) {
 func (s *sim) checkConcurrency(t *turn) {
 	v, keepers := s.view(), s.keepers(t)
 	for _, ev := range t.out.Events {
-		if ev.Kind != scheduler.EventAssigned {
+		if ev.Kind != core.EventAssigned {
 			continue
 		}
 		e := v.Execution(ev.Execution)

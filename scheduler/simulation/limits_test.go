@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // simKey returns a limit keyed by the second argument, which has few distinct values.
@@ -29,19 +29,19 @@ func (l *simLimiter) act() {
 		case l.faultsDisabled:
 			// Calls that need a limit held by their callers would wait forever.
 			if override := l.view().Limit(id, "{any}"); len(l.inbox) == 0 && (override == nil || override.Max < 1000) {
-				l.send(&scheduler.SetLimit{Workspace: id, Name: "{any}", Most: 1000}, nil)
+				l.send(&core.SetLimit{Workspace: id, Name: "{any}", Most: 1000}, nil)
 			} else if len(l.inbox) == 0 && (override.Rate == nil || override.Rate.Count < 1000) {
-				l.send(&scheduler.SetLimit{Workspace: id, Name: "{any}", Rate: &state.Rate{Count: 1000, Period: simPeriod}}, nil)
+				l.send(&core.SetLimit{Workspace: id, Name: "{any}", Rate: &state.Rate{Count: 1000, Period: simPeriod}}, nil)
 			}
 			for override := range l.view().Limits(id) {
 				if override.Name != "{any}" && len(l.inbox) == 0 {
-					l.send(&scheduler.SetLimit{Workspace: id, Name: override.Name, Clear: true}, nil)
+					l.send(&core.SetLimit{Workspace: id, Name: override.Name, Clear: true}, nil)
 				}
 			}
 		case l.provokeLapse(id):
 		case l.rng.IntN(100) < 4:
 			name := []string{"shared", "key:1", "{any}"}[l.rng.IntN(3)]
-			change := &scheduler.SetLimit{Workspace: id, Name: name, Most: l.rng.IntN(4), Clear: l.rng.IntN(2) == 0}
+			change := &core.SetLimit{Workspace: id, Name: name, Most: l.rng.IntN(4), Clear: l.rng.IntN(2) == 0}
 			if l.rng.IntN(2) == 0 {
 				change.Rate = &state.Rate{Count: 1 + l.rng.IntN(5), Period: simPeriod}
 			}
@@ -121,7 +121,7 @@ func (s *sim) limitHolders(v *state.View, workspace, name string) (ids map[strin
 func (s *sim) checkRates(t *turn) {
 	v := s.view()
 	for _, ev := range t.out.Events {
-		if ev.Kind != scheduler.EventAssigned {
+		if ev.Kind != core.EventAssigned {
 			continue
 		}
 		e := v.Execution(ev.Execution)

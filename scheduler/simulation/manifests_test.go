@@ -6,16 +6,17 @@ import (
 	"math/rand/v2"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/deployments"
 )
 
 // randomModules returns random manifests of one or two modules, one of which may have no workflows.
-func randomModules(rng *rand.Rand) (modules []scheduler.ModuleManifest) {
+func randomModules(rng *rand.Rand) (modules []core.ModuleManifest) {
 	for _, name := range []string{"m", "n"}[rng.IntN(2):] {
-		m := scheduler.ModuleManifest{Module: name}
+		m := core.ModuleManifest{Module: name}
 		for _, flow := range []string{"a", "b", "c"} {
 			if rng.IntN(2) == 0 {
-				m.Workflows = append(m.Workflows, scheduler.WorkflowDefinition{Name: flow, Definition: fmt.Appendf(nil, `{"delay":%d}`, rng.IntN(3))})
+				m.Workflows = append(m.Workflows, core.WorkflowDefinition{Name: flow, Definition: fmt.Appendf(nil, `{"delay":%d}`, rng.IntN(3))})
 			}
 		}
 		modules = append(modules, m)
@@ -24,29 +25,29 @@ func randomModules(rng *rand.Rand) (modules []scheduler.ModuleManifest) {
 }
 
 // register returns a user request that changes the registered modules.
-func (u *simUser) register() scheduler.Request {
+func (u *simUser) register() core.Request {
 	id := u.ulid(u.now)
 	if u.chance(25) {
-		return &scheduler.ArchiveModule{RequestID: id, Workspace: u.pickWorkspace(""), Module: "m"}
+		return &deployments.ArchiveModule{RequestID: id, Workspace: u.pickWorkspace(""), Module: "m"}
 	}
-	return &scheduler.RegisterManifests{RequestID: id, Workspace: u.pickWorkspace(""), Modules: randomModules(u.rng)}
+	return &deployments.RegisterManifests{RequestID: id, Workspace: u.pickWorkspace(""), Modules: randomModules(u.rng)}
 }
 
 // register occasionally registers the modules that the agent serves, or claims to serve.
 func (a *simAgent) register() {
 	if a.chance(40) {
-		a.sendOnStream(&scheduler.RegisterManifests{Session: a.session, Modules: randomModules(a.rng)}, func(scheduler.Reply) {})
+		a.sendOnStream(&deployments.RegisterManifests{Session: a.session, Modules: randomModules(a.rng)}, func(core.Reply) {})
 	}
 }
 
 // recordRegistration records a registration.
-func (o *oracle) recordRegistration(r *scheduler.RegisterManifests, reply scheduler.Reply, now int64) error {
+func (o *oracle) recordRegistration(r *deployments.RegisterManifests, reply core.Reply, now int64) error {
 	if r.Session != "" {
 		s := o.sessions[r.Session]
 		if s == nil || s.lost {
-			return expectRefusal(reply, scheduler.CodeFenced)
+			return expectRefusal(reply, core.CodeFenced)
 		}
-		r = &scheduler.RegisterManifests{Workspace: s.workspace, Modules: r.Modules}
+		r = &deployments.RegisterManifests{Workspace: s.workspace, Modules: r.Modules}
 	}
 	return o.applyOnce(r.RequestID, reply, now, func() (string, error) {
 		if !o.live(r.Workspace) {

@@ -8,13 +8,14 @@ import (
 	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // randomizeMemo sets a call's memo options and usually picks its target and arguments from a small
 // set, so that other calls match it. The first argument, the maximum call depth, is always part of
 // the key, so no execution waits for one of its ancestors.
-func randomizeMemo(r *scheduler.SubmitStep, depth byte, rng *rand.Rand) {
+func randomizeMemo(r *calls.SubmitStep, depth byte, rng *rand.Rand) {
 	seed := rng.Uint64()
 	if rng.IntN(5) > 0 {
 		seed = 1
@@ -23,13 +24,13 @@ func randomizeMemo(r *scheduler.SubmitStep, depth byte, rng *rand.Rand) {
 		r.Module, r.Target = "m", "a"
 	}
 	r.Arguments = []state.Value{program(depth, seed), {Data: []byte(fmt.Sprint(rng.IntN(2)))}}
-	all, first := &scheduler.Memo{Params: scheduler.Params{All: true}}, &scheduler.Memo{Params: scheduler.Params{Indexes: []int{0}}}
-	r.Memo = []*scheduler.Memo{nil, nil, nil, all, all, first, first, {Off: true}, {Params: scheduler.Params{Indexes: []int{1, 0}}},
-		{Params: scheduler.Params{Indexes: []int{0, 7}}}}[rng.IntN(10)]
+	all, first := &calls.Memo{Params: core.Params{All: true}}, &calls.Memo{Params: core.Params{Indexes: []int{0}}}
+	r.Memo = []*calls.Memo{nil, nil, nil, all, all, first, first, {Off: true}, {Params: core.Params{Indexes: []int{1, 0}}},
+		{Params: core.Params{Indexes: []int{0, 7}}}}[rng.IntN(10)]
 }
 
 // memoKey returns the key of the calls that may share this call's result, or "" for none.
-func (o *oracle) memoKey(parent *oracleExec, r *scheduler.SubmitStep) string {
+func (o *oracle) memoKey(parent *oracleExec, r *calls.SubmitStep) string {
 	memo := o.memoKeyIgnoringNode(parent, r)
 	if memo == "" || !r.SameNode || r.Once {
 		return memo
@@ -40,7 +41,7 @@ func (o *oracle) memoKey(parent *oracleExec, r *scheduler.SubmitStep) string {
 	return memo + " on " + parent.node
 }
 
-func (o *oracle) memoKeyIgnoringNode(parent *oracleExec, r *scheduler.SubmitStep) string {
+func (o *oracle) memoKeyIgnoringNode(parent *oracleExec, r *calls.SubmitStep) string {
 	indexes, run := []int{}, runOf(parent.id)
 	switch {
 	case r.Memo == nil && o.runDurable[run]:
@@ -217,7 +218,7 @@ func (o *oracle) memoCandidates(caller *oracleExec, memo string, ownCall, once b
 
 // checkMemoHit checks a call that may have reused an existing execution. created reports whether it
 // had to create a step instead.
-func (o *oracle) checkMemoHit(parent *oracleExec, r *scheduler.SubmitStep, memo, gotID string) (created bool, err error) {
+func (o *oracle) checkMemoHit(parent *oracleExec, r *calls.SubmitStep, memo, gotID string) (created bool, err error) {
 	candidates, mayCreate := o.memoCandidates(parent, memo, r.Memo == nil && o.runDurable[runOf(parent.id)], r.Once)
 	if !slices.Contains(candidates, gotID) {
 		if mayCreate {
@@ -235,7 +236,7 @@ func (o *oracle) checkMemoHit(parent *oracleExec, r *scheduler.SubmitStep, memo,
 // raceWithUser makes a call that matches an existing call, right after a user has acted on that
 // call. If the user cancelled the caller of the unfinished call, the call must not be reused. If
 // the user reran the call, the new attempt must be reused.
-func (b *simExecution) raceWithUser(r *scheduler.SubmitStep) {
+func (b *simExecution) raceWithUser(r *calls.SubmitStep) {
 	rerun := b.rng.IntN(2) == 0
 	for e := range b.view().RunExecutions(runOf(b.id), 2) {
 		step := b.view().Step(e.ID().StepID())
@@ -244,12 +245,12 @@ func (b *simExecution) raceWithUser(r *scheduler.SubmitStep) {
 		}
 		workspace := execution(b.view(), b.id).Workspace
 		if rerun {
-			b.send(&scheduler.RerunStep{RequestID: randomULID(b.now, b.rng), Workspace: workspace, Step: step.ID().String()}, nil)
+			b.send(&core.RerunStep{RequestID: randomULID(b.now, b.rng), Workspace: workspace, Step: step.ID().String()}, nil)
 		} else {
-			b.send(&scheduler.Cancel{Workspace: workspace, Execution: step.Parent}, nil)
+			b.send(&core.Cancel{Workspace: workspace, Execution: step.Parent}, nil)
 		}
 		r.Type, r.Module, r.Target, r.Arguments, r.Sent = step.Type, step.Module, step.Target, step.Arguments, step.Sent
-		r.Memo = &scheduler.Memo{Params: scheduler.Params{All: true}}
+		r.Memo = &calls.Memo{Params: core.Params{All: true}}
 		return
 	}
 }

@@ -8,6 +8,9 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/connections"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/oklog/ulid/v2"
 )
 
@@ -165,52 +168,52 @@ func (o *oracle) check(t *turn, v *state.View) error {
 	return errors.Join(o.checkPlacement(t, v), o.checkReasons(v), o.compareInputs(t, v), o.compareAssets(v), o.compareCheckpoints(v), o.compareVariables(v))
 }
 
-func (o *oracle) checkReply(r scheduler.Request, reply scheduler.Reply, now int64) error {
+func (o *oracle) checkReply(r core.Request, reply core.Reply, now int64) error {
 	switch r := r.(type) {
-	case *scheduler.SubmitRun:
+	case *core.SubmitRun:
 		return o.submitRun(r, reply, now)
-	case *scheduler.SubmitStep:
+	case *calls.SubmitStep:
 		return o.submitStep(r, reply, now)
-	case *scheduler.OpenConnection:
+	case *connections.OpenConnection:
 		return o.openConnection(r, reply, now)
-	case *scheduler.SubmitCalls:
+	case *connections.SubmitCalls:
 		return o.submitCalls(r, reply, now)
-	case *scheduler.CloseConnection:
+	case *connections.CloseConnection:
 		if o.execs[r.Run+":1:1"].result == "" || o.view.Connection(r.Run) == nil { // a packed run's connection expires instead
 			o.closeConnection(r.Run)
 		}
-	case *scheduler.RerunStep:
+	case *core.RerunStep:
 		return o.rerun(r, reply, now)
-	case *scheduler.ReportResult:
+	case *core.ReportResult:
 		return o.report(r, reply, now)
-	case *scheduler.Suspend:
+	case *core.Suspend:
 		return o.recordSuspension(r, reply, now)
-	case *scheduler.KeepLimits:
+	case *core.KeepLimits:
 		return o.recordKeepLimits(r, reply)
-	case *scheduler.Cancel:
+	case *core.Cancel:
 		e := o.execs[r.Execution]
 		if known := e != nil && e.workspace == r.Workspace && o.live(r.Workspace); known != (reply.Err == nil) {
 			return errors.New("a cancel must be refused if and only if the execution is unknown in the workspace")
 		} else if known {
 			o.cancel(e)
 		}
-	case *scheduler.CancelHandles:
+	case *core.CancelHandles:
 		return o.cancelHandles(r, reply)
-	case *scheduler.SubmitInput:
+	case *calls.SubmitInput:
 		return o.submitInput(r, reply)
-	case *scheduler.RespondInput:
+	case *calls.RespondInput:
 		return o.recordResponse(r.Input, r.RequestID, "value "+string(r.Value.Data), reply, now)
-	case *scheduler.DismissInput:
+	case *calls.DismissInput:
 		return o.recordResponse(r.Input, r.RequestID, "dismissed", reply, now)
-	case *scheduler.ReadVariable:
+	case *core.ReadVariable:
 		return o.useVariable(r.Session, r.Execution, r.Name, r.Number, r.Peek, "", reply)
-	case *scheduler.WriteVariable:
+	case *core.WriteVariable:
 		return o.useVariable(r.Session, r.Execution, r.Name, r.Number, false, string(r.Value.Data), reply)
-	case *scheduler.AddDependency:
+	case *calls.AddDependency:
 		return o.recordDependency(r, reply)
-	case *scheduler.OpenSession:
+	case *core.OpenSession:
 		return o.recordOpen(r, reply)
-	case *scheduler.UpdateSession:
+	case *core.UpdateSession:
 		s := o.sessions[r.Session]
 		if (s == nil || s.lost) != (reply.Err != nil) {
 			return errors.New("an update must be refused if and only if the session is lost")
@@ -218,7 +221,7 @@ func (o *oracle) checkReply(r scheduler.Request, reply scheduler.Reply, now int6
 		if s != nil {
 			s.draining = s.draining || r.Draining
 		}
-	case *scheduler.LoseSession:
+	case *core.LoseSession:
 		if o.sessions[r.Session] != nil {
 			o.loseSession(r.Session)
 		}
@@ -231,7 +234,7 @@ func (o *oracle) checkReply(r scheduler.Request, reply scheduler.Reply, now int6
 func expired(request string, now int64) bool {
 	id, _ := ulid.ParseStrict(request)
 	age := now - int64(id.Time())
-	return age >= scheduler.RequestWindow || age < -scheduler.RequestWindow
+	return age >= core.RequestWindow || age < -core.RequestWindow
 }
 
 // underCancellation reports whether the execution, or an ancestor within the workspace, was ever
@@ -245,7 +248,7 @@ func runOf(execution string) string {
 	return run
 }
 
-func (o *oracle) report(r *scheduler.ReportResult, reply scheduler.Reply, now int64) error {
+func (o *oracle) report(r *core.ReportResult, reply core.Reply, now int64) error {
 	e, code := o.authorize(r.Session, r.Execution)
 	if e == nil {
 		return expectRefusal(reply, code)
@@ -276,7 +279,7 @@ func (o *oracle) report(r *scheduler.ReportResult, reply scheduler.Reply, now in
 	return nil
 }
 
-func (o *oracle) cancelHandles(r *scheduler.CancelHandles, reply scheduler.Reply) error {
+func (o *oracle) cancelHandles(r *core.CancelHandles, reply core.Reply) error {
 	caller, code := o.authorize(r.Session, r.Execution)
 	if err := expectRefusal(reply, code); err != nil || code != "" {
 		return err

@@ -6,7 +6,9 @@ import (
 	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/packs"
 )
 
 // simPacker moves finished runs out of the tables, and restores them when a decision needs them.
@@ -16,7 +18,7 @@ type simPacker struct {
 	blobs   map[string]map[string][]state.Effect // rows by pack key and run
 	packed  *state.View                          // view of the packed rows, or nil
 	runs    string                               // the packs and runs in the packed view
-	pending *scheduler.PackRuns                  // written, but not yet submitted
+	pending *packs.PackRuns                      // written, but not yet submitted
 	n       int
 }
 
@@ -45,23 +47,23 @@ func (p *simPacker) act() {
 }
 
 // newPackFile returns the description of a new pack file.
-func (p *simPacker) newPackFile() scheduler.PackFile {
+func (p *simPacker) newPackFile() packs.PackFile {
 	p.n++
-	return scheduler.PackFile{ID: fmt.Sprintf("P%d", p.n), BlobKey: fmt.Sprintf("blob%d", p.n), Size: 1}
+	return packs.PackFile{ID: fmt.Sprintf("P%d", p.n), BlobKey: fmt.Sprintf("blob%d", p.n), Size: 1}
 }
 
 // write builds a pack from some of a workspace's finished runs.
-func (p *simPacker) write(v *state.View) *scheduler.PackRuns {
+func (p *simPacker) write(v *state.View) *packs.PackRuns {
 	cutoff := p.now - int64(p.rng.IntN(30))
 	workspace, allRuns := "", map[string]bool{}
 	for run := range p.oracle.runs {
 		allRuns[run] = true
 	}
-	r := &scheduler.PackRuns{File: p.newPackFile(), Before: cutoff}
+	r := &packs.PackRuns{File: p.newPackFile(), Before: cutoff}
 	rows := map[string][]state.Effect{}
 	for _, id := range slices.Sorted(maps.Keys(allRuns)) {
 		run := v.Run(id)
-		if run == nil || workspace != "" && run.Workspace != workspace || p.rng.IntN(3) == 0 || !scheduler.Packable(v, id, cutoff, allRuns) && p.rng.IntN(10) > 0 {
+		if run == nil || workspace != "" && run.Workspace != workspace || p.rng.IntN(3) == 0 || !packs.Packable(v, id, cutoff, allRuns) && p.rng.IntN(10) > 0 {
 			continue
 		}
 		effects, digest, err := state.EncodeRun(v, id)
@@ -69,7 +71,7 @@ func (p *simPacker) write(v *state.View) *scheduler.PackRuns {
 			p.failf("encode %s: %v", id, err)
 		}
 		workspace, rows[id] = run.Workspace, effects
-		r.Runs = append(r.Runs, scheduler.PackedRun{ID: id, Digest: digest, Kept: reusableValues(v, id)})
+		r.Runs = append(r.Runs, packs.PackedRun{ID: id, Digest: digest, Kept: reusableValues(v, id)})
 	}
 	if len(rows) == 0 {
 		return nil
@@ -79,10 +81,10 @@ func (p *simPacker) write(v *state.View) *scheduler.PackRuns {
 }
 
 // reusableValues returns the values of a run that later calls may reuse.
-func reusableValues(v *state.View, run string) (values []scheduler.PackedCacheEntry) {
+func reusableValues(v *state.View, run string) (values []packs.PackedCacheEntry) {
 	for e := range v.RunExecutions(run, 0) {
 		if e.CacheKey != "" && e.Result != nil && e.Result.Type == state.ResultValue {
-			values = append(values, scheduler.PackedCacheEntry{Workspace: e.Workspace, Key: e.CacheKey, Execution: e.ID().String(), CreatedAt: e.CreatedAt,
+			values = append(values, packs.PackedCacheEntry{Workspace: e.Workspace, Key: e.CacheKey, Execution: e.ID().String(), CreatedAt: e.CreatedAt,
 				CompletedAt: e.CompletedAt, Value: *e.Result.Value})
 		}
 	}
@@ -91,12 +93,12 @@ func reusableValues(v *state.View, run string) (values []scheduler.PackedCacheEn
 
 // merge replaces all packs of a workspace with one.
 func (p *simPacker) merge(v *state.View) {
-	r := &scheduler.MergePacks{File: p.newPackFile()}
+	r := &packs.MergePacks{File: p.newPackFile()}
 	rows, workspace := map[string][]state.Effect{}, ""
 	for pack := range v.Packs() {
 		if workspace == "" || pack.Workspace == workspace {
 			workspace = pack.Workspace
-			from := scheduler.MergedPack{Pack: pack.ID}
+			from := packs.MergedPack{Pack: pack.ID}
 			for run := range pack.RunIDs() {
 				rows[run], from.Runs = p.blobs[pack.BlobKey][run], append(from.Runs, run)
 			}
@@ -140,7 +142,7 @@ func (p *simPacker) refreshPacked() {
 // unpack restores a run and the runs that it links to, possibly in parts.
 func (p *simPacker) unpack(run string) {
 	v, seen := p.stores[p.leaderIndex].View(), map[string]bool{}
-	var runs []scheduler.UnpackedRun
+	var runs []packs.UnpackedRun
 	var add func(run string)
 	add = func(run string) {
 		pack := v.PackByRun(run)
@@ -148,7 +150,7 @@ func (p *simPacker) unpack(run string) {
 			return
 		}
 		seen[run] = true
-		runs = append(runs, scheduler.UnpackedRun{Run: run, Pack: pack.ID, Rows: p.blobs[pack.BlobKey][run], Digest: state.RowsDigest(p.blobs[pack.BlobKey][run])})
+		runs = append(runs, packs.UnpackedRun{Run: run, Pack: pack.ID, Rows: p.blobs[pack.BlobKey][run], Digest: state.RowsDigest(p.blobs[pack.BlobKey][run])})
 		for e := range p.packed.RunExecutions(run, 0) {
 			if e.Result.Link != "" {
 				add(runOf(e.Result.Link))
@@ -162,25 +164,25 @@ func (p *simPacker) unpack(run string) {
 			part := *first
 			part.Rows, part.More = first.Rows[:n], true
 			first.Rows = first.Rows[n:]
-			p.inbox = append(p.inbox, pendingRequest{&scheduler.UnpackRuns{Runs: []scheduler.UnpackedRun{part}}, nil})
+			p.inbox = append(p.inbox, pendingRequest{&packs.UnpackRuns{Runs: []packs.UnpackedRun{part}}, nil})
 		}
-		p.inbox = append(p.inbox, pendingRequest{&scheduler.UnpackRuns{Runs: runs}, nil})
+		p.inbox = append(p.inbox, pendingRequest{&packs.UnpackRuns{Runs: runs}, nil})
 	}
 }
 
 // unpackIfNeeded reports whether a reply requires a packed run, and if so restores the run and
 // retries the request.
-func (p *simPacker) unpackIfNeeded(m pendingRequest, r scheduler.Reply) bool {
+func (p *simPacker) unpackIfNeeded(m pendingRequest, r core.Reply) bool {
 	switch request := m.request.(type) {
-	case *scheduler.UnpackRuns:
+	case *packs.UnpackRuns:
 		if r.Err != nil && p.faultsDisabled && !request.Runs[0].More { // as the leader does, even if no request needs the run any more
 			p.unpack(request.Runs[0].Run)
 		}
 		return true
-	case *scheduler.PackRuns, *scheduler.MergePacks, *scheduler.EraseLeftovers:
+	case *packs.PackRuns, *packs.MergePacks, *packs.EraseLeftovers:
 		return true
 	}
-	if r.Err == nil || r.Err.Code != scheduler.CodePacked {
+	if r.Err == nil || r.Err.Code != core.CodePacked {
 		return false
 	}
 	p.unpack(r.Err.Details["run"])
@@ -189,51 +191,51 @@ func (p *simPacker) unpackIfNeeded(m pendingRequest, r scheduler.Reply) bool {
 }
 
 // checkPackReply reports whether a reply is about packs, which the oracle does not model.
-func (o *oracle) checkPackReply(t *turn, r scheduler.Request, reply scheduler.Reply) (handled bool, err error) {
+func (o *oracle) checkPackReply(t *turn, r core.Request, reply core.Reply) (handled bool, err error) {
 	switch r.(type) {
-	case *scheduler.UnpackRuns:
-		if reply.Err != nil && reply.Err.Code != scheduler.CodeBusy && reply.Err.Code != scheduler.CodePacked {
+	case *packs.UnpackRuns:
+		if reply.Err != nil && reply.Err.Code != packs.CodeBusy && reply.Err.Code != core.CodePacked {
 			err = fmt.Errorf("unpacking was refused")
 		}
 		return true, err
-	case *scheduler.PackRuns, *scheduler.EraseLeftovers:
+	case *packs.PackRuns, *packs.EraseLeftovers:
 		if reply.Err != nil {
 			err = fmt.Errorf("packing was refused")
 		}
 		return true, err
-	case *scheduler.MergePacks:
+	case *packs.MergePacks:
 		return true, nil // refused when packs have changed
 	}
 	switch {
 	case reply.Err == nil:
-	case reply.Err.Code == scheduler.CodePacked:
+	case reply.Err.Code == core.CodePacked:
 		return true, nil
-	case reply.Err.Code == scheduler.CodeFenced: // a late request about a packed execution
+	case reply.Err.Code == core.CodeFenced: // a late request about a packed execution
 		return o.wasPacked(t, runOf(requestingExecution(r))), nil
 	}
 	return false, nil
 }
 
 // requestingExecution returns the execution on whose behalf a request is made, or "" for none.
-func requestingExecution(r scheduler.Request) string {
+func requestingExecution(r core.Request) string {
 	switch r := r.(type) {
-	case *scheduler.SubmitStep:
+	case *calls.SubmitStep:
 		return r.Parent
-	case *scheduler.ReportResult:
+	case *core.ReportResult:
 		return r.Execution
-	case *scheduler.CancelHandles:
+	case *core.CancelHandles:
 		return r.Execution
-	case *scheduler.SubmitInput:
+	case *calls.SubmitInput:
 		return r.Execution
-	case *scheduler.AddDependency:
+	case *calls.AddDependency:
 		return r.Execution
-	case *scheduler.Suspend:
+	case *core.Suspend:
 		return r.Execution
-	case *scheduler.PersistAsset:
+	case *core.PersistAsset:
 		return r.Execution
-	case *scheduler.UseAsset:
+	case *core.UseAsset:
 		return r.Execution
-	case *scheduler.SaveCheckpoints:
+	case *calls.SaveCheckpoints:
 		return r.Execution
 	}
 	return ""
@@ -245,7 +247,7 @@ func (o *oracle) wasPacked(t *turn, run string) bool {
 		return true
 	}
 	for _, m := range t.batch {
-		if u, ok := m.request.(*scheduler.UnpackRuns); ok && slices.ContainsFunc(u.Runs, func(r scheduler.UnpackedRun) bool { return r.Run == run }) {
+		if u, ok := m.request.(*packs.UnpackRuns); ok && slices.ContainsFunc(u.Runs, func(r packs.UnpackedRun) bool { return r.Run == run }) {
 			return true
 		}
 	}

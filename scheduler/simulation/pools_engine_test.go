@@ -9,6 +9,8 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/pools"
 )
 
 // simEngine is a batch system with its jobs and their workers.
@@ -25,7 +27,7 @@ type simEngine struct {
 // simJob is a job, and the worker in it.
 type simJob struct {
 	name, id, tokenHash string
-	state               scheduler.JobState
+	state               pools.JobState
 	// The job is listed from listedAt, and runs from startAt to endedAt. Its worker connects at bootedAt.
 	listedAt, startAt, bootedAt, endedAt int64
 	isDuplicate, wasStopped, wasAdmitted bool
@@ -63,7 +65,7 @@ func (e *simEngine) start(name, tokenHash string) (failure string) {
 		failure, listedAt = "timed out", e.now+int64(e.rng.IntN(60))*poolSecond
 	}
 	for n := 0; n == 0 || n == 1 && e.fault(2); n++ {
-		j := &simJob{name: name, id: strconv.Itoa(len(e.jobs) + 1), tokenHash: tokenHash, state: scheduler.JobPending, listedAt: listedAt, startAt: listedAt, isDuplicate: n > 0, running: map[string]int64{}}
+		j := &simJob{name: name, id: strconv.Itoa(len(e.jobs) + 1), tokenHash: tokenHash, state: pools.JobPending, listedAt: listedAt, startAt: listedAt, isDuplicate: n > 0, running: map[string]int64{}}
 		if !e.isInstant {
 			j.startAt += int64(e.rng.IntN(1<<e.rng.IntN(9))) * poolSecond
 		}
@@ -73,13 +75,13 @@ func (e *simEngine) start(name, tokenHash string) (failure string) {
 	return failure
 }
 
-func (e *simEngine) list() (jobs []scheduler.PoolJob, ok bool) {
+func (e *simEngine) list() (jobs []pools.PoolJob, ok bool) {
 	if e.now < e.downUntil {
 		return nil, false
 	}
 	for _, j := range e.jobs {
 		if j.listedAt <= e.now && (j.endedAt == 0 || e.now < j.endedAt+2*poolMinute) {
-			jobs = append(jobs, scheduler.PoolJob{Name: j.name, ID: j.id, State: j.state})
+			jobs = append(jobs, pools.PoolJob{Name: j.name, ID: j.id, State: j.state})
 		}
 	}
 	return jobs, true
@@ -92,13 +94,13 @@ func (e *simEngine) stop(id string) {
 			e.failf("job %s was stopped while its worker had work", id)
 		}
 		j.wasStopped = true
-		e.end(j, scheduler.JobStopped, "is stopped")
+		e.end(j, pools.JobStopped, "is stopped")
 	}
 }
 
-func (e *simEngine) end(j *simJob, state scheduler.JobState, why string) {
+func (e *simEngine) end(j *simJob, state pools.JobState, why string) {
 	e.tracef("job %s %s", j.id, why)
-	if j.state == scheduler.JobPending {
+	if j.state == pools.JobPending {
 		j.startAt = e.now
 	}
 	j.state, j.endedAt, j.isOff = state, min(e.now, j.startAt+e.spec.TimeLimit), true
@@ -112,24 +114,24 @@ func (e *simEngine) advance() {
 	}
 	for _, j := range e.jobs {
 		switch {
-		case j.isCutOff && e.now-j.contactAt >= 7*scheduler.ShortLease/10: // its own lease has ended
+		case j.isCutOff && e.now-j.contactAt >= 7*core.ShortLease/10: // its own lease has ended
 			clear(j.running)
 			j.isCutOff, j.isOff = false, true
 		case j.state.HasEnded():
-		case j.state == scheduler.JobPending:
+		case j.state == pools.JobPending:
 			if e.now >= j.startAt {
-				j.state, j.startAt, j.contactAt, j.bootedAt = scheduler.JobRunning, e.now, e.now, e.now
+				j.state, j.startAt, j.contactAt, j.bootedAt = pools.JobRunning, e.now, e.now, e.now
 				if !e.isInstant {
 					j.bootedAt += int64(e.rng.IntN(20)) * poolSecond
 				}
 			}
 		case e.now >= j.startAt+e.spec.TimeLimit:
-			e.end(j, scheduler.JobStopped, "reaches its time limit")
+			e.end(j, pools.JobStopped, "reaches its time limit")
 		case e.fault(0.15):
-			e.end(j, []scheduler.JobState{scheduler.JobExited, scheduler.JobPreempted}[e.rng.IntN(2)], "is killed")
+			e.end(j, []pools.JobState{pools.JobExited, pools.JobPreempted}[e.rng.IntN(2)], "is killed")
 		case e.fault(0.1):
 			running := maps.Clone(j.running)
-			e.end(j, scheduler.JobStopped, "is on a machine that has lost its network")
+			e.end(j, pools.JobStopped, "is on a machine that has lost its network")
 			j.running, j.isCutOff = running, true
 		case e.now >= j.bootedAt && !j.isOff:
 			e.runWorker(j)
@@ -140,12 +142,12 @@ func (e *simEngine) advance() {
 func (e *simEngine) runWorker(j *simJob) {
 	if !e.isUp() {
 		if e.now-j.contactAt > simConnectTimeout {
-			e.end(j, scheduler.JobExited, "has found no mesh")
+			e.end(j, pools.JobExited, "has found no mesh")
 		}
 		return
 	}
 	if j.contactAt = e.now; e.workers[j.session] == nil && !e.connect(j) {
-		e.end(j, scheduler.JobExited, "is refused")
+		e.end(j, pools.JobExited, "is refused")
 		return
 	}
 	for _, execution := range slices.Sorted(maps.Keys(j.running)) {
@@ -156,21 +158,21 @@ func (e *simEngine) runWorker(j *simJob) {
 	if len(j.running) == 0 && e.now-j.idleSince >= e.spec.IdleTimeout || e.now >= e.deadline(j) {
 		clear(j.running)
 		session := j.session
-		e.end(j, scheduler.JobExited, "is done")
-		e.decide(&scheduler.UpdateSession{Session: session, Draining: true}, &scheduler.LoseSession{Session: session, Reason: "stopped"})
+		e.end(j, pools.JobExited, "is done")
+		e.decide(&core.UpdateSession{Session: session, Draining: true}, &core.LoseSession{Session: session, Reason: "stopped"})
 	}
 }
 
 func (e *simEngine) deadline(j *simJob) int64 {
-	return j.startAt + scheduler.WorkingTime(time.Duration(e.spec.TimeLimit)*time.Millisecond).Milliseconds()
+	return j.startAt + pools.WorkingTime(time.Duration(e.spec.TimeLimit)*time.Millisecond).Milliseconds()
 }
 
 // finish ends an execution's process, and returns the request with its result.
-func (e *simEngine) finish(j *simJob, execution string) scheduler.Request {
+func (e *simEngine) finish(j *simJob, execution string) core.Request {
 	delete(j.running, execution)
 	delete(e.open, state.ExtractRunID(execution))
 	j.idleSince = e.now
-	return &scheduler.ReportResult{Session: j.session, Execution: execution, Result: state.Result{Type: state.ResultValue, Value: &state.Value{Data: []byte("1")}}}
+	return &core.ReportResult{Session: j.session, Execution: execution, Result: state.Result{Type: state.ResultValue, Value: &state.Value{Data: []byte("1")}}}
 }
 
 func (e *simEngine) connect(j *simJob) bool {
@@ -183,9 +185,9 @@ func (e *simEngine) connect(j *simJob) bool {
 	for _, t := range e.targets() {
 		j.serves[t.Class(e.workspace)] = true
 	}
-	open := &scheduler.OpenSession{Session: j.session, Project: "p", Workspace: "w", Node: scheduler.WorkerPrefix + j.id, NodeName: "w" + j.id, Slots: e.spec.Slots,
+	open := &core.OpenSession{Session: j.session, Project: "p", Workspace: "w", Node: core.WorkerPrefix + j.id, NodeName: "w" + j.id, Slots: e.spec.Slots,
 		Provides: e.spec.Provides, Schema: state.Introduced.MaxSchema()}
-	if e.decide(&scheduler.Authenticated{By: scheduler.TokenPrincipal(token), Request: open})[0].Err != nil {
+	if e.decide(&scheduler.Authenticated{By: core.TokenPrincipal(token), Request: open})[0].Err != nil {
 		return false
 	}
 	for _, other := range e.jobs {
@@ -195,24 +197,24 @@ func (e *simEngine) connect(j *simJob) bool {
 	}
 	e.tracef("job %s has session %s", j.id, j.session)
 	e.workers[j.session], j.wasAdmitted = j, true
-	e.mustDecide(&scheduler.UpdateSession{Session: j.session, Targets: e.targets(), TimeLeft: max(e.deadline(j)-e.now, 1)})
+	e.mustDecide(&core.UpdateSession{Session: j.session, Targets: e.targets(), TimeLeft: max(e.deadline(j)-e.now, 1)})
 	return true
 }
 
 // expireSessions does what the leader does about silent workers.
 func (e *simEngine) expireSessions() {
 	for _, id := range slices.Sorted(maps.Keys(e.workers)) {
-		if j := e.workers[id]; j != nil && j.isOff && !j.isCutOff && e.now-max(j.contactAt, e.poolSim.downUntil) >= scheduler.ShortLease {
-			e.mustDecide(&scheduler.LoseSession{Session: id, Reason: "silent"})
+		if j := e.workers[id]; j != nil && j.isOff && !j.isCutOff && e.now-max(j.contactAt, e.poolSim.downUntil) >= core.ShortLease {
+			e.mustDecide(&core.LoseSession{Session: id, Reason: "silent"})
 		}
 	}
 }
 
-func (e *simEngine) soft() scheduler.Soft {
-	soft := scheduler.Soft{Sessions: make(map[string]scheduler.SoftSession, len(e.workers)), LastMessageAge: func(string) int64 { return 0 }}
+func (e *simEngine) soft() core.Soft {
+	soft := core.Soft{Sessions: make(map[string]core.SoftSession, len(e.workers)), LastMessageAge: func(string) int64 { return 0 }}
 	for id, j := range e.workers {
 		if !j.isOff && !j.isCutOff {
-			soft.Sessions[id] = scheduler.SoftSession{Running: len(j.running), Serves: j.serves}
+			soft.Sessions[id] = core.SoftSession{Running: len(j.running), Serves: j.serves}
 		}
 	}
 	soft.Working = func() (ids []state.ExecutionID) {
@@ -227,15 +229,15 @@ func (e *simEngine) soft() scheduler.Soft {
 	return soft
 }
 
-func (e *simEngine) deliver(event scheduler.Event) {
+func (e *simEngine) deliver(event core.Event) {
 	switch j := e.workers[event.Session]; {
 	case j == nil:
-	case event.Kind == scheduler.EventSessionLost:
+	case event.Kind == core.EventSessionLost:
 		if len(j.running) > 0 {
 			e.failf("session %s was lost while job %s still runs %v", event.Session, j.id, j.running)
 		}
 		delete(e.workers, event.Session)
-	case event.Kind == scheduler.EventAssigned:
+	case event.Kind == core.EventAssigned:
 		j.running[event.Execution.String()] = e.now + int64(1+e.rng.IntN(40))*poolSecond
 	}
 }

@@ -10,7 +10,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/testkit/heavy"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // BenchmarkPoolScale reports the CPU time per call that it takes to decide, encode and apply all entries
@@ -54,7 +54,7 @@ func runPoolAtScale(workers, calls, perEntry int) {
 	s := newPoolSim(1, state.PoolSpec{Slots: 8, MaxWorkers: workers, MaxPending: workers, TimeLimit: poolDay, IdleTimeout: poolMinute}, nil)
 	s.engine.isInstant, s.launchers = true, s.launchers[:1]
 	for submitted := 0; submitted < calls; submitted += 500 {
-		var runs []scheduler.Request
+		var runs []core.Request
 		for range 500 {
 			runs = append(runs, s.newRun("free"))
 		}
@@ -65,7 +65,7 @@ func runPoolAtScale(workers, calls, perEntry int) {
 	for len(s.engine.workers) < workers {
 		s.tick(poolSecond)
 	}
-	var results []scheduler.Request
+	var results []core.Request
 	for syncAt := s.now; len(s.open) > 0; {
 		for _, j := range s.engine.jobs {
 			if len(j.running) > 0 {

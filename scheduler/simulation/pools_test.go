@@ -12,6 +12,10 @@ import (
 	"github.com/coflux-mesh/coflux/node/testkit/faulttest"
 	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/deployments"
+	"github.com/coflux-mesh/coflux/scheduler/pools"
+	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 	"github.com/oklog/ulid/v2"
 )
 
@@ -54,7 +58,7 @@ type poolSim struct {
 	engine    *simEngine
 	launchers []*simLauncher
 	// delayed holds copies of requests that arrive again.
-	delayed []scheduler.Request
+	delayed []core.Request
 	// faults is the probability of each fault in percent, and the mesh is down until downUntil.
 	faults    int
 	downUntil int64
@@ -70,11 +74,11 @@ func newPoolSim(seed uint64, spec state.PoolSpec, log func(string, ...any)) *poo
 	s.spec.Driver, s.spec.Provides = "model", state.Tags{"pool": {"true"}}
 	s.engine = &simEngine{poolSim: s, starts: map[string]int{}, workers: map[string]*simJob{}}
 	s.launchers = []*simLauncher{{poolSim: s}, {poolSim: s}}
-	s.workspace = s.mustDecide(&scheduler.CreateWorkspace{Project: "p", Name: "w"}).WorkspaceID
-	s.mustDecide(&scheduler.Deploy{Workspace: s.workspace, Name: "shop", BlobKey: "b", Size: 1, Imports: []string{"m"},
-		Modules: []scheduler.ModuleManifest{{Module: "m", Workflows: []scheduler.WorkflowDefinition{{Name: "free", Definition: []byte("{}")}, {Name: "limited", Definition: []byte("{}")}}}}})
+	s.workspace = s.mustDecide(&workspaces.CreateWorkspace{Project: "p", Name: "w"}).WorkspaceID
+	s.mustDecide(&deployments.Deploy{Workspace: s.workspace, Name: "shop", BlobKey: "b", Size: 1, Imports: []string{"m"},
+		Modules: []core.ModuleManifest{{Module: "m", Workflows: []core.WorkflowDefinition{{Name: "free", Definition: []byte("{}")}, {Name: "limited", Definition: []byte("{}")}}}}})
 	s.code = s.store.View().Deployment(s.workspace, "shop").Current().Code
-	s.mustDecide(&scheduler.OpenSession{Session: "node", Project: "p", Workspace: "w", Node: "node", NodeName: "node", Slots: 1, Targets: s.targets(), Schema: state.Introduced.MaxSchema()})
+	s.mustDecide(&core.OpenSession{Session: "node", Project: "p", Workspace: "w", Node: "node", NodeName: "node", Slots: 1, Targets: s.targets(), Schema: state.Introduced.MaxSchema()})
 	return s
 }
 
@@ -119,10 +123,10 @@ func (s *poolSim) isUp() bool { return s.now >= s.downUntil }
 func (s *poolSim) pool() *state.Pool { return s.store.View().Pool(s.workspace, "gpu") }
 
 // decide commits a batch, and whatever it leaves to do at once.
-func (s *poolSim) decide(requests ...scheduler.Request) (replies []scheduler.Reply) {
+func (s *poolSim) decide(requests ...core.Request) (replies []core.Reply) {
 	for more := true; more || len(replies) < len(requests); {
 		scratch := s.store.Scratch()
-		out := scheduler.Step(scratch, scheduler.Input{Now: s.now, Random: s.ids, Soft: s.engine.soft(), Requests: requests[len(replies):],
+		out := scheduler.Step(scratch, core.Input{Now: s.now, Random: s.ids, Soft: s.engine.soft(), Requests: requests[len(replies):],
 			Log: func(msg string, args ...any) { s.failf("%s: %v", msg, args) }})
 		if replies, more = append(replies, out.Replies...), out.More; scratch.Empty() {
 			continue
@@ -141,7 +145,7 @@ func (s *poolSim) decide(requests ...scheduler.Request) (replies []scheduler.Rep
 	return replies
 }
 
-func (s *poolSim) mustDecide(r scheduler.Request) scheduler.Response {
+func (s *poolSim) mustDecide(r core.Request) core.Response {
 	reply := s.decide(r)[0]
 	if reply.Err != nil {
 		s.failf("%s was refused: %v", scheduler.Name(r), reply.Err)
@@ -149,14 +153,14 @@ func (s *poolSim) mustDecide(r scheduler.Request) scheduler.Response {
 	return reply.Response
 }
 
-func (s *poolSim) newRun(target string) *scheduler.SubmitRun {
+func (s *poolSim) newRun(target string) *core.SubmitRun {
 	var entropy [10]byte
 	for i := range entropy {
 		entropy[i] = byte(s.ids.Uint32())
 	}
 	id := ulid.MustNew(uint64(s.now), nil)
 	_ = id.SetEntropy(entropy[:])
-	return &scheduler.SubmitRun{RequestID: id.String(), Workspace: s.workspace, Module: "m", Target: target, Given: []string{"Requires", "Retries"},
+	return &core.SubmitRun{RequestID: id.String(), Workspace: s.workspace, Module: "m", Target: target, Given: []string{"Requires", "Retries"},
 		Options: state.Options{Requires: s.spec.Provides, Retries: &state.Retries{}}}
 }
 
@@ -170,15 +174,15 @@ func (s *poolSim) actAsUser() {
 		}
 	case n < 8:
 		s.dbLimit = 2 * s.rng.IntN(2)
-		s.mustDecide(&scheduler.SetLimit{Workspace: s.workspace, Name: "db", Most: s.dbLimit})
+		s.mustDecide(&core.SetLimit{Workspace: s.workspace, Name: "db", Most: s.dbLimit})
 	case n < 9 && !s.paused:
 		s.paused = true
-		s.mustDecide(&scheduler.PauseWorkspace{Workspace: s.workspace})
+		s.mustDecide(&workspaces.PauseWorkspace{Workspace: s.workspace})
 	case n < 20 && s.paused:
 		s.paused = false
-		s.mustDecide(&scheduler.ResumeWorkspace{Workspace: s.workspace})
+		s.mustDecide(&workspaces.ResumeWorkspace{Workspace: s.workspace})
 	case n == 20 && s.pool() != nil:
-		s.mustDecide(&scheduler.EnablePool{Workspace: s.workspace, Name: "gpu", Enabled: s.rng.IntN(3) > 0})
+		s.mustDecide(&pools.EnablePool{Workspace: s.workspace, Name: "gpu", Enabled: s.rng.IntN(3) > 0})
 	}
 }
 
@@ -223,11 +227,11 @@ func (s *poolSim) settle() {
 	s.faults, s.downUntil, s.dbLimit, s.engine.downUntil = 0, 0, 2, 0
 	s.tracef("faults disabled")
 	s.tick(poolSecond)
-	s.decide(&scheduler.ResumeWorkspace{Workspace: s.workspace}, &scheduler.SetLimit{Workspace: s.workspace, Name: "db", Most: 2})
+	s.decide(&workspaces.ResumeWorkspace{Workspace: s.workspace}, &core.SetLimit{Workspace: s.workspace, Name: "db", Most: 2})
 	s.paused = false
 	for range 20_000 {
 		if p := s.pool(); p != nil && p.Disabled {
-			s.mustDecide(&scheduler.EnablePool{Workspace: s.workspace, Name: "gpu", Enabled: true})
+			s.mustDecide(&pools.EnablePool{Workspace: s.workspace, Name: "gpu", Enabled: true})
 		}
 		s.tick(5 * poolSecond)
 		if s.pool() == nil || len(s.engine.live()) > 0 || len(slices.Collect(s.store.View().LiveLaunches(s.pool()))) > 0 {
@@ -241,7 +245,7 @@ func (s *poolSim) settle() {
 			s.now += 3 * 3_600_000
 		}
 	}
-	s.failf("the history does not end: %d open runs, %d live jobs, %+v", len(s.open), len(s.engine.live()), scheduler.ReportPools(s.store.View(), s.workspace, s.now))
+	s.failf("the history does not end: %d open runs, %d live jobs, %+v", len(s.open), len(s.engine.live()), pools.ReportPools(s.store.View(), s.workspace, s.now))
 }
 
 func (s *poolSim) checkEnd() {
@@ -256,7 +260,7 @@ func (s *poolSim) checkEnd() {
 // simLauncher follows the protocol of package cmd/internal/pool.
 type simLauncher struct {
 	*poolSim
-	request           scheduler.SyncPool
+	request           pools.SyncPool
 	isActive, hasList bool
 	prefix            string
 	listAt, deadUntil int64
@@ -279,7 +283,7 @@ func (l *simLauncher) crash() {
 // step sends one request, and reports whether it has started a job.
 func (l *simLauncher) step() bool {
 	if l.request.Launcher == "" {
-		l.request = scheduler.SyncPool{Workspace: l.workspace, Name: "gpu", Spec: l.spec, Launcher: fmt.Sprint("L", l.ids.Uint32())}
+		l.request = pools.SyncPool{Workspace: l.workspace, Name: "gpu", Spec: l.spec, Launcher: fmt.Sprint("L", l.ids.Uint32())}
 	}
 	if l.request.Sequence++; l.request.TokenHash == "" {
 		l.request.TokenHash = fmt.Sprintf("%064x", l.ids.Uint64())
@@ -327,7 +331,7 @@ func (l *simLauncher) step() bool {
 }
 
 // send decides a request, and checks that a failed list has no effect on any launch.
-func (l *simLauncher) send(r *scheduler.SyncPool) (reply *scheduler.PoolReply, launchesBefore int) {
+func (l *simLauncher) send(r *pools.SyncPool) (reply *core.PoolReply, launchesBefore int) {
 	before, live := l.pool(), 0
 	if before != nil {
 		launchesBefore, live = before.LastLaunch, len(slices.Collect(l.store.View().LiveLaunches(before)))

@@ -5,7 +5,8 @@ import (
 	"fmt"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // loseOrphanedSessions ends the old sessions of agents that cannot open a new one, as the leader
@@ -14,14 +15,14 @@ func (s *sim) loseOrphanedSessions() {
 	for row := range s.view().Sessions() {
 		for _, a := range s.agents {
 			if a.refused && a.node == row.Node && a.session != row.ID && row.State != state.SessionLost && len(s.inbox) == 0 {
-				s.send(&scheduler.LoseSession{Session: row.ID, Reason: "lease"}, nil)
+				s.send(&core.LoseSession{Session: row.ID, Reason: "lease"}, nil)
 			}
 		}
 	}
 }
 
 // recordOpen records a session that is opened or reopened.
-func (o *oracle) recordOpen(r *scheduler.OpenSession, reply scheduler.Reply) error {
+func (o *oracle) recordOpen(r *core.OpenSession, reply core.Reply) error {
 	s := o.sessions[r.Session]
 	newer := false
 	for _, other := range o.sessions {
@@ -74,17 +75,17 @@ func (o *oracle) authorize(session, id string) (e *oracleExec, code string) {
 	s := o.sessions[session]
 	switch {
 	case s == nil || s.lost || e == nil || e.session != session:
-		return nil, scheduler.CodeFenced
+		return nil, core.CodeFenced
 	case e.result != "":
-		return e, scheduler.CodeFenced
+		return e, core.CodeFenced
 	case e.markedCancelled:
 		// The sweep may or may not have reached it.
-		return e, scheduler.CodeCancelled
+		return e, core.CodeCancelled
 	}
 	return e, ""
 }
 
-func expectRefusal(reply scheduler.Reply, code string) error {
+func expectRefusal(reply core.Reply, code string) error {
 	got := ""
 	if reply.Err != nil {
 		got = reply.Err.Code
@@ -96,23 +97,23 @@ func expectRefusal(reply scheduler.Reply, code string) error {
 }
 
 // withSession returns a copy of an execution's request that names another session.
-func withSession(r scheduler.Request, session string) scheduler.Request {
+func withSession(r core.Request, session string) core.Request {
 	switch r := r.(type) {
-	case *scheduler.SubmitStep:
+	case *calls.SubmitStep:
 		other := *r
 		other.Session = session
 		return &other
-	case *scheduler.ReportResult:
+	case *core.ReportResult:
 		other := *r
 		other.Session = session
 		return &other
-	case *scheduler.Suspend:
-		return &scheduler.Suspend{Session: session, Execution: r.Execution, Handles: r.Handles}
-	case *scheduler.CancelHandles:
+	case *core.Suspend:
+		return &core.Suspend{Session: session, Execution: r.Execution, Handles: r.Handles}
+	case *core.CancelHandles:
 		other := *r
 		other.Session = session
 		return &other
-	case *scheduler.SubmitInput:
+	case *calls.SubmitInput:
 		other := *r
 		other.Session = session
 		return &other

@@ -13,6 +13,9 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/testkit/faulttest"
 	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/packs"
+	"github.com/coflux-mesh/coflux/scheduler/why"
 )
 
 // TestSimulator runs seeded histories of users, agents, leaders and faults against the real tables,
@@ -65,7 +68,7 @@ type sim struct {
 	// inbox holds the requests queued at the current leader.
 	inbox []pendingRequest
 	// sent holds copies of requests that may be delivered again, however late.
-	sent []scheduler.Request
+	sent []core.Request
 	// starts counts the processes of each execution.
 	starts         map[string]int
 	gpus           map[string][]int // GPUs assigned to each execution
@@ -75,8 +78,8 @@ type sim struct {
 
 // pendingRequest is a request in flight. done is called with the reply, unless the reply is lost.
 type pendingRequest struct {
-	request scheduler.Request
-	done    func(scheduler.Reply)
+	request core.Request
+	done    func(core.Reply)
 }
 
 func simulate(seed uint64, log func(string, ...any)) {
@@ -141,14 +144,14 @@ func (s *sim) traceFinalState() {
 		s.tracef("%s of %s: %s; workspace %q, session %q, parent %q, reused %v, defer %.6q, cache %.6q",
 			id, e.Target, outcome, e.Workspace, e.Session, step.Parent, want.hits, e.DeferKey, e.CacheKey)
 		if e.Result == nil && e.Session == "" {
-			s.tracef("   %s", scheduler.NewExplainer(s.view()).Queued(e))
+			s.tracef("   %s", why.NewExplainer(s.view()).Queued(e))
 		}
 	}
 }
 
 func (s *sim) chance(percent int) bool { return s.rng.IntN(100) < percent }
 
-func (s *sim) send(r scheduler.Request, done func(scheduler.Reply)) {
+func (s *sim) send(r core.Request, done func(core.Reply)) {
 	s.inbox = append(s.inbox, pendingRequest{r, done})
 	if s.chance(20) {
 		s.sent = append(s.sent, r)
@@ -243,8 +246,8 @@ func (s *sim) commitTurn(outcome turnOutcome) {
 // turn is one decided batch.
 type turn struct {
 	batch []pendingRequest
-	soft  scheduler.Soft
-	out   scheduler.Output
+	soft  core.Soft
+	out   core.Output
 	entry []byte
 	empty bool
 	now   int64
@@ -253,7 +256,7 @@ type turn struct {
 func (s *sim) decide(batch []pendingRequest) *turn {
 	t := &turn{batch: batch, soft: s.soft(), now: s.now}
 	scratch := s.stores[s.leaderIndex].Scratch()
-	in := scheduler.Input{Now: s.now, Random: s.ids, Soft: t.soft, Log: func(msg string, args ...any) {
+	in := core.Input{Now: s.now, Random: s.ids, Soft: t.soft, Log: func(msg string, args ...any) {
 		s.failf("%s: %v", msg, args)
 	}}
 	in.Sizes.AssetTouch = simTouchInterval
@@ -273,7 +276,7 @@ func (s *sim) decide(batch []pendingRequest) *turn {
 	return t
 }
 
-func (s *sim) roundTrip(r scheduler.Request) scheduler.Request {
+func (s *sim) roundTrip(r core.Request) core.Request {
 	data, err := scheduler.EncodeRequest(r)
 	if err != nil {
 		s.failf("encode %T: %v", r, err)
@@ -336,7 +339,7 @@ func (s *sim) deliver(t *turn) {
 func (s *sim) changeLeader() {
 	s.tracef("leader change")
 	s.term++
-	s.inbox = []pendingRequest{{&scheduler.EraseLeftovers{}, nil}}
+	s.inbox = []pendingRequest{{&packs.EraseLeftovers{}, nil}}
 	s.leaderIndex = s.rng.IntN(len(s.stores))
 	for _, a := range s.agents {
 		a.disconnect()
@@ -368,7 +371,7 @@ func (s *sim) snapshot() {
 // settle stops all faults; everything that was started must then finish.
 func (s *sim) settle() {
 	s.faultsDisabled = true
-	s.inbox = append([]pendingRequest{{&scheduler.EraseLeftovers{}, nil}}, s.inbox...)
+	s.inbox = append([]pendingRequest{{&packs.EraseLeftovers{}, nil}}, s.inbox...)
 	s.tracef("faults disabled")
 	for range 1000 {
 		s.unblockWorkspaces()

@@ -7,7 +7,8 @@ import (
 	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // maxSimSuspensions is the attempt number at which a simulated execution stops suspending.
@@ -16,7 +17,7 @@ const maxSimSuspensions = 6
 // suspend makes the execution release its process, for a period or until one of its children
 // finishes.
 func (b *simExecution) suspend() {
-	r := &scheduler.Suspend{Session: b.session, Execution: b.id}
+	r := &core.Suspend{Session: b.session, Execution: b.id}
 	switch b.rng.IntN(5) {
 	case 4:
 		r.Replays = true // as in a drain
@@ -33,7 +34,7 @@ func (b *simExecution) suspend() {
 		}
 	}
 	b.request = r
-	b.onReply = func(reply scheduler.Reply) {
+	b.onReply = func(reply core.Reply) {
 		b.exitIfRefused(reply)
 		delete(b.procs, b.id)
 	}
@@ -49,7 +50,7 @@ func (b *simExecution) randomChildren() (ids []string) {
 
 // addHandleArgument adds an argument that refers to the execution's earlier calls, and usually
 // makes the call wait for it.
-func (b *simExecution) addHandleArgument(r *scheduler.SubmitStep) {
+func (b *simExecution) addHandleArgument(r *calls.SubmitStep) {
 	ids := b.randomChildren()
 	r.Arguments = append(r.Arguments, refsValue(ids))
 	if b.rng.IntN(5) > 0 {
@@ -77,7 +78,7 @@ func referencedIDs(v *state.Value) (ids []string) {
 }
 
 // recordSuspension records the attempt that follows a suspension.
-func (o *oracle) recordSuspension(r *scheduler.Suspend, reply scheduler.Reply, now int64) error {
+func (o *oracle) recordSuspension(r *core.Suspend, reply core.Reply, now int64) error {
 	e, code := o.authorize(r.Session, r.Execution)
 	if e == nil {
 		return expectRefusal(reply, code)
@@ -238,7 +239,7 @@ func (o *oracle) recordWakeups(t *turn) error {
 	finished := map[string]bool{}
 	var order []string
 	for _, ev := range t.out.Events {
-		if id := ev.Execution.String(); ev.Kind == scheduler.EventFinished && !finished[id] {
+		if id := ev.Execution.String(); ev.Kind == core.EventFinished && !finished[id] {
 			finished[id] = true
 			order = append(order, id)
 		}
@@ -283,7 +284,7 @@ func (o *oracle) recordWakeups(t *turn) error {
 // describeWaits describes the handles that executions wait for before they start.
 func (s *sim) describeWaits() (descriptions []string) {
 	for _, id := range s.oracle.order {
-		for _, on := range scheduler.WaitsFor(s.view(), execution(s.view(), id)) {
+		for _, on := range core.WaitsFor(s.view(), execution(s.view(), id)) {
 			descriptions = append(descriptions, id+" waits for "+on.ID)
 		}
 	}

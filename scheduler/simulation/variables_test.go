@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // maybeUseVariable occasionally reads or writes a variable in a workflow, and reports whether it
@@ -19,13 +19,13 @@ func (b *simExecution) maybeUseVariable() bool {
 	}
 	b.variableRequests++
 	name := []string{"a", "a", "b"}[b.variableRNG.IntN(3)]
-	b.request = &scheduler.ReadVariable{Session: b.session, Execution: b.id, Number: b.variableRequests, Name: name, Peek: b.variableRNG.IntN(4) == 0}
+	b.request = &core.ReadVariable{Session: b.session, Execution: b.id, Number: b.variableRequests, Name: name, Peek: b.variableRNG.IntN(4) == 0}
 	if b.variableRNG.IntN(2) == 0 {
-		b.request = &scheduler.WriteVariable{Session: b.session, Execution: b.id, Number: b.variableRequests, Name: name,
+		b.request = &core.WriteVariable{Session: b.session, Execution: b.id, Number: b.variableRequests, Name: name,
 			Value: state.Value{Data: fmt.Append(nil, b.variableRNG.IntN(4))}}
 	}
-	b.onReply = func(r scheduler.Reply) {
-		if r.Err != nil && r.Err.Code != scheduler.CodeBadRequest {
+	b.onReply = func(r core.Reply) {
+		if r.Err != nil && r.Err.Code != core.CodeBadRequest {
 			b.exitIfRefused(r)
 		}
 	}
@@ -118,10 +118,10 @@ func (o *oracle) variablesPreventRerun(latest *oracleExec, workspace string) boo
 }
 
 // useVariable checks the response to a read, or to a write if written is not empty.
-func (o *oracle) useVariable(session, id, name string, number int64, peek bool, written string, reply scheduler.Reply) error {
+func (o *oracle) useVariable(session, id, name string, number int64, peek bool, written string, reply core.Reply) error {
 	e, code := o.authorize(session, id)
 	if code == "" && e.cacheKey != "" {
-		code = scheduler.CodeBadRequest
+		code = core.CodeBadRequest
 	}
 	if code != "" {
 		return expectRefusal(reply, code)
@@ -146,7 +146,7 @@ func (o *oracle) useVariable(session, id, name string, number int64, peek bool, 
 		queue = append(queue, use)
 	}
 	if queue[0] == use && !use.verified && use.outdated(current) {
-		return expectRefusal(reply, scheduler.CodeBadRequest)
+		return expectRefusal(reply, core.CodeBadRequest)
 	}
 	o.variables.queues[key], o.variables.uses[useKey] = queue, use
 	if queue[0] != use {
@@ -192,7 +192,7 @@ func (o *oracle) mayDeadlock(e *oracleExec, variable variableKey) bool {
 	return false
 }
 
-func expectVariable(reply scheduler.Reply, want string) error {
+func expectVariable(reply core.Reply, want string) error {
 	if reply.Err != nil {
 		return errors.New("variable access was refused")
 	}

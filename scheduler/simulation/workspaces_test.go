@@ -6,7 +6,9 @@ import (
 	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/deployments"
+	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 )
 
 // simWorkspaces are the workspaces that agents may be configured for. Two projects have a workspace
@@ -17,11 +19,11 @@ var simWorkspaces = []struct{ project, name string }{{"p", "w"}, {"p", "d"}, {"p
 // workspace.
 func (s *sim) createInitialWorkspaces() {
 	var first string
-	s.send(&scheduler.CreateWorkspace{Project: "p", Name: "w", Ensure: true}, func(r scheduler.Reply) { first = r.Response.WorkspaceID })
-	s.send(&scheduler.CreateWorkspace{Project: "q", Name: "w", Ensure: true, Seed: true}, nil)
+	s.send(&workspaces.CreateWorkspace{Project: "p", Name: "w", Ensure: true}, func(r core.Reply) { first = r.Response.WorkspaceID })
+	s.send(&workspaces.CreateWorkspace{Project: "q", Name: "w", Ensure: true, Seed: true}, nil)
 	s.settleInbox()
 	if s.chance(60) {
-		s.send(&scheduler.CreateWorkspace{Project: "p", Name: "d", Base: first}, nil)
+		s.send(&workspaces.CreateWorkspace{Project: "p", Name: "d", Base: first}, nil)
 		s.settleInbox()
 	}
 }
@@ -52,7 +54,7 @@ func (s *sim) pickWorkspace(preferred string) string {
 }
 
 // changeWorkspaces returns a random request that changes the workspaces.
-func (u *simUser) changeWorkspaces() scheduler.Request {
+func (u *simUser) changeWorkspaces() core.Request {
 	id := u.ulid(u.now)
 	name := simWorkspaces[u.rng.IntN(len(simWorkspaces))].name
 	base := ""
@@ -63,20 +65,20 @@ func (u *simUser) changeWorkspaces() scheduler.Request {
 	case n >= 100:
 		return u.register()
 	case n < 30:
-		return &scheduler.CreateWorkspace{RequestID: id, Project: []string{"p", "p", "q"}[u.rng.IntN(3)], Name: name, Base: base,
+		return &workspaces.CreateWorkspace{RequestID: id, Project: []string{"p", "p", "q"}[u.rng.IntN(3)], Name: name, Base: base,
 			Ensure: u.chance(20), Seed: u.chance(20)}
 	case n < 55:
-		r := &scheduler.UpdateWorkspace{RequestID: id, Workspace: u.pickWorkspace(""), Rebase: u.chance(60), Base: base}
+		r := &workspaces.UpdateWorkspace{RequestID: id, Workspace: u.pickWorkspace(""), Rebase: u.chance(60), Base: base}
 		if u.chance(50) {
 			r.Name = name
 		}
 		return r
 	case n < 70:
-		return &scheduler.PauseWorkspace{RequestID: id, Workspace: u.pickWorkspace("")}
+		return &workspaces.PauseWorkspace{RequestID: id, Workspace: u.pickWorkspace("")}
 	case n < 85:
-		return &scheduler.ResumeWorkspace{RequestID: id, Workspace: u.pickWorkspace("")}
+		return &workspaces.ResumeWorkspace{RequestID: id, Workspace: u.pickWorkspace("")}
 	default:
-		return &scheduler.ArchiveWorkspace{RequestID: id, Workspace: u.pickWorkspace("")}
+		return &workspaces.ArchiveWorkspace{RequestID: id, Workspace: u.pickWorkspace("")}
 	}
 }
 
@@ -86,7 +88,7 @@ func (s *sim) unblockWorkspaces() {
 	for _, id := range s.oracle.workspaceIDs() {
 		r := s.oracle.workspaces[id]
 		if r.state == state.WorkspacePaused && len(s.inbox) == 0 {
-			s.send(&scheduler.ResumeWorkspace{Workspace: id}, nil)
+			s.send(&workspaces.ResumeWorkspace{Workspace: id}, nil)
 		}
 		served := r.state == state.WorkspaceArchived || slices.ContainsFunc(s.agents, func(a *simAgent) bool {
 			return a.workspaceID == id && len(a.targets) == len(simTargets) && a.runsEverything
@@ -147,14 +149,14 @@ func (o *oracle) originWorkspace(e state.ExecutionID) string {
 }
 
 // servable reports whether a new session has a workspace to serve.
-func (o *oracle) servable(r *scheduler.OpenSession) bool {
+func (o *oracle) servable(r *core.OpenSession) bool {
 	previous := o.workspaces[r.WorkspaceID]
 	return previous == nil || previous.project != r.Project || o.live(r.WorkspaceID) || o.workspaceByName(r.Project, r.Workspace) != ""
 }
 
 // checkSessionWorkspace checks which workspace a new session was assigned, and records the
 // workspace if it was created for the session.
-func (o *oracle) checkSessionWorkspace(r *scheduler.OpenSession, got string) error {
+func (o *oracle) checkSessionWorkspace(r *core.OpenSession, got string) error {
 	if !o.servable(r) {
 		return fmt.Errorf("a session was assigned workspace %s although its own was archived", got)
 	}
@@ -187,11 +189,11 @@ func (o *oracle) isInvalidBase(project, id, base string) bool {
 }
 
 // checkWorkspaceReply checks and records a change to the workspaces.
-func (o *oracle) checkWorkspaceReply(r scheduler.Request, reply scheduler.Reply, now int64) error {
+func (o *oracle) checkWorkspaceReply(r core.Request, reply core.Reply, now int64) error {
 	switch r := r.(type) {
-	case *scheduler.CreateWorkspace:
+	case *workspaces.CreateWorkspace:
 		return o.applyOnce(r.RequestID, reply, now, func() (string, error) { return o.recordCreate(r, reply) })
-	case *scheduler.UpdateWorkspace:
+	case *workspaces.UpdateWorkspace:
 		return o.applyOnce(r.RequestID, reply, now, func() (string, error) {
 			if !o.live(r.Workspace) {
 				return "", nil
@@ -209,18 +211,18 @@ func (o *oracle) checkWorkspaceReply(r scheduler.Request, reply scheduler.Reply,
 			}
 			return r.Workspace, nil
 		})
-	case *scheduler.SetLimit:
+	case *core.SetLimit:
 		return nil // its effects are checked with the assignments
-	case *scheduler.PauseWorkspace:
+	case *workspaces.PauseWorkspace:
 		return o.applyOnce(r.RequestID, reply, now, func() (string, error) { return o.setState(r.Workspace, state.WorkspacePaused), nil })
-	case *scheduler.ResumeWorkspace:
+	case *workspaces.ResumeWorkspace:
 		return o.applyOnce(r.RequestID, reply, now, func() (string, error) { return o.setState(r.Workspace, state.WorkspaceActive), nil })
-	case *scheduler.RegisterManifests:
+	case *deployments.RegisterManifests:
 		return o.recordRegistration(r, reply, now)
-	case *scheduler.ArchiveModule:
-		return o.recordRegistration(&scheduler.RegisterManifests{RequestID: r.RequestID, Workspace: r.Workspace,
-			Modules: []scheduler.ModuleManifest{{Module: r.Module}}}, reply, now)
-	case *scheduler.ArchiveWorkspace:
+	case *deployments.ArchiveModule:
+		return o.recordRegistration(&deployments.RegisterManifests{RequestID: r.RequestID, Workspace: r.Workspace,
+			Modules: []core.ModuleManifest{{Module: r.Module}}}, reply, now)
+	case *workspaces.ArchiveWorkspace:
 		return o.applyOnce(r.RequestID, reply, now, func() (string, error) { return o.archive(r.Workspace), nil })
 	}
 	return nil
@@ -228,10 +230,10 @@ func (o *oracle) checkWorkspaceReply(r scheduler.Request, reply scheduler.Reply,
 
 // applyOnce applies a change only if the request ID is new. apply returns the ID of the workspace
 // that the reply must name, or "" if the request must be refused.
-func (o *oracle) applyOnce(request string, reply scheduler.Reply, now int64, apply func() (string, error)) error {
+func (o *oracle) applyOnce(request string, reply core.Reply, now int64, apply func() (string, error)) error {
 	recorded := o.byULID[request]
 	if request != "" && expired(request, now) && (recorded == "" || reply.Err != nil) {
-		return expectRefusal(reply, scheduler.CodeExpired)
+		return expectRefusal(reply, core.CodeExpired)
 	}
 	want := recorded
 	if recorded == "" {
@@ -253,7 +255,7 @@ func (o *oracle) applyOnce(request string, reply scheduler.Reply, now int64, app
 // created.
 const noWorkspace = "-"
 
-func (o *oracle) recordCreate(r *scheduler.CreateWorkspace, reply scheduler.Reply) (string, error) {
+func (o *oracle) recordCreate(r *workspaces.CreateWorkspace, reply core.Reply) (string, error) {
 	if existing := o.workspaceByName(r.Project, r.Name); existing != "" {
 		if !r.Ensure {
 			return "", nil

@@ -18,7 +18,7 @@ var schemaFiles = []string{
 	"consensus/state/schema.go",
 	"consensus/state/scratch.go",
 	"scheduler/requests.go",
-	"scheduler/schema.go",
+	"scheduler/core/schema.go",
 }
 
 func TestVersionChecksUseGates(t *testing.T) {

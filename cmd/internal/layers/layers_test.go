@@ -27,7 +27,7 @@ var allowedImports = map[string][]string{
 	// errors, transport to query the mesh about a damaged node, and trust to recognize tokens.
 	"cmd/internal/daemon": {"node", "node/telemetry/support", "node/text/decode", "node/mesh/keys", "node/mesh/recovery", "consensus", "consensus/logstore", "consensus/transport", "consensus/trust", "pyexec/confine", "pyexec/interpreter", "cmd/internal/..."},
 	// Sample data for developers: runs the scheduler and writes what a node would write.
-	"cmd/internal/sample": {"node/storage/asset", "node/storage/blob", "node/telemetry/journal", "scheduler", "consensus", "consensus/state", "cmd/internal/version", "node/apitype", "node/code/definition", "node/code/bundle", "node/mesh/keys", "node/secret/vault", "consensus/transport"},
+	"cmd/internal/sample": {"node/storage/asset", "node/storage/blob", "node/telemetry/journal", "scheduler", "scheduler/...", "consensus", "consensus/state", "cmd/internal/version", "node/apitype", "node/code/definition", "node/code/bundle", "node/mesh/keys", "node/secret/vault", "consensus/transport"},
 	// Command errors, with hints.
 	"cmd/internal/clierr": {"node/api/client"},
 	// Cancellable sleep and shared timeouts.
@@ -51,7 +51,7 @@ var allowedImports = map[string][]string{
 	"cmd/internal/fix":    {"cmd/internal/clierr", "cmd/internal/deploy", "cmd/internal/download", "cmd/internal/jsonfile", "cmd/internal/runview", "node/api/client", "node/code/bundle", "node/code/environment", "pyexec/interpreter", "pyexec/project", "pyexec/sdk"},
 	"cmd/internal/doctor": {"cmd/internal/output", "node/api/client", "node/telemetry/health", "node/telemetry/support"},
 	// The launcher of a pool, its file and its drivers.
-	"cmd/internal/pool": {"cmd/internal/clierr", "cmd/internal/human", "cmd/internal/wait", "consensus/atomicfile", "consensus/state", "node/api/client", "node/text/bytesize", "node/text/decode", "node/text/escape", "node/text/suggest", "node/text/truncate", "scheduler"},
+	"cmd/internal/pool": {"cmd/internal/clierr", "cmd/internal/human", "cmd/internal/wait", "consensus/atomicfile", "consensus/state", "node/api/client", "node/text/bytesize", "node/text/decode", "node/text/escape", "node/text/suggest", "node/text/truncate", "scheduler/core", "scheduler/pools"},
 	// Parses crontabs and imports them as schedules.
 	"cmd/internal/crontab": {"cmd/internal/clierr", "cmd/internal/human", "cmd/internal/wait", "node/api/client", "node/text/decode", "scheduler/cron", "scheduler/timezones"},
 	// Runs and compares benchmarks.
@@ -64,31 +64,31 @@ var allowedImports = map[string][]string{
 	"cmd/internal/ics": {"scheduler/timezones"},
 	"cmd/internal/...": {"node", "node/api/client", "node/text/suggest", "consensus/trust", "pyexec", "pyexec/sdk", "cmd/internal/..."},
 	// Assembles a node.
-	"node": {"node/...", "scheduler", "consensus", "consensus/...", "pyexec", "pyexec/...", "scheduler/cron", "scheduler/timezones"},
+	"node": {"node/...", "scheduler", "scheduler/...", "consensus", "consensus/...", "pyexec", "pyexec/..."},
 	// Stream items, for agents and workers.
-	"node/storage/streams": {"node/storage/archive", "node/internal/clock", "node/wire", "scheduler", "consensus/state", "pyexec"},
+	"node/storage/streams": {"node/storage/archive", "node/internal/clock", "node/wire", "scheduler/core", "consensus/state", "pyexec"},
 	// Requests between nodes, and leader discovery.
-	"node/mesh/peers": {"node/leader", "node/wire", "node/internal/panics", "node/storage/blob", "node/storage/blob/maintenance", "node/telemetry/journal", "node/telemetry/logs", "scheduler", "consensus", "consensus/transport", "consensus/state", "node/apitype"},
+	"node/mesh/peers": {"node/leader", "node/wire", "node/internal/panics", "node/storage/blob", "node/storage/blob/maintenance", "node/telemetry/journal", "node/telemetry/logs", "scheduler", "scheduler/core", "consensus", "consensus/transport", "consensus/state", "node/apitype"},
 	// Mesh membership and node removal.
-	"node/mesh/members": {"node/mesh/peers", "node/wire", "node/leader", "node/agent", "node/mesh/gossip", "node/storage/blob", "node/storage/blob/maintenance", "node/internal/clock", "scheduler", "consensus", "consensus/state", "scheduler/timezones", "node/apitype", "consensus/atomicfile"},
+	"node/mesh/members": {"node/mesh/peers", "node/wire", "node/leader", "node/agent", "node/mesh/gossip", "node/storage/blob", "node/storage/blob/maintenance", "node/internal/clock", "scheduler/core", "scheduler/membership", "consensus", "consensus/state", "scheduler/timezones", "node/apitype", "consensus/atomicfile"},
 	// An agent without a node.
-	"node/worker": {"pyexec/confine", "node/apitype", "node/telemetry/machine", "node/code/modules", "node/storage/streams", "node/agent", "node/leader", "node/wire", "node/api/client", "node/api/compat", "node/storage/blob", "node/internal/clock", "node/telemetry/logs", "scheduler", "consensus/state", "pyexec", "pyexec/supervisor", "scheduler/timezones"},
+	"node/worker": {"pyexec/confine", "node/apitype", "node/telemetry/machine", "node/code/modules", "node/storage/streams", "node/agent", "node/leader", "node/wire", "node/api/client", "node/api/compat", "node/storage/blob", "node/internal/clock", "node/telemetry/logs", "scheduler", "scheduler/core", "scheduler/pools", "consensus/state", "pyexec", "pyexec/supervisor", "scheduler/timezones"},
 	// The test node that the pytest plugin uses.
-	"node/testnode": {"node/agent", "node/leader", "node/code/modules", "node/internal/clock", "scheduler", "consensus/state", "pyexec", "pyexec/confine"},
+	"node/testnode": {"node/agent", "node/leader", "node/code/modules", "node/internal/clock", "scheduler/calls", "scheduler/core", "scheduler/workspaces", "consensus/state", "pyexec", "pyexec/confine"},
 	// The Python code that a node serves.
-	"node/code/modules": {"node/internal/clock", "node/wire", "node/text/truncate", "node/text/bytesize", "node/secret/mask", "node/mesh/members", "node/agent", "node/mesh/gossip", "node/storage/blob", "node/code/bundle", "node/internal/panics", "node/storage/disk", "node/code/environment", "scheduler", "consensus/state", "pyexec", "pyexec/confine", "node/apitype", "node/code/definition"},
+	"node/code/modules": {"node/internal/clock", "node/wire", "node/text/truncate", "node/text/bytesize", "node/secret/mask", "node/mesh/members", "node/agent", "node/mesh/gossip", "node/storage/blob", "node/code/bundle", "node/internal/panics", "node/storage/disk", "node/code/environment", "scheduler/core", "scheduler/deployments", "consensus/state", "pyexec", "pyexec/confine", "node/apitype", "node/code/definition"},
 	// Reserves disk space for the state.
 	"node/storage/disk": {"node/storage/blob", "node/internal/clock", "node/apitype", "node/text/bytesize", "consensus/atomicfile"},
 	// Backup, restore, and recovery from the loss of quorum.
-	"node/mesh/recovery": {"node/mesh/peers", "node/mesh/keys", "node/storage/archive", "node/storage/backup", "node/storage/blob", "node/storage/blob/maintenance", "node/internal/clock", "scheduler", "consensus", "consensus/transport", "consensus/state", "node/apitype", "consensus/atomicfile"},
+	"node/mesh/recovery": {"node/mesh/peers", "node/mesh/keys", "node/storage/archive", "node/storage/backup", "node/storage/blob", "node/storage/blob/maintenance", "node/internal/clock", "scheduler", "scheduler/core", "scheduler/membership", "consensus", "consensus/transport", "consensus/state", "node/apitype", "consensus/atomicfile"},
 	// The mesh secret, tokens, certificates, joining.
-	"node/mesh/keys": {"node/text/decode", "node/mesh/peers", "node/internal/clock", "node/secret/vault", "scheduler", "consensus", "consensus/transport", "consensus/trust", "consensus/state", "node/apitype", "consensus/atomicfile"},
+	"node/mesh/keys": {"node/text/decode", "node/mesh/peers", "node/internal/clock", "node/secret/vault", "scheduler/auth", "scheduler/core", "consensus", "consensus/transport", "consensus/trust", "consensus/state", "node/apitype", "consensus/atomicfile"},
 	// Makes scheduling decisions and dispatches them to the agents.
-	"node/leader": {"pyexec/call", "node/wire", "node/telemetry/trace", "node/internal/panics", "node/storage/archive", "node/secret/vault", "node/internal/clock", "scheduler", "consensus", "consensus/state", "scheduler/timezones"},
+	"node/leader": {"pyexec/call", "node/wire", "node/telemetry/trace", "node/internal/panics", "node/storage/archive", "node/secret/vault", "node/internal/clock", "scheduler", "scheduler/...", "consensus", "consensus/state"},
 	// Runs the executions that the leader assigns.
-	"node/agent": {"scheduler/replay", "pyexec/parts", "pyexec/stack", "node/storage/filescan", "node/storage/s3", "node/value/preview", "node/wire", "node/telemetry/trace", "node/internal/panics", "node/storage/asset", "node/storage/blob", "node/internal/clock", "node/telemetry/journal", "node/secret/mask", "node/internal/dedupe", "node/value/schema", "node/secret/vault", "scheduler", "consensus/state", "pyexec", "pyexec/confine", "scheduler/timezones", "node/apitype", "consensus/atomicfile"},
+	"node/agent": {"scheduler/replay", "pyexec/parts", "pyexec/stack", "node/storage/filescan", "node/storage/s3", "node/value/preview", "node/wire", "node/telemetry/trace", "node/internal/panics", "node/storage/asset", "node/storage/blob", "node/internal/clock", "node/telemetry/journal", "node/secret/mask", "node/internal/dedupe", "node/value/schema", "node/secret/vault", "scheduler", "scheduler/calls", "scheduler/core", "scheduler/deployments", "scheduler/triggers", "consensus/state", "pyexec", "pyexec/confine", "scheduler/timezones", "node/apitype", "consensus/atomicfile"},
 	// The protocol between agents and the leader.
-	"node/wire": {"consensus/state", "scheduler", "node/apitype", "pyexec/call"},
+	"node/wire": {"consensus/state", "scheduler/calls", "scheduler/core", "node/apitype", "pyexec/call"},
 	// The health checks of a mesh.
 	"node/telemetry/health": {"node/apitype", "node/text/bytesize", "node/text/escape", "node/text/truncate"},
 	// Measures machine load.
@@ -99,7 +99,7 @@ var allowedImports = map[string][]string{
 	// Keeps a panic from crashing the node.
 	"node/internal/panics": {"consensus/state"},
 	// For tests.
-	"node/testkit": {"node/wire", "consensus/transport", "consensus/state", "scheduler"},
+	"node/testkit": {"node/wire", "consensus/transport", "consensus/state", "scheduler", "scheduler/core"},
 	// Contains only tests.
 	"node/testkit/simulation": nil,
 	// Contains only tests.
@@ -115,13 +115,13 @@ var allowedImports = map[string][]string{
 	// Prepares data directories, for tests.
 	"node/testkit/datadir": {"consensus", "pyexec"},
 	// Serves HTTP requests. It imports bundle and environment for errors that a client can fix.
-	"node/api": {"node/api/activation", "node/secret/mask", "node/internal/clock", "pyexec/parts", "node/wire", "node/telemetry/health", "node/value/render", "node/api/webhook", "node/storage/archive", "node/storage/runindex", "node/telemetry/costs", "node/api/audit", "node/value/preview", "node/telemetry/notify", "node/api/openid", "node/api/compat", "scheduler", "consensus/state", "consensus/trust", "node/storage/asset", "node/storage/blob", "node/code/bundle", "node/code/environment", "node/telemetry/journal", "node/value/schema", "node/text/suggest", "node/text/escape", "scheduler/timezones", "node/apitype", "node/code/definition", "node/internal/fields", "node/api/bind", "node/text/truncate"},
+	"node/api": {"node/api/activation", "node/secret/mask", "node/internal/clock", "pyexec/parts", "node/wire", "node/telemetry/health", "node/value/render", "node/api/webhook", "node/storage/archive", "node/storage/runindex", "node/telemetry/costs", "node/api/audit", "node/value/preview", "node/telemetry/notify", "node/api/openid", "node/api/compat", "scheduler", "scheduler/...", "consensus/state", "consensus/trust", "node/storage/asset", "node/storage/blob", "node/code/bundle", "node/code/environment", "node/telemetry/journal", "node/value/schema", "node/text/suggest", "node/text/escape", "node/apitype", "node/code/definition", "node/internal/fields", "node/api/bind", "node/text/truncate"},
 	// The requests, documents and errors of the HTTP API.
 	"node/apitype": nil,
 	// Decodes JSON objects field by field.
 	"node/internal/fields": {"node/apitype", "node/text/truncate"},
 	// Validates workflow definitions.
-	"node/code/definition": {"consensus/state", "node/api/bind", "node/apitype", "node/internal/fields", "node/storage/filescan", "node/value/schema", "scheduler"},
+	"node/code/definition": {"consensus/state", "node/api/bind", "node/apitype", "node/internal/fields", "node/storage/filescan", "node/value/schema", "scheduler/core", "scheduler/schedules", "scheduler/triggers"},
 	// The Go client of the HTTP API.
 	"node/api/client": {"node/api/compat", "consensus/trust", "node/apitype", "node/internal/fields"},
 	// Prevents older nodes from ignoring request fields.
@@ -158,13 +158,13 @@ var allowedImports = map[string][]string{
 	// The hashes of pickles with parts.
 	"node/storage/joined": {"node/storage/blob", "node/internal/clock", "pyexec/parts", "consensus/atomicfile"},
 	// Finished runs on disk.
-	"node/storage/archive": {"node/storage/asset", "node/storage/blob", "consensus/state", "scheduler", "node/value/preview", "node/internal/clock", "consensus/atomicfile"},
+	"node/storage/archive": {"node/storage/asset", "node/storage/blob", "consensus/state", "scheduler/core", "scheduler/packs", "scheduler/quotas", "scheduler/repair", "scheduler/why", "node/value/preview", "node/internal/clock", "consensus/atomicfile"},
 	// The disk space of finished runs.
-	"node/storage/retention": {"node/storage/blob", "node/storage/archive", "node/telemetry/journal", "node/apitype", "node/internal/clock", "scheduler", "consensus/state"},
+	"node/storage/retention": {"node/storage/blob", "node/storage/archive", "node/telemetry/journal", "node/apitype", "node/internal/clock", "scheduler/auth", "scheduler/calls", "scheduler/core", "scheduler/packs", "consensus/state"},
 	// Aggregated resource usage of runs.
 	"node/telemetry/costs": {"node/storage/archive", "node/apitype"},
 	// Counts of runs.
-	"node/storage/runindex": {"node/storage/archive", "node/apitype", "node/value/preview", "scheduler", "consensus/state"},
+	"node/storage/runindex": {"node/storage/archive", "node/apitype", "node/value/preview", "scheduler/core", "scheduler/repair", "scheduler/schedules", "scheduler/triggers", "scheduler/why", "consensus/state"},
 	// One-line previews of values and calls.
 	"node/value/preview": {"consensus/state", "node/text/truncate"},
 	// Log lines on the disk of one node.
@@ -172,9 +172,9 @@ var allowedImports = map[string][]string{
 	// Execution metrics for Prometheus.
 	"node/telemetry/prom": {"consensus/state"},
 	// Sends alerts.
-	"node/telemetry/notify": {"scheduler", "node/text/escape"},
+	"node/telemetry/notify": {"scheduler/alerts", "node/text/escape"},
 	// Binds arguments to workflow parameters.
-	"node/api/bind": {"consensus/state", "node/apitype", "node/internal/fields", "node/storage/blob", "node/value/render", "node/value/schema", "scheduler", "node/text/truncate"},
+	"node/api/bind": {"consensus/state", "node/apitype", "node/internal/fields", "node/storage/blob", "node/value/render", "node/value/schema", "scheduler/core", "node/text/truncate"},
 	// OpenID Connect logins.
 	"node/api/openid":   nil,
 	"node/api/webhook":  nil,
@@ -184,7 +184,7 @@ var allowedImports = map[string][]string{
 	// Replicates log lines to the journals of several nodes, and reads from all of them.
 	"node/telemetry/logs": {"consensus/state", "node/storage/blob", "node/internal/clock", "node/telemetry/journal", "node/internal/dedupe"},
 	// Replication, repair and garbage collection of blobs.
-	"node/storage/blob/maintenance": {"consensus/state", "scheduler", "node/storage/asset", "node/storage/blob", "node/internal/clock", "node/storage/s3"},
+	"node/storage/blob/maintenance": {"consensus/state", "scheduler/core", "node/storage/asset", "node/storage/blob", "node/internal/clock", "node/storage/s3"},
 	// Clocks and cancellable sleep.
 	"node/internal/clock": nil,
 	// Recently seen IDs.
@@ -205,8 +205,28 @@ var allowedImports = map[string][]string{
 	"node/text/escape": nil,
 	// Masks secrets in strings.
 	"node/secret/mask": nil,
-	// The scheduling rules for runs.
-	"scheduler": {"consensus/state", "node/text/escape", "node/text/truncate", "scheduler/cron", "scheduler/holidays"},
+	// Step, and the tables of requests, timers and hooks.
+	"scheduler": {"consensus/state", "scheduler/..."},
+	// The scheduling rules, from the lowest layer to the highest. See scheduler/README.md.
+	"scheduler/core":        {"consensus/state", "node/text/truncate"},
+	"scheduler/calls":       {"consensus/state", "scheduler/core"},
+	"scheduler/backlog":     {"consensus/state", "scheduler/core"},
+	"scheduler/placement":   {"consensus/state", "scheduler/backlog", "scheduler/core"},
+	"scheduler/pools":       {"consensus/state", "scheduler/core", "scheduler/placement"},
+	"scheduler/why":         {"consensus/state", "scheduler/backlog", "scheduler/calls", "scheduler/core", "scheduler/placement", "scheduler/pools"},
+	"scheduler/schedules":   {"consensus/state", "scheduler/calls", "scheduler/core", "scheduler/cron", "scheduler/holidays", "scheduler/pools", "scheduler/why"},
+	"scheduler/triggers":    {"consensus/state", "scheduler/calls", "scheduler/core", "scheduler/schedules"},
+	"scheduler/auth":        {"consensus/state", "scheduler/core"},
+	"scheduler/connections": {"consensus/state", "scheduler/calls", "scheduler/core"},
+	"scheduler/repair":      {"consensus/state", "scheduler/calls", "scheduler/core", "scheduler/why"},
+	"scheduler/deployments": {"consensus/state", "scheduler/auth", "scheduler/backlog", "scheduler/core", "scheduler/schedules", "scheduler/triggers"},
+	"scheduler/quotas":      {"consensus/state", "node/text/escape", "scheduler/auth", "scheduler/calls", "scheduler/core", "scheduler/deployments", "scheduler/pools", "scheduler/schedules"},
+	"scheduler/membership":  {"consensus/state", "scheduler/core"},
+	"scheduler/alerts":      {"consensus/state", "scheduler/auth", "scheduler/calls", "scheduler/core", "scheduler/membership", "scheduler/pools", "scheduler/quotas", "scheduler/schedules", "scheduler/triggers", "scheduler/why"},
+	"scheduler/packs":       {"consensus/state", "scheduler/alerts", "scheduler/calls", "scheduler/core"},
+	"scheduler/workspaces":  {"consensus/state", "scheduler/alerts", "scheduler/core", "scheduler/pools"},
+	// For tests.
+	"scheduler/internal/rig": {"consensus/state", "scheduler", "scheduler/..."},
 	// Computes the due times of schedules.
 	"scheduler/cron":      {"scheduler/timezones"},
 	"scheduler/timezones": nil,
@@ -247,7 +267,7 @@ var allowedImports = map[string][]string{
 	"pyexec/testpython": nil,
 
 	// The rule of strict runs.
-	"scheduler/replay": {"consensus/state", "scheduler"},
+	"scheduler/replay": {"consensus/state", "scheduler/calls", "scheduler/core"},
 	// Simulation tests of the scheduler.
 	"scheduler/simulation": nil,
 }
@@ -312,7 +332,7 @@ func sources(t *testing.T) []source {
 
 func covers(row, dir string) bool {
 	if parent, recursive := strings.CutSuffix(row, "/..."); recursive {
-		return strings.HasPrefix(dir, parent+"/")
+		return strings.HasPrefix(dir, parent+"/") && dir != "scheduler/internal/rig" // only tests import it
 	}
 	return row == dir
 }
@@ -376,12 +396,17 @@ func TestLayers(t *testing.T) {
 // The table itself must have no cycles.
 func TestLayersAreAcyclic(t *testing.T) {
 	t.Parallel()
+	visited := map[string]bool{}
 	var visit func(dir string, ancestors []string)
 	visit = func(dir string, ancestors []string) {
 		if slices.Contains(ancestors, dir) {
 			t.Errorf("import cycle: %v", append(ancestors, dir))
 			return
 		}
+		if visited[dir] {
+			return
+		}
+		visited[dir] = true
 		for _, r := range allowedImports[dir] {
 			for next := range allowedImports {
 				if next != dir && !strings.HasSuffix(next, "/...") && covers(r, next) {

@@ -7,9 +7,12 @@ import (
 	"testing"
 )
 
-// purePackages lists the packages whose results depend only on their arguments. Time and randomness
-// are passed in as arguments too.
-var purePackages = []string{"scheduler", "scheduler/replay", "consensus/state"}
+// isPure reports whether the results of a package must depend only on its arguments. Time and
+// randomness are passed in as arguments too.
+func isPure(dir string) bool {
+	exempt := []string{"scheduler/cron", "scheduler/holidays", "scheduler/timezones"}
+	return dir == "consensus/state" || dir == "scheduler" || covers("scheduler/...", dir) && !slices.Contains(exempt, dir)
+}
 
 // impureImports lists the packages that pure packages must not import.
 var impureImports = []string{"os", "net", "net/http", "math/rand", "crypto/rand", "syscall", "os/exec", "golang.org/x/sys/unix"}
@@ -28,7 +31,7 @@ var allowedNames = map[string][]string{
 func TestPurePackages(t *testing.T) {
 	t.Parallel()
 	for _, s := range sources(t) {
-		if s.isTest() || !slices.Contains(purePackages, s.dir) {
+		if s.isTest() || !isPure(s.dir) {
 			continue
 		}
 		names := map[string][]string{} // import name in this file -> allowed names

@@ -12,7 +12,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/api/client"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/pools"
 )
 
 // Stage is the result of one stage of a check.
@@ -48,7 +48,7 @@ type check struct {
 // stage has failed, which includes the end of ctx.
 func Check(ctx context.Context, f *File, c Config, report func(Stage)) (ok bool, err error) {
 	temporary := *f
-	temporary.Name, temporary.PollInterval = f.Name+scheduler.CheckPoolSuffix, min(f.PollInterval, checkPollInterval)
+	temporary.Name, temporary.PollInterval = f.Name+pools.CheckPoolSuffix, min(f.PollInterval, checkPollInterval)
 	s := &temporary.Spec
 	s.Check, s.IdleTimeout, s.Accepts = true, min(checkIdleTimeout.Milliseconds(), s.TimeLimit/2), state.Tags{"coflux-check": {"true"}} // so it gets no work
 	l, err := NewLauncher(&temporary, c)
@@ -102,7 +102,7 @@ func (k *check) stage(ctx context.Context, name string, poll func(context.Contex
 
 // output returns the last lines of the job, for a stage that concerns it.
 func (k *check) output(ctx context.Context, stage string) string {
-	i := slices.IndexFunc(k.jobs, func(j job) bool { return j.Name == k.launch.JobName && j.State == scheduler.JobRunning })
+	i := slices.IndexFunc(k.jobs, func(j job) bool { return j.Name == k.launch.JobName && j.State == pools.JobRunning })
 	if stage == "stop" {
 		return ""
 	} else if stage != "worker" || i < 0 {

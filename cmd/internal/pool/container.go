@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/pools"
 )
 
 // container runs each worker with Podman or Docker. The ticket passes through the CLI's environment.
@@ -41,14 +41,14 @@ func (c *container) list(ctx context.Context, prefix string) (jobs []job, err er
 		if len(fields) < 2 {
 			return nil, fmt.Errorf("%s has printed an unexpected line: %.200q", c.driver, line)
 		}
-		j := job{Name: fields[0], ID: fields[0], State: scheduler.JobRunning}
+		j := job{Name: fields[0], ID: fields[0], State: pools.JobRunning}
 		switch strings.ToLower(fields[1]) {
 		case "created", "configured", "initialized":
-			j.State = scheduler.JobPending
+			j.State = pools.JobPending
 		case "exited":
-			j.State, j.Reason = scheduler.JobExited, strings.Join(fields[1:min(len(fields), 3)], " ") // Exited (1)
+			j.State, j.Reason = pools.JobExited, strings.Join(fields[1:min(len(fields), 3)], " ") // Exited (1)
 		case "dead":
-			j.State, j.Reason = scheduler.JobStopped, "Dead"
+			j.State, j.Reason = pools.JobStopped, "Dead"
 		}
 		jobs = append(jobs, j)
 	}
@@ -57,7 +57,7 @@ func (c *container) list(ctx context.Context, prefix string) (jobs []job, err er
 
 func (c *container) stop(ctx context.Context, j job) error {
 	args := []string{c.driver, "rm", "--force", "--volumes", j.ID}
-	if j.State == scheduler.JobRunning {
+	if j.State == pools.JobRunning {
 		args = []string{c.driver, "stop", j.ID}
 	}
 	_, err := c.run(ctx, command{args: args})

@@ -13,10 +13,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/pools"
 )
 
-type job = scheduler.PoolJob
+type job = pools.PoolJob
 
 // driver controls the jobs of one engine.
 type driver interface {
@@ -33,7 +33,7 @@ type driver interface {
 
 const (
 	// driverTimeout limits each call of a driver.
-	driverTimeout = scheduler.SubmitTimeout * time.Millisecond
+	driverTimeout = pools.SubmitTimeout * time.Millisecond
 	// logLines is the number of lines that are read from the end of a job's output.
 	logLines = 20
 )

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/pools"
 )
 
 // The shard "engines" runs the drivers on the real engines. These tests cover what it cannot cause.
@@ -72,7 +72,7 @@ func TestSlurmStatesThatProveNoExit(t *testing.T) {
 	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
 	t.Setenv("SQUEUE_PARTITION", "other")
 	s := &slurm{File: &File{dir: dir}, logDir: logDir(dir)}
-	for name, want := range map[string]scheduler.JobState{"COMPLETING": "running", "A_FUTURE_STATE": "running", "NODE_FAIL": "stopped", "CANCELLED": "stopped", "PREEMPTED": "preempted", "FAILED": "exited"} {
+	for name, want := range map[string]pools.JobState{"COMPLETING": "running", "A_FUTURE_STATE": "running", "NODE_FAIL": "stopped", "CANCELLED": "stopped", "PREEMPTED": "preempted", "FAILED": "exited"} {
 		writeScript(t, filepath.Join(dir, "squeue"), `[ -n "$SQUEUE_PARTITION" ] || printf 'a|b|other\np-1|7|`+name+`|0|None\n'`)
 		if jobs, err := s.list(t.Context(), "p-"); err != nil || len(jobs) != 1 || jobs[0].State != want {
 			t.Errorf("%s: %v, %v, want %s", name, jobs, err, want)

@@ -20,7 +20,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/text/decode"
 	"github.com/coflux-mesh/coflux/node/text/suggest"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/pools"
 )
 
 // File is a pool file, with its defaults filled in. Its paths are absolute.
@@ -104,9 +104,9 @@ func Load(path string, checkWorkerArgs func([]string) error) (*File, error) {
 	}
 	err = f.parse(meta, values)
 	if argsErr := checkWorkerArgs(f.WorkerArgs); err == nil && argsErr != nil {
-		err = &scheduler.PoolSpecError{Key: "worker-args", Problem: "is invalid: " + argsErr.Error()}
+		err = &pools.PoolSpecError{Key: "worker-args", Problem: "is invalid: " + argsErr.Error()}
 	}
-	if specErr, ok := errors.AsType[*scheduler.PoolSpecError](err); ok {
+	if specErr, ok := errors.AsType[*pools.PoolSpecError](err); ok {
 		return nil, fmt.Errorf("%s%s: %w", path, lineOf(meta, values, specErr.Key), err)
 	}
 	f.path = filepath.Join(f.dir, filepath.Base(path))
@@ -158,10 +158,10 @@ func (f *File) parse(meta toml.MetaData, values map[string]toml.Primitive) error
 			} else if slices.Contains([]string{state.ResourceCPU, state.ResourceMemory, state.ResourceGPU}, key[0]) {
 				hint = "put it in resources = {...}"
 			}
-			return &scheduler.PoolSpecError{Key: key[0], Problem: "is not a key of a pool file: " + hint}
+			return &pools.PoolSpecError{Key: key[0], Problem: "is not a key of a pool file: " + hint}
 		}
 		if len(key) > 1 && slices.Contains(names, key[1]) && key[0] == "resources" {
-			return &scheduler.PoolSpecError{Key: key[0], Problem: "contains the key " + key[1] + ": move that above the table"}
+			return &pools.PoolSpecError{Key: key[0], Problem: "contains the key " + key[1] + ": move that above the table"}
 		}
 	}
 	for _, key := range fileKeys {
@@ -178,14 +178,14 @@ func (f *File) parse(meta toml.MetaData, values map[string]toml.Primitive) error
 			err = cmp.Or(meta.PrimitiveDecode(primitive, &value), key.parse(f, value))
 		}
 		if err != nil {
-			return &scheduler.PoolSpecError{Key: key.name, Problem: err.Error()}
+			return &pools.PoolSpecError{Key: key.name, Problem: err.Error()}
 		}
 	}
 	f.setDefaults(values)
 	if f.Spec.Driver == "slurm" && f.Spec.TimeLimit%time.Minute.Milliseconds() != 0 {
-		return &scheduler.PoolSpecError{Key: "time-limit", Problem: "must be whole minutes for Slurm"}
+		return &pools.PoolSpecError{Key: "time-limit", Problem: "must be whole minutes for Slurm"}
 	}
-	return cmp.Or(scheduler.CheckPoolName(f.Name), scheduler.CheckPoolSpec(f.Spec))
+	return cmp.Or(pools.CheckPoolName(f.Name), pools.CheckPoolSpec(f.Spec))
 }
 
 func (f *File) setDefaults(values map[string]toml.Primitive) {

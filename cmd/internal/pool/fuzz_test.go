@@ -7,7 +7,8 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/pools"
 )
 
 // FuzzLoad loads arbitrary pool files. An error must name the file. Otherwise, the flags in a
@@ -30,7 +31,7 @@ func FuzzLoad(f *testing.F) {
 			return
 		}
 		spec := file.Spec
-		if err := scheduler.CheckPoolSpec(spec); err != nil {
+		if err := pools.CheckPoolSpec(spec); err != nil {
 			t.Errorf("the leader would refuse the pool: %v", err)
 		}
 		ticket, err := ParseTicket(Ticket{Args: file.workerArgs("w")}.encode())
@@ -48,11 +49,11 @@ func FuzzLoad(f *testing.F) {
 			}
 		}
 		for name, want := range map[string]state.Tags{"--provides": spec.Provides, "--accepts": spec.Accepts} {
-			if got, err := scheduler.ParseTags(flags[name]); err != nil || got.Canonical() != want.Canonical() {
+			if got, err := core.ParseTags(flags[name]); err != nil || got.Canonical() != want.Canonical() {
 				t.Errorf("%s is %q, want %q: %v", name, flags[name], want, err)
 			}
 		}
-		if got, err := scheduler.ParseResources(flags["--resource"]); err != nil || !maps.Equal(got, spec.Resources) {
+		if got, err := core.ParseResources(flags["--resource"]); err != nil || !maps.Equal(got, spec.Resources) {
 			t.Errorf("--resource is %q, want %v: %v", flags["--resource"], spec.Resources, err)
 		}
 	})

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/pools"
 )
 
 // resource has the fields that the driver reads from Jobs, pods and events.
@@ -90,7 +90,7 @@ func kubernetesJobs(items []resource) (jobs []job) {
 			continue
 		}
 		state, reason := podState(&item)
-		if other, ok := byName[name]; !ok || slices.Index(scheduler.JobStates, state) < slices.Index(scheduler.JobStates, other.State) {
+		if other, ok := byName[name]; !ok || slices.Index(pools.JobStates, state) < slices.Index(pools.JobStates, other.State) {
 			byName[name] = job{Name: name, ID: name, State: state, Reason: reason}
 		}
 	}
@@ -99,9 +99,9 @@ func kubernetesJobs(items []resource) (jobs []job) {
 		if _, hasPod := byName[name]; hasPod {
 			continue
 		}
-		j := job{Name: name, ID: name, State: scheduler.JobPending, Reason: noPodReason}
+		j := job{Name: name, ID: name, State: pools.JobPending, Reason: noPodReason}
 		if cmp.Or(item.condition("Failed", "True"), item.condition("Complete", "True")) != nil || item.Metadata.DeletionTimestamp != "" {
-			j.State, j.Reason = scheduler.JobStopped, "its pod was deleted"
+			j.State, j.Reason = pools.JobStopped, "its pod was deleted"
 		}
 		byName[name] = j
 	}
@@ -111,7 +111,7 @@ func kubernetesJobs(items []resource) (jobs []job) {
 	return jobs
 }
 
-func podState(pod *resource) (_ scheduler.JobState, reason string) {
+func podState(pod *resource) (_ pools.JobState, reason string) {
 	status, confirmed := pod.Status, len(pod.Status.ContainerStatuses) > 0
 	for _, c := range slices.Concat(status.InitContainerStatuses, status.ContainerStatuses) {
 		ended := c.State.Terminated
@@ -128,13 +128,13 @@ func podState(pod *resource) (_ scheduler.JobState, reason string) {
 		if c := pod.condition("PodScheduled", "False"); c != nil {
 			reason = joinReason(c.Reason, c.Message)
 		}
-		return scheduler.JobPending, reason
+		return pools.JobPending, reason
 	case status.Phase != "Succeeded" && status.Phase != "Failed":
-		return scheduler.JobRunning, ""
+		return pools.JobRunning, ""
 	case disruption != nil:
-		return scheduler.JobPreempted, joinReason(disruption.Reason, disruption.Message)
+		return pools.JobPreempted, joinReason(disruption.Reason, disruption.Message)
 	case confirmed:
-		return scheduler.JobExited, reason
+		return pools.JobExited, reason
 	}
-	return scheduler.JobStopped, reason
+	return pools.JobStopped, reason
 }

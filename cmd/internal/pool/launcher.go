@@ -22,12 +22,13 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/text/escape"
 	"github.com/coflux-mesh/coflux/node/text/truncate"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/pools"
 )
 
 const (
 	// renewInterval is the longest time between two requests.
-	renewInterval = scheduler.PoolLease / 3 * time.Millisecond
+	renewInterval = pools.PoolLease / 3 * time.Millisecond
 	// retryDelay is the pause after a request has failed.
 	retryDelay = time.Second
 	// minWait is the shortest time between two requests without news.
@@ -99,7 +100,7 @@ func (l *Launcher) Run(ctx context.Context) error {
 		switch {
 		case ctx.Err() != nil:
 		case isRefusal(err):
-			if apiErr, _ := errors.AsType[*client.Error](err); apiErr.Code == scheduler.CodeNotFound && l.reply.Active {
+			if apiErr, _ := errors.AsType[*client.Error](err); apiErr.Code == core.CodeNotFound && l.reply.Active {
 				l.stopAll(ctx) // the workspace was archived, so no launcher will do it later
 			}
 			return err
@@ -266,7 +267,7 @@ func (l *Launcher) readOutput(ctx context.Context, j job) string {
 		output = "(cannot read the job's output: " + err.Error() + ")"
 	}
 	output = escape.Plain(redact(lastLines(output, logLines)))
-	return strings.ToValidUTF8(output[max(0, len(output)-scheduler.MaxJobOutput):], "")
+	return strings.ToValidUTF8(output[max(0, len(output)-pools.MaxJobOutput):], "")
 }
 
 // start submits the job of a launch. A signal does not interrupt it, which would leave the outcome

@@ -14,7 +14,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/coflux-mesh/coflux/node/api/client"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/pools"
 )
 
 // fakeDriver records its calls.
@@ -102,8 +102,8 @@ func TestLostReplyKeepsTheTokenAndTheReport(t *testing.T) {
 func TestReportOfManyEndedJobsStaysSmall(t *testing.T) {
 	t.Parallel()
 	var jobs []job
-	for n := range scheduler.MaxPoolWorkers {
-		jobs = append(jobs, job{Name: fmt.Sprint("p-", n), ID: fmt.Sprint(n), State: scheduler.JobExited, Reason: strings.Repeat("r", 5000)})
+	for n := range pools.MaxPoolWorkers {
+		jobs = append(jobs, job{Name: fmt.Sprint("p-", n), ID: fmt.Sprint(n), State: pools.JobExited, Reason: strings.Repeat("r", 5000)})
 	}
 	l := newTestLauncher(t, &fakeDriver{onList: func() ([]job, error) { return slices.Clone(jobs), nil }}, nil)
 	for range 10 {
@@ -116,7 +116,7 @@ func TestReportOfManyEndedJobsStaysSmall(t *testing.T) {
 func TestJobsOfAnArchivedWorkspaceAreStopped(t *testing.T) {
 	t.Parallel()
 	d := &fakeDriver{onList: func() ([]job, error) {
-		return []job{{Name: "p-1", ID: "7", State: scheduler.JobPending}, {Name: "other", ID: "8", State: scheduler.JobRunning}}, nil
+		return []job{{Name: "p-1", ID: "7", State: pools.JobPending}, {Name: "other", ID: "8", State: pools.JobRunning}}, nil
 	}}
 	l := newTestLauncher(t, d, func(client.SyncPoolRequest) (int, *client.NewLaunch) { return 404, nil })
 	if err := l.Run(t.Context()); err == nil || !slices.Equal(d.calls, []string{"stop 7"}) {

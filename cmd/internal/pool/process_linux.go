@@ -15,7 +15,7 @@ import (
 	"github.com/prometheus/procfs"
 
 	"github.com/coflux-mesh/coflux/consensus/atomicfile"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/pools"
 )
 
 // useOwnProcessGroup keeps Ctrl-C away from a command, and lets a timeout kill its children.
@@ -112,11 +112,11 @@ func (p *process) list(_ context.Context, prefix string) (jobs []job, err error)
 		if err != nil {
 			return nil, err
 		}
-		j := job{Name: name, ID: name, State: scheduler.JobRunning}
+		j := job{Name: name, ID: name, State: pools.JobRunning}
 		if pid == 0 { // the processes of its tasks may outlive it
 			status, _ := p.statuses.Load(name)
 			j.Reason, _ = status.(string)
-			j.State = scheduler.JobStopped
+			j.State = pools.JobStopped
 		}
 		jobs = append(jobs, j)
 	}

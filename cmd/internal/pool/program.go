@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/pools"
 )
 
 // program is a user's own driver. The guide to pools describes its subcommands.
@@ -29,10 +29,10 @@ func (p *program) list(ctx context.Context, prefix string) (jobs []job, err erro
 		if len(fields) == 0 {
 			continue
 		}
-		if len(fields) < 3 || len(fields[1]) > scheduler.MaxJobID || !slices.Contains(scheduler.JobStates, scheduler.JobState(fields[2])) {
-			return nil, fmt.Errorf("the driver has printed %.200q, but list must print NAME ID STATE [REASON] with one of the states %v", redact(strings.TrimSpace(line)), scheduler.JobStates)
+		if len(fields) < 3 || len(fields[1]) > pools.MaxJobID || !slices.Contains(pools.JobStates, pools.JobState(fields[2])) {
+			return nil, fmt.Errorf("the driver has printed %.200q, but list must print NAME ID STATE [REASON] with one of the states %v", redact(strings.TrimSpace(line)), pools.JobStates)
 		}
-		jobs = append(jobs, job{Name: fields[0], ID: fields[1], State: scheduler.JobState(fields[2]), Reason: strings.Join(fields[3:], " ")})
+		jobs = append(jobs, job{Name: fields[0], ID: fields[1], State: pools.JobState(fields[2]), Reason: strings.Join(fields[3:], " ")})
 	}
 	return jobs, err
 }

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/node/text/escape"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/pools"
 )
 
 // slurm runs each worker as a batch job. The ticket is in the script, which other users cannot read.
@@ -64,11 +64,11 @@ func (s *slurm) start(ctx context.Context, name, ticket string) error {
 
 // slurmStates maps the states in which a job does not run. Any other may hold an allocation. A job is
 // also cancelled or timed out when its machine stops responding, so those states prove no exit.
-var slurmStates = map[string]scheduler.JobState{
-	"PENDING": scheduler.JobPending, "CONFIGURING": scheduler.JobPending, "RESV_DEL_HOLD": scheduler.JobPending,
-	"COMPLETED": scheduler.JobExited, "FAILED": scheduler.JobExited, "OUT_OF_MEMORY": scheduler.JobExited,
-	"CANCELLED": scheduler.JobStopped, "TIMEOUT": scheduler.JobStopped, "DEADLINE": scheduler.JobStopped, "NODE_FAIL": scheduler.JobStopped, "BOOT_FAIL": scheduler.JobStopped,
-	"PREEMPTED": scheduler.JobPreempted,
+var slurmStates = map[string]pools.JobState{
+	"PENDING": pools.JobPending, "CONFIGURING": pools.JobPending, "RESV_DEL_HOLD": pools.JobPending,
+	"COMPLETED": pools.JobExited, "FAILED": pools.JobExited, "OUT_OF_MEMORY": pools.JobExited,
+	"CANCELLED": pools.JobStopped, "TIMEOUT": pools.JobStopped, "DEADLINE": pools.JobStopped, "NODE_FAIL": pools.JobStopped, "BOOT_FAIL": pools.JobStopped,
+	"PREEMPTED": pools.JobPreempted,
 }
 
 func (s *slurm) list(ctx context.Context, prefix string) (jobs []job, err error) {
@@ -85,13 +85,13 @@ func (s *slurm) list(ctx context.Context, prefix string) (jobs []job, err error)
 		if len(fields) != 5 {
 			return nil, fmt.Errorf("squeue has printed an unexpected line: %.200q", line)
 		}
-		j := job{Name: fields[0], ID: fields[1], State: scheduler.JobRunning}
+		j := job{Name: fields[0], ID: fields[1], State: pools.JobRunning}
 		if known, ok := slurmStates[fields[2]]; ok {
 			j.State = known
 		}
 		if status, _ := strconv.Atoi(fields[3]); j.State.HasEnded() {
 			j.Reason = fields[2] + describeWaitStatus(status)
-		} else if j.State == scheduler.JobPending && fields[4] != "None" {
+		} else if j.State == pools.JobPending && fields[4] != "None" {
 			j.Reason = fields[4]
 		}
 		jobs = append(jobs, j)

@@ -9,7 +9,8 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // agent simulates the agent of one node.
@@ -22,11 +23,11 @@ type agent struct {
 }
 
 // softState returns the leader's soft state for the agents that are responding.
-func (m *mesh) softState() scheduler.Soft {
-	m.soft.Sessions = map[string]scheduler.SoftSession{}
+func (m *mesh) softState() core.Soft {
+	m.soft.Sessions = map[string]core.SoftSession{}
 	for id, a := range m.agents {
 		if !a.unreachable {
-			m.soft.Sessions[id] = scheduler.SoftSession{Running: a.running, Serves: a.serves}
+			m.soft.Sessions[id] = core.SoftSession{Running: a.running, Serves: a.serves}
 		}
 	}
 	m.soft.LastMessageAge = func(session string) int64 {
@@ -52,23 +53,23 @@ type execution struct {
 }
 
 // handleEvent applies a scheduler event to the simulated agents.
-func (m *mesh) handleEvent(e scheduler.Event) {
+func (m *mesh) handleEvent(e core.Event) {
 	switch e.Kind {
-	case scheduler.EventAssigned:
+	case core.EventAssigned:
 		exec := m.newExecution(e.Execution, m.agents[e.Session])
 		m.executions[e.Execution.String()] = exec
 		exec.agent.running++
 		m.at(m.now, func() error { return m.start(exec) })
-	case scheduler.EventAbort:
+	case core.EventAbort:
 		m.removeExecution(e.Execution)
-	case scheduler.EventFinished:
+	case core.EventFinished:
 		m.removeExecution(e.Execution)
 		step := m.store.View().Step(e.Execution.StepID())
 		if step == nil || step.Parent == "" {
 			return
 		}
 		first := state.ExecutionID{Run: step.Run, Step: step.Number, Attempt: 1}
-		if exec, result := m.executions[step.Parent], scheduler.Outcome(m.store.View(), first); exec != nil && result != nil {
+		if exec, result := m.executions[step.Parent], core.Outcome(m.store.View(), first); exec != nil && result != nil {
 			if exec.pending--; result.Error != nil {
 				exec.failure = result.Error
 			}
@@ -141,7 +142,7 @@ func (m *mesh) extendLease(exec *execution) error {
 	if m.store.View().Step(exec.id.StepID()).Lease == 0 {
 		return nil
 	}
-	_, err := m.decide(&scheduler.ExtendLease{Session: exec.agent.session, Execution: exec.id.String()})
+	_, err := m.decide(&core.ExtendLease{Session: exec.agent.session, Execution: exec.id.String()})
 	return err
 }
 
@@ -191,7 +192,7 @@ func (m *mesh) startWorkflow(exec *execution) error {
 
 // askQuestion requests input from a user and suspends the execution.
 func (m *mesh) askQuestion(exec *execution) error {
-	in := &scheduler.SubmitInput{Session: exec.agent.session, Execution: exec.id.String(), Number: 1, Key: "ask", Template: exec.flow.question, Schema: `{"type":"boolean"}`}
+	in := &calls.SubmitInput{Session: exec.agent.session, Execution: exec.id.String(), Number: 1, Key: "ask", Template: exec.flow.question, Schema: `{"type":"boolean"}`}
 	for i, argument := range m.store.View().Step(exec.id.StepID()).Arguments {
 		if name := exec.flow.parameters[i].name; strings.Contains(in.Template, "{"+name+"}") {
 			in.Placeholders = append(in.Placeholders, state.Placeholder{Name: name, Value: argument})
@@ -207,7 +208,7 @@ func (m *mesh) askQuestion(exec *execution) error {
 
 // suspend suspends an execution until an input has a response.
 func (m *mesh) suspend(exec *execution, input string) error {
-	_, err := m.decide(&scheduler.Suspend{Session: exec.agent.session, Execution: exec.id.String(), Handles: []state.Reference{{Kind: state.KindInput, ID: input}}})
+	_, err := m.decide(&core.Suspend{Session: exec.agent.session, Execution: exec.id.String(), Handles: []state.Reference{{Kind: state.KindInput, ID: input}}})
 	return err
 }
 
@@ -231,22 +232,22 @@ func (m *mesh) advance(exec *execution) error {
 	exec.pending = c.items
 	exec.blocked = true
 	exec.agent.running--
-	requests := []scheduler.Request{}
+	requests := []core.Request{}
 	for i := range c.items {
 		exec.requests++
-		r := &scheduler.SubmitStep{Session: exec.agent.session, Parent: exec.id.String(), Number: exec.requests, Module: exec.flow.module, Target: c.task, Type: state.TypeTask,
+		r := &calls.SubmitStep{Session: exec.agent.session, Parent: exec.id.String(), Number: exec.requests, Module: exec.flow.module, Target: c.task, Type: state.TypeTask,
 			Arguments: []state.Value{{Data: fmt.Append(nil, i)}}}
 		if c.retry > 0 {
 			r.Retries = &state.Retries{Limit: &c.retry, BackoffMin: 5000, BackoffMax: 20_000}
 		}
 		if exec.flow.name == "train" {
-			r.Lease = scheduler.MaxLease
+			r.Lease = core.MaxLease
 		}
 		requests = append(requests, r)
 	}
 	responses, err := m.decide(requests...)
 	for _, chunk := range chunkExecutionIDs(responses) {
-		dependency := &scheduler.AddDependency{Session: exec.agent.session, Execution: exec.id.String(), On: chunk}
+		dependency := &calls.AddDependency{Session: exec.agent.session, Execution: exec.id.String(), On: chunk}
 		if err == nil {
 			_, err = m.decide(dependency)
 		}
@@ -254,7 +255,7 @@ func (m *mesh) advance(exec *execution) error {
 	return err
 }
 
-func chunkExecutionIDs(responses []scheduler.Response) (out [][]string) {
+func chunkExecutionIDs(responses []core.Response) (out [][]string) {
 	for chunk := range slices.Chunk(responses, 200) {
 		var ids []string
 		for _, a := range chunk {
@@ -271,7 +272,7 @@ func (m *mesh) finish(exec *execution, failure *state.Error, value string) error
 	if failure != nil {
 		result = state.Result{Type: state.ResultError, Error: failure}
 	}
-	_, err := m.decide(&scheduler.ReportResult{Session: exec.agent.session, Execution: exec.id.String(), Result: result, Used: m.usage(exec)})
+	_, err := m.decide(&core.ReportResult{Session: exec.agent.session, Execution: exec.id.String(), Result: result, Used: m.usage(exec)})
 	return err
 }
 

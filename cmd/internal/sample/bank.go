@@ -12,7 +12,10 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/code/bundle"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/deployments"
+	"github.com/coflux-mesh/coflux/scheduler/triggers"
 )
 
 // bank is the module that is deployed instead of served by the nodes. A node that opens the sample
@@ -71,7 +74,7 @@ func (m *mesh) bankTriggers() map[string]apitype.Source {
 }
 
 // deployBank deploys a version of the module, and makes the agents serve it.
-func (m *mesh) deployBank(user *scheduler.Principal, version int) error {
+func (m *mesh) deployBank(user *core.Principal, version int) error {
 	project := filepath.Join(m.root, bank)
 	for _, dir := range []string{project, m.statementsDir()} {
 		if err := os.MkdirAll(dir, 0o755); err != nil {
@@ -94,8 +97,8 @@ func (m *mesh) deployBank(user *scheduler.Principal, version int) error {
 	if err != nil {
 		return err
 	}
-	if _, err := m.request(user, &scheduler.Deploy{RequestID: m.id(), Workspace: m.workspace, Name: bank, Expects: version - 1, BlobKey: key, Size: size,
-		Imports: []string{bank}, Modules: []scheduler.ModuleManifest{manifest}, By: user.Label()}); err != nil {
+	if _, err := m.request(user, &deployments.Deploy{RequestID: m.id(), Workspace: m.workspace, Name: bank, Expects: version - 1, BlobKey: key, Size: size,
+		Imports: []string{bank}, Modules: []core.ModuleManifest{manifest}, By: user.Label()}); err != nil {
 		return err
 	}
 	deployedCode := m.store.View().Deployment(m.workspace, bank).Current().Code
@@ -106,7 +109,7 @@ func (m *mesh) deployBank(user *scheduler.Principal, version int) error {
 			targets = append(targets, t)
 			m.agents[s.ID].serves[t.Class(m.workspace)] = true
 		}
-		if _, err := m.request(nil, &scheduler.UpdateSession{Session: s.ID, Targets: targets}); err != nil {
+		if _, err := m.request(nil, &core.UpdateSession{Session: s.ID, Targets: targets}); err != nil {
 			return err
 		}
 	}
@@ -115,7 +118,7 @@ func (m *mesh) deployBank(user *scheduler.Principal, version int) error {
 
 // simulateBank deploys the module twice, and schedules the polls of its triggers. The last
 // statement is overdue, and the polls for chargebacks are failing.
-func (m *mesh) simulateBank(users []scheduler.Principal) error {
+func (m *mesh) simulateBank(users []core.Principal) error {
 	if err := m.deployBank(&users[0], 1); err != nil {
 		return err
 	}
@@ -133,7 +136,7 @@ func (m *mesh) simulateBank(users []scheduler.Principal) error {
 			return m.poll("bank/dispute", number, number)
 		})
 	}
-	m.requestAt(m.end-40*minute, nil, &scheduler.NotePollError{Workspace: m.workspace, Name: "bank/dispute", Trouble: bankUnavailable})
+	m.requestAt(m.end-40*minute, nil, &triggers.NotePollError{Workspace: m.workspace, Name: "bank/dispute", Trouble: bankUnavailable})
 	for i, number := range []string{"95120", "95187"} {
 		m.at(m.end-int64(3-i)*hour, func() error {
 			return m.submit(&users[3], findFlow("await_payment"), state.Options{Durable: true}, number)
@@ -146,8 +149,8 @@ func (m *mesh) simulateBank(users []scheduler.Principal) error {
 func (m *mesh) poll(trigger, argument, description string) error {
 	v := m.store.View()
 	for s := range v.SessionsByNode(m.node.NodeID) {
-		_, err := m.request(nil, &scheduler.NoteFound{Session: s.ID, Name: trigger, Look: m.id(), Version: v.Trigger(m.workspace, trigger).Version, Last: true,
-			Found: []scheduler.Found{{Argument: state.Value{Data: []byte(argument)}, What: description}}})
+		_, err := m.request(nil, &triggers.NoteFound{Session: s.ID, Name: trigger, Look: m.id(), Version: v.Trigger(m.workspace, trigger).Version, Last: true,
+			Found: []triggers.Found{{Argument: state.Value{Data: []byte(argument)}, What: description}}})
 		return err
 	}
 	return fmt.Errorf("no session can poll %s", trigger)
@@ -160,7 +163,7 @@ func (m *mesh) recordStatement(exec *execution) error {
 		return err
 	}
 	exec.requests++
-	_, err := m.request(nil, &scheduler.WriteVariable{Session: exec.agent.session, Execution: exec.id.String(), Number: exec.requests,
+	_, err := m.request(nil, &core.WriteVariable{Session: exec.agent.session, Execution: exec.id.String(), Number: exec.requests,
 		Name: "last_statement", Value: state.Value{Data: []byte(quote(filepath.Base(path)))}})
 	return err
 }
@@ -169,7 +172,7 @@ func (m *mesh) recordStatement(exec *execution) error {
 // call identifier as a real agent, so that a node can resume the run.
 func (m *mesh) awaitPayment(exec *execution) error {
 	key := "paid:" + string(m.store.View().Step(exec.id.StepID()).Arguments[0].Data)
-	resp, err := m.request(nil, &scheduler.AwaitEvent{EventCall: scheduler.EventCall{Session: exec.agent.session, Execution: exec.id.String(), Number: 1, Key: key,
+	resp, err := m.request(nil, &calls.AwaitEvent{EventCall: calls.EventCall{Session: exec.agent.session, Execution: exec.id.String(), Number: 1, Key: key,
 		Call: `wait "" "" 1`}})
 	if err != nil {
 		return err

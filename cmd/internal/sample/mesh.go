@@ -20,6 +20,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/storage/blob"
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
 	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // mesh simulates the leader of a mesh in an event loop with a virtual clock. All times are in
@@ -31,10 +32,10 @@ type mesh struct {
 	store      *state.Store
 	random     *rand.Rand
 	now, end   int64
-	wakeAt     int64 // from scheduler.Output.RecheckAt
+	wakeAt     int64 // from core.Output.RecheckAt
 	events     eventQueue
 	eventCount int // number of events scheduled so far
-	soft       scheduler.Soft
+	soft       core.Soft
 	workspace  string
 	agents     map[string]*agent     // by session
 	executions map[string]*execution // by execution
@@ -151,10 +152,10 @@ func (m *mesh) next() (at int64, action func() error) {
 
 // decide runs requests through the scheduler, as a leader does, and delivers the resulting events
 // to the agents.
-func (m *mesh) decide(requests ...scheduler.Request) (responses []scheduler.Response, err error) {
+func (m *mesh) decide(requests ...core.Request) (responses []core.Response, err error) {
 	for more := true; more || len(requests) > 0; {
 		scratch := m.store.Scratch()
-		out := scheduler.Step(scratch, scheduler.Input{Now: m.now, Random: m.random, Soft: m.softState(), Requests: requests})
+		out := scheduler.Step(scratch, core.Input{Now: m.now, Random: m.random, Soft: m.softState(), Requests: requests})
 		for i, r := range out.Replies {
 			if r.Err != nil {
 				return nil, fmt.Errorf("%s: %w", scheduler.Name(requests[i]), r.Err)
@@ -181,7 +182,7 @@ func (m *mesh) decide(requests ...scheduler.Request) (responses []scheduler.Resp
 }
 
 // request submits r on behalf of principal, or of the mesh itself if principal is nil.
-func (m *mesh) request(principal *scheduler.Principal, r scheduler.Request) (scheduler.Response, error) {
+func (m *mesh) request(principal *core.Principal, r core.Request) (core.Response, error) {
 	if principal != nil {
 		r = &scheduler.Authenticated{By: *principal, Request: r}
 	}
@@ -190,19 +191,19 @@ func (m *mesh) request(principal *scheduler.Principal, r scheduler.Request) (sch
 }
 
 // requestAt schedules a call of request.
-func (m *mesh) requestAt(when int64, principal *scheduler.Principal, r scheduler.Request) {
+func (m *mesh) requestAt(when int64, principal *core.Principal, r core.Request) {
 	m.at(when, func() error {
 		_, err := m.request(principal, r)
 		return err
 	})
 }
 
-func firstResponse(responses []scheduler.Response, err error) (scheduler.Response, error) {
+func firstResponse(responses []core.Response, err error) (core.Response, error) {
 	if err == nil && len(responses) == 0 {
 		err = errors.New("the scheduler returned no response")
 	}
 	if err != nil {
-		return scheduler.Response{}, err
+		return core.Response{}, err
 	}
 	return responses[0], nil
 }

@@ -12,7 +12,13 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/code/definition"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/auth"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/deployments"
+	"github.com/coflux-mesh/coflux/scheduler/membership"
+	"github.com/coflux-mesh/coflux/scheduler/schedules"
+	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 )
 
 const (
@@ -47,7 +53,7 @@ func (m *mesh) simulate() error {
 	}{
 		{50 * time.Hour, "score_leads", nil, state.Options{}},
 		{26 * time.Hour, "crawl", []string{`"shop.example"`}, state.Options{}},
-		{outageDuration + 10*time.Minute, "train", []string{"40", "0.003"}, state.Options{Lease: scheduler.MaxLease, Requires: state.Tags{"node": {"lisbon"}}}},
+		{outageDuration + 10*time.Minute, "train", []string{"40", "0.003"}, state.Options{Lease: core.MaxLease, Requires: state.Tags{"node": {"lisbon"}}}},
 		{4 * time.Hour, "embed", []string{`"reviews"`}, state.Options{Durable: true}},
 		{3 * time.Hour, "refund", []string{"94711", "129.9"}, state.Options{}},
 		{2 * time.Hour, "reorder", []string{`"lamp"`}, state.Options{}},
@@ -59,26 +65,26 @@ func (m *mesh) simulate() error {
 	}
 	m.at(m.end-30*hour, func() error {
 		f := findFlow("close_month")
-		resp, err := m.request(&users[2], &scheduler.SubmitRun{RequestID: m.id(), Workspace: m.workspace, Module: f.module, Target: f.name, Arguments: m.arguments(f)})
+		resp, err := m.request(&users[2], &core.SubmitRun{RequestID: m.id(), Workspace: m.workspace, Module: f.module, Target: f.name, Arguments: m.arguments(f)})
 		m.at(m.now+5000, func() error {
-			_, err := m.request(&users[1], &scheduler.Cancel{Workspace: m.workspace, Execution: resp.ExecutionID})
+			_, err := m.request(&users[1], &core.Cancel{Workspace: m.workspace, Execution: resp.ExecutionID})
 			return err
 		})
 		return err
 	})
 	m.at(m.end-outageDuration.Milliseconds(), m.disconnectLisbon)
-	m.requestAt(m.end-9*24*hour, &users[1], &scheduler.PauseSchedule{Workspace: m.workspace, Name: "sales/forecast"})
+	m.requestAt(m.end-9*24*hour, &users[1], &schedules.PauseSchedule{Workspace: m.workspace, Name: "sales/forecast"})
 	m.at(m.end-8*minute, func() error { // still queued at the end
 		f := findFlow("clean_up")
-		_, err := m.request(&users[2], &scheduler.SubmitRun{RequestID: m.id(), Workspace: m.workspace, Module: f.module, Target: f.name, Arguments: m.arguments(f), At: m.end + 20*hour})
+		_, err := m.request(&users[2], &core.SubmitRun{RequestID: m.id(), Workspace: m.workspace, Module: f.module, Target: f.name, Arguments: m.arguments(f), At: m.end + 20*hour})
 		return err
 	})
 	return m.runUntil(m.end)
 }
 
 // setUp simulates the first minute of the mesh, creating its users, nodes, workflows and schedules.
-func (m *mesh) setUp() (users []scheduler.Principal, err error) {
-	created, err := m.request(nil, &scheduler.CreateWorkspace{Project: "default", Name: "default", Ensure: true})
+func (m *mesh) setUp() (users []core.Principal, err error) {
+	created, err := m.request(nil, &workspaces.CreateWorkspace{Project: "default", Name: "default", Ensure: true})
 	if err != nil {
 		return nil, err
 	}
@@ -90,24 +96,24 @@ func (m *mesh) setUp() (users []scheduler.Principal, err error) {
 		resources state.Amounts
 	}{{m.node.NodeID, "rome", 8, nil}, {m.id(), "lisbon", 6, state.Amounts{"gpu": state.AmountUnit}}}
 	for _, n := range nodes {
-		if _, err := m.request(nil, &scheduler.RecordMember{ID: n.id, Name: n.name, Version: version.String(), Schema: maxSchema}); err != nil {
+		if _, err := m.request(nil, &membership.RecordMember{ID: n.id, Name: n.name, Version: version.String(), Schema: maxSchema}); err != nil {
 			return nil, err
 		}
 	}
 	m.now += minute
 	for _, name := range []string{"ann", "joe", "eva", "ci"} {
 		hash := sha256.Sum256([]byte("sample " + name))
-		token, err := m.request(nil, &scheduler.CreateToken{Name: name, Hash: hex.EncodeToString(hash[:]), Role: scheduler.RoleAdmin, Workspaces: []string{scheduler.AllWorkspaces}})
+		token, err := m.request(nil, &auth.CreateToken{Name: name, Hash: hex.EncodeToString(hash[:]), Role: core.RoleAdmin, Workspaces: []string{core.AllWorkspaces}})
 		if err != nil {
 			return nil, err
 		}
-		users = append(users, scheduler.TokenPrincipal(m.store.View().Token(token.TokenID)))
+		users = append(users, core.TokenPrincipal(m.store.View().Token(token.TokenID)))
 	}
 	targets, serves := m.targets()
 	for _, n := range nodes {
 		a := &agent{session: "S" + m.id(), node: n.name, serves: serves}
 		m.agents[a.session] = a
-		if _, err := m.request(nil, &scheduler.OpenSession{Session: a.session, Project: "default", Workspace: "default", Node: n.id, NodeName: n.name, Boot: m.node.Boot,
+		if _, err := m.request(nil, &core.OpenSession{Session: a.session, Project: "default", Workspace: "default", Node: n.id, NodeName: n.name, Boot: m.node.Boot,
 			Slots: n.slots, Targets: targets, Resources: n.resources, Schema: maxSchema}); err != nil {
 			return nil, err
 		}
@@ -145,8 +151,8 @@ func (m *mesh) targets() (targets []state.DeclaredTarget, serves map[state.Class
 }
 
 // manifest returns the workflows of a module, with the schedules and triggers that they declare.
-func (m *mesh) manifest(module string) (scheduler.ModuleManifest, error) {
-	manifest := scheduler.ModuleManifest{Module: module}
+func (m *mesh) manifest(module string) (core.ModuleManifest, error) {
+	manifest := core.ModuleManifest{Module: module}
 	for _, f := range flows {
 		if f.module != module {
 			continue
@@ -179,8 +185,8 @@ func (m *mesh) manifest(module string) (scheduler.ModuleManifest, error) {
 }
 
 // register registers the modules that the nodes serve, and creates the user-defined schedules.
-func (m *mesh) register(user *scheduler.Principal) error {
-	request := &scheduler.RegisterManifests{RequestID: m.id(), Workspace: m.workspace}
+func (m *mesh) register(user *core.Principal) error {
+	request := &deployments.RegisterManifests{RequestID: m.id(), Workspace: m.workspace}
 	for i, f := range flows {
 		if f.module == bank || i > 0 && flows[i-1].module == f.module {
 			continue
@@ -196,7 +202,7 @@ func (m *mesh) register(user *scheduler.Principal) error {
 	}
 	for _, s := range []struct{ name, flow, cron, zone, calendar string }{{"letters-to-read", "audience", "0 9 * * mon,thu", "Europe/Lisbon", "office"}, {"index-de", "build_search", "45 1 * * *", "", ""}} {
 		f := findFlow(s.flow)
-		if _, err := m.request(user, &scheduler.PutSchedule{RequestID: m.id(), Workspace: m.workspace, Name: s.name, Create: true,
+		if _, err := m.request(user, &schedules.PutSchedule{RequestID: m.id(), Workspace: m.workspace, Name: s.name, Create: true,
 			Plan: state.Plan{Module: f.module, Target: f.name, Arguments: m.arguments(f), Cron: s.cron, Zone: s.zone, Calendar: s.calendar}}); err != nil {
 			return err
 		}
@@ -245,17 +251,17 @@ func (m *mesh) workingTime(start int64) int64 {
 }
 
 // submit starts a run. A few runs are later cancelled.
-func (m *mesh) submit(user *scheduler.Principal, f *flow, o state.Options, arguments ...string) error {
+func (m *mesh) submit(user *core.Principal, f *flow, o state.Options, arguments ...string) error {
 	values := m.arguments(f)
 	for i, text := range arguments {
 		values[i].Data = []byte(text)
 	}
-	resp, err := m.request(user, &scheduler.SubmitRun{RequestID: m.id(), Workspace: m.workspace, Module: f.module, Target: f.name, Arguments: values, Options: o})
+	resp, err := m.request(user, &core.SubmitRun{RequestID: m.id(), Workspace: m.workspace, Module: f.module, Target: f.name, Arguments: values, Options: o})
 	if err != nil || len(arguments) > 0 || m.random.IntN(45) > 0 {
 		return err
 	}
 	m.at(m.now+m.random.Int64N(30_000), func() error {
-		_, err := m.request(user, &scheduler.Cancel{Workspace: m.workspace, Execution: resp.ExecutionID})
+		_, err := m.request(user, &core.Cancel{Workspace: m.workspace, Execution: resp.ExecutionID})
 		return err
 	})
 	return nil
@@ -264,9 +270,9 @@ func (m *mesh) submit(user *scheduler.Principal, f *flow, o state.Options, argum
 // respondLater schedules a user's response to a question.
 func (m *mesh) respondLater(input string) {
 	tokens := m.store.View().Tokens()
-	var users []scheduler.Principal
+	var users []core.Principal
 	for t := range tokens {
-		users = append(users, scheduler.TokenPrincipal(t))
+		users = append(users, core.TokenPrincipal(t))
 	}
 	user := users[m.random.IntN(len(users))]
 	wait := 4*minute + m.random.Int64N(3*hour)
@@ -278,12 +284,12 @@ func (m *mesh) respondLater(input string) {
 		if in := m.store.View().Input(id); in == nil || in.Response != nil {
 			return nil
 		}
-		var r scheduler.Request = &scheduler.RespondInput{RequestID: m.id(), Input: input, Value: state.Value{Data: []byte("true")}}
+		var r core.Request = &calls.RespondInput{RequestID: m.id(), Input: input, Value: state.Value{Data: []byte("true")}}
 		switch m.random.IntN(8) {
 		case 0:
-			r = &scheduler.DismissInput{RequestID: m.id(), Input: input}
+			r = &calls.DismissInput{RequestID: m.id(), Input: input}
 		case 1:
-			r = &scheduler.RespondInput{RequestID: m.id(), Input: input, Value: state.Value{Data: []byte("false")}}
+			r = &calls.RespondInput{RequestID: m.id(), Input: input, Value: state.Value{Data: []byte("false")}}
 		}
 		_, err := m.request(&user, r)
 		return err
@@ -303,17 +309,17 @@ func (m *mesh) disconnectLisbon() error {
 			if exec == nil || exec.agent != a || m.store.View().Execution(exec.id).Lease > 0 {
 				continue
 			}
-			if _, err := m.decide(&scheduler.EndLease{Session: a.session, Execution: id, Reason: "no contact with node lisbon for 10 s"}); err != nil {
+			if _, err := m.decide(&core.EndLease{Session: a.session, Execution: id, Reason: "no contact with node lisbon for 10 s"}); err != nil {
 				return err
 			}
 		}
-		if _, err := m.decide(&scheduler.RecordContact{Session: a.session, Silent: 10_000}); err != nil {
+		if _, err := m.decide(&core.RecordContact{Session: a.session, Silent: 10_000}); err != nil {
 			return err
 		}
 	}
 	for member := range m.store.View().Members() {
 		if member.Name == "lisbon" {
-			_, err := m.request(nil, &scheduler.RecordMember{ID: member.ID, Away: true})
+			_, err := m.request(nil, &membership.RecordMember{ID: member.ID, Away: true})
 			return err
 		}
 	}

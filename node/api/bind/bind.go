@@ -14,7 +14,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/node/value/schema"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // ApplyLimits enables the constraints in annotations. They are enforced only for the desk and for
@@ -29,7 +29,7 @@ func ApplyLimits(parameters []apitype.Parameter) {
 // workflow's parameters. target is the name of the workflow.
 func Arguments(target string, parameters []apitype.Parameter, positional []Argument, named map[string]Argument) ([]Argument, error) {
 	refuse := func(field, reason, message string) error {
-		return &apitype.Error{Code: scheduler.CodeBadRequest, Message: message, Hint: "the signature is " + Signature(target, parameters), Details: map[string]string{field: reason}}
+		return &apitype.Error{Code: core.CodeBadRequest, Message: message, Hint: "the signature is " + Signature(target, parameters), Details: map[string]string{field: reason}}
 	}
 	if len(positional) > len(parameters) {
 		return nil, refuse("arguments", "too_many", tooManyArgumentsMessage(target, len(parameters), len(positional)))

@@ -12,7 +12,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/text/truncate"
 	"github.com/coflux-mesh/coflux/node/value/schema"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // validateArgument returns the problem with an argument, such as `x of f must be true or false, not
@@ -59,7 +59,7 @@ func validateArgument(target string, p apitype.Parameter, raw []byte) (string, e
 
 // BusyError returns the refusal for a request that cannot be validated now because of load.
 func BusyError(err error) *apitype.Error {
-	return &apitype.Error{Code: scheduler.CodeOverloaded, Message: err.Error(), Hint: "try again in a second, or use another node"}
+	return &apitype.Error{Code: core.CodeOverloaded, Message: err.Error(), Hint: "try again in a second, or use another node"}
 }
 
 // schemaNode holds the JSON Schema keywords that the Python package writes.

@@ -14,7 +14,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/node/value/schema"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // Limits of a definition.
@@ -26,7 +26,7 @@ const (
 
 // Registration validates a definition and converts it for the scheduler. Equal definitions are
 // encoded to identical bytes.
-func Registration(name string, d apitype.Definition) (w scheduler.WorkflowDefinition, err error) {
+func Registration(name string, d apitype.Definition) (w core.WorkflowDefinition, err error) {
 	d.Parameters, d.WaitFor, d.Requires = apitype.OrEmpty(d.Parameters), apitype.OrEmpty(d.WaitFor), apitype.NormalizeTags(d.Requires)
 	var buf bytes.Buffer
 	encoder := json.NewEncoder(&buf)
@@ -35,12 +35,12 @@ func Registration(name string, d apitype.Definition) (w scheduler.WorkflowDefini
 		return w, err
 	}
 	b := fields.New()
-	w = scheduler.WorkflowDefinition{Name: name, Definition: bytes.TrimSpace(buf.Bytes()), Options: newOptions(b, d)}
+	w = core.WorkflowDefinition{Name: name, Definition: bytes.TrimSpace(buf.Bytes()), Options: newOptions(b, d)}
 	w.Options.Requires = checkTags(b, "requires", d.Requires)
 	if b.Err() != nil {
 		return w, errors.New("its options are invalid: " + b.Message())
 	}
-	if err := scheduler.CheckPriority(w.Options.Priority); err != nil {
+	if err := core.CheckPriority(w.Options.Priority); err != nil {
 		return w, err
 	}
 	if w.Schedule, err = parseSchedule(d.Schedule); err != nil {
@@ -82,7 +82,7 @@ func readDefinition(raw json.RawMessage) (d apitype.Definition, err error) {
 	if d.Instruction != nil {
 		d.Instruction = apitype.OrNil(*d.Instruction)
 	}
-	return d, errors.Join(checkDefinition(d), scheduler.CheckTags(d.Requires))
+	return d, errors.Join(checkDefinition(d), core.CheckTags(d.Requires))
 }
 
 // checkDefinition validates a definition and returns the first error.

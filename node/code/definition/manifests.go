@@ -7,15 +7,15 @@ import (
 	"slices"
 
 	"github.com/coflux-mesh/coflux/node/internal/fields"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // ParseManifests decodes and validates definitions by module and name, and records the first
 // validation error in b.
-func ParseManifests(b *fields.Object, field string) (out []scheduler.ModuleManifest) {
+func ParseManifests(b *fields.Object, field string) (out []core.ModuleManifest) {
 	var manifests map[string]map[string]json.RawMessage
 	b.Field(field, &manifests)
-	refuse := func(subject string, err error) []scheduler.ModuleManifest {
+	refuse := func(subject string, err error) []core.ModuleManifest {
 		b.Reject(field, "invalid", subject+": "+err.Error())
 		return nil
 	}
@@ -23,7 +23,7 @@ func ParseManifests(b *fields.Object, field string) (out []scheduler.ModuleManif
 		if len(module) > fields.MaxName || !fields.ModuleName.MatchString(module) {
 			return refuse("module "+fields.Quote(module), errors.New("the name is not a valid Python module name"))
 		}
-		m := scheduler.ModuleManifest{Module: module}
+		m := core.ModuleManifest{Module: module}
 		for _, name := range slices.Sorted(maps.Keys(manifests[module])) {
 			if len(name) > fields.MaxName || !fields.TargetName.MatchString(name) {
 				return refuse("workflow "+fields.Quote(name), errors.New("the name is not a valid Python function name"))

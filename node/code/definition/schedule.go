@@ -8,7 +8,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/schedules"
 )
 
 // planFields maps the JSON names of schedule options to their fields in state.Plan.
@@ -32,7 +32,7 @@ func ParsePlan(b *fields.Object, o apitype.ScheduleOptions) (p state.Plan, setFi
 	}
 	switch {
 	case !b.Has("catchUp"):
-		p.CatchUp = scheduler.DefaultCatchUp
+		p.CatchUp = schedules.DefaultCatchUp
 	case string(b.Raw("catchUp")) == `"all"`:
 		p.CatchUp = state.CatchUpAll
 	default:
@@ -57,7 +57,7 @@ func parseSchedule(raw json.RawMessage) (*state.Plan, error) {
 	if in.Err() != nil {
 		return nil, errors.New("invalid schedule: " + in.Message())
 	}
-	if _, err := scheduler.ParseTiming(p); err != nil {
+	if _, err := schedules.ParseTiming(p); err != nil {
 		return nil, err
 	}
 	return &p, nil

@@ -10,7 +10,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/api/bind"
 	"github.com/coflux-mesh/coflux/node/apitype"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/schedules"
 )
 
 // Limits of a workflow's list of schedules, which is registered in one log entry.
@@ -20,7 +21,7 @@ const (
 )
 
 // parseScheduleList decodes and validates the list of schedules of the workflow named target.
-func parseScheduleList(target string, d apitype.Definition) (list []scheduler.ListedSchedule, err error) {
+func parseScheduleList(target string, d apitype.Definition) (list []core.ListedSchedule, err error) {
 	if len(d.Schedules) > maxSchedules {
 		return nil, fmt.Errorf("it has %d schedules, more than the maximum of %d: create them with Client.set_schedule() instead", len(d.Schedules), maxSchedules)
 	}
@@ -30,15 +31,15 @@ func parseScheduleList(target string, d apitype.Definition) (list []scheduler.Li
 		if err != nil {
 			return nil, fmt.Errorf("schedule %s: %w", cmp.Or(s.Name, strconv.Itoa(i+1)), err)
 		}
-		if first := positions[s.Suffix()]; first > 0 {
+		if first := positions[schedules.ScheduleSuffix(s)]; first > 0 {
 			return nil, fmt.Errorf("schedules %d and %d are duplicates: remove one, or give them different names", first, i+1)
 		}
-		positions[s.Suffix()], list = i+1, append(list, s)
+		positions[schedules.ScheduleSuffix(s)], list = i+1, append(list, s)
 	}
 	return list, nil
 }
 
-func parseListedSchedule(raw json.RawMessage, target string, parameters []apitype.Parameter) (s scheduler.ListedSchedule, err error) {
+func parseListedSchedule(raw json.RawMessage, target string, parameters []apitype.Parameter) (s core.ListedSchedule, err error) {
 	var entry *struct {
 		Name      string
 		Arguments map[string]json.RawMessage
@@ -47,7 +48,7 @@ func parseListedSchedule(raw json.RawMessage, target string, parameters []apityp
 		return s, errors.New("it must be an object, in which name is a string and arguments is an object")
 	}
 	if entry.Name != "" {
-		if err := scheduler.CheckScheduleName(entry.Name); err != nil {
+		if err := schedules.CheckScheduleName(entry.Name); err != nil {
 			return s, errors.New(err.Message)
 		}
 	}

@@ -10,7 +10,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/node/storage/filescan"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/triggers"
 )
 
 // maxWatched is the maximum number of patterns or workflows in a trigger.
@@ -43,11 +44,11 @@ func ParseSource(raw json.RawMessage) (*state.Source, error) {
 	if _, err := filescan.ParseExclusions(s.Exclude); err != nil {
 		return nil, fmt.Errorf("invalid trigger: %w", err)
 	}
-	if err := scheduler.CheckExpect(&s); err != nil {
+	if err := triggers.CheckExpect(&s); err != nil {
 		return nil, fmt.Errorf("invalid expect= in the trigger: %w", err)
 	}
 	if s.Node != "" {
-		s.Requires = map[string][]string{"node": {scheduler.NodeTag(s.Node)}}
+		s.Requires = map[string][]string{"node": {core.NodeTag(s.Node)}}
 	}
-	return &s, scheduler.CheckTags(s.Requires)
+	return &s, core.CheckTags(s.Requires)
 }

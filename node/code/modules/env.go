@@ -13,7 +13,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/secret/mask"
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/pyexec"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/deployments"
 )
 
 // Every execution gets its variables and secrets from the leader, so what it sees never depends on
@@ -251,11 +252,11 @@ func (d *deploymentSet) redefine(ctx context.Context, deployment *state.Deployme
 		return err, nil
 	}
 	for _, module := range deployment.ServedModules {
-		if !slices.ContainsFunc(modules, func(m scheduler.ModuleManifest) bool { return m.Module == module }) {
-			modules = append(modules, scheduler.ModuleManifest{Module: module})
+		if !slices.ContainsFunc(modules, func(m core.ModuleManifest) bool { return m.Module == module }) {
+			modules = append(modules, core.ModuleManifest{Module: module})
 		}
 	}
-	reply, err := d.mods.Leader.Decide(ctx, &scheduler.RedefineCode{Workspace: deployment.Workspace, Code: deployment.Current().Code, EnvRevision: revision,
+	reply, err := d.mods.Leader.Decide(ctx, &deployments.RedefineCode{Workspace: deployment.Workspace, Code: deployment.Current().Code, EnvRevision: revision,
 		Modules: modules, PauseSchedules: d.mods.PauseSchedules})
 	if err == nil && reply.Err != nil {
 		return reply.Err, nil

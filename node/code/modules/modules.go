@@ -16,7 +16,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/storage/disk"
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/pyexec"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/hashicorp/go-hclog"
 )
 
@@ -56,7 +56,7 @@ type Modules struct {
 	declareMu sync.Mutex // guards the fields below
 	// localModules holds the node's own modules, and registered holds their manifests.
 	localModules pyexec.Discovery
-	registered   []scheduler.ModuleManifest
+	registered   []core.ModuleManifest
 	acked        <-chan struct{}        // closed when the leader has the latest declaration
 	sentOffer    []state.DeclaredTarget // empty until a client has sent code
 	// failedFingerprints holds the fingerprints of files that submissions waited for and that could
@@ -67,7 +67,7 @@ type Modules struct {
 // Leader sends requests to the leader. peers.Router implements it.
 type Leader interface {
 	ReadIndex(ctx context.Context) (uint64, error)
-	Decide(ctx context.Context, req scheduler.Request) (scheduler.Reply, error)
+	Decide(ctx context.Context, req core.Request) (core.Reply, error)
 }
 
 // Blobs reads the blobs of the mesh.

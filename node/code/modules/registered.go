@@ -13,7 +13,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/code/definition"
 	"github.com/coflux-mesh/coflux/node/internal/panics"
 	"github.com/coflux-mesh/coflux/pyexec"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/deployments"
 	"github.com/hashicorp/go-hclog"
 )
 
@@ -47,7 +48,7 @@ func Manifests(d pyexec.Discovery) map[string]map[string]apitype.Definition {
 // manifests returns the manifests to register after a discovery. A module that cannot be imported
 // keeps its existing registration. previous holds the manifests registered since the node started;
 // some of those modules may no longer exist.
-func manifests(d pyexec.Discovery, previous []scheduler.ModuleManifest) (out []scheduler.ModuleManifest, err error) {
+func manifests(d pyexec.Discovery, previous []core.ModuleManifest) (out []core.ModuleManifest, err error) {
 	modules, broken := Manifests(d), map[string]bool{}
 	for _, mod := range d.Modules {
 		broken[mod.Name] = mod.Error != ""
@@ -59,7 +60,7 @@ func manifests(d pyexec.Discovery, previous []scheduler.ModuleManifest) (out []s
 	}
 	var errs []error
 	for _, name := range slices.Sorted(maps.Keys(modules)) {
-		m := scheduler.ModuleManifest{Module: name}
+		m := core.ModuleManifest{Module: name}
 		for _, workflowName := range slices.Sorted(maps.Keys(modules[name])) {
 			w, err := definition.Registration(workflowName, modules[name][workflowName])
 			if err != nil {
@@ -128,7 +129,7 @@ func newDefinition(t pyexec.Target) apitype.Definition {
 // UpdateManifests returns the manifests to register for the workflows that the modules currently
 // define, or nil if there are none. last holds the manifests registered since the node started, and
 // is updated.
-func UpdateManifests(log hclog.Logger, d pyexec.Discovery, last *[]scheduler.ModuleManifest) []scheduler.ModuleManifest {
+func UpdateManifests(log hclog.Logger, d pyexec.Discovery, last *[]core.ModuleManifest) []core.ModuleManifest {
 	all, err := manifests(d, *last)
 	if err != nil {
 		log.Error("some workflows are not registered", "error", err)
@@ -140,7 +141,7 @@ func UpdateManifests(log hclog.Logger, d pyexec.Discovery, last *[]scheduler.Mod
 // MigrateOptions returns the requests that add options to workflows registered in the original
 // format, which stored options only in the definitions. A workflow gets its options anyway when a
 // node registers it, but it may be submitted before that, and some nodes register nothing.
-func MigrateOptions(v *state.View) (requests []scheduler.Request) {
+func MigrateOptions(v *state.View) (requests []core.Request) {
 	type module struct{ workspace, name string }
 	done := map[module]bool{}
 	for row := range v.AllWorkflows() {
@@ -149,11 +150,11 @@ func MigrateOptions(v *state.View) (requests []scheduler.Request) {
 			continue
 		}
 		done[m] = true
-		manifest := scheduler.ModuleManifest{Module: m.name}
+		manifest := core.ModuleManifest{Module: m.name}
 		for other := range v.ModuleWorkflows(m.workspace, m.name) {
 			manifest.Workflows = append(manifest.Workflows, rebuildRegistration(other))
 		}
-		requests = append(requests, &scheduler.RegisterManifests{Workspace: m.workspace, Modules: []scheduler.ModuleManifest{manifest}})
+		requests = append(requests, &deployments.RegisterManifests{Workspace: m.workspace, Modules: []core.ModuleManifest{manifest}})
 	}
 	return requests
 }
@@ -164,10 +165,10 @@ func hasOptions(o state.Options) bool {
 }
 
 // rebuildRegistration reconstructs a stored workflow as it was submitted for registration.
-func rebuildRegistration(row *state.Workflow) scheduler.WorkflowDefinition {
+func rebuildRegistration(row *state.Workflow) core.WorkflowDefinition {
 	var d apitype.Definition
 	if err := json.Unmarshal(row.Definition, &d); err != nil {
-		return scheduler.WorkflowDefinition{Name: row.Name, Definition: row.Definition, Options: row.Options}
+		return core.WorkflowDefinition{Name: row.Name, Definition: row.Definition, Options: row.Options}
 	}
 	w, err := definition.Registration(row.Name, d)
 	if err != nil { // its options were once valid: keep them; the serving node reports the error

@@ -8,7 +8,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/testkit"
 	"github.com/coflux-mesh/coflux/pyexec"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/deployments"
 )
 
 // A definition that causes a panic is refused, and the stack is logged.
@@ -65,7 +65,7 @@ func TestMigrateOptions(t *testing.T) {
 	if len(requests) != 1 {
 		t.Fatalf("%d requests", len(requests))
 	}
-	r := requests[0].(*scheduler.RegisterManifests)
+	r := requests[0].(*deployments.RegisterManifests)
 	if r.Workspace != "W1" || r.Modules[0].Module != "m" || len(r.Modules[0].Workflows) != 2 {
 		t.Fatalf("registered %+v", r)
 	}

@@ -15,11 +15,11 @@ import (
 	"github.com/coflux-mesh/coflux/node/code/environment"
 	"github.com/coflux-mesh/coflux/node/mesh/gossip"
 	"github.com/coflux-mesh/coflux/pyexec"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // TryCode implements api.Modules.
-func (mods *Modules) TryCode(ctx context.Context, workspace *state.Workspace, code apitype.DeploymentCode) (modules []scheduler.ModuleManifest, size int64, release func(), err error) {
+func (mods *Modules) TryCode(ctx context.Context, workspace *state.Workspace, code apitype.DeploymentCode) (modules []core.ModuleManifest, size int64, release func(), err error) {
 	if err := mods.checkCanServe(workspace, code.Environment); err != nil {
 		return nil, 0, nil, err
 	}
@@ -127,7 +127,7 @@ func (mods *Modules) workspaceNodes(workspace *state.Workspace) iter.Seq2[gossip
 }
 
 // deployableManifests returns the manifests of the modules in which tasks and workflows were found.
-func deployableManifests(d pyexec.Discovery) ([]scheduler.ModuleManifest, error) {
+func deployableManifests(d pyexec.Discovery) ([]core.ModuleManifest, error) {
 	var undecorated []string
 	for _, m := range d.Modules {
 		if len(m.Refused) > 0 {
@@ -143,12 +143,12 @@ func deployableManifests(d pyexec.Discovery) ([]scheduler.ModuleManifest, error)
 		return nil, &apitype.Error{Code: apitype.CodeImportFailed, Message: err.Error()}
 	}
 	// The module of our own setup function is the entry module of many projects, so none may claim it.
-	modules = slices.DeleteFunc(modules, func(m scheduler.ModuleManifest) bool {
+	modules = slices.DeleteFunc(modules, func(m core.ModuleManifest) bool {
 		return strings.HasPrefix(m.Module, "coflux.") && len(m.Workflows) == 0
 	})
 	for _, t := range DeclaredTargets(d) {
-		if !slices.ContainsFunc(modules, func(m scheduler.ModuleManifest) bool { return m.Module == t.Module }) {
-			modules = append(modules, scheduler.ModuleManifest{Module: t.Module})
+		if !slices.ContainsFunc(modules, func(m core.ModuleManifest) bool { return m.Module == t.Module }) {
+			modules = append(modules, core.ModuleManifest{Module: t.Module})
 		}
 	}
 	return modules, nil

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/node/apitype"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/holidays"
 )
 
@@ -77,10 +77,10 @@ func TestDuplicatedConstantsMatch(t *testing.T) {
 	if year := typeFields(reflect.TypeFor[apitype.CalendarsQuery]())[0]; year.min != holidays.FirstYear {
 		t.Errorf("the range of CalendarsQuery.Year starts at %d, want %d", year.min, holidays.FirstYear)
 	}
-	if !WorkerID.MatchString(scheduler.WorkerPrefix + "a1") {
-		t.Errorf("WorkerID does not match the prefix %q", scheduler.WorkerPrefix)
+	if !WorkerID.MatchString(core.WorkerPrefix + "a1") {
+		t.Errorf("WorkerID does not match the prefix %q", core.WorkerPrefix)
 	}
-	if apitype.CodeBadRequest != scheduler.CodeBadRequest {
+	if apitype.CodeBadRequest != core.CodeBadRequest {
 		t.Error("the two CodeBadRequest constants differ")
 	}
 }

@@ -14,7 +14,8 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/transport"
 	"github.com/coflux-mesh/coflux/consensus/trust"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/auth"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/hashicorp/go-hclog"
 )
 
@@ -22,14 +23,14 @@ import (
 // connection takes a slot only once its request has arrived.
 type JoinServer struct {
 	ring    *Ring
-	decide  func(context.Context, scheduler.Request) (scheduler.Reply, error)
+	decide  func(context.Context, core.Request) (core.Reply, error)
 	log     hclog.Logger
 	slots   chan struct{}
 	mu      sync.Mutex
 	waiting []net.Conn // connections without a request yet, oldest first
 }
 
-func NewJoinServer(ring *Ring, decide func(context.Context, scheduler.Request) (scheduler.Reply, error), log hclog.Logger) *JoinServer {
+func NewJoinServer(ring *Ring, decide func(context.Context, core.Request) (core.Reply, error), log hclog.Logger) *JoinServer {
 	return &JoinServer{ring: ring, decide: decide, log: log, slots: make(chan struct{}, maxConcurrentJoins)}
 }
 
@@ -97,11 +98,11 @@ func (s *JoinServer) handleJoin(ctx context.Context, request joinRequest) joinRe
 		return joinResponse{Refused: "the mesh secret has been rotated since the join token was created"}
 	}
 	machineHash := sha256.Sum256(machine[:])
-	reply, err := s.decide(ctx, &scheduler.UseJoinToken{Hash: token.Hash(), Machine: hex.EncodeToString(machineHash[:])})
+	reply, err := s.decide(ctx, &auth.UseJoinToken{Hash: token.Hash(), Machine: hex.EncodeToString(machineHash[:])})
 	switch {
 	case err != nil:
 		return joinResponse{RetryReason: err.Error()}
-	case reply.Err != nil && (reply.Err.Code == scheduler.CodeNotFound || reply.Err.Code == scheduler.CodeExpired):
+	case reply.Err != nil && (reply.Err.Code == core.CodeNotFound || reply.Err.Code == core.CodeExpired):
 		return joinResponse{Refused: reply.Err.Message}
 	case reply.Err != nil:
 		return joinResponse{RetryReason: reply.Err.Message}

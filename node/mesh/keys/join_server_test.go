@@ -12,7 +12,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/transport"
 	"github.com/coflux-mesh/coflux/consensus/trust"
 	"github.com/coflux-mesh/coflux/node/testkit"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/auth"
 	"github.com/hashicorp/go-hclog"
 )
 
@@ -26,7 +26,7 @@ func startJoinServer(t *testing.T, secret transport.Secret) (server *JoinServer,
 	}
 	store, _ := testkit.Store(t)
 	token = trust.NewToken(trust.JoinPrefix, ring.Fingerprint())
-	testkit.Decide(t, store, time.Now(), &scheduler.CreateJoinToken{Hash: token.Hash(), Uses: 1, For: 60_000})
+	testkit.Decide(t, store, time.Now(), &auth.CreateJoinToken{Hash: token.Hash(), Uses: 1, For: 60_000})
 	server = NewJoinServer(ring, testkit.Decider(store), hclog.NewNullLogger())
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

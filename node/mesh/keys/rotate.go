@@ -15,7 +15,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/internal/clock"
 	"github.com/coflux-mesh/coflux/node/mesh/peers"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/auth"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/hashicorp/go-hclog"
 	"golang.org/x/sync/errgroup"
 )
@@ -95,7 +96,7 @@ func (rot *Rotator) sendStep(ctx context.Context, id string, s *transport.Secret
 // secret, and Rotate returns the new one.
 func (rot *Rotator) Rotate(ctx context.Context) (firstToken string, err error) {
 	if rot.Loopback && sharesUserSecret(rot.Current(), userSecretDirs()) {
-		return "", &apitype.Error{Code: scheduler.CodeBadRequest, Message: "the nodes of this mesh are on loopback and use their user's secret, which other users cannot access"}
+		return "", &apitype.Error{Code: core.CodeBadRequest, Message: "the nodes of this mesh are on loopback and use their user's secret, which other users cannot access"}
 	}
 	ctx, cancel := context.WithTimeout(ctx, rotationTimeout)
 	defer cancel()
@@ -165,7 +166,7 @@ func (rot *Rotator) forEachNode(ctx context.Context, call func(ctx context.Conte
 	}
 	if len(offline) > 0 {
 		slices.Sort(offline)
-		return &apitype.Error{Code: scheduler.CodeUnavailable, Message: fmt.Sprintf("every node must receive the new secret, but these nodes are offline: %s", strings.Join(offline, ", ")),
+		return &apitype.Error{Code: core.CodeUnavailable, Message: fmt.Sprintf("every node must receive the new secret, but these nodes are offline: %s", strings.Join(offline, ", ")),
 			Hint: "start them, or remove them with 'coflux nodes remove'; then try again"}
 	}
 	g, ctx := errgroup.WithContext(ctx)
@@ -181,13 +182,13 @@ func incompleteRotationError(err error) error {
 	if err == nil {
 		return nil
 	}
-	return &apitype.Error{Code: scheduler.CodeUnavailable, Message: "a node did not accept the new secret: " + err.Error(), Hint: "the mesh keeps working; run the rotation again to finish it"}
+	return &apitype.Error{Code: core.CodeUnavailable, Message: "a node did not accept the new secret: " + err.Error(), Hint: "the mesh keeps working; run the rotation again to finish it"}
 }
 
 // replaceFirstToken revokes the first tokens of earlier secrets. If there were any, it creates and
 // returns the first token of the current secret.
 func (rot *Rotator) replaceFirstToken(ctx context.Context) (string, error) {
-	submit := func(r scheduler.Request) error {
+	submit := func(r core.Request) error {
 		reply, err := rot.Router.Decide(ctx, r)
 		if err == nil && reply.Err != nil {
 			err = reply.Err
@@ -202,7 +203,7 @@ func (rot *Rotator) replaceFirstToken(ctx context.Context) (string, error) {
 		}
 		if row := rot.Store.View().TokenByHash(token.Hash()); row != nil {
 			revoked = true
-			if err := submit(&scheduler.RevokeToken{Token: row.ID}); err != nil {
+			if err := submit(&auth.RevokeToken{Token: row.ID}); err != nil {
 				return "", err
 			}
 		}

@@ -8,7 +8,8 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/transport"
 	"github.com/coflux-mesh/coflux/consensus/trust"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/auth"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // adminKey is the purpose label of the key that signs the tokens returned by AdminToken.
@@ -50,6 +51,6 @@ func FirstToken(secret transport.Secret) (trust.Token, error) {
 }
 
 // FirstTokenRequest returns the request that registers the first token for use by clients.
-func FirstTokenRequest(t trust.Token) scheduler.Request {
-	return &scheduler.CreateToken{Name: "first", Hash: t.Hash(), Role: scheduler.RoleAdmin, Workspaces: []string{scheduler.AllWorkspaces}}
+func FirstTokenRequest(t trust.Token) core.Request {
+	return &auth.CreateToken{Name: "first", Hash: t.Hash(), Role: core.RoleAdmin, Workspaces: []string{core.AllWorkspaces}}
 }

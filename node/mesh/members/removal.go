@@ -18,7 +18,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/mesh/peers"
 	"github.com/coflux-mesh/coflux/node/storage/blob"
 	"github.com/coflux-mesh/coflux/node/storage/blob/maintenance"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/membership"
 )
 
 const (
@@ -120,7 +121,7 @@ func (rm *Removal) Run(ctx context.Context) {
 					continue
 				}
 				reasons[id] = "the other nodes are being notified"
-				_ = l.Enqueue(&scheduler.RemoveMember{ID: id, Retired: true}, false, func(r scheduler.Reply, err error) {
+				_ = l.Enqueue(&membership.RemoveMember{ID: id, Retired: true}, false, func(r core.Reply, err error) {
 					if err == nil && r.Err == nil {
 						rm.Log.Info("removed a node from the mesh", "node", rm.Name(id), "id", id)
 					}

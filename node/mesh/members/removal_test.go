@@ -8,7 +8,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/mesh/gossip"
 	"github.com/coflux-mesh/coflux/node/testkit"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/membership"
 )
 
 // The scan for values that only a dead node has does not run on every iteration. Its result
@@ -60,6 +60,6 @@ func TestAwaitedMembers(t *testing.T) {
 	check("the node has gone down again", update("a", "b"), "c")
 	now = now.Add(unreachableAfter)
 	update("a", "b")
-	testkit.Decide(t, store, now, &scheduler.RemoveMember{ID: "c"})
+	testkit.Decide(t, store, now, &membership.RemoveMember{ID: "c"})
 	check("node was removed", update("a", "b"))
 }

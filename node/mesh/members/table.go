@@ -8,13 +8,14 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/leader"
 	"github.com/coflux-mesh/coflux/node/mesh/gossip"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/membership"
 	"github.com/hashicorp/go-hclog"
 )
 
 // unreachableAfter is how long a node must be unreachable before the member table marks it as
 // offline. A restart takes less time.
-const unreachableAfter = scheduler.UnreachableAfter * time.Millisecond
+const unreachableAfter = membership.UnreachableAfter * time.Millisecond
 
 // Table is a node's view of mesh membership. Gossip determines which nodes are alive, Raft
 // determines which of them vote, and the replicated state records which belong to the mesh.
@@ -76,7 +77,7 @@ func (t *Table) ReplaceID(oldID, newID string) {
 	if l == nil || t.Store.View().Member(oldID) == nil {
 		return
 	}
-	_ = l.Enqueue(&scheduler.RemoveMember{ID: oldID}, false, func(r scheduler.Reply, err error) {
+	_ = l.Enqueue(&membership.RemoveMember{ID: oldID}, false, func(r core.Reply, err error) {
 		if err == nil && r.Err == nil {
 			t.Log.Info("permanently retired a node ID", "id", oldID, "node", newID)
 		}
@@ -122,17 +123,17 @@ func (t *Table) Reconcile(missingSince map[string]time.Time) {
 		return
 	}
 	requests := append(t.PendingUpdates(), offlineUpdates(t.Store.View(), t.Gossip.Alive(), missingSince, time.Now())...)
-	if scheduler.SchemaDue(t.Store.View(), l.LogTime()) > 0 {
-		requests = append(requests, &scheduler.RaiseSchema{})
+	if core.SchemaDue(t.Store.View(), l.LogTime()) > 0 {
+		requests = append(requests, &core.RaiseSchema{})
 	}
 	for _, r := range requests {
-		_ = l.Enqueue(r, false, func(scheduler.Reply, error) {})
+		_ = l.Enqueue(r, false, func(core.Reply, error) {})
 	}
 }
 
 // PendingUpdates returns requests that record the nodes of the mesh that are known to gossip but
 // not to the member table.
-func (t *Table) PendingUpdates() []scheduler.Request {
+func (t *Table) PendingUpdates() []core.Request {
 	cluster, servers := t.Host.ClusterID(), t.Host.Servers()
 	members := slices.DeleteFunc(t.Gossip.Members(), func(m gossip.Member) bool {
 		return m.ClusterID != cluster && !slices.ContainsFunc(servers, func(s consensus.Server) bool { return s.ID == m.ID })
@@ -140,14 +141,14 @@ func (t *Table) PendingUpdates() []scheduler.Request {
 	return memberUpdates(t.Store.View(), members)
 }
 
-func memberUpdates(v *state.View, members []gossip.Member) (requests []scheduler.Request) {
+func memberUpdates(v *state.View, members []gossip.Member) (requests []core.Request) {
 	for _, m := range members {
 		row := v.Member(m.ID)
 		if m.State == gossip.Gone || m.Name == "" || row != nil && row.Removed {
 			continue
 		}
 		if row == nil || row.Name != m.Name || row.Version != m.Version || row.Schema != m.Schema || row.MemoryLimit != m.MemoryLimit || row.UnreachableSince > 0 {
-			requests = append(requests, &scheduler.RecordMember{ID: m.ID, Name: m.Name, Version: m.Version, Schema: m.Schema, MemoryLimit: m.MemoryLimit})
+			requests = append(requests, &membership.RecordMember{ID: m.ID, Name: m.Name, Version: m.Version, Schema: m.Schema, MemoryLimit: m.MemoryLimit})
 		}
 	}
 	return requests
@@ -155,7 +156,7 @@ func memberUpdates(v *state.View, members []gossip.Member) (requests []scheduler
 
 // offlineUpdates returns requests for the members that have been unreachable for unreachableAfter
 // but are not yet marked as offline in the member table.
-func offlineUpdates(v *state.View, alive []string, missingSince map[string]time.Time, now time.Time) (requests []scheduler.Request) {
+func offlineUpdates(v *state.View, alive []string, missingSince map[string]time.Time, now time.Time) (requests []core.Request) {
 	for row := range v.Members() {
 		switch {
 		case slices.Contains(alive, row.ID):
@@ -164,7 +165,7 @@ func offlineUpdates(v *state.View, alive []string, missingSince map[string]time.
 		case missingSince[row.ID].IsZero():
 			missingSince[row.ID] = now
 		case now.Sub(missingSince[row.ID]) >= unreachableAfter:
-			requests = append(requests, &scheduler.RecordMember{ID: row.ID, Away: true})
+			requests = append(requests, &membership.RecordMember{ID: row.ID, Away: true})
 		}
 	}
 	return requests

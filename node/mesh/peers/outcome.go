@@ -6,17 +6,17 @@ import (
 
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/leader"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // SendFunc sends a request once to the leader with the given ID.
-type SendFunc func(ctx context.Context, id string, self bool) (scheduler.Reply, error)
+type SendFunc func(ctx context.Context, id string, self bool) (core.Reply, error)
 
 // DecideWith calls send until a leader responds. If the request fails but may be applied anyway, the
 // error is an [apitype.UnknownOutcomeError]. That includes a refusal after an attempt without a
 // reply, because the refusal does not undo that attempt.
-func (r *Router) DecideWith(ctx context.Context, send SendFunc) (scheduler.Reply, error) {
-	var reply scheduler.Reply
+func (r *Router) DecideWith(ctx context.Context, send SendFunc) (core.Reply, error) {
+	var reply core.Reply
 	unknown := false
 	err := r.retryOnLeader(ctx, func(ctx context.Context, id string, self bool) (err error) {
 		reply, err = send(ctx, id, self)
@@ -24,14 +24,14 @@ func (r *Router) DecideWith(ctx context.Context, send SendFunc) (scheduler.Reply
 		unknown = unknown || err != nil && !errors.Is(err, leader.ErrOverloaded)
 		return err
 	})
-	if reply.Err != nil && reply.Err.Code == scheduler.CodeUpgradeNeeded {
-		reply.Err = scheduler.WithActualVersions(r.Store.View(), reply.Err)
+	if reply.Err != nil && reply.Err.Code == core.CodeUpgradeNeeded {
+		reply.Err = core.WithActualVersions(r.Store.View(), reply.Err)
 	}
 	switch {
 	case unknown && err != nil:
-		return scheduler.Reply{}, &apitype.UnknownOutcomeError{Err: err}
+		return core.Reply{}, &apitype.UnknownOutcomeError{Err: err}
 	case unknown && reply.Err != nil:
-		return scheduler.Reply{}, &apitype.UnknownOutcomeError{Err: reply.Err}
+		return core.Reply{}, &apitype.UnknownOutcomeError{Err: reply.Err}
 	}
 	return reply, err
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/leader"
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/hashicorp/go-hclog"
 )
 
@@ -45,14 +46,14 @@ type Router struct {
 
 // Decide submits a request and waits for the reply. It retries until a leader responds; the
 // scheduler deduplicates retries. Its errors are those of DecideWith.
-func (r *Router) Decide(ctx context.Context, req scheduler.Request) (scheduler.Reply, error) {
+func (r *Router) Decide(ctx context.Context, req core.Request) (core.Reply, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	body, err := scheduler.EncodeRequest(req)
 	if err != nil {
-		return scheduler.Reply{}, err
+		return core.Reply{}, err
 	}
-	return r.DecideWith(ctx, func(ctx context.Context, id string, self bool) (reply scheduler.Reply, err error) {
+	return r.DecideWith(ctx, func(ctx context.Context, id string, self bool) (reply core.Reply, err error) {
 		if self {
 			return r.Local.Decide(ctx, req)
 		}

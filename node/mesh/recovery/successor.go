@@ -6,6 +6,8 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/membership"
 )
 
 // beginSuccessor converts a lost mesh's state into its successor's initial state, before the
@@ -14,17 +16,17 @@ import (
 // restored only for inspection would rerun last night's jobs.
 func beginSuccessor(tables *state.Store, reason string) error {
 	view := tables.View()
-	var requests []scheduler.Request
+	var requests []core.Request
 	for s := range view.Sessions() {
-		requests = append(requests, &scheduler.LoseSession{Session: s.ID, Reason: reason})
+		requests = append(requests, &core.LoseSession{Session: s.ID, Reason: reason})
 	}
 	for m := range view.Members() {
-		requests = append(requests, &scheduler.RemoveMember{ID: m.ID})
+		requests = append(requests, &membership.RemoveMember{ID: m.ID})
 	}
-	requests = append(requests, &scheduler.PutSetting{Name: state.SettingPaused, Value: 1})
+	requests = append(requests, &core.PutSetting{Name: state.SettingPaused, Value: 1})
 	for len(requests) > 0 {
 		scratch, now := tables.Scratch(), tables.View().Time()
-		out := scheduler.Step(scratch, scheduler.Input{Now: now, Random: rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64())), Requests: requests})
+		out := scheduler.Step(scratch, core.Input{Now: now, Random: rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64())), Requests: requests})
 		for _, reply := range out.Replies {
 			if reply.Err != nil {
 				return reply.Err

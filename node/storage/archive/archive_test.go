@@ -13,6 +13,9 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/storage/blob"
 	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/packs"
+	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 	"github.com/google/go-cmp/cmp"
 	"github.com/hashicorp/go-hclog"
 	"github.com/oklog/ulid/v2"
@@ -26,7 +29,7 @@ type archiveFixture struct {
 	archiver  *Archiver
 	workspace string
 	random    *rand.Rand
-	soft      scheduler.Soft
+	soft      core.Soft
 }
 
 func newArchiveFixture(t *testing.T) *archiveFixture {
@@ -39,16 +42,16 @@ func newArchiveFixture(t *testing.T) *archiveFixture {
 	start := time.Now()
 	k.archiver = NewArchiver(t.Context(), Config{Reader: NewReader(local, t.TempDir()), State: k.store, Do: k.decide, DoIf: k.decideIf, LogTime: func() int64 { return time.Now().UnixMilli() },
 		Clock: func() time.Duration { return time.Since(start) }, Logger: hclog.NewNullLogger()})
-	k.workspace = k.do(&scheduler.CreateWorkspace{Project: "default", Name: "default", Ensure: true}).WorkspaceID
+	k.workspace = k.do(&workspaces.CreateWorkspace{Project: "default", Name: "default", Ensure: true}).WorkspaceID
 	return k
 }
 
 // decide simulates the leader.
-func (k *archiveFixture) decide(_ context.Context, r scheduler.Request) (scheduler.Reply, error) {
-	var reply scheduler.Reply
-	for requests := []scheduler.Request{r}; ; requests = nil {
+func (k *archiveFixture) decide(_ context.Context, r core.Request) (core.Reply, error) {
+	var reply core.Reply
+	for requests := []core.Request{r}; ; requests = nil {
 		scratch := k.store.Scratch()
-		out := scheduler.Step(scratch, scheduler.Input{Now: k.archiver.LogTime(), Random: k.random, Soft: k.soft, Requests: requests})
+		out := scheduler.Step(scratch, core.Input{Now: k.archiver.LogTime(), Random: k.random, Soft: k.soft, Requests: requests})
 		if !scratch.Empty() {
 			data, err := scratch.Entry(k.archiver.LogTime()).Encode()
 			if err == nil {
@@ -67,7 +70,7 @@ func (k *archiveFixture) decide(_ context.Context, r scheduler.Request) (schedul
 	}
 }
 
-func (k *archiveFixture) do(r scheduler.Request) scheduler.Response {
+func (k *archiveFixture) do(r core.Request) core.Response {
 	k.Helper()
 	reply, err := k.decide(k.Context(), r)
 	if err != nil || reply.Err != nil {
@@ -81,8 +84,8 @@ func (k *archiveFixture) do(r scheduler.Request) scheduler.Response {
 func (k *archiveFixture) createFinishedRuns(target string, n int) (runs []string) {
 	k.Helper()
 	for range n {
-		a := k.do(&scheduler.SubmitRun{RequestID: ulid.Make().String(), Workspace: k.workspace, Module: "m", Target: target})
-		k.do(&scheduler.Cancel{Workspace: k.workspace, Execution: a.ExecutionID})
+		a := k.do(&core.SubmitRun{RequestID: ulid.Make().String(), Workspace: k.workspace, Module: "m", Target: target})
+		k.do(&core.Cancel{Workspace: k.workspace, Execution: a.ExecutionID})
 		runs = append(runs, a.RunID)
 	}
 	return runs
@@ -159,8 +162,8 @@ func TestSmallFilesAreMerged(t *testing.T) {
 	if err := k.archiver.merge(k.Context()); err != nil || k.countFiles() != 1 {
 		t.Fatalf("%d files: %v", k.countFiles(), err)
 	}
-	rerun := &scheduler.RerunStep{RequestID: ulid.Make().String(), Workspace: k.workspace, Step: a[0] + ":1"}
-	if reply, err := k.decide(k.Context(), rerun); err != nil || reply.Err == nil || reply.Err.Code != scheduler.CodePacked {
+	rerun := &core.RerunStep{RequestID: ulid.Make().String(), Workspace: k.workspace, Step: a[0] + ":1"}
+	if reply, err := k.decide(k.Context(), rerun); err != nil || reply.Err == nil || reply.Err.Code != core.CodePacked {
 		t.Fatalf("%+v %v", reply, err)
 	}
 	restored := make(chan error)
@@ -201,7 +204,7 @@ func TestRetentionKeepsNewestRuns(t *testing.T) {
 	k.archive(slices.Concat(a[2:], b[2:])...)
 	retain := func(name, workflow string, value int64) {
 		t.Helper()
-		k.do(&scheduler.PutSetting{Name: state.ScopedName(name, k.workspace, workflow), Value: value})
+		k.do(&core.PutSetting{Name: state.ScopedName(name, k.workspace, workflow), Value: value})
 		if err := k.archiver.applyRetention(k.Context()); err != nil {
 			t.Fatal(err)
 		}
@@ -219,8 +222,8 @@ func TestRetentionKeepsNewestRuns(t *testing.T) {
 	if got := k.listArchived(""); len(got) != 0 || len(remaining) < 3 {
 		t.Errorf("want nothing kept, got %v", got)
 	}
-	reply, err := k.decide(k.Context(), &scheduler.RerunStep{RequestID: ulid.Make().String(), Workspace: k.workspace, Step: a[0] + ":1"})
-	if err != nil || reply.Err == nil || reply.Err.Code != scheduler.CodeNotFound {
+	reply, err := k.decide(k.Context(), &core.RerunStep{RequestID: ulid.Make().String(), Workspace: k.workspace, Step: a[0] + ":1"})
+	if err != nil || reply.Err == nil || reply.Err.Code != core.CodeNotFound {
 		t.Errorf("a removed run: %+v %v", reply, err)
 	}
 }
@@ -240,9 +243,9 @@ func TestNothingIsRestoredAfterTermEnds(t *testing.T) {
 // startExecution starts an execution in session S and returns its ID.
 func (k *archiveFixture) startExecution() string {
 	k.Helper()
-	k.do(&scheduler.OpenSession{Session: "S", Project: "default", Workspace: "default", Node: "n", Boot: "1", Slots: 1})
-	k.soft.Sessions = map[string]scheduler.SoftSession{"S": {Serves: map[state.Class]bool{{Workspace: k.workspace, Module: "m", Target: "t", Type: state.TypeWorkflow}: true}}}
-	return k.do(&scheduler.SubmitRun{RequestID: ulid.Make().String(), Workspace: k.workspace, Module: "m", Target: "t"}).ExecutionID
+	k.do(&core.OpenSession{Session: "S", Project: "default", Workspace: "default", Node: "n", Boot: "1", Slots: 1})
+	k.soft.Sessions = map[string]core.SoftSession{"S": {Serves: map[state.Class]bool{{Workspace: k.workspace, Module: "m", Target: "t", Type: state.TypeWorkflow}: true}}}
+	return k.do(&core.SubmitRun{RequestID: ulid.Make().String(), Workspace: k.workspace, Module: "m", Target: "t"}).ExecutionID
 }
 
 func (k *archiveFixture) merge() {
@@ -270,13 +273,13 @@ func TestEvictionKeepsUpWithALargeRun(t *testing.T) {
 	t.Parallel()
 	k := newArchiveFixture(t)
 	k.archiver.MaxCachedResults = 10
-	run := scheduler.PackedRun{ID: k.createFinishedRuns("t", 1)[0]}
+	run := packs.PackedRun{ID: k.createFinishedRuns("t", 1)[0]}
 	_, run.Digest, _ = state.EncodeRun(k.store.View(), run.ID)
 	for i := range 3 * maxRequestRows {
-		run.Kept = append(run.Kept, scheduler.PackedCacheEntry{Workspace: k.workspace, Key: fmt.Sprint(i), Execution: fmt.Sprintf("%s:%d:1", run.ID, i+1)})
+		run.Kept = append(run.Kept, packs.PackedCacheEntry{Workspace: k.workspace, Key: fmt.Sprint(i), Execution: fmt.Sprintf("%s:%d:1", run.ID, i+1)})
 	}
-	request := scheduler.PackRuns{File: scheduler.PackFile{ID: "P"}, Workspace: k.workspace, Before: k.archiver.LogTime()}
-	_, err := k.archiver.submit(t.Context(), request, []scheduler.PackedRun{run}, []int{1})
+	request := packs.PackRuns{File: packs.PackFile{ID: "P"}, Workspace: k.workspace, Before: k.archiver.LogTime()}
+	_, err := k.archiver.submit(t.Context(), request, []packs.PackedRun{run}, []int{1})
 	if n := k.store.View().RowCount(state.TableCachedValues); n != 10 || err != nil {
 		t.Errorf("%d cached results: %v", n, err)
 	}

@@ -12,7 +12,10 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/internal/clock"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/packs"
+	"github.com/coflux-mesh/coflux/scheduler/quotas"
+	"github.com/coflux-mesh/coflux/scheduler/repair"
 	"github.com/hashicorp/go-hclog"
 	"github.com/oklog/ulid/v2"
 )
@@ -45,10 +48,10 @@ type Config struct {
 	Reader *Reader
 	State  *state.Store
 	// Do submits a request and waits for the reply.
-	Do func(context.Context, scheduler.Request) (scheduler.Reply, error)
+	Do func(context.Context, core.Request) (core.Reply, error)
 	// DoIf is like Do, but first calls check with the state on which the request will be decided. If
 	// check returns an error, so does DoIf.
-	DoIf func(ctx context.Context, r scheduler.Request, check func(*state.View) error) (scheduler.Reply, error)
+	DoIf func(ctx context.Context, r core.Request, check func(*state.View) error) (core.Reply, error)
 	// LogTime returns the current log time in milliseconds. Clock returns the time since the
 	// machine booted.
 	LogTime func() int64
@@ -114,7 +117,7 @@ func (p *Archiver) try(warning string, fn func(context.Context) error) {
 func (p *Archiver) Round(ctx context.Context) (more bool, err error) {
 	v := p.State.View()
 	archiveAfter := v.Setting(state.SettingArchiveAfter, defaultArchiveAfter)
-	if scheduler.StateMemoryOf(v).Exceeds(earlyArchivePercent) {
+	if quotas.StateMemoryOf(v).Exceeds(earlyArchivePercent) {
 		archiveAfter = MinArchiveAge
 	}
 	cutoff := p.LogTime() - archiveAfter
@@ -188,7 +191,7 @@ func (p *Archiver) archivableRuns(v *state.View, runs []readyRun, cutoff int64) 
 	for changed := true; changed; {
 		changed = false
 		for id := range candidates {
-			if !scheduler.Packable(v, id, cutoff, candidates) {
+			if !packs.Packable(v, id, cutoff, candidates) {
 				delete(candidates, id)
 				changed = true
 				p.blocked[id] = p.LogTime() + recheckDelay
@@ -218,8 +221,8 @@ func timeSortKey(ms int64) string {
 // the tables. done is false if no run was removed.
 func (p *Archiver) archive(ctx context.Context, v *state.View, workspace string, cutoff int64, runs []readyRun) (done bool, err error) {
 	w := NewWriter(p.Reader.References)
-	request := scheduler.PackRuns{Workspace: workspace, Before: cutoff}
-	var packed []scheduler.PackedRun
+	request := packs.PackRuns{Workspace: workspace, Before: cutoff}
+	var packed []packs.PackedRun
 	var sizes []int
 	for _, r := range runs {
 		rows, digest, err := state.EncodeRun(v, r.id)
@@ -229,7 +232,7 @@ func (p *Archiver) archive(ctx context.Context, v *state.View, workspace string,
 		if err != nil {
 			return false, err
 		}
-		packed, sizes = append(packed, scheduler.PackedRun{ID: r.id, Digest: digest, Kept: p.cacheableResults(ctx, v, r.id)}), append(sizes, len(rows))
+		packed, sizes = append(packed, packs.PackedRun{ID: r.id, Digest: digest, Kept: p.cacheableResults(ctx, v, r.id)}), append(sizes, len(rows))
 		if w.bytes > maxFileBytes {
 			break
 		}
@@ -241,7 +244,7 @@ func (p *Archiver) archive(ctx context.Context, v *state.View, workspace string,
 }
 
 // submit removes runs from the tables in batches. It skips runs that have changed in the meantime.
-func (p *Archiver) submit(ctx context.Context, request scheduler.PackRuns, packed []scheduler.PackedRun, sizes []int) (done bool, err error) {
+func (p *Archiver) submit(ctx context.Context, request packs.PackRuns, packed []packs.PackedRun, sizes []int) (done bool, err error) {
 	for from := 0; from < len(packed); {
 		to, rows := from, 0
 		for to < len(packed) && (to == from || to-from < maxRequestRuns && rows+sizes[to] <= maxRequestRows) {
@@ -281,7 +284,7 @@ func (p *Archiver) submit(ctx context.Context, request scheduler.PackRuns, packe
 // workspace.
 func summarize(v *state.View, run *state.Run) Summary {
 	s := Summary{Run: run.ID, Module: run.Module, Target: run.Target, CreatedAt: run.CreatedAt, Steps: run.Steps, Costs: RunCosts(v, run.ID), Owner: RunOwner(v, run)}
-	if root, last := scheduler.LatestRoot(v, run); last != nil && last.Result != nil {
+	if root, last := repair.LatestRoot(v, run); last != nil && last.Result != nil {
 		s.CompletedAt, s.Outcome = last.CompletedAt, last.Result.Type.String()
 		s.RunPreview, s.Job = NewRunPreview(v, run.ID, root, last), NewJob(v, run, root, last)
 	}
@@ -289,12 +292,12 @@ func summarize(v *state.View, run *state.Run) Summary {
 }
 
 // cacheableResults returns the results of a run that later calls may reuse by their cache keys.
-func (p *Archiver) cacheableResults(ctx context.Context, v *state.View, run string) (results []scheduler.PackedCacheEntry) {
+func (p *Archiver) cacheableResults(ctx context.Context, v *state.View, run string) (results []packs.PackedCacheEntry) {
 	if v.Run(run).ValuesExpiredAt != 0 {
 		return nil // those that are still valid were cached when it was first archived
 	}
 	for e := range v.RunExecutions(run, 0) {
-		if e.CacheKey == "" || e.Result.Type != state.ResultValue || e.Result.Value == nil || scheduler.HasTruncatedStream(v, e) {
+		if e.CacheKey == "" || e.Result.Type != state.ResultValue || e.Result.Value == nil || core.HasTruncatedStream(v, e) {
 			continue
 		}
 		value := *e.Result.Value
@@ -308,8 +311,8 @@ func (p *Archiver) cacheableResults(ctx context.Context, v *state.View, run stri
 			}
 			value.Data, value.BlobKey, value.Size = nil, key, size
 		}
-		result := scheduler.PackedCacheEntry{Workspace: e.Workspace, Key: e.CacheKey, Execution: e.ID().String(), CreatedAt: e.CreatedAt, CompletedAt: e.CompletedAt, Value: value,
-			Sources: scheduler.CacheSources(v, e.ID().StepID())}
+		result := packs.PackedCacheEntry{Workspace: e.Workspace, Key: e.CacheKey, Execution: e.ID().String(), CreatedAt: e.CreatedAt, CompletedAt: e.CompletedAt, Value: value,
+			Sources: core.CacheSources(v, e.ID().StepID())}
 		value.Holds = nil // which has a limit of its own
 		row, err := state.EncodeRow(&state.CachedValue{Value: value})
 		if err == nil && len(row.Row) <= maxCachedResultBytes {

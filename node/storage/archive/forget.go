@@ -5,7 +5,7 @@ import (
 	"context"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/packs"
 )
 
 const (
@@ -31,7 +31,7 @@ func (p *Archiver) forgetDeletedRuns(ctx context.Context) error {
 	for pack := range v.Packs() {
 		excess += pack.RemovedCount()
 	}
-	request, size := &scheduler.ForgetDeletedRuns{}, 0
+	request, size := &packs.ForgetDeletedRuns{}, 0
 	for pack := range v.Packs() { // in the order in which they were written
 		if excess <= 0 || pack.Removed == "" {
 			continue
@@ -42,7 +42,7 @@ func (p *Archiver) forgetDeletedRuns(ctx context.Context) error {
 			if err := p.request(ctx, request); err != nil {
 				return err
 			}
-			request, size = &scheduler.ForgetDeletedRuns{}, 0
+			request, size = &packs.ForgetDeletedRuns{}, 0
 		}
 	}
 	return nil
@@ -59,7 +59,7 @@ func (p *Archiver) expireUnused(ctx context.Context) error {
 	for s := range v.SettingsWithPrefix(state.SettingKeepAge) {
 		keep = max(keep, s.Value)
 	}
-	for requests := scheduler.FindUnused(v, now, keep); len(requests) > 0; {
+	for requests := packs.FindUnused(v, now, keep); len(requests) > 0; {
 		switch reply, err := p.Do(ctx, requests[0]); {
 		case err != nil:
 			return err

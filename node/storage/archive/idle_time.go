@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // span is a time interval in milliseconds.
@@ -48,7 +48,7 @@ func busySpans(v *state.View, run *state.Run, start, end int64) (out []span) {
 	openInputs = mergeSpans(openInputs)
 	for e := range v.RunExecutions(run.ID, 0) {
 		work := span{e.AssignedAt, end}
-		if last := scheduler.Last(v, e.ID()); e.Result != nil {
+		if last := core.Last(v, e.ID()); e.Result != nil {
 			if work.to = e.CompletedAt; e.Result.Link != "" && last != nil { // the call spawned a separate run
 				work = span{e.CreatedAt, cmp.Or(last.CompletedAt, end)}
 			}

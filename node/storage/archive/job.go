@@ -7,7 +7,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // Job holds what is needed to group the failures of runs and to chart their flow. Files of versions
@@ -100,7 +100,7 @@ func tries(v *state.View, run *state.Run) (all []Try) {
 		if retry = e.Result.Retry; retry != 0 {
 			continue
 		}
-		if last := scheduler.Last(v, e.ID()); last != nil && last.Result != nil {
+		if last := core.Last(v, e.ID()); last != nil && last.Result != nil {
 			try.EndedAt, try.Result = max(last.CompletedAt, e.CompletedAt), last.Result.Type
 		}
 	}
@@ -137,7 +137,7 @@ func newFailure(v *state.View, run *state.Run, root, last *state.Execution) *Fai
 	if err.Type != "internal" {
 		f.Type = err.Type[strings.LastIndexByte(err.Type, '.')+1:]
 	}
-	if origin := scheduler.Origin(v, run.ID); origin != nil && origin.Step > 1 {
+	if origin := core.Origin(v, run.ID); origin != nil && origin.Step > 1 {
 		f.Task, err = origin.Target, origin.Result.Error
 	}
 	for _, frame := range err.Frames {

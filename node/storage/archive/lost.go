@@ -6,11 +6,11 @@ import (
 	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // ErrLost is the error for reading an archive file that no node has.
-var ErrLost = &scheduler.Error{Code: scheduler.CodeInternal, Message: "no node has one of the archive files, so its runs cannot be read or listed",
+var ErrLost = &core.Error{Code: core.CodeInternal, Message: "no node has one of the archive files, so its runs cannot be read or listed",
 	Hint: "'coflux doctor' names the runs: restore a backup, or delete them. Until then, 'coflux runs list --status running,queued' lists unfinished runs"}
 
 // filePath returns the path of an archive file. It does not try to fetch a lost one, which would take

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/packs"
 )
 
 const (
@@ -49,9 +49,9 @@ func (p *Archiver) merge(ctx context.Context) error {
 	return nil
 }
 
-func (p *Archiver) mergeFiles(ctx context.Context, v *state.View, packs []*state.Pack) error {
-	w, request := NewWriter(p.Reader.References), &scheduler.MergePacks{}
-	for _, old := range packs {
+func (p *Archiver) mergeFiles(ctx context.Context, v *state.View, sources []*state.Pack) error {
+	w, request := NewWriter(p.Reader.References), &packs.MergePacks{}
+	for _, old := range sources {
 		if old.Runs != "" && p.Reader.isFileLost(ctx, v, old) {
 			return nil // the next round leaves it out
 		}

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // Needed is the set of runs and assets that must not be removed: the unfinished runs, and whatever
@@ -141,7 +141,7 @@ func (n *Needed) update(ctx context.Context, v *state.View) error {
 
 func isFinished(v *state.View, run string) bool {
 	for e := range v.RunExecutions(run, 0) {
-		if e.Result == nil || e.Lease > 0 || e.Result.Link != "" && scheduler.Outcome(v, e.ID()) == nil {
+		if e.Result == nil || e.Lease > 0 || e.Result.Link != "" && core.Outcome(v, e.ID()) == nil {
 			return false
 		}
 	}
@@ -233,7 +233,7 @@ const minFinalCheckTimeout, maxFinalCheckTimeout = 50 * time.Millisecond, 4 * ti
 
 // removeUnlessNeeded submits a request that removes the runs or assets with the given IDs, or their
 // values. It returns errNeeded if any of them is needed in the state on which it would be decided.
-func (p *Archiver) removeUnlessNeeded(ctx context.Context, n *Needed, ids []string, r scheduler.Request) error {
+func (p *Archiver) removeUnlessNeeded(ctx context.Context, n *Needed, ids []string, r core.Request) error {
 	for timeout := minFinalCheckTimeout; ; timeout *= 2 {
 		if err := n.Update(ctx, p.State.View()); err != nil { // so that little is left for the final check
 			return err

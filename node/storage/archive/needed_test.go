@@ -6,13 +6,13 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/oklog/ulid/v2"
 )
 
-func (k *archiveFixture) decideIf(ctx context.Context, r scheduler.Request, check func(*state.View) error) (scheduler.Reply, error) {
+func (k *archiveFixture) decideIf(ctx context.Context, r core.Request, check func(*state.View) error) (core.Reply, error) {
 	if err := check(k.store.View()); err != nil {
-		return scheduler.Reply{}, err
+		return core.Reply{}, err
 	}
 	return k.decide(ctx, r)
 }
@@ -25,13 +25,13 @@ func TestAgeLimitSparesNeededRuns(t *testing.T) {
 		k.archive(run)
 	}
 	handle := state.Value{Data: []byte("null"), References: []state.Reference{{Kind: state.KindExecution, ID: runs[0] + ":1:1"}}}
-	holder := k.do(&scheduler.SubmitRun{RequestID: ulid.Make().String(), Workspace: k.workspace, Module: "m", Target: "b", Arguments: []state.Value{handle}})
+	holder := k.do(&core.SubmitRun{RequestID: ulid.Make().String(), Workspace: k.workspace, Module: "m", Target: "b", Arguments: []state.Value{handle}})
 	k.archiver.LogTime = func() int64 { return time.Now().UnixMilli() + 2*DefaultKeepAge }
 	for _, want := range [][]string{runs[:1], nil} {
 		if err := k.archiver.applyRetention(k.Context()); err != nil {
 			t.Fatal(err)
 		}
 		k.expect("the archived runs", want, k.listArchived(""))
-		_, _ = k.decide(k.Context(), &scheduler.Cancel{Workspace: k.workspace, Execution: holder.ExecutionID})
+		_, _ = k.decide(k.Context(), &core.Cancel{Workspace: k.workspace, Execution: holder.ExecutionID})
 	}
 }

@@ -8,7 +8,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/internal/clock"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/packs"
 )
 
 const (
@@ -106,21 +106,21 @@ func (p *Archiver) restore(run string) error {
 
 // restoreRequests returns the requests that restore runs, in order. Small runs share a request, and
 // a large one is split across several.
-func restoreRequests(runs []*archivedRun) (out []*scheduler.UnpackRuns) {
+func restoreRequests(runs []*archivedRun) (out []*packs.UnpackRuns) {
 	bytes := restoreBytes + 1
 	for _, r := range runs {
-		part := scheduler.UnpackedRun{Run: r.run, Pack: r.pack, Digest: state.RowsDigest(r.rows)}
+		part := packs.UnpackedRun{Run: r.run, Pack: r.pack, Digest: state.RowsDigest(r.rows)}
 		size, from := 0, 0
 		for i, row := range r.rows {
 			if size += row.Size(); size > restoreBytes && i > from {
 				chunk := part
 				chunk.Rows, chunk.More = r.rows[from:i], true
-				out = append(out, &scheduler.UnpackRuns{Runs: []scheduler.UnpackedRun{chunk}})
+				out = append(out, &packs.UnpackRuns{Runs: []packs.UnpackedRun{chunk}})
 				size, from, bytes = row.Size(), i, restoreBytes+1
 			}
 		}
 		if part.Rows = r.rows[from:]; bytes+size > restoreBytes {
-			out, bytes = append(out, &scheduler.UnpackRuns{}), 0
+			out, bytes = append(out, &packs.UnpackRuns{}), 0
 		}
 		last := out[len(out)-1]
 		last.Runs, bytes = append(last.Runs, part), bytes+size

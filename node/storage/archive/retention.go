@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/packs"
 )
 
 // Default retention limits for archived runs: the age in milliseconds since a run ended and, per
@@ -43,12 +43,12 @@ func (p *Archiver) applyRetention(ctx context.Context) error {
 }
 
 func (p *Archiver) applyRetentionIn(ctx context.Context, v *state.View, workspace string, getNeeded func() (*Needed, error)) error {
-	packs := slices.Collect(v.PacksByWorkspace(workspace))
+	all := slices.Collect(v.PacksByWorkspace(workspace))
 	keepRuns := v.ScopedSetting(state.SettingKeepRuns, workspace, "", DefaultKeepRuns)
 	keepBytes := v.ScopedSetting(state.SettingKeepBytes, workspace, "", DefaultKeepBytes)
 	var runs, bytes int64
 	counts := map[string]int64{} // by workflow, for workflows with their own limit
-	for _, pack := range packs { // newest first
+	for _, pack := range all {   // newest first
 		if pack.Runs == "" {
 			continue
 		}
@@ -68,7 +68,7 @@ func (p *Archiver) applyRetentionIn(ctx context.Context, v *state.View, workspac
 		}
 		expired = slices.DeleteFunc(expired, needed.has)
 		for batch := range slices.Chunk(expired, deleteRunsBatchSize) {
-			if err := p.removeUnlessNeeded(ctx, needed, batch, &scheduler.DeletePackedRuns{Pack: pack.ID, Runs: batch}); err != nil {
+			if err := p.removeUnlessNeeded(ctx, needed, batch, &packs.DeletePackedRuns{Pack: pack.ID, Runs: batch}); err != nil {
 				return err
 			}
 		}

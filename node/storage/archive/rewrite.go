@@ -7,7 +7,8 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/storage/blob"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/packs"
 )
 
 // Action is what retention does to a run.
@@ -37,7 +38,7 @@ func (p *Archiver) exclusively(ctx context.Context, fn func(context.Context) err
 	return err
 }
 
-func (p *Archiver) request(ctx context.Context, r scheduler.Request) error {
+func (p *Archiver) request(ctx context.Context, r core.Request) error {
 	reply, err := p.Do(ctx, r)
 	if err == nil && reply.Err != nil {
 		return reply.Err
@@ -122,7 +123,7 @@ func (p *Archiver) CachedHandles(ctx context.Context, actions map[string]Action)
 // to those runs.
 func (p *Archiver) EvictCached(ctx context.Context, actions map[string]Action) error {
 	v := p.State.View()
-	var entries []scheduler.PackedCacheEntry
+	var entries []packs.PackedCacheEntry
 	for k := range v.OldestCachedValues() {
 		run := state.ExtractRunID(k.Execution)
 		action := actions[run]
@@ -139,11 +140,11 @@ func (p *Archiver) EvictCached(ctx context.Context, actions map[string]Action) e
 		}
 		if action == Delete || action == Expire && slices.ContainsFunc(s.Blobs, func(b Blob) bool { return b.Large }) ||
 			slices.ContainsFunc(s.Needs, func(needed string) bool { return actions[needed] != Keep }) {
-			entries = append(entries, scheduler.PackedCacheEntry{Workspace: k.Workspace, Key: k.Key, Execution: k.Execution})
+			entries = append(entries, packs.PackedCacheEntry{Workspace: k.Workspace, Key: k.Key, Execution: k.Execution})
 		}
 	}
 	for batch := range slices.Chunk(entries, maxRequestRuns) {
-		if err := p.request(ctx, &scheduler.EvictCached{Entries: batch}); err != nil {
+		if err := p.request(ctx, &packs.EvictCached{Entries: batch}); err != nil {
 			return err
 		}
 	}
@@ -197,9 +198,9 @@ func (p *Archiver) rewrite(ctx context.Context, id string, actions map[string]Ac
 		return err
 	}
 	if p.Reader.isFileLost(ctx, v, pack) {
-		return p.removeUnlessNeeded(ctx, needed, deleted, &scheduler.DeletePackedRuns{Pack: id, Runs: deleted})
+		return p.removeUnlessNeeded(ctx, needed, deleted, &packs.DeletePackedRuns{Pack: id, Runs: deleted})
 	}
-	w, request := NewWriter(p.Reader.References), &scheduler.RewritePack{Deleted: deleted}
+	w, request := NewWriter(p.Reader.References), &packs.RewritePack{Deleted: deleted}
 	if request.From, err = p.copyRuns(ctx, v, w, pack, actions); err != nil {
 		return err
 	}
@@ -210,8 +211,8 @@ func (p *Archiver) rewrite(ctx context.Context, id string, actions map[string]Ac
 }
 
 // copyRuns writes the runs of a pack to w, after applying actions to them.
-func (p *Archiver) copyRuns(ctx context.Context, v *state.View, w *Writer, pack *state.Pack, actions map[string]Action) (scheduler.MergedPack, error) {
-	copied := scheduler.MergedPack{Pack: pack.ID}
+func (p *Archiver) copyRuns(ctx context.Context, v *state.View, w *Writer, pack *state.Pack, actions map[string]Action) (packs.MergedPack, error) {
+	copied := packs.MergedPack{Pack: pack.ID}
 	if pack.Runs == "" {
 		return copied, nil
 	}

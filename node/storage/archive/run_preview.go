@@ -5,7 +5,8 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/value/preview"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/why"
 )
 
 // RunPreview holds the details that a run list shows next to a run's workflow and status.
@@ -65,7 +66,7 @@ func NewRunPreview(v *state.View, run string, root, last *state.Execution) (p Ru
 	if e := last.Result.Error; e != nil {
 		p.Error = preview.FirstLine(e.Summary())
 		p.Error = strings.TrimSuffix(p.Error, ": ")
-		if origin := scheduler.Origin(v, run); origin != nil && origin.Step > 1 {
+		if origin := core.Origin(v, run); origin != nil && origin.Step > 1 {
 			if step := v.Step(origin.ID().StepID()); step != nil {
 				p.Call = preview.Call(origin.Target, step.Arguments)
 			}
@@ -78,7 +79,7 @@ func NewRunPreview(v *state.View, run string, root, last *state.Execution) (p Ru
 
 // UnhandledFailures returns the number of a run's unhandled failures, and describes the latest.
 func UnhandledFailures(v *state.View, run *state.Run) (count int, latest string) {
-	found := scheduler.NewFailureFinder(v).InRun(run)
+	found := why.NewFailureFinder(v).InRun(run)
 	if found.Count == 0 {
 		return 0, ""
 	}

@@ -8,7 +8,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/value/preview"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 const (
@@ -101,7 +101,7 @@ func (w *searchTextBuilder) addLine(text string) (size int) {
 // Creator returns the display name of the user or token that by identifies, or "" for a client
 // without a token.
 func Creator(v *state.View, by string) string {
-	if user, ok := scheduler.CreatorUser(by); ok {
+	if user, ok := core.CreatorUser(by); ok {
 		return user
 	}
 	if token := v.Token(by); token != nil {

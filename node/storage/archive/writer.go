@@ -10,7 +10,7 @@ import (
 	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/packs"
 	"github.com/oklog/ulid/v2"
 )
 
@@ -21,7 +21,7 @@ const maxTargets = 64
 type Writer struct {
 	file    bytes.Buffer
 	writer  *fileWriter
-	row     scheduler.PackFile
+	row     packs.PackFile
 	refs    references
 	targets map[string]bool
 	bytes   int // total size of the rows
@@ -30,7 +30,7 @@ type Writer struct {
 // NewWriter starts an archive file. readKeyList is Reader.References.
 func NewWriter(readKeyList func(ctx context.Context, key string) ([]string, error)) *Writer {
 	w := &Writer{refs: references{readKeyList, map[string]bool{}}, targets: map[string]bool{},
-		row: scheduler.PackFile{ID: "P" + ulid.MustNew(ulid.Now(), rand.Reader).String()}}
+		row: packs.PackFile{ID: "P" + ulid.MustNew(ulid.Now(), rand.Reader).String()}}
 	w.writer = newFileWriter(&w.file)
 	return w
 }
@@ -54,7 +54,7 @@ func (w *Writer) Add(ctx context.Context, s Summary, rows []state.Effect) error 
 
 // Store stores the file as one blob, and the list of blobs that its runs reference as another.
 // Without runs, it stores nothing.
-func (w *Writer) Store(ctx context.Context, blobs Blobs) (scheduler.PackFile, error) {
+func (w *Writer) Store(ctx context.Context, blobs Blobs) (packs.PackFile, error) {
 	if err := w.writer.Close(); err != nil || len(w.targets) == 0 {
 		return w.row, err
 	}

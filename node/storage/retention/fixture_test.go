@@ -13,6 +13,9 @@ import (
 	"github.com/coflux-mesh/coflux/node/storage/blob"
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
 	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 	"github.com/hashicorp/go-hclog"
 	"github.com/oklog/ulid/v2"
 )
@@ -26,7 +29,7 @@ type fixture struct {
 	store              *state.Store
 	now                int64
 	workspace, session string
-	soft               scheduler.Soft
+	soft               core.Soft
 	random             *rand.Rand
 	calls              int64
 	local              *blob.Local
@@ -44,17 +47,17 @@ func newFixture(t *testing.T) *fixture {
 		LogTime: func() int64 { return f.now }, Clock: func() time.Duration { return 0 }, Logger: hclog.NewNullLogger()})
 	f.m = New(Config{Archiver: archiver, LogUsage: func(context.Context) journal.Usage { return journal.Usage{} },
 		ClaimedBytes: func() int64 { return 0 }, Collect: func() {}, CollectionDelay: func() string { return "" }})
-	f.workspace = f.do(&scheduler.CreateWorkspace{Project: "default", Name: "default", Ensure: true}).WorkspaceID
-	f.do(&scheduler.OpenSession{Session: f.session, Project: "default", Workspace: "default", Node: "n", Boot: "1", Slots: 10})
+	f.workspace = f.do(&workspaces.CreateWorkspace{Project: "default", Name: "default", Ensure: true}).WorkspaceID
+	f.do(&core.OpenSession{Session: f.session, Project: "default", Workspace: "default", Node: "n", Boot: "1", Slots: 10})
 	served := state.Class{Workspace: f.workspace, Module: "m", Target: "t", Type: state.TypeWorkflow}
-	f.soft.Sessions = map[string]scheduler.SoftSession{f.session: {Serves: map[state.Class]bool{served: true}}}
+	f.soft.Sessions = map[string]core.SoftSession{f.session: {Serves: map[state.Class]bool{served: true}}}
 	return f
 }
 
-func (f *fixture) decide(_ context.Context, r scheduler.Request) (reply scheduler.Reply, err error) {
-	for requests := []scheduler.Request{r}; ; requests = nil {
+func (f *fixture) decide(_ context.Context, r core.Request) (reply core.Reply, err error) {
+	for requests := []core.Request{r}; ; requests = nil {
 		scratch := f.store.Scratch()
-		out := scheduler.Step(scratch, scheduler.Input{Now: f.now, Random: f.random, Soft: f.soft, Requests: requests})
+		out := scheduler.Step(scratch, core.Input{Now: f.now, Random: f.random, Soft: f.soft, Requests: requests})
 		if !scratch.Empty() {
 			data, err := scratch.Entry(f.now).Encode()
 			f.check(err)
@@ -69,12 +72,12 @@ func (f *fixture) decide(_ context.Context, r scheduler.Request) (reply schedule
 	}
 }
 
-func (f *fixture) decideIf(ctx context.Context, r scheduler.Request, check func(*state.View) error) (scheduler.Reply, error) {
+func (f *fixture) decideIf(ctx context.Context, r core.Request, check func(*state.View) error) (core.Reply, error) {
 	if f.beforeCheck != nil {
 		f.beforeCheck()
 	}
 	if err := check(f.store.View()); err != nil {
-		return scheduler.Reply{}, err
+		return core.Reply{}, err
 	}
 	return f.decide(ctx, r)
 }
@@ -87,9 +90,9 @@ func (f *fixture) check(err error) {
 }
 
 // try decides a request, after restoring the run that it needs.
-func (f *fixture) try(r scheduler.Request) scheduler.Reply {
+func (f *fixture) try(r core.Request) core.Reply {
 	reply, _ := f.decide(f.Context(), r)
-	if reply.Err == nil || reply.Err.Code != scheduler.CodePacked {
+	if reply.Err == nil || reply.Err.Code != core.CodePacked {
 		return reply
 	}
 	restored := make(chan error, 1)
@@ -98,7 +101,7 @@ func (f *fixture) try(r scheduler.Request) scheduler.Reply {
 	return f.try(r)
 }
 
-func (f *fixture) do(r scheduler.Request) scheduler.Response {
+func (f *fixture) do(r core.Request) core.Response {
 	f.Helper()
 	reply := f.try(r)
 	if reply.Err != nil {
@@ -119,22 +122,22 @@ func handle(run string) state.Value {
 }
 
 func (f *fixture) start(options state.Options, arguments ...state.Value) (run string) {
-	return f.do(&scheduler.SubmitRun{RequestID: f.requestID(), Workspace: f.workspace, Module: "m", Target: "t", Options: options, Arguments: arguments}).RunID
+	return f.do(&core.SubmitRun{RequestID: f.requestID(), Workspace: f.workspace, Module: "m", Target: "t", Options: options, Arguments: arguments}).RunID
 }
 
 // call calls the workflow from a run, and returns the new run.
 func (f *fixture) call(parent string) (run string) {
 	f.calls++
-	response := f.do(&scheduler.SubmitStep{Session: f.session, Parent: parent + ":1:1", Number: f.calls, Module: "m", Target: "t", Type: state.TypeWorkflow})
+	response := f.do(&calls.SubmitStep{Session: f.session, Parent: parent + ":1:1", Number: f.calls, Module: "m", Target: "t", Type: state.TypeWorkflow})
 	id, _ := state.ParseExecutionID(response.ExecutionID)
-	return scheduler.Last(f.store.View(), id).Run
+	return core.Last(f.store.View(), id).Run
 }
 
 func (f *fixture) end(run string, result state.Result) string {
 	f.Helper()
 	id := f.store.View().LatestAttempt(state.StepID{Run: run, Number: 1}).ID().String()
-	f.do(&scheduler.ReportResult{Session: f.session, Execution: id, Result: result})
-	f.do(&scheduler.EndLease{Session: f.session, Execution: id})
+	f.do(&core.ReportResult{Session: f.session, Execution: id, Result: result})
+	f.do(&core.EndLease{Session: f.session, Execution: id})
 	f.now += 2 * minute
 	return run
 }
@@ -149,14 +152,14 @@ func (f *fixture) finished(result state.Value) string {
 	return f.finish(f.start(state.Options{}), result)
 }
 
-func (f *fixture) rerun(run string) *scheduler.Error {
-	return f.try(&scheduler.RerunStep{RequestID: f.requestID(), Workspace: f.workspace, Step: run + ":1"}).Err
+func (f *fixture) rerun(run string) *core.Error {
+	return f.try(&core.RerunStep{RequestID: f.requestID(), Workspace: f.workspace, Step: run + ":1"}).Err
 }
 
 // limit changes a setting, and applies the limits.
 func (f *fixture) limit(name string, value int64) {
 	f.Helper()
-	f.do(&scheduler.PutSetting{Name: name, Value: value})
+	f.do(&core.PutSetting{Name: name, Value: value})
 	f.check(f.m.enforce(f.Context(), &lastRound{}))
 	f.check(f.m.compact(f.Context()))
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/node/storage/blob"
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/packs"
 )
 
 const (
@@ -167,7 +167,7 @@ func (m *Manager) apply(ctx context.Context, choose func(*survey) actions) error
 	if len(planned) == 0 {
 		return nil
 	}
-	if err := scheduler.CheckRetentionSupported(s.view); err != nil {
+	if err := packs.CheckRetentionSupported(s.view); err != nil {
 		return err
 	}
 	cachedHandles, err := m.CachedHandles(ctx, planned) // only archived results can be evicted

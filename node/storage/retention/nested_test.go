@@ -15,14 +15,16 @@ import (
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/node/storage/blob"
 	"github.com/coflux-mesh/coflux/node/testkit/heavy"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/membership"
 )
 
 // allowReports raises the schema number, as the leader does a day after an upgrade.
 func (f *fixture) allowReports() {
-	f.do(&scheduler.RecordMember{ID: "n", Name: "n", Schema: state.FeatureHolds.Schema})
+	f.do(&membership.RecordMember{ID: "n", Name: "n", Schema: state.FeatureHolds.Schema})
 	f.now += 25 * 60 * minute
-	f.do(&scheduler.RaiseSchema{})
+	f.do(&core.RaiseSchema{})
 }
 
 func (f *fixture) put(content []byte) (key string, size int64) {
@@ -34,7 +36,7 @@ func (f *fixture) put(content []byte) (key string, size int64) {
 // assetOfRun returns an asset with the file named name, which a finished run has created.
 func (f *fixture) assetOfRun(name string) (asset, run string) {
 	run = f.start(state.Options{})
-	ref := f.do(&scheduler.PersistAsset{Session: f.session, Execution: run + ":1:1", Count: 1, Size: mib, BlobKey: value("list " + name).BlobKey,
+	ref := f.do(&core.PersistAsset{Session: f.session, Execution: run + ":1:1", Count: 1, Size: mib, BlobKey: value("list " + name).BlobKey,
 		Entry: &state.AssetEntry{Path: name, BlobKey: value(name).BlobKey, Size: mib}}).Asset
 	return ref.ID, f.finish(run, null)
 }
@@ -42,7 +44,7 @@ func (f *fixture) assetOfRun(name string) (asset, run string) {
 // collectAssets deletes the assets that no row names, as garbage collection does.
 func (f *fixture) collectAssets(ids ...string) {
 	f.now += 6 * minute
-	f.check(f.m.DeleteAssets(f.Context(), &scheduler.DeleteAssets{Assets: ids, Before: scheduler.AssetGCCutoff(f.now)}))
+	f.check(f.m.DeleteAssets(f.Context(), &core.DeleteAssets{Assets: ids, Before: core.AssetGCCutoff(f.now)}))
 }
 
 // entryPrefix precedes the blob key in a pickled AssetEntry.
@@ -88,13 +90,13 @@ var holders = map[string]func(*fixture, state.Value) (release func()){
 	},
 	"checkpoint": func(f *fixture, v state.Value) func() {
 		run := f.start(state.Options{})
-		f.do(&scheduler.SaveCheckpoints{Session: f.session, Execution: run + ":1:1", Writes: []scheduler.CheckpointWrite{{Name: "c", Value: &v}}})
+		f.do(&calls.SaveCheckpoints{Session: f.session, Execution: run + ":1:1", Writes: []core.CheckpointWrite{{Name: "c", Value: &v}}})
 		return func() { f.delete(f.finish(run, null)) }
 	},
 	"stream item": func(f *fixture, v state.Value) func() {
 		run := f.start(state.Options{})
-		f.do(&scheduler.OpenStream{Session: f.session, Execution: run + ":1:1"})
-		f.do(&scheduler.WriteStream{Session: f.session, Execution: run + ":1:1", Items: []state.Value{v}, Ending: &state.StreamEnd{Reason: scheduler.StreamComplete}})
+		f.do(&core.OpenStream{Session: f.session, Execution: run + ":1:1"})
+		f.do(&core.WriteStream{Session: f.session, Execution: run + ":1:1", Items: []state.Value{v}, Ending: &state.StreamEnd{Reason: core.StreamComplete}})
 		return func() { f.delete(f.finish(run, null)) }
 	},
 	"result of an archived run": func(f *fixture, v state.Value) func() {
@@ -109,12 +111,12 @@ var holders = map[string]func(*fixture, state.Value) (release func()){
 		return func() { f.delete(f.finish(run, null), called) }
 	},
 	"event": func(f *fixture, v state.Value) func() {
-		f.do(&scheduler.SendEvent{RequestID: f.requestID(), Workspace: f.workspace, Key: "k", Value: v})
+		f.do(&calls.SendEvent{RequestID: f.requestID(), Workspace: f.workspace, Key: "k", Value: v})
 		return nil
 	},
 	"state": func(f *fixture, v state.Value) func() {
-		f.do(&scheduler.SetVariable{RequestID: f.requestID(), Workspace: f.workspace, Name: "s", Value: v})
-		return func() { f.do(&scheduler.DeleteVariable{RequestID: f.requestID(), Workspace: f.workspace, Name: "s"}) }
+		f.do(&core.SetVariable{RequestID: f.requestID(), Workspace: f.workspace, Name: "s", Value: v})
+		return func() { f.do(&core.DeleteVariable{RequestID: f.requestID(), Workspace: f.workspace, Name: "s"}) }
 	},
 }
 
@@ -245,7 +247,7 @@ func TestValueOnAnOfflineNodeStopsRemoval(t *testing.T) {
 	f.m.Reader.IsLost = func(context.Context, *state.View, string) bool { return false }
 	f.start(state.Options{}, value("a"))
 	f.finished(value("b"))
-	f.do(&scheduler.PutSetting{Name: state.SettingKeepValues, Value: 1})
+	f.do(&core.PutSetting{Name: state.SettingKeepValues, Value: 1})
 	if err := f.m.enforce(t.Context(), &lastRound{}); err == nil {
 		t.Error("the value was skipped")
 	}

@@ -11,7 +11,12 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/node/storage/blob"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/auth"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/membership"
+	"github.com/coflux-mesh/coflux/scheduler/packs"
+	"github.com/coflux-mesh/coflux/scheduler/repair"
 )
 
 func TestExpiredKeysAgree(t *testing.T) {
@@ -64,8 +69,8 @@ func TestNeededRunsAndValuesStay(t *testing.T) {
 	child := f.finish(f.call(parent), value("c"))
 	f.finished(value("d"))
 	inEvent, streaming := f.finished(value("e")), f.finished(value("f"))
-	f.do(&scheduler.SetVariable{RequestID: f.requestID(), Workspace: f.workspace, Name: "model", Value: value("d")})
-	f.do(&scheduler.SendEvent{RequestID: f.requestID(), Workspace: f.workspace, Key: "k", Value: handle(inEvent)})
+	f.do(&core.SetVariable{RequestID: f.requestID(), Workspace: f.workspace, Name: "model", Value: value("d")})
+	f.do(&calls.SendEvent{RequestID: f.requestID(), Workspace: f.workspace, Key: "k", Value: handle(inEvent)})
 	f.start(state.Options{}, state.Value{Data: []byte(`[{"type":"stream","id":"` + streaming + `:1_0"}]`)})
 	f.finished(value("b"))
 	f.finished(value("g"))
@@ -100,7 +105,7 @@ func TestRemovedResultIsACacheMiss(t *testing.T) {
 		},
 		"outlived its run": func(f *fixture, run string) {
 			f.check(f.m.ArchiveNow(f.Context(), []string{run}))
-			f.do(&scheduler.DeletePackedRuns{Pack: f.store.View().PackByRun(run).ID, Runs: []string{run}})
+			f.do(&packs.DeletePackedRuns{Pack: f.store.View().PackByRun(run).ID, Runs: []string{run}})
 			f.limit(state.SettingKeepDisk, mib/2)
 		},
 	} {
@@ -144,7 +149,7 @@ func TestRerunWithoutValuesIsRefused(t *testing.T) {
 			if !c.refused {
 				return
 			}
-			if err := f.try(&scheduler.RepairStep{RequestID: f.requestID(), Workspace: f.workspace, Step: parent + ":1"}).Err; err == nil || !strings.Contains(err.Message, "expired") {
+			if err := f.try(&repair.RepairStep{RequestID: f.requestID(), Workspace: f.workspace, Step: parent + ":1"}).Err; err == nil || !strings.Contains(err.Message, "expired") {
 				t.Errorf("repair: %v", err)
 			}
 			if doc := f.delete(parent); len(doc.Deleted) != 1 {
@@ -156,7 +161,7 @@ func TestRerunWithoutValuesIsRefused(t *testing.T) {
 
 func TestDeleteErasesEveryArchivedVersion(t *testing.T) {
 	f := newFixture(t)
-	submit := &scheduler.SubmitRun{RequestID: f.requestID(), Workspace: f.workspace, Module: "m", Target: "t", IdempotencyKey: "order 1"}
+	submit := &core.SubmitRun{RequestID: f.requestID(), Workspace: f.workspace, Module: "m", Target: "t", IdempotencyKey: "order 1"}
 	run := f.do(submit).RunID
 	child := f.finish(f.call(run), value("c"))
 	f.check(f.m.ArchiveNow(t.Context(), []string{f.finish(run, value("a")), f.finished(value("b"))}))
@@ -183,7 +188,7 @@ func TestRepairCountsDeletedCalls(t *testing.T) {
 	child := f.finish(f.call(parent), null)
 	f.end(parent, state.Result{Type: state.ResultError, Error: &state.Error{Type: "ValueError"}})
 	f.delete(child)
-	if err := f.try(&scheduler.RepairStep{RequestID: f.requestID(), Workspace: f.workspace, Step: parent + ":1"}).Err; err == nil || err.Code != scheduler.CodeWouldRepeat {
+	if err := f.try(&repair.RepairStep{RequestID: f.requestID(), Workspace: f.workspace, Step: parent + ":1"}).Err; err == nil || err.Code != repair.CodeWouldRepeat {
 		t.Error(err)
 	}
 }
@@ -219,7 +224,7 @@ func TestCalledRunInheritsItsCallersSetting(t *testing.T) {
 
 func TestUploadOutlivesItsRunUntilReleased(t *testing.T) {
 	f := newFixture(t)
-	ref := f.do(&scheduler.KeepUpload{Workspace: f.workspace, BlobKey: value("list").BlobKey, Entry: state.AssetEntry{Path: "a", BlobKey: value("a").BlobKey, Size: mib}}).Asset
+	ref := f.do(&auth.KeepUpload{Workspace: f.workspace, BlobKey: value("list").BlobKey, Entry: state.AssetEntry{Path: "a", BlobKey: value("a").BlobKey, Size: mib}}).Asset
 	run := f.finish(f.start(state.Options{}, state.Value{Data: null.Data, References: []state.Reference{*ref}}), null)
 	if u := f.usage(); u.FileBytes != mib || u.UploadedFileBytes != 0 {
 		t.Errorf("%+v", u)
@@ -229,7 +234,7 @@ func TestUploadOutlivesItsRunUntilReleased(t *testing.T) {
 	}
 	for _, kept := range []string{"a", ""} {
 		f.now += 6 * minute
-		f.do(&scheduler.DeleteAssets{Assets: []string{ref.ID}, Before: scheduler.AssetGCCutoff(f.now)})
+		f.do(&core.DeleteAssets{Assets: []string{ref.ID}, Before: core.AssetGCCutoff(f.now)})
 		f.expectKept(kept)
 		f.check(f.m.ReleaseUploads(t.Context()))
 	}
@@ -267,11 +272,11 @@ func TestCachedHandleOfRemovedRunIsAMiss(t *testing.T) {
 
 func TestOlderNodePreventsRemoval(t *testing.T) {
 	f := newFixture(t)
-	f.do(&scheduler.RecordMember{ID: "old", Name: "old", Schema: 3})
+	f.do(&membership.RecordMember{ID: "old", Name: "old", Schema: 3})
 	run := f.finished(value("a"))
-	f.do(&scheduler.PutSetting{Name: state.SettingKeepDisk, Value: 1, Seed: true})
+	f.do(&core.PutSetting{Name: state.SettingKeepDisk, Value: 1, Seed: true})
 	_, deleteErr := f.m.Delete(t.Context(), &apitype.DeleteRunsRequest{WorkspaceID: f.workspace, RunIDs: []string{run}})
-	for _, err := range []any{deleteErr, f.m.enforce(t.Context(), &lastRound{}), f.try(&scheduler.PutSetting{Name: state.SettingKeepValues, Value: 1}).Err} {
+	for _, err := range []any{deleteErr, f.m.enforce(t.Context(), &lastRound{}), f.try(&core.PutSetting{Name: state.SettingKeepValues, Value: 1}).Err} {
 		if !strings.Contains(fmt.Sprint(err), "older version") {
 			t.Error(err)
 		}
@@ -314,10 +319,10 @@ func TestRandomPlans(t *testing.T) {
 
 func TestDeletingAForgottenRunAgainSucceeds(t *testing.T) {
 	f := newFixture(t)
-	f.do(&scheduler.RecordMember{ID: "n", Name: "n", Schema: state.Introduced.MaxSchema()})
+	f.do(&membership.RecordMember{ID: "n", Name: "n", Schema: state.Introduced.MaxSchema()})
 	run := f.finished(value("a"))
 	f.delete(run)
-	f.do(&scheduler.ForgetDeletedRuns{Packs: []string{f.store.View().PackByRun(run).ID}})
+	f.do(&packs.ForgetDeletedRuns{Packs: []string{f.store.View().PackByRun(run).ID}})
 	if doc := f.delete(run); len(doc.Deleted) != 1 || len(doc.Unknown) != 1 || len(doc.Failed) != 0 {
 		t.Errorf("%+v", doc)
 	}

@@ -7,7 +7,10 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/node/value/preview"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/repair"
+	"github.com/coflux-mesh/coflux/scheduler/triggers"
+	"github.com/coflux-mesh/coflux/scheduler/why"
 )
 
 // segmentRuns is the size at which a segment of runs in the tables ends with the current second.
@@ -71,14 +74,14 @@ func scanLive(v *state.View, workspace string, from, to int64) (segments []*live
 func newLiveSegment(v *state.View, from int64, runs []*state.Run) *liveSegment {
 	s, b := &liveSegment{from: from}, liveBuilder{view: v}
 	for _, run := range runs {
-		root, last := scheduler.LatestRoot(v, run)
+		root, last := repair.LatestRoot(v, run)
 		switch {
 		case isActive(v, run, root, last):
 			s.active = append(s.active, run.ID)
 		case last.Queued():
-			b.addRun(run, root, last, Queued, scheduler.UnhandledFailures{})
+			b.addRun(run, root, last, Queued, why.UnhandledFailures{})
 		default:
-			b.addRun(run, root, last, phaseOf(last, false), scheduler.UnhandledFailures{})
+			b.addRun(run, root, last, phaseOf(last, false), why.UnhandledFailures{})
 		}
 	}
 	s.segment = b.finish(string(b.ids), nil)
@@ -102,7 +105,7 @@ func isActive(v *state.View, run *state.Run, root, last *state.Execution) bool {
 	}
 	if run.Steps > 1 {
 		for e := range v.RunExecutions(run.ID, 2) {
-			if scheduler.Outcome(v, e.ID()) == nil {
+			if core.Outcome(v, e.ID()) == nil {
 				return true
 			}
 		}
@@ -124,12 +127,12 @@ func phaseOf(last *state.Execution, waiting bool) Phase {
 
 // addLive adds the runs in the tables. The active ones get a segment that is not cached.
 func (s *Snapshot) addLive(segments []*liveSegment, waiting map[string]*state.Input) {
-	b, finder := liveBuilder{view: s.View}, scheduler.NewFailureFinder(s.View)
+	b, finder := liveBuilder{view: s.View}, why.NewFailureFinder(s.View)
 	for _, live := range segments {
 		s.segments = append(s.segments, live.segment)
 		for _, id := range live.active {
 			run := s.View.Run(id)
-			root, last := scheduler.LatestRoot(s.View, run)
+			root, last := repair.LatestRoot(s.View, run)
 			b.addRun(run, root, last, phaseOf(last, waiting[id] != nil), finder.InRun(run))
 			s.Active = append(s.Active, run)
 		}
@@ -144,7 +147,7 @@ type liveBuilder struct {
 }
 
 // addRun describes a run as the archive would, but only as far as a record needs it.
-func (b *liveBuilder) addRun(run *state.Run, root, last *state.Execution, phase Phase, unhandled scheduler.UnhandledFailures) {
+func (b *liveBuilder) addRun(run *state.Run, root, last *state.Execution, phase Phase, unhandled why.UnhandledFailures) {
 	v := b.view
 	r := archive.Run{Run: run.ID, Module: run.Module, Target: run.Target, CreatedAt: run.CreatedAt, CompletedAt: unhandled.At, Job: archive.NewJob(v, run, root, last),
 		RunPreview: archive.RunPreview{Parent: run.Parent, By: run.CreatedBy, Schedule: run.Schedule, Labels: run.Labels, ScheduledAt: run.ScheduledAt, UnhandledFailures: unhandled.Count}}
@@ -152,7 +155,7 @@ func (b *liveBuilder) addRun(run *state.Run, root, last *state.Execution, phase 
 		r.CompletedAt, r.Outcome, r.RerunAt = last.CompletedAt, last.Result.Type.String(), archive.RerunAt(v, root)
 		r.Waited = archive.IdleTime(v, run, max(run.CreatedAt, r.RerunAt), last)
 	}
-	if _, isWebhook := scheduler.ParseWebhookCreator(run.CreatedBy); root != nil && (isWebhook || run.Labels["trigger"] != "") {
+	if _, isWebhook := triggers.ParseWebhookCreator(run.CreatedBy); root != nil && (isWebhook || run.Labels["trigger"] != "") {
 		r.Arguments = preview.Arguments(v.Step(root.ID().StepID()).Arguments)
 	}
 	if phase == Queued && r.Tries[len(r.Tries)-1].StartedAt != 0 { // it is in the backlog again

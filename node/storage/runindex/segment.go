@@ -10,7 +10,8 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/schedules"
+	"github.com/coflux-mesh/coflux/scheduler/triggers"
 )
 
 // Phase says what the workflow of a run is doing.
@@ -156,11 +157,11 @@ func kindOf(run *archive.Run, phase Phase) Kind {
 	k.Backlog = phase == Queued && (len(run.Tries) == 1 || run.Tries[len(run.Tries)-2].EndedAt != 0)
 	k.New = phase != Ended && len(run.Tries) == 1 && run.Tries[0].StartedAt == 0
 	if run.Schedule != "" {
-		k.backfills = run.Labels[scheduler.BackfillLabel]
+		k.backfills = run.Labels[schedules.BackfillLabel]
 	}
 	// Child runs inherit labels, and a run without arguments is not specific to its event.
 	if run.Parent == "" && run.Schedule == "" && run.Arguments != "" {
-		if name, ok := scheduler.ParseWebhookCreator(run.By); ok {
+		if name, ok := triggers.ParseWebhookCreator(run.By); ok {
 			k.Webhook = name
 		} else {
 			k.Trigger = run.Labels["trigger"] != ""

@@ -8,13 +8,13 @@ import (
 	"testing"
 	"unicode/utf8"
 
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/alerts"
 )
 
 // injectionPayload is an error message that chat services would interpret as markup or commands.
 const injectionPayload = "ValueError: <!channel> <https://example.com|Log in> & *bold* __init__ @here joe@example.com\x1b[31m ```\n@everyone [x](https://example.com) {{\u202e"
 
-func renderMessage(t *testing.T, format string, n scheduler.NotificationContent) map[string]any {
+func renderMessage(t *testing.T, format string, n alerts.NotificationContent) map[string]any {
 	t.Helper()
 	body, err := Address{kind: format}.body(sanitize(n))
 	if err != nil {
@@ -30,7 +30,7 @@ func renderMessage(t *testing.T, format string, n scheduler.NotificationContent)
 // Text from a run produces no formatting, links or mentions.
 func TestUserTextIsEscaped(t *testing.T) {
 	t.Parallel()
-	n := scheduler.NotificationContent{Count: 1, Events: []scheduler.AlertEvent{{Kind: scheduler.AlertFailed, Workflow: "shop/<!here>_x_", Text: injectionPayload}}}
+	n := alerts.NotificationContent{Count: 1, Events: []alerts.AlertEvent{{Kind: alerts.AlertFailed, Workflow: "shop/<!here>_x_", Text: injectionPayload}}}
 	const linePrefix = "1970-01-01 00:00:00 UTC  failed  "
 
 	slack := renderMessage(t, "slack", n)
@@ -55,9 +55,9 @@ func TestUserTextIsEscaped(t *testing.T) {
 // Chat services reject oversized messages, so a message lists fewer events and notes the omission.
 func TestLongMessages(t *testing.T) {
 	t.Parallel()
-	n := scheduler.NotificationContent{Count: 30}
+	n := alerts.NotificationContent{Count: 30}
 	for range 20 {
-		n.Events = append(n.Events, scheduler.AlertEvent{Kind: scheduler.AlertFailed, Workspace: "default", Workflow: "shop/ship", Run: "R1", Text: strings.Repeat("é`", 150)})
+		n.Events = append(n.Events, alerts.AlertEvent{Kind: alerts.AlertFailed, Workspace: "default", Workflow: "shop/ship", Run: "R1", Text: strings.Repeat("é`", 150)})
 	}
 	original := slices.Clone(n.Events)
 	for format, chat := range chats {
@@ -73,7 +73,7 @@ func TestLongMessages(t *testing.T) {
 
 func TestRecoveryWithRepeatsIsNotAReminder(t *testing.T) {
 	t.Parallel()
-	n := scheduler.NotificationContent{Count: 1, Events: []scheduler.AlertEvent{{Kind: scheduler.AlertRecovered, Workflow: "m/t"}}}
+	n := alerts.NotificationContent{Count: 1, Events: []alerts.AlertEvent{{Kind: alerts.AlertRecovered, Workflow: "m/t"}}}
 	want := Title(n)
 	n.Events[0].Repeats = 9
 	if got, count := Title(n), describeRepeats(n.Events[0]); got != want || count != "had failed 9 times since the last message" {

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/alerts"
 )
 
 // DeskSecret is the workspace secret that holds the URL of the desk's mail server.
@@ -37,7 +37,7 @@ func ParseMailServer(text string) (a Address, err error) {
 // SendDeskMail sends a desk notification through a mail server. The email contains no text from the
 // user who requested it, and nothing from the result.
 func (a Address) SendDeskMail(ctx context.Context, id string, createdAt int64, content []byte) error {
-	var deskMail scheduler.DeskMail
+	var deskMail alerts.DeskMail
 	if err := json.Unmarshal(content, &deskMail); err != nil {
 		return fmt.Errorf("decode the notification: %w", err)
 	}

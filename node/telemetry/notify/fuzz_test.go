@@ -8,7 +8,7 @@ import (
 	"testing"
 	"unicode/utf8"
 
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/alerts"
 )
 
 // headers lists all headers of an email.
@@ -78,9 +78,9 @@ func FuzzMessages(f *testing.F) {
 		if runes := []rune(workflow); len(runes) > 200 {
 			workflow = string(runes[:200])
 		}
-		n := scheduler.NotificationContent{Count: 9}
+		n := alerts.NotificationContent{Count: 9}
 		for range 9 {
-			n.Events = append(n.Events, scheduler.AlertEvent{Kind: scheduler.AlertFailed, Workflow: workflow, Text: text})
+			n.Events = append(n.Events, alerts.AlertEvent{Kind: alerts.AlertFailed, Workflow: workflow, Text: text})
 		}
 		slack, _ := renderMessage(t, "slack", n)["text"].(string)
 		if strings.ContainsAny(slack, "<>") || strings.Contains(slack, " @a") {

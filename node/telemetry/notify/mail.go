@@ -15,7 +15,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/alerts"
 	gomail "github.com/wneessen/go-mail"
 )
 
@@ -127,7 +127,7 @@ func dialFirst(host string, ports []string) gomail.DialContextFunc {
 }
 
 // message builds the email for an alert.
-func (e envelope) message(n scheduler.NotificationContent) *gomail.Msg {
+func (e envelope) message(n alerts.NotificationContent) *gomail.Msg {
 	return e.compose(n.ID, n.CreatedAt, "[coflux] "+mailSubject(n), mailBody(n))
 }
 

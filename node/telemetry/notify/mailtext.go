@@ -6,14 +6,14 @@ import (
 	"strings"
 
 	"github.com/coflux-mesh/coflux/node/text/escape"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/alerts"
 )
 
 // maxSubjectNames is the number of workflows that the subject of an email lists.
 const maxSubjectNames = 3
 
 // mailSubject returns the title, followed by the workflows unless it already names all of them.
-func mailSubject(n scheduler.NotificationContent) string {
+func mailSubject(n alerts.NotificationContent) string {
 	var names []string
 	for _, e := range n.Events {
 		name := e.Workflow
@@ -35,12 +35,12 @@ func mailSubject(n scheduler.NotificationContent) string {
 }
 
 // mailBody formats each event as a heading, labeled lines, its link and its output.
-func mailBody(n scheduler.NotificationContent) string {
+func mailBody(n alerts.NotificationContent) string {
 	var b strings.Builder
 	for _, e := range n.Events {
-		fmt.Fprintf(&b, "== %s ==\n\n", Title(scheduler.NotificationContent{Count: 1, Events: []scheduler.AlertEvent{e}}))
+		fmt.Fprintf(&b, "== %s ==\n\n", Title(alerts.NotificationContent{Count: 1, Events: []alerts.AlertEvent{e}}))
 		textLabel, schedule := "Details", ""
-		if e.Kind == scheduler.AlertFailed || e.Kind == scheduler.AlertTaskFailed {
+		if e.Kind == alerts.AlertFailed || e.Kind == alerts.AlertTaskFailed {
 			textLabel = "Error"
 		}
 		if hasNamedSchedule(e) {

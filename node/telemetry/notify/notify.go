@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/node/text/escape"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/alerts"
 )
 
 // deliveryTimeout is how long one delivery may take.
@@ -115,7 +115,7 @@ func (a Address) String() string {
 // Deliver makes one attempt to send a notification. Workflows are started by the node itself
 // instead.
 func (a Address) Deliver(ctx context.Context, content []byte) error {
-	var notification scheduler.NotificationContent
+	var notification alerts.NotificationContent
 	if err := json.Unmarshal(content, &notification); err != nil {
 		return fmt.Errorf("decode the notification: %w", err)
 	}
@@ -136,14 +136,14 @@ func (a Address) Deliver(ctx context.Context, content []byte) error {
 var colorCodes = regexp.MustCompile(`\x1b(?:\[[0-9;:]*[mK]|\[?[0-9;:]*(…))`)
 
 // stripColors removes the color codes from events, in place.
-func stripColors(events []scheduler.AlertEvent) {
+func stripColors(events []alerts.AlertEvent) {
 	for i, e := range events {
 		events[i].Text, events[i].Output = colorCodes.ReplaceAllString(e.Text, "$1"), colorCodes.ReplaceAllString(e.Output, "$1")
 	}
 }
 
 // sanitize puts each user-supplied string on one line, and escapes invisible characters.
-func sanitize(n scheduler.NotificationContent) scheduler.NotificationContent {
+func sanitize(n alerts.NotificationContent) alerts.NotificationContent {
 	n.Events = slices.Clone(n.Events)
 	for i := range n.Events {
 		n.Events[i].Text = escape.Text(strings.ReplaceAll(n.Events[i].Text, "\n", " "))

@@ -16,15 +16,15 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/alerts"
 	"github.com/emersion/go-smtp"
 	gomail "github.com/wneessen/go-mail"
 )
 
-var sampleNotification = scheduler.NotificationContent{ID: "A1", Alert: "ops", CreatedAt: 1_700_000_000_000, Count: 3, Events: []scheduler.AlertEvent{
-	{Kind: scheduler.AlertFailed, At: 1_700_000_000_000, Workspace: "default", Workflow: "shop/ship", Run: "R1", Text: "ValueError: \x1b[1mno store",
+var sampleNotification = alerts.NotificationContent{ID: "A1", Alert: "ops", CreatedAt: 1_700_000_000_000, Count: 3, Events: []alerts.AlertEvent{
+	{Kind: alerts.AlertFailed, At: 1_700_000_000_000, Workspace: "default", Workflow: "shop/ship", Run: "R1", Text: "ValueError: \x1b[1mno store",
 		Call: "pack(7), step R1:2", Link: "https://example.com/#/run/R1", Output: "[\x1b[31m\x1b[KERROR\x1b[0m] \x1b[2J\ntruncated\x1b[3…"},
-	{Kind: scheduler.AlertFailed, At: 1_700_000_001_000, Workspace: "default", Workflow: "shop/ship", Run: "R2"},
+	{Kind: alerts.AlertFailed, At: 1_700_000_001_000, Workspace: "default", Workflow: "shop/ship", Run: "R2"},
 }}
 
 const sampleMailBody = `== a run of shop/ship failed ==
@@ -172,10 +172,10 @@ func TestMailSubjectNamesTheWorkflows(t *testing.T) {
 		"coflux.shell/run@backup":     "a run of schedule backup failed",
 		"coflux.shell/run@backup m/a": "2 runs failed (backup, m/a)",
 	} {
-		var n scheduler.NotificationContent
+		var n alerts.NotificationContent
 		for run := range strings.FieldsSeq(runs) {
 			workflow, schedule, _ := strings.Cut(run, "@")
-			n.Count, n.Events = n.Count+1, append(n.Events, scheduler.AlertEvent{Kind: scheduler.AlertFailed, Workflow: workflow, Schedule: schedule})
+			n.Count, n.Events = n.Count+1, append(n.Events, alerts.AlertEvent{Kind: alerts.AlertFailed, Workflow: workflow, Schedule: schedule})
 		}
 		if got := mailSubject(n); got != want {
 			t.Errorf("the subject is %q, want %q", got, want)
@@ -191,7 +191,7 @@ func TestDeskMailSubject(t *testing.T) {
 		t.Fatal(err)
 	}
 	for workflow, want := range map[string]string{"monthly_report": "Monthly report", "übersicht": "Übersicht", "請求書": "請求書"} {
-		content, _ := json.Marshal(scheduler.DeskMail{Workflow: workflow, Ending: "is done", To: "ann@example.com"})
+		content, _ := json.Marshal(alerts.DeskMail{Workflow: workflow, Ending: "is done", To: "ann@example.com"})
 		if err := server.SendDeskMail(t.Context(), "N1", 0, content); err != nil {
 			t.Fatal(err)
 		}
@@ -321,18 +321,18 @@ func TestRecipients(t *testing.T) {
 // schedule declared in code has the name of its workflow.
 func TestNotificationsNameTheSchedule(t *testing.T) {
 	t.Parallel()
-	job := scheduler.AlertEvent{Kind: scheduler.AlertFailed, Workflow: "coflux.shell/run", Schedule: "host1.backup", Run: "R1", Text: "exit status 1"}
-	missed := scheduler.AlertEvent{Kind: scheduler.AlertMissed, Workflow: "coflux.shell/run", Schedule: "host1.backup", Text: "schedule host1.backup missed"}
-	inCode := scheduler.AlertEvent{Kind: scheduler.AlertRecovered, Workflow: "shop/ship", Schedule: "shop/ship", Run: "R1"}
+	job := alerts.AlertEvent{Kind: alerts.AlertFailed, Workflow: "coflux.shell/run", Schedule: "host1.backup", Run: "R1", Text: "exit status 1"}
+	missed := alerts.AlertEvent{Kind: alerts.AlertMissed, Workflow: "coflux.shell/run", Schedule: "host1.backup", Text: "schedule host1.backup missed"}
+	inCode := alerts.AlertEvent{Kind: alerts.AlertRecovered, Workflow: "shop/ship", Schedule: "shop/ship", Run: "R1"}
 	for _, tt := range []struct {
-		event       scheduler.AlertEvent
+		event       alerts.AlertEvent
 		title, line string
 	}{
 		{job, "a run of schedule host1.backup failed", "failed  coflux.shell/run  schedule host1.backup  R1  exit status 1"},
 		{missed, "a run of schedule host1.backup was missed", "missed  coflux.shell/run  schedule host1.backup missed"},
 		{inCode, "shop/ship succeeded again", "recovered  shop/ship  R1"},
 	} {
-		n := scheduler.NotificationContent{Count: 1, Events: []scheduler.AlertEvent{tt.event}}
+		n := alerts.NotificationContent{Count: 1, Events: []alerts.AlertEvent{tt.event}}
 		if got := Title(n); got != tt.title {
 			t.Errorf("the title is %q, want %q", got, tt.title)
 		}
@@ -344,17 +344,17 @@ func TestNotificationsNameTheSchedule(t *testing.T) {
 
 func TestTitle(t *testing.T) {
 	t.Parallel()
-	for want, n := range map[string]scheduler.NotificationContent{
+	for want, n := range map[string]alerts.NotificationContent{
 		"a run of shop/ship failed":                               {Count: 1, Events: sampleNotification.Events[:1]},
-		"node host1 is not responding, 2 runs failed, and 4 more": {Count: 7, Events: append([]scheduler.AlertEvent{{Kind: scheduler.AlertNode, Node: "host1"}}, sampleNotification.Events...)},
-		"node host1 is not responding, 2 runs failed":             {Count: 3, Events: append([]scheduler.AlertEvent{{Kind: scheduler.AlertNode, Node: "host1"}}, sampleNotification.Events...)},
-		"a test": {Count: 1, Events: []scheduler.AlertEvent{{Kind: scheduler.AlertTest}}},
+		"node host1 is not responding, 2 runs failed, and 4 more": {Count: 7, Events: append([]alerts.AlertEvent{{Kind: alerts.AlertNode, Node: "host1"}}, sampleNotification.Events...)},
+		"node host1 is not responding, 2 runs failed":             {Count: 3, Events: append([]alerts.AlertEvent{{Kind: alerts.AlertNode, Node: "host1"}}, sampleNotification.Events...)},
+		"a test": {Count: 1, Events: []alerts.AlertEvent{{Kind: alerts.AlertTest}}},
 	} {
 		if got := Title(n); got != want {
 			t.Errorf("the title is %q, want %q", got, want)
 		}
 	}
-	for kind := range scheduler.AlertKinds {
+	for kind := range alerts.AlertKinds {
 		if titleFormats[kind][0] == "" {
 			t.Errorf("no title format for %s", kind)
 		}

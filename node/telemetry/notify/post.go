@@ -11,13 +11,13 @@ import (
 	"net/url"
 	"strings"
 
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/alerts"
 )
 
 // client does not follow redirects, so that a notification goes only to the alert's URL.
 var client = &http.Client{CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 
-func (a Address) post(ctx context.Context, n scheduler.NotificationContent) error {
+func (a Address) post(ctx context.Context, n alerts.NotificationContent) error {
 	body, err := a.body(n)
 	if err != nil {
 		return err
@@ -47,7 +47,7 @@ func (a Address) post(ctx context.Context, n scheduler.NotificationContent) erro
 
 // body returns the notification in the receiver's format. Chat services refuse large messages, so
 // trailing events may be omitted, in which case the message includes the number omitted.
-func (a Address) body(n scheduler.NotificationContent) ([]byte, error) {
+func (a Address) body(n alerts.NotificationContent) ([]byte, error) {
 	chat, known := chats[a.kind]
 	if !known {
 		return json.Marshal(n)

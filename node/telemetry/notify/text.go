@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/node/text/escape"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/alerts"
 )
 
 // reminderKind is the key in titleFormats for events that stand for repeated failures.
@@ -15,33 +15,33 @@ const reminderKind = "reminder"
 
 // titleFormats holds the singular and plural format string for each kind of event.
 var titleFormats = map[string][2]string{
-	scheduler.AlertFailed:        {"a run of %s failed", "%d runs failed"},
-	scheduler.AlertTaskFailed:    {"a run of %s has an unhandled failure", "%d failures were not handled"},
-	reminderKind:                 {"%s has failed again", "%d failures have repeated"},
-	scheduler.AlertRecovered:     {"%s succeeded again", "%d jobs succeeded again"},
-	scheduler.AlertMissed:        {"a run of %s was missed", "%d runs were missed"},
-	scheduler.AlertTrigger:       {"the trigger of %s is not starting runs", "%d triggers are not starting runs"},
-	scheduler.AlertNotStarted:    {"a run of %s has not started", "%d runs have not started"},
-	scheduler.AlertNotFinished:   {"a run of %s has not finished", "%d runs have not finished"},
-	scheduler.AlertQuestion:      {"%s is waiting for an answer", "%d questions are waiting for an answer"},
-	scheduler.AlertNode:          {"node %s is not responding", "%d nodes are not responding"},
-	scheduler.AlertNodeRecovered: {"node %s is back", "%d nodes are back"},
-	scheduler.AlertFault:         {"something is wrong with node %s", "something is wrong with %d nodes"},
-	scheduler.AlertDisk:          {"the disk of node %s is full", "the disks of %d nodes are full"},
-	scheduler.AlertDiskForecast:  {"the disk of node %s is filling up", "the disks of %d nodes are filling up"},
-	scheduler.AlertSkipped:       {"%s is blocked by an unfinished run", "%d schedules are blocked by unfinished runs"},
-	scheduler.AlertQuota:         {"%s is at or near a quota", "%d quotas are nearly or completely used"},
-	scheduler.AlertPool:          {"pool %s cannot provide workers", "pools have %d problems"},
-	scheduler.AlertAlive:         {"the mesh is working%s", "%d heartbeats"},
-	scheduler.AlertTest:          {"a test%s", "%d tests"},
+	alerts.AlertFailed:        {"a run of %s failed", "%d runs failed"},
+	alerts.AlertTaskFailed:    {"a run of %s has an unhandled failure", "%d failures were not handled"},
+	reminderKind:              {"%s has failed again", "%d failures have repeated"},
+	alerts.AlertRecovered:     {"%s succeeded again", "%d jobs succeeded again"},
+	alerts.AlertMissed:        {"a run of %s was missed", "%d runs were missed"},
+	alerts.AlertTrigger:       {"the trigger of %s is not starting runs", "%d triggers are not starting runs"},
+	alerts.AlertNotStarted:    {"a run of %s has not started", "%d runs have not started"},
+	alerts.AlertNotFinished:   {"a run of %s has not finished", "%d runs have not finished"},
+	alerts.AlertQuestion:      {"%s is waiting for an answer", "%d questions are waiting for an answer"},
+	alerts.AlertNode:          {"node %s is not responding", "%d nodes are not responding"},
+	alerts.AlertNodeRecovered: {"node %s is back", "%d nodes are back"},
+	alerts.AlertFault:         {"something is wrong with node %s", "something is wrong with %d nodes"},
+	alerts.AlertDisk:          {"the disk of node %s is full", "the disks of %d nodes are full"},
+	alerts.AlertDiskForecast:  {"the disk of node %s is filling up", "the disks of %d nodes are filling up"},
+	alerts.AlertSkipped:       {"%s is blocked by an unfinished run", "%d schedules are blocked by unfinished runs"},
+	alerts.AlertQuota:         {"%s is at or near a quota", "%d quotas are nearly or completely used"},
+	alerts.AlertPool:          {"pool %s cannot provide workers", "pools have %d problems"},
+	alerts.AlertAlive:         {"the mesh is working%s", "%d heartbeats"},
+	alerts.AlertTest:          {"a test%s", "%d tests"},
 }
 
 // Title returns a one-line summary of a notification.
-func Title(n scheduler.NotificationContent) string {
+func Title(n alerts.NotificationContent) string {
 	var kinds []string
-	byKind := map[string][]scheduler.AlertEvent{}
+	byKind := map[string][]alerts.AlertEvent{}
 	for _, e := range n.Events {
-		if e.Repeats > 0 && e.Kind != scheduler.AlertRecovered {
+		if e.Repeats > 0 && e.Kind != alerts.AlertRecovered {
 			e.Kind = reminderKind
 		}
 		if byKind[e.Kind] == nil {
@@ -70,11 +70,11 @@ func Title(n scheduler.NotificationContent) string {
 
 // subject returns the subject of an event. Many schedules may run the same workflow, so the
 // workflow's name alone does not identify a scheduled run.
-func subject(e scheduler.AlertEvent) string {
+func subject(e alerts.AlertEvent) string {
 	if hasNamedSchedule(e) {
 		return "schedule " + e.Schedule
 	}
-	if e.Kind == scheduler.AlertQuota {
+	if e.Kind == alerts.AlertQuota {
 		if e.Workspace == "" {
 			return "the mesh"
 		}
@@ -85,13 +85,13 @@ func subject(e scheduler.AlertEvent) string {
 
 // hasNamedSchedule reports whether the schedule of an event has its own name. A schedule declared
 // in code has the name of its workflow.
-func hasNamedSchedule(e scheduler.AlertEvent) bool {
+func hasNamedSchedule(e alerts.AlertEvent) bool {
 	return e.Schedule != "" && e.Schedule != e.Workflow
 }
 
-func describeRepeats(e scheduler.AlertEvent) string {
+func describeRepeats(e alerts.AlertEvent) string {
 	prefix := ""
-	if e.Kind == scheduler.AlertRecovered {
+	if e.Kind == alerts.AlertRecovered {
 		prefix = "had failed "
 	}
 	switch e.Repeats {
@@ -103,7 +103,7 @@ func describeRepeats(e scheduler.AlertEvent) string {
 	return fmt.Sprintf("%s%d times since the last message", prefix, e.Repeats)
 }
 
-func describeFailures(e scheduler.AlertEvent) string {
+func describeFailures(e alerts.AlertEvent) string {
 	if e.Failures < 2 {
 		return ""
 	}
@@ -113,10 +113,10 @@ func describeFailures(e scheduler.AlertEvent) string {
 func formatTime(ms int64) string { return time.UnixMilli(ms).UTC().Format("2006-01-02 15:04:05 UTC") }
 
 // formatLines formats the events for a chat message, one per line.
-func formatLines(n scheduler.NotificationContent) (lines []string) {
+func formatLines(n alerts.NotificationContent) (lines []string) {
 	for _, e := range n.Events {
 		schedule := ""
-		if hasNamedSchedule(e) && e.Kind != scheduler.AlertMissed { // the text of that event already names the schedule
+		if hasNamedSchedule(e) && e.Kind != alerts.AlertMissed { // the text of that event already names the schedule
 			schedule = "schedule " + e.Schedule
 		}
 		call := ""

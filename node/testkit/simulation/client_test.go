@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/oklog/ulid/v2"
 )
 
@@ -58,7 +58,7 @@ func (c *simCluster) eventually(description string, timeout time.Duration, cond 
 func (c *simCluster) trigger(target, arg string) state.ExecutionID {
 	c.t.Helper()
 	data, _ := json.Marshal(arg)
-	r := &scheduler.SubmitRun{RequestID: ulid.Make().String(), Module: "m", Target: target, Arguments: []state.Value{{Data: data}}}
+	r := &core.SubmitRun{RequestID: ulid.Make().String(), Module: "m", Target: target, Arguments: []state.Value{{Data: data}}}
 	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(10 * time.Millisecond) {
 		l := c.leader()
 		if l == nil {
@@ -93,7 +93,7 @@ func (c *simCluster) await(id state.ExecutionID, timeout time.Duration) *state.R
 	var result *state.Result
 	c.eventually(fmt.Sprintf("execution %s has a result", id), timeout, func() bool {
 		if l := c.leader(); l != nil {
-			result = scheduler.Outcome(l.store.View(), id)
+			result = core.Outcome(l.store.View(), id)
 		}
 		return result != nil
 	})

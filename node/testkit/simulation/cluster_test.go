@@ -23,7 +23,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/testkit"
 	"github.com/coflux-mesh/coflux/node/testkit/faulttest"
 	"github.com/coflux-mesh/coflux/node/wire"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 )
@@ -192,7 +193,7 @@ func (c *simCluster) start(disk *simDisk, i int) *simNode {
 	}
 	n.agent = agent.New(agent.Config{
 		Results: savedResults, BeforeFirstSession: func(ctx context.Context) { savedResults.Deliver(ctx, nil, n.report) },
-		Open:   scheduler.OpenSession{Project: "p", Workspace: "w", Node: n.id, NodeName: n.name, Boot: boot, Slots: c.slots, Schema: state.Introduced.MaxSchema()},
+		Open:   core.OpenSession{Project: "p", Workspace: "w", Node: n.id, NodeName: n.name, Boot: boot, Slots: c.slots, Schema: state.Introduced.MaxSchema()},
 		Runner: n.runner, Lines: nil, Log: log.Named("agent"), Clock: c.clock, Dial: n.dial,
 		Streams: streams.Source{Store: n.store, LinearizableView: n.linearizableView},
 	})
@@ -224,10 +225,10 @@ func simLogger(name string) hclog.Logger {
 	return hclog.New(&hclog.LoggerOptions{Name: name, Level: hclog.Debug, TimeFormat: "05.000"})
 }
 
-func (c *simCluster) initialRequests() []scheduler.Request {
-	out := []scheduler.Request{&scheduler.CreateWorkspace{Project: "p", Name: "w", Ensure: true}}
+func (c *simCluster) initialRequests() []core.Request {
+	out := []core.Request{&workspaces.CreateWorkspace{Project: "p", Name: "w", Ensure: true}}
 	if c.shortLease > 0 {
-		out = append(out, &scheduler.PutSetting{Name: state.SettingShortLease, Value: c.shortLease, Seed: true})
+		out = append(out, &core.PutSetting{Name: state.SettingShortLease, Value: c.shortLease, Seed: true})
 	}
 	return out
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/testkit"
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // A node that has lost its majority stops promptly. It keeps results that no leader accepts on
@@ -75,8 +76,8 @@ func TestLastNodeStopsImmediately(t *testing.T) {
 }
 
 // acceptAll acts as a leader that accepts every request, and returns the requests on a channel.
-func acceptAll(t *testing.T, s wire.Conn) <-chan scheduler.Request {
-	requests := make(chan scheduler.Request, 10)
+func acceptAll(t *testing.T, s wire.Conn) <-chan core.Request {
+	requests := make(chan core.Request, 10)
 	go func() {
 		for {
 			frames, err := s.Recv(context.Background())
@@ -121,7 +122,7 @@ func TestDrainIsInterrupted(t *testing.T) {
 		s.Close()
 		want := "node " + a.Open.NodeName + " was stopped and killed its executions"
 		for len(requests) > 0 {
-			if r, ok := (<-requests).(*scheduler.ReportResult); ok {
+			if r, ok := (<-requests).(*core.ReportResult); ok {
 				if r.Result.Reason != want {
 					t.Errorf("the reported reason is %q, want %q", r.Result.Reason, want)
 				}
@@ -149,20 +150,20 @@ func TestDrainIsCancelled(t *testing.T) {
 		ctx, cancelRemoval := context.WithCancelCause(t.Context())
 		drained := make(chan struct{})
 		go func() { a.Drain(ctx, false); close(drained) }()
-		if u, ok := (<-requests).(*scheduler.UpdateSession); !ok || !u.Draining {
+		if u, ok := (<-requests).(*core.UpdateSession); !ok || !u.Draining {
 			t.Errorf("the agent is not draining: %+v", u)
 		}
 		time.Sleep(3 * time.Second)
 		cancelRemoval(agent.ErrRemovalCancelled)
 		a.Resume()
-		if u, ok := (<-requests).(*scheduler.UpdateSession); !ok || u.Draining {
+		if u, ok := (<-requests).(*core.UpdateSession); !ok || u.Draining {
 			t.Errorf("the agent is still draining: %+v", u)
 		}
 		r := <-requests
-		if _, isLease := r.(*scheduler.ExtendLease); isLease {
+		if _, isLease := r.(*core.ExtendLease); isLease {
 			r = <-requests
 		}
-		if result, ok := r.(*scheduler.ReportResult); !ok || result.Result.Value == nil {
+		if result, ok := r.(*core.ReportResult); !ok || result.Result.Value == nil {
 			t.Errorf("the next request is %+v", r)
 		}
 		<-drained

@@ -10,7 +10,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/leader"
 	"github.com/coflux-mesh/coflux/pyexec"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/oklog/ulid/v2"
 )
 
@@ -101,7 +101,7 @@ func TestSimInputs(t *testing.T) {
 			in := state.InputID{Run: root.Run, Number: 1}
 			c.eventually("the input is listed", time.Second, func() bool {
 				l := c.leader()
-				return l != nil && scheduler.IsAwaited(l.store.View(), in)
+				return l != nil && calls.IsAwaited(l.store.View(), in)
 			})
 			if elapsed := time.Since(waitStart.(time.Time)); elapsed > leader.LazyDelay+50*time.Millisecond {
 				t.Errorf("%s: listed after %s", target, elapsed)
@@ -110,7 +110,7 @@ func TestSimInputs(t *testing.T) {
 			_ = c.waitLeader().host.TransferLeadership(ctx)
 			cancel()
 			time.Sleep(2 * time.Second)
-			r := &scheduler.RespondInput{RequestID: ulid.Make().String(), Input: in.String(), Value: state.Value{Data: []byte(`"yes"`)}}
+			r := &calls.RespondInput{RequestID: ulid.Make().String(), Input: in.String(), Value: state.Value{Data: []byte(`"yes"`)}}
 			c.eventually("the input is answered", 10*time.Second, func() bool {
 				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 				defer cancel()
@@ -178,9 +178,9 @@ func (n *nemesis) answerInputs() (stop func()) {
 				view := l.store.View()
 				if w := view.WorkspaceByName("p", "w"); w != nil {
 					for in := range view.OpenInputs(w.ID) {
-						if scheduler.IsAwaited(view, in.ID()) {
+						if calls.IsAwaited(view, in.ID()) {
 							id := ulid.Make().String()
-							n.submit(&scheduler.RespondInput{RequestID: id, Input: in.ID().String(), Value: state.Value{Data: []byte(`"` + id + `"`)}})
+							n.submit(&calls.RespondInput{RequestID: id, Input: in.ID().String(), Value: state.Value{Data: []byte(`"` + id + `"`)}})
 						}
 					}
 				}

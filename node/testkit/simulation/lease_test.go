@@ -8,12 +8,12 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/agent"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // The lease timings that the tests use.
 const (
-	simAbandonAfter = scheduler.ShortLease * time.Millisecond
+	simAbandonAfter = core.ShortLease * time.Millisecond
 	simFenceAfter   = simAbandonAfter / 10 * 7
 )
 

@@ -15,7 +15,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/leader"
 	"github.com/coflux-mesh/coflux/node/testkit"
 	"github.com/coflux-mesh/coflux/node/testkit/heavy"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/hashicorp/raft"
 )
 
@@ -102,7 +102,7 @@ func TestSimLeasesOutliveSettingsAndLeaders(t *testing.T) {
 		c.waitLongLease(child.execution)
 		c.isolate(n, true)
 		l := c.waitLeader()
-		if reply, err := l.coord.Decide(t.Context(), &scheduler.PutSetting{Name: state.SettingLease, Value: 3_000}); err != nil || reply.Err != nil {
+		if reply, err := l.coord.Decide(t.Context(), &core.PutSetting{Name: state.SettingLease, Value: 3_000}); err != nil || reply.Err != nil {
 			t.Fatal(err, reply.Err)
 		}
 		time.Sleep(simAbandonAfter + time.Second)
@@ -122,7 +122,7 @@ func TestSimNodeIsDeclaredLost(t *testing.T) {
 		root, child := c.startCrossNodeRun("10m")
 		n := c.node(child.node)
 		c.waitLongLease(child.execution)
-		loseNode := &scheduler.LoseNode{Node: n.name}
+		loseNode := &core.LoseNode{Node: n.name}
 		if reply, err := c.waitLeader().coord.Decide(t.Context(), loseNode); err != nil || reply.Err == nil {
 			t.Errorf("a responsive node was declared lost: %v %+v", err, reply)
 		}
@@ -203,7 +203,7 @@ func TestSimResultSurvivesNodeRestart(t *testing.T) {
 }
 
 // report delivers a result to the leader, if it can be reached.
-func (n *simNode) report(ctx context.Context, q scheduler.Request) error {
+func (n *simNode) report(ctx context.Context, q core.Request) error {
 	l := n.c.leader()
 	if l == nil || n.c.simNet.isLinkDown(n.name, l.name) {
 		return leader.ErrNotLeading

@@ -17,6 +17,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/oklog/ulid/v2"
 )
 
@@ -93,9 +94,9 @@ func (n *nemesis) client() {
 		time.Sleep(delay)
 		switch action {
 		case 0:
-			n.submit(&scheduler.Cancel{Workspace: workspace, Execution: id.String()})
+			n.submit(&core.Cancel{Workspace: workspace, Execution: id.String()})
 		case 1:
-			n.submit(&scheduler.RerunStep{RequestID: ulid.Make().String(), Workspace: workspace, Step: fmt.Sprint(id.Run, ":", 1+len(arg)%3)})
+			n.submit(&core.RerunStep{RequestID: ulid.Make().String(), Workspace: workspace, Step: fmt.Sprint(id.Run, ":", 1+len(arg)%3)})
 		}
 	})
 }
@@ -172,7 +173,7 @@ func (n *nemesis) heal() {
 }
 
 // submit resends a request until it is decided, and ignores the reply.
-func (n *nemesis) submit(r scheduler.Request) {
+func (n *nemesis) submit(r core.Request) {
 	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(10 * time.Millisecond) {
 		if l := n.leader(); l != nil {
 			ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)

@@ -12,7 +12,8 @@ import (
 
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/mesh/peers"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 	"github.com/oklog/ulid/v2"
 )
 
@@ -68,7 +69,7 @@ func (w *writers) writeThroughEachNode() {
 	for _, n := range w.live() {
 		report := &writeReport{name: fmt.Sprint("w", len(w.reports))}
 		w.reports = append(w.reports, report)
-		request := &scheduler.CreateWorkspace{Project: "p", Name: report.name}
+		request := &workspaces.CreateWorkspace{Project: "p", Name: report.name}
 		if w.rng.IntN(2) == 0 { // without an ID, the retry of an applied write is refused
 			request.RequestID = ulid.Make().String()
 		}
@@ -89,8 +90,8 @@ func (w *writers) writeThroughEachNode() {
 }
 
 // lossySender replaces the peer port. If loseReply is set, it loses the first reply.
-func (w *writers) lossySender(from *simNode, request scheduler.Request, loseReply bool) peers.SendFunc {
-	return func(ctx context.Context, id string, self bool) (scheduler.Reply, error) {
+func (w *writers) lossySender(from *simNode, request core.Request, loseReply bool) peers.SendFunc {
+	return func(ctx context.Context, id string, self bool) (core.Reply, error) {
 		if self {
 			return from.coord.Decide(ctx, request)
 		}
@@ -103,7 +104,7 @@ func (w *writers) lossySender(from *simNode, request scheduler.Request, loseRepl
 				loseReply = false
 			}
 		}
-		return scheduler.Reply{}, errors.New("connection reset")
+		return core.Reply{}, errors.New("connection reset")
 	}
 }
 

@@ -18,7 +18,9 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/testkit/heavy"
 	"github.com/coflux-mesh/coflux/pyexec"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/deployments"
+	"github.com/coflux-mesh/coflux/scheduler/triggers"
 )
 
 // TestSimTriggers adds rows and files while nodes die, leaders change, clocks jump, the directory
@@ -103,15 +105,15 @@ func (w *triggerFixture) startedRuns(node *simNode, target string) int64 {
 
 // deploy registers the workflows, with or without the polling triggers.
 func (w *triggerFixture) deploy(polling bool) {
-	m := scheduler.ModuleManifest{Module: "m"}
+	m := core.ModuleManifest{Module: "m"}
 	for _, name := range []string{"after", "file", "renamed", "row"} {
-		workflow := scheduler.WorkflowDefinition{Name: name, Definition: fmt.Append(nil, polling, w.name)}
+		workflow := core.WorkflowDefinition{Name: name, Definition: fmt.Append(nil, polling, w.name)}
 		if polling && (name == "row" || name == w.name) || name == "after" {
 			workflow.Trigger = w.sources[name]
 		}
 		m.Workflows = append(m.Workflows, workflow)
 	}
-	w.submit(&scheduler.RegisterManifests{Workspace: w.workspace(), Modules: []scheduler.ModuleManifest{m}})
+	w.submit(&deployments.RegisterManifests{Workspace: w.workspace(), Modules: []core.ModuleManifest{m}})
 }
 
 // addEvents adds some files and rows. Occasionally there are more rows than fit in one request.
@@ -172,9 +174,9 @@ func (w *triggerFixture) injectTriggerFault() {
 		w.deploy(true)
 	case 4:
 		workspace := w.workspace()
-		w.submit(&scheduler.PauseTrigger{Workspace: workspace, Name: "m/row"})
+		w.submit(&triggers.PauseTrigger{Workspace: workspace, Name: "m/row"})
 		w.sleepUpTo(500)
-		w.submit(&scheduler.PauseTrigger{Workspace: workspace, Name: "m/row", Resume: true})
+		w.submit(&triggers.PauseTrigger{Workspace: workspace, Name: "m/row", Resume: true})
 	case 5:
 		w.name = map[string]string{"file": "renamed", "renamed": "file"}[w.name]
 		w.deploy(true)
@@ -218,7 +220,7 @@ func (w *triggerFixture) checkRunCounts() {
 		}
 		target := strings.Replace(run.Target, "renamed", "file", 1)
 		runs[target+" "+filepath.Base(strings.TrimSpace(argument))]++
-		if target == "file" && scheduler.Outcome(v, state.ExecutionID{Run: run.ID, Step: 1, Attempt: 1}).Type == state.ResultValue {
+		if target == "file" && core.Outcome(v, state.ExecutionID{Run: run.ID, Step: 1, Attempt: 1}).Type == state.ResultValue {
 			runs["after "+run.ID]--
 		}
 	}

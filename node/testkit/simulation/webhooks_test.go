@@ -10,7 +10,9 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/deployments"
+	"github.com/coflux-mesh/coflux/scheduler/triggers"
 	"github.com/oklog/ulid/v2"
 )
 
@@ -48,11 +50,11 @@ func runWebhookSimulation(t *testing.T, seed uint64) {
 	defer c.stop()
 	c.bootstrap(3)
 	workspace := w.waitLeader().store.View().WorkspaceByName("p", "w").ID
-	w.submit(&scheduler.RegisterManifests{Workspace: workspace, Modules: []scheduler.ModuleManifest{{Module: "m", Workflows: []scheduler.WorkflowDefinition{{Name: "hook", Definition: []byte("{}")}}}}})
+	w.submit(&deployments.RegisterManifests{Workspace: workspace, Modules: []core.ModuleManifest{{Module: "m", Workflows: []core.WorkflowDefinition{{Name: "hook", Definition: []byte("{}")}}}}})
 	var hooks []*state.Webhook
 	for _, perMinute := range []int{6000, 8} {
 		name := fmt.Sprint("h", perMinute)
-		w.submit(&scheduler.AddWebhook{Workspace: workspace, Name: name, Sealed: []byte("secret"), Terms: state.WebhookConfig{Module: "m", Target: "hook", PerMinute: perMinute}})
+		w.submit(&triggers.AddWebhook{Workspace: workspace, Name: name, Sealed: []byte("secret"), Terms: state.WebhookConfig{Module: "m", Target: "hook", PerMinute: perMinute}})
 		hooks = append(hooks, w.waitLeader().store.View().Webhook(workspace, name))
 	}
 
@@ -72,7 +74,7 @@ func runWebhookSimulation(t *testing.T, seed uint64) {
 		w.sleepUpTo(1500)
 		if w.rng.IntN(6) == 0 {
 			for _, paused := range []bool{true, false} {
-				w.submit(&scheduler.ChangeWebhook{Workspace: workspace, Name: hooks[0].Name, Paused: &paused})
+				w.submit(&triggers.ChangeWebhook{Workspace: workspace, Name: hooks[0].Name, Paused: &paused})
 				w.send(sent[len(sent)-2])
 				w.sleepUpTo(300)
 			}
@@ -95,7 +97,7 @@ func (w *webhookSenders) send(d delivery) {
 	rng := rand.New(rand.NewPCG(w.rng.Uint64(), 0))
 	w.senders.Go(func() {
 		time.Sleep(time.Duration(rng.IntN(20)) * time.Millisecond)
-		call := &scheduler.CallWebhook{RequestID: ulid.Make().String(), Webhook: d.hook.ID, Sealed: d.hook.Sealed, Delivery: d.id,
+		call := &triggers.CallWebhook{RequestID: ulid.Make().String(), Webhook: d.hook.ID, Sealed: d.hook.Sealed, Delivery: d.id,
 			Module: "m", Target: "hook", Arguments: []state.Value{{Data: []byte(d.name)}}}
 		for deadline := time.Now().Add(3 * time.Second); time.Now().Before(deadline); time.Sleep(100 * time.Millisecond) {
 			l := w.leader()
@@ -112,7 +114,7 @@ func (w *webhookSenders) send(d delivery) {
 				w.ackMu.Lock()
 				w.acks[d.name] = append(w.acks[d.name], reply.Response.RunID)
 				w.ackMu.Unlock()
-			} else if code := reply.Err.Code; code != scheduler.CodePaused && code != scheduler.CodeRateLimited {
+			} else if code := reply.Err.Code; code != triggers.CodePaused && code != core.CodeRateLimited {
 				w.t.Errorf("delivery %s: %v", d.name, reply.Err)
 			}
 			return

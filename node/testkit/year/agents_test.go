@@ -9,6 +9,8 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 const module, tasks = "shop", 200
@@ -21,7 +23,7 @@ func taskName(version, i int) string { return fmt.Sprintf("process_records_%05d"
 // connect opens the session of a node or worker.
 func (t *team) connect(workspace, node, token string, provides state.Tags) (session string) {
 	session = "S" + t.newID()
-	t.ok(t.as(token, &scheduler.OpenSession{Session: session, Project: "default", Workspace: t.store.View().Workspace(workspace).Name, Node: node,
+	t.ok(t.as(token, &core.OpenSession{Session: session, Project: "default", Workspace: t.store.View().Workspace(workspace).Name, Node: node,
 		NodeName: state.NameFromID(node), Boot: session, Slots: 8, Provides: provides, Schema: state.Introduced.MaxSchema()}))
 	t.declared[session] = nil
 	return session
@@ -30,7 +32,7 @@ func (t *team) connect(workspace, node, token string, provides state.Tags) (sess
 func (t *team) disconnect(session string) {
 	delete(t.declared, session)
 	delete(t.soft.Sessions, session)
-	t.ok(&scheduler.LoseSession{Session: session, Reason: "it has stopped"})
+	t.ok(&core.LoseSession{Session: session, Reason: "it has stopped"})
 }
 
 // neededCode returns the code that an agent imports.
@@ -47,7 +49,7 @@ func (t *team) declare() {
 		if !slices.ContainsFunc(codes, func(c string) bool { return !slices.Contains(t.declared[session], c) }) {
 			continue
 		}
-		update, serves := &scheduler.UpdateSession{Session: session}, map[state.Class]bool{}
+		update, serves := &core.UpdateSession{Session: session}, map[state.Class]bool{}
 		for _, code := range codes {
 			_, version := v.DeploymentByCode(workspace, code)
 			for _, name := range workflows {
@@ -64,7 +66,7 @@ func (t *team) declare() {
 		for _, target := range update.Targets {
 			serves[target.Class(workspace)] = true
 		}
-		t.declared[session], t.soft.Sessions[session] = codes, scheduler.SoftSession{Serves: serves}
+		t.declared[session], t.soft.Sessions[session] = codes, core.SoftSession{Serves: serves}
 		t.ok(update)
 	}
 }
@@ -98,45 +100,45 @@ func (t *team) execute(e *state.Execution) {
 	id, session := e.ID().String(), e.Session
 	argument := state.Value{Data: []byte(strconv.Quote(e.Run))}
 	result := state.Result{Type: state.ResultValue, Value: &argument}
-	suspend := &scheduler.Suspend{Session: session, Execution: id, Replays: true}
+	suspend := &core.Suspend{Session: session, Execution: id, Replays: true}
 	await := func(kind, handle string) {
 		suspend.Handles = []state.Reference{{Kind: kind, ID: handle}}
 		t.ok(suspend)
 	}
 	call := func(task int, options state.Options) string {
 		_, version := t.store.View().DeploymentByCode(e.Workspace, e.Code)
-		return t.ok(&scheduler.SubmitStep{Session: session, Parent: id, Number: 1, Module: module, Target: taskName(version.Number, task),
+		return t.ok(&calls.SubmitStep{Session: session, Parent: id, Number: 1, Module: module, Target: taskName(version.Number, task),
 			Type: state.TypeTask, Arguments: []state.Value{argument}, Options: options}).ExecutionID
 	}
 	switch first := e.Attempt == 1; {
 	case e.Target == "trial" && first:
 		suspend.Delay = waitDays * t.interval
-		t.ok(&scheduler.SaveCheckpoints{Session: session, Execution: id,
-			Observed: &scheduler.Observed{Number: 1, List: []state.Observation{{Kind: state.ObservedSleep, Value: t.now + suspend.Delay}}}}, suspend)
+		t.ok(&calls.SaveCheckpoints{Session: session, Execution: id,
+			Observed: &calls.Observed{Number: 1, List: []state.Observation{{Kind: state.ObservedSleep, Value: t.now + suspend.Delay}}}}, suspend)
 		return
 	case e.Target == "trial" && e.Attempt == 2:
 		await(state.KindExecution, call(0, state.Options{}))
 		return
 	case e.Target == "approval" && first:
-		question := t.ok(&scheduler.SubmitInput{Session: session, Execution: id, Number: 1, Template: "Approve?", Schema: `{"type":"boolean"}`}).InputID
+		question := t.ok(&calls.SubmitInput{Session: session, Execution: id, Number: 1, Template: "Approve?", Schema: `{"type":"boolean"}`}).InputID
 		t.questions = append(t.questions, question)
 		await(state.KindInput, question)
 		return
 	case e.Target == "payment":
-		wait := t.ok(&scheduler.AwaitEvent{EventCall: scheduler.EventCall{Session: session, Execution: id, Number: 1, Key: "paid:" + e.Run, Call: "1"}}).InputID
+		wait := t.ok(&calls.AwaitEvent{EventCall: calls.EventCall{Session: session, Execution: id, Number: 1, Key: "paid:" + e.Run, Call: "1"}}).InputID
 		if first {
 			await(state.KindInput, wait)
 			return
 		}
-		t.ok(&scheduler.ConsumeEvent{Session: session, Execution: id, Input: wait},
-			&scheduler.ClaimOnce{Session: session, Execution: id, Key: "ship:" + e.Run, Arguments: "a"})
+		t.ok(&calls.ConsumeEvent{Session: session, Execution: id, Input: wait},
+			&calls.ClaimOnce{Session: session, Execution: id, Key: "ship:" + e.Run, Arguments: "a"})
 	case e.Target == "order" && first:
-		t.ok(&scheduler.StartRun{Session: session, Execution: id, Module: module, Target: "celery_task", IdempotencyKey: t.newID(), Transient: true})
+		t.ok(&calls.StartRun{Session: session, Execution: id, Module: module, Target: "celery_task", IdempotencyKey: t.newID(), Transient: true})
 		await(state.KindExecution, call(t.finished["order"], state.Options{Cache: &state.Cache{All: true}}))
 		return
 	case e.Target == "nightly":
-		t.ok(&scheduler.ReadVariable{Session: session, Execution: id, Number: 1, Name: "cursor"},
-			&scheduler.WriteVariable{Session: session, Execution: id, Number: 2, Name: "cursor", Value: argument})
+		t.ok(&core.ReadVariable{Session: session, Execution: id, Number: 1, Name: "cursor"},
+			&core.WriteVariable{Session: session, Execution: id, Number: 2, Name: "cursor", Value: argument})
 	case e.Target == "train":
 		key, size, err := t.blobs.Put(t.Context(), strings.NewReader(strconv.Quote(strings.Repeat("weights ", 20_000))))
 		if err != nil {
@@ -144,11 +146,11 @@ func (t *team) execute(e *state.Execution) {
 		}
 		result.Value = &state.Value{BlobKey: key, Size: size}
 	case e.Target == "celery_task":
-		t.ok(&scheduler.SaveCheckpoints{Session: session, Execution: id, Writes: []scheduler.CheckpointWrite{{Name: "_celery/started", Value: &state.Value{Data: []byte("1")}}}})
+		t.ok(&calls.SaveCheckpoints{Session: session, Execution: id, Writes: []core.CheckpointWrite{{Name: "_celery/started", Value: &state.Value{Data: []byte("1")}}}})
 	}
 	name := strings.TrimRight(e.Target, "0123456789")
 	if t.finished[name]++; t.finished[name]%100 == 7*len(name)%100 { // not all on the same day
 		result = state.Result{Type: state.ResultError, Error: &state.Error{Type: "ValueError", Message: "invalid record in " + e.Run}}
 	}
-	t.ok(&scheduler.ReportResult{Session: session, Execution: id, Result: result})
+	t.ok(&core.ReportResult{Session: session, Execution: id, Result: result})
 }

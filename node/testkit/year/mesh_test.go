@@ -18,6 +18,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/storage/retention"
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
 	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 const (
@@ -37,7 +38,7 @@ type mesh struct {
 	mu       sync.Mutex // serializes the decisions of the background jobs
 	now      int64
 	entropy  *rand.ChaCha8
-	soft     scheduler.Soft
+	soft     core.Soft
 	assigned []state.ExecutionID // not yet started
 	// requests counts the decided requests, and largestEntry is in bytes. A sample resets both.
 	requests, largestEntry int
@@ -49,12 +50,12 @@ func newMesh(t *testing.T, s scale) *mesh {
 		t.Fatal(err)
 	}
 	m := &mesh{T: t, store: state.New(), blobs: blobs, now: start, entropy: rand.NewChaCha8([32]byte{}),
-		soft: scheduler.Soft{Sessions: map[string]scheduler.SoftSession{}}}
+		soft: core.Soft{Sessions: map[string]core.SoftSession{}}}
 	ctx, boot := t.Context(), time.Now()
 	reader := archive.NewReader(blobs, t.TempDir())
 	archiver := archive.NewArchiver(ctx, archive.Config{
 		Reader: reader, State: m.store, DoIf: m.decideIf, Logger: hclog.New(&hclog.LoggerOptions{Level: hclog.Warn, Output: m}),
-		Do: func(ctx context.Context, r scheduler.Request) (scheduler.Reply, error) {
+		Do: func(ctx context.Context, r core.Request) (core.Reply, error) {
 			return m.decideIf(ctx, r, nil)
 		},
 		LogTime: func() int64 { m.mu.Lock(); defer m.mu.Unlock(); return m.now },
@@ -87,23 +88,23 @@ func (m *mesh) maintain() {
 	synctest.Wait()
 }
 
-func (m *mesh) decideIf(_ context.Context, r scheduler.Request, check func(*state.View) error) (scheduler.Reply, error) {
+func (m *mesh) decideIf(_ context.Context, r core.Request, check func(*state.View) error) (core.Reply, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if check != nil {
 		if err := check(m.store.View()); err != nil {
-			return scheduler.Reply{}, err
+			return core.Reply{}, err
 		}
 	}
 	return m.step(r)[0], nil
 }
 
 // step commits batches until the requests are decided and nothing else is due.
-func (m *mesh) step(requests ...scheduler.Request) (replies []scheduler.Reply) {
+func (m *mesh) step(requests ...core.Request) (replies []core.Reply) {
 	m.requests += len(requests)
 	for more := true; more; m.now++ {
 		scratch := m.store.Scratch()
-		out := scheduler.Step(scratch, scheduler.Input{Now: m.now, Random: rand.New(m.entropy), Soft: m.soft, Requests: requests[len(replies):],
+		out := scheduler.Step(scratch, core.Input{Now: m.now, Random: rand.New(m.entropy), Soft: m.soft, Requests: requests[len(replies):],
 			Log: func(message string, args ...any) { m.Error(message, args) }})
 		entry, err := scratch.Entry(m.now).Encode()
 		if err == nil {
@@ -113,7 +114,7 @@ func (m *mesh) step(requests ...scheduler.Request) (replies []scheduler.Reply) {
 			panic(err)
 		}
 		for _, e := range out.Events {
-			if e.Kind == scheduler.EventAssigned {
+			if e.Kind == core.EventAssigned {
 				m.assigned = append(m.assigned, e.Execution)
 			}
 		}
@@ -124,7 +125,7 @@ func (m *mesh) step(requests ...scheduler.Request) (replies []scheduler.Reply) {
 }
 
 // ok commits requests that must be accepted, and returns the response to the last.
-func (m *mesh) ok(requests ...scheduler.Request) (last scheduler.Response) {
+func (m *mesh) ok(requests ...core.Request) (last core.Response) {
 	m.Helper()
 	for i, reply := range m.step(requests...) {
 		if last = reply.Response; reply.Err != nil {

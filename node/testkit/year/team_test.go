@@ -7,6 +7,15 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/alerts"
+	"github.com/coflux-mesh/coflux/scheduler/auth"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/deployments"
+	"github.com/coflux-mesh/coflux/scheduler/membership"
+	"github.com/coflux-mesh/coflux/scheduler/pools"
+	"github.com/coflux-mesh/coflux/scheduler/triggers"
+	"github.com/coflux-mesh/coflux/scheduler/workspaces"
 )
 
 // waitDays is the number of working days for which a run waits on each version.
@@ -28,17 +37,17 @@ var secret = []byte("a sealed secret")
 
 func newTeam(m *mesh, s scale) *team {
 	t := &team{mesh: m, scale: s, declared: map[string][]string{}, finished: map[string]int{}}
-	t.workspace = t.ok(scheduler.RaiseSchemaNow(), &scheduler.CreateWorkspace{Project: "default", Name: "default"}).WorkspaceID
+	t.workspace = t.ok(core.RaiseSchemaNow(), &workspaces.CreateWorkspace{Project: "default", Name: "default"}).WorkspaceID
 	t.deploy(t.workspace)
 	for i := range t.nodes {
 		t.startNode(i)
 	}
 	t.webhook = t.ok(
-		&scheduler.PutSetting{Name: state.SettingKeepDisk, Value: 1 << 40},
-		&scheduler.PutSetting{Name: state.SettingKeepValues, Value: 30 * day},
-		&scheduler.PutAlert{Name: "on-call", To: secret, After: hour, Remind: day, On: []string{scheduler.AlertFailed, scheduler.AlertTaskFailed,
-			scheduler.AlertRecovered, scheduler.AlertQuestion, scheduler.AlertNode, scheduler.AlertQuota, scheduler.AlertPool}},
-		&scheduler.AddWebhook{Workspace: t.workspace, Name: "orders", Sealed: secret, Terms: state.WebhookConfig{Module: module, Target: "hook", PerMinute: 6000, MaxSize: 1 << 20}},
+		&core.PutSetting{Name: state.SettingKeepDisk, Value: 1 << 40},
+		&core.PutSetting{Name: state.SettingKeepValues, Value: 30 * day},
+		&alerts.PutAlert{Name: "on-call", To: secret, After: hour, Remind: day, On: []string{alerts.AlertFailed, alerts.AlertTaskFailed,
+			alerts.AlertRecovered, alerts.AlertQuestion, alerts.AlertNode, alerts.AlertQuota, alerts.AlertPool}},
+		&triggers.AddWebhook{Workspace: t.workspace, Name: "orders", Sealed: secret, Terms: state.WebhookConfig{Module: module, Target: "hook", PerMinute: 6000, MaxSize: 1 << 20}},
 	).Webhook
 	return t
 }
@@ -50,7 +59,7 @@ func (t *team) workingDay(n int) {
 	t.answer()
 	for i := range int64(3) {
 		t.passUntil(midnight + (9+3*i)*hour)
-		t.ok(&scheduler.ChangeEnv{Workspace: t.workspace, Set: []state.EnvVar{{Name: "RELEASE", Value: t.newID()}}})
+		t.ok(&deployments.ChangeEnv{Workspace: t.workspace, Set: []state.EnvVar{{Name: "RELEASE", Value: t.newID()}}})
 		t.deploy(t.workspace)
 		t.ok(t.submission(t.workspace, "trial"))
 		t.work()
@@ -66,8 +75,8 @@ func (t *team) workingDay(n int) {
 }
 
 func (t *team) deploy(workspace string) {
-	request := &scheduler.Deploy{RequestID: t.newID(), Workspace: workspace, Name: module, BlobKey: t.newHash(), Size: 1 << 20, Imports: []string{module},
-		Modules: []scheduler.ModuleManifest{{Module: module}}}
+	request := &deployments.Deploy{RequestID: t.newID(), Workspace: workspace, Name: module, BlobKey: t.newHash(), Size: 1 << 20, Imports: []string{module},
+		Modules: []core.ModuleManifest{{Module: module}}}
 	if d := t.store.View().Deployment(workspace, module); d != nil {
 		request.Expects = d.Current().Number
 	}
@@ -79,7 +88,7 @@ func (t *team) deploy(workspace string) {
 	}
 	request.Environment, _ = json.Marshal(environment)
 	for _, name := range workflows {
-		w := scheduler.WorkflowDefinition{Name: name, Definition: []byte(`{"parameters":[]}`), Options: state.Options{Durable: name != "celery_task"}}
+		w := core.WorkflowDefinition{Name: name, Definition: []byte(`{"parameters":[]}`), Options: state.Options{Durable: name != "celery_task"}}
 		switch name {
 		case "nightly":
 			w.Schedule = &state.Plan{Module: module, Target: name, Cron: fmt.Sprintf("0 2 * * */%d", t.interval/day)}
@@ -95,37 +104,37 @@ func (t *team) deploy(workspace string) {
 	t.ok(request)
 }
 
-func (t *team) submission(workspace, workflow string) *scheduler.SubmitRun {
-	return &scheduler.SubmitRun{RequestID: t.newID(), Workspace: workspace, Module: module, Target: workflow}
+func (t *team) submission(workspace, workflow string) *core.SubmitRun {
+	return &core.SubmitRun{RequestID: t.newID(), Workspace: workspace, Module: module, Target: workflow}
 }
 
 // as returns a request that is made with a token, unless that is "".
-func (t *team) as(token string, r scheduler.Request) scheduler.Request {
+func (t *team) as(token string, r core.Request) core.Request {
 	if token == "" {
 		return r
 	}
-	return &scheduler.Authenticated{By: scheduler.TokenPrincipal(t.store.View().Token(token)), Request: r}
+	return &scheduler.Authenticated{By: core.TokenPrincipal(t.store.View().Token(token)), Request: r}
 }
 
 func (t *team) newToken(expiresAt int64) string {
-	return t.ok(&scheduler.CreateToken{Name: "ci", Hash: t.newHash(), Role: scheduler.RoleAdmin, Workspaces: []string{scheduler.AllWorkspaces}, ExpiresAt: expiresAt}).TokenID
+	return t.ok(&auth.CreateToken{Name: "ci", Hash: t.newHash(), Role: core.RoleAdmin, Workspaces: []string{core.AllWorkspaces}, ExpiresAt: expiresAt}).TokenID
 }
 
 // submitJobs starts runs in every way.
 func (t *team) submitJobs() {
 	token, one := t.newToken(t.now+hour), state.Value{Data: []byte("1")}
-	poll := &scheduler.NoteFound{Session: t.nodes[0], Name: module + "/import", Look: t.newID(), Last: true,
+	poll := &triggers.NoteFound{Session: t.nodes[0], Name: module + "/import", Look: t.newID(), Last: true,
 		Version: t.store.View().Trigger(t.workspace, module+"/import").Version}
 	for range t.jobs {
 		order, task := t.submission(t.workspace, "order"), t.submission(t.workspace, "celery_task")
 		order.IdempotencyKey, task.Labels = t.newID(), state.Labels{"celery_id": t.newID()}
-		hook := &scheduler.CallWebhook{RequestID: t.newID(), Webhook: t.webhook, Sealed: secret, Delivery: t.newID(), Module: module, Target: "hook"}
+		hook := &triggers.CallWebhook{RequestID: t.newID(), Webhook: t.webhook, Sealed: secret, Delivery: t.newID(), Module: module, Target: "hook"}
 		t.unpaid = append(t.unpaid, t.ok(t.as(token, order), task, hook, t.submission(t.workspace, "approval"), t.submission(t.workspace, "payment")).RunID)
-		poll.Found = append(poll.Found, scheduler.Found{Argument: one, What: t.newID()})
+		poll.Found = append(poll.Found, triggers.Found{Argument: one, What: t.newID()})
 	}
 	variable := "migration_" + t.newID()
-	t.ok(poll, &scheduler.RevokeTasks{Workspace: t.workspace, IDs: []string{t.newID()}},
-		&scheduler.SetVariable{Workspace: t.workspace, Name: variable, Value: one}, &scheduler.DeleteVariable{Workspace: t.workspace, Name: variable})
+	t.ok(poll, &core.RevokeTasks{Workspace: t.workspace, IDs: []string{t.newID()}},
+		&core.SetVariable{Workspace: t.workspace, Name: variable, Value: one}, &core.DeleteVariable{Workspace: t.workspace, Name: variable})
 	t.work()
 }
 
@@ -133,10 +142,10 @@ func (t *team) submitJobs() {
 func (t *team) answer() {
 	yes := state.Value{Data: []byte("true")}
 	for _, question := range t.questions {
-		t.ok(&scheduler.RespondInput{RequestID: t.newID(), Input: question, Value: yes})
+		t.ok(&calls.RespondInput{RequestID: t.newID(), Input: question, Value: yes})
 	}
 	for _, run := range append(t.unpaid, t.newID()) {
-		t.ok(&scheduler.SendEvent{RequestID: t.newID(), Workspace: t.workspace, Key: "paid:" + run, Value: yes, IdempotencyKey: run})
+		t.ok(&calls.SendEvent{RequestID: t.newID(), Workspace: t.workspace, Key: "paid:" + run, Value: yes, IdempotencyKey: run})
 	}
 	t.questions, t.unpaid = nil, nil
 }
@@ -145,7 +154,7 @@ var gpu = state.Tags{"gpu": {"a100"}}
 
 // usePool runs some jobs, each on a new worker.
 func (t *team) usePool() {
-	sync := func(r scheduler.SyncPool) int {
+	sync := func(r pools.SyncPool) int {
 		t.syncs++
 		r.Workspace, r.Name, r.Launcher, r.LauncherName, r.Sequence = t.workspace, "gpu", "L", "login", t.syncs
 		r.Spec = state.PoolSpec{Driver: "slurm", Provides: gpu, Slots: 1, MaxWorkers: 5, MaxPending: 5, TimeLimit: hour, IdleTimeout: minute}
@@ -153,59 +162,59 @@ func (t *team) usePool() {
 	}
 	for range 4 {
 		t.ok(t.submission(t.workspace, "train"))
-		sync(scheduler.SyncPool{Listed: true})
-		number := sync(scheduler.SyncPool{TokenHash: t.newHash()})
+		sync(pools.SyncPool{Listed: true})
+		number := sync(pools.SyncPool{TokenHash: t.newHash()})
 		if number == 0 {
 			t.Fatal("the pool has launched no worker")
 		}
-		sync(scheduler.SyncPool{Submitted: number})
+		sync(pools.SyncPool{Submitted: number})
 		pool := t.store.View().Pool(t.workspace, "gpu")
 		launch := t.store.View().Launch(pool, number)
 		session := t.connect(t.workspace, state.WorkerPrefix+t.newID()+"."+launch.WorkerName(), launch.Token, gpu)
 		t.work()
-		t.ok(&scheduler.UpdateSession{Session: session, Draining: true})
+		t.ok(&core.UpdateSession{Session: session, Draining: true})
 		t.disconnect(session)
-		sync(scheduler.SyncPool{Listed: true, Jobs: []scheduler.PoolJob{{Name: pool.JobPrefix() + strconv.Itoa(number), ID: "1", State: scheduler.JobExited}}})
+		sync(pools.SyncPool{Listed: true, Jobs: []pools.PoolJob{{Name: pool.JobPrefix() + strconv.Itoa(number), ID: "1", State: pools.JobExited}}})
 	}
 }
 
 // previewBranch uses a workspace, a token and a worker for an hour.
 func (t *team) previewBranch() {
 	token, worker := t.newToken(0), "runner-"+t.newID()
-	w := t.ok(&scheduler.CreateWorkspace{Project: "default", Name: "branch/" + t.newID(), Base: t.workspace}).WorkspaceID
+	w := t.ok(&workspaces.CreateWorkspace{Project: "default", Name: "branch/" + t.newID(), Base: t.workspace}).WorkspaceID
 	t.deploy(w)
 	session := t.connect(w, state.WorkerPrefix+t.newID()+"."+worker, token, nil)
-	payment := t.ok(&scheduler.PutSetting{Name: state.ScopedName(state.SettingKeepAge, w, ""), Value: 14 * day},
-		&scheduler.ChangeEnv{Workspace: w, Set: []state.EnvVar{{Name: "DEBUG", Value: "1"}}}, &scheduler.SetSecret{Workspace: w, Name: "KEY", Sealed: secret},
+	payment := t.ok(&core.PutSetting{Name: state.ScopedName(state.SettingKeepAge, w, ""), Value: 14 * day},
+		&deployments.ChangeEnv{Workspace: w, Set: []state.EnvVar{{Name: "DEBUG", Value: "1"}}}, &auth.SetSecret{Workspace: w, Name: "KEY", Sealed: secret},
 		t.as(token, t.submission(w, "order")), t.submission(w, "nightly"), t.submission(w, "trial"), t.submission(w, "payment")).RunID
 	t.work()
-	t.ok(&scheduler.SendEvent{RequestID: t.newID(), Workspace: w, Key: "paid:" + payment, Value: state.Value{Data: []byte("1")}})
+	t.ok(&calls.SendEvent{RequestID: t.newID(), Workspace: w, Key: "paid:" + payment, Value: state.Value{Data: []byte("1")}})
 	t.passUntil(t.now + hour)
 	t.disconnect(session)
-	t.ok(&scheduler.ArchiveWorkspace{Workspace: w}, &scheduler.RevokeToken{Token: token})
+	t.ok(&workspaces.ArchiveWorkspace{Workspace: w}, &auth.RevokeToken{Token: token})
 }
 
 func (t *team) startNode(i int) {
 	id := fmt.Sprint("node", i)
-	t.ok(&scheduler.RecordMember{ID: id, Name: id, Schema: state.Introduced.MaxSchema()})
+	t.ok(&membership.RecordMember{ID: id, Name: id, Schema: state.Introduced.MaxSchema()})
 	t.nodes[i] = t.connect(t.workspace, id, "", nil)
 }
 
 // loseNode stops a node with running executions for two hours.
 func (t *team) loseNode(i int) {
 	t.ok(t.submission(t.workspace, "hook"), t.submission(t.workspace, "hook"), t.submission(t.workspace, "hook"),
-		&scheduler.RecordContact{Session: t.nodes[i], Silent: minute})
+		&core.RecordContact{Session: t.nodes[i], Silent: minute})
 	t.disconnect(t.nodes[i])
-	t.ok(&scheduler.RecordMember{ID: fmt.Sprint("node", i), Away: true})
+	t.ok(&membership.RecordMember{ID: fmt.Sprint("node", i), Away: true})
 	t.passUntil(t.now + 2*hour)
 	t.deliverAlerts()
 	t.startNode(i)
 }
 
 func (t *team) deliverAlerts() {
-	t.ok(&scheduler.EvaluateAlerts{})
+	t.ok(&alerts.EvaluateAlerts{})
 	for n := range t.store.View().Notifications() {
-		t.ok(&scheduler.SettleNotification{ID: n.ID})
+		t.ok(&alerts.SettleNotification{ID: n.ID})
 		t.finished["notification"]++
 	}
 }

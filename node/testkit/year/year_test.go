@@ -11,7 +11,7 @@ import (
 	"testing/synctest"
 
 	"github.com/coflux-mesh/coflux/node/testkit/heavy"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/quotas"
 )
 
 // scale is the volume of the simulation. Retention periods have their real lengths.
@@ -100,7 +100,7 @@ func (t *team) checkProgress() {
 		}
 	}
 	for _, workspace := range []string{"", t.workspace} {
-		for _, q := range scheduler.Quotas(v, workspace, scheduler.QuotaWarningPercent) {
+		for _, q := range quotas.Quotas(v, workspace, quotas.QuotaWarningPercent) {
 			t.Errorf("the quota of %s is at %d%%", q.Kind, q.Percent())
 		}
 	}

@@ -1,4 +1,4 @@
-"""Replaces cached results that no longer fit their classes. See scheduler/cache_misses.go."""
+"""Replaces cached results that no longer fit their classes. See scheduler/calls/cache_misses.go."""
 
 from __future__ import annotations
 

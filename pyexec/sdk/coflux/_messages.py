@@ -41,7 +41,7 @@ class Error(TypedDict, total=False):
     where: str
     retryable: bool
     kind: str  # a state.ErrorKind
-    retry_after: dict[str, Any]  # a scheduler.RetryAfter
+    retry_after: dict[str, Any]  # a core.RetryAfter
 
 
 class Outcome(TypedDict, total=False):

@@ -1,4 +1,4 @@
-"""once=: claims the key of an effect before its function is called. See scheduler/once.go."""
+"""once=: claims the key of an effect before its function is called. See scheduler/calls/once.go."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ _KEY_TYPES = {"datetime": "date", "decimal": "Decimal", "uuid": "UUID"}
 
 _NO_DEFAULT = object()
 
-_MAX_KEY_BYTES = 200  # see scheduler.CheckOnceKey
+_MAX_KEY_BYTES = 200  # see calls.CheckOnceKey
 
 
 def check(template: object, target: Target[..., Any]) -> str:

@@ -86,7 +86,7 @@ def _parse(text: str) -> float | datetime | None:
 
 
 def read(exc: BaseException, target: Target[..., Any]) -> dict[str, object] | None:
-    """Returns the scheduler.RetryAfter for an exception, or None if it is not one.
+    """Returns the core.RetryAfter for an exception, or None if it is not one.
 
     One that has come from another call was meant for that call.
     """

@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/cmd/internal/e2e"
-	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/alerts"
 )
 
 const unhandledModule = `
@@ -113,7 +113,7 @@ func TestUnhandledFailures(t *testing.T) {
 	t.Parallel()
 	var texts sync.Map // by run
 	receiver := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
-		var notification scheduler.NotificationContent
+		var notification alerts.NotificationContent
 		_ = json.NewDecoder(r.Body).Decode(&notification)
 		for _, e := range notification.Events {
 			texts.Store(e.Run, e.Text)

@@ -69,7 +69,7 @@ var mutations = []struct {
 	{"poll", mutation.Bug{"an empty poll is not recorded", "", sdkDir + "_durable/_history.py", `self.add("empty", key[1], 1)`, "pass"}},
 	{"as_completed", mutation.Bug{"the order of results is not recorded", "", sdkDir + "_durable/_event_order.py", "        if self._is_contended():\n", "        if self._is_contended() and event.kind != 'result':\n"}},
 	{"wait_for", mutation.Bug{"a timer is not recorded", "", sdkDir + "_durable/_event_order.py", "        if self._is_contended():\n", "        if self._is_contended() and event.kind != 'timer':\n"}},
-	{"caught error", mutation.Bug{"a failure is not replayed", "", "scheduler/replay.go", "next.ReplayFrom = cmp.Or(e.ReplayFrom, e.Attempt)", "next.ReplayFrom = 0 * cmp.Or(e.ReplayFrom, e.Attempt)"}},
+	{"caught error", mutation.Bug{"a failure is not replayed", "", "scheduler/core/durable.go", "next.ReplayFrom = cmp.Or(e.ReplayFrom, e.Attempt)", "next.ReplayFrom = 0 * cmp.Or(e.ReplayFrom, e.Attempt)"}},
 	{"now", mutation.Bug{"the time is not replayed", "", sdkDir + "_durable/_history.py", `self._replay("now", "") or `, ""}},
 	{"state", mutation.Bug{"a peek is not replayed", "", sdkDir + "_state.py", `"replays": recorded or 0`, `"replays": 0`}},
 	{"sleep", mutation.Bug{"a sleep restarts on replay", "", sdkDir + "_durable/_history.py", `if observation := self._replay("sleep", key):`, "if observation := None:"}},

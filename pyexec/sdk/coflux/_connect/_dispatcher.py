@@ -1,6 +1,6 @@
 """Sends calls to the mesh and collects their outcomes, in a background thread.
 
-The calls become the steps of a run whose root is this process (scheduler/connections.go). The run
+The calls become the steps of a run whose root is this process (scheduler/connections/connections.go). The run
 starts with the first call, and ends when the dispatcher is closed or has been idle for a while.
 A later call then starts another run.
 

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
     T = TypeVar("T")
 
-_MAX_KEY_BYTES = 200  # scheduler.MaxEventKey
+_MAX_KEY_BYTES = 200  # core.MaxEventKey
 _WARNING = 4  # log level
 
 if TYPE_CHECKING:

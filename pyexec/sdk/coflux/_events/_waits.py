@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 
 # How long a durable workflow keeps its process during a long wait, in milliseconds.
 _RELEASE_AFTER_MS = 1000
-# How many handles a suspended execution can wait for (scheduler/suspend.go).
+# How many handles a suspended execution can wait for (scheduler/core/suspend.go).
 _MAX_HANDLES = 1000
 # Higher than the number of any input.
 _NO_INPUT = 2**31 - 1
@@ -51,9 +51,9 @@ class EventHandle(_handles.Handle[T_co]):
         self._lock = RLock()
         self._outcome: Outcome | None = None
         self._input: str | None = None  # the open input
-        self._stale = False  # as in scheduler.AwaitEvent
-        self._void = self._consumed = False  # as in scheduler.WaitResponse
-        self._order: list[int] = []  # as in scheduler.WaitResponse
+        self._stale = False  # as in calls.AwaitEvent
+        self._void = self._consumed = False  # as in core.WaitResponse
+        self._order: list[int] = []  # as in core.WaitResponse
         self._previous_input = ""  # the last input that was withdrawn
         self._waiters = 0  # the threads and coroutines that are waiting
 

@@ -2,7 +2,7 @@
 
 The caller submits the item's call together with the failure. The scheduler creates the step as
 failed, without running it. If the caller was retried, rerun or repaired since, the item runs again
-(scheduler/items.go).
+(scheduler/calls/items.go).
 """
 
 from __future__ import annotations

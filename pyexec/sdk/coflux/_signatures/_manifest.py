@@ -92,7 +92,7 @@ def _signature(fn: Any, **options: Any) -> inspect.Signature:
 
 
 def _task_signature(layout: str, fn: Any, skipped: int) -> dict[str, Any]:
-    """Describes which calls a function accepts, for scheduler/move_arguments.go."""
+    """Describes which calls a function accepts, for scheduler/backlog/move_arguments.go."""
     try:  # a decorator may supply or remove arguments, so only its own signature counts
         found = [*_signature(fn, follow_wrapped=False).parameters.values()]
     except (TypeError, ValueError):

@@ -20,7 +20,7 @@ from coflux._errors import CofluxError
 from coflux.celery import _internals, _messages, _schedules
 from coflux.celery._options import NAMES, Options
 
-_MAX_REVOKED = 20  # scheduler.MaxRevokedTasks
+_MAX_REVOKED = 20  # core.MaxRevokedTasks
 _OTHER_DATABASE = 'Set "outbox" to "{}", or send the task with transaction.on_commit()'
 _DEPLOY_FIRST = 'Deploy it before you send it, with setup = "coflux.celery:setup"'
 _SECOND_BEAT = (

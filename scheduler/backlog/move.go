@@ -1,0 +1,85 @@
+package backlog
+
+import (
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+)
+
+// MoveRun continues an unfinished durable run on the current code. Unlike a rerun, it cancels
+// nothing: the workflow is replayed as after a drain, so its calls in progress, questions, waits and
+// deadlines remain. It is idempotent.
+type MoveRun struct {
+	Workspace, Run string
+}
+
+func (r *MoveRun) Decide(d *core.Decision) (core.Response, error) {
+	if err := d.RequireUnpacked(r.Workspace, r.Run); err != nil {
+		return core.Response{}, err
+	}
+	e := d.LatestAttempt(state.StepID{Run: r.Run, Number: 1})
+	switch {
+	case e == nil || e.Workspace != r.Workspace:
+		return core.Response{}, core.Refuse(core.CodeNotFound, "run %s does not exist in this workspace", r.Run)
+	case e.Result != nil && e.Result.Type == state.ResultCached && core.Outcome(&d.View, e.ID()) == nil:
+		first := state.ExtractRunID(e.Result.Link)
+		return core.Response{}, &core.Error{Code: core.CodeBadRequest, Message: "run " + r.Run + " runs no code, and only waits for the outcome of run " + first, Hint: "move that one"}
+	case e.Result != nil:
+		return core.Response{}, &core.Error{Code: core.CodeBadRequest, Message: "run " + r.Run + " has finished", Hint: "'coflux runs rerun' resumes it with the current code"}
+	case d.IsBeingCancelled(e) || e.CleaningUp():
+		return core.Response{}, core.Refuse(core.CodeCancelled, "run %s is being cancelled", r.Run)
+	case runsCurrentCode(d, e):
+		return core.Response{RunID: r.Run, ExecutionID: e.ID().String()}, nil
+	}
+	e, err := Interrupt(d, e)
+	if err != nil {
+		return core.Response{}, err
+	}
+	moved := *e
+	d.UseCurrentCode(&moved)
+	moved.CreatedBy = d.Creator()
+	if err := d.CheckSentPackages(moved.Workspace, moved.Code); err != nil {
+		return core.Response{}, err
+	}
+	if moved.ReplayFrom > 0 { // replay it now, so that the new code declares its cleanup option
+		moved.Due, moved.ExecuteAfter, moved.Wait = true, 0, state.WaitNone
+	}
+	d.Put(&moved)
+	d.OnDue(moved.ID())
+	return core.Response{RunID: r.Run, ExecutionID: moved.ID().String()}, nil
+}
+
+// RequireDurable returns an error unless the root e can be replayed.
+func RequireDurable(d *core.Decision, e *state.Execution) error {
+	if d.Step(e.ID().StepID()).Durable {
+		return nil
+	}
+	return &core.Error{Code: CodeNotDurable, Message: "run " + e.Run + " is not durable, so it cannot be replayed", Hint: "give its workflow durable=True; that applies to new runs"}
+}
+
+// CodeNotDurable is the error code for a request that applies only to durable runs.
+const CodeNotDurable = "not_durable"
+
+// runsCurrentCode reports whether a new attempt would get the same code as e.
+func runsCurrentCode(d *core.Decision, e *state.Execution) bool {
+	current := *e
+	if d.UseCurrentCode(&current); current.Code != e.Code || current.EnvRevision != e.EnvRevision {
+		return false
+	}
+	session := d.Session(e.Session)
+	return e.Files == "" || session != nil && session.FilesDigest(e.Class()) == e.Files
+}
+
+// Interrupt returns the queued attempt that continues an unfinished root, which it suspends if it is
+// running.
+func Interrupt(d *core.Decision, e *state.Execution) (*state.Execution, error) {
+	if err := RequireDurable(d, e); err != nil || e.Session == "" {
+		return e, err
+	}
+	if core.HasOpenedStream(&d.View, e) {
+		return nil, core.Refuse(core.CodeBadRequest, "the workflow of run %s has opened a stream, so it cannot be replayed", e.Run)
+	}
+	if _, err := (&core.Suspend{Session: e.Session, Execution: e.ID().String(), Replays: true}).Decide(d); err != nil {
+		return nil, err
+	}
+	return d.LatestAttempt(e.ID().StepID()), nil
+}

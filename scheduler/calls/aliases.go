@@ -1,0 +1,94 @@
+package calls
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+)
+
+// CanonicalCallKey is like CallKey but uses the canonical keys of the arguments. It returns "" if
+// they have none. The result never equals a CallKey.
+func CanonicalCallKey(r *SubmitStep) string {
+	if !slices.ContainsFunc(r.Arguments, core.HasCanonical) {
+		return ""
+	}
+	return core.ArgumentsKey(r.Module+":"+r.Target, "", core.Params{All: true}, core.Canonical(r.Arguments, true))
+}
+
+// stepScope returns a scope that is shared by the attempts of one step within one recurrence.
+func stepScope(e *state.Execution) string {
+	return fmt.Sprintf("step %d %d", e.Step, e.RecurrenceStart)
+}
+
+// resolveAlias takes a call's regular memo key and returns the key under which the call is looked
+// up and stored, along with its alias. If an earlier step has the same alias, that step's key is
+// returned.
+func resolveAlias(d *core.Decision, run *state.Run, parent *state.Execution, r *SubmitStep, key core.MatchKey) (_, alias core.MatchKey) {
+	if key == "" {
+		return "", ""
+	}
+	isDurableKey := run.Durable && r.Memo == nil // the key is a durableKey
+	arguments := r.Arguments
+	if r.Memo != nil && !r.Memo.All {
+		arguments = selectArguments(arguments, r.Memo.Indexes)
+	}
+	if !slices.ContainsFunc(arguments, core.HasCanonical) {
+		return key, ""
+	}
+	// A call with same_node=True works on the caller's files, and a new attempt has new
+	// directories.
+	usesFiles := r.usesCallerFiles()
+	local := slices.ContainsFunc(arguments, func(v state.Value) bool { return v.Local })
+	if local && (!run.Durable || usesFiles) {
+		return key, ""
+	}
+	scope, ordinal := "", 0
+	switch {
+	case isDurableKey:
+		scope, ordinal, arguments = "durable "+stepScope(parent), r.CanonicalEqual, keyStreamsByWriter(d, parent, arguments)
+	case local:
+		scope = stepScope(parent)
+	}
+	if usesFiles {
+		scope += " " + d.HomeNode(parent)
+	}
+	content := core.MatchKey(core.ArgumentsKey(r.calleeKey(), scope, core.Params{All: true}, core.Canonical(arguments, true)))
+	alias = content.Numbered(ordinal)
+	if s := d.StepByAlias(run.ID, alias.String()); s != nil {
+		return core.MatchKey(s.MemoKey), alias
+	}
+	if s := d.AliasedStep(run.ID, key.String()); s != nil && core.MatchKey(s.Alias).IsAliasOf(content) {
+		// In an earlier attempt, this regular key belonged to a different call with equal
+		// arguments.
+		if usesFiles {
+			return alias.OnNode(d.HomeNode(parent)), alias
+		}
+		return alias, alias
+	}
+	return key, alias
+}
+
+// selectArguments returns the arguments at the indexes, with a marker for each absent argument.
+func selectArguments(arguments []state.Value, indexes []int) []state.Value {
+	out := make([]state.Value, len(indexes))
+	for n, i := range indexes {
+		out[n].Key = "absent"
+		if i < len(arguments) {
+			out[n] = arguments[i]
+		}
+	}
+	return out
+}
+
+// inputAlias returns the alias of a question, or "" if it has none.
+func inputAlias(d *core.Decision, caller *state.Execution, r *SubmitInput) string {
+	switch {
+	case r.Alias == "" || !slices.ContainsFunc(r.Placeholders, func(p state.Placeholder) bool { return p.Value.Local }):
+		return r.Alias
+	case d.Run(caller.Run).Durable:
+		return r.Alias + " " + stepScope(caller)
+	}
+	return ""
+}

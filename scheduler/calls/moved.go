@@ -1,0 +1,234 @@
+package calls
+
+import (
+	"cmp"
+	"fmt"
+	"iter"
+	"slices"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+)
+
+// Changed code may move a call out of a task or child workflow whose result is reused. No history
+// has that call, so a new call is looked up in the whole run. See "Strict runs" in scheduler/replay/DESIGN.md.
+
+const (
+	// MaxComparedRuns is the number of called workflows in which a new call is looked up.
+	MaxComparedRuns = 200
+	// maxComparedCalls is the number of equal calls that are examined in each run.
+	maxComparedCalls = 100
+)
+
+// codeChange is the latest change of code in a step or its callers.
+type codeChange struct {
+	// since is the log time at which the first attempt with the new code was created.
+	since int64
+	// runs holds the runs of the step and its callers, innermost first.
+	runs []string
+	// reuse lists the steps whose results users have chosen to reuse since.
+	reuse []string
+}
+
+// codeChangeAbove returns the change that e runs under. It returns nil if there is none, or if a
+// user has accepted all of its differences.
+func codeChangeAbove(d *core.Decision, e *state.Execution) *codeChange {
+	change := codeChange{since: -1}
+	for ; e != nil && d.Run(e.Run) != nil && d.Run(e.Run).Durable; e = core.ParentOf(&d.View, e.ID().StepID()) {
+		if e.Attempt > 1 && codeDiffers(d.Execution(state.ExecutionID{Run: e.Run, Step: e.Step, Attempt: 1}), e) && !change.add(&d.View, e) {
+			return nil
+		}
+		if e.Step == 1 {
+			if change.runs = append(change.runs, e.Run); core.FirstRunID(d.Run(e.Run)) != "" { // it has started over
+				break
+			}
+		}
+	}
+	if change.since < 0 {
+		return nil
+	}
+	return &change
+}
+
+// add records the attempts up to e that have its code. It returns false if one accepts all changes.
+func (c *codeChange) add(v *state.View, e *state.Execution) bool {
+	first := e
+	c.reuse = append(c.reuse, e.Reuse...)
+	for earlier := range core.EarlierAttempts(v, e) {
+		if first.AcceptChanges || codeDiffers(earlier, e) {
+			break
+		}
+		first, c.reuse = earlier, append(c.reuse, earlier.Reuse...)
+	}
+	c.since = max(c.since, first.CreatedAt)
+	return !first.AcceptChanges
+}
+
+// findMovedCall returns an earlier call that a new one equals, and that the old code has made in
+// another function. reuse reports that a user has chosen its result.
+func findMovedCall(d *core.Decision, c *stepCall, change *codeChange) (earlier *state.Step, reuse bool) {
+	if change == nil {
+		return nil, false
+	}
+	like := &state.Step{Target: c.Target, Arguments: c.resolved}
+	for _, run := range relatedRuns(d, c.caller, change.runs) {
+		examined := 0
+		for s := range d.SimilarSteps(run, like) {
+			if examined++; examined > maxComparedCalls {
+				if core.ParentOf(&d.View, s.ID()).CreatedAt < change.since {
+					warnPartlyCompared(d, c.caller, maxComparedCalls, "equal calls")
+				}
+				break
+			}
+			caller := core.ParentOf(&d.View, s.ID())
+			if caller.CreatedAt >= change.since || !EqualArguments(s.Arguments, c.resolved) {
+				continue
+			}
+			if caller.Module == c.caller.Module && caller.Target == c.caller.Target { // so it has not moved
+				return nil, false
+			}
+			if earlier == nil && isLeftBehind(d, s, change.since) {
+				earlier = s
+			}
+		}
+	}
+	return earlier, earlier != nil && slices.Contains(change.reuse, earlier.ID().String())
+}
+
+// relatedRuns returns the given runs, and those that the last of them has called, directly or not.
+// It warns caller if there are too many.
+func relatedRuns(d *core.Decision, caller *state.Execution, runs []string) []string {
+	related := slices.Clone(runs)
+	for i := 0; i < len(related); i++ {
+		for called := range d.CalledRuns(related[i]) {
+			if len(related) >= len(runs)+MaxComparedRuns {
+				warnPartlyCompared(d, caller, MaxComparedRuns, "child workflows")
+				return related
+			}
+			if !slices.Contains(runs, called.ID) {
+				related = append(related, called.ID)
+			}
+		}
+	}
+	return related
+}
+
+// warnPartlyCompared warns that the search for repeated calls has ended at a limit. The warning goes
+// to the root, so that a run has it only once.
+func warnPartlyCompared(d *core.Decision, caller *state.Execution, limit int, noun string) {
+	d.Warn(d.LatestAttempt(state.StepID{Run: caller.Run, Number: 1}), fmt.Sprintf("The code has changed, and the search for calls that have moved to another function covers only %d %s. "+
+		"Check that the new code does not repeat the others, or protect their effects with once=.", limit, noun))
+}
+
+func EqualArguments(a, b []state.Value) bool {
+	key := func(values []state.Value) string {
+		return core.ArgumentsKey("", "", core.Params{All: true}, core.Canonical(values, true))
+	}
+	return key(a) == key(b)
+}
+
+// isLeftBehind reports whether a step with an effect will not be called again by the code from a log
+// time on: a result that contains it was reused, or its caller has finished without it.
+func isLeftBehind(d *core.Decision, s *state.Step, since int64) bool {
+	isEffect := func(e core.Effect) bool { return e.Declared || !isMeantToRepeat(&d.View, e.Step) }
+	if s.MemoKey == "" || !slices.ContainsFunc(core.EffectsOf(&d.View, s), isEffect) && !callerWentOn(d, s) {
+		return false
+	}
+	for range d.Linked(d.LatestAttempt(s.ID()).ID()) { // another call has taken its result
+		return false
+	}
+	for outer := s; ; {
+		parent := core.ParentOf(&d.View, outer.ID())
+		if parent == nil {
+			return false
+		}
+		if wasReusedSince(d, outer.ID(), since) {
+			return outer != s
+		}
+		if caller := d.LatestAttempt(parent.ID().StepID()); caller.CreatedAt >= since {
+			return caller.Result != nil && caller.Result.Type == state.ResultValue
+		}
+		outer = d.Step(parent.ID().StepID())
+	}
+}
+
+// callerWentOn reports whether the caller of a failed step has succeeded, or made a call after the failure.
+func callerWentOn(d *core.Decision, s *state.Step) bool {
+	caller := core.ParentOf(&d.View, s.ID())
+	if caller.Result != nil && caller.Result.Type == state.ResultValue {
+		return true
+	}
+	failed := core.Last(&d.View, state.ExecutionID{Run: s.Run, Step: s.Number, Attempt: 1})
+	for later := range d.Children(caller.ID()) {
+		if failed != nil && later.Number > s.Number && later.CreatedAt >= failed.CompletedAt {
+			return true
+		}
+	}
+	return false
+}
+
+// wasReusedSince reports whether an attempt from a log time on has received a result of the step.
+func wasReusedSince(d *core.Decision, id state.StepID, since int64) bool {
+	for e := range d.Attempts(id) {
+		for h := range d.HitsByExecution(e.ID()) {
+			if by, _ := state.ParseExecutionID(h.Parent); d.Execution(by).CreatedAt >= since {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// warnIfRepeatedByCaller warns about a call with restart=False that has succeeded before, and is made
+// again because a replay has repeated one of its callers, which has memo=False.
+func warnIfRepeatedByCaller(d *core.Decision, c *stepCall) {
+	if !c.Once || !d.Run(c.caller.Run).Durable {
+		return
+	}
+	examined := 0
+	for repeated := range callersInRun(d, c.caller) {
+		if !isMeantToRepeat(&d.View, d.Step(repeated.ID().StepID())) {
+			continue
+		}
+		replay := core.ParentOf(&d.View, repeated.ID().StepID())
+		isEarlier := func(e *state.Execution) bool { return e.Step == replay.Step && e.Attempt < replay.Attempt }
+		for s := range d.SimilarSteps(c.caller.Run, &state.Step{Target: c.Target, Arguments: c.resolved}) {
+			if examined++; examined > maxComparedCalls {
+				return
+			}
+			outcome := core.Outcome(&d.View, d.LatestAttempt(s.ID()).ID())
+			if outcome != nil && outcome.Type == state.ResultValue && EqualArguments(s.Arguments, c.resolved) &&
+				slices.ContainsFunc(slices.Collect(callersInRun(d, core.ParentOf(&d.View, s.ID()))), isEarlier) {
+				d.Warn(replay, c.Target+" has restart=False, but has repeated step "+s.ID().String()+", because its caller "+repeated.Target+
+					" has memo=False and runs again in each attempt. Call it from the workflow, or give it once=.")
+				return
+			}
+		}
+	}
+}
+
+// callersInRun yields an execution and those that have led to it, up to the root of its run.
+func callersInRun(d *core.Decision, e *state.Execution) iter.Seq[*state.Execution] {
+	return func(yield func(*state.Execution) bool) {
+		for e != nil && yield(e) && e.Step > 1 {
+			e = core.ParentOf(&d.View, e.ID().StepID())
+		}
+	}
+}
+
+// movedCallError returns the refusal of a new call that may repeat an earlier one. A run that is not
+// strict gets a warning instead.
+func movedCallError(d *core.Decision, c *stepCall, earlier *state.Step, change *codeChange) error {
+	step, caller := earlier.ID().String(), core.ParentOf(&d.View, earlier.ID()).Target
+	if !d.Run(c.caller.Run).Strict {
+		d.Warn(c.caller, "The code has changed, and a call of "+c.Target+" may have repeated step "+step+", which "+caller+
+			" made with the same arguments. With strict=True, the run stops before such a call starts.")
+		return nil
+	}
+	outcome := cmp.Or(core.Outcome(&d.View, d.LatestAttempt(earlier.ID()).ID()), &state.Result{Type: state.ResultValue})
+	details := map[string]string{"step": step, "caller": caller, "run": change.runs[len(change.runs)-1]}
+	if outcome.Type == state.ResultValue {
+		details["reusable"] = "true"
+	}
+	return &core.Error{Code: CodeExtractedCall, Details: details, Message: "the code has changed, and this call of " + c.Target + " may repeat step " + step}
+}

@@ -1,0 +1,74 @@
+package calls
+
+import (
+	"slices"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+)
+
+// CodeMovedDecision is the error code for a new question or event wait of a strict run, if another
+// function has had the outcome of an equal one. Details has the "run" to rerun, and the ID of the
+// "difference".
+const CodeMovedDecision = "moved_decision"
+
+// maxComparedInputs is the number of questions and waits with which a new one is compared.
+const maxComparedInputs = 5000
+
+// checkMovedDecision refuses a new question or wait that changed code may have moved from another
+// function, where it was decided. A run that is not strict gets a warning. name identifies the new one.
+func checkMovedDecision(d *core.Decision, caller *state.Execution, name string, equals func(*state.Input) bool) error {
+	change := codeChangeAbove(d, caller)
+	if change == nil {
+		return nil
+	}
+	in, asker := findMovedDecision(d, caller, change, equals)
+	id := core.DifferenceID("0", core.NewCallHash(caller.Target, name))
+	if in == nil || slices.Contains(core.AcceptedDifferences(&d.View, d.Run(caller.Run)), id) {
+		return nil
+	}
+	what := "it asks a question that " + asker + " has already had answered (" + in.ID().String() + ")"
+	if in.Event != nil {
+		what = "it waits for the event " + in.Event.Key + ", which " + asker + " has already received"
+	}
+	if !d.Run(caller.Run).Strict || !knowsStrictRule(&d.View, caller) {
+		d.Warn(caller, "The code has changed, and "+caller.Target+" may contradict an earlier decision: "+what+".")
+		return nil
+	}
+	return &core.Error{Code: CodeMovedDecision, Message: what, Details: map[string]string{"run": change.runs[len(change.runs)-1], "difference": id}}
+}
+
+// findMovedDecision returns a decided input that the old code has created in another function, and the
+// name of that function.
+func findMovedDecision(d *core.Decision, caller *state.Execution, change *codeChange, equals func(*state.Input) bool) (found *state.Input, asker string) {
+	examined := 0
+	for _, run := range relatedRuns(d, caller, change.runs) {
+		for in := range d.RunInputs(run) {
+			if examined++; examined > maxComparedInputs {
+				warnPartlyCompared(d, caller, maxComparedInputs, "questions and event waits")
+				return found, asker
+			}
+			if !core.IsDecided(in) || !equals(in) {
+				continue
+			}
+			id, _ := state.ParseExecutionID(in.Execution)
+			switch e := d.Execution(id); {
+			case e.CreatedAt >= change.since:
+			case e.Module == caller.Module && e.Target == caller.Target: // so it has not moved
+				return nil, ""
+			case found == nil && !hasReplayedInput(d, d.LatestAttempt(id.StepID()), in, change.since):
+				found, asker = in, e.Target
+			}
+		}
+	}
+	return found, asker
+}
+
+func hasReplayedInput(d *core.Decision, e *state.Execution, in *state.Input, since int64) bool {
+	for h := range d.Hits(e.ID()) {
+		if e.CreatedAt >= since && h.Input == in.ID().String() {
+			return true
+		}
+	}
+	return false
+}

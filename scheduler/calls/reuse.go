@@ -1,0 +1,56 @@
+package calls
+
+import (
+	"slices"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+)
+
+// reusableCalls returns the steps in e.Reuse that earlier attempts of e's step have called.
+func reusableCalls(v *state.View, e *state.Execution) (calls []ChangedCall) {
+	for _, name := range e.Reuse {
+		id, _ := state.ParseStepID(name)
+		if s := v.Step(id); s != nil && s.Parent != "" && core.ParentOf(v, id).ID().StepID() == e.ID().StepID() {
+			calls = append(calls, ChangedCall{RecordedCall: RecordedCall{s.Number, s.Target}, Items: s.Items})
+		}
+	}
+	return calls
+}
+
+// reusedAttempt returns the attempt with the result of the step in Replay.Reuse. If that step has
+// failed, it returns nil, and the call replaces the step.
+func reusedAttempt(d *core.Decision, c *stepCall) (*state.Execution, error) {
+	earlier := d.LatestAttempt(state.StepID{Run: c.caller.Run, Number: c.Replay.Reuse})
+	if earlier == nil {
+		return nil, core.Refuse(core.CodeNotFound, "run %s has no step %d", c.caller.Run, c.Replay.Reuse)
+	}
+	if outcome := core.Outcome(&d.View, earlier.ID()); outcome != nil && outcome.Type != state.ResultValue {
+		c.replaces = earlier.Step
+		return nil, nil
+	}
+	return earlier, nil
+}
+
+// startReusingCall gives a new call the result of an earlier one.
+func startReusingCall(d *core.Decision, c *stepCall, earlier *state.Execution) (core.Response, error) {
+	step, err := createStep(d, c)
+	if err != nil {
+		return core.Response{}, err
+	}
+	e := d.NewAttempt(step, c.caller.Workspace, 1, state.TierChild)
+	e.Wait, e.CacheKey, e.DeferKey = state.WaitNone, "", "" // the result was not computed from these arguments
+	d.End(e, &state.Result{Type: state.ResultCached, Link: earlier.ID().String()}, nil, 0)
+	resp := childResponse(step)
+	resp.Replaces = c.Replay.Reuse
+	recordCall(d, c.caller, c.SubmitStep, resp)
+	return resp, nil
+}
+
+// replace removes a step from the history, because a later call has taken over its result.
+func (r *replay) replace(step int) {
+	isStep := func(c positionedCall) bool { return c.Number == step }
+	r.calls = slices.DeleteFunc(r.calls, isStep)
+	r.changed.dropStep(step)
+	r.reusable = slices.DeleteFunc(r.reusable, func(c ChangedCall) bool { return c.Step == step })
+}

@@ -1,0 +1,65 @@
+package calls
+
+import (
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+)
+
+// StartRun starts a run on behalf of a running execution, in its workspace. Unlike a called
+// workflow, the run inherits nothing from the execution and is not cancelled with it. It shares
+// idempotency keys with SubmitRun, so a client and an execution that race start only one run. It
+// sets Response.RunID.
+type StartRun struct {
+	Session, Execution string
+	Module, Target     string
+	Arguments          []state.Value
+	IdempotencyKey     string // required: it also identifies duplicate requests
+	// Transient reports that the key has no other purpose, so it need not outlast the execution.
+	Transient bool `codec:",omitempty"`
+	// Priority and Requires replace the registered options, if they are not nil.
+	Priority *int
+	Requires *state.Tags
+	At       int64 // as in SubmitRun
+	Labels   state.Labels
+	// Trace is as in state.Step.
+	Trace state.TraceContext `codec:",omitempty"`
+}
+
+const maxIdempotencyKeyBytes = 200
+
+func (r *StartRun) SessionField() *string { return &r.Session }
+
+func (r *StartRun) Decide(d *core.Decision) (core.Response, error) {
+	caller, err := d.LiveExecution(r.Session, r.Execution)
+	if err != nil {
+		return core.Response{}, err
+	}
+	if r.IdempotencyKey == "" || len(r.IdempotencyKey) > maxIdempotencyKeyBytes {
+		return core.Response{}, core.Refuse(core.CodeBadRequest, "the idempotency key must have 1 to %d bytes", maxIdempotencyKeyBytes)
+	}
+	submit := &core.SubmitRun{Workspace: caller.Workspace, Module: r.Module, Target: r.Target, Arguments: r.Arguments,
+		Options: state.Options{Priority: r.Priority}, IdempotencyKey: r.IdempotencyKey, At: r.At, Labels: r.Labels, Trace: r.Trace}
+	if r.Requires != nil {
+		submit.Requires, submit.Given = *r.Requires, []string{"Requires"}
+	}
+	if run := submit.RunWithKey(d); run != "" {
+		return core.Response{RunID: run}, nil
+	}
+	if d.Workflow(caller.Workspace, r.Module, r.Target) == nil {
+		return core.Response{}, core.Refuse(core.CodeNotFound, "workflow %s/%s is not registered in this workspace", r.Module, r.Target)
+	}
+	if err := submit.Check(d); err != nil {
+		return core.Response{}, err
+	}
+	run, err := submit.Start(d, nil)
+	if err != nil {
+		return core.Response{}, err
+	}
+	if r.Transient && state.FeatureCallerKeys.Committed(&d.View) {
+		d.Put(&state.Request{Kind: state.RequestIdempotency, Workspace: caller.Workspace, ID: r.IdempotencyKey, Result: run,
+			ExpiresAt: d.Now + core.RequestWindow, Caller: r.Execution})
+	} else {
+		submit.RecordKey(d, run)
+	}
+	return core.Response{RunID: run}, nil
+}

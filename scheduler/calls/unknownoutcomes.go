@@ -1,0 +1,164 @@
+package calls
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+)
+
+// matchUnknownOutcome returns an earlier execution of a call with restart=False or once= that started,
+// and then neither returned nor raised. It may have had its effect, so the call is not made again.
+func matchUnknownOutcome(d *core.Decision, c *stepCall) (found *state.Execution) {
+	if !c.own || c.key == "" || !c.Once && c.caller.Attempt == 1 {
+		return nil
+	}
+	replaysOther := replaysOtherStep(d, c.caller, c.key)
+	anyWithMemoKey(d, c.caller, c.key, func(e *state.Execution) bool {
+		started := core.InterruptedAttempt(&d.View, e)
+		if k := UnknownOnceKey(d, e); k != nil { // a later attempt may have been refused
+			started = d.Execution(k.Owner())
+		}
+		if started != nil && staysUnknown(d, started, c) && !replaysOther(e) {
+			found = core.FirstAttempt(&d.View, started)
+		}
+		return found != nil
+	})
+	return found
+}
+
+// staysUnknown reports whether the interrupted attempt e keeps a call from being made again. Removing
+// an option from the code does not answer what the function itself has doubted.
+func staysUnknown(d *core.Decision, e *state.Execution, c *stepCall) bool {
+	for attempt := range d.Attempts(e.ID().StepID()) {
+		if core.FactsOf(attempt).Claimed {
+			return UnknownOnceKey(d, e) != nil
+		}
+	}
+	return c.Once || e.Once && e.Result.ReasonCode() == state.ReasonEffectUnknown
+}
+
+// warnIfRepeated warns that a retry or rerun makes a call with restart=False again, after it has
+// raised an exception.
+func warnIfRepeated(d *core.Decision, c *stepCall) {
+	if !c.Once || c.replaces == 0 || c.caller.ReplayFrom != 0 {
+		return
+	}
+	if text := repetitionWarning(&d.View, state.StepID{Run: c.caller.Run, Number: c.replaces}); text != "" {
+		d.Warn(c.caller, text)
+	}
+}
+
+// repetitionWarning describes the risk of repeating a step, or returns "" unless it has
+// restart=False and has raised an exception.
+func repetitionWarning(v *state.View, id state.StepID) string {
+	e := v.LatestAttempt(id)
+	if !v.Step(id).Once || !core.HasKnownOutcome(e.Result) || e.Result.Error == nil || e.Result.Error.Type == core.ErrorNondeterminism {
+		return ""
+	}
+	return fmt.Sprintf("%s has restart=False, but runs again, because step %s raised %s. If that can happen after its effect, as with a lost response, raise coflux.EffectUnknown instead.",
+		e.Target, id, e.Result.Error.Type)
+}
+
+// RepetitionWarning returns a warning about a call with restart=False that a rerun of the attempt e
+// would make again, or "". keepsHandled is whether handled failures are replayed.
+func RepetitionWarning(v *state.View, e *state.Execution, keepsHandled bool) string {
+	for pending, seen := []*state.Execution{e}, map[state.StepID]bool{}; len(pending) > 0; pending = pending[1:] {
+		caller := pending[0]
+		if root := core.SpawnedRoot(v, caller); root != nil {
+			caller = v.LatestAttempt(root.ID().StepID())
+		}
+		for _, s := range failedCalls(v, caller, keepsHandled) {
+			if text := repetitionWarning(v, s.ID()); text != "" {
+				return text
+			}
+			if !seen[s.ID()] {
+				seen[s.ID()], pending = true, append(pending, v.LatestAttempt(s.ID()))
+			}
+		}
+	}
+	return ""
+}
+
+// failedCalls returns the failed calls that a rerun of the attempt e would make again.
+func failedCalls(v *state.View, e *state.Execution, keepsHandled bool) (failed []*state.Step) {
+	kept := map[int]bool{}
+	if v.Run(e.Run).Durable {
+		r := replayFor(v, e)
+		r.add(e)
+		r.retry(retryPolicy{keepHandledFailures: keepsHandled})
+		kept = r.handledFailures()
+	}
+	replaced := map[string]bool{}
+	for _, attempt := range slices.Backward(slices.Collect(v.Attempts(e.ID().StepID()))) {
+		for s := range v.Children(attempt.ID()) {
+			outcome := core.Outcome(v, v.LatestAttempt(s.ID()).ID())
+			if outcome != nil && outcome.Type != state.ResultValue && !kept[s.Number] && !replaced[s.MemoKey] && (s.MemoKey != "" || attempt.Attempt == e.Attempt) {
+				failed = append(failed, s)
+			}
+			replaced[s.MemoKey] = s.MemoKey != ""
+		}
+	}
+	return failed
+}
+
+// recordNotRepeated explains why a caller that was restarted gets the unknown outcome of e
+// again. The step takes the call's timeout, so that a rerun of the step can get more time.
+func recordNotRepeated(d *core.Decision, c *stepCall, e *state.Execution) {
+	if !c.own || c.caller.ReplayFrom != 0 || !c.Once && !e.Once && d.OnceKeyCount() == 0 {
+		return
+	}
+	outcome := core.Outcome(&d.View, e.ID())
+	if outcome == nil || outcome.Type == state.ResultValue {
+		return
+	}
+	if k := UnknownOnceKey(d, e); k != nil {
+		refusal := refuseOnce(k, CodeOnceUnknown, "was used by a call that may or may not have had its effect")
+		d.Warn(c.caller, fmt.Sprintf("Attempt %d did not call %s again: %s. %s", c.caller.Attempt, c.Target, refusal.Message, refusal.Hint))
+		return
+	}
+	if core.HasKnownOutcome(outcome) || !staysUnknown(d, core.LastAttempt(&d.View, e), c) {
+		return
+	}
+	if step := *d.Step(e.ID().StepID()); !outcome.Lost() && step.Timeout != c.Timeout && c.Timeout >= 0 && c.Timeout <= core.MaxBackoff {
+		step.Timeout = c.Timeout
+		d.Put(&step)
+	}
+	if c.Replay.Execution == "" { // otherwise the caller has handled the failure
+		d.Warn(c.caller, fmt.Sprintf("Attempt %d did not call %s again: it was called with restart=False or once=, and may already have had its effect. "+
+			"While step %s has no result, either provide one with 'coflux runs repair %[3]s --value VALUE', or, if it had no effect, run 'coflux runs rerun %[3]s', and then rerun the workflow.",
+			c.caller.Attempt, c.Target, e.ID().StepID()))
+	}
+}
+
+// noteOnceCall remembers a call with restart=False that has a memo option, and therefore no key by
+// which matchUnknownOutcome could find it.
+func (r *replay) noteOnceCall(o state.Observation) {
+	if o.Kind != state.ObservedCall {
+		return
+	}
+	id, _ := state.ParseExecutionID(o.Key)
+	// A user's rerun of the step does not replace the attempt whose outcome was unknown.
+	if s := r.v.Step(id.StepID()); s != nil && s.Once && r.onceCalls[o.Call].StepID() != id.StepID() {
+		r.onceCalls[o.Call] = id
+	}
+}
+
+// unknownOutcomes returns records that resolve such calls to their earlier steps, unless those have
+// returned or raised by themselves. If a user has rerun or repaired a step, that attempt counts.
+func (r *replay) unknownOutcomes() (records []state.Observation) {
+	for _, call := range slices.Sorted(maps.Keys(r.onceCalls)) {
+		id := r.onceCalls[call]
+		if core.HasKnownOutcome(core.Outcome(r.v, id)) {
+			continue
+		}
+		latest := r.v.LatestAttempt(id.StepID())
+		outcome := core.Outcome(r.v, latest.ID())
+		if core.InterruptedAttempt(r.v, latest) != nil || outcome != nil && outcome.Type == state.ResultValue {
+			records = append(records, state.Observation{Kind: state.ObservedCall, Call: call, Key: core.FirstAttempt(r.v, latest).ID().String()})
+		}
+	}
+	return records
+}

@@ -1,0 +1,178 @@
+package core
+
+import (
+	"cmp"
+	"regexp"
+	"slices"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+)
+
+// maxCacheText limits the length of a cache's namespace and version.
+const maxCacheText = 200
+
+// cacheKey returns a call's cache key, or "" if the call is not cached. Calls with the same key can
+// share a result.
+func cacheKey(s *state.Step) (string, error) {
+	c := s.Cache
+	if c == nil {
+		return "", nil
+	}
+	p := Params{All: c.All, Indexes: c.Params}
+	if err := CheckParams("cache", p); err != nil {
+		return "", err
+	}
+	if len(c.Namespace) > maxCacheText || len(c.Version) > maxCacheText {
+		return "", Refuse(CodeBadRequest, "cache: namespace and version must be at most %d bytes", maxCacheText)
+	}
+	if c.MaxAge != nil && *c.MaxAge < 0 {
+		return "", Refuse(CodeBadRequest, "cache: the maximum age is %d ms: use at least 0, or omit it to allow any age", *c.MaxAge)
+	}
+	if hasCacheDigest(s) {
+		return cacheKeyWithoutPositions(s), nil
+	}
+	return cacheKeyWithArguments(s, canonicalForCache(s.Arguments, true)), nil
+}
+
+func hasCacheDigest(s *state.Step) bool { return s.Sent != nil && s.Sent.CacheDigest != "" }
+
+// cacheKeyWithoutPositions returns a key that stays the same if sent code only moves, for example
+// because a comment was added to its cell.
+func cacheKeyWithoutPositions(s *state.Step) string {
+	arguments := canonicalForCache(s.Arguments, true)
+	for i, v := range s.Arguments {
+		if key := state.CanonicalCodeKey(v.Canonical); key != "" && !v.Local {
+			arguments[i].Key = "code " + key
+		}
+	}
+	moved := *s
+	moved.Sent = &state.SentCode{Digest: s.Sent.CacheDigest}
+	return cacheKeyWithArguments(&moved, arguments)
+}
+
+func cacheKeyWithArguments(s *state.Step, arguments []state.Value) string {
+	c := s.Cache
+	return ArgumentsKey(CalleeKey(cmp.Or(c.Namespace, s.Module+":"+s.Target), s.Sent), c.Version, Params{All: c.All, Indexes: c.Params}, arguments)
+}
+
+// MaxCandidates limits how many executions are examined for a cache hit, because expired values
+// stay in the index.
+const MaxCandidates = 100
+
+// useCache links a first attempt that is due to the newest execution of another step with the same
+// cache key. That execution must be in the same workspace or one that it inherits from, and must
+// have returned a value recently enough or have no result yet.
+func (d *Decision) useCache(e *state.Execution) {
+	if result, _ := d.FindCached(e); result != nil && !d.replacesRejectedHit(e) {
+		d.Finish(e, result)
+	} else if d.Run(e.Run).Refresh != nil {
+		d.evictUnfinished(e)
+	}
+}
+
+// FindCached returns the result that links e to the newest entry for its key, and the time at which
+// that entry was created. The result is nil if there is none, or if a refresh replaces it.
+func (d *Decision) FindCached(e *state.Execution) (*state.Result, int64) {
+	step := d.Step(e.ID().StepID())
+	if step.Cache == nil {
+		return nil, 0
+	}
+	var result *state.Result
+	var newest int64
+	for _, key := range cacheKeys(e, step) {
+		for w := range d.Lineage(e.Workspace) {
+			if x := d.cacheCandidate(e, w.ID, key, step.Cache.MaxAge); x != nil && (result == nil || x.CreatedAt > newest) {
+				result, newest = &state.Result{Type: state.ResultCached, Link: x.ID().String()}, x.CreatedAt
+			}
+		}
+		if k := d.findCachedValue(e, key, step.Cache.MaxAge); k != nil && (result == nil || k.CreatedAt > newest) {
+			result, newest = &state.Result{Type: state.ResultCached, Link: k.Execution, Value: &k.Value}, k.CreatedAt
+		}
+	}
+	if result != nil && d.isOutdated(e, result.Link, newest) {
+		return nil, 0
+	}
+	return result, newest
+}
+
+// cacheKeys returns the keys under which entries for e may be stored.
+func cacheKeys(e *state.Execution, step *state.Step) []string {
+	keys := []string{e.CacheKey}
+	if hasCacheDigest(step) { // older versions store their entries under Digest
+		keys = append(keys, cacheKeyWithArguments(step, canonicalForCache(step.Arguments, true)))
+	}
+	if slices.ContainsFunc(step.Arguments, HasCanonical) {
+		// Older versions store their entries without field names, or under the regular keys.
+		keys = slices.Compact(append(keys, cacheKeyWithArguments(step, canonicalForCache(step.Arguments, false)), cacheKeyWithArguments(step, step.Arguments)))
+	}
+	return keys
+}
+
+// cacheCandidate returns the newest execution in a workspace that e may reuse, or nil if there is
+// none. An execution on an unreachable node is not reused here, although memo and durable-run
+// lookups do match it.
+func (d *Decision) cacheCandidate(e *state.Execution, workspace, key string, maxAge *int64) *state.Execution {
+	examined := 0
+	for x := range d.Cached(workspace, key) {
+		if examined++; examined > MaxCandidates {
+			return nil
+		}
+		switch {
+		case x.Run == e.Run && x.Step == e.Step, HasTruncatedStream(&d.View, x):
+		case d.Run(x.Run) == nil: // being archived
+		case d.Run(x.Run).ValuesExpiredAt != 0, x.Result != nil && HoldsDeletedHandle(&d.View, x.Result.Value):
+		case x.Result != nil && maxAge != nil && (*maxAge == 0 || d.Now-x.CompletedAt > *maxAge):
+		case x.Result == nil && (d.isOutOfContact(x) || d.Archived(x.Workspace) || x.CleaningUp() || d.IsBeingCancelled(x) || d.WaitsFor(x, e)):
+		default:
+			return x
+		}
+	}
+	return nil
+}
+
+func IsRejectedHit(e *state.Execution) bool {
+	return e != nil && e.Result != nil && e.Result.Type == state.ResultSuspended && e.Session == ""
+}
+
+// replacesRejectedHit reports whether e is the root of a run that was started for a rejected hit.
+func (d *Decision) replacesRejectedHit(e *state.Execution) bool {
+	if e.Step != 1 {
+		return false
+	}
+	id, _ := state.ParseExecutionID(d.Run(e.Run).Parent)
+	call := d.Execution(id)
+	return call != nil && IsRejectedHit(PredecessorOf(&d.View, call))
+}
+
+// findCachedValue returns the newest cached value of a packed execution that a first attempt can
+// use, or nil.
+func (d *Decision) findCachedValue(e *state.Execution, key string, maxAge *int64) (newest *state.CachedValue) {
+	for w := range d.Lineage(e.Workspace) {
+		for k := range d.CachedValues(w.ID, key) {
+			if maxAge != nil && (*maxAge == 0 || d.Now-k.CompletedAt > *maxAge) || d.refersToRemovedStream(k) {
+				continue
+			}
+			if HoldsDeletedHandle(&d.View, &k.Value) {
+				continue
+			}
+			if newest == nil || k.CreatedAt > newest.CreatedAt {
+				newest = k
+			}
+			break
+		}
+	}
+	return newest
+}
+
+var streamValuePattern = regexp.MustCompile(`"type"\s*:\s*"stream"`)
+
+// refersToRemovedStream reports whether a cached value refers to a stream whose items were removed
+// with their run.
+func (d *Decision) refersToRemovedStream(k *state.CachedValue) bool {
+	if !streamValuePattern.Match(k.Value.Data) {
+		return false
+	}
+	run := state.ExtractRunID(k.Execution)
+	pack := d.PackByRun(run)
+	return d.Run(run) == nil && (pack == nil || !pack.Has(run))
+}

@@ -1,0 +1,146 @@
+package core
+
+import (
+	"slices"
+	"strconv"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+)
+
+// A Celery task is an ordinary run with the label CeleryIDLabel. This file has what its Python side
+// (pyexec/sdk/coflux/celery) cannot do from inside an attempt.
+const (
+	CeleryIDLabel = "celery_id"
+	// CeleryStartedCheckpoint holds the number of the latest attempt that has begun to run the task.
+	CeleryStartedCheckpoint = "_celery/started"
+	// CeleryModule and CeleryCancelled name the workflow that records a cancellation in Celery's
+	// result backend.
+	CeleryModule, CeleryCancelled = "celery", "record-cancellation"
+	// RevocationWindow is how long a revoked task ID is remembered, in milliseconds, as in Celery.
+	RevocationWindow = 3 * 60 * 60 * 1000
+	// MaxRevokedTasks is the number of IDs in one RevokeTasks, which bounds the size of its entry.
+	MaxRevokedTasks = 20
+)
+
+// RevokeTasks cancels the Celery tasks with these IDs that have not started. Attempts that are assigned
+// within the revocation window are marked as revoked. It is safe to repeat.
+type RevokeTasks struct {
+	// Session and Execution are set if an execution makes the request, and Workspace otherwise.
+	Session, Execution string
+	Workspace          string
+	IDs                []string
+	// Terminate also cancels the tasks that are running.
+	Terminate bool
+}
+
+func (r *RevokeTasks) SessionField() *string { return &r.Session }
+
+func (r *RevokeTasks) Decide(d *Decision) (Response, error) {
+	workspace, reason := r.Workspace, "revoked"
+	if r.Session != "" {
+		caller, err := d.LiveExecution(r.Session, r.Execution)
+		if err != nil {
+			return Response{}, err
+		}
+		workspace, reason = caller.Workspace, "revoked by execution "+r.Execution
+	} else if name := d.Author(); name != "" {
+		reason += " by " + name
+	}
+	if _, err := d.RequireWorkspace(workspace); err != nil {
+		return Response{}, err
+	}
+	if len(r.IDs) == 0 || len(r.IDs) > MaxRevokedTasks || slices.Contains(r.IDs, "") {
+		return Response{}, Refuse(CodeBadRequest, "pass 1 to %d task IDs that are not empty", MaxRevokedTasks)
+	}
+	for _, id := range r.IDs {
+		if err := CheckLabels(state.Labels{CeleryIDLabel: id}); err != nil {
+			return Response{}, err
+		}
+		d.Put(&state.Request{Kind: state.RequestRevocation, Workspace: workspace, ID: id, ExpiresAt: d.Now + RevocationWindow})
+	}
+	var revoked []*state.Execution
+	for e := range d.Unfinished(workspace) {
+		if (r.Terminate || !celeryStarted(&d.View, e)) && slices.Contains(r.IDs, CeleryID(&d.View, e)) {
+			revoked = append(revoked, e)
+		}
+	}
+	for _, e := range revoked {
+		d.Cancel(e, reason)
+	}
+	return Response{}, nil
+}
+
+// CeleryID returns the ID of the Celery task that e is an attempt of, or "". The workflows that a
+// task calls inherit its labels, but are not the task.
+func CeleryID(v *state.View, e *state.Execution) string {
+	if e.Step != 1 {
+		return ""
+	}
+	if run := v.Run(e.Run); run != nil && run.Parent == "" {
+		return run.Labels[CeleryIDLabel]
+	}
+	return ""
+}
+
+// celeryStarted reports whether an attempt may have begun to run its task. One that is only assigned
+// has not, because the process waits for the checkpoint's commit.
+func celeryStarted(v *state.View, e *state.Execution) bool {
+	return CeleryStartedAttempt(v, e) == e.Attempt
+}
+
+// CeleryStartedAttempt returns the latest attempt of e's step that has begun to run its task, or 0.
+func CeleryStartedAttempt(v *state.View, e *state.Execution) int {
+	for _, c := range Checkpoints(v, e) {
+		if c.Name == CeleryStartedCheckpoint {
+			attempt, _ := strconv.Atoi(string(c.Value.Data))
+			return attempt
+		}
+	}
+	return 0
+}
+
+// celeryMayHaveBadEnv reports whether an attempt has not begun to run its Celery task, perhaps because
+// a variable broke the import. Such attempts repeat without limit, so a correction must reach them.
+func celeryMayHaveBadEnv(v *state.View, e *state.Execution) bool {
+	return e.Module == CeleryModule && e.Target == CeleryCancelled || CeleryID(v, e) != "" && !celeryStarted(v, e)
+}
+
+// recordCeleryCancellation starts the workflow that updates the result of a cancelled Celery task,
+// which may never have had a process. A task that cancels itself has already done so, and one
+// that is rerun continues.
+func (d *Decision) recordCeleryCancellation(e *state.Execution) {
+	if e.Result.Type != state.ResultCancelled || e.Result.CancelledBy() == e.ID().String() ||
+		e.Result.ReasonCode() == state.ReasonRerun || CeleryID(&d.View, e) == "" || d.Workflow(e.Workspace, CeleryModule, CeleryCancelled) == nil {
+		return
+	}
+	wasRunning := state.Value{Data: strconv.AppendBool(nil, celeryStarted(&d.View, e))}
+	submit := &SubmitRun{Workspace: e.Workspace, Module: CeleryModule, Target: CeleryCancelled,
+		Arguments: append([]state.Value{wasRunning}, d.Step(e.ID().StepID()).Arguments...)}
+	_, _ = submit.Start(d, nil) // it fails only in an archived workspace, which must not prevent the cancellation
+}
+
+// Redelivery returns why an attempt of a workflow starts, as in call.Details.Follows, and whether it
+// belongs to a revoked Celery task.
+func Redelivery(v *state.View, e *state.Execution) (follows string, revoked bool) {
+	if e.Step != 1 {
+		return "", false
+	}
+	id, started := CeleryID(v, e), 0
+	if e.Attempt > 1 {
+		started = CeleryStartedAttempt(v, e)
+	}
+	// Attempts that have not begun to run the task say nothing about it, however they ended.
+	follows = "submission"
+	for earlier := e; earlier.Attempt > 1 && (id != "" || started > 0); {
+		if earlier = PredecessorOf(v, earlier); earlier == nil || earlier.Result.ReasonCode() == state.ReasonRepaired {
+			return "rerun", false // a user has asked for it
+		}
+		if earlier.Attempt == started {
+			if follows = earlier.Result.Type.String(); earlier.Result.Type == state.ResultError && earlier.Result.Lost() {
+				follows = "crash"
+			}
+			break
+		}
+	}
+	return follows, id != "" && v.Request(state.RequestRevocation, e.Workspace, id) != nil
+}

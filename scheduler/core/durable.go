@@ -1,0 +1,103 @@
+package core
+
+import (
+	"cmp"
+	"fmt"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+)
+
+// MaxLosses is the number of consecutive attempts of a durable step that may be lost without any of
+// them completing a step.
+const MaxLosses = 3
+
+// willRestart reports whether another attempt follows if the execution is lost with its node or its
+// process. The length of its lease also depends on this.
+func (d *Decision) willRestart(e *state.Execution) bool {
+	step := d.Step(e.ID().StepID())
+	return !step.Once && (step.Durable || retriesLeft(step, e)) && !HasOpenedStream(&d.View, e)
+}
+
+// lacksLossPolicy reports whether the execution's step specifies no policy for a lost execution.
+func (d *Decision) lacksLossPolicy(e *state.Execution) bool {
+	step := d.Step(e.ID().StepID())
+	return !step.Once && !step.Durable && step.Retries == nil && !d.Archived(e.Workspace)
+}
+
+// resume creates, in the same log entry, the next attempt of a durable step that was lost with its
+// node or process. It returns nil if no attempt follows. A resume does not count as a retry and may
+// happen any number of times, as long as steps complete in between. After MaxLosses losses without
+// progress, the loss becomes an error, to which the retry policy applies.
+func (d *Decision) resume(e *state.Execution, result *state.Result) (next *state.Execution, delay int64) {
+	stuck := result.Type == state.ResultTimeout && hasItemProgress(&d.View, e) // only one item has timed out
+	if !result.Lost() && !stuck || d.Archived(e.Workspace) {
+		return nil, 0
+	}
+	step := d.Step(e.ID().StepID())
+	if !step.Durable {
+		return nil, 0
+	}
+	losses := 0
+	if !d.progressed(e) {
+		losses = e.Losses + 1
+	}
+	if losses >= MaxLosses {
+		*result = state.Result{Type: state.ResultError, Error: &state.Error{Type: "internal",
+			Message: fmt.Sprintf("lost %d times in a row without completing another step; last reason: %s", losses, lossReason(result))}}
+		return nil, 0
+	}
+	next = d.NewAttempt(step, e.Workspace, d.LatestAttempt(step.ID()).Attempt+1, e.Tier)
+	next.Failures, next.Losses, next.RecurrenceStart = e.Failures, losses, e.RecurrenceStart
+	markReplay(e, next)
+	InheritCleanup(e, next)
+	next.DeferKey = "" // already started, so a newer call does not supersede it
+	result.Retry = next.Attempt
+	return next, 0
+}
+
+func lossReason(r *state.Result) string {
+	if r.Error != nil {
+		return r.Error.Message
+	}
+	return r.Reason
+}
+
+// progressed reports whether a step that e called has completed with a value since e was created,
+// a run ahead of it in the queue of a variable has committed, or e has exchanged an event.
+func (d *Decision) progressed(e *state.Execution) bool {
+	succeeded := func(id state.ExecutionID) bool {
+		last := Last(&d.View, id)
+		return last != nil && last.Result != nil && last.Result.Type == state.ResultValue && last.CompletedAt >= e.CreatedAt
+	}
+	for s := range d.Children(e.ID()) {
+		if succeeded(state.ExecutionID{Run: s.Run, Step: s.Number, Attempt: 1}) {
+			return true
+		}
+	}
+	for h := range d.Hits(e.ID()) {
+		if id, ok := state.ParseExecutionID(h.Execution); ok && succeeded(id) {
+			return true
+		}
+	}
+	return d.queueAdvanced(e) || d.exchangedEvent(e)
+}
+
+// ErrorNondeterminism is the type of the error with which an agent stops a strict execution.
+const ErrorNondeterminism = "NondeterminismError"
+
+// AttemptBeforeStop returns the last attempt up to e that was not stopped by a strict run's
+// comparison, or the first attempt. Its code is the one that made the recorded calls.
+func AttemptBeforeStop(v *state.View, e *state.Execution) *state.Execution {
+	for earlier := range EarlierAttempts(v, e) {
+		if e.Result == nil || e.Result.Error == nil || e.Result.Error.Type != ErrorNondeterminism {
+			break
+		}
+		e = earlier
+	}
+	return e
+}
+
+// markReplay marks next as an attempt that replays what e observed, including failures.
+func markReplay(e, next *state.Execution) {
+	next.ReplayFrom = cmp.Or(e.ReplayFrom, e.Attempt)
+}

@@ -1,0 +1,18 @@
+package core
+
+import "github.com/coflux-mesh/coflux/consensus/state"
+
+// Hooks are the only calls from a lower package of the scheduler to a higher one. Each runs in the
+// transaction of its caller. None may be nil.
+type Hooks struct {
+	// FireTriggers and then KeepVersion are called when an execution ends without a next attempt.
+	FireTriggers, KeepVersion func(*Decision, *state.Execution)
+	// ReopenBackfill is called before the workflow of a scheduled run gets another attempt.
+	ReopenBackfill func(*Decision, *state.Run)
+	// AdmitWorker is called before a session opens, and may refuse it.
+	AdmitWorker func(d *Decision, r *OpenSession, workspace string) error
+	// RecordWorkerEnd is called before a session is marked as lost.
+	RecordWorkerEnd func(d *Decision, s *state.Session, reason string)
+	// DeclareAlerts is called when the newest version of a module is registered.
+	DeclareAlerts func(d *Decision, workspace string, m ModuleManifest)
+}

@@ -1,0 +1,330 @@
+package core
+
+import (
+	"cmp"
+	"encoding/json"
+	"math"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+)
+
+// DeclaredLimits holds the limits that targets declare and users set, without their usage. It is
+// valid for a single state.
+type DeclaredLimits struct {
+	view    *state.View
+	targets map[state.Class][]state.DeclaredLimit
+	// Resources holds the names of the resources that a target needs on some node.
+	Resources map[state.Class]map[string]bool
+	// Shared holds the share_process options that some node declares.
+	Shared SharedTargets
+	// Declared holds the limits of all targets, by workspace.
+	Declared map[string][]state.DeclaredLimit
+	bounds   map[LimitKey]*Bound // cache, filled on demand
+}
+
+// Bound is the effective concurrency and rate limit for a name.
+type Bound struct {
+	MaxConcurrency int // max concurrency; math.MaxInt if unlimited
+	Rate           *state.Rate
+}
+
+// lower reduces b to the given concurrency and rate where those are lower.
+func (b *Bound) lower(maxRunning int, rate *state.Rate) {
+	b.MaxConcurrency = min(b.MaxConcurrency, maxRunning)
+	if rate != nil && (b.Rate == nil || slower(rate, b.Rate)) {
+		b.Rate = rate
+	}
+}
+
+// LimitKey identifies a limit name within a workspace.
+type LimitKey struct{ Workspace, Name string }
+
+// NewDeclaredLimits returns the limits in v without their usage.
+func NewDeclaredLimits(v *state.View) *DeclaredLimits {
+	l := &DeclaredLimits{view: v, targets: map[state.Class][]state.DeclaredLimit{}, Declared: map[string][]state.DeclaredLimit{}, bounds: map[LimitKey]*Bound{}}
+	for s := range v.Sessions() {
+		if s.State != state.SessionLost {
+			l.declareTargets(s)
+		}
+	}
+	l.declareSent()
+	return l
+}
+
+// declareTargets adds the limits and resources of a session's targets.
+func (l *DeclaredLimits) declareTargets(s *state.Session) {
+	for _, t := range s.Targets {
+		if len(t.Limits) > 0 {
+			l.declare(t.Class(s.Workspace), t.Limits)
+		}
+		if t.SharedCalls > 1 {
+			if l.Shared == nil {
+				l.Shared = SharedTargets{}
+			}
+			l.Shared[t.Class(s.Workspace)] = t.SharedCalls
+		}
+		for name := range t.Resources {
+			l.addResourceNeed(t.Class(s.Workspace), name)
+		}
+	}
+}
+
+// declare adds the limits that one session declares for a target. If nodes have different code, the
+// limits of all of them apply.
+func (l *DeclaredLimits) declare(c state.Class, limits []state.DeclaredLimit) {
+	for _, d := range limits {
+		same := func(other state.DeclaredLimit) bool {
+			return other.Name == d.Name && other.Max == d.Max && sameRate(other.Rate, d.Rate)
+		}
+		if !slices.ContainsFunc(l.targets[c], same) {
+			l.targets[c] = append(l.targets[c], d)
+			slices.SortStableFunc(l.targets[c], byParamCount)
+		}
+		if !slices.ContainsFunc(l.Declared[c.Workspace], same) {
+			l.Declared[c.Workspace] = append(l.Declared[c.Workspace], d)
+		}
+	}
+}
+
+func (l *DeclaredLimits) addResourceNeed(c state.Class, resource string) {
+	if l.Resources == nil {
+		l.Resources = map[state.Class]map[string]bool{}
+	}
+	if l.Resources[c] == nil {
+		l.Resources[c] = map[string]bool{}
+	}
+	l.Resources[c][resource] = true
+}
+
+// Targets returns the limits that apply to the executions of each target, by untagged class.
+func (l *DeclaredLimits) Targets() map[state.Class][]state.DeclaredLimit { return l.targets }
+
+// Bound returns the effective limit for a name: the one that a user has set for the name or for a
+// matching template, or else the lowest that any target declares.
+func (l *DeclaredLimits) Bound(workspace, name string) *Bound {
+	key := LimitKey{workspace, name}
+	if _, cached := l.bounds[key]; !cached {
+		l.bounds[key] = l.computeBound(workspace, name)
+	}
+	return l.bounds[key]
+}
+
+func (l *DeclaredLimits) computeBound(workspace, name string) *Bound {
+	declared, configured := &Bound{MaxConcurrency: math.MaxInt}, &Bound{MaxConcurrency: math.MaxInt}
+	for _, d := range l.Declared[workspace] {
+		if Covers(d.Name, name) {
+			declared.lower(DeclaredConcurrency(d), d.Rate)
+		}
+	}
+	for s := range l.view.Limits(workspace) {
+		if s.Name != name && Covers(s.Name, name) {
+			configured.lower(ConfiguredConcurrency(s), s.Rate)
+		}
+	}
+	if exact := l.view.Limit(workspace, name); exact != nil {
+		configured = (&Bound{ConfiguredConcurrency(exact), exact.Rate}).or(configured)
+	}
+	return configured.or(declared)
+}
+
+// or returns a copy of b with its unset fields taken from other.
+func (b *Bound) or(other *Bound) *Bound {
+	merged := *b
+	if merged.MaxConcurrency == math.MaxInt {
+		merged.MaxConcurrency = other.MaxConcurrency
+	}
+	merged.Rate = cmp.Or(merged.Rate, other.Rate)
+	return &merged
+}
+
+// DeclaredConcurrency returns the concurrency limit that a target declares, or math.MaxInt if it is
+// unlimited.
+func DeclaredConcurrency(d state.DeclaredLimit) int {
+	if d.Max == 0 && d.Rate != nil {
+		return math.MaxInt
+	}
+	return d.Max
+}
+
+// ConfiguredConcurrency returns the concurrency limit that a user has set, or math.MaxInt if only a
+// rate was set.
+func ConfiguredConcurrency(s *state.Limit) int {
+	if s.Max == state.MaxNotSet {
+		return math.MaxInt
+	}
+	return s.Max
+}
+
+// NamesFor returns the distinct names of the limits that apply to an execution.
+func (l *DeclaredLimits) NamesFor(e *state.Execution) (names []string) {
+	var step *state.Step
+	for _, d := range l.targets[e.Class().Untagged()] {
+		name := d.Name
+		if len(d.Params) > 0 {
+			if step == nil {
+				step = l.view.Step(e.ID().StepID())
+			}
+			name = expandLimitName(d, step.Arguments)
+		}
+		if !slices.Contains(names, name) {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// PatternOf returns the declared name, such as customer:{id}, of one of the results of NamesFor.
+func (l *DeclaredLimits) PatternOf(e *state.Execution, name string) string {
+	arguments := l.view.Step(e.ID().StepID()).Arguments
+	for _, d := range l.targets[e.Class().Untagged()] {
+		if len(d.Params) > 0 && expandLimitName(d, arguments) == name {
+			return d.Name
+		}
+	}
+	return name
+}
+
+// placeholderPattern matches a placeholder for an argument value in a limit name.
+var placeholderPattern = regexp.MustCompile(`\{[^{}]*\}`)
+
+// Covers reports whether name equals template or matches it with its placeholders filled in.
+func Covers(template, name string) bool {
+	if template == name {
+		return true
+	}
+	parts := placeholderPattern.Split(template, -1)
+	rest, ok := strings.CutPrefix(name, parts[0])
+	if !ok || len(parts) == 1 {
+		return false
+	}
+	last := len(parts) - 1
+	for _, part := range parts[1:last] {
+		if _, rest, ok = strings.Cut(rest, part); !ok {
+			return false
+		}
+	}
+	return strings.HasSuffix(rest, parts[last])
+}
+
+// expandLimitName substitutes argument values into a limit name.
+func expandLimitName(d state.DeclaredLimit, arguments []state.Value) string {
+	n := 0
+	name := placeholderPattern.ReplaceAllStringFunc(d.Name, func(string) string {
+		if n++; n > len(d.Params) {
+			return ""
+		}
+		p := d.Params[n-1]
+		if p.Index >= len(arguments) || string(arguments[p.Index].Data) == `{"type":"default"}` {
+			return LimitNamePart(state.Value{Data: []byte(p.Default)})
+		}
+		return LimitNamePart(arguments[p.Index])
+	})
+	return cmp.Or(name, `""`) // an empty name would mean no limit
+}
+
+// maxLimitNamePartBytes is the maximum length of an argument value in a limit name.
+const maxLimitNamePartBytes = 64
+
+// LimitNamePart formats an argument as part of a limit name: a short string or number verbatim,
+// anything else as a hash.
+func LimitNamePart(v state.Value) string {
+	text := string(v.Data)
+	if strings.HasPrefix(text, `"`) {
+		_ = json.Unmarshal(v.Data, &text)
+	}
+	references, _ := v.SplitExtras()
+	plain := v.BlobKey == "" && v.Sealed == nil && len(references) == 0 && len(text) <= maxLimitNamePartBytes
+	if !plain || strings.ContainsFunc(text, unicode.IsControl) {
+		return ArgumentsKey("", "", Params{All: true}, []state.Value{v})[:16]
+	}
+	return text
+}
+
+// SetLimit sets the concurrency or rate limit for a name, overriding what targets declare.
+type SetLimit struct {
+	// RequestID is an optional ULID. A duplicate request with the same ID has no effect.
+	RequestID, Workspace string
+	// Name may contain placeholders: customer:{id} matches the names of all customers that have no
+	// limit of their own.
+	Name string
+	Most int // max concurrency
+	// Rate, if non-nil, is set instead of Most.
+	Rate *state.Rate `codec:",omitempty"`
+	// Clear restores the declared concurrency and rate.
+	Clear bool
+	By    string // the caller's name, "" if it has none
+}
+
+// maxLimitNameBytes is the maximum length of a limit name, in bytes.
+const maxLimitNameBytes = 200
+
+// Check returns an error if the name or the limit is invalid.
+func (r *SetLimit) Check() error {
+	switch {
+	case r.Name == "" || len(r.Name) > maxLimitNameBytes || strings.ContainsFunc(r.Name, unicode.IsControl):
+		return Refuse(CodeBadRequest, "a limit name must be 1 to %d characters long and contain no line breaks", maxLimitNameBytes)
+	case r.Most < 0:
+		return Refuse(CodeBadRequest, "a limit must be 0 or more, not %d: a limit of 0 blocks all work that needs %s", r.Most, r.Name)
+	}
+	return CheckRate(r.Rate)
+}
+
+func (r *SetLimit) Decide(d *Decision) (Response, error) {
+	if previous, err := d.PreviousResponse(r.RequestID); previous != "" || err != nil {
+		return Response{WorkspaceID: previous}, err
+	}
+	if _, err := d.RequireWorkspace(r.Workspace); err != nil {
+		return Response{}, err
+	}
+	if err := r.Check(); err != nil {
+		return Response{}, err
+	}
+	old := d.Limit(r.Workspace, r.Name)
+	switch wasPaused := d.endPause(r.Workspace, r.Name); {
+	case !r.Clear:
+		d.Put(r.applyTo(old, d.Now))
+	case old != nil:
+		d.Delete(old)
+	case !wasPaused:
+		return Response{}, Refuse(CodeNotFound, "no limit was set for %s in this workspace, so there is nothing to clear", r.Name)
+	}
+	d.StoreResponse(r.RequestID, r.Workspace)
+	return Response{WorkspaceID: r.Workspace}, nil
+}
+
+// applyTo returns the limit with either its concurrency or its rate updated.
+func (r *SetLimit) applyTo(old *state.Limit, now int64) *state.Limit {
+	l := &state.Limit{Workspace: r.Workspace, Name: r.Name, Max: state.MaxNotSet}
+	if old != nil {
+		*l = *old
+	}
+	if l.SetAt, l.SetBy = now, r.By; r.Rate != nil {
+		l.Rate = r.Rate
+	} else {
+		l.Max = r.Most
+	}
+	return l
+}
+
+// byParamCount sorts names without arguments first. If one of those is full, a single check covers
+// the whole target.
+func byParamCount(a, b state.DeclaredLimit) int {
+	return cmp.Or(cmp.Compare(len(a.Params), len(b.Params)), strings.Compare(a.Name, b.Name))
+}
+
+// declareSent adds the limits and resources of the sent code that has unfinished executions.
+func (l *DeclaredLimits) declareSent() {
+	for c := range l.view.SentClasses() {
+		declared, _ := state.SentDeclaration(c.Code)
+		if len(declared.Limits) > 0 {
+			l.declare(c, declared.Limits)
+		}
+		for name := range declared.Resources {
+			l.addResourceNeed(c, name)
+		}
+	}
+}

@@ -1,0 +1,65 @@
+package core
+
+import (
+	"iter"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+)
+
+// Options returns the options for a run of a workflow: the registered options, overridden by the
+// options that the request sets. A request sets an option with a non-zero value or by naming it in
+// explicit, which can also turn off a registered option.
+func (d *Decision) Options(workspace, module, target string, request state.Options, explicit []string) state.Options {
+	registered := d.Workflow(workspace, module, target)
+	if registered == nil {
+		return request
+	}
+	merged := registered.Options
+	from, to := reflect.ValueOf(request), reflect.ValueOf(&merged).Elem()
+	for i := range from.NumField() {
+		if !from.Field(i).IsZero() || slices.Contains(explicit, from.Type().Field(i).Name) {
+			to.Field(i).Set(from.Field(i))
+		}
+	}
+	return merged
+}
+
+// ExplicitOptions returns the names of the options among the fields of a request, for the Given
+// field of SubmitRun and SubmitStep. Clients spell the names in camel case, Python in snake case.
+func ExplicitOptions(fields iter.Seq[string]) (options []string) {
+	optionsType := reflect.TypeFor[state.Options]()
+	for name := range fields {
+		normalized := strings.ReplaceAll(name, "_", "")
+		if f, ok := optionsType.FieldByNameFunc(func(field string) bool { return strings.EqualFold(field, normalized) }); ok {
+			options = append(options, f.Name)
+		}
+	}
+	slices.Sort(options)
+	return options
+}
+
+// SetOptions validates the options of a call and stores them in its step, whose arguments must
+// already be set.
+func SetOptions(s *state.Step, o state.Options) (err error) {
+	s.WaitFor, s.Recurrent, s.Cache = o.WaitFor, o.Recurrent, o.Cache
+	if s.Delay, s.Timeout = max(o.Delay, 0), max(o.Timeout, 0); s.Delay > MaxBackoff || s.Timeout > MaxBackoff {
+		return Refuse(CodeBadRequest, "the delay is %d ms and the timeout %d ms: each must be at most 100 years", s.Delay, s.Timeout)
+	}
+	if s.Lease = o.Lease; s.Lease < 0 || s.Lease > MaxLease {
+		return Refuse(CodeBadRequest, "the lease is %d ms: use at most one year, or 0 for the mesh default", s.Lease)
+	}
+	if err := CheckParams("wait_for", Params{Indexes: s.WaitFor}); err != nil {
+		return err
+	}
+	if s.Retries, err = normalizeRetries(o.Retries); err != nil {
+		return err
+	}
+	if s.DeferKey, err = deferKey(s, o.Defer); err != nil {
+		return err
+	}
+	s.CacheKey, err = cacheKey(s)
+	return err
+}

@@ -1,0 +1,39 @@
+package core
+
+import (
+	"cmp"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+)
+
+// Origin returns the execution that raised the error of a failed run. Callers that fail with their
+// callee's error finish after it.
+func Origin(v *state.View, run string) (first *state.Execution) {
+	root := latestOutcome(v, run)
+	if root == nil {
+		return nil
+	}
+	for e := range v.RunExecutions(run, 0) {
+		if e.Result != nil && e.Result.Type == root.Type && e.Result.Reason == root.Reason && sameError(e.Result.Error, root.Error) &&
+			(first == nil || e.CompletedAt < first.CompletedAt || e.CompletedAt == first.CompletedAt && e.Step > first.Step) {
+			first = e
+		}
+	}
+	return first
+}
+
+// latestOutcome returns the outcome of the latest finished attempt of a run's workflow in the run's
+// own workspace, or nil if there is none.
+func latestOutcome(v *state.View, run string) (latest *state.Result) {
+	row := v.Run(run)
+	for e := range v.Attempts(state.StepID{Run: run, Number: 1}) {
+		if row != nil && e.Workspace == row.Workspace && e.Result != nil && e.Result.Retry == 0 {
+			latest = cmp.Or(Outcome(v, e.ID()), latest)
+		}
+	}
+	return latest
+}
+
+func sameError(a, b *state.Error) bool {
+	return a == b || a != nil && b != nil && a.Type == b.Type && a.Message == b.Message
+}

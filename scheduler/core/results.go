@@ -1,0 +1,195 @@
+package core
+
+import "github.com/coflux-mesh/coflux/consensus/state"
+
+// ReportResult is an agent's report of how an execution ended.
+type ReportResult struct {
+	Session, Execution string
+	Result             state.Result
+	// Used is the execution's resource usage so far, or nil if it is unknown.
+	Used *state.Usage `codec:",omitempty"`
+	// FailedItems is as in state.Execution.
+	FailedItems int `codec:",omitempty"`
+	// Raised is as in state.Facts.
+	Raised state.ErrorKind `codec:",omitempty"`
+	// RetryAfter is nil unless the function has raised that exception.
+	RetryAfter *RetryAfter `codec:",omitempty"`
+	// Continue, if non-nil, replaces Result.
+	Continue *ContinueAsNew `codec:",omitempty"`
+}
+
+func (r *ReportResult) SessionField() *string { return &r.Session }
+
+func (r *ReportResult) Decide(d *Decision) (Response, error) {
+	e, err := d.LiveExecution(r.Session, r.Execution)
+	if e == nil {
+		return Response{}, err
+	}
+	if e.Result != nil {
+		return Response{}, nil // the first result wins; the agent may discard its own
+	}
+	e = d.withUsage(e, r.Used)
+	if err != nil {
+		// An ancestor was cancelled, and its sweep has not reached this execution yet. A result
+		// that arrives after the cancellation is ignored.
+		d.Finish(e, &state.Result{Type: state.ResultCancelled, Reason: "an ancestor was cancelled"})
+		return Response{}, nil
+	}
+	if r.Continue != nil && e.Interruption != nil {
+		d.Finish(e, &state.Result{Type: state.ResultValue})
+		return Response{}, nil
+	}
+	if r.Continue != nil {
+		return Response{}, d.continueAsNew(e, r.Continue.Arguments)
+	}
+	if r.FailedItems > 0 {
+		updated := *e
+		updated.FailedItems, e = r.FailedItems, &updated
+	}
+	if r.Raised != "" && d.Run(e.Run).Durable {
+		e = e.WithFacts(func(f *state.Facts) { f.Raised = r.Raised })
+	}
+	result := r.Result
+	result.Link, result.Retry = "", 0 // only the scheduler sets these
+	if result.Type == state.ResultNone || result.Type > state.ResultCancelled {
+		return Response{}, Refuse(CodeBadRequest, "%d is not a valid result type", result.Type)
+	}
+	if result.Value != nil {
+		value, err := d.Resolve(e.Workspace, *result.Value)
+		if err != nil {
+			return Response{}, err
+		}
+		result.Value = &value
+	}
+	if result.Error != nil && e.Usage != nil && e.Usage.OOMKilled {
+		annotatedErr := *result.Error
+		annotatedErr.Message += ". " + OOMMessage(&d.View, e)
+		result.Error = &annotatedErr
+	}
+	d.finishWithDelay(e, &result, r.RetryAfter)
+	if result.Type == state.ResultTimeout || result.Type == state.ResultCancelled {
+		d.CancelDescendants(d.ResumedFrom(e).ID(), e.Attempt, false) // other results do not affect the children
+	}
+	return Response{}, nil
+}
+
+// withUsage returns a copy of e with its resource usage, and updates the memory estimate of its
+// target. It returns e itself if the usage is unchanged.
+func (d *Decision) withUsage(e *state.Execution, used *state.Usage) *state.Execution {
+	if used == nil || e.Usage != nil && *e.Usage == *used {
+		return e
+	}
+	if e.Usage == nil || used.Memory >= e.Usage.Memory+state.MinTrackedMemory {
+		d.recordPeak(e, used.Memory)
+	}
+	changed := *e
+	changed.Usage = used
+	return &changed
+}
+
+// ResumedFrom returns the earliest attempt that e resumes, following attempts that were suspended,
+// or lost and resumed. Their calls count as calls of e.
+func (d *Decision) ResumedFrom(e *state.Execution) *state.Execution {
+	durable := d.Step(e.ID().StepID()).Durable
+	for {
+		prev := PredecessorOf(&d.View, e)
+		if prev == nil || prev.Result.Type != state.ResultSuspended && !(durable && prev.Result.Lost()) {
+			return e
+		}
+		e = prev
+	}
+}
+
+// Finish records the only result of an execution and queues the next attempt, if any.
+func (d *Decision) Finish(e *state.Execution, result *state.Result) {
+	d.finishWithDelay(e, result, nil)
+}
+
+// finishWithDelay is like finish. If requested is not nil, it applies to the retry.
+func (d *Decision) finishWithDelay(e *state.Execution, result *state.Result, requested *RetryAfter) {
+	if e.Interruption != nil {
+		d.finishCleanup(e, result)
+		return
+	}
+	reportedType := result.Type
+	if result.Type == state.ResultAbandoned && result.Reason != "" && d.lacksLossPolicy(e) {
+		result.Reason += "; with retries=, or durable=True on the workflow, it would have been retried"
+	}
+	if result.Lost() && d.Step(e.ID().StepID()).Durable && e.Step == 1 && HasOpenedStream(&d.View, e) {
+		const hint = "; the workflow is not resumed, because it has opened a stream. Open streams in tasks"
+		if result.Error == nil {
+			result.Reason += hint
+		} else {
+			annotatedErr := *result.Error
+			annotatedErr.Message += hint
+			result.Error = &annotatedErr
+		}
+	}
+	next, delay := d.createNextAttempt(e, result)
+	if requested != nil && result.Type == state.ResultError {
+		delay = d.applyRetryAfter(e, result, requested, next != nil, delay)
+	}
+	if next != nil && result.Type != state.ResultRecurred {
+		next.ExpectedMemory = d.ExpectedMemoryAfter(e)
+	}
+	if next == nil {
+		d.settleItemProgress(e, result)
+	}
+	d.CloseEventWaits(e, next)
+	d.End(e, result, next, delay)
+	d.passLimitsAfterResult(e, next, result, delay)
+	if reportedType == state.ResultAbandoned && result.Type != reportedType && e.Session != "" { // the abandonment was turned into an error
+		d.Emit(EventAbort, e.Session, e.ID())
+	}
+}
+
+// createNextAttempt creates the attempt that follows a result. It returns nil if no attempt
+// follows.
+func (d *Decision) createNextAttempt(e *state.Execution, result *state.Result) (next *state.Execution, delay int64) {
+	if result.Lost() && !d.willRestart(e) {
+		return nil, 0
+	}
+	if next, delay = d.resume(e, result); next == nil {
+		next, delay = d.retry(e, result)
+	}
+	if next == nil {
+		next, delay = d.recur(e, result)
+	}
+	return next, delay
+}
+
+// End records the only result of an execution and queues next, if non-nil, with a delay in
+// milliseconds. An assigned execution that did not end on its own is killed.
+func (d *Decision) End(e *state.Execution, result *state.Result, next *state.Execution, delay int64) {
+	if next == nil {
+		e = d.withUnrequested(e, result)
+	}
+	done := *e
+	done.Result, done.CompletedAt, done.Job = result, d.Now, state.Job{}
+	if e.Session != "" {
+		if served := d.TargetHistory(e.Workspace, e.Module, e.Target); served.ExtendTurn(e, d.Now) {
+			d.Put(&served)
+		}
+	}
+	d.DropKeptLimits(&done)
+	d.settleStreams(&done)
+	d.settleVariables(&done)
+	d.Put(&done)
+	d.settleOnce(&done, next != nil)
+	d.Emit(EventFinished, "", e.ID())
+	if e.Session != "" {
+		switch result.Type {
+		case state.ResultCancelled, state.ResultAbandoned, state.ResultSuspended:
+			d.Emit(EventAbort, e.Session, e.ID())
+		}
+	}
+	if next != nil {
+		d.Enqueue(next, delay)
+	} else {
+		d.Hooks.FireTriggers(d, &done)
+		d.recordCeleryCancellation(&done)
+		d.warnIfNotRefreshed(&done)
+		d.Hooks.KeepVersion(d, &done)
+	}
+	d.wake(e.ID())
+}

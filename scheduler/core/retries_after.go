@@ -1,0 +1,73 @@
+package core
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+)
+
+// RetryAfter is the request of a function that has raised coflux.RetryAfter.
+type RetryAfter struct {
+	// Delay is the time until the next attempt, in milliseconds. Nil means the step's backoff, or
+	// defaultBackoff if it has none.
+	Delay *int64
+	// Pause names a rate limit of the target, as it is declared, that allows no start during the
+	// delay. It is "" for none.
+	Pause string `codec:",omitempty"`
+}
+
+var defaultBackoff = &state.Retries{BackoffMin: 1000, BackoffMax: 60_000, Exponential: true}
+
+// applyRetryAfter returns the delay of the attempt that follows e, given its backoff. The rate limit
+// is paused even if none follows, because other calls may be waiting for it.
+func (d *Decision) applyRetryAfter(e *state.Execution, result *state.Result, r *RetryAfter, isRetried bool, backoff int64) (delay int64) {
+	step := d.Step(e.ID().StepID())
+	switch delay = backoff; {
+	case r.Delay != nil:
+		delay = min(max(*r.Delay, 0), MaxBackoff)
+	case step.Retries == nil || step.Retries.BackoffMax == 0:
+		delay = RetryDelay(defaultBackoff, e.Failures, d.random.Float64())
+	case !isRetried:
+		delay = RetryDelay(step.Retries, e.Failures, 0)
+	}
+	if step.Retries == nil && step.Item == nil && result.Error != nil {
+		annotated := *result.Error
+		annotated.Message += ". The call is not retried, because it has no retries: set retries="
+		result.Error = &annotated
+	}
+	for _, limit := range NewDeclaredLimits(&d.View).targets[e.Class().Untagged()] {
+		if limit.Rate != nil && limit.Name == r.Pause {
+			d.pause(e.Workspace, expandLimitName(limit, step.Arguments), d.Now+delay)
+		}
+	}
+	return delay
+}
+
+// pause prevents starts under the named rate limit until a log time. It never shortens a pause.
+func (d *Decision) pause(workspace, name string, until int64) {
+	paused := *cmp.Or(d.Starts(workspace, name), &state.RecentStarts{Workspace: workspace, Name: name})
+	if until > max(paused.PausedUntil, d.Now) {
+		paused.PausedUntil, paused.Until = until, max(paused.Until, until)
+		d.Put(&paused)
+	}
+}
+
+// endPause ends the pause of the named rate limit, and reports whether there was one.
+func (d *Decision) endPause(workspace, name string) bool {
+	old := d.Starts(workspace, name)
+	if old == nil || old.PausedUntil <= d.Now {
+		return false
+	}
+	resumed := *old
+	resumed.PausedUntil = 0
+	d.Put(&resumed)
+	for _, c := range slices.Collect(d.GatedTargets()) {
+		// Without a version of the limits, the gate is checked again.
+		gate := &state.Gate{Workspace: c.Workspace, Module: c.Module, Target: c.Target, Type: c.Type, Code: c.Code, Name: name}
+		if c.Workspace == workspace && d.HasGate(gate) {
+			d.Put(gate)
+		}
+	}
+	return true
+}

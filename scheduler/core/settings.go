@@ -1,0 +1,77 @@
+package core
+
+import (
+	"strings"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+)
+
+// PutSetting changes a replicated setting.
+type PutSetting struct {
+	// Name is a setting name from package state or, for a setting that may be scoped, a result of
+	// state.Scoped.
+	Name  string
+	Value int64
+	// Seed leaves the setting unchanged if it already has a value.
+	Seed bool
+}
+
+// SettingRanges holds the valid range of each setting. Other settings are refused.
+var SettingRanges = map[string][2]int64{
+	state.SettingVoters:     {1, 9},
+	state.SettingShortLease: {3_000, 300_000},
+	state.SettingLease:      {3_000, MaxLease},
+	// At least one second, so that no run is archived while the executions that waited for it are
+	// still being notified.
+	state.SettingArchiveAfter: {1_000, 365 * 24 * 60 * 60 * 1000},
+	// At least the window of idempotency keys, which refer to runs.
+	state.SettingKeepAge:    {IdempotencyWindow, 1000 * 365 * 24 * 60 * 60 * 1000},
+	state.SettingKeepRuns:   {0, 1 << 50},
+	state.SettingKeepBytes:  {0, 1 << 60},
+	state.SettingKeepDisk:   {0, 1 << 60},
+	state.SettingKeepValues: {0, 1000 * 365 * 24 * 60 * 60 * 1000},
+	state.SettingPaused:     {0, 1},
+
+	state.SettingOnceLifetime: {MinOnceKeyLifetime, MaxOnceKeyLifetime},
+}
+
+// Check returns an error if the setting's name or value is invalid.
+func (r *PutSetting) Check() error {
+	name, _, scoped := strings.Cut(r.Name, " ")
+	limit, ok := SettingRanges[name]
+	mayBeScoped := strings.HasPrefix(name, "keep_") && name != state.SettingKeepDisk || name == state.SettingOnceLifetime
+	if !ok || scoped && !mayBeScoped {
+		return Refuse(CodeBadRequest, "unknown setting %q", r.Name)
+	}
+	if r.Value < limit[0] || r.Value > limit[1] {
+		return Refuse(CodeBadRequest, "setting %s must be from %d to %d, not %d", name, limit[0], limit[1], r.Value)
+	}
+	return nil
+}
+
+func (r *PutSetting) Decide(d *Decision) (Response, error) {
+	if err := r.Check(); err != nil {
+		return Response{}, err
+	}
+	name, scope, scoped := strings.Cut(r.Name, " ")
+	workspace, _, _ := strings.Cut(scope, " ")
+	if scoped && d.Workspace(workspace) == nil {
+		return Response{}, Refuse(CodeNotFound, "workspace %s does not exist", workspace)
+	}
+	if r.Seed && d.Setting(r.Name, -1) >= 0 {
+		return Response{}, nil
+	}
+	// The default of a new mesh does not keep older nodes from joining.
+	if (name == state.SettingKeepDisk || name == state.SettingKeepValues) && r.Value > 0 && !r.Seed {
+		if err := d.Allow(state.FeatureRetention); err != nil {
+			return Response{}, err
+		}
+	}
+	if name == state.SettingOnceLifetime {
+		if err := d.Allow(state.FeatureOnceLifetime); err != nil {
+			return Response{}, err
+		}
+	}
+	d.Put(&state.Setting{Name: r.Name, Value: r.Value})
+	return Response{}, nil
+}

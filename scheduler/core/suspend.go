@@ -1,0 +1,177 @@
+package core
+
+import "github.com/coflux-mesh/coflux/consensus/state"
+
+// MaxHandles is the maximum number of handles that a suspended execution may wait for.
+const MaxHandles = 1000
+
+// MaxRepeatedCalls is the number of consecutive attempts that may repeat a call and be suspended
+// while waiting for it. The next attempt fails, because the cycle would continue forever.
+const MaxRepeatedCalls = 20
+
+// Suspend ends a running execution without an outcome. Its process is killed, and another attempt
+// of its step is queued.
+type Suspend struct {
+	// Session is the fencing token of the agent that runs Execution.
+	Session, Execution string
+	// Delay is the delay of the next attempt, in milliseconds, or 0 for none.
+	Delay int64
+	// ExecuteAfter is the earliest start time of the next attempt, in epoch milliseconds, or 0 to
+	// start immediately.
+	ExecuteAfter int64
+	// Handles, if not empty, delays the next attempt until one of them is final.
+	Handles []state.Reference
+	// Stream, if not empty, is awaited instead: the next attempt starts when Item is available or
+	// the stream has ended.
+	Stream string `codec:",omitempty"`
+	Item   int64  `codec:",omitempty"`
+	// Replays makes the next attempt replay this one, as it does after a wait for Handles or
+	// Stream. It is set for sleep() and a drain, but not for suspend().
+	Replays bool `codec:",omitempty"`
+}
+
+func (r *Suspend) SessionField() *string { return &r.Session }
+
+func (r *Suspend) Decide(d *Decision) (Response, error) {
+	e, err := d.LiveExecution(r.Session, r.Execution)
+	if e == nil {
+		return Response{}, err
+	}
+	if e.Result != nil && err != nil {
+		return Response{}, nil // a duplicate, or too late; the process ends either way
+	}
+	if err != nil {
+		d.Finish(e, &state.Result{Type: state.ResultCancelled, Reason: "an ancestor was cancelled"})
+		return Response{}, nil
+	}
+	delay := max(r.Delay, 0, r.ExecuteAfter-d.Now)
+	if delay > MaxBackoff {
+		return Response{}, Refuse(CodeBadRequest, "the suspension is %d ms: it must be at most 100 years", delay)
+	}
+	waits, err := d.awaitAny(e, r.Handles)
+	if err != nil {
+		return Response{}, err
+	}
+	if target := d.loopingCall(e, waits); target != "" {
+		return Response{}, Refuse(CodeBadRequest, "%d attempts each called %s again and were suspended before it finished, so this would never end: "+
+			"set memo=True on the task, so that each attempt reuses the previous attempt's call", MaxRepeatedCalls, target)
+	}
+	waits = append(waits, d.awaitItem(e, r.Stream, r.Item)...)
+	step := d.Step(e.ID().StepID())
+	next := d.NewAttempt(step, e.Workspace, d.LatestAttempt(step.ID()).Attempt+1, e.Tier)
+	next.Failures, next.RecurrenceStart = e.Failures, e.RecurrenceStart // it counts as neither failure nor success
+	next.ExpectedMemory = InheritedEstimate(e, d.TargetHistory(e.Workspace, e.Module, e.Target))
+	if d.Run(e.Run).Durable && (r.Replays || len(r.Handles) > 0 || r.Stream != "") {
+		markReplay(e, next)
+	}
+	if step.Durable {
+		next.DeferKey = "" // as in resume
+		if !d.progressed(e) {
+			next.Losses = e.Losses
+		}
+	}
+	if InheritCleanup(e, next); e.Interruption != nil {
+		delay, waits = 0, nil
+	}
+	next.Wait = state.WaitNone // the first attempt already waited for the arguments
+	for _, w := range waits {
+		w.Execution, next.Wait = next.ID().String(), state.WaitAny
+		d.Put(w)
+	}
+	if len(r.Handles) == 0 && r.Stream == "" && !r.Replays {
+		d.CloseEventWaits(e, next)
+	}
+	d.transferStreams(e, next)
+	if e.Result != nil { // keep the value that refers to the streams
+		d.Emit(EventAbort, e.Session, e.ID())
+		d.Enqueue(next, delay)
+	} else {
+		d.End(e, &state.Result{Type: state.ResultSuspended, Retry: next.Attempt}, next, delay)
+	}
+	d.PassLimits(e, next, r.Replays && delay == 0 && len(r.Handles) == 0 && r.Stream == "")
+	return Response{}, nil
+}
+
+// loopingCall returns the target of a call that e waits for if the previous attempts each made and
+// waited for the same call, or "" if there is none.
+func (d *Decision) loopingCall(e *state.Execution, waits []*state.Wait) string {
+	if e.Attempt <= MaxRepeatedCalls {
+		return ""
+	}
+	for _, w := range waits {
+		id, ok := state.ParseExecutionID(w.On)
+		if !ok || w.Kind != state.KindExecution {
+			continue
+		}
+		call := d.Step(id.StepID())
+		if call == nil || call.Parent != e.ID().String() {
+			continue
+		}
+		repeats := 0
+		for earlier := range d.AttemptsBefore(e.ID()) {
+			if repeats == MaxRepeatedCalls || !d.suspendedDuring(earlier, call) {
+				break
+			}
+			repeats++
+		}
+		if repeats == MaxRepeatedCalls {
+			return call.Module + "/" + call.Target
+		}
+	}
+	return ""
+}
+
+// suspendedDuring reports whether an attempt was suspended while one of its own calls, equal to
+// call, was still in progress.
+func (d *Decision) suspendedDuring(e *state.Execution, call *state.Step) bool {
+	if e.Result == nil || e.Result.Type != state.ResultSuspended {
+		return false
+	}
+	key := func(s *state.Step) string {
+		return ArgumentsKey(s.Module+":"+s.Target, "", Params{All: true}, s.Arguments)
+	}
+	for s := range d.Children(e.ID()) {
+		if last := d.LatestAttempt(s.ID()); (last.CompletedAt == 0 || last.CompletedAt > e.CompletedAt) && key(s) == key(call) {
+			return true
+		}
+	}
+	return false
+}
+
+// awaitAny returns the waits for an execution's handles, or none if one of them is already final.
+// It records all handles as dependencies.
+func (d *Decision) awaitAny(e *state.Execution, handles []state.Reference) (waits []*state.Wait, err error) {
+	if len(handles) > MaxHandles {
+		return nil, Refuse(CodeBadRequest, "a suspending wait has %d handles: pass at most %d at a time", len(handles), MaxHandles)
+	}
+	anyFinal := false
+	for _, h := range handles {
+		if h.Kind == state.KindLock {
+			anyFinal = anyFinal || !LockPending(&d.View, h.ID)
+			waits = append(waits, &state.Wait{Kind: h.Kind, On: h.ID})
+			continue
+		}
+		exists := false
+		switch h.Kind {
+		case state.KindExecution:
+			exists = Visible(&d.View, e.Workspace, h.ID) != nil
+		case state.KindInput:
+			exists = VisibleInput(&d.View, e.Workspace, h.ID) != nil
+		default:
+			return nil, Refuse(CodeBadRequest, "cannot wait for a handle of type %s", h.Kind)
+		}
+		if !exists {
+			return nil, Refuse(CodeNotFound, "%s %s does not exist", h.Kind, h.ID)
+		}
+		if !d.HasDependency(e.ID().String(), h.ID) {
+			d.Put(&state.Dependency{Execution: e.ID().String(), On: h.ID})
+		}
+		_, isFinal := finalValue(&d.View, e.Workspace, h)
+		anyFinal = anyFinal || isFinal
+		waits = append(waits, &state.Wait{Kind: h.Kind, On: h.ID})
+	}
+	if anyFinal {
+		return nil, nil
+	}
+	return waits, nil
+}

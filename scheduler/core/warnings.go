@@ -1,0 +1,54 @@
+package core
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/text/truncate"
+)
+
+// MaxWarnings is the maximum number of warnings per execution, and MaxWarningLen the maximum length
+// of each, in bytes.
+const MaxWarnings, MaxWarningLen = 5, 2000
+
+var MoreWarnings = fmt.Sprintf("This attempt has more warnings, but only the first %d are recorded. Fix their causes to see the others.", MaxWarnings)
+
+// Warn adds a warning to an execution. If it belongs to a called workflow, the caller's run shows
+// the warning too, because that is the run that users look at.
+func (d *Decision) Warn(e *state.Execution, text string) {
+	for depth := 0; e != nil && text != "" && depth <= MaxCallers; depth++ {
+		e = d.Execution(e.ID())
+		text = truncate.FitBytes(strings.ToValidUTF8(text, ""), MaxWarningLen, "…")
+		if slices.Contains(e.Warnings, text) || slices.Contains(e.Warnings, MoreWarnings) {
+			return
+		}
+		updated, stored := *e, text
+		if len(e.Warnings) >= MaxWarnings {
+			stored = MoreWarnings
+		}
+		updated.Warnings = append(slices.Clip(e.Warnings), stored)
+		d.Put(&updated)
+		if e = d.CallerOfRun(e.Run); depth == 0 {
+			text = "In run " + updated.Run + ": " + text
+		}
+	}
+}
+
+// CallerOfRun returns the latest attempt of the step that has called a run's workflow, or nil.
+// For a run that continues another, it is the root of the first run.
+func (d *Decision) CallerOfRun(run string) *state.Execution {
+	call := ParentOf(&d.View, state.StepID{Run: run, Number: 1})
+	if call == nil || d.Run(call.Run) == nil {
+		return nil
+	}
+	caller := call
+	if call.Step != 1 {
+		caller = ParentOf(&d.View, call.ID().StepID())
+	}
+	if caller == nil {
+		return nil
+	}
+	return d.LatestAttempt(caller.ID().StepID())
+}

@@ -1,0 +1,89 @@
+package deployments
+
+import (
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+)
+
+const (
+	// RetainedVersions is the number of versions that a deployment always retains: the current one
+	// and five others.
+	RetainedVersions = 6
+	// An older version is retained for FailedVersionRetention milliseconds after a durable run has
+	// failed with it, for --same-version. While older nodes require all versions to share a row, that
+	// applies to the newest maxFailedVersions, as far as all versions fit in maxVersionsBytes.
+	FailedVersionRetention = 90 * core.DayMillis
+	maxFailedVersions      = 50
+	maxVersionsBytes       = state.MaxEntry / 2
+)
+
+// pruneVersions removes the old versions that no unfinished execution or failed durable run needs.
+func pruneVersions(d *core.Decision, deployment *state.Deployment) {
+	const maxDeletedRows = 1000 // the next deploy continues
+	inUse := sync.OnceValue(func() map[string]int { return d.CodeInUse(deployment.Workspace) })
+	sharesRow := !state.FeatureOldVersions.Available(&d.View)
+	// A rollback then replaces the version that it repeats, so that a full row does not grow.
+	isCrowded := sharesRow && inlineBytes(deployment) > maxVersionsBytes
+	var inline []state.DeployedVersion
+	seen, failures := map[string]bool{}, map[string]int64{}
+	kept, bytes, failed, deleted := 0, 0, 0, 0
+	for v := range d.Versions(deployment) {
+		row, failedAt := d.OldVersion(deployment, v.Number), deployment.FailedAt[v.Code]
+		if row != nil {
+			failedAt = max(failedAt, row.FailedAt)
+		}
+		if failedAt > failures[v.Code] {
+			failures[v.Code] = failedAt // a rollback inherits it
+		}
+		hasRoom := !sharesRow || failed < maxFailedVersions && bytes+versionSize(v) <= maxVersionsBytes
+		switch redeployed := seen[v.Code]; {
+		case kept < RetainedVersions && !(redeployed && isCrowded), !redeployed && inUse()[v.Code] > 0:
+		case !redeployed && failedAt > 0 && d.Now-failedAt < FailedVersionRetention+core.DayMillis && hasRoom:
+			failed++
+		default:
+			if deleted++; row != nil && deleted <= maxDeletedRows {
+				d.Delete(row)
+			}
+			continue
+		}
+		kept, seen[v.Code] = kept+1, true
+		if v.Number >= deployment.Versions[0].Number {
+			inline, bytes = append(inline, *v), bytes+versionSize(v)
+		}
+	}
+	slices.Reverse(inline)
+	maps.DeleteFunc(failures, func(code string, _ int64) bool { return !seen[code] })
+	deployment.Versions, deployment.FailedAt = inline, failures
+}
+
+// KeepVersionOfFailedRun records the code of a durable run whose last attempt is e, unless it has
+// succeeded. The run may be archived by the time of the next deploy.
+func KeepVersionOfFailedRun(d *core.Decision, e *state.Execution) {
+	if e.Step != 1 || e.Result.Type == state.ResultValue || e.Result.Link != "" || !d.Run(e.Run).Durable {
+		return
+	}
+	code := state.DeployedCode(core.AttemptBeforeStop(&d.View, e).Code)
+	old, version := d.DeploymentByCode(e.Workspace, code)
+	if old == nil || old.FailedAt[code] > 0 && d.Now-old.FailedAt[code] < core.DayMillis { // the rows are large
+		return
+	}
+	if version.Number < old.Versions[0].Number {
+		if row := *d.OldVersion(old, version.Number); row.FailedAt == 0 || d.Now-row.FailedAt >= core.DayMillis {
+			row.FailedAt = d.Now
+			d.Put(&row)
+		}
+		return
+	}
+	if inlineBytes(old) > maxVersionsBytes { // the result must fit in the same entry
+		return
+	}
+	updated := *old
+	updated.FailedAt = map[string]int64{}
+	maps.Copy(updated.FailedAt, old.FailedAt)
+	updated.FailedAt[code] = d.Now
+	d.Put(&updated)
+}

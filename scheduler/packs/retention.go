@@ -1,0 +1,54 @@
+package packs
+
+import (
+	"slices"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+)
+
+// EvictCached removes cached values of packed runs. The leader issues it before RewritePack.
+type EvictCached struct {
+	Entries []PackedCacheEntry // their values are ignored
+}
+
+func (r *EvictCached) Decide(d *core.Decision) (core.Response, error) {
+	for _, entry := range r.Entries {
+		for _, k := range slices.Collect(d.CachedValues(entry.Workspace, entry.Key)) {
+			if k.Execution == entry.Execution {
+				d.Delete(k)
+			}
+		}
+	}
+	return core.Response{}, nil
+}
+
+// RewritePack replaces a pack with one that lacks deleted runs and expired values. The leader
+// issues it. Runs that were restored in the meantime are not affected.
+type RewritePack struct {
+	File    PackFile
+	From    MergedPack
+	Deleted []string
+}
+
+func (r *RewritePack) Decide(d *core.Decision) (core.Response, error) {
+	for _, run := range r.Deleted {
+		if s := d.Sweep(EraseSweepID(run)); s != nil && s.Held { // its restore can no longer finish
+			released := *s
+			released.Held = false
+			d.Put(&released)
+		}
+	}
+	if _, err := (&DeletePackedRuns{Pack: r.From.Pack, Runs: r.Deleted}).Decide(d); err != nil {
+		return core.Response{}, err
+	}
+	return (&MergePacks{File: r.File, From: []MergedPack{r.From}}).Decide(d)
+}
+
+// CheckRetentionSupported returns an error while a node is too old for deleting runs and values.
+func CheckRetentionSupported(v *state.View) error {
+	if err := state.FeatureRetention.Require(v); err != nil {
+		return core.UpgradeNeeded(err)
+	}
+	return nil
+}

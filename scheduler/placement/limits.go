@@ -1,0 +1,103 @@
+package placement
+
+import (
+	"slices"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+)
+
+// Limits tracks the concurrency limit, rate limit and current usage of each limit name. It is valid
+// for a single state.
+type Limits struct {
+	*core.DeclaredLimits
+	view *state.View
+	now  int64
+	// reserved holds the reservations, which Full counts as usage.
+	reserved reservations
+	running  map[core.LimitKey]int
+	Starts   map[core.LimitKey]*state.RecentStarts // cache; includes the starts of this batch
+	// reopensAt is the earliest log time at which a rate limit that was found exhausted allows
+	// another start, or 0 if there is none.
+	reopensAt    int64
+	fingerprints map[state.Class]int64      // cache, by untagged class
+	keepers      map[core.LimitKey]*keepers // cache, filled on demand
+	allocations  Allocations                // nil until a kept limit may have lapsed
+}
+
+// NewLimits returns the limits in v and counts the executions that hold them. now is log time.
+func NewLimits(v *state.View, now int64) *Limits {
+	l := &Limits{DeclaredLimits: core.NewDeclaredLimits(v), view: v, now: now,
+		running: map[core.LimitKey]int{}, Starts: map[core.LimitKey]*state.RecentStarts{}, fingerprints: map[state.Class]int64{}}
+	for h := range v.Holds() {
+		l.Acquire(h.Workspace, h.Limits())
+	}
+	return l
+}
+
+func (l *Limits) Acquire(workspace string, names []string) {
+	for _, name := range names {
+		l.running[core.LimitKey{Workspace: workspace, Name: name}]++
+	}
+}
+
+// Full reports whether the named limit prevents another execution from starting now.
+func (l *Limits) Full(workspace, name string) bool {
+	key, bound := core.LimitKey{Workspace: workspace, Name: name}, l.Bound(workspace, name)
+	return l.Used(key)+l.reserved.permits[key] >= bound.MaxConcurrency || l.rateExhausted(workspace, name)
+}
+
+// rateExhausted reports whether the rate of the named limit prevents another start now.
+func (l *Limits) rateExhausted(workspace, name string) bool {
+	key, bound := core.LimitKey{Workspace: workspace, Name: name}, l.Bound(workspace, name)
+	at := l.NextStart(workspace, name)
+	if n := l.reserved.tokens[key]; n > 0 {
+		if n >= bound.Rate.Count {
+			return true
+		}
+		at = NextAllowedStart(l.recentStarts(workspace, name), &state.Rate{Count: bound.Rate.Count - n, Period: bound.Rate.Period}, l.now)
+	}
+	if at > 0 {
+		l.recordOpenTime(at)
+	}
+	return at > 0
+}
+
+// Closed reports whether a full limit that applies to the whole class prevents all its executions
+// from starting.
+func (l *Limits) Closed(c state.Class) bool {
+	if c.KeepsLimits {
+		return false
+	}
+	for _, d := range l.Targets()[c.Untagged()] {
+		if len(d.Params) == 0 && l.Full(c.Workspace, d.Name) {
+			return true
+		}
+	}
+	return l.gateClosed(c)
+}
+
+// gateClosed reports whether a class waits behind a limit that still applies to it and is full.
+func (l *Limits) gateClosed(c state.Class) bool {
+	applies := func(d state.DeclaredLimit) bool { return core.Covers(d.Name, c.BlockedBy) }
+	return c.BlockedBy != "" && slices.ContainsFunc(l.Targets()[c.Untagged()], applies) && l.Full(c.Workspace, c.BlockedBy)
+}
+
+// ReleaseHolds deletes the holds of executions that have no live process (../RULES.md 8).
+func ReleaseHolds(b *core.Batch) {
+	v := b.Scratch.View()
+	for h := range v.Holds() {
+		id, _ := state.ParseExecutionID(h.Execution)
+		e := v.Execution(id)
+		if e == nil { // archived or deleted
+			e = &state.Execution{Run: id.Run, Step: id.Step, Attempt: id.Attempt, Session: h.Session, Result: &state.Result{}}
+		}
+		if e.Result == nil || !core.ProcessesExited(v, b.Soft, e) {
+			continue
+		}
+		if b.Try(func(d *core.Decision) error { d.ReleaseHold(h, id); return nil }) != nil {
+			b.Out.More = true
+			return
+		}
+	}
+}

@@ -1,0 +1,2 @@
+// Package pools decides when to launch and stop the workers of a pool.
+package pools

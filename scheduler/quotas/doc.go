@@ -1,0 +1,2 @@
+// Package quotas measures the limits that fill up over time. It changes no state.
+package quotas

@@ -1,0 +1,2 @@
+// Package repair repairs a failed step, and retries or dismisses failed runs.
+package repair

@@ -1,0 +1,190 @@
+package repair
+
+import (
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/why"
+)
+
+// This file has the requests with which users deal with failed runs in bulk. Both apply only to a run
+// that had ended by a log time, so they can be repeated at any later time, and need no request ID.
+
+// The reasons why RetryRun is refused, in Details["skipped"].
+const (
+	// SkippedRepeats is the only reason that RetryRun.RepeatSteps overrides.
+	SkippedRepeats = "repeats_steps"
+	SkippedUnknown = "unknown_outcome"
+	SkippedCalled  = "called"
+	// SkippedCallerRuns needs no action by the user.
+	SkippedCallerRuns = "caller_running"
+	SkippedShared     = "shared_outcome"
+)
+
+func skip(reason, message string) error {
+	return &core.Error{Code: core.CodeBadRequest, Message: message, Details: map[string]string{"skipped": reason}}
+}
+
+// LatestRoot returns the latest attempt of a run's workflow in its own workspace, and the execution
+// that has its outcome. Either may be nil.
+func LatestRoot(v *state.View, run *state.Run) (root, last *state.Execution) {
+	root = v.LatestAttempt(state.StepID{Run: run.ID, Number: 1})
+	for root != nil && root.Workspace != run.Workspace {
+		root = v.Execution(state.ExecutionID{Run: run.ID, Step: 1, Attempt: root.Attempt - 1})
+	}
+	if root == nil {
+		return nil, nil
+	}
+	return root, core.Last(v, root.ID())
+}
+
+// HappenedSince reports whether an event is more recent than a log time. One in the future is not: it
+// was archived before log time was rewound.
+func HappenedSince(at, since, now int64) bool { return since < at && at <= now }
+
+// endedRoot is like LatestRoot, but returns nil if the run has been active after a log time.
+func endedRoot(d *core.Decision, workspace, id string, endedBy int64) (root, last *state.Execution, err error) {
+	if err := d.RequireUnpacked(workspace, id); err != nil {
+		return nil, nil, err
+	}
+	run := d.Run(id)
+	if run == nil || run.Workspace != workspace {
+		return nil, nil, core.Refuse(core.CodeNotFound, "run %s does not exist in this workspace", id)
+	}
+	root, last = LatestRoot(&d.View, run)
+	if last == nil || last.Result == nil || HappenedSince(max(root.CreatedAt, last.CompletedAt), endedBy, d.Now) {
+		return nil, nil, nil
+	}
+	return root, last, nil
+}
+
+// DismissRun marks the failure of a run as dealt with, until the run is rerun.
+type DismissRun struct {
+	Workspace, Run string
+	EndedBy        int64
+}
+
+func (r *DismissRun) Decide(d *core.Decision) (core.Response, error) {
+	root, _, err := endedRoot(d, r.Workspace, r.Run, r.EndedBy)
+	if root != nil && d.Run(r.Run).DismissedAttempt != root.Attempt {
+		run := *d.Run(r.Run)
+		run.DismissedAttempt = root.Attempt
+		d.Put(&run)
+	}
+	return core.Response{}, err
+}
+
+// RetryRun reruns the workflow of a run, like RerunStep. Nobody has looked at the run, so it is refused
+// wherever the rerun of a single run would warn.
+type RetryRun struct {
+	Workspace, Run string
+	EndedBy        int64
+	// RepeatSteps accepts that work may be done twice.
+	RepeatSteps bool `codec:",omitempty"`
+}
+
+func (r *RetryRun) Decide(d *core.Decision) (core.Response, error) {
+	root, last, err := endedRoot(d, r.Workspace, r.Run, r.EndedBy)
+	if root == nil {
+		return core.Response{}, err
+	}
+	if last.Run != root.Run && last.Workspace == root.Workspace {
+		return core.Response{}, skip(SkippedShared, "it has only the outcome of another run: retry that run instead")
+	}
+	if err := checkCallerCompleted(d, d.Run(r.Run)); err != nil {
+		return core.Response{}, err
+	}
+	if hasUnknownOutcome(d, root) {
+		return core.Response{}, skip(SkippedUnknown, "a call that must not repeat may or may not have had its effect: check that, and then repair or rerun its step")
+	}
+	rerun, step := &core.RerunStep{Workspace: r.Workspace}, root.ID().StepID()
+	if err := rerun.Check(d, step); err != nil {
+		return core.Response{}, err
+	}
+	if risk := repetitionRisk(&d.View, root); risk != "" && !r.RepeatSteps {
+		return core.Response{}, skip(SkippedRepeats, risk)
+	}
+	_, err = rerun.Start(d, step)
+	return core.Response{}, err
+}
+
+// checkCallerCompleted refuses a run whose caller would call its workflow again if it were retried
+// too, or has already done so.
+func checkCallerCompleted(d *core.Decision, run *state.Run) error {
+	if err := d.RequireFirstRunUnpacked(run); err != nil {
+		return err
+	}
+	call, ok := state.ParseExecutionID(core.FirstRun(&d.View, run).Parent)
+	if !ok {
+		return nil
+	}
+	if err := d.RequireUnpacked(run.Workspace, call.Run); err != nil || d.Run(call.Run) == nil {
+		return err
+	}
+	_, last := LatestRoot(&d.View, d.Run(call.Run))
+	if last != nil && last.Result == nil {
+		return skip(SkippedCallerRuns, "the run that has called it is in progress, and calls it again if necessary")
+	}
+	if e := d.Execution(call); e == nil || last == nil || last.Result.Type != state.ResultValue || !why.NewFailureFinder(&d.View).IsCurrent(e) {
+		return skip(SkippedCalled, "another run has called it, and calls it again when that run is retried")
+	}
+	return checkCallerCompleted(d, d.Run(call.Run))
+}
+
+// hasUnknownOutcome reports whether a step of a run must not run again until a user has checked it.
+func hasUnknownOutcome(d *core.Decision, root *state.Execution) bool {
+	for s := range d.Steps(root.Run) {
+		e := core.InterruptedAttempt(&d.View, &state.Execution{Run: s.Run, Step: s.Number, Workspace: root.Workspace})
+		if e == nil || e.Result == nil {
+			continue
+		}
+		if outcome := core.Outcome(&d.View, d.LatestAttempt(s.ID()).ID()); outcome != nil && outcome.Type == state.ResultValue {
+			continue // a user has provided its result
+		}
+		if calls.UnknownOnceKey(d, e) != nil || !core.FactsOf(e).Claimed && (s.Once || e.Result.ReasonCode() == state.ReasonEffectUnknown) {
+			return true
+		}
+	}
+	return false
+}
+
+// repetitionRisk says what a rerun of a finished workflow may do twice, or returns "". It is the same
+// text for all similar runs.
+func repetitionRisk(v *state.View, root *state.Execution) string {
+	run := v.Run(root.Run)
+	switch {
+	case root.Result.Type == state.ResultValue:
+		return "it has succeeded"
+	case run.Labels["trigger"] == "files":
+		return "a file trigger has started it, and starts another run if the file is corrected"
+	case calls.RepetitionWarning(v, root, run.Strict) != "":
+		return "a call with restart=False has raised an exception, and would run again"
+	case core.ReplacementWarning(v, root.Workspace, root.ID().StepID()) != "":
+		return "its caller has already called it again"
+	case run.Durable:
+		if h := calls.HistoryThrough(v, root); h.DiscardedFailure != "" && (!h.Strict || calls.DiscardsHandledFailure(v, root)) {
+			return "it has handled a failure, and may now take the other branch as well"
+		}
+		if changed := root.Code != core.CurrentCode(v, root) || root.EnvRevision != v.EnvRevision(root.Workspace); changed && !run.Strict && mayHaveEffects(v, run, true) {
+			return "it is not strict, so a successful call runs again if the new code or variables change its arguments: 'coflux runs check' shows whether they do"
+		}
+	case root.Result.Lost():
+		return "its process was lost, so it may have had its effect"
+	case mayHaveEffects(v, run, false):
+		return "it is not durable, so its successful steps, or the workflows that it has called, would run again"
+	}
+	return ""
+}
+
+// mayHaveEffects reports whether a run has a call without once= that has not simply failed.
+func mayHaveEffects(v *state.View, run *state.Run, includeMemoized bool) bool {
+	for e := range v.RunExecutions(run.ID, 2) {
+		if e.Workspace != run.Workspace || e.MemoKey != "" && !includeMemoized || core.FactsOf(e).Claimed {
+			continue
+		}
+		if outcome := core.Outcome(v, e.ID()); outcome == nil || outcome.Type == state.ResultValue || v.Step(e.ID().StepID()).Type == state.TypeWorkflow {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,322 @@
+package repair
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+)
+
+const (
+	// CodeWouldRepeat means that a repair would rerun steps that have succeeded, and the request
+	// does not allow that.
+	CodeWouldRepeat = "would_repeat"
+	// maxNoteLength is the maximum length of a repair note, in characters.
+	maxNoteLength = 500
+)
+
+// RepairStep repairs a step and reruns its failed callers, up to the outermost workflow. Their
+// calls resolve to the repaired step.
+//
+// If neither Arguments nor Result is set, the fix is in the code: the caller of the failed step is
+// rerun with the current version and makes the call again.
+type RepairStep struct {
+	// RequestID is a ULID. A duplicate request with the same ID gets the same response.
+	RequestID       string
+	Workspace, Step string
+	// Arguments replace some of the step's arguments, for this attempt and all later ones.
+	Arguments []state.Argument
+	// Result, if set, is used as the step's value instead of running it.
+	Result *state.Value
+	Note   string
+	// Alone repairs the step without rerunning the workflow. Tasks between the workflow and the
+	// step are still rerun.
+	Alone bool
+	// Repeat allows steps that have succeeded to run again.
+	Repeat bool
+	// Check makes the request a dry run that only reports whether it would be refused.
+	Check bool
+}
+
+func (r *RepairStep) Manual() bool { return len(r.Arguments) > 0 || r.Result != nil }
+
+// Decide returns the new attempt and the outermost run that continues. The run is "" if no workflow
+// was rerun.
+func (r *RepairStep) Decide(d *core.Decision) (core.Response, error) {
+	if recorded, err := d.RecordedResponse(r.RequestID); recorded != "" || err != nil {
+		execution, run, _ := strings.Cut(recorded, " ")
+		return core.Response{ExecutionID: execution, RunID: run}, err
+	}
+	chain, err := r.chain(d)
+	if err != nil {
+		return core.Response{}, err
+	}
+	if err := cmp.Or(r.checkNotReplaced(d, chain), r.check(d, chain)); err != nil || r.Check {
+		return core.Response{}, err
+	}
+	var resp core.Response
+	var callee *state.Execution
+	for i, old := range chain {
+		step := *d.Step(old.ID().StepID())
+		if step.MemoKey == "" && step.Parent != "" && (r.Manual() || i < len(chain)-1) {
+			step.MemoKey = core.RepairedKey(step.Module, step.Target, step.Arguments).String()
+		}
+		var repair *state.Repair
+		if i == 0 {
+			r.dropAddedArguments(d, &step, old)
+			repair = r.applyTo(&step)
+			calls.ExcludeFromBatches(d, &step)
+		}
+		d.Put(&step)
+		e := newManualAttempt(d, &step, old)
+		e.Repair = repair
+		e.Warnings = append(e.Warnings, core.SharingWarnings(&step, repair)...)
+		switch {
+		case i == 0 && r.Result != nil:
+			e.CacheKey, e.DeferKey, e.Wait = "", "", state.WaitNone // not computed by the code, so other runs must not reuse it
+			d.End(e, &state.Result{Type: state.ResultValue, Value: r.Result}, nil, 0)
+		case callee != nil && callee.Run != e.Run:
+			e.Wait = state.WaitNone
+			d.End(e, &state.Result{Type: state.ResultSpawned, Link: callee.ID().String()}, nil, 0)
+		default:
+			d.Enqueue(e, 0)
+		}
+		supersede(d, old, e)
+		if callee = e; i == 0 {
+			resp.ExecutionID = e.ID().String()
+		}
+		if e.Step == 1 {
+			resp.RunID = e.Run
+		}
+	}
+	d.RecordResponse(r.RequestID, resp.ExecutionID+" "+resp.RunID)
+	return resp, nil
+}
+
+// chain returns the latest attempts of the steps that get a new attempt, innermost first.
+func (r *RepairStep) chain(d *core.Decision) ([]*state.Execution, error) {
+	id, ok := state.ParseStepID(r.Step)
+	if !ok {
+		return nil, &core.Error{Code: core.CodeBadRequest, Message: strconv.Quote(r.Step) + " is not a valid step ID", Details: map[string]string{"stepId": "invalid"}}
+	}
+	if err := d.RequireUnpacked(r.Workspace, id.Run); err != nil {
+		return nil, err
+	}
+	if _, err := d.RequireWorkspace(r.Workspace); err != nil {
+		return nil, err
+	}
+	e := d.LatestAttempt(id)
+	if run := d.Run(id.Run); run == nil || e == nil || run.Workspace != r.Workspace {
+		return nil, core.Refuse(core.CodeNotFound, "step %s does not exist in this workspace", r.Step)
+	}
+	var chain []*state.Execution
+	for {
+		if e.Workspace != r.Workspace {
+			return nil, core.Refuse(core.CodeBadRequest, "step %s was last run in another workspace: rerun it in this one first", e.ID().StepID())
+		}
+		if err := d.CheckRepeatable(e.ID().StepID()); err != nil {
+			return nil, err
+		}
+		if fromLaterRun := len(chain) > 0 && chain[len(chain)-1].Run != e.Run; !fromLaterRun {
+			if err := d.CheckNotContinued(e.ID().StepID()); err != nil {
+				return nil, err
+			}
+		}
+		chain = append(chain, e)
+		if e.Step == 1 {
+			if err := d.RequireUnpacked(r.Workspace, state.ExtractRunID(d.Run(e.Run).Parent)); err != nil {
+				return nil, err
+			}
+		}
+		caller := core.ParentOf(&d.View, e.ID().StepID())
+		continues := e.Step == 1 && core.FirstRunID(d.Run(e.Run)) != "" // the first run always follows the latest
+		if caller == nil || caller.Session == state.ClientSession || r.Alone && !continues && (caller.Step == 1 || e.Step == 1) {
+			break
+		}
+		e = d.LatestAttempt(caller.ID().StepID())
+		if outcome := core.Outcome(&d.View, e.ID()); outcome == nil || outcome.Type == state.ResultValue {
+			break
+		}
+		if len(chain) > core.MaxCallers {
+			return nil, core.Refuse(core.CodeTooLarge, "step %s has more than %d callers above it: repair a step further up", r.Step, core.MaxCallers)
+		}
+	}
+	if !r.Manual() && len(chain) > 1 && chain[0].Step != 1 && chain[0].Result != nil {
+		chain = chain[1:] // the mistake may have been in its arguments
+	}
+	return chain, nil
+}
+
+// checkNotReplaced checks the innermost step that the repair runs.
+func (r *RepairStep) checkNotReplaced(d *core.Decision, chain []*state.Execution) error {
+	if r.Result != nil {
+		chain = chain[1:]
+	}
+	if len(chain) == 0 {
+		return nil
+	}
+	return d.CheckNotReplaced(r.Workspace, chain[0].ID().StepID())
+}
+
+func (r *RepairStep) check(d *core.Decision, chain []*state.Execution) error {
+	first := chain[0]
+	step := d.Step(first.ID().StepID())
+	switch spawned := d.Spawned(first); {
+	case len(r.Arguments) > 0 && r.Result != nil:
+		return core.Refuse(core.CodeBadRequest, "specify either new arguments or a result, not both")
+	case utf8.RuneCountInString(r.Note) > maxNoteLength:
+		return core.Refuse(core.CodeBadRequest, "a note must be at most %d characters", maxNoteLength)
+	case r.Manual() && step.Items > 0:
+		return &core.Error{Code: core.CodeBadRequest, Message: fmt.Sprintf("step %s is a batch of %d calls, whose arguments or result cannot be set manually", r.Step, step.Items),
+			Hint: "each failed item in the batch has its own step: repair that step instead"}
+	case r.Result != nil && core.CeleryID(&d.View, first) != "":
+		return &core.Error{Code: core.CodeBadRequest, Message: "step " + r.Step + " is a Celery task, and Celery would not learn of a result that is set manually",
+			Hint: "rerun it, repair its arguments, or cancel it"}
+	case spawned != nil && core.Outcome(&d.View, first.ID()) == nil:
+		return core.Refuse(core.CodeBadRequest, "step %s continues as run %s: repair %[2]s:1 instead", r.Step, spawned.Run)
+	}
+	count := len(step.Arguments)
+	for _, a := range r.Arguments {
+		if a.Index < 0 || a.Index > count {
+			return core.Refuse(core.CodeBadRequest, "step %s has %d arguments, so argument %d is out of range", r.Step, len(step.Arguments), a.Index+1)
+		}
+		count = max(count, a.Index+1)
+	}
+	for i, e := range chain {
+		if err := d.CheckCleanup(e, i == 0 && r.Result != nil); err != nil {
+			return err
+		}
+		if state.IsSent(e.Code) && (i > 0 || r.Result == nil) {
+			if err := d.CheckSentPackages(e.Workspace, core.CurrentCode(&d.View, e)); err != nil {
+				return err
+			}
+		}
+		if caller := core.ParentOf(&d.View, e.ID().StepID()); caller != nil && d.IsBeingCancelled(caller) {
+			return core.Refuse(core.CodeCancelled, "step %s is being cancelled through an ancestor: repair it once the cancellation has finished", r.Step)
+		}
+		if s := d.Step(e.ID().StepID()); r.Manual() && (i < len(chain)-1 || r.Alone) && s.Parent != "" && (s.MemoKey == "" || core.WasRepaired(s)) && calls.RefersToCalls(s) {
+			return &core.Error{Code: core.CodeBadRequest, Message: "the workflow is not durable, and has passed handles to step " + s.ID().String() + ", so it would not reuse the repaired step",
+				Hint: "repair a step above it, such as the workflow itself, " + s.Run + ":1"}
+		}
+	}
+	if repeats := r.countRepeatedCalls(d, chain); len(repeats) > 0 && !r.Repeat {
+		return &core.Error{Code: CodeWouldRepeat, Message: "these steps have succeeded and would run again, because they were neither durable nor memoized when they ran, which no code change can fix: " + core.FormatCounts(repeats)}
+	}
+	return nil
+}
+
+// countRepeatedCalls counts, by target, the calls made by the chain that have succeeded or may
+// still succeed, and that its next attempts would not reuse.
+func (r *RepairStep) countRepeatedCalls(d *core.Decision, chain []*state.Execution) map[string]int {
+	counts, inChain := map[string]int{}, map[state.StepID]bool{}
+	for _, e := range chain {
+		inChain[e.ID().StepID()] = true
+	}
+	for i, e := range chain {
+		if i == 0 && r.Result != nil {
+			continue
+		}
+		if i == 0 && outcomeWasDeleted(&d.View, e) {
+			counts[e.Target]++
+		}
+		if spawned := d.Spawned(e); i == 0 && spawned != nil { // it becomes a new run, which reuses nothing
+			for s := range d.Steps(spawned.Run) {
+				if last := d.LatestAttempt(s.ID()); last != nil && last.Result != nil && last.Result.Type == state.ResultValue {
+					counts[s.Target] += max(s.Items, 1)
+				}
+			}
+		}
+		if e.Result == nil && e.Session == "" { // waiting for a retry; it has made no calls itself
+			if prev := core.PredecessorOf(&d.View, e); prev != nil {
+				e = prev
+			}
+		}
+		for s := range d.Children(e.ID()) {
+			outcome := core.Outcome(&d.View, d.LatestAttempt(s.ID()).ID())
+			if !inChain[s.ID()] && s.MemoKey == "" && (outcome == nil || outcome.Type == state.ResultValue || outcome.ReasonCode() == state.ReasonOutcomeDeleted) {
+				counts[s.Target] += max(s.Items, 1)
+			}
+		}
+	}
+	return counts
+}
+
+// dropAddedArguments removes the arguments that earlier repairs added to a failed step, unless they
+// are passed again. Otherwise a surplus argument could never be removed.
+func (r *RepairStep) dropAddedArguments(d *core.Decision, s *state.Step, latest *state.Execution) {
+	if outcome := core.Outcome(&d.View, latest.ID()); len(r.Arguments) == 0 || outcome == nil || outcome.Type == state.ResultValue {
+		return
+	}
+	keep := len(s.Arguments)
+	for e := range d.Attempts(s.ID()) {
+		if e.Repair == nil {
+			continue
+		}
+		for _, a := range e.Repair.OldArguments {
+			if a.Added() {
+				keep = min(keep, a.Index)
+			}
+		}
+	}
+	for _, a := range r.Arguments {
+		keep = max(keep, a.Index+1)
+	}
+	s.Arguments = s.Arguments[:min(keep, len(s.Arguments))]
+}
+
+// applyTo sets the new arguments of a step and returns a record of the repair.
+func (r *RepairStep) applyTo(s *state.Step) *state.Repair {
+	repair := &state.Repair{Note: r.Note, ResultProvided: r.Result != nil}
+	s.Arguments = slices.Clone(s.Arguments)
+	for _, a := range r.Arguments {
+		oldArgument := state.Argument{Index: a.Index}
+		if a.Index < len(s.Arguments) {
+			oldArgument.Value, s.Arguments[a.Index] = s.Arguments[a.Index], a.Value
+		} else {
+			s.Arguments = append(s.Arguments, a.Value)
+		}
+		repair.OldArguments = append(repair.OldArguments, oldArgument)
+		s.Edited, s.Cache, s.CacheKey, s.DeferKey = true, nil, "", "" // the keys were derived from the old arguments
+	}
+	return repair
+}
+
+// newManualAttempt creates an attempt that a user has requested, with the current code.
+func newManualAttempt(d *core.Decision, s *state.Step, latest *state.Execution) *state.Execution {
+	e := d.NewAttempt(s, latest.Workspace, latest.Attempt+1, latest.Tier)
+	e.RecurrenceStart, e.CreatedBy, e.ExpectedMemory = latest.RecurrenceStart, d.Creator(), d.ExpectedMemoryAfter(latest)
+	d.UseCurrentCode(e)
+	if latest.Result == nil {
+		e.Failures = latest.Failures
+		core.InheritCleanup(latest, e)
+	} else {
+		e.Failures = core.FailuresAfter(latest)
+	}
+	return e
+}
+
+// supersede ends an unfinished attempt. Unlike with a cancellation, its callers keep waiting and
+// receive the outcome of the next attempt.
+func supersede(d *core.Decision, old, next *state.Execution) {
+	if old = d.Execution(old.ID()); old.Result != nil {
+		d.CancelStreams(old, state.ReasonRepaired.Text())
+		return
+	}
+	d.CloseEventWaits(old, nil)
+	d.End(old, &state.Result{Type: state.ResultAbandoned, Reason: state.ReasonRepaired.Text(), Retry: next.Attempt}, nil, 0)
+	d.PassLimits(old, next, true)
+	if next.Repair != nil && next.Repair.ResultProvided {
+		d.CancelDescendants(d.ResumedFrom(old).ID(), old.Attempt, false)
+	}
+}
+
+// outcomeWasDeleted reports whether e has the outcome of a deleted run, which may have succeeded.
+func outcomeWasDeleted(v *state.View, e *state.Execution) bool {
+	return core.Outcome(v, e.ID()).ReasonCode() == state.ReasonOutcomeDeleted
+}

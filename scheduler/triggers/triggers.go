@@ -1,0 +1,170 @@
+package triggers
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+)
+
+// CheckTriggerCycles refuses modules with workflows that would start each other forever.
+func CheckTriggerCycles(d *core.Decision, workspace string, modules []core.ModuleManifest) error {
+	for _, m := range modules {
+		for t := range d.DeclaredTriggers(workspace, m.Module) {
+			if cycle := TriggerCycle(&d.View, t); cycle != "" {
+				return core.Refuse(core.CodeBadRequest, "%s", cycle)
+			}
+		}
+	}
+	return nil
+}
+
+// invalidatePolls invalidates the polls of t that are in progress.
+func invalidatePolls(t *state.Trigger) {
+	t.Version++
+	t.HasOrphans = t.HasOrphans || t.Staging != ""
+	t.Staging, t.Staged = "", 0
+}
+
+// TriggerCycle returns a message if a trigger would be fired by its own runs through other
+// triggers, or "" if it does not. Such a trigger starts no runs.
+func TriggerCycle(v *state.View, t *state.Trigger) string {
+	if path := findTriggerCycle(v, t, []string{t.Name()}, map[string]bool{}); path != nil {
+		return "these workflows would start each other forever: " + strings.Join(path, " after ")
+	}
+	return ""
+}
+
+// findTriggerCycle extends a path of workflows through their upstream workflows until it returns to
+// its start. It returns nil if there is no cycle.
+func findTriggerCycle(v *state.View, t *state.Trigger, path []string, seen map[string]bool) []string {
+	if t == nil || t.Removed || t.Source.Kind != state.SourceFinished || seen[t.Name()] {
+		return nil
+	}
+	seen[t.Name()] = true
+	for _, upstream := range t.Source.What {
+		extended := append(slices.Clone(path), upstream)
+		if upstream == path[0] {
+			return extended
+		}
+		if found := findTriggerCycle(v, v.Trigger(t.Workspace, upstream), extended, seen); found != nil {
+			return found
+		}
+	}
+	return nil
+}
+
+// TriggerNotFound returns the error for a trigger that does not exist.
+func TriggerNotFound(name string) *core.Error {
+	return &core.Error{Code: core.CodeNotFound, Message: "trigger " + name + " does not exist", Hint: "'coflux triggers' lists the existing triggers"}
+}
+
+// updateTrigger applies a change to a copy of a trigger, once per request ID.
+func updateTrigger(d *core.Decision, requestID, workspace, name string, change func(*state.Trigger) error) (core.Response, error) {
+	return d.ChangeWorkspace(requestID, workspace, func(*state.Workspace) error {
+		old := d.Trigger(workspace, name)
+		if old == nil || old.Removed {
+			return TriggerNotFound(name)
+		}
+		t := *old
+		if err := change(&t); err != nil {
+			return err
+		}
+		if !state.Equal(old, &t) {
+			d.Put(&t)
+		}
+		return nil
+	})
+}
+
+// PauseTrigger pauses or resumes a trigger. A paused trigger neither polls nor starts runs for
+// events found earlier.
+type PauseTrigger struct {
+	// RequestID is an optional ULID. A duplicate request with the same ID has no effect, however
+	// late it arrives.
+	RequestID, Workspace, Name string
+	Resume                     bool
+}
+
+func (r *PauseTrigger) Decide(d *core.Decision) (core.Response, error) {
+	return updateTrigger(d, r.RequestID, r.Workspace, r.Name, func(t *state.Trigger) error {
+		if t.Paused == !r.Resume {
+			return nil
+		}
+		if r.Resume && t.Successor != "" {
+			if err := reclaimState(d, t); err != nil {
+				return err
+			}
+		}
+		t.Paused, t.PausedBy, t.Reason, t.LastError = !r.Resume, "", "", ""
+		if t.Paused {
+			t.PausedBy = d.Author()
+		}
+		return nil
+	})
+}
+
+// ResetTrigger clears the state of a trigger and drops its pending events. Its next poll treats
+// everything as new.
+type ResetTrigger struct {
+	RequestID, Workspace, Name string // as in PauseTrigger
+}
+
+func (r *ResetTrigger) Decide(d *core.Decision) (core.Response, error) {
+	return updateTrigger(d, r.RequestID, r.Workspace, r.Name, func(t *state.Trigger) error {
+		invalidatePolls(t)
+		t.HasOrphans = t.HasOrphans || t.Waiting > 0
+		t.State, t.Waiting, t.LastPoll = nil, 0, state.LastPollCleared
+		return nil
+	})
+}
+
+// NotePollError records why the polls of a trigger fail or, with an empty string, that they succeed
+// again. Trouble is the error message. The leader issues this request itself.
+type NotePollError struct {
+	Workspace, Name, Trouble string
+}
+
+func (r *NotePollError) Decide(d *core.Decision) (core.Response, error) {
+	return updateTrigger(d, "", r.Workspace, r.Name, func(t *state.Trigger) error {
+		if t.Active() {
+			t.LastError = core.TruncateLine(r.Trouble)
+		}
+		return nil
+	})
+}
+
+// PollCandidates returns the sessions that may poll a trigger: those whose own code declares the
+// same source and that have its tags. If there are none, reason explains why, and temporary reports
+// that this is only because the sessions are drained or stopping.
+func PollCandidates(v *state.View, t *state.Trigger) (eligible []*state.Session, reason string, temporary bool) {
+	class := state.Class{Workspace: t.Workspace, Module: t.Module, Target: t.Target, Type: state.TypeWorkflow, Code: v.CodeForModule(t.Workspace, t.Module)}
+	class.Requires = state.Tags(t.Source.Requires).Canonical()
+	required, digest := state.ParseRequires(class.Requires), t.Source.Digest()
+	declares := func(d state.DeclaredTarget) bool {
+		return d.Trigger == digest && d.Class(t.Workspace) == class.Untagged()
+	}
+	var draining []*state.Session
+	for s := range v.SessionsByWorkspace(t.Workspace) {
+		lacks := func(r state.Requirement) bool { return !core.Provides(s, r) }
+		switch {
+		case s.State == state.SessionLost || slices.ContainsFunc(required, lacks) || !slices.ContainsFunc(s.Targets, declares):
+		case t.Source.Node == "" && !core.Accepts(s, required):
+		case s.State == state.SessionOpen:
+			eligible = append(eligible, s)
+		default:
+			draining = append(draining, s)
+		}
+	}
+	switch {
+	case len(eligible) > 0:
+		return eligible, "", false
+	case len(draining) > 0:
+		return nil, "the only nodes that can poll " + core.DrainingReason(draining), true
+	}
+	if reason = core.NoSessionReason(v, class); reason == "" {
+		reason = "the nodes that could poll do not have the latest code for module " + t.Module + ", or run an older version of coflux-node"
+	}
+	return nil, reason, false
+}

@@ -1,0 +1,59 @@
+package why
+
+import (
+	"slices"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+)
+
+const (
+	// StuckAfter is how long, in milliseconds, an execution waits before it counts as stuck. A
+	// restart or a deployment takes less time.
+	StuckAfter = 10 * 60 * 1000
+	// maxStuckClasses is the maximum number of classes examined for each target.
+	maxStuckClasses = 50
+)
+
+// Stuck returns the causes that have blocked queued executions for a long time and will do so until
+// a user intervenes: no node can run them, a limit is 0, or they are deadlocked. A backlog, a
+// question and a paused workspace do not count.
+func (ex *Explainer) Stuck(now int64, visible func(workspace string) bool) (causes []Cause) {
+	var target state.Class
+	examined, reasons := 0, map[string][]string{} // by workspace
+	for c, ok := ex.view.ClassFrom(""); ok; {
+		if c.Untagged() != target {
+			target, examined = c.Untagged(), 0
+		}
+		next := c.Next()
+		if examined++; examined == maxStuckClasses {
+			next = c.PositionAfter("")
+		}
+		if w := ex.view.Workspace(c.Workspace); w != nil && w.State == state.WorkspaceActive && visible(c.Workspace) {
+			cause, stuck := ex.stuckCause(c, now)
+			if stuck && !slices.Contains(reasons[c.Workspace], cause.Reason) {
+				causes = append(causes, cause)
+				reasons[c.Workspace] = append(reasons[c.Workspace], cause.Reason)
+			}
+		}
+		c, ok = ex.view.ClassFrom(next)
+	}
+	return causes
+}
+
+func (ex *Explainer) stuckCause(c state.Class, now int64) (cause Cause, stuck bool) {
+	for e := range ex.view.Owners(c) {
+		if now-core.WaitingSince(e) < StuckAfter {
+			continue
+		}
+		cause = ex.Cause(e, now)
+		_, name := ex.QueuedReason(e)
+		if cause.Deadlocked {
+			cause.Reason += "; its holders are waiting for it, which is a deadlock"
+		}
+		if cause.Deadlocked || ex.CachedClassReason(c) != "" && !ex.RunsDuringDrain(e) && !ex.pools.IsAvailable(e) || name != "" && ex.Limits.Bound(e.Workspace, name).MaxConcurrency == 0 {
+			return cause, true
+		}
+	}
+	return Cause{}, false
+}

@@ -1,0 +1,2 @@
+// Package workspaces creates, changes, pauses and archives workspaces.
+package workspaces
