@@ -44,6 +44,16 @@ python_env() {
   echo "$env"
 }
 
+# project_tools NAME REQUIREMENT... is like python_env, but adds uv. The directory "wheels" in it has
+# what the registry of TestProjects serves: the build backends, and uv for the nodes.
+project_tools() {
+  local env
+  env=$(python_env "$@" uv) || return
+  "$env/bin/pip" download -q --disable-pip-version-check --only-binary :all: -d "$env/wheels" \
+    editables hatchling pdm-backend poetry-core setuptools setuptools-scm wheel {uv,uv-build}=="$("$env/bin/uv" --version | cut -d' ' -f2)" >&2 || return
+  echo "$env"
+}
+
 # conda_env NAME PACKAGE... installs programs from conda-forge into the cache, and prints their directory.
 conda_env() {
   local env=$cache/$1
