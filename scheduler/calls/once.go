@@ -14,7 +14,7 @@ import (
 )
 
 // The process of a function with once= claims its key before it calls the function. See "Keys of
-// effects" in ../DESIGN.md.
+// effects" in DESIGN.md.
 
 const (
 	// CodeOnceRefused means that a call must not run, and cannot have the result of the first one.

@@ -9,7 +9,7 @@ import (
 )
 
 // CallIdentity distinguishes a call from the other calls of its caller, and is the same in each of
-// the caller's attempts. See "Idempotency keys" in ../DESIGN.md.
+// the caller's attempts. See "Idempotency keys" in DESIGN.md.
 type CallIdentity struct {
 	// Scope is the key of the batch item that makes the call, or "" if the caller is not a batch.
 	Scope string `codec:"s,omitempty"`

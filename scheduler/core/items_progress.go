@@ -7,7 +7,7 @@ import (
 )
 
 // ItemProgressCheckpoint is the checkpoint that a batch writes before its first item, if it records
-// its progress. See "Progress of batches" in ../DESIGN.md.
+// its progress. See "Progress of batches" in DESIGN.md.
 const ItemProgressCheckpoint = "_items"
 
 // ItemProgress allows an attempt of a batch to record each item, and says why the attempt starts.

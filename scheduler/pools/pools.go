@@ -12,7 +12,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
-// This file has the requests about pools. See "Pools" in ../DESIGN.md.
+// This file has the requests about pools. See "Pools" in DESIGN.md.
 
 const (
 	// PoolLease is how long a silent launcher keeps its pool, in milliseconds.

@@ -8,7 +8,7 @@ import (
 )
 
 // This file finds the calls that have failed although nothing has received their errors. See
-// "Unhandled failures" in ../DESIGN.md.
+// "Unhandled failures" in DESIGN.md.
 
 // UnhandledFailures summarizes unhandled failures of one run.
 type UnhandledFailures struct {

@@ -2,7 +2,7 @@
 
 The records are checkpoints, of which a step may have only 200. So every 32nd item is stored together
 with the 31 before it, every 1,024th with the 1,023 before it, and the names of the smaller records
-are then used again. See "Progress of batches" in scheduler/DESIGN.md.
+are then used again. See "Progress of batches" in scheduler/core/DESIGN.md.
 """
 
 from __future__ import annotations
