@@ -66,6 +66,9 @@ var sections = []section{
 			withQuery(apitype.ReadQuery{}),
 		getQuery("/api/await_run", permRead, (*Server).awaitRun,
 			"wait until a run has finished"),
+		getQuery("/api/await_stream", permRead, (*Server).awaitStream,
+			"wait for the next stream that a task writes in a run").
+			withNotes("Streams are in the order of their calls. Read each with read_stream, then ask again with its step and the next position."),
 		getQuery("/api/read_stream", permRead, (*Server).readStream,
 			"wait for the next items of a stream that a task writes").
 			withNotes("The caller counts as a reader of the stream, so a task that is waiting for its readers continues."),

@@ -64,3 +64,22 @@ type StreamQuery struct {
 	Before int64 `json:"before,omitempty" range:"0,9007199254740992" default:"9007199254740992"` // return the items before this index; defaults to the newest items
 	ReadQuery
 }
+
+// AwaitStreamQuery is the query of GET /api/await_stream.
+type AwaitStreamQuery struct {
+	WorkspaceID string `json:"workspaceId"`
+	RunID       string `json:"runId"`
+	Target      string `json:"target"`                                               // the task or workflow, as MODULE/NAME or NAME
+	Step        int64  `json:"step,omitempty" range:"1,2147483647" default:"1"`      // the first step to search; default 1
+	Position    int64  `json:"position,omitempty" range:"0,2147483647" default:"0"`  // how many streams of that step to skip; default 0
+	TimeoutMs   int64  `json:"timeoutMs,omitempty" range:"0,300000" default:"30000"` // at most 300,000; default 30,000
+	ReadQuery
+}
+
+// AwaitedStream is the next stream of a target in a run.
+type AwaitedStream struct {
+	StreamID string      `json:"streamId"` // empty if there is none yet
+	Step     int         `json:"step"`     // the step of the stream, or the step at which to continue
+	Position int         `json:"position"` // the position among the streams of that step
+	Outcome  *AwaitedRun `json:"outcome"`  // the outcome of the run; null while more streams may follow
+}

@@ -17,12 +17,14 @@ from typing import TYPE_CHECKING, Any, TypeVar
 from coflux import _costs, _errors, _foreign_names, _local
 from coflux._client import _cost_report, _values
 from coflux._client._errors import ClientConnectionError, not_found, reword
+from coflux._client._follow import Follower
 from coflux._client._per_process import PerProcess
 from coflux._client._transport import Call, Aborted
 from coflux._serialization import _codec
 
 if TYPE_CHECKING:
     from coflux._client._client import Client
+    from coflux._target import Target
 
 T = TypeVar("T")
 O = TypeVar("O")
@@ -187,6 +189,19 @@ class Run(concurrent.futures.Future[T]):
         if status["status"] == "missing":
             raise not_found(*status["reasons"])
         return status
+
+    def follow(self, task: Target[..., Any] | str, offset: str | None = None) -> Follower:
+        """Follows the streams that a task writes in this run. Use it with `for` or `async for`.
+
+        Each event has a `kind` and an `offset`. An "item" has a `value`. An "end" follows the last
+        item of a call. An "abort" has the `error` that cut a stream short; a retry starts again
+        from its first item. The loop ends with the run, and raises its exception if it has failed.
+
+        task: the task or workflow with `yield`, or its name, as "module/name" or "name".
+        offset: the offset of the last event that was received; None starts at the beginning.
+        """
+        name = task if isinstance(task, str) else f"{task.module}/{task.name}"
+        return Follower(self._client, self.id, name, offset)
 
     def logs(self) -> list[str]:
         """Returns the lines that the run has printed and logged so far, oldest first.

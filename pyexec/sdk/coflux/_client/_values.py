@@ -14,13 +14,13 @@ import tempfile
 import threading
 import urllib.parse
 import warnings
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Generator, Iterator, Sequence
 from types import FunctionType
 from typing import TYPE_CHECKING, Any
 
 from coflux import _errors, _failures, _files, _json, _local, _wire
 from coflux._assets import Asset, AssetMetadata
-from coflux._client._transport import Mesh, Refusal
+from coflux._client._transport import Call, Mesh, Refusal
 from coflux._client._uploads import MAX_BLOB_BYTES, Uploaded, Uploads
 from coflux._package import ROOT
 from coflux._serialization import _codec
@@ -291,16 +291,33 @@ def _items(
     mesh: Mesh, workspace: str, stream: str, start: int, stop: int | None, step: int
 ) -> Iterator[Any]:
     """Yields the items of a slice of a stream as they arrive."""
+    error = yield from read_stream(mesh, workspace, stream, start, stop, step)
+    if error is not None:
+        raise error
+
+
+def read_stream(
+    mesh: Mesh,
+    workspace: str,
+    stream: str,
+    start: int,
+    stop: int | None = None,
+    step: int = 1,
+    call: Call | None = None,
+) -> Generator[Any, None, BaseException | None]:
+    """Like _items, but returns the stream's error, to distinguish it from a failure to read."""
     position = start
 
-    def read_page(wait: float) -> Any:
+    def read_page(wait: float, call: Call | None = None) -> Any:
         query = {
             "workspaceId": workspace,
             "streamId": stream,
             "from": position,
             "timeoutMs": int(wait * 1000),
         }
-        return mesh.request("GET", f"/api/read_stream?{urllib.parse.urlencode(query)}", wait=wait)
+        return mesh.request(
+            "GET", f"/api/read_stream?{urllib.parse.urlencode(query)}", wait=wait, call=call
+        )
 
     finished = threading.Event()
     threading.Thread(
@@ -308,15 +325,15 @@ def _items(
     ).start()
     try:
         while stop is None or position < stop:
-            page = read_page(STREAM_POLL_TIMEOUT)
+            page = read_page(STREAM_POLL_TIMEOUT, call)
             end = page["ended"]
             if end is not None:
                 if end["reason"] == "complete":
-                    return
+                    break
                 error = end["error"]
                 if error is None or end["reason"] != "errored":
-                    raise _errors.stream_closed(end["reason"], error)
-                raise _exception(mesh, error, end)
+                    return _errors.stream_closed(end["reason"], error)
+                return _exception(mesh, error, end)
             for item in page["items"][::step]:
                 if stop is None or position < stop:
                     warn_if_masked(item["value"], "an item of the stream")
@@ -324,6 +341,7 @@ def _items(
                     position += step
     finally:
         finished.set()
+    return None
 
 
 def _keep_alive(finished: threading.Event, read_page: Callable[[float], Any]) -> None:

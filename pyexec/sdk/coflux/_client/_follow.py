@@ -1,0 +1,110 @@
+"""Follows the streams that a task writes in a run, across its calls and their retries."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import dataclasses
+import re
+import urllib.parse
+from collections.abc import AsyncIterator, Generator, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from typing import TYPE_CHECKING, Any, Literal
+
+from coflux._client import _values
+from coflux._client._errors import not_found
+from coflux._client._transport import Call
+
+if TYPE_CHECKING:
+    from coflux._client._client import Client
+
+# A step, a position among its streams, and the next item. An offset may come from a browser, so it
+# has no stream ID, with which it could select another run or task.
+_OFFSET = re.compile(r"([1-9][0-9]{0,8})-([0-9]{1,9})-([0-9]{1,15})")
+
+
+@dataclasses.dataclass(frozen=True)
+class StreamEvent:
+    """An item or the end of a stream. See Run.follow."""
+
+    kind: Literal["item", "end", "abort"]
+    offset: str
+    value: Any = None
+    error: BaseException | None = None
+
+
+class Follower:
+    """The events after an offset. Each loop over it starts there."""
+
+    def __init__(self, client: Client, run_id: str, target: str, offset: str | None) -> None:
+        match = _OFFSET.fullmatch(str(offset or "1-0-0"))
+        if match is None:
+            raise ValueError(f"{offset!r} is not a valid offset: use the offset of an event")
+        self._client, self._run_id, self._target = client, run_id, target
+        self._start, self._is_resumed = [int(part) for part in match.groups()], bool(offset)
+
+    def __iter__(self) -> Iterator[StreamEvent]:
+        with contextlib.closing(self._events(Call())) as events:
+            yield from events
+
+    async def __aiter__(self) -> AsyncIterator[StreamEvent]:
+        call, loop = Call(), asyncio.get_running_loop()
+        events = self._events(call)
+        thread = ThreadPoolExecutor(1, "coflux-follow")  # long polls would exhaust the loop's pool
+        try:
+            while event := await loop.run_in_executor(thread, next, events, None):
+                yield event
+        finally:
+            call.abort()
+            with contextlib.suppress(RuntimeError):  # the interpreter is exiting
+                thread.submit(events.close)
+            thread.shutdown(wait=False)
+
+    def _events(self, call: Call) -> Generator[StreamEvent, None, None]:
+        step, position, item = self._start
+        has_stream = self._is_resumed
+        while True:
+            found = self._await_stream(step, position, call)
+            if item and (not found["streamId"] or found["step"] != step):
+                raise ValueError(f"the offset is not from {self._target} in run {self._run_id}")
+            if found["outcome"] is not None:
+                break
+            step, position = found["step"], found["position"]
+            if found["streamId"]:
+                yield from self._read(found["streamId"], step, position, item, call)
+                position, item, has_stream = position + 1, 0, True
+        if (error := _values.failure(self._client._mesh, found["outcome"])) is not None:
+            raise error
+        if not has_stream:
+            raise not_found(f"run {self._run_id} has finished without a stream of {self._target}")
+
+    def _await_stream(self, step: int, position: int, call: Call) -> Any:
+        wait = _values.STREAM_POLL_TIMEOUT
+        query = {
+            "workspaceId": self._client._find_workspace(),
+            "runId": self._run_id,
+            "target": self._target,
+            "step": step,
+            "position": position,
+            "timeoutMs": int(wait * 1000),
+        }
+        path = f"/api/await_stream?{urllib.parse.urlencode(query)}"
+        return self._client._request("GET", path, wait=wait, call=call)
+
+    def _read(
+        self, stream: str, step: int, position: int, item: int, call: Call
+    ) -> Iterator[StreamEvent]:
+        mesh, workspace = self._client._mesh, self._client._find_workspace()
+        items = _values.read_stream(mesh, workspace, stream, item, call=call)
+        with contextlib.closing(items):
+            while True:
+                try:
+                    value = next(items)
+                except StopIteration as end:
+                    error = end.value
+                    break
+                item += 1
+                yield StreamEvent("item", f"{step}-{position}-{item}", value)
+        yield StreamEvent(
+            "end" if error is None else "abort", f"{step}-{position + 1}-0", error=error
+        )
