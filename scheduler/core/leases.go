@@ -98,8 +98,12 @@ func (d *Decision) endLease(old *state.Execution, reason string) {
 	e := *old
 	e.Lease = state.LeaseEnded
 	if e.Result != nil {
+		lost := d.openStreams(&e)
 		d.endStreams(&e, &state.StreamEnd{Reason: StreamAbandoned, Error: streamError(reason)})
 		d.Put(&e)
+		for _, s := range lost {
+			d.reportUnfinishedGenerator(&e, s.ID())
+		}
 		return
 	}
 	result := &state.Result{Type: state.ResultAbandoned, Reason: reason}

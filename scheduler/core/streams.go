@@ -99,6 +99,7 @@ func (r *WriteStream) Decide(d *Decision) (Response, error) {
 	}
 	if r.Ending != nil {
 		d.endStream(s, r.Ending)
+		d.reportUnfinishedGenerator(e, s.ID())
 	}
 	return Response{}, nil
 }

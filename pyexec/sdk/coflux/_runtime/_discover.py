@@ -71,6 +71,12 @@ def main(names: list[str]) -> int:
             if own := own + effects * (target.kind == "workflow"):
                 description["warnings"] = own
                 warnings += own
+            if "durable" in target.options.flags and _target._is_generator_function(target.fn):
+                warnings.append(
+                    f"{target.module}/{target.name} is durable but uses yield, so it is not resumed:"
+                    " after a crash, or without a reader, its run fails. Move the yield to a task,"
+                    " and read that with run.follow(task)"
+                )
     warnings += _secret_types.warnings(target for target in targets if not target.refusal)
     refused = [target.problem() for target in targets if target.refusal]
     for target in targets:

@@ -1,0 +1,54 @@
+package core
+
+import (
+	"bytes"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+)
+
+// reportUnfinishedGenerator fails the run of a durable workflow with yield whose stream has ended
+// before its function did. The workflow's result is the stream, and results never change, so the
+// failure is recorded as another attempt. It is not retried, because readers hold the old stream.
+func (d *Decision) reportUnfinishedGenerator(e *state.Execution, id state.StreamID) {
+	s, step := d.Stream(id), d.Step(id.StepID)
+	if e.Step != 1 || !step.Durable || !returnedStream(e, id) || d.IsBeingCancelled(e) || d.Archived(e.Workspace) {
+		return
+	}
+	var cause string
+	switch s.End.Reason {
+	case StreamAbandoned:
+		cause = "it was lost with its node"
+	case StreamCrashed:
+		cause = "its process crashed"
+	case StreamTimeout:
+		cause = "it timed out"
+	case StreamCancelled:
+		if d.Run(e.Run).Parent != "" {
+			return // its caller has chosen to stop reading
+		}
+		cause = "its stream had no reader"
+	case StreamErrored: // clients must still receive the items, and then the exception
+		d.Warn(e, e.Target+" raised an exception after it had opened its stream, so its remaining work has not run.")
+		return
+	default:
+		return
+	}
+	if s.End.Error != nil {
+		cause += " (" + s.End.Error.Message + ")"
+	}
+	failed := d.NewAttempt(step, e.Workspace, d.LatestAttempt(step.ID()).Attempt+1, e.Tier)
+	failed.Failures, failed.Wait = e.Failures, state.WaitNone
+	markReplay(e, failed)
+	d.End(failed, &state.Result{Type: state.ResultError, Error: &state.Error{Type: errorInternal,
+		Message: "the remaining work of " + e.Target + " has not run, because " + cause +
+			". A workflow with yield is not resumed: rerun it and read its stream, and move the yield to a task"}}, nil, 0)
+}
+
+// returnedStream reports whether the result of an execution is the given stream and nothing else.
+func returnedStream(e *state.Execution, id state.StreamID) bool {
+	if e.Result == nil || e.Result.Value == nil {
+		return false
+	}
+	data := bytes.ReplaceAll(e.Result.Value.Data, []byte(" "), nil)
+	return string(data) == `{"type":"stream","id":"`+id.String()+`"}`
+}
