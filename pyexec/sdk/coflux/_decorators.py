@@ -95,7 +95,6 @@ _UNSHAREABLE = {
     "limits": f"limits=, which apply to a whole process. {_MOVE_IT}, or use the node's --limit",
     "lease": "lease=: a shared process has the shortest lease of its calls. Use retries= instead",
     "linger": "linger=: the process outlives its calls anyway. Remove linger=",
-    "streams": f"streams=: its calls cannot use streams. {_MOVE_IT}",
     "reuse_process": "reuse_process: a shared process is reused anyway. Remove reuse_process",
 }
 
@@ -508,7 +507,6 @@ def _decorator(
             "limits": process_limits,
             "lease": options.get("lease"),
             "linger": linger is not None,
-            "streams": options.get("streams") is not None,
             "reuse_process": reuse,
         }
         if conflict := next((option for option, is_set in given.items() if is_set), None):

@@ -162,9 +162,9 @@ class Target(Generic[P, T, C]):
         self.cleanup_ms = timeout_ms
 
     def _share_process(self, calls: int) -> None:
-        if not _is_async(self.fn) and not _has_async_wrapper(self.fn):
+        if not (_is_async(self.fn) or _has_async_wrapper(self.fn) or is_async_generator(self.fn)):
             raise TypeError(
-                f"{self.name}: share_process needs an `async def` function without yield. For a"
+                f"{self.name}: share_process needs an `async def` function. For a"
                 " synchronous one, call it with `await asyncio.to_thread(...)` from an async"
                 f" {self.kind}, or use reuse_process=True"
             )
@@ -881,6 +881,11 @@ def _is_async(fn: Any) -> bool:
 
 def _has_async_wrapper(fn: Any) -> bool:
     return bool(getattr(getattr(fn, "__code__", None), "co_flags", 0) & 0x80)
+
+
+def is_async_generator(fn: Any) -> bool:
+    # inspect.CO_ASYNC_GENERATOR.
+    return bool(getattr(getattr(unwrapped(fn), "__code__", None), "co_flags", 0) & 0x200)
 
 
 def _is_generator_function(fn: Any) -> bool:

@@ -1,7 +1,7 @@
 import functools
 import unittest
 
-from coflux import Streams, task, workflow
+from coflux import task, workflow
 
 
 async def fetch():
@@ -10,6 +10,10 @@ async def fetch():
 
 def blocking():
     pass
+
+
+def generate_blocking():
+    yield
 
 
 async def generate():
@@ -22,7 +26,7 @@ class OptionTest(unittest.TestCase):
         async def wrapper():
             pass
 
-        for function in fetch, wrapper, functools.wraps(fetch)(lambda: fetch()):
+        for function in fetch, generate, wrapper, functools.wraps(fetch)(lambda: fetch()):
             self.assertEqual(task(share_process=200)(function).definition["share_process"], 200)
         self.assertNotIn("share_process", task(share_process=False)(blocking).definition)
 
@@ -32,7 +36,7 @@ class OptionTest(unittest.TestCase):
                 task(share_process=value)
 
     def test_other_functions_are_refused(self):
-        for function in blocking, generate:
+        for function in blocking, generate_blocking:
             with self.subTest(function), self.assertRaisesRegex(TypeError, "async def"):
                 task(share_process=2)(function)
 
@@ -40,7 +44,7 @@ class OptionTest(unittest.TestCase):
         for decorator, name, value in [
             (task, "restart", False), (task, "once", "key"), (task, "needs", {"gpu": 1}),
             (task, "limits", {"memory": "1G"}), (task, "lease", 30), (task, "linger", 10),
-            (task, "streams", Streams()), (task, "reuse_process", True), (workflow, "durable", True),
+            (task, "reuse_process", True), (workflow, "durable", True),
             (workflow, "strict", True), (workflow, "cleanup", "5m"), (workflow, "once", "key"),
         ]:  # fmt: skip
             with self.subTest(name), self.assertRaisesRegex(TypeError, f"share_process.* {name}"):

@@ -20,7 +20,10 @@ _STATE = (
     " event loop. In a workflow, write `await asyncio.to_thread(state.get)`, and likewise for set()."
     " A task cannot use State: pass it the value"
 )
-_STREAMS = "a function with share_process cannot use streams: use them in another task"
+_STREAMS = (
+    "a function with share_process cannot use streams, except through its own yield: read them, or"
+    " call stream(), in another task"
+)
 _SHARED_FILE = (
     "{} is in the working directory, which calls with share_process share, so another call could"
     " overwrite it. Use a directory from tempfile.mkdtemp(), and pass it as at= for assets"
@@ -44,9 +47,9 @@ class GuestChannel(Channel):
         self.waiting: set[int] = set()  # the threads that are blocked until the next message
         self._long_waits: set[int] = set()  # the requests that may take any time, until awaited
 
-    def share(self, loop_thread: int, working_dir: str) -> None:
+    def share(self, loop_thread: int, working_dir: str, yields: bool) -> None:
         """Refuses from now on what a call with share_process must not do."""
-        self.loop_thread, self._working_dir = loop_thread, working_dir
+        self.loop_thread, self._working_dir, self._yields = loop_thread, working_dir, yields
 
     def deliver(self, message: Any) -> None:
         """Handles a message from the node."""
@@ -82,7 +85,7 @@ class GuestChannel(Channel):
 
     def request(self, method: str, params: dict[str, object]) -> int:
         self.raise_if_killed()
-        self._check(method)
+        self._check(method, params)
         if method == "state" and threading.get_ident() == self.loop_thread:
             raise RuntimeError(_STATE)
         path = self.loop_thread and (params.get("source_path") or params.get("target_path"))
@@ -94,11 +97,13 @@ class GuestChannel(Channel):
         return number
 
     def notify(self, method: str, params: dict[str, Any]) -> None:
-        self._check(method)
+        self._check(method, params)
         super().notify(method, params)
 
-    def _check(self, method: str) -> None:
-        if self.loop_thread and method.startswith("stream_"):
+    def _check(self, method: str, params: dict[str, Any]) -> None:
+        if not self.loop_thread or method not in ("stream_register", "stream_subscribe"):
+            return
+        if not self._yields or params.get("position") != 0:
             raise RuntimeError(_STREAMS)
 
     def wait(self, request_id: int) -> object:

@@ -18,7 +18,8 @@ from coflux._runtime import _execute, _open_files, _output, _shutdown, _unwind
 from coflux._runtime._execution import Context
 from coflux._runtime._guest_channel import GuestChannel
 from coflux._runtime._job import Job
-from coflux._target import Target
+from coflux._runtime._shared_stream import SharedStream
+from coflux._target import Target, is_async_generator
 
 if TYPE_CHECKING:
     from coflux._messages import Key, Outcome
@@ -34,7 +35,7 @@ _NOT_STRICT = (
 )
 # The requests on which no replay depends.
 _UNRECORDED = {
-    "flush", "label", "workspace", "keep_limits", "suspend",
+    "flush", "label", "workspace", "keep_limits", "suspend", "stream_register",
     "upload_blob", "download_blob", "persist_asset", "get_asset",
 }  # fmt: skip
 
@@ -51,6 +52,7 @@ class SharedCall(Context):
     owns_process = owns_directory = False
     task: asyncio.Task[None] | None = None
     _outputs: dict[_output.Output, _output.Output] | None = None
+    _stream: SharedStream | None = None  # set once it has been sent as the result
     is_started = _is_stopping = False
     is_cancelled = False  # or timed out
     was_interrupted = False  # by a signal, because it has blocked the loop
@@ -67,7 +69,7 @@ class SharedCall(Context):
         self.target, self._loop, self._address, self._send = target, loop, address, send
         self._last_lines: list[bytes] | None = None  # collects them, for a single write
         self.main_thread = threading.main_thread().ident or 0
-        self.channel.share(self.main_thread, job.working_dir)
+        self.channel.share(self.main_thread, job.working_dir, is_async_generator(target.fn))
         self.work_items: set[Future[Any]] = set()  # unfinished, in the loop's default executor
         if job.history is not None:
             self.no_history_reason, self.reports_key_use = _NO_HISTORY.format(target.name), True
@@ -84,7 +86,7 @@ class SharedCall(Context):
         self.is_started = True
         try:
             self.channel.raise_if_killed()
-            result = self.serialize(await self._call(), f"{self.target.name}() returned")
+            result = self.serialize(await self._call(finish), f"{self.target.name}() returned")
             _handles.warn_if_only_tested(self)
             for submission in list(self._submissions.values()):
                 await submission.wait_for_reply()
@@ -97,22 +99,24 @@ class SharedCall(Context):
         self._last_lines = []
         try:
             self._flush()
-            used = finish(self)
+            used = [] if self._stream else finish(self)
             if self.channel.killed:
                 _unwind.log_cleanup_error(failure)
                 if self.span is not None:
                     self.span.stop("interrupted" if self.is_cancelled else "stopped")
+            elif self._stream is not None:
+                self._stream.close(failure)
             elif failure is None:
                 _execute.send_result(self, result, {"used": used}, 0)
             else:
                 _execute.send_error(self, failure, self.target, used)
         finally:
-            self.finished = True
+            self.finished, self.open_stream_count = True, 0
             self.channel.end(killed=False)
             self._send(b"".join([*self._last_lines, self._address, EXIT]))
             self._last_lines = None
 
-    async def _call(self) -> Any:
+    async def _call(self, finish: Callable[[SharedCall], list[int]]) -> Any:
         target, value = self.target, None
         if any(argument and argument.get("references") for argument in self.job.arguments or ()):
             arguments = await asyncio.to_thread(_execute.read_arguments, self, target)  # files
@@ -127,8 +131,14 @@ class SharedCall(Context):
                 value = target.fn(*args, **kwargs)
                 if inspect.isawaitable(value):
                     value = await value
+                elif inspect.isasyncgen(value):
+                    generator, value, stream = value, None, SharedStream(self)
+                    result = self.serialize(await stream.open())
+                    _execute.send_result(self, result, {"used": finish(self)}, _shutdown.MIN_LINGER)
+                    self._stream = stream
+                    await stream.write(generator)
         except BaseException as exc:
-            if not _execute.is_return(self, exc):
+            if self._stream is not None or not _execute.is_return(self, exc):
                 raise
             value = None
         else:
@@ -196,7 +206,7 @@ class SharedCall(Context):
         return outcome
 
     def start(self, method: str, params: Mapping[str, object]) -> int:
-        if self.finished:
+        if self.finished and not self.open_stream_count:
             raise RuntimeError(
                 f"the call of {self.target.name} that started this asyncio task or thread has"
                 " finished: wait for it before the function returns"

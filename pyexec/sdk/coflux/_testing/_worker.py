@@ -17,7 +17,7 @@ from coflux._runtime._job import Job
 from coflux._runtime._execution import DEPLOYED, Context
 from coflux._runtime._project_copy import ProjectCopy, library_defaults
 from coflux._serialization._engine_paths import EnginePaths
-from coflux._target import Target
+from coflux._target import Target, is_async_generator
 from coflux._testing import _moved_clock, _process_state, _project
 from coflux._testing._channel import ThreadChannel
 from coflux._testing._clock import Clock, real_time
@@ -128,7 +128,8 @@ class Worker(Context):
             self.project_copy = ProjectCopy(project, self.fields["working_dir"])
         target = self._host.prepare(self)
         if target.shared_calls:  # refuse what a shared process would
-            self.channel.share(self.main_thread, self.fields["working_dir"])
+            yields = is_async_generator(target.fn)
+            self.channel.share(self.main_thread, self.fields["working_dir"], yields)
         _execute.run_job(self, lambda module, name: target)
         self.channel.drain()  # until its streams have ended
         deadline = real_time() + _LINGER

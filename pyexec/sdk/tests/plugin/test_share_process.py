@@ -24,6 +24,23 @@ def test_the_fixture_refuses_what_a_shared_process_would(coflux_mesh):
         coflux_mesh.run(concurrent, True)
 
 
+@task(share_process=10)
+async def count(opens_another):
+    yield 1
+    yield coflux.stream(n for n in [2]) if opens_another else 2
+
+
+@workflow
+def collect(opens_another):
+    return list(count(opens_another))
+
+
+def test_a_generator_writes_only_its_own_stream(coflux_mesh):
+    assert coflux_mesh.run(collect, False) == [1, 2]
+    with pytest.raises(RuntimeError, match="cannot use streams"):
+        coflux_mesh.run(collect, True)
+
+
 @workflow(share_process=10)
 async def return_file():
     with open("out.txt", "w") as out:
