@@ -2,10 +2,14 @@ package agent
 
 import (
 	"cmp"
+	"context"
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/value/diff"
 	"github.com/coflux-mesh/coflux/node/value/preview"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
@@ -44,7 +48,7 @@ func callOf(r *calls.SubmitStep) core.Call {
 }
 
 // compareCalls returns lines that show two calls, and the first argument in which they differ.
-func compareCalls(recorded, actual core.Call) string {
+func (e *execution) compareCalls(recorded, actual core.Call) string {
 	msg := fmt.Sprintf("  before: %s\n  now:    %s\n", preview.Call(recorded.Target, recorded.Arguments), preview.Call(actual.Target, actual.Arguments))
 	if recorded.Target != actual.Target {
 		return msg
@@ -57,14 +61,9 @@ func compareCalls(recorded, actual core.Call) string {
 		return cmp.Or(canonical, calls.CallKey(&calls.SubmitStep{Arguments: []state.Value{v}}))
 	}
 	for i := range min(len(recorded.Arguments), len(actual.Arguments)) {
-		if key(recorded.Arguments[i]) == key(actual.Arguments[i]) {
-			continue
+		if key(recorded.Arguments[i]) != key(actual.Arguments[i]) {
+			return msg + fmt.Sprintf("Argument %d differs%s.\n", i+1, e.describeDifference(recorded.Arguments[i], actual.Arguments[i]))
 		}
-		before, now := preview.Difference(recorded.Arguments[i], actual.Arguments[i])
-		if before == now {
-			return msg + fmt.Sprintf("Argument %d differs in content that cannot be shown here.\n", i+1)
-		}
-		return msg + fmt.Sprintf("Argument %d differs: it was %s, and is now %s.\n", i+1, before, now)
 	}
 	if before, now := len(recorded.Arguments), len(actual.Arguments); before != now && recorded.Module != "" {
 		msg += fmt.Sprintf("The number of arguments was %d, and is now %d.\n", before, now)
@@ -72,4 +71,34 @@ func compareCalls(recorded, actual core.Call) string {
 		msg += "The arguments are equal, but the call has moved, or its memo option or the number of equal calls differs.\n"
 	}
 	return msg
+}
+
+// describeDifference continues the sentence "Argument 1 differs".
+func (e *execution) describeDifference(recorded, actual state.Value) (text string) {
+	ctx, cancel := context.WithTimeout(e.a.Ctx, readTimeout) // a check reports after the execution has ended
+	defer cancel()
+	fields := diff.Fields(recorded, actual, func(key string) (string, error) { return e.a.Values.Blobs.Path(ctx, key) })
+	before, now := preview.Difference(recorded, actual)
+	if len(fields) > 0 && fields[0].Before != fields[0].Now {
+		before, now = fields[0].Before, fields[0].Now
+	} else if len(fields) > 0 && fields[0].Path != "" {
+		before = now
+	}
+	var paths []string
+	for _, f := range fields {
+		if f.Path != "" && !slices.Contains(paths, f.Path) {
+			paths = append(paths, f.Path)
+		}
+	}
+	if len(fields) > 0 && fields[0].Path != "" {
+		text, paths = " at "+paths[0], paths[1:]
+	}
+	if before != now {
+		text += fmt.Sprintf(": it was %s, and is now %s", before, now)
+	}
+	text = cmp.Or(text, " in content that cannot be shown here")
+	if len(paths) > 0 {
+		text += ". Other differences include " + strings.Join(paths, ", ")
+	}
+	return text
 }

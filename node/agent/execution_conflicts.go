@@ -36,7 +36,7 @@ func (e *execution) describeStop(c *replay.Conflict) string {
 	case replay.RepeatsMovedCall:
 		earlier := e.readEarlier(c)
 		return fmt.Sprintf("%s was stopped: after a change, a new call may repeat one that %s made earlier (step %s).\n%sThe new call was not started.\n%s",
-			e.assign.Target, cmp.Or(c.Caller, "a caller"), c.Step, compareCalls(earlier.Recorded, callOf(c.Call.SubmitStep)),
+			e.assign.Target, cmp.Or(c.Caller, "a caller"), c.Step, e.compareCalls(earlier.Recorded, callOf(c.Call.SubmitStep)),
 			e.describeChoices(calls.ChangeOfCode, c, e.describeRemedy(c, earlier)))
 	case replay.ContradictsDecision:
 		change := e.history.attempt.Change()
@@ -71,11 +71,11 @@ func (e *execution) describeWarning(c *replay.Conflict) string {
 			outcome = "A new call has taken over the idempotency key of step %s.\n"
 		}
 		if earlier := e.readCalls(state.StepID{Number: c.Earlier.Step}); earlier != nil {
-			return fmt.Sprintf(outcome, e.stepName(c.Earlier.Step)) + compareCalls(earlier.Recorded, callOf(c.Call.SubmitStep))
+			return fmt.Sprintf(outcome, e.stepName(c.Earlier.Step)) + e.compareCalls(earlier.Recorded, callOf(c.Call.SubmitStep))
 		}
 	case replay.RepeatsWaitingCall:
 		return e.describeChange() + "a new call may have repeated one from before suspend(), unless that was part of the wait.\n" +
-			strings.TrimSpace(compareCalls(e.readEarlier(c).Recorded, callOf(c.Call.SubmitStep)))
+			strings.TrimSpace(e.compareCalls(e.readEarlier(c).Recorded, callOf(c.Call.SubmitStep)))
 	case replay.OmitsCall:
 		if earlier := e.readEarlier(c); earlier.Replacement != nil {
 			return e.describeDivergence(earlier.Recorded, *earlier.Replacement) + " With strict=True, the run fails before such a call starts."
@@ -99,7 +99,7 @@ var rerunCommand = regexp.MustCompile(`('coflux runs rerun (?:--[^']+ )?)R\w+'`)
 
 // describeDivergence explains a difference between two attempts that ran the same code.
 func (e *execution) describeDivergence(recorded, actual core.Call) string {
-	return e.assign.Target + " is not deterministic: on replay, it made a new call in place of an earlier one.\n" + compareCalls(recorded, actual) +
+	return e.assign.Target + " is not deterministic: on replay, it made a new call in place of an earlier one.\n" + e.compareCalls(recorded, actual) +
 		determinismAdvice
 }
 
@@ -124,7 +124,7 @@ func (e *execution) describeReplacement(c *replay.Conflict) string {
 // describeRepetition returns the error for a call that may repeat an earlier one.
 func (e *execution) describeRepetition(c *replay.Conflict) string {
 	earlier, change := e.readEarlier(c), e.history.attempt.Change()
-	text := compareCalls(earlier.Recorded, callOf(c.Call.SubmitStep))
+	text := e.compareCalls(earlier.Recorded, callOf(c.Call.SubmitStep))
 	if c.Kind == replay.RepeatsNestedCall {
 		text += "The earlier call is step " + c.Step + ", inside a task or workflow whose result was reused. It may have moved here.\n"
 	} else {
@@ -176,7 +176,7 @@ func compareWithDecision(decided *calls.Operation, now string) string {
 func (e *execution) describeOmittedEffect(c *replay.Conflict) string {
 	earlier, msg := e.readEarlier(c), e.describeChange()
 	if now := earlier.Replacement; now != nil && !e.history.attempt.Strict && (c.Earlier.Exclusive || replay.IncludesTarget(c.Earlier, now.Target)) {
-		msg += "a new call may have repeated an earlier one.\n" + compareCalls(earlier.Recorded, *now) + "With strict=True, the run stops before such a call starts."
+		msg += "a new call may have repeated an earlier one.\n" + e.compareCalls(earlier.Recorded, *now) + "With strict=True, the run stops before such a call starts."
 	} else {
 		msg += "it has not made this earlier call again: " + preview.Call(earlier.Recorded.Target, earlier.Recorded.Arguments) + "."
 	}

@@ -86,7 +86,7 @@ var allowedImports = map[string][]string{
 	// Makes scheduling decisions and dispatches them to the agents.
 	"node/leader": {"pyexec/call", "node/wire", "node/telemetry/trace", "node/internal/panics", "node/storage/archive", "node/secret/vault", "node/internal/clock", "scheduler", "scheduler/...", "consensus", "consensus/state"},
 	// Runs the executions that the leader assigns.
-	"node/agent": {"scheduler/replay", "pyexec/parts", "pyexec/stack", "node/storage/filescan", "node/storage/s3", "node/value/preview", "node/wire", "node/telemetry/trace", "node/internal/panics", "node/storage/asset", "node/storage/blob", "node/internal/clock", "node/telemetry/journal", "node/secret/mask", "node/internal/dedupe", "node/value/schema", "node/secret/vault", "scheduler", "scheduler/calls", "scheduler/core", "scheduler/deployments", "scheduler/triggers", "consensus/state", "pyexec", "pyexec/confine", "scheduler/timezones", "node/apitype", "consensus/atomicfile"},
+	"node/agent": {"scheduler/replay", "pyexec/parts", "pyexec/stack", "node/storage/filescan", "node/storage/s3", "node/value/diff", "node/value/preview", "node/wire", "node/telemetry/trace", "node/internal/panics", "node/storage/asset", "node/storage/blob", "node/internal/clock", "node/telemetry/journal", "node/secret/mask", "node/internal/dedupe", "node/value/schema", "node/secret/vault", "scheduler", "scheduler/calls", "scheduler/core", "scheduler/deployments", "scheduler/triggers", "consensus/state", "pyexec", "pyexec/confine", "scheduler/timezones", "node/apitype", "consensus/atomicfile"},
 	// The protocol between agents and the leader.
 	"node/wire": {"consensus/state", "scheduler/calls", "scheduler/core", "node/apitype", "pyexec/call"},
 	// The health checks of a mesh.
@@ -165,6 +165,8 @@ var allowedImports = map[string][]string{
 	"node/telemetry/costs": {"node/storage/archive", "node/apitype"},
 	// Counts of runs.
 	"node/storage/runindex": {"node/storage/archive", "node/apitype", "node/value/preview", "scheduler/core", "scheduler/repair", "scheduler/schedules", "scheduler/triggers", "scheduler/why", "consensus/state"},
+	// The fields in which two values differ.
+	"node/value/diff": {"consensus/state", "node/value/preview"},
 	// One-line previews of values and calls.
 	"node/value/preview": {"consensus/state", "node/text/truncate"},
 	// Log lines on the disk of one node.
