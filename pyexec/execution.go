@@ -32,7 +32,8 @@ type execution struct {
 
 	cpus float64 // CPUs that the target needs; 0 if unspecified
 
-	checksIsolation bool // see isolation.go
+	checksIsolation bool        // see isolation.go
+	logsAfterEnd    atomic.Bool // see shared_late_logs.go
 
 	childOOM    atomic.Bool // the OOM kill of a subprocess was logged
 	killed      atomic.Bool // the host receives no more calls except the final one
@@ -79,7 +80,7 @@ func (x *execution) output(level int, line string) {
 func (x *execution) sendLog(level int, template *string, values map[string]Value) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if !x.killed.Load() || x.interrupted.Load() && !x.fenced.Load() && !x.ended {
+	if !x.killed.Load() || x.interrupted.Load() && !x.fenced.Load() && !x.ended || x.ended && x.logsAfterEnd.Load() {
 		x.host.Log(level, template, values)
 	}
 }

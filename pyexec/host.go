@@ -19,7 +19,8 @@ import (
 // *RequestError; any other error is sent with the method's own code.
 //
 // The final calls are Result (at most once), possibly more Log calls (output of exit handlers),
-// ReleaseFiles if it had a process, then exactly one of Terminated and Lost, and nothing after that.
+// ReleaseFiles if it had a process, then exactly one of Terminated and Lost. Only Log may follow
+// that, for the asyncio tasks that a call has left in a shared process.
 type Caller interface {
 	Submit(req SubmitRequest, reply func(SubmitReply, error))
 	StartRun(req StartRunRequest, reply func(run string, err error))

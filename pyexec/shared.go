@@ -6,6 +6,7 @@ import (
 	"maps"
 	"path/filepath"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -33,6 +34,8 @@ type sharedProcess struct {
 	isPinged, isStuck bool
 	// hasSecretValue is set once a call has received a value with a secret, which only that call masks.
 	hasSecretValue atomic.Bool
+	// ended holds the executions that may log after their end, by ID. See shared_late_logs.go.
+	ended sync.Map
 }
 
 // callsPerSharedProcess is the number of calls after which a shared process is replaced.
@@ -125,7 +128,12 @@ func (s *sharedProcess) receive(line []byte) {
 		s.retired, s.isPinged = true, s.isPinged && string(line) != "pong" // only a retired one is pinged
 	}
 	s.pool.mu.Unlock()
-	if c != nil && c.receive(line) && s.remove(c, true) {
+	switch {
+	case c == nil:
+		s.receiveLate(string(address), line)
+	case string(line) == keepLine:
+		s.keepLog(c.execution)
+	case c.receive(line) && s.remove(c, true):
 		c.end(c.execution.outcome(supervisor.ExitStatus{}))
 	}
 }

@@ -130,6 +130,54 @@ func TestOutcomesOfSharedCalls(t *testing.T) {
 	}
 }
 
+func TestBackgroundTaskLogsToItsCall(t *testing.T) {
+	t.Parallel()
+	e := newSharingEngine(t, func(*Config) {})
+	path, release := barrier(t)
+	neighbor := e.share(Job{}, "hold", path)
+	neighbor.readyPID(t)
+	h := e.share(Job{}, "start_background_task").wait(t)
+	e.share(Job{}, "finish_background_task").expectEnd(t, "terminated null", "")
+	e.pool.mu.Lock()
+	process := e.pool.shared[0]
+	e.pool.mu.Unlock()
+	waitUntil(t, "the release of the call", func() bool {
+		if text := e.share(Job{}, "collect_garbage").wait(t).printed(); strings.Contains(text, "late") {
+			t.Errorf("another call has logged %q", text)
+		}
+		_, isKept := process.ended.Load(h.id)
+		return !isKept
+	})
+	h.expectEnd(t, "terminated null", "late line,Task exception was never retrieved.*late error.*")
+
+	h = e.share(Job{}, "start_background_task").wait(t)
+	secret := values(t, "finish_background_task", []any{})
+	secret[0].Secret = true
+	e.start(Job{Module: "sharing", Target: "act", MayShare: true, Arguments: secret}).wait(t)
+	h.expectEnd(t, "terminated null", "the output of .* with a secret")
+	release()
+	neighbor.expectHeld(t)
+}
+
+func TestSharedCallsThatWriteOneFile(t *testing.T) {
+	t.Parallel()
+	e := newSharingEngine(t, func(*Config) {})
+	path, release := barrier(t)
+	var hosts []*testHost
+	for _, name := range []string{"same.txt", "same.txt", "other.txt"} {
+		hosts = append(hosts, e.share(Job{}, "write_temporary_files", name, path).awaitPrinted(t, "ready"))
+	}
+	release()
+	for _, h := range hosts[:2] {
+		h.expectEnd(t, `terminated "imported"`, ".*have written the same file, same.txt, .*")
+	}
+	for _, h := range []*testHost{hosts[2], e.share(Job{}, "write_temporary_files", "same.txt", path)} {
+		if text := h.wait(t).printed(); strings.Contains(text, "the same file") {
+			t.Errorf("a call without a conflict has logged %q", text)
+		}
+	}
+}
+
 func TestStoppingASharedCall(t *testing.T) {
 	t.Parallel()
 	e := newSharingEngine(t, func(*Config) {})

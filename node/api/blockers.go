@@ -51,6 +51,7 @@ func (s *Server) why(w http.ResponseWriter, r *http.Request, params *apitype.Why
 		doc.Truncated = doc.Truncated || c.Truncated
 		doc.Causes = append(doc.Causes, s.newCauseDoc(r.Context(), v, c))
 	}
+	doc.Causes = append(doc.Causes, s.blockedLoops(r.Context(), v, causes)...)
 	return &doc, nil
 }
 

@@ -2,11 +2,13 @@ import asyncio
 import contextlib
 import contextvars
 import ctypes
+import gc
 import io
 import logging
 import os
 import subprocess
 import sys
+import tempfile
 import threading
 import time
 
@@ -146,6 +148,39 @@ async def write_file():
     with open("out.txt", "w") as out:
         out.write("x")
     return os.getpid()
+
+
+@action
+async def write_temporary_files(name, path):
+    for each, mode in (name, "w"), ("log", "a"), ("a.lock", "w"), (os.devnull, "w"):
+        open(os.path.join(tempfile.gettempdir(), each), mode).close()
+    with tempfile.NamedTemporaryFile(), tempfile.TemporaryFile():
+        return await hold(path)
+
+
+background, proceed = [], asyncio.Event()
+
+
+@action
+async def start_background_task():
+    async def work():
+        await proceed.wait()
+        print("late line")
+        raise ValueError("late error", asyncio.current_task())  # only the collector frees a cycle
+
+    background.append(asyncio.create_task(work()))
+
+
+@action
+async def finish_background_task():
+    proceed.set()
+    await asyncio.wait([background.pop()])
+    proceed.clear()
+
+
+@action
+async def collect_garbage():
+    gc.collect()
 
 
 @action

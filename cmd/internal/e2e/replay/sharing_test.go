@@ -5,6 +5,7 @@ package replay
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/coflux-mesh/coflux/cmd/internal/e2e"
@@ -51,6 +52,13 @@ async def recurse(depth: int):
     return 1 + sum(await asyncio.gather(recurse(depth - 1), recurse(depth - 1))) if depth else 1
 
 
+@workflow(share_process=2)
+async def blocks(name):
+    while os.path.exists(f"{SHARED}/{name}"):
+        time.sleep(0.05)
+    await asyncio.sleep(600)
+
+
 @task(memo=True)
 def slow():
     time.sleep(1)
@@ -89,6 +97,33 @@ func newSharingMesh(t *testing.T, nodes int) (m *e2e.Mesh, shared string) {
 	}
 	m.Ready()
 	return m, shared
+}
+
+func TestWhyNamesBlockedLoop(t *testing.T) {
+	t.Parallel()
+	m, shared := newSharingMesh(t, 1)
+	n, path := m.Nodes[0], filepath.Join(shared, "barrier")
+	if err := os.WriteFile(path, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	blocker := e2e.SubmitNoWait(n, "sharing/blocks", "barrier")
+	await := func(run string, isBlocked bool) {
+		e2e.Await(t, e2e.WaitTimeout, func() string {
+			text := n.CLI("why", run).Stdout
+			if !strings.Contains(text, "is running") || strings.Contains(text, "blocked by step "+blocker+":1 at sharing.py, line") != isBlocked {
+				return "why prints: " + text
+			}
+			return ""
+		})
+	}
+	await(blocker, true)
+	neighbor := e2e.SubmitNoWait(n, "sharing/blocks", "missing")
+	await(neighbor, true)
+	os.Remove(path)
+	for _, run := range []string{blocker, neighbor} {
+		await(run, false)
+		n.ExpectCLI(``, "runs", "cancel", run)
+	}
 }
 
 func TestSharedProcessOnOneNode(t *testing.T) {

@@ -7,7 +7,7 @@ import signal
 import sys
 import threading
 import time
-from collections.abc import Callable
+from collections.abc import Collection
 from types import FrameType
 from typing import Any
 
@@ -15,6 +15,7 @@ from coflux._durable._stack import current_frames
 from coflux._package import ROOT
 from coflux._runtime import _interrupt
 from coflux._runtime._shared_call import SharedCall
+from coflux._runtime._shared_tasks import owner
 
 # The loop is sampled at this interval, in seconds. It is blocked if that many samples in a row find
 # the same step of an asyncio task. Unlike a duration, a count does not grow on an overloaded machine.
@@ -26,17 +27,20 @@ _WARNING = (
     " call in it. Use an async library there, or `await asyncio.to_thread(...)`"
 )
 
+# After this many samples without an iteration of the loop, each run in the process logs the loop's
+# status. `coflux why` reads those lines (node/api/blocked_loops.go).
+_STATUS_SAMPLES = 40
+_BLOCKED = "the shared event loop is blocked by step {} at {}, line {}"
+_RESUMED = "the shared event loop is running again"
+
 
 class Watchdog:
-    """owner returns the context that has created a task. is_busy reports whether there are calls."""
+    """calls is a live view of the calls in the process."""
 
-    def __init__(
-        self,
-        loop: asyncio.AbstractEventLoop,
-        owner: Callable[[asyncio.Task[Any]], object],
-        is_busy: Callable[[], bool],
-    ) -> None:
-        self._loop, self._owner, self._is_busy = loop, owner, is_busy
+    def __init__(self, loop: asyncio.AbstractEventLoop, calls: Collection[SharedCall]) -> None:
+        self._loop, self._calls = loop, calls
+        self._stalled = 0  # the number of samples since the last ping
+        self._notified: dict[str, SharedCall] = {}  # the calls that have logged _BLOCKED, by run
         self._loop_thread = threading.get_ident()
         self._has_calls = threading.Event()
         self._is_pinged = False  # the loop has yet to run _pong
@@ -51,10 +55,12 @@ class Watchdog:
         previous, samples = None, 0
         while True:
             self._has_calls.clear()
-            if not self._is_busy():
+            if not self._calls:
                 self._has_calls.wait()
             if not self._is_pinged:
-                self._is_pinged, samples = True, 0
+                self._is_pinged, samples, self._stalled = True, 0, 0
+                while self._notified:
+                    _log_status(self._notified.popitem()[1], _RESUMED)
                 self._loop.call_soon_threadsafe(self._pong)
             started, cpu_time = time.monotonic(), time.process_time()
             time.sleep(_INTERVAL)
@@ -63,6 +69,7 @@ class Watchdog:
             task = asyncio.current_task(self._loop)
             is_same = task is previous and self._is_pinged
             previous, samples = task, (samples if is_same else 0) + max(int(missed), 1)
+            self._stalled += max(int(missed), 1)
             if task is not None and samples >= _SAMPLES:
                 self._report(task)
 
@@ -70,7 +77,7 @@ class Watchdog:
         self._is_pinged = False
 
     def _report(self, task: asyncio.Task[Any]) -> None:
-        call, frame = self._owner(task), _user_frame(current_frames().get(self._loop_thread))
+        call, frame = owner(task), _user_frame(current_frames().get(self._loop_thread))
         if not isinstance(call, SharedCall) or frame is None:
             return
         key = call.execution_id.partition(":")[0], frame.f_code.co_filename, frame.f_lineno
@@ -80,9 +87,19 @@ class Watchdog:
             self._warned.add(key)
             seconds = (_SAMPLES - 1) * _INTERVAL
             call.log(4, _WARNING.format(key[1].rpartition("/")[2], key[2], seconds), {})
+        if self._stalled >= _STATUS_SAMPLES:
+            step = call.execution_id.rpartition(":")[0]
+            self._notify_runs(_BLOCKED.format(step, key[1].rpartition("/")[2], key[2]))
         if call.channel.killed and not call.was_interrupted:
             call.was_interrupted, self._blocker = True, task
             signal.pthread_kill(self._loop_thread, _interrupt.UNWIND)
+
+    def _notify_runs(self, status: str) -> None:
+        for call in list(self._calls):
+            run = call.execution_id.partition(":")[0]
+            if _is_live(call) and not (run in self._notified and _is_live(self._notified[run])):
+                self._notified[run] = call
+                _log_status(call, status)
 
     def _interrupt(self, number: int, frame: FrameType | None) -> None:
         """Unwinds a cancelled call that does not reach an await."""
@@ -90,6 +107,15 @@ class Watchdog:
         if task is not None and task is asyncio.current_task(self._loop) and _user_frame(frame):
             if frame is not None and not frame.f_code.co_filename.startswith(ROOT):
                 raise asyncio.CancelledError
+
+
+def _is_live(call: SharedCall) -> bool:
+    return not call.channel.closed
+
+
+def _log_status(call: SharedCall, status: str) -> None:
+    if _is_live(call):
+        call.notify("log", call.message(2, status, {}))
 
 
 def _user_frame(frame: FrameType | None) -> FrameType | None:

@@ -13,16 +13,20 @@ from _weakref import ref
 TYPE_CHECKING = False
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
     from typing import IO, Any
 
 files: set[ref[IO[Any]]] = set()
 _is_partial: dict[ref[IO[Any]], bool] = {}  # see _holds_partial_record
+on_write: Callable[[IO[Any]], None] | None = None  # set in a shared process
 
 
 def track(file: IO[Any]) -> None:
     """Remembers a file that open() has returned, without keeping it alive."""
     if file.writable():
         files.add(ref(file, files.discard))
+        if on_write is not None:
+            on_write(file)
 
 
 def is_wrapped(fd: int) -> bool:

@@ -22,7 +22,9 @@ from coflux._runtime._shared_stream import SharedStream
 from coflux._target import Target, is_async_generator
 
 if TYPE_CHECKING:
-    from coflux._messages import Key, Outcome
+    from weakref import WeakSet
+
+    from coflux._messages import Key, Log, Outcome
 
 EXIT = b'{"method":"exit","params":{}}\n'
 
@@ -56,6 +58,8 @@ class SharedCall(Context):
     is_started = _is_stopping = False
     is_cancelled = False  # or timed out
     was_interrupted = False  # by a signal, because it has blocked the loop
+    subtasks: WeakSet[asyncio.Task[Any]] | None = None
+    logs_after_exit = False  # see pyexec/shared_late_logs.go
 
     def __init__(
         self,
@@ -113,6 +117,9 @@ class SharedCall(Context):
         finally:
             self.finished, self.open_stream_count = True, 0
             self.channel.end(killed=False)
+            if self.subtasks:
+                self.logs_after_exit = True
+                self._write(b"keep\n")
             self._send(b"".join([*self._last_lines, self._address, EXIT]))
             self._last_lines = None
 
@@ -190,6 +197,13 @@ class SharedCall(Context):
             self._is_stopping = True  # a second cancellation would interrupt its clean-up
         self.stop()
         self.channel.unwind()
+
+    def send_logs(self, messages: list[Log]) -> None:
+        if self.logs_after_exit and self.channel.pid == os.getpid():
+            for message in messages:
+                self.notify("log", message)
+        else:
+            super().send_logs(messages)
 
     def start_thread(self, function: Callable[..., object], *args: object) -> None:
         super().start_thread(copy_context().run, function, *args)

@@ -18,15 +18,15 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from itertools import chain
 from typing import Any
-from weakref import WeakKeyDictionary
 
 from coflux import _context, _json
 from coflux._channel import Channel, flush_real_streams
-from coflux._runtime import _execute, _output, _reuse
+from coflux._runtime import _execute, _file_conflicts, _open_files, _output, _reuse
 from coflux._runtime._blocked_loop import Watchdog
 from coflux._runtime._execution import Context
 from coflux._runtime._job import Job
 from coflux._runtime._shared_call import EXIT, CallChannel, NoCall, SharedCall
+from coflux._runtime._shared_tasks import Tasks
 from coflux._shared_loop import cancel_tasks
 from coflux._target import Target
 
@@ -108,20 +108,20 @@ class _Process:
         self._calls: dict[bytes, SharedCall] = {}  # by address
         self._arrived: deque[tuple[bytes, SharedCall]] = deque()  # those that have no task yet
         self._is_start_scheduled = False
-        self._owners: WeakKeyDictionary[asyncio.Task[Any], Context | None] = WeakKeyDictionary()
         self._variables = contextvars.copy_context()  # as the import has left them
         self._leaks = _reuse.Leaks(job.temp_dir, job.shared_calls)
         self._directory, self._finished, self._cpu_time = os.getcwd(), 0, 0
         self._streams, self._is_closed = (sys.stdout, sys.stderr), False
         self._loop = asyncio.new_event_loop()
-        self._loop.set_task_factory(self._create_task)
+        self._tasks = Tasks(self._loop, _current)
         self._loop.set_default_executor(_Executor(job.shared_calls + _SPARE_THREADS, "asyncio"))
-        self._watchdog = Watchdog(self._loop, self._owners.get, lambda: bool(self._calls))
+        self._watchdog = Watchdog(self._loop, self._calls.values())
         _raise_file_limit(_FILES_PER_CALL * job.shared_calls)
 
     def run(self, messages: Iterator[tuple[bytes, dict[str, Any]]]) -> None:
         _context.use_threads(_current)
         _output.route(_NO_CALL, _output_of_call)
+        _open_files.on_write = _file_conflicts.check
         asyncio.set_event_loop(self._loop)
         for function, args in (self._read, (messages,)), (self._watchdog.run, ()):
             threading.Thread(target=function, args=args, name="coflux", daemon=True).start()
@@ -133,11 +133,6 @@ class _Process:
         cancel_tasks(self._loop)
         self._loop.run_until_complete(self._loop.shutdown_asyncgens())
         flush_real_streams()
-
-    def _create_task(self, loop: Any, coroutine: Any, **options: Any) -> asyncio.Task[Any]:
-        task: asyncio.Task[Any] = asyncio.Task(coroutine, loop=loop, **options)
-        self._owners[task] = _current.get()
-        return task
 
     def _read(self, messages: Iterator[tuple[bytes, dict[str, Any]]]) -> None:
         try:
@@ -190,6 +185,8 @@ class _Process:
         finally:
             del self._calls[address]
             call.task = None
+            if lines := self._tasks.after_call(address, call):
+                self._send(lines)
 
     def _finish(self, call: SharedCall) -> list[int]:
         """Checks the process after a call. Returns the resources used since the previous one."""
