@@ -14,6 +14,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/telemetry/machine"
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/confine"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/hashicorp/go-hclog"
 )
@@ -99,6 +100,7 @@ func (n *Node) openAgent() (err error) {
 		LoadCode:           func(ctx context.Context, code string) (func(), error) { return n.modules.LoadCode(ctx, code) },
 		OnCodeRefused:      func() { n.modules.Republish() },
 		Saturated:          new(machine.Saturation).Saturated,
+		LowMemory:          new(confine.MemoryPressure).LowMemory,
 		Values:             agent.Values{Blobs: n.blobs, Inline: n.cfg.Threshold(), User: n.pool.User()},
 		Lines:              n.logs,
 		Points:             n.metrics,

@@ -77,6 +77,7 @@ var handlers = map[string]messageHandler{
 	"consume_event":    {request: true, code: "event_error", handle: onEvent(Caller.ConsumeEvent)},
 	"send_event":       {request: true, code: "event_error", handle: onEvent(Caller.SendEvent)},
 	"suspend":          {request: true, code: "suspend_error", handle: onSuspend},
+	"release_policy":   {request: true, code: "suspend_error", handle: onReleasePolicy},
 	"persist_asset":    {request: true, code: "persist_error", handle: onPersistAsset},
 	"get_asset":        {request: true, code: "get_asset_error", handle: onGetAsset},
 	"upload_blob":      {request: true, code: "upload_error", handle: onUploadBlob},

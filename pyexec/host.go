@@ -198,6 +198,8 @@ type SuspendRequest struct {
 	Stream *StreamWait `json:"stream_wait"`
 	// Replay makes the next attempt replay this attempt's observations.
 	Replay bool `json:"replays"`
+	// Release is nil unless the release-waiting setting has caused the request.
+	Release *Release `json:"release"`
 }
 
 // StreamWait identifies an item of a stream.

@@ -50,7 +50,7 @@ func (x *execution) cancel() {
 // expire ends the execution when it times out. The host gets the result once the process has
 // exited, after all its output.
 func (x *execution) expire() {
-	if x.cleansUp.Load() {
+	if x.cleansUp.Load() || x.job.Cleanup > 0 { // an inherited timeout may expire before the function starts
 		x.call(Caller.StartCleanup)
 		return
 	}

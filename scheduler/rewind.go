@@ -62,6 +62,17 @@ type rewinder struct {
 	started map[string][]state.Outcome
 }
 
+// rewindResumption corrects the times of a workflow that was released while the clock was wrong.
+func (t rewinder) rewindResumption(r state.Resumption) *state.Resumption {
+	if r.WakeAt > t.to {
+		r.WakeAt = t.shift(r.WakeAt)
+	}
+	if clamp(&r.QueuedAt, t.to) && r.TimeoutAt != 0 {
+		r.TimeoutAt = t.shift(r.TimeoutAt)
+	}
+	return &r
+}
+
 func (t rewinder) rewindRow(old state.Row) (state.Row, bool) {
 	last := t.to - 1 // alerts have evaluated everything before t.to
 	if _, ok := old.(*state.Alert); ok {
@@ -78,6 +89,9 @@ func (t rewinder) rewindRow(old state.Row) (state.Row, bool) {
 		if i := original.Interruption; i != nil && i.At > last {
 			row.Interruption, changed = new(*i), true
 			row.Interruption.At, row.Interruption.Deadline = last, last+i.Deadline-i.At
+		}
+		if r := original.Resumption; r != nil && original.CreatedAt > t.to {
+			row.Resumption, changed = t.rewindResumption(*r), true
 		}
 	case *state.TargetHistory:
 		changed = clamp(&row.At, t.to) || changed

@@ -44,6 +44,7 @@ var timers = []timer{
 	{calls.NextEventTimer, decided(calls.FireEventTimer), punctual},
 	{connections.NextConnectionExpiry, connections.ExpireConnection, punctual},
 	{core.NextCleanupDeadline, decided((*core.Decision).ExpireCleanup), punctual},
+	{core.NextResumptionTimer, decided((*core.Decision).FireResumptionTimer), punctual},
 	{pools.NextPoolLeaseExpiry, decided(pools.ExpirePoolLease), punctual},
 	{schedules.NextScheduleTime, schedules.FireSchedule, startsRuns},
 	{core.NextRequestExpiry, decided((*core.Decision).ExpireRequests), housekeeping},

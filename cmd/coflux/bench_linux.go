@@ -40,6 +40,11 @@ These also run only on request, and use share_process=200:
   w12                     1,000 calls that each wait 5 s for a server, with the default slots
   w12-growth              the memory and cost of 2,500, 5,000 and 10,000 such calls in flight
 
+This one runs only on request, takes minutes, and uses release-waiting = true:
+
+  w13  waiting  10,000 durable workflows wait for questions, children and slow calls, and are then
+                answered at once: the memory, and how long a new run takes meanwhile
+
 Without --host, the command starts N nodes on this machine, as dev does, with 8 slots in total.
 It then also shows what one call costs the nodes and their Python processes: CPU time, page
 faults, read and write system calls, and Raft commits. Python process startup, fork and fdatasync
@@ -67,9 +72,9 @@ type benchOptions struct {
 func (o *benchOptions) AddFlags(f *pflag.FlagSet) {
 	o.flags = f
 	f.IntVar(&o.Nodes, "nodes", 1, "start `N` nodes on this machine")
-	f.StringSliceVar(&o.Workloads, "workload", nil, "run only these workloads, `w1,w2,..`; by default, all except w1-reused, w4-reused, the numbered variants, the w6 workloads and w9 to w11")
+	f.StringSliceVar(&o.Workloads, "workload", nil, "run only these workloads, `w1,w2,..`; by default, all except w1-reused, w4-reused, the numbered variants, the w6 workloads and w9 to w13")
 	f.IntVar(&o.Queued, "queued", 100_000, "for w6: queue `N` runs that no node can run")
-	f.Float64Var(&o.Scale, "scale", 1, "for w9 to w11: multiply the size of the values by `FACTOR`")
+	f.Float64Var(&o.Scale, "scale", 1, "for w9 to w11: multiply the size of the values by `FACTOR`; for w13, the number of workflows")
 	f.StringVar(&o.against, "against", "", "compare with the version whose binaries are in `DIRECTORY`")
 	f.StringVar(&o.costAgainst, "cost-against", "", "compare the cost of a call with the version whose binaries are in `DIRECTORY`")
 	f.BoolVar(&o.Trace, "trace", false, "show the latency of one child call, broken down by stage")

@@ -39,6 +39,7 @@ coflux.toml, .env*, *.pem and *.key are excluded, unless pyproject.toml lists th
   setup = "shop.config:setup"  # a function to call before the modules are imported
   secrets = ["DATABASE_URL"]   # secrets that the modules read when they are imported
   import-calls = "error"       # refuse a module that calls a task when it is imported
+  release-waiting = true       # durable workflows release their processes in long waits
   requirements = "base.txt"    # the file that lists the packages
   exclude-packages = ["uwsgi"] # packages that the tasks do not need
 

@@ -122,6 +122,8 @@ type Execution struct {
 	Job Job `codec:"~~j,omitempty"`
 	// Facts is nil if there are none, or if an older version has ended the execution.
 	Facts *Facts `codec:"~~~f,omitempty"`
+	// Resumption is nil unless the previous attempt has released its process under release-waiting.
+	Resumption *Resumption `codec:"~~~r,omitempty"`
 }
 
 // LeaseEnded is the Lease of an execution whose processes can no longer be alive.
@@ -244,7 +246,11 @@ const NewRunDelay = 60 * 1000
 // at which the execution started waiting, or lastServed if that is later, minus a head start for
 // its priority.
 func (e *Execution) SortKey(lastServed int64) int64 {
-	sortKey := max(e.ExecuteAfter, e.CreatedAt, lastServed) - int64(e.Priority)*priorityHeadStart
+	queuedAt := e.CreatedAt
+	if e.Resumption != nil {
+		queuedAt = e.Resumption.QueuedAt
+	}
+	sortKey := max(e.ExecuteAfter, queuedAt, lastServed) - int64(e.Priority)*priorityHeadStart
 	if e.Tier == TierRoot {
 		sortKey += NewRunDelay
 	}

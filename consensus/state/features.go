@@ -17,6 +17,7 @@ var (
 	FeatureHolds       = introducedFeature("a report of what a value holds")
 	FeatureForgetting  = introducedFeature("forgetting deleted runs")
 	FeatureQueuedMoves = introducedFeature("moving queued runs")
+	FeatureRelease     = introducedFeature("release-waiting")
 	FeatureCallerKeys  = introducedFeature("a key that ends with its caller")
 	FeatureOldVersions = introducedFeature("keeping this many versions of a deployment")
 

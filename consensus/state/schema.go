@@ -200,6 +200,8 @@ var Introduced = Formats{
 	{Schema: 6, Release: "0.5.0", Feature: "moving queued runs", Table: TableSweeps, Field: "Move"},
 	{Schema: 6, Release: "0.5.0", Feature: `queued-runs = "latest"`, Request: "deploy", Field: "QueuedLatest"},
 	{Schema: 6, Release: "0.5.0", Feature: "this project's layout or working-directory", Request: "deploy", Field: "HasLayout"},
+	{Schema: 6, Release: "0.5.0", Feature: "release-waiting", Request: "suspend", Field: "Release"},
+	{Schema: 6, Release: "0.5.0", Feature: "release-waiting", Table: TableExecutions, Field: "Resumption"},
 	{Schema: 6, Release: "0.5.0", Feature: "retrying all runs that match a filter", Request: "retry_run"},
 	{Schema: 6, Release: "0.5.0", Feature: "dismissing failures", Request: "dismiss_run"},
 	{Schema: 6, Release: "0.5.0", Feature: "dismissing failures", Table: TableRuns, Field: "DismissedAttempt"},

@@ -158,6 +158,7 @@ var specs = []spec{
 		newIndex("sent", (*Execution).sentKey),
 		newIndex("cleanup", (*Execution).cleanupKey),
 		newIndex("unrequested", (*Execution).unrequestedKey),
+		newIndex("resumption", (*Execution).resumptionKey),
 	}, 0},
 	{TableDependencies, "dependencies", func() Row { return &Dependency{} }, []index{
 		newIndex("input", func(d *Dependency) (string, bool) {

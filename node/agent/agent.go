@@ -103,6 +103,8 @@ type Config struct {
 	LoadCode func(ctx context.Context, code string) (release func(), err error)
 	// Saturated reports whether the machine has no CPU time to spare. May be nil.
 	Saturated func() bool
+	// LowMemory reports whether the machine is short of memory. May be nil.
+	LowMemory func() bool
 	// WorkerReport returns the report for the next lease renewal. It must not block. May be nil.
 	WorkerReport func() *wire.WorkerReport
 	// CheckDisk is called before a failure is reported, so that SetFullDisk precedes the retry. May
@@ -164,6 +166,8 @@ type Agent struct {
 	demand         wire.Demand[*execution]        // stream items that executions are waiting for
 	sentDemand     map[string]int64               // the demand last sent to the leader, by stream
 	attached       *workerStreams                 // nil for the agent of a node
+	// releaseCandidates is the number of live executions with mayRelease.
+	releaseCandidates int
 	// recentlyEnded holds the executions that ended here recently, so that a late or duplicate
 	// assignment does not start them again. It may evict the oldest, because an execution is added
 	// only once its result is committed: a leader of the same or a later term has applied that

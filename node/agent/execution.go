@@ -70,6 +70,7 @@ type execution struct {
 	// suspending reports that a suspension has been requested.
 	suspending  bool
 	migrating   bool            // a suspension has been requested because the node is stopping
+	mayRelease  bool            // it has requested a release policy
 	timedOut    bool            // its function is unwinding after a timeout
 	sameNode    map[string]bool // calls that only this node may run, by execution ID
 	calls       int             // task calls that are awaiting the leader's response
@@ -147,7 +148,7 @@ const levelWarning = 4
 func (e *execution) start() {
 	job := pyexec.Job{ExecutionID: e.id, Details: e.assign.Details, MayShare: e.assign.SharedCalls > 0, Run: e.run, Streams: json.RawMessage(e.assign.Streams), Code: e.assign.Code,
 		Module: e.assign.Module, Target: e.assign.Target, FromClient: e.assign.Root || e.assign.Edited,
-		Timeout:    time.Duration(e.assign.TimeoutMS) * time.Millisecond,
+		Timeout:    e.timeout(),
 		ZoneOffset: zoneOffset(e.assign.Zone, e.assign.ScheduledAt), Environment: e.a.gpuEnvironment(e.assign.GPUs), Cleanup: wire.Millis(e.assign.CleanupMS)}
 	for i, v := range e.assign.Arguments {
 		arg, err := e.loadValue(e.ctx, &v)
@@ -512,6 +513,10 @@ func (e *execution) end(lostReason string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	e.ended = true
+	if e.mayRelease {
+		e.mayRelease = false
+		a.releaseCandidates--
+	}
 	for _, q := range e.selects {
 		e.withdrawLocked(q)
 	}

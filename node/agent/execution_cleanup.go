@@ -1,7 +1,7 @@
 package agent
 
 import (
-	"fmt"
+	"cmp"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/wire"
@@ -49,12 +49,12 @@ func (e *execution) AwaitInterruption(reply func(pyexec.Interruption)) {
 // StartCleanup starts the clean-up of a workflow that has exceeded its timeout.
 func (e *execution) StartCleanup() {
 	e.do(func() {
-		e.sendRequest(&core.SyncCleanup{Execution: e.id, Timeout: e.cleanup.timeoutMS, TimedOut: e.timeoutReason()}, nil)
+		e.sendRequest(&core.SyncCleanup{Execution: e.id, Timeout: cmp.Or(e.cleanup.timeoutMS, e.assign.CleanupMS), TimedOut: e.timeoutReason()}, nil)
 	})
 }
 
 func (e *execution) timeoutReason() string {
-	return fmt.Sprintf("%s took longer than its timeout of %s", e.assign.Target, wire.Millis(e.assign.TimeoutMS))
+	return core.TimeoutReason(e.assign.Target, e.assign.TimeoutMS)
 }
 
 func (a *Agent) handleInterrupt(f *wire.Interrupt) {

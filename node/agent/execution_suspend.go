@@ -19,6 +19,12 @@ func (e *execution) Suspend(req pyexec.SuspendRequest, reply func(error)) {
 		if r.Delay > 0 {
 			r.ExecuteAfter = 0 // it was computed with a different clock
 		}
+		if w := req.Release; w != nil {
+			r.Release = &core.Release{WakeAfter: int64(w.WakeAfter)}
+			for _, h := range w.Handles {
+				r.Handles = append(r.Handles, state.Reference{Kind: h.Type, ID: h.ID})
+			}
+		}
 		if w := req.Stream; w != nil {
 			r.Stream, r.Item = w.ID, w.Item
 		}

@@ -290,7 +290,7 @@ func (e *execution) applyTimeoutLocked() {
 	if e.assign.TimeoutMS == 0 {
 		return
 	}
-	remaining := time.Duration(e.assign.TimeoutMS)*time.Millisecond - (e.a.Clock() - e.acceptedAt)
+	remaining := e.timeout() - (e.a.Clock() - e.acceptedAt)
 	for _, w := range e.writes {
 		e.a.AfterFunc(max(remaining, 0), func() { w.end(core.StreamTimeout) }) // no effect on streams that have ended by then
 	}

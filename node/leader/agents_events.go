@@ -85,6 +85,9 @@ func AssignFrame(view *state.View, e *state.Execution) *wire.Frame {
 		a.Key, a.KeysByIndex = core.IdempotencyKey(view, e), s.Items > 0 && core.CalledByClient(view, s)
 		a.ItemProgress, a.Layouts = string(core.ItemProgressOf(view, s, e)), core.WritesLayouts(view, s, e)
 	}
+	if a.StepDurable && e.Step == 1 {
+		a.CanRelease, a.TimeoutLeftMS, a.Releases = state.FeatureRelease.Available(view), core.TimeoutLeft(e), core.CountReleases(view, e)
+	}
 	a.Follows, a.Revoked = core.Redelivery(view, e)
 	a.Checkpoints, a.History = core.Checkpoints(view, e), calls.HistoryOf(view, e)
 	if w := view.Workspace(e.Workspace); w != nil {

@@ -175,6 +175,10 @@ type Assign struct {
 	Root        bool          `codec:"r,omitempty"`
 	// CleanupMS is the cleanup option of the attempt that this one continues, or 0.
 	CleanupMS int64 `codec:"cl,omitempty"`
+	// CanRelease indicates that the mesh supports core.Release. TimeoutLeftMS, unless it is 0, is what
+	// remains of TimeoutMS after one.
+	CanRelease    bool  `codec:"crl,omitempty"`
+	TimeoutLeftMS int64 `codec:"tlf,omitempty"`
 	// Edited indicates that a user has overridden arguments. Every node that supports repairs
 	// recognizes the field.
 	Edited bool `codec:"ed,omitempty"`

@@ -23,6 +23,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/telemetry/machine"
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/confine"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/pools"
 	"github.com/coflux-mesh/coflux/scheduler/timezones"
@@ -172,6 +173,7 @@ func New(cfg Config, logger hclog.Logger) (_ *Worker, err error) {
 		UseHashSeed:     w.pool.SetHashSeed,
 		GPUs:            gpus,
 		Saturated:       new(machine.Saturation).Saturated,
+		LowMemory:       new(confine.MemoryPressure).LowMemory,
 		Values:          agent.Values{Blobs: blobs, Inline: cfg.Threshold(), User: w.pool.User()},
 		Lines:           w.logs,
 		AwaitLines:      w.logs.Drain,

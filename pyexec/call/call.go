@@ -33,6 +33,8 @@ type Details struct {
 	// Awaited is the call that the previous attempt was waiting for, if this one resumes it. Spans
 	// that end before the same wait are repetitions.
 	Awaited string `codec:"awd,omitempty" json:"awaited,omitempty"`
+	// Releases is the number of earlier attempts that have ended because of release-waiting.
+	Releases int `codec:"rls,omitempty" json:"releases,omitempty"`
 	// LostAttempt is set if the previous attempt was lost, and so could not report its own span.
 	LostAttempt *LostAttempt `codec:"la,omitempty" json:"lost_attempt,omitempty"`
 }

@@ -31,12 +31,14 @@ type Settings struct {
 	ImportCalls string
 	// QueuedRuns is "latest" if runs take the current code and variables until they start, or else "".
 	QueuedRuns string
+	// ReleaseWaiting makes durable workflows release their processes in any long wait.
+	ReleaseWaiting bool
 	// WorkingDirectory is "project" if executions start in a copy of Dir, or else "".
 	WorkingDirectory string
 }
 
 // Keys lists the keys of these settings.
-var Keys = []string{"setup", "secrets", "import-calls", "queued-runs", "working-directory"}
+var Keys = []string{"setup", "secrets", "import-calls", "queued-runs", "release-waiting", "working-directory"}
 
 // SetupModule returns the module of the setup function, or "".
 func (s Settings) SetupModule() string {
@@ -49,7 +51,8 @@ func (s Settings) NeedsSetup() bool { return s.Setup != "" || len(s.Secrets) > 0
 
 // Equal reports whether two settings are the same.
 func (s Settings) Equal(other Settings) bool {
-	return s.Dir == other.Dir && s.Setup == other.Setup && s.ImportCalls == other.ImportCalls && s.QueuedRuns == other.QueuedRuns && s.WorkingDirectory == other.WorkingDirectory && slices.Equal(s.Secrets, other.Secrets)
+	return s.Dir == other.Dir && s.Setup == other.Setup && s.ImportCalls == other.ImportCalls && s.QueuedRuns == other.QueuedRuns &&
+		s.ReleaseWaiting == other.ReleaseWaiting && s.WorkingDirectory == other.WorkingDirectory && slices.Equal(s.Secrets, other.Secrets)
 }
 
 // ErrUnreadable is wrapped by the error for a file that cannot be read or parsed, unless the file
@@ -134,6 +137,7 @@ func Read(dir string) (Settings, error) {
 				Setup, Secrets   any
 				ImportCalls      any `toml:"import-calls"`
 				QueuedRuns       any `toml:"queued-runs"`
+				ReleaseWaiting   any `toml:"release-waiting"`
 				WorkingDirectory any `toml:"working-directory"`
 			}
 		}
@@ -168,6 +172,10 @@ func Read(dir string) (Settings, error) {
 	if s.WorkingDirectory, _ = table.WorkingDirectory.(string); table.WorkingDirectory != nil && s.WorkingDirectory != "project" {
 		return Settings{}, fmt.Errorf(`%s has an invalid working-directory %#v in [tool.coflux]: use "project", or remove it so that executions start in an empty directory`, file, table.WorkingDirectory)
 	}
+	var isBool bool
+	if s.ReleaseWaiting, isBool = table.ReleaseWaiting.(bool); table.ReleaseWaiting != nil && !isBool {
+		return Settings{}, fmt.Errorf(`%s has an invalid release-waiting %#v in [tool.coflux]: use true or false, without quotes`, file, table.ReleaseWaiting)
+	}
 	items, isList := table.Secrets.([]any)
 	if !isList && table.Secrets != nil {
 		items = []any{table.Secrets}
@@ -180,7 +188,7 @@ func Read(dir string) (Settings, error) {
 		s.Secrets = append(s.Secrets, name)
 	}
 	slices.Sort(s.Secrets)
-	if s.Secrets = slices.Compact(s.Secrets); s.NeedsSetup() || s.ImportCalls != "" || s.QueuedRuns != "" || s.WorkingDirectory != "" {
+	if s.Secrets = slices.Compact(s.Secrets); !s.Equal(Settings{}) {
 		s.Dir = dir
 	}
 	return s, nil

@@ -47,7 +47,7 @@ func (d *Decision) passLimitsAfterResult(e, next *state.Execution, result *state
 
 // PassLimits passes the concurrency limits that e holds or keeps to next, which must have been
 // queued. interrupted reports that next follows without a wait. After a wait, only a step with
-// keep_limits=True keeps its limits.
+// keep_limits=True keeps its limits, which is the default if next has a Resumption.
 func (d *Decision) PassLimits(e, next *state.Execution, interrupted bool) {
 	names := e.KeptLimits
 	if h := d.Hold(e); h != nil {
@@ -63,6 +63,7 @@ func (d *Decision) PassLimits(e, next *state.Execution, interrupted bool) {
 	if len(e.KeptLimits) == 0 {
 		names = d.concurrencyLimits(e, names)
 	}
+	interrupted = interrupted || next.Resumption != nil && e.KeepLimits == nil
 	switch updated.KeepLimits = e.KeepLimits; {
 	case len(names) == 0:
 	case !keepsLimits(e) && !interrupted:

@@ -28,6 +28,8 @@ type Suspend struct {
 	// Replays makes the next attempt replay this one, as it does after a wait for Handles or
 	// Stream. It is set for sleep() and a drain, but not for suspend().
 	Replays bool `codec:",omitempty"`
+	// Release is nil unless the release-waiting setting has caused the suspension.
+	Release *Release `codec:",omitempty"`
 }
 
 func (r *Suspend) SessionField() *string { return &r.Session }
@@ -69,6 +71,9 @@ func (r *Suspend) Decide(d *Decision) (Response, error) {
 		if !d.progressed(e) {
 			next.Losses = e.Losses
 		}
+	}
+	if r.Release != nil {
+		next.Resumption = d.resumption(e, r.Release)
 	}
 	if InheritCleanup(e, next); e.Interruption != nil {
 		delay, waits = 0, nil

@@ -20,6 +20,15 @@ func (a *Attempt) Warnings(returned bool) iter.Seq[*Conflict] {
 	}
 }
 
+// HasDiverged reports whether the attempt has made a call or an operation in place of a recorded one.
+// The next attempt would probably do so again.
+func (a *Attempt) HasDiverged() bool {
+	for range a.Warnings(false) {
+		return true
+	}
+	return len(a.held) > 0
+}
+
 func (a *Attempt) omittedEffect(returned bool) *Conflict {
 	if n := len(a.changed.unmatched); n > 0 && (returned && a.Change() != calls.NoChange || a.mayHaveDiverged) {
 		return &Conflict{Kind: OmitsEffect, Earlier: a.changed.oldest(anyCall), Others: n - 1}

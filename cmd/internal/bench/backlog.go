@@ -44,10 +44,8 @@ func (b *Bench) backlog(ctx context.Context, w backlogSpec) ([]Result, error) {
 	if err := b.enqueue(ctx, w, b.Queued); err != nil {
 		return nil, err
 	}
-	select {
-	case <-time.After(settleTime):
-	case <-ctx.Done():
-		return nil, ctx.Err()
+	if err := sleep(ctx, settleTime); err != nil {
+		return nil, err
 	}
 	for i := range 2 * rounds {
 		mesh, samples := b, &after

@@ -25,7 +25,7 @@ type Runner struct {
 	Workloads          []string // empty for the default set
 	Python             string
 	Queued             int     // runs in the backlog of W6
-	Scale              float64 // multiplies the size of the values of W9 to W11
+	Scale              float64 // multiplies the size of the values of W9 to W11, and the workflows of W13
 	Trace              bool
 	Workspace, Project string // used by the nodes that are started
 	Progress           func(string)

@@ -18,8 +18,8 @@ const sharedModule = "coflux_bench_shared"
 //go:embed coflux_bench_shared.py
 var sharedSource []byte
 
-// sharedWorkloads use share_process. Each gets a new mesh that serves sharedModule.
-var sharedWorkloads = []string{"w1-shared", "w2-shared", "w3-shared", "w4-shared", "w12", "w12-growth"}
+// sharedWorkloads use share_process. Each gets a new mesh.
+var sharedWorkloads = []string{"w1-shared", "w2-shared", "w3-shared", "w4-shared", "w12", "w12-growth", waitingWorkload}
 
 const (
 	slowCalls, slowCallDuration = 1000, 5 * time.Second
@@ -32,6 +32,8 @@ var growthSteps = []int{2500, 5000, 10_000}
 
 func (o *Runner) measureShared(ctx context.Context, program, name string) (results []Result, err error) {
 	switch name {
+	case waitingWorkload:
+		return o.measureWaiting(ctx, program)
 	case "w12":
 		return o.onSharedMesh(ctx, program, 0, func(b *Bench) ([]Result, error) { return b.slowCalls(ctx) })
 	case "w12-growth":
@@ -47,17 +49,23 @@ func (o *Runner) measureShared(ctx context.Context, program, name string) (resul
 	return o.onSharedMesh(ctx, program, o.slotsPerNode(), func(b *Bench) ([]Result, error) { return b.Run(ctx, name) })
 }
 
-// onSharedMesh starts a mesh for one measurement. With 0 slots, nodes have their default number.
-func (o *Runner) onSharedMesh(ctx context.Context, program string, slots int, measure func(*Bench) ([]Result, error)) (results []Result, err error) {
+func (o *Runner) onSharedMesh(ctx context.Context, program string, slots int, measure func(*Bench) ([]Result, error)) ([]Result, error) {
+	return o.onNewMesh(ctx, program, sharedModule, map[string][]byte{sharedModule + ".py": sharedSource}, slots, measure)
+}
+
+// onNewMesh starts a mesh for one measurement. With 0 slots, nodes have their default number.
+func (o *Runner) onNewMesh(ctx context.Context, program, module string, files map[string][]byte, slots int, measure func(*Bench) ([]Result, error)) (results []Result, err error) {
 	dir, err := os.MkdirTemp("", "coflux-bench")
 	if err != nil {
 		return nil, err
 	}
 	defer os.RemoveAll(dir)
-	if err := os.WriteFile(filepath.Join(dir, sharedModule+".py"), sharedSource, 0o600); err != nil {
-		return nil, err
+	for name, content := range files {
+		if err := os.WriteFile(filepath.Join(dir, name), content, 0o600); err != nil {
+			return nil, err
+		}
 	}
-	b, stop, err := o.startServing(ctx, program, dir, sharedModule, slots, &Report{})
+	b, stop, err := o.startServing(ctx, program, dir, module, slots, &Report{})
 	defer func() { err = cmp.Or(err, stop()) }()
 	if err != nil {
 		return nil, err
@@ -110,13 +118,10 @@ func (b *Bench) callServer(ctx context.Context, n int, oneProcess bool, wait fun
 	defer release()
 	measure := func() {
 		defer release()
-		used, _ := MeasureMemory(b.PIDs) // if a node has died, the run fails
+		used := b.totalMemory()
 		mu.Lock()
 		defer mu.Unlock()
-		memory = used.PythonMB
-		for _, node := range used.Nodes {
-			memory += node
-		}
+		memory = used
 	}
 	go serveSlowly(listener, func() {
 		mu.Lock()
@@ -142,6 +147,16 @@ func (b *Bench) callServer(ctx context.Context, n int, oneProcess bool, wait fun
 	defer mu.Unlock()
 	m.peak, m.memory = peak, round(memory)
 	return m, err
+}
+
+// totalMemory returns the memory of the nodes and their processes, in MiB.
+func (b *Bench) totalMemory() float64 {
+	used, _ := MeasureMemory(b.PIDs) // if a node has died, the run fails
+	total := used.PythonMB
+	for _, node := range used.Nodes {
+		total += node
+	}
+	return total
 }
 
 // serveSlowly responds to each request of coflux_bench_shared.get after wait has returned.

@@ -137,7 +137,7 @@ func ReadSettings(dir string) (s Settings, err error) {
 	}
 	for _, key := range meta.Undecoded() {
 		if len(key) == 3 && key[0] == "tool" && key[1] == "coflux" && !slices.Contains(project.Keys, key[2]) {
-			return s, fmt.Errorf("%s has an unknown setting %s in [tool.coflux]: valid settings are name, modules, include, packages, requirements, exclude-packages, setup, secrets, import-calls, queued-runs and working-directory", file, key[2])
+			return s, fmt.Errorf("%s has an unknown setting %s in [tool.coflux]: valid settings are name, modules, include, packages, requirements, exclude-packages, setup, secrets, import-calls, queued-runs, release-waiting and working-directory", file, key[2])
 		}
 	}
 	s.Import, err = project.Read(dir)

@@ -1,6 +1,7 @@
 package deploy
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -47,6 +48,9 @@ func ReadScript(file string) (*Project, error) {
 	settings, _ := project.Read(root)
 	if settings.ImportCalls != "" {
 		generated[project.FileName] = fmt.Sprintf("[tool.coflux]\nimport-calls = %q\n", settings.ImportCalls)
+	}
+	if settings.ReleaseWaiting {
+		generated[project.FileName] = cmp.Or(generated[project.FileName], "[tool.coflux]\n") + "release-waiting = true\n"
 	}
 	if settings.WorkingDirectory != "" {
 		p.readWarnings = []string{fmt.Sprintf(`'coflux run' sends only one file, so working-directory = "project" does not apply, and relative paths find nothing. Use 'coflux deploy %s'`, human.ShortPath(root))}

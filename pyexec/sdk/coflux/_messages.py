@@ -81,6 +81,7 @@ class Suspend(TypedDict, total=False):
     delay: int
     stream_wait: dict[str, object]
     replays: bool
+    release: dict[str, object]
 
 
 class Log(TypedDict):

@@ -29,6 +29,11 @@ def has_sockets(loop: asyncio.AbstractEventLoop) -> bool:
     return _socket_count(loop) != 1  # one socket is the loop's own
 
 
+def own_sockets(loop: asyncio.AbstractEventLoop) -> list[int]:
+    """Returns the descriptors through which other threads wake the loop."""
+    return [end.fileno() for name in ("_ssock", "_csock") if (end := getattr(loop, name, None))]
+
+
 def _socket_count(loop: asyncio.AbstractEventLoop) -> int:
     selector = getattr(loop, "_selector", None)  # None, or without a map, once the loop is closed
     return len(selector and selector.get_map() or ())

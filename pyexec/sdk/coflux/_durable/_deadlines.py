@@ -176,6 +176,11 @@ class Deadlines:
                 break
             return None
 
+    def is_polling(self, key: Key) -> bool:
+        """Reports whether a poll() of a handle is in progress, and its deadline is recorded."""
+        with self._lock:
+            return any(deadline.key.startswith(f"{key[1]} ") for deadline in self._recorded)
+
     def poll(self, key: Key, timeout_ms: int, consumed: bool) -> Outcome | None:
         """Returns the outcome of a handle if it arrives before the deadline. See History.poll."""
         self.has_waited = True

@@ -25,6 +25,7 @@ from typing import TYPE_CHECKING, Any
 
 from coflux import _context
 from coflux._durable import _asyncio_internals, _timers
+from coflux._errors import Interrupted
 
 if TYPE_CHECKING:
     from coflux._durable._deadlines import Deadline
@@ -168,6 +169,7 @@ class Order:
         self._spins = 0
         self._stall_timer: asyncio.TimerHandle | None = None
         self._suspense_timer: asyncio.TimerHandle | None = None
+        self._release_timer: asyncio.TimerHandle | None = None
         self._diverged = False
         self._clock = _context.clock()
         self._clock_offset = 0.0  # seconds by which replayed timers have advanced the loop's clock
@@ -194,7 +196,7 @@ class Order:
         """Drops the pending timers, as closing the loop would, and restores the loop's clock."""
         self._closed = True
         own = self._stall_timer, self._suspense_timer, self._due_timer, self._record_timer
-        for handle in (*own, *(timer.handle for timer in self._timers)):
+        for handle in (*own, self._release_timer, *(timer.handle for timer in self._timers)):
             if handle is not None:
                 handle.cancel()
         if self._clock_offset:
@@ -307,6 +309,8 @@ class Order:
         self._scheduled = False
         if self._closed:
             return
+        if self._release_timer is not None:
+            self._release_timer.cancel()
         if _asyncio_internals.has_ready_callbacks(self.loop) and self._spins < _MAX_SPINS:
             self._spins += 1
             self.schedule()
@@ -331,6 +335,8 @@ class Order:
         elif not _asyncio_internals.is_stopping(self.loop) and not self._context.is_interrupted():
             self._suspend_if_asleep()
             self._suspend_if_due()
+            if (release := self._context.release) is not None:
+                self._check_release_in(release.first_check, self.loop.time())
 
     def _report_if_blocked(self) -> None:
         """Tells the node if only the replies to submissions can wake the loop."""
@@ -564,6 +570,44 @@ class Order:
             _context.execution().suspend_until(
                 sorted({wait.key for wait in self._waits if wait.key is not None})
             )
+
+    def _check_release_in(self, seconds: float, idle_since: float) -> None:
+        self._release_timer = _timers.call_at(
+            self.loop, self.loop.time() + seconds, self._check_release, idle_since
+        )
+
+    def _check_release(self, idle_since: float) -> None:
+        """Applies release-waiting, if the loop only waits for handles and recorded deadlines."""
+        release, now = self._context.release, self.loop.time()
+        keys = sorted({wait.key for wait in self._waits if wait.key is not None})
+        if release is None or not keys or self._scheduled:
+            return
+        self._prune()
+        only_handles = not self._timers and all(wait.key is not None for wait in self._waits)
+        if only_handles and any(wait.suspend_at is not None for wait in self._waits):
+            return  # _suspend_if_due decides
+        remaining = self._time_to_deadline()
+        if remaining is None or _asyncio_internals.has_ready_callbacks(self.loop):
+            self._check_release_in(now - idle_since, idle_since)
+            return
+        try:
+            self._check_release_in(release.check(keys, now - idle_since, remaining), idle_since)
+        except (Interrupted, asyncio.CancelledError):
+            pass  # the waits of the coroutines raise it too
+
+    def _time_to_deadline(self) -> float | None:
+        """Returns the seconds until a timer or a sleep ends, or None if a replay would lose one."""
+        ends = [math.inf]
+        for wait in self._waits:
+            if wait.wake_at is not None:
+                ends.append(wait.wake_at - self._clock.time())
+            elif wait.key is None:
+                return None
+        for timer in self._timers:
+            if self.deadlines is None or timer.deadline is None or not timer.deadline.id:
+                return None
+            ends.append((timer.deadline.due - self.deadlines.now()) / 1000)
+        return None if _asyncio_internals.has_sockets(self.loop) else min(ends)
 
     def _is_contended(self) -> bool:
         if len(self._waits) == 1:

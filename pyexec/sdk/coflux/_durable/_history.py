@@ -449,6 +449,7 @@ class History:
     def is_worth_replaying(self) -> bool:
         """Reports whether another attempt is cheap, given that each attempt stores a row per call."""
         attempt = int(self._context.execution_id.rpartition(":")[2])
+        attempt -= self._context.job.releases  # _release.py has its own budget
         return self._requests * attempt <= self._context.max_replayed_calls
 
     def flush(

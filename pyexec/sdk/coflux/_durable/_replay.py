@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import os
+
 from coflux._code._import_hooks import Watcher
 from coflux._durable import _timers
 from coflux._durable._history import History
@@ -15,6 +17,9 @@ if TYPE_CHECKING:
 
     from coflux._context import Context
     from coflux._target import Target
+
+if _RELEASES_WAITING := os.environ.get("COFLUX_RELEASE_WAITING") == "true":
+    from coflux._durable._release import Release
 
 _LOST_VARIABLE = (
     "{} has resumed after the iterations of a loop that its checkpoint had completed, so the"
@@ -43,6 +48,8 @@ def begin(context: Context, target: Target[..., Any], data: dict[str, Any]) -> N
     for name in history.lost_variables():
         history.report_problem(_LOST_VARIABLE.format(target.name, name))
     _watch_asyncio()
+    if _RELEASES_WAITING and context.is_workflow and context.owns_process:
+        context.release = Release(context, history, target)
     if end := history.unfinished_sleep():
         from coflux import _time
 

@@ -646,7 +646,19 @@ class ParallelMap:
                 or self._is_first_step_lagging()
             ):
                 self._widen(min(2 * self._window_size, MAX_WINDOW))
+            elif self._submit_inline and _context.active() and _context.execution().release:
+                self._await_progress(part.handle)
         return part.handle.result()
+
+    def _await_progress(self, first: Execution[Any]) -> None:
+        """Waits until a full window can move or grow. Unlike polling, it can release the process."""
+        keys = [first._key]
+        if self._size == 1 and (middle := self._parts[len(self._parts) // 2].handle) is not None:
+            try:
+                keys.append(middle._key)
+            except RuntimeError:  # the refusal is raised when its item is read
+                return
+        _context.execution().select(keys, None, False)
 
     def _is_first_step_lagging(self) -> bool:
         """Reports whether half of the steps in flight have finished before the first one."""

@@ -27,6 +27,7 @@ if TYPE_CHECKING:
     from coflux._context import Key
     from coflux._durable._event_order import Wait
     from coflux._durable._history import History
+    from coflux._durable._release import Release
     from coflux._handles import Execution
     from coflux._isolation._check import Check
     from coflux._messages import Error, Handle, Log, Outcome, Select, Suspend, Value
@@ -136,6 +137,7 @@ class Context:
     history: History | None = None  # set for a step of a durable run
     no_history_reason = ""  # why a durable step has no history
     cleanup: Cleanup | None = None  # set for a workflow with the cleanup option
+    release: Release | None = None  # set for a durable workflow with release-waiting
     futures: Calls | None = None  # set once the function has used an Executor
     span: AttemptSpan | None = None  # set if the project has set up OpenTelemetry
     isolation: Check | None = None  # set if the node has chosen it for that check
@@ -284,9 +286,12 @@ class Context:
         first = self.cached_outcome(keys[0])
         if first is not None and (len(keys) == 1 or not cancel_remaining):
             return 0, first
-        reply = self.finish(
-            self.start_select(keys, timeout_ms, suspend, cancel_remaining, interruptible)
-        )
+        if self.release is not None:
+            reply = self.release.select(keys, timeout_ms, suspend, cancel_remaining, interruptible)
+        else:
+            reply = self.finish(
+                self.start_select(keys, timeout_ms, suspend, cancel_remaining, interruptible)
+            )
         return None if reply is None else self.cache_outcome(keys, reply)
 
     async def outcome(
@@ -385,6 +390,7 @@ class Context:
         delay: int | None,
         stream_wait: dict[str, object] | None = None,
         replays: bool = False,
+        release: dict[str, object] | None = None,
     ) -> NoReturn:
         """Suspends the execution and exits the process.
 
@@ -392,6 +398,7 @@ class Context:
         delay: the resume time expressed as a duration, which is immune to clock skew.
         stream_wait: a stream item to wait for.
         replays: whether the next attempt replays the events that this attempt observed.
+        release: a pyexec.Release.
         """
         self.require_own_step()
         if self.cleanup is not None and not replays and stream_wait is None:
@@ -405,6 +412,8 @@ class Context:
             params["stream_wait"] = stream_wait
         if replays:
             params["replays"] = True
+        if release is not None:
+            params["release"] = release
         self.request("suspend", params)
         self.channel.drain()
         self.exit()

@@ -35,6 +35,7 @@ class Job:
     revoked = False
     trace = ""  # see _trace_context.py
     awaited = ""
+    releases = 0
     lost_attempt: dict[str, Any] | None = None
 
     working_dir = ""

@@ -1,0 +1,105 @@
+"""Finds what a workflow would lose with its process: threads, subprocesses, files and connections."""
+
+from __future__ import annotations
+
+import os
+import stat
+import sys
+from _thread import get_ident
+
+from coflux import _context
+from coflux._durable._stack import current_frames
+
+TYPE_CHECKING = False
+
+if TYPE_CHECKING:
+    from types import FrameType
+
+    from coflux._context import Context
+
+# The modules whose threads do none of the function's work.
+_OWN = ("coflux._channel", "coflux._background", "coflux._runtime._cleanup_watcher")
+_MONITORS = (
+    "opentelemetry.sdk.",
+    "sentry_sdk.monitor",
+    "sentry_sdk.sessions",
+    "sentry_sdk.worker",
+    "tqdm._monitor",
+)
+
+
+class ProcessState:
+    """Compares the process with its state before the function, which a replay gets again."""
+
+    def __init__(self, context: Context) -> None:
+        self._context = context
+        self._threads = {*current_frames()}
+        self._descriptors = _descriptors()
+
+    def obstacle(self) -> str:
+        """Describes something that would be lost, or returns ""."""
+        if self._has_threads():
+            return "it has other threads"
+        if _has_subprocesses():
+            return "it has a subprocess"
+        if self._has_files():
+            return "it has files in its working or temporary directory"
+        if self._has_descriptors():
+            return "it has an open file or connection"
+        return ""
+
+    def _has_threads(self) -> bool:
+        if get_ident() != self._context.main_thread or not self._context.is_only_thread():
+            return True
+        frames = current_frames()
+        return not all(_is_auxiliary(frames[thread]) for thread in frames.keys() - self._threads)
+
+    def _has_files(self) -> bool:
+        job, copy = self._context.job, self._context.project_copy
+        if copy is not None and not copy.is_unchanged():
+            return True
+        directories = [job.temp_dir] if copy is not None else [job.temp_dir, job.working_dir]
+        try:
+            return any(os.listdir(directory) for directory in directories if directory)
+        except OSError:
+            return True
+
+    def _has_descriptors(self) -> bool:
+        opened = dict(_descriptors().items() - self._descriptors.items())
+        if _context.in_event_loop():
+            from coflux._durable import _asyncio_internals
+
+            for fd in _asyncio_internals.own_sockets(sys.modules["asyncio"].get_running_loop()):
+                opened.pop(fd, None)
+        ignored = ("anon_inode:", "/dev/null", os.path.realpath(self._context.directory) + "/")
+        return not all(name.startswith(ignored) for name in opened.values())
+
+
+def _descriptors() -> dict[int, str]:
+    """Returns what the writable file descriptors refer to."""
+    found = {}
+    for fd in os.listdir("/proc/self/fd"):
+        try:
+            if os.lstat(path := f"/proc/self/fd/{fd}").st_mode & stat.S_IWUSR:
+                found[int(fd)] = os.readlink(path)
+        except OSError:  # such as the descriptor of the listing
+            pass
+    return found
+
+
+def _is_auxiliary(frame: FrameType | None) -> bool:
+    """Reports whether a thread belongs to Coflux or to a monitoring library."""
+    module = ""
+    while frame is not None:
+        if (module := str(frame.f_globals.get("__name__"))).startswith(_MONITORS):
+            return True
+        frame = frame.f_back
+    return module in _OWN
+
+
+def _has_subprocesses() -> bool:
+    try:
+        os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOHANG | os.WNOWAIT)
+    except ChildProcessError:
+        return False
+    return True

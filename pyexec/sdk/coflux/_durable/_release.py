@@ -1,0 +1,149 @@
+"""Releases the process of a durable workflow in a long wait: release-waiting = true.
+
+A wait is interrupted from time to time to request the node's policy, which depends on its memory.
+Short waits therefore cost nothing, and the process is inspected only right before it would exit.
+"""
+
+from __future__ import annotations
+
+import sys
+import time
+
+from coflux import _context
+from coflux._durable._process_state import ProcessState
+
+TYPE_CHECKING = False
+
+if TYPE_CHECKING:
+    from typing import Any
+
+    from coflux._context import Context, Key
+    from coflux._durable._history import History
+    from coflux._messages import Outcome
+    from coflux._target import Target
+
+# The maximum number of seconds between two checks of a wait.
+_MAX_INTERVAL = 60.0
+# A wait whose deadline is closer than this many seconds keeps its process.
+_MIN_REMAINING = 5.0
+# People are slow, so a wait for them is known to be long after this fraction of the usual time.
+_QUESTION_FACTOR = 0.1
+# Unless memory is short, a wait must last this many times the CPU time that a replay would repeat.
+_CPU_FACTOR = 10
+# A wait must last this many seconds for each call that earlier releases may have replayed.
+_SECONDS_PER_REPLAYED_CALL = 0.01
+# How many handles a suspended execution can wait for (scheduler/core/suspend.go).
+_MAX_HANDLES = 1000
+_INFO = 2
+
+_NEVER = float("inf")
+
+
+class Release:
+    """Decides when one execution releases its process."""
+
+    first_check = 0.25  # seconds into a wait
+
+    def __init__(self, context: Context, history: History, target: Target[..., Any]) -> None:
+        self._context, self._history, self._target = context, history, target
+        self._process = ProcessState(context)
+        self._cpu_at_start = time.process_time() - context.import_seconds()
+        self._logged: set[str] = set()
+
+    def select(
+        self,
+        keys: list[Key],
+        timeout_ms: int | None,
+        suspend: bool,
+        cancel_remaining: bool,
+        interruptible: bool,
+    ) -> Outcome | None:
+        """Sends a select and returns its reply, unless the process is released first."""
+        context, began = self._context, time.monotonic()
+        end = _NEVER if timeout_ms is None else began + timeout_ms / 1000
+        interval = self.first_check if self._survives_replay(keys, timeout_ms) else _NEVER
+        reply: Outcome | None
+        while time.monotonic() + interval < end - _MIN_REMAINING:
+            slice_ms = int(interval * 1000) + 1
+            number = context.start_select(keys, slice_ms, False, cancel_remaining, interruptible)
+            if (reply := context.finish(number)) is not None:
+                return reply
+            now = time.monotonic()
+            interval = _NEVER if _blocks_tasks() else self.check(keys, now - began, end - now)
+            if timeout_ms is not None:
+                timeout_ms = max(int((end - time.monotonic()) * 1000) + 1, 0)
+        number = context.start_select(keys, timeout_ms, suspend, cancel_remaining, interruptible)
+        reply = context.finish(number)
+        return reply
+
+    def _survives_replay(self, keys: list[Key], timeout_ms: int | None) -> bool:
+        if keys[0][0] == "lock":  # the scheduler decides how to wait for a State
+            return False
+        if timeout_ms is None:
+            return True
+        deadlines = self._history.deadlines if timeout_ms > _MIN_REMAINING * 1000 else None
+        return deadlines is not None and deadlines.is_polling(keys[0])
+
+    def check(self, keys: list[Key], waited: float, remaining: float) -> float:
+        """Releases the process if it is time, or returns the seconds until the next check.
+
+        waited: the seconds for which the workflow has done nothing but wait for the keys.
+        remaining: the seconds until its first deadline, which must be recorded.
+        """
+        context = self._context
+        if remaining < _MIN_REMAINING or context.is_interrupted() or context.finished:
+            return _MAX_INTERVAL
+        policy = context.request("release_policy", {})
+        after: float = policy["after"]
+        if all(kind == "input" for kind, _ in keys):
+            after *= _QUESTION_FACTOR
+        after = max(
+            after,
+            (time.process_time() - self._cpu_at_start) * (_CPU_FACTOR if after else 1),
+            self._replayed_calls() * _SECONDS_PER_REPLAYED_CALL,
+        )
+        if waited < after:
+            return max(min(after - waited, waited, _MAX_INTERVAL), self.first_check)
+        obstacle = policy["obstacle"] or self._obstacle(keys) or self._suspend(keys, remaining)
+        if obstacle not in self._logged:
+            self._logged.add(obstacle)
+            context.log(_INFO, f"The workflow keeps its process, because {obstacle}.", {})
+        return _MAX_INTERVAL
+
+    def _replayed_calls(self) -> int:
+        """Returns an upper bound on the calls and waits that releases have caused to be replayed."""
+        releases = self._context.job.releases
+        return releases * (self._history.call_count + releases)
+
+    def _obstacle(self, keys: list[Key]) -> str:
+        """Returns why the workflow must keep its process, or ""."""
+        context = self._context
+        if context.has_opened_stream or context.channel.on_notification is not None:
+            return "it has used a stream"
+        if context.checkpoints_read:
+            return "it has read a checkpoint"
+        if self._target.needs.keys() - {"cpu", "memory"}:
+            return "it holds resources (needs=)"
+        if any("rate" in limit for _, limit in self._target.shared):
+            return "each replay would count toward its rate limit"
+        if len(keys) > _MAX_HANDLES:
+            return f"it waits for more than {_MAX_HANDLES} handles at once"
+        if self._replayed_calls() + self._history.call_count > context.max_replayed_calls:
+            return "it has too many calls to replay: use continue_as_new()"
+        return self._process.obstacle()
+
+    def _suspend(self, keys: list[Key], remaining: float) -> str:
+        """Exits the process, or returns why the mesh has refused."""
+        release: dict[str, object] = {
+            "handles": [{"type": kind, "id": name} for kind, name in keys],
+            "wake_after": 0 if remaining == _NEVER else int(min(remaining, 1e10) * 1000) + 1,
+        }
+        try:
+            self._context.suspend(None, None, replays=True, release=release)
+        except RuntimeError as exc:
+            return f"the mesh has refused to release it ({exc})"
+
+
+def _blocks_tasks() -> bool:
+    """Reports whether the caller blocks an event loop that has other tasks."""
+    return _context.in_event_loop() and len(sys.modules["asyncio"].all_tasks()) > 1
