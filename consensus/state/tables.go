@@ -302,7 +302,7 @@ var specs = []spec{
 }
 
 // maxIndexes is the maximum number of indexes of a table, including "id".
-const maxIndexes = 13
+const maxIndexes = 14
 
 // tables holds specs by table number. trees is the total number of indexes.
 type tables struct {

@@ -172,6 +172,7 @@ func TestLimitsBetweenAttempts(t *testing.T) {
 		"immediate retry":    {retries(0), fail, [3]string{kept, kept, kept}},
 		"rerun":              {nil, func(r *withdrawals) core.Request { return r.Rerun(r.Execution(r.first).ID().StepID().String()) }, [3]string{kept, kept, kept}},
 		"sleep":              {nil, suspend(core.Suspend{Replays: true, Delay: 1000}), [3]string{warned, kept, released}},
+		"release-waiting":    {nil, suspend(core.Suspend{Release: &core.Release{}, Delay: 1000}), [3]string{kept, kept, released}},
 		"suspend()":          {nil, suspend(core.Suspend{}), [3]string{warned, kept, released}},
 		"retry with backoff": {retries(1000), fail, [3]string{warned, kept, released}},
 		"not durable":        {func(r *core.SubmitRun) { r.Durable = false }, suspend(core.Suspend{Delay: 1000}), [3]string{released, kept, released}},

@@ -38,5 +38,5 @@ def parent(port: int) -> str:
 
 @workflow(strict=True)
 def slow_call(port: int) -> str:
-    request(port)
+    request.submit(port).result()
     return greet("call")
