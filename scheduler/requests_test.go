@@ -100,7 +100,7 @@ func samples() []core.Request {
 			Schema: `{"type":"string"}`, Initial: []byte(`"a"`), Title: "h", Actions: []string{"Yes", "No"}, Requires: state.Tags{"a": {"1"}}},
 		&calls.RespondInput{RequestID: "01HF7YAT00000000000000000A", Input: "R/i1", Value: value},
 		&calls.DismissInput{RequestID: "01HF7YAT00000000000000000A", Input: "R/i1"},
-		&core.Suspend{Session: "S", Execution: "R:1:1", Delay: 1, ExecuteAfter: 2, Handles: []state.Reference{{Kind: "execution", ID: "R:2:1"}}, Stream: "R:2_0", Item: 3, Replays: true},
+		&core.Suspend{Session: "S", Execution: "R:1:1", Delay: 1, ExecuteAfter: 2, Handles: []state.Reference{{Kind: "execution", ID: "R:2:1"}}, Stream: "R:2_0", Item: 3, Replays: true, Release: &core.Release{WakeAfter: 1}},
 		&packs.PackRuns{File: packs.PackFile{ID: "P", BlobKey: "ab", Size: 1, First: 2, Last: 3, Targets: []string{"m/t"}, RefsKey: "cd"}, Workspace: "W", Before: 4, Evict: 5,
 			Runs: []packs.PackedRun{{ID: "R", Digest: 6, Kept: []packs.PackedCacheEntry{{Workspace: "W", Key: "k", Execution: "R:1:1", CreatedAt: 7, CompletedAt: 8, Value: value}}}}},
 		&packs.UnpackRuns{Runs: []packs.UnpackedRun{{Run: "R", Pack: "P", Rows: []state.Effect{{Table: state.TableRuns, Row: []byte("r"), Key: []byte{}}}, More: true, Digest: 9}}},

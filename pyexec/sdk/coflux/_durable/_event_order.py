@@ -335,8 +335,8 @@ class Order:
         elif not _asyncio_internals.is_stopping(self.loop) and not self._context.is_interrupted():
             self._suspend_if_asleep()
             self._suspend_if_due()
-            if (release := self._context.release) is not None:
-                self._check_release_in(release.first_check, self.loop.time())
+            if (releaser := self._context.releaser) is not None:
+                self._check_release_in(releaser.first_check, self.loop.time())
 
     def _report_if_blocked(self) -> None:
         """Tells the node if only the replies to submissions can wake the loop."""
@@ -578,9 +578,9 @@ class Order:
 
     def _check_release(self, idle_since: float) -> None:
         """Applies release-waiting, if the loop only waits for handles and recorded deadlines."""
-        release, now = self._context.release, self.loop.time()
+        releaser, now = self._context.releaser, self.loop.time()
         keys = sorted({wait.key for wait in self._waits if wait.key is not None})
-        if release is None or not keys or self._scheduled:
+        if releaser is None or not keys or self._scheduled:
             return
         self._prune()
         only_handles = not self._timers and all(wait.key is not None for wait in self._waits)
@@ -591,7 +591,7 @@ class Order:
             self._check_release_in(now - idle_since, idle_since)
             return
         try:
-            self._check_release_in(release.check(keys, now - idle_since, remaining), idle_since)
+            self._check_release_in(releaser.check(keys, now - idle_since, remaining), idle_since)
         except (Interrupted, asyncio.CancelledError):
             pass  # the waits of the coroutines raise it too
 

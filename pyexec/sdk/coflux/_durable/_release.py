@@ -19,7 +19,6 @@ if TYPE_CHECKING:
 
     from coflux._context import Context, Key
     from coflux._durable._history import History
-    from coflux._messages import Outcome
     from coflux._target import Target
 
 # The maximum number of seconds between two checks of a wait.
@@ -39,7 +38,7 @@ _INFO = 2
 _NEVER = float("inf")
 
 
-class Release:
+class Releaser:
     """Decides when one execution releases its process."""
 
     first_check = 0.25  # seconds into a wait
@@ -57,12 +56,11 @@ class Release:
         suspend: bool,
         cancel_remaining: bool,
         interruptible: bool,
-    ) -> Outcome | None:
+    ) -> Any:
         """Sends a select and returns its reply, unless the process is released first."""
         context, began = self._context, time.monotonic()
         end = _NEVER if timeout_ms is None else began + timeout_ms / 1000
         interval = self.first_check if self._survives_replay(keys, timeout_ms) else _NEVER
-        reply: Outcome | None
         while time.monotonic() + interval < end - _MIN_REMAINING:
             slice_ms = int(interval * 1000) + 1
             number = context.start_select(keys, slice_ms, False, cancel_remaining, interruptible)
@@ -73,8 +71,7 @@ class Release:
             if timeout_ms is not None:
                 timeout_ms = max(int((end - time.monotonic()) * 1000) + 1, 0)
         number = context.start_select(keys, timeout_ms, suspend, cancel_remaining, interruptible)
-        reply = context.finish(number)
-        return reply
+        return context.finish(number)
 
     def _survives_replay(self, keys: list[Key], timeout_ms: int | None) -> bool:
         if keys[0][0] == "lock":  # the scheduler decides how to wait for a State

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from coflux._target import Target
 
 if _RELEASES_WAITING := os.environ.get("COFLUX_RELEASE_WAITING") == "true":
-    from coflux._durable._release import Release
+    from coflux._durable._release import Releaser
 
 _LOST_VARIABLE = (
     "{} has resumed after the iterations of a loop that its checkpoint had completed, so the"
@@ -49,7 +49,7 @@ def begin(context: Context, target: Target[..., Any], data: dict[str, Any]) -> N
         history.report_problem(_LOST_VARIABLE.format(target.name, name))
     _watch_asyncio()
     if _RELEASES_WAITING and context.is_workflow and context.owns_process:
-        context.release = Release(context, history, target)
+        context.releaser = Releaser(context, history, target)
     if end := history.unfinished_sleep():
         from coflux import _time
 

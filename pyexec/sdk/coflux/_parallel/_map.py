@@ -646,7 +646,7 @@ class ParallelMap:
                 or self._is_first_step_lagging()
             ):
                 self._widen(min(2 * self._window_size, MAX_WINDOW))
-            elif self._submit_inline and _context.active() and _context.execution().release:
+            elif self._submit_inline and _context.active() and _context.execution().releaser:
                 self._await_progress(part.handle)
         return part.handle.result()
 

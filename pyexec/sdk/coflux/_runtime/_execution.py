@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from coflux._context import Key
     from coflux._durable._event_order import Wait
     from coflux._durable._history import History
-    from coflux._durable._release import Release
+    from coflux._durable._release import Releaser
     from coflux._handles import Execution
     from coflux._isolation._check import Check
     from coflux._messages import Error, Handle, Log, Outcome, Select, Suspend, Value
@@ -137,7 +137,7 @@ class Context:
     history: History | None = None  # set for a step of a durable run
     no_history_reason = ""  # why a durable step has no history
     cleanup: Cleanup | None = None  # set for a workflow with the cleanup option
-    release: Release | None = None  # set for a durable workflow with release-waiting
+    releaser: Releaser | None = None  # set for a durable workflow with release-waiting
     futures: Calls | None = None  # set once the function has used an Executor
     span: AttemptSpan | None = None  # set if the project has set up OpenTelemetry
     isolation: Check | None = None  # set if the node has chosen it for that check
@@ -286,8 +286,8 @@ class Context:
         first = self.cached_outcome(keys[0])
         if first is not None and (len(keys) == 1 or not cancel_remaining):
             return 0, first
-        if self.release is not None:
-            reply = self.release.select(keys, timeout_ms, suspend, cancel_remaining, interruptible)
+        if self.releaser is not None:
+            reply = self.releaser.select(keys, timeout_ms, suspend, cancel_remaining, interruptible)
         else:
             reply = self.finish(
                 self.start_select(keys, timeout_ms, suspend, cancel_remaining, interruptible)
