@@ -49,14 +49,23 @@ func (s *Server) readStream(w http.ResponseWriter, r *http.Request, params *apit
 	return &page, nil
 }
 
+// minPageItems is how many items a page has at least, if they exist. A slow writer stores each item
+// in its own chunk, and a client that needed a request for each could never catch up.
+const minPageItems = 64
+
 // appendItems appends the next items of a stream to a page.
 func (s *Server) appendItems(ctx context.Context, p *apitype.StreamPageDoc, v *state.View, id state.StreamID) error {
-	items, err := s.Archive.Items(ctx, v, id, p.Next)
-	for _, item := range items {
-		p.Items = append(p.Items, apitype.StreamItem{Value: newValueDoc(v, &item), Exact: item.Pickle})
+	for len(p.Items) < minPageItems {
+		items, err := s.Archive.Items(ctx, v, id, p.Next)
+		if err != nil || len(items) == 0 {
+			return err
+		}
+		for _, item := range items {
+			p.Items = append(p.Items, apitype.StreamItem{Value: newValueDoc(v, &item), Exact: item.Pickle})
+		}
+		p.Next += int64(len(items))
 	}
-	p.Next += int64(len(items))
-	return err
+	return nil
 }
 
 func newStreamEnd(e *state.StreamEnd) *apitype.StreamEnd {

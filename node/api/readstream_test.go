@@ -57,6 +57,9 @@ func TestReadStream(t *testing.T) {
 		if diff := cmp.Diff([]string{id + " 0", id + " 1", id + " 3", id + " 4"}, m.requestedItems); diff != "" {
 			t.Error(diff)
 		}
+		if got := read("0", "0"); len(got.Items) != 4 {
+			t.Errorf("a page must span chunks, but got %+v", got)
+		}
 		for _, unknownID := range []string{a.RunID + ":1_7", "Rnone:1_0", "x"} {
 			checkRefusal(t, doRequest(s, "GET", "/api/read_stream?workspaceId="+w+"&streamId="+unknownID, ""), 404, "not_found", nil)
 		}
