@@ -37,7 +37,7 @@ func (d *Decision) reportUnfinishedGenerator(e *state.Execution, id state.Stream
 		cause += " (" + s.End.Error.Message + ")"
 	}
 	failed := d.NewAttempt(step, e.Workspace, d.LatestAttempt(step.ID()).Attempt+1, e.Tier)
-	failed.Failures, failed.Wait = e.Failures, state.WaitNone
+	failed.CreatedAt, failed.Failures, failed.Wait = e.CreatedAt, e.Failures, state.WaitNone
 	markReplay(e, failed)
 	d.End(failed, &state.Result{Type: state.ResultError, Error: &state.Error{Type: errorInternal,
 		Message: "the remaining work of " + e.Target + " has not run, because " + cause +
