@@ -44,23 +44,26 @@ class Follower:
         self._start, self._is_resumed = [int(part) for part in match.groups()], bool(offset)
 
     def __iter__(self) -> Iterator[StreamEvent]:
-        with contextlib.closing(self._events(Call())) as events:
-            yield from events
+        with contextlib.closing(self._batches(Call())) as batches:
+            for batch in batches:
+                yield from batch
 
     async def __aiter__(self) -> AsyncIterator[StreamEvent]:
         call, loop = Call(), asyncio.get_running_loop()
-        events = self._events(call)
+        batches = self._batches(call)
         thread = ThreadPoolExecutor(1, "coflux-follow")  # long polls would exhaust the loop's pool
         try:
-            while event := await loop.run_in_executor(thread, next, events, None):
-                yield event
+            while batch := await loop.run_in_executor(thread, next, batches, None):
+                for event in batch:
+                    yield event
         finally:
             call.abort()
             with contextlib.suppress(RuntimeError):  # the interpreter is exiting
-                thread.submit(events.close)
+                thread.submit(batches.close)
             thread.shutdown(wait=False)
 
-    def _events(self, call: Call) -> Generator[StreamEvent, None, None]:
+    def _batches(self, call: Call) -> Generator[list[StreamEvent], None, None]:
+        """Yields events in batches, because a switch of threads costs more than a small item."""
         step, position, item = self._start
         has_stream = self._is_resumed
         while True:
@@ -93,18 +96,21 @@ class Follower:
 
     def _read(
         self, stream: str, step: int, position: int, item: int, call: Call
-    ) -> Iterator[StreamEvent]:
+    ) -> Iterator[list[StreamEvent]]:
         mesh, workspace = self._client._mesh, self._client._find_workspace()
-        items = _values.read_stream(mesh, workspace, stream, item, call=call)
-        with contextlib.closing(items):
-            while True:
-                try:
-                    value = next(items)
-                except StopIteration as end:
-                    error = end.value
-                    break
-                item += 1
-                yield StreamEvent("item", f"{step}-{position}-{item}", value)
-        yield StreamEvent(
-            "end" if error is None else "abort", f"{step}-{position + 1}-0", error=error
-        )
+        end = f"{step}-{position + 1}-0"
+        pages = _values.stream_pages(mesh, workspace, stream, item, call=call)
+        with contextlib.closing(pages):
+            for page, error in pages:
+                if error is not None:
+                    yield [StreamEvent("abort", end, error=error)]
+                    return
+                batch = []
+                for encoded in page:
+                    item += 1
+                    value = _values.stream_item(mesh, encoded)
+                    batch.append(StreamEvent("item", f"{step}-{position}-{item}", value))
+                    if encoded is page[-1] or _values.has_blobs(encoded["value"]):  # bounds memory
+                        yield batch
+                        batch = []
+        yield [StreamEvent("end", end)]

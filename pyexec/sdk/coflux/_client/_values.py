@@ -221,10 +221,15 @@ def receive(mesh: Mesh, run: dict[str, Any], workspace: str, masked_remedy: str 
     return _value(mesh, document, run.get("exact"))
 
 
+def has_blobs(document: dict[str, Any]) -> bool:
+    """Reports whether decoding a value may download something."""
+    return bool(document["references"]) or document["type"] == "blob"
+
+
 def _value(
     mesh: Mesh, document: dict[str, Any], exact: str | None, graphs: dict[Any, Any] | None = None
 ) -> Any:
-    with _scratch_directory() as directory:
+    with _scratch_directory() if has_blobs(document) else contextlib.nullcontext("") as directory:
         download = functools.partial(_Download, mesh, directory)
         wire: Value = {
             "type": "inline",
@@ -291,12 +296,19 @@ def _items(
     mesh: Mesh, workspace: str, stream: str, start: int, stop: int | None, step: int
 ) -> Iterator[Any]:
     """Yields the items of a slice of a stream as they arrive."""
-    error = yield from read_stream(mesh, workspace, stream, start, stop, step)
-    if error is not None:
-        raise error
+    with contextlib.closing(stream_pages(mesh, workspace, stream, start, stop, step)) as pages:
+        for items, error in pages:
+            if error is not None:
+                raise error
+            yield from (stream_item(mesh, item) for item in items)
 
 
-def read_stream(
+def stream_item(mesh: Mesh, item: dict[str, Any]) -> Any:
+    warn_if_masked(item["value"], "an item of the stream")
+    return _value(mesh, item["value"], item.get("exact"))
+
+
+def stream_pages(
     mesh: Mesh,
     workspace: str,
     stream: str,
@@ -304,8 +316,8 @@ def read_stream(
     stop: int | None = None,
     step: int = 1,
     call: Call | None = None,
-) -> Generator[Any, None, BaseException | None]:
-    """Like _items, but returns the stream's error, to distinguish it from a failure to read."""
+) -> Generator[tuple[list[Any], BaseException | None], None, None]:
+    """Yields pages of encoded items, and then the stream's error, if it has one."""
     position = start
 
     def read_page(wait: float, call: Call | None = None) -> Any:
@@ -332,16 +344,15 @@ def read_stream(
                     break
                 error = end["error"]
                 if error is None or end["reason"] != "errored":
-                    return _errors.stream_closed(end["reason"], error)
-                return _exception(mesh, error, end)
-            for item in page["items"][::step]:
-                if stop is None or position < stop:
-                    warn_if_masked(item["value"], "an item of the stream")
-                    yield _value(mesh, item["value"], item.get("exact"))
-                    position += step
+                    yield [], _errors.stream_closed(end["reason"], error)
+                else:
+                    yield [], _exception(mesh, error, end)
+                break
+            items = page["items"][: None if stop is None else stop - position : step]
+            yield items, None
+            position += len(items) * step
     finally:
         finished.set()
-    return None
 
 
 def _keep_alive(finished: threading.Event, read_page: Callable[[float], Any]) -> None:
