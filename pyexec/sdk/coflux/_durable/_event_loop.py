@@ -11,6 +11,7 @@ import sys
 from collections.abc import Coroutine
 from typing import Any
 
+from coflux import _context
 from coflux._durable import _event_order
 from coflux._shared_loop import SharedLoop, cancel_tasks
 
@@ -18,6 +19,8 @@ from coflux._shared_loop import SharedLoop, cancel_tasks
 def run(main: Coroutine[Any, Any, Any]) -> Any:
     """Like asyncio.run, but ignores a policy whose loops cannot be ordered, such as uvloop's."""
     loop = _new_loop()
+    if (context := _context.entered()) is not None and context.releaser is not None:
+        context.releaser.process.watch(loop)
     asyncio.set_event_loop(loop)
     try:
         if sys.version_info >= (3, 11):

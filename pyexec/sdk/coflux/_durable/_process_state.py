@@ -13,6 +13,8 @@ from coflux._durable._stack import current_frames
 TYPE_CHECKING = False
 
 if TYPE_CHECKING:
+    from asyncio import AbstractEventLoop
+    from collections.abc import Callable
     from types import FrameType
 
     from coflux._context import Context
@@ -35,6 +37,14 @@ class ProcessState:
         self._context = context
         self._threads = {*current_frames()}
         self._descriptors = _descriptors()
+        self._idle_threads: Callable[[], set[int]] = set
+
+    def watch(self, loop: AbstractEventLoop) -> None:
+        """Gives a new loop an executor whose threads count only while it has work."""
+        from coflux._durable._default_executor import DefaultExecutor
+
+        loop.set_default_executor(executor := DefaultExecutor(loop))
+        self._idle_threads = executor.idle_threads
 
     def obstacle(self) -> str:
         """Describes something that would be lost, or returns ""."""
@@ -49,10 +59,12 @@ class ProcessState:
         return ""
 
     def _has_threads(self) -> bool:
-        if get_ident() != self._context.main_thread or not self._context.is_only_thread():
+        idle = self._idle_threads()
+        if get_ident() != self._context.main_thread or _non_daemons() - idle - {get_ident()}:
             return True
         frames = current_frames()
-        return not all(_is_auxiliary(frames[thread]) for thread in frames.keys() - self._threads)
+        started = frames.keys() - self._threads - idle
+        return not all(_is_auxiliary(frames[thread]) for thread in started)
 
     def _has_files(self) -> bool:
         job, copy = self._context.job, self._context.project_copy
@@ -85,6 +97,11 @@ def _descriptors() -> dict[int, str]:
         except OSError:  # such as the descriptor of the listing
             pass
     return found
+
+
+def _non_daemons() -> set[int]:
+    threading = sys.modules.get("threading")
+    return {t.ident for t in threading.enumerate() if not t.daemon} if threading else set()
 
 
 def _is_auxiliary(frame: FrameType | None) -> bool:

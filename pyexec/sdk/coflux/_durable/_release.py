@@ -45,7 +45,7 @@ class Releaser:
 
     def __init__(self, context: Context, history: History, target: Target[..., Any]) -> None:
         self._context, self._history, self._target = context, history, target
-        self._process = ProcessState(context)
+        self.process = ProcessState(context)
         self._cpu_at_start = time.process_time() - context.import_seconds()
         self._logged: set[str] = set()
 
@@ -127,7 +127,7 @@ class Releaser:
             return f"it waits for more than {_MAX_HANDLES} handles at once"
         if self._replayed_calls() + self._history.call_count > context.max_replayed_calls:
             return "it has too many calls to replay: use continue_as_new()"
-        return self._process.obstacle()
+        return self.process.obstacle()
 
     def _suspend(self, keys: list[Key], remaining: float) -> str:
         """Exits the process, or returns why the mesh has refused."""

@@ -58,6 +58,7 @@ def poll(gate):
 
 @workflow(strict=True, cleanup="1m")
 async def async_question(gate):
+    await asyncio.to_thread(int)  # leaves an idle thread
     return await asyncio.wait_for(approve.submit(), 3600) and was_released()
 
 
@@ -119,6 +120,15 @@ HOLDINGS = {
 def holds(what):
     held = [HOLDINGS[what]()]
     return approve() and held and was_released()
+
+
+@workflow(strict=True)
+async def works_in_thread():
+    answered = threading.Event()
+    work = asyncio.create_task(asyncio.to_thread(answered.wait))
+    await approve.submit()
+    answered.set()
+    return await work and was_released()
 
 
 @workflow(durable=True)
