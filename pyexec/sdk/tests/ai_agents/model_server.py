@@ -10,7 +10,7 @@ TURNS = [[("get_order", 7), ("get_order", 8)], [("refund", 7)]]
 
 
 class ModelServer(ThreadingHTTPServer):
-    """Its first answer stalls after one token, until the client disconnects."""
+    """Its first reply fails. Its first answer stalls after a token, until the client disconnects."""
 
     def __init__(self):
         super().__init__(("127.0.0.1", 0), Handler)
@@ -31,7 +31,9 @@ class Handler(BaseHTTPRequestHandler):
         self.send_header("Content-Type", "text/event-stream")
         self.end_headers()
         self.send_delta({"role": "assistant"})
-        if turn < len(TURNS):
+        if len(self.server.turns) == 1:
+            self.send_chunk([], error={"message": "overloaded"})
+        elif turn < len(TURNS):
             for index, (name, order) in enumerate(TURNS[turn]):
                 function = {"name": name, "arguments": json.dumps({"order": order})}
                 call = dict(index=index, id=uuid.uuid4().hex, type="function", function=function)

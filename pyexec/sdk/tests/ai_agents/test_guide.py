@@ -80,12 +80,12 @@ def test_agent_survives_crashes(mesh, model, project, module):
         mesh.cli("inputs", "respond", f"{run.id}/i1", "true")
 
         events, offset = read_events(f"{url}/chats/{run.id}", "item")
-        assert events == ["end", "end", "Done: "]
+        assert events == ["abort", "end", "end", "Done: "]
         crash(mesh.nodes[0])
         events, _ = read_events(f"{url}/chats/{run.id}", "done", offset)
         assert events == ["abort", "Done: ", "refunded 7", "end", "done"]
 
     assert run.result(TIMEOUT) == "Done: refunded 7"
-    assert model.turns == [0, 1, 2, 2]  # only the interrupted request was repeated
+    assert model.turns == [0, 0, 1, 2, 2]  # only the failed and the interrupted request repeat
     assert sorted(ledger.read_text().splitlines()) == ["described 7", "described 8", "refunded 7"]
     assert "warning" not in mesh.cli("runs", "inspect", run.id)
