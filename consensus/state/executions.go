@@ -242,6 +242,10 @@ const priorityHeadStart = 10 * 60 * 1000
 // ones.
 const NewRunDelay = 60 * 1000
 
+// YieldsToCalls reports whether the execution is queued like a new run. That includes a released child
+// workflow, or thousands that resume at once would all precede their own calls and every new run.
+func (e *Execution) YieldsToCalls() bool { return e.Tier == TierRoot || e.Resumption != nil }
+
 // SortKey returns the execution's sort key in the queue; the lowest goes first. The key is the time
 // at which the execution started waiting, or lastServed if that is later, minus a head start for
 // its priority.
@@ -251,7 +255,7 @@ func (e *Execution) SortKey(lastServed int64) int64 {
 		queuedAt = e.Resumption.QueuedAt
 	}
 	sortKey := max(e.ExecuteAfter, queuedAt, lastServed) - int64(e.Priority)*priorityHeadStart
-	if e.Tier == TierRoot {
+	if e.YieldsToCalls() {
 		sortKey += NewRunDelay
 	}
 	return sortKey

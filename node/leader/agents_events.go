@@ -88,6 +88,9 @@ func AssignFrame(view *state.View, e *state.Execution) *wire.Frame {
 	if a.StepDurable && e.Step == 1 {
 		a.CanRelease, a.TimeoutLeftMS, a.Releases = state.FeatureRelease.Available(view), core.TimeoutLeft(e), core.CountReleases(view, e)
 	}
+	if e.Resumption != nil {
+		a.ReleasedAt, a.ResumedAt = e.CreatedAt, e.AssignedAt
+	}
 	a.Follows, a.Revoked = core.Redelivery(view, e)
 	a.Checkpoints, a.History = core.Checkpoints(view, e), calls.HistoryOf(view, e)
 	if w := view.Workspace(e.Workspace); w != nil {

@@ -35,6 +35,10 @@ type Details struct {
 	Awaited string `codec:"awd,omitempty" json:"awaited,omitempty"`
 	// Releases is the number of earlier attempts that have ended because of release-waiting.
 	Releases int `codec:"rls,omitempty" json:"releases,omitempty"`
+	// ReleasedAt and ResumedAt are the log times between which the workflow had no process, if the
+	// previous attempt was one of those.
+	ReleasedAt int64 `codec:"rla,omitempty" json:"released_at,omitempty"`
+	ResumedAt  int64 `codec:"rsa,omitempty" json:"resumed_at,omitempty"`
 	// LostAttempt is set if the previous attempt was lost, and so could not report its own span.
 	LostAttempt *LostAttempt `codec:"la,omitempty" json:"lost_attempt,omitempty"`
 }

@@ -100,7 +100,7 @@ func (s *shares) rank(e *state.Execution, contested bool) (r rank) {
 	r.ownerTurn, r.jobTurn = e.SortKey(ownerSince), e.SortKey(jobSince)
 	// An owner's turns are recorded per target, so another job that starts the same target on
 	// another node would use up this job's turns. New runs have no turns of their own.
-	if r.turn = r.ownerTurn; len(s.owners) <= 1 && e.Tier != state.TierRoot {
+	if r.turn = r.ownerTurn; len(s.owners) <= 1 && !e.YieldsToCalls() {
 		r.turn = r.jobTurn
 	}
 	if !contested {

@@ -76,6 +76,21 @@ func TestReleaseWaitingKeepsDeadlines(t *testing.T) {
 	n.AwaitMention("undone", "logs", timesOut)
 }
 
+func TestReleaseWaitingKeepsOrderOfAnswers(t *testing.T) {
+	t.Parallel()
+	n := startReleasingNode(t)
+	for _, target := range []string{"race", "async_race"} {
+		run := e2e.SubmitNoWait(n, "waiting/"+target)
+		awaitRelease(n, run)
+		n.ExpectCLI(``, "workspaces", "pause")
+		for _, number := range []string{"2", "3", "1"} {
+			n.ExpectCLI(``, "inputs", "respond", run+"/i"+number, number)
+		}
+		n.ExpectCLI(``, "workspaces", "resume")
+		n.ExpectResult(run, "2")
+	}
+}
+
 func TestReleaseWaitingKeepsProcess(t *testing.T) {
 	t.Parallel()
 	n := startReleasingNode(t)

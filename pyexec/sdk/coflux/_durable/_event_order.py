@@ -331,12 +331,31 @@ class Order:
             if (event := self._first_until(overdue)) is not None:
                 self._deliver_new(event)
         elif self._arrived:
-            self._deliver_new(next(iter(self._arrived)))
+            if (event := self._next_arrival()) is not None:
+                self._deliver_new(event)
         elif not _asyncio_internals.is_stopping(self.loop) and not self._context.is_interrupted():
             self._suspend_if_asleep()
             self._suspend_if_due()
             if (releaser := self._context.releaser) is not None:
                 self._check_release_in(releaser.first_check, self.loop.time())
+
+    def _next_arrival(self) -> _Event | None:
+        """Returns the event to deliver, or None while that depends on a reply from the node.
+
+        The results that arrived while the process was released keep their order.
+        """
+        context, first = self._context, next(iter(self._arrived))
+        if context.releaser is None or not context.releaser.has_missed(_arrival(first)):
+            return first
+        if context.is_interrupted() or self.history.has_calls_ahead():  # a call may be held
+            return first
+        waiting = [wait for wait in self._waits if wait not in self._arrived]
+        if any(wait.name is None for wait in waiting) and not self._diverged:
+            self._start_stall_timer()
+            return None
+        if self._has_outcome_in_flight(waiting, context.job.resumed_at):
+            return None
+        return min(self._arrived, key=_arrival)
 
     def _report_if_blocked(self) -> None:
         """Tells the node if only the replies to submissions can wake the loop."""
@@ -461,14 +480,18 @@ class Order:
             if overdue.is_sleep or overdue.handle is None:  # a held call may be waiting for it
                 self._start_stall_timer()
             return None
-        unknown = [wait for wait in waiting if wait.key and wait.pending_at < overdue.due]
+        return None if self._has_outcome_in_flight(waiting, overdue.due) else overdue
+
+    def _has_outcome_in_flight(self, waiting: list[Wait], due: float) -> bool:
+        """Reports whether one of the waits may be about to get an outcome from before a log time."""
+        unknown = [wait for wait in waiting if wait.key and wait.pending_at < due]
         if unknown and self.deadlines is not None:
-            now = max(self.deadlines.now(), overdue.due)
+            now = max(self.deadlines.now(), due)
             if self._context.plain_select([wait.key for wait in unknown if wait.key], 0, False):
-                return None
+                return True
             for wait in unknown:
                 wait.pending_at = now
-        return overdue
+        return False
 
     def _timed_out_input(self, event: _Event) -> str:
         """Returns the input ID of the next_event() wait that this timer or sleep ends, or "".

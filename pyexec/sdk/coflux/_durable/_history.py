@@ -116,8 +116,11 @@ class History:
         """Reports whether an earlier attempt got further, with the same code and arguments."""
         if self._follows_change or self._loop_checkpoints:
             return False
-        has_calls_ahead = self._requests < self._recorded_calls or bool(self._awaited)
-        return has_calls_ahead or any(reversed(self._clock_reads))
+        return self.has_calls_ahead() or bool(self._awaited) or any(reversed(self._clock_reads))
+
+    def has_calls_ahead(self) -> bool:
+        """Reports whether earlier attempts have made more calls than this one so far."""
+        return self._requests < self._recorded_calls
 
     # Observations.
 
@@ -147,6 +150,8 @@ class History:
         if selected is None:
             return None
         if winner is None:
+            if context.releaser is not None and len(eligible) > 1:
+                selected = context.releaser.earliest(eligible, selected)
             winner = keys.index(eligible[selected[0]])
             if len(keys) > 1:
                 self.add("winner", keys[winner][1])

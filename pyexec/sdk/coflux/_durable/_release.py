@@ -19,6 +19,7 @@ if TYPE_CHECKING:
 
     from coflux._context import Context, Key
     from coflux._durable._history import History
+    from coflux._messages import Outcome
     from coflux._target import Target
 
 # The maximum number of seconds between two checks of a wait.
@@ -48,6 +49,7 @@ class Releaser:
         self.process = ProcessState(context)
         self._cpu_at_start = time.process_time() - context.import_seconds()
         self._logged: set[str] = set()
+        self._has_selected = False
 
     def select(
         self,
@@ -72,6 +74,22 @@ class Releaser:
                 timeout_ms = max(int((end - time.monotonic()) * 1000) + 1, 0)
         number = context.start_select(keys, timeout_ms, suspend, cancel_remaining, interruptible)
         return context.finish(number)
+
+    def earliest(self, keys: list[Key], selected: tuple[int, Outcome]) -> tuple[int, Outcome]:
+        """Corrects the first new select after a release: a process would have seen who came first."""
+        is_first, self._has_selected = not self._has_selected, True
+        if not is_first or not 0 < self._context.job.released_at <= selected[1].get("at", 0):
+            return selected
+        start = selected[0] + 1
+        while keys[start:] and (other := self._context.plain_select(keys[start:], 0, False)):
+            start += other[0] + 1
+            if self.has_missed(at := other[1].get("at", 0)) and at < selected[1].get("at", 0):
+                selected = start - 1, other[1]
+        return selected
+
+    def has_missed(self, at: float) -> bool:
+        """Reports whether the workflow had no process at a log time, right before this attempt."""
+        return 0 < self._context.job.released_at <= at <= self._context.job.resumed_at
 
     def _survives_replay(self, keys: list[Key], timeout_ms: int | None) -> bool:
         if keys[0][0] == "lock":  # the scheduler decides how to wait for a State

@@ -36,6 +36,8 @@ class Job:
     trace = ""  # see _trace_context.py
     awaited = ""
     releases = 0
+    released_at = 0
+    resumed_at = 0
     lost_attempt: dict[str, Any] | None = None
 
     working_dir = ""

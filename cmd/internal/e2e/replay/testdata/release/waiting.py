@@ -105,6 +105,18 @@ def times_out():
         print(echo("undone"))
 
 
+@workflow(strict=True)
+def race():
+    return coflux.select([Prompt(text, int).submit() for text in "abc"])[0].result()
+
+
+@workflow(strict=True)
+async def async_race():
+    answers = [asyncio.ensure_future(Prompt(text, int).submit()) for text in "abc"]
+    done, _ = await asyncio.wait(answers, return_when=asyncio.FIRST_COMPLETED)
+    return done.pop().result()
+
+
 HOLDINGS = {
     "working": lambda: Path("draft").touch(),
     "temporary": tempfile.mkdtemp,
