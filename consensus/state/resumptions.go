@@ -11,6 +11,11 @@ type Resumption struct {
 	TimeoutAt int64 `codec:"t,omitempty"`
 }
 
+// IsReleased reports whether the workflow is in a wait without its process. Its run counts as running.
+func (e *Execution) IsReleased() bool {
+	return e.Resumption != nil && e.Result == nil && e.Wait != WaitNone
+}
+
 // ResumptionTimer returns when a released workflow must be woken or timed out, or 0 for never.
 func (e *Execution) ResumptionTimer() int64 {
 	r := e.Resumption

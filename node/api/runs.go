@@ -39,7 +39,7 @@ type Archive interface {
 // runStatus returns the status of a run, given the latest attempt of its root step.
 func runStatus(root *state.Execution) string {
 	switch {
-	case root == nil || root.Result == nil && root.Session == "":
+	case root == nil || root.Result == nil && root.Session == "" && !root.IsReleased():
 		return statusQueued
 	case root.Result == nil:
 		return statusRunning

@@ -119,7 +119,7 @@ func phaseOf(last *state.Execution, waiting bool) Phase {
 		return Ended
 	case waiting:
 		return Question
-	case last != nil && last.Session != "":
+	case last != nil && (last.Session != "" || last.IsReleased()):
 		return Running
 	}
 	return Pending

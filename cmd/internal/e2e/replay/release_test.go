@@ -50,6 +50,7 @@ func TestReleaseWaiting(t *testing.T) {
 	for _, run := range append(asking, calling...) {
 		awaitRelease(n, run)
 	}
+	n.ExpectCLI(calling[0]+` .* running`, "runs", "list", "--status", "running")
 	n.Mesh.WriteProject("gates", map[string]string{"open": ""})
 	for _, run := range calling {
 		n.ExpectResult(run, "true")
