@@ -21,8 +21,9 @@ func (e *execution) Suspend(req pyexec.SuspendRequest, reply func(error)) {
 		}
 		if w := req.Release; w != nil {
 			r.Release = &core.Release{WakeAfter: int64(w.WakeAfter)}
-			for _, h := range w.Handles {
-				r.Handles = append(r.Handles, state.Reference{Kind: h.Type, ID: h.ID})
+			r.Handles = make([]state.Reference, len(w.Handles))
+			for i, h := range w.Handles {
+				r.Handles[i] = state.Reference{Kind: h.Type, ID: h.ID}
 			}
 		}
 		if w := req.Stream; w != nil {
