@@ -43,6 +43,11 @@ func (r *SaveCheckpoints) Decide(d *core.Decision) (core.Response, error) {
 			d.Put(&state.Checkpoint{Run: e.Run, Step: e.Step, Workspace: e.Workspace, Name: c.Name, Value: c.Value})
 		}
 	}
+	var changed []string
+	values := map[string]*state.Value{}
+	for c := range d.Checkpoints(step, e.Workspace) {
+		values[c.Name] = c.Value
+	}
 	for _, w := range r.Writes {
 		if w.Name == "" || len(w.Name) > MaxCheckpointNameBytes {
 			return core.Response{}, core.Refuse(core.CodeBadRequest, "the checkpoint name is %d bytes long: it must be 1 to %d bytes", len(w.Name), MaxCheckpointNameBytes)
@@ -55,14 +60,14 @@ func (r *SaveCheckpoints) Decide(d *core.Decision) (core.Response, error) {
 			}
 			c.Value = &value
 		}
+		if e.Losses > 0 && !core.SameValue(values[w.Name], c.Value) {
+			changed = append(changed, w.Name)
+		}
+		values[w.Name] = c.Value
 		d.Put(c)
 	}
-	d.NoteItemProgress(e)
-	n := 0
-	for range d.Checkpoints(step, e.Workspace) {
-		n++
-	}
-	if n > MaxCheckpoints {
+	d.NoteCheckpoints(e, changed)
+	if len(values) > MaxCheckpoints {
 		return core.Response{}, core.Refuse(core.CodeTooLarge, "step %s has more than %d checkpoints: store several values in one checkpoint", step, MaxCheckpoints)
 	}
 	return core.Response{}, nil

@@ -52,6 +52,7 @@ type Decision struct {
 	formats   *state.FormatIndex
 	soft      *Soft
 	Hooks     *Hooks
+	newLeader bool // as in Input
 	// NotificationBytes is the size of the notifications that the decision has created.
 	NotificationBytes int
 }

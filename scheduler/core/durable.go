@@ -3,6 +3,8 @@ package core
 import (
 	"cmp"
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
@@ -10,6 +12,10 @@ import (
 // MaxLosses is the number of consecutive attempts of a durable step that may be lost without any of
 // them completing a step.
 const MaxLosses = 3
+
+// MaxExcusedLosses is the number of consecutive lost nodes after which every loss counts. A function
+// can crash its machine in another thread, or after a wait has timed out.
+const MaxExcusedLosses = 30
 
 // willRestart reports whether another attempt follows if the execution is lost with its node or its
 // process. The length of its lease also depends on this.
@@ -38,7 +44,7 @@ func (d *Decision) resume(e *state.Execution, result *state.Result) (next *state
 		return nil, 0
 	}
 	losses := 0
-	if !d.progressed(e) {
+	if !d.progressed(e) && !d.isExcused(e, result) {
 		losses = e.Losses + 1
 	}
 	if losses >= MaxLosses {
@@ -53,6 +59,46 @@ func (d *Decision) resume(e *state.Execution, result *state.Result) (next *state
 	next.DeferKey = "" // already started, so a newer call does not supersede it
 	result.Retry = next.Attempt
 	return next, 0
+}
+
+// isExcused reports whether e is unlikely to have caused the loss of its node: it was waiting, or its
+// agent has survived, and killed it because the mesh had no leader.
+func (d *Decision) isExcused(e *state.Execution, result *state.Result) bool {
+	if result.Type != state.ResultAbandoned {
+		return false
+	}
+	hadNoLeader := d.newLeader && e.Lease != state.LeaseEnded
+	if calls, questions := PendingWaits(&d.View, e); len(calls)+len(questions) == 0 && !hadNoLeader {
+		return false
+	}
+	for range MaxExcusedLosses {
+		if e = PredecessorOf(&d.View, e); e == nil || !e.Result.Lost() || d.progressed(e) {
+			return true
+		}
+	}
+	return false
+}
+
+// NoteCheckpoints resets the losses of an execution that has written checkpoints, if that is progress.
+// changed has the names of those with new values. A batch counts the losses of each item itself.
+func (d *Decision) NoteCheckpoints(e *state.Execution, changed []string) {
+	// The package's own checkpoints, except for positions in streams, may change in every attempt.
+	isProgress := func(name string) bool { return !strings.HasPrefix(name, "_") || strings.HasPrefix(name, "_cursor/") }
+	if e.Losses > 0 && (slices.ContainsFunc(changed, isProgress) || hasItemProgress(&d.View, e)) {
+		progressed := *d.Execution(e.ID())
+		progressed.Losses = 0
+		d.Put(&progressed)
+	}
+}
+
+// appendToFailure adds text to the error or the reason of a result.
+func appendToFailure(r *state.Result, text string) {
+	if r.Error == nil {
+		r.Reason += text
+		return
+	}
+	r.Error = new(*r.Error)
+	r.Error.Message += text
 }
 
 func lossReason(r *state.Result) string {

@@ -42,16 +42,6 @@ func hasItemProgress(v *state.View, e *state.Execution) bool {
 		slices.ContainsFunc(Checkpoints(v, e), func(c CheckpointWrite) bool { return c.Name == ItemProgressCheckpoint })
 }
 
-// NoteItemProgress resets the losses of a batch that has written a checkpoint. From then on, the
-// batch counts the losses of each item itself.
-func (d *Decision) NoteItemProgress(e *state.Execution) {
-	if e.Losses > 0 && hasItemProgress(&d.View, e) {
-		progressed := *d.Execution(e.ID())
-		progressed.Losses = 0
-		d.Put(&progressed)
-	}
-}
-
 // settleItemProgress handles the recorded items of a batch that ends without another attempt. A
 // value contains them, so they are deleted. An error is marked as not retryable, because the caller
 // would otherwise retry every item.

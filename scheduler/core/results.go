@@ -111,19 +111,12 @@ func (d *Decision) finishWithDelay(e *state.Execution, result *state.Result, req
 		d.finishCleanup(e, result)
 		return
 	}
-	reportedType := result.Type
+	reportedType, lost := result.Type, result.Lost()
 	if result.Type == state.ResultAbandoned && result.Reason != "" && d.lacksLossPolicy(e) {
 		result.Reason += "; with retries=, or durable=True on the workflow, it would have been retried"
 	}
 	if result.Lost() && d.Step(e.ID().StepID()).Durable && e.Step == 1 && HasOpenedStream(&d.View, e) {
-		const hint = "; the workflow is not resumed, because it has opened a stream. Open streams in tasks"
-		if result.Error == nil {
-			result.Reason += hint
-		} else {
-			annotatedErr := *result.Error
-			annotatedErr.Message += hint
-			result.Error = &annotatedErr
-		}
+		appendToFailure(result, "; the workflow is not resumed, because it has opened a stream. Open streams in tasks")
 	}
 	next, delay := d.createNextAttempt(e, result)
 	if requested != nil && result.Type == state.ResultError {
@@ -134,6 +127,9 @@ func (d *Decision) finishWithDelay(e *state.Execution, result *state.Result, req
 	}
 	if next == nil {
 		d.settleItemProgress(e, result)
+		if lost && cleansUp(e) {
+			appendToFailure(result, "; its clean-up has not run")
+		}
 	}
 	d.CloseEventWaits(e, next)
 	d.End(e, result, next, delay)

@@ -61,7 +61,8 @@ type MemoryUsage struct {
 }
 
 // RootsPerSlot is the maximum number of live root executions per slot of an agent, including
-// blocked ones. Descendants are never limited, so that an awaited execution can always run.
+// blocked ones, unless placement/admission.go exempts them. Descendants are never limited, so that
+// an awaited execution can always run.
 const RootsPerSlot = 16
 
 // ProcessesExited reports whether no process of an assigned execution can still be alive.

@@ -245,7 +245,7 @@ func TestLossesInAnAdvancingQueueDoNotFailARun(t *testing.T) {
 	loseAttempt := func() {
 		r.wantResponse(r.read(e, "a"), "wait")
 		r.Now++
-		r.OK(rig.Failed("S1", e, state.ResultAbandoned))
+		r.OK(rig.ProcessDied("S1", e))
 		e = r.Store.View().LatestAttempt(r.Execution(e).ID().StepID()).ID().String()
 	}
 	for _, holder := range earlierRuns[:2*core.MaxLosses] {

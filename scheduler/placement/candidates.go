@@ -19,6 +19,7 @@ func rendezvousHash(e *state.Execution, session string) uint64 {
 
 // candidate is an agent that may take work.
 type candidate struct {
+	view    *state.View
 	session *state.Session
 	soft    core.SoftSession
 	needs   map[state.Class]state.Amounts // by target; nil if none needs resources
@@ -29,6 +30,7 @@ type candidate struct {
 	// roots. started has the shared processes that this batch has added.
 	slotAwaited, rootAwaited bool
 	started                  map[core.Sharing]bool
+	waiting                  *waitingRoots // nil until needed
 }
 
 func (c *candidate) free() bool { return c.soft.Running < c.session.Slots }
@@ -37,13 +39,6 @@ func (c *candidate) isDraining() bool { return c.session.State == state.SessionD
 
 func (c *candidate) canTake(e *state.Execution, sharing core.Sharing) bool {
 	return (c.free() || c.canJoin(sharing)) && !c.atRootLimit(e, sharing)
-}
-
-// atRootLimit reports whether the agent has too many roots to take e. A root that keeps limits is
-// exempt, because the others may be waiting for them.
-func (c *candidate) atRootLimit(e *state.Execution, sharing core.Sharing) bool {
-	return e.Tier == state.TierRoot && len(e.KeptLimits) == 0 && c.soft.Roots >= core.RootsPerSlot*c.session.Slots &&
-		(sharing.Calls == 0 || c.soft.Shared[sharing].Roots%sharing.Calls == 0 || c.rootAwaited && !c.started[sharing])
 }
 
 // serves reports whether the agent can run a class, regardless of tags.

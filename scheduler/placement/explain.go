@@ -21,6 +21,7 @@ type QueueExplainer struct {
 	orders         map[state.ExecutionID]string // by the head of a lane
 	deadlines      *core.Deadlines
 	pools          Launcher
+	rootLimits     map[state.Class]*RootLimit
 }
 
 // Launcher describes the workers that could be started for an execution.
@@ -40,7 +41,8 @@ type contentionKey struct {
 // NewQueueExplainer returns a QueueExplainer for the state v.
 func NewQueueExplainer(v *state.View, pools Launcher) *QueueExplainer {
 	return &QueueExplainer{view: v, classes: map[state.Class]string{}, startEstimates: map[core.LimitKey]string{}, contended: map[contentionKey]string{},
-		queues: map[string]*rankedQueue{}, orders: map[state.ExecutionID]string{}, deadlines: core.NewDeadlines(v, v.Time()), pools: pools}
+		queues: map[string]*rankedQueue{}, orders: map[state.ExecutionID]string{}, deadlines: core.NewDeadlines(v, v.Time()), pools: pools,
+		rootLimits: map[state.Class]*RootLimit{}}
 }
 
 // Queued returns the reason why a queued execution cannot start, even with free slots, or "" if it

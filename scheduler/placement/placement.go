@@ -168,7 +168,7 @@ func NewPlacer(v *state.View, soft core.Soft, now int64) *placer {
 	sentNeeds := map[string]state.Amounts{}
 	for _, id := range slices.Sorted(maps.Keys(soft.Sessions)) {
 		if s := v.Session(id); s != nil && s.State != state.SessionLost {
-			c := &candidate{session: s, soft: soft.Sessions[id], needs: core.ResourceNeeds(s), sentNeeds: sentNeeds, shared: core.SharedTargetsOf(s)}
+			c := &candidate{view: v, session: s, soft: soft.Sessions[id], needs: core.ResourceNeeds(s), sentNeeds: sentNeeds, shared: core.SharedTargetsOf(s)}
 			c.soft.Shared = maps.Clone(c.soft.Shared)
 			p.candidates[s.Workspace] = append(p.candidates[s.Workspace], c)
 			if c.hasRoom() {

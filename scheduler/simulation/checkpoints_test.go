@@ -45,9 +45,13 @@ func (o *oracle) recordCheckpoints(r *calls.SaveCheckpoints, reply core.Reply) e
 		o.checkpoints[key] = map[string]string{}
 	}
 	for _, w := range r.Writes {
+		old := o.checkpoints[key][w.Name]
 		o.checkpoints[key][w.Name] = ""
 		if w.Value != nil {
 			o.checkpoints[key][w.Name] = string(w.Value.Data)
+		}
+		if o.checkpoints[key][w.Name] != old {
+			e.losses = 0
 		}
 	}
 	return nil

@@ -45,7 +45,7 @@ func (o *oracle) recordLoss(e *oracleExec, r *state.Result, now int64) bool {
 	if !e.durable || !o.live(e.workspace) || !crashed && !reportedTooManyLosses && r.Type != state.ResultAbandoned {
 		return false
 	}
-	if e.losses++; o.madeProgress(e) {
+	if e.losses++; o.madeProgress(e) || !crashed && o.isWaiting(e) {
 		e.losses = 0
 	}
 	if e.losses == 3 {
@@ -65,6 +65,23 @@ func (o *oracle) recordLoss(e *oracleExec, r *state.Result, now int64) bool {
 	e.resumed, next.deferKey, next.replays = true, "", e
 	o.collapse(next)
 	return true
+}
+
+// isWaiting reports whether an execution waits for an answer, or for the lock of a variable.
+func (o *oracle) isWaiting(e *oracleExec) bool {
+	for _, in := range o.inputs {
+		if in.response == "" && in.awaitedBy[e.id] {
+			return true
+		}
+	}
+	for key, queue := range o.variables.queues {
+		for i, use := range queue {
+			if i > 0 && step(use.exec.id) == step(e.id) && key.workspace == e.workspace {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // madeProgress reports whether a step that the execution called or reused produced a value during

@@ -167,7 +167,9 @@ func (ex *Explainer) Cause(e *state.Execution, now int64) Cause {
 			c.Kind = CauseSlot
 			reason, c.Holders, c.Ahead = ex.SlotWaitReason(e)
 			reason += placement.NonVoterSuffix(ex.view, e, now)
-			if len(c.Holders) > 0 {
+			if limit := ex.RootLimit(e); limit != nil {
+				reason, c.Holders = limit.Reason, nil
+			} else if len(c.Holders) > 0 {
 				c.Advice = ex.SlotAdvice(e)
 			}
 		}

@@ -11,13 +11,15 @@ const (
 	// StuckAfter is how long, in milliseconds, an execution waits before it counts as stuck. A
 	// restart or a deployment takes less time.
 	StuckAfter = 10 * 60 * 1000
+	// fullAfter applies instead if waiting workflows fill the nodes, and none has started for as long.
+	fullAfter = 60 * 1000
 	// maxStuckClasses is the maximum number of classes examined for each target.
 	maxStuckClasses = 50
 )
 
 // Stuck returns the causes that have blocked queued executions for a long time and will do so until
-// a user intervenes: no node can run them, a limit is 0, or they are deadlocked. A backlog, a
-// question and a paused workspace do not count.
+// a user intervenes: no node can run them, a limit is 0, waiting workflows fill the nodes, or they
+// are deadlocked. A backlog, a question and a paused workspace do not count.
 func (ex *Explainer) Stuck(now int64, visible func(workspace string) bool) (causes []Cause) {
 	var target state.Class
 	examined, reasons := 0, map[string][]string{} // by workspace
@@ -43,6 +45,12 @@ func (ex *Explainer) Stuck(now int64, visible func(workspace string) bool) (caus
 
 func (ex *Explainer) stuckCause(c state.Class, now int64) (cause Cause, stuck bool) {
 	for e := range ex.view.Owners(c) {
+		if now-core.WaitingSince(e) < fullAfter {
+			continue
+		}
+		if l := ex.RootLimit(e); l != nil && l.FullSince > 0 && now-l.FullSince >= fullAfter && ex.Queued(e) == "" {
+			return ex.Cause(e, now), true
+		}
 		if now-core.WaitingSince(e) < StuckAfter {
 			continue
 		}
