@@ -100,5 +100,5 @@ func (e *execution) describeDifference(recorded, actual state.Value) (text strin
 	if len(paths) > 0 {
 		text += ". Other differences include " + strings.Join(paths, ", ")
 	}
-	return text
+	return e.mask.Load().Text(text)
 }

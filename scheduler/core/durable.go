@@ -13,8 +13,8 @@ import (
 // them completing a step.
 const MaxLosses = 3
 
-// MaxExcusedLosses is the number of consecutive lost nodes after which every loss counts. A function
-// can crash its machine in another thread, or after a wait has timed out.
+// MaxExcusedLosses is the number of consecutive losses after which every loss counts. A function can
+// crash its machine in another thread, after a wait has timed out, or after saving a timestamp.
 const MaxExcusedLosses = 30
 
 // willRestart reports whether another attempt follows if the execution is lost with its node or its
@@ -71,20 +71,29 @@ func (d *Decision) isExcused(e *state.Execution, result *state.Result) bool {
 	if calls, questions := PendingWaits(&d.View, e); len(calls)+len(questions) == 0 && !hadNoLeader {
 		return false
 	}
+	return !d.followsManyLosses(e, func(*state.Execution) bool { return true })
+}
+
+// followsManyLosses reports whether the MaxExcusedLosses attempts before e satisfy a condition, and
+// were lost without completing a step.
+func (d *Decision) followsManyLosses(e *state.Execution, counts func(*state.Execution) bool) bool {
 	for range MaxExcusedLosses {
-		if e = PredecessorOf(&d.View, e); e == nil || !e.Result.Lost() || d.progressed(e) {
-			return true
+		if e = PredecessorOf(&d.View, e); e == nil || !e.Result.Lost() || !counts(e) || d.progressed(e) {
+			return false
 		}
 	}
-	return false
+	return true
 }
+
+// hasCrashed reports whether a lost execution's process or node has failed, instead of being stopped.
+func hasCrashed(e *state.Execution) bool { return e.Result.Error != nil || e.NodeLoss != nil }
 
 // NoteCheckpoints resets the losses of an execution that has written checkpoints, if that is progress.
 // changed has the names of those with new values. A batch counts the losses of each item itself.
 func (d *Decision) NoteCheckpoints(e *state.Execution, changed []string) {
 	// The package's own checkpoints, except for positions in streams, may change in every attempt.
 	isProgress := func(name string) bool { return !strings.HasPrefix(name, "_") || strings.HasPrefix(name, "_cursor/") }
-	if e.Losses > 0 && (slices.ContainsFunc(changed, isProgress) || hasItemProgress(&d.View, e)) {
+	if e.Losses > 0 && (slices.ContainsFunc(changed, isProgress) && !d.followsManyLosses(e, hasCrashed) || hasItemProgress(&d.View, e)) {
 		progressed := *d.Execution(e.ID())
 		progressed.Losses = 0
 		d.Put(&progressed)

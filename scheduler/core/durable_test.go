@@ -47,6 +47,8 @@ func TestOnlyACrashLoopEndsARun(t *testing.T) {
 		"killing the leader":       {elect, loseNode, core.MaxLosses},
 		"time limits":              {work, fence, core.MaxLosses},
 		"changing a checkpoint":    {save("epoch", 1), fence, never},
+		"crashing after a change":  {save("time", 1), crash, excused - 1},
+		"killing after a change":   {save("time", 1), loseNode, excused - 1},
 		"repeating a checkpoint":   {save("epoch", 0), fence, core.MaxLosses},
 		"counting Celery's starts": {save(core.CeleryStartedCheckpoint, 1), crash, core.MaxLosses},
 	} {

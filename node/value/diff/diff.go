@@ -14,6 +14,10 @@ import (
 // maxFields is the number of differences to report, and maxDepth the nesting to search.
 const maxFields, maxDepth = 4, 100
 
+// A comparison ends when it has read workBudget bytes, counting memberCost for each member. A small
+// pickle can refer to one large object many times.
+const workBudget, memberCost = 256 << 20, 64
+
 // Field is a place in which two values differ.
 type Field struct {
 	// Path is in Python's syntax, such as `[0].parts["time"]`, or "" for the whole value.
@@ -35,6 +39,7 @@ func Fields(before, now state.Value, blobPath func(key string) (string, error)) 
 
 type comparison struct {
 	fields []Field
+	work   int
 	seen   map[[2]*node]bool // pickles may have cycles
 }
 
@@ -55,7 +60,7 @@ func (p position) child(step string) position {
 }
 
 func (c *comparison) compare(x, y *node, at position) {
-	if x == nil || y == nil || len(c.fields) == maxFields || at.depth > maxDepth || len(c.seen) > maxNodes || x.blob != "" && x.blob == y.blob {
+	if x == nil || y == nil || len(c.fields) == maxFields || at.depth > maxDepth || len(c.seen) > maxNodes || c.work > workBudget || x.blob != "" && x.blob == y.blob {
 		return
 	}
 	a, b := x.resolve(), y.resolve()
@@ -64,6 +69,9 @@ func (c *comparison) compare(x, y *node, at position) {
 	}
 	if (a.source == nil) != (b.source == nil) && (a.kind == kindObject || b.kind == kindObject) {
 		return // an object's JSON and its pickle have different structures
+	}
+	if c.work += cost(a) + cost(b); c.work > workBudget {
+		return
 	}
 	if a.kind != b.kind || a.text != b.text {
 		c.add(at, x, y)
@@ -90,6 +98,14 @@ func (c *comparison) compare(x, y *node, at position) {
 			c.addMissing(at, m, nil, m.value)
 		}
 	}
+}
+
+func cost(n *node) int {
+	total := len(n.text)
+	for _, m := range n.members {
+		total += memberCost + len(m.id)
+	}
+	return total
 }
 
 // addMissing reports a member that only one of the values has.

@@ -83,6 +83,7 @@ func TestPickles(t *testing.T) {
 		{`cycle(n)`, `[1]`},
 		{`[0] * n`, `[1] missing …`},
 		{`[*map(Plain, range(5000)), Plain(-n)]`, `[5000].x`},
+		{`["x" * 4_000_000] * 100_000 + [n]`, ``},
 		{`[n] * 300_000`, ``},
 	}
 	dir := t.TempDir()

@@ -59,7 +59,7 @@ func (n *node) visible() state.Value {
 
 // identity matches dict keys and set elements: scalars by their content, and others by position.
 func (n *node) identity(index int) string {
-	if n.kind > kindString || n.load != nil {
+	if n.kind > kindString || n.load != nil || len(n.text) > 256 { // each use of a key copies it
 		return fmt.Sprint("\x00at", index)
 	}
 	if n.kind == kindScalar {

@@ -113,7 +113,8 @@ func (p *pickleParser) step(opcode byte) {
 		state := p.pop()
 		p.setState(p.top(), state)
 	case 'Q': // BINPERSID
-		if index, err := strconv.Atoi(p.top().text); err == nil {
+		text := p.top().text
+		if index, err := strconv.Atoi(text[:min(len(text), 20)]); err == nil {
 			p.pop()
 			p.push(p.reference(index))
 		}

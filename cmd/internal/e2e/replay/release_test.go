@@ -96,7 +96,7 @@ func TestReleaseWaitingKeepsProcess(t *testing.T) {
 	t.Parallel()
 	n := startReleasingNode(t)
 	runs := map[string]string{"other threads": e2e.SubmitNoWait(n, "waiting/works_in_thread")}
-	for what := range strings.FieldsSeq("working temporary threads subprocess connection same_node stream") {
+	for what := range strings.FieldsSeq("file working temporary threads subprocess connection same_node stream") {
 		runs[what] = e2e.SubmitNoWait(n, "waiting/holds", what)
 	}
 	for what, run := range runs {

@@ -88,15 +88,20 @@ class ProcessState:
 
 
 def _descriptors() -> dict[int, str]:
-    """Returns what the writable file descriptors refer to."""
+    """Returns what the writable or locked file descriptors refer to."""
     found = {}
     for fd in os.listdir("/proc/self/fd"):
         try:
-            if os.lstat(path := f"/proc/self/fd/{fd}").st_mode & stat.S_IWUSR:
+            if os.lstat(path := f"/proc/self/fd/{fd}").st_mode & stat.S_IWUSR or _is_locked(fd):
                 found[int(fd)] = os.readlink(path)
         except OSError:  # such as the descriptor of the listing
             pass
     return found
+
+
+def _is_locked(fd: str) -> bool:
+    with open(f"/proc/self/fdinfo/{fd}", "rb") as info:
+        return b"\nlock:" in info.read()
 
 
 def _non_daemons() -> set[int]:

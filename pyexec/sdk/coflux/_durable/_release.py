@@ -34,6 +34,8 @@ _CPU_FACTOR = 10
 _SECONDS_PER_REPLAYED_CALL = 0.01
 # How many handles a suspended execution can wait for (scheduler/core/suspend.go).
 _MAX_HANDLES = 1000
+# Finding the earliest result takes a request per handle, so large selects do it only once.
+_SMALL_SELECT = 32
 _INFO = 2
 
 _NEVER = float("inf")
@@ -76,9 +78,11 @@ class Releaser:
         return context.finish(number)
 
     def earliest(self, keys: list[Key], selected: tuple[int, Outcome]) -> tuple[int, Outcome]:
-        """Corrects the first new select after a release: a process would have seen who came first."""
+        """Corrects a new select after a release: a process would have seen who came first."""
         is_first, self._has_selected = not self._has_selected, True
-        if not is_first or not 0 < self._context.job.released_at <= selected[1].get("at", 0):
+        if not is_first and len(keys) > _SMALL_SELECT:
+            return selected
+        if not 0 < self._context.job.released_at <= selected[1].get("at", 0):
             return selected
         start = selected[0] + 1
         while keys[start:] and (other := self._context.plain_select(keys[start:], 0, False)):

@@ -1,6 +1,7 @@
 """Workflows of a project with release-waiting. Most report whether they were released."""
 
 import asyncio
+import fcntl
 import os
 import socket
 import subprocess
@@ -107,7 +108,9 @@ def times_out():
 
 @workflow(strict=True)
 def race():
-    return coflux.select([Prompt(text, int).submit() for text in "abc"])[0].result()
+    first, rest = coflux.select([Prompt(text, int).submit() for text in "abc"])
+    assert coflux.select(rest)[0].result() == 3
+    return first.result()
 
 
 @workflow(strict=True)
@@ -118,6 +121,7 @@ async def async_race():
 
 
 HOLDINGS = {
+    "file": lambda: fcntl.flock(os.open(__file__, os.O_RDONLY), fcntl.LOCK_SH),
     "working": lambda: Path("draft").touch(),
     "temporary": tempfile.mkdtemp,
     "threads": lambda: threading.Thread(target=threading.Event().wait, daemon=True).start(),
