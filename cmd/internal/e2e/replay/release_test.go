@@ -51,6 +51,7 @@ func TestReleaseWaiting(t *testing.T) {
 		awaitRelease(n, run)
 	}
 	n.ExpectCLI(calling[0]+` .* running`, "runs", "list", "--status", "running")
+	n.AwaitMention("finally blocks run only with cleanup=", "logs", calling[0])
 	n.Mesh.WriteProject("gates", map[string]string{"open": ""})
 	for _, run := range calling {
 		n.ExpectResult(run, "true")

@@ -37,6 +37,10 @@ _MAX_HANDLES = 1000
 # Finding the earliest result takes a request per handle, so large selects do it only once.
 _SMALL_SELECT = 32
 _INFO = 2
+_NOTICE = (
+    "The workflow releases its process (release-waiting), and will be replayed from its start."
+)
+_NO_CLEANUP = " If it is cancelled or times out before then, finally blocks run only with cleanup=."
 
 _NEVER = float("inf")
 
@@ -157,6 +161,9 @@ class Releaser:
             "handles": [{"type": kind, "id": name} for kind, name in keys],
             "wake_after": 0 if remaining == _NEVER else int(min(remaining, 1e10) * 1000) + 1,
         }
+        if not self._context.job.releases and _NOTICE not in self._logged:
+            self._logged.add(_NOTICE)
+            self._context.log(_INFO, _NOTICE + ("" if self._target.cleanup_ms else _NO_CLEANUP), {})
         try:
             self._context.suspend(None, None, replays=True, release=release)
         except RuntimeError as exc:
