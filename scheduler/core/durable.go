@@ -48,8 +48,12 @@ func (d *Decision) resume(e *state.Execution, result *state.Result) (next *state
 		losses = e.Losses + 1
 	}
 	if losses >= MaxLosses {
+		count := fmt.Sprint(losses)
+		if d.followsManyLosses(e, anyLoss) {
+			count = fmt.Sprint("more than ", MaxExcusedLosses)
+		}
 		*result = state.Result{Type: state.ResultError, Error: &state.Error{Type: "internal",
-			Message: fmt.Sprintf("lost %d times in a row without completing another step; last reason: %s", losses, lossReason(result))}}
+			Message: fmt.Sprintf("lost %s times in a row without completing another step; last reason: %s", count, lossReason(result))}}
 		return nil, 0
 	}
 	next = d.NewAttempt(step, e.Workspace, d.LatestAttempt(step.ID()).Attempt+1, e.Tier)
@@ -71,7 +75,7 @@ func (d *Decision) isExcused(e *state.Execution, result *state.Result) bool {
 	if calls, questions := PendingWaits(&d.View, e); len(calls)+len(questions) == 0 && !hadNoLeader {
 		return false
 	}
-	return !d.followsManyLosses(e, func(*state.Execution) bool { return true })
+	return !d.followsManyLosses(e, anyLoss)
 }
 
 // followsManyLosses reports whether the MaxExcusedLosses attempts before e satisfy a condition, and
@@ -84,6 +88,8 @@ func (d *Decision) followsManyLosses(e *state.Execution, counts func(*state.Exec
 	}
 	return true
 }
+
+func anyLoss(*state.Execution) bool { return true }
 
 // hasCrashed reports whether a lost execution's process or node has failed, instead of being stopped.
 func hasCrashed(e *state.Execution) bool { return e.Result.Error != nil || e.NodeLoss != nil }

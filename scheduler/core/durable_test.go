@@ -67,6 +67,9 @@ func TestOnlyACrashLoopEndsARun(t *testing.T) {
 			if e.Attempt != tt.attempts {
 				t.Fatalf("ended with attempt %d, want %d", e.Attempt, tt.attempts)
 			}
+			if e.Result != nil && strings.Contains(e.Result.Error.Message, "more than 30") != (e.Attempt > core.MaxExcusedLosses) {
+				t.Errorf("wrong count: %s", e.Result.Error.Message)
+			}
 			if e.Result != nil && !strings.Contains(e.Result.Error.Message, "clean-up has not run") {
 				t.Errorf("error: %s", e.Result.Error.Message)
 			}

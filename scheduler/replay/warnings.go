@@ -40,6 +40,9 @@ func (a *Attempt) omittedDecision(returned bool) *Conflict {
 	if decided := a.contradicted(true); decided != nil && (returned || a.mayHaveDiverged) {
 		return &Conflict{Kind: OmitsDecision, EarlierOperation: decided}
 	}
+	if asked := a.operations.firstMissing(calls.OperationAsk); asked != nil && returned && a.operations.replacement == nil && len(a.ahead) == 0 {
+		return &Conflict{Kind: OmitsDecision, EarlierOperation: asked}
+	}
 	return nil
 }
 

@@ -104,6 +104,9 @@ func TestReleaseWaitingKeepsProcess(t *testing.T) {
 		n.AwaitOutput("keeps its process, because .*"+what, "logs", run)
 		n.ExpectCLI(``, "inputs", "respond", n.AwaitPrompt(run), "true")
 		n.ExpectResult(run, "false")
+		if logs := n.CLI("logs", run).Stdout; strings.Contains(logs, "Another execution") {
+			t.Errorf("%s: %s", what, logs)
+		}
 	}
 
 	run := e2e.SubmitNoWait(n, "waiting/diverges")
@@ -112,4 +115,13 @@ func TestReleaseWaitingKeepsProcess(t *testing.T) {
 	n.AwaitMention("another replay could repeat them", "logs", run)
 	n.ExpectCLI(``, "inputs", "respond", n.AwaitPrompt(run), "true")
 	n.ExpectResult(run, "2")
+}
+
+func TestReleaseWaitingWarnsAboutSkippedQuestion(t *testing.T) {
+	t.Parallel()
+	n := startReleasingNode(t)
+	run := e2e.SubmitNoWait(n, "waiting/skips")
+	awaitRelease(n, run)
+	n.ExpectCLI(``, "inputs", "respond", n.AwaitPrompt(run), "false")
+	n.AwaitMention("has not replayed the outcome", "runs", "inspect", run)
 }

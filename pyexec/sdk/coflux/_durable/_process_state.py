@@ -83,7 +83,8 @@ class ProcessState:
 
             for fd in _asyncio_internals.own_sockets(sys.modules["asyncio"].get_running_loop()):
                 opened.pop(fd, None)
-        ignored = ("anon_inode:", "/dev/null", os.path.realpath(self._context.directory) + "/")
+        parent, values = os.path.split(self._context.directory)  # a missing path would be reported
+        ignored = ("anon_inode:", "/dev/null", os.path.join(os.path.realpath(parent), values, ""))
         return not all(name.startswith(ignored) for name in opened.values())
 
 

@@ -153,3 +153,8 @@ def diverges():
     approve()
     Prompt("Again?", bool)()
     return coflux.current().attempt
+
+
+@workflow(strict=True)
+def skips():
+    return was_released() or approve()
