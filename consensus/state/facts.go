@@ -33,6 +33,8 @@ const (
 	ErrorCancelled ErrorKind = "cancelled"
 	// ErrorEffectUnknown is coflux.EffectUnknown.
 	ErrorEffectUnknown ErrorKind = "unknown"
+	// ErrorEffectRefused is coflux.EffectRefused.
+	ErrorEffectRefused ErrorKind = "refused"
 	// ErrorOther is any other exception.
 	ErrorOther ErrorKind = "other"
 )

@@ -12,6 +12,8 @@ const (
 	ReasonOther ReasonCode = iota
 	// ReasonEffectUnknown means that the function has raised coflux.EffectUnknown.
 	ReasonEffectUnknown
+	// ReasonEffectRefused means that the function has raised coflux.EffectRefused.
+	ReasonEffectRefused
 	// ReasonChangedCode means that a replay was stopped because a new call may repeat or contradict
 	// something recorded, whatever has changed.
 	ReasonChangedCode
@@ -34,6 +36,8 @@ func (c ReasonCode) Text() string {
 	switch c {
 	case ReasonEffectUnknown:
 		return "its effect is unknown"
+	case ReasonEffectRefused:
+		return "its effect was refused"
 	case ReasonChangedCode:
 		return "the code has changed"
 	case ReasonNotStarted:

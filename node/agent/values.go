@@ -315,8 +315,11 @@ func resultToState(r pyexec.Result) state.Result {
 		out.Frames = append(out.Frames, state.Frame(f))
 	}
 	result := state.Result{Type: state.ResultError, Error: truncateError(out)}
-	if state.ErrorKind(r.Error.Kind) == state.ErrorEffectUnknown {
+	switch state.ErrorKind(r.Error.Kind) {
+	case state.ErrorEffectUnknown:
 		result.Reason = state.ReasonEffectUnknown.Text()
+	case state.ErrorEffectRefused:
+		result.Reason = state.ReasonEffectRefused.Text()
 	}
 	return result
 }
