@@ -160,7 +160,7 @@ func explainRepetition(earlier calls.ChangedCall, target string) string {
 	case earlier.Gone:
 		return fmt.Sprintf("%s no longer exists, so any new call before it could be its replacement.\n", earlier.Target)
 	}
-	return fmt.Sprintf("%s or one of its calls has restart=False, so any new call before it could be its replacement.\n", earlier.Target)
+	return fmt.Sprintf("%s or one of its calls has restart=False or once=, so any new call before it could be its replacement.\n", earlier.Target)
 }
 
 func compareWithDecision(decided *calls.Operation, now string) string {

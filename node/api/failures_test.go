@@ -152,9 +152,9 @@ func TestRetrySkipsRunsThatMayRepeatEffects(t *testing.T) {
 	crashed := state.Result{Type: state.ResultError, Error: &state.Error{Type: "internal", Message: "killed", Crashed: true}}
 	failed := raised("OSError", "", 1)
 	for name, c := range map[string]struct {
-		durable, once, workflow, changed bool
-		call, root                       state.Result
-		want                             string // the result without RepeatSteps, and then with it
+		durable, once, claims, workflow, changed bool
+		call, root                               state.Result
+		want                                     string // the result without RepeatSteps, and then with it
 	}{
 		"failed step":             {call: failed, root: failed, want: "1 0"},
 		"successful step":         {call: returned, root: failed, want: "0repeats_steps 1"},
@@ -162,6 +162,7 @@ func TestRetrySkipsRunsThatMayRepeatEffects(t *testing.T) {
 		"durable on new code":     {durable: true, changed: true, call: returned, root: failed, want: "0repeats_steps 1"},
 		"lost process":            {call: failed, root: crashed, want: "0repeats_steps 1"},
 		"restart=False raised":    {durable: true, once: true, call: failed, root: failed, want: "0repeats_steps 1"},
+		"once= raised":            {durable: true, claims: true, call: failed, root: failed, want: "0repeats_steps 1"},
 		"restart=False was lost":  {durable: true, once: true, call: crashed, root: failed, want: "0unknown_outcome 0unknown_outcome"},
 		"child of a failed run":   {durable: true, workflow: true, call: failed, root: failed, want: "1caller_running 0caller_running"},
 		"child of a complete run": {workflow: true, call: failed, root: returned, want: "1 0"},
@@ -176,6 +177,9 @@ func TestRetrySkipsRunsThatMayRepeatEffects(t *testing.T) {
 					call.Target, call.Type = "child", state.TypeWorkflow
 				}
 				id, _ := state.ParseExecutionID(q.must(call).ExecutionID)
+				if c.claims {
+					q.must(&calls.ClaimOnce{Session: "s1", Execution: id.String(), Key: "k"})
+				}
 				q.finish("s1", core.Last(q.store.View(), id).ID().String(), c.call)
 				q.finish("s1", root, c.root)
 				if c.changed {

@@ -27,7 +27,7 @@ type ChangedCall struct {
 	// this call has been made again.
 	Guarded []state.UnmatchedCall `codec:"e,omitempty"`
 	// Exclusive means that any new call may be a repetition of this one, and not only a new call of
-	// these targets. Its target is gone, or it or a nested call has restart=False.
+	// these targets. Its target is gone, or it or a nested call has restart=False or once=.
 	Exclusive bool `codec:"x,omitempty"`
 	// Failed means that it has no result to reuse. It may still have read its idempotency key, or its
 	// caller may have handled the failure.

@@ -40,30 +40,39 @@ func staysUnknown(d *core.Decision, e *state.Execution, c *stepCall) bool {
 	return c.Once || e.Once && e.Result.ReasonCode() == state.ReasonEffectUnknown
 }
 
-// warnIfRepeated warns that a retry or rerun makes a call with restart=False again, after it has
-// raised an exception.
+// warnIfRepeated warns that a retry or rerun makes a call with restart=False or once= again, after
+// it has raised an exception.
 func warnIfRepeated(d *core.Decision, c *stepCall) {
-	if !c.Once || c.replaces == 0 || c.caller.ReplayFrom != 0 {
+	if c.replaces == 0 || c.caller.ReplayFrom != 0 {
 		return
 	}
-	if text := repetitionWarning(&d.View, state.StepID{Run: c.caller.Run, Number: c.replaces}); text != "" {
+	earlier := state.StepID{Run: c.caller.Run, Number: c.replaces}
+	if text := repetitionWarning(&d.View, earlier); text != "" && (c.Once || !d.Step(earlier).Once) {
 		d.Warn(c.caller, text)
 	}
 }
 
 // repetitionWarning describes the risk of repeating a step, or returns "" unless it has
-// restart=False and has raised an exception.
+// restart=False or once=, and has raised an exception that may have followed its effect.
 func repetitionWarning(v *state.View, id state.StepID) string {
-	e := v.LatestAttempt(id)
-	if !v.Step(id).Once || !core.HasKnownOutcome(e.Result) || e.Result.Error == nil || e.Result.Error.Type == core.ErrorNondeterminism {
+	step, e, option := v.Step(id), v.LatestAttempt(id), "restart=False"
+	if !step.Once {
+		// A call that has joined a key shares the exception of its owner. The receiver of an idempotency
+		// key recognizes a repetition.
+		e, option = core.Last(v, e.ID()), "once="
+		if e == nil || step.Type != state.TypeTask || !core.FactsOf(e).Claimed || core.HasReadKey(v, e.ID().StepID()) {
+			return ""
+		}
+	}
+	if !core.HasKnownOutcome(e.Result) || e.Result.Error == nil || e.Result.Error.Type == core.ErrorNondeterminism || e.Result.ReasonCode() == state.ReasonEffectRefused {
 		return ""
 	}
-	return fmt.Sprintf("%s has restart=False, but runs again, because step %s raised %s. If that can happen after its effect, as with a lost response, raise coflux.EffectUnknown instead.",
-		e.Target, id, e.Result.Error.Type)
+	return fmt.Sprintf("%s has %s, but runs again, because step %s raised %s. If that can happen after its effect, as with a lost response, raise coflux.EffectUnknown instead.",
+		step.Target, option, id, e.Result.Error.Type)
 }
 
-// RepetitionWarning returns a warning about a call with restart=False that a rerun of the attempt e
-// would make again, or "". keepsHandled is whether handled failures are replayed.
+// RepetitionWarning returns a warning about a call with restart=False or once= that a rerun of the
+// attempt e would make again, or "". keepsHandled is whether handled failures are replayed.
 func RepetitionWarning(v *state.View, e *state.Execution, keepsHandled bool) string {
 	for pending, seen := []*state.Execution{e}, map[state.StepID]bool{}; len(pending) > 0; pending = pending[1:] {
 		caller := pending[0]

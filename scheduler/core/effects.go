@@ -2,6 +2,7 @@ package core
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
@@ -9,10 +10,10 @@ import (
 // Effect is a call that a strict run must not repeat.
 type Effect struct {
 	*state.Step
-	// Declared reports that the run shows the effect: the call has restart=False, has read its
+	// Declared reports that the run shows the effect: the call has restart=False or once=, has read its
 	// idempotency key, or has failed without failing its caller. Other calls may only compute.
 	Declared bool
-	// Exclusive reports that it has restart=False, and has not raised an exception.
+	// Exclusive reports that it has restart=False or once=, and has not raised an exception.
 	Exclusive bool
 	KeyRead   bool
 }
@@ -22,18 +23,75 @@ type Effect struct {
 func effectOf(v *state.View, s *state.Step) (e Effect, ok bool) {
 	latest := v.LatestAttempt(s.ID())
 	outcome := Outcome(v, latest.ID())
-	keyRead := HasReadKey(v, s.ID())
+	keyRead, keyed := HasReadKey(v, s.ID()), usesOnceKey(v, latest)
 	e = Effect{Step: s, Declared: keyRead, KeyRead: keyRead}
-	if outcome == nil || outcome.Type == state.ResultValue {
-		e.Declared, e.Exclusive = e.Declared || s.Once, s.Once
+	switch {
+	case outcome == nil || outcome.Type == state.ResultValue:
+		e.Exclusive = s.Once || keyed
+		e.Declared = e.Declared || e.Exclusive
 		return e, true
-	}
-	if s.Once {
-		e.Exclusive = InterruptedAttempt(v, latest) != nil
+	case WasRefused(v, s.ID()):
+		e.Declared, e.KeyRead = false, false
+	case s.Once || keyed && s.Type == state.TypeTask: // a workflow has its effects in its calls
+		e.Exclusive = InterruptedAttempt(v, latest) != nil || keyed && isInDoubt(v, Last(v, latest.ID()))
 		e.Declared = e.Declared || e.Exclusive || latest.Node != ""
+	}
+	if foundKeyInDoubt(outcome) {
+		e.Declared, e.Exclusive = true, true
 	}
 	e.Declared = e.Declared || outcome.ReasonCode() == state.ReasonEffectUnknown || wasSwallowed(v, s)
 	return e, e.Declared || hasItemProgress(v, latest) || hasReceivedDecision(v, s.ID())
+}
+
+// usesOnceKey reports whether e's step has claimed or joined a key of once=, or shares the outcome of
+// a step that has.
+func usesOnceKey(v *state.View, e *state.Execution) bool {
+	for e != nil {
+		for attempt := range v.Attempts(e.ID().StepID()) {
+			// A hit in the cache is never assigned to a node, unlike a call that joins a key.
+			if FactsOf(attempt).Claimed || attempt.Node != "" && attempt.Result != nil && attempt.Result.Type == state.ResultCached {
+				return true
+			}
+		}
+		if e = LastAttempt(v, e); e.Result == nil || e.Result.Link == "" {
+			break
+		}
+		next, _ := state.ParseExecutionID(e.Result.Link)
+		for range v.OnceKeysByStep(next.StepID()) { // its run may have been archived
+			return true
+		}
+		e = v.Execution(next)
+	}
+	return false
+}
+
+// isInDoubt reports whether the failed execution e, which has claimed a key, may have had its effect.
+func isInDoubt(v *state.View, e *state.Execution) bool {
+	for k := range v.OnceKeysByStep(e.ID().StepID()) {
+		if k.Status == state.OnceUnknown {
+			return true
+		}
+	}
+	return InterruptedAttempt(v, e) != nil
+}
+
+// foundKeyInDoubt reports whether a call was not run because the outcome of its key is unknown. Unlike
+// an EffectUnknown that the function raises, this one has no reason code.
+func foundKeyInDoubt(r *state.Result) bool {
+	return r.Error != nil && strings.HasSuffix(r.Error.Type, ".EffectUnknown") && r.ReasonCode() != state.ReasonEffectUnknown
+}
+
+// WasRefused reports whether a step has run, and has raised coflux.EffectRefused each time.
+func WasRefused(v *state.View, id state.StepID) (refused bool) {
+	for e := range v.Attempts(id) {
+		if e.Node == "" {
+			continue
+		}
+		if refused = Outcome(v, e.ID()).ReasonCode() == state.ReasonEffectRefused && e.Result.Retry == 0; !refused {
+			break
+		}
+	}
+	return refused
 }
 
 // wasSwallowed reports whether the attempt that made a failed call has succeeded.
@@ -69,7 +127,7 @@ func EffectsOf(v *state.View, s *state.Step) (effects []Effect) {
 			}
 			run := state.ExtractRunID(e.Result.Link)
 			if v.Run(run) == nil || HasContinued(v, run) { // its calls are no longer all in the tables
-				effects = append(effects, Effect{Step: step, Exclusive: step.Once})
+				effects = append(effects, Effect{Step: step, Exclusive: step.Once || hasUsedOnceKey(v, run)})
 			}
 			if v.Run(run) != nil && !spawned[run] {
 				spawned[run], pending = true, append(pending, v.Step(state.StepID{Run: run, Number: 1}))
@@ -77,6 +135,16 @@ func EffectsOf(v *state.View, s *state.Step) (effects []Effect) {
 		}
 	}
 	return effects
+}
+
+// hasUsedOnceKey reports whether a run, which may be archived, owns a key that may have had its effect.
+func hasUsedOnceKey(v *state.View, run string) bool {
+	for k := range v.OnceKeysByRun(run) {
+		if k.Status != state.OnceFailed {
+			return true
+		}
+	}
+	return false
 }
 
 // IsDecided reports whether an input has an answer or an event.

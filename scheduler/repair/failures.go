@@ -158,7 +158,7 @@ func repetitionRisk(v *state.View, root *state.Execution) string {
 	case run.Labels["trigger"] == "files":
 		return "a file trigger has started it, and starts another run if the file is corrected"
 	case calls.RepetitionWarning(v, root, run.Strict) != "":
-		return "a call with restart=False has raised an exception, and would run again"
+		return "a call with restart=False or once= has raised an exception, and would run again"
 	case core.ReplacementWarning(v, root.Workspace, root.ID().StepID()) != "":
 		return "its caller has already called it again"
 	case run.Durable:

@@ -19,6 +19,8 @@ type CallHints struct {
 	ContinuesMap bool `json:"continues_map"`
 	// Blocks reports that the process can do nothing else until the call gets a response.
 	Blocks bool `json:"blocks"`
+	// Keyed reports that the callee has once=.
+	Keyed bool `json:"keyed"`
 }
 
 // Call is a call of a task or a workflow.

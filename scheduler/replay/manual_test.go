@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/replay"
 )
@@ -14,7 +16,8 @@ import (
 // shop has the tasks that the cases call.
 var shop = program{"charge": "", "charge_once": "", "bill": "", "ship": "", "refund": "",
 	"broken": "fail()", "broken_once": "fail()", "keyed": "key() fail()",
-	"pay": "charge(1)", "pay_safely": "charge_once(1)", "pay_with_key": "post(1)", "post": "key()", "confirm": "ask(ok)", "listen": "wait(paid)"}
+	"pay": "charge(1)", "pay_safely": "charge_once(1)", "pay_and_post": "post(1)", "post": "key()", "confirm": "ask(ok)", "listen": "wait(paid)",
+	"charge_key": "", "broken_key": "fail()", "declined_key": "key() refuse()", "declined_once": "refuse()", "lost_key": "doubt()", "pay_keyed": "charge_key(1)"}
 
 // ruleCase runs a workflow that fails at its end, changes the code, and reruns it.
 type ruleCase struct {
@@ -27,10 +30,14 @@ type ruleCase struct {
 
 // manualRows has the cases for each row of the table in "Strict runs", by its first cell.
 var manualRows = map[string][]ruleCase{
-	"a call that has succeeded, or has failed after it read its idempotency key, with `restart=False`, or with its failure handled": {
+	"a call that has succeeded, or has failed after it read its idempotency key, with `restart=False` or `once=`, or with its failure handled": {
 		{"succeeded", "charge(1)", "charge(2)", nil, replay.RepeatsCall, ""},
 		{"failed after reading its key", "keyed(1)", "keyed(2)", program{"keyed": ""}, replay.RepeatsCall, ""},
 		{"failed with restart=False", "broken_once(1)", "broken_once(2)", program{"broken_once": ""}, replay.RepeatsCall, ""},
+		{"failed with once=", "broken_key(1)", "broken_key(2)", program{"broken_key": ""}, replay.RepeatsCall, ""},
+		{"refused with once=", "declined_key(1)", "declined_key(2)", program{"declined_key": ""}, 0, "declined_key(2)"},
+		{"refused with restart=False", "declined_once(1)", "declined_once(2)", program{"declined_once": ""}, 0, "declined_once(2)"},
+		{"refusal handled", "try:declined_key(1) refund(1)", "try:declined_key(2) refund(1)", program{"declined_key": ""}, replay.RepeatsCall, ""},
 		{"failure handled", "try:broken(1) refund(1)", "try:broken(2) refund(1)", program{"broken": ""}, replay.RepeatsCall, ""},
 		{"target of a nested call", "pay(1)", "charge(2)", nil, replay.RepeatsCall, ""},
 		{"moved into a task", "charge(2)", "try:pay(1) refund(1)", nil, replay.RepeatsMovedCall, ""},
@@ -40,16 +47,23 @@ var manualRows = map[string][]ruleCase{
 		{"other target", "charge(1)", "ship(1) charge(1)", nil, 0, "ship(1)"},
 		{"removed and reordered", "charge(1) bill(1) ship(1)", "ship(1) charge(1)", nil, 0, ""},
 	},
-	"the same, if its task no longer exists, or it has succeeded with `restart=False`": {
+	"the same, if its task no longer exists, or it has `restart=False` or `once=` and has succeeded or has an unknown outcome": {
 		{"task renamed", "charge(1)", "bill(1)", program{"charge": deleted}, replay.RepeatsCall, ""},
 		{"restart=False replaced", "charge_once(1)", "bill(1)", nil, replay.RepeatsCall, ""},
+		{"once= replaced", "charge_key(1)", "bill(1)", nil, replay.RepeatsCall, ""},
+		{"nested once= replaced", "pay_keyed(1)", "bill(1)", nil, replay.RepeatsCall, ""},
+		{"unknown once= replaced", "lost_key(1)", "bill(1)", nil, replay.RepeatsCall, ""},
+		{"failed once= replaced", "broken_key(1)", "bill(1)", nil, 0, "bill(1)"},
+		{"refused once= replaced", "declined_key(1)", "bill(1)", nil, 0, "bill(1)"},
+		{"once= removed", "charge_key(1) ship(1)", "ship(1) bill(1)", nil, 0, "bill(1)"},
 		{"task still exists", "charge(1)", "bill(1)", nil, 0, "bill(1)"},
 		{"restart=False removed", "charge_once(1) ship(1)", "ship(1) bill(1)", nil, 0, "bill(1)"},
 	},
 	"a call inside another task or child workflow": {
 		{"equal call", "pay(1)", "pay(1) charge(1)", nil, replay.RepeatsMovedCall, ""},
 		{"inserted with restart=False", "pay_safely(1) ship(1)", "pay_safely(1) charge_once(2) ship(1)", nil, replay.RepeatsNestedCall, ""},
-		{"inserted after reading its key", "pay_with_key(1) ship(1)", "pay_with_key(1) post(2) ship(1)", nil, replay.RepeatsNestedCall, ""},
+		{"inserted after reading its key", "pay_and_post(1) ship(1)", "pay_and_post(1) post(2) ship(1)", nil, replay.RepeatsNestedCall, ""},
+		{"inserted with once=", "pay_keyed(1) ship(1)", "pay_keyed(1) charge_key(2) ship(1)", nil, replay.RepeatsNestedCall, ""},
 		{"inserted without either", "pay(1) ship(1)", "pay(1) charge(2) ship(1)", nil, 0, "charge(2)"},
 		{"appended", "pay_safely(1) ship(1)", "pay_safely(1) ship(1) charge_once(2)", nil, 0, "charge_once(2)"},
 	},
@@ -61,6 +75,7 @@ var manualRows = map[string][]ruleCase{
 		{"asked by another function", "confirm(1)", "confirm(1) ask(ok)", nil, replay.RepeatsMovedDecision, ""},
 		{"awaited by another function", "listen(1)", "listen(1) wait(paid)", nil, replay.RepeatsMovedDecision, ""},
 		{"restart=False further up", "bill(1) ask(ok)", "charge_once(1) bill(1) ask(ok)", nil, replay.ContradictsDecision, ""},
+		{"once= further up", "bill(1) ask(ok)", "charge_key(1) bill(1) ask(ok)", nil, replay.ContradictsDecision, ""},
 		{"call further up", "bill(1) ask(ok)", "ship(1) bill(1) ask(ok)", nil, 0, "ship(1)"},
 		{"timeout without later calls", "expire(paid)", "ship(1)", nil, 0, "ship(1)"},
 		{"replayed", "ask(ok) wait(paid)", "ask(ok) wait(paid) ship(1)", nil, 0, "ship(1)"},
@@ -101,6 +116,50 @@ func TestManualRows(t *testing.T) {
 				}
 			})
 		}
+	}
+}
+
+// A call counts although it has not run, if another run has used its key.
+func TestKeyOfAnotherRun(t *testing.T) {
+	t.Parallel()
+	for _, call := range []string{"charge_key(1)", "lost_key(1)"} {
+		t.Run(call, func(t *testing.T) {
+			w := newWorld(t, rand.New(rand.NewPCG(1, 1)), shop.with(program{"flow": call + " fail()"}), true)
+			w.finish()
+			w.submit()
+			w.finish()
+			w.deploy(shop.with(program{"flow": "bill(1)"}))
+			w.checkRerun(core.RerunStep{}, replay.RepeatsCall, "")
+		})
+	}
+}
+
+// A reused result protects like the call that has produced it.
+func TestReusedKeyStaysExclusive(t *testing.T) {
+	t.Parallel()
+	w := ruleCase{before: "charge_key(1)", after: "charge_key(2) fail()"}.start(t, true)
+	w.rerun(core.RerunStep{Reuse: []string{w.run + ":2"}})
+	w.finish()
+	w.deploy(shop.with(program{"flow": "bill(1)"}))
+	w.checkRerun(core.RerunStep{}, replay.RepeatsCall, "")
+}
+
+func TestRerunAfterExceptionWarns(t *testing.T) {
+	t.Parallel()
+	for task, want := range map[string]string{"broken_once": "has restart=False, but runs again", "broken_key": "has once=, but runs again",
+		"broken": "", "keyed_key": "", "declined_once": "", "refused_key": "", "lost_key": ""} {
+		t.Run(task, func(t *testing.T) {
+			w := newWorld(t, rand.New(rand.NewPCG(1, 1)), shop.with(program{"flow": task + "(1)", "keyed_key": "key() fail()", "refused_key": "refuse()"}), true)
+			w.finish()
+			root := state.StepID{Run: w.run, Number: 1}
+			before := calls.RepetitionWarning(w.store.View(), w.store.View().LatestAttempt(root), true)
+			w.rerun(core.RerunStep{})
+			w.finish()
+			after := strings.Join(w.store.View().LatestAttempt(root).Warnings, "")
+			if !strings.Contains(before, want) || want == "" && before != "" || strings.Contains(after, "runs again") != (want != "") {
+				t.Errorf("the warning is %q before the rerun and %q in it, want %q", before, after, want)
+			}
+		})
 	}
 }
 

@@ -50,7 +50,20 @@ func newProcess(w *world, e *state.Execution) *process {
 		p.attempt.Strict = w.strict
 		p.save(calls.Observed{Strict: &w.strict})
 	}
+	if strings.HasSuffix(e.Target, "_key") {
+		p.claim(strings.Trim(strings.TrimPrefix(p.call, e.Target), "()"))
+	}
 	return p
+}
+
+// claim keeps the function from starting until it owns a key.
+func (p *process) claim(key string) {
+	p.ended, p.outbox = true, append(p.outbox, func() {
+		reply := p.w.commit(&calls.ClaimOnce{Session: session, Execution: p.id, Key: key})[0]
+		if p.ended = reply.Response.Key == ""; reply.Err != nil {
+			p.end(state.Result{Type: state.ResultError, Error: &state.Error{Type: "coflux._errors.EffectUnknown"}})
+		}
+	})
 }
 
 func (p *process) log(event string) { p.w.t.Logf("%s %s %s", p.id, p.call, event) }
@@ -109,6 +122,10 @@ func (p *process) execute(t *thread) {
 	switch s.name {
 	case "fail":
 		p.fail()
+	case "refuse":
+		p.end(state.Result{Type: state.ResultError, Error: &state.Error{Type: "coflux._errors.EffectRefused"}, Reason: state.ReasonEffectRefused.Text()})
+	case "doubt":
+		p.end(state.Result{Type: state.ResultError, Error: &state.Error{Type: "coflux._errors.EffectUnknown"}, Reason: state.ReasonEffectUnknown.Text()})
 	case "key":
 		p.save(calls.Observed{KeyRead: true})
 	case "ask":
@@ -161,7 +178,7 @@ func (p *process) callTask(t *thread, s statement) {
 			}
 		}
 	})
-	p.apply(p.attempt.Call(&replay.Call{SubmitStep: r, Done: done}))
+	p.apply(p.attempt.Call(&replay.Call{SubmitStep: r, CallHints: replay.CallHints{Keyed: strings.HasSuffix(s.name, "_key")}, Done: done}))
 }
 
 // awaitInput asks a question or waits for an event. The outside world responds at a later step.

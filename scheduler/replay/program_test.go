@@ -10,7 +10,8 @@ import (
 )
 
 // program maps the names of functions to their bodies. "flow" is the workflow, and the others are
-// tasks. A name that ends with "_once" has restart=False.
+// tasks. A name that ends with "_once" has restart=False, and one that ends with "_key" has once=,
+// with the argument as its key.
 //
 // A body consists of threads, separated by "|". A thread consists of these statements:
 //
@@ -21,6 +22,8 @@ import (
 //	expire(x)   waits for an event until the timeout
 //	key()       reads the idempotency key
 //	fail()      raises an exception
+//	refuse()    raises EffectRefused
+//	doubt()     raises EffectUnknown
 //
 // A task with an empty body has an effect.
 type program map[string]string

@@ -51,7 +51,7 @@ func (a *Attempt) contradictedByCall(c *Call) *calls.Operation {
 	if c.ContinuesMap {
 		return nil
 	}
-	return a.contradicted(c.Once)
+	return a.contradicted(c.Once || c.Keyed)
 }
 
 // contradictedBy returns the decision that a new operation may contradict, or nil.

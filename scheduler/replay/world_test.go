@@ -39,8 +39,13 @@ func newWorld(t *testing.T, random *rand.Rand, code program, strict bool) *world
 	w := &world{t: t, random: random, store: state.New(), now: 1_700_000_000_000, strict: strict}
 	w.workspace = w.ok(&core.OpenSession{Session: session, Project: "p", Workspace: "w", Node: "n", NodeName: "n", Boot: "1", Slots: 100, Schema: state.Introduced.MaxSchema()}).WorkspaceID
 	w.deploy(code)
-	w.run = w.ok(&core.SubmitRun{RequestID: w.requestID(), Workspace: w.workspace, Module: "m", Target: "flow", Options: state.Options{Durable: true}}).RunID
+	w.submit()
 	return w
+}
+
+// submit starts a run, which replaces the world's previous one.
+func (w *world) submit() {
+	w.run = w.ok(&core.SubmitRun{RequestID: w.requestID(), Workspace: w.workspace, Module: "m", Target: "flow", Options: state.Options{Durable: true}}).RunID
 }
 
 // commit decides and applies a batch, and starts and kills processes accordingly.

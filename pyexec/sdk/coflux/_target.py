@@ -310,6 +310,8 @@ class Target(Generic[P, T, C]):
                 break
         if context.send is not None:
             return context.send(self, params)
+        if self.once:
+            params["keyed"] = True  # a replay.CallHints
         submission = _context.execution().submit(params)
         return Execution(None, self.module, self.name, _submission=submission)
 
