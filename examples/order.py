@@ -11,19 +11,15 @@ to see the payment fail.
 import time
 from pathlib import Path
 
-from coflux import current, task, workflow
+from coflux import EffectRefused, current, task, workflow
 
 PAYMENTS = Path(__file__).with_name("payments")
-
-
-class Declined(Exception):
-    """The card was not charged."""
 
 
 def gateway_charge(description: str, idempotency_key: str) -> None:
     """Stands in for a payment provider, which ignores a request whose key it has seen."""
     if "sofa" in description:
-        raise Declined("the card has expired")
+        raise EffectRefused("the card has expired")
     PAYMENTS.mkdir(exist_ok=True)
     try:
         (PAYMENTS / idempotency_key).touch(exist_ok=False)
@@ -61,7 +57,7 @@ def place(item: str, count: int = 1, order_id: str = ""):
     reservation = reserve(item, count)
     try:
         charge(order_id or current().run_id, reservation)
-    except Declined:  # after any other error, the card may have been charged
+    except EffectRefused:  # after any other error, the card may have been charged
         release(reservation)
         raise
     return ship(reservation)

@@ -4,10 +4,13 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strconv"
 	"sync"
 	"time"
 
 	"github.com/coflux-mesh/coflux/node/api/audit"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // auditTimeout is how long an audit log query waits for unresponsive nodes.
@@ -20,6 +23,15 @@ func (n *Node) localAudit(q audit.Query) ([]audit.Entry, error) {
 		entries[i].Node = n.cfg.Name
 	}
 	return entries, err
+}
+
+// auditUndo records that a task has undone a generation of a once= key.
+func (n *Node) auditUndo(r *calls.UndoOnceInTask, resp core.Response) {
+	err := n.audit.Append(audit.Entry{Time: time.Now().UnixMilli(), Who: "task " + r.Execution, Request: "coflux.forget_undone()", Outcome: audit.Allowed,
+		About: map[string]string{"workspaceId": resp.WorkspaceID, "key": r.Key, "generation": strconv.Itoa(resp.Once.Generation)}})
+	if err != nil {
+		n.log.Error("failed to write an undone key to the audit log", "key", r.Key, "error", err)
+	}
 }
 
 // AuditLog queries the audit logs of all nodes.

@@ -125,6 +125,7 @@ func (n *Node) openLeader() {
 		Fence:              n.fenceFrom,
 		Disks:              n.voterDisks,
 		Notify:             n.deliverNotification,
+		AuditUndo:          n.auditUndo,
 		UnmarkedHandlers:   n.unmarkedHandlers,
 		TransferLeadership: n.host.TransferLeadershipTo,
 		Vault:              n.keys.Vault,

@@ -103,8 +103,10 @@ func (h *scriptHost) Cancel(r CancelRequest, reply func(error)) {
 func (h *scriptHost) State(_ StateRequest, reply func(StateReply, error)) { reply(StateReply{}, nil) }
 
 func (h *scriptHost) ClaimOnce(_ OnceRequest, reply func(OnceReply, error)) {
-	reply(OnceReply{"key"}, nil)
+	reply(OnceReply{IdempotencyKey: "key", Generation: 1}, nil)
 }
+
+func (h *scriptHost) UndoOnce(_ UndoRequest, reply func(error)) { reply(nil) }
 
 func (h *scriptHost) KeepLimits(_ bool, reply func(error)) { reply(nil) }
 

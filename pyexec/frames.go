@@ -71,6 +71,7 @@ var handlers = map[string]messageHandler{
 	"reject_cached":    {request: true, code: "cache_error", handle: onRejectCached},
 	"keep_limits":      {request: true, code: "keep_limits_error", handle: onKeepLimits},
 	"claim_once":       {request: true, code: "once_error", handle: onClaimOnce},
+	"undo_once":        {request: true, code: "once_error", handle: onUndoOnce},
 	"state":            {request: true, code: "state_error", handle: onState},
 	"submit_input":     {request: true, code: "input_error", handle: onInput},
 	"await_event":      {request: true, code: "event_error", handle: onEvent(Caller.AwaitEvent)},
@@ -317,6 +318,18 @@ func onClaimOnce(x *execution, id int64, params json.RawMessage) error {
 	slot := x.exec.replies.ordered(id, "once_error")
 	x.call(func(h Caller) {
 		h.ClaimOnce(req, func(r OnceReply, err error) { slot.reply(r, err) })
+	})
+	return nil
+}
+
+func onUndoOnce(x *execution, id int64, params json.RawMessage) error {
+	var req UndoRequest
+	if err := parse(params, &req); err != nil {
+		return err
+	}
+	slot := x.exec.replies.ordered(id, "once_error")
+	x.call(func(h Caller) {
+		h.UndoOnce(req, func(err error) { slot.reply(struct{}{}, err) })
 	})
 	return nil
 }

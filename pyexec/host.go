@@ -32,6 +32,7 @@ type Caller interface {
 	Label(labels map[string]string, reply func(error))       // "" removes a label
 	KeepLimits(keep bool, reply func(error))                 // before the function starts, if it has the option
 	ClaimOnce(req OnceRequest, reply func(OnceReply, error)) // likewise
+	UndoOnce(req UndoRequest, reply func(error))
 	// After a successful Cleanup, a timeout calls StartCleanup instead of ending the process.
 	Cleanup(req CleanupRequest, reply func(CleanupReply, error))
 	AwaitInterruption(reply func(Interruption))
@@ -235,12 +236,27 @@ type CheckpointUpdate struct {
 type OnceRequest struct {
 	Key       string `json:"key"`
 	Arguments string `json:"arguments"` // a hash
+	// The other fields are those of calls.ClaimOnce.
+	Parameters   []string `json:"parameters"`
+	ComparesSome bool     `json:"compares_some"`
+	AllArguments string   `json:"all_arguments"`
+	SimilarKeys  []string `json:"similar_keys"`
+}
+
+// UndoRequest reports that the effect of one generation of a key has been undone.
+type UndoRequest struct {
+	Key        string `json:"key"`
+	Generation int    `json:"generation"` // as in calls.UndoOnceInTask
 }
 
 // OnceReply is the reply to a OnceRequest.
 type OnceReply struct {
 	// IdempotencyKey is "" if the execution has got the outcome of another one. The host then kills it.
 	IdempotencyKey string `json:"idempotency_key"`
+	// Generation is 0 if the mesh does not support generations.
+	Generation int `json:"generation"`
+	// Repeats reports that an earlier attempt may have had the effect.
+	Repeats bool `json:"repeats"`
 }
 
 // Handle identifies something to wait for or to cancel.

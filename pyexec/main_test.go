@@ -345,8 +345,10 @@ func (h *testHost) Suspend(_ SuspendRequest, reply func(error)) {
 func (h *testHost) State(_ StateRequest, reply func(StateReply, error)) { reply(StateReply{}, nil) }
 
 func (h *testHost) ClaimOnce(_ OnceRequest, reply func(OnceReply, error)) {
-	reply(OnceReply{"key"}, nil)
+	reply(OnceReply{IdempotencyKey: "key", Generation: 1}, nil)
 }
+
+func (h *testHost) UndoOnce(_ UndoRequest, reply func(error)) { reply(nil) }
 
 func (h *testHost) KeepLimits(_ bool, reply func(error)) { reply(nil) }
 

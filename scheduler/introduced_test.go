@@ -28,6 +28,10 @@ var ignorableFields = map[string]string{
 	"look_for_alerts ToWorkflows":       "only the leader issues it",
 	"note_found Files":                  "only the warning is missing",
 	"see_member MemoryLimit":            "only the leader issues it",
+	"claim_once Parameters":             "a mismatch names no argument",
+	"claim_once ComparesSome":           "only equal hashes match",
+	"claim_once AllArguments":           "the same",
+	"claim_once SimilarKeys":            "only the warning is missing",
 	"start_run Transient":               "the key is then kept for 24 hours",
 }
 

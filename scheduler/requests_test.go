@@ -184,7 +184,7 @@ func samples() []core.Request {
 		&connections.SubmitCalls{Workspace: "W", Run: "R", Calls: []calls.SubmitStep{{Number: 1, Module: "m", Target: "t", Type: state.TypeTask, Sent: sent}}},
 		&connections.CancelCalls{Workspace: "W", Executions: []string{"R:2:1"}, OnlyQueued: true},
 		&connections.CloseConnection{Workspace: "W", Run: "R", Cancel: true},
-		&calls.ClaimOnce{Session: "S", Execution: "R:1:1", Key: "k", Arguments: "a"},
+		&calls.ClaimOnce{Session: "S", Execution: "R:1:1", Key: "k", Arguments: "a", Parameters: []string{"p"}, ComparesSome: true, AllArguments: "b", SimilarKeys: []string{"l"}},
 		&calls.ForgetOnce{RequestID: "q", Workspace: "W", Key: "k"},
 		&calls.EraseOnce{Run: "R"},
 		&core.RevokeTasks{Session: "S", Execution: "R:1:1", Workspace: "W", IDs: []string{"i"}, Terminate: true},
@@ -197,6 +197,9 @@ func samples() []core.Request {
 		&alerts.MuteAlert{Workspace: "W", Name: "ops", For: 1},
 		&schedules.SetSchedule{RequestID: "q", Workspace: "W", Name: "s", Plan: state.Plan{Cron: "@daily"}, Paused: true},
 		&calls.ForgetOnceKeys{Workspace: "W", Keys: []string{"k"}, Before: 1},
+		&calls.UndoOnce{RequestID: "q", Workspace: "W", Key: "k"},
+		&calls.UndoOnceInTask{Session: "S", Execution: "R:1:1", Key: "k", Generation: 2},
+		&calls.RecordOnce{RequestID: "q", Workspace: "W", Keys: []calls.RecordedKey{{Key: "k", Value: &state.Value{Data: []byte("1")}}}},
 		&packs.ForgetDeletedRuns{Packs: []string{"P"}},
 		&packs.ExpireUnused{IDs: []string{"T"}, Before: 1},
 	}

@@ -177,6 +177,7 @@ func controlCommands() []command {
 		{name: "once list", args: "[PREFIX]", short: "List the keys of effects that must not repeat", long: onceListHelp, max: 1, make: func() options { return workspaceCommand{&onceListOptions{}} }},
 		{name: "once inspect", args: "KEY", short: "Show the status, the step and the result of a key", min: 1, max: 1, run: inWorkspace(inspectOnceKey)},
 		{name: "once forget", args: "[KEY]", short: "Forget keys, so that the next calls with them run", long: onceForgetHelp, max: 1, make: func() options { return &onceForgetOptions{} }},
+		{name: "once record", args: "[KEY]", short: "Set keys as succeeded or closed, so that their calls do not run", long: onceRecordHelp, max: 1, make: func() options { return &onceRecordOptions{} }},
 		{name: "once lifetime", args: "[DURATION]", short: "Show or set how long the workspace keeps its keys", long: onceLifetimeHelp, max: 1, make: func() options { return workspaceCommand{&onceLifetimeOptions{}} }},
 		{name: "alerts list", short: "List the alerts that are sent when something goes wrong", make: func() options { return workspaceCommand{&alertsListOptions{}} }},
 		{name: "alerts inspect", args: "NAME", short: "Show an alert and the outcome of its last notification", min: 1, max: 1, make: func() options { return workspaceCommand{&alertsInspectOptions{}} }},

@@ -45,6 +45,9 @@ func (o *eventsSendOptions) run(ctx context.Context, a *app, args []string) erro
 	ctx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 	defer cancel()
 	sent, err := c.SendEvent(ctx, workspace, args[0], value, o.idempotencyKey)
+	if sent.Warning != "" {
+		a.logf("warning: %s", printable(sent.Warning))
+	}
 	switch {
 	case err != nil:
 		return err

@@ -4,11 +4,13 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"strings"
 
 	"github.com/spf13/pflag"
 
 	"github.com/coflux-mesh/coflux/cmd/internal/human"
 	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/text/escape"
 )
 
 const onceListHelp = `
@@ -18,6 +20,10 @@ A task or workflow with once= has a key for each effect. Its status says what th
   succeeded   it gets the result of the first call
   failed      it runs, or resumes the failed workflow
   unknown     it fails, because the first call may or may not have had its effect
+  refused     it runs with any arguments and a new idempotency key: the receiver has refused the last call
+  undone      the same, because the effect of the last call was undone
+  forgotten   it runs with any arguments and the same idempotency key
+  closed      it fails, because a user has closed the key
   erased      it fails, because the run of the first call was deleted
 
   coflux once list charge: --status unknown
@@ -70,10 +76,14 @@ func inspectOnceKey(ctx context.Context, a *app, c *client.Client, workspace str
 	if k.ExpiresAt != 0 {
 		expires = human.FormatTime(k.ExpiresAt)
 	}
-	for _, field := range [][2]string{{"Key", k.Key}, {"Status", k.Status}, {"Target", k.Target}, {"Step", k.StepID}, {"Result", k.Result},
+	generation := ""
+	if k.Generation > 0 { // older nodes have none
+		generation = fmt.Sprintf("%d, with the idempotency key %s", k.Generation, k.IdempotencyKey)
+	}
+	for _, field := range [][2]string{{"Key", k.Key}, {"Status", k.Status}, {"Generation", generation}, {"Target", k.Target}, {"Step", k.StepID}, {"Result", k.Result},
 		{"Changed", human.FormatTime(k.ChangedAt)}, {"Expires", expires}} {
 		if field[1] != "" {
-			fmt.Fprintf(a.stdout, "%-9s%s\n", field[0]+":", printable(field[1]))
+			fmt.Fprintf(a.stdout, "%-12s%s\n", field[0]+":", printable(field[1]))
 		}
 	}
 	return nil
@@ -85,4 +95,22 @@ func onceKeyRows(keys []client.OnceKey) [][]string {
 		rows = append(rows, []string{k.Key, k.Status, human.FormatTime(k.ChangedAt), cmp.Or(k.Target, "-"), cmp.Or(k.StepID, "-")})
 	}
 	return rows
+}
+
+// quoteOnceKey returns a key as the last argument of a shell command.
+func quoteOnceKey(key string) string {
+	if strings.HasPrefix(key, "-") {
+		return "-- " + escape.ShellQuote(key)
+	}
+	return escape.ShellQuote(key)
+}
+
+// explainCancelledKey says how to keep a cancelled workflow with once= from resuming.
+func (a *app) explainCancelledKey(ctx context.Context, c *client.Client, workspace, run string) {
+	doc, _ := c.OnceKeys(ctx, client.OnceKeysQuery{WorkspaceID: workspace, RunID: run, Limit: 1000}) // an older node refuses it
+	for _, k := range doc.Value.Keys {
+		if k.StepID == run+":1" {
+			a.logf("note: the next submission with the key %s resumes this run. To prevent that, once it has ended, run: coflux once record --closed %s", printable(k.Key), printable(quoteOnceKey(k.Key)))
+		}
+	}
 }

@@ -15,13 +15,17 @@ import (
 )
 
 const onceForgetHelp = `
-The next call with the key runs, even if an earlier one has had its effect. It gets the same
-idempotency key as that call. The audit log records who has forgotten the key.
+The next call with the key runs, even if an earlier one has had its effect. The audit log records who
+has forgotten the key.
+
+Pass --undone if the last call has had no effect, or if you have undone it, as by a refund. The next
+call then gets a new idempotency key. Without it, the call gets the same one, so a receiver that
+remembers that key repeats its first response, and has no new effect.
 
 With --prefix or --older-than, the command shows the matching keys and asks for confirmation. It
 skips the keys whose calls are running or have an unknown outcome. Forget the latter one at a time.
 
-  coflux once forget charge:A-17
+  coflux once forget --undone charge:A-17
   coflux once forget --prefix reminder: --older-than 30d
 `
 
@@ -39,11 +43,13 @@ them and asks for confirmation.
 type onceForgetOptions struct {
 	prefix, olderThan string
 	yes, dryRun       bool
+	undone            bool
 	flags             *pflag.FlagSet
 }
 
 func (o *onceForgetOptions) AddFlags(f *pflag.FlagSet) {
 	o.flags = f
+	f.BoolVar(&o.undone, "undone", false, "the effect was undone or did not happen: give the next call a new idempotency key")
 	f.StringVar(&o.prefix, "prefix", "", "forget the keys that start with this `PREFIX`")
 	f.StringVar(&o.olderThan, "older-than", "", "forget the keys whose calls ended at least this `DURATION` ago, such as 90d")
 	f.BoolVar(&o.dryRun, "dry-run", false, "show which keys the flags select, and change nothing")
@@ -58,6 +64,8 @@ func (o *onceForgetOptions) validate(args []string) (query client.OnceSummaryQue
 		err = errors.New("pass a KEY, or select keys with --prefix or --older-than")
 	case len(args) > 0 && (hasPrefix || hasAge || o.dryRun):
 		err = errors.New("a KEY cannot be combined with --prefix, --older-than or --dry-run")
+	case o.undone && len(args) == 0:
+		err = errors.New("--undone takes one KEY, and cannot be combined with --prefix or --older-than")
 	case hasPrefix && o.prefix == "": // such as an unset "$PREFIX"
 		err = errors.New("--prefix is empty")
 	case hasAge:
@@ -75,7 +83,9 @@ func (o *onceForgetOptions) run(ctx context.Context, a *app, args []string) erro
 	if err != nil {
 		return err
 	}
-	if len(args) > 0 {
+	if o.undone {
+		return undoOnceKey(ctx, a, c, workspace, args[0])
+	} else if len(args) > 0 {
 		return forgetOnceKey(ctx, a, c, workspace, args[0])
 	}
 	query.WorkspaceID = workspace
@@ -88,7 +98,7 @@ func (o *onceForgetOptions) run(ctx context.Context, a *app, args []string) erro
 		a.logf("Skipping %s and %s with an unknown outcome.", human.Count(selected.Running, "running key"), human.Count(selected.Unknown, "key"))
 	}
 	if selected.Unknown > 0 {
-		a.logf("In 'coflux once list', a key with an unknown outcome has the status unknown or failed. To forget one, check that its call had no effect, and run 'coflux once forget KEY'.")
+		a.logf("In 'coflux once list', a key with an unknown outcome has the status unknown or failed. To forget one, check that its call had no effect, and run 'coflux once forget --undone KEY'.")
 	}
 	if err := a.previewOnceKeys(selected, !o.yes && !o.dryRun); err != nil {
 		return err
@@ -110,18 +120,33 @@ func (o *onceForgetOptions) run(ctx context.Context, a *app, args []string) erro
 	return nil
 }
 
-// forgetOnceKey deletes the record of a key.
+// forgetOnceKey forgets the call of a key, but keeps its generation.
 func forgetOnceKey(ctx context.Context, a *app, c *client.Client, workspace, key string) error {
 	ctx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 	defer cancel()
+	before, _ := c.OnceKey(ctx, workspace, key) // the next request reports the same errors
 	if err := c.ForgetOnceKey(ctx, workspace, key); err != nil {
 		return err
 	}
-	if a.json() {
-		return a.printJSONValue(map[string]string{"key": key})
+	if before.Value.Status == "succeeded" {
+		a.logf("warning: the call of this key had succeeded. The next call gets the same idempotency key, so its receiver may report success without a new effect. "+
+			"If the effect was undone, as by a refund, also run: coflux once forget --undone %s", printable(quoteOnceKey(key)))
 	}
-	fmt.Fprintf(a.stdout, "Forgot the key %s. The next call with it runs.\n", printable(key))
-	return nil
+	return a.report(map[string]string{"key": key}, "Forgot the key %s. The next call with it runs.\n", printable(key))
+}
+
+// undoOnceKey starts a new generation of a key.
+func undoOnceKey(ctx context.Context, a *app, c *client.Client, workspace, key string) error {
+	ctx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
+	defer cancel()
+	undone, err := c.UndoOnceKey(ctx, workspace, key)
+	if err != nil {
+		return err
+	}
+	if undone.Warning != "" {
+		a.logf("warning: %s", printable(undone.Warning))
+	}
+	return a.report(undone, "The next call with the key %s runs in generation %d, with a new idempotency key.\n", printable(key), undone.Generation)
 }
 
 // previewOnceKeys lists the keys that are about to be forgotten on stderr, if there are any.

@@ -295,6 +295,9 @@ func (o *runsCancelOptions) run(ctx context.Context, a *app, args []string) erro
 		if err := o.cancel(ctx, c, workspace, x.ExecutionID); err != nil {
 			return fmt.Errorf("failed to cancel execution: %w", err)
 		}
+		if !finished && strings.HasPrefix(x.ExecutionID, e.run+":1:") {
+			defer a.explainCancelledKey(ctx, c, workspace, e.run)
+		}
 	}
 	switch {
 	case a.json():

@@ -20,6 +20,17 @@ type Facts struct {
 	// Unrequested reports that it, or the workflow that it has started, has failed permanently
 	// without being Requested.
 	Unrequested bool `codec:"u,omitempty"`
+	// Once is the generation that it has claimed, or whose outcome it shares. It is nil if the mesh did
+	// not yet have FeatureOnceGenerations.
+	Once *OnceGeneration `codec:"g,omitempty"`
+}
+
+// OnceGeneration identifies a generation of a key (once=).
+type OnceGeneration struct {
+	Key    string `codec:"k"`
+	Number int    `codec:"n"`
+	// UndoneByRun reports that the run of the execution has undone this generation itself.
+	UndoneByRun bool `codec:"u,omitempty"`
 }
 
 // ErrorKind classifies an exception. The values are persisted, and are those that Python sends.
@@ -64,4 +75,16 @@ func (e *Execution) unrequestedKey() (string, bool) {
 		return "", false
 	}
 	return e.key(), true
+}
+
+// ExecutionsByOnceKey walks the executions whose Facts.Once has a key, by run, step and attempt.
+func (v *View) ExecutionsByOnceKey(workspace, key string) iter.Seq[*Execution] {
+	return walk[*Execution](v, TableExecutions, "once", join(workspace, key), "")
+}
+
+func (e *Execution) onceKey() (string, bool) {
+	if e.Facts == nil || e.Facts.Once == nil {
+		return "", false
+	}
+	return join(e.Workspace, e.Facts.Once.Key) + e.key(), true
 }

@@ -21,6 +21,8 @@ var (
 	FeatureCallerKeys  = introducedFeature("a key that ends with its caller")
 	FeatureOldVersions = introducedFeature("keeping this many versions of a deployment")
 
+	FeatureOnceGenerations = introducedFeature("a new generation of a once= key")
+
 	// New values of fields that older versions already have.
 	FeatureAliveAlert        = newFeature(2, "an alert on alive")
 	FeatureNodeRecoveryAlert = newFeature(2, "reporting node recovery")

@@ -18,6 +18,7 @@ var preservedFields = []string{
 	"alerts ToWorkflow", "alerts Resume", "alerts Resume.At", "alerts Resume.Run", // an older leader lists 20 events
 	"alerts Repeats.SuccessRun", "alerts Repeats.SuccessAt",
 	"triggers Files",
+	"once_keys Repeats", "once_keys RaisedWithoutKey", "once_keys AwaitedEvent",
 	"members MemoryLimit", // an older leader applies no backpressure
 }
 

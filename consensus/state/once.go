@@ -8,18 +8,19 @@ type OnceKey struct {
 	rowCommon
 	Workspace string `codec:"w"`
 	Key       string `codec:"k"`
-	// Arguments is a hash of the arguments of the call.
+	// Arguments is a hash of the arguments of the call, or "" if the next call may have any.
 	Arguments string     `codec:"a"`
 	Status    OnceStatus `codec:"s"`
 	// UsedAt is the log time at which the status last changed.
 	UsedAt int64 `codec:"t"`
 	// Execution is the attempt that has last claimed the key, and Target the name of its function.
-	// Both are "" once the record is erased.
+	// Both are "" once the record is erased, or a user has decided its status.
 	Execution string `codec:"e,omitempty"`
 	Target    string `codec:"f,omitempty"`
 	// Resumes reports that Execution is the root of a durable run, which a later call continues.
 	Resumes bool `codec:"r,omitempty"`
-	// IdempotencyKey is "" unless the first call had already used another one than the key's.
+	// IdempotencyKey is "" in the first generation, unless the first call had already used another
+	// one than the key's.
 	IdempotencyKey string `codec:"i,omitempty"`
 	// Partial reports that it has failed after calls that only its own step would not repeat.
 	Partial bool `codec:"p,omitempty"`
@@ -28,6 +29,16 @@ type OnceKey struct {
 	// Value is the result. It is nil if that is large or refers to other data, and so is only stored
 	// in its run.
 	Value *Value `codec:"v,omitempty"`
+	// EndedGenerations counts the generations that were refused or undone.
+	EndedGenerations int `codec:"g,omitempty"`
+	// LastUndone is the last generation that was undone, or 0.
+	LastUndone int `codec:"n,omitempty"`
+	// Repeats reports that an attempt before Execution may have had the effect of this generation.
+	Repeats bool `codec:"~r,omitempty"`
+	// RaisedWithoutKey reports that it has failed without reading its idempotency key.
+	RaisedWithoutKey bool `codec:"~w,omitempty"`
+	// AwaitedEvent is the last event key for which a workflow that has succeeded has waited, or "".
+	AwaitedEvent string `codec:"~e,omitempty"`
 }
 
 // OnceStatus is what is known about the effect of a key. The values are persisted, and shown to clients.
@@ -43,6 +54,14 @@ const (
 	OnceUnknown OnceStatus = "unknown"
 	// OnceErased means that a user has deleted its run.
 	OnceErased OnceStatus = "erased"
+	// OnceRefused and OnceUndone mean that the last generation has had no lasting effect, and that the
+	// next call is the first of a new one.
+	OnceRefused OnceStatus = "refused"
+	OnceUndone  OnceStatus = "undone"
+	// OnceForgotten is like no record, but keeps a generation after the first.
+	OnceForgotten OnceStatus = "forgotten"
+	// OnceClosed means that a user has decided that no call may run.
+	OnceClosed OnceStatus = "closed"
 )
 
 func (*OnceKey) table() Table  { return TableOnceKeys }
@@ -66,6 +85,27 @@ func (k *OnceKey) ownerKey() (string, bool) {
 	}
 	owner := k.Owner()
 	return executionKey(owner), true // an attempt claims at most one key
+}
+
+// Generation returns the number of the current generation, from 1.
+func (k *OnceKey) Generation() int { return k.EndedGenerations + 1 }
+
+// IsOpen reports whether the record has only the generation of the next call.
+func (k *OnceKey) IsOpen() bool {
+	return k.Status == OnceRefused || k.Status == OnceUndone || k.Status == OnceForgotten
+}
+
+// WithoutCall returns a record with a status, and with only the key and the generation of k.
+func (k *OnceKey) WithoutCall(status OnceStatus, now int64) *OnceKey {
+	return &OnceKey{Workspace: k.Workspace, Key: k.Key, Status: status, UsedAt: now, IdempotencyKey: k.IdempotencyKey,
+		EndedGenerations: k.EndedGenerations, LastUndone: k.LastUndone}
+}
+
+func (k *OnceKey) eventKey() (string, bool) {
+	if k.AwaitedEvent == "" || k.Status != OnceSucceeded {
+		return "", false
+	}
+	return join(k.Workspace, k.AwaitedEvent, k.Key), true
 }
 
 // InDoubt reports whether later calls are refused because the outcome is unknown.
@@ -107,6 +147,12 @@ func (v *View) OnceKeysByRun(run string) iter.Seq[*OnceKey] {
 // OnceKeysByStep walks the keys that the attempts of a step have claimed, in the order of the attempts.
 func (v *View) OnceKeysByStep(id StepID) iter.Seq[*OnceKey] {
 	return walk[*OnceKey](v, TableOnceKeys, "owner", id.Run+"\x00"+be4(id.Number), "")
+}
+
+// OnceKeysByEvent walks the keys of the workflows that have succeeded, and whose last wait was for an
+// event key.
+func (v *View) OnceKeysByEvent(workspace, event string) iter.Seq[*OnceKey] {
+	return walk[*OnceKey](v, TableOnceKeys, "event", join(workspace, event), "")
 }
 
 // OldestOnceKeys walks two keys of each workspace, at most: the oldest one that is in doubt, and the

@@ -14,6 +14,7 @@ func TestReasonCodesOfStoredResults(t *testing.T) {
 		{"cancelled on request", ReasonOther, ""},
 		{"the step was rerun twice", ReasonOther, ""},
 		{"its effect is unknown", ReasonEffectUnknown, ""},
+		{"its effect was refused", ReasonEffectRefused, ""},
 		{"the code has changed", ReasonChangedCode, ""},
 		{"it was not started, because its workflow had been cancelled or had timed out", ReasonNotStarted, ""},
 		{"the step was rerun", ReasonRerun, ""},

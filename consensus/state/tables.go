@@ -158,6 +158,7 @@ var specs = []spec{
 		newIndex("sent", (*Execution).sentKey),
 		newIndex("cleanup", (*Execution).cleanupKey),
 		newIndex("unrequested", (*Execution).unrequestedKey),
+		newIndex("once", (*Execution).onceKey),
 		newIndex("resumption", (*Execution).resumptionKey),
 	}, 0},
 	{TableDependencies, "dependencies", func() Row { return &Dependency{} }, []index{
@@ -283,6 +284,7 @@ var specs = []spec{
 	{TableOnceKeys, "once_keys", func() Row { return &OnceKey{} }, []index{
 		newIndex("owner", (*OnceKey).ownerKey),
 		newIndex("expiry", (*OnceKey).expiryKey),
+		newIndex("event", (*OnceKey).eventKey),
 	}, 0},
 	{TablePools, "pools", func() Row { return &Pool{} }, []index{
 		newIndex("lease", func(p *Pool) (string, bool) { return be8(p.RenewedAt) + p.key(), p.Launcher != "" }),
@@ -302,7 +304,7 @@ var specs = []spec{
 }
 
 // maxIndexes is the maximum number of indexes of a table, including "id".
-const maxIndexes = 14
+const maxIndexes = 15
 
 // tables holds specs by table number. trees is the total number of indexes.
 type tables struct {

@@ -9,20 +9,48 @@ import (
 // ClaimOnce asks the leader whether a function with the once option may run.
 func (e *execution) ClaimOnce(req pyexec.OnceRequest, reply func(pyexec.OnceReply, error)) {
 	e.do(func() {
-		if e.mask.Load().Text(req.Key) != req.Key {
-			reply(pyexec.OnceReply{}, &pyexec.RequestError{Code: calls.CodeOnceRefused, Message: "its key contains a secret, but keys are visible to everyone who can read the workspace"})
+		if err := e.checkOnceKey(req.Key); err != nil {
+			reply(pyexec.OnceReply{}, err)
 			return
 		}
-		e.sendRequest(&calls.ClaimOnce{Execution: e.id, Key: req.Key, Arguments: req.Arguments}, func(p core.Reply) {
-			if p.Err == nil {
-				reply(pyexec.OnceReply{IdempotencyKey: p.Response.Key}, nil)
-				return
+		claim := &calls.ClaimOnce{Execution: e.id, Key: req.Key, Arguments: req.Arguments, Parameters: req.Parameters,
+			ComparesSome: req.ComparesSome, AllArguments: req.AllArguments, SimilarKeys: req.SimilarKeys}
+		e.sendRequest(claim, func(p core.Reply) {
+			permit := pyexec.OnceReply{IdempotencyKey: p.Response.Key}
+			if once := p.Response.Once; once != nil {
+				permit.Generation, permit.Repeats = once.Generation, once.Repeats
 			}
-			message := p.Err.Message
-			if p.Err.Hint != "" {
-				message += "\n" + p.Err.Hint
-			}
-			reply(pyexec.OnceReply{}, &pyexec.RequestError{Code: p.Err.Code, Message: message})
+			reply(permit, onceError(p.Err))
 		})
 	})
+}
+
+// UndoOnce ends a generation of a key.
+func (e *execution) UndoOnce(req pyexec.UndoRequest, reply func(error)) {
+	e.do(func() {
+		if err := e.checkOnceKey(req.Key); err != nil {
+			reply(err)
+			return
+		}
+		e.sendRequest(&calls.UndoOnceInTask{Execution: e.id, Key: req.Key, Generation: req.Generation}, func(p core.Reply) { reply(onceError(p.Err)) })
+	})
+}
+
+func (e *execution) checkOnceKey(key string) error {
+	if e.mask.Load().Text(key) == key {
+		return nil
+	}
+	return &pyexec.RequestError{Code: calls.CodeOnceRefused, Message: "its key contains a secret, but keys are visible to everyone who can read the workspace"}
+}
+
+// onceError converts a refusal, which may be nil, to an error for Python.
+func onceError(refusal *core.Error) error {
+	if refusal == nil {
+		return nil
+	}
+	message := refusal.Message
+	if refusal.Hint != "" {
+		message += "\n" + refusal.Hint
+	}
+	return &pyexec.RequestError{Code: refusal.Code, Message: message}
 }

@@ -208,6 +208,7 @@ func (*functionPoll) Cancel(_ pyexec.CancelRequest, reply func(error)) { reply(e
 func (*functionPoll) ClaimOnce(_ pyexec.OnceRequest, reply func(pyexec.OnceReply, error)) {
 	reply(pyexec.OnceReply{}, errNoRun)
 }
+func (*functionPoll) UndoOnce(_ pyexec.UndoRequest, reply func(error))   { reply(errNoRun) }
 func (*functionPoll) KeepLimits(_ bool, reply func(error))               { reply(errNoRun) }
 func (*functionPoll) Label(_ map[string]string, reply func(error))       { reply(errNoRun) }
 func (*functionPoll) Suspend(_ pyexec.SuspendRequest, reply func(error)) { reply(errNoRun) }

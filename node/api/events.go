@@ -57,7 +57,11 @@ func (s *Server) sendEvent(w http.ResponseWriter, r *http.Request, b *fields.Obj
 }
 
 func newSentEvent(a core.Response) *apitype.SentEvent {
-	return &apitype.SentEvent{EventID: state.EventID(a.Event), RunID: a.RunID, Repeated: a.Repeated}
+	sent := &apitype.SentEvent{EventID: state.EventID(a.Event), RunID: a.RunID, Repeated: a.Repeated}
+	if a.Once != nil {
+		sent.Warning = a.Once.Warning
+	}
+	return sent
 }
 
 // parseEventValue returns the value of a request. If it is invalid, the error is recorded in b.

@@ -1,9 +1,11 @@
 package api
 
 import (
+	"iter"
 	"net/http"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
@@ -13,20 +15,21 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
-var onceStatuses = []state.OnceStatus{state.OnceRunning, state.OnceSucceeded, state.OnceFailed, state.OnceUnknown, state.OnceErased}
+var onceStatuses = []state.OnceStatus{state.OnceRunning, state.OnceSucceeded, state.OnceFailed, state.OnceUnknown,
+	state.OnceRefused, state.OnceUndone, state.OnceForgotten, state.OnceClosed, state.OnceErased}
 
 // onceKeys serves a page of the keys of a workspace.
 func (s *Server) onceKeys(w http.ResponseWriter, r *http.Request, q *apitype.OnceKeysQuery) (*apitype.OnceKeys, error) {
 	status := state.OnceStatus(q.Status)
 	if status != "" && !slices.Contains(onceStatuses, status) {
-		return nil, invalid("status", "invalid", strconv.Quote(q.Status)+" is not the status of a key: use running, succeeded, failed, unknown or erased")
+		return nil, invalid("status", "invalid", strconv.Quote(q.Status)+" is not the status of a key: use running, succeeded, failed, unknown, refused, undone, forgotten, closed or erased")
 	}
 	snap, err := s.readWorkspace(w, r, q.WorkspaceID)
 	if err != nil {
 		return nil, err
 	}
 	doc, count := &apitype.OnceKeys{Keys: []apitype.OnceKey{}}, 0
-	for k := range snap.View.OnceKeys(q.WorkspaceID, q.Prefix, q.After) {
+	for k := range selectOnceKeys(snap.View, q) {
 		if status != "" && k.Status != status {
 			continue
 		}
@@ -40,6 +43,17 @@ func (s *Server) onceKeys(w http.ResponseWriter, r *http.Request, q *apitype.Onc
 		doc.Total = count
 	}
 	return doc, nil
+}
+
+// selectOnceKeys walks the keys that a query selects by prefix, cursor and run, in order.
+func selectOnceKeys(v *state.View, q *apitype.OnceKeysQuery) iter.Seq[*state.OnceKey] {
+	if q.RunID == "" {
+		return v.OnceKeys(q.WorkspaceID, q.Prefix, q.After)
+	}
+	keys := slices.SortedFunc(v.OnceKeysByRun(q.RunID), func(a, b *state.OnceKey) int { return strings.Compare(a.Key, b.Key) })
+	return slices.Values(slices.DeleteFunc(keys, func(k *state.OnceKey) bool {
+		return k.Workspace != q.WorkspaceID || !strings.HasPrefix(k.Key, q.Prefix) || k.Key <= q.After
+	}))
 }
 
 // onceKey serves one key.
@@ -56,7 +70,8 @@ func (s *Server) onceKey(w http.ResponseWriter, r *http.Request, q *apitype.Once
 }
 
 func newOnceKeyDoc(v *state.View, k *state.OnceKey) apitype.OnceKey {
-	doc := apitype.OnceKey{Key: k.Key, Status: string(k.Status), Target: k.Target, ChangedAt: k.UsedAt}
+	doc := apitype.OnceKey{Key: k.Key, Status: string(k.Status), Target: k.Target, ChangedAt: k.UsedAt,
+		Generation: k.Generation(), IdempotencyKey: core.OnceIdempotencyKey(k)}
 	if k.Execution != "" {
 		doc.StepID = k.Owner().StepID().String()
 	}
@@ -67,17 +82,6 @@ func newOnceKeyDoc(v *state.View, k *state.OnceKey) apitype.OnceKey {
 		doc.Result = preview.Arguments([]state.Value{*k.Value})
 	}
 	return doc
-}
-
-func (s *Server) forgetOnce(w http.ResponseWriter, r *http.Request, req *apitype.ForgetOnceRequest) error {
-	if err := calls.CheckOnceKey(req.Key); err != nil {
-		return err
-	}
-	if record := requestAuditRecord(r); record != nil {
-		record.About["key"] = req.Key
-	}
-	q := &calls.ForgetOnce{RequestID: req.RequestID, Workspace: req.WorkspaceID, Key: req.Key}
-	return s.changeWorkspace(w, r, q.Workspace, q, &q.RequestID)
 }
 
 // onceSampleSize is the length of apitype.OnceSummary.Sample.
@@ -98,7 +102,7 @@ func (s *Server) onceSummary(w http.ResponseWriter, r *http.Request, q *apitype.
 			if doc.Count++; doc.Count <= onceSampleSize {
 				doc.Sample = append(doc.Sample, newOnceKeyDoc(v, k))
 			}
-		case k.UsedAt >= doc.Before:
+		case k.UsedAt >= doc.Before, k.IsOpen():
 		case k.InDoubt():
 			doc.Unknown++
 		default:

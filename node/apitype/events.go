@@ -18,6 +18,7 @@ type SentEvent struct {
 	EventID  string `json:"eventId"`
 	RunID    string `json:"runId,omitempty"`    // the run that was waiting for the event; omitted if the event was queued
 	Repeated bool   `json:"repeated,omitempty"` // true for a duplicate: the idempotency key was used before, and the other fields describe the original event
+	Warning  string `json:"warning,omitempty"`  // if the workflow that has waited for the key has once=, and has finished
 }
 
 // DeleteEventRequest is the body of POST /api/delete_event.

@@ -5,6 +5,7 @@ type OnceKeysQuery struct {
 	WorkspaceID string `json:"workspaceId"`
 	Prefix      string `json:"prefix,omitempty"`                             // only keys that begin with it
 	Status      string `json:"status,omitempty"`                             // only keys with this status
+	RunID       string `json:"runId,omitempty"`                              // only keys whose last call is a step of this run
 	After       string `json:"after,omitempty"`                              // only later keys: the cursor of the previous page
 	Limit       int64  `json:"limit,omitempty" range:"1,1000" default:"100"` // number of keys, 1 to 1000; default 100
 	ReadQuery
@@ -27,13 +28,18 @@ type OnceKeyQuery struct {
 // OnceKey is the record of an effect that must not repeat.
 type OnceKey struct {
 	Key string `json:"key"`
-	// Status is running, succeeded, failed, unknown, or erased if its run was deleted.
+	// Status is running, succeeded, failed, unknown, refused, undone, forgotten, closed, or erased if
+	// its run was deleted.
 	Status    string `json:"status"`
 	Target    string `json:"target,omitempty"`    // the task or workflow that has last claimed the key
 	StepID    string `json:"stepId,omitempty"`    // its step
 	ChangedAt int64  `json:"changedAt"`           // when the status last changed, ms
 	ExpiresAt int64  `json:"expiresAt,omitempty"` // ms; absent while the call is running
 	Result    string `json:"result,omitempty"`    // a preview, unless the result is only stored in its run
+	// Generation counts from 1. If the status is refused, undone or forgotten, it is that of the next call.
+	Generation int `json:"generation,omitempty"`
+	// IdempotencyKey is that of this generation.
+	IdempotencyKey string `json:"idempotencyKey,omitempty"`
 }
 
 // ForgetOnceRequest is the body of POST /api/forget_once.
@@ -42,6 +48,36 @@ type ForgetOnceRequest struct {
 	Key         string `json:"key"`
 	Idempotent
 }
+
+// UndoneOnceKey is the response of POST /api/undo_once, whose body is a ForgetOnceRequest.
+type UndoneOnceKey struct {
+	Key        string `json:"key"`
+	Generation int    `json:"generation"` // that of the next call
+	Warning    string `json:"warning,omitempty"`
+}
+
+// RecordOnceRequest is the body of POST /api/record_once.
+type RecordOnceRequest struct {
+	WorkspaceID string            `json:"workspaceId" check:"text"`
+	Keys        []RecordedOnceKey `json:"keys"`             // at most 50
+	Closed      bool              `json:"closed,omitempty"` // close the keys, instead of setting them as succeeded
+	Idempotent
+}
+
+// RecordedOnceKey is a key that a user sets.
+type RecordedOnceKey struct {
+	Key   string `json:"key"`
+	Value string `json:"value,omitempty"` // the result of its calls, as JSON; by default, null
+}
+
+// RecordedOnceKeys is the response of POST /api/record_once.
+type RecordedOnceKeys struct {
+	// Skipped has the status of each key that was left unchanged: running or succeeded.
+	Skipped map[string]string `json:"skipped"`
+}
+
+// RecordOnceBatch is the number of keys that fit in one RecordOnceRequest.
+const RecordOnceBatch = 50
 
 // OnceSummaryQuery is the query of GET /api/once_summary.
 type OnceSummaryQuery struct {

@@ -12,6 +12,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/secret/vault"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/node/telemetry/trace"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/hashicorp/go-hclog"
 )
@@ -67,6 +68,8 @@ type Config struct {
 	Disks func(ctx context.Context) VoterDisks
 	// Notify delivers an alert's notification. It is nil in tests without alerts.
 	Notify func(ctx context.Context, n *state.Notification) error
+	// AuditUndo writes to the audit log that a task has undone a key. May be nil.
+	AuditUndo func(*calls.UndoOnceInTask, core.Response)
 	// UnmarkedHandlers returns alerts.EvaluateAlerts.ToWorkflows. May be nil.
 	UnmarkedHandlers func() [][]byte
 	// TransferLeadership transfers leadership to another voter.

@@ -10,6 +10,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/internal/panics"
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
@@ -176,6 +177,17 @@ func (l *leader) handleRequest(session string, conn wire.Conn, req *wire.Request
 			send(reply, err)
 			l.Agents.refreshTargets(session)
 			l.kick()
+		}
+	}
+	if undo, ok := r.(*calls.UndoOnceInTask); ok && l.AuditUndo != nil {
+		send := respond
+		respond = func(reply core.Reply, err error) {
+			go func() { // the reply waits for the disk, but the leader must not
+				if err == nil && reply.Err == nil {
+					l.AuditUndo(undo, reply.Response)
+				}
+				send(reply, err)
+			}()
 		}
 	}
 	if err := l.Enqueue(r, false, respond); err != nil {

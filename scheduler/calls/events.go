@@ -63,7 +63,8 @@ func ParseEventResponse(recorded string) core.Response {
 	return core.Response{Event: number, RunID: run}
 }
 
-// PublishEvent delivers a new event to the oldest wait for its key, or queues it.
+// PublishEvent delivers a new event to the oldest wait for its key, or queues it. It sets
+// Response.Once if the receiver has once=, and has finished.
 func PublishEvent(d *core.Decision, e state.Event, idempotencyKey string) (resp core.Response, err error) {
 	if err := CheckEventKey(e.Key); err != nil {
 		return core.Response{}, err
@@ -93,6 +94,11 @@ func PublishEvent(d *core.Decision, e state.Event, idempotencyKey string) (resp 
 			Message: fmt.Sprintf("no run is waiting for %q, and the workspace already has %d unconsumed events in %d MiB: the maximum is %d events or %d MiB",
 				e.Key, counters.Pending, counters.Bytes>>20, d.Sizes.PendingEvents, core.MaxPendingBytes>>20),
 			Hint: "'coflux doctor' names the largest key; remove unneeded events with 'coflux events delete --key KEY'"}
+	}
+	if resp.RunID == "" {
+		if warning := warnIfReceiverFinished(d, &e); warning != "" {
+			resp.Once = &core.OnceResponse{Warning: warning}
+		}
 	}
 	if idempotencyKey != "" {
 		d.Put(&state.Request{Kind: state.RequestEvent, Workspace: e.Workspace, ID: id, Result: FormatEventResponse(resp), ExpiresAt: d.Now + core.EventRetention})

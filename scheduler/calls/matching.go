@@ -41,6 +41,8 @@ var lookups = []func(*core.Decision, *stepCall) *state.Execution{
 	matchPreviousKey,
 	// A task with restart=False that was stopped halfway is not started again.
 	matchUnknownOutcome,
+	// A call with once= that was refused would run again in a later generation.
+	matchRefused,
 	// A map item that has left its batch does not repeat the calls that it made there.
 	matchCallInBatch,
 	// Repeating a call that another step has cancelled would undo that step, which is not repeated.

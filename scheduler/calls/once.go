@@ -1,7 +1,6 @@
 package calls
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -29,8 +28,16 @@ const (
 type ClaimOnce struct {
 	Session, Execution string
 	Key                string
-	// Arguments is a hash of the arguments.
+	// Arguments is a hash of the arguments that are compared.
 	Arguments string
+	// Parameters has the name of each parameter, or "" for one that is not compared.
+	Parameters []string `codec:",omitempty"`
+	// ComparesSome reports that the function has once_compare=. AllArguments is then the hash that it
+	// would have without that option.
+	ComparesSome bool   `codec:",omitempty"`
+	AllArguments string `codec:",omitempty"`
+	// SimilarKeys differ from Key only in the trailing zeros of a number.
+	SimilarKeys []string `codec:",omitempty"`
 }
 
 func (r *ClaimOnce) SessionField() *string { return &r.Session }
@@ -43,38 +50,49 @@ func (r *ClaimOnce) Decide(d *core.Decision) (core.Response, error) {
 	if err := CheckOnceKey(r.Key); err != nil {
 		return core.Response{}, err
 	}
-	k, arguments := d.OnceKey(e.Workspace, r.Key), core.DeriveKey(e.Workspace+" "+r.Key, r.Arguments)
+	k, arguments := d.OnceKey(e.Workspace, r.Key), r.hash(e, r.Arguments)
 	if unknown := UnknownOnceKey(d, e); unknown != nil { // whatever its key is now
 		k, arguments = unknown, unknown.Arguments
 	}
-	switch {
-	case k == nil && d.OnceKeyCount() >= core.MaxOnceKeys:
-		return core.Response{}, &core.Error{Code: CodeOnceRefused, Message: fmt.Sprintf("the mesh has %d keys of once=, which is the maximum", core.MaxOnceKeys), Hint: OnceQuotaRemedy}
-	case k == nil:
-		resp := claimOnce(d, e, &state.OnceKey{Workspace: e.Workspace, Key: r.Key, IdempotencyKey: usedIdempotencyKey(d, e)}, arguments)
+	if k == nil {
+		if err := checkOnceQuota(d, CodeOnceRefused); err != nil {
+			return core.Response{}, err
+		}
 		warnIfClaimedInBase(d, e, r.Key)
-		return resp, nil
-	case k.Execution == r.Execution, k.Resumes && k.Owner().Run == core.FirstRunID(d.Run(e.Run)):
+		warnAboutSimilarKeys(d, e, r)
+		used := usedIdempotencyKey(d, e)
+		return claimOnce(d, e, &state.OnceKey{Workspace: e.Workspace, Key: r.Key, IdempotencyKey: used, Repeats: used != ""}, arguments)
+	}
+	if k.Execution == r.Execution || k.Resumes && k.Owner().Run == core.FirstRunID(d.Run(e.Run)) {
 		if k.Status == state.OnceFailed { // a run that continues the owner was rerun
 			d.PutOnceStatus(k, state.OnceRunning, nil)
 		}
-		return core.Response{Key: onceIdempotencyKey(k)}, nil
+		return permitCall(d, k), nil
 	}
 	isOwner := k.Owner().StepID() == e.ID().StepID()
+	if k.Arguments != "" && k.Arguments != arguments && !(isOwner && k.Status == state.OnceFailed && d.Step(e.ID().StepID()).Edited) {
+		if err := r.compareArguments(d, e, k); err != nil {
+			return core.Response{}, err
+		}
+	}
+	warnIfShared(d, e, k)
 	switch {
-	case k.Arguments != arguments && !(isOwner && k.Status == state.OnceFailed && d.Step(e.ID().StepID()).Edited):
-		return core.Response{}, refuseOnce(k, CodeOnceRefused, "was first used with different arguments")
+	case k.IsOpen():
+		return claimOnce(d, e, k, arguments)
+	case k.Status == state.OnceClosed:
+		return core.Response{}, refuseOnce(k, CodeOnceRefused, "was closed by a user")
 	case k.Status == state.OnceErased:
 		return core.Response{}, refuseOnce(k, CodeOnceRefused, "was used by a run that has been deleted, so its result is gone")
 	case k.Status == state.OnceUnknown:
 		return core.Response{}, refuseOnce(k, CodeOnceUnknown, "was used by a call that may or may not have had its effect")
 	case isOwner && k.Resumes && k.Status == state.OnceSucceeded: // a replay, which repeats no call
-		return core.Response{Key: onceIdempotencyKey(k)}, nil
+		return permitCall(d, k), nil
 	case isOwner && k.Status != state.OnceSucceeded && (!k.Partial || d.Run(e.Run).Durable):
-		return claimOnce(d, e, k, arguments), nil
+		return claimOnce(d, e, k, arguments)
 	case k.Status == state.OnceSucceeded:
 		d.WarnIfUndone(e, k)
-		return core.Response{}, shareOnceResult(d, d.Execution(e.ID()), k)
+		warnAboutPendingEvents(d, e, k)
+		return core.Response{}, shareOnceResult(d, e, k)
 	case k.Resumes:
 		return core.Response{}, resumeOnceOwner(d, e, k)
 	case !isOwner && d.Execution(k.Owner()) != nil && core.Outcome(&d.View, k.Owner()) == nil:
@@ -82,7 +100,25 @@ func (r *ClaimOnce) Decide(d *core.Decision) (core.Response, error) {
 	case k.Partial:
 		return core.Response{}, refuseOnce(k, CodeOnceUnknown, "was used by a call that failed after it had called other tasks, which this one would repeat")
 	}
-	return claimOnce(d, e, k, arguments), nil
+	warnIfRaisedInOtherRun(d, e, k)
+	return claimOnce(d, e, k, arguments)
+}
+
+// checkOnceQuota returns an error with a code if the mesh has no room for another key.
+func checkOnceQuota(d *core.Decision, code string) error {
+	if d.OnceKeyCount() < core.MaxOnceKeys {
+		return nil
+	}
+	return &core.Error{Code: code, Message: fmt.Sprintf("the mesh has %d keys of once=, which is the maximum", core.MaxOnceKeys), Hint: OnceQuotaRemedy}
+}
+
+// permitCall returns the response to the execution that owns a key.
+func permitCall(d *core.Decision, k *state.OnceKey) core.Response {
+	resp := core.Response{Key: core.OnceIdempotencyKey(k), Once: &core.OnceResponse{Repeats: k.Repeats}}
+	if state.FeatureOnceGenerations.Available(&d.View) {
+		resp.Once.Generation = k.Generation()
+	}
+	return resp
 }
 
 // CheckOnceKey returns an error if a key is invalid.
@@ -91,10 +127,6 @@ func CheckOnceKey(key string) error {
 		return core.Refuse(core.CodeBadRequest, "%.250s is not a valid key for once=: use 1 to %d bytes without control characters", strconv.Quote(key), core.MaxOnceKeyBytes)
 	}
 	return nil
-}
-
-func onceIdempotencyKey(k *state.OnceKey) string {
-	return cmp.Or(k.IdempotencyKey, core.DeriveKey(k.Workspace, "once "+k.Key))
 }
 
 // usedIdempotencyKey returns the key of a call that an earlier attempt has used before the function had
@@ -123,34 +155,36 @@ func UnknownOnceKey(d *core.Decision, e *state.Execution) *state.OnceKey {
 	return nil
 }
 
-// warnIfClaimedInBase warns that a key does not keep a derived workspace from repeating an effect.
-func warnIfClaimedInBase(d *core.Decision, e *state.Execution, key string) {
-	for w := range d.Lineage(e.Workspace) {
-		if k := d.OnceKey(w.ID, key); w.ID != e.Workspace && k != nil && k.Status != state.OnceFailed {
-			d.Warn(e, e.Target+" runs although workspace "+w.Name+" has used the key "+strconv.Quote(key)+", because each workspace has its own keys.")
-			return
-		}
-	}
-}
-
 // refuseOnce returns the error for a call that is not run.
 func refuseOnce(k *state.OnceKey, code, problem string) *core.Error {
-	err := &core.Error{Code: code, Message: "the key " + strconv.Quote(k.Key) + " " + problem,
-		Hint: "To allow another call, even if that repeats the effect, run: coflux once forget " + core.ShellQuote(k.Key)}
+	err := &core.Error{Code: code, Message: "the key " + strconv.Quote(k.Key) + " " + problem}
+	step, undo := k.Owner().StepID().String(), "run: coflux once forget --undone "+core.ShellQuote(k.Key)
 	if k.Execution != "" {
-		err.Message += " (" + k.Target + ", step " + k.Owner().StepID().String() + ")"
+		err.Message += " (" + k.Target + ", step " + step + ")"
 	}
-	if code == CodeOnceRefused && k.Status == state.OnceFailed && !k.Resumes {
-		err.Hint = "That call has failed. To correct its arguments, use 'coflux runs repair " + k.Owner().StepID().String() + " --arg POSITION=VALUE'. " + err.Hint
-	}
-	if code == CodeOnceUnknown {
-		err.Hint = "If it has had its effect, provide its result with 'coflux runs repair " + k.Owner().StepID().String() + " --value VALUE'. " + err.Hint
+	switch {
+	case k.Status == state.OnceClosed:
+		err.Hint = "To open it again, run: coflux once forget " + core.ShellQuote(k.Key)
+	case k.Status == state.OnceRunning:
+		err.Hint = "That call is still running. Wait for its outcome, and then try again."
+	case k.Resumes && k.Status != state.OnceSucceeded:
+		err.Hint = "That workflow has not succeeded. To finish it, use 'coflux runs rerun " + k.Owner().Run + "'. If its calls have had no effect, or you have undone them, " + undo
+	case k.InDoubt():
+		err.Hint = "Find out what has happened. If it has had its effect, provide its result with 'coflux runs repair " + step + " --value VALUE'. If it has had none, " + undo
+	case k.Status == state.OnceFailed:
+		err.Hint = "That call has raised an exception. Find out what has happened. If it has had its effect, provide its result with 'coflux runs repair " + step +
+			" --value VALUE'. If it has had none, " + undo
+	default:
+		err.Hint = "Only if its effect has been undone, as by a refund, " + undo
 	}
 	return err
 }
 
 // claimOnce makes e the owner of a key.
-func claimOnce(d *core.Decision, e *state.Execution, old *state.OnceKey, arguments string) core.Response {
+func claimOnce(d *core.Decision, e *state.Execution, old *state.OnceKey, arguments string) (core.Response, error) {
+	if err := checkOwnGeneration(d, e, old); err != nil {
+		return core.Response{}, err
+	}
 	step := *d.Step(e.ID().StepID())
 	for _, other := range slices.Collect(d.OnceKeysByStep(step.ID())) {
 		// A repair or new code has changed the key, so resuming the step no longer serves the old one.
@@ -160,18 +194,38 @@ func claimOnce(d *core.Decision, e *state.Execution, old *state.OnceKey, argumen
 	}
 	k := *old
 	k.Arguments, k.Execution, k.Target, k.Resumes = arguments, e.ID().String(), e.Target, e.Step == 1 && step.Durable && !step.Recurrent
-	k.Status, k.UsedAt, k.Partial = state.OnceRunning, d.Now, false
+	k.Repeats = !k.Resumes && (old.Repeats || old.Status == state.OnceFailed || old.Status == state.OnceRunning)
+	k.Status, k.UsedAt, k.Partial, k.RaisedWithoutKey = state.OnceRunning, d.Now, false, false
 	d.Put(&k)
-	d.Put(e.WithFacts(func(f *state.Facts) { f.Claimed = true }))
-	if key := onceIdempotencyKey(&k); step.Key != key {
+	d.Put(d.WithGeneration(e, &k).WithFacts(func(f *state.Facts) { f.Claimed = true }))
+	if key := core.OnceIdempotencyKey(&k); step.Key != key {
 		step.Key = key
 		d.Put(&step)
 	}
-	return core.Response{Key: onceIdempotencyKey(&k)}
+	return permitCall(d, &k), nil
+}
+
+// checkOwnGeneration refuses a step that would replay the calls that it made in a generation that has
+// been undone, and so complete a new generation without their effects.
+func checkOwnGeneration(d *core.Decision, e *state.Execution, k *state.OnceKey) error {
+	if k.LastUndone == 0 || !d.Run(e.Run).Durable || !hasCalled(d, e) {
+		return nil
+	}
+	for earlier := range core.EarlierAttempts(&d.View, e) {
+		if undone := core.UndoneKey(&d.View, earlier); undone != nil && undone.Key == k.Key {
+			return &core.Error{Code: CodeOnceRefused, Message: "the key " + strconv.Quote(k.Key) + " has been undone since this step used it, but the step would reuse its earlier calls",
+				Hint: "Submit a new run."}
+		}
+	}
+	return nil
 }
 
 // shareOnceResult ends e with the result of a key.
 func shareOnceResult(d *core.Decision, e *state.Execution, k *state.OnceKey) error {
+	if k.Execution == "" {
+		endWithoutCall(d, e, k, &state.Result{Type: state.ResultValue, Value: k.Value, Reason: "a user has recorded this result for the key " + strconv.Quote(k.Key)})
+		return nil
+	}
 	if k.Value == nil {
 		if err := d.RequireUnpacked(e.Workspace, k.Owner().Run); err != nil {
 			return err
@@ -213,6 +267,7 @@ func resumeOnceOwner(d *core.Decision, e *state.Execution, k *state.OnceKey) err
 		} else if refusal != nil {
 			return refuseOnce(k, CodeOnceRefused, "was used by a run that failed, and cannot be resumed: "+core.AsError(refusal).Message)
 		}
+		warnAboutResumption(d, e, k, owner, resumed)
 		owner = resumed
 	}
 	return joinOnce(d, e, k, owner, nil)
@@ -228,10 +283,14 @@ func joinOnce(d *core.Decision, e *state.Execution, k *state.OnceKey, first *sta
 		}
 	}
 	if first.ID().StepID() == e.ID().StepID() {
-		d.Warn(e, e.Target+" did not run again, because it has once=. To repeat it, first run: coflux once forget "+core.ShellQuote(k.Key))
-		e = d.Execution(e.ID())
+		d.Warn(e, e.Target+" did not run again, because it has once=. If its effect has been undone, first run: coflux once forget --undone "+core.ShellQuote(k.Key))
 	}
-	d.Finish(e, &state.Result{Type: state.ResultCached, Link: first.ID().String(), Value: value})
-	d.Emit(core.EventAbort, e.Session, e.ID())
+	endWithoutCall(d, e, k, &state.Result{Type: state.ResultCached, Link: first.ID().String(), Value: value})
 	return nil
+}
+
+// endWithoutCall ends e with the outcome of the current generation of a key.
+func endWithoutCall(d *core.Decision, e *state.Execution, k *state.OnceKey, result *state.Result) {
+	d.Finish(d.WithGeneration(e, k), result)
+	d.Emit(core.EventAbort, e.Session, e.ID())
 }

@@ -42,29 +42,6 @@ func OnceKeyExpiry(v *state.View, k *state.OnceKey) int64 {
 // OnceKeysPerDecision is how many keys one decision erases or expires.
 const OnceKeysPerDecision = 200
 
-// ForgetOnce is an external request that deletes the record of a key, so that the next call runs.
-type ForgetOnce struct {
-	// RequestID is a ULID. A duplicate request with the same ID does nothing.
-	RequestID, Workspace, Key string
-}
-
-func (r *ForgetOnce) Decide(d *core.Decision) (core.Response, error) {
-	if recorded, err := d.RecordedResponse(r.RequestID); recorded != "" || err != nil {
-		return core.Response{}, err
-	}
-	k := d.OnceKey(r.Workspace, r.Key)
-	if k == nil {
-		return core.Response{}, OnceKeyNotFound(r.Key)
-	}
-	if k.Status == state.OnceRunning {
-		return core.Response{}, &core.Error{Code: core.CodeBadRequest, Message: "the key " + strconv.Quote(r.Key) + " is in use by step " + k.Owner().StepID().String(),
-			Hint: "wait for it, or run 'coflux runs cancel " + k.Owner().StepID().String() + "'"}
-	}
-	d.Delete(k)
-	d.RecordResponse(r.RequestID, "forgotten")
-	return core.Response{}, nil
-}
-
 // ForgetOnceKeys is an external request that deletes those of the keys that are still forgettable.
 // It sets Response.Deletion. A duplicate does nothing if Before is not in the future.
 type ForgetOnceKeys struct {
@@ -80,16 +57,17 @@ func (r *ForgetOnceKeys) Decide(d *core.Decision) (core.Response, error) {
 	deletion := &core.EventDeletion{Done: true}
 	for _, key := range r.Keys {
 		if k := d.OnceKey(r.Workspace, key); k != nil && IsForgettable(k, r.Before) {
-			d.Delete(k)
+			forgetOnceKey(d, k)
 			deletion.Count++
 		}
 	}
 	return core.Response{Deletion: deletion}, nil
 }
 
-// IsForgettable reports whether the call of a key has ended before a log time, with a known outcome.
+// IsForgettable reports whether the call of a key has ended before a log time, with a known outcome
+// that later calls depend on.
 func IsForgettable(k *state.OnceKey, before int64) bool {
-	return k.UsedAt < before && k.Status != state.OnceRunning && !k.InDoubt()
+	return k.UsedAt < before && k.Status != state.OnceRunning && !k.InDoubt() && !k.IsOpen()
 }
 
 // OnceKeyNotFound returns the error for a key without a record.
@@ -97,14 +75,18 @@ func OnceKeyNotFound(key string) *core.Error {
 	return &core.Error{Code: core.CodeNotFound, Message: "the key " + strconv.Quote(key) + " does not exist in this workspace", Hint: "'coflux once list' shows the keys"}
 }
 
-// EraseOnce removes everything but the key and the hash of the arguments from some of the keys that a
-// deleted run has claimed. The leader repeats it until none is left.
+// EraseOnce removes everything but the key, its generation and the hash of the arguments from some of
+// the keys that a deleted run has claimed. The leader repeats it until none is left.
 type EraseOnce struct{ Run string }
 
 func (r *EraseOnce) Decide(d *core.Decision) (core.Response, error) {
 	erased := 0
 	for k := range d.OnceKeysByRun(r.Run) {
-		d.Put(&state.OnceKey{Workspace: k.Workspace, Key: k.Key, Arguments: k.Arguments, Status: state.OnceErased, UsedAt: k.UsedAt})
+		remainder := k.WithoutCall(k.Status, k.UsedAt)
+		if !k.IsOpen() {
+			remainder.Status, remainder.Arguments = state.OnceErased, k.Arguments
+		}
+		d.Put(remainder)
 		if erased++; erased == OnceKeysPerDecision {
 			break
 		}

@@ -100,6 +100,7 @@ func (r *SubmitStep) Submit(d *core.Decision, parent *state.Execution, parentErr
 	if c.key != "" {
 		recordCall(d, parent, c.SubmitStep, resp)
 		recordNotRepeated(d, c, existing)
+		warnAboutEarlierGeneration(d, c, existing)
 	}
 	return resp, nil
 }

@@ -268,7 +268,7 @@ func (d *Decision) ExpireCleanup() {
 func (d *Decision) onceKeysNote(run string) string {
 	for k := range d.OnceKeysByRun(run) {
 		if k.Status == state.OnceSucceeded && !d.Step(k.Owner().StepID()).Cleanup {
-			return ". A new run does not repeat calls with once=, so first forget the keys whose effects were undone, as in: coflux once forget " + ShellQuote(k.Key)
+			return ". A new run does not repeat calls with once=, so first forget the keys whose effects were undone, as in: coflux once forget --undone " + ShellQuote(k.Key)
 		}
 	}
 	return ""
@@ -285,6 +285,8 @@ func (d *Decision) CheckCleanup(e *state.Execution, confirmed bool) error {
 	case d.WasUndone(e) && !confirmed:
 		return &Error{Code: CodeCleanedUp, Message: "run " + e.Run + " would reuse results that its clean-up may have undone",
 			Hint: "submit a new run; if those results are still valid, resume with 'coflux runs rerun --keep-failures=false " + e.Run + "'" + d.onceKeysNote(e.Run)}
+	case !confirmed:
+		return d.checkNotUndone(e)
 	}
 	return nil
 }

@@ -49,7 +49,7 @@ func usesOnceKey(v *state.View, e *state.Execution) bool {
 	for e != nil {
 		for attempt := range v.Attempts(e.ID().StepID()) {
 			// A hit in the cache is never assigned to a node, unlike a call that joins a key.
-			if FactsOf(attempt).Claimed || attempt.Node != "" && attempt.Result != nil && attempt.Result.Type == state.ResultCached {
+			if facts := FactsOf(attempt); facts.Claimed || facts.Once != nil || attempt.Node != "" && attempt.Result != nil && attempt.Result.Type == state.ResultCached {
 				return true
 			}
 		}
@@ -140,7 +140,7 @@ func EffectsOf(v *state.View, s *state.Step) (effects []Effect) {
 // hasUsedOnceKey reports whether a run, which may be archived, owns a key that may have had its effect.
 func hasUsedOnceKey(v *state.View, run string) bool {
 	for k := range v.OnceKeysByRun(run) {
-		if k.Status != state.OnceFailed {
+		if k.Status != state.OnceFailed && !k.IsOpen() {
 			return true
 		}
 	}

@@ -74,20 +74,43 @@ func (d *Decision) applyOnceResult(k *state.OnceKey, e *state.Execution, continu
 			k = new(*k)
 			k.Execution = owner.ID().String()
 		}
+		if k.Resumes {
+			k = new(*k)
+			k.AwaitedEvent = lastAwaitedEvent(&d.View, e)
+		}
+		if provided {
+			d.Put(d.WithGeneration(e, k))
+		}
 		d.PutOnceStatus(k, state.OnceSucceeded, r.Value)
 	case k.Status != state.OnceRunning, continues && (k.Resumes || !isClaimant || r.Type == state.ResultSuspended):
+	case r.ReasonCode() == state.ReasonEffectRefused && k.Repeats:
+		d.PutOnceStatus(k, state.OnceUnknown, nil)
+	case r.ReasonCode() == state.ReasonEffectRefused && isClaimant && d.acceptRefusal(k, e):
 	case k.Resumes:
 		d.PutOnceStatus(k, state.OnceFailed, nil)
 	case isClaimant && isSafeToRepeat(e):
 		k = new(*k)
+		k.RaisedWithoutKey = !HasReadKey(&d.View, e.ID().StepID())
 		k.Partial = slices.ContainsFunc(EffectsOf(&d.View, d.Step(e.ID().StepID())), func(nested Effect) bool {
-			isProtected := nested.KeyRead && !nested.Once || FactsOf(d.LatestAttempt(nested.ID())).Claimed
+			isProtected := nested.KeyRead && !nested.Once || usesOnceKey(&d.View, d.LatestAttempt(nested.ID()))
 			return nested.ID() != e.ID().StepID() && !isProtected
 		})
 		d.PutOnceStatus(k, state.OnceFailed, nil)
 	default:
 		d.PutOnceStatus(k, state.OnceUnknown, nil)
 	}
+}
+
+// lastAwaitedEvent returns the key of the last wait for an event in the step of e, or "".
+func lastAwaitedEvent(v *state.View, e *state.Execution) (key string) {
+	for attempt := range v.Attempts(e.ID().StepID()) {
+		for in := range v.InputsByExecution(attempt.ID()) {
+			if in.Event != nil {
+				key = in.Event.Key
+			}
+		}
+	}
+	return key
 }
 
 // isSafeToRepeat reports whether the function of a failed execution has raised an exception itself, or
@@ -106,14 +129,14 @@ const errorInternal = "internal"
 
 func (d *Decision) PutOnceStatus(old *state.OnceKey, status state.OnceStatus, result *state.Value) {
 	k := *old
-	if k.Status, k.UsedAt, k.Value = status, d.Now, nil; result != nil && isSelfContained(result) {
+	if k.Status, k.UsedAt, k.Value = status, d.Now, nil; result != nil && IsSelfContained(result) {
 		k.Value = result
 	}
 	d.Put(&k)
 }
 
-// isSelfContained reports whether a value is small, and refers to no run, file or stream.
-func isSelfContained(v *state.Value) bool {
+// IsSelfContained reports whether a value is small, and refers to no run, file or stream.
+func IsSelfContained(v *state.Value) bool {
 	size := v.Size + int64(storedSize(*v))
 	for _, r := range v.References {
 		if size += r.Size; r.Kind != "fragment" {

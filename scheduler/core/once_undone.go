@@ -50,7 +50,7 @@ func (d *Decision) markUndoneKeys(root *state.Execution) {
 	}
 	if len(skipped) > 0 {
 		d.Warn(root, fmt.Sprintf("This run may have undone the effects of calls with once=, but later runs are warned about only %d of %d keys. "+
-			"Run 'coflux once forget' for each effect that it has undone.", marked, marked+len(skipped)))
+			"Run 'coflux once forget --undone KEY' for each effect that it has undone.", marked, marked+len(skipped)))
 	}
 }
 
@@ -59,6 +59,7 @@ func (d *Decision) lastCompensation(root *state.Execution) *state.Step {
 	const never = math.MaxInt64
 	failedAt := int64(never)
 	var compensation, last *state.Step
+	hasEffect := false
 	for s := range d.Steps(root.Run) {
 		e := d.LatestAttempt(s.ID())
 		if s.Number == 1 || e == nil {
@@ -67,7 +68,10 @@ func (d *Decision) lastCompensation(root *state.Execution) *state.Step {
 		if last = s; s.Cleanup || s.CreatedAt >= failedAt {
 			compensation = s
 		}
-		if outcome := Outcome(&d.View, e.ID()); outcome != nil && outcome.Type.Failed() {
+		switch outcome := Outcome(&d.View, e.ID()); {
+		case outcome == nil || !outcome.Type.Failed():
+			hasEffect = hasEffect || FactsOf(e).Claimed || e.Result != nil && e.Result.Link != ""
+		case hasEffect || outcome.ReasonCode() != state.ReasonEffectRefused: // otherwise there is nothing to undo
 			failedAt = min(failedAt, max(e.CompletedAt, Last(&d.View, e.ID()).CompletedAt))
 		}
 	}
@@ -81,7 +85,7 @@ func (d *Decision) lastCompensation(root *state.Execution) *state.Step {
 // WarnIfUndone warns a call in another run that it gets the result of an effect that may have been undone.
 func (d *Decision) WarnIfUndone(e *state.Execution, k *state.OnceKey) {
 	if k.MaybeUndone && k.Owner().Run != e.Run {
-		d.Warn(d.LatestAttempt(state.StepID{Run: e.Run, Number: 1}), fmt.Sprintf("%s did not run, and has the result of step %s. A run that used this result has made more calls around a failure or in a clean-up. If they have undone its effect, as a refund does, run: coflux once forget %s",
+		d.Warn(d.LatestAttempt(state.StepID{Run: e.Run, Number: 1}), fmt.Sprintf("%s did not run, and has the result of step %s. A run that used this result has made more calls around a failure or in a clean-up. If they have undone its effect, as a refund does, run: coflux once forget --undone %s",
 			e.Target, k.Owner().StepID(), ShellQuote(k.Key)))
 	}
 }

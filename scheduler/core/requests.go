@@ -63,6 +63,8 @@ type Response struct {
 	Deletion *EventDeletion `codec:"ed,omitempty"`
 	// Key is the response to ClaimOnce.
 	Key string `codec:"ok,omitempty"`
+	// Once is the response to ClaimOnce, UndoOnce and RecordOnce. See PublishEvent too.
+	Once *OnceResponse `codec:"on,omitempty"`
 	// Calls is the response to ReadCalls.
 	Calls *Calls `codec:"cl,omitempty"`
 	// Variable is the response to ReadVariable and WriteVariable.
@@ -86,6 +88,18 @@ type Reply struct {
 // ExecutionList is a list of execution IDs in a Response, which must stay comparable.
 type ExecutionList struct {
 	IDs []string `codec:"i"`
+}
+
+// OnceResponse describes the keys of effects that a request has used.
+type OnceResponse struct {
+	// Generation is the current generation, or 0 if the mesh does not support generations.
+	Generation int `codec:"g,omitempty"`
+	// Repeats is state.OnceKey.Repeats.
+	Repeats bool `codec:"r,omitempty"`
+	// Warning is for the user who has made the request.
+	Warning string `codec:"w,omitempty"`
+	// Skipped has the status of each key that was left unchanged.
+	Skipped map[string]state.OnceStatus `codec:"s,omitempty"`
 }
 
 // EventDeletion is the progress of a DeleteEvents.

@@ -3,6 +3,8 @@ package client
 import (
 	"cmp"
 	"context"
+	"maps"
+	"slices"
 
 	"github.com/coflux-mesh/coflux/node/apitype"
 )
@@ -14,6 +16,8 @@ type (
 	OnceKeysQuery    = apitype.OnceKeysQuery
 	OnceSummary      = apitype.OnceSummary
 	OnceSummaryQuery = apitype.OnceSummaryQuery
+	RecordedOnceKey  = apitype.RecordedOnceKey
+	UndoneOnceKey    = apitype.UndoneOnceKey
 )
 
 // OnceKeys returns a page of the keys of effects that must not repeat.
@@ -30,6 +34,27 @@ func (c *Client) OnceKey(ctx context.Context, workspace, key string) (Document[O
 // ForgetOnceKey deletes the record of a key, so that the next call with that key runs.
 func (c *Client) ForgetOnceKey(ctx context.Context, workspace, key string) error {
 	return c.change(ctx, "/api/forget_once", apitype.ForgetOnceRequest{WorkspaceID: workspace, Key: key}, nil)
+}
+
+// UndoOnceKey starts a new generation of a key, so that the next call runs with a new idempotency key.
+func (c *Client) UndoOnceKey(ctx context.Context, workspace, key string) (undone UndoneOnceKey, err error) {
+	err = c.change(ctx, "/api/undo_once", apitype.ForgetOnceRequest{WorkspaceID: workspace, Key: key}, &undone)
+	return undone, err
+}
+
+// RecordOnceKeys sets keys as succeeded, or as closed. It returns how many of them it has processed,
+// also after an error, and the status of those that it has left unchanged.
+func (c *Client) RecordOnceKeys(ctx context.Context, workspace string, keys []RecordedOnceKey, closed bool) (processed int, skipped map[string]string, err error) {
+	skipped = map[string]string{}
+	for batch := range slices.Chunk(keys, apitype.RecordOnceBatch) {
+		var reply apitype.RecordedOnceKeys
+		if err := c.change(ctx, "/api/record_once", apitype.RecordOnceRequest{WorkspaceID: workspace, Keys: batch, Closed: closed}, &reply); err != nil {
+			return processed, skipped, err
+		}
+		maps.Copy(skipped, reply.Skipped)
+		processed += len(batch)
+	}
+	return processed, skipped, nil
 }
 
 // OnceSummary counts the keys with a prefix and an age.

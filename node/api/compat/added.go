@@ -127,6 +127,9 @@ var Added = Table{
 		{Name: "?failure", Flag: "--failure"},
 		{Name: "?count", Ignorable: true}, // older nodes report no total
 	},
+	"GET /api/once_keys": {
+		{Name: "?runId"},
+	},
 	"GET /logs": {
 		{Name: "?before", Probe: since9a33083f},
 		{Name: "?last", Flag: "--tail", Probe: since9a33083f},

@@ -20,6 +20,7 @@ from coflux._errors import ExecutionTerminated as ExecutionTerminated
 from coflux._errors import ExecutionTimeout as ExecutionTimeout
 from coflux._errors import InputDismissed as InputDismissed
 from coflux._errors import Interrupted as Interrupted
+from coflux._errors import EffectRefused as EffectRefused
 from coflux._errors import EffectUnknown as EffectUnknown
 from coflux._errors import LimitLostError as LimitLostError
 from coflux._errors import OnceError as OnceError
@@ -76,6 +77,7 @@ if TYPE_CHECKING:
     from coflux._metrics import MetricScale as MetricScale
     from coflux._metrics import progress as progress
     from coflux._models import ModelSchema as ModelSchema
+    from coflux._once import forget_undone as forget_undone
     from coflux._prompt import Prompt as Prompt
     from coflux._retry_after import RetryAfter as RetryAfter
     from coflux._runtime._version_guard import PackagesChanged as PackagesChanged
@@ -132,6 +134,7 @@ else:
         "MetricScale": "_metrics",
         "progress": "_metrics",
         "ModelSchema": "_models",
+        "forget_undone": "_once",
         "Prompt": "_prompt",
         "Stream": "_streams",
         "StreamIterator": "_streams",

@@ -55,12 +55,27 @@ class Call:
         """32 hex digits that are the same in every attempt of this call, and unique to it.
 
         Send it with a request, so that the receiver can recognize a repetition. With once=, it
-        depends only on that key.
+        depends only on that key and its generation.
         """
         key = self._checked_key()
         if self._context is not None:
             self._context.note_key_use()
         return key
+
+    @property
+    def generation(self) -> int:
+        """The generation of the call's once= key, from 1, for forget_undone() in another run.
+
+        It is 1 outside of a mesh. In a run, a function without once= has none.
+        """
+        if self._context is None:
+            return 1
+        if self._context.claim is None:
+            raise RuntimeError(
+                "current().generation is only available in a function with once=. Return it from"
+                " there"
+            )
+        return self._context.claim.generation or 1
 
     def _checked_key(self) -> str:
         if _identity.unavailable_reason:

@@ -132,6 +132,7 @@ def task(
     linger: Duration | None = None,
     restart: bool = True,
     once: str | None = None,
+    once_compare: Names | None = None,
     lease: Duration = 0,
     secrets: Names = (),
     reuse_process: bool | int = False,
@@ -183,6 +184,7 @@ def task(
     once: the key of an effect that must never repeat, such as `"charge:{order_id}"`, where order_id
         is a parameter. It is unique in the workspace. A later call with the same key waits for the
         first one or gets its result, and fails if its arguments differ.
+    once_compare: the parameters whose arguments must be equal in that later call; by default, all.
     lease: how long the task may continue while its node is disconnected, before it is killed and
         abandoned. 0 means ten seconds if another attempt would follow, otherwise an hour. In its
         first five seconds, a task always has ten seconds.
@@ -223,6 +225,7 @@ def task(
         reuse=reuse_process,
         keep_limits=keep_limits,
         once=once,
+        once_compare=once_compare,
         share_process=share_process,
     )
 
@@ -250,6 +253,7 @@ def workflow(
     durable: bool = False,
     strict: bool = False,
     once: str | None = None,
+    once_compare: Names | None = None,
     lease: Duration = 0,
     priority: int | None = None,
     secrets: Names = (),
@@ -311,6 +315,7 @@ def workflow(
         handled also stay failures when it is retried or rerun. It implies durable=True.
     once: a key that only one run can have, as for a task. If that run has failed, a later one
         resumes it. It implies strict=True.
+    once_compare: the parameters that are compared for once=, as for a task.
     lease: how long the workflow may continue while its node is disconnected, as for a task.
     priority: from 0 to 9; the default is 5. Runs with a higher priority start first, and so do
         their steps. A submission or a schedule can override it. A workflow that is called from a
@@ -402,6 +407,7 @@ def workflow(
         keep_limits,
         cleanup,
         once,
+        once_compare,
         share_process,
     )
     return decorator if on is None else _triggers.with_trigger(on, decorator, calendar_settings)
@@ -479,6 +485,7 @@ def _decorator(
     keep_limits: bool | None = None,
     cleanup: Duration = 0,
     once: str | None = None,
+    once_compare: Names | None = None,
     share_process: int = 0,
 ) -> Decorator:
     if keep_limits is not None and not isinstance(keep_limits, bool):
@@ -527,9 +534,11 @@ def _decorator(
             target._allow_cleanup(cleanup_ms)
         if concurrent_calls:
             target._share_process(concurrent_calls)
-        if once is not None:
+        if once is not None or once_compare is not None:
             from coflux import _once
 
+            if once_compare is not None:
+                target.once_compare = _once.check_compared(once_compare, once, target)
             target.once = _once.check(once, target)
         if not isinstance(schedule, list):
             target.schedule = schedule

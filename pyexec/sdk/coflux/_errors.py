@@ -12,6 +12,7 @@ CofluxError
  |    +-- StreamSuperseded     the recurrent callee has started a new stream
  +-- InputDismissed            the user declined to answer
  +-- EffectUnknown             raised by a task that may or may not have had its effect
+ +-- EffectRefused             raised by a task whose receiver has definitely refused it
  +-- OnceError, StateError, EventTypeError, ClassChanged, UnsupportedDefinition
  +-- RetryAfter                in _retry_after.py
  +-- PackagesChanged           in _runtime/_version_guard.py
@@ -163,6 +164,15 @@ class EffectUnknown(CofluxError):
 
     Raise it in a task with restart=False or once=. No retry or rerun then repeats the call, until
     you decide. Later calls with the same once= key raise it too.
+    """
+
+
+class EffectRefused(CofluxError):
+    """The receiver has definitely refused a call, as a bank declines a card. It is never retried.
+
+    Raise it in a task with once=. The next call with that key may then have other arguments, and
+    gets a new idempotency key. If an earlier attempt may have had the effect, the caller gets
+    EffectUnknown instead.
     """
 
 

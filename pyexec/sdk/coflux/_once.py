@@ -2,22 +2,24 @@
 
 from __future__ import annotations
 
+import itertools
 import operator
 import sys
 from enum import Enum
 from string import Formatter
 
-from coflux import _errors, _identity
+from coflux import _context, _errors, _identity, _options
 from coflux._channel import RequestFailed
 from coflux._target import _is_generator_function
 
 TYPE_CHECKING = False
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Iterable, Sequence
     from typing import Any
 
     from coflux._context import Context
+    from coflux._messages import Error
     from coflux._target import Target
 
 # Besides str and int, the types whose text identifies a value, by module.
@@ -26,6 +28,96 @@ _KEY_TYPES = {"datetime": "date", "decimal": "Decimal", "uuid": "UUID"}
 _NO_DEFAULT = object()
 
 _MAX_KEY_BYTES = 200  # see calls.CheckOnceKey
+
+# A key is compared with those whose Decimals have up to this many places, within a total.
+_SIMILAR_PLACES = 8
+_SIMILAR_KEYS = 100
+
+
+class Claim:
+    """The permission of an execution to call its function."""
+
+    def __init__(self, target: Target[..., Any], key: str, generation: int, repeats: bool) -> None:
+        self.target, self.key = target, key
+        self.generation = generation  # 0 if the mesh has a node without generations
+        self.repeats = repeats  # an earlier attempt may have had the effect
+
+    def describe_error(self, context: Context, exc: BaseException) -> Error:
+        """Describes the function's exception. A refusal counts only if it covers every attempt."""
+        from coflux._runtime import _traceback
+
+        if isinstance(exc, _errors.EffectRefused) and self.repeats:
+            exc = self._unknown_outcome(context, exc)
+        error = _traceback.describe(exc, self.target, context.has_had_effect)
+        if error["kind"] == "refused" and not self.generation:
+            error["kind"] = "other"
+            context.warn_once(
+                f"{self.target.name} was refused, but its key keeps its arguments and its"
+                " idempotency key until every node and worker runs version 0.5.0 or newer"
+            )
+        return error
+
+    def _unknown_outcome(self, context: Context, refusal: Exception) -> Exception:
+        from shlex import quote
+
+        step = context.execution_id.rpartition(":")[0]
+        key = "-- " * self.key.startswith("-") + quote(self.key)
+        unknown = _errors.EffectUnknown(
+            f"{self.target.name} was refused ({refusal}), but an earlier attempt with the key"
+            f' "{self.key}" may have had its effect.\nFind out what has happened. If it has had its'
+            f" effect, provide its result with 'coflux runs repair {step} --value VALUE'. If it has"
+            f" had none, run: coflux once forget --undone {key}"
+        )
+        unknown.__cause__ = refusal
+        return unknown.with_traceback(refusal.__traceback__)
+
+
+def forget_undone(key: str, generation: int | None = None) -> None:
+    """Ends one generation of a once= key, because this task undoes its effect, as a refund does.
+
+    The next call with the key runs, with any arguments and a new idempotency key. If that
+    generation has already ended, nothing happens. The audit log records the call. It works only
+    inside a task, and does nothing outside of a mesh.
+
+    key: the key of the effect, such as "charge:A-17".
+    generation: by default, the one whose result this run has received. In any other run, pass the
+        `current().generation` of the call that had the effect.
+    """
+    is_valid = generation is None or type(generation) is int and generation >= 1
+    if not isinstance(key, str) or not is_valid:
+        raise TypeError(
+            "forget_undone() takes a key as a string, and optionally a generation from 1, not"
+            f" {key!r:.80} and {generation!r:.80}"
+        )
+    context = _context.entered()
+    if context is None and _context.local().call.get(None) is not None:
+        return
+    if context is None or context.is_workflow or not _context.active():
+        raise RuntimeError(
+            "forget_undone() can only be used inside a task: call it in the one that undoes the"
+            " effect. Elsewhere, run 'coflux once forget --undone KEY'"
+        )
+    params = {"key": key, "generation": generation or 0}
+    try:
+        context.channel.wait(context.start("undo_once", params))
+    except RequestFailed as refusal:
+        raise _errors.OnceError(f"forget_undone() has failed: {refusal.message}") from None
+
+
+def check_compared(value: object, template: object, target: Target[..., Any]) -> tuple[str, ...]:
+    """Returns the once_compare option of a target, or raises an error if it is invalid."""
+    if template is None:
+        raise TypeError(f"{target.name}: once_compare= requires once=")
+    if isinstance(value, bool):
+        raise TypeError(f'once_compare must list parameters, as in ["cents"], not {value!r}')
+    names = _options.names(value)
+    for name in names:
+        if name not in target.parameters.kinds and not target.refusal:
+            raise ValueError(
+                f"once_compare has {name!r}, but the parameters of {target.name}() are:"
+                f" {', '.join(target.parameters.kinds) or 'none'}"
+            )
+    return names
 
 
 def check(template: object, target: Target[..., Any]) -> str:
@@ -78,10 +170,17 @@ def claim(context: Context, target: Target[..., Any], arguments: Sequence[object
         from coflux._signatures import _placeholders
 
         values = dict(zip(values, _placeholders.with_constants(values.values())))
-    params = {
-        "key": _format_key(target, values),
-        "arguments": _hash_arguments(context, target, given),
+    key, *similar_keys = _format_keys(target, values)
+    digests, compared = _hash_arguments(context, target, given), target.once_compare
+    names = [n if compared is None or n in compared else "" for n in target.parameters.kinds]
+    params: dict[str, object] = {
+        "key": key,
+        "similar_keys": similar_keys,
+        "parameters": names,
+        "arguments": _combine(digest for name, digest in digests.items() if name in names),
     }
+    if compared is not None:
+        params |= {"compares_some": True, "all_arguments": _combine(digests.values())}
     try:
         reply: Any = context.channel.wait(context.start("claim_once", params))
     except RequestFailed as refusal:
@@ -94,14 +193,17 @@ def claim(context: Context, target: Target[..., Any], arguments: Sequence[object
         context.channel.drain()
         context.exit()
     context.job.key = reply["idempotency_key"]
+    context.claim = Claim(target, key, reply["generation"], reply["repeats"])
     context.reports_key_use = True
     context.once = target.kind == "task"
 
 
-def _format_key(target: Target[..., Any], values: dict[str, object]) -> str:
-    formatter, key = Formatter(), ""
+def _format_keys(target: Target[..., Any], values: dict[str, object]) -> list[str]:
+    """Returns the key, and then those that differ from it only in a Decimal's trailing zeros."""
+    formatter = Formatter()
+    parts: list[list[str]] = []  # the spellings of each
     for literal, field, spec, _ in formatter.parse(target.once):
-        key += literal
+        parts.append([literal])
         if field is None:
             continue
         problem = f"{target.name} was not run: {{{field}}} in once={target.once!r}"
@@ -115,8 +217,20 @@ def _format_key(target: Target[..., Any], values: dict[str, object]) -> str:
                 f"{problem} is {value!r:.80}, which does not identify an effect. Use a non-empty"
                 " string, an integer, a date, a Decimal, a UUID or an enum"
             )
-        key += text
-    return key
+        parts.append([text] if spec else [text, *_other_spellings(value, text)])
+    return ["".join(key) for key in itertools.islice(itertools.product(*parts), _SIMILAR_KEYS)]
+
+
+def _other_spellings(value: Any, text: str) -> list[str]:
+    """Returns the texts of the Decimals that equal a value, besides its own."""
+    decimal = sys.modules.get("decimal")
+    if decimal is None or not isinstance(value, decimal.Decimal) or not value.is_finite():
+        return []
+    if abs(value.adjusted()) > _MAX_KEY_BYTES:
+        return []
+    spellings = [format(value, f".{places}f") for places in range(_SIMILAR_PLACES + 1)]
+    equal = (s for s in (*spellings, str(value.normalize())) if decimal.Decimal(s) == value)
+    return [s for s in dict.fromkeys(equal) if s != text]
 
 
 def _format_value(value: Any, spec: str) -> str:
@@ -131,9 +245,9 @@ def _format_value(value: Any, spec: str) -> str:
     return format(value, spec) if isinstance(value, (str, *kinds)) else ""
 
 
-def _hash_arguments(context: Context, target: Target[..., Any], given: dict[str, object]) -> str:
-    """Hashes the arguments by position. Defaults are left out, so that a parameter can be added."""
-    parts = []
+def _hash_arguments(context: Context, target: Target[..., Any], given: dict[str, object]) -> dict[str, str]:
+    """Hashes each argument with its position, except defaults, so that a parameter can be added."""
+    parts = {}
     for position, (name, value) in enumerate(given.items()):
         digest = _identity.hash_values(context, [value], True)
         default = target.parameters.defaults.get(name, _NO_DEFAULT)
@@ -141,5 +255,9 @@ def _hash_arguments(context: Context, target: Target[..., Any], given: dict[str,
             type(default) is not type(value)
             or _identity.hash_values(context, [default], True) != digest
         ):
-            parts.append(f"{position} {digest}")
-    return _identity.derive("arguments", " ".join(parts))
+            parts[name] = f"{position} {digest}"
+    return parts
+
+
+def _combine(digests: Iterable[str]) -> str:
+    return _identity.derive("arguments", " ".join(digests))

@@ -1,4 +1,5 @@
 import datetime
+import decimal
 import enum
 import unittest
 import uuid
@@ -27,7 +28,7 @@ def generator():
 
 def key(template, value):
     target = cf.task(once=template)(function)
-    return _once._format_key(target, {"x": value, "other": 1})
+    return _once._format_keys(target, {"x": value, "other": 1})[0]
 
 
 class OnceTest(unittest.TestCase):
@@ -79,3 +80,35 @@ class OnceTest(unittest.TestCase):
     def test_strict_and_once_imply_durable(self):
         for options in ({"strict": True}, {"once": "a"}):
             self.assertTrue(cf.workflow(**options)(function).wire()["durable"])
+
+    def test_keys_that_differ_in_trailing_zeros(self):
+        def keys(template, text):
+            values = {"x": decimal.Decimal(text), "other": 1}
+            return _once._format_keys(cf.task(once=template)(function), values)
+
+        self.assertEqual(keys("a:{x}", "19.90")[:3], ["a:19.90", "a:19.9", "a:19.900"])
+        self.assertIn("1E+2", keys("{x}", "100"))
+        self.assertEqual(keys("{x:.2f}", "19.9"), ["19.90"])
+        for text in ("NaN", "1E+999999", "0.123456789"):
+            self.assertEqual(keys("{x}", text), [text])
+
+    def test_invalid_compared_parameters(self):
+        for options, message in [
+            ({"once_compare": ["x"]}, "requires once="),
+            ({"once": "a", "once_compare": ["y"]}, "has 'y', but the parameters"),
+            ({"once": "a", "once_compare": False}, "must list parameters"),
+        ]:
+            with self.assertRaisesRegex((TypeError, ValueError), message):
+                cf.task(**options)(function)
+
+    def test_forget_undone_outside_of_a_mesh(self):
+        @cf.task
+        def refund():
+            cf.forget_undone("charge:1", cf.current().generation)
+            return "refunded"
+
+        self.assertEqual(refund(), "refunded")
+        with self.assertRaisesRegex(RuntimeError, "only be used inside a task"):
+            cf.forget_undone("charge:1")
+        with self.assertRaisesRegex(TypeError, "a generation from 1"):
+            cf.forget_undone("charge:1", 0)

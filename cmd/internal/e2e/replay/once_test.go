@@ -144,7 +144,7 @@ def bill_twice(day: date):
 
 func startOnceMesh(t *testing.T, nodes int, args ...string) (n *e2e.Node, expect func(name, effects string)) {
 	m, logs := e2e.NewMesh(t), t.TempDir()
-	m.Write("once.py", strings.Replace(onceFlows, "import os, time", "import os, time\nos.environ['LOGS'] = '"+logs+"'", 1))
+	m.Write("once.py", strings.Replace(onceFlows+generationFlows, "import os, time", "import os, time\nos.environ['LOGS'] = '"+logs+"'", 1))
 	for range nodes {
 		n = m.Add(append([]string{"--repo", "once"}, args...)...)
 	}
@@ -215,13 +215,13 @@ func TestOnceTasks(t *testing.T) {
 	n.ExpectResult(submit("pay_renamed", "a", "--refresh"), "5")
 	n.ExpectCLI("", "runs", "rerun", first+":2")
 	different := submit("pay", "a", "6")
-	n.AwaitFailure(different, "OnceError.*different arguments")
+	n.AwaitFailure(different, "OnceError.*different arguments: cents ")
 	expect("a", "charge")
 	n.ExpectCLI(`(?s)succeeded.*"cents": 5`, "once", "inspect", "charge:a")
-	followHint(t, n, different, `once forget '\S+'`)
+	followHint(t, n, different, `once forget --undone '\S+'`)
 	n.ExpectCLI("", "runs", "rerun", different)
 	expect("a", "charge, charge")
-	n.ExpectCLI(`forget_once.*charge:a`, "audit")
+	n.ExpectCLI(`undo_once.*charge:a`, "audit")
 
 	running := submit("pay", "slow")
 	n.AwaitOutput("running", "once", "list", "charge:s")
@@ -243,7 +243,7 @@ func TestOnceTasks(t *testing.T) {
 		second := submit("pay", order)
 		n.AwaitFailure(second, "EffectUnknown.*may or may not")
 		n.ExpectCLI("charge:"+order, "once", "list", "--status", "unknown")
-		n.ExpectOutput(0, "1 key with an unknown outcome.\n.*'coflux once forget KEY'", "once", "forget", "--prefix", "charge:"+order, "--dry-run")
+		n.ExpectOutput(0, "1 key with an unknown outcome.\n.*'coflux once forget --undone KEY'", "once", "forget", "--prefix", "charge:"+order, "--dry-run")
 		if order == "lost" {
 			followHint(t, n, second, `runs repair \S+ --value VALUE`, "VALUE", "7 --alone")
 			n.AwaitFailure(submit("pay", order), "'int' object has no attribute")

@@ -310,7 +310,10 @@ class Client(ScheduleMethods):
             "pythonValue": _values.send(self._mesh, workspace, value, source, Uploads(self))[1],
             "idempotencyKey": idempotency_key or self._key,
         }
-        return str(self._post_once("/api/send_event", body)["eventId"])
+        reply = self._post_once("/api/send_event", body)
+        if warning := reply.get("warning"):
+            _log.warning("%s", warning)
+        return str(reply["eventId"])
 
     async def asend_event(
         self, key: str, value: object = None, *, idempotency_key: str | None = None

@@ -269,7 +269,10 @@ def send_error(
 
     if target is not None:
         context.start_span(target)  # it has none if its arguments could not be read
-    error = _traceback.describe(exc, target, context.has_had_effect)
+    if context.claim is None:
+        error = _traceback.describe(exc, target)
+    else:
+        error = context.claim.describe_error(context, exc)
     context.end("execution_error", {"error": error, "used": used}, _shutdown.MIN_LINGER)
 
 

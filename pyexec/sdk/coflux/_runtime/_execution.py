@@ -31,6 +31,7 @@ if TYPE_CHECKING:
     from coflux._handles import Execution
     from coflux._isolation._check import Check
     from coflux._messages import Error, Handle, Log, Outcome, Select, Suspend, Value
+    from coflux._once import Claim
     from coflux._runtime._job import Job
     from coflux._runtime._project_copy import ProjectCopy
     from coflux._runtime._spans import AttemptSpan
@@ -124,6 +125,7 @@ class Context:
     item_key = ""  # its idempotency key, once it was needed
     call: Any = None  # managed by _current
     once = False  # it is a task that has claimed a key
+    claim: Claim | None = None  # set if the function has once=, and may run
     has_had_effect = False  # a function with once= has returned
     reports_key_use = False  # the next read of the idempotency key is reported
     has_failed = False  # a call in the batch has failed

@@ -98,6 +98,8 @@ def _kind(exc: BaseException) -> str:
     """Returns the state.ErrorKind of an exception."""
     if isinstance(exc, _errors.EffectUnknown) and not _is_refusal(exc):
         return "unknown"
+    if isinstance(exc, _errors.EffectRefused):
+        return "refused"
     if isinstance(exc, _errors.ExecutionTerminated):
         return "cancelled" if isinstance(exc, _errors.ExecutionCancelled) else "other"
     modules = map(
@@ -129,6 +131,8 @@ def describe(
         target is not None and target.kind == "task" and (target.once or not target.options.restart)
     )
     if kind == "unknown" and is_guarded or type(exc) is _errors.OnceError or _is_refusal(exc):
+        retryable = False
+    if kind == "refused":
         retryable = False
     description: Error = {
         "type": _errors.type_name(exc),

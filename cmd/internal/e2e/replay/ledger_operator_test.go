@@ -1,0 +1,132 @@
+//go:build e2e
+
+package replay
+
+import (
+	"encoding/json"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/coflux-mesh/coflux/cmd/internal/e2e"
+	"github.com/coflux-mesh/coflux/node/api/client"
+)
+
+// The operator of TestLedgerOfShop knows the gateway's records, and runs the commands that the
+// product's messages and recovering.md give. A run that has no such message gets a rerun.
+
+var (
+	unknownOutcomeAdvice = regexp.MustCompile(`provide its result with 'coflux (runs repair \S+ --value) VALUE'. If it has had none, run: coflux (once forget --undone) '?([^'\s]+)`)
+	finishAdvice         = regexp.MustCompile(`To finish it, use 'coflux runs rerun (\w+)'`)
+	cancelAdvice         = regexp.MustCompile(`coflux runs cancel (R\w+)`)
+	// After these, the run needs nothing, and the customer submits the order again if necessary.
+	finalAdvice = regexp.MustCompile(`(?i)submit a new run|Only if its effect has been undone|still running|EffectRefused`)
+)
+
+// command runs the CLI for an order.
+func (s *shop) command(order string, args ...string) e2e.Output {
+	s.running.RLock()
+	defer s.running.RUnlock()
+	o := s.node.CLI(args...)
+	s.logf(order, "coflux %s: %d %s%s", strings.Join(args, " "), o.Status, o.Stdout, o.Stderr)
+	return o
+}
+
+func (s *shop) inspect(order, key string) (k client.OnceKey) {
+	_ = json.Unmarshal([]byte(s.command(order, "once", "inspect", key, "-o", "json").Stdout), &k) // it may have no record
+	return k
+}
+
+// attend resolves a run that has failed. It leaves one that was cancelled for later.
+func (s *shop) attend(o *shopOrder, run string) {
+	for range 12 {
+		result, messages := s.await(o, run)
+		if result.Type == "cancelled" {
+			o.addCancelled(run)
+		}
+		if result.Type == "value" || result.Type == "cancelled" {
+			return
+		}
+		if advice := unknownOutcomeAdvice.FindStringSubmatch(messages); advice != nil {
+			s.resolve(o.name, advice)
+		} else if advice := finishAdvice.FindStringSubmatch(messages); advice != nil && advice[1] != run {
+			run = advice[1]
+		} else if finalAdvice.MatchString(messages) {
+			return
+		}
+		if !s.rerun(o, run) {
+			return
+		}
+	}
+	o.giveUp("run " + run + " keeps failing")
+}
+
+// rerun reports whether the run continues.
+func (s *shop) rerun(o *shopOrder, run string) bool {
+	out := s.command(o.name, "runs", "rerun", run, "--no-wait")
+	if out.Status != 0 && !finalAdvice.MatchString(out.Stderr) {
+		o.giveUp("run " + run + " cannot be rerun")
+	}
+	return out.Status == 0
+}
+
+// resolve finds out whether a call has had its effect, and runs the matching command.
+func (s *shop) resolve(order string, advice []string) {
+	repair, undo, key := strings.Fields(advice[1]), strings.Fields(advice[2]), advice[3]
+	k := s.inspect(order, key)
+	if k.Status != "unknown" && k.Status != "failed" {
+		return // another run has had the same message
+	}
+	for _, r := range s.records(order) {
+		if r.reference == k.IdempotencyKey && r.id != "" {
+			s.command(order, append(repair, r.id, "--alone", "--no-wait")...)
+			return
+		}
+	}
+	s.command(order, append(undo, key)...)
+}
+
+// undo reports a refund or a refusal, and cancels the runs that the warning names.
+func (s *shop) undo(o *shopOrder, key string) {
+	for _, advice := range cancelAdvice.FindAllStringSubmatch(s.whenIdle(o, "once", "forget", "--undone", key).Stderr, -1) {
+		s.command(o.name, "runs", "cancel", advice[1])
+	}
+}
+
+// whenIdle repeats a command while its key is in use.
+func (s *shop) whenIdle(o *shopOrder, args ...string) (out e2e.Output) {
+	if problem := e2e.Poll(e2e.WaitTimeout, func() string {
+		if out = s.command(o.name, args...); out.Status != 0 {
+			return out.Stderr
+		}
+		return ""
+	}); problem != "" {
+		o.giveUp(problem)
+	}
+	return out
+}
+
+// refundIfUnshipped is customer support, who refund the payment of an order that was cancelled.
+func (s *shop) refundIfUnshipped(o *shopOrder) {
+	if k := s.inspect(o.name, "charge:"+o.name); k.Status == "succeeded" && s.inspect(o.name, "ship:"+o.name).Status == "" {
+		s.refundByHand(o.name, strings.Trim(k.Result, `"`))
+		s.undo(o, k.Key)
+	}
+}
+
+// reconcile enters the records of an order that the gateway has made after a position.
+func (s *shop) reconcile(o *shopOrder, position int) {
+	for _, r := range slices.DeleteFunc(s.records(o.name), func(r gatewayRecord) bool { return r.sequence <= position }) {
+		if r.id == "" {
+			if s.inspect(o.name, r.onceKey()).Status != "succeeded" { // otherwise a later call is in the backup
+				s.undo(o, r.onceKey())
+			}
+			continue
+		}
+		s.whenIdle(o, "once", "record", r.onceKey(), "--value", r.id)
+		if charge := "charge:" + o.name; r.action == "refund" && s.inspect(o.name, charge).Result == fmt.Sprintf("%q", r.Payment) {
+			s.undo(o, charge)
+		}
+	}
+}

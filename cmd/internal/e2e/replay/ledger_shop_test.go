@@ -1,0 +1,266 @@
+//go:build e2e
+
+package replay
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/coflux-mesh/coflux/cmd/internal/e2e"
+	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/testkit/faulttest"
+)
+
+// TestLedgerOfShop runs examples/card-payments and variants of it. Each seed is an order: its
+// workflow, whether its receivers have idempotency keys, and its declines, refunds, redeliveries, lost
+// responses, crashes and cancellations. Each group of orders also has a killed node or a restore.
+// Every shipped order must be paid exactly once, net of refunds, and every order must be completed.
+func TestLedgerOfShop(t *testing.T) {
+	t.Parallel()
+	var orders, violations, deadEnds atomic.Int64
+	t.Cleanup(func() {
+		t.Logf("%d combinations, %d violations, %d dead ends", orders.Load(), violations.Load(), deadEnds.Load())
+	})
+	for seeds := range slices.Chunk(ledgerSeeds(t, 3*ordersPerMesh), ordersPerMesh) {
+		t.Run(fmt.Sprintf("%d-%d", seeds[0], seeds[len(seeds)-1]), func(t *testing.T) {
+			t.Parallel()
+			s := startShop(t, seeds)
+			if disaster := seeds[0] / ordersPerMesh % 3; disaster == 2 {
+				s.trade(s.killNode)
+			} else {
+				s.tradeAndRestore(disaster == 1)
+			}
+			s.forEachOrder(s.complete)
+			for _, o := range s.orders {
+				orders.Add(1)
+				problem := s.violation(o.name)
+				if problem != "" {
+					violations.Add(1)
+				} else if problem = o.deadEnd; problem != "" {
+					deadEnds.Add(1)
+				}
+				if problem != "" {
+					t.Errorf("%s with %s: %s\n%s", o.name, o.workflow, problem, strings.Join(s.accounts[o.name].log, "\n"))
+				}
+			}
+		})
+	}
+}
+
+const ordersPerMesh, concurrentOrders = 50, 16
+
+// shop is a mesh, its gateway and its customers.
+type shop struct {
+	*gateway
+	t      *testing.T
+	url    string
+	orders []*shopOrder
+	// running is held for writing while the node is down.
+	running sync.RWMutex
+	node    *e2e.Node
+}
+
+type shopOrder struct {
+	name, workflow string
+	random         *rand.Rand
+	last           []string // the card and the address of its last submission
+
+	mu        sync.Mutex
+	cancelled []string // runs
+	deadEnd   string
+}
+
+func (o *shopOrder) addCancelled(run string) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if !slices.Contains(o.cancelled, run) {
+		o.cancelled = append(o.cancelled, run)
+	}
+}
+
+func (o *shopOrder) giveUp(reason string) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.deadEnd = reason
+}
+
+func startShop(t *testing.T, seeds []int) *shop {
+	s := &shop{t: t, gateway: &gateway{accounts: map[string]*account{}, answered: map[string]answeredRequest{}}}
+	s.cancel = func(run string) {
+		s.running.RLock()
+		defer s.running.RUnlock()
+		s.node.CLI("runs", "cancel", run)
+	}
+	for _, seed := range seeds {
+		random := rand.New(rand.NewPCG(uint64(seed), 0))
+		o := &shopOrder{name: fmt.Sprint("keyed", seed), random: random, last: []string{"visa", "home"},
+			workflow: []string{"shop/place", "shop/place", "shop_variants/place_with_fallback", "shop_variants/checkout"}[random.IntN(4)]}
+		if random.IntN(2) == 0 {
+			o.name, o.workflow = fmt.Sprint("plain", seed), strings.Replace(o.workflow, "shop/", "shop_variants/", 1)
+		}
+		s.orders = append(s.orders, o)
+		s.accounts[o.name] = &account{random: rand.New(rand.NewPCG(uint64(seed), 1)), faults: random.IntN(4)}
+	}
+	server := httptest.NewServer(s.gateway)
+	t.Cleanup(server.Close)
+	s.url = server.URL
+	s.startNode(e2e.NewMesh(t))
+	faulttest.NoRetry(t)
+	return s
+}
+
+func (s *shop) startNode(m *e2e.Mesh) {
+	variants, err := os.ReadFile(filepath.Join("testdata", "ledger", "shop_variants.py"))
+	m.Must(err)
+	m.Write("shop_variants.py", string(variants))
+	copyExample(m, "card-payments/services.py", "")
+	copyExample(m, "card-payments/shop.py", "\nimport shop_variants\n")
+	m.Write("shop.py", strings.Replace(m.Read("shop.py"), "backoff=(1, 60)", "backoff=(0.01, 0.02)", 1))
+	m.Env = append(m.Env, "SERVICES_URL="+s.url)
+	s.node = m.Add("--repo", "shop", "--repo", "shop_variants", "--concurrency", "200")
+	m.Ready()
+}
+
+func (s *shop) forEachOrder(f func(*shopOrder)) {
+	var wg sync.WaitGroup
+	slots := make(chan struct{}, concurrentOrders)
+	for _, o := range s.orders {
+		slots <- struct{}{}
+		wg.Go(func() {
+			defer func() { <-slots }()
+			f(o)
+		})
+	}
+	wg.Wait()
+}
+
+// submit starts a run with the card and the address of the last submission.
+func (s *shop) submit(o *shopOrder) string {
+	s.running.RLock()
+	defer s.running.RUnlock()
+	module, target, _ := strings.Cut(o.workflow, "/")
+	resp, err := s.node.Client.Submit(s.t.Context(), client.SubmitRequest{WorkspaceID: s.node.Mesh.Workspace, Module: module, Target: target,
+		Arguments: e2e.Arguments(o.name, 2500, o.last[0], o.last[1])})
+	if err != nil {
+		s.t.Errorf("submit %s: %v", o.name, err)
+	}
+	s.logf(o.name, "submitted %s with %v", resp.RunID, o.last)
+	return resp.RunID
+}
+
+// await returns the outcome of a run, and its error together with the warnings of its last attempt.
+func (s *shop) await(o *shopOrder, run string) (result *client.Result, messages string) {
+	result, err := e2e.AwaitResult(s.t.Context(), s.node, s.node.Mesh.Workspace, run, 5*time.Minute)
+	if err != nil {
+		o.giveUp(err.Error())
+		return &client.Result{Type: "value"}, ""
+	}
+	if result.Error != nil {
+		s.running.RLock()
+		root := s.node.Mesh.Document(s.node, run).Steps[run+":1"]
+		s.running.RUnlock()
+		_, latest := root.Latest()
+		messages = strings.Join(append(latest.Warnings, result.Error.Type+": "+result.Error.Message), "\n")
+	}
+	s.logf(o.name, "%s: %s %s", run, result.Type, messages)
+	return result, messages
+}
+
+// trade makes the submissions of each order. interrupt is called while a third of them are in progress.
+func (s *shop) trade(interrupt func()) {
+	s.forEachOrder(func(o *shopOrder) {
+		if o == s.orders[len(s.orders)/2] {
+			interrupt()
+		}
+		for range 1 + o.random.IntN(3) {
+			o.last = []string{[]string{"visa", "amex", "expired"}[o.random.IntN(3)], []string{"home", "nowhere"}[o.random.IntN(2)]}
+			runs := []string{s.submit(o)}
+			if o.random.IntN(4) == 0 { // a redelivery
+				runs = append(runs, s.submit(o))
+			}
+			for _, run := range runs {
+				s.await(o, run)
+			}
+			for _, run := range runs {
+				s.attend(o, run)
+			}
+			if len(o.cancelled) > 0 && o.random.IntN(2) == 0 {
+				s.refundIfUnshipped(o)
+			}
+		}
+		s.rerunCancelled(o)
+	})
+}
+
+func (s *shop) rerunCancelled(o *shopOrder) {
+	for len(o.cancelled) > 0 {
+		run := o.cancelled[0]
+		if o.cancelled = o.cancelled[1:]; s.rerun(o, run) {
+			s.attend(o, run)
+		}
+	}
+}
+
+// complete submits a valid order until it has shipped.
+func (s *shop) complete(o *shopOrder) {
+	o.last = []string{"visa", "home"}
+	for range 8 {
+		s.attend(o, s.submit(o))
+		if s.rerunCancelled(o); len(s.effects(o.name, "ship")) > 0 {
+			return
+		}
+	}
+	o.giveUp("it has not shipped")
+}
+
+func (s *shop) killNode() {
+	s.running.Lock()
+	defer s.running.Unlock()
+	s.node.HardKill()
+	s.node.Start()
+	s.node.Mesh.Ready()
+}
+
+// tradeAndRestore loses everything after a backup, and then delivers the last submission of each order
+// again. If resumesEarly is set, that happens before the operator has the gateway's records.
+func (s *shop) tradeAndRestore(resumesEarly bool) {
+	backup, position := filepath.Join(s.t.TempDir(), "backup"), 0
+	s.trade(func() {
+		position = s.position()
+		s.node.ExpectCLI("^Saved", "backup", "save", backup)
+	})
+	s.node.HardKill()
+	restored := e2e.NewMesh(s.t)
+	s.node.ExpectCLI("^Restored", "backup", "restore", backup, "--data-dir", filepath.Join(restored.Dir, "n1"))
+	s.startNode(restored)
+	if resumesEarly {
+		s.node.ExpectCLI("", "resume", "--hold-new-keys")
+		s.forEachOrder(func(o *shopOrder) { s.submit(o) })
+	}
+	s.forEachOrder(func(o *shopOrder) {
+		s.logf(o.name, "restored to before record %d", position+1)
+		s.reconcile(o, position)
+	})
+	s.node.ExpectCLI("", "once", "release", "--all", "--yes")
+	if !resumesEarly {
+		s.node.ExpectCLI("", "resume")
+		s.forEachOrder(func(o *shopOrder) { s.submit(o) })
+	}
+	runs := restored.Runs(s.node)
+	s.forEachOrder(func(o *shopOrder) {
+		for id, run := range runs {
+			if strings.Contains(run.Arguments, `"`+o.name+`"`) && run.Status != "completed" {
+				s.attend(o, id)
+			}
+		}
+	})
+}

@@ -1,0 +1,79 @@
+"""Extends examples/card-payments for TestLedgerOfShop."""
+
+import os
+import signal
+from urllib.request import urlopen
+
+import services
+import shop
+
+from coflux import EffectRefused, EffectUnknown, current, task, workflow
+
+
+def traced_urlopen(request, timeout):
+    request.add_header("Run", current().run_id)
+    request.add_header("Reference", current()._key)  # which does not count as reading the key
+    response = urlopen(request, timeout=600)
+    if response.headers["Crash"]:
+        os.kill(os.getpid(), signal.SIGKILL)
+    return response
+
+
+services.urlopen = traced_urlopen
+
+
+def post_without_key(action, **fields):
+    try:
+        return services.post(action, "", **fields)
+    except services.Unavailable as error:
+        raise EffectUnknown(str(error)) from None
+
+
+@task(once="charge:{order}", once_compare=["cents"])
+def charge_without_key(order, cents, card):
+    return post_without_key("charge", order=order, cents=cents, card=card)
+
+
+@task(once="ship:{order}")
+def ship_without_key(order, payment, address):
+    return post_without_key("ship", order=order, payment=payment, address=address)
+
+
+@task(once="refund:{payment}")
+def refund_without_key(order, payment):
+    if not services.is_shipped(payment):
+        shop.forget_undone(f"charge:{order}")
+        post_without_key("refund", order=order, payment=payment)
+
+
+def sell(order, cents, cards, address):
+    charge, ship, refund = shop.charge, shop.ship, shop.refund
+    if order.startswith("plain"):
+        charge, ship, refund = charge_without_key, ship_without_key, refund_without_key
+    for card in cards:
+        try:
+            payment = charge(order, cents, card)
+            break
+        except EffectRefused:
+            if card == cards[-1]:
+                raise
+    try:
+        return ship(order, payment, address)
+    except EffectRefused:
+        refund(order, payment)
+        raise
+
+
+@workflow(strict=True, concurrency={"order:{order}": 1}, keep_limits=True)
+def place(order, cents, card, address):
+    return sell(order, cents, [card], address)
+
+
+@workflow(strict=True, concurrency={"order:{order}": 1}, keep_limits=True)
+def place_with_fallback(order, cents, card, address):
+    return sell(order, cents, [card, "backup"], address)
+
+
+@workflow(once="checkout:{order}")
+def checkout(order, cents, card, address):
+    return sell(order, cents, [card], address)

@@ -1,0 +1,93 @@
+package api
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"strconv"
+	"strings"
+
+	"github.com/coflux-mesh/coflux/node/api/bind"
+	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+)
+
+func (s *Server) forgetOnce(w http.ResponseWriter, r *http.Request, req *apitype.ForgetOnceRequest) error {
+	if err := calls.CheckOnceKey(req.Key); err != nil {
+		return err
+	}
+	if record := requestAuditRecord(r); record != nil {
+		record.About["key"] = req.Key
+	}
+	q := &calls.ForgetOnce{RequestID: req.RequestID, Workspace: req.WorkspaceID, Key: req.Key}
+	return s.changeWorkspace(w, r, q.Workspace, q, &q.RequestID)
+}
+
+// undoOnce starts a new generation of a key.
+func (s *Server) undoOnce(w http.ResponseWriter, r *http.Request, req *apitype.ForgetOnceRequest) (*apitype.UndoneOnceKey, error) {
+	if err := calls.CheckOnceKey(req.Key); err != nil {
+		return nil, err
+	}
+	if record := requestAuditRecord(r); record != nil {
+		record.About["key"] = req.Key
+	}
+	q := &calls.UndoOnce{RequestID: req.RequestID, Workspace: req.WorkspaceID, Key: req.Key}
+	reply, err := s.decideInWorkspace(w, r, q.Workspace, q, &q.RequestID)
+	if err != nil {
+		return nil, err
+	}
+	return &apitype.UndoneOnceKey{Key: req.Key, Generation: reply.Once.Generation, Warning: reply.Once.Warning}, s.waitApplied(r.Context(), w)
+}
+
+// recordOnce sets keys as succeeded or closed.
+func (s *Server) recordOnce(w http.ResponseWriter, r *http.Request, req *apitype.RecordOnceRequest) (*apitype.RecordedOnceKeys, error) {
+	if len(req.Keys) == 0 || len(req.Keys) > apitype.RecordOnceBatch {
+		return nil, invalid("keys", "invalid", fmt.Sprintf("keys takes 1 to %d keys, not %d: send more in several requests", apitype.RecordOnceBatch, len(req.Keys)))
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
+	defer cancel()
+	if err := s.checkWorkspace(ctx, r, req.WorkspaceID); err != nil {
+		return nil, err
+	}
+	q, names := &calls.RecordOnce{RequestID: req.RequestID, Workspace: req.WorkspaceID}, []string(nil)
+	for _, given := range req.Keys {
+		entry, err := s.recordedKey(ctx, given, req.Closed)
+		if err != nil {
+			return nil, err
+		}
+		q.Keys, names = append(q.Keys, entry), append(names, given.Key)
+	}
+	if record := requestAuditRecord(r); record != nil {
+		record.About["keys"], record.About["closed"] = strings.Join(names, ", "), strconv.FormatBool(req.Closed)
+	}
+	reply, err := s.decideOnce(w, r, q, &q.RequestID)
+	if err != nil {
+		return nil, err
+	}
+	doc := &apitype.RecordedOnceKeys{Skipped: map[string]string{}}
+	for key, status := range reply.Once.Skipped {
+		doc.Skipped[key] = string(status)
+	}
+	return doc, s.waitApplied(r.Context(), w)
+}
+
+// recordedKey validates a key, and stores its result.
+func (s *Server) recordedKey(ctx context.Context, given apitype.RecordedOnceKey, closed bool) (calls.RecordedKey, error) {
+	entry := calls.RecordedKey{Key: given.Key}
+	if closed && given.Value != "" {
+		return entry, invalid("keys", "invalid", fmt.Sprintf("the key %.250q has a value, but a closed key has no result", given.Key))
+	}
+	if !closed {
+		argument, err := bind.FromJSON([]byte(cmp.Or(given.Value, "null")))
+		if err != nil || len(argument.Extra.References) > 0 {
+			return entry, invalid("keys", "invalid", fmt.Sprintf("the value of the key %.250q must be plain JSON, without files", given.Key))
+		}
+		value, err := s.storeArgument(ctx, argument)
+		if err != nil {
+			return entry, err
+		}
+		entry.Value = &value
+	}
+	return entry, calls.CheckRecordedKey(entry)
+}

@@ -1,0 +1,131 @@
+package calls
+
+import (
+	"strconv"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+)
+
+// Users, and tasks that undo an effect, report what only they can know about a key.
+
+// decideOnceKey replaces the record of a key because of such a report. If next is nil, the key has no
+// record afterward.
+func decideOnceKey(d *core.Decision, old, next *state.OnceKey) {
+	if next == nil {
+		d.Delete(old)
+	} else {
+		d.Put(next)
+	}
+}
+
+// checkNotRunning refuses to change a key whose call has not ended.
+func checkNotRunning(k *state.OnceKey) error {
+	if k.Status != state.OnceRunning {
+		return nil
+	}
+	return &core.Error{Code: core.CodeBadRequest, Message: "the key " + strconv.Quote(k.Key) + " is in use by step " + k.Owner().StepID().String(),
+		Hint: "wait for it, or run 'coflux runs cancel " + k.Owner().StepID().String() + "'"}
+}
+
+// ForgetOnce is an external request that forgets the call of a key, so that the next call runs in the
+// same generation.
+type ForgetOnce struct {
+	// RequestID is a ULID. A duplicate request with the same ID does nothing.
+	RequestID, Workspace, Key string
+}
+
+func (r *ForgetOnce) Decide(d *core.Decision) (core.Response, error) {
+	if recorded, err := d.RecordedResponse(r.RequestID); recorded != "" || err != nil {
+		return core.Response{}, err
+	}
+	k := d.OnceKey(r.Workspace, r.Key)
+	if k == nil {
+		return core.Response{}, OnceKeyNotFound(r.Key)
+	}
+	if err := checkNotRunning(k); err != nil {
+		return core.Response{}, err
+	}
+	forgetOnceKey(d, k)
+	d.RecordResponse(r.RequestID, "forgotten")
+	return core.Response{}, nil
+}
+
+func forgetOnceKey(d *core.Decision, k *state.OnceKey) {
+	if k.Generation() == 1 {
+		decideOnceKey(d, k, nil)
+	} else {
+		decideOnceKey(d, k, k.WithoutCall(state.OnceForgotten, d.Now))
+	}
+}
+
+// RecordOnce is an external request that sets keys as succeeded or closed. It skips those whose call
+// is running or has succeeded, and lists them in Response.Once.
+type RecordOnce struct {
+	// RequestID is a ULID. A duplicate request with the same ID changes nothing.
+	RequestID, Workspace string
+	Keys                 []RecordedKey
+}
+
+// RecordedKey is a key with its result, which is nil to close the key.
+type RecordedKey struct {
+	Key   string
+	Value *state.Value `codec:",omitempty"`
+}
+
+func (r *RecordOnce) Decide(d *core.Decision) (core.Response, error) {
+	recorded, err := d.RecordedResponse(r.RequestID)
+	if err != nil {
+		return core.Response{}, err
+	}
+	if _, err := d.RequireWorkspace(r.Workspace); err != nil {
+		return core.Response{}, err
+	}
+	resp := &core.OnceResponse{Skipped: map[string]state.OnceStatus{}}
+	for _, entry := range r.Keys {
+		if k := d.OnceKey(r.Workspace, entry.Key); k != nil && !isRecordable(k) {
+			resp.Skipped[k.Key] = k.Status
+		} else if recorded == "" {
+			if err := recordOnce(d, r.Workspace, entry); err != nil {
+				return core.Response{}, err
+			}
+		}
+	}
+	if recorded == "" {
+		d.RecordResponse(r.RequestID, "recorded")
+	}
+	return core.Response{Once: resp}, nil
+}
+
+// isRecordable reports whether a user may set the status of a key. A user can correct an earlier
+// report, but not the result of a call.
+func isRecordable(k *state.OnceKey) bool {
+	return k.Status != state.OnceRunning && (k.Status != state.OnceSucceeded || k.Execution == "")
+}
+
+// CheckRecordedKey returns an error if a key or its result is invalid.
+func CheckRecordedKey(entry RecordedKey) error {
+	if entry.Value != nil && !core.IsSelfContained(entry.Value) {
+		return core.Refuse(core.CodeTooLarge, "the result of the key %.250s is too large: it must be smaller than 64 KiB", strconv.Quote(entry.Key))
+	}
+	return CheckOnceKey(entry.Key)
+}
+
+func recordOnce(d *core.Decision, workspace string, entry RecordedKey) error {
+	if err := CheckRecordedKey(entry); err != nil {
+		return err
+	}
+	k := d.OnceKey(workspace, entry.Key)
+	if k == nil {
+		if err := checkOnceQuota(d, core.CodeBadRequest); err != nil {
+			return err
+		}
+		k = &state.OnceKey{Workspace: workspace, Key: entry.Key}
+	}
+	next := k.WithoutCall(state.OnceClosed, d.Now)
+	if entry.Value != nil {
+		next.Status, next.Value, next.Arguments = state.OnceSucceeded, entry.Value, k.Arguments
+	}
+	decideOnceKey(d, k, next)
+	return nil
+}

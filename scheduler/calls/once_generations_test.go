@@ -1,0 +1,205 @@
+package calls_test
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+)
+
+// keyRig makes calls with the key "k" from one durable workflow.
+type keyRig struct {
+	*rig.Rig
+	root, workspace string
+	requests        int64
+}
+
+func newKeyRig(t *testing.T) *keyRig {
+	r := &keyRig{Rig: rig.New(t)}
+	r.root = r.StartDurableRun()
+	r.workspace = r.Execution(r.root).Workspace
+	return r
+}
+
+func (r *keyRig) call(argument string) string {
+	r.requests++
+	r.Now++
+	return r.DurableCall(r.root, r.requests, argument, int(r.requests))
+}
+
+func (r *keyRig) claimWith(execution, argument string) *calls.ClaimOnce {
+	claim := r.Claim(execution)
+	claim.Arguments, claim.Parameters = argument, []string{"card"}
+	return claim
+}
+
+// start makes a call that may run, and returns it with its idempotency key.
+func (r *keyRig) start(argument string) (execution, key string) {
+	r.Helper()
+	execution = r.call(argument)
+	if key = r.OK(r.claimWith(execution, argument)).Key; key == "" {
+		r.Fatalf("the call with %s may not run", argument)
+	}
+	return execution, key
+}
+
+func (r *keyRig) succeed(argument string) (key string) {
+	r.Helper()
+	execution, key := r.start(argument)
+	r.OK(rig.ReportValue("S1", execution, "1"))
+	return key
+}
+
+func (r *keyRig) refuse(execution string) {
+	q := rig.Failed("S1", execution, state.ResultError)
+	q.Result.Reason = state.ReasonEffectRefused.Text()
+	r.OK(q)
+}
+
+func (r *keyRig) undo() {
+	r.OK(&calls.UndoOnce{RequestID: rig.ULIDAt(r.Now), Workspace: r.workspace, Key: "k"})
+}
+
+func (r *keyRig) expect(status state.OnceStatus, generation int) {
+	r.Helper()
+	if k := r.Store.View().OnceKey(r.workspace, "k"); k.Status != status || k.Generation() != generation {
+		r.Errorf("the key is %s in generation %d, want %s in %d", k.Status, k.Generation(), status, generation)
+	}
+}
+
+func TestGenerationsHaveTheirOwnIdempotencyKeys(t *testing.T) {
+	t.Parallel()
+	r := newKeyRig(t)
+	declined, first := r.start("1")
+	if want := core.DeriveKey(r.workspace, "once k"); first != want {
+		t.Errorf("the first generation has the idempotency key %s, want %s", first, want)
+	}
+	r.refuse(declined)
+	r.expect(state.OnceRefused, 2)
+	second := r.succeed("2")
+	r.undo()
+	r.undo()
+	r.expect(state.OnceUndone, 3)
+	third := r.succeed("3")
+	if keys := []string{first, second, third}; len(slices.Compact(slices.Sorted(slices.Values(keys)))) != 3 {
+		t.Errorf("the idempotency keys are %v", keys)
+	}
+	r.OK(&calls.ForgetOnce{RequestID: rig.ULIDAt(r.Now), Workspace: r.workspace, Key: "k"})
+	r.expect(state.OnceForgotten, 3)
+	if again := r.succeed("4"); again != third {
+		t.Errorf("forgetting has changed the idempotency key from %s to %s", third, again)
+	}
+	r.OK(&calls.EraseOnce{Run: r.Execution(r.root).Run})
+	r.expect(state.OnceErased, 3)
+}
+
+func TestRefusalAfterPossibleEffect(t *testing.T) {
+	t.Parallel()
+	r := newKeyRig(t)
+	lost, _ := r.start("1")
+	r.FailAll(lost)
+	second := r.call("1")
+	for range 2 { // the second is a duplicate
+		if !r.OK(r.claimWith(second, "1")).Once.Repeats {
+			t.Error("the claim does not report the earlier attempt")
+		}
+	}
+	r.refuse(second)
+	r.expect(state.OnceUnknown, 1)
+}
+
+func TestRefusalAfterNestedEffect(t *testing.T) {
+	t.Parallel()
+	r := newKeyRig(t)
+	outer, _ := r.start("1")
+	r.OK(rig.ReportValue("S1", r.DurableCall(outer, 1, "1", 0), "1"))
+	r.refuse(outer)
+	r.expect(state.OnceFailed, 1)
+	if warnings := strings.Join(r.Execution(outer).Warnings, " "); !strings.Contains(warnings, "--undone") {
+		t.Errorf("the warnings are %q", warnings)
+	}
+}
+
+func TestRerunKeepsRefusal(t *testing.T) {
+	t.Parallel()
+	r := newKeyRig(t)
+	declined := r.OK(rig.RecordedCall(r.root, 1, "1")).ExecutionID
+	r.OK(r.Claim(declined))
+	r.refuse(declined)
+	if again := r.OK(rig.RecordedCall(r.RerunAfterFailure(r.root), 1, "1")).ExecutionID; again != declined {
+		t.Errorf("the rerun has got %s, want %s", again, declined)
+	}
+}
+
+func TestRepeatedUndoSparesLaterGeneration(t *testing.T) {
+	t.Parallel()
+	for _, generation := range []int{0, 1} {
+		r := newKeyRig(t)
+		r.succeed("1")
+		undo := &calls.UndoOnceInTask{Session: "S1", Execution: r.call("9"), Key: "k", Generation: generation}
+		r.OK(undo)
+		r.expect(state.OnceUndone, 2)
+		r.succeed("2")
+		r.OK(undo)
+		r.expect(state.OnceSucceeded, 2)
+		r.Refused(core.CodeBadRequest, &calls.UndoOnceInTask{Session: "S1", Execution: undo.Execution, Key: "k", Generation: 3})
+		r.Refused(core.CodeBadRequest, &calls.UndoOnceInTask{Session: "S1", Execution: undo.Execution, Key: "typo"})
+		r.Refused(core.CodeBadRequest, &calls.UndoOnceInTask{Session: "S1", Execution: r.call("8"), Key: "k"}) // which one?
+		r.Refused(core.CodeBadRequest, &calls.UndoOnceInTask{Session: "S1", Execution: r.root, Key: "k", Generation: 2})
+	}
+}
+
+func TestRerunOnUndoneEffectIsRefused(t *testing.T) {
+	t.Parallel()
+	r := newKeyRig(t)
+	r.succeed("1")
+	r.FailAll(r.root)
+	r.undo()
+	rerun := &core.RerunStep{RequestID: rig.ULIDAt(r.Now), Workspace: r.workspace, Step: r.Execution(r.root).ID().StepID().String()}
+	r.Refused(core.CodeCleanedUp, rerun)
+	rerun.KeepFailures = new(false)
+	r.OK(rerun)
+}
+
+func TestRecordOnce(t *testing.T) {
+	t.Parallel()
+	r := newKeyRig(t)
+	record := func(value *state.Value) state.OnceStatus {
+		q := &calls.RecordOnce{RequestID: rig.ULIDAt(r.Now), Workspace: r.workspace, Keys: []calls.RecordedKey{{Key: "k", Value: value}}}
+		return r.OK(q).Once.Skipped["k"]
+	}
+	record(nil)
+	r.Refused(calls.CodeOnceRefused, r.Claim(r.call("1")))
+	record(&state.Value{Data: []byte("7")})
+	shared := r.call("2")
+	if key := r.OK(r.Claim(shared)).Key; key != "" || string(r.Execution(shared).Result.Value.Data) != "7" {
+		t.Errorf("the call has the key %q and the result %+v", key, r.Execution(shared).Result)
+	}
+	r.OK(&calls.UndoOnceInTask{Session: "S1", Execution: r.call("9"), Key: "k"})
+	running, _ := r.start("3")
+	if skipped := record(nil); skipped != state.OnceRunning {
+		t.Errorf("a running key is skipped as %q", skipped)
+	}
+	r.OK(rig.ReportValue("S1", running, "1"))
+	if skipped := record(nil); skipped != state.OnceSucceeded {
+		t.Errorf("a succeeded key is skipped as %q", skipped)
+	}
+}
+
+func TestMismatchNamesArguments(t *testing.T) {
+	t.Parallel()
+	r := newKeyRig(t)
+	r.succeed("1")
+	claim := r.claimWith(r.call("2"), "2")
+	if err := r.Step(claim)[0].Err; err == nil || !strings.Contains(err.Message, "different arguments: card") {
+		t.Errorf("the error is %v", err)
+	}
+	claim.Parameters, claim.ComparesSome = []string{""}, true
+	if r.OK(claim); r.Result(claim.Execution) != "cached" {
+		t.Errorf("without that parameter, the result is %s", r.Result(claim.Execution))
+	}
+}

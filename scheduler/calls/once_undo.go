@@ -1,0 +1,208 @@
+package calls
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+)
+
+// UndoOnce is an external request that ends the current generation of a key, because it has had no
+// effect or has been undone. It sets Response.Once.
+type UndoOnce struct {
+	// RequestID is a ULID. A duplicate request with the same ID does nothing.
+	RequestID, Workspace, Key string
+}
+
+func (r *UndoOnce) Decide(d *core.Decision) (core.Response, error) {
+	recorded, err := d.RecordedResponse(r.RequestID)
+	if err != nil {
+		return core.Response{}, err
+	}
+	if generation, _ := strconv.Atoi(recorded); generation > 0 {
+		return core.Response{Once: &core.OnceResponse{Generation: generation}}, nil
+	}
+	if _, err := d.RequireWorkspace(r.Workspace); err != nil {
+		return core.Response{}, err
+	}
+	resp, err := undoOnce(d, undo{workspace: r.Workspace, key: r.Key, cause: r.RequestID})
+	if err == nil {
+		d.RecordResponse(r.RequestID, strconv.Itoa(resp.Generation))
+	}
+	return core.Response{Once: resp}, err
+}
+
+// UndoOnceInTask is like UndoOnce, for a task. It ends one particular generation, and is therefore
+// idempotent. It sets Response.WorkspaceID, and Response.Once to that generation.
+type UndoOnceInTask struct {
+	Session, Execution string
+	Key                string
+	// Generation is 0 for the one whose result the task's run has received.
+	Generation int
+}
+
+func (r *UndoOnceInTask) SessionField() *string { return &r.Session }
+
+func (r *UndoOnceInTask) Decide(d *core.Decision) (core.Response, error) {
+	e, err := d.LiveExecution(r.Session, r.Execution)
+	if err != nil {
+		return core.Response{}, err
+	}
+	if e.Type != state.TypeTask || r.Generation < 0 {
+		return core.Response{}, core.Refuse(core.CodeBadRequest, "only a task can undo a key, and generations count from 1")
+	}
+	if err := cmp.Or(CheckOnceKey(r.Key), d.Allow(state.FeatureOnceGenerations)); err != nil {
+		return core.Response{}, err
+	}
+	k, generation := d.OnceKey(e.Workspace, r.Key), r.Generation
+	if err := noteEarlierUsers(d, k); err != nil {
+		return core.Response{}, err
+	}
+	if generation == 0 {
+		if generation, err = receivedGeneration(d, e, r.Key); err != nil {
+			return core.Response{}, err
+		}
+	}
+	for _, user := range slices.Collect(d.ExecutionsByOnceKey(e.Workspace, r.Key)) {
+		if user.Facts.Once.Number == generation && isCalledBy(d, e.Run, user.Run) {
+			d.Put(user.WithFacts(func(f *state.Facts) {
+				f.Once = &state.OnceGeneration{Key: r.Key, Number: generation, UndoneByRun: true}
+			}))
+		}
+	}
+	resp := core.Response{WorkspaceID: e.Workspace, Once: &core.OnceResponse{Generation: generation}}
+	switch {
+	case k == nil:
+	case generation <= k.LastUndone, k.IsOpen() && generation < k.Generation(), k.Status == state.OnceClosed:
+		return resp, nil
+	case generation != k.Generation():
+		return core.Response{}, &core.Error{Code: core.CodeBadRequest, Message: fmt.Sprintf("the key %q is in generation %d, and has no generation %d with an effect", r.Key, k.Generation(), generation),
+			Hint: "Pass the current().generation of the call that had the effect. To undo the current generation, run: coflux once forget --undone " + core.ShellQuote(r.Key)}
+	}
+	undone, err := undoOnce(d, undo{workspace: e.Workspace, key: r.Key, generation: generation, cause: cmp.Or(core.IdempotencyKey(&d.View, e), r.Execution)})
+	if err != nil {
+		return core.Response{}, err
+	}
+	d.Warn(e, undone.Warning)
+	return resp, nil
+}
+
+// noteEarlierUsers stores the generation of a key, which may be nil, in the executions that have used
+// it before the mesh had that format.
+func noteEarlierUsers(d *core.Decision, k *state.OnceKey) error {
+	if k == nil || k.Execution == "" || k.Generation() > 1 {
+		return nil
+	}
+	if err := d.RequireUnpacked(k.Workspace, k.Owner().Run); err != nil {
+		return err
+	}
+	for _, user := range append(slices.Collect(d.Linked(k.Owner())), d.Execution(k.Owner())) {
+		if user != nil && user.Workspace == k.Workspace && core.FactsOf(user).Once == nil {
+			d.Put(d.WithGeneration(user, k))
+		}
+	}
+	return nil
+}
+
+// receivedGeneration returns the generation of a key whose result the run of e had received when it
+// made the call e.
+func receivedGeneration(d *core.Decision, e *state.Execution, key string) (int, error) {
+	calledAt, byStep := d.Step(e.ID().StepID()).CreatedAt, map[int]int{}
+	for user := range d.ExecutionsByOnceKey(e.Workspace, key) {
+		if outcome := core.Outcome(&d.View, user.ID()); user.Run == e.Run && user.CreatedAt <= calledAt && outcome != nil && outcome.Type == state.ResultValue {
+			byStep[user.Step] = user.Facts.Once.Number
+		}
+	}
+	generations := slices.Compact(slices.Sorted(maps.Values(byStep)))
+	if len(generations) == 1 {
+		return generations[0], nil
+	}
+	problem := "no earlier call of this run has succeeded with the key %q"
+	if len(generations) > 1 {
+		problem = "this run has the results of several generations of the key %q"
+	}
+	return 0, &core.Error{Code: core.CodeBadRequest, Message: fmt.Sprintf(problem, key),
+		Hint: "Check the key, or name the generation: return current().generation from the call that has the effect, and pass it to forget_undone()."}
+}
+
+// undo says that the effect of a key is gone.
+type undo struct {
+	workspace, key string
+	// generation is the one that a task names, or 0.
+	generation int
+	// cause makes the next idempotency key unique, even if a restore has lost generations.
+	cause string
+}
+
+func undoOnce(d *core.Decision, u undo) (*core.OnceResponse, error) {
+	if err := cmp.Or(CheckOnceKey(u.key), d.Allow(state.FeatureOnceGenerations)); err != nil {
+		return nil, err
+	}
+	resp, k := &core.OnceResponse{}, d.OnceKey(u.workspace, u.key)
+	if k == nil {
+		if err := checkOnceQuota(d, core.CodeBadRequest); err != nil {
+			return nil, err
+		}
+		k = &state.OnceKey{Workspace: u.workspace, Key: u.key, EndedGenerations: max(u.generation-1, 0)}
+		resp.Warning = fmt.Sprintf("The key %q had no record. Unless it has expired or was lost in a restore, check its spelling.", u.key)
+	}
+	if err := cmp.Or(checkNotRunning(k), noteEarlierUsers(d, k)); err != nil {
+		return nil, err
+	}
+	next := k.WithoutCall(state.OnceUndone, d.Now)
+	next.IdempotencyKey = core.DeriveKey(core.OnceIdempotencyKey(k), "undone "+u.cause)
+	if k.Status != state.OnceRefused && k.Status != state.OnceUndone || u.generation == k.Generation() {
+		next.EndedGenerations, next.LastUndone = k.Generation(), k.Generation()
+	}
+	if k.Status == state.OnceSucceeded {
+		resp.Warning = warnUnfinishedUsers(d, k)
+	}
+	decideOnceKey(d, k, next)
+	resp.Generation = next.Generation()
+	return resp, nil
+}
+
+// maxWarnedRuns is the number of unfinished runs that an undone key names and warns.
+const maxWarnedRuns = 20
+
+// warnUnfinishedUsers warns the runs that are still building on the effect of a key, and have not
+// undone it themselves. It returns the warning, or "".
+func warnUnfinishedUsers(d *core.Decision, k *state.OnceKey) string {
+	var runs []string
+	for user := range d.ExecutionsByOnceKey(k.Workspace, k.Key) {
+		used, outcome := user.Facts.Once, core.Outcome(&d.View, user.ID())
+		if used.Number == k.Generation() && !used.UndoneByRun && outcome != nil && outcome.Type == state.ResultValue &&
+			core.Outcome(&d.View, d.LatestAttempt(state.StepID{Run: user.Run, Number: 1}).ID()) == nil {
+			runs = append(runs, user.Run)
+		}
+	}
+	if runs = slices.Compact(runs); len(runs) == 0 {
+		return ""
+	}
+	named := runs[:min(len(runs), maxWarnedRuns)]
+	text := fmt.Sprintf("The effect of the key %q has been undone, but an unfinished run keeps its result. If that run must not continue, run: coflux runs cancel ", k.Key)
+	for _, run := range named {
+		d.Warn(d.LatestAttempt(state.StepID{Run: run, Number: 1}), text+run)
+	}
+	if text += strings.Join(named, "; coflux runs cancel "); len(named) < len(runs) {
+		text += fmt.Sprintf(" (%d of %d runs; 'coflux runs list --status running' has the others)", len(named), len(runs))
+	}
+	return text
+}
+
+// isCalledBy reports whether a run is another run, or one of its descendants.
+func isCalledBy(d *core.Decision, run, ancestor string) bool {
+	for depth := 0; run != ancestor; depth++ {
+		caller := d.CallerOfRun(run)
+		if caller == nil || depth == core.MaxCallers {
+			return false
+		}
+		run = caller.Run
+	}
+	return true
+}

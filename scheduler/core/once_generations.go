@@ -1,0 +1,114 @@
+package core
+
+import (
+	"cmp"
+	"fmt"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+)
+
+// A key gets a new generation, with a new idempotency key, only when the last one is known to have
+// no effect. See "Generations" in calls/DESIGN.md.
+
+// OnceIdempotencyKey returns the idempotency key of the current generation of a key.
+func OnceIdempotencyKey(k *state.OnceKey) string {
+	return cmp.Or(k.IdempotencyKey, DeriveKey(k.Workspace, "once "+k.Key))
+}
+
+// WithGeneration returns the stored version of e, which uses the current generation of a key.
+func (d *Decision) WithGeneration(e *state.Execution, k *state.OnceKey) *state.Execution {
+	if e = d.Execution(e.ID()); !state.FeatureOnceGenerations.Committed(&d.View) {
+		return e
+	}
+	return e.WithFacts(func(f *state.Facts) { f.Once = &state.OnceGeneration{Key: k.Key, Number: k.Generation()} })
+}
+
+// acceptRefusal starts a new generation after the owner of a key has raised EffectRefused. It reports
+// false if the refusal does not cover everything that the function has done.
+func (d *Decision) acceptRefusal(k *state.OnceKey, e *state.Execution) bool {
+	if reason := uncoveredEffect(&d.View, e); reason != "" {
+		d.Warn(e, fmt.Sprintf("%s was refused, but the key %q keeps its arguments and its idempotency key, because %s. If nothing remains of its work, run: coflux once forget --undone %s",
+			e.Target, k.Key, reason, ShellQuote(k.Key)))
+		return false
+	}
+	if err := d.Allow(state.FeatureOnceGenerations); err != nil {
+		d.Warn(e, fmt.Sprintf("%s was refused, but the key %q keeps its arguments and its idempotency key: %s.", e.Target, k.Key, AsError(err).Message))
+		return false
+	}
+	next := k.WithoutCall(state.OnceRefused, d.Now)
+	next.Execution, next.Target, next.IdempotencyKey = k.Execution, k.Target, DeriveKey(OnceIdempotencyKey(k), "refused")
+	next.EndedGenerations++
+	d.Put(next)
+	return true
+}
+
+// uncoveredEffect says what a refused function may have done that a new generation would repeat, or
+// returns "".
+func uncoveredEffect(v *state.View, e *state.Execution) string {
+	step := v.Step(e.ID().StepID())
+	for _, nested := range EffectsOf(v, step) {
+		if nested.ID() != step.ID() && !WasRefused(v, nested.ID()) && !usesOnceKey(v, v.LatestAttempt(nested.ID())) {
+			return "it has called " + nested.Target + ", which has no once="
+		}
+	}
+	if HasReadKey(v, step.ID()) && HasRefusedCall(v, step.ID()) {
+		return "it has read that idempotency key, and the refusal may be that of one of its calls"
+	}
+	return ""
+}
+
+// HasRefusedCall reports whether a step has made a call that has ended with EffectRefused.
+func HasRefusedCall(v *state.View, id state.StepID) bool {
+	for e := range v.Attempts(id) {
+		for call := range v.Children(e.ID()) {
+			if Outcome(v, state.ExecutionID{Run: call.Run, Step: call.Number, Attempt: 1}).ReasonCode() == state.ReasonEffectRefused ||
+				Outcome(v, v.LatestAttempt(call.ID()).ID()).ReasonCode() == state.ReasonEffectRefused {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// UndoneKey returns the key that e has used, if the generation of e has been undone since.
+func UndoneKey(v *state.View, e *state.Execution) *state.OnceKey {
+	used := generationOf(v, e)
+	if used == nil || Outcome(v, e.ID()).ReasonCode() == state.ReasonEffectRefused {
+		return nil
+	}
+	if k := v.OnceKey(e.Workspace, used.Key); k != nil && used.Number <= k.LastUndone {
+		return k
+	}
+	return nil
+}
+
+// generationOf returns the generation that e has claimed, or whose outcome it has, or nil.
+func generationOf(v *state.View, e *state.Execution) *state.OnceGeneration {
+	if e.Facts != nil && e.Facts.Once != nil {
+		return e.Facts.Once
+	}
+	if last := Last(v, e.ID()); last != nil && last.Facts != nil {
+		return last.Facts.Once
+	}
+	return nil
+}
+
+// checkNotUndone refuses a new attempt after e if it would reuse a result whose effect a user or
+// another run has undone. A workflow that has undone an effect itself knows about that.
+func (d *Decision) checkNotUndone(e *state.Execution) error {
+	if d.OnceKeyCount() == 0 || !d.Run(e.Run).Durable && !d.Run(e.Run).Memo {
+		return nil
+	}
+	for _, call := range EffectsOf(&d.View, d.Step(e.ID().StepID())) {
+		latest := d.LatestAttempt(call.ID())
+		k, outcome := UndoneKey(&d.View, latest), Outcome(&d.View, latest.ID())
+		if k == nil || call.ID() == e.ID().StepID() || outcome == nil || outcome.Type != state.ResultValue {
+			continue
+		}
+		if used := FactsOf(latest).Once; used == nil || !used.UndoneByRun {
+			return &Error{Code: CodeCleanedUp, Message: fmt.Sprintf("run %s would reuse the result of %s, but the effect of its key %q has been undone", e.Run, call.Target, k.Key),
+				Hint: fmt.Sprintf("submit a new run, or first repeat that effect with 'coflux runs rerun %s'; to continue without it, use 'coflux runs rerun --keep-failures=false %s'", call.ID(), e.Run)}
+		}
+	}
+	return nil
+}
