@@ -7,6 +7,9 @@ ADDED: dict[str, dict[str, str]] = {
     "GET /api/audit": {
         "?noRuns": "",
     },
+    "GET /api/once_keys": {
+        "?runId": "",
+    },
     "GET /api/runs": {
         "?minutes": "",
         "?hours": "/api/remove_deployment",
