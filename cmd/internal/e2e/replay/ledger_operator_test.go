@@ -19,7 +19,7 @@ import (
 var (
 	unknownOutcomeAdvice = regexp.MustCompile(`provide its result with 'coflux (runs repair \S+ --value) VALUE'. If it has had none, run: coflux (once forget --undone) '?([^'\s]+)`)
 	finishAdvice         = regexp.MustCompile(`To finish it, use 'coflux runs rerun (\w+)'`)
-	cancelAdvice         = regexp.MustCompile(`coflux runs cancel (R\w+)`)
+	undoneRunAdvice      = regexp.MustCompile(`coflux runs cancel (R\w+)`)
 	// After these, the run needs nothing, and the customer submits the order again if necessary.
 	finalAdvice = regexp.MustCompile(`(?i)submit a new run|Only if its effect has been undone|still running|EffectRefused`)
 )
@@ -89,7 +89,7 @@ func (s *shop) resolve(order string, advice []string) {
 
 // undo reports a refund or a refusal, and cancels the runs that the warning names.
 func (s *shop) undo(o *shopOrder, key string) {
-	for _, advice := range cancelAdvice.FindAllStringSubmatch(s.whenIdle(o, "once", "forget", "--undone", key).Stderr, -1) {
+	for _, advice := range undoneRunAdvice.FindAllStringSubmatch(s.whenIdle(o, "once", "forget", "--undone", key).Stderr, -1) {
 		s.command(o.name, "runs", "cancel", advice[1])
 	}
 }
