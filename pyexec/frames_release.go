@@ -24,6 +24,8 @@ type Release struct {
 	// The next attempt starts when one of Handles is final, or after WakeAfter unless that is 0.
 	Handles   []Handle `json:"handles"`
 	WakeAfter Millis   `json:"wake_after"`
+	// OpenBlock is as in state.Resumption.
+	OpenBlock string `json:"open_block"`
 }
 
 func onReleasePolicy(x *execution, id int64, _ json.RawMessage) error {

@@ -9,6 +9,9 @@ type Resumption struct {
 	WakeAt int64 `codec:"w,omitempty"`
 	// TimeoutAt is when the workflow's timeout expires, or 0 if it has none.
 	TimeoutAt int64 `codec:"t,omitempty"`
+	// OpenBlock is the file and line of a wait inside a finally, with or except block that an
+	// interruption would run. It is "" if there is none, or the workflow has the cleanup option.
+	OpenBlock string `codec:"b,omitempty"`
 }
 
 // IsReleased reports whether the workflow is in a wait without its process. Its run counts as running.

@@ -20,7 +20,7 @@ func (e *execution) Suspend(req pyexec.SuspendRequest, reply func(error)) {
 			r.ExecuteAfter = 0 // it was computed with a different clock
 		}
 		if w := req.Release; w != nil {
-			r.Release = &core.Release{WakeAfter: int64(w.WakeAfter)}
+			r.Release = &core.Release{WakeAfter: int64(w.WakeAfter), OpenBlock: w.OpenBlock}
 			r.Handles = make([]state.Reference, len(w.Handles))
 			for i, h := range w.Handles {
 				r.Handles[i] = state.Reference{Kind: h.Type, ID: h.ID}

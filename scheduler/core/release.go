@@ -14,11 +14,13 @@ import (
 type Release struct {
 	// WakeAfter is the time until the deadline of the wait, in milliseconds, or 0 if it has none.
 	WakeAfter int64 `codec:",omitempty"`
+	// OpenBlock is as in state.Resumption.
+	OpenBlock string `codec:",omitempty"`
 }
 
 // resumption returns what the attempt after e inherits.
 func (d *Decision) resumption(e *state.Execution, release *Release) *state.Resumption {
-	r := &state.Resumption{QueuedAt: WaitingSince(e)}
+	r := &state.Resumption{QueuedAt: WaitingSince(e), OpenBlock: release.OpenBlock}
 	if earlier := e.Resumption; earlier != nil {
 		r.QueuedAt, r.TimeoutAt = earlier.QueuedAt, earlier.TimeoutAt
 	} else if timeout := d.Step(e.ID().StepID()).Timeout; timeout > 0 {
@@ -28,6 +30,16 @@ func (d *Decision) resumption(e *state.Execution, release *Release) *state.Resum
 		r.WakeAt = d.Now + min(release.WakeAfter, MaxBackoff)
 	}
 	return r
+}
+
+// warnIfBlockSkipped warns if a workflow has ended without the process that would have run its
+// finally and with blocks.
+func (d *Decision) warnIfBlockSkipped(e *state.Execution, result *state.Result) {
+	interrupted := result.Type == state.ResultCancelled || result.Type == state.ResultTimeout
+	if r := e.Resumption; interrupted && r != nil && r.OpenBlock != "" && e.Session == "" {
+		d.Warn(e, fmt.Sprintf("%s had released its process (release-waiting), so the finally, with or except blocks around %s have not run. "+
+			`To run them after a cancellation or a timeout, add an option such as cleanup="1m" to the workflow.`, e.Target, r.OpenBlock))
+	}
 }
 
 // TimeoutLeft returns the milliseconds that an assigned attempt has left of an inherited timeout, or 0

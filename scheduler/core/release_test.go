@@ -1,6 +1,7 @@
 package core_test
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/coflux-mesh/coflux/scheduler/core"
@@ -61,5 +62,34 @@ func TestReleasedWorkflowCleansUpAfterTimeout(t *testing.T) {
 	r.Drain()
 	if e := r.Execution(next); !e.CleaningUp() || e.Session == "" || core.TimeoutLeft(e) != 0 {
 		t.Errorf("the next attempt is %+v", e)
+	}
+}
+
+func TestReleasedWorkflowWarnsAboutSkippedBlock(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		block           string
+		timesOut, warns bool
+	}{
+		"cancelled": {block: "flows.py:7", warns: true},
+		"timed out": {block: "flows.py:7", timesOut: true, warns: true},
+		"no block":  {},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := rig.New(t)
+			root := r.StartDurableRun(func(s *core.SubmitRun) { s.Timeout = 60_000 })
+			request := rig.Suspend("S1", root, r.DurableCall(root, 1, "1", 0))
+			request.Release = &core.Release{OpenBlock: c.block}
+			if r.OK(request); c.timesOut {
+				r.Now += 60_000
+				r.Step()
+			} else {
+				r.OK(&core.Cancel{Workspace: r.Execution(root).Workspace, Execution: root})
+			}
+			got := r.Execution(rig.Next(root, 1)).Warnings
+			if warned := len(got) == 1 && strings.Contains(got[0], c.block); warned != c.warns {
+				t.Errorf("got warnings %q", got)
+			}
+		})
 	}
 }

@@ -134,6 +134,7 @@ func (d *Decision) finishWithDelay(e *state.Execution, result *state.Result, req
 	d.CloseEventWaits(e, next)
 	d.End(e, result, next, delay)
 	d.passLimitsAfterResult(e, next, result, delay)
+	d.warnIfBlockSkipped(e, result)
 	if reportedType == state.ResultAbandoned && result.Type != reportedType && e.Session != "" { // the abandonment was turned into an error
 		d.Emit(EventAbort, e.Session, e.ID())
 	}

@@ -51,7 +51,7 @@ func TestReleaseWaiting(t *testing.T) {
 		awaitRelease(n, run)
 	}
 	n.ExpectCLI(calling[0]+` .* running`, "runs", "list", "--status", "running")
-	n.AwaitMention("finally blocks run only with cleanup=", "logs", calling[0])
+	n.AwaitMention("releases its process", "logs", calling[0])
 	n.Mesh.WriteProject("gates", map[string]string{"open": ""})
 	for _, run := range calling {
 		n.ExpectResult(run, "true")
@@ -76,6 +76,19 @@ func TestReleaseWaitingKeepsDeadlines(t *testing.T) {
 	}
 	n.AwaitFailure(timesOut, "longer than its timeout of 20s")
 	n.AwaitMention("undone", "logs", timesOut)
+}
+
+func TestReleaseWaitingWarnsAboutSkippedBlock(t *testing.T) {
+	t.Parallel()
+	n := startReleasingNode(t)
+	for target, warns := range map[string]bool{"in_block": true, "async_in_block": true, "race": false, "async_race": false} {
+		run := e2e.SubmitNoWait(n, "waiting/"+target)
+		awaitRelease(n, run)
+		n.ExpectCLI(``, "runs", "cancel", run)
+		if out := n.CLI("runs", "inspect", run).String(); strings.Contains(out, "blocks around waiting.py:") != warns {
+			t.Errorf("%s: %s", target, out)
+		}
+	}
 }
 
 func TestReleaseWaitingKeepsOrderOfAnswers(t *testing.T) {

@@ -10,6 +10,7 @@ import sys
 import time
 
 from coflux import _context
+from coflux._durable._open_blocks import find_open_block
 from coflux._durable._process_state import ProcessState
 
 TYPE_CHECKING = False
@@ -40,7 +41,6 @@ _INFO = 2
 _NOTICE = (
     "The workflow releases its process (release-waiting), and will be replayed from its start."
 )
-_NO_CLEANUP = " If it is cancelled or times out before then, finally blocks run only with cleanup=."
 
 _NEVER = float("inf")
 
@@ -163,7 +163,9 @@ class Releaser:
         }
         if not self._context.job.releases and _NOTICE not in self._logged:
             self._logged.add(_NOTICE)
-            self._context.log(_INFO, _NOTICE + ("" if self._target.cleanup_ms else _NO_CLEANUP), {})
+            self._context.log(_INFO, _NOTICE, {})
+        if not self._target.cleanup_ms:
+            release["open_block"] = find_open_block()
         try:
             self._context.suspend(None, None, replays=True, release=release)
         except RuntimeError as exc:

@@ -107,6 +107,26 @@ def times_out():
 
 
 @workflow(strict=True)
+def in_block():
+    try:
+        approve()
+    finally:
+        print("undone")
+
+
+@workflow(strict=True)
+async def async_in_block():
+    async def branch():
+        try:
+            await approve.submit()
+        except asyncio.CancelledError:
+            print("undone")
+            raise
+
+    await asyncio.gather(branch())
+
+
+@workflow(strict=True)
 def race():
     first, rest = coflux.select([Prompt(text, int).submit() for text in "abc"])
     assert coflux.select(rest)[0].result() == 3
