@@ -264,6 +264,8 @@ func (o *runsResultOptions) run(ctx context.Context, a *app, args []string) erro
 		return a.printJSON(x.Result.Raw)
 	case resultStream(x.Result) != "":
 		err = a.printStream(ctx, c, workspace, resultStream(x.Result))
+	case e.step <= 1 && e.attempt == 0 && unfinishedStream(doc.Value.Steps[e.run+":1"]) != "":
+		err = a.printStream(ctx, c, workspace, unfinishedStream(doc.Value.Steps[e.run+":1"]))
 	default:
 		err = a.printResult(ctx, c, x.Result, e)
 	}

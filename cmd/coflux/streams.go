@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"strconv"
 	"time"
 
 	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
@@ -22,6 +23,19 @@ func resultStream(r *client.Result) string {
 		return ""
 	}
 	return value.ID
+}
+
+// unfinishedStream returns the stream of a durable generator whose failure the latest attempt
+// records, or "". Such an attempt has no node, and the creation time of the writer.
+func unfinishedStream(root *client.Step) string {
+	attempt, x := root.Latest()
+	if x.AssignedAt != nil || x.Result == nil || x.Result.Type != client.ResultError {
+		return ""
+	}
+	if writer := root.Executions[strconv.Itoa(attempt-1)]; writer != nil && writer.Result != nil && writer.CreatedAt == x.CreatedAt {
+		return resultStream(writer.Result)
+	}
+	return ""
 }
 
 // printStream prints the items of a stream as they arrive, one line of JSON each.

@@ -35,7 +35,9 @@ func (s *Server) awaitRuns(w http.ResponseWriter, r *http.Request, b *fields.Obj
 			case err != nil:
 				return false, err
 			case result != nil:
-				runs[id] = newAwaitedRun(runView, result)
+				run := newAwaitedRun(runView, readableResult(runView, workspace, id, result))
+				run.Status = outcomeStatus(result.Type.String())
+				runs[id] = run
 			}
 		}
 		return len(runs) > 0, nil

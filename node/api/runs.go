@@ -91,7 +91,7 @@ func (s *Server) awaitRun(w http.ResponseWriter, r *http.Request, params *apityp
 	v, err := s.await(w, r, params.WorkspaceID, []string{id}, params.TimeoutMs, func(ctx context.Context, v *state.View) (bool, error) {
 		runView, result, err := s.outcome(ctx, v, params.WorkspaceID, id)
 		if result != nil {
-			doc = apitype.AwaitedDoc{Done: true, Index: v.Index(), Result: newResultDoc(runView, result)}
+			doc = apitype.AwaitedDoc{Done: true, Index: v.Index(), Result: newResultDoc(runView, readableResult(runView, params.WorkspaceID, id, result))}
 			if run, ok := findVisibleRun(runView, params.WorkspaceID, id); ok {
 				doc.Warnings = run.latest(runView, 1).Warnings
 			}
@@ -147,6 +147,17 @@ func (s *Server) outcome(ctx context.Context, v *state.View, workspace, id strin
 		return v, core.Outcome(v, root.ID()), nil
 	}
 	return v, nil, nil
+}
+
+// readableResult returns the result for a client that waits for a run with the given outcome. If a
+// generator has raised an exception, that is its stream, so that a late client still gets the items.
+func readableResult(v *state.View, workspace, id string, outcome *state.Result) *state.Result {
+	if run, ok := findVisibleRun(v, workspace, id); ok && outcome.Type == state.ResultError {
+		if e := core.RaisedGenerator(v, run.latest(v, 1)); e != nil {
+			return e.Result
+		}
+	}
+	return outcome
 }
 
 // waitUntil calls check on the state, and again whenever the data that it read changes, until check

@@ -14,14 +14,13 @@ func TestUnfinishedDurableGeneratorFails(t *testing.T) {
 	for name, c := range map[string]struct {
 		ending, want       string
 		plain, otherResult bool
-		warnings           int
 	}{
 		"node lost":       {want: "lost with its node"},
 		"crash":           {ending: core.StreamCrashed, want: "crashed"},
 		"timeout":         {ending: core.StreamTimeout, want: "timed out"},
 		"no reader":       {ending: core.StreamCancelled, want: "no reader"},
 		"complete":        {ending: core.StreamComplete},
-		"exception":       {ending: core.StreamErrored, warnings: 1},
+		"exception":       {ending: core.StreamErrored, want: "failed"},
 		"not durable":     {plain: true},
 		"not a generator": {otherResult: true},
 	} {
@@ -48,9 +47,6 @@ func TestUnfinishedDurableGeneratorFails(t *testing.T) {
 				r.WantNotifications(got)
 			} else if len(got) != 1 || !strings.HasPrefix(got[0], "1 failed m/flow") || !strings.Contains(got[0], c.want) {
 				t.Errorf("got notifications %q", got)
-			}
-			if got := r.Execution(root).Warnings; len(got) != c.warnings {
-				t.Errorf("got warnings %q", got)
 			}
 		})
 	}

@@ -27,21 +27,40 @@ func (d *Decision) reportUnfinishedGenerator(e *state.Execution, id state.Stream
 			return // its caller has chosen to stop reading
 		}
 		cause = "its stream had no reader"
-	case StreamErrored: // clients must still receive the items, and then the exception
-		d.Warn(e, e.Target+" raised an exception after it had opened its stream, so its remaining work has not run.")
-		return
+	case StreamErrored:
+		cause = "it raised an exception"
 	default:
 		return
 	}
-	if s.End.Error != nil {
-		cause += " (" + s.End.Error.Message + ")"
+	failure := s.End.Error
+	if s.End.Reason != StreamErrored || failure == nil {
+		if failure != nil {
+			cause += " (" + failure.Message + ")"
+		}
+		failure = &state.Error{Type: errorInternal, Message: "the remaining work of " + e.Target + " has not run, because " + cause +
+			". A workflow with yield is not resumed: rerun it and read its stream, and move the yield to a task"}
 	}
 	failed := d.NewAttempt(step, e.Workspace, d.LatestAttempt(step.ID()).Attempt+1, e.Tier)
 	failed.CreatedAt, failed.Failures, failed.Wait = e.CreatedAt, e.Failures, state.WaitNone
 	markReplay(e, failed)
-	d.End(failed, &state.Result{Type: state.ResultError, Error: &state.Error{Type: errorInternal,
-		Message: "the remaining work of " + e.Target + " has not run, because " + cause +
-			". A workflow with yield is not resumed: rerun it and read its stream, and move the yield to a task"}}, nil, 0)
+	d.End(failed, &state.Result{Type: state.ResultError, Error: failure}, nil, 0)
+}
+
+// RaisedGenerator returns the attempt whose generator has raised the exception that root records, or
+// nil if root is any other attempt. Its stream has the items, followed by that exception.
+func RaisedGenerator(v *state.View, root *state.Execution) *state.Execution {
+	if root.Session != "" || root.Result == nil || root.Result.Type != state.ResultError {
+		return nil
+	}
+	for s := range v.StreamsByStep(root.ID().StepID()) {
+		if s.Attempt != root.Attempt-1 || s.End == nil || s.End.Reason != StreamErrored {
+			continue
+		}
+		if e := v.Execution(s.Writer()); e != nil && e.CreatedAt == root.CreatedAt && returnedStream(e, s.ID()) {
+			return e
+		}
+	}
+	return nil
 }
 
 // returnedStream reports whether the result of an execution is the given stream and nothing else.

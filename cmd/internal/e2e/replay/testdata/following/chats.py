@@ -76,6 +76,54 @@ def after_rerun(client, lost_id):
     check.assertEqual(Path("ledger").read_text(), "x")
 
 
+@workflow(durable=True, streams=Streams(buffer=None))
+def raises():
+    yield 1
+    raise KeyError("no")
+
+
+@workflow(durable=True)
+def handles():
+    try:
+        return list(raises())
+    except KeyError:
+        return "handled"
+
+
+def raising(client, run_id=""):
+    run = client.run(run_id) if run_id else client.submit("chats/raises")
+    while run.status != "failed":
+        time.sleep(0.05)
+    items = iter(client.run(run.id).result())
+    check.assertEqual(next(items), 1)
+    check.assertRaises(KeyError, next, items)
+    events = iter(run.follow("raises"))
+    check.assertEqual(summary([next(events), next(events)]), [1, "abort"])
+    check.assertRaises(KeyError, next, events)
+    if not run_id:
+        check.assertEqual(client.submit("chats/handles").result(), "handled")
+    print(run.id)
+
+
+@task
+def words(text):
+    yield from text.split()
+
+
+@workflow(durable=True)
+def echo(text):
+    return [*words(text), *words("x" * 200_000)][:-1]
+
+
+def follow_from_each_offset(client, run_id=""):
+    run = client.run(run_id) if run_id else client.submit("chats/echo", "a b")
+    events = list(run.follow("words"))
+    check.assertEqual(summary(events), ["a", "b", "end", "x" * 200_000, "end"])
+    for n, event in enumerate(events):
+        check.assertEqual(summary(run.follow("words", event.offset)), summary(events[n + 1 :]))
+    print(run.id)
+
+
 arrived = []
 
 
