@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"sort"
+	"strconv"
 	"strings"
 	"time"
 
@@ -114,7 +115,7 @@ func (t *tree) stepLine(s *client.Step, depth int) term.Line {
 	if s.StepNumber == 1 {
 		l = append(l, term.Dim(" ["+t.runID+"]"))
 	}
-	l = append(l, t.statusSpans(e, s.Suspended(attempt), eventNote(s))...)
+	l = append(l, t.statusSpans(sinceFirstStart(s), s.Suspended(attempt), eventNote(s))...)
 	if retries := RetriesNote(s, attempt); retries != "" {
 		l = append(l, term.Dim("  "+retries))
 	}
@@ -126,6 +127,24 @@ func (t *tree) stepLine(s *client.Step, depth int) term.Line {
 		l = append(l, term.Dim("  "+usage))
 	}
 	return l
+}
+
+// sinceFirstStart returns the latest attempt of a step. For a workflow that has resumed, it returns
+// a copy with the start time of the attempt that was suspended first.
+func sinceFirstStart(s *client.Step) *client.Execution {
+	attempt, e := s.Latest()
+	if s.StepNumber != 1 || e == nil || e.AssignedAt == nil && e.Result == nil {
+		return e
+	}
+	whole := *e
+	for ; attempt > 1; attempt-- {
+		earlier := s.Executions[strconv.Itoa(attempt-1)]
+		if earlier == nil || earlier.Result == nil || earlier.Result.Type != client.ResultSuspended {
+			break
+		}
+		whole.AssignedAt = earlier.AssignedAt
+	}
+	return &whole
 }
 
 // statusSpans renders where an execution ran, how long it took and its status. suspended is set if

@@ -48,6 +48,9 @@ func busySpans(v *state.View, run *state.Run, start, end int64) (out []span) {
 	openInputs = mergeSpans(openInputs)
 	for e := range v.RunExecutions(run.ID, 0) {
 		work := span{e.AssignedAt, end}
+		if e.Resumption != nil { // a release does not change how a wait is counted
+			work.from = e.CreatedAt
+		}
 		if last := core.Last(v, e.ID()); e.Result != nil {
 			if work.to = e.CompletedAt; e.Result.Link != "" && last != nil { // the call spawned a separate run
 				work = span{e.CreatedAt, cmp.Or(last.CompletedAt, end)}
@@ -56,7 +59,7 @@ func busySpans(v *state.View, run *state.Run, start, end int64) (out []span) {
 		if work.from == 0 || work.to <= start {
 			continue
 		}
-		if mayWait(v, e.ID()) {
+		if e.Resumption != nil || mayWait(v, e.ID()) {
 			first, _ := slices.BinarySearchFunc(openInputs, work.from+1, func(q span, at int64) int { return cmp.Compare(q.to, at) })
 			for _, input := range openInputs[first:] {
 				if input.from >= work.to {

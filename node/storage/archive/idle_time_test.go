@@ -28,7 +28,8 @@ func TestCoveredTimeCountsOverlapsOnce(t *testing.T) {
 }
 
 // newRunView returns a view of a run whose attempts were assigned to a node during the given spans.
-func newRunView(t *testing.T, inputs []span, steps map[int][]span) *state.View {
+// If released is set, release-waiting has caused their suspensions.
+func newRunView(t *testing.T, inputs []span, steps map[int][]span, released bool) *state.View {
 	t.Helper()
 	var rows []state.Effect
 	put := func(r state.Row) {
@@ -53,7 +54,11 @@ func newRunView(t *testing.T, inputs []span, steps map[int][]span) *state.View {
 			if i < len(attempts)-1 {
 				result = &state.Result{Type: state.ResultSuspended, Retry: i + 2}
 			}
-			put(&state.Execution{Run: "R", Step: number, Attempt: i + 1, Workspace: "W", CreatedAt: 100, Session: "S", AssignedAt: a.from, CompletedAt: a.to, Result: result})
+			e := &state.Execution{Run: "R", Step: number, Attempt: i + 1, Workspace: "W", CreatedAt: 100, Session: "S", AssignedAt: a.from, CompletedAt: a.to, Result: result}
+			if released && i > 0 {
+				e.CreatedAt, e.Resumption = attempts[i-1].to, &state.Resumption{QueuedAt: 100}
+			}
+			put(e)
 		}
 	}
 	v, err := state.NewView(rows)
@@ -79,10 +84,24 @@ func TestIdleTime(t *testing.T) {
 		{"waiting for several inputs, some overlapping", []span{{150, 170}, {110, 130}, {120, 125}, {180, 190}}, map[int][]span{1: {{100, 200}}, 2: {{160, 165}}}, 45},
 		{"suspended while a step runs", nil, map[int][]span{1: {{100, 110}, {190, 200}}, 2: {{110, 190}}}, 0},
 	} {
-		v := newRunView(t, c.inputs, c.steps)
+		v := newRunView(t, c.inputs, c.steps, false)
 		last := v.LatestAttempt(state.StepID{Run: "R", Number: 1})
 		if got := IdleTime(v, v.Run("R"), 100, last); got != c.want {
 			t.Errorf("%s: IdleTime() = %d, want %d", c.name, got, c.want)
+		}
+	}
+}
+
+func TestReleaseDoesNotChangeIdleTime(t *testing.T) {
+	t.Parallel()
+	for name, inputs := range map[string][]span{"a queued call": nil, "a question": {{105, 150}}} {
+		var idle []int64
+		for _, attempts := range [][]span{{{100, 200}}, {{100, 110}, {190, 200}}} {
+			v := newRunView(t, inputs, map[int][]span{1: attempts, 2: {{180, 190}}}, true)
+			idle = append(idle, IdleTime(v, v.Run("R"), 100, v.LatestAttempt(state.StepID{Run: "R", Number: 1})))
+		}
+		if idle[0] != idle[1] {
+			t.Errorf("%s: idle for %d ms with a process, and %d ms without", name, idle[0], idle[1])
 		}
 	}
 }
