@@ -19,6 +19,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/mesh/peers"
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/scheduler/placement"
+	"github.com/coflux-mesh/coflux/scheduler/why"
 )
 
 // nodes exposes the mesh's nodes to the HTTP API.
@@ -122,14 +123,15 @@ func markOutOfContact(view *state.View, nodes []apitype.Node) []apitype.Node {
 	return nodes
 }
 
-// withResources adds information from the nodes' sessions: resources and their usage, tags, and
-// drain status.
+// withResources adds information from the nodes' sessions: resources and their usage, tags,
+// drain status, and workflows that block new runs.
 func withResources(view *state.View, nodes []apitype.Node) []apitype.Node {
-	allocations := placement.NewAllocations(view)
+	allocations, blocking := placement.NewAllocations(view), why.NewExplainer(view).BlockingWorkflows()
 	for i := range nodes {
 		for s := range view.SessionsByNode(nodes[i].ID) {
 			if s.State != state.SessionLost {
 				nodes[i].Resources, nodes[i].Provides, nodes[i].Draining = api.SessionResources(s, allocations), s.Provides, s.State == state.SessionDraining && !s.Drained
+				nodes[i].BlockingWorkflows += blocking[s.ID]
 			}
 		}
 	}

@@ -14,18 +14,19 @@ import (
 	"github.com/coflux-mesh/coflux/node/mesh/gossip"
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/scheduler/placement"
+	"github.com/coflux-mesh/coflux/scheduler/why"
 )
 
 // listWorkers describes the workers of all workspaces like nodes.
 func (n *Node) listWorkers(ctx context.Context, v *state.View) (workers []apitype.Node) {
 	reports := sync.OnceValue(func() map[string]*wire.WorkerReport { return n.queryWorkerReports(ctx) })
-	allocations := placement.NewAllocations(v)
+	allocations, blocking := placement.NewAllocations(v), why.NewExplainer(v).BlockingWorkflows()
 	for s := range v.Sessions() {
 		if !strings.HasPrefix(s.Node, state.WorkerPrefix) || s.State == state.SessionLost || v.Workspace(s.Workspace) == nil {
 			continue
 		}
 		w := describeWorker(v, s)
-		w.Resources = api.SessionResources(s, allocations)
+		w.Resources, w.BlockingWorkflows = api.SessionResources(s, allocations), blocking[s.ID]
 		if r := reports()[s.ID]; r != nil {
 			w.Version, w.Used, w.Machine = r.Version, &r.Used, r.Machine
 		}

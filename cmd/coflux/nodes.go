@@ -125,6 +125,9 @@ func nodeRows(mesh client.Nodes, isTerminal bool) [][]string {
 		if n.DiskFull {
 			state += ", disk full"
 		}
+		if n.BlockingWorkflows > 0 {
+			state += ", full"
+		}
 		switch {
 		case n.Leaving != "":
 			state += ", leaving"
@@ -148,8 +151,8 @@ func nodeRows(mesh client.Nodes, isTerminal bool) [][]string {
 	return rows
 }
 
-// printMeshStatus prints which nodes are drained or being removed, and how many node failures the
-// mesh tolerates.
+// printMeshStatus prints which nodes are drained, full or being removed, and how many node failures
+// the mesh tolerates.
 func (a *app) printMeshStatus(doc client.Nodes) {
 	for _, name := range slices.Sorted(maps.Keys(doc.Drains)) {
 		d, by := doc.Drains[name], ""
@@ -161,6 +164,12 @@ func (a *app) printMeshStatus(doc client.Nodes) {
 	for _, n := range doc.Nodes {
 		if n.Leaving != "" {
 			a.note("\n%s is being removed, waiting: %s", n.Name, n.Leaving)
+		}
+	}
+	for _, n := range slices.Concat(doc.Nodes, doc.Workers) {
+		if n.BlockingWorkflows > 0 {
+			a.note("\n%s is full: %d waiting workflows hold processes there, so new runs are queued although it has free slots. "+
+				"With release-waiting = true in [tool.coflux], durable workflows wait without a process.", printable(n.Name), n.BlockingWorkflows)
 		}
 	}
 	if doc.Standing != "" {

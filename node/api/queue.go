@@ -53,6 +53,11 @@ func newQueueDoc(v *state.View, workspace string, executions iter.Seq[*state.Exe
 			Attempt: e.Attempt, ExecuteAfter: timeOrNil(e.ExecuteAfter), CreatedAt: e.CreatedAt,
 			AssignedAt: timeOrNil(e.AssignedAt), Node: nodeName(v, e.Node), Dependencies: []string{},
 			Reason: apitype.OrNil(reasons.forExecution(e)), Order: reasons.explainer.Order(e)}
+		if entry.Reason == nil && e.Queued() {
+			if l := reasons.explainer.RootLimit(e); l != nil && l.FullSince > 0 {
+				entry.Reason = new("its nodes are full of waiting workflows (see 'coflux nodes')")
+			}
+		}
 		required := state.Tags{}
 		for _, r := range state.ParseRequires(e.Requires) {
 			required[r.Name] = r.Values

@@ -109,6 +109,9 @@ type Node struct {
 	Platform string `json:"platform,omitempty"`
 	Slots    *int   `json:"slots"` // executions that may run concurrently; null if the node did not respond in time
 	Used     *int   `json:"used"`  // slots in use
+	// BlockingWorkflows is the number of workflows that have a process on the node. It is set only
+	// while they keep a queued run from using a free slot.
+	BlockingWorkflows int `json:"blockingWorkflows,omitempty"`
 	// DiskFull indicates that the node accepts no more values, files or log lines.
 	DiskFull bool `json:"diskFull,omitempty"`
 	// DiskForecast is set if the disk will be full within a week at its recent rate.

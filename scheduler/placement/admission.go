@@ -108,6 +108,8 @@ type RootLimit struct {
 	// FullSince is when the last of them started. It is 0 if they wait for a backlog of calls, which
 	// has its own causes.
 	FullSince int64
+	// Roots is their number by session ID. It is empty if FullSince is 0.
+	Roots map[string]int
 }
 
 // RootLimit returns nil unless every session that has a free slot for e is at core.RootsPerSlot.
@@ -146,8 +148,10 @@ func (ex *QueueExplainer) findRootLimit(e *state.Execution) *RootLimit {
 	}
 	l := &RootLimit{Reason: fmt.Sprintf("%d workflows already hold processes on %s. Beyond %d per slot, a node adds more only while the waiting ones fit in half of its memory, and at most %d. "+
 		"With release-waiting = true in [tool.coflux], durable workflows wait without a process", len(all), nodes, core.RootsPerSlot, MaxWaitingRoots)}
+	l.Roots = map[string]int{}
 	for _, root := range all {
 		l.FullSince = max(l.FullSince, root.AssignedAt)
+		l.Roots[root.Session]++
 	}
 	return l
 }

@@ -60,6 +60,9 @@ func TestAdmissionBeyondWaitingRoots(t *testing.T) {
 			if got := len(stuck) == 1 && strings.Contains(stuck[0].Reason, "release-waiting"); got != (tt.want != "" && name != "a burst") {
 				t.Errorf("stuck: %+v", stuck)
 			}
+			if got := why.NewExplainer(r.Store.View()).BlockingWorkflows()["S1"]; got != len(stuck)*core.RootsPerSlot {
+				t.Errorf("%d workflows block new runs", got)
+			}
 		})
 	}
 }

@@ -1,6 +1,8 @@
 package why
 
 import (
+	"iter"
+	"maps"
 	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
@@ -21,26 +23,55 @@ const (
 // a user intervenes: no node can run them, a limit is 0, waiting workflows fill the nodes, or they
 // are deadlocked. A backlog, a question and a paused workspace do not count.
 func (ex *Explainer) Stuck(now int64, visible func(workspace string) bool) (causes []Cause) {
-	var target state.Class
-	examined, reasons := 0, map[string][]string{} // by workspace
-	for c, ok := ex.view.ClassFrom(""); ok; {
-		if c.Untagged() != target {
-			target, examined = c.Untagged(), 0
+	reasons := map[string][]string{} // by workspace
+	for c := range ex.queuedClasses() {
+		if !visible(c.Workspace) {
+			continue
 		}
-		next := c.Next()
-		if examined++; examined == maxStuckClasses {
-			next = c.PositionAfter("")
+		cause, stuck := ex.stuckCause(c, now)
+		if stuck && !slices.Contains(reasons[c.Workspace], cause.Reason) {
+			causes = append(causes, cause)
+			reasons[c.Workspace] = append(reasons[c.Workspace], cause.Reason)
 		}
-		if w := ex.view.Workspace(c.Workspace); w != nil && w.State == state.WorkspaceActive && visible(c.Workspace) {
-			cause, stuck := ex.stuckCause(c, now)
-			if stuck && !slices.Contains(reasons[c.Workspace], cause.Reason) {
-				causes = append(causes, cause)
-				reasons[c.Workspace] = append(reasons[c.Workspace], cause.Reason)
-			}
-		}
-		c, ok = ex.view.ClassFrom(next)
 	}
 	return causes
+}
+
+// BlockingWorkflows returns the number of workflows of each session, by its ID, in which they keep
+// a queued run from using a free slot.
+func (ex *Explainer) BlockingWorkflows() map[string]int {
+	counts := map[string]int{}
+	for c := range ex.queuedClasses() {
+		for e := range ex.view.Owners(c) {
+			if l := ex.RootLimit(e); l != nil && ex.Queued(e) == "" {
+				maps.Copy(counts, l.Roots)
+			}
+			break // the limit is the same for the whole class
+		}
+	}
+	return counts
+}
+
+// queuedClasses yields the classes with queued executions in active workspaces, up to
+// maxStuckClasses for each target.
+func (ex *Explainer) queuedClasses() iter.Seq[state.Class] {
+	return func(yield func(state.Class) bool) {
+		var target state.Class
+		examined := 0
+		for c, ok := ex.view.ClassFrom(""); ok; {
+			if c.Untagged() != target {
+				target, examined = c.Untagged(), 0
+			}
+			next := c.Next()
+			if examined++; examined == maxStuckClasses {
+				next = c.PositionAfter("")
+			}
+			if w := ex.view.Workspace(c.Workspace); w != nil && w.State == state.WorkspaceActive && !yield(c) {
+				return
+			}
+			c, ok = ex.view.ClassFrom(next)
+		}
+	}
 }
 
 func (ex *Explainer) stuckCause(c state.Class, now int64) (cause Cause, stuck bool) {

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/cmd/internal/e2e"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 const homeModule = `
@@ -188,4 +189,21 @@ func TestSettingsRespectRoles(t *testing.T) {
 	page.eval(`location.hash = "#/home"`)
 	page.awaitText("1 run completed", "no node has a record of a backup")
 	page.awaitEval("0", `document.querySelectorAll(".problem").length`)
+}
+
+// TestFullNode fills a node with waiting workflows. The home page reports that after a minute.
+func TestFullNode(t *testing.T) {
+	t.Parallel()
+	chromium(t)
+	m := e2e.NewMesh(t)
+	m.Write("shop.py", homeModule)
+	n := m.Add("--repo", "shop", "--concurrency", "1", "--resource", "memory=64M")
+	m.Ready()
+	for range core.RootsPerSlot + 1 {
+		e2e.SubmitNoWait(n, "shop/refund")
+	}
+	n.AwaitOutput(`(?s)alive, full .* is full: 16 waiting workflows`, "nodes")
+	n.AwaitMention("queued: its nodes are full of waiting workflows", "queue")
+	page := openTab(t, "http://"+n.Host()+"/")
+	page.awaitText("1 late or stuck", "16 workflows already hold processes on "+n.Name, "release-waiting = true")
 }
