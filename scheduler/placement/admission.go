@@ -16,6 +16,9 @@ const (
 	MaxWaitingRoots = 2000
 	// processOverhead is the memory that the kernel and the node need for a process, in bytes.
 	processOverhead = 1 << 20
+	// minProcessMemory is the least that a waiting workflow counts for, in bytes. Without a cgroup,
+	// a sample misses the pages that a forked process has copied, and is often 0.
+	minProcessMemory = 5 << 20
 	// maxExaminedWaits is the number of a workflow's waits that are searched for a queued call.
 	maxExaminedWaits = 100
 )
@@ -50,7 +53,7 @@ func findWaitingRoots(c *candidate) *waitingRoots {
 	for name, usage := range c.soft.Memory {
 		id, _ := state.ParseExecutionID(name)
 		if e := c.view.Execution(id); usage.Waiting && e != nil && e.Result == nil && e.Tier == state.TierRoot && c.shared.SharingOf(c.view, e).Calls == 0 {
-			w.roots, own = append(w.roots, e), own+usage.Bytes+processOverhead
+			w.roots, own = append(w.roots, e), own+max(usage.Bytes, minProcessMemory)+processOverhead
 		} else {
 			others += usage.Bytes
 		}
