@@ -149,8 +149,9 @@ func (ex *QueueExplainer) findRootLimit(e *state.Execution) *RootLimit {
 		return &RootLimit{Reason: fmt.Sprintf("%d earlier runs of it on %s are waiting for their queued calls, such as those of run %s. A node starts at most %d runs per slot ahead of their calls",
 			len(earlier), nodes, earlier[0].Run, core.RootsPerSlot)}
 	}
-	l := &RootLimit{Reason: fmt.Sprintf("%d workflows already hold processes on %s. Beyond %d per slot, a node adds more only while the waiting ones fit in half of its memory, and at most %d. "+
-		"With release-waiting = true in [tool.coflux], durable workflows wait without a process", len(all), nodes, core.RootsPerSlot, MaxWaitingRoots)}
+	// The remedy comes first, because the home page shows only two lines.
+	l := &RootLimit{Reason: fmt.Sprintf("%d workflows already hold processes on %s. With release-waiting = true in [tool.coflux], durable workflows wait without a process. "+
+		"Beyond %d per slot, a node adds more only while the waiting ones fit in half of its memory, and at most %d", len(all), nodes, core.RootsPerSlot, MaxWaitingRoots)}
 	l.Roots = map[string]int{}
 	for _, root := range all {
 		l.FullSince = max(l.FullSince, root.AssignedAt)
