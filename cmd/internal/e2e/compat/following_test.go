@@ -38,6 +38,7 @@ func TestFollowWithOlderNode(t *testing.T) {
 	m.Ready()
 	m.Program = current
 	newer := m.Add("--repo", "flows")
+	m.Add("--repo", "flows")
 	m.Ready()
 	for n, want := range map[*e2e.Node]string{newer: "['a', 'b', None, 'b', None]", older: "upgrade that node"} {
 		python := exec.CommandContext(t.Context(), "python3", "-B", "-m", "words")
