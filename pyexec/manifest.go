@@ -81,6 +81,7 @@ type Target struct {
 	Concurrency  []SharedLimit       `json:"concurrency,omitempty"`
 	Needs        map[string]float64  `json:"needs,omitempty"`    // resource requests: node resources reserved for each execution
 	Warnings     []string            `json:"warnings,omitempty"` // those of Module.Warnings that affect this target
+	Once         string              `json:"once,omitempty"`     // the template of its once= key
 	IsStub       bool                `json:"is_stub,omitempty"`
 	Instruction  string              `json:"instruction,omitempty"`
 	Share        []string            `json:"share,omitempty"`    // the groups that may start it from the desk

@@ -29,6 +29,8 @@ type Modules interface {
 	TryCode(ctx context.Context, workspace *state.Workspace, code apitype.DeploymentCode) (modules []core.ModuleManifest, size int64, release func(), err error)
 	// ImportWarnings returns the warnings from this node's import of the given code.
 	ImportWarnings(code string) []string
+	// KeyWarnings describes how imported code for a deployment changes the once= keys of the current code.
+	KeyWarnings(v *state.View, workspace, deployment, code string) []string
 	// CodeHosts returns the live nodes that serve a workspace's deployments, each with the error,
 	// if any, that prevents it from serving the given code.
 	CodeHosts(workspace *state.Workspace, code string) []apitype.DeploymentHost
@@ -246,6 +248,8 @@ func (s *Server) deployVersion(w http.ResponseWriter, r *http.Request, q *deploy
 	if err != nil {
 		return nil, err
 	}
+	code := state.CodeID(q.Name, q.BlobKey, q.Imports, q.Environment)
+	keyWarnings := s.Modules.KeyWarnings(before.View, q.Workspace, q.Name, code) // while the node still has the current version
 	reply, err := s.decideOnce(w, r, q, &q.RequestID)
 	if err != nil {
 		return nil, err
@@ -254,7 +258,7 @@ func (s *Server) deployVersion(w http.ResponseWriter, r *http.Request, q *deploy
 		return nil, err
 	}
 	deployed := &apitype.Deployed{Name: q.Name, Version: reply.Version}
-	if warnings := slices.Concat(s.Modules.ImportWarnings(state.CodeID(q.Name, q.BlobKey, q.Imports, q.Environment)), scheduleNotes(q.Modules)); len(warnings) > 0 {
+	if warnings := slices.Concat(s.Modules.ImportWarnings(code), keyWarnings, scheduleNotes(q.Modules)); len(warnings) > 0 {
 		deployed.Warnings = &warnings
 	}
 	// The version is current, so a failed read must not fail the request.
