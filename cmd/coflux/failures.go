@@ -83,6 +83,12 @@ It asks for confirmation, and reruns their workflows with the current code, olde
 
 A function that has failed runs again from its start, with the same idempotency key. The command skips
 and explains the runs that could repeat more than that, and then exits with status 1.
+
+The error of a strict run that has stopped shows an ID for all runs with the same difference. --accept
+and --reuse select those runs, and decide only about the call at which each has stopped:
+
+  coflux failures retry --reuse D7c41e09b52
+  coflux failures retry --workflow order --moved shop=shop.billing
 `
 
 // changeFailuresOptions implements 'coflux failures retry' and 'coflux failures dismiss'.
@@ -91,6 +97,8 @@ type changeFailuresOptions struct {
 	action, pastTense string
 	all, repeatSteps  bool
 	resume            string
+	accept, reuse     string
+	moved             []string
 	flags             *pflag.FlagSet
 }
 
@@ -102,6 +110,9 @@ func (o *changeFailuresOptions) AddFlags(f *pflag.FlagSet) {
 	f.StringVar(&o.resume, "resume", "", "continue an interrupted command from the `CURSOR` that it has printed, without the runs that have failed since it began")
 	if o.action == "retry" {
 		f.BoolVar(&o.repeatSteps, "repeat-steps", false, "also retry runs that may do some of their work twice, such as those that are not durable")
+		f.StringVar(&o.accept, "accept", "", "let the strict runs that have stopped at this `DIFFERENCE` make the new call, even if that repeats an effect")
+		f.StringVar(&o.reuse, "reuse", "", "in the strict runs that have stopped at this `DIFFERENCE`, give the new call the result of the earlier one, or its idempotency key if it has failed")
+		f.StringSliceVar(&o.moved, "moved", nil, movedUsage)
 	}
 }
 
@@ -109,10 +120,15 @@ func (o *changeFailuresOptions) run(ctx context.Context, a *app, args []string) 
 	if err := checkNoEmptyFilter(o.flags); err != nil {
 		return err
 	}
-	if len(args) == 0 && !o.isSet() && !o.all {
+	difference := cmp.Or(o.accept, o.reuse)
+	if difference == "" && (o.flags.Changed("accept") || o.flags.Changed("reuse")) {
+		return errors.New("the difference is empty: copy its ID from the error with which a run has stopped")
+	}
+	if len(args) == 0 && !o.isSet() && !o.all && difference == "" {
 		return errors.New("no failures specified: pass a group from 'coflux failures', run IDs, flags such as --workflow, or --all")
 	}
-	req := client.ChangeRunsRequest{Action: o.action, RepeatSteps: o.repeatSteps, Cursor: o.resume, Filter: client.RunSelection{Failure: "open"}}
+	req := client.ChangeRunsRequest{Action: o.action, RepeatSteps: o.repeatSteps, Cursor: o.resume, Accept: o.accept, Reuse: o.reuse, Moved: o.moved,
+		Filter: client.RunSelection{Failure: cmp.Or(difference, "open")}}
 	for _, id := range args {
 		switch {
 		case strings.HasPrefix(id, "R") && !strings.Contains(id, ":"):

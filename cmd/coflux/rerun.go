@@ -28,8 +28,9 @@ terminal, asks for confirmation. --keep-failures replays such failures instead.
 A strict run stops before a call that may repeat an earlier effect or contradict an earlier decision,
 for example because new code passes other arguments. Its error lists the ways to continue:
 --same-version resumes it with the code that made the earlier call, --reuse gives the new call the
-result of the earlier one, and --accept makes the new call that the error has shown. On a terminal,
-a rerun after a change is checked first, as by 'coflux runs check'.
+result of the earlier one, and --accept makes the new call that the error has shown. --moved
+maps all tasks that have moved to another module. 'coflux failures retry' takes the last three for
+many runs. On a terminal, a rerun after a change is checked first, as by 'coflux runs check'.
 
 If the clean-up of a cancelled durable workflow has failed, a rerun only finishes the clean-up.
 
@@ -42,11 +43,13 @@ A run that was called by another selected run is skipped, because its caller cal
 again.
 `
 
+const movedUsage = "match the calls of tasks that have moved to another module, `OLD=NEW`, with their earlier calls. Repeat it for several modules"
+
 // runsRerunOptions implements 'coflux runs rerun', which reruns a step or several workflows.
 type runsRerunOptions struct {
 	bulkOptions
 	noWait, sameVersion, keepFailures, acceptChanges bool
-	reuse, accept                                    []string
+	reuse, accept, moved                             []string
 	flags                                            *pflag.FlagSet
 }
 
@@ -58,6 +61,7 @@ func (o *runsRerunOptions) AddFlags(f *pflag.FlagSet) {
 	f.BoolVar(&o.acceptChanges, "accept-changes", false, "let a strict run make all calls that differ from its earlier ones, even if that repeats an effect")
 	f.StringSliceVar(&o.accept, "accept", nil, "let a strict run make the one call at which it has stopped. Its error shows the `ID` of that difference")
 	f.StringSliceVar(&o.reuse, "reuse", nil, "give the result of this `STEP`, or its idempotency key if it has failed, to the call at which a strict run would stop. Repeat it for several calls, in their order")
+	f.StringSliceVar(&o.moved, "moved", nil, movedUsage)
 	o.flags = f
 }
 
@@ -66,9 +70,9 @@ func (o *runsRerunOptions) run(ctx context.Context, a *app, args []string) error
 	case len(args) == 0 && !o.isSet():
 		return errNoRun
 	case len(args) == 0 && len(o.reuse) > 0:
-		return errors.New("--reuse applies to a single run: pass its ID")
+		return errors.New("--reuse applies to a single run: pass its ID, or use the 'coflux failures retry' command that its error shows")
 	case len(args) == 0 && len(o.accept) > 0:
-		return errors.New("--accept applies to a single run: pass its ID")
+		return errors.New("--accept applies to a single run: pass its ID, or use the 'coflux failures retry' command that its error shows")
 	case len(args) == 0:
 		o.warn = func(runs []client.RunSummary) {
 			if slices.ContainsFunc(runs, func(r client.RunSummary) bool { return isFileRun(r.Labels) }) {
@@ -117,7 +121,7 @@ func (o *runsRerunOptions) run(ctx context.Context, a *app, args []string) error
 		}
 		o.reuse[i] = reused.stepID()
 	}
-	if decided := o.yes || o.sameVersion || o.acceptChanges || len(o.reuse)+len(o.accept) > 0; e.step == 1 && !decided && a.terminalInput() != nil {
+	if decided := o.yes || o.sameVersion || o.acceptChanges || len(o.reuse)+len(o.accept)+len(o.moved) > 0; e.step == 1 && !decided && a.terminalInput() != nil {
 		if err := a.showDifferences(ctx, c, workspace, e.run, o.rerunOptions().KeepFailures); err != nil {
 			return err
 		}
@@ -177,7 +181,7 @@ func (a *app) printWarnings(ctx context.Context, c *client.Client, workspace str
 }
 
 func (o *runsRerunOptions) rerun(ctx context.Context, c *client.Client, workspace, step string) (client.Rerun, error) {
-	return c.RerunAccepting(ctx, workspace, step, o.rerunOptions(), o.reuse, o.accept)
+	return c.RerunMoved(ctx, workspace, step, o.rerunOptions(), o.reuse, o.accept, o.moved)
 }
 
 func (o *runsRerunOptions) rerunOptions() client.RerunOptions {

@@ -62,6 +62,26 @@ type Run struct {
 	Accepted []string `codec:"~~~a,omitempty"`
 	// DismissedAttempt is the attempt of its workflow whose failure a user has dismissed, or 0.
 	DismissedAttempt int `codec:"~~~d,omitempty"`
+	// Moved lists the tasks that users have mapped to other modules with --moved.
+	Moved []MovedTask `codec:"~~~m,omitempty"`
+}
+
+// MovedTask is a task that is now in the module To. Its run identifies its calls as if it were still
+// in From.
+type MovedTask struct {
+	Name string `codec:"n"`
+	From string `codec:"f"`
+	To   string `codec:"t"`
+}
+
+// FormerModule returns the module from which a task has moved, or "" if it is not in the list.
+func FormerModule(moved []MovedTask, module, name string) string {
+	for _, t := range moved {
+		if t.To == module && t.Name == name {
+			return t.From
+		}
+	}
+	return ""
 }
 
 // Continuation records what follows a run that has continued as new. The Parent of every later run

@@ -23,6 +23,9 @@ func (e *execution) Submit(req pyexec.SubmitRequest, reply func(pyexec.SubmitRep
 	received := time.Now()
 	r := newSubmitStep(req)
 	r.Parent = e.id
+	if h := e.assign.History; h != nil {
+		r.FormerModule = state.FormerModule(h.Moved, r.Module, r.Target)
+	}
 	hints, optionsErr := readOptions(r, req.Options)
 	optionsErr = cmp.Or(optionsErr, setSentCode(r, req, e.sentCode()))
 	e.do(func() {

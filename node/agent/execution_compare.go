@@ -56,12 +56,8 @@ func (e *execution) compareCalls(recorded, actual core.Call) string {
 	if recorded.Module != "" && recorded.Module != actual.Module {
 		msg += fmt.Sprintf("It was in module %s, and is now in %s.\n", recorded.Module, actual.Module)
 	}
-	key := func(v state.Value) string {
-		canonical, _ := state.SplitCanonical(v.Canonical)
-		return cmp.Or(canonical, calls.CallKey(&calls.SubmitStep{Arguments: []state.Value{v}}))
-	}
 	for i := range min(len(recorded.Arguments), len(actual.Arguments)) {
-		if key(recorded.Arguments[i]) != key(actual.Arguments[i]) {
+		if argumentKey(recorded.Arguments[i]) != argumentKey(actual.Arguments[i]) {
 			return msg + fmt.Sprintf("Argument %d differs%s.\n", i+1, e.describeDifference(recorded.Arguments[i], actual.Arguments[i]))
 		}
 	}

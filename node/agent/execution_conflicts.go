@@ -37,14 +37,14 @@ func (e *execution) describeStop(c *replay.Conflict) string {
 		earlier := e.readEarlier(c)
 		return fmt.Sprintf("%s was stopped: after a change, a new call may repeat one that %s made earlier (step %s).\n%sThe new call was not started.\n%s",
 			e.assign.Target, cmp.Or(c.Caller, "a caller"), c.Step, e.compareCalls(earlier.Recorded, callOf(c.Call.SubmitStep)),
-			e.describeChoices(calls.ChangeOfCode, c, e.describeRemedy(c, earlier)))
+			e.describeChoices(calls.ChangeOfCode, c, earlier))
 	case replay.ContradictsDecision:
 		change := e.history.attempt.Change()
 		return fmt.Sprintf("%s was stopped: %s, and it may contradict an earlier decision.\n%sThe new one was not started.\n%s",
-			e.assign.Target, change, compareWithDecision(c.EarlierOperation, formatNew(c)), e.describeChoices(change, c, nil))
+			e.assign.Target, change, compareWithDecision(c.EarlierOperation, formatNew(c)), e.describeChoices(change, c, &core.Calls{}))
 	case replay.RepeatsMovedDecision:
 		return fmt.Sprintf("%s was stopped: the code has changed, and it may contradict an earlier decision: %s.\n%s",
-			e.assign.Target, c.Refusal.Message, e.describeChoices(calls.ChangeOfCode, c, nil))
+			e.assign.Target, c.Refusal.Message, e.describeChoices(calls.ChangeOfCode, c, &core.Calls{}))
 	case replay.ContinuesEarly:
 		recorded, change, advice := e.readEarlier(c).Recorded, e.history.attempt.Change(), acceptAllAdvice(e.run)
 		if change == calls.ChangeOfCode {
@@ -134,7 +134,7 @@ func (e *execution) describeRepetition(c *replay.Conflict) string {
 		text += "Before you accept the new call, run 'coflux runs cancel " + e.stepName(c.Earlier.Step) + "'.\n"
 	}
 	return fmt.Sprintf("%s was stopped: %s, and a new call may repeat an earlier one.\n%sThe new call was not started.\n%s",
-		e.assign.Target, change, text, e.describeChoices(change, c, e.describeRemedy(c, earlier)))
+		e.assign.Target, change, text, e.describeChoices(change, c, earlier))
 }
 
 // explainRepetition returns a line that says why a new call of target may repeat an earlier call, or ""
@@ -207,16 +207,39 @@ func (e *execution) describeRemedy(c *replay.Conflict, earlier *core.Calls) []st
 	return nil
 }
 
-// describeChoices explains how to continue a run that has stopped, one way per line.
-func (e *execution) describeChoices(change string, c *replay.Conflict, advice []string) string {
+// describeChoices explains how to continue a run that has stopped, one way per line. core.StopOf reads
+// the commands.
+func (e *execution) describeChoices(change string, c *replay.Conflict, earlier *core.Calls) string {
+	advice := e.describeRemedy(c, earlier)
 	switch change {
 	case calls.NoChange: // the next attempt would probably make yet another call
 		return strings.Join(append(advice, acceptAllAdvice(c.Run), determinismAdvice), "\n")
 	case calls.ChangeOfCode:
 		advice = slices.Insert(advice, 0, e.oldCodeAdvice(c.Run))
 	}
-	return strings.Join(append(advice, "To accept only this difference, even if that repeats an effect, run 'coflux runs rerun --accept "+c.DifferenceID+" "+c.Run+"'.",
-		"(--accept-changes would also accept all differences that have not been shown.)"), "\n")
+	advice = append(advice, "To accept only this difference, even if that repeats an effect, run 'coflux runs rerun --accept "+c.DifferenceID+" "+c.Run+"'.",
+		"(--accept-changes would also accept all differences that have not been shown.)")
+	shared, move := e.sharedDifferenceID(change, c, earlier.Recorded), describeMove(c, earlier.Recorded)
+	if shared == "" {
+		return strings.Join(advice, "\n")
+	}
+	commands := "'coflux failures retry --accept " + shared + "'"
+	if c.Remedy == replay.ReuseResult || c.Remedy == replay.ReuseKey {
+		commands = "'coflux failures retry --reuse " + shared + "' or " + commands
+	}
+	if move != "" {
+		advice = slices.Insert(advice, 0, "If tasks have only moved to that module, map them all with 'coflux runs rerun --moved "+move+" "+c.Run+"'.")
+		commands = "'coflux failures retry " + shared + " --moved " + move + "', " + commands
+	}
+	return strings.Join(append(advice, "To decide for all runs that have stopped at the same difference, run "+commands+"."), "\n")
+}
+
+// describeMove returns the value of --moved that may resolve a conflict, or "".
+func describeMove(c *replay.Conflict, recorded core.Call) string {
+	if !c.Earlier.Gone || c.Call.Type != state.TypeTask || c.Call.FormerModule != "" || recorded.Target != c.Call.Target || recorded.Module == "" || recorded.Module == c.Call.Module {
+		return ""
+	}
+	return recorded.Module + "=" + c.Call.Module
 }
 
 func (e *execution) oldCodeAdvice(run string) string {

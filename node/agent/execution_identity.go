@@ -52,7 +52,7 @@ func (e *execution) identityOf(r *calls.SubmitStep, origin pyexec.CallOrigin) *c
 	if _, ordinal, _ := strings.Cut(id.Call, "#"); id.Item != "" && ordinal != "" && ordinal != "0" {
 		id.Item += " " + ordinal
 	}
-	switch prefix := "map " + r.Module + ":" + r.Target + " "; {
+	switch prefix := "map " + r.Callee() + " "; {
 	case part.Name != "":
 		id.Call = prefix + part.Name
 		return id

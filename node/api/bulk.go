@@ -47,6 +47,9 @@ func (s *Server) changeRuns(w http.ResponseWriter, r *http.Request, b *fields.Ob
 	audit.addSubject("action", req.Action)
 	audit.addSubject("failure", req.Filter.Failure)
 	audit.addSubject("workflow", req.Filter.Workflow)
+	audit.addSubject("accept", req.Accept)
+	audit.addSubject("reuse", req.Reuse)
+	audit.addSubject("moved", strings.Join(req.Moved, ","))
 	defer func() { audit.addSubject("changed", fmt.Sprint(doc.Changed)) }()
 	if req.Cursor == "" || req.DryRun {
 		selection.asOf = cmp.Or(selection.asOf, runs.View.Time())
@@ -92,7 +95,7 @@ func (s *Server) changeRuns(w http.ResponseWriter, r *http.Request, b *fields.Ob
 func bulkRequest(runs *indexedRuns, req *apitype.ChangeRunsRequest, asOf int64, run string) core.Request {
 	switch req.Action {
 	case "retry":
-		return &repair.RetryRun{Workspace: req.WorkspaceID, Run: run, EndedBy: asOf, RepeatSteps: req.RepeatSteps}
+		return &repair.RetryRun{Workspace: req.WorkspaceID, Run: run, EndedBy: asOf, RepeatSteps: req.RepeatSteps, Accept: req.Accept, Reuse: req.Reuse, Moved: req.Moved}
 	case "dismiss":
 		return &repair.DismissRun{Workspace: req.WorkspaceID, Run: run, EndedBy: asOf}
 	case "move":

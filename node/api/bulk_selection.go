@@ -11,6 +11,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/node/storage/runindex"
 	"github.com/coflux-mesh/coflux/scheduler/backlog"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/repair"
 )
 
@@ -56,6 +57,9 @@ func parseBulkSelection(b *fields.Object, req *apitype.ChangeRunsRequest) (*bulk
 			s.ids[id] = true
 		}
 	}
+	if err := selectDifference(req); err != nil {
+		return nil, err
+	}
 	if req.Action == "dismiss" || req.Action == "retry" && f.Status == "" {
 		f.Failure = cmp.Or(f.Failure, apitype.OpenFailures)
 	}
@@ -75,6 +79,27 @@ func parseBulkSelection(b *fields.Object, req *apitype.ChangeRunsRequest) (*bulk
 		return nil, err
 	}
 	return s, s.filter.setFailure(f.Failure)
+}
+
+// selectDifference validates the decisions of a retry, and restricts its filter to their difference.
+func selectDifference(req *apitype.ChangeRunsRequest) error {
+	difference, failure := cmp.Or(req.Accept, req.Reuse), req.Filter.Failure
+	switch _, err := core.ParseMoves(req.Moved); {
+	case err != nil:
+		return err
+	case req.Action != "retry" && (difference != "" || len(req.Moved) > 0):
+		return invalid("action", "invalid", "only a retry takes accept, reuse or moved")
+	case difference == "":
+		return nil
+	case req.Accept != "" && req.Reuse != "":
+		return invalid("reuse", "invalid", "a retry takes one decision: accept a difference, or reuse the earlier result")
+	case !core.IsSharedDifferenceID(difference):
+		return &apitype.Error{Code: core.CodeBadRequest, Message: fields.Quote(difference) + " is not the ID of a difference in several runs",
+			Hint: "copy the 'coflux failures retry' command from the error with which a run has stopped"}
+	case failure == "" || failure == apitype.OpenFailures:
+		req.Filter.Failure = difference
+	}
+	return nil
 }
 
 func (s *bulkSelection) cursor() string {

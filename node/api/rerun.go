@@ -14,7 +14,7 @@ import (
 // rerunStep creates a new attempt of a step.
 func (s *Server) rerunStep(w http.ResponseWriter, r *http.Request, req *apitype.RerunStepRequest) (*apitype.Rerun, error) {
 	q := &core.RerunStep{RequestID: req.RequestID, Workspace: req.WorkspaceID, Step: req.StepID,
-		SameVersion: req.SameVersion, KeepFailures: req.KeepFailures, AcceptChanges: req.AcceptChanges, Reuse: req.Reuse, Accept: req.Accept}
+		SameVersion: req.SameVersion, KeepFailures: req.KeepFailures, AcceptChanges: req.AcceptChanges, Reuse: req.Reuse, Accept: req.Accept, Moved: req.Moved}
 	return s.decideAttempt(w, r, q.Workspace, q.Step, q, &q.RequestID)
 }
 

@@ -79,7 +79,7 @@ var failureGroupID = regexp.MustCompile(`^F[0-9a-f]{10}$`)
 
 // setFailure restricts the filter to open failures, or to one group of them.
 func (f *runFilter) setFailure(failure string) error {
-	if f.failure = failure; failure != "" && failure != apitype.OpenFailures && failure != apitype.UnhandledFailures && !failureGroupID.MatchString(failure) {
+	if f.failure = failure; failure != "" && failure != apitype.OpenFailures && failure != apitype.UnhandledFailures && !failureGroupID.MatchString(failure) && !core.IsSharedDifferenceID(failure) {
 		return invalid("failure", "invalid", fields.Quote(failure)+" is not the ID of a group of failures: 'coflux failures' lists them")
 	}
 	return nil
@@ -91,7 +91,7 @@ func (f *runFilter) matchesWorkflow(k *runindex.Kind) bool {
 
 func (f *runFilter) matchesKind(k *runindex.Kind) bool {
 	return f.matchesWorkflow(k) && (f.matchesStatus(kindStatus(k)) || k.Backlog && f.matchesStatus(statusBacklog)) &&
-		(f.failure == "" || f.failure == apitype.UnhandledFailures && k.Unhandled || k.Failed() && (f.failure == apitype.OpenFailures || f.failure == k.GroupID()))
+		(f.failure == "" || f.failure == apitype.UnhandledFailures && k.Unhandled || k.Failed() && (f.failure == apitype.OpenFailures || f.failure == k.Failure.Difference || f.failure == k.GroupID()))
 }
 
 // matches applies the rest of a filter, except its cursor, to a run whose kind matches.

@@ -14,6 +14,13 @@ type ChangeRunsRequest struct {
 	DryRun bool `json:"dryRun,omitempty"`
 	// RepeatSteps also retries the runs that are otherwise skipped with the code repeats_steps.
 	RepeatSteps bool `json:"repeatSteps,omitempty"`
+	// Accept is the ID of a difference in several strict runs, from their errors. Only those runs are
+	// retried, and each makes the call at which it has stopped.
+	Accept string `json:"accept,omitempty"`
+	// Reuse is like Accept, but gives that call the result of the earlier one.
+	Reuse string `json:"reuse,omitempty"`
+	// Moved is as in POST /api/rerun_step.
+	Moved []string `json:"moved,omitempty"`
 }
 
 // RunSelection has the filters of GET /api/runs.
@@ -39,8 +46,8 @@ type ChangedRuns struct {
 
 // SkippedRuns counts the runs that were left unchanged for one reason.
 type SkippedRuns struct {
-	// Code is repeats_steps, unknown_outcome, called, caller_running, shared_outcome, or the code of
-	// an error.
+	// Code is repeats_steps, unknown_outcome, called, caller_running, shared_outcome,
+	// other_difference, or the code of an error.
 	Code   string `json:"code"`
 	Reason string `json:"reason"`
 	Count  int    `json:"count"`

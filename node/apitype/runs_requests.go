@@ -37,6 +37,9 @@ type RerunStepRequest struct {
 	// Accept lists the IDs of differences, from the errors of a strict run. The run no longer stops at
 	// those calls.
 	Accept []string `json:"accept,omitempty"`
+	// Moved lists pairs of modules, as OLD=NEW. The calls of tasks that have moved between them match
+	// their earlier calls.
+	Moved []string `json:"moved,omitempty"`
 	Idempotent
 }
 

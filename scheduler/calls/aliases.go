@@ -14,7 +14,7 @@ func CanonicalCallKey(r *SubmitStep) string {
 	if !slices.ContainsFunc(r.Arguments, core.HasCanonical) {
 		return ""
 	}
-	return core.ArgumentsKey(r.Module+":"+r.Target, "", core.Params{All: true}, core.Canonical(r.Arguments, true))
+	return core.ArgumentsKey(r.Callee(), "", core.Params{All: true}, core.Canonical(r.Arguments, true))
 }
 
 // stepScope returns a scope that is shared by the attempts of one step within one recurrence.

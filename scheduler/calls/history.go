@@ -33,6 +33,10 @@ type History struct {
 	Accepted []string `codec:"a,omitempty"`
 	// Reusable are the earlier calls whose results a user has chosen for new calls, in order.
 	Reusable []ChangedCall `codec:"r,omitempty"`
+	// Moved is as in state.Run.
+	Moved []state.MovedTask `codec:"m,omitempty"`
+	// Workflow is the module and name of the run's workflow. Older leaders omit it.
+	Workflow string `codec:"k,omitempty"`
 	// Strict reports that the run fails instead of diverging.
 	Strict bool `codec:"s,omitempty"`
 	// DiscardedFailure describes a discarded failure: one that an earlier attempt handled and this
@@ -69,15 +73,15 @@ func HistoryOf(v *state.View, e *state.Execution) *History {
 	if err := state.FeatureHistory.Require(v); err != nil {
 		return &History{Unavailable: err.Error()}
 	}
-	if e.Attempt == 1 {
-		return &History{NextID: 1, Strict: run.Strict, Now: deadlineClock(v), Accepted: core.AcceptedDifferences(v, run)}
+	h := &History{NextID: 1, Strict: run.Strict}
+	if e.Attempt > 1 {
+		r := replayFor(v, e)
+		h = r.history()
+		r.listChanged(h, e)
+		h.Observations = append(r.unknownOutcomes(), h.Observations...)
+		h.Reusable, h.Journal = r.reusable, r.journal(e, h.ChangedCalls)
 	}
-	r := replayFor(v, e)
-	h := r.history()
-	r.listChanged(h, e)
-	h.Reusable, h.Accepted = r.reusable, core.AcceptedDifferences(v, run)
-	h.Observations = append(r.unknownOutcomes(), h.Observations...)
-	h.Now, h.Journal = deadlineClock(v), r.journal(e, h.ChangedCalls)
+	h.Now, h.Accepted, h.Moved, h.Workflow = deadlineClock(v), core.AcceptedDifferences(v, run), run.Moved, run.Module+"/"+run.Target
 	return h
 }
 

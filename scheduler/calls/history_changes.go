@@ -38,6 +38,8 @@ type ChangedCall struct {
 	Gone bool `codec:"g,omitempty"`
 	// Unrunnable means that it has not finished, and that no node has its target any more.
 	Unrunnable bool `codec:"u,omitempty"`
+	// OnlyFor is the core.NewCallHash of the call that may reuse it, or "" if any call may.
+	OnlyFor string `codec:"o,omitempty"`
 }
 
 // codeDiffers reports whether two attempts of a step run different code, or the same code with

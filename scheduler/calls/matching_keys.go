@@ -1,6 +1,7 @@
 package calls
 
 import (
+	"cmp"
 	"strconv"
 	"strings"
 
@@ -31,13 +32,13 @@ func assignKeys(d *core.Decision, c *stepCall) {
 // matches the calls of an earlier one in any order, and identical calls remain distinct.
 func durableKey(d *core.Decision, parent *state.Execution, r *SubmitStep) string {
 	version := "durable " + strconv.Itoa(parent.Step) + " " + strconv.Itoa(parent.RecurrenceStart) + " " + strconv.Itoa(r.Equal)
-	return core.ArgumentsKey(r.Module+":"+r.Target, version, core.Params{All: true}, keyStreamsByWriter(d, parent, r.Arguments))
+	return core.ArgumentsKey(r.Callee(), version, core.Params{All: true}, keyStreamsByWriter(d, parent, r.Arguments))
 }
 
 // CallKey returns a key that is equal for calls with equal targets and arguments. Agents use it to
 // compute SubmitStep.Equal.
 func CallKey(r *SubmitStep) string {
-	return core.ArgumentsKey(r.Module+":"+r.Target, "", core.Params{All: true}, r.Arguments)
+	return core.ArgumentsKey(r.Callee(), "", core.Params{All: true}, r.Arguments)
 }
 
 // newStepKey returns the key of a new step for a call.
@@ -94,4 +95,7 @@ func lastSuspension(d *core.Decision, e *state.Execution) int {
 }
 
 // calleeKey identifies what a call runs, for matching it with other calls.
-func (r *SubmitStep) calleeKey() string { return core.CalleeKey(r.Module+":"+r.Target, r.Sent) }
+func (r *SubmitStep) calleeKey() string { return core.CalleeKey(r.Callee(), r.Sent) }
+
+// Callee returns the name of the target in the keys of a call.
+func (r *SubmitStep) Callee() string { return cmp.Or(r.FormerModule, r.Module) + ":" + r.Target }

@@ -92,7 +92,10 @@ func findMovedCall(d *core.Decision, c *stepCall, change *codeChange) (earlier *
 			}
 		}
 	}
-	return earlier, earlier != nil && slices.Contains(change.reuse, earlier.ID().String())
+	return earlier, earlier != nil && slices.ContainsFunc(change.reuse, func(entry string) bool {
+		step, hash := core.SplitReuse(entry)
+		return step == earlier.ID().String() && (hash == "" || hash == core.NewCallHash(c.caller.Target, c.Replay.Call))
+	})
 }
 
 // relatedRuns returns the given runs, and those that the last of them has called, directly or not.

@@ -57,6 +57,9 @@ func reenter(d *core.Decision, c *stepCall) (*state.Execution, error) {
 		return nil, err
 	}
 	step.Requires, step.Streams, step.Unmatched = requires, r.Streams, unmatchedFor(d, c)
+	if r.FormerModule != "" {
+		step.Module = r.Module
+	}
 	d.Put(&step)
 	next := newAttemptForCaller(d, parent, &step, call)
 	if inner == call {

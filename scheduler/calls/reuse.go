@@ -9,10 +9,11 @@ import (
 
 // reusableCalls returns the steps in e.Reuse that earlier attempts of e's step have called.
 func reusableCalls(v *state.View, e *state.Execution) (calls []ChangedCall) {
-	for _, name := range e.Reuse {
+	for _, entry := range e.Reuse {
+		name, hash := core.SplitReuse(entry)
 		id, _ := state.ParseStepID(name)
 		if s := v.Step(id); s != nil && s.Parent != "" && core.ParentOf(v, id).ID().StepID() == e.ID().StepID() {
-			calls = append(calls, ChangedCall{RecordedCall: RecordedCall{s.Number, s.Target}, Items: s.Items})
+			calls = append(calls, ChangedCall{RecordedCall: RecordedCall{s.Number, s.Target}, Items: s.Items, OnlyFor: hash})
 		}
 	}
 	return calls

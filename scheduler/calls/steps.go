@@ -42,6 +42,8 @@ type SubmitStep struct {
 	Unmatched []state.UnmatchedCall `codec:",omitempty"`
 	// Identity is nil for the calls of clients and older agents.
 	Identity *core.CallIdentity `codec:",omitempty"`
+	// FormerModule is the module by which the run identifies the calls of a task that has moved, or "".
+	FormerModule string `codec:",omitempty"`
 	// Sent is the code to run, or nil if nodes serve the target.
 	Sent *state.SentCode `codec:",omitempty"`
 }

@@ -30,7 +30,7 @@ func effectOf(v *state.View, s *state.Step) (e Effect, ok bool) {
 		e.Exclusive = s.Once || keyed
 		e.Declared = e.Declared || e.Exclusive
 		return e, true
-	case WasRefused(v, s.ID()):
+	case WasRefused(v, s.ID()) && !isInDoubt(v, Last(v, latest.ID())):
 		e.Declared, e.KeyRead = false, false
 	case s.Once || keyed && s.Type == state.TypeTask: // a workflow has its effects in its calls
 		e.Exclusive = InterruptedAttempt(v, latest) != nil || keyed && isInDoubt(v, Last(v, latest.ID()))

@@ -3,6 +3,7 @@ package core
 import (
 	"cmp"
 	"strconv"
+	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
@@ -28,6 +29,9 @@ type RerunStep struct {
 	Reuse []string `codec:",omitempty"`
 	// Accept lists the IDs of differences at which a strict run must no longer stop.
 	Accept []string `codec:",omitempty"`
+	// Moved lists pairs of modules, as OLD=NEW. The calls of tasks that have moved between them match
+	// their earlier calls.
+	Moved []string `codec:",omitempty"`
 }
 
 func (r *RerunStep) Decide(d *Decision) (Response, error) {
@@ -77,6 +81,9 @@ func (r *RerunStep) Check(d *Decision, id state.StepID) error {
 	if err := d.CheckNotReplaced(r.Workspace, id); err != nil {
 		return err
 	}
+	if _, err := d.mapMovedTasks(r.Workspace, id.Run, r.Moved); err != nil {
+		return err
+	}
 	if parent != nil && baseWorkspace == r.Workspace && d.IsBeingCancelled(parent) {
 		// Whether the sweep would cancel the new attempt depends on how far it has progressed.
 		return Refuse(CodeCancelled, "step %s is being cancelled through an ancestor: rerun it once the cancellation has finished", id)
@@ -106,6 +113,13 @@ func (r *RerunStep) previous(d *Decision, latest *state.Execution) *state.Execut
 func (r *RerunStep) Start(d *Decision, id state.StepID) (*state.Execution, error) {
 	if err := d.acceptDifferences(*d.Run(id.Run), r.Accept); err != nil {
 		return nil, err
+	}
+	mapped, err := d.mapMovedTasks(r.Workspace, id.Run, r.Moved)
+	if err != nil {
+		return nil, err
+	}
+	for _, run := range mapped {
+		d.Put(run)
 	}
 	step, latest := d.Step(id), d.LatestAttempt(id)
 	previous := r.previous(d, latest)
@@ -166,6 +180,9 @@ func (r *RerunStep) recordDecisions(d *Decision, e *state.Execution) {
 	}
 	if len(r.Accept) > 0 {
 		e.Warnings = append(e.Warnings, e.Target+" may make a call at which it had stopped, because "+author+" has accepted the difference "+r.Accept[0]+".")
+	}
+	if len(r.Moved) > 0 {
+		e.Warnings = append(e.Warnings, e.Target+" matches the calls of moved tasks with their earlier calls, because "+author+" has declared the move "+strings.Join(r.Moved, ", ")+".")
 	}
 }
 

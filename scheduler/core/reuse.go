@@ -52,9 +52,10 @@ func (d *Decision) wasCalledBy(id, ancestor state.StepID) bool {
 
 // reuseWarning returns the text that records a user's decision.
 func (d *Decision) reuseWarning(target string, steps []string) string {
-	what := "the result of step " + steps[0]
+	first, _ := SplitReuse(steps[0])
+	what := "the result of step " + first
 	if len(steps) > 1 {
-		what = "the results of step " + steps[0] + " and " + strconv.Itoa(len(steps)-1) + " more"
+		what = "the results of step " + first + " and " + strconv.Itoa(len(steps)-1) + " more"
 	}
 	return target + " may use " + what + " for another call, because " + cmp.Or(d.Author(), "a user") + " has chosen to reuse it."
 }

@@ -1,6 +1,8 @@
 package repair
 
 import (
+	"cmp"
+
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
@@ -19,6 +21,8 @@ const (
 	// SkippedCallerRuns needs no action by the user.
 	SkippedCallerRuns = "caller_running"
 	SkippedShared     = "shared_outcome"
+	// SkippedDifference means that a decision about a difference does not apply to the run.
+	SkippedDifference = "other_difference"
 )
 
 func skip(reason, message string) error {
@@ -81,6 +85,12 @@ type RetryRun struct {
 	EndedBy        int64
 	// RepeatSteps accepts that work may be done twice.
 	RepeatSteps bool `codec:",omitempty"`
+	// Accept or Reuse is a core.SharedDifferenceID. The run must have stopped at that difference, and
+	// the decision applies only to the call that its error shows.
+	Accept string `codec:",omitempty"`
+	Reuse  string `codec:",omitempty"`
+	// Moved is as in core.RerunStep.
+	Moved []string `codec:",omitempty"`
 }
 
 func (r *RetryRun) Decide(d *core.Decision) (core.Response, error) {
@@ -97,12 +107,26 @@ func (r *RetryRun) Decide(d *core.Decision) (core.Response, error) {
 	if hasUnknownOutcome(d, root) {
 		return core.Response{}, skip(SkippedUnknown, "a call that must not repeat may or may not have had its effect: check that, and then repair or rerun its step")
 	}
-	rerun, step := &core.RerunStep{Workspace: r.Workspace}, root.ID().StepID()
+	rerun, step, stop := &core.RerunStep{Workspace: r.Workspace, Moved: r.Moved}, root.ID().StepID(), core.StopOf(last.Result)
+	switch difference := cmp.Or(r.Accept, r.Reuse); {
+	case difference == "":
+	case difference != stop.Shared:
+		return core.Response{}, skip(SkippedDifference, "it has not stopped at the difference "+difference)
+	case r.Accept != "":
+		rerun.Accept = []string{stop.Accept}
+	case stop.Reuse == "":
+		return core.Response{}, skip(SkippedDifference, "no earlier call can be reused for the one at which it has stopped")
+	default:
+		rerun.Reuse = []string{stop.Reuse}
+	}
 	if err := rerun.Check(d, step); err != nil {
 		return core.Response{}, err
 	}
 	if risk := repetitionRisk(&d.View, root); risk != "" && !r.RepeatSteps {
 		return core.Response{}, skip(SkippedRepeats, risk)
+	}
+	if rerun.Reuse != nil { // the code may have changed again since it stopped
+		rerun.Reuse = []string{stop.BoundReuse()}
 	}
 	_, err = rerun.Start(d, step)
 	return core.Response{}, err

@@ -54,15 +54,19 @@ func (a *Attempt) releaseCalls(d *Decision) {
 }
 
 // CallTimeout handles the expiry of Decision.CallTimer. The first held call gets the result of the
-// next reusable call, or else the attempt stops.
+// next reusable call, unless that is bound to another one. Otherwise the attempt stops.
 func (a *Attempt) CallTimeout() (d Decision) {
-	if !a.isStalled() || !a.canReuse(a.held[0]) {
+	i := 0
+	if len(a.reusable) > 0 && a.reusable[0].OnlyFor != "" {
+		i = slices.IndexFunc(a.held, func(c *Call) bool { return a.callHash(c) == a.reusable[0].OnlyFor })
+	}
+	if !a.isStalled() || i < 0 || !a.canReuse(a.held[i]) {
 		return Decision{Stop: a.HeldConflict()}
 	}
-	c, earlier := a.held[0], a.reusable[0]
+	c, earlier := a.held[i], a.reusable[0]
 	earlier.Failed = a.changed.unmatched[earlier.Step].Failed
 	d.Warning = &Conflict{Kind: ReusesCall, Call: c, Earlier: earlier}
-	a.held, c.Replay.Reuse = a.held[1:], earlier.Step
+	a.held, c.Replay.Reuse = slices.Delete(a.held, i, i+1), earlier.Step
 	a.send(&d, c)
 	return d
 }

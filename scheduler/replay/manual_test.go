@@ -134,6 +134,18 @@ func TestKeyOfAnotherRun(t *testing.T) {
 	}
 }
 
+// A refusal does not show that the attempt of another run has had no effect.
+func TestRefusalAfterDoubt(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, rand.New(rand.NewPCG(1, 1)), shop.with(program{"flow": "broken_key(1)"}), true)
+	w.finish()
+	w.code["broken_key"] = "refuse()"
+	w.submit()
+	w.finish()
+	w.deploy(shop.with(program{"flow": "bill(1)"}))
+	w.checkRerun(core.RerunStep{}, replay.RepeatsCall, "")
+}
+
 // A reused result protects like the call that has produced it.
 func TestReusedKeyStaysExclusive(t *testing.T) {
 	t.Parallel()

@@ -37,7 +37,7 @@ var mutationSuite = mutation.Suite{
 		{"held calls are never released", "", "scheduler/replay/holds.go", "if a.holds(c) {", "if true {"},
 		{"a replayed operation releases no call", "ReplayedOperationReleasesCall", "scheduler/replay/operations.go", "\t\ta.releaseCalls(&d)\n", ""},
 		{"a replayed call releases no operation", "", "scheduler/replay/calls.go", "\ta.releaseOperations(&d)\n", ""},
-		{"a reused call runs again", "", "scheduler/replay/holds.go", "c.Replay.Reuse = a.held[1:], earlier.Step", "c.Replay.Accepted = a.held[1:], true"},
+		{"a reused call runs again", "", "scheduler/replay/holds.go", "c.Replay.Reuse = slices.Delete(a.held, i, i+1), earlier.Step", "c.Replay.Accepted = slices.Delete(a.held, i, i+1), true"},
 		{"a caller handles its callee's stop", "ManualRows", "scheduler/replay/rule.go", "a.Strict && r.Error != nil", "false"},
 	},
 }

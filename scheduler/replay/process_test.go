@@ -1,6 +1,7 @@
 package replay_test
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -152,8 +153,9 @@ func (p *process) await(t *thread, resume func(core.Response) func()) func(core.
 }
 
 func (p *process) callTask(t *thread, s statement) {
-	r := &calls.SubmitStep{Session: session, Parent: p.id, Number: p.number, Module: "m", Target: s.name, Type: state.TypeTask,
+	r := &calls.SubmitStep{Session: session, Parent: p.id, Number: p.number, Module: cmp.Or(p.w.modules[s.name], "m"), Target: s.name, Type: state.TypeTask,
 		Arguments: []state.Value{{Data: []byte(strconv.Quote(s.argument))}}, Once: strings.HasSuffix(s.name, "_once")}
+	r.FormerModule = state.FormerModule(p.history.Moved, r.Module, r.Target)
 	key := formatCall(r.Target, r.Arguments)
 	r.Equal, r.Replay.Call = p.counts[key], fmt.Sprintf("%s#%d", key, p.counts[key])
 	p.counts[key]++
@@ -235,7 +237,7 @@ func (p *process) apply(d replay.Decision) {
 	if d.Stop != nil {
 		p.log(fmt.Sprintf("stops at a conflict of kind %d", d.Stop.Kind))
 		p.w.stops = append(p.w.stops, d.Stop)
-		result := state.Result{Type: state.ResultError, Error: &state.Error{Type: core.ErrorNondeterminism, Retryable: new(false)}}
+		result := state.Result{Type: state.ResultError, Error: &state.Error{Type: core.ErrorNondeterminism, Message: p.w.describeStop(d.Stop), Retryable: new(false)}}
 		if d.Stop.StopsCallers() {
 			result.Reason = state.ReasonChangedCode.Text()
 		}

@@ -1,6 +1,7 @@
 package replay_test
 
 import (
+	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -29,6 +30,9 @@ type world struct {
 	strict         bool
 	code           program
 	processes      []*process
+	// modules has the module of each task that is not in "m". extra is declared besides the code.
+	modules map[string]string
+	extra   []state.DeclaredTarget
 
 	// effects lists the effects and the decisions as statements, in the order in which they happened.
 	effects         []string
@@ -86,6 +90,10 @@ func (w *world) requestID() string { return ulid.MustNew(uint64(w.now), nil).Str
 func (w *world) deploy(code program) {
 	w.t.Logf("code: %q", code)
 	targets := code.targets(strconv.FormatInt(w.now, 10))
+	for i, target := range targets {
+		targets[i].Module = cmp.Or(w.modules[target.Name], "m")
+	}
+	targets = append(targets, w.extra...)
 	w.code, w.serves = code, map[state.Class]bool{}
 	for _, target := range targets {
 		w.serves[target.Class(w.workspace)] = true

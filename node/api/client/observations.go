@@ -37,6 +37,12 @@ func (c *Client) RerunReusing(ctx context.Context, workspace, step string, o Rer
 // RerunAccepting is like RerunReusing. accept lists the IDs of differences, from the errors of a strict
 // run, at which it no longer stops.
 func (c *Client) RerunAccepting(ctx context.Context, workspace, step string, o RerunOptions, reuse, accept []string) (out Rerun, err error) {
-	req := apitype.RerunStepRequest{WorkspaceID: workspace, StepID: step, SameVersion: o.SameVersion, KeepFailures: o.KeepFailures, AcceptChanges: o.AcceptChanges, Reuse: reuse, Accept: accept}
+	return c.RerunMoved(ctx, workspace, step, o, reuse, accept, nil)
+}
+
+// RerunMoved is like RerunAccepting. moved lists pairs of modules, as OLD=NEW. The calls of tasks that
+// have moved between them match their earlier calls.
+func (c *Client) RerunMoved(ctx context.Context, workspace, step string, o RerunOptions, reuse, accept, moved []string) (out Rerun, err error) {
+	req := apitype.RerunStepRequest{WorkspaceID: workspace, StepID: step, SameVersion: o.SameVersion, KeepFailures: o.KeepFailures, AcceptChanges: o.AcceptChanges, Reuse: reuse, Accept: accept, Moved: moved}
 	return out, c.change(ctx, "/api/rerun_step", req, &out)
 }

@@ -32,10 +32,16 @@ var Added = Table{
 	"POST /api/cancel_execution": {
 		{Name: "force", Flag: "--force"},
 	},
+	"POST /api/change_runs": {
+		{Name: "accept", Flag: "--accept"},
+		{Name: "moved", Flag: "--moved"},
+		{Name: "reuse", Flag: "--reuse"},
+	},
 	"POST /api/rerun_step": {
 		{Name: "accept", Flag: "--accept"},
 		{Name: "acceptChanges", Flag: "--accept-changes"},
 		{Name: "keepFailures", Flag: "--keep-failures"},
+		{Name: "moved", Flag: "--moved"},
 		{Name: "reuse", Flag: "--reuse"},
 		{Name: "sameVersion", Flag: "--same-version", Probe: since4ed3e10},
 	},

@@ -39,6 +39,8 @@ type Failure struct {
 	Task string `json:"task,omitempty"`
 	// Statement is a hash of the code that has raised it, which survives edits of other lines.
 	Statement uint64 `json:"statement,omitempty"`
+	// Difference is the core.SharedDifferenceID at which a strict run has stopped, or "".
+	Difference string `json:"difference,omitempty"`
 	// Deployment and Version are the code with which the run has first failed in this way.
 	Deployment string `json:"deployment,omitempty"`
 	Version    int    `json:"version,omitempty"`
@@ -134,7 +136,7 @@ func newFailure(v *state.View, run *state.Run, root, last *state.Execution) *Fai
 	if err == nil {
 		return f
 	}
-	if err.Type != "internal" {
+	if f.Difference = core.StopOf(last.Result).Shared; err.Type != "internal" {
 		f.Type = err.Type[strings.LastIndexByte(err.Type, '.')+1:]
 	}
 	if origin := core.Origin(v, run.ID); origin != nil && origin.Step > 1 {

@@ -163,7 +163,7 @@ func (s *Snapshot) CaughtUp() (names []string) {
 // GroupID identifies the failures of a workflow that have the same error. It is the same on all nodes.
 func (k *Kind) GroupID() string {
 	f := &k.Failure
-	return fmt.Sprintf("F%010x", xxhash.Sum64(fmt.Appendln(nil, k.Module, k.Target, f.Type, f.Task, f.Statement))>>24)
+	return fmt.Sprintf("F%010x", xxhash.Sum64(fmt.Appendln(nil, k.Module, k.Target, f.Type+f.Difference, f.Task, f.Statement))>>24)
 }
 
 // Group is a set of finished runs.

@@ -41,6 +41,11 @@ ADDED: dict[str, dict[str, str]] = {
     "POST /api/cancel_execution": {
         "force": "",
     },
+    "POST /api/change_runs": {
+        "accept": "",
+        "moved": "",
+        "reuse": "",
+    },
     "POST /api/create_alert": {
         "remindMs": "",
     },
@@ -84,6 +89,7 @@ ADDED: dict[str, dict[str, str]] = {
         "accept": "",
         "acceptChanges": "",
         "keepFailures": "",
+        "moved": "",
         "reuse": "",
         "sameVersion": "/api/remove_deployment",
     },

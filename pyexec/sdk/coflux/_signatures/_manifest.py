@@ -37,6 +37,8 @@ def describe_target(target: Target[..., Any]) -> dict[str, Any]:
         description["watch"] = target.watch
     if target.share:
         description["share"] = target.share
+    if target.once:
+        description["once"] = target.once
     if target.wrapped_task:
         description["task_signature"] = _task_signature(*target.wrapped_task)
     text = inspect.getdoc(target.fn)

@@ -1,0 +1,70 @@
+package core
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"regexp"
+	"strings"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+)
+
+// The error of a strict run that has stopped is stored as text, with the commands that continue it.
+// A decision for many runs follows the command in each of their errors.
+
+// Stop holds the choices that the error of a stopped run offers.
+type Stop struct {
+	// Shared identifies the difference in all runs that have it. If it is "", so are the others.
+	Shared string
+	// Accept is the ID of the difference in this run.
+	Accept string
+	// Reuse is the earlier step, or "" if it cannot be reused.
+	Reuse string
+}
+
+// The patterns end at the end of a line, where no argument of a call can be.
+var (
+	sharedAdvice = regexp.MustCompile(`(?m)'coflux failures retry --accept (D[0-9a-f]{10})'\.$`)
+	acceptAdvice = regexp.MustCompile(`(?m)'coflux runs rerun --accept (\S+) R\w+'\.$`)
+	reuseAdvice  = regexp.MustCompile(`(?m)'coflux runs rerun --reuse (\S+) R\w+'\.$`)
+	sharedID     = regexp.MustCompile(`^D[0-9a-f]{10}$`)
+)
+
+// SharedDifferenceID returns the ID of a difference, given properties that do not depend on its run.
+func SharedDifferenceID(properties ...any) string {
+	return fmt.Sprintf("D%.5x", sha256.Sum256(fmt.Appendln(nil, properties...)))
+}
+
+// IsSharedDifferenceID reports whether id has the form of a SharedDifferenceID.
+func IsSharedDifferenceID(id string) bool { return sharedID.MatchString(id) }
+
+// StopOf returns the choices in a result. They are empty unless a strict run has stopped with it.
+func StopOf(r *state.Result) Stop {
+	if r.Error == nil || !strings.HasSuffix(r.Error.Type, ErrorNondeterminism) {
+		return Stop{}
+	}
+	last := func(pattern *regexp.Regexp) (found string) {
+		for _, match := range pattern.FindAllStringSubmatch(r.Error.Message, -1) {
+			found = match[1]
+		}
+		return found
+	}
+	if stop := (Stop{Shared: last(sharedAdvice), Accept: last(acceptAdvice), Reuse: last(reuseAdvice)}); stop.Shared != "" && stop.Accept != "" {
+		return stop
+	}
+	return Stop{}
+}
+
+// BoundReuse returns an entry of Execution.Reuse that applies only to the call that the error shows.
+// Versions before 0.5.0 would ignore it.
+func (s Stop) BoundReuse() string {
+	_, hash := SplitDifferenceID(s.Accept)
+	return s.Reuse + "@" + hash
+}
+
+// SplitReuse returns the step in an entry of Execution.Reuse, and the NewCallHash of the call to which
+// it is bound, or "".
+func SplitReuse(entry string) (step, newCallHash string) {
+	step, newCallHash, _ = strings.Cut(entry, "@")
+	return step, newCallHash
+}
