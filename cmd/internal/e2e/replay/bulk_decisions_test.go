@@ -45,7 +45,7 @@ func suggestion(t *testing.T, n *e2e.Node, run, pattern string) []string {
 
 func TestDecisionForAllStoppedRuns(t *testing.T) {
 	t.Parallel()
-	n, deploy, log := startAdviceMesh(t, "--archive-after", "1s")
+	n, deploy, log := startAdviceMesh(t)
 	deploy(adviceSource(1) + editPattern.ReplaceAllString(stoppedOrders, "${1}"))
 	runs := []string{e2e.SubmitNoWait(n, "shop/debits", log("1"), "1"), e2e.SubmitNoWait(n, "shop/debits", log("2"), "2"), e2e.SubmitNoWait(n, "shop/parent", log("3"), "3")}
 	other := e2e.SubmitNoWait(n, "shop/debits", log("9"), "9") // its amount changes too
@@ -58,6 +58,7 @@ func TestDecisionForAllStoppedRuns(t *testing.T) {
 		n.AwaitFailure(run, "now:    debit")
 	}
 	reuse := suggestion(t, n, runs[0], `failures retry --reuse D\w+`)
+	n.ExpectCLI("", "history", "set", "--mesh", "--archive-after", "1s")
 	awaitArchived(n, 5)
 	n.ExpectFailure("no open failure", append(reuse, other)...)
 	n.ExpectFailure("one decision", append(reuse, "--accept", reuse[3])...)
@@ -153,7 +154,7 @@ def parent(log, amount):
 
 func TestMovedTasks(t *testing.T) {
 	t.Parallel()
-	n, _, log := startAdviceMesh(t, "--archive-after", "1s")
+	n, _, log := startAdviceMesh(t)
 	deploy := func(version int) e2e.Output {
 		edit := fmt.Sprintf("${%d}", version)
 		n.Mesh.Write("tasks.py", "")
@@ -178,6 +179,7 @@ func TestMovedTasks(t *testing.T) {
 		n.ExpectFailure("is now in billing", "runs", "rerun", run)
 	}
 	all := suggestion(t, n, runs["2"], `failures retry D\w+ --moved [\w=]+`)
+	n.ExpectCLI("", "history", "set", "--mesh", "--archive-after", "1s")
 	awaitArchived(n, 5)
 	n.ExpectFailure("has called no task that has moved", "runs", "rerun", runs["2"], "--moved", "tasks=biling")
 	n.ExpectFailure("is not a valid move", "failures", "retry", "--all", "--moved", "billing")
