@@ -174,6 +174,8 @@ var kinds = []requestKind{
 	{183, "move_queued_run", new(backlog.MoveQueuedRun), custom(moveQueuedRunAccess), ordinary},
 	{190, "retry_run", new(repair.RetryRun), inWorkspace(core.RoleSubmit), newWork},
 	{191, "dismiss_run", new(repair.DismissRun), inWorkspace(core.RoleSubmit), ordinary},
+	{200, "release_once_keys", new(calls.ReleaseOnceKeys), inWorkspace(core.RoleOperate), ordinary},
+	{201, "hold_new_once_keys", new(calls.HoldNewOnceKeys), inMesh(core.RoleOperate), ordinary},
 }
 
 func (k requestKind) NewRequest() core.Request {

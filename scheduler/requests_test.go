@@ -202,6 +202,8 @@ func samples() []core.Request {
 		&calls.RecordOnce{RequestID: "q", Workspace: "W", Keys: []calls.RecordedKey{{Key: "k", Value: &state.Value{Data: []byte("1")}}}},
 		&packs.ForgetDeletedRuns{Packs: []string{"P"}},
 		&packs.ExpireUnused{IDs: []string{"T"}, Before: 1},
+		&calls.ReleaseOnceKeys{Workspace: "W", Keys: []string{"k"}, All: true},
+		&calls.HoldNewOnceKeys{},
 	}
 }
 

@@ -75,6 +75,8 @@ func advanceSweep(d *core.Decision, id string, limit int) (used int, done bool) 
 		used, done = calls.SweepEvents(d, s, limit)
 	case state.SweepMove:
 		used, done = backlog.SweepMove(d, s, limit)
+	case state.SweepOnceKeys:
+		used, done = d.SweepOnceKeys(s, limit)
 	default:
 		panic("sweep kind is unknown to this version: " + id)
 	}

@@ -35,7 +35,8 @@ Events:
                 that no node provides
   skipped       a schedule has skipped or queued three runs because one run has not finished
   not-started   a run did not start within --after, or within its workflow's late_after
-  not-finished  a run did not finish within --after, or within its workflow's deadline
+  not-finished  a run did not finish within --after, or within its workflow's deadline; or calls
+                with once= are held after a restore
   question      a question has been unanswered for an hour
   quota         the workspace or the mesh has used 80% or all of a quota
   pool          a pool's launches keep failing, or it has provided no worker for ten minutes

@@ -10,6 +10,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/cmd/internal/version"
 	"github.com/coflux-mesh/coflux/node/mesh/recovery"
+	"github.com/coflux-mesh/coflux/node/telemetry/health"
 )
 
 // saveOffline backs up the data directory of a stopped node.
@@ -57,5 +58,11 @@ func (o *backupRestoreOptions) run(ctx context.Context, a *app, args []string) e
 		return a.printJSONValue(contents)
 	}
 	a.note("Restored into %s. Start the first node of the new mesh with 'coflux-node --data-dir %s ...'. The mesh is paused until you run 'coflux resume'.", o.dir, o.dir)
-	return printBackup(a.stdout, contents)
+	if err := printBackup(a.stdout, contents.Contents); err != nil {
+		return err
+	}
+	if summary := health.SummarizeOnceGaps(contents.OnceGaps); summary != "" {
+		fmt.Fprint(a.stdout, "\n", summary)
+	}
+	return nil
 }

@@ -179,6 +179,8 @@ func controlCommands() []command {
 		{name: "once forget", args: "[KEY]", short: "Forget keys, so that the next calls with them run", long: onceForgetHelp, max: 1, make: func() options { return &onceForgetOptions{} }},
 		{name: "once record", args: "[KEY]", short: "Set keys as succeeded or closed, so that their calls do not run", long: onceRecordHelp, max: 1, make: func() options { return &onceRecordOptions{} }},
 		{name: "once lifetime", args: "[DURATION]", short: "Show or set how long the workspace keeps its keys", long: onceLifetimeHelp, max: 1, make: func() options { return workspaceCommand{&onceLifetimeOptions{}} }},
+		{name: "once missing", short: "Show which keys a restore or recovery may have lost, and what to do", long: onceMissingHelp, run: withClient(showMissingOnceKeys)},
+		{name: "once release", args: "[KEY...]", short: "Let calls run that are held after a restore or recovery", long: onceReleaseHelp, max: -1, make: func() options { return &onceReleaseOptions{} }},
 		{name: "alerts list", short: "List the alerts that are sent when something goes wrong", make: func() options { return workspaceCommand{&alertsListOptions{}} }},
 		{name: "alerts inspect", args: "NAME", short: "Show an alert and the outcome of its last notification", min: 1, max: 1, make: func() options { return workspaceCommand{&alertsInspectOptions{}} }},
 		{name: "alerts create", args: "NAME", short: "Send notifications when something goes wrong", long: alertsHelp, min: 1, max: 1, make: func() options { return &alertsCreateOptions{} }},
@@ -280,7 +282,7 @@ func nodeAdminCommands() []command {
 		{name: "backup restore", args: "FILE [BASE...]", short: "Create the first node of a new mesh from a backup", long: backupRestoreHelp, min: 1, max: -1,
 			make: func() options { return &backupRestoreOptions{} }},
 		{name: "resume", short: "Let work start again in a mesh that was recovered or restored", long: resumeHelp,
-			run: withClient(resumeMesh)},
+			make: func() options { return clientCommand{&resumeOptions{}} }},
 		{name: "bench", short: "Benchmark a mesh with fixed workloads", long: benchHelp, make: func() options { return &benchOptions{} }},
 		{name: "node", args: "[FLAGS OF COFLUX-NODE]", short: "Run a node, as coflux-node does", hidden: true, rawArgs: true, run: runNode},
 	}

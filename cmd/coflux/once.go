@@ -26,6 +26,8 @@ A task or workflow with once= has a key for each effect. Its status says what th
   closed      it fails, because a user has closed the key
   erased      it fails, because the run of the first call was deleted
 
+--status held lists the keys for which calls are waiting after a restore: see 'coflux once missing'.
+
   coflux once list charge: --status unknown
 `
 

@@ -4,21 +4,41 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/spf13/pflag"
+
 	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/telemetry/health"
 )
 
 const resumeHelp = `A mesh that was recovered from one of its nodes, or restored from a backup, is paused: runs can be
 submitted and read, but nothing starts, because work from the old mesh would run again. Check
-'coflux queue', cancel anything that must not run, and then resume.`
+'coflux queue', cancel anything that must not run, and then resume.
 
-// resumeMesh resumes a recovered or restored mesh.
-func resumeMesh(ctx context.Context, a *app, c *client.Client, _ []string) error {
-	if err := c.Resume(ctx); err != nil {
+Calls with once= in the old runs stay held until you have checked their keys: see
+'coflux once missing'. Use --hold-new-keys if senders, triggers or schedules may repeat earlier work.`
+
+// resumeOptions implements 'coflux resume'.
+type resumeOptions struct{ holdNewKeys bool }
+
+func (o *resumeOptions) AddFlags(f *pflag.FlagSet) {
+	f.BoolVar(&o.holdNewKeys, "hold-new-keys", false, "also hold the once= calls of new runs, until 'coflux once release --all'")
+}
+
+func (o *resumeOptions) run(ctx context.Context, a *app, c *client.Client, _ []string) error {
+	resume := c.Resume
+	if o.holdNewKeys {
+		resume = c.ResumeHoldingNewKeys
+	}
+	if err := resume(ctx); err != nil {
 		return fmt.Errorf("failed to resume: %w", err)
 	}
+	doc, _ := c.OnceGaps(ctx, health.OnceGapRuns) // the mesh has resumed either way, and an older node lacks the route
 	if a.json() {
-		return a.printJSONValue(map[string]bool{"paused": false})
+		return a.printJSONValue(struct {
+			Paused   bool             `json:"paused"`
+			OnceGaps []client.OnceGap `json:"onceGaps,omitempty"`
+		}{false, doc.Value.Gaps})
 	}
-	fmt.Fprintln(a.stdout, "Resumed: queued work starts now.")
+	fmt.Fprint(a.stdout, "Resumed: queued work starts now.\n", health.SummarizeOnceGaps(doc.Value.Gaps))
 	return nil
 }

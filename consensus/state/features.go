@@ -20,6 +20,7 @@ var (
 	FeatureRelease     = introducedFeature("release-waiting")
 	FeatureCallerKeys  = introducedFeature("a key that ends with its caller")
 	FeatureOldVersions = introducedFeature("keeping this many versions of a deployment")
+	FeatureOnceHolds   = introducedFeature("holding calls with once=")
 
 	FeatureOnceGenerations = introducedFeature("a new generation of a once= key")
 

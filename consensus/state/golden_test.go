@@ -181,11 +181,12 @@ func schema5Rows() []Row {
 	}
 }
 
-// versionRows returns the rows for old versions, which are part of schema 6.
+// versionRows returns the rows for old versions and released keys, which are part of schema 6.
 func versionRows() []Row {
 	return []Row{
 		&OldVersion{Workspace: "W1", Deployment: "shop", Version: DeployedVersion{Number: 1, Code: "shop@1"}, FailedAt: 3, Targets: []uint64{TargetHash("m", "t")}},
 		&Session{ID: "S1", Targets: []DeclaredTarget{{Module: "m", Name: "t", Code: "shop@1", Partial: true}}},
+		&OnceRelease{Workspace: "W1", Key: "charge:1", Until: 3},
 	}
 }
 

@@ -19,6 +19,7 @@ var preservedFields = []string{
 	"alerts Repeats.SuccessRun", "alerts Repeats.SuccessAt",
 	"triggers Files",
 	"once_keys Repeats", "once_keys RaisedWithoutKey", "once_keys AwaitedEvent",
+	"runs InOnceGap",      // an older leader holds no calls
 	"members MemoryLimit", // an older leader applies no backpressure
 }
 

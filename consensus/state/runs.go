@@ -64,6 +64,8 @@ type Run struct {
 	DismissedAttempt int `codec:"~~~d,omitempty"`
 	// Moved lists the tasks that users have mapped to other modules with --moved.
 	Moved []MovedTask `codec:"~~~m,omitempty"`
+	// InOnceGap reports that a run which a OnceGap includes has called, continued or enqueued it.
+	InOnceGap bool `codec:"~~~~g,omitempty"`
 }
 
 // MovedTask is a task that is now in the module To. Its run identifies its calls as if it were still

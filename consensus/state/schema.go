@@ -216,6 +216,9 @@ var Introduced = Formats{
 	{Schema: 6, Release: "0.5.0", Feature: "dismissing failures", Table: TableRuns, Field: "DismissedAttempt"},
 	{Schema: 6, Release: "0.5.0", Feature: "a key that ends with its caller", Table: TableRequests, Field: "Caller"},
 	{Schema: 6, Release: "0.5.0", Feature: "keeping this many versions of a deployment", Table: TableOldVersions},
+	{Schema: 6, Release: "0.5.0", Feature: "holding calls with once=", Table: TableOnceReleases},
+	{Schema: 6, Release: "0.5.0", Feature: "holding calls with once=", Request: "release_once_keys"},
+	{Schema: 6, Release: "0.5.0", Feature: "holding calls with once=", Request: "hold_new_once_keys"},
 }
 
 // Format is something that nodes write to the log or send to each other, and that older versions do

@@ -20,6 +20,8 @@ const (
 	SweepEvents
 	// SweepMove gives queued runs the current code of a deployment. Its subject is the workspace.
 	SweepMove
+	// SweepOnceKeys wakes the executions that wait for the release of a key, or of all keys.
+	SweepOnceKeys
 )
 
 // Sweep marks a bulk change. It applies to every decision from the entry that wrote it onward, is

@@ -72,6 +72,7 @@ const (
 	TableLaunches        Table = 64
 	TablePoolUsage       Table = 65
 	TableOldVersions     Table = 66
+	TableOnceReleases    Table = 70
 )
 
 // spec describes one table: its number, its name, a constructor for an empty row, and its secondary
@@ -301,6 +302,7 @@ var specs = []spec{
 		newIndex("hour", func(u *PoolUsage) (string, bool) { return be8(u.Hour) + u.key(), true }),
 	}, 0},
 	{TableOldVersions, "old_versions", func() Row { return &OldVersion{} }, []index{newIndex("code", (*OldVersion).codeKey)}, 0},
+	{TableOnceReleases, "once_releases", func() Row { return &OnceRelease{} }, nil, 0},
 }
 
 // maxIndexes is the maximum number of indexes of a table, including "id".

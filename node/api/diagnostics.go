@@ -52,6 +52,7 @@ func (s *Server) diagnose(w http.ResponseWriter, r *http.Request, nodes []apityp
 	doc.Quotas = usedQuotas(snap.View, visible, access)
 	doc.MissingSecrets = allMissingSecrets(snap.View, visible)
 	doc.PoolProblems = poolProblems(snap.View, visible)
+	doc.OnceGaps = visibleOnceGaps(snap.View, visible, health.OnceGapRuns)
 	for session := range snap.View.Sessions() {
 		if workspace, ok := visible[session.Workspace]; ok && session.WaitsForDisk() {
 			doc.FullWorkers = append(doc.FullWorkers, apitype.FullWorker{Workspace: workspace.Name, Name: session.NodeName, Text: core.DescribeFullDisk(session)})

@@ -16,17 +16,20 @@ import (
 )
 
 var onceStatuses = []state.OnceStatus{state.OnceRunning, state.OnceSucceeded, state.OnceFailed, state.OnceUnknown,
-	state.OnceRefused, state.OnceUndone, state.OnceForgotten, state.OnceClosed, state.OnceErased}
+	state.OnceRefused, state.OnceUndone, state.OnceForgotten, state.OnceClosed, state.OnceErased, onceStatusHeld}
 
 // onceKeys serves a page of the keys of a workspace.
 func (s *Server) onceKeys(w http.ResponseWriter, r *http.Request, q *apitype.OnceKeysQuery) (*apitype.OnceKeys, error) {
 	status := state.OnceStatus(q.Status)
 	if status != "" && !slices.Contains(onceStatuses, status) {
-		return nil, invalid("status", "invalid", strconv.Quote(q.Status)+" is not the status of a key: use running, succeeded, failed, unknown, refused, undone, forgotten, closed or erased")
+		return nil, invalid("status", "invalid", strconv.Quote(q.Status)+" is not the status of a key: use running, succeeded, failed, unknown, refused, undone, forgotten, closed, erased or held")
 	}
 	snap, err := s.readWorkspace(w, r, q.WorkspaceID)
 	if err != nil {
 		return nil, err
+	}
+	if status == onceStatusHeld {
+		return heldOnceKeys(snap.View, q), nil
 	}
 	doc, count := &apitype.OnceKeys{Keys: []apitype.OnceKey{}}, 0
 	for k := range selectOnceKeys(snap.View, q) {
@@ -64,6 +67,9 @@ func (s *Server) onceKey(w http.ResponseWriter, r *http.Request, q *apitype.Once
 	}
 	k := snap.View.OnceKey(q.WorkspaceID, q.Key)
 	if k == nil {
+		if held := heldOnceKey(snap.View, q.WorkspaceID, q.Key); held != nil {
+			return held, nil
+		}
 		return nil, calls.OnceKeyNotFound(q.Key)
 	}
 	return new(newOnceKeyDoc(snap.View, k)), nil

@@ -29,6 +29,8 @@ func (r reasons) forExecution(e *state.Execution) string {
 	switch {
 	case e.Queued():
 		return r.explainer.Queued(e)
+	case r.view.HeldOnceKey(e) != "":
+		return "held until an operator has checked its once= key: see 'coflux once missing'"
 	case e.Result == nil || e.Result.Link == "":
 		return ""
 	}

@@ -5,15 +5,22 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // resume ends the pause in which a recovered or restored mesh starts. It is idempotent.
-func (s *Server) resume(w http.ResponseWriter, r *http.Request, _ *struct{}) error {
+func (s *Server) resume(w http.ResponseWriter, r *http.Request, req *apitype.ResumeRequest) error {
 	for _, n := range s.Nodes.List(r.Context()).Nodes {
 		if n.Role == apitype.RoleOther && n.State == "alive" {
 			return &apitype.Error{Code: core.CodeInContact, Message: "node " + n.Name + " belongs to another mesh with the same secret: if this mesh was recovered or restored from that mesh, the same work would run in both",
 				Hint: "first stop the nodes that 'coflux nodes' shows with the role 'other mesh'"}
+		}
+	}
+	if req.HoldNewKeys {
+		requestAuditRecord(r).addSubject("holdNewKeys", "true")
+		if _, err := s.decideAsCaller(w, r, &calls.HoldNewOnceKeys{}); err != nil {
+			return err
 		}
 	}
 	_, err := s.decideAsCaller(w, r, &core.PutSetting{Name: state.SettingPaused, Value: 0})

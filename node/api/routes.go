@@ -405,6 +405,10 @@ var sections = []section{
 			withNotes("Take `before` from /api/once_summary. Keys that have changed since then are kept, so the request is safe to repeat."),
 		action("/api/set_once_lifetime", permAdmin, (*Server).setOnceLifetime,
 			"set how long a workspace keeps its once= keys"),
+		getQuery("/api/once_gaps", permRead, (*Server).onceGaps,
+			"the workspaces that may lack once= keys after a restore or recovery"),
+		call("/api/release_once_keys", permOperate, (*Server).releaseOnceKeys,
+			"let the once= calls run that are held after a restore or recovery"),
 		get("/topics/workspaces/{workspace}/env", permRead, (*Server).env,
 			"the environment variables of a workspace by name, including inherited ones").
 			withQuery(apitype.ReadQuery{}),

@@ -30,6 +30,8 @@ type Diagnostics struct {
 	FullWorkers []FullWorker `json:"fullWorkers,omitempty"`
 	// MissingSecrets lists the secrets that the current code declares, but that are not set.
 	MissingSecrets []MissingSecret `json:"missingSecrets,omitempty"`
+	// OnceGaps lists the workspaces that may lack keys of once=, each with up to 20 runs.
+	OnceGaps []OnceGap `json:"onceGaps,omitempty"`
 	// Truncated has an entry for each list that is incomplete.
 	Truncated []TruncatedList `json:"truncated,omitempty"`
 }

@@ -4,7 +4,7 @@ package apitype
 type OnceKeysQuery struct {
 	WorkspaceID string `json:"workspaceId"`
 	Prefix      string `json:"prefix,omitempty"`                             // only keys that begin with it
-	Status      string `json:"status,omitempty"`                             // only keys with this status
+	Status      string `json:"status,omitempty"`                             // only keys with this status, or held: those for which calls wait after a restore
 	RunID       string `json:"runId,omitempty"`                              // only keys whose last call is a step of this run
 	After       string `json:"after,omitempty"`                              // only later keys: the cursor of the previous page
 	Limit       int64  `json:"limit,omitempty" range:"1,1000" default:"100"` // number of keys, 1 to 1000; default 100

@@ -22,6 +22,7 @@ const (
 	AlertTrigger       = "trigger"       // a trigger cannot poll; rules select it with "missed"
 	AlertNotStarted    = "not-started"   // a run has not started in time
 	AlertNotFinished   = "not-finished"  // a run has not finished in time
+	AlertHeld          = "held"          // calls with once= wait for an operator; rules select it with "not-finished"
 	AlertQuestion      = "question"      // a question has been unanswered for too long
 	AlertNode          = "node"          // a node has been unreachable from all others for too long
 	AlertNodeRecovered = "back"          // a node that an alert reported is reachable again

@@ -64,6 +64,9 @@ func (r *ClaimOnce) Decide(d *core.Decision) (core.Response, error) {
 		return claimOnce(d, e, &state.OnceKey{Workspace: e.Workspace, Key: r.Key, IdempotencyKey: used, Repeats: used != ""}, arguments)
 	}
 	if k.Execution == r.Execution || k.Resumes && k.Owner().Run == core.FirstRunID(d.Run(e.Run)) {
+		if k.Execution != r.Execution && k.Status != state.OnceSucceeded && mustHoldOnce(d, e, k.Key) {
+			return core.Response{}, holdOnce(d, e, k.Key)
+		}
 		if k.Status == state.OnceFailed { // a run that continues the owner was rerun
 			d.PutOnceStatus(k, state.OnceRunning, nil)
 		}
@@ -184,6 +187,9 @@ func refuseOnce(k *state.OnceKey, code, problem string) *core.Error {
 func claimOnce(d *core.Decision, e *state.Execution, old *state.OnceKey, arguments string) (core.Response, error) {
 	if err := checkOwnGeneration(d, e, old); err != nil {
 		return core.Response{}, err
+	}
+	if mustHoldOnce(d, e, old.Key) {
+		return core.Response{}, holdOnce(d, e, old.Key)
 	}
 	step := *d.Step(e.ID().StepID())
 	for _, other := range slices.Collect(d.OnceKeysByStep(step.ID())) {

@@ -20,8 +20,8 @@ func decideOnceKey(d *core.Decision, old, next *state.OnceKey) {
 }
 
 // checkNotRunning refuses to change a key whose call has not ended.
-func checkNotRunning(k *state.OnceKey) error {
-	if k.Status != state.OnceRunning {
+func checkNotRunning(d *core.Decision, k *state.OnceKey) error {
+	if !isInUse(d, k) {
 		return nil
 	}
 	return &core.Error{Code: core.CodeBadRequest, Message: "the key " + strconv.Quote(k.Key) + " is in use by step " + k.Owner().StepID().String(),
@@ -43,10 +43,11 @@ func (r *ForgetOnce) Decide(d *core.Decision) (core.Response, error) {
 	if k == nil {
 		return core.Response{}, OnceKeyNotFound(r.Key)
 	}
-	if err := checkNotRunning(k); err != nil {
+	if err := checkNotRunning(d, k); err != nil {
 		return core.Response{}, err
 	}
 	forgetOnceKey(d, k)
+	releaseOnceKey(d, r.Workspace, r.Key)
 	d.RecordResponse(r.RequestID, "forgotten")
 	return core.Response{}, nil
 }
@@ -83,7 +84,7 @@ func (r *RecordOnce) Decide(d *core.Decision) (core.Response, error) {
 	}
 	resp := &core.OnceResponse{Skipped: map[string]state.OnceStatus{}}
 	for _, entry := range r.Keys {
-		if k := d.OnceKey(r.Workspace, entry.Key); k != nil && !isRecordable(k) {
+		if k := d.OnceKey(r.Workspace, entry.Key); k != nil && !isRecordable(d, k) {
 			resp.Skipped[k.Key] = k.Status
 		} else if recorded == "" {
 			if err := recordOnce(d, r.Workspace, entry); err != nil {
@@ -99,8 +100,8 @@ func (r *RecordOnce) Decide(d *core.Decision) (core.Response, error) {
 
 // isRecordable reports whether a user may set the status of a key. A user can correct an earlier
 // report, but not the result of a call.
-func isRecordable(k *state.OnceKey) bool {
-	return k.Status != state.OnceRunning && (k.Status != state.OnceSucceeded || k.Execution == "")
+func isRecordable(d *core.Decision, k *state.OnceKey) bool {
+	return !isInUse(d, k) && (k.Status != state.OnceSucceeded || k.Execution == "")
 }
 
 // CheckRecordedKey returns an error if a key or its result is invalid.
@@ -127,5 +128,6 @@ func recordOnce(d *core.Decision, workspace string, entry RecordedKey) error {
 		next.Status, next.Value, next.Arguments = state.OnceSucceeded, entry.Value, k.Arguments
 	}
 	decideOnceKey(d, k, next)
+	releaseOnceKey(d, workspace, entry.Key)
 	return nil
 }

@@ -32,6 +32,7 @@ func (r *UndoOnce) Decide(d *core.Decision) (core.Response, error) {
 	}
 	resp, err := undoOnce(d, undo{workspace: r.Workspace, key: r.Key, cause: r.RequestID})
 	if err == nil {
+		releaseOnceKey(d, r.Workspace, r.Key)
 		d.RecordResponse(r.RequestID, strconv.Itoa(resp.Generation))
 	}
 	return core.Response{Once: resp}, err
@@ -151,7 +152,7 @@ func undoOnce(d *core.Decision, u undo) (*core.OnceResponse, error) {
 		k = &state.OnceKey{Workspace: u.workspace, Key: u.key, EndedGenerations: max(u.generation-1, 0)}
 		resp.Warning = fmt.Sprintf("The key %q had no record. Unless it has expired or was lost in a restore, check its spelling.", u.key)
 	}
-	if err := cmp.Or(checkNotRunning(k), noteEarlierUsers(d, k)); err != nil {
+	if err := cmp.Or(checkNotRunning(d, k), noteEarlierUsers(d, k)); err != nil {
 		return nil, err
 	}
 	next := k.WithoutCall(state.OnceUndone, d.Now)

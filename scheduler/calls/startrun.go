@@ -55,6 +55,11 @@ func (r *StartRun) Decide(d *core.Decision) (core.Response, error) {
 	if err != nil {
 		return core.Response{}, err
 	}
+	if d.OnceGap(caller.Workspace).Includes(d.Run(caller.Run)) {
+		started := *d.Run(run)
+		started.InOnceGap = true
+		d.Put(&started)
+	}
 	if r.Transient && state.FeatureCallerKeys.Committed(&d.View) {
 		d.Put(&state.Request{Kind: state.RequestIdempotency, Workspace: caller.Workspace, ID: r.IdempotencyKey, Result: run,
 			ExpiresAt: d.Now + core.RequestWindow, Caller: r.Execution})

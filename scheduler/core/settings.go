@@ -33,13 +33,15 @@ var SettingRanges = map[string][2]int64{
 	state.SettingPaused:     {0, 1},
 
 	state.SettingOnceLifetime: {MinOnceKeyLifetime, MaxOnceKeyLifetime},
+	state.SettingOnceGapSince: {0, 1 << 60},
+	state.SettingOnceGapUntil: {0, 1 << 60},
 }
 
 // Check returns an error if the setting's name or value is invalid.
 func (r *PutSetting) Check() error {
 	name, _, scoped := strings.Cut(r.Name, " ")
 	limit, ok := SettingRanges[name]
-	mayBeScoped := strings.HasPrefix(name, "keep_") && name != state.SettingKeepDisk || name == state.SettingOnceLifetime
+	mayBeScoped := strings.HasPrefix(name, "keep_") && name != state.SettingKeepDisk || strings.HasPrefix(name, "once_")
 	if !ok || scoped && !mayBeScoped {
 		return Refuse(CodeBadRequest, "unknown setting %q", r.Name)
 	}
@@ -69,6 +71,11 @@ func (r *PutSetting) Decide(d *Decision) (Response, error) {
 	}
 	if name == state.SettingOnceLifetime {
 		if err := d.Allow(state.FeatureOnceLifetime); err != nil {
+			return Response{}, err
+		}
+	}
+	if name == state.SettingOnceGapUntil && d.OnceKeyCount() > 0 { // an older leader would hold no calls
+		if err := d.Allow(state.FeatureOnceHolds); err != nil {
 			return Response{}, err
 		}
 	}

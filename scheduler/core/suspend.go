@@ -151,8 +151,8 @@ func (d *Decision) awaitAny(e *state.Execution, handles []state.Reference) (wait
 	}
 	anyFinal := false
 	for _, h := range handles {
-		if h.Kind == state.KindLock {
-			anyFinal = anyFinal || !LockPending(&d.View, h.ID)
+		if h.Kind == state.KindLock || h.Kind == state.KindOnceKey {
+			anyFinal = anyFinal || h.Kind == state.KindLock && !LockPending(&d.View, h.ID)
 			waits = append(waits, &state.Wait{Kind: h.Kind, On: h.ID})
 			continue
 		}

@@ -99,7 +99,9 @@ func WaitsFor(v *state.View, e *state.Execution) (pending []state.Reference) {
 		return nil
 	}
 	for w := range v.Waits(e.ID()) {
-		pending = append(pending, state.Reference{Kind: w.Kind, ID: w.On})
+		if w.Kind != state.KindOnceKey { // a key may look like any ID
+			pending = append(pending, state.Reference{Kind: w.Kind, ID: w.On})
+		}
 	}
 	return pending
 }

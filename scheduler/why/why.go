@@ -38,6 +38,7 @@ const (
 	CauseEvent    = "event"    // an event that has not been sent
 	CauseRunning  = "running"  // in progress
 	CauseState    = "state"    // another run holds the lock of a variable
+	CauseHeld     = "held"     // an operator must check its once= key
 )
 
 // Cause describes why an execution, or one of its dependencies, is blocked.
@@ -129,7 +130,9 @@ func (ex *Explainer) Causes(id state.ExecutionID, now int64) (causes []Cause) {
 // Cause returns what blocks an execution that waits for no other execution.
 func (ex *Explainer) Cause(e *state.Execution, now int64) Cause {
 	c, streams := Cause{Kind: CauseQueued, Execution: e}, core.AwaitedStreams(ex.view, e)
-	switch {
+	switch held := calls.HeldReason(ex.view, e); {
+	case held != "":
+		c.Kind, c.Reason = CauseHeld, held
 	case e.Session == state.ClientSession:
 		c.Kind, c.Reason = CauseRunning, "is open for more calls from its notebook or script"
 	case e.Session != "":

@@ -15,6 +15,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus"
 	"github.com/coflux-mesh/coflux/node"
 	"github.com/coflux-mesh/coflux/node/mesh/recovery"
+	"github.com/coflux-mesh/coflux/node/telemetry/health"
 )
 
 const recoverHelp = `%s --data-dir DIRECTORY [--apply | --give-up]
@@ -145,7 +146,10 @@ func printOffline(out io.Writer, dir string, o *recovery.Offline) {
 		fmt.Fprintf(out, "\nMissing: node %s held entries up to %d of term %d. If its disk survived, recover that node instead.\n", a.NodeID, a.LastIndex, a.Term)
 	}
 	if o.Damage == "" && len(o.Ahead) == 0 {
-		fmt.Fprintln(out, "\nNo other node is known to have newer entries. Changes acknowledged in the last second before this node lost contact with the others may be missing.")
+		fmt.Fprintln(out, "\nNo other node is known to have newer entries. But everything that the mesh has done since this node's last entry is missing, including any work while this node was stopped or out of contact.")
+	}
+	if summary := health.SummarizeOnceGaps(o.OnceGaps); summary != "" {
+		fmt.Fprint(out, "\n", summary)
 	}
 }
 

@@ -25,7 +25,7 @@ var allowedImports = map[string][]string{
 	"cmd/coflux-checker": {"cmd/internal/..."},
 	// Starts a node from its flags. It needs consensus and logstore for the exit statuses of their
 	// errors, transport to query the mesh about a damaged node, and trust to recognize tokens.
-	"cmd/internal/daemon": {"node", "node/telemetry/support", "node/text/decode", "node/mesh/keys", "node/mesh/recovery", "consensus", "consensus/logstore", "consensus/transport", "consensus/trust", "pyexec/confine", "pyexec/interpreter", "cmd/internal/..."},
+	"cmd/internal/daemon": {"node", "node/telemetry/health", "node/telemetry/support", "node/text/decode", "node/mesh/keys", "node/mesh/recovery", "consensus", "consensus/logstore", "consensus/transport", "consensus/trust", "pyexec/confine", "pyexec/interpreter", "cmd/internal/..."},
 	// Sample data for developers: runs the scheduler and writes what a node would write.
 	"cmd/internal/sample": {"node/storage/asset", "node/storage/blob", "node/telemetry/journal", "scheduler", "scheduler/...", "consensus", "consensus/state", "cmd/internal/version", "node/apitype", "node/code/definition", "node/code/bundle", "node/mesh/keys", "node/secret/vault", "consensus/transport"},
 	// Command errors, with hints.
@@ -80,7 +80,9 @@ var allowedImports = map[string][]string{
 	// Reserves disk space for the state.
 	"node/storage/disk": {"node/storage/blob", "node/internal/clock", "node/apitype", "node/text/bytesize", "consensus/atomicfile"},
 	// Backup, restore, and recovery from the loss of quorum.
-	"node/mesh/recovery": {"node/mesh/peers", "node/mesh/keys", "node/storage/archive", "node/storage/backup", "node/storage/blob", "node/storage/blob/maintenance", "node/internal/clock", "scheduler", "scheduler/core", "scheduler/membership", "consensus", "consensus/transport", "consensus/state", "node/apitype", "consensus/atomicfile"},
+	"node/mesh/recovery": {"node/mesh/oncegap", "scheduler/calls", "node/mesh/peers", "node/mesh/keys", "node/storage/archive", "node/storage/backup", "node/storage/blob", "node/storage/blob/maintenance", "node/internal/clock", "scheduler", "scheduler/core", "scheduler/membership", "consensus", "consensus/transport", "consensus/state", "node/apitype", "consensus/atomicfile"},
+	// Describes the keys of once= that a restore or recovery may have lost.
+	"node/mesh/oncegap": {"node/apitype", "scheduler/calls", "consensus/state"},
 	// The mesh secret, tokens, certificates, joining.
 	"node/mesh/keys": {"node/text/decode", "node/mesh/peers", "node/internal/clock", "node/secret/vault", "scheduler/auth", "scheduler/core", "consensus", "consensus/transport", "consensus/trust", "consensus/state", "node/apitype", "consensus/atomicfile"},
 	// Makes scheduling decisions and dispatches them to the agents.
@@ -115,7 +117,7 @@ var allowedImports = map[string][]string{
 	// Prepares data directories, for tests.
 	"node/testkit/datadir": {"consensus", "pyexec"},
 	// Serves HTTP requests. It imports bundle and environment for errors that a client can fix.
-	"node/api": {"node/api/activation", "node/secret/mask", "node/internal/clock", "pyexec/parts", "node/wire", "node/telemetry/health", "node/value/render", "node/api/webhook", "node/storage/archive", "node/storage/runindex", "node/telemetry/costs", "node/api/audit", "node/value/preview", "node/telemetry/notify", "node/api/openid", "node/api/compat", "scheduler", "scheduler/...", "consensus/state", "consensus/trust", "node/storage/asset", "node/storage/blob", "node/code/bundle", "node/code/environment", "node/telemetry/journal", "node/value/schema", "node/text/suggest", "node/text/escape", "node/apitype", "node/code/definition", "node/internal/fields", "node/api/bind", "node/text/truncate"},
+	"node/api": {"node/mesh/oncegap", "node/api/activation", "node/secret/mask", "node/internal/clock", "pyexec/parts", "node/wire", "node/telemetry/health", "node/value/render", "node/api/webhook", "node/storage/archive", "node/storage/runindex", "node/telemetry/costs", "node/api/audit", "node/value/preview", "node/telemetry/notify", "node/api/openid", "node/api/compat", "scheduler", "scheduler/...", "consensus/state", "consensus/trust", "node/storage/asset", "node/storage/blob", "node/code/bundle", "node/code/environment", "node/telemetry/journal", "node/value/schema", "node/text/suggest", "node/text/escape", "node/apitype", "node/code/definition", "node/internal/fields", "node/api/bind", "node/text/truncate"},
 	// The requests, documents and errors of the HTTP API.
 	"node/apitype": nil,
 	// Decodes JSON objects field by field.

@@ -29,6 +29,9 @@ var Added = Table{
 		{Name: "call.options.retries.exponential"},
 		{Name: "call.code.cacheDigest", Ignorable: true},
 	},
+	"POST /api/resume": {
+		{Name: "holdNewKeys", Flag: "--hold-new-keys"},
+	},
 	"POST /api/cancel_execution": {
 		{Name: "force", Flag: "--force"},
 	},

@@ -11,6 +11,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus"
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/consensus/transport"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/mesh/keys"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/node/storage/backup"
@@ -30,6 +31,8 @@ type Offline struct {
 	// how many of them have no copy in this directory.
 	Blobs   int `json:"blobs"`
 	Missing int `json:"missing"`
+	// OnceGaps describes the keys of once= that a successor may lack.
+	OnceGaps []apitype.OnceGap `json:"onceGaps"`
 
 	dir    string
 	tables *state.Store
@@ -52,6 +55,7 @@ func Open(ctx context.Context, dir string) (*Offline, error) {
 		return nil, err
 	}
 	o.Contents, o.LastEntryAt = newBackupInfo(o.tables.View()), o.tables.View().Time()
+	o.OnceGaps = successorGaps(o.tables.View())
 	return o, nil
 }
 

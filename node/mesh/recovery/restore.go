@@ -11,15 +11,23 @@ import (
 	"github.com/coflux-mesh/coflux/consensus"
 	"github.com/coflux-mesh/coflux/consensus/atomicfile"
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/storage/backup"
 	"github.com/coflux-mesh/coflux/node/storage/blob"
 	"github.com/hashicorp/go-hclog"
 )
 
+// Restored describes a restored backup.
+type Restored struct {
+	backup.Contents
+	// OnceGaps describes the keys of once= that the new mesh may lack.
+	OnceGaps []apitype.OnceGap `json:"onceGaps"`
+}
+
 // Restore creates the data directory for the first node of a new mesh from a backup and its bases,
 // given in any order. Each is a location accepted by backup.Open. The state comes from the newest
 // backup. The directory must be empty or not exist, and appears only once it is complete.
-func Restore(ctx context.Context, file string, bases []string, dataDir string) (contents backup.Contents, err error) {
+func Restore(ctx context.Context, file string, bases []string, dataDir string) (contents Restored, err error) {
 	dir, err := filepath.Abs(dataDir)
 	if err != nil {
 		return contents, err
@@ -36,8 +44,8 @@ func Restore(ctx context.Context, file string, bases []string, dataDir string) (
 	if file, bases, err = r.newestFirst(file, bases); err != nil {
 		return contents, err
 	}
-	if contents, err = r.read(file, backup.Parts{State: r.state, Keys: r.keys, Blob: r.blob}); err == nil {
-		err = r.readBases(contents, bases)
+	if contents.Contents, err = r.read(file, backup.Parts{State: r.state, Keys: r.keys, Blob: r.blob}); err == nil {
+		contents.OnceGaps, err = r.gaps, r.readBases(contents.Contents, bases)
 	}
 	if r.blobs != nil {
 		err = errors.Join(err, r.blobs.Close())
@@ -60,6 +68,7 @@ type restorer struct {
 	dir     string
 	blobs   *blob.Local
 	missing map[string]bool // blobs referenced by the state that have not been read yet
+	gaps    []apitype.OnceGap
 }
 
 func (r *restorer) read(file string, parts backup.Parts) (backup.Contents, error) {
@@ -80,6 +89,7 @@ func (r *restorer) state(_ int64, in io.Reader) error {
 	if err := tables.Restore(in); err != nil {
 		return err
 	}
+	r.gaps = successorGaps(tables.View())
 	if err := beginSuccessor(tables, "the mesh was restored from a backup"); err != nil {
 		return err
 	}

@@ -5,7 +5,10 @@ import (
 	"math/rand/v2"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/mesh/oncegap"
 	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/membership"
 )
@@ -24,8 +27,10 @@ func beginSuccessor(tables *state.Store, reason string) error {
 		requests = append(requests, &membership.RemoveMember{ID: m.ID})
 	}
 	requests = append(requests, &core.PutSetting{Name: state.SettingPaused, Value: 1})
+	requests = append(requests, calls.OpenOnceGaps(view)...)
+	now := view.Time() + 1 // so that the work that ends here counts as unfinished at the time of the state
 	for len(requests) > 0 {
-		scratch, now := tables.Scratch(), tables.View().Time()
+		scratch := tables.Scratch()
 		out := scheduler.Step(scratch, core.Input{Now: now, Random: rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64())), Requests: requests})
 		for _, reply := range out.Replies {
 			if reply.Err != nil {
@@ -45,4 +50,13 @@ func beginSuccessor(tables *state.Store, reason string) error {
 		}
 	}
 	return nil
+}
+
+// successorGaps returns the keys of once= that a successor of v may lack.
+func successorGaps(v *state.View) []apitype.OnceGap {
+	gaps := oncegap.Describe(v, 0, func(workspace string) *state.OnceGap { return calls.NextOnceGap(v, workspace) })
+	for i := range gaps {
+		gaps[i].OutdatedNodes = nil // the successor starts without members
+	}
+	return gaps
 }

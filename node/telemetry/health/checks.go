@@ -94,7 +94,7 @@ type checker struct {
 
 func (c checker) formatTime(ms int64) string {
 	if c.UTC {
-		return time.UnixMilli(ms).UTC().Format(time.DateTime) + " UTC"
+		return formatUTC(ms)
 	}
 	return time.UnixMilli(ms).Format(time.DateTime)
 }
@@ -429,6 +429,7 @@ func (c checker) runs(r *CheckResult) {
 			"%s/%s may be crashing its machines: step %s was running each time a node was lost (%s), most recently at %s",
 			s.Module, s.Target, s.StepID, strings.Join(s.Nodes, ", then "), c.formatTime(s.LostAt))
 	}
+	c.onceGaps(r)
 	c.noteTruncated(r, "stuck", "causes of stuck runs", "queue")
 	c.noteTruncated(r, "suspects", "tasks that may be crashing their machines", "runs --status running,failed,abandoned")
 }

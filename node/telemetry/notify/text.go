@@ -23,6 +23,7 @@ var titleFormats = map[string][2]string{
 	alerts.AlertTrigger:       {"the trigger of %s is not starting runs", "%d triggers are not starting runs"},
 	alerts.AlertNotStarted:    {"a run of %s has not started", "%d runs have not started"},
 	alerts.AlertNotFinished:   {"a run of %s has not finished", "%d runs have not finished"},
+	alerts.AlertHeld:          {"a run of %s is held until its once= key is checked", "calls with once= are held in %d workspaces"},
 	alerts.AlertQuestion:      {"%s is waiting for an answer", "%d questions are waiting for an answer"},
 	alerts.AlertNode:          {"node %s is not responding", "%d nodes are not responding"},
 	alerts.AlertNodeRecovered: {"node %s is back", "%d nodes are back"},

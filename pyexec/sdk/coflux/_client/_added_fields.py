@@ -93,6 +93,9 @@ ADDED: dict[str, dict[str, str]] = {
         "reuse": "",
         "sameVersion": "/api/remove_deployment",
     },
+    "POST /api/resume": {
+        "holdNewKeys": "",
+    },
     "POST /api/rollback": {
         "keepQueued": "",
         "carryOver": "",
