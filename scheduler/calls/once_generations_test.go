@@ -119,7 +119,7 @@ func TestRefusalAfterNestedEffect(t *testing.T) {
 	r.OK(rig.ReportValue("S1", r.DurableCall(outer, 1, "1", 0), "1"))
 	r.refuse(outer)
 	r.expect(state.OnceFailed, 1)
-	if warnings := strings.Join(r.Execution(outer).Warnings, " "); !strings.Contains(warnings, "--undone") {
+	if warnings := strings.Join(r.Execution(r.root).Warnings, " "); !strings.Contains(warnings, "--undone") {
 		t.Errorf("the warnings are %q", warnings)
 	}
 }

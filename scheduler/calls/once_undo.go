@@ -89,7 +89,7 @@ func (r *UndoOnceInTask) Decide(d *core.Decision) (core.Response, error) {
 	if err != nil {
 		return core.Response{}, err
 	}
-	d.Warn(e, undone.Warning)
+	d.WarnRun(e, undone.Warning)
 	return resp, nil
 }
 

@@ -25,7 +25,7 @@ func warnIfClaimedInBase(d *core.Decision, e *state.Execution, key string) {
 func warnAboutSimilarKeys(d *core.Decision, e *state.Execution, r *ClaimOnce) {
 	for _, similar := range r.SimilarKeys {
 		if k := d.OnceKey(e.Workspace, similar); k != nil && !k.IsOpen() {
-			d.Warn(e, fmt.Sprintf("%s runs with the key %q, although %q exists: they differ only in the trailing zeros of a Decimal. "+
+			d.WarnRun(e, fmt.Sprintf("%s runs with the key %q, although %q exists: they differ only in the trailing zeros of a Decimal. "+
 				"If they are the same effect, it now repeats. Give the Decimal a format in the key, as in {amount:.2f}.", e.Target, r.Key, similar))
 			return
 		}
@@ -36,7 +36,7 @@ func warnAboutSimilarKeys(d *core.Decision, e *state.Execution, r *ClaimOnce) {
 // recognize a repetition. See warnIfRepeated for the same run.
 func warnIfRaisedInOtherRun(d *core.Decision, e *state.Execution, k *state.OnceKey) {
 	if k.Owner().Run != e.Run && k.RaisedWithoutKey {
-		d.Warn(e, fmt.Sprintf("%s runs again with the key %q, because step %s has raised an exception. "+
+		d.WarnRun(e, fmt.Sprintf("%s runs again with the key %q, because step %s has raised an exception. "+
 			"If that can happen after its effect, as with a lost response, raise coflux.EffectUnknown instead. For a definite refusal, raise coflux.EffectRefused.", e.Target, k.Key, k.Owner().StepID()))
 	}
 }
@@ -55,7 +55,7 @@ func warnIfShared(d *core.Decision, e *state.Execution, k *state.OnceKey) {
 		if slices.ContainsFunc(s.Targets, func(t state.DeclaredTarget) bool {
 			return t.Name == k.Target && (module == "" || t.Module == module) && (t.Code == e.Code || isOtherCurrentCode(&d.View, e, t.Code))
 		}) {
-			d.Warn(e, fmt.Sprintf("%s shares the key %q with %s (step %s), so only one of the two functions has its effect. "+
+			d.WarnRun(e, fmt.Sprintf("%s shares the key %q with %s (step %s), so only one of the two functions has its effect. "+
 				"If they are different effects, give each its own prefix in once=.", e.Target, k.Key, k.Target, k.Owner().StepID()))
 			return
 		}
@@ -104,7 +104,7 @@ func warnIfReceiverFinished(d *core.Decision, event *state.Event) string {
 		return ""
 	}
 	if sender, ok := state.ParseExecutionID(event.Sender); ok {
-		d.Warn(d.Execution(sender), text)
+		d.WarnRun(d.Execution(sender), text)
 	}
 	d.Warn(d.Execution(finishedReceiver(d, event.Workspace, event.Key).Owner()), text)
 	return text

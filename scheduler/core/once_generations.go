@@ -27,12 +27,12 @@ func (d *Decision) WithGeneration(e *state.Execution, k *state.OnceKey) *state.E
 // false if the refusal does not cover everything that the function has done.
 func (d *Decision) acceptRefusal(k *state.OnceKey, e *state.Execution) bool {
 	if reason := uncoveredEffect(&d.View, e); reason != "" {
-		d.Warn(e, fmt.Sprintf("%s was refused, but the key %q keeps its arguments and its idempotency key, because %s. If nothing remains of its work, run: coflux once forget --undone %s",
+		d.WarnRun(e, fmt.Sprintf("%s was refused, but the key %q keeps its arguments and its idempotency key, because %s. If nothing remains of its work, run: coflux once forget --undone %s",
 			e.Target, k.Key, reason, ShellQuote(k.Key)))
 		return false
 	}
 	if err := d.Allow(state.FeatureOnceGenerations); err != nil {
-		d.Warn(e, fmt.Sprintf("%s was refused, but the key %q keeps its arguments and its idempotency key: %s.", e.Target, k.Key, AsError(err).Message))
+		d.WarnRun(e, fmt.Sprintf("%s was refused, but the key %q keeps its arguments and its idempotency key: %s.", e.Target, k.Key, AsError(err).Message))
 		return false
 	}
 	next := k.WithoutCall(state.OnceRefused, d.Now)

@@ -85,7 +85,7 @@ func (d *Decision) lastCompensation(root *state.Execution) *state.Step {
 // WarnIfUndone warns a call in another run that it gets the result of an effect that may have been undone.
 func (d *Decision) WarnIfUndone(e *state.Execution, k *state.OnceKey) {
 	if k.MaybeUndone && k.Owner().Run != e.Run {
-		d.Warn(d.LatestAttempt(state.StepID{Run: e.Run, Number: 1}), fmt.Sprintf("%s did not run, and has the result of step %s. A run that used this result has made more calls around a failure or in a clean-up. If they have undone its effect, as a refund does, run: coflux once forget --undone %s",
+		d.WarnRun(e, fmt.Sprintf("%s did not run, and has the result of step %s. A run that used this result has made more calls around a failure or in a clean-up. If they have undone its effect, as a refund does, run: coflux once forget --undone %s",
 			e.Target, k.Owner().StepID(), ShellQuote(k.Key)))
 	}
 }

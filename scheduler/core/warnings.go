@@ -36,6 +36,11 @@ func (d *Decision) Warn(e *state.Execution, text string) {
 	}
 }
 
+// WarnRun adds a warning to the workflow of e's run, where a client that waits for the run sees it.
+func (d *Decision) WarnRun(e *state.Execution, text string) {
+	d.Warn(d.LatestAttempt(state.StepID{Run: e.Run, Number: 1}), text)
+}
+
 // CallerOfRun returns the latest attempt of the step that has called a run's workflow, or nil.
 // For a run that continues another, it is the root of the first run.
 func (d *Decision) CallerOfRun(run string) *state.Execution {

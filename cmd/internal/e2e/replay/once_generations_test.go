@@ -29,7 +29,8 @@ def refund(order, generation=None):
 
 
 @workflow(durable=True)
-def pay_with(order, *cards):
+def pay_with(order, names):
+    cards = names.split("+")
     for card in cards[:-1]:
         try:
             return use_card(order, card)
@@ -75,8 +76,8 @@ def amount(amount, at):
 
 
 @workflow
-def amounts(*texts):
-    return [amount(Decimal(str(text)[1:]), time.time()) for text in texts]
+def pay_amount(text: str):
+    return amount(Decimal(text), time.time())
 `
 
 func TestOnceGenerations(t *testing.T) {
@@ -101,7 +102,7 @@ func TestOnceGenerations(t *testing.T) {
 	n.ExpectOutput(0, "had succeeded.*--undone", "once", "forget", "card:a")
 	n.ExpectCLI(`(?s)forgotten.*Generation: +3`, "once", "inspect", "card:a")
 
-	fallback := submit("pay_with", "b", "expired", "visa")
+	fallback := submit("pay_with", "b", "expired+visa")
 	n.AwaitFailure(fallback, "AssertionError")
 	n.ExpectCLI("", "runs", "rerun", fallback, "--yes")
 	expect("b", "expired 1, visa 2")
@@ -130,8 +131,9 @@ func TestOnceWarnings(t *testing.T) {
 
 	warns("", "once/pay", "shared")
 	warns(`renamed shares the key "charge:shared" with charge`, "once/pay_renamed", "shared")
-	warns("", "once/amounts", "$19.90", "$19.90")
-	warns("trailing zeros", "once/amounts", "$19.9")
+	warns("", "once/pay_amount", "19.90")
+	n.ExpectCLI("", "submit", "once/pay_amount", "19.90")
+	warns("trailing zeros", "once/pay_amount", "19.9")
 	warns("", "once/pay", "declined")
 	warns("has raised an exception", "once/pay", "declined")
 	warns("", "once/saga", "s")
