@@ -80,7 +80,7 @@ func (o *onceRecordOptions) run(ctx context.Context, a *app, args []string) erro
 		}
 	}
 	if unchanged := len(skipped) - conflicts; unchanged > 0 {
-		a.logf("%s had already succeeded, and kept the result of the call.", human.Count(unchanged, "key"))
+		a.logf("%s had already succeeded, and kept the result of the call. If such an effect was undone and has happened again, first run 'coflux once forget --undone KEY'.", human.Count(unchanged, "key"))
 	}
 	if err := a.report(map[string]any{"count": recorded, "skipped": skipped}, "Recorded %s as %s.\n", human.Count(recorded, "key"), status); err != nil || conflicts == 0 {
 		return err

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/spf13/pflag"
@@ -143,8 +144,8 @@ func undoOnceKey(ctx context.Context, a *app, c *client.Client, workspace, key s
 	if err != nil {
 		return err
 	}
-	if undone.Warning != "" {
-		a.logf("warning: %s", printable(undone.Warning))
+	for line := range strings.Lines(undone.Warning) {
+		a.logf("warning: %s", printable(strings.TrimSpace(line)))
 	}
 	return a.report(undone, "The next call with the key %s runs in generation %d, with a new idempotency key.\n", printable(key), undone.Generation)
 }

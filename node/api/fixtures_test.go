@@ -180,6 +180,7 @@ var routeOverrides = map[string]fieldValues{
 	"POST /api/preview_history":   {"keepValuesMs": 1},
 	"POST /api/set_history":       {"keepRuns": 1},
 	"POST /api/add_issuer":        {"audiences": []any{"mesh"}, "keys": json.RawMessage(issuerKey), "url": "https://localhost/new"},
+	"POST /api/record_once":       {"keys": []any{object{"key": "k"}}},
 	"POST /api/set_secret":        {"value": "correct horse"},
 	"POST /api/set_state":         {"value": 7},
 	"POST /api/create_workspace":  {"name": "new"},

@@ -271,7 +271,9 @@ func resumeOnceOwner(d *core.Decision, e *state.Execution, k *state.OnceKey) err
 		if err != nil {
 			return err
 		} else if refusal != nil {
-			return refuseOnce(k, CodeOnceRefused, "was used by a run that failed, and cannot be resumed: "+core.AsError(refusal).Message)
+			stop := refuseOnce(k, CodeOnceRefused, "was used by a run that failed, and cannot be resumed: "+core.AsError(refusal).Message)
+			stop.Hint = "If nothing remains of its work, run this and submit again: coflux once forget --undone " + core.ShellQuote(k.Key)
+			return stop
 		}
 		warnAboutResumption(d, e, k, owner, resumed)
 		owner = resumed

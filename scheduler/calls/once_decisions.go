@@ -7,17 +7,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
-// Users, and tasks that undo an effect, report what only they can know about a key.
-
-// decideOnceKey replaces the record of a key because of such a report. If next is nil, the key has no
-// record afterward.
-func decideOnceKey(d *core.Decision, old, next *state.OnceKey) {
-	if next == nil {
-		d.Delete(old)
-	} else {
-		d.Put(next)
-	}
-}
+// Users report what only they can know about a key. See once_undo.go too.
 
 // checkNotRunning refuses to change a key whose call has not ended.
 func checkNotRunning(d *core.Decision, k *state.OnceKey) error {
@@ -47,16 +37,15 @@ func (r *ForgetOnce) Decide(d *core.Decision) (core.Response, error) {
 		return core.Response{}, err
 	}
 	forgetOnceKey(d, k)
-	releaseOnceKey(d, r.Workspace, r.Key)
 	d.RecordResponse(r.RequestID, "forgotten")
 	return core.Response{}, nil
 }
 
 func forgetOnceKey(d *core.Decision, k *state.OnceKey) {
 	if k.Generation() == 1 {
-		decideOnceKey(d, k, nil)
+		d.Delete(k)
 	} else {
-		decideOnceKey(d, k, k.WithoutCall(state.OnceForgotten, d.Now))
+		d.Put(k.WithoutCall(state.OnceForgotten, d.Now))
 	}
 }
 
@@ -127,7 +116,7 @@ func recordOnce(d *core.Decision, workspace string, entry RecordedKey) error {
 	if entry.Value != nil {
 		next.Status, next.Value, next.Arguments = state.OnceSucceeded, entry.Value, k.Arguments
 	}
-	decideOnceKey(d, k, next)
-	releaseOnceKey(d, workspace, entry.Key)
+	d.Put(next)
+	d.WakeOnceKey(workspace, entry.Key)
 	return nil
 }

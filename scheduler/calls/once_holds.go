@@ -55,8 +55,12 @@ func mustHoldOnce(d *core.Decision, e *state.Execution, key string) bool {
 	if gap == nil || e.Interruption != nil || !gap.HoldsNewRuns && !gap.Includes(d.Run(e.Run)) {
 		return false
 	}
-	release := d.OnceRelease(e.Workspace, key)
-	return release == nil || release.Until != gap.Until
+	return !isReleased(d, e.Workspace, key, gap)
+}
+
+func isReleased(d *core.Decision, workspace, key string, gap *state.OnceGap) bool {
+	release := d.OnceRelease(workspace, key)
+	return release != nil && release.Until == gap.Until
 }
 
 // isInUse reports whether the call of a key is in progress. One whose next attempt is held, or will be,
@@ -96,7 +100,7 @@ func HeldReason(v *state.View, e *state.Execution) string {
 	word := core.ShellQuote(key)
 	return "is held, because the mesh was restored or recovered, and has no record of what has happened to the key " + strconv.Quote(key) + " since " + core.FormatUTCTime(gap.Since) +
 		". Check the receiver's records. If the effect has happened, run: coflux once record --value JSON " + word +
-		". If it was undone or refused: coflux once forget --undone " + word + ". If nothing has happened: coflux once release " + word +
+		". If it was undone or refused, first run: coflux once forget --undone " + word + ". To let the call run: coflux once release " + word +
 		". For many keys, see 'coflux once missing'"
 }
 

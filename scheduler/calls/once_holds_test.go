@@ -247,7 +247,12 @@ func TestDecisionWakesHeldCall(t *testing.T) {
 		if loseEntries(r); !isHeld(r, e) {
 			t.Fatalf("%s: the call is not held", name)
 		}
-		r.OK(c.decision(r))
+		if r.OK(c.decision(r)); c.ran {
+			if r.Execution(rig.Next(e, 1)).Session != "" {
+				t.Errorf("%s: the call runs before the operator has entered what happened next", name)
+			}
+			r.OK(&calls.ReleaseOnceKeys{Workspace: r.Workspace(), Keys: []string{"k"}})
+		}
 		e = rig.Next(e, 1)
 		if ran := r.OK(r.Claim(e)).Key != ""; ran != c.ran || !ran && r.Outcome(e) != "value" {
 			t.Errorf("%s: ran is %t, and the result %s", name, ran, r.Result(e))

@@ -31,11 +31,15 @@ func (r *UndoOnce) Decide(d *core.Decision) (core.Response, error) {
 		return core.Response{}, err
 	}
 	resp, err := undoOnce(d, undo{workspace: r.Workspace, key: r.Key, cause: r.RequestID})
-	if err == nil {
-		releaseOnceKey(d, r.Workspace, r.Key)
-		d.RecordResponse(r.RequestID, strconv.Itoa(resp.Generation))
+	if err != nil {
+		return core.Response{}, err
 	}
-	return core.Response{Once: resp}, err
+	if gap := d.OnceGap(r.Workspace); gap != nil && !isReleased(d, r.Workspace, r.Key, gap) {
+		held := "Calls with this key stay held. If it has had no effect since, run: coflux once release " + core.ShellQuote(r.Key)
+		resp.Warning = strings.TrimSpace(resp.Warning + "\n" + held)
+	}
+	d.RecordResponse(r.RequestID, strconv.Itoa(resp.Generation))
+	return core.Response{Once: resp}, nil
 }
 
 // UndoOnceInTask is like UndoOnce, for a task. It ends one particular generation, and is therefore
@@ -163,7 +167,7 @@ func undoOnce(d *core.Decision, u undo) (*core.OnceResponse, error) {
 	if k.Status == state.OnceSucceeded {
 		resp.Warning = warnUnfinishedUsers(d, k)
 	}
-	decideOnceKey(d, k, next)
+	d.Put(next)
 	resp.Generation = next.Generation()
 	return resp, nil
 }

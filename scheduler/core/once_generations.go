@@ -106,8 +106,12 @@ func (d *Decision) checkNotUndone(e *state.Execution) error {
 			continue
 		}
 		if used := FactsOf(latest).Once; used == nil || !used.UndoneByRun {
+			startOver := "submit a new run"
+			for own := range d.OnceKeysByStep(state.StepID{Run: e.Run, Number: 1}) {
+				startOver = "to start over, run this and submit again: coflux once forget --undone " + ShellQuote(own.Key)
+			}
 			return &Error{Code: CodeCleanedUp, Message: fmt.Sprintf("run %s would reuse the result of %s, but the effect of its key %q has been undone", e.Run, call.Target, k.Key),
-				Hint: fmt.Sprintf("submit a new run, or first repeat that effect with 'coflux runs rerun %s'; to continue without it, use 'coflux runs rerun --keep-failures=false %s'", call.ID(), e.Run)}
+				Hint: fmt.Sprintf("%s. Or first repeat that effect with 'coflux runs rerun %s'. To continue without it, use 'coflux runs rerun --keep-failures=false %s'", startOver, call.ID(), e.Run)}
 		}
 	}
 	return nil

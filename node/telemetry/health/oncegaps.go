@@ -15,12 +15,12 @@ const OnceGapRuns = 20
 
 // onceGapProcedure is what an operator does about a gap.
 const onceGapProcedure = `Calls with once= in the runs from before that time, and in the runs that they start, are held until
-you have checked their keys. Take the receiver's records since that time, and for each key in them,
-enter the last thing that has happened, even if the mesh lists the key as succeeded:
+you have checked their keys. Take the receiver's records since that time, and enter them in their
+order, even if the mesh lists a key as succeeded:
   it had its effect:           coflux once record KEY --value JSON  (or: --file keys.csv)
   it was undone or refused:    coflux once forget --undone KEY
 Then let the other calls run:
-  nothing happened to a key:   coflux once release KEY  (or: --file keys.txt)
+  a key has no other record:   coflux once release KEY  (or: --file keys.txt)
   all records are entered:     coflux once release --all  (this ends the hold)
 'coflux once list --status held' shows the keys that calls are waiting for.
 `

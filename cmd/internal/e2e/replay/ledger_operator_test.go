@@ -3,7 +3,6 @@
 package replay
 
 import (
-	"encoding/json"
 	"fmt"
 	"regexp"
 	"slices"
@@ -19,6 +18,7 @@ import (
 var (
 	unknownOutcomeAdvice = regexp.MustCompile(`provide its result with 'coflux (runs repair \S+ --value) VALUE'. If it has had none, run: coflux (once forget --undone) '?([^'\s]+)`)
 	finishAdvice         = regexp.MustCompile(`To finish it, use 'coflux runs rerun (\w+)'`)
+	startOverAdvice      = regexp.MustCompile(`run this and submit again: coflux once forget --undone '([^']+)`)
 	undoneRunAdvice      = regexp.MustCompile(`coflux runs cancel (R\w+)`)
 	// After these, the run needs nothing, and the customer submits the order again if necessary.
 	finalAdvice = regexp.MustCompile(`(?i)submit a new run|Only if its effect has been undone|still running|EffectRefused`)
@@ -33,9 +33,13 @@ func (s *shop) command(order string, args ...string) e2e.Output {
 	return o
 }
 
-func (s *shop) inspect(order, key string) (k client.OnceKey) {
-	_ = json.Unmarshal([]byte(s.command(order, "once", "inspect", key, "-o", "json").Stdout), &k) // it may have no record
-	return k
+// inspect returns the record of a key, which is empty if there is none.
+func (s *shop) inspect(order, key string) client.OnceKey {
+	s.running.RLock()
+	defer s.running.RUnlock()
+	doc, _ := s.node.Client.OnceKey(s.t.Context(), s.node.Mesh.Workspace, key)
+	s.logf(order, "%s is %+v", key, doc.Value)
+	return doc.Value
 }
 
 // attend resolves a run that has failed. It leaves one that was cancelled for later.
@@ -52,7 +56,7 @@ func (s *shop) attend(o *shopOrder, run string) {
 			s.resolve(o.name, advice)
 		} else if advice := finishAdvice.FindStringSubmatch(messages); advice != nil && advice[1] != run {
 			run = advice[1]
-		} else if finalAdvice.MatchString(messages) {
+		} else if s.startOver(o, messages) || finalAdvice.MatchString(messages) {
 			return
 		}
 		if !s.rerun(o, run) {
@@ -65,10 +69,19 @@ func (s *shop) attend(o *shopOrder, run string) {
 // rerun reports whether the run continues.
 func (s *shop) rerun(o *shopOrder, run string) bool {
 	out := s.command(o.name, "runs", "rerun", run, "--no-wait")
-	if out.Status != 0 && !finalAdvice.MatchString(out.Stderr) {
+	if out.Status != 0 && !s.startOver(o, out.Stderr) && !finalAdvice.MatchString(out.Stderr) {
 		o.giveUp("run " + run + " cannot be rerun")
 	}
 	return out.Status == 0
+}
+
+// startOver reports whether a message says how to give up a workflow's key, and does so.
+func (s *shop) startOver(o *shopOrder, message string) bool {
+	advice := startOverAdvice.FindStringSubmatch(message)
+	if advice != nil {
+		s.command(o.name, "once", "forget", "--undone", advice[1])
+	}
+	return advice != nil
 }
 
 // resolve finds out whether a call has had its effect, and runs the matching command.
