@@ -8,6 +8,7 @@ import (
 	"io"
 	"maps"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -23,15 +24,16 @@ import (
 const onceRecordHelp = `
 Use it for effects that the mesh does not know about, as after a restore, or for those from before a
 function had once=. A later call with the key gets the value instead of running. With --closed, it
-raises OnceError instead. A key whose call is running or has succeeded is left as it is. The audit
-log records the keys.
+raises OnceError instead. It replaces what a user has recorded before, but refuses a key whose call is
+running, or has succeeded with another result. The audit log records the keys.
 
   coflux once record charge:A-17 --value ch_81
   coflux once record --closed order:A-18
   coflux once record --file charges.csv
 
-The file is CSV, with a key and optionally its value in each row. A first row of "key" or "key,value"
-is skipped. Values use the same syntax as for submit, and are null by default.
+The file is CSV, with a key and optionally its value in each row. A first row that starts with a title
+such as "key" or "Order key" is skipped. Values use the same syntax as for submit, and are null by
+default.
 `
 
 // onceRecordOptions implements 'coflux once record'.
@@ -68,24 +70,18 @@ func (o *onceRecordOptions) run(ctx context.Context, a *app, args []string) erro
 	if o.closed {
 		status = "closed"
 	}
-	recorded, conflicts := processed-len(skipped), 0
 	for _, key := range slices.Sorted(maps.Keys(skipped)) {
-		if skipped[key] == status {
-			continue
-		}
-		if conflicts++; skipped[key] == "running" {
+		if skipped[key] == "running" {
 			a.logf("%s is in use by a call. Wait for it or cancel its run, and then repeat the command.", printable(key))
 		} else {
-			a.logf("%s has succeeded. If its effect was undone, first run: coflux once forget --undone %s", printable(key), printable(quoteOnceKey(key)))
+			a.logf("%s has succeeded, and keeps the result of its call. If that effect was undone, first run: coflux once forget --undone %s", printable(key), printable(quoteOnceKey(key)))
 		}
 	}
-	if unchanged := len(skipped) - conflicts; unchanged > 0 {
-		a.logf("%s had already succeeded, and kept the result of the call. If such an effect was undone and has happened again, first run 'coflux once forget --undone KEY'.", human.Count(unchanged, "key"))
-	}
-	if err := a.report(map[string]any{"count": recorded, "skipped": skipped}, "Recorded %s as %s.\n", human.Count(recorded, "key"), status); err != nil || conflicts == 0 {
+	recorded := processed - len(skipped)
+	if err := a.report(map[string]any{"count": recorded, "skipped": skipped}, "Recorded %s as %s.\n", human.Count(recorded, "key"), status); err != nil || len(skipped) == 0 {
 		return err
 	}
-	return clierr.Failed(fmt.Errorf("%s could not be recorded", human.Count(conflicts, "key")))
+	return clierr.Failed(fmt.Errorf("%s could not be recorded", human.Count(len(skipped), "key")))
 }
 
 // keys returns the keys that the command line names, with their values.
@@ -129,12 +125,17 @@ func (a *app) readOnceKeys(path, fallback string) ([]client.RecordedOnceKey, err
 	return keys, nil
 }
 
+var (
+	keyColumnTitle = regexp.MustCompile(`(?i)^([a-z]+[ _])*keys?$`)
+	roundedNumber  = regexp.MustCompile(`^\d[.,]\d+E\+\d\d$`)
+)
+
 func parseOnceKeys(raw []byte, fallback string) (keys []client.RecordedOnceKey, err error) {
 	text, err := decode.Clean(raw)
 	if err != nil {
 		return nil, err
 	}
-	reader := csv.NewReader(strings.NewReader(text))
+	reader := csv.NewReader(strings.NewReader(strings.ReplaceAll(text, "\r", "\n")))
 	reader.Comma, reader.FieldsPerRecord = csvSeparator(text), -1
 	reader.TrimLeadingSpace = reader.Comma != '\t'
 	lines := map[string]int{}
@@ -150,7 +151,7 @@ func parseOnceKeys(raw []byte, fallback string) (keys []client.RecordedOnceKey, 
 		switch {
 		case err != nil:
 			return nil, fmt.Errorf("line %d: %w", line, err)
-		case entry.Key == "", isFirst && strings.EqualFold(entry.Key, "key"):
+		case entry.Key == "", isFirst && keyColumnTitle.MatchString(entry.Key):
 		case lines[entry.Key] > 0:
 			return nil, fmt.Errorf("line %d: the key %q is also in line %d", line, entry.Key, lines[entry.Key])
 		default:
@@ -179,6 +180,8 @@ func parseOnceRow(row []string, fallback string) (entry client.RecordedOnceKey, 
 		err = errors.New("the key is empty")
 	case !utf8.ValidString(strings.Join(row, "")):
 		err = errors.New("the text is not UTF-8")
+	case slices.ContainsFunc(row, roundedNumber.MatchString):
+		err = errors.New("a spreadsheet has rounded a number: format its column as text, and export the file again")
 	case len(row) == 2:
 		if entry.Value, err = parseArgument(strings.TrimSpace(row[1]), client.Parameter{}); err != nil {
 			err = fmt.Errorf("the value is not valid JSON: %w", err)

@@ -19,6 +19,8 @@ func TestParseOnceKeys(t *testing.T) {
 		"a\na":                           "also in line 1",
 		",1":                             "the key is empty",
 		"caf\xe9":                        "not UTF-8",
+		"Order key,ID\ra,1\rb":           `[{a 1} {b }]`,
+		"a,1.23457E+11":                  "has rounded",
 		"key\n":                          "no keys",
 	} {
 		keys, err := parseOnceKeys([]byte(text), "")

@@ -33,6 +33,9 @@ type OnceKey struct {
 	EndedGenerations int `codec:"g,omitempty"`
 	// LastUndone is the last generation that was undone, or 0.
 	LastUndone int `codec:"n,omitempty"`
+	// UndoneBy is the step of the task that has undone the last generation. It is "" if a user has, or
+	// once the next generation is in use.
+	UndoneBy string `codec:"b,omitempty"`
 	// Repeats reports that an attempt before Execution may have had the effect of this generation.
 	Repeats bool `codec:"~r,omitempty"`
 	// RaisedWithoutKey reports that it has failed without reading its idempotency key.

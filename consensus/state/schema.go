@@ -194,6 +194,7 @@ var Introduced = Formats{
 	{Schema: 6, Release: "0.5.0", Feature: "a new generation of a once= key", Request: "undo_once_in_task"},
 	{Schema: 6, Release: "0.5.0", Feature: "a new generation of a once= key", Table: TableOnceKeys, Field: "EndedGenerations"},
 	{Schema: 6, Release: "0.5.0", Feature: "a new generation of a once= key", Table: TableOnceKeys, Field: "LastUndone"},
+	{Schema: 6, Release: "0.5.0", Feature: "a new generation of a once= key", Table: TableOnceKeys, Field: "UndoneBy"},
 	{Schema: 6, Release: "0.5.0", Feature: "a new generation of a once= key", Table: TableExecutions, Field: "Facts.Once"},
 	{Schema: 6, Release: "0.5.0", Feature: "recording once= keys", Request: "record_once"},
 	{Schema: 6, Release: "0.5.0", Feature: "forgetting deleted runs", Request: "forget_deleted_runs"},

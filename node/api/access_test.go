@@ -25,7 +25,7 @@ import (
 // unscopedRoutes lists the routes that are not scoped to a workspace, excluding the mesh-wide ones.
 // A token for any workspace may use them, but sees no data from other workspaces.
 var unscopedRoutes = []string{
-	"GET /api/discover", "GET /api/value_formats", "GET /api/nodes", "GET /api/diagnostics", "GET /api/health", "GET /topics/workspaces", "GET /api/history", "GET /api/disk_usage", "POST /api/create_token", "GET /topics/tokens",
+	"GET /api/discover", "GET /api/value_formats", "GET /api/nodes", "GET /api/diagnostics", "GET /api/once_gaps", "GET /api/health", "GET /topics/workspaces", "GET /api/history", "GET /api/disk_usage", "POST /api/create_token", "GET /topics/tokens",
 	"GET /blobs/{key...}", "HEAD /blobs/{key...}", "PUT /blobs/{key...}", "POST /api/hold_blobs", // knowing a blob's hash grants access to it
 	"POST /api/release_blobs",                                                                                // only the uploader knows the name of a claim
 	"GET /api/desk", "GET /api/desk/run", "GET /api/desk/file", "POST /api/desk/stop", "POST /api/desk/mail", // limited to the caller's own runs

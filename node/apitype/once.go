@@ -72,7 +72,7 @@ type RecordedOnceKey struct {
 
 // RecordedOnceKeys is the response of POST /api/record_once.
 type RecordedOnceKeys struct {
-	// Skipped has the status of each key that was left unchanged: running or succeeded.
+	// Skipped has the status of each key that was left unchanged: running, or succeeded with another result.
 	Skipped map[string]string `json:"skipped"`
 }
 

@@ -191,6 +191,9 @@ func claimOnce(d *core.Decision, e *state.Execution, old *state.OnceKey, argumen
 	if mustHoldOnce(d, e, old.Key) {
 		return core.Response{}, holdOnce(d, e, old.Key)
 	}
+	if err := checkUndoSucceeded(d, old); err != nil {
+		return core.Response{}, err
+	}
 	step := *d.Step(e.ID().StepID())
 	for _, other := range slices.Collect(d.OnceKeysByStep(step.ID())) {
 		// A repair or new code has changed the key, so resuming the step no longer serves the old one.
@@ -201,7 +204,7 @@ func claimOnce(d *core.Decision, e *state.Execution, old *state.OnceKey, argumen
 	k := *old
 	k.Arguments, k.Execution, k.Target, k.Resumes = arguments, e.ID().String(), e.Target, e.Step == 1 && step.Durable && !step.Recurrent
 	k.Repeats = !k.Resumes && (old.Repeats || old.Status == state.OnceFailed || old.Status == state.OnceRunning)
-	k.Status, k.UsedAt, k.Partial, k.RaisedWithoutKey = state.OnceRunning, d.Now, false, false
+	k.Status, k.UsedAt, k.Partial, k.RaisedWithoutKey, k.UndoneBy = state.OnceRunning, d.Now, false, false, ""
 	d.Put(&k)
 	d.Put(d.WithGeneration(e, &k).WithFacts(func(f *state.Facts) { f.Claimed = true }))
 	if key := core.OnceIdempotencyKey(&k); step.Key != key {

@@ -50,7 +50,7 @@ func forgetOnceKey(d *core.Decision, k *state.OnceKey) {
 }
 
 // RecordOnce is an external request that sets keys as succeeded or closed. It skips those whose call
-// is running or has succeeded, and lists them in Response.Once.
+// is running or has succeeded, and lists them in Response.Once unless they have that result already.
 type RecordOnce struct {
 	// RequestID is a ULID. A duplicate request with the same ID changes nothing.
 	RequestID, Workspace string
@@ -74,7 +74,9 @@ func (r *RecordOnce) Decide(d *core.Decision) (core.Response, error) {
 	resp := &core.OnceResponse{Skipped: map[string]state.OnceStatus{}}
 	for _, entry := range r.Keys {
 		if k := d.OnceKey(r.Workspace, entry.Key); k != nil && !isRecordable(d, k) {
-			resp.Skipped[k.Key] = k.Status
+			if !confirms(entry, k) {
+				resp.Skipped[k.Key] = k.Status
+			}
 		} else if recorded == "" {
 			if err := recordOnce(d, r.Workspace, entry); err != nil {
 				return core.Response{}, err
@@ -91,6 +93,14 @@ func (r *RecordOnce) Decide(d *core.Decision) (core.Response, error) {
 // report, but not the result of a call.
 func isRecordable(d *core.Decision, k *state.OnceKey) bool {
 	return !isInUse(d, k) && (k.Status != state.OnceSucceeded || k.Execution == "")
+}
+
+// confirms reports whether a key has already succeeded with the result of entry, or entry has none.
+func confirms(entry RecordedKey, k *state.OnceKey) bool {
+	if entry.Value == nil || k.Status != state.OnceSucceeded {
+		return false
+	}
+	return string(entry.Value.Data) == "null" || k.Value != nil && isSameArgument([]state.Value{*entry.Value}, []state.Value{*k.Value}, 0)
 }
 
 // CheckRecordedKey returns an error if a key or its result is invalid.
@@ -112,9 +122,17 @@ func recordOnce(d *core.Decision, workspace string, entry RecordedKey) error {
 		}
 		k = &state.OnceKey{Workspace: workspace, Key: entry.Key}
 	}
+	if undoer, ok := state.ParseStepID(k.UndoneBy); ok {
+		if err := d.RequireUnpacked(workspace, undoer.Run); err != nil {
+			return err
+		}
+	}
 	next := k.WithoutCall(state.OnceClosed, d.Now)
 	if entry.Value != nil {
 		next.Status, next.Value, next.Arguments = state.OnceSucceeded, entry.Value, k.Arguments
+		if hasUndoFailed(d, k) { // so that a rerun of that task undoes this generation again
+			next.EndedGenerations, next.LastUndone = k.EndedGenerations-1, k.LastUndone-1
+		}
 	}
 	d.Put(next)
 	d.WakeOnceKey(workspace, entry.Key)

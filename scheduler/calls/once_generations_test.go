@@ -203,3 +203,34 @@ func TestMismatchNamesArguments(t *testing.T) {
 		t.Errorf("without that parameter, the result is %s", r.Result(claim.Execution))
 	}
 }
+
+func TestFailedUndoStopsNextCall(t *testing.T) {
+	t.Parallel()
+	r := newKeyRig(t)
+	r.succeed("1")
+	refund := r.call("9")
+	r.OK(&calls.UndoOnceInTask{Session: "S1", Execution: refund, Key: "k"})
+	r.refuse(refund)
+	r.Refused(calls.CodeOnceUnknown, r.Claim(r.call("2")))
+	r.OK(&calls.RecordOnce{RequestID: rig.ULIDAt(r.Now), Workspace: r.workspace, Keys: []calls.RecordedKey{{Key: "k", Value: &state.Value{Data: []byte("1")}}}})
+	r.expect(state.OnceSucceeded, 1)
+	again := r.call("8")
+	r.OK(&calls.UndoOnceInTask{Session: "S1", Execution: again, Key: "k"})
+	r.OK(rig.ReportValue("S1", again, "null"))
+	r.succeed("2")
+	r.expect(state.OnceSucceeded, 2)
+}
+
+func TestRerunOfFailedCallIsNoCompensation(t *testing.T) {
+	t.Parallel()
+	r := newKeyRig(t)
+	r.succeed("1")
+	r.Now++
+	r.FailAll(r.OK(rig.RecordedCall(r.root, 2, "2")).ExecutionID)
+	root := r.RerunAfterFailure(r.root)
+	r.OK(rig.ReportValue("S1", r.OK(rig.RecordedCall(root, 1, "2")).ExecutionID, "1"))
+	r.OK(rig.ReportValue("S1", root, "1"))
+	if r.Store.View().OnceKey(r.workspace, "k").MaybeUndone {
+		t.Error("the key is marked as possibly undone")
+	}
+}

@@ -83,13 +83,21 @@ func (r *UndoOnceInTask) Decide(d *core.Decision) (core.Response, error) {
 	resp := core.Response{WorkspaceID: e.Workspace, Once: &core.OnceResponse{Generation: generation}}
 	switch {
 	case k == nil:
+	case generation == k.LastUndone && k.UndoneBy != "": // a rerun may have made the call again as a new step
+		repeated := *k
+		repeated.UndoneBy = e.ID().StepID().String()
+		d.Put(&repeated)
+		return resp, nil
 	case generation <= k.LastUndone, k.IsOpen() && generation < k.Generation(), k.Status == state.OnceClosed:
 		return resp, nil
 	case generation != k.Generation():
 		return core.Response{}, &core.Error{Code: core.CodeBadRequest, Message: fmt.Sprintf("the key %q is in generation %d, and has no generation %d with an effect", r.Key, k.Generation(), generation),
 			Hint: "Pass the current().generation of the call that had the effect. To undo the current generation, run: coflux once forget --undone " + core.ShellQuote(r.Key)}
+	case r.Generation > 0 && k.Status == state.OnceSucceeded && k.Execution == "":
+		d.WarnRun(e, fmt.Sprintf("%s has undone the key %q, but a user had recorded its result, which may belong to a later generation than %d. "+
+			"If that effect remains, record it again with 'coflux once record'.", e.Target, r.Key, generation))
 	}
-	undone, err := undoOnce(d, undo{workspace: e.Workspace, key: r.Key, generation: generation, cause: cmp.Or(core.IdempotencyKey(&d.View, e), r.Execution)})
+	undone, err := undoOnce(d, undo{workspace: e.Workspace, key: r.Key, generation: generation, step: e.ID().StepID().String(), cause: cmp.Or(core.IdempotencyKey(&d.View, e), r.Execution)})
 	if err != nil {
 		return core.Response{}, err
 	}
@@ -138,8 +146,9 @@ func receivedGeneration(d *core.Decision, e *state.Execution, key string) (int, 
 // undo says that the effect of a key is gone.
 type undo struct {
 	workspace, key string
-	// generation is the one that a task names, or 0.
+	// generation and step are those that a task names and belongs to. A user has neither.
 	generation int
+	step       string
 	// cause makes the next idempotency key unique, even if a restore has lost generations.
 	cause string
 }
@@ -161,6 +170,7 @@ func undoOnce(d *core.Decision, u undo) (*core.OnceResponse, error) {
 	}
 	next := k.WithoutCall(state.OnceUndone, d.Now)
 	next.IdempotencyKey = core.DeriveKey(core.OnceIdempotencyKey(k), "undone "+u.cause)
+	next.UndoneBy = u.step
 	if k.Status != state.OnceRefused && k.Status != state.OnceUndone || u.generation == k.Generation() {
 		next.EndedGenerations, next.LastUndone = k.Generation(), k.Generation()
 	}
@@ -170,6 +180,32 @@ func undoOnce(d *core.Decision, u undo) (*core.OnceResponse, error) {
 	d.Put(next)
 	resp.Generation = next.Generation()
 	return resp, nil
+}
+
+// checkUndoSucceeded refuses the first call of a generation if the task that has ended the last one
+// has failed since, as when a refund is refused.
+func checkUndoSucceeded(d *core.Decision, k *state.OnceKey) error {
+	step, ok := state.ParseStepID(k.UndoneBy)
+	if !ok {
+		return nil
+	}
+	if err := d.RequireUnpacked(k.Workspace, step.Run); err != nil || !hasUndoFailed(d, k) {
+		return err
+	}
+	key := core.ShellQuote(k.Key)
+	return &core.Error{Code: CodeOnceUnknown, Message: fmt.Sprintf("the effect of the key %q may remain, because the task that was to undo it has not succeeded (step %s)", k.Key, step),
+		Hint: fmt.Sprintf("Find out what has happened. If the effect remains, rerun that task, or keep the effect with: coflux once record --value VALUE %s\nIf it is gone, run: coflux once forget --undone %[1]s", key)}
+}
+
+// hasUndoFailed reports whether the task that has undone a key has ended without a value.
+func hasUndoFailed(d *core.Decision, k *state.OnceKey) bool {
+	step, _ := state.ParseStepID(k.UndoneBy)
+	latest := d.LatestAttempt(step)
+	if latest == nil {
+		return false
+	}
+	outcome := core.Outcome(&d.View, latest.ID())
+	return outcome != nil && outcome.Type != state.ResultValue
 }
 
 // maxWarnedRuns is the number of unfinished runs that an undone key names and warns.

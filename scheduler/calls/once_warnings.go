@@ -72,6 +72,13 @@ func isOtherCurrentCode(v *state.View, e *state.Execution, code string) bool {
 // warnAboutResumption warns if e has resumed a workflow that was cancelled, or that will fail again.
 // ended is the attempt of that workflow before resumed.
 func warnAboutResumption(d *core.Decision, e *state.Execution, k *state.OnceKey, ended, resumed *state.Execution) {
+	for nested := range d.OnceKeysByRun(ended.Run) {
+		if nested.Status == state.OnceUnknown {
+			refusal := refuseOnce(nested, CodeOnceUnknown, "was used by a call that may or may not have had its effect")
+			d.Warn(e, fmt.Sprintf("This run resumes run %s, but %s. %s", ended.Run, refusal.Message, refusal.Hint))
+			break
+		}
+	}
 	key := core.ShellQuote(k.Key)
 	switch outcome := core.Outcome(&d.View, ended.ID()); {
 	case outcome != nil && outcome.Type == state.ResultCancelled:

@@ -31,7 +31,20 @@ func (d *Decision) nodeLoss(e *state.Execution) *state.NodeLoss {
 	}
 	// The node may have failed a lease and an election ago.
 	since := max(e.AssignedAt, d.Now-LeaseOf(s, e)-ShortLease)
-	return &state.NodeLoss{NodeName: s.NodeName, Waiting: len(AwaitedStreams(&d.View, e)) > 0 || d.hadOpenCall(e, since)}
+	return &state.NodeLoss{NodeName: s.NodeName, Waiting: len(AwaitedStreams(&d.View, e)) > 0 || d.hadOpenCall(e, since) || d.hasOpenInput(e)}
+}
+
+// hasOpenInput reports whether the step of e has a question or an event wait without a response. A
+// replay may be lost before it has reported that wait again.
+func (d *Decision) hasOpenInput(e *state.Execution) bool {
+	for attempt := range d.Attempts(e.ID().StepID()) {
+		for in := range d.InputsByExecution(attempt.ID()) {
+			if in.Response == nil {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // hadOpenCall reports whether a call of e was unfinished at any time after since. Its node may have

@@ -111,7 +111,7 @@ func (d *Decision) checkNotUndone(e *state.Execution) error {
 				startOver = "to start over, run this and submit again: coflux once forget --undone " + ShellQuote(own.Key)
 			}
 			return &Error{Code: CodeCleanedUp, Message: fmt.Sprintf("run %s would reuse the result of %s, but the effect of its key %q has been undone", e.Run, call.Target, k.Key),
-				Hint: fmt.Sprintf("%s. Or first repeat that effect with 'coflux runs rerun %s'. To continue without it, use 'coflux runs rerun --keep-failures=false %s'", startOver, call.ID(), e.Run)}
+				Hint: fmt.Sprintf("%s. Or first repeat that effect with 'coflux runs rerun %s'. To continue although it is undone, use 'coflux runs rerun --keep-failures=false %s'", startOver, call.ID(), e.Run)}
 		}
 	}
 	return nil

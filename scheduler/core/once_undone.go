@@ -59,7 +59,12 @@ func (d *Decision) lastCompensation(root *state.Execution) *state.Step {
 	const never = math.MaxInt64
 	failedAt := int64(never)
 	var compensation, last *state.Step
-	hasEffect := false
+	hasEffect, replaced := false, map[string]int{}
+	for s := range d.Steps(root.Run) {
+		if s.MemoKey != "" {
+			replaced[s.MemoKey] = s.Number
+		}
+	}
 	for s := range d.Steps(root.Run) {
 		e := d.LatestAttempt(s.ID())
 		if s.Number == 1 || e == nil {
@@ -71,6 +76,7 @@ func (d *Decision) lastCompensation(root *state.Execution) *state.Step {
 		switch outcome := Outcome(&d.View, e.ID()); {
 		case outcome == nil || !outcome.Type.Failed():
 			hasEffect = hasEffect || FactsOf(e).Claimed || e.Result != nil && e.Result.Link != ""
+		case replaced[s.MemoKey] > s.Number: // a rerun has made the call again
 		case hasEffect || outcome.ReasonCode() != state.ReasonEffectRefused: // otherwise there is nothing to undo
 			failedAt = min(failedAt, max(e.CompletedAt, Last(&d.View, e.ID()).CompletedAt))
 		}

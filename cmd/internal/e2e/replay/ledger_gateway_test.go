@@ -36,10 +36,11 @@ type answeredRequest struct {
 
 // account is what the gateway knows about one order.
 type account struct {
-	random  *rand.Rand // chooses the faults
-	faults  int        // how many are left
-	records []gatewayRecord
-	log     []string // for the report of a failure
+	random        *rand.Rand // chooses the faults
+	faults        int        // how many are left
+	refusesRefund bool       // the next one
+	records       []gatewayRecord
+	log           []string // for the report of a failure
 }
 
 // gatewayRecord is a request that has had its effect, or was refused.
@@ -96,6 +97,10 @@ func (g *gateway) answer(action string, req gatewayRequest, header http.Header) 
 		fault = gatewayFaults[a.random.IntN(len(gatewayFaults))]
 		a.faults--
 	}
+	if action == "refund" && a.faults > 0 && a.random.IntN(3) == 0 {
+		a.refusesRefund = true
+		a.faults--
+	}
 	switch first, isRepeated := g.answered[key]; {
 	case strings.HasSuffix(fault, "-before"):
 	case isRepeated && first.gatewayRequest != req:
@@ -114,10 +119,12 @@ func (g *gateway) answer(action string, req gatewayRequest, header http.Header) 
 func (g *gateway) performLocked(action string, req gatewayRequest, reference string) answeredRequest {
 	g.sequence++
 	answer := answeredRequest{req, http.StatusPaymentRequired, ""}
-	if req.Card != "expired" && req.Address != "nowhere" {
+	a := g.accounts[req.Order]
+	if action == "refund" && reference != "" && a.refusesRefund {
+		a.refusesRefund = false
+	} else if req.Card != "expired" && req.Address != "nowhere" {
 		answer.status, answer.id = http.StatusOK, fmt.Sprintf("%s_%s%d", req.Order, action, g.sequence)
 	}
-	a := g.accounts[req.Order]
 	a.records = append(a.records, gatewayRecord{req, g.sequence, action, answer.id, reference})
 	return answer
 }
@@ -151,6 +158,17 @@ func (g *gateway) logf(order, format string, args ...any) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.accounts[order].log = append(g.accounts[order].log, fmt.Sprintf(format, args...))
+}
+
+// unrefunded returns the last payment of an order that has not been refunded, or "".
+func (g *gateway) unrefunded(order string) (payment string) {
+	refunds := g.effects(order, "refund")
+	for _, charge := range g.effects(order, "charge") {
+		if !slices.ContainsFunc(refunds, func(r gatewayRecord) bool { return r.Payment == charge.id }) {
+			payment = charge.id
+		}
+	}
+	return payment
 }
 
 // violation is the oracle. It describes how the money of an order is wrong, or returns "".

@@ -17,6 +17,7 @@ import (
 
 var (
 	unknownOutcomeAdvice = regexp.MustCompile(`provide its result with 'coflux (runs repair \S+ --value) VALUE'. If it has had none, run: coflux (once forget --undone) '?([^'\s]+)`)
+	failedUndoAdvice     = regexp.MustCompile(`coflux once record --value VALUE '([^']+)'\nIf it is gone, run: coflux once forget --undone`)
 	finishAdvice         = regexp.MustCompile(`To finish it, use 'coflux runs rerun (\w+)'`)
 	startOverAdvice      = regexp.MustCompile(`run this and submit again: coflux once forget --undone '([^']+)`)
 	undoneRunAdvice      = regexp.MustCompile(`coflux runs cancel (R\w+)`)
@@ -54,6 +55,8 @@ func (s *shop) attend(o *shopOrder, run string) {
 		}
 		if advice := unknownOutcomeAdvice.FindStringSubmatch(messages); advice != nil {
 			s.resolve(o.name, advice)
+		} else if advice := failedUndoAdvice.FindStringSubmatch(messages); advice != nil {
+			s.resolveRefund(o, advice[1])
 		} else if advice := finishAdvice.FindStringSubmatch(messages); advice != nil && advice[1] != run {
 			run = advice[1]
 		} else if s.startOver(o, messages) || finalAdvice.MatchString(messages) {
@@ -100,6 +103,18 @@ func (s *shop) resolve(order string, advice []string) {
 	s.command(order, append(undo, key)...)
 }
 
+// resolveRefund finds out whether a refund has happened, and runs the matching command.
+func (s *shop) resolveRefund(o *shopOrder, key string) {
+	if s.inspect(o.name, key).Status != "undone" {
+		return // another run has had the same message
+	}
+	if payment := s.unrefunded(o.name); payment != "" {
+		s.command(o.name, "once", "record", "--value", payment, key)
+	} else {
+		s.undo(o, key)
+	}
+}
+
 // undo reports a refund or a refusal, and cancels the runs that the warning names.
 func (s *shop) undo(o *shopOrder, key string) {
 	for _, advice := range undoneRunAdvice.FindAllStringSubmatch(s.whenIdle(o, "once", "forget", "--undone", key).Stderr, -1) {
@@ -110,7 +125,7 @@ func (s *shop) undo(o *shopOrder, key string) {
 // whenIdle repeats a command while its key is in use.
 func (s *shop) whenIdle(o *shopOrder, args ...string) (out e2e.Output) {
 	if problem := e2e.Poll(e2e.WaitTimeout, func() string {
-		if out = s.command(o.name, args...); out.Status != 0 {
+		if out = s.command(o.name, args...); strings.Contains(out.Stderr, "is in use") {
 			return out.Stderr
 		}
 		return ""

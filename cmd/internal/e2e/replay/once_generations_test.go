@@ -110,10 +110,11 @@ func TestOnceGenerations(t *testing.T) {
 	n.AwaitFailure(submit("checkout", "c", "expired"), "EffectRefused")
 	n.ExpectResult(submit("checkout", "c", "visa"), "2")
 
-	n.Mesh.Write("keys.csv", "key,value\r\ncard:d,5\r\ncard:c,6\r\n")
-	n.ExpectCLI("Recorded 1 key as succeeded", "once", "record", "--file", filepath.Join(n.Mesh.Code, "keys.csv"))
+	n.Mesh.Write("keys.csv", "key,value\r\ncard:d,5\r\ncard:c,2\r\n")
+	n.ExpectCLI("Recorded 2 keys as succeeded", "once", "record", "--file", filepath.Join(n.Mesh.Code, "keys.csv"))
 	n.ExpectResult(submit("pay_with", "d", "visa"), "5")
 	n.ExpectFailure("card:c has succeeded", "once", "record", "--closed", "card:c")
+	n.ExpectFailure("card:c has succeeded", "once", "record", "--value", "3", "card:c")
 	expect("d", "")
 }
 

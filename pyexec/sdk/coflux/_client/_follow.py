@@ -108,12 +108,15 @@ class Follower:
     ) -> Iterator[list[StreamEvent]]:
         mesh, workspace = self._client._mesh, self._client._find_workspace()
         end = f"{step}-{position + 1}-0"
-        pages = _values.stream_pages(mesh, workspace, stream, item, call=call)
+        is_known = item == 0  # otherwise the previous item is read again, to check that it exists
+        pages = _values.stream_pages(mesh, workspace, stream, max(item - 1, 0), call=call)
         with contextlib.closing(pages):
             for page, error in pages:
                 if error is not None:
                     yield [StreamEvent("abort", end, error=error)]
                     return
+                if page and not is_known:
+                    page, is_known = page[1:], True
                 batch = []
                 for encoded in page:
                     item += 1
@@ -122,4 +125,6 @@ class Follower:
                     if encoded is page[-1] or _values.has_blobs(encoded["value"]):  # bounds memory
                         yield batch
                         batch = []
+        if not is_known:
+            raise ValueError(f"the offset is not from {self._target} in run {self._run_id}")
         yield [StreamEvent("end", end)]

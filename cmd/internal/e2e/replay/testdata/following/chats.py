@@ -121,6 +121,8 @@ def follow_from_each_offset(client, run_id=""):
     check.assertEqual(summary(events), ["a", "b", "end", "x" * 200_000, "end"])
     for n, event in enumerate(events):
         check.assertEqual(summary(run.follow("words", event.offset)), summary(events[n + 1 :]))
+    with check.assertRaisesRegex(ValueError, "offset is not from"):
+        list(run.follow("words", events[0].offset + "999"))
     print(run.id)
 
 
