@@ -118,6 +118,7 @@ func TestSecondNodeLossNamesTheCall(t *testing.T) {
 			r.OK(&calls.AddDependency{Session: s, Execution: root, On: []string{r.OK(rig.Call(s, root, 1)).ExecutionID}})
 		}, "task"},
 		"wait not yet reported":  {func(r *rig.Rig, s, root string) { r.OK(rig.Call(s, root, 1)) }, "task"},
+		"question is open":       {func(r *rig.Rig, s, root string) { r.OK(rig.Question(s, root, 1, "q")) }, ""},
 		"call has just finished": {finishCallAndAdvance(1), ""},
 		"call finished long ago": {finishCallAndAdvance(60_000), "flow"},
 	} {

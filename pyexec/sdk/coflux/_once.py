@@ -245,7 +245,9 @@ def _format_value(value: Any, spec: str) -> str:
     return format(value, spec) if isinstance(value, (str, *kinds)) else ""
 
 
-def _hash_arguments(context: Context, target: Target[..., Any], given: dict[str, object]) -> dict[str, str]:
+def _hash_arguments(
+    context: Context, target: Target[..., Any], given: dict[str, object]
+) -> dict[str, str]:
     """Hashes each argument with its position, except defaults, so that a parameter can be added."""
     parts = {}
     for position, (name, value) in enumerate(given.items()):
