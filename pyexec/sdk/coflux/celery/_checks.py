@@ -114,8 +114,7 @@ def warnings(app: Any) -> Iterator[str]:
                 f"broker_transport_options has {name!r}, which has no effect. The mesh's options are"
                 f" {', '.join(_options.NAMES)}"
             )
-    if _schedules.has_own_scheduler(app):
-        yield f"beat_scheduler is {conf.beat_scheduler}, so keep running 'celery beat'"
+    yield from _schedules.warnings(app)
     if conf.task_always_eager:
         yield "task_always_eager is set, so tasks run where they are sent, and not in the mesh"
     for name, queue in app.amqp.queues.items():

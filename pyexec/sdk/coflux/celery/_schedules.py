@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import Any
 
 from celery import schedules
@@ -10,13 +10,27 @@ from celery.beat import BeatLazyFunc
 from celery.exceptions import ImproperlyConfigured
 
 from coflux._current import current
-from coflux.celery import _internals
+from coflux._options import Retries
+from coflux.celery import _internals, _messages
 
 # The message property that holds the idempotency key.
 KEY = "coflux_key"
 
 _SCHEDULER = "celery.beat:PersistentScheduler"
 _CLEANUP = "celery.backend_cleanup"
+
+
+def define(app: Any, define_workflow: Callable[..., object]) -> None:
+    """Defines the workflows that replace beat."""
+    for name, entry in entries(app).items():
+        options = {"retries": Retries(5, backoff=(1, 30)), **timing(app, name, entry)}
+        target = "celery.beat", _messages.target_name(name)
+        define_workflow(target, sender(app, entry), priority=9, **options)
+
+
+def warnings(app: Any) -> Iterator[str]:
+    if has_own_scheduler(app):
+        yield f"beat_scheduler is {app.conf.beat_scheduler}, so keep running 'celery beat'"
 
 
 def has_own_scheduler(app: Any) -> bool:

@@ -48,11 +48,7 @@ def run() -> None:
     app.amqp.router, app.producer_pool  # noqa: B018  # so that no fork has to import them
     for task in app.tasks.values():
         _define_task(task, options)
-    for name, entry in _schedules.entries(app).items():
-        timing = _schedules.timing(app, name, entry)
-        send = _schedules.sender(app, entry)
-        target = "celery.beat", _messages.target_name(name)
-        _define(app, target, send, retries=Retries(5, backoff=(1, 30)), priority=9, **timing)
+    _schedules.define(app, functools.partial(_define, app))
 
     def record_cancellation(was_running: bool, args: Any, kwargs: Any, celery: Any) -> None:
         """Stores the state REVOKED for a Celery task whose run was cancelled."""
