@@ -91,6 +91,8 @@ type Target struct {
 	Trigger      json.RawMessage     `json:"trigger,omitempty"` // parsed by node/api
 
 	TaskSignature json.RawMessage `json:"task_signature,omitempty"` // parsed by the scheduler
+	CeleryQueue   string          `json:"celery_queue,omitempty"`
+	CeleryQueues  map[string]*int `json:"celery_queues,omitempty"` // concurrency limits
 
 	ProjectSecrets []string `json:"-"` // the secrets that its project lists
 	QueuedRuns     string   `json:"-"` // as in project.Settings

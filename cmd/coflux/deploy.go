@@ -252,8 +252,27 @@ func (a *app) printWorkflows(d *deploy.Result) {
 	}
 }
 
+// printQueues lists the queues of a Celery application.
+func (a *app) printQueues(queues map[string]*int) {
+	var unlimited []string
+	for _, name := range slices.Sorted(maps.Keys(queues)) {
+		switch limit := queues[name]; {
+		case limit == nil:
+			unlimited = append(unlimited, printable(name))
+		case *limit == 1:
+			a.logf("queue %s: 1 task at a time, in order", printable(name))
+		default:
+			a.logf("queue %s: %d tasks at a time", printable(name), *limit)
+		}
+	}
+	if len(unlimited) > 0 {
+		a.logf("queues without a limit or an order: %s (queue_concurrency in broker_transport_options replaces 'celery worker -Q NAME -c N')", strings.Join(unlimited, ", "))
+	}
+}
+
 func (a *app) printDeployment(d *deploy.Result, elapsed time.Duration) error {
 	a.printWorkflows(d)
+	a.printQueues(d.Queues)
 	ready := 0
 	for _, node := range slices.Sorted(maps.Keys(d.Nodes)) {
 		if reason := d.Nodes[node]; reason == "" {

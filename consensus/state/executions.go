@@ -71,8 +71,8 @@ type Execution struct {
 	BlockedBy string `codec:"bh,omitempty"`
 	// Priority is copied from the run.
 	Priority int `codec:"pr,omitempty"`
-	// Order is the sequence number of its run among a trigger's runs, which start in that order. It
-	// is 0 for other runs.
+	// Order is the sequence number of its run among a trigger's runs or in a Celery queue, which start
+	// in that order. It is 0 for other runs.
 	Order int64 `codec:"or,omitempty"`
 	// Code identifies the deployed or sent code that it runs, or is "" for the node's local code.
 	Code string `codec:"co,omitempty"`
@@ -142,6 +142,7 @@ func (e *Execution) intern(internString func(*string)) {
 	internString(&e.Code)
 	internString(&e.Files)
 	internString(&e.Job.Owner)
+	internString(&e.Job.CeleryQueue)
 }
 
 func (e *Execution) key() string { return executionKey(e.ID()) }

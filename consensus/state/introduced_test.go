@@ -17,7 +17,7 @@ var preservedFields = []string{
 	"sessions FullDisk", "sessions FullDisk.Directory", "sessions FullDisk.Needed", "sessions FullDisk.InUse",
 	"alerts ToWorkflow", "alerts Resume", "alerts Resume.At", "alerts Resume.Run", // an older leader lists 20 events
 	"alerts Repeats.SuccessRun", "alerts Repeats.SuccessAt",
-	"triggers Files",
+	"triggers Files", "workflows CeleryQueue",
 	"once_keys Repeats", "once_keys RaisedWithoutKey", "once_keys AwaitedEvent",
 	"runs InOnceGap",      // an older leader holds no calls
 	"members MemoryLimit", // an older leader applies no backpressure

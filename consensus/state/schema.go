@@ -220,6 +220,10 @@ var Introduced = Formats{
 	{Schema: 6, Release: "0.5.0", Feature: "holding calls with once=", Table: TableOnceReleases},
 	{Schema: 6, Release: "0.5.0", Feature: "holding calls with once=", Request: "release_once_keys"},
 	{Schema: 6, Release: "0.5.0", Feature: "holding calls with once=", Request: "hold_new_once_keys"},
+	{Schema: 6, Release: "0.5.0", Feature: "queue_concurrency", Table: TableWorkflows, Field: "QueueLimits"},
+	{Schema: 6, Release: "0.5.0", Feature: "queue_concurrency", Request: "register_manifests", Field: "Modules.Workflows.QueueLimits"},
+	{Schema: 6, Release: "0.5.0", Feature: "queue_concurrency", Request: "deploy", Field: "Modules.Workflows.QueueLimits"},
+	{Schema: 6, Release: "0.5.0", Feature: "queue_concurrency", Request: "redefine_code", Field: "Modules.Workflows.QueueLimits"},
 }
 
 // Format is something that nodes write to the log or send to each other, and that older versions do

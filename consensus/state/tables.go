@@ -161,6 +161,7 @@ var specs = []spec{
 		newIndex("unrequested", (*Execution).unrequestedKey),
 		newIndex("once", (*Execution).onceKey),
 		newIndex("resumption", (*Execution).resumptionKey),
+		newIndex("celery_queue", (*Execution).celeryQueueKey),
 	}, 0},
 	{TableDependencies, "dependencies", func() Row { return &Dependency{} }, []index{
 		newIndex("input", func(d *Dependency) (string, bool) {
@@ -306,7 +307,7 @@ var specs = []spec{
 }
 
 // maxIndexes is the maximum number of indexes of a table, including "id".
-const maxIndexes = 15
+const maxIndexes = 16
 
 // tables holds specs by table number. trees is the total number of indexes.
 type tables struct {

@@ -21,6 +21,10 @@ type Workflow struct {
 	RegisteredAt int64 `codec:"r"`
 	// Alerting holds the settings that alerts evaluate, or nil for none.
 	Alerting *AlertSettings `codec:"x,omitempty"`
+	// CeleryQueue is the default queue of a Celery task, and "" for other workflows.
+	CeleryQueue string `codec:"~c,omitempty"`
+	// QueueLimits are the limits of a Celery application's queues. One of its workflows has them.
+	QueueLimits []DeclaredLimit `codec:"~q,omitempty"`
 }
 
 // Signature has the names of a workflow's parameters in order, and of those without a default.

@@ -47,6 +47,9 @@ func newLimitsDoc(v *state.View, workspace string) map[string]*apitype.Limit {
 			}
 		}
 	}
+	for _, l := range core.QueueLimits(v, workspace) {
+		entryFor(l.Name).Declared = []apitype.DeclaredLimit{{Module: core.CeleryModule, Target: "queue_concurrency", Limit: &l.Max}}
+	}
 	for l := range v.Limits(workspace) {
 		entryFor(l.Name).Set = &apitype.SetLimit{Limit: limitOrNil(core.ConfiguredConcurrency(l)), Rate: apitype.OrNil(core.FormatRate(l.Rate)), SetAt: l.SetAt, SetBy: apitype.OrNil(l.SetBy)}
 	}
@@ -100,7 +103,7 @@ func compareLimits(a, b *int) int {
 func countWaiting(v *state.View, workspace string, limits *placement.Limits, doc map[string]*apitype.Limit, entryFor func(string) *apitype.Limit) {
 	for c := range v.Classes() {
 		declared := limits.Targets()[c.Untagged()]
-		if c.Workspace != workspace || len(declared) == 0 {
+		if c.Workspace != workspace || len(declared) == 0 && !v.Workflow(workspace, c.Module, c.Target).IsCeleryTask() {
 			continue
 		}
 		for e := range v.Queue(c) {

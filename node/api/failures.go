@@ -18,7 +18,8 @@ func (s *Server) failures(w http.ResponseWriter, r *http.Request, params *apityp
 	if err != nil {
 		return nil, err
 	}
-	groups := runindex.GroupBy(runs.OpenFailures(filter.matchesWorkflow), (*runindex.Kind).GroupID)
+	matches := filter.inQueue(params.Queue)
+	groups := runindex.GroupBy(runs.OpenFailures(matches), (*runindex.Kind).GroupID)
 	doc := &apitype.Failures{Groups: []apitype.FailureGroup{}, GroupCount: len(groups)}
 	for i, g := range groups {
 		if doc.Total += g.Count; int64(i) >= cmp.Or(params.Limit, defaultRunsLimit) {
@@ -33,7 +34,7 @@ func (s *Server) failures(w http.ResponseWriter, r *http.Request, params *apityp
 		doc.Groups = append(doc.Groups, entry)
 	}
 	for run := range runs.UnhandledFailures() {
-		if !run.Failed() && filter.matchesWorkflow(run.Kind) {
+		if !run.Failed() && matches(run.Kind) {
 			doc.Unhandled++
 		}
 	}

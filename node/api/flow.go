@@ -29,7 +29,8 @@ func (s *Server) flow(w http.ResponseWriter, r *http.Request, params *apitype.Fl
 	if err != nil {
 		return nil, err
 	}
-	doc := runs.Flow(filter.matchesWorkflow, runs.now, period.stepMS, period.steps)
+	doc := runs.Flow(filter.inQueue(params.Queue), runs.now, period.stepMS, period.steps)
+	addQueues(doc, runs.Snapshot, filter)
 	doc.Deploys, doc.ArchiveError = deploysSince(runs.View, filter.workspace, filter.module, doc.Start), runs.archiveError()
 	return doc, nil
 }

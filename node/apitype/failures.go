@@ -11,6 +11,7 @@ type FailuresQuery struct {
 	WorkspaceID string `json:"workspaceId"`
 	Workflow    string `json:"workflow,omitempty"`              // module/name, or the name alone
 	Limit       int64  `json:"limit,omitempty" range:"1,10000"` // maximum number of groups; default 50
+	Queue       string `json:"queue,omitempty"`                 // only the runs with this value of the label queue
 	ReadQuery
 }
 

@@ -5,6 +5,7 @@ type FlowQuery struct {
 	WorkspaceID string `json:"workspaceId"`
 	Workflow    string `json:"workflow,omitempty"` // module/name, or the name alone
 	Period      string `json:"period,omitempty"`   // hour, day or week; default hour
+	Queue       string `json:"queue,omitempty"`    // only the runs with this value of the label queue
 	ReadQuery
 }
 
@@ -24,8 +25,22 @@ type Flow struct {
 	StartsPerMinute float64 `json:"startsPerMinute"`
 	// DoneAt is when the backlog will be empty at that rate. It is omitted unless the backlog shrinks.
 	DoneAt int64 `json:"doneAt,omitempty"`
+	// Queues has up to 50 of QueueCount queues, whichever one the query selects. Those with the most
+	// queued runs and open failures come first.
+	Queues     []FlowQueue `json:"queues,omitempty"`
+	QueueCount int         `json:"queueCount,omitempty"`
 	// ArchiveError is set if some archived runs could not be read.
 	ArchiveError string `json:"archiveError,omitempty"`
+}
+
+// FlowQueue counts the runs with one value of the label queue, such as the tasks of a Celery queue.
+type FlowQueue struct {
+	Name         string `json:"name"`
+	Limit        *int   `json:"limit,omitempty"` // the concurrency limit of the Celery queue
+	Queued       int    `json:"queued"`
+	Running      int    `json:"running"`
+	Completed    int    `json:"completed"` // in the period
+	OpenFailures int    `json:"openFailures"`
 }
 
 // FlowDeploy is a deploy or a rollback.

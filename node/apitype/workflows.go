@@ -38,6 +38,11 @@ type Definition struct {
 	QueuedRuns string `json:"queuedRuns,omitempty"`
 	// TaskSignature describes the function of a Celery or Django task, for checking queued calls.
 	TaskSignature json.RawMessage `json:"taskSignature,omitempty"`
+	// CeleryQueue is the default queue of a Celery task.
+	CeleryQueue string `json:"celeryQueue,omitempty"`
+	// CeleryQueues has the queues of a Celery application, each with its concurrency limit or null. Only
+	// celery/record-cancellation has it.
+	CeleryQueues map[string]*int `json:"celeryQueues,omitempty"`
 }
 
 // Cache defines which earlier results may be reused. Params is true or a list of indexes.

@@ -37,6 +37,7 @@ func newBacklogRig(t *testing.T, definition string) *backlogRig {
 func (r *backlogRig) deploy(bundle, definition string, from int) *deployments.Deploy {
 	d := rig.Deployment(r.w, bundle, r.version)
 	d.From, d.Modules = from, []core.ModuleManifest{rig.Module("m", "flow "+definition)}
+	d.Modules[0].Workflows = append(d.Modules[0].Workflows, core.WorkflowDefinition{Name: "send", Definition: []byte("{}"), CeleryQueue: "celery"})
 	r.version++
 	return d
 }
@@ -84,7 +85,10 @@ func (r *backlogRig) rerun(sameVersion bool) string {
 	return r.OK(&core.RerunStep{RequestID: rig.ULIDAt(r.Now), Workspace: r.w, Step: step, SameVersion: sameVersion}).ExecutionID
 }
 
-func asCeleryTask(s *core.SubmitRun) { s.Labels = state.Labels{core.CeleryIDLabel: "id"} }
+func asCeleryTask(s *core.SubmitRun) {
+	s.Target, s.Labels = "send", state.Labels{core.CeleryIDLabel: "id"}
+}
+
 func withRetry(s *core.SubmitRun)    { s.Retries = &state.Retries{Limit: new(1)} }
 
 func TestWhichQueuedRunsMove(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// A Celery task is an ordinary run with the label CeleryIDLabel. This file has what its Python side
+// A Celery task is a run of a workflow that is registered as one. This file has what its Python side
 // (pyexec/sdk/coflux/celery) cannot do from inside an attempt.
 const (
 	CeleryIDLabel = "celery_id"
@@ -76,10 +76,21 @@ func CeleryID(v *state.View, e *state.Execution) string {
 	if e.Step != 1 {
 		return ""
 	}
-	if run := v.Run(e.Run); run != nil && run.Parent == "" {
-		return run.Labels[CeleryIDLabel]
+	run := v.Run(e.Run)
+	if run == nil || run.Parent != "" || run.Labels[CeleryIDLabel] == "" {
+		return ""
 	}
-	return ""
+	if w := v.Workflow(e.Workspace, e.Module, e.Target); e.Job.CeleryQueue == "" && !w.IsCeleryTask() && !hasCeleryMessage(v, e, w) {
+		return ""
+	}
+	return run.Labels[CeleryIDLabel]
+}
+
+// hasCeleryMessage recognizes the run of a task that a deploy has since removed or replaced by w.
+func hasCeleryMessage(v *state.View, e *state.Execution, w *state.Workflow) bool {
+	const messageParts = 3 // args, kwargs and the envelope
+	step := v.Step(e.ID().StepID())
+	return step != nil && (w == nil || w.RegisteredAt > step.CreatedAt) && len(step.Arguments) == messageParts && v.Run(e.Run).Labels[QueueLabel] != ""
 }
 
 // celeryStarted reports whether an attempt may have begun to run its task. One that is only assigned

@@ -16,7 +16,8 @@ import (
 func newCeleryRig(t *testing.T) *rig.Rig {
 	r := rig.New(t)
 	r.Session("S1", 4)
-	r.OK(&deployments.RegisterManifests{Workspace: r.Workspace(), Modules: []core.ModuleManifest{{Module: core.CeleryModule, Workflows: []core.WorkflowDefinition{{Name: core.CeleryCancelled}}}}})
+	r.OK(&deployments.RegisterManifests{Workspace: r.Workspace(), Modules: []core.ModuleManifest{{Module: core.CeleryModule, Workflows: []core.WorkflowDefinition{{Name: core.CeleryCancelled}}},
+		{Module: "m", Workflows: []core.WorkflowDefinition{{Name: "flow", CeleryQueue: "celery"}}}}})
 	return r
 }
 
@@ -153,6 +154,21 @@ func TestCorrectedVariablesReachUnstartedCeleryTasks(t *testing.T) {
 		r.OK(&core.ReportResult{Session: "S1", Execution: first, Result: state.Result{Type: state.ResultError, Error: &state.Error{}}})
 		if kept := r.Env(state.ExtractRunID(first)+":1:2") == r.Env(first); kept != wantKept {
 			t.Errorf("the attempt after %s has kept its variables: %v, want %v", first, kept, wantKept)
+		}
+	}
+}
+
+func TestOnlyRegistrationMakesCeleryTask(t *testing.T) {
+	t.Parallel()
+	for definition, want := range map[string]string{
+		`{"parameters":[]}`: "",
+		`{"parameters":[{"name":"celery","default":"null","annotation":null}]}`: "a", // by 0.4.0
+	} {
+		r := newCeleryRig(t)
+		r.OK(&deployments.RegisterManifests{Workspace: r.Workspace(), Modules: []core.ModuleManifest{rig.Module("m", "flow "+definition)}})
+		e := r.Execution(sendCeleryTask(r, "a"))
+		if got := core.CeleryID(r.Store.View(), e); got != want {
+			t.Errorf("the ID is %q with %s, want %q", got, definition, want)
 		}
 	}
 }

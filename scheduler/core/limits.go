@@ -120,6 +120,11 @@ func (l *DeclaredLimits) computeBound(workspace, name string) *Bound {
 			declared.lower(DeclaredConcurrency(d), d.Rate)
 		}
 	}
+	for _, d := range QueueLimits(l.view, workspace) {
+		if d.Name == name {
+			declared.lower(d.Max, nil)
+		}
+	}
 	for s := range l.view.Limits(workspace) {
 		if s.Name != name && Covers(s.Name, name) {
 			configured.lower(ConfiguredConcurrency(s), s.Rate)
@@ -173,6 +178,9 @@ func (l *DeclaredLimits) NamesFor(e *state.Execution) (names []string) {
 		if !slices.Contains(names, name) {
 			names = append(names, name)
 		}
+	}
+	if name := l.queueLimitOf(e); name != "" {
+		names = append(names, name)
 	}
 	return names
 }

@@ -40,7 +40,9 @@ func keepsLimits(e *state.Execution) bool { return e.KeepLimits != nil && *e.Kee
 
 // passLimitsAfterResult passes e's limits to the attempt that follows its result, if any.
 func (d *Decision) passLimitsAfterResult(e, next *state.Execution, result *state.Result, delay int64) {
-	if next != nil && result.Type != state.ResultRecurred {
+	if next != nil && next.Job.CeleryQueue != "" {
+		d.keepPlaceInQueue(e, next, result)
+	} else if next != nil && result.Type != state.ResultRecurred {
 		d.PassLimits(e, next, delay == 0 && (result.Lost() || d.replaysWork(e)))
 	}
 }

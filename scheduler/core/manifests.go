@@ -22,6 +22,9 @@ type WorkflowDefinition struct {
 	Trigger *state.Source `codec:",omitempty"`
 	// Watch holds the alert settings declared in the code, or nil.
 	Watch *state.AlertSettings `codec:",omitempty"`
+	// CeleryQueue and QueueLimits are as in state.Workflow.
+	CeleryQueue string                `codec:",omitempty"`
+	QueueLimits []state.DeclaredLimit `codec:",omitempty"`
 }
 
 // DefaultArgument makes Python use the default of a parameter.

@@ -92,7 +92,7 @@ func register(d *core.Decision, workspace string, m core.ModuleManifest) {
 		if old != nil && bytes.Equal(old.Definition, w.Definition) {
 			row = *old
 		}
-		row.Options, row.Alerting = w.Options, w.Watch
+		row.Options, row.Alerting, row.CeleryQueue, row.QueueLimits = w.Options, w.Watch, w.CeleryQueue, w.QueueLimits
 		if old == nil || !state.Equal(old, &row) { // even with an equal definition, an older version may have omitted other fields
 			d.Put(&row)
 		}

@@ -80,7 +80,7 @@ func (l *Limits) Closed(c state.Class) bool {
 // gateClosed reports whether a class waits behind a limit that still applies to it and is full.
 func (l *Limits) gateClosed(c state.Class) bool {
 	applies := func(d state.DeclaredLimit) bool { return core.Covers(d.Name, c.BlockedBy) }
-	return c.BlockedBy != "" && slices.ContainsFunc(l.Targets()[c.Untagged()], applies) && l.Full(c.Workspace, c.BlockedBy)
+	return c.BlockedBy != "" && (core.IsQueueLimit(c.BlockedBy) || slices.ContainsFunc(l.Targets()[c.Untagged()], applies)) && l.Full(c.Workspace, c.BlockedBy)
 }
 
 // ReleaseHolds deletes the holds of executions that have no live process (../RULES.md 8).

@@ -295,6 +295,10 @@ func (p *placer) next() (m move, ok bool) {
 			break
 		}
 		e, class := l.head, l.class
+		if e.BlockedBy != "" && p.limits.MustFollow(e) != nil { // and so must the rest of its lane
+			p.queue.drop(l)
+			continue
+		}
 		memDemand := newDemand(p.view, e, p.queue.target(e).TargetHistory, p.now)
 		var a *candidate
 		closed := p.limits.Closed(e.Class())

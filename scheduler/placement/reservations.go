@@ -147,7 +147,7 @@ func (r *reservations) blocks(used Allocations, s *state.Session, needs state.Am
 // limit or resource.
 func (l *Limits) mayReserve(e *state.Execution) bool {
 	c := e.Class().Untagged()
-	return l.now-core.WaitingSince(e) >= ReserveAfter && len(l.Targets()[c])+len(l.Resources[c]) > 0 && !l.reserved.targets[c]
+	return l.now-core.WaitingSince(e) >= ReserveAfter && len(l.Targets()[c])+len(l.Resources[c]) > 0 && !l.reserved.targets[c] && l.MustFollow(e) == nil
 }
 
 // needsSeveral reports whether a class needs more than one limit, or a limit and a resource.

@@ -37,6 +37,7 @@ type Result struct {
 	Warnings    []string          `json:"warnings,omitempty"` // about what is left out, and those of Deployed
 	Notes       []string          `json:"notes,omitempty"`
 	Workflows   []Workflow        `json:"workflows,omitempty"`
+	Queues      map[string]*int   `json:"queues,omitempty"` // of a Celery application, with their concurrency limits
 	// ScheduleDetails holds the workspace's schedules by name.
 	ScheduleDetails map[string]client.Schedule `json:"-"`
 	Changes

@@ -69,6 +69,9 @@ func (deployer *Deployer) reportWorkflows(ctx context.Context, p *Project, modul
 	for _, module := range slices.Sorted(slices.Values(modules)) {
 		for _, name := range slices.Sorted(maps.Keys(manifests.Value[module])) {
 			result.Workflows = append(result.Workflows, Workflow{module + "/" + name, append([]string{}, byWorkflow[module+"/"+name]...)})
+			if queues := manifests.Value[module][name].CeleryQueues; queues != nil {
+				result.Queues = queues
+			}
 		}
 	}
 }

@@ -52,6 +52,9 @@ func Registration(name string, d apitype.Definition) (w core.WorkflowDefinition,
 	if w.Trigger, err = ParseSource(d.Trigger); err != nil {
 		return w, err
 	}
+	if err := setCeleryQueues(&w, d); err != nil {
+		return w, err
+	}
 	w.Watch, err = parseWatch(d.Watch)
 	return w, err
 }

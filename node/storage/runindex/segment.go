@@ -10,6 +10,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/schedules"
 	"github.com/coflux-mesh/coflux/scheduler/triggers"
 )
@@ -42,6 +43,7 @@ type Kind struct {
 	Series
 	Source
 	Phase Phase
+	Queue string // the label of that name, unless the run has inherited it
 	// Outcome is the name of a result type, or "" unless the run has ended.
 	Outcome string
 	// Failure is zero unless the run has failed, or its retry was cancelled.
@@ -156,6 +158,9 @@ func kindOf(run *archive.Run, phase Phase) Kind {
 		hasFile: run.Labels["file"] != "" && run.Labels["trigger"] != "" && run.Parent == "", dismissed: run.IsDismissed(), rerun: run.RerunAt != 0, legacy: len(run.Tries) == 0}
 	k.Backlog = phase == Queued && (len(run.Tries) == 1 || run.Tries[len(run.Tries)-2].EndedAt != 0)
 	k.New = phase != Ended && len(run.Tries) == 1 && run.Tries[0].StartedAt == 0
+	if run.Parent == "" {
+		k.Queue = run.Labels[core.QueueLabel]
+	}
 	if run.Schedule != "" {
 		k.backfills = run.Labels[schedules.BackfillLabel]
 	}

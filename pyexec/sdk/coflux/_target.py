@@ -97,6 +97,7 @@ class Target(Generic[P, T, C]):
     # The format of its arguments, the function of its Celery or Django task, and the number of
     # arguments that the framework passes first.
     wrapped_task: tuple[str, Callable[..., Any], int] | None = None
+    _manifest_fields: dict[str, object] | None = None  # what an integration adds to the manifest
     linger: float | None  # seconds that threads may run after the result; None is the node default
     original: Target[P, T] | None  # set on copies made by with_...
     changed: tuple[str, ...]  # the options that with_... has set

@@ -21,6 +21,7 @@ func (r *Rig) ServeBundles(session, workspace string, bundles ...string) {
 	for _, b := range bundles {
 		code := state.CodeID("shop", b, []string{"m"}, nil)
 		servedClasses[state.Class{Workspace: workspace, Module: "m", Target: "flow", Type: state.TypeWorkflow, Code: code}] = true
+		servedClasses[state.Class{Workspace: workspace, Module: "m", Target: "send", Type: state.TypeWorkflow, Code: code}] = true
 		servedClasses[state.Class{Workspace: workspace, Module: "m", Target: "task", Type: state.TypeTask, Code: code}] = true
 	}
 	r.Soft.Sessions[session] = core.SoftSession{Serves: servedClasses}

@@ -198,3 +198,27 @@ func TestObjectFormOnWorker(t *testing.T) {
 	page.typeAndPress("Start", "Number", "8", "Total", "2,50")
 	page.awaitText("order 8 for 2.50, none")
 }
+
+func TestQueuesInWebUI(t *testing.T) {
+	t.Parallel()
+	chromium(t)
+	m := e2e.NewMesh(t)
+	n := m.Add()
+	m.Ready()
+	shopProject(m, fmt.Sprintf(mailCode, "True", filepath.Join(t.TempDir(), "sent")))
+	n.ExpectCLI("", "deploy", m.Code)
+	for user, queue := range []string{"bulk mail", "bulk mail", "bulk mail", "urgent"} {
+		n.CLI("submit", "--label", "queue="+queue, "shop/mail", strconv.Itoa(user))
+	}
+	page := openTab(t, "http://"+n.Host()+"/#/home")
+	page.awaitText("Queue bulk mail", "2 open failures", "1 open failure", "3 failed")
+	page.checkLayouts("queues")
+	page.clickText("button", "Queue urgent")
+	page.awaitText("in the queue urgent", "1 failed")
+	page.clickText("a", "2 open failures")
+	page.awaitText("2 failed runs in 2 groups")
+	page.clickText("button", "Dismiss all")
+	page.clickText("dialog button", "Dismiss 2 runs")
+	page.awaitText("There are no open failures")
+	n.ExpectCLI("OSError", "failures")
+}

@@ -7,6 +7,7 @@ import { useLive } from "../live.js";
 import { href, route, updateQuery } from "../router.js";
 import { html, useState } from "../view.js";
 import { FlowChart } from "./chart.js";
+import { Queues, queueSearch } from "./queues.js";
 
 const PERIODS = { hour: "Hour", day: "Day", week: "Week" };
 
@@ -31,8 +32,9 @@ export function forecast({ queued, doneAt, startsPerMinute }, time) {
 
 /** Shows the period in the URL. The default is the last hour, or the last day if that was idle. */
 export function Flow({ workspace, workflow }) {
-  const path = (period) =>
-    withQuery("/api/flow", { workspaceId: workspace, period, ...(workflow && { workflow }) });
+  const { queue } = route.value.query;
+  const scope = { ...(workflow && { workflow }), ...(queue && { queue }) };
+  const path = (period) => withQuery("/api/flow", { workspaceId: workspace, period, ...scope });
   const requested = Object.keys(PERIODS).find((name) => name === route.value.query.period);
   const hour = useLive(requested ? "" : path("hour"), 5000).value;
   const period = requested ?? (hour && isIdle(hour) ? "day" : "hour");
@@ -40,7 +42,7 @@ export function Flow({ workspace, workflow }) {
   return html`
     <section class="work-flow" aria-label="Flow of work">
       <header>
-        <h2>Flow of work</h2>
+        <h2>Flow of work${queue && ` in the queue ${queue}`}</h2>
         <span role="group" aria-label="Period">
           ${Object.entries(PERIODS).map(
             ([name, text]) => html`
@@ -53,7 +55,8 @@ export function Flow({ workspace, workflow }) {
       </header>
       ${problem && html`<p class="problem">${problem}</p>`}
       ${flow?.archiveError && html`<p class="problem">Some runs may be missing: ${flow.archiveError}</p>`}
-      ${flow && html`<${Charts} key=${period} flow=${flow} period=${period} workflow=${workflow} />`}
+      ${flow && html`<${Charts} key=${period} flow=${flow} period=${period} ...${scope} />`}
+      ${flow && html`<${Queues} flow=${flow} workflow=${workflow} selected=${queue} />`}
     </section>
   `;
 }
@@ -62,7 +65,7 @@ export function Flow({ workspace, workflow }) {
  * The figures above the charts show the interval under the pointer, or else a summary.
  * @param {Props<{ flow: API["Flow"] }>} props
  */
-function Charts({ flow, period, workflow }) {
+function Charts({ flow, period, workflow, queue }) {
   const { start, stepMs, completed, failed, backlog, waitMs, queued, deploys } = flow;
   const [hovered, setHovered] = useState(null);
   const range = (i) => `${dueTime(start + i * stepMs)} to ${clockTime(start + (i + 1) * stepMs)}`;
@@ -72,6 +75,7 @@ function Charts({ flow, period, workflow }) {
   const finished = completed.map((n, i) => n + failed[i]);
   const lastStart = waitMs.findLastIndex((ms) => ms !== null);
   const chart = (props) => html`<${FlowChart} flow=${flow} onHover=${setHovered} ...${props} />`;
+  const search = ["backlog", workflow && `workflow:${workflow}`, queue && queueSearch(queue)];
   const latest = deploys?.at(-1);
   return html`
     <div class="flow-charts">
@@ -94,7 +98,7 @@ function Charts({ flow, period, workflow }) {
       <div class="card">
         <h3>Backlog</h3>
         <p>
-          <a href=${href("runs", [], { q: workflow ? `backlog workflow:${workflow}` : "backlog" })}>
+          <a href=${href("runs", [], { q: search.filter(Boolean).join(" ") })}>
             <b>${number(pick(backlog, queued))}</b> queued
           </a>
         </p>

@@ -4,6 +4,7 @@ import { topic, withQuery } from "../api.js";
 import { BulkButton } from "../bulk/button.js";
 import { Report, useChanges } from "../changes.js";
 import { now } from "../connection.js";
+import { queueSearch } from "../flow/queues.js";
 import { count, runName, timeAgo, timestamp } from "../format.js";
 import { useCurrent, useLive } from "../live.js";
 import { stripColors } from "../log/ansi.js";
@@ -17,11 +18,18 @@ import { changedText } from "./settings-list.js";
 const PAGE_SIZE = 50;
 const MAX_GROUPS = 500;
 
-export function Failures({ workspace, query: { workflow } }) {
+export function Failures({ workspace, query: { workflow, queue } }) {
   const [limit, setLimit] = useState(PAGE_SIZE);
   const scope = workflow ? { workflow } : {};
+  const scopeText = `${workflow ? ` of ${workflow}` : ""}${queue ? ` in the queue ${queue}` : ""}`;
+  const inQueue = queue ? { search: queueSearch(queue) } : {};
   const { value, problem } = useCurrent(
-    withQuery("/api/failures", { workspaceId: workspace, limit, ...scope }),
+    withQuery("/api/failures", {
+      workspaceId: workspace,
+      limit,
+      ...scope,
+      ...(queue && { queue }),
+    }),
     2000,
   );
   const deployments = useLive(topic("workspaces", workspace, "deployments"), 5000);
@@ -35,16 +43,16 @@ export function Failures({ workspace, query: { workflow } }) {
   const all = {
     disabled,
     workspace,
-    filter: { failure: "open", ...scope },
-    subject: `All open failures${workflow ? ` of ${workflow}` : ""}`,
+    filter: { failure: "open", ...scope, ...inQueue },
+    subject: `All open failures${scopeText}`,
   };
   return html`
     <div class="page failures">
       <${PageHeader} />
       <p class="muted">
-        Failed runs ${workflow && `of ${workflow} `}that have not been retried, dismissed or${" "}
+        Failed runs${scopeText} that have not been retried, dismissed or${" "}
         <a class="inline" href="docs/failures">resolved</a>.${" "}
-        ${workflow && html`<a class="inline" href=${href("failures")}>Show all workflows</a>`}
+        ${scopeText && html`<a class="inline" href=${href("failures")}>Show all ${queue ? "failures" : "workflows"}</a>`}
       </p>
       <${RoleNote} role="submit" action="Retrying or dismissing runs" />
       ${problem && html`<p class="problem">${problem}</p>`}
@@ -64,7 +72,7 @@ export function Failures({ workspace, query: { workflow } }) {
             ${["Runs", "Workflow and latest error", "First", "Last"].map((name) => html`<span>${name}</span>`)}
           </div>
           <div role="list">
-            ${groups.map((group) => html`<${Group} key=${group.id} workspace=${workspace} group=${group} disabled=${disabled} />`)}
+            ${groups.map((group) => html`<${Group} key=${group.id} workspace=${workspace} group=${group} disabled=${disabled} inQueue=${inQueue} />`)}
           </div>
         `
       }
@@ -132,14 +140,15 @@ function Suspect({ workspace, changes, name, modules, began, current, version })
 }
 
 /** @param {Props<{ group: API["FailureGroup"] }>} props */
-function Group({ workspace, group, disabled }) {
+function Group({ workspace, group, disabled, inQueue }) {
   const { id, module, target, errorType, task, firstAt, lastAt, firstVersion, run } = group;
-  const runs = href("runs", [], { q: `workflow:${module}/${target} failure:${id}` });
+  const q = `workflow:${module}/${target} failure:${id} ${inQueue.search ?? ""}`.trim();
+  const runs = href("runs", [], { q });
   const place = task && task !== target ? ` in ${task}` : "";
   const bulk = {
     workspace,
     disabled,
-    filter: { failure: id },
+    filter: { failure: id, ...inQueue },
     subject: `${target}: ${errorType}${place}`,
   };
   const time = (at) => html`<time title=${timestamp(at)}>${timeAgo(now.value - at)}</time>`;

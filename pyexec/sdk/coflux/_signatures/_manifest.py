@@ -41,6 +41,7 @@ def describe_target(target: Target[..., Any]) -> dict[str, Any]:
         description["once"] = target.once
     if target.wrapped_task:
         description["task_signature"] = _task_signature(*target.wrapped_task)
+    description.update(target._manifest_fields or {})
     text = inspect.getdoc(target.fn)
     if text:
         description["instruction"] = text[:5000]

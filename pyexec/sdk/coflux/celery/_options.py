@@ -14,7 +14,7 @@ from coflux._jobs import Job
 from coflux._options import milliseconds
 from coflux.celery import _messages
 
-NAMES = (*_job_options.NAMES, "priorities", "lease")
+NAMES = (*_job_options.NAMES, "priorities", "lease", "queue_concurrency")
 
 _BROKERS = {
     **dict.fromkeys(("redis", "rediss", "sentinel", "valkey", "valkeys"), "redis"),
@@ -39,6 +39,15 @@ class Options(_job_options.JobOptions):
             self.lease = milliseconds("lease", options.get("lease", 0)) / 1000
         except (TypeError, ValueError) as exc:
             raise self.error(str(exc)) from None
+        self.concurrency: Mapping[str, int] = options.get("queue_concurrency") or {}
+        if not isinstance(self.concurrency, Mapping) or not all(
+            name and isinstance(name, str) and type(limit) is int and 0 < limit < 2**31
+            for name, limit in self.concurrency.items()
+        ):
+            raise self.error(
+                'queue_concurrency must map queues to limits of at least 1, as in {"ledger": 1},'
+                f" not {self.concurrency!r}"
+            )
         priorities = options.get("priorities") or _BROKERS.get(scheme, {})
         table = _PRIORITIES.get(priorities) if isinstance(priorities, str) else priorities
         if not isinstance(table, Mapping) or any(p not in range(10) for p in table.values()):
@@ -68,6 +77,12 @@ class Options(_job_options.JobOptions):
     def requires(self, queue: str) -> dict[str, list[str]] | None:
         """Returns the tags of a queue, or None if the task's registered tags should apply."""
         return self.tags.get(queue, {}) if self.tags else None
+
+    def placement(self, message: _messages.Message) -> object:
+        """Returns a value that is equal for messages that one run can deliver."""
+        limited = message.queue if message.queue in self.concurrency else None
+        priority = self.priority(message.properties.get("priority"))
+        return priority, self.requires(message.queue), limited
 
     def job(self, message: _messages.Message) -> Job:
         return Job(
