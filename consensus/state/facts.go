@@ -29,8 +29,8 @@ type Facts struct {
 type OnceGeneration struct {
 	Key    string `codec:"k"`
 	Number int    `codec:"n"`
-	// UndoneByRun reports that the run of the execution has undone this generation itself.
-	UndoneByRun bool `codec:"u,omitempty"`
+	// UndoneBy is the first step with which the run of the execution has undone this generation itself.
+	UndoneBy string `codec:"u,omitempty"`
 }
 
 // ErrorKind classifies an exception. The values are persisted, and are those that Python sends.

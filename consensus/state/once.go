@@ -34,7 +34,7 @@ type OnceKey struct {
 	// LastUndone is the last generation that was undone, or 0.
 	LastUndone int `codec:"n,omitempty"`
 	// UndoneBy is the step of the task that has undone the last generation. It is "" if a user has, or
-	// once the next generation is in use.
+	// once that task has succeeded or the next generation is in use.
 	UndoneBy string `codec:"b,omitempty"`
 	// Repeats reports that an attempt before Execution may have had the effect of this generation.
 	Repeats bool `codec:"~r,omitempty"`
@@ -150,6 +150,18 @@ func (v *View) OnceKeysByRun(run string) iter.Seq[*OnceKey] {
 // OnceKeysByStep walks the keys that the attempts of a step have claimed, in the order of the attempts.
 func (v *View) OnceKeysByStep(id StepID) iter.Seq[*OnceKey] {
 	return walk[*OnceKey](v, TableOnceKeys, "owner", id.Run+"\x00"+be4(id.Number), "")
+}
+
+// OnceKeysUndoneBy walks the keys whose UndoneBy is a step.
+func (v *View) OnceKeysUndoneBy(id StepID) iter.Seq[*OnceKey] {
+	return walk[*OnceKey](v, TableOnceKeys, "undoer", join(id.String()), "")
+}
+
+func (k *OnceKey) undoerKey() (string, bool) {
+	if k.UndoneBy == "" {
+		return "", false
+	}
+	return join(k.UndoneBy) + k.key(), true
 }
 
 // OnceKeysByEvent walks the keys of the workflows that have succeeded, and whose last wait was for an

@@ -287,6 +287,7 @@ var specs = []spec{
 		newIndex("owner", (*OnceKey).ownerKey),
 		newIndex("expiry", (*OnceKey).expiryKey),
 		newIndex("event", (*OnceKey).eventKey),
+		newIndex("undoer", (*OnceKey).undoerKey),
 	}, 0},
 	{TablePools, "pools", func() Row { return &Pool{} }, []index{
 		newIndex("lease", func(p *Pool) (string, bool) { return be8(p.RenewedAt) + p.key(), p.Launcher != "" }),

@@ -191,6 +191,9 @@ func claimOnce(d *core.Decision, e *state.Execution, old *state.OnceKey, argumen
 	if mustHoldOnce(d, e, old.Key) {
 		return core.Response{}, holdOnce(d, e, old.Key)
 	}
+	if suspended, err := awaitUndo(d, e, old); suspended {
+		return core.Response{}, err
+	}
 	if err := checkUndoSucceeded(d, old); err != nil {
 		return core.Response{}, err
 	}

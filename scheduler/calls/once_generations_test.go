@@ -143,7 +143,10 @@ func TestRepeatedUndoSparesLaterGeneration(t *testing.T) {
 		undo := &calls.UndoOnceInTask{Session: "S1", Execution: r.call("9"), Key: "k", Generation: generation}
 		r.OK(undo)
 		r.expect(state.OnceUndone, 2)
-		r.succeed("2")
+		r.Now++
+		own := r.DurableCall(undo.Execution, 1, "2", 0) // any other call would wait for the task
+		r.OK(r.Claim(own))
+		r.OK(rig.ReportValue("S1", own, "1"))
 		r.OK(undo)
 		r.expect(state.OnceSucceeded, 2)
 		r.Refused(core.CodeBadRequest, &calls.UndoOnceInTask{Session: "S1", Execution: undo.Execution, Key: "k", Generation: 3})
@@ -179,7 +182,9 @@ func TestRecordOnce(t *testing.T) {
 	if key := r.OK(r.Claim(shared)).Key; key != "" || string(r.Execution(shared).Result.Value.Data) != "7" {
 		t.Errorf("the call has the key %q and the result %+v", key, r.Execution(shared).Result)
 	}
-	r.OK(&calls.UndoOnceInTask{Session: "S1", Execution: r.call("9"), Key: "k"})
+	refund := r.call("9")
+	r.OK(&calls.UndoOnceInTask{Session: "S1", Execution: refund, Key: "k"})
+	r.OK(rig.ReportValue("S1", refund, "null"))
 	running, _ := r.start("3")
 	if skipped := record(nil); skipped != state.OnceRunning {
 		t.Errorf("a running key is skipped as %q", skipped)
@@ -232,5 +237,84 @@ func TestRerunOfFailedCallIsNoCompensation(t *testing.T) {
 	r.OK(rig.ReportValue("S1", root, "1"))
 	if r.Store.View().OnceKey(r.workspace, "k").MaybeUndone {
 		t.Error("the key is marked as possibly undone")
+	}
+}
+
+func TestCallWaitsForPendingUndo(t *testing.T) {
+	t.Parallel()
+	for _, succeeds := range []bool{true, false} {
+		r := newKeyRig(t)
+		r.succeed("1")
+		refund := r.call("9")
+		r.OK(&calls.UndoOnceInTask{Session: "S1", Execution: refund, Key: "k"})
+		early := r.call("2")
+		if r.OK(r.Claim(early)).Key != "" || r.Execution(rig.Next(early, 1)).Session != "" {
+			t.Fatal("the call does not wait for the refund")
+		}
+		if !succeeds {
+			r.refuse(refund)
+			r.Refused(calls.CodeOnceUnknown, r.Claim(rig.Next(early, 1)))
+			continue
+		}
+		r.OK(rig.ReportValue("S1", refund, "null"))
+		if by := r.Store.View().OnceKey(r.workspace, "k").UndoneBy; by != "" || r.OK(r.Claim(rig.Next(early, 1))).Key == "" {
+			t.Errorf("the key still depends on %q", by)
+		}
+	}
+}
+
+func TestFailedUndoOutlivesItsRun(t *testing.T) {
+	t.Parallel()
+	r := newKeyRig(t)
+	r.undo()
+	r.Write(&state.OnceKey{Workspace: r.workspace, Key: "k", Status: state.OnceUndone, UsedAt: r.Now, EndedGenerations: 1, LastUndone: 1, UndoneBy: "Rbcdfgh:2"})
+	r.Refused(calls.CodeOnceUnknown, r.Claim(r.call("2")))
+}
+
+func TestStepBetweenEffectAndUndoIsNotRerun(t *testing.T) {
+	t.Parallel()
+	r := newKeyRig(t)
+	r.succeed("1")
+	ship, refund := r.call("5"), r.call("9")
+	r.OK(&calls.UndoOnceInTask{Session: "S1", Execution: refund, Key: "k"})
+	mail := r.call("6")
+	r.FailAll(ship, refund, mail, r.root)
+	rerun := func(id string) *core.RerunStep { return r.Rerun(r.Execution(id).ID().StepID().String()) }
+	r.Refused(core.CodeCleanedUp, rerun(ship))
+	edit := r.Repair(ship, "1")
+	edit.Result, edit.Arguments = nil, []state.Argument{{Value: state.Value{Data: []byte("7")}}}
+	r.Refused(core.CodeCleanedUp, edit)
+	r.OK(rerun(refund))
+	r.OK(rerun(mail))
+}
+
+func TestUndoWarnsCallerOfFinishedRun(t *testing.T) {
+	t.Parallel()
+	r := newKeyRig(t)
+	call := rig.Call("S1", r.root, 1)
+	call.Target, call.Type = "flow", state.TypeWorkflow
+	child := r.SpawnedRoot(r.OK(call).ExecutionID)
+	r.OK(r.Claim(child))
+	r.OK(rig.ReportValue("S1", child, "1"))
+	r.undo()
+	r.WantOneWarning(r.root, "has been undone")
+}
+
+func TestEachLostGenerationCounts(t *testing.T) {
+	t.Parallel()
+	r := newKeyRig(t)
+	r.Now++
+	r.Step(calls.OpenOnceGaps(r.Store.View())...)
+	r.undo()
+	r.undo()
+	r.expect(state.OnceUndone, 3)
+}
+
+func TestRerunOfRaisedStepWarns(t *testing.T) {
+	t.Parallel()
+	r := newKeyRig(t)
+	raised, _ := r.start("1")
+	if r.FailAll(raised); calls.RepetitionWarning(r.Store.View(), r.Execution(raised), true) == "" {
+		t.Error("there is no warning")
 	}
 }

@@ -99,8 +99,8 @@ func HeldReason(v *state.View, e *state.Execution) string {
 	}
 	word := core.ShellQuote(key)
 	return "is held, because the mesh was restored or recovered, and has no record of what has happened to the key " + strconv.Quote(key) + " since " + core.FormatUTCTime(gap.Since) +
-		". Check the receiver's records. If the effect has happened, run: coflux once record --value JSON " + word +
-		". If it was undone or refused, first run: coflux once forget --undone " + word + ". To let the call run: coflux once release " + word +
+		". Check the receiver's records. If the effect has happened and remains, run: coflux once record --value JSON " + word +
+		". If it was undone or refused, run instead: coflux once forget --undone " + word + ". To let the call run: coflux once release " + word +
 		". For many keys, see 'coflux once missing'"
 }
 

@@ -76,7 +76,7 @@ func (r *UndoOnceInTask) Decide(d *core.Decision) (core.Response, error) {
 	for _, user := range slices.Collect(d.ExecutionsByOnceKey(e.Workspace, r.Key)) {
 		if user.Facts.Once.Number == generation && isCalledBy(d, e.Run, user.Run) {
 			d.Put(user.WithFacts(func(f *state.Facts) {
-				f.Once = &state.OnceGeneration{Key: r.Key, Number: generation, UndoneByRun: true}
+				f.Once = &state.OnceGeneration{Key: r.Key, Number: generation, UndoneBy: cmp.Or(f.Once.UndoneBy, e.ID().StepID().String())}
 			}))
 		}
 	}
@@ -89,6 +89,10 @@ func (r *UndoOnceInTask) Decide(d *core.Decision) (core.Response, error) {
 		d.Put(&repeated)
 		return resp, nil
 	case generation <= k.LastUndone, k.IsOpen() && generation < k.Generation(), k.Status == state.OnceClosed:
+		if r.Generation > 0 && k.Status == state.OnceSucceeded && k.Execution == "" {
+			d.WarnRun(e, fmt.Sprintf("%s has left the key %q as it is, because a user has recorded a result for a later generation than %d. "+
+				"If that is the effect that it undoes, run: coflux once forget --undone %s", e.Target, r.Key, generation, core.ShellQuote(r.Key)))
+		}
 		return resp, nil
 	case generation != k.Generation():
 		return core.Response{}, &core.Error{Code: core.CodeBadRequest, Message: fmt.Sprintf("the key %q is in generation %d, and has no generation %d with an effect", r.Key, k.Generation(), generation),
@@ -171,15 +175,30 @@ func undoOnce(d *core.Decision, u undo) (*core.OnceResponse, error) {
 	next := k.WithoutCall(state.OnceUndone, d.Now)
 	next.IdempotencyKey = core.DeriveKey(core.OnceIdempotencyKey(k), "undone "+u.cause)
 	next.UndoneBy = u.step
-	if k.Status != state.OnceRefused && k.Status != state.OnceUndone || u.generation == k.Generation() {
+	gap := d.OnceGap(u.workspace) // there, each report stands for one lost generation
+	isLost := u.step == "" && gap != nil && !isReleased(d, u.workspace, u.key, gap)
+	if k.Status != state.OnceRefused && k.Status != state.OnceUndone || u.generation == k.Generation() || isLost {
 		next.EndedGenerations, next.LastUndone = k.Generation(), k.Generation()
 	}
 	if k.Status == state.OnceSucceeded {
-		resp.Warning = warnUnfinishedUsers(d, k)
+		resp.Warning = warnUnfinishedUsers(d, k, u.step)
 	}
 	d.Put(next)
 	resp.Generation = next.Generation()
 	return resp, nil
+}
+
+// awaitUndo suspends e while the task that has ended the last generation may still fail, unless that
+// task has made the call.
+func awaitUndo(d *core.Decision, e *state.Execution, k *state.OnceKey) (suspended bool, err error) {
+	step, _ := state.ParseStepID(k.UndoneBy)
+	undoer := d.LatestAttempt(step)
+	if undoer == nil || core.Outcome(&d.View, undoer.ID()) != nil || e.Interruption != nil || core.IsWithin(&d.View, e.ID().StepID(), step) {
+		return false, nil
+	}
+	wait := state.Reference{Kind: state.KindExecution, ID: undoer.ID().String()}
+	_, err = (&core.Suspend{Session: e.Session, Execution: e.ID().String(), Handles: []state.Reference{wait}}).Decide(d)
+	return true, err
 }
 
 // checkUndoSucceeded refuses the first call of a generation if the task that has ended the last one
@@ -201,8 +220,8 @@ func checkUndoSucceeded(d *core.Decision, k *state.OnceKey) error {
 func hasUndoFailed(d *core.Decision, k *state.OnceKey) bool {
 	step, _ := state.ParseStepID(k.UndoneBy)
 	latest := d.LatestAttempt(step)
-	if latest == nil {
-		return false
+	if latest == nil { // its success would have cleared the field
+		return k.UndoneBy != ""
 	}
 	outcome := core.Outcome(&d.View, latest.ID())
 	return outcome != nil && outcome.Type != state.ResultValue
@@ -213,16 +232,17 @@ const maxWarnedRuns = 20
 
 // warnUnfinishedUsers warns the runs that are still building on the effect of a key, and have not
 // undone it themselves. It returns the warning, or "".
-func warnUnfinishedUsers(d *core.Decision, k *state.OnceKey) string {
+func warnUnfinishedUsers(d *core.Decision, k *state.OnceKey, undoer string) string {
 	var runs []string
 	for user := range d.ExecutionsByOnceKey(k.Workspace, k.Key) {
 		used, outcome := user.Facts.Once, core.Outcome(&d.View, user.ID())
-		if used.Number == k.Generation() && !used.UndoneByRun && outcome != nil && outcome.Type == state.ResultValue &&
-			core.Outcome(&d.View, d.LatestAttempt(state.StepID{Run: user.Run, Number: 1}).ID()) == nil {
-			runs = append(runs, user.Run)
+		if used.Number == k.Generation() && used.UndoneBy == "" && outcome != nil && outcome.Type == state.ResultValue {
+			if run := unfinishedCaller(d, user.Run); run != "" && (undoer == "" || !isCalledBy(d, state.ExtractRunID(undoer), run)) {
+				runs = append(runs, run)
+			}
 		}
 	}
-	if runs = slices.Compact(runs); len(runs) == 0 {
+	if runs = slices.Compact(slices.Sorted(slices.Values(runs))); len(runs) == 0 {
 		return ""
 	}
 	named := runs[:min(len(runs), maxWarnedRuns)]
@@ -234,6 +254,21 @@ func warnUnfinishedUsers(d *core.Decision, k *state.OnceKey) string {
 		text += fmt.Sprintf(" (%d of %d runs; 'coflux runs list --status running' has the others)", len(named), len(runs))
 	}
 	return text
+}
+
+// unfinishedCaller returns a run if it is unfinished, or else the nearest such run that has called it, or "".
+func unfinishedCaller(d *core.Decision, run string) string {
+	for range core.MaxCallers {
+		if core.Outcome(&d.View, d.LatestAttempt(state.StepID{Run: run, Number: 1}).ID()) == nil {
+			return run
+		}
+		caller := d.CallerOfRun(run)
+		if caller == nil {
+			break
+		}
+		run = caller.Run
+	}
+	return ""
 }
 
 // isCalledBy reports whether a run is another run, or one of its descendants.

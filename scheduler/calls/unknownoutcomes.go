@@ -74,6 +74,11 @@ func repetitionWarning(v *state.View, id state.StepID) string {
 // RepetitionWarning returns a warning about a call with restart=False or once= that a rerun of the
 // attempt e would make again, or "". keepsHandled is whether handled failures are replayed.
 func RepetitionWarning(v *state.View, e *state.Execution, keepsHandled bool) string {
+	if id := e.ID().StepID(); e.Result != nil && core.FactsOf(e).Claimed {
+		if text := repetitionWarning(v, id); text != "" {
+			return text
+		}
+	}
 	for pending, seen := []*state.Execution{e}, map[state.StepID]bool{}; len(pending) > 0; pending = pending[1:] {
 		caller := pending[0]
 		if root := core.SpawnedRoot(v, caller); root != nil {

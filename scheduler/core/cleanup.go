@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -286,7 +287,7 @@ func (d *Decision) CheckCleanup(e *state.Execution, confirmed bool) error {
 		return &Error{Code: CodeCleanedUp, Message: "run " + e.Run + " would reuse results that its clean-up may have undone",
 			Hint: "submit a new run; if those results are still valid, resume with 'coflux runs rerun --keep-failures=false " + e.Run + "'" + d.onceKeysNote(e.Run)}
 	case !confirmed:
-		return d.checkNotUndone(e)
+		return cmp.Or(d.checkNotUndone(e), d.checkNoEarlierUndo(e))
 	}
 	return nil
 }

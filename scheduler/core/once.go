@@ -49,6 +49,9 @@ func (d *Decision) settleOnce(e *state.Execution, continues bool) {
 	if e.Step == 1 && !continues {
 		d.markUndoneKeys(e)
 	}
+	if e.Result.Type == state.ResultValue {
+		d.confirmUndos(e)
+	}
 	steps := []state.StepID{e.ID().StepID()}
 	if first := FirstRunID(d.Run(e.Run)); e.Step == 1 && first != "" { // it shares this outcome
 		steps = append(steps, state.StepID{Run: first, Number: 1})

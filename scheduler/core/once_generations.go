@@ -3,6 +3,7 @@ package core
 import (
 	"cmp"
 	"fmt"
+	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
@@ -105,7 +106,7 @@ func (d *Decision) checkNotUndone(e *state.Execution) error {
 		if k == nil || call.ID() == e.ID().StepID() || outcome == nil || outcome.Type != state.ResultValue {
 			continue
 		}
-		if used := FactsOf(latest).Once; used == nil || !used.UndoneByRun {
+		if used := FactsOf(latest).Once; used == nil || used.UndoneBy == "" {
 			startOver := "submit a new run"
 			for own := range d.OnceKeysByStep(state.StepID{Run: e.Run, Number: 1}) {
 				startOver = "to start over, run this and submit again: coflux once forget --undone " + ShellQuote(own.Key)
@@ -115,4 +116,51 @@ func (d *Decision) checkNotUndone(e *state.Execution) error {
 		}
 	}
 	return nil
+}
+
+// checkNoEarlierUndo refuses a new attempt after the call e if an effect that preceded it has since been
+// undone, as when a shipment is repaired after the refund. The undo itself may run again.
+func (d *Decision) checkNoEarlierUndo(e *state.Execution) error {
+	if d.OnceKeyCount() == 0 || e.Step == 1 {
+		return nil
+	}
+	step := d.Step(e.ID().StepID())
+	for _, call := range EffectsOf(&d.View, d.Step(state.StepID{Run: e.Run, Number: 1})) {
+		latest := d.LatestAttempt(call.ID())
+		k, outcome := UndoneKey(&d.View, latest), Outcome(&d.View, latest.ID())
+		if k == nil || outcome == nil || outcome.Type != state.ResultValue || call.CreatedAt >= step.CreatedAt {
+			continue
+		}
+		if used := FactsOf(latest).Once; used != nil && used.UndoneBy != "" {
+			undoer, _ := state.ParseStepID(used.UndoneBy)
+			if s := d.Step(undoer); s != nil && s.CreatedAt <= step.CreatedAt || IsWithin(&d.View, undoer, step.ID()) {
+				continue
+			}
+		}
+		return &Error{Code: CodeCleanedUp, Message: fmt.Sprintf("%s was called after %s, but the effect of the key %q has been undone since", e.Target, call.Target, k.Key),
+			Hint: fmt.Sprintf("submit a new run. If the step does not depend on that effect, use 'coflux runs rerun --keep-failures=false %s'", step.ID())}
+	}
+	return nil
+}
+
+// IsWithin reports whether a step is another step, or one of its descendants.
+func IsWithin(v *state.View, step, ancestor state.StepID) bool {
+	for depth := 0; step != ancestor; depth++ {
+		parent := ParentOf(v, step)
+		if parent == nil || depth == MaxCallers {
+			return false
+		}
+		step = parent.ID().StepID()
+	}
+	return true
+}
+
+// confirmUndos records that a task that has undone keys has succeeded, because they outlive its run.
+func (d *Decision) confirmUndos(e *state.Execution) {
+	for _, k := range slices.Collect(d.OnceKeysUndoneBy(e.ID().StepID())) {
+		if confirmed := *k; k.Workspace == e.Workspace {
+			confirmed.UndoneBy = ""
+			d.Put(&confirmed)
+		}
+	}
 }

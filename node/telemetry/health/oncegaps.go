@@ -16,8 +16,8 @@ const OnceGapRuns = 20
 // onceGapProcedure is what an operator does about a gap.
 const onceGapProcedure = `Calls with once= in the runs from before that time, and in the runs that they start, are held until
 you have checked their keys. Take the receiver's records since that time, and enter them in their
-order, even if the mesh lists a key as succeeded:
-  it had its effect:           coflux once record KEY --value JSON  (or: --file keys.csv)
+order, even if the mesh lists a key as succeeded, unless its result belongs to a later record:
+  its effect remains:          coflux once record KEY --value JSON  (or: --file keys.csv)
   it was undone or refused:    coflux once forget --undone KEY
 Then let the other calls run:
   a key has no other record:   coflux once release KEY  (or: --file keys.txt)
@@ -30,7 +30,7 @@ Then let the other calls run:
 func SummarizeOnceGaps(gaps []apitype.OnceGap) string {
 	used := slices.DeleteFunc(slices.Clone(gaps), func(g apitype.OnceGap) bool { return !g.UsesOnce })
 	if len(used) == 0 && len(gaps) > 0 {
-		return "If you use once=, keys since " + formatUTC(gaps[0].Since) + " may be missing: see 'coflux once missing'.\n"
+		return "If you use once=, keys since " + formatUTC(gaps[0].Since) + " may be missing: see 'coflux once missing'" + unfinishedRuns(gaps...) + ".\n"
 	}
 	for i, g := range used {
 		used[i].Runs = g.Runs[:min(len(g.Runs), OnceGapRuns)]
@@ -75,6 +75,25 @@ func DescribeOnceGaps(gaps []apitype.OnceGap) string {
 	return b.String()
 }
 
+// unfinishedRuns returns a sentence to append that lists the runs of some gaps, or "".
+func unfinishedRuns(gaps ...apitype.OnceGap) string {
+	var ids []string
+	total := 0
+	for _, g := range gaps {
+		total += g.TotalRuns
+		for _, run := range g.Runs[:min(len(g.Runs), OnceGapRuns-len(ids))] {
+			ids = append(ids, run.RunID)
+		}
+	}
+	switch {
+	case total == 0:
+		return ""
+	case len(ids) < total:
+		return fmt.Sprintf(". Runs that were unfinished (%d of %d): %s", len(ids), total, strings.Join(ids, ", "))
+	}
+	return ". Runs that were unfinished: " + strings.Join(ids, ", ")
+}
+
 func formatUTC(ms int64) string { return time.UnixMilli(ms).UTC().Format(time.DateTime) + " UTC" }
 
 // onceGaps reports the workspaces that may lack keys. Only held calls fail the check.
@@ -84,16 +103,8 @@ func (c checker) onceGaps(r *CheckResult) {
 		if !g.UsesOnce {
 			continue
 		}
-		var ids []string
-		for _, run := range g.Runs {
-			ids = append(ids, run.RunID)
-		}
 		problem := fmt.Sprintf("keys of once= since %s may be missing in workspace %s, which was restored or recovered. Held calls: %d", formatUTC(g.Since), g.Workspace, g.HeldCalls)
-		if len(ids) < g.TotalRuns {
-			problem += fmt.Sprintf(". Runs that were unfinished (%d of %d): %s", len(ids), g.TotalRuns, strings.Join(ids, ", "))
-		} else if len(ids) > 0 {
-			problem += ". Runs that were unfinished: " + strings.Join(ids, ", ")
-		}
+		problem += unfinishedRuns(g)
 		remedy := "enter the receiver's records as 'coflux once missing' explains, then run 'coflux once release --all" + workspaceFlag(g.Workspace) + "'"
 		if subject := (&Subject{Workspace: g.Workspace}); g.HeldCalls > 0 {
 			r.addFor(subject, remedy, "%s", problem)

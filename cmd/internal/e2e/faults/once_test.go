@@ -89,7 +89,7 @@ func TestRestoreHoldsOnceCalls(t *testing.T) {
 	n.HardKill()
 
 	m = s.newMesh()
-	n.ExpectCLI(`\n\nIf you use once=, keys since .* UTC may be missing: see 'coflux once missing'.\n?$`, "backup", "restore", backup, "--data-dir", filepath.Join(m.Dir, "n1"))
+	n.ExpectCLI(`\n\nIf you use once=, keys since .* UTC may be missing: see 'coflux once missing'. Runs that were unfinished: R\w+`, "backup", "restore", backup, "--data-dir", filepath.Join(m.Dir, "n1"))
 	n = m.Add("--repo", "shop")
 	m.Ready()
 	n.ExpectCLI(`(?s)unfinished: 4.*`+runs["charged"]+`.*once record.*forget --undone.*once release --all`, "once", "missing")

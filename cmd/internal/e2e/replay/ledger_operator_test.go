@@ -146,8 +146,10 @@ func (s *shop) refundIfUnshipped(o *shopOrder) {
 // reconcile enters the records of an order that the gateway has made after a position.
 func (s *shop) reconcile(o *shopOrder, position int) {
 	for _, r := range slices.DeleteFunc(s.records(o.name), func(r gatewayRecord) bool { return r.sequence <= position }) {
-		if r.id == "" {
-			if s.inspect(o.name, r.onceKey()).Status != "succeeded" { // otherwise a later call is in the backup
+		if r.id == "" || slices.ContainsFunc(s.records(o.name), func(later gatewayRecord) bool {
+			return later.action == "refund" && later.id != "" && later.Payment == r.id
+		}) {
+			if k := s.inspect(o.name, r.onceKey()); k.Status != "succeeded" || k.Result == fmt.Sprintf("%q", r.id) { // otherwise it is a later record's
 				s.undo(o, r.onceKey())
 			}
 			continue
