@@ -57,7 +57,7 @@ func TestRotateSecret(t *testing.T) {
 	requests := make([]int, len(nodes))
 	for i, n := range nodes {
 		load.Go(func() {
-			for loadCtx.Err() == nil {
+			for loadCtx.Err() == nil || requests[i] < 10 { // a busy machine makes few
 				if _, _, err := clientFor(n, durableToken.Text()).CreateToken(t.Context(), client.NewToken{Name: "x"}); err != nil {
 					t.Errorf("a request failed during the secret rotation: %v", err)
 					return

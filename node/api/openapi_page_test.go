@@ -109,7 +109,7 @@ func (r description) isInlined(t reflect.Type) bool {
 			return false
 		}
 	}
-	return t == reflect.TypeFor[apitype.Error]() || r.schemas.uses[t] == 1 && slices.ContainsFunc(routes, func(e route) bool {
+	return t == reflect.TypeFor[apitype.Error]() || t == reflect.TypeFor[apitype.ResumeRequest]() || r.schemas.uses[t] == 1 && slices.ContainsFunc(routes, func(e route) bool {
 		return reflect.TypeOf(e.body) == t || reflect.TypeOf(e.reply) == t
 	})
 }

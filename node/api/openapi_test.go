@@ -351,7 +351,7 @@ func nullable(schema object) object {
 // component returns a reference to the schema of a struct, and creates the schema on first use.
 func (s *schemas) component(t reflect.Type) object {
 	name := cmp.Or(releasedSchemaNames[t.Name()], strings.Replace(strings.TrimSuffix(t.Name(), "Doc"), "Request", "Body", 1))
-	if name == "" {
+	if name == "" || name == "ResumeBody" { // it was released without a name
 		return s.structSchema(t)
 	}
 	name = strings.ToUpper(name[:1]) + name[1:]
