@@ -318,3 +318,14 @@ func TestRerunOfRaisedStepWarns(t *testing.T) {
 		t.Error("there is no warning")
 	}
 }
+
+func TestRefusalAfterCallThatWasNotRun(t *testing.T) {
+	t.Parallel()
+	r := newKeyRig(t)
+	outer, _ := r.start("1")
+	stopped := rig.Failed("S1", r.DurableCall(outer, 1, "1", 0), state.ResultError)
+	stopped.Result.Error.Type = "coflux._errors.EffectUnknown"
+	r.OK(stopped)
+	r.refuse(outer)
+	r.expect(state.OnceRefused, 2)
+}

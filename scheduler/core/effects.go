@@ -84,7 +84,8 @@ func foundKeyInDoubt(r *state.Result) bool {
 // WasRefused reports whether a step has run, and has raised coflux.EffectRefused each time.
 func WasRefused(v *state.View, id state.StepID) (refused bool) {
 	for e := range v.Attempts(id) {
-		if e.Node == "" {
+		wasHeld := e.Result != nil && e.Result.Type == state.ResultSuspended && !FactsOf(e).Claimed && FactsOf(v.LatestAttempt(id)).Claimed
+		if e.Node == "" || wasHeld {
 			continue
 		}
 		if refused = Outcome(v, e.ID()).ReasonCode() == state.ReasonEffectRefused && e.Result.Retry == 0; !refused {

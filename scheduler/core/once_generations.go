@@ -48,6 +48,9 @@ func (d *Decision) acceptRefusal(k *state.OnceKey, e *state.Execution) bool {
 func uncoveredEffect(v *state.View, e *state.Execution) string {
 	step := v.Step(e.ID().StepID())
 	for _, nested := range EffectsOf(v, step) {
+		if outcome := Outcome(v, v.LatestAttempt(nested.ID()).ID()); outcome != nil && foundKeyInDoubt(outcome) && !nested.KeyRead {
+			continue // its own key has kept it from running
+		}
 		if nested.ID() != step.ID() && !WasRefused(v, nested.ID()) && !usesOnceKey(v, v.LatestAttempt(nested.ID())) {
 			return "it has called " + nested.Target + ", which has no once="
 		}
