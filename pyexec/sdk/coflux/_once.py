@@ -15,7 +15,7 @@ from coflux._target import _is_generator_function
 TYPE_CHECKING = False
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
+    from collections.abc import Callable, Iterable, Sequence
     from typing import Any
 
     from coflux._context import Context
@@ -42,13 +42,13 @@ class Claim:
         self.generation = generation  # 0 if the mesh has a node without generations
         self.repeats = repeats  # an earlier attempt may have had the effect
 
-    def describe_error(self, context: Context, exc: BaseException) -> Error:
+    def describe_error(
+        self, context: Context, exc: BaseException, describe: Callable[..., Error]
+    ) -> Error:
         """Describes the function's exception. A refusal counts only if it covers every attempt."""
-        from coflux._runtime import _traceback
-
         if isinstance(exc, _errors.EffectRefused) and self.repeats:
             exc = self._unknown_outcome(context, exc)
-        error = _traceback.describe(exc, self.target, context.has_had_effect)
+        error = describe(exc, self.target, context.has_had_effect)
         if error["kind"] == "refused" and not self.generation:
             error["kind"] = "other"
             context.warn_once(

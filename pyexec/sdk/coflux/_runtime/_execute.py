@@ -272,7 +272,7 @@ def send_error(
     if context.claim is None:
         error = _traceback.describe(exc, target)
     else:
-        error = context.claim.describe_error(context, exc)
+        error = context.claim.describe_error(context, exc, _traceback.describe)
     context.end("execution_error", {"error": error, "used": used}, _shutdown.MIN_LINGER)
 
 
