@@ -96,7 +96,7 @@ func (o *onceRecordOptions) keys(a *app, args []string) ([]client.RecordedOnceKe
 	value := ""
 	if hasValue {
 		var err error
-		if value, err = parseArgument(o.value, client.Parameter{}); err != nil {
+		if value, err = parseOnceValue(o.value); err != nil {
 			return nil, fmt.Errorf("--value is not valid JSON: %w", err)
 		}
 	}
@@ -128,7 +128,16 @@ func (a *app) readOnceKeys(path, fallback string) ([]client.RecordedOnceKey, err
 var (
 	keyColumnTitle = regexp.MustCompile(`(?i)^([a-z]+[ _])*keys?$`)
 	roundedNumber  = regexp.MustCompile(`^\d[.,]\d+E\+\d\d$`)
+	hexIDLikeFloat = regexp.MustCompile(`^\d+[eE]\d+$`)
 )
+
+// parseOnceValue parses a result like an argument, but keeps an ID such as 12e3 a string.
+func parseOnceValue(text string) (string, error) {
+	if hexIDLikeFloat.MatchString(text) {
+		return `"` + text + `"`, nil
+	}
+	return parseArgument(text, client.Parameter{})
+}
 
 func parseOnceKeys(raw []byte, fallback string) (keys []client.RecordedOnceKey, err error) {
 	text, err := decode.Clean(raw)
@@ -183,7 +192,7 @@ func parseOnceRow(row []string, fallback string) (entry client.RecordedOnceKey, 
 	case slices.ContainsFunc(row, roundedNumber.MatchString):
 		err = errors.New("a spreadsheet has rounded a number: format its column as text, and export the file again")
 	case len(row) == 2:
-		if entry.Value, err = parseArgument(strings.TrimSpace(row[1]), client.Parameter{}); err != nil {
+		if entry.Value, err = parseOnceValue(strings.TrimSpace(row[1])); err != nil {
 			err = fmt.Errorf("the value is not valid JSON: %w", err)
 		}
 	}

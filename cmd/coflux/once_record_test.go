@@ -16,6 +16,7 @@ func TestParseOnceKeys(t *testing.T) {
 		`"a,b", "{""id"": 1}"`:           `[{a,b {"id": 1}}]`,
 		`a,{"id": 1}`:                    "line 1",
 		"a\nb,1,2":                       "line 2: there are 3 columns",
+		"a,12e3":                         `[{a "12e3"}]`,
 		"a\na":                           "also in line 1",
 		",1":                             "the key is empty",
 		"caf\xe9":                        "not UTF-8",

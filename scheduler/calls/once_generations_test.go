@@ -329,3 +329,29 @@ func TestRefusalAfterCallThatWasNotRun(t *testing.T) {
 	r.refuse(outer)
 	r.expect(state.OnceRefused, 2)
 }
+
+func TestUndoNamesRelatedKeys(t *testing.T) {
+	t.Parallel()
+	r := newKeyRig(t)
+	r.succeed("1")
+	for _, claim := range []*calls.ClaimOnce{r.Claim(r.call("2")), r.Claim(r.root)} {
+		claim.Key = r.Execution(claim.Execution).Target
+		r.OK(claim)
+		r.OK(rig.ReportValue("S1", claim.Execution, "1"))
+	}
+	warning := r.OK(&calls.UndoOnce{RequestID: rig.ULIDAt(r.Now), Workspace: r.workspace, Key: "k"}).Once.Warning
+	if !strings.Contains(warning, "succeeded: 'flow'.") || !r.Store.View().OnceKey(r.workspace, "flow").MaybeUndone {
+		t.Errorf("the warning is %q", warning)
+	}
+}
+
+func TestUndoBetweenRetriesIsRefused(t *testing.T) {
+	t.Parallel()
+	r := newKeyRig(t)
+	call := rig.Call("S1", r.root, 1)
+	call.Retries = rig.LimitedRetries(1, 1000, 1000)
+	lost := r.OK(call).ExecutionID
+	r.OK(r.Claim(lost))
+	r.FailAll(lost)
+	r.Refused(core.CodeBadRequest, &calls.UndoOnce{RequestID: rig.ULIDAt(r.Now), Workspace: r.workspace, Key: "k"})
+}

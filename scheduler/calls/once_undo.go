@@ -169,7 +169,7 @@ func undoOnce(d *core.Decision, u undo) (*core.OnceResponse, error) {
 		k = &state.OnceKey{Workspace: u.workspace, Key: u.key, EndedGenerations: max(u.generation-1, 0)}
 		resp.Warning = fmt.Sprintf("The key %q had no record. Unless it has expired or was lost in a restore, check its spelling.", u.key)
 	}
-	if err := cmp.Or(checkNotRunning(d, k), noteEarlierUsers(d, k)); err != nil {
+	if err := cmp.Or(checkNotRunning(d, k), checkNotRetrying(d, k), noteEarlierUsers(d, k)); err != nil {
 		return nil, err
 	}
 	next := k.WithoutCall(state.OnceUndone, d.Now)
@@ -181,11 +181,25 @@ func undoOnce(d *core.Decision, u undo) (*core.OnceResponse, error) {
 		next.EndedGenerations, next.LastUndone = k.Generation(), k.Generation()
 	}
 	if k.Status == state.OnceSucceeded {
-		resp.Warning = warnUnfinishedUsers(d, k, u.step)
+		resp.Warning = strings.TrimSpace(warnUnfinishedUsers(d, k, u.step) + "\n" + markRelatedKeys(d, k, u.step == ""))
 	}
 	d.Put(next)
 	resp.Generation = next.Generation()
 	return resp, nil
+}
+
+// checkNotRetrying refuses to undo a key between the attempts of a call. The next one would repeat a
+// request whose response was lost with a new idempotency key.
+func checkNotRetrying(d *core.Decision, k *state.OnceKey) error {
+	if k.Status != state.OnceFailed || k.Resumes {
+		return nil
+	}
+	step := k.Owner().StepID()
+	if next := d.LatestAttempt(step); next == nil || next.Result != nil || mustHoldOnce(d, next, k.Key) {
+		return nil
+	}
+	return &core.Error{Code: core.CodeBadRequest, Message: fmt.Sprintf("the key %q is in use by step %s, which will try again, and may have had its effect", k.Key, step),
+		Hint: "wait for it, or run 'coflux runs cancel " + step.String() + "'"}
 }
 
 // awaitUndo suspends e while the task that has ended the last generation may still fail, unless that
@@ -225,50 +239,6 @@ func hasUndoFailed(d *core.Decision, k *state.OnceKey) bool {
 	}
 	outcome := core.Outcome(&d.View, latest.ID())
 	return outcome != nil && outcome.Type != state.ResultValue
-}
-
-// maxWarnedRuns is the number of unfinished runs that an undone key names and warns.
-const maxWarnedRuns = 20
-
-// warnUnfinishedUsers warns the runs that are still building on the effect of a key, and have not
-// undone it themselves. It returns the warning, or "".
-func warnUnfinishedUsers(d *core.Decision, k *state.OnceKey, undoer string) string {
-	var runs []string
-	for user := range d.ExecutionsByOnceKey(k.Workspace, k.Key) {
-		used, outcome := user.Facts.Once, core.Outcome(&d.View, user.ID())
-		if used.Number == k.Generation() && used.UndoneBy == "" && outcome != nil && outcome.Type == state.ResultValue {
-			if run := unfinishedCaller(d, user.Run); run != "" && (undoer == "" || !isCalledBy(d, state.ExtractRunID(undoer), run)) {
-				runs = append(runs, run)
-			}
-		}
-	}
-	if runs = slices.Compact(slices.Sorted(slices.Values(runs))); len(runs) == 0 {
-		return ""
-	}
-	named := runs[:min(len(runs), maxWarnedRuns)]
-	text := fmt.Sprintf("The effect of the key %q has been undone, but an unfinished run keeps its result. If that run must not continue, run: coflux runs cancel ", k.Key)
-	for _, run := range named {
-		d.Warn(d.LatestAttempt(state.StepID{Run: run, Number: 1}), text+run)
-	}
-	if text += strings.Join(named, "; coflux runs cancel "); len(named) < len(runs) {
-		text += fmt.Sprintf(" (%d of %d runs; 'coflux runs list --status running' has the others)", len(named), len(runs))
-	}
-	return text
-}
-
-// unfinishedCaller returns a run if it is unfinished, or else the nearest such run that has called it, or "".
-func unfinishedCaller(d *core.Decision, run string) string {
-	for range core.MaxCallers {
-		if core.Outcome(&d.View, d.LatestAttempt(state.StepID{Run: run, Number: 1}).ID()) == nil {
-			return run
-		}
-		caller := d.CallerOfRun(run)
-		if caller == nil {
-			break
-		}
-		run = caller.Run
-	}
-	return ""
 }
 
 // isCalledBy reports whether a run is another run, or one of its descendants.
