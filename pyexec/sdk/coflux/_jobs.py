@@ -58,8 +58,7 @@ class Job:
     def dumps(self) -> str:
         fields = dict(vars(self))
         if (trace := fields.pop("trace")) and len(self.labels) < _MAX_LABELS:
-            value = trace if len(trace) <= _MAX_LABEL_BYTES else trace.split()[0]
-            fields["labels"] = {**self.labels, _TRACE_LABEL: value}
+            fields["labels"] = {**self.labels, _TRACE_LABEL: _shorten(trace)}
         return json.dumps(fields)
 
     def is_json(self) -> bool:
@@ -72,6 +71,16 @@ class Job:
     @property
     def name(self) -> str:
         return f"{self.module}/{self.target}"
+
+
+def _shorten(trace: str) -> str:
+    """Fits a trace context into a label. It keeps each entry of the tracestate that has room."""
+    kept, _, state = trace.partition(" ")
+    separator = " "
+    for entry in map(str.strip, state.split(",")):
+        if entry and len(longer := kept + separator + entry) <= _MAX_LABEL_BYTES:
+            kept, separator = longer, ","
+    return kept
 
 
 def now_ms() -> int:

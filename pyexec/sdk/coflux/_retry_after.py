@@ -70,18 +70,23 @@ def _parse(text: str) -> float | datetime | None:
         return float(text)
     try:
         return milliseconds("delay", text) / 1000
-    except (TypeError, ValueError):
+    except (TypeError, ValueError, OverflowError):
         pass
+    try:
+        date = _parse_date(text)
+        date.timestamp()  # fails at the ends of the calendar
+    except (ValueError, OverflowError, OSError):
+        return None
+    return date
+
+
+def _parse_date(text: str) -> datetime:
     try:
         return datetime.fromisoformat(text.replace("Z", "+00:00"))
     except ValueError:
-        pass
-    from email.utils import parsedate_to_datetime
+        from email.utils import parsedate_to_datetime
 
-    try:
         date = parsedate_to_datetime(text)
-    except ValueError:
-        return None
     return date if date.tzinfo else date.replace(tzinfo=timezone.utc)  # HTTP dates are in UTC
 
 

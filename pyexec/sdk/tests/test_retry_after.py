@@ -33,6 +33,7 @@ class RetryAfterTest(unittest.TestCase):
                 ("Wed Nov  6 08:49:37 2030", 37), ("2030-11-06T08:49:37Z", 37), ("", None),
                 ("soon", None), (str(int(NOW.timestamp()) + 37), 37),
                 ("9" * 400, None), ("999999999", None), ("60d", 60 * 86400),
+                (f"Wed, 06 Nov {'9' * 20} 08:49:37 GMT", None), ("0001-01-01T00:00:00", None),
                 (str(int(NOW.timestamp()) * 1000 + 500), 0.5), (float("inf"), 100 * 365 * 86400),
             ]:  # fmt: skip
                 with self.subTest(delay):

@@ -1,0 +1,18 @@
+import unittest
+
+from coflux._jobs import Job
+
+PARENT = f"00-{'1' * 32}-{'2' * 16}-01"
+
+
+class JobTest(unittest.TestCase):
+    def test_a_long_tracestate_loses_single_entries(self):
+        for state, kept in [
+            ("", ""),
+            (" a=1,b=2", " a=1,b=2"),
+            (f" a=1,b={'x' * 150},c=3", " a=1,c=3"),
+            (f" a={'x' * 142},b=2", f" a={'x' * 142}"),
+            (f" a={'x' * 143}", ""),
+        ]:
+            stored = Job("m", "f", [], trace=PARENT + state).dumps()
+            self.assertEqual(Job.loads(stored).trace, PARENT + kept)
