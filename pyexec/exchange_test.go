@@ -116,6 +116,10 @@ func (h *scriptHost) StartCleanup()                                     {}
 
 func (h *scriptHost) RevokeTasks(_ RevokeRequest, reply func(error)) { reply(nil) }
 
+func (h *scriptHost) InspectCelery(_ InspectCeleryRequest, reply func(any, error)) { reply(nil, nil) }
+
+func (h *scriptHost) PurgeCeleryQueue(_ PurgeRequest, reply func(any, error)) { reply(nil, nil) }
+
 func (h *scriptHost) StartRun(_ StartRunRequest, reply func(string, error)) { reply("R", nil) }
 func (h *scriptHost) Workspace() string                                     { return "default" }
 

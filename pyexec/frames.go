@@ -67,6 +67,8 @@ var handlers = map[string]messageHandler{
 	"label":            {request: true, code: "label_error", handle: onLabel},
 	"start_run":        {request: true, code: "submit_error", handle: onStartRun},
 	"revoke_tasks":     {request: true, code: "cancel_error", handle: onRevokeTasks},
+	"inspect_celery":   {request: true, code: "inspect_error", handle: onInspectCelery},
+	"purge_queue":      {request: true, code: "cancel_error", handle: onPurgeCeleryQueue},
 	"workspace":        {request: true, code: "workspace_error", handle: onWorkspace},
 	"reject_cached":    {request: true, code: "cache_error", handle: onRejectCached},
 	"keep_limits":      {request: true, code: "keep_limits_error", handle: onKeepLimits},

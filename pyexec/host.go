@@ -25,6 +25,8 @@ type Caller interface {
 	Submit(req SubmitRequest, reply func(SubmitReply, error))
 	StartRun(req StartRunRequest, reply func(run string, err error))
 	RevokeTasks(req RevokeRequest, reply func(error))
+	InspectCelery(req InspectCeleryRequest, reply func(report any, err error))
+	PurgeCeleryQueue(req PurgeRequest, reply func(report any, err error))
 	Workspace() string                                     // its name
 	Select(req SelectRequest, reply func(*Outcome, error)) // a nil Outcome means there was no winner
 	Cancel(req CancelRequest, reply func(error))

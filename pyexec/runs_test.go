@@ -4,6 +4,10 @@ import "testing"
 
 func (h *testHost) RevokeTasks(_ RevokeRequest, reply func(error)) { reply(nil) }
 
+func (h *testHost) InspectCelery(_ InspectCeleryRequest, reply func(any, error)) { reply(nil, nil) }
+
+func (h *testHost) PurgeCeleryQueue(_ PurgeRequest, reply func(any, error)) { reply(nil, nil) }
+
 func (h *testHost) StartRun(_ StartRunRequest, reply func(string, error)) { reply("R", nil) }
 func (h *testHost) Workspace() string                                     { return "default" }
 

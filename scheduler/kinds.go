@@ -8,6 +8,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/auth"
 	"github.com/coflux-mesh/coflux/scheduler/backlog"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/celery"
 	"github.com/coflux-mesh/coflux/scheduler/connections"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/deployments"
@@ -176,6 +177,8 @@ var kinds = []requestKind{
 	{191, "dismiss_run", new(repair.DismissRun), inWorkspace(core.RoleSubmit), ordinary},
 	{200, "release_once_keys", new(calls.ReleaseOnceKeys), inWorkspace(core.RoleOperate), ordinary},
 	{201, "hold_new_once_keys", new(calls.HoldNewOnceKeys), inMesh(core.RoleOperate), ordinary},
+	{205, "inspect_celery", new(celery.Inspect), inMesh(core.RoleAdmin), ordinary},
+	{206, "purge_celery_queue", new(celery.Purge), inWorkspace(core.RoleSubmit), ordinary},
 }
 
 func (k requestKind) NewRequest() core.Request {

@@ -17,6 +17,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/auth"
 	"github.com/coflux-mesh/coflux/scheduler/backlog"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/celery"
 	"github.com/coflux-mesh/coflux/scheduler/connections"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/deployments"
@@ -204,6 +205,8 @@ func samples() []core.Request {
 		&packs.ExpireUnused{IDs: []string{"T"}, Before: 1},
 		&calls.ReleaseOnceKeys{Workspace: "W", Keys: []string{"k"}, All: true},
 		&calls.HoldNewOnceKeys{},
+		&celery.Inspect{Session: "S", Execution: "R:1:1", Query: celery.Query{Subject: "queued", Queues: []string{"q"}, QueueTags: map[string]map[string][]string{"q": {"t": {"v"}}}, Cursor: "c"}},
+		&celery.Purge{Session: "S", Execution: "R:1:1", Workspace: "W", RequestID: "i", Queue: "q", Cursor: "c"},
 	}
 }
 

@@ -174,6 +174,14 @@ func (*functionPoll) StartRun(_ pyexec.StartRunRequest, reply func(string, error
 
 func (*functionPoll) RevokeTasks(_ pyexec.RevokeRequest, reply func(error)) { reply(errNoRun) }
 
+func (*functionPoll) InspectCelery(_ pyexec.InspectCeleryRequest, reply func(any, error)) {
+	reply(nil, errNoRun)
+}
+
+func (*functionPoll) PurgeCeleryQueue(_ pyexec.PurgeRequest, reply func(any, error)) {
+	reply(nil, errNoRun)
+}
+
 func (*functionPoll) Workspace() string { return "" }
 
 func (*functionPoll) Input(_ pyexec.InputRequest, reply func(pyexec.InputReply, error)) {

@@ -170,6 +170,7 @@ const issuerKey = `{"keys":[{"kty":"EC","crv":"P-256","x":"MKBCTNIcKUSDii11ySs35
 var routeOverrides = map[string]fieldValues{
 	"POST /api/submit_workflow":   {"workspaceId": nil},
 	"POST /api/change_runs":       {"action": "cancel", "cursor": "99999999999999.0.R"},
+	"POST /api/inspect_celery":    {"subject": "active", "cursor": "R:1:1"},
 	"POST /api/send_event":        {"workspaceId": nil},
 	"POST /api/create_schedule":   {"cron": "@daily", "name": "new"},
 	"POST /api/set_schedule":      {"cron": "@daily"},

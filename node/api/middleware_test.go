@@ -206,7 +206,7 @@ func TestRoutes(t *testing.T) {
 	t.Parallel()
 	seen := map[string]bool{}
 	// Reads that take a body, because input IDs contain a slash and there can be many run IDs.
-	readOnlyPosts := map[string]bool{"/api/get_input": true, "/api/await_runs": true, "/api/compare_automation": true, "/api/login": true, "/api/logout": true, "/api/open_link": true}
+	readOnlyPosts := map[string]bool{"/api/inspect_celery": true, "/api/get_input": true, "/api/await_runs": true, "/api/compare_automation": true, "/api/login": true, "/api/logout": true, "/api/open_link": true}
 	for _, r := range routes {
 		if r.required.role == "" || r.handle == nil || r.summary == "" || seen[r.method+r.path] {
 			t.Errorf("%s %s has an incomplete or duplicate row in the route table", r.method, r.path)

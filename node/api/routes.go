@@ -85,6 +85,12 @@ var sections = []section{
 		call("/api/revoke_tasks", permSubmit, (*Server).revokeTasks,
 			"revoke Celery tasks by their IDs").
 			withNotes("Tasks that are waiting are cancelled, and so are tasks and retries with these IDs that would start in the next three hours."),
+		call("/api/inspect_celery", permRead, (*Server).inspectCelery,
+			"the workers, queues or unfinished tasks of a Celery application").
+			withNotes("Repeat the request with next as its cursor, and add up the pages."),
+		call("/api/purge_celery_queue", permSubmit, (*Server).purgeCeleryQueue,
+			"cancel the Celery tasks that wait in a queue").
+			withNotes("Repeat the request with next as its cursor. Tasks that are assigned or not yet due are kept."),
 		call("/api/rerun_step", permSubmit, (*Server).rerunStep,
 			"rerun a step"),
 		call("/api/check_run", permSubmit, (*Server).checkRun,

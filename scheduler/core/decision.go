@@ -55,6 +55,8 @@ type Decision struct {
 	newLeader bool // as in Input
 	// NotificationBytes is the size of the notifications that the decision has created.
 	NotificationBytes int
+	// purging suppresses recordCeleryCancellation.
+	purging bool
 }
 
 func (d *Decision) Emit(kind EventKind, session string, e state.ExecutionID) {

@@ -75,6 +75,8 @@ type Response struct {
 	ScheduleChange string `codec:"sch,omitempty"`
 	// Pool is the response to SyncPool.
 	Pool *PoolReply `codec:"po,omitempty"`
+	// Celery is the response to celery.Inspect and celery.Purge.
+	Celery *CeleryReport `codec:"ce,omitempty"`
 }
 
 // Reply is the response to one request, sent after its log entry is committed.

@@ -88,7 +88,7 @@ var allowedImports = map[string][]string{
 	// Makes scheduling decisions and dispatches them to the agents.
 	"node/leader": {"pyexec/call", "node/wire", "node/telemetry/trace", "node/internal/panics", "node/storage/archive", "node/secret/vault", "node/internal/clock", "scheduler", "scheduler/...", "consensus", "consensus/state"},
 	// Runs the executions that the leader assigns.
-	"node/agent": {"scheduler/replay", "pyexec/parts", "pyexec/stack", "node/storage/filescan", "node/storage/s3", "node/value/diff", "node/value/preview", "node/wire", "node/telemetry/trace", "node/internal/panics", "node/storage/asset", "node/storage/blob", "node/internal/clock", "node/telemetry/journal", "node/secret/mask", "node/internal/dedupe", "node/value/schema", "node/secret/vault", "scheduler", "scheduler/calls", "scheduler/core", "scheduler/deployments", "scheduler/triggers", "consensus/state", "pyexec", "pyexec/confine", "scheduler/timezones", "node/apitype", "consensus/atomicfile"},
+	"node/agent": {"node/value/celeryreport", "scheduler/celery", "scheduler/replay", "pyexec/parts", "pyexec/stack", "node/storage/filescan", "node/storage/s3", "node/value/diff", "node/value/preview", "node/wire", "node/telemetry/trace", "node/internal/panics", "node/storage/asset", "node/storage/blob", "node/internal/clock", "node/telemetry/journal", "node/secret/mask", "node/internal/dedupe", "node/value/schema", "node/secret/vault", "scheduler", "scheduler/calls", "scheduler/core", "scheduler/deployments", "scheduler/triggers", "consensus/state", "pyexec", "pyexec/confine", "scheduler/timezones", "node/apitype", "consensus/atomicfile"},
 	// The protocol between agents and the leader.
 	"node/wire": {"consensus/state", "scheduler/calls", "scheduler/core", "node/apitype", "pyexec/call"},
 	// The health checks of a mesh.
@@ -117,7 +117,7 @@ var allowedImports = map[string][]string{
 	// Prepares data directories, for tests.
 	"node/testkit/datadir": {"consensus", "pyexec"},
 	// Serves HTTP requests. It imports bundle and environment for errors that a client can fix.
-	"node/api": {"node/mesh/oncegap", "node/api/activation", "node/secret/mask", "node/internal/clock", "pyexec/parts", "node/wire", "node/telemetry/health", "node/value/render", "node/api/webhook", "node/storage/archive", "node/storage/runindex", "node/telemetry/costs", "node/api/audit", "node/value/preview", "node/telemetry/notify", "node/api/openid", "node/api/compat", "scheduler", "scheduler/...", "consensus/state", "consensus/trust", "node/storage/asset", "node/storage/blob", "node/code/bundle", "node/code/environment", "node/telemetry/journal", "node/value/schema", "node/text/suggest", "node/text/escape", "node/apitype", "node/code/definition", "node/internal/fields", "node/api/bind", "node/text/truncate"},
+	"node/api": {"node/value/celeryreport", "node/mesh/oncegap", "node/api/activation", "node/secret/mask", "node/internal/clock", "pyexec/parts", "node/wire", "node/telemetry/health", "node/value/render", "node/api/webhook", "node/storage/archive", "node/storage/runindex", "node/telemetry/costs", "node/api/audit", "node/value/preview", "node/telemetry/notify", "node/api/openid", "node/api/compat", "scheduler", "scheduler/...", "consensus/state", "consensus/trust", "node/storage/asset", "node/storage/blob", "node/code/bundle", "node/code/environment", "node/telemetry/journal", "node/value/schema", "node/text/suggest", "node/text/escape", "node/apitype", "node/code/definition", "node/internal/fields", "node/api/bind", "node/text/truncate"},
 	// The requests, documents and errors of the HTTP API.
 	"node/apitype": nil,
 	// Decodes JSON objects field by field.
@@ -183,6 +183,8 @@ var allowedImports = map[string][]string{
 	"node/api/openid":   nil,
 	"node/api/webhook":  nil,
 	"node/value/render": {"node/text/escape", "node/apitype"},
+	// Reports on a Celery application, for the API and the agent.
+	"node/value/celeryreport": {"consensus/state", "node/apitype", "scheduler/core"},
 	// Regular expressions with bounded running time.
 	"node/internal/regex": nil,
 	// Replicates log lines to the journals of several nodes, and reads from all of them.
@@ -215,6 +217,7 @@ var allowedImports = map[string][]string{
 	"scheduler/core":        {"consensus/state", "node/text/truncate"},
 	"scheduler/calls":       {"consensus/state", "scheduler/core"},
 	"scheduler/backlog":     {"consensus/state", "scheduler/core"},
+	"scheduler/celery":      {"consensus/state", "scheduler/core"},
 	"scheduler/placement":   {"consensus/state", "scheduler/backlog", "scheduler/core"},
 	"scheduler/pools":       {"consensus/state", "scheduler/core", "scheduler/placement"},
 	"scheduler/why":         {"consensus/state", "scheduler/backlog", "scheduler/calls", "scheduler/core", "scheduler/placement", "scheduler/pools"},

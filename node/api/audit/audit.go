@@ -50,7 +50,7 @@ var submissionRoutes = map[string]bool{
 // runRoutes are the requests that a bulk command makes for each run.
 var runRoutes = map[string]bool{
 	"POST /api/cancel_execution": true, "POST /api/rerun_step": true, "POST /api/move_run": true,
-	"POST /api/check_run": true, "POST /api/revoke_tasks": true,
+	"POST /api/check_run": true, "POST /api/revoke_tasks": true, "POST /api/purge_celery_queue": true,
 }
 
 func isAboutRun(route string) bool { return submissionRoutes[route] || runRoutes[route] }

@@ -71,7 +71,7 @@ func markUnknown(err error, retryKey string) error {
 // a write refers to them.
 func (cl call) isWrite() bool {
 	switch cl.path {
-	case "/api/get_input", "/api/unmask_result", "/api/check_run", "/api/test_trigger", "/api/hold_blobs", "/api/release_blobs", "/api/worker_code", "/api/sync_pool":
+	case "/api/get_input", "/api/inspect_celery", "/api/unmask_result", "/api/check_run", "/api/test_trigger", "/api/hold_blobs", "/api/release_blobs", "/api/worker_code", "/api/sync_pool":
 		return false
 	}
 	return cl.method == http.MethodPost && strings.HasPrefix(cl.path, "/api/")

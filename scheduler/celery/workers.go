@@ -1,0 +1,98 @@
+package celery
+
+import (
+	"encoding/json"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+)
+
+// importGracePeriod is how long after a deploy a node may still serve only an earlier version, in
+// milliseconds. Without it, no node would reply between the commit and the first declaration.
+const importGracePeriod = 60 * 1000
+
+// workers returns the sessions that serve the application, by name.
+func (q Query) workers(v *state.View, workspace string, now int64) (workers []core.CeleryWorker) {
+	var app application
+	if q.Subject == Registered || q.Subject == Queues || q.Subject == Queued {
+		app = q.application(v, workspace)
+	}
+	isPaused := v.Paused() || v.Workspace(workspace).State != state.WorkspaceActive
+	for s := range v.SessionsByWorkspace(workspace) {
+		if s.State == state.SessionLost || s.UnresponsiveSince != 0 || !servesApplication(v, s, now) {
+			continue
+		}
+		worker := core.CeleryWorker{Name: s.NodeName, Slots: s.Slots, StartedAt: s.OpenedAt}
+		if q.Subject == Registered {
+			worker.Workflows = app.tasksOf(s)
+		} else if s.State == state.SessionOpen && !isPaused {
+			worker.Queues = app.queuesOf(s)
+		}
+		workers = append(workers, worker)
+	}
+	slices.SortStableFunc(workers, func(a, b core.CeleryWorker) int { return strings.Compare(a.Name, b.Name) })
+	return workers
+}
+
+// servesApplication looks for the one workflow that every application has.
+func servesApplication(v *state.View, s *state.Session, now int64) bool {
+	code, isNew := "", false
+	if d := v.DeploymentByModule(s.Workspace, core.CeleryModule); d != nil {
+		code, isNew = d.Current().Code, now < d.Current().At+importGracePeriod
+	}
+	return slices.ContainsFunc(s.Targets, func(t state.DeclaredTarget) bool {
+		return t.Module == core.CeleryModule && t.Name == core.CeleryCancelled && (t.Code == code || isNew)
+	})
+}
+
+type application struct {
+	tasks  map[string]bool       // by workflow
+	queues map[string]state.Tags // the tags that each one requires
+}
+
+// application combines the registered application with the caller's queues. The caller's tags take
+// precedence, as they do for the tasks that it sends.
+func (q Query) application(v *state.View, workspace string) application {
+	app := application{map[string]bool{}, map[string]state.Tags{}}
+	names := slices.Clone(q.Queues)
+	for w := range v.Workflows(workspace) {
+		var definition struct {
+			Parameters   []struct{ Name string }
+			CeleryQueue  string
+			CeleryQueues map[string]*int
+		}
+		_ = json.Unmarshal(w.Definition, &definition) // the API has validated it
+		if p := definition.Parameters; len(p) == 3 && p[2].Name == "celery" {
+			app.tasks[w.Module+"/"+w.Name] = true
+		}
+		if definition.CeleryQueue != "" && len(q.QueueTags) == 0 {
+			app.queues[definition.CeleryQueue] = w.Options.Requires
+		}
+		names = slices.AppendSeq(names, maps.Keys(definition.CeleryQueues))
+	}
+	for _, name := range names {
+		if app.queues[name] == nil {
+			app.queues[name] = q.QueueTags[name]
+		}
+	}
+	return app
+}
+
+func (a application) tasksOf(s *state.Session) (workflows []string) {
+	for _, t := range s.Targets {
+		if name := t.Module + "/" + t.Name; a.tasks[name] {
+			workflows = append(workflows, name)
+		}
+	}
+	slices.Sort(workflows)
+	return slices.Compact(workflows)
+}
+
+func (a application) queuesOf(s *state.Session) []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(a.queues)), func(name string) bool {
+		return !core.Fits(s, state.ParseRequires(a.queues[name].Canonical()))
+	})
+}
