@@ -120,7 +120,7 @@ func celeryMayHaveBadEnv(v *state.View, e *state.Execution) bool {
 // which may never have had a process. A task that cancels itself has already done so, and one
 // that is rerun continues.
 func (d *Decision) recordCeleryCancellation(e *state.Execution) {
-	if e.Result.Type != state.ResultCancelled || e.Result.CancelledBy() == e.ID().String() ||
+	if d.purging || e.Result.Type != state.ResultCancelled || e.Result.CancelledBy() == e.ID().String() ||
 		e.Result.ReasonCode() == state.ReasonRerun || CeleryID(&d.View, e) == "" || d.Workflow(e.Workspace, CeleryModule, CeleryCancelled) == nil {
 		return
 	}
