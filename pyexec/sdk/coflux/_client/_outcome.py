@@ -16,6 +16,7 @@ _READS = (
     "/api/await_calls",
     "/api/check_runtime",
     "/api/hold_blobs",
+    "/api/inspect_celery",
     "/api/unmask_result",
 )
 

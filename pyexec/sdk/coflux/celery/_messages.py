@@ -12,6 +12,10 @@ import dataclasses
 import hashlib
 import json
 import re
+import uuid
+from collections.abc import Callable
+from datetime import date, datetime, time
+from decimal import Decimal
 from typing import Any
 
 import kombu
@@ -21,7 +25,7 @@ from kombu.utils import json as kombu_json
 from coflux._errors import CofluxError
 
 JSON = "application/json"
-_DATA_ONLY = (JSON, "application/x-msgpack", "application/x-yaml")  # reading them runs no code
+DATA_ONLY = (JSON, "application/x-msgpack", "application/x-yaml")  # reading them runs no code
 ID_LABEL = "celery_id"  # as in scheduler/core/celery.go
 
 # What most messages have in common. The envelope omits it.
@@ -33,6 +37,17 @@ _USUAL_HEADERS = {
 _USUAL_CANVAS = dict.fromkeys(("callbacks", "errbacks", "chain", "chord"))
 _REPRS = ("argsrepr", "kwargsrepr")
 _MAX_REPR = 1024
+
+# The types that Kombu's JSON has by default. Its own decoder would also run the application's.
+_STANDARD_TYPES: dict[str, Callable[[Any], object]] = {
+    "bytes": str.encode,
+    "base64": base64.b64decode,
+    "date": date.fromisoformat,
+    "datetime": datetime.fromisoformat,
+    "time": time.fromisoformat,
+    "decimal": Decimal,
+    "uuid": lambda fields: uuid.UUID(**fields),
+}
 
 
 class InvalidMessage(CofluxError):
@@ -118,7 +133,7 @@ def pack(message: Message) -> list[Any]:
         content_type=message.content_type,
         content_encoding=message.content_encoding,
     )
-    return [*shown, envelope if message.content_type in _DATA_ONLY else Trusted(envelope)]
+    return [*shown, envelope if message.content_type in DATA_ONLY else Trusted(envelope)]
 
 
 def _readable(message: Message) -> list[Any] | None:
@@ -132,12 +147,21 @@ def _readable(message: Message) -> list[Any] | None:
         return None
     if not isinstance(canvas, dict) or not canvas.keys() <= _USUAL_CANVAS.keys():
         return None
-    values = kombu_json.loads(message.body) if b'"__type__"' in message.body else parts
+    values = parts
+    if b'"__type__"' in message.body:
+        values = json.loads(message.body, object_hook=_standard_type)
     for name, value in zip(_REPRS, (tuple(values[0]), values[1])):
         given, own = message.headers.get(name), saferepr(value, _MAX_REPR)
         if given is not None and given != own and _as_lists(str(given)) != _as_lists(own):
             return None
     return [args, kwargs, canvas]
+
+
+def _standard_type(fields: dict[str, Any]) -> object:
+    try:
+        return _STANDARD_TYPES[fields["__type__"]](fields["__value__"])
+    except (KeyError, TypeError, ValueError, ArithmeticError, AttributeError):
+        return fields
 
 
 def _as_lists(text: str) -> str:
@@ -161,7 +185,7 @@ def unpack(args: object, kwargs: object, envelope: Trusted | dict[str, Any]) -> 
             )
         body = base64.b64decode(fields["body"])
         content_type, encoding = fields["content_type"], fields["content_encoding"]
-        if content_type not in _DATA_ONLY and not isinstance(envelope, Trusted):
+        if content_type not in DATA_ONLY and not isinstance(envelope, Trusted):
             raise InvalidMessage(f"only the worker role can send a message as {content_type}")
     elif isinstance(args, list) and isinstance(kwargs, dict):
         canvas = {name: fields.get(name) for name in _USUAL_CANVAS}

@@ -1,4 +1,4 @@
-"""The Kombu transport: it submits each task message as a job, and refuses everything else."""
+"""The Kombu transport: it submits each task message as a job, and answers monitoring calls."""
 
 from __future__ import annotations
 
@@ -6,21 +6,28 @@ import asyncio
 import contextvars
 import difflib
 import sys
+import time
 import warnings
 from collections.abc import Callable
 from typing import Any, NoReturn
 
+from amqp.protocol import queue_declare_ok_t
 from celery import current_app, current_task, signals
+from celery.worker import WorkController
 from kombu.serialization import loads
 from kombu.transport import memory, virtual
 
 from coflux import _context, _jobs
 from coflux._client._errors import ClientError, OutcomeUnknown
-from coflux._errors import CofluxError
-from coflux.celery import _internals, _messages, _schedules
+from coflux.celery import _callers, _control, _internals, _messages, _reports, _schedules
+from coflux.celery._errors import Unsupported as Unsupported
+from coflux.celery._errors import UnsupportedAttribute, refuse
 from coflux.celery._options import NAMES, Options
 
-_MAX_REVOKED = 20  # core.MaxRevokedTasks
+_NO_CONSUMERS = (
+    "nothing can consume messages from the mesh, because its nodes run the tasks. Start"
+    " coflux-node instead of 'celery worker', and use its web UI instead of Flower"
+)
 _OTHER_DATABASE = 'Set "outbox" to "{}", or send the task with transaction.on_commit()'
 _DEPLOY_FIRST = 'Deploy it before you send it, with setup = "coflux.celery:setup"'
 _SECOND_BEAT = (
@@ -36,10 +43,6 @@ take_retry: contextvars.ContextVar[Callable[[_messages.Message], bool] | None] =
 is_replacement = contextvars.ContextVar("coflux_celery_replacement", default=False)
 
 
-class Unsupported(CofluxError, NotImplementedError):
-    """The application has used a feature of Celery's brokers or workers that a mesh lacks."""
-
-
 _DELIVERY = "coflux_delivery"  # the message property that holds a _Delivery
 
 
@@ -51,6 +54,16 @@ class _Delivery:
 
     key: str | None = None
     retry_key: str | None = None
+    attempts = 0
+
+    def wait_for_turn(self) -> None:
+        """Applies the intervals of the retry policy. Kombu waits only if reconnecting fails."""
+        if self.attempts:
+            policy = _callers.retry_policy()
+            start, step, limit = (policy.get(f"interval_{n}", 1) for n in ("start", "step", "max"))
+            interval = start + step * (self.attempts - 1)
+            time.sleep(interval if limit is None else min(interval, max(start, limit)))
+        self.attempts += 1
 
     def send(self, options: Options, job: _jobs.Job) -> None:
         try:
@@ -71,7 +84,32 @@ class _Delivery:
             raise
 
 
+class _RedisClient:
+    """Stands in for the client of Kombu's Redis channel, with which applications measure queues."""
+
+    def __init__(self, channel: Channel) -> None:
+        self._channel = channel
+
+    def llen(self, name: str | bytes) -> int:
+        return self._channel._size(name.decode() if isinstance(name, bytes) else name)
+
+    def __getattr__(self, name: str) -> NoReturn:
+        refuse(f"channel.client.{name}", "llen() or app.control.inspect()", UnsupportedAttribute)
+
+
+def _refused(name: str, alternative: str) -> Callable[..., NoReturn]:
+    return lambda *args, **kwargs: refuse(f"{name}()", alternative)
+
+
 class Channel(virtual.Channel):  # type: ignore[misc]
+    # Kombu would answer these from the memory of one connection.
+    queue_delete = _refused("queue_delete", "queue_purge()")
+    queue_unbind = _refused("queue_unbind", "the setting task_queues")
+    exchange_delete = _refused("exchange_delete", "the setting task_queues")
+    get_exchanges = _refused("get_exchanges", "inspect().active_queues()")
+    list_bindings = _refused("list_bindings", "inspect().active_queues()")
+    basic_recover = _refused("basic_recover", "the setting task_acks_late")
+
     def prepare_message(
         self,
         body: str | bytes,
@@ -97,7 +135,7 @@ class Channel(virtual.Channel):  # type: ignore[misc]
         options: Options = self.connection.options
         if exchange.endswith(".pidbox"):
             body = message["body"], message["content_type"], message["content_encoding"]
-            return _control(options, loads(*body, force=True))
+            return _control.run(options, _senders(), loads(*body, force=True))
         if exchange == current_app.conf.event_exchange:
             return None  # the setup warns that nothing receives events
         if "task" not in message["headers"] or "id" not in message["headers"]:
@@ -105,6 +143,7 @@ class Channel(virtual.Channel):  # type: ignore[misc]
         properties = {name: v for name, v in message["properties"].items() if v is not None}
         _check_delivery(message["headers"], properties)
         delivery = properties.pop(_DELIVERY)
+        delivery.wait_for_turn()
         if key := properties.pop(_schedules.KEY, None):
             delivery.key = f"celery {key} {_messages.label(message['headers']['id'])}"[:200]
         queue = self._route(exchange, routing_key) if exchange else routing_key
@@ -135,21 +174,45 @@ class Channel(virtual.Channel):  # type: ignore[misc]
             )
         return str(queues[0])
 
-    def queue_declare(self, queue: str | None = None, passive: bool = False, **kwargs: Any) -> Any:
+    def exchange_declare(self, *args: Any, passive: bool = False, **kwargs: Any) -> None:
         if passive:
-            _refuse("counting the messages of a queue", "coflux queue")
-        return super().queue_declare(queue, **kwargs)
+            refuse("exchange_declare(passive=True)", "inspect().active_queues()")
+        super().exchange_declare(*args, **kwargs)
 
-    def queue_purge(self, *args: object, **kwargs: object) -> NoReturn:
-        _refuse("purge", "coflux runs cancel --status queued --label celery_id")
+    def queue_declare(self, queue: str | None = None, *args: object, **kwargs: object) -> Any:
+        if not queue:
+            refuse("a queue without a name", "the setting task_queues")
+        if _callers.ignores_length():
+            return queue_declare_ok_t(queue, None, None)
+        report = _reports.inspect(self.connection.options, "queued", [queue])
+        consumers = sum(_messages.label(queue) in w.get("queues", ()) for w in report.workers)
+        return queue_declare_ok_t(queue, report.count, consumers)
 
-    def basic_consume(self, *args: object, **kwargs: object) -> NoReturn:
-        raise Unsupported(
-            "nothing can consume messages from the mesh, because its nodes run the tasks. Start"
-            " coflux-node instead of 'celery worker', and use its web UI instead of Flower"
-        )
+    def _size(self, queue: str) -> int:
+        return _reports.inspect(self.connection.options, "queued", [queue]).count
 
-    basic_get = basic_consume
+    def _purge(self, queue: str) -> int:
+        return _reports.purge(self.connection.options, queue)
+
+    @property
+    def client(self) -> _RedisClient:
+        return _RedisClient(self)
+
+    def basic_consume(
+        self, queue: str = "", *args: object, callback: Any = None, **kwargs: object
+    ) -> None:
+        if ".reply." not in queue or not queue.endswith(".pidbox"):
+            raise Unsupported(_NO_CONSUMERS)
+        self.connection.replies = [(callback, reply) for reply in _control.take_replies()]
+
+    def message_to_python(self, raw_message: Any) -> Any:
+        return raw_message
+
+    def after_reply_message_received(self, queue: str) -> None:
+        self.connection.replies = None
+
+    def basic_get(self, *args: object, **kwargs: object) -> NoReturn:
+        raise Unsupported(_NO_CONSUMERS)
 
 
 class Transport(virtual.Transport):  # type: ignore[misc]
@@ -160,6 +223,9 @@ class Transport(virtual.Transport):  # type: ignore[misc]
     can_parse_url = True  # keeps broker_url whole
     # Without the second name, Kombu retries only once, whatever the retry policy says.
     connection_errors = recoverable_connection_errors = (ConnectionError,)
+    get_manager = _refused("get_manager", "inspect().active_queues()")
+    # The undelivered replies with their callbacks, while Celery collects those of a command.
+    replies: list[tuple[Callable[[Any], object], _control.Reply]] | None = None
 
     def __new__(cls, client: Any, **kwargs: Any) -> Any:
         if str(client.hostname).startswith("memory://"):  # the application's tests
@@ -178,6 +244,27 @@ class Transport(virtual.Transport):  # type: ignore[misc]
                 "broker_url lists several brokers, to which Celery would fail over: keep only one"
             )
 
+    def establish_connection(self) -> Any:
+        if _callers.checks_connection():
+            _reports.check_connection(self.options)
+        return super().establish_connection()
+
+    def verify_connection(self, connection: object) -> bool:
+        if _callers.checks_connection():  # a pooled connection may never have reached a node
+            try:
+                _reports.check_connection(self.options)
+            except ConnectionError:
+                return False
+        return True
+
+    def drain_events(self, connection: object, timeout: float | None = None) -> None:
+        if self.replies is None:
+            raise Unsupported(_NO_CONSUMERS)
+        if not self.replies:
+            raise TimeoutError  # no more will arrive, so there is no need to wait
+        callback, reply = self.replies.pop(0)
+        callback(reply)
+
 
 def _senders() -> list[Any]:
     """Returns the applications that use this transport. current_app differs between threads."""
@@ -191,9 +278,9 @@ def is_selected(app: Any) -> bool:
 def _check_delivery(headers: dict[str, Any], properties: dict[str, Any]) -> None:
     """Refuses a message that asks its broker for something, or that the mesh sends itself."""
     if "expiration" in properties and not headers.get("expires"):
-        _refuse("the option expiration", "expires")
+        refuse("the option expiration", "expires")
     if "x-delay" in headers:
-        _refuse("the header x-delay", "countdown")
+        refuse("the header x-delay", "countdown")
     if headers.get("celery_beat_task") and not _context.active():
         if any(map(_schedules.entries, _senders())):
             raise Unsupported(_SECOND_BEAT)
@@ -251,30 +338,11 @@ def _is_async() -> bool:
     return not any(c.in_atomic_block for c in connections.all(initialized_only=True))
 
 
-def _control(options: Options, command: dict[str, Any]) -> None:
-    """Carries out a command that is meant for Celery's workers."""
-    if command["method"] != "revoke":
-        _refuse(f"the remote control command {command['method']!r}", "the web UI or the CLI")
-    arguments = command["arguments"]
-    if command.get("reply_to") or command.get("destination") or command.get("pattern"):
-        _refuse("revoke() with reply=, wait=, destination= or pattern=", "revoke() without it")
-    if (terminate := bool(arguments.get("terminate"))) and (signal := arguments.get("signal")):
-        if str(signal).upper().removeprefix("SIG") not in ("TERM", "KILL", "15", "9"):
-            _refuse(f"revoke(signal={signal!r})", "revoke(terminate=True)")
-    given = arguments["task_id"]
-    ids = [*map(_messages.label, given if isinstance(given, (list, tuple, set)) else [given])]
-    for start in range(0, len(ids), _MAX_REVOKED):
-        chunk = ids[start : start + _MAX_REVOKED]
-        if _context.active():
-            _context.execution().request("revoke_tasks", {"ids": chunk, "terminate": terminate})
-        else:
-            client = options.client()
-            body = {"workspaceId": client._find_workspace(), "taskIds": chunk}
-            client._request("POST", "/api/revoke_tasks", {**body, "terminate": terminate})
-
-
-def _refuse(feature: str, alternative: str) -> NoReturn:
-    raise Unsupported(f"the mesh does not support {feature}: use {alternative}")
+@signals.worker_init.connect  # type: ignore[untyped-decorator]
+def _stop_worker(sender: Any, **_: object) -> None:
+    if isinstance(sender, WorkController):
+        if isinstance(sender.app.connection_for_read().transport, Transport):
+            raise SystemExit(_NO_CONSUMERS)
 
 
 @signals.beat_init.connect  # type: ignore[untyped-decorator]

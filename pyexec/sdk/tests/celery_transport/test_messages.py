@@ -93,3 +93,19 @@ def test_json_cannot_carry_a_pickle(mesh, workflow):
     wait_for(lambda: mesh.results(run.id)[0][0] == "error")
     run.cancel()
     assert not (DATA / "unpickled").exists()
+
+
+def test_the_sender_runs_no_decoder(mesh):
+    class Model:
+        pass
+
+    decoded = []
+    kombu_json.register_type(Model, "model", lambda model: 7, decoded.append)
+    shop.describe.apply_async([Model()], countdown=3600)
+    assert not decoded
+
+
+def test_standard_types_stay_readable(mesh):
+    result = shop.describe.delay(*SCALARS[-6:])
+    (step,) = mesh.run(mesh.finished(result)["runId"])["steps"].values()
+    assert "__type__" in str(step["arguments"][0])

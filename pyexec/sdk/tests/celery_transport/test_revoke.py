@@ -74,9 +74,7 @@ def test_a_cancelled_task_fails_its_chord(mesh):
 @pytest.mark.parametrize(
     ("call", "name"),
     [
-        (lambda control: control.ping(), "'ping'"),
-        (lambda control: control.inspect().active(), "'active'"),
-        (lambda control: control.purge(), "purge"),
+        (lambda control: control.inspect().conf(), "'conf'"),
         (lambda control: control.rate_limit("shop.add", "1/s"), "'rate_limit'"),
         (lambda control: control.revoke_by_stamped_headers({"a": "b"}), "stamped_headers"),
         (lambda control: control.revoke("id", reply=True), "reply="),

@@ -1,0 +1,41 @@
+"""Finds out which of Kombu's public methods has called the transport.
+
+Kombu connects and declares queues in the same way for a health check as for sending a task. The
+former needs a request, and the latter must work without one. Only the stack tells them apart.
+"""
+
+from __future__ import annotations
+
+import inspect
+from types import FrameType
+from typing import Any
+
+_MAX_DEPTH = 12
+
+
+def _find(module: str, *functions: str) -> FrameType | None:
+    frame = inspect.currentframe()
+    for _ in range(_MAX_DEPTH):
+        if frame is None:
+            break
+        if frame.f_code.co_name in functions and frame.f_globals.get("__name__") == module:
+            return frame
+        frame = frame.f_back
+    return None
+
+
+def checks_connection() -> bool:
+    """Reports whether the application itself has asked to connect."""
+    return _find("kombu.connection", "ensure_connection", "connect") is not None
+
+
+def ignores_length() -> bool:
+    """Reports whether the result of queue_declare() will be discarded."""
+    frame = _find("kombu.entity", "declare")
+    return frame is not None and not frame.f_locals["self"].on_declared
+
+
+def retry_policy() -> dict[str, Any]:
+    """Returns the retry policy of the message that is being published."""
+    frame = _find("kombu.messaging", "publish")
+    return {} if frame is None else frame.f_locals.get("retry_policy") or {}
