@@ -141,6 +141,10 @@ func (p *poller) startPollLocked(view *state.View, key triggerKey) bool {
 		return true
 	}
 	ps.version = t.Version
+	if triggers.PausedWithWorkspace(view, t) {
+		ps.Last, ps.due = wire.PollResult{WaitingFor: "waiting because the workspace is paused"}, p.l.Clock()+idlePollTick
+		return true
+	}
 	if t.Source.Kind == state.SourceFinished {
 		p.finishPollLocked(t, ps, &wire.PollResult{Error: cmp.Or(unknownWorkflow(view, t), triggers.TriggerCycle(view, t)), NextPollMS: idlePollTick.Milliseconds()}, "")
 		return true

@@ -1,0 +1,17 @@
+package triggers
+
+import (
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+)
+
+// celeryBeat names the trigger whose polls run the scheduler of a Celery application
+// (pyexec/sdk/coflux/celery/_beat.py).
+const celeryBeat = core.CeleryModule + "/beat-scheduler"
+
+// PausedWithWorkspace reports whether a trigger must not poll because its workspace is paused. Other
+// triggers would miss events, but beat would queue a task for every due time.
+func PausedWithWorkspace(v *state.View, t *state.Trigger) bool {
+	w := v.Workspace(t.Workspace)
+	return t.Name() == celeryBeat && w != nil && w.State != state.WorkspaceActive
+}
