@@ -14,7 +14,7 @@ import os
 import sys
 import time
 import weakref
-from _thread import allocate_lock, start_new_thread
+from _thread import LockType, allocate_lock, start_new_thread
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
@@ -37,11 +37,18 @@ if TYPE_CHECKING:
 EXPORT, EXPORT_DIVERGED = 57, 58  # the signals that precede SIGTERM; see pyexec/spans.go
 EXPORT_TIMEOUT = 2.0  # seconds
 
+# The modules and functions that return the global providers.
+_OTHER_PROVIDERS = {
+    "metrics": ("opentelemetry.metrics", "get_meter_provider"),
+    "logs": ("opentelemetry._logs", "get_logger_provider"),
+}
+
 # The outcome for each final message of an execution.
 _OUTCOMES = {
     "execution_result": "completed",
     "execution_error": "failed",
     "continue_as_new": "continued",
+    "end_attempt": "stopped",
     "item_timeout": "interrupted",
 }
 # The status of the outcomes that are errors without an exception.
@@ -230,38 +237,53 @@ class _DerivedIds(IdGenerator):
 
 
 def _export(provider: sdk.TracerProvider, end_spans: Callable[[], None] = lambda: None) -> None:
-    """Flushes the provider, or gives up with a warning.
+    """Flushes spans, metrics and logs within one deadline, or gives up with a warning.
 
-    It uses a thread, because force_flush() ignores its timeout, and because the caller may be a
+    It uses threads, because force_flush() ignores its timeout, and because the caller may be a
     signal handler that has interrupted the SDK.
     """
+    deadline = time.monotonic() + EXPORT_TIMEOUT
+    flushes: list[tuple[str, Any, LockType]] = [
+        ("spans", provider, _start_flush("spans", end_spans, provider.force_flush))
+    ]
+    for kind, (module, getter) in _OTHER_PROVIDERS.items():
+        with _warning_on_error(kind):
+            other: Any = getattr(sys.modules.get(module), getter, lambda: None)()
+            if hasattr(other, "force_flush") and hasattr(other, "shutdown"):
+                flushes.append((kind, other, _start_flush(kind, other.force_flush)))
+    for kind, flushed, done in flushes:
+        if not done.acquire(timeout=max(deadline - time.monotonic(), 0)):
+            atexit.unregister(flushed.shutdown)  # it would wait for the same export
+            _warn(
+                f"OpenTelemetry {kind} were dropped, because their export took over"
+                f" {EXPORT_TIMEOUT:g} s. Check that this node can reach the exporter's endpoint"
+            )
+
+
+def _start_flush(kind: str, *steps: Callable[[], object]) -> LockType:
+    """Calls the steps in a new thread, and returns a lock that is released after them."""
     done = allocate_lock()
     done.acquire()
 
     def flush() -> None:
-        with _warning_on_error():
-            end_spans()
-            provider.force_flush()
+        with _warning_on_error(kind):
+            for step in steps:
+                step()
         done.release()
 
     try:
         start_new_thread(flush, ())
     except RuntimeError:  # out of threads, or the interpreter is shutting down
         flush()
-    if not done.acquire(timeout=EXPORT_TIMEOUT):
-        atexit.unregister(provider.shutdown)  # it would wait for the same export
-        _warn(
-            f"OpenTelemetry spans were dropped, because their export took over {EXPORT_TIMEOUT:g} s."
-            " Check that this node can reach the exporter's endpoint"
-        )
+    return done
 
 
 @contextmanager
-def _warning_on_error() -> Iterator[None]:
+def _warning_on_error(kind: str = "spans") -> Iterator[None]:
     try:
         yield
     except Exception as exc:
-        _warn(f"OpenTelemetry has failed, so spans are missing: {exc!r}")
+        _warn(f"OpenTelemetry has failed, so {kind} are missing: {exc!r}")
 
 
 def _warn(text: str) -> None:

@@ -64,6 +64,38 @@ def test_setup_at_import(mesh, project, receiver, protocol):
     wait_for(lambda: "orders_counted" in "".join(run.logs()), "the metrics")
 
 
+def test_a_suspension_exports_metrics_and_logs(mesh, project):
+    project.write(
+        "app.py",
+        f"""
+        import coflux
+        from opentelemetry import _logs, metrics, trace
+        from opentelemetry.sdk._logs import LoggerProvider, export as logs
+        from opentelemetry.sdk.metrics import MeterProvider, export
+        from opentelemetry.sdk.trace import TracerProvider
+
+        out = open({str(mesh.directory / "exported")!r}, "a")
+        trace.set_tracer_provider(TracerProvider())
+        reader = export.PeriodicExportingMetricReader(export.ConsoleMetricExporter(out), 600_000)
+        metrics.set_meter_provider(MeterProvider([reader]))
+        _logs.set_logger_provider(provider := LoggerProvider())
+        exporter = logs.ConsoleLogRecordExporter(out=out)
+        processor = logs.BatchLogRecordProcessor(exporter, schedule_delay_millis=600_000)
+        provider.add_log_record_processor(processor)
+
+        @coflux.workflow
+        def waits():
+            metrics.get_meter("shop").create_counter("order_counted").add(1)
+            _logs.get_logger("shop").emit(body="order_logged")
+            coflux.suspend(3600)
+        """,
+    )
+    deploy(mesh, project)
+    coflux.Client(mesh.host).submit("app/waits")
+    for text in "order_counted", "order_logged":
+        wait_for(lambda: text in (mesh.directory / "exported").read_text(), text)
+
+
 def test_other_threads_still_prevent_forking(mesh, project, receiver):
     thread = (
         "import threading\nthreading.Thread(target=threading.Event().wait, daemon=True).start()"
