@@ -97,6 +97,7 @@ def main(names: list[str]) -> int:
         files = {entry[0] for entry in recorder.modules.values()}
         files.update(error["file"] for error in errors if error.get("file"))
         manifest["files"] = sorted(files)
+    warnings += _django_checks()
     if warnings := warnings + _django_storage.warnings():  # last, because it may import more
         manifest["warnings"] = list(dict.fromkeys(warnings))
     try:
@@ -106,6 +107,23 @@ def main(names: list[str]) -> int:
     out.write(json.dumps(manifest) + "\n")
     out.flush()
     os._exit(0)  # do not wait for threads that a module has started
+
+
+def _django_checks() -> list[str]:
+    """Returns the messages of our system checks, which otherwise only manage.py would show."""
+    if (module := sys.modules.get("coflux.django._backend")) is None:
+        return []
+    try:
+        backends = module._api.tasks.task_backends.all()
+    except Exception:  # the settings are invalid, which fails the import or the backend's first use
+        return []
+    return [
+        f"{message.id}: {message.msg} {message.hint or ''}".strip()
+        for backend in backends
+        if isinstance(backend, module.Backend)
+        for message in backend.check()
+        if not message.is_silenced()
+    ]
 
 
 def _record_entries(
