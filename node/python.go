@@ -92,7 +92,7 @@ func (n *Node) openAgent() (err error) {
 	n.agent = agent.New(agent.Config{
 		Open:               session,
 		Runner:             n.pool,
-		OnDrained:          n.pool.ExportIdleSpans,
+		OnDrained:          n.pool.FlushIdle,
 		UseHashSeed:        func(seed uint32) { n.pool.SetHashSeed(cmp.Or(seed, n.hashSeed())) },
 		GPUs:               gpus,
 		RunURL:             n.runURL,

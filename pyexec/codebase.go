@@ -92,8 +92,10 @@ func (p *Pool) Load(ctx context.Context, code Code) (Discovery, error) {
 	waitCtx, cancel := context.WithTimeout(ctx, 2*time.Since(start)+forkServerGracePeriod) // an import may hang the second time
 	defer cancel()
 	p.awaitServers(waitCtx, c)
-	if warning := importWritesWarning(unpacked, readStamps(code.Dir)); warning != "" && len(last.Modules) > 0 {
-		last.Modules[0].Warnings = append(slices.Clip(last.Modules[0].Warnings), warning)
+	for _, warning := range append(p.groupWarnings(c), importWritesWarning(unpacked, readStamps(code.Dir))) {
+		if warning != "" && len(last.Modules) > 0 {
+			last.Modules[0].Warnings = append(slices.Clip(last.Modules[0].Warnings), warning)
+		}
 	}
 	if err := p.writes.watch(code.Dir); err != nil {
 		p.log.Warn("files that tasks write beside deployed code may not be reported", "error", err)
@@ -124,7 +126,7 @@ func (p *Pool) awaitServers(ctx context.Context, c *codebase) {
 	for _, fs := range slices.Backward(servers) {
 		p.markUsed(fs)
 	}
-	isStarting := func(fs *forkServer) bool { return fs.state == serverStarting }
+	isStarting := func(fs *forkServer) bool { return fs.groupPart().state == serverStarting }
 	for ctx.Err() == nil && p.state != stateStopped && slices.ContainsFunc(servers, isStarting) {
 		p.serverChange.Wait()
 	}

@@ -32,6 +32,9 @@ type execution struct {
 
 	cpus float64 // CPUs that the target needs; 0 if unspecified
 
+	inGroup bool                   // its target has a process group
+	detach  atomic.Pointer[func()] // takes the place of stopping its process; see onEndAttempt
+
 	checksIsolation bool        // see isolation.go
 	logsAfterEnd    atomic.Bool // see shared_late_logs.go
 
@@ -141,6 +144,8 @@ func (x *execution) kill(fence bool) {
 	case fence:
 		e.stop(x, e.kill)
 	case x.interrupted.Load(): // its grace period has begun
+	case x.detach.Load() != nil:
+		(*x.detach.Load())()
 	case suspension != nil:
 		suspension.reply(struct{}{}, nil) // the leader's abort may arrive before its reply
 		e.stop(x, e.closeInput)

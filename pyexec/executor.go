@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 	"unicode/utf8"
 
@@ -63,6 +64,9 @@ type executor struct {
 	tryReuse         func(*execution, leftovers) bool // the reuse method; avoids an initialization cycle with handlers
 	exited           chan struct{}
 	host             *sharedProcess // the process that a guest runs in; nil for a test's thread
+
+	index    int                       // its number in its process group; set before its first job, with the pool's mu held
+	groupEnv atomic.Pointer[ImportEnv] // nil unless it belongs to a process group
 
 	mu            sync.Mutex
 	ready         bool
@@ -348,6 +352,7 @@ func (e *executor) onOutput(level int, line []byte) {
 	}
 	x, prefix := e.outputOwner()
 	if x == nil {
+		e.logBetweenCalls(string(line))
 		e.mu.Lock()
 		defer e.mu.Unlock()
 		e.tail = append(append(e.tail, line...), '\n')
@@ -367,6 +372,9 @@ func (e *executor) onOutput(level int, line []byte) {
 func (e *executor) onEmbeddedLog(m logMessage) {
 	x, prefix := e.outputOwner()
 	if x == nil {
+		if m.Template != nil {
+			e.logBetweenCalls(*m.Template)
+		}
 		return
 	}
 	if m.Template != nil {

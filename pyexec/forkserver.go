@@ -68,6 +68,7 @@ type forkServer struct {
 
 	packages      *packages              // the interpreter's installed packages; only in a plain server
 	targetModules []string               // the subset of modules that have targets
+	groupModules  []string               // the subset of those that have targets of a process group
 	parts         map[string]*forkServer // by module; they replace a server that cannot be forked
 }
 
@@ -249,6 +250,7 @@ func (p *Pool) addServer(c *codebase, name string, env ImportEnv) *forkServer {
 	fs.targetModules = slices.DeleteFunc(slices.Clone(fs.modules), func(module string) bool {
 		return !slices.ContainsFunc(code.targets, func(t Target) bool { return t.Module == module })
 	})
+	fs.groupModules = groupModules(code.targets)
 	p.forkServers[key] = fs
 	p.recent = append(p.recent, fs)
 	return fs
@@ -274,17 +276,26 @@ func (p *Pool) closeServer(fs *forkServer) {
 }
 
 // markUnforkable stops a fork server that cannot be forked after its imports. If it imported
-// several modules, each gets its own fork server, so that only the offending modules are slow. p.mu
-// must be held.
+// several modules, each gets its own fork server, so that only the offending modules are slow. The
+// modules of a process group stay together, because one setup imports all of them. p.mu must be held.
 func (p *Pool) markUnforkable(fs *forkServer, reason string) {
-	if len(fs.modules) == 1 {
+	if len(fs.modules) == 1 || len(fs.groupModules) == len(fs.targetModules) {
 		p.warnNoServer(fs, reason)
 		fs.unforkableReason, fs.importError = reason, ""
 		p.stopServer(fs, serverOff)
 	} else {
 		p.closeServer(fs)
 		fs.parts = map[string]*forkServer{}
+		group := &forkServer{py: fs.py, snapshot: fs.snapshot, env: fs.env, name: fs.name, state: serverCold,
+			modules: fs.groupModules, targetModules: fs.groupModules, groupModules: fs.groupModules}
+		if len(group.modules) > 0 {
+			p.recent = slices.Insert(p.recent, 0, group)
+		}
 		for _, name := range fs.targetModules {
+			if slices.Contains(group.modules, name) {
+				fs.parts[name] = group
+				continue
+			}
 			fs.parts[name] = &forkServer{py: fs.py, snapshot: fs.snapshot, env: fs.env, name: name, modules: []string{name}, state: serverCold}
 			p.recent = append(p.recent, fs.parts[name])
 		}

@@ -55,6 +55,7 @@ var handlers = map[string]messageHandler{
 	"execution_result": {handle: onResult},
 	"continue_as_new":  {handle: onContinue},
 	"execution_error":  {handle: onError},
+	"end_attempt":      {handle: onEndAttempt},
 	"item_timeout":     {handle: onItemTimeout},
 	"set_timeout":      {handle: onSetTimeout},
 	"log":              {handle: onLog},
@@ -147,6 +148,7 @@ func onError(x *execution, _ int64, params json.RawMessage) error {
 	var p struct {
 		Error  exceptionWire `json:"error"`
 		Linger Millis        `json:"linger_ms"`
+		leftovers
 		reportedUsage
 	}
 	if err := parse(params, &p); err != nil {
@@ -156,7 +158,7 @@ func onError(x *execution, _ int64, params json.RawMessage) error {
 	failure := p.Error.toError()
 	explainMemoryError(failure, x.limits)
 	x.measure(p.usage())
-	x.deliver(Result{Error: failure, linger: p.Linger.Duration()})
+	x.deliver(Result{Error: failure, linger: p.Linger.Duration(), leftovers: p.leftovers})
 	return nil
 }
 

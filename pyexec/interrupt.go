@@ -86,7 +86,7 @@ func onSetTimeout(x *execution, _ int64, params json.RawMessage) error {
 
 func (x *execution) canUnwind() bool {
 	return x.interrupted.Load() ||
-		x.pool.cfg.KillGrace > 0 && !x.exec.server.py.thirdParty && !x.killed.Load() && x.suspension.Load() == nil
+		x.pool.cfg.KillGrace > 0 && !x.exec.server.py.thirdParty && !x.killed.Load() && x.suspension.Load() == nil && x.detach.Load() == nil
 }
 
 // interrupt starts the grace period. The message ends the waits of all threads. No reply follows

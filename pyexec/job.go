@@ -92,6 +92,7 @@ func (e *executor) executeLine(x *execution) ([]byte, error) {
 		Poll        bool    `json:"look,omitempty"`
 		Isolation   bool    `json:"check_isolation,omitempty"`
 		Reuse       bool    `json:"reuse,omitempty"`
+		Index       int     `json:"process_index,omitempty"`
 		CPUs        float64 `json:"processors,omitempty"` // number of CPUs required
 
 		Checkpoints map[string]Value `json:"checkpoints,omitempty"`
@@ -144,7 +145,7 @@ func (e *executor) executeLine(x *execution) ([]byte, error) {
 			maps.Copy(p.Environment, job.Environment)
 		}
 		p.CPUs, p.Poll, p.History, p.SharedCalls = x.cpus, job.Poll, job.History, x.kind.concurrent
-		p.Isolation = x.checksIsolation
+		p.Isolation, p.Index = x.checksIsolation, e.index
 		p.Reuse, p.Offset, p.Grace = x.kind.maxCalls > 0, job.ZoneOffset, e.pool.cfg.KillGrace.Milliseconds()
 	}
 	line, err := json.Marshal(struct {

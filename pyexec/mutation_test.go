@@ -68,6 +68,6 @@ var mutations = []mutation.Bug{
 	{"deployed code is served before it is imported", "DeployedCodeIsImportedBeforeItServes", "pyexec/codebase.go", "&& slices.ContainsFunc(servers, isStarting)", "&& slices.ContainsFunc(servers, isStarting) && false"},
 	{"a late message stops the next execution in a reused process", "LateMessagesForReusedProcesses", "pyexec/reuse.go", "\tcurrent := e.execution == x\n", "\tcurrent := true\n"},
 	{"an execution inherits a lease", "LateMessagesForReusedProcesses", "pyexec/reuse.go", "if e.execution != x || e.history.leased", "if e.history.leased"},
-	{"a call's subprocesses survive into the next call", "ReusedProcessesLeaveNoOrphans", "pyexec/sdk/coflux/_runtime/_reuse.py", "reaped != self._reaped_counter}", "False}"},
+	{"a call's subprocesses survive into the next call", "ReusedProcessesLeaveNoOrphans", "pyexec/sdk/coflux/_runtime/_reuse.py", "return reaped != self._reaped_counter", "return False"},
 	{"unchanged code is treated as new", "ReloadReplacesForkServers", "pyexec/discover.go", "case served && f.digest != \"\" && f.digest == last.digest:", "case false:"},
 }

@@ -43,7 +43,7 @@ type Pool struct {
 	groups       confine.Groups // cgroups of executors; set by Start
 	quickTargets sync.Map       // see isQuick
 	aliveUntil   atomic.Int64   // see AliveUntil
-	traced       sync.Map       // its keys are the live executors that have had OpenTelemetry spans
+	buffering    sync.Map       // its keys are the live executors that have had spans, or belong to a process group
 	hashSeed     atomic.Uint32  // see SetHashSeed; written with mu held
 
 	wg    sync.WaitGroup // tracks executors, including those that are starting

@@ -56,6 +56,7 @@ func (p *Pool) Run(job Job, host Caller) error {
 		x.limits = x.limits.Min(*target.Limits)
 	}
 	x.kind, x.cpus = p.reuseKeyOf(x, target), target.Needs["cpu"]
+	x.inGroup = target.ProcessGroup != ""
 	if x.kind.maxCalls > 0 && target.Reuse > 1 && !job.Poll && job.Sent == nil && target.Type != "workflow" { // workflows mostly wait
 		x.group = p.getWarmGroup(x.kind)
 	}
@@ -97,6 +98,9 @@ func (p *Pool) match() {
 		if e == nil {
 			e = x.server.idle[0]
 			x.server.idle = x.server.idle[1:]
+			if x.inGroup {
+				p.joinGroup(e, x)
+			}
 		}
 		p.running[x], x.server.logs.used = e, true
 		p.warnIfUnforkable(x)
@@ -119,7 +123,7 @@ func (p *Pool) match() {
 // warnIfUnforkable adds a warning to an execution whose module cannot be forked, which may not have
 // been known when it arrived. p.mu must be held.
 func (p *Pool) warnIfUnforkable(x *execution) {
-	if x.server.snapshot != "" {
+	if x.server.snapshot != "" || x.inGroup {
 		return
 	}
 	if fs := p.moduleServer(x); fs != nil && fs.unforkableReason != "" {
@@ -322,9 +326,9 @@ func (p *Pool) removeExecution(x *execution) {
 
 // onExit removes a dead executor from the idle lists.
 func (p *Pool) onExit(e *executor, s supervisor.ExitStatus) {
-	p.traced.Delete(e)
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	p.buffering.Delete(e)
 	p.reusable = slices.DeleteFunc(p.reusable, func(o *executor) bool { return o == e })
 	n := len(e.server.idle)
 	e.server.idle = slices.DeleteFunc(e.server.idle, func(o *executor) bool { return o == e })

@@ -223,8 +223,9 @@ func (e *executor) release(x *execution) bool {
 		}
 	}
 	e.mu.Lock()
-	ok := !e.dead && !e.history.stopped && done && !x.timedOut.Load() && !x.killed.Load() &&
-		e.history.calls < x.kind.maxCalls && time.Since(e.history.firstCallAt) < maxProcessAge
+	returned := done && !x.killed.Load() || x.detach.Load() != nil && !x.fenced.Load()
+	ok := !e.dead && !e.history.stopped && returned && !x.timedOut.Load() &&
+		e.history.calls < x.kind.maxCalls && (x.inGroup || time.Since(e.history.firstCallAt) < maxProcessAge)
 	old := fresh
 	if ok {
 		e.execution = nil

@@ -25,7 +25,7 @@ func onSpanStarted(x *execution, _ int64, _ json.RawMessage) error {
 		e = e.host.executor
 	}
 	if _, ok := e.proc.(*supervisor.Process); ok {
-		x.pool.traced.Store(e, nil)
+		x.pool.buffering.Store(e, nil)
 	}
 	return nil
 }
@@ -52,17 +52,17 @@ func (e *executor) terminateAfterExport(x *execution) {
 	time.AfterFunc(exportTimeout, *terminate)
 }
 
-// ExportIdleSpans lets the idle processes that have had spans exit on their own, which exports them.
-func (p *Pool) ExportIdleSpans() {
+// FlushIdle lets the idle processes that may have buffered spans or events run their exit handlers.
+func (p *Pool) FlushIdle() {
 	p.mu.Lock()
 	p.dropReusable(func(e *executor) bool {
-		_, isTraced := p.traced.Load(e)
-		return isTraced
+		_, mayBuffer := p.buffering.Load(e)
+		return mayBuffer
 	})
 	p.mu.Unlock()
 	ctx, cancel := context.WithTimeout(context.Background(), exportTimeout)
 	defer cancel()
-	for e := range p.traced.Range {
+	for e := range p.buffering.Range {
 		select {
 		case <-e.(*executor).exited:
 		case <-ctx.Done():

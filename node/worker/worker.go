@@ -169,7 +169,7 @@ func New(cfg Config, logger hclog.Logger) (_ *Worker, err error) {
 	w.agent = agent.New(agent.Config{
 		Open:            session,
 		Runner:          w.pool,
-		OnDrained:       w.pool.ExportIdleSpans,
+		OnDrained:       w.pool.FlushIdle,
 		UseHashSeed:     w.pool.SetHashSeed,
 		GPUs:            gpus,
 		Saturated:       new(machine.Saturation).Saturated,

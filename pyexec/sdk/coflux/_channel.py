@@ -54,6 +54,7 @@ class Channel:
     # and in place of each wait, with "".
     refuse: Callable[[str], NoReturn] | None = None
     _interrupted = False  # _INTERRUPT has been read
+    _is_paused = False
 
     def __init__(self, read_fd: int, write_fd: int) -> None:
         self._initialize(os.fdopen(read_fd, "rb", 65536), write_fd)
@@ -118,6 +119,11 @@ class Channel:
         if self.refuse is not None:
             self.refuse(method)
         with self._write:
+            if self._is_paused:
+                raise RuntimeError(
+                    "a thread cannot send tasks or use the mesh while its process runs no task."
+                    " Wait for the thread before the task returns"
+                )
             self._last_request_id += 1
             request_id = self._last_request_id
             self._write_encoded(
@@ -133,6 +139,23 @@ class Channel:
     def is_idle(self) -> bool:
         """Reports whether every request has received its reply and no streams were used."""
         return self._replies_received == self._last_request_id and self.on_notification is None
+
+    def pause(self, timeout: float) -> bool:
+        """Refuses requests until resume(), because their threads would read the next job.
+
+        It returns False, and does not pause, if the channel is not idle within timeout seconds.
+        """
+        deadline = time.monotonic() + timeout
+        while True:
+            with self._write:
+                self._is_paused = self.is_idle()
+            if self._is_paused or self.on_notification or time.monotonic() > deadline:
+                return self._is_paused
+            self.read_pending()
+            time.sleep(0.001)
+
+    def resume(self) -> None:
+        self._is_paused = False
 
     def wait(self, request_id: int) -> object:
         """Returns the result of a request. Other replies that arrive meanwhile are buffered."""

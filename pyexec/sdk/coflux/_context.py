@@ -65,6 +65,16 @@ call_hooks: list[Callable[[], AbstractContextManager[object]]] = []
 
 # What the project's setup function has found wrong. Discovery reports it.
 setup_warnings: list[str] = []
+# The setup may have the import forked even if that is unsafe, or add advice to the refusal.
+force_fork = False
+fork_advice = ""
+
+
+class EndAttempt(BaseException):
+    """Suspends the attempt for delay_ms, or cancels it if that is None. Its process may go on."""
+
+    def __init__(self, delay_ms: int | None) -> None:
+        self.delay_ms = delay_ms
 
 
 class RequestInterrupted(Exception):

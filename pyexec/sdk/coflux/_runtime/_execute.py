@@ -71,6 +71,7 @@ def run(channel: Channel) -> int | None:
         if files and (pool := getattr(sys.modules.get("pyarrow"), "default_memory_pool", None)):
             pool().release_unused()  # an idle process would keep that memory
         message = channel.command()
+        channel.resume()
         if files:
             files.close()
     return None
@@ -138,10 +139,7 @@ def run_job(context: Context, find: Callable[[str, str], Target]) -> bool:
             from coflux._runtime import _unwind
 
             _unwind.finish(context, exc)
-        _shutdown.flush()
-        context.explain(exc)
-        send_error(context, exc, target, _usage.measure())
-        return False
+        return _end_with(context, exc, target, process)
     _shutdown.flush()
     fields = {} if process is None else process.reuse_reply(context)
     linger = _shutdown.linger(job, started, target, value)
@@ -150,6 +148,26 @@ def run_job(context: Context, find: Callable[[str, str], Target]) -> bool:
         process.restore()
         return True
     return False
+
+
+def _end_with(
+    context: Context, exc: BaseException, target: Target | None, process: Process | None
+) -> bool:
+    """Sends the outcome for an exception, and reports whether the process can be reused."""
+    _shutdown.flush()
+    survives = isinstance(exc, (Exception, _context.EndAttempt)) and context.channel.refuse is None
+    if process is not None and not (survives and process.survives_errors):
+        process = None
+    if not isinstance(exc, _context.EndAttempt):
+        context.explain(exc)
+        return send_error(context, exc, target, _usage.measure(), process)
+    context.explain(None)
+    fields = {} if process is None else process.reuse_reply(context)
+    params = {"delay": exc.delay_ms, "used": _usage.measure(), **fields}
+    context.end("end_attempt", params, _shutdown.MIN_LINGER)
+    if not fields:
+        context.channel.drain()  # an earlier exit would count as a crash
+    return bool(fields)
 
 
 def prepare_import(job: Job) -> None:
@@ -193,16 +211,21 @@ def enter_directory(context: Context) -> str:
 def prepare_calls(job: Job, target: Target) -> Process | None:
     """Sets up a new process after the import. Returns a Process if it will be reused."""
     global _process
-    if job.temp_dir:
+    if job.temp_dir and not target.process_group:
         _set_temp_directory(job.temp_dir)
     if target.limits and not job.look:
         _limits.apply(target.limits)
     if job.secrets:  # the import must not see them
         os.environ.update(job.secrets)
     if job.reuse and not job.shared_calls:
-        from coflux._runtime import _reuse
+        if target.process_group:
+            from coflux._runtime import _group_process
 
-        _process = _reuse.Process(job.temp_dir, bool(target.reuse) and not job.look)
+            _process = _group_process.GroupProcess(job.temp_dir, True)
+        else:
+            from coflux._runtime import _reuse
+
+            _process = _reuse.Process(job.temp_dir, bool(target.reuse) and not job.look)
     return _process
 
 
@@ -263,8 +286,13 @@ def send_result(context: Context, result: Value, fields: dict[str, object], ling
 
 
 def send_error(
-    context: Context, exc: BaseException, target: Target | None, used: list[int]
-) -> None:
+    context: Context,
+    exc: BaseException,
+    target: Target | None,
+    used: list[int],
+    process: Process | None = None,
+) -> bool:
+    """Sends an error, and reports whether it has offered the process for reuse."""
     from coflux._runtime import _traceback
 
     if target is not None:
@@ -273,7 +301,9 @@ def send_error(
         error = _traceback.describe(exc, target)
     else:
         error = context.claim.describe_error(context, exc, _traceback.describe)
-    context.end("execution_error", {"error": error, "used": used}, _shutdown.MIN_LINGER)
+    fields = {} if process is None else process.reuse_reply(context)
+    context.end("execution_error", {"error": error, "used": used, **fields}, _shutdown.MIN_LINGER)
+    return bool(fields)
 
 
 def _continuation() -> Any:

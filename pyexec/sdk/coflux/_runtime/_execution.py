@@ -128,7 +128,7 @@ class Context:
     claim: Claim | None = None  # set if the function has once=, and may run
     has_had_effect = False  # a function with once= has returned
     reports_key_use = False  # the next read of the idempotency key is reported
-    has_failed = False  # a call in the batch has failed
+    has_failed = False  # it prevents reuse, for example after a failed call in a batch
     failed_items = 0  # for display; the batch's result has the errors
     map_counts: dict[tuple[object, ...], int] | None = None  # managed by _identity
     map_slots: set[int] | None = None  # managed by _batch_sizes
@@ -185,6 +185,12 @@ class Context:
         finally:
             os._exit(0)
 
+    def throw(self, exc: BaseException) -> None:
+        """Raises in the function, from a signal handler that may run in another greenlet."""
+        from coflux._runtime import _greenlets
+
+        _greenlets.throw(exc)
+
     def start_thread(self, function: Callable[..., object], *args: object) -> None:
         """Starts a daemon thread on behalf of the execution."""
         start_new_thread(function, args)
@@ -202,6 +208,8 @@ class Context:
 
     def download_directory(self) -> str | None:
         """Returns the directory for received files. None means TMPDIR."""
+        if self.workflow is not None and self.workflow.process_group:  # nothing cleans its TMPDIR
+            return self.job.temp_dir or None
         return None
 
     def is_interrupted(self) -> bool:

@@ -13,7 +13,7 @@ import os
 import stat
 import sys
 
-from coflux import _json
+from coflux import _context, _json
 from coflux._runtime import _generators, _import_trace, _log_files, _open_files
 
 TYPE_CHECKING = False
@@ -59,7 +59,7 @@ class _Resources:
         os.close(fd)
         if size != self._size:  # reading the mappings is slow
             self._size, self._shared = size, _shared_memory()
-        found: set[object] = {*_descriptors(), *self._shared, *self._written.values()}
+        found: set[object] = {*open_descriptors(), *self._shared, *self._written.values()}
         threads = getattr(sys.modules.get("threading"), "_active", ())
         for key, exists in (
             ("threads", _thread._count() > 0 or len(threads) > 1),
@@ -120,7 +120,7 @@ def load(snapshot: str, names: list[str]) -> Files:
     from coflux._code import _snapshot
     from coflux._runtime import _loader, _openmp, _output, _seeds, _write_guard
 
-    initial_fds = _descriptors()
+    initial_fds = open_descriptors()
     shared = _shared_memory()
     _output.install(None)
     _snapshot.install(snapshot)
@@ -134,6 +134,14 @@ def load(snapshot: str, names: list[str]) -> Files:
         trace.stop()
     guard.end()
     seeds.stop()
+    if _context.force_fork:
+        guard.write_through()
+        _open_files.flush()  # or each fork would write the buffered data again
+        _pause_exporters()
+        _openmp.stop_openmp_threads()
+        _generators.collect(trace)
+        after_fork.append(_disown)
+        return Files()
     try:
         files = _check_resources(guard.written, initial_fds, shared)
     except NotForkable as exc:
@@ -179,7 +187,7 @@ def _check_resources(written: dict[int, str], descriptors: set[int], shared: set
         )
     check()
     files = Files()
-    for fd in sorted(_descriptors() - descriptors):
+    for fd in sorted(open_descriptors() - descriptors):
         try:
             files.keep(fd)
         except NotForkable as exc:
@@ -196,10 +204,7 @@ def check() -> None:
     """Rejects Python threads and child processes. Native pools with fork handlers are fine."""
     import _thread
 
-    if "opentelemetry.sdk" in sys.modules:
-        from coflux._runtime import _otel_internals
-
-        after_fork.extend(_otel_internals.pause_exporters())
+    _pause_exporters()
     if _thread._count() > 0:
         threading = sys.modules.get("threading")
         names = [thread.name for thread in threading.enumerate()] if threading else []
@@ -207,6 +212,22 @@ def check() -> None:
         raise NotForkable("starts threads" + (f" ({others})" if others else ""), "threads")
     if _has_children():
         raise NotForkable("starts processes", "processes")
+
+
+def _pause_exporters() -> None:
+    if "opentelemetry.sdk" in sys.modules:
+        from coflux._runtime import _otel_internals
+
+        after_fork.extend(_otel_internals.pause_exporters())
+
+
+def _disown() -> None:
+    """Keeps a fork's exit from removing the server's temporary directories and child processes."""
+    if (weakref := sys.modules.get("weakref")) is not None:
+        for finalizer in list(weakref.finalize._registry):
+            finalizer.atexit = False
+    for name in ("multiprocessing.process", "billiard.process"):
+        getattr(sys.modules.get(name), "_children", set()).clear()
 
 
 def _has_children() -> bool:
@@ -238,7 +259,7 @@ def _has_temporary_directory() -> bool:
     )
 
 
-def _descriptors() -> set[int]:
+def open_descriptors() -> set[int]:
     found = set()
     for name in os.listdir("/proc/self/fd"):
         try:

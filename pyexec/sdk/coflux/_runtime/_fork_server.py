@@ -17,7 +17,7 @@ import os
 import sys
 import time
 
-from coflux import _json
+from coflux import _context, _json
 from coflux._channel import Channel, flush_real_streams
 from coflux._runtime import _clone, _fork_safety, _log_files
 
@@ -50,7 +50,7 @@ def main(snapshot: str = "", names: list[str] | None = None) -> int:
     try:
         server = _Server(snapshot, names or [])
     except _fork_safety.NotForkable as exc:
-        _refuse(f"{'its import' if snapshot else 'Python startup'} {exc}")
+        _refuse(f"{'its import' if snapshot else 'Python startup'} {exc}{_context.fork_advice}")
     if server.serve():
         code = _serve.serve(server.channel)
         flush_real_streams()
@@ -102,7 +102,8 @@ class _Server:
         self._files = _fork_safety.Files()
         if snapshot:
             self._files = _fork_safety.load(snapshot, names)
-        if not _clone.libraries() <= initial_libraries or _clone.thread_count() > 1:
+        has_new_libraries = not _clone.libraries() <= initial_libraries
+        if _context.force_fork or has_new_libraries or _clone.thread_count() > 1:
             self._fork_sibling = None
         # Executors must see the current contents of the user's directories.
         for path in os.environ.get("PYTHONPATH", "").split(os.pathsep):
@@ -192,8 +193,11 @@ class _Server:
                 own_request = self._fork_each(batch)
                 if own_request is None:
                     os._exit(0)
-                highest = max(fd for _, fds in batch for fd in fds)
-                self._become_executor(*own_request, highest, intermediate)
+                received = [fd for _, fds in batch for fd in fds]
+                if _context.force_fork:  # the server's threads may have opened more by now
+                    own = {*range(_CONTROL + 1), *self._pid_pipe, *received}
+                    self._kept_fds = sorted(_fork_safety.open_descriptors() - own)
+                self._become_executor(*own_request, max(received), intermediate)
                 return None
             except BaseException:
                 os._exit(1)

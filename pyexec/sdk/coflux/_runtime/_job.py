@@ -43,6 +43,7 @@ class Job:
     working_dir = ""
     values_dir = os.environ.get("TMPDIR") or "/tmp"
     temp_dir = ""
+    process_index = 0
     environment: dict[str, str] | None = None
     secrets: dict[str, str] | None = None
     processors = 0.0

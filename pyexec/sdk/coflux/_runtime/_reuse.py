@@ -50,6 +50,8 @@ _get_handler: Callable[[int], Any] = getattr(signal, "_signal").getsignal
 
 
 class Process:
+    survives_errors = False
+
     def __init__(self, temp_dir: str | None, verbose: bool) -> None:
         self._verbose = verbose  # log why the process is not reused
         self._threads = _thread._count()  # started by imports
@@ -85,9 +87,12 @@ class Process:
             if self._verbose:
                 context.log(2, f"the next call starts in a new process, because {reason}", {})
             return {}
-        reaped, self._reaped_counter = self._reaped_counter, _reaped_counter()
         # "again" means reusable. "started" means that exited children may have left orphans.
-        return {"again": True, "started": reaped != self._reaped_counter}
+        return {"again": True, "started": self._may_have_orphans()}
+
+    def _may_have_orphans(self) -> bool:
+        reaped, self._reaped_counter = self._reaped_counter, _reaped_counter()
+        return reaped != self._reaped_counter
 
     def _blocker(self, context: Context) -> str:
         if _thread._count() > self._threads:

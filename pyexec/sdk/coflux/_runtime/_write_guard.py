@@ -13,6 +13,8 @@ import io
 import os
 import stat
 
+from coflux._runtime import _open_files
+
 TYPE_CHECKING = False
 
 if TYPE_CHECKING:
@@ -35,6 +37,7 @@ class WriteGuard:
         )
         self._ended = False
         self.written: dict[int, str] = {}  # the paths of the open files, by id of their shadow
+        self.descriptors: dict[int, int] = {}  # of the open shadows, by their id
         for module in _PATCHED_MODULES:
             module.open = self
 
@@ -59,7 +62,9 @@ class WriteGuard:
             {"buffering", "encoding", "errors", "newline"} if text else {"buffering"}
         ):
             return self._open(file, mode, *args, **kwargs)
-        return self._open_shadow(file, mode, *args, **kwargs)
+        shadow = self._open_shadow(file, mode, *args, **kwargs)
+        _open_files.track(shadow)
+        return shadow
 
     def _open_shadow(
         self,
@@ -86,11 +91,22 @@ class WriteGuard:
     def finish(self, shadow: _ShadowFile) -> None:
         if self._ended or id(shadow) not in self.written or shadow.is_mapped():
             return
-        path = self.written.pop(id(shadow))
-        with io.FileIO(path, "w") as out:
-            offset = 0
-            while data := os.pread(shadow.fileno(), 1 << 20, offset):
-                offset += out.write(data)
+        with io.FileIO(self.written.pop(id(shadow)), "w") as out:
+            _copy(shadow.fileno(), out)
+
+    def write_through(self) -> None:
+        """Replaces the shadow files that are still open with the real files."""
+        for shadow, fd in self.descriptors.items():
+            with io.FileIO(self.written.pop(shadow), "w+") as out:
+                _copy(fd, out)
+                out.seek(os.lseek(fd, 0, os.SEEK_CUR))
+                os.dup2(out.fileno(), fd, inheritable=False)
+
+
+def _copy(fd: int, out: io.FileIO) -> None:
+    offset = 0
+    while data := os.pread(fd, 1 << 20, offset):
+        offset += out.write(data)
 
 
 class _ShadowFile(io.FileIO):
@@ -106,6 +122,7 @@ class _ShadowFile(io.FileIO):
         self.name = file
         self._guard = guard
         guard.written[id(self)] = os.path.abspath(os.fsdecode(file))
+        guard.descriptors[id(self)] = self.fileno()
 
     def is_mapped(self) -> bool:
         """Reports whether the file is memory-mapped, as by numpy.memmap."""
@@ -114,6 +131,7 @@ class _ShadowFile(io.FileIO):
 
     def close(self) -> None:
         if not self.closed:
+            self._guard.descriptors.pop(id(self), None)
             self._guard.finish(self)
         super().close()
 
