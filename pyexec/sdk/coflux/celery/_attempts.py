@@ -23,16 +23,18 @@ from kombu.serialization import prepare_accept_content
 from coflux import _checkpoints, _context, _retry_after
 from coflux._current import current
 from coflux._retry_after import RetryAfter
-from coflux.celery import _internals, _messages, _outages, _pool, _process, _transport
+from coflux.celery import _chords, _internals, _messages, _outages, _pool, _process, _transport
 from coflux.celery._options import Options, start_time
 
 # Checkpoints. A delivery has started if _STARTED has a later attempt than _NEXT.
 _NEXT = "_celery/next"  # [attempt, arguments of the next delivery or None, whether it is requeued]
 _STARTED = "_celery/started"  # an attempt; scheduler/core/celery.go reads it too
 _STARTED_AT = "_celery/started-at"  # a Unix time
+_LOST_POLLS = "_celery/lost-polls"  # how often the poller of a chord has been interrupted
 
 _MAX_RESULT_BYTES = 4096  # the result backend has larger results
 _MAX_ATTEMPTS = 200  # then a retry is a new run, because only finished runs leave the nodes' memory
+_MAX_LOST_POLLS = 5  # then the chord fails, because the poller itself may be the cause
 _MAX_CLOCK_SKEW = 600  # seconds; less than any time zone's offset
 
 
@@ -68,7 +70,8 @@ class Attempt:
         started, self._started_at = (_checkpoints.read(n, 0) for n in (_STARTED, _STARTED_AT))
         self._was_interrupted = started > since and self._follows != "suspended"
         self._message = _messages.unpack(*self._replacement or arguments)
-        if self._message.headers["task"] != task.name:
+        named = task.app.tasks.get(self._message.headers["task"])  # it may be an alias
+        if named is None or named.name != task.name:
             raise _messages.InvalidMessage(
                 f"the application has no task {self._message.headers['task']}, only {task.name}"
             )
@@ -84,10 +87,8 @@ class Attempt:
         request = self._new_request(self._is_requeued or redelivers)
         token = _transport.take_retry.set(self._take_retry)
         try:
-            if self._was_interrupted and not redelivers:
-                state, value = self._report_interruption(request)
-            else:
-                state, value = self._deliver(request)
+            with _chords.sending_once(request, is_rerun=self._follows == "rerun"):
+                state, value = self._proceed(request, redelivers)
         except Retrying:
             raise
         except Exception as exc:  # from the result backend, an errback or a custom Request
@@ -95,6 +96,38 @@ class Attempt:
         finally:
             _transport.take_retry.reset(token)
         return self._finish(request, state, value)
+
+    def _proceed(self, request: Any, redelivers: bool) -> tuple[str, Any]:
+        if self._was_interrupted and self._task.name == _chords.POLLER:
+            return self._poll_again(request)
+        # An attempt that revokes its task also counts in a chord, although it has not started.
+        may_have_revoked = self._number > 1 and (self._context.job.revoked or request.expires)
+        may_have_counted = self._was_interrupted or may_have_revoked and self._follows != "rerun"
+        if may_have_counted and _chords.is_part(request):
+            with _until_it_works():
+                meta = stored_result(self._task, request.id)
+                is_own = self._was_interrupted and self._is_own(meta)
+                is_revoked = may_have_revoked and meta.get("status") == states.REVOKED
+                meta = _chords.recover(request, meta if is_own or is_revoked else {})
+            if meta.get("status") == states.REVOKED:
+                self._cancel("the task has expired or been revoked")
+            if meta:
+                return self._keep_result(request, meta)
+        if self._was_interrupted and not redelivers:
+            return self._report_interruption(request)
+        return self._deliver(request)
+
+    def _poll_again(self, request: Any) -> tuple[str, Any]:
+        """Repeats the poller of a chord. That is safe, because the callback is sent only once."""
+        with _until_it_works():
+            callback = self._task.app.signature(request.args[1])
+            if _chords.has_result(callback):
+                return states.SUCCESS, None
+            if (losses := _checkpoints.read(_LOST_POLLS, 0) + 1) >= _MAX_LOST_POLLS:
+                reason = f"{_chords.POLLER} has crashed or timed out {losses} times"
+                return states.FAILURE, _chords.fail(callback, reason)
+            _checkpoints.store(_LOST_POLLS, losses)
+        return self._deliver(request)
 
     def _new_request(self, redelivered: bool) -> Any:
         accept = prepare_accept_content(self._task.app.conf.accept_content)
@@ -111,7 +144,7 @@ class Attempt:
             self._cancel("the task has been revoked")
         if self._follows not in ("submission", "rerun", ""):  # it may have ended without the delay
             if (delay := start_time(self._message) - time.time()) > 0:
-                self._context.suspend(None, int(delay * 1000) + 1)
+                raise _context.EndAttempt(int(delay * 1000) + 1)
         if _internals.is_expired(request):
             self._cancel(f"the task has expired at {request.expires}")
         signals.task_received.send(sender=None, request=request)
@@ -122,13 +155,14 @@ class Attempt:
             _checkpoints.store(_STARTED, self._number, {_STARTED_AT: int(time.time())})
         if not isinstance(self._task.backend, DisabledBackend):
             _outages.wait_out(self._task.backend)
-        pool = _pool.Pool()
+        pool = _pool.Pool(self._task.app.conf)
         request.execute_using_pool(pool)
         return pool.state, pool.value
 
     def _report_interruption(self, request: Any) -> tuple[str, Any]:
         """Does what a worker does when a process of its pool has died or exceeded its time limit."""
         limit = request.time_limits[0] or self._task.time_limit
+        limit = limit or self._task.app.conf.task_time_limit
         cause = "node" if self._follows == "abandoned" else "process"
         error = WorkerLostError(f"the task's {cause} was lost while it was running")
         if self._follows == "timeout":
@@ -162,23 +196,19 @@ class Attempt:
 
     def _keep_result(self, request: Any, meta: dict[str, Any]) -> tuple[str, Any]:
         """Finishes an attempt that was interrupted after it had stored its result."""
-        failed, doubt = meta["status"] == states.FAILURE, ""
-        if failed:
-            with _until_it_works():  # it may not have failed its chord or the rest of its chain
+        if meta["status"] == states.FAILURE:
+            with _until_it_works():  # it may not have failed the rest of its chain
                 self._task.backend.mark_as_failure(
                     *(request.id, meta["result"], meta.get("traceback")),
                     request=_internals.context(request),
                     call_errbacks=False,
                 )
-        if failed and request.errbacks:
-            doubt = "its errbacks may not have run. They are not called twice"
-        elif not failed and request.chord:
-            doubt = (
-                "its chord may not have counted it. If the chord does not finish, rerun the task"
-            )
-        if doubt:
-            message = "The task was interrupted after it had stored its result, so {doubt}."
-            self._context.log(4, message, {"doubt": doubt})
+            if request.errbacks:
+                message = (
+                    "The task was interrupted after it had stored its result, so its errbacks may"
+                    " not have run. They are not called twice."
+                )
+                self._context.log(4, message, {})
         return meta["status"], meta["result"]
 
     def _take_retry(self, message: _messages.Message) -> bool:
@@ -211,7 +241,7 @@ class Attempt:
         if self._next_start is not None:
             delay = max(self._next_start - time.time(), 0)
             if state == states.SUCCESS or not isinstance(error, BaseException):  # it is polling
-                self._context.suspend(None, int(delay * 1000) + 1)
+                raise _context.EndAttempt(int(delay * 1000) + 1)
             # A requeued task gets the run's backoff, because it may fail in the same way forever.
             raise Retrying(error, round(delay, 3) + 0.001 if self._next_start else None) from error
         if self._has_moved and state == states.RETRY:  # it is REJECTED if sending has failed
@@ -241,9 +271,7 @@ class Attempt:
 
     def _cancel(self, reason: str) -> NoReturn:
         self._context.log(2, "{reason}", {"reason": reason})
-        self._context.cancel([("execution", self._context.execution_id)])
-        self._context.channel.drain()
-        self._context.exit()
+        raise _context.EndAttempt(None)
 
 
 def stored_result(task: Any, task_id: str) -> dict[str, Any]:
@@ -267,10 +295,18 @@ def record_cancellation(app: Any, was_running: bool, arguments: list[Any]) -> No
     message = _messages.unpack(*arguments)
     # A task that has been removed since then is recorded like any of Celery's own.
     task = app.tasks.get(message.headers["task"]) or app.tasks["celery.accumulate"]
-    if stored_result(task, message.headers["id"]).get("status") not in states.READY_STATES:
-        delivered = message.for_kombu(prepare_accept_content(app.conf.accept_content), False)
-        request = _internals.new_request(task, delivered, _process.hostname(), lambda *_: None)
-        _internals.announce_revoked(request, terminated=was_running)
+    meta = stored_result(task, message.headers["id"])
+    has_result = meta.get("status") in states.READY_STATES
+    may_have_counted = was_running or current().attempt > 1
+    if has_result and not may_have_counted:
+        return
+    delivered = message.for_kombu(prepare_accept_content(app.conf.accept_content), False)
+    request = _internals.new_request(task, delivered, _process.hostname(), lambda *_: None)
+    with _chords.sending_once(request):
+        if may_have_counted:
+            _chords.recover(request, meta)
+        if not has_result:
+            _internals.announce_revoked(request, terminated=was_running)
 
 
 def _shown(value: object, max_repr: int) -> object:

@@ -6,7 +6,9 @@ work is reported by name, including those of later Celery versions.
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Iterator
+from types import ModuleType
 from typing import Any
 
 from celery.app import defaults
@@ -16,35 +18,34 @@ from coflux.celery import _internals, _options, _schedules
 from coflux.celery._transport import Transport, is_selected
 from coflux.django._options import declared
 
-# Celery's own code applies these settings, in the sender, the task's process or the result backend.
-_APPLIED_PREFIXES = (
-    *("result_", "accept_content", "enable_utc", "imports", "include", "timezone"),
-    *("arangodb_", "azureblockblob_", "cache_", "cassandra_", "cosmosdbsql_", "couchbase_"),
-    *("database_", "elasticsearch_", "gcs_", "mongodb_", "redis_", "s3_", "security_"),
+# Only the result backend reads these settings, and it is the same class as in Celery's worker.
+_BACKEND_PREFIXES = (
+    *("result_", "arangodb_", "azureblockblob_", "cache_", "cassandra_", "cosmosdbsql_"),
+    *("couchbase_", "database_", "elasticsearch_", "gcs_", "mongodb_", "redis_", "s3_"),
 )
-_APPLIED = {
-    f"task_{name}"
-    for name in """
-        acks_late acks_on_failure acks_on_failure_or_timeout acks_on_timeout
-        allow_error_cb_on_chord_header always_eager annotations compression
-        create_missing_queue_exchange_type create_missing_queue_type create_missing_queues
-        default_delivery_mode default_exchange default_exchange_type default_priority default_queue
-        default_queue_type default_rate_limit default_routing_key eager_propagates ignore_result
-        inherit_parent_priority protocol publish_retry publish_retry_policy queues
-        reject_on_worker_lost remote_tracebacks repr_maxlevels retry_on_worker_lost routes serializer
-        soft_time_limit store_eager_result store_errors_even_if_ignored time_limit track_started
-        """.split()
-}
+# The settings of the programs that a mesh replaces.
+_REPLACED_PREFIXES = ("worker_", "broker_", "beat_", "control_", "event_")
+# test_oracle.py compares each of these with Celery's own worker, and fails if one has no scenario.
+_APPLIED = set(
+    """
+    accept_content broker_pool_acquire_timeout broker_pool_limit enable_utc imports include
+    result_expires result_extended result_serializer task_acks_late task_acks_on_failure
+    task_acks_on_failure_or_timeout task_acks_on_timeout task_allow_error_cb_on_chord_header
+    task_always_eager task_annotations task_compression task_create_missing_queue_exchange_type
+    task_create_missing_queues task_default_exchange task_default_exchange_type
+    task_default_priority task_default_queue task_default_rate_limit task_default_routing_key
+    task_eager_propagates task_ignore_result task_inherit_parent_priority task_publish_retry
+    task_publish_retry_policy task_queues task_reject_on_worker_lost task_remote_tracebacks
+    task_repr_maxlevels task_retry_on_worker_lost task_routes task_serializer task_soft_time_limit
+    task_store_eager_result task_store_errors_even_if_ignored task_time_limit task_track_started
+    timezone worker_deduplicate_successful_tasks worker_disable_rate_limits
+    worker_hijack_root_logger worker_max_tasks_per_child
+    """.split()
+)
+# These configure the mesh itself, so a worker has nothing to compare them with.
 _MAPPED = {
-    *(
-        "beat_schedule",
-        "beat_scheduler",
-        "beat_cron_starting_deadline",
-        "worker_hijack_root_logger",
-    ),
+    *("beat_schedule", "beat_scheduler", "beat_cron_starting_deadline"),
     *("broker_url", "broker_transport", "broker_transport_options", "broker_write_url"),
-    *("broker_pool_limit", "broker_pool_acquire_timeout", "worker_disable_rate_limits"),
-    *("worker_max_tasks_per_child", "worker_deduplicate_successful_tasks"),
 }
 _ADVICE = {
     "worker_concurrency": "use coflux-node --concurrency",
@@ -54,6 +55,9 @@ _ADVICE = {
     "worker_send_task_events": "the web UI shows the tasks",
     "task_queue_max_priority": 'every queue has priorities, which the option "priorities" maps',
     "task_send_sent_event": "the web UI shows the tasks",
+    "task_default_delivery_mode": "the mesh stores every task",
+    "task_default_queue_type": "the mesh replicates every queue",
+    "task_create_missing_queue_type": "the mesh replicates every queue",
 }
 _SENT_SIGNALS = {
     *("before_task_publish", "after_task_publish", "task_sent", "task_received", "task_prerun"),
@@ -61,6 +65,7 @@ _SENT_SIGNALS = {
     *("task_revoked", "import_modules", "celeryd_init", "worker_init", "worker_process_init"),
     *("worker_process_shutdown", "setup_logging", "after_setup_logger", "after_setup_task_logger"),
     "user_preload_options",  # by Celery's command line
+    *("task_unknown", "task_rejected"),  # never due: the sender of such a message gets an error
 }
 
 
@@ -105,9 +110,9 @@ def _refusals(app: Any) -> Iterator[str]:
 def warnings(app: Any) -> Iterator[str]:
     conf = app.conf
     for name, default in defaults.DEFAULTS.items():
-        is_applied = name in _MAPPED or name in _APPLIED or name.startswith(_APPLIED_PREFIXES)
+        is_applied = name in _MAPPED or name in _APPLIED or name.startswith(_BACKEND_PREFIXES)
         if not is_applied and conf.get(name, default) != default:
-            yield f"Celery's setting {name} has no effect: {_ADVICE.get(name, 'remove it')}"
+            yield f"Celery's setting {name} {_verdict(name)}"
     for name in conf.broker_transport_options or ():
         if name not in _options.NAMES:
             yield (
@@ -126,8 +131,7 @@ def warnings(app: Any) -> Iterator[str]:
         for receiver in () if name in _SENT_SIGNALS else _internals.receivers(signal):
             if (function := _describe(receiver)).partition(".")[0] not in ("celery", "coflux"):
                 yield f"nodes do not send Celery's signal {name}, so they never call {function}"
-    for step in sorted(map(_describe, {step for steps in app.steps.values() for step in steps})):
-        yield f"nodes do not run Celery's bootsteps, such as {step}: use worker_process_init"
+    yield from sorted(_other_applications(app))
     for task in app.tasks.values():
         if declared(task.run) or declared(task):
             yield f"@options has no effect on the Celery task {task.name}: use Celery's own options"
@@ -137,6 +141,33 @@ def warnings(app: Any) -> Iterator[str]:
             f"result_backend is {backend.partition(':')[0]}, so results reach only programs on the"
             " same machine. With several machines, use a database server or Redis"
         )
+
+
+def _verdict(setting: str) -> str:
+    if setting in _ADVICE or setting.startswith(_REPLACED_PREFIXES):
+        return f"has no effect: {_ADVICE.get(setting, 'remove it')}"
+    return "is untested on a mesh: check that it has the effect that you expect"
+
+
+def _other_applications(app: Any) -> Iterator[str]:
+    for other in _internals.applications():
+        # Shared tasks are sent through whichever application has last made itself the current one.
+        may_send = other.set_as_current or _internals.has_tasks(other)
+        if other is not app and may_send and not is_selected(other):
+            yield (
+                f"the second Celery application {_variable(other)} still sends its tasks to its"
+                " broker, where no node receives them: set its broker_transport to"
+                ' "coflux.celery:Transport"'
+            )
+
+
+def _variable(app: Any) -> str:
+    """Returns a global variable that holds an application, or else its name."""
+    for module_name, module in list(sys.modules.items()):
+        for name, value in list(vars(module).items()) if type(module) is ModuleType else ():
+            if value is app:
+                return f"{module_name}.{name}"
+    return repr(app.main)
 
 
 def _describe(function: Any) -> str:

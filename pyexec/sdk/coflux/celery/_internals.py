@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import multiprocessing.util
 import weakref
 from collections.abc import Iterator
 from typing import Any
@@ -20,7 +21,8 @@ def prepare_worker(app: Any, hostname: str) -> None:
 
 
 def prepare_process() -> None:
-    """Makes result.get() raise inside a task, as in Celery's own pool."""
+    """Drops inherited connections and makes result.get() raise, as in Celery's own pool."""
+    multiprocessing.util._run_after_forkers()  # type: ignore[attr-defined]
     _state._set_task_join_will_block(True)
 
 
@@ -43,6 +45,23 @@ def has_own_strategy(task: Any) -> bool:
 
 def applications() -> list[Any]:
     return list(_state._get_active_apps())
+
+
+def has_tasks(app: Any) -> bool:
+    """Reports whether an application has tasks besides Celery's own. It does not finalize it."""
+    if app.main == "default" and not app.set_as_current:  # Celery's fallback for current_app
+        return False
+    return bool(app._pending) or any(not name.startswith("celery.") for name in app._tasks)
+
+
+def redis_chord(backend: Any, group: str) -> tuple[list[Any], bool]:
+    """Returns the [ID, state, result] of each part that Redis has counted, and whether that is all."""
+    parts, added, size = (backend.get_key_for_group(group, end) for end in (".j", ".t", ".s"))
+    with backend.client.pipeline() as pipe:
+        read = pipe.zrange if backend._chord_zset else pipe.lrange
+        parts, added, size = read(parts, 0, -1).get(added).get(size).execute()
+    is_complete = size is not None and len(parts) == int(size) + int(added or 0)
+    return [backend.decode(part)[1:] for part in parts], is_complete
 
 
 def new_request(task: Any, message: Any, hostname: str, on_reject: Any) -> Any:

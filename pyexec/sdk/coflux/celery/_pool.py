@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import math
 import signal
-import threading
 import time
+from _queue import Empty, SimpleQueue  # gevent replaces those of the queue module
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Any
@@ -21,7 +21,8 @@ from coflux._errors import Interrupted
 class Pool:
     """Afterward, state is the task's state, and value its result or its exception."""
 
-    def __init__(self) -> None:
+    def __init__(self, conf: Any) -> None:
+        self._conf = conf
         self.state: str = states.FAILURE
         self.value: Any = None
 
@@ -39,7 +40,9 @@ class Pool:
     ) -> None:
         context = _context.execution()
         accept_callback(context.channel.pid, time.monotonic())
-        if timeout:
+        # Before Celery 5.7, only the pool knows the default limits.
+        soft_timeout = soft_timeout or self._conf.task_soft_time_limit
+        if timeout := timeout or self._conf.task_time_limit:
             context.notify("set_timeout", {"timeout_ms": math.ceil(timeout * 1000)})
         _running[correlation_id] = self
         try:
@@ -48,6 +51,7 @@ class Pool:
         except Interrupted:
             raise
         except (SystemExit, KeyboardInterrupt) as exc:  # it would end a process of Celery's pool
+            context.has_failed = True
             self.value = WorkerLostError(f"Worker exited prematurely: {exc!r}")
             self.state, self.value.__cause__ = states.FAILURE, exc
             error_callback(exception_info(self.value))
@@ -92,19 +96,29 @@ def _soft_limit(seconds: float | None, report: Callable[[bool, float], None]) ->
     if not seconds:
         yield
         return
-    is_armed = True
+    context, is_armed = _context.execution(), True
+    cancelled: SimpleQueue[None] = SimpleQueue()
+    finished: SimpleQueue[None] = SimpleQueue()
 
     def expire(*_: object) -> None:
         if is_armed:
             report(True, seconds)
-            raise SoftTimeLimitExceeded
+            context.throw(SoftTimeLimitExceeded())
+
+    def wait() -> None:
+        try:
+            cancelled.get(timeout=seconds)
+        except Empty:
+            signal.pthread_kill(context.main_thread, signal.SIGUSR1)
+        finally:
+            finished.put(None)
 
     signal.signal(signal.SIGUSR1, expire)
-    timer = threading.Timer(seconds, signal.pthread_kill, (threading.get_ident(), signal.SIGUSR1))
-    timer.start()
+    context.start_thread(wait)  # a system thread, even under gevent
     try:
         yield
     finally:
         is_armed = False
-        timer.cancel()
-        timer.join()
+        cancelled.put(None)
+        if _context.active():  # a process that the task has forked lacks the thread
+            finished.get()

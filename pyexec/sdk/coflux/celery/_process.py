@@ -6,11 +6,13 @@ import atexit
 import functools
 import logging
 import os
-import sys
+import random
 from typing import Any
 
+from billiard import current_process
 from celery import signals
 
+from coflux import _context
 from coflux.celery import _internals
 
 
@@ -21,6 +23,8 @@ def hostname() -> str:
 @functools.cache
 def prepare(app: Any) -> None:
     """Runs once in each process, before its first task."""
+    random.seed()
+    current_process().index = _context.execution().job.process_index if _context.active() else 0
     _internals.prepare_process()
     app.loader.init_worker_process()
     _set_up_logging(app)
@@ -28,9 +32,6 @@ def prepare(app: Any) -> None:
     atexit.register(
         signals.worker_process_shutdown.send, sender=hostname(), pid=os.getpid(), exitcode=0
     )
-    # Receivers may have started threads or set variables, which all later tasks need.
-    if process := getattr(sys.modules.get("coflux._runtime._execute"), "_process", None):
-        process.keep_state()
 
 
 def _set_up_logging(app: Any) -> None:

@@ -21,7 +21,9 @@ from coflux._decorators import workflow
 from coflux._options import Retries
 from coflux.celery import (
     _attempts,
+    _bootsteps,
     _checks,
+    _chords,
     _internals,
     _messages,
     _pool,
@@ -44,10 +46,12 @@ class Worker:
 def run() -> None:
     app = _load()
     options = _checks.options(app)
+    _allow_fork(app, options)
     _pool.observe_outcomes()
+    _chords.install()
     app.amqp.router, app.producer_pool  # noqa: B018  # so that no fork has to import them
-    for task in app.tasks.values():
-        _define_task(task, options)
+    for name, task in list(app.tasks.items()):
+        _define_task(name, task, options)
     _schedules.define(app, functools.partial(_define, app))
 
     def record_cancellation(was_running: bool, args: Any, kwargs: Any, celery: Any) -> None:
@@ -92,11 +96,24 @@ def _load() -> Any:
     worker = Worker(app, host)
     signals.celeryd_init.send(sender=host, instance=worker, conf=app.conf, options={})
     signals.worker_init.send(sender=worker)
+    _context.setup_warnings += _bootsteps.construct(worker)
     _internals.prepare_worker(app, host)
     return app
 
 
-def _define_task(task: Any, options: Options) -> None:
+def _allow_fork(app: Any, options: Options) -> None:
+    force = (app.conf.broker_transport_options or {}).get("force_fork", False)
+    if not isinstance(force, bool):
+        raise options.error(f"force_fork must be True or False, not {force!r}")
+    _context.force_fork = force
+    _context.fork_advice = (
+        '. Move that to worker_process_init, or set "force_fork": True in broker_transport_options'
+        " to fork anyway, as Celery does"
+    )
+
+
+def _define_task(name: str, task: Any, options: Options) -> None:
+    """name is the task's key in the registry: its own name, or an alias."""
     queue = _default_queue(task)
     task.on_replace = functools.partial(_send_replacement, task.on_replace)
 
@@ -116,7 +133,7 @@ def _define_task(task: Any, options: Options) -> None:
     run_task.__doc__, run_task.__annotations__ = inspect.getdoc(task.run), {}
     target = _define(
         task.app,
-        _messages.workflow_name(task.name),
+        _messages.workflow_name(name),
         run_task,
         # Celery counts the retries. The mesh adds an attempt after a loss, a timeout or Retrying.
         retries=Retries(None, backoff=(0.05, 60), exponential=True, when=lambda error: False),

@@ -83,6 +83,7 @@ def test_an_ordinary_application_has_no_warnings(discover):
         ("conf.broker_url = 'amqp://a;amqp://b'", "several brokers"),
         ("conf.broker_url = 'coflux://node'", '"address"'),
         ("conf.result_backend = 'rpc://'", "rpc://"),
+        ("conf.broker_transport_options = {'force_fork': 'no'}", "force_fork must be"),
         ("conf.task_protocol = 1", "task_protocol"),
         ("conf.task_queues = [Broadcast('everyone')]", "'everyone'"),
         ("conf.task_default_priority = 3", '"priorities"'),
@@ -111,7 +112,7 @@ conf.task_always_eager = True
 conf.result_backend = f"file://{os.getcwd()}"
 conf.broker_transport_options = {"visibility_timeout": 60}
 conf.task_queues = [Queue("short", message_ttl=5)]
-app.steps["worker"].add(type("Liveness", (bootsteps.StartStopStep,), {}))
+app.steps["worker"].add(type("Liveness", (bootsteps.StartStopStep,), {"start": print}))
 
 @signals.worker_ready.connect
 def catch_up(**_):
@@ -125,11 +126,11 @@ def timed(self):
     pass
 """
     names = [
+        "Liveness",
         "visibility_timeout",
         "task_always_eager",
         "message_ttl",
         "catch_up",
-        "Liveness",
         "@options",
         "file",
     ]
@@ -141,6 +142,7 @@ def timed(self):
 def test_every_setting_of_a_worker_or_a_broker_is_mapped_or_reported(discover):
     prefixes = ("worker_", "broker_", "beat_", "control_", "event_")
     names = {name for name in defaults.DEFAULTS if name.startswith(prefixes)} - _checks._MAPPED
+    names -= _checks._APPLIED
     source = f"""
 from celery.app.defaults import DEFAULTS
 for name in {names}:
@@ -155,7 +157,47 @@ conf.update(broker_failover_strategy="shuffle", broker_read_url="amqp://", broke
 
 def test_every_setting_of_a_task_is_known():
     names = {name for name in defaults.DEFAULTS if name.startswith("task_")}
-    assert names <= {*_checks._APPLIED, *_checks._ADVICE}
+    assert names <= {*_checks._APPLIED, *_checks._ADVICE, "task_protocol"}
+
+
+def test_a_setting_without_a_scenario_is_reported(discover):
+    (warning,) = discover("conf.security_digest = 'sha512'")["warnings"]
+    assert "security_digest is untested" in warning
+
+
+def test_a_second_application_is_named(discover):
+    source = """
+other = Celery("other", set_as_current=False)
+other.task(noop)
+switched = Celery("switched", broker_transport=conf.broker_transport)
+client = Celery("another service", set_as_current=False)
+"""
+    (warning,) = discover(source)["warnings"]
+    assert "application.other still sends its tasks to its broker" in warning
+
+
+def test_a_bootstep_that_needs_a_worker_is_reported(discover):
+    source = """
+@app.steps["worker"].add
+class Heartbeat(bootsteps.Step):
+    def __init__(self, worker):
+        worker.timer.call_repeatedly(1, noop)
+"""
+    (warning,) = discover(source)["warnings"]
+    assert "application.Heartbeat" in warning and "'timer'" in warning
+
+
+def test_the_bootstep_of_django_structlog(discover, python):
+    source = """
+from django.conf import settings
+settings.configure(INSTALLED_APPS=["django_structlog"], DJANGO_STRUCTLOG_CELERY_ENABLED=True)
+from django_structlog.celery.steps import DjangoStructLogInitStep
+app.steps["worker"].add(DjangoStructLogInitStep)
+"""
+    manifest = discover(source)
+    assert workflows(manifest) and "warnings" not in manifest
+    script = "import gc, application, coflux.celery as c; c.setup(); gc.collect()"
+    assert "task_succeeded" in python(source, "-c", f"{script}; application.ping.apply()").stdout
 
 
 def test_limits(discover):

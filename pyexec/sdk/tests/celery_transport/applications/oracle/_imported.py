@@ -1,0 +1,1 @@
+"""Only a setting makes the application import this module."""
