@@ -218,7 +218,7 @@ def prepare_calls(job: Job, target: Target) -> Process | None:
     if job.secrets:  # the import must not see them
         os.environ.update(job.secrets)
     if job.reuse and not job.shared_calls:
-        if target.process_group:
+        if target.process_group and not job.look:
             from coflux._runtime import _group_process
 
             _process = _group_process.GroupProcess(job.temp_dir, True)
