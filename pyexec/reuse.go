@@ -33,6 +33,7 @@ type reuseKey struct {
 	module, target string // with a process group, the module that the node imports, and the group
 	envVars        string
 	needsResources bool // reserves node resources
+	polls          bool // runs trigger polls
 	durable        bool // its coroutines need another kind of event loop
 }
 
@@ -90,7 +91,7 @@ func (p *Pool) reuseKeyOf(x *execution, t *Target) reuseKey {
 		r.module, r.target = x.codebase.code.byModule[x.job.Module], "group "+t.ProcessGroup
 	}
 	if x.job.Poll { // all triggers of a module share processes
-		r.target = ""
+		r.target, r.polls = "", true
 	}
 	if len(x.job.Secrets)+len(x.job.Environment)+len(x.envKey) > 0 {
 		r.envVars = fmt.Sprintf("%q %q %q", x.job.Secrets, x.job.Environment, x.envKey) // sorted by name
@@ -278,7 +279,11 @@ func (p *Pool) addIdle(e *executor, timeout time.Duration) {
 
 // trimReusable stops the least recently used processes if too many are idle. p.mu must be held.
 func (p *Pool) trimReusable() {
-	for len(p.reusable) > p.cfg.MaxIdle && !p.trimScheduled {
+	limit := p.cfg.MaxIdle
+	if slices.ContainsFunc(p.reusable, func(e *executor) bool { return e.history.kind.polls }) {
+		limit++ // polls use no slot, so their process and that of a slot would evict each other
+	}
+	for len(p.reusable) > limit && !p.trimScheduled {
 		oldest := p.reusable[0]
 		if remaining := p.excessIdleTimeout - time.Since(oldest.idleSince); remaining > 0 {
 			p.trimScheduled = true

@@ -6,10 +6,8 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
-
-// queueLabel is the label that names the queue of a Celery task.
-const queueLabel = "queue"
 
 func (s *Server) queueTotals(w http.ResponseWriter, r *http.Request, q *apitype.QueueTotalsQuery) (*apitype.QueueTotals, error) {
 	snap, err := s.readWorkspace(w, r, q.WorkspaceID)
@@ -27,8 +25,8 @@ func newQueueTotals(v *state.View, workspace string) *apitype.QueueTotals {
 		if e.Step != 1 {
 			continue
 		}
-		if run := v.Run(e.Run); run != nil && run.Labels[queueLabel] != "" {
-			queue := run.Labels[queueLabel]
+		if run := v.Run(e.Run); run != nil && run.Labels[core.QueueLabel] != "" {
+			queue := run.Labels[core.QueueLabel]
 			doc.Queues[queue] = countUnfinished(doc.Queues[queue], e)
 		}
 	}

@@ -104,19 +104,11 @@ func scan(v *state.View, workspace string, from state.ExecutionID, wanted string
 		if e.Step != 1 || stateOf(v, e) != wanted {
 			continue
 		}
-		if queue := queueOf(v, e); queue != "" {
+		if queue := core.CeleryQueue(v, e); queue != "" {
 			hasRoom = visit(e, queue)
 		}
 	}
 	return ""
-}
-
-// queueOf returns the queue of the Celery task that e is an attempt of, or "".
-func queueOf(v *state.View, e *state.Execution) string {
-	if core.CeleryID(v, e) == "" {
-		return ""
-	}
-	return v.Run(e.Run).Labels["queue"]
 }
 
 func stateOf(v *state.View, e *state.Execution) string {

@@ -59,18 +59,16 @@ func (q Query) application(v *state.View, workspace string) application {
 	app := application{map[string]bool{}, map[string]state.Tags{}}
 	names := slices.Clone(q.Queues)
 	for w := range v.Workflows(workspace) {
-		var definition struct {
-			Parameters   []struct{ Name string }
-			CeleryQueue  string
-			CeleryQueues map[string]*int
-		}
-		_ = json.Unmarshal(w.Definition, &definition) // the API has validated it
-		if p := definition.Parameters; len(p) == 3 && p[2].Name == "celery" {
+		if w.IsCeleryTask() {
 			app.tasks[w.Module+"/"+w.Name] = true
 		}
-		if definition.CeleryQueue != "" && len(q.QueueTags) == 0 {
-			app.queues[definition.CeleryQueue] = w.Options.Requires
+		if w.CeleryQueue != "" && len(q.QueueTags) == 0 {
+			app.queues[w.CeleryQueue] = w.Options.Requires
 		}
+	}
+	if w := v.Workflow(workspace, core.CeleryModule, core.CeleryCancelled); w != nil {
+		var definition struct{ CeleryQueues map[string]*int }
+		_ = json.Unmarshal(w.Definition, &definition) // the API has validated it
 		names = slices.AppendSeq(names, maps.Keys(definition.CeleryQueues))
 	}
 	for _, name := range names {

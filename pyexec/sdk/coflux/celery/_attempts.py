@@ -218,17 +218,13 @@ class Attempt:
             return False
         if _transport.is_replacement.get() or self._next_start is not None:
             return False
-        is_placed_alike = self._placement(message) == self._placement(self._message)
+        is_placed_alike = self._options.placement(message) == self._options.placement(self._message)
         if not is_placed_alike or self._number >= _MAX_ATTEMPTS:
             self._has_moved = True
             return False
         _checkpoints.store(_NEXT, [self._number, _messages.pack(message), False])
         self._next_start = start_time(message)
         return True
-
-    def _placement(self, message: _messages.Message) -> object:
-        priority = self._options.priority(message.properties.get("priority"))
-        return priority, self._options.requires(message.queue)
 
     def _reject(self, logger: object, errors: object, requeue: bool) -> None:
         if requeue and self._next_start is None:
@@ -246,8 +242,8 @@ class Attempt:
             raise Retrying(error, round(delay, 3) + 0.001 if self._next_start else None) from error
         if self._has_moved and state == states.RETRY:  # it is REJECTED if sending has failed
             self._cancel(
-                f"the retry is a new run, because it has other tags or another priority, or follows"
-                f" {_MAX_ATTEMPTS} attempts: {value}"
+                f"the retry is a new run, because it has other tags, another priority or another"
+                f" queue limit, or follows {_MAX_ATTEMPTS} attempts: {value}"
             )
         if state == states.SUCCESS:
             return _shown(value, self._task.resultrepr_maxsize)

@@ -60,6 +60,7 @@ def define(app: Any, options: Options, define_workflow: Callable[..., object]) -
         instance = previous or _Beat(app, options, scheduler_class, state)
         events = instance.poll(state)
         running = instance
+        _process.keep_state()
         return events
 
     def send(event: Any) -> str:

@@ -108,10 +108,10 @@ def _refusals(app: Any) -> Iterator[str]:
 
 
 def warnings(app: Any) -> Iterator[str]:
-    conf = app.conf
+    conf, for_beat = app.conf, _schedules.applied(app)
     for name, default in defaults.DEFAULTS.items():
         is_applied = name in _MAPPED or name in _APPLIED or name.startswith(_BACKEND_PREFIXES)
-        if not is_applied and conf.get(name, default) != default:
+        if not is_applied and name not in for_beat and conf.get(name, default) != default:
             yield f"Celery's setting {name} {_verdict(name)}"
     for name in conf.broker_transport_options or ():
         if name not in _options.NAMES:
@@ -128,7 +128,7 @@ def warnings(app: Any) -> Iterator[str]:
         for argument in sorted(arguments | {n for n in limits if getattr(queue, n) is not None}):
             yield f"{argument} of the queue {name!r} has no effect: remove it from task_queues"
     for name, signal in _internals.all_signals().items():
-        for receiver in () if name in _SENT_SIGNALS else _internals.receivers(signal):
+        for receiver in () if name in _SENT_SIGNALS | for_beat else _internals.receivers(signal):
             if (function := _describe(receiver)).partition(".")[0] not in ("celery", "coflux"):
                 yield f"nodes do not send Celery's signal {name}, so they never call {function}"
     yield from sorted(_other_applications(app))

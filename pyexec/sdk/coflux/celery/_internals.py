@@ -105,5 +105,10 @@ def is_expired(request: Any) -> bool:
         state.revoked.discard(request.id)  # only the mesh remembers revocations
 
 
+def sync_scheduler(scheduler: Any) -> None:
+    """Calls sync(), and restarts the period after which should_sync() is true."""
+    scheduler._do_sync()
+
+
 def all_signals() -> dict[str, Any]:
     return {name: getattr(signals, name) for name in signals.__all__}

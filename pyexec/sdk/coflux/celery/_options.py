@@ -14,7 +14,7 @@ from coflux._jobs import Job
 from coflux._options import milliseconds
 from coflux.celery import _messages
 
-NAMES = (*_job_options.NAMES, "priorities", "lease", "queue_concurrency")
+NAMES = (*_job_options.NAMES, "priorities", "lease", "queue_concurrency", "beat", "force_fork")
 
 _BROKERS = {
     **dict.fromkeys(("redis", "rediss", "sentinel", "valkey", "valkeys"), "redis"),

@@ -7,6 +7,7 @@ import functools
 import logging
 import os
 import random
+import sys
 from typing import Any
 
 from billiard import current_process
@@ -32,6 +33,19 @@ def prepare(app: Any) -> None:
     atexit.register(
         signals.worker_process_shutdown.send, sender=hostname(), pid=os.getpid(), exitcode=0
     )
+
+
+@functools.cache
+def prepare_beat(app: Any) -> None:
+    """Runs once in each process that runs the application's scheduler."""
+    _internals.prepare_process()  # so that sending does not subscribe to the result
+    _set_up_logging(app)
+
+
+def keep_state() -> None:
+    """Keeps the threads and variables that the application has set up for later calls."""
+    if process := getattr(sys.modules.get("coflux._runtime._execute"), "_process", None):
+        process.keep_state()
 
 
 def _set_up_logging(app: Any) -> None:

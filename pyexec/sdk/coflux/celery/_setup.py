@@ -21,6 +21,7 @@ from coflux._decorators import workflow
 from coflux._options import Retries
 from coflux.celery import (
     _attempts,
+    _beat,
     _bootsteps,
     _checks,
     _chords,
@@ -28,6 +29,7 @@ from coflux.celery import (
     _messages,
     _pool,
     _process,
+    _queues,
     _schedules,
     _transport,
 )
@@ -53,16 +55,18 @@ def run() -> None:
     for name, task in list(app.tasks.items()):
         _define_task(name, task, options)
     _schedules.define(app, functools.partial(_define, app))
+    _beat.define(app, options, functools.partial(_define, app))
 
     def record_cancellation(was_running: bool, args: Any, kwargs: Any, celery: Any) -> None:
         """Stores the state REVOKED for a Celery task whose run was cancelled."""
         _attempts.record_cancellation(app, was_running, [args, kwargs, celery])
 
     retries = Retries(20, backoff=(1, 600), exponential=True)
-    _define(
+    recorder = _define(
         app, ("celery", "record-cancellation"), record_cancellation, retries=retries, priority=9
     )
-    _context.setup_warnings += _checks.warnings(app)
+    recorder._manifest_fields = {"celery_queues": _queues.limits(app, options)}
+    _context.setup_warnings += [*_checks.warnings(app), *_queues.warnings(app, options)]
 
 
 def _load() -> Any:
@@ -114,7 +118,7 @@ def _allow_fork(app: Any, options: Options) -> None:
 
 def _define_task(name: str, task: Any, options: Options) -> None:
     """name is the task's key in the registry: its own name, or an alias."""
-    queue = _default_queue(task)
+    queue = _queues.default_queue(task)
     task.on_replace = functools.partial(_send_replacement, task.on_replace)
 
     def envelope(task_id: str) -> dict[str, Any]:
@@ -142,6 +146,7 @@ def _define_task(name: str, task: Any, options: Options) -> None:
         priority=options.priority(task.priority),
         lease=options.lease,
     )
+    target._manifest_fields = {"celery_queue": _messages.label(queue)}
     if type(task).__call__ is Task.__call__:  # its own may supply or remove arguments
         target.wrapped_task = "celery", getattr(task, "_orig_run", task.run), 0  # for autoretry_for
 
@@ -152,15 +157,6 @@ def _send_replacement(on_replace: Callable[[Any], object], signature: Any) -> ob
         return on_replace(signature)
     finally:
         _transport.is_replacement.reset(token)
-
-
-def _default_queue(task: Any) -> str:
-    """Returns the queue of a call that is started by hand, or by a sender without queue_tags."""
-    given = {"queue": queue} if (queue := getattr(task, "queue", None)) else {}
-    try:
-        return str(task.app.amqp.router.route(given, task.name, (), {}, task)["queue"].name)
-    except Exception:  # a router needs the arguments
-        return str(task.app.conf.task_default_queue)
 
 
 def _rate(task: Any) -> dict[str, str] | None:

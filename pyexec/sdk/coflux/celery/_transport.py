@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextvars
 import difflib
+import os
 import sys
 import time
 import warnings
@@ -30,12 +31,9 @@ _NO_CONSUMERS = (
 )
 _OTHER_DATABASE = 'Set "outbox" to "{}", or send the task with transaction.on_commit()'
 _DEPLOY_FIRST = 'Deploy it before you send it, with setup = "coflux.celery:setup"'
-_SECOND_BEAT = (
-    "The mesh runs beat_schedule, so 'celery beat' would send each task twice. To keep another"
-    " scheduler, such as django-celery-beat, name it in the setting beat_scheduler."
-)
 
 # Set while a task runs. It reports whether it has taken a message as the task's own retry.
+# A poll of beat sets it too, and takes every message.
 take_retry: contextvars.ContextVar[Callable[[_messages.Message], bool] | None] = (
     contextvars.ContextVar("coflux_celery_retry", default=None)
 )
@@ -281,9 +279,9 @@ def _check_delivery(headers: dict[str, Any], properties: dict[str, Any]) -> None
         refuse("the option expiration", "expires")
     if "x-delay" in headers:
         refuse("the header x-delay", "countdown")
-    if headers.get("celery_beat_task") and not _context.active():
-        if any(map(_schedules.entries, _senders())):
-            raise Unsupported(_SECOND_BEAT)
+    if headers.get("celery_beat_task") and not _context.active() and take_retry.get() is None:
+        for reason in filter(None, map(_schedules.second_beat, _senders())):
+            raise Unsupported(reason)
 
 
 def _publish(options: Options, message: _messages.Message, delivery: _Delivery) -> None:
@@ -347,6 +345,16 @@ def _stop_worker(sender: Any, **_: object) -> None:
 
 @signals.beat_init.connect  # type: ignore[untyped-decorator]
 def _stop_second_beat(sender: Any, **_: object) -> None:
-    is_mesh = isinstance(sender.app.connection_for_write().transport, Transport)
-    if is_mesh and _schedules.entries(sender.app):
-        raise SystemExit(_SECOND_BEAT)  # Celery would only log an Exception
+    if not isinstance(sender, _schedules.MeshService):
+        is_mesh = isinstance(sender.app.connection_for_write().transport, Transport)
+        if is_mesh and (reason := _schedules.second_beat(sender.app)):
+            raise SystemExit(reason)  # Celery would only log an Exception
+
+
+# 'celery --quiet beat' imports its transport only after beat_init.
+if (_service := _schedules.calling_service()) is not None:
+    try:
+        _stop_second_beat(_service)
+    except SystemExit as refusal:
+        print(refusal, file=sys.__stderr__, flush=True)
+        os._exit(1)  # an exception would make beat save its current entry as sent

@@ -1,4 +1,4 @@
-"""Deploys one of the directories in applications/ to a node of its own."""
+"""Deploys one of the directories in applications/ to a mesh of its own."""
 
 import json
 import os
@@ -43,10 +43,10 @@ class Application:
         return path.read_text().splitlines() if path.exists() else []
 
     @contextmanager
-    def deployed(self):
+    def deployed(self, nodes=1):
         self.mesh = Mesh(self.data)
         try:
-            self.mesh.add_nodes(1)
+            self.mesh.add_nodes(nodes)
             self.env["COFLUX_HOST"] = self.mesh.host
             self.mesh.cli("env", "set", "CELERY_APP", self.name)
             done = self.run(program("coflux"), "deploy")
