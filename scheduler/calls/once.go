@@ -224,6 +224,9 @@ func checkOwnGeneration(d *core.Decision, e *state.Execution, k *state.OnceKey) 
 		return nil
 	}
 	for earlier := range core.EarlierAttempts(&d.View, e) {
+		if earlier.Result != nil && earlier.Result.Type == state.ResultCached {
+			continue // it has only joined another step
+		}
 		if undone := core.UndoneKey(&d.View, earlier); undone != nil && undone.Key == k.Key {
 			return &core.Error{Code: CodeOnceRefused, Message: "the key " + strconv.Quote(k.Key) + " has been undone since this step used it, but the step would reuse its earlier calls",
 				Hint: "Submit a new run."}

@@ -73,7 +73,7 @@ func (r *RecordOnce) Decide(d *core.Decision) (core.Response, error) {
 	}
 	resp := &core.OnceResponse{Skipped: map[string]state.OnceStatus{}}
 	for _, entry := range r.Keys {
-		if k := d.OnceKey(r.Workspace, entry.Key); k != nil && !isRecordable(d, k) {
+		if k := d.OnceKey(r.Workspace, entry.Key); k != nil && !isRecordable(d, k, entry) {
 			if !confirms(entry, k) {
 				resp.Skipped[k.Key] = k.Status
 			}
@@ -90,9 +90,9 @@ func (r *RecordOnce) Decide(d *core.Decision) (core.Response, error) {
 }
 
 // isRecordable reports whether a user may set the status of a key. A user can correct an earlier
-// report, but not the result of a call.
-func isRecordable(d *core.Decision, k *state.OnceKey) bool {
-	return !isInUse(d, k) && (k.Status != state.OnceSucceeded || k.Execution == "")
+// report, and close a key that may have been undone, but not replace the result of a call.
+func isRecordable(d *core.Decision, k *state.OnceKey, entry RecordedKey) bool {
+	return !isInUse(d, k) && (k.Status != state.OnceSucceeded || k.Execution == "" || k.MaybeUndone && entry.Value == nil)
 }
 
 // confirms reports whether a key has already succeeded with the result of entry, or entry has none.

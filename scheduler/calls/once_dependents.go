@@ -65,6 +65,7 @@ func markRelatedKeys(d *core.Decision, k *state.OnceKey, withLater bool) string 
 			users = append(users, user.ID().StepID())
 		}
 	}
+	toClose := []string{core.ShellQuote(k.Key)}
 	related, runs := map[string]bool{}, map[string]bool{}
 	isStanding := func(other *state.OnceKey) bool {
 		return other.Key != k.Key && other.Workspace == k.Workspace && other.Status == state.OnceSucceeded
@@ -73,7 +74,8 @@ func markRelatedKeys(d *core.Decision, k *state.OnceKey, withLater bool) string 
 		for _, caller := range callersOf(d, user) {
 			runs[caller.Run] = true
 			for _, outer := range slices.Collect(d.OnceKeysByStep(caller)) {
-				if marked := *outer; isStanding(outer) {
+				if marked := *outer; isStanding(outer) && !related[core.ShellQuote(outer.Key)] {
+					toClose = append(toClose, core.ShellQuote(outer.Key))
 					marked.MaybeUndone, related[core.ShellQuote(outer.Key)] = true, true
 					d.Put(&marked)
 				}
@@ -96,7 +98,7 @@ func markRelatedKeys(d *core.Decision, k *state.OnceKey, withLater bool) string 
 		names += fmt.Sprintf(" (%d of %d; 'coflux once list' has the others)", maxWarnedRuns, len(related))
 	}
 	return fmt.Sprintf("These keys may have built on that effect, and still count as succeeded: %s. If the work may be done again, use 'coflux once forget --undone' for each that has. "+
-		"If it must not, run: coflux once record --closed %s", names, core.ShellQuote(k.Key))
+		"If it must not, run: coflux once record --closed %s", names, strings.Join(toClose, "; coflux once record --closed "))
 }
 
 // callersOf returns the steps above a step. For one in an archived run, that is only its workflow.

@@ -343,6 +343,10 @@ func TestUndoNamesRelatedKeys(t *testing.T) {
 	if !strings.Contains(warning, "succeeded: 'flow'.") || !r.Store.View().OnceKey(r.workspace, "flow").MaybeUndone {
 		t.Errorf("the warning is %q", warning)
 	}
+	closing := &calls.RecordOnce{RequestID: rig.ULIDAt(r.Now), Workspace: r.workspace, Keys: []calls.RecordedKey{{Key: "flow"}}}
+	if !strings.Contains(warning, "--closed 'flow'") || len(r.OK(closing).Once.Skipped) > 0 {
+		t.Errorf("the workflow's key cannot be closed after %q", warning)
+	}
 }
 
 func TestUndoBetweenRetriesIsRefused(t *testing.T) {
@@ -354,4 +358,18 @@ func TestUndoBetweenRetriesIsRefused(t *testing.T) {
 	r.OK(r.Claim(lost))
 	r.FailAll(lost)
 	r.Refused(core.CodeBadRequest, &calls.UndoOnce{RequestID: rig.ULIDAt(r.Now), Workspace: r.workspace, Key: "k"})
+}
+
+func TestStepThatJoinedUndoneGenerationResumes(t *testing.T) {
+	t.Parallel()
+	r := newKeyRig(t)
+	r.OK(r.Claim(r.root))
+	joined := r.OK(&core.SubmitRun{RequestID: rig.ULIDAt(r.Now), Workspace: r.workspace, Module: "m", Target: "flow", Options: state.Options{Durable: true}})
+	r.OK(r.Claim(joined.ExecutionID))
+	r.FailAll(r.root)
+	r.undo()
+	second := r.OK(r.Rerun(joined.StepID)).ExecutionID
+	r.OK(r.Claim(second))
+	r.FailAll(r.DurableCall(second, 1, "1", 0))
+	r.OK(r.Claim(r.RerunAfterFailure(second)))
 }

@@ -97,11 +97,21 @@ func HeldReason(v *state.View, e *state.Execution) string {
 	if gap == nil { // a sweep is about to queue it
 		return ""
 	}
+	if k := v.OnceKey(e.Workspace, key); k != nil && k.Status == state.OnceUndone && k.UsedAt > gap.Until {
+		return "is held, because the key " + strconv.Quote(key) + " has been undone since the mesh was restored or recovered. " + releaseOrClose(key)
+	}
 	word := core.ShellQuote(key)
 	return "is held, because the mesh was restored or recovered, and has no record of what has happened to the key " + strconv.Quote(key) + " since " + core.FormatUTCTime(gap.Since) +
 		". Check the receiver's records. If the effect has happened and remains, run: coflux once record --value JSON " + word +
 		". If it was undone or refused, run instead: coflux once forget --undone " + word + ". To let the call run: coflux once release " + word +
 		". For many keys, see 'coflux once missing'"
+}
+
+// releaseOrClose returns the choices for a held key that has been undone.
+func releaseOrClose(key string) string {
+	word := core.ShellQuote(key)
+	return "A release lets a call have the effect again. To prevent that, as for an order that was refunded for good, run: coflux once record --closed " + word +
+		". Otherwise, if it has had no effect since, run: coflux once release " + word
 }
 
 // releaseOnceKey lets the calls with a key proceed, now and later.

@@ -35,7 +35,7 @@ func (r *UndoOnce) Decide(d *core.Decision) (core.Response, error) {
 		return core.Response{}, err
 	}
 	if gap := d.OnceGap(r.Workspace); gap != nil && !isReleased(d, r.Workspace, r.Key, gap) {
-		held := "Calls with this key stay held. If it has had no effect since, run: coflux once release " + core.ShellQuote(r.Key)
+		held := "Calls with this key stay held. " + releaseOrClose(r.Key)
 		resp.Warning = strings.TrimSpace(resp.Warning + "\n" + held)
 	}
 	d.RecordResponse(r.RequestID, strconv.Itoa(resp.Generation))
@@ -182,6 +182,8 @@ func undoOnce(d *core.Decision, u undo) (*core.OnceResponse, error) {
 	}
 	if k.Status == state.OnceSucceeded {
 		resp.Warning = strings.TrimSpace(warnUnfinishedUsers(d, k, u.step) + "\n" + markRelatedKeys(d, k, u.step == ""))
+	} else if k.Status == state.OnceFailed && !k.Resumes && u.step == "" {
+		resp.Warning = "Its last call has failed, but may have had the effect, as when a response is lost. Check the receiver's records. If the effect remains, run: coflux once record --value VALUE " + core.ShellQuote(k.Key)
 	}
 	d.Put(next)
 	resp.Generation = next.Generation()

@@ -19,6 +19,7 @@ you have checked their keys. Take the receiver's records since that time, and en
 order, even if the mesh lists a key as succeeded, unless its result belongs to a later record:
   its effect remains:          coflux once record KEY --value JSON  (or: --file keys.csv)
   it was undone or refused:    coflux once forget --undone KEY
+  and must not happen again:   coflux once record --closed KEY
 Then let the other calls run:
   a key has no other record:   coflux once release KEY  (or: --file keys.txt)
   all records are entered:     coflux once release --all  (this ends the hold)

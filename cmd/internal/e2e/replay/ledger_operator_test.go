@@ -155,8 +155,12 @@ func (s *shop) reconcile(o *shopOrder, position int) {
 			continue
 		}
 		s.whenIdle(o, "once", "record", r.onceKey(), "--value", r.id)
-		if charge := "charge:" + o.name; r.action == "refund" && s.inspect(o.name, charge).Result == fmt.Sprintf("%q", r.Payment) {
-			s.undo(o, charge)
+		if r.action != "refund" {
+			continue
+		}
+		// Its payment may be in the backup, with or without a result.
+		if k := s.inspect(o.name, "charge:"+o.name); k.Result == fmt.Sprintf("%q", r.Payment) || k.Status != "succeeded" && k.Status != "undone" {
+			s.undo(o, "charge:"+o.name)
 		}
 	}
 }
