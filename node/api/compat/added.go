@@ -87,6 +87,8 @@ var Added = Table{
 		{Name: "manifests.*.*.retries.exponential"},
 		{Name: "manifests.*.*.queuedRuns"},
 		{Name: "manifests.*.*.taskSignature", Ignorable: true}, // older nodes move no runs
+		{Name: "manifests.*.*.celeryQueue", Ignorable: true},   // older nodes go by the label
+		{Name: "manifests.*.*.celeryQueues"},
 		// These two are derived from the signature; older nodes just validate less.
 		{Name: "manifests.*.*.parameters.*.optional", Ignorable: true},
 		{Name: "manifests.*.*.parameters.*.schema", Ignorable: true},
@@ -135,6 +137,12 @@ var Added = Table{
 		{Name: "?search", Flag: "--search, --label", Probe: since9a33083f},
 		{Name: "?failure", Flag: "--failure"},
 		{Name: "?count", Ignorable: true}, // older nodes report no total
+	},
+	"GET /api/failures": {
+		{Name: "?queue"},
+	},
+	"GET /api/flow": {
+		{Name: "?queue"},
 	},
 	"GET /api/once_keys": {
 		{Name: "?runId"},

@@ -7,6 +7,12 @@ ADDED: dict[str, dict[str, str]] = {
     "GET /api/audit": {
         "?noRuns": "",
     },
+    "GET /api/failures": {
+        "?queue": "",
+    },
+    "GET /api/flow": {
+        "?queue": "",
+    },
     "GET /api/once_keys": {
         "?runId": "",
     },
@@ -81,6 +87,7 @@ ADDED: dict[str, dict[str, str]] = {
         "manifests.*.*.schedules": "",
         "manifests.*.*.retries.exponential": "",
         "manifests.*.*.queuedRuns": "",
+        "manifests.*.*.celeryQueues": "",
     },
     "POST /api/repair_step": {
         "resultValue": "",
