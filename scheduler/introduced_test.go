@@ -32,6 +32,7 @@ var ignorableFields = map[string]string{
 	"claim_once ComparesSome":           "only equal hashes match",
 	"claim_once AllArguments":           "the same",
 	"claim_once SimilarKeys":            "only the warning is missing",
+	"start_run KeySinceRun":             "a chord that reuses its IDs within a day gets no callback",
 	"start_run Transient":               "the key is then kept for 24 hours",
 }
 

@@ -12,7 +12,7 @@ import (
 // StartRun starts a run that is independent of the execution.
 func (e *execution) StartRun(req pyexec.StartRunRequest, reply func(string, error)) {
 	e.do(func() {
-		r := &calls.StartRun{Execution: e.id, Module: req.Module, Target: req.Target, IdempotencyKey: req.IdempotencyKey, Transient: req.Transient,
+		r := &calls.StartRun{Execution: e.id, Module: req.Module, Target: req.Target, IdempotencyKey: req.IdempotencyKey, Transient: req.Transient, KeySinceRun: req.KeySinceRun,
 			Priority: req.Priority, At: req.At, Labels: state.Labels{}, Trace: state.TraceContext(req.Trace)}
 		if req.Requires != nil {
 			r.Requires = new(state.Tags(req.Requires))

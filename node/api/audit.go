@@ -21,7 +21,7 @@ import (
 var unauditedRoutes = map[string]bool{
 	"POST /api/get_input": true, "POST /api/await_runs": true, "POST /api/hold_blobs": true, "POST /api/release_blobs": true, "PUT /blobs/{key...}": true,
 	"POST /api/check_runtime": true, "POST /api/await_calls": true, "POST /api/submit_calls": true, "POST /api/compare_automation": true,
-	"POST /api/inspect_celery": true,
+	"POST /api/inspect_celery":  true,
 	"POST /api/preview_history": true, "POST /logs": true, "POST /metrics": true, "POST /api/worker_code": true, "POST /api/sync_pool": true,
 }
 

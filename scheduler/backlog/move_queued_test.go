@@ -89,7 +89,7 @@ func asCeleryTask(s *core.SubmitRun) {
 	s.Target, s.Labels = "send", state.Labels{core.CeleryIDLabel: "id"}
 }
 
-func withRetry(s *core.SubmitRun)    { s.Retries = &state.Retries{Limit: new(1)} }
+func withRetry(s *core.SubmitRun) { s.Retries = &state.Retries{Limit: new(1)} }
 
 func TestWhichQueuedRunsMove(t *testing.T) {
 	t.Parallel()

@@ -16,6 +16,8 @@ type StartRun struct {
 	IdempotencyKey     string // required: it also identifies duplicate requests
 	// Transient reports that the key has no other purpose, so it need not outlast the execution.
 	Transient bool `codec:",omitempty"`
+	// KeySinceRun ignores a use of the key from before the execution's run was created.
+	KeySinceRun bool `codec:",omitempty"`
 	// Priority and Requires replace the registered options, if they are not nil.
 	Priority *int
 	Requires *state.Tags
@@ -42,7 +44,7 @@ func (r *StartRun) Decide(d *core.Decision) (core.Response, error) {
 	if r.Requires != nil {
 		submit.Requires, submit.Given = *r.Requires, []string{"Requires"}
 	}
-	if run := submit.RunWithKey(d); run != "" {
+	if run := submit.RunWithKey(d); run != "" && !(r.KeySinceRun && keyPrecedesRun(d, r.IdempotencyKey, caller)) {
 		return core.Response{RunID: run}, nil
 	}
 	if d.Workflow(caller.Workspace, r.Module, r.Target) == nil {
@@ -67,4 +69,9 @@ func (r *StartRun) Decide(d *core.Decision) (core.Response, error) {
 		submit.RecordKey(d, run)
 	}
 	return core.Response{RunID: run}, nil
+}
+
+// keyPrecedesRun reports whether a recorded idempotency key is older than the run of e.
+func keyPrecedesRun(d *core.Decision, key string, e *state.Execution) bool {
+	return d.Request(state.RequestIdempotency, e.Workspace, key).ExpiresAt-core.IdempotencyWindow < d.Run(e.Run).CreatedAt
 }

@@ -74,11 +74,11 @@ func (l *DeclaredLimits) MustFollow(e *state.Execution) *state.Execution {
 	return nil
 }
 
-// keepPlaceInQueue passes the limit of a Celery queue to the attempt that follows a lost or undelivered
-// one, so that no later task overtakes it. A retry that the task has asked for queues again.
+// keepPlaceInQueue passes the limit of a Celery queue to the attempt that follows an interrupted or
+// undelivered one, so that no later task overtakes it. A retry that the task has asked for queues again.
 func (d *Decision) keepPlaceInQueue(e, next *state.Execution, result *state.Result) {
 	hold := d.Hold(e)
-	if hold == nil || result.Type == state.ResultSuspended || !result.Lost() && celeryStarted(&d.View, e) {
+	if hold == nil || result.Type == state.ResultSuspended || !result.Lost() && result.Type != state.ResultTimeout && celeryStarted(&d.View, e) {
 		return
 	}
 	for _, name := range d.concurrencyLimits(e, hold.Limits()) {

@@ -99,9 +99,13 @@ func TestSerialQueueKeepsOrder(t *testing.T) {
 				r.OK(rig.ProcessDied("S1", id))
 			case 1: // before it has begun the task
 				r.OK(rig.Failed("S1", id, state.ResultError))
-			case 2: // the task's own retry
+			case 2: // a time limit, or the task's own retry
 				started := &state.Value{Data: fmt.Append(nil, e.Attempt)}
 				r.OK(&calls.SaveCheckpoints{Session: "S1", Execution: id, Writes: []core.CheckpointWrite{{Name: core.CeleryStartedCheckpoint, Value: started}}})
+				if random.IntN(2) == 0 {
+					r.OK(rig.Failed("S1", id, state.ResultTimeout))
+					continue
+				}
 				r.OK(rig.Failed("S1", id, state.ResultError))
 				want = append(want[1:], e.Run)
 			case 3:
@@ -151,6 +155,20 @@ func TestSerialQueueNamesItsBlockedTask(t *testing.T) {
 	r.Drain()
 	r.CheckWaitReason(second.ExecutionID, "coflux why "+first.RunID)
 	if r.OK(r.Cancel(first.ExecutionID)); len(r.running("ledger")) != 1 {
+		t.Error("the second task has not started")
+	}
+}
+
+func TestNewQueueLimitCountsRunningTasks(t *testing.T) {
+	t.Parallel()
+	r := newQueueRig(t, 0)
+	r.serve()
+	first := r.OK(r.task(0, "ledger")).ExecutionID
+	r.register(1)
+	if r.OK(r.task(1, "ledger")); len(r.running("ledger")) != 1 {
+		t.Error("the second task has started too")
+	}
+	if r.OK(rig.ReportValue("S1", first, "1")); len(r.running("ledger")) != 1 {
 		t.Error("the second task has not started")
 	}
 }

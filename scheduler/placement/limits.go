@@ -22,6 +22,7 @@ type Limits struct {
 	reopensAt    int64
 	fingerprints map[state.Class]int64      // cache, by untagged class
 	keepers      map[core.LimitKey]*keepers // cache, filled on demand
+	withoutHold  map[core.LimitKey]int      // nil until a queue limit is checked
 	allocations  Allocations                // nil until a kept limit may have lapsed
 }
 
@@ -33,6 +34,27 @@ func NewLimits(v *state.View, now int64) *Limits {
 		l.Acquire(h.Workspace, h.Limits())
 	}
 	return l
+}
+
+// startedBeforeLimit counts the running tasks of a Celery queue that do not hold its limit.
+func (l *Limits) startedBeforeLimit(key core.LimitKey) int {
+	if !core.IsQueueLimit(key.Name) {
+		return 0
+	}
+	if l.withoutHold == nil {
+		l.withoutHold = map[core.LimitKey]int{}
+		for s := range l.view.Sessions() {
+			for e := range l.view.Assigned(s.ID) {
+				if e.Job.CeleryQueue == "" {
+					continue
+				}
+				if h := l.view.Hold(e); h == nil || !slices.ContainsFunc(h.Limits(), core.IsQueueLimit) {
+					l.withoutHold[core.LimitKey{Workspace: e.Workspace, Name: core.QueueLimitPrefix + e.Job.CeleryQueue}]++
+				}
+			}
+		}
+	}
+	return l.withoutHold[key]
 }
 
 func (l *Limits) Acquire(workspace string, names []string) {

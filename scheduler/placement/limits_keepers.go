@@ -68,7 +68,7 @@ func (l *Limits) Used(key core.LimitKey) int {
 	if l.Bound(key.Workspace, key.Name).MaxConcurrency == math.MaxInt {
 		return l.running[key]
 	}
-	return l.running[key] + len(l.keepersOf(key).active)
+	return l.running[key] + len(l.keepersOf(key).active) + l.startedBeforeLimit(key)
 }
 
 // FirstFull returns the first of names whose limit prevents e from starting, or "". A limit that
