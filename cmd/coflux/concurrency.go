@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/deploy"
 	"github.com/coflux-mesh/coflux/cmd/internal/wait"
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/text/suggest"
@@ -106,6 +107,12 @@ func (a *app) warnIfUnused(ctx context.Context, c *client.Client, workspace, nam
 	doc, err := c.Concurrency(ctx, workspace)
 	if err != nil {
 		return // the limit was set anyway
+	}
+	if strings.HasPrefix(name, deploy.QueueLimitPrefix) { // a queue need not declare a limit
+		manifests, _ := c.Manifests(ctx, workspace)
+		for queue := range manifests.Value["celery"]["record-cancellation"].CeleryQueues {
+			doc.Value[deploy.QueueLimitPrefix+queue] = client.Limit{Declared: make([]client.DeclaredLimit, 1)}
+		}
 	}
 	closest, minDistance := "", 3 // edit distance
 	for _, limitName := range slices.Sorted(maps.Keys(doc.Value)) {

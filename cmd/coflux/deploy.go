@@ -259,6 +259,8 @@ func (a *app) printQueues(queues map[string]*int) {
 		switch limit := queues[name]; {
 		case limit == nil:
 			unlimited = append(unlimited, printable(name))
+		case *limit == 0:
+			a.logf("queue %s: paused with 'coflux concurrency set'", printable(name))
 		case *limit == 1:
 			a.logf("queue %s: 1 task at a time, in order", printable(name))
 		default:

@@ -70,10 +70,24 @@ func (deployer *Deployer) reportWorkflows(ctx context.Context, p *Project, modul
 		for _, name := range slices.Sorted(maps.Keys(manifests.Value[module])) {
 			result.Workflows = append(result.Workflows, Workflow{module + "/" + name, append([]string{}, byWorkflow[module+"/"+name]...)})
 			if queues := manifests.Value[module][name].CeleryQueues; queues != nil {
-				result.Queues = queues
+				result.Queues = deployer.withSetLimits(ctx, queues)
 			}
 		}
 	}
+}
+
+// QueueLimitPrefix precedes the name of a Celery queue in the name of its limit.
+const QueueLimitPrefix = "celery-queue:"
+
+// withSetLimits replaces the declared limits of Celery queues with those that users have set.
+func (deployer *Deployer) withSetLimits(ctx context.Context, queues map[string]*int) map[string]*int {
+	limits, _ := deployer.Client.Concurrency(ctx, deployer.WorkspaceID)
+	for name, limit := range limits.Value {
+		if queue, ok := strings.CutPrefix(name, QueueLimitPrefix); ok && limit.Limit != nil {
+			queues[queue] = limit.Limit
+		}
+	}
+	return queues
 }
 
 // reportMissingSecrets adds a warning for each secret that the version declares, but that is not set.

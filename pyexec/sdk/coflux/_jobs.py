@@ -92,6 +92,12 @@ def new_id() -> str:
     return f"{now_ms():012x}{os.urandom(10).hex()}"
 
 
+def ordered_id() -> str:
+    """Like new_id(), but the IDs of one millisecond are in order too."""
+    milliseconds, nanoseconds = divmod(time.time_ns(), 1_000_000)
+    return f"{milliseconds:012x}{nanoseconds // 16:04x}{os.urandom(8).hex()}"
+
+
 def as_json(function: str, value: Any) -> Any:
     """Returns a copy of a function's arguments, as they are after a round trip through JSON."""
     try:
@@ -132,17 +138,19 @@ def submit(client: Client, job: Job, key: str | None = None) -> str:
         return client._submit_workflow(body)
 
 
-def start(job: Job, key: str | None = None) -> str:
+def start(job: Job, key: str | None = None, key_since_run: bool = False) -> str:
     """Starts a job from the current execution, in its workspace, and returns its run ID.
 
     It raises LookupError if no run has the idempotency key and the workflow is not registered.
+
+    key_since_run: ignores a use of the key from before the current run was created.
     """
     context = _context.execution()
     if (workflow := _target.find(job.module, job.target)) is not None:
         context.serve(workflow)
     source = f"{job.target}() was given"
     arguments = _context.keeping_json(context.serialize_call, job.arguments, source, False)
-    keys = {"key": key or f"job {new_id()}", "transient": key is None}
+    keys = {"key": key or f"job {new_id()}", "transient": key is None, "key_since_run": key_since_run}
     try:
         reply = context.request("start_run", {**vars(job), "arguments": arguments, **keys})
     except RuntimeError as exc:

@@ -110,6 +110,22 @@ class Sender:
             return Row(row_id, self._client()._workspace, text, now, None)
         return Row(row_id, self._client()._workspace, text, now + GRACE, now)
 
+    def deliver_earlier(self, store: Writer, rows: Sequence[Row]) -> bool:
+        """Sends the rows that a new one must not overtake, and reports whether all have a run."""
+        for row in rows:
+            if _is_expired(row) or time.monotonic() < self._paused_until and not _context.active():
+                return False
+            # As in the relay, the attempt is committed first, unless another sender just has.
+            store.update(row, attempts=row.attempts + 1, sent_at=row.sent_at or now_ms())
+            try:
+                _jobs.send(self._client, Job.loads(row.job), _key(row))
+            except Exception as exc:  # the relay reports it
+                if isinstance(exc, ConnectionError):
+                    self._paused_until = time.monotonic() + PAUSE
+                return False
+            store.delete(row)
+        return True
+
     def deliver(self, store: Writer, row: Row) -> str | None:
         """Sends a new row after its commit, and returns its run ID, or None if the row remains.
 

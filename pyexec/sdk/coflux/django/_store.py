@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
+import json
 from typing import Any
 
 from coflux._outbox import Row
@@ -34,6 +35,11 @@ class Store:
         if workspace is not None:
             rows = rows.filter(workspace=workspace)
         return [Row(*row) for row in rows.values_list(*_FIELDS)[:limit]]
+
+    def earlier_in_queue(self, row: Row, queue: str, limit: int) -> list[Row]:
+        label = f'"queue": {json.dumps(queue)}'
+        rows = self._select(id__lt=row.id, workspace=row.workspace, job__contains=label)
+        return [Row(*row) for row in rows.order_by("id").values_list(*_FIELDS)[:limit]]
 
     def update(self, row: Row, **changes: Any) -> bool:
         return bool(self._select(id=row.id, attempts=row.attempts).update(**changes))
