@@ -4,6 +4,7 @@ import gc
 import os
 import re
 import shutil
+import socket
 import subprocess
 import sys
 import tempfile
@@ -65,6 +66,18 @@ def redis():
     with subprocess.Popen(["redis-server", *flags], cwd=DATA, stdout=subprocess.DEVNULL) as server:
         harness.wait_for((DATA / "redis").exists, "Redis")
         yield
+        server.terminate()
+
+
+@pytest.fixture
+def broker(tmp_path):
+    with socket.create_server(("127.0.0.1", 0)) as free:
+        port = free.getsockname()[1]
+    log = tmp_path / "redis.log"
+    flags = ["--bind", "127.0.0.1", "--port", str(port), "--save", "", "--logfile", log]
+    with subprocess.Popen(["redis-server", *flags], cwd=tmp_path) as server:
+        harness.wait_for(lambda: log.exists() and "Ready to accept" in log.read_text(), "Redis")
+        yield f"redis://127.0.0.1:{port}"
         server.terminate()
 
 

@@ -1,18 +1,15 @@
 """Beat on real nodes."""
 
 import contextlib
-import gzip
-import http.server
-import json
 import os
 import signal
-import threading
 from datetime import datetime
 from pathlib import Path
 
 import pytest
 from beat_helpers import LIBRARIES, Clock
 from harness import wait_for
+from services import sentry_receiver
 
 
 @contextlib.contextmanager
@@ -116,24 +113,13 @@ def test_expires_counts_from_the_scheduled_time(tmp_path):
 
 @pytest.fixture
 def sentry():
-    check_ins = []
-
-    class Receiver(http.server.BaseHTTPRequestHandler):
-        def do_POST(self):
-            body = gzip.decompress(self.rfile.read(int(self.headers["Content-Length"])))
-            check_ins.extend(i for i in map(json.loads, body.splitlines()) if "check_in_id" in i)
-            self.send_response(200)
-            self.end_headers()
-
-    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Receiver) as server:
-        threading.Thread(target=server.serve_forever).start()
-        yield f"http://key@127.0.0.1:{server.server_port}/1", check_ins
-        server.shutdown()
+    with sentry_receiver() as receiver:
+        yield receiver
 
 
 @pytest.mark.parametrize("store", ["none", *LIBRARIES])
 def test_sentry_monitors_the_entries(store, sentry, tmp_path):
-    dsn, check_ins = sentry
+    dsn, items = sentry
     schedule = {"hourly": {"schedule": 3600}} if store == "none" else {}
     with Clock(store, schedule, CLOCK_SENTRY=dsn) as clock:
         mesh = clock.deploy(tmp_path)
@@ -144,6 +130,7 @@ def test_sentry_monitors_the_entries(store, sentry, tmp_path):
 
         def ids(status):
             wanted = "hourly", status
+            check_ins = [item for item in items if "check_in_id" in item]
             return {
                 c["check_in_id"] for c in check_ins if (c["monitor_slug"], c["status"]) == wanted
             }

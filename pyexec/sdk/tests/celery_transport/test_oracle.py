@@ -2,11 +2,6 @@
 
 import os
 import re
-import signal
-import socket
-import subprocess
-import sys
-from contextlib import suppress
 from pathlib import Path
 
 import celery
@@ -14,6 +9,7 @@ import pytest
 from celery.app.defaults import DEFAULTS
 from deployment import Application
 from harness import TIMEOUT, wait_for
+from services import celery_program
 
 from coflux.celery import _checks
 
@@ -89,36 +85,17 @@ def values(configuration):
     return {name: v for name, (v, _) in CONFIGURATIONS[configuration].items() if name in DEFAULTS}
 
 
-@pytest.fixture
-def broker(tmp_path):
-    with socket.create_server(("127.0.0.1", 0)) as free:
-        port = free.getsockname()[1]
-    log = tmp_path / "redis.log"
-    flags = ["--bind", "127.0.0.1", "--port", str(port), "--save", "", "--logfile", log]
-    with subprocess.Popen(["redis-server", *flags], cwd=tmp_path) as server:
-        wait_for(lambda: log.exists() and "Ready to accept" in log.read_text(), "Redis")
-        yield f"redis://127.0.0.1:{port}"
-        server.terminate()
-
-
 def on_worker(directory, broker, settings, scenarios, timeout=TIMEOUT):
     settings = {**settings, "worker_lost_wait": 1, "worker_proc_alive_timeout": TIMEOUT}
     oracle = Application("oracle", directory, redis=broker, settings=settings)
     queues = settings.get("task_default_queue", "celery")
     if "task_queues" in settings or settings.get("task_create_missing_queues", True):
         queues += ",extra"
-    flags = f"-A oracle worker -c 1 -Q {queues} -l INFO --without-mingle --without-gossip".split()
-    with (directory / "log").open("w") as log:
-        options = {"env": oracle.env, "stdout": log, "stderr": log, "start_new_session": True}
-        worker = subprocess.Popen([sys.executable, "-m", "celery", *flags], **options)
-    try:
+    arguments = f"worker -c 1 -Q {queues} -l INFO --without-mingle --without-gossip"
+    with celery_program(oracle, arguments) as worker:
         wait_for(lambda: (directory / "ready").exists() or worker.poll(), "Celery's worker")
         assert worker.poll() is None, (directory / "log").read_text()
         return oracle.evaluate(f"observe({scenarios}, {timeout:.0f})")
-    finally:
-        with suppress(ProcessLookupError):
-            os.killpg(worker.pid, signal.SIGKILL)
-        worker.wait()
 
 
 def test_every_applied_setting_has_a_scenario():
