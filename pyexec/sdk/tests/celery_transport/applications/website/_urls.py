@@ -36,6 +36,8 @@ if settings.HAS_HEALTH_PLUGINS:
 else:
     from health_check.views import HealthCheckView
 
-    health = HealthCheckView.as_view(checks=["health_check.contrib.celery.Ping"])
+    # The timeout covers the whole check. Without a limit, Celery's ping alone would use it up.
+    options = {"timeout": timedelta(seconds=20), "limit": 2}
+    health = HealthCheckView.as_view(checks=[("health_check.contrib.celery.Ping", options)])
 
 urlpatterns = [path("orders/<order>", place), path("health/", health)]
