@@ -150,7 +150,11 @@ def start(job: Job, key: str | None = None, key_since_run: bool = False) -> str:
         context.serve(workflow)
     source = f"{job.target}() was given"
     arguments = _context.keeping_json(context.serialize_call, job.arguments, source, False)
-    keys = {"key": key or f"job {new_id()}", "transient": key is None, "key_since_run": key_since_run}
+    keys = {
+        "key": key or f"job {new_id()}",
+        "transient": key is None,
+        "key_since_run": key_since_run,
+    }
     try:
         reply = context.request("start_run", {**vars(job), "arguments": arguments, **keys})
     except RuntimeError as exc:

@@ -242,8 +242,8 @@ class Attempt:
             raise Retrying(error, round(delay, 3) + 0.001 if self._next_start else None) from error
         if self._has_moved and state == states.RETRY:  # it is REJECTED if sending has failed
             self._cancel(
-                f"the retry is a new run, because it has other tags, another priority or another"
-                f" queue limit, or follows {_MAX_ATTEMPTS} attempts: {value}"
+                f"the retry is a new run, because it has another queue or priority, or follows"
+                f" {_MAX_ATTEMPTS} attempts: {value}"
             )
         if state == states.SUCCESS:
             return _shown(value, self._task.resultrepr_maxsize)
@@ -298,7 +298,7 @@ def record_cancellation(app: Any, was_running: bool, arguments: list[Any]) -> No
         return
     delivered = message.for_kombu(prepare_accept_content(app.conf.accept_content), False)
     request = _internals.new_request(task, delivered, _process.hostname(), lambda *_: None)
-    with _chords.sending_once(request):
+    with _chords.sending_once(request, is_own_run=not may_have_counted):
         if may_have_counted:
             _chords.recover(request, meta)
         if not has_result:

@@ -41,6 +41,8 @@ _POLL_DELAY = 2  # how late polling can make an entry
 _SOCKET_TIMEOUT = 30  # as in 'celery beat'
 _LATE_WRITE_WINDOW = 24 * 3600
 
+_DATABASE_LOGGER = logging.getLogger("django_celery_beat.schedulers")
+
 Event = dict[str, Any]  # "entry", and either "job" or "error"
 
 
@@ -159,6 +161,7 @@ class _Beat:
             return []
         self.events, self._entry = [], ""
         token = _transport.take_retry.set(self._take)
+        _DATABASE_LOGGER.addFilter(self._report_disabled)
         try:
             if self._is_new:
                 self._start()
@@ -166,6 +169,7 @@ class _Beat:
             self._tick()
             self._store.select_records(self._runs, self._is_new)
         finally:
+            _DATABASE_LOGGER.removeFilter(self._report_disabled)
             _transport.take_retry.reset(token)
         self._is_new = False
         runs = {name: [*dataclasses.astuple(run)] for name, run in self._runs.items()}
@@ -230,6 +234,13 @@ class _Beat:
             identity=self._store.identity(entry),
             keep_until=last.keep_until if last else 0,
         )
+
+    def _report_disabled(self, record: logging.LogRecord) -> bool:
+        """Fails a run for an invalid entry, which django-celery-beat only logs and disables."""
+        is_disabled = str(record.msg).startswith(("Removing schedule", "Disabling schedule"))
+        if is_disabled and isinstance(record.args, tuple) and record.args:
+            self.events.append({"entry": str(record.args[0]), "error": record.getMessage()})
+        return True
 
     def _take(self, message: _messages.Message) -> bool:
         name = self._entry or message.headers["task"]

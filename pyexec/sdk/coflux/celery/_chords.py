@@ -24,6 +24,7 @@ from coflux import _checkpoints, _context
 from coflux.celery import _internals, _schedules
 
 POLLER = "celery.chord_unlock"
+KEY_SINCE_RUN = "coflux_key_since_run"  # a message property; see _jobs.start()
 
 _HEADER = "_celery/chord-header"  # a checkpoint: [group ID, the JSON of its results' tuples]
 _DJANGO_MODELS = "django_celery_results.models"
@@ -32,8 +33,10 @@ _DJANGO_MODELS = "django_celery_results.models"
 class _Callback:
     """The callback that the current attempt may send."""
 
-    def __init__(self, group: object, signature: object) -> None:
+    def __init__(self, group: object, signature: object, is_original: bool) -> None:
         self.key, self._signature = _key(group), signature
+        # The run is older than the callback, so any older key is that of a chord with the same IDs.
+        self.is_original = is_original
 
     @functools.cached_property
     def task_ids(self) -> set[str]:
@@ -54,15 +57,20 @@ def install() -> None:
 
 
 @contextmanager
-def sending_once(request: Any, is_rerun: bool = False) -> Iterator[None]:
+def sending_once(request: Any, is_rerun: bool = False, is_own_run: bool = True) -> Iterator[None]:
     """Deduplicates the callback of a task's chord, unless a user has asked to repeat it."""
     is_poller = request.task.name == POLLER and len(request.args) > 1
-    chord = request.args[:2] if is_poller else (request.group, request.chord)
-    token = _callback.set(None if is_rerun else _Callback(*chord))
+    group, body = request.args[:2] if is_poller else (request.group, request.chord)
+    is_original = is_own_run and request.id != _poller_id(group)
+    token = _callback.set(None if is_rerun else _Callback(group, body, is_original))
     try:
         yield
     finally:
         _callback.reset(token)
+
+
+def _poller_id(group: object) -> str:
+    return f"unlock-{group}"
 
 
 def _key(group: object) -> str:
@@ -84,7 +92,7 @@ def _task_ids(signature: Any) -> Iterator[str]:
 
 def _add_key(headers: dict[str, Any], properties: dict[str, Any], **_: object) -> None:
     if (callback := _callback.get()) is not None and headers.get("id") in callback.task_ids:
-        properties[_schedules.KEY] = callback.key
+        properties[_schedules.KEY], properties[KEY_SINCE_RUN] = callback.key, callback.is_original
 
 
 def _save_header(instance: Any, **_: object) -> None:
@@ -177,7 +185,7 @@ def _is_polled(backend: Any) -> bool:
 def _poll(app: Any, part: Any, results: list[Any]) -> None:
     """Starts Celery's own poller, once for each chord."""
     if not has_result(app.signature(part.chord)):
-        options = {"task_id": f"unlock-{part.group}", _schedules.KEY: _key(part.group)}
+        options = {"task_id": _poller_id(part.group), _schedules.KEY: _key(part.group)}
         app.tasks[POLLER].apply_async((part.group, part.chord), {"result": results}, **options)
 
 

@@ -80,9 +80,7 @@ class Options(_job_options.JobOptions):
 
     def placement(self, message: _messages.Message) -> object:
         """Returns a value that is equal for messages that one run can deliver."""
-        limited = message.queue if message.queue in self.concurrency else None
-        priority = self.priority(message.properties.get("priority"))
-        return priority, self.requires(message.queue), limited
+        return self.priority(message.properties.get("priority")), message.queue
 
     def job(self, message: _messages.Message) -> Job:
         return Job(

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import atexit
 import functools
 import logging
 import os
 import random
 import sys
+import threading
 from typing import Any
 
 from billiard import current_process
@@ -30,7 +30,8 @@ def prepare(app: Any) -> None:
     app.loader.init_worker_process()
     _set_up_logging(app)
     signals.worker_process_init.send(sender=hostname())
-    atexit.register(
+    # Unlike atexit, this runs before the exit waits for the threads that a receiver may stop.
+    threading._register_atexit(  # type: ignore[attr-defined]
         signals.worker_process_shutdown.send, sender=hostname(), pid=os.getpid(), exitcode=0
     )
 

@@ -20,7 +20,7 @@ from kombu.transport import memory, virtual
 
 from coflux import _context, _jobs
 from coflux._client._errors import ClientError, OutcomeUnknown
-from coflux.celery import _callers, _control, _internals, _messages, _reports, _schedules
+from coflux.celery import _callers, _chords, _control, _internals, _messages, _reports, _schedules
 from coflux.celery._errors import Unsupported as Unsupported
 from coflux.celery._errors import UnsupportedAttribute, refuse
 from coflux.celery._options import NAMES, Options
@@ -47,11 +47,12 @@ _DELIVERY = "coflux_delivery"  # the message property that holds a _Delivery
 class _Delivery:
     """Sends one message at most once, however often Kombu retries.
 
-    Only scheduled tasks have an idempotency key, because every node would keep it for a day.
+    Only scheduled tasks and chord callbacks have an idempotency key: every node keeps it for a day.
     """
 
     key: str | None = None
     retry_key: str | None = None
+    key_since_run = False
     attempts = 0
 
     def wait_for_turn(self) -> None:
@@ -65,7 +66,9 @@ class _Delivery:
 
     def send(self, options: Options, job: _jobs.Job) -> None:
         try:
-            if self.retry_key is None:
+            if self.key_since_run:
+                _jobs.start(job, self.key, key_since_run=True)
+            elif self.retry_key is None:
                 _jobs.send(options.client, job, self.key)
             else:
                 _jobs.submit(options.client().with_retry_key(self.retry_key), job, self.key)
@@ -142,6 +145,7 @@ class Channel(virtual.Channel):  # type: ignore[misc]
         _check_delivery(message["headers"], properties)
         delivery = properties.pop(_DELIVERY)
         delivery.wait_for_turn()
+        delivery.key_since_run = properties.pop(_chords.KEY_SINCE_RUN, False)
         if key := properties.pop(_schedules.KEY, None):
             delivery.key = f"celery {key} {_messages.label(message['headers']['id'])}"[:200]
         queue = self._route(exchange, routing_key) if exchange else routing_key
@@ -312,7 +316,10 @@ def _publish(options: Options, message: _messages.Message, delivery: _Delivery) 
                     f"the outbox cannot hold {name}, because it is serialized as"
                     f" {message.content_type}, which can run code. Use JSON"
                 )
-            return _transactions.enqueue(options, job, _jobs.new_id(), lambda run_id: None)
+            is_ordered = options.concurrency.get(message.queue) == 1
+            return _transactions.enqueue(
+                options, job, _jobs.ordered_id(), lambda _: None, is_ordered
+            )
     try:
         delivery.send(options, job)
     except LookupError as exc:

@@ -47,7 +47,11 @@ def in_transaction(options: JobOptions, advice: str) -> bool:
 
 
 def enqueue(
-    options: JobOptions, job: _jobs.Job, row_id: str, committed: Callable[[str | None], object], is_ordered: bool = False
+    options: JobOptions,
+    job: _jobs.Job,
+    row_id: str,
+    committed: Callable[[str | None], object],
+    is_ordered: bool = False,
 ) -> None:
     """Inserts a job in the outbox, and sends it after the commit.
 

@@ -51,6 +51,12 @@ def test_the_state_keeps_no_saved_runs(clock):
     assert sorted(sent + events) == names and not state["runs"].keys() & names
 
 
+def test_an_entry_that_the_scheduler_disables_is_reported():
+    with Clock(next(name for name in LIBRARIES if name != "redis")) as clock:
+        clock.admin("add", "invalid", options={"args": "[x"})
+        assert "Removing schedule invalid" in next_events(clock.admin, {})[0]
+
+
 def test_a_backlog_is_spread_over_polls():
     with Clock("redis") as clock:
         state, names = {}, [f"entry-{i:03}" for i in range(510)]

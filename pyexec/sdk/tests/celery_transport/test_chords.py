@@ -40,3 +40,12 @@ def test_a_process_dies(redis, tmp_path, backend):
     assert not [*tmp_path.glob("crash *")]
     calls = {case: len(chords.notes(f"calls {case}")) for case in OUTCOMES}
     assert calls == {case: int(outcome != "FAILURE") for case, outcome in OUTCOMES.items()}
+
+
+def test_a_chord_may_reuse_its_ids(redis, tmp_path):
+    with Application("chords", tmp_path, backend=f"redis+socket://{DATA}/redis").deployed() as app:
+        for calls in 1, 2:
+            app.evaluate(
+                "chord(group([same.s(1), same.s(2)], task_id='header'), total.s('again')).apply_async(task_id='report').id"
+            )
+            wait_for(lambda calls=calls: len(app.notes("calls again")) == calls)

@@ -32,6 +32,7 @@ FILES = {
         TASKS = {"default": {"BACKEND": "coflux.django.Backend", "OPTIONS": {"outbox": True}}}
         CELERY_BROKER_TRANSPORT = "coflux.celery:Transport"
         CELERY_BROKER_TRANSPORT_OPTIONS = {"outbox": True, "relay_every": 1, "priorities": "redis"}
+        CELERY_BROKER_TRANSPORT_OPTIONS["queue_concurrency"] = {"ledger": 1}
         CELERY_ACCEPT_CONTENT = ["json", "pickle"]
         if os.environ.get("ONLY_CELERY"):
             del TASKS
@@ -151,6 +152,27 @@ def test_the_relay_sends_what_the_application_could_not(run):
         """
     assert "groups.tasks/create" in run(script, COFLUX_HOST="127.0.0.1:1", ONLY_CELERY="1")
     run("created('relayed')")
+
+
+def test_a_serial_queue_keeps_its_order_through_an_outage(run):
+    run("""
+        from unittest import mock
+        from coflux import _jobs, _outbox
+
+        def send(numbers):
+            for number in numbers:
+                create.apply_async([f"entry {number}"], queue="ledger")
+
+        with mock.patch.object(_jobs, "send", side_effect=ConnectionError):
+            with mock.patch.object(_outbox, "PAUSE", 0.5), transaction.atomic():
+                send(range(25))
+            send(range(25, 28))
+        time.sleep(0.5)
+        send(range(28, 31))
+        created("entry 30")
+        names = [g.name for g in Group.objects.filter(name__startswith="entry").order_by("id")]
+        assert names == [f"entry {number}" for number in range(31)], names
+        """)
 
 
 def test_the_outbox_refuses_pickle(run):

@@ -101,8 +101,9 @@ def test_a_retry_need_not_count(mesh):
     assert get(result) == 0 and not notes("errback", result.id)
 
 
-def test_a_retry_on_other_nodes_is_a_new_run(mesh):
-    result = shop.flaky.delay(1, queue="mail")
+@pytest.mark.parametrize("queue", ["mail", "untagged"])
+def test_a_retry_on_another_queue_is_a_new_run(mesh, queue):
+    result = shop.flaky.delay(1, queue=queue)
     assert get(result) == 1
     wait_for(lambda: [run["status"] for run in mesh.runs(result)] == ["cancelled", "completed"])
     assert not notes("task_revoked", result.id)

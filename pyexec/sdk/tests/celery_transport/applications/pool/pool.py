@@ -62,14 +62,20 @@ def start_worker(**_):
         print("opened", file=kept["journal"])
 
 
+stopping = threading.Event()
+
+
 @signals.worker_process_init.connect
 def start_process(**_):
     decimal.getcontext().rounding = decimal.ROUND_HALF_UP
     flask.Flask("site").app_context().push()
+    if CONFIG.get("sentry"):
+        threading.Thread(target=stopping.wait).start()  # the exit waits for it
 
 
 @signals.worker_process_shutdown.connect
 def stop_process(pid, **_):
+    stopping.set()
     note("stopped", pid)
 
 
