@@ -89,6 +89,9 @@ func (t *team) deploy(workspace string) {
 	request.Environment, _ = json.Marshal(environment)
 	for _, name := range workflows {
 		w := core.WorkflowDefinition{Name: name, Definition: []byte(`{"parameters":[]}`), Options: state.Options{Durable: name != "celery_task"}}
+		if name == "celery_task" {
+			w.CeleryQueue = "celery"
+		}
 		switch name {
 		case "nightly":
 			w.Schedule = &state.Plan{Module: module, Target: name, Cron: fmt.Sprintf("0 2 * * */%d", t.interval/day)}
