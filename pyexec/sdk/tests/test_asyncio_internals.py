@@ -105,4 +105,5 @@ class OwnershipTest(unittest.TestCase):
             for path in Path(ROOT).rglob("*.py")
             if (names := set(private_accesses(ast.parse(path.read_bytes()))))
         }
-        self.assertEqual(found, {"_asyncio_internals.py": ALL_ATTRIBUTES})
+        of_multiprocessing = {"_fork_safety.py": {"_children"}}
+        self.assertEqual(found, {"_asyncio_internals.py": ALL_ATTRIBUTES, **of_multiprocessing})
