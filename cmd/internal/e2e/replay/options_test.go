@@ -28,7 +28,7 @@ var (
 		`name="renamed_$"`, `wait=True`, `cache=True`, `retries=1`, `recurrent=True`, `defer=True`, `delay=0.05`, `memo=True`,
 		`requires={"zone": "a"}`, `timeout="10m"`, `concurrency={"$": 1}`, `keep_limits=True, concurrency={"$": 1}`, `rate={"$": "100/s"}`, `needs={"seat_$": 1}`,
 		`limits={"files": 500}`, `linger=10`, `lease=30`, `secrets="PASSWORD"`, `reuse_process=True`, `streams=Streams(buffer=1)`, `once="$"`,
-		`share_process=10`,
+		`share_process=10`, `once_compare=[], once="$"`,
 	}
 	taskOptions     = []string{`same_node=True`, `restart=False`}
 	workflowOptions = []string{
@@ -121,8 +121,11 @@ var documentedExceptions = map[string]string{
 	"drain task_restart":              "ExecutionAbandoned",
 	"cancel task_restart":             "ExecutionCancelled",
 	"crash-task task_once":            "EffectUnknown",
+	"crash-task task_once_compare":    "EffectUnknown",
 	"drain task_once":                 "EffectUnknown",
+	"drain task_once_compare":         "EffectUnknown",
 	"cancel task_once":                "ExecutionCancelled",
+	"cancel task_once_compare":        "ExecutionCancelled",
 	"deploy task_recurrent":           `\[third 2\]`, // each recurrence uses the current version
 	"crash-task task_streams":         "ExecutionCrashed",
 	"drain task_streams":              "Execution(Crashed|Abandoned)",
@@ -245,8 +248,8 @@ func (x *matrix) define(kind, option string) {
 	default:
 		workflowArgs += ", " + option
 	}
-	if p.name == "task_once" {
-		taskArgs = `once="$:{name}"`
+	if strings.HasPrefix(p.name, "task_once") {
+		taskArgs = strings.Replace(taskArgs, `"$"`, `"$:{name}"`, 1)
 	}
 	if p.name == "task_streams" {
 		keyword = "yield"
