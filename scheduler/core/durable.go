@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
@@ -53,7 +52,7 @@ func (d *Decision) resume(e *state.Execution, result *state.Result) (next *state
 			count = fmt.Sprint("more than ", MaxExcusedLosses)
 		}
 		*result = state.Result{Type: state.ResultError, Error: &state.Error{Type: "internal",
-			Message: fmt.Sprintf("lost %s times in a row without completing another step; last reason: %s", count, lossReason(result))}}
+			Message: fmt.Sprintf("lost %s times in a row without completing another step; last reason: %s", count, lossReason(result)) + d.progressHint(e, result)}}
 		return nil, 0
 	}
 	next = d.NewAttempt(step, e.Workspace, d.LatestAttempt(step.ID()).Attempt+1, e.Tier)
@@ -97,9 +96,7 @@ func hasCrashed(e *state.Execution) bool { return e.Result.Error != nil || e.Nod
 // NoteCheckpoints resets the losses of an execution that has written checkpoints, if that is progress.
 // changed has the names of those with new values. A batch counts the losses of each item itself.
 func (d *Decision) NoteCheckpoints(e *state.Execution, changed []string) {
-	// The package's own checkpoints, except for positions in streams, may change in every attempt.
-	isProgress := func(name string) bool { return !strings.HasPrefix(name, "_") || strings.HasPrefix(name, "_cursor/") }
-	if e.Losses > 0 && (slices.ContainsFunc(changed, isProgress) && !d.followsManyLosses(e, hasCrashed) || hasItemProgress(&d.View, e)) {
+	if e.Losses > 0 && (slices.ContainsFunc(changed, IsProgressCheckpoint) && !d.followsManyLosses(e, hasCrashed) || hasItemProgress(&d.View, e)) {
 		progressed := *d.Execution(e.ID())
 		progressed.Losses = 0
 		d.Put(&progressed)

@@ -32,6 +32,8 @@ func LeaseOf(s *state.Session, e *state.Execution) int64 {
 // must never wait for less time than the agent.
 type ExtendLease struct {
 	Session, Execution string
+	// AtLeast is the worker's lease, in milliseconds, for a step that requests none.
+	AtLeast int64 `codec:",omitempty"`
 }
 
 func (r *ExtendLease) SessionField() *string { return &r.Session }
@@ -43,7 +45,10 @@ func (r *ExtendLease) Decide(d *Decision) (Response, error) {
 	}
 	e := *old
 	s := d.Session(r.Session)
-	if e.Lease = d.entitledLease(old); s.Deadline != 0 {
+	if e.Lease = d.entitledLease(old); d.Step(e.ID().StepID()).Lease == 0 {
+		e.Lease = max(e.Lease, min(r.AtLeast, MaxLease))
+	}
+	if s.Deadline != 0 {
 		e.Lease = min(e.Lease, (s.Deadline-d.Now)*3/2) // the agent uses only 7/10 of a lease
 	}
 	if e.Lease > max(old.Lease, s.Lease) {

@@ -16,6 +16,10 @@ type ReportResult struct {
 	RetryAfter *RetryAfter `codec:",omitempty"`
 	// Continue, if non-nil, replaces Result.
 	Continue *ContinueAsNew `codec:",omitempty"`
+	// AfterSIGTERM reports that the function has returned after the SIGTERM that ends its job.
+	AfterSIGTERM bool `codec:",omitempty"`
+	// Progressed reports that a stopping worker has abandoned it after it changed a checkpoint.
+	Progressed bool `codec:",omitempty"`
 }
 
 func (r *ReportResult) SessionField() *string { return &r.Session }
@@ -27,6 +31,10 @@ func (r *ReportResult) Decide(d *Decision) (Response, error) {
 	}
 	if e.Result != nil {
 		return Response{}, nil // the first result wins; the agent may discard its own
+	}
+	if r.AfterSIGTERM && err == nil {
+		d.distrustResult(e)
+		e = d.Execution(e.ID())
 	}
 	e = d.withUsage(e, r.Used)
 	if err != nil {
@@ -66,7 +74,7 @@ func (r *ReportResult) Decide(d *Decision) (Response, error) {
 		annotatedErr.Message += ". " + OOMMessage(&d.View, e)
 		result.Error = &annotatedErr
 	}
-	d.finishWithDelay(e, &result, r.RetryAfter)
+	d.finishWithDelay(e, &result, r.RetryAfter, r.Progressed)
 	if result.Type == state.ResultTimeout || result.Type == state.ResultCancelled {
 		d.CancelDescendants(d.ResumedFrom(e).ID(), e.Attempt, false) // other results do not affect the children
 	}
@@ -102,11 +110,12 @@ func (d *Decision) ResumedFrom(e *state.Execution) *state.Execution {
 
 // Finish records the only result of an execution and queues the next attempt, if any.
 func (d *Decision) Finish(e *state.Execution, result *state.Result) {
-	d.finishWithDelay(e, result, nil)
+	d.finishWithDelay(e, result, nil, false)
 }
 
-// finishWithDelay is like finish. If requested is not nil, it applies to the retry.
-func (d *Decision) finishWithDelay(e *state.Execution, result *state.Result, requested *RetryAfter) {
+// finishWithDelay is like finish. If requested is not nil, it applies to the retry. progressed is
+// as in ReportResult.
+func (d *Decision) finishWithDelay(e *state.Execution, result *state.Result, requested *RetryAfter, progressed bool) {
 	if e.Interruption != nil {
 		d.finishCleanup(e, result)
 		return
@@ -118,7 +127,7 @@ func (d *Decision) finishWithDelay(e *state.Execution, result *state.Result, req
 	if result.Lost() && d.Step(e.ID().StepID()).Durable && e.Step == 1 && HasOpenedStream(&d.View, e) {
 		appendToFailure(result, "; the workflow is not resumed, because it has opened a stream. Open streams in tasks")
 	}
-	next, delay := d.createNextAttempt(e, result)
+	next, delay := d.createNextAttempt(e, result, progressed)
 	if requested != nil && result.Type == state.ResultError {
 		delay = d.applyRetryAfter(e, result, requested, next != nil, delay)
 	}
@@ -142,7 +151,12 @@ func (d *Decision) finishWithDelay(e *state.Execution, result *state.Result, req
 
 // createNextAttempt creates the attempt that follows a result. It returns nil if no attempt
 // follows.
-func (d *Decision) createNextAttempt(e *state.Execution, result *state.Result) (next *state.Execution, delay int64) {
+func (d *Decision) createNextAttempt(e *state.Execution, result *state.Result, progressed bool) (next *state.Execution, delay int64) {
+	if progressed {
+		if next = d.continueAfterStop(e, result); next != nil {
+			return next, 0
+		}
+	}
 	if result.Lost() && !d.willRestart(e) {
 		return nil, 0
 	}

@@ -68,6 +68,8 @@ type WriteStream struct {
 	First  int64
 	Items  []state.Value
 	Ending *state.StreamEnd
+	// AfterSIGTERM is as in ReportResult, for the generator.
+	AfterSIGTERM bool `codec:",omitempty"`
 }
 
 func (r *WriteStream) SessionField() *string { return &r.Session }
@@ -100,6 +102,9 @@ func (r *WriteStream) Decide(d *Decision) (Response, error) {
 	if r.Ending != nil {
 		d.endStream(s, r.Ending)
 		d.reportUnfinishedGenerator(e, s.ID())
+	}
+	if r.AfterSIGTERM {
+		d.distrustResult(e)
 	}
 	return Response{}, nil
 }

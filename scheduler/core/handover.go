@@ -1,0 +1,83 @@
+package core
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+)
+
+// This file decides what follows when an agent's job ends while executions run (node/DESIGN.md).
+
+// IsProgressCheckpoint reports whether a new value of a checkpoint is progress. The package's own
+// checkpoints, except for positions in streams, may change in every attempt.
+func IsProgressCheckpoint(name string) bool {
+	return !strings.HasPrefix(name, "_") || strings.HasPrefix(name, "_cursor/")
+}
+
+// continueAfterStop creates the next attempt of a step with retries, whose worker has stopped after it
+// made progress. That is not a failure, so it uses no retry. It returns nil for all other steps.
+func (d *Decision) continueAfterStop(e *state.Execution, result *state.Result) *state.Execution {
+	step := d.Step(e.ID().StepID())
+	if result.Type != state.ResultAbandoned || step.Retries == nil || step.Durable || step.Once || HasOpenedStream(&d.View, e) {
+		return nil
+	}
+	next := d.NewAttempt(step, e.Workspace, d.LatestAttempt(step.ID()).Attempt+1, e.Tier)
+	next.Failures, next.RecurrenceStart, next.DeferKey = e.Failures, e.RecurrenceStart, ""
+	result.Retry = next.Attempt
+	return next
+}
+
+// progressHint returns advice for the error of an execution that was lost too often, or "".
+func (d *Decision) progressHint(e *state.Execution, result *state.Result) string {
+	if s := d.Session(e.Session); s == nil || s.Deadline == 0 || result.Type != state.ResultAbandoned {
+		return ""
+	}
+	return ". To continue through any number of jobs, set a Checkpoint to a new value in each"
+}
+
+// ReturnedAfterSIGTERM returns the warning for a function that has returned after its job's SIGTERM.
+func ReturnedAfterSIGTERM(target string) string {
+	return target + " returned after SIGTERM, so its result may be incomplete, and is not cached. " +
+		"If it has stopped early, call sys.exit() instead of returning, so that it can restart"
+}
+
+// maxUncachedSteps limits the steps that distrustResult changes, which must fit in a log entry.
+const maxUncachedSteps = 100
+
+// distrustResult keeps the value of e out of the cache, and the values that will be computed from it:
+// those of its callers, and of the callers of the cache hits that wait for it. It warns their runs.
+func (d *Decision) distrustResult(e *state.Execution) {
+	warning := ReturnedAfterSIGTERM(e.Target)
+	steps := []state.StepID{e.ID().StepID()}
+	add := func(x *state.Execution) {
+		if x != nil && len(steps) < maxUncachedSteps && d.Run(x.Run) != nil && !slices.Contains(steps, x.ID().StepID()) {
+			steps = append(steps, x.ID().StepID())
+		}
+	}
+	for i := 0; i < len(steps); i++ {
+		add(ParentOf(&d.View, steps[i]))
+		var latest *state.Execution
+		for x := range d.Attempts(steps[i]) {
+			if x.Workspace == e.Workspace {
+				latest = x
+			}
+			for hit := range d.Linked(x.ID()) {
+				add(hit)
+			}
+		}
+		if latest == nil {
+			continue
+		}
+		if latest.CacheKey != "" && (latest.Result == nil || latest.Result.Link == "") {
+			uncached, step := *latest, *d.Step(steps[i])
+			uncached.CacheKey, step.CacheKey = "", ""
+			if d.Put(&uncached); i > 0 { // a caller's later attempts may replay the value
+				d.Put(&step)
+			}
+		}
+		if latest.Step == 1 && !slices.ContainsFunc(latest.Warnings, func(w string) bool { return strings.HasSuffix(w, warning) }) {
+			d.Warn(latest, warning)
+		}
+	}
+}
