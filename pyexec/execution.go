@@ -38,6 +38,14 @@ type execution struct {
 	checksIsolation bool        // see isolation.go
 	logsAfterEnd    atomic.Bool // see shared_late_logs.go
 
+	// These fields are for handover.go.
+	isWorkflow  bool
+	hasSIGTERM  atomic.Bool
+	hasReturned atomic.Bool               // the function has ended, and has no open stream
+	timesOutAt  atomic.Pointer[time.Time] // nil without a timeout
+
+	leaseExtension atomic.Int64 // from Extend
+
 	childOOM    atomic.Bool // the OOM kill of a subprocess was logged
 	killed      atomic.Bool // the host receives no more calls except the final one
 	fenced      atomic.Bool // the last call to the host is Lost
@@ -96,6 +104,7 @@ func (x *execution) sendLog(level int, template *string, values map[string]Value
 // (Config.Linger) expires, because it has the names of the threads. If that fails, the pool kills
 // the process.
 func (x *execution) deliver(r Result) {
+	x.hasReturned.Store(!x.streams.anyOpen())
 	x.exec.drainOutput()
 	x.endLines()
 	x.reportResult(r)

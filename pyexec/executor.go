@@ -198,7 +198,11 @@ func (e *executor) assign(x *execution) bool {
 
 // start sends the job, and starts its timeout.
 func (e *executor) start(x *execution, line []byte) {
+	if extra := x.leaseExtension.Load(); extra > 0 { // it was granted while the job waited for a process
+		e.lease(x, time.Duration(extra))
+	}
 	if x.job.Timeout > 0 {
+		x.timesOutAt.Store(new(time.Now().Add(x.job.Timeout)))
 		x.mu.Lock()
 		x.cancelTimer = e.pool.afterFunc(x.job.Timeout, x.expire)
 		x.mu.Unlock()

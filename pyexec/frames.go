@@ -92,6 +92,7 @@ var handlers = map[string]messageHandler{
 	"cleanup":            {request: true, code: "cleanup_error", handle: onCleanup},
 	"await_interruption": {request: true, code: "cleanup_error", handle: onAwaitInterruption},
 
+	"check_sigterm":     {request: true, code: "sigterm_error", handle: onCheckSIGTERM},
 	"isolation_warning": {handle: onIsolationWarning},
 	"checkpoint_update": {handle: onCheckpoints},
 	"flush":             {request: true, code: "flush_error", handle: onFlush},
@@ -112,11 +113,18 @@ func parse(params json.RawMessage, dst any) error {
 	return nil
 }
 
+// ending has the fields of a final message that become Result.Exited and Result.Terminated.
+type ending struct {
+	Exited     bool `json:"exited"`
+	Terminated bool `json:"terminated"`
+}
+
 func onResult(x *execution, _ int64, params json.RawMessage) error {
 	var p struct {
 		Result      *Value `json:"result"`
 		Linger      Millis `json:"linger_ms"` // our extension: how long threads and exit handlers may run
 		FailedItems int    `json:"failed_items"`
+		ending
 		leftovers
 		reportedUsage
 	}
@@ -125,7 +133,7 @@ func onResult(x *execution, _ int64, params json.RawMessage) error {
 		return nil
 	}
 	x.measure(p.usage())
-	x.deliver(Result{Value: p.Result, FailedItems: p.FailedItems, Release: x.exec.hold(p.Result), linger: p.Linger.Duration(), leftovers: p.leftovers})
+	x.deliver(Result{Value: p.Result, FailedItems: p.FailedItems, Release: x.exec.hold(p.Result), linger: p.Linger.Duration(), leftovers: p.leftovers, Exited: p.Exited, Terminated: p.Terminated})
 	return nil
 }
 
@@ -148,6 +156,7 @@ func onError(x *execution, _ int64, params json.RawMessage) error {
 	var p struct {
 		Error  exceptionWire `json:"error"`
 		Linger Millis        `json:"linger_ms"`
+		ending
 		leftovers
 		reportedUsage
 	}
@@ -158,7 +167,7 @@ func onError(x *execution, _ int64, params json.RawMessage) error {
 	failure := p.Error.toError()
 	explainMemoryError(failure, x.limits)
 	x.measure(p.usage())
-	x.deliver(Result{Error: failure, linger: p.Linger.Duration(), leftovers: p.leftovers})
+	x.deliver(Result{Error: failure, linger: p.Linger.Duration(), leftovers: p.leftovers, Exited: p.Exited, Terminated: p.Terminated})
 	return nil
 }
 

@@ -27,6 +27,9 @@ func (p *Pool) leaseExpired() bool {
 func (p *Pool) Extend(executionID string, extra time.Duration) {
 	p.mu.Lock()
 	x := p.executions[executionID]
+	if x != nil {
+		x.leaseExtension.Store(int64(extra))
+	}
 	e := p.running[x]
 	p.mu.Unlock()
 	if e != nil {

@@ -43,6 +43,7 @@ type Pool struct {
 	groups       confine.Groups // cgroups of executors; set by Start
 	quickTargets sync.Map       // see isQuick
 	aliveUntil   atomic.Int64   // see AliveUntil
+	lastSIGTERM  atomic.Int64   // see LastSIGTERM
 	buffering    sync.Map       // its keys are the live executors that have had spans, or belong to a process group
 	hashSeed     atomic.Uint32  // see SetHashSeed; written with mu held
 
@@ -209,7 +210,7 @@ func (p *Pool) DeferWarm() (release func()) {
 }
 
 func (p *Pool) startSupervisor() (*supervisor.Client, error) {
-	return supervisor.Start(supervisor.Settings{Boot: p.cfg.BootID, Scratch: p.cfg.Scratch, Limits: p.cfg.Limits, User: p.cfg.User, Groups: p.groups, Grace: p.cfg.KillGrace})
+	return supervisor.Start(supervisor.Settings{Boot: p.cfg.BootID, Scratch: p.cfg.Scratch, Limits: p.cfg.Limits, User: p.cfg.User, Groups: p.groups, Grace: p.cfg.KillGrace, OnSIGTERM: p.noteSIGTERM})
 }
 
 // clean removes the files that executors from an earlier boot left in the scratch directory.

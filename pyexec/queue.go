@@ -56,7 +56,7 @@ func (p *Pool) Run(job Job, host Caller) error {
 		x.limits = x.limits.Min(*target.Limits)
 	}
 	x.kind, x.cpus = p.reuseKeyOf(x, target), target.Needs["cpu"]
-	x.inGroup = target.ProcessGroup != ""
+	x.inGroup, x.isWorkflow = target.ProcessGroup != "", target.Type == "workflow"
 	if x.kind.maxCalls > 0 && target.Reuse > 1 && !job.Poll && job.Sent == nil && target.Type != "workflow" { // workflows mostly wait
 		x.group = p.getWarmGroup(x.kind)
 	}

@@ -8,6 +8,9 @@ type Result struct {
 	Value   *Value
 	Error   *Error
 	Timeout bool
+	// Exited reports that the function has ended with SystemExit, and Terminated that its SIGTERM
+	// handler has raised that or another exception.
+	Exited, Terminated bool
 	// NextArguments is non-nil if the workflow has called continue_as_new(). It replaces Value.
 	NextArguments []Value
 	// FailedItems is the number of calls in a batch that failed permanently. Value holds their

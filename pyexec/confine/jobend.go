@@ -17,13 +17,18 @@ const squeueTimeout = 5 * time.Second
 // than the requested one. It returns false outside a job, and if Slurm reports no future time.
 // Before Slurm 23.02, each call queries the controller.
 func JobEndTime(ctx context.Context) (time.Time, bool) {
+	// The variable is in the past if the job has been extended.
+	if end, ok := parseFutureTime(os.Getenv("SLURM_JOB_END_TIME")); ok && os.Getenv("SLURM_JOB_ID") != "" {
+		return end, true
+	}
+	return QueryJobEndTime(ctx)
+}
+
+// QueryJobEndTime is like JobEndTime, but always asks the controller, which knows of later changes.
+func QueryJobEndTime(ctx context.Context) (time.Time, bool) {
 	id := os.Getenv("SLURM_JOB_ID")
 	if id == "" {
 		return time.Time{}, false
-	}
-	// The variable is in the past if the job has been extended.
-	if end, ok := parseFutureTime(os.Getenv("SLURM_JOB_END_TIME")); ok {
-		return end, true
 	}
 	ctx, cancel := context.WithTimeout(ctx, squeueTimeout)
 	defer cancel()

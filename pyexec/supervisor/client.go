@@ -31,6 +31,9 @@ type Settings struct {
 	User    *confine.User  // the user that runs the processes; nil for the current user
 	Groups  confine.Groups // for Process.Confine
 	Grace   time.Duration  // between SIGTERM and SIGKILL, for Process.Terminate and leftover subprocesses; 0 for no SIGTERM
+
+	// OnSIGTERM, if set, is called when every process of the job has got SIGTERM.
+	OnSIGTERM func() `json:"-"`
 }
 
 // Client is the node's side of a supervisor. mu guards the fields below it.
@@ -41,6 +44,8 @@ type Client struct {
 	groups confine.Groups
 	down   chan struct{}
 	exited chan struct{}
+
+	onSIGTERM func()
 
 	mu     sync.Mutex
 	lastID uint64
@@ -87,7 +92,7 @@ func Start(s Settings) (*Client, error) {
 	}
 	c := &Client{
 		conn: conn, cmd: cmd, boot: s.Boot, groups: s.Groups, down: make(chan struct{}), exited: make(chan struct{}),
-		procs: map[uint64]*Process{}, forkServers: map[uint64]func(ForkServerEvent, string){},
+		procs: map[uint64]*Process{}, forkServers: map[uint64]func(ForkServerEvent, string){}, onSIGTERM: s.OnSIGTERM,
 	}
 	go c.listen()
 	return c, nil
@@ -250,6 +255,10 @@ func (c *Client) handleMessage(m message) {
 		c.mu.Unlock()
 		if onEvent != nil {
 			onEvent(event, m.Text)
+		}
+	case "sigterm":
+		if c.onSIGTERM != nil {
+			go c.onSIGTERM()
 		}
 	case "notForked":
 		c.mu.Lock()

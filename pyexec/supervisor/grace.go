@@ -21,10 +21,12 @@ import (
 type gracePeriods struct {
 	timers   map[uint64]*time.Timer
 	signaled map[uint64]map[int]bool // the pids to which interrupt has sent SIGTERM
+
+	handingOver map[uint64]bool // see Process.HandOver
 }
 
 func newGracePeriods() gracePeriods {
-	return gracePeriods{timers: map[uint64]*time.Timer{}, signaled: map[uint64]map[int]bool{}}
+	return gracePeriods{timers: map[uint64]*time.Timer{}, signaled: map[uint64]map[int]bool{}, handingOver: map[uint64]bool{}}
 }
 
 func (s gracePeriods) active(id uint64) bool {
@@ -38,6 +40,7 @@ func (s gracePeriods) remove(id uint64) {
 	}
 	delete(s.timers, id)
 	delete(s.signaled, id)
+	delete(s.handingOver, id)
 }
 
 func (s gracePeriods) removeAll() {
@@ -94,7 +97,7 @@ func (s *server) awaitLeftovers(id uint64, pgid int) (commands []string) {
 	for start := time.Now(); s.inGracePeriod(id) && s.hasLeftovers(id, pgid); time.Sleep(pause) {
 		pause = min(2*pause, 25*time.Millisecond) // most exit soon; each poll costs system calls per process
 		s.reap()
-		if !cancelled && time.Since(start) < settleTime {
+		if !cancelled && time.Since(start) < settleTime || s.isHandingOver(id) {
 			continue
 		}
 		for _, pid := range s.signalStrays(id, 0) {

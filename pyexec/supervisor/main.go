@@ -73,6 +73,7 @@ func run(starts chan<- func()) error {
 	if err != nil {
 		return err
 	}
+	s.reportSIGTERM()
 	go s.oomWatcher.run()
 	go s.out.run()
 	go s.reapOrphans()

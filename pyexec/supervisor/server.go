@@ -169,6 +169,8 @@ func (s *server) handle(m message, fds []int) {
 		s.terminate(m.ID)
 	case "interrupt":
 		go s.interrupt(m.ID) // it reads /proc, which must not delay the expiry of leases
+	case "handOver", "signalHandOver":
+		go s.handOver(m.ID, m.Op == "signalHandOver")
 	case "exportSpans":
 		s.signalMainThread(m.ID, sigExport)
 	case "exportDiverged":

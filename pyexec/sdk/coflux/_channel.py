@@ -8,6 +8,7 @@ import time
 from _thread import (  # threading would cost every process a millisecond
     RLock,
     allocate_lock,
+    get_ident,
     start_new_thread,
 )
 
@@ -25,6 +26,14 @@ if TYPE_CHECKING:
 
 # The last message to an execution that was cancelled or has timed out. A signal accompanies it.
 _INTERRUPT = b'{"method":"interrupt","params":{}}\n'
+
+_PIPE_BUF = 4096  # a write of up to this many bytes is atomic
+
+_REENTERED = (
+    "a signal handler cannot wait for the mesh while the function that it has interrupted is using"
+    " it. Checkpoint.set() with an ordinary value needs no flush() before an exit. For anything"
+    " else, set a flag in the handler, and act on it in the function"
+)
 
 
 class RequestFailed(CofluxError):
@@ -63,10 +72,10 @@ class Channel:
         self._in = lines
         self._out = write_fd
         self._write = RLock()
-        self._writing = False
+        self._writing = 0  # the thread that is in the middle of a line
         self._deferred: list[bytes] = []
         self._state = allocate_lock()
-        self._reading = False
+        self._reading = 0  # the thread that reads
         self._waiters: list[LockType] = []
         self._replies: dict[Any, Reply] = {}
         # Called when a request's reply arrives.
@@ -215,11 +224,14 @@ class Channel:
             with self._state:
                 if done():
                     return
+                if (thread := get_ident()) == self._reading or thread == self._writing:
+                    raise RuntimeError(_REENTERED)
                 if self._reading:
                     waiter = allocate_lock()
                     waiter.acquire()
                     self._waiters.append(waiter)
-                self._reading = True
+                else:
+                    self._reading = thread
             if waiter is not None:
                 waiter.acquire()
             elif not self._read() and not self._interrupted and self.refuse is None:
@@ -243,7 +255,7 @@ class Channel:
         with self._state:
             if self._reading or not _ready(self._in.fileno()):
                 return
-            self._reading = True
+            self._reading = get_ident()
         self._read()
 
     def read_line(self) -> bytes:
@@ -262,7 +274,7 @@ class Channel:
             line = self._in.readline()
         finally:
             with self._state:
-                self._reading = False
+                self._reading = 0
                 waiters, self._waiters = self._waiters, []
                 if line == _INTERRUPT or self.refuse is not None:  # the line may be incomplete
                     self._interrupted, line = True, b""
@@ -294,16 +306,22 @@ class Channel:
         if self._writing:
             self._deferred.append(line)
             return
-        self._writing = True
+        if len(line) <= _PIPE_BUF and type(self) is Channel:
+            self._write_all(line)
+            return
+        self._writing = get_ident()
         try:
             self._write_all(line)
             while self._deferred:
                 self._write_all(self._deferred.pop(0))
-        except Interrupted:
-            self._write_all(b"\n")  # the line may be incomplete
+        except OSError:
+            raise
+        except BaseException:  # from a signal handler, so the line may be incomplete
+            deferred, self._deferred = self._deferred, []
+            self._write_all(b"".join([b"\n", *deferred]))
             raise
         finally:
-            self._writing = False
+            self._writing = 0
 
     def _write_all(self, data: bytes) -> None:
         written = os.write(self._out, data)

@@ -16,7 +16,7 @@ from _thread import allocate_lock, start_new_thread
 
 from coflux import _context, _errors, _target
 from coflux._parallel._batching import MAX_REFERENCES, is_reference
-from coflux._runtime import _loader, _log_files, _missing_paths, _shutdown
+from coflux._runtime import _loader, _log_files, _missing_paths, _shutdown, _sigterm
 from coflux._runtime._execution import NeedsOwnStep
 from coflux._serialization import _codec, _encoder
 from coflux._serialization._copies import Copier
@@ -194,6 +194,8 @@ class _BatchRunner:
             failure = {"status": "alone"}
         except BaseException as exc:
             if os.getpid() != self._context.channel.pid or self._context.channel.refuse:
+                raise
+            if _sigterm.is_interruption(self._context, exc):
                 raise
             if (
                 not isinstance(exc, SystemExit)

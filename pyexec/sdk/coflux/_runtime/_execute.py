@@ -20,6 +20,7 @@ from coflux._runtime import (
     _output,
     _preload,
     _shutdown,
+    _sigterm,
     _stages,
 )
 from coflux._runtime._execution import Context
@@ -267,8 +268,10 @@ def run_stages(context: Context, target: Target, arguments: list[Any]) -> None:
 
 def is_return(context: Context, exc: BaseException) -> bool:
     """Reports whether an exception counts as a return: sys.exit(), or continue_as_new()."""
+    context.is_terminated = _sigterm.is_from_handler(exc)
     if isinstance(exc, SystemExit):
         is_own = os.getpid() == context.channel.pid and not isinstance(exc, _errors.ExecutionError)
+        context.has_exited = is_own
         return is_own and not exc.code
     return context.next_arguments is not None and bool(_continuation().requested_by(exc))
 

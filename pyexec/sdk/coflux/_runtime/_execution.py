@@ -11,7 +11,7 @@ from itertools import count
 from coflux import _identity
 from coflux._channel import Channel, RequestFailed
 from coflux._context import RequestInterrupted
-from coflux._runtime import _loader
+from coflux._runtime import _loader, _sigterm
 from coflux._serialization import _codec
 from coflux._serialization._engine_paths import EnginePaths
 from coflux._wire import LARGE_BYTES, safe_repr
@@ -144,6 +144,7 @@ class Context:
     span: AttemptSpan | None = None  # set if the project has set up OpenTelemetry
     isolation: Check | None = None  # set if the node has chosen it for that check
     is_workflow = False
+    has_exited = is_terminated = False  # see pyexec.Result
     workflow: Target[..., Any] | None = None  # the target, if it is a workflow
     next_arguments: list[Value] | None = None  # set by continue_as_new()
     written_state = ""  # the name of a state that this attempt has set
@@ -577,6 +578,8 @@ class Context:
         self.finished, self.linger = True, linger
         if self.failed_items:
             params["failed_items"] = self.failed_items
+        if self.has_exited or self.is_terminated:
+            params.update(exited=self.has_exited, terminated=self.is_terminated)
         self.notify(method, {**params, "linger_ms": int(linger * 1000)})
         if self.span is not None:
             self.span.end(method, params)
@@ -591,9 +594,16 @@ class Context:
 
     def start(self, method: str, params: Mapping[str, object]) -> int:
         """Sends a request. finish() returns its reply or raises its error."""
+        if self.is_workflow and method in _sigterm.EFFECTS:
+            self.exit_if_interrupted()
         return (self.history or self.channel).request(
             method, {"execution_id": self.execution_id, **params}
         )
+
+    def exit_if_interrupted(self) -> None:
+        """Ends the process if it is handling an exception that follows the job's SIGTERM."""
+        if (exc := sys.exc_info()[1]) is not None and _sigterm.is_interruption(self, exc):
+            self.exit()
 
     def finish(self, number: int) -> Any:
         try:

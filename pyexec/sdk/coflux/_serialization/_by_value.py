@@ -20,6 +20,7 @@ from types import CodeType, FunctionType, ModuleType
 from typing import Any, TypeVar
 
 from coflux import _failures, _functions, _target
+from coflux._checkpoints import Checkpoint
 from coflux._code import _lazy_imports
 from coflux._errors import UnsupportedDefinition
 from coflux._serialization import _canonical, _classes, _cloudpickle, _type_hints
@@ -95,6 +96,8 @@ class Dependencies:
         kind = type(obj)
         if kind is Target:
             return self._reduce_target(obj)
+        if kind is Checkpoint:  # only a name: each call has its own value
+            return functools.partial(Checkpoint, default=obj.default), (obj.name,)
         if kind is CodeType:
             # cloudpickle would drop the file name, which tracebacks need.
             self.code.append(obj)

@@ -51,6 +51,7 @@ class Pool:
         except Interrupted:
             raise
         except (SystemExit, KeyboardInterrupt) as exc:  # it would end a process of Celery's pool
+            context.exit_if_interrupted()
             context.has_failed = True
             self.value = WorkerLostError(f"Worker exited prematurely: {exc!r}")
             self.state, self.value.__cause__ = states.FAILURE, exc

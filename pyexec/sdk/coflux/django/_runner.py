@@ -87,6 +87,8 @@ class Runner:
         try:
             yield
         except BaseException as exc:
+            if _context.active():
+                _context.execution().exit_if_interrupted()
             if _is_return(exc):
                 self._succeed(result)
                 raise

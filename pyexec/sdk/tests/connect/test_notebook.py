@@ -371,6 +371,24 @@ def test_exceptions_keep_their_type_and_source(kernel: Kernel) -> None:
         assert cell.stream() == f"({1 + offset},)\n"
 
 
+def test_global_checkpoint(kernel: Kernel) -> None:
+    kernel.run(
+        """
+        import os
+
+        epoch = coflux.Checkpoint[int]("epoch", default=10)
+
+        @coflux.task(cache=True)
+        def train(last):
+            if epoch.update(lambda n: n + 1) < last:
+                os._exit(1)
+            return epoch.get(), coflux.current().attempt
+        """
+    )
+    assert kernel.run("print(train(15))").stream().endswith("(15, 5)\n")
+    assert kernel.run("print(train.map([11, 12]))").stream().endswith("[(11, 1), (12, 2)]\n")
+
+
 def test_changes_apply_to_the_next_call(kernel: Kernel, notebook_project: Project) -> None:
     for version in (1, 22):
         notebook_project.write("settings.py", f"def value(): return {version}")

@@ -1,0 +1,79 @@
+package pyexec
+
+import (
+	"encoding/json"
+	"maps"
+	"time"
+
+	"github.com/coflux-mesh/coflux/pyexec/supervisor"
+)
+
+// HandoverHost is implemented by a Host that treats the end of its job as an interruption.
+type HandoverHost interface {
+	// NoteSIGTERM is called before the pool sends the process SIGTERM, possibly during another call.
+	NoteSIGTERM()
+	// CheckSIGTERM replies whether the job's SIGTERM has reached the process.
+	CheckSIGTERM(reply func(bool))
+}
+
+// LastSIGTERM returns when every process of the job last got SIGTERM, in CLOCK_BOOTTIME, or 0.
+func (p *Pool) LastSIGTERM() time.Duration { return time.Duration(p.lastSIGTERM.Load()) }
+
+// noteSIGTERM records that every process has got SIGTERM.
+func (p *Pool) noteSIGTERM() {
+	p.lastSIGTERM.Store(supervisor.Boottime())
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for x := range p.running {
+		x.hasSIGTERM.Store(true)
+	}
+}
+
+// HandOver lets the subprocesses of executions that have got SIGTERM finish saving. If sendSignal is
+// set, it also sends SIGTERM, once, to each task that can handle it and may outlast killAt, which is
+// zero if unknown. A stopping agent calls it periodically, because a task may install its handler later.
+func (p *Pool) HandOver(sendSignal bool, killAt time.Time) {
+	p.mu.Lock()
+	running := maps.Clone(p.running)
+	p.mu.Unlock()
+	for x, e := range running {
+		proc := e.proc
+		if e.host != nil {
+			proc = e.host.proc
+		}
+		supervised, isSupervised := proc.(*supervisor.Process)
+		host, isHost := x.host.(HandoverHost)
+		timesOutAt := x.timesOutAt.Load()
+		switch {
+		case !isSupervised || !isHost || x.killed.Load():
+		case x.hasSIGTERM.Load():
+			supervised.HandOver(false)
+		case !sendSignal || x.hasReturned.Load() || timesOutAt != nil && timesOutAt.Before(killAt):
+		case x.isWorkflow: // an exception from its handler would start its compensation
+			if supervisor.HandlesSIGTERM(proc.PID()) {
+				go x.call(func(h Caller) {
+					h.WarnOnce("the worker is stopping, and workflow " + x.job.Target + " handles SIGTERM, but only tasks get that signal (checkpoint-grace). If it has something to save, move that work to a task")
+				})
+			}
+		case supervisor.TreeHandlesSIGTERM(proc.PID()):
+			e.stop(x, func() {
+				x.hasSIGTERM.Store(true)
+				host.NoteSIGTERM()
+				supervised.HandOver(true)
+			})
+		}
+	}
+}
+
+// onCheckSIGTERM tells the process whether an exception is an interruption, before it acts on it.
+func onCheckSIGTERM(x *execution, id int64, _ json.RawMessage) error {
+	slot := x.exec.replies.unordered(id, "sigterm_error")
+	x.call(func(h Caller) {
+		if host, ok := h.(HandoverHost); ok {
+			host.CheckSIGTERM(func(isInterrupted bool) { slot.reply(isInterrupted, nil) })
+		} else {
+			slot.reply(false, nil)
+		}
+	})
+	return nil
+}
