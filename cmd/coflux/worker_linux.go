@@ -15,6 +15,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
 	"github.com/coflux-mesh/coflux/cmd/internal/daemon"
+	"github.com/coflux-mesh/coflux/cmd/internal/human"
 	"github.com/coflux-mesh/coflux/cmd/internal/version"
 	"github.com/coflux-mesh/coflux/cmd/internal/wait"
 	"github.com/coflux-mesh/coflux/node/api/client"
@@ -70,6 +71,7 @@ type workerOptions struct {
 	logJSON                  bool
 	deployed, fit            bool
 	idle, connect, timeLimit time.Duration
+	checkpointGrace, lease   human.DurationFlag
 	flags                    *pflag.FlagSet
 	launch                   *launchSettings // nil unless a pool has started it
 }
@@ -87,6 +89,8 @@ func (o *workerOptions) AddFlags(f *pflag.FlagSet) {
 	f.DurationVar(&o.idle, "idle-timeout", 0, "exit with status 0 after this `DURATION` without work")
 	f.DurationVar(&o.timeLimit, "time-limit", 0, "exit with status 0 within this `DURATION`: take no step whose timeout does not fit, and kill the remaining work a minute before the end, or after three quarters of a short limit")
 	f.DurationVar(&o.connect, "connect-timeout", 0, "retry at startup, and exit with status 3 after this `DURATION` without contact with the mesh; by default, the first connection must succeed, and later ones are retried indefinitely")
+	f.Var(&o.checkpointGrace, "checkpoint-grace", "send SIGTERM to tasks that handle it when the worker stops, and this `DURATION` before they are killed at --time-limit or the end of the Slurm job, so that they can save; raises the default of --drain-timeout to match")
+	f.Var(&o.lease, "lease", "give tasks without lease= a lease of at least this `DURATION`: they keep running for seven tenths of it while no node responds, and restart only after it if this machine is lost")
 	f.BoolVar(&o.fit, "fit-allocation", false, "derive the defaults of --concurrency and --resource from the container's CPU quota or the Slurm allocation, instead of the machine")
 	f.IntVar(&o.concurrency, "concurrency", 0, "run at most `N` executions concurrently; defaults to the number of CPUs + 4, at most 32")
 	f.StringSliceVar(&o.provides, "provides", nil, "offer this tag, `NAME:VALUE` (NAME alone is NAME:true; repeatable or comma-separated), to tasks and workflows that require it")
@@ -169,6 +173,9 @@ func (o *workerOptions) config(a *app, args []string) (worker.Config, error) {
 	}
 	if o.deployed && !o.flags.Changed("drain-timeout") {
 		cfg.DrainTimeout = deployedDrainTimeout
+	}
+	if cfg.CheckpointGrace, cfg.Lease = time.Duration(o.checkpointGrace), time.Duration(o.lease); cfg.CheckpointGrace > 0 && !o.flags.Changed("drain-timeout") {
+		cfg.DrainTimeout = max(cfg.DrainTimeout, cfg.CheckpointGrace)
 	}
 	if o.deployed && !o.flags.Changed("fit-allocation") {
 		cfg.FitAllocation = true

@@ -10,4 +10,5 @@
 
 # --time-limit matches --time above. --drain-timeout is shorter than Slurm's KillWait.
 exec coflux worker --deployed --name "slurm-$SLURM_JOB_ID" \
-  --time-limit 1h --idle-timeout 5m --connect-timeout 5m --drain-timeout 20s "$@"
+  --time-limit 1h --idle-timeout 5m --connect-timeout 10m --drain-timeout 20s \
+  --checkpoint-grace 2m --lease 10m "$@"

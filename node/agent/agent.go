@@ -114,6 +114,10 @@ type Config struct {
 	// OnTooOld is called if the mesh does not support that.
 	Deadline time.Duration
 	OnTooOld func(error)
+	// SignalsTasks makes the agent send SIGTERM to its tasks when it stops.
+	SignalsTasks bool
+	// MinLease is the lease that it requests for steps that have none of their own, or 0.
+	MinLease time.Duration
 	// OnRefused is called whenever the leader refuses the session. May be nil.
 	OnRefused func(reason string)
 	// OnCodeRefused is called when the result of RefusedCode has changed. May be nil.
@@ -497,6 +501,9 @@ func (a *Agent) handleWelcome(conn wire.Conn, w *wire.Welcome, sentAt time.Durat
 	defer a.mu.Unlock()
 	if w.Term < a.term {
 		return fmt.Errorf("refused the leader of term %d: term %d has already been seen", w.Term, a.term)
+	}
+	if w.Term != a.term && !w.SupportsHandover && (a.MinLease > 0 || a.SignalsTasks) {
+		a.Log.Warn("the leader runs a version before 0.5.0, which ignores --lease, and limits how often a task can continue from a checkpoint: upgrade the nodes")
 	}
 	wasFresh := a.fresh
 	a.term, a.workspace, a.fresh, a.conn, a.refusalReason = w.Term, w.Workspace, false, conn, ""

@@ -69,12 +69,15 @@ func (a *Agent) Drain(ctx context.Context, stopping bool) {
 	})
 	connected, sessionLost := a.conn != nil, a.sessionLost
 	a.mu.Unlock()
+	drainCtx, stop := context.WithCancel(ctx)
+	if stopping {
+		a.wg.Go(func() { a.handOver(drainCtx) })
+	}
 	if connected { // earlier assignments arrive before this response
 		ackCtx, cancel := context.WithTimeout(ctx, 3*time.Second)
 		a.awaitResponse(ackCtx, acked, sessionLost)
 		cancel()
 	}
-	drainCtx, stop := context.WithCancel(ctx)
 	a.wg.Go(func() {
 		defer stop()
 		a.evacuate(drainCtx)
@@ -169,11 +172,12 @@ func (a *Agent) awaitResponse(ctx context.Context, response, sessionLost <-chan 
 	}
 }
 
-// leaderless reports whether the node is stopping and no leader has responded for leaderTimeout.
+// leaderless reports whether the node is stopping and no leader has responded for leaderTimeout. A
+// worker with a longer lease waits that long, because it cannot keep undelivered checkpoints.
 func (a *Agent) leaderless() bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return a.stopping && a.Clock()-a.lease.lastContact >= leaderTimeout
+	return a.stopping && a.Clock()-a.lease.lastContact >= max(leaderTimeout, fenceAfter(a.MinLease))
 }
 
 // persistResults writes to disk the results that no leader has accepted.

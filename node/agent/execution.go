@@ -13,6 +13,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/internal/panics"
 	"github.com/coflux-mesh/coflux/node/secret/mask"
 	"github.com/coflux-mesh/coflux/node/storage/blob"
+	"github.com/coflux-mesh/coflux/node/telemetry/journal"
 	"github.com/coflux-mesh/coflux/node/value/preview"
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/pyexec"
@@ -62,6 +63,12 @@ type execution struct {
 	files *assetFiles
 	// backlog limits the bytes of stream items that are waiting for the leader.
 	backlog *semaphore.Weighted
+	// signaledAt is when the runner sent it SIGTERM, by Clock. sigtermCheckedAt is when it last had got
+	// none, and interruptedBy is the reason if isInterruption has found one. Those two are accessed only
+	// from the effects queue.
+	signaledAt       atomic.Int64
+	sigtermCheckedAt time.Duration
+	interruptedBy    string
 
 	// The remaining fields are guarded by a.mu.
 	selects map[int64]*pendingSelect
@@ -94,6 +101,8 @@ type execution struct {
 	failedItems          int                     // number of failed items, if the execution is a batch
 	raised               state.ErrorKind         // the kind of its exception
 	retryAfter           *core.RetryAfter        // what its exception requests
+	progressed           bool                    // it has changed a checkpoint
+	returnedAfterSIGTERM bool
 }
 
 var _ pyexec.Caller = (*execution)(nil)
@@ -195,6 +204,8 @@ func (e *execution) start() {
 			e.fail(err.Error())
 		} else if e.obsolete() {
 			e.a.Runner.Kill(e.id) // an abort received in the meantime found no process to kill
+		} else {
+			e.applyLease()
 		}
 		return
 	}
@@ -256,6 +267,12 @@ func (e *execution) WarnOnce(text string) {
 	if first {
 		e.Log(levelWarning, &text, nil)
 	}
+}
+
+// logWarning logs a warning from the effects queue, which may run at the same time as Log.
+func (e *execution) logWarning(text string) {
+	text = e.mask.Load().Text(text)
+	e.a.Lines.Add(journal.Entry{RunID: e.run, ExecutionID: e.id, WorkspaceID: e.assign.Workspace, Timestamp: time.Now().UnixMilli(), Level: levelWarning, Template: &text})
 }
 
 // obsolete reports whether the execution's result is no longer needed.
@@ -347,8 +364,9 @@ func (a *Agent) removeIfDoneLocked(e *execution) {
 func (e *execution) Result(r pyexec.Result) {
 	e.a.Trace.Record(e.id, "body_result")
 	e.series.end()
+	arrivedAt := e.a.Clock()
 	e.do(func() {
-		if r.NextArguments != nil && e.stopAtConflict((*replay.Attempt).ContinueAsNew) {
+		if e.isInterruption(r, arrivedAt) || r.NextArguments != nil && e.stopAtConflict((*replay.Attempt).ContinueAsNew) {
 			if r.Release != nil {
 				r.Release()
 			}
@@ -364,12 +382,6 @@ func (e *execution) Result(r pyexec.Result) {
 		}
 		if err != nil {
 			result = state.Result{Type: state.ResultError, Error: &state.Error{Type: pyexec.TypeInternal, Message: "result: " + err.Error()}}
-		}
-		if r.Error != nil && r.Error.Terminated {
-			if reason := e.a.stopReasonAfterSignal(); reason != "" {
-				e.report(state.Result{Type: state.ResultAbandoned, Reason: reason})
-				return
-			}
 		}
 		if result.Error != nil {
 			result.Error.Location = e.location()
@@ -454,7 +466,8 @@ func (e *execution) reportOrContinue(result state.Result, next *core.ContinueAsN
 	e.releaseSlotLocked()
 	e.applyTimeoutLocked()
 	e.a.sendRequestLocked(&core.ReportResult{Session: e.a.session, Execution: e.id, Result: result, Used: e.usage, FailedItems: e.failedItems, Raised: e.raised,
-		RetryAfter: e.retryAfter, Continue: next}, e.handleResultReply)
+		RetryAfter: e.retryAfter, Continue: next, AfterSIGTERM: e.returnedAfterSIGTERM && result.Type == state.ResultValue,
+		Progressed: e.progressed && result.Type == state.ResultAbandoned && e.a.stopping && e.a.kind() == "worker"}, e.handleResultReply)
 }
 
 // handleResultReply is called when the result is committed, or permanently refused because the
@@ -483,7 +496,7 @@ func (e *execution) ReleaseFiles(release func()) {
 // Terminated is called when the process group has exited, so the slot is free. If the process
 // exited without a result, the runner has already reported one.
 func (e *execution) Terminated() {
-	e.do(func() { e.end("") })
+	e.do(func() { e.end(e.interruptedBy) })
 }
 
 // Lost is called when the process was killed by lease expiry, the supervisor's exit or the end of a
@@ -495,7 +508,11 @@ func (e *execution) Lost() {
 		if e.a.stopping {
 			reason = e.a.stopReasonLocked()
 		}
+		wasKilled := e.a.drainKilled
 		e.a.mu.Unlock()
+		if wasKilled && e.hasSIGTERM(e.a.Clock(), 0) {
+			e.logWarning(e.assign.Target + " got SIGTERM, but was killed before it had exited, so it may not have saved. Give it more time, with --checkpoint-grace on a worker or --drain-timeout")
+		}
 		e.end(reason + " and killed its executions")
 	})
 }

@@ -74,6 +74,7 @@ func (e *execution) SaveCheckpoints(update pyexec.CheckpointUpdate, done func())
 		urgent := len(writes) == 0 // observations without writes must be sent before any request that they may have influenced
 		writes = e.history.track(writes, &update)
 		e.a.mu.Lock()
+		e.noteProgressLocked(writes)
 		observed, err := e.observedLocked(&update)
 		e.unsaved.observed = append(e.unsaved.observed, observed...)
 		if e.unsaved.add(writes...); e.savesInFlight == 0 || e.unsaved.bytes > maxUnsaved || urgent {

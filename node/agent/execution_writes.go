@@ -154,9 +154,15 @@ func (e *execution) estimateSize(v *pyexec.Value) int {
 
 // CloseStream marks the end of a stream.
 func (e *execution) CloseStream(index int, failure *pyexec.Error) {
+	arrivedAt := e.a.Clock()
 	e.do(func() {
 		ending := &state.StreamEnd{Reason: core.StreamComplete}
-		if failure != nil {
+		switch afterSIGTERM := e.followsSIGTERM(arrivedAt, failure != nil); {
+		case afterSIGTERM && failure != nil:
+			ending.Reason, ending.Error = core.StreamAbandoned, &state.Error{Type: pyexec.TypeInternal, Message: e.a.stopReasonAfterSignal()}
+		case afterSIGTERM:
+			e.noteReturnAfterSIGTERM()
+		case failure != nil:
 			ending.Reason, ending.Error = core.StreamErrored, resultToState(pyexec.Result{Error: redactError(e.mask.Load(), failure)}).Error
 			ending.Error.Location = e.location()
 		}
@@ -190,7 +196,7 @@ func (w *streamWriter) sendLocked() {
 		return
 	}
 	e, size := w.e, int64(w.bytes)
-	r := &core.WriteStream{Execution: e.id, Index: w.index, First: w.next, Items: w.items, Ending: w.ending}
+	r := &core.WriteStream{Execution: e.id, Index: w.index, First: w.next, Items: w.items, Ending: w.ending, AfterSIGTERM: e.returnedAfterSIGTERM && w.ending != nil}
 	w.next += int64(len(w.items))
 	w.items, w.bytes, w.closed = nil, 0, w.ending != nil
 	if w.closed && w.timer != nil {

@@ -136,10 +136,14 @@ const extendAfter = 5 * time.Second
 // extendLocked requests extended leases. An extension applies only after the leader's response,
 // because the leader must not wait for less time than the agent. The caller must hold mu.
 func (a *Agent) extendLocked(now time.Duration) {
+	delay := extendAfter
+	if a.MinLease > 0 {
+		delay = RenewInterval
+	}
 	for _, id := range slices.Sorted(maps.Keys(a.executions)) {
-		if e := a.executions[id]; !e.extended && !e.ended && now-e.acceptedAt >= extendAfter {
+		if e := a.executions[id]; !e.extended && !e.ended && now-e.acceptedAt >= delay {
 			e.extended = true
-			a.sendRequestLocked(&core.ExtendLease{Session: a.session, Execution: id}, e.extend)
+			a.sendRequestLocked(&core.ExtendLease{Session: a.session, Execution: id, AtLeast: a.MinLease.Milliseconds()}, e.extend)
 		}
 	}
 }
@@ -151,6 +155,15 @@ func (e *execution) extend(reply core.Reply) {
 	if lease := wire.Millis(reply.Response.Lease); reply.Err == nil && lease > a.lease.short && !e.ended && !e.sessionLost {
 		e.lease = lease
 		a.Runner.Extend(e.id, fenceAfter(lease)-fenceAfter(a.lease.short))
+	}
+}
+
+// applyLease passes the runner a lease that was extended while the code or the arguments were loading.
+func (e *execution) applyLease() {
+	e.a.mu.Lock()
+	defer e.a.mu.Unlock()
+	if e.lease > 0 && !e.ended && !e.sessionLost {
+		e.a.Runner.Extend(e.id, fenceAfter(e.lease)-fenceAfter(e.a.lease.short))
 	}
 }
 

@@ -84,7 +84,7 @@ func (l *leader) handshake(ctx context.Context, conn wire.Conn) (h *wire.Hello, 
 		return nil, nil, fmt.Errorf("session %s is expiring", h.Open.Session)
 	}
 	view := l.Store.View()
-	welcome := &wire.Welcome{Term: l.term}
+	welcome := &wire.Welcome{Term: l.term, SupportsHandover: true}
 	if l.HashSeed != nil {
 		welcome.HashSeed = l.HashSeed()
 	}

@@ -153,6 +153,8 @@ type Welcome struct {
 	ValuesKeys []byte `codec:"k,omitempty"`
 	// HashSeed is the PYTHONHASHSEED of the mesh; 0 from an older leader.
 	HashSeed uint32 `codec:"hs,omitempty"`
+	// SupportsHandover is false from a leader that ignores ExtendLease.AtLeast and ReportResult.Progressed.
+	SupportsHandover bool `codec:"ho,omitempty"`
 }
 
 // Assign assigns an execution to the agent.

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/node/internal/clock"
-	"github.com/coflux-mesh/coflux/scheduler/pools"
 )
 
 const (
@@ -17,14 +16,6 @@ const (
 	// agents without being interrupted.
 	handOverTime = 3 * time.Second
 )
-
-// deadlineFor returns when a worker with a time limit interrupts its executions, by clock.Boot, or 0.
-func deadlineFor(c Config) time.Duration {
-	if c.TimeLimit == 0 {
-		return 0
-	}
-	return clock.Boot() - time.Since(c.StartedAt) + pools.WorkingTime(c.TimeLimit)
-}
 
 // NoMeshError reports that no node with a leader has responded for the connect timeout.
 type NoMeshError struct{ Timeout time.Duration }
@@ -51,8 +42,8 @@ func (w *Worker) Run(ctx context.Context) (err error) {
 		drainCtx, cancel = context.WithTimeout(drainCtx, timeout)
 		return cancel
 	}
-	if w.agent.Deadline != 0 {
-		defer limit(w.agent.Deadline - clock.Boot())()
+	if w.deadline() != 0 {
+		defer limit(w.deadline() - clock.Boot())()
 	}
 	switch {
 	case w.cfg.DrainTimeout == 0:
@@ -67,7 +58,7 @@ func (w *Worker) Run(ctx context.Context) (err error) {
 // serve returns when the worker should stop. isPlanned reports that it does so by its own decision.
 func (w *Worker) serve(ctx context.Context) (isPlanned bool, err error) {
 	var tick <-chan time.Time
-	if w.cfg.IdleTimeout+w.cfg.ConnectTimeout+w.cfg.TimeLimit > 0 {
+	if w.cfg.IdleTimeout+w.cfg.ConnectTimeout+w.cfg.TimeLimit+w.cfg.CheckpointGrace > 0 {
 		ticker := time.NewTicker(checkInterval)
 		defer ticker.Stop()
 		tick = ticker.C
@@ -92,13 +83,13 @@ func (w *Worker) serve(ctx context.Context) (isPlanned bool, err error) {
 			busyAt = now
 		}
 		// From then on, a waiting workflow may be waiting for calls that this worker declines.
-		isLate := w.agent.Deadline != 0 && now-started > w.agent.Deadline-now
+		isLate := w.deadline() != 0 && now-started > w.deadline()-now
 		switch {
 		case w.cfg.ConnectTimeout > 0 && now-lastContact > max(w.cfg.ConnectTimeout, handOverTime):
 			w.agent.SetStopCause("lost contact with the mesh")
 			return false, &NoMeshError{w.cfg.ConnectTimeout}
-		case w.agent.Deadline != 0 && now >= w.agent.Deadline-handOverTime:
-			w.log.Info("stopping, because the time limit is near", "time-limit", w.cfg.TimeLimit)
+		case w.deadline() != 0 && now >= w.deadline()-max(handOverTime, min(w.cfg.CheckpointGrace, (w.deadline()-started)*3/4)):
+			w.log.Info("stopping, because the time limit is near", "time-left", (w.deadline() - now).Round(time.Second))
 			w.agent.SetStopCause("reached its time limit")
 			return true, nil
 		case w.cfg.IdleTimeout > 0 && now-max(busyAt, w.agent.IdleSince(isLate)) >= w.cfg.IdleTimeout:

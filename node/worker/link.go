@@ -28,7 +28,8 @@ var errFailedOver = errors.New("the worker has switched to another node")
 // link selects the node through which a worker reaches the mesh. Requests go to the node through which
 // a leader last responded, so they never have to find out by themselves that a node is gone.
 type link struct {
-	nodes []*client.Client
+	nodes        []*client.Client
+	retryTimeout time.Duration
 
 	mu         sync.Mutex // guards the fields below
 	current    int
@@ -39,7 +40,7 @@ type link struct {
 
 // newLink returns a link to the nodes with the given base URLs, which starts with the node that c uses.
 func newLink(c *client.Client, hosts []string) *link {
-	l := &link{}
+	l := &link{retryTimeout: retryTimeout}
 	if !slices.Contains(hosts, c.Node()) {
 		hosts = append([]string{c.Node()}, hosts...)
 	}
@@ -82,7 +83,7 @@ func (l *link) retry(ctx context.Context, request func(context.Context, *client.
 	for start := time.Now(); ; {
 		err := l.call(ctx, request)
 		apiErr, responded := errors.AsType[*client.Error](err)
-		if err == nil || responded && isPermanent(apiErr.Status) || time.Since(start) > retryTimeout || !clock.Sleep(ctx, retryDelay) {
+		if err == nil || responded && isPermanent(apiErr.Status) || time.Since(start) > l.retryTimeout || !clock.Sleep(ctx, retryDelay) {
 			return err
 		}
 	}

@@ -50,6 +50,10 @@ type Config struct {
 	Launch *Launch
 	// DrainTimeout is how long a stopping worker waits for its executions. Zero means no limit.
 	DrainTimeout time.Duration
+	// CheckpointGrace is how long before they are killed tasks get SIGTERM. Zero means that they get none.
+	CheckpointGrace time.Duration
+	// Lease is the minimum lease of steps that have none of their own, or 0.
+	Lease time.Duration
 }
 
 // withDefaults fills in the settings that a worker's caller need not provide.
@@ -68,6 +72,12 @@ func (c Config) Validate() error {
 	}
 	if c.TimeLimit != 0 && c.TimeLimit < pools.MinTimeLimit {
 		return fmt.Errorf("--time-limit %s is too short: use at least %s", c.TimeLimit, pools.MinTimeLimit)
+	}
+	if c.ConnectTimeout > 0 && c.ConnectTimeout < c.Lease {
+		return fmt.Errorf("--connect-timeout %s would stop the worker before --lease %s ends: make it at least as long", c.ConnectTimeout, c.Lease)
+	}
+	if err := pools.CheckHandover(c.TimeLimit, c.CheckpointGrace, c.Lease); err != nil {
+		return fmt.Errorf("--%w", err)
 	}
 	if c.Deployed && len(c.Adapter) > 0 {
 		return errors.New("--deployed needs Python, so it cannot be combined with --adapter")
@@ -99,6 +109,8 @@ type Worker struct {
 	metrics *logs.Queue
 	report  atomic.Pointer[wire.WorkerReport] // nil once it has been sent
 
+	killAt atomic.Int64 // see deadline
+
 	diskMu     sync.Mutex // held during checkDisk
 	isDiskFull bool
 
@@ -127,6 +139,8 @@ func New(cfg Config, logger hclog.Logger) (_ *Worker, err error) {
 	w := &Worker{cfg: cfg, log: logger, id: core.WorkerPrefix + strings.ToLower(rand.Text()) + "." + cfg.Name, // see state.NameFromID
 		link: newLink(cfg.Client, cfg.Hosts), fatal: make(chan error, 1), hasModules: len(cfg.Repos) == 0, hasCode: !cfg.Deployed}
 	w.runCtx, w.cancelRun = context.WithCancel(context.Background())
+	w.link.retryTimeout = max(retryTimeout, cfg.Lease)
+	w.setDeadline()
 	defer func() {
 		if err != nil {
 			err = explainFullDisk(err)
@@ -184,7 +198,9 @@ func New(cfg Config, logger hclog.Logger) (_ *Worker, err error) {
 		Announce:        w.setDeathReport,
 		OutdatedWarning: w.outdatedWarning,
 		LoadCode:        loadCode,
-		Deadline:        deadlineFor(cfg),
+		Deadline:        w.deadline(),
+		SignalsTasks:    cfg.CheckpointGrace > 0,
+		MinLease:        cfg.Lease,
 		WorkerReport:    func() *wire.WorkerReport { return w.report.Swap(nil) },
 		OnTooOld:        w.halt,
 		CheckDisk:       w.checkDisk,
@@ -212,6 +228,7 @@ func (w *Worker) start(ctx context.Context) error {
 	w.every(diskInterval, w.checkDisk)
 	w.every(expireInterval, w.cache.expire)
 	w.every(releaseInterval, func() { w.blobs.releaseUploads(w.runCtx, w.logs.Drain) })
+	w.followJobEnd()
 	w.setDeathReport()
 	if err := w.pool.Start(ctx); err != nil {
 		return err

@@ -32,6 +32,8 @@ type File struct {
 	WorkerArgs   []string
 	PollInterval time.Duration
 
+	checkpointGrace, lease int64 // in milliseconds
+
 	path, dir  string // of the file
 	fileDigest string // from readDigest
 	driver     string // the name of a built-in driver, or the path of a program
@@ -65,6 +67,8 @@ var fileKeys = []fileKey{
 	{name: "max-pending", parse: func(f *File, v any) error { return parseInt(v, &f.Spec.MaxPending) }},
 	{name: "max-hours-per-day", parse: func(f *File, v any) error { return parseHours(v, &f.Spec.MaxPerDay) }},
 	{name: "idle-timeout", parse: func(f *File, v any) error { return parseDuration(v, &f.Spec.IdleTimeout) }},
+	{name: "checkpoint-grace", parse: func(f *File, v any) error { return parseDuration(v, &f.checkpointGrace) }},
+	{name: "lease", parse: func(f *File, v any) error { return parseDuration(v, &f.lease) }},
 	{name: "scale-up-delay", parse: func(f *File, v any) error { return parseDuration(v, &f.Spec.ScaleUpDelay) }},
 	{name: "poll-interval", parse: (*File).parsePollInterval},
 	{name: "concurrency", parse: func(f *File, v any) error { return parseInt(v, &f.Spec.Slots) }},
@@ -185,8 +189,13 @@ func (f *File) parse(meta toml.MetaData, values map[string]toml.Primitive) error
 	if f.Spec.Driver == "slurm" && f.Spec.TimeLimit%time.Minute.Milliseconds() != 0 {
 		return &pools.PoolSpecError{Key: "time-limit", Problem: "must be whole minutes for Slurm"}
 	}
-	return cmp.Or(pools.CheckPoolName(f.Name), pools.CheckPoolSpec(f.Spec))
+	return cmp.Or(pools.CheckPoolName(f.Name), pools.CheckPoolSpec(f.Spec), pools.CheckHandover(millis(f.Spec.TimeLimit), millis(f.checkpointGrace), millis(f.lease)))
 }
+
+func millis(ms int64) time.Duration { return time.Duration(ms) * time.Millisecond }
+
+// stopSeconds returns how long an engine should wait between SIGTERM and SIGKILL.
+func (f *File) stopSeconds() int64 { return max(f.checkpointGrace/1000, 20) + 10 }
 
 func (f *File) setDefaults(values map[string]toml.Primitive) {
 	s := &f.Spec

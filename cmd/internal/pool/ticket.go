@@ -58,14 +58,20 @@ var secretPattern = regexp.MustCompile(`cfl[txj]_[\w-]+`)
 func redact(text string) string { return secretPattern.ReplaceAllString(text, "[redacted]") }
 
 // ticketFlags are the flags of a worker that follow from the pool file.
-var ticketFlags = []string{"--deployed", "--name", "--concurrency", "--time-limit", "--idle-timeout", "--provides", "--accepts", "--resource"}
+var ticketFlags = []string{"--deployed", "--name", "--concurrency", "--time-limit", "--idle-timeout", "--provides", "--accepts", "--resource", "--checkpoint-grace", "--lease"}
 
 // workerArgs returns the flags for a worker of the pool.
 func (f *File) workerArgs(name string) []string {
-	duration := func(ms int64) string { return (time.Duration(ms) * time.Millisecond).String() }
+	duration := func(ms int64) string { return millis(ms).String() }
 	s := f.Spec
 	args := []string{"--deployed", "--name=" + name, fmt.Sprintf("--concurrency=%d", s.Slots), "--time-limit=" + duration(s.TimeLimit),
 		"--idle-timeout=" + duration(s.IdleTimeout), "--connect-timeout=5m"}
+	if f.checkpointGrace > 0 {
+		args = append(args, "--checkpoint-grace="+duration(f.checkpointGrace))
+	}
+	if f.lease > 0 {
+		args = append(args, "--lease="+duration(f.lease), "--connect-timeout="+max(millis(f.lease), 5*time.Minute).String())
+	}
 	addTags := func(flag string, tags state.Tags) {
 		for _, r := range state.ParseRequires(tags.Canonical()) {
 			for _, value := range r.Values {
