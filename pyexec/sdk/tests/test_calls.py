@@ -136,8 +136,9 @@ class SubmitTest(EngineTest):
             write(data[9:])
 
         self.channel._write_all = interrupted_write
-        cf.log_info("outer")
-        self.assertEqual([log["template"] for log in self.sent("log")], ["outer", "nested"])
+        outer = "x" * 5000  # shorter lines are written atomically
+        cf.log_info(outer)
+        self.assertEqual([log["template"] for log in self.sent("log")], [outer, "nested"])
 
     def test_unserializable_log_values(self):
         loop: list = []

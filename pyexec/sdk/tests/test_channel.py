@@ -43,6 +43,26 @@ class ChannelTest(unittest.TestCase):
         with self.assertRaisesRegex(RuntimeError, "Connection closed"):
             self.channel.wait(request_id)
 
+    def test_handler_saves_and_exits_in_the_middle_of_a_line(self):
+        def interrupted_write(data):
+            del self.channel._write_all
+            self.channel._write_all(data[:9])
+            self.channel.notify("checkpoint_update", {})
+            raise SystemExit
+
+        self.channel._write_all = interrupted_write
+        with self.assertRaises(SystemExit):
+            self.channel.notify("log", {"text": "x" * 5000})
+        self.channel.notify("execution_result", {})
+        self.engine.readline()
+        methods = [json.loads(self.engine.readline())["method"] for _ in range(2)]
+        self.assertEqual(methods, ["checkpoint_update", "execution_result"])
+
+    def test_handler_that_waits_during_a_wait_does_not_deadlock(self):
+        self.channel._read = lambda: self.channel.wait(self.channel.request("flush", {}))
+        with self.assertRaisesRegex(RuntimeError, "signal handler"):
+            self.channel.wait(self.channel.request("flush", {}))
+
     def test_blocked_thread_does_not_block_others(self):
         request_ids = [self.channel.request("a", {}) for _ in range(3)]
         results = {}
