@@ -1,10 +1,12 @@
-"""Runs workloads w1 to w4 of `coflux bench` on coflux-node, Celery, Ray and Dask, in turn.
+"""Runs workloads w1 to w4 of `coflux bench` on coflux-node, Celery, DBOS, Ray and Dask, in turn.
 
-    pip install celery redis ray 'dask[distributed]'    # Celery also needs redis-server
-    python peers.py ROUNDS DIRECTORY...                 # directories that hold a coflux program
+    pip install 'celery[redis]' dbos ray 'dask[distributed]'  # and redis-server, PostgreSQL, strace
+    python peers.py ROUNDS DIRECTORY...                       # directories that hold a coflux program
 
-It prints the median of each cell. The other systems get their calls from the client, without a
-parent task, which is the fastest way to use them.
+It prints the median of each cell. Celery, Ray and Dask get their calls from the client, without a
+parent task, which is the fastest way to use them. DBOS runs in the client's process, without a queue.
+The durable systems run again with 5 ms added to each sync. A system that fails is marked in its row,
+and the exit status is then 1. Ray probes outside addresses, so use a namespace with only loopback.
 
     pip install ray 'dask[distributed]' cloudpickle numpy pandas pyarrow polars
     python peers.py large ROUNDS DIRECTORY [--scale FACTOR] [--workload NAME...]
@@ -33,6 +35,7 @@ from typing import Any, NamedTuple
 
 import large_values
 import slow_peers
+from web import postgres
 
 UNITS = ("W1 ms", "W2 ms", "W3 tasks/s", "W4 runs/s")
 LARGE_UNITS = {"CPU": "s", "wall": "s", "written": "MB", "peak": "MB", "process peak": "MB"}
@@ -92,7 +95,7 @@ def measure_celery(*redis_options: str) -> list[float]:
         return celery.chain(celery_task.s(0), celery_task.s())()
 
     def gather(results: list[Any]) -> object:  # faster than celery.group
-        return [result.get(timeout=60) for result in results]
+        return [slow_peers.celery_result(result) for result in results]
 
     with (
         tempfile.TemporaryDirectory() as directory,
@@ -111,12 +114,48 @@ def measure_celery(*redis_options: str) -> list[float]:
         time.sleep(5)  # until the workers are idle
         return measure(
             Workloads(
-                lambda: start_hello().get(timeout=60),
-                lambda: celery_task.delay(0).get(timeout=60),
+                lambda: gather([start_hello()]),
+                lambda: gather([celery_task.delay(0)]),
                 lambda n: gather([celery_task.delay(i) for i in range(n)]),
                 lambda n: gather([start_hello() for _ in range(n)]),
             )
         )
+
+
+def measure_dbos() -> list[float]:
+    from dbos import DBOS
+
+    step = DBOS.step(name="identity")(identity)
+
+    @DBOS.workflow()
+    def hello() -> object:
+        return step(step(0))
+
+    @DBOS.workflow()
+    def task() -> None:
+        pass
+
+    @DBOS.workflow()
+    def call_steps(n: int) -> None:
+        for number in range(n):
+            step(number)
+
+    def run_all(workflow: Callable[[], object], n: int) -> object:
+        handles = [DBOS.start_workflow(workflow) for _ in range(n)]
+        return [handle.get_result() for handle in handles]
+
+    with postgres():
+        url = f"postgresql://bench@127.0.0.1:{os.environ['POSTGRES_PORT']}/postgres"
+        DBOS(config={"name": "peers", "system_database_url": url, "log_level": "WARNING"})
+        DBOS.launch()
+        try:
+            values = measure(
+                Workloads(hello, task, lambda n: run_all(task, n), lambda n: run_all(hello, n))
+            )
+            values[1] = seconds(call_steps, 300) / 300 * 1000  # a step is cheaper than a workflow
+            return values
+        finally:
+            DBOS.destroy()
 
 
 def measure_ray() -> list[float]:
@@ -159,53 +198,71 @@ def measure_dask() -> list[float]:
 PEERS: dict[str, Callable[[], list[float]]] = {
     "Celery": measure_celery,
     "Celery, fsync": lambda: measure_celery("--appendonly", "yes", "--appendfsync", "always"),
+    "DBOS": measure_dbos,
     "Ray": measure_ray,
     "Dask": measure_dask,
 }
 
 
-def output(*command: str, attempts: int = 1) -> Any:
-    """Runs a command, and returns the JSON that it prints."""
-    for _ in range(attempts):
-        result = subprocess.run(command, capture_output=True, text=True)
-        if result.returncode == 0:
-            return json.loads(result.stdout)
-        print(f"{' '.join(command)} failed:\n{result.stderr}", file=sys.stderr)
-    sys.exit(1)
+DURABLE_PEERS = ("Celery, fsync", "DBOS")
+
+# strace stops a new thread at every call until its first traced one, hence the last two calls.
+SLOW_SYNCS = (
+    *("strace", "-fqq", "--seccomp-bpf", "-o", os.devnull, "-e", "signal=none"),
+    *("-e", "trace=fsync,fdatasync,set_robust_list,sigaltstack"),
+    *("-e", "inject=fsync,fdatasync:delay_enter=5000"),
+)
 
 
-def measure_peer(name: str) -> Any:
-    # Celery's client occasionally times out on a result in W4.
-    return output(sys.executable, os.path.abspath(__file__), name, attempts=3)
+def output(*command: str) -> list[float]:
+    """Returns the values that a peer or `coflux bench` prints, or none if it fails."""
+    with tempfile.TemporaryFile("w+") as out, tempfile.TemporaryFile("w+") as log:
+        try:
+            subprocess.run(
+                ["timeout", "-k", "10", "30m", *command], stdout=out, stderr=log, check=True
+            )
+            out.seek(0)
+            report = json.load(out)
+        except (subprocess.CalledProcessError, ValueError) as error:
+            log.seek(0)
+            print(f"{error}\n{log.read()[-4000:]}", file=sys.stderr)
+            return []
+    return report if isinstance(report, list) else [row["value"] for row in report["workloads"]]
 
 
-def measure_coflux(directory: str, nodes: int, suffix: str = "") -> list[float]:
+def bench_command(directory: str, nodes: int = 1, suffix: str = "") -> list[str]:
     names = ",".join(f"w{number}{suffix}" for number in range(1, 5))
     options = ["--nodes", str(nodes), "--workload", names, "--python", sys.executable]
-    report = output(os.path.join(directory, "coflux"), "bench", "-o", "json", *options)
-    return [workload["value"] for workload in report["workloads"]]
+    return [os.path.join(directory, "coflux"), "bench", "-o", "json", *options]
 
 
 def main(rounds: int, newest: str, *older: str) -> None:
-    results: dict[str, list[list[float]]] = {}
-    for _ in range(rounds):
-        row = {
-            newest: measure_coflux(newest, 1),
-            f"{newest}, reused": measure_coflux(newest, 1, "-reused"),
-            f"{newest}, shared": measure_coflux(newest, 1, "-shared"),
-            f"{newest}, 3 nodes": measure_coflux(newest, 3),
-            **{directory: measure_coflux(directory, 1) for directory in older},
-            **{name: measure_peer(name) for name in PEERS},
-        }
-        for name, values in row.items():
-            results.setdefault(name, []).append(values)
-    print_medians(UNITS, results)
+    commands = {
+        newest: bench_command(newest),
+        f"{newest}, reused": bench_command(newest, 1, "-reused"),
+        f"{newest}, shared": bench_command(newest, 1, "-shared"),
+        f"{newest}, 3 nodes": bench_command(newest, 3),
+        **{directory: bench_command(directory) for directory in older},
+        **{name: [sys.executable, os.path.abspath(__file__), name] for name in PEERS},
+    }
+    for name in (f"{newest}, reused", *DURABLE_PEERS):
+        commands[f"{name}, 5 ms"] = [*SLOW_SYNCS, *commands[name]]
+    compare(UNITS, commands, rounds)
 
 
-def print_medians(headings: Iterable[str], results: dict[str, list[list[float]]]) -> None:
+def compare(headings: Iterable[str], commands: dict[str, list[str]], rounds: int) -> None:
+    """Runs the commands in turn, and prints the medians of their values."""
+    results: dict[str, list[list[float]]] = {name: [] for name in commands}
+    for name in list(commands) * rounds:
+        if values := output(*commands[name]):
+            results[name].append(values)
     print("".ljust(32), *(heading.rjust(15) for heading in headings))
     for name, rows in results.items():
-        print(name.ljust(32), *(f"{statistics.median(column):15.2f}" for column in zip(*rows)))
+        cells = [f"{statistics.median(column):15.2f}" for column in zip(*rows)]
+        if len(rows) < rounds:
+            cells.append(f"failed in {rounds - len(rows)} of {rounds} rounds")
+        print(name.ljust(32), *cells)
+    sys.exit(any(len(rows) < rounds for rows in results.values()))
 
 
 @contextlib.contextmanager
@@ -269,28 +326,20 @@ def main_large(arguments: list[str]) -> None:
     bench = [os.path.join(options.directory, "coflux"), "bench", "-o", "json"]
     bench += ["--python", sys.executable, "--scale", options.scale]
     peer = [sys.executable, os.path.abspath(__file__), "large-peer"]
-    results: dict[str, list[list[float]]] = {}
-    for workload in (options.workload or large_values.WORKLOADS) * options.rounds:
-        report = output(*bench, "--workload", workload)
-        row = {
-            "coflux-node": [metric["value"] for metric in report["workloads"]],
-            **{name: output(*peer, name, workload, options.scale) for name in LARGE_PEERS},
-        }
-        for name, values in row.items():
-            results.setdefault(f"{workload}, {name}", []).append(values)
-    print_medians(map(" ".join, LARGE_UNITS.items()), results)
+    commands = {}
+    for workload in options.workload or large_values.WORKLOADS:
+        commands[f"{workload}, coflux-node"] = [*bench, "--workload", workload]
+        for name in LARGE_PEERS:
+            commands[f"{workload}, {name}"] = [*peer, name, workload, options.scale]
+    compare(map(" ".join, LARGE_UNITS.items()), commands, options.rounds)
 
 
 def main_slow(rounds: int, directory: str) -> None:
     bench = [os.path.join(directory, "coflux"), "bench", "-o", "json", "--python", sys.executable]
-    results: dict[str, list[list[float]]] = {}
-    for _ in range(rounds):
-        report = output(*bench, "--workload", "w12")
-        results.setdefault("coflux-node", []).append([row["value"] for row in report["workloads"]])
-        for name in slow_peers.PEERS:
-            row = output(sys.executable, os.path.abspath(slow_peers.__file__), name)
-            results.setdefault(name, []).append(row)
-    print_medians(("W12 s", "in flight", "MiB"), results)
+    commands = {"coflux-node": [*bench, "--workload", "w12"]}
+    for name in slow_peers.PEERS:
+        commands[name] = [sys.executable, os.path.abspath(slow_peers.__file__), name]
+    compare(("W12 s", "in flight", "MiB"), commands, rounds)
 
 
 if __name__ == "__main__":

@@ -54,14 +54,33 @@ async def call_arq(port: int) -> list[int]:
 
     redis = await arq.create_pool(__getattr__("arq_settings")["redis_settings"])
     jobs: list[Any] = [await redis.enqueue_job("request", port) for _ in range(CALLS)]
-    return [await job.result(poll_delay=0.05) for job in jobs]
+    results = []
+    for job in jobs:
+        # In arq 0.25, result() raises ResultNotFound if the job ends between its two reads.
+        while (info := await job.result_info()) is None:
+            await asyncio.sleep(0.05)
+        results.append(info.result)
+    return results
+
+
+def celery_result(result: Any) -> Any:
+    """Waits for a result. The client can miss its notification, so it is also polled."""
+    from celery.exceptions import TimeoutError
+
+    for _ in range(600):
+        try:
+            return result.get(timeout=0.1, interval=0.1)
+        except TimeoutError:
+            if (meta := result.backend.get_task_meta(result.id))["status"] == "SUCCESS":
+                return meta["result"]
+    raise TimeoutError(f"task {result.id} has no result")
 
 
 async def call_celery(port: int) -> list[int]:
     def call() -> list[int]:
         app = __getattr__("celery_app")
         results = [app.send_task("request", [port]) for _ in range(CALLS)]
-        return [result.get(timeout=60) for result in results]
+        return [celery_result(result) for result in results]
 
     return await asyncio.to_thread(call)
 
@@ -99,7 +118,7 @@ async def measure(call: Callable[[int], Awaitable[list[int]]], pids: list[int]) 
 
     async with await asyncio.start_server(respond, "127.0.0.1", backlog=CALLS) as server:
         started = time.perf_counter()
-        assert set(await call(server.sockets[0].getsockname()[1])) == {200}
+        assert set(await asyncio.wait_for(call(server.sockets[0].getsockname()[1]), 600)) == {200}
         return [time.perf_counter() - started, peak, memory]
 
 

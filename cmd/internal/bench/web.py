@@ -140,8 +140,6 @@ def postgres() -> Iterator[None]:
         with running(*server, stop=signal.SIGINT, **options):
             is_ready = [programs / "pg_isready", "-q", "-h", "127.0.0.1", "-p", port]
             wait_for(lambda: subprocess.call(is_ready) == 0)
-            migrate = [sys.executable, "-m", "django", "migrate", "--run-syncdb", "-v0"]
-            subprocess.run(migrate, env={**os.environ, "SYSTEM": BASELINE}, check=True)
             yield
 
 
@@ -187,6 +185,8 @@ def main(rounds: int, programs: Path) -> None:
     os.environ.update(DJANGO_SETTINGS_MODULE="settings", PYTHONPATH=f"{PROJECT}:{SDK}")
     results: dict[str, list[Any]] = {system: [] for system in SYSTEMS}
     with postgres():
+        migrate = [sys.executable, "-m", "django", "migrate", "--run-syncdb", "-v0"]
+        subprocess.run(migrate, env={**os.environ, "SYSTEM": BASELINE}, check=True)
         for system in SYSTEMS * rounds:
             results[system].append(measure_system(system, programs))
     print("| system | view, median (ms) | view, 99th percentile (ms) | jobs per second |")
