@@ -167,7 +167,7 @@ func onError(x *execution, _ int64, params json.RawMessage) error {
 	failure := p.Error.toError()
 	explainMemoryError(failure, x.limits)
 	x.measure(p.usage())
-	x.deliver(Result{Error: failure, linger: p.Linger.Duration(), leftovers: p.leftovers, Exited: p.Exited, Terminated: p.Terminated})
+	x.deliver(Result{Error: failure, Settled: x.inGroup && !p.Exited, linger: p.Linger.Duration(), leftovers: p.leftovers, Exited: p.Exited, Terminated: p.Terminated})
 	return nil
 }
 

@@ -12,18 +12,23 @@ import (
 type HandoverHost interface {
 	// NoteSIGTERM is called before the pool sends the process SIGTERM, possibly during another call.
 	NoteSIGTERM()
-	// CheckSIGTERM replies whether the job's SIGTERM has reached the process.
-	CheckSIGTERM(reply func(bool))
+	// CheckSIGTERM replies whether the job's SIGTERM has reached the process, in which a call has
+	// just returned or failed.
+	CheckSIGTERM(isFailure bool, reply func(bool))
 }
 
-// LastSIGTERM returns when every process of the job last got SIGTERM, in CLOCK_BOOTTIME, or 0.
-func (p *Pool) LastSIGTERM() time.Duration { return time.Duration(p.lastSIGTERM.Load()) }
+// SIGTERMTimes returns when every process of the job has got SIGTERM, in CLOCK_BOOTTIME.
+func (p *Pool) SIGTERMTimes() []time.Duration {
+	times, _ := p.sigtermTimes.Load().([]time.Duration)
+	return times
+}
 
 // noteSIGTERM records that every process has got SIGTERM.
 func (p *Pool) noteSIGTERM() {
-	p.lastSIGTERM.Store(supervisor.Boottime())
+	now := time.Duration(supervisor.Boottime())
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	p.sigtermTimes.Store(append(p.SIGTERMTimes(), now))
 	for x := range p.running {
 		x.hasSIGTERM.Store(true)
 	}
@@ -48,7 +53,8 @@ func (p *Pool) HandOver(sendSignal bool, killAt time.Time) {
 		case !isSupervised || !isHost || x.killed.Load():
 		case x.hasSIGTERM.Load():
 			supervised.HandOver(false)
-		case !sendSignal || x.hasReturned.Load() || timesOutAt != nil && timesOutAt.Before(killAt):
+		case !sendSignal || x.hasReturned.Load():
+		case timesOutAt != nil && timesOutAt.Before(killAt) && e.host == nil: // calls that share a process share the signal
 		case x.isWorkflow: // an exception from its handler would start its compensation
 			if supervisor.HandlesSIGTERM(proc.PID()) {
 				go x.call(func(h Caller) {
@@ -65,12 +71,18 @@ func (p *Pool) HandOver(sendSignal bool, killAt time.Time) {
 	}
 }
 
-// onCheckSIGTERM tells the process whether an exception is an interruption, before it acts on it.
-func onCheckSIGTERM(x *execution, id int64, _ json.RawMessage) error {
+// onCheckSIGTERM tells the process whether an outcome follows the signal, before it acts on it.
+func onCheckSIGTERM(x *execution, id int64, params json.RawMessage) error {
+	var req struct {
+		Failed bool `json:"failed"`
+	}
+	if err := parse(params, &req); err != nil {
+		return err
+	}
 	slot := x.exec.replies.unordered(id, "sigterm_error")
 	x.call(func(h Caller) {
 		if host, ok := h.(HandoverHost); ok {
-			host.CheckSIGTERM(func(isInterrupted bool) { slot.reply(isInterrupted, nil) })
+			host.CheckSIGTERM(req.Failed, func(isInterrupted bool) { slot.reply(isInterrupted, nil) })
 		} else {
 			slot.reply(false, nil)
 		}

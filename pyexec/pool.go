@@ -43,7 +43,7 @@ type Pool struct {
 	groups       confine.Groups // cgroups of executors; set by Start
 	quickTargets sync.Map       // see isQuick
 	aliveUntil   atomic.Int64   // see AliveUntil
-	lastSIGTERM  atomic.Int64   // see LastSIGTERM
+	sigtermTimes atomic.Value   // see SIGTERMTimes
 	buffering    sync.Map       // its keys are the live executors that have had spans, or belong to a process group
 	hashSeed     atomic.Uint32  // see SetHashSeed; written with mu held
 

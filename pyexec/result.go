@@ -11,6 +11,8 @@ type Result struct {
 	// Exited reports that the function has ended with SystemExit, and Terminated that its SIGTERM
 	// handler has raised that or another exception.
 	Exited, Terminated bool
+	// Settled reports that Celery has already stored the error and acted on it, so it is no interruption.
+	Settled bool
 	// NextArguments is non-nil if the workflow has called continue_as_new(). It replaces Value.
 	NextArguments []Value
 	// FailedItems is the number of calls in a batch that failed permanently. Value holds their

@@ -6,7 +6,7 @@ on_failure() { squeue && coflux pools launches && coflux logs "$run" | tail -n 4
 steps=10000
 
 start_node() {
-  coflux-node --name m1 --data-dir m1 --secret-file keys/mesh-secret --bind 10.99.0.1 --bootstrap-expect 1 --http-port 7001 >>m1.log 2>&1 &
+  coflux-node --name m1 --data-dir m1 --secret-file keys/mesh-secret --bind 10.99.0.1 --new-mesh --http-port 7001 >>m1.log 2>&1 &
   node=$!
   await prints leader coflux nodes
 }

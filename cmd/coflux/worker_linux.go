@@ -89,7 +89,7 @@ func (o *workerOptions) AddFlags(f *pflag.FlagSet) {
 	f.DurationVar(&o.idle, "idle-timeout", 0, "exit with status 0 after this `DURATION` without work")
 	f.DurationVar(&o.timeLimit, "time-limit", 0, "exit with status 0 within this `DURATION`: take no step whose timeout does not fit, and kill the remaining work a minute before the end, or after three quarters of a short limit")
 	f.DurationVar(&o.connect, "connect-timeout", 0, "retry at startup, and exit with status 3 after this `DURATION` without contact with the mesh; by default, the first connection must succeed, and later ones are retried indefinitely")
-	f.Var(&o.checkpointGrace, "checkpoint-grace", "send SIGTERM to tasks that handle it when the worker stops, and this `DURATION` before they are killed at --time-limit or the end of the Slurm job, so that they can save; raises the default of --drain-timeout to match")
+	f.Var(&o.checkpointGrace, "checkpoint-grace", "send SIGTERM to tasks that handle it when the worker stops, and this `DURATION` before they are killed at --time-limit or the end of the Slurm job, so that they can save; outside Slurm, raises the default of --drain-timeout to match")
 	f.Var(&o.lease, "lease", "give tasks without lease= a lease of at least this `DURATION`: they keep running for seven tenths of it while no node responds, and restart only after it if this machine is lost")
 	f.BoolVar(&o.fit, "fit-allocation", false, "derive the defaults of --concurrency and --resource from the container's CPU quota or the Slurm allocation, instead of the machine")
 	f.IntVar(&o.concurrency, "concurrency", 0, "run at most `N` executions concurrently; defaults to the number of CPUs + 4, at most 32")
@@ -174,7 +174,9 @@ func (o *workerOptions) config(a *app, args []string) (worker.Config, error) {
 	if o.deployed && !o.flags.Changed("drain-timeout") {
 		cfg.DrainTimeout = deployedDrainTimeout
 	}
-	if cfg.CheckpointGrace, cfg.Lease = time.Duration(o.checkpointGrace), time.Duration(o.lease); cfg.CheckpointGrace > 0 && !o.flags.Changed("drain-timeout") {
+	cfg.CheckpointGrace, cfg.Lease = time.Duration(o.checkpointGrace), time.Duration(o.lease)
+	// A job cannot raise Slurm's KillWait, and the tasks of a killed worker would wait for their leases.
+	if !o.flags.Changed("drain-timeout") && a.getenv("SLURM_JOB_ID") == "" {
 		cfg.DrainTimeout = max(cfg.DrainTimeout, cfg.CheckpointGrace)
 	}
 	if o.deployed && !o.flags.Changed("fit-allocation") {

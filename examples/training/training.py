@@ -1,5 +1,6 @@
 """Trains a model through any number of Slurm jobs. See node/docs/pools.md."""
 
+import tempfile
 from pathlib import Path
 
 from coflux import Checkpoint, task, workflow
@@ -11,7 +12,7 @@ saved = Checkpoint[bytes]("trainer")
 def fit(steps: int) -> dict[str, list[float]]:
     import model  # here, because the nodes have no PyTorch
 
-    path = Path("last.ckpt")
+    path = Path(tempfile.mkdtemp(), "last.ckpt")
     if saved.is_set():
         path.write_bytes(saved.get())
     return model.fit(steps, path, on_save=lambda: saved.set(path.read_bytes()))

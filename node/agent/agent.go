@@ -114,8 +114,8 @@ type Config struct {
 	// OnTooOld is called if the mesh does not support that.
 	Deadline time.Duration
 	OnTooOld func(error)
-	// SignalsTasks makes the agent send SIGTERM to its tasks when it stops.
-	SignalsTasks bool
+	// SignalsTasks reports whether it is time for a stopping agent to send its tasks SIGTERM. May be nil.
+	SignalsTasks func() bool
 	// MinLease is the lease that it requests for steps that have none of their own, or 0.
 	MinLease time.Duration
 	// OnRefused is called whenever the leader refuses the session. May be nil.
@@ -502,7 +502,7 @@ func (a *Agent) handleWelcome(conn wire.Conn, w *wire.Welcome, sentAt time.Durat
 	if w.Term < a.term {
 		return fmt.Errorf("refused the leader of term %d: term %d has already been seen", w.Term, a.term)
 	}
-	if w.Term != a.term && !w.SupportsHandover && (a.MinLease > 0 || a.SignalsTasks) {
+	if w.Term != a.term && !w.SupportsHandover && (a.MinLease > 0 || a.SignalsTasks != nil) {
 		a.Log.Warn("the leader runs a version before 0.5.0, which ignores --lease, and limits how often a task can continue from a checkpoint: upgrade the nodes")
 	}
 	wasFresh := a.fresh

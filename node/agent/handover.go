@@ -14,7 +14,7 @@ import (
 
 // handoverRunner is a Runner whose processes can get signals.
 type handoverRunner interface {
-	LastSIGTERM() time.Duration
+	SIGTERMTimes() []time.Duration
 	HandOver(sendSignal bool, killAt time.Time)
 }
 
@@ -32,7 +32,7 @@ func (a *Agent) handOver(ctx context.Context) {
 	runner, ok := a.Runner.(handoverRunner)
 	killAt, _ := ctx.Deadline()
 	for ok && clock.Sleep(ctx, handoverTick) {
-		runner.HandOver(a.SignalsTasks, killAt)
+		runner.HandOver(a.SignalsTasks != nil && a.SignalsTasks(), killAt)
 	}
 }
 
@@ -43,9 +43,9 @@ func (e *execution) NoteSIGTERM() {
 }
 
 // CheckSIGTERM implements pyexec.HandoverHost.
-func (e *execution) CheckSIGTERM(reply func(bool)) {
+func (e *execution) CheckSIGTERM(isFailure bool, reply func(bool)) {
 	at := e.a.Clock()
-	e.do(func() { reply(e.followsSIGTERM(at, true)) })
+	e.do(func() { reply(e.followsSIGTERM(at, isFailure)) })
 }
 
 // hasSIGTERM reports whether the job's SIGTERM had reached the process at a time. One from the engine
@@ -55,11 +55,7 @@ func (e *execution) hasSIGTERM(at, skew time.Duration) bool {
 		return true
 	}
 	runner, ok := e.a.Runner.(handoverRunner)
-	if !ok {
-		return false
-	}
-	last := runner.LastSIGTERM()
-	return last > e.acceptedAt && last <= at+skew
+	return ok && slices.ContainsFunc(runner.SIGTERMTimes(), func(t time.Duration) bool { return t > e.acceptedAt && t <= at+skew })
 }
 
 // followsSIGTERM reports whether a return or failure at a time came after the job's SIGTERM. An engine
@@ -67,9 +63,10 @@ func (e *execution) hasSIGTERM(at, skew time.Duration) bool {
 // proportional to the work at stake, so that short calls stay fast. It is called only from the effects
 // queue.
 func (e *execution) followsSIGTERM(at time.Duration, isFailure bool) bool {
-	wait := min(at-max(e.acceptedAt, e.sigtermCheckedAt), signalSkew)
+	worked := at - max(e.acceptedAt, e.sigtermCheckedAt)
+	wait := min(worked, signalSkew)
 	if !isFailure {
-		wait = min((at-e.acceptedAt)/50, handoverTick).Truncate(time.Millisecond)
+		wait = min(worked/50, handoverTick).Truncate(time.Millisecond)
 	}
 	if _, ok := e.a.Runner.(handoverRunner); !ok || e.a.kind() != "worker" {
 		wait = 0
@@ -89,7 +86,7 @@ func (e *execution) followsSIGTERM(at time.Duration, isFailure bool) bool {
 func (e *execution) isInterruption(r pyexec.Result, at time.Duration) bool {
 	isFailure, terminated := r.Error != nil || r.Exited, r.Terminated || r.Error != nil && r.Error.Terminated
 	switch {
-	case r.Timeout || r.NextArguments != nil:
+	case r.Timeout || r.Settled || r.NextArguments != nil:
 		return false
 	case terminated && e.a.stopReasonAfterSignal() != "":
 	case !e.followsSIGTERM(at, isFailure):

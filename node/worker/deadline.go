@@ -14,6 +14,12 @@ const jobEndInterval = 30 * time.Second
 // deadline returns when the worker kills its executions, by clock.Boot, or 0 if it has no time limit.
 func (w *Worker) deadline() time.Duration { return time.Duration(w.killAt.Load()) }
 
+// isInGracePeriod reports whether the tasks of a stopping worker have to save. A task that arrives just as
+// an idle worker stops may still have hours.
+func (w *Worker) isInGracePeriod() bool {
+	return w.mustStop.Load() || w.deadline() != 0 && clock.Boot() >= w.deadline()-w.cfg.CheckpointGrace
+}
+
 // lowerDeadline applies a time limit that counts from start, unless the deadline is already earlier.
 func (w *Worker) lowerDeadline(start time.Time, limit time.Duration) {
 	if at := clock.Boot() - time.Since(start) + pools.WorkingTime(limit); w.deadline() == 0 || at < w.deadline() {

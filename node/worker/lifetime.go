@@ -36,6 +36,8 @@ func (w *Worker) Run(ctx context.Context) (err error) {
 	} else if ctx.Err() != nil {
 		err = nil // stopped during startup
 	}
+	w.mustStop.Store(!isPlanned)
+	defer context.AfterFunc(ctx, func() { w.mustStop.Store(true) })()
 	drainCtx, interrupt := context.WithCancel(context.WithoutCancel(ctx))
 	defer interrupt()
 	limit := func(timeout time.Duration) (cancel func()) {

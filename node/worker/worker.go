@@ -109,7 +109,8 @@ type Worker struct {
 	metrics *logs.Queue
 	report  atomic.Pointer[wire.WorkerReport] // nil once it has been sent
 
-	killAt atomic.Int64 // see deadline
+	killAt   atomic.Int64 // see deadline
+	mustStop atomic.Bool  // it has got a signal, or has failed
 
 	diskMu     sync.Mutex // held during checkDisk
 	isDiskFull bool
@@ -199,7 +200,6 @@ func New(cfg Config, logger hclog.Logger) (_ *Worker, err error) {
 		OutdatedWarning: w.outdatedWarning,
 		LoadCode:        loadCode,
 		Deadline:        w.deadline(),
-		SignalsTasks:    cfg.CheckpointGrace > 0,
 		MinLease:        cfg.Lease,
 		WorkerReport:    func() *wire.WorkerReport { return w.report.Swap(nil) },
 		OnTooOld:        w.halt,
@@ -210,6 +210,9 @@ func New(cfg Config, logger hclog.Logger) (_ *Worker, err error) {
 			}
 		},
 	})
+	if cfg.CheckpointGrace > 0 {
+		w.agent.SignalsTasks = w.isInGracePeriod
+	}
 	return w, nil
 }
 

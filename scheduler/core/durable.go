@@ -70,6 +70,9 @@ func (d *Decision) isExcused(e *state.Execution, result *state.Result) bool {
 	if result.Type != state.ResultAbandoned {
 		return false
 	}
+	if d.wasStoppedAtStartup(e) {
+		return true
+	}
 	hadNoLeader := d.newLeader && e.Lease != state.LeaseEnded
 	if calls, questions := PendingWaits(&d.View, e); len(calls)+len(questions) == 0 && !hadNoLeader {
 		return false

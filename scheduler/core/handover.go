@@ -28,6 +28,20 @@ func (d *Decision) continueAfterStop(e *state.Execution, result *state.Result) *
 	return next
 }
 
+// startupTime is how long a task may take to load its checkpoint and reach the next, in milliseconds.
+const startupTime = 10 * 60 * 1000
+
+// wasStoppedAtStartup reports whether a worker has stopped a step with checkpoints before it could make
+// progress. On a busy cluster, several jobs in a row may be preempted that early.
+func (d *Decision) wasStoppedAtStartup(e *state.Execution) bool {
+	s := d.Session(e.Session)
+	if s == nil || s.State != state.SessionDraining || !strings.HasPrefix(s.Node, WorkerPrefix) || d.Now-e.AssignedAt >= startupTime {
+		return false
+	}
+	return slices.ContainsFunc(Checkpoints(&d.View, e), func(c CheckpointWrite) bool { return IsProgressCheckpoint(c.Name) }) &&
+		!d.followsManyLosses(e, func(x *state.Execution) bool { return x.CompletedAt-x.AssignedAt < startupTime })
+}
+
 // progressHint returns advice for the error of an execution that was lost too often, or "".
 func (d *Decision) progressHint(e *state.Execution, result *state.Result) string {
 	if s := d.Session(e.Session); s == nil || s.Deadline == 0 || result.Type != state.ResultAbandoned {

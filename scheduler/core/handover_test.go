@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
 )
@@ -27,6 +28,27 @@ func TestStopAfterProgressUsesNoRetry(t *testing.T) {
 	}
 	if stop(id, false) || stop(callWithRetries(r, root, 2, nil), true) {
 		t.Error("a step without retries left has continued")
+	}
+}
+
+func TestEarlyPreemptionsDoNotEndTraining(t *testing.T) {
+	t.Parallel()
+	for runsFor, want := range map[int64]int{1000: core.MaxExcusedLosses + core.MaxLosses, rig.Hour: core.MaxLosses} {
+		r := rig.New(t)
+		id := r.StartDurableRun()
+		r.OK(&calls.SaveCheckpoints{Session: "S1", Execution: id, Writes: []core.CheckpointWrite{{Name: "epoch", Value: &state.Value{Data: []byte("1")}}}})
+		r.OK(&core.LoseSession{Session: "S1"})
+		for r.Execution(id).Result.Retry != 0 && r.Execution(id).Attempt <= want {
+			id = rig.Next(id, 1)
+			r.MarkReady(id, r.OK(rig.OpenRequest(id, core.WorkerPrefix+id, "1")).WorkspaceID)
+			r.OK(&core.RecordContact{Session: id})
+			r.Now += runsFor
+			r.OK(&core.UpdateSession{Session: id, Draining: true})
+			r.OK(rig.Failed(id, id, state.ResultAbandoned))
+		}
+		if got := r.Execution(id).Attempt; got != want {
+			t.Errorf("jobs of %d ms: %d attempts, want %d", runsFor, got, want)
+		}
 	}
 }
 

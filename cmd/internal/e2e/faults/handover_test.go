@@ -67,7 +67,7 @@ func TestEndOfJobInterruptsTasks(t *testing.T) {
 			for _, how := range append(exits, "return") {
 				runs[how] = e2e.SubmitNoWait(n, "lab/study", how)
 			}
-			for _, task := range []string{"program", "batch", "unrepeatable", "once"} {
+			for _, task := range []string{"program", "batch", "flag", "unrepeatable", "once"} {
 				runs[task] = e2e.SubmitNoWait(n, "lab/call", task)
 			}
 			for gate := range runs {
@@ -94,6 +94,7 @@ func TestEndOfJobInterruptsTasks(t *testing.T) {
 			n.ExpectResult(e2e.SubmitNoWait(n, "lab/study", "return"), `[0,0]`)
 			n.ExpectResult(runs["program"], `"continued"`)
 			n.ExpectResult(runs["batch"], `[0,1,2]`)
+			n.ExpectResult(runs["flag"], `["early",1,2]`)
 			n.ExpectResult(runs["saga"], `"shipped"`)
 			n.AwaitMention("worker w1 was stopped", "runs", "result", runs["unrepeatable"])
 			n.AwaitMention("unknown", "once", "list")

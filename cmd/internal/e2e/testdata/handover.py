@@ -76,6 +76,17 @@ def item(n):
     return n
 
 
+stopping = []
+
+
+@cf.task(requires=ON_WORKER)
+def flagged_item(n):
+    signal.signal(signal.SIGTERM, lambda *_: stopping.append(True))
+    if n == 0:
+        wait("flag", lambda: stopping)
+    return "early" if stopping else n
+
+
 @cf.task(requires=ON_WORKER, restart=False)
 def unrepeatable():
     sys.exit(not wait_for_signal("unrepeatable"))
@@ -90,8 +101,8 @@ def pay():
 
 @cf.workflow(durable=True)
 def call(name):
-    if name == "batch":
-        return item.map(range(3), chunksize=3)
+    if name in ("batch", "flag"):
+        return (item if name == "batch" else flagged_item).map(range(3), chunksize=3)
     return {"program": program, "unrepeatable": unrepeatable, "once": pay}[name]()
 
 

@@ -35,6 +35,9 @@ if TYPE_CHECKING:
 # A batch stops once its results take this much memory.
 MAX_RESULT_BYTES = 32 << 20
 
+# How often a batch with a SIGTERM handler asks whether its job is ending, in seconds.
+_SIGTERM_INTERVAL = 0.01
+
 # Values of these types need no copy.
 _IMMUTABLE = frozenset((str, int, float, bool, bytes, type(None)))
 
@@ -75,12 +78,20 @@ def _run_calls(
     seconds, single = settings.get("seconds"), settings.get("single")
     unbatched = settings.get("alone", ())
     records = seconds is not None and _records_progress(context)  # chunksize= sets no seconds
+    checked_at = time.monotonic()
     for position in range(calls.resume(len(items)) if records else 0, len(items)):
         calls.run_call([items[position]] if single else items[position], position in unbatched)
+        now = time.monotonic()
+        if records or now - checked_at > _SIGTERM_INTERVAL:
+            if _sigterm.has_arrived(context, None):  # a handler's flag would end the rest early too
+                if seconds is None:
+                    calls.unbatch_rest(len(items))
+                break
+            checked_at = now = time.monotonic()
         if records and not calls.record(len(items)):
             break
         if seconds is not None and (
-            time.monotonic() - calls.started_at >= seconds or calls.size > MAX_RESULT_BYTES
+            now - calls.started_at >= seconds or calls.size > MAX_RESULT_BYTES
         ):
             break
         if loop.has_cancelled_tasks:
@@ -195,7 +206,7 @@ class _BatchRunner:
         except BaseException as exc:
             if os.getpid() != self._context.channel.pid or self._context.channel.refuse:
                 raise
-            if _sigterm.is_interruption(self._context, exc):
+            if self._is_interruption(exc):
                 raise
             if (
                 not isinstance(exc, SystemExit)
@@ -221,6 +232,17 @@ class _BatchRunner:
             self._results.append(value)
             self._call_started_at = None
         self.size += size
+
+    def _is_interruption(self, exc: BaseException) -> bool:
+        """Reports whether exc follows the job's SIGTERM. Asking does not use up the timeout."""
+        if not _sigterm.is_possible(self._context, exc):
+            return False
+        with self._lock:
+            started_at, asked_at, self._call_started_at = self._call_started_at, self._now(), None
+        has_arrived = _sigterm.has_arrived(self._context, exc)
+        if started_at is not None:
+            self._call_started_at = started_at + self._now() - asked_at
+        return has_arrived
 
     def finish(self) -> Value:
         self._finished.release()

@@ -602,7 +602,7 @@ class Context:
 
     def exit_if_interrupted(self) -> None:
         """Ends the process if it is handling an exception that follows the job's SIGTERM."""
-        if (exc := sys.exc_info()[1]) is not None and _sigterm.is_interruption(self, exc):
+        if (exc := sys.exc_info()[1]) is not None and _sigterm.has_arrived(self, exc):
             self.exit()
 
     def finish(self, number: int) -> Any:

@@ -27,10 +27,16 @@ def is_from_handler(exc: BaseException) -> bool:
     return entry is not None
 
 
-def is_interruption(context: Context, exc: BaseException) -> bool:
-    """Reports whether an exception follows the job's SIGTERM."""
-    # Without a handler the process would be dead, but a library may have removed its handler since.
+def is_possible(context: Context, exc: BaseException | None) -> bool:
+    """Reports whether the process may have survived SIGTERM. exc is None after a return."""
+    # A library that exits may have removed its handler by now.
     may_handle = isinstance(exc, SystemExit) or _signal.getsignal(_signal.SIGTERM)
-    if not may_handle or context.channel.refuse is not None:
+    return bool(may_handle) and context.channel.refuse is None
+
+
+def has_arrived(context: Context, exc: BaseException | None) -> bool:
+    """Asks the node whether an exception or a return follows the job's SIGTERM."""
+    if not is_possible(context, exc):
         return False
-    return bool(context.channel.wait(context.channel.request("check_sigterm", {})))
+    request = context.channel.request("check_sigterm", {"failed": exc is not None})
+    return bool(context.channel.wait(request))
