@@ -1,7 +1,10 @@
 package worker
 
 import (
+	"cmp"
 	"fmt"
+	"os"
+	"slices"
 	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
@@ -16,12 +19,23 @@ type Launch struct {
 	Resources state.Amounts
 }
 
+// hideGPUs returns the --resource values of a worker, with no GPUs if its pool declares none. l may be nil.
+func (l *Launch) hideGPUs(resources []string) []string {
+	if l == nil || l.Resources[state.ResourceGPU] > 0 || slices.Contains(resources, noGPUs) || len(confine.FindGPUs()) == 0 {
+		return resources
+	}
+	return append(slices.Clip(resources), noGPUs)
+}
+
+const noGPUs = state.ResourceGPU + "=0"
+
 // checkLaunch compares the declaration with the machine, the allocation and the interpreter.
 func (w *Worker) checkLaunch() error {
 	found, _, err := agent.Resources(nil)
 	if err != nil {
 		return err
 	}
+	found[state.ResourceGPU] = cmp.Or(found[state.ResourceGPU], int64(confine.CountAMDGPUs())*state.AmountUnit)
 	return w.cfg.Launch.check(found, confine.FindAllocation(), w.pool.Interpreter().Release())
 }
 
@@ -38,8 +52,12 @@ func (l *Launch) check(found state.Amounts, a confine.Allocation, python string)
 			required -= required / 10 // the kernel keeps some of a machine's nominal size
 		}
 		if found[name] < required {
-			return fmt.Errorf("the pool declares %s, but this job has %s: request more in its template or arguments, or lower resources in the pool file",
-				state.FormatAmount(name, l.Resources[name]), state.FormatAmount(name, found[name]))
+			hint := ""
+			if name == state.ResourceGPU && os.Getenv("SLURM_JOB_ID") != "" {
+				hint = ". If Slurm does not manage the GPUs, set " + confine.CUDADevices + " in the template"
+			}
+			return fmt.Errorf("the pool declares %s, but this job has %s: request more in its template or arguments, or lower resources in the pool file%s",
+				state.FormatAmount(name, l.Resources[name]), state.FormatAmount(name, found[name]), hint)
 		}
 	}
 	if declared := strings.SplitN(l.Python, ".", 3); l.Python != "" && !strings.HasPrefix(python+".", strings.Join(declared[:min(2, len(declared))], ".")+".") {

@@ -40,8 +40,8 @@ func slurmAllocation(getenv func(string) string) Allocation {
 		return max(n, 0)
 	}
 	tasks, cpus := int64(strings.Count(getenv("SLURM_GTIDS"), ",")+1), number("SLURM_CPUS_ON_NODE")
-	// Slurm sets at most one of these.
-	mebibytes := max(number("SLURM_MEM_PER_NODE"), number("SLURM_MEM_PER_CPU")*cpus, number("SLURM_MEM_PER_GPU")*number("SLURM_GPUS_ON_NODE"))
+	// Slurm sets one of these, but a job inherits another from the job that has submitted it.
+	mebibytes := tighter(number("SLURM_MEM_PER_NODE"), tighter(number("SLURM_MEM_PER_CPU")*cpus, number("SLURM_MEM_PER_GPU")*number("SLURM_GPUS_ON_NODE")))
 	return Allocation{CPUs: int((cpus + tasks - 1) / tasks), Memory: min(mebibytes, math.MaxInt32) << 20 / tasks, Source: "the Slurm allocation"}
 }
 

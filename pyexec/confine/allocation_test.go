@@ -30,6 +30,7 @@ func TestFindAllocation(t *testing.T) {
 		"sbatch --mem":        {env: "JOB_ID=7 GTIDS=0 CPUS_ON_NODE=1 MEM_PER_NODE=500", want: Allocation{1, 500 << 20, slurm}},
 		"sbatch --mem=0":      {env: "JOB_ID=7 CPUS_ON_NODE=4 MEM_PER_NODE=0", want: Allocation{4, 0, slurm}},
 		"memory per GPU":      {env: "JOB_ID=7 CPUS_ON_NODE=4 MEM_PER_GPU=100 GPUS_ON_NODE=2", want: Allocation{4, 200 << 20, slurm}},
+		"submitted by a job":  {env: "JOB_ID=7 CPUS_ON_NODE=2 MEM_PER_CPU=100 MEM_PER_NODE=7000", want: Allocation{2, 200 << 20, slurm}},
 		"srun -n4 -c2":        {env: "JOB_ID=7 GTIDS=0,1,2,3 CPUS_ON_NODE=8 MEM_PER_CPU=100", want: Allocation{2, 200 << 20, slurm}},
 		"a quota in a job":    {files: v1("200000\n"), env: "JOB_ID=7 CPUS_ON_NODE=4", want: Allocation{2, 0, slurm}},
 	} {
