@@ -209,7 +209,7 @@ func (p *Pool) DeferWarm() (release func()) {
 }
 
 func (p *Pool) startSupervisor() (*supervisor.Client, error) {
-	return supervisor.Start(supervisor.Settings{Boot: p.cfg.BootID, Scratch: p.cfg.Scratch, Limits: p.cfg.Limits, User: p.cfg.User, Groups: p.groups, Grace: p.cfg.KillGrace})
+	return supervisor.Start(supervisor.Settings{Boot: p.cfg.BootID, Scratch: p.cfg.Scratch, Limits: p.cfg.Limits, User: p.cfg.User, Groups: p.groups, Grace: p.cfg.KillGrace, MemoryReserve: p.cfg.MemoryReserve})
 }
 
 // clean removes the files that executors from an earlier boot left in the scratch directory.

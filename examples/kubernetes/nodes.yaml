@@ -60,6 +60,7 @@ spec:
             - --bootstrap-expect=3
             - --drain-timeout=2m
             - --fit-allocation
+            - --memory-reserve=384M # Kubernetes kills the whole container at its memory limit
             - --print-tokens=false
           env:
             - {name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}

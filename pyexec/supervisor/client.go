@@ -31,6 +31,8 @@ type Settings struct {
 	User    *confine.User  // the user that runs the processes; nil for the current user
 	Groups  confine.Groups // for Process.Confine
 	Grace   time.Duration  // between SIGTERM and SIGKILL, for Process.Terminate and leftover subprocesses; 0 for no SIGTERM
+	// MemoryReserve is the available memory, in bytes, below which the largest executor is killed.
+	MemoryReserve int64
 }
 
 // Client is the node's side of a supervisor. mu guards the fields below it.

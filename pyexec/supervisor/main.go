@@ -77,6 +77,7 @@ func run(starts chan<- func()) error {
 	go s.out.run()
 	go s.reapOrphans()
 	go s.sampleAll()
+	go s.keepReserve()
 	quit := s.serve()
 	s.fencing.Store(true)
 	allDead := s.killEverything(5 * time.Second)

@@ -143,7 +143,7 @@ type ExitStatus struct {
 	Fenced bool `json:"fenced,omitempty"` // its lease expired, or it was killed when the supervisor exited
 
 	CPU int64 `json:"cpu,omitempty"` // CPU seconds, including children that it waited for
-	OOM bool  `json:"oom,omitempty"` // the kernel OOM-killed some process around that time
+	OOM bool  `json:"oom,omitempty"` // some process was OOM-killed around that time
 
 	// TmpfsBytes is the size of in-memory files, in bytes, if they contributed to an OOM kill.
 	TmpfsBytes int64 `json:"tmpfsBytes,omitempty"`
@@ -176,6 +176,8 @@ func (s ExitStatus) Explain(l confine.Limits) string {
 		return fmt.Sprintf("%s: it exceeded its CPU time limit (cpu) of %d s", s, l.CPU)
 	case s.OverLimit:
 		return fmt.Sprintf("%s: together with its subprocesses, it exceeded its memory limit of %d MiB", s, l.Memory>>20)
+	case killed && s.Usage.ReserveReached:
+		return fmt.Sprintf("%s: out of memory: less than --memory-reserve was available, and this execution was using the most%s", s, TmpfsHint(s.TmpfsBytes))
 	case killed && s.OOM:
 		return fmt.Sprintf("%s: the kernel OOM-killed a process at that time, probably this one%s", s, TmpfsHint(s.TmpfsBytes))
 	}

@@ -88,7 +88,7 @@ func (s *server) reportExit(id uint64, pgid int, ws syscall.WaitStatus, rusage *
 	}
 	if ws.Signaled() {
 		status.Signal, status.CPU = int(ws.Signal()), int64(rusage.Utime.Sec+rusage.Stime.Sec)
-		status.OOM = ws.Signal() == unix.SIGKILL && s.oomWatcher.recent()
+		status.OOM = ws.Signal() == unix.SIGKILL && (status.Usage.ReserveReached || s.oomWatcher.recent())
 		status.OverLimit = ws.Signal() == unix.SIGKILL && status.Usage.LimitExceeded
 		if status.OOM {
 			status.TmpfsBytes = s.oomWatcher.tmpfsUsageIfLarge()

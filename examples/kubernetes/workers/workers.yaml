@@ -1,5 +1,5 @@
 # Three workers that exit when the work is done. For permanent ones, use the same pod template in a
-# Deployment, without restartPolicy and --idle-timeout.
+# Deployment, without the annotations, restartPolicy and --idle-timeout.
 apiVersion: batch/v1
 kind: Job
 metadata: {name: workers}
@@ -8,6 +8,10 @@ spec:
   parallelism: 3
   ttlSecondsAfterFinished: 600
   template:
+    metadata:
+      annotations: # autoscalers would evict a busy worker; an idle one exits by itself
+        cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
+        karpenter.sh/do-not-disrupt: "true"
     spec:
       restartPolicy: Never
       terminationGracePeriodSeconds: 30 # longer than --drain-timeout
@@ -20,7 +24,7 @@ spec:
       containers:
         - name: worker
           image: coflux-node
-          command: [coflux, worker, --deployed, --name=$(POD)]
+          command: [coflux, worker, --deployed, --name=$(POD), --memory-reserve=384M]
           args: [--drain-timeout=20s, --connect-timeout=5m, --idle-timeout=5m]
           env:
             - {name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}

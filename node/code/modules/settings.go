@@ -38,6 +38,9 @@ type Settings struct {
 	// Limits are the resource limits of each process of an execution: memory=2G, cpu=60 (seconds),
 	// files=1024.
 	Limits []string
+	// MemoryReserve is a size such as 256M. With less memory available, the largest execution is
+	// killed; empty = only the kernel does that.
+	MemoryReserve string
 	// BlobThreshold is the maximum size, in bytes, of a value stored in the state. Larger values
 	// become blobs. 0 = 4096, or 100 with an Adapter.
 	BlobThreshold int
@@ -104,6 +107,9 @@ func (c Settings) Validate() error {
 	}
 	if _, err := confine.ParseLimits(c.Limits); err != nil {
 		return fmt.Errorf("--limit: %w", err)
+	}
+	if _, err := confine.ParseReserve(c.MemoryReserve); err != nil {
+		return fmt.Errorf("--memory-reserve: %w", err)
 	}
 	if c.RunAs != "" {
 		if _, err := confine.FindUser(c.RunAs); err != nil {

@@ -121,3 +121,31 @@ def child_is_oom_killed(directory):
 
     with multiprocessing.get_context("fork").Pool(1) as pool:
         return pool.apply(allocate_after_gate, [directory])
+
+
+@task()
+def hold_until_gate(directory):
+    """Holds 5 MiB, writes its pid, and waits for the gate file."""
+    data = bytes([1]) * (5 << 20)
+    with open(f"{directory}/tmp", "w") as f:
+        f.write(str(os.getpid()))
+    os.rename(f"{directory}/tmp", f"{directory}/pids")
+    while not os.path.exists(f"{directory}/gate"):
+        time.sleep(0.05)
+    return len(data) >> 20
+
+
+@task()
+def grow():
+    return len(bytes([1]) * (1 << 30))
+
+
+@task()
+def grow_in_children():
+    """Uses 300 MiB in small subprocesses outside its process group."""
+    for _ in range(10):
+        if os.fork() == 0:
+            os.setsid()
+            _data = bytes([1]) * (30 << 20)
+            break
+    time.sleep(600)

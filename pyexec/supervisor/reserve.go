@@ -1,0 +1,114 @@
+package supervisor
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/coflux-mesh/coflux/pyexec/confine"
+	"golang.org/x/sys/unix"
+)
+
+// This file kills executors before the kernel runs out of memory. With memory.oom.group, which
+// Kubernetes sets, the kernel would kill the node with them. A container cannot create cgroups, and
+// RLIMIT_DATA limits only single processes, so the supervisor has to poll.
+
+const (
+	// fastestAllocation is the assumed growth of memory usage, in bytes per millisecond. The next
+	// poll comes before that would reach the reserve.
+	fastestAllocation = 16 << 20
+	// shortestReservePoll and longestReservePoll bound the polling interval.
+	shortestReservePoll, longestReservePoll = 5 * time.Millisecond, time.Second
+	// victimTimeout limits how long the other processes wait for a killed executor to exit.
+	victimTimeout = 5 * time.Second
+	// noVictimPause slows the polling while something other than executors is using the reserve.
+	noVictimPause = 100 * time.Millisecond
+	// smallIdleExecutor is the size, in bytes, below which an executor without a job is not killed.
+	smallIdleExecutor = 16 << 20
+)
+
+// keepReserve kills the largest executor whenever less than MemoryReserve is available. It never
+// returns, unless there is no reserve.
+func (s *server) keepReserve() {
+	var gauge confine.MemoryGauge
+	var gaugeAt time.Time
+	for s.MemoryReserve > 0 {
+		if time.Since(gaugeAt) > longestReservePoll { // a container can be resized
+			gauge, gaugeAt = confine.NewMemoryGauge(), time.Now()
+		}
+		spare := gauge.Available() - s.MemoryReserve
+		if spare < 0 && !s.freeMemory() {
+			time.Sleep(noVictimPause)
+		}
+		safeMillis := min(spare/fastestAllocation, longestReservePoll.Milliseconds())
+		time.Sleep(max(time.Duration(safeMillis)*time.Millisecond, shortestReservePoll))
+	}
+}
+
+// freeMemory kills one executor and waits for its exit. It returns false if there is none. All
+// processes are paused meanwhile, because many of them allocate faster than they can be measured.
+func (s *server) freeMemory() bool {
+	resume := s.pauseDescendants()
+	defer resume()
+	victim, ok := s.killLargest()
+	for deadline := time.Now().Add(victimTimeout); ok && s.meterOf(victim) != nil && time.Now().Before(deadline); {
+		time.Sleep(shortestReservePoll)
+	}
+	return ok
+}
+
+// pauseDescendants stops every process below the supervisor, parents first.
+func (s *server) pauseDescendants() (resume func()) {
+	var paused []int
+	pause := func(pids []int) {
+		for _, pid := range pids {
+			unix.Kill(pid, unix.SIGSTOP)
+		}
+		paused = append(paused, pids...)
+	}
+	s.mu.Lock() // a child that is stopped before its exec would block the thread that holds mu
+	pause(ownChildren())
+	s.mu.Unlock()
+	for i := 0; i < len(paused); i++ {
+		pause(childrenIn(procDir(paused[i])))
+	}
+	return func() {
+		for _, pid := range slices.Backward(paused) { // so that no parent finds its child stopped
+			unix.Kill(pid, unix.SIGCONT)
+		}
+	}
+}
+
+// killLargest kills the executor that uses the most memory together with its descendants.
+func (s *server) killLargest() (victim uint64, ok bool) {
+	s.mu.Lock()
+	meters, leased := maps.Clone(s.meters), maps.Clone(s.leases)
+	s.mu.Unlock()
+	largest := int64(-1)
+	for id, m := range meters {
+		_, hasJob := leased[id]
+		if size := m.killableMemory(); size > largest && (hasJob || size >= smallIdleExecutor) {
+			victim, largest = id, size
+		}
+	}
+	if largest < 0 {
+		return 0, false
+	}
+	m := meters[victim]
+	m.mu.Lock()
+	m.usage.ReserveReached = true
+	m.mu.Unlock()
+	s.kill(victim)
+	return victim, true
+}
+
+// killableMemory returns the current memory usage, or -1 if the executor has exited or is about to.
+func (m *meter) killableMemory() int64 {
+	m.sample()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.reaped || m.usage.ReserveReached {
+		return -1
+	}
+	return m.current
+}
