@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/human"
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
@@ -33,8 +34,8 @@ when lost. The default is an hour. Tasks with @task(lease=...) keep their own le
 
 // setLease changes the lease of the mesh.
 func setLease(ctx context.Context, a *app, args []string) error {
-	lease, err := time.ParseDuration(args[0])
-	if err != nil {
+	var lease time.Duration
+	if err := (*human.DurationFlag)(&lease).Set(args[0]); err != nil {
 		return fmt.Errorf("%q is not a valid duration: use a value such as 30m or 2h", args[0])
 	}
 	c, err := a.client()

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/coflux-mesh/coflux/cmd/internal/flaghelp"
+	"github.com/coflux-mesh/coflux/cmd/internal/human"
 	"github.com/coflux-mesh/coflux/node"
 	"github.com/coflux-mesh/coflux/node/mesh/keys"
 )
@@ -43,7 +44,7 @@ func newAdminTokenOptions(env func(string) (string, bool)) *adminTokenOptions {
 		dir = node.Default().DataDir
 	}
 	f.StringVar(&o.dir, "data-dir", dir, "the data `DIRECTORY` of a node")
-	f.DurationVar(&o.ttl, "ttl", time.Hour, "expire the token after this `DURATION`")
+	human.DurationVar(f, &o.ttl, "ttl", time.Hour, "expire the token after this `DURATION`")
 	f.BoolVar(&o.json, "json", false, "print the output as JSON")
 	f.BoolVarP(&o.help, "help", "h", false, "print this help")
 	return o

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/coflux-mesh/coflux/cmd/internal/flaghint"
+	"github.com/coflux-mesh/coflux/cmd/internal/human"
 	"github.com/coflux-mesh/coflux/consensus/trust"
 	"github.com/coflux-mesh/coflux/node"
 	"github.com/coflux-mesh/coflux/node/mesh/keys"
@@ -54,8 +55,9 @@ func newSettings() *settings {
 	f.StringVar(&c.RunAs, "run-as", c.RunAs, "run Python as this `USER`, who can read neither the data directory nor the data passed to other executions; the node must be root, or a service with the capabilities CAP_SETUID, CAP_SETGID and CAP_KILL. Defaults to the node's user")
 	f.StringSliceVar(&c.Limits, "limit", c.Limits, "set a resource limit for each process of an execution, `NAME=VALUE`: memory=2G, cpu=60 (seconds of CPU time), files=1024 (repeatable or comma-separated). A task can set tighter limits")
 	f.IntVar(&c.BlobThreshold, "blob-threshold", c.BlobThreshold, "store values of up to this many `BYTES` in the replicated state, and larger values as blobs; 0 means 4096, or 100 with --adapter")
-	f.DurationVar(&c.KillGrace, "kill-grace", c.KillGrace, "interrupt an execution that is cancelled or timed out, send SIGTERM to programs that a function has left running, and kill them after this `DURATION`; 0s kills them immediately. Processes that a node must kill because it lost contact with the mesh are always killed immediately")
-	f.DurationVar(&c.Linger, "linger", c.Linger, "let an execution's threads and exit handlers keep running for this `DURATION` after it has returned a value, at most until its timeout; the execution keeps its slot in the meantime")
+	f.StringVar(&c.MemoryReserve, "memory-reserve", "", "kill the largest execution when less than this `SIZE` of memory is available, such as 256M, before the kernel kills the whole container")
+	human.DurationVar(f, &c.KillGrace, "kill-grace", c.KillGrace, "interrupt an execution that is cancelled or timed out, send SIGTERM to programs that a function has left running, and kill them after this `DURATION`; 0s kills them immediately. Processes that a node must kill because it lost contact with the mesh are always killed immediately")
+	human.DurationVar(f, &c.Linger, "linger", c.Linger, "let an execution's threads and exit handlers keep running for this `DURATION` after it has returned a value, at most until its timeout; the execution keeps its slot in the meantime")
 	f.IntVar(&c.Concurrency, "concurrency", c.Concurrency, "run at most `N` executions concurrently. Executions that are waiting for others do not count")
 	f.StringSliceVar(&c.Provides, "provides", c.Provides, "offer this tag, `NAME:VALUE` (NAME alone is NAME:true; repeatable or comma-separated), to tasks and workflows that require it")
 	f.StringSliceVar(&c.Accepts, "accepts", c.Accepts, "offer this tag, `NAME:VALUE`, and run only work that requires it; multiple values for a name are alternatives")
@@ -73,7 +75,7 @@ func newSettings() *settings {
 	f.StringVar(&c.SecretFile, "secret-file", c.SecretFile, "read the mesh secret from this `FILE` instead of using a join token; 'coflux-node init' creates it. Alternatively, set COFLUX_MESH_SECRET to the secret itself")
 	f.StringVar(&c.Name, "name", c.Name, "display `NAME` of this node")
 	f.IntVar(&c.BootstrapExpect, "bootstrap-expect", c.BootstrapExpect, "create the mesh as soon as `N` nodes with the same secret and no state have found each other")
-	f.DurationVar(&c.ArchiveAfter, "archive-after", c.ArchiveAfter, "archive finished runs after `TIME`. Only the node that creates the mesh uses this; 'coflux history set' changes it later")
+	human.DurationVar(f, &c.ArchiveAfter, "archive-after", c.ArchiveAfter, "archive finished runs after `TIME`. Only the node that creates the mesh uses this; 'coflux history set' changes it later")
 	flaghint.Alias(f, "pack-after", "archive-after")
 	f.IntVar(&c.Voters, "voters", c.Voters, "use `N` voting nodes in the mesh. Only the node that creates the mesh uses this")
 	f.StringVar(&c.Workspace, "workspace", c.Workspace, "serve this `WORKSPACE`")
@@ -98,7 +100,7 @@ func newSettings() *settings {
 	f.StringSliceVar(&c.BlobStores, "blob-store", c.BlobStores, "store values, files and archived runs in this bucket, `s3://BUCKET[/PREFIX]`, and keep only data written or read in the last two hours on the nodes; access is configured by the AWS environment variables. If repeated, the first is written to and all are read in order. All nodes need the same first bucket")
 	f.StringVar(&c.BlobArchive, "blob-archive", c.BlobArchive, "also keep a copy of every value, file and archived run in this bucket, `s3://BUCKET[/PREFIX]`, and fall back to it for data that no node has; access is configured by the AWS environment variables. All nodes should use the same bucket")
 	f.StringVar(&c.DiskReserve, "disk-reserve", c.DiskReserve, "keep `SIZE` of disk space free for the state: values, files, archived runs and log lines that would use the reserve are refused, as are new runs when a majority of the voters have less free space")
-	f.DurationVar(&c.DrainTimeout, "drain-timeout", c.DrainTimeout, "when the node stops, wait up to this `DURATION` for running work; 0s waits indefinitely")
+	human.DurationVar(f, &c.DrainTimeout, "drain-timeout", c.DrainTimeout, "when the node stops, wait up to this `DURATION` for running work; 0s waits indefinitely")
 	f.StringVar(&c.LogLevel, "log-level", c.LogLevel, "`LEVEL` of the log on stderr: trace, debug, info, warn, error")
 	f.BoolVar(&c.LogJSON, "log-json", c.LogJSON, "log JSON lines")
 	f.BoolVar(&s.printTokens, "print-tokens", true, "print the first admin token and a join token when the mesh is created. Set it to false if the output is collected, and take the token from 'coflux-node init'")

@@ -2,6 +2,7 @@ package human
 
 import (
 	"fmt"
+	"math"
 	"regexp"
 	"strconv"
 	"strings"
@@ -115,6 +116,9 @@ type DurationFlag time.Duration
 
 func (f *DurationFlag) Set(text string) error {
 	ms, err := ParseDuration(text)
+	if ms > time.Duration(math.MaxInt64).Milliseconds() {
+		return fmt.Errorf("%q is too long: use at most 100000d", text)
+	}
 	*f = DurationFlag(time.Duration(ms) * time.Millisecond)
 	return err
 }
