@@ -47,7 +47,7 @@ type Pool struct {
 type PoolProblem struct {
 	Workspace string `json:"workspace"` // name
 	Pool      string `json:"pool"`
-	Kind      string `json:"kind"`  // failing, pending, engine, launcher or hours
+	Kind      string `json:"kind"`  // failing, pending, missing, engine, launcher or hours
 	Since     int64  `json:"since"` // ms
 	Text      string `json:"text"`
 	Output    string `json:"output,omitempty"` // the last lines of a job

@@ -42,6 +42,8 @@ func LaunchReason(l *state.Launch) string {
 		return "the driver could not start it: " + l.StartError
 	case l.Outcome == state.LaunchFailed && l.ClosedAt != 0:
 		return "its worker " + cmp.Or(l.CodeError, "ran nothing, although "+l.Cause+" was waiting for it")
+	case isUnlisted(l):
+		return unlistedReason
 	case l.StopReason != "":
 		return l.StopReason
 	case l.ClosedAt != 0 && l.Outcome != state.LaunchInterrupted:
@@ -77,7 +79,7 @@ func describeWaitingLaunch(l *state.Launch) string {
 
 // PoolProblem is something that keeps a pool from providing workers.
 type PoolProblem struct {
-	// Kind is failing, pending, engine, launcher or hours.
+	// Kind is failing, pending, missing, engine, launcher or hours.
 	Kind string
 	// Since is when the problem began. Persistent reports that it has repeated enough to be reported at
 	// once.
@@ -128,6 +130,9 @@ func (p *poolPlan) problems(v *state.View, now int64) (problems []PoolProblem) {
 	if failing != nil && (failing.Outcome == "" || now-p.FailedAt < core.DayMillis) {
 		problems = append(problems, PoolProblem{"failing", cmp.Or(failing.EndedAt, failing.CreatedAt), p.Backoff > 0, p.describeFailure(failing), failing.Output})
 	}
+	if l := p.unlistedLaunch(v); l != nil {
+		problems = append(problems, PoolProblem{Kind: "missing", Since: l.CreatedAt, Persistent: true, Text: describeUnlisted(l)})
+	}
 	if waiting != nil && p.Launcher != "" && waiting.UnneededSince == 0 {
 		problems = append(problems, PoolProblem{Kind: "pending", Since: waiting.CreatedAt, Text: describeWaitingLaunch(waiting)})
 	}
@@ -155,7 +160,7 @@ func (p *poolPlan) failingLaunch(v *state.View) *state.Launch {
 // waitingLaunch returns the oldest launch whose worker is still expected, or nil.
 func (p *poolPlan) waitingLaunch(v *state.View) *state.Launch {
 	for l := range v.LiveLaunches(p.Pool) {
-		if isExpected(l) {
+		if isExpected(l) && !isUnlisted(l) {
 			return l
 		}
 	}
@@ -220,6 +225,9 @@ func (p *poolPlan) describe(v *state.View, now int64) string {
 	}
 	if obstacle := p.describeObstacle(v, now); obstacle != "" && (len(parts) == 0 || p.obstacle < obstacleMaxWorkers) {
 		parts = append(parts, obstacle)
+	}
+	if l := p.unlistedLaunch(v); l != nil {
+		parts = append(parts, describeUnlisted(l))
 	}
 	if l := p.failingLaunch(v); l != nil {
 		text := p.describeFailure(l)

@@ -144,7 +144,7 @@ func (pl *poolPlanner) addPool(p *state.Pool) {
 			plan.connected++
 			session = pl.idleSession(l)
 		}
-		if session != nil && l.StopReason == "" && (l.StartError == "" || l.Node != "") {
+		if session != nil && !isUnlisted(l) && l.StopReason == "" && (l.StartError == "" || l.Node != "") {
 			pl.workers = append(pl.workers, &expectedWorker{pool: plan, launch: l.Number, session: session, used: state.Amounts{}})
 		}
 	}

@@ -3,6 +3,7 @@ package pools
 import (
 	"cmp"
 	"reflect"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -113,7 +114,9 @@ func (s *poolSync) update(r *SyncPool) {
 			s.applyJob(&l, jobs[l.Number])
 		}
 		if l.Outcome == "" && l.StopReason == "" {
-			l.StopReason = s.stopReason(&l)
+			if l.StopReason = s.stopReason(&l); l.StopReason != "" && l.Node == "" {
+				expireToken(s.Decision, &l, ExitGracePeriod) // until then, a late worker is told why it is refused
+			}
 		}
 		s.putLaunch(old, &l)
 		if l.Outcome == "" && l.StartedAt == 0 {
@@ -191,10 +194,10 @@ func (s *poolSync) applyJob(l *state.Launch, job *PoolJob) {
 		if inContact || !l.Submitted && s.Now-l.CreatedAt < SubmitTimeout {
 			return
 		}
-		if l.Missing++; l.Missing < ListsUntilGone {
+		if l.Missing = min(l.Missing+1, ListsUntilGone); l.Missing < ListsUntilGone || s.awaitsUnlisted(l) {
 			return
 		}
-		if l.StopReason == "" && l.StartError == "" { // it may have run while nobody was listing
+		if l.StopReason == "" && l.StartError == "" || isUnlisted(l) { // it may have run while nobody was listing
 			markStarted(l, &s.pool)
 		}
 		s.end(l, &PoolJob{State: JobStopped})
@@ -272,6 +275,8 @@ func (s *poolSync) end(l *state.Launch, job *PoolJob) {
 	}
 	if s.chargeUsage(l); l.Outcome == state.LaunchFailed && l.CreatedAt >= s.pool.ChangedAt {
 		s.countFailure(l)
+	} else if last := s.Launch(&s.pool, s.pool.LastFailure); l.Calls > 0 && last != nil && last.StartError != "" {
+		resetFailures(&s.pool) // the engine may have refused further jobs only while this one existed
 	}
 }
 
@@ -283,10 +288,17 @@ func (s *poolSync) causeStillWaits(l *state.Launch) bool {
 	return e != nil && e.Queued() && s.Workspace(l.Workspace).State == state.WorkspaceActive && !newPoolPlanner(&s.View, l.Workspace, s.Now).isBlocked(e)
 }
 
+// submitLimit matches Slurm's reasons for refusing a job while the user or account has too many. Any
+// of those may end at any time, so the backoff does not grow.
+var submitLimit = regexp.MustCompile(`(Max|Grp)SubmitJob`)
+
 func (s *poolSync) countFailure(l *state.Launch) {
 	p := &s.pool
 	if p.Failures++; p.Failures >= failuresUntilBackoff && (p.Backoff == 0 || l.CreatedAt > p.FailedAt) { // concurrent launches count once
 		p.Backoff = min(max(2*p.Backoff, minLaunchBackoff), maxLaunchBackoff)
+	}
+	if submitLimit.MatchString(l.StartError) {
+		p.Backoff = min(p.Backoff, minLaunchBackoff)
 	}
 	p.LastFailure, p.FailedAt = l.Number, s.Now
 }
@@ -302,7 +314,7 @@ func (s *poolSync) scale(r *SyncPool, reply *core.PoolReply) {
 		_ = placement.WaitAtGate(s.Decision, b.execution, limits.Gate(b.execution.Class().Untagged(), b.limit)) // it never fails
 	}
 	for _, old := range slices.Collect(s.LiveLaunches(p)) {
-		if isNeeded := plan.needed[old.Number] || p.Spec.Check; old.Node == "" && s.changes < 2*MaxLaunchChanges {
+		if isNeeded := plan.needed[old.Number] || p.Spec.Check || isUnlisted(old); old.Node == "" && s.changes < 2*MaxLaunchChanges {
 			l := *old
 			if l.UnneededSince = cmp.Or(l.UnneededSince, s.Now); isNeeded {
 				l.UnneededSince = 0

@@ -286,7 +286,7 @@ func TestLaunchOutcomes(t *testing.T) {
 		"it is killed":        {func(r *poolRig) { r.connect(1, true); r.list("1 exited OUT_OF_MEMORY") }, "interrupted: OUT_OF_MEMORY"},
 		"it takes nothing":    {func(r *poolRig) { r.disconnect(r.connect(1, false)); r.list("1 exited") }, "failed: its worker ran nothing, although R"},
 		"two lists lack it":   {func(r *poolRig) { r.list(); r.list(); r.list("1 pending Priority"); r.list() }, "pending: Priority"},
-		"three lists lack it": {func(r *poolRig) { r.list(); r.list(); r.list() }, "failed: the engine no longer lists its job"},
+		"three lists lack it": {func(r *poolRig) { r.list("1 pending"); r.list(); r.list(); r.list() }, "failed: the engine no longer lists its job"},
 		"its worker is alive": {func(r *poolRig) { r.connect(1, true); r.list(); r.list(); r.list(); r.list("1 stopped") }, "running: "},
 		"a duplicate exits":   {func(r *poolRig) { r.connect(1, true); r.list("1 exited", "1 running") }, "running: "},
 		"lists fail": {func(r *poolRig) {
@@ -491,11 +491,11 @@ func TestJobThatWasNeverListedIsCharged(t *testing.T) {
 	r := newPoolRig(t, state.DeclaredTarget{}, nil)
 	r.submit(1, onGPU)
 	r.launchAll("gpu")
-	r.pass(20 * rig.Minute)
+	r.pass(2 * rig.Hour)
 	for range pools.ListsUntilGone {
 		r.list()
 	}
-	if h := pools.HoursOf(r.Store.View(), r.pool(), r.Now); h != (pools.PoolHours{Used: 20 * rig.Minute}) {
+	if h := pools.HoursOf(r.Store.View(), r.pool(), r.Now); h != (pools.PoolHours{Used: rig.Hour}) {
 		t.Errorf("%+v", h)
 	}
 }

@@ -122,3 +122,14 @@ func (s *poolSync) noteWorker(l *state.Launch) {
 		resetFailures(&s.pool)
 	}
 }
+
+// SpareSlots returns the slots of the workers that a pool may have in addition to its connected ones.
+func SpareSlots(v *state.View, p *state.Pool) int {
+	workers := p.Spec.MaxWorkers
+	for l := range v.LiveLaunches(p) {
+		if s := workerOf(v, l); s != nil && s.State == state.SessionOpen && s.Report != nil {
+			workers--
+		}
+	}
+	return max(workers, 0) * p.Spec.Slots
+}

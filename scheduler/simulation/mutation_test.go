@@ -343,7 +343,7 @@ var mutations = []mutation.Bug{
 	{"sent code: any role can change its arguments", "SendingCodeRequiresWorkerRole", "scheduler/authorize.go", "len(q.Arguments) > 0 {", "false {"},
 	{"pool: pending launches do not count as workers", "PoolSimulator$", "scheduler/pools/pools_demand.go", "limitTo(p.Spec.MaxWorkers-plan.live,", "limitTo(p.Spec.MaxWorkers-plan.connected,"},
 	{"pool: a launch reserves no time", "PoolSimulator$", "scheduler/pools/pools_usage.go", "h.Reserved+dailyShare(l.TimeLimit)-used", "h.Reserved"},
-	{"pool: a job that was never seen is free", "JobThatWasNeverListedIsCharged", "scheduler/pools/pools_sync.go", "if l.StopReason == \"\" && l.StartError == \"\" {", "if false {"},
+	{"pool: a job that was never seen is free", "JobThatWasNeverListedIsCharged", "scheduler/pools/pools_sync.go", "if l.StopReason == \"\" && l.StartError == \"\" || isUnlisted(l) {", "if false {"},
 	{"pool: a failed list counts as empty", "PoolSimulator$", "scheduler/pools/pools_sync.go", "listed := r.Listed && r.ListError == \"\"", "listed := r.Listed"},
 	{"pool: a slow submission counts as gone", "SlowSubmissionKeepsItsSlot$", "scheduler/pools/pools_sync.go", "inContact || !l.Submitted && s.Now-l.CreatedAt < SubmitTimeout", "inContact"},
 	{"pool: a token admits any worker", "PoolSimulator$", "scheduler/pools/pools_workers.go", "old.Node != \"\" && old.Node != r.Node || ", ""},
