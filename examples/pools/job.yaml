@@ -4,6 +4,10 @@ kind: Job
 metadata: {name: worker, namespace: coflux}
 spec:
   template:
+    metadata:
+      annotations: # autoscalers would evict a busy worker; an idle one exits by itself
+        cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
+        karpenter.sh/do-not-disrupt: "true"
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false

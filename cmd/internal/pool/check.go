@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -37,11 +38,12 @@ const (
 // check runs one worker in a temporary pool, so that it can run beside the pool's launcher.
 type check struct {
 	*Launcher
-	report   func(Stage)
-	number   int // of its launch
-	launch   client.Launch
-	stopping map[string]bool // the IDs of the jobs that it has stopped
-	waiting  string          // the text of the latest waiting stage
+	report      func(Stage)
+	number      int // of its launch
+	launch      client.Launch
+	isSubmitted bool
+	stopping    map[string]bool // the IDs of the jobs that it has stopped
+	waiting     string          // the text of the latest waiting stage
 }
 
 // Check starts one worker of a pool, reports each stage, and stops the worker. It returns false if a
@@ -156,6 +158,7 @@ func (k *check) awaitSubmission(context.Context) (string, bool, error) {
 	if k.number == 0 {
 		return "", false, k.listErr
 	}
+	k.isSubmitted = true
 	return "submitted " + k.launch.JobName, true, nil
 }
 
@@ -187,7 +190,12 @@ func (k *check) awaitCode(ctx context.Context) (string, bool, error) {
 	if err = cmp.Or(err, k.launchError()); err != nil {
 		return "", false, err
 	}
-	if n := len(slices.DeleteFunc(slices.Clone(k.jobs), func(j job) bool { return j.Name != k.launch.JobName })); n > 1 {
+	if k.countJobs() == 0 {
+		k.list(ctx) // the latest list may be older than the job
+	}
+	if n := k.countJobs(); n == 0 {
+		return "", false, cmp.Or(k.listErr, errors.New("the worker is running, but the driver does not list its job: make it submit and list on the same cluster, as the same user"))
+	} else if n > 1 {
 		return "", false, fmt.Errorf("one launch has started %d jobs, but only one can have a worker: remove the job array from the template, and use max-workers", n)
 	}
 	var imported []string
@@ -198,7 +206,7 @@ func (k *check) awaitCode(ctx context.Context) (string, bool, error) {
 		case !listed || problem == client.WorkerImporting:
 			return "the worker is loading " + name, false, nil
 		case problem != "":
-			return "", false, fmt.Errorf("deployment %s: the worker %s. If its Python or platform differs from the nodes', copy both into the pool file, start 'coflux pools run', and deploy again", name, strings.TrimSuffix(problem, "."))
+			return "", false, fmt.Errorf("deployment %s: the worker %s. %s", name, strings.TrimSuffix(problem, "."), codeRemedy(problem))
 		default:
 			imported = append(imported, name)
 		}
@@ -207,6 +215,22 @@ func (k *check) awaitCode(ctx context.Context) (string, bool, error) {
 		return "nothing is deployed yet; pools run only deployed and notebook code", true, nil
 	}
 	return "the worker has imported " + strings.Join(imported, ", "), true, nil
+}
+
+// noexecError matches the errors of starting a program and of loading a library on a noexec mount.
+var noexecError = regexp.MustCompile(`fork/exec .*: permission denied|failed to map segment`)
+
+// codeRemedy returns advice for a worker that cannot load a deployment.
+func codeRemedy(problem string) string {
+	if noexecError.MatchString(problem) {
+		return "Its directory is probably mounted with noexec: set TMPDIR in the job to one that allows programs"
+	}
+	return "If its Python or platform differs from the nodes', copy both into the pool file, start 'coflux pools run', and deploy again"
+}
+
+// countJobs returns the number of jobs that the launch has in the latest list.
+func (k *check) countJobs() int {
+	return len(slices.DeleteFunc(slices.Clone(k.jobs), func(j job) bool { return j.Name != k.launch.JobName }))
 }
 
 // awaitStop stops the jobs of the temporary pool, including those that an earlier check has left.
@@ -227,5 +251,8 @@ func (k *check) awaitStop(ctx context.Context) (string, bool, error) {
 		return "stopping the job", false, nil
 	}
 	k.listAt = time.Time{} // so that the mesh sees the end
+	if k.isSubmitted && k.launch.JobID == "" && len(k.stopping) == 0 {
+		return "the engine has never listed " + k.launch.JobName + ": if it exists, cancel it yourself", true, k.step(ctx, false)
+	}
 	return "no job is left", true, k.step(ctx, false)
 }

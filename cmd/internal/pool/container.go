@@ -4,20 +4,43 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"regexp"
 	"strconv"
 	"strings"
+
+	"github.com/hashicorp/go-hclog"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/pools"
 )
 
 // container runs each worker with Podman or Docker. The ticket passes through the CLI's environment.
-type container struct{ *File }
+type container struct {
+	*File
+	log hclog.Logger
+	// lacksCPULimits reports that the engine has refused --cpus.
+	lacksCPULimits bool
+}
+
+// noCPUController matches the errors of crun, runc and Docker if the user has no cgroup controller for
+// CPUs, which systemd delegates only since version 252. 'podman info' does not report that reliably.
+var noCPUController = regexp.MustCompile("controller `cpu` is not available|cpu\\.max.*(?i:no such file|permission denied)|NanoCPUs can not be set")
 
 func (c *container) start(ctx context.Context, name, ticket string) error {
+	err := c.runContainer(ctx, name, ticket)
+	if err == nil || c.lacksCPULimits || !noCPUController.MatchString(err.Error()) {
+		return err
+	}
+	c.lacksCPULimits = true
+	c.log.Warn("the containers get no CPU limit, because this user cannot set one: add cpu to Delegate= in systemd's user@.service", "error", err)
+	_ = c.stop(ctx, job{ID: name, State: pools.JobPending}) // it has not started, and may not exist
+	return c.runContainer(ctx, name, ticket)
+}
+
+func (c *container) runContainer(ctx context.Context, name, ticket string) error {
 	// A pull could outlast the timeout of every attempt.
 	args := []string{c.driver, "run", "--detach", "--pull=never", "--stop-timeout=30", "--no-healthcheck", "--entrypoint=" + cmp.Or(c.program, "coflux")}
-	if n := c.Spec.Resources[state.ResourceCPU]; n > 0 {
+	if n := c.Spec.Resources[state.ResourceCPU]; n > 0 && !c.lacksCPULimits {
 		args = append(args, fmt.Sprintf("--cpus=%d", n/state.AmountUnit))
 	}
 	if n := c.Spec.Resources[state.ResourceMemory]; n > 0 {

@@ -13,6 +13,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
+
 	"github.com/coflux-mesh/coflux/scheduler/pools"
 )
 
@@ -38,14 +40,14 @@ const (
 	logLines = 20
 )
 
-func newDriver(f *File) (driver, error) {
+func newDriver(f *File, log hclog.Logger) (driver, error) {
 	switch f.Spec.Driver {
 	case "slurm":
 		return newSlurm(f)
 	case "kubernetes":
 		return &kubernetes{File: f}, nil
 	case "podman", "docker":
-		return &container{f}, nil
+		return &container{File: f, log: log}, nil
 	case "process":
 		return newProcess(f)
 	}

@@ -91,6 +91,10 @@ func (k *kubernetes) jobManifest(name string) object {
 		labels[poolLabel], labels[launchLabel] = name[:strings.LastIndex(name, "-")], name
 	}
 	spec["parallelism"], spec["completions"], spec["backoffLimit"] = 1, 1, 0
+	if spec["podFailurePolicy"] == nil && spec["podReplacementPolicy"] != "TerminatingOrFailed" { // they exclude each other
+		// A preempted pod is deleted, so the Job has to record the cause.
+		spec["podFailurePolicy"] = object{"rules": []any{object{"action": "FailJob", "onPodConditions": []any{object{"type": disruptionTarget, "status": "True"}}}}}
+	}
 	if spec["ttlSecondsAfterFinished"] == nil {
 		spec["ttlSecondsAfterFinished"] = 24 * 60 * 60 // in case no launcher is left to delete it
 	}

@@ -79,6 +79,9 @@ func (k *kubernetes) list(ctx context.Context, prefix string) ([]job, error) {
 	return jobs, nil
 }
 
+// disruptionTarget is the condition of a pod that is preempted or evicted.
+const disruptionTarget = "DisruptionTarget"
+
 const noPodReason = "the Job has no pod yet"
 
 // kubernetesJobs returns a job for each launch that has a Job or a pod. The most alive pod decides.
@@ -100,7 +103,10 @@ func kubernetesJobs(items []resource) (jobs []job) {
 			continue
 		}
 		j := job{Name: name, ID: name, State: pools.JobPending, Reason: noPodReason}
-		if cmp.Or(item.condition("Failed", "True"), item.condition("Complete", "True")) != nil || item.Metadata.DeletionTimestamp != "" {
+		failure := cmp.Or(item.condition("Failed", "True"), item.condition("FailureTarget", "True"))
+		if failure != nil && strings.Contains(failure.Message, disruptionTarget) {
+			j.State, j.Reason = pools.JobPreempted, "its pod was preempted or evicted"
+		} else if cmp.Or(failure, item.condition("Complete", "True")) != nil || item.Metadata.DeletionTimestamp != "" {
 			j.State, j.Reason = pools.JobStopped, "its pod was deleted"
 		}
 		byName[name] = j
@@ -123,7 +129,7 @@ func podState(pod *resource) (_ pools.JobState, reason string) {
 		}
 	}
 	reason = cmp.Or(joinReason(status.Reason, status.Message), reason)
-	switch disruption := pod.condition("DisruptionTarget", "True"); {
+	switch disruption := pod.condition(disruptionTarget, "True"); {
 	case status.Phase == "Pending":
 		if c := pod.condition("PodScheduled", "False"); c != nil {
 			reason = joinReason(c.Reason, c.Message)

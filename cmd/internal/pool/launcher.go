@@ -73,7 +73,7 @@ var errNotListed = errors.New("the jobs were not listed yet")
 
 // NewLauncher returns a launcher without starting it.
 func NewLauncher(f *File, c Config) (*Launcher, error) {
-	d, err := newDriver(f)
+	d, err := newDriver(f, c.Log)
 	if err != nil {
 		return nil, err
 	}
