@@ -109,6 +109,10 @@ wait $load
 [ ! -e refused ] || fail "$(wc -l <refused) submissions were refused"
 while read -r run n; do await prints "^$((4 * n))$" coflux runs result "$run"; done <submitted
 echo "all $(wc -l <submitted) runs have their results"
+
+echo "a task that runs out of memory"
+run=$(submit sweep/hoard)
+await prints 'less than --memory-reserve' coflux runs result "$run"
 expect '^0 0 0$' kubectl get pods -o 'jsonpath={.items[*].status.containerStatuses[0].restartCount}'
 
 echo "workers"
@@ -149,6 +153,18 @@ check_pool
 echo "pools that do not work"
 sed -i 's/cpu: 250m/cpu: "2"/' pools/job.yaml
 check_explained 'Unschedulable: .*Insufficient cpu'
+run=$(submit sweep/ranks 1 0)
+await prints Unschedulable coflux why "$run"
+pod=$(kubectl get pods -l coflux/pool -o 'jsonpath={.items[0].metadata.name}')
+kill -STOP "${launcher:?}" # so that it does not see the pod end
+kubectl create --raw "/api/v1/namespaces/coflux/pods/$pod/eviction" -f - >/dev/null <<END
+{"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": "$pod"}}
+END
+await prints NotFound kubectl get pod "$pod"
+kill -CONT "$launcher"
+await prints 'interrupted .*its pod was preempted or evicted' coflux pools launches
+coflux runs cancel "$run" >/dev/null
+await is_at_zero
 sed -i -e 's/cpu: "2", memory: 1Gi/cpu: 250m, memory: 1Gi/' -e 's/runAsNonRoot: true/runAsNonRoot: false/' pools/job.yaml
 check_explained 'violates PodSecurity'
 sed -i 's/runAsNonRoot: false/runAsNonRoot: true/' pools/job.yaml

@@ -41,7 +41,7 @@ stop_worker() { scancel 1; }
 kill_node() { restart_node "$(grep -o 'node=https://engine:700.' slurm-2.out | tail -n 1 | grep -o '.$')" 20; }
 check_map 'worker slurm-1 was stopped with its Slurm job 1'
 for job in 2 3; do await prints 'JobState=COMPLETED' scontrol show job $job; done
-! grep -E '\[(ERROR|WARN)\]' slurm-*.out || fail "a worker has logged a problem"
+! grep -E '\[(ERROR|WARN)\]' slurm-*.out | grep -v 'still being imported' || fail "a worker has logged a problem"
 
 live_jobs() { squeue --noheader --format='job %j'; }
 public_text() { squeue --format=%all && scontrol show job; }

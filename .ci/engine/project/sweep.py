@@ -57,3 +57,22 @@ def ranks(count: int, seconds: float) -> dict[str, int]:
         "made": int(1000 * made),
         "started": int(1000 * min(started for _, started in results)),
     }
+
+
+@coflux.task(requires={"cluster": True}, needs={"gpu": 1})
+def gpu(n: int) -> str:
+    """Returns its AMD GPU, once the other of two calls has one too."""
+    open(f"/dev/shm/gpu-{n}", "w").close()
+    while not os.path.exists(f"/dev/shm/gpu-{1 - n}"):
+        time.sleep(0.1)
+    return os.environ["ROCR_VISIBLE_DEVICES"]
+
+
+@coflux.workflow(durable=True)
+def gpus() -> str:
+    return " ".join(sorted(gpu.map(range(2))))
+
+
+@coflux.workflow()
+def hoard() -> int:
+    return len(bytes([1]) * (3 << 30))
