@@ -123,6 +123,7 @@ type Worker struct {
 // New returns a worker without starting it.
 func New(cfg Config, logger hclog.Logger) (_ *Worker, err error) {
 	cfg = cfg.withDefaults()
+	cfg.Resources = cfg.Launch.hideGPUs(cfg.Resources)
 	timezones.Refresh()
 	w := &Worker{cfg: cfg, log: logger, id: core.WorkerPrefix + strings.ToLower(rand.Text()) + "." + cfg.Name, // see state.NameFromID
 		link: newLink(cfg.Client, cfg.Hosts), fatal: make(chan error, 1), hasModules: len(cfg.Repos) == 0, hasCode: !cfg.Deployed}
