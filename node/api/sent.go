@@ -72,9 +72,12 @@ func (s *Server) runtimeHosts(v *state.View, workspace *state.Workspace, runtime
 		hosts = append(hosts, apitype.DeploymentHost{Name: worker.NodeName, ImportError: worker.Report.Errors[runtime.Code], Python: worker.SentPython(), Slots: worker.Slots})
 	}
 	for p := range v.Pools(workspace.ID) {
-		if python := pools.PoolPython(p); python != "" && p.Launcher != "" && !p.Disabled && !p.Spec.Check {
-			unlaunched := p.Spec.MaxWorkers - len(slices.Collect(v.LiveLaunches(p)))
-			hosts = append(hosts, apitype.DeploymentHost{Name: "pool " + p.Name, Python: python, Slots: p.Spec.Slots * max(unlaunched, 1)})
+		switch python := pools.PoolPython(p); {
+		case p.Launcher == "" || p.Disabled || p.Spec.Check:
+		case python == "": // it has had no worker yet, and launches for any version
+			doc.Slots += pools.SpareSlots(v, p)
+		default:
+			hosts = append(hosts, apitype.DeploymentHost{Name: "pool " + p.Name, Python: python, Slots: max(pools.SpareSlots(v, p), p.Spec.Slots)})
 		}
 	}
 	for _, host := range hosts {
