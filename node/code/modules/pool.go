@@ -22,6 +22,10 @@ func (c Settings) Pool(dir, boot string, log hclog.Logger, onJobSent func(execut
 	if err != nil {
 		return nil, err
 	}
+	reserve, err := confine.ParseReserve(c.MemoryReserve)
+	if err != nil {
+		return nil, err
+	}
 	var user *confine.User
 	if c.RunAs != "" {
 		if user, err = confine.FindUser(c.RunAs); err != nil {
@@ -43,7 +47,7 @@ func (c Settings) Pool(dir, boot string, log hclog.Logger, onJobSent func(execut
 	}
 	return pyexec.New(pyexec.Config{
 		Adapter: c.Adapter, Python: c.Python, Path: c.Path, Modules: modules, Environments: environments,
-		Warm: min(c.Concurrency, 4), MaxIdle: c.Concurrency, Executor: c.Executor, User: user, Limits: limits, KillGrace: c.KillGrace, Linger: c.Linger,
+		Warm: min(c.Concurrency, 4), MaxIdle: c.Concurrency, Executor: c.Executor, User: user, Limits: limits, MemoryReserve: reserve, KillGrace: c.KillGrace, Linger: c.Linger,
 		Check: recoverCheck(log, CheckTarget), Scratch: scratch, BootID: boot, Node: c.Name, Logger: log.Named("python"), OnJobSent: onJobSent,
 	})
 }
