@@ -15,6 +15,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
 	"github.com/coflux-mesh/coflux/cmd/internal/daemon"
+	"github.com/coflux-mesh/coflux/cmd/internal/human"
 	"github.com/coflux-mesh/coflux/cmd/internal/version"
 	"github.com/coflux-mesh/coflux/cmd/internal/wait"
 	"github.com/coflux-mesh/coflux/node/api/client"
@@ -66,6 +67,7 @@ type workerOptions struct {
 	drain, grace             time.Duration
 	linger                   time.Duration
 	limits                   []string
+	memoryReserve            string
 	logLevel                 string
 	logJSON                  bool
 	deployed, fit            bool
@@ -84,9 +86,9 @@ func (o *workerOptions) AddFlags(f *pflag.FlagSet) {
 		f.BoolVar(&o.dev, "dev", false, "equivalent to --watch --register")
 	}
 	f.BoolVar(&o.deployed, "deployed", false, "run the workspace's deployments and notebook code, with packages from the mesh; implies --fit-allocation and --drain-timeout 20s")
-	f.DurationVar(&o.idle, "idle-timeout", 0, "exit with status 0 after this `DURATION` without work")
-	f.DurationVar(&o.timeLimit, "time-limit", 0, "exit with status 0 within this `DURATION`: take no step whose timeout does not fit, and kill the remaining work a minute before the end, or after three quarters of a short limit")
-	f.DurationVar(&o.connect, "connect-timeout", 0, "retry at startup, and exit with status 3 after this `DURATION` without contact with the mesh; by default, the first connection must succeed, and later ones are retried indefinitely")
+	human.DurationVar(f, &o.idle, "idle-timeout", 0, "exit with status 0 after this `DURATION` without work")
+	human.DurationVar(f, &o.timeLimit, "time-limit", 0, "exit with status 0 within this `DURATION`: take no step whose timeout does not fit, and kill the remaining work a minute before the end, or after three quarters of a short limit")
+	human.DurationVar(f, &o.connect, "connect-timeout", 0, "retry at startup, and exit with status 3 after this `DURATION` without contact with the mesh; by default, the first connection must succeed, and later ones are retried indefinitely")
 	f.BoolVar(&o.fit, "fit-allocation", false, "derive the defaults of --concurrency and --resource from the container's CPU quota or the Slurm allocation, instead of the machine")
 	f.IntVar(&o.concurrency, "concurrency", 0, "run at most `N` executions concurrently; defaults to the number of CPUs + 4, at most 32")
 	f.StringSliceVar(&o.provides, "provides", nil, "offer this tag, `NAME:VALUE` (NAME alone is NAME:true; repeatable or comma-separated), to tasks and workflows that require it")
@@ -98,9 +100,10 @@ func (o *workerOptions) AddFlags(f *pflag.FlagSet) {
 	f.StringVar(&o.runAs, "run-as", "", "run Python as this `USER`; the worker must be root, or have the capabilities CAP_SETUID, CAP_SETGID and CAP_KILL")
 	f.StringVar(&o.name, "name", "", "display `NAME` of this worker; defaults to the hostname and the process ID")
 	f.StringSliceVar(&o.limits, "limit", nil, "set a resource limit for each process of an execution, `NAME=VALUE`: memory=2G, cpu=60 (seconds of CPU time), files=1024 (repeatable or comma-separated)")
-	f.DurationVar(&o.grace, "kill-grace", 5*time.Second, "interrupt an execution that is cancelled or timed out, send SIGTERM to programs that a function has left running, and kill them after this `DURATION`; 0s kills them immediately")
-	f.DurationVar(&o.linger, "linger", 5*time.Minute, "let an execution's threads and exit handlers keep running for this `DURATION` after it has returned a value, at most until its timeout; the execution keeps its slot in the meantime")
-	f.DurationVar(&o.drain, "drain-timeout", 2*time.Minute, "when the worker stops, wait up to this `DURATION` for running work; 0s waits indefinitely")
+	f.StringVar(&o.memoryReserve, "memory-reserve", "", "kill the largest execution when less than this `SIZE` of memory is available, such as 256M, before the kernel kills the whole container")
+	human.DurationVar(f, &o.grace, "kill-grace", 5*time.Second, "interrupt an execution that is cancelled or timed out, send SIGTERM to programs that a function has left running, and kill them after this `DURATION`; 0s kills them immediately")
+	human.DurationVar(f, &o.linger, "linger", 5*time.Minute, "let an execution's threads and exit handlers keep running for this `DURATION` after it has returned a value, at most until its timeout; the execution keeps its slot in the meantime")
+	human.DurationVar(f, &o.drain, "drain-timeout", 2*time.Minute, "when the worker stops, wait up to this `DURATION` for running work; 0s waits indefinitely")
 	f.StringVar(&o.logLevel, "log-level", "", "log `LEVEL` for stderr: debug, info, warn, error; defaults to info")
 	f.BoolVar(&o.logJSON, "log-json", false, "log JSON lines")
 }
@@ -162,7 +165,7 @@ const deployedDrainTimeout = 20 * time.Second
 func (o *workerOptions) config(a *app, args []string) (worker.Config, error) {
 	cfg := worker.Config{Version: version.String(), DrainTimeout: o.drain, Settings: modules.Settings{Name: o.name, Workspace: a.opts.workspace, Path: o.path, Python: o.python, Executor: o.executor, RunAs: o.runAs,
 		Reload: o.watch || o.dev, Register: o.register || o.dev || o.agentRun,
-		Limits: o.limits, KillGrace: o.grace, Linger: o.linger, Resources: o.resources, FitAllocation: o.fit},
+		Limits: o.limits, MemoryReserve: o.memoryReserve, KillGrace: o.grace, Linger: o.linger, Resources: o.resources, FitAllocation: o.fit},
 		Deployed: o.deployed, IdleTimeout: o.idle, ConnectTimeout: o.connect, TimeLimit: o.timeLimit, StartedAt: time.Now()}
 	if l := o.launch; l != nil {
 		cfg.Launch, cfg.StartedAt = &worker.Launch{Python: l.ticket.Python, Resources: l.ticket.Resources}, l.startedAt

@@ -47,7 +47,7 @@ func ParseTicket(text string) (t Ticket, err error) {
 	encoded, ok := strings.CutPrefix(strings.TrimSpace(text), ticketPrefix)
 	data, err := base64.RawURLEncoding.DecodeString(encoded)
 	if !ok || err != nil || json.Unmarshal(data, &t) != nil {
-		return t, errors.New(TicketVar + " is not set to the line that the driver's start command gets on stdin")
+		return t, errors.New(TicketVar + " is not set to the line that the driver's start command gets on stdin. If srun starts the worker, use srun --export=ALL")
 	}
 	return t, nil
 }
