@@ -179,6 +179,7 @@ var kinds = []requestKind{
 	{201, "hold_new_once_keys", new(calls.HoldNewOnceKeys), inMesh(core.RoleOperate), ordinary},
 	{205, "inspect_celery", new(celery.Inspect), inMesh(core.RoleAdmin), ordinary},
 	{206, "purge_celery_queue", new(celery.Purge), inWorkspace(core.RoleSubmit), ordinary},
+	{216, "submit_runs", new(core.SubmitRuns), inMesh(core.RoleAdmin), newWork}, // clients are checked for each submit_run instead
 }
 
 func (k requestKind) NewRequest() core.Request {

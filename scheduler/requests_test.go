@@ -207,6 +207,7 @@ func samples() []core.Request {
 		&calls.HoldNewOnceKeys{},
 		&celery.Inspect{Session: "S", Execution: "R:1:1", Query: celery.Query{Subject: "queued", Queues: []string{"q"}, QueueTags: map[string]map[string][]string{"q": {"t": {"v"}}}, Cursor: "c"}},
 		&celery.Purge{Session: "S", Execution: "R:1:1", Workspace: "W", RequestID: "i", Queue: "q", Cursor: "c"},
+		&core.SubmitRuns{Runs: []*core.SubmitRun{{RequestID: "q", Workspace: "W", Module: "m", Target: "t"}}},
 	}
 }
 

@@ -62,6 +62,9 @@ var hooks = &core.Hooks{
 
 // decideRequest decides one request. full means that the batch has no room for it.
 func decideRequest(b *core.Batch, r core.Request) (reply core.Reply, full bool) {
+	if many, ok := unwrapRequest(r).(*core.SubmitRuns); ok && len(many.Runs) > 0 {
+		return decideSubmissions(b, r, many.Runs)
+	}
 	format := formatOf(b.Scratch.Formats(), r)
 	err := b.Try(func(d *core.Decision) error {
 		if !state.FeatureHolds.Committed(&d.View) && state.HasHiddenIDs(unwrapRequest(r)) {

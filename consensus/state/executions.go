@@ -71,8 +71,8 @@ type Execution struct {
 	BlockedBy string `codec:"bh,omitempty"`
 	// Priority is copied from the run.
 	Priority int `codec:"pr,omitempty"`
-	// Order is the sequence number of its run among a trigger's runs or in a Celery queue, which start
-	// in that order. It is 0 for other runs.
+	// Order sorts the executions that were queued in the same millisecond: new runs, and the attempts
+	// of Celery tasks. It is a Scratch.Position, or the sequence number among a trigger's runs.
 	Order int64 `codec:"or,omitempty"`
 	// Code identifies the deployed or sent code that it runs, or is "" for the node's local code.
 	Code string `codec:"co,omitempty"`

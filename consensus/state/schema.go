@@ -219,6 +219,7 @@ var Introduced = Formats{
 	{Schema: 6, Release: "0.5.0", Feature: "keeping this many versions of a deployment", Table: TableOldVersions},
 	{Schema: 6, Release: "0.5.0", Feature: "inspecting Celery from a task", Request: "inspect_celery"},
 	{Schema: 6, Release: "0.5.0", Feature: "purging a Celery queue", Request: "purge_celery_queue"},
+	{Schema: 6, Release: "0.5.0", Feature: "submitting several runs at once", Request: "submit_runs"},
 	{Schema: 6, Release: "0.5.0", Feature: "holding calls with once=", Table: TableOnceReleases},
 	{Schema: 6, Release: "0.5.0", Feature: "holding calls with once=", Request: "release_once_keys"},
 	{Schema: 6, Release: "0.5.0", Feature: "holding calls with once=", Request: "hold_new_once_keys"},

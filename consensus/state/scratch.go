@@ -46,6 +46,10 @@ func (s *Scratch) View() *View { return &View{txn: s.txn, packed: s.packed} }
 // Bytes returns the approximate size of the entry so far.
 func (s *Scratch) Bytes() int { return s.bytes }
 
+// Position returns a number that increases with each entry, and with each decision that adds a row
+// to an entry.
+func (s *Scratch) Position() int64 { return int64(s.base)<<20 + int64(len(s.effects)) }
+
 // Empty reports whether nothing has changed.
 func (s *Scratch) Empty() bool { return len(s.effects) == 0 }
 

@@ -106,7 +106,8 @@ func (b *Batch) Try(decide func(*Decision) error) error {
 func (b *Batch) TryOnce(decide func(*Decision) error) error {
 	var events []Event
 	err := b.Scratch.Try(func(tx *state.Tx) error {
-		d := &Decision{Tx: tx, Now: b.Now, random: b.Random, Sizes: b.Sizes, formats: b.Scratch.Formats(), soft: &b.Soft, Hooks: b.hooks, newLeader: b.NewLeader}
+		d := &Decision{Tx: tx, Now: b.Now, random: b.Random, Sizes: b.Sizes, formats: b.Scratch.Formats(), soft: &b.Soft, Hooks: b.hooks, newLeader: b.NewLeader,
+			position: b.Scratch.Position()}
 		err := decide(d)
 		events = d.events
 		return err

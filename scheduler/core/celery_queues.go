@@ -37,7 +37,7 @@ func CeleryQueue(v *state.View, e *state.Execution) string {
 // joinCeleryQueue gives a new attempt of a Celery task its place in its queue.
 func (d *Decision) joinCeleryQueue(e *state.Execution) {
 	if e.Job.CeleryQueue = CeleryQueue(&d.View, e); e.Job.CeleryQueue != "" {
-		e.Order = int64(d.Index()) // a sender may send several tasks in one millisecond
+		e.Order = d.position // a sender may send several tasks in one millisecond
 	}
 }
 

@@ -52,7 +52,8 @@ type Decision struct {
 	formats   *state.FormatIndex
 	soft      *Soft
 	Hooks     *Hooks
-	newLeader bool // as in Input
+	newLeader bool  // as in Input
+	position  int64 // the Scratch.Position before the decision
 	// NotificationBytes is the size of the notifications that the decision has created.
 	NotificationBytes int
 	// purging suppresses recordCeleryCancellation.

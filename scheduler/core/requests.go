@@ -77,6 +77,8 @@ type Response struct {
 	Pool *PoolReply `codec:"po,omitempty"`
 	// Celery is the response to celery.Inspect and celery.Purge.
 	Celery *CeleryReport `codec:"ce,omitempty"`
+	// Runs is the response to SubmitRuns.
+	Runs *RunReplies `codec:"ru,omitempty"`
 }
 
 // Reply is the response to one request, sent after its log entry is committed.

@@ -123,7 +123,9 @@ func (r *SubmitRun) Start(d *Decision, schedule *state.Schedule) (string, error)
 	}
 	d.Put(run)
 	d.Put(step)
-	d.Enqueue(d.NewAttempt(step, run.Workspace, 1, state.TierRoot), max(step.Delay, r.At-d.Now))
+	root := d.NewAttempt(step, run.Workspace, 1, state.TierRoot)
+	root.Order = d.position
+	d.Enqueue(root, max(step.Delay, r.At-d.Now))
 	return run.ID, nil
 }
 

@@ -32,6 +32,8 @@ func (r *Router) DecideWith(ctx context.Context, send SendFunc) (core.Reply, err
 		return core.Reply{}, &apitype.UnknownOutcomeError{Err: err}
 	case unknown && reply.Err != nil:
 		return core.Reply{}, &apitype.UnknownOutcomeError{Err: reply.Err}
+	case unknown && reply.Response.Runs != nil:
+		reply.Response.Runs.Retried = true
 	}
 	return reply, err
 }

@@ -1,0 +1,47 @@
+package scheduler
+
+import (
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+)
+
+// decideSubmissions decides as many submissions of the request r as the batch has room for. It
+// stores nothing that single submissions would not, so it does not raise the schema number.
+//
+// It stops at a submission that has to wait, so that later ones do not overtake it. If that is the
+// first one, its refusal is that of r, and the leader handles it as usual.
+func decideSubmissions(b *core.Batch, r core.Request, runs []*core.SubmitRun) (_ core.Reply, full bool) {
+	var replies []core.Reply
+	for _, run := range runs {
+		var request core.Request = run
+		if client, ok := r.(*Authenticated); ok {
+			request = &Authenticated{client.By, run}
+		}
+		reply, full := decideRequest(b, request)
+		if reply.Err != nil && reply.Err.Code == core.CodePacked {
+			// The ID of a duplicate is enough, so repeating a large call restores no runs.
+			if id := existingRun(b, run); id != "" {
+				reply = core.Reply{Response: core.RootResponse(id, "", "")}
+			}
+		}
+		if full || reply.Err != nil && (reply.Err.Code == core.CodePacked || reply.Err.Code == core.CodeOverloaded) {
+			if len(replies) == 0 {
+				return reply, full
+			}
+			break
+		}
+		if replies = append(replies, reply); b.Scratch.Bytes() >= state.BatchBytes {
+			break
+		}
+	}
+	return core.Reply{Response: core.Response{Runs: &core.RunReplies{Replies: replies}}}, false
+}
+
+// existingRun returns the run that a submission has already created, or "".
+func existingRun(b *core.Batch, r *core.SubmitRun) (id string) {
+	_ = b.Try(func(d *core.Decision) (err error) {
+		id, err = r.ExistingRun(d)
+		return err
+	})
+	return id
+}
