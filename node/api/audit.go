@@ -51,6 +51,8 @@ type auditRecord struct {
 	audit.Entry
 	route string // from the route table; "" if none
 	done  bool
+	// parts replace Entry if the request has several submissions.
+	parts []audit.Entry
 }
 
 func requestAuditRecord(r *http.Request) *auditRecord {
@@ -95,8 +97,14 @@ func (s *Server) writeAudit(rec *auditRecord) {
 	if !denialCodes[rec.Outcome] && (isRead && !auditedGetRoutes[rec.route] || unauditedRoutes[rec.route]) {
 		return
 	}
-	rec.Time = time.Now().UnixMilli()
-	if err := s.Audit.Append(rec.Entry); err != nil {
+	entries, now := rec.parts, time.Now().UnixMilli()
+	if entries == nil {
+		entries = []audit.Entry{rec.Entry}
+	}
+	for i := range entries {
+		entries[i].Time = now
+	}
+	if err := s.Audit.Append(entries...); err != nil {
 		s.Logger.Error("failed to write a request to the audit log", "request", rec.Request, "who", rec.Who, "error", err)
 	}
 }
@@ -145,6 +153,28 @@ func (rec *auditRecord) addResponseSubjects(a core.Response) {
 	rec.addSubject("runId", a.RunID)
 	rec.addSubject("executionId", a.ExecutionID)
 	rec.addSubject("workspaceId", a.WorkspaceID)
+}
+
+// addSubmission records the outcome of one of several submissions. sub and refusal may be nil.
+func (rec *auditRecord) addSubmission(sub *submission, response core.Response, refusal *apitype.Error) {
+	if rec == nil {
+		return
+	}
+	part := auditRecord{Entry: rec.Entry}
+	part.About = map[string]string{}
+	if refusal != nil {
+		part.Outcome = refusal.Code
+	}
+	if sub != nil {
+		part.addSubject("requestId", sub.RequestID)
+		part.addSubject("workspaceId", sub.Workspace)
+		part.addSubject("module", sub.Module)
+		part.addSubject("target", sub.Target)
+	} else if n := len(rec.parts); n > 0 && rec.parts[n-1].Outcome == part.Outcome {
+		return // it would add no information
+	}
+	part.addResponseSubjects(response)
+	rec.parts = append(rec.parts, part.Entry)
 }
 
 // auditLog serves the audit entries of all nodes, oldest first.

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -70,6 +71,10 @@ var statuses = map[string]int{
 	core.CodeConcurrentDeploy:   http.StatusConflict,
 	triggers.CodeTriggerRenamed: http.StatusConflict,
 	core.CodeModuleServed:       http.StatusConflict,
+}
+
+func errorStatus(e *apitype.Error) int {
+	return cmp.Or(statuses[e.Code], http.StatusInternalServerError)
 }
 
 // BehindError returns the error for a request that this node cannot serve because its replica lags

@@ -173,6 +173,9 @@ func (r description) fields(out *strings.Builder, t reflect.Type) {
 func describeSchema(schema object) string {
 	if ref, ok := schema["$ref"].(string); ok {
 		name := ref[strings.LastIndexByte(ref, '/')+1:]
+		if name == "Error" { // errorsHead describes it
+			return "[Error](#errors)"
+		}
 		return fmt.Sprintf("[%s](#%s)", name, strings.ToLower(name))
 	}
 	if title, ok := schema["title"].(string); ok {

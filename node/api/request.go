@@ -56,7 +56,7 @@ func (s *Server) decideAsCaller(w http.ResponseWriter, r *http.Request, req core
 		requestWriteRecord(r).mayBeApplied = true
 	}
 	if errors.Is(err, context.DeadlineExceeded) && r.Context().Err() == nil {
-		return core.Response{}, &apitype.Error{Code: apitype.CodeNoQuorum, Message: "a majority of the voting nodes did not decide on this request in time"}
+		return core.Response{}, &apitype.UnknownOutcomeError{Err: &apitype.Error{Code: apitype.CodeNoQuorum, Message: "a majority of the voting nodes did not decide on this request in time"}}
 	}
 	if err != nil {
 		return core.Response{}, err
@@ -80,17 +80,26 @@ func (s *Server) decideOnce(w http.ResponseWriter, r *http.Request, req core.Req
 	*id = ulid.Make().String()
 	requestAuditRecord(r).addSubject("requestId", *id)
 	reply, err := s.decideAsCaller(w, r, req)
-	var refusal *core.Error
-	if !errors.As(err, &refusal) || refusal.Code != core.CodeExpired {
+	renewed := renewedRequestID(err)
+	if renewed == "" {
 		return reply, err
 	}
-	logTime, parseErr := strconv.ParseUint(refusal.Details["logTime"], 10, 64)
-	if parseErr != nil {
-		return reply, err
-	}
-	*id = ulid.MustNew(min(logTime, ulid.MaxTime()), rand.Reader).String()
+	*id = renewed
 	requestAuditRecord(r).addSubject("requestId", *id)
 	return s.decideAsCaller(w, r, req)
+}
+
+// renewedRequestID returns an id from log time if err refuses an id as expired, and otherwise "".
+func renewedRequestID(err error) string {
+	var refusal *core.Error
+	if !errors.As(err, &refusal) || refusal.Code != core.CodeExpired {
+		return ""
+	}
+	logTime, err := strconv.ParseUint(refusal.Details["logTime"], 10, 64)
+	if err != nil {
+		return ""
+	}
+	return ulid.MustNew(min(logTime, ulid.MaxTime()), rand.Reader).String()
 }
 
 // valueOr returns the value of an optional field, or fallback if it is absent.

@@ -23,6 +23,9 @@ var sections = []section{
 		callUnchecked("/api/submit_workflow", permSubmit, (*Server).submitWorkflow,
 			"start a run").
 			withNotes("Omitted options default to the workflow's registered options; null disables an option."),
+		callUnchecked("/api/submit_workflows", permSubmit, (*Server).submitWorkflows,
+			"start several runs, in order").
+			withNotes("Check each result: a refused submission does not stop the others. After a result with a status above 500, no later submission has a run in this response; send those again with the same request IDs."),
 		get("/api/runs", permRead, (*Server).listRuns,
 			"the runs of a workspace, newest first, filtered by status, workflow and time").
 			withQuery(apitype.RunsQuery{}).

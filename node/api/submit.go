@@ -20,9 +20,10 @@ type submission struct {
 	core.SubmitRun
 	positional    []bind.Argument
 	named         map[string]bind.Argument
-	reloaded      bool // the workflow was just re-registered
-	omitsDefaults bool // skipped parameters get the default of the code that runs
-	applyLimits   bool // see bind.ApplyLimits
+	reloaded      bool   // the workflow was just re-registered
+	omitsDefaults bool   // skipped parameters get the default of the code that runs
+	applyLimits   bool   // see bind.ApplyLimits
+	staleWarning  string // see reloadChanges
 }
 
 // submitWorkflow starts a run.
@@ -31,47 +32,61 @@ func (s *Server) submitWorkflow(w http.ResponseWriter, r *http.Request, b *field
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
-	defer cancel()
-	if sub.Workspace == "" {
-		if sub.Workspace, err = s.workspaceIDByName(ctx, r, req.Workspace); err != nil {
-			return nil, err
-		}
-	}
-	if err := s.checkWorkspace(ctx, r, sub.Workspace); err != nil {
+	if err := s.prepareSubmission(r, sub, req.Workspace, reloadWarnings{}); err != nil {
 		return nil, err
 	}
-	staleWarning, err := s.reloadChanges(r.Context(), sub)
+	reply, err := s.decideOnce(w, r, &sub.SubmitRun, &sub.RequestID)
 	if err != nil {
 		return nil, err
 	}
-	if err := r.Context().Err(); err != nil && staleWarning != "" {
-		return nil, err // the client has given up on the import, and would not see the warning
+	return &apitype.SubmitWorkflowResponse{RunID: reply.RunID, StepID: reply.StepID, ExecutionID: reply.ExecutionID, WorkspaceID: sub.Workspace, Warning: sub.staleWarning}, nil
+}
+
+// reloadWarnings has the results of reloadChanges within one request, by workspace and module.
+type reloadWarnings map[[2]string]string
+
+// prepareSubmission checks a submission against the state, and stores its arguments.
+func (s *Server) prepareSubmission(r *http.Request, sub *submission, workspaceName string, reloads reloadWarnings) (err error) {
+	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
+	defer cancel()
+	if sub.Workspace == "" {
+		if sub.Workspace, err = s.workspaceIDByName(ctx, r, workspaceName); err != nil {
+			return err
+		}
+	}
+	if err := s.checkWorkspace(ctx, r, sub.Workspace); err != nil {
+		return err
+	}
+	module := [2]string{sub.Workspace, sub.Module}
+	if _, checked := reloads[module]; !checked {
+		if reloads[module], err = s.reloadChanges(r.Context(), sub); err != nil {
+			return err
+		}
+	}
+	sub.staleWarning = reloads[module]
+	if err := r.Context().Err(); err != nil && sub.staleWarning != "" {
+		return err // the client has given up on the import, and would not see the warning
 	}
 	bindCtx, cancelBind := context.WithTimeout(r.Context(), readTimeout) // an import may have used up the earlier timeout
 	defer cancelBind()
 	arguments, err := s.bindSubmission(bindCtx, sub)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	principal := PrincipalFromContext(r.Context())
 	for _, a := range arguments {
 		if a.RunsCode() && !principal.Allows(core.RoleWorker) {
-			return nil, &apitype.Error{Code: core.CodeForbidden, Message: "an argument is a Python object, which can run arbitrary code when it is read: this requires the role worker, but " + principal.String() + " has the role " + principal.Role,
+			return &apitype.Error{Code: core.CodeForbidden, Message: "an argument is a Python object, which can run arbitrary code when it is read: this requires the role worker, but " + principal.String() + " has the role " + principal.Role,
 				Hint: "pass numbers, strings, lists and dicts, or use a token with the role worker"}
 		}
 		v, err := s.storeArgument(r.Context(), a)
 		if err != nil {
-			return nil, err
+			return err
 		}
 		sub.Arguments = append(sub.Arguments, v)
 	}
 	sub.Trace = traceContext(r)
-	reply, err := s.decideOnce(w, r, &sub.SubmitRun, &sub.RequestID)
-	if err != nil {
-		return nil, err
-	}
-	return &apitype.SubmitWorkflowResponse{RunID: reply.RunID, StepID: reply.StepID, ExecutionID: reply.ExecutionID, WorkspaceID: sub.Workspace, Warning: staleWarning}, nil
+	return nil
 }
 
 // traceContext returns the W3C trace context in the headers of a request.
@@ -92,7 +107,7 @@ func (s *Server) reloadChanges(ctx context.Context, sub *submission) (staleWarni
 
 // parseSubmission validates a request without reading the state.
 func parseSubmission(b *fields.Object, req *apitype.SubmitWorkflowRequest) (*submission, error) {
-	if req.Workspace == "" || b.Has("workspaceId") {
+	if req.Workspace == "" && req.WorkspaceID == "" || b.Has("workspaceId") {
 		b.RequiredString("workspaceId", fields.PlainText, fields.MaxName)
 	}
 	sub := &submission{

@@ -17,6 +17,7 @@ type writeRecord struct {
 	mayBeApplied bool
 	requestID    string // deduplicates a retry; empty if the route has none
 	claim        blob.Claim
+	keepsClaim   bool // a part of a successful request may still be applied later
 }
 
 type writeRecordKey struct{}
@@ -47,8 +48,11 @@ func suppliedRequestID(body any) string {
 
 // errorWithOutcome is like asError, and also reports whether a write may be applied.
 func errorWithOutcome(r *http.Request, err error) *apitype.Error {
+	return requestWriteRecord(r).errorWithOutcome(r, err)
+}
+
+func (record *writeRecord) errorWithOutcome(r *http.Request, err error) *apitype.Error {
 	e := *asError(err) // some errors are shared
-	record := requestWriteRecord(r)
 	switch {
 	case r.Method != http.MethodPost || !strings.HasPrefix(r.URL.Path, "/api/") && !isHook(r):
 		// Reads and uploads are always safe to repeat.

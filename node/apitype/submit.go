@@ -73,3 +73,29 @@ type SubmitWorkflowResponse struct {
 	WorkspaceID string `json:"workspaceId"`
 	Warning     string `json:"warning,omitempty"` // why the run uses older code than the files on the node that received the request
 }
+
+// SubmitWorkflowsRequest is the body of POST /api/submit_workflows.
+type SubmitWorkflowsRequest struct {
+	WorkspaceID string       `json:"workspaceId" check:"text"`     // a submission need not repeat it
+	Submissions []Submission `json:"submissions" check:"deferred"` // at most 1000; give each its own requestId to make retries safe
+}
+
+// Submission is the body of POST /api/submit_workflow, with its trace context.
+type Submission struct {
+	SubmitWorkflowRequest
+	Traceparent string `json:"traceparent,omitempty"` // replaces the trace context in the headers
+	Tracestate  string `json:"tracestate,omitempty"`  // belongs to traceparent
+}
+
+// SubmitWorkflowsResponse is the response of POST /api/submit_workflows.
+type SubmitWorkflowsResponse struct {
+	Results []SubmissionResult `json:"results"` // one for each submission, in order
+}
+
+// SubmissionResult is the outcome of one of several submissions.
+type SubmissionResult struct {
+	Status  int    `json:"status"`            // the HTTP status that the submission would have on its own
+	RunID   string `json:"runId,omitempty"`   // set if the status is 200
+	Warning string `json:"warning,omitempty"` // why the run uses older code than the files on the node that received the request
+	Error   *Error `json:"error,omitempty"`   // set for any other status
+}

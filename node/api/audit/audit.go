@@ -45,6 +45,7 @@ const refusalSyncDelay = time.Second
 // submissionRoutes are the requests that applications make for every job.
 var submissionRoutes = map[string]bool{
 	"POST /api/submit_workflow": true, "POST /api/submit_code": true, "POST /api/send_event": true, "POST /hooks/{webhook}": true,
+	"POST /api/submit_workflows": true,
 }
 
 // runRoutes are the requests that a bulk command makes for each run.
@@ -80,11 +81,11 @@ type series struct {
 	size int64
 	// partial reports that the file ends in the middle of a line.
 	partial bool
-	written int64 // number of entries written since Open
+	written int64 // number of writes since Open
 
 	fsync  func(*os.File) error
 	syncMu sync.Mutex // guards synced; acquired before Log.mu
-	synced int64      // number of entries known to be on disk
+	synced int64      // number of writes known to be on disk
 }
 
 // Open opens the audit log in dir, creating the directory if necessary.
@@ -119,25 +120,34 @@ func (l *Log) seriesFor(e Entry) *series {
 	return &l.allowed
 }
 
-// Append writes an entry. An allowed request is on disk when Append returns. A refusal is synced
+// Append writes entries. An allowed request is on disk when Append returns. A refusal is synced
 // within refusalSyncDelay, and a later call returns the error if that fails.
-func (l *Log) Append(e Entry) error {
-	line, err := json.Marshal(e)
-	if err != nil {
-		return fmt.Errorf("encode an audit log entry: %w", err)
+func (l *Log) Append(entries ...Entry) error {
+	lines := map[*series][]byte{}
+	for _, e := range entries {
+		dest := l.seriesFor(e)
+		lines[dest] = appendLine(lines[dest], e)
 	}
-	dest := l.seriesFor(e)
-	count, err := l.write(dest, append(line, '\n'))
-	if err == nil && e.Outcome == Allowed {
-		err = l.sync(dest, count)
+	var errs error
+	for dest, data := range lines {
+		count, err := l.write(dest, data)
+		if err == nil && dest != &l.refused && dest != &l.overloaded {
+			err = l.sync(dest, count)
+		}
+		errs = errors.Join(errs, err)
 	}
-	if err != nil {
-		return fmt.Errorf("write to the audit log: %w", err)
+	if errs != nil {
+		return fmt.Errorf("write to the audit log: %w", errs)
 	}
 	return nil
 }
 
-// write appends a line to s, and returns the number of entries written to s so far.
+func appendLine(lines []byte, value any) []byte {
+	line, _ := json.Marshal(value) // it has only strings and integers
+	return append(append(lines, line...), '\n')
+}
+
+// write appends lines to s, and returns the number of writes to s so far.
 func (l *Log) write(s *series, line []byte) (count int64, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -166,7 +176,7 @@ func (l *Log) syncRefusals() {
 	}
 }
 
-// sync returns once the first count entries of s are on disk. Concurrent callers share an fsync,
+// sync returns once the first count writes to s are on disk. Concurrent callers share an fsync,
 // which does not block writes.
 func (l *Log) sync(s *series, count int64) error {
 	s.syncMu.Lock()
