@@ -53,6 +53,7 @@ if TYPE_CHECKING:
     from coflux._checkpoints import flush as flush
     from coflux._client._client import Client as Client
     from coflux._client._errors import ClientError as ClientError
+    from coflux._client._errors import IncompleteSubmission as IncompleteSubmission
     from coflux._client._errors import OutcomeUnknown as OutcomeUnknown
     from coflux._client._runs import Run as Run
     from coflux._client._schedules import ScheduleInfo as ScheduleInfo
@@ -111,6 +112,7 @@ else:
         "Client": "_client._client",
         "ClientError": "_client._errors",
         "OutcomeUnknown": "_client._errors",
+        "IncompleteSubmission": "_client._errors",
         "PackagesChanged": "_runtime._version_guard",
         "ReplayError": "_testing._errors",
         "StuckError": "_testing._errors",

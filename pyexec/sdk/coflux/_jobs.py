@@ -135,7 +135,7 @@ def submit(client: Client, job: Job, key: str | None = None) -> str:
     }
     body.update({name: value for name, value in options.items() if value is not None})
     with _trace_context.using(job.trace):
-        return client._submit_workflow(body)
+        return client._post_submission("/api/submit_workflow", body)
 
 
 def start(job: Job, key: str | None = None, key_since_run: bool = False) -> str:

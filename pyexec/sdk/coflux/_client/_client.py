@@ -10,13 +10,14 @@ import os
 import time
 import urllib.parse
 import warnings
-from collections.abc import Sequence
+from collections.abc import Callable, Iterable, Sequence
 from typing import Any, overload
 
 from coflux import _context, _costs, _state
 from coflux._client import _as_data, _cost_report, _credentials, _errors, _outcome, _values
 from coflux._client._runs import Run, RunPoller
 from coflux._client._schedules import ScheduleMethods
+from coflux._client._submit_many import Keys, SubmitMany
 from coflux._client._transport import Call, Mesh, Refusal, parse
 from coflux._client._uploads import Uploads
 from coflux._generic import P, T
@@ -26,6 +27,9 @@ from coflux._signatures import _placeholders
 from coflux._target import Target
 
 _log = logging.getLogger("coflux")
+
+# Takes the path, the body and the unencoded arguments of a submission, and returns its run ID.
+Post = Callable[[str, dict[str, Any], Sequence[object]], str]
 
 
 class Client(ScheduleMethods):
@@ -114,6 +118,9 @@ class Client(ScheduleMethods):
         self._labels: dict[str, str] = {}
         self._refresh: list[str] | None = None
         self._poller = RunPoller(self)
+        # The items of a submit_many() share these, through a copy of the client.
+        self._uploads: Uploads | None = None
+        self._known_parameters: dict[str, list[dict[str, Any]]] | None = None
 
     @overload
     def submit(self, workflow: Target[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Run[T]: ...
@@ -140,17 +147,20 @@ class Client(ScheduleMethods):
             defined in a notebook or in the main script is sent with its code, as after connect(),
             and its run outlives this process.
         """
+        return Run(self, self._submit(workflow, args, kwargs, self._post_submission))
+
+    def _submit(
+        self, workflow: Any, args: tuple[Any, ...], kwargs: dict[str, Any], post: Post
+    ) -> str:
+        """Encodes a submission, and returns what post returns for it."""
         _context.report_call(getattr(workflow, "name", workflow))
+        module, name = _module_and_name(workflow)
         options: dict[str, object] = {}
         if isinstance(workflow, Target):
-            module, name, options = workflow.module, workflow.name, _options(workflow)
+            options = _options(workflow)
             if module == "__main__":
-                return self._submit_code(workflow, args, kwargs)
+                return self._submit_code(workflow, args, kwargs, post)
             args, kwargs = tuple(workflow.parameters.pack(name, args, kwargs)), {}
-        elif isinstance(workflow, str) and "/" in workflow:
-            module, _, name = workflow.rpartition("/")
-        else:
-            raise ValueError(f'{workflow!r} is not a valid workflow name: use "module/name"')
         if self._priority is not None:
             options["priority"] = self._priority
         if self._refresh is not None:
@@ -175,32 +185,34 @@ class Client(ScheduleMethods):
         given: dict[int | str, Any] = dict([*enumerate(args), *kwargs.items()])
         if not self._mesh.refuses_pickles:
             try:
-                return self._submit_arguments(body, given)
+                return self._submit_arguments(body, given, post)
             except _errors.ClientError as exc:
                 if not _refuses_pickles(exc):
                     raise
                 self._mesh.refuses_pickles = True
         problems = self._replace_with_data(workflow, body, given)
         try:
-            return self._submit_arguments(body, given)
+            return self._submit_arguments(body, given, post)
         except _errors.ClientError as exc:
             if problems and _refuses_pickles(exc):
                 exc.args = (". ".join([exc.args[0], *problems]),)
             raise
 
-    def _submit_arguments(self, body: dict[str, Any], given: dict[int | str, Any]) -> Run[Any]:
+    def _submit_arguments(
+        self, body: dict[str, Any], given: dict[int | str, Any], post: Post
+    ) -> str:
         """Sends a submission with its arguments, which are keyed by position or name."""
         workspace, source = body["workspaceId"], f"{body['target']}() was given"
         with _values.embedding():
-            values = [*given.values()]
-            texts = _values.send_all(self._mesh, workspace, values, source, Uploads(self))
+            values, uploads = [*given.values()], self._uploads or Uploads(self)
+            texts = _values.send_all(self._mesh, workspace, values, source, uploads)
         encoded = [(key, ["value", text]) for key, text in zip(given, texts)]
         body = {
             **body,
             "arguments": [value for key, value in encoded if isinstance(key, int)],
             "namedArguments": {key: value for key, value in encoded if isinstance(key, str)},
         }
-        return Run(self, self._submit_workflow(body))
+        return post("/api/submit_workflow", body, values)
 
     def _replace_with_data(
         self, workflow: Target[..., Any] | str, body: dict[str, Any], given: dict[int | str, Any]
@@ -228,14 +240,14 @@ class Client(ScheduleMethods):
                 problems.append(f"The argument '{name}' cannot be sent as data, because {exc}")
         return problems
 
-    def _submit_workflow(self, body: dict[str, Any]) -> str:
+    def _post_submission(self, path: str, body: dict[str, Any], _: Sequence[object] = ()) -> str:
         """Sends a submission and returns its run ID. It logs a warning if the code is outdated."""
-        reply = self._post_once("/api/submit_workflow", body)
+        reply = self._post_once(path, body)
         if warning := reply.get("warning"):
             _log.warning("run %s: %s", reply["runId"], warning)
         return str(reply["runId"])
 
-    def _submit_code(self, workflow: Target[..., Any], args: Any, kwargs: Any) -> Run[Any]:
+    def _submit_code(self, workflow: Target[..., Any], args: Any, kwargs: Any, post: Post) -> str:
         """Starts a workflow that no node serves, by sending its code."""
         from coflux._client import _packer
 
@@ -270,7 +282,7 @@ class Client(ScheduleMethods):
             "idempotencyKey": self._key,
         }
         with _packer.explaining_refusals():
-            return Run(self, self._post_once("/api/submit_code", body)["runId"])
+            return post("/api/submit_code", body, values)
 
     @overload
     async def asubmit(
@@ -285,6 +297,64 @@ class Client(ScheduleMethods):
         workflow: as for submit().
         """
         return await asyncio.to_thread(self.submit, workflow, *args, **kwargs)
+
+    @overload
+    def submit_many(
+        self, workflow: Target[..., T], /, *iterables: Iterable[Any], keys: Keys = None
+    ) -> list[Run[T]]: ...
+    @overload
+    def submit_many(
+        self, workflow: str, /, *iterables: Iterable[Any], keys: Keys = None
+    ) -> list[Run[Any]]: ...
+
+    def submit_many(
+        self, workflow: Any, /, *iterables: Iterable[Any], keys: Keys = None
+    ) -> list[Run[Any]]:
+        """Starts a run for each item, and returns the runs in order.
+
+        It is like calling submit() for each item, but hundreds of runs share a request. They are
+        queued in the order of their items.
+
+        A refused item does not stop the others. If any item has no run in the end, it raises
+        IncompleteSubmission, which has the runs that have started and the error of each other item.
+
+        workflow: as for submit().
+        iterables: the items. With several iterables, the workflow receives one item from each, as
+            with map(). They are read as the runs are submitted.
+        keys: an idempotency key for each item, as for with_key(), or a function that takes the
+            workflow's arguments and returns the key. An item whose key is None has none.
+        """
+        _module_and_name(workflow)
+        return SubmitMany(self, workflow, iterables, keys).run()
+
+    @overload
+    async def asubmit_many(
+        self, workflow: Target[..., T], /, *iterables: Iterable[Any], keys: Keys = None
+    ) -> list[Run[T]]: ...
+    @overload
+    async def asubmit_many(
+        self, workflow: str, /, *iterables: Iterable[Any], keys: Keys = None
+    ) -> list[Run[Any]]: ...
+
+    async def asubmit_many(
+        self, workflow: Any, /, *iterables: Iterable[Any], keys: Keys = None
+    ) -> list[Run[Any]]:
+        """Like submit_many(), but does not block the event loop.
+
+        Another thread reads the items. If the call is cancelled, that thread submits the items
+        that it has already read, and stops.
+
+        workflow: as for submit_many().
+        iterables: as for submit_many().
+        keys: as for submit_many().
+        """
+        _module_and_name(workflow)
+        call = SubmitMany(self, workflow, iterables, keys)
+        try:
+            return await asyncio.to_thread(call.run)
+        except asyncio.CancelledError:
+            call.is_cancelled = True
+            raise
 
     def send_event(
         self, key: str, value: object = None, *, idempotency_key: str | None = None
@@ -350,7 +420,8 @@ class Client(ScheduleMethods):
         return client
 
     def with_retry_key(self, key: str | None) -> Client:
-        """Returns a client for repeating one call that has raised OutcomeUnknown.
+        """Returns a client for repeating one call that has raised OutcomeUnknown or
+        IncompleteSubmission.
 
         The change is applied only once, even if the retry comes from another process. Pass the
         same arguments: if the first attempt was applied, the new ones are ignored.
@@ -486,45 +557,49 @@ class Client(ScheduleMethods):
 
     def _parameters(self, workspace: str, module: str, name: str) -> list[dict[str, Any]]:
         """Returns the parameters with which a workflow is registered."""
-        try:
-            workflow = self._request(
-                "GET",
-                urllib.parse.quote(f"/topics/workspaces/{workspace}/workflows/{module}/{name}"),
-            )
-        except LookupError:
-            return []  # the submission will report the error
-        return workflow["parameters"] or []
+        known = {} if self._known_parameters is None else self._known_parameters
+        path = urllib.parse.quote(f"/topics/workspaces/{workspace}/workflows/{module}/{name}")
+        if path not in known:
+            try:
+                known[path] = self._request("GET", path)["parameters"] or []
+            except LookupError:
+                return []  # the submission will report the error
+        return known[path]
 
     def _request(self, method: str, path: str, body: Any = None, **options: Any) -> Any:
         """Calls Mesh.request, and gives API errors the built-in class for their cause."""
         try:
             return self._mesh.request(method, path, body, **options)
         except Refusal as refusal:
-            if refusal.status < 500:
-                # The workspace may have been archived and its name reused.
-                self._mesh.workspace_id = ""
-            error_type: type[Exception] = RuntimeError
-            message = str(refusal)
-            if refusal.code == "no_quorum":
-                error_type = ConnectionError
-                remedy = "a majority must be up; 'coflux nodes' shows which nodes are missing"
-                if isinstance(refusal.details, dict) and refusal.details.get("fullDisks"):
-                    remedy = "free up disk space there, and the mesh resumes automatically"
-                cause = refusal.message.removesuffix(f"; {_errors.MAY_BE_APPLIED}")
-                message = f"{cause}: {remedy}"
-            elif refusal.code == "not_found":
-                error_type = LookupError
-            elif isinstance(refusal.details, dict) and any(
-                "rguments" in field for field in refusal.details
-            ):
-                error_type = TypeError
-            raise refusal.as_error(error_type, message) from refusal
+            raise self._error(refusal) from refusal
+
+    def _error(self, refusal: Refusal) -> _errors.ClientError:
+        if refusal.status < 500:
+            # The workspace may have been archived and its name reused.
+            self._mesh.workspace_id = ""
+        error_type: type[Exception] = RuntimeError
+        message = str(refusal)
+        if refusal.code == "no_quorum":
+            error_type = ConnectionError
+            remedy = "a majority must be up; 'coflux nodes' shows which nodes are missing"
+            if isinstance(refusal.details, dict) and refusal.details.get("fullDisks"):
+                remedy = "free up disk space there, and the mesh resumes automatically"
+            cause = refusal.message.removesuffix(f"; {_errors.MAY_BE_APPLIED}")
+            message = f"{cause}: {remedy}"
+        elif refusal.code == "not_found":
+            error_type = LookupError
+        elif isinstance(refusal.details, dict) and any(
+            "rguments" in field for field in refusal.details
+        ):
+            error_type = TypeError
+        error = refusal.as_error(error_type, message)
+        error.__cause__ = refusal
+        return error
 
     def _post_once(self, path: str, body: dict[str, Any]) -> Any:
         """Sends an idempotent POST: the mesh deduplicates it by request id."""
         if retry := self._retry:
-            if retry.succeeded:  # the mesh would drop another write as a duplicate
-                raise ValueError("the retry has succeeded: use the original client for other calls")
+            retry.check_unused()
             reply = self._post_with_key(path, body, retry.key)
             retry.succeeded = path != "/api/create_workspace"  # which precedes the actual write
             return reply
@@ -598,6 +673,15 @@ class Client(ScheduleMethods):
         return self._request("POST", "/api/await_runs", body, wait=wait, call=call)["runs"]  # type: ignore[no-any-return]
 
 
+def _module_and_name(workflow: object) -> tuple[str, str]:
+    if isinstance(workflow, Target):
+        return workflow.module, workflow.name
+    if not isinstance(workflow, str) or "/" not in workflow:
+        raise ValueError(f'{workflow!r} is not a valid workflow name: use "module/name"')
+    module, _, name = workflow.rpartition("/")
+    return module, name
+
+
 def _refuses_pickles(exc: _errors.ClientError) -> bool:
     # In released nodes, only the message tells this refusal from others.
     return exc.code == "forbidden" and "is a Python object" in str(exc)
@@ -662,11 +746,4 @@ def _settings() -> dict[str, Any]:
 
 def _expired_at(exc: Exception) -> int | None:
     """Returns the mesh's time in milliseconds, if it has refused a request id as expired."""
-    refusal = exc.__cause__
-    if (
-        isinstance(refusal, Refusal)
-        and refusal.code == "expired"
-        and isinstance(refusal.details, dict)
-    ):
-        return int(refusal.details["logTime"])
-    return None
+    return exc.__cause__.expired_at if isinstance(exc.__cause__, Refusal) else None

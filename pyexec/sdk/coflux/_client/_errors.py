@@ -2,7 +2,12 @@
 
 from __future__ import annotations
 
+from typing import TYPE_CHECKING, Any
+
 from coflux._errors import CofluxError
+
+if TYPE_CHECKING:
+    from coflux._client._runs import Run
 
 MAY_BE_APPLIED = "the change may have been applied, or may be applied later"
 
@@ -42,6 +47,26 @@ class OutcomeUnknown(ClientError):
                 f" client.with_retry_key({self.retry_key!r})"
             )
         return text
+
+
+class IncompleteSubmission(ClientError, RuntimeError):
+    """Client.submit_many() has not started a run for every item. Its code is "incomplete".
+
+    runs: the run of each item that the call has read, in order, or None if the item has an error.
+    errors: the exception of each such item, by its index, as submit() would raise it. Only an item
+        with an OutcomeUnknown may have a run anyway.
+    stopped: whether the call has ended early, because the mesh took no more runs or an iterable has
+        raised. Items after those in `runs` were not sent, and `__cause__` is the reason.
+    retry_key: pass it to Client.with_retry_key(), and repeat the call with all items in the same
+        order, to start only the missing runs. It is None if the call took over five minutes, or
+        the mesh has refused the key as expired.
+    """
+
+    code, status = "incomplete", None
+    runs: list[Run[Any] | None]
+    errors: dict[int, Exception]
+    stopped: bool
+    retry_key: str | None
 
 
 class ClientConnectionError(ClientError, ConnectionError):
@@ -123,3 +148,12 @@ def reword(exc: ClientError, kind: type[Exception], message: str) -> ClientError
     reworded = error(kind, message, exc.code, exc.status, isinstance(exc, OutcomeUnknown))
     vars(reworded).update(vars(exc))
     return reworded
+
+
+def with_outcome(exc: ClientError, unknown: bool) -> ClientError:
+    """Returns an exception like exc, for one of the writes that it has failed."""
+    kind = next(kind for kind in _SUBCLASSES if isinstance(exc, kind))
+    message = exc.args[0].removesuffix(f"; {MAY_BE_APPLIED}")
+    copy = error(kind, message, exc.code, exc.status, unknown)
+    copy.__cause__ = exc.__cause__
+    return copy

@@ -38,6 +38,12 @@ def new_key(milliseconds: int) -> str:
     return _PREFIX + _base32(milliseconds << 80 | int.from_bytes(os.urandom(10), "big"), 26)
 
 
+def item_key(key: str, index: int) -> str:
+    """Derives the retry key of an item of submit_many() from that of the call."""
+    digest = hashlib.sha256(f"{key} {index}".encode()).digest()
+    return key[:-16] + _base32(int.from_bytes(digest[:10], "big"), 16)
+
+
 def request_id(key: str, path: str, body: Mapping[str, object]) -> str:
     """Derives the id of a write from its retry key and its subject, as the Go client does."""
     ulid = key.removeprefix(_PREFIX)
@@ -63,3 +69,7 @@ class Retry:
             raise ValueError(f"{key!r} is not a retry key: use the retry_key of the exception")
         self.key = key
         self.succeeded = False
+
+    def check_unused(self) -> None:
+        if self.succeeded:  # the mesh would drop another write as a duplicate
+            raise ValueError("the retry has succeeded: use the original client for other calls")

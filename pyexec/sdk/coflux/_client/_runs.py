@@ -50,6 +50,11 @@ class Run(concurrent.futures.Future[T]):
     """
 
     def __init__(self, client: Client, run_id: str) -> None:
+        self._initialize(client, run_id, [])
+        self._poller.add_later(self)
+
+    def _initialize(self, client: Client, run_id: str, group: list[weakref.ref[Run[Any]]]) -> None:
+        self._group = group  # the runs whose polling starts with that of this one
         self._conditions = PerProcess(threading.Condition)
         self._polled_by = os.getpid()  # the process whose poller has the run; see _condition
         super().__init__()
@@ -59,9 +64,8 @@ class Run(concurrent.futures.Future[T]):
         self._decode_lock = PerProcess(threading.Lock)
         self._decoded: dict[bool, T] = {}  # the value, by whether it is unmasked
         self._callbacks_pid = os.getpid()
-        self.set_running_or_notify_cancel()
+        self._state = "RUNNING"
         self._polled_by = 0
-        self._poller.add_later(self)
 
     @property
     def _condition(self) -> threading.Condition:
@@ -77,6 +81,10 @@ class Run(concurrent.futures.Future[T]):
                     vars(self).update(_done_callbacks=[], _waiters=[])
             self._polled_by = pid
             self._poller.add(self)
+            group, self._group[:] = self._group[:], []
+            for reference in group:
+                if (run := reference()) is not None:
+                    self._poller.add(run)
         return condition
 
     @_condition.setter
@@ -256,6 +264,18 @@ class Run(concurrent.futures.Future[T]):
         return f"Run {link}: {html.escape(status)}"
 
 
+def lazy_runs(client: Client, run_ids: list[str]) -> list[Run[Any]]:
+    """Returns runs that are polled in groups, and only once the program uses one of the group."""
+    runs: list[Run[Any]] = []
+    for start in range(0, len(run_ids), MAX_RUNS_PER_POLL):
+        group: list[weakref.ref[Run[Any]]] = []
+        for run_id in run_ids[start : start + MAX_RUNS_PER_POLL]:
+            runs.append(run := Run.__new__(Run))
+            run._initialize(client, run_id, group)
+            group.append(weakref.ref(run))
+    return runs
+
+
 def format_line(entry: dict[str, Any]) -> str:
     """Returns the text of a log line."""
     values = {
@@ -358,16 +378,16 @@ class _ProcessPoller:
 
     def _poll(self, runs: list[Run[Any]], blocking: bool) -> None:
         """Fetches the status of the runs. A blocking poll waits for the first outcome."""
-        ids = list({run.id for run in runs})
-        for start in range(0, len(ids), MAX_RUNS_PER_POLL):
-            chunk = ids[start : start + MAX_RUNS_PER_POLL]
+        for start in range(0, len(runs), MAX_RUNS_PER_POLL):
+            polled = runs[start : start + MAX_RUNS_PER_POLL]
+            chunk = list({run.id for run in polled})
             if blocking:
                 statuses = self._client._run_statuses(
-                    chunk, POLL_TIMEOUT if len(ids) <= MAX_RUNS_PER_POLL else 0.1, self._call
+                    chunk, POLL_TIMEOUT if len(runs) <= MAX_RUNS_PER_POLL else 0.1, self._call
                 )
             else:
                 statuses = self._client._run_statuses(chunk, call=Call())  # never aborted
-            self._update(statuses, runs)
+            self._update(statuses, polled)
         self._client._mesh.discover_nodes()
 
     def _update(self, statuses: dict[str, Any], runs: list[Run[Any]]) -> None:

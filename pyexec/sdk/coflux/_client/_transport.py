@@ -75,6 +75,13 @@ class Refusal(_errors.ClientError):
         # The hint is omitted, because a node's advice on retries is meant for HTTP clients.
         return _errors.annotate(self.message) if self.unknown else super().__str__()
 
+    @property
+    def expired_at(self) -> int | None:
+        """The mesh's time in milliseconds, if it has refused a request id as expired."""
+        if self.code == "expired" and isinstance(self.details, dict):
+            return int(self.details["logTime"])
+        return None
+
     def as_error(self, kind: type[Exception], message: str) -> _errors.ClientError:
         """Returns the exception for the user, which is an instance of a built-in class."""
         return _errors.error(kind, message, self.code, self.status, self.unknown)
@@ -185,6 +192,7 @@ class Mesh:
         self._timeout = timeout
         self.workspace_id = ""  # cached here, so that the copies of a client share it
         self.refuses_pickles = False  # a submission has shown that the token lacks the role
+        self.no_batches_until = 0.0  # see _submissions.FALLBACK_PERIOD
         self._lock = PerProcess(threading.Lock)
         self._idle = PerProcess(IdleConnections)
         self._nodes = [*self._configured, *others]
@@ -204,6 +212,7 @@ class Mesh:
         retry_timeout: float | None = None,
         call: Call | None = None,
         unknown: bool = False,
+        on_unknown: Callable[[], None] = lambda: None,
     ) -> Any:
         """Sends a request and returns the decoded reply.
 
@@ -218,6 +227,7 @@ class Mesh:
         call: identifies a background poll. The client's timeout applies to neither these nor long
             polls.
         unknown: the request repeats a write whose outcome is unknown.
+        on_unknown: called for each failed attempt that may be applied, even if a retry succeeds.
         """
         data = body if body is None or isinstance(body, Binary) else _json.dumps(body)
         waits_for_quorum = wait and retry_timeout is None
@@ -248,7 +258,9 @@ class Mesh:
                     local_path = file or (output if isinstance(output, str) else "")
                     if isinstance(exc, OSError) and _is_file_error(exc, local_path):
                         raise OSError(exc.errno, exc.strerror, local_path) from None
-                    unknown = unknown or is_write and attempt.connected
+                    if is_write and attempt.connected:
+                        unknown = True
+                        on_unknown()
                     failures[node] = f"{node} ({_reason(exc)})"
                     if timeout.expired and path != NODES_PATH:
                         self._avoid(node)
@@ -258,7 +270,9 @@ class Mesh:
                     self._prefer(node)
                     return _json.loads(reply or b"null")
                 document = _parse_error_response(reply)
-                unknown = unknown or is_write and _outcome.may_be_applied(status, document)
+                if is_write and _outcome.may_be_applied(status, document):
+                    unknown = True
+                    on_unknown()
                 refusal = Refusal(status, document)
                 refusal.unknown = unknown
                 if status == 421 and node not in self._configured:
