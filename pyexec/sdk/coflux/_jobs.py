@@ -111,6 +111,13 @@ def submit(client: Client, job: Job, key: str | None = None) -> str:
 
     key: an idempotency key.
     """
+    body = request_body(client, job, key)
+    with _trace_context.using(job.trace):
+        return client._post_submission("/api/submit_workflow", body)
+
+
+def request_body(client: Client, job: Job, key: str | None = None) -> dict[str, Any]:
+    """Returns the body of a job's submission. It uploads large arguments."""
     workspace = client._find_workspace(create=True)
     arguments = [["json", json.dumps(a)] for a in job.arguments] if job.is_json() else None
     if arguments is None or sum(len(text) for _, text in arguments) > MAX_INLINE_BYTES:
@@ -134,8 +141,7 @@ def submit(client: Client, job: Job, key: str | None = None) -> str:
         "labels": job.labels or None,
     }
     body.update({name: value for name, value in options.items() if value is not None})
-    with _trace_context.using(job.trace):
-        return client._post_submission("/api/submit_workflow", body)
+    return body
 
 
 def start(job: Job, key: str | None = None, key_since_run: bool = False) -> str:
@@ -145,6 +151,30 @@ def start(job: Job, key: str | None = None, key_since_run: bool = False) -> str:
 
     key_since_run: ignores a use of the key from before the current run was created.
     """
+    return _await_start(_request_start(job, key, key_since_run))
+
+
+def start_many(jobs: Sequence[tuple[Job, str | None]]) -> list[Exception | None]:
+    """Starts jobs with their keys in order, and returns the error of each, as start() raises it.
+
+    It sends all requests before it waits for a reply, so they share commits.
+    """
+    errors: list[Exception | None] = [None] * len(jobs)
+    requests = {}
+    for index, (job, key) in enumerate(jobs):
+        try:
+            requests[index] = _request_start(job, key, False)
+        except (TypeError, ValueError) as exc:
+            errors[index] = exc
+    for index, request in requests.items():
+        try:
+            _await_start(request)
+        except (LookupError, RuntimeError) as exc:
+            errors[index] = exc
+    return errors
+
+
+def _request_start(job: Job, key: str | None, key_since_run: bool) -> int:
     context = _context.execution()
     if (workflow := _target.find(job.module, job.target)) is not None:
         context.serve(workflow)
@@ -155,8 +185,12 @@ def start(job: Job, key: str | None = None, key_since_run: bool = False) -> str:
         "transient": key is None,
         "key_since_run": key_since_run,
     }
+    return context.start("start_run", {**vars(job), "arguments": arguments, **keys})
+
+
+def _await_start(request: int) -> str:
     try:
-        reply = context.request("start_run", {**vars(job), "arguments": arguments, **keys})
+        reply = _context.execution().finish(request)
     except RuntimeError as exc:
         code, _, message = str(exc).partition(": ")
         if code == "not_found":

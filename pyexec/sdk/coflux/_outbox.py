@@ -12,11 +12,12 @@ from __future__ import annotations
 
 import dataclasses
 import hashlib
+import itertools
 import logging
 import re
 import time
 import urllib.parse
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from typing import TYPE_CHECKING, Any, Protocol
 
 from coflux import _context, _jobs
@@ -80,6 +81,15 @@ class Store(Writer, Protocol):
 
     def due(self, now: int, limit: int, workspace: str | None) -> list[Row]:
         """Returns the rows with due_at <= now, lowest first. A workspace of None matches all."""
+
+    def claim(self, ids: Sequence[str], now: int) -> int:
+        """Records the first attempt of those rows that have had none, and returns their number.
+
+        It sets attempts to 1, and sent_at to now unless it has a value.
+        """
+
+    def delete_all(self, ids: Sequence[str]) -> None:
+        """Deletes the rows with these ids."""
 
 
 def is_id(text: str) -> bool:
@@ -200,12 +210,10 @@ def relay(stores: Sequence[Store]) -> int:
     problems: list[str] = []
     for store in stores:
         while rows := store.due(started, BATCH_SIZE, workspace):
-            for row in rows:
-                try:
-                    sent += _relay_row(store, row)
-                except _Stuck as stuck:
-                    problems.append(f"job {row.id}: {stuck}")
-                    _log.error("%s", problems[-1])
+            for batch in _batches(rows):
+                if not (claimed := _claim(store, batch)):
+                    break  # the rows are read again, so that later ones do not overtake these
+                sent += _relay_rows(store, claimed, problems)
         for other in sorted({row.workspace for row in store.due(started, BATCH_SIZE, None)}):
             _log.warning("the outbox has jobs that only workspace %s can start", other)
     if problems:
@@ -214,34 +222,65 @@ def relay(stores: Sequence[Store]) -> int:
     return sent
 
 
-class _Stuck(Exception):
-    """A row cannot be sent now."""
+def _batches(rows: list[Row]) -> Iterator[list[Row]]:
+    """Groups new rows. A retried row is alone, because it may have killed the relay."""
+    for is_new, group in itertools.groupby(rows, lambda row: row.attempts == 0):
+        batch = [*group]
+        yield from [batch] if is_new else ([row] for row in batch)
 
 
-def _relay_row(store: Store, row: Row) -> bool:
-    """Sends a row, and reports False if someone else has taken it."""
+def _claim(store: Store, rows: list[Row]) -> list[Row]:
+    """Commits an attempt and returns the changed rows, or none if someone else has taken any."""
     now = now_ms()
-    # The attempt is committed first, so that a row that kills the relay does not block the others.
-    changes: dict[str, Any] = {
-        "attempts": row.attempts + 1,
-        "due_at": now + min(GRACE << min(row.attempts, 10), MAX_BACKOFF),
-        "sent_at": row.sent_at or now,
-    }
-    if not store.update(row, **changes):
-        return False
-    row = dataclasses.replace(row, **changes)
-    if _is_expired(row):
-        store.update(row, error=HELD)
-        raise _Stuck(HELD)
+    claimed = [
+        dataclasses.replace(
+            row,
+            attempts=row.attempts + 1,
+            due_at=now + min(GRACE << min(row.attempts, 10), MAX_BACKOFF),
+            sent_at=row.sent_at or now,
+        )
+        for row in rows
+    ]
+    if rows[0].attempts == 0:  # due_at is not stored yet, so the rows keep their order in a crash
+        return claimed if store.claim([row.id for row in rows], now) == len(rows) else []
+    # A retried row is postponed first, so that one that kills the relay does not block the others.
+    changes = {name: getattr(claimed[0], name) for name in ("attempts", "due_at", "sent_at")}
+    return claimed if store.update(rows[0], **changes) else []
+
+
+def _relay_rows(store: Store, rows: list[Row], problems: list[str]) -> int:
+    """Sends claimed rows and returns the number that have a run. It adds the others to problems."""
+
+    def keep(row: Row, error: str, **changes: int) -> None:
+        store.update(row, due_at=row.due_at, error=error, **changes)
+        problems.append(f"job {row.id}: {error}")
+        _log.error("%s", problems[-1])
+
+    now, jobs, sent = now_ms(), {}, []
+    for row in rows:
+        if _is_expired(row):
+            keep(row, HELD)
+            continue
+        try:
+            jobs[row] = Job.loads(row.job), _key(row)
+        except Exception as exc:
+            keep(row, _describe(exc))
     try:
-        _jobs.start(Job.loads(row.job), _key(row))
+        errors = _jobs.start_many([*jobs.values()])
     except Exception as exc:
-        # A LookupError proves that the row had no run until now.
-        sent_at = now if type(exc) is LookupError else row.sent_at
-        store.update(row, sent_at=sent_at, error=_describe(exc))
-        raise _Stuck(_describe(exc)) from None
-    store.delete(row)
-    return True
+        if len(jobs) > 1:
+            return 0  # they are still due, and are now retried one by one
+        errors = [exc]
+    for row, error in zip(jobs, errors):
+        if error is None:
+            sent.append(row.id)
+        elif type(error) is LookupError:  # this proves that the row had no run until now
+            keep(row, _describe(error), sent_at=now)
+        else:
+            keep(row, _describe(error))
+    if sent:
+        store.delete_all(sent)
+    return len(sent)
 
 
 def resolve(client: Client, store: Store, row: Row) -> str:

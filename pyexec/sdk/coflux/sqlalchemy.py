@@ -6,7 +6,7 @@ import asyncio
 import dataclasses
 import logging
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
@@ -256,9 +256,9 @@ class _Store:
         with self.engine.connect() as connection:
             return [Row(**values) for values in connection.execute(statement).mappings()]
 
-    def _change(self, statement: Any) -> bool:
+    def _change(self, statement: Any) -> int:
         with self.engine.begin() as connection:
-            return bool(connection.execute(statement).rowcount)
+            return int(connection.execute(statement).rowcount)
 
     def get(self, row_id: str) -> Row | None:
         return next(iter(self._select(self._table.select().filter_by(id=row_id))), None)
@@ -272,10 +272,19 @@ class _Store:
 
     def update(self, row: Row, **changes: Any) -> bool:
         statement = self._table.update().filter_by(id=row.id, attempts=row.attempts)
-        return self._change(statement.values(**changes))
+        return bool(self._change(statement.values(**changes)))
 
     def delete(self, row: Row) -> None:
         self._change(self._table.delete().filter_by(id=row.id))
+
+    def claim(self, ids: Sequence[str], now: int) -> int:
+        columns = self._table.c
+        statement = self._table.update().where(columns.id.in_(ids), columns.attempts == 0)
+        sent_at = sql.func.coalesce(columns.sent_at, sql.literal(now, sql.BigInteger))
+        return self._change(statement.values(attempts=1, sent_at=sent_at))
+
+    def delete_all(self, ids: Sequence[str]) -> None:
+        self._change(self._table.delete().where(self._table.c.id.in_(ids)))
 
 
 class _DeferredStore:

@@ -4,7 +4,11 @@ from __future__ import annotations
 
 import dataclasses
 import json
+from collections.abc import Sequence
 from typing import Any
+
+from django.db.models import BigIntegerField
+from django.db.models.functions import Coalesce
 
 from coflux._outbox import Row
 from coflux.django.models import OutboxJob
@@ -46,3 +50,10 @@ class Store:
 
     def delete(self, row: Row) -> None:
         self._select(id=row.id).delete()
+
+    def claim(self, ids: Sequence[str], now: int) -> int:
+        sent_at = Coalesce("sent_at", now, output_field=BigIntegerField())
+        return int(self._select(id__in=ids, attempts=0).update(attempts=1, sent_at=sent_at))
+
+    def delete_all(self, ids: Sequence[str]) -> None:
+        self._select(id__in=ids).delete()

@@ -222,6 +222,29 @@ def test_relays_and_senders_race(mesh, alias):
     assert [len(runs(mesh, text)) for text in texts] == [1] * len(texts)
 
 
+@each_database
+def test_a_batch_keeps_its_place_and_its_first_attempt(alias):
+    store, job = Store(alias), _jobs.Job("shop.tasks", "note", [unique()])
+    rows = [insert(alias, job, workspace="none", sent_at=at, due_at=at or 0) for at in (None, 7)]
+    try:
+        assert _outbox._claim(store, rows) and not _outbox._claim(store, rows)
+        first, second = store.due(7, 10, "none")
+        assert first.sent_at > 7 and second == dataclasses.replace(rows[1], attempts=1)
+    finally:
+        store.delete_all([row.id for row in rows])
+
+
+def test_a_batch_of_large_jobs(mesh):
+    text = unique()
+    with transaction.atomic():
+        rows = [insert("default", _jobs.Job("shop.tasks", "note", [text * 9000])) for _ in range(4)]
+    wait_until_sent()
+    client = coflux.Client()
+    for row in rows:
+        assert client.run(_outbox.find_run(client, row.id)).result() == text * 9000
+        assert not runs(mesh, row.id, "relay_outbox")
+
+
 def test_late_commit_is_not_missed(mesh):
     early, late = unique(), unique()
     with transaction.atomic(), ThreadPoolExecutor(1) as pool:
