@@ -38,4 +38,27 @@ def ignores_length() -> bool:
 def retry_policy() -> dict[str, Any]:
     """Returns the retry policy of the message that is being published."""
     frame = _find("kombu.messaging", "publish")
-    return {} if frame is None else frame.f_locals.get("retry_policy") or {}
+    if frame is None or not frame.f_locals.get("retry"):
+        return {"max_retries": 0}
+    return frame.f_locals.get("retry_policy") or {}
+
+
+def producer() -> Any:
+    """Returns the producer of the message that is being published, or None."""
+    frame = _find("kombu.messaging", "publish")
+    return None if frame is None else frame.f_locals["self"]
+
+
+def is_released_by_group(producer: Any) -> bool:
+    """Reports whether a group that is being sent has itself taken this producer from a pool."""
+    frame = inspect.currentframe()
+    while frame is not None and (caller := frame.f_back) is not None:
+        if (
+            (frame.f_code.co_name, caller.f_code.co_name) == ("_apply_tasks", "apply_async")
+            and frame.f_globals.get("__name__") == "celery.canvas"
+            and frame.f_locals.get("producer") is producer
+            and caller.f_locals.get("producer", producer) is None
+        ):
+            return "release" in getattr(producer, "__dict__", ())
+        frame = caller
+    return False

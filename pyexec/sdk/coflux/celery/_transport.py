@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextvars
 import difflib
+import functools
 import os
 import sys
 import time
@@ -20,7 +21,16 @@ from kombu.transport import memory, virtual
 
 from coflux import _context, _jobs
 from coflux._client._errors import ClientError, OutcomeUnknown
-from coflux.celery import _callers, _chords, _control, _internals, _messages, _reports, _schedules
+from coflux.celery import (
+    _callers,
+    _chords,
+    _control,
+    _groups,
+    _internals,
+    _messages,
+    _reports,
+    _schedules,
+)
 from coflux.celery._errors import Unsupported as Unsupported
 from coflux.celery._errors import UnsupportedAttribute, refuse
 from coflux.celery._options import NAMES, Options
@@ -55,10 +65,10 @@ class _Delivery:
     key_since_run = False
     attempts = 0
 
-    def wait_for_turn(self) -> None:
+    def wait_for_turn(self, policy: dict[str, Any] | None = None) -> None:
         """Applies the intervals of the retry policy. Kombu waits only if reconnecting fails."""
         if self.attempts:
-            policy = _callers.retry_policy()
+            policy = _callers.retry_policy() if policy is None else policy
             start, step, limit = (policy.get(f"interval_{n}", 1) for n in ("start", "step", "max"))
             interval = start + step * (self.attempts - 1)
             time.sleep(interval if limit is None else min(interval, max(start, limit)))
@@ -306,6 +316,7 @@ def _publish(options: Options, message: _messages.Message, delivery: _Delivery) 
     continues_task = context is not None and (
         is_replacement.get() or message.headers["id"] == running
     )
+    is_ordered = options.concurrency.get(message.queue) == 1
     if options.outbox is not None and not continues_task and not _is_async():
         from coflux.django import _transactions
 
@@ -316,10 +327,22 @@ def _publish(options: Options, message: _messages.Message, delivery: _Delivery) 
                     f"the outbox cannot hold {name}, because it is serialized as"
                     f" {message.content_type}, which can run code. Use JSON"
                 )
-            is_ordered = options.concurrency.get(message.queue) == 1
+            _groups.flush()
             return _transactions.enqueue(
                 options, job, _jobs.ordered_id(), lambda _: None, is_ordered
             )
+    send = functools.partial(_send, options, message, job, delivery)
+    # In a task's batch, a full mesh may refuse one job and accept the next.
+    if message.headers.get("group") and delivery.key is None and not (is_ordered and context):
+        return _groups.publish(options, job, delivery, send)
+    _groups.flush()
+    return send()
+
+
+def _send(
+    options: Options, message: _messages.Message, job: _jobs.Job, delivery: _Delivery
+) -> None:
+    name = message.headers["task"]
     try:
         delivery.send(options, job)
     except LookupError as exc:
@@ -329,7 +352,6 @@ def _publish(options: Options, message: _messages.Message, delivery: _Delivery) 
         if exc.code == "forbidden" and not job.is_json():
             exc.args = (f"{name} is serialized as {message.content_type}: {exc}",)
         raise
-    return None
 
 
 def _is_async() -> bool:

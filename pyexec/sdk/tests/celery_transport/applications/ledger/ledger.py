@@ -3,7 +3,7 @@ import os
 import time
 from pathlib import Path
 
-from celery import Celery
+from celery import Celery, group
 
 DATA = Path(json.loads(Path(__file__).with_name("config.json").read_text())["data"])
 
@@ -31,8 +31,10 @@ def debit(number):
 
 
 def send(count):
-    for number in range(count):
-        (credit if number % 3 else debit).apply_async([number], queue="ledger")
+    tasks = [(credit if n % 3 else debit).s(n).set(queue="ledger") for n in range(count)]
+    for task in tasks[: count // 2]:
+        task.delay()
+    group(tasks[count // 2 :]).delay()
 
 
 def length():
