@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/coflux-mesh/coflux/node/api"
 	"github.com/coflux-mesh/coflux/node/api/audit"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
@@ -23,6 +24,13 @@ func (n *Node) localAudit(q audit.Query) ([]audit.Entry, error) {
 		entries[i].Node = n.cfg.Name
 	}
 	return entries, err
+}
+
+// restoreAudit completes the audit entries that a crash has interrupted.
+func (n *Node) restoreAudit(ctx context.Context) {
+	if err := api.RestoreAudit(ctx, n.audit, replica{n}, n.archive); err != nil {
+		n.log.Error("failed to restore the last submissions in the audit log; the next start retries", "error", err)
+	}
 }
 
 // auditUndo records that a task has undone a generation of a once= key.

@@ -127,7 +127,7 @@ func (n *Node) Start(ctx context.Context) error {
 				n.log.Warn("searches will repeatedly reread archive files", "reason", err)
 			}
 		},
-		n.machine.Watch, n.disk.Watch,
+		n.machine.Watch, n.disk.Watch, n.restoreAudit,
 		func(ctx context.Context) { n.logs.EraseDeletedRuns(ctx, n.store) },
 		func(ctx context.Context) { n.metrics.EraseDeletedRuns(ctx, n.store) },
 		func(ctx context.Context) { n.logs.PruneDeletedRuns(ctx, n.router.LinearizableView) },

@@ -53,6 +53,9 @@ type auditRecord struct {
 	done  bool
 	// parts replace Entry if the request has several submissions.
 	parts []audit.Entry
+	// intent and identifiesRun are for audit.Log.Finish.
+	intent        *audit.Intent
+	identifiesRun bool
 }
 
 func requestAuditRecord(r *http.Request) *auditRecord {
@@ -104,7 +107,13 @@ func (s *Server) writeAudit(rec *auditRecord) {
 	for i := range entries {
 		entries[i].Time = now
 	}
-	if err := s.Audit.Append(entries...); err != nil {
+	var err error
+	if rec.intent != nil {
+		err = s.Audit.Finish(rec.intent, entries[0], rec.identifiesRun)
+	} else {
+		err = s.Audit.Append(entries...)
+	}
+	if err != nil {
 		s.Logger.Error("failed to write a request to the audit log", "request", rec.Request, "who", rec.Who, "error", err)
 	}
 }

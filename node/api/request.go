@@ -46,6 +46,7 @@ func readBody(w http.ResponseWriter, r *http.Request) (*fields.Object, error) {
 func (s *Server) decideAsCaller(w http.ResponseWriter, r *http.Request, req core.Request) (core.Response, error) {
 	ctx, cancel := context.WithTimeout(r.Context(), decideTimeout)
 	defer cancel()
+	auditDecided := s.beginAudit(r, req)
 	switch req.(type) {
 	case *triggers.CallWebhook, *triggers.CallEventWebhook: // these have a secret instead of a principal
 	default:
@@ -66,6 +67,7 @@ func (s *Server) decideAsCaller(w http.ResponseWriter, r *http.Request, req core
 	}
 	w.Header().Set("Coflux-Index", strconv.FormatUint(reply.Index, 10))
 	requestAuditRecord(r).addResponseSubjects(reply.Response)
+	auditDecided(reply)
 	return reply.Response, nil
 }
 

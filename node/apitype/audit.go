@@ -9,7 +9,7 @@ type AuditEntry struct {
 	Role    string            `json:"role,omitempty"`
 	From    string            `json:"from"`            // address of the client
 	Request string            `json:"request"`         // method and route
-	Outcome string            `json:"outcome"`         // "allowed", or the error code
+	Outcome string            `json:"outcome"`         // "allowed", the error code, or "unknown" for a submission whose run was not found after a crash
 	About   map[string]string `json:"about,omitempty"` // for example runId, workspaceId, module, requestId
 }
 

@@ -3,6 +3,7 @@ package audit
 
 import (
 	"bufio"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -27,7 +28,7 @@ type Entry struct {
 	Token string `json:"token,omitempty"` // ID of the token
 	Role  string `json:"role,omitempty"`
 	From  string `json:"from"` // address of the client
-	// Request is the method and route. Outcome is "allowed" or the error code.
+	// Request is the method and route. Outcome is Allowed, Unknown or the error code.
 	Request string `json:"request"`
 	Outcome string `json:"outcome"`
 	// About identifies the subjects of the request by their API names: runId, workspaceId, module,
@@ -38,9 +39,9 @@ type Entry struct {
 // Allowed is the Outcome of requests that were not refused.
 const Allowed = "allowed"
 
-// refusalSyncDelay is how long a refusal may remain unsynced. Anyone can cause refusals, so they
-// must not cost an fsync each.
-const refusalSyncDelay = time.Second
+// syncDelay is how long a refusal, or an entry that has an Intent, may remain unsynced. Anyone can
+// cause refusals, so they must not cost an fsync each.
+const syncDelay = time.Second
 
 // submissionRoutes are the requests that applications make for every job.
 var submissionRoutes = map[string]bool{
@@ -65,9 +66,10 @@ type Log struct {
 	mu                         sync.Mutex // guards the files
 	allowed, submissions, runs series
 	refused, overloaded        series
+	intents                    intents
 	closed                     bool
 	fileSize                   int64
-	// syncTimer is the pending sync of refusals, or nil.
+	// syncTimer is the pending call of syncDelayed, or nil.
 	syncTimer *time.Timer
 	syncErr   error // from the last delayed sync; cleared once Append returns it
 }
@@ -75,10 +77,11 @@ type Log struct {
 // series is a set of rotated files: NAME.jsonl is the current one, NAME.1.jsonl the previous one,
 // and so on.
 type series struct {
-	base string // path of the files, without the .jsonl extension
-	keep int    // maximum number of files
-	file *os.File
-	size int64
+	base      string // path of the files, without the extension
+	extension string // if it is not .jsonl
+	keep      int    // maximum number of files
+	file      *os.File
+	size      int64
 	// partial reports that the file ends in the middle of a line.
 	partial bool
 	written int64 // number of writes since Open
@@ -96,21 +99,27 @@ func Open(dir string) (*Log, error) {
 	if err := atomicfile.SyncDir(filepath.Dir(dir)); err != nil {
 		return nil, fmt.Errorf("create the audit log directory: %w", err)
 	}
-	return &Log{
+	l := &Log{
 		fileSize:    8 << 20,
 		allowed:     series{base: filepath.Join(dir, "changes"), keep: 8, fsync: (*os.File).Sync},
 		refused:     series{base: filepath.Join(dir, "refused"), keep: 2, fsync: (*os.File).Sync},
 		submissions: series{base: filepath.Join(dir, "submissions"), keep: 8, fsync: (*os.File).Sync},
 		runs:        series{base: filepath.Join(dir, "runs"), keep: 8, fsync: (*os.File).Sync},
 		overloaded:  series{base: filepath.Join(dir, "overloaded"), keep: 2, fsync: (*os.File).Sync},
-	}, nil
+		intents: intents{unfinished: map[int64]bool{},
+			series: series{base: filepath.Join(dir, "intents"), extension: ".wal", keep: 2, fsync: (*os.File).Sync}},
+	}
+	if err := l.loadIntents(); err != nil {
+		return nil, fmt.Errorf("open the audit log: %w", err)
+	}
+	return l, nil
 }
 
 func (l *Log) seriesFor(e Entry) *series {
 	switch {
 	case e.Outcome == outcomeOverloaded:
 		return &l.overloaded
-	case e.Outcome != Allowed:
+	case e.Outcome != Allowed && e.Outcome != Unknown:
 		return &l.refused
 	case submissionRoutes[e.Request]:
 		return &l.submissions
@@ -121,7 +130,7 @@ func (l *Log) seriesFor(e Entry) *series {
 }
 
 // Append writes entries. An allowed request is on disk when Append returns. A refusal is synced
-// within refusalSyncDelay, and a later call returns the error if that fails.
+// within syncDelay, and a later call returns the error if that fails.
 func (l *Log) Append(entries ...Entry) error {
 	lines := map[*series][]byte{}
 	for _, e := range entries {
@@ -156,24 +165,32 @@ func (l *Log) write(s *series, line []byte) (count int64, err error) {
 	}
 	err = s.write(line, l.fileSize)
 	if s == &l.refused || s == &l.overloaded {
-		err, l.syncErr = errors.Join(err, l.syncErr), nil
-		if l.syncTimer == nil {
-			l.syncTimer = time.AfterFunc(refusalSyncDelay, l.syncRefusals)
-		}
+		err = errors.Join(err, l.syncLater())
 	}
 	return s.written, err
 }
 
-func (l *Log) syncRefusals() {
+// syncLater schedules syncDelayed, and returns the error of its last call. The caller must hold mu.
+func (l *Log) syncLater() (err error) {
+	if l.syncTimer == nil && !l.closed {
+		l.syncTimer = time.AfterFunc(syncDelay, l.syncDelayed)
+	}
+	err, l.syncErr = l.syncErr, nil
+	return err
+}
+
+func (l *Log) syncDelayed() {
 	l.mu.Lock()
-	refused, overloaded := l.refused.written, l.overloaded.written
+	refused, overloaded, submissions, finished := l.refused.written, l.overloaded.written, l.submissions.written, l.intents.finished()
 	l.syncTimer = nil
 	l.mu.Unlock()
-	if err := errors.Join(l.sync(&l.refused, refused), l.sync(&l.overloaded, overloaded)); err != nil {
-		l.mu.Lock()
-		defer l.mu.Unlock()
-		l.syncErr = err
+	err := errors.Join(l.sync(&l.refused, refused), l.sync(&l.overloaded, overloaded), l.sync(&l.submissions, submissions))
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if err == nil && !l.closed {
+		err = l.intents.settle(finished, l.fileSize)
 	}
+	l.syncErr = cmp.Or(err, l.syncErr)
 }
 
 // sync returns once the first count writes to s are on disk. Concurrent callers share an fsync,
@@ -207,14 +224,19 @@ func (l *Log) Close() error {
 	if l.syncTimer != nil {
 		l.syncTimer.Stop()
 	}
-	return errors.Join(l.allowed.close(), l.submissions.close(), l.runs.close(), l.refused.close(), l.overloaded.close())
+	err := errors.Join(l.allowed.close(), l.submissions.close(), l.runs.close(), l.refused.close(), l.overloaded.close())
+	if err == nil {
+		err = l.intents.settle(l.intents.finished(), l.fileSize)
+	}
+	return errors.Join(err, l.intents.close())
 }
 
 func (s *series) name(i int) string {
+	extension := cmp.Or(s.extension, ".jsonl")
 	if i == 0 {
-		return s.base + ".jsonl"
+		return s.base + extension
 	}
-	return fmt.Sprintf("%s.%d.jsonl", s.base, i)
+	return fmt.Sprintf("%s.%d%s", s.base, i, extension)
 }
 
 func (s *series) write(line []byte, limit int64) error {
@@ -299,7 +321,7 @@ func (l *Log) Read(q Query) ([]Entry, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read the audit log: %w", err)
 	}
-	all := []Entry{}
+	all := l.readInterrupted(q)
 	for _, series := range files {
 		var found []Entry
 		for _, f := range series { // newest first
@@ -327,7 +349,7 @@ func (l *Log) Count(q Query) (count int, err error) {
 			}
 		}
 	}
-	return count, nil
+	return count + len(l.readInterrupted(q)), nil
 }
 
 func closeAll(files [][]*os.File) {

@@ -125,7 +125,7 @@ func TestSync(t *testing.T) {
 		l.refused.fsync = l.allowed.fsync
 		refuse := func(at int64) error { return l.Append(Entry{Time: at, Outcome: "unauthorized"}) }
 		wait := func() {
-			time.Sleep(refusalSyncDelay)
+			time.Sleep(syncDelay)
 			synctest.Wait()
 		}
 

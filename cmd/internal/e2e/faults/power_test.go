@@ -138,3 +138,36 @@ func TestPowerFailure(t *testing.T) {
 	m.Settle(e2e.WaitTimeout)
 	m.Verify(false)
 }
+
+// TestPowerFailureKeepsAuditedSubmissions cuts the power before the last audit entries are synced.
+func TestPowerFailureKeepsAuditedSubmissions(t *testing.T) {
+	t.Parallel()
+	m := e2e.NewMesh(t)
+	loopDisk(m, "n1")
+	n := m.Add("--repo", "flows", "--disk-reserve", "40MiB")
+	m.Ready()
+	var want []string
+	for i := range 20 {
+		want = append(want, "allowed "+m.Submit(n, "single", fmt.Sprint("audited", i), ""))
+	}
+	slices.Sort(want)
+	cutPower(m)
+	n.Start()
+	m.Ready()
+	e2e.Await(t, e2e.WaitTimeout, func() string {
+		audit, err := n.Client.Audit(t.Context(), time.Time{}, "", 1000)
+		if err != nil {
+			return err.Error()
+		}
+		var got []string
+		for _, e := range audit.Value.Entries {
+			if e.About["target"] == "single" && (e.Outcome == "allowed" || e.Outcome == "unknown") {
+				got = append(got, e.Outcome+" "+e.About["runId"])
+			}
+		}
+		if slices.Sort(got); !slices.Equal(slices.Compact(got), want) {
+			return fmt.Sprintf("the audit log has %q, want %q", got, want)
+		}
+		return ""
+	})
+}
