@@ -90,6 +90,12 @@ func assignDryRun(d *core.Decision, e *state.Execution, soft core.Soft) (*state.
 			best = s
 		}
 	}
+	for _, s := range core.StandbyWorkers(&d.View, e.Class()) {
+		if _, connected := soft.Sessions[s.ID]; best == nil && connected && s.State == state.SessionOpen && core.Fits(s, state.ParseRequires(e.Requires)) {
+			best = s
+			d.Put(s) // the assignment gets the secrets of its targets, and makes it install the code
+		}
+	}
 	if best == nil {
 		return nil, core.Refuse(core.CodeBadRequest, "run %s cannot be replayed now: %s", e.Run, cmp.Or(core.NoSessionReason(&d.View, e.Class()), "the nodes that could run it are unreachable"))
 	}

@@ -124,7 +124,7 @@ type Session struct {
 	Failed bool `codec:"~~f,omitempty"`
 	// Deadline is the log time at which a worker with a time limit interrupts its executions, or 0.
 	Deadline int64 `codec:"~~~d,omitempty"`
-	// Report is nil unless the session is a worker that runs deployed code. No decision depends on it.
+	// Report is nil unless the session is a worker that runs deployed code.
 	Report *CodeReport `codec:"~~~r,omitempty"`
 	// FullDisk is set while a worker lacks disk space. An older leader ignores it.
 	FullDisk *FullDisk `codec:"~~~~f,omitempty"`

@@ -21,7 +21,12 @@ func (q Query) workers(v *state.View, workspace string, now int64) (workers []co
 		app = q.application(v, workspace)
 	}
 	isPaused := v.Paused() || v.Workspace(workspace).State != state.WorkspaceActive
+	standby := core.StandbyWorkers(v, state.Class{Workspace: workspace, Module: core.CeleryModule, Target: core.CeleryCancelled, Type: state.TypeWorkflow,
+		Code: v.CodeForModule(workspace, core.CeleryModule)})
 	for s := range v.SessionsByWorkspace(workspace) {
+		if i := slices.IndexFunc(standby, func(worker *state.Session) bool { return worker.ID == s.ID }); i >= 0 {
+			s = standby[i]
+		}
 		if s.State == state.SessionLost || s.UnresponsiveSince != 0 || !servesApplication(v, s, now) {
 			continue
 		}

@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -163,20 +164,26 @@ func NoSessionReason(v *state.View, c state.Class) string {
 	if node != "" && NodeGone(v, c.Workspace, node) {
 		return "it must run on its caller's node (same_node=True), which is gone"
 	}
-	suffix := SameNodeSuffix(c.Requires)
-	c.Requires = tags
-	if reason := noSessionReason(v, c, node); reason != "" {
-		return reason + suffix
+	anywhere := c
+	anywhere.Requires = tags
+	reason := noSessionReason(v, anywhere, node, nil)
+	if reason == "" {
+		return ""
 	}
-	return ""
+	if installing := InstallingWorkers(v, c); len(installing) > 0 {
+		reason = installingReason(v, c, installing)
+	} else if standby := StandbyWorkers(v, c); len(standby) > 0 {
+		reason = cmp.Or(noSessionReason(v, anywhere, node, standby), reason)
+	}
+	return reason + SameNodeSuffix(c.Requires)
 }
 
 // noSessionReason implements NoSessionReason for a single node, or for all nodes if node is "".
-func noSessionReason(v *state.View, c state.Class, node string) string {
+func noSessionReason(v *state.View, c state.Class, node string, standby []*state.Session) string {
 	target := DescribeTarget(c)
 	var serving, stopping []*state.Session
 	moduleServed := false
-	for s := range v.SessionsByWorkspace(c.Workspace) {
+	for _, s := range slices.AppendSeq(standby, v.SessionsByWorkspace(c.Workspace)) {
 		switch {
 		case s.State == state.SessionLost || node != "" && s.Node != node:
 		case !s.Serves(c):

@@ -94,7 +94,7 @@ func OOMMessage(v *state.View, e *state.Execution) string {
 	total := session.Resources[state.ResourceMemory] / state.AmountUnit
 	text := fmt.Sprintf("It was using %s of the %s on %s when the node ran out of memory", state.FormatSize(e.Usage.Memory), state.FormatSize(total), session.NodeName)
 	largest, name := total+total/20, ""
-	for s := range v.SessionsByWorkspace(e.Workspace) {
+	for _, s := range slices.AppendSeq(StandbyWorkers(v, e.Class()), v.SessionsByWorkspace(e.Workspace)) {
 		if n := s.Resources[state.ResourceMemory] / state.AmountUnit; s.State == state.SessionOpen && n > largest && s.Serves(e.Class()) && Fits(s, state.ParseRequires(e.Requires)) {
 			largest, name = n, s.NodeName
 		}

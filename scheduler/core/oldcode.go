@@ -5,13 +5,14 @@ import "github.com/coflux-mesh/coflux/consensus/state"
 // Agents import old code only once it has queued executions, and may declare only the targets of
 // those (../RULES.md 9). So the sessions do not show what such code contains.
 
-// importAllowance is how long, in milliseconds, a clean-up may wait for the import of old code
+// importAllowance is how long, in milliseconds, a clean-up may wait for the import of its code
 // before its time limit starts.
 const importAllowance = 10 * 60 * 1000
 
 // cleanupDeadline returns the deadline of a clean-up that is requested now.
 func (d *Decision) cleanupDeadline(e *state.Execution) int64 {
-	if e.Session == "" && d.IsOldCode(e.Workspace, state.DeployedCode(e.Code)) && len(CapableSessions(&d.View, e)) == 0 {
+	if e.Session == "" && len(CapableSessions(&d.View, e)) == 0 &&
+		(d.IsOldCode(e.Workspace, state.DeployedCode(e.Code)) || len(InstallingWorkers(&d.View, e.Class())) > 0) {
 		return d.Now + e.CleanupTimeout + importAllowance
 	}
 	return d.Now + e.CleanupTimeout

@@ -137,20 +137,18 @@ func (r *NotePollError) Decide(d *core.Decision) (core.Response, error) {
 
 // PollCandidates returns the sessions that may poll a trigger: those whose own code declares the
 // same source and that have its tags. If there are none, reason explains why, and temporary reports
-// that this is only because the sessions are drained or stopping.
+// that this is only because the sessions are drained, stopping or installing the code.
 func PollCandidates(v *state.View, t *state.Trigger) (eligible []*state.Session, reason string, temporary bool) {
 	class := state.Class{Workspace: t.Workspace, Module: t.Module, Target: t.Target, Type: state.TypeWorkflow, Code: v.CodeForModule(t.Workspace, t.Module)}
 	class.Requires = state.Tags(t.Source.Requires).Canonical()
-	required, digest := state.ParseRequires(class.Requires), t.Source.Digest()
+	digest := t.Source.Digest()
 	declares := func(d state.DeclaredTarget) bool {
 		return d.Trigger == digest && d.Class(t.Workspace) == class.Untagged()
 	}
 	var draining []*state.Session
 	for s := range v.SessionsByWorkspace(t.Workspace) {
-		lacks := func(r state.Requirement) bool { return !core.Provides(s, r) }
 		switch {
-		case s.State == state.SessionLost || slices.ContainsFunc(required, lacks) || !slices.ContainsFunc(s.Targets, declares):
-		case t.Source.Node == "" && !core.Accepts(s, required):
+		case s.State == state.SessionLost || !slices.ContainsFunc(s.Targets, declares) || !HasTagsToPoll(s, t):
 		case s.State == state.SessionOpen:
 			eligible = append(eligible, s)
 		default:
@@ -163,8 +161,20 @@ func PollCandidates(v *state.View, t *state.Trigger) (eligible []*state.Session,
 	case len(draining) > 0:
 		return nil, "the only nodes that can poll " + core.DrainingReason(draining), true
 	}
+	for _, s := range core.StandbyWorkers(v, class) {
+		if s.State == state.SessionOpen && HasTagsToPoll(s, t) {
+			return nil, "worker " + s.NodeName + " is installing the code", true
+		}
+	}
 	if reason = core.NoSessionReason(v, class); reason == "" {
 		reason = "the nodes that could poll do not have the latest code for module " + t.Module + ", or run an older version of coflux-node"
 	}
 	return nil, reason, false
+}
+
+// HasTagsToPoll reports whether the tags of a session allow it to poll a trigger.
+func HasTagsToPoll(s *state.Session, t *state.Trigger) bool {
+	required := state.ParseRequires(state.Tags(t.Source.Requires).Canonical())
+	lacks := func(r state.Requirement) bool { return !core.Provides(s, r) }
+	return !slices.ContainsFunc(required, lacks) && (t.Source.Node != "" || core.Accepts(s, required))
 }

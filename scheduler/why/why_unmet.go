@@ -33,7 +33,7 @@ func UnmetRequirements(v *state.View, workspace, code string) (reasons []string)
 // UnmetReason describes the requirement of a class that no node meets. It returns "" if a node
 // meets it, or if no node serves the class at all.
 func UnmetReason(v *state.View, c state.Class) string {
-	var serving []*state.Session
+	serving := core.StandbyWorkers(v, c)
 	for s := range v.SessionsByWorkspace(c.Workspace) {
 		if s.OpenOrDrained() && s.Serves(c) {
 			serving = append(serving, s)
@@ -62,7 +62,7 @@ func (ex *Explainer) Unschedulable(ids ...string) (blocked *state.Execution, rea
 		if len(questions) > 0 || e.Session != "" || !e.Due || len(seen) == core.MaxSearch {
 			return nil, ""
 		}
-		if cause := ex.UnschedulableClass(e.Class()); cause == "" || ex.pools.IsAvailable(e) {
+		if cause := ex.UnschedulableClass(e.Class()); cause == "" || ex.pools.IsAvailable(e) || len(core.InstallingWorkers(ex.view, e.Class())) > 0 {
 			return nil, ""
 		} else if blocked == nil {
 			blocked, reason = e, ex.pools.WithPools(e, cause)
