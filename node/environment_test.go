@@ -49,7 +49,7 @@ func TestPackagesAreInstalledAsTaskUser(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	python, err := environment.Prepare(t.Context(), base, user, spec, dir, fetch)
+	python, err := environment.Prepare(t.Context(), base, user, spec, dir, fetch, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -44,6 +44,16 @@ type Code struct {
 	Modules []string
 }
 
+// DeferPlainServers makes the plain fork servers for deployed and sent code start with their first
+// execution, which most short-lived workers never have. It must be called before Start.
+func (p *Pool) DeferPlainServers() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.plainDeferred = true; len(p.modules) == 0 && p.py.fork {
+		p.plainServerOf(p.py).state = serverCold
+	}
+}
+
 // Load imports deployed code alongside all other code and serves it, unless one of its modules
 // fails to import. When Load returns, fork servers have imported the modules too, so that the first
 // execution is as fast as later ones.
@@ -73,7 +83,9 @@ func (p *Pool) Load(ctx context.Context, code Code) (Discovery, error) {
 	plain := newPlainServer(py)
 	plain.deployed = true
 	p.plainServers = append(p.plainServers, plain)
-	if py.fork {
+	if py.fork && p.plainDeferred {
+		plain.state = serverCold
+	} else if py.fork {
 		p.startServer(plain)
 	}
 	p.mu.Unlock()

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/pyexec/confine"
+	"github.com/coflux-mesh/coflux/pyexec/dircache"
 	"github.com/hashicorp/go-hclog"
 )
 
@@ -28,6 +29,9 @@ type Config struct {
 	// imported the module or, while there is none, the SDK; "spawn" starts each from its program
 	// file. The default is fork with our SDK and spawn with any other adapter.
 	Executor string
+
+	// Cache keeps the compiled SDK for later pools. It may be nil.
+	Cache *dircache.Cache
 
 	// User is the user that runs all Python processes. Nil means the user of this program.
 	User *confine.User

@@ -199,7 +199,7 @@ func (p *Pool) warmCount(fs *forkServer) int {
 		}
 		return min(1, p.cfg.Warm)
 	}
-	if p.plainServerNeeded(fs) {
+	if fs.state != serverCold && p.plainServerNeeded(fs) {
 		return p.cfg.Warm
 	}
 	return 0

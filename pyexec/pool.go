@@ -75,6 +75,7 @@ type Pool struct {
 	paused        bool // after a failed warm start, until resume fires
 	resume        *time.Timer
 	warmDeferred  bool // see DeferWarm
+	plainDeferred bool // see DeferPlainServers
 	peers         []supervisor.DeathReport
 
 	refreshPending atomic.Bool        // Refresh is waiting, so serve modules as soon as they are imported

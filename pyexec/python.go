@@ -83,11 +83,8 @@ func findPython(cfg Config, scratchArea area) (*python, error) {
 	if err != nil {
 		return nil, err
 	}
-	sdkDir, err := unpackSDK(cfg.Scratch)
+	sdkDir, err := installSDK(cfg, scratchArea, probe)
 	if err != nil {
-		return nil, err
-	}
-	if err := compileSDK(scratchArea, sdkDir, probe); err != nil {
 		return nil, err
 	}
 	packageInfo := "embedded"

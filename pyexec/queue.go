@@ -174,6 +174,9 @@ func (p *Pool) refill() {
 // startExecutors starts executors until n are starting for this fork server, if possible. p.mu must
 // be held.
 func (p *Pool) startExecutors(fs *forkServer, n int) {
+	if n > 0 && fs.snapshot == "" && fs.state == serverCold {
+		p.startServer(fs)
+	}
 	limit := max(4, 2*runtime.NumCPU())
 	if fs.state == serverUp {
 		limit *= 2 // forks are cheaper, especially when many are requested concurrently

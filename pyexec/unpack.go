@@ -13,6 +13,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/atomicfile"
 	"github.com/coflux-mesh/coflux/pyexec/confine"
+	"github.com/coflux-mesh/coflux/pyexec/dircache"
 	"github.com/coflux-mesh/coflux/pyexec/interpreter"
 	"github.com/coflux-mesh/coflux/pyexec/sdk"
 )
@@ -25,6 +26,42 @@ const compileScript = interpreter.ScriptPreamble + `
 import compileall, py_compile
 print(f".{sys.implementation.cache_tag}.pyc")
 sys.exit(not compileall.compile_dir(sys.argv[1], quiet=2, force=True, invalidation_mode=py_compile.PycInvalidationMode.UNCHECKED_HASH))`
+
+// Cache returns the cache of the pool's configuration, which may be nil.
+func (p *Pool) Cache() *dircache.Cache { return p.cfg.Cache }
+
+// installSDK unpacks and compiles the package, and returns the directory for the search path.
+func installSDK(cfg Config, scratchArea area, p interpreter.Probe) (dir string, err error) {
+	missed, err := restoreSDK(cfg, p)
+	if err == nil {
+		dir, err = unpackSDK(cfg.Scratch)
+	}
+	if err == nil {
+		err = compileSDK(scratchArea, dir, p)
+	}
+	if err == nil && missed != nil {
+		cfg.Cache.Save(context.Background(), *missed)
+	}
+	return dir, err
+}
+
+// restoreSDK gets the package from the cache, for a pool's first interpreter. After a cache miss, it
+// returns the tree to save.
+func restoreSDK(cfg Config, p interpreter.Probe) (missed *dircache.Tree, err error) {
+	if cfg.Cache == nil {
+		return nil, nil
+	}
+	name, _, err := readSDK()
+	if err != nil {
+		return nil, err
+	}
+	program, _ := filepath.EvalSymlinks(p.Executable) // it has just run
+	tree := dircache.Tree{Kind: "sdk", Inputs: []string{name, program, p.Release()}, Dir: filepath.Join(cfg.Scratch, name)}
+	if os.Mkdir(tree.Dir, 0o755) != nil || cfg.Cache.Restore(context.Background(), tree) {
+		return nil, nil
+	}
+	return &tree, os.RemoveAll(tree.Dir)
+}
 
 // compileSDK compiles the package once per interpreter version, and again if a compiled file has
 // changed.
@@ -132,22 +169,29 @@ func hashCompiled(dir, suffix string) string {
 	return hex.EncodeToString(sum.Sum(nil))
 }
 
-// unpackSDK writes the embedded package to the scratch directory, under a name derived from its
-// content, and returns the directory for the search path. Existing files are verified, because a
-// power failure may have damaged them.
-func unpackSDK(scratch string) (string, error) {
-	sum := sha256.New()
-	content := map[string][]byte{}
+// readSDK returns the files of the embedded package, and a directory name derived from them.
+func readSDK() (dirName string, content map[string][]byte, err error) {
+	sum, content := sha256.New(), map[string][]byte{}
 	for _, name := range sdk.Names() {
 		b, err := sdk.Files.ReadFile(name)
 		if err != nil {
-			return "", fmt.Errorf("read the embedded package: %w", err)
+			return "", nil, fmt.Errorf("read the embedded package: %w", err)
 		}
 		content[name] = b
 		fmt.Fprintf(sum, "%s %d\n%s", name, len(b), b)
 	}
-	dir := filepath.Join(scratch, "sdk-"+hex.EncodeToString(sum.Sum(nil))[:16])
-	var err error
+	return "sdk-" + hex.EncodeToString(sum.Sum(nil))[:16], content, nil
+}
+
+// unpackSDK writes the embedded package to the scratch directory, under a name derived from its
+// content, and returns the directory for the search path. Existing files are verified, because a
+// power failure may have damaged them.
+func unpackSDK(scratch string) (string, error) {
+	dirName, content, err := readSDK()
+	if err != nil {
+		return "", err
+	}
+	dir := filepath.Join(scratch, dirName)
 	for _, pkg := range sdkPackages() {
 		err = errors.Join(err, os.MkdirAll(filepath.Join(dir, pkg), 0o755)) // another user may have to read it
 	}

@@ -281,7 +281,7 @@ func (f *fetcher) fetchPython(ctx context.Context, node client.Node, requested s
 	}
 	f.Python, err = environment.Prepare(ctx, base, currentUser{}, spec, f.metaPath("python"), func(ctx context.Context, key, path string) error {
 		return f.download(ctx, filepath.Dir(path), map[string]client.AssetFile{filepath.Base(path): {BlobKey: key}})
-	})
+	}, nil)
 	return err
 }
 
@@ -293,6 +293,8 @@ func (currentUser) Command(ctx context.Context, program string, args ...string) 
 }
 
 func (currentUser) MakeDir(dir string) error { return os.Mkdir(dir, 0o755) }
+
+func (currentUser) Do(f func() error) error { return f() }
 
 func (currentUser) Remove(dir string) error { return os.RemoveAll(dir) }
 

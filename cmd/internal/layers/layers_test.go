@@ -72,11 +72,11 @@ var allowedImports = map[string][]string{
 	// Mesh membership and node removal.
 	"node/mesh/members": {"node/mesh/peers", "node/wire", "node/leader", "node/agent", "node/mesh/gossip", "node/storage/blob", "node/storage/blob/maintenance", "node/internal/clock", "scheduler/core", "scheduler/membership", "consensus", "consensus/state", "scheduler/timezones", "node/apitype", "consensus/atomicfile"},
 	// An agent without a node.
-	"node/worker": {"pyexec/confine", "node/apitype", "node/telemetry/machine", "node/code/modules", "node/storage/streams", "node/agent", "node/leader", "node/wire", "node/api/client", "node/api/compat", "node/storage/blob", "node/internal/clock", "node/telemetry/logs", "scheduler", "scheduler/core", "scheduler/pools", "consensus/state", "pyexec", "pyexec/supervisor", "scheduler/timezones"},
+	"node/worker": {"pyexec/dircache", "pyexec/confine", "node/apitype", "node/telemetry/machine", "node/code/modules", "node/storage/streams", "node/agent", "node/leader", "node/wire", "node/api/client", "node/api/compat", "node/storage/blob", "node/internal/clock", "node/telemetry/logs", "scheduler", "scheduler/core", "scheduler/pools", "consensus/state", "pyexec", "pyexec/supervisor", "scheduler/timezones"},
 	// The test node that the pytest plugin uses.
 	"node/testnode": {"node/agent", "node/leader", "node/code/modules", "node/internal/clock", "scheduler/calls", "scheduler/core", "scheduler/workspaces", "consensus/state", "pyexec", "pyexec/confine"},
 	// The Python code that a node serves.
-	"node/code/modules": {"node/internal/clock", "node/wire", "node/text/truncate", "node/text/bytesize", "node/secret/mask", "node/mesh/members", "node/agent", "node/mesh/gossip", "node/storage/blob", "node/code/bundle", "node/internal/panics", "node/storage/disk", "node/code/environment", "scheduler/core", "scheduler/deployments", "consensus/state", "pyexec", "pyexec/confine", "node/apitype", "node/code/definition"},
+	"node/code/modules": {"pyexec/dircache", "node/internal/clock", "node/wire", "node/text/truncate", "node/text/bytesize", "node/secret/mask", "node/mesh/members", "node/agent", "node/mesh/gossip", "node/storage/blob", "node/code/bundle", "node/internal/panics", "node/storage/disk", "node/code/environment", "scheduler/core", "scheduler/deployments", "consensus/state", "pyexec", "pyexec/confine", "node/apitype", "node/code/definition"},
 	// Reserves disk space for the state.
 	"node/storage/disk": {"node/storage/blob", "node/internal/clock", "node/apitype", "node/text/bytesize", "consensus/atomicfile"},
 	// Backup, restore, and recovery from the loss of quorum.
@@ -151,7 +151,7 @@ var allowedImports = map[string][]string{
 	// The packaged code of a deployment.
 	"node/code/bundle": {"consensus/trust", "pyexec/project"},
 	// Python environments of deployments.
-	"node/code/environment": {"node/text/decode", "pyexec/interpreter"},
+	"node/code/environment": {"pyexec/dircache", "node/text/decode", "pyexec/interpreter"},
 	// S3 buckets.
 	"node/storage/s3":        nil,
 	"node/storage/s3/s3test": nil,
@@ -226,7 +226,7 @@ var allowedImports = map[string][]string{
 	"scheduler/auth":        {"consensus/state", "scheduler/core"},
 	"scheduler/connections": {"consensus/state", "scheduler/calls", "scheduler/core"},
 	"scheduler/repair":      {"consensus/state", "scheduler/calls", "scheduler/core", "scheduler/why"},
-	"scheduler/deployments": {"consensus/state", "scheduler/auth", "scheduler/backlog", "scheduler/core", "scheduler/schedules", "scheduler/triggers"},
+	"scheduler/deployments": {"scheduler/placement", "consensus/state", "scheduler/auth", "scheduler/backlog", "scheduler/core", "scheduler/schedules", "scheduler/triggers"},
 	"scheduler/quotas":      {"consensus/state", "node/text/escape", "scheduler/auth", "scheduler/calls", "scheduler/core", "scheduler/deployments", "scheduler/pools", "scheduler/schedules"},
 	"scheduler/membership":  {"consensus/state", "scheduler/core"},
 	"scheduler/alerts":      {"consensus/state", "scheduler/auth", "scheduler/calls", "scheduler/core", "scheduler/membership", "scheduler/pools", "scheduler/quotas", "scheduler/schedules", "scheduler/triggers", "scheduler/why"},
@@ -253,11 +253,13 @@ var allowedImports = map[string][]string{
 	// The state tables.
 	"consensus/state": nil,
 	// Runs Python functions in separate processes.
-	"pyexec": {"pyexec/call", "pyexec/project", "pyexec/parts", "pyexec/stack", "pyexec/interpreter", "pyexec/sdk", "pyexec/supervisor", "pyexec/confine", "consensus/atomicfile"},
+	"pyexec": {"pyexec/dircache", "pyexec/call", "pyexec/project", "pyexec/parts", "pyexec/stack", "pyexec/interpreter", "pyexec/sdk", "pyexec/supervisor", "pyexec/confine", "consensus/atomicfile"},
 	// Starts and stops task processes, and outlives a node that hangs.
 	"pyexec/supervisor": {"pyexec/confine"},
 	// Confines task processes: their user and resource limits.
 	"pyexec/confine": nil,
+	// The cache that workers share between jobs.
+	"pyexec/dircache": {"consensus/atomicfile"},
 	// Finds Python and installs the SDK for it.
 	"pyexec/interpreter": {"pyexec/sdk"},
 	// What the leader tells a Python process about its call.

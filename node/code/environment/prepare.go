@@ -18,6 +18,7 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/coflux-mesh/coflux/pyexec/dircache"
 	"github.com/coflux-mesh/coflux/pyexec/interpreter"
 )
 
@@ -33,6 +34,8 @@ type User interface {
 	MakeDir(dir string) error
 	// Remove removes a directory that may contain files owned by the user.
 	Remove(dir string) error
+	// Do calls f with the user's access to files.
+	Do(f func() error) error
 }
 
 // Each environment has a directory owned by the node, in which completeMarker is written last. It
@@ -53,8 +56,8 @@ func invalidErrorf(format string, args ...any) error {
 
 // Prepare builds an environment under dir from the wheels in a Spec, unless it already exists, and
 // returns its interpreter. The environment is based on the node's own interpreter. Only blobs are
-// fetched.
-func Prepare(ctx context.Context, base interpreter.Probe, runAs User, spec json.RawMessage, dir string, fetch Fetch) (string, error) {
+// fetched. cache may be nil.
+func Prepare(ctx context.Context, base interpreter.Probe, runAs User, spec json.RawMessage, dir string, fetch Fetch, cache *dircache.Cache) (string, error) {
 	var s Spec
 	if err := json.Unmarshal(spec, &s); err != nil {
 		return "", invalidErrorf("the description of the Python environment cannot be read: %v", err)
@@ -77,7 +80,14 @@ func Prepare(ctx context.Context, base interpreter.Probe, runAs User, spec json.
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return "", fmt.Errorf("create the environment: %w", err)
 	}
-	if err := s.install(ctx, t, base, runAs, env, fetch); err != nil {
+	tree := s.cachedTree(ctx, t, base, runAs, env)
+	restored, err := restore(ctx, cache, tree, runAs, env)
+	if err == nil && !restored {
+		if err = s.install(ctx, t, base, runAs, env, fetch, cache != nil); err == nil {
+			cache.Save(ctx, tree)
+		}
+	}
+	if err != nil {
 		return "", errors.Join(fmt.Errorf("create the environment for %s: %w", s.From, err), runAs.Remove(env))
 	}
 	return python, nil
@@ -119,7 +129,7 @@ func (s Spec) id(t Target, base interpreter.Probe) string {
 	return hex.EncodeToString(sum[:8])
 }
 
-func (s Spec) install(ctx context.Context, t Target, base interpreter.Probe, runAs User, env string, fetch Fetch) error {
+func (s Spec) install(ctx context.Context, t Target, base interpreter.Probe, runAs User, env string, fetch Fetch, relocatable bool) error {
 	tmp, err := os.MkdirTemp(filepath.Dir(env), ".wheels.*")
 	if err != nil {
 		return err
@@ -164,7 +174,11 @@ func (s Spec) install(ctx context.Context, t Target, base interpreter.Probe, run
 		}
 		return nil
 	}
-	if err := run("venv", "--python", base.Executable, venv); err != nil {
+	create := []string{"venv", "--python", base.Executable, venv}
+	if relocatable {
+		create = append(create, "--relocatable")
+	}
+	if err := run(create...); err != nil {
 		return err
 	}
 	if len(t.Wheels) > 0 {

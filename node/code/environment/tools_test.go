@@ -194,12 +194,12 @@ func TestEnvironmentsWithRealTools(t *testing.T) {
 	}
 	var user *confine.User // nil means the current user
 	dir := filepath.Join(t.TempDir(), "environments")
-	if _, err := Prepare(t.Context(), base, user, specJSON, dir, fetch); err == nil || !strings.Contains(err.Error(), "fetch alpha-1.0") {
+	if _, err := Prepare(t.Context(), base, user, specJSON, dir, fetch, nil); err == nil || !strings.Contains(err.Error(), "fetch alpha-1.0") {
 		t.Errorf("without a blob: %v", err)
 	}
 	broken, fetched = false, 0
 	for range 2 {
-		python, err := Prepare(t.Context(), base, user, specJSON, dir, fetch)
+		python, err := Prepare(t.Context(), base, user, specJSON, dir, fetch, nil)
 		if err != nil {
 			t.Fatal(err)
 		}

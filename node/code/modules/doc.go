@@ -14,7 +14,8 @@
 // executions of older ones, which it imports on demand (oldcode.go). A version whose runs are all
 // suspended therefore costs only its row and its blobs.
 //
-// A worker uses the same loader, with the list of needed code from a node (remote.go).
+// A worker uses the same loader, with the list of needed code from a node (remote.go). That
+// list has only the code that the worker has work for (scheduler/deployments/wanted.go).
 //
 // Code is imported again when its environment variables or secrets change (env.go).
 //

@@ -8,12 +8,18 @@ import (
 
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/pyexec/confine"
+	"github.com/coflux-mesh/coflux/pyexec/dircache"
 	"github.com/hashicorp/go-hclog"
 )
 
 // Pool finds the interpreters and creates the pool that runs executions, with its files under dir.
 // Nothing runs until the pool is started.
 func (c Settings) Pool(dir, boot string, log hclog.Logger, onJobSent func(execution string)) (*pyexec.Pool, error) {
+	return c.CachedPool(nil, dir, boot, log, onJobSent)
+}
+
+// CachedPool is like Pool, with a cache for what is installed under dir.
+func (c Settings) CachedPool(cache *dircache.Cache, dir, boot string, log hclog.Logger, onJobSent func(execution string)) (*pyexec.Pool, error) {
 	scratch := filepath.Join(dir, "scratch")
 	if err := os.MkdirAll(scratch, 0o700); err != nil {
 		return nil, fmt.Errorf("create the scratch directory: %w", err)
@@ -44,7 +50,7 @@ func (c Settings) Pool(dir, boot string, log hclog.Logger, onJobSent func(execut
 	return pyexec.New(pyexec.Config{
 		Adapter: c.Adapter, Python: c.Python, Path: c.Path, Modules: modules, Environments: environments,
 		Warm: min(c.Concurrency, 4), MaxIdle: c.Concurrency, Executor: c.Executor, User: user, Limits: limits, KillGrace: c.KillGrace, Linger: c.Linger,
-		Check: recoverCheck(log, CheckTarget), Scratch: scratch, BootID: boot, Node: c.Name, Logger: log.Named("python"), OnJobSent: onJobSent,
+		Check: recoverCheck(log, CheckTarget), Scratch: scratch, Cache: cache, BootID: boot, Node: c.Name, Logger: log.Named("python"), OnJobSent: onJobSent,
 	})
 }
 

@@ -2,6 +2,7 @@ package modules
 
 import (
 	"context"
+	"encoding/json"
 	"maps"
 	"path/filepath"
 	"slices"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/code/environment"
 	"github.com/coflux-mesh/coflux/node/storage/disk"
 	"github.com/coflux-mesh/coflux/node/text/truncate"
 	"github.com/coflux-mesh/coflux/pyexec"
@@ -28,11 +30,12 @@ type Remote struct {
 	needs  Needs         // guarded by the loader's mutex
 }
 
-// NewRemote returns a Remote for a pool with its files under dir. The pool must have started before
-// Run is called. onChange is called whenever the result of Declaration may have changed.
+// NewRemote returns a Remote for a pool with its files under dir. The pool must start after this
+// call, and before Run. onChange is called whenever the result of Declaration may have changed.
 // describe returns what is needed to import old code.
 func NewRemote(lifetime context.Context, pool *pyexec.Pool, blobs Blobs, dir string, log hclog.Logger, onChange func(),
 	describe func(ctx context.Context, code string) (apitype.DeploymentCode, error)) *Remote {
+	pool.DeferPlainServers()
 	r := &Remote{wake: make(chan struct{}, 1)}
 	r.loader = &loader{Pool: pool, Blobs: blobs, Disk: disk.New("", dir, 0), Log: log, Lifetime: lifetime, scratch: filepath.Join(dir, "scratch"),
 		work: &r.work, declare: onChange, codes: map[string]*deployedCode{}, loadErrors: map[string]*loadError{},
@@ -59,6 +62,13 @@ func (r *Remote) SetNeeds(needs Needs, retry bool) {
 		r.loader.endBackoff()
 	}
 	r.signal()
+}
+
+// HasPackages reports whether code has packages for the worker's Python and platform, or needs none.
+func (r *Remote) HasPackages(code apitype.DeploymentCode) bool {
+	var spec environment.Spec
+	python := r.loader.Pool.Interpreter()
+	return code.Environment == nil || json.Unmarshal(code.Environment, &spec) == nil && spec.Supports(python.Release(), python.Platform)
 }
 
 // Retry repeats failed imports at once.

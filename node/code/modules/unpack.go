@@ -16,6 +16,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/storage/blob"
 	"github.com/coflux-mesh/coflux/node/storage/disk"
 	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/dircache"
 )
 
 // fetchAndImport fetches a bundle, unpacks it, and imports its modules in Python.
@@ -27,25 +28,42 @@ func (l *loader) fetchAndImport(ctx context.Context, name string, code apitype.D
 	if err != nil {
 		return discovery, 0, err
 	}
-	content, size, err := l.Blobs.Open(ctx, code.Bundle)
-	if err != nil {
-		return discovery, 0, fmt.Errorf("cannot read the bundle: %w", err)
-	}
-	defer content.Close()
 	dir := filepath.Join(l.codeDir(), name)
 	// Other users of the machine cannot list the parent, so they cannot find the directory without
 	// knowing its name.
 	if err := errors.Join(l.Disk.CheckSpace(true), os.RemoveAll(dir), os.MkdirAll(l.codeDir(), 0o711)); err != nil {
 		return discovery, 0, fmt.Errorf("cannot unpack the bundle: %w", err)
 	}
-	if err := unpack(ctx, l.Disk, content, dir); err != nil {
-		return discovery, 0, fmt.Errorf("cannot unpack the bundle: %w", err)
+	if size, err = l.installBundle(ctx, code.Bundle, dir); err != nil {
+		return discovery, 0, err
 	}
 	discovery, err = l.Pool.Load(ctx, pyexec.Code{Name: name, Dir: dir, Path: bundle.SearchPath(dir), Python: python, Modules: code.Imports})
 	if err != nil {
 		_ = os.RemoveAll(dir) // the next attempt removes it too
 	}
 	return discovery, size, l.relativeToProject(name, err)
+}
+
+// installBundle creates dir with the files of a bundle. It returns the bundle's size, or 0 if they
+// were cached.
+func (l *loader) installBundle(ctx context.Context, key, dir string) (size int64, err error) {
+	cache, tree := l.Pool.Cache(), dircache.Tree{Kind: "code", Inputs: []string{key}, Dir: dir}
+	if cache != nil && os.Mkdir(dir, 0o700) == nil && cache.Restore(ctx, tree) {
+		return 0, os.Chmod(dir, 0o755)
+	}
+	if err := os.RemoveAll(dir); err != nil {
+		return 0, fmt.Errorf("cannot unpack the bundle: %w", err)
+	}
+	content, size, err := l.Blobs.Open(ctx, key)
+	if err != nil {
+		return 0, fmt.Errorf("cannot read the bundle: %w", err)
+	}
+	defer content.Close()
+	if err := unpack(ctx, l.Disk, content, dir); err != nil {
+		return 0, fmt.Errorf("cannot unpack the bundle: %w", err)
+	}
+	cache.Save(ctx, tree)
+	return size, nil
 }
 
 // relativeToProject removes the directory of deployed code from the file names in an import error.
@@ -68,7 +86,7 @@ func (l *loader) environment(ctx context.Context, spec []byte) (python string, e
 	defer l.envMu.Unlock()
 	ctx, done := l.Disk.CancelWhenFull(ctx)
 	defer done()
-	python, err = environment.Prepare(ctx, l.Pool.Interpreter(), l.Pool.User(), spec, l.environmentsDir(), l.fetchBlob)
+	python, err = environment.Prepare(ctx, l.Pool.Interpreter(), l.Pool.User(), spec, l.environmentsDir(), l.fetchBlob, l.Pool.Cache())
 	if cause := context.Cause(ctx); err != nil && errors.Is(cause, blob.ErrFull) {
 		err = cause
 	}

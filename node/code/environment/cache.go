@@ -1,0 +1,67 @@
+package environment
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/coflux-mesh/coflux/pyexec/dircache"
+	"github.com/coflux-mesh/coflux/pyexec/interpreter"
+)
+
+// compileScript compiles the packages, which every worker would otherwise do on import. It skips
+// their tests, which are over half of NumPy and pandas, and ignores files that are not valid Python.
+// The bytecode is checked against its source, which a task may change.
+const compileScript = interpreter.ScriptPreamble + `
+import os, py_compile, warnings
+warnings.simplefilter("ignore")
+sys.pycache_prefix = None
+for parent, directories, names in os.walk(sys.argv[1]):
+    directories[:] = [name for name in directories if name != "tests"]
+    for name in names:
+        if name.endswith(".py"):
+            py_compile.compile(os.path.join(parent, name), quiet=2, invalidation_mode=py_compile.PycInvalidationMode.TIMESTAMP)`
+
+// cachedTree describes the virtual environment in env to a cache.
+func (s Spec) cachedTree(ctx context.Context, t Target, base interpreter.Probe, runAs User, env string) dircache.Tree {
+	var wheels []string
+	for _, index := range t.Wheels {
+		wheels = append(wheels, s.Blobs[index])
+	}
+	slices.Sort(wheels)
+	venv := filepath.Join(env, venvDir)
+	return dircache.Tree{
+		Kind: "packages", Dir: venv, AsOwner: runAs.Do,
+		Inputs: append([]string{realPath(base.Executable), base.Release(), base.Platform}, wheels...),
+		Finish: func() error {
+			cmd := runAs.Command(ctx, base.Executable, "-S", "-c", compileScript, filepath.Join(venv, "lib"))
+			cmd.Env = append(cmd.Environ(), "PYTHONPATH=")
+			if out, err := cmd.CombinedOutput(); err != nil {
+				return fmt.Errorf("compile the packages: %w: %s", err, strings.TrimSpace(string(out)))
+			}
+			return nil
+		},
+		Check: func() error { // it may lead through a link that only the first worker's machine had
+			_, err := os.Stat(interpreter.VenvPython(venv))
+			return err
+		},
+	}
+}
+
+// restore creates the environment env from a cache, or leaves nothing.
+func restore(ctx context.Context, cache *dircache.Cache, tree dircache.Tree, runAs User, env string) (bool, error) {
+	if cache == nil {
+		return false, nil
+	}
+	if err := errors.Join(os.Mkdir(env, 0o700), runAs.MakeDir(tree.Dir)); err != nil {
+		return false, err
+	}
+	if !cache.Restore(ctx, tree) {
+		return false, runAs.Remove(env)
+	}
+	return true, os.WriteFile(filepath.Join(env, completeMarker), nil, 0o644)
+}

@@ -1,0 +1,20 @@
+package dircache
+
+import (
+	"io/fs"
+	"os"
+	"syscall"
+)
+
+// isPrivate reports whether only this user and root can write to a file. If it has an ACL, the bits
+// of the group are the mask.
+func isPrivate(info fs.FileInfo) bool {
+	owner := int(info.Sys().(*syscall.Stat_t).Uid)
+	return (owner == os.Geteuid() || owner == 0) && info.Mode().Perm()&0o022 == 0
+}
+
+func freeSpace(dir string) (bytes int64, known bool) {
+	var s syscall.Statfs_t
+	err := syscall.Statfs(dir, &s)
+	return int64(s.Bavail) * int64(s.Bsize), err == nil && s.Blocks > 0
+}
