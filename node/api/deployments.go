@@ -125,7 +125,7 @@ func newDeploymentDoc(v *state.View, d *state.Deployment, executionCounts map[st
 	}
 	doc.Workers = map[string]string{}
 	for s := range deployedWorkers(v, d.Workspace) {
-		if doc.Workers[s.NodeName] = s.Report.Errors[current.Code]; !s.HasCode(current.Code) {
+		if doc.Workers[s.NodeName] = s.Report.Errors[current.Code]; !s.HasCode(current.Code) && mustInstall(v, s, current.Code) {
 			doc.Workers[s.NodeName] = cmp.Or(doc.Workers[s.NodeName], apitype.WorkerImporting)
 		}
 	}

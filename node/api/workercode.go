@@ -12,6 +12,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/internal/clock"
+	"github.com/coflux-mesh/coflux/scheduler/deployments"
 )
 
 const (
@@ -35,7 +36,7 @@ func (s *Server) workerCode(w http.ResponseWriter, r *http.Request, req *apitype
 		return nil, err
 	}
 	v := snap.View.Watching()
-	doc := s.neededCode(v, req.WorkspaceID, req.Include)
+	doc := s.neededCode(v, req)
 	if doc.Digest != req.Digest {
 		return doc, nil
 	}
@@ -50,7 +51,7 @@ func (s *Server) workerCode(w http.ResponseWriter, r *http.Request, req *apitype
 		if snap, err = s.State.Read(ctx, true); err != nil {
 			break
 		}
-		if v = snap.View.Watching(); s.neededCode(v, req.WorkspaceID, req.Include).Digest != doc.Digest || !clock.Sleep(ctx, codeDemandInterval) {
+		if v = snap.View.Watching(); s.neededCode(v, req).Digest != doc.Digest || !clock.Sleep(ctx, codeDemandInterval) {
 			break
 		}
 	}
@@ -59,7 +60,8 @@ func (s *Server) workerCode(w http.ResponseWriter, r *http.Request, req *apitype
 }
 
 // neededCode returns the code that workers must serve. Its maps must not be modified.
-func (s *Server) neededCode(v *state.View, workspace, include string) *apitype.WorkerCode {
+func (s *Server) neededCode(v *state.View, req *apitype.WorkerCodeRequest) *apitype.WorkerCode {
+	workspace, include := req.WorkspaceID, req.Include
 	list := s.codeList(v, workspace)
 	doc := &apitype.WorkerCode{Versions: list.versions, VersionsDigest: list.digest, Demand: map[string]apitype.WorkerDemand{}}
 	if d, version := v.DeploymentByCode(workspace, include); version != nil {
@@ -71,8 +73,26 @@ func (s *Server) neededCode(v *state.View, workspace, include string) *apitype.W
 			doc.Demand[code] = apitype.WorkerDemand(demand)
 		}
 	}
-	doc.Digest = printedDigest(list.digest, len(doc.Versions), doc.Demand)
+	if list.onDemand && req.Worker != "" {
+		doc.Selection = selectCode(v, workspace, req.Worker)
+	}
+	doc.Digest = printedDigest(list.digest, len(doc.Versions), doc.Demand, doc.Selection)
 	return doc
+}
+
+func selectCode(v *state.View, workspace, worker string) *apitype.WorkerSelection {
+	for s := range v.SessionsByNode(worker) {
+		if s.State != state.SessionLost && s.Workspace == workspace && s.Report != nil {
+			wanted := deployments.WantedCode(v, s, time.Now().UnixMilli())
+			return &apitype.WorkerSelection{Connected: true, Code: apitype.OrEmpty(slices.Sorted(maps.Keys(wanted)))}
+		}
+	}
+	return &apitype.WorkerSelection{Code: []string{}}
+}
+
+// mustInstall reports whether a worker is told to install a current version.
+func mustInstall(v *state.View, worker *state.Session, code string) bool {
+	return !state.FeatureOldVersions.Available(v) || deployments.WantedCode(v, worker, time.Now().UnixMilli())[code]
 }
 
 // codeList holds the versions that workers keep imported, with what they depend on.

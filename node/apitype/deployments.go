@@ -59,7 +59,8 @@ type Deployment struct {
 	// Nodes maps the name of each live node that serves the workspace to "" if the node serves the
 	// current version, or else to the reason why it does not.
 	Nodes map[string]string `json:"nodes"`
-	// Workers is like Nodes, for the workers that run deployed code.
+	// Workers is like Nodes, for the workers that run deployed code. It is also "" for a worker that
+	// has had no work for the deployment, and so has not installed it.
 	Workers map[string]string `json:"workers,omitempty"`
 	// Unmet lists the requirements of the current version's targets that no node meets, one message
 	// each. Executions of these targets wait.

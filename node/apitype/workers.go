@@ -42,6 +42,7 @@ type WorkerCodeRequest struct {
 	WorkspaceID string `json:"workspaceId" check:"text"`
 	Digest      string `json:"digest,omitempty"`  // of the previous response: while it is current, the response waits up to 30 seconds for a change
 	Include     string `json:"include,omitempty"` // the ID of stored code to list even if it is not needed
+	Worker      string `json:"worker,omitempty"`  // the ID of a worker that installs only the code that it has work for
 }
 
 // WorkerCode is the deployed code that the workers of a workspace must serve.
@@ -51,6 +52,14 @@ type WorkerCode struct {
 	// Demand lists the other versions that have queued or running executions, by code ID.
 	Demand         map[string]WorkerDemand `json:"demand,omitempty"`
 	VersionsDigest string                  `json:"versionsDigest,omitempty"` // like digest, but independent of the demand
+	// Selection is absent if the worker must install all the code.
+	Selection *WorkerSelection `json:"selection,omitempty"`
+}
+
+// WorkerSelection is the code that one worker must install.
+type WorkerSelection struct {
+	Connected bool     `json:"connected"` // false until the worker has declared itself, and so has no work
+	Code      []string `json:"code"`      // the sorted IDs of the code that it has, or has work for
 }
 
 // WorkerDemand describes the queued and running executions of an old version.

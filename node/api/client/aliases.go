@@ -126,6 +126,7 @@ type (
 	EnvVar            = apitype.EnvVar
 	WorkerSecret      = apitype.WorkerSecret
 	WorkerCode        = apitype.WorkerCode
+	WorkerSelection   = apitype.WorkerSelection
 	WorkerDemand      = apitype.WorkerDemand
 	WorkerVersion     = apitype.WorkerVersion
 	Secret            = apitype.Secret

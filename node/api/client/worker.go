@@ -30,7 +30,12 @@ func (c *Client) WorkerStream() (streamURL string, header http.Header, hc *http.
 // WorkerCode returns the deployed code that a worker must serve. It waits for a change while digest
 // is that of the current response. include is the ID of further code to list, or "".
 func (c *Client) WorkerCode(ctx context.Context, workspace, digest, include string) (out WorkerCode, err error) {
-	body := apitype.WorkerCodeRequest{WorkspaceID: workspace, Digest: digest, Include: include}
+	return c.WorkerCodeFor(ctx, "", workspace, digest, include)
+}
+
+// WorkerCodeFor is like WorkerCode, and also selects the code that a worker has work for.
+func (c *Client) WorkerCodeFor(ctx context.Context, worker, workspace, digest, include string) (out WorkerCode, err error) {
+	body := apitype.WorkerCodeRequest{WorkspaceID: workspace, Digest: digest, Include: include, Worker: worker}
 	err = c.post(ctx, call{path: "/api/worker_code", body: body, idempotent: true, timeout: time.Minute}, &out)
 	return out, err
 }

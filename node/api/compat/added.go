@@ -29,6 +29,9 @@ var Added = Table{
 		{Name: "call.options.retries.exponential"},
 		{Name: "call.code.cacheDigest", Ignorable: true},
 	},
+	"POST /api/worker_code": {
+		{Name: "worker", Ignorable: true}, // the worker then installs everything
+	},
 	"POST /api/resume": {
 		{Name: "holdNewKeys", Flag: "--hold-new-keys"},
 	},
