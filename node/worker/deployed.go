@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
@@ -23,7 +24,7 @@ const codeInterval = 250 * time.Millisecond
 // followCode keeps the worker's deployed code up to date, until ctx is done. It halts the worker if
 // its first request is refused.
 func (w *Worker) followCode(ctx context.Context) {
-	versionsDigest := ""
+	versionsDigest, knowsWork, used := "", false, usedDeployments{}
 	for digest, warned := "", false; ctx.Err() == nil; {
 		code, err := w.readCode(ctx, digest, "")
 		latest := cmp.Or(code.VersionsDigest, code.Digest) // older nodes send no demand
@@ -50,30 +51,49 @@ func (w *Worker) followCode(ctx context.Context) {
 		if code.Digest == digest {
 			continue
 		}
-		needed := map[string]apitype.DeploymentCode{}
-		for id, v := range code.Versions {
-			needed[id] = deploymentCode(v)
-		}
 		w.env.setCode(code.Versions)
-		old := map[string]state.CodeDemand{}
-		for id, demand := range code.Demand {
-			old[id] = state.CodeDemand(demand)
-		}
-		w.deployed.SetNeeds(modules.Needs{Current: needed, Old: old}, latest != versionsDigest)
-		if digest == "" && len(needed) == 0 {
+		w.deployed.SetNeeds(used.needs(code, w.deployed.HasPackages), latest != versionsDigest)
+		if digest == "" && len(code.Versions) == 0 {
 			w.log.Warn("nothing is deployed in this workspace: check --workspace, unless this worker is only for notebooks", "workspace", w.cfg.Workspace)
 		}
-		if digest == "" {
-			w.declare(func() { w.hasCode = true })
+		if !knowsWork { // until then, the worker is not idle
+			knowsWork = code.Selection == nil || code.Selection.Connected
+			w.declare(func() { w.hasCode = knowsWork })
 		}
 		digest, versionsDigest = code.Digest, latest
-		clock.Sleep(ctx, codeInterval)
+		if knowsWork {
+			clock.Sleep(ctx, codeInterval)
+		}
 	}
+}
+
+// usedDeployments holds the names of the deployments that a worker has had work for. It keeps their
+// current versions installed, so that a deploy does not delay their next calls.
+type usedDeployments map[string]bool
+
+// needs returns the code to serve. That includes versions without packages for this worker, which
+// fail at no cost, so that users learn of it before work waits.
+func (used usedDeployments) needs(code client.WorkerCode, hasPackages func(apitype.DeploymentCode) bool) modules.Needs {
+	isSelected := func(id string) bool { return code.Selection == nil || slices.Contains(code.Selection.Code, id) }
+	needs := modules.Needs{Current: map[string]apitype.DeploymentCode{}, Old: map[string]state.CodeDemand{}}
+	for id, v := range code.Versions {
+		if isSelected(id) {
+			used[v.Deployment] = true
+		}
+		if version := deploymentCode(v); used[v.Deployment] || !hasPackages(version) {
+			needs.Current[id] = version
+		}
+	}
+	for id, demand := range code.Demand {
+		demand.Queued = demand.Queued && isSelected(id)
+		needs.Old[id] = state.CodeDemand(demand)
+	}
+	return needs
 }
 
 func (w *Worker) readCode(ctx context.Context, digest, include string) (code client.WorkerCode, err error) {
 	err = w.link.retry(ctx, func(ctx context.Context, c *client.Client) error {
-		code, err = c.WorkerCode(ctx, cmp.Or(w.agent.Workspace(), w.cfg.WorkspaceID), digest, include)
+		code, err = c.WorkerCodeFor(ctx, w.id, cmp.Or(w.agent.Workspace(), w.cfg.WorkspaceID), digest, include)
 		return err
 	})
 	return code, err
