@@ -247,6 +247,7 @@ func (pl *poolPlanner) packClass(c state.Class) {
 			k.workers = append(k.workers, w)
 		}
 	}
+	k.hasSession = slices.ContainsFunc(core.InstallingWorkers(pl.view, c), func(s *state.Session) bool { return s.Deadline == 0 })
 	for head := range pl.view.Lanes(c) {
 		k.hasSession = k.hasSession || len(core.CapableSessions(pl.view, head)) > 0 && pl.deadlines.Obstacles(head) == nil
 		var skipped []*state.Execution
