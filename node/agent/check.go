@@ -69,7 +69,7 @@ func (a *Agent) handleCheck(f *wire.Frame) {
 // newCheck returns a check with its private agent. The caller must hold mu.
 func (a *Agent) newCheck(id string) *check {
 	c := &check{id: id, parent: a, conn: a.conn, frames: wire.NewFrameQueue(), pendingCalls: map[uint64]*calls.SubmitStep{}, waits: map[int64]bool{}}
-	c.agent = New(Config{Open: a.Open, Runner: checkRunner{a.Runner, id}, Values: a.Values, Lines: discard{}, Points: discard{}, Log: a.Log,
+	c.agent = New(Config{Open: a.Open, Runner: checkRunner{a.Runner, id, a}, Values: a.Values, Lines: discard{}, Points: discard{}, Log: a.Log,
 		Clock: a.Clock, AfterFunc: a.AfterFunc, Getenv: a.Getenv, Streams: a.Streams})
 	c.agent.session, c.agent.workspace, c.agent.conn = a.session, a.workspace, checkConn{c.frames}
 	c.agent.vault.Store(a.vault.Load())
@@ -232,12 +232,13 @@ func (c *check) progress(e *execution) (blocked, complete bool) {
 // number can run at the same time.
 type checkRunner struct {
 	Runner
-	id string
+	id     string
+	parent *Agent
 }
 
 func (r checkRunner) Run(job pyexec.Job, host pyexec.Caller) error {
 	job.ExecutionID, job.VisibleID = r.id, job.ExecutionID
-	return r.Runner.Run(job, host)
+	return r.parent.runLoading(r.parent.Ctx, job, host)
 }
 
 func (r checkRunner) Kill(string) { r.Runner.Kill(r.id) }

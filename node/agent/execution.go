@@ -184,7 +184,7 @@ func (e *execution) start() {
 	}
 	for e.awaitAdmission() {
 		e.warnIfOutdated()
-		err := e.runJob(job)
+		err := e.a.runLoading(e.ctx, job, e)
 		if errors.Is(err, pyexec.ErrFenced) {
 			e.a.runnerFenced() // nothing was started
 			continue
@@ -201,7 +201,7 @@ func (e *execution) start() {
 }
 
 // requeue returns an execution whose code cannot be loaded to the queue. Nothing has run, so that is
-// not a failure. The agent has withdrawn the code, and reports the cause.
+// not a failure. The agent is stopping, or has withdrawn the code and reports the cause.
 func (e *execution) requeue(cause error) {
 	refused := make(chan struct{})
 	e.a.mu.Lock()
@@ -219,18 +219,32 @@ func (e *execution) requeue(cause error) {
 	}
 }
 
-// runJob starts a job. Old code may be declared without being loaded.
-func (e *execution) runJob(job pyexec.Job) error {
-	err := e.a.Runner.Run(job, e)
-	if !errors.Is(err, pyexec.ErrUnloaded) || e.a.LoadCode == nil {
+// runLoading starts a job, whose code may not be loaded. If the agent begins to stop during the import,
+// the job is not started, so that it can go back to the queue instead of being killed.
+func (a *Agent) runLoading(ctx context.Context, job pyexec.Job, host pyexec.Caller) error {
+	err := a.Runner.Run(job, host)
+	if !errors.Is(err, pyexec.ErrUnloaded) || a.LoadCode == nil {
 		return err
 	}
-	release, loadErr := e.a.LoadCode(e.ctx, job.Code)
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	select {
+	case <-a.stopped: // a running execution waits for the job, which would be assigned here again
+	default:
+		go func() {
+			select {
+			case <-a.stopped:
+				cancel()
+			case <-ctx.Done():
+			}
+		}()
+	}
+	release, loadErr := a.LoadCode(ctx, job.Code)
 	if loadErr != nil {
 		return fmt.Errorf("%w: %w", err, loadErr)
 	}
 	defer release()
-	return e.a.Runner.Run(job, e)
+	return a.Runner.Run(job, host)
 }
 
 // warnIfOutdated logs a warning if the module's files are newer than the code that is served. Only
