@@ -62,6 +62,7 @@ type workerOptions struct {
 	resources                []string
 	name                     string
 	executor                 string
+	cacheDir                 string
 	runAs                    string
 	drain, grace             time.Duration
 	linger                   time.Duration
@@ -87,6 +88,7 @@ func (o *workerOptions) AddFlags(f *pflag.FlagSet) {
 	f.DurationVar(&o.idle, "idle-timeout", 0, "exit with status 0 after this `DURATION` without work")
 	f.DurationVar(&o.timeLimit, "time-limit", 0, "exit with status 0 within this `DURATION`: take no step whose timeout does not fit, and kill the remaining work a minute before the end, or after three quarters of a short limit")
 	f.DurationVar(&o.connect, "connect-timeout", 0, "retry at startup, and exit with status 3 after this `DURATION` without contact with the mesh; by default, the first connection must succeed, and later ones are retried indefinitely")
+	f.StringVar(&o.cacheDir, "cache-dir", "", "keep deployed code and its packages in this `DIR`, so that later workers need not download and install them; the workers of one user may share it, also over a network file system")
 	f.BoolVar(&o.fit, "fit-allocation", false, "derive the defaults of --concurrency and --resource from the container's CPU quota or the Slurm allocation, instead of the machine")
 	f.IntVar(&o.concurrency, "concurrency", 0, "run at most `N` executions concurrently; defaults to the number of CPUs + 4, at most 32")
 	f.StringSliceVar(&o.provides, "provides", nil, "offer this tag, `NAME:VALUE` (NAME alone is NAME:true; repeatable or comma-separated), to tasks and workflows that require it")
@@ -164,6 +166,7 @@ func (o *workerOptions) config(a *app, args []string) (worker.Config, error) {
 		Reload: o.watch || o.dev, Register: o.register || o.dev || o.agentRun,
 		Limits: o.limits, KillGrace: o.grace, Linger: o.linger, Resources: o.resources, FitAllocation: o.fit},
 		Deployed: o.deployed, IdleTimeout: o.idle, ConnectTimeout: o.connect, TimeLimit: o.timeLimit, StartedAt: time.Now()}
+	cfg.CacheDir = o.cacheDir
 	if l := o.launch; l != nil {
 		cfg.Launch, cfg.StartedAt = &worker.Launch{Python: l.ticket.Python, Resources: l.ticket.Resources}, l.startedAt
 	}

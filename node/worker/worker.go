@@ -24,6 +24,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/pyexec/confine"
+	"github.com/coflux-mesh/coflux/pyexec/dircache"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/pools"
 	"github.com/coflux-mesh/coflux/scheduler/timezones"
@@ -42,6 +43,8 @@ type Config struct {
 	Version string
 	// Deployed makes the worker run deployed and sent code.
 	Deployed bool
+	// CacheDir keeps installed code for later workers. It may be "".
+	CacheDir string
 	// The worker stops after IdleTimeout without work, after ConnectTimeout without a leader, and before
 	// TimeLimit has passed since StartedAt. Zero means never.
 	IdleTimeout, ConnectTimeout, TimeLimit time.Duration
@@ -139,7 +142,11 @@ func New(cfg Config, logger hclog.Logger) (_ *Worker, err error) {
 	if w.cache, err = openCache(w.temp.Path, func() (diskSpace, error) { return measureDisk(w.temp.Path) }, logger); err != nil {
 		return nil, err
 	}
-	if w.pool, err = cfg.Pool(w.temp.Path, w.id+"/"+strconv.Itoa(os.Getpid()), logger, nil); err != nil {
+	installed, err := dircache.Open(cfg.CacheDir, cfg.RunAs, logger)
+	if err != nil {
+		return nil, err
+	}
+	if w.pool, err = cfg.CachedPool(installed, w.temp.Path, w.id+"/"+strconv.Itoa(os.Getpid()), logger, nil); err != nil {
 		return nil, err
 	}
 	w.env = &remoteEnv{link: w.link, workspaceName: cfg.Workspace, readVersion: w.readVersion}

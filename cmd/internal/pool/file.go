@@ -41,6 +41,7 @@ type File struct {
 	args       []string
 	program    string
 	logDir     string
+	cacheDir   string // as the workers see it
 }
 
 // fileKey is a key of a pool file.
@@ -75,6 +76,7 @@ var fileKeys = []fileKey{
 	{name: "platform", parse: (*File).parsePlatform},
 	{name: "host", parse: (*File).parseHost},
 	{name: "worker-args", parse: (*File).parseWorkerArgs},
+	{name: "cache-dir", parse: (*File).parseCacheDir},
 	{name: "template", parse: (*File).parseTemplate, drivers: []string{"slurm", "kubernetes"}, required: true},
 	{name: "image", parse: (*File).parseImage, drivers: []string{"podman", "docker"}, required: true},
 	{name: "args", parse: func(f *File, v any) error { return parseStrings(v, &f.args) }, drivers: []string{"podman", "docker"}},
@@ -244,6 +246,18 @@ func (f *File) parsePath(value any, path *string) error {
 		*path = filepath.Join(f.dir, *path)
 	}
 	return nil
+}
+
+func (f *File) parseCacheDir(value any) error {
+	switch path, _ := value.(string); {
+	case strings.Contains(path, "$"):
+		return errors.New("does not expand variables: write the full path")
+	case path != "" && !strings.HasPrefix(path, "/") && slices.Contains([]string{"kubernetes", "podman", "docker"}, f.Spec.Driver):
+		return errors.New("must be an absolute path in a volume of the container")
+	case strings.HasPrefix(path, "/"): // also if the launcher runs on Windows
+		return parseString(value, &f.cacheDir)
+	}
+	return f.parsePath(value, &f.cacheDir)
 }
 
 func (f *File) parseTemplate(value any) (err error) {

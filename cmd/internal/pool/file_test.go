@@ -53,6 +53,7 @@ func TestMistakesNameTheirKeyAndLine(t *testing.T) {
 		"driver = \"process\"\nmax-workers = 1\n": "p.toml: time-limit is required",
 		slurm:                                                              "p.toml: template is required",
 		minimal + "max_pending = 2":                                        ":4: max_pending is not a key of a pool file: did you mean max-pending?",
+		minimal + "cache-dir = \"$SCRATCH/c\"":                             ":4: cache-dir does not expand variables",
 		minimal + "gpu = 1":                                                ":4: gpu is not a key of a pool file: put it in resources",
 		minimal + "idle-timeout = 5m":                                      ":4: 'idle-timeout = 5m' is not valid TOML",
 		minimal + "idle-timeout = 300":                                     ":4: idle-timeout must be a duration in quotes",

@@ -78,5 +78,8 @@ func (f *File) workerArgs(name string) []string {
 	for _, name := range slices.Sorted(maps.Keys(s.Resources)) {
 		args = append(args, fmt.Sprintf("--resource=%s=%d", name, s.Resources[name]/state.AmountUnit))
 	}
+	if f.cacheDir != "" {
+		args = append(args, "--cache-dir="+f.cacheDir)
+	}
 	return append(args, f.WorkerArgs...)
 }
