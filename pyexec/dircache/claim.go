@@ -1,8 +1,6 @@
 package dircache
 
 import (
-	"errors"
-	"io/fs"
 	"os"
 	"time"
 )
@@ -10,15 +8,15 @@ import (
 // claimTimeout is how long a claim lasts after its process has died.
 const claimTimeout = time.Minute
 
-// claim creates a file and keeps it fresh, or returns false if another process does. It keeps workers
-// that start together from all writing the same gigabytes. Two claims at once only waste that work.
-func claim(path string) (release func(), ok bool) {
+// claim creates a file and keeps it fresh, or returns fs.ErrExist if another process does. It keeps
+// workers that start together from all writing the same gigabytes. Two claims only waste that work.
+func claim(path string) (release func(), err error) {
 	if info, err := os.Stat(path); err == nil && time.Since(info.ModTime()).Abs() > claimTimeout {
 		_ = os.Remove(path) // another process may be faster
 	}
 	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
-		return func() {}, !errors.Is(err, fs.ErrExist) // the write handles other errors
+		return func() {}, err
 	}
 	file.Close()
 	done := make(chan struct{})
@@ -35,5 +33,5 @@ func claim(path string) (release func(), ok bool) {
 	return func() {
 		close(done)
 		_ = os.Remove(path) // or it expires
-	}, true
+	}, nil
 }

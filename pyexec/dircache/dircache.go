@@ -49,6 +49,8 @@ type Tree struct {
 	AsOwner func(func() error) error
 	// Finish completes the tree before it is saved, and Check verifies a restored one. Both may be nil.
 	Finish, Check func() error
+	// Replace makes Save overwrite an existing entry. Its readers finish, or have a cache miss.
+	Replace bool
 }
 
 func (t Tree) asOwner(f func() error) error {
@@ -147,18 +149,15 @@ func (c *Cache) save(ctx context.Context, t Tree) error {
 	if err := c.ensureDir(); err != nil { // a purger may have removed it
 		return err
 	}
-	release, ok := claim(c.path(t) + claimSuffix)
-	if !ok {
+	release, err := claim(c.path(t) + claimSuffix)
+	if errors.Is(err, fs.ErrExist) {
 		return nil
+	} else if err != nil && !isFull(err) { // an eviction may help
+		return err
 	}
 	defer release()
-	if _, err := os.Stat(c.path(t)); err == nil {
+	if _, err := os.Stat(c.path(t)); err == nil && !t.Replace {
 		return nil
-	}
-	if t.Finish != nil {
-		if err := t.Finish(); err != nil {
-			return err
-		}
 	}
 	var size int64
 	if err := t.asOwner(func() (err error) { size, err = treeSize(t.Dir); return err }); err != nil {
@@ -167,7 +166,12 @@ func (c *Cache) save(ctx context.Context, t Tree) error {
 	if err := c.makeRoom(size); err != nil {
 		return err
 	}
-	err := c.write(ctx, t)
+	if t.Finish != nil {
+		if err := t.Finish(); err != nil {
+			return err
+		}
+	}
+	err = c.write(ctx, t)
 	if isFull(err) { // the free space does not show a quota
 		c.evict(0)
 		err = c.write(ctx, t)

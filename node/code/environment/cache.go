@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/coflux-mesh/coflux/pyexec/dircache"
 	"github.com/coflux-mesh/coflux/pyexec/interpreter"
@@ -17,14 +18,25 @@ import (
 // their tests, which are over half of NumPy and pandas, and ignores files that are not valid Python.
 // The bytecode is checked against its source, which a task may change.
 const compileScript = interpreter.ScriptPreamble + `
-import os, py_compile, warnings
+import importlib.util, os, py_compile, time, warnings
 warnings.simplefilter("ignore")
 sys.pycache_prefix = None
-for parent, directories, names in os.walk(sys.argv[1]):
+root, marker, budget = sys.argv[1:]
+for parent, directories, names in os.walk(root):
     directories[:] = [name for name in directories if name != "tests"]
-    for name in names:
-        if name.endswith(".py"):
-            py_compile.compile(os.path.join(parent, name), quiet=2, invalidation_mode=py_compile.PycInvalidationMode.TIMESTAMP)`
+    for path in (os.path.join(parent, name) for name in names if name.endswith(".py")):
+        if not os.path.exists(importlib.util.cache_from_source(path)):
+            compiled = py_compile.compile(path, quiet=2, invalidation_mode=py_compile.PycInvalidationMode.TIMESTAMP)
+            if compiled and time.process_time() > float(budget):
+                sys.exit()
+open(marker, "w").close()`
+
+// compiledMarker is in a virtual environment whose packages are all compiled.
+const compiledMarker = "coflux-compiled"
+
+// compileBudget is the CPU time that one worker spends on compiling, after which the next one continues.
+// PyTorch can take a minute, so short jobs would otherwise never get to their work. Tests change it.
+var compileBudget = 10 * time.Second
 
 // cachedTree describes the virtual environment in env to a cache.
 func (s Spec) cachedTree(ctx context.Context, t Target, base interpreter.Probe, runAs User, env string) dircache.Tree {
@@ -38,7 +50,7 @@ func (s Spec) cachedTree(ctx context.Context, t Target, base interpreter.Probe, 
 		Kind: "packages", Dir: venv, AsOwner: runAs.Do,
 		Inputs: append([]string{realPath(base.Executable), base.Release(), base.Platform}, wheels...),
 		Finish: func() error {
-			cmd := runAs.Command(ctx, base.Executable, "-S", "-c", compileScript, filepath.Join(venv, "lib"))
+			cmd := runAs.Command(ctx, base.Executable, "-S", "-c", compileScript, filepath.Join(venv, "lib"), filepath.Join(venv, compiledMarker), fmt.Sprint(compileBudget.Seconds()))
 			cmd.Env = append(cmd.Environ(), "PYTHONPATH=")
 			if out, err := cmd.CombinedOutput(); err != nil {
 				return fmt.Errorf("compile the packages: %w: %s", err, strings.TrimSpace(string(out)))
@@ -62,6 +74,10 @@ func restore(ctx context.Context, cache *dircache.Cache, tree dircache.Tree, run
 	}
 	if !cache.Restore(ctx, tree) {
 		return false, runAs.Remove(env)
+	}
+	if !exists(filepath.Join(tree.Dir, compiledMarker)) {
+		tree.Replace = true
+		cache.Save(ctx, tree)
 	}
 	return true, os.WriteFile(filepath.Join(env, completeMarker), nil, 0o644)
 }

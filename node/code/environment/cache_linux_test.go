@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/coflux-mesh/coflux/pyexec/confine"
 	"github.com/coflux-mesh/coflux/pyexec/dircache"
@@ -40,7 +41,10 @@ func TestCachedEnvironmentsWithRealTools(t *testing.T) {
 	}
 	spec, _ := json.Marshal(Spec{Blobs: names, Names: names, Targets: []Target{{Python: base.Release(), Platform: base.Platform, Wheels: []int{1, 2, 3}}}})
 	// Each worker's script breaks its package, and its directory is then removed.
-	for worker, want := range []int{len(names), 0, 0} {
+	// It compiles only one file, and uv adds one to each environment.
+	defer func(budget time.Duration) { compileBudget = budget }(compileBudget)
+	compileBudget = 0
+	for worker, want := range []int{len(names), 0, 0, 0} {
 		dir, fetched := t.TempDir(), 0
 		python, err := Prepare(t.Context(), base, (*confine.User)(nil), spec, dir, func(_ context.Context, key, path string) error {
 			fetched++
@@ -49,10 +53,14 @@ func TestCachedEnvironmentsWithRealTools(t *testing.T) {
 		if err != nil || fetched != want {
 			t.Fatalf("worker %d has fetched %d wheels, want %d: %v", worker, fetched, want, err)
 		}
+		isCompiled := exists(filepath.Join(python, "..", "..", compiledMarker))
+		if worker == 0 && isCompiled || worker == 3 && !isCompiled {
+			t.Errorf("worker %d: compiled is %v", worker, isCompiled)
+		}
 		cmd := exec.Command(filepath.Join(filepath.Dir(python), "tool"))
 		cmd.Env = append(cmd.Environ(), "PYTHONVERBOSE=1", "PYTHONPYCACHEPREFIX=")
 		out, err := cmd.CombinedOutput()
-		if text := string(out); err != nil || !strings.Contains(text, "\nfrom "+realPath(dir)) || !strings.Contains(text, ".pyc matches "+realPath(dir)) {
+		if text := string(out); err != nil || !strings.Contains(text, "\nfrom "+realPath(dir)) || isCompiled && !strings.Contains(text, ".pyc matches "+realPath(dir)) {
 			t.Errorf("worker %d has not used its own copy with its bytecode: %v\n%s", worker, err, out)
 		}
 		_ = os.RemoveAll(dir)
