@@ -164,7 +164,7 @@ func TestAssignmentLoadsUnloadedCode(t *testing.T) {
 		runner.loaded = code
 		return func() { runner.loaded = "" }, nil
 	}}}}
-	if err := e.runJob(pyexec.Job{ExecutionID: "R:1:1", Code: "shop@1"}); err != nil || runner.callers["R:1:1"] == nil || runner.loaded != "" {
+	if err := e.a.runLoading(t.Context(), pyexec.Job{ExecutionID: "R:1:1", Code: "shop@1"}, e); err != nil || runner.callers["R:1:1"] == nil || runner.loaded != "" {
 		t.Errorf("runJob returned %v, started %v, and holds the code %q", err, runner.callers, runner.loaded)
 	}
 }
