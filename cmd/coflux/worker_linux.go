@@ -63,6 +63,7 @@ type workerOptions struct {
 	resources                []string
 	name                     string
 	executor                 string
+	cacheDir                 string
 	runAs                    string
 	drain, grace             time.Duration
 	linger                   time.Duration
@@ -92,6 +93,7 @@ func (o *workerOptions) AddFlags(f *pflag.FlagSet) {
 	human.DurationVar(f, &o.connect, "connect-timeout", 0, "retry at startup, and exit with status 3 after this `DURATION` without contact with the mesh; by default, the first connection must succeed, and later ones are retried indefinitely")
 	f.Var(&o.checkpointGrace, "checkpoint-grace", "send SIGTERM to tasks that handle it when the worker stops, and this `DURATION` before they are killed at --time-limit or the end of the Slurm job, so that they can save; outside Slurm, raises the default of --drain-timeout to match")
 	f.Var(&o.lease, "lease", "give tasks without lease= a lease of at least this `DURATION`: they keep running for seven tenths of it while no node responds, and restart only after it if this machine is lost")
+	f.StringVar(&o.cacheDir, "cache-dir", "", "keep deployed code and its packages in this `DIR`, so that later workers need not download and install them; the workers of one user may share it, also over a network file system")
 	f.BoolVar(&o.fit, "fit-allocation", false, "derive the defaults of --concurrency and --resource from the container's CPU quota or the Slurm allocation, instead of the machine")
 	f.IntVar(&o.concurrency, "concurrency", 0, "run at most `N` executions concurrently; defaults to the number of CPUs + 4, at most 32")
 	f.StringSliceVar(&o.provides, "provides", nil, "offer this tag, `NAME:VALUE` (NAME alone is NAME:true; repeatable or comma-separated), to tasks and workflows that require it")
@@ -170,6 +172,7 @@ func (o *workerOptions) config(a *app, args []string) (worker.Config, error) {
 		Reload: o.watch || o.dev, Register: o.register || o.dev || o.agentRun,
 		Limits: o.limits, MemoryReserve: o.memoryReserve, KillGrace: o.grace, Linger: o.linger, Resources: o.resources, FitAllocation: o.fit},
 		Deployed: o.deployed, IdleTimeout: o.idle, ConnectTimeout: o.connect, TimeLimit: o.timeLimit, StartedAt: time.Now()}
+	cfg.CacheDir = o.cacheDir
 	if l := o.launch; l != nil {
 		cfg.Launch, cfg.StartedAt = &worker.Launch{Python: l.ticket.Python, Resources: l.ticket.Resources}, l.startedAt
 	}
