@@ -39,7 +39,7 @@ func (c *container) start(ctx context.Context, name, ticket string) error {
 
 func (c *container) runContainer(ctx context.Context, name, ticket string) error {
 	// A pull could outlast the timeout of every attempt.
-	args := []string{c.driver, "run", "--detach", "--pull=never", "--stop-timeout=30", "--no-healthcheck", "--entrypoint=" + cmp.Or(c.program, "coflux")}
+	args := []string{c.driver, "run", "--detach", "--pull=never", fmt.Sprintf("--stop-timeout=%d", c.stopSeconds()), "--no-healthcheck", "--entrypoint=" + cmp.Or(c.program, "coflux")}
 	if n := c.Spec.Resources[state.ResourceCPU]; n > 0 && !c.lacksCPULimits {
 		args = append(args, fmt.Sprintf("--cpus=%d", n/state.AmountUnit))
 	}

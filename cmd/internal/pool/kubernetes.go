@@ -99,6 +99,9 @@ func (k *kubernetes) jobManifest(name string) object {
 		spec["ttlSecondsAfterFinished"] = 24 * 60 * 60 // in case no launcher is left to delete it
 	}
 	pod["restartPolicy"], pod["activeDeadlineSeconds"] = "Never", k.Spec.TimeLimit/1000+podStartSeconds // a Job's would include the queue
+	if own, _ := pod["terminationGracePeriodSeconds"].(float64); k.checkpointGrace > 0 {
+		pod["terminationGracePeriodSeconds"] = max(int64(own), k.stopSeconds())
+	}
 	if container["command"] == nil && container["args"] == nil {
 		container["command"] = []string{"coflux", "pools", "worker"}
 	}

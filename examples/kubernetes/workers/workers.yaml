@@ -14,7 +14,7 @@ spec:
         karpenter.sh/do-not-disrupt: "true"
     spec:
       restartPolicy: Never
-      terminationGracePeriodSeconds: 30 # longer than --drain-timeout
+      terminationGracePeriodSeconds: 130 # longer than --checkpoint-grace
       automountServiceAccountToken: false
       enableServiceLinks: false
       securityContext:
@@ -25,7 +25,7 @@ spec:
         - name: worker
           image: coflux-node
           command: [coflux, worker, --deployed, --name=$(POD), --memory-reserve=384M]
-          args: [--drain-timeout=20s, --connect-timeout=5m, --idle-timeout=5m]
+          args: [--checkpoint-grace=2m, --lease=10m, --connect-timeout=10m, --idle-timeout=5m]
           env:
             - {name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
             - {name: HOME, value: /tmp}
