@@ -45,7 +45,7 @@ func (s *Server) beginAudit(r *http.Request, req core.Request) (decided func(cor
 			return
 		}
 		run := after.View.Run(id)
-		rec.identifiesRun = run != nil && isRunOf(rec.intent, run) || run == nil && after.View.Index() < reply.Index
+		rec.identifiesRun = run != nil && isRunOf(rec.intent, run) || run == nil && submit.IdempotencyKey == "" && after.View.Index() < reply.Index
 	}
 }
 

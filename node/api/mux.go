@@ -85,7 +85,7 @@ func (s *Server) serve(h handler) http.Handler {
 		if record := requestWriteRecord(r); err == nil && record.mayBeApplied && !record.keepsClaim { // rows now refer to its blobs
 			record.claim.Release()
 		}
-		if needsForwarding(err) {
+		if needsForwarding(err) && r.URL.Path != "/api/submit_workflows" { // no node would audit its items
 			err = s.forward(w, r, err)
 		}
 		if err != nil {

@@ -56,7 +56,10 @@ func (s *Server) submitWorkflows(w http.ResponseWriter, r *http.Request, b *fiel
 	items := make([]bulkItem, len(bodies))
 	failure := s.submitItems(w, r, req.WorkspaceID, bodies, items)
 	if failure != nil && items[0].isUndecided() {
-		return nil, failure // clients retry it, and a lagging node forwards it
+		for _, item := range items {
+			requestAuditRecord(r).addSubmission(item.submission, item.response, item.refusal(failure))
+		}
+		return nil, failure // clients retry it
 	}
 	doc := &apitype.SubmitWorkflowsResponse{Results: make([]apitype.SubmissionResult, len(items))}
 	for i, item := range items {
@@ -84,7 +87,7 @@ func (s *Server) submitItems(w http.ResponseWriter, r *http.Request, workspace s
 		}
 		item := &items[i]
 		if err := s.prepareItem(r, workspace, body, item, reloads); err != nil {
-			if errorStatus(asError(err)) >= http.StatusInternalServerError {
+			if errorStatus(asError(err)) > http.StatusInternalServerError {
 				failure = err
 				break
 			}
@@ -158,6 +161,14 @@ func (s *Server) decideItems(w http.ResponseWriter, r *http.Request, items []*bu
 }
 
 func (item *bulkItem) isUndecided() bool { return item.err == nil && item.response.RunID == "" }
+
+// refusal returns why an item has no run after a failure has stopped its request, or nil if it has one.
+func (item *bulkItem) refusal(failure error) *apitype.Error {
+	if item.response.RunID != "" {
+		return nil
+	}
+	return asError(cmp.Or(item.err, failure))
+}
 
 func (item *bulkItem) result(r *http.Request) apitype.SubmissionResult {
 	if item.err == nil {

@@ -51,12 +51,23 @@ func (s *Server) workerCode(w http.ResponseWriter, r *http.Request, req *apitype
 		if snap, err = s.State.Read(ctx, true); err != nil {
 			break
 		}
-		if v = snap.View.Watching(); s.neededCode(v, req).Digest != doc.Digest || !clock.Sleep(ctx, codeDemandInterval) {
+		began := time.Now()
+		if v = snap.View.Watching(); s.neededCode(v, req).Digest != doc.Digest || !clock.Sleep(ctx, demandPause(snap.View, req.WorkspaceID, began)) {
 			break
 		}
 	}
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(replyTimeout))
 	return doc, nil
+}
+
+// demandPause returns the pause after a read of the demand that began at a time. It keeps the reads of
+// all workers together at about a tenth of a CPU.
+func demandPause(v *state.View, workspace string, began time.Time) time.Duration {
+	sessions := 0
+	for range v.SessionsByWorkspace(workspace) {
+		sessions++
+	}
+	return min(max(codeDemandInterval, 10*time.Duration(sessions)*time.Since(began)), codeListTTL)
 }
 
 // neededCode returns the code that workers must serve. Its maps must not be modified.

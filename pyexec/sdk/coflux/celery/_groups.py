@@ -55,7 +55,7 @@ class _Group:
         self.producer, self._options = producer, options
         self._lock = threading.RLock()  # held while sending, which keeps the order
         self._tasks: list[_Task] = []
-        self._error: BaseException | None = None  # of the timer, for the sender's thread
+        self._error: BaseException | None = None  # kept, because a signal's receiver may hide it
         self._timer: threading.Thread | None = None
         self.closed = threading.Event()
         # The pool sets this attribute for each acquisition.
@@ -73,12 +73,17 @@ class _Group:
             self._raise_error()
             tasks, self._tasks = self._tasks, []
             for task in _send_batch(self._options, tasks) if len(tasks) > 1 else tasks:
-                task.send_alone()  # which raises the usual error for a refusal
+                try:
+                    task.send_alone()  # which raises the usual error for a refusal
+                except Exception as exc:
+                    self._error = self._error or exc
+                    if isinstance(exc, OperationalError):  # the others would time out too
+                        break
+            self._raise_error()
 
     def _raise_error(self) -> None:
-        error, self._error = self._error, None
-        if error is not None:
-            raise error
+        if self._error is not None:
+            raise self._error
 
     def _start_timer(self) -> bool:
         if self._timer is None:
@@ -100,6 +105,7 @@ class _Group:
                     self.flush()
                 except BaseException as exc:
                     self._error = exc
+                    return
 
     def _close(self) -> None:
         self.closed.set()
@@ -142,12 +148,12 @@ def _send_batch(options: Options, tasks: list[_Task]) -> list[_Task]:
     if _context.active():
         errors = _jobs.start_many([(task.job, None) for task in tasks])
         return [task for task, error in zip(tasks, errors) if error is not None]
-    from coflux._client import _errors, _outcome, _submissions
+    from coflux._client import _outcome, _submissions
 
     client = options.client()
     try:
         bodies = [_jobs.request_body(client, task.job) for task in tasks]
-    except _errors.ClientError:
+    except Exception:  # sending that task alone raises it again
         return tasks
     submissions = [
         _submissions.Submission(body, _outcome.new_key(_jobs.now_ms()), task.job.trace)
