@@ -159,7 +159,9 @@ func New(cfg Config, logger hclog.Logger) (_ *Worker, err error) {
 		return nil, err
 	}
 	installed, err := dircache.Open(cfg.CacheDir, cfg.RunAs, logger)
-	if err != nil {
+	if errors.As(err, new(*os.PathError)) { // a full quota or a missing mount must not stop a pool
+		logger.Warn("continuing without the cache", "error", err)
+	} else if err != nil {
 		return nil, err
 	}
 	if w.pool, err = cfg.CachedPool(installed, w.temp.Path, w.id+"/"+strconv.Itoa(os.Getpid()), logger, nil); err != nil {

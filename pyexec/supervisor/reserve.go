@@ -37,7 +37,7 @@ func (s *server) keepReserve() {
 			gauge, gaugeAt = confine.NewMemoryGauge(), time.Now()
 		}
 		spare := gauge.Available() - s.MemoryReserve
-		if spare < 0 && !s.freeMemory() {
+		if spare < 0 && !s.freeMemory(-spare) {
 			time.Sleep(noVictimPause)
 		}
 		safeMillis := min(spare/fastestAllocation, longestReservePoll.Milliseconds())
@@ -47,10 +47,10 @@ func (s *server) keepReserve() {
 
 // freeMemory kills one executor and waits for its exit. It returns false if there is none. All
 // processes are paused meanwhile, because many of them allocate faster than they can be measured.
-func (s *server) freeMemory() bool {
+func (s *server) freeMemory(deficit int64) bool {
 	resume := s.pauseDescendants()
 	defer resume()
-	victim, ok := s.killLargest()
+	victim, ok := s.killLargest(deficit)
 	for deadline := time.Now().Add(victimTimeout); ok && s.meterOf(victim) != nil && time.Now().Before(deadline); {
 		time.Sleep(shortestReservePoll)
 	}
@@ -79,19 +79,21 @@ func (s *server) pauseDescendants() (resume func()) {
 	}
 }
 
-// killLargest kills the executor that uses the most memory together with its descendants.
-func (s *server) killLargest() (victim uint64, ok bool) {
+// killLargest kills the executor that uses the most memory together with its descendants. It kills
+// none if all of them together could not free the deficit, because then every new task would die too.
+func (s *server) killLargest(deficit int64) (victim uint64, ok bool) {
 	s.mu.Lock()
 	meters, leased := maps.Clone(s.meters), maps.Clone(s.leases)
 	s.mu.Unlock()
 	largest := int64(-1)
 	for id, m := range meters {
 		_, hasJob := leased[id]
-		if size := m.killableMemory(); size > largest && (hasJob || size >= smallIdleExecutor) {
+		size := m.killableMemory()
+		if deficit -= max(size, 0); size > largest && (hasJob || size >= smallIdleExecutor) {
 			victim, largest = id, size
 		}
 	}
-	if largest < 0 {
+	if largest < 0 || deficit > 0 {
 		return 0, false
 	}
 	m := meters[victim]

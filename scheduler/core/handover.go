@@ -1,6 +1,7 @@
 package core
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 
@@ -93,5 +94,8 @@ func (d *Decision) distrustResult(e *state.Execution) {
 		if latest.Step == 1 && !slices.ContainsFunc(latest.Warnings, func(w string) bool { return strings.HasSuffix(w, warning) }) {
 			d.Warn(latest, warning)
 		}
+	}
+	if len(steps) == maxUncachedSteps {
+		d.WarnRun(e, fmt.Sprintf("Only the first %d steps that depend on the result of %s were kept out of the cache. Use --refresh to replace the others", len(steps), e.Target))
 	}
 }

@@ -102,7 +102,8 @@ func CapableSessions(v *state.View, e *state.Execution) (capable []*state.Sessio
 func (d *Deadlines) hasUnlimitedSession(e *state.Execution) bool {
 	found, cached := d.unlimited[e.Class()]
 	if !cached {
-		found = slices.ContainsFunc(CapableSessions(d.view, e), func(s *state.Session) bool { return s.Deadline == 0 })
+		isUnlimited := func(s *state.Session) bool { return s.Deadline == 0 }
+		found = slices.ContainsFunc(CapableSessions(d.view, e), isUnlimited) || slices.ContainsFunc(InstallingWorkers(d.view, e.Class()), isUnlimited)
 		if d.unlimited == nil {
 			d.unlimited = map[state.Class]bool{}
 		}

@@ -37,6 +37,8 @@ func WantedCode(v *state.View, s *state.Session, now int64) map[string]bool {
 	if s.State == state.SessionOpen {
 		addQueued(v, s, now, wanted)
 		addPolled(v, s, wanted)
+	} else if s.State == state.SessionDraining {
+		addAwaited(v, s, wanted)
 	}
 	delete(wanted, "")
 	return wanted
@@ -76,6 +78,22 @@ func addQueued(v *state.View, s *state.Session, now int64, wanted map[string]boo
 			}
 		}
 		c, ok = v.ClassFrom(next)
+	}
+}
+
+// addAwaited adds the code of the queued calls that the executions of a draining worker wait for, if no
+// other agent can run them.
+func addAwaited(v *state.View, s *state.Session, wanted map[string]bool) {
+	for e := range v.Leased(s.ID) {
+		for step := range v.Children(e.ID()) {
+			call := core.Last(v, state.ExecutionID{Run: step.Run, Step: step.Number, Attempt: 1})
+			if call == nil || !call.Queued() {
+				continue
+			}
+			if code := state.DeployedCode(call.Class().Code); !wanted[code] && core.CouldRun(v, s, call.Class()) && len(core.CapableSessions(v, call)) == 0 {
+				wanted[code] = true
+			}
+		}
 	}
 }
 

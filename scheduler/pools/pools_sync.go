@@ -120,7 +120,7 @@ func (s *poolSync) update(r *SyncPool) {
 		}
 		s.putLaunch(old, &l)
 		if l.Outcome == "" && l.StartedAt == 0 {
-			hasPending, hasMissing = true, hasMissing || l.Missing > 0
+			hasPending, hasMissing = true, hasMissing || l.Missing > 0 && !isUnlisted(&l)
 		}
 	}
 	switch {
@@ -197,7 +197,9 @@ func (s *poolSync) applyJob(l *state.Launch, job *PoolJob) {
 		if l.Missing = min(l.Missing+1, ListsUntilGone); l.Missing < ListsUntilGone || s.awaitsUnlisted(l) {
 			return
 		}
-		if l.StopReason == "" && l.StartError == "" || isUnlisted(l) { // it may have run while nobody was listing
+		if isUnlisted(l) {
+			l.StartedAt = cmp.Or(l.StartedAt, l.CreatedAt)
+		} else if l.StopReason == "" && l.StartError == "" { // it may have run while nobody was listing
 			markStarted(l, &s.pool)
 		}
 		s.end(l, &PoolJob{State: JobStopped})

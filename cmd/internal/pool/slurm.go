@@ -80,7 +80,10 @@ func (s *slurm) start(ctx context.Context, name, ticket string) error {
 	if err != nil {
 		return err
 	}
-	return s.recordCluster(name, id)
+	if err = s.recordCluster(name, id); err != nil { // no list would find the job
+		return errors.Join(err, s.stop(ctx, job{Name: name, ID: submittedCluster.FindString(id), State: pools.JobPending}))
+	}
+	return nil
 }
 
 // jobRevoked is the state of a job that has moved to another cluster of a federation. It does not

@@ -3,6 +3,8 @@ package pool
 import (
 	"cmp"
 	"context"
+	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -95,9 +97,9 @@ func (s *slurm) list(ctx context.Context, prefix string) ([]job, error) {
 	if !slices.Contains(targetErrs, nil) {
 		return nil, targetErrs[0]
 	}
-	for _, cluster := range recorded {
-		if err := l.add(ctx, cluster); err != nil {
-			return nil, err
+	for _, name := range slices.Sorted(maps.Keys(recorded)) {
+		if err := l.add(ctx, recorded[name]); err != nil {
+			return nil, fmt.Errorf("%w. If cluster %s has been retired, delete %s", err, recorded[name], s.clusterFile(name))
 		}
 	}
 	_ = l.add(ctx, localCluster) // it has at most the jobs of an earlier template
