@@ -64,13 +64,13 @@ func requestAuditRecord(r *http.Request) *auditRecord {
 }
 
 // withAudit wraps next so that each request is audited once, by the node that the client is
-// connected to.
+// connected to. The items of a forwarded batch are also audited by the node that reads them.
 func (s *Server) withAudit(next http.Handler) http.Handler {
 	if s.Audit == nil {
 		return next
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if isForwarded(r) {
+		if isForwarded(r) && r.URL.Path != "/api/submit_workflows" {
 			next.ServeHTTP(w, r)
 			return
 		}

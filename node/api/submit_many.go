@@ -55,6 +55,9 @@ func (s *Server) submitWorkflows(w http.ResponseWriter, r *http.Request, b *fiel
 	}
 	items := make([]bulkItem, len(bodies))
 	failure := s.submitItems(w, r, req.WorkspaceID, bodies, items)
+	if needsForwarding(failure) && items[0].isUndecided() {
+		return nil, failure
+	}
 	if failure != nil && items[0].isUndecided() {
 		for _, item := range items {
 			requestAuditRecord(r).addSubmission(item.submission, item.response, item.refusal(failure))

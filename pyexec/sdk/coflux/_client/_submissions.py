@@ -64,9 +64,7 @@ def send(client: Client, submissions: Sequence[Submission]) -> _errors.ClientErr
         try:
             results = _post(client, batch)
         except _errors.ClientError as exc:
-            if len(batch) > 1 and (
-                exc.status in (404, 413) or exc.code in ("upgrade_needed", "behind")
-            ):
+            if len(batch) > 1 and (exc.status in (404, 413) or exc.code == "upgrade_needed"):
                 client._mesh.no_batches_until = time.monotonic() + FALLBACK_PERIOD
                 continue
             if len(batch) > 1 or affects_all(exc):

@@ -49,6 +49,7 @@ class SubmitMany:
         self._first_key = client._retry.key if client._retry else _new_key()
         self._key, self._key_created_at = self._first_key, time.monotonic()
         self._can_repeat = True  # all request IDs derive from _first_key
+        self._all_have_keys = True
         self._sends_objects = False  # the mesh has accepted an item that may need a pickle
         self._run_ids: list[str] = []  # for each item that was taken; "" if it has none
         self._errors: dict[int, Exception] = {}
@@ -90,7 +91,11 @@ class SubmitMany:
         unknown = sum(isinstance(e, _errors.OutcomeUnknown) for e in self._errors.values())
         if unknown := unknown + len(self._batch):
             text += f", and {unknown} more may have one"
-        if self._can_repeat:
+        if not self._run_ids:
+            return "nothing was submitted"
+        if self._all_have_keys:
+            text += ". To start only the missing runs, repeat the call with the same keys"
+        elif self._can_repeat:
             text += (
                 ". To start only the missing runs, repeat the call with all items, within ten"
                 f" minutes of its start, on client.with_retry_key({self._first_key!r})"
@@ -107,6 +112,7 @@ class SubmitMany:
             except Exception as exc:
                 self._failure = exc
                 break
+            self._all_have_keys &= self._encoder._key is not None
             index = len(self._run_ids)
             self._run_ids.append("")
             try:  # the item is encoded at once, because the iterable may change it

@@ -1,5 +1,6 @@
 """The tasks of a group share requests, and each is sent once before apply_async() returns."""
 
+import contextlib
 import uuid
 
 import pytest
@@ -63,6 +64,16 @@ def test_an_error_keeps_the_earlier_tasks(mesh, paths, bad, error, match):
     with pytest.raises(error, match=match):
         group(*tasks, bad).delay()
     assert [len(mesh.runs(task)) for task in tasks] == [1, 1, 1]
+
+
+def test_a_refusal_is_raised_although_another_sender_has_caught_it(mesh, paths):
+    def tasks():
+        yield from [*additions(2), shop.app.signature("shop.missing"), *additions(3)]
+        with contextlib.suppress(LookupError):
+            shop.add.delay(1, 2)
+
+    with pytest.raises(LookupError, match="shop.missing"):
+        group(tasks()).delay()
 
 
 def test_a_generator_waits_for_its_tasks(mesh):
