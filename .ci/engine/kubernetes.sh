@@ -117,7 +117,7 @@ expect '^0 0 0$' kubectl get pods -o 'jsonpath={.items[*].status.containerStatus
 
 echo "workers"
 echo "COFLUX_TOKEN=$(coflux tokens create --role worker --name workers | grep -o 'cflx_[^ ]*' | head -n 1)" >manifests/workers/.env
-sed -i 's/--idle-timeout=5m/--idle-timeout=30s, --provides=pool/' manifests/workers/workers.yaml
+sed -i -e 's/grace=2m/grace=20s/' -e 's/--idle-timeout=5m/--idle-timeout=30s, --provides=pool/' manifests/workers/workers.yaml
 kubectl apply --warnings-as-errors -k manifests/workers
 stop_worker() {
   kubectl patch job workers -p '{"spec": {"parallelism": 2}}' # Kubernetes deletes one pod, and does not replace it

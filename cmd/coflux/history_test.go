@@ -9,7 +9,7 @@ import (
 
 func TestParseAndFormatDuration(t *testing.T) {
 	t.Parallel()
-	for text, want := range map[string]int64{"90d": 7_776_000_000, "1.5d": 129_600_000, "36h": 129_600_000, "5m": 300_000, "30s": 30_000, "0s": 0} {
+	for text, want := range map[string]int64{"90d": 7_776_000_000, "1.5d": 129_600_000, "1d12h": 129_600_000, "36h": 129_600_000, "5m": 300_000, "30s": 30_000, "0s": 0} {
 		if got, err := human.ParseDuration(text); err != nil || got != want {
 			t.Errorf("ParseDuration(%s) = %d ms, want %d (%v)", text, got, want, err)
 		}

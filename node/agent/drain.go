@@ -98,6 +98,7 @@ func (a *Agent) Drain(ctx context.Context, stopping bool) {
 	if !a.leaderless() {
 		a.waitIdle(releaseCtx)
 	}
+	a.logUndelivered()
 	released := make(chan struct{})
 	a.mu.Lock()
 	if removalCancelled(ctx) { // checked under the lock, which Resume needs

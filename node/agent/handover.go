@@ -2,10 +2,14 @@ package agent
 
 import (
 	"context"
+	"fmt"
+	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/coflux-mesh/coflux/node/internal/clock"
+	"github.com/coflux-mesh/coflux/node/text/truncate"
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 )
@@ -95,11 +99,29 @@ func (e *execution) isInterruption(r pyexec.Result, at time.Duration) bool {
 		e.noteReturnAfterSIGTERM()
 		return false
 	}
-	if r.Error != nil && !r.Error.Crashed && !r.Exited { // it may have failed to save
-		e.logWarning("after SIGTERM, " + e.assign.Target + " raised " + r.Error.Type + ": " + r.Error.Message + ". That counts as an interruption")
-	}
 	e.interruptedBy = e.a.stopReasonAfterSignal()
+	if r.Error != nil && !r.Error.Crashed && !r.Exited { // it may have failed to save
+		raised := e.assign.Target + " raised " + r.Error.Type + ": " + truncate.FitBytes(e.mask.Load().Text(r.Error.Message), core.MaxWarningLen, "…")
+		e.interruptedBy += ", and then " + raised
+		lines := []string{"after SIGTERM, " + raised + ". That counts as an interruption"}
+		for _, frame := range r.Error.Frames {
+			if frame.File != "" {
+				lines = append(lines, fmt.Sprintf("  File %q, line %d, in %s", frame.File, frame.Line, frame.Name))
+			}
+		}
+		e.logWarning(strings.Join(lines, "\n"))
+	}
 	return true
+}
+
+// logUndelivered names the executions whose last checkpoints and results end with a stopping worker.
+func (a *Agent) logUndelivered() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.conn == nil && a.kind() == "worker" && len(a.executions) > 0 {
+		a.Log.Error("the worker has to stop while no node responds, so the results of these executions are lost, as are the checkpoints that they have set since its last contact",
+			"executions", strings.Join(slices.Sorted(maps.Keys(a.executions)), ", "))
+	}
 }
 
 // noteReturnAfterSIGTERM marks the result or the end of a stream that is reported next.

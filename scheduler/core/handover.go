@@ -48,13 +48,13 @@ func (d *Decision) progressHint(e *state.Execution, result *state.Result) string
 	if s := d.Session(e.Session); s == nil || s.Deadline == 0 || result.Type != state.ResultAbandoned {
 		return ""
 	}
-	return ". To continue through any number of jobs, set a Checkpoint to a new value in each"
+	return ". To continue through any number of jobs, set a Checkpoint to a new value in each: periodically, or on SIGTERM, which needs a handler in the task and checkpoint-grace"
 }
 
 // ReturnedAfterSIGTERM returns the warning for a function that has returned after its job's SIGTERM.
 func ReturnedAfterSIGTERM(target string) string {
-	return target + " returned after SIGTERM, so its result may be incomplete, and is not cached. " +
-		"If it has stopped early, call sys.exit() instead of returning, so that it can restart"
+	return target + " returned after SIGTERM, so its result may be incomplete. It is not cached, but a once= key would keep it. " +
+		"If it has stopped early, call sys.exit() instead of returning"
 }
 
 // maxUncachedSteps limits the steps that distrustResult changes, which must fit in a log entry.

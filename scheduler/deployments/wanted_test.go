@@ -47,6 +47,19 @@ func TestWantedCode(t *testing.T) {
 	}
 }
 
+func TestWorkflowWaitsForPermanentWorkerToInstall(t *testing.T) {
+	r := rig.New(t)
+	w := r.Workspace()
+	r.OK(rig.Deployment(w, "a", 0))
+	target := state.DeclaredTarget{Module: "m", Name: "flow", Type: state.TypeWorkflow, Code: rig.ShopCode("a")}
+	openStandby(r, target)
+	r.OK(&core.UpdateSession{Session: "node", Targets: []state.DeclaredTarget{target}, TimeLeft: rig.Hour})
+	e := r.Execution(r.OK(rig.SubmitRun(w, r.Now)).ExecutionID)
+	if v := r.Store.View(); core.NewDeadlines(v, r.Now).Obstacle(v.Session("node"), e) == "" {
+		t.Error("a session with a time limit takes a workflow that cannot restart")
+	}
+}
+
 func TestCeleryListsStandbyWorkers(t *testing.T) {
 	r := rig.New(t)
 	w := r.Workspace()

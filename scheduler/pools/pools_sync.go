@@ -213,7 +213,7 @@ func (s *poolSync) applyJob(l *state.Launch, job *PoolJob) {
 		s.end(l, job)
 	}
 	if job.State == JobExited && worker != nil { // its leases need not expire
-		s.LoseSession(worker, "the job of worker "+worker.NodeName+" has exited"+parenthesized(l.Reason))
+		s.LoseSession(worker, "the job of worker "+worker.NodeName+" has exited"+parenthesized(l.Reason)+", and any result or checkpoint that it had not delivered is lost")
 	}
 }
 

@@ -43,6 +43,20 @@ func TestUnlistedJobsCount(t *testing.T) {
 	}
 }
 
+func TestUnlistedJobDoesNotBackdateOthers(t *testing.T) {
+	t.Parallel()
+	r := newPoolRig(t, state.DeclaredTarget{}, nil)
+	r.submit(1, onGPU)
+	r.launchAll("gpu")
+	r.listRepeatedly()
+	r.launchAll("gpu")
+	r.pass(40 * rig.Minute)
+	r.list("2 pending")
+	if r.list("2 running"); r.Now-r.launch(2).StartedAt > rig.Minute {
+		t.Errorf("%+v", r.launch(2))
+	}
+}
+
 func TestLimitOnSubmittedJobs(t *testing.T) {
 	t.Parallel()
 	for refusal, backoff := range map[string]int64{"too many jobs": 8 * rig.Minute, "sbatch: error: QOSMaxSubmitJobPerUserLimit": rig.Minute} {

@@ -97,11 +97,12 @@ func ParseFuture(text string, now time.Time) (time.Time, error) {
 	return at, err
 }
 
-// ParseDuration parses a Go duration or a number of days, and returns it in milliseconds.
+// ParseDuration parses a Go duration, which may begin with a number of days, and returns it in milliseconds.
 func ParseDuration(text string) (ms int64, err error) {
-	if days, ok := strings.CutSuffix(text, "d"); ok {
-		if n, err := strconv.ParseFloat(days, 64); err == nil && n >= 0 && n < 1e6 {
-			return int64(n * 24 * 60 * 60 * 1000), nil
+	if days, rest, ok := strings.Cut(text, "d"); ok {
+		hours, restErr := time.ParseDuration("0s" + rest)
+		if n, err := strconv.ParseFloat(days, 64); err == nil && restErr == nil && n >= 0 && n < 1e6 {
+			return int64(n*24*60*60*1000) + hours.Milliseconds(), nil
 		}
 	}
 	d, err := time.ParseDuration(text)

@@ -59,7 +59,7 @@ func parseHours(value any, ms *int64) error {
 func parseDuration(value any, ms *int64) (err error) {
 	text, _ := value.(string)
 	if *ms, err = human.ParseDuration(text); err != nil {
-		return errors.New(`must be a duration in quotes, such as "30s", "90m", "4h" or "2d"`)
+		return errors.New(`must be a duration in quotes, with units, such as "30s", "90m", "4h" or "2d"`)
 	}
 	return nil
 }

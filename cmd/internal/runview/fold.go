@@ -328,8 +328,10 @@ func RetriesNote(s *client.Step, attempt int) string {
 		return ""
 	}
 	last, failed := cmp.Or(ResultNote(previous), previous.Type), 1
+	onlyStopped := strings.HasPrefix(previous.Reason, "worker ")
 	for n := attempt - 1; n > 1 && s.Failed(n) != nil; n-- {
 		failed++
+		onlyStopped = onlyStopped && strings.HasPrefix(s.Failed(n).Reason, "worker ")
 	}
 	switch previous.Type {
 	case client.ResultAbandoned:
@@ -341,6 +343,9 @@ func RetriesNote(s *client.Step, attempt int) string {
 	}
 	if failed == 1 {
 		return "after " + last
+	}
+	if onlyStopped {
+		return fmt.Sprintf("after %d interruptions, most recently: %s", failed, last)
 	}
 	return fmt.Sprintf("after %d failures, most recently: %s", failed, last)
 }

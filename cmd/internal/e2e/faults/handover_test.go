@@ -89,6 +89,7 @@ func TestEndOfJobInterruptsTasks(t *testing.T) {
 				n.ExpectResult(runs[how], `[1,2000000]`)
 			}
 			n.AwaitMention("RuntimeError: preempted", "logs", runs["raise"])
+			n.AwaitMention("stopped, and then simulate raised", "runs", "inspect", runs["raise"], "-o", "json")
 			n.ExpectResult(runs["return"], `"early"`)
 			n.AwaitMention("simulate returned after SIGTERM", "runs", "inspect", runs["return"])
 			n.ExpectResult(e2e.SubmitNoWait(n, "lab/study", "return"), `[0,0]`)
