@@ -82,7 +82,7 @@ func (s *Server) serve(h handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		r = withWriteRecord(r)
 		err := h(s, w, r)
-		if record := requestWriteRecord(r); err == nil && record.mayBeApplied { // rows now refer to its blobs
+		if record := requestWriteRecord(r); err == nil && record.mayBeApplied && !record.keepsClaim { // rows now refer to its blobs
 			record.claim.Release()
 		}
 		if needsForwarding(err) {
@@ -110,10 +110,7 @@ func (s *Server) refuse(w http.ResponseWriter, r *http.Request, err error) {
 	if e.Code == core.CodeInternal && r.Context().Err() == nil {
 		s.Logger.Error("request failed", "method", r.Method, "path", r.URL.Path, "error", err)
 	}
-	status := statuses[e.Code]
-	if status == 0 {
-		status = http.StatusInternalServerError
-	}
+	status := errorStatus(e)
 	if status == http.StatusServiceUnavailable && e.Code != apitype.CodeNoQuorum {
 		w.Header().Set("Retry-After", "1")
 	}
