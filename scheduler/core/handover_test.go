@@ -45,6 +45,7 @@ func TestEarlyPreemptionsDoNotEndTraining(t *testing.T) {
 			r.Now += runsFor
 			r.OK(&core.UpdateSession{Session: id, Draining: true})
 			r.OK(rig.Failed(id, id, state.ResultAbandoned))
+			r.OK(&core.LoseSession{Session: id})
 		}
 		if got := r.Execution(id).Attempt; got != want {
 			t.Errorf("jobs of %d ms: %d attempts, want %d", runsFor, got, want)

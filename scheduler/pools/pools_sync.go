@@ -197,9 +197,10 @@ func (s *poolSync) applyJob(l *state.Launch, job *PoolJob) {
 		if l.Missing = min(l.Missing+1, ListsUntilGone); l.Missing < ListsUntilGone || s.awaitsUnlisted(l) {
 			return
 		}
-		if isUnlisted(l) {
-			l.StartedAt = cmp.Or(l.StartedAt, l.CreatedAt)
-		} else if l.StopReason == "" && l.StartError == "" { // it may have run while nobody was listing
+		if l.StopReason == "" && l.StartError == "" || isUnlisted(l) { // it may have run while nobody was listing
+			if isUnlisted(l) {
+				l.StartedAt = cmp.Or(l.StartedAt, l.CreatedAt)
+			}
 			markStarted(l, &s.pool)
 		}
 		s.end(l, &PoolJob{State: JobStopped})

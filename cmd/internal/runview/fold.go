@@ -320,6 +320,11 @@ func (t *tree) raisedOwnError(e *client.Execution) bool {
 	})
 }
 
+// namesWorker reports whether the reason for an abandoned attempt is the end of a worker or its job.
+func namesWorker(reason string) bool {
+	return strings.HasPrefix(strings.TrimPrefix(reason, "the job of "), "worker ")
+}
+
 // RetriesNote describes how many failed attempts preceded an attempt, and why the last one failed.
 // It returns "" if there were none.
 func RetriesNote(s *client.Step, attempt int) string {
@@ -328,14 +333,14 @@ func RetriesNote(s *client.Step, attempt int) string {
 		return ""
 	}
 	last, failed := cmp.Or(ResultNote(previous), previous.Type), 1
-	onlyStopped := strings.HasPrefix(previous.Reason, "worker ")
+	onlyStopped := namesWorker(previous.Reason)
 	for n := attempt - 1; n > 1 && s.Failed(n) != nil; n-- {
 		failed++
-		onlyStopped = onlyStopped && strings.HasPrefix(s.Failed(n).Reason, "worker ")
+		onlyStopped = onlyStopped && namesWorker(s.Failed(n).Reason)
 	}
 	switch previous.Type {
 	case client.ResultAbandoned:
-		if last = "a node failure"; strings.HasPrefix(previous.Reason, "worker ") { // such as its time limit
+		if last = "a node failure"; namesWorker(previous.Reason) { // such as its time limit
 			last = previous.Reason
 		}
 	case client.ResultTimeout:

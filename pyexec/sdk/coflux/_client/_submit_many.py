@@ -94,7 +94,7 @@ class SubmitMany:
         if not self._run_ids:
             return "nothing was submitted"
         if self._all_have_keys:
-            text += ". To start only the missing runs, repeat the call with the same keys"
+            text += ". To start only the missing runs, repeat the call, and keep these keys"
         elif self._can_repeat:
             text += (
                 ". To start only the missing runs, repeat the call with all items, within ten"
