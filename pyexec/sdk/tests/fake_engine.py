@@ -35,6 +35,7 @@ class EngineTest(unittest.TestCase):
         self.context = new_context(self.channel, self.directory.name)
         self.received = []
         self.handlers = {"submit_execution": self.handle_submit, "cancel": lambda params: {}}
+        self.handlers["check_sigterm"] = lambda params: False
         self.children = 0
         _context.enter(self.context)
         self.thread = threading.Thread(target=self.serve)

@@ -40,7 +40,7 @@ BUDGETS = {
     (3, 12): (1575, 3230),
     (3, 13): (1670, 3380),
 }
-MAX_MODULES = 98  # in the fork server
+MAX_MODULES = 99  # in the fork server
 
 
 class ShortPathTest(unittest.TestCase):

@@ -38,5 +38,7 @@ def has_arrived(context: Context, exc: BaseException | None) -> bool:
     """Asks the node whether an exception or a return follows the job's SIGTERM."""
     if not is_possible(context, exc):
         return False
-    request = context.channel.request("check_sigterm", {"failed": exc is not None})
+    request = context.channel.request(
+        "check_sigterm", {"execution_id": context.execution_id, "failed": exc is not None}
+    )
     return bool(context.channel.wait(request))
