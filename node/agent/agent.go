@@ -133,6 +133,7 @@ type Agent struct {
 	stop           context.CancelFunc
 	wg             sync.WaitGroup
 	vault          atomic.Pointer[vault.Vault] // encrypts values that contain a secret; set by the first welcome
+	leaderIsOld    atomic.Bool                 // the latest Welcome lacked SupportsHandover
 	filePolls      filePollState
 	mu             sync.Mutex // guards the fields below
 	session        string
@@ -505,6 +506,7 @@ func (a *Agent) handleWelcome(conn wire.Conn, w *wire.Welcome, sentAt time.Durat
 	if w.Term != a.term && !w.SupportsHandover && (a.MinLease > 0 || a.SignalsTasks != nil) {
 		a.Log.Warn("the leader runs a version before 0.5.0, which ignores --lease, and limits how often a task can continue from a checkpoint: upgrade the nodes")
 	}
+	a.leaderIsOld.Store(!w.SupportsHandover)
 	wasFresh := a.fresh
 	a.term, a.workspace, a.fresh, a.conn, a.refusalReason = w.Term, w.Workspace, false, conn, ""
 	a.lease.short = wire.Millis(w.LeaseMS)
