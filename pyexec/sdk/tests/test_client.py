@@ -514,6 +514,11 @@ class ClientTest(unittest.TestCase):
 
 
 class AddressTest(unittest.TestCase):
+    def setUp(self):
+        patch = mock.patch.dict(os.environ, COFLUX_HOST="")  # these tests send no request
+        patch.start()
+        self.addCleanup(patch.stop)
+
     def test_addresses(self):
         for address, secure, want in [
             ("localhost", None, "http://localhost:7777"),

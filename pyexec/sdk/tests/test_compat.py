@@ -73,6 +73,8 @@ class CompatTest(unittest.TestCase):
             },
             "GET /topics/things/{id}": {"?color": ""},
         }
+        _compat._checks.cache_clear()
+        self.addCleanup(_compat._checks.cache_clear)
         patch = mock.patch.dict(_added_fields.ADDED, future)
         patch.start()
         self.addCleanup(patch.stop)

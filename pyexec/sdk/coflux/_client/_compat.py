@@ -6,6 +6,7 @@ node/api/DESIGN.md explains the protocol.
 
 from __future__ import annotations
 
+import functools
 import urllib.parse
 from collections.abc import Callable, Iterable, Mapping
 from email.message import Message
@@ -44,12 +45,21 @@ class Unsupported(Exception):
 def required(method: str, path: str, body: Any) -> dict[str, str]:
     """Returns the added fields that a request sets, each with its probe route."""
     path, _, query = path.partition("?")
-    parameters = urllib.parse.parse_qs(query) if query else {}  # omits empty ones
+    given = body if isinstance(body, dict) else {}
+    if query:  # parse_qs omits empty parameters
+        given = given | {f"?{name}": True for name in urllib.parse.parse_qs(query)}
     return {
         name: probe
-        for name, probe in _added_fields(method, path).items()
-        if (name[1:] in parameters if name[0] == "?" else _is_set(body, name))
+        for key, rest, name, probe in _checks(method, path)
+        if key in given and _is_set(given[key], rest)
     }
+
+
+@functools.lru_cache
+def _checks(method: str, path: str) -> list[tuple[str, str, str, str]]:
+    """Returns the first key, the remaining path, the name and the probe of each added field."""
+    fields = _added_fields(method, path)
+    return [(*name.partition(".")[::2], name, probe) for name, probe in fields.items()]
 
 
 def _added_fields(method: str, path: str) -> Mapping[str, str]:
@@ -69,6 +79,8 @@ def _is_set(value: Any, path: str) -> bool:
     """Reports whether a JSON value has anything but null at a path."""
     if not path:
         return value is not None
+    if not value:
+        return False
     key, _, rest = path.partition(".")
     if key != "*":
         return isinstance(value, Mapping) and _is_set(value.get(key), rest)

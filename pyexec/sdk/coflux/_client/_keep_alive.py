@@ -7,13 +7,14 @@ import os
 import socket
 import time
 import weakref
-from http.client import HTTPConnection
+
+from coflux._client._http import Connection
 
 # In seconds. It is shorter than the idle timeouts of nodes, proxies and firewalls.
 MAX_IDLE_TIME = 20.0
 MAX_IDLE_CONNECTIONS = 16
 
-_Idle = tuple[object, HTTPConnection, float]  # with its node, and the time of its last use
+_Idle = tuple[object, Connection, float]  # with its node, and the time of its last use
 
 
 class IdleConnections:
@@ -23,7 +24,7 @@ class IdleConnections:
         self._idle: collections.deque[_Idle] = collections.deque()
         weakref.finalize(self, _close_all, self._idle)
 
-    def take(self, node: object) -> HTTPConnection | None:
+    def take(self, node: object) -> Connection | None:
         """Returns the newest open connection to a node, and closes the newer ones that it skips."""
         while True:
             try:
@@ -35,7 +36,7 @@ class IdleConnections:
                 return connection
             connection.close()
 
-    def put(self, node: object, connection: HTTPConnection) -> None:
+    def put(self, node: object, connection: Connection) -> None:
         """Keeps or closes a connection whose reply has been read."""
         # In a node's processes, a socket that an import leaves open would prevent forking.
         is_on_node = "COFLUX_NODE" in os.environ

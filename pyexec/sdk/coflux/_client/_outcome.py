@@ -9,6 +9,7 @@ from collections.abc import Mapping
 
 _PREFIX = "retry-"
 _ALPHABET = "0123456789ABCDEFGHJKMNPQRSTVWXYZ"
+_PAIRS = [first + second for first in _ALPHABET for second in _ALPHABET]
 
 # The POST routes that change nothing.
 _READS = (
@@ -56,7 +57,8 @@ def request_id(key: str, path: str, body: Mapping[str, object]) -> str:
 
 
 def _base32(number: int, digits: int) -> str:
-    return "".join(_ALPHABET[number >> 5 * place & 31] for place in reversed(range(digits)))
+    """Encodes a number with an even number of digits."""
+    return "".join([_PAIRS[number >> shift & 1023] for shift in range(5 * digits - 10, -1, -10)])
 
 
 class Retry:

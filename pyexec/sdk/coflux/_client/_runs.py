@@ -392,7 +392,9 @@ class _ProcessPoller:
 
     def _update(self, statuses: dict[str, Any], runs: list[Run[Any]]) -> None:
         for run in runs:
-            status = statuses.get(run.id, {})
+            if run.id not in statuses:
+                continue
+            status = statuses[run.id]
             if status.get("status") == "missing":
                 self._complete(run, not_found(*status["reasons"]))
             elif status.get("result") is not None:
@@ -407,7 +409,7 @@ class _ProcessPoller:
                         _log.warning("run %s is queued: %s", run.id, reason)
 
     def _complete(self, run: Run[Any], error: BaseException | None, outcome: object = None) -> None:
-        if run.done():
+        if run._state != "RUNNING":  # only this thread changes it
             return
         run.set_exception(error) if error is not None else run.set_result(outcome)
         with self._lock:

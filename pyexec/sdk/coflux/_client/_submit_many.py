@@ -165,6 +165,8 @@ class SubmitMany:
 
 def _may_convert(value: object) -> bool:
     """Reports whether the client would send a value as data if the mesh refused its pickle."""
+    if type(value) in (str, int, float, bool):
+        return False
     return _as_data.record_class(value) is not None or is_placeholder(value)
 
 

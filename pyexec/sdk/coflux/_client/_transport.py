@@ -18,7 +18,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from coflux import _json, _trace_context
-from coflux._client import _compat, _credentials, _errors, _outcome
+from coflux._client import _compat, _credentials, _errors, _http, _outcome
 from coflux._client._keep_alive import IdleConnections
 from coflux._client._per_process import PerProcess
 from coflux._client._timeout import IdleTimeout
@@ -360,9 +360,11 @@ class Mesh:
             self._nodes = [*(other for other in self._nodes if other != node), node]
 
     def _context(self, node: Node, timeout: IdleTimeout) -> ssl.SSLContext | None:
-        """Returns the TLS context for a node, or None to use the system's trust store."""
-        if node.scheme != "https" or not self._fingerprint:
+        """Returns the TLS context for a node, or None for plain HTTP."""
+        if node.scheme != "https":
             return None
+        if node not in self._contexts and not self._fingerprint:
+            self._contexts[node] = _system_context()
         if node not in self._contexts:
             if self._pinned is not None and node not in self._configured:
                 return self._pinned
@@ -380,6 +382,12 @@ class Mesh:
             if is_mesh_node:
                 self._pinned = tls_context
         return self._contexts[node]
+
+    def _new_connection(self, node: Node, timeout: IdleTimeout) -> _http.Connection:
+        headers: dict[str, str] = {}
+        connection, prefix = _connection(node, "", headers, self._context(node, timeout))
+        connection.route, connection.timeout = (prefix, headers), timeout.limit(CONNECT_TIMEOUT)
+        return connection
 
     def _probe(
         self, node: Node, call: Call, timeout: IdleTimeout, path: str, version: str
@@ -399,17 +407,17 @@ class Mesh:
         timeout: IdleTimeout,
         version: str,
     ) -> _compat.Response:
-        headers = {"X-API-Version": version, **self._headers}
-        headers.update(_trace_context.headers(_trace_context.current()))
-        is_binary = isinstance(data, Binary)
-        if data is not None and not is_binary:
-            headers["Content-Type"] = "application/json"
         # Only a successful write keeps its connection. Other requests may be aborted, or may be
         # repeated to reach another node through a load balancer.
         idle = self._idle.get() if _outcome.is_write(method, path) else None
-        connection, path = _connection(node, path, headers, self._context(node, timeout))
-        connection = idle and idle.take(node) or connection
-        connection.timeout = timeout.limit(CONNECT_TIMEOUT)
+        connection = idle and idle.take(node) or self._new_connection(node, timeout)
+        prefix, headers = connection.route
+        path, headers = prefix + path, {"X-API-Version": version, **self._headers, **headers}
+        if trace := _trace_context.current():
+            headers.update(_trace_context.headers(trace))
+        is_binary = isinstance(data, Binary)
+        if data is not None and not is_binary:
+            headers["Content-Type"] = "application/json"
         call.connection = connection
         is_reusable = False
         try:
@@ -418,7 +426,7 @@ class Mesh:
             call.connected = True
             sock = connection.sock
             max_silence = wait + (FILE_TIMEOUT if file or output or is_binary else REPLY_TIMEOUT)
-            sock.settimeout(timeout.limit(max_silence))
+            sock.settimeout(send_timeout := timeout.limit(max_silence))
             if call.aborted:
                 raise Aborted
             size = os.path.getsize(file) if file else len(data or b"")
@@ -434,7 +442,8 @@ class Mesh:
                 connection.request(method, path, data, headers)
             # Before a download, the node may have to fetch a file of any size from another node.
             extra = FILE_TIMEOUT if output else size / MIN_REPLICATION_RATE
-            sock.settimeout(timeout.limit(max_silence, extra))
+            if (reply_timeout := timeout.limit(max_silence, extra)) != send_timeout:
+                sock.settimeout(reply_timeout)
             timeout.start_transfer()
             reply = connection.getresponse()
             if not output or reply.status != 200:
@@ -453,6 +462,15 @@ class Mesh:
                 idle.put(node, connection)
             else:
                 connection.close()
+
+
+def _system_context() -> ssl.SSLContext:
+    """Returns the context for which http.client would load the trust store on each connection."""
+    import ssl
+
+    context: ssl.SSLContext = ssl._create_default_https_context()  # the hook of PEP 476
+    context.set_alpn_protocols(["http/1.1"])
+    return context
 
 
 def _is_file_error(exc: OSError, path: str) -> bool:
@@ -499,11 +517,13 @@ def _chunks(
 
 def _connection(
     node: Node, path: str, headers: dict[str, str], context: ssl.SSLContext | None = None
-) -> tuple[http.client.HTTPConnection, str]:
+) -> tuple[_http.Connection, str]:
     """Returns an unopened connection and the request target."""
-    connection_class: Callable[..., http.client.HTTPConnection] = http.client.HTTPConnection
+    connection_class = _http.extend(http.client.HTTPConnection)
     if node.scheme == "https":
-        connection_class = functools.partial(http.client.HTTPSConnection, context=context)
+        connection_class = functools.partial(
+            _http.extend(http.client.HTTPSConnection), context=context
+        )
     # Reading the environment would be a tenth of the CPU time of a request.
     proxies = {} if _is_private(node.host) else urllib.request.getproxies()
     proxy = proxy_for(node.scheme, node.host, proxies)

@@ -85,7 +85,15 @@ def send_all(
             blobs.append(location)
         return location
 
-    upload_once = functools.cache(lambda path: _upload_file(mesh, workspace, path))
+    def upload_once(path: pathlib.Path) -> Asset:
+        if path not in assets:
+            assets[path] = _upload_file(mesh, workspace, path)
+        return assets[path]
+
+    wires = [*filter(None, map(_codec.serialize_short, values))]
+    if len(wires) == len(values) and prepare is None:
+        return [_json.dumps(_document(wire, source, upload)).decode() for wire in wires]
+    assets: dict[pathlib.Path, Asset] = {}
     with _scratch_directory() as directory, _files.uploading(upload_once):
         wires = _codec.serialize_all(
             values,
@@ -147,7 +155,7 @@ def _reduce_embedded(obj: Any) -> Any:
 @contextlib.contextmanager
 def _scratch_directory() -> Iterator[str]:
     """Yields the path of a temporary directory. Few values need one, so it is not created."""
-    path = os.path.join(tempfile.gettempdir(), f"coflux-{os.urandom(12).hex()}")
+    path = f"{tempfile.gettempdir()}{os.sep}coflux-{os.urandom(12).hex()}"
     try:
         yield path
     finally:
