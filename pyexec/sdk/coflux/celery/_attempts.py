@@ -18,7 +18,6 @@ from celery import signals, states
 from celery.backends.base import DisabledBackend
 from celery.exceptions import Retry, TimeLimitExceeded, WorkerLostError
 from celery.utils.saferepr import saferepr
-from kombu.serialization import prepare_accept_content
 
 from coflux import _checkpoints, _context, _retry_after
 from coflux._current import current
@@ -130,7 +129,7 @@ class Attempt:
         return self._deliver(request)
 
     def _new_request(self, redelivered: bool) -> Any:
-        accept = prepare_accept_content(self._task.app.conf.accept_content)
+        accept = _process.settings(self._task.app).accept
         message = self._message.for_kombu(accept, redelivered)
         try:
             return _internals.new_request(self._task, message, _process.hostname(), self._reject)
@@ -155,14 +154,14 @@ class Attempt:
             _checkpoints.store(_STARTED, self._number, {_STARTED_AT: int(time.time())})
         if not isinstance(self._task.backend, DisabledBackend):
             _outages.wait_out(self._task.backend)
-        pool = _pool.Pool(self._task.app.conf)
+        pool = _pool.Pool(_process.settings(self._task.app))
         request.execute_using_pool(pool)
         return pool.state, pool.value
 
     def _report_interruption(self, request: Any) -> tuple[str, Any]:
         """Does what a worker does when a process of its pool has died or exceeded its time limit."""
         limit = request.time_limits[0] or self._task.time_limit
-        limit = limit or self._task.app.conf.task_time_limit
+        limit = limit or _process.settings(self._task.app).time_limit
         cause = "node" if self._follows == "abandoned" else "process"
         error = WorkerLostError(f"the task's {cause} was lost while it was running")
         if self._follows == "timeout":
@@ -280,7 +279,7 @@ def stored_result(task: Any, task_id: str) -> dict[str, Any]:
 
 def call_directly(task: Any, arguments: list[Any]) -> object:
     """Calls the task's function outside of a run, as 'coflux fix' does. Celery records nothing."""
-    accept = prepare_accept_content(task.app.conf.accept_content)
+    accept = _process.settings(task.app).accept
     args, kwargs, _ = _messages.unpack(*arguments).for_kombu(accept, False).decode()
     return task(*args, **kwargs)
 
@@ -296,7 +295,7 @@ def record_cancellation(app: Any, was_running: bool, arguments: list[Any]) -> No
     may_have_counted = was_running or current().attempt > 1
     if has_result and not may_have_counted:
         return
-    delivered = message.for_kombu(prepare_accept_content(app.conf.accept_content), False)
+    delivered = message.for_kombu(_process.settings(app).accept, False)
     request = _internals.new_request(task, delivered, _process.hostname(), lambda *_: None)
     with _chords.sending_once(request, is_own_run=not may_have_counted):
         if may_have_counted:
@@ -307,8 +306,10 @@ def record_cancellation(app: Any, was_running: bool, arguments: list[Any]) -> No
 
 def _shown(value: object, max_repr: int) -> object:
     """Returns the result of the run: the task's own if it is small JSON, or else a description."""
+    if value is None:
+        return None
     try:
-        text = json.dumps(value, allow_nan=False, ensure_ascii=False).encode()
+        size = len((text := _messages.strict_json(value)).encode())
     except (TypeError, ValueError, RecursionError):
         return saferepr(value, max_repr)
-    return json.loads(text) if len(text) <= _MAX_RESULT_BYTES else saferepr(value, max_repr)
+    return json.loads(text) if size <= _MAX_RESULT_BYTES else saferepr(value, max_repr)

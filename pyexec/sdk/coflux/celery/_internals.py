@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import multiprocessing.util
 import weakref
 from collections.abc import Iterator
@@ -13,6 +14,8 @@ from celery.app.utils import find_app as find_app
 from celery.worker import state
 from celery.worker.request import Request
 from kombu.utils.imports import symbol_by_name
+
+_find_class = functools.cache(symbol_by_name)
 
 
 def prepare_worker(app: Any, hostname: str) -> None:
@@ -70,7 +73,7 @@ def new_request(task: Any, message: Any, hostname: str, on_reject: Any) -> Any:
         task.__trace__ = trace.build_tracer(
             task.name, task, task.app.loader, hostname, app=task.app
         )
-    request_class = symbol_by_name(task.Request) or Request
+    request_class = _find_class(task.Request) or Request
     return request_class(
         message,
         app=task.app,

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import base64
 import dataclasses
+import functools
 import hashlib
 import json
 import re
@@ -36,7 +37,10 @@ _USUAL_HEADERS = {
 }
 _USUAL_CANVAS = dict.fromkeys(("callbacks", "errbacks", "chain", "chord"))
 _REPRS = ("argsrepr", "kwargsrepr")
-_MAX_REPR = 1024
+_MAX_REPR, _MAX_REPR_LEVELS = 1024, 3  # Celery's defaults
+
+# Unlike json.dumps with these options, it does not build an encoder for each call.
+strict_json = json.JSONEncoder(allow_nan=False, ensure_ascii=False).encode
 
 # The types that Kombu's JSON has by default. Its own decoder would also run the application's.
 _STANDARD_TYPES: dict[str, Callable[[Any], object]] = {
@@ -90,6 +94,7 @@ class Message:
         )
 
 
+@functools.lru_cache(1024)
 def workflow_name(task: str) -> tuple[str, str]:
     """Returns the module and the name of a task's workflow. Senders know only the task's name."""
     if match := re.fullmatch(r"((?:[A-Za-z_]\w*\.)+)([A-Za-z_][\w-]*)", task, re.ASCII):
@@ -142,7 +147,7 @@ def _readable(message: Message) -> list[Any] | None:
         return None
     try:
         args, kwargs, canvas = parts = json.loads(message.body)
-        json.dumps(parts, allow_nan=False, ensure_ascii=False).encode()
+        strict_json(parts).encode()
     except (ValueError, TypeError, RecursionError):
         return None
     if not isinstance(canvas, dict) or not canvas.keys() <= _USUAL_CANVAS.keys():
@@ -151,10 +156,21 @@ def _readable(message: Message) -> list[Any] | None:
     if b'"__type__"' in message.body:
         values = json.loads(message.body, object_hook=_standard_type)
     for name, value in zip(_REPRS, (tuple(values[0]), values[1])):
-        given, own = message.headers.get(name), saferepr(value, _MAX_REPR)
+        given, own = message.headers.get(name), describe(value, message.body)
         if given is not None and given != own and _as_lists(str(given)) != _as_lists(own):
             return None
     return [args, kwargs, canvas]
+
+
+def describe(value: object, body: bytes) -> str:
+    """Returns Celery's description of a part of a JSON body.
+
+    saferepr is slow, and differs from repr only in what it escapes and what it leaves out.
+    """
+    if len(body) < _MAX_REPR and len(text := repr(value)) < _MAX_REPR:
+        if sum(map(text.count, "([{")) <= _MAX_REPR_LEVELS and '"' not in text and "\\" not in text:
+            return text
+    return str(saferepr(value, _MAX_REPR))
 
 
 def _standard_type(fields: dict[str, Any]) -> object:
@@ -175,7 +191,8 @@ def _without(values: dict[str, Any], usual: dict[str, Any]) -> dict[str, Any]:
 def unpack(args: object, kwargs: object, envelope: Trusted | dict[str, Any]) -> Message:
     """Returns the message that the arguments of a run describe."""
     fields = envelope.envelope if isinstance(envelope, Trusted) else envelope
-    headers = {**_USUAL_HEADERS, **_decode(fields["headers"])}
+    headers, properties = _decode([fields["headers"], fields["properties"]])
+    headers = {**_USUAL_HEADERS, **headers}
     content_type, encoding = JSON, "utf-8"
     if "body" in fields:
         if [args, kwargs] != [headers.get(name) for name in _REPRS]:
@@ -190,18 +207,16 @@ def unpack(args: object, kwargs: object, envelope: Trusted | dict[str, Any]) -> 
     elif isinstance(args, list) and isinstance(kwargs, dict):
         canvas = {name: fields.get(name) for name in _USUAL_CANVAS}
         body = json.dumps([args, kwargs, canvas]).encode()
-        headers.update(argsrepr=saferepr(tuple(args), _MAX_REPR))
-        headers.update(kwargsrepr=saferepr(kwargs, _MAX_REPR))
+        headers.update(argsrepr=describe(tuple(args), body), kwargsrepr=describe(kwargs, body))
     else:
         raise InvalidMessage(
             "a Celery task takes a list of arguments and an object of keyword arguments, such as"
             """ '[1, 2]' '{"unit": "kg"}'"""
         )
-    properties = _decode(fields["properties"])
     return Message(body, content_type, encoding, headers, properties, fields["queue"])
 
 
-def _decode(value: dict[str, Any]) -> dict[str, Any]:
+def _decode(value: object) -> Any:
     """Restores the dates and other types that Kombu's JSON has."""
-    decoded: dict[str, Any] = kombu_json.loads(json.dumps(value))
-    return decoded
+    text = json.dumps(value)
+    return kombu_json.loads(text) if '"__type__"' in text else json.loads(text)

@@ -16,13 +16,14 @@ from celery.exceptions import Reject, SoftTimeLimitExceeded, WorkerLostError
 
 from coflux import _context
 from coflux._errors import Interrupted
+from coflux.celery._process import Settings
 
 
 class Pool:
     """Afterward, state is the task's state, and value its result or its exception."""
 
-    def __init__(self, conf: Any) -> None:
-        self._conf = conf
+    def __init__(self, settings: Settings) -> None:
+        self._settings = settings
         self.state: str = states.FAILURE
         self.value: Any = None
 
@@ -41,8 +42,8 @@ class Pool:
         context = _context.execution()
         accept_callback(context.channel.pid, time.monotonic())
         # Before Celery 5.7, only the pool knows the default limits.
-        soft_timeout = soft_timeout or self._conf.task_soft_time_limit
-        if timeout := timeout or self._conf.task_time_limit:
+        soft_timeout = soft_timeout or self._settings.soft_time_limit
+        if timeout := timeout or self._settings.time_limit:
             context.notify("set_timeout", {"timeout_ms": math.ceil(timeout * 1000)})
         _running[correlation_id] = self
         try:

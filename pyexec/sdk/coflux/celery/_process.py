@@ -8,13 +8,28 @@ import os
 import random
 import sys
 import threading
-from typing import Any
+from typing import Any, NamedTuple
 
 from billiard import current_process
 from celery import signals
+from kombu.serialization import prepare_accept_content
 
 from coflux import _context
 from coflux.celery import _internals
+
+
+class Settings(NamedTuple):
+    """What a worker reads only once. Each lookup in app.conf searches several mappings."""
+
+    accept: set[str]
+    soft_time_limit: float | None
+    time_limit: float | None
+
+
+@functools.cache
+def settings(app: Any) -> Settings:
+    accept = prepare_accept_content(app.conf.accept_content)
+    return Settings(accept, app.conf.task_soft_time_limit, app.conf.task_time_limit)
 
 
 def hostname() -> str:

@@ -147,7 +147,7 @@ class Channel(virtual.Channel):  # type: ignore[misc]
         if exchange.endswith(".pidbox"):
             body = message["body"], message["content_type"], message["content_encoding"]
             return _control.run(options, _senders(), loads(*body, force=True))
-        if exchange == current_app.conf.event_exchange:
+        if exchange and exchange == current_app.conf.event_exchange:
             return None  # the setup warns that nothing receives events
         if "task" not in message["headers"] or "id" not in message["headers"]:
             raise Unsupported("the mesh accepts only Celery tasks, with task_protocol = 2")
@@ -312,7 +312,7 @@ def _publish(options: Options, message: _messages.Message, delivery: _Delivery) 
             " Send it from a @coflux.task"
         )
     # A retry or a replacement is followed by an exception, which would roll it back.
-    running = current_task.request.id if current_task else None
+    running = current_task.request.id if context is not None and current_task else None
     continues_task = context is not None and (
         is_replacement.get() or message.headers["id"] == running
     )

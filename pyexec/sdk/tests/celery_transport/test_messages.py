@@ -11,12 +11,14 @@ from fractions import Fraction
 
 import pytest
 import shop
+from celery.utils.saferepr import saferepr
 from conftest import DATA
 from harness import wait_for
 from helpers import get
 from kombu.utils import json as kombu_json
 
 import coflux
+from coflux.celery import _messages
 
 SCALARS = [
     *(None, True, 0, -1, 2**53 + 1, 10**30, -0.0, 1.0, 1e-7, 1e300, float("inf"), float("nan")),
@@ -49,6 +51,16 @@ def test_generated_arguments(mesh):
     for call, result in zip(calls, results):
         args, kwargs = kombu_json.loads(kombu_json.dumps(call))
         assert get(result) == ascii([tuple(args), kwargs])
+
+
+def test_descriptions_are_those_of_celery():
+    rng = random.Random(int(os.environ.get("COFLUX_SEED", 1)))
+    values = [generate(rng) for _ in range(5000)]
+    values += ["it's", '"', "\\", "'\"", b"'", [[[]]], [[[1]]], {"it's": {"a": {}}}]
+    values += [["x" * length, "y"] for length in range(990, 1030)]
+    for value in values:
+        for part in ((value,), {"a": value}):
+            assert _messages.describe(part, b"") == saferepr(part, 1024)
 
 
 def test_hidden_arguments_stay_hidden(mesh):
