@@ -262,7 +262,7 @@ def notes_in(value: Any) -> dict[int, dict[str, Any]]:
 
 def decode(value: Any, references: References) -> Any:
     if isinstance(value, list):
-        return [decode(item, references) for item in value]
+        return [item if type(item) in _SCALARS else decode(item, references) for item in value]
     if not isinstance(value, dict):
         return value
     kind = value.get("type")
@@ -271,7 +271,7 @@ def decode(value: Any, references: References) -> Any:
 
 
 def _dict(value: dict[str, Any], references: References) -> dict[Any, Any]:
-    items = [decode(item, references) for item in value["items"]]
+    items = [v if type(v) in _SCALARS else decode(v, references) for v in value["items"]]
     return dict(zip(items[::2], items[1::2]))
 
 

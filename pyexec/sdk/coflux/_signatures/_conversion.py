@@ -41,6 +41,8 @@ def convert(
     fn = unwrapped(fn)
     annotations = _raw_annotations(fn)
     converted = list(arguments)
+    if not annotations and id(DEFAULT) not in map(id, converted):
+        return converted
     parameters = Parameters(fn)
     for index, (name, kind) in enumerate([*parameters.kinds.items()][: len(converted)]):
         if converted[index] is DEFAULT:
