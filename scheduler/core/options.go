@@ -27,14 +27,17 @@ func (d *Decision) Options(workspace, module, target string, request state.Optio
 	return merged
 }
 
+var optionFields = reflect.VisibleFields(reflect.TypeFor[state.Options]())
+
 // ExplicitOptions returns the names of the options among the fields of a request, for the Given
 // field of SubmitRun and SubmitStep. Clients spell the names in camel case, Python in snake case.
 func ExplicitOptions(fields iter.Seq[string]) (options []string) {
-	optionsType := reflect.TypeFor[state.Options]()
 	for name := range fields {
 		normalized := strings.ReplaceAll(name, "_", "")
-		if f, ok := optionsType.FieldByNameFunc(func(field string) bool { return strings.EqualFold(field, normalized) }); ok {
-			options = append(options, f.Name)
+		for _, f := range optionFields {
+			if strings.EqualFold(f.Name, normalized) {
+				options = append(options, f.Name)
+			}
 		}
 	}
 	slices.Sort(options)
