@@ -13,11 +13,11 @@ import (
 // local replica may have an old definition, so it rereads with a quorum before it refuses.
 func (s *Server) bindSubmission(ctx context.Context, sub *submission) ([]bind.Argument, error) {
 	for _, stale := range []bool{!sub.reloaded, false} {
-		snap, err := s.State.Read(ctx, stale)
+		snap, err := s.readState(ctx, stale)
 		if err != nil {
 			return nil, err
 		}
-		f, registered := definition.Lookup(snap.View, sub.Workspace, sub.Module, sub.Target)
+		parameters, registered := definition.Parameters(snap.View, sub.Workspace, sub.Module, sub.Target)
 		if !registered && sub.named == nil {
 			return sub.positional, nil // the scheduler decides whether the run may start
 		}
@@ -25,12 +25,12 @@ func (s *Server) bindSubmission(ctx context.Context, sub *submission) ([]bind.Ar
 			return nil, s.workflowNotFound(snap.View, sub.Workspace, sub.Module, sub.Target)
 		}
 		if sub.applyLimits {
-			bind.ApplyLimits(f.Parameters)
+			bind.ApplyLimits(parameters)
 		}
-		for i, p := range f.Parameters {
-			f.Parameters[i].Optional = p.Optional || sub.omitsDefaults && p.Default != nil
+		for i, p := range parameters {
+			parameters[i].Optional = p.Optional || sub.omitsDefaults && p.Default != nil
 		}
-		bound, err := bind.Arguments(sub.Target, f.Parameters, sub.positional, sub.named)
+		bound, err := bind.Arguments(sub.Target, parameters, sub.positional, sub.named)
 		if registered && err == nil || !stale {
 			return bound, err
 		}

@@ -3,7 +3,6 @@ package api
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"net"
 	"net/http"
 	"strings"
@@ -142,7 +141,7 @@ func (rec *auditRecord) setErrorCode(code string) {
 
 // addSubject records a subject of the request.
 func (rec *auditRecord) addSubject(name, value string) {
-	if rec != nil && value != "" && fields.PlainText.MatchString(value) {
+	if rec != nil && value != "" && rec.About[name] != value && fields.PlainText.MatchString(value) {
 		rec.About[name] = value
 	}
 }
@@ -150,8 +149,7 @@ func (rec *auditRecord) addSubject(name, value string) {
 // addBodySubjects records the subjects named in a request body.
 func (rec *auditRecord) addBodySubjects(b *fields.Object) {
 	for _, name := range subjectFields {
-		var value string
-		if rec != nil && b.Has(name) && json.Unmarshal(b.Raw(name), &value) == nil {
+		if value, ok := fields.Unquote(b.Raw(name)); ok {
 			rec.addSubject(name, value)
 		}
 	}

@@ -65,7 +65,7 @@ func (s *Server) workspaceIDByName(ctx context.Context, r *http.Request, name st
 		return "", access.principal.OutOfScope(name)
 	}
 	for _, stale := range []bool{true, false} {
-		snap, err := s.State.Read(ctx, stale)
+		snap, err := s.readState(ctx, stale)
 		if err != nil {
 			return "", err
 		}
@@ -84,7 +84,7 @@ func (s *Server) checkWorkspace(ctx context.Context, r *http.Request, id string)
 		return err
 	}
 	for _, stale := range []bool{true, false} {
-		snap, err := s.State.Read(ctx, stale)
+		snap, err := s.readState(ctx, stale)
 		if err != nil {
 			return err
 		}

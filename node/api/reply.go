@@ -62,6 +62,16 @@ func wantsStale(r *http.Request) (bool, error) {
 	}
 }
 
+// readState is State.Read with readTimeout. A stale read never waits, so it needs no timer.
+func (s *Server) readState(ctx context.Context, stale bool) (ReadResult, error) {
+	if !stale {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, readTimeout)
+		defer cancel()
+	}
+	return s.State.Read(ctx, stale)
+}
+
 // read returns a view with the requested consistency, and reports its index and staleness in the
 // response headers.
 func (s *Server) read(w http.ResponseWriter, r *http.Request) (ReadResult, error) {
@@ -69,9 +79,7 @@ func (s *Server) read(w http.ResponseWriter, r *http.Request) (ReadResult, error
 	if err != nil {
 		return ReadResult{}, err
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
-	defer cancel()
-	snap, err := s.State.Read(ctx, stale)
+	snap, err := s.readState(r.Context(), stale)
 	if err != nil {
 		return ReadResult{}, err
 	}

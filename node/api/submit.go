@@ -47,8 +47,7 @@ type reloadWarnings map[[2]string]string
 
 // prepareSubmission checks a submission against the state, and stores its arguments.
 func (s *Server) prepareSubmission(r *http.Request, sub *submission, workspaceName string, reloads reloadWarnings) (err error) {
-	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
-	defer cancel()
+	ctx := r.Context()
 	if sub.Workspace == "" {
 		if sub.Workspace, err = s.workspaceIDByName(ctx, r, workspaceName); err != nil {
 			return err
@@ -67,9 +66,7 @@ func (s *Server) prepareSubmission(r *http.Request, sub *submission, workspaceNa
 	if err := r.Context().Err(); err != nil && sub.staleWarning != "" {
 		return err // the client has given up on the import, and would not see the warning
 	}
-	bindCtx, cancelBind := context.WithTimeout(r.Context(), readTimeout) // an import may have used up the earlier timeout
-	defer cancelBind()
-	arguments, err := s.bindSubmission(bindCtx, sub)
+	arguments, err := s.bindSubmission(ctx, sub)
 	if err != nil {
 		return err
 	}

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/internal/fields"
 )
 
 // maxDepth is the nesting limit of arguments. Each object becomes two levels, and Python decodes
@@ -161,8 +162,8 @@ func (w *argumentEncoder) object(out *bytes.Buffer, depth int) error {
 		if err := w.value(&value, depth+1); err != nil {
 			return err
 		}
-		var name string
-		if err := json.Unmarshal(key, &name); err != nil {
+		name, ok := fields.Unquote(key)
+		if !ok {
 			return errNotJSON
 		}
 		if i, duplicate := indexes[name]; duplicate {

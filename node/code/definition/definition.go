@@ -10,6 +10,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/tidwall/gjson"
+
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
@@ -147,4 +149,18 @@ func Lookup(v *state.View, workspace, module, target string) (d apitype.Definiti
 	row := v.Workflow(workspace, module, target)
 	ok = row != nil && json.Unmarshal(row.Definition, &d) == nil
 	return d, ok
+}
+
+// Parameters is like Lookup, but decodes only the parameters.
+func Parameters(v *state.View, workspace, module, target string) (parameters []apitype.Parameter, ok bool) {
+	row := v.Workflow(workspace, module, target)
+	if row == nil {
+		return nil, false
+	}
+	list := gjson.GetBytes(row.Definition, "parameters")
+	if !list.Exists() {
+		return nil, json.Valid(row.Definition)
+	}
+	ok = json.Unmarshal([]byte(list.Raw), &parameters) == nil
+	return parameters, ok
 }

@@ -3,6 +3,7 @@
 package fields
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -11,6 +12,9 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"unicode/utf8"
+
+	"github.com/tidwall/gjson"
 
 	"github.com/coflux-mesh/coflux/node/apitype"
 )
@@ -29,11 +33,30 @@ func New() *Object {
 
 // Parse splits a JSON object into its fields.
 func Parse(data []byte) (*Object, error) {
-	o := New()
-	if err := json.Unmarshal(data, &o.raw); err != nil || o.raw == nil {
+	root := gjson.ParseBytes(data)
+	if !root.IsObject() || !json.Valid(data) {
 		return nil, &apitype.Error{Code: apitype.CodeBadRequest, Message: "the body is not a JSON object", Details: "invalid_json"}
 	}
+	o := New()
+	o.raw = map[string]json.RawMessage{}
+	for name, value := range root.ForEach {
+		key, _ := Unquote([]byte(name.Raw))
+		o.raw[key] = json.RawMessage(value.Raw)
+	}
 	return o, nil
+}
+
+// Unquote decodes a valid JSON value, and reports whether it is a string.
+func Unquote(value []byte) (string, bool) {
+	if len(value) < 2 || value[0] != '"' {
+		return "", false
+	}
+	if bytes.IndexByte(value, '\\') < 0 && utf8.Valid(value) {
+		return string(value[1 : len(value)-1]), true
+	}
+	var s string
+	err := json.Unmarshal(bytes.Clone(value), &s) // the copy keeps the caller's value off the heap
+	return s, err == nil
 }
 
 // Names returns the names of all fields, including those that are null.
@@ -72,6 +95,21 @@ func (o *Object) Failed(field string) bool { return o.codes[field] != "" }
 func (o *Object) Field(field string, out any) {
 	if !o.Has(field) {
 		return
+	}
+	switch target := out.(type) { // json.Unmarshal would scan the value twice more
+	case *string:
+		if s, ok := Unquote(o.raw[field]); ok {
+			*target = s
+			return
+		}
+	case *[]json.RawMessage:
+		if list := gjson.ParseBytes(o.raw[field]); list.IsArray() {
+			*target = []json.RawMessage{}
+			for _, item := range list.ForEach {
+				*target = append(*target, json.RawMessage(item.Raw))
+			}
+			return
+		}
 	}
 	err := json.Unmarshal(o.raw[field], out)
 	var mismatch *json.UnmarshalTypeError
