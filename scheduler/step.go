@@ -27,6 +27,10 @@ const (
 // placement. It is the only place where decisions are made, and it depends only on its arguments.
 func Step(scratch *state.Scratch, in core.Input) core.Output {
 	b := core.NewBatch(scratch, in, hooks)
+	if !unassign(b, in.Unassign) {
+		b.Out.More = true
+		return b.Out
+	}
 	for _, r := range in.Requests {
 		if len(b.Out.Replies) == MaxRequests || scratch.Bytes() >= state.BatchBytes {
 			break

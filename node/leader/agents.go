@@ -33,6 +33,10 @@ type agents struct {
 	// streams whose writers have yet to be notified.
 	demand        wire.Demand[string]
 	pendingNotify map[string]bool
+	// returning holds the prefetched executions that are being unassigned, and so must not be sent.
+	// Nothing is prefetched before prefetchFrom.
+	returning    map[state.ExecutionID]bool
+	prefetchFrom time.Duration
 
 	// unread records, for each execution, the time since which its streams have had no reader. Only
 	// stopUnreadWriters uses it.
@@ -53,6 +57,7 @@ type agentConn struct {
 	saturated bool // see wire.Terminated
 	// soft counts the held executions. Its Serves and Memory are replaced, never modified.
 	soft core.SoftSession
+	prefetch
 }
 
 type heldExecution struct {
@@ -61,6 +66,9 @@ type heldExecution struct {
 	heldAt  time.Duration      // when it was assigned or its agent connected, by Clock
 	blocked bool               // in a wait, using no slot
 	waits   map[int64][]string // the handles of each wait, by wait number
+	// class is its untagged class, or zero if executions like it are not prefetched.
+	class      state.Class
+	prefetched bool
 }
 
 // waiter is one wait of an execution.
@@ -70,7 +78,7 @@ type waiter struct {
 }
 
 func newAgents(l *leader) *agents {
-	return &agents{l: l, started: l.Uptime(), conns: map[string]*agentConn{}, renewals: map[string]time.Duration{},
+	return &agents{l: l, started: l.Uptime(), conns: map[string]*agentConn{}, renewals: map[string]time.Duration{}, returning: map[state.ExecutionID]bool{},
 		expiring: map[string]int{}, waiters: map[string]map[waiter]bool{}, demand: wire.Demand[string]{}, pendingNotify: map[string]bool{}, clientReads: map[string]time.Duration{}}
 }
 
@@ -99,6 +107,10 @@ func (a *agents) SendValuesKeys() {
 func (a *agents) Soft() core.Soft {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	return a.softLocked()
+}
+
+func (a *agents) softLocked() core.Soft {
 	soft := core.Soft{Sessions: make(map[string]core.SoftSession, len(a.conns)), Holds: a.holds, Working: a.activeExecutions, LastMessageAge: func(session string) int64 {
 		sinceContact, _ := a.timeSinceContact(session)
 		return sinceContact.Milliseconds()
@@ -107,6 +119,7 @@ func (a *agents) Soft() core.Soft {
 	for id, k := range a.conns {
 		session := k.soft
 		session.Shared = maps.Clone(session.Shared)
+		k.addTo(&session)
 		soft.Sessions[id] = session
 	}
 	for range a.l.Store.View().AllTriggers() {
@@ -150,6 +163,9 @@ func (a *agents) activeExecutions() (ids []state.ExecutionID) {
 				id, _ := state.ParseExecutionID(name)
 				ids = append(ids, id)
 			}
+		}
+		for _, w := range k.withheld {
+			ids = append(ids, w.id)
 		}
 	}
 	return ids
@@ -196,13 +212,18 @@ func (a *agents) attach(hello *wire.Hello, s wire.Conn, welcome *wire.Welcome) b
 		known[e] = true
 	}
 	view := a.l.Store.View()
+	freeSlots := row.Slots - len(hello.Held) + len(hello.Ended)
 	for e := range view.Assigned(id) {
 		name, sharing := e.ID().String(), k.shared.SharingOf(view, e)
+		if !known[name] && a.staysWithheldLocked(view, k, e, freeSlots > 0) {
+			continue
+		}
 		if !slices.Contains(hello.Ended, name) {
 			k.hold(name, e.Tier == state.TierRoot, sharing, a.l.Clock())
 		}
 		if !known[name] {
 			s.Send(a.assign(view, e, sharing))
+			freeSlots--
 		}
 		k.sendInterruption(e)
 		delete(known, name)
@@ -252,6 +273,7 @@ func (a *agents) dropLocked(k *agentConn) {
 	for name, e := range k.held {
 		a.removeAllWaitsLocked(k, name, e)
 	}
+	a.takeBackLocked(k)
 	delete(a.conns, k.session)
 }
 
@@ -292,9 +314,9 @@ func (k *agentConn) hold(execution string, root bool, sharing core.Sharing, now 
 // handleTerminated frees the slots of executions whose processes have exited.
 func (a *agents) handleTerminated(session string, t *wire.Terminated) {
 	a.mu.Lock()
-	k := a.conns[session]
+	k, now, stocked := a.conns[session], a.l.Clock(), false
 	if k != nil {
-		k.saturated = t.Saturated
+		k.saturated, stocked = t.Saturated, true
 		for _, name := range t.Executions {
 			e := k.held[name]
 			if e == nil {
@@ -306,10 +328,16 @@ func (a *agents) handleTerminated(session string, t *wire.Terminated) {
 			k.soft.Count(e.sharing, 0, -e.roots)
 			a.removeAllWaitsLocked(k, name, e)
 			delete(k.held, name)
+			k.recordDuration(e, now)
+			stocked = stocked && e.prefetched // any other may have held a limit
 		}
+		a.fillSlotsLocked(k)
+		stocked = stocked && k.isStocked(now)
 	}
 	a.mu.Unlock()
-	a.l.kick()
+	if !stocked {
+		a.l.kick()
+	}
 }
 
 // removeWaitLocked removes a resolved or withdrawn wait from all of its handles. Otherwise, another
@@ -365,6 +393,7 @@ func (a *agents) handleSelect(session string, q *wire.Select) {
 		if a.sendOutcomesLocked(k, q) { // the outcome arrived in the meantime
 			a.resumeLocked(k, w)
 		}
+		a.fillSlotsLocked(k)
 	}
 	a.mu.Unlock()
 	a.l.kick()

@@ -20,6 +20,10 @@ func (a *agents) sendEvents(events []core.Event) {
 		switch e.Kind {
 		case core.EventAssigned:
 			a.handleAssignedLocked(view, e)
+		case core.EventPrefetched:
+			a.handlePrefetchedLocked(view, e)
+		case core.EventUnassigned:
+			delete(a.returning, e.Execution)
 		case core.EventFinished:
 			a.handleFinishedLocked(view, e.Execution)
 		case core.EventAbort:
@@ -49,15 +53,22 @@ func (a *agents) sendEvents(events []core.Event) {
 	}
 }
 
-func (a *agents) handleAssignedLocked(view *state.View, e core.Event) {
+// handleAssignedLocked sends an execution to its agent. It returns nil if it has not.
+func (a *agents) handleAssignedLocked(view *state.View, e core.Event) *heldExecution {
 	k, execution := a.conns[e.Session], view.Execution(e.Execution)
-	if k == nil || execution == nil || execution.Result != nil {
-		return // reconciled when the agent reconnects
+	if k == nil || execution == nil || execution.Result != nil || a.returning[e.Execution] {
+		return nil // reconciled when the agent reconnects
 	}
+	delete(k.unconfirmed, e.Execution)
+	name := e.Execution.String()
 	sharing := k.shared.SharingOf(view, execution)
-	k.hold(e.Execution.String(), execution.Tier == state.TierRoot, sharing, a.l.Clock())
+	k.hold(name, execution.Tier == state.TierRoot, sharing, a.l.Clock())
 	k.conn.Send(a.assign(view, execution, sharing))
-	a.l.Trace.Record(e.Execution.String(), "assign_sent")
+	a.l.Trace.Record(name, "assign_sent")
+	if sharing.Calls == 0 && core.MayPrefetch(view, execution) {
+		k.held[name].class = execution.Class().Untagged()
+	}
+	return k.held[name]
 }
 
 // sendInterruption notifies the agent if an execution, which may be nil, has to clean up.

@@ -56,12 +56,15 @@ type leader struct {
 	// nextOverloadLog is when the loop may next log that the mesh is full, by Clock.
 	nextOverloadLog time.Duration
 
-	mu          sync.Mutex // guards the next five fields
+	mu          sync.Mutex // guards the fields up to submissions
 	waiting     []*pending
 	lazy        int           // number of lazy requests in waiting
 	firstLazyAt time.Duration // when the first of them arrived
 	kicked      bool          // an agent's status changed, so placement should run
 	closed      bool
+	// piggybackAt is when the first waiting request that piggybacks arrived, or 0.
+	piggybackAt time.Duration
+	submissions submissions
 
 	unreadable sync.Map // why each archived run that a backfill needs cannot be restored, until the next batch
 
@@ -83,6 +86,8 @@ type pending struct {
 	lazy    bool
 	at      time.Time               // when it arrived, for traces
 	done    func(core.Reply, error) // called once; never blocks
+	// piggybacks makes it lazy for piggybackDelay.
+	piggybacks bool
 }
 
 // newLeader waits until this node has applied everything that earlier leaders committed, and
@@ -156,13 +161,22 @@ func (l *leader) enqueue(p *pending, bounded bool) error {
 	if bounded && len(l.waiting) >= maxWaiting {
 		return ErrOverloaded
 	}
-	if p.lazy, p.at = scheduler.IsDeferrable(p.request), time.Now(); p.lazy {
+	p.lazy, p.at = p.piggybacks || scheduler.IsDeferrable(p.request), time.Now()
+	wake := !p.lazy // or else only if the loop needs an earlier timer
+	if p.lazy {
 		if l.lazy++; l.firstLazyAt < 0 {
-			l.firstLazyAt = l.Clock()
+			l.firstLazyAt, wake = l.Clock(), true
 		}
 	}
-	l.waiting = append(l.waiting, p)
-	l.wakeUp()
+	if p.piggybacks && l.piggybackAt == 0 {
+		l.piggybackAt, wake = l.Clock(), true
+	}
+	if scheduler.StartsNewWork(p.request) {
+		l.submissions.recordArrival(l.Store.View(), l.Clock())
+	}
+	if l.waiting = append(l.waiting, p); wake {
+		l.wakeUp()
+	}
 	return nil
 }
 
@@ -253,9 +267,10 @@ func (l *leader) nextBatch(more bool) ([]*pending, bool) {
 				continue
 			}
 		}
+		takeBack := l.Agents.untilTakeBack(time.Minute)
 		l.mu.Lock()
 		due, wait := l.nextWork()
-		if more || due {
+		if more || due || takeBack <= 0 {
 			batch := l.waiting
 			if len(batch) > scheduler.MaxRequests {
 				batch = batch[:scheduler.MaxRequests:scheduler.MaxRequests]
@@ -266,9 +281,9 @@ func (l *leader) nextBatch(more bool) ([]*pending, bool) {
 				}
 			}
 			l.waiting = l.waiting[len(batch):]
-			l.kicked, l.lazy, l.firstLazyAt = false, 0, -1
+			l.kicked, l.lazy, l.firstLazyAt, l.piggybackAt = false, 0, -1, 0
 			for _, p := range l.waiting {
-				if p.lazy {
+				if p.lazy && !p.piggybacks {
 					l.lazy++
 				}
 			}
@@ -276,7 +291,7 @@ func (l *leader) nextBatch(more bool) ([]*pending, bool) {
 			return batch, true
 		}
 		l.mu.Unlock()
-		l.sleep(wait)
+		l.sleep(min(wait, takeBack))
 	}
 }
 
@@ -326,6 +341,11 @@ func (l *leader) nextWork() (due bool, wait time.Duration) {
 		}
 		wait = LazyDelay - (l.Clock() - l.firstLazyAt)
 	}
+	if l.piggybackAt != 0 {
+		if wait = min(wait, max(l.piggybackAt, l.committedAt)+piggybackDelay-l.Clock()); wait <= 0 {
+			l.submissions.recordMiss(l.Clock())
+		}
+	}
 	if next := Earliest(scheduler.NextWakeup(view, l.noRuns()), l.nextPlacement.Load()); next > 0 {
 		wait = min(wait, time.Duration(min(next-l.LogTime(), time.Minute.Milliseconds()))*time.Millisecond)
 	}
@@ -358,7 +378,8 @@ func (l *leader) processBatch(batch []*pending) (more bool, err error) {
 	var out core.Output
 	tzVersion := timezones.Version()
 	err = panics.Call(l.Log, "a batch of decisions", func() {
-		out = scheduler.Step(scratch, core.Input{Now: now, Random: l.random, Soft: l.Agents.Soft(), Requests: requests, NoRuns: l.noRuns(), Unreadable: l.takeUnreadable(),
+		soft, unassign := l.Agents.beginBatch(requests)
+		out = scheduler.Step(scratch, core.Input{Now: now, Random: l.random, Soft: soft, Unassign: unassign, Requests: requests, NoRuns: l.noRuns(), Unreadable: l.takeUnreadable(),
 			NewLeader: l.Clock()-l.electedAt < connections.ConnectionGracePeriod*time.Millisecond, Replan: tzVersion != l.checkedTZVersion, ScheduleCursor: l.scheduleCursor, Log: l.Log.Error})
 	})
 	if err != nil {
@@ -401,6 +422,9 @@ func (l *leader) processBatch(batch []*pending) (more bool, err error) {
 	l.Agents.sendEvents(out.Events)
 	for i, p := range decided {
 		out.Replies[i].Index = entry.Base + 1
+		if scheduler.StartsNewWork(p.request) {
+			l.recordSubmission(out.Replies[i].Response.ExecutionID)
+		}
 		l.sendReply(p, out.Replies[i])
 	}
 	return out.More, nil

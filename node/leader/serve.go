@@ -147,6 +147,7 @@ func (l *leader) handleFrame(ctx context.Context, session string, conn wire.Conn
 	case f.ProbeResult != nil:
 		l.poller.handleProbeResult(session, f.ProbeResult)
 	case f.Renew != nil:
+		l.Agents.confirmHello(session, conn)
 		l.Agents.recordMemoryReport(session, f.Renew.Memory)
 		receivedAt := l.Uptime()
 		go func() {
@@ -190,7 +191,7 @@ func (l *leader) handleRequest(session string, conn wire.Conn, req *wire.Request
 			}()
 		}
 	}
-	if err := l.Enqueue(r, false, respond); err != nil {
+	if err := l.enqueue(&pending{request: r, done: respond, piggybacks: l.canPiggyback(session, r)}, false); err != nil {
 		conn.Close()
 	}
 }

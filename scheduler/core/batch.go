@@ -10,6 +10,8 @@ import (
 
 // Input is everything that a batch of decisions depends on besides the state.
 type Input struct {
+	// Unassign holds the prefetched executions that return to the queue before anything is decided.
+	Unassign []state.ExecutionID
 	// Now is the log time, in milliseconds.
 	Now int64
 	// Random is used to generate IDs.

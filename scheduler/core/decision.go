@@ -28,6 +28,10 @@ const (
 	EventLocked
 	// EventInterrupted means that the execution, which runs on Session, has to clean up.
 	EventInterrupted
+	// EventPrefetched is like EventAssigned, but the execution must wait for a slot.
+	EventPrefetched
+	// EventUnassigned means that a prefetched execution has returned to the queue.
+	EventUnassigned
 )
 
 // Event is a message to be sent to agents.

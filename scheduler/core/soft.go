@@ -51,6 +51,10 @@ type SoftSession struct {
 	Serves map[state.Class]bool
 	// Memory holds the latest measurements, by execution. It is nil if the agent reports none.
 	Memory map[string]MemoryUsage
+	// Prefetch is the number of executions that may be assigned without a free slot, and Short holds
+	// the untagged classes to which that applies. Running and Roots include prefetched executions.
+	Prefetch int
+	Short    map[state.Class]bool
 }
 
 // MemoryUsage is the measured memory of an execution. Agents send it to the leader.

@@ -86,7 +86,7 @@ func (p *placer) choose(candidates []*candidate, memDemand demand, overcommit bo
 	var withoutMemory []*candidate // candidates that lack memory
 	for _, c := range p.filterByVisibility(candidates, e) {
 		sharing := c.shared.SharingOf(p.view, e)
-		if !c.canTake(e, sharing) || best != nil && !c.preferredTo(best, e, avoid, holder) {
+		if !c.canTake(e, sharing) && !p.canPrefetch(c, memDemand, sharing) || best != nil && !c.preferredTo(best, e, avoid, holder) {
 			continue
 		}
 		if p.deadlines.Obstacle(c.session, e) != "" {

@@ -114,7 +114,11 @@ func assign(d *core.Decision, m move) error {
 		d.WarnIfResumedWithoutLimits(&assigned, m.names)
 	}
 	d.WarnIfSharingIsLost(&assigned, s)
-	d.Emit(core.EventAssigned, s.ID, e.ID())
+	if m.prefetched {
+		d.Emit(core.EventPrefetched, s.ID, e.ID())
+	} else {
+		d.Emit(core.EventAssigned, s.ID, e.ID())
+	}
 	return nil
 }
 
@@ -157,6 +161,7 @@ type move struct {
 	gate       *state.Gate
 	passedGate *state.Gate // the gate it waited behind
 	backlog    bool        // its lane has more executions
+	prefetched bool        // the agent has no free slot for it
 }
 
 // MaxGatedPerBatch is the maximum number of executions of a class that are moved behind full limits
@@ -383,6 +388,7 @@ type unplaced struct {
 func (p *placer) newMove(memDemand demand, a *candidate) move {
 	e := memDemand.Execution
 	m := move{execution: e, to: a, sharing: a.shared.SharingOf(p.view, e), names: p.limits.NamesFor(e)}
+	m.prefetched = !a.free() && m.sharing.Calls == 0
 	var granted grant
 	if p.capacity != nil {
 		granted, _ = p.capacity.findGrant(a.session, a.resourcesFor(e))
@@ -427,6 +433,9 @@ func (p *placer) recordMove(m move) {
 	c, roots := m.to, 0
 	if m.execution.Tier == state.TierRoot {
 		roots = 1
+	}
+	if m.prefetched {
+		c.soft.Prefetch--
 	}
 	before := c.soft.Running + c.soft.Roots
 	if c.soft.Count(m.sharing, 1, roots); !c.hasRoom() {

@@ -5,10 +5,10 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
-// hasRoom reports whether the agent may be able to take an execution: in a free slot, or in a shared
-// process.
+// hasRoom reports whether the agent may be able to take an execution: in a free slot, in a shared
+// process, or by prefetch.
 func (c *candidate) hasRoom() bool {
-	if c.free() {
+	if c.free() || c.soft.Prefetch > 0 {
 		return true
 	}
 	for sharing, calls := range c.soft.Shared {
