@@ -44,7 +44,8 @@ func (c Config) checkAccess() error {
 // URL returns the URL at which clients reach this node.
 func (n *Node) URL() string {
 	self, _ := n.gossip.Lookup(n.dir.Identity().NodeID)
-	if n.cfg.secured() && len(n.cfg.BehindProxy) == 0 {
+	// secured may read a file, and every execution needs a URL.
+	if n.checkHTTPS.Do(func() { n.hasHTTPS = n.cfg.secured() && len(n.cfg.BehindProxy) == 0 }); n.hasHTTPS {
 		return "https://" + self.HTTPAddr
 	}
 	return "http://" + self.HTTPAddr

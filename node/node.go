@@ -49,6 +49,9 @@ type Node struct {
 	fatal       chan error
 	once        sync.Once // guards shutdown
 	done        chan struct{}
+
+	checkHTTPS sync.Once // sets hasHTTPS
+	hasHTTPS   bool
 }
 
 // New prepares a node. It locks the data directory and binds the ports, but starts nothing.

@@ -37,6 +37,8 @@ type agents struct {
 	// Nothing is prefetched before prefetchFrom.
 	returning    map[state.ExecutionID]bool
 	prefetchFrom time.Duration
+	// resent holds what attach has sent during the current batch, whose assignments it may have seen.
+	resent map[state.ExecutionID]bool
 
 	// unread records, for each execution, the time since which its streams have had no reader. Only
 	// stopUnreadWriters uses it.
@@ -78,7 +80,8 @@ type waiter struct {
 }
 
 func newAgents(l *leader) *agents {
-	return &agents{l: l, started: l.Uptime(), conns: map[string]*agentConn{}, renewals: map[string]time.Duration{}, returning: map[state.ExecutionID]bool{},
+	return &agents{l: l, started: l.Uptime(), conns: map[string]*agentConn{}, renewals: map[string]time.Duration{},
+		returning: map[state.ExecutionID]bool{}, resent: map[state.ExecutionID]bool{},
 		expiring: map[string]int{}, waiters: map[string]map[waiter]bool{}, demand: wire.Demand[string]{}, pendingNotify: map[string]bool{}, clientReads: map[string]time.Duration{}}
 }
 
@@ -212,10 +215,10 @@ func (a *agents) attach(hello *wire.Hello, s wire.Conn, welcome *wire.Welcome) b
 		known[e] = true
 	}
 	view := a.l.Store.View()
-	freeSlots := row.Slots - len(hello.Held) + len(hello.Ended)
+	k.unconfirmed = k.findSurplus(view, known, row.Slots-len(hello.Held)+len(hello.Ended))
 	for e := range view.Assigned(id) {
 		name, sharing := e.ID().String(), k.shared.SharingOf(view, e)
-		if !known[name] && a.staysWithheldLocked(view, k, e, freeSlots > 0) {
+		if k.unconfirmed[e.ID()] || a.returning[e.ID()] {
 			continue
 		}
 		if !slices.Contains(hello.Ended, name) {
@@ -223,7 +226,7 @@ func (a *agents) attach(hello *wire.Hello, s wire.Conn, welcome *wire.Welcome) b
 		}
 		if !known[name] {
 			s.Send(a.assign(view, e, sharing))
-			freeSlots--
+			a.resent[e.ID()] = true
 		}
 		k.sendInterruption(e)
 		delete(known, name)

@@ -24,6 +24,9 @@ func (a *agents) sendEvents(events []core.Event) {
 			a.handlePrefetchedLocked(view, e)
 		case core.EventUnassigned:
 			delete(a.returning, e.Execution)
+			if k := a.conns[e.Session]; k != nil {
+				delete(k.unconfirmed, e.Execution)
+			}
 		case core.EventFinished:
 			a.handleFinishedLocked(view, e.Execution)
 		case core.EventAbort:

@@ -27,9 +27,6 @@ const (
 
 // prefetch is the prefetch state of one connection. It is guarded by agents.mu.
 type prefetch struct {
-	// offered reports that the connection is older than the batch in progress. Otherwise attach may
-	// already have sent that batch's assignments.
-	offered  bool
 	withheld []withheldExecution // oldest first
 	// unconfirmed holds what an earlier leader may have withheld. It is missing from a Hello that may
 	// be stale, until the agent uses the connection.
@@ -87,8 +84,9 @@ func (a *agents) beginBatch(requests []core.Request) (core.Soft, []state.Executi
 	if slices.ContainsFunc(requests, scheduler.EndsPrefetch) {
 		a.prefetchFrom = now + prefetchWindow
 	}
+	clear(a.resent)
 	for _, k := range a.conns {
-		if k.offered = true; len(k.withheld) > 0 && (now < a.prefetchFrom || now >= k.withheld[0].since+prefetchTimeout) {
+		if len(k.withheld) > 0 && (now < a.prefetchFrom || now >= k.withheld[0].since+prefetchTimeout) {
 			a.takeBackLocked(k)
 		}
 	}
@@ -140,9 +138,11 @@ func (a *agents) takeBackLocked(k *agentConn) {
 func (a *agents) handlePrefetchedLocked(view *state.View, event core.Event) {
 	k, e := a.conns[event.Session], view.Execution(event.Execution)
 	switch {
-	case k == nil || !k.offered:
-		a.handleAssignedLocked(view, event)
-	case e != nil:
+	case e == nil || a.resent[event.Execution] || a.returning[event.Execution]:
+	case k == nil:
+		a.returning[event.Execution] = true
+	default:
+		delete(k.unconfirmed, event.Execution)
 		k.withheld = append(k.withheld, withheldExecution{event.Execution, e.Tier == state.TierRoot, a.l.Clock()})
 		a.fillSlotsLocked(k)
 	}
@@ -164,22 +164,27 @@ func (a *agents) fillSlotsLocked(k *agentConn) {
 // isStocked reports whether the agent has enough withheld executions to stay busy during a commit.
 func (p *prefetch) isStocked(now time.Duration) bool { return len(p.withheld) > p.quota(now)/8 }
 
-// staysWithheldLocked reports whether attach must not send an execution that the agent lacks.
-func (a *agents) staysWithheldLocked(view *state.View, k *agentConn, e *state.Execution, hasFreeSlot bool) bool {
-	if a.returning[e.ID()] {
-		return true
+// findSurplus returns the executions that an agent lacks and has no slot for, because they were
+// prefetched.
+func (k *agentConn) findSurplus(view *state.View, known map[string]bool, freeSlots int) map[state.ExecutionID]bool {
+	var optional []state.ExecutionID
+	for e := range view.Assigned(k.session) {
+		switch {
+		case known[e.ID().String()]:
+		case core.MayPrefetch(view, e) && view.Hold(e) == nil && k.shared.SharingOf(view, e).Calls == 0:
+			optional = append(optional, e.ID())
+		default:
+			freeSlots--
+		}
 	}
-	if hasFreeSlot || !core.MayPrefetch(view, e) || view.Hold(e) != nil || k.shared.SharingOf(view, e).Calls > 0 {
-		return false
+	surplus := map[state.ExecutionID]bool{}
+	for _, id := range optional[min(max(freeSlots, 0), len(optional)):] {
+		surplus[id] = true
 	}
-	if k.unconfirmed == nil {
-		k.unconfirmed = map[state.ExecutionID]bool{}
-	}
-	k.unconfirmed[e.ID()] = true
-	return true
+	return surplus
 }
 
-// confirmHello is called when an agent renews its lease on conn, which shows that it has not used
+// confirmHello is called when an agent sends more frames on conn, which shows that it has not used
 // another connection since its Hello.
 func (a *agents) confirmHello(session string, conn wire.Conn) {
 	a.mu.Lock()

@@ -49,6 +49,7 @@ func (c *Coordinator) ServeConn(ctx context.Context, conn wire.Conn) error {
 		if rest, err = conn.Recv(ctx); err != nil {
 			return err
 		}
+		l.Agents.confirmHello(session, conn)
 	}
 }
 
@@ -147,7 +148,6 @@ func (l *leader) handleFrame(ctx context.Context, session string, conn wire.Conn
 	case f.ProbeResult != nil:
 		l.poller.handleProbeResult(session, f.ProbeResult)
 	case f.Renew != nil:
-		l.Agents.confirmHello(session, conn)
 		l.Agents.recordMemoryReport(session, f.Renew.Memory)
 		receivedAt := l.Uptime()
 		go func() {

@@ -129,6 +129,9 @@ func (c *candidate) preferredTo(other *candidate, e *state.Execution, avoid, hol
 	if avoided, otherAvoided := c.session.Node == avoid, other.session.Node == avoid; avoided != otherAvoided {
 		return otherAvoided
 	}
+	if c.free() != other.free() && c.soft.Prefetch+other.soft.Prefetch > 0 {
+		return c.free()
+	}
 	load, otherLoad := c.runningFor(holder)*other.session.Slots, other.runningFor(holder)*c.session.Slots
 	if load != otherLoad {
 		return load < otherLoad

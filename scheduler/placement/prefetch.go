@@ -9,6 +9,9 @@ func (p *placer) canPrefetch(c *candidate, memDemand demand, sharing core.Sharin
 	if c.soft.Prefetch == 0 || c.slotAwaited || p.moving || c.isDraining() || !c.soft.Short[e.Class().Untagged()] {
 		return false
 	}
+	if len(c.soft.Shared) > 0 { // a call that joins a process needs its slot to stay free
+		return false
+	}
 	needsOnlySlot := sharing.Calls == 0 && memDemand.expected == 0 && len(c.resourcesFor(e)) == 0 && len(p.limits.NamesFor(e)) == 0
 	return needsOnlySlot && c.hasFiles(e) && !c.atRootLimit(e, sharing) && core.MayPrefetch(p.view, e)
 }

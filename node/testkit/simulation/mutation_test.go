@@ -49,6 +49,8 @@ var mutations = []mutation.Bug{
 	{"assignments of finished executions are not deduplicated", "SimKnown", "node/agent/execution.go", " || a.recentlyEnded.Has(w.Execution)", ""},
 	{"assignments of running executions are not deduplicated", "SimKnown", "node/agent/execution.go", "a.executions[w.Execution] != nil || ", ""},
 	{"work is placed on disconnected agents", "SimPlaces", "node/leader/agents.go", "	return soft\n}", "\tfor s := range a.l.Store.View().Sessions() {\n\t\tif _, ok := soft.Sessions[s.ID]; !ok {\n\t\t\tsoft.Sessions[s.ID] = core.SoftSession{Serves: servedClasses(s)}\n\t\t}\n\t}\n\treturn soft\n}"},
+	{"prefetched executions ignore a pause", "SimPrefetchPause", "node/leader/prefetch.go", "a.prefetchFrom = now + prefetchWindow", "_ = now"},
+	{"a new leader sends all prefetched executions at once", "SimPrefetchFaults", "node/leader/prefetch.go", "surplus[id] = true", "_ = id"},
 	{"lost assignments are not resent", "SimFrozenLeaderHolds|SimNemesis", "node/leader/agents.go", "if !known[name] {", "if false {"},
 	{"stale executions on an agent are not aborted", "SimCancel", "node/leader/agents.go", "		s.Send(abortFrame(view, name))\n", ""},
 	{"processes that may be alive are not counted", "SimAttempts", "node/leader/agents.go", "return k == nil || k.held[execution] != nil", "return k == nil && false"},

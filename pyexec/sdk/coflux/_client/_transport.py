@@ -363,8 +363,8 @@ class Mesh:
         """Returns the TLS context for a node, or None for plain HTTP."""
         if node.scheme != "https":
             return None
-        if node not in self._contexts and not self._fingerprint:
-            self._contexts[node] = _system_context()
+        if not self._fingerprint:
+            return self._contexts.get(node) or self._contexts.setdefault(node, _system_context())
         if node not in self._contexts:
             if self._pinned is not None and node not in self._configured:
                 return self._pinned
@@ -388,6 +388,14 @@ class Mesh:
         connection, prefix = _connection(node, "", headers, self._context(node, timeout))
         connection.route, connection.timeout = (prefix, headers), timeout.limit(CONNECT_TIMEOUT)
         return connection
+
+    def _connect(self, node: Node, connection: _http.Connection) -> None:
+        try:
+            connection.connect()
+        except ssl.SSLCertVerificationError:
+            if not self._fingerprint:  # the system's certificates may have changed
+                self._contexts.pop(node, None)
+            raise
 
     def _probe(
         self, node: Node, call: Call, timeout: IdleTimeout, path: str, version: str
@@ -422,7 +430,7 @@ class Mesh:
         is_reusable = False
         try:
             if connection.sock is None:
-                connection.connect()
+                self._connect(node, connection)
             call.connected = True
             sock = connection.sock
             max_silence = wait + (FILE_TIMEOUT if file or output or is_binary else REPLY_TIMEOUT)

@@ -1,0 +1,60 @@
+package placement_test
+
+import (
+	"testing"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/internal/rig"
+)
+
+func TestPrefetch(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		limits          []state.DeclaredLimit
+		noRetries, long bool
+		sharesProcesses bool
+		want            int
+	}{
+		"short calls with retries": {want: 2},
+		"no retries":               {noRetries: true},
+		"long calls":               {long: true},
+		"a limit":                  {limits: []state.DeclaredLimit{{Name: "db", Max: 9}}},
+		"beside a shared process":  {sharesProcesses: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := rig.New(t)
+			root := r.StartWithLimits(1, c.limits...)
+			r.Occupy("S1", 1, 1)
+			var ids []string
+			for n := range int64(3) {
+				call := rig.Call("S1", root, n+1)
+				if !c.noRetries {
+					call.Retries = &state.Retries{}
+				}
+				ids = append(ids, r.OK(call).ExecutionID)
+			}
+			queued, soft := r.Execution(ids[0]), r.Soft.Sessions["S1"]
+			soft.Prefetch, soft.Short = 2, map[state.Class]bool{queued.Class(): !c.long}
+			if c.sharesProcesses {
+				soft.Count(core.Sharing{Calls: 5}, 1, 0)
+			}
+			r.Soft.Sessions["S1"] = soft
+			r.Step()
+			if got := r.AssignedIndexes(ids); len(got) != c.want || len(r.Assigned()) > 0 {
+				t.Fatalf("prefetched %v and started %v, want %d and none", got, r.Assigned(), c.want)
+			}
+			scratch := r.Store.Scratch()
+			scheduler.Step(scratch, core.Input{Now: r.Now, Random: r.IDs, Unassign: []state.ExecutionID{queued.ID()}})
+			var first *state.Execution
+			for first = range scratch.View().Queue(queued.Class()) {
+				break
+			}
+			if first == nil || first.ID() != queued.ID() || first.AssignedAt != 0 {
+				t.Errorf("the queue starts with %+v, want %s", first, queued.ID())
+			}
+		})
+	}
+}
