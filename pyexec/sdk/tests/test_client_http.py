@@ -124,8 +124,11 @@ class ConnectionTest(unittest.TestCase):
         self.assertEqual(self.server.seen[:4], [tunnel, write, write, tunnel])
         self.assertEqual(new.call_count, 1)
         self.server.handle_error = lambda *_: None
+        mesh = _transport.Mesh([_transport.parse(url)], {}, 0)
         with self.proxy(), self.assertRaisesRegex(ConnectionError, "nor trusted by this machine"):
-            self.post(url, "/a")
+            mesh.request("POST", "/a", {})
+        with self.proxy(), mock.patch.dict(os.environ, SSL_CERT_FILE=f"{directory}/cert"):
+            self.assertEqual(mesh.request("POST", "/a", {}), [1])  # it reloads the certificates
 
     def test_interrupted_reply_has_an_unknown_outcome(self):
         for self.server.reply in (b"", OK, SIZED[:-1], CHUNKED[:-8]):

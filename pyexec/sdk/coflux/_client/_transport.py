@@ -392,7 +392,7 @@ class Mesh:
     def _connect(self, node: Node, connection: _http.Connection) -> None:
         try:
             connection.connect()
-        except ssl.SSLCertVerificationError:
+        except ValueError:  # ssl.SSLCertVerificationError, without the slow import
             if not self._fingerprint:  # the system's certificates may have changed
                 self._contexts.pop(node, None)
             raise
