@@ -38,6 +38,18 @@ def continue_as_new(*args: Any, **kwargs: Any) -> NoReturn:
 
     Like sys.exit(), it raises an exception that `except Exception` does not catch.
 
+    `finally` blocks run. It fails if you catch it and return, in a task, and in a workflow that is
+    writing a stream. In plain Python, the function is called again.
+
+    * The result is not cached. The runs in between complete with the handle of the next, and are
+      archived as usual.
+    * Each run has its own logs, but alerts and `finished()` triggers fire only for the last.
+    * The next run gets the same options and labels, and fresh retries.
+    * State is unlocked. Concurrency limits are released, even with `keep_limits=True`.
+    * To wait for unfinished calls, pass their handles as arguments. At most 100 earlier runs may
+      have such calls.
+    * Only the latest run can be rerun or repaired, and the first run follows it.
+
     args: the positional arguments of the new run.
     kwargs: its keyword arguments.
     """

@@ -51,6 +51,10 @@ class suspense:
     and the next attempt receives it again. Local variables lose the skipped items, so a durable
     workflow with such a loop gets a warning: keep the loop outside of `suspense`.
 
+    `suspense` releases the process whatever the workflow holds, and by default its concurrency
+    limits. But a pending asyncio timeout keeps the process. A workflow that is not durable needs
+    `memo=True` on its tasks, or it calls them again, and fails after 20 such attempts.
+
     timeout: how long each wait may hold the process; None suspends immediately.
     """
 
@@ -69,6 +73,10 @@ def suspend(delay: Duration | datetime | None = None) -> NoReturn:
     """Releases the process now, and restarts the function from the beginning in a new attempt.
 
     To continue on the next line, use sleep().
+
+    The new attempt has fresh observations, as in `if handle.poll() is None: suspend(60)`.
+    `coflux.now()` is then fresh too, so a call with the time in its arguments is a new call, even
+    in a strict run.
 
     delay: how long to wait before the restart, or the datetime of the restart. A naive datetime is
         in local time.

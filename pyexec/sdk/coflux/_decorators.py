@@ -144,6 +144,10 @@ def task(
     Use it as `@task`, or with options: `@task(retries=3)`. In a run, each call gets its own
     process, on any node that serves the module.
 
+    The function must be at the top level of a module, and can have any kind of parameters. Methods
+    and classes are refused. If two have one name, only the last can be called, and the deploy
+    warns.
+
     name: the name of the task; by default, the function's name.
     wait: parameters whose executions must have finished before the task starts; True means all of
         them.

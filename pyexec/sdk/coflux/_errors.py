@@ -53,6 +53,12 @@ class ExecutionError(CofluxError):
     If the exception's own class can be imported, the error is also an instance of that class, so
     `except ValueError` catches it. error_type is the name of the class, and error_message is the
     message.
+
+    Its class is a subclass of the original, so `isinstance` and `type(error) == ValueError` work,
+    but `type(error) is ValueError` does not. `sys.exit("why")` fails the step with that message.
+
+    An exception keeps what its own pickling keeps, such as psycopg's `diag`, up to 8 KiB. Strings
+    in its attributes are shortened to 2,048 characters.
     """
 
     def __init__(self, error_type: str, error_message: str) -> None:
@@ -156,7 +162,12 @@ class Interrupted(KeyboardInterrupt):
 
 
 class StateError(CofluxError, RuntimeError):
-    """A use of State was refused, for example because it would deadlock. It is never retried."""
+    """A use of State was refused, for example because it would deadlock. It is never retried.
+
+    It is also raised for a deadlock through the workflow's concurrency limit. A deadlock through a
+    task's limit, or through the handle of an unrelated run, is not prevented: `coflux why` shows
+    the waits, and you must cancel one of the runs.
+    """
 
 
 class EffectUnknown(CofluxError):
@@ -173,6 +184,10 @@ class EffectRefused(CofluxError):
     Raise it in a task with once=. The next call with that key may then have other arguments, and
     gets a new idempotency key. If an earlier attempt may have had the effect, the caller gets
     EffectUnknown instead.
+
+    No new generation of the key starts if the function has called a task without `once=` that has
+    succeeded, or has read its idempotency key and passes on the refusal of a call. The key is then
+    `failed`, and the run has a warning.
     """
 
 
@@ -184,7 +199,18 @@ class OnceError(CofluxError, RuntimeError):
 
 
 class ClassChanged(CofluxError, ValueError):
-    """A stored object does not fit the current definition of its class."""
+    """A stored object does not fit the current definition of its class.
+
+    A cached result is recomputed instead, and reading it blocks until then, even in `poll()` or a
+    workflow's event loop. But it raises this error too in these cases:
+
+    * A durable run received it before the code changed. A new value could make it repeat calls.
+    * A `Client` reads it as the result of a run, or a notebook through a stub that does not declare
+      the cache. Rerun the step, or change the cache's `version`.
+
+    An exception that contains such an object keeps only its class and message, and a warning is
+    logged.
+    """
 
     def __init__(self, problem: str, remedy: str, subject: str = "a stored value") -> None:
         super().__init__(f"{subject} cannot be read: {problem}. {remedy}")
@@ -209,6 +235,8 @@ class EventTypeError(CofluxError, TypeError):
     """The value of an event does not match the type that the wait expects.
 
     The event is consumed.
+
+    To recover, send a valid event and rerun the run.
 
     key: the key of the event.
     value: its value, unconverted.

@@ -36,6 +36,13 @@ class File(_Path):
     derived from it, such as `sales.with_suffix(".pdf")`, are plain paths.
 
     `Annotated[File, ".xlsx", ".csv"]` accepts only files whose names have one of these suffixes.
+
+    A file arrives byte for byte. Over HTTP, pass the response from `PUT /api/upload_file` as the
+    argument. With reflinks, as on XFS or Btrfs, the copy takes no space until it is changed.
+    Elsewhere, use an asset to pass a large file through without copying it.
+
+    A `File` in an exception is transferred if it is in the task's working or temporary directory,
+    and has at most 100 MiB. Otherwise the caller gets only its path.
     """
 
     # The uploaded asset, and the file's stat at that time.
@@ -82,6 +89,11 @@ class File(_Path):
         numbers and dates. An empty cell is None. A file that cannot be read correctly raises a
         ValueError with the cause and the row. Questionable data is logged as a warning. The desk
         shows both to the submitter. Workbooks require the openpyxl package.
+
+        The headings can be in any one of the first 50 rows. A CSV can be delimited by commas,
+        semicolons, tabs or `|`. A workbook's sheets, strings and styles can total 256 MiB
+        uncompressed, or about seven million cells. CSV has no limit. All rows are returned
+        together, so they must fit in memory.
 
         columns: the headings.
         sheet: the name of the sheet to read, even if it is hidden. A CSV ignores it.

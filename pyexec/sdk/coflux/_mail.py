@@ -12,6 +12,13 @@ from coflux._files import File
 class Mail:
     """An email, as `new_mail` passes it to a workflow. Missing headers are empty.
 
+    `attachments` includes files at any depth, such as those in forwarded and signed emails, but not
+    signatures. Outlook's `winmail.dat` and archives are not unpacked. File names are made distinct
+    and safe to use: a second `a.pdf` becomes `a (2).pdf`.
+
+    To test a workflow without a server, call it directly:
+    `book(Mail(subject="March", attachments=[File("march.pdf")]))`.
+
     sender: the address in From, such as "ada@example.com". It can be forged.
     sender_name: the name in From.
     to: the addresses in To.

@@ -79,6 +79,10 @@ def forget_undone(key: str, generation: int | None = None) -> None:
     generation has already ended, nothing happens. The audit log records the call. It works only
     inside a task, and does nothing outside of a mesh.
 
+    Call it before you send the refund. A repeated refund cannot undo a later charge. The next call
+    waits for this task. If it fails or is cancelled, the effect may remain, so that call raises
+    `EffectUnknown` until you have decided.
+
     key: the key of the effect, such as "charge:A-17".
     generation: by default, the one whose result this run has received. In any other run, pass the
         `current().generation` of the call that had the effect.

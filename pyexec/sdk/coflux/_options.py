@@ -58,6 +58,16 @@ class Cache(_Frozen):
     """Reuses the result of an earlier call with equal arguments, for example
     `@task(cache=Cache(3600, params="day"))`.
 
+    With `code=True`, a module that is imported inside a function, or passed on as a value, counts
+    as a whole. Installed packages are ignored. So are comments and formatting, unless they change
+    the compiled code, as moving a class to another line can from Python 3.13 on.
+
+    The constants that count are numbers, strings, dates, times, UUIDs, paths, enums, regular
+    expressions, instances of your own classes and of `SimpleNamespace`, and lists, tuples, sets,
+    dicts and NumPy arrays of up to 1,000 of them. Of a larger collection only the size counts, and
+    of any other object, such as a DataFrame or a connection, only the type. Pass such data as an
+    argument.
+
     max_age: the maximum age of the result; None means any age.
     params: the parameters that must be equal; None means all.
     namespace: calls with the same namespace share results; by default, calls of the same target do.
@@ -124,6 +134,9 @@ class Defer(_Frozen):
 class Retries(_Frozen):
     """Retries after a failure, for example
     `@task(retries=Retries(5, backoff=(1, 300), when=ConnectionError))`.
+
+    With exponential backoff, an item that fails in a batch of `map()` has its first retry after
+    exactly the minimum.
 
     limit: the maximum number of retries; None means forever.
     backoff: the minimum and maximum delay. With a limit, the delay grows from the minimum to the

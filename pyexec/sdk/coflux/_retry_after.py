@@ -26,6 +26,14 @@ class RetryAfter(CofluxError):
     The attempt counts toward `retries`, without which the call fails. `Retries(when=...)` does not
     apply to it. The attribute seconds is the delay, or None.
 
+    If no retry is left, the caller receives the exception, which does not delay the caller's own
+    retry. Without a usable delay or a backoff, the delay is 1 to 2 seconds, and doubles up to a
+    minute. A duration such as "100d" is not a header, and may exceed 32 days.
+
+    A pause of `"crm:{customer}"` applies only to this customer's limit. `coflux why` shows the
+    pause, and `coflux concurrency clear crm` ends it, along with any limit that you have set for
+    the name. The call that has raised it still waits for its own delay.
+
     delay: seconds, a duration such as "2m", a datetime, or the value of a Retry-After header. A naive
         datetime is in local time. With None, as for a missing header, or with a header that is
         unreadable or asks for over 32 days, the usual backoff applies. A number of 10 or 13 digits

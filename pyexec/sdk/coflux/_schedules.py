@@ -26,6 +26,11 @@ class Schedule:
 
     In a decorator, the options that are None default to those of the decorator.
 
+    A decorator takes up to 100 entries. One without a name gets `@` and a hash of its timing and
+    arguments. Arguments are JSON values, up to 4 KiB in total. Two entries that are due together
+    start two runs, and `overlap` counts only an entry's own runs. To keep all runs apart, use a
+    concurrency limit.
+
     cron: a cron expression, or a phrase such as "last working day at 18:00".
     every: a fixed interval to use instead, such as "15m".
     name: up to 100 letters, digits, underscores, hyphens and dots. In a decorator, it is optional,

@@ -13,6 +13,12 @@ class shield:
 
     The calls that it makes are clean-up calls, which continue until the clean-up time ends. The
     interruption is raised at the first wait after the block. The workflow needs the `cleanup` option.
+
+    If no wait follows, no `except` block runs, and the run gets a warning.
+
+    A shield covers the calls that are made inside it, and in a regular function also the threads
+    that it starts. In async code, it delays the interruption of all branches, and does not prevent
+    asyncio's own cancellations, such as that of a failing `TaskGroup`.
     """
 
     def __init__(self) -> None:

@@ -28,6 +28,14 @@ class State(Generic[T]):
     JSON from the command line or the web UI is converted to the type of the default, or to the type
     argument, as in `State[datetime | None]("since")`.
 
+    The wait for the lock counts toward a run's timeout, and blocks the event loop of an async
+    workflow. If hundreds may wait, make them durable and use `suspense`.
+
+    A derived workspace reads its base's value until it sets its own. It has its own locks, and
+    never changes or blocks its base. Backups contain state. Under plain Python, state lasts until
+    the process exits. Under `coflux fix`, it starts with the values that the run read, and changes
+    stay local.
+
     name: identifies the value in the workspace. It consists of letters, digits and `_.:@+=-`.
     default: the value that get() and peek() return if the state is unset.
     """
@@ -54,6 +62,8 @@ class State(Generic[T]):
 
         It returns a copy: to store a change, call set(). A replay, a retry and an attempt after
         suspend() all start from the value that the run first read.
+
+        It raises TypeError if JSON that a user has set does not match the state's type.
         """
         if not _context.active():
             return self._decode(_local_states().get(self._name))

@@ -31,6 +31,20 @@ class Stream(Generic[T_co]):
     A task with `yield` returns one. Read it with `for`. It can be passed to other tasks and
     returned like any value. Every reader gets all items from the start, even after its task has
     ended.
+
+    If the task is cancelled, crashes or is lost, the loops raise `ExecutionCancelled`,
+    `ExecutionCrashed` or `ExecutionAbandoned`. A timeout of the stream or its task raises
+    `ExecutionTimeout`.
+
+    A reader that may be restarted can skip the items that it has processed, with a Checkpoint:
+
+        for block in blocks.slice(done.get(), None):
+            save(block)
+            done.set(done.get() + 1)
+
+    Type checkers see the declared return type of a task with `yield`, usually `Iterator[float]`, so
+    annotate a parameter that receives it as `Iterable[float]`. For `partition` and similar methods,
+    create the stream with `stream()`, whose type is `Stream[float]`.
     """
 
     def __init__(
@@ -60,6 +74,8 @@ class Stream(Generic[T_co]):
 
     def partition(self, n: int, i: int) -> Stream[T_co]:
         """Returns one of n disjoint parts that cover the stream, so that tasks can share the work.
+
+        The slowest reader sets the pace.
 
         n: the number of parts.
         i: the index of the part, starting at 0.
@@ -141,6 +157,8 @@ def stream(
     """Streams the items of a generator while the task continues.
 
     A task that uses `yield` itself does not need it.
+
+    Use `stream()` to return a stream alongside other values.
 
     generator: produces the items. It runs in its own thread.
     buffer: how many items the producer may be ahead of the slowest reader. With 0, items are

@@ -66,6 +66,19 @@ class Target(Generic[P, T, C]):
     Call it like the function. In a run, the call becomes a step, and returns the step's result or
     raises its exception. Outside of a run, the function simply runs in the process that calls it,
     unless that process has called connect().
+
+    Calls that run in the caller's process differ from those in a run:
+
+    * Retries, caches, timeouts and `concurrency=` have no effect.
+    * `task.map(items)` runs items sequentially in the caller's thread, so `breakpoint()` works.
+      `task.submit(...)` uses threads.
+    * A task receives the caller's objects instead of copies, and shares its process. In a run, it
+      does not see what the caller has changed in module variables, `os.environ` or a random seed,
+      and a `threading.Lock` does not exclude other calls: use `concurrency={"name": 1}`.
+    * `sys.exit()` in a task ends the program. In a run, it ends only the task, whose result is
+      `None`.
+    * Nothing is replayed: after `suspend()`, a durable workflow repeats all its calls.
+    * Secrets come from your shell's environment.
     """
 
     __name__: str
@@ -430,6 +443,16 @@ class Target(Generic[P, T, C]):
         Each item gets its own step and process, up to 64 items. If there are more and they are
         fast, they are batched, with about one second of work per step.
 
+        The items in a batch share a process. Each has its own working directory, but sees earlier
+        changes to module variables. Async items also share an event loop, so a top-level
+        `httpx.AsyncClient` works. If one leaves asyncio tasks running, they are cancelled, and the
+        later items get their own steps.
+
+        Workflows, stubs and tasks with `yield` are never batched. Neither are tasks with an option
+        that applies per call: a cache, memoization, a rate limit, a CPU time limit, `wait`,
+        `defer`, `delay`, `recurrent`, `once`, `share_process`, or a `concurrency` that refers to a
+        parameter. Other limits apply to the whole step.
+
         chunksize: the number of items per step. With 1, every item gets its own process,
             regardless of the item count.
         return_exceptions: whether to return exceptions as results. Otherwise, map() raises the
@@ -521,6 +544,8 @@ class Target(Generic[P, T, C]):
 
         It consumes the items lazily, so they may come from an infinite generator or a stream.
         Unfinished calls are cancelled when the loop exits.
+
+        A workflow that returns `task.imap(...)` delivers the results as a stream.
 
         chunksize: same as in map().
         return_exceptions: same as in map().

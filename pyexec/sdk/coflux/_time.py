@@ -34,6 +34,9 @@ def sleep(duration: Duration | datetime) -> None:
     When a durable run resumes, it waits only for the remaining time. For a wait of 10 seconds or
     more, a durable workflow releases its process, and is replayed when the wait ends.
 
+    The process is kept while other threads or coroutines are active, and once attempts times calls
+    exceeds 100,000. For thousands of iterations, use `continue_as_new` or a schedule.
+
     duration: how long to wait, such as 30 or "3d", or the datetime to wait until. A naive
         datetime is in local time.
     """

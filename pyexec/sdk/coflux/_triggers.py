@@ -98,6 +98,20 @@ def new_files(
     The workflow's first parameter receives the path. If it is annotated as `File`, it receives a
     copy of the file, on whichever node the workflow runs.
 
+    A folder name matches all its files. Wildcards always skip:
+
+    * names that start with `.` or `~$`;
+    * temporary names that end in `.part`, `.partial`, `.filepart`, `.crdownload`, `.opdownload`,
+      `.tmp`, `._COPYING_`, `.gstmp`, `.!qB` or `~` (case-insensitive);
+    * `Thumbs.db`, `desktop.ini`, and system folders such as `#recycle`, `$RECYCLE.BIN`, `@eaDir`,
+      `__MACOSX` and `_temporary`.
+
+    To match one of these, name it explicitly, as in `/drop/*.tmp`.
+
+    For S3, a parameter that is not a `File` receives the URL, such as
+    `"s3://exports/daily/a.json"`. The poll uses the workflow's secrets whose names start with
+    `AWS_`, such as `AWS_ENDPOINT_URL`, and falls back to the node's settings.
+
     patterns: absolute paths with `*`, `?`, `[...]` and `**`, or `s3://bucket/prefix/*.csv`. A
         trailing slash matches all files in that folder.
     node: the name of the node that has the folder. Without it, all nodes that serve the module are
@@ -163,6 +177,10 @@ def finished(
 
     The workflow's first parameter receives the result.
 
+    If you rename the upstream workflow, update `finished(...)` in the same deployment. Runs that
+    finish while the trigger is paused are ignored, so resume it before you resume the upstream
+    workflow's trigger.
+
     workflows: the upstream workflows: the objects themselves, "module.name", or only the name if
         the module is the same.
     failed: start on runs that failed after all retries instead. The parameter receives a dict with
@@ -202,6 +220,11 @@ def trigger(
     If the function has a parameter, it receives a dict that the mesh stores between polls, and
     returns only what is new. A function without a parameter returns everything, and events that it
     did not return in the previous poll count as new.
+
+    Those events are plain values, such as strings, numbers and dicts.
+
+    The function runs on any node that serves the module. A module's triggers share processes, so
+    close whatever you open. Tasks that the function calls run in the same process.
 
     fn: the function, if `@trigger` is written without parentheses.
     every: the polling interval.

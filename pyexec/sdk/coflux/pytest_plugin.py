@@ -35,7 +35,25 @@ _mesh: Mesh | None = None  # the running test's mesh
 
 @pytest.fixture
 def coflux_mesh(request: pytest.FixtureRequest) -> Iterator[Mesh]:
-    """Runs workflows on a temporary node, with their functions in the test's process."""
+    """Runs workflows on a temporary node, with their functions in the test's process.
+
+    After `coflux sdk install`, pass `-p coflux.pytest_plugin`, and put the `coflux-node` binary on
+    `PATH` or its path in `COFLUX_PYTEST_NODE`.
+
+    * Parallel calls use the items of a `side_effect` list in any order, so give them a function.
+    * Start workflows and replaced tasks with `run` or `submit`. Other tasks can also be called as
+      plain functions. A test may define its own tasks and workflows.
+    * A secret comes from the test's environment, unless you call `set_secret`.
+    * A failed `assert` in test code, or `pytest.fail`, ends the test immediately, even inside a
+      task with retries.
+    * `capsys` captures what tasks print, and `caplog` what they pass to `log_info`.
+    * Tracebacks omit the frames of `coflux`, with or without the fixture. `pytest --full-trace`
+      shows them.
+
+    With Django and SQLite, set `"TEST": {"NAME": "test.sqlite3"}` in the database's settings if
+    tasks run in parallel. The default in-memory database fails with "table is locked" instead of
+    waiting for a lock.
+    """
     global _node, _mesh
     from bdb import BdbQuit
 

@@ -31,7 +31,10 @@ _UNCONDITIONAL = re.compile(
 
 
 class CommandFailed(CofluxError, subprocess.CalledProcessError):
-    """Its message starts with the command's last line on stderr, which is usually the reason."""
+    """The CalledProcessError of a shell command that has failed.
+
+    Its message starts with the command's last line on stderr, which is usually the reason.
+    """
 
     def __str__(self) -> str:
         return (
@@ -49,6 +52,10 @@ def run(command: str, env: dict[str, str] = {}, stdin: str = "") -> None:
     Its output is logged. The run fails if the exit status is not 0, unless the command has the form
     'test -x FILE && FILE' and the test is false. Background processes that the command leaves
     behind keep running until the node exits.
+
+    command: the command line.
+    env: additional environment variables.
+    stdin: the text on its standard input.
     """
     from coflux import _background
 

@@ -40,6 +40,16 @@ class Outbox:
     A job is a row of the table `coflux_outbox`, which is sent and deleted after the commit. The
     workflow that relay() returns sends the rows that remain after a crash or an outage.
 
+    If a job cannot be started, its row's `error` column has the reason. If a row remains for 23
+    hours after an attempt that may have succeeded, the mesh no longer deduplicates it, and the
+    relay holds it until you call `outbox.send(engine, job_id)`.
+
+    The job's ID becomes the run's label `job`, and a delay counts from `enqueue`. The outbox needs
+    SQLAlchemy 2, and is tested on PostgreSQL and SQLite. A session with `binds` needs
+    `outbox.table` among them, on the same engine as your data, because two engines commit
+    separately. On SQLite, `enqueue` is refused in a savepoint that `sqlite3` would commit on its
+    own.
+
     metadata: the MetaData to which the table is added, so that migrations create it.
     client: by default, a client with a timeout of one second.
     """

@@ -17,7 +17,7 @@ PACKAGE = Path(__file__).parent.parent / "coflux"
 # of Execution and Input.
 SECTIONS = {
     "Tasks and workflows": ["task", "workflow", "stub", "Target"],
-    "Options": ["Retries", "Cache", "Defer", "Streams"],
+    "Options": ["Retries", "RetryAfter", "Cache", "Defer", "Streams"],
     "Waiting for calls": [
         "Execution",
         "Handle",
@@ -29,7 +29,7 @@ SECTIONS = {
         "continue_as_new",
         "shield",
     ],
-    "The current call": ["current", "Call"],
+    "The current call": ["current", "Call", "forget_undone"],
     "Time": ["sleep", "asleep", "now"],
     "Events": ["wait_for_event", "next_event", "EventHandle", "send_event", "EventTypeError"],
     "Streams": ["stream", "Stream", "StreamIterator"],
@@ -42,6 +42,7 @@ SECTIONS = {
         "ExecutionError",
         "NondeterminismError",
         "LimitLostError",
+        "EffectRefused",
         "EffectUnknown",
         "OnceError",
         "Interrupted",
@@ -77,36 +78,35 @@ SECTIONS = {
         "IncompleteSubmission",
     ],
     "SQLAlchemy": ["Outbox"],
+    "Django": ["coflux.django.Backend", "coflux.django.options", "coflux.django.setup"],
+    "Celery": ["coflux.celery.Transport", "coflux.celery.setup"],
+    "Shell commands": ["coflux.shell.run", "coflux.shell.whoami", "coflux.shell.CommandFailed"],
     "From notebooks and scripts": ["connect", "Connection", "Executor", "register_joblib"],
-    "Testing with pytest": ["Mesh", "MeshRun", "StuckError", "ReplayError"],
+    "Testing with pytest": ["coflux_mesh", "Mesh", "MeshRun", "StuckError", "ReplayError"],
 }
-# Names that are not in __all__. coflux.pytest_plugin exports the _testing names.
+# The modules that define the names which coflux/__init__.py does not import.
 UNEXPORTED = {
-    "NondeterminismError": "_errors",
-    "Interrupted": "_errors",
-    "continue_as_new": "_continuation",
-    "shield": "_shield",
-    "Schedule": "_schedules",
-    "ScheduleInfo": "_client._schedules",
-    "current": "_current",
-    "Call": "_current",
-    "CofluxError": "_errors",
-    "LimitLostError": "_errors",
-    "EffectUnknown": "_errors",
-    "OnceError": "_errors",
-    "ClassChanged": "_errors",
-    "PackagesChanged": "_runtime._version_guard",
-    "ClientError": "_client._errors",
-    "OutcomeUnknown": "_client._errors",
-    "IncompleteSubmission": "_client._errors",
-    "Outbox": "sqlalchemy",
-    "Target": "_target",
     "Handle": "_handles",
+    "Outbox": "sqlalchemy",
+    "coflux.django.Backend": "django._backend",
+    "coflux.django.options": "django._options",
+    "coflux.django.setup": "django.__init__",
+    "coflux.celery.Transport": "celery._transport",
+    "coflux.celery.setup": "celery.__init__",
+    "coflux.shell.run": "shell",
+    "coflux.shell.whoami": "shell",
+    "coflux.shell.CommandFailed": "shell",
+    "coflux_mesh": "pytest_plugin",
     "Mesh": "_testing._mesh",
     "MeshRun": "_testing._mesh",
-    "StuckError": "_testing._errors",
-    "ReplayError": "_testing._errors",
 }
+# Names that only a framework or this package calls, so their signatures and methods are not shown.
+DOCSTRING_ONLY = (
+    "coflux.django.Backend",
+    "coflux.celery.Transport",
+    "coflux.shell.CommandFailed",
+    "coflux_mesh",
+)
 # Private base classes, whose methods are listed with those of their subclass.
 MIXINS = {"ScheduleMethods": "_client._schedules"}
 # Classes that users do not instantiate, so their constructors are not shown.
@@ -146,7 +146,7 @@ INTERNAL = (
 
 HEADER = """# Python reference
 
-Everything that `import coflux` and `coflux.pytest_plugin` provide. [Writing workflows](python.md) explains how the parts work together.
+Every public name of the package `coflux` and its modules. [Writing workflows](python.md) explains how the parts work together.
 
 In the types below, a `Duration` is a number of seconds, a string such as `"30s"`, `"15m"`, `"1h30m"` or `"2d"`, or a `datetime.timedelta`.
 `Names` are parameter names: a list, or a comma-separated string.
@@ -175,23 +175,19 @@ def main() -> None:
         out.append(f"\n## {section}\n")
         for name in names:
             module = exported.get(name) or UNEXPORTED[name]
-            out.append(describe(name, find(module, name)))
+            out.append(describe(name, find(module, name.rpartition(".")[2])))
     print("".join(out), end="")
 
 
 def read_exports() -> dict[str, str]:
-    """Returns the public names, each with the module that defines it."""
-    tree = ast.parse((PACKAGE / "__init__.py").read_text())
-    modules = {}
-    for node in ast.walk(tree):
-        if isinstance(node, ast.ImportFrom) and node.module:
-            modules.update(
-                {alias.name: node.module.removeprefix("coflux.") for alias in node.names}
-            )
-    for node in tree.body:
-        if isinstance(node, ast.Assign) and ast.unparse(node.targets[0]) == "__all__":
-            return {name: modules[name] for name in ast.literal_eval(node.value)}
-    raise ReferenceBuildError("coflux/__init__.py has no __all__")
+    """Returns the names that coflux re-exports, in __all__ or not, each with its module."""
+    return {
+        alias.name: node.module.removeprefix("coflux.")
+        for node in ast.walk(ast.parse((PACKAGE / "__init__.py").read_text()))
+        if isinstance(node, ast.ImportFrom) and node.module
+        for alias in node.names
+        if alias.asname == alias.name
+    }
 
 
 def find(module: str, name: str) -> ast.AST:
@@ -202,6 +198,8 @@ def find(module: str, name: str) -> ast.AST:
 
 
 def describe(name: str, node: ast.AST) -> str:
+    if name in DOCSTRING_ONLY:
+        return f"\n### {name}\n\n{render_doc(name, node, [])}"
     if isinstance(node, (ast.FunctionDef, ast.AsyncFunctionDef)):
         return f"\n### {name}\n\n{signature(name, node)}{render_doc(name, node, arguments(node))}"
     assert isinstance(node, ast.ClassDef)
@@ -356,6 +354,8 @@ def render_doc(name: str, node: ast.AST, parameters: list[tuple[str, str, str]])
 
 def prose(line: str) -> str:
     """Formats calls, and names with an underscore, as inline code."""
+    if line.startswith("* "):  # a list item
+        return "* " + prose(line[2:])
     parts = re.split(r"(`[^`]*`)", line)
     pattern = r"(?<![\w.\"])((?:[A-Za-z_][\w.]*\([^() ]*\))|\w*[a-z]_\w+|@\w+(?:\([^)]*\))?)"
     parts[::2] = [

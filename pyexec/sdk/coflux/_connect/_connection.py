@@ -39,6 +39,9 @@ def connect(
     It applies to all threads, and also registers the joblib backend "coflux". In code that a node
     runs or imports, it does only that.
 
+    A notebook cell shows a task's `tqdm` progress bars, the figures of `plt.show()`, and what it
+    passes to `display()`, except for widgets. Images are stored as assets of the step.
+
     mesh: the URL of one or more nodes, or a Client, whose workspace, token, priority and labels
         apply. By default, the mesh that Client() finds.
     deployment: the name of the deployment whose packages the calls use. By default, they use the
@@ -134,6 +137,9 @@ def register_joblib() -> None:
     The backend uses the mesh and the settings of connect(), or else the mesh that Client() finds.
     `parallel_config` also accepts the keyword arguments of Executor, such as `needs` and
     `deployment`. Outside of a run, each call needs one CPU by default.
+
+    `n_jobs=-1` or `None` uses the whole mesh, while `n_jobs=1` and `require="sharedmem"` run on
+    your machine. `inner_max_num_threads=4` means `needs={"cpu": 4}`.
     """
     from coflux._connect import _joblib
 

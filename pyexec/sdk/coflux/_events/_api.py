@@ -35,6 +35,9 @@ def wait_for_event(key: str, type: Any = None, *, timeout: Duration | None = Non
     Events are queued per key, and each goes to one waiter. A step that is replayed, retried or
     rerun gets the same events again.
 
+    A durable workflow releases its process after a second, unless the timeout is under 10 seconds.
+    A pending `asleep` or asyncio timeout keeps the process, so prefer `timeout=`.
+
     key: any string of up to 200 bytes, such as "paid:7".
     type: the type to convert the value to, such as a dataclass, a pydantic model or list[int]. A
         value that does not match raises EventTypeError.
@@ -61,6 +64,13 @@ def next_event(key: str, type: Any = None, *, timeout: Duration | None = None) -
 
     An event is consumed only while the function waits for it, so a handle that loses a select() or
     whose coroutine is cancelled consumes nothing.
+
+    Such a handle can be waited for again. An event that had reached it goes to the next wait,
+    possibly after newer events.
+
+    In a `select()`, the order of the list decides between events that were already queued, and
+    between an event and a call that both finished while the run had no process. `asyncio.wait` may
+    report all of those as done at once.
 
     key: as for wait_for_event().
     type: as for wait_for_event().

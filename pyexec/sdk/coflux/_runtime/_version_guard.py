@@ -28,6 +28,11 @@ class PackagesChanged(CofluxError, RuntimeError):
     """An import would mix two versions of a package, because it was upgraded during the call.
 
     It is not an ImportError, which libraries would mistake for a missing optional dependency.
+
+    While `pip` or `uv` runs in a node's environment, new attempts wait for up to a minute, and then
+    import the new versions. A running attempt keeps what it has imported. This covers the modules
+    in `site-packages` and `dist-packages`. It does not cover editable installs,
+    `pip install --target`, data files that a library reads later, or `--adapter`.
     """
 
 

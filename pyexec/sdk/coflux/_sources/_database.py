@@ -81,6 +81,17 @@ def new_rows(
     The workflow's first parameter receives the row as a dict. Rows are found even if their
     transactions commit out of order, within `lookback` and 100,000 later rows.
 
+    The tested drivers are psycopg, psycopg2 and pg8000 for PostgreSQL, PyMySQL and
+    mysql-connector-python for MariaDB, sqlite3, and pyodbc for all three. Write a query as you
+    would in a SQL console, without escaping `%`.
+
+    For rows that become ready later, use `order_by="paid_at", key="id"`: rows wait while that
+    column is `NULL`, or MySQL's zero date `0000-00-00`.
+
+    SQLite without `AUTOINCREMENT` reuses the ID of a deleted last row, so the trigger refuses such
+    a table until you pass `key=`. If the table is emptied regularly, use
+    `order_by="created_at", key="id"`.
+
     connect: a function that returns a new DB-API connection. Each poll calls it, only reads, and
         closes the connection.
     source: the name of a table or view, or a `SELECT` without parameters, `ORDER BY` and `LIMIT`.

@@ -18,7 +18,22 @@ _OTHER_DATABASE = 'Add a backend with "outbox": "{}", and enqueue with task.usin
 
 
 class Backend(_api.BaseTaskBackend):  # type: ignore[misc]
-    """Runs each Django task as a workflow of a mesh."""
+    """Runs each Django task as a workflow of a mesh.
+
+    Its `OPTIONS` are:
+
+    * `outbox`: True, or the alias of the outbox's database. The default is False.
+    * `defaults`: `@options` for all tasks, such as `{"retries": 3}`. A task keeps those of the
+      backend that it is declared with, also after `using()`.
+    * `queue_tags`: the tags that each queue requires, instead of `queue:NAME`. With
+      `{"video": {"gpu": True}, "mail": {}}`, `mail` runs anywhere.
+    * `timeout`: the seconds that a request to the mesh may take; by default 5, or 1 with `outbox`.
+    * `relay_every`: the seconds between polls of the outbox; by default 10.
+    * `address`, `workspace`, `project`, `token`: as for Client.
+
+    The priorities -100 to -1 become 0 to 4, in steps of 20. 0 becomes 5, and 1 to 100 become 6 to
+    9, in steps of 25. Search for `label:queue=mail` to list a queue's runs.
+    """
 
     supports_defer = True
     supports_async_task = True
