@@ -28,7 +28,8 @@ type ruleCase struct {
 	effects string
 }
 
-// manualRows has the cases for each row of the table in "Strict runs", by its first cell.
+// manualRows has the cases for each row of the table in "What a strict run refuses" in DESIGN.md,
+// by its first cell.
 var manualRows = map[string][]ruleCase{
 	"a call that has succeeded, or has failed after it read its idempotency key, with `restart=False` or `once=`, or with its failure handled": {
 		{"succeeded", "charge(1)", "charge(2)", nil, replay.RepeatsCall, ""},
@@ -177,7 +178,7 @@ func TestRerunAfterExceptionWarns(t *testing.T) {
 
 func TestEveryManualRowHasCases(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../../node/docs/durable.md")
+	page, err := os.ReadFile("DESIGN.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -185,7 +186,7 @@ func TestEveryManualRowHasCases(t *testing.T) {
 	table, _, _ = strings.Cut(table, "\n\n")
 	rows := slices.Collect(strings.Lines(table))
 	if len(rows) != len(manualRows) {
-		t.Errorf("the manual has %d rows, and manualRows has %d", len(rows), len(manualRows))
+		t.Errorf("the table has %d rows, and manualRows has %d", len(rows), len(manualRows))
 	}
 	for _, row := range rows {
 		if first := strings.TrimSpace(strings.Split(row, "|")[1]); len(manualRows[first]) == 0 {
