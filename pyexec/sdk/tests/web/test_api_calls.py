@@ -1,4 +1,4 @@
-"""The examples of api-calls.md, with httpx and the openai client, against a local server."""
+"""The examples of processes.md, with httpx and the openai client, against a local server."""
 
 import json
 import threading
@@ -77,7 +77,7 @@ def serve():
 
 def test_httpx(mesh, project, serve):
     server = serve(lambda: formatdate(time.time() + 4, usegmt=True))
-    copy_blocks(project, "api-calls.md", "pages.py")
+    copy_blocks(project, "processes.md", "pages.py")
     project.write("pyproject.toml", '[tool.coflux]\nname = "pages"\n')
     deploy(mesh, project)
     paths = [f"/{n}" for n in range(CALLS)]
@@ -88,7 +88,7 @@ def test_httpx(mesh, project, serve):
 
 def test_openai(mesh, project, serve):
     server = serve(lambda: "3")
-    copy_blocks(project, "api-calls.md", "summaries.py")
+    copy_blocks(project, "processes.md", "summaries.py")
     project.write("pyproject.toml", '[tool.coflux]\nname = "summaries"\n')
     settings = f"OPENAI_BASE_URL={server.url}/v1\nOPENAI_API_KEY=not-a-real-key"
     mesh.cli("env", "import", str(project.write(".env", settings)), "--secret", "OPENAI_API_KEY")
