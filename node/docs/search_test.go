@@ -28,7 +28,7 @@ func TestSearchResults(t *testing.T) {
 		"how do I restore a backup?": "./recovering#backup-and-restore",
 		"shedule":                    "./schedules",
 		"ngin":                       "./https",
-		"docker xylophone":           "./programs",
+		"docker xylophone":           "./recipes",
 	} {
 		var found []string
 		for _, link := range resultLinks.FindAllStringSubmatch(get(handler, "/docs/search?q="+url.QueryEscape(query)).Body.String(), -1) {
@@ -93,7 +93,7 @@ func TestSearchPage(t *testing.T) {
 	handler := Handler()
 	for query, want := range map[string]string{
 		"":                                "Type a few words",
-		"docker":                          "Subprocesses and containers › Docker containers</a>",
+		"docker":                          "Recipes: programs, dbt, spreadsheets and AI agents › Docker containers</a>",
 		"dockers":                         "<mark>docker</mark>",
 		"shedule":                         "match “schedule”. Showing the top 30.",
 		"docker xylophone":                "only some of the words in “docker xylophone”",

@@ -50,6 +50,6 @@ func TestWebUIUnderPathPrefix(t *testing.T) {
 		t.Errorf("the documentation link leads to %s", path)
 	}
 	page.eval(`document.querySelector("[type=search]").value = "docker"; document.querySelector("[role=search]").requestSubmit()`)
-	page.awaitText("Subprocesses and containers › Docker containers")
-	page.awaitEval("/flows/docs/programs", `new URL(document.querySelector(".results a").href).pathname`)
+	page.awaitText("Recipes: programs, dbt, spreadsheets and AI agents › Docker containers")
+	page.awaitEval("/flows/docs/recipes", `new URL(document.querySelector(".results a").href).pathname`)
 }

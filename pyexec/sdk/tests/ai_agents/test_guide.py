@@ -1,4 +1,4 @@
-"""The code of ai-agents.md, on a node that is killed during an approval and during a reply."""
+"""The code of examples/ai-agents, on a node that is killed during an approval and a reply."""
 
 import contextlib
 import json
@@ -12,6 +12,8 @@ from harness import TIMEOUT, wait_for
 from recipes import copy_blocks, deploy
 
 import coflux
+
+EXAMPLE = "../../examples/ai-agents/README.md"
 
 SHOP = """
 def record(line):
@@ -29,7 +31,7 @@ def refund(order, key):
 
 @contextlib.contextmanager
 def web_server(project, mesh, module):
-    copy_blocks(project, "ai-agents.md", "web.py")
+    copy_blocks(project, EXAMPLE, "web.py")
     source = (project.directory / "web.py").read_text()
     project.write("web.py", source.replace("with_pydantic_ai", module))
     with socket.create_server(("127.0.0.1", 0)) as listener:
@@ -66,7 +68,8 @@ def crash(node):
 @pytest.mark.parametrize("module", ["with_pydantic_ai", "with_langgraph", "with_openai_agents"])
 def test_agent_survives_crashes(mesh, model, project, module):
     ledger = mesh.directory / "ledger"
-    copy_blocks(project, "ai-agents.md", "pyproject.toml", "llm.py", "tools.py", f"{module}.py")
+    copy_blocks(project, EXAMPLE, "pyproject.toml", "llm.py", "tools.py")
+    copy_blocks(project, "recipes.md" if module == "with_pydantic_ai" else EXAMPLE, f"{module}.py")
     project.write("shop.py", f"LEDGER = {str(ledger)!r}\n{SHOP}")
     deploy(mesh, project)
     with web_server(project, mesh, module) as url:

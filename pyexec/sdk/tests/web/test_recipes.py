@@ -94,7 +94,7 @@ def test_sentry(monitored_mesh, project, sentry):
 
 def test_dbt(mesh, project, tmp_path_factory):
     database = tmp_path_factory.mktemp("duckdb") / "shop.duckdb"
-    copy_blocks(project, "dbt.md", "pipeline.py")
+    copy_blocks(project, "recipes.md", "pipeline.py")
     project.write("warehouse/dbt_project.yml", "{name: shop, profile: shop}")
     project.write(
         "warehouse/profiles.yml",
