@@ -61,7 +61,7 @@ def mariadb(port):
         return connect(port).cursor().execute(active)
 `
 
-// TestTimedOutQueries checks what cancellation.md says about psycopg and PyMySQL.
+// TestTimedOutQueries checks what retries.md says about psycopg and PyMySQL.
 func TestTimedOutQueries(t *testing.T) {
 	t.Parallel()
 	url := startPostgres(t, realProgram(t, "initdb"))
