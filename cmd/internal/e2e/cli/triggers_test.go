@@ -67,6 +67,9 @@ func TestTriggerDocumentationExamples(t *testing.T) {
 	localize := strings.NewReplacer(`"/drop/*.csv"`, `"`+drop+`/*.csv", every=1, rest=1`, `"1m"`, "1", "batch=True", "batch=True, every=1",
 		`secrets=["AWS_`, `secrets=["AWS_ENDPOINT_URL", "AWS_`, "https://intranet.example.com", intranet.URL)
 	blocks := regexp.MustCompile("(?s)```python\n(.*?)```").FindAllStringSubmatch(string(page), -1)
+	blocks = slices.DeleteFunc(blocks, func(block []string) bool { // these need real servers
+		return strings.Contains(block[1], "new_mail(") || strings.Contains(block[1], "new_rows(")
+	})
 	var repos []string
 	for i, module := range []string{"drop", "exports", "tickets", "prices", "after"} {
 		code := localize.Replace(blocks[i][1])

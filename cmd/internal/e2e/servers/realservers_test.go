@@ -123,10 +123,10 @@ func runServerScript(t *testing.T, script string, args ...string) {
 	runProgram(t, "", append([]string{"env", "PYTHONPATH=" + e2e.Source("pyexec/sdk"), driversPython(t), "-B", "testdata/" + script}, args...)...)
 }
 
-// sourcesExample returns the example in mail-and-databases.md that calls the given function.
+// sourcesExample returns the example in triggers.md that calls the given function.
 func sourcesExample(t *testing.T, function string) string {
 	t.Helper()
-	page, err := os.ReadFile(e2e.Source("node/docs/mail-and-databases.md"))
+	page, err := os.ReadFile(e2e.Source("node/docs/triggers.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
