@@ -1,4 +1,4 @@
-"""The FastAPI and Flask applications of client.md, under real servers."""
+"""The applications of client.md (FastAPI) and examples/flask, under real servers."""
 
 from __future__ import annotations
 
@@ -96,7 +96,8 @@ def serving(command, project, mesh):
 @pytest.mark.parametrize("server", SERVERS)
 def test_concurrent_requests(server, shop, mesh, project):
     module, command = SERVERS[server]
-    copy_blocks(project, "client.md", f"{module}.py")
+    page = "../../examples/flask/README.md" if module == "flask_app" else "client.md"
+    copy_blocks(project, page, f"{module}.py")
     project.write("busy.py", BUSY_APP.format(module=module))
     first = 100 * list(SERVERS).index(server)
     with serving(command, project, mesh) as request:
