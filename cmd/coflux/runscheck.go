@@ -48,6 +48,14 @@ between retries. They get the current code and variables, unless that code lacks
 does not accept their arguments. Without IDs or filters, it takes all of them:
 
   coflux runs move --queued
+
+A queued run keeps its place, and the options that it was submitted with, such as retries, timeout
+and requires. It is not moved if another run has called it, if it was repaired or rerun with
+--same-version, or while a node or worker runs 0.4.0 or older. The command says why.
+
+Arguments do not fit if one is missing, or its parameter was removed, renamed or reordered, or has
+another type. The types of pickles and of values above 4 KiB are not checked. Celery and Django
+tasks need only be valid calls of their function, or of its outermost decorator.
 `
 
 // The statuses of a check that the commands distinguish.

@@ -54,11 +54,11 @@ func TestPackages(t *testing.T) {
 	})
 }
 
-// TestPackagesOfProjects follows node/docs/projects.md: two deployments with conflicting packages
+// TestPackagesOfProjects follows node/docs/deploy.md: two deployments with conflicting packages
 // share a node and a run.
 func TestPackagesOfProjects(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile(e2e.Source("node/docs/projects.md"))
+	page, err := os.ReadFile(e2e.Source("node/docs/deploy.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
