@@ -26,7 +26,11 @@ choice with --dry-run, and change it with --secret and --variable.
   coflux env import .env --dry-run
   coflux env import .env --secret LICENSE,DSN --skip DEBUG
 
-Code gets a secret only if it declares it, in @task(secrets=...) or in [tool.coflux] secrets.`
+Code gets a secret only if it declares it, in @task(secrets=...) or in [tool.coflux] secrets.
+
+The file must be UTF-8, and may use quotes and ${NAME}. A password of fewer than 8 characters cannot
+be a secret, so you must decide about it with a flag. The command warns about doubtful cases, such
+as PRIMARY_KEY and GITHUB_PAT.`
 
 // minSecretLength is the length of the shortest secret that nodes accept.
 const minSecretLength = 8
