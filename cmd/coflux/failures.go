@@ -84,6 +84,12 @@ It asks for confirmation, and reruns their workflows with the current code, olde
 A function that has failed runs again from its start, with the same idempotency key. The command skips
 and explains the runs that could repeat more than that, and then exits with status 1.
 
+A run needs --repeat-steps if it is not durable, and has successful steps, has called a workflow or
+has lost its process. It also does if it has handled a failure, if a file trigger started it, or if
+a call has raised that has restart=False, or that has once= and has not read its idempotency key. If
+a call with either option has an unknown outcome or raised EffectUnknown, check the effect, and then
+repair or rerun that step.
+
 The error of a strict run that has stopped shows an ID for all runs with the same difference. --accept
 and --reuse select those runs, and decide only about the call at which each has stopped:
 

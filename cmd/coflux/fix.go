@@ -39,6 +39,23 @@ rerun, and the run continues with the local result.
 
 With --done, a workflow that was already durable keeps its finished steps. For other workflows, the
 command lists the steps that would be rerun, and asks for confirmation.
+
+If your change is in a caller of the failed step, select that caller: RUN:1 is the workflow. If a
+map item failed, the step is that single item. Up to 1,000 successful calls return their recorded
+results, and so do all items that succeeded in batches.
+
+The command reports how your machine differs from the node, such as in its Python version or
+packages. Secrets come from your environment, and are masked in arguments. Checkpoints are empty,
+stream arguments cannot be read, and retries, timeouts and limits have no effect. Code that was not
+deployed comes from the current directory, or --dir: copy your change to the nodes before --done.
+
+--done requires the same permissions as a deploy, and refuses to revert a version that was deployed
+in the meantime. If you have already deployed the change, --done in the unchanged directory just
+resumes the run.
+
+--use-local-result takes the last successful local run. The result keeps its Python types, but
+cannot contain files or handles, or be a stream. This requires the operate role, or admin for
+objects such as dataclasses.
 `
 
 // fixOptions implements 'coflux fix', which runs a step on this machine and continues its run with

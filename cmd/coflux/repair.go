@@ -31,6 +31,20 @@ name. The other arguments are unchanged.
 
 A failed workflow continues with the repaired step. If it was not durable when it ran, its other
 steps are rerun: the command lists them and asks for confirmation first.
+
+The step keeps the new arguments for later attempts. Annotations convert JSON to dates, paths,
+dataclasses and similar types, but numbers are not validated: abc for an int arrives as a string. If
+the step fails again, its caller receives that error, and you can repair it again. An argument added
+by the failed repair is then dropped, unless you pass it again.
+
+The caller receives a provided result as plain JSON. Neither that nor the result of overridden
+arguments is cached. A caller that caught the error and succeeded is not rerun. A strict run stops
+if the new value would make it repeat a later call.
+
+You can repair a step that is running or waiting for a retry, which stops its attempt, but not a
+whole batch of a map. A failed call that the workflow makes again may become a new step, which
+replaces the old one. A strict run refuses to rerun the old step or to repair its arguments, and
+names the new one. Other runs get a warning.
 `
 
 // continueOptions specifies how a run continues after a repair.
