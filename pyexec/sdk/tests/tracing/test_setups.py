@@ -118,7 +118,7 @@ def test_collector_does_not_respond(mesh, project):
 
 
 def test_code_without_the_sdk_passes_the_context_on(mesh, project, receiver):
-    copy_blocks(project, "tracing.md", "telemetry.py")
+    copy_blocks(project, "monitoring.md", "telemetry.py")
     project.write("app.py", "import telemetry\ntelemetry.setup()" + PROBE)
     project.write(
         "plain.py",
@@ -141,7 +141,7 @@ def test_code_without_the_sdk_passes_the_context_on(mesh, project, receiver):
 
 
 def test_connected_program(mesh, project, receiver):
-    copy_blocks(project, "tracing.md", "pyproject.toml", "telemetry.py")
+    copy_blocks(project, "monitoring.md", "pyproject.toml", "telemetry.py")
     project.write("app.py", PROBE)
     mesh.cli("deploy", str(project.directory), "--name", "shop")
     body = """
@@ -156,7 +156,7 @@ def test_connected_program(mesh, project, receiver):
 
 
 def test_celery(mesh, project, receiver):
-    copy_blocks(project, "tracing.md", "telemetry.py")
+    copy_blocks(project, "monitoring.md", "telemetry.py")
     project.write("pyproject.toml", '[tool.coflux]\nsetup = "coflux.celery:setup"')
     project.write(
         "shop.py",
@@ -184,7 +184,7 @@ def test_celery(mesh, project, receiver):
 
 
 def test_django_outbox(mesh, project, receiver, tmp_path_factory):
-    copy_blocks(project, "tracing.md", "telemetry.py")
+    copy_blocks(project, "monitoring.md", "telemetry.py")
     project.write("pyproject.toml", '[tool.coflux]\nsetup = "coflux.django:setup"')
     database = str(tmp_path_factory.mktemp("django") / "db")
     project.write(
@@ -220,7 +220,7 @@ def test_django_outbox(mesh, project, receiver, tmp_path_factory):
 
 
 def test_reused_and_shared_processes_export_when_the_node_stops(mesh, project, receiver):
-    copy_blocks(project, "tracing.md", "pyproject.toml", "telemetry.py")
+    copy_blocks(project, "monitoring.md", "pyproject.toml", "telemetry.py")
     project.write("flows.py", Path(__file__).with_name("flows.py").read_text())
     deploy(mesh, project)
     run = coflux.Client(mesh.host).submit("flows/warm")
@@ -233,7 +233,7 @@ def test_reused_and_shared_processes_export_when_the_node_stops(mesh, project, r
 
 
 def test_pytest_fixture(mesh, project, receiver):
-    copy_blocks(project, "tracing.md", "telemetry.py")
+    copy_blocks(project, "monitoring.md", "telemetry.py")
     project.write("flows.py", Path(__file__).with_name("flows.py").read_text())
     project.write(
         "test_it.py", "import flows\ndef test(coflux_mesh): coflux_mesh.run(flows.waits, 'sleep')"

@@ -1,4 +1,4 @@
-"""The spans of a project that is set up as in tracing.md."""
+"""The spans of a project that is set up as in monitoring.md."""
 
 import json
 import os
@@ -15,7 +15,7 @@ import coflux
 @pytest.fixture(scope="module")
 def mesh(receiver, tmp_path_factory):
     project = Project(tmp_path_factory.mktemp("shop"))
-    copy_blocks(project, "tracing.md", "pyproject.toml", "telemetry.py")
+    copy_blocks(project, "monitoring.md", "pyproject.toml", "telemetry.py")
     project.write("flows.py", Path(__file__).with_name("flows.py").read_text())
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("PASSWORD", "open-sesame")

@@ -61,7 +61,8 @@ def monitored_mesh(sentry, monkeypatch, tmp_path_factory):
 
 def test_sentry(monitored_mesh, project, sentry):
     mesh, events = monitored_mesh, sentry[1]
-    copy_blocks(project, "sentry.md", "pyproject.toml", "monitoring.py", "billing.py")
+    copy_blocks(project, "monitoring.md", "monitoring.py", "billing.py")
+    project.write("pyproject.toml", '[tool.coflux]\nsetup = "monitoring:setup"\n')
     project.write("probes.py", PROBES)
     deploy(mesh, project)
     client = coflux.Client(mesh.host)
