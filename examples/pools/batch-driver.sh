@@ -1,6 +1,6 @@
 #!/bin/bash
 # A driver to adapt for PBS, LSF or a cloud. This one uses Slurm, for which there is a built-in driver.
-# See "Write a driver" in node/docs/pools.md.
+# See "Custom drivers" in cmd/internal/pool/DESIGN.md.
 set -euo pipefail
 
 case $1 in

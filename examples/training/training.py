@@ -1,4 +1,4 @@
-"""Trains a model through any number of Slurm jobs. See node/docs/pools.md."""
+"""Trains a model through any number of Slurm jobs. See README.md."""
 
 import tempfile
 from pathlib import Path
