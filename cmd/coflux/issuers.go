@@ -26,7 +26,17 @@ using the redirect URL https://NODE:7777/login/done for each node that users con
 
 A grant is 'ROLE [in WORKSPACES] [if CLAIM=VALUE]', and the first matching grant applies. Users who
 match no grant have no access. 'coflux help tokens create' explains the roles. 'in {CLAIM}' takes
-the workspaces from a claim.`
+the workspaces from a claim.
+
+A claim can be nested, as in realm_access.roles. Keycloak sends its realm roles only to programs:
+for the web UI, open its "roles" client scope, then the "realm roles" mapper, and enable "Add to ID
+token". Entra ID does not report whether it has verified an email address, so match on roles or
+groups, or add the optional claim xms_edov. An address that is reported as unverified is not
+accepted as email.
+
+'coflux tokens list' shows logins, and 'coflux tokens revoke' revokes one. Nodes refresh the
+provider's public keys hourly, and keep them while it is unreachable. If no node can reach it at
+all, pass --keys. Programs can then use its tokens, but users cannot log in to the web UI.`
 
 // issuersAddOptions implements 'coflux issuers add'.
 type issuersAddOptions struct {

@@ -30,7 +30,10 @@ const tokensHelp = `A token grants a user or a program access to the mesh. Its r
 
 A token can be restricted to workspaces: NAME matches one workspace, and PREFIX/* matches all
 workspaces under a prefix. A new token cannot grant more than your own. The mesh stores only a hash
-of the token, so it is shown only once; pass it to programs in COFLUX_TOKEN.`
+of the token, so it is shown only once; pass it to programs in COFLUX_TOKEN.
+
+team/* does not match team itself. Every token can list nodes, but sees a node's modules and tags
+only if it has access to that node's workspace.`
 
 // listTokens lists the access tokens.
 func listTokens(ctx context.Context, a *app, c *client.Client, _ []string) error {

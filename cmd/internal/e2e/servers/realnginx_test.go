@@ -44,7 +44,7 @@ http {
 }
 `
 
-// TestRealNginx runs the nginx example in https.md on a port other than 443.
+// TestRealNginx runs the nginx example in security.md on a port other than 443.
 func TestRealNginx(t *testing.T) {
 	nginx := realProgram(t, "nginx")
 	t.Parallel()
@@ -55,12 +55,12 @@ func TestRealNginx(t *testing.T) {
 	m.Ready()
 
 	s := newRealServer(t)
-	page, err := os.ReadFile(e2e.Source("node/docs/https.md"))
+	page, err := os.ReadFile(e2e.Source("node/docs/security.md"))
 	s.must(err)
 	example := regexp.MustCompile("(?s)```nginx\n(.*?)```").FindStringSubmatch(string(page))
 	const upstream = "10.0.0.1:7777"
 	if example == nil || !strings.Contains(example[1], upstream) {
-		t.Fatalf("https.md has no nginx example that forwards to %s", upstream)
+		t.Fatalf("security.md has no nginx example that forwards to %s", upstream)
 	}
 	config := s.write("nginx.conf", fmt.Sprintf(nginxConfig, s.port, strings.ReplaceAll(example[1], upstream, n.Host())))
 	s.run("openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-keyout", "key.pem", "-out", "cert.pem",
