@@ -77,7 +77,7 @@ time.sleep(600)"' &`
 }
 
 // Background output after a command has exited is lost, unless the command waits for it, as
-// documented in node/docs/cron.md.
+// documented in node/docs/migrating.md.
 func TestBackgroundOutput(t *testing.T) {
 	t.Parallel()
 	e := newEngine(t, func(c *Config) { c.Modules = []string{"coflux.shell"} })

@@ -35,17 +35,18 @@ type snippet struct {
 	code       string
 }
 
-// snippets returns the snippets in README.md and the user documentation.
+// snippets returns the snippets in README.md, the user documentation and the examples' READMEs.
 func snippets(t *testing.T) (all []snippet) {
 	t.Helper()
 	files, err := filepath.Glob("../../node/docs/*.md")
 	if err != nil || len(files) == 0 {
 		t.Fatal("no documentation files found: ", err)
 	}
-	for _, file := range append(files, "../../README.md") {
-		if filepath.Base(file) == "architecture.md" {
-			continue
-		}
+	readmes, err := filepath.Glob("../../examples/*/README.md")
+	if err != nil || len(readmes) == 0 {
+		t.Fatal("no examples found: ", err)
+	}
+	for _, file := range slices.Concat(files, readmes, []string{"../../README.md"}) {
 		source, err := os.ReadFile(file)
 		if err != nil {
 			t.Fatal(err)

@@ -19,7 +19,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// Exit statuses, which scripts can act on. They are documented in node/docs/scripts.md.
+// Exit statuses, which scripts can act on. They are documented in node/docs/runs.md.
 const (
 	statusFailed     = 1 // the operation failed: a run failed, or a file cannot be written
 	statusUsage      = 2 // invalid command, setting or name: a retry would fail too

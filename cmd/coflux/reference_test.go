@@ -15,7 +15,7 @@ const referenceHeader = `# Command line
 ` + "`coflux`" + ` talks to any node of a mesh. This page lists every command, with the same text as ` + "`coflux help COMMAND`" + `. For the node daemon,
 ` + "`coflux-node`" + `, see [Configuration](configuration.md).
 
-Flags can appear anywhere on the command line. ` + "`--`" + ` ends flag parsing, so that an argument can start with ` + "`-`" + `. [Commands in scripts](scripts.md) explains how to specify
+Flags can appear anywhere on the command line. ` + "`--`" + ` ends flag parsing, so that an argument can start with ` + "`-`" + `. [Commands in scripts](runs.md#scripting-the-cli) explains how to specify
 workflows, arguments and times, what each exit status means, and what ` + "`-o json`" + ` prints.
 
 ## Global flags

@@ -1,4 +1,4 @@
-# Three nodes. See node/docs/containers.md.
+# Three nodes. See node/docs/machines.md.
 namespace: coflux
 resources: [namespace.yaml, nodes.yaml]
 images:

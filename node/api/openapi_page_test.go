@@ -23,7 +23,7 @@ curl 'http://localhost:7777/api/await_run?workspaceId=Wb3k&runId=RUN'  # its res
 ` + "```" + `
 
 * **Bodies** are JSON objects, sent with ` + "`Content-Type: application/json`" + `. Timestamps are in milliseconds since the Unix epoch, and durations are in milliseconds.
-* **Size limits**: a JSON body can be at most 1 MiB, except that a [state](state.md#limits) can be 16 MiB, in a body of up to 32 MiB. An uploaded file or blob
+* **Size limits**: a JSON body can be at most 1 MiB, except that a [state](caching.md#state-between-runs) can be 16 MiB, in a body of up to 32 MiB. An uploaded file or blob
   can be 5 GiB. A larger request gets status 413. The same limits apply to the CLI, the web UI and the Go client. The Python client uploads large values as blobs.
 * **Writes** are safe to retry if they include a ` + "`requestId`" + `: within ten minutes, the mesh applies each write only once. The ID is a
   [ULID](https://github.com/ulid/spec), for which most languages have a library. Generate a new ID for each write. An [error](#errors) does not always mean

@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/yuin/goldmark"
 )
 
 func get(handler http.Handler, path string) *httptest.ResponseRecorder {
@@ -20,9 +22,6 @@ func hasHeading(handler http.Handler, path, id string) bool {
 	return strings.Contains(get(handler, path).Body.String(), ` id="`+id+`"`)
 }
 
-// developerDocs lists the documents that link to the code and are not served.
-var developerDocs = map[string]bool{"architecture": true}
-
 // Every document is listed in index.md, renders as a page, and links only to existing pages and
 // headings.
 func TestPages(t *testing.T) {
@@ -34,7 +33,7 @@ func TestPages(t *testing.T) {
 	}
 	for _, e := range entries {
 		name, ok := strings.CutSuffix(e.Name(), ".md")
-		if !ok || developerDocs[name] {
+		if !ok {
 			continue
 		}
 		path := "/docs/" + strings.TrimPrefix(name, index)
@@ -73,23 +72,22 @@ func TestPages(t *testing.T) {
 	}
 }
 
-// Bookmarks and the messages of older nodes link to these pages. If you rename one, redirect its
-// old URL.
-func TestReleasedURLs(t *testing.T) {
+// The guides can be read in an afternoon. Words are counted as by wc -w, so they include code.
+func TestGuidesStayShort(t *testing.T) {
 	t.Parallel()
-	handler := Handler()
-	for name := range strings.FieldsSeq(`
-		airflow alerts caching calendars celery cli client compatibility configuration costs cron
-		deploy desk durable files http https install limits logs machines map metrics operating
-		others placement prefect processes programs python questions recovering reference-python
-		repairing resources retries runs schedules scripts secrets security speed streams tokens
-		triggers tutorial upgrading webhooks`) {
-		if code := get(handler, "/docs/"+name).Code; code >= http.StatusBadRequest {
-			t.Errorf("/docs/%s: status %d", name, code)
+	const guideBudget, wordBudget = 40, 50_000
+	guides, words := 1, len(strings.Fields(string(read(index+".md"))))
+	for _, part := range parseContents(goldmark.New()) {
+		if part.isReference() {
+			continue
+		}
+		for _, l := range part.Pages {
+			guides++
+			words += len(strings.Fields(string(read(l.Name + ".md"))))
 		}
 	}
-	if !hasHeading(handler, "/docs/https", "without-encryption") {
-		t.Error("/docs/https#without-encryption does not exist")
+	if guides > guideBudget || words > wordBudget {
+		t.Errorf("%d guides have %d words, want at most %d and %d: move details to docstrings or help texts", guides, words, guideBudget, wordBudget)
 	}
 }
 

@@ -17,7 +17,7 @@ var (
 func TestMarkdownLinks(t *testing.T) {
 	t.Parallel()
 	handler := Handler()
-	for _, path := range []string{"/llms.txt", "/llms-full.txt", "/docs/index.md", "/docs/state.md", "/docs/http.md"} {
+	for _, path := range []string{"/llms.txt", "/llms-full.txt", "/docs/index.md", "/docs/caching.md", "/docs/http.md"} {
 		w := get(handler, path)
 		links := markdownLinks.FindAllStringSubmatch(codeSpans.ReplaceAllString(w.Body.String(), ""), -1)
 		if w.Code != http.StatusOK || w.Header().Get("Content-Type") != plainTextType || len(links) == 0 {
@@ -40,7 +40,7 @@ func TestLLMSFiles(t *testing.T) {
 	for path, wants := range map[string][]string{
 		"/llms.txt": {
 			"# coflux-node\n\n> ", "is not Coflux", "(llms-full.txt)",
-			"\n- [Caching](docs/caching.md): skip a step whose inputs have not changed, and reuse its result.\n", "(docs/http.md)",
+			"\n- [Caching and state](docs/caching.md): skip a step whose inputs have not changed, and reuse its result.\n", "(docs/http.md)",
 		},
 		"/llms-full.txt": {
 			"is not Coflux", "\n# Tutorial\n", "\n# Performance\n", "\n# Python reference\n",

@@ -21,13 +21,13 @@ func TestSearchResults(t *testing.T) {
 	handler := Handler()
 	for query, want := range map[string]string{
 		"retry":                      "./retries",
-		"Password":                   "./secrets",
+		"Password":                   "./settings",
 		"--data-dir":                 "./configuration#data-dir",
 		"runs rerun":                 "./cli#coflux-runs-rerun",
 		"ExecutionAbandoned":         "./reference-python#executionabandoned",
-		"how do I restore a backup?": "./recovering#backup-and-restore",
+		"how do I restore a backup?": "./operating#backup-and-restore",
 		"shedule":                    "./schedules",
-		"ngin":                       "./https",
+		"ngin":                       "./security#https-and-tls-certificates",
 		"docker xylophone":           "./recipes",
 	} {
 		var found []string

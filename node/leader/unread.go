@@ -10,7 +10,7 @@ import (
 )
 
 // unreadTimeout is how long a stream returned by a run waits for a client. It is documented for
-// users in node/docs/streams.md.
+// users in node/docs/map.md.
 const unreadTimeout = 2 * time.Minute
 
 // clientReadTTL is how long a client counts as a reader after its request, so that

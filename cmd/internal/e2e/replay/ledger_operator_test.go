@@ -13,7 +13,7 @@ import (
 )
 
 // The operator of TestLedgerOfShop knows the gateway's records, and runs the commands that the
-// product's messages and recovering.md give. A run that has no such message gets a rerun.
+// product's messages and operating.md give. A run that has no such message gets a rerun.
 
 var (
 	unknownOutcomeAdvice = regexp.MustCompile(`provide its result with 'coflux (runs repair \S+ --value) VALUE'. If it has had none, run: coflux (once forget --undone) '?([^'\s]+)`)

@@ -31,7 +31,7 @@ export function Calendars() {
             No calendars are configured. To keep schedules from running on public holidays:${" "}
             <code>coflux calendars set NAME --country DE</code>
           </p>
-          <p><a href="docs/calendars">More about calendars</a></p>
+          <p><a href="docs/schedules#calendars-business-days-and-holidays">More about calendars</a></p>
         `
       }
       ${all.length > 0 && html`<${Headings} class="calendar-row" names=${["Name", "Days off"]} />`}

@@ -144,7 +144,7 @@ export function Costs({ workspace, query }) {
           <p class="muted">
             Only finished attempts are counted. Medians are per run, and an arrow compares
             the later half of the runs with the earlier half.${" "}
-            <a href="docs/costs">What is measured</a>
+            <a href="docs/monitoring#resource-usage">What is measured</a>
           </p>
         `
       }

@@ -173,7 +173,7 @@ export function EventSender({ workspace, run, eventKey, focus, done }) {
       }
       <input name="value" ref=${valueField} aria-label="Value" placeholder="Value, as JSON or text" />
       <button disabled=${busy || denied !== ""} title=${denied}>Send</button>
-      ${!run && html`<a href="docs/events">More about events</a>`}
+      ${!run && html`<a href="docs/questions#events-and-signals">More about events</a>`}
     </form>
     ${outcome.text && html`<p role="status">${outcome.text}</p>`}
     ${outcome.problem && html`<p class="problem" role="alert">${outcome.problem}</p>`}

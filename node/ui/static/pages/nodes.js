@@ -51,7 +51,7 @@ export function Nodes({ workspace }) {
         html`
           <p class="problem">
             Insecure: any machine that can reach this node can run any command on it.${" "}
-            <a href="docs/https#without-encryption">How to secure it</a>
+            <a href="docs/security#without-encryption">How to secure it</a>
           </p>
         `
       }

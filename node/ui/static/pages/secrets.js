@@ -48,7 +48,7 @@ export function Secrets({ workspace }) {
       list=${list}
       changes=${changes}
       description="Passwords and keys that tasks can read. Their values are never shown."
-      guide="docs/secrets"
+      guide="docs/settings"
       headings=${["Name", "Updated"]}
       row=${row}
       actions=${actions}

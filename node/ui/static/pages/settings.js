@@ -116,7 +116,7 @@ export function Tokens() {
     <${SettingsList}
       list=${list}
       description="Access for people and programs. A token is shown only when it is created."
-      guide="docs/tokens"
+      guide="docs/security#tokens-and-logins"
       headings=${["Name", "ID", "Role", "Workspaces", "Created", "Expires"]}
       row=${row}
       emptyText="No tokens have been created."

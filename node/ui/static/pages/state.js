@@ -52,7 +52,7 @@ function List({ workspace }) {
             No workflow has stored state. To keep a value between runs:${" "}
             <code>coflux.State("last_id", default=0)</code>
           </p>
-          <p><a href="docs/state">More about state</a></p>
+          <p><a href="docs/caching#state-between-runs">More about state</a></p>
         `
       }
       <${Table}

@@ -62,7 +62,7 @@ export function Storage({ workspace }) {
         <span role="status">
           ${loading ? "Measuring…" : usage && `Measured at ${timestamp(measuredAt)}.`}
         </span>${" "}
-        <a class="inline" href="docs/retention">Learn more</a>
+        <a class="inline" href="docs/operating#retention-and-disk-space">Learn more</a>
       </p>
       ${
         (problem || history.problem) &&

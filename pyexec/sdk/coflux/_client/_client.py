@@ -321,7 +321,7 @@ class Client(ScheduleMethods):
         workflow: as for submit().
         iterables: the items. With several iterables, the workflow receives one item from each, as
             with map(). They are read as the runs are submitted.
-        keys: an idempotency key for each item, as for with_key(), or a function that takes the
+        keys: a run key for each item, as for with_key(), or a function that takes the
             workflow's arguments and returns the key. An item whose key is None has none.
         """
         _module_and_name(workflow)
@@ -409,7 +409,7 @@ class Client(ScheduleMethods):
         return int(self._post_once("/api/delete_events", body)["count"])
 
     def with_key(self, key: str) -> Client:
-        """Returns a client with an idempotency key.
+        """Returns a client with a run key.
 
         All submissions with that key within 24 hours share one run, even across processes.
 

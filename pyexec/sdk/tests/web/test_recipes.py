@@ -1,4 +1,4 @@
-"""The recipes in sentry.md and dbt.md, with the real libraries."""
+"""The recipes in monitoring.md and recipes.md, with the real libraries."""
 
 import gzip
 import http.server
