@@ -47,11 +47,11 @@ func total(f *dto.MetricFamily) (sum float64) {
 	return sum
 }
 
-// checkMetricsDoc checks that telemetry/prom/DESIGN.md has a row with the help text for each
-// metric, and no other rows.
+// checkMetricsDoc checks that docs/monitoring.md has a row with the help text for each metric, and
+// no other rows.
 func checkMetricsDoc(t *testing.T, families map[string]*dto.MetricFamily) {
 	t.Helper()
-	text, err := os.ReadFile("telemetry/prom/DESIGN.md")
+	text, err := os.ReadFile("docs/monitoring.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -69,7 +69,7 @@ func checkMetricsDoc(t *testing.T, families map[string]*dto.MetricFamily) {
 	slices.Sort(want)
 	slices.Sort(got)
 	if diff := cmp.Diff(want, got); diff != "" {
-		t.Errorf("telemetry/prom/DESIGN.md: -want +got:\n%s", diff)
+		t.Errorf("docs/monitoring.md: -want +got:\n%s", diff)
 	}
 	alerts, err := os.ReadFile("telemetry/prom/alerts.yml")
 	if err != nil {

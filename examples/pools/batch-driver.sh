@@ -1,6 +1,6 @@
 #!/bin/bash
 # A driver to adapt for PBS, LSF or a cloud. This one uses Slurm, for which there is a built-in driver.
-# See "Custom drivers" in cmd/internal/pool/DESIGN.md.
+# See "Write a driver" in node/docs/workers.md.
 set -euo pipefail
 
 case $1 in

@@ -7,8 +7,8 @@ import (
 
 // movedPages maps each former page to the section that has replaced it.
 //
-// A browser does not send the fragment of a URL, and keeps it only if the redirect has none. So if a
-// released message links to a heading, its page maps to a whole page that still has that heading.
+// A browser does not send the fragment of a URL, and keeps it only if the redirect has none. So if
+// a released message links to a heading, its page maps to a whole page that still has that heading.
 var movedPages = map[string]string{
 	"ai-agents":              "recipes#durable-ai-agents-pydantic-ai-langgraph-and-openai-agents",
 	"airflow":                "migrating#coming-from-airflow",
@@ -64,8 +64,8 @@ func addRedirects(mux *http.ServeMux) {
 	}
 }
 
-// redirectTo redirects to a relative URL. http.Redirect would make it absolute, which breaks under a
-// proxy's path prefix. The redirect is temporary, because an older node still serves the page.
+// redirectTo redirects to a relative URL. http.Redirect would make it absolute, which breaks under
+// a proxy's path prefix. The redirect is temporary, because an older node still serves the page.
 func redirectTo(location string) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Location", location)

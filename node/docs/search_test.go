@@ -27,7 +27,7 @@ func TestSearchResults(t *testing.T) {
 		"ExecutionAbandoned":         "./reference-python#executionabandoned",
 		"how do I restore a backup?": "./operating#backup-and-restore",
 		"shedule":                    "./schedules",
-		"ngin":                       "./security#https-and-tls-certificates",
+		"ngin":                       "./security#behind-a-reverse-proxy",
 		"docker xylophone":           "./recipes",
 	} {
 		var found []string

@@ -43,13 +43,15 @@ func TestWebUIUnderPathPrefix(t *testing.T) {
 	page.eval(`location.hash = "#/run/` + run + `"`)
 	page.awaitText("Hello, Joe!")
 	page.eval(`document.querySelector("a[href^=docs]").click()`)
-	page.awaitText("Documentation", "Tutorial", "Finding runs")
-	page.eval(`[...document.querySelectorAll("a")].find((a) => a.innerText === "Finding runs").click()`)
+	page.awaitText("Documentation", "Tutorial", "Runs, logs and the web UI")
+	page.eval(`[...document.querySelectorAll("a")].find((a) => a.innerText === "Runs, logs and the web UI").click()`)
 	page.awaitText("Labels")
 	if path := page.eval("location.pathname"); !strings.Contains(path, "/flows/docs/runs") {
 		t.Errorf("the documentation link leads to %s", path)
 	}
-	page.eval(`document.querySelector("[type=search]").value = "docker"; document.querySelector("[role=search]").requestSubmit()`)
-	page.awaitText("Recipes: programs, dbt, spreadsheets and AI agents › Docker containers")
+	page.eval(`document.querySelector("[type=search]").value = "run dbt"; document.querySelector("[role=search]").requestSubmit()`)
+	page.awaitText("Recipes: programs, dbt, spreadsheets and AI agents › Run dbt")
 	page.awaitEval("/flows/docs/recipes", `new URL(document.querySelector(".results a").href).pathname`)
+	page.eval(`location.href = "https#without-encryption"`)
+	page.awaitEval("/flows/docs/security#without-encryption", "location.pathname + location.hash")
 }

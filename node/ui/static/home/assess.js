@@ -26,7 +26,10 @@ const LATE_REASONS = {
 };
 
 // The page that each health check links to. The default is the nodes page.
-const CHECK_PAGES = { backups: { url: "docs/operating#backup-and-restore" }, tokens: { url: "docs/security#tokens-and-logins" } };
+const CHECK_PAGES = {
+  backups: { url: "docs/operating#backup-and-restore" },
+  tokens: { url: "docs/security#tokens-and-logins" },
+};
 const QUOTA_VIEWS = { events: "events", states: "state", deployments: "deployments" };
 
 /** @param {API["RunSummary"]} run */
