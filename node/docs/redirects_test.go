@@ -37,7 +37,7 @@ func TestReleasedURLs(t *testing.T) {
 	}
 }
 
-// follow returns the URL that a browser shows after at most one redirect, and checks that it exists.
+// follow returns the URL that a browser shows after at most one redirect. The page must exist.
 func follow(t *testing.T, handler http.Handler, from *url.URL) *url.URL {
 	t.Helper()
 	to, err := from.Parse(get(handler, from.Path).Header().Get("Location"))

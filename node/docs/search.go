@@ -35,6 +35,9 @@ var ownTerms = map[string]string{
 // stemOf returns the form in which a lowercase word is indexed and searched for.
 func stemOf(word string) string { return english.Stem(cmp.Or(ownTerms[word], word), true) }
 
+// isStopWord reports whether a word is too common to search for. "once" is not: it names an option.
+func isStopWord(word string) bool { return word != "once" && english.IsStopWord(word) }
+
 // negations expands contractions, whose parts would otherwise be corrected as typos.
 var negations = strings.NewReplacer("can't", "cannot", "can’t", "cannot", "won't", "will not", "won’t", "will not", "n't", " not", "n’t", " not")
 
@@ -204,7 +207,7 @@ func (c *searchIndex) search(query string) searchResponse {
 // correct replaces a word that is not in the documentation with the most frequent word that starts
 // with it, or with a similarly spelled word that has the same first letter.
 func (c *searchIndex) correct(word string) string {
-	if c.counts[stemOf(word)] != nil || english.IsStopWord(word) || len(word) < 4 {
+	if c.counts[stemOf(word)] != nil || isStopWord(word) || len(word) < 4 {
 		return word
 	}
 	if i := slices.IndexFunc(c.vocabulary, func(k string) bool { return strings.HasPrefix(k, word) }); i >= 0 {
@@ -218,7 +221,7 @@ func (c *searchIndex) correct(word string) string {
 // there are no others.
 func queryStems(query string) (stems []string) {
 	all := wordPattern.FindAllString(query, -1)
-	if significant := slices.DeleteFunc(slices.Clone(all), english.IsStopWord); len(significant) > 0 {
+	if significant := slices.DeleteFunc(slices.Clone(all), isStopWord); len(significant) > 0 {
 		all = significant
 	}
 	for _, word := range all {

@@ -152,8 +152,8 @@ In the types below, a `Duration` is a number of seconds, a string such as `"30s"
 `Names` are parameter names: a list, or a comma-separated string.
 `Tags` map a name to a string, to `True` or `False`, or to several strings, one of which must match: `{"gpu": True, "region": ["eu", "us"]}`.
 
-`coflux.__version__` follows the [protocol](migrating.md#coming-from-coflux) that the package implements. It is not the product's
-version, which `coflux version` prints.
+`coflux.__version__` follows the [protocol](migrating.md#coming-from-coflux) that the package
+implements. It is not the product's version, which `coflux version` prints.
 """
 
 
