@@ -21,14 +21,14 @@ func TestSearchResults(t *testing.T) {
 	handler := Handler()
 	for query, want := range map[string]string{
 		"retry":                      "./retries",
-		"Password":                   "./secrets",
+		"Password":                   "./settings",
 		"--data-dir":                 "./configuration#data-dir",
 		"runs rerun":                 "./cli#coflux-runs-rerun",
 		"ExecutionAbandoned":         "./reference-python#executionabandoned",
-		"how do I restore a backup?": "./recovering#backup-and-restore",
+		"how do I restore a backup?": "./operating#backup-and-restore",
 		"shedule":                    "./schedules",
-		"ngin":                       "./https",
-		"docker xylophone":           "./programs",
+		"ngin":                       "./security#behind-a-reverse-proxy",
+		"docker xylophone":           "./recipes",
 	} {
 		var found []string
 		for _, link := range resultLinks.FindAllStringSubmatch(get(handler, "/docs/search?q="+url.QueryEscape(query)).Body.String(), -1) {
@@ -93,7 +93,7 @@ func TestSearchPage(t *testing.T) {
 	handler := Handler()
 	for query, want := range map[string]string{
 		"":                                "Type a few words",
-		"docker":                          "Subprocesses and containers › Docker containers</a>",
+		"docker":                          "Recipes: programs, dbt, spreadsheets and AI agents › Docker containers</a>",
 		"dockers":                         "<mark>docker</mark>",
 		"shedule":                         "match “schedule”. Showing the top 30.",
 		"docker xylophone":                "only some of the words in “docker xylophone”",

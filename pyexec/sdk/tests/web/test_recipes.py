@@ -1,4 +1,4 @@
-"""The recipes in sentry.md and dbt.md, with the real libraries."""
+"""The recipes in monitoring.md and recipes.md, with the real libraries."""
 
 import gzip
 import http.server
@@ -61,7 +61,8 @@ def monitored_mesh(sentry, monkeypatch, tmp_path_factory):
 
 def test_sentry(monitored_mesh, project, sentry):
     mesh, events = monitored_mesh, sentry[1]
-    copy_blocks(project, "sentry.md", "pyproject.toml", "monitoring.py", "billing.py")
+    copy_blocks(project, "monitoring.md", "monitoring.py", "billing.py")
+    project.write("pyproject.toml", '[tool.coflux]\nsetup = "monitoring:setup"\n')
     project.write("probes.py", PROBES)
     deploy(mesh, project)
     client = coflux.Client(mesh.host)
@@ -94,7 +95,7 @@ def test_sentry(monitored_mesh, project, sentry):
 
 def test_dbt(mesh, project, tmp_path_factory):
     database = tmp_path_factory.mktemp("duckdb") / "shop.duckdb"
-    copy_blocks(project, "dbt.md", "pipeline.py")
+    copy_blocks(project, "recipes.md", "pipeline.py")
     project.write("warehouse/dbt_project.yml", "{name: shop, profile: shop}")
     project.write(
         "warehouse/profiles.yml",
