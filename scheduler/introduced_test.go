@@ -27,6 +27,7 @@ var ignorableFields = map[string]string{
 	"report_result Progressed":          "the stop of a worker uses a retry",
 	"report_result AfterSIGTERM":        "the result is cached, and only the log has the warning",
 	"write_stream AfterSIGTERM":         "the same",
+	"cancel OnlyQueued":                 "a run that has just started is cancelled too",
 	"deploy KeepQueued":                 "an older leader never moves queued runs",
 	"put_alert ToWorkflow":              "the next newer leader sets it",
 	"look_for_alerts ToWorkflows":       "only the leader issues it",

@@ -42,9 +42,13 @@ const (
 
 // bulkResult is the JSON output of a bulk change.
 type bulkResult struct {
-	Changed []string             `json:"changed"` // run IDs
-	Failed  map[string]bulkError `json:"failed"`  // errors of the other runs, by ID
+	Changed []string             `json:"changed"`           // run IDs
+	Failed  map[string]bulkError `json:"failed"`            // errors of the other runs, by ID
+	Started []string             `json:"started,omitempty"` // the runs that were spared; see errStarted
 }
+
+// errStarted means that a run was selected as queued, but has started since.
+var errStarted = errors.New("the run has started")
 
 // bulkError is an error that marshals to JSON as its message, including the code of a refusal.
 type bulkError struct{ error }
@@ -98,6 +102,9 @@ func (b *bulkOptions) run(ctx context.Context, a *app, action, pastTense string,
 		fmt.Fprintln(a.stdout, "No runs found.")
 	default:
 		fmt.Fprintf(a.stdout, "%s %s.\n", human.Count(len(result.Changed), "run"), pastTense)
+	}
+	if len(result.Started) > 0 {
+		a.logf("Skipped %s that had started in the meantime. 'coflux workspaces pause' keeps queued runs from starting.", human.Count(len(result.Started), "run"))
 	}
 	if len(result.Failed) == 0 {
 		return nil
@@ -202,12 +209,15 @@ func (a *app) changeRuns(runs []client.RunSummary, change func(client.RunSummary
 			err := change(run)
 			mu.Lock()
 			defer mu.Unlock()
-			if err != nil {
+			switch {
+			case errors.Is(err, errStarted):
+				result.Started = append(result.Started, run.RunID)
+			case err != nil:
 				result.Failed[run.RunID] = bulkError{err}
-			} else {
+			default:
 				result.Changed = append(result.Changed, run.RunID)
 			}
-			progress.update(len(result.Changed) + len(result.Failed))
+			progress.update(len(result.Changed) + len(result.Failed) + len(result.Started))
 			return nil
 		})
 	}
@@ -260,8 +270,17 @@ func (o *runsCancelOptions) run(ctx context.Context, a *app, args []string) erro
 		return errNoRun
 	}
 	if len(args) == 0 {
+		query, _ := o.query(a.now()) // run reports the error
+		onlyQueued := len(query.Statuses) > 0 && !slices.Contains(query.Statuses, "running") && !slices.Contains(query.Statuses, "waiting")
 		return o.bulkOptions.run(ctx, a, "cancel %s", "cancelled", openFilters, openStatuses, func(c *client.Client, workspace string, run client.RunSummary) error {
-			return o.cancel(ctx, c, workspace, run.ExecutionID)
+			if !onlyQueued {
+				return o.cancel(ctx, c, workspace, run.ExecutionID)
+			}
+			cancelled, err := c.CancelQueuedExecution(ctx, workspace, run.ExecutionID, o.force)
+			if err == nil && !cancelled {
+				return errStarted
+			}
+			return err
 		})
 	}
 	if o.isSet() {

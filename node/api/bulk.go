@@ -102,7 +102,7 @@ func bulkRequest(runs *indexedRuns, req *apitype.ChangeRunsRequest, asOf int64, 
 		return &backlog.MoveQueuedRun{Workspace: req.WorkspaceID, Run: run}
 	}
 	root, _ := repair.LatestRoot(runs.View, runs.View.Run(run))
-	return &core.Cancel{Workspace: req.WorkspaceID, Execution: root.ID().String()}
+	return &core.Cancel{Workspace: req.WorkspaceID, Execution: root.ID().String(), OnlyQueued: req.Filter.Status == "queued" || req.Filter.Status == "backlog"}
 }
 
 // reloadWorkflows waits until the node has imported the saved code of the runs. It refuses to retry

@@ -71,6 +71,7 @@ var statuses = map[string]int{
 	core.CodeConcurrentDeploy:   http.StatusConflict,
 	triggers.CodeTriggerRenamed: http.StatusConflict,
 	core.CodeModuleServed:       http.StatusConflict,
+	core.CodeNotQueued:          http.StatusConflict,
 }
 
 func errorStatus(e *apitype.Error) int {

@@ -150,7 +150,7 @@ func (s *Server) cancelExecution(w http.ResponseWriter, r *http.Request, req *ap
 	if err := s.checkWorkspace(ctx, r, workspace); err != nil {
 		return nil, err
 	}
-	if _, err := s.decideAsCaller(w, r, &core.Cancel{Workspace: workspace, Execution: execution, Force: req.Force}); err != nil {
+	if _, err := s.decideAsCaller(w, r, &core.Cancel{Workspace: workspace, Execution: execution, Force: req.Force, OnlyQueued: req.OnlyQueued}); err != nil {
 		return nil, err
 	}
 	return &struct{}{}, nil

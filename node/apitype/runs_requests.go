@@ -18,6 +18,7 @@ type CancelExecutionRequest struct {
 	WorkspaceID string `json:"workspaceId" check:"text"`
 	ExecutionID string `json:"executionId" check:"text,200"` // RUN:1:1 is the whole run
 	Force       bool   `json:"force,omitempty"`              // end workflows without a clean-up, or during it
+	OnlyQueued  bool   `json:"onlyQueued,omitempty"`         // refuse with not_queued if its latest attempt has started
 }
 
 // RerunStepRequest is the body of POST /api/rerun_step.

@@ -7,6 +7,8 @@ type Cancel struct {
 	Workspace, Execution string
 	// Force ends workflows without a clean-up, or during it.
 	Force bool `codec:",omitempty"`
+	// OnlyQueued refuses to cancel an execution that is running or has finished by itself.
+	OnlyQueued bool `codec:",omitempty"`
 }
 
 func (r *Cancel) Decide(d *Decision) (Response, error) {
@@ -20,6 +22,9 @@ func (r *Cancel) Decide(d *Decision) (Response, error) {
 	e := d.Execution(id)
 	if !ok || e == nil || e.Workspace != r.Workspace {
 		return Response{}, Refuse(CodeNotFound, "execution %s does not exist in this workspace", r.Execution)
+	}
+	if last := LastAttempt(&d.View, e); r.OnlyQueued && last.Session != "" {
+		return Response{}, Refuse(CodeNotQueued, "the run is no longer queued")
 	}
 	if err := d.checkNotJoined(e); err != nil {
 		return Response{}, err

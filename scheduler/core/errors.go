@@ -68,6 +68,8 @@ const (
 	// CodeModuleServed means that the module is served by another deployment, or directly by a
 	// node.
 	CodeModuleServed = "module_served"
+	// CodeNotQueued means that an execution has started.
+	CodeNotQueued = "not_queued"
 	// CodeRateLimited means that a webhook has reached its limit of runs per minute, or that the
 	// desk has reached its limit of emails per hour.
 	CodeRateLimited = "rate_limited"

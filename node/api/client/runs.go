@@ -85,6 +85,16 @@ func (c *Client) ForceCancelExecution(ctx context.Context, workspace, execution 
 	return c.cancel(ctx, apitype.CancelExecutionRequest{WorkspaceID: workspace, ExecutionID: execution, Force: true})
 }
 
+// CancelQueuedExecution is like CancelExecution or ForceCancelExecution, but reports false instead if
+// the latest attempt has started. Nodes before version 0.5.0 cancel it anyway.
+func (c *Client) CancelQueuedExecution(ctx context.Context, workspace, execution string, force bool) (bool, error) {
+	err := c.cancel(ctx, apitype.CancelExecutionRequest{WorkspaceID: workspace, ExecutionID: execution, Force: force, OnlyQueued: true})
+	if IsCode(err, "not_queued") {
+		return false, nil
+	}
+	return err == nil, err
+}
+
 func (c *Client) cancel(ctx context.Context, body apitype.CancelExecutionRequest) error {
 	return c.post(ctx, call{path: "/api/cancel_execution", body: body, idempotent: true}, nil)
 }

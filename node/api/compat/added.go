@@ -36,6 +36,7 @@ var Added = Table{
 		{Name: "holdNewKeys", Flag: "--hold-new-keys"},
 	},
 	"POST /api/cancel_execution": {
+		{Name: "onlyQueued", Ignorable: true}, // a run that has just started is then cancelled too
 		{Name: "force", Flag: "--force"},
 	},
 	"POST /api/change_runs": {
