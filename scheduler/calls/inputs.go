@@ -95,6 +95,7 @@ func (r *SubmitInput) Decide(d *core.Decision) (core.Response, error) {
 				r.Key, existing.ID())
 		}
 		d.Put(&state.Hit{Parent: caller.ID().String(), Request: r.Number, Input: existing.ID().String()})
+		warnIfApprovalIsShared(d, existing, caller)
 		return core.Response{InputID: existing.ID().String()}, nil
 	}
 	isEqual := func(in *state.Input) bool {
