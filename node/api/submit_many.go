@@ -175,7 +175,7 @@ func (item *bulkItem) refusal(failure error) *apitype.Error {
 
 func (item *bulkItem) result(r *http.Request) apitype.SubmissionResult {
 	if item.err == nil {
-		return apitype.SubmissionResult{Status: http.StatusOK, RunID: item.response.RunID, Warning: item.staleWarning}
+		return apitype.SubmissionResult{Status: http.StatusOK, RunID: item.response.RunID, Warning: item.warning(item.response)}
 	}
 	record := &writeRecord{mayBeApplied: item.mayBeApplied}
 	if item.submission != nil {

@@ -100,3 +100,17 @@ func TestSubmitWorkflowsFailsHalfway(t *testing.T) {
 		t.Errorf("the outcomes are %q", got)
 	}
 }
+
+func TestRunKeyOfAnotherWorkflowWarns(t *testing.T) {
+	t.Parallel()
+	s, workspace := newMemoryNode(t).server(nil)
+	const key, want = `,"idempotencyKey":"k"`, "m/other was not started, because its run key belongs to a run of m/t"
+	results := submissionResults(t, doRequest(s, "POST", "/api/submit_workflows", submissionsBody(workspace, key, key, key+`,"target":"other"`)))
+	if results[0].Warning != "" || results[1] != results[0] || results[2].RunID != results[0].RunID || !strings.Contains(results[2].Warning, want) {
+		t.Errorf("got %+v", results)
+	}
+	body := `{"workspaceId":"` + workspace + `","module":"m","target":"other","arguments":[]` + key + `}`
+	if got := doRequest(s, "POST", "/api/submit_workflow", body).Body.String(); !strings.Contains(got, want) || !strings.Contains(got, results[0].RunID) {
+		t.Errorf("got %s", got)
+	}
+}

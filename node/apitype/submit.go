@@ -71,7 +71,7 @@ type SubmitWorkflowResponse struct {
 	StepID      string `json:"stepId"`      // step of the workflow itself
 	ExecutionID string `json:"executionId"` // first attempt of that step
 	WorkspaceID string `json:"workspaceId"`
-	Warning     string `json:"warning,omitempty"` // why the run uses older code than the files on the node that received the request
+	Warning     string `json:"warning,omitempty"` // why the run uses older code than the files on the node that received the request, or belongs to another workflow
 }
 
 // SubmitWorkflowsRequest is the body of POST /api/submit_workflows.
@@ -96,6 +96,6 @@ type SubmitWorkflowsResponse struct {
 type SubmissionResult struct {
 	Status  int    `json:"status"`            // the HTTP status that the submission would have on its own
 	RunID   string `json:"runId,omitempty"`   // set if the status is 200
-	Warning string `json:"warning,omitempty"` // why the run uses older code than the files on the node that received the request
+	Warning string `json:"warning,omitempty"` // why the run uses older code than the files on the node that received the request, or belongs to another workflow
 	Error   *Error `json:"error,omitempty"`   // set for any other status
 }

@@ -241,7 +241,7 @@ class Client(ScheduleMethods):
         return problems
 
     def _post_submission(self, path: str, body: dict[str, Any], _: Sequence[object] = ()) -> str:
-        """Sends a submission and returns its run ID. It logs a warning if the code is outdated."""
+        """Sends a submission and returns its run ID. It logs the node's warning, if any."""
         reply = self._post_once(path, body)
         if warning := reply.get("warning"):
             _log.warning("run %s: %s", reply["runId"], warning)
