@@ -2,7 +2,7 @@
 
 To try it:
 
-    coflux-node --path examples --repo nightly
+    coflux dev --path examples --repo nightly
     coflux schedules list                       # from another terminal
     coflux schedules run nightly/count          # run it now
 """

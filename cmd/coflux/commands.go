@@ -44,10 +44,10 @@ type group struct {
 // groups returns the command table, by section.
 func groups() []group {
 	return []group{
-		{"Start", "dev, submit, run, deploy, backfill", startCommands()},
+		{"Start", "dev, deploy, submit, backfill", startCommands()},
 		{"View", "runs, workflows, queue, logs, why, costs, open", viewCommands()},
 		{"Control", "fix, runs cancel, runs rerun, inputs respond, workspaces pause", controlCommands()},
-		{"Schedules", "schedules, schedules create, schedules pause", scheduleCommands()},
+		{"Schedules", "schedules, schedules set, schedules pause", scheduleCommands()},
 		{"Triggers", "triggers, triggers test, triggers pause", triggerCommands()},
 		{"Machines", "doctor, nodes, worker, pools, join-token, backup save", nodeAdminCommands()},
 		{"Access", "login, tokens, secrets, audit", accessCommands()},

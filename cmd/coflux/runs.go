@@ -261,6 +261,9 @@ func (o *runsResultOptions) run(ctx context.Context, a *app, args []string) erro
 	a.warnIfMasked(x.Result, args[0])
 	switch {
 	case a.json(): // the JSON includes the outcome, and scripts expect status 0
+		if runview.State(x) == "failed" {
+			a.logf(`warning: %s did not succeed, but with -o json the exit status is 0. Check the "type" field, or omit -o json`, args[0])
+		}
 		return a.printJSON(x.Result.Raw)
 	case resultStream(x.Result) != "":
 		err = a.printStream(ctx, c, workspace, resultStream(x.Result))

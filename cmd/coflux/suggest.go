@@ -17,12 +17,24 @@ var commandSynonyms = map[string]string{
 	"dags": "workflows", "flow": "workflows", "flows": "workflows", "flow-run": "runs list", "work-pool": "pools", "revoke": "cancel", "purge": "cancel",
 }
 
+// uiCommands maps the nouns of the web UI, in the singular, to the commands that show the same.
+var uiCommands = map[string]string{
+	"question": "inputs", "approval": "inputs", "limit": "concurrency", "storage": "history", "worker": "sessions",
+	"environment": "env", "variable": "env", "machine": "nodes", "home": "open",
+}
+
 // runID matches a run ID.
 var runID = regexp.MustCompile(`^R[0-9A-Za-z]{6}(0[0-9]+)?$`)
 
 // similarCommand returns the command or command group closest to the unknown command in words, or
 // "" if none is close.
 func similarCommand(words []string) string {
+	if name, ok := uiCommands[strings.TrimSuffix(strings.ToLower(words[0]), "s")]; ok {
+		if len(words) > 1 && lookupCommand(name+" "+words[1]) != nil {
+			return name + " " + words[1]
+		}
+		return name
+	}
 	word, group := words[len(words)-1], ""
 	if words[0] == "runs" && runID.MatchString(word) {
 		return "runs inspect " + word
