@@ -63,7 +63,7 @@ func samples() []core.Request {
 		&core.ReportResult{AfterSIGTERM: true, Progressed: true, Session: "S", Execution: "R:1:1", Result: state.Result{Type: state.ResultError, Value: &value, Reason: "why",
 			Error: &state.Error{Type: "E", Message: "m", Retryable: &retry, Frames: []state.Frame{{File: "f", Line: 3, Name: "n", Code: "c"}}}}, Used: used, FailedItems: 2, Raised: state.ErrorTimeout,
 			RetryAfter: &core.RetryAfter{Delay: new(int64(5)), Pause: "api"}, Continue: &core.ContinueAsNew{Arguments: []state.Value{value}}},
-		&core.Cancel{Workspace: "W", Execution: "R:1:1", Force: true},
+		&core.Cancel{Workspace: "W", Execution: "R:1:1", Force: true, OnlyQueued: true},
 		&core.CancelHandles{Session: "S", Execution: "R:1:1", Handles: []string{"R:2:1"}},
 		&core.OpenSession{Session: "S", Project: "p", Workspace: "w", WorkspaceID: "W", Node: "N", NodeName: "n", Boot: "b", Slots: 4,
 			Targets: []state.DeclaredTarget{{Module: "m", Name: "t", Type: state.TypeWorkflow}}, Provides: state.Tags{"a": {"1"}}, Accepts: state.Tags{"b": {"2"}}, Schema: 1, Resources: state.Amounts{"gpu": 1000}},
