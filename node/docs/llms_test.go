@@ -40,7 +40,7 @@ func TestLLMSFiles(t *testing.T) {
 	for path, wants := range map[string][]string{
 		"/llms.txt": {
 			"# coflux-node\n\n> ", "is not Coflux", "(llms-full.txt)",
-			"\n- [Caching and state](docs/caching.md): skip a step whose inputs have not changed, and reuse its result.\n", "(docs/http.md)",
+			"\n- [Caching and state](docs/caching.md): skip a step whose arguments have not changed, and reuse its result.\n", "(docs/http.md)",
 		},
 		"/llms-full.txt": {
 			"is not Coflux", "\n# Tutorial\n", "\n# Performance\n", "\n# Python reference\n",
