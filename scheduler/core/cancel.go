@@ -23,7 +23,7 @@ func (r *Cancel) Decide(d *Decision) (Response, error) {
 	if !ok || e == nil || e.Workspace != r.Workspace {
 		return Response{}, Refuse(CodeNotFound, "execution %s does not exist in this workspace", r.Execution)
 	}
-	if last := LastAttempt(&d.View, e); r.OnlyQueued && last.Session != "" {
+	if r.OnlyQueued && LastAttempt(&d.View, e).Session != "" {
 		return Response{}, Refuse(CodeNotQueued, "the run is no longer queued")
 	}
 	if err := d.checkNotJoined(e); err != nil {
