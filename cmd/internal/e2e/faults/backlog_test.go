@@ -38,7 +38,7 @@ func TestFixReachesTheBacklog(t *testing.T) {
 	n.ExpectCLI(``, "deploy", project("bad", "text, to", ""))
 
 	run, swapped := queue(), e2e.SubmitNoWait(n, "shop/mail", "1", "2")
-	n.ExpectOutput(0, `(?s)1 queued run will start.*cannot move, such as `+swapped+`.*another position`, "rollback", "shop")
+	n.ExpectOutput(0, `(?s)1 queued run will get this change.*cannot move, such as `+swapped+`.*another position`, "rollback", "shop")
 	n.ExpectFailure(`another position`, "runs", "move", "--queued", swapped)
 	leader := m.Leader()
 	leader.HardKill()
@@ -59,7 +59,7 @@ func TestFixReachesTheBacklog(t *testing.T) {
 	n.ExpectCLI(`1 run moved`, "runs", "move", "--queued", "--yes", "--search", "version:shop@4")
 	n.ExpectCLI(`No runs found`, "runs", "move", "--queued")
 	n.ExpectFailure(`invalid queued-runs`, "deploy", project("fixed", "to", "queued-runs = true"))
-	n.ExpectOutput(0, `1 queued run will start`, "deploy", project("fixed", "to", "queued-runs = 'latest'"))
-	n.ExpectOutput(0, `1 queued run will start`, "env", "set", "MODE=3")
+	n.ExpectOutput(0, `1 queued run will get this change`, "deploy", project("fixed", "to", "queued-runs = 'latest'"))
+	n.ExpectOutput(0, `1 queued run will get this change`, "env", "set", "MODE=3")
 	finish(run, `"fixed3"`)
 }

@@ -36,7 +36,7 @@ func TestFloodOfSubmissionsIsRefused(t *testing.T) {
 	}
 	n.AwaitMention("has exhausted its quota of 30 MiB", "doctor")
 	n.AwaitMention("largest consumer is flows/unserved in workspace default", "doctor")
-	n.AwaitLog("refusing new runs")
+	n.AwaitLog("(refusing new runs)")
 	n.ExpectCLI("", "runs", "cancel", "--status", "backlog", "--workflow", "flows/unserved", "--yes")
 	n.ExpectCLI("pause_workspace", "audit", "--no-runs", "--limit", "1")
 	n.AwaitOutput("submitted", "submit", "--no-wait", "flows/hello", `"Joe"`)
