@@ -5,7 +5,7 @@ import "github.com/coflux-mesh/coflux/consensus/state"
 // A prefetched execution is assigned to an agent that has no free slot, so that it can later start
 // without a commit. The leader withholds it from the agent until then (node/leader/DESIGN.md).
 
-// MayPrefetch reports whether e loses nothing by being assigned before it can start. After a crash it
+// MayPrefetch reports whether e may be assigned before it can start. After a crash it
 // counts as started, so another attempt must follow.
 func MayPrefetch(v *state.View, e *state.Execution) bool {
 	s := v.Step(e.ID().StepID())

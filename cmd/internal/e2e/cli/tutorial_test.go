@@ -91,7 +91,7 @@ func (r *tutorialReader) enter(command, want string) {
 	}
 	unfinished := strings.Contains(want, "Waiting for")
 	wantFailure := unfinished || strings.Contains(want, "\nNameError")
-	var timeout time.Duration // only a look at a run in progress is repeated
+	var timeout time.Duration // only the inspection of a run in progress is repeated
 	if unfinished {
 		timeout = e2e.WaitTimeout
 	}
