@@ -33,6 +33,7 @@ type Host struct {
 	seen            *progressTable
 	initialProgress progress // the progress of the log when it was opened
 	notify          chan bool
+	newTerm         chan struct{} // see termNotifier
 	soleVoter       atomic.Bool   // see IsSoleVoter
 	leaderContext   leaderContext // see LeaderContext
 
@@ -71,7 +72,7 @@ func Open(cfg Config) (*Host, error) {
 		return nil, err
 	}
 	id := cfg.Dir.Identity().NodeID
-	h := &Host{cfg: cfg, id: id, notify: make(chan bool), halted: make(chan struct{}), stopped: make(chan struct{})}
+	h := &Host{cfg: cfg, id: id, notify: make(chan bool), newTerm: make(chan struct{}, 1), halted: make(chan struct{}), stopped: make(chan struct{})}
 	h.ctx, h.cancel = context.WithCancel(context.Background())
 	h.seen = newProgressTable(cfg.Dir)
 	if err := h.openStores(); err != nil {
@@ -197,7 +198,7 @@ func (h *Host) newRaft(trans raft.Transport) (r *raft.Raft, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("create the log cache: %w", err)
 	}
-	r, err = raft.NewRaft(h.cfg.raft(h.notify), h.fsm, cache, h.store, h.snaps, trans)
+	r, err = raft.NewRaft(h.cfg.raft(h.notify), h.fsm, cache, termNotifier{h.store, h.newTerm}, h.snaps, trans)
 	if err != nil {
 		return nil, h.startError(err)
 	}

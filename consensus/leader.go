@@ -136,16 +136,30 @@ func (h *Host) TransferLeadershipTo(ctx context.Context, id string) error {
 func (h *Host) LeadershipEvents() <-chan bool { return h.events.out }
 
 // watchLeadership receives and forwards every leadership notification from Raft, and runs the
-// membership manager while this node is the leader.
+// membership manager while this node is the leader. It also adjusts Raft's timeouts.
 func (h *Host) watchLeadership() {
 	defer h.members.lead(false)
 	h.goFunc(func() { h.events.run(h.ctx) })
+	elected := make(chan raft.Observation, 1)
+	observer := raft.NewObserver(elected, false, func(o *raft.Observation) bool {
+		leader, _ := o.Data.(raft.LeaderObservation)
+		return leader.LeaderID != ""
+	})
+	h.raft.RegisterObserver(observer)
+	defer h.raft.DeregisterObserver(observer)
+	leaderlessTerms := 0
 	for {
 		select {
 		case isLeader := <-h.notify:
 			h.setHeartbeatTimeout(isLeader)
 			h.events.push(isLeader)
 			h.members.lead(isLeader)
+		case <-h.newTerm:
+			leaderlessTerms++
+			h.setElectionTimeout(leaderlessTerms)
+		case <-elected:
+			leaderlessTerms = 0
+			h.setElectionTimeout(0)
 		case <-h.ctx.Done():
 			return
 		}

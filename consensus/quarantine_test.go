@@ -140,12 +140,12 @@ func checkRejoins(t *testing.T, c *diskCluster, damage func(testing.TB, string),
 	c.kill(victim)
 	c.write(60, 70)
 	damage(t, c.dir(victim))
-	err := c.quarantine(victim, c.expectDamage(victim), 20*time.Second, crashAt(crash))
+	err := c.quarantine(victim, c.expectDamage(victim), time.Minute, crashAt(crash))
 	if (crash != "") != errors.Is(err, errCrash) || (crash == "" && err != nil) {
 		t.Fatal(err)
 	}
 	if crash == stepProved || crash == stepLeaving {
-		if err := c.quarantine(victim, c.expectDamage(victim), 20*time.Second, nil); err != nil {
+		if err := c.quarantine(victim, c.expectDamage(victim), time.Minute, nil); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -211,7 +211,7 @@ func TestDamageFoundWhileRunning(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.kill(victim)
-	if err := c.quarantine(victim, damage, 20*time.Second, nil); err != nil {
+	if err := c.quarantine(victim, damage, time.Minute, nil); err != nil {
 		t.Fatal(err)
 	}
 	if n := c.start(victim); n.host.ID() == oldID {
@@ -276,7 +276,7 @@ func TestDamagedNodeFindsPeersWithNewAddresses(t *testing.T) {
 	c.start("n1") // on another port
 	c.write(5, 10)
 	truncateLog(t, c.dir("n2"))
-	if err := c.quarantine("n2", c.expectDamage("n2"), 20*time.Second, nil); err != nil {
+	if err := c.quarantine("n2", c.expectDamage("n2"), time.Minute, nil); err != nil {
 		t.Fatal(err)
 	}
 }
