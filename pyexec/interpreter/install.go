@@ -124,7 +124,7 @@ func installInto(site, version string) error {
 		}
 		fmt.Fprintf(&record, "%s,,\n", name)
 	}
-	for _, name := range []string{"METADATA", "INSTALLER", "RECORD"} {
+	for _, name := range []string{"METADATA", "INSTALLER", "RECORD", "entry_points.txt"} {
 		fmt.Fprintf(&record, "%s/%s,,\n", distInfo, name)
 	}
 	for _, dir := range append(globIn(site, otherDistInfo), filepath.Join(site, "coflux")) {
@@ -139,6 +139,8 @@ func installInto(site, version string) error {
 		"METADATA":  "Metadata-Version: 2.1\nName: coflux\nVersion: " + version + "\nSummary: Workflows in plain Python, run by coflux-node.\nRequires-Python: >=3.10\n",
 		"INSTALLER": "coflux\n",
 		"RECORD":    record.String(),
+
+		"entry_points.txt": "[pytest11]\ncoflux.pytest_plugin = coflux.pytest_plugin\n",
 	} {
 		if err := os.WriteFile(filepath.Join(site, distInfo, name), []byte(text), 0o644); err != nil {
 			return err

@@ -33,8 +33,8 @@ func TestInstall(t *testing.T) {
 	if out, err := exec.Command(python, script).CombinedOutput(); err != nil || string(out) != "12 12\n" {
 		t.Errorf("the script printed %q, %v", out, err)
 	}
-	metadataScript := "import importlib.metadata as m; print(all(f.locate().exists() for f in m.files('coflux')), m.version('coflux'))"
-	if out, err := exec.Command(python, "-c", metadataScript).CombinedOutput(); err != nil || string(out) != "True "+got.Version+"\n" {
+	metadataScript := "import importlib.metadata as m; print(all(f.locate().exists() for f in m.files('coflux')), m.version('coflux'), *m.entry_points(group='pytest11').names)"
+	if out, err := exec.Command(python, "-c", metadataScript).CombinedOutput(); err != nil || string(out) != "True "+got.Version+" coflux.pytest_plugin\n" {
 		t.Errorf("importlib.metadata check printed %q, %v", out, err)
 	}
 	checkWheel(t, python, got.Directory)

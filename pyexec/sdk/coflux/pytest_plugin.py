@@ -37,8 +37,8 @@ _mesh: Mesh | None = None  # the running test's mesh
 def coflux_mesh(request: pytest.FixtureRequest) -> Iterator[Mesh]:
     """Runs workflows on a temporary node, with their functions in the test's process.
 
-    After `coflux sdk install`, pass `-p coflux.pytest_plugin`, and put the `coflux-node` binary on
-    `PATH` or its path in `COFLUX_PYTEST_NODE`.
+    After `coflux sdk install`, put the `coflux-node` binary on `PATH`, or its path in
+    `COFLUX_PYTEST_NODE`.
 
     * Parallel calls use the items of a `side_effect` list in any order, so give them a function.
     * Start workflows and replaced tasks with `run` or `submit`. Other tasks can also be called as
