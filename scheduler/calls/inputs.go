@@ -133,6 +133,8 @@ func recordReuse(d *core.Decision, caller *state.Execution, input string) (core.
 		updated.ReusedBy = caller.ID().String()
 		d.Put(&updated)
 		in = &updated
+		d.WarnRun(caller, fmt.Sprintf("Step %d asked an equal question again, so one answer (%s) applies to both. "+
+			"To ask each time, use Prompt(..., reuse_answer=False).", caller.Step, input))
 	}
 	return core.Response{InputID: input, Repeated: in.ReusedBy != caller.ID().String()}, nil
 }

@@ -381,6 +381,7 @@ func TestOnlyFirstExecutionWarnsAboutReusedAnswer(t *testing.T) {
 			t.Error("the first execution did not warn")
 		}
 	}
+	r.WantOneWarning(root, "Step 1 asked an equal question again")
 	r.OK(rig.Suspend("S1", root))
 	r.Step()
 	if !r.OK(&calls.SubmitInput{Session: "S1", Execution: rig.Next(root, 1), Number: 2, Reused: input}).Repeated {

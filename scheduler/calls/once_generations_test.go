@@ -200,7 +200,7 @@ func TestMismatchNamesArguments(t *testing.T) {
 	r := newKeyRig(t)
 	r.succeed("1")
 	claim := r.claimWith(r.call("2"), "2")
-	if err := r.Step(claim)[0].Err; err == nil || !strings.Contains(err.Message, "different arguments: card") {
+	if err := r.Step(claim)[0].Err; err == nil || !strings.Contains(err.Message, "different arguments: card") || !strings.Contains(err.Hint, "coflux runs repair") {
 		t.Errorf("the error is %v", err)
 	}
 	claim.Parameters, claim.ComparesSome = []string{""}, true
