@@ -70,6 +70,11 @@ func (o *failuresOptions) run(ctx context.Context, a *app, c *client.Client, wor
 		a.logf("Showing %d of %d groups: --limit shows more.", len(failures.Groups), failures.GroupCount)
 	}
 	a.logf("%s in all. Deal with them with 'coflux failures retry GROUP' or 'coflux failures dismiss GROUP'.", human.Count(failures.Total, "failed run"))
+	for _, g := range failures.Groups {
+		if strings.HasSuffix(g.ErrorType, "NondeterminismError") {
+			a.logf("The strict runs in %s may stop again on a retry. 'coflux runs result %s' shows how to continue them.", g.ID, g.Run.RunID)
+		}
+	}
 	return nil
 }
 

@@ -11,7 +11,7 @@ import (
 var commandSynonyms = map[string]string{
 	"run": "submit", "trigger": "submit", "call": "submit", "status": "runs list", "ps": "queue", "stop": "cancel", "kill": "cancel",
 	"show": "inspect", "get": "inspect", "describe": "inspect", "ls": "list", "add": "create", "new": "create", "remove": "delete", "rm": "delete",
-	"create": "add", "delete": "remove",
+	"create": "add", "delete": "remove", "retry": "rerun", "answer": "respond",
 	"start": "dev", "serve": "dev", "server": "dev", "init": "dev", "up": "dev", "standalone": "dev",
 	"ui": "open", "dashboard": "open", "flower": "open", "webserver": "open", "debug": "fix", "beat": "schedules", "cron": "schedules",
 	"dags": "workflows", "flow": "workflows", "flows": "workflows", "flow-run": "runs list", "work-pool": "pools", "revoke": "cancel", "purge": "cancel",
@@ -21,6 +21,7 @@ var commandSynonyms = map[string]string{
 var uiCommands = map[string]string{
 	"question": "inputs", "approval": "inputs", "limit": "concurrency", "storage": "history", "worker": "sessions",
 	"environment": "env", "variable": "env", "machine": "nodes", "home": "open",
+	"desk": "open", "retention": "history", "setting": "env", "automation": "triggers",
 }
 
 // runID matches a run ID.

@@ -57,6 +57,9 @@ func TestDecisionForAllStoppedRuns(t *testing.T) {
 	for _, run := range append(runs, other) {
 		n.AwaitFailure(run, "now:    debit")
 	}
+	if o := n.CLI("failures"); !strings.Contains(o.Stderr, "shows how to continue them") {
+		t.Errorf("the list of failures suggests only: %s", o.Stderr)
+	}
 	reuse := suggestion(t, n, runs[0], `failures retry --reuse D\w+`)
 	n.ExpectCLI("", "history", "set", "--mesh", "--archive-after", "1s")
 	awaitArchived(n, 5)
