@@ -1,7 +1,7 @@
 """Measures the background jobs of a Django project on coflux-node and on Celery, in turn.
 
-    pip install django 'psycopg[binary]' 'celery[redis]'    # and PostgreSQL and redis-server
-    python web.py ROUNDS DIRECTORY                          # which holds coflux and coflux-node
+    pip install 'django>=6' 'psycopg[binary]' 'celery[redis]'  # and PostgreSQL and redis-server
+    python web.py ROUNDS DIRECTORY                             # which holds coflux and coflux-node
 
 The project is in webshop/. Its view inserts an order in a transaction and enqueues a job, which
 inserts a row. It is called through Django's WSGI handler, without a web server.
