@@ -103,6 +103,7 @@ found["lengths"] = [
     channel.queue_declare("idle", passive=True).message_count,
 ]
 result = app.send_task("monitored.hold", queue="idle")
+app.select_queues(["celery", "mail", "idle"])  # Celery 5.7 purges no undeclared queue
 found["purge"] = app.control.purge(), length("idle", app), result.state, len(ask("scheduled"))
 open(f"{DATA}/{gate}", "w").close()
 app.control.revoke(["later", "retry"])
@@ -122,6 +123,7 @@ def test_replies_match_those_of_a_worker(site):
             os.killpg(worker.pid, 9)
     for entry in expected["active"], *(entry["request"] for entry in expected["scheduled"]):
         entry["delivery_info"]["redelivered"] = False  # some versions have None
+    assert actual["purge"][:2] == [4, 0]
     for name in expected:
         assert actual[name] == expected[name], name
 
