@@ -138,7 +138,8 @@ func TestLogPage(t *testing.T) {
 	page.drag([2]float64{800, 700}, [2]float64{800, 650}, [2]float64{800, 20})
 	page.awaitEval("true", `Number(document.querySelector(".log-pane [role=status]")?.textContent.split(" ")[0]) > 100`)
 	page.release([2]float64{800, 20})
-	page.eval(`document.execCommand("copy")`)
+	// Copying needs a user's gesture, and that of the drag expires after five seconds.
+	page.call("Runtime.evaluate", map[string]any{"expression": `document.execCommand("copy")`, "userGesture": true})
 	page.awaitEval("true", `top.copied?.length > 100 && top.copied.every((line, i) => line === "line " + (Number(top.copied[0].slice(5)) + i))`)
 
 	page.awaitEval(fmt.Sprint(lineCount+1, " │ line ", lineCount-1), `fetch(document.querySelector(".log-pane [download]").href).then((r) => r.text()).then((text) => { const lines = text.trimEnd().split("\n"); return lines.length + lines.at(-1).slice(-13); })`)
