@@ -133,8 +133,9 @@ func recordReuse(d *core.Decision, caller *state.Execution, input string) (core.
 		updated.ReusedBy = caller.ID().String()
 		d.Put(&updated)
 		in = &updated
-		d.WarnRun(caller, fmt.Sprintf("Step %d asked an equal question again, so one answer (%s) applies to both. "+
-			"To ask each time, use Prompt(..., reuse_answer=False).", caller.Step, input))
+		// The text is constant, so that a loop does not use up the run's warnings.
+		d.WarnRun(caller, "A step asked an equal question again, so one answer applies to both. The run's log names the question. "+
+			"To ask each time, use Prompt(..., reuse_answer=False).")
 	}
 	return core.Response{InputID: input, Repeated: in.ReusedBy != caller.ID().String()}, nil
 }

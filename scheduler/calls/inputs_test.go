@@ -381,7 +381,9 @@ func TestOnlyFirstExecutionWarnsAboutReusedAnswer(t *testing.T) {
 			t.Error("the first execution did not warn")
 		}
 	}
-	r.WantOneWarning(root, "Step 1 asked an equal question again")
+	other := r.OK(rig.Question("S1", root, 3, "other")).InputID
+	r.OK(&calls.SubmitInput{Session: "S1", Execution: root, Number: 4, Reused: other})
+	r.WantOneWarning(root, "A step asked an equal question again")
 	r.OK(rig.Suspend("S1", root))
 	r.Step()
 	if !r.OK(&calls.SubmitInput{Session: "S1", Execution: rig.Next(root, 1), Number: 2, Reused: input}).Repeated {
