@@ -88,6 +88,16 @@ func (b *backlog) finish(ids []state.ExecutionID) {
 	}
 }
 
+func (b *backlog) finishWithoutPrefetch(ids []state.ExecutionID) {
+	b.t.Helper()
+	for b.l.store.View().Execution(ids[len(ids)-1]).Result == nil {
+		if ahead := slices.DeleteFunc(b.withheld(), func(id state.ExecutionID) bool { return !slices.Contains(ids, id) }); len(ahead) > 2 {
+			b.t.Fatalf("%v are prefetched", ahead)
+		}
+		time.Sleep(time.Millisecond)
+	}
+}
+
 func TestSimPrefetchSavesCommits(t *testing.T) {
 	inCluster(t, 1, 2, simPrograms, func(t *testing.T, c *simCluster) {
 		b := newBacklog(c)
@@ -106,12 +116,7 @@ func TestSimPrefetchNeedsRetries(t *testing.T) {
 		b.add(100, "2ms", repeatable)
 		ids := b.add(100, "2ms", state.Options{})
 		b.resume()
-		for b.l.store.View().Execution(ids[99]).Result == nil {
-			if ahead := slices.DeleteFunc(b.withheld(), func(id state.ExecutionID) bool { return !slices.Contains(ids, id) }); len(ahead) > 2 {
-				t.Fatalf("%v are prefetched", ahead)
-			}
-			time.Sleep(time.Millisecond)
-		}
+		b.finishWithoutPrefetch(ids)
 	})
 }
 
@@ -122,12 +127,7 @@ func TestSimPrefetchWaitsForUpgrade(t *testing.T) {
 		b.pause()
 		ids := b.add(200, "2ms", repeatable)
 		b.resume()
-		for b.l.store.View().Execution(ids[199]).Result == nil {
-			if ahead := b.withheld(); len(ahead) > 2 {
-				t.Fatalf("%v are prefetched", ahead)
-			}
-			time.Sleep(time.Millisecond)
-		}
+		b.finishWithoutPrefetch(ids)
 	})
 }
 
