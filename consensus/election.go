@@ -3,7 +3,7 @@ package consensus
 import "github.com/hashicorp/raft"
 
 // An election takes up to six sequential disk writes, for the terms and votes of the candidate and of
-// a voter. With a fixed timeout, no election would finish on a disk that needs 150 ms for each.
+// a voter. With a fixed timeout, no election would finish on a disk that needs 200 ms for each.
 
 // maxElectionDoublings limits the election timeout to about ten seconds.
 const maxElectionDoublings = 5
