@@ -26,10 +26,21 @@ func (s *Server) decideAttempt(w http.ResponseWriter, r *http.Request, workspace
 	}
 	reply, err := s.decideOnce(w, r, q, requestID)
 	if err != nil {
-		return nil, err
+		return nil, s.explainRemovedRun(r.Context(), err, workspace, state.ExtractRunID(step))
 	}
 	id, _ := state.ParseExecutionID(reply.ExecutionID)
 	return &apitype.Rerun{ExecutionID: reply.ExecutionID, Attempt: id.Attempt, Warning: staleWarning}, nil
+}
+
+// explainRemovedRun replaces an error about a missing step if its whole run was removed.
+func (s *Server) explainRemovedRun(ctx context.Context, err error, workspace, run string) error {
+	if asError(err).Code != core.CodeNotFound {
+		return err
+	}
+	if local, readErr := s.State.Read(ctx, true); readErr == nil && core.IsDeleted(local.View, run) {
+		return runNotFound(local.View, workspace, run)
+	}
+	return err
 }
 
 // reloadStep checks the client's access to the workspace, and waits until the node has imported the

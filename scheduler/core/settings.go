@@ -37,6 +37,12 @@ var SettingRanges = map[string][2]int64{
 	state.SettingOnceGapUntil: {0, 1 << 60},
 }
 
+// rangeMessages states the ranges of the durations that users set, whose stored names they never see.
+var rangeMessages = map[string]string{
+	state.SettingArchiveAfter: "the time until runs are archived (--archive-after) must be from one second to one year",
+	state.SettingKeepAge:      "the time that runs are kept (--keep) must be from one day to 1,000 years",
+}
+
 // Check returns an error if the setting's name or value is invalid.
 func (r *PutSetting) Check() error {
 	name, _, scoped := strings.Cut(r.Name, " ")
@@ -46,6 +52,9 @@ func (r *PutSetting) Check() error {
 		return Refuse(CodeBadRequest, "unknown setting %q", r.Name)
 	}
 	if r.Value < limit[0] || r.Value > limit[1] {
+		if message, ok := rangeMessages[name]; ok {
+			return Refuse(CodeBadRequest, "%s", message)
+		}
 		return Refuse(CodeBadRequest, "setting %s must be from %d to %d, not %d", name, limit[0], limit[1], r.Value)
 	}
 	return nil

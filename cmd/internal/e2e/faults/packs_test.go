@@ -150,7 +150,12 @@ func usePackedRuns(t *testing.T, m *e2e.Mesh) {
 	n = m.Nodes[1]
 	n.ExpectCLI(`changed`, "history", "set", "--keep-runs", "2")
 	n.ExpectCLI(`changed`, "history", "set", "-w", "nowhere", "--archive-after", "2s") // a mesh-wide setting
-	for _, bad := range [][]string{{"--keep", "1h"}, {"--keep", "soon"}, {"-w", "nowhere", "--keep-runs", "5"}, {}, {"--mesh", "--workflow", "old/make", "--keep", "3d"}} {
+	for flag, value := range map[string]string{"--keep": "1h", "--archive-after": "0s"} {
+		if o := n.CLI("history", "set", flag, value); o.Status == 0 || !strings.Contains(o.Stderr, "("+flag+") must be from") {
+			t.Errorf("history set %s %s: %s", flag, value, o)
+		}
+	}
+	for _, bad := range [][]string{{"--keep", "soon"}, {"-w", "nowhere", "--keep-runs", "5"}, {}, {"--mesh", "--workflow", "old/make", "--keep", "3d"}} {
 		if o := n.CLI(append([]string{"history", "set"}, bad...)...); o.Status == 0 || o.Stderr == "" {
 			t.Errorf("history set %v: %s", bad, o)
 		}
@@ -158,6 +163,9 @@ func usePackedRuns(t *testing.T, m *e2e.Mesh) {
 	awaitPacked(2)
 	if o := n.CLI("runs", "inspect", ids["0"], "--no-wait"); o.Status == 0 || !strings.Contains(o.Stderr, "was removed") {
 		t.Errorf("a run that was removed: %s", o)
+	}
+	if o := n.CLI("runs", "rerun", ids["0"]); o.Status == 0 || !strings.Contains(o.Stderr, "was removed") {
+		t.Errorf("a rerun of a run that was removed: %s", o)
 	}
 	n.ExpectCLI(`(?m)^default +2 +`, "history")
 }
