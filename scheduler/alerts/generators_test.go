@@ -14,6 +14,7 @@ func TestUnfinishedDurableGeneratorFails(t *testing.T) {
 	for name, c := range map[string]struct {
 		ending, want       string
 		plain, otherResult bool
+		endsFirst          bool
 	}{
 		"node lost":       {want: "lost with its node"},
 		"crash":           {ending: core.StreamCrashed, want: "crashed"},
@@ -23,6 +24,10 @@ func TestUnfinishedDurableGeneratorFails(t *testing.T) {
 		"exception":       {ending: core.StreamErrored, want: "failed"},
 		"not durable":     {plain: true},
 		"not a generator": {otherResult: true},
+
+		"exception before the result": {endsFirst: true, ending: core.StreamErrored, want: "failed"},
+		"timeout before the result":   {endsFirst: true, ending: core.StreamTimeout, want: "timed out"},
+		"complete before the result":  {endsFirst: true, ending: core.StreamComplete},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -34,9 +39,14 @@ func TestUnfinishedDurableGeneratorFails(t *testing.T) {
 			if c.otherResult {
 				value = "1"
 			}
-			r.OK(rig.ReportValue("S1", root, value))
+			if c.endsFirst {
+				r.OK(rig.WriteItems("S1", root, 0, 0, 1, c.ending))
+			} else {
+				r.OK(rig.ReportValue("S1", root, value))
+			}
 			r.WantNotifications(r.Notifications(alerts.AlertBatchWindow))
 			for range 2 { // duplicates have no effect
+				r.OK(rig.ReportValue("S1", root, value))
 				if c.ending != "" {
 					r.OK(rig.WriteItems("S1", root, 0, 0, 1, c.ending))
 				}

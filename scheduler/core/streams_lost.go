@@ -2,6 +2,7 @@ package core
 
 import (
 	"bytes"
+	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
@@ -44,6 +45,19 @@ func (d *Decision) reportUnfinishedGenerator(e *state.Execution, id state.Stream
 	failed.CreatedAt, failed.Failures, failed.Wait = e.CreatedAt, e.Failures, state.WaitNone
 	markReplay(e, failed)
 	d.End(failed, &state.Result{Type: state.ResultError, Error: failure}, nil, 0)
+}
+
+// reportEndedGenerator calls reportUnfinishedGenerator for a stream that ended before the result
+// arrived. A generator runs in its own thread, so either may come first.
+func (d *Decision) reportEndedGenerator(id state.ExecutionID) {
+	if id.Step != 1 || !d.Step(id.StepID()).Durable {
+		return
+	}
+	for _, s := range slices.Collect(d.StreamsByStep(id.StepID())) {
+		if s.Attempt == id.Attempt && s.End != nil {
+			d.reportUnfinishedGenerator(d.Execution(id), s.ID())
+		}
+	}
 }
 
 // RaisedGenerator returns the attempt whose generator has raised the exception that root records, or

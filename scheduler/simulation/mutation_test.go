@@ -328,6 +328,7 @@ var mutations = []mutation.Bug{
 	{"stream: a duplicate item is appended", "", "scheduler/core/streams.go", "r.Items[min(length-r.First, int64(len(r.Items))):]", "r.Items"},
 	{"stream: items are accepted after the end", "", "scheduler/core/streams.go", "if s.End != nil {\n\t\treturn Response{}, Refuse(CodeFenced", "if false {\n\t\treturn Response{}, Refuse(CodeFenced"},
 	{"stream: a new item does not wake readers", "", "scheduler/core/chunks.go", "\td.wakeReaders(id)\n", ""},
+	{"stream: a generator that raises before its result does not fail", "UnfinishedDurableGenerator", "scheduler/core/results.go", "\td.reportEndedGenerator(e.ID())\n", ""},
 	{"stream: ending a stream does not wake readers", "", "scheduler/core/streams.go", "\td.wakeReaders(s.ID())\n", ""},
 	{"stream: any item wakes readers", "", "scheduler/core/waits.go", "d.StreamLength(id) <= w.Item", "d.StreamLength(id) <= 0"},
 	{"stream: items are merged before they exist", "", "scheduler/core/chunks.go", "len(old) < 2 || next != r.Next", "len(old) < 2"},
