@@ -43,10 +43,11 @@ var mutationSuite = mutation.Suite{
 	Bugs:         mutations,
 }
 
-// directedTests lists the tests for cases that random histories reach too rarely.
-const directedTests = "NamesTakeTurns|FullLimitNamesAreNotExamined|AssetMetadataIsFilledIn|OnlyUnusedAssetsAreDeleted|CancelledExecutionIsNotCacheHit|CallWaitsForReferencesInFinalValues|PackUnpackRoundTrip|NeededRunsAreNotPacked|LargeRunIsErasedIncrementally|PackedValuesServeCacheHits|OnlyUsableCachedValuesAreRetained|RemovedRunsAndMergedPacks|DuplicateSubmissionFindsPackedRun|" +
-	"RerunInDerivedWorkspace|MemoReuseByOutcome|DerivedWorkspaceReusesCallsOfBase|CancelledExecutionIsNotMemoHit|CallDoesNotWaitForItself|WaitForMoreHandlesThanAreRecorded|InputsCanBePassedWithinProject|" +
-	"DurableReusesItsSteps|ResultUnblocksManyLargeCalls|LargestAcceptedInputCanBeAnswered|LargestAcceptedCallSpawnsRun|DurableReusesOpenStepAfterManySuspensions|TimeoutCancelsCallsMadeBeforeSuspension|LossesWithoutProgressFailRun|ExtendLease|StreamHasNoGapsOrDuplicates|ChunksAreMerged|WaitingForAnItem|SuccessorsWaitForLease|EndLease|" +
+// directedTests lists the tests for cases that random histories reach too rarely. They run for most
+// bugs, so name a slow test in the row that needs it instead.
+const directedTests = "AssetMetadataIsFilledIn|OnlyUnusedAssetsAreDeleted|CancelledExecutionIsNotCacheHit|CallWaitsForReferencesInFinalValues|PackUnpackRoundTrip|NeededRunsAreNotPacked|LargeRunIsErasedIncrementally|PackedValuesServeCacheHits|OnlyUsableCachedValuesAreRetained|RemovedRunsAndMergedPacks|DuplicateSubmissionFindsPackedRun|" +
+	"RerunInDerivedWorkspace|MemoReuseByOutcome|DerivedWorkspaceReusesCallsOfBase|CancelledExecutionIsNotMemoHit|CallDoesNotWaitForItself|InputsCanBePassedWithinProject|" +
+	"DurableReusesItsSteps|ResultUnblocksManyLargeCalls|LargestAcceptedCallSpawnsRun|DurableReusesOpenStepAfterManySuspensions|TimeoutCancelsCallsMadeBeforeSuspension|LossesWithoutProgressFailRun|ExtendLease|StreamHasNoGapsOrDuplicates|ChunksAreMerged|WaitingForAnItem|SuccessorsWaitForLease|EndLease|" +
 	"LostStreamsAreRewritten|RerunsAndRetries|DuplicateHitGetsSameReply|OnlyLastDeferredCallRuns|CancelledCallDoesNotReplaceOthers|CancelledCallSpawnsNoRun|SuspendedExecutionWaitsForAnyHandle|SuspensionAfterTheResult|CacheHitDoesNotWait|CallIsNotDeferredToDurableRetryOfItsCaller|CallDoesNotWaitForNextAttemptOfCaller"
 
 // mutations are the planted bugs.
@@ -115,7 +116,7 @@ var mutations = []mutation.Bug{
 	{"limit: an arbitrary value applies instead of the lowest", "", "scheduler/core/limits.go", "b.MaxConcurrency = min(b.MaxConcurrency, maxRunning)", "b.MaxConcurrency = maxRunning"},
 	{"rate: one extra start is allowed", "", "scheduler/placement/rates.go", "if remaining -= c.N; remaining <= 0 {", "if remaining -= c.N; remaining < 0 {"},
 	{"rate: starts are not recorded", "", "scheduler/placement/placement.go", "d.Put(starts)", "_ = starts"},
-	{"gate: changing the limits does not open it", "", "consensus/state/gates.go", "[]string{\"\", prefix + be8(limitsVersion+1)}", "[]string{}"},
+	{"gate: changing the limits does not open it", "FullLimitNamesAreNotExamined|Simulator$", "consensus/state/gates.go", "[]string{\"\", prefix + be8(limitsVersion+1)}", "[]string{}"},
 	{"kept limit: it does not count", "", "scheduler/placement/limits_keepers.go", "l.running[key] + len(l.keepersOf(key).active)", "l.running[key]"},
 	{"kept limit: it blocks its own step", "", "scheduler/placement/limits_keepers.go", "if !slices.Contains(e.KeptLimits, name) {", "if true {"},
 	{"kept limit: it is released with the process", "", "scheduler/core/limits_kept.go", "d.putKeptLimits(later)", "_ = later"},
@@ -282,9 +283,9 @@ var mutations = []mutation.Bug{
 	{"wait: a call is linked to an execution that waits for its caller", "", "scheduler/core/waits.go", "x != nil && x.Wait == state.WaitNone {", "x != nil {"},
 	{"wait: a call supersedes an execution that it waits for", "", "scheduler/core/defer.go", "mayWait && d.WaitsFor(survivor, x)", "mayWait && false"},
 	{"durable: a retry supersedes a call that it will reuse", "CallIsNotDeferredToDurableRetry", "scheduler/core/defer.go", "survivor.Attempt > 1 &&", "false &&"},
-	{"wait: references beyond the wait limit are not awaited", "", "scheduler/core/waits.go", "		d.awaitArguments(&next)\n", ""},
+	{"wait: references beyond the wait limit are not awaited", "WaitForMoreHandlesThanAreRecorded", "scheduler/core/waits.go", "		d.awaitArguments(&next)\n", ""},
 	{"a call that is too large for a run is accepted", "", "scheduler/calls/steps.go", "r.Type == state.TypeWorkflow && size", "r.Type == state.TypeWorkflow && false && size"},
-	{"a question that is too large for its response is accepted", "", "scheduler/calls/inputs.go", "case placeholderBytes > maxPlaceholderBytes:", "case placeholderBytes < 0:"},
+	{"a question that is too large for its response is accepted", "LargestAcceptedInputCanBeAnswered", "scheduler/calls/inputs.go", "case placeholderBytes > maxPlaceholderBytes:", "case placeholderBytes < 0:"},
 	{"wait: a result that unblocks too many calls unblocks none", "", "scheduler/sweeps.go", "errors.As(err, &tooLargeErr) && chunk > 1", "errors.As(err, &tooLargeErr) && false"},
 	{"wait: a wake sweep stops early", "", "scheduler/core/waits.go", "if used >= limit {\n\t\t\t\treturn used, false", "if used >= limit {\n\t\t\t\treturn used, true"},
 	{"a tally loses its earlier count", "", "scheduler/placement/placement.go", "tally.Executions += prev.Executions", ""},
@@ -323,7 +324,7 @@ var mutations = []mutation.Bug{
 	{"resource: one batch allocates the same capacity twice", "", "scheduler/placement/placement.go", "\t\tp.capacity.add(m.hold)\n", ""},
 	{"resource: fractions of a GPU add up to more than one", "", "scheduler/placement/resources.go", "used[gpu]+n <= state.AmountUnit && ", ""},
 	{"resource: a whole GPU is shared", "", "scheduler/placement/resources.go", "if used[gpu] == 0 {", "if used[gpu] < state.AmountUnit {"},
-	{"gate: names are not served round-robin", "", "scheduler/placement/placement.go", "if m.passedGate != nil {", "if false {"},
+	{"gate: names are not served round-robin", "NamesTakeTurns", "scheduler/placement/placement.go", "if m.passedGate != nil {", "if false {"},
 	{"stream: a gap is accepted", "", "scheduler/core/streams.go", "if r.First > length {", "if false {"},
 	{"stream: a duplicate item is appended", "", "scheduler/core/streams.go", "r.Items[min(length-r.First, int64(len(r.Items))):]", "r.Items"},
 	{"stream: items are accepted after the end", "", "scheduler/core/streams.go", "if s.End != nil {\n\t\treturn Response{}, Refuse(CodeFenced", "if false {\n\t\treturn Response{}, Refuse(CodeFenced"},
