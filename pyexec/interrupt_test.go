@@ -77,6 +77,7 @@ func interruptUnwinds(t *testing.T, setMode func(*Config)) {
 		"mapping":               "unlocked",
 		"thread_pool":           "finally,unlocked",
 		"process_pool":          "unlocked",
+		"process_pool_sending":  "unlocked",
 		"process_executor":      "unlocked",
 		"forked_child":          "-15",
 		"run_child":             "True",

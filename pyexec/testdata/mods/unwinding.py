@@ -266,6 +266,15 @@ def process_pool():
 
 
 @task
+def process_pool_sending():
+    with lock(), multiprocessing.get_context("fork").Pool(2) as pool:
+        # What a worker leaves behind if it is killed while it sends a result.
+        pool._outqueue._wlock.acquire()
+        os.write(pool._outqueue._writer.fileno(), (1000).to_bytes(4, "big"))
+        block()
+
+
+@task
 def process_executor():
     with lock(), ProcessPoolExecutor(2, multiprocessing.get_context("fork")) as pool:
         pool.submit(block).result()

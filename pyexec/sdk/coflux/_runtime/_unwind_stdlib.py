@@ -51,8 +51,7 @@ def _awaited_children(frames: list[FrameType]) -> Iterator[Any]:
 def stop_pools() -> None:
     """Keeps the end of a pool's with block from waiting for work that has not started."""
     if (pool := sys.modules.get("multiprocessing.pool")) and hasattr(pool, "Pool"):
-        # It waits for a lock that an idle worker held when SIGTERM killed it.
-        pool.Pool._help_stuff_finish = _do_nothing
+        pool.Pool._help_stuff_finish = _abandon_pool_queues
     queues = getattr(sys.modules.get("concurrent.futures.thread"), "_threads_queues", {})
     for queue in {*queues.copy().values()}:
         items = []
@@ -65,6 +64,17 @@ def stop_pools() -> None:
             if hasattr(item, "future"):
                 item.future.cancel()
             queue.put(item)
+
+
+def _abandon_pool_queues(*args: object) -> None:
+    """Keeps its caller, Pool._terminate_pool, from waiting for the queues and their threads.
+
+    A worker that SIGTERM has killed may have held a queue's lock, or transferred half a message.
+    """
+    variables = sys._getframe(1).f_locals
+    for name, method in ("outqueue", "put"), ("task_handler", "join"), ("result_handler", "join"):
+        if name in variables:
+            setattr(variables[name], method, _do_nothing)
 
 
 def silence_hooks() -> None:
