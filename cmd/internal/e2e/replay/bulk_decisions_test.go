@@ -187,7 +187,8 @@ func TestMovedTasks(t *testing.T) {
 	n.ExpectFailure("has called no task that has moved", "runs", "rerun", runs["2"], "--moved", "tasks=biling")
 	n.ExpectFailure("is not a valid move", "failures", "retry", "--all", "--moved", "billing")
 	followHint(t, n, runs["2"], `runs rerun --moved \S+ R\w+`)
-	n.ExpectCLI("3 runs retried", append(all, "--yes")...)
+	// The called run counts as retried if its caller has already resumed it, and is otherwise skipped.
+	n.ExpectCLI("[34] runs retried", append(all, "--yes")...)
 
 	const before = "reserve 1, reserve 1, pay, decline, quote, reserve "
 	for amount, want := range map[string]string{"2": "2, reserve 7, post, reserve 1", "3": "3, reserve 1", "4": "4, reserve 7, post, reserve 1"} {
