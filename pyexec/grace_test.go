@@ -180,7 +180,7 @@ func TestSubprocessesCanBeTerminated(t *testing.T) { forEachMode(t, subprocesses
 
 func subprocessesCanBeTerminated(t *testing.T, setMode func(*Config)) {
 	e := newEngine(t, func(c *Config) { setMode(c); c.Modules = []string{"flood"} })
-	if h := e.start(Job{Module: "flood", Target: "terminate"}).wait(t); h.summary() != "terminated -15" {
+	if h := e.start(Job{Module: "flood", Target: "terminate"}).wait(t); h.summary() != "terminated [-1,-2,-15]" {
 		t.Error(h.summary())
 	}
 }

@@ -243,8 +243,12 @@ def leave_processes_running(directory):
 
 @task()
 def terminate():
+    import signal
     import subprocess
 
-    child = subprocess.Popen(["sleep", "1000"])
-    child.terminate()
-    return child.wait()
+    statuses = []
+    for number in signal.SIGHUP, signal.SIGINT, signal.SIGTERM:
+        child = subprocess.Popen(["sleep", "10"])
+        child.send_signal(number)
+        statuses.append(child.wait())
+    return statuses
