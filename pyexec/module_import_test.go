@@ -134,7 +134,7 @@ func TestForkUnsafeModules(t *testing.T) {
 			"f = open('/proc/self/comm', 'r+')\n",
 			"/comm for writing and keeps it open",
 		},
-		"append mode": {"import logging, tempfile, os\nlogging.FileHandler(os.path.join(tempfile.gettempdir(), 'coflux-test.log'))\n", ""},
+		"append mode": {fmt.Sprintf("import logging\nlogging.FileHandler(%q)\n", filepath.Join(t.TempDir(), "app.log")), ""},
 		"lock": {
 			"import multiprocessing\nlock = multiprocessing.get_context('fork').Lock()\n",
 			"its import shares memory with other processes (",
