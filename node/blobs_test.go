@@ -97,16 +97,23 @@ func TestBlobCollectionOverNetwork(t *testing.T) {
 	if n, err := first.blobJobs.CollectOnce(ctx); n != 0 || err != nil {
 		t.Fatal(n, err)
 	}
-	first.local.Age(blob.Lease)
-	second.local.Age(blob.Lease)
-	if n, err := first.blobJobs.CollectOnce(ctx); n != 2 || err != nil {
-		t.Fatal(n, err)
-	}
-	for _, n := range []*Node{first, second} {
-		if has, err := n.local.Has(ctx, key); has || err != nil {
-			t.Errorf("%s still has the blob: %v", n.cfg.Name, err)
+	checkBoth := func(description, key string, want bool) {
+		t.Helper()
+		for _, n := range []*Node{first, second} {
+			if has, err := n.local.Has(ctx, key); has != want || err != nil {
+				t.Errorf("%s: Has(%s) = %t, %v; want %t", n.cfg.Name, description, has, err, want)
+			}
 		}
 	}
+	checkBoth("a new blob", key, true)
+	first.local.Age(blob.Lease)
+	second.local.Age(blob.Lease)
+	// The join has also started a round on the leader, which may remove a copy first.
+	if n, err := first.blobJobs.CollectOnce(ctx); n > 2 || err != nil {
+		t.Fatal(n, err)
+	}
+	checkBoth("an unreferenced blob", key, false)
+	checkBoth("a referenced blob", part, true)
 }
 
 // A node that has lost a value reads it from the archive and stores it again.
