@@ -79,6 +79,8 @@ func interruptUnwinds(t *testing.T, setMode func(*Config)) {
 		"process_pool":          "unlocked",
 		"process_pool_sending":  "unlocked",
 		"process_executor":      "unlocked",
+		"executor_sending":      "unlocked",
+		"executor_receiving":    "unlocked",
 		"forked_child":          "-15",
 		"run_child":             "True",
 		"run_detached_child":    "True",

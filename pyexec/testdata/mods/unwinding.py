@@ -281,6 +281,25 @@ def process_executor():
 
 
 @task
+def executor_sending():
+    with lock(), ProcessPoolExecutor(2, multiprocessing.get_context("fork")) as pool:
+        pool.submit(abs, 1).result()
+        # What a worker leaves behind if it is killed while it sends a result.
+        os.write(pool._result_queue._writer.fileno(), (1000).to_bytes(4, "big"))
+        block()
+
+
+@task
+def executor_receiving():
+    with lock(), ProcessPoolExecutor(1, multiprocessing.get_context("fork")) as pool:
+        pool.submit(time.sleep, 3600)
+        call = pool.submit(len, bytes(4 << 20))  # more than a pipe holds
+        while not call.running():
+            time.sleep(0.01)
+        block()
+
+
+@task
 def forked_child():
     child = multiprocessing.get_context("fork").Process(target=time.sleep, args=[3600])
     child.start()

@@ -13,8 +13,8 @@ import (
 
 func TestCancellationInsideLibraries(t *testing.T) {
 	python := e2e.LibrariesPython()
-	if python == "" || exec.Command(python, "-c", "import aiosqlite, gevent, playwright, sqlalchemy, trio").Run() != nil {
-		t.Skip("set COFLUX_TEST_PYTHON to an interpreter with aiosqlite, gevent, Playwright, SQLAlchemy and trio")
+	if python == "" || exec.Command(python, "-c", "import aiosqlite, gevent, joblib, playwright, sqlalchemy, trio").Run() != nil {
+		t.Skip("set COFLUX_TEST_PYTHON to an interpreter with aiosqlite, gevent, joblib, Playwright, SQLAlchemy and trio")
 	}
 	source, err := os.ReadFile("testdata/unwinding.py")
 	if err != nil {
@@ -24,7 +24,7 @@ func TestCancellationInsideLibraries(t *testing.T) {
 	m.Write("unwinding.py", string(source))
 	n := m.Add("--repo", "unwinding", "--python", python, "--kill-grace", "1m")
 	m.Ready()
-	for _, workflow := range []string{"in_gevent", "in_gevent_with_cleanup", "in_playwright", "in_sqlalchemy", "in_trio"} {
+	for _, workflow := range []string{"in_gevent", "in_gevent_with_cleanup", "in_joblib", "in_playwright", "in_sqlalchemy", "in_trio"} {
 		run := e2e.SubmitNoWait(n, "unwinding/"+workflow)
 		n.AwaitOutput("waiting", "logs", run)
 		n.ExpectCLI("", "runs", "cancel", run)

@@ -52,6 +52,7 @@ def stop_pools() -> None:
     """Keeps the end of a pool's with block from waiting for work that has not started."""
     if (pool := sys.modules.get("multiprocessing.pool")) and hasattr(pool, "Pool"):
         pool.Pool._help_stuff_finish = _abandon_pool_queues
+    _close_worker_pipes()
     queues = getattr(sys.modules.get("concurrent.futures.thread"), "_threads_queues", {})
     for queue in {*queues.copy().values()}:
         items = []
@@ -64,6 +65,21 @@ def stop_pools() -> None:
             if hasattr(item, "future"):
                 item.future.cancel()
             queue.put(item)
+
+
+def _close_worker_pipes() -> None:
+    """Closes this process's copies of the pipe ends that the workers of process executors use.
+
+    While they are open, an executor waits forever to finish a message from or to a dead worker.
+    """
+    for module in "concurrent.futures.process", "joblib.externals.loky.process_executor":
+        for manager in getattr(sys.modules.get(module), "_threads_wakeups", {}).copy():
+            try:
+                manager.result_queue._writer.close()
+                if sys.version_info < (3, 11, 5):  # later versions close it themselves
+                    manager.call_queue._reader.close()
+            except (AttributeError, OSError):
+                pass
 
 
 def _abandon_pool_queues(*args: object) -> None:

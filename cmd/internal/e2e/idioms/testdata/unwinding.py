@@ -1,5 +1,6 @@
 """Workflows that print "waiting" while another stack or event loop runs, and "finally" afterward."""
 
+import os
 import socket
 
 from coflux import task, workflow
@@ -31,6 +32,26 @@ def in_gevent_with_cleanup():
         gevent.sleep(3600)
     finally:
         teardown()
+
+
+@workflow
+def in_joblib():
+    import time
+
+    from joblib import Parallel, delayed
+    from joblib.externals.loky import get_reusable_executor
+
+    try:
+        with Parallel(2, return_as="generator") as parallel:
+            results = parallel(delayed(time.sleep)(seconds) for seconds in (0, 3600))
+            next(results)
+            # What a worker leaves behind if it is killed while it sends a result.
+            pipe = get_reusable_executor(reuse=True)._result_queue._writer
+            os.write(pipe.fileno(), (1000).to_bytes(4, "big"))
+            print("waiting")
+            next(results)
+    finally:
+        print("finally")
 
 
 @workflow
