@@ -141,7 +141,7 @@ func (l *Journals) Query(ctx context.Context, q journal.Query) (journal.Page, er
 	}
 	var newerCursor journal.Cursor // from the first page
 	for start := time.Now(); ; {
-		page, err := l.queryNodes(ctx, q, limit, l.Peers())
+		page, err := l.queryNodes(ctx, q, limit, l.Peers(), queryTimeout)
 		if newerCursor == "" {
 			newerCursor = page.NewerCursor
 		}
@@ -153,25 +153,26 @@ func (l *Journals) Query(ctx context.Context, q journal.Query) (journal.Page, er
 	}
 }
 
-// definitionsTimeout limits the time spent fetching the metric definitions for a run document.
+// definitionsTimeout limits the search of each journal for the metric definitions of a run.
 const definitionsTimeout = 300 * time.Millisecond
 
 // Definitions returns the entries that define how a run's metrics are plotted. It queries this node
 // and the two highest-ranked nodes for the run: one of them has each entry, unless it was offline
 // when the entry was written. Run documents are read often, so it does not query every node.
 func (l *Journals) Definitions(ctx context.Context, run string) []journal.Entry {
-	ctx, cancel := context.WithTimeout(ctx, definitionsTimeout)
-	defer cancel()
 	nodes := blob.Rank(run, l.Peers())
-	page, err := l.queryNodes(ctx, journal.Query{RunID: run, Kind: journal.Definitions}, journal.MaxPage, nodes[:min(len(nodes), replicationFactor-1)])
+	page, err := l.queryNodes(ctx, journal.Query{RunID: run, Kind: journal.Definitions}, journal.MaxPage, nodes[:min(len(nodes), replicationFactor-1)], definitionsTimeout)
 	if err != nil {
 		l.Logger.Warn("cannot read metric definitions", "run", run, "error", err)
+	} else if page.More {
+		l.Logger.Warn("the search for metric definitions stopped early, so some may be missing", "run", run)
 	}
 	return page.Entries
 }
 
-// queryNodes reads the journals of this node and of the given nodes, and merges the pages.
-func (l *Journals) queryNodes(ctx context.Context, q journal.Query, limit int, nodes []string) (journal.Page, error) {
+// queryNodes reads the journals of this node and of the given nodes, and merges the pages. It skips
+// the nodes that take longer than maxWait. This node always contributes what it has found.
+func (l *Journals) queryNodes(ctx context.Context, q journal.Query, limit int, nodes []string, maxWait time.Duration) (journal.Page, error) {
 	var mu sync.Mutex // guards pages
 	var pages []journal.Page
 	queried := len(nodes)
@@ -182,7 +183,7 @@ func (l *Journals) queryNodes(ctx context.Context, q journal.Query, limit int, n
 			if l.isSlow(id) {
 				timeout = slowQueryTimeout
 			}
-			ctx, cancel := context.WithTimeout(ctx, timeout)
+			ctx, cancel := context.WithTimeout(ctx, min(timeout, maxWait))
 			defer cancel()
 			q := q
 			q.Timeout = timeout / 2 // a longer search continues in the next request
@@ -198,7 +199,7 @@ func (l *Journals) queryNodes(ctx context.Context, q journal.Query, limit int, n
 		})
 	}
 	localQuery := q
-	localQuery.Timeout = queryTimeout / 2
+	localQuery.Timeout = min(queryTimeout/2, maxWait)
 	local, err := l.QueryLocal(ctx, localQuery)
 	wg.Wait()
 	pages = slices.DeleteFunc(pages, func(p journal.Page) bool { return !q.SatisfiedBy(p) })
