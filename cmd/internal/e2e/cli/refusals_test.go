@@ -62,7 +62,7 @@ func TestRefusals(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
-			o := e2e.RunBinary(t, m.Dir, nil, 30*time.Second, "coflux-node", tt.args...)
+			o := e2e.RunBinary(t, m.Dir, nil, e2e.WaitTimeout, "coflux-node", tt.args...)
 			stderr := strings.TrimSpace(o.Stderr)
 			if o.Status != tt.status || !regexp.MustCompile(tt.stderr).MatchString(stderr) {
 				t.Errorf("want status %d and %s\n%s", tt.status, tt.stderr, o)
