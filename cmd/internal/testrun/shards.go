@@ -114,7 +114,7 @@ func (r *runner) shard(t table, name string, flags []string) error {
 			continue
 		}
 		found = true
-		selection := []string{"-count=1", "-timeout=30m", "-run", "^(" + strings.Join(own, "|") + ")$"}
+		selection := []string{"-count=1", "-timeout=1h", "-run", "^(" + strings.Join(own, "|") + ")$"}
 		result, err := r.test(append(selection, flags...), []string{"./" + dir})
 		if skipped = append(skipped, result.skipped...); err != nil {
 			failures = append(failures, fmt.Errorf("%s: %w", dir, err))

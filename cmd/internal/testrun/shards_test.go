@@ -132,7 +132,7 @@ func TestShardRunsItsOwnTestsCompletely(t *testing.T) {
 		"ab/b_test.go":         {Data: []byte("func TestReal(")},
 	})
 	r, out := replay(t, "")
-	const flags = "go test -count=1 -timeout=30m -run "
+	const flags = "go test -count=1 -timeout=1h -run "
 	if err := r.shard(table, "rest", nil); err != nil || out.String() != flags+"^(TestOne|FuzzTwo)$ ./a\n"+flags+"^(TestReal)$ ./ab\n" {
 		t.Errorf("%v\n%s", err, out)
 	}
