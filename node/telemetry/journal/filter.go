@@ -57,6 +57,9 @@ const escapeSequence = `\u001b`
 
 // match decodes an entry if it matches. It may report no match once cancelled returns true.
 func (f filter) match(h entryHeader, cancelled func() bool) (Entry, bool, error) {
+	if f.Kind == Definitions && !strings.Contains(h.json, definitionField) {
+		return Entry{}, false, nil
+	}
 	if h.level < int64(f.Level) || h.timestamp < f.From || f.Until > 0 && h.timestamp >= f.Until || !f.matchesSteps(h.execution) ||
 		!f.mayContainLiteral(h.json) && !strings.Contains(h.json, `"values":`) && !strings.Contains(h.json, escapeSequence) {
 		return Entry{}, false, nil

@@ -118,7 +118,7 @@ func (j *Journal) Query(ctx context.Context, q Query) (Page, error) {
 	if q.Timeout > 0 {
 		r.deadline = time.Now().Add(q.Timeout)
 	}
-	parts, err := j.segmentRanges(q.RunID, r.start, q.Backward)
+	parts, err := j.segmentRanges(q.RunID, q.Kind, r.start, q.Backward)
 	if err != nil {
 		return Page{}, err
 	}
@@ -162,7 +162,7 @@ func (j *Journal) Query(ctx context.Context, q Query) (Page, error) {
 
 // segmentRanges returns the ranges to read for a run. It first loads any segment indexes that are
 // not loaded yet.
-func (j *Journal) segmentRanges(run string, start Position, backward bool) ([]segmentRange, error) {
+func (j *Journal) segmentRanges(run string, kind Kind, start Position, backward bool) ([]segmentRange, error) {
 	shard, hash := shardIndex(run), runHash(run)
 	if err := j.indexShard(shard); err != nil {
 		return nil, err
@@ -178,7 +178,7 @@ func (j *Journal) segmentRanges(run string, start Position, backward bool) ([]se
 		if !backward && seg.seq == start.Segment {
 			s.first = max(s.first, start.Offset)
 		}
-		if s.first < s.end {
+		if s.first < s.end && (kind != Definitions || s.hasDefinitions) {
 			out = append(out, segmentRange{seg.seq, seg.path, s.first, s.end})
 		}
 	}
@@ -298,7 +298,7 @@ func (j *Journal) scanRange(r *reader, part segmentRange) error {
 	undecodable := 0
 	var records []record // collected to be read in reverse
 	_, corrupt := scan(b, part.from, func(rec record) bool {
-		if rec.run != hash {
+		if rec.run != hash || r.Kind == Definitions && !mayDefineMetric(rec.payload) {
 			return true
 		}
 		if r.Backward {

@@ -71,7 +71,7 @@ func TestSearchResumesAfterFilteredEntries(t *testing.T) {
 		must(t, err)
 		cursor, err := merged.Cursor.decode()
 		must(t, err)
-		parts, err := j.segmentRanges("r", cursor.Positions[j.id], false)
+		parts, err := j.segmentRanges("r", "", cursor.Positions[j.id], false)
 		must(t, err)
 		if len(parts) != 1 || parts[0].to-parts[0].from > 1000 { // the last record
 			t.Errorf("%+v: the next search starts at %v", c.query, parts)

@@ -102,6 +102,11 @@ func scan(b []byte, base int64, visit func(record) bool) (end int64, corrupt int
 	return end, corrupt
 }
 
+// definitionField occurs in the JSON of every metric definition, and in that of no point.
+const definitionField = `"definition":`
+
+func mayDefineMetric(payload []byte) bool { return bytes.Contains(payload, []byte(definitionField)) }
+
 // entryHeader holds the fields that a search needs in order to skip an entry. It is much faster to
 // parse than the whole entry.
 type entryHeader struct {

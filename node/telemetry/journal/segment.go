@@ -15,7 +15,10 @@ import (
 const shards = 16
 
 // span is the byte range of one run's records in a segment, and their total size.
-type span struct{ first, end, bytes int64 }
+type span struct {
+	first, end, bytes int64
+	hasDefinitions    bool // false if no record defines a metric
+}
 
 // segment is one append-only file. Segment numbers increase across all shards and are never reused.
 // Each process writes to its own segments, so a position stays valid across restarts.
@@ -104,19 +107,20 @@ func readIndex(path string) (index map[uint64]span, blobs blobKeys, end int64, c
 	}
 	index = map[uint64]span{}
 	end, corrupt = scan(b, 0, func(r record) bool {
-		indexRecord(index, r.run, r.off, r.size)
+		indexRecord(index, r.run, r.off, r.size, mayDefineMetric(r.payload))
 		blobs.add(recordBlobKeys(r.payload))
 		return true
 	})
 	return index, blobs, end, corrupt, nil
 }
 
-func indexRecord(index map[uint64]span, run uint64, off, size int64) {
+func indexRecord(index map[uint64]span, run uint64, off, size int64, hasDefinitions bool) {
 	s, ok := index[run]
 	if !ok {
 		s.first = off
 	}
 	s.end, s.bytes = off+size, s.bytes+size
+	s.hasDefinitions = s.hasDefinitions || hasDefinitions
 	index[run] = s
 }
 

@@ -60,8 +60,9 @@ func (j *Journal) writeLines(lines []Line) error {
 func (j *Journal) writeRun(run string, lines []Line) error {
 	defer j.signal(run)
 	for len(lines) > 0 {
-		n, size := 0, 0
-		for n < len(lines) && (n == 0 || size+len(lines[n].JSON) < maxEntryBytes) {
+		// Metric definitions get their own records, so that a search for them parses no points.
+		n, size, isDefinition := 1, len(lines[0].JSON), mayDefineMetric(lines[0].JSON)
+		for n < len(lines) && size+len(lines[n].JSON) < maxEntryBytes && mayDefineMetric(lines[n].JSON) == isDefinition {
 			size += len(lines[n].JSON)
 			n++
 		}
@@ -82,10 +83,10 @@ func (j *Journal) writeRecord(run string, lines []Line) error {
 	if n, err := j.write(seg.file, rec); err != nil {
 		return errors.Join(fmt.Errorf("cannot write log segment %s: %w", seg.path, err), j.abandon(seg, int64(n)))
 	}
-	blobs := recordBlobKeys(rec[headerLen:])
+	blobs, hasDefinitions := recordBlobKeys(rec[headerLen:]), mayDefineMetric(rec[headerLen:])
 	j.filesMu.Lock()
 	defer j.filesMu.Unlock()
-	indexRecord(seg.index, runHash(run), seg.size, int64(len(rec)))
+	indexRecord(seg.index, runHash(run), seg.size, int64(len(rec)), hasDefinitions)
 	seg.blobs.add(blobs)
 	seg.size += int64(len(rec))
 	j.total += int64(len(rec))

@@ -153,7 +153,7 @@ func (l *Journals) Query(ctx context.Context, q journal.Query) (journal.Page, er
 	}
 }
 
-// definitionsTimeout limits the search of each journal for the metric definitions of a run.
+// definitionsTimeout limits the wait for the metric definitions of other nodes.
 const definitionsTimeout = 300 * time.Millisecond
 
 // Definitions returns the entries that define how a run's metrics are plotted. It queries this node
@@ -199,7 +199,7 @@ func (l *Journals) queryNodes(ctx context.Context, q journal.Query, limit int, n
 		})
 	}
 	localQuery := q
-	localQuery.Timeout = min(queryTimeout/2, maxWait)
+	localQuery.Timeout = queryTimeout / 2
 	local, err := l.QueryLocal(ctx, localQuery)
 	wg.Wait()
 	pages = slices.DeleteFunc(pages, func(p journal.Page) bool { return !q.SatisfiedBy(p) })
@@ -213,8 +213,16 @@ func (l *Journals) queryNodes(ctx context.Context, q journal.Query, limit int, n
 	default: // the other nodes have copies
 		l.Logger.Error("cannot read this node's journal", "error", err)
 	}
+	unfinished := false
+	if q.Kind == journal.Definitions {
+		// Merge holds back what follows an unfinished page, but definitions have no next page.
+		for i := range pages {
+			unfinished = unfinished || pages[i].More
+			pages[i].More = false
+		}
+	}
 	page, err := journal.Merge(limit, q.After, pages...)
-	page.Unresponsive = unresponsive
+	page.More, page.Unresponsive = page.More || unfinished, unresponsive
 	return page, err
 }
 

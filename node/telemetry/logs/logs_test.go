@@ -1,7 +1,10 @@
 package logs
 
 import (
+	"bytes"
+	"context"
 	"encoding/json"
+	"io"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -39,4 +42,31 @@ func TestDefinitionsOnBusyNode(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A node whose search has stopped early does not hide the definitions that another node has found.
+func TestDefinitionsWithUnfinishedSearch(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l := startLogMesh(t, 3).nodes["n0"]
+		for _, key := range []string{"a", "b", "c"} {
+			l.Add(journal.Entry{RunID: "R1", ExecutionID: "R1:1:1", WorkspaceID: "W1", Metric: &journal.Metric{Key: key, Definition: json.RawMessage(`{}`)}})
+		}
+		l.Flush(t.Context())
+		partial, err := l.QueryLocal(t.Context(), journal.Query{RunID: "R1", Kind: journal.Definitions, Limit: 1})
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, page := range []journal.Page{partial, {More: true}} {
+			page.Journal = "other"
+			synctest.Wait()
+			l.Post = func(context.Context, string, string, []byte) (io.ReadCloser, error) {
+				body, err := json.Marshal(page)
+				return io.NopCloser(bytes.NewReader(body)), err
+			}
+			if got := l.Definitions(t.Context(), "R1"); len(got) != 3 {
+				t.Errorf("the peers found %d: got %d definitions, want 3", len(page.Entries), len(got))
+			}
+		}
+	})
 }
