@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/oklog/ulid/v2"
+
 	"github.com/coflux-mesh/coflux/node/testkit"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
@@ -61,7 +63,7 @@ func TestNextLeaderDeliversNotifications(t *testing.T) {
 			t.Fatal(err, reply.Err)
 		}
 	}
-	mustDecide(&alerts.PutAlert{Name: "ops", On: []string{alerts.AlertFailed}, To: nodes[0].keys.Vault.Seal("", api.AlertSecret("ops"), receiver.URL)})
+	mustDecide(&alerts.PutAlert{RequestID: ulid.Make().String(), Name: "ops", On: []string{alerts.AlertFailed}, To: nodes[0].keys.Vault.Seal("", api.AlertSecret("ops"), receiver.URL)})
 	mustDecide(&alerts.TestAlert{Name: "ops"})
 	wait := func(from chan string) (id string) {
 		select {
@@ -112,7 +114,7 @@ def report():
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	sealedURL := n.keys.Vault.Seal("", api.AlertSecret("ops"), receiver.URL)
-	if reply, err := decideWithRetry(ctx, n, &alerts.PutAlert{Name: "ops", On: []string{alerts.AlertFailed}, To: sealedURL}); err != nil || reply.Err != nil {
+	if reply, err := decideWithRetry(ctx, n, &alerts.PutAlert{RequestID: ulid.Make().String(), Name: "ops", On: []string{alerts.AlertFailed}, To: sealedURL}); err != nil || reply.Err != nil {
 		t.Fatal(err, reply.Err)
 	}
 	submit(t, n, "nightly", "report")
