@@ -89,10 +89,10 @@ func (f *format) checkAll() {
 // TestFormatsWithThreeNodes joins two new nodes to the node with the old data, and queries one of
 // them.
 func TestFormatsWithThreeNodes(t *testing.T) {
-	t.Parallel()
+	// Not parallel: each node imports every fixture while the old runs resume. Several such meshes
+	// starve two cores until leases expire, which abandons the runs that have no retries.
 	for i := range e2e.Baseline(t) {
 		t.Run(strconv.Itoa(i+1), func(t *testing.T) {
-			t.Parallel()
 			f := openFormat(t, i+1, formatArchive(i+1))
 			joinFlags := append([]string{"--secret-file", filepath.Join(f.queryNode.Dir, "mesh-secret")}, f.flags...)
 			f.Add(joinFlags...)
