@@ -29,7 +29,8 @@ curl 'http://localhost:7777/api/await_run?workspaceId=Wb3k&runId=RUN'  # its res
   [ULID](https://github.com/ulid/spec), for which most languages have a library. Generate a new ID for each write. An [error](#errors) does not always mean
   that nothing was written.
 * **Reads** reflect every previously acknowledged write, whichever node handled it. Without a quorum (a majority of the voting nodes), reads are refused
-  unless they specify ` + "`?consistency=stale`" + `.
+  unless they specify ` + "`?consistency=stale`" + `. The metrics that executions record are delivered in the background: their points and definitions can arrive
+  seconds after a run has finished.
 * **Live updates**: on endpoints that support them, a request with ` + "`Accept: text/event-stream`" + ` receives the current state and then each change, as server-sent events.
 * **Authentication**: if the mesh requires tokens, send one with each request, as ` + "`Authorization: Bearer TOKEN`" + `. Each endpoint below lists the role that it requires.
 * **Projects**: the ` + "`X-Project`" + ` header selects the project. The default is the node's own project.
