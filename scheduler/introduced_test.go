@@ -18,28 +18,7 @@ import (
 
 // ignorableFields lists the unreleased fields, as "request Field", that older leaders may ignore,
 // and the consequence when they do.
-var ignorableFields = map[string]string{
-	"update_session FullDisk":           "a full worker still gets work",
-	"update_session FullDisk.Directory": "the same",
-	"update_session FullDisk.Needed":    "the same",
-	"update_session FullDisk.InUse":     "the same",
-	"extend_lease AtLeast":              "a worker with --lease or --checkpoint-grace warns about an older node",
-	"report_result Progressed":          "the stop of a worker uses a retry",
-	"report_result AfterSIGTERM":        "the result is cached, and only the log has the warning",
-	"write_stream AfterSIGTERM":         "the same",
-	"cancel OnlyQueued":                 "a run that has just started is cancelled too",
-	"deploy KeepQueued":                 "an older leader never moves queued runs",
-	"put_alert ToWorkflow":              "the next newer leader sets it",
-	"look_for_alerts ToWorkflows":       "only the leader issues it",
-	"note_found Files":                  "only the warning is missing",
-	"see_member MemoryLimit":            "only the leader issues it",
-	"claim_once Parameters":             "a mismatch names no argument",
-	"claim_once ComparesSome":           "only equal hashes match",
-	"claim_once AllArguments":           "the same",
-	"claim_once SimilarKeys":            "only the warning is missing",
-	"start_run KeySinceRun":             "a chord that reuses its IDs within a day gets no callback",
-	"start_run Transient":               "the key is then kept for 24 hours",
-}
+var ignorableFields = map[string]string{}
 
 // testdata/fields.baseline lists the fields of all requests as of the released schema. A later
 // field needs a row with a higher number in state.Introduced, unless it is listed in

@@ -13,15 +13,7 @@ import (
 // preservedFields lists unreleased fields, as "table Field", on which no decision of an older
 // version depends. Older versions preserve unknown fields. A field in the rows of a run must also
 // pass TestReleasedLeadersRestoreRows in cmd/internal/e2e/compat.
-var preservedFields = []string{
-	"sessions FullDisk", "sessions FullDisk.Directory", "sessions FullDisk.Needed", "sessions FullDisk.InUse",
-	"alerts ToWorkflow", "alerts Resume", "alerts Resume.At", "alerts Resume.Run", // an older leader lists 20 events
-	"alerts Repeats.SuccessRun", "alerts Repeats.SuccessAt",
-	"triggers Files", "workflows CeleryQueue",
-	"once_keys Repeats", "once_keys RaisedWithoutKey", "once_keys AwaitedEvent",
-	"runs InOnceGap",      // an older leader holds no calls
-	"members MemoryLimit", // an older leader applies no backpressure
-}
+var preservedFields []string
 
 // testdata/fields.baseline lists the fields of all rows as of the released schema. A later field or
 // table needs a row with a higher number in Introduced, unless it is listed in preservedFields.

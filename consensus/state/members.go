@@ -52,8 +52,8 @@ func (m *Member) UpgradedToSchema4At() int64 {
 }
 
 // ActualVersion returns the version of a node that reports a version and a schema number. It
-// differs for three releases. 0.2.0 reports itself as 0.1.0, but is the first to support schema 3.
-// 0.3.0 and 0.4.0 have the suffix -dev, as do the development builds from other commits.
+// differs for four releases. 0.2.0 reports itself as 0.1.0, but is the first to support schema 3.
+// 0.3.0, 0.4.0 and 0.5.0 have the suffix -dev, as do the development builds from other commits.
 func ActualVersion(reported string, schema int) string {
 	switch release, commit, _ := strings.Cut(reported, "+"); {
 	case release == "0.1.0" && schema >= 3:
@@ -62,6 +62,8 @@ func ActualVersion(reported string, schema int) string {
 		return "0.3.0" + strings.TrimPrefix(reported, release)
 	case release == "0.4.0-dev" && schema >= 5 && (commit == "" || strings.HasPrefix(commit, "f4ae0209")):
 		return "0.4.0" + strings.TrimPrefix(reported, release)
+	case release == "0.5.0-dev" && schema >= 6 && (commit == "" || strings.HasPrefix(commit, "f643f01f")):
+		return "0.5.0" + strings.TrimPrefix(reported, release)
 	}
 	return reported
 }

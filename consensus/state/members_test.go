@@ -23,6 +23,10 @@ func TestActualVersion(t *testing.T) {
 		{"0.4.0-dev+f4ae0209", 5, "0.4.0+f4ae0209"},
 		{"0.4.0-dev+45ede202", 5, "0.4.0-dev+45ede202"},
 		{"0.5.0-dev", 5, "0.5.0-dev"},
+		{"0.5.0-dev", 6, "0.5.0"},
+		{"0.5.0-dev+f643f01f", 6, "0.5.0+f643f01f"},
+		{"0.5.0-dev+da5686ba", 6, "0.5.0-dev+da5686ba"},
+		{"0.6.0-dev", 6, "0.6.0-dev"},
 	} {
 		if got := ActualVersion(tt.reported, tt.schema); got != tt.want {
 			t.Errorf("ActualVersion(%q, %d) = %q, want %q", tt.reported, tt.schema, got, tt.want)

@@ -196,7 +196,7 @@ func TestGapWithoutKeysAdmitsOlderNodes(t *testing.T) {
 	root := r.StartRoot()
 	loseEntries(r)
 	r.WantSchema(state.Baseline)
-	r.OK(&membership.RecordMember{ID: "old", Name: "old", Version: "0.4.0", Schema: state.Released})
+	r.OK(&membership.RecordMember{ID: "old", Name: "old", Version: "0.4.0", Schema: 5})
 	r.Refused(calls.CodeOnceRefused, r.Claim(r.OK(rig.Call("S1", root, 1)).ExecutionID))
 }
 

@@ -57,6 +57,7 @@ const (
 	From71f8ef24
 	FromE7d9da17
 	FromF4ae0209
+	FromF643f01f
 )
 
 // BuildNode builds the node from the source of a commit, or from the working tree with an overlay.
