@@ -28,8 +28,8 @@ type ruleCase struct {
 	effects string
 }
 
-// manualRows has the cases for each row of the table in "What a strict run refuses" in DESIGN.md,
-// by its first cell.
+// manualRows has the cases for each row of the table in "What a strict run refuses" in
+// node/docs/reference-durable.md, by its first cell.
 var manualRows = map[string][]ruleCase{
 	"a call that has succeeded, or has failed after it read its idempotency key, with `restart=False` or `once=`, or with its failure handled": {
 		{"succeeded", "charge(1)", "charge(2)", nil, replay.RepeatsCall, ""},
@@ -178,7 +178,7 @@ func TestRerunAfterExceptionWarns(t *testing.T) {
 
 func TestEveryManualRowHasCases(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("DESIGN.md")
+	page, err := os.ReadFile("../../node/docs/reference-durable.md")
 	if err != nil {
 		t.Fatal(err)
 	}

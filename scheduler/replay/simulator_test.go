@@ -201,7 +201,7 @@ type edit struct {
 	// hidden makes it a function that is not deterministic, instead of new code.
 	hidden bool
 	// threads allows programs with several threads, and settled delays the edit until no task is
-	// unfinished. See "Known gaps" in DESIGN.md.
+	// unfinished. See "Known gaps" in node/docs/reference-durable.md.
 	threads, settled bool
 	// replace returns the new text for a statement. It may change other functions.
 	replace func(p program, text string) string
