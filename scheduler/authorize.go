@@ -16,6 +16,9 @@ import (
 type Authenticated struct {
 	By core.Principal
 	core.Request
+	// KeepDowngrade refuses the request if it would rule out a downgrade. Leaders up to 0.5.0
+	// ignore it.
+	KeepDowngrade bool
 }
 
 func (r *Authenticated) Decide(d *core.Decision) (core.Response, error) {

@@ -19,6 +19,8 @@ type envelope struct {
 	Release string `codec:"r,omitempty"`
 	// By is the requesting client, if any.
 	By *core.Principal `codec:"p,omitempty"`
+	// KeepDowngrade is as in Authenticated.
+	KeepDowngrade bool `codec:"d,omitempty"`
 }
 
 // wire is the encoding of requests between nodes. Unknown fields are dropped, because a request is
@@ -36,15 +38,16 @@ var (
 
 // EncodeRequest encodes a request for another node.
 func EncodeRequest(r core.Request) ([]byte, error) {
-	var by *core.Principal
+	var e envelope
 	if a, ok := r.(*Authenticated); ok {
-		by, r = &a.By, a.Request
+		e.By, e.KeepDowngrade = &a.By, a.KeepDowngrade
+		r = a.Request
 	}
 	k, ok := kindsByType[reflect.TypeOf(r)]
 	if !ok {
 		return nil, fmt.Errorf("encode request: %T is not a registered request type", r)
 	}
-	e := envelope{Kind: k.Kind, By: by}
+	e.Kind = k.Kind
 	if f := formatOf(wireFormats, r); f.Schema > state.Baseline {
 		e.Schema, e.Feature, e.Release = f.Schema, f.Feature, f.Release
 	}
@@ -74,7 +77,7 @@ func DecodeRequest(data []byte) (core.Request, error) {
 			return nil, fmt.Errorf("decode request %s: %w", k.Name, err)
 		}
 		if e.By != nil {
-			r = &Authenticated{*e.By, r}
+			r = &Authenticated{By: *e.By, Request: r, KeepDowngrade: e.KeepDowngrade}
 		}
 		return r, nil
 	}

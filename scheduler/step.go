@@ -35,7 +35,7 @@ func Step(scratch *state.Scratch, in core.Input) core.Output {
 		if len(b.Out.Replies) == MaxRequests || scratch.Bytes() >= state.BatchBytes {
 			break
 		}
-		reply, full := decideRequest(b, r)
+		reply, full := decideReportingDowngrade(b, r)
 		if full {
 			break
 		}
@@ -62,6 +62,20 @@ var hooks = &core.Hooks{
 	AdmitWorker:     pools.AdmitWorker,
 	RecordWorkerEnd: pools.RecordWorkerEnd,
 	DeclareAlerts:   alerts.DeclareAlerts,
+}
+
+// decideReportingDowngrade is like decideRequest, but tells the client if its request rules out a
+// downgrade: with a refusal if it has asked for one, and otherwise in the reply.
+func decideReportingDowngrade(b *core.Batch, r core.Request) (reply core.Reply, full bool) {
+	client, isClient := r.(*Authenticated)
+	earlier := b.Out.DowngradeEnd
+	b.KeepDowngrade = isClient && client.KeepDowngrade
+	reply, full = decideRequest(b, r)
+	b.KeepDowngrade = false
+	if b.Out.DowngradeEnd != earlier {
+		reply.DowngradeEnd = b.Out.DowngradeEnd
+	}
+	return reply, full
 }
 
 // decideRequest decides one request. full means that the batch has no room for it.

@@ -1,6 +1,8 @@
 package scheduler
 
 import (
+	"slices"
+
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 )
@@ -15,7 +17,7 @@ func decideSubmissions(b *core.Batch, r core.Request, runs []*core.SubmitRun) (_
 	for _, run := range runs {
 		var request core.Request = run
 		if client, ok := r.(*Authenticated); ok {
-			request = &Authenticated{client.By, run}
+			request = &Authenticated{By: client.By, Request: run}
 		}
 		reply, full := decideRequest(b, request)
 		if reply.Err != nil && reply.Err.Code == core.CodePacked {
@@ -24,7 +26,7 @@ func decideSubmissions(b *core.Batch, r core.Request, runs []*core.SubmitRun) (_
 				reply = core.Reply{Response: core.RootResponse(id, "", "")}
 			}
 		}
-		if full || reply.Err != nil && (reply.Err.Code == core.CodePacked || reply.Err.Code == core.CodeOverloaded) {
+		if full || mustWait(reply) {
 			if len(replies) == 0 {
 				return reply, full
 			}
@@ -35,6 +37,12 @@ func decideSubmissions(b *core.Batch, r core.Request, runs []*core.SubmitRun) (_
 		}
 	}
 	return core.Reply{Response: core.Response{Runs: &core.RunReplies{Replies: replies}}}, false
+}
+
+// mustWait reports whether a submission was refused only for now: until its run is restored, the
+// mesh has room, or the client confirms it.
+func mustWait(reply core.Reply) bool {
+	return reply.Err != nil && slices.Contains([]string{core.CodePacked, core.CodeOverloaded, core.CodeEndsDowngrade}, reply.Err.Code)
 }
 
 // existingRun returns the run that a submission has already created, or "".

@@ -418,6 +418,9 @@ func (l *leader) processBatch(batch []*pending) (more bool, err error) {
 	if !out.More {
 		l.checkedTZVersion = tzVersion
 	}
+	if out.DowngradeEnd != nil {
+		l.logDowngradeEnd(decided, out)
+	}
 	traceBatch(l.Trace, decided, out, started, proposed)
 	l.Agents.sendEvents(out.Events)
 	for i, p := range decided {

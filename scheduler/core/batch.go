@@ -71,6 +71,8 @@ type Output struct {
 	ScheduleCursor *state.Schedule
 	// Restore lists the archived runs that backfills are waiting to resume.
 	Restore []string
+	// DowngradeEnd is set if a decision has ruled out a downgrade.
+	DowngradeEnd *DowngradeEnd
 }
 
 // Batch is one call of Step.
@@ -79,6 +81,8 @@ type Batch struct {
 	Scratch *state.Scratch
 	Out     Output
 	hooks   *Hooks
+	// KeepDowngrade refuses the decisions that would rule out a downgrade.
+	KeepDowngrade bool
 }
 
 // NewBatch returns a batch whose decisions change the scratch.
@@ -107,11 +111,15 @@ func (b *Batch) Try(decide func(*Decision) error) error {
 // TryOnce is like Try, but never raises the schema number.
 func (b *Batch) TryOnce(decide func(*Decision) error) error {
 	var events []Event
+	var downgradeEnd *DowngradeEnd
 	err := b.Scratch.Try(func(tx *state.Tx) error {
 		d := &Decision{Tx: tx, Now: b.Now, random: b.Random, Sizes: b.Sizes, formats: b.Scratch.Formats(), soft: &b.Soft, Hooks: b.hooks, newLeader: b.NewLeader,
 			position: b.Scratch.Position()}
 		err := decide(d)
-		events = d.events
+		events, downgradeEnd = d.events, d.downgradeEnd
+		if err == nil && downgradeEnd != nil && b.KeepDowngrade {
+			return downgradeEnd.refusal()
+		}
 		return err
 	})
 	var panicErr *state.PanicError
@@ -120,6 +128,7 @@ func (b *Batch) TryOnce(decide func(*Decision) error) error {
 	}
 	if err == nil {
 		b.Out.Events = append(b.Out.Events, events...)
+		b.Out.DowngradeEnd = cmp.Or(downgradeEnd, b.Out.DowngradeEnd)
 	}
 	return err
 }

@@ -62,6 +62,8 @@ type Decision struct {
 	NotificationBytes int
 	// purging suppresses recordCeleryCancellation.
 	purging bool
+	// downgradeEnd is set if the decision rules out a downgrade.
+	downgradeEnd *DowngradeEnd
 }
 
 func (d *Decision) Emit(kind EventKind, session string, e state.ExecutionID) {

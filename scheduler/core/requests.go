@@ -87,6 +87,8 @@ type Reply struct {
 	Err      *Error   `codec:"e,omitempty"`
 	// Index is the log index from which the decision is visible to reads.
 	Index uint64 `codec:"i"`
+	// DowngradeEnd is set if the request has ruled out a downgrade.
+	DowngradeEnd *DowngradeEnd `codec:"d,omitempty"`
 }
 
 // ExecutionList is a list of execution IDs in a Response, which must stay comparable.

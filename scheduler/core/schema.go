@@ -25,7 +25,7 @@ func (r *RaiseSchema) Decide(d *Decision) (Response, error) {
 		return Response{}, d.Allow(d.formats.Latest())
 	}
 	if to := SchemaDue(&d.View, d.Now); to > 0 {
-		d.putSchema(to)
+		d.putSchema(to, "every node has run a newer version for a day")
 	}
 	return Response{}, nil
 }
@@ -60,11 +60,14 @@ func (d *Decision) Allow(f state.Format) error {
 	if err := f.Require(&d.View); err != nil {
 		return UpgradeNeeded(err)
 	}
-	d.putSchema(f.Schema)
+	d.putSchema(f.Schema, f.Feature+" needs newer data formats")
 	return nil
 }
 
-func (d *Decision) putSchema(to int) {
+func (d *Decision) putSchema(to int, cause string) {
+	if downgrade := d.Downgrade(); downgrade.Possible && downgrade.Schema < to {
+		d.downgradeEnd = &DowngradeEnd{Release: downgrade.Release, Cause: cause}
+	}
 	d.Put(&state.Setting{Name: state.SettingSchema, Value: int64(to), Release: d.formats.Release(to)})
 }
 

@@ -45,6 +45,7 @@ func (r *RecordMember) Decide(d *core.Decision) (core.Response, error) {
 	}
 	d.SetMemberSchema(&m, r.Schema)
 	m.Name, m.Version, m.MemoryLimit, m.UnreachableSince = r.Name, r.Version, r.MemoryLimit, 0
+	d.RecordUpgrade(old, &m)
 	if m.Name != old.Name || m.Version != old.Version || m.Schema != old.Schema || m.MemoryLimit != old.MemoryLimit || m.UnreachableSince != old.UnreachableSince {
 		d.Put(&m)
 	}

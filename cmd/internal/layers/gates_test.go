@@ -12,12 +12,14 @@ import (
 
 // schemaFiles lists the files that implement schema numbers. All others use the version gates.
 var schemaFiles = []string{
+	"consensus/state/downgrade.go",
 	"consensus/state/format_index.go",
 	"consensus/state/features.go",
 	"consensus/state/members.go",
 	"consensus/state/schema.go",
 	"consensus/state/scratch.go",
 	"scheduler/requests.go",
+	"scheduler/core/downgrade.go",
 	"scheduler/core/schema.go",
 }
 

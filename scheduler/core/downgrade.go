@@ -1,0 +1,54 @@
+package core
+
+import (
+	"fmt"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+)
+
+// This file reports the decision after which an upgraded mesh can no longer be downgraded. Every
+// such decision passes through putSchema, so no feature needs a check of its own.
+
+// DowngradeEnd describes a decision that rules out a downgrade.
+type DowngradeEnd struct {
+	// Release is the version that can no longer run in the mesh.
+	Release string `codec:"r"`
+	// Cause is a clause such as "moving queued runs needs newer data formats".
+	Cause string `codec:"c"`
+}
+
+func (e *DowngradeEnd) String() string {
+	return fmt.Sprintf("the mesh can no longer be downgraded to version %s, because %s", e.Release, e.Cause)
+}
+
+// refusal returns the error for a client that wants to confirm the decision first.
+func (e *DowngradeEnd) refusal() *Error {
+	return Refuse(CodeEndsDowngrade, "after this change, %s", e)
+}
+
+// RecordUpgrade remembers the version of a member that restarts with another one, unless the mesh
+// can still return to an older version.
+func (d *Decision) RecordUpgrade(before, after *state.Member) {
+	isUpgrade := after.Supports(before.Schema) && (after.Version != before.Version || after.Schema != before.Schema)
+	if !isUpgrade || d.formats.Release(before.Schema) == "" {
+		return
+	}
+	if previous := int(d.Setting(state.SettingPreviousSchema, 0)); previous < d.Schema() {
+		d.Put(&state.Setting{Name: state.SettingPreviousSchema, Value: int64(before.Schema)})
+	}
+}
+
+// DowngradeDeadline returns the log time at which the leader rules out a downgrade although no new
+// feature has been used, or 0 if it will not: a node or worker is not upgraded, or the new version
+// has the same formats.
+func DowngradeDeadline(v *state.View, downgrade state.Downgrade) (at int64) {
+	if !downgrade.Possible || len(v.OutdatedNodes(downgrade.Schema+1)) > 0 {
+		return 0
+	}
+	for m := range v.Members() {
+		if !m.Removed {
+			at = max(at, m.SchemaAt+SchemaRaiseDelay)
+		}
+	}
+	return at
+}
