@@ -18,6 +18,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/mesh/members"
 	"github.com/coflux-mesh/coflux/node/mesh/peers"
 	"github.com/coflux-mesh/coflux/node/wire"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/placement"
 	"github.com/coflux-mesh/coflux/scheduler/why"
 )
@@ -79,6 +80,9 @@ func (n nodes) List(ctx context.Context) apitype.Nodes {
 		out.Nodes[i].Past = isDeparted(view.Member(out.Nodes[i].ID), out.Nodes[i], time.Now())
 	}
 	out.Drains = api.Drains(n.store.View())
+	if d := view.Downgrade(); d.Release != "" {
+		out.Downgrade = &apitype.Downgrade{Version: d.Release, Possible: d.Possible, Until: core.DowngradeDeadline(view, d)}
+	}
 	out.Nodes = withResources(view, markOutOfContact(view, out.Nodes))
 	slices.SortFunc(out.Nodes, func(x, y apitype.Node) int {
 		return cmp.Or(strings.Compare(x.Name, y.Name), strings.Compare(x.ID, y.ID))

@@ -13,6 +13,8 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus"
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/code/definition"
 	"github.com/coflux-mesh/coflux/node/code/modules"
 	"github.com/coflux-mesh/coflux/node/mesh/keys"
 	"github.com/coflux-mesh/coflux/scheduler/cron"
@@ -28,6 +30,8 @@ type Upgrade struct {
 	// UnrecordedRuns are the unfinished durable runs, if the mesh is too old to record the failures
 	// that they handle. A run repeats such a failed call whenever it moves to another node.
 	UnrecordedRuns []string
+	// SecretParameters lists the workflows whose SecretStr parameters no longer get plain strings.
+	SecretParameters []apitype.SecretParameters
 	// Nodes is the number of nodes in the mesh.
 	Nodes int
 	// MigratesOptions reports whether options that are currently stored only in workflow
@@ -100,6 +104,9 @@ func (c Config) checkCopy() (u Upgrade, err error) {
 	}
 	if slices.ContainsFunc(live, func(m *state.Member) bool { return !state.FeatureCronParser.SupportedBy(m.Schema) }) {
 		u.Schedules = changedSchedules(view)
+	}
+	for w := range view.WorkspacesOfAllProjects() {
+		u.SecretParameters = append(u.SecretParameters, definition.ChangedSecretParameters(view, w)...)
 	}
 	if c.DataDir = tmpDir; !IsLoopback(c.BindAddress()) {
 		_, u.Prerequisite = c.MeshSecrets()

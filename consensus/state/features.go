@@ -48,6 +48,7 @@ var (
 	FeatureRequestReports = newFeature(5, "reporting which results an execution has requested")
 	FeatureSharedClaims   = newFeature(5, "sharing the claims of uploads with the other holders")
 	FeatureNamedUploads   = newFeature(6, "releasing the uploads of a worker")
+	FeatureSecretTypes    = newFeature(6, "converting SecretStr parameters")
 	FeaturePrefetch       = newFeature(6, "withholding prefetched executions")
 )
 

@@ -17,7 +17,6 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/node/storage/runindex"
-	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/coflux-mesh/coflux/scheduler/backlog"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/repair"
@@ -66,8 +65,8 @@ func (s *Server) changeRuns(w http.ResponseWriter, r *http.Request, b *fields.Ob
 		}
 	}
 	request := func(run string) core.Request { return bulkRequest(runs, req, selection.asOf, run) }
-	results := s.decideBatch(r, batch, request)
-	s.recheckCalledRuns(r, batch, request, results)
+	results := s.decideBatch(w, r, batch, request)
+	s.recheckCalledRuns(w, r, batch, request, results)
 	decided := 0 // the runs before the first one that the next batch must try again
 	for i, err := range results {
 		refusal := refusalOfOneRun(err)
@@ -125,17 +124,19 @@ func (s *Server) reloadWorkflows(r *http.Request, workspace string, batch []runi
 
 // decideBatch submits a request for each run, until the time is up or an error concerns all runs. It
 // returns the results of those that it has sent.
-func (s *Server) decideBatch(r *http.Request, batch []runindex.Run, request func(run string) core.Request) []error {
+func (s *Server) decideBatch(w http.ResponseWriter, r *http.Request, batch []runindex.Run, request func(run string) core.Request) []error {
 	ctx, cancel := context.WithTimeout(r.Context(), decideTimeout)
 	defer cancel()
 	group, stopped := errgroup.WithContext(ctx)
 	group.SetLimit(bulkConcurrency)
 	results, sent := make([]error, len(batch)), 0
 	var mayBeApplied atomic.Bool
+	var downgradeEnd atomic.Pointer[core.DowngradeEnd]
 	for end := time.Now().Add(bulkBatchTime); sent < len(batch) && stopped.Err() == nil && time.Now().Before(end); sent++ {
-		result, q := &results[sent], &scheduler.Authenticated{By: PrincipalFromContext(ctx), Request: request(batch[sent].ID())}
+		result, q := &results[sent], authenticated(r, request(batch[sent].ID()))
 		group.Go(func() error {
 			reply, err := s.State.Decide(ctx, q)
+			downgradeEnd.CompareAndSwap(nil, reply.DowngradeEnd)
 			if reply.Err != nil {
 				err = reply.Err
 			} else {
@@ -151,6 +152,7 @@ func (s *Server) decideBatch(r *http.Request, batch []runindex.Run, request func
 		})
 	}
 	_ = group.Wait() // the errors are in results
+	reportDowngradeEnd(w, downgradeEnd.Load())
 	if mayBeApplied.Load() {
 		requestWriteRecord(r).mayBeApplied = true
 	}
@@ -158,7 +160,7 @@ func (s *Server) decideBatch(r *http.Request, batch []runindex.Run, request func
 }
 
 // recheckCalledRuns updates the results of runs that may have been decided before their callers.
-func (s *Server) recheckCalledRuns(r *http.Request, batch []runindex.Run, request func(run string) core.Request, results []error) {
+func (s *Server) recheckCalledRuns(w http.ResponseWriter, r *http.Request, batch []runindex.Run, request func(run string) core.Request, results []error) {
 	var called []runindex.Run
 	var positions []int
 	for i, err := range results {
@@ -166,7 +168,7 @@ func (s *Server) recheckCalledRuns(r *http.Request, batch []runindex.Run, reques
 			called, positions = append(called, batch[i]), append(positions, i)
 		}
 	}
-	for i, err := range s.decideBatch(r, called, request) {
+	for i, err := range s.decideBatch(w, r, called, request) {
 		results[positions[i]] = err
 	}
 }
@@ -174,7 +176,10 @@ func (s *Server) recheckCalledRuns(r *http.Request, batch []runindex.Run, reques
 // refusalOfOneRun returns err if it is a refusal that other runs need not share, and otherwise nil.
 func refusalOfOneRun(err error) *core.Error {
 	refusal, ok := errors.AsType[*core.Error](err)
-	if !ok || statuses[refusal.Code] >= http.StatusTooManyRequests || denialCodes[refusal.Code] || refusal.Code == core.CodeUpgradeNeeded {
+	if !ok || statuses[refusal.Code] >= http.StatusTooManyRequests || denialCodes[refusal.Code] {
+		return nil
+	}
+	if refusal.Code == core.CodeUpgradeNeeded || refusal.Code == core.CodeEndsDowngrade {
 		return nil
 	}
 	return refusal

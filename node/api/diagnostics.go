@@ -2,12 +2,14 @@ package api
 
 import (
 	"cmp"
+	"maps"
 	"net/http"
 	"slices"
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/code/definition"
 	"github.com/coflux-mesh/coflux/node/telemetry/health"
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/scheduler/core"
@@ -51,6 +53,10 @@ func (s *Server) diagnose(w http.ResponseWriter, r *http.Request, nodes []apityp
 	addScheduleProblems(doc, snap.View, visible, now)
 	doc.Quotas = usedQuotas(snap.View, visible, access)
 	doc.MissingSecrets = allMissingSecrets(snap.View, visible)
+	for _, id := range slices.Sorted(maps.Keys(visible)) {
+		changed := definition.ChangedSecretParameters(snap.View, snap.View.Workspace(id))
+		doc.SecretParameters = append(doc.SecretParameters, changed...)
+	}
 	doc.PoolProblems = poolProblems(snap.View, visible)
 	doc.OnceGaps = visibleOnceGaps(snap.View, visible, health.OnceGapRuns)
 	for session := range snap.View.Sessions() {

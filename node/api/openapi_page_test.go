@@ -37,7 +37,9 @@ curl 'http://localhost:7777/api/await_run?workspaceId=Wb3k&runId=RUN'  # its res
 * **Compression**: documents are compressed if the request has ` + "`Accept-Encoding: gzip`" + `, unless they are small. With curl, add ` + "`--compressed`" + `.
 * **Older nodes**: a node ignores unknown fields and parameters. To make it refuse such a request under ` + "`/api/`" + ` instead, use a header to list the fields that
   are newer than the endpoint: ` + "`X-API-Version: 0.11; requires=labels.*,priority`" + `. A node that does not support one of them returns 409 with ` + "`upgrade_needed`" + `, and a
-  build that cannot check them returns 409 with ` + "`version_mismatch`" + `. The field names are in ` + "`node/api/compat/added.go`" + `. The CLI and the Go and Python clients do this for you.
+  build that cannot check them returns 409 with ` + "`version_mismatch`" + `. The CLI and the Go and Python clients do this for you.
+* **Downgrades**: a write that rules out [a downgrade](upgrading.md#downgrades-and-mixed-versions) has the response header ` + "`Coflux-Downgrade-Ended`" + `, with the reason. To have it
+  refused with 409 and ` + "`ends_downgrade`" + ` instead, send ` + "`Coflux-Keep-Downgrade: true`" + `. Both need 0.6.0 on this node and on the leader.
 * **Browsers**: cross-origin requests are refused unless the node was started with ` + "`--allow-origin`" + `.
 
 `

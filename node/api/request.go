@@ -50,9 +50,10 @@ func (s *Server) decideAsCaller(w http.ResponseWriter, r *http.Request, req core
 	switch req.(type) {
 	case *triggers.CallWebhook, *triggers.CallEventWebhook: // these have a secret instead of a principal
 	default:
-		req = &scheduler.Authenticated{By: PrincipalFromContext(ctx), Request: req}
+		req = authenticated(r, req)
 	}
 	reply, err := s.State.Decide(ctx, req)
+	reportDowngradeEnd(w, reply.DowngradeEnd)
 	if err == nil && reply.Err == nil || errors.Is(err, context.DeadlineExceeded) || errors.As(err, new(*apitype.UnknownOutcomeError)) {
 		requestWriteRecord(r).mayBeApplied = true
 	}
@@ -69,6 +70,20 @@ func (s *Server) decideAsCaller(w http.ResponseWriter, r *http.Request, req core
 	requestAuditRecord(r).addResponseSubjects(reply.Response)
 	auditDecided(reply)
 	return reply.Response, nil
+}
+
+// authenticated adds the client of r to a scheduler request. Once a part of r may have been applied,
+// the rest is not refused for the sake of a downgrade, because the client would repeat all of it.
+func authenticated(r *http.Request, req core.Request) *scheduler.Authenticated {
+	keepDowngrade := r.Header.Get(apitype.KeepDowngradeHeader) == "true" && !requestWriteRecord(r).mayBeApplied
+	return &scheduler.Authenticated{By: PrincipalFromContext(r.Context()), Request: req, KeepDowngrade: keepDowngrade}
+}
+
+// reportDowngradeEnd tells the client if its request has ruled out a downgrade.
+func reportDowngradeEnd(w http.ResponseWriter, end *core.DowngradeEnd) {
+	if end != nil {
+		w.Header().Set(apitype.DowngradeEndedHeader, end.String())
+	}
 }
 
 // decideOnce is like decideAsCaller, for a request that must not be decided twice. If the client

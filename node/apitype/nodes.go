@@ -49,6 +49,8 @@ type Nodes struct {
 	// Drains lists, by name, the nodes and workers that a user has drained, which accept no new
 	// work.
 	Drains map[string]Drain `json:"drains,omitempty"`
+	// Downgrade is absent if the mesh has never been upgraded.
+	Downgrade *Downgrade `json:"downgrade,omitempty"`
 }
 
 // NameOf returns the name of the node with the given id, or the id itself if the node is unknown.

@@ -9,14 +9,16 @@ import (
 	"github.com/coflux-mesh/coflux/cmd/internal/version"
 	"github.com/coflux-mesh/coflux/node"
 	"github.com/coflux-mesh/coflux/node/mesh/keys"
+	"github.com/coflux-mesh/coflux/node/telemetry/health"
 )
 
 const checkUpgradeHelp = `%s [node flags]
 
 Reports what will happen when this version opens a node's data: whether old and new nodes can run
 side by side, what will be converted, which schedules will run on different days, which runs may
-repeat a task, and what you must do first. Run the new binary with the flags, environment variables
-and configuration file of the old node, which may still be running. Nothing is changed.
+repeat a task, which workflows may return other results, and what you must do first. Run the new
+binary with the flags, environment variables and configuration file of the old node, which may still
+be running. Nothing is changed.
 
 The exit status is 0 if you can upgrade as is, and 1 if you must do something first.
 
@@ -72,6 +74,10 @@ func printUpgrade(out io.Writer, s *settings, u node.Upgrade) {
 	if runs := u.UnrecordedRuns; len(runs) > 0 {
 		fmt.Fprintf(out, "Warning: until every node runs version 0.2.0 or newer, a durable run repeats its failed tasks whenever its node restarts, "+
 			"even if it has handled the failure. If that would do harm, let these runs finish first: %s.\n", strings.Join(runs, ", "))
+	}
+	for _, parameters := range u.SecretParameters {
+		finding := health.DescribeSecretParameters(parameters)
+		fmt.Fprintf(out, "Warning: %s. To keep its results, %s.\n", finding.Problem, finding.Remedy)
 	}
 	for _, warning := range s.deprecations {
 		fmt.Fprintln(out, warning)

@@ -65,6 +65,7 @@ type (
 	DeskWorkflow      = apitype.DeskWorkflow
 	Discovery         = apitype.Discovery
 	Drain             = apitype.Drain
+	Downgrade         = apitype.Downgrade
 	Each              = apitype.Each
 	ExactValue        = apitype.ExactValue
 	ExecRef           = apitype.ExecRef
@@ -92,6 +93,7 @@ type (
 	DiskForecast      = apitype.DiskForecast
 	MachineUse        = apitype.MachineUse
 	MissingSecret     = apitype.MissingSecret
+	SecretParameters  = apitype.SecretParameters
 	MetricDefinition  = apitype.MetricDefinition
 	MetricPage        = apitype.MetricPage
 	MetricPoint       = apitype.MetricPoint

@@ -87,6 +87,14 @@ type Client struct {
 	// OnSilence, if set, is called when a node has not responded for SilentAfter. The call
 	// continues.
 	OnSilence func()
+
+	// ConfirmDowngradeEnd, if set, is called before a change that would rule out a downgrade of a
+	// recently upgraded mesh. If it returns an error, the change fails with that error. The time
+	// that it takes does not count toward the deadline of the call.
+	ConfirmDowngradeEnd func(reason string) error
+
+	// OnDowngradeEnd, if set, is called after a change has ruled out a downgrade.
+	OnDowngradeEnd func(reason string)
 }
 
 // Transport returns a transport that resolves "localhost" and "*.localhost" to loopback without
@@ -160,6 +168,8 @@ type call struct {
 	untilDone    bool              // retried until the context is done, even after a 503
 	mayCrashNode bool              // not retried if the node does not respond
 	hasRequestID bool              // changeWith records it in its operation
+
+	keepDowngrade bool // refused if it would rule out a downgrade
 }
 
 // LostError reports that a node exited, or that the connection broke, before the node responded to
@@ -187,11 +197,11 @@ type reply struct {
 // returned as an *Error.
 func (c *Client) withRetries(ctx context.Context, cl call) (*reply, error) {
 	if !cl.isWrite() || cl.hasRequestID {
-		return c.retryLoop(ctx, cl)
+		return c.withConfirmation(ctx, cl)
 	}
 	op := operationFrom(ctx)
 	w := op.begin(cl.path)
-	rep, err := c.retryLoop(ctx, cl)
+	rep, err := c.withConfirmation(ctx, cl)
 	return rep, op.finish(w, cl.isRepeatable(), err)
 }
 
@@ -372,6 +382,9 @@ func (c *Client) send(ctx context.Context, cl call, payload []byte) (*http.Respo
 	if _, raw := cl.body.([]byte); cl.body != nil && !raw {
 		req.Header.Set("Content-Type", "application/json")
 	}
+	if cl.keepDowngrade {
+		req.Header.Set(apitype.KeepDowngradeHeader, "true")
+	}
 	return c.roundTrip(cl.node, req)
 }
 
@@ -408,6 +421,9 @@ func (c *Client) roundTrip(node string, req *http.Request) (*http.Response, erro
 	}
 	if err != nil {
 		return nil, fmt.Errorf("request failed: %w%s", err, proxyHint(hc.Transport, req))
+	}
+	if reason := res.Header.Get(apitype.DowngradeEndedHeader); reason != "" && c.OnDowngradeEnd != nil {
+		c.OnDowngradeEnd(reason)
 	}
 	if res.StatusCode < 200 || res.StatusCode > 299 {
 		defer func() { _ = res.Body.Close() }()

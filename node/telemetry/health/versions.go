@@ -1,6 +1,7 @@
 package health
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -79,5 +80,22 @@ func (c checker) versions(r *CheckResult) {
 		r.Status, r.Summary = Unknown, description+". This node is too old to tell which: use --host with an upgraded node"
 	default:
 		r.Summary = description
+	}
+	if c.Diagnostics == nil {
+		return
+	}
+	for _, parameters := range c.Diagnostics.SecretParameters {
+		r.Notes = append(r.Notes, DescribeSecretParameters(parameters))
+	}
+}
+
+// DescribeSecretParameters returns the finding for a workflow that an upgrade from 0.4.0 changes.
+func DescribeSecretParameters(p apitype.SecretParameters) Finding {
+	return Finding{
+		Problem: fmt.Sprintf("workflow %s(%s) in workspace %s got a plain string for a SecretStr parameter up to version 0.4.0, "+
+			"but newer versions pass a SecretStr, which is formatted as ********** and changes once= keys",
+			p.Workflow, strings.Join(p.Parameters, ", "), p.Workspace),
+		Remedy:  "annotate the parameter as str, or call get_secret_value() once all nodes are upgraded, and deploy again",
+		Subject: &Subject{Workspace: p.Workspace},
 	}
 }
