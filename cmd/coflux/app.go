@@ -39,6 +39,7 @@ type app struct {
 	activeClient         *client.Client    // client for the configured nodes; nil until needed
 	operation            *client.Operation // the command's writes; nil until it runs
 	pauseMessage         string            // message shown when the workspace is paused; "" otherwise
+	downgradePrompt      *downgradePrompt  // nil if the command does not ask
 }
 
 // styled reports whether output is colored. NO_COLOR disables color (https://no-color.org).
@@ -87,6 +88,7 @@ func (a *app) newClient(token string, baseURLs ...string) *client.Client {
 		}
 		a.logf("no quorum: showing this node's local copy, %s", lastContact)
 	}
+	a.reportDowngradeEnd(c)
 	var unresponsiveOnce, retryOnce sync.Once
 	c.OnSilence = func() {
 		unresponsiveOnce.Do(func() {

@@ -144,6 +144,7 @@ func (a *app) dispatch(ctx context.Context, args []string, stdout *output.Writer
 	if ctx, err = a.beginOperation(ctx); err != nil {
 		return err
 	}
+	a.downgradePrompt = a.newDowngradePrompt(flags)
 	// Other commands continue without their output, so that they leave no change half done.
 	if follow, _ := flags.GetBool("follow"); follow {
 		ctx, stdout.OnError = context.WithCancelCause(ctx)

@@ -49,6 +49,7 @@ func (o *nodesOptions) run(ctx context.Context, a *app, c *client.Client, _ []st
 		a.note("%s", strings.TrimSuffix(errors, "\n"))
 	}
 	a.printVersions(doc.Value.Nodes)
+	a.printDowngrade(doc.Value.Downgrade)
 	a.printMeshStatus(doc.Value)
 	if len(doc.Value.Faults) > 0 {
 		a.note("\nThe mesh is still running despite these faults:")

@@ -1,6 +1,7 @@
 // Client for the HTTP API of the node that served the web UI.
 
 import { loginRequired, markReachable, markUnreachable, staleFor } from "./connection.js";
+import { confirmAction } from "./dialog.js";
 import { markUnknown, mayBeApplied, recordWrite, unresolvedID } from "./outcome.js";
 
 /** An error response from the node. code is stable; message is for display. */
@@ -140,10 +141,26 @@ export async function get(path, options) {
  */
 export async function post(path, body, extraTime = 0) {
   const content = typeof body === "string" ? body : JSON.stringify(body);
+  const isDesk = Boolean(document.getElementById?.("desk")); // its users cannot judge a downgrade
+  try {
+    return await sendPost(path, content, extraTime, !isDesk);
+  } catch (error) {
+    if (error.code !== "ends_downgrade") throw error;
+    const details = `${error.message[0].toUpperCase()}${error.message.slice(1)}.`;
+    if (await confirmAction("Continue", "Rule out a downgrade?", details)) {
+      return sendPost(path, content, extraTime, false);
+    }
+    error.message = "nothing was changed, so a downgrade is still possible";
+    throw error;
+  }
+}
+
+/** Sends one POST request. With keepDowngrade, the mesh refuses it if it rules out a downgrade. */
+async function sendPost(path, content, extraTime, keepDowngrade) {
   // Keepalive lets the request complete even if the tab is closed.
   const { text } = await request(path, {
     method: "POST",
-    headers: { "Content-Type": "application/json" },
+    headers: { "Content-Type": "application/json", "Coflux-Keep-Downgrade": String(keepDowngrade) },
     body: content,
     keepalive: content.length < 10_000,
     signal: AbortSignal.timeout(

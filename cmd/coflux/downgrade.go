@@ -1,0 +1,59 @@
+package main
+
+import (
+	"sync"
+	"time"
+
+	"github.com/spf13/pflag"
+
+	"github.com/coflux-mesh/coflux/node/api/client"
+)
+
+// downgradePrompt asks once for a whole command, whose requests may be concurrent.
+type downgradePrompt struct {
+	once   sync.Once
+	answer error
+}
+
+// newDowngradePrompt returns the prompt for a command with the given flags, or nil if the command
+// must not ask: it has --yes or -o json, or nobody may see the question.
+func (a *app) newDowngradePrompt(flags *pflag.FlagSet) *downgradePrompt {
+	yes, _ := flags.GetBool("yes") // false if the command has no such flag
+	if yes || a.json() || !a.stderrTTY || a.terminalInput() == nil {
+		return nil
+	}
+	return &downgradePrompt{}
+}
+
+// reportDowngradeEnd makes a client say when a change rules out a downgrade, and ask first if it can.
+func (a *app) reportDowngradeEnd(c *client.Client) {
+	prompt := a.downgradePrompt
+	if prompt == nil {
+		c.OnDowngradeEnd = func(reason string) { a.logf("warning: %s", reason) }
+		return
+	}
+	c.ConfirmDowngradeEnd = func(reason string) error {
+		prompt.once.Do(func() {
+			a.logf("warning: %s", reason)
+			prompt.answer = a.confirmAction("continue")
+		})
+		return prompt.answer
+	}
+	c.OnDowngradeEnd = func(reason string) {
+		prompt.once.Do(func() { a.logf("warning: %s", reason) })
+	}
+}
+
+// printDowngrade prints whether an upgraded mesh can return to its previous version.
+func (a *app) printDowngrade(d *client.Downgrade) {
+	switch {
+	case d == nil:
+	case !d.Possible:
+		a.note("\nA downgrade to version %s is no longer possible.", d.Version)
+	case d.Until == 0:
+		a.note("\nA downgrade to version %s is still possible.", d.Version)
+	default:
+		a.note("\nA downgrade to version %s is still possible until %s, or until a new feature is used.",
+			d.Version, time.UnixMilli(d.Until).Format(time.DateTime))
+	}
+}

@@ -1,0 +1,56 @@
+package main
+
+import (
+	"io"
+	"net/http"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/coflux-mesh/coflux/node/apitype"
+)
+
+func TestEndOfDowngradeIsConfirmed(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		flags, answer   string
+		script, asks    bool
+		status, applied int
+	}{
+		"confirmed": {answer: "y\n", asks: true, applied: 1},
+		"declined":  {answer: "\n", asks: true, status: statusFailed},
+		"script":    {script: true, applied: 1},
+		"JSON":      {flags: "-o json", applied: 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			n := newFakeNode()
+			defer n.Close()
+			var applied atomic.Int32
+			others := n.Config.Handler
+			n.Config.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				switch {
+				case r.Method != http.MethodPost:
+					others.ServeHTTP(w, r)
+				case r.Header.Get(apitype.KeepDowngradeHeader) == "true":
+					refuse(w, http.StatusConflict, `{"error":"ends_downgrade","message":"no way back"}`)
+				default:
+					applied.Add(1)
+					w.Header().Set(apitype.DowngradeEndedHeader, "no way back")
+					_, _ = io.WriteString(w, "{}")
+				}
+			})
+			a, _, stderr := terminalApp(n, 24)
+			if !c.script {
+				a.readLine = func() (string, error) { return c.answer, nil }
+			}
+			status := a.main(t.Context(), strings.Fields("workspaces pause "+c.flags))
+			if status != c.status || int(applied.Load()) != c.applied {
+				t.Errorf("status %d, applied %d times; want %d and %d\n%s", status, applied.Load(), c.status, c.applied, stderr)
+			}
+			if text := stderr.String(); strings.Count(text, "warning: no way back") != 1 || strings.Contains(text, "[y/N]") != c.asks {
+				t.Errorf("stderr is %q", text)
+			}
+		})
+	}
+}
