@@ -1,10 +1,9 @@
 // Package docs contains the documentation: Markdown files that are readable in the repository and
-// that every node serves as HTML pages.
+// that every node serves as HTML pages. The CLI prints and searches the same pages.
 package docs
 
 import (
 	"bytes"
-	"embed"
 	"html/template"
 	"net/http"
 	"path"
@@ -13,14 +12,9 @@ import (
 
 	"github.com/yuin/goldmark"
 	"github.com/yuin/goldmark/ast"
-	"github.com/yuin/goldmark/extension"
 	cells "github.com/yuin/goldmark/extension/ast"
-	"github.com/yuin/goldmark/parser"
 	"github.com/yuin/goldmark/text"
 )
-
-//go:embed *.md docs.css openapi.json synonyms.txt
-var files embed.FS
 
 // index is the table of contents. Each list under one of its headings is a part of the navigation,
 // and each link in it is a page.
@@ -35,8 +29,10 @@ type part struct {
 	Pages []link
 }
 
-// isReference reports whether the pages are generated from the code.
-func (p part) isReference() bool { return p.Title == "Reference" }
+// isReference reports whether the pages are for looking things up, unlike the guides.
+func (p part) isReference() bool {
+	return p.Title == "Examples" || strings.HasPrefix(p.Title, "Reference")
+}
 
 type link struct{ Name, Title, summary string }
 
@@ -95,9 +91,7 @@ var Routes = []string{"/docs/", "/openapi.json", "/llms.txt", "/llms-full.txt"}
 // /docs/search?q=WORDS. For programs, it serves the description of the HTTP API at /openapi.json,
 // the documentation at /llms.txt and /llms-full.txt, and each page with the extension .md.
 func Handler() http.Handler {
-	markdown := goldmark.New(
-		goldmark.WithExtensions(extension.Linkify, extension.NewTable(extension.WithTableCellAlignMethod(extension.TableCellAlignAttribute))),
-		goldmark.WithParserOptions(parser.WithAutoHeadingID()))
+	markdown := newMarkdown()
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /docs/docs.css", serveContent("text/css; charset=utf-8", func() []byte { return read("docs.css") }))
 	for _, route := range []string{"/openapi.json", "/docs/openapi.json"} {
@@ -153,7 +147,7 @@ func serveContent(contentType string, content func() []byte) http.HandlerFunc {
 
 // parseContents reads the navigation from the table of contents.
 func parseContents(markdown goldmark.Markdown) (parts []part) {
-	source := read(index + ".md")
+	source := pageSource(index)
 	must(ast.Walk(markdown.Parser().Parse(text.NewReader(source)), func(n ast.Node, entering bool) (ast.WalkStatus, error) {
 		switch n := n.(type) {
 		case *ast.Heading:
@@ -179,15 +173,13 @@ func summary(l *ast.Link, source []byte) string {
 }
 
 func render(markdown goldmark.Markdown, name string) page {
-	source := read(name + ".md")
+	source := pageSource(name)
 	doc := markdown.Parser().Parse(text.NewReader(source))
 	p := page{Name: name, Title: plainText(doc.FirstChild(), source)}
 	must(ast.Walk(doc, func(n ast.Node, entering bool) (ast.WalkStatus, error) {
 		switch n := n.(type) {
 		case *ast.Link: // python.md in the repository is /docs/python here
-			if file, ok := strings.CutPrefix(string(n.Destination), "../../"); ok {
-				n.Destination = []byte(repositoryURL + file)
-			} else if file, fragment, ok := strings.Cut(string(n.Destination), ".md"); entering && path.Base(file) == file && (ok || path.Ext(file) == ".json") {
+			if file, fragment, ok := strings.Cut(string(n.Destination), ".md"); entering && path.Base(file) == file && (ok || path.Ext(file) == ".json") {
 				n.Destination = []byte("./" + strings.TrimPrefix(file, index) + fragment)
 			}
 		case *ast.Heading:
@@ -216,7 +208,7 @@ func render(markdown goldmark.Markdown, name string) page {
 func sections(markdown goldmark.Markdown, parts []part) (all []section) {
 	for _, part := range parts {
 		for _, l := range part.Pages {
-			source := read(l.Name + ".md")
+			source := pageSource(l.Name)
 			doc := markdown.Parser().Parse(text.NewReader(source))
 			top := section{Page: plainText(doc.FirstChild(), source), URL: "./" + l.Name, summary: l.summary, reference: part.isReference()}
 			all = append(all, top)
@@ -265,12 +257,6 @@ func plainText(n ast.Node, source []byte) string {
 		return ast.WalkContinue, nil
 	}))
 	return strings.Join(strings.Fields(out.String()), " ")
-}
-
-func read(name string) []byte {
-	content, err := files.ReadFile(name)
-	must(err)
-	return content
 }
 
 // must panics on errors that cannot occur, because the documents are embedded in the program.

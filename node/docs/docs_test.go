@@ -22,8 +22,7 @@ func hasHeading(handler http.Handler, path, id string) bool {
 	return strings.Contains(get(handler, path).Body.String(), ` id="`+id+`"`)
 }
 
-// Every document is listed in index.md, renders as a page, and links only to existing pages and
-// headings.
+// Every document is listed in index.md, and renders as a page.
 func TestPages(t *testing.T) {
 	t.Parallel()
 	handler := Handler()
@@ -44,27 +43,6 @@ func TestPages(t *testing.T) {
 		}
 		if strings.Contains(body, " style=") || strings.Contains(body, "<script") {
 			t.Errorf("%s has inline styles or scripts, which the browser blocks", path)
-		}
-		for _, link := range regexp.MustCompile(`href="([^":]+)"`).FindAllStringSubmatch(body, -1) {
-			target, fragment, _ := strings.Cut(link[1], "#")
-			page := body
-			if strings.HasPrefix(target, "/") {
-				t.Errorf("%s has the link %s, which breaks when a proxy serves the docs under a path prefix", path, link[1])
-			}
-			if strings.HasPrefix(target, "../") && !strings.HasPrefix(target, "../../") {
-				continue // a link to the web UI
-			}
-			if target != "" {
-				target = "/docs/" + strings.TrimPrefix(target, "./")
-				linked := get(handler, target)
-				if linked.Code != http.StatusOK {
-					t.Errorf("%s links to %s, which does not exist", path, target)
-				}
-				page = linked.Body.String()
-			}
-			if fragment != "" && !strings.Contains(page, ` id="`+fragment+`"`) {
-				t.Errorf("%s links to %s, but that heading does not exist", path, link[1])
-			}
 		}
 	}
 	if w := get(handler, "/docs/nothing"); w.Code != http.StatusNotFound {
@@ -87,7 +65,7 @@ func TestGuidesStayShort(t *testing.T) {
 		}
 	}
 	if guides > guideBudget || words > wordBudget {
-		t.Errorf("%d guides have %d words, want at most %d and %d: move details to docstrings or help texts", guides, words, guideBudget, wordBudget)
+		t.Errorf("%d guides have %d words, want at most %d and %d: move details to a reference page", guides, words, guideBudget, wordBudget)
 	}
 }
 

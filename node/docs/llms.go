@@ -7,11 +7,8 @@ import (
 	"strings"
 )
 
-// repositoryURL is the base of links to files that nodes do not serve, such as the examples.
-const repositoryURL = "https://github.com/coflux-mesh/coflux/blob/main/"
-
-// pythonReference is the only reference page in llms-full.txt. The others would double its size,
-// and are not needed to write workflows.
+// pythonReference is the only reference page in llms-full.txt. The others would double its size, so
+// the guides link to them.
 const pythonReference = "reference-python"
 
 // llmsIntroduction starts both files for coding assistants.
@@ -25,12 +22,8 @@ Python names, but differ in their options, commands and setup. Use only what thi
 describes, and never run "pip install coflux". It matches the version of the node that serves it.
 `
 
-var (
-	// relativeLink matches the destination of a link to a page, a heading or a repository file.
-	relativeLink = regexp.MustCompile(`\]\(((?:\.\./\.\./)?[\w./-]*)(#[\w-]+)?\)`)
-	// fenceAnnotation matches the opening fence of an example, with the result that a test expects.
-	fenceAnnotation = regexp.MustCompile("(?m)^(```python) .*$")
-)
+// fenceAnnotation matches the opening fence of an example, with the result that a test expects.
+var fenceAnnotation = regexp.MustCompile("(?m)^(```python) .*$")
 
 // llmsIndex returns the table of contents in the format that https://llmstxt.org specifies.
 func llmsIndex(parts []part) []byte {
@@ -66,13 +59,11 @@ func llmsFull(parts []part) []byte {
 // markdownPage returns the source of a page for readers outside the repository. dir is the path of
 // /docs/ relative to the URL at which the result is served.
 func markdownPage(name, dir string) []byte {
-	source := fenceAnnotation.ReplaceAll(read(name+".md"), []byte("$1"))
+	source := fenceAnnotation.ReplaceAll(pageSource(name), []byte("$1"))
 	return relativeLink.ReplaceAllFunc(source, func(link []byte) []byte {
 		match := relativeLink.FindSubmatch(link)
 		file, fragment := string(match[1]), string(match[2])
-		switch inRepository, ok := strings.CutPrefix(file, "../../"); {
-		case ok:
-			file = repositoryURL + inRepository
+		switch {
 		case file == "" && fragment != "":
 			file = dir + name + ".md"
 		case strings.HasSuffix(file, ".md") || strings.HasSuffix(file, ".json"):

@@ -48,7 +48,7 @@ type section struct {
 	text          string
 	summary       string   // the page's summary in the table of contents; first section only
 	synonyms      []string // other terms for its subject, from synonyms.txt
-	reference     bool     // generated from the code; guides rank higher when the scores are equal
+	reference     bool     // not a guide; guides rank higher when the scores are equal
 }
 
 // searchIndex finds sections by their words and ranks them with BM25.

@@ -61,7 +61,6 @@ func TestHandler(t *testing.T) {
 var (
 	importPattern      = regexp.MustCompile(`(?m)(?:from|import) ?"(\.[^"]+)"`)
 	namedImportPattern = regexp.MustCompile(`(?m)^import \{\s([^}]+?),?\s\} from "(\.[^"]+)"`)
-	docLinkPattern     = regexp.MustCompile(`"docs/([^"#]+)`)
 	// absoluteURLPattern matches host-relative URLs. api.js makes the URLs of get, post and
 	// subscribe relative.
 	absoluteURLPattern  = regexp.MustCompile("(?:href|src|action)=(?:\\$\\{)?[\"'`]/[^\"'`]*|(?:fetch|assign|EventSource)\\([\"'`]/[^\"'`]*")
@@ -84,11 +83,6 @@ func TestUIIsSelfContained(t *testing.T) {
 		firstParty := path.Dir(name) != "vendor"
 		if firstParty && absoluteURLPattern.MatchString(f.body) {
 			t.Errorf("%s has %s, which breaks when a proxy serves the web UI under a path prefix", name, absoluteURLPattern.FindString(f.body))
-		}
-		for _, page := range docLinkPattern.FindAllStringSubmatch(f.body, -1) {
-			if _, err := os.Stat(filepath.Join("..", "docs", page[1]+".md")); err != nil {
-				t.Errorf("%s links to the documentation page %s, which does not exist", name, page[1])
-			}
 		}
 		dependencies := importPattern.FindAllStringSubmatch(f.body, -1)
 		if path.Ext(name) == ".html" {

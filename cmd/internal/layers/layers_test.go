@@ -21,7 +21,7 @@ const module = "github.com/coflux-mesh/coflux"
 // comment above a row describes the package.
 var allowedImports = map[string][]string{
 	"cmd/coflux-node":    {"pyexec/supervisor", "cmd/internal/..."},
-	"cmd/coflux":         {"node/api/activation", "node/text/durations", "cmd/internal/layout", "pyexec/confine", "consensus/trust", "node/api/client", "node/telemetry/health", "node/api/webhook", "node/code/modules", "node/mesh/recovery", "node/storage/backup", "node/text/decode", "node/text/escape", "node/text/suggest", "node/value/render", "node/value/schema", "node/worker", "pyexec", "pyexec/parts", "pyexec/interpreter", "pyexec/supervisor", "scheduler/holidays", "scheduler/timezones", "cmd/internal/...", "consensus/atomicfile", "node/text/truncate", "node/text/bytesize"},
+	"cmd/coflux":         {"node/docs", "node/api/activation", "node/text/durations", "cmd/internal/layout", "pyexec/confine", "consensus/trust", "node/api/client", "node/telemetry/health", "node/api/webhook", "node/code/modules", "node/mesh/recovery", "node/storage/backup", "node/text/decode", "node/text/escape", "node/text/suggest", "node/value/render", "node/value/schema", "node/worker", "pyexec", "pyexec/parts", "pyexec/interpreter", "pyexec/supervisor", "scheduler/holidays", "scheduler/timezones", "cmd/internal/...", "consensus/atomicfile", "node/text/truncate", "node/text/bytesize"},
 	"cmd/coflux-checker": {"cmd/internal/..."},
 	// Starts a node from its flags. It needs consensus and logstore for the exit statuses of their
 	// errors, transport to query the mesh about a damaged node, and trust to recognize tokens.
@@ -131,7 +131,9 @@ var allowedImports = map[string][]string{
 	// The web UI.
 	"node/ui": nil,
 	// The documentation.
-	"node/docs": {"node/text/suggest"},
+	"node/docs": {"examples", "node/text/suggest"},
+	// The example projects, which the documentation includes.
+	"examples": nil,
 	// For tests.
 	"node/docs/reference": nil,
 	// Checks values against JSON schemas.

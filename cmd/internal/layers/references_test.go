@@ -15,7 +15,7 @@ import (
 var (
 	// reference matches the name of a document in the repository, with optional section or item
 	// numbers.
-	reference = regexp.MustCompile(`((?:\.\./|[a-z]+/)*[A-Z]+\.md)(?: (\d+)(?:(?:,| and) (\d+))?)?`)
+	reference = regexp.MustCompile(`((?:\.\./|[a-z][a-z-]*/)*[A-Z]+\.md)(?: (\d+)(?:(?:,| and) (\d+))?)?`)
 	// externalReference matches the former way of citing documents outside the repository.
 	externalReference = regexp.MustCompile(`\b(rules|semantics|invariants?|adapter-protocol|http-api|cli|style|architecture)(\.md)? \(?[A-Z]?\d`)
 	// testNamePattern matches the name of a Go test in a document.
