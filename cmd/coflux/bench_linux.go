@@ -57,7 +57,8 @@ workload is more than 1.4 times slower in every round. The default workloads are
 
 --cost-against DIRECTORY compares the cost of a call instead, which detects smaller changes. It
 runs shortened w1, w2, w2-reused and w3 workloads on both versions in turn, for eleven rounds, and
-fails if the median of any cost has grown by more than 10%.
+fails if the median of any cost has grown by more than 10%. It skips the last rounds of a workload
+that has passed whatever they measure.
 `
 
 // benchOptions implements 'coflux bench', which benchmarks a mesh.

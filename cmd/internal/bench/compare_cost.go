@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// costRounds is the number of times both versions are measured.
+	// costRounds is the maximum number of times both versions are measured.
 	costRounds = 11
 	// costTurns is the number of turns that each version takes in a round. The speed of a shared
 	// machine changes within seconds, so only short turns give both versions the same conditions.
@@ -65,7 +65,7 @@ func (o *Runner) CompareCost(ctx context.Context, dir, otherDir string) (compari
 		}
 	}
 	for _, w := range costWorkloads {
-		o.Progress(fmt.Sprintf("%s: %d rounds", w.name, costRounds))
+		o.Progress(fmt.Sprintf("%s: up to %d rounds", w.name, costRounds))
 		var costs [2][]Cost
 		for range 1 + costRounds {
 			means, err := measureRound(func(side int) (*Cost, error) {
@@ -76,10 +76,23 @@ func (o *Runner) CompareCost(ctx context.Context, dir, otherDir string) (compari
 				return nil, err
 			}
 			costs[0], costs[1] = append(costs[0], means[0]), append(costs[1], means[1])
+			if isCertainToPass(w, costs[0][1:], costs[1][1:]) {
+				break
+			}
 		}
 		comparisons = append(comparisons, compareCosts(w, costs[0][1:], costs[1][1:])...) // the first round warms up
 	}
 	return comparisons, nil
+}
+
+// isCertainToPass reports whether a workload passes whatever its remaining rounds would measure. A
+// median needs an odd number of rounds.
+func isCertainToPass(w costWorkload, this, other []Cost) bool {
+	const huge = 1e9
+	remaining := costRounds - len(this)
+	this = slices.Concat(this, slices.Repeat([]Cost{{CPU: huge, PageFaults: huge, Syscalls: huge, Commits: huge}}, remaining))
+	other = slices.Concat(other, make([]Cost, remaining))
+	return remaining%2 == 0 && CheckCost(compareCosts(w, this, other)) == nil
 }
 
 // measureRound measures two sides in turns, and returns the mean cost of each.

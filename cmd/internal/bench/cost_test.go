@@ -92,3 +92,17 @@ func TestCostComparisonFindsNewPageFaults(t *testing.T) {
 		t.Error("400 new page faults were accepted")
 	}
 }
+
+// Rounds are skipped only if they cannot change the result.
+func TestRoundsThatCannotFailAreSkipped(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		good, bad int
+		want      bool
+	}{{0, 0, false}, {5, 0, false}, {6, 0, false}, {7, 0, true}, {6, 1, true}, {5, 2, false}, {6, 3, true}, {5, 6, false}} {
+		this := slices.Concat(slices.Repeat([]Cost{{CPU: 10}}, c.good), slices.Repeat([]Cost{{CPU: 12}}, c.bad))
+		if got := isCertainToPass(costWorkload{}, this, slices.Repeat([]Cost{{CPU: 10}}, len(this))); got != c.want {
+			t.Errorf("%+v: got %v", c, got)
+		}
+	}
+}
