@@ -315,6 +315,7 @@ func miscCommands() []command {
 		{name: "completion", offline: true, args: "bash|zsh|fish", short: "Print a shell completion script for commands, runs, workflows and more", min: 1, max: 1,
 			long: completionHelp, run: printCompletionScript},
 		{name: "__complete", hidden: true, rawArgs: true, run: printCompletions},
+		{name: "docs", offline: true, args: "[PAGE|WORDS...]", short: "Print or search the manual, without a node", max: -1, long: docsHelp, run: showDocs},
 		{name: "help", offline: true, args: "[COMMAND]", short: "Show help for a command", max: 2, run: showHelp},
 		{name: "version", offline: true, short: "Print the version", run: printVersion},
 	}

@@ -68,6 +68,8 @@ func (c *completer) placeholderCandidates(ctx context.Context, word, prefix stri
 		word = strings.Join(levelNames, "|")
 	case word == "STATUS":
 		word = strings.Join(slices.Concat(openStatuses, finalStatuses), "|")
+	case word == "PAGE|WORDS":
+		return docsPageCandidates()
 	case word == "COMMAND":
 		help := &completer{app: c.app, words: c.args}
 		return help.commandWords(strings.Join(c.args, " "))

@@ -20,7 +20,7 @@ Quick start, on Linux:
 `
 
 // firstCommands are those that a new user needs, in that order.
-var firstCommands = []string{"dev", "submit", "runs list", "logs", "why", "open", "fix", "deploy"}
+var firstCommands = []string{"dev", "submit", "runs list", "logs", "why", "open", "fix", "deploy", "docs"}
 
 // printOverview lists the most common commands.
 func (a *app) printOverview() {
@@ -30,7 +30,7 @@ func (a *app) printOverview() {
 			fmt.Fprintf(a.stdout, "  %-10s %s\n", g.title, flaghelp.Wrap(g.common, a.helpWidth(), 13, 13))
 		}
 	}
-	a.note("\nUse 'coflux help COMMAND' for help on a command, or 'coflux help all' to list all commands.")
+	a.note("\nUse 'coflux help COMMAND' for help on a command, or 'coflux help all' to list all commands.\n'coflux docs' has the manual.")
 }
 
 // printHelp prints the help for cmd, or for all commands if cmd is nil.
