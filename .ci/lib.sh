@@ -7,6 +7,11 @@
 # Build as releases do, so that all steps and later runs share one build cache.
 export GOFLAGS="${GOFLAGS:-} -buildvcs=false -trimpath -tags=e2e" CGO_ENABLED=0
 
+# Most of a run's CPU time goes into builds. So they have no debug information, go test leaves vet to
+# .ci/lint, and Go's tools collect garbage only above a gigabyte. The tests keep the usual collector.
+rare_gc=(env GOGC=off GOMEMLIMIT=1GiB)
+GOFLAGS+=" -gcflags=all=-dwarf=false -ldflags=-w -vet=off '-toolexec=${rare_gc[*]}'"
+
 # Include the tests that a plain go test skips. See node/testkit/heavy.
 export COFLUX_HEAVY=1
 
@@ -39,7 +44,10 @@ python_env() {
   (
     flock 9
     [ "$(cat "$env/stamp" 2>/dev/null)" != "$stamp" ] || exit 0
-    python3 -m venv --clear "$env" && "$env/bin/pip" install -q --disable-pip-version-check "${@:2}" && echo "$stamp" >"$env/stamp"
+    python3 -m venv --clear "$env" && "$env/bin/pip" install -q --disable-pip-version-check --no-compile "${@:2}" || exit
+    # The packages' own tests are most of their code. Like pip, ignore files that do not compile.
+    "$env/bin/python" -W ignore -m compileall -qq -x /tests/ "$env/lib" || true
+    echo "$stamp" >"$env/stamp"
   ) 9>"$env.lock" >&2 || return
   echo "$env"
 }

@@ -40,8 +40,8 @@ func Build(t *testing.T, source, commit string, flags []string, names ...string)
 	t.Helper()
 	const internal = "-X github.com/coflux-mesh/coflux/cmd/internal/" // older builds store their commit in package daemon
 	stamp := internal + "version.commit=" + commit + " " + internal + "daemon.commit=" + commit
-	// With -trimpath, the build cache does not depend on the temporary directory.
-	flags = slices.Concat([]string{"-trimpath", "-ldflags", stamp}, flags)
+	// With -trimpath, the build cache does not depend on the temporary directory. -w links faster.
+	flags = slices.Concat([]string{"-trimpath", "-ldflags", "-w " + stamp}, flags)
 	dir = t.TempDir()
 	if err := buildPrograms(dir, cmp.Or(commit, "unstamped"), source, flags, names...); err != nil {
 		t.Fatal(err)
