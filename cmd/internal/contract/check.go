@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-// Parts names the recordings that each baseline commit has.
+// Parts names the recordings of a baseline commit.
 var Parts = []string{"commands", "node", "routes", "openapi", "python", "scenario"}
 
 const (
@@ -45,7 +45,8 @@ func Baseline(repository fs.FS) ([]string, error) {
 }
 
 // Check compares one part of every baseline commit's recording with this build. It returns an
-// error for each difference that is not listed, and for each listed one that no longer occurs.
+// error for each difference that is not listed, and for each listed one that no longer occurs. An
+// error names the newest commit that has the recorded line.
 func Check(repository fs.FS, part string, current Lookup) error {
 	commits, err := Baseline(repository)
 	if err != nil {
@@ -58,7 +59,8 @@ func Check(repository fs.FS, part string, current Lookup) error {
 	var errs []error
 	for _, commit := range commits {
 		recorded, err := readRecording(repository, commit, part)
-		if err != nil {
+		isCoveredByLater := errors.Is(err, fs.ErrNotExist) && commit != commits[len(commits)-1]
+		if err != nil && !isCoveredByLater {
 			return fmt.Errorf("read the %s recording of %s (node/docs/development/recipes.md explains how to create it): %w", part, commit, err)
 		}
 		found, listed := differences(part, recorded, current), known[source{commit, part}]

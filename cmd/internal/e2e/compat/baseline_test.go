@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"syscall"
 	"testing"
@@ -25,7 +26,8 @@ func TestRecordBaseline(t *testing.T) {
 	if !*record {
 		t.Skip("writes testdata; run with -record")
 	}
-	for i, commit := range e2e.Baseline(t) {
+	// The newest commit comes first, because Save omits the lines that later commits have.
+	for i, commit := range slices.Backward(e2e.Baseline(t)) {
 		t.Run(commit, func(t *testing.T) {
 			old, format := buildCommit(t, commit), i+1
 			if _, err := os.Stat(formatArchive(format)); errors.Is(err, fs.ErrNotExist) {
@@ -40,15 +42,10 @@ func TestRecordBaseline(t *testing.T) {
 			s.must(err)
 			recordings["openapi"] = openAPI
 			recordings["scenario"] = s.play(format)
-			dir := e2e.Source(contract.Dir, commit)
-			if err := os.MkdirAll(dir, 0o755); err != nil || t.Failed() {
-				t.Fatal("no recording was written: ", err)
+			if t.Failed() {
+				t.Fatal("no recording was written")
 			}
-			for _, part := range contract.Parts {
-				if err := os.WriteFile(filepath.Join(dir, part+".txt"), []byte(recordings[part].String()), 0o644); err != nil {
-					t.Fatal(err)
-				}
-			}
+			s.must(contract.Save(e2e.Source(), commit, recordings))
 		})
 	}
 }

@@ -56,6 +56,9 @@ func (s *scenario) play(format int) contract.Transcript {
 	if format >= 6 {
 		s.playFormat6()
 	}
+	if format >= 7 {
+		s.playFormat7()
+	}
 	s.playOutage()
 	return s.transcript()
 }
@@ -469,6 +472,99 @@ func (s *scenario) playPools() {
 	)
 	s.request(sync + `"sequence":2,"release":true}`)
 	s.run("coflux pools remove farm", "coflux pools inspect farm")
+}
+
+// playFormat7 covers the features added in f643f01f.
+func (s *scenario) playFormat7() {
+	s.run("coflux deploy seventh --name orders")
+	s.playFailures()
+	s.playGenerations()
+	s.playOnceMaintenance()
+	s.playBacklog()
+	s.recordValues("python3 program.py 7")
+	s.recordStdout("coflux runs result {good} --unmask")
+	s.run("coflux audit --no-runs --limit 1")
+	s.request(
+		`POST /api/unmask_result {"workspaceId":"{workspace}","executionId":"{good}"}`,
+		`POST /api/inspect_celery {"workspaceId":"{workspace}","subject":"queued","queues":["celery"]}`,
+		`POST /api/purge_celery_queue {"workspaceId":"{workspace}","queue":"celery"}`,
+		`POST /api/compare_automation {"workspaceId":"{workspace}"}`,
+		`POST /api/release_blobs {"claims":["0123456789abcdef"]}`,
+	)
+}
+
+// playFailures covers listing, dismissing and retrying failed runs.
+func (s *scenario) playFailures() {
+	for _, order := range []string{"first", "second", "third"} {
+		s.nameID(order, "runId", s.run("coflux submit orders/ship "+order+" --no-wait -o json"))
+		s.awaitNamedRun(order)
+	}
+	s.nameID("group", "id", s.run("coflux failures --workflow orders/ship -o json"))
+	s.recordColumns("coflux failures --workflow orders/ship")
+	s.run(
+		"coflux failures dismiss {first}",
+		"coflux runs list --failure {group} -o json",
+		"coflux failures retry {group}", // it cannot ask
+	)
+	s.recordValues("coflux failures retry {group} --yes -o json")
+	s.awaitNamedRun("second")
+	s.awaitNamedRun("third")
+	s.request(`POST /api/change_runs {"workspaceId":"{workspace}","action":"dismiss","filter":{"failure":"{group}"}}`)
+	s.recordValues("coflux failures dismiss --workflow orders/ship --yes -o json")
+	s.request("GET /api/failures?workspaceId={workspace}&workflow=orders/ship")
+	flow := s.send("GET /api/flow?workspaceId={workspace}&period=day", "")
+	s.record("GET /api/flow", &step{status: flow.status}) // its lists depend on timing
+}
+
+// playGenerations covers the ways to end a generation of a once= key. A run returns its generation.
+func (s *scenario) playGenerations() {
+	const collect = "coflux submit --result orders/collect a"
+	s.recordStdout(collect+" expired", collect+" valid true", collect, collect+" other")
+	s.run("coflux once forget --undone capture:a", "coflux once inspect capture:a -o json")
+	s.recordStdout(collect)
+	s.request(`POST /api/undo_once {"workspaceId":"{workspace}","key":"capture:a"}`).exact = true
+}
+
+// playOnceMaintenance covers recording, releasing and expiring the keys of once=.
+func (s *scenario) playOnceMaintenance() {
+	s.must(os.WriteFile(filepath.Join(s.Dir, "keys.csv"), []byte("key,value\ncapture:d,8\n"), 0o600))
+	s.run("coflux once record capture:b --value 7", "coflux once record --closed capture:c", "coflux once record --file keys.csv")
+	for _, order := range []string{"b", "c", "d"} {
+		s.recordStdout("coflux submit --result orders/collect " + order)
+	}
+	s.request(
+		`POST /api/record_once {"workspaceId":"{workspace}","keys":[{"key":"capture:e","value":"9"}]}`,
+		"GET /api/once_summary?workspaceId={workspace}&prefix=capture:e",
+		`POST /api/forget_once_keys {"workspaceId":"{workspace}","prefix":"capture:","before":1}`,
+		`POST /api/set_once_lifetime {"workspaceId":"{workspace}","lifetimeMs":8640000000}`,
+		"GET /api/once_gaps",
+		`POST /api/release_once_keys {"workspaceId":"{workspace}","keys":["capture:b"]}`,
+	)
+	s.run(
+		"coflux once forget --prefix capture: --older-than 30d --dry-run",
+		"coflux once forget --prefix capture:", // it cannot ask
+		"coflux once forget --prefix capture: --yes -o json",
+		"coflux once lifetime 1h",
+		"coflux once lifetime 90d",
+		"coflux once lifetime -o json",
+		"coflux once missing -o json",
+		"coflux once list --status held -o json",
+		"coflux once release capture:b",
+		"coflux once release --all --yes",
+		"coflux resume --hold-new-keys", // the mesh was not restored
+	)
+}
+
+// playBacklog covers submitting runs in a batch, and counting and moving queued runs.
+func (s *scenario) playBacklog() {
+	const submissions = `[{"module":"orders","target":"double","arguments":[["json","1"]],"delay":86400000},` +
+		`{"module":"orders","target":"double","namedArguments":{"color":["json","1"]}}]`
+	s.nameID("postponed", "runId", s.request(`POST /api/submit_workflows {"workspaceId":"{workspace}","submissions":`+submissions+`}`))
+	s.recordColumns("coflux queue --totals")
+	s.run("coflux runs list --workflow orders/double --status backlog -o json", "coflux env set CARRIER post")
+	s.recordValues("coflux runs move --queued --workflow orders/double --yes -o json")
+	s.run("coflux runs cancel {postponed}")
+	s.request(`POST /api/cancel_execution {"workspaceId":"{workspace}","executionId":"{good}:1:1","onlyQueued":true}`)
 }
 
 // playOutage covers a mesh that loses quorum, and then its last node.

@@ -64,6 +64,25 @@ def scheduled() -> list[object]:
     return [info.workflow, info.arguments, info.cron, info.timezone, info.declared, info.paused, client.get_schedule("leap").paused]
 
 
+def many() -> list[object]:
+    first, second = (client.submit_many("orders/double", [1, 2], keys=["one", "two"]) for _ in range(2))
+    return [[run.result() for run in first], [run.id for run in first] == [run.id for run in second]]
+
+
+def incomplete() -> object:
+    try:
+        return len(client.submit_many("orders/double", [1, 2], [3, 4]))
+    except coflux.IncompleteSubmission as error:
+        return [type(error).__name__, len(error.runs), len(error.errors)]
+
+
+def followed() -> list[object]:
+    run = client.submit("orders/track")
+    events = list(run.follow("orders/words"))
+    resumed = run.follow("words", events[1].offset)
+    return [[event.kind for event in events], [event.value for event in resumed if event.kind == "item"]]
+
+
 CALLS = {
     "2": {
         "local call": lambda: shop.price(2),
@@ -98,6 +117,12 @@ CALLS = {
         "missing schedule": lambda: client.delete_schedule("leap"),
         "missing ok": lambda: client.delete_schedule("leap", missing_ok=True),
         "list schedules": lambda: sorted(s.name for s in client.list_schedules() if s.workflow == "payments/digest"),
+    },
+    "7": {
+        "submit many": many,
+        "incomplete submission": incomplete,
+        "follow": followed,
+        "unmask": lambda: client.submit("orders/double", 4).result(unmask=True),
     },
 }
 print(json.dumps({name: outcome(call) for name, call in CALLS[sys.argv[1]].items()}))
