@@ -84,6 +84,9 @@ func (f *format) checkAll() {
 	if f.number >= 6 {
 		f.checkFormat6Features()
 	}
+	if f.number >= 7 {
+		f.checkFormat7Features()
+	}
 }
 
 // TestFormatsWithThreeNodes joins two new nodes to the node with the old data, and queries one of
@@ -123,6 +126,9 @@ func TestFormatsWithThreeNodes(t *testing.T) {
 			}
 			if f.number >= 6 {
 				f.checkFormat6Features()
+			}
+			if f.number >= 7 {
+				f.checkFormat7Features()
 			}
 		})
 	}
@@ -183,7 +189,10 @@ func openFormat(t *testing.T, number int, archive string) *format {
 	}
 	if number >= 6 {
 		f.flags = append(f.flags, "--repo", "payments")
-		f.checkStoredSchema(5)
+		f.checkStoredSchema(number - 1)
+	}
+	if number >= 7 {
+		f.flags = append(f.flags, "--repo", "refunds")
 	}
 	f.checkUpgradeRequirements()
 	f.queryNode = f.Add(f.flags...)
@@ -248,7 +257,7 @@ func (f *format) checkUpgradeRequirements() {
 		f.T.Errorf("check-upgrade has the wrong warning about durable runs: %s", o)
 	}
 	// These releases report other versions.
-	if release, ok := map[int]string{4: "0.2.0", 5: "0.3.0", 6: "0.4.0"}[f.number]; ok && !regexp.MustCompile(`written by version `+release+`[+.]`).MatchString(o.Stdout) {
+	if release, ok := map[int]string{4: "0.2.0", 5: "0.3.0", 6: "0.4.0", 7: "0.5.0"}[f.number]; ok && !regexp.MustCompile(`written by version `+release+`[+.]`).MatchString(o.Stdout) {
 		f.T.Errorf("check-upgrade does not recognize version %s: %s", release, o)
 	}
 }
@@ -384,4 +393,17 @@ func (f *format) checkFormat6Features() {
 	}
 	f.checkScheduleLists()
 	f.checkReminders()
+}
+
+// checkFormat7Features checks the features added in f643f01f.
+func (f *format) checkFormat7Features() {
+	f.T.Helper()
+	f.checkGenerations()
+	f.checkHeldCalls()
+	f.checkReleasedRuns()
+	f.checkDismissedFailures()
+	f.checkRunEpochs()
+	if e2e.LibrariesPython() != "" {
+		f.checkSerialQueue()
+	}
 }

@@ -83,6 +83,10 @@ class Node:
         runs: list[dict[str, Any]] = self.document("runs", "list", "--limit", "200")["runs"]
         return next((str(one["status"]) for one in runs if one["runId"] == run), "")
 
+    def count_archived_runs(self) -> int:
+        count: int = self.document("history")["workspaces"].popitem()[1]["runs"]
+        return count
+
     def wait_until_suspended(self, *runs: str) -> None:
         """Waits until each run's workflow has released its process."""
 
@@ -132,9 +136,13 @@ def write(programs: Path, number: int, home: Path, ports: list[int]) -> None:
             more += ["--repo", module]
     if number >= 6:  # its list of schedules raises the schema to 5 before the first run
         more += ["--repo", "payments"]
+    restored: dict[str, str] = {}
+    if number >= 7:
+        more += ["--repo", "refunds"]
+        restored = restore_earlier_mesh(programs, home, ports[0])
     node = Node(programs, home, "one", ports[0], *modules, *more, archive, "1s")
     try:
-        fill(node, home, archive, number)
+        fill(node, home, archive, number, restored)
     finally:
         node.stop()
     expired = "woke|deadline passed|celery retry 1|paged due failed 1"
@@ -142,6 +150,9 @@ def write(programs: Path, number: int, home: Path, ports: list[int]) -> None:
         raise SystemExit("a timer expired before the node had stopped")
     if number >= 5 and LIBRARIES:
         enqueue(node, home, "refused")
+    if number >= 7:  # the snapshot of the restore is large, and a later one has superseded it
+        (superseded,) = (home / "one" / "raft" / "snapshots").glob("1-1-*")
+        shutil.rmtree(superseded)
     two = [Node(programs, home, "first", ports[1], *modules)]
     two.append(
         Node(programs, home, "second", ports[2], *modules, "--join", f"127.0.0.1:{ports[1] + 1}")
@@ -159,7 +170,7 @@ def write(programs: Path, number: int, home: Path, ports: list[int]) -> None:
         node.stop()
 
 
-def fill(node: Node, home: Path, archive: str, number: int) -> None:
+def fill(node: Node, home: Path, archive: str, number: int, restored: dict[str, str]) -> None:
     runs: dict[str, str] = {}
 
     def add_run(name: str, target: str, *words: str, wait_until_finished: bool = True) -> None:
@@ -169,6 +180,10 @@ def fill(node: Node, home: Path, archive: str, number: int) -> None:
             if (node.status(runs[name]) == "completed") == name.endswith("failed"):
                 raise SystemExit(f"the run {name} ended as {node.status(runs[name])}")
 
+    archived_earlier = 0
+    if number >= 7:
+        archived_earlier = node.count_archived_runs()
+        node.do("resume")
     node.do("history", "set", "--mesh", "--keep", "36000d")
     if number >= 5:
         # The default depends on the free space of this machine.
@@ -190,7 +205,7 @@ def fill(node: Node, home: Path, archive: str, number: int) -> None:
             if number >= 5:  # values expire only in the archive
                 add_run("expired", "bulk/expiring", "page")
                 wait(lambda: "values expired" in node.do("runs", "inspect", runs["expired"]))
-            wait(lambda: node.document("history")["workspaces"].popitem()[1]["runs"] >= len(runs))
+            wait(lambda: node.count_archived_runs() >= archived_earlier + len(runs))
             node.do("history", "set", archive, "24h")
     if number >= 2:
         add_later_features(node, home, add_run)
@@ -207,7 +222,7 @@ def fill(node: Node, home: Path, archive: str, number: int) -> None:
             runs |= objects(node, "science") | notebook(node, home)
             runs |= {name: importlib.metadata.version(name) for name in LIBRARIES}
     if number >= 5:
-        runs |= variables(node) | backfills(node, home / "notes") | kept_limit(node)
+        runs |= variables(node) | backfills(node, home / "notes", number) | kept_limit(node)
         runs |= chains(node) | cleanup(node, home / "notes") | parts(node)
         if LIBRARIES:
             outboxes(node, home)
@@ -215,8 +230,14 @@ def fill(node: Node, home: Path, archive: str, number: int) -> None:
         runs |= once_keys(node, home / "notes") | references(node) | schedule_lists(node)
         runs |= pool(node, home)
         if LIBRARIES:
-            node.do("env", "set", "CELERY_APP", "mailroom")
-            node.do("deploy", str(home / "code" / "mailroom"))
+            deploy_celery(node, home / "code", number)
+    if number >= 7:
+        hold_calls(node, restored)
+        runs |= restored | generations(node) | released_runs(node, home) | failures(node, "live")
+        runs["deleted with epoch"] = finished_run(node, "refunds/filler")
+        node.do("runs", "delete", runs["deleted with epoch"], "--yes")
+        if LIBRARIES:
+            runs |= serial_queue(node, home)
     node.do("workspaces", "create", "quiet")
     node.do("-w", "quiet", "manifests", "register", "--path", str(home / "code"), "promise")
     runs["quiet"] = node.submit("promise/second", "-w", "quiet")
@@ -504,7 +525,7 @@ def variables(node: Node) -> dict[str, str]:
     return {"pinned": run}
 
 
-def backfills(node: Node, notes: Path) -> dict[str, str]:
+def backfills(node: Node, notes: Path, number: int) -> dict[str, str]:
     """Leaves a backfill with a failed value, and one of each kind in progress."""
     node.run("backfill", "operations/region", "--each", "name=eu,us,asia", "--name", "regions")
     each = ("--each", "number=1..5", "--at-most", "1")
@@ -514,7 +535,9 @@ def backfills(node: Node, notes: Path) -> dict[str, str]:
     node.do("submit", "operations/rate")
     timing = ("--cron", "0 2 * * *", "--timezone", "Europe/Berlin", "--paused")
     node.do("schedules", "create", "nightly", "operations/nightly", *timing)
-    days = ("--from", "2026-03-01", "--to", "2026-03-04")
+    days = ["--from", "2026-03-01", "--to", "2026-03-04"]
+    if number >= 7:  # the forgotten runs may have been for these days
+        days.append("--yes")
     node.do("schedules", "backfill", "nightly", *days, "--refresh", "--name", "march", "--no-wait")
 
     def started() -> list[dict[str, Any]]:
@@ -665,12 +688,116 @@ def reminders(node: Node, notes: Path) -> None:
     wait(lambda: (notes / "effects").read_text().count("paged ") == 2)
 
 
+def deploy_celery(node: Node, code: Path, number: int) -> None:
+    """A workspace has one Celery application, so later formats extend that of mailroom."""
+    application = "mailroom"
+    if number >= 7:
+        application = "bookkeeping"
+        shutil.copy(code / "serial" / "bookkeeping.py", code / "mailroom")
+    node.do("env", "set", "CELERY_APP", application)
+    node.do("deploy", str(code / "mailroom"))
+
+
 def celery_tasks(node: Node, home: Path) -> None:
     """Leaves Celery tasks that wait for a queue, an ETA and a retry."""
     program = "import sys; sys.path[0] = 'mailroom'; import mailroom; mailroom.enqueue()"
     run_python(node, home, "-c", program)
     (retrying,) = node.document("runs", "list", "--label", "celery_id=retry")["runs"]
     node.wait_until_suspended(retrying["runId"])
+
+
+def restore_earlier_mesh(programs: Path, home: Path, ports: int) -> dict[str, str]:
+    """Creates home/one from the backup of another mesh, which leaves a once gap.
+
+    The backup also keeps the log entries of the deleted runs out of the data.
+    """
+    backup = str(home / "earlier.backup")
+    node = Node(programs, home, "earlier", ports, "--repo", "refunds", "--archive-after", "1s")
+    try:
+        runs = failures(node, "archived")  # the dismissal raises the schema to 6
+        for name in ("held", "late", "released"):
+            runs[f"restored {name}"] = paused_run(node, "refunds/renew", name)
+        runs |= end_epoch(node)
+        node.do("backup", "save", backup)
+    finally:
+        node.stop()
+    node.do("backup", "restore", backup, "--data-dir", str(home / "one"))
+    return runs
+
+
+def failures(node: Node, storage: str) -> dict[str, str]:
+    """Leaves two failures of one group, of which one is dismissed."""
+    names = (f"{storage} dismissed", f"{storage} open")
+    runs = {name: finished_run(node, "refunds/reconcile", name) for name in names}
+    node.do("failures", "dismiss", runs[f"{storage} dismissed"])
+    return runs
+
+
+def end_epoch(node: Node) -> dict[str, str]:
+    """Deletes more than the 20,000 runs whose IDs a mesh lists, so that new IDs get an epoch."""
+    (workspace,) = node.document("history")["workspaces"]
+    submission = {"module": "refunds", "target": "filler", "arguments": [], "delay": 86_400_000}
+    body = json.dumps({"workspaceId": workspace, "submissions": [submission] * 1000}).encode()
+    runs: list[str] = []
+    while len(runs) <= 20_000:
+        results = node.request("POST", "/api/submit_workflows", body, {})["results"]
+        runs += [result["runId"] for result in results]
+        for command in ("cancel", "delete"):
+            node.do("runs", command, "--workflow", "refunds/filler", "--yes")
+    wait(lambda: "does not exist, or" in node.run("runs", "inspect", runs[0]).stderr)
+    wait(lambda: node.count_archived_runs() == 2)  # the failures
+    return {"forgotten": runs[0], "deleted": runs[-1]}
+
+
+def hold_calls(node: Node, restored: dict[str, str]) -> None:
+    """Lets one restored run reach its call, and releases the key of another ahead of its call."""
+    node.do("inputs", "respond", restored["restored held"] + "/i1", '"yes"')
+    wait(lambda: "capture:held" in node.do("once", "list", "--status", "held"))
+    node.do("once", "release", "capture:released")
+
+
+def generations(node: Node) -> dict[str, str]:
+    """Leaves keys in later generations, named after their statuses, and two runs in flight."""
+    for name in ("refused", "failed", "forgotten", "due"):
+        finished_run(node, "refunds/collect", name, "refused")
+    for name in ("undone", "failed"):
+        finished_run(node, "refunds/reverse", name)
+    finished_run(node, "refunds/collect", "failed", "fails")
+    finished_run(node, "refunds/collect", "forgotten")
+    node.do("once", "forget", "capture:forgotten")
+    node.do("once", "record", "capture:recorded", "--value", '"by hand"')
+    node.do("once", "record", "--closed", "capture:closed")
+    written = {
+        "refused earlier": paused_run(node, "refunds/collect", "succeeded", "refused", "true"),
+        "refund due": paused_run(node, "refunds/reverse", "due", "true"),
+    }
+    finished_run(node, "refunds/collect", "succeeded")
+    for name in ("refused", "undone", "failed", "forgotten", "succeeded"):
+        key = node.document("once", "inspect", f"capture:{name}")
+        written[f"{name} idempotency key"] = key["idempotencyKey"]
+    return written
+
+
+def released_runs(node: Node, home: Path) -> dict[str, str]:
+    """Leaves released runs that wait for an answer or for a child workflow."""
+    node.do("deploy", str(home / "code" / "approvals"))
+    parent = node.submit("approvals/delegate")
+    node.wait_until_suspended(parent)
+    (child,) = node.document("runs", "list", "--workflow", "approvals/approve")["runs"]
+    node.wait_until_suspended(child["runId"])
+    return {
+        "released parent": parent,
+        "released child": child["runId"],
+        "released alone": paused_run(node, "approvals/approve", "alone"),
+    }
+
+
+def serial_queue(node: Node, home: Path) -> dict[str, str]:
+    """Leaves five Celery tasks in a queue with a limit of 1."""
+    imports = "import sys; sys.path[0] = 'mailroom'; import bookkeeping"
+    run_python(node, home, "-c", f"{imports}; bookkeeping.enqueue(1, 2, 3, 4, 5)")
+    (second,) = node.document("runs", "list", "--label", "celery_id=entry-2")["runs"]
+    return {"second entry": second["runId"]}
 
 
 def anonymize(file: tarfile.TarInfo) -> tarfile.TarInfo | None:
