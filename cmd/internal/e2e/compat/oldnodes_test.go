@@ -91,6 +91,7 @@ func checkOptions(t *testing.T, program string, generation int) {
 		{"logs " + run + " --tail 1", "--tail", e2e.From9a33083f},
 		{"submit --refresh hello/greet", "--refresh", e2e.FromE7d9da17},
 		{"alerts create ops --remind 1h --to workflow:hello/greet", "--remind", e2e.FromF4ae0209},
+		{"runs list --failure open", "--failure", e2e.FromF643f01f},
 		{"manifests register shared", "share", e2e.From9a33083f},
 	} {
 		out := coflux(strings.Fields(tt.command)...)

@@ -88,6 +88,13 @@ func upgradeAndRollBack(t *testing.T, oldProgram string, format int, nextProgram
 	} else {
 		m.Nodes[0].ExpectCLI("", remind...)
 	}
+	// Recorded keys belong to schema 6, which was introduced with format 7.
+	recordKey := strings.Fields("once record charge:1")
+	if format < 7 {
+		m.Nodes[0].ExpectFailure(`(requires|needs) version 0\.5\.0.*`+last.Name, recordKey...)
+	} else {
+		m.Nodes[0].ExpectCLI("", recordKey...)
+	}
 	if out := e2e.RunBinary(t, m.Dir, nil, e2e.WaitTimeout, "coflux", "--host", m.Nodes[0].Host(), "nodes"); !strings.Contains(out.Stdout, "different versions") {
 		t.Errorf("the list of nodes does not mention the different versions: %s", out)
 	}

@@ -41,19 +41,24 @@ func TestVersionsAreToldApart(t *testing.T) {
 	}
 }
 
-// TestReleaseWithDevVersionIsNamed runs 0.3.0 and 0.4.0, which report the suffix -dev, alongside
-// this build.
+// TestReleaseWithDevVersionIsNamed runs 0.3.0, 0.4.0 and 0.5.0, which report the suffix -dev,
+// alongside this build. Each node corrects the versions of the releases before it.
 func TestReleaseWithDevVersionIsNamed(t *testing.T) {
 	t.Parallel()
 	m := e2e.NewMesh(t)
-	current := m.Add("--repo", "flows")
-	for _, commit := range e2e.Baseline(t)[e2e.FromE7d9da17 : e2e.FromF4ae0209+1] {
+	m.Add("--repo", "flows")
+	for _, commit := range e2e.Baseline(t)[e2e.FromE7d9da17 : e2e.FromF643f01f+1] {
 		m.Program = e2e.BuildNode(t, e2e.Checkout(t, commit), commit)
 		m.Add("--repo", "flows")
 	}
-	for _, command := range []string{"nodes", "doctor"} {
-		current.AwaitOutput(`different versions: 0\.3\.0\+e7d9da17 on n2; 0\.4\.0\+f4ae0209 on n3; \S+ on n1`, command)
-		m.Nodes[1].AwaitOutput(`different versions: 0\.3\.0-dev\+e7d9da17 on n2; 0\.4\.0-dev\+f4ae0209 on n3; \S+ on n1`, command)
-		m.Nodes[2].AwaitOutput(`different versions: 0\.3\.0\+e7d9da17 on n2; 0\.4\.0-dev\+f4ae0209 on n3; \S+ on n1`, command)
+	for i, versions := range []string{
+		"0.3.0+e7d9da17 on n2; 0.4.0+f4ae0209 on n3; 0.5.0+f643f01f on n4",
+		"0.3.0-dev+e7d9da17 on n2; 0.4.0-dev+f4ae0209 on n3; 0.5.0-dev+f643f01f on n4",
+		"0.3.0+e7d9da17 on n2; 0.4.0-dev+f4ae0209 on n3; 0.5.0-dev+f643f01f on n4",
+		"0.3.0+e7d9da17 on n2; 0.4.0+f4ae0209 on n3; 0.5.0-dev+f643f01f on n4",
+	} {
+		for _, command := range []string{"nodes", "doctor"} {
+			m.Nodes[i].AwaitOutput(`different versions: `+regexp.QuoteMeta(versions)+`; \S+ on n1`, command)
+		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/cmd/internal/e2e"
+	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
 // TestMixedVersionsUnderFaults runs each release in .ci/baseline alongside this build, under load.
@@ -16,15 +17,20 @@ import (
 // other version. All guarantees hold throughout.
 func TestMixedVersionsUnderFaults(t *testing.T) {
 	t.Parallel()
-	for _, commit := range e2e.Baseline(t)[e2e.From9a33083f:] {
-		t.Run(commit, func(t *testing.T) { mixVersionsUnderFaults(t, commit) })
+	commits := e2e.Baseline(t)[e2e.From9a33083f:]
+	for _, commit := range commits {
+		isNewest := commit == commits[len(commits)-1]
+		hasSameSchema := isNewest && state.Introduced.MaxSchema() == state.Released
+		t.Run(commit, func(t *testing.T) { mixVersionsUnderFaults(t, commit, hasSameSchema) })
 	}
 }
 
-func mixVersionsUnderFaults(t *testing.T, commit string) {
+// mixVersionsUnderFaults runs one commit. If that supports the same schema as this build, the mesh
+// starts at that schema, so that both versions write the newest formats instead of the fallbacks.
+func mixVersionsUnderFaults(t *testing.T, commit string, hasSameSchema bool) {
 	old, current := e2e.BuildNode(t, e2e.Checkout(t, commit), commit), filepath.Join(e2e.Bin, "coflux-node")
 	m := e2e.NewMesh(t)
-	m.DelaySchema = true
+	m.DelaySchema = !hasSameSchema
 	m.Program = old
 	for range 3 {
 		m.Add("--repo", "flows", "--archive-after", "1s")
