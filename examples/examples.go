@@ -24,10 +24,12 @@ import "embed"
 //go:embed kubernetes/.gitignore kubernetes/README.md kubernetes/kustomization.yaml
 //go:embed kubernetes/namespace.yaml kubernetes/nodes.yaml kubernetes/workers/kustomization.yaml
 //go:embed kubernetes/workers/workers.yaml
+//go:embed notebook/README.md notebook/grid-search.ipynb
 //go:embed order-payments/README.md order-payments/checkout.py order-payments/mock_services.py
 //go:embed order-payments/pyproject.toml order-payments/test_checkout.py
 //go:embed pools/README.md pools/batch-driver.sh pools/job.yaml pools/kubernetes.toml
 //go:embed pools/podman.toml pools/rbac.yaml pools/slurm.sbatch pools/slurm.toml
+//go:embed prometheus/README.md prometheus/alerts.yml
 //go:embed slurm/README.md slurm/worker.sbatch
 //go:embed support-agent/README.md support-agent/mock_api.py support-agent/pyproject.toml
 //go:embed support-agent/support.py support-agent/test_support.py

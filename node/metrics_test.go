@@ -71,7 +71,7 @@ func checkMetricsDoc(t *testing.T, families map[string]*dto.MetricFamily) {
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("docs/monitoring.md: -want +got:\n%s", diff)
 	}
-	alerts, err := os.ReadFile("telemetry/prom/alerts.yml")
+	alerts, err := os.ReadFile("../examples/prometheus/alerts.yml")
 	if err != nil {
 		t.Fatal(err)
 	}

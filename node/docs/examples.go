@@ -21,7 +21,9 @@ const examplePrefix = "example-"
 const readme = "README.md"
 
 // languages maps file extensions to the languages of code blocks.
-var languages = map[string]string{".py": "python", ".sbatch": "sh", ".sh": "sh", ".sql": "sql", ".toml": "toml", ".yaml": "yaml"}
+var languages = map[string]string{
+	".ipynb": "json", ".py": "python", ".sbatch": "sh", ".sh": "sh", ".sql": "sql", ".toml": "toml", ".yaml": "yaml", ".yml": "yaml",
+}
 
 // examplePage returns the Markdown source of an example's page.
 func examplePage(example string) []byte {
