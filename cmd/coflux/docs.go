@@ -16,12 +16,13 @@ const docsHelp = `
 Prints or searches the manual of this version. It needs no node and no network.
 
 Without arguments, it lists the pages. The name of a page, or any link in the manual, prints that
-page or section as Markdown. Anything else is a search, which exits with 1 if it finds nothing.
+page or section as Markdown. Anything else is a search, which exits with 1 if it finds nothing. To
+search for a flag, leave out its leading dashes.
 
   coflux docs tutorial
   coflux docs durable#strict-runs
   coflux docs restore a backup
-  coflux docs -- --keep-queued
+  coflux docs keep-queued
 `
 
 // docsIntroduction keeps readers, especially coding assistants, from mixing up two projects.

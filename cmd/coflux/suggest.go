@@ -15,6 +15,7 @@ var commandSynonyms = map[string]string{
 	"start": "dev", "serve": "dev", "server": "dev", "init": "dev", "up": "dev", "standalone": "dev",
 	"ui": "open", "dashboard": "open", "flower": "open", "webserver": "open", "debug": "fix", "beat": "schedules", "cron": "schedules",
 	"dags": "workflows", "flow": "workflows", "flows": "workflows", "flow-run": "runs list", "work-pool": "pools", "revoke": "cancel", "purge": "cancel",
+	"man": "docs", "manual": "docs", "documentation": "docs", "tutorial": "docs",
 }
 
 // uiCommands maps the nouns of the web UI, in the singular, to the commands that show the same.

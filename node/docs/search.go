@@ -25,6 +25,15 @@ const (
 // "dir" matches --data-dir.
 var wordPattern = regexp.MustCompile(`[\pL\pN]+`)
 
+// compoundPattern matches names such as run-as and reuse_process. They are also indexed whole,
+// because their parts may be too common to find them.
+var compoundPattern = regexp.MustCompile(`[\pL\pN]+(?:-[\pL\pN]+)+`)
+
+// compounds returns such names in lowercase text, with hyphens.
+func compounds(text string) []string {
+	return compoundPattern.FindAllString(strings.ReplaceAll(text, "_", "-"), -1)
+}
+
 // ownTerms maps everyday words to those that the documentation uses for the same thing. Because they
 // are rare in it, they would otherwise dominate a query, and find Slurm jobs and mail servers.
 var ownTerms = map[string]string{
@@ -110,16 +119,22 @@ func newSearchIndex(sections []section) *searchIndex {
 
 // add indexes the words of text for a section and returns the word count.
 func (c *searchIndex) add(section int, text string, weight float64) float64 {
-	all := wordPattern.FindAllString(strings.ToLower(text), -1)
-	for _, word := range all {
-		if c.stems[word] == "" {
-			c.stems[word] = stemOf(word)
-		}
-		stem := c.stems[word]
+	count := func(stem string) {
 		if c.counts[stem] == nil {
 			c.counts[stem] = map[int]float64{}
 		}
 		c.counts[stem][section] += weight
+	}
+	text = strings.ToLower(text)
+	all := wordPattern.FindAllString(text, -1)
+	for _, word := range all {
+		if c.stems[word] == "" {
+			c.stems[word] = stemOf(word)
+		}
+		count(c.stems[word])
+	}
+	for _, name := range compounds(text) {
+		count(name)
 	}
 	return float64(len(all))
 }
@@ -189,10 +204,12 @@ func (c *searchIndex) search(query string) searchResponse {
 		response.Corrected = phrase
 	}
 	stems := queryStems(phrase)
-	scores, matched := c.score(stems)
+	names := slices.DeleteFunc(compounds(phrase), func(name string) bool { return c.counts[name] == nil })
+	terms := slices.Concat(stems, names)
+	scores, matched := c.score(terms)
 	maxMatched, maxScore := 0, 0.0
 	for i := range scores {
-		scores[i] *= c.sections[i].boost(phrase, stems) * math.Sqrt(float64(matched[i])/float64(len(stems)))
+		scores[i] *= c.sections[i].boost(phrase, stems) * math.Sqrt(float64(matched[i])/float64(len(terms)))
 		maxMatched, maxScore = max(maxMatched, matched[i]), max(maxScore, scores[i])
 	}
 	maps.DeleteFunc(scores, func(i int, score float64) bool { return matched[i] < maxMatched && score < maxScore/3 })
