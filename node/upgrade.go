@@ -106,7 +106,7 @@ func (c Config) checkCopy() (u Upgrade, err error) {
 		u.Schedules = changedSchedules(view)
 	}
 	for w := range view.WorkspacesOfAllProjects() {
-		u.SecretParameters = append(u.SecretParameters, definition.ChangedSecretParameters(view, w)...)
+		u.SecretParameters = append(u.SecretParameters, definition.ChangedSecretParameters(view, w.ID)...)
 	}
 	if c.DataDir = tmpDir; !IsLoopback(c.BindAddress()) {
 		_, u.Prerequisite = c.MeshSecrets()

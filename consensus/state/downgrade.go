@@ -4,6 +4,10 @@ package state
 // It is absent in a mesh that has only ever run one version.
 const SettingPreviousSchema = "previous_schema"
 
+// SettingSecretTypesSince is the log time at which the last node was upgraded from version 0.4.0 or
+// earlier, which pass plain strings to SecretStr parameters.
+const SettingSecretTypesSince = "secret_types_since"
+
 // Downgrade describes whether an upgraded mesh can return to its previous version.
 type Downgrade struct {
 	// Schema and Release identify the previous version. They are zero if the mesh was not upgraded

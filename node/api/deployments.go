@@ -14,8 +14,10 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/code/definition"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/node/storage/blob"
+	"github.com/coflux-mesh/coflux/node/telemetry/health"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/deployments"
 	"github.com/coflux-mesh/coflux/scheduler/why"
@@ -258,19 +260,34 @@ func (s *Server) deployVersion(w http.ResponseWriter, r *http.Request, q *deploy
 		return nil, err
 	}
 	deployed := &apitype.Deployed{Name: q.Name, Version: reply.Version}
-	if warnings := slices.Concat(s.Modules.ImportWarnings(code), keyWarnings, scheduleNotes(q.Modules)); len(warnings) > 0 {
-		deployed.Warnings = &warnings
-	}
+	warnings := slices.Concat(s.Modules.ImportWarnings(code), keyWarnings, scheduleNotes(q.Modules))
 	// The version is current, so a failed read must not fail the request.
 	if after, err := s.State.Read(r.Context(), true); err == nil {
 		deployed.Resumed = resumedBetween(snap.View, after.View, q.Workspace)
 		deployed.Queued = queuedRuns(before.View, after.View, q.Workspace, q.Name)
+		warnings = append(warnings, secretParameterWarnings(after.View, q)...)
 		// A repeated request has derived q.From from the state after the rollback.
 		if d := after.View.Deployment(q.Workspace, q.Name); q.From != 0 && d != nil && d.Current().Number == reply.Version && d.Current().From != 0 {
 			deployed.From, deployed.Withdrawn = d.Current().From, reply.Version-1
 		}
 	}
+	if len(warnings) > 0 {
+		deployed.Warnings = &warnings
+	}
 	return deployed, nil
+}
+
+// secretParameterWarnings names the workflows of a deployment that behave differently than when
+// their code was first deployed, as after a rollback to a version from 0.4.0.
+func secretParameterWarnings(v *state.View, q *deployments.Deploy) (warnings []string) {
+	for _, changed := range definition.ChangedSecretParameters(v, q.Workspace) {
+		module, _, _ := strings.Cut(changed.Workflow, "/")
+		if d := v.DeploymentByModule(q.Workspace, module); d != nil && d.Name == q.Name {
+			finding := health.DescribeSecretParameters(changed)
+			warnings = append(warnings, finding.Problem+": "+finding.Remedy)
+		}
+	}
+	return warnings
 }
 
 // resumedBetween returns the schedules and triggers that are removed in before but not in after, or

@@ -54,8 +54,7 @@ func (s *Server) diagnose(w http.ResponseWriter, r *http.Request, nodes []apityp
 	doc.Quotas = usedQuotas(snap.View, visible, access)
 	doc.MissingSecrets = allMissingSecrets(snap.View, visible)
 	for _, id := range slices.Sorted(maps.Keys(visible)) {
-		changed := definition.ChangedSecretParameters(snap.View, snap.View.Workspace(id))
-		doc.SecretParameters = append(doc.SecretParameters, changed...)
+		doc.SecretParameters = append(doc.SecretParameters, definition.ChangedSecretParameters(snap.View, id)...)
 	}
 	doc.PoolProblems = poolProblems(snap.View, visible)
 	doc.OnceGaps = visibleOnceGaps(snap.View, visible, health.OnceGapRuns)

@@ -30,8 +30,8 @@ type Diagnostics struct {
 	FullWorkers []FullWorker `json:"fullWorkers,omitempty"`
 	// MissingSecrets lists the secrets that the current code declares, but that are not set.
 	MissingSecrets []MissingSecret `json:"missingSecrets,omitempty"`
-	// SecretParameters lists the workflows with a SecretStr parameter that were last deployed with
-	// version 0.4.0 or earlier, and so behave differently now.
+	// SecretParameters lists the workflows with a SecretStr parameter whose code was deployed with
+	// version 0.4.0 or earlier, and so behaves differently now.
 	SecretParameters []SecretParameters `json:"secretParameters,omitempty"`
 	// OnceGaps lists the workspaces that may lack keys of once=, each with up to 20 runs.
 	OnceGaps []OnceGap `json:"onceGaps,omitempty"`

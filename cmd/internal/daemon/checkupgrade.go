@@ -60,6 +60,7 @@ func printUpgrade(out io.Writer, s *settings, u node.Upgrade) {
 		instructions = "The mesh has no other nodes: stop this one, upgrade it, and start it again."
 	}
 	fmt.Fprintf(out, "%s was written by %s. Version %s can open it.\n%s\n", s.cfg.DataDir, format, version.String(), instructions)
+	fmt.Fprintln(out, "'coflux docs upgrading' has the steps and changes for each version, and says how long you can downgrade.")
 	if u.MigratesOptions {
 		fmt.Fprintln(out, "Workflow options are converted at startup. Runs, results, files and logs are unchanged.")
 	}

@@ -72,8 +72,8 @@ func TestRollbackReportsEndOfDowngrade(t *testing.T) {
 	n.AwaitOutput(`downgrade to version 0\.4\.0 is no longer possible`, "nodes")
 }
 
-// The workflows whose results the upgrade changes are named before and after it, until their next
-// deploy.
+// The workflows whose results the upgrade changes are named before and after it, whenever their
+// code is current.
 func TestSecretParametersAreNamed(t *testing.T) {
 	t.Parallel()
 	if e2e.LibrariesPython() == "" {
@@ -109,6 +109,8 @@ def plain(secret: str = "SecretStr"): pass
 	restartAllWith(m, filepath.Join(e2e.Bin, "coflux-node"))
 	n.AwaitOutput(`still possible until`, "nodes")
 	expectNamed(1)
-	deployShop(m, code)
+	deployShop(m, strings.Replace(code, "{token}", "{token.get_secret_value()}", 1))
 	expectNamed(0)
+	n.ExpectOutput(0, `warning: workflow shop/header\(token, spare\)`, "rollback", "shop")
+	expectNamed(1)
 }
