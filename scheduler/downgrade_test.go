@@ -90,7 +90,7 @@ func TestEndOfDowngradeIsReported(t *testing.T) {
 	t.Parallel()
 	m := meshWithHistory("a=0.4.0 day a=0.5.0")
 	out := m.step(useFeature(t, true))
-	if err := out.Replies[0].Err; err == nil || err.Code != core.CodeEndsDowngrade || out.DowngradeEnd != nil {
+	if err := out.Replies[0].Err; err == nil || err.Code != core.CodeWouldEndDowngrade || out.DowngradeEnd != nil {
 		t.Fatalf("got %+v, want a refusal", out)
 	}
 	if v := m.scratch.View(); !v.Downgrade().Possible || v.Setting(state.SettingOnceLifetime, 0) != 0 {

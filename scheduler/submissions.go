@@ -42,7 +42,7 @@ func decideSubmissions(b *core.Batch, r core.Request, runs []*core.SubmitRun) (_
 // mustWait reports whether a submission was refused only for now: until its run is restored, the
 // mesh has room, or the client confirms it.
 func mustWait(reply core.Reply) bool {
-	return reply.Err != nil && slices.Contains([]string{core.CodePacked, core.CodeOverloaded, core.CodeEndsDowngrade}, reply.Err.Code)
+	return reply.Err != nil && slices.Contains([]string{core.CodePacked, core.CodeOverloaded, core.CodeWouldEndDowngrade}, reply.Err.Code)
 }
 
 // existingRun returns the run that a submission has already created, or "".

@@ -31,6 +31,7 @@ type app struct {
 	env                  func(string) (string, bool)
 	now                  func() time.Time
 	readLine             func() (string, error) // returns input typed from now on; nil if there is no interactive input
+	interrupted          <-chan struct{}        // closed by Ctrl-C
 	stdin                io.Reader
 	password             func(context.Context) ([]byte, error) // reads a line without echo; nil if stdin is not a terminal
 	opts                 globalOptions

@@ -153,6 +153,9 @@ func (o *rollbackOptions) run(ctx context.Context, a *app, c *client.Client, id 
 		deployed, err = c.RollbackWithOptions(ctx, id, args[0], client.RollbackOptions{Version: o.to, Expects: d.Version, Renames: renames, KeepQueued: o.keepQueued})
 		return deployed, err
 	})
+	if errors.Is(err, errDowngradeKept) && !o.keepQueued {
+		return clierr.WithHint(err, "--keep-queued rolls back without moving the queued runs")
+	}
 	if err != nil {
 		return err
 	}

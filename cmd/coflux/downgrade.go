@@ -1,13 +1,19 @@
 package main
 
 import (
+	"errors"
 	"sync"
 	"time"
 
 	"github.com/spf13/pflag"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
+
+// errDowngradeKept is the error of a change that the user has declined. Earlier changes of the same
+// command remain.
+var errDowngradeKept = errors.New("the change was not made, so a downgrade is still possible")
 
 // downgradePrompt asks once for a whole command, whose requests may be concurrent.
 type downgradePrompt struct {
@@ -35,7 +41,9 @@ func (a *app) reportDowngradeEnd(c *client.Client) {
 	c.ConfirmDowngradeEnd = func(reason string) error {
 		prompt.once.Do(func() {
 			a.logf("warning: %s", reason)
-			prompt.answer = a.confirmAction("continue")
+			if a.confirmAction("continue") != nil {
+				prompt.answer = clierr.Failed(errDowngradeKept)
+			}
 		})
 		return prompt.answer
 	}

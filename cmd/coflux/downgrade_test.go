@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"io"
 	"net/http"
 	"strings"
@@ -19,6 +20,7 @@ func TestEndOfDowngradeIsConfirmed(t *testing.T) {
 	}{
 		"confirmed": {answer: "y\n", asks: true, applied: 1},
 		"declined":  {answer: "\n", asks: true, status: statusFailed},
+		"Ctrl-C":    {asks: true, status: statusFailed},
 		"script":    {script: true, applied: 1},
 		"JSON":      {flags: "-o json", applied: 1},
 	} {
@@ -33,7 +35,7 @@ func TestEndOfDowngradeIsConfirmed(t *testing.T) {
 				case r.Method != http.MethodPost:
 					others.ServeHTTP(w, r)
 				case r.Header.Get(apitype.KeepDowngradeHeader) == "true":
-					refuse(w, http.StatusConflict, `{"error":"ends_downgrade","message":"no way back"}`)
+					refuse(w, http.StatusConflict, `{"error":"would_end_downgrade","message":"no way back"}`)
 				default:
 					applied.Add(1)
 					w.Header().Set(apitype.DowngradeEndedHeader, "no way back")
@@ -41,10 +43,18 @@ func TestEndOfDowngradeIsConfirmed(t *testing.T) {
 				}
 			})
 			a, _, stderr := terminalApp(n, 24)
+			ctx, interrupt := context.WithCancel(t.Context())
+			defer interrupt()
 			if !c.script {
-				a.readLine = func() (string, error) { return c.answer, nil }
+				a.readLine = func() (string, error) {
+					if c.answer == "" {
+						interrupt()
+						<-t.Context().Done()
+					}
+					return c.answer, nil
+				}
 			}
-			status := a.main(t.Context(), strings.Fields("workspaces pause "+c.flags))
+			status := a.main(ctx, strings.Fields("workspaces pause "+c.flags))
 			if status != c.status || int(applied.Load()) != c.applied {
 				t.Errorf("status %d, applied %d times; want %d and %d\n%s", status, applied.Load(), c.status, c.applied, stderr)
 			}

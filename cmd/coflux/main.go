@@ -64,7 +64,7 @@ func Main() int {
 // main runs one command line.
 func (a *app) main(ctx context.Context, args []string) int {
 	stdout := output.Stdout(a.stdout)
-	a.stdout = stdout
+	a.stdout, a.interrupted = stdout, ctx.Done()
 	err := a.dispatch(ctx, args, stdout)
 	a.refreshNodeURLs(ctx)
 	err = a.withOutputError(err, stdout.Err())

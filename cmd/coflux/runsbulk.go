@@ -190,11 +190,31 @@ func (a *app) confirmAction(action string) error {
 }
 
 // terminalInput returns a function that reads the user's answer, or nil if there is no terminal.
+// Ctrl-C makes it fail.
 func (a *app) terminalInput() func() (string, error) {
-	if a.readLine == nil && a.password != nil { // stdin is a terminal, although it is not used for questions from runs
-		return func() (string, error) { return bufio.NewReader(a.stdin).ReadString('\n') }
+	read := a.readLine
+	if read == nil && a.password != nil { // stdin is a terminal, although it is not used for questions from runs
+		read = func() (string, error) { return bufio.NewReader(a.stdin).ReadString('\n') }
 	}
-	return a.readLine
+	if read == nil {
+		return nil
+	}
+	return func() (string, error) {
+		var line string
+		done := make(chan error, 1)
+		go func() {
+			var err error
+			line, err = read()
+			done <- err
+		}()
+		select {
+		case err := <-done:
+			return line, err
+		case <-a.interrupted:
+			fmt.Fprintln(a.stderr)
+			return "", context.Canceled
+		}
+	}
 }
 
 func (a *app) changeRuns(runs []client.RunSummary, change func(client.RunSummary) error) bulkResult {

@@ -179,7 +179,7 @@ func refusalOfOneRun(err error) *core.Error {
 	if !ok || statuses[refusal.Code] >= http.StatusTooManyRequests || denialCodes[refusal.Code] {
 		return nil
 	}
-	if refusal.Code == core.CodeUpgradeNeeded || refusal.Code == core.CodeEndsDowngrade {
+	if refusal.Code == core.CodeUpgradeNeeded || refusal.Code == core.CodeWouldEndDowngrade {
 		return nil
 	}
 	return refusal

@@ -68,7 +68,7 @@ var statuses = map[string]int{
 	calls.CodeTooManyEvents:     http.StatusTooManyRequests,
 	core.CodeDiskFull:           http.StatusInsufficientStorage,
 	core.CodeUpgradeNeeded:      http.StatusConflict,
-	core.CodeEndsDowngrade:      http.StatusConflict,
+	core.CodeWouldEndDowngrade:  http.StatusConflict,
 	core.CodeConcurrentDeploy:   http.StatusConflict,
 	triggers.CodeTriggerRenamed: http.StatusConflict,
 	core.CodeModuleServed:       http.StatusConflict,

@@ -39,7 +39,7 @@ curl 'http://localhost:7777/api/await_run?workspaceId=Wb3k&runId=RUN'  # its res
   are newer than the endpoint: ` + "`X-API-Version: 0.11; requires=labels.*,priority`" + `. A node that does not support one of them returns 409 with ` + "`upgrade_needed`" + `, and a
   build that cannot check them returns 409 with ` + "`version_mismatch`" + `. The CLI and the Go and Python clients do this for you.
 * **Downgrades**: a write that rules out [a downgrade](upgrading.md#downgrades-and-mixed-versions) has the response header ` + "`Coflux-Downgrade-Ended`" + `, with the reason. To have it
-  refused with 409 and ` + "`ends_downgrade`" + ` instead, send ` + "`Coflux-Keep-Downgrade: true`" + `. Both need 0.6.0 on this node and on the leader.
+  refused with 409 and ` + "`would_end_downgrade`" + ` instead, send ` + "`Coflux-Keep-Downgrade: true`" + `. Both need 0.6.0 on this node and on the leader.
 * **Browsers**: cross-origin requests are refused unless the node was started with ` + "`--allow-origin`" + `.
 
 `

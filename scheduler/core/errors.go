@@ -50,9 +50,9 @@ const (
 	CodeDiskFull = "disk_full"
 	// CodeUpgradeNeeded means that some nodes run a version that is too old for the request.
 	CodeUpgradeNeeded = "upgrade_needed"
-	// CodeEndsDowngrade means that the request would rule out a downgrade, and that its client
+	// CodeWouldEndDowngrade means that the request would rule out a downgrade, and that its client
 	// wants to confirm that first.
-	CodeEndsDowngrade = "ends_downgrade"
+	CodeWouldEndDowngrade = "would_end_downgrade"
 	// CodeAlreadyResponded means that the input already has a response.
 	CodeAlreadyResponded = "already_responded"
 	// CodeUnauthorized means that the client has no valid token, and CodeForbidden that its token

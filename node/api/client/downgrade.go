@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// codeEndsDowngrade is the refusal of a call with keepDowngrade.
-const codeEndsDowngrade = "ends_downgrade"
+// codeWouldEndDowngrade is the refusal of a call with keepDowngrade.
+const codeWouldEndDowngrade = "would_end_downgrade"
 
 // withConfirmation is like retryLoop, but calls ConfirmDowngradeEnd before a change that needs it.
 // A refused request has changed nothing, so it can be sent again.
@@ -16,7 +16,7 @@ func (c *Client) withConfirmation(ctx context.Context, cl call) (*reply, error) 
 	cl.keepDowngrade = c.ConfirmDowngradeEnd != nil && cl.method == http.MethodPost
 	rep, err := c.retryLoop(ctx, cl)
 	refusal, ok := errors.AsType[*Error](err)
-	if !ok || refusal.Code != codeEndsDowngrade || !cl.keepDowngrade {
+	if !ok || refusal.Code != codeWouldEndDowngrade || !cl.keepDowngrade {
 		return rep, err
 	}
 	askedAt := time.Now()

@@ -25,7 +25,7 @@ func (n *confirmingNode) RoundTrip(r *http.Request) (*http.Response, error) {
 	w := httptest.NewRecorder()
 	if r.Header.Get(apitype.KeepDowngradeHeader) == "true" {
 		w.WriteHeader(http.StatusConflict)
-		_, _ = io.WriteString(w, `{"error":"ends_downgrade","message":"no way back"}`)
+		_, _ = io.WriteString(w, `{"error":"would_end_downgrade","message":"no way back"}`)
 	}
 	return w.Result(), err
 }

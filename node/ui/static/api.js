@@ -145,7 +145,7 @@ export async function post(path, body, extraTime = 0) {
   try {
     return await sendPost(path, content, extraTime, !isDesk);
   } catch (error) {
-    if (error.code !== "ends_downgrade") throw error;
+    if (error.code !== "would_end_downgrade") throw error;
     const details = `${error.message[0].toUpperCase()}${error.message.slice(1)}.`;
     if (await confirmAction("Continue", "Rule out a downgrade?", details)) {
       return sendPost(path, content, extraTime, false);
