@@ -189,10 +189,11 @@ func openFormat(t *testing.T, number int, archive string) *format {
 	}
 	if number >= 6 {
 		f.flags = append(f.flags, "--repo", "payments")
-		f.checkStoredSchema(number - 1)
+		f.checkStoredSchema(5)
 	}
 	if number >= 7 {
 		f.flags = append(f.flags, "--repo", "refunds")
+		f.checkStoredSchema(6)
 	}
 	f.checkUpgradeRequirements()
 	f.queryNode = f.Add(f.flags...)
