@@ -94,10 +94,11 @@ func (a *app) changeBatches(ctx context.Context, c *client.Client, req client.Ch
 	defer progress.close()
 	for {
 		batch, err := c.ChangeRuns(ctx, req)
-		if ctx.Err() != nil {
+		interrupted := ctx.Err() != nil && !errors.Is(err, errDowngradeKept) // Ctrl-C at the question declines it
+		if interrupted {
 			err = errors.New("interrupted")
 		}
-		if _, unknown := client.UnknownOutcome(err); err != nil && (unknown || result.Changed > 0 || ctx.Err() != nil) {
+		if _, unknown := client.UnknownOutcome(err); err != nil && (unknown || result.Changed > 0 || interrupted) {
 			return clierr.WithHint(clierr.Failed(fmt.Errorf("stopped after at least %d of %d runs: %s", result.Changed+result.skipped, result.Total, clierr.Message(err))), "to continue, "+resume)
 		} else if err != nil {
 			return fmt.Errorf("failed to %s the runs: %w", req.Action, err)
