@@ -75,6 +75,9 @@ type Bench struct {
 	Progress  func(string)
 
 	module string // "" for Module
+	// measuresAllWork reports that nothing runs between two measurements, so no process is left
+	// to exit before the next one.
+	measuresAllWork bool
 }
 
 // Result is a measurement from one workload. Which fields are set depends on the workload.

@@ -63,6 +63,7 @@ func (o *Runner) CompareCost(ctx context.Context, dir, otherDir string) (compari
 		if meshes[i] = b; startErr != nil {
 			return nil, startErr
 		}
+		b.measuresAllWork = true
 	}
 	for _, w := range costWorkloads {
 		o.Progress(fmt.Sprintf("%s: up to %d rounds", w.name, costRounds))

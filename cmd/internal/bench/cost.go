@@ -33,6 +33,9 @@ func (b *Bench) measureCost(ctx context.Context, calls int, work func() error) (
 	if len(b.PIDs) == 0 {
 		return nil, work()
 	}
+	if !b.measuresAllWork {
+		time.Sleep(exitWait)
+	}
 	before, err := b.totalCost(ctx)
 	if err != nil {
 		return nil, err
@@ -40,6 +43,7 @@ func (b *Bench) measureCost(ctx context.Context, calls int, work func() error) (
 	if err := work(); err != nil {
 		return nil, err
 	}
+	time.Sleep(exitWait)
 	after, err := b.totalCost(ctx)
 	if err != nil {
 		return nil, err
@@ -51,7 +55,6 @@ func (b *Bench) measureCost(ctx context.Context, calls int, work func() error) (
 
 // totalCost returns the usage since the nodes started.
 func (b *Bench) totalCost(ctx context.Context) (Cost, error) {
-	time.Sleep(exitWait)
 	nodes, err := b.Clients[0].Nodes(ctx)
 	if err != nil {
 		return Cost{}, fmt.Errorf("read the log index: %w", err)
