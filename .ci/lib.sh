@@ -4,13 +4,12 @@
 # Under root, the script starts again in the sandbox.
 [[ $EUID != 0 || -n ${COFLUX_SANDBOX:-} ]] || exec .ci/sandbox --online bash ".ci/${0##*/}" "$@"
 
-# Build as releases do, so that all steps and later runs share one build cache.
+# Build in one way, so that all steps and later runs share one build cache.
 export GOFLAGS="${GOFLAGS:-} -buildvcs=false -trimpath -tags=e2e" CGO_ENABLED=0
 
 # Most of a run's CPU time goes into builds. So they have no debug information, go test leaves vet to
 # .ci/lint, and Go's tools collect garbage only above a gigabyte. The tests keep the usual collector.
-rare_gc=(env GOGC=off GOMEMLIMIT=1GiB)
-GOFLAGS+=" -gcflags=all=-dwarf=false -ldflags=-w -vet=off '-toolexec=${rare_gc[*]}'"
+GOFLAGS+=" -gcflags=all=-dwarf=false -ldflags=-w -vet=off '-toolexec=env GOGC=off GOMEMLIMIT=1GiB'"
 
 # Include the tests that a plain go test skips. See node/testkit/heavy.
 export COFLUX_HEAVY=1
