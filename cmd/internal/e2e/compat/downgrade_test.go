@@ -18,7 +18,7 @@ func startVersion040(t *testing.T, nodes int, args ...string) *e2e.Mesh {
 	commit := e2e.Baseline(t)[e2e.FromF4ae0209]
 	m.Program = e2e.BuildNode(t, e2e.Checkout(t, commit), commit)
 	for range nodes {
-		m.Add(args...)
+		m.Add(append([]string{"--repo", "flows"}, args...)...)
 	}
 	m.Ready()
 	return m
@@ -68,7 +68,7 @@ func TestRollbackReportsEndOfDowngrade(t *testing.T) {
 	if out := n.CLI("rollback", "shop"); out.Status != 0 || !strings.Contains(out.Stderr, "warning: "+reason) {
 		t.Errorf("the rollback does not warn: %s", out)
 	}
-	m.Leader().AwaitLog(reason + ".*request=rollback")
+	m.Leader().AwaitLog(reason + ".*request=(deploy)")
 	n.AwaitOutput(`downgrade to version 0\.4\.0 is no longer possible`, "nodes")
 }
 
