@@ -209,7 +209,7 @@ var Introduced = Formats{
 	{Schema: 6, Release: "0.5.0", Feature: "this project's layout or working-directory", Request: "deploy", Field: "HasLayout"},
 	{Schema: 6, Release: "0.5.0", Feature: "release-waiting", Request: "suspend", Field: "Release"},
 	{Schema: 6, Release: "0.5.0", Feature: "release-waiting", Table: TableExecutions, Field: "Resumption"},
-	{Schema: 6, Release: "0.5.0", Feature: "retrying from the list of failures", Request: "retry_run"},
+	{Schema: 6, Release: "0.5.0", Feature: "retrying all runs that match a filter", Request: "retry_run"},
 	{Schema: 6, Release: "0.5.0", Feature: "--moved", Request: "rerun_step", Field: "Moved"},
 	{Schema: 6, Release: "0.5.0", Feature: "--moved", Request: "submit_step", Field: "FormerModule"},
 	{Schema: 6, Release: "0.5.0", Feature: "--moved", Table: TableRuns, Field: "Moved"},
