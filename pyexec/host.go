@@ -230,6 +230,8 @@ type CheckpointUpdate struct {
 	KeyRead bool `json:"key_read"`
 	// BlockedOn has the numbers of submissions if the function can do nothing until one gets its reply.
 	BlockedOn []int64 `json:"blocked_on"`
+	// Ahead is not nil at the end of a replay. It has the targets that unfinished maps may have called.
+	Ahead []string `json:"ahead"`
 	// DeadlineLost reports that a recorded deadline has started again.
 	DeadlineLost bool `json:"deadline_lost"`
 }

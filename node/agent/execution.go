@@ -19,7 +19,6 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/pyexec/stack"
 	"github.com/coflux-mesh/coflux/scheduler/core"
-	"github.com/coflux-mesh/coflux/scheduler/replay"
 	"github.com/coflux-mesh/coflux/scheduler/timezones"
 	"golang.org/x/sync/semaphore"
 )
@@ -380,7 +379,7 @@ func (e *execution) Result(r pyexec.Result) {
 	e.series.end()
 	arrivedAt := e.a.Clock()
 	e.do(func() {
-		if e.isInterruption(r, arrivedAt) || r.NextArguments != nil && e.stopAtConflict((*replay.Attempt).ContinueAsNew) {
+		if e.isInterruption(r, arrivedAt) || e.stopIfEarly(r) {
 			if r.Release != nil {
 				r.Release()
 			}
@@ -412,7 +411,7 @@ func (e *execution) Result(r pyexec.Result) {
 		}
 		e.a.mu.Unlock()
 		if !result.Lost() { // otherwise the next attempt may still make the recorded calls
-			e.warnIfDiverged(result.Type == state.ResultValue)
+			e.warnIfDiverged(result.Type == state.ResultValue && e.hasMadeAllCalls(r))
 		}
 		e.reportSeenFailures()
 		e.awaitLines()

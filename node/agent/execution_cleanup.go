@@ -24,6 +24,11 @@ var errInterrupted = &pyexec.RequestError{Code: core.CodeInterrupted, Message: "
 func (e *execution) Cleanup(req pyexec.CleanupRequest, reply func(pyexec.CleanupReply, error)) {
 	e.do(func() {
 		e.cleanup.timeoutMS = int64(req.Timeout)
+		if req.Started && e.history != nil {
+			e.a.mu.Lock()
+			e.applyLocked(e.history.attempt.Interrupt())
+			e.a.mu.Unlock()
+		}
 		e.sendRequest(&core.SyncCleanup{Execution: e.id, Timeout: int64(req.Timeout), Raised: req.Started}, func(p core.Reply) {
 			if p.Err != nil {
 				reply(pyexec.CleanupReply{}, &pyexec.RequestError{Code: "cleanup_error", Message: p.Err.Message})

@@ -25,12 +25,16 @@ func (e *execution) describeStop(c *replay.Conflict) string {
 		if recorded.Target == c.Call.Target {
 			advice = reuseAdvice(e.stepName(c.Earlier.Step), e.run) + "\n" + advice
 		}
-		return e.describeDivergence(recorded, callOf(c.Call.SubmitStep)) + " The new call was not started.\n" + advice
+		return e.describeDivergence(recorded, callOf(c.Call.SubmitStep)) + " The new call was not started.\n" + describeUnshown(c) + advice
 	case replay.ReplacesOperation:
 		if c.Call != nil {
-			return e.describeReplacement(c) + " The new call was not started."
+			return e.describeReplacement(c) + " The new call was not started.\n" + acceptAllAdvice(e.run)
 		}
-		return e.describeReplacement(c) + " The new operation was not started."
+		return e.describeReplacement(c) + " The new operation was not started.\n" + acceptAllAdvice(e.run)
+	case replay.ReturnsEarly:
+		return e.describeOmission(c) + " Its result was not recorded.\n" +
+			"To finish the run, change the code so that it continues, and run 'coflux runs rerun " + e.run + "'.\n" +
+			"To let it end early, run 'coflux runs rerun --accept-changes " + e.run + "'."
 	case replay.RepeatsCall, replay.RepeatsNestedCall:
 		return e.describeRepetition(c)
 	case replay.RepeatsMovedCall:
@@ -61,10 +65,7 @@ func (e *execution) describeStop(c *replay.Conflict) string {
 func (e *execution) describeWarning(c *replay.Conflict) string {
 	switch c.Kind {
 	case replay.ReplacesOperation:
-		if e.history.attempt.Strict {
-			return e.describeReplacement(c)
-		}
-		return e.describeReplacement(c) + " With strict=True, the run fails before such an operation starts."
+		return e.describeReplacement(c) + e.strictAdvice("fails before such an operation starts")
 	case replay.ReusesCall:
 		outcome := "A new call was not started, and got the result of step %s instead.\n"
 		if c.Earlier.Failed {
@@ -76,10 +77,11 @@ func (e *execution) describeWarning(c *replay.Conflict) string {
 	case replay.RepeatsWaitingCall:
 		return e.describeChange() + "a new call may have repeated one from before suspend(), unless that was part of the wait.\n" +
 			strings.TrimSpace(e.compareCalls(e.readEarlier(c).Recorded, callOf(c.Call.SubmitStep)))
+	case replay.RenewsCall:
+		return fmt.Sprintf("%s has memo=False and a new result, so a new call may replace step %s, which has failed, and repeat what it has done.\n%s",
+			c.Caller, e.stepName(c.Earlier.Step), strings.TrimSpace(e.compareCalls(e.readEarlier(c).Recorded, callOf(c.Call.SubmitStep))))
 	case replay.OmitsCall:
-		if earlier := e.readEarlier(c); earlier.Replacement != nil {
-			return e.describeDivergence(earlier.Recorded, *earlier.Replacement) + " With strict=True, the run fails before such a call starts."
-		}
+		return e.describeOmittedCall(c)
 	case replay.OmitsEffect:
 		return e.describeOmittedEffect(c)
 	case replay.OmitsDecision:
@@ -103,6 +105,49 @@ func (e *execution) describeDivergence(recorded, actual core.Call) string {
 		determinismAdvice
 }
 
+// describeOmission explains that unchanged code has ended before it has replayed its history.
+func (e *execution) describeOmission(c *replay.Conflict) string {
+	noun, before := "operation", ""
+	if c.EarlierOperation != nil {
+		before = formatOperation(*c.EarlierOperation)
+	} else {
+		recorded := e.readEarlier(c).Recorded
+		noun, before = "call", preview.Call(recorded.Target, recorded.Arguments)
+	}
+	return fmt.Sprintf("%s is not deterministic: on replay, it ended before it had made an earlier %s again.\n  before: %s\n"+
+		"A condition such as 'if already_done(): return' can change between attempts, and then skips the rest of the function. "+
+		"Get external data from tasks, whose results are replayed.", e.assign.Target, noun, before)
+}
+
+// describeOmittedCall returns the warning about a call or an operation that a replay has not made.
+func (e *execution) describeOmittedCall(c *replay.Conflict) string {
+	if c.EarlierOperation == nil {
+		if earlier := e.readEarlier(c); earlier.Replacement != nil {
+			return e.describeDivergence(earlier.Recorded, *earlier.Replacement) + e.strictAdvice("fails before such a call starts")
+		}
+	}
+	if !c.Returned {
+		return ""
+	}
+	return e.describeOmission(c) + e.strictAdvice("fails instead")
+}
+
+// strictAdvice says what strict=True would do, unless the run has it.
+func (e *execution) strictAdvice(outcome string) string {
+	if e.history.attempt.Strict {
+		return ""
+	}
+	return " With strict=True, the run " + outcome + "."
+}
+
+// describeUnshown returns a line that says why --reuse has not applied to a call, or "".
+func describeUnshown(c *replay.Conflict) string {
+	if !c.Unshown {
+		return ""
+	}
+	return "Beside other threads, --reuse applies only to a call that an error has shown with the same arguments. If they vary, correct that first.\n"
+}
+
 const determinismAdvice = "Get the time from coflux.now(), and get random numbers and external data from tasks. " +
 	"The order of threads is not recorded: use submit(), select() or asyncio instead."
 
@@ -124,6 +169,9 @@ func (e *execution) describeReplacement(c *replay.Conflict) string {
 // describeRepetition returns the error for a call that may repeat an earlier one.
 func (e *execution) describeRepetition(c *replay.Conflict) string {
 	earlier, change := e.readEarlier(c), e.history.attempt.Change()
+	if c.Earlier.Owed {
+		change = calls.NoChange
+	}
 	text := e.compareCalls(earlier.Recorded, callOf(c.Call.SubmitStep))
 	if c.Kind == replay.RepeatsNestedCall {
 		text += "The earlier call is step " + c.Step + ", inside a task or workflow whose result was reused. It may have moved here.\n"
@@ -133,8 +181,8 @@ func (e *execution) describeRepetition(c *replay.Conflict) string {
 	if c.Remedy == replay.CancelEarlier {
 		text += "Before you accept the new call, run 'coflux runs cancel " + e.stepName(c.Earlier.Step) + "'.\n"
 	}
-	return fmt.Sprintf("%s was stopped: %s, and a new call may repeat an earlier one.\n%sThe new call was not started.\n%s",
-		e.assign.Target, change, text, e.describeChoices(change, c, earlier))
+	return fmt.Sprintf("%s was stopped: %s, and a new call may repeat an earlier one.\n%sThe new call was not started.\n%s%s",
+		e.assign.Target, change, text, describeUnshown(c), e.describeChoices(change, c, earlier))
 }
 
 // explainRepetition returns a line that says why a new call of target may repeat an earlier call, or ""
@@ -201,6 +249,8 @@ func (e *execution) describeRemedy(c *replay.Conflict, earlier *core.Calls) []st
 		return []string{reuseAdvice(step, c.Run)}
 	case c.Remedy == replay.ReuseKey:
 		return []string{"If both calls mean the same, make the new one with the earlier idempotency key: 'coflux runs rerun --reuse " + step + " " + c.Run + "'."}
+	case c.Remedy == replay.ResumeEarlier:
+		return []string{"If both calls mean the same, resume the earlier one with its own arguments: 'coflux runs rerun --reuse " + step + " " + c.Run + "'."}
 	case c.Remedy == replay.RepairItem && earlier.FailedItem != "":
 		return []string{"To skip or correct the failed item instead, restore the items, and run 'coflux runs repair " + earlier.FailedItem + " --value null', or the same with --arg."}
 	}
@@ -224,7 +274,7 @@ func (e *execution) describeChoices(change string, c *replay.Conflict, earlier *
 		return strings.Join(advice, "\n")
 	}
 	commands := "'coflux failures retry --accept " + shared + "'"
-	if c.Remedy == replay.ReuseResult || c.Remedy == replay.ReuseKey {
+	if c.Remedy == replay.ReuseResult || c.Remedy == replay.ReuseKey || c.Remedy == replay.ResumeEarlier {
 		commands = "'coflux failures retry --reuse " + shared + "' or " + commands
 	}
 	if move != "" {

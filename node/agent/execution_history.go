@@ -159,7 +159,7 @@ func (e *execution) warnAmbiguous(subject string) {
 		"This may be a replay or the next iteration of a loop. If each iteration needs its own call, wrap it in a 'while' loop on the checkpoint, " +
 		"or pass the checkpoint's value as an argument."
 	if e.history.attempt.Strict {
-		e.failStrict(msg)
+		e.failStrict(msg + "\n" + acceptAllAdvice(e.run))
 	} else {
 		e.warn(msg + " The earlier result was reused.")
 	}
@@ -178,6 +178,9 @@ func (e *execution) observedLocked(update *pyexec.CheckpointUpdate) (list []stat
 	}
 	if h.deadlineLost = h.deadlineLost || update.DeadlineLost; len(update.BlockedOn) > 0 {
 		e.applyLocked(h.attempt.Blocked(update.BlockedOn))
+	}
+	if update.Ahead != nil {
+		h.attempt.LeaveMaps(update.Ahead)
 	}
 	var received []state.Observation
 	if len(update.Observations) > 0 {

@@ -145,6 +145,24 @@ func (e *execution) failIfHeld() bool {
 	})
 }
 
+// stopIfEarly fails an execution that ends before it has replayed its history, and reports whether it
+// did so.
+func (e *execution) stopIfEarly(r pyexec.Result) bool {
+	if r.NextArguments != nil {
+		return e.stopAtConflict((*replay.Attempt).ContinueAsNew)
+	}
+	hasReturned := r.Error == nil && !r.Timeout
+	return hasReturned && e.hasMadeAllCalls(r) && e.stopAtConflict((*replay.Attempt).Return)
+}
+
+// hasMadeAllCalls reports whether a function that has returned has run all of its code to the end. A
+// generator continues afterward, and the other exceptions get another attempt.
+func (e *execution) hasMadeAllCalls(r pyexec.Result) bool {
+	e.a.mu.Lock()
+	defer e.a.mu.Unlock()
+	return len(e.writes) == 0 && r.FailedItems == 0 && !e.returnedAfterSIGTERM
+}
+
 // stopAtConflict fails the execution if find returns a conflict, and reports whether it did so. It
 // calls find with a.mu held.
 func (e *execution) stopAtConflict(find func(*replay.Attempt) *replay.Conflict) bool {

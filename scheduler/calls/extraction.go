@@ -64,9 +64,11 @@ func isStillUnmatched(d *core.Decision, id state.StepID) bool {
 		return false
 	}
 	latest := d.LatestAttempt(core.ParentOf(&d.View, id).ID().StepID())
-	for h := range d.HitsByExecution(state.ExecutionID{Run: id.Run, Step: id.Number, Attempt: 1}) {
-		if by, _ := state.ParseExecutionID(h.Parent); by.StepID() == latest.ID().StepID() && !codeDiffers(d.Execution(by), latest) {
-			return false
+	for e := range d.Attempts(id) {
+		for h := range d.HitsByExecution(e.ID()) {
+			if by, _ := state.ParseExecutionID(h.Parent); by.StepID() == latest.ID().StepID() && !codeDiffers(d.Execution(by), latest) {
+				return false
+			}
 		}
 	}
 	return true

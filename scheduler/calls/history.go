@@ -19,10 +19,12 @@ type History struct {
 	NextID int64 `codec:"n,omitempty"`
 	// Calls are the earlier calls that the attempt makes again if it is deterministic.
 	Calls []RecordedCall `codec:"c,omitempty"`
-	// ChangedCalls are the other earlier calls that may have had an effect. The attempt may omit
-	// them, but must not repeat them.
+	// ChangedCalls are the other earlier calls that may have had an effect. The attempt must not repeat
+	// them, and may omit only those that it has not made since a change.
 	ChangedCalls []ChangedCall `codec:"d,omitempty"`
-	// Change is what has changed since those calls, such as ChangeOfCode. Older leaders omit it.
+	// RenewedCalls take a stream or a handle that a replay gets anew, so they match no later call.
+	RenewedCalls []RecordedCall `codec:"e,omitempty"`
+	// Change is what has changed since the earlier calls, such as ChangeOfCode. Older leaders omit it.
 	Change string `codec:"h,omitempty"`
 	// LastCall is the last call before that change, whatever its outcome, or nil.
 	LastCall *RecordedCall `codec:"l,omitempty"`
@@ -62,7 +64,11 @@ func (h *History) FollowsChange() bool {
 type RecordedCall struct {
 	Step   int    `codec:"s"`
 	Target string `codec:"t"`
+	// Cleanup is as in state.Step.
+	Cleanup bool `codec:"c,omitempty"`
 }
+
+func recordedCall(s *state.Step) RecordedCall { return RecordedCall{s.Number, s.Target, s.Cleanup} }
 
 // HistoryOf returns what an attempt replays, or nil if its run is not durable.
 func HistoryOf(v *state.View, e *state.Execution) *History {
@@ -297,7 +303,7 @@ func (r *replay) restart(prev, next *state.Execution) {
 		r.decisions.dropFrom(position{})
 	}
 	if len(next.Reuse) > 0 || accepted || differs { // the decision was about that code
-		r.reusable = reusableCalls(r.v, next)
+		r.reusable = reusableCalls(r.v, prev, next)
 	}
 	if accepted || differs {
 		r.calls = nil // different code or arguments may make different calls, from different call sites
@@ -408,7 +414,7 @@ func (r *replay) history() *History {
 			break // it may have a different result now, which leads to different calls
 		}
 		if core.MatchKey(c.MemoKey).DependsOnlyOnCall() && (c.MemoKey == "" || latest[c.MemoKey] == c.Number) {
-			h.Calls = append(h.Calls, RecordedCall{c.Number, c.Target})
+			h.Calls = append(h.Calls, recordedCall(c.Step))
 		}
 	}
 	return h

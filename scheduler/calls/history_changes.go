@@ -2,6 +2,7 @@ package calls
 
 import (
 	"cmp"
+	"maps"
 	"math"
 	"slices"
 	"sort"
@@ -16,9 +17,14 @@ const (
 	NoChange     = "its replay differs from an earlier attempt"
 )
 
-// ChangedCall is an earlier call that may have had an effect, and that an attempt need not make again.
+// ChangedCall is an earlier call that may have had an effect, and that has failed or precedes a change.
 type ChangedCall struct {
 	RecordedCall
+	// Owed means that the function has made it since the latest change.
+	Owed bool `codec:"r,omitempty"`
+	// Renewable means that it has failed since then, and that none of its effects is declared. It stops
+	// counting once a call with memo=False, which may have provided its arguments, has another result.
+	Renewable bool `codec:"w,omitempty"`
 	// Items is as in state.Step.
 	Items int `codec:"i,omitempty"`
 	// Nested lists the targets of the calls with an effect that it has made, directly or not.
@@ -40,6 +46,9 @@ type ChangedCall struct {
 	Unrunnable bool `codec:"u,omitempty"`
 	// OnlyFor is the core.NewCallHash of the call that may reuse it, or "" if any call may.
 	OnlyFor string `codec:"o,omitempty"`
+	// Shown is the core.NewCallHash of the call that an error has shown when a user chose to reuse it,
+	// or "". Unlike with OnlyFor, that call may have other arguments by now.
+	Shown string `codec:"p,omitempty"`
 }
 
 // codeDiffers reports whether two attempts of a step run different code, or the same code with
@@ -65,6 +74,12 @@ type changedCalls struct {
 	dropped map[int]bool
 	byKey   map[string][]int // the steps with each memo key, oldest first
 	madeIn  map[int]int      // the latest attempt that has made each call
+	// owedSince has where each call was first made since the latest change or suspend().
+	owedSince map[int]position
+	// renewedIn is the latest attempt that has made a new call after one with memo=False. hasUnkeyed
+	// reports that there has been such a call.
+	renewedIn  int
+	hasUnkeyed bool
 	// requests has the number of the request with which the attempt being added has called each step.
 	requests map[int]int64
 	// beforeLoops holds that attempt's calls that a checkpoint does not skip, in the order of requests.
@@ -98,7 +113,7 @@ func newChangedCalls(v *state.View, attempts []*state.Execution) changedCalls {
 		}
 	}
 	if c.active = c.active || c.changedAt > 0; c.active {
-		c.dropped, c.byKey, c.madeIn = map[int]bool{}, map[string][]int{}, map[int]int{}
+		c.dropped, c.byKey, c.madeIn, c.owedSince = map[int]bool{}, map[string][]int{}, map[int]int{}, map[int]position{}
 	}
 	return c
 }
@@ -126,8 +141,12 @@ func (c *changedCalls) add(v *state.View, e *state.Execution) {
 	c.requests = map[int]int64{}
 	for s := range v.Children(e.ID()) {
 		c.requests[s.Number], c.madeIn[s.Number] = s.Request, e.Attempt
+		c.hasUnkeyed = c.hasUnkeyed || isMeantToRepeat(v, s)
 		// A call without a key, or one that works on a node's files, is meant to be made again.
 		if s.Item == nil && s.MemoKey != "" && core.MatchKey(s.MemoKey).DependsOnlyOnCall() && !wasNotStarted(v, e, s) {
+			if c.hasUnkeyed && c.byKey[s.MemoKey] == nil {
+				c.renewedIn = e.Attempt
+			}
 			c.byKey[s.MemoKey] = append(c.byKey[s.MemoKey], s.Number)
 			c.calls = append(c.calls, positionedCall{s, position{e.Attempt, s.Request}})
 		}
@@ -141,6 +160,11 @@ func (c *changedCalls) add(v *state.View, e *state.Execution) {
 		}
 	}
 	slices.SortFunc(c.calls[start:], func(a, b positionedCall) int { return a.at.compare(b.at) })
+	for step, request := range c.requests {
+		if _, isOwed := c.owedSince[step]; !isOwed && e.Attempt >= c.changedAt {
+			c.owedSince[step] = position{e.Attempt, request}
+		}
+	}
 }
 
 // dropSkipped removes the calls that a checkpoint may skip: all before it, except those that the
@@ -167,6 +191,7 @@ func (c *changedCalls) dropFrom(at position) {
 	n := countBefore(c.calls, at)
 	c.markDropped(c.calls[n:])
 	c.calls = c.calls[:n]
+	maps.DeleteFunc(c.owedSince, func(_ int, since position) bool { return since.compare(at) >= 0 })
 }
 
 func (c *changedCalls) dropStep(step int) {
@@ -199,14 +224,19 @@ func (r *replay) listChanged(h *History, e *state.Execution) {
 	stable := map[state.StepID]bool{} // calls that get the same arguments again
 	for _, call := range c.calls {
 		steps := c.byKey[call.MemoKey]
-		if steps[len(steps)-1] != call.Number || !takesOnlyStableHandles(v, call.Step, stable) {
+		if steps[len(steps)-1] != call.Number {
+			continue
+		}
+		if !takesOnlyStableHandles(v, call.Step, stable) {
+			h.RenewedCalls = append(h.RenewedCalls, recordedCall(call.Step))
 			continue
 		}
 		isOld, standing := call.at.attempt < c.changedAt, c.standingOf(v, call)
 		if stable[call.ID()] = true; standing == standingWaiting {
-			h.WaitingCalls = append(h.WaitingCalls, RecordedCall{call.Number, call.Target})
+			h.WaitingCalls = append(h.WaitingCalls, recordedCall(call.Step))
 		}
-		if exact[call.Number] || standing != standingCompared {
+		_, isOwed := c.owedSince[call.Number]
+		if exact[call.Number] || standing != standingCompared || !isOld && !isOwed {
 			continue
 		}
 		t := target{call.Module, call.Target}
@@ -214,10 +244,12 @@ func (r *replay) listChanged(h *History, e *state.Execution) {
 			gone[t] = c.changedAt > 0 && TargetIsGone(v, call.Step, e)
 		}
 		if isOld && !gone[t] {
-			h.LastCall = &RecordedCall{call.Number, call.Target}
+			h.LastCall = new(recordedCall(call.Step))
 		}
-		changed := ChangedCall{RecordedCall: RecordedCall{call.Number, call.Target}, Items: call.Items, Exclusive: gone[t], Gone: gone[t], Handled: handled[call.Number]}
-		if changed.addEffects(v, call.Run, steps, isOld) {
+		changed := ChangedCall{RecordedCall: recordedCall(call.Step), Owed: isOwed, Items: call.Items, Exclusive: gone[t], Gone: gone[t], Handled: handled[call.Number]}
+		hasEffect := changed.addEffects(v, call.Run, steps, isOld)
+		wasRenewed := changed.Renewable && c.madeIn[call.Number] < c.renewedIn
+		if hasEffect && !wasRenewed {
 			h.ChangedCalls = append(h.ChangedCalls, changed)
 		}
 	}
@@ -246,6 +278,7 @@ func (c *ChangedCall) addEffects(v *state.View, run string, steps []int, isOld b
 	outcome := core.Outcome(v, latest.ID())
 	c.Failed = outcome != nil && outcome.Type != state.ResultValue
 	c.Unrunnable = c.Gone && outcome == nil && latest.Session == "" && latest.Code == ""
+	c.Renewable = c.Failed && !c.Handled && !isOld
 	found := c.Handled
 	if c.Handled && isOld {
 		targets := failedTargetsOf(v, v.Step(latest.ID().StepID()))
@@ -255,13 +288,11 @@ func (c *ChangedCall) addEffects(v *state.View, run string, steps []int, isOld b
 		s := v.Step(state.StepID{Run: run, Number: number})
 		c.KeyRead = c.KeyRead || core.HasReadKey(v, s.ID())
 		for _, e := range core.EffectsOf(v, s) {
-			if !isOld && c.Failed && !e.KeyRead && !e.Exclusive { // its arguments may come from a call with memo=False
-				continue
-			}
 			if e.ID() != s.ID() && !e.Declared && isMeantToRepeat(v, e.Step) {
 				continue
 			}
 			found, c.Exclusive = true, c.Exclusive || isOld && e.Exclusive
+			c.Renewable = c.Renewable && !e.KeyRead && !e.Exclusive
 			if e.Target == c.Target || slices.Contains(c.Nested, e.Target) && !e.Declared {
 				continue
 			}

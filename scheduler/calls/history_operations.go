@@ -126,20 +126,25 @@ func (list *operations) add(v *state.View, e *state.Execution) {
 	if v.Run(e.Run).Inputs == 0 {
 		return
 	}
-	own := map[string]bool{}
+	own, expected := map[string]bool{}, map[string]bool{}
 	for _, o := range *list {
 		for _, name := range o.Names {
-			own[name] = true
+			own[name], expected[name] = true, expected[name] || o.Expected
 		}
 	}
 	for in := range v.InputsByExecution(e.ID()) {
 		list.addInput(in, position{e.Attempt, in.Request}, true)
 	}
-	for h := range v.Hits(e.ID()) { // questions that another step or recurrence has asked
-		if id, ok := state.ParseInputID(h.Input); ok {
-			if in := v.Input(id); in != nil && in.Event == nil && !own[in.Key] {
-				list.addInput(in, position{e.Attempt, h.Request}, false)
-			}
+	for h := range v.Hits(e.ID()) {
+		id, ok := state.ParseInputID(h.Input)
+		if !ok || v.Input(id) == nil {
+			continue
+		}
+		// It is a question of another step or recurrence, or an operation that is expected once more.
+		in := v.Input(id)
+		if o, _ := inputOperation(in); len(o.Names) > 0 && !expected[o.Names[0]] && (own[o.Names[0]] || in.Event == nil) {
+			list.addInput(in, position{e.Attempt, h.Request}, own[o.Names[0]])
+			expected[o.Names[0]] = true
 		}
 	}
 }

@@ -85,6 +85,7 @@ func (c *changedCalls) noteSuspension(e *state.Execution, standingAt func(positi
 		return false
 	})
 	p.suspendedAt = e.Attempt
+	clear(c.owedSince)
 }
 
 // standingOf returns how the next attempt compares a call with new ones.

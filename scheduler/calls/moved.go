@@ -28,6 +28,9 @@ type codeChange struct {
 	runs []string
 	// reuse lists the steps whose results users have chosen to reuse since.
 	reuse []string
+	// orphanedBy is as in orphans.go. oldCode reports that the change concerns the step only as an orphan.
+	orphanedBy *state.Execution
+	oldCode    bool
 }
 
 // codeChangeAbove returns the change that e runs under. It returns nil if there is none, or if a
@@ -64,8 +67,8 @@ func (c *codeChange) add(v *state.View, e *state.Execution) bool {
 	return !first.AcceptChanges
 }
 
-// findMovedCall returns an earlier call that a new one equals, and that the old code has made in
-// another function. reuse reports that a user has chosen its result.
+// findMovedCall returns an earlier call that a new one equals, and that another function has made on
+// the other side of a change. reuse reports that a user has chosen its result.
 func findMovedCall(d *core.Decision, c *stepCall, change *codeChange) (earlier *state.Step, reuse bool) {
 	if change == nil {
 		return nil, false
@@ -81,13 +84,15 @@ func findMovedCall(d *core.Decision, c *stepCall, change *codeChange) (earlier *
 				break
 			}
 			caller := core.ParentOf(&d.View, s.ID())
-			if caller.CreatedAt >= change.since || !EqualArguments(s.Arguments, c.resolved) {
+			isOld, hasMoved := caller.CreatedAt < change.since, caller.Module != c.caller.Module || caller.Target != c.caller.Target
+			if !isOld && !hasMoved || !EqualArguments(s.Arguments, c.resolved) {
 				continue
 			}
-			if caller.Module == c.caller.Module && caller.Target == c.caller.Target { // so it has not moved
+			if !hasMoved {
 				return nil, false
 			}
-			if earlier == nil && isLeftBehind(d, s, change.since) {
+			isRepeated := isOld && !change.oldCode && isLeftBehind(d, s, change.since) || racesWithOrphan(d, c, s, change)
+			if earlier == nil && isRepeated && hasOwnEffect(d, s) {
 				earlier = s
 			}
 		}
@@ -130,9 +135,8 @@ func EqualArguments(a, b []state.Value) bool {
 	return key(a) == key(b)
 }
 
-// isLeftBehind reports whether a step with an effect will not be called again by the code from a log
-// time on: a result that contains it was reused, or its caller has finished without it.
-func isLeftBehind(d *core.Decision, s *state.Step, since int64) bool {
+// hasOwnEffect reports whether a step may have had an effect that no other call has taken over.
+func hasOwnEffect(d *core.Decision, s *state.Step) bool {
 	isEffect := func(e core.Effect) bool { return e.Declared || !isMeantToRepeat(&d.View, e.Step) }
 	if s.MemoKey == "" || !slices.ContainsFunc(core.EffectsOf(&d.View, s), isEffect) && !callerWentOn(d, s) {
 		return false
@@ -140,6 +144,12 @@ func isLeftBehind(d *core.Decision, s *state.Step, since int64) bool {
 	for range d.Linked(d.LatestAttempt(s.ID()).ID()) { // another call has taken its result
 		return false
 	}
+	return true
+}
+
+// isLeftBehind reports whether a step will not be called again by the code from a log time on: a result
+// that contains it was reused, or its caller has finished without it.
+func isLeftBehind(d *core.Decision, s *state.Step, since int64) bool {
 	for outer := s; ; {
 		parent := core.ParentOf(&d.View, outer.ID())
 		if parent == nil {

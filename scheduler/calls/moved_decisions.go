@@ -18,7 +18,7 @@ const maxComparedInputs = 5000
 // checkMovedDecision refuses a new question or wait that changed code may have moved from another
 // function, where it was decided. A run that is not strict gets a warning. name identifies the new one.
 func checkMovedDecision(d *core.Decision, caller *state.Execution, name string, equals func(*state.Input) bool) error {
-	change := codeChangeAbove(d, caller)
+	change := codeChangeFor(d, caller)
 	if change == nil {
 		return nil
 	}
@@ -28,7 +28,10 @@ func checkMovedDecision(d *core.Decision, caller *state.Execution, name string, 
 		return nil
 	}
 	what := "it asks a question that " + asker + " has already had answered (" + in.ID().String() + ")"
-	if in.Event != nil {
+	switch {
+	case !core.IsDecided(in):
+		what = asker + " is still waiting for the same answer or event (" + in.ID().String() + ")"
+	case in.Event != nil:
 		what = "it waits for the event " + in.Event.Key + ", which " + asker + " has already received"
 	}
 	if !d.Run(caller.Run).Strict || !knowsStrictRule(&d.View, caller) {
@@ -38,8 +41,8 @@ func checkMovedDecision(d *core.Decision, caller *state.Execution, name string, 
 	return &core.Error{Code: CodeMovedDecision, Message: what, Details: map[string]string{"run": change.runs[len(change.runs)-1], "difference": id}}
 }
 
-// findMovedDecision returns a decided input that the old code has created in another function, and the
-// name of that function.
+// findMovedDecision returns an input that another function has created on the other side of a change, and
+// the name of that function. It is decided, unless that function is still running.
 func findMovedDecision(d *core.Decision, caller *state.Execution, change *codeChange, equals func(*state.Input) bool) (found *state.Input, asker string) {
 	examined := 0
 	for _, run := range relatedRuns(d, caller, change.runs) {
@@ -48,15 +51,20 @@ func findMovedDecision(d *core.Decision, caller *state.Execution, change *codeCh
 				warnPartlyCompared(d, caller, maxComparedInputs, "questions and event waits")
 				return found, asker
 			}
-			if !core.IsDecided(in) || !equals(in) {
+			if !equals(in) {
 				continue
 			}
 			id, _ := state.ParseExecutionID(in.Execution)
-			switch e := d.Execution(id); {
-			case e.CreatedAt >= change.since:
-			case e.Module == caller.Module && e.Target == caller.Target: // so it has not moved
+			e, latest := d.Execution(id), d.LatestAttempt(id.StepID())
+			isOld, hasMoved := e.CreatedAt < change.since && core.IsDecided(in), e.Module != caller.Module || e.Target != caller.Target
+			if isOld && !hasMoved {
 				return nil, ""
-			case found == nil && !hasReplayedInput(d, d.LatestAttempt(id.StepID()), in, change.since):
+			}
+			if found != nil || !hasMoved || !core.IsDecided(in) && (in.Response != nil || latest.Result != nil) {
+				continue
+			}
+			isLeftBehind := isOld && !change.oldCode && !hasReplayedInput(d, latest, in, change.since)
+			if isLeftBehind || isAcrossOrphan(d, id.StepID(), in.CreatedAt, change) {
 				found, asker = in, e.Target
 			}
 		}

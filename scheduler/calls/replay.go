@@ -9,9 +9,6 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
-// CodeNewCall is the error code for a call with OnlyRecorded that no earlier attempt has made.
-const CodeNewCall = "new_call"
-
 // Replay is the information that an agent attaches to a call of a durable run, from the caller's
 // history.
 type Replay struct {

@@ -7,16 +7,27 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
-// reusableCalls returns the steps in e.Reuse that earlier attempts of e's step have called.
-func reusableCalls(v *state.View, e *state.Execution) (calls []ChangedCall) {
+// reusableCalls returns the steps in e.Reuse that earlier attempts of e's step have called. The first
+// is for the call at which prev has stopped, if its error identifies one.
+func reusableCalls(v *state.View, prev, e *state.Execution) (calls []ChangedCall) {
 	for _, entry := range e.Reuse {
 		name, hash := core.SplitReuse(entry)
 		id, _ := state.ParseStepID(name)
 		if s := v.Step(id); s != nil && s.Parent != "" && core.ParentOf(v, id).ID().StepID() == e.ID().StepID() {
-			calls = append(calls, ChangedCall{RecordedCall: RecordedCall{s.Number, s.Target}, Items: s.Items, OnlyFor: hash})
+			calls = append(calls, ChangedCall{RecordedCall: recordedCall(s), Items: s.Items, OnlyFor: hash})
 		}
 	}
-	return calls
+	if len(calls) == 0 || prev.Result == nil {
+		return calls
+	}
+	stop := core.StopOf(prev.Result)
+	shown, _ := state.ParseStepID(stop.Reuse)
+	i := max(slices.IndexFunc(calls, func(c ChangedCall) bool { return c.Step == shown.Number }), 0)
+	recorded, hash := core.SplitDifferenceID(stop.Accept)
+	if calls[i].Shown = hash; recorded == "0" && calls[i].Step == shown.Number { // the call has moved to a callee
+		calls[i].OnlyFor = hash
+	}
+	return slices.Concat(calls[i:i+1], calls[:i], calls[i+1:])
 }
 
 // reusedAttempt returns the attempt with the result of the step in Replay.Reuse. If that step has
@@ -31,6 +42,21 @@ func reusedAttempt(d *core.Decision, c *stepCall) (*state.Execution, error) {
 		return nil, nil
 	}
 	return earlier, nil
+}
+
+// resumeForReuse resumes the step in Replay.Reuse with its own arguments, if core.ResumesForReuse.
+// Otherwise it returns nil.
+func resumeForReuse(d *core.Decision, c *stepCall) (*state.Execution, error) {
+	id := state.StepID{Run: c.caller.Run, Number: c.Replay.Reuse}
+	if id.Number == 0 || d.Step(id) == nil || !core.ResumesForReuse(&d.View, id) {
+		return nil, nil
+	}
+	c.replaces = id.Number
+	resumed, err := reenter(d, c)
+	if resumed == nil && err == nil {
+		err = core.Refuse(core.CodeBadRequest, "step %s cannot resume for this call: provide its result with 'coflux runs repair', and then reuse it", id)
+	}
+	return resumed, err
 }
 
 // startReusingCall gives a new call the result of an earlier one.

@@ -171,6 +171,11 @@ func startCall(d *core.Decision, c *stepCall) (core.Response, error) {
 	c.replaces = replacedStepOf(d, c)
 	isNew := c.replaces == 0 && c.item == nil
 	if isNew {
+		if resumed, err := resumeForReuse(d, c); err != nil {
+			return core.Response{}, err
+		} else if resumed != nil {
+			return recordHit(d, parent, r, resumed), nil
+		}
 		if reused, err := compareNewCall(d, c); err != nil {
 			return core.Response{}, err
 		} else if reused != nil {
@@ -232,7 +237,7 @@ func compareNewCall(d *core.Decision, c *stepCall) (reused *state.Execution, err
 	}
 	var change *codeChange
 	if c.own {
-		change = codeChangeAbove(d, c.caller)
+		change = codeChangeFor(d, c.caller)
 	}
 	moved, reuse := findMovedCall(d, c, change)
 	repeats := c.key == "" && c.caller.ReplayFrom != 1 // memo=False runs again after a retry or suspend()
@@ -243,7 +248,7 @@ func compareNewCall(d *core.Decision, c *stepCall) (reused *state.Execution, err
 		c.repeats, err = true, movedCallError(d, c, moved, change)
 	}
 	if err == nil && c.Replay.OnlyRecorded && !repeats {
-		err = core.Refuse(CodeNewCall, "no earlier attempt has made this call")
+		err = newCallError(d, c.caller)
 	}
 	if err = cmp.Or(err, checkExtraction(d, c)); err == nil {
 		warnIfRepeatedByCaller(d, c)

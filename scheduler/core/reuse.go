@@ -11,7 +11,8 @@ import (
 // A user can decide that a changed call is the same as an earlier one. The attempt lists the earlier
 // steps, and its agent names one of them with each call at which a strict run would stop. That call
 // gets its own step, which links to the earlier one, so later attempts match it like any other. If the
-// earlier one has failed, the new step runs, with the same idempotency key.
+// earlier one has failed, the new step runs, with the same idempotency key. If it has not read that key,
+// but has made calls, it resumes instead.
 
 // maxReuse is the maximum number of steps in RerunStep.Reuse.
 const maxReuse = 1000
@@ -32,12 +33,23 @@ func (d *Decision) checkReuse(root state.StepID, steps []string) error {
 		if slices.Contains(steps[:i], name) {
 			return Refuse(CodeBadRequest, "step %s is listed twice: each result can be reused for one call", name)
 		}
-		if outcome := Outcome(&d.View, d.LatestAttempt(id).ID()); outcome != nil && outcome.Type != state.ResultValue && !HasReadKey(&d.View, id) {
+		if hasFailedWithoutKey(&d.View, id) && !ResumesForReuse(&d.View, id) {
 			return &Error{Code: CodeBadRequest, Message: "step " + name + " has no result to reuse, because it did not succeed",
 				Hint: "provide its result with 'coflux runs repair', or make the new call with the --accept command that the run's error shows"}
 		}
 	}
 	return nil
+}
+
+func hasFailedWithoutKey(v *state.View, id state.StepID) bool {
+	outcome := Outcome(v, v.LatestAttempt(id).ID())
+	return outcome != nil && outcome.Type != state.ResultValue && !HasReadKey(v, id)
+}
+
+// ResumesForReuse reports whether a step has to finish before a call can get its result, because a new
+// step would repeat the calls that it has made.
+func ResumesForReuse(v *state.View, id state.StepID) bool {
+	return hasFailedWithoutKey(v, id) && slices.ContainsFunc(EffectsOf(v, v.Step(id)), func(e Effect) bool { return e.ID() != id })
 }
 
 // wasCalledBy reports whether a step is a descendant of another.

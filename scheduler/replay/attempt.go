@@ -15,35 +15,34 @@ type Attempt struct {
 
 	run, target string
 	operations  operations
-	unmatched   map[int]string // targets of the recorded calls not made yet, by step number
-	byTarget    map[string]int // number of unmatched calls by target
-	changed     changedCalls
+	owed        owedCalls
+	exempt      exemptCalls
 	reusable    []calls.ChangedCall // the rest of calls.History.Reusable
 	// accepted has what was recorded in each accepted difference, by the hash of the new call.
 	accepted map[string][]string
 	// blockedOn is the latest argument of Blocked, until the process makes another request.
 	blockedOn []int64
-	// ahead is CallHints.Ahead of the latest call that does not continue a map.
+	// ahead is CallHints.Ahead of the latest call that does not continue a map, or the latest argument of
+	// LeaveMaps.
 	ahead []string
+	// interrupted reports that the function is cleaning up after a cancellation or a timeout.
+	interrupted bool
 	// mayHaveDiverged reports that a new call was made while recorded ones were unmatched.
 	mayHaveDiverged bool
-	held            []*Call
-	inflight        int // calls that are awaiting the leader's response
+	// undecided counts, by target, the calls that may yet be held and that may be the first of a map.
+	undecided map[string]int
+	held      []*Call
+	inflight  int // calls that are awaiting the leader's response
 }
 
 // New returns an attempt of the function target in a run. It never modifies the history.
 func New(run, target string, h *calls.History) *Attempt {
-	a := &Attempt{Strict: h.Strict, run: run, target: target, operations: newOperations(h.Journal), unmatched: map[int]string{}, byTarget: map[string]int{},
-		changed: newChangedCalls(h), reusable: slices.Clone(h.Reusable), accepted: parseAccepted(h.Accepted)}
-	for _, c := range h.Calls {
-		a.unmatched[c.Step] = c.Target
-		a.byTarget[c.Target]++
-	}
-	return a
+	return &Attempt{Strict: h.Strict, run: run, target: target, operations: newOperations(h.Journal), owed: newOwedCalls(h),
+		exempt: newExemptCalls(h), reusable: slices.Clone(h.Reusable), accepted: parseAccepted(h.Accepted), undecided: map[string]int{}}
 }
 
 // Change returns what has changed since the earlier attempts, as in calls.History. It is constant.
-func (a *Attempt) Change() string { return a.changed.change }
+func (a *Attempt) Change() string { return a.exempt.change }
 
 // Decision is what the driver has to do after an event.
 type Decision struct {

@@ -7,7 +7,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
-// These tests cover what the simulated programs lack: maps, suspensions, checks and timer lengths.
+// These tests cover what the simulated programs lack: suspensions, clean-ups, checks and timer lengths.
 
 var (
 	charged = []calls.ChangedCall{earlierCall(2, "charge")}
@@ -43,6 +43,7 @@ func TestHolds(t *testing.T) {
 		{"later items of another map", unchangedHistory, "ship", CallHints{ContinuesMap: true}, TimerUnchanged},
 		{"later items of the same map", unchangedHistory, "charge", CallHints{ContinuesMap: true}, TimerProgress},
 		{"a map that was left early", retriedHistory, "charge", inMap, TimerUnchanged},
+		{"any new call before a failed one with an effect", retriedHistory, "ship", CallHints{}, TimerProgress},
 		{"a map after a change", changedHistory, "charge", inMap, TimerProgress},
 	} {
 		d := makeNewCall(New("R1", "flow", &tt.history), calls.SubmitStep{Target: tt.target}, tt.hints)
@@ -92,12 +93,15 @@ func TestBatchIsReusedOnlyForSameItems(t *testing.T) {
 	}
 }
 
-func TestContinueAsNewStopsOnlyAfterChange(t *testing.T) {
+func TestContinueAsNewHasNoExemption(t *testing.T) {
 	t.Parallel()
 	if c := New("R1", "flow", &changedHistory).ContinueAsNew(); c == nil || c.Kind != ContinuesEarly || c.Earlier.Step != 2 {
 		t.Errorf("got %+v, want a conflict with step 2", c)
 	}
-	for _, h := range []calls.History{retriedHistory, {ChangedCalls: charged}, {Strict: true}} {
+	if c := New("R1", "flow", &retriedHistory).ContinueAsNew(); c == nil || c.Kind != ReturnsEarly {
+		t.Errorf("got %+v, want an early return", c)
+	}
+	for _, h := range []calls.History{{ChangedCalls: charged}, {Strict: true}} {
 		if c := New("R1", "flow", &h).ContinueAsNew(); c != nil {
 			t.Errorf("history %+v stops at %+v", h, c)
 		}
@@ -120,6 +124,18 @@ func TestCompare(t *testing.T) {
 		a := New("R1", "flow", &changedHistory)
 		if got := a.Compare([]*calls.SubmitStep{{Target: target}}); (got.Repeating != nil) != repeats || got.Step != 2 || a.IsComplete() {
 			t.Errorf("%s: got %+v, want step 2 and a repetition = %v", target, got, repeats)
+		}
+	}
+}
+
+func TestCleanupIsComparedOnlyWithEarlierCleanup(t *testing.T) {
+	t.Parallel()
+	h := calls.History{Strict: true, Calls: []calls.RecordedCall{{Step: 2, Target: "charge"}, {Step: 3, Target: "refund", Cleanup: true}}}
+	for target, held := range map[string]bool{"charge": false, "ship": false, "refund": true} {
+		a := New("R1", "flow", &h)
+		a.Interrupt()
+		if d := makeNewCall(a, calls.SubmitStep{Target: target}, CallHints{}); d.Held != held || a.Return() != nil {
+			t.Errorf("%s: got %+v, want held = %v", target, d, held)
 		}
 	}
 }

@@ -1,7 +1,6 @@
 package replay_test
 
 import (
-	"strconv"
 	"testing"
 
 	"github.com/coflux-mesh/coflux/scheduler/core"
@@ -13,8 +12,11 @@ const sharedID = "D0123456789"
 
 // describeStop returns the commands that the agent puts into the error of a stopped run.
 func (w *world) describeStop(c *replay.Conflict) (message string) {
-	if c.Remedy == replay.ReuseResult {
-		message = "'coflux runs rerun --reuse " + w.run + ":" + strconv.Itoa(c.Earlier.Step) + " R1'.\n"
+	if c.Remedy == replay.ReuseResult || c.Remedy == replay.ResumeEarlier {
+		message = "'coflux runs rerun --reuse " + w.earlierStep(c).ID().String() + " R1'.\n"
+	}
+	if c.DifferenceID == "" || c.Earlier.Owed {
+		return message
 	}
 	return message + "'coflux runs rerun --accept " + c.DifferenceID + " R1'.\n'coflux failures retry --accept " + sharedID + "'."
 }

@@ -21,6 +21,8 @@ type CallHints struct {
 	Blocks bool `json:"blocks"`
 	// Keyed reports that the callee has once=.
 	Keyed bool `json:"keyed"`
+	// Threaded reports that the function has other threads, so the order of its calls may vary.
+	Threaded bool `json:"threaded"`
 }
 
 // Call is a call of a task or a workflow.
@@ -29,6 +31,8 @@ type Call struct {
 	CallHints
 	// Done is the driver's callback for the reply. This package never calls it.
 	Done func(core.Reply)
+
+	undecided bool // it counts in Attempt.undecided
 }
 
 // Call handles a call by the function. Only the leader can tell whether a call is new, so every call
@@ -36,6 +40,9 @@ type Call struct {
 func (a *Attempt) Call(c *Call) (d Decision) {
 	a.blockedOn = nil
 	a.send(&d, c)
+	if c.undecided = c.Replay.OnlyRecorded && !c.ContinuesMap; c.undecided {
+		a.undecided[c.Target]++
+	}
 	return d
 }
 
@@ -45,7 +52,7 @@ func (a *Attempt) send(d *Decision, c *Call) {
 		a.ahead = c.Ahead
 	}
 	if a.Strict {
-		c.Unmatched = a.changed.oldestByTarget(a.run, c.Ahead)
+		c.Unmatched = a.exempt.oldestByTarget(a.run, c.Ahead)
 	}
 	a.inflight++
 	d.Send = append(d.Send, c)
@@ -61,13 +68,17 @@ func (a *Attempt) CallReply(c *Call, p core.Reply) (d Decision) {
 	a.inflight--
 	if d.Held = p.Err != nil && p.Err.Code == calls.CodeNewCall; d.Held {
 		a.held = append(a.held, c)
+		d.Warning = a.noteRenewal(c, p.Err.Details["renewed"])
 	} else if id, ok := state.ParseExecutionID(p.Response.ExecutionID); ok {
 		a.match(id.Step)
 		a.match(p.Response.Replaces)
 		if p.Response.New {
 			d.Warning = a.noteNewCall(c)
 		}
-		a.changed.noteCall(c, id.Step)
+		a.exempt.noteCall(c, id.Step)
+	}
+	if c.undecided && !d.Held {
+		a.undecided[c.Target]--
 	}
 	a.releaseCalls(&d)
 	a.releaseOperations(&d)
@@ -78,57 +89,44 @@ func (a *Attempt) CallReply(c *Call, p core.Reply) (d Decision) {
 func (a *Attempt) noteNewCall(c *Call) (warning *Conflict) {
 	a.mayHaveDiverged = a.mayHaveDiverged || a.expects(c)
 	a.operations.noteNewCall(c)
-	if step := a.changed.takeWaiting(c); step != 0 {
+	if step := a.exempt.takeWaiting(c); step != 0 {
 		return &Conflict{Kind: RepeatsWaitingCall, Call: c, Earlier: earlierCall(step, c.Target)}
+	}
+	return nil
+}
+
+// noteRenewal stops expecting the failed calls that may have taken the former result of a task with
+// memo=False. task is "" if none has a new result.
+func (a *Attempt) noteRenewal(c *Call, task string) (warning *Conflict) {
+	if task == "" {
+		return nil
+	}
+	if earlier := a.owed.removeRenewable(); earlier.Step != 0 {
+		return &Conflict{Kind: RenewsCall, Call: c, Earlier: earlier, Caller: task}
 	}
 	return nil
 }
 
 // holds reports whether c must wait if it is a new call.
 func (a *Attempt) holds(c *Call) bool {
-	return c.Replay.Reuse == 0 && (a.Strict || len(a.reusable) > 0) && a.expects(c)
+	followsUndecided := c.ContinuesMap && a.undecided[c.Target] > 0 // the whole map may be new
+	return c.Replay.Reuse == 0 && (a.Strict || len(a.reusable) > 0) && (followsUndecided || a.expects(c))
 }
 
 // expects reports whether any unmatched recorded calls should have preceded the new call c.
-func (a *Attempt) expects(c *Call) bool {
-	if a.hasConflict(c) || a.operations.precede(c) {
-		return true
-	}
-	if c.ContinuesMap {
-		return a.byTarget[c.Target] > 0
-	}
-	n := len(a.unmatched)
-	for _, target := range c.Ahead {
-		n -= a.byTarget[target]
-	}
-	return n > 0
-}
+func (a *Attempt) expects(c *Call) bool { return a.owesBefore(c) || a.hasConflict(c) }
 
 // match marks step as called if it belongs to a recorded call.
 func (a *Attempt) match(step int) {
-	a.changed.match(step)
+	a.owed.remove(step)
+	a.exempt.match(step)
 	a.reusable = slices.DeleteFunc(a.reusable, func(c calls.ChangedCall) bool { return c.Step == step })
-	if target, ok := a.unmatched[step]; ok {
-		delete(a.unmatched, step)
-		a.byTarget[target]--
-	}
 }
 
-// firstUnmatched returns the step of the oldest unmatched recorded call whose target satisfies the
-// filter, or 0.
-func (a *Attempt) firstUnmatched(filter func(target string) bool) (first int) {
-	for step, target := range a.unmatched {
-		if (first == 0 || step < first) && filter(target) {
-			first = step
-		}
+// earlier returns an unmatched call with the details that the history has. Its Step is 0 if there is none.
+func (a *Attempt) earlier(step int) calls.ChangedCall {
+	if call, ok := a.owed.unmatched[step]; ok {
+		return call
 	}
-	return first
-}
-
-// expectedBefore returns the step of the call in calls.History.Calls that should have preceded
-// the new call c, or 0.
-func (a *Attempt) expectedBefore(c *Call) int {
-	return a.firstUnmatched(func(target string) bool {
-		return c.ContinuesMap && target == c.Target || c.mustFollow(target)
-	})
+	return a.exempt.unmatched[step]
 }

@@ -13,7 +13,7 @@ func (a *Attempt) IsHolding() bool { return len(a.held)+len(a.operations.waiting
 // IsComplete reports whether the whole history has been replayed, and nothing is held.
 func (a *Attempt) IsComplete() bool {
 	ops := &a.operations
-	return len(a.unmatched)+len(a.changed.unmatched)+len(ops.missing)+len(ops.changed)+len(ops.decided) == 0 && !a.IsHolding()
+	return len(a.owed.unmatched)+len(a.exempt.unmatched)+len(ops.missing)+len(ops.changed)+len(ops.decided) == 0 && !a.IsHolding()
 }
 
 // Comparison is how an attempt that has ended compares with its history, whether or not it is strict.
@@ -33,15 +33,14 @@ type Comparison struct {
 // Compare compares the held calls, and the new calls that the leader has started, with the history.
 func (a *Attempt) Compare(started []*calls.SubmitStep) Comparison {
 	ops := &a.operations
-	omitted := a.changed.oldest(func(c calls.ChangedCall) bool { return a.isOutsideMaps(c.Target) })
-	result := Comparison{Step: cmp.Or(a.firstUnmatched(a.isOutsideMaps), omitted.Step),
+	result := Comparison{Step: cmp.Or(a.owed.oldest(a.isOutsideMaps).Step, a.omittedExemptCall().Step),
 		Omitted: cmp.Or(ops.firstMissing(""), ops.oldest(ops.changed, ""), a.contradicted(true))}
 	newCalls := slices.Clone(a.held)
 	for _, r := range started {
 		newCalls = append(newCalls, &Call{SubmitStep: r, CallHints: CallHints{Ahead: a.ahead}})
 	}
 	for _, c := range newCalls {
-		step := a.expectedBefore(c)
+		step := a.owedBefore(c).Step
 		if found := a.conflictOf(c); found != nil && found.Kind == RepeatsCall {
 			step = cmp.Or(step, found.Earlier.Step)
 		} else {

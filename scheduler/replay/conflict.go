@@ -29,6 +29,8 @@ const (
 	RepeatsMovedDecision
 	// ContinuesEarly means that the next run after continue_as_new() may repeat Earlier.
 	ContinuesEarly
+	// ReturnsEarly means that the function has ended although it owes Earlier or EarlierOperation.
+	ReturnsEarly
 
 	// The remaining kinds are only warnings.
 
@@ -36,9 +38,12 @@ const (
 	ReusesCall
 	// RepeatsWaitingCall means that Call may have repeated Earlier, from just before a suspend().
 	RepeatsWaitingCall
-	// OmitsCall means that an unchanged function has not made Earlier again.
+	// RenewsCall means that Call may repeat the calls of Earlier, which has failed, because Caller has
+	// memo=False and a new result.
+	RenewsCall
+	// OmitsCall means that an unchanged function has not made Earlier or EarlierOperation again.
 	OmitsCall
-	// OmitsEffect is like OmitsCall for one of calls.History.ChangedCalls.
+	// OmitsEffect is like OmitsCall for a call from before a change.
 	OmitsEffect
 	// OmitsDecision means that the decided EarlierOperation was not replayed.
 	OmitsDecision
@@ -63,6 +68,11 @@ type Conflict struct {
 	// DifferenceID lets a user accept this conflict in a rerun of Run. Both are "" if it has no ID.
 	DifferenceID, Run string
 	Remedy            Remedy
+	// Returned reports that the function has returned, for OmitsCall.
+	Returned bool
+	// Unshown reports that Call has not received a reusable result, because no error has shown it, and
+	// other threads may make the call for which that result is meant.
+	Unshown bool
 }
 
 // StopsCallers reports whether the strict callers of an attempt stop with it at this conflict.
@@ -82,6 +92,8 @@ const (
 	RepairItem
 	// CancelEarlier cancels it, because it cannot finish.
 	CancelEarlier
+	// ResumeEarlier resumes it with its own arguments, and gives its result to the new call.
+	ResumeEarlier
 )
 
 func remedyFor(earlier calls.ChangedCall, target string) Remedy {
@@ -95,6 +107,8 @@ func remedyFor(earlier calls.ChangedCall, target string) Remedy {
 		return ReuseResult
 	case same && earlier.KeyRead && !earlier.Handled && len(earlier.Nested) == 0:
 		return ReuseKey
+	case same && !earlier.KeyRead && !earlier.Handled && !earlier.Gone && len(earlier.Nested) > 0:
+		return ResumeEarlier
 	}
 	return NoRemedy
 }

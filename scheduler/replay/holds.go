@@ -46,34 +46,11 @@ func (a *Attempt) releaseCalls(d *Decision) {
 		d.CallTimer = TimerImmediate
 	case a.isBlocked():
 		d.CallTimer = TimerBlocked
-	case len(a.reusable) > 0:
+	case a.canReuseNow():
 		d.CallTimer = TimerReuse
 	default:
 		d.CallTimer = TimerProgress
 	}
-}
-
-// CallTimeout handles the expiry of Decision.CallTimer. The first held call gets the result of the
-// next reusable call, unless that is bound to another one. Otherwise the attempt stops.
-func (a *Attempt) CallTimeout() (d Decision) {
-	i := 0
-	if len(a.reusable) > 0 && a.reusable[0].OnlyFor != "" {
-		i = slices.IndexFunc(a.held, func(c *Call) bool { return a.callHash(c) == a.reusable[0].OnlyFor })
-	}
-	if !a.isStalled() || i < 0 || !a.canReuse(a.held[i]) {
-		return Decision{Stop: a.HeldConflict()}
-	}
-	c, earlier := a.held[i], a.reusable[0]
-	earlier.Failed = a.changed.unmatched[earlier.Step].Failed
-	d.Warning = &Conflict{Kind: ReusesCall, Call: c, Earlier: earlier}
-	a.held, c.Replay.Reuse = slices.Delete(a.held, i, i+1), earlier.Step
-	a.send(&d, c)
-	return d
-}
-
-// canReuse reports whether the next reusable call fits c. A batch needs a result for the same items.
-func (a *Attempt) canReuse(c *Call) bool {
-	return len(a.reusable) > 0 && a.reusable[0].Items == c.Items && !hasOtherItems(a.changed.unmatched[a.reusable[0].Step], c.Target)
 }
 
 // HeldConflict returns the conflict of the first held call, or nil if there is none or a reply is
@@ -83,13 +60,23 @@ func (a *Attempt) HeldConflict() *Conflict {
 		return nil
 	}
 	c := a.held[0]
-	if len(a.unmatched) == 0 && a.operations.precede(c) {
+	found := a.conflictOfHeld(c)
+	found.Unshown = len(a.reusable) > 0 && a.reusable[0].OnlyFor == "" && c.Threaded
+	return found
+}
+
+func (a *Attempt) conflictOfHeld(c *Call) *Conflict {
+	if len(a.owed.unmatched) == 0 && a.operations.precede(c) {
 		if found := a.replacementBy(&Operation{call: c}); found != nil {
 			return found
 		}
 	}
-	if step := a.expectedBefore(c); step != 0 {
-		return &Conflict{Kind: ReplacesCall, Call: c, Earlier: earlierCall(step, a.unmatched[step])}
+	switch earlier := a.owedBefore(c); {
+	case earlier.Step == 0 || !a.owesBefore(c):
+	case earlier.Owed && IncludesTarget(earlier, c.Target):
+		return a.repetition(c, earlier)
+	default:
+		return &Conflict{Kind: ReplacesCall, Call: c, Earlier: earlier}
 	}
 	if found := a.conflictOf(c); found != nil {
 		return found

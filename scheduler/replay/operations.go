@@ -65,7 +65,7 @@ func OperationReply(p core.Reply) *Conflict {
 // matched, and sets the timer for the others.
 func (a *Attempt) releaseOperations(d *Decision) {
 	ops := &a.operations
-	if len(ops.waiting) == 0 || a.inflight > 0 && len(a.unmatched)+len(ops.decided) > 0 {
+	if len(ops.waiting) == 0 || a.inflight > 0 && len(a.owed.unmatched)+len(ops.decided) > 0 {
 		return
 	}
 	ops.waiting = slices.DeleteFunc(ops.waiting, func(o *Operation) bool {
@@ -112,14 +112,14 @@ func (a *Attempt) replacementBy(o *Operation) *Conflict {
 	case o.call != nil:
 		return &Conflict{Kind: ReplacesOperation, Call: o.call, EarlierOperation: recorded}
 	default:
-		return &Conflict{Kind: ReplacesOperation, Operation: o, EarlierOperation: recorded, Earlier: earlierCall(step, a.unmatched[step])}
+		return &Conflict{Kind: ReplacesOperation, Operation: o, EarlierOperation: recorded, Earlier: a.earlier(step)}
 	}
 }
 
 // replacedBy returns the recorded operation, or else the step of the recorded call, that a new
 // operation may replace. Beside other coroutines, only an operation of the same kind counts.
 func (a *Attempt) replacedBy(o *Operation) (*calls.Operation, int) {
-	if a.operations.journal.Task != 0 {
+	if a.operations.journal.Task != 0 || a.interrupted {
 		return nil, 0
 	}
 	if recorded := a.operations.firstMissing(o.Kind); recorded != nil || o.Concurrent || o.ContinuesMap || o.call != nil {
@@ -128,5 +128,5 @@ func (a *Attempt) replacedBy(o *Operation) (*calls.Operation, int) {
 	if recorded := a.operations.firstMissing(""); recorded != nil && len(o.Ahead) == 0 {
 		return recorded, 0
 	}
-	return nil, a.firstUnmatched(func(target string) bool { return !slices.Contains(o.Ahead, target) })
+	return nil, a.owed.oldest(func(target string) bool { return !slices.Contains(o.Ahead, target) }).Step
 }

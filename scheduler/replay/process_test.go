@@ -25,6 +25,9 @@ type process struct {
 	threads   []*thread
 	number    int64          // of the latest request
 	counts    map[string]int // of equal calls
+	// unanswered is the number of requests for whose replies the function waits before it returns.
+	unanswered int
+	maps       []string // the targets of the maps that have items to submit
 	// outbox decides the requests in order, and inbox delivers their replies in order.
 	outbox, inbox []func()
 	// callTimer and heldOperation are set while their timers run.
@@ -35,6 +38,8 @@ type process struct {
 
 type thread struct {
 	rest []statement
+	// feed submits the next item of the thread's map. It is nil if there is none.
+	feed func()
 	// waiting returns the action that ends the current statement, or nil if it cannot end yet.
 	waiting func() func()
 }
@@ -45,6 +50,9 @@ func newProcess(w *world, e *state.Execution) *process {
 	v, body := w.store.View(), w.code[e.Target]
 	p := &process{w: w, execution: e, id: e.ID().String(), call: formatCall(e.Target, v.Step(e.ID().StepID()).Arguments), hasEffect: body == "",
 		history: calls.HistoryOf(v, e), threads: parseThreads(body), counts: map[string]int{}}
+	if w.noExemption {
+		dropExemption(p.history)
+	}
 	p.attempt = replay.New(e.Run, e.Target, p.history)
 	p.log("starts")
 	if e.Step == 1 {
@@ -55,6 +63,17 @@ func newProcess(w *world, e *state.Execution) *process {
 		p.claim(strings.Trim(strings.TrimPrefix(p.call, e.Target), "()"))
 	}
 	return p
+}
+
+// dropExemption rewrites a history as if nothing had changed, so that only the rule applies.
+func dropExemption(h *calls.History) {
+	h.Change = calls.NoChange
+	if j := h.Journal; j != nil {
+		j.Operations, j.Decided, j.Task = append(j.Operations, j.Decided...), nil, 0
+		for i, o := range j.Operations {
+			j.Operations[i].Expected = o.Expected || o.Changed || o.Decision != nil
+		}
+	}
 }
 
 // claim keeps the function from starting until it owns a key.
@@ -84,10 +103,13 @@ func (p *process) actions() (actions []func()) {
 		return actions
 	}
 	next(&p.inbox)
-	if !slices.ContainsFunc(p.threads, func(t *thread) bool { return t.waiting != nil || len(t.rest) > 0 }) {
+	if !slices.ContainsFunc(p.threads, func(t *thread) bool { return t.waiting != nil || len(t.rest) > 0 }) && p.unanswered == 0 {
 		return append(actions, p.succeed)
 	}
 	for _, t := range p.threads {
+		if t.feed != nil {
+			actions = append(actions, t.feed)
+		}
 		if t.waiting != nil {
 			if resume := t.waiting(); resume != nil {
 				actions = append(actions, func() { t.waiting = nil; resume() })
@@ -121,6 +143,12 @@ func (p *process) execute(t *thread) {
 	t.rest = t.rest[1:]
 	p.number++
 	switch s.name {
+	case "pass":
+	case "guard":
+		if slices.ContainsFunc(p.w.code.purposesOf(t.rest[0]), p.w.hasHappened) {
+			p.log("skips the rest of a thread")
+			t.rest = nil
+		}
 	case "fail":
 		p.fail()
 	case "refuse":
@@ -136,7 +164,7 @@ func (p *process) execute(t *thread) {
 			SkipBefore: math.MaxInt}
 		p.awaitInput(t, s, r)
 	default:
-		p.callTask(t, s)
+		p.callFunction(t, s)
 	}
 }
 
@@ -144,7 +172,9 @@ func (p *process) execute(t *thread) {
 // resume is as in thread.waiting.
 func (p *process) await(t *thread, resume func(core.Response) func()) func(core.Reply) {
 	t.waiting = func() func() { return nil }
+	p.unanswered++
 	return func(reply core.Reply) {
+		p.unanswered--
 		if reply.Err != nil {
 			p.w.t.Fatalf("%s received an error: %v", p.id, reply.Err)
 		}
@@ -152,9 +182,46 @@ func (p *process) await(t *thread, resume func(core.Response) func()) func(core.
 	}
 }
 
-func (p *process) callTask(t *thread, s statement) {
-	r := &calls.SubmitStep{Session: session, Parent: p.id, Number: p.number, Module: cmp.Or(p.w.modules[s.name], "m"), Target: s.name, Type: state.TypeTask,
+// callFunction makes the calls of a statement. A map submits its later items at any time.
+func (p *process) callFunction(t *thread, s statement) {
+	items := s.items()
+	var calls []*thread // each waits for one result
+	submit := func() {
+		calls = append(calls, &thread{})
+		p.submit(calls[len(calls)-1], statement{s.mode, s.name, items[len(calls)-1]}, len(calls) > 1)
+	}
+	if submit(); len(items) > 1 {
+		p.maps = append(p.maps, s.name)
+		t.feed = func() {
+			p.number++
+			if submit(); len(calls) == len(items) {
+				i := slices.Index(p.maps, s.name)
+				t.feed, p.maps = nil, slices.Delete(p.maps, i, i+1)
+			}
+		}
+	}
+	var await func(item int)
+	await = func(item int) {
+		t.waiting = func() func() {
+			if item >= len(calls) || calls[item].waiting() == nil {
+				return nil
+			}
+			return func() {
+				if calls[item].waiting()(); s.mode == "first" {
+					t.feed = nil
+				} else if item+1 < len(items) {
+					await(item + 1)
+				}
+			}
+		}
+	}
+	await(0)
+}
+
+func (p *process) submit(t *thread, s statement, continuesMap bool) {
+	r := &calls.SubmitStep{Session: session, Parent: p.id, Number: p.number, Module: cmp.Or(p.w.modules[s.name], "m"), Target: s.name, Type: typeOf(s.name),
 		Arguments: []state.Value{{Data: []byte(strconv.Quote(s.argument))}}, Once: strings.HasSuffix(s.name, "_once")}
+	r.Durable = r.Type == state.TypeWorkflow
 	r.FormerModule = state.FormerModule(p.history.Moved, r.Module, r.Target)
 	key := formatCall(r.Target, r.Arguments)
 	r.Equal, r.Replay.Call = p.counts[key], fmt.Sprintf("%s#%d", key, p.counts[key])
@@ -175,13 +242,16 @@ func (p *process) callTask(t *thread, s statement) {
 			return func() { p.end(*result) }
 		}
 		return func() {
-			if p.observe(state.Observation{Kind: state.ObservedFailure, Key: response.ExecutionID, Call: r.Replay.Call}); !s.try {
+			if p.observe(state.Observation{Kind: state.ObservedFailure, Key: response.ExecutionID, Call: r.Replay.Call}); s.mode != "try" {
 				p.fail()
 			}
 		}
 	})
-	p.apply(p.attempt.Call(&replay.Call{SubmitStep: r, CallHints: replay.CallHints{Keyed: strings.HasSuffix(s.name, "_key")}, Done: done}))
+	hints := replay.CallHints{Keyed: strings.HasSuffix(s.name, "_key"), Ahead: p.ahead(), ContinuesMap: continuesMap, Threaded: len(p.threads) > 1}
+	p.apply(p.attempt.Call(&replay.Call{SubmitStep: r, CallHints: hints, Done: done}))
 }
+
+func (p *process) ahead() []string { return slices.Compact(slices.Sorted(slices.Values(p.maps))) }
 
 // awaitInput asks a question or waits for an event. The outside world responds at a later step.
 func (p *process) awaitInput(t *thread, s statement, r core.Request) {
@@ -205,7 +275,8 @@ func (p *process) awaitInput(t *thread, s statement, r core.Request) {
 			p.noteEffect(s.name + "(" + s.argument + ")")
 		}
 	})
-	p.apply(p.attempt.Operation(&replay.Operation{Request: r, Done: done}))
+	hints := replay.OperationHints{Ahead: p.ahead(), Blocks: len(p.threads) == 1}
+	p.apply(p.attempt.Operation(&replay.Operation{Request: r, OperationHints: hints, Done: done}))
 }
 
 func (p *process) noteEffect(effect string) {
@@ -236,7 +307,7 @@ func (p *process) apply(d replay.Decision) {
 	}
 	if d.Stop != nil {
 		p.log(fmt.Sprintf("stops at a conflict of kind %d", d.Stop.Kind))
-		p.w.stops = append(p.w.stops, d.Stop)
+		p.w.stops, p.w.stoppedRun = append(p.w.stops, d.Stop), p.execution.Run
 		result := state.Result{Type: state.ResultError, Error: &state.Error{Type: core.ErrorNondeterminism, Message: p.w.describeStop(d.Stop), Retryable: new(false)}}
 		if d.Stop.StopsCallers() {
 			result.Reason = state.ReasonChangedCode.Text()
@@ -271,6 +342,11 @@ func (p *process) save(o calls.Observed) {
 }
 
 func (p *process) succeed() {
+	p.attempt.LeaveMaps(p.ahead())
+	if stop := p.attempt.Return(); stop != nil {
+		p.apply(replay.Decision{Stop: stop})
+		return
+	}
 	p.w.warnings = slices.AppendSeq(p.w.warnings, p.attempt.Warnings(true))
 	p.end(state.Result{Type: state.ResultValue, Value: &null})
 }

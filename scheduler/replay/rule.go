@@ -1,87 +1,105 @@
 package replay
 
 import (
-	"strconv"
+	"maps"
+	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
-	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
-// hasConflict is the rule of strict runs. It is cheap, unlike conflictOf.
-func (a *Attempt) hasConflict(c *Call) bool {
-	return !c.Replay.Accepted && (a.changed.mayBeRepeatedBy(c) || a.changed.nestedRepeatedBy(c).Step != "" || a.contradictedByCall(c) != nil)
+// The rule: a strict function starts nothing new, and does not return, until it has made all its
+// recorded calls, questions and waits again. exemption.go has the one exemption.
+
+// owesBefore reports whether the function has yet to make something that the new call c must follow.
+func (a *Attempt) owesBefore(c *Call) bool {
+	switch {
+	case a.owed.isRenewedBy(c):
+		return false
+	case c.ContinuesMap, a.interrupted:
+		return a.owed.byTarget[c.Target] > 0
+	}
+	n := len(a.owed.unmatched)
+	for _, target := range c.Ahead {
+		n -= a.owed.byTarget[target]
+	}
+	return n > 0 || a.operations.precede(c)
 }
 
-// conflictOf returns the recorded effect that a new call may repeat, or the recorded decision that it
-// may contradict, or nil.
-func (a *Attempt) conflictOf(c *Call) *Conflict {
-	if !a.hasConflict(c) {
-		return nil
+// owedBefore returns the oldest call that the new call c must follow, of the same target if possible. Its
+// Step is 0 if there is none.
+func (a *Attempt) owedBefore(c *Call) calls.ChangedCall {
+	if c.ContinuesMap || c.mustFollow(c.Target) {
+		if same := a.owed.oldest(func(target string) bool { return target == c.Target }); same.Step != 0 {
+			return same
+		}
 	}
-	if a.changed.mayBeRepeatedBy(c) {
-		return a.repetition(c, a.changed.repeatedBy(c))
-	}
-	if step := a.changed.nestedRepeatedBy(c).Step; step != "" {
-		return &Conflict{Kind: RepeatsNestedCall, Call: c, Step: step, Run: a.run, DifferenceID: core.DifferenceID("0", a.callHash(c))}
-	}
-	decided := a.contradictedByCall(c)
-	return &Conflict{Kind: ContradictsDecision, Call: c, EarlierOperation: decided, Run: a.run, DifferenceID: core.DifferenceID(decisionName(decided), a.callHash(c))}
+	return a.owed.oldest(c.mustFollow)
 }
 
-func (a *Attempt) repetition(c *Call, earlier calls.ChangedCall) *Conflict {
-	return &Conflict{Kind: RepeatsCall, Call: c, Earlier: earlier, Remedy: remedyFor(earlier, c.Target),
-		Run: a.run, DifferenceID: core.DifferenceID(strconv.Itoa(earlier.Step), a.callHash(c))}
+// mustFollow reports whether the recorded calls of another target are expected before c. Those of
+// a map are not, because their number so far depends on timing.
+func (c *Call) mustFollow(target string) bool {
+	return !c.ContinuesMap && !slices.Contains(c.Ahead, target)
 }
 
-// movedCall returns the conflict for the details of a calls.CodeExtractedCall.
-func (a *Attempt) movedCall(c *Call, details map[string]string) *Conflict {
-	id, _ := state.ParseStepID(details["step"])
-	found := &Conflict{Kind: RepeatsMovedCall, Call: c, Step: details["step"], Run: id.Run, DifferenceID: core.DifferenceID("0", a.callHash(c))}
-	if details["caller"] != "" {
-		found.Caller, found.Run = details["caller"], details["run"]
-	}
-	if details["reusable"] != "" {
-		found.Remedy = ReuseResult
-	}
-	return found
-}
+// LeaveMaps handles the report, at the end of the function, of the targets that its unfinished maps may
+// have called. An earlier attempt may have got further with those.
+func (a *Attempt) LeaveMaps(targets []string) { a.ahead = targets }
 
-func (a *Attempt) contradictedByCall(c *Call) *calls.Operation {
-	if c.ContinuesMap {
-		return nil
-	}
-	return a.contradicted(c.Once || c.Keyed)
-}
+// isOutsideMaps reports whether no map of the target is in progress. The number of a map's calls so far
+// depends on timing.
+func (a *Attempt) isOutsideMaps(target string) bool { return !slices.Contains(a.ahead, target) }
 
-// contradictedBy returns the decision that a new operation may contradict, or nil.
-func (a *Attempt) contradictedBy(o *Operation) *calls.Operation {
-	if o.accepted || o.ContinuesMap {
-		return nil
-	}
-	return a.contradicted(false)
-}
-
-// contradicted returns the oldest decision that has not been replayed, or nil. Unless anywhere is set,
-// it counts only once the replay has reached its place, so that a call can be added further up.
-func (a *Attempt) contradicted(anywhere bool) *calls.Operation {
-	if decided := a.operations.decided; len(decided) > 0 && (anywhere || !a.changed.isBefore(decided[0].Decision.Follows)) {
-		first := decided[0]
-		return &first
+// Return returns the conflict of a strict function that returns too early, or nil.
+func (a *Attempt) Return() *Conflict {
+	if found := a.omission(); found != nil && a.Strict {
+		found.Kind = ReturnsEarly
+		return found
 	}
 	return nil
 }
 
-// ContinueAsNew returns the conflict of a strict workflow that calls continue_as_new() before it has
-// made all earlier calls again, or nil. The next run could repeat them.
+// ContinueAsNew is like Return for a workflow that calls continue_as_new(). It has no exemption, because
+// the next run could repeat any call.
 func (a *Attempt) ContinueAsNew() *Conflict {
-	if !a.Strict || a.Change() == calls.NoChange || len(a.changed.unmatched) == 0 {
-		return nil
+	found, omitted := a.Return(), a.omittedExemptCall()
+	if found == nil && a.Strict && omitted.Step != 0 {
+		return &Conflict{Kind: ContinuesEarly, Earlier: omitted}
 	}
-	return &Conflict{Kind: ContinuesEarly, Earlier: a.changed.oldest(anyCall)}
+	return found
 }
 
-func anyCall(calls.ChangedCall) bool { return true }
+// omission returns the first call, or else operation, that a function owes at its end, or nil.
+func (a *Attempt) omission() *Conflict {
+	if a.interrupted {
+		return nil
+	}
+	if call := a.owed.oldest(a.isOutsideMaps); call.Step != 0 {
+		return &Conflict{Kind: OmitsCall, Earlier: call}
+	}
+	if o := a.operations.firstMissing(""); o != nil && len(a.ahead) == 0 {
+		return &Conflict{Kind: OmitsCall, EarlierOperation: o}
+	}
+	return nil
+}
+
+// Interrupt handles the start of a clean-up, which skips the rest of the function. From then on, a new
+// call is compared only with the calls of an earlier clean-up, and the function may return at any time.
+func (a *Attempt) Interrupt() (d Decision) {
+	a.interrupted = true
+	for _, call := range slices.Concat(slices.Collect(maps.Values(a.owed.unmatched)), slices.Collect(maps.Values(a.exempt.unmatched))) {
+		if !call.Cleanup {
+			a.owed.remove(call.Step)
+			a.exempt.remove(call.Step)
+		}
+	}
+	clear(a.operations.missing)
+	a.operations.decided, a.exempt.last = nil, nil
+	a.releaseCalls(&d)
+	a.releaseOperations(&d)
+	return d
+}
 
 // StopsWith reports whether the attempt must stop because a call that it waits for was stopped at a
 // conflict. An except clause would otherwise treat the stop as a failure of the call.

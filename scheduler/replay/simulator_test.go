@@ -28,24 +28,30 @@ func TestStrictSimulator(t *testing.T) {
 	}
 	first, last := faulttest.Seeds(t, "COFLUX_STRICT_SEEDS", count)
 	for seed := first; seed <= last; seed++ {
-		if !t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) { simulate(t, seed) }) {
+		passed := t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
+			t.Run("with the exemption", func(t *testing.T) { simulate(t, seed, true) })
+			t.Run("without the exemption", func(t *testing.T) { simulate(t, seed, false) })
+		})
+		if !passed {
 			t.Errorf("replay: COFLUX_STRICT_SEEDS=%d-%[1]d go test ./scheduler/replay -run StrictSimulator", seed)
 		}
 	}
 }
 
-func simulate(t *testing.T, seed uint64) {
+func simulate(t *testing.T, seed uint64, exempt bool) {
 	random := rand.New(rand.NewPCG(seed, 0))
 	kind := pick(random, edits)
-	original := generate(random, kind.threads)
+	for kind.exempt && exempt {
+		kind = pick(random, edits)
+	}
+	original := generate(random)
 	w := newWorld(t, random, original, true)
+	w.noExemption = !exempt
 	w.runWithFaults()
 	if len(w.stops) > 0 {
 		t.Fatal("unchanged code has stopped")
 	}
 	edited := kind.applyTo(original, random)
-	for kind.settled && w.hasUnfinishedTask() && w.step() {
-	}
 	w.restart(edited, kind.hidden)
 	w.runWithFaults()
 	for range 4 {
@@ -72,22 +78,39 @@ func simulate(t *testing.T, seed uint64) {
 			t.Fatalf("edit %q: the run has succeeded without effect %s: %v", kind.name, purpose, w.effects)
 		}
 	}
+	if !succeeded {
+		if w.rerun(core.RerunStep{AcceptChanges: true}); !w.finish() {
+			t.Fatalf("edit %q: --accept-changes does not continue the run", kind.name)
+		}
+	}
 }
 
 // purposeOf identifies a statement across edits, by the number in its argument. The rule sees only
 // whether two arguments are equal.
 func purposeOf(text string) string { return strings.TrimSuffix(parseStatement(text).argument, "x") }
 
-// purposes returns the purposes of the effects of an uninterrupted function.
+// purposes returns the purposes of the effects that an uninterrupted function always has.
 func (p program) purposes(function string) (list []string) {
 	for text := range strings.FieldsSeq(strings.ReplaceAll(p[function], "|", " ")) {
-		if name := parseStatement(text).name; p[name] != "" {
-			list = append(list, p.purposes(name)...)
-		} else {
-			list = append(list, purposeOf(text))
+		list = append(list, p.purposesOf(parseStatement(text))...)
+	}
+	return list
+}
+
+func (p program) purposesOf(s statement) (list []string) {
+	if p[s.name] != "" {
+		return p.purposes(s.name)
+	}
+	for _, item := range s.items() {
+		if list = append(list, strings.TrimSuffix(item, "x")); s.mode == "first" {
+			break
 		}
 	}
 	return list
+}
+
+func (w *world) hasHappened(purpose string) bool {
+	return slices.ContainsFunc(w.effects, func(effect string) bool { return purposeOf(effect) == purpose })
 }
 
 // runWithFaults takes some steps. Between them, a process may crash or raise an exception.
@@ -109,16 +132,6 @@ func (w *world) runWithFaults() {
 			p.crash()
 		}
 	}
-}
-
-func (w *world) hasUnfinishedTask() bool {
-	v := w.store.View()
-	for number := 2; number <= v.Run(w.run).Steps; number++ {
-		if v.LatestAttempt(state.StepID{Run: w.run, Number: number}).Result == nil {
-			return true
-		}
-	}
-	return false
 }
 
 // restart lets the tasks with effects finish, and crashes the other processes. They resume with the
@@ -151,10 +164,12 @@ func (w *world) chooseRerun() (r core.RerunStep) {
 	}
 	c := w.stops[len(w.stops)-1]
 	purpose, earlier := purposeOf(formatCall(c.Call.Target, c.Call.Arguments)), w.earlierStep(c)
-	if purpose == addedPurpose && c.DifferenceID != "" {
+	if purpose == addedPurpose && c.DifferenceID != "" && !c.Earlier.Owed {
 		r.Accept = []string{c.DifferenceID}
-	} else if c.Remedy == replay.ReuseResult && purpose == purposeOf(formatCall(earlier.Target, earlier.Arguments)) {
-		if result := w.store.View().LatestAttempt(earlier.ID()).Result; result == nil || !result.Type.Failed() { // it may have failed since
+	} else if isOffered := c.Remedy == replay.ReuseResult || c.Remedy == replay.ResumeEarlier; isOffered && purpose == purposeOf(formatCall(earlier.Target, earlier.Arguments)) {
+		v := w.store.View()
+		result := core.Outcome(v, v.LatestAttempt(earlier.ID()).ID())
+		if result == nil || !result.Type.Failed() || core.ResumesForReuse(v, earlier.ID()) { // it may have failed since
 			r.Reuse = []string{earlier.ID().String()}
 		}
 	}
@@ -164,13 +179,13 @@ func (w *world) chooseRerun() (r core.RerunStep) {
 var effectTasks = []string{"charge", "ship", "mail", "pay_once"}
 
 // generate returns a program in which every statement has a distinct purpose.
-func generate(random *rand.Rand, threads bool) program {
-	p, purpose := program{}, 0
+func generate(random *rand.Rand) program {
+	p, purpose, threads := program{}, 0, random.IntN(2) == 0
 	for _, name := range effectTasks {
 		p[name] = ""
 	}
-	var body func(depth int) string
-	body = func(depth int) string {
+	var body func(depth int, kind state.TargetType) string
+	body = func(depth int, kind state.TargetType) string {
 		var fields []string
 		for i := range 2 + random.IntN(4-depth) {
 			if threads && i > 0 && random.IntN(3) == 0 {
@@ -178,31 +193,35 @@ func generate(random *rand.Rand, threads bool) program {
 			}
 			purpose++
 			name, argument := pick(random, effectTasks), purpose
-			switch n := random.IntN(6); {
-			case n == 0 && depth < 2:
-				name = fmt.Sprint("helper", purpose)
-				p[name] = body(depth + 1)
-			case n == 1 && depth == 0:
+			switch n := random.IntN(12); {
+			case n < 3 && depth < 2:
+				name = fmt.Sprint(pick(random, []string{"helper", "helper", "child"}), purpose)
+				p[name] = body(depth+1, typeOf(name))
+			case n < 5 && kind == state.TypeWorkflow:
 				name = pick(random, []string{"ask", "wait"})
+			case n == 5 && !threads:
+				name = "map:" + name
+			case n == 5, n == 6: // it may be unfinished at other calls, so it has a task of its own
+				name = fmt.Sprint("each", purpose)
+				p[name], name = "", pick(random, []string{"map:", "first:"})+name
 			}
 			fields = append(fields, fmt.Sprintf("%s(%d)", name, argument))
 		}
 		return strings.Join(fields, " ")
 	}
-	p["flow"] = body(0)
+	p["flow"] = body(0, state.TypeWorkflow)
 	return p
 }
 
 const addedPurpose = "0"
 
-// edit is a change under which the manual promises that no effect repeats.
+// edit is a change to one statement.
 type edit struct {
 	name string
 	// hidden makes it a function that is not deterministic, instead of new code.
 	hidden bool
-	// threads allows programs with several threads, and settled delays the edit until no task is
-	// unfinished. See "Known gaps" in node/docs/reference-durable.md.
-	threads, settled bool
+	// exempt means that the exemption lets it repeat an effect.
+	exempt bool
 	// replace returns the new text for a statement. It may change other functions.
 	replace func(p program, text string) string
 }
@@ -211,27 +230,30 @@ func keep(_ program, text string) string           { return text }
 func changeArgument(_ program, text string) string { return strings.Replace(text, ")", "x)", 1) }
 
 var edits = []edit{
-	{name: "none", hidden: true, threads: true, replace: keep},
+	{name: "none", hidden: true, replace: keep},
 	{name: "comment", replace: keep},
-	{name: "random argument", hidden: true, replace: func(p program, text string) string {
-		if p[parseStatement(text).name] != "" { // a known gap, if that task has failed
-			return text
-		}
-		return changeArgument(p, text)
-	}},
+	{name: "random argument", hidden: true, replace: changeArgument},
+	{name: "early return", hidden: true, replace: func(_ program, text string) string { return "guard() " + text }},
 	{name: "argument", replace: changeArgument},
-	{name: "insert", threads: true, replace: func(_ program, text string) string { return "charge(" + addedPurpose + ") " + text }},
-	{name: "remove", threads: true, replace: func(program, string) string { return "" }},
-	{name: "new thread", threads: true, replace: func(_ program, text string) string { return "| " + text }},
+	{name: "insert", replace: func(_ program, text string) string { return "charge(" + addedPurpose + ") " + text }},
+	{name: "remove", replace: func(program, string) string { return "" }},
+	{name: "new thread", replace: func(_ program, text string) string { return "| " + text }},
 	{name: "extract", replace: func(p program, text string) string {
 		p["extracted"] = text
 		return "extracted(new)"
 	}},
-	{name: "inline", settled: true, replace: func(p program, text string) string { return cmp.Or(p[parseStatement(text).name], text) }},
+	{name: "inline", replace: func(p program, text string) string { return cmp.Or(p[parseStatement(text).name], text) }},
 	{name: "move out", replace: func(p program, text string) string {
 		name := parseStatement(text).name
 		if i := strings.LastIndex(p[name], " "); i > 0 {
 			p[name], text = p[name][:i], text+p[name][i:]
+		}
+		return text
+	}},
+	{name: "other task", exempt: true, replace: func(p program, text string) string {
+		if s := parseStatement(text); slices.Contains(effectTasks, s.name) {
+			p["other"] = ""
+			return strings.Replace(text, s.name, "other", 1)
 		}
 		return text
 	}},

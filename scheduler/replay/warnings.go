@@ -1,11 +1,6 @@
 package replay
 
-import (
-	"iter"
-	"slices"
-
-	"github.com/coflux-mesh/coflux/scheduler/calls"
-)
+import "iter"
 
 // Warnings yields the differences that remain when the function ends or suspends. returned reports that
 // it has returned, and so can no longer replay anything. The driver may handle events between two
@@ -30,8 +25,11 @@ func (a *Attempt) HasDiverged() bool {
 }
 
 func (a *Attempt) omittedEffect(returned bool) *Conflict {
-	if n := len(a.changed.unmatched); n > 0 && (returned && a.Change() != calls.NoChange || a.mayHaveDiverged) {
-		return &Conflict{Kind: OmitsEffect, Earlier: a.changed.oldest(anyCall), Others: n - 1}
+	if !returned && !a.mayHaveDiverged {
+		return nil
+	}
+	if omitted := a.omittedExemptCall(); omitted.Step != 0 {
+		return &Conflict{Kind: OmitsEffect, Earlier: omitted, Others: len(a.exempt.unmatched) - 1}
 	}
 	return nil
 }
@@ -39,9 +37,6 @@ func (a *Attempt) omittedEffect(returned bool) *Conflict {
 func (a *Attempt) omittedDecision(returned bool) *Conflict {
 	if decided := a.contradicted(true); decided != nil && (returned || a.mayHaveDiverged) {
 		return &Conflict{Kind: OmitsDecision, EarlierOperation: decided}
-	}
-	if asked := a.operations.firstMissing(calls.OperationAsk); asked != nil && returned && a.operations.replacement == nil && len(a.ahead) == 0 {
-		return &Conflict{Kind: OmitsDecision, EarlierOperation: asked}
 	}
 	return nil
 }
@@ -54,12 +49,14 @@ func (a *Attempt) replacedOperation(bool) *Conflict {
 }
 
 func (a *Attempt) omittedCall(returned bool) *Conflict {
-	if step := a.firstUnmatched(a.isOutsideMaps); step != 0 && (returned || a.mayHaveDiverged) {
-		return &Conflict{Kind: OmitsCall, Earlier: earlierCall(step, a.unmatched[step])}
+	found := a.omission()
+	if found == nil {
+		return nil
 	}
-	return nil
+	found.Returned = returned
+	isReplaced := found.EarlierOperation != nil && (a.operations.replacement != nil || !returned) // see replacedOperation
+	if isReplaced || !returned && !a.mayHaveDiverged {
+		return nil
+	}
+	return found
 }
-
-// isOutsideMaps reports whether no map of the target is in progress. The number of a map's calls so far
-// depends on timing.
-func (a *Attempt) isOutsideMaps(target string) bool { return !slices.Contains(a.ahead, target) }

@@ -18,7 +18,7 @@ import (
 
 const session = "S1"
 
-// world is one durable run on the real scheduler, with one node. A seed determines the order in which
+// world is one durable run, with its child workflows, on the real scheduler, with one node. A seed determines the order in which
 // threads run, requests are decided and replies arrive.
 type world struct {
 	t              *testing.T
@@ -28,6 +28,7 @@ type world struct {
 	serves         map[state.Class]bool
 	workspace, run string
 	strict         bool
+	noExemption    bool
 	code           program
 	processes      []*process
 	// modules has the module of each task that is not in "m". extra is declared besides the code.
@@ -37,6 +38,7 @@ type world struct {
 	// effects lists the effects and the decisions as statements, in the order in which they happened.
 	effects         []string
 	stops, warnings []*replay.Conflict
+	stoppedRun      string // of the latest stop
 }
 
 func newWorld(t *testing.T, random *rand.Rand, code program, strict bool) *world {
@@ -116,7 +118,7 @@ func (w *world) result() *state.Result {
 func (w *world) earlierStep(c *replay.Conflict) *state.Step {
 	id, ok := state.ParseStepID(c.Step)
 	if !ok {
-		id = state.StepID{Run: w.run, Number: c.Earlier.Step}
+		id = state.StepID{Run: w.stoppedRun, Number: c.Earlier.Step}
 	}
 	return w.store.View().Step(id)
 }

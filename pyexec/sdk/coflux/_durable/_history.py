@@ -88,7 +88,8 @@ class History:
         self.events: deque[Observation] = deque()  # what the event loop replays, in order
         self.strict: bool = data.get("strict", False)
         self._suspensions: int = data.get("suspensions", 0)
-        self.maps: list[str] = []  # the targets of parallel maps that have not finished
+        self.maps: list[str] = []  # the targets of parallel maps that have items to submit
+        self._called_by_threads: set[str] = set()  # targets, as in the generator of a map
         self._wrote_checkpoint = False
         # The checkpoints that earlier attempts wrote to complete loop iterations.
         self._loop_checkpoints: set[str] = set(data.get("steered", ()))
@@ -216,6 +217,10 @@ class History:
         """Prepares for a rerun, a retry or the next recurrence."""
         with self._lock:
             self._undo_last_iteration()
+            if self._expects_calls and not raised:
+                # An earlier attempt may have made more calls of these targets.
+                ahead = {*self.maps, *self._called_by_threads} if self.maps else ()
+                self.flush({"ahead": sorted(ahead)})
             if self._recurrent and not raised:
                 self._prepare_restart()
             if raised and self._called_since_failure:
@@ -413,7 +418,9 @@ class History:
             self._requests += 1
             if self._unhandled and "item" not in params:
                 self._track_handling()
-            if self._expects_calls and method != "submit_execution":
+            if self._expects_calls and method == "submit_execution":
+                self._note_thread(params)
+            elif self._expects_calls:
                 params.update(self._operation_hints(method))
             if self._expects_calls and self.maps:
                 params["ahead"], params["continues_map"] = sorted({*self.maps}), continues_map.get()
@@ -421,6 +428,15 @@ class History:
                 self._unsent += iterations.call(params)
                 self.flush()
             return self._context.channel.request(method, params)
+
+    def _note_thread(self, params: dict[str, Any]) -> None:
+        """Records which thread makes a call, and sets replay.CallHints.Threaded."""
+        if get_ident() != self._thread:
+            self._called_by_threads.add(params["target"])
+        reader = 1 if in_event_loop() else 0  # the thread that reads replies for the loop
+        has_others = self._context.thread_count() > self._threads + reader
+        if has_others:
+            params["threaded"] = True
 
     def _operation_hints(self, method: str) -> dict[str, bool]:
         """Returns the pyexec.OperationHints of a question or an event."""

@@ -170,8 +170,6 @@ class ParallelMap:
         try:
             while (part := self._next()) is not None:
                 yield from self._results_of(part)
-            if self._context.history is not None and self._submitted:
-                self._context.history.maps.remove(self._target.name)
         except GeneratorExit:
             self._abandoned = self._ended = True
             self._cancel()
@@ -294,6 +292,8 @@ class ParallelMap:
         """Stops submitting. error is raised after the earlier results."""
         if not self._ended:
             self._ended = True
+            if error is None and self._context.history is not None and self._submitted:
+                self._context.history.maps.remove(self._target.name)
             part = _Part(self._submitted_items, [])
             part.error = error
             self._queue.put(None if error is None else part)

@@ -9,14 +9,14 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 )
 
-// changedCalls tracks the calls.History.ChangedCalls that this attempt has not made again. It may
-// add and remove calls, so only a new call that may repeat one of them counts as a divergence.
-type changedCalls struct {
-	change    string                    // as in calls.History
-	unmatched map[int]calls.ChangedCall // by step number
+// exemptCalls tracks the calls from before a change that this attempt has not made again.
+type exemptCalls struct {
+	change    string // as in calls.History
+	unmatched callSet
 	// byTarget counts the unmatched calls by their own and their nested targets. exclusiveByTarget
 	// counts those that are Exclusive.
 	byTarget, exclusiveByTarget map[string]int
+	gone                        int // the number of unmatched calls whose targets no longer exist
 	// steps lists the calls that byTarget has counted, oldest first. Matched ones are removed lazily.
 	steps map[string][]int
 	// skippable lists the Exclusive calls whose targets still exist, oldest first. Once a later call is
@@ -31,12 +31,12 @@ type changedCalls struct {
 	waiting map[string]int // the latest unmatched step of each target in calls.History.WaitingCalls
 }
 
-func newChangedCalls(h *calls.History) changedCalls {
-	c := changedCalls{change: cmp.Or(h.Change, calls.ChangeOfCode), last: h.LastCall}
-	if len(h.ChangedCalls)+len(h.WaitingCalls) == 0 {
+func newExemptCalls(h *calls.History) exemptCalls {
+	c := exemptCalls{change: cmp.Or(h.Change, calls.ChangeOfCode), last: h.LastCall}
+	if c.change == calls.NoChange || len(h.ChangedCalls)+len(h.WaitingCalls) == 0 {
 		return c
 	}
-	c.unmatched, c.byTarget, c.exclusiveByTarget, c.steps = map[int]calls.ChangedCall{}, map[string]int{}, map[string]int{}, map[string][]int{}
+	c.unmatched, c.byTarget, c.exclusiveByTarget, c.steps = callSet{}, map[string]int{}, map[string]int{}, map[string][]int{}
 	c.guarded, c.waiting = map[string]state.UnmatchedCall{}, map[string]int{}
 	for _, call := range h.ChangedCalls {
 		c.unmatched[call.Step] = call
@@ -55,9 +55,12 @@ func newChangedCalls(h *calls.History) changedCalls {
 	return c
 }
 
-func (c *changedCalls) count(call calls.ChangedCall, n int) {
+func (c *exemptCalls) count(call calls.ChangedCall, n int) {
 	for _, target := range call.Nested {
 		c.byTarget[target] += n
+	}
+	if call.Gone {
+		c.gone += n
 	}
 	if c.byTarget[call.Target] += n; call.Exclusive {
 		c.exclusiveByTarget[call.Target] += n
@@ -65,7 +68,7 @@ func (c *changedCalls) count(call calls.ChangedCall, n int) {
 }
 
 // remove stops comparing new calls with an earlier one.
-func (c *changedCalls) remove(step int) {
+func (c *exemptCalls) remove(step int) {
 	if call, ok := c.unmatched[step]; ok {
 		delete(c.unmatched, step)
 		c.count(call, -1)
@@ -73,7 +76,7 @@ func (c *changedCalls) remove(step int) {
 }
 
 // match records that the attempt has made the call of a step.
-func (c *changedCalls) match(step int) {
+func (c *exemptCalls) match(step int) {
 	maps.DeleteFunc(c.waiting, func(_ string, waiting int) bool { return waiting == step })
 	call, ok := c.unmatched[step]
 	if c.last != nil && c.last.Step == step {
@@ -96,7 +99,7 @@ func (c *changedCalls) match(step int) {
 
 // noteCall records that a call has the given step. If that is from after the change, it may have
 // replaced the last earlier call.
-func (c *changedCalls) noteCall(made *Call, step int) {
+func (c *exemptCalls) noteCall(made *Call, step int) {
 	if c.last != nil && step > c.last.Step && (made.Target == c.last.Target || len(c.unmatched) == 0) {
 		c.last = nil
 	}
@@ -104,7 +107,7 @@ func (c *changedCalls) noteCall(made *Call, step int) {
 
 // takeWaiting returns the step of a call from before a suspend() that a new call may have repeated, or
 // 0. It returns each step once.
-func (c *changedCalls) takeWaiting(newCall *Call) int {
+func (c *exemptCalls) takeWaiting(newCall *Call) int {
 	step := c.waiting[newCall.Target]
 	delete(c.waiting, newCall.Target)
 	return step
@@ -112,8 +115,8 @@ func (c *changedCalls) takeWaiting(newCall *Call) int {
 
 // oldestByTarget returns the oldest unmatched call of each target, except the targets of maps that
 // are in progress.
-func (c *changedCalls) oldestByTarget(run string, ahead []string) (oldest []state.UnmatchedCall) {
-	if len(c.unmatched) == 0 || c.change == calls.NoChange {
+func (c *exemptCalls) oldestByTarget(run string, ahead []string) (oldest []state.UnmatchedCall) {
+	if len(c.unmatched) == 0 {
 		return nil
 	}
 	for _, target := range slices.Sorted(maps.Keys(c.steps)) {
@@ -129,19 +132,19 @@ func (c *changedCalls) oldestByTarget(run string, ahead []string) (oldest []stat
 }
 
 // mayBeRepeatedBy reports whether a new call may repeat an unmatched one.
-func (c *changedCalls) mayBeRepeatedBy(newCall *Call) bool {
+func (c *exemptCalls) mayBeRepeatedBy(newCall *Call) bool {
 	for target, n := range c.exclusiveByTarget {
 		if n > 0 && newCall.mustFollow(target) {
 			return true
 		}
 	}
-	// A map that was left early may have submitted more items than its replay does.
-	return c.byTarget[newCall.Target] > 0 && (c.change != calls.NoChange || !slices.Contains(newCall.Ahead, newCall.Target))
+	// The later items of a map count too if its task was renamed.
+	return c.byTarget[newCall.Target] > 0 || c.gone > 0
 }
 
 // nestedRepeatedBy returns a nested call that a new one may repeat, because the new one has its target
 // and is inserted among the earlier calls. Its Step is "" if there is none.
-func (c *changedCalls) nestedRepeatedBy(newCall *Call) state.UnmatchedCall {
+func (c *exemptCalls) nestedRepeatedBy(newCall *Call) state.UnmatchedCall {
 	if c.last == nil || newCall.Target == c.last.Target || !newCall.mustFollow(c.last.Target) {
 		return state.UnmatchedCall{}
 	}
@@ -149,36 +152,22 @@ func (c *changedCalls) nestedRepeatedBy(newCall *Call) state.UnmatchedCall {
 }
 
 // isBefore reports whether the replay has yet to reach the earlier call of a step.
-func (c *changedCalls) isBefore(step int) bool {
+func (c *exemptCalls) isBefore(step int) bool {
 	return c.reached < step && c.unmatched[step].Step != 0
-}
-
-// mustFollow reports whether the recorded calls of another target are expected before c. Those of
-// a map are not, because their number so far depends on timing.
-func (c *Call) mustFollow(target string) bool {
-	return !c.ContinuesMap && !slices.Contains(c.Ahead, target)
 }
 
 // repeatedBy returns the oldest unmatched call that a new call may repeat, of the same target if
 // possible.
-func (c *changedCalls) repeatedBy(newCall *Call) calls.ChangedCall {
+func (c *exemptCalls) repeatedBy(newCall *Call) calls.ChangedCall {
 	if c.byTarget[newCall.Target] > 0 {
-		return c.oldest(func(call calls.ChangedCall) bool { return IncludesTarget(call, newCall.Target) })
+		return c.unmatched.oldest(func(call calls.ChangedCall) bool { return IncludesTarget(call, newCall.Target) })
 	}
-	return c.oldest(func(call calls.ChangedCall) bool { return call.Exclusive && newCall.mustFollow(call.Target) })
+	return c.unmatched.oldest(func(call calls.ChangedCall) bool {
+		return call.Gone || call.Exclusive && newCall.mustFollow(call.Target)
+	})
 }
 
 // IncludesTarget reports whether an earlier call or one of its nested calls has the target.
 func IncludesTarget(call calls.ChangedCall, target string) bool {
 	return call.Target == target || slices.Contains(call.Nested, target)
-}
-
-// oldest returns the oldest unmatched call that satisfies the filter. Its Step is 0 if there is none.
-func (c *changedCalls) oldest(filter func(calls.ChangedCall) bool) (first calls.ChangedCall) {
-	for _, call := range c.unmatched {
-		if (first.Step == 0 || call.Step < first.Step) && filter(call) {
-			first = call
-		}
-	}
-	return first
 }

@@ -1,0 +1,322 @@
+//go:build e2e
+
+package replay
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/coflux-mesh/coflux/cmd/internal/e2e"
+)
+
+// ruleTasks extends shopTasks.
+const ruleTasks = `
+import itertools, uuid
+from concurrent.futures import ThreadPoolExecutor
+from datetime import datetime
+
+FIXED = True
+
+
+def first(path):
+    return not os.path.exists(path) and not open(path, "w").close()
+
+
+def die_once(log):
+    if first(log + ".killed"):
+        os.kill(os.getpid(), 9)
+
+
+def replaying(log):
+    return os.path.exists(log + ".killed")
+
+
+@task
+def flaky(log):
+    assert not first(log + ".flaky")
+
+
+@task
+def flaky_with(log, detail):
+    assert not first(log + ".flaky")
+
+
+@task
+def echo(value):
+    return value
+
+
+@task
+def settle(log, detail):
+    charge(log, 1); flaky(log)
+
+
+@workflow(strict=True)
+def settle_child(log, detail):
+    charge(log, 1); flaky(log)
+
+
+@task
+def guarded_task(log):
+    if replaying(log):
+        return
+    charge(log, 1); die_once(log); ship(log)
+
+
+@task(memo=False)
+def region():
+    return "eu"
+
+
+@task
+def tolerate(handle):
+    try:
+        handle.result()
+    except AssertionError:
+        pass
+
+
+@task
+def fulfil(log):
+    while not os.path.exists(log + ".packed"):
+        time.sleep(0.05)
+    charge(log, 1)
+
+
+@task
+def shipping(log):
+    while not os.path.exists(log + ".packed"):
+        time.sleep(0.05)
+    charge(log, 2)
+
+
+@task
+def pay(log, who, cents):
+    note(log, "pay")
+    return who
+
+
+@task
+def <bill|invoice>(log, n):
+    note(log, "bill")
+`
+
+// ruleCase is a workflow that is replayed without any change, after a crash or a retry.
+type ruleCase struct {
+	name, options, body string
+	// stops is a pattern for the error, or "" if the run completes. warning is one for its only warnings.
+	stops, warning, effects string
+}
+
+const endsEarly = "it ended before it had made an earlier "
+
+var ruleCases = []ruleCase{
+	{"guard_after_crash", "strict=True", "if replaying(log): return\n    charge(log, 1); die_once(log); ship(log)", endsEarly + "call again.\n  before: charge", "", "charge 1"},
+	{"guard_after_retry", "strict=True, retries=1", "if os.path.exists(log): return\n    charge(log, 1); flaky(log); ship(log)", endsEarly, "", "charge 1"},
+	{"guard_before_failed_call", "strict=True, retries=1", "if os.path.exists(log): return\n    settle(log, 1)", endsEarly, "", "charge 1"},
+	{"guard_before_wait", "strict=True", "if replaying(log): return\n    coflux.next_event('none').poll(0); die_once(log)", endsEarly + "operation", "", ""},
+	{"guard_before_next_run", "strict=True", "if replaying(log): coflux.continue_as_new(log)\n    charge(log, 1); die_once(log)", endsEarly, "", "charge 1"},
+	{"guard_in_task", "strict=True", "\n    try: guarded_task(log)\n    except Exception: check(log)", "guarded_task is not deterministic", "", "charge 1"},
+	{"fewer_items", "strict=True", "echo.map([1] if replaying(log) else [1, 2], chunksize=1); die_once(log)", endsEarly, "", ""},
+	{"guard_not_strict", "durable=True", "if replaying(log): return\n    charge(log, 1); die_once(log); ship(log)", "", "(?s)" + endsEarly + ".*With strict=True", "charge 1"},
+	{"time_in_task", "strict=True, retries=1", "settle(log, datetime.now())", "has failed after it called charge", "", "charge 1"},
+	{"uuid_in_child", "strict=True, retries=1", "settle_child(log, str(uuid.uuid4()))", "has failed after it called charge", "", "charge 1"},
+	{"same_unmemoized_result", "strict=True, retries=1", "settle(log, [region(), time.time()])", "has failed after it called charge", "", "charge 1"},
+	{"other_task", "strict=True, retries=1", "ship(log) if os.path.exists(log) else settle(log, 1)", "in place of an earlier one", "", "charge 1"},
+	{"other_map", "strict=True", "(charge if replaying(log) else transfer).map([log] * 2, [1, 1], chunksize=1); die_once(log)", "in place of an earlier one", "", "transfer 1, transfer 1"},
+	{"after_short_map", "strict=True", "next(echo.imap([1, 2], chunksize=1)); echo(time.time()); die_once(log)", "in place of an earlier one", "", ""},
+
+	{"fixed_arguments", "strict=True, retries=1", "flaky_with(log, time.time())", "", "", ""},
+	{"map_left_early", "strict=True", "\n    for n in echo.imap(itertools.count(), chunksize=1):\n        replaying(log) or time.sleep(0.5); break\n    die_once(log)", "", "", ""},
+	{"calls_in_items", "strict=True", "\n    for n in echo.imap((pay(log + '.x', n, 0) for n in itertools.count()), chunksize=1):\n        replaying(log) or time.sleep(1); break\n    die_once(log)", "", "", ""},
+	{"handle_of_failure", "strict=True, retries=1", "tolerate(flaky.submit(log + '.first')); charge(log, 1); flaky(log)", "", "", "charge 1"},
+	{"checkpointed", "strict=True", "count_to_two(log); coflux.flush(); die_once(log)", "", "^This durable workflow uses a Checkpoint.*$", "reserve 0, reserve 1"},
+}
+
+func ruleSource(version int, workflows string) string {
+	return editPattern.ReplaceAllString(shopTasks+ruleTasks+workflows, fmt.Sprintf("${%d}", version))
+}
+
+// startRuleMesh returns a node, a function that deploys a version of the workflows, and one that
+// submits a workflow and returns its run and its file for effects.
+func startRuleMesh(t *testing.T, workflows string) (n *e2e.Node, deploy func(version int), submit func(name string) (run, log string)) {
+	m := e2e.NewMesh(t)
+	m.Write("pyproject.toml", "[tool.coflux]\nname = 'shop'\nmodules = ['shop']\n")
+	n = m.Add("--path", t.TempDir(), "--concurrency", "50")
+	m.Ready()
+	deploy = func(version int) {
+		m.Write("shop.py", ruleSource(version, workflows))
+		n.ExpectCLI("", "deploy", m.Code)
+	}
+	deploy(1)
+	return n, deploy, func(name string) (string, string) {
+		log := filepath.Join(m.Dir, name)
+		return e2e.SubmitNoWait(n, "shop/"+name, log), log
+	}
+}
+
+func TestStrictRule(t *testing.T) {
+	t.Parallel()
+	source := ""
+	for _, c := range ruleCases {
+		source += fmt.Sprintf("\n@workflow(%s)\ndef %s(log):\n    %s\n", c.options, c.name, c.body)
+	}
+	n, _, submit := startRuleMesh(t, source)
+	for _, c := range ruleCases {
+		t.Run(c.name, func(t *testing.T) {
+			run, log := submit(c.name)
+			result, err := n.Mesh.Result(n, run, e2e.WaitTimeout)
+			n.Mesh.Must(err)
+			message, warnings := "", warningsOf(n, run)
+			if result.Error != nil {
+				message = result.Error.Message
+			}
+			if !matchesOrEmpty(c.stops, message) || !matchesOrEmpty(c.warning, warnings) {
+				t.Fatalf("the error is %q, and the warnings are %q", message, warnings)
+			}
+			if expectEffects(t, log, c.effects); c.stops != "" && c.name != "guard_before_next_run" {
+				followHint(t, n, run, `runs rerun --accept-changes R\w+`)
+			}
+		})
+	}
+}
+
+// matchesOrEmpty reports whether a text matches a pattern. The empty pattern matches only the empty text.
+func matchesOrEmpty(pattern, text string) bool {
+	return regexp.MustCompile(pattern).MatchString(text) && (pattern != "" || text == "")
+}
+
+const ruleWorkflows = `
+@workflow(strict=True)
+def timed(log):
+    settle(log, datetime.now()); ship(log)
+
+@workflow(strict=True)
+def timed_child(log):
+    settle_child(log, datetime.now()); ship(log)
+
+@workflow(strict=True)
+def guarded(log):
+    if <os.path.exists(log)|False>: return
+    charge(log, 1); flaky(log); ship(log)
+
+@workflow(strict=True)
+def guarded_since(log):
+    if replaying(log): return
+    charge(log, 1); flaky(log); die_once(log); ship(log)
+
+@workflow(strict=True, cleanup="5m")
+def booking(log):
+    try:
+        reserve(log); coflux.sleep("2d")
+    finally:
+        with coflux.shield():
+            replaying(log) or charge(log, -1)
+            die_once(log); check(log)
+
+@workflow(strict=True)
+def inlined(log):
+    <handle = fulfil.submit(log); flaky(log); handle.result()|flaky(log); charge(log, 1)>
+
+@workflow(strict=True)
+def extracted(log):
+    <charge(log, 1); charge(log, 2)|handle = shipping.submit(log); charge(log, 1); first(log + ".packed"); handle.result()>
+    flaky(log)
+
+@workflow(strict=True)
+def reworded(log):
+    def other():
+        <None|time.sleep(5)>; echo(1)
+    with ThreadPoolExecutor() as pool:
+        call = pool.submit(other); <call.result()|None>
+        charge(log, coflux.Prompt("<Refnud|Refund>?", bool, reuse_answer=False)())
+    flaky(log)
+
+@workflow(strict=True)
+def receipts(log):
+    def one(who):
+        time.sleep(0.3 * ((who == "ann") == (coflux.current().attempt < 3)))
+        assert pay(log, who, <500|500.0>) == who
+    with ThreadPoolExecutor() as pool:
+        list(pool.map(one, ["ann", "bob"]))
+    flaky(log)
+
+@workflow(strict=True)
+def renamed_map(log):
+    <bill|invoice>.map([log] * 3, range(3), chunksize=1); flaky(log)
+`
+
+// The commands in the errors of the rule lead on without repeating an effect.
+func TestContinueAfterStrictRule(t *testing.T) {
+	t.Parallel()
+	n, deploy, submit := startRuleMesh(t, ruleWorkflows)
+	for _, name := range []string{"timed", "timed_child"} {
+		run, log := submit(name)
+		n.AwaitFailure(run, "AssertionError")
+		n.ExpectFailure("repeats", "runs", "check", run)
+		n.ExpectFailure("resume the earlier one", "runs", "rerun", run)
+		followHint(t, n, run, reuseCommand)
+		expectEffects(t, log, "charge 1, ship post")
+	}
+
+	booking, bookingLog := submit("booking")
+	n.AwaitOutput("slept", "runs", "observations", booking)
+	n.ExpectCLI("", "runs", "cancel", booking)
+	e2e.Await(t, e2e.WaitTimeout, func() string {
+		return strings.TrimPrefix("reserve sofa, charge -1, check", e2e.EffectsIn(bookingLog))
+	})
+
+	guarded, guardedLog := submit("guarded")
+	since, sinceLog := submit("guarded_since")
+	n.AwaitFailure(guarded, "AssertionError")
+	n.AwaitFailure(since, "AssertionError")
+	n.ExpectFailure(endsEarly, "runs", "rerun", guarded)
+	deploy(2)
+	followHint(t, n, guarded, `runs rerun R\w+`)
+	expectEffects(t, guardedLog, "charge 1, ship post")
+	n.ExpectFailure(endsEarly, "runs", "rerun", since) // the exemption ends once a call has been made again
+	expectEffects(t, sinceLog, "charge 1")
+}
+
+// After a change, these edits stop the run before they repeat an effect.
+func TestExemptionHasNoGaps(t *testing.T) {
+	t.Parallel()
+	n, deploy, submit := startRuleMesh(t, ruleWorkflows)
+	runs, logs := map[string]string{}, map[string]string{}
+	for _, name := range []string{"inlined", "extracted", "reworded", "receipts", "renamed_map"} {
+		if runs[name], logs[name] = submit(name); name == "reworded" {
+			n.ExpectCLI("", "inputs", "respond", n.AwaitPrompt(runs[name]), "false")
+		}
+		n.AwaitFailure(runs[name], "AssertionError")
+	}
+	deploy(2)
+
+	n.ExpectCLI("", "runs", "rerun", runs["inlined"])
+	n.Mesh.Must(os.WriteFile(logs["inlined"]+".packed", nil, 0o600))
+	n.AwaitOutput("fulfil was stopped", "runs", "inspect", runs["inlined"], "-o", "json")
+	expectEffects(t, logs["inlined"], "charge 1")
+
+	n.ExpectFailure("shipping was stopped", "runs", "rerun", runs["extracted"])
+	followHint(t, n, runs["extracted"], reuseCommand)
+	expectEffects(t, logs["extracted"], "charge 1, charge 2")
+
+	n.ExpectFailure("contradict an earlier decision", "runs", "rerun", runs["reworded"])
+
+	n.ExpectFailure("before: pay", "runs", "rerun", runs["receipts"])
+	for range 2 {
+		followHint(t, n, runs["receipts"], reuseCommand, "runs rerun", "runs rerun --no-wait")
+	}
+	n.ExpectResult(runs["receipts"], "null")
+	expectEffects(t, logs["receipts"], "pay, pay")
+
+	n.ExpectFailure("bill no longer exists", "runs", "rerun", runs["renamed_map"])
+	for range 3 {
+		followHint(t, n, runs["renamed_map"], reuseCommand, "runs rerun", "runs rerun --no-wait")
+	}
+	n.ExpectResult(runs["renamed_map"], "null")
+	expectEffects(t, logs["renamed_map"], "bill, bill, bill")
+}

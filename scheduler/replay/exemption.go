@@ -1,0 +1,89 @@
+package replay
+
+import (
+	"slices"
+	"strconv"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+)
+
+// The one exemption from the rule: after a change, a function may add, remove and reorder calls. What it
+// has not made again since then holds back only a call that may repeat or contradict it.
+
+// hasConflict reports whether conflictOf would find a conflict. It is cheap.
+func (a *Attempt) hasConflict(c *Call) bool {
+	return !c.Replay.Accepted && (a.exempt.mayBeRepeatedBy(c) || a.exempt.nestedRepeatedBy(c).Step != "" || a.contradictedByCall(c) != nil)
+}
+
+// conflictOf returns the recorded effect that a new call may repeat, or the recorded decision that it
+// may contradict, or nil.
+func (a *Attempt) conflictOf(c *Call) *Conflict {
+	if !a.hasConflict(c) {
+		return nil
+	}
+	if a.exempt.mayBeRepeatedBy(c) {
+		return a.repetition(c, a.exempt.repeatedBy(c))
+	}
+	if step := a.exempt.nestedRepeatedBy(c).Step; step != "" {
+		return &Conflict{Kind: RepeatsNestedCall, Call: c, Step: step, Run: a.run, DifferenceID: core.DifferenceID("0", a.callHash(c))}
+	}
+	decided := a.contradictedByCall(c)
+	return &Conflict{Kind: ContradictsDecision, Call: c, EarlierOperation: decided, Run: a.run, DifferenceID: core.DifferenceID(decisionName(decided), a.callHash(c))}
+}
+
+func (a *Attempt) repetition(c *Call, earlier calls.ChangedCall) *Conflict {
+	return &Conflict{Kind: RepeatsCall, Call: c, Earlier: earlier, Remedy: remedyFor(earlier, c.Target),
+		Run: a.run, DifferenceID: core.DifferenceID(strconv.Itoa(earlier.Step), a.callHash(c))}
+}
+
+// movedCall returns the conflict for the details of a calls.CodeExtractedCall.
+func (a *Attempt) movedCall(c *Call, details map[string]string) *Conflict {
+	id, _ := state.ParseStepID(details["step"])
+	found := &Conflict{Kind: RepeatsMovedCall, Call: c, Step: details["step"], Run: id.Run, DifferenceID: core.DifferenceID("0", a.callHash(c))}
+	if details["caller"] != "" {
+		found.Caller, found.Run = details["caller"], details["run"]
+	}
+	if details["reusable"] != "" {
+		found.Remedy = ReuseResult
+	}
+	return found
+}
+
+func (a *Attempt) contradictedByCall(c *Call) *calls.Operation {
+	if c.ContinuesMap {
+		return nil
+	}
+	return a.contradicted(c.Once || c.Keyed)
+}
+
+// contradictedBy returns the decision that a new operation may contradict, or nil.
+func (a *Attempt) contradictedBy(o *Operation) *calls.Operation {
+	if o.accepted || o.ContinuesMap {
+		return nil
+	}
+	// Beside other threads or coroutines, the calls before a decision do not show where its place is.
+	if isAlone := o.Blocks && !o.Concurrent; !isAlone {
+		if i := slices.IndexFunc(a.operations.decided, func(decided calls.Operation) bool { return decided.Kind == o.Kind }); i >= 0 {
+			return new(a.operations.decided[i])
+		}
+	}
+	return a.contradicted(false)
+}
+
+// contradicted returns the oldest decision that has not been replayed, or nil. Unless anywhere is set,
+// it counts only once the replay has reached its place, so that a call can be added further up.
+func (a *Attempt) contradicted(anywhere bool) *calls.Operation {
+	if decided := a.operations.decided; len(decided) > 0 && (anywhere || !a.exempt.isBefore(decided[0].Decision.Follows)) {
+		first := decided[0]
+		return &first
+	}
+	return nil
+}
+
+// omittedExemptCall returns the oldest call from before the change that the function has not made again.
+// Its Step is 0 if there is none.
+func (a *Attempt) omittedExemptCall() calls.ChangedCall {
+	return a.exempt.unmatched.oldest(func(c calls.ChangedCall) bool { return a.isOutsideMaps(c.Target) })
+}

@@ -1,0 +1,78 @@
+package replay
+
+import (
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
+)
+
+// callSet holds earlier calls by their step numbers.
+type callSet map[int]calls.ChangedCall
+
+// oldest returns the oldest call that satisfies the filter. Its Step is 0 if there is none.
+func (s callSet) oldest(filter func(calls.ChangedCall) bool) (first calls.ChangedCall) {
+	for _, call := range s {
+		if (first.Step == 0 || call.Step < first.Step) && filter(call) {
+			first = call
+		}
+	}
+	return first
+}
+
+// owedCalls tracks the recorded calls that a deterministic function has yet to make again.
+type owedCalls struct {
+	unmatched callSet
+	byTarget  map[string]int  // the number of unmatched calls
+	renewed   map[string]bool // the targets of calls.History.RenewedCalls
+}
+
+func newOwedCalls(h *calls.History) owedCalls {
+	o := owedCalls{unmatched: callSet{}, byTarget: map[string]int{}, renewed: map[string]bool{}}
+	for _, call := range h.Calls {
+		o.add(calls.ChangedCall{RecordedCall: call})
+	}
+	for _, call := range h.ChangedCalls {
+		if call.Owed = call.Owed || h.Change == calls.NoChange; call.Owed { // older leaders do not mark them
+			o.add(call)
+		}
+	}
+	for _, call := range h.RenewedCalls {
+		o.renewed[call.Target] = true
+	}
+	return o
+}
+
+func (o *owedCalls) add(call calls.ChangedCall) {
+	o.unmatched[call.Step] = call
+	o.byTarget[call.Target]++
+}
+
+func (o *owedCalls) remove(step int) {
+	if call, ok := o.unmatched[step]; ok {
+		delete(o.unmatched, step)
+		o.byTarget[call.Target]--
+	}
+}
+
+// oldest returns the oldest unmatched call whose target satisfies the filter. Its Step is 0 if there is
+// none.
+func (o *owedCalls) oldest(filter func(target string) bool) calls.ChangedCall {
+	return o.unmatched.oldest(func(call calls.ChangedCall) bool { return filter(call.Target) })
+}
+
+// isRenewedBy reports whether a new call may be an earlier one with a new handle or stream.
+func (o *owedCalls) isRenewedBy(c *Call) bool {
+	return o.renewed[c.Target] && calls.RefersToCalls(&state.Step{Arguments: c.Arguments})
+}
+
+// removeRenewable removes the calls with calls.ChangedCall.Renewable, and returns the oldest of them. Its
+// Step is 0 if there is none.
+func (o *owedCalls) removeRenewable() calls.ChangedCall {
+	isRenewable := func(call calls.ChangedCall) bool { return call.Renewable }
+	first := o.unmatched.oldest(isRenewable)
+	for step, call := range o.unmatched {
+		if isRenewable(call) {
+			o.remove(step)
+		}
+	}
+	return first
+}

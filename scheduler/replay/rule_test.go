@@ -1,0 +1,91 @@
+package replay_test
+
+import (
+	"math/rand/v2"
+	"testing"
+
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/replay"
+)
+
+var ruleTasks = program{"settle": "charge(1) fail()", "child_settle": "charge(1) fail()"}
+
+// startUnchanged runs a workflow until it fails, and then replaces its body without a change of code.
+func startUnchanged(t *testing.T, before, after string, strict bool) *world {
+	w := newWorld(t, rand.New(rand.NewPCG(1, 1)), shop.with(ruleTasks).with(program{"flow": before + " fail()"}), strict)
+	w.finish()
+	w.code["flow"] = after
+	return w
+}
+
+// Without a change, none of the edits that the exemption allows gets past the rule.
+func TestRule(t *testing.T) {
+	t.Parallel()
+	for _, c := range []ruleCase{
+		{"early return", "charge(1)", "pass()", nil, replay.ReturnsEarly, ""},
+		{"return before a question", "ask(ok)", "pass()", nil, replay.ReturnsEarly, ""},
+		{"return before a wait", "wait(paid)", "pass()", nil, replay.ReturnsEarly, ""},
+		{"return before a failed call with an effect", "settle(1)", "pass()", nil, replay.ReturnsEarly, ""},
+		{"failed task with an effect", "settle(1)", "settle(2)", nil, replay.RepeatsCall, ""},
+		{"failed child with an effect", "child_settle(1)", "child_settle(2)", nil, replay.RepeatsCall, ""},
+		{"other task for one with an effect", "settle(1)", "bill(1)", nil, replay.ReplacesCall, ""},
+		{"other map", "map:charge(1)", "map:bill(1)", nil, replay.ReplacesCall, ""},
+		{"failed call without an effect", "broken(1)", "bill(1)", nil, 0, "bill(1)"},
+		{"reordered", "charge(1) bill(1)", "bill(1) charge(1) ship(1)", nil, 0, "ship(1)"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			startUnchanged(t, c.before, c.after, true).checkRerun(core.RerunStep{}, c.stop, c.effects)
+			w := startUnchanged(t, c.before, c.after, false)
+			w.rerun(core.RerunStep{})
+			if w.finish(); c.stop == replay.ReturnsEarly && len(w.warnings) != 1 {
+				t.Errorf("a run that is not strict has %d warnings, want 1", len(w.warnings))
+			}
+		})
+	}
+}
+
+func TestExemptionEnds(t *testing.T) {
+	t.Parallel()
+	for _, statement := range []string{"charge(1)", "ask(ok)", "wait(paid)"} {
+		w := ruleCase{before: "bill(1) " + statement, after: statement + " fail()"}.start(t, true)
+		w.rerun(core.RerunStep{})
+		w.finish()
+		w.code["flow"] = "pass()"
+		w.checkRerun(core.RerunStep{}, replay.ReturnsEarly, "")
+		w.code["flow"] = statement // bill(1) is still exempt
+		w.checkRerun(core.RerunStep{}, 0, "")
+	}
+}
+
+func TestReuseResumesFailedCall(t *testing.T) {
+	t.Parallel()
+	for _, task := range []string{"settle", "child_settle"} {
+		w := startUnchanged(t, task+"(1)", task+"(2)", true)
+		reuse := core.RerunStep{Reuse: []string{w.run + ":2"}}
+		w.effects = nil
+		if w.rerun(reuse); w.finish() || len(w.effects) > 0 {
+			t.Fatalf("%s has not failed again, or has had the effects %q", task, w.effects)
+		}
+		w.code[task], w.code["flow"] = "charge(1) ship(1)", task+"(3)"
+		w.checkRerun(core.RerunStep{}, 0, "ship(1)")
+	}
+}
+
+func TestReuseGoesToShownCall(t *testing.T) {
+	t.Parallel()
+	for seed := range uint64(20) {
+		w := ruleCase{before: "charge(1)", after: "charge(2) | charge(3)"}.start(t, true)
+		w.random = rand.New(rand.NewPCG(seed, 0))
+		w.checkRerun(core.RerunStep{}, replay.RepeatsCall, "")
+		other := map[string]string{"charge(2)": "charge(3)", "charge(3)": "charge(2)"}[formatCall("charge", w.stops[0].Call.Arguments)]
+		w.checkRerun(core.RerunStep{Reuse: []string{w.run + ":2"}}, 0, other)
+	}
+}
+
+func TestRenamedMap(t *testing.T) {
+	t.Parallel()
+	w := ruleCase{before: "map:charge(1)", after: "map:bill(1)", tasks: program{"charge": deleted}}.start(t, true)
+	w.checkRerun(core.RerunStep{}, replay.RepeatsCall, "")
+	w.checkRerun(core.RerunStep{Reuse: []string{w.run + ":2"}}, replay.RepeatsCall, "")
+	w.checkRerun(core.RerunStep{Reuse: []string{w.run + ":3", w.run + ":4"}}, 0, "")
+}
