@@ -245,6 +245,7 @@ type OnceRequest struct {
 	ComparesSome bool     `json:"compares_some"`
 	AllArguments string   `json:"all_arguments"`
 	SimilarKeys  []string `json:"similar_keys"`
+	Window       int64    `json:"window"`
 }
 
 // UndoRequest reports that the effect of one generation of a key has been undone.

@@ -42,6 +42,7 @@ const requestsPerHousekeeping = 16
 var timers = []timer{
 	{backlog.NextDueExecution, decided(backlog.QueueDueExecution), punctual},
 	{calls.NextEventTimer, decided(calls.FireEventTimer), punctual},
+	{calls.NextOnceWindowEnd, decided(calls.EndOnceWindow), punctual},
 	{connections.NextConnectionExpiry, connections.ExpireConnection, punctual},
 	{core.NextCleanupDeadline, decided((*core.Decision).ExpireCleanup), punctual},
 	{core.NextResumptionTimer, decided((*core.Decision).FireResumptionTimer), punctual},

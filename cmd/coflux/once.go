@@ -18,7 +18,7 @@ A task or workflow with once= has a key for each effect. Its status says what th
 
   running     it waits for the first call
   succeeded   it gets the result of the first call
-  failed      it runs, or resumes the failed workflow
+  failed      it runs, or resumes the failed workflow. With once_window=, the key may become unknown
   unknown     it fails, because the first call may or may not have had its effect
   refused     it runs with any arguments and a new idempotency key: the receiver has refused the last call
   undone      the same, because the effect of the last call was undone
@@ -78,11 +78,15 @@ func inspectOnceKey(ctx context.Context, a *app, c *client.Client, workspace str
 	if k.ExpiresAt != 0 {
 		expires = human.FormatTime(k.ExpiresAt)
 	}
+	status := k.Status
+	if k.WindowEndsAt != 0 {
+		status += ", and unknown from " + human.FormatTime(k.WindowEndsAt) + " (once_window=)"
+	}
 	generation := ""
 	if k.Generation > 0 { // older nodes have none
 		generation = fmt.Sprintf("%d, with the idempotency key %s", k.Generation, k.IdempotencyKey)
 	}
-	for _, field := range [][2]string{{"Key", k.Key}, {"Status", k.Status}, {"Generation", generation}, {"Target", k.Target}, {"Step", k.StepID}, {"Result", k.Result},
+	for _, field := range [][2]string{{"Key", k.Key}, {"Status", status}, {"Generation", generation}, {"Target", k.Target}, {"Step", k.StepID}, {"Result", k.Result},
 		{"Changed", human.FormatTime(k.ChangedAt)}, {"Expires", expires}} {
 		if field[1] != "" {
 			fmt.Fprintf(a.stdout, "%-12s%s\n", field[0]+":", printable(field[1]))

@@ -42,6 +42,14 @@ type OnceKey struct {
 	RaisedWithoutKey bool `codec:"~w,omitempty"`
 	// AwaitedEvent is the last event key for which a workflow that has succeeded has waited, or "".
 	AwaitedEvent string `codec:"~e,omitempty"`
+	// FirstTryAt is the log time of the first claim of this generation. It is 0 if a version before
+	// 0.6.0 has decided that claim.
+	FirstTryAt int64 `codec:"~f,omitempty"`
+	// SentEarlier reports that an attempt has read the idempotency key of this generation. It may omit
+	// Execution: see HasSentKey.
+	SentEarlier bool `codec:"~s,omitempty"`
+	// Window is how long after FirstTryAt the key may be sent again, in milliseconds, or 0 for no limit.
+	Window int64 `codec:"~x,omitempty"`
 }
 
 // OnceStatus is what is known about the effect of a key. The values are persisted, and shown to clients.
@@ -118,7 +126,7 @@ func (k *OnceKey) InDoubt() bool {
 
 // expiryGroup is equal for keys that always have the same lifetime.
 func (k *OnceKey) expiryGroup() string {
-	if k.InDoubt() {
+	if k.IsUnresolved() {
 		return k.Workspace + "\x00u"
 	}
 	return k.Workspace + "\x00k"
@@ -170,7 +178,7 @@ func (v *View) OnceKeysByEvent(workspace, event string) iter.Seq[*OnceKey] {
 	return walk[*OnceKey](v, TableOnceKeys, "event", join(workspace, event), "")
 }
 
-// OldestOnceKeys walks two keys of each workspace, at most: the oldest one that is in doubt, and the
+// OldestOnceKeys walks two keys of each workspace, at most: the oldest one that is unresolved, and the
 // oldest other one whose call has ended.
 func (v *View) OldestOnceKeys() iter.Seq[*OnceKey] {
 	return func(yield func(*OnceKey) bool) {

@@ -288,6 +288,7 @@ var specs = []spec{
 		newIndex("expiry", (*OnceKey).expiryKey),
 		newIndex("event", (*OnceKey).eventKey),
 		newIndex("undoer", (*OnceKey).undoerKey),
+		newIndex("window", (*OnceKey).windowKey),
 	}, 0},
 	{TablePools, "pools", func() Row { return &Pool{} }, []index{
 		newIndex("lease", func(p *Pool) (string, bool) { return be8(p.RenewedAt) + p.key(), p.Launcher != "" }),

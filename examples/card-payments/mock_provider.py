@@ -25,6 +25,10 @@ class Provider(HTTPServer):
         first, response = self.requests[key]
         return response if fields == first else (409, {"error": "idempotency key reused"})
 
+    def forget_keys(self) -> None:
+        """Does what a real provider may do after 24 hours."""
+        self.requests.clear()
+
     def perform(self, action: str, fields: dict[str, Any]) -> Response:
         if fields.get("card") == "expired":
             return 402, {"error": "the card has expired"}

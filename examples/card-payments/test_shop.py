@@ -51,3 +51,26 @@ def test_decline_after_a_lost_response(coflux_mesh: Mesh, provider: Provider) ->
         with pytest.raises(EffectUnknown, match="once forget --undone"):
             coflux_mesh.run(place, "A1", 2500, card, "1 Main St")
     assert actions(provider) == []
+
+
+def cancel_after_a_lost_response(coflux_mesh: Mesh, provider: Provider) -> None:
+    provider.lose_response = {"charge"}
+    cancelled = coflux_mesh.submit(place, "A1", 2500, "visa", "1 Main St")
+    coflux_mesh.wait_until_idle()
+    cancelled.cancel()
+
+
+def test_customer_returns_within_the_window(coflux_mesh: Mesh, provider: Provider) -> None:
+    cancel_after_a_lost_response(coflux_mesh, provider)
+    coflux_mesh.advance("22h")
+    coflux_mesh.run(place, "A1", 2500, "visa", "1 Main St")
+    assert actions(provider) == ["charge", "ship"]
+
+
+def test_provider_has_forgotten_the_key(coflux_mesh: Mesh, provider: Provider) -> None:
+    cancel_after_a_lost_response(coflux_mesh, provider)
+    coflux_mesh.advance("2d")
+    provider.forget_keys()
+    with pytest.raises(EffectUnknown, match="once_window= has ended"):
+        coflux_mesh.run(place, "A1", 2500, "visa", "1 Main St")
+    assert actions(provider) == ["charge"]

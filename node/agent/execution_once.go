@@ -1,6 +1,8 @@
 package agent
 
 import (
+	"cmp"
+
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
@@ -14,11 +16,12 @@ func (e *execution) ClaimOnce(req pyexec.OnceRequest, reply func(pyexec.OnceRepl
 			return
 		}
 		claim := &calls.ClaimOnce{Execution: e.id, Key: req.Key, Arguments: req.Arguments, Parameters: req.Parameters,
-			ComparesSome: req.ComparesSome, AllArguments: req.AllArguments, SimilarKeys: req.SimilarKeys}
+			ComparesSome: req.ComparesSome, AllArguments: req.AllArguments, SimilarKeys: req.SimilarKeys, Window: req.Window}
 		e.sendRequest(claim, func(p core.Reply) {
 			permit := pyexec.OnceReply{IdempotencyKey: p.Response.Key}
 			if once := p.Response.Once; once != nil {
 				permit.Generation, permit.Repeats = once.Generation, once.Repeats
+				p.Err = cmp.Or(p.Err, once.Refusal)
 			}
 			reply(permit, onceError(p.Err))
 		})

@@ -77,7 +77,7 @@ func (s *Server) onceKey(w http.ResponseWriter, r *http.Request, q *apitype.Once
 
 func newOnceKeyDoc(v *state.View, k *state.OnceKey) apitype.OnceKey {
 	doc := apitype.OnceKey{Key: k.Key, Status: string(k.Status), Target: k.Target, ChangedAt: k.UsedAt,
-		Generation: k.Generation(), IdempotencyKey: core.OnceIdempotencyKey(k)}
+		WindowEndsAt: k.WindowEnd(), Generation: k.Generation(), IdempotencyKey: core.OnceIdempotencyKey(k)}
 	if k.Execution != "" {
 		doc.StepID = k.Owner().StepID().String()
 	}
@@ -109,7 +109,7 @@ func (s *Server) onceSummary(w http.ResponseWriter, r *http.Request, q *apitype.
 				doc.Sample = append(doc.Sample, newOnceKeyDoc(v, k))
 			}
 		case k.UsedAt >= doc.Before, k.IsOpen():
-		case k.InDoubt():
+		case k.IsUnresolved():
 			doc.Unknown++
 		default:
 			doc.Running++

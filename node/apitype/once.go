@@ -40,6 +40,8 @@ type OnceKey struct {
 	Generation int `json:"generation,omitempty"`
 	// IdempotencyKey is that of this generation.
 	IdempotencyKey string `json:"idempotencyKey,omitempty"`
+	// WindowEndsAt is when a failed key becomes unknown because of once_window=, ms.
+	WindowEndsAt int64 `json:"windowEndsAt,omitempty"`
 }
 
 // ForgetOnceRequest is the body of POST /api/forget_once.

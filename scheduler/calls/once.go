@@ -23,8 +23,8 @@ const (
 )
 
 // ClaimOnce asks whether an execution may call its function. If so, Response.Key is its idempotency
-// key. Otherwise the execution ends with the outcome of the first call, or the request is refused. It
-// is idempotent.
+// key. Otherwise the execution ends with the outcome of the first call, or the request is refused,
+// possibly in Response.Once. It is idempotent.
 type ClaimOnce struct {
 	Session, Execution string
 	Key                string
@@ -38,6 +38,8 @@ type ClaimOnce struct {
 	AllArguments string `codec:",omitempty"`
 	// SimilarKeys differ from Key only in the trailing zeros of a number.
 	SimilarKeys []string `codec:",omitempty"`
+	// Window is the function's once_window= in milliseconds, or 0.
+	Window int64 `codec:",omitempty"`
 }
 
 func (r *ClaimOnce) SessionField() *string { return &r.Session }
@@ -61,9 +63,14 @@ func (r *ClaimOnce) Decide(d *core.Decision) (core.Response, error) {
 		warnIfClaimedInBase(d, e, r.Key)
 		warnAboutSimilarKeys(d, e, r)
 		used := usedIdempotencyKey(d, e)
-		return claimOnce(d, e, &state.OnceKey{Workspace: e.Workspace, Key: r.Key, IdempotencyKey: used, Repeats: used != ""}, arguments)
+		k = &state.OnceKey{Workspace: e.Workspace, Key: r.Key, IdempotencyKey: used, Repeats: used != ""}
+		if used != "" {
+			inheritTries(d, e, k)
+		}
+		return claimOnce(d, e, k, arguments, r.Window)
 	}
-	if k.Execution == r.Execution || k.Resumes && k.Owner().Run == core.FirstRunID(d.Run(e.Run)) {
+	isDuplicate := k.Execution == r.Execution && k.Status != state.OnceUnknown
+	if isDuplicate || k.Resumes && k.Owner().Run == core.FirstRunID(d.Run(e.Run)) {
 		if k.Execution != r.Execution && k.Status != state.OnceSucceeded && mustHoldOnce(d, e, k.Key) {
 			return core.Response{}, holdOnce(d, e, k.Key)
 		}
@@ -81,17 +88,17 @@ func (r *ClaimOnce) Decide(d *core.Decision) (core.Response, error) {
 	warnIfShared(d, e, k)
 	switch {
 	case k.IsOpen():
-		return claimOnce(d, e, k, arguments)
+		return claimOnce(d, e, k, arguments, r.Window)
 	case k.Status == state.OnceClosed:
 		return core.Response{}, refuseOnce(k, CodeOnceRefused, "was closed by a user")
 	case k.Status == state.OnceErased:
 		return core.Response{}, refuseOnce(k, CodeOnceRefused, "was used by a run that has been deleted, so its result is gone")
 	case k.Status == state.OnceUnknown:
-		return core.Response{}, refuseOnce(k, CodeOnceUnknown, "was used by a call that may or may not have had its effect")
+		return core.Response{}, refuseUnknown(k)
 	case isOwner && k.Resumes && k.Status == state.OnceSucceeded: // a replay, which repeats no call
 		return permitCall(d, k), nil
 	case isOwner && k.Status != state.OnceSucceeded && (!k.Partial || d.Run(e.Run).Durable):
-		return claimOnce(d, e, k, arguments)
+		return claimOnce(d, e, k, arguments, r.Window)
 	case k.Status == state.OnceSucceeded:
 		d.WarnIfUndone(e, k)
 		warnAboutPendingEvents(d, e, k)
@@ -104,7 +111,7 @@ func (r *ClaimOnce) Decide(d *core.Decision) (core.Response, error) {
 		return core.Response{}, refuseOnce(k, CodeOnceUnknown, "was used by a call that failed after it had called other tasks, which this one would repeat")
 	}
 	warnIfRaisedInOtherRun(d, e, k)
-	return claimOnce(d, e, k, arguments)
+	return claimOnce(d, e, k, arguments, r.Window)
 }
 
 // checkOnceQuota returns an error with a code if the mesh has no room for another key.
@@ -158,6 +165,11 @@ func UnknownOnceKey(d *core.Decision, e *state.Execution) *state.OnceKey {
 	return nil
 }
 
+// refuseUnknown returns the error for a call whose key is unknown.
+func refuseUnknown(k *state.OnceKey) *core.Error {
+	return refuseOnce(k, CodeOnceUnknown, "was used by a call that may or may not have had its effect")
+}
+
 // refuseOnce returns the error for a call that is not run.
 func refuseOnce(k *state.OnceKey, code, problem string) *core.Error {
 	err := &core.Error{Code: code, Message: "the key " + strconv.Quote(k.Key) + " " + problem}
@@ -173,7 +185,7 @@ func refuseOnce(k *state.OnceKey, code, problem string) *core.Error {
 	case k.Resumes && k.Status != state.OnceSucceeded:
 		err.Hint = "That workflow has not succeeded. To finish it, use 'coflux runs rerun " + k.Owner().Run + "'. If its calls have had no effect, or you have undone them, " + undo
 	case k.InDoubt():
-		err.Hint = "Find out what has happened. If it has had its effect, provide its result with 'coflux runs repair " + step + " --value VALUE'. If it has had none, " + undo
+		err.Hint = describeEndedWindow(k) + "Find out what has happened. If it has had its effect, provide its result with 'coflux runs repair " + step + " --value VALUE'. If it has had none, " + undo
 	case k.Status == state.OnceFailed:
 		err.Hint = "That call has raised an exception. Find out what has happened. If it has had its effect, provide its result with 'coflux runs repair " + step +
 			" --value VALUE'. If it has had none, " + undo
@@ -184,9 +196,13 @@ func refuseOnce(k *state.OnceKey, code, problem string) *core.Error {
 }
 
 // claimOnce makes e the owner of a key.
-func claimOnce(d *core.Decision, e *state.Execution, old *state.OnceKey, arguments string) (core.Response, error) {
+func claimOnce(d *core.Decision, e *state.Execution, old *state.OnceKey, arguments string, window int64) (core.Response, error) {
 	if err := checkOwnGeneration(d, e, old); err != nil {
 		return core.Response{}, err
+	}
+	old = withTries(d, e, old, window)
+	if hasWindowEnded(old, d.Now) {
+		return refuseLateClaim(d, e, old), nil
 	}
 	if mustHoldOnce(d, e, old.Key) {
 		return core.Response{}, holdOnce(d, e, old.Key)
@@ -204,6 +220,7 @@ func claimOnce(d *core.Decision, e *state.Execution, old *state.OnceKey, argumen
 			d.PutOnceStatus(other, state.OnceUnknown, nil)
 		}
 	}
+	warnIfSentLate(d, e, old)
 	k := *old
 	k.Arguments, k.Execution, k.Target, k.Resumes = arguments, e.ID().String(), e.Target, e.Step == 1 && step.Durable && !step.Recurrent
 	k.Repeats = !k.Resumes && (old.Repeats || old.Status == state.OnceFailed || old.Status == state.OnceRunning)

@@ -33,7 +33,7 @@ func OnceKeyExpiry(v *state.View, k *state.OnceKey) int64 {
 		return 1 // at once: no call can claim it again
 	}
 	lifetime := OnceLifetime(v, k.Workspace)
-	if k.InDoubt() { // it waits for an operator's decision
+	if k.IsUnresolved() { // it waits for an operator's decision
 		lifetime = max(lifetime, OnceKeyLifetime)
 	}
 	return k.UsedAt + lifetime
@@ -67,7 +67,7 @@ func (r *ForgetOnceKeys) Decide(d *core.Decision) (core.Response, error) {
 // IsForgettable reports whether the call of a key has ended before a log time, with a known outcome
 // that later calls depend on.
 func IsForgettable(k *state.OnceKey, before int64) bool {
-	return k.UsedAt < before && k.Status != state.OnceRunning && !k.InDoubt() && !k.IsOpen()
+	return k.UsedAt < before && k.Status != state.OnceRunning && !k.IsUnresolved() && !k.IsOpen()
 }
 
 // OnceKeyNotFound returns the error for a key without a record.

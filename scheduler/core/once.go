@@ -104,6 +104,20 @@ func (d *Decision) applyOnceResult(k *state.OnceKey, e *state.Execution, continu
 	}
 }
 
+// delayWithinWindow shortens the delay of the retry after e, so that the call fails when the window
+// of its key ends.
+func (d *Decision) delayWithinWindow(e *state.Execution, delay int64) int64 {
+	if delay == 0 || !FactsOf(e).Claimed {
+		return delay
+	}
+	for k := range d.OnceKeysByStep(e.ID().StepID()) {
+		if end := k.WindowEnd(); end != 0 && k.Owner() == e.ID() {
+			return min(delay, max(end-d.Now, 0))
+		}
+	}
+	return delay
+}
+
 // lastAwaitedEvent returns the key of the last wait for an event in the step of e, or "".
 func lastAwaitedEvent(v *state.View, e *state.Execution) (key string) {
 	for attempt := range v.Attempts(e.ID().StepID()) {

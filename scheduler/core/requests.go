@@ -106,6 +106,8 @@ type OnceResponse struct {
 	Warning string `codec:"w,omitempty"`
 	// Skipped has the status of each key that was left unchanged.
 	Skipped map[string]state.OnceStatus `codec:"s,omitempty"`
+	// Refusal is the error of a claim that has made its key unknown.
+	Refusal *Error `codec:"e,omitempty"`
 }
 
 // EventDeletion is the progress of a DeleteEvents.

@@ -196,7 +196,7 @@ func (d *Decision) End(e *state.Execution, result *state.Result, next *state.Exe
 		}
 	}
 	if next != nil {
-		d.Enqueue(next, delay)
+		d.Enqueue(next, d.delayWithinWindow(&done, delay))
 	} else {
 		d.Hooks.FireTriggers(d, &done)
 		d.recordCeleryCancellation(&done)

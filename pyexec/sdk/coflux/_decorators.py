@@ -133,6 +133,7 @@ def task(
     restart: bool = True,
     once: str | None = None,
     once_compare: Names | None = None,
+    once_window: Duration | None = None,
     lease: Duration = 0,
     secrets: Names = (),
     reuse_process: bool | int = False,
@@ -189,6 +190,10 @@ def task(
         is a parameter. It is unique in the workspace. A later call with the same key waits for the
         first one or gets its result, and fails if its arguments differ.
     once_compare: the parameters whose arguments must be equal in that later call; by default, all.
+    once_window: how long after its first try a task with once= may send its idempotency key again,
+        such as "23h". Choose less than the time for which the receiver remembers that key. After
+        that, the outcome is unknown. By default there is no limit, and a repeat after more than a
+        day gets a warning.
     lease: how long the task may continue while its node is disconnected, before it is killed and
         abandoned. 0 means ten seconds if another attempt would follow, otherwise an hour. In its
         first five seconds, a task always has ten seconds.
@@ -230,6 +235,7 @@ def task(
         keep_limits=keep_limits,
         once=once,
         once_compare=once_compare,
+        once_window=once_window,
         share_process=share_process,
     )
 
@@ -491,6 +497,7 @@ def _decorator(
     once: str | None = None,
     once_compare: Names | None = None,
     share_process: int = 0,
+    once_window: Duration | None = None,
 ) -> Decorator:
     if keep_limits is not None and not isinstance(keep_limits, bool):
         raise TypeError(f"keep_limits must be True or False, not {keep_limits!r}")
@@ -538,11 +545,13 @@ def _decorator(
             target._allow_cleanup(cleanup_ms)
         if concurrent_calls:
             target._share_process(concurrent_calls)
-        if once is not None or once_compare is not None:
+        if once is not None or once_compare is not None or once_window is not None:
             from coflux import _once
 
             if once_compare is not None:
                 target.once_compare = _once.check_compared(once_compare, once, target)
+            if once_window is not None:
+                target.once_window = _once.check_window(once_window, once, target)
             target.once = _once.check(once, target)
         if not isinstance(schedule, list):
             target.schedule = schedule

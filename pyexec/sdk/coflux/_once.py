@@ -34,6 +34,14 @@ _SIMILAR_PLACES = 8
 _SIMILAR_KEYS = 100
 
 
+class OnceWindow(int):
+    """The once_window option, in milliseconds.
+
+    Sent code refers to this class, so a node before 0.6.0 fails to load it. With a plain number,
+    that node would ignore the option.
+    """
+
+
 class Claim:
     """The permission of an execution to call its function."""
 
@@ -124,6 +132,21 @@ def check_compared(value: object, template: object, target: Target[..., Any]) ->
     return names
 
 
+def check_window(value: object, template: object, target: Target[..., Any]) -> OnceWindow:
+    """Returns the once_window option of a target, or raises an error if it is invalid."""
+    if template is None:
+        raise TypeError(f"{target.name}: once_window= requires once=")
+    if isinstance(value, bool):
+        raise TypeError(f'once_window must be a duration, such as "23h", not {value!r}')
+    window = _options.milliseconds("once_window", value)
+    if not window:
+        raise ValueError(
+            f'once_window must be a positive duration, such as "23h", not {value!r}. For a receiver'
+            ' that never forgets a key, use a long one, such as "400d"'
+        )
+    return OnceWindow(window)
+
+
 def check(template: object, target: Target[..., Any]) -> str:
     """Returns the option of a target, or raises an error if it is invalid."""
     if not isinstance(template, str) or not template.strip():
@@ -185,6 +208,8 @@ def claim(context: Context, target: Target[..., Any], arguments: Sequence[object
     }
     if compared is not None:
         params |= {"compares_some": True, "all_arguments": _combine(digests.values())}
+    if target.once_window:
+        params["window"] = int(target.once_window)
     try:
         reply: Any = context.channel.wait(context.start("claim_once", params))
     except RequestFailed as refusal:

@@ -103,6 +103,7 @@ class Target(Generic[P, T, C]):
     keep_limits: bool | None = None  # whether it keeps its concurrency limits through long waits
     once = ""  # the template of the key that its effect has
     once_compare: tuple[str, ...] | None = None  # the parameters that calls with one key share
+    once_window = 0  # how long it may send its idempotency key again, in milliseconds
     cleanup_ms = 0  # how long it may clean up after a cancellation or a timeout
     reuse: int  # max calls per process; 0 disables reuse
     shared_calls = 0  # max concurrent calls per process; 0 gives each its own

@@ -1,6 +1,7 @@
 import datetime
 import decimal
 import enum
+import pickle
 import unittest
 import uuid
 from dataclasses import dataclass
@@ -100,6 +101,24 @@ class OnceTest(unittest.TestCase):
         ]:
             with self.assertRaisesRegex((TypeError, ValueError), message):
                 cf.task(**options)(function)
+
+    def test_window(self):
+        for window in ("23h", 23 * 3600, datetime.timedelta(hours=23)):
+            target = cf.task(once="a", once_window=window)(function)
+            self.assertEqual(target.once_window, 23 * 3_600_000)
+        self.assertIn(b"OnceWindow", pickle.dumps(target.once_window))  # older nodes lack the class
+        self.assertNotIn("once_window", vars(cf.task(once="a")(function)))  # cache keys stay
+
+    def test_invalid_window(self):
+        for decorator, options, message in [
+            (cf.task, {"once_window": "23h"}, "requires once="),
+            (cf.task, {"once": "a", "once_window": 0}, "positive duration"),
+            (cf.task, {"once": "a", "once_window": True}, "must be a duration"),
+            (cf.task, {"once": "a", "once_window": "a day"}, "must be a duration"),
+            (cf.workflow, {"once": "a", "once_window": "23h"}, "once_window.*task"),
+        ]:
+            with self.assertRaisesRegex((TypeError, ValueError), message):
+                decorator(**options)(function)
 
     def test_forget_undone_outside_of_a_mesh(self):
         @cf.task

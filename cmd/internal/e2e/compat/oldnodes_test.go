@@ -157,3 +157,47 @@ func checkOptions(t *testing.T, program string, generation int) {
 		t.Errorf("a worker for deployed code: %s", out)
 	}
 }
+
+const windowFlows = `
+import coflux
+
+@coflux.task(once="charge:{order}", once_window="23h")
+def charge(order):
+    return "charged"
+
+@coflux.workflow
+def pay(order):
+    return charge(order)
+`
+
+// A node without once_window= must never run such a task, or let a newer node run it unprotected.
+func TestOnceWindowAgainstOlderNode(t *testing.T) {
+	t.Parallel()
+	commit := e2e.Baseline(t)[e2e.FromF643f01f]
+	m := e2e.NewMesh(t)
+	m.DelaySchema, m.Program = true, e2e.BuildNode(t, e2e.Checkout(t, commit), commit)
+	m.Write("hello.py", "import coflux\n\n@coflux.workflow\ndef greet():\n    pass\n")
+	m.Write("shop.py", windowFlows)
+	old := m.Add("--repo", "hello")
+	m.Ready()
+
+	project := m.WriteProject("deployed", map[string]string{"deployed_shop.py": windowFlows})
+	old.ExpectFailure("once_window", "deploy", project, "--yes")
+
+	m.Write("script.py", windowFlows+"\nwith coflux.connect():\n    print(charge('sent'))\n")
+	python := exec.CommandContext(t.Context(), "python3", "-B", filepath.Join(m.Code, "script.py"))
+	python.Env = append(e2e.Environment(), "COFLUX_HOST="+old.Host(), "PYTHONPATH="+e2e.Source("pyexec/sdk"))
+	if out, err := python.CombinedOutput(); err == nil || !bytes.Contains(out, []byte("OnceWindow")) {
+		t.Errorf("sent code was not refused: %v\n%s", err, out)
+	}
+
+	m.Program = filepath.Join(e2e.Bin, "coflux-node")
+	n := m.Add("--repo", "shop")
+	n.AwaitOutput("shop", "manifests", "inspect")
+	n.ExpectFailure("once_window= requires version 0.6.0 or newer on every node", "submit", "shop/pay", "a")
+
+	old.GracefulStop()
+	old.Program = m.Program
+	old.Start()
+	n.AwaitOutput("charged", "submit", "shop/pay", "a")
+}

@@ -30,7 +30,7 @@ var (
 		`limits={"files": 500}`, `linger=10`, `lease=30`, `secrets="PASSWORD"`, `reuse_process=True`, `streams=Streams(buffer=1)`, `once="$"`,
 		`share_process=10`, `once_compare=[], once="$"`,
 	}
-	taskOptions     = []string{`same_node=True`, `restart=False`}
+	taskOptions     = []string{`same_node=True`, `restart=False`, `once_window="23h", once="$"`}
 	workflowOptions = []string{
 		`durable=False`, `strict=True`, `cleanup="5m"`, `priority=7`, `share="office"`, `on=finished("upstream")`, `on_failure="handler"`,
 		`late_after="1h"`, `deadline="1h"`, `every="300d"`, leapDaySchedule,
@@ -122,10 +122,13 @@ var documentedExceptions = map[string]string{
 	"cancel task_restart":             "ExecutionCancelled",
 	"crash-task task_once":            "EffectUnknown",
 	"crash-task task_once_compare":    "EffectUnknown",
+	"crash-task task_once_window":     "EffectUnknown",
 	"drain task_once":                 "EffectUnknown",
 	"drain task_once_compare":         "EffectUnknown",
+	"drain task_once_window":          "EffectUnknown",
 	"cancel task_once":                "ExecutionCancelled",
 	"cancel task_once_compare":        "ExecutionCancelled",
+	"cancel task_once_window":         "ExecutionCancelled",
 	"deploy task_recurrent":           `\[third 2\]`, // each recurrence uses the current version
 	"crash-task task_streams":         "ExecutionCrashed",
 	"drain task_streams":              "Execution(Crashed|Abandoned)",

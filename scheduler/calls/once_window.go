@@ -1,0 +1,154 @@
+package calls
+
+import (
+	"cmp"
+	"fmt"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+)
+
+// Receivers forget idempotency keys, so a key is sent again only within its window (once_window=).
+// See "Windows" in DESIGN.md.
+
+// withTries returns a copy of a key that has the tries of its generation so far, and the window for a
+// claim by e. A function without the option keeps the window that the key has.
+func withTries(d *core.Decision, e *state.Execution, old *state.OnceKey, window int64) *state.OnceKey {
+	k := *old
+	k.Window = window
+	if e.Type == state.TypeTask {
+		k.Window = cmp.Or(window, old.Window)
+	}
+	if old.Status == "" || old.IsOpen() {
+		k.FirstTryAt = cmp.Or(old.FirstTryAt, d.Now)
+		return &k
+	}
+	k.SentEarlier = old.HasSentKey()
+	if old.Status == state.OnceRunning { // its owner was suspended
+		k.SentEarlier = k.SentEarlier || core.HasReadKey(&d.View, old.Owner().StepID())
+	}
+	if k.FirstTryAt == 0 {
+		k.FirstTryAt = onlyTryTime(d, old)
+	}
+	if k.FirstTryAt == 0 && k.Window > 0 && old.Repeats { // nothing is known about its earlier tries
+		k.SentEarlier = true
+	}
+	return &k
+}
+
+// onlyTryTime returns the log time at which the owner of a key was started, or 0 unless it is known
+// to be the only try of its generation. Versions before 0.5.0 record neither Repeats nor Facts.Once.
+func onlyTryTime(d *core.Decision, k *state.OnceKey) int64 {
+	owner := d.Execution(k.Owner())
+	if k.Repeats || owner == nil || core.FactsOf(owner).Once == nil {
+		return 0
+	}
+	return owner.AssignedAt
+}
+
+// firstClaimTime returns the log time at which the first attempt of e's step that has claimed a key
+// was started.
+func firstClaimTime(d *core.Decision, e *state.Execution) int64 {
+	at := e.AssignedAt
+	for earlier := range core.EarlierAttempts(&d.View, e) {
+		if core.FactsOf(earlier).Claimed {
+			at = earlier.AssignedAt
+		}
+	}
+	return at
+}
+
+// inheritTries adds the tries from before a function had this once= key to a new record, which
+// continues with their idempotency key.
+func inheritTries(d *core.Decision, e *state.Execution, k *state.OnceKey) {
+	step := d.Step(e.ID().StepID())
+	steps := []state.StepID{step.ID()}
+	if step.MemoKey != "" {
+		for earlier := range d.Failed(e.Run, e.Workspace, step.MemoKey) {
+			if id := earlier.ID().StepID(); d.Step(id).Key == step.Key {
+				steps = append(steps, id)
+			}
+		}
+	}
+	k.FirstTryAt = d.Now
+	for _, id := range steps {
+		for attempt := range d.Attempts(id) {
+			if core.FactsOf(attempt).KeyRead {
+				k.FirstTryAt, k.SentEarlier = min(k.FirstTryAt, attempt.AssignedAt), true
+			}
+		}
+		for former := range d.OnceKeysByStep(id) { // the template has changed
+			if former.FirstTryAt != 0 && core.OnceIdempotencyKey(former) == k.IdempotencyKey {
+				k.FirstTryAt = min(k.FirstTryAt, former.FirstTryAt)
+				k.SentEarlier = k.SentEarlier || former.SentEarlier
+			}
+		}
+	}
+}
+
+// hasWindowEnded reports whether a key was sent, and must not be sent again at a log time. That includes
+// a key whose first try is not recorded.
+func hasWindowEnded(k *state.OnceKey, now int64) bool {
+	return k.Window > 0 && k.SentEarlier && now >= k.FirstTryAt+k.Window
+}
+
+// refuseLateClaim makes a key unknown. It returns the error in a response, because a refused request
+// would store nothing.
+func refuseLateClaim(d *core.Decision, e *state.Execution, k *state.OnceKey) core.Response {
+	if k.Execution == "" {
+		k.Execution, k.Target = e.ID().String(), e.Target
+	}
+	endWindow(d, k)
+	return core.Response{Once: &core.OnceResponse{Refusal: refuseUnknown(d.OnceKey(k.Workspace, k.Key))}}
+}
+
+// endWindow makes a key unknown, and wakes the calls that are held for it, which then fail.
+func endWindow(d *core.Decision, old *state.OnceKey) {
+	k := *old
+	k.SentEarlier = true
+	d.PutOnceStatus(&k, state.OnceUnknown, nil)
+	d.WakeOnceKey(k.Workspace, k.Key)
+}
+
+// NextOnceWindowEnd returns the log time at which a failed key becomes unknown, or 0 for never.
+func NextOnceWindowEnd(v *state.View) int64 {
+	if k := v.NextOnceWindow(); k != nil {
+		return k.WindowEnd()
+	}
+	return 0
+}
+
+// EndOnceWindow makes the key unknown whose window ends first.
+func EndOnceWindow(d *core.Decision) { endWindow(d, d.NextOnceWindow()) }
+
+// describeEndedWindow returns a sentence for the error of a key that became unknown at or after the
+// end of its window, or "".
+func describeEndedWindow(k *state.OnceKey) string {
+	if k.Status != state.OnceUnknown || !hasWindowEnded(k, k.UsedAt) {
+		return ""
+	}
+	firstTry := "an older version has not recorded its first try"
+	if k.FirstTryAt != 0 {
+		firstTry = "its first try was at " + core.FormatUTCTime(k.FirstTryAt)
+	}
+	return "Its once_window= has ended (" + firstTry + "), so the receiver may have forgotten its idempotency key. "
+}
+
+// warnIfSentLate warns that a task without a window repeats an idempotency key after more than a day.
+func warnIfSentLate(d *core.Decision, e *state.Execution, k *state.OnceKey) {
+	if k.Window > 0 || !k.SentEarlier || e.Type != state.TypeTask {
+		return
+	}
+	triedAt := k.FirstTryAt
+	if triedAt == 0 { // an older version has not recorded it, so take the earliest that is known
+		triedAt = k.UsedAt
+		if owner := d.Execution(k.Owner()); owner != nil {
+			triedAt = firstClaimTime(d, owner)
+		}
+	}
+	if d.Now-triedAt > core.DayMillis {
+		d.WarnRun(e, fmt.Sprintf("%s runs again with the key %q, more than a day after a try that may have had its effect. "+
+			"If the receiver has forgotten the idempotency key, the effect repeats. "+
+			"To stop instead, give the task a shorter time than the receiver's, as in once_window=\"23h\".", e.Target, k.Key))
+	}
+}
