@@ -50,6 +50,7 @@ var (
 	FeatureNamedUploads   = newFeature(6, "releasing the uploads of a worker")
 	FeatureSecretTypes    = newFeature(6, "converting SecretStr parameters")
 	FeaturePrefetch       = newFeature(6, "withholding prefetched executions")
+	FeatureRenewedCalls   = newFeature(7, "releasing a failed call after a new result with memo=False")
 )
 
 // introducedFeature returns the version gate of a feature in Introduced.

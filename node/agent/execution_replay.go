@@ -155,8 +155,8 @@ func (e *execution) stopIfEarly(r pyexec.Result) bool {
 	return hasReturned && e.hasMadeAllCalls(r) && e.stopAtConflict((*replay.Attempt).Return)
 }
 
-// hasMadeAllCalls reports whether a function that has returned has run all of its code to the end. A
-// generator continues afterward, and the other exceptions get another attempt.
+// hasMadeAllCalls reports whether a function that has returned has reached its end. A generator continues
+// afterward, and a failed item or a SIGTERM may have cut it short.
 func (e *execution) hasMadeAllCalls(r pyexec.Result) bool {
 	e.a.mu.Lock()
 	defer e.a.mu.Unlock()

@@ -215,6 +215,8 @@ func (r *replay) listChanged(h *History, e *state.Execution) {
 	if h.Change = c.change; !c.active || c.changedAt == 0 && !knowsStrictRule(v, e) {
 		return
 	}
+	// An older agent would stop at a Renewable call even after a new result.
+	omitsRenewable := c.hasUnkeyed && !agentSupports(v, e, state.FeatureRenewedCalls)
 	exact, handled := map[int]bool{}, r.handledFailures()
 	for _, call := range h.Calls {
 		exact[call.Step] = true
@@ -248,16 +250,20 @@ func (r *replay) listChanged(h *History, e *state.Execution) {
 		}
 		changed := ChangedCall{RecordedCall: recordedCall(call.Step), Owed: isOwed, Items: call.Items, Exclusive: gone[t], Gone: gone[t], Handled: handled[call.Number]}
 		hasEffect := changed.addEffects(v, call.Run, steps, isOld)
-		wasRenewed := changed.Renewable && c.madeIn[call.Number] < c.renewedIn
-		if hasEffect && !wasRenewed {
+		isReleased := changed.Renewable && (omitsRenewable || c.madeIn[call.Number] < c.renewedIn)
+		if hasEffect && !isReleased {
 			h.ChangedCalls = append(h.ChangedCalls, changed)
 		}
 	}
 }
 
 func knowsStrictRule(v *state.View, e *state.Execution) bool {
+	return agentSupports(v, e, state.FeatureStrictRule)
+}
+
+func agentSupports(v *state.View, e *state.Execution, feature state.Format) bool {
 	s := v.Session(e.Session)
-	return s != nil && state.FeatureStrictRule.SupportedBy(s.Schema)
+	return s != nil && feature.SupportedBy(s.Schema)
 }
 
 // handledFailures returns the steps whose failure the history keeps, and to which a call has reacted.

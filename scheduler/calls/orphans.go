@@ -14,7 +14,8 @@ import (
 func orphanedBy(d *core.Decision, id state.StepID) *state.Execution {
 	for parent := core.ParentOf(&d.View, id); parent != nil; parent = core.ParentOf(&d.View, id) {
 		latest := d.LatestAttempt(parent.ID().StepID())
-		if id.Number > 1 && codeDiffers(parent, latest) && isStillUnmatched(d, id) {
+		hasChanged := parent.RecurrenceStart == latest.RecurrenceStart && codeDiffers(parent, latest)
+		if id.Number > 1 && hasChanged && isStillUnmatched(d, id) {
 			return latest
 		}
 		if id.Number == 1 && core.FirstRunID(d.Run(id.Run)) != "" { // it has started over

@@ -23,6 +23,7 @@ type owedCalls struct {
 	unmatched callSet
 	byTarget  map[string]int  // the number of unmatched calls
 	renewed   map[string]bool // the targets of calls.History.RenewedCalls
+	renewable []int           // the steps with calls.ChangedCall.Renewable
 }
 
 func newOwedCalls(h *calls.History) owedCalls {
@@ -42,6 +43,9 @@ func newOwedCalls(h *calls.History) owedCalls {
 }
 
 func (o *owedCalls) add(call calls.ChangedCall) {
+	if call.Renewable {
+		o.renewable = append(o.renewable, call.Step)
+	}
 	o.unmatched[call.Step] = call
 	o.byTarget[call.Target]++
 }
@@ -66,13 +70,13 @@ func (o *owedCalls) isRenewedBy(c *Call) bool {
 
 // removeRenewable removes the calls with calls.ChangedCall.Renewable, and returns the oldest of them. Its
 // Step is 0 if there is none.
-func (o *owedCalls) removeRenewable() calls.ChangedCall {
-	isRenewable := func(call calls.ChangedCall) bool { return call.Renewable }
-	first := o.unmatched.oldest(isRenewable)
-	for step, call := range o.unmatched {
-		if isRenewable(call) {
-			o.remove(step)
+func (o *owedCalls) removeRenewable() (first calls.ChangedCall) {
+	for _, step := range o.renewable {
+		if first.Step == 0 {
+			first = o.unmatched[step]
 		}
+		o.remove(step)
 	}
+	o.renewable = nil
 	return first
 }

@@ -220,7 +220,7 @@ class History:
             if self._expects_calls and not raised:
                 # An earlier attempt may have made more calls of these targets.
                 ahead = {*self.maps, *self._called_by_threads} if self.maps else ()
-                self.flush({"ahead": sorted(ahead)})
+                self._context.notify("checkpoint_update", {"ahead": sorted(ahead)})
             if self._recurrent and not raised:
                 self._prepare_restart()
             if raised and self._called_since_failure:
@@ -434,8 +434,7 @@ class History:
         if get_ident() != self._thread:
             self._called_by_threads.add(params["target"])
         reader = 1 if in_event_loop() else 0  # the thread that reads replies for the loop
-        has_others = self._context.thread_count() > self._threads + reader
-        if has_others:
+        if self._context.thread_count() > self._threads + reader:
             params["threaded"] = True
 
     def _operation_hints(self, method: str) -> dict[str, bool]:
