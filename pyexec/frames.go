@@ -140,6 +140,7 @@ func onResult(x *execution, _ int64, params json.RawMessage) error {
 func onContinue(x *execution, _ int64, params json.RawMessage) error {
 	var p struct {
 		Arguments []Value `json:"arguments"`
+		Signature string  `json:"signature"`
 		Linger    Millis  `json:"linger_ms"`
 		reportedUsage
 	}
@@ -148,7 +149,7 @@ func onContinue(x *execution, _ int64, params json.RawMessage) error {
 		return nil
 	}
 	x.measure(p.usage())
-	x.deliver(Result{NextArguments: append([]Value{}, p.Arguments...), Release: x.exec.hold(nil, p.Arguments...), linger: p.Linger.Duration()})
+	x.deliver(Result{NextArguments: append([]Value{}, p.Arguments...), NextSignature: p.Signature, Release: x.exec.hold(nil, p.Arguments...), linger: p.Linger.Duration()})
 	return nil
 }
 

@@ -246,6 +246,8 @@ type OnceRequest struct {
 	AllArguments string   `json:"all_arguments"`
 	SimilarKeys  []string `json:"similar_keys"`
 	Window       int64    `json:"window"`
+	Signature    string   `json:"signature"`
+	Digests      []string `json:"digests"`
 }
 
 // UndoRequest reports that the effect of one generation of a key has been undone.

@@ -61,6 +61,7 @@ type Target struct {
 	Name         string              `json:"name"`
 	Type         string              `json:"type"` // task | workflow
 	Parameters   []Parameter         `json:"parameters"`
+	Signature    string              `json:"signature,omitempty"` // a state.Signature
 	WaitFor      []int               `json:"wait_for,omitempty"`
 	Cache        *Cache              `json:"cache,omitempty"`
 	Retries      *Retries            `json:"retries,omitempty"`
@@ -122,6 +123,7 @@ type Parameter struct {
 	Annotation *string `json:"annotation"`
 	Default    *string `json:"default"`
 	Optional   bool    `json:"optional,omitempty"` // it has a default that JSON cannot express
+	Variadic   string  `json:"variadic,omitempty"` // "*" for *args, "**" for **kwargs
 	// Schema is a JSON Schema for arguments from outside Python. If it is absent, any value is
 	// allowed.
 	Schema json.RawMessage `json:"schema,omitempty"`

@@ -15,6 +15,7 @@ type Result struct {
 	Settled bool
 	// NextArguments is non-nil if the workflow has called continue_as_new(). It replaces Value.
 	NextArguments []Value
+	NextSignature string // the state.Signature for which they were given
 	// FailedItems is the number of calls in a batch that failed permanently. Value holds their
 	// errors.
 	FailedItems int

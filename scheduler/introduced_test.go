@@ -18,7 +18,13 @@ import (
 
 // ignorableFields lists the unreleased fields, as "request Field", that older leaders may ignore,
 // and the consequence when they do.
-var ignorableFields = map[string]string{}
+var ignorableFields = map[string]string{
+	"submit_run Signature":   "the arguments are stored without names",
+	"submit_step Signature":  "the arguments are stored without names",
+	"call_webhook Signature": "the arguments are stored without names",
+	"claim_once Signature":   "the arguments are compared by position",
+	"claim_once Digests":     "the arguments are compared by position",
+}
 
 // testdata/fields.baseline lists the fields of all requests as of the released schema. A later
 // field needs a row with a higher number in state.Introduced, unless it is listed in

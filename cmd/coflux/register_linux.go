@@ -113,6 +113,7 @@ func (o *manifestsDiscoverOptions) run(ctx context.Context, a *app, args []strin
 				continue
 			}
 			w := discoveredTarget{Target: t, Parameters: []discoveredParameter{}}
+			w.Signature = "" // it repeats the parameters
 			for _, p := range t.Parameters {
 				w.Parameters = append(w.Parameters, discoveredParameter{p.Name, p.Annotation, p.Default, p.Optional, p.Schema})
 			}

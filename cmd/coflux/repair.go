@@ -26,8 +26,8 @@ map. Values use the same syntax as for submit. The run shows who repaired it, al
   coflux runs repair RUN:charge --value '{"paid": true}' --note 'the bank confirmed it by phone'
   coflux runs repair RUN:load --arg 2=2026-12-01
 
---arg selects an argument by position, starting at 1; a workflow's arguments can also be selected by
-name. The other arguments are unchanged.
+--arg selects an argument by name, or by its position in the step's call, starting at 1. The other
+arguments are unchanged.
 
 A failed workflow continues with the repaired step. If it was not durable when it ran, its other
 steps are rerun: the command lists them and asks for confirmation first.
@@ -120,8 +120,8 @@ func (o *runsRepairOptions) run(ctx context.Context, a *app, args []string) erro
 	return o.continueRun(ctx, a, c, workspace, r, fmt.Sprintf(message, step.id(), step.Target))
 }
 
-// replacedArguments returns the new arguments as JSON, keyed by position. An argument that was a
-// string remains a string, even if the new value looks like a number.
+// replacedArguments returns the new arguments as JSON, keyed by position or name. An argument that
+// was a string remains a string, even if the new value looks like a number.
 func replacedArguments(ctx context.Context, c *client.Client, workspace string, step *client.Step, args []string) (map[string]string, error) {
 	named, err := parseNamedArguments(args)
 	if err != nil {
@@ -131,6 +131,12 @@ func replacedArguments(ctx context.Context, c *client.Client, workspace string, 
 	values := map[string]string{}
 	for name, input := range named {
 		position, err := strconv.Atoi(name)
+		if isName := err != nil; isName && len(step.Parameters) > 0 { // the node knows whether the parameters have moved
+			if values[name], err = parseArgument(input, parameterNamed(name, parameters, step)); err != nil {
+				return nil, fmt.Errorf("--arg %s is not valid JSON: %w", name, err)
+			}
+			continue
+		}
 		if err != nil {
 			position = 1 + slices.IndexFunc(parameters, func(p client.Parameter) bool { return p.Name == name })
 		}
@@ -141,7 +147,9 @@ func replacedArguments(ctx context.Context, c *client.Client, workspace string, 
 			return nil, clierr.WithHint(fmt.Errorf("unknown parameter %s of %s", name, step.Target), "use its position, starting at 1, as in --arg 1=VALUE. The call was "+runview.CallText(step))
 		}
 		var parameter client.Parameter
-		if position <= len(parameters) {
+		if position <= len(step.Parameters) {
+			parameter = parameterNamed(step.Parameters[position-1], parameters, step)
+		} else if position <= len(parameters) {
 			parameter = parameters[position-1]
 		} else if wasString(step, position) {
 			parameter.Annotation = new("str")
@@ -151,6 +159,18 @@ func replacedArguments(ctx context.Context, c *client.Client, workspace string, 
 		}
 	}
 	return values, nil
+}
+
+// parameterNamed returns the registered parameter with a name, or else one with the type of the step's
+// argument.
+func parameterNamed(name string, registered []client.Parameter, step *client.Step) (parameter client.Parameter) {
+	if i := slices.IndexFunc(registered, func(p client.Parameter) bool { return p.Name == name }); i >= 0 {
+		return registered[i]
+	}
+	if i := slices.Index(step.Parameters, name); i >= 0 && wasString(step, i+1) {
+		parameter.Annotation = new("str")
+	}
+	return parameter
 }
 
 // wasString reports whether a step's argument at position was originally a string. It ignores

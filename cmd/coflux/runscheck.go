@@ -53,9 +53,9 @@ A queued run keeps its place, and the options that it was submitted with, such a
 and requires. It is not moved if another run has called it, if it was repaired or rerun with
 --same-version, or while a node or worker runs 0.4.0 or older. The command says why.
 
-Arguments do not fit if one is missing, or its parameter was removed, renamed or reordered, or has
-another type. The types of pickles and of values above 4 KiB are not checked. Celery and Django
-tasks need only be valid calls of their function, or of its outermost decorator.
+Arguments do not fit if one is missing, or its parameter was removed or renamed, or has another
+type. The types of pickles and of values above 4 KiB are not checked. Celery and Django tasks need
+only be valid calls of their function, or of its outermost decorator.
 `
 
 // The statuses of a check that the commands distinguish.

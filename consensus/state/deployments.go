@@ -61,6 +61,9 @@ type DeployedVersion struct {
 	// Parameters has sorted hashes of the parameters of its workflows, once it has been replaced. If an
 	// older node drops them, a move cannot detect renamed or reordered parameters.
 	Parameters []uint32 `codec:"~t,omitempty"`
+	// StoresSignatures reports that steps got a Signature when the version was deployed. If an older
+	// node drops it, a deploy may warn needlessly.
+	StoresSignatures bool `codec:"~u,omitempty"`
 }
 
 // GitCommit is the commit that was checked out when code was deployed. The field names are part of

@@ -14,6 +14,9 @@ type Repair struct {
 type Argument struct {
 	Index int   `codec:"i"`
 	Value Value `codec:"v"`
+	// Name selects the argument of a request in place of Index, which is then -1, so that an older
+	// leader refuses it.
+	Name string `codec:"n,omitempty"`
 }
 
 // Added reports whether an argument in Repair.OldArguments was absent before the repair.

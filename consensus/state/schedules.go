@@ -76,6 +76,9 @@ type Plan struct {
 	// then has the name of each argument. Only a request of schema 5 sets them.
 	ByName     bool     `codec:",omitempty"`
 	Parameters []string `codec:",omitempty"`
+	// Signature is the one for which Arguments were given. It is "" for a schedule that is declared in
+	// code, and if a leader of version 0.5.0 or older has written the row.
+	Signature Signature `codec:",omitempty"`
 	// Requires, if not empty, replaces the tags with which the workflow is registered.
 	Requires Tags `codec:",omitempty"`
 	// Cron or Every (in milliseconds) sets the due times. Zone is a name in the time zone database;

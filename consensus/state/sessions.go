@@ -54,6 +54,8 @@ type DeclaredTarget struct {
 	// Partial reports that the session omits other targets of the same old code, because they have no
 	// queued or running executions. An older leader drops it.
 	Partial bool `codec:"~~~p,omitempty"`
+	// Signature is that of the function. It is "" if the node or the leader has version 0.5.0 or older.
+	Signature Signature `codec:"~~~s,omitempty"`
 }
 
 // DeclaredBytes returns about how much of a session's row the targets take.

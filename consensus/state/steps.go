@@ -97,6 +97,9 @@ type Step struct {
 	Cleanup bool `codec:"~~v,omitempty"`
 	// Trace identifies the span in which the call was made, or is "".
 	Trace TraceContext `codec:"~~w,omitempty"`
+	// Signature has the names of the arguments, or for a batch those of each call. It is "" if they
+	// are unknown, and is only written with FeatureSignatures.
+	Signature Signature `codec:"~~~~s,omitempty"`
 }
 
 // UnmatchedCall is a step that has called Target, or is itself a call of it.
@@ -149,6 +152,7 @@ func (s *Step) intern(internString func(*string)) {
 	internString(&s.Module)
 	internString(&s.Target)
 	internString((*string)(&s.Type))
+	internString((*string)(&s.Signature))
 }
 func (s *Step) key() string { return s.Run + "\x00" + be4(s.Number) }
 

@@ -27,25 +27,21 @@ type Workflow struct {
 	QueueLimits []DeclaredLimit `codec:"~q,omitempty"`
 }
 
-// Signature has the names of a workflow's parameters in order, and of those without a default.
-type Signature struct{ Names, Required []string }
-
 // Signature parses the workflow's parameters.
-func (w *Workflow) Signature() (s Signature) {
+func (w *Workflow) Signature() Signature {
 	var definition struct {
 		Parameters []struct {
-			Name     string
-			Default  *string
-			Optional bool
+			Name, Variadic string
+			Default        *string
+			Optional       bool
 		}
 	}
 	_ = json.Unmarshal(w.Definition, &definition) // the API has validated it
+	var parameters []Parameter
 	for _, p := range definition.Parameters {
-		if s.Names = append(s.Names, p.Name); p.Default == nil && !p.Optional {
-			s.Required = append(s.Required, p.Name)
-		}
+		parameters = append(parameters, Parameter{Name: p.Name, Stars: p.Variadic, HasDefault: p.Default != nil || p.Optional})
 	}
-	return s
+	return NewSignature(parameters)
 }
 
 // AlertSettings holds the alerting settings that a workflow's code declares. The field names are

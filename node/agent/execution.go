@@ -388,7 +388,7 @@ func (e *execution) Result(r pyexec.Result) {
 		result, err := e.result(r)
 		var next *core.ContinueAsNew
 		if r.NextArguments != nil {
-			next, err = e.continuation(r.NextArguments)
+			next, err = e.continuation(r.NextArguments, r.NextSignature)
 		}
 		if r.Release != nil {
 			r.Release()
@@ -430,8 +430,8 @@ func (e *execution) awaitLines() {
 }
 
 // continuation stores the arguments of continue_as_new().
-func (e *execution) continuation(arguments []pyexec.Value) (*core.ContinueAsNew, error) {
-	next := &core.ContinueAsNew{}
+func (e *execution) continuation(arguments []pyexec.Value, signature string) (*core.ContinueAsNew, error) {
+	next := &core.ContinueAsNew{Signature: state.Signature(signature)}
 	for i := range arguments {
 		value, err := e.storeValue(e.ctx, &arguments[i])
 		if err != nil {

@@ -3,6 +3,7 @@ package agent
 import (
 	"cmp"
 
+	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
@@ -17,6 +18,7 @@ func (e *execution) ClaimOnce(req pyexec.OnceRequest, reply func(pyexec.OnceRepl
 		}
 		claim := &calls.ClaimOnce{Execution: e.id, Key: req.Key, Arguments: req.Arguments, Parameters: req.Parameters,
 			ComparesSome: req.ComparesSome, AllArguments: req.AllArguments, SimilarKeys: req.SimilarKeys, Window: req.Window}
+		claim.Signature, claim.Digests = state.Signature(req.Signature), req.Digests
 		e.sendRequest(claim, func(p core.Reply) {
 			permit := pyexec.OnceReply{IdempotencyKey: p.Response.Key}
 			if once := p.Response.Once; once != nil {

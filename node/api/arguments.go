@@ -6,6 +6,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/api/bind"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/code/definition"
 )
 
@@ -24,6 +25,9 @@ func (s *Server) bindSubmission(ctx context.Context, sub *submission) ([]bind.Ar
 		if !registered && !stale {
 			return nil, s.workflowNotFound(snap.View, sub.Workspace, sub.Module, sub.Target)
 		}
+		if registered {
+			sub.Signature = signatureOf(parameters)
+		}
 		if sub.applyLimits {
 			bind.ApplyLimits(parameters)
 		}
@@ -36,6 +40,15 @@ func (s *Server) bindSubmission(ctx context.Context, sub *submission) ([]bind.Ar
 		}
 	}
 	return nil, nil
+}
+
+// signatureOf returns the signature of a workflow with the given parameters.
+func signatureOf(parameters []apitype.Parameter) state.Signature {
+	converted := make([]state.Parameter, len(parameters))
+	for i, p := range parameters {
+		converted[i] = state.Parameter{Name: p.Name, Stars: p.Variadic, HasDefault: p.Default != nil || p.Optional}
+	}
+	return state.NewSignature(converted)
 }
 
 // storeArgument converts an argument to a stored value. Its blobs must exist, and are protected

@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"errors"
 	"net/http"
 	"time"
 
@@ -39,6 +40,9 @@ func (s *Server) checkRun(w http.ResponseWriter, r *http.Request, req *apitype.C
 	}
 	result, err := s.CheckRun(ctx, q)
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(replyTimeout)) // some test writers do not support deadlines
+	if refusal, ok := errors.AsType[*core.Error](err); ok && refusal.Code == core.CodeArgumentsMismatch {
+		return &apitype.RunCheck{RunID: req.RunID, Status: string(wire.CheckFails), Message: "The workflow cannot start: " + refusal.Message + "."}, nil
+	}
 	return result, err
 }
 

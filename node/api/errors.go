@@ -35,6 +35,7 @@ var statuses = map[string]int{
 	connections.CodeConnectionClosed: http.StatusConflict,
 	repair.CodeWouldRepeat:           http.StatusConflict,
 	core.CodeCleanedUp:               http.StatusConflict,
+	core.CodeArgumentsMismatch:       http.StatusConflict,
 	core.CodeTooLarge:                http.StatusRequestEntityTooLarge,
 	core.CodeInternal:                http.StatusInternalServerError,
 	apitype.CodeMethod:               http.StatusMethodNotAllowed,

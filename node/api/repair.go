@@ -21,28 +21,34 @@ import (
 func (s *Server) repairStep(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.RepairStepRequest) (*apitype.Repaired, error) {
 	q := &repair.RepairStep{RequestID: req.RequestID, Workspace: req.WorkspaceID, Step: req.Step,
 		Note: req.Note, Alone: req.Alone, Repeat: req.Repeat, Check: req.Check}
-	supplied := map[int]bind.Argument{} // by 1-based position; 0 is the result
-	parse := func(position int, field, text string) {
-		if supplied[position] = bind.Parse(b, field, []string{"json", text}); len(supplied[position].Extra.References) > 0 {
+	type selector struct {
+		position int // from 1, or 0 for a name and for the result
+		name     string
+	}
+	supplied := map[selector]bind.Argument{}
+	parse := func(key selector, field, text string) {
+		if supplied[key] = bind.Parse(b, field, []string{"json", text}); len(supplied[key].Extra.References) > 0 {
 			b.Invalid(field, "a plain value, without files")
 		}
 	}
 	for key, text := range req.Arguments {
-		if position, err := strconv.Atoi(key); err != nil || position < 1 {
-			b.Invalid("arguments", `JSON strings keyed by 1-based position, as in {"2": "7"}`)
+		if position, err := strconv.Atoi(key); err == nil && position >= 1 {
+			parse(selector{position: position}, "arguments."+key, text)
+		} else if err != nil && fields.PlainText.MatchString(key) {
+			parse(selector{name: key}, "arguments."+key, text)
 		} else {
-			parse(position, "arguments."+key, text)
+			b.Invalid("arguments", `JSON strings keyed by 1-based position or by name, as in {"2": "7"}`)
 		}
 	}
 	if b.Has("result") {
-		parse(0, "result", req.Result)
+		parse(selector{}, "result", req.Result)
 	}
 	if b.Has("resultValue") {
 		a, ok := bind.FromPython(req.ResultValue)
 		if !ok || b.Has("result") || slices.ContainsFunc(a.Extra.References, func(r state.Reference) bool { return r.Kind != "fragment" }) {
 			b.Invalid("resultValue", "a value as the Python client encodes it, without files or handles, in place of result")
 		}
-		supplied[0] = a
+		supplied[selector{}] = a
 	}
 	if err := b.Err(); err != nil {
 		return nil, err
@@ -53,7 +59,7 @@ func (s *Server) repairStep(w http.ResponseWriter, r *http.Request, b *fields.Ob
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
 	defer cancel()
-	for position, a := range supplied {
+	for key, a := range supplied {
 		if principal := PrincipalFromContext(r.Context()); a.RunsCode() && !principal.Allows(core.RoleWorker) {
 			return nil, &apitype.Error{Code: core.CodeForbidden, Message: "the result is a Python object, which can run arbitrary code when it is read: this also requires the permissions of the role worker, but " + principal.String() + " has the role " + principal.Role,
 				Hint: "pass the result as JSON with 'coflux runs repair --value', or use a token with the admin role"}
@@ -62,13 +68,15 @@ func (s *Server) repairStep(w http.ResponseWriter, r *http.Request, b *fields.Ob
 		switch {
 		case err != nil:
 			return nil, err
-		case position == 0:
+		case key == selector{}:
 			q.Result = &value
 		default:
-			q.Arguments = append(q.Arguments, state.Argument{Index: position - 1, Value: value})
+			q.Arguments = append(q.Arguments, state.Argument{Index: key.position - 1, Name: key.name, Value: value})
 		}
 	}
-	slices.SortFunc(q.Arguments, func(a, b state.Argument) int { return cmp.Compare(a.Index, b.Index) })
+	slices.SortFunc(q.Arguments, func(a, b state.Argument) int {
+		return cmp.Or(cmp.Compare(a.Index, b.Index), cmp.Compare(a.Name, b.Name))
+	})
 	reply, err := s.decideOnce(w, r, q, &q.RequestID)
 	if err != nil {
 		return nil, err
@@ -126,7 +134,7 @@ func (s *Server) stepValues(w http.ResponseWriter, r *http.Request) (*apitype.St
 	if s.HashSeed != nil {
 		collector.doc.HashSeed = int64(s.HashSeed())
 	}
-	collector.doc.Arguments = collector.values(step.Arguments)
+	collector.doc.Arguments, collector.doc.Signature = collector.values(step.Arguments), string(step.Signature)
 	collector.doc.State = newStateReads(v, latest)
 	if step.Items > 0 {
 		collector.addCall(step.ID())

@@ -99,7 +99,7 @@ func emptyRunDoc(v *state.View, run *state.Run) *apitype.RunDoc {
 
 func newStepDoc(v *state.View, run visibleRun, s *state.Step, queueReasons reasons) *apitype.StepDoc {
 	doc := &apitype.StepDoc{
-		StepNumber: s.Number, Module: s.Module, Target: s.Target, ParentID: apitype.OrNil(s.Parent), Arguments: []*apitype.ValueDoc{},
+		StepNumber: s.Number, Module: s.Module, Target: s.Target, ParentID: apitype.OrNil(s.Parent), Arguments: []*apitype.ValueDoc{}, Parameters: s.Signature.Names(),
 		CacheConfig: newCache(s.Cache), CacheKey: keyPrefix(s.CacheKey), MemoKey: keyPrefix(s.MemoKey), Retries: newRetries(s.Retries),
 		Timeout: s.Timeout, Requires: requiredTags(v, s.Requires), Recurrent: s.Recurrent, Durable: s.Durable, Items: s.Items, Item: newBatchItem(s), CreatedAt: s.CreatedAt,
 		Executions: map[string]*apitype.ExecutionDoc{}, Streams: map[string]apitype.StreamFacts{},

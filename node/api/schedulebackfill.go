@@ -107,7 +107,7 @@ func newScheduleBackfill(row *state.Schedule, req *apitype.BackfillScheduleReque
 	stem := nonNameCharacters.ReplaceAllString(row.Name[strings.LastIndex(row.Name, "/")+1:], "_")
 	name := cmp.Or(req.Backfill, fmt.Sprintf("%.60s-%.10s-%.6s", stem, formatInZone(from, p.Zone), each.Fingerprint))
 	return &schedules.PutSchedule{RequestID: req.RequestID, Workspace: row.Workspace, Name: name, Create: true, Plan: state.Plan{
-		Module: p.Module, Target: p.Target, Arguments: p.Arguments, ByName: p.ByName, Parameters: p.Parameters, Requires: p.Requires, Zone: p.Zone,
+		Module: p.Module, Target: p.Target, Arguments: p.Arguments, ByName: p.ByName, Parameters: p.Parameters, Signature: p.Signature, Requires: p.Requires, Zone: p.Zone,
 		Priority: cmp.Or(req.Priority, p.Priority), Labels: p.Labels.With(req.Labels), Each: each, Refresh: refresh}}
 }
 

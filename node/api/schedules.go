@@ -79,6 +79,9 @@ func newScheduleDoc(v *state.View, s *state.Schedule, explainer *schedules.Sched
 	arguments, err := explainer.ScheduleArguments(s)
 	if err != nil {
 		doc.ArgumentNames = p.Parameters
+		if names := p.Signature.Names(); !p.BindsByName() && len(names) >= len(arguments) {
+			doc.ArgumentNames = names[:len(arguments)]
+		}
 	}
 	for i := range arguments { // they have no references
 		a := newValueDoc(v, &arguments[i])

@@ -128,7 +128,7 @@ func (s *Server) deliver(w http.ResponseWriter, r *http.Request, v *state.View, 
 		if err := triggers.CheckWebhookOpen(h, now); err != nil { // before any blob is stored
 			return acceptedCall{}, err
 		}
-		if q.Arguments, err = s.hookArguments(r, v, h, data); err != nil {
+		if q.Arguments, q.Signature, err = s.hookArguments(r, v, h, data); err != nil {
 			return acceptedCall{}, err
 		}
 	}
@@ -178,13 +178,13 @@ func (s *Server) authenticateSender(r *http.Request, h *state.Webhook, body func
 }
 
 // hookArguments builds the arguments of a run and validates them like those of any submission.
-func (s *Server) hookArguments(r *http.Request, v *state.View, h *state.Webhook, data []byte) (values []state.Value, err error) {
+func (s *Server) hookArguments(r *http.Request, v *state.View, h *state.Webhook, data []byte) (values []state.Value, _ state.Signature, err error) {
 	sub := &submission{SubmitRun: core.SubmitRun{Workspace: h.Workspace, Module: h.Terms.Module, Target: h.Terms.Target}, applyLimits: true}
 	if sub.named, err = namedArguments(h.Terms, webhookParameters(v, h), r.Header, data); err != nil {
-		return nil, err
+		return nil, "", err
 	}
 	if _, err := s.reloadChanges(r.Context(), sub); err != nil {
-		return nil, err
+		return nil, "", err
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
 	defer cancel()
@@ -193,21 +193,21 @@ func (s *Server) hookArguments(r *http.Request, v *state.View, h *state.Webhook,
 		e.Hint += "; with 'coflux webhooks update --body PARAMETER', one parameter receives the whole body"
 	}
 	if err != nil {
-		return nil, err
+		return nil, "", err
 	}
 	ctx, cancel = context.WithTimeout(r.Context(), replyTimeout/2)
 	defer cancel()
 	for _, a := range arguments {
 		if len(a.Extra.References) > 0 {
-			return nil, &apitype.Error{Code: core.CodeForbidden, Message: "the sender of a webhook cannot refer to files in the mesh", Hint: "submit the workflow with a token"}
+			return nil, "", &apitype.Error{Code: core.CodeForbidden, Message: "the sender of a webhook cannot refer to files in the mesh", Hint: "submit the workflow with a token"}
 		}
 		value, err := s.storeArgument(ctx, a)
 		if err != nil {
-			return nil, err
+			return nil, "", err
 		}
 		values = append(values, value)
 	}
-	return values, nil
+	return values, sub.Signature, nil
 }
 
 // webhookParameters returns the parameters of the webhook's workflow by name. The map is empty if

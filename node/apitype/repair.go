@@ -49,8 +49,9 @@ type StepValues struct {
 	Module    string       `json:"module"`
 	Target    string       `json:"target"`
 	Arguments []ExactValue `json:"arguments"`
-	Outside   bool         `json:"outside"` // the arguments are external (supplied by a user), so annotations determine their types
-	Items     int          `json:"items"`   // number of calls, if the step is a batch
+	Signature string       `json:"signature,omitempty"` // the parameters for which the arguments were given, such as (ref,cents=)
+	Outside   bool         `json:"outside"`             // the arguments are external (supplied by a user), so annotations determine their types
+	Items     int          `json:"items"`               // number of calls, if the step is a batch
 	// ScheduledAt is the time for which the run was scheduled, in ms, and Zone is its time zone.
 	ScheduledAt int64  `json:"scheduledAt"`
 	Zone        string `json:"zone"`
@@ -89,7 +90,7 @@ type ExactValue struct {
 // current code.
 type RepairRequest struct {
 	Step      string            `json:"stepId" check:"text,200"`
-	Arguments map[string]string `json:"arguments,omitempty"` // JSON-encoded replacement arguments, by 1-based position
+	Arguments map[string]string `json:"arguments,omitempty"` // JSON-encoded replacement arguments, by 1-based position in the step, or by name
 	Result    string            `json:"result,omitempty"`    // JSON-encoded result to use instead of running the step
 	Note      string            `json:"note,omitempty"`      // reason for the repair, shown with the run
 	Alone     bool              `json:"alone,omitempty"`     // repair only this step: do not rerun the workflow, even if it has failed

@@ -53,7 +53,8 @@ type Step struct {
 	Target     string                `json:"target"`
 	ParentID   *string               `json:"parentId"`
 	Arguments  []Value               `json:"arguments"`
-	Retries    *Retries              `json:"retries"` // nil = none
+	Parameters []string              `json:"parameters,omitempty"` // the names for which the arguments were given, if they are known
+	Retries    *Retries              `json:"retries"`              // nil = none
 	Durable    bool                  `json:"durable"`
 	Items      int                   `json:"items"` // number of calls, for a batch
 	CreatedAt  int64                 `json:"createdAt"`
@@ -75,6 +76,7 @@ type StepDoc struct {
 	Target      string                   `json:"target"`
 	ParentID    *string                  `json:"parentId"` // the execution that called it
 	Arguments   []*ValueDoc              `json:"arguments"`
+	Parameters  []string                 `json:"parameters,omitempty"` // the names for which the arguments were given, if they are known
 	CacheConfig *Cache                   `json:"cacheConfig"`
 	CacheKey    *string                  `json:"cacheKey"`
 	MemoKey     *string                  `json:"memoKey"`

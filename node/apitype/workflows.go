@@ -8,6 +8,7 @@ type Parameter struct {
 	Default    *string `json:"default"`
 	Annotation *string `json:"annotation"`
 	Optional   bool    `json:"optional,omitempty"` // the parameter has a default that JSON cannot express exactly
+	Variadic   string  `json:"variadic,omitempty"` // "*" for *args and "**" for **kwargs, which take one list or object
 	// Schema is a JSON Schema for the valid arguments. Without it, any argument is accepted.
 	Schema json.RawMessage `json:"schema,omitempty"`
 }

@@ -9,6 +9,8 @@ type Details struct {
 	// regular call. If it is set, the arguments are a list of each call's arguments, followed by the
 	// SDK's extra arguments.
 	Items int `codec:"it,omitempty" json:"items,omitempty"`
+	// Signature is the state.Signature for which the arguments were given, or "" if it is unknown.
+	Signature string `codec:"sig,omitempty" json:"signature,omitempty"`
 	// ItemProgress is a core.ItemProgress. It is set for a batch of a strict run.
 	ItemProgress string `codec:"ip,omitempty" json:"item_progress,omitempty"`
 	// Key is the idempotency key. KeysByIndex indicates that the keys of a batch's items do not

@@ -30,6 +30,9 @@ func (r *MoveRun) Decide(d *core.Decision) (core.Response, error) {
 	case runsCurrentCode(d, e):
 		return core.Response{RunID: r.Run, ExecutionID: e.ID().String()}, nil
 	}
+	if err := d.CheckArguments(d.Step(e.ID().StepID()), e, r.Workspace); err != nil {
+		return core.Response{}, err
+	}
 	e, err := Interrupt(d, e)
 	if err != nil {
 		return core.Response{}, err

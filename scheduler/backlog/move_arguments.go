@@ -1,12 +1,10 @@
 package backlog
 
 import (
-	"bytes"
 	"encoding/json"
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
@@ -19,19 +17,18 @@ type definition struct {
 	QueuedRuns    string
 	TaskSignature *taskSignature
 	Parameters    []struct {
-		Name     string
-		Default  *string
-		Optional bool
-		Schema   json.RawMessage
-		shape    shape
+		Name   string
+		Schema json.RawMessage
+		shape  shape
 	}
+	signature state.Signature
 }
 
 func (m *Mover) definition(w *state.Workflow) *definition {
 	if cached := m.definitions[w]; cached != nil {
 		return cached
 	}
-	d := new(definition)
+	d := &definition{signature: w.Signature()}
 	_ = json.Unmarshal(w.Definition, d) // the API has validated it
 	for i := range d.Parameters {
 		_ = json.Unmarshal(d.Parameters[i].Schema, &d.Parameters[i].shape) // what cannot be read accepts anything
@@ -43,9 +40,18 @@ func (m *Mover) definition(w *state.Workflow) *definition {
 	return d
 }
 
-// parameterHash returns an element of state.DeployedVersion.Parameters, so it must never change.
-func parameterHash(w *state.Workflow, position int, name string, schema []byte) uint32 {
-	return uint32(state.TargetHash(w.Module, w.Name+" "+strconv.Itoa(position)+" "+name+" "+string(schema)))
+// callee returns what the nodes declare about the current code of a workflow.
+func (m *Mover) callee(w *state.Workflow) core.Callee {
+	callee, isCached := m.callees[w]
+	if !isCached {
+		code := m.view.CodeForModule(w.Workspace, w.Module)
+		callee = core.CalleeOf(m.view, state.Class{Workspace: w.Workspace, Module: w.Module, Target: w.Name, Type: state.TypeWorkflow, Code: code})
+		if m.callees == nil {
+			m.callees = map[*state.Workflow]core.Callee{}
+		}
+		m.callees[w] = callee
+	}
+	return callee
 }
 
 // RecordParameters returns the hashes of the registered parameters of modules. Each workflow has one
@@ -55,7 +61,7 @@ func RecordParameters(v *state.View, workspace string, modules []string) (hashes
 	for _, module := range modules {
 		for w := range v.ModuleWorkflows(workspace, module) {
 			for i, p := range m.definition(w).Parameters {
-				hashes = append(hashes, parameterHash(w, 0, "", nil), parameterHash(w, i, p.Name, nil), parameterHash(w, i, p.Name, p.Schema))
+				hashes = append(hashes, core.ParameterHash(w, 0, "", nil), core.ParameterHash(w, i, p.Name, nil), core.ParameterHash(w, i, p.Name, p.Schema))
 			}
 		}
 	}
@@ -63,8 +69,8 @@ func RecordParameters(v *state.View, workspace string, modules []string) (hashes
 	return slices.Clone(slices.Compact(hashes))
 }
 
-// misfit returns why the current code cannot run the root e, or nil. Arguments are stored by position,
-// so a parameter with a new name may have a new meaning. allowRenames assumes that it does not.
+// misfit returns why the current code cannot run the root e, or nil. A parameter with a new name may
+// have a new meaning. allowRenames assumes that it does not.
 func (m *Mover) misfit(e *state.Execution, allowRenames bool) *core.Error {
 	if state.IsSent(e.Code) || e.Code == core.CurrentCode(m.view, e) {
 		return nil
@@ -74,8 +80,7 @@ func (m *Mover) misfit(e *state.Execution, allowRenames bool) *core.Error {
 	if w == nil {
 		return &core.Error{Code: CodeWorkflowMissing, Message: "the current code lacks its workflow " + e.Module + "/" + e.Target, Hint: hint}
 	}
-	arguments := m.view.Step(e.ID().StepID()).Arguments
-	problem := m.checkArguments(e, w, arguments, allowRenames)
+	problem := m.checkArguments(e, w, allowRenames)
 	if problem == "" {
 		return nil
 	}
@@ -83,39 +88,68 @@ func (m *Mover) misfit(e *state.Execution, allowRenames bool) *core.Error {
 }
 
 // checkArguments returns a clause about the workflow, such as "requires the argument x", or "".
-func (m *Mover) checkArguments(e *state.Execution, w *state.Workflow, arguments []state.Value, allowRenames bool) string {
-	parameters := m.definition(w).Parameters
-	if len(arguments) > len(parameters) {
+func (m *Mover) checkArguments(e *state.Execution, w *state.Workflow, allowRenames bool) string {
+	step, current := m.view.Step(e.ID().StepID()), m.definition(w)
+	byName := step.Signature.HasNames() && current.TaskSignature == nil
+	if len(step.Arguments) > len(current.Parameters) && !byName {
 		return "has fewer parameters"
 	}
-	if problem, isTask := m.definition(w).TaskSignature.check(arguments); isTask {
+	if problem, isTask := current.TaskSignature.check(step.Arguments); isTask {
 		return problem
 	}
 	_, version := m.view.DeploymentByCode(e.Workspace, e.Code)
-	had := func(position int, name string, schema []byte) (found bool) {
-		if version != nil {
-			_, found = slices.BinarySearch(version.Parameters, parameterHash(w, position, name, schema))
-		}
-		return found
+	arguments, problem := step.Arguments, ""
+	if byName {
+		arguments, problem = m.bindByName(step, w, allowRenames)
+	} else {
+		problem = m.checkPositions(step, w, version, allowRenames)
 	}
-	for i, p := range parameters {
-		isGiven := i < len(arguments) && !bytes.Equal(arguments[i].Data, core.DefaultArgument.Data)
-		if !isGiven && p.Default == nil && !p.Optional {
-			return "requires the argument " + p.Name
+	if problem != "" {
+		return problem
+	}
+	if name := core.MissingArgument(arguments, current.signature); name != "" {
+		return "requires the argument " + name
+	}
+	for i, p := range current.Parameters {
+		storedAt := i
+		if byName && step.Signature != current.signature {
+			storedAt = slices.Index(step.Signature.Names(), p.Name)
 		}
-		if had(i, p.Name, p.Schema) {
-			continue
-		}
-		for earlier := range arguments {
-			if earlier != i && had(earlier, p.Name, nil) {
-				return "has the parameter " + p.Name + " in another position"
-			}
-		}
-		if isGiven && !allowRenames && had(0, "", nil) && !had(i, p.Name, nil) {
-			return "has the parameter " + p.Name + " in place of another"
-		}
-		if isGiven && !p.shape.accepts(decodeValue(arguments[i])) {
+		if core.IsGiven(arguments, i) && !core.HadParameter(version, w, storedAt, p.Name, p.Schema) && !p.shape.accepts(decodeValue(arguments[i])) {
 			return "expects another type or other fields for " + p.Name
+		}
+	}
+	return ""
+}
+
+// bindByName returns the arguments of a step in the order of the workflow's current parameters.
+func (m *Mover) bindByName(step *state.Step, w *state.Workflow, allowRenames bool) (arguments []state.Value, problem string) {
+	current := m.definition(w).signature
+	if step.Signature == current {
+		return step.Arguments, ""
+	}
+	if _, name := core.RenamedParameter(step.Arguments, step.Signature, current); name != "" && !allowRenames {
+		return nil, "has the parameter " + name + " in place of another"
+	}
+	if arguments, problem = core.Rearrange(step.Arguments, step.Signature, current); problem != "" {
+		return nil, problem
+	}
+	return arguments, m.callee(w).Misfit(step)
+}
+
+// checkPositions compares the parameters of a step's version with the current ones, for a step that
+// has no signature.
+func (m *Mover) checkPositions(step *state.Step, w *state.Workflow, version *state.DeployedVersion, allowRenames bool) (problem string) {
+	names := m.definition(w).signature.Names()
+	if name := core.MovedParameter(version, w, names, len(step.Arguments)); name != "" {
+		return "has the parameter " + name + " in another position"
+	}
+	if allowRenames || !core.HadParameter(version, w, 0, "", nil) {
+		return ""
+	}
+	for i, name := range names {
+		if core.IsGiven(step.Arguments, i) && !core.HadParameter(version, w, i, name, nil) {
+			return "has the parameter " + name + " in place of another"
 		}
 	}
 	return ""

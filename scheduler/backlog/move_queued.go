@@ -14,7 +14,7 @@ import (
 const (
 	CodeStarted           = "started"
 	CodeWorkflowMissing   = "workflow_missing"
-	CodeArgumentsMismatch = "arguments_mismatch"
+	CodeArgumentsMismatch = core.CodeArgumentsMismatch
 	CodeCallerVersion     = "caller_version"
 	CodeSameVersion       = "same_version"
 )
@@ -55,6 +55,7 @@ func (r *MoveQueuedRun) Decide(d *core.Decision) (core.Response, error) {
 type Mover struct {
 	view        *state.View
 	definitions map[*state.Workflow]*definition
+	callees     map[*state.Workflow]core.Callee
 }
 
 // NewMover returns a Mover for a view.

@@ -40,6 +40,9 @@ type ClaimOnce struct {
 	SimilarKeys []string `codec:",omitempty"`
 	// Window is the function's once_window= in milliseconds, or 0.
 	Window int64 `codec:",omitempty"`
+	// Digests has a hash for each parameter of Signature, or "" if it has its default or is not compared.
+	Signature state.Signature `codec:",omitempty"`
+	Digests   []string        `codec:",omitempty"`
 }
 
 func (r *ClaimOnce) SessionField() *string { return &r.Session }

@@ -22,10 +22,13 @@ func (r *ClaimOnce) compareArguments(d *core.Decision, e *state.Execution, k *st
 	if err := d.RequireUnpacked(e.Workspace, k.Owner().Run); err != nil {
 		return err
 	}
+	if r.matchesByName(e, k, d.Step(k.Owner().StepID())) {
+		return nil
+	}
 	problem, example := "was first used with different arguments", ""
 	// A repair replaces the arguments of a step, whether or not they have claimed the key since.
 	if first := d.Step(k.Owner().StepID()); first != nil && !first.Edited && d.Run(first.Run).ValuesExpiredAt == 0 && len(r.Parameters) > 0 {
-		names := r.differingParameters(first.Arguments, d.Step(e.ID().StepID()).Arguments)
+		names := r.differingParameters(r.argumentsOf(first), r.argumentsOf(d.Step(e.ID().StepID())))
 		if len(names) == 0 && r.ComparesSome {
 			return nil
 		}

@@ -60,6 +60,7 @@ func reenter(d *core.Decision, c *stepCall) (*state.Execution, error) {
 	if r.FormerModule != "" {
 		step.Module = r.Module
 	}
+	d.SetSignature(&step, r.Signature) // the call has the same values, but its caller may give them other names
 	d.Put(&step)
 	next := newAttemptForCaller(d, parent, &step, call)
 	if inner == call {
@@ -68,7 +69,12 @@ func reenter(d *core.Decision, c *stepCall) (*state.Execution, error) {
 		return next, nil
 	}
 	if outcome := core.Outcome(&d.View, inner.ID()); outcome != nil && outcome.Type != state.ResultValue { // otherwise a user has already rerun it
-		inner = newAttemptForCaller(d, parent, d.Step(inner.ID().StepID()), inner)
+		root := *d.Step(inner.ID().StepID())
+		if latest == nil && !root.Edited && root.Signature != step.Signature {
+			root.Signature = step.Signature
+			d.Put(&root)
+		}
+		inner = newAttemptForCaller(d, parent, &root, inner)
 		inheritRerunOptions(inner, first, keepFailures)
 		d.Enqueue(inner, step.Delay)
 	}

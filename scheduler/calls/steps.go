@@ -60,6 +60,8 @@ type CallOptions struct {
 	Cleanup bool `json:"cleanup" codec:",omitempty"`
 	// Trace is as in state.Step. If it is empty, the call inherits that of Parent.
 	Trace state.TraceContext `json:"trace" codec:",omitempty"`
+	// Signature is as in state.Step.
+	Signature state.Signature `json:"signature" codec:",omitempty"`
 }
 
 // maxStreamSettingsBytes is the maximum length of SubmitStep.Streams, in bytes.
@@ -266,6 +268,7 @@ func createStep(d *core.Decision, c *stepCall) (*state.Step, error) {
 		MemoKey: c.key.String(), Alias: c.alias.String(), Once: r.Once, Items: r.Items, Streams: r.Streams, Memo: r.Options.Memo, Sent: r.Sent,
 		Durable: !r.Once && (run.Durable || r.Durable && r.Type == state.TypeWorkflow), Reuses: r.Replay.Reuse, Cleanup: r.Cleanup,
 	}
+	d.SetSignature(step, r.Signature)
 	step.Key, step.Unmatched = newStepKey(d, c), unmatchedFor(d, c)
 	step.Trace = cmp.Or(r.Trace.Sanitized(), d.Step(c.caller.ID().StepID()).Trace)
 	if c.caller.Session == state.ClientSession && r.Type == state.TypeWorkflow {

@@ -12,10 +12,12 @@ const MaxBusyRuns = 100
 // ContinueAsNew is the part of a ReportResult that restarts a workflow as a new run (../RULES.md 16).
 type ContinueAsNew struct {
 	Arguments []state.Value
+	// Signature is that of the function that has run, or "" from an older agent.
+	Signature state.Signature `codec:",omitempty"`
 }
 
 // continueAsNew ends the root execution of a run successfully, and starts the run that follows it.
-func (d *Decision) continueAsNew(e *state.Execution, arguments []state.Value) error {
+func (d *Decision) continueAsNew(e *state.Execution, r *ContinueAsNew) error {
 	run := d.Run(e.Run)
 	switch {
 	case e.Step != 1:
@@ -26,7 +28,7 @@ func (d *Decision) continueAsNew(e *state.Execution, arguments []state.Value) er
 	if err := d.RequireFirstRunUnpacked(run); err != nil {
 		return err
 	}
-	call, err := d.continuedCall(e, arguments)
+	call, err := d.continuedCall(e, r)
 	if err != nil {
 		return err
 	}
@@ -60,11 +62,12 @@ func (d *Decision) continueAsNew(e *state.Execution, arguments []state.Value) er
 
 // continuedCall returns the call that starts the next run. It has the options of e's step, except
 // for the cache: a run that continues has no value of its own to store.
-func (d *Decision) continuedCall(e *state.Execution, arguments []state.Value) (_ *state.Step, err error) {
+func (d *Decision) continuedCall(e *state.Execution, r *ContinueAsNew) (_ *state.Step, err error) {
 	call := *d.Step(e.ID().StepID())
 	call.Cache, call.CacheKey, call.Memo = nil, "", d.Run(e.Run).Memo
 	call.Trace = "" // otherwise the trace would grow forever
-	if call.Arguments, err = d.ResolveAll(e.Workspace, arguments); err != nil {
+	d.SetSignature(&call, r.Signature)
+	if call.Arguments, err = d.ResolveAll(e.Workspace, r.Arguments); err != nil {
 		return nil, err
 	}
 	if size := SizeOf(call.Arguments) + SizeOf(ProgramOf(call.Sent)); size > MaxSpawnArguments {

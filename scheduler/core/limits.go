@@ -24,6 +24,8 @@ type DeclaredLimits struct {
 	// Declared holds the limits of all targets, by workspace.
 	Declared map[string][]state.DeclaredLimit
 	bounds   map[LimitKey]*Bound // cache, filled on demand
+	// signatures holds the signatures that the positions in the limits of each target refer to.
+	signatures map[state.Class]state.Signature
 }
 
 // Bound is the effective concurrency and rate limit for a name.
@@ -45,7 +47,8 @@ type LimitKey struct{ Workspace, Name string }
 
 // NewDeclaredLimits returns the limits in v without their usage.
 func NewDeclaredLimits(v *state.View) *DeclaredLimits {
-	l := &DeclaredLimits{view: v, targets: map[state.Class][]state.DeclaredLimit{}, Declared: map[string][]state.DeclaredLimit{}, bounds: map[LimitKey]*Bound{}}
+	l := &DeclaredLimits{view: v, targets: map[state.Class][]state.DeclaredLimit{}, Declared: map[string][]state.DeclaredLimit{}, bounds: map[LimitKey]*Bound{},
+		signatures: map[state.Class]state.Signature{}}
 	for s := range v.Sessions() {
 		if s.State != state.SessionLost {
 			l.declareTargets(s)
@@ -59,7 +62,9 @@ func NewDeclaredLimits(v *state.View) *DeclaredLimits {
 func (l *DeclaredLimits) declareTargets(s *state.Session) {
 	for _, t := range s.Targets {
 		if len(t.Limits) > 0 {
-			l.declare(t.Class(s.Workspace), t.Limits)
+			c := t.Class(s.Workspace)
+			l.declare(c, t.Limits)
+			l.signatures[c] = cmp.Or(l.signatures[c], t.Signature)
 		}
 		if t.SharedCalls > 1 {
 			if l.Shared == nil {
@@ -166,14 +171,14 @@ func ConfiguredConcurrency(s *state.Limit) int {
 
 // NamesFor returns the distinct names of the limits that apply to an execution.
 func (l *DeclaredLimits) NamesFor(e *state.Execution) (names []string) {
-	var step *state.Step
+	var arguments []state.Value
 	for _, d := range l.targets[e.Class().Untagged()] {
 		name := d.Name
 		if len(d.Params) > 0 {
-			if step == nil {
-				step = l.view.Step(e.ID().StepID())
+			if arguments == nil {
+				arguments = l.argumentsOf(e)
 			}
-			name = expandLimitName(d, step.Arguments)
+			name = expandLimitName(d, arguments)
 		}
 		if !slices.Contains(names, name) {
 			names = append(names, name)
@@ -185,9 +190,19 @@ func (l *DeclaredLimits) NamesFor(e *state.Execution) (names []string) {
 	return names
 }
 
+// argumentsOf returns the arguments of an execution in the order of the code that declares its limits.
+func (l *DeclaredLimits) argumentsOf(e *state.Execution) []state.Value {
+	step := l.view.Step(e.ID().StepID())
+	if step.Items > 0 {
+		return step.Arguments
+	}
+	arguments, _ := Rearrange(step.Arguments, step.Signature, l.signatures[e.Class().Untagged()]) // otherwise the function does not run
+	return arguments
+}
+
 // PatternOf returns the declared name, such as customer:{id}, of one of the results of NamesFor.
 func (l *DeclaredLimits) PatternOf(e *state.Execution, name string) string {
-	arguments := l.view.Step(e.ID().StepID()).Arguments
+	arguments := l.argumentsOf(e)
 	for _, d := range l.targets[e.Class().Untagged()] {
 		if len(d.Params) > 0 && expandLimitName(d, arguments) == name {
 			return d.Name

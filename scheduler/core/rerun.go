@@ -84,6 +84,11 @@ func (r *RerunStep) Check(d *Decision, id state.StepID) error {
 	if _, err := d.mapMovedTasks(r.Workspace, id.Run, r.Moved); err != nil {
 		return err
 	}
+	if !r.SameVersion {
+		if err := d.CheckArguments(d.Step(id), latest, r.Workspace); err != nil {
+			return err
+		}
+	}
 	if parent != nil && baseWorkspace == r.Workspace && d.IsBeingCancelled(parent) {
 		// Whether the sweep would cancel the new attempt depends on how far it has progressed.
 		return Refuse(CodeCancelled, "step %s is being cancelled through an ancestor: rerun it once the cancellation has finished", id)

@@ -48,7 +48,7 @@ func (r *ReportResult) Decide(d *Decision) (Response, error) {
 		return Response{}, nil
 	}
 	if r.Continue != nil {
-		return Response{}, d.continueAsNew(e, r.Continue.Arguments)
+		return Response{}, d.continueAsNew(e, r.Continue)
 	}
 	if r.FailedItems > 0 {
 		updated := *e

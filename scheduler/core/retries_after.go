@@ -36,9 +36,10 @@ func (d *Decision) applyRetryAfter(e *state.Execution, result *state.Result, r *
 		annotated.Message += ". The call is not retried, because it has no retries: set retries="
 		result.Error = &annotated
 	}
-	for _, limit := range NewDeclaredLimits(&d.View).targets[e.Class().Untagged()] {
+	limits := NewDeclaredLimits(&d.View)
+	for _, limit := range limits.targets[e.Class().Untagged()] {
 		if limit.Rate != nil && limit.Name == r.Pause {
-			d.pause(e.Workspace, expandLimitName(limit, step.Arguments), d.Now+delay)
+			d.pause(e.Workspace, expandLimitName(limit, limits.argumentsOf(e)), d.Now+delay)
 		}
 	}
 	return delay

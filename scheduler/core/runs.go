@@ -42,6 +42,8 @@ type SubmitRun struct {
 	Refresh *state.Refresh `codec:",omitempty"`
 	// Trace is as in state.Step.
 	Trace state.TraceContext `codec:",omitempty"`
+	// Signature is the one for which Arguments were given, or "" for the registered one.
+	Signature state.Signature `codec:",omitempty"`
 }
 
 func (r *SubmitRun) Decide(d *Decision) (Response, error) {
@@ -114,6 +116,11 @@ func (r *SubmitRun) Start(d *Decision, schedule *state.Schedule) (string, error)
 	step := &state.Step{
 		Run: run.ID, Number: 1, Module: r.Module, Target: r.Target, Type: state.TypeWorkflow,
 		Arguments: arguments, CreatedAt: d.Now, Durable: o.Durable, Sent: r.Sent, Key: NewRunKey(run), Trace: r.Trace.Sanitized(),
+	}
+	if r.Signature != "" {
+		d.SetSignature(step, r.Signature)
+	} else {
+		d.SetSignature(step, RegisteredSignature(&d.View, r.Workspace, r.Module, r.Target))
 	}
 	if err := SetOptions(step, o); err != nil {
 		return "", err

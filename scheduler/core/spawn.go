@@ -81,8 +81,9 @@ func (d *Decision) createCalledRun(caller *state.Run, e *state.Execution, call *
 		Run: run.ID, Number: 1, Module: call.Module, Target: call.Target, Type: state.TypeWorkflow, Arguments: call.Arguments,
 		Timeout: call.Timeout, Delay: call.Delay, Recurrent: call.Recurrent, Retries: call.Retries, Cache: call.Cache, CacheKey: call.CacheKey, CreatedAt: d.Now,
 		Durable: call.Durable, Lease: call.Lease, Streams: call.Streams, Sent: call.Sent,
-		Key: d.calledRunKey(caller, e), Trace: call.Trace,
+		Key: d.calledRunKey(caller, e), Trace: call.Trace, Signature: call.Signature,
 	}
+	root.Edited = call.Edited && skipsArgument(call.Arguments) // Python fills in defaults only for edited and submitted steps
 	d.Put(run)
 	d.Put(root)
 	return d.NewAttempt(root, run.Workspace, 1, state.TierChild)

@@ -106,7 +106,8 @@ func (r *Deploy) Decide(d *core.Decision) (core.Response, error) {
 	}
 	next.Script = (old == nil || old.Script) && (r.Script || r.From != 0)
 	version := state.DeployedVersion{Number: r.Expects + 1, Code: state.CodeID(r.Name, r.BlobKey, r.Imports, r.Environment), BlobKey: r.BlobKey, Size: r.Size,
-		Imports: r.Imports, Environment: r.Environment, Files: files, At: d.Now, By: r.By, From: r.From, Repair: r.Repair, Git: r.Git}
+		Imports: r.Imports, Environment: r.Environment, Files: files, At: d.Now, By: r.By, From: r.From, Repair: r.Repair, Git: r.Git,
+		StoresSignatures: core.StoresSignatures(&d.View)}
 	for _, m := range r.Modules {
 		version.Modules = append(version.Modules, m.Module)
 	}

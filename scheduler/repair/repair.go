@@ -57,7 +57,11 @@ func (r *RepairStep) Decide(d *core.Decision) (core.Response, error) {
 	if err != nil {
 		return core.Response{}, err
 	}
-	if err := cmp.Or(r.checkNotReplaced(d, chain), r.check(d, chain)); err != nil || r.Check {
+	r, signature, err := r.resolveArguments(d, chain[0])
+	if err != nil {
+		return core.Response{}, err
+	}
+	if err := cmp.Or(r.checkNotReplaced(d, chain), r.check(d, chain, signature)); err != nil || r.Check {
 		return core.Response{}, err
 	}
 	var resp core.Response
@@ -70,7 +74,7 @@ func (r *RepairStep) Decide(d *core.Decision) (core.Response, error) {
 		var repair *state.Repair
 		if i == 0 {
 			r.dropAddedArguments(d, &step, old)
-			repair = r.applyTo(&step)
+			repair = r.applyTo(&step, signature)
 			calls.ExcludeFromBatches(d, &step)
 		}
 		d.Put(&step)
@@ -164,7 +168,7 @@ func (r *RepairStep) checkNotReplaced(d *core.Decision, chain []*state.Execution
 	return d.CheckNotReplaced(r.Workspace, chain[0].ID().StepID())
 }
 
-func (r *RepairStep) check(d *core.Decision, chain []*state.Execution) error {
+func (r *RepairStep) check(d *core.Decision, chain []*state.Execution, signature state.Signature) error {
 	first := chain[0]
 	step := d.Step(first.ID().StepID())
 	switch spawned := d.Spawned(first); {
@@ -183,10 +187,13 @@ func (r *RepairStep) check(d *core.Decision, chain []*state.Execution) error {
 	}
 	count := len(step.Arguments)
 	for _, a := range r.Arguments {
-		if a.Index < 0 || a.Index > count {
+		if skipsPosition := a.Index > count && a.Name == ""; a.Index < 0 || skipsPosition {
 			return core.Refuse(core.CodeBadRequest, "step %s has %d arguments, so argument %d is out of range", r.Step, len(step.Arguments), a.Index+1)
 		}
 		count = max(count, a.Index+1)
+	}
+	if err := r.checkArguments(d, chain, signature); err != nil {
+		return err
 	}
 	for i, e := range chain {
 		if err := d.CheckCleanup(e, i == 0 && r.Result != nil); err != nil {
@@ -271,10 +278,13 @@ func (r *RepairStep) dropAddedArguments(d *core.Decision, s *state.Step, latest 
 }
 
 // applyTo sets the new arguments of a step and returns a record of the repair.
-func (r *RepairStep) applyTo(s *state.Step) *state.Repair {
+func (r *RepairStep) applyTo(s *state.Step, signature state.Signature) *state.Repair {
 	repair := &state.Repair{Note: r.Note, ResultProvided: r.Result != nil}
-	s.Arguments = slices.Clone(s.Arguments)
+	s.Arguments, s.Signature = slices.Clone(s.Arguments), signature
 	for _, a := range r.Arguments {
+		for len(s.Arguments) < a.Index {
+			s.Arguments = append(s.Arguments, core.DefaultArgument)
+		}
 		oldArgument := state.Argument{Index: a.Index}
 		if a.Index < len(s.Arguments) {
 			oldArgument.Value, s.Arguments[a.Index] = s.Arguments[a.Index], a.Value

@@ -49,8 +49,9 @@ func (f *firing) resumeOrStart(n int, r *core.SubmitRun) (string, error) {
 // canStandFor reports whether an earlier run does what r asks for.
 func (f *firing) canStandFor(run *state.Run, r *core.SubmitRun) bool {
 	root := f.Step(state.StepID{Run: run.ID, Number: 1})
+	arguments, _ := core.Rearrange(root.Arguments, root.Signature, f.Plan.Signature) // otherwise they are compared by position
 	isOwn := run.Schedule == f.Name && run.CreatedAt >= f.CreatedAt
-	return run.Module == r.Module && run.Target == r.Target && (isOwn || r.Refresh == nil) && (root.Edited || calls.EqualArguments(root.Arguments, r.Arguments))
+	return run.Module == r.Module && run.Target == r.Target && (isOwn || r.Refresh == nil) && (root.Edited || calls.EqualArguments(arguments, r.Arguments))
 }
 
 // awaitRestore returns err, unless it only means that a run is archived. The leader then restores the

@@ -246,10 +246,8 @@ func (f *firing) newRun(at int64) *core.SubmitRun {
 
 // run starts a run and tracks it.
 func (f *firing) run(r *core.SubmitRun) (run string, err error) {
-	if f.Plan.BindsByName() {
-		if r.Arguments, err = NewScheduleExplainer(&f.View).ScheduleArguments(&f.Schedule); err != nil {
-			return "", err
-		}
+	if r.Arguments, err = NewScheduleExplainer(&f.View).bind(&f.Schedule, r.Arguments); err != nil {
+		return "", err
 	}
 	run, err = r.Start(f.Decision, &f.Schedule)
 	if f.Runs = append(f.Runs, run); len(f.Runs) > maxTrackedRuns {

@@ -57,6 +57,9 @@ func (r *PutSchedule) Decide(d *core.Decision) (core.Response, error) {
 			if err := CheckScheduleName(r.Name); err != nil {
 				return "", err
 			}
+			if !copiesStoredArguments(d, r.Workspace, r.Plan) {
+				s.Plan.Signature = core.RegisteredSignature(&d.View, r.Workspace, r.Plan.Module, r.Plan.Target)
+			}
 		case old == nil:
 			return "", scheduleNotFound(r.Name)
 		case old.Declared:
@@ -71,6 +74,9 @@ func (r *PutSchedule) Decide(d *core.Decision) (core.Response, error) {
 			}
 			if old.Plan.BindsByName() && slices.Contains(r.Given, "Arguments") {
 				nameArguments(d, r.Workspace, &s.Plan)
+			}
+			if slices.Contains(r.Given, "Arguments") || s.Plan.Module != old.Plan.Module || s.Plan.Target != old.Plan.Target {
+				s.Plan.Signature = core.RegisteredSignature(&d.View, r.Workspace, s.Plan.Module, s.Plan.Target)
 			}
 			if s.Plan.Calendar == "" && !slices.Contains(r.Given, "FreeDay") {
 				s.Plan.FreeDay = ""

@@ -1,9 +1,6 @@
 package schedules
 
 import (
-	"bytes"
-	"slices"
-
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/why"
@@ -13,10 +10,20 @@ import (
 func nameArguments(d *core.Decision, workspace string, p *state.Plan) {
 	p.ByName, p.Parameters = false, nil
 	if w := d.Workflow(workspace, p.Module, p.Target); w != nil {
-		if names := w.Signature().Names; len(names) >= len(p.Arguments) {
+		if names := w.Signature().Names(); len(names) >= len(p.Arguments) {
 			p.ByName, p.Parameters = true, append(p.Parameters, names[:len(p.Arguments)]...)
 		}
 	}
+}
+
+// copiesStoredArguments reports whether a plan is a backfill with the arguments of a schedule, which
+// may have been given for an earlier signature. Those of a declared schedule are always current.
+func copiesStoredArguments(d *core.Decision, workspace string, p state.Plan) bool {
+	if p.Each == nil || p.Each.Schedule == "" {
+		return false
+	}
+	original := d.Schedule(workspace, p.Each.Schedule)
+	return original == nil || !original.Declared
 }
 
 // ScheduleExplainer explains why schedules start no runs. It is valid for a single view of the state.
@@ -34,41 +41,46 @@ func NewScheduleExplainer(v *state.View) *ScheduleExplainer {
 // ScheduleArguments returns the arguments of a schedule in the current order of the workflow's
 // parameters. If they do not fit, it returns them as they are stored, with an error.
 func (ex *ScheduleExplainer) ScheduleArguments(s *state.Schedule) ([]state.Value, error) {
+	return ex.bind(s, s.Plan.Arguments)
+}
+
+// bind is like ScheduleArguments, for arguments that are in the same order as those of the schedule.
+func (ex *ScheduleExplainer) bind(s *state.Schedule, arguments []state.Value) ([]state.Value, error) {
 	p := s.Plan
-	if !p.BindsByName() {
-		return p.Arguments, nil
-	}
 	w := ex.view.Workflow(s.Workspace, p.Module, p.Target)
-	if w == nil {
-		return p.Arguments, core.Refuse(core.CodeBadRequest, "the workflow %s/%s is not registered", p.Module, p.Target)
+	switch {
+	case w == nil && p.BindsByName():
+		return arguments, core.Refuse(core.CodeBadRequest, "the workflow %s/%s is not registered", p.Module, p.Target)
+	case w == nil, p.Signature == "" && !p.BindsByName():
+		return arguments, nil
 	}
 	if _, known := ex.signatures[w]; !known {
 		ex.signatures[w] = w.Signature()
 	}
-	return bindByName(p, ex.signatures[w])
+	stored, current := p.Signature, ex.signatures[w]
+	if p.BindsByName() {
+		stored = partialSignature(p.Parameters)
+	}
+	arranged, problem := core.Rearrange(arguments, stored, current)
+	if name, _ := core.RenamedParameter(arguments, stored, current); name != "" && p.BindsByName() {
+		problem = "no longer has the parameter " + name // the new name may belong to a parameter that had no argument
+	}
+	if problem != "" {
+		return arguments, core.Refuse(core.CodeBadRequest, "%s %s: restore it, or set the schedule again", p.Target, problem)
+	}
+	if name := core.MissingArgument(arranged, current); name != "" {
+		return arguments, core.Refuse(core.CodeBadRequest, "%s now requires the argument %s: give it a default, or set the schedule again", p.Target, name)
+	}
+	return arranged, nil
 }
 
-func bindByName(p state.Plan, signature state.Signature) (arguments []state.Value, err error) {
-	var given []string
-	for i, name := range p.Parameters {
-		if bytes.Equal(p.Arguments[i].Data, core.DefaultArgument.Data) {
-			continue
-		}
-		position := slices.Index(signature.Names, name)
-		if position < 0 {
-			return p.Arguments, core.Refuse(core.CodeBadRequest, "%s no longer has the parameter %s: restore it, or set the schedule again", p.Target, name)
-		}
-		for len(arguments) <= position {
-			arguments = append(arguments, core.DefaultArgument)
-		}
-		arguments[position], given = p.Arguments[i], append(given, name)
+// partialSignature returns a signature for Plan.Parameters, which omits those after the last argument.
+func partialSignature(names []string) state.Signature {
+	var parameters []state.Parameter
+	for _, name := range names {
+		parameters = append(parameters, state.Parameter{Name: name})
 	}
-	for _, name := range signature.Required {
-		if !slices.Contains(given, name) {
-			return p.Arguments, core.Refuse(core.CodeBadRequest, "%s now requires the argument %s: give it a default, or set the schedule again", p.Target, name)
-		}
-	}
-	return arguments, nil
+	return state.NewSignature(parameters)
 }
 
 // BlockedSchedule returns why a schedule's arguments or its calendar prevent further runs, or "". A

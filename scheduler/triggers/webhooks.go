@@ -170,6 +170,8 @@ type CallWebhook struct {
 	Arguments      []state.Value
 	// Trace is as in state.Step.
 	Trace state.TraceContext `codec:",omitempty"`
+	// Signature is as in core.SubmitRun.
+	Signature state.Signature `codec:",omitempty"`
 }
 
 func (r *CallWebhook) Decide(d *core.Decision) (core.Response, error) {
@@ -195,7 +197,7 @@ func (r *CallWebhook) Decide(d *core.Decision) (core.Response, error) {
 	if err := CheckWebhookOpen(old, d.Now); err != nil {
 		return core.Response{}, err
 	}
-	submit := &core.SubmitRun{RequestID: r.RequestID, Workspace: h.Workspace, Module: r.Module, Target: r.Target, Arguments: r.Arguments, Trace: r.Trace}
+	submit := &core.SubmitRun{RequestID: r.RequestID, Workspace: h.Workspace, Module: r.Module, Target: r.Target, Arguments: r.Arguments, Trace: r.Trace, Signature: r.Signature}
 	id, err := submit.Start(d, nil)
 	if err != nil {
 		return core.Response{}, err

@@ -81,6 +81,7 @@ var Added = Table{
 		{Name: "manifests.*.*.share", Probe: since9a33083f},
 		{Name: "manifests.*.*.trigger", Probe: since9a33083f},
 		{Name: "manifests.*.*.trigger.exclude"},
+		{Name: "manifests.*.*.parameters.*.variadic", Ignorable: true}, // older nodes pass arguments by position
 		{Name: "manifests.*.*.trigger.byContent"},
 		{Name: "manifests.*.*.trigger.name"},
 		{Name: "manifests.*.*.trigger.expect"},

@@ -26,9 +26,9 @@ func (mods *Modules) KeyWarnings(v *state.View, workspace, deployment, code stri
 			}
 		}
 	}
-	warnings := describeKeyChanges(before, now)
+	warnings := append(describeKeyChanges(before, now), describeSignatureChanges(v, workspace, before, now)...)
 	if total := len(warnings); total > maxKeyWarnings {
-		return append(warnings[:maxKeyWarnings], fmt.Sprintf("showing %d of %d changes of once=: compare the two versions for the others", maxKeyWarnings, total))
+		return append(warnings[:maxKeyWarnings], fmt.Sprintf("showing %d of %d changes of once= or of parameters: compare the two versions for the others", maxKeyWarnings, total))
 	}
 	return warnings
 }

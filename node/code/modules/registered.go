@@ -109,7 +109,7 @@ func newDefinition(t pyexec.Target) apitype.Definition {
 	w.QueuedRuns, w.TaskSignature, w.CeleryQueue, w.CeleryQueues = t.QueuedRuns, t.TaskSignature, t.CeleryQueue, t.CeleryQueues
 	maps.Copy(w.Requires, t.Requires)
 	for _, p := range t.Parameters {
-		w.Parameters = append(w.Parameters, apitype.Parameter{Name: p.Name, Default: p.Default, Annotation: p.Annotation, Optional: p.Optional, Schema: p.Schema})
+		w.Parameters = append(w.Parameters, apitype.Parameter{Name: p.Name, Default: p.Default, Annotation: p.Annotation, Optional: p.Optional, Variadic: p.Variadic, Schema: p.Schema})
 	}
 	if c := t.Cache; c != nil {
 		w.Cache = &apitype.Cache{Params: c.Params, MaxAge: (*int64)(c.MaxAgeMS), Namespace: apitype.OrNil(c.Namespace), Version: apitype.OrNil(c.Version)}

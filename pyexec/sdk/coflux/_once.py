@@ -204,6 +204,8 @@ def claim(context: Context, target: Target[..., Any], arguments: Sequence[object
         "key": key,
         "similar_keys": similar_keys,
         "parameters": names,
+        "signature": target.parameters.signature,
+        "digests": [digests.get(name, "").partition(" ")[2] for name in names],
         "arguments": _combine(digest for name, digest in digests.items() if name in names),
     }
     if compared is not None:

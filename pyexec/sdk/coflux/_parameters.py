@@ -23,6 +23,9 @@ _POSITIONAL_ONLY, _POSITIONAL_OR_KEYWORD, _VAR_POSITIONAL, _KEYWORD_ONLY, _VAR_K
 # external calls.
 DEFAULT = object()
 
+# As in consensus/state/signatures.go.
+OPAQUE_SIGNATURE, STUB_PREFIX = "(...)", "stub"
+
 # The base classes of the defaults that describe a parameter, with their packages.
 _PLACEHOLDERS = {"ParameterInfo": "typer.", "FieldInfo": "pydantic.", "Depends": "fastapi."}
 _PLAIN_TYPES = frozenset((str, int, float, bool, type(None), tuple, list, dict))
@@ -32,6 +35,7 @@ class Parameters:
     kinds: dict[str, int]  # by name, in definition order
     defaults: dict[str, object]
     simple: bool  # all can be passed positionally
+    signature: str  # stored with the arguments of a call, as in "(ref,cents=,*rest,**options)"
 
     def __init__(self, fn: Any) -> None:
         """Raises ValueError if fn has no signature."""
@@ -54,6 +58,19 @@ class Parameters:
             if kind in (_VAR_POSITIONAL, _VAR_KEYWORD):
                 self.defaults[name] = () if kind == _VAR_POSITIONAL else {}
         self.simple = all(kind <= _POSITIONAL_OR_KEYWORD for kind in self.kinds.values())
+        self.signature = f"({','.join(map(self._describe, self.kinds))})"
+
+    def _describe(self, name: str) -> str:
+        stars = {_VAR_POSITIONAL: "*", _VAR_KEYWORD: "**"}.get(self.kinds[name], "")
+        return name + "=" if name in self.defaults and not stars else stars + name
+
+    def differs_from(self, stored: str) -> bool:
+        """Reports whether arguments with a stored signature need _signatures/_binding.py."""
+        return bool(stored) and not stored.endswith(self.signature)  # that of a stub has a prefix
+
+    def accepts_keyword(self, name: str) -> bool:
+        """Reports whether a keyword argument goes to a parameter of that name."""
+        return self.kinds.get(name) in (_POSITIONAL_OR_KEYWORD, _KEYWORD_ONLY)
 
     def _read(
         self, code: CodeType, defaults: tuple[object, ...], keyword_defaults: Mapping[str, object]

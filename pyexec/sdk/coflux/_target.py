@@ -11,7 +11,7 @@ from coflux import _context, _identity
 from coflux._generic import C, Generic, P, T
 from coflux._handles import Execution, hide_frames
 from coflux._options import Options
-from coflux._parameters import Parameters, unwrapped
+from coflux._parameters import STUB_PREFIX, Parameters, unwrapped
 
 TYPE_CHECKING = False
 
@@ -297,11 +297,13 @@ class Target(Generic[P, T, C]):
     def _send(
         self, context: _context.Submitter, arguments: list[Any], **extra: object
     ) -> Execution[Any]:
+        signature = self.parameters.signature
         params: dict[str, object] = {
             "module": self.module,
             "target": self.name,
             "type": self.kind,
             "arguments": arguments,
+            "signature": STUB_PREFIX + signature if self.stub else signature,
             **extra,
         }
         if "part" in params and not _context.active():

@@ -55,6 +55,9 @@ type sampleRun struct {
 func sampleRuns(t *testing.T, schema int) (runs []sampleRun) {
 	t.Helper()
 	isGated := func(table state.Table, field string) bool {
+		if table == state.TableSteps && field == "Signature" {
+			return !state.FeatureSignatures.SupportedBy(schema) // see core.StoresSignatures
+		}
 		return slices.ContainsFunc(state.Introduced, func(f state.Format) bool {
 			return f.Schema > schema && f.Table == table && f.Field == field
 		})

@@ -119,6 +119,7 @@ class _BatchRunner:
     ) -> None:
         self._context, self._target, self._first, self._timeout = context, target, first, timeout
         self._run: Callable[..., Any] = _run_with_hooks if _context.call_hooks else _target.run
+        self._has_other_signature = target.parameters.differs_from(context.job.signature)
         self._results: list[object] = []
         self._failures: dict[int, Outcome] = {}
         self._argument_copier, self._result_copier = Copier(context, True), Copier(context)
@@ -190,6 +191,10 @@ class _BatchRunner:
             if needs_own_step or self._target.once:  # a stub or older code has made the batch
                 raise NeedsOwnStep
             packed = _isolate_arguments(self._argument_copier, packed)
+            if self._has_other_signature:
+                from coflux._signatures import _binding
+
+                packed, _ = _binding.bind(self._target, self._context.job.signature, packed)
             if check := None if self._results else self._context.isolation:
                 check.watch_arguments(packed)
             value = copy_context().run(

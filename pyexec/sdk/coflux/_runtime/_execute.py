@@ -244,13 +244,16 @@ def read_arguments(context: Context, target: Target) -> list[Any]:
         raise changed.about(f"an argument of {target.name}", "start a new run") from None
     if target.on is not None and arguments and type(arguments[0]).__module__ == "coflux._skipped":
         raise RuntimeError(arguments[0].reason)
+    exact = [is_exact(value) for value in wire_arguments] if job.outside else []
+    if not job.items and target.parameters.differs_from(job.signature):
+        from coflux._signatures import _binding
+
+        arguments, exact = _binding.bind(target, job.signature, arguments, exact)
     arguments = _handles.retype(target.fn, arguments)
     if arguments and job.outside:  # submitted by an external client
         from coflux._signatures import _conversion
 
-        arguments = _conversion.convert(
-            target.name, target.fn, arguments, [is_exact(value) for value in wire_arguments]
-        )
+        arguments = _conversion.convert(target.name, target.fn, arguments, exact)
     if has_assets and "coflux._files" in sys.modules and not job.items:
         from coflux._signatures import _conversion
 
@@ -281,11 +284,14 @@ def caught_continuation(target: Target) -> Exception:
 
 
 def send_result(context: Context, result: Value, fields: dict[str, object], linger: float) -> None:
-    if context.next_arguments is None:
+    if context.next_arguments is None or context.workflow is None:
         context.end("execution_result", {"result": result, **fields}, linger)
     else:
-        arguments = context.next_arguments
-        context.end("continue_as_new", {"arguments": arguments, **fields}, _shutdown.MIN_LINGER)
+        call = {
+            "arguments": context.next_arguments,
+            "signature": context.workflow.parameters.signature,
+        }
+        context.end("continue_as_new", {**call, **fields}, _shutdown.MIN_LINGER)
 
 
 def send_error(

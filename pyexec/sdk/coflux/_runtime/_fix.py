@@ -27,7 +27,7 @@ from coflux import (
 )
 from coflux._client import _values
 from coflux._runtime import _loader, _project_copy
-from coflux._signatures import _conversion
+from coflux._signatures import _binding, _conversion
 
 # The calls that the step has made, by module and name.
 _calls: dict[tuple[str, str], _RecordedCalls] = {}
@@ -192,17 +192,22 @@ def _run(folder: str) -> tuple[str, Any]:
             call
         )
 
-    arguments = _handles.retype(function, fix_dir.arguments(step["arguments"]))
+    arguments, signature = fix_dir.arguments(step["arguments"]), step.get("signature", "")
     exact = [_is_exact(value) for value in step["arguments"]]
     if step["items"]:
         items, settings = arguments
         recorded_calls = _calls.get((target.module, target.name), _RecordedCalls(fix_dir))
         results = [
-            (recorded_calls.take(item) or [_call(target, function, item)])[0]
+            (
+                recorded_calls.take(item)
+                or [_call(target, function, _binding.bind(target, signature, item)[0])]
+            )[0]
             for item in _arguments(items, settings)
         ]
         fix_dir.save_result(None, "the step is a batch")
         return target.name, results
+    arguments, exact = _binding.bind(target, signature, arguments, exact)
+    arguments = _handles.retype(function, arguments)
     if step["outside"]:
         arguments = _conversion.convert(target.name, function, arguments, exact)
     if "coflux._files" in sys.modules:

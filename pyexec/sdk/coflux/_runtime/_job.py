@@ -20,6 +20,7 @@ class Job:
     module: str
     target: str
     arguments: Sequence[Any] | None = None
+    signature = ""  # the one for which the arguments were given, if it is known
     outside = False  # a client has supplied the arguments
     items = 0  # the number of calls in a batch
     look = False  # a trigger poll, to which the target's options do not apply

@@ -9,7 +9,7 @@ import sys
 from typing import TYPE_CHECKING, Any
 
 from coflux import _limits
-from coflux._signatures import _placeholders, _schemas
+from coflux._signatures import _binding, _placeholders, _schemas
 
 if TYPE_CHECKING:
     from coflux._target import Target
@@ -21,6 +21,7 @@ def describe_target(target: Target[..., Any]) -> dict[str, Any]:
         "name": target.name,
         "type": target.kind,
         "parameters": _parameters(target),
+        "signature": _binding.declared_signature(target),
     }
     options = target.wire()
     if options.get("memo") is False:  # only meaningful in calls
@@ -160,6 +161,8 @@ def _parameter(parameter: inspect.Parameter) -> dict[str, Any]:
     elif parameter.kind is parameter.VAR_KEYWORD:
         default, annotation = "{}", f"dict[str, {annotation}]" if annotation else "dict"
     description = {"name": parameter.name, "annotation": annotation, "default": default}
+    if parameter.kind in (parameter.VAR_POSITIONAL, parameter.VAR_KEYWORD):
+        description["variadic"] = "*" if parameter.kind is parameter.VAR_POSITIONAL else "**"
     return {**description, "optional": True} if optional else description
 
 

@@ -1,0 +1,75 @@
+package modules
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+)
+
+// describeSignatureChanges returns a warning for each function whose parameters have moved, while
+// something still passes arguments to it by position.
+func describeSignatureChanges(v *state.View, workspace string, before, now []pyexec.Target) (warnings []string) {
+	type function struct{ module, name string }
+	previous := map[function]pyexec.Target{}
+	for _, t := range before {
+		previous[function{t.Module, t.Name}] = t
+	}
+	for _, t := range now {
+		old := previous[function{t.Module, t.Name}]
+		from, to := state.Signature(old.Signature), state.Signature(t.Signature)
+		position := firstMovedParameter(from, to)
+		if position < 0 {
+			continue
+		}
+		change := fmt.Sprintf("%s/%s now has the parameter %s in place of %s", t.Module, t.Name, to.Names()[position], from.Names()[position])
+		if position == 0 && old.Trigger != nil && t.Trigger != nil {
+			warnings = append(warnings, change+". The first parameter receives the events of its trigger, including those that are waiting")
+		}
+		for _, source := range positionalSources(v, workspace, t) {
+			warnings = append(warnings, change+", but "+source)
+		}
+	}
+	slices.Sort(warnings)
+	return slices.Compact(warnings) // several modules may import a function
+}
+
+// firstMovedParameter returns the first position at which an argument would reach another parameter
+// than its own, or -1.
+func firstMovedParameter(from, to state.Signature) int {
+	for i, position := range from.Positions(to) {
+		if position != i && i < len(to.Names()) {
+			return i
+		}
+	}
+	return -1
+}
+
+// positionalSources describes what passes arguments to a function without their names.
+func positionalSources(v *state.View, workspace string, t pyexec.Target) (sources []string) {
+	d := v.DeploymentByModule(workspace, t.Module)
+	if d == nil {
+		return nil
+	}
+	class := state.Class{Workspace: workspace, Module: t.Module, Target: t.Name, Type: state.TargetType(t.Type), Code: d.Current().Code}
+	if node := core.CalleeOf(v, class).OlderNode; node != "" {
+		sources = append(sources, "node "+node+" passes stored arguments by position: upgrade it, or roll back")
+	}
+	for version := range v.Versions(d) {
+		if !version.StoresSignatures {
+			sources = append(sources, fmt.Sprintf("the runs of version %d and earlier may have stored their arguments by position: rerun them with --same-version, and do not move them", version.Number))
+			break
+		}
+	}
+	for s := range v.Schedules(workspace) {
+		p := s.Plan
+		isPositional := len(p.Arguments) > 0 && p.Signature == "" && !p.BindsByName()
+		hasEnded := s.Removed || p.Each != nil && s.Started >= len(p.Each.Values) && len(s.Waiting) == 0
+		if p.Module == t.Module && p.Target == t.Name && isPositional && !s.Declared && !hasEnded {
+			sources = append(sources, "the schedule or backfill "+s.Name+" has stored its arguments by position: set them again")
+		}
+	}
+	return sources
+}
