@@ -141,7 +141,7 @@ func TestRepairOnARealNode(t *testing.T) {
 	expectOutput(0, "007 25", "runs", "result", id)
 
 	id = submitFailing("shop/split")
-	expectOutput(2, "arguments are specified by position", "runs", "repair", id+":share", "--arg", "parts=1")
+	expectOutput(2, "unknown parameter portions", "runs", "repair", id+":share", "--arg", "portions=1")
 	expectOutput(1, "unsupported operand", "runs", "repair", id+":share", "--arg", "2=abc")
 	expectOutput(1, "TypeError", "runs", "repair", id, "--arg", "3=1")
 	expectOutput(0, "Run "+id+" has completed.", "runs", "repair", id+":share", "--arg", "2=4")
