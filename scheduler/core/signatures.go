@@ -64,6 +64,9 @@ func Rearrange(arguments []state.Value, from, to state.Signature) (_ []state.Val
 		return arguments, ""
 	}
 	positions := from.Positions(to)
+	for i := len(positions); i < len(to.Names()) && !slices.Contains(positions, i); i++ {
+		positions = append(positions, i) // a surplus argument has no name, so it keeps its position
+	}
 	var arranged []state.Value
 	for i, argument := range arguments {
 		switch {

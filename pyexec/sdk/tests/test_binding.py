@@ -66,6 +66,7 @@ class BindingTest(unittest.TestCase):
 
     def test_arguments_without_names_keep_their_positions(self):
         self.assertEqual(call(charge, "", "a", 900), ("a", 900, 0))
+        self.assertEqual(call(charge, "(ref)", "a", 900), ("a", 900, 0))
 
     def test_stars(self):
         got = call(notify, "(ref,*lines,**options)", "a", ["x"], {"urgent": True, "to": "b"})
@@ -79,7 +80,7 @@ class BindingTest(unittest.TestCase):
         for stored, arguments, problem in [
             ("(ref,fee=)", ["a", 1], "no longer has the parameter fee"),
             ("(cents)", [900], "requires the argument ref"),
-            ("(ref)", ["a", 1], "has no parameter for argument 2"),
+            ("(cents,ref)", [1, "a", 2], "has no parameter for argument 3"),
         ]:
             with self.subTest(stored), self.assertRaisesRegex(TypeError, problem):
                 call(charge, stored, *arguments)

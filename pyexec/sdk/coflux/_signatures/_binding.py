@@ -51,7 +51,7 @@ def declared_signature(target: Target[..., Any]) -> str:
     """Returns the signature to which the stored arguments of a target are bound."""
     if target.wrapped_task:  # Celery and Django have their own formats
         return OPAQUE_SIGNATURE
-    fn = target.fn
+    fn: Any = target.fn
     while fn is not None:
         if hasattr(fn, "__signature__"):  # clients then see other parameters than Python callers
             from coflux._signatures import _manifest
@@ -97,6 +97,8 @@ def bind(
 def _sources(target: Target[..., Any], stored: str, arguments: Sequence[Any]) -> dict[int, int]:
     """Returns the index of the stored argument for each position that has one."""
     moved, sources = positions(stored, target.parameters.signature), {}
+    while len(moved) < len(target.parameters.kinds) and len(moved) not in moved:
+        moved.append(len(moved))  # a surplus argument has no name, so it keeps its position
     for index, argument in enumerate(arguments):
         if argument is DEFAULT:
             continue
