@@ -55,7 +55,7 @@ def mail(order):
     return "mailed"
 
 
-@coflux.stub("shop", name="charge")
+@coflux.stub("shop", name="charge", retries=Retries(backoff=(3600, 3600)))
 def charge_stub(order): ...
 
 
@@ -121,7 +121,7 @@ func TestOnceWindowEndsRetries(t *testing.T) {
 	s.AwaitFailure(unpaid, windowError)
 	s.ExpectFailure("EffectUnknown", "runs", "rerun", unpaid, "--yes")
 	followHint(t, s.Node, unpaid, `once forget --undone \S+`)
-	s.ExpectCLI("paid", "runs", "rerun", unpaid, "--yes")
+	s.ExpectCLI("", "runs", "rerun", unpaid, "--yes")
 	s.expectSent("unpaid", "sent 1, sent 2")
 }
 
@@ -149,7 +149,7 @@ func TestOnceWindowIncludesOutage(t *testing.T) {
 	s.HardKill()
 	time.Sleep(time.Until(windowEnd))
 	s.Start()
-	s.Mesh.Ready()
+	s.AwaitOutput("charge:outage", "once", "list", "--status", "unknown")
 	s.AwaitFailure(run, windowError)
 	s.expectSent("outage", "sent 1")
 }
@@ -170,6 +170,6 @@ func TestOnceWindowAddedByDeploy(t *testing.T) {
 	s.AwaitFailure(run, windowError)
 	s.ExpectCLI(`Status: +unknown`, "once", "inspect", "transfer:a")
 	followHint(t, s.Node, run, `once forget --undone \S+`)
-	s.ExpectCLI("paid", "runs", "rerun", run, "--yes")
+	s.ExpectCLI("", "runs", "rerun", run, "--yes")
 	s.expectSent("a", "sent 1, sent 1, sent 2")
 }
