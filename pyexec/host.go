@@ -228,6 +228,8 @@ type CheckpointUpdate struct {
 	Warnings []string `json:"warnings"`
 	// KeyRead reports that the function has read its idempotency key.
 	KeyRead bool `json:"key_read"`
+	// TimedOut is as in calls.Observed.
+	TimedOut []string `json:"timed_out"`
 	// BlockedOn has the numbers of submissions if the function can do nothing until one gets its reply.
 	BlockedOn []int64 `json:"blocked_on"`
 	// Ahead is not nil at the end of a replay. It has the targets that unfinished maps may have called.

@@ -180,6 +180,7 @@ var kinds = []requestKind{
 	{205, "inspect_celery", new(celery.Inspect), inMesh(core.RoleAdmin), ordinary},
 	{206, "purge_celery_queue", new(celery.Purge), inWorkspace(core.RoleSubmit), ordinary},
 	{216, "submit_runs", new(core.SubmitRuns), inMesh(core.RoleAdmin), newWork}, // clients are checked for each submit_run instead
+	{217, "dismiss_outcome", new(repair.DismissOutcome), inWorkspace(core.RoleSubmit), ordinary},
 }
 
 func (k requestKind) NewRequest() core.Request {

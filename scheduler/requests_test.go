@@ -80,6 +80,7 @@ func samples() []core.Request {
 		&core.RerunStep{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Step: "R:1", SameVersion: true, KeepFailures: new(true), AcceptChanges: true, Reuse: []string{"R:2"}, Accept: []string{"2-0123456789"}, Moved: []string{"o=m"}},
 		&repair.RetryRun{Workspace: "W", Run: "R", EndedBy: 1, RepeatSteps: true, Accept: "D1", Reuse: "D2", Moved: []string{"o=m"}},
 		&repair.DismissRun{Workspace: "W", Run: "R", EndedBy: 1},
+		&repair.DismissOutcome{Workspace: "W", Step: "R:2"},
 		&backlog.MoveRun{Workspace: "W", Run: "R"},
 		&backlog.MoveQueuedRun{Workspace: "W", Run: "R"},
 		&core.KeepLimits{Session: "S", Execution: "R:1:1", Keep: true},

@@ -119,7 +119,7 @@ func viewCommands() []command {
 		{name: "queue", hasListAlias: true, short: "Show what is queued and running", make: func() options { return workspaceCommand{&queueOptions{}} }},
 		{name: "failures", hasListAlias: true, short: "List the failed runs that nobody has dealt with, by workflow and error", long: failuresHelp, make: func() options { return workspaceCommand{&failuresOptions{}} }},
 		{name: "failures retry", args: "[GROUP|RUN...]", short: "Retry failed runs, however many", long: failuresRetryHelp, max: -1, make: func() options { return &changeFailuresOptions{action: "retry", pastTense: "retried"} }},
-		{name: "failures dismiss", args: "[GROUP|RUN...]", short: "Stop listing failed runs, without retrying them", max: -1, make: func() options { return &changeFailuresOptions{action: "dismiss", pastTense: "dismissed"} }},
+		{name: "failures dismiss", args: "[GROUP|RUN...|STEP...]", short: "Stop listing failed runs, without retrying them", long: failuresDismissHelp, max: -1, make: func() options { return &changeFailuresOptions{action: "dismiss", pastTense: "dismissed"} }},
 		{name: "manifests inspect", hasListAlias: true, short: "List the registered workflows", make: func() options { return workspaceCommand{&manifestsInspectOptions{}} }},
 		{name: "inputs list", short: "List the questions that runs are waiting on", make: func() options { return workspaceCommand{&inputsListOptions{}} }},
 		{name: "inputs inspect", args: "INPUT", short: "Show a question and its answer", min: 1, max: 1, run: withClient(inspectInput)},

@@ -25,8 +25,8 @@ import (
 const doctorHelp = `The checks are quorum, nodes, modules, drains, network, disks, clocks, timezones, versions,
 certificates, runs, triggers, backups, schedules, quotas, tokens and pools. Each finding comes with
 a remedy. The exit status is 0 if the mesh is healthy, 1 if there are findings, and 3 if it has no
-majority or no node responds. Notes point out possible problems, and do not affect the exit
-status.
+majority or no node responds. Notes point out possible problems, such as unknown outcomes, and
+do not affect the exit status.
 
 --wait is for rolling upgrades. It waits until the quorum, nodes and modules checks pass, so that it
 is safe to restart the next node. It then exits with 0, and prints the other findings.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -20,6 +21,9 @@ const failuresHelp = `
 A failed run is listed until it is retried or dismissed, or a later run has done the same work. A
 group has the runs of one workflow in which the same statement has raised the same exception.
 
+A key of once= or a step with restart=False whose outcome is unknown is listed too, whatever the status
+of its run, with the commands that resolve it.
+
   coflux runs list --failure F3a9c01d2e4
   coflux failures retry F3a9c01d2e4
 `
@@ -32,7 +36,7 @@ type failuresOptions struct {
 
 func (o *failuresOptions) AddFlags(f *pflag.FlagSet) {
 	f.StringVar(&o.workflow, "workflow", "", "list only the failures of this `WORKFLOW`: its name, or MODULE/NAME")
-	f.Int64Var(&o.limit, "limit", 50, "show at most `N` groups")
+	f.Int64Var(&o.limit, "limit", 50, "show at most `N` groups, and as many unknown outcomes")
 }
 
 func (o *failuresOptions) run(ctx context.Context, a *app, c *client.Client, workspace string, _ []string) error {
@@ -41,7 +45,7 @@ func (o *failuresOptions) run(ctx context.Context, a *app, c *client.Client, wor
 		return fmt.Errorf("failed to list failures: %w", err)
 	}
 	failures := doc.Value
-	if a.warnAboutArchive(failures.ArchiveError); failures.Total == 0 {
+	if a.warnAboutArchive(failures.ArchiveError); failures.Total == 0 && failures.Unknown == nil {
 		a.warnAboutUnknownWorkflow(ctx, o.workflow)
 	}
 	if a.json() {
@@ -49,6 +53,13 @@ func (o *failuresOptions) run(ctx context.Context, a *app, c *client.Client, wor
 	}
 	if failures.Unhandled > 0 {
 		defer a.logf("note: tasks that nothing waits for have failed in %s: see 'coflux runs list --failure unhandled'", human.Count(failures.Unhandled, "run"))
+	}
+	if failures.Unknown != nil {
+		a.printUnknownEffects(failures.Unknown)
+		if failures.Total == 0 {
+			return nil
+		}
+		fmt.Fprintln(a.stdout)
 	}
 	if failures.Total == 0 {
 		fmt.Fprintln(a.stdout, "No open failures.")
@@ -93,7 +104,7 @@ A run needs --repeat-steps if it is not durable, and has successful steps, has c
 has lost its process. It also does if it has handled a failure, if a file trigger started it, or if
 a call has raised that has restart=False, or that has once= and has not read its idempotency key. If
 a call with either option has an unknown outcome or raised EffectUnknown, check the effect, and then
-repair or rerun that step.
+resolve it as 'coflux failures' shows. That includes the calls of its child workflows.
 
 The error of a strict run that has stopped shows an ID for all runs with the same difference. --accept
 and --reuse select those runs, and decide only about the call at which each has stopped:
@@ -130,6 +141,9 @@ func (o *changeFailuresOptions) AddFlags(f *pflag.FlagSet) {
 func (o *changeFailuresOptions) run(ctx context.Context, a *app, args []string) error {
 	if err := checkNoEmptyFilter(o.flags); err != nil {
 		return err
+	}
+	if o.action == "dismiss" && slices.ContainsFunc(args, isStepID) {
+		return o.dismissSteps(ctx, a, args)
 	}
 	difference := cmp.Or(o.accept, o.reuse)
 	if difference == "" && (o.flags.Changed("accept") || o.flags.Changed("reuse")) {

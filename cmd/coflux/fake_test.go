@@ -149,6 +149,17 @@ func newFakeNode() *fakeNode {
 		mux.HandleFunc("GET /topics/workspaces/W1/"+name, text(doc))
 		mux.HandleFunc("GET /topics/workspaces/W3/"+name, text("{}"))
 	}
+	mux.HandleFunc("GET /api/failures", text(`{"groups":[],"groupCount":0,"total":0,"unknown":{"total":10000,"inFailedRuns":0,"effects":[
+ {"key":"charge:7","target":"charge","stepId":"Rgone:2","at":1795417523552,"remedies":[{"when":"if it had none","command":"coflux once forget --undone 'charge:7'"}]},
+ {"target":"wire","stepId":"Rgood:3","items":5,"at":1795417523552,"workflow":"shop/pay","runStatus":"completed",
+  "remedies":[{"when":"to leave it as it is","command":"coflux failures dismiss Rgood:3"}]}]}}`))
+	mux.HandleFunc("POST /api/dismiss_outcome", func(w http.ResponseWriter, r *http.Request) {
+		if body, _ := io.ReadAll(r.Body); !strings.Contains(string(body), `"stepId":"Rgood:3"`) {
+			refuse(w, 400, `{"error":"bad_request","message":"the step has no unknown outcome"}`)
+			return
+		}
+		w.WriteHeader(http.StatusNoContent)
+	})
 	mux.HandleFunc("GET /api/why", text(`{"over":true,"causes":[]}`))
 	mux.HandleFunc("GET /topics/workspaces/{w}/workflows/{module}/{target}", n.workflow)
 	mux.HandleFunc("GET /topics/workspaces/{w}/runs/{run}", n.run)

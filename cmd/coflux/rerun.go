@@ -40,7 +40,7 @@ their workflows. Without --status, it selects failed runs:
   coflux runs rerun --workflow forecast --since 2d
 
 A run that was called by another selected run is skipped, because its caller calls the workflow
-again.
+again. A run with an unknown outcome is not rerun, and the exit status is then 1.
 `
 
 const movedUsage = "match the calls of tasks that have moved to another module, `OLD=NEW`, with their earlier calls. Repeat it for several modules"
@@ -83,6 +83,9 @@ func (o *runsRerunOptions) run(ctx context.Context, a *app, args []string) error
 		return o.bulkOptions.run(ctx, a, "rerun %s", "rerun", finalStatuses, []string{"failed"}, func(c *client.Client, workspace string, run client.RunSummary) error {
 			reqCtx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 			defer cancel()
+			if err := checkNoUnknownOutcome(reqCtx, c, workspace, run.RunID); err != nil {
+				return err
+			}
 			_, err := o.rerun(reqCtx, c, workspace, run.RunID+":1")
 			return err
 		})

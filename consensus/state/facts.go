@@ -23,6 +23,8 @@ type Facts struct {
 	// Once is the generation that it has claimed, or whose outcome it shares. It is nil if the mesh did
 	// not yet have FeatureOnceGenerations.
 	Once *OnceGeneration `codec:"g,omitempty"`
+	// Dismissed reports that a user has checked its unknown outcome, and left it as it is.
+	Dismissed bool `codec:"d,omitempty"`
 }
 
 // OnceGeneration identifies a generation of a key (once=).

@@ -160,6 +160,7 @@ var specs = []spec{
 		newIndex("cleanup", (*Execution).cleanupKey),
 		newIndex("unrequested", (*Execution).unrequestedKey),
 		newIndex("once", (*Execution).onceKey),
+		newIndex("unrepeatable", (*Execution).unrepeatableKey),
 		newIndex("resumption", (*Execution).resumptionKey),
 		newIndex("celery_queue", (*Execution).celeryQueueKey),
 	}, 0},
@@ -309,7 +310,7 @@ var specs = []spec{
 }
 
 // maxIndexes is the maximum number of indexes of a table, including "id".
-const maxIndexes = 16
+const maxIndexes = 17
 
 // tables holds specs by table number. trees is the total number of indexes.
 type tables struct {

@@ -87,6 +87,9 @@ func (e *execution) SaveCheckpoints(update pyexec.CheckpointUpdate, done func())
 		if update.KeyRead {
 			e.sendRequest(&calls.SaveCheckpoints{Execution: e.id, Observed: &calls.Observed{KeyRead: true}}, nil)
 		}
+		if len(update.TimedOut) > 0 {
+			e.sendRequest(&calls.SaveCheckpoints{Execution: e.id, Observed: &calls.Observed{TimedOut: update.TimedOut}}, nil)
+		}
 		for _, warning := range update.Warnings {
 			e.warn(warning)
 		}

@@ -38,6 +38,8 @@ func (s *Server) failures(w http.ResponseWriter, r *http.Request, params *apityp
 			doc.Unhandled++
 		}
 	}
+	isFiltered := params.Workflow != "" || params.Queue != ""
+	doc.Unknown = runs.unknownEffects(matches, isFiltered, int(cmp.Or(params.Limit, defaultRunsLimit)))
 	doc.ArchiveError = runs.archiveError()
 	return doc, nil
 }

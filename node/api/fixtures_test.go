@@ -80,6 +80,8 @@ func (m *memoryNode) populate(workspace, word string) fieldValues {
 	m.must(&calls.AddDependency{Session: session, Execution: execution, On: questions})
 	event := m.must(&calls.EmitEvent{EventCall: calls.EventCall{Session: session, Execution: execution, Number: 4, Key: word + " sent"}, Value: stringValue("event")}).Event
 	m.must(&calls.AwaitEvent{EventCall: calls.EventCall{Session: session, Execution: execution, Number: 5, Key: word + " awaited"}})
+	unknown := m.must(&calls.SubmitStep{Session: session, Parent: execution, Number: 6, Module: module, Target: word + "_task", Type: state.TypeTask, Once: true}).ExecutionID
+	m.finish(session, unknown, state.Result{Type: state.ResultTimeout})
 	stream := m.must(&core.OpenStream{Session: session, Execution: execution}).Stream
 	m.must(&core.WriteStream{Session: session, Execution: execution, Items: []state.Value{stringValue("item")}})
 
@@ -117,7 +119,8 @@ func (m *memoryNode) populate(workspace, word string) fieldValues {
 	return fieldValues{
 		"workspaceId": w, "workspace": workspace, "baseId": base, "workspaces": w, "module": module, "moduleName": module, "target": word + "_flow", "workflow": module + "/" + word + "_flow",
 		"runId": root.RunID, "run": root.RunID, "beforeRunId": root.RunID, "runIds": []any{root.RunID}, "stepId": root.RunID + ":1", "step": "1", "executionId": execution, "execution": execution,
-		"streamId": stream, "stream": stream, "inputId": questions[0], "input": questions[0], "asset": m.asset(session, execution, word),
+		"unknownStep": strings.TrimSuffix(unknown, ":1"),
+		"streamId":    stream, "stream": stream, "inputId": questions[0], "input": questions[0], "asset": m.asset(session, execution, word),
 		"webhook": hook, "eventId": state.EventID(event), "connection": connection, "executionIds": []any{calls[0], calls[1]},
 		"name": name, "query": "flows", "sessionId": worker, "worker": worker, "node": "n-" + workspace, "key": key, "keys": []any{key}, "content": string(content), "bundle": key, "externalId": id, "token": token,
 	}
@@ -267,6 +270,9 @@ func (b *requestBuilder) minimalValue(name string, schema object) any {
 	}
 	if name == "runId" && (b.route.path == "/api/submit_calls" || b.route.path == "/api/close_connection") {
 		name = "connection"
+	}
+	if name == "stepId" && b.route.path == "/api/dismiss_outcome" {
+		name = "unknownStep"
 	}
 	if value := b.value(name); value != nil {
 		return value

@@ -8,6 +8,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/repair"
 )
 
 // stepObservations serves the observations that a step of a durable run would replay.
@@ -28,6 +29,7 @@ func (s *Server) stepObservations(w http.ResponseWriter, r *http.Request) (*apit
 	if doc.RepeatedCall == "" && !h.Strict { // a strict run refuses the rerun
 		doc.RepeatedCall = core.ReplacementWarning(v, latest.Workspace, latest.ID().StepID())
 	}
+	doc.UnknownOutcome = number == 1 && repair.HasUnknownOutcome(v, latest.Workspace, run.ID)
 	for _, o := range h.Observations {
 		entry := apitype.Observation{Kind: string(o.Kind), Subject: o.Key}
 		switch o.Kind {

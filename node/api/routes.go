@@ -33,12 +33,14 @@ var sections = []section{
 		getQuery("/api/overview", permRead, (*Server).overview,
 			"the runs of a workspace that have failed and not recovered, are in progress, or wait for an answer"),
 		getQuery("/api/failures", permRead, (*Server).failures,
-			"the failed runs that nobody has dealt with, grouped by workflow and error"),
+			"the failed runs that nobody has dealt with, grouped by workflow and error, and the unknown outcomes"),
 		getQuery("/api/flow", permRead, (*Server).flow,
 			"completions, failures, backlog and waiting time over an hour, a day or a week"),
 		callUnchecked("/api/change_runs", permSubmit, (*Server).changeRuns,
 			"retry, dismiss, cancel or move all runs that match a filter").
 			withNotes("A request without a cursor only counts the runs. Repeat it with the cursor of each reply until that is null. Any cursor can be used again, on any node, and no run is retried twice."),
+		action("/api/dismiss_outcome", permSubmit, (*Server).dismissOutcome,
+			"stop listing the unknown outcome of a step with restart=False"),
 		get("/api/costs", permRead, (*Server).costs,
 			"the resource usage of runs, by workflow, task, user, label or node").
 			withQuery(apitype.CostsQuery{}),

@@ -10,7 +10,7 @@ const UnhandledFailures = "unhandled"
 type FailuresQuery struct {
 	WorkspaceID string `json:"workspaceId"`
 	Workflow    string `json:"workflow,omitempty"`              // module/name, or the name alone
-	Limit       int64  `json:"limit,omitempty" range:"1,10000"` // maximum number of groups; default 50
+	Limit       int64  `json:"limit,omitempty" range:"1,10000"` // maximum number of groups, and of unknown outcomes; default 50
 	Queue       string `json:"queue,omitempty"`                 // only the runs with this value of the label queue
 	ReadQuery
 }
@@ -22,6 +22,8 @@ type Failures struct {
 	Unhandled  int `json:"unhandled,omitempty"`
 	GroupCount int `json:"groupCount"`
 	Total      int `json:"total"` // number of runs in all groups
+	// Unknown is absent if no outcome is unknown. The other fields do not include it.
+	Unknown *UnknownEffects `json:"unknown,omitempty"`
 	// ArchiveError is set if some archived runs could not be read.
 	ArchiveError string `json:"archiveError,omitempty"`
 }

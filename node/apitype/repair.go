@@ -15,6 +15,9 @@ type StepObservations struct {
 	// RepeatedCall is a warning if a rerun would repeat a call with restart=False or once= that has
 	// raised an exception, or a call that a later step has replaced.
 	RepeatedCall string `json:"repeatedCall,omitempty"`
+	// UnknownOutcome is set for step 1 if a bulk retry skips the run, because it or a workflow that it
+	// has called has an unknown outcome.
+	UnknownOutcome bool `json:"unknownOutcome,omitempty"`
 }
 
 // Observation is one record of StepObservations.

@@ -166,6 +166,9 @@ type Observed struct {
 	Warning string `codec:"w,omitempty"`
 	// KeyRead is as in state.Facts.
 	KeyRead bool `codec:"k,omitempty"`
+	// TimedOut has calls for which the function, which is about to return, has stopped waiting. Leaders
+	// up to 0.5.0 ignore it.
+	TimedOut []string `codec:"to,omitempty"`
 }
 
 // record adds a batch to the history of a step. A duplicate writes the same row.
@@ -184,6 +187,7 @@ func record(d *core.Decision, e *state.Execution, o *Observed) {
 		d.Put(e.WithFacts(func(f *state.Facts) { f.KeyRead = true }))
 	}
 	d.Warn(e, o.Warning)
+	warnAboutTimedOutWaits(d, e, o.TimedOut)
 }
 
 // ReadCalls requests a recorded call that an attempt has not made. It is read-only.

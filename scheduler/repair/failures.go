@@ -104,8 +104,8 @@ func (r *RetryRun) Decide(d *core.Decision) (core.Response, error) {
 	if err := checkCallerCompleted(d, d.Run(r.Run)); err != nil {
 		return core.Response{}, err
 	}
-	if hasUnknownOutcome(d, root) {
-		return core.Response{}, skip(SkippedUnknown, "a call that must not repeat may or may not have had its effect: check that, and then repair or rerun its step")
+	if HasUnknownOutcome(&d.View, r.Workspace, r.Run) {
+		return core.Response{}, skip(SkippedUnknown, "a call that must not repeat may or may not have had its effect: check that, and then resolve it as 'coflux failures' shows, or repair or rerun its step")
 	}
 	rerun, step, stop := &core.RerunStep{Workspace: r.Workspace, Moved: r.Moved}, root.ID().StepID(), core.StopOf(last.Result)
 	switch difference := cmp.Or(r.Accept, r.Reuse); {
@@ -153,23 +153,6 @@ func checkCallerCompleted(d *core.Decision, run *state.Run) error {
 		return skip(SkippedCalled, "another run has called it, and calls it again when that run is retried")
 	}
 	return checkCallerCompleted(d, d.Run(call.Run))
-}
-
-// hasUnknownOutcome reports whether a step of a run must not run again until a user has checked it.
-func hasUnknownOutcome(d *core.Decision, root *state.Execution) bool {
-	for s := range d.Steps(root.Run) {
-		e := core.InterruptedAttempt(&d.View, &state.Execution{Run: s.Run, Step: s.Number, Workspace: root.Workspace})
-		if e == nil || e.Result == nil {
-			continue
-		}
-		if outcome := core.Outcome(&d.View, d.LatestAttempt(s.ID()).ID()); outcome != nil && outcome.Type == state.ResultValue {
-			continue // a user has provided its result
-		}
-		if calls.UnknownOnceKey(d, e) != nil || !core.FactsOf(e).Claimed && (s.Once || e.Result.ReasonCode() == state.ReasonEffectUnknown) {
-			return true
-		}
-	}
-	return false
 }
 
 // repetitionRisk says what a rerun of a finished workflow may do twice, or returns "". It is the same

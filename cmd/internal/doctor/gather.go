@@ -43,10 +43,26 @@ func Gather(ctx context.Context, c *client.Client, now time.Time) (health.Snapsh
 				return snapshot, fmt.Errorf("failed to read workspace %s: %w", w.Name, err)
 			}
 		}
+		unknown, unknownError := unknownOutcomes(ctx, c, id)
 		snapshot.Workspaces = append(snapshot.Workspaces, health.Workspace{Name: w.Name, Paused: w.State == "paused",
-			Sessions: sessions.Value, Deployments: deployments.Value, Triggers: triggers.Value})
+			Sessions: sessions.Value, Deployments: deployments.Value, Triggers: triggers.Value, Unknown: unknown, UnknownError: unknownError})
 	}
 	return snapshot, nil
+}
+
+// unknownOutcomesTimeout limits the wait for a node that is still counting its archived runs.
+const unknownOutcomesTimeout = 10 * time.Second
+
+// unknownOutcomes returns the oldest unknown outcomes of a workspace, and why some may be missing. No
+// error stops the other checks.
+func unknownOutcomes(ctx context.Context, c *client.Client, workspace string) (*client.UnknownEffects, string) {
+	ctx, cancel := context.WithTimeout(ctx, unknownOutcomesTimeout)
+	defer cancel()
+	doc, err := c.Failures(ctx, client.FailuresQuery{WorkspaceID: workspace, Limit: health.UnknownEffectsShown})
+	if err != nil && !isUnsupported(err) {
+		return nil, err.Error()
+	}
+	return doc.Value.Unknown, doc.Value.ArchiveError
 }
 
 // CorrectVersions corrects the versions in a list of nodes that came from an older node, in place.

@@ -12,6 +12,9 @@ type (
 	Failures          = apitype.Failures
 	FailuresQuery     = apitype.FailuresQuery
 	FailureGroup      = apitype.FailureGroup
+	UnknownEffects    = apitype.UnknownEffects
+	UnknownEffect     = apitype.UnknownEffect
+	Remedy            = apitype.Remedy
 	VersionName       = apitype.VersionName
 	ChangeRunsRequest = apitype.ChangeRunsRequest
 	RunSelection      = apitype.RunSelection
@@ -22,6 +25,12 @@ type (
 // Failures groups the failed runs that nobody has dealt with.
 func (c *Client) Failures(ctx context.Context, q FailuresQuery) (Document[Failures], error) {
 	return read[Failures](ctx, c, "/api/failures", q)
+}
+
+// DismissOutcome stops listing the unknown outcome of a step with restart=False.
+func (c *Client) DismissOutcome(ctx context.Context, workspace, step string) error {
+	body := apitype.DismissOutcomeRequest{WorkspaceID: workspace, StepID: step}
+	return c.post(ctx, call{path: "/api/dismiss_outcome", body: body, idempotent: true}, nil)
 }
 
 // ChangeRuns counts the selected runs or, with a cursor, changes the next batch of them. It is safe to

@@ -61,6 +61,8 @@ type Inventory struct {
 	FinishedAt    int64     // when its last execution ended, in log time
 	RecordBytes   int64     // its share of its archive file
 	Contents      *Contents // nil if it refers to nothing
+	// HasUnknownSteps reports that retention must not delete it. See UnknownStep.
+	HasUnknownSteps bool
 }
 
 // inventoryFormat is the suffix of the file that caches the inventories of an archive file, as a
@@ -98,6 +100,7 @@ func (p *Reader) Inventories(ctx context.Context, v *state.View, pack *state.Pac
 			return nil, err
 		}
 		run.RecordBytes = pack.Size * int64(s.Size) / max(total, 1)
+		run.HasUnknownSteps = len(s.UnknownSteps) > 0
 		runs = append(runs, run)
 	}
 	var data bytes.Buffer

@@ -20,6 +20,8 @@ type Job struct {
 	Failure *Failure `json:"failure,omitempty"`
 	// TasksDismissed means that a user has dismissed the failed tasks of a run without a Failure.
 	TasksDismissed bool `json:"tasksDismissed,omitempty"`
+	// UnknownSteps is set only in files, and not in those of versions up to 0.5.0.
+	UnknownSteps []UnknownStep `json:"unknownSteps,omitempty"`
 }
 
 // Try is a run's way through the queue. Automatic retries are part of it. The times are log times in

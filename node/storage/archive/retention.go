@@ -25,7 +25,8 @@ const retentionInterval = 30 * time.Second
 const deleteRunsBatchSize = 2000
 
 // applyRetention removes the runs that exceed the retention limits: runs older than the maximum
-// age, and the oldest runs if the count or size limit is exceeded. Runs that are needed stay.
+// age, and the oldest runs if the count or size limit is exceeded. Runs that are needed stay,
+// as do those with unknown outcomes.
 func (p *Archiver) applyRetention(ctx context.Context) error {
 	v := p.State.View()
 	seen := map[string]bool{}
@@ -56,6 +57,10 @@ func (p *Archiver) applyRetentionIn(ctx context.Context, v *state.View, workspac
 		quota := keepRuns - runs
 		runs += int64(pack.Count())
 		expired, err := p.expiredRuns(ctx, v, pack, quota, bytes > keepBytes, counts)
+		if err != nil {
+			return err
+		}
+		expired, err = p.Reader.withoutUnknownOutcomes(ctx, v, pack, expired)
 		if err != nil {
 			return err
 		}

@@ -162,6 +162,11 @@ func (s *survey) fit(c counter, planned actions, p part, budget int64) (used int
 		}
 		counted, added := c.count(r, p)
 		bytes := counted.total()
+		isProtected := p == record && r.HasUnknownSteps
+		if isProtected {
+			used += bytes
+			continue
+		}
 		if bytes == 0 && p == largeValues || !full && used+bytes <= budget {
 			used += bytes
 			continue

@@ -165,6 +165,7 @@ func (s *survey) addUnarchived(ctx context.Context, reader *archive.Reader) erro
 			return err
 		}
 		if r.Run != "" {
+			r.HasUnknownSteps = len(archive.UnknownSteps(s.view, s.view.Run(r.Run))) > 0
 			s.runs = append(s.runs, r)
 		} else if r.Contents != nil {
 			s.inUse = append(s.inUse, r)

@@ -86,6 +86,7 @@ type segment struct {
 	kinds   []Kind
 	records []Record // oldest first
 	earlier []earlierTry
+	unknown []UnknownOutcome // only for archived runs, and without Run
 }
 
 // earlierTry is a try that the run's record does not describe.
@@ -145,12 +146,15 @@ func (b *builder) add(run *archive.Run, phase Phase, idOffset int) {
 		r.job = xxhash.Sum64String(workflow) ^ run.ArgumentsHash
 	}
 	b.records = append(b.records, r)
+	for _, step := range run.UnknownSteps {
+		b.unknown = append(b.unknown, UnknownOutcome{UnknownStep: step, RunID: run.Run})
+	}
 }
 
 // finish returns the segment, without spare capacity.
 func (b *builder) finish(ids string, pack *state.Pack) *segment {
 	slices.SortFunc(b.records, func(x, y Record) int { return cmp.Compare(x.CreatedAt, y.CreatedAt) })
-	return &segment{pack, ids, slices.Clone(b.kinds), slices.Clone(b.records), slices.Clone(b.earlier)}
+	return &segment{pack, ids, slices.Clone(b.kinds), slices.Clone(b.records), slices.Clone(b.earlier), slices.Clone(b.unknown)}
 }
 
 func kindOf(run *archive.Run, phase Phase) Kind {

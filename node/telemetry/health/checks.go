@@ -430,6 +430,7 @@ func (c checker) runs(r *CheckResult) {
 			s.Module, s.Target, s.StepID, strings.Join(s.Nodes, ", then "), c.formatTime(s.LostAt))
 	}
 	c.onceGaps(r)
+	c.unknownOutcomes(r)
 	c.noteTruncated(r, "stuck", "causes of stuck runs", "queue")
 	c.noteTruncated(r, "suspects", "tasks that may be crashing their machines", "runs --status running,failed,abandoned")
 }

@@ -24,4 +24,8 @@ type Workspace struct {
 	Sessions    map[string]apitype.Session
 	Deployments map[string]apitype.Deployment
 	Triggers    map[string]apitype.Trigger
+	// Unknown is nil if no outcome is unknown. UnknownError is why some may be missing. The web UI's
+	// checks have neither, because its home page lists unknown outcomes itself.
+	Unknown      *apitype.UnknownEffects
+	UnknownError string
 }

@@ -146,6 +146,9 @@ assert.equal(
   "good: Everything is running normally, 1 recommendation",
 );
 assert.equal(summary(schedule({ paused: true })), "good: No failures, 1 paused");
+const unknown = (total, inFailedRuns) => ({ unknown: { total, inFailedRuns } });
+assert.equal(summary({}, unknown(10_000, 0)), "bad: 10,000 unknown outcomes");
+assert.equal(summary({}, { failedRuns: 1, ...unknown(1, 1) }), "bad: 1 failed run");
 assert.equal(summary({}, { loading: true }), "muted: Checking…");
 assert.equal(summary({}, { loading: true, unchecked: true }), "wait: Some checks could not be run");
 assert.equal(summary({ overview: queued(11) }, { loading: true }), "wait: 1 late or stuck");

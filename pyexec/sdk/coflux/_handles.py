@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 
-from coflux import _context, _errors, _held, _wire
+from coflux import _context, _errors, _held, _timed_out, _wire
 from coflux._generic import Generic, T_co
 from coflux._options import milliseconds
 from coflux._package import ROOT
@@ -58,14 +58,20 @@ class Handle(Generic[T_co]):
         return self._await_result().__await__()
 
     async def _await_result(self) -> T_co:
+        from asyncio import CancelledError
+
         from coflux._durable import _event_order
 
         self._is_used = True
-        with _event_order.waiting() as wait:
-            await self._wait_for_id()
-            outcome = await _context.current().outcome(
-                self._key, _context.suspense_timeout_ms.get(), wait
-            )
+        try:
+            with _event_order.waiting() as wait:
+                await self._wait_for_id()
+                outcome = await _context.current().outcome(
+                    self._key, _context.suspense_timeout_ms.get(), wait
+                )
+        except CancelledError:
+            _timed_out.note(self)
+            raise
         if outcome is None:
             raise TimeoutError("the wait ended without an outcome")
         try:
@@ -91,18 +97,23 @@ class Handle(Generic[T_co]):
 
         Raises the execution's exception if it has failed.
 
-        timeout: how long to wait; None or 0 does not wait.
+        timeout: how long to wait; None or 0 does not wait. The call continues after the timeout.
         default: what to return if there is no value yet.
         """
         context, self._is_used = _context.current(), True
+        timeout_ms = milliseconds("timeout", timeout)
         if context.history is not None:
-            outcome = context.history.poll(self._key, milliseconds("timeout", timeout))
+            outcome = context.history.poll(self._key, timeout_ms)
+            if outcome is None and timeout_ms:
+                _timed_out.note(self)
             try:
                 return default if outcome is None else self._value(outcome)
             except Exception as exc:
                 hide_frames(exc)
                 raise
-        selected = context.select([self._key], milliseconds("timeout", timeout), False)
+        selected = context.select([self._key], timeout_ms, False)
+        if selected is None and timeout_ms:
+            _timed_out.note(self)
         return default if selected is None else self._value(selected[1])
 
     def cancel(self) -> None:

@@ -83,6 +83,25 @@ function failedItems(group, { overview, failures }) {
   return groups.map((g) => ({ ...failedRuns(g), link }));
 }
 
+/** @param {API["UnknownEffect"]} effect */
+export function effectText({ items, workflow, runStatus }) {
+  const subject = items ? `A batch of ${count(items, "item")}` : "It";
+  const run = workflow ? ` Run of ${workflow}: ${runStatus}.` : "";
+  return `${subject} may or may not have had its effect.${run}`;
+}
+
+/** @param {API["UnknownEffect"]} effect */
+function unknownItem(effect) {
+  return {
+    name: effect.target,
+    note: effect.key ?? effect.stepId,
+    text: effectText(effect),
+    remedy: effect.remedies.map(({ when, command }) => `${capitalize(when)}: ${command}`).join("\n"),
+    since: effect.at,
+    link: effect.workflow ? runLink(effect.stepId.split(":")[0]) : { view: "failures" },
+  };
+}
+
 /**
  * Returns why a schedule is not starting its runs, or undefined if it is.
  * @param {API["Schedule"]} s
@@ -154,9 +173,9 @@ function pausedItems({ schedules, triggers, webhooks }) {
 }
 
 /**
- * Returns the lists { failing, unhandled, late, questions, health, paused, muted, advice } of items
- * { name, note, text, since, link }. A missing document contributes nothing. workspace is the
- * workspace's name.
+ * Returns the lists { unknown, failing, unhandled, late, questions, health, paused, muted, advice }
+ * of items { name, note, text, since, link }. A missing document contributes nothing. workspace is
+ * the workspace's name.
  * @param {Documents} docs
  */
 export function assess(docs, workspace, now) {
@@ -171,6 +190,7 @@ export function assess(docs, workspace, now) {
       link: { view: "alerts" },
     }));
   const result = {
+    unknown: (docs.failures?.unknown?.effects ?? []).map(unknownItem),
     failing: [],
     unhandled: [],
     late: [],
@@ -309,10 +329,10 @@ export function uncheckedParts({ overview, failures, health }) {
 
 /**
  * Returns the verdict { level, text } for an assessment. omitted counts the failures and questions
- * that the node did not list, and failedRuns the open failures. The level is "good" only if nothing
- * is loading or unchecked.
+ * that the node did not list, and failedRuns the open failures. unknown is that of /api/failures.
+ * The level is "good" only if nothing is loading or unchecked.
  */
-export function verdict(items, { omitted, failedRuns = 0, loading, unchecked }) {
+export function verdict(items, { omitted, failedRuns = 0, unknown = undefined, loading, unchecked }) {
   const { failing, late, questions, health } = items;
   const paused = items.paused.length > 0 ? [`${items.paused.length} paused`] : [];
   if (items.muted.length > 0) paused.push(`${count(items.muted.length, "alert")} muted`);
@@ -320,16 +340,19 @@ export function verdict(items, { omitted, failedRuns = 0, loading, unchecked }) 
   const failures = failing.length + (omitted?.failing ?? 0);
   const waiting = questions.length + (omitted?.questions ?? 0);
   const runs = failedRuns > failures ? ` (${count(failedRuns, "run")})` : "";
+  // The others are counted with their runs.
+  const outcomes = unknown ? unknown.total - unknown.inFailedRuns : 0;
   const parts = [
     failures > 0 && `${failures.toLocaleString("en")} failing${runs}`,
     failures === 0 && failedRuns > 0 && count(failedRuns, "failed run"),
     unhandled > 0 && `${count(unhandled, "run")} with failed tasks`,
+    outcomes > 0 && count(outcomes, `${unknown.inFailedRuns ? "other " : ""}unknown outcome`),
     late.length > 0 && `${late.length} late or stuck`,
     waiting > 0 && `${count(waiting, "question")} waiting`,
     health.length > 0 && count(health.length, "health problem"),
   ].filter(Boolean);
   if (parts.length > 0) {
-    const level = failures + failedRuns > 0 || unhandled > 0 || health.length > 0 ? "bad" : "wait";
+    const level = failures + failedRuns + unhandled + outcomes + health.length > 0 ? "bad" : "wait";
     return { level, text: [...parts, ...paused].join(", ") };
   }
   if (unchecked) return { level: "wait", text: "Some checks could not be run" };

@@ -62,6 +62,7 @@ export function Home({ workspace }) {
   /** @type {import("./assess.js").Documents} */
   const docs = Object.fromEntries(Object.entries(sources).map(([key, s]) => [key, s.value]));
   const { overview } = docs;
+  const unknown = docs.failures?.unknown;
   const items = assess(docs, name, now.value);
   const unchecked = [...loadErrors(sources), ...uncheckedParts(docs)];
   const omitted = overview && {
@@ -75,6 +76,7 @@ export function Home({ workspace }) {
       : verdict(items, {
           omitted,
           failedRuns: docs.failures?.total,
+          unknown,
           loading: !name || Object.values(docs).includes(null),
           unchecked: unchecked.length > 0,
         });
@@ -96,11 +98,19 @@ export function Home({ workspace }) {
                 <p role="status">${text.split(/(?<=,) /).map((part) => html`<span>${part}</span>${" "}`)}</p>
                 ${overview && html`<${LastDay} overview=${overview} />`}
               </div>
-              ${docs.failures?.total > 0 && html`<a class="button" href=${href("failures")}>Review failures</a>`}
+              ${(docs.failures?.total > 0 || unknown) && html`<a class="button" href=${href("failures")}>Review failures</a>`}
             </div>
           `
       }
       ${unchecked.map((message) => html`<p key=${message} class="problem">${message}</p>`)}
+      <${Items}
+        title="Unknown outcomes"
+        state="failed"
+        headings=${["Call", "Problem and remedies", "Open for"]}
+        items=${items.unknown}
+        omitted=${unknown && unknown.total - unknown.effects.length}
+        all=${{ text: "All unknown outcomes", to: href("failures") }}
+      />
       <${Items}
         title="Failing"
         state="failed"
@@ -251,7 +261,7 @@ function Items({ items, state, ...section }) {
     state,
     to: link.url ?? href(link.view, link.parts, link.query),
     cells: [
-      html`<span class="clamp" title=${text}>${text}</span>${remedy && html`<span class="muted">${remedy}</span>`}`,
+      html`<span class="clamp" title=${text}>${text}</span>${remedy && html`<span class="muted remedy">${remedy}</span>`}`,
       since ? html`<${Age} since=${since} />` : html`<span class="muted" title="Unknown">–</span>`,
     ].slice(0, section.headings.length - 1),
   }));

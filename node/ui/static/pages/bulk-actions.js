@@ -97,7 +97,7 @@ export function BulkActions({ workspace, runs, done }) {
   const cancel = (run) =>
     post("/api/cancel_execution", { workspaceId: workspace, executionId: run.executionId });
   const rerun = async (run) =>
-    (await confirmRerun(workspace, run.runId, 1)) &&
+    (await confirmRerun(workspace, run.runId, 1, { inBulk: true })) &&
     postIdempotent("/api/rerun_step", { workspaceId: workspace, stepId: `${run.runId}:1` });
   const rerunAll = async () =>
     (finished.length < CONFIRM_THRESHOLD ||

@@ -14,6 +14,7 @@ import { href } from "../router.js";
 import { html, useState } from "../view.js";
 import { rollBack } from "./rollback.js";
 import { changedText } from "./settings-list.js";
+import { UnknownEffects } from "./unknown-effects.js";
 
 const PAGE_SIZE = 50;
 const MAX_GROUPS = 500;
@@ -59,7 +60,7 @@ export function Failures({ workspace, query: { workflow, queue } }) {
       ${value?.archiveError && html`<p class="problem">Some failures may be missing: ${value.archiveError}</p>`}
       <${Report} changes=${changes} />
       ${suspects.map((suspect) => html`<${Suspect} key=${suspect.name} workspace=${workspace} changes=${changes} ...${suspect} />`)}
-      ${value?.total === 0 && !value.archiveError && html`<p>There are no open failures.</p>`}
+      ${value?.total === 0 && !value.unknown && !value.archiveError && html`<p>There are no open failures.</p>`}
       ${
         groups.length > 0 &&
         html`
@@ -83,6 +84,14 @@ export function Failures({ workspace, query: { workflow, queue } }) {
             Showing the latest ${groups.length} of ${count(value.groupCount, "group")}.${" "}
             ${limit < MAX_GROUPS ? html`<button onClick=${() => setLimit(MAX_GROUPS)}>Show more</button>` : "A workflow's page links to its own."}
           </p>
+        `
+      }
+      ${
+        value?.unknown &&
+        html`
+          <${UnknownEffects} unknown=${value.unknown}>
+            ${limit < MAX_GROUPS ? html`<button onClick=${() => setLimit(MAX_GROUPS)}>Show more</button>` : "'coflux failures --limit' shows more."}
+          <//>
         `
       }
     </div>

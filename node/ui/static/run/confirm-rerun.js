@@ -4,11 +4,17 @@
 import { get, post, topic } from "../api.js";
 import { confirmAction } from "../dialog.js";
 
-/** Returns whether to proceed. */
-export async function confirmRerun(workspace, run, step) {
+/** Returns whether to proceed. In bulk, it throws for a run with an unknown outcome. */
+export async function confirmRerun(workspace, run, step, { inBulk = false } = {}) {
   const observations = await get(
     topic("workspaces", workspace, "runs", run, "steps", step, "observations"),
-  ).catch(() => null);
+  ).catch((error) => {
+    if (inBulk) throw error;
+    return null;
+  });
+  if (inBulk && observations.unknownOutcome) {
+    throw new Error("It has an unknown outcome: resolve that on the failures page first.");
+  }
   if (!observations?.handledFailure || observations.strict) return true;
   return confirmAction(
     "Run again",

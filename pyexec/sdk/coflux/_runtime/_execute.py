@@ -6,7 +6,7 @@ import os
 import sys
 import time
 
-from coflux import _context, _errors, _handles, _json, _limits, _target
+from coflux import _context, _errors, _handles, _json, _limits, _target, _timed_out
 from coflux._channel import Channel
 from coflux._code import _snapshot
 from coflux._durable import _replay
@@ -133,6 +133,8 @@ def run_job(context: Context, find: Callable[[str, str], Target]) -> bool:
         if context.tested_handles:
             _handles.warn_if_only_tested(context)
         context.settle()
+        if context.timed_out_waits:
+            _timed_out.report(context)
     except BaseException as exc:
         if os.getpid() != channel.pid:
             raise

@@ -150,6 +150,7 @@ class Context:
     written_state = ""  # the name of a state that this attempt has set
     files: BlobFiles | None = None
     tested_handles: dict[str, Any] | None = None  # managed by _handles
+    timed_out_waits: dict[int, Any] | None = None  # managed by _timed_out
     _warnings: tuple[str, ...] = ()
 
     def __init__(self, channel: Channel, job: Job) -> None:

@@ -12,7 +12,7 @@ from contextlib import ExitStack
 from contextvars import copy_context
 from typing import TYPE_CHECKING, Any, NoReturn
 
-from coflux import _context, _errors, _handles
+from coflux import _context, _errors, _handles, _timed_out
 from coflux._channel import flush_real_streams
 from coflux._runtime import _execute, _open_files, _output, _shutdown, _unwind
 from coflux._runtime._execution import Context
@@ -95,6 +95,8 @@ class SharedCall(Context):
             for submission in list(self._submissions.values()):
                 await submission.wait_for_reply()
             self.settle()
+            if self.timed_out_waits:
+                _timed_out.report(self)
         except BaseException as exc:
             if os.getpid() != self.channel.pid:
                 os._exit(1)  # a child that user code has forked

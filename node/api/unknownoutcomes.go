@@ -1,0 +1,73 @@
+package api
+
+import (
+	"net/http"
+
+	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/storage/runindex"
+	"github.com/coflux-mesh/coflux/node/text/escape"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+	"github.com/coflux-mesh/coflux/scheduler/repair"
+)
+
+// unknownEffects returns the unknown outcomes of the runs that match, or nil if there are none. Those
+// of keys without a run are included only if the query has no filter.
+func (x *indexedRuns) unknownEffects(matches func(*runindex.Kind) bool, isFiltered bool, limit int) *apitype.UnknownEffects {
+	doc := &apitype.UnknownEffects{}
+	for _, outcome := range x.UnknownOutcomes() {
+		hasRun := outcome.Run.Kind != nil
+		if isFiltered && !(hasRun && matches(outcome.Run.Kind)) {
+			continue
+		}
+		doc.Total++
+		if hasRun && (x.IsOpen(outcome.Run) || x.IsUnhandled(outcome.Run)) {
+			doc.InFailedRuns++
+		}
+		if len(doc.Effects) < limit {
+			doc.Effects = append(doc.Effects, newUnknownEffect(&outcome, x.View.Workspace(x.Workspace).Name))
+		}
+	}
+	if doc.Total == 0 {
+		return nil
+	}
+	return doc
+}
+
+func newUnknownEffect(o *runindex.UnknownOutcome, workspaceName string) apitype.UnknownEffect {
+	doc := apitype.UnknownEffect{Key: o.Key, Target: o.Target, Items: o.Items, At: o.At}
+	if o.RunID != "" {
+		doc.StepID = o.StepID().String()
+	}
+	if o.Run.Kind != nil {
+		doc.Workflow, doc.RunStatus = o.Run.Module+"/"+o.Run.Target, kindStatus(o.Run.Kind)
+	}
+	program := "coflux "
+	if workspaceName != "default" {
+		program += "-w " + escape.ShellQuote(workspaceName) + " "
+	}
+	add := func(when, arguments string) {
+		doc.Remedies = append(doc.Remedies, apitype.Remedy{When: when, Command: program + arguments})
+	}
+	if o.Key != "" {
+		add("if it had its effect", "once record --value VALUE "+core.ShellQuote(o.Key))
+		add("if it had none", "once forget --undone "+core.ShellQuote(o.Key))
+		return doc
+	}
+	if o.Items == 0 { // a batch cannot be repaired
+		add("if it had its effect", "runs repair "+doc.StepID+" --alone --value VALUE")
+	}
+	add("to run it again", "runs rerun "+doc.StepID)
+	add("to leave it as it is", "failures dismiss "+doc.StepID)
+	return doc
+}
+
+func (s *Server) dismissOutcome(w http.ResponseWriter, r *http.Request, req *apitype.DismissOutcomeRequest) error {
+	requestAuditRecord(r).addSubject("stepId", req.StepID)
+	if _, err := s.readWorkspace(w, r, req.WorkspaceID); err != nil {
+		return err
+	}
+	if _, err := s.decideAsCaller(w, r, &repair.DismissOutcome{Workspace: req.WorkspaceID, Step: req.StepID}); err != nil {
+		return err
+	}
+	return s.waitApplied(r.Context(), w)
+}

@@ -1,0 +1,38 @@
+package apitype
+
+// UnknownEffects lists the keys of once= and the steps with restart=False that may or may not have had
+// their effects, whatever the status of their runs.
+type UnknownEffects struct {
+	Effects []UnknownEffect `json:"effects"` // the oldest ones, up to the limit of the query
+	Total   int             `json:"total"`
+	// InFailedRuns is how many of all belong to a run that is an open failure itself, or has unhandled
+	// failures.
+	InFailedRuns int `json:"inFailedRuns"`
+}
+
+// UnknownEffect is a call with an unknown outcome.
+type UnknownEffect struct {
+	Key    string `json:"key,omitempty"` // absent for a step with restart=False
+	Target string `json:"target"`
+	StepID string `json:"stepId,omitempty"`
+	Items  int    `json:"items,omitempty"` // the size of the step, if it is a batch of a map
+	At     int64  `json:"at"`              // when the outcome became unknown, ms
+	// Workflow, as module/name, and RunStatus are absent if the workspace does not have the run, which
+	// a key outlives.
+	Workflow  string `json:"workflow,omitempty"`
+	RunStatus string `json:"runStatus,omitempty"`
+	// Remedies are alternatives. Each removes the entry, and none reruns the workflow that made the call.
+	Remedies []Remedy `json:"remedies"`
+}
+
+// Remedy is a command, and the case in which to run it.
+type Remedy struct {
+	When    string `json:"when"`    // such as "if it had its effect"
+	Command string `json:"command"` // VALUE stands for the result of the call
+}
+
+// DismissOutcomeRequest is the body of POST /api/dismiss_outcome.
+type DismissOutcomeRequest struct {
+	WorkspaceID string `json:"workspaceId" check:"text"`
+	StepID      string `json:"stepId"` // a step with restart=False
+}

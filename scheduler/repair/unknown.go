@@ -1,0 +1,168 @@
+package repair
+
+import (
+	"slices"
+	"strconv"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler/core"
+)
+
+// An effect that must not repeat, and may or may not have happened, stays an open failure until a user
+// has dealt with it. A key of once= records that itself. For restart=False, it follows from the step.
+
+// UnknownSteps returns an attempt for each step with restart=False whose outcome is unknown, and that no
+// user has repaired, rerun or dismissed. It covers the runs of a workspace that are in the view, or
+// only one of them unless run is "".
+func UnknownSteps(v *state.View, workspace, run string) (found []*state.Execution) {
+	itemSteps := map[string]map[int]int{} // by run and batch
+	var previous state.StepID
+	for failed := range v.UnrepeatableFailures(workspace, run) {
+		id := failed.ID().StepID()
+		if row := v.Run(id.Run); id == previous || row == nil || row.Workspace != workspace {
+			continue
+		}
+		previous = id
+		step := v.Step(id)
+		e := unknownAttempt(v, step, workspace)
+		if e == nil || core.FactsOf(e).Dismissed {
+			continue
+		}
+		if step.Items > 0 && itemSteps[e.Run] == nil {
+			itemSteps[e.Run] = countItemSteps(v, e.Run)
+		}
+		isListedByItem := step.Items > 0 && itemSteps[e.Run][step.Number] >= step.Items
+		if !isListedByItem {
+			found = append(found, e)
+		}
+	}
+	return found
+}
+
+// unknownAttempt returns the attempt of a step with restart=False that may have had its effect. It
+// returns nil if there is none, if a later attempt is unfinished or has a result, or if a key of once=
+// records the outcome.
+func unknownAttempt(v *state.View, step *state.Step, workspace string) *state.Execution {
+	if step == nil || !step.Once {
+		return nil
+	}
+	e := core.InterruptedAttempt(v, &state.Execution{Run: step.Run, Step: step.Number, Workspace: workspace})
+	if e == nil || core.FactsOf(e).Claimed {
+		return nil
+	}
+	for later := range v.Attempts(step.ID()) {
+		if later.Workspace != workspace || later.Attempt < e.Attempt {
+			continue
+		}
+		if outcome := core.Outcome(v, later.ID()); outcome == nil || outcome.Type == state.ResultValue {
+			return nil
+		}
+	}
+	return e
+}
+
+// countItemSteps returns how many items of each batch of a run have a step of their own.
+func countItemSteps(v *state.View, run string) map[int]int {
+	counts, seen := map[int]int{}, map[[2]int]bool{}
+	for s := range v.Steps(run) {
+		if s.Item == nil {
+			continue
+		}
+		if item := [2]int{s.Item.Batch, s.Item.Index}; !seen[item] {
+			seen[item] = true
+			counts[s.Item.Batch]++
+		}
+	}
+	return counts
+}
+
+// HasUnknownOutcome reports whether a run, or a workflow that it has called, has an effect that a user
+// must check before the run is retried. A dismissed step counts, because its outcome is still unknown.
+func HasUnknownOutcome(v *state.View, workspace, run string) bool {
+	seen := map[string]bool{run: true}
+	for pending := []string{run}; len(pending) > 0; pending = pending[1:] {
+		if hasUnknownKey(v, workspace, pending[0]) || hasUnknownStep(v, workspace, pending[0]) {
+			return true
+		}
+		for e := range v.RunExecutions(pending[0], 0) {
+			if e.Workspace != workspace || e.Result == nil || e.Result.Type != state.ResultSpawned {
+				continue
+			}
+			if called := state.ExtractRunID(e.Result.Link); !seen[called] {
+				seen[called] = true
+				pending = append(pending, called)
+			}
+		}
+	}
+	return false
+}
+
+func hasUnknownKey(v *state.View, workspace, run string) bool {
+	return slices.ContainsFunc(slices.Collect(v.OnceKeysByRun(run)), func(k *state.OnceKey) bool {
+		return k.Workspace == workspace && k.Status == state.OnceUnknown
+	})
+}
+
+// hasUnknownStep reports whether a step without a key was stopped although it has restart=False, or
+// has raised EffectUnknown.
+func hasUnknownStep(v *state.View, workspace, run string) bool {
+	for s := range v.Steps(run) {
+		e := core.InterruptedAttempt(v, &state.Execution{Run: run, Step: s.Number, Workspace: workspace})
+		if e == nil || e.Result == nil || core.FactsOf(e).Claimed {
+			continue
+		}
+		if outcome := core.Outcome(v, v.LatestAttempt(s.ID()).ID()); outcome != nil && outcome.Type == state.ResultValue {
+			continue // a user has provided its result
+		}
+		raisedItself := e.Result.ReasonCode() == state.ReasonEffectUnknown && !receivedSameError(v, e)
+		if s.Once || raisedItself {
+			return true
+		}
+	}
+	return false
+}
+
+// receivedSameError reports whether a call by e's step has failed with the type of e's exception. The
+// outcome of that call then decides, so that resolving it is enough.
+func receivedSameError(v *state.View, e *state.Execution) bool {
+	for attempt := range v.Attempts(e.ID().StepID()) {
+		for call := range v.Children(attempt.ID()) {
+			for called := range v.Attempts(call.ID()) {
+				outcome := core.Outcome(v, called.ID())
+				if outcome != nil && outcome.Error != nil && e.Result.Error != nil && outcome.Error.Type == e.Result.Error.Type {
+					return true
+				}
+			}
+		}
+	}
+	return false
+}
+
+// DismissOutcome stops listing the unknown outcome of a step with restart=False. The outcome stays
+// unknown, so the step is still not repeated. It is idempotent.
+type DismissOutcome struct{ Workspace, Step string }
+
+func (r *DismissOutcome) Decide(d *core.Decision) (core.Response, error) {
+	id, ok := state.ParseStepID(r.Step)
+	if !ok {
+		return core.Response{}, &core.Error{Code: core.CodeBadRequest, Message: strconv.Quote(r.Step) + " is not a valid step ID", Details: map[string]string{"stepId": "invalid"}}
+	}
+	for k := range d.OnceKeysByStep(id) {
+		if k.Workspace == r.Workspace && k.Status == state.OnceUnknown {
+			return core.Response{}, &core.Error{Code: core.CodeBadRequest, Message: "step " + r.Step + " has the key " + strconv.Quote(k.Key) + ", whose later calls fail until its outcome is known",
+				Hint: "if it has had its effect, run: coflux once record --value VALUE " + core.ShellQuote(k.Key) + ". If it has had none, run: coflux once forget --undone " + core.ShellQuote(k.Key)}
+		}
+	}
+	if err := d.RequireUnpacked(r.Workspace, id.Run); err != nil {
+		return core.Response{}, err
+	}
+	if run := d.Run(id.Run); run == nil || run.Workspace != r.Workspace || d.Step(id) == nil {
+		return core.Response{}, core.Refuse(core.CodeNotFound, "step %s does not exist in this workspace", r.Step)
+	}
+	e := unknownAttempt(&d.View, d.Step(id), r.Workspace)
+	if e == nil {
+		return core.Response{}, &core.Error{Code: core.CodeBadRequest, Message: "step " + r.Step + " has no unknown outcome", Hint: "'coflux failures' lists the steps that do. To dismiss a failed run, pass its ID"}
+	}
+	d.Put(e.WithFacts(func(f *state.Facts) { f.Dismissed = true }))
+	return core.Response{}, nil
+}
