@@ -68,8 +68,10 @@ func (e *execution) describeWarning(c *replay.Conflict) string {
 		return e.describeReplacement(c) + e.strictAdvice("fails before such an operation starts")
 	case replay.ReusesCall:
 		outcome := "A new call was not started, and got the result of step %s instead.\n"
-		if c.Earlier.Failed {
+		if c.Earlier.Failed && c.Earlier.KeyRead {
 			outcome = "A new call has taken over the idempotency key of step %s.\n"
+		} else if c.Earlier.Failed {
+			outcome = "A new call was not started, and step %s has resumed instead.\n"
 		}
 		if earlier := e.readCalls(state.StepID{Number: c.Earlier.Step}); earlier != nil {
 			return fmt.Sprintf(outcome, e.stepName(c.Earlier.Step)) + e.compareCalls(earlier.Recorded, callOf(c.Call.SubmitStep))

@@ -130,7 +130,7 @@ func recordNotRepeated(d *core.Decision, c *stepCall, e *state.Execution) {
 	}
 	if k := UnknownOnceKey(d, e); k != nil {
 		refusal := refuseOnce(k, CodeOnceUnknown, "was used by a call that may or may not have had its effect")
-		d.Warn(c.caller, fmt.Sprintf("Attempt %d did not call %s again: %s. %s", c.caller.Attempt, c.Target, refusal.Message, refusal.Hint))
+		warnNotRepeated(d, c, refusal.Message+". "+refusal.Hint)
 		return
 	}
 	if core.HasKnownOutcome(outcome) || !staysUnknown(d, core.LastAttempt(&d.View, e), c) {
@@ -141,9 +141,17 @@ func recordNotRepeated(d *core.Decision, c *stepCall, e *state.Execution) {
 		d.Put(&step)
 	}
 	if c.Replay.Execution == "" { // otherwise the caller has handled the failure
-		d.Warn(c.caller, fmt.Sprintf("Attempt %d did not call %s again: it was called with restart=False or once=, and may already have had its effect. "+
-			"While step %s has no result, either provide one with 'coflux runs repair %[3]s --value VALUE', or, if it had no effect, run 'coflux runs rerun %[3]s', and then rerun the workflow.",
-			c.caller.Attempt, c.Target, e.ID().StepID()))
+		warnNotRepeated(d, c, fmt.Sprintf("it was called with restart=False or once=, and may already have had its effect. "+
+			"While step %s has no result, either provide one with 'coflux runs repair %[1]s --value VALUE', or, if it had no effect, run 'coflux runs rerun %[1]s', and then rerun the workflow.",
+			e.ID().StepID()))
+	}
+}
+
+// warnNotRepeated warns the caller of c, and the run's workflow, which is what a user reruns.
+func warnNotRepeated(d *core.Decision, c *stepCall, reason string) {
+	d.Warn(c.caller, fmt.Sprintf("Attempt %d did not call %s again: %s", c.caller.Attempt, c.Target, reason))
+	if c.caller.Step > 1 {
+		d.WarnRun(c.caller, fmt.Sprintf("%s did not call %s again: %s", c.caller.Target, c.Target, reason))
 	}
 }
 

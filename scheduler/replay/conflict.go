@@ -34,7 +34,8 @@ const (
 
 	// The remaining kinds are only warnings.
 
-	// ReusesCall means that Call gets the result of Earlier, or its idempotency key if it has failed.
+	// ReusesCall means that Call gets the result of Earlier, or its idempotency key if it has read that and
+	// failed.
 	ReusesCall
 	// RepeatsWaitingCall means that Call may have repeated Earlier, from just before a suspend().
 	RepeatsWaitingCall

@@ -13,7 +13,7 @@ func (a *Attempt) CallTimeout() (d Decision) {
 		return Decision{Stop: a.HeldConflict()}
 	}
 	c, earlier := a.held[i], a.reusable[0]
-	earlier.Failed = a.earlier(earlier.Step).Failed && a.earlier(earlier.Step).KeyRead
+	earlier.Failed, earlier.KeyRead = a.earlier(earlier.Step).Failed, a.earlier(earlier.Step).KeyRead
 	d.Warning = &Conflict{Kind: ReusesCall, Call: c, Earlier: earlier}
 	a.held, c.Replay.Reuse = slices.Delete(a.held, i, i+1), earlier.Step
 	a.send(&d, c)
