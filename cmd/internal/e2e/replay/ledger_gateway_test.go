@@ -10,11 +10,12 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 )
 
 // gateway is the payment provider and the carrier of TestLedgerOfShop. Like Stripe, it repeats its
-// first response to an idempotency key, and refuses that key with other parameters. It performs every
-// request that has no key.
+// first response to an idempotency key, and refuses that key with other parameters, until it forgets the
+// key. It performs every request that has no key.
 type gateway struct {
 	// cancel cancels a run.
 	cancel func(run string)
@@ -23,15 +24,21 @@ type gateway struct {
 	accounts map[string]*account // by order
 	answered map[string]answeredRequest
 	sequence int
+	started  map[string]time.Time // when each run was submitted
 }
 
+// keyLifetime is the once_window of the shop's tasks, and how long the gateway remembers a key.
+const keyLifetime = time.Second
+
 // gatewayRequest is the body of a request.
-type gatewayRequest struct{ Order, Card, Address, Payment string }
+type gatewayRequest struct{ Order, Card, Address, Payment, Run string }
 
 type answeredRequest struct {
 	gatewayRequest
 	status int
 	id     string
+	// first and last are the times of the requests with its key.
+	first, last time.Time
 }
 
 // account is what the gateway knows about one order.
@@ -40,6 +47,9 @@ type account struct {
 	faults        int        // how many are left
 	refusesRefund bool       // the next one
 	records       []gatewayRecord
+	confirmations []gatewayRecord // one for each call
+	guardRemoved  bool
+	problem       string   // a violation that the records do not show
 	log           []string // for the report of a failure
 }
 
@@ -50,6 +60,7 @@ type gatewayRecord struct {
 	action, id string // id is "" after a refusal
 	// reference is the idempotency key of the call. The gateway only stores it, for the operator.
 	reference string
+	run       string // that has sent the request
 }
 
 // onceKey returns the key of the call that has caused the record.
@@ -60,7 +71,7 @@ func (r gatewayRecord) onceKey() string {
 	return r.action + ":" + r.Order
 }
 
-var gatewayFaults = []string{"lose-before", "lose-after", "lose-after", "crash-before", "crash-after", "cancel-before", "cancel-after"}
+var gatewayFaults = []string{"lose-before", "lose-after", "lose-after", "stuck-after", "crash-before", "crash-after", "cancel-before", "cancel-after"}
 
 func (g *gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	var req gatewayRequest
@@ -71,6 +82,10 @@ func (g *gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if action == "status" {
 		order, _, _ := strings.Cut(req.Payment, "_")
 		fmt.Fprintf(w, `{"shipped": %t}`, slices.ContainsFunc(g.effects(order, "ship"), func(r gatewayRecord) bool { return r.Payment == req.Payment }))
+		return
+	}
+	if action == "guard" || action == "confirm" {
+		fmt.Fprintf(w, `{"charged": %t}`, g.answerWithoutFaults(action, req, r.Header.Get("Reference")))
 		return
 	}
 	answer, fault := g.answer(action, req, r.Header)
@@ -88,6 +103,39 @@ func (g *gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
+// answerWithoutFaults records a confirmation, or reports whether the guard of a run lets it return.
+func (g *gateway) answerWithoutFaults(action string, req gatewayRequest, reference string) (charged bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	a := g.accounts[req.Order]
+	if action == "guard" {
+		return !a.guardRemoved && slices.ContainsFunc(a.records, func(r gatewayRecord) bool { return r.run == req.Run && r.id != "" })
+	}
+	switch i := slices.IndexFunc(a.confirmations, func(r gatewayRecord) bool { return r.Run == req.Run }); {
+	case i < 0:
+		g.sequence++
+		a.confirmations = append(a.confirmations, gatewayRecord{gatewayRequest: req, sequence: g.sequence, reference: reference})
+	case a.confirmations[i].reference != reference:
+		a.problem = "run " + req.Run + " has confirmed it twice"
+	}
+	return false
+}
+
+// forgetIfExpiredLocked forgets a key if the task of a request has certainly started after its lifetime.
+// The time of the request itself would make the test depend on the load.
+func (g *gateway) forgetIfExpiredLocked(key, run string) {
+	answer, ok := g.answered[key]
+	if !ok {
+		return
+	}
+	if expiry := answer.first.Add(keyLifetime); answer.last.After(expiry) || g.started[run].After(expiry) {
+		delete(g.answered, key)
+		return
+	}
+	answer.last = time.Now()
+	g.answered[key] = answer
+}
+
 // answer processes a request, unless the fault that it returns strikes before.
 func (g *gateway) answer(action string, req gatewayRequest, header http.Header) (answer answeredRequest, fault string) {
 	g.mu.Lock()
@@ -101,6 +149,10 @@ func (g *gateway) answer(action string, req gatewayRequest, header http.Header) 
 		a.refusesRefund = true
 		a.faults--
 	}
+	if req.Card != "" && !slices.Contains([]string{"visa", "amex", "expired", "backup"}, req.Card) || action == "ship" && req.Address == "" {
+		a.problem = fmt.Sprintf("%v has its values in the wrong fields", req)
+	}
+	g.forgetIfExpiredLocked(key, header.Get("Run"))
 	switch first, isRepeated := g.answered[key]; {
 	case strings.HasSuffix(fault, "-before"):
 	case isRepeated && first.gatewayRequest != req:
@@ -108,7 +160,11 @@ func (g *gateway) answer(action string, req gatewayRequest, header http.Header) 
 	case isRepeated:
 		answer = first
 	default:
-		if answer = g.performLocked(action, req, header.Get("Reference")); key != "" {
+		answer = g.performLocked(action, req, header.Get("Reference"), header.Get("Run"))
+		if fault == "stuck-after" { // the error is saved, like any other response
+			answer.status = http.StatusInternalServerError
+		}
+		if answer.first = time.Now(); key != "" {
 			g.answered[key] = answer
 		}
 	}
@@ -116,16 +172,16 @@ func (g *gateway) answer(action string, req gatewayRequest, header http.Header) 
 	return answer, fault
 }
 
-func (g *gateway) performLocked(action string, req gatewayRequest, reference string) answeredRequest {
+func (g *gateway) performLocked(action string, req gatewayRequest, reference, run string) answeredRequest {
 	g.sequence++
-	answer := answeredRequest{req, http.StatusPaymentRequired, ""}
+	answer := answeredRequest{gatewayRequest: req, status: http.StatusPaymentRequired}
 	a := g.accounts[req.Order]
 	if action == "refund" && reference != "" && a.refusesRefund {
 		a.refusesRefund = false
 	} else if req.Card != "expired" && req.Address != "nowhere" {
 		answer.status, answer.id = http.StatusOK, fmt.Sprintf("%s_%s%d", req.Order, action, g.sequence)
 	}
-	a.records = append(a.records, gatewayRecord{req, g.sequence, action, answer.id, reference})
+	a.records = append(a.records, gatewayRecord{req, g.sequence, action, answer.id, reference, run})
 	return answer
 }
 
@@ -133,7 +189,21 @@ func (g *gateway) performLocked(action string, req gatewayRequest, reference str
 func (g *gateway) refundByHand(order, payment string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.performLocked("refund", gatewayRequest{Order: order, Payment: payment}, "")
+	g.performLocked("refund", gatewayRequest{Order: order, Payment: payment}, "", "")
+}
+
+// update changes the account of an order.
+func (g *gateway) update(order string, change func(*account)) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	change(g.accounts[order])
+}
+
+// noteStart records a time before which no task of a run has started.
+func (g *gateway) noteStart(run string, at time.Time) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.started[run] = at
 }
 
 // position returns the sequence number of the last record.
@@ -171,7 +241,7 @@ func (g *gateway) unrefunded(order string) (payment string) {
 	return payment
 }
 
-// violation is the oracle. It describes how the money of an order is wrong, or returns "".
+// violation is the oracle. It describes what is wrong with an order, or returns "".
 func (g *gateway) violation(order string) string {
 	balances, total := map[string]int{}, 0
 	for _, charge := range g.effects(order, "charge") {
@@ -187,5 +257,5 @@ func (g *gateway) violation(order string) string {
 	if shipments := len(g.effects(order, "ship")); shipments > 1 || shipments == 1 && total != 1 {
 		return fmt.Sprintf("it has shipped %d times, and was paid %d times, net of refunds", shipments, total)
 	}
-	return ""
+	return g.accounts[order].problem
 }

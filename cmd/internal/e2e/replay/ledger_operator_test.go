@@ -21,6 +21,8 @@ var (
 	finishAdvice         = regexp.MustCompile(`To finish it, use 'coflux runs rerun (\w+)'`)
 	startOverAdvice      = regexp.MustCompile(`run this and submit again: coflux once forget --undone '([^']+)`)
 	undoneRunAdvice      = regexp.MustCompile(`coflux runs cancel (R\w+)`)
+	sameCallAdvice       = regexp.MustCompile(`If both calls mean the same, [^\n]*'coflux (runs rerun --reuse \S+ R\w+)'`)
+	earlyReturnAdvice    = regexp.MustCompile(`change the code so that it continues, and run 'coflux runs rerun`)
 	// After these, the run needs nothing, and the customer submits the order again if necessary.
 	finalAdvice = regexp.MustCompile(`(?i)submit a new run|Only if its effect has been undone|still running|EffectRefused`)
 )
@@ -53,7 +55,13 @@ func (s *shop) attend(o *shopOrder, run string) {
 		if result.Type == "value" || result.Type == "cancelled" {
 			return
 		}
-		if advice := unknownOutcomeAdvice.FindStringSubmatch(messages); advice != nil {
+		if advice := sameCallAdvice.FindStringSubmatch(messages); advice != nil { // only a time or a UUID differs
+			if s.command(o.name, append(strings.Fields(advice[1]), "--no-wait")...).Status == 0 {
+				continue
+			}
+		} else if earlyReturnAdvice.MatchString(messages) {
+			s.update(o.name, func(a *account) { a.guardRemoved = true })
+		} else if advice := unknownOutcomeAdvice.FindStringSubmatch(messages); advice != nil {
 			s.resolve(o.name, advice)
 		} else if advice := failedUndoAdvice.FindStringSubmatch(messages); advice != nil {
 			s.resolveRefund(o, advice[1])

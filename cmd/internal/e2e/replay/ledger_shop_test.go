@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -22,8 +23,9 @@ import (
 
 // TestLedgerOfShop runs examples/card-payments and variants of it. Each seed is an order: its
 // workflow, whether its receivers have idempotency keys, and its declines, refunds, redeliveries, lost
-// responses, crashes and cancellations. Each group of orders also has a killed node or a restore.
-// Every shipped order must be paid exactly once, net of refunds, and every order must be completed.
+// responses, expired keys, crashes and cancellations. Each group of orders also has a killed node or a
+// restore, after which one workflow has another signature. Every shipped order must be paid exactly once,
+// net of refunds. No run may succeed silently without shipping, and every order must be completed.
 func TestLedgerOfShop(t *testing.T) {
 	t.Parallel()
 	var orders, violations, deadEnds atomic.Int64
@@ -67,7 +69,12 @@ type shop struct {
 	// running is held for writing while the node is down.
 	running sync.RWMutex
 	node    *e2e.Node
+	// hasCoupons reports that shop_signature/place has its new parameter.
+	hasCoupons bool
 }
+
+var shopWorkflows = []string{"shop/place", "shop/place", "shop_variants/place_with_fallback", "shop_variants/checkout",
+	"shop_variants/place_unless_charged", "shop_variants/place_with_time", "shop_variants/place_with_uuid", "shop_signature/place"}
 
 type shopOrder struct {
 	name, workflow string
@@ -94,7 +101,7 @@ func (o *shopOrder) giveUp(reason string) {
 }
 
 func startShop(t *testing.T, seeds []int) *shop {
-	s := &shop{t: t, gateway: &gateway{accounts: map[string]*account{}, answered: map[string]answeredRequest{}}}
+	s := &shop{t: t, gateway: &gateway{accounts: map[string]*account{}, answered: map[string]answeredRequest{}, started: map[string]time.Time{}}}
 	s.cancel = func(run string) {
 		s.running.RLock()
 		defer s.running.RUnlock()
@@ -103,7 +110,7 @@ func startShop(t *testing.T, seeds []int) *shop {
 	for _, seed := range seeds {
 		random := rand.New(rand.NewPCG(uint64(seed), 0))
 		o := &shopOrder{name: fmt.Sprint("keyed", seed), random: random, last: []string{"visa", "home"},
-			workflow: []string{"shop/place", "shop/place", "shop_variants/place_with_fallback", "shop_variants/checkout"}[random.IntN(4)]}
+			workflow: shopWorkflows[random.IntN(len(shopWorkflows))]}
 		if random.IntN(2) == 0 {
 			o.name, o.workflow = fmt.Sprint("plain", seed), strings.Replace(o.workflow, "shop/", "shop_variants/", 1)
 		}
@@ -119,15 +126,26 @@ func startShop(t *testing.T, seeds []int) *shop {
 }
 
 func (s *shop) startNode(m *e2e.Mesh) {
-	variants, err := os.ReadFile(filepath.Join("testdata", "ledger", "shop_variants.py"))
-	m.Must(err)
-	m.Write("shop_variants.py", string(variants))
+	for _, name := range []string{"shop_variants.py", "shop_signature.py"} {
+		source, err := os.ReadFile(filepath.Join("testdata", "ledger", name))
+		m.Must(err)
+		m.Write(name, string(source))
+	}
+	if s.node != nil {
+		s.addCoupons(m)
+	}
 	copyExample(m, "card-payments/services.py", "")
 	copyExample(m, "card-payments/shop.py", "\nimport shop_variants\n")
-	m.Write("shop.py", strings.Replace(m.Read("shop.py"), "backoff=(1, 60)", "backoff=(0.01, 0.02)", 1))
+	m.Write("shop.py", strings.NewReplacer("backoff=(1, 60)", "backoff=(0.01, 0.3)", `"23h"`, strconv.Quote(keyLifetime.String())).Replace(m.Read("shop.py")))
 	m.Env = append(m.Env, "SERVICES_URL="+s.url)
-	s.node = m.Add("--repo", "shop", "--repo", "shop_variants", "--concurrency", "200")
+	s.node = m.Add("--repo", "shop", "--repo", "shop_variants", "--repo", "shop_signature", "--concurrency", "200")
 	m.Ready()
+}
+
+// addCoupons inserts a parameter before the card, while the node is down.
+func (s *shop) addCoupons(m *e2e.Mesh) {
+	m.Write("shop_signature.py", strings.Replace(m.Read("shop_signature.py"), `card=""`, `coupon="", card=""`, 1))
+	s.hasCoupons = true
 }
 
 func (s *shop) forEachOrder(f func(*shopOrder)) {
@@ -148,11 +166,16 @@ func (s *shop) submit(o *shopOrder) string {
 	s.running.RLock()
 	defer s.running.RUnlock()
 	module, target, _ := strings.Cut(o.workflow, "/")
+	arguments, now := []any{o.name, 2500, o.last[0], o.last[1]}, time.Now()
+	if s.hasCoupons && module == "shop_signature" {
+		arguments = slices.Insert(arguments, 2, any("none"))
+	}
 	resp, err := s.node.Client.Submit(s.t.Context(), client.SubmitRequest{WorkspaceID: s.node.Mesh.Workspace, Module: module, Target: target,
-		Arguments: e2e.Arguments(o.name, 2500, o.last[0], o.last[1])})
+		Arguments: e2e.Arguments(arguments...)})
 	if err != nil {
 		s.t.Errorf("submit %s: %v", o.name, err)
 	}
+	s.noteStart(resp.RunID, now)
 	s.logf(o.name, "submitted %s with %v", resp.RunID, o.last)
 	return resp.RunID
 }
@@ -165,14 +188,22 @@ func (s *shop) await(o *shopOrder, run string) (result *client.Result, messages 
 		return &client.Result{Type: "value"}, ""
 	}
 	if result.Error != nil {
-		s.running.RLock()
-		root := s.node.Mesh.Document(s.node, run).Steps[run+":1"]
-		s.running.RUnlock()
-		_, latest := root.Latest()
-		messages = strings.Join(append(latest.Warnings, result.Error.Type+": "+result.Error.Message), "\n")
+		messages = strings.Join(append(s.warnings(run), result.Error.Type+": "+result.Error.Message), "\n")
+	} else if result.Type == "value" && len(s.effects(o.name, "ship")) == 0 {
+		if messages = strings.Join(s.warnings(run), "\n"); !strings.Contains(messages, "has not made this earlier call again") {
+			s.update(o.name, func(a *account) { a.problem = "run " + run + " has succeeded without shipping it" })
+		}
 	}
 	s.logf(o.name, "%s: %s %s", run, result.Type, messages)
 	return result, messages
+}
+
+// warnings returns those of the last attempt of a run's workflow.
+func (s *shop) warnings(run string) []string {
+	s.running.RLock()
+	defer s.running.RUnlock()
+	_, latest := s.node.Mesh.Document(s.node, run).Steps[run+":1"].Latest()
+	return latest.Warnings
 }
 
 // trade makes the submissions of each order. interrupt is called while a third of them are in progress.
@@ -226,6 +257,7 @@ func (s *shop) killNode() {
 	s.running.Lock()
 	defer s.running.Unlock()
 	s.node.HardKill()
+	s.addCoupons(s.node.Mesh)
 	s.node.Start()
 	s.node.Mesh.Ready()
 }
@@ -239,6 +271,11 @@ func (s *shop) tradeAndRestore(resumesEarly bool) {
 		s.node.ExpectCLI("^Saved", "backup", "save", backup)
 	})
 	s.node.HardKill()
+	for _, o := range s.orders { // nothing can keep the restored mesh from repeating these
+		s.update(o.name, func(a *account) {
+			a.confirmations = slices.DeleteFunc(a.confirmations, func(r gatewayRecord) bool { return r.sequence > position })
+		})
+	}
 	restored := e2e.NewMesh(s.t)
 	s.node.ExpectCLI("^Restored", "backup", "restore", backup, "--data-dir", filepath.Join(restored.Dir, "n1"))
 	s.startNode(restored)

@@ -294,6 +294,9 @@ func TestExemptionHasNoGaps(t *testing.T) {
 		n.AwaitFailure(runs[name], "AssertionError")
 	}
 	deploy(2)
+	for _, name := range []string{"reworded", "receipts"} { // beside threads, a hold takes 30 seconds
+		n.ExpectCLI("", "runs", "rerun", runs[name], "--no-wait")
+	}
 
 	n.ExpectCLI("", "runs", "rerun", runs["inlined"])
 	n.Mesh.Must(os.WriteFile(logs["inlined"]+".packed", nil, 0o600))
@@ -304,9 +307,8 @@ func TestExemptionHasNoGaps(t *testing.T) {
 	followHint(t, n, runs["extracted"], reuseCommand)
 	expectEffects(t, logs["extracted"], "charge 1, charge 2")
 
-	n.ExpectFailure("contradict an earlier decision", "runs", "rerun", runs["reworded"])
+	n.AwaitFailure(runs["reworded"], "contradict an earlier decision")
 
-	n.ExpectFailure("before: pay", "runs", "rerun", runs["receipts"])
 	for range 2 {
 		followHint(t, n, runs["receipts"], reuseCommand, "runs rerun", "runs rerun --no-wait")
 	}

@@ -2,6 +2,8 @@
 
 import os
 import signal
+import uuid
+from datetime import datetime
 from urllib.request import urlopen
 
 import services
@@ -77,3 +79,49 @@ def place_with_fallback(order, cents, card, address):
 @workflow(once="checkout:{order}")
 def checkout(order, cents, card, address):
     return sell(order, cents, [card], address)
+
+
+# The remaining workflows are not deterministic.
+
+
+def has_charged(order):
+    """Reports whether this run has made a charge, unless the operator has removed the guard."""
+    return services._request("guard", {"order": order, "run": current().run_id}, {})["charged"]
+
+
+@workflow(strict=True, concurrency={"order:{order}": 1}, keep_limits=True)
+def place_unless_charged(order, cents, card, address):
+    if has_charged(order):
+        return "already handled"
+    return sell(order, cents, [card], address)
+
+
+@task
+def confirm(order, run):
+    """Has an effect that nothing declares. The gateway ignores only a repeat of the same call."""
+    services._request("confirm", {"order": order, "run": run}, {})
+
+
+def confirm_and_sell(order, cents, card, address, run):
+    confirm(order, run)
+    return sell(order, cents, [card], address)
+
+
+@task
+def settle(order, cents, card, address, run, at):
+    return confirm_and_sell(order, cents, card, address, run)
+
+
+@workflow(strict=True)
+def settle_in_child(order, cents, card, address, run, request):
+    return confirm_and_sell(order, cents, card, address, run)
+
+
+@workflow(strict=True, concurrency={"order:{order}": 1}, keep_limits=True)
+def place_with_time(order, cents, card, address):
+    return settle(order, cents, card, address, current().run_id, datetime.now())
+
+
+@workflow(strict=True, concurrency={"order:{order}": 1}, keep_limits=True)
+def place_with_uuid(order, cents, card, address):
+    return settle_in_child(order, cents, card, address, current().run_id, str(uuid.uuid4()))
