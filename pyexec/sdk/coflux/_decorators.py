@@ -321,8 +321,9 @@ def workflow(
         run fails after three consecutive losses with no step completed in between. This applies to
         everything it calls, except tasks with restart=False.
     strict: stop the run before it starts a call that may repeat an earlier effect or contradict an
-        earlier decision. Otherwise, it continues with a warning. Failures that the workflow has
-        handled also stay failures when it is retried or rerun. It implies durable=True.
+        earlier decision, or if a replay returns before it has made its earlier calls. Otherwise, it
+        continues with a warning. Failures that the workflow has handled also stay failures when it
+        is retried or rerun. It implies durable=True.
     once: a key that only one run can have, as for a task. If that run has failed, a later one
         resumes it. It implies strict=True.
     once_compare: the parameters that are compared for once=, as for a task.
