@@ -199,5 +199,6 @@ func TestOnceWindowAgainstOlderNode(t *testing.T) {
 	old.GracefulStop()
 	old.Program = m.Program
 	old.Start()
-	n.AwaitOutput("charged", "submit", "shop/pay", "a")
+	n.AwaitOutput(`^R\w+`, "submit", "shop/pay", "a")
+	n.ExpectCLI("charged", "once", "inspect", "charge:a")
 }
