@@ -186,7 +186,7 @@ func samples() []core.Request {
 		&connections.SubmitCalls{Workspace: "W", Run: "R", Calls: []calls.SubmitStep{{Number: 1, Module: "m", Target: "t", Type: state.TypeTask, Sent: sent}}},
 		&connections.CancelCalls{Workspace: "W", Executions: []string{"R:2:1"}, OnlyQueued: true},
 		&connections.CloseConnection{Workspace: "W", Run: "R", Cancel: true},
-		&calls.ClaimOnce{Session: "S", Execution: "R:1:1", Key: "k", Arguments: "a", Parameters: []string{"p"}, ComparesSome: true, AllArguments: "b", SimilarKeys: []string{"l"}},
+		&calls.ClaimOnce{Session: "S", Execution: "R:1:1", Key: "k", Arguments: "a", Parameters: []string{"p"}, ComparesSome: true, AllArguments: "b", SimilarKeys: []string{"l"}, Window: 1},
 		&calls.ForgetOnce{RequestID: "q", Workspace: "W", Key: "k"},
 		&calls.EraseOnce{Run: "R"},
 		&core.RevokeTasks{Session: "S", Execution: "R:1:1", Workspace: "W", IDs: []string{"i"}, Terminate: true},
