@@ -51,8 +51,9 @@ func resumeForReuse(d *core.Decision, c *stepCall) (*state.Execution, error) {
 	if id.Number == 0 || d.Step(id) == nil || !core.ResumesForReuse(&d.View, id) {
 		return nil, nil
 	}
-	c.replaces = id.Number
-	resumed, err := reenter(d, c)
+	call := *c.SubmitStep
+	call.Signature = d.Step(id).Signature // the step keeps its arguments, so it keeps their names
+	resumed, err := reenter(d, &stepCall{SubmitStep: &call, caller: c.caller, requires: c.requires, replaces: id.Number})
 	if resumed == nil && err == nil {
 		err = core.Refuse(core.CodeBadRequest, "step %s cannot resume for this call: provide its result with 'coflux runs repair', and then reuse it", id)
 	}

@@ -199,6 +199,14 @@ def timed(log):
 def timed_child(log):
     settle_child(log, datetime.now()); ship(log)
 
+@task
+def book(log, <|fee=0, >amount=0):
+    check(log); flaky(log); charge(log, amount)
+
+@workflow(strict=True)
+def with_new_parameter(log):
+    book(log, amount=900)
+
 @workflow(strict=True)
 def guarded(log):
     if <os.path.exists(log)|False>: return
@@ -272,6 +280,8 @@ func TestContinueAfterStrictRule(t *testing.T) {
 
 	guarded, guardedLog := submit("guarded")
 	since, sinceLog := submit("guarded_since")
+	booked, bookedLog := submit("with_new_parameter")
+	n.AwaitFailure(booked, "AssertionError")
 	n.AwaitFailure(guarded, "AssertionError")
 	n.AwaitFailure(since, "AssertionError")
 	n.ExpectFailure(endsEarly, "runs", "rerun", guarded)
@@ -280,6 +290,9 @@ func TestContinueAfterStrictRule(t *testing.T) {
 	expectEffects(t, guardedLog, "charge 1, ship post")
 	n.ExpectFailure(endsEarly, "runs", "rerun", since) // the exemption ends once a call has been made again
 	expectEffects(t, sinceLog, "charge 1")
+	n.ExpectFailure("resume the earlier one", "runs", "rerun", booked)
+	followHint(t, n, booked, reuseCommand)
+	expectEffects(t, bookedLog, "check, charge 900")
 }
 
 // After a change, these edits stop the run before they repeat an effect.
