@@ -99,7 +99,7 @@ func TestDiscover(t *testing.T) {
 	}
 	annotation, def := "int", `"x"`
 	w := Target{
-		Module: "good", Name: "w", Type: "workflow", Timeout: 1500, Instruction: "Doc.",
+		Module: "good", Name: "w", Type: "workflow", Timeout: 1500, Instruction: "Doc.", Signature: "(a,b=,c=)",
 		Parameters: []Parameter{{Name: "a", Annotation: &annotation, Schema: json.RawMessage(`{"type": "integer"}`)}, {Name: "b", Default: &def}, {Name: "c", Optional: true}},
 	}
 	if diff := cmp.Diff([]Target{w}, d.Modules[0].Targets); diff != "" {

@@ -53,7 +53,7 @@ func samples() []core.Request {
 	sent := &state.SentCode{ID: "sent:3.12::{}", Program: value, Digest: "d", ProcessGroup: "g"}
 	return []core.Request{
 		&core.SubmitRun{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Module: "m", Target: "t", Trace: "c", Arguments: []state.Value{value},
-			Options: root, Given: []string{"Cache"}, IdempotencyKey: "k", At: 6, ForAlert: true, Labels: state.Labels{"customer": "4711"}, Sent: sent,
+			Signature: "(a)", Options: root, Given: []string{"Cache"}, IdempotencyKey: "k", At: 6, ForAlert: true, Labels: state.Labels{"customer": "4711"}, Sent: sent,
 			Refresh: &state.Refresh{Tasks: []string{"m/t"}, Since: 5}},
 		&calls.SubmitStep{Session: "S", Parent: "R:1:1", Number: 7, Module: "m", Target: "t", Type: state.TypeTask, Replay: calls.Replay{Call: "c#0", Execution: "R:2:1", OnlyRecorded: true},
 			Arguments: []state.Value{value}, Options: call, Given: []string{"Cache"},
@@ -162,7 +162,7 @@ func samples() []core.Request {
 		&triggers.AddWebhook{RequestID: "q", Workspace: "W", Name: "n", Terms: state.WebhookConfig{Module: "m", Target: "t", PerMinute: 1, MaxSize: 2}, Sealed: []byte{1}},
 		&triggers.ChangeWebhook{RequestID: "q", Workspace: "W", Name: "n", Terms: &state.WebhookConfig{Module: "m", Target: "t"}, Sealed: []byte{1}, Paused: new(false)},
 		&triggers.RemoveWebhook{RequestID: "q", Workspace: "W", Name: "n"},
-		&triggers.CallWebhook{RequestID: "q", Webhook: "H", Sealed: []byte{1}, Delivery: "d", Ping: true, Module: "m", Target: "t", Trace: "c", Arguments: []state.Value{{Data: []byte("1")}}},
+		&triggers.CallWebhook{RequestID: "q", Webhook: "H", Sealed: []byte{1}, Delivery: "d", Ping: true, Module: "m", Target: "t", Trace: "c", Signature: "(a)", Arguments: []state.Value{{Data: []byte("1")}}},
 		&triggers.NoteRefusal{Webhook: "H", Why: "why", Proven: true},
 		&auth.KeepUpload{Workspace: "w", BlobKey: "l", Entry: state.AssetEntry{Path: "a.csv", BlobKey: "b", Size: 1, Metadata: []byte("{}")}},
 		&auth.StartAtDesk{RequestID: "q", Workspace: "w", Module: "m", Target: "t", Arguments: []state.Value{{Data: []byte("1")}}, Parameters: []string{"a"}},
@@ -186,7 +186,8 @@ func samples() []core.Request {
 		&connections.SubmitCalls{Workspace: "W", Run: "R", Calls: []calls.SubmitStep{{Number: 1, Module: "m", Target: "t", Type: state.TypeTask, Sent: sent}}},
 		&connections.CancelCalls{Workspace: "W", Executions: []string{"R:2:1"}, OnlyQueued: true},
 		&connections.CloseConnection{Workspace: "W", Run: "R", Cancel: true},
-		&calls.ClaimOnce{Session: "S", Execution: "R:1:1", Key: "k", Arguments: "a", Parameters: []string{"p"}, ComparesSome: true, AllArguments: "b", SimilarKeys: []string{"l"}, Window: 1},
+		&calls.ClaimOnce{Session: "S", Execution: "R:1:1", Key: "k", Arguments: "a", Parameters: []string{"p"}, ComparesSome: true, AllArguments: "b", SimilarKeys: []string{"l"}, Window: 1,
+			Signature: "(a)", Digests: []string{"d"}},
 		&calls.ForgetOnce{RequestID: "q", Workspace: "W", Key: "k"},
 		&calls.EraseOnce{Run: "R"},
 		&core.RevokeTasks{Session: "S", Execution: "R:1:1", Workspace: "W", IDs: []string{"i"}, Terminate: true},

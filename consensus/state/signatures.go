@@ -94,8 +94,8 @@ func (s Signature) Positions(other Signature) []int {
 		if positions[i] >= 0 || i >= len(to) || slices.Contains(oldNames, to[i].Name) {
 			continue
 		}
-		// If the number of parameters has changed, an optional one may have been inserted instead.
-		isRenamed := p.Stars == to[i].Stars && (len(from) == len(to) || to[i].Required())
+		// If the number of parameters has changed, this one may have been inserted instead.
+		isRenamed := p.Stars == to[i].Stars && len(from) == len(to)
 		if isRenamed || s.IsStub() {
 			positions[i] = i
 		}

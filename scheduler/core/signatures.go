@@ -196,7 +196,7 @@ func (d *Decision) CheckArguments(s *state.Step, latest *state.Execution, worksp
 		hint = "'coflux runs rerun --same-version' uses the earlier code. Otherwise " + hint
 	}
 	return &Error{Code: CodeArgumentsMismatch, Hint: hint,
-		Message: "the arguments of step " + s.ID().String() + " do not fit the current " + s.Module + "/" + s.Target + ", which " + problem}
+		Message: "the stored arguments do not fit the current " + s.Module + "/" + s.Target + ", which " + problem}
 }
 
 // misfitWithoutNames is like Callee.Misfit for a step that has no signature. It can only check a

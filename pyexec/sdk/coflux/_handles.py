@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 
-from coflux import _context, _errors, _held, _timed_out, _wire
+from coflux import _context, _errors, _held, _wire
 from coflux._generic import Generic, T_co
 from coflux._options import milliseconds
 from coflux._package import ROOT
@@ -70,7 +70,7 @@ class Handle(Generic[T_co]):
                     self._key, _context.suspense_timeout_ms.get(), wait
                 )
         except CancelledError:
-            _timed_out.note(self)
+            self._note_timeout()
             raise
         if outcome is None:
             raise TimeoutError("the wait ended without an outcome")
@@ -105,7 +105,7 @@ class Handle(Generic[T_co]):
         if context.history is not None:
             outcome = context.history.poll(self._key, timeout_ms)
             if outcome is None and timeout_ms:
-                _timed_out.note(self)
+                self._note_timeout()
             try:
                 return default if outcome is None else self._value(outcome)
             except Exception as exc:
@@ -113,8 +113,13 @@ class Handle(Generic[T_co]):
                 raise
         selected = context.select([self._key], timeout_ms, False)
         if selected is None and timeout_ms:
-            _timed_out.note(self)
+            self._note_timeout()
         return default if selected is None else self._value(selected[1])
+
+    def _note_timeout(self) -> None:
+        from coflux import _timed_out
+
+        _timed_out.note(self)
 
     def cancel(self) -> None:
         """Cancels the handle and everything it has called. Does nothing if it has finished."""

@@ -36,6 +36,7 @@ class Parameters:
     defaults: dict[str, object]
     simple: bool  # all can be passed positionally
     signature: str  # stored with the arguments of a call, as in "(ref,cents=,*rest,**options)"
+    equivalent_signatures: tuple[str, ...]  # arguments stored with these need no _binding.py
 
     def __init__(self, fn: Any) -> None:
         """Raises ValueError if fn has no signature."""
@@ -59,14 +60,11 @@ class Parameters:
                 self.defaults[name] = () if kind == _VAR_POSITIONAL else {}
         self.simple = all(kind <= _POSITIONAL_OR_KEYWORD for kind in self.kinds.values())
         self.signature = f"({','.join(map(self._describe, self.kinds))})"
+        self.equivalent_signatures = self.signature, STUB_PREFIX + self.signature, ""
 
     def _describe(self, name: str) -> str:
         stars = {_VAR_POSITIONAL: "*", _VAR_KEYWORD: "**"}.get(self.kinds[name], "")
         return name + "=" if name in self.defaults and not stars else stars + name
-
-    def differs_from(self, stored: str) -> bool:
-        """Reports whether arguments with a stored signature need _signatures/_binding.py."""
-        return bool(stored) and not stored.endswith(self.signature)  # that of a stub has a prefix
 
     def accepts_keyword(self, name: str) -> bool:
         """Reports whether a keyword argument goes to a parameter of that name."""

@@ -54,9 +54,9 @@ class BindingTest(unittest.TestCase):
 
     def test_signature(self):
         self.assertEqual(notify.parameters.signature, "(ref,urgent=,*lines,**options)")
-        self.assertFalse(charge.parameters.differs_from("stub(ref,discount=,cents=)"))
-        self.assertFalse(charge.parameters.differs_from(""))
-        self.assertTrue(charge.parameters.differs_from("(discount=,cents=)"))
+        equivalent = charge.parameters.equivalent_signatures
+        self.assertLessEqual({"stub(ref,discount=,cents=)", ""}, {*equivalent})
+        self.assertNotIn("(discount=,cents=)", equivalent)
 
     def test_arguments_keep_their_names(self):
         self.assertEqual(call(charge, "(ref,cents=)", "a", 900), ("a", 0, 900))

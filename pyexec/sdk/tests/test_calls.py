@@ -46,6 +46,7 @@ class SubmitTest(EngineTest):
                 "module": __name__,
                 "target": "add",
                 "type": "task",
+                "signature": "(a,b=)",
                 "group_id": 0,
                 "memo": True,
                 "retries": {"limit": 2},
@@ -58,9 +59,8 @@ class SubmitTest(EngineTest):
         self.assertEqual(
             (sent[2]["group_id"], sent[2]["memo"], "retries" in sent[2]), (1, False, False)
         )
-        self.assertEqual(
-            sent[3], {"module": __name__, "target": "flow", "type": "workflow", "arguments": []}
-        )
+        call = {"module": __name__, "target": "flow", "type": "workflow", "signature": "()"}
+        self.assertEqual(sent[3], {**call, "arguments": []})
         # An explicit None overrides the registered retries.
         self.assertEqual(sent[4], {**sent[3], "retries": None, "timeout": 5000})
         self.assertEqual(

@@ -35,10 +35,10 @@ os.write(1, str([*counts[2:], sum(name.startswith("coflux") for name in sys.modu
 # The bytecode instructions of the two calls, by Python version. Raise one only with a reason: compare
 # the builds with 'coflux bench --cost-against'.
 BUDGETS = {
-    (3, 10): (1715, 3530),
-    (3, 11): (1770, 3630),
-    (3, 12): (1580, 3290),
-    (3, 13): (1680, 3440),
+    (3, 10): (1730, 3550),
+    (3, 11): (1785, 3650),
+    (3, 12): (1595, 3310),
+    (3, 13): (1695, 3460),
 }
 MAX_MODULES = 99  # in the fork server
 

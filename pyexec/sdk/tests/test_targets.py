@@ -89,6 +89,7 @@ class TargetTest(unittest.TestCase):
                 "module": __name__,
                 "name": "target",
                 "type": "task",
+                "signature": "(a,b=,c=)",
                 "wait_for": [0],
                 "requires": {"x": ["true"]},
                 "cache": {"params": [1], "max_age_ms": 5000},

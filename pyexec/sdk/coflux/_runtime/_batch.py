@@ -119,7 +119,9 @@ class _BatchRunner:
     ) -> None:
         self._context, self._target, self._first, self._timeout = context, target, first, timeout
         self._run: Callable[..., Any] = _run_with_hooks if _context.call_hooks else _target.run
-        self._has_other_signature = target.parameters.differs_from(context.job.signature)
+        self._has_other_signature = (
+            context.job.signature not in target.parameters.equivalent_signatures
+        )
         self._results: list[object] = []
         self._failures: dict[int, Outcome] = {}
         self._argument_copier, self._result_copier = Copier(context, True), Copier(context)

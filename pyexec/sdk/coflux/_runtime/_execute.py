@@ -6,7 +6,7 @@ import os
 import sys
 import time
 
-from coflux import _context, _errors, _handles, _json, _limits, _target, _timed_out
+from coflux import _context, _errors, _handles, _json, _limits, _target
 from coflux._channel import Channel
 from coflux._code import _snapshot
 from coflux._durable import _replay
@@ -134,6 +134,8 @@ def run_job(context: Context, find: Callable[[str, str], Target]) -> bool:
             _handles.warn_if_only_tested(context)
         context.settle()
         if context.timed_out_waits:
+            from coflux import _timed_out
+
             _timed_out.report(context)
     except BaseException as exc:
         if os.getpid() != channel.pid:
@@ -247,7 +249,7 @@ def read_arguments(context: Context, target: Target) -> list[Any]:
     if target.on is not None and arguments and type(arguments[0]).__module__ == "coflux._skipped":
         raise RuntimeError(arguments[0].reason)
     exact = [is_exact(value) for value in wire_arguments] if job.outside else []
-    if not job.items and target.parameters.differs_from(job.signature):
+    if job.signature not in target.parameters.equivalent_signatures and not job.items:
         from coflux._signatures import _binding
 
         arguments, exact = _binding.bind(target, job.signature, arguments, exact)

@@ -6,12 +6,15 @@ Parameters.signature. consensus/state/signatures.go applies the same rule.
 
 from __future__ import annotations
 
+import sys
+
 from coflux._parameters import _VAR_KEYWORD, DEFAULT, OPAQUE_SIGNATURE, STUB_PREFIX
 
 TYPE_CHECKING = False
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
+    from inspect import Signature
     from typing import Any
 
     from coflux._target import Target
@@ -21,7 +24,6 @@ class _Parameter:
     def __init__(self, text: str) -> None:
         self.name = text.strip("*=")
         self.stars = text.count("*")
-        self.is_required = text == self.name
 
 
 def _parse(signature: str) -> list[_Parameter]:
@@ -39,12 +41,23 @@ def positions(stored: str, current: str) -> list[int]:
             return new_names.index(name)
         if index >= len(new) or new_names[index] in old_names:
             return -1
-        # If the number of parameters has changed, an optional one may have been inserted instead.
-        is_certain = len(old) == len(new) or new[index].is_required
-        is_renamed = old[index].stars == new[index].stars and is_certain
+        # If the number of parameters has changed, this one may have been inserted instead.
+        is_renamed = old[index].stars == new[index].stars and len(old) == len(new)
         return index if is_renamed or stored.startswith(STUB_PREFIX) else -1
 
     return [position(index, name) for index, name in enumerate(old_names)]
+
+
+def inspect_signature(fn: Any, **options: Any) -> Signature:
+    """Is like inspect.signature, but evaluates no annotation."""
+    import inspect
+
+    if sys.version_info >= (3, 14):
+        import annotationlib
+
+        # As strings, because evaluating an undefined name would raise.
+        return inspect.signature(fn, annotation_format=annotationlib.Format.STRING, **options)
+    return inspect.signature(fn, **options)
 
 
 def declared_signature(target: Target[..., Any]) -> str:
@@ -54,9 +67,7 @@ def declared_signature(target: Target[..., Any]) -> str:
     fn: Any = target.fn
     while fn is not None:
         if hasattr(fn, "__signature__"):  # clients then see other parameters than Python callers
-            from coflux._signatures import _manifest
-
-            if [*_manifest._signature(target.fn).parameters] != [*target.parameters.kinds]:
+            if [*inspect_signature(target.fn).parameters] != [*target.parameters.kinds]:
                 return OPAQUE_SIGNATURE
         fn = getattr(fn, "__wrapped__", None)
     return target.parameters.signature

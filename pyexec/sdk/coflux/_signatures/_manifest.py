@@ -5,7 +5,6 @@ from __future__ import annotations
 import inspect
 import json
 import re
-import sys
 from typing import TYPE_CHECKING, Any
 
 from coflux import _limits
@@ -86,19 +85,10 @@ def _shared_limit(
     }
 
 
-def _signature(fn: Any, **options: Any) -> inspect.Signature:
-    if sys.version_info >= (3, 14):
-        import annotationlib
-
-        # As strings, because evaluating an undefined name would raise.
-        return inspect.signature(fn, annotation_format=annotationlib.Format.STRING, **options)
-    return inspect.signature(fn, **options)
-
-
 def _task_signature(layout: str, fn: Any, skipped: int) -> dict[str, Any]:
     """Describes which calls a function accepts, for scheduler/backlog/move_arguments.go."""
     try:  # a decorator may supply or remove arguments, so only its own signature counts
-        found = [*_signature(fn, follow_wrapped=False).parameters.values()]
+        found = [*_binding.inspect_signature(fn, follow_wrapped=False).parameters.values()]
     except (TypeError, ValueError):
         return {"format": layout, "varArgs": True, "varKeywords": True}
     supplied = [p.name for p in found if p.kind < p.VAR_POSITIONAL][:skipped]
@@ -121,7 +111,7 @@ def _parameters(target: Target[..., Any]) -> list[dict[str, Any]]:
     placeholders = _placeholders.find(target.fn, target.parameters)
     description = [
         _placeholder(target, parameter) if name in placeholders else _parameter(parameter)
-        for name, parameter in _signature(target.fn).parameters.items()
+        for name, parameter in _binding.inspect_signature(target.fn).parameters.items()
     ]
     for entry in description[:1]:  # a decorator may supply it, as @hydra.main does
         if entry["default"] is None and target.parameters.defaults.get(entry["name"], ...) is None:
