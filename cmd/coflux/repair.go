@@ -223,7 +223,7 @@ func (o *continueOptions) continueRun(ctx context.Context, a *app, c *client.Cli
 	case repaired.GoesOn != "":
 		a.logf("%s", strings.TrimSpace(summary+" Run "+repaired.GoesOn+" continues."))
 	case r.Alone:
-		a.logf("%s Its workflow continues after the next repair without --alone.", summary)
+		a.logf("%s Its workflow is not rerun. If that has failed, a rerun or the next repair without --alone continues it.", summary)
 	default:
 		a.logf("%s", strings.TrimSpace(summary+" Its caller has not failed, so it is not rerun."))
 	}

@@ -25,7 +25,7 @@ func (e *execution) describeStop(c *replay.Conflict) string {
 		if recorded.Target == c.Call.Target {
 			advice = reuseAdvice(e.stepName(c.Earlier.Step), e.run) + "\n" + advice
 		}
-		return e.describeDivergence(recorded, callOf(c.Call.SubmitStep)) + " The new call was not started.\n" + describeUnshown(c) + advice
+		return e.describeDivergence(recorded, callOf(c.Call.SubmitStep)) + " The new call was not started.\n" + explainHold(c) + advice
 	case replay.ReplacesOperation:
 		if c.Call != nil {
 			return e.describeReplacement(c) + " The new call was not started.\n" + acceptAllAdvice(e.run)
@@ -81,7 +81,7 @@ func (e *execution) describeWarning(c *replay.Conflict) string {
 			strings.TrimSpace(e.compareCalls(e.readEarlier(c).Recorded, callOf(c.Call.SubmitStep)))
 	case replay.RenewsCall:
 		return fmt.Sprintf("%s has memo=False and a new result, so a new call may replace step %s, which has failed, and repeat what it has done.\n%s",
-			c.Caller, e.stepName(c.Earlier.Step), strings.TrimSpace(e.compareCalls(e.readEarlier(c).Recorded, callOf(c.Call.SubmitStep))))
+			c.Renewed, e.stepName(c.Earlier.Step), strings.TrimSpace(e.compareCalls(e.readEarlier(c).Recorded, callOf(c.Call.SubmitStep))))
 	case replay.OmitsCall:
 		return e.describeOmittedCall(c)
 	case replay.OmitsEffect:
@@ -142,12 +142,15 @@ func (e *execution) strictAdvice(outcome string) string {
 	return " With strict=True, the run " + outcome + "."
 }
 
-// describeUnshown returns a line that says why --reuse has not applied to a call, or "".
-func describeUnshown(c *replay.Conflict) string {
-	if !c.Unshown {
-		return ""
+// explainHold returns lines about what may have caused a stop at a held call, or "".
+func explainHold(c *replay.Conflict) (lines string) {
+	if c.Renewed != "" {
+		lines = c.Renewed + " has memo=False, so it has run again, and has returned another result. If that is the difference, call it inside the tasks that need it.\n"
 	}
-	return "Beside other threads, --reuse applies only to a call that an error has shown with the same arguments. If they vary, correct that first.\n"
+	if c.Unshown {
+		lines += "Beside other threads, --reuse applies only to a call that an error has shown with the same arguments. If they vary, correct that first.\n"
+	}
+	return lines
 }
 
 const determinismAdvice = "Get the time from coflux.now(), and get random numbers and external data from tasks. " +
@@ -184,7 +187,7 @@ func (e *execution) describeRepetition(c *replay.Conflict) string {
 		text += "Before you accept the new call, run 'coflux runs cancel " + e.stepName(c.Earlier.Step) + "'.\n"
 	}
 	return fmt.Sprintf("%s was stopped: %s, and a new call may repeat an earlier one.\n%sThe new call was not started.\n%s%s",
-		e.assign.Target, change, text, describeUnshown(c), e.describeChoices(change, c, earlier))
+		e.assign.Target, change, text, explainHold(c), e.describeChoices(change, c, earlier))
 }
 
 // explainRepetition returns a line that says why a new call of target may repeat an earlier call, or ""

@@ -31,6 +31,9 @@ type History struct {
 	// WaitingCalls were made just before a suspend() that preceded the change. They may be part of the
 	// wait, so another call of their targets only gets a warning.
 	WaitingCalls []RecordedCall `codec:"w,omitempty"`
+	// ReturnedEarly reports that an attempt was stopped at an early return before the change, and that none
+	// has started anything since.
+	ReturnedEarly bool `codec:"y,omitempty"`
 	// Accepted holds the IDs of the differences that users have accepted.
 	Accepted []string `codec:"a,omitempty"`
 	// Reusable are the earlier calls whose results a user has chosen for new calls, in order.
@@ -158,6 +161,7 @@ type replay struct {
 	effects           []position                   // positions of all calls and prompts, in order
 	discardedFailure  string
 	suspensions       int
+	returnedEarly     bool
 	operations        operations
 	decisions         decisions
 	polledAt          []position // of the calls with memo=False since the last suspend()
@@ -217,7 +221,10 @@ func (r *replay) add(e *state.Execution) {
 	}
 	slices.SortFunc(r.effects[start:], position.compare)
 	if len(r.effects) > start {
-		r.suspensions = 0
+		r.suspensions, r.returnedEarly = 0, false
+	}
+	if e.Attempt < r.changed.changedAt && core.HasReturnedEarly(e.Result) {
+		r.returnedEarly = true
 	}
 	start, r.iteration, r.undone = len(r.observed), nil, nil
 	var batch []state.Observation
@@ -399,7 +406,8 @@ func wasRerun(v *state.View, execution string, until int64) bool {
 }
 
 func (r *replay) history() *History {
-	h := &History{NextID: r.lastID + 1, Strict: r.strict, DiscardedFailure: r.discardedFailure, Suspensions: r.suspensions, Observations: slices.Clone(r.done)}
+	h := &History{NextID: r.lastID + 1, Strict: r.strict, DiscardedFailure: r.discardedFailure, Suspensions: r.suspensions, ReturnedEarly: r.returnedEarly,
+		Observations: slices.Clone(r.done)}
 	for _, o := range r.observed {
 		if !r.skipped[o.ID] {
 			h.Observations = append(h.Observations, o.Observation)

@@ -24,10 +24,11 @@ type Stop struct {
 
 // The patterns end at the end of a line, where no argument of a call can be.
 var (
-	sharedAdvice = regexp.MustCompile(`(?m)'coflux failures retry --accept (D[0-9a-f]{10})'\.$`)
-	acceptAdvice = regexp.MustCompile(`(?m)'coflux runs rerun --accept (\S+) R\w+'\.$`)
-	reuseAdvice  = regexp.MustCompile(`(?m)'coflux runs rerun --reuse (\S+) R\w+'\.$`)
-	sharedID     = regexp.MustCompile(`^D[0-9a-f]{10}$`)
+	sharedAdvice   = regexp.MustCompile(`(?m)'coflux failures retry --accept (D[0-9a-f]{10})'\.$`)
+	acceptAdvice   = regexp.MustCompile(`(?m)'coflux runs rerun --accept (\S+) R\w+'\.$`)
+	reuseAdvice    = regexp.MustCompile(`(?m)'coflux runs rerun --reuse (\S+) R\w+'\.$`)
+	endEarlyAdvice = regexp.MustCompile(`(?m)^To let it end early, run '`)
+	sharedID       = regexp.MustCompile(`^D[0-9a-f]{10}$`)
 )
 
 // SharedDifferenceID returns the ID of a difference, given properties that do not depend on its run.
@@ -53,6 +54,12 @@ func StopOf(r *state.Result) Stop {
 		return stop
 	}
 	return Stop{}
+}
+
+// HasReturnedEarly reports whether a result, which may be nil, is the stop of a function that has
+// returned before it had made its recorded calls.
+func HasReturnedEarly(r *state.Result) bool {
+	return r != nil && r.Error != nil && r.Error.Type == ErrorNondeterminism && endEarlyAdvice.MatchString(r.Error.Message)
 }
 
 // BoundReuse returns an entry of Execution.Reuse that applies only to the call that the error shows.

@@ -25,6 +25,8 @@ type Attempt struct {
 	// ahead is CallHints.Ahead of the latest call that does not continue a map, or the latest argument of
 	// LeaveMaps.
 	ahead []string
+	// returnedEarly is as in calls.History, until the attempt makes a new call.
+	returnedEarly bool
 	// interrupted reports that the function is cleaning up after a cancellation or a timeout.
 	interrupted bool
 	// mayHaveDiverged reports that a new call was made while recorded ones were unmatched.
@@ -38,7 +40,8 @@ type Attempt struct {
 // New returns an attempt of the function target in a run. It never modifies the history.
 func New(run, target string, h *calls.History) *Attempt {
 	return &Attempt{Strict: h.Strict, run: run, target: target, operations: newOperations(h.Journal), owed: newOwedCalls(h),
-		exempt: newExemptCalls(h), reusable: slices.Clone(h.Reusable), accepted: parseAccepted(h.Accepted), undecided: map[string]int{}}
+		exempt: newExemptCalls(h), reusable: slices.Clone(h.Reusable), accepted: parseAccepted(h.Accepted), undecided: map[string]int{},
+		returnedEarly: h.ReturnedEarly}
 }
 
 // Change returns what has changed since the earlier attempts, as in calls.History. It is constant.

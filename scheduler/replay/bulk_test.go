@@ -12,6 +12,9 @@ const sharedID = "D0123456789"
 
 // describeStop returns the commands that the agent puts into the error of a stopped run.
 func (w *world) describeStop(c *replay.Conflict) (message string) {
+	if c.Kind == replay.ReturnsEarly {
+		return "To let it end early, run 'coflux runs rerun --accept-changes R1'."
+	}
 	if c.Remedy == replay.ReuseResult || c.Remedy == replay.ResumeEarlier {
 		message = "'coflux runs rerun --reuse " + w.earlierStep(c).ID().String() + " R1'.\n"
 	}

@@ -32,7 +32,8 @@ type Call struct {
 	// Done is the driver's callback for the reply. This package never calls it.
 	Done func(core.Reply)
 
-	undecided bool // it counts in Attempt.undecided
+	renewed   string // a task with memo=False that has had a new result before it, or ""
+	undecided bool   // it counts in Attempt.undecided
 }
 
 // Call handles a call by the function. Only the leader can tell whether a call is new, so every call
@@ -88,6 +89,7 @@ func (a *Attempt) CallReply(c *Call, p core.Reply) (d Decision) {
 // noteNewCall records that a call which no earlier attempt has made was started.
 func (a *Attempt) noteNewCall(c *Call) (warning *Conflict) {
 	a.mayHaveDiverged = a.mayHaveDiverged || a.expects(c)
+	a.returnedEarly = false
 	a.operations.noteNewCall(c)
 	if step := a.exempt.takeWaiting(c); step != 0 {
 		return &Conflict{Kind: RepeatsWaitingCall, Call: c, Earlier: earlierCall(step, c.Target)}
@@ -98,11 +100,11 @@ func (a *Attempt) noteNewCall(c *Call) (warning *Conflict) {
 // noteRenewal stops expecting the failed calls that may have taken the former result of a task with
 // memo=False. task is "" if none has a new result.
 func (a *Attempt) noteRenewal(c *Call, task string) (warning *Conflict) {
-	if task == "" {
+	if c.renewed = task; task == "" {
 		return nil
 	}
 	if earlier := a.owed.removeRenewable(); earlier.Step != 0 {
-		return &Conflict{Kind: RenewsCall, Call: c, Earlier: earlier, Caller: task}
+		return &Conflict{Kind: RenewsCall, Call: c, Earlier: earlier, Renewed: task}
 	}
 	return nil
 }

@@ -39,8 +39,7 @@ const (
 	ReusesCall
 	// RepeatsWaitingCall means that Call may have repeated Earlier, from just before a suspend().
 	RepeatsWaitingCall
-	// RenewsCall means that Call may repeat the calls of Earlier, which has failed, because Caller has
-	// memo=False and a new result.
+	// RenewsCall means that Call may repeat the calls of Earlier, which has failed, because of Renewed.
 	RenewsCall
 	// OmitsCall means that an unchanged function has not made Earlier or EarlierOperation again.
 	OmitsCall
@@ -69,6 +68,8 @@ type Conflict struct {
 	// DifferenceID lets a user accept this conflict in a rerun of Run. Both are "" if it has no ID.
 	DifferenceID, Run string
 	Remedy            Remedy
+	// Renewed is a task with memo=False that has had a new result before Call, or "".
+	Renewed string
 	// Returned reports that the function has returned, for OmitsCall.
 	Returned bool
 	// Unshown reports that Call has not received a reusable result, because no error has shown it, and

@@ -87,3 +87,18 @@ func (a *Attempt) contradicted(anywhere bool) *calls.Operation {
 func (a *Attempt) omittedExemptCall() calls.ChangedCall {
 	return a.exempt.unmatched.oldest(func(c calls.ChangedCall) bool { return a.isOutsideMaps(c.Target) })
 }
+
+// repeatedEarlyReturn returns what a function omits that was stopped at an early return before the change,
+// or nil. Unless it has got further since, the change has not corrected that.
+func (a *Attempt) repeatedEarlyReturn() *Conflict {
+	if !a.returnedEarly {
+		return nil
+	}
+	if omitted := a.omittedExemptCall(); omitted.Step != 0 {
+		return &Conflict{Kind: OmitsCall, Earlier: omitted}
+	}
+	if decided := a.contradicted(true); decided != nil {
+		return &Conflict{Kind: OmitsCall, EarlierOperation: decided}
+	}
+	return nil
+}

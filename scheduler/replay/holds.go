@@ -61,6 +61,7 @@ func (a *Attempt) HeldConflict() *Conflict {
 	}
 	c := a.held[0]
 	found := a.conflictOfHeld(c)
+	found.Renewed = c.renewed
 	found.Unshown = len(a.reusable) > 0 && a.reusable[0].OnlyFor == "" && c.Threaded
 	return found
 }

@@ -1,6 +1,7 @@
 package replay
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 
@@ -53,7 +54,7 @@ func (a *Attempt) isOutsideMaps(target string) bool { return !slices.Contains(a.
 
 // Return returns the conflict of a strict function that returns too early, or nil.
 func (a *Attempt) Return() *Conflict {
-	if found := a.omission(); found != nil && a.Strict {
+	if found := cmp.Or(a.omission(), a.repeatedEarlyReturn()); found != nil && a.Strict {
 		found.Kind = ReturnsEarly
 		return found
 	}

@@ -89,3 +89,15 @@ func TestRenamedMap(t *testing.T) {
 	w.checkRerun(core.RerunStep{Reuse: []string{w.run + ":2"}}, replay.RepeatsCall, "")
 	w.checkRerun(core.RerunStep{Reuse: []string{w.run + ":3", w.run + ":4"}}, 0, "")
 }
+
+func TestEarlyReturnOutlastsUnrelatedChange(t *testing.T) {
+	t.Parallel()
+	for _, statement := range []string{"charge(1)", "ask(ok)"} {
+		w := startUnchanged(t, statement, "pass()", true)
+		w.checkRerun(core.RerunStep{}, replay.ReturnsEarly, "")
+		w.deploy(w.code)
+		w.checkRerun(core.RerunStep{}, replay.ReturnsEarly, "")
+		w.deploy(w.code.with(program{"flow": statement + " ship(1)"}))
+		w.checkRerun(core.RerunStep{}, 0, "ship(1)")
+	}
+}

@@ -72,6 +72,11 @@ def region():
     return "eu"
 
 
+@task(memo=False)
+def login():
+    return os.getpid()
+
+
 @task
 def tolerate(handle):
     try:
@@ -126,10 +131,12 @@ var ruleCases = []ruleCase{
 	{"time_in_task", "strict=True, retries=1", "settle(log, datetime.now())", "has failed after it called charge", "", "charge 1"},
 	{"uuid_in_child", "strict=True, retries=1", "settle_child(log, str(uuid.uuid4()))", "has failed after it called charge", "", "charge 1"},
 	{"same_unmemoized_result", "strict=True, retries=1", "settle(log, [region(), time.time()])", "has failed after it called charge", "", "charge 1"},
+	{"new_token", "strict=True, retries=1", "echo(login()); flaky(log)", "login has memo=False", "", ""},
 	{"other_task", "strict=True, retries=1", "ship(log) if os.path.exists(log) else settle(log, 1)", "in place of an earlier one", "", "charge 1"},
 	{"other_map", "strict=True", "(charge if replaying(log) else transfer).map([log] * 2, [1, 1], chunksize=1); die_once(log)", "in place of an earlier one", "", "transfer 1, transfer 1"},
 	{"after_short_map", "strict=True", "next(echo.imap([1, 2], chunksize=1)); echo(time.time()); die_once(log)", "in place of an earlier one", "", ""},
 
+	{"token_of_failed_call", "strict=True, retries=1", "settle(log, login())", "", "login has memo=False", "charge 1, charge 1"},
 	{"fixed_arguments", "strict=True, retries=1", "flaky_with(log, time.time())", "", "", ""},
 	{"map_left_early", "strict=True", "\n    for n in echo.imap(itertools.count(), chunksize=1):\n        replaying(log) or time.sleep(0.5); break\n    die_once(log)", "", "", ""},
 	{"calls_in_items", "strict=True", "\n    for n in echo.imap((pay(log + '.x', n, 0) for n in itertools.count()), chunksize=1):\n        replaying(log) or time.sleep(1); break\n    die_once(log)", "", "", ""},
@@ -213,6 +220,11 @@ def guarded(log):
     charge(log, 1); flaky(log); ship(log)
 
 @workflow(strict=True)
+def still_guarded(log):
+    if os.path.exists(log): return
+    charge(log, 1); flaky(log)
+
+@workflow(strict=True)
 def guarded_since(log):
     if replaying(log): return
     charge(log, 1); flaky(log); die_once(log); ship(log)
@@ -280,12 +292,16 @@ func TestContinueAfterStrictRule(t *testing.T) {
 
 	guarded, guardedLog := submit("guarded")
 	since, sinceLog := submit("guarded_since")
+	unfixed, _ := submit("still_guarded")
+	n.AwaitFailure(unfixed, "AssertionError")
 	booked, bookedLog := submit("with_new_parameter")
 	n.AwaitFailure(booked, "AssertionError")
 	n.AwaitFailure(guarded, "AssertionError")
 	n.AwaitFailure(since, "AssertionError")
 	n.ExpectFailure(endsEarly, "runs", "rerun", guarded)
+	n.ExpectFailure(endsEarly, "runs", "rerun", unfixed)
 	deploy(2)
+	n.ExpectFailure(endsEarly, "runs", "rerun", unfixed)
 	followHint(t, n, guarded, `runs rerun R\w+`)
 	expectEffects(t, guardedLog, "charge 1, ship post")
 	n.ExpectFailure(endsEarly, "runs", "rerun", since) // the exemption ends once a call has been made again
