@@ -96,7 +96,9 @@ function unknownItem(effect) {
     name: effect.target,
     note: effect.key ?? effect.stepId,
     text: effectText(effect),
-    remedy: effect.remedies.map(({ when, command }) => `${capitalize(when)}: ${command}`).join("\n"),
+    remedy: effect.remedies
+      .map(({ when, command }) => `${capitalize(when)}: ${command}`)
+      .join("\n"),
     since: effect.at,
     link: effect.workflow ? runLink(effect.stepId.split(":")[0]) : { view: "failures" },
   };
@@ -332,7 +334,10 @@ export function uncheckedParts({ overview, failures, health }) {
  * that the node did not list, and failedRuns the open failures. unknown is that of /api/failures.
  * The level is "good" only if nothing is loading or unchecked.
  */
-export function verdict(items, { omitted, failedRuns = 0, unknown = undefined, loading, unchecked }) {
+export function verdict(
+  items,
+  { omitted, failedRuns = 0, unknown = undefined, loading, unchecked },
+) {
   const { failing, late, questions, health } = items;
   const paused = items.paused.length > 0 ? [`${items.paused.length} paused`] : [];
   if (items.muted.length > 0) paused.push(`${count(items.muted.length, "alert")} muted`);
