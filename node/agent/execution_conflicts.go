@@ -33,7 +33,7 @@ func (e *execution) describeStop(c *replay.Conflict) string {
 		return e.describeReplacement(c) + " The new operation was not started.\n" + acceptAllAdvice(e.run)
 	case replay.ReturnsEarly:
 		return e.describeOmission(c) + " Its result was not recorded.\n" +
-			"To finish the run, change the code so that it continues, and run 'coflux runs rerun " + e.run + "'.\n" +
+			"To finish the run, remove that condition, and run 'coflux runs rerun " + e.run + "'.\n" +
 			"To let it end early, run 'coflux runs rerun --accept-changes " + e.run + "'."
 	case replay.RepeatsCall, replay.RepeatsNestedCall:
 		return e.describeRepetition(c)
@@ -118,7 +118,7 @@ func (e *execution) describeOmission(c *replay.Conflict) string {
 	}
 	return fmt.Sprintf("%s is not deterministic: on replay, it ended before it had made an earlier %s again.\n  before: %s\n"+
 		"A condition such as 'if already_done(): return' can change between attempts, and then skips the rest of the function. "+
-		"Get external data from tasks, whose results are replayed.", e.assign.Target, noun, before)
+		"In new runs, get the data for such a condition from a task, whose result is replayed.", e.assign.Target, noun, before)
 }
 
 // describeOmittedCall returns the warning about a call or an operation that a replay has not made.

@@ -31,8 +31,7 @@ type History struct {
 	// WaitingCalls were made just before a suspend() that preceded the change. They may be part of the
 	// wait, so another call of their targets only gets a warning.
 	WaitingCalls []RecordedCall `codec:"w,omitempty"`
-	// ReturnedEarly reports that an attempt was stopped at an early return before the change, and that none
-	// has started anything since.
+	// ReturnedEarly reports that an attempt was stopped at an early return before the change.
 	ReturnedEarly bool `codec:"y,omitempty"`
 	// Accepted holds the IDs of the differences that users have accepted.
 	Accepted []string `codec:"a,omitempty"`
@@ -221,7 +220,7 @@ func (r *replay) add(e *state.Execution) {
 	}
 	slices.SortFunc(r.effects[start:], position.compare)
 	if len(r.effects) > start {
-		r.suspensions, r.returnedEarly = 0, false
+		r.suspensions = 0
 	}
 	if e.Attempt < r.changed.changedAt && core.HasReturnedEarly(e.Result) {
 		r.returnedEarly = true

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
@@ -190,6 +191,9 @@ func (d *Decision) CheckArguments(s *state.Step, latest *state.Execution, worksp
 		return nil
 	}
 	hint := "change its parameters back, or start a new run"
+	if name, isMissing := strings.CutPrefix(problem, "requires the argument "); isMissing {
+		hint = "supply it with 'coflux runs repair " + s.ID().String() + " --arg " + name + "=VALUE', or " + hint
+	}
 	if latest.Result == nil {
 		hint = "let it run on its version, or change its parameters back"
 	} else if latest.Code != "" && latest.Code != class.Code {

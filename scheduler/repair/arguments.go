@@ -27,7 +27,7 @@ func (r *RepairStep) resolveArguments(d *core.Decision, latest *state.Execution)
 	// Another parameter must not make an ambiguous change look like a rename.
 	named := step.Arguments[:min(len(step.Arguments), len(step.Signature.Names()))]
 	if _, problem := core.Rearrange(named, step.Signature, current); problem != "" {
-		return nil, "", core.Refuse(core.CodeArgumentsMismatch, "the arguments of step %s do not fit the current %s, which %s: change its parameters back, or start a new run", r.Step, step.Target, problem)
+		return nil, "", core.Refuse(core.CodeArgumentsMismatch, "the arguments of step %s do not fit the current %s, which %s: rerun it with --same-version, change its parameters back, or start a new run", r.Step, step.Target, problem)
 	}
 	resolved := *r
 	resolved.Arguments, stored = slices.Clone(r.Arguments), step.Signature

@@ -25,7 +25,7 @@ type Attempt struct {
 	// ahead is CallHints.Ahead of the latest call that does not continue a map, or the latest argument of
 	// LeaveMaps.
 	ahead []string
-	// returnedEarly is as in calls.History, until the attempt makes a new call.
+	// returnedEarly is as in calls.History.
 	returnedEarly bool
 	// interrupted reports that the function is cleaning up after a cancellation or a timeout.
 	interrupted bool

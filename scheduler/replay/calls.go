@@ -89,7 +89,6 @@ func (a *Attempt) CallReply(c *Call, p core.Reply) (d Decision) {
 // noteNewCall records that a call which no earlier attempt has made was started.
 func (a *Attempt) noteNewCall(c *Call) (warning *Conflict) {
 	a.mayHaveDiverged = a.mayHaveDiverged || a.expects(c)
-	a.returnedEarly = false
 	a.operations.noteNewCall(c)
 	if step := a.exempt.takeWaiting(c); step != 0 {
 		return &Conflict{Kind: RepeatsWaitingCall, Call: c, Earlier: earlierCall(step, c.Target)}

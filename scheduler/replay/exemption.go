@@ -89,7 +89,7 @@ func (a *Attempt) omittedExemptCall() calls.ChangedCall {
 }
 
 // repeatedEarlyReturn returns what a function omits that was stopped at an early return before the change,
-// or nil. Unless it has got further since, the change has not corrected that.
+// or nil. An omission then shows that the change has not corrected that.
 func (a *Attempt) repeatedEarlyReturn() *Conflict {
 	if !a.returnedEarly {
 		return nil

@@ -90,14 +90,18 @@ func TestRenamedMap(t *testing.T) {
 	w.checkRerun(core.RerunStep{Reuse: []string{w.run + ":3", w.run + ":4"}}, 0, "")
 }
 
-func TestEarlyReturnOutlastsUnrelatedChange(t *testing.T) {
+func TestEarlyReturnOutlastsChange(t *testing.T) {
 	t.Parallel()
-	for _, statement := range []string{"charge(1)", "ask(ok)"} {
-		w := startUnchanged(t, statement, "pass()", true)
+	for _, tt := range []struct{ recorded, changed, effects string }{
+		{"charge(1)", "pass()", ""},
+		{"ask(ok)", "pass()", ""},
+		{"charge(1)", "bill(1)", "bill(1)"}, // the guard has become a task
+	} {
+		w := startUnchanged(t, tt.recorded, "pass()", true)
 		w.checkRerun(core.RerunStep{}, replay.ReturnsEarly, "")
-		w.deploy(w.code)
-		w.checkRerun(core.RerunStep{}, replay.ReturnsEarly, "")
-		w.deploy(w.code.with(program{"flow": statement + " ship(1)"}))
+		w.deploy(w.code.with(program{"flow": tt.changed}))
+		w.checkRerun(core.RerunStep{}, replay.ReturnsEarly, tt.effects)
+		w.deploy(w.code.with(program{"flow": tt.changed + " " + tt.recorded + " ship(1)"}))
 		w.checkRerun(core.RerunStep{}, 0, "ship(1)")
 	}
 }

@@ -22,7 +22,7 @@ var (
 	startOverAdvice      = regexp.MustCompile(`run this and submit again: coflux once forget --undone '([^']+)`)
 	undoneRunAdvice      = regexp.MustCompile(`coflux runs cancel (R\w+)`)
 	sameCallAdvice       = regexp.MustCompile(`If both calls mean the same, [^\n]*'coflux (runs rerun --reuse \S+ R\w+)'`)
-	earlyReturnAdvice    = regexp.MustCompile(`change the code so that it continues, and run 'coflux runs rerun`)
+	earlyReturnAdvice    = regexp.MustCompile(`remove that condition, and run 'coflux runs rerun`)
 	// After these, the run needs nothing, and the customer submits the order again if necessary.
 	finalAdvice = regexp.MustCompile(`(?i)submit a new run|Only if its effect has been undone|still running|EffectRefused`)
 )
