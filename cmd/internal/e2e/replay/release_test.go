@@ -130,11 +130,11 @@ func TestReleaseWaitingKeepsProcess(t *testing.T) {
 	n.ExpectResult(run, "2")
 }
 
-func TestReleaseWaitingWarnsAboutSkippedQuestion(t *testing.T) {
+func TestReleaseWaitingStopsAtSkippedQuestion(t *testing.T) {
 	t.Parallel()
 	n := startReleasingNode(t)
 	run := e2e.SubmitNoWait(n, "waiting/skips")
 	awaitRelease(n, run)
 	n.ExpectCLI(``, "inputs", "respond", n.AwaitPrompt(run), "false")
-	n.AwaitMention("has not replayed the outcome", "runs", "inspect", run)
+	n.AwaitFailure(run, "ended before it had made an earlier operation again")
 }
