@@ -59,6 +59,13 @@ class Parameters:
             if kind in (_VAR_POSITIONAL, _VAR_KEYWORD):
                 self.defaults[name] = () if kind == _VAR_POSITIONAL else {}
         self.simple = all(kind <= _POSITIONAL_OR_KEYWORD for kind in self.kinds.values())
+        self._set_signature()
+
+    def __setstate__(self, state: dict[str, Any]) -> None:
+        vars(self).update(state)
+        self._set_signature()  # code that was sent by version 0.5.0 or older has none
+
+    def _set_signature(self) -> None:
         self.signature = f"({','.join(map(self._describe, self.kinds))})"
         self.equivalent_signatures = self.signature, STUB_PREFIX + self.signature, ""
 
