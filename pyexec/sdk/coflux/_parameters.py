@@ -61,9 +61,14 @@ class Parameters:
         self.simple = all(kind <= _POSITIONAL_OR_KEYWORD for kind in self.kinds.values())
         self._set_signature()
 
+    def __getstate__(self) -> dict[str, Any]:
+        # The pickle is part of the cache keys of sent code, so it must stay as in version 0.5.0.
+        derived = "signature", "equivalent_signatures"
+        return {name: value for name, value in vars(self).items() if name not in derived}
+
     def __setstate__(self, state: dict[str, Any]) -> None:
         vars(self).update(state)
-        self._set_signature()  # code that was sent by version 0.5.0 or older has none
+        self._set_signature()
 
     def _set_signature(self) -> None:
         self.signature = f"({','.join(map(self._describe, self.kinds))})"

@@ -8,7 +8,7 @@ import pickle
 import unittest
 
 from coflux import task
-from coflux._parameters import DEFAULT, OPAQUE_SIGNATURE, Parameters
+from coflux._parameters import DEFAULT, OPAQUE_SIGNATURE
 from coflux._signatures import _binding
 
 CASES = pathlib.Path(__file__).parents[3] / "consensus/state/testdata/signatures.json"
@@ -53,10 +53,10 @@ class BindingTest(unittest.TestCase):
             with self.subTest(case["case"]):
                 self.assertEqual(_binding.positions(case["from"], case["to"]), case["positions"])
 
-    def test_parameters_pickled_by_an_older_version(self):
-        older = Parameters(charge.fn)
-        del older.signature, older.equivalent_signatures
-        self.assertEqual(vars(pickle.loads(pickle.dumps(older))), vars(charge.parameters))
+    def test_pickle_has_no_signature(self):
+        data = pickle.dumps(charge.parameters)
+        self.assertNotIn(b"signature", data)
+        self.assertEqual(vars(pickle.loads(data)), vars(charge.parameters))
 
     def test_signature(self):
         self.assertEqual(notify.parameters.signature, "(ref,urgent=,*lines,**options)")
