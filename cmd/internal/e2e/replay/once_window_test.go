@@ -147,7 +147,7 @@ func TestOnceWindowIncludesOutage(t *testing.T) {
 	run := s.pay("charge", "outage")
 	windowEnd := s.awaitFirstRequest("outage")
 	s.HardKill()
-	time.Sleep(time.Until(windowEnd))
+	time.Sleep(time.Until(windowEnd)) // no node is running, so there is no condition to wait for
 	s.Start()
 	s.AwaitOutput("charge:outage", "once", "list", "--status", "unknown")
 	s.AwaitFailure(run, windowError)

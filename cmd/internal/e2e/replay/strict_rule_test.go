@@ -192,7 +192,7 @@ func TestStrictRule(t *testing.T) {
 	}
 }
 
-// matchesOrEmpty reports whether a text matches a pattern. The empty pattern matches only the empty text.
+// matchesOrEmpty reports whether text matches pattern. The empty pattern matches only the empty string.
 func matchesOrEmpty(pattern, text string) bool {
 	return regexp.MustCompile(pattern).MatchString(text) && (pattern != "" || text == "")
 }
