@@ -54,7 +54,8 @@ func newStepKey(d *core.Decision, c *stepCall) string {
 	case c.item != nil:
 		return core.DeriveKey(core.IdempotencyKey(&d.View, c.item.batch), id.Item)
 	case c.replaces != 0 && d.Step(state.StepID{Run: caller.Run, Number: c.replaces}).Key != "":
-		key := d.Step(state.StepID{Run: caller.Run, Number: c.replaces}).Key
+		replaced := state.StepID{Run: caller.Run, Number: c.replaces}
+		key := cmp.Or(core.ReusedStep(&d.View, replaced), d.Step(replaced)).Key
 		if c.undone {
 			return core.DeriveKey(key, "restart")
 		}

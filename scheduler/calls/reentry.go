@@ -18,6 +18,9 @@ func reenter(d *core.Decision, c *stepCall) (*state.Execution, error) {
 	if outcome := core.Outcome(&d.View, call.ID()); outcome == nil || outcome.Type == state.ResultValue || step.Recurrent || step.Edited || step.Type != r.Type {
 		return nil, nil
 	}
+	if reused := core.ReusedStep(&d.View, step.ID()); reused != nil && call.Node == "" {
+		return reenterReused(d, c, call, reused)
+	}
 	inner := call // the attempt that ran the function
 	if root := d.Spawned(call); root != nil {
 		inner = d.LatestAttempt(root.ID().StepID())

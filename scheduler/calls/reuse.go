@@ -51,13 +51,41 @@ func resumeForReuse(d *core.Decision, c *stepCall) (*state.Execution, error) {
 	if id.Number == 0 || d.Step(id) == nil || !core.ResumesForReuse(&d.View, id) {
 		return nil, nil
 	}
+	return resume(d, c, d.Step(id))
+}
+
+// resume gives a failed step another attempt with its own arguments, in place of a call.
+func resume(d *core.Decision, c *stepCall, s *state.Step) (resumed *state.Execution, err error) {
 	call := *c.SubmitStep
-	call.Signature = d.Step(id).Signature // the step keeps its arguments, so it keeps their names
-	resumed, err := reenter(d, &stepCall{SubmitStep: &call, caller: c.caller, requires: c.requires, replaces: id.Number})
+	call.Signature = s.Signature // the step keeps its arguments, so it keeps their names
+	if s.Target == c.Target {
+		resumed, err = reenter(d, &stepCall{SubmitStep: &call, caller: c.caller, requires: c.requires, replaces: s.Number})
+	}
 	if resumed == nil && err == nil {
-		err = core.Refuse(core.CodeBadRequest, "step %s cannot resume for this call: provide its result with 'coflux runs repair', and then reuse it", id)
+		err = core.Refuse(core.CodeBadRequest, "step %s cannot resume for this call: provide its result with 'coflux runs repair', and then reuse it", s.ID())
 	}
 	return resumed, err
+}
+
+// reenterReused is reenter for a call that has failed together with the step that it has reused.
+func reenterReused(d *core.Decision, c *stepCall, failed *state.Execution, reused *state.Step) (_ *state.Execution, err error) {
+	source := d.LatestAttempt(reused.ID())
+	if core.ResumesForReuse(&d.View, reused.ID()) {
+		if source, err = resume(d, c, reused); err != nil {
+			return nil, err
+		}
+	} else if outcome := core.Outcome(&d.View, source.ID()); outcome != nil && outcome.Type != state.ResultValue {
+		return nil, nil
+	}
+	next := newAttemptForCaller(d, c.caller, d.Step(failed.ID().StepID()), failed)
+	shareOutcome(d, next, source)
+	return next, nil
+}
+
+// shareOutcome ends a new attempt with the outcome of an earlier call.
+func shareOutcome(d *core.Decision, e, earlier *state.Execution) {
+	e.Wait, e.CacheKey, e.DeferKey = state.WaitNone, "", "" // the result was not computed from these arguments
+	d.End(e, &state.Result{Type: state.ResultCached, Link: earlier.ID().String()}, nil, 0)
 }
 
 // startReusingCall gives a new call the result of an earlier one.
@@ -66,9 +94,7 @@ func startReusingCall(d *core.Decision, c *stepCall, earlier *state.Execution) (
 	if err != nil {
 		return core.Response{}, err
 	}
-	e := d.NewAttempt(step, c.caller.Workspace, 1, state.TierChild)
-	e.Wait, e.CacheKey, e.DeferKey = state.WaitNone, "", "" // the result was not computed from these arguments
-	d.End(e, &state.Result{Type: state.ResultCached, Link: earlier.ID().String()}, nil, 0)
+	shareOutcome(d, d.NewAttempt(step, c.caller.Workspace, 1, state.TierChild), earlier)
 	resp := childResponse(step)
 	resp.Replaces = c.Replay.Reuse
 	recordCall(d, c.caller, c.SubmitStep, resp)

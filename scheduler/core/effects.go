@@ -120,8 +120,11 @@ func EffectsOf(v *state.View, s *state.Step) (effects []Effect) {
 		if e, ok := effectOf(v, step); ok {
 			effects = append(effects, e)
 		}
-		spawned := map[string]bool{}
-		for e := range v.Attempts(step.ID()) {
+		spawned, attempts := map[string]bool{}, slices.Collect(v.Attempts(step.ID()))
+		if reused := ReusedStep(v, step.ID()); reused != nil {
+			attempts = slices.AppendSeq(attempts, v.Attempts(reused.ID()))
+		}
+		for _, e := range attempts {
 			pending = slices.AppendSeq(pending, v.Children(e.ID()))
 			if e.Result == nil || e.Result.Type != state.ResultSpawned {
 				continue

@@ -25,12 +25,13 @@ func FactsOf(e *state.Execution) (facts state.Facts) {
 	return facts
 }
 
-// HasReadKey reports whether any attempt of a step has read its idempotency key.
+// HasReadKey reports whether any attempt of a step, or of one that it has reused, has read its idempotency key.
 func HasReadKey(v *state.View, id state.StepID) bool {
 	for e := range v.Attempts(id) {
 		if e.Facts != nil && e.Facts.KeyRead {
 			return true
 		}
 	}
-	return false
+	reused := ReusedStep(v, id)
+	return reused != nil && HasReadKey(v, reused.ID())
 }

@@ -52,6 +52,23 @@ func ResumesForReuse(v *state.View, id state.StepID) bool {
 	return hasFailedWithoutKey(v, id) && slices.ContainsFunc(EffectsOf(v, v.Step(id)), func(e Effect) bool { return e.ID() != id })
 }
 
+// ReusedStep returns the step that has run in place of another by a user's decision, or nil. It may
+// have been unfinished then, and have failed since.
+func ReusedStep(v *state.View, id state.StepID) (reused *state.Step) {
+	for s := v.Step(id); s != nil && s.Reuses != 0; s = reused {
+		first := v.Execution(state.ExecutionID{Run: s.Run, Step: s.Number, Attempt: 1})
+		if first == nil || first.Result == nil || first.Result.Type != state.ResultCached {
+			break
+		}
+		linked, _ := state.ParseExecutionID(first.Result.Link)
+		if linked.StepID() != (state.StepID{Run: s.Run, Number: s.Reuses}) { // a hit in the cache
+			break
+		}
+		reused = v.Step(linked.StepID())
+	}
+	return reused
+}
+
 // wasCalledBy reports whether a step is a descendant of another.
 func (d *Decision) wasCalledBy(id, ancestor state.StepID) bool {
 	for caller := ParentOf(&d.View, id); caller != nil; caller = ParentOf(&d.View, caller.ID().StepID()) {

@@ -225,6 +225,7 @@ func (p *process) submit(t *thread, s statement, continuesMap bool) {
 	r.FormerModule = state.FormerModule(p.history.Moved, r.Module, r.Target)
 	key := formatCall(r.Target, r.Arguments)
 	r.Equal, r.Replay.Call = p.counts[key], fmt.Sprintf("%s#%d", key, p.counts[key])
+	r.Identity = &core.CallIdentity{Call: r.Replay.Call}
 	p.counts[key]++
 	for _, o := range p.history.Observations {
 		if o.Call == r.Replay.Call {

@@ -4,6 +4,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/replay"
 )
@@ -69,6 +70,67 @@ func TestReuseResumesFailedCall(t *testing.T) {
 		w.code[task], w.code["flow"] = "charge(1) ship(1)", task+"(3)"
 		w.checkRerun(core.RerunStep{}, 0, "ship(1)")
 	}
+}
+
+// startFailedReuse reuses the unfinished call task(1) for task(2), and then lets it fail.
+func startFailedReuse(t *testing.T, task string) *world {
+	w := newWorld(t, rand.New(rand.NewPCG(1, 1)), shop.with(ruleTasks).with(program{"flow": task + "(1)"}), true)
+	runWorkflow := func() {
+		for _, list := range []func(*process) []func(){(*process).actions, (*process).timeouts, (*process).actions} {
+			for w.performOne(func(p *process) []func() {
+				if p.execution.Target != "flow" {
+					return nil
+				}
+				return list(p)
+			}) {
+			}
+		}
+	}
+	runWorkflow()
+	w.code["flow"] = task + "(2)"
+	w.processes[0].fail()
+	runWorkflow()
+	w.rerun(core.RerunStep{Reuse: []string{w.run + ":2"}})
+	runWorkflow()
+	if reused := core.ReusedStep(w.store.View(), state.StepID{Run: w.run, Number: 3}); reused == nil || w.finish() {
+		t.Fatalf("step 3 has reused %v, and the run has the result %v", reused, w.result())
+	}
+	return w
+}
+
+func TestReusedCallThatFailsKeepsItsEffects(t *testing.T) {
+	t.Parallel()
+	for _, task := range []string{"settle", "child_settle"} {
+		w := startFailedReuse(t, task)
+		w.code[task] = "charge(1) ship(1)"
+		w.checkRerun(core.RerunStep{}, 0, "ship(1)")
+
+		w = startFailedReuse(t, task)
+		w.code[task], w.code["flow"] = "charge(1) ship(1)", task+"(3)"
+		w.checkRerun(core.RerunStep{}, replay.RepeatsCall, "")
+		w.checkRerun(core.RerunStep{Reuse: []string{w.run + ":3"}}, 0, "ship(1)")
+	}
+}
+
+func TestReusedCallThatFailsKeepsItsKey(t *testing.T) {
+	t.Parallel()
+	w := startFailedReuse(t, "keyed")
+	w.code["keyed"], w.code["flow"] = "", "keyed(3)"
+	w.checkRerun(core.RerunStep{}, replay.RepeatsCall, "")
+	w.checkRerun(core.RerunStep{Reuse: []string{w.run + ":3"}}, 0, "keyed(3)")
+	keyOf := func(step int) string { return w.store.View().Step(state.StepID{Run: w.run, Number: step}).Key }
+	if keyOf(2) == "" || keyOf(4) != keyOf(2) {
+		t.Errorf("the new call has the key %q, want %q", keyOf(4), keyOf(2))
+	}
+}
+
+func TestReusedCallKeepsItsNestedCalls(t *testing.T) {
+	t.Parallel()
+	w := ruleCase{before: "pay(1)", after: "pay(2) fail()"}.start(t, true)
+	w.rerun(core.RerunStep{Reuse: []string{w.run + ":2"}})
+	w.finish()
+	w.deploy(shop.with(program{"flow": "charge(2)"}))
+	w.checkRerun(core.RerunStep{}, replay.RepeatsCall, "")
 }
 
 func TestReuseGoesToShownCall(t *testing.T) {
