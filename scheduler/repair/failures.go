@@ -105,7 +105,7 @@ func (r *RetryRun) Decide(d *core.Decision) (core.Response, error) {
 		return core.Response{}, err
 	}
 	if HasUnknownOutcome(&d.View, r.Workspace, r.Run) {
-		return core.Response{}, skip(SkippedUnknown, "a call that must not repeat may or may not have had its effect: check that, and then resolve it as 'coflux failures' shows, or repair or rerun its step")
+		return core.Response{}, skip(SkippedUnknown, "a call that must not repeat may or may not have had its effect: check that, and then repair or rerun its step, or resolve its key as 'coflux failures' shows")
 	}
 	rerun, step, stop := &core.RerunStep{Workspace: r.Workspace, Moved: r.Moved}, root.ID().StepID(), core.StopOf(last.Result)
 	switch difference := cmp.Or(r.Accept, r.Reuse); {

@@ -39,11 +39,10 @@ func UnknownSteps(v *state.View, workspace, run string) (found []*state.Executio
 	return found
 }
 
-// unknownAttempt returns the attempt of a step with restart=False that may have had its effect. It
-// returns nil if there is none, if a later attempt is unfinished or has a result, or if a key of once=
-// records the outcome.
+// unknownAttempt returns the attempt of a step that may or may not have had its effect. It returns nil if
+// there is none, if a later attempt is unfinished or has a result, or if a key of once= records the outcome.
 func unknownAttempt(v *state.View, step *state.Step, workspace string) *state.Execution {
-	if step == nil || !step.Once {
+	if step == nil {
 		return nil
 	}
 	e := core.InterruptedAttempt(v, &state.Execution{Run: step.Run, Step: step.Number, Workspace: workspace})
@@ -107,12 +106,9 @@ func hasUnknownKey(v *state.View, workspace, run string) bool {
 // has raised EffectUnknown.
 func hasUnknownStep(v *state.View, workspace, run string) bool {
 	for s := range v.Steps(run) {
-		e := core.InterruptedAttempt(v, &state.Execution{Run: run, Step: s.Number, Workspace: workspace})
-		if e == nil || e.Result == nil || core.FactsOf(e).Claimed {
+		e := unknownAttempt(v, s, workspace)
+		if e == nil {
 			continue
-		}
-		if outcome := core.Outcome(v, v.LatestAttempt(s.ID()).ID()); outcome != nil && outcome.Type == state.ResultValue {
-			continue // a user has provided its result
 		}
 		raisedItself := e.Result.ReasonCode() == state.ReasonEffectUnknown && !receivedSameError(v, e)
 		if s.Once || raisedItself {
@@ -160,7 +156,7 @@ func (r *DismissOutcome) Decide(d *core.Decision) (core.Response, error) {
 		return core.Response{}, core.Refuse(core.CodeNotFound, "step %s does not exist in this workspace", r.Step)
 	}
 	e := unknownAttempt(&d.View, d.Step(id), r.Workspace)
-	if e == nil {
+	if e == nil || !d.Step(id).Once {
 		return core.Response{}, &core.Error{Code: core.CodeBadRequest, Message: "step " + r.Step + " has no unknown outcome", Hint: "'coflux failures' lists the steps that do. To dismiss a failed run, pass its ID"}
 	}
 	d.Put(e.WithFacts(func(f *state.Facts) { f.Dismissed = true }))
