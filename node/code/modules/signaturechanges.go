@@ -28,12 +28,20 @@ func describeSignatureChanges(v *state.View, workspace string, before, now []pye
 		if position == 0 && old.Trigger != nil && t.Trigger != nil {
 			warnings = append(warnings, change+". The first parameter receives the events of its trigger, including those that are waiting")
 		}
+		if sharesCache(old.Cache, t.Cache) {
+			warnings = append(warnings, change+". Its cache compares arguments by position, and may return the result of another call: give the cache a new version, as in Cache(version=\"2\")")
+		}
 		for _, source := range positionalSources(v, workspace, t) {
 			warnings = append(warnings, change+", but "+source)
 		}
 	}
 	slices.Sort(warnings)
 	return slices.Compact(warnings) // several modules may import a function
+}
+
+// sharesCache reports whether two versions of a function find each other's results. Either may be nil.
+func sharesCache(a, b *pyexec.Cache) bool {
+	return a != nil && b != nil && a.Version == b.Version && a.Namespace == b.Namespace
 }
 
 // firstMovedParameter returns the first position at which an argument would reach another parameter
