@@ -260,6 +260,18 @@ func (s *shop) killNode() {
 	s.addCoupons(s.node.Mesh)
 	s.node.Start()
 	s.node.Mesh.Ready()
+	s.awaitCoupons()
+}
+
+// awaitCoupons waits until a restarted node has registered the new parameter.
+func (s *shop) awaitCoupons() {
+	e2e.Await(s.t, e2e.WaitTimeout, func() string {
+		doc, err := s.node.Client.Manifests(s.t.Context(), s.node.Mesh.Workspace)
+		if parameters := doc.Value["shop_signature"]["place"].Parameters; err != nil || len(parameters) != 5 {
+			return fmt.Sprintf("place has the parameters %v (%v)", parameters, err)
+		}
+		return ""
+	})
 }
 
 // tradeAndRestore loses everything after a backup, and then delivers the last submission of each order
@@ -279,6 +291,7 @@ func (s *shop) tradeAndRestore(resumesEarly bool) {
 	restored := e2e.NewMesh(s.t)
 	s.node.ExpectCLI("^Restored", "backup", "restore", backup, "--data-dir", filepath.Join(restored.Dir, "n1"))
 	s.startNode(restored)
+	s.awaitCoupons()
 	if resumesEarly {
 		s.node.ExpectCLI("", "resume", "--hold-new-keys")
 		s.forEachOrder(func(o *shopOrder) { s.submit(o) })
