@@ -14,7 +14,8 @@ type StartRunRequest struct {
 	Requires       map[string][]string `json:"requires"` // nil keeps the registered tags
 	At             int64               `json:"at"`       // in ms since 1970; 0 means now
 	Labels         map[string]string   `json:"labels"`
-	Trace          string              `json:"trace"` // as in call.Details
+	Trace          string              `json:"trace"`     // as in call.Details
+	Signature      string              `json:"signature"` // a state.Signature
 }
 
 func onStartRun(x *execution, id int64, params json.RawMessage) error {

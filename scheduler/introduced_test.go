@@ -20,6 +20,7 @@ import (
 // and the consequence when they do.
 var ignorableFields = map[string]string{
 	"submit_run Signature":   "the arguments are stored without names",
+	"start_run Signature":    "the arguments are passed by position",
 	"submit_step Signature":  "the arguments are stored without names",
 	"call_webhook Signature": "the arguments are stored without names",
 	"claim_once Signature":   "the arguments are compared by position",

@@ -148,7 +148,7 @@ func samples() []core.Request {
 		&core.WriteStream{AfterSIGTERM: true, Session: "S", Execution: "R:1:1", Index: 1, First: 2, Items: []state.Value{value}, Ending: &state.StreamEnd{Reason: "errored", Error: &state.Error{Type: "E", Message: "m"}}},
 		&core.MergeChunks{Stream: "R:2_0", First: 1, Next: 3, BlobKey: "ab", RefsKey: "cd", Size: 4},
 		&core.LabelRun{Session: "S", Execution: "R:1:1", Labels: state.Labels{"customer": "4711"}},
-		&calls.StartRun{Transient: true, KeySinceRun: true, Session: "S", Execution: "R:1:1", Module: "m", Target: "t", Trace: "c", Arguments: []state.Value{value}, IdempotencyKey: "k", Priority: &limit,
+		&calls.StartRun{Transient: true, KeySinceRun: true, Session: "S", Execution: "R:1:1", Module: "m", Target: "t", Trace: "c", Signature: "(a)", Arguments: []state.Value{value}, IdempotencyKey: "k", Priority: &limit,
 			Requires: &state.Tags{}, At: 1, Labels: state.Labels{"a": "b"}},
 		&membership.DrainNode{Node: "n", Back: true},
 		&triggers.PauseTrigger{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Name: "m/t", Resume: true},

@@ -13,7 +13,7 @@ import (
 func (e *execution) StartRun(req pyexec.StartRunRequest, reply func(string, error)) {
 	e.do(func() {
 		r := &calls.StartRun{Execution: e.id, Module: req.Module, Target: req.Target, IdempotencyKey: req.IdempotencyKey, Transient: req.Transient, KeySinceRun: req.KeySinceRun,
-			Priority: req.Priority, At: req.At, Labels: state.Labels{}, Trace: state.TraceContext(req.Trace)}
+			Priority: req.Priority, At: req.At, Labels: state.Labels{}, Trace: state.TraceContext(req.Trace), Signature: state.Signature(req.Signature)}
 		if req.Requires != nil {
 			r.Requires = new(state.Tags(req.Requires))
 		}

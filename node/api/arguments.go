@@ -34,7 +34,11 @@ func (s *Server) bindSubmission(ctx context.Context, sub *submission) ([]bind.Ar
 		for i, p := range parameters {
 			parameters[i].Optional = p.Optional || sub.omitsDefaults && p.Default != nil
 		}
-		bound, err := bind.Arguments(sub.Target, parameters, sub.positional, sub.named)
+		positional, named := sub.positional, sub.named
+		if sub.givenFor != "" {
+			positional, named = bind.ByName(sub.givenFor, sub.Signature, positional)
+		}
+		bound, err := bind.Arguments(sub.Target, parameters, positional, named)
 		if registered && err == nil || !stale {
 			return bound, err
 		}

@@ -21,10 +21,11 @@ type submission struct {
 	core.SubmitRun
 	positional    []bind.Argument
 	named         map[string]bind.Argument
-	reloaded      bool   // the workflow was just re-registered
-	omitsDefaults bool   // skipped parameters get the default of the code that runs
-	applyLimits   bool   // see bind.ApplyLimits
-	staleWarning  string // see reloadChanges
+	givenFor      state.Signature // the sender's parameters, or ""
+	reloaded      bool            // the workflow was just re-registered
+	omitsDefaults bool            // skipped parameters get the default of the code that runs
+	applyLimits   bool            // see bind.ApplyLimits
+	staleWarning  string          // see reloadChanges
 }
 
 // submitWorkflow starts a run.
@@ -124,9 +125,14 @@ func parseSubmission(b *fields.Object, req *apitype.SubmitWorkflowRequest) (*sub
 			IdempotencyKey: req.IdempotencyKey, At: req.At, Labels: req.Labels, Refresh: parseRefresh(req.Refresh)},
 		positional: bind.ParseList(b, req.Arguments),
 		named:      bind.ParseNamed(b, req.NamedArguments),
+		givenFor:   state.Signature(req.Signature),
 	}
 	if sub.named == nil && slices.ContainsFunc(sub.positional, bind.Argument.IsTyped) { // a typed argument's meaning depends on its parameter
 		sub.named = map[string]bind.Argument{}
+	}
+	if sub.givenFor != "" && len(sub.named) > 0 {
+		return nil, &apitype.Error{Code: core.CodeBadRequest, Message: "signature cannot be combined with namedArguments", Hint: "pass all arguments by name instead",
+			Details: map[string]string{"signature": "invalid"}}
 	}
 	sub.Options, sub.Given = definition.ParseOptions(b, req), core.ExplicitOptions(b.Names())
 	if err := b.Err(); err != nil {

@@ -25,6 +25,8 @@ type StartRun struct {
 	Labels   state.Labels
 	// Trace is as in state.Step.
 	Trace state.TraceContext `codec:",omitempty"`
+	// Signature is as in core.SubmitRun.
+	Signature state.Signature `codec:",omitempty"`
 }
 
 const maxIdempotencyKeyBytes = 200
@@ -40,7 +42,7 @@ func (r *StartRun) Decide(d *core.Decision) (core.Response, error) {
 		return core.Response{}, core.Refuse(core.CodeBadRequest, "the idempotency key must have 1 to %d bytes", maxIdempotencyKeyBytes)
 	}
 	submit := &core.SubmitRun{Workspace: caller.Workspace, Module: r.Module, Target: r.Target, Arguments: r.Arguments,
-		Options: state.Options{Priority: r.Priority}, IdempotencyKey: r.IdempotencyKey, At: r.At, Labels: r.Labels, Trace: r.Trace}
+		Options: state.Options{Priority: r.Priority}, IdempotencyKey: r.IdempotencyKey, At: r.At, Labels: r.Labels, Trace: r.Trace, Signature: r.Signature}
 	if r.Requires != nil {
 		submit.Requires, submit.Given = *r.Requires, []string{"Requires"}
 	}

@@ -20,6 +20,10 @@ var Added = Table{
 		{Name: "workspace", Ignorable: true}, // older nodes reject a request without workspaceId
 		{Name: "retries.exponential"},
 		{Name: "refresh", Flag: "--refresh"},
+		{Name: "signature", Ignorable: true}, // older nodes pass arguments by position, and a deploy warns about them
+	},
+	"POST /api/submit_workflows": {
+		{Name: "submissions.*.signature", Ignorable: true},
 	},
 	"POST /api/submit_calls": {
 		{Name: "calls.*.options.retries.exponential"},

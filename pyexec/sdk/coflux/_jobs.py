@@ -14,6 +14,7 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from coflux import _context, _target, _trace_context
+from coflux._signatures import _binding
 
 if TYPE_CHECKING:
     from coflux._client._client import Client
@@ -21,9 +22,9 @@ if TYPE_CHECKING:
 # Larger arguments are uploaded first. A request may have 1 MiB, and escaping can double their size.
 MAX_INLINE_BYTES = 256 << 10
 
-# A stored job has its trace context in this label, because older relays reject unknown fields. They
-# pass the label on, so it must be within the mesh's limits.
-_TRACE_LABEL = "coflux.trace"
+# A stored job has its signature and its trace context in these labels, because older relays reject
+# unknown fields. They pass the labels on, so those must be within the mesh's limits.
+_SIGNATURE_LABEL, _TRACE_LABEL = "coflux.signature", "coflux.trace"
 _MAX_LABELS, _MAX_LABEL_BYTES = 32, 200
 
 
@@ -39,6 +40,7 @@ class Job:
     at: int = 0  # the earliest start, in epoch milliseconds
     labels: dict[str, str] = dataclasses.field(default_factory=dict)
     trace: str = dataclasses.field(default_factory=_trace_context.current, compare=False)
+    signature: str = ""  # for which the arguments were given; "" passes them by position
 
     @classmethod
     def of(
@@ -48,17 +50,25 @@ class Job:
         if workflow.kind != "workflow":
             raise TypeError(f"{workflow.name} is a task: mark it with @workflow to enqueue it")
         arguments = workflow.parameters.pack(workflow.name, args, kwargs)
-        return cls(workflow.module, workflow.name, as_json(workflow.name, arguments))
+        signature = _binding.caller_signature(workflow)
+        arguments = as_json(workflow.name, arguments)
+        return cls(workflow.module, workflow.name, arguments, signature=signature)
 
     @classmethod
     def loads(cls, text: str) -> Job:
         fields = json.loads(text)
-        return cls(**fields, trace=fields.get("labels", {}).pop(_TRACE_LABEL, ""))
+        labels = fields.get("labels", {})
+        signature, trace = labels.pop(_SIGNATURE_LABEL, ""), labels.pop(_TRACE_LABEL, "")
+        return cls(**fields, signature=signature, trace=trace)
 
     def dumps(self) -> str:
-        fields = dict(vars(self))
-        if (trace := fields.pop("trace")) and len(self.labels) < _MAX_LABELS:
-            fields["labels"] = {**self.labels, _TRACE_LABEL: _shorten(trace)}
+        labels = dict(self.labels)
+        fields = {**vars(self), "labels": labels}
+        signature = fields.pop("signature")
+        if 0 < len(signature.encode()) <= _MAX_LABEL_BYTES and len(labels) < _MAX_LABELS:
+            labels[_SIGNATURE_LABEL] = signature
+        if (trace := fields.pop("trace")) and len(labels) < _MAX_LABELS:
+            labels[_TRACE_LABEL] = _shorten(trace)
         return json.dumps(fields)
 
     def is_json(self) -> bool:
@@ -139,6 +149,7 @@ def request_body(client: Client, job: Job, key: str | None = None) -> dict[str, 
         "requires": job.requires,
         "at": job.at or None,
         "labels": job.labels or None,
+        "signature": job.signature or None,
     }
     body.update({name: value for name, value in options.items() if value is not None})
     return body

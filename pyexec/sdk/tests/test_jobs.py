@@ -1,3 +1,4 @@
+import json
 import unittest
 
 from coflux._jobs import Job
@@ -16,3 +17,11 @@ class JobTest(unittest.TestCase):
         ]:
             stored = Job("m", "f", [], trace=PARENT + state).dumps()
             self.assertEqual(Job.loads(stored).trace, PARENT + kept)
+
+    def test_the_signature_is_stored_where_older_relays_accept_it(self):
+        for signature, kept in [("", ""), ("(ref,cents=)", "(ref,cents=)"), (f"({'ä' * 100})", "")]:
+            stored = Job("m", "f", [], labels={"a": "b"}, signature=signature).dumps()
+            self.assertNotIn("signature", json.loads(stored))
+            self.assertEqual(
+                Job.loads(stored), Job("m", "f", [], labels={"a": "b"}, signature=kept)
+            )

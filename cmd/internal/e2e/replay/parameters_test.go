@@ -4,6 +4,7 @@ package replay
 
 import (
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -16,7 +17,7 @@ import (
 const billing = `
 import os, time
 
-import coflux
+import coflux, coflux._jobs
 from coflux import task, workflow
 
 DIR = "DIRECTORY"
@@ -90,6 +91,16 @@ def retried(ref, NEWcents=0):
     return f"{locals()['discount']}/{cents}"
 
 
+@task(cache=True)
+def cached(ref, NEWcents=0):
+    return cents
+
+
+@workflow
+def relay(job):
+    return coflux._jobs.start(coflux._jobs.Job.loads(job))
+
+
 @workflow
 def retrying():
     first = retried("a", cents=900)  # it succeeds once the file has been edited
@@ -144,8 +155,9 @@ func TestArgumentsKeepTheirNames(t *testing.T) {
 
 	writeBilling(m, "discount=0, ")
 	output := n.CLI("deploy", m.Code)
-	if text := output.Stdout + output.Stderr; !strings.Contains(text, "first parameter receives the events") || strings.Contains(text, "by position") {
-		t.Errorf("the deploy must warn only about the trigger:\n%s", output)
+	if text := output.Stdout + output.Stderr; !strings.Contains(text, "first parameter receives the events") || strings.Count(text, "by position") != 1 ||
+		!strings.Contains(text, "billing/cached now has the parameter discount in place of cents. Its cache") {
+		t.Errorf("the deploy must warn only about the trigger and the cache:\n%s", output)
 	}
 	m.Must(os.WriteFile(filepath.Join(m.Dir, "open"), nil, 0o600))
 	n.ExpectCLI("", "runs", "move", "--queued", "--yes")
@@ -234,6 +246,38 @@ func TestRetryWithEditedParameters(t *testing.T) {
 	})
 	writeBilling(m, "discount=0, ")
 	n.ExpectResult(run, `["0/900","0/901","0/902"]`)
+}
+
+// oldApplication submits a call in each way that a client has.
+const oldApplication = `
+import sys
+import coflux, coflux._jobs
+from billing import failing, relay
+
+client, job = coflux.Client(sys.argv[1]), coflux._jobs.Job.of(failing, ["a"], {"cents": 900}).dumps()
+print(client.submit(failing, "a", cents=900).result(), client.submit_many(failing, "bc", [901, 902])[1].result(), end=" ")
+for run in coflux._jobs.submit(client, coflux._jobs.Job.loads(job)), client.submit(relay, job).result():
+    print(client.run(run).result(), end=" ")
+`
+
+// An application and its outbox still have the old parameters.
+func TestClientWithOldParameters(t *testing.T) {
+	t.Parallel()
+	m, n := startBilling(t)
+	m.Must(os.WriteFile(filepath.Join(m.Dir, "open"), nil, 0o600))
+	for _, c := range []struct{ parameters, want string }{
+		{"discount=0, cents: int = 0", "0/900 0/902 0/900 0/900"},
+		{"discount=0, amount=0", `failing has no parameter "cents"`},
+	} {
+		m.Write("billing.py", strings.Replace(m.Read("billing.py"), "failing(ref, cents: int = 0", "failing(ref, "+c.parameters, 1))
+		n.ExpectCLI("", "deploy", m.Code)
+		writeBilling(m, "")
+		python := exec.CommandContext(t.Context(), "python3", "-B", "-c", oldApplication, n.Host())
+		python.Dir, python.Env = m.Code, append(e2e.Environment(), "PYTHONPATH="+e2e.Source("pyexec/sdk"))
+		if output, _ := python.CombinedOutput(); !strings.Contains(string(output), c.want) {
+			t.Errorf("with %s, the application has printed %s, want %s", c.parameters, output, c.want)
+		}
+	}
 }
 
 // A stub in another deployment still has the old parameters.

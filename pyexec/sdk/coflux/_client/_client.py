@@ -23,7 +23,7 @@ from coflux._client._uploads import Uploads
 from coflux._generic import P, T
 from coflux._labels import encode_labels
 from coflux._options import priority as _checked_priority
-from coflux._signatures import _placeholders
+from coflux._signatures import _binding, _placeholders
 from coflux._target import Target
 
 _log = logging.getLogger("coflux")
@@ -161,6 +161,8 @@ class Client(ScheduleMethods):
             if module == "__main__":
                 return self._submit_code(workflow, args, kwargs, post)
             args, kwargs = tuple(workflow.parameters.pack(name, args, kwargs)), {}
+            if signature := _binding.caller_signature(workflow):
+                options["signature"] = signature
         if self._priority is not None:
             options["priority"] = self._priority
         if self._refresh is not None:

@@ -73,6 +73,14 @@ def declared_signature(target: Target[..., Any]) -> str:
     return target.parameters.signature
 
 
+def caller_signature(target: Target[..., Any]) -> str:
+    """Returns the signature for which a client gives the arguments of a target, or "" for none."""
+    signature = declared_signature(target)
+    if signature == OPAQUE_SIGNATURE or not target.parameters.kinds:
+        return ""
+    return STUB_PREFIX + signature if target.stub else signature
+
+
 def bind(
     target: Target[..., Any], stored: str, arguments: Sequence[Any], exact: Sequence[bool] = ()
 ) -> tuple[list[Any], list[bool]]:
