@@ -224,6 +224,7 @@ func (r *replay) add(e *state.Execution) {
 	}
 	if e.Attempt < r.changed.changedAt && core.HasReturnedEarly(e.Result) {
 		r.returnedEarly = true
+		r.changed.noteEarlyReturn(e)
 	}
 	start, r.iteration, r.undone = len(r.observed), nil, nil
 	var batch []state.Observation
@@ -312,6 +313,7 @@ func (r *replay) restart(prev, next *state.Execution) {
 		r.reusable = reusableCalls(r.v, prev, next)
 	}
 	if accepted || differs {
+		r.changed.codeSince = next.Attempt
 		r.calls = nil // different code or arguments may make different calls, from different call sites
 		if accepted {
 			r.operations.drop(position{}, nil)

@@ -22,6 +22,8 @@ type ChangedCall struct {
 	RecordedCall
 	// Owed means that the function has made it since the latest change.
 	Owed bool `codec:"r,omitempty"`
+	// Skipped means that the function was stopped for returning before it, and has not made it since.
+	Skipped bool `codec:"y,omitempty"`
 	// Renewable means that it has failed since then, and that none of its effects is declared. It stops
 	// counting once a call with memo=False, which may have provided its arguments, has another result.
 	Renewable bool `codec:"w,omitempty"`
@@ -76,6 +78,10 @@ type changedCalls struct {
 	madeIn  map[int]int      // the latest attempt that has made each call
 	// owedSince has where each call was first made since the latest change or suspend().
 	owedSince map[int]position
+	// codeSince is the first attempt with the code and arguments of the one being added. skippedIn has the
+	// latest attempt that was stopped for returning before each call.
+	codeSince int
+	skippedIn map[int]int
 	// renewedIn is the latest attempt that has made a new call after one with memo=False. hasUnkeyed
 	// reports that there has been such a call.
 	renewedIn  int
@@ -167,6 +173,18 @@ func (c *changedCalls) add(v *state.View, e *state.Execution) {
 	}
 }
 
+// noteEarlyReturn records the calls of the same code that an attempt has not made again.
+func (c *changedCalls) noteEarlyReturn(e *state.Execution) {
+	if c.skippedIn == nil {
+		c.skippedIn = map[int]int{}
+	}
+	for step, attempt := range c.madeIn {
+		if c.codeSince <= attempt && attempt < e.Attempt {
+			c.skippedIn[step] = e.Attempt
+		}
+	}
+}
+
 // dropSkipped removes the calls that a checkpoint may skip: all before it, except those that the
 // attempt has made before the request number from.
 func (c *changedCalls) dropSkipped(from int64, at position) {
@@ -249,6 +267,7 @@ func (r *replay) listChanged(h *History, e *state.Execution) {
 			h.LastCall = new(recordedCall(call.Step))
 		}
 		changed := ChangedCall{RecordedCall: recordedCall(call.Step), Owed: isOwed, Items: call.Items, Exclusive: gone[t], Gone: gone[t], Handled: handled[call.Number]}
+		changed.Skipped = c.skippedIn[call.Number] > c.madeIn[call.Number]
 		hasEffect := changed.addEffects(v, call.Run, steps, isOld)
 		isReleased := changed.Renewable && (omitsRenewable || c.madeIn[call.Number] < c.renewedIn)
 		if hasEffect && !isReleased {

@@ -94,7 +94,8 @@ func (a *Attempt) repeatedEarlyReturn() *Conflict {
 	if !a.returnedEarly {
 		return nil
 	}
-	if omitted := a.omittedExemptCall(); omitted.Step != 0 {
+	isSkipped := func(c calls.ChangedCall) bool { return c.Skipped && a.isOutsideMaps(c.Target) }
+	if omitted := a.exempt.unmatched.oldest(isSkipped); omitted.Step != 0 {
 		return &Conflict{Kind: OmitsCall, Earlier: omitted}
 	}
 	if decided := a.contradicted(true); decided != nil {

@@ -2,6 +2,7 @@ package replay_test
 
 import (
 	"math/rand/v2"
+	"slices"
 	"testing"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
@@ -163,7 +164,12 @@ func TestEarlyReturnOutlastsChange(t *testing.T) {
 		w.checkRerun(core.RerunStep{}, replay.ReturnsEarly, "")
 		w.deploy(w.code.with(program{"flow": tt.changed}))
 		w.checkRerun(core.RerunStep{}, replay.ReturnsEarly, tt.effects)
-		w.deploy(w.code.with(program{"flow": tt.changed + " " + tt.recorded + " ship(1)"}))
-		w.checkRerun(core.RerunStep{}, 0, "ship(1)")
+		w.deploy(w.code.with(program{"flow": tt.recorded + " ship(1) fail()"})) // without the guard
+		w.rerun(core.RerunStep{})
+		if w.finish(); !slices.Contains(w.effects, "ship(1)") {
+			t.Errorf("the effects are %q", w.effects)
+		}
+		w.deploy(w.code.with(program{"flow": tt.recorded + " refund(1)"}))
+		w.checkRerun(core.RerunStep{}, 0, "refund(1)")
 	}
 }
