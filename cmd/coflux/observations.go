@@ -98,6 +98,9 @@ func (a *app) confirmDiscardFailure(history client.StepObservations, run string,
 	}
 	if history.FailureReplaced {
 		remedy = " That step has run again since, so its failure cannot be kept."
+	} else if history.Strict && keptIfStrict && history.UnknownOutcome {
+		a.logf("%s. The run is strict, so that failure is kept and the step is not rerun. The outcome of a call is unknown: see 'coflux failures'.", history.HandledFailure)
+		return nil
 	} else if history.Strict && keptIfStrict {
 		a.logf("%s. The run is strict, so that failure is kept and the step is not rerun. To rerun it, use 'coflux runs rerun --keep-failures=false %s'.",
 			history.HandledFailure, run)

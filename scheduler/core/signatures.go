@@ -197,7 +197,7 @@ func (d *Decision) CheckArguments(s *state.Step, latest *state.Execution, worksp
 	if latest.Result == nil {
 		hint = "let it run on its version, or change its parameters back"
 	} else if latest.Code != "" && latest.Code != class.Code {
-		hint = "'coflux runs rerun --same-version' uses the earlier code. Otherwise " + hint
+		hint = "'coflux runs rerun --same-version " + s.ID().String() + "' uses the earlier code. Otherwise " + hint
 	}
 	return &Error{Code: CodeArgumentsMismatch, Hint: hint,
 		Message: "the stored arguments do not fit the current " + s.Module + "/" + s.Target + ", which " + problem}
