@@ -8,6 +8,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/bind"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/code/definition"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 // bindSubmission returns the validated arguments in the order of the workflow's parameters. The
@@ -40,10 +41,23 @@ func (s *Server) bindSubmission(ctx context.Context, sub *submission) ([]bind.Ar
 		}
 		bound, err := bind.Arguments(sub.Target, parameters, positional, named)
 		if registered && err == nil || !stale {
+			sub.renameWarning = describeRename(sub)
 			return bound, err
 		}
 	}
 	return nil, nil
+}
+
+// describeRename returns a warning if an argument of a submission goes to a parameter of another name, or "".
+func describeRename(sub *submission) string {
+	if sub.givenFor == "" || sub.givenFor == sub.Signature || sub.givenFor.IsStub() {
+		return ""
+	}
+	oldName, newName := core.RenamedParameter(make([]state.Value, len(sub.positional)), sub.givenFor, sub.Signature)
+	if oldName == "" {
+		return ""
+	}
+	return sub.Target + " has received the argument " + oldName + " as " + newName + ", which has taken its position. Check the result unless the parameter was only renamed"
 }
 
 // signatureOf returns the signature of a workflow with the given parameters.

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -26,6 +27,7 @@ type submission struct {
 	omitsDefaults bool            // skipped parameters get the default of the code that runs
 	applyLimits   bool            // see bind.ApplyLimits
 	staleWarning  string          // see reloadChanges
+	renameWarning string          // see describeRename
 }
 
 // submitWorkflow starts a run.
@@ -49,7 +51,7 @@ func (s *Server) submitWorkflow(w http.ResponseWriter, r *http.Request, b *field
 func (sub *submission) warning(reply core.Response) string {
 	// The reply has no target if the run's record was removed.
 	if sub.IdempotencyKey == "" || reply.Target == "" || reply.Module == sub.Module && reply.Target == sub.Target {
-		return sub.staleWarning
+		return cmp.Or(sub.renameWarning, sub.staleWarning)
 	}
 	return fmt.Sprintf("%s/%s was not started, because its run key belongs to a run of %s/%s, which is returned instead. "+
 		"All workflows of a workspace share their keys: include the workflow's name in the key", sub.Module, sub.Target, reply.Module, reply.Target)

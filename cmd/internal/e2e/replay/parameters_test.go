@@ -228,6 +228,7 @@ func TestArgumentsThatDoNotFit(t *testing.T) {
 	for _, run := range []string{failed, waiting, e2e.Document[struct{ RunID string }](n, "schedules", "run", "yearly").RunID} {
 		n.ExpectResult(run, `"0/900"`)
 	}
+	n.AwaitOutput("failing has received the argument cents as amount", "logs", failed)
 }
 
 // On a node with --repo, a retry and a batch run the edited file, while their caller has the old one.
@@ -267,6 +268,8 @@ func TestClientWithOldParameters(t *testing.T) {
 	m.Must(os.WriteFile(filepath.Join(m.Dir, "open"), nil, 0o600))
 	for _, c := range []struct{ parameters, want string }{
 		{"discount=0, cents: int = 0", "0/900 0/902 0/900 0/900"},
+		{"discount=0, *, cents: int = 0, note=''", "0/900 0/902 0/900 0/900"},
+		{"discount=0", "failing has received the argument cents as discount"},
 		{"discount=0, amount=0", `failing has no parameter "cents"`},
 	} {
 		m.Write("billing.py", strings.Replace(m.Read("billing.py"), "failing(ref, cents: int = 0", "failing(ref, "+c.parameters, 1))

@@ -113,6 +113,21 @@ def bind(
     )
 
 
+def describe_rename(target: Target[..., Any], stored: str, count: int) -> str:
+    """Returns a warning if one of the first count stored arguments goes to another name, or ""."""
+    current = declared_signature(target)
+    if stored.startswith(STUB_PREFIX) or OPAQUE_SIGNATURE in (stored, current):
+        return ""
+    names = [*target.parameters.kinds]
+    for old, position in zip(_parse(stored)[:count], positions(stored, current)):
+        if position >= 0 and names[position] != old.name:
+            return (
+                f"{target.name} has received the argument {old.name} as {names[position]}, which has"
+                " taken its position. Check the result unless the parameter was only renamed."
+            )
+    return ""
+
+
 def _sources(target: Target[..., Any], stored: str, arguments: Sequence[Any]) -> dict[int, int]:
     """Returns the index of the stored argument for each position that has one."""
     moved, sources = positions(stored, target.parameters.signature), {}
