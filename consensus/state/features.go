@@ -51,6 +51,7 @@ var (
 	FeatureSecretTypes    = newFeature(6, "converting SecretStr parameters")
 	FeaturePrefetch       = newFeature(6, "withholding prefetched executions")
 	FeatureRenewedCalls   = newFeature(7, "releasing a failed call after a new result with memo=False")
+	FeatureNamedArguments = newFeature(7, "passing stored arguments by name")
 	FeatureSignatures     = newFeature(6, "restoring archived steps that have the names of their arguments")
 )
 

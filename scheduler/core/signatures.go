@@ -125,9 +125,10 @@ func CalleeOf(v *state.View, c state.Class) (callee Callee) {
 		if i < 0 || s.State == state.SessionLost {
 			continue
 		}
-		if signature := s.Targets[i].Signature; signature == "" {
+		signature := s.Targets[i].Signature // an older leader has not stored it
+		if !state.FeatureNamedArguments.SupportedBy(s.Schema) {
 			callee.OlderNode = s.NodeName
-		} else if !slices.Contains(callee.Signatures, signature) {
+		} else if signature != "" && !slices.Contains(callee.Signatures, signature) {
 			callee.Signatures = append(callee.Signatures, signature)
 		}
 	}
