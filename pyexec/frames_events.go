@@ -60,9 +60,10 @@ func onEvent(serve func(Caller, EventRequest, func(EventReply, error))) func(*ex
 // OperationHints describes what else a durable step may do while a question or an event is held back.
 type OperationHints struct {
 	// Ahead lists the targets of the maps in progress. ContinuesMap reports that one of them makes the
-	// request.
+	// request, and Sized that none of them reads a generator.
 	Ahead        []string `json:"ahead"`
 	ContinuesMap bool     `json:"continues_map"`
+	Sized        bool     `json:"sized"`
 	// Blocks reports that the process can do nothing else until it has the reply.
 	Blocks bool `json:"blocks"`
 	// Concurrent reports that other coroutines exist, which the request blocks.

@@ -232,8 +232,10 @@ type CheckpointUpdate struct {
 	TimedOut []string `json:"timed_out"`
 	// BlockedOn has the numbers of submissions if the function can do nothing until one gets its reply.
 	BlockedOn []int64 `json:"blocked_on"`
-	// Ahead is not nil at the end of a replay. It has the targets that unfinished maps may have called.
-	Ahead []string `json:"ahead"`
+	// Ahead is not nil at the end of a replay. These are the arguments of replay.Attempt.LeaveMaps.
+	Ahead           []string `json:"ahead"`
+	Sized           bool     `json:"sized"`
+	CalledByThreads []string `json:"called_by_threads"`
 	// DeadlineLost reports that a recorded deadline has started again.
 	DeadlineLost bool `json:"deadline_lost"`
 }

@@ -55,7 +55,7 @@ func samples() []core.Request {
 		&core.SubmitRun{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Module: "m", Target: "t", Trace: "c", Arguments: []state.Value{value},
 			Signature: "(a)", Options: root, Given: []string{"Cache"}, IdempotencyKey: "k", At: 6, ForAlert: true, Labels: state.Labels{"customer": "4711"}, Sent: sent,
 			Refresh: &state.Refresh{Tasks: []string{"m/t"}, Since: 5}},
-		&calls.SubmitStep{Session: "S", Parent: "R:1:1", Number: 7, Module: "m", Target: "t", Type: state.TypeTask, Replay: calls.Replay{Call: "c#0", Execution: "R:2:1", OnlyRecorded: true},
+		&calls.SubmitStep{Session: "S", Parent: "R:1:1", Number: 7, Module: "m", Target: "t", Type: state.TypeTask, Replay: calls.Replay{Call: "c#0", Execution: "R:2:1", OnlyRecorded: true, Map: "-"},
 			Arguments: []state.Value{value}, Options: call, Given: []string{"Cache"},
 			CallOptions: calls.CallOptions{Group: &group, Items: 3, Trace: "c"}, Memo: &calls.Memo{Off: true, Params: core.Params{All: true, Indexes: []int{1, 0}}}, Equal: 2, CanonicalEqual: 3, Once: true, Streams: `{"buffer":1}`,
 			Item: &calls.ItemCall{Batch: "R:2:1", Index: 7, Failure: &state.Result{Type: state.ResultTimeout}, Unrecorded: true}, Identity: &core.CallIdentity{Scope: "k", Call: "c#0", Item: "7 h"}, Sent: sent,

@@ -100,7 +100,13 @@ type Step struct {
 	// Signature has the names of the arguments, or for a batch those of each call. It is "" if they
 	// are unknown, and is only written with FeatureSignatures.
 	Signature Signature `codec:"~~~~s,omitempty"`
+	// Map identifies the map whose later items the call has, in a durable run. It is NoMap for any other
+	// call there, and "" if that is unknown. It is written under the same condition as Signature.
+	Map string `codec:"~~~~t,omitempty"`
 }
+
+// NoMap is the Step.Map of a call that is not for the later items of a map.
+const NoMap = "-"
 
 // UnmatchedCall is a step that has called Target, or is itself a call of it.
 type UnmatchedCall struct {
@@ -153,6 +159,7 @@ func (s *Step) intern(internString func(*string)) {
 	internString(&s.Target)
 	internString((*string)(&s.Type))
 	internString((*string)(&s.Signature))
+	internString(&s.Map)
 }
 func (s *Step) key() string { return s.Run + "\x00" + be4(s.Number) }
 

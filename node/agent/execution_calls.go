@@ -44,6 +44,9 @@ func (e *execution) Submit(req pyexec.SubmitRequest, reply func(pyexec.SubmitRep
 		r.Item = newItemCall(req.Item, e.mask.Load())
 		e.numberCall(r, req.Iteration)
 		r.Identity = e.identityOf(r, req.CallOrigin)
+		if e.assign.RunDurable {
+			hints.Map, r.Replay.Map = mapOf(r.Identity, req.Part)
+		}
 		e.a.mu.Lock()
 		defer e.a.mu.Unlock()
 		e.calls++

@@ -180,7 +180,7 @@ func (e *execution) observedLocked(update *pyexec.CheckpointUpdate) (list []stat
 		e.applyLocked(h.attempt.Blocked(update.BlockedOn))
 	}
 	if update.Ahead != nil {
-		h.attempt.LeaveMaps(update.Ahead)
+		h.attempt.LeaveMaps(update.Ahead, update.Sized, update.CalledByThreads)
 	}
 	var received []state.Observation
 	if len(update.Observations) > 0 {

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
 	"github.com/coflux-mesh/coflux/scheduler/core"
@@ -66,6 +67,21 @@ func (e *execution) identityOf(r *calls.SubmitStep, origin pyexec.CallOrigin) *c
 	}
 	ids.maps[part.Map] = id.Call
 	return id
+}
+
+// mapOf returns the replay.CallHints.Map and the state.Step.Map of a call.
+func mapOf(id *core.CallIdentity, part *pyexec.MapPart) (hint, stored string) {
+	switch {
+	case part == nil:
+		return "", state.NoMap
+	case id == nil || id.Call == "":
+		return "", ""
+	}
+	hint = core.DeriveKey("map", id.Scope+" "+id.Call)[:10]
+	if part.Index == 0 {
+		return hint, state.NoMap
+	}
+	return hint, hint
 }
 
 // numberedCall returns the content of a call, followed by "#" and the number of earlier equal calls.

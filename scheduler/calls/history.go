@@ -68,9 +68,13 @@ type RecordedCall struct {
 	Target string `codec:"t"`
 	// Cleanup is as in state.Step.
 	Cleanup bool `codec:"c,omitempty"`
+	// Map is as in state.Step.
+	Map string `codec:"m,omitempty"`
 }
 
-func recordedCall(s *state.Step) RecordedCall { return RecordedCall{s.Number, s.Target, s.Cleanup} }
+func recordedCall(s *state.Step) RecordedCall {
+	return RecordedCall{s.Number, s.Target, s.Cleanup, s.Map}
+}
 
 // HistoryOf returns what an attempt replays, or nil if its run is not durable.
 func HistoryOf(v *state.View, e *state.Execution) *History {
@@ -310,7 +314,7 @@ func (r *replay) restart(prev, next *state.Execution) {
 		r.decisions.dropFrom(position{})
 	}
 	if len(next.Reuse) > 0 || accepted || differs { // the decision was about that code
-		r.reusable = reusableCalls(r.v, prev, next)
+		r.reusable = reusableCalls(r.v, next)
 	}
 	if accepted || differs {
 		r.changed.codeSince = next.Attempt

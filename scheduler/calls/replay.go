@@ -22,6 +22,8 @@ type Replay struct {
 	Reuse int `codec:"r,omitempty"`
 	// Accepted reports that a user has accepted the call, whatever it may repeat.
 	Accepted bool `codec:"y,omitempty"`
+	// Map is as in state.Step.
+	Map string `codec:"m,omitempty"`
 }
 
 // restartOf returns the first of the attempts that e replays, or e itself if it replays none. It has

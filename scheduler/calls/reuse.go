@@ -8,8 +8,8 @@ import (
 )
 
 // reusableCalls returns the steps in e.Reuse that earlier attempts of e's step have called. The first
-// is for the call at which prev has stopped, if its error identifies one.
-func reusableCalls(v *state.View, prev, e *state.Execution) (calls []ChangedCall) {
+// is for the call at which the step has last stopped, if its error identifies one.
+func reusableCalls(v *state.View, e *state.Execution) (calls []ChangedCall) {
 	for _, entry := range e.Reuse {
 		name, hash := core.SplitReuse(entry)
 		id, _ := state.ParseStepID(name)
@@ -17,10 +17,10 @@ func reusableCalls(v *state.View, prev, e *state.Execution) (calls []ChangedCall
 			calls = append(calls, ChangedCall{RecordedCall: recordedCall(s), Items: s.Items, OnlyFor: hash})
 		}
 	}
-	if len(calls) == 0 || prev.Result == nil {
+	if len(calls) == 0 {
 		return calls
 	}
-	stop := core.StopOf(prev.Result)
+	stop := stopForReuse(v, e, calls)
 	shown, _ := state.ParseStepID(stop.Reuse)
 	i := max(slices.IndexFunc(calls, func(c ChangedCall) bool { return c.Step == shown.Number }), 0)
 	recorded, hash := core.SplitDifferenceID(stop.Accept)
@@ -28,6 +28,23 @@ func reusableCalls(v *state.View, prev, e *state.Execution) (calls []ChangedCall
 		calls[i].OnlyFor = hash
 	}
 	return slices.Concat(calls[i:i+1], calls[:i], calls[i+1:])
+}
+
+// stopForReuse returns the stop of the attempt before e. If that has ended in another way, it returns the
+// latest stop that offers one of the calls, or an empty one.
+func stopForReuse(v *state.View, e *state.Execution, calls []ChangedCall) core.Stop {
+	for earlier := range v.AttemptsBefore(e.ID()) {
+		if earlier.Result == nil {
+			continue
+		}
+		stop := core.StopOf(earlier.Result)
+		shown, _ := state.ParseStepID(stop.Reuse)
+		isPrevious := earlier.Attempt == e.Attempt-1 && stop != core.Stop{}
+		if isPrevious || slices.ContainsFunc(calls, func(c ChangedCall) bool { return c.Step == shown.Number }) {
+			return stop
+		}
+	}
+	return core.Stop{}
 }
 
 // reusedAttempt returns the attempt with the result of the step in Replay.Reuse. If that step has

@@ -22,9 +22,10 @@ type Attempt struct {
 	accepted map[string][]string
 	// blockedOn is the latest argument of Blocked, until the process makes another request.
 	blockedOn []int64
-	// ahead is CallHints.Ahead of the latest call that does not continue a map, or the latest argument of
-	// LeaveMaps.
-	ahead []string
+	// ahead and sized are the CallHints of the latest call that does not continue a map. LeaveMaps sets
+	// them too, and calledByThreads.
+	ahead, calledByThreads []string
+	sized                  bool
 	// returnedEarly is as in calls.History.
 	returnedEarly bool
 	// interrupted reports that the function is cleaning up after a cancellation or a timeout.

@@ -17,6 +17,10 @@ type CallHints struct {
 	// items than the earlier attempt did, so only recorded calls of the same target can hold these
 	// calls back.
 	ContinuesMap bool `json:"continues_map"`
+	// Sized reports that none of those maps reads a generator, which may make calls and operations.
+	Sized bool `json:"sized"`
+	// Map identifies the map that the call belongs to in every attempt, or is "". The driver sets it.
+	Map string `json:"-"`
 	// Blocks reports that the process can do nothing else until the call gets a response.
 	Blocks bool `json:"blocks"`
 	// Keyed reports that the callee has once=.
@@ -32,14 +36,17 @@ type Call struct {
 	// Done is the driver's callback for the reply. This package never calls it.
 	Done func(core.Reply)
 
-	renewed   string // a task with memo=False that has had a new result before it, or ""
-	undecided bool   // it counts in Attempt.undecided
+	renewed    string // a task with memo=False that has had a new result before it, or ""
+	undecided  bool   // it counts in Attempt.undecided
+	mapsBefore int    // see owedCalls.aheadNow
 }
 
 // Call handles a call by the function. Only the leader can tell whether a call is new, so every call
 // is sent. One that must not start yet has Replay.OnlyRecorded.
 func (a *Attempt) Call(c *Call) (d Decision) {
 	a.blockedOn = nil
+	a.owed.startMap(c)
+	c.mapsBefore = len(a.owed.startedTargets)
 	a.send(&d, c)
 	if c.undecided = c.Replay.OnlyRecorded && !c.ContinuesMap; c.undecided {
 		a.undecided[c.Target]++
@@ -50,7 +57,7 @@ func (a *Attempt) Call(c *Call) (d Decision) {
 func (a *Attempt) send(d *Decision, c *Call) {
 	c.Replay.Accepted = c.Replay.Accepted || a.acceptsCall(c)
 	if c.Replay.OnlyRecorded = a.holds(c); !c.ContinuesMap {
-		a.ahead = c.Ahead
+		a.ahead, a.sized = c.Ahead, c.Sized
 	}
 	if a.Strict {
 		c.Unmatched = a.exempt.oldestByTarget(a.run, c.Ahead)

@@ -85,7 +85,7 @@ func (a *Attempt) contradicted(anywhere bool) *calls.Operation {
 // omittedExemptCall returns the oldest call from before the change that the function has not made again.
 // Its Step is 0 if there is none.
 func (a *Attempt) omittedExemptCall() calls.ChangedCall {
-	return a.exempt.unmatched.oldest(func(c calls.ChangedCall) bool { return a.isOutsideMaps(c.Target) })
+	return a.exempt.unmatched.oldest(a.isOutsideMaps)
 }
 
 // repeatedEarlyReturn returns what a function omits that was stopped at an early return before the change,
@@ -94,7 +94,7 @@ func (a *Attempt) repeatedEarlyReturn() *Conflict {
 	if !a.returnedEarly {
 		return nil
 	}
-	isSkipped := func(c calls.ChangedCall) bool { return c.Skipped && a.isOutsideMaps(c.Target) }
+	isSkipped := func(c calls.ChangedCall) bool { return c.Skipped && a.isOutsideMaps(c) }
 	if omitted := a.exempt.unmatched.oldest(isSkipped); omitted.Step != 0 {
 		return &Conflict{Kind: OmitsCall, Earlier: omitted}
 	}

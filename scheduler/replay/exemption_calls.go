@@ -18,7 +18,8 @@ type exemptCalls struct {
 	byTarget, exclusiveByTarget map[string]int
 	gone                        int // the number of unmatched calls whose targets no longer exist
 	// steps lists the calls that byTarget has counted, oldest first. Matched ones are removed lazily.
-	steps map[string][]int
+	// unmapped lists those with state.NoMap.
+	steps, unmapped map[string][]int
 	// skippable lists the Exclusive calls whose targets still exist, oldest first. Once a later call is
 	// matched, they count as removed instead of replaced.
 	skippable []int
@@ -37,12 +38,15 @@ func newExemptCalls(h *calls.History) exemptCalls {
 		return c
 	}
 	c.unmatched, c.byTarget, c.exclusiveByTarget, c.steps = callSet{}, map[string]int{}, map[string]int{}, map[string][]int{}
-	c.guarded, c.waiting = map[string]state.UnmatchedCall{}, map[string]int{}
+	c.guarded, c.waiting, c.unmapped = map[string]state.UnmatchedCall{}, map[string]int{}, map[string][]int{}
 	for _, call := range h.ChangedCalls {
 		c.unmatched[call.Step] = call
 		c.count(call, 1)
 		for _, target := range append([]string{call.Target}, call.Nested...) {
 			c.steps[target] = append(c.steps[target], call.Step)
+			if call.Map == state.NoMap {
+				c.unmapped[target] = append(c.unmapped[target], call.Step)
+			}
 		}
 		if call.Exclusive && !call.Gone {
 			c.skippable = append(c.skippable, call.Step)
@@ -113,22 +117,30 @@ func (c *exemptCalls) takeWaiting(newCall *Call) int {
 	return step
 }
 
-// oldestByTarget returns the oldest unmatched call of each target, except the targets of maps that
-// are in progress.
+// oldestByTarget returns the oldest unmatched call of each target, except the later items of maps
+// that are in progress.
 func (c *exemptCalls) oldestByTarget(run string, ahead []string) (oldest []state.UnmatchedCall) {
 	if len(c.unmatched) == 0 {
 		return nil
 	}
 	for _, target := range slices.Sorted(maps.Keys(c.steps)) {
-		steps := c.steps[target]
-		for len(steps) > 0 && c.unmatched[steps[0]].Step == 0 {
-			steps = steps[1:]
+		steps := c.dropMatched(c.steps, target)
+		if len(steps) > 0 && isAhead(c.unmatched[steps[0]], ahead) {
+			steps = c.dropMatched(c.unmapped, target)
 		}
-		if c.steps[target] = steps; len(steps) > 0 && !slices.Contains(ahead, c.unmatched[steps[0]].Target) {
+		if len(steps) > 0 {
 			oldest = append(oldest, state.UnmatchedCall{Step: state.StepID{Run: run, Number: steps[0]}.String(), Target: target})
 		}
 	}
 	return oldest
+}
+
+// dropMatched removes the matched steps from the start of the list of a target, and returns the rest.
+func (c *exemptCalls) dropMatched(lists map[string][]int, target string) []int {
+	for len(lists[target]) > 0 && c.unmatched[lists[target][0]].Step == 0 {
+		lists[target] = lists[target][1:]
+	}
+	return lists[target]
 }
 
 // mayBeRepeatedBy reports whether a new call may repeat an unmatched one.

@@ -81,7 +81,7 @@ func (ops *operations) oldest(indexes map[int]bool, kind calls.OperationKind) *c
 // precede reports whether an unmatched operation should have preceded the new call c. How many
 // operations the iterable of a map has made depends on timing.
 func (ops *operations) precede(c *Call) bool {
-	return len(ops.missing) > 0 && len(c.Ahead) == 0 && !c.ContinuesMap
+	return len(ops.missing) > 0 && !hasGenerator(c.Ahead, c.Sized) && !c.ContinuesMap
 }
 
 func (ops *operations) noteNewCall(c *Call) {

@@ -36,6 +36,8 @@ var mutationSuite = mutation.Suite{
 		{"an early return succeeds", "", "scheduler/replay/rule.go", "found != nil && a.Strict {", "found != nil && false {"},
 		{"a failed call with an effect is not owed", "", "scheduler/replay/owed.go", "; call.Owed {", "; false {"},
 		{"the later items of a new map start", "", "scheduler/replay/calls.go", "a.undecided[c.Target] > 0", "false"},
+		{"a map hides the other calls of its task", "", "scheduler/replay/rule.go", "n -= a.owed.laterItems[target]", "n -= a.owed.byTarget[target]"},
+		{"a reused call loses its effects when it fails", "ReusedCallThatFails", "scheduler/core/reuse.go", "s.Reuses != 0;", "false;"},
 		{"an orphan repeats a call", "", "scheduler/calls/moved.go", "|| racesWithOrphan(d, c, s, change)", ""},
 		{"a reused result goes to any held call", "ReuseGoesToShownCall", "scheduler/replay/reuse.go", "cmp.Or(a.reusable[0].OnlyFor, a.reusable[0].Shown)", "cmp.Or(a.reusable[0].OnlyFor)"},
 		{"the exemption outlasts the replay of a call", "ExemptionEnds", "scheduler/calls/history_changes.go", "Owed: isOwed, ", ""},

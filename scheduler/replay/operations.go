@@ -9,8 +9,8 @@ import (
 
 // OperationHints is pyexec.OperationHints: what else the process may do while an operation is held.
 type OperationHints struct {
-	Ahead                                       []string
-	ContinuesMap, Blocks, Concurrent, Unordered bool
+	Ahead                                              []string
+	ContinuesMap, Sized, Blocks, Concurrent, Unordered bool
 }
 
 // Operation is a question, a send of an event, or a wait for one.
@@ -22,8 +22,9 @@ type Operation struct {
 	// Operation describes Request. Attempt.Operation sets it.
 	calls.Operation
 
-	accepted bool  // by a user, whatever it may contradict
-	call     *Call // set instead of the other fields if it is a call
+	accepted   bool  // by a user, whatever it may contradict
+	mapsBefore int   // as in Call
+	call       *Call // set instead of the other fields if it is a call
 }
 
 // Operation handles an operation by the function. A strict attempt holds a new one back while it may
@@ -42,6 +43,7 @@ func (a *Attempt) Operation(o *Operation) (d Decision) {
 		o.Operation = calls.EventWait(r.Key)
 	}
 	a.blockedOn, o.accepted = nil, a.acceptsOperation(o)
+	o.mapsBefore = len(a.owed.startedTargets)
 	if a.operations.match(o) {
 		d.Send = append(d.Send, o)
 		a.releaseCalls(&d)
@@ -125,8 +127,9 @@ func (a *Attempt) replacedBy(o *Operation) (*calls.Operation, int) {
 	if recorded := a.operations.firstMissing(o.Kind); recorded != nil || o.Concurrent || o.ContinuesMap || o.call != nil {
 		return recorded, 0
 	}
-	if recorded := a.operations.firstMissing(""); recorded != nil && len(o.Ahead) == 0 {
+	if recorded := a.operations.firstMissing(""); recorded != nil && !hasGenerator(o.Ahead, o.Sized) {
 		return recorded, 0
 	}
-	return nil, a.owed.oldest(func(target string) bool { return !slices.Contains(o.Ahead, target) }).Step
+	ahead := a.owed.aheadNow(o.Ahead, o.mapsBefore)
+	return nil, a.owed.unmatched.oldest(func(call calls.ChangedCall) bool { return !isAhead(call, ahead) }).Step
 }

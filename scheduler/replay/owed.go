@@ -21,13 +21,22 @@ func (s callSet) oldest(filter func(calls.ChangedCall) bool) (first calls.Change
 // owedCalls tracks the recorded calls that a deterministic function has yet to make again.
 type owedCalls struct {
 	unmatched callSet
-	byTarget  map[string]int  // the number of unmatched calls
-	renewed   map[string]bool // the targets of calls.History.RenewedCalls
-	renewable []int           // the steps with calls.ChangedCall.Renewable
+	byTarget  map[string]int // the number of unmatched calls
+	// laterItems counts by target those that may be for the later items of a map, and byMap those that are.
+	laterItems, byMap map[string]int
+	// startedMaps has the maps in byMap that the attempt has started. inStartedMaps counts their calls by target.
+	startedMaps    map[string]bool
+	inStartedMaps  map[string]int
+	startedTargets []string        // of those maps, in order
+	renewed        map[string]bool // the targets of calls.History.RenewedCalls
+	renewable      []int           // the steps with calls.ChangedCall.Renewable
 }
 
 func newOwedCalls(h *calls.History) owedCalls {
 	o := owedCalls{unmatched: callSet{}, byTarget: map[string]int{}, renewed: map[string]bool{}}
+	if len(h.Calls)+len(h.ChangedCalls) > 0 {
+		o.laterItems, o.byMap, o.startedMaps, o.inStartedMaps = map[string]int{}, map[string]int{}, map[string]bool{}, map[string]int{}
+	}
 	for _, call := range h.Calls {
 		o.add(calls.ChangedCall{RecordedCall: call})
 	}
@@ -47,20 +56,28 @@ func (o *owedCalls) add(call calls.ChangedCall) {
 		o.renewable = append(o.renewable, call.Step)
 	}
 	o.unmatched[call.Step] = call
-	o.byTarget[call.Target]++
+	o.count(call, 1)
+}
+
+func (o *owedCalls) count(call calls.ChangedCall, n int) {
+	o.byTarget[call.Target] += n
+	if call.Map == state.NoMap {
+		return
+	}
+	o.laterItems[call.Target] += n
+	if call.Map != "" {
+		o.byMap[call.Map] += n
+	}
+	if o.startedMaps[call.Map] {
+		o.inStartedMaps[call.Target] += n
+	}
 }
 
 func (o *owedCalls) remove(step int) {
 	if call, ok := o.unmatched[step]; ok {
 		delete(o.unmatched, step)
-		o.byTarget[call.Target]--
+		o.count(call, -1)
 	}
-}
-
-// oldest returns the oldest unmatched call whose target satisfies the filter. Its Step is 0 if there is
-// none.
-func (o *owedCalls) oldest(filter func(target string) bool) calls.ChangedCall {
-	return o.unmatched.oldest(func(call calls.ChangedCall) bool { return filter(call.Target) })
 }
 
 // isRenewedBy reports whether a new call may be an earlier one with a new handle or stream.

@@ -184,11 +184,14 @@ func (p *process) await(t *thread, resume func(core.Response) func()) func(core.
 
 // callFunction makes the calls of a statement. A map submits its later items at any time.
 func (p *process) callFunction(t *thread, s statement) {
-	items := s.items()
+	items, mapID := s.items(), ""
+	if len(items) > 1 {
+		mapID = s.name + " " + s.argument // as in a thread, where the first item identifies it
+	}
 	var calls []*thread // each waits for one result
 	submit := func() {
 		calls = append(calls, &thread{})
-		p.submit(calls[len(calls)-1], statement{s.mode, s.name, items[len(calls)-1]}, len(calls) > 1)
+		p.submit(calls[len(calls)-1], statement{s.mode, s.name, items[len(calls)-1]}, mapID, len(calls) > 1)
 	}
 	if submit(); len(items) > 1 {
 		p.maps = append(p.maps, s.name)
@@ -218,7 +221,7 @@ func (p *process) callFunction(t *thread, s statement) {
 	await(0)
 }
 
-func (p *process) submit(t *thread, s statement, continuesMap bool) {
+func (p *process) submit(t *thread, s statement, mapID string, continuesMap bool) {
 	r := &calls.SubmitStep{Session: session, Parent: p.id, Number: p.number, Module: cmp.Or(p.w.modules[s.name], "m"), Target: s.name, Type: typeOf(s.name),
 		Arguments: []state.Value{{Data: []byte(strconv.Quote(s.argument))}}, Once: strings.HasSuffix(s.name, "_once")}
 	r.Durable = r.Type == state.TypeWorkflow
@@ -226,6 +229,9 @@ func (p *process) submit(t *thread, s statement, continuesMap bool) {
 	key := formatCall(r.Target, r.Arguments)
 	r.Equal, r.Replay.Call = p.counts[key], fmt.Sprintf("%s#%d", key, p.counts[key])
 	r.Identity = &core.CallIdentity{Call: r.Replay.Call}
+	if r.Replay.Map = state.NoMap; continuesMap {
+		r.Replay.Map = mapID
+	}
 	p.counts[key]++
 	for _, o := range p.history.Observations {
 		if o.Call == r.Replay.Call {
@@ -248,7 +254,7 @@ func (p *process) submit(t *thread, s statement, continuesMap bool) {
 			}
 		}
 	})
-	hints := replay.CallHints{Keyed: strings.HasSuffix(s.name, "_key"), Ahead: p.ahead(), ContinuesMap: continuesMap, Threaded: len(p.threads) > 1}
+	hints := replay.CallHints{Keyed: strings.HasSuffix(s.name, "_key"), Ahead: p.ahead(), Sized: true, Map: mapID, ContinuesMap: continuesMap, Threaded: len(p.threads) > 1}
 	p.apply(p.attempt.Call(&replay.Call{SubmitStep: r, CallHints: hints, Done: done}))
 }
 
@@ -276,7 +282,7 @@ func (p *process) awaitInput(t *thread, s statement, r core.Request) {
 			p.noteEffect(s.name + "(" + s.argument + ")")
 		}
 	})
-	hints := replay.OperationHints{Ahead: p.ahead(), Blocks: len(p.threads) == 1}
+	hints := replay.OperationHints{Ahead: p.ahead(), Sized: true, Blocks: len(p.threads) == 1}
 	p.apply(p.attempt.Operation(&replay.Operation{Request: r, OperationHints: hints, Done: done}))
 }
 
@@ -343,7 +349,7 @@ func (p *process) save(o calls.Observed) {
 }
 
 func (p *process) succeed() {
-	p.attempt.LeaveMaps(p.ahead())
+	p.attempt.LeaveMaps(p.ahead(), true, nil)
 	if stop := p.attempt.Return(); stop != nil {
 		p.apply(replay.Decision{Stop: stop})
 		return

@@ -3,6 +3,9 @@ package replay
 import (
 	"cmp"
 	"slices"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler/calls"
 )
 
 // CallTimeout handles the expiry of Decision.CallTimer. A held call gets the result of the next reusable
@@ -34,7 +37,18 @@ func (a *Attempt) reusingCall() int {
 	if a.held[0].Threaded && !isOnlyCandidate {
 		return -1
 	}
+	if next.Shown != "" && !a.resembles(a.held[0], next) {
+		return -1
+	}
 	return 0
+}
+
+// resembles reports whether a call may be an earlier one with other arguments, or with a renamed task.
+func (a *Attempt) resembles(c *Call, earlier calls.ChangedCall) bool {
+	if isLaterItem := earlier.Map != "" && earlier.Map != state.NoMap; isLaterItem {
+		return c.ContinuesMap && c.Target == earlier.Target
+	}
+	return c.Target == earlier.Target || a.earlier(earlier.Step).Gone
 }
 
 // shownCall returns the index of the held call to which the next reusable call is bound, or -1.

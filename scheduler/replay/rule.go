@@ -17,12 +17,14 @@ func (a *Attempt) owesBefore(c *Call) bool {
 	switch {
 	case a.owed.isRenewedBy(c):
 		return false
-	case c.ContinuesMap, a.interrupted:
+	case a.interrupted:
 		return a.owed.byTarget[c.Target] > 0
+	case c.ContinuesMap:
+		return a.owed.byTarget[c.Target] > a.owed.inOtherMaps(c)
 	}
 	n := len(a.owed.unmatched)
-	for _, target := range c.Ahead {
-		n -= a.owed.byTarget[target]
+	for _, target := range a.owed.aheadNow(c.Ahead, c.mapsBefore) {
+		n -= a.owed.laterItems[target]
 	}
 	return n > 0 || a.operations.precede(c)
 }
@@ -30,27 +32,19 @@ func (a *Attempt) owesBefore(c *Call) bool {
 // owedBefore returns the oldest call that the new call c must follow, of the same target if possible. Its
 // Step is 0 if there is none.
 func (a *Attempt) owedBefore(c *Call) calls.ChangedCall {
-	if c.ContinuesMap || c.mustFollow(c.Target) {
-		if same := a.owed.oldest(func(target string) bool { return target == c.Target }); same.Step != 0 {
-			return same
+	ahead := a.owed.aheadNow(c.Ahead, c.mapsBefore)
+	precedes := func(call calls.ChangedCall) bool {
+		if c.ContinuesMap {
+			return call.Target == c.Target && (call.Map == c.Map || !a.owed.startedMaps[call.Map])
 		}
+		return !isAhead(call, ahead)
 	}
-	return a.owed.oldest(c.mustFollow)
+	same := a.owed.unmatched.oldest(func(call calls.ChangedCall) bool { return call.Target == c.Target && precedes(call) })
+	if same.Step != 0 {
+		return same
+	}
+	return a.owed.unmatched.oldest(precedes)
 }
-
-// mustFollow reports whether the recorded calls of another target are expected before c. Those of
-// a map are not, because their number so far depends on timing.
-func (c *Call) mustFollow(target string) bool {
-	return !c.ContinuesMap && !slices.Contains(c.Ahead, target)
-}
-
-// LeaveMaps handles the report, at the end of the function, of the targets that its unfinished maps may
-// have called. An earlier attempt may have got further with those.
-func (a *Attempt) LeaveMaps(targets []string) { a.ahead = targets }
-
-// isOutsideMaps reports whether no map of the target is in progress. The number of a map's calls so far
-// depends on timing.
-func (a *Attempt) isOutsideMaps(target string) bool { return !slices.Contains(a.ahead, target) }
 
 // Return returns the conflict of a strict function that returns too early, or nil.
 func (a *Attempt) Return() *Conflict {
@@ -76,10 +70,10 @@ func (a *Attempt) omission() *Conflict {
 	if a.interrupted {
 		return nil
 	}
-	if call := a.owed.oldest(a.isOutsideMaps); call.Step != 0 {
+	if call := a.owed.unmatched.oldest(a.isOutsideMaps); call.Step != 0 {
 		return &Conflict{Kind: OmitsCall, Earlier: call}
 	}
-	if o := a.operations.firstMissing(""); o != nil && len(a.ahead) == 0 {
+	if o := a.operations.firstMissing(""); o != nil && !hasGenerator(a.ahead, a.sized) {
 		return &Conflict{Kind: OmitsCall, EarlierOperation: o}
 	}
 	return nil

@@ -46,6 +46,16 @@ func TestRule(t *testing.T) {
 	}
 }
 
+// These seeds of the simulator have found faults that need a map with items left.
+func TestUnfinishedMaps(t *testing.T) {
+	t.Parallel()
+	for _, seed := range []uint64{148, 687, 859, 3188, 3897} {
+		simulate(t, seed, true)
+	}
+	w := startUnchanged(t, "first:charge(1) charge(2)", "first:charge(1) charge(3)", true)
+	w.checkRerun(core.RerunStep{}, replay.ReplacesCall, "")
+}
+
 func TestExemptionEnds(t *testing.T) {
 	t.Parallel()
 	for _, statement := range []string{"charge(1)", "ask(ok)", "wait(paid)"} {

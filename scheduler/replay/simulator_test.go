@@ -70,7 +70,9 @@ func simulate(t *testing.T, seed uint64, exempt bool) {
 		}
 		done[purposeOf(effect)] = true
 	}
-	if maps.Equal(original, edited) && (!succeeded || len(w.stops)+len(w.warnings) > 0) {
+	// After a deploy, the exemption compares a new call with the items that a map of its task has left.
+	mayStop := exempt && !kind.hidden && strings.Contains(fmt.Sprint(original), "first:")
+	if maps.Equal(original, edited) && !mayStop && (!succeeded || len(w.stops)+len(w.warnings) > 0) {
 		t.Fatalf("unchanged code: succeeded = %v, with %d stops and %d warnings", succeeded, len(w.stops), len(w.warnings))
 	}
 	for _, purpose := range original.purposes("flow") {
@@ -199,11 +201,8 @@ func generate(random *rand.Rand) program {
 				p[name] = body(depth+1, typeOf(name))
 			case n < 5 && kind == state.TypeWorkflow:
 				name = pick(random, []string{"ask", "wait"})
-			case n == 5 && !threads:
-				name = "map:" + name
-			case n == 5, n == 6: // it may be unfinished at other calls, so it has a task of its own
-				name = fmt.Sprint("each", purpose)
-				p[name], name = "", pick(random, []string{"map:", "first:"})+name
+			case n == 5, n == 6:
+				name = pick(random, []string{"map:", "first:"}) + name
 			}
 			fields = append(fields, fmt.Sprintf("%s(%d)", name, argument))
 		}

@@ -55,7 +55,7 @@ type sampleRun struct {
 func sampleRuns(t *testing.T, schema int) (runs []sampleRun) {
 	t.Helper()
 	isGated := func(table state.Table, field string) bool {
-		if table == state.TableSteps && field == "Signature" {
+		if table == state.TableSteps && (field == "Signature" || field == "Map") {
 			return !state.FeatureSignatures.SupportedBy(schema) // see core.StoresSignatures
 		}
 		return slices.ContainsFunc(state.Introduced, func(f state.Format) bool {

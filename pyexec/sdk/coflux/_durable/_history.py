@@ -89,6 +89,7 @@ class History:
         self.strict: bool = data.get("strict", False)
         self._suspensions: int = data.get("suspensions", 0)
         self.maps: list[str] = []  # the targets of parallel maps that have items to submit
+        self.generated_maps = 0  # how many of those read a generator
         self._called_by_threads: set[str] = set()  # targets, as in the generator of a map
         self._wrote_checkpoint = False
         # The checkpoints that earlier attempts wrote to complete loop iterations.
@@ -218,9 +219,9 @@ class History:
         with self._lock:
             self._undo_last_iteration()
             if self._expects_calls and not raised:
-                # An earlier attempt may have made more calls of these targets.
-                ahead = {*self.maps, *self._called_by_threads} if self.maps else ()
-                self._context.notify("checkpoint_update", {"ahead": sorted(ahead)})
+                threads = sorted(self._called_by_threads) if self.generated_maps else []
+                hints = {**self._map_hints(), "called_by_threads": threads}
+                self._context.notify("checkpoint_update", hints)
             if self._recurrent and not raised:
                 self._prepare_restart()
             if raised and self._called_since_failure:
@@ -423,11 +424,15 @@ class History:
             elif self._expects_calls:
                 params.update(self._operation_hints(method))
             if self._expects_calls and self.maps:
-                params["ahead"], params["continues_map"] = sorted({*self.maps}), continues_map.get()
+                params.update(self._map_hints(), continues_map=continues_map.get())
             if (iterations := self.iterations) is not None:
                 self._unsent += iterations.call(params)
                 self.flush()
             return self._context.channel.request(method, params)
+
+    def _map_hints(self) -> dict[str, object]:
+        """Describes the maps with which an earlier attempt may have got further."""
+        return {"ahead": sorted({*self.maps}), "sized": not self.generated_maps}
 
     def _note_thread(self, params: dict[str, Any]) -> None:
         """Records which thread makes a call, and sets replay.CallHints.Threaded."""

@@ -277,6 +277,7 @@ class ParallelMap:
             self._start(part, self._target if self._regular_calls else None)
             if self._context.history is not None and part.first == 0:
                 self._context.history.maps.append(self._target.name)
+                self._context.history.generated_maps += not self._submit_inline
             if self._abandoned:
                 self._cancel()
         except BaseException as exc:
@@ -294,6 +295,7 @@ class ParallelMap:
             self._ended = True
             if error is None and self._context.history is not None and self._submitted:
                 self._context.history.maps.remove(self._target.name)
+                self._context.history.generated_maps -= not self._submit_inline
             part = _Part(self._submitted_items, [])
             part.error = error
             self._queue.put(None if error is None else part)
