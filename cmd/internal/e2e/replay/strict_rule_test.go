@@ -140,6 +140,7 @@ var ruleCases = []ruleCase{
 	{"guard_after_left_map", "strict=True", "next(echo.imap(range(500), chunksize=1))\n    if replaying(log): return\n    coflux.next_event('none').poll(0); die_once(log)", endsEarly + "operation", "", ""},
 
 	{"map_after_left_map", "strict=True", "\n    for n in echo.imap(itertools.count(), chunksize=1):\n        replaying(log) or time.sleep(0.5); break\n    die_once(log); echo(-1); echo.map([-2, -3, -4], chunksize=1)", "", "", ""},
+	{"guard_after_left_generator", "strict=True", "next(echo.imap(itertools.count(), chunksize=1))\n    if replaying(log): return\n    coflux.next_event('none').poll(0); die_once(log)", "", endsEarly + "operation", ""},
 	{"token_of_failed_call", "strict=True, retries=1", "settle(log, login())", "", "login has memo=False", "charge 1, charge 1"},
 	{"fixed_arguments", "strict=True, retries=1", "flaky_with(log, time.time())", "", "", ""},
 	{"map_left_early", "strict=True", "\n    for n in echo.imap(itertools.count(), chunksize=1):\n        replaying(log) or time.sleep(0.5); break\n    die_once(log)", "", "", ""},
