@@ -48,10 +48,11 @@ func (ex *ScheduleExplainer) ScheduleArguments(s *state.Schedule) ([]state.Value
 func (ex *ScheduleExplainer) bind(s *state.Schedule, arguments []state.Value) ([]state.Value, error) {
 	p := s.Plan
 	w := ex.view.Workflow(s.Workspace, p.Module, p.Target)
+	hasNames := p.BindsByName() || p.Signature != "" && len(arguments) > 0
 	switch {
 	case w == nil && p.BindsByName():
 		return arguments, core.Refuse(core.CodeBadRequest, "the workflow %s/%s is not registered", p.Module, p.Target)
-	case w == nil, p.Signature == "" && !p.BindsByName():
+	case w == nil, !hasNames:
 		return arguments, nil
 	}
 	if _, known := ex.signatures[w]; !known {
