@@ -200,7 +200,7 @@ func samples() []core.Request {
 		&alerts.MuteAlert{Workspace: "W", Name: "ops", For: 1},
 		&schedules.SetSchedule{RequestID: "q", Workspace: "W", Name: "s", Plan: state.Plan{Cron: "@daily"}, Paused: true},
 		&calls.ForgetOnceKeys{Workspace: "W", Keys: []string{"k"}, Before: 1},
-		&calls.UndoOnce{RequestID: "q", Workspace: "W", Key: "k"},
+		&calls.UndoOnce{RequestID: "q", Workspace: "W", Key: "k", Generation: 1},
 		&calls.UndoOnceInTask{Session: "S", Execution: "R:1:1", Key: "k", Generation: 2},
 		&calls.RecordOnce{RequestID: "q", Workspace: "W", Keys: []calls.RecordedKey{{Key: "k", Value: &state.Value{Data: []byte("1")}}}},
 		&packs.ForgetDeletedRuns{Packs: []string{"P"}},

@@ -45,12 +45,14 @@ type onceForgetOptions struct {
 	prefix, olderThan string
 	yes, dryRun       bool
 	undone            bool
+	generation        int
 	flags             *pflag.FlagSet
 }
 
 func (o *onceForgetOptions) AddFlags(f *pflag.FlagSet) {
 	o.flags = f
 	f.BoolVar(&o.undone, "undone", false, "the effect was undone or did not happen: give the next call a new idempotency key")
+	f.IntVar(&o.generation, "generation", 0, "with --undone, fail if a later generation than `N` has begun")
 	f.StringVar(&o.prefix, "prefix", "", "forget the keys that start with this `PREFIX`")
 	f.StringVar(&o.olderThan, "older-than", "", "forget the keys whose calls ended at least this `DURATION` ago, such as 90d")
 	f.BoolVar(&o.dryRun, "dry-run", false, "show which keys the flags select, and change nothing")
@@ -67,6 +69,8 @@ func (o *onceForgetOptions) validate(args []string) (query client.OnceSummaryQue
 		err = errors.New("a KEY cannot be combined with --prefix, --older-than or --dry-run")
 	case o.undone && len(args) == 0:
 		err = errors.New("--undone takes one KEY, and cannot be combined with --prefix or --older-than")
+	case o.generation != 0 && !o.undone:
+		err = errors.New("--generation needs --undone")
 	case hasPrefix && o.prefix == "": // such as an unset "$PREFIX"
 		err = errors.New("--prefix is empty")
 	case hasAge:
@@ -85,7 +89,7 @@ func (o *onceForgetOptions) run(ctx context.Context, a *app, args []string) erro
 		return err
 	}
 	if o.undone {
-		return undoOnceKey(ctx, a, c, workspace, args[0])
+		return undoOnceKey(ctx, a, c, workspace, args[0], o.generation)
 	} else if len(args) > 0 {
 		return forgetOnceKey(ctx, a, c, workspace, args[0])
 	}
@@ -137,10 +141,10 @@ func forgetOnceKey(ctx context.Context, a *app, c *client.Client, workspace, key
 }
 
 // undoOnceKey starts a new generation of a key.
-func undoOnceKey(ctx context.Context, a *app, c *client.Client, workspace, key string) error {
+func undoOnceKey(ctx context.Context, a *app, c *client.Client, workspace, key string, generation int) error {
 	ctx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 	defer cancel()
-	undone, err := c.UndoOnceKey(ctx, workspace, key)
+	undone, err := c.UndoOnceGeneration(ctx, workspace, key, generation)
 	if err != nil {
 		return err
 	}

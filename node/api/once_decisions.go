@@ -25,14 +25,14 @@ func (s *Server) forgetOnce(w http.ResponseWriter, r *http.Request, req *apitype
 }
 
 // undoOnce starts a new generation of a key.
-func (s *Server) undoOnce(w http.ResponseWriter, r *http.Request, req *apitype.ForgetOnceRequest) (*apitype.UndoneOnceKey, error) {
+func (s *Server) undoOnce(w http.ResponseWriter, r *http.Request, req *apitype.UndoOnceRequest) (*apitype.UndoneOnceKey, error) {
 	if err := calls.CheckOnceKey(req.Key); err != nil {
 		return nil, err
 	}
 	if record := requestAuditRecord(r); record != nil {
 		record.About["key"] = req.Key
 	}
-	q := &calls.UndoOnce{RequestID: req.RequestID, Workspace: req.WorkspaceID, Key: req.Key}
+	q := &calls.UndoOnce{RequestID: req.RequestID, Workspace: req.WorkspaceID, Key: req.Key, Generation: req.Generation}
 	reply, err := s.decideInWorkspace(w, r, q.Workspace, q, &q.RequestID)
 	if err != nil {
 		return nil, err

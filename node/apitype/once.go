@@ -51,7 +51,13 @@ type ForgetOnceRequest struct {
 	Idempotent
 }
 
-// UndoneOnceKey is the response of POST /api/undo_once, whose body is a ForgetOnceRequest.
+// UndoOnceRequest is the body of POST /api/undo_once.
+type UndoOnceRequest struct {
+	ForgetOnceRequest
+	Generation int `json:"generation,omitempty"` // refuse unless this is the last generation that may have had an effect
+}
+
+// UndoneOnceKey is the response of POST /api/undo_once.
 type UndoneOnceKey struct {
 	Key        string `json:"key"`
 	Generation int    `json:"generation"` // that of the next call

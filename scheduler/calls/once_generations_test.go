@@ -330,6 +330,24 @@ func TestRefusalAfterCallThatWasNotRun(t *testing.T) {
 	r.expect(state.OnceRefused, 2)
 }
 
+// A command from an earlier error must not undo the effect of a later call.
+func TestUndoOfAnEarlierGenerationIsRefused(t *testing.T) {
+	t.Parallel()
+	r := newKeyRig(t)
+	undo := func(generation int) *calls.UndoOnce {
+		r.Now++
+		return &calls.UndoOnce{RequestID: rig.ULIDAt(r.Now), Workspace: r.workspace, Key: "k", Generation: generation}
+	}
+	r.Refused(core.CodeNotFound, undo(1))
+	r.succeed("1")
+	r.Refused(core.CodeBadRequest, undo(2))
+	r.OK(undo(1))
+	r.OK(undo(1))
+	r.succeed("2")
+	r.Refused(core.CodeBadRequest, undo(1))
+	r.expect(state.OnceSucceeded, 2)
+}
+
 func TestUndoNamesRelatedKeys(t *testing.T) {
 	t.Parallel()
 	r := newKeyRig(t)

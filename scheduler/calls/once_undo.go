@@ -17,6 +17,8 @@ import (
 type UndoOnce struct {
 	// RequestID is a ULID. A duplicate request with the same ID does nothing.
 	RequestID, Workspace, Key string
+	// Generation is the one that the user means, or 0 for any. The request is refused if a later one has begun.
+	Generation int `codec:",omitempty"`
 }
 
 func (r *UndoOnce) Decide(d *core.Decision) (core.Response, error) {
@@ -30,6 +32,9 @@ func (r *UndoOnce) Decide(d *core.Decision) (core.Response, error) {
 	if _, err := d.RequireWorkspace(r.Workspace); err != nil {
 		return core.Response{}, err
 	}
+	if err := r.checkGeneration(d.OnceKey(r.Workspace, r.Key)); err != nil {
+		return core.Response{}, err
+	}
 	resp, err := undoOnce(d, undo{workspace: r.Workspace, key: r.Key, cause: r.RequestID})
 	if err != nil {
 		return core.Response{}, err
@@ -40,6 +45,25 @@ func (r *UndoOnce) Decide(d *core.Decision) (core.Response, error) {
 	}
 	d.RecordResponse(r.RequestID, strconv.Itoa(resp.Generation))
 	return core.Response{Once: resp}, nil
+}
+
+// checkGeneration refuses a command that is out of date, because it would undo the effect of a later call.
+func (r *UndoOnce) checkGeneration(k *state.OnceKey) error {
+	if r.Generation == 0 {
+		return nil
+	}
+	if k == nil {
+		return OnceKeyNotFound(r.Key)
+	}
+	latest := k.Generation()
+	if k.IsOpen() {
+		latest = k.LastUndone
+	}
+	if latest == r.Generation {
+		return nil
+	}
+	return &core.Error{Code: core.CodeBadRequest, Message: fmt.Sprintf("the key %q was not changed, because its last call with an effect is not that of generation %d", r.Key, r.Generation),
+		Hint: "if the command is from an earlier error, rerun that run instead. To see the key, run: coflux once inspect " + core.ShellQuote(r.Key)}
 }
 
 // UndoOnceInTask is like UndoOnce, for a task. It ends one particular generation, and is therefore
@@ -229,7 +253,7 @@ func checkUndoSucceeded(d *core.Decision, k *state.OnceKey) error {
 	}
 	key := core.ShellQuote(k.Key)
 	return &core.Error{Code: CodeOnceUnknown, Message: fmt.Sprintf("the effect of the key %q may remain, because the task that was to undo it has not succeeded (step %s)", k.Key, step),
-		Hint: fmt.Sprintf("Find out what has happened. If the effect remains, rerun that task, or keep the effect with: coflux once record --value VALUE %s\nIf it is gone, run: coflux once forget --undone %[1]s", key)}
+		Hint: fmt.Sprintf("Find out what has happened. If the effect remains, rerun that task, or keep the effect with: coflux once record --value VALUE %s\nIf it is gone, run: coflux once forget --undone %[1]s --generation %[2]d", key, k.LastUndone)}
 }
 
 // hasUndoFailed reports whether the task that has undone a key has ended without a value.

@@ -17,7 +17,7 @@ import (
 
 var (
 	unknownOutcomeAdvice = regexp.MustCompile(`provide its result with 'coflux (runs repair \S+ --value) VALUE'. If it has had none, run: coflux (once forget --undone) '?([^'\s]+)`)
-	failedUndoAdvice     = regexp.MustCompile(`coflux once record --value VALUE '([^']+)'\nIf it is gone, run: coflux once forget --undone`)
+	failedUndoAdvice     = regexp.MustCompile(`coflux once record --value VALUE '([^']+)'\nIf it is gone, run: coflux once forget --undone \S+ (--generation \d+)`)
 	finishAdvice         = regexp.MustCompile(`To finish it, use 'coflux runs rerun (\w+)'`)
 	startOverAdvice      = regexp.MustCompile(`run this and submit again: coflux once forget --undone '([^']+)`)
 	undoneRunAdvice      = regexp.MustCompile(`coflux runs cancel (R\w+)`)
@@ -64,7 +64,7 @@ func (s *shop) attend(o *shopOrder, run string) {
 		} else if advice := unknownOutcomeAdvice.FindStringSubmatch(messages); advice != nil {
 			s.resolve(o.name, advice)
 		} else if advice := failedUndoAdvice.FindStringSubmatch(messages); advice != nil {
-			s.resolveRefund(o, advice[1])
+			s.resolveRefund(o, advice[1], strings.Fields(advice[2]))
 		} else if advice := finishAdvice.FindStringSubmatch(messages); advice != nil && advice[1] != run {
 			run = advice[1]
 		} else if s.startOver(o, messages) || finalAdvice.MatchString(messages) {
@@ -112,20 +112,21 @@ func (s *shop) resolve(order string, advice []string) {
 }
 
 // resolveRefund finds out whether a refund has happened, and runs the matching command.
-func (s *shop) resolveRefund(o *shopOrder, key string) {
+func (s *shop) resolveRefund(o *shopOrder, key string, flags []string) {
 	if s.inspect(o.name, key).Status != "undone" {
 		return // another run has had the same message
 	}
 	if payment := s.unrefunded(o.name); payment != "" {
 		s.command(o.name, "once", "record", "--value", payment, key)
 	} else {
-		s.undo(o, key)
+		s.undo(o, key, flags...)
 	}
 }
 
 // undo reports a refund or a refusal, and cancels the runs that the warning names.
-func (s *shop) undo(o *shopOrder, key string) {
-	for _, advice := range undoneRunAdvice.FindAllStringSubmatch(s.whenIdle(o, "once", "forget", "--undone", key).Stderr, -1) {
+func (s *shop) undo(o *shopOrder, key string, flags ...string) {
+	args := append([]string{"once", "forget", "--undone", key}, flags...)
+	for _, advice := range undoneRunAdvice.FindAllStringSubmatch(s.whenIdle(o, args...).Stderr, -1) {
 		s.command(o.name, "runs", "cancel", advice[1])
 	}
 }

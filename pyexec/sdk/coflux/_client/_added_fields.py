@@ -130,6 +130,9 @@ ADDED: dict[str, dict[str, str]] = {
         "retries.exponential": "",
         "refresh": "",
     },
+    "POST /api/undo_once": {
+        "generation": "",
+    },
     "POST /api/update_schedule": {
         "calendar": "/api/repair_step",
         "freeDay": "/api/repair_step",
