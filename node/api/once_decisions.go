@@ -14,6 +14,9 @@ import (
 )
 
 func (s *Server) forgetOnce(w http.ResponseWriter, r *http.Request, req *apitype.ForgetOnceRequest) error {
+	if req.Generation != 0 {
+		return invalid("generation", "invalid", "generation applies only to /api/undo_once")
+	}
 	if err := calls.CheckOnceKey(req.Key); err != nil {
 		return err
 	}
@@ -25,7 +28,7 @@ func (s *Server) forgetOnce(w http.ResponseWriter, r *http.Request, req *apitype
 }
 
 // undoOnce starts a new generation of a key.
-func (s *Server) undoOnce(w http.ResponseWriter, r *http.Request, req *apitype.UndoOnceRequest) (*apitype.UndoneOnceKey, error) {
+func (s *Server) undoOnce(w http.ResponseWriter, r *http.Request, req *apitype.ForgetOnceRequest) (*apitype.UndoneOnceKey, error) {
 	if err := calls.CheckOnceKey(req.Key); err != nil {
 		return nil, err
 	}

@@ -48,16 +48,11 @@ type OnceKey struct {
 type ForgetOnceRequest struct {
 	WorkspaceID string `json:"workspaceId" check:"text"`
 	Key         string `json:"key"`
+	Generation  int    `json:"generation,omitempty"` // only for undo_once: refuse unless this is the last generation that may have had an effect
 	Idempotent
 }
 
-// UndoOnceRequest is the body of POST /api/undo_once.
-type UndoOnceRequest struct {
-	ForgetOnceRequest
-	Generation int `json:"generation,omitempty"` // refuse unless this is the last generation that may have had an effect
-}
-
-// UndoneOnceKey is the response of POST /api/undo_once.
+// UndoneOnceKey is the response of POST /api/undo_once, whose body is a ForgetOnceRequest.
 type UndoneOnceKey struct {
 	Key        string `json:"key"`
 	Generation int    `json:"generation"` // that of the next call

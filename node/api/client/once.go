@@ -43,8 +43,7 @@ func (c *Client) UndoOnceKey(ctx context.Context, workspace, key string) (undone
 
 // UndoOnceGeneration is like UndoOnceKey, but fails if a later generation has begun. A generation of 0 means any.
 func (c *Client) UndoOnceGeneration(ctx context.Context, workspace, key string, generation int) (undone UndoneOnceKey, err error) {
-	request := apitype.UndoOnceRequest{ForgetOnceRequest: apitype.ForgetOnceRequest{WorkspaceID: workspace, Key: key}, Generation: generation}
-	err = c.change(ctx, "/api/undo_once", request, &undone)
+	err = c.change(ctx, "/api/undo_once", apitype.ForgetOnceRequest{WorkspaceID: workspace, Key: key, Generation: generation}, &undone)
 	return undone, err
 }
 

@@ -36,6 +36,9 @@ var Added = Table{
 	"POST /api/worker_code": {
 		{Name: "worker", Ignorable: true}, // the worker then installs everything
 	},
+	"POST /api/forget_once": {
+		{Name: "generation"},
+	},
 	"POST /api/undo_once": {
 		{Name: "generation", Flag: "--generation"},
 	},

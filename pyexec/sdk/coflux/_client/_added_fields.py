@@ -67,6 +67,9 @@ ADDED: dict[str, dict[str, str]] = {
         "hasLayout": "",
         "carryOver": "",
     },
+    "POST /api/forget_once": {
+        "generation": "",
+    },
     "POST /api/register_manifests": {
         "manifests.*.*.lease": "/api/remove_deployment",
         "manifests.*.*.priority": "/api/remove_deployment",
