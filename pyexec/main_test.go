@@ -190,7 +190,8 @@ func newEngine(t testing.TB, configure func(*Config), poolOptions ...func(*Pool)
 // waitImported waits until every served module is imported by a fork server.
 func (e *engine) waitImported() {
 	e.t.Helper()
-	for deadline := time.Now().Add(30 * time.Second); time.Now().Before(deadline); time.Sleep(time.Millisecond) {
+	const timeout = 3 * time.Minute // scikit-learn takes over 30 seconds on a busy machine
+	for deadline := time.Now().Add(timeout); time.Now().Before(deadline); time.Sleep(10 * time.Millisecond) {
 		if e.allImported() {
 			return
 		}

@@ -207,7 +207,8 @@ func TestGeneratorsCreatedAtImport(t *testing.T) {
 			t.Parallel()
 			if c.library != "random" {
 				skipUnlessSlow(t)
-				if exec.Command(b.python, "-c", "import "+c.library).Run() != nil {
+				distribution, _, _ := strings.Cut(c.library, ".")
+				if exec.Command(b.python, "-c", "import importlib.util; assert importlib.util.find_spec('"+distribution+"')").Run() != nil {
 					t.Skipf("%s is not installed", c.library)
 				}
 			}
