@@ -10,6 +10,7 @@ import dataclasses
 import json
 import os
 import time
+import warnings
 from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
@@ -58,15 +59,21 @@ class Job:
     def loads(cls, text: str) -> Job:
         fields = json.loads(text)
         labels = fields.get("labels", {})
-        signature, trace = labels.pop(_SIGNATURE_LABEL, ""), labels.pop(_TRACE_LABEL, "")
+        signature, trace = _pop_signature(labels), labels.pop(_TRACE_LABEL, "")
         return cls(**fields, signature=signature, trace=trace)
 
     def dumps(self) -> str:
         labels = dict(self.labels)
         fields = {**vars(self), "labels": labels}
-        signature = fields.pop("signature")
-        if 0 < len(signature.encode()) <= _MAX_LABEL_BYTES and len(labels) < _MAX_LABELS:
-            labels[_SIGNATURE_LABEL] = signature
+        parts = _signature_labels(fields.pop("signature"))
+        if len(labels) + len(parts) <= _MAX_LABELS:
+            labels.update(parts)
+        elif parts:
+            warnings.warn(
+                f"{self.name} is stored without the names of its arguments, so they are passed by"
+                f" position even after a deploy: use at most {_MAX_LABELS - len(parts)} labels",
+                stacklevel=3,
+            )
         if (trace := fields.pop("trace")) and len(labels) < _MAX_LABELS:
             labels[_TRACE_LABEL] = _shorten(trace)
         return json.dumps(fields)
@@ -81,6 +88,24 @@ class Job:
     @property
     def name(self) -> str:
         return f"{self.module}/{self.target}"
+
+
+def _signature_label(index: int) -> str:
+    return f"{_SIGNATURE_LABEL}.{index}" if index else _SIGNATURE_LABEL
+
+
+def _signature_labels(signature: str) -> dict[str, str]:
+    """Splits a signature into labels."""
+    size = _MAX_LABEL_BYTES if signature.isascii() else _MAX_LABEL_BYTES // 4
+    starts = range(0, len(signature), size)
+    return {_signature_label(i): signature[start : start + size] for i, start in enumerate(starts)}
+
+
+def _pop_signature(labels: dict[str, str]) -> str:
+    parts: list[str] = []
+    while part := labels.pop(_signature_label(len(parts)), ""):
+        parts.append(part)
+    return "".join(parts)
 
 
 def _shorten(trace: str) -> str:

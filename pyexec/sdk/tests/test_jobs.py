@@ -19,9 +19,14 @@ class JobTest(unittest.TestCase):
             self.assertEqual(Job.loads(stored).trace, PARENT + kept)
 
     def test_the_signature_is_stored_where_older_relays_accept_it(self):
-        for signature, kept in [("", ""), ("(ref,cents=)", "(ref,cents=)"), (f"({'ä' * 100})", "")]:
-            stored = Job("m", "f", [], labels={"a": "b"}, signature=signature).dumps()
-            self.assertNotIn("signature", json.loads(stored))
-            self.assertEqual(
-                Job.loads(stored), Job("m", "f", [], labels={"a": "b"}, signature=kept)
-            )
+        for signature in ["", "(ref,cents=)", f"({'ä' * 100})", f"({'name=,' * 100})"]:
+            job = Job("m", "f", [], labels={"a": "b"}, signature=signature)
+            stored = json.loads(job.dumps())
+            self.assertNotIn("signature", stored)
+            self.assertLessEqual(max(len(text.encode()) for text in stored["labels"].values()), 200)
+            self.assertEqual(Job.loads(job.dumps()), job)
+
+    def test_a_signature_without_room_is_reported(self):
+        job = Job("m", "f", [], labels={f"l{i}": "x" for i in range(32)}, signature="(ref)")
+        with self.assertWarnsRegex(UserWarning, "use at most 31 labels"):
+            self.assertEqual(Job.loads(job.dumps()).labels, job.labels)
