@@ -3,6 +3,7 @@
 package replay
 
 import (
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -280,6 +281,22 @@ func TestClientWithOldParameters(t *testing.T) {
 		if output, _ := python.CombinedOutput(); !strings.Contains(string(output), c.want) {
 			t.Errorf("with %s, the application has printed %s, want %s", c.parameters, output, c.want)
 		}
+	}
+}
+
+func TestClientWithOldFileParameter(t *testing.T) {
+	t.Parallel()
+	const source = "import coflux\n\n@coflux.workflow\ndef load(%s):\n    return [title, open(data).read()]\n"
+	m, n := startBilling(t)
+	m.Write("billing.py", fmt.Sprintf(source, "title: str, data: coflux.File"))
+	n.ExpectCLI("", "deploy", m.Code)
+	m.Write("billing.py", fmt.Sprintf(source, "data: coflux.File, title: str"))
+	m.Write("data.txt", "rows")
+	const application = "import sys, coflux, billing; print(coflux.Client(sys.argv[1]).submit(billing.load, 'data.txt', 'May').result())"
+	python := exec.CommandContext(t.Context(), "python3", "-B", "-c", application, n.Host())
+	python.Dir, python.Env = m.Code, append(e2e.Environment(), "PYTHONPATH="+e2e.Source("pyexec/sdk"))
+	if output, _ := python.CombinedOutput(); !strings.Contains(string(output), "['May', 'rows']") {
+		t.Errorf("the application has printed %s", output)
 	}
 }
 

@@ -156,13 +156,14 @@ class Client(ScheduleMethods):
         _context.report_call(getattr(workflow, "name", workflow))
         module, name = _module_and_name(workflow)
         options: dict[str, object] = {}
+        names: list[str] = []
         if isinstance(workflow, Target):
             options = _options(workflow)
             if module == "__main__":
                 return self._submit_code(workflow, args, kwargs, post)
             args, kwargs = tuple(workflow.parameters.pack(name, args, kwargs)), {}
             if signature := _binding.caller_signature(workflow):
-                options["signature"] = signature
+                options["signature"], names = signature, [*workflow.parameters.kinds]
         if self._priority is not None:
             options["priority"] = self._priority
         if self._refresh is not None:
@@ -172,7 +173,8 @@ class Client(ScheduleMethods):
         workspace = self._find_workspace(create=True)
         if any(map(_values.may_be_path, (*args, *kwargs.values()))):
             schemas = self._schemas(workspace, module, name)
-            args = (*map(_values.with_files, args, schemas.values()), *args[len(schemas) :])
+            positional = _positional_schemas(schemas, names or [*schemas])
+            args = (*map(_values.with_files, args, positional), *args[len(positional) :])
             kwargs = {
                 key: _values.with_files(value, schemas.get(key, {}))
                 for key, value in kwargs.items()
@@ -682,6 +684,12 @@ def _module_and_name(workflow: object) -> tuple[str, str]:
         raise ValueError(f'{workflow!r} is not a valid workflow name: use "module/name"')
     module, _, name = workflow.rpartition("/")
     return module, name
+
+
+def _positional_schemas(schemas: dict[str, Any], names: list[str]) -> list[dict[str, Any]]:
+    """Returns the schema of each of the caller's parameters. A renamed one keeps its position."""
+    by_position = dict(zip(names, schemas.values()))
+    return [schemas.get(name, by_position.get(name, {})) for name in names]
 
 
 def _refuses_pickles(exc: _errors.ClientError) -> bool:
