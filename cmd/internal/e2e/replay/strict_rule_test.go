@@ -136,11 +136,13 @@ var ruleCases = []ruleCase{
 	{"other_map", "strict=True", "(charge if replaying(log) else transfer).map([log] * 2, [1, 1], chunksize=1); die_once(log)", "in place of an earlier one", "", "transfer 1, transfer 1"},
 	{"after_short_map", "strict=True", "next(echo.imap([1, 2], chunksize=1)); echo(time.time()); die_once(log)", "in place of an earlier one", "", ""},
 	{"beside_left_map", "strict=True", "next(echo.imap(range(500), chunksize=1)); echo(time.time()); die_once(log)", "in place of an earlier one", "", ""},
+	{"beside_left_batches", "strict=True", "next(echo.imap(range(5000), chunksize=10)); echo(time.time()); die_once(log)", "in place of an earlier one", "", ""},
 	{"beside_left_generator", "strict=True", "next(echo.imap(itertools.count(), chunksize=1)); echo(time.time()); die_once(log)", "in place of an earlier one", "", ""},
 	{"guard_after_left_map", "strict=True", "next(echo.imap(range(500), chunksize=1))\n    if replaying(log): return\n    coflux.next_event('none').poll(0); die_once(log)", endsEarly + "operation", "", ""},
 
 	{"map_after_left_map", "strict=True", "\n    for n in echo.imap(itertools.count(), chunksize=1):\n        replaying(log) or time.sleep(0.5); break\n    die_once(log); echo(-1); echo.map([-2, -3, -4], chunksize=1)", "", "", ""},
 	{"guard_after_left_generator", "strict=True", "next(echo.imap(itertools.count(), chunksize=1))\n    if replaying(log): return\n    coflux.next_event('none').poll(0); die_once(log)", "", endsEarly + "operation", ""},
+	{"batches_after_left_batches", "strict=True", "\n    for n in echo.imap(itertools.count(), chunksize=3):\n        replaying(log) or time.sleep(0.5); break\n    die_once(log); echo(-1); echo.map([-2, -3, -4], chunksize=2)", "", "", ""},
 	{"token_of_failed_call", "strict=True, retries=1", "settle(log, login())", "", "login has memo=False", "charge 1, charge 1"},
 	{"fixed_arguments", "strict=True, retries=1", "flaky_with(log, time.time())", "", "", ""},
 	{"map_left_early", "strict=True", "\n    for n in echo.imap(itertools.count(), chunksize=1):\n        replaying(log) or time.sleep(0.5); break\n    die_once(log)", "", "", ""},
