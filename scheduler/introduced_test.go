@@ -23,7 +23,6 @@ var ignorableFields = map[string]string{
 	"start_run Signature":    "the arguments are passed by position",
 	"submit_step Signature":  "the arguments are stored without names",
 	"submit_step Replay.Map": "the calls of a map are recognized by their target",
-	"undo_once Generation":   "the current generation ends, as without the option",
 	"call_webhook Signature": "the arguments are stored without names",
 	"claim_once Signature":   "the arguments are compared by position",
 	"claim_once Digests":     "the arguments are compared by position",

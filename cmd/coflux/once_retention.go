@@ -62,6 +62,7 @@ func (o *onceForgetOptions) AddFlags(f *pflag.FlagSet) {
 // validate checks the command line, and returns the query of its flags.
 func (o *onceForgetOptions) validate(args []string) (query client.OnceSummaryQuery, err error) {
 	hasPrefix, hasAge := o.flags.Changed("prefix"), o.flags.Changed("older-than")
+	hasGeneration := o.flags.Changed("generation")
 	switch query.Prefix = o.prefix; {
 	case len(args) == 0 && !hasPrefix && !hasAge:
 		err = errors.New("pass a KEY, or select keys with --prefix or --older-than")
@@ -69,8 +70,10 @@ func (o *onceForgetOptions) validate(args []string) (query client.OnceSummaryQue
 		err = errors.New("a KEY cannot be combined with --prefix, --older-than or --dry-run")
 	case o.undone && len(args) == 0:
 		err = errors.New("--undone takes one KEY, and cannot be combined with --prefix or --older-than")
-	case o.generation != 0 && !o.undone:
+	case hasGeneration && !o.undone:
 		err = errors.New("--generation needs --undone")
+	case hasGeneration && o.generation < 1:
+		err = errors.New("--generation counts from 1")
 	case hasPrefix && o.prefix == "": // such as an unset "$PREFIX"
 		err = errors.New("--prefix is empty")
 	case hasAge:

@@ -23,6 +23,7 @@ var (
 	FeatureOnceHolds   = introducedFeature("holding calls with once=")
 
 	FeatureOnceGenerations = introducedFeature("a new generation of a once= key")
+	FeatureUndoGeneration  = introducedFeature("--generation")
 
 	// New values of fields that older versions already have.
 	FeatureAliveAlert        = newFeature(2, "an alert on alive")

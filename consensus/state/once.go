@@ -106,6 +106,14 @@ func (k *OnceKey) IsOpen() bool {
 	return k.Status == OnceRefused || k.Status == OnceUndone || k.Status == OnceForgotten
 }
 
+// UndoableGeneration returns the last generation that may have had an effect, or 0 if there is none.
+func (k *OnceKey) UndoableGeneration() int {
+	if k.Status == OnceRefused || k.Status == OnceUndone {
+		return k.LastUndone
+	}
+	return k.Generation()
+}
+
 // WithoutCall returns a record with a status, and with only the key and the generation of k.
 func (k *OnceKey) WithoutCall(status OnceStatus, now int64) *OnceKey {
 	return &OnceKey{Workspace: k.Workspace, Key: k.Key, Status: status, UsedAt: now, IdempotencyKey: k.IdempotencyKey,

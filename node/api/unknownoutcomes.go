@@ -3,6 +3,7 @@ package api
 import (
 	"net/http"
 
+	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/storage/runindex"
 	"github.com/coflux-mesh/coflux/node/text/escape"
@@ -24,7 +25,7 @@ func (x *indexedRuns) unknownEffects(matches func(*runindex.Kind) bool, isFilter
 			doc.InFailedRuns++
 		}
 		if len(doc.Effects) < limit {
-			doc.Effects = append(doc.Effects, newUnknownEffect(&outcome, x.View.Workspace(x.Workspace).Name))
+			doc.Effects = append(doc.Effects, newUnknownEffect(x.View, x.Workspace, &outcome))
 		}
 	}
 	if doc.Total == 0 {
@@ -33,7 +34,7 @@ func (x *indexedRuns) unknownEffects(matches func(*runindex.Kind) bool, isFilter
 	return doc
 }
 
-func newUnknownEffect(o *runindex.UnknownOutcome, workspaceName string) apitype.UnknownEffect {
+func newUnknownEffect(v *state.View, workspace string, o *runindex.UnknownOutcome) apitype.UnknownEffect {
 	doc := apitype.UnknownEffect{Key: o.Key, Target: o.Target, Items: o.Items, At: o.At}
 	if o.RunID != "" {
 		doc.StepID = o.StepID().String()
@@ -42,15 +43,15 @@ func newUnknownEffect(o *runindex.UnknownOutcome, workspaceName string) apitype.
 		doc.Workflow, doc.RunStatus = o.Run.Module+"/"+o.Run.Target, kindStatus(o.Run.Kind)
 	}
 	program := "coflux "
-	if workspaceName != "default" {
-		program += "-w " + escape.ShellQuote(workspaceName) + " "
+	if name := v.Workspace(workspace).Name; name != "default" {
+		program += "-w " + escape.ShellQuote(name) + " "
 	}
 	add := func(when, arguments string) {
 		doc.Remedies = append(doc.Remedies, apitype.Remedy{When: when, Command: program + arguments})
 	}
 	if o.Key != "" {
 		add("if it had its effect", "once record --value VALUE "+core.ShellQuote(o.Key))
-		add("if it had none", "once forget --undone "+core.ShellQuote(o.Key))
+		add("if it had none", core.UndoCommand(v, v.OnceKey(workspace, o.Key)))
 		return doc
 	}
 	if o.Items == 0 { // a batch cannot be repaired

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/storage/runindex"
 )
@@ -31,10 +32,21 @@ func TestFailuresListUnknownOutcomes(t *testing.T) {
 	}
 }
 
-func TestRemediesNameTheWorkspace(t *testing.T) {
+func TestRemediesNameTheWorkspaceAndGeneration(t *testing.T) {
 	t.Parallel()
-	got := newUnknownEffect(&runindex.UnknownOutcome{Key: "-it's"}, "prod").Remedies[1].Command
-	if want := `coflux -w prod once forget --undone -- '-it'\''s'`; got != want {
-		t.Errorf("got %s, want %s", got, want)
+	for schema, flag := range map[int64]string{6: "", 7: "--generation 3 "} {
+		scratch := state.New().Scratch()
+		if err := scratch.Try(func(tx *state.Tx) error {
+			tx.Put(&state.Setting{Name: state.SettingSchema, Value: schema})
+			tx.Put(&state.Workspace{ID: "w", Name: "prod"})
+			tx.Put(&state.OnceKey{Workspace: "w", Key: "-it's", Status: state.OnceUnknown, EndedGenerations: 2})
+			return nil
+		}); err != nil {
+			t.Fatal(err)
+		}
+		got := newUnknownEffect(scratch.View(), "w", &runindex.UnknownOutcome{Key: "-it's"}).Remedies[1].Command
+		if want := "coflux -w prod once forget --undone " + flag + `-- '-it'\''s'`; got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
 	}
 }

@@ -93,11 +93,11 @@ func (r *ClaimOnce) Decide(d *core.Decision) (core.Response, error) {
 	case k.IsOpen():
 		return claimOnce(d, e, k, arguments, r.Window)
 	case k.Status == state.OnceClosed:
-		return core.Response{}, refuseOnce(k, CodeOnceRefused, "was closed by a user")
+		return core.Response{}, refuseOnce(d, k, CodeOnceRefused, "was closed by a user")
 	case k.Status == state.OnceErased:
-		return core.Response{}, refuseOnce(k, CodeOnceRefused, "was used by a run that has been deleted, so its result is gone")
+		return core.Response{}, refuseOnce(d, k, CodeOnceRefused, "was used by a run that has been deleted, so its result is gone")
 	case k.Status == state.OnceUnknown:
-		return core.Response{}, refuseUnknown(k)
+		return core.Response{}, refuseUnknown(d, k)
 	case isOwner && k.Resumes && k.Status == state.OnceSucceeded: // a replay, which repeats no call
 		return permitCall(d, k), nil
 	case isOwner && k.Status != state.OnceSucceeded && (!k.Partial || d.Run(e.Run).Durable):
@@ -111,7 +111,7 @@ func (r *ClaimOnce) Decide(d *core.Decision) (core.Response, error) {
 	case !isOwner && d.Execution(k.Owner()) != nil && core.Outcome(&d.View, k.Owner()) == nil:
 		return core.Response{}, joinOnce(d, e, k, d.Execution(k.Owner()), nil)
 	case k.Partial:
-		return core.Response{}, refuseOnce(k, CodeOnceUnknown, "was used by a call that failed after it had called other tasks, which this one would repeat")
+		return core.Response{}, refuseOnce(d, k, CodeOnceUnknown, "was used by a call that failed after it had called other tasks, which this one would repeat")
 	}
 	warnIfRaisedInOtherRun(d, e, k)
 	return claimOnce(d, e, k, arguments, r.Window)
@@ -169,14 +169,14 @@ func UnknownOnceKey(d *core.Decision, e *state.Execution) *state.OnceKey {
 }
 
 // refuseUnknown returns the error for a call whose key is unknown.
-func refuseUnknown(k *state.OnceKey) *core.Error {
-	return refuseOnce(k, CodeOnceUnknown, "was used by a call that may or may not have had its effect")
+func refuseUnknown(d *core.Decision, k *state.OnceKey) *core.Error {
+	return refuseOnce(d, k, CodeOnceUnknown, "was used by a call that may or may not have had its effect")
 }
 
 // refuseOnce returns the error for a call that is not run.
-func refuseOnce(k *state.OnceKey, code, problem string) *core.Error {
+func refuseOnce(d *core.Decision, k *state.OnceKey, code, problem string) *core.Error {
 	err := &core.Error{Code: code, Message: "the key " + strconv.Quote(k.Key) + " " + problem}
-	step, undo := k.Owner().StepID().String(), "run: coflux once forget --undone "+core.ShellQuote(k.Key)
+	step, undo := k.Owner().StepID().String(), "run: coflux "+core.UndoCommand(&d.View, k)
 	if k.Execution != "" {
 		err.Message += " (" + k.Target + ", step " + step + ")"
 	}
@@ -275,7 +275,7 @@ func shareOnceResult(d *core.Decision, e *state.Execution, k *state.OnceKey) err
 			return joinOnce(d, e, k, d.Execution(first.ID()), nil)
 		}
 	}
-	return refuseOnce(k, CodeOnceRefused, "was used by a call that succeeded, but retention has removed its large result")
+	return refuseOnce(d, k, CodeOnceRefused, "was used by a call that succeeded, but retention has removed its large result")
 }
 
 // resumeOnceOwner joins e to the workflow that owns a key, after resuming it if it has failed.
@@ -285,12 +285,12 @@ func resumeOnceOwner(d *core.Decision, e *state.Execution, k *state.OnceKey) err
 	}
 	owner := d.LatestAttempt(k.Owner().StepID())
 	if owner == nil || d.Run(owner.Run) == nil {
-		return refuseOnce(k, CodeOnceRefused, "was used by a run that failed, and that retention has removed since")
+		return refuseOnce(d, k, CodeOnceRefused, "was used by a run that failed, and that retention has removed since")
 	}
 	if owner.Workspace != e.Workspace || core.Outcome(&d.View, owner.ID()) != nil {
 		isGone := d.Workflow(e.Workspace, owner.Module, owner.Target) == nil && !state.IsSent(owner.Code)
 		if isGone && owner.Code == "" {
-			return refuseOnce(k, CodeOnceRefused, "was used by a run that failed, and whose workflow no longer exists")
+			return refuseOnce(d, k, CodeOnceRefused, "was used by a run that failed, and whose workflow no longer exists")
 		}
 		if DiscardsHandledFailure(&d.View, owner) {
 			return &core.Error{Code: CodeOnceRefused, Message: "the key " + strconv.Quote(k.Key) + " was used by run " + owner.Run + ", which has handled the failure of a step that has run again since",
@@ -300,8 +300,8 @@ func resumeOnceOwner(d *core.Decision, e *state.Execution, k *state.OnceKey) err
 		if err != nil {
 			return err
 		} else if refusal != nil {
-			stop := refuseOnce(k, CodeOnceRefused, "was used by a run that failed, and cannot be resumed: "+core.AsError(refusal).Message)
-			stop.Hint = "If nothing remains of its work, run this and submit again: coflux once forget --undone " + core.ShellQuote(k.Key)
+			stop := refuseOnce(d, k, CodeOnceRefused, "was used by a run that failed, and cannot be resumed: "+core.AsError(refusal).Message)
+			stop.Hint = "If nothing remains of its work, run this and submit again: coflux " + core.UndoCommand(&d.View, k)
 			return stop
 		}
 		warnAboutResumption(d, e, k, owner, resumed)
@@ -320,7 +320,7 @@ func joinOnce(d *core.Decision, e *state.Execution, k *state.OnceKey, first *sta
 		}
 	}
 	if first.ID().StepID() == e.ID().StepID() {
-		d.Warn(e, e.Target+" did not run again, because it has once=. If its effect has been undone, first run: coflux once forget --undone "+core.ShellQuote(k.Key))
+		d.Warn(e, e.Target+" did not run again, because it has once=. If its effect has been undone, first run: coflux "+core.UndoCommand(&d.View, k))
 	}
 	endWithoutCall(d, e, k, &state.Result{Type: state.ResultCached, Link: first.ID().String(), Value: value})
 	return nil

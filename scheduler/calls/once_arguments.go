@@ -40,7 +40,7 @@ func (r *ClaimOnce) compareArguments(d *core.Decision, e *state.Execution, k *st
 	if k.Owner().Run == e.Run {
 		example += " To continue without this call, give it a result with 'coflux runs repair " + e.ID().StepID().String() + " --value VALUE'."
 	}
-	err := refuseOnce(k, CodeOnceRefused, problem)
+	err := refuseOnce(d, k, CodeOnceRefused, problem)
 	err.Hint = strings.TrimSpace(example + " " + err.Hint)
 	return err
 }

@@ -55,11 +55,7 @@ func (r *UndoOnce) checkGeneration(k *state.OnceKey) error {
 	if k == nil {
 		return OnceKeyNotFound(r.Key)
 	}
-	latest := k.Generation()
-	if k.IsOpen() {
-		latest = k.LastUndone
-	}
-	if latest == r.Generation {
+	if k.UndoableGeneration() == r.Generation {
 		return nil
 	}
 	return &core.Error{Code: core.CodeBadRequest, Message: fmt.Sprintf("the key %q was not changed, because its last call with an effect is not that of generation %d", r.Key, r.Generation),
@@ -115,12 +111,12 @@ func (r *UndoOnceInTask) Decide(d *core.Decision) (core.Response, error) {
 	case generation <= k.LastUndone, k.IsOpen() && generation < k.Generation(), k.Status == state.OnceClosed:
 		if r.Generation > 0 && k.Status == state.OnceSucceeded && k.Execution == "" {
 			d.WarnRun(e, fmt.Sprintf("%s has left the key %q as it is, because a user has recorded a result for a later generation than %d. "+
-				"If that is the effect that it undoes, run: coflux once forget --undone %s", e.Target, r.Key, generation, core.ShellQuote(r.Key)))
+				"If that is the effect that it undoes, run: coflux %s", e.Target, r.Key, generation, core.UndoCommand(&d.View, k)))
 		}
 		return resp, nil
 	case generation != k.Generation():
 		return core.Response{}, &core.Error{Code: core.CodeBadRequest, Message: fmt.Sprintf("the key %q is in generation %d, and has no generation %d with an effect", r.Key, k.Generation(), generation),
-			Hint: "Pass the current().generation of the call that had the effect. To undo the current generation, run: coflux once forget --undone " + core.ShellQuote(r.Key)}
+			Hint: "Pass the current().generation of the call that had the effect. To undo the current generation, run: coflux " + core.UndoCommand(&d.View, k)}
 	case r.Generation > 0 && k.Status == state.OnceSucceeded && k.Execution == "":
 		d.WarnRun(e, fmt.Sprintf("%s has undone the key %q, but a user had recorded its result, which may belong to a later generation than %d. "+
 			"If that effect remains, record it again with 'coflux once record'.", e.Target, r.Key, generation))
@@ -251,9 +247,8 @@ func checkUndoSucceeded(d *core.Decision, k *state.OnceKey) error {
 	if err := d.RequireUnpacked(k.Workspace, step.Run); err != nil || !hasUndoFailed(d, k) {
 		return err
 	}
-	key := core.ShellQuote(k.Key)
 	return &core.Error{Code: CodeOnceUnknown, Message: fmt.Sprintf("the effect of the key %q may remain, because the task that was to undo it has not succeeded (step %s)", k.Key, step),
-		Hint: fmt.Sprintf("Find out what has happened. If the effect remains, rerun that task, or keep the effect with: coflux once record --value VALUE %s\nIf it is gone, run: coflux once forget --undone %[1]s --generation %[2]d", key, k.LastUndone)}
+		Hint: fmt.Sprintf("Find out what has happened. If the effect remains, rerun that task, or keep the effect with: coflux once record --value VALUE %s\nIf it is gone, run: coflux %s", core.ShellQuote(k.Key), core.UndoCommand(&d.View, k))}
 }
 
 // hasUndoFailed reports whether the task that has undone a key has ended without a value.

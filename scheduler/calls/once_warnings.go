@@ -74,7 +74,7 @@ func isOtherCurrentCode(v *state.View, e *state.Execution, code string) bool {
 func warnAboutResumption(d *core.Decision, e *state.Execution, k *state.OnceKey, ended, resumed *state.Execution) {
 	for nested := range d.OnceKeysByRun(ended.Run) {
 		if nested.Status == state.OnceUnknown {
-			refusal := refuseOnce(nested, CodeOnceUnknown, "was used by a call that may or may not have had its effect")
+			refusal := refuseOnce(d, nested, CodeOnceUnknown, "was used by a call that may or may not have had its effect")
 			d.Warn(e, fmt.Sprintf("This run resumes run %s, but %s. %s", ended.Run, refusal.Message, refusal.Hint))
 			break
 		}
@@ -88,7 +88,7 @@ func warnAboutResumption(d *core.Decision, e *state.Execution, k *state.OnceKey,
 		d.Warn(resumed, text)
 	case compensated(&d.View, ended):
 		d.Warn(e, fmt.Sprintf("This run resumes run %s, because both have the key %q. That run has made calls after a failure, which it keeps, so it will probably fail again. "+
-			"If those calls have undone its work, run this and submit again: coflux once forget --undone %s", ended.Run, k.Key, key))
+			"If those calls have undone its work, run this and submit again: coflux %s", ended.Run, k.Key, core.UndoCommand(&d.View, k)))
 	}
 }
 

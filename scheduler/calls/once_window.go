@@ -99,7 +99,7 @@ func refuseLateClaim(d *core.Decision, e *state.Execution, k *state.OnceKey) cor
 		k.Execution, k.Target = e.ID().String(), e.Target
 	}
 	endWindow(d, k)
-	return core.Response{Once: &core.OnceResponse{Refusal: refuseUnknown(d.OnceKey(k.Workspace, k.Key))}}
+	return core.Response{Once: &core.OnceResponse{Refusal: refuseUnknown(d, d.OnceKey(k.Workspace, k.Key))}}
 }
 
 // endWindow makes a key unknown, and wakes the calls that are held for it, which then fail.

@@ -55,7 +55,7 @@ func (r *keyRig) expectStop(execution string, window int64) {
 		if err == nil || err.Code != calls.CodeOnceUnknown {
 			r.Fatalf("%s was not stopped: %+v", execution, reply)
 		}
-		for _, want := range []string{"once_window= has ended", "coflux runs repair " + r.key().Owner().StepID().String(), "coflux once forget --undone 'k'"} {
+		for _, want := range []string{"once_window= has ended", "coflux runs repair " + r.key().Owner().StepID().String(), "coflux once forget --undone --generation 1 'k'"} {
 			if !strings.Contains(err.Hint, want) {
 				r.Errorf("the hint lacks %q: %s", want, err.Hint)
 			}

@@ -129,7 +129,7 @@ func recordNotRepeated(d *core.Decision, c *stepCall, e *state.Execution) {
 		return
 	}
 	if k := UnknownOnceKey(d, e); k != nil {
-		refusal := refuseOnce(k, CodeOnceUnknown, "was used by a call that may or may not have had its effect")
+		refusal := refuseOnce(d, k, CodeOnceUnknown, "was used by a call that may or may not have had its effect")
 		warnNotRepeated(d, c, refusal.Message+". "+refusal.Hint)
 		return
 	}

@@ -24,12 +24,21 @@ func (d *Decision) WithGeneration(e *state.Execution, k *state.OnceKey) *state.E
 	return e.WithFacts(func(f *state.Facts) { f.Once = &state.OnceGeneration{Key: k.Key, Number: k.Generation()} })
 }
 
+// UndoCommand returns the arguments of coflux that undo a key. They name its generation if the mesh has
+// that format, because an error or a warning may be read after a later call has had its effect.
+func UndoCommand(v *state.View, k *state.OnceKey) string {
+	if generation := k.UndoableGeneration(); generation > 0 && state.FeatureUndoGeneration.Committed(v) {
+		return fmt.Sprintf("once forget --undone --generation %d %s", generation, ShellQuote(k.Key))
+	}
+	return "once forget --undone " + ShellQuote(k.Key)
+}
+
 // acceptRefusal starts a new generation after the owner of a key has raised EffectRefused. It reports
 // false if the refusal does not cover everything that the function has done.
 func (d *Decision) acceptRefusal(k *state.OnceKey, e *state.Execution) bool {
 	if reason := uncoveredEffect(&d.View, e); reason != "" {
-		d.WarnRun(e, fmt.Sprintf("%s was refused, but the key %q keeps its arguments and its idempotency key, because %s. If nothing remains of its work, run: coflux once forget --undone %s",
-			e.Target, k.Key, reason, ShellQuote(k.Key)))
+		d.WarnRun(e, fmt.Sprintf("%s was refused, but the key %q keeps its arguments and its idempotency key, because %s. If nothing remains of its work, run: coflux %s",
+			e.Target, k.Key, reason, UndoCommand(&d.View, k)))
 		return false
 	}
 	if err := d.Allow(state.FeatureOnceGenerations); err != nil {
@@ -112,7 +121,7 @@ func (d *Decision) checkNotUndone(e *state.Execution) error {
 		if used := FactsOf(latest).Once; used == nil || used.UndoneBy == "" {
 			startOver := "submit a new run"
 			for own := range d.OnceKeysByStep(state.StepID{Run: e.Run, Number: 1}) {
-				startOver = "to start over, run this and submit again: coflux once forget --undone " + ShellQuote(own.Key)
+				startOver = "to start over, run this and submit again: coflux " + UndoCommand(&d.View, own)
 			}
 			return &Error{Code: CodeCleanedUp, Message: fmt.Sprintf("run %s would reuse the result of %s, but the effect of its key %q has been undone", e.Run, call.Target, k.Key),
 				Hint: fmt.Sprintf("%s. Or first repeat that effect with 'coflux runs rerun %s'. To continue although it is undone, use 'coflux runs rerun --keep-failures=false %s'", startOver, call.ID(), e.Run)}

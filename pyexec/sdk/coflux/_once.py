@@ -70,11 +70,12 @@ class Claim:
 
         step = context.execution_id.rpartition(":")[0]
         key = "-- " * self.key.startswith("-") + quote(self.key)
+        generation = f"--generation {self.generation} " if self.generation else ""
         unknown = _errors.EffectUnknown(
             f"{self.target.name} was refused ({refusal}), but an earlier attempt with the key"
             f' "{self.key}" may have had its effect.\nFind out what has happened. If it has had its'
             f" effect, provide its result with 'coflux runs repair {step} --value VALUE'. If it has"
-            f" had none, run: coflux once forget --undone {key}"
+            f" had none, run: coflux once forget --undone {generation}{key}"
         )
         unknown.__cause__ = refusal
         return unknown.with_traceback(refusal.__traceback__)

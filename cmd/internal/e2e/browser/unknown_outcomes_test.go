@@ -45,7 +45,7 @@ func TestUnknownOutcomesOnHomePage(t *testing.T) {
 
 	failed := e2e.SubmitNoWait(n, "shop/checkout", "A-17")
 	n.AwaitFailure(failed, "EffectUnknown")
-	page.awaitText("1 failing,", "1 other unknown outcome", "coflux once forget --undone 'charge:A-17'")
+	page.awaitText("1 failing,", "1 other unknown outcome", "coflux once forget --undone --generation 1 'charge:A-17'")
 	page.checkLayouts("unknown-home")
 	page.clickText("a", "Review failures")
 	page.awaitText("2 unknown outcomes", "1 failed run in 1 group", "coflux runs rerun "+handled+":2")

@@ -32,14 +32,7 @@ func TestFollowWithOlderNode(t *testing.T) {
 	t.Parallel()
 	m := e2e.NewMesh(t)
 	m.Write("words.py", wordsModule)
-	current, commit := m.Program, e2e.Baseline(t)[e2e.FromF4ae0209]
-	m.Program = e2e.BuildNode(t, e2e.Checkout(t, commit), commit)
-	older := m.Add("--repo", "words")
-	m.Ready()
-	m.Program = current
-	newer := m.Add("--repo", "flows")
-	m.Add("--repo", "flows")
-	m.Ready()
+	older, newer := startWithOlderLeader(t, m, e2e.Baseline(t)[e2e.FromF4ae0209], "words")
 	for n, want := range map[*e2e.Node]string{newer: "['a', 'b', None, 'b', None]", older: "upgrade that node"} {
 		python := exec.CommandContext(t.Context(), "python3", "-B", "-m", "words")
 		python.Dir = m.Code
@@ -48,4 +41,17 @@ func TestFollowWithOlderNode(t *testing.T) {
 			t.Errorf("through %s:\n%s", n.Name, out)
 		}
 	}
+}
+
+// startWithOlderLeader starts a node of a commit that serves a module, and two current nodes that join it.
+func startWithOlderLeader(t *testing.T, m *e2e.Mesh, commit, module string) (older, newer *e2e.Node) {
+	current := m.Program
+	m.Program = e2e.BuildNode(t, e2e.Checkout(t, commit), commit)
+	older = m.Add("--repo", module)
+	m.Ready()
+	m.Program = current
+	newer = m.Add("--repo", "flows")
+	m.Add("--repo", "flows")
+	m.Ready()
+	return older, newer
 }

@@ -26,17 +26,13 @@ def pay(ref, NEWcents=0):
 func TestMovedParameterWithOlderNode(t *testing.T) {
 	t.Parallel()
 	m := e2e.NewMesh(t)
-	current, commit, gate := m.Program, e2e.Baseline(t)[e2e.FromF643f01f], filepath.Join(m.Dir, "open")
+	gate := filepath.Join(m.Dir, "open")
 	project := func(inserted string) string {
 		return m.WriteProject("shop", map[string]string{"shop.py": strings.NewReplacer("NEW", inserted, "GATE", gate).Replace(paymentModule)})
 	}
-	m.Program, m.DelaySchema = e2e.BuildNode(t, e2e.Checkout(t, commit), commit), true
-	older := m.Add("--repo", "flows")
-	m.Ready()
-	m.Program = current
-	newer := m.Add("--repo", "flows")
-	m.Add("--repo", "flows")
-	m.Ready()
+	m.DelaySchema = true
+	older, newer := startWithOlderLeader(t, m, e2e.Baseline(t)[e2e.FromF643f01f], "flows")
+	newer.ExpectFailure("--generation requires version 0.6.0", "once", "forget", "--undone", "--generation", "1", "key")
 	newer.ExpectCLI("", "deploy", project(""))
 	run := e2e.SubmitNoWait(newer, "shop/pay", "a", "900")
 	newer.AwaitFailure(run, "down")
@@ -46,7 +42,7 @@ func TestMovedParameterWithOlderNode(t *testing.T) {
 	}
 
 	older.HardKill()
-	older.Program = current
+	older.Program = m.Program
 	older.Start()
 	m.Ready()
 	newer.ExpectFailure("has the parameter cents in another position", "runs", "rerun", run)

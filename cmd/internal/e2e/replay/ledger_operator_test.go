@@ -16,10 +16,10 @@ import (
 // product's messages and operating.md give. A run that has no such message gets a rerun.
 
 var (
-	unknownOutcomeAdvice = regexp.MustCompile(`provide its result with 'coflux (runs repair \S+ --value) VALUE'. If it has had none, run: coflux (once forget --undone) '?([^'\s]+)`)
-	failedUndoAdvice     = regexp.MustCompile(`coflux once record --value VALUE '([^']+)'\nIf it is gone, run: coflux once forget --undone \S+ (--generation \d+)`)
+	unknownOutcomeAdvice = regexp.MustCompile(`provide its result with 'coflux (runs repair \S+ --value) VALUE'. If it has had none, run: coflux (once forget --undone --generation \d+) '?([^'\s]+)`)
+	failedUndoAdvice     = regexp.MustCompile(`coflux once record --value VALUE '([^']+)'\nIf it is gone, run: coflux once forget --undone (--generation \d+)`)
 	finishAdvice         = regexp.MustCompile(`To finish it, use 'coflux runs rerun (\w+)'`)
-	startOverAdvice      = regexp.MustCompile(`run this and submit again: coflux once forget --undone '([^']+)`)
+	startOverAdvice      = regexp.MustCompile(`run this and submit again: coflux (once forget --undone --generation \d+) '([^']+)`)
 	undoneRunAdvice      = regexp.MustCompile(`coflux runs cancel (R\w+)`)
 	sameCallAdvice       = regexp.MustCompile(`If both calls mean the same, [^\n]*'coflux (runs rerun --reuse \S+ R\w+)'`)
 	earlyReturnAdvice    = regexp.MustCompile(`remove that condition, and run 'coflux runs rerun`)
@@ -90,7 +90,7 @@ func (s *shop) rerun(o *shopOrder, run string) bool {
 func (s *shop) startOver(o *shopOrder, message string) bool {
 	advice := startOverAdvice.FindStringSubmatch(message)
 	if advice != nil {
-		s.command(o.name, "once", "forget", "--undone", advice[1])
+		s.command(o.name, append(strings.Fields(advice[1]), advice[2])...)
 	}
 	return advice != nil
 }

@@ -93,7 +93,7 @@ func TestOnceAfterRefund(t *testing.T) {
 	for _, refunds := range []string{"true", "false"} {
 		n.AwaitFailure(e2e.SubmitNoWait(n, "shop/deposits", log(refunds), refunds), "AssertionError")
 		o := n.CLI("submit", "shop/deposits", log(refunds), refunds)
-		if warned := strings.Contains(o.Stderr, "coflux once forget --undone 'deposit:"); warned != (refunds == "true") {
+		if warned := strings.Contains(o.Stderr, "coflux once forget --undone --generation 1 'deposit:"); warned != (refunds == "true") {
 			t.Errorf("refunds=%s: got %s", refunds, o)
 		}
 	}

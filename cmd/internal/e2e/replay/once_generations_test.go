@@ -138,7 +138,7 @@ func TestOnceWarnings(t *testing.T) {
 	warns("", "once/pay", "declined")
 	warns("has raised an exception", "once/pay", "declined")
 	warns("", "once/saga", "s")
-	warns("once forget --undone 'saga:s'", "once/saga", "s")
+	warns("once forget --undone --generation 1 'saga:s'", "once/saga", "s")
 	n.ExpectCLI("generation 2", "once", "forget", "--undone", "saga:s")
 	n.ExpectCLI("", "submit", "once/saga", "s")
 

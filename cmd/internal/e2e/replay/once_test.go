@@ -173,6 +173,8 @@ func followHint(t *testing.T, n *e2e.Node, run, pattern string, replacements ...
 	n.ExpectCLI("", strings.Fields(strings.NewReplacer(append(replacements, "'", "")...).Replace(command))...)
 }
 
+const undoHint = `once forget --undone --generation \d+ '\S+'`
+
 func TestOnceForgetAndLifetime(t *testing.T) {
 	t.Parallel()
 	n, expect := startOnceMesh(t, 1)
@@ -184,6 +186,7 @@ func TestOnceForgetAndLifetime(t *testing.T) {
 	n.ExpectOutput(0, "Showing 1 of 3 keys", "once", "list", "--limit", "1")
 	n.ExpectFailure("--prefix is empty", "once", "forget", "--prefix", "", "--yes")
 	n.ExpectFailure("cannot be combined", "once", "forget", "charge:a", "--dry-run")
+	n.ExpectFailure("counts from 1", "once", "forget", "charge:a", "--undone", "--generation", "0")
 	n.ExpectFailure("(?s)Skipping 1 running key.*charge:s1.*--yes", "once", "forget", "--prefix", "charge:s")
 	n.ExpectCLI("Would forget 2 keys", "once", "forget", "--older-than", "0s", "--dry-run")
 	n.ExpectCLI("Forgot 0 keys", "once", "forget", "--prefix", "charge:", "--older-than", "1d", "--yes")
@@ -218,7 +221,7 @@ func TestOnceTasks(t *testing.T) {
 	n.AwaitFailure(different, "OnceError.*different arguments: cents ")
 	expect("a", "charge")
 	n.ExpectCLI(`(?s)succeeded.*"cents": 5`, "once", "inspect", "charge:a")
-	followHint(t, n, different, `once forget --undone '\S+'`)
+	followHint(t, n, different, undoHint)
 	n.ExpectCLI("", "runs", "rerun", different)
 	expect("a", "charge, charge")
 	n.ExpectCLI(`undo_once.*charge:a`, "audit")

@@ -120,7 +120,7 @@ func TestOnceWindowEndsRetries(t *testing.T) {
 
 	s.AwaitFailure(unpaid, windowError)
 	s.ExpectFailure("EffectUnknown", "runs", "rerun", unpaid, "--yes")
-	followHint(t, s.Node, unpaid, `once forget --undone \S+`)
+	followHint(t, s.Node, unpaid, undoHint)
 	s.ExpectCLI("", "runs", "rerun", unpaid, "--yes")
 	s.expectSent("unpaid", "sent 1, sent 2")
 }
@@ -169,7 +169,7 @@ func TestOnceWindowAddedByDeploy(t *testing.T) {
 	run := s.pay("transfer", "a")
 	s.AwaitFailure(run, windowError)
 	s.ExpectCLI(`Status: +unknown`, "once", "inspect", "transfer:a")
-	followHint(t, s.Node, run, `once forget --undone \S+`)
+	followHint(t, s.Node, run, undoHint)
 	s.ExpectCLI("", "runs", "rerun", run, "--yes")
 	s.expectSent("a", "sent 1, sent 1, sent 2")
 }
