@@ -426,9 +426,6 @@ func (o *schedulesPutOptions) put(ctx context.Context, a *app, c *client.Client,
 	if minutes := longStepPattern.FindStringSubmatch(o.cron); minutes != nil {
 		a.logf("warning: as in cron, */%s means once an hour. --every %sm starts it every %s minutes", minutes[1], minutes[1], minutes[1])
 	}
-	if o.create && !o.replace && len(r.Arguments)+len(r.Named) > 0 {
-		a.logf("note: the arguments are passed by position, even if a deploy reorders the parameters. To record their names, repeat the command with 'coflux schedules set'")
-	}
 	doc, _ := c.Schedule(ctx, r.WorkspaceID, r.Name) // only for advice
 	if doc.Value[r.Name].Note != "" {
 		a.logf("note: %s", doc.Value[r.Name].Note)

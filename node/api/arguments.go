@@ -53,11 +53,7 @@ func describeRename(sub *submission) string {
 	if sub.givenFor == "" || sub.givenFor == sub.Signature || sub.givenFor.IsStub() {
 		return ""
 	}
-	oldName, newName := core.RenamedParameter(make([]state.Value, len(sub.positional)), sub.givenFor, sub.Signature)
-	if oldName == "" {
-		return ""
-	}
-	return sub.Target + " has received the argument " + oldName + " as " + newName + ", which has taken its position. Check the result unless the parameter was only renamed"
+	return core.DescribeRename(sub.Target, make([]state.Value, len(sub.positional)), sub.givenFor, sub.Signature)
 }
 
 // signatureOf returns the signature of a workflow with the given parameters.

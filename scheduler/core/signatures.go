@@ -108,6 +108,15 @@ func RenamedParameter(arguments []state.Value, from, to state.Signature) (oldNam
 	return "", ""
 }
 
+// DescribeRename returns a warning if an argument goes to a parameter of another name, or "".
+func DescribeRename(target string, arguments []state.Value, from, to state.Signature) string {
+	oldName, newName := RenamedParameter(arguments, from, to)
+	if oldName == "" {
+		return ""
+	}
+	return target + " has received the argument " + oldName + " as " + newName + ", which has taken its position. Check the result unless the parameter was only renamed"
+}
+
 // Callee describes the function that the executions of a class run.
 type Callee struct {
 	// Signatures has several elements if the local files of nodes differ, and none if it is unknown.

@@ -75,6 +75,14 @@ func (ex *ScheduleExplainer) bind(s *state.Schedule, arguments []state.Value) ([
 	return arranged, nil
 }
 
+// describeRename returns a warning if an argument of a schedule goes to a parameter of another name, or "".
+func describeRename(v *state.View, s *state.Schedule, arguments []state.Value) string {
+	if s.Plan.Signature == "" || s.Plan.BindsByName() {
+		return ""
+	}
+	return core.DescribeRename(s.Plan.Target, arguments, s.Plan.Signature, core.RegisteredSignature(v, s.Workspace, s.Plan.Module, s.Plan.Target))
+}
+
 // partialSignature returns a signature for Plan.Parameters, which omits those after the last argument.
 func partialSignature(names []string) state.Signature {
 	var parameters []state.Parameter

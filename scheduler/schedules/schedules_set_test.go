@@ -99,6 +99,23 @@ func TestSetScheduleFollowsParameterNames(t *testing.T) {
 	}
 }
 
+func TestCreatedScheduleWarnsAboutRename(t *testing.T) {
+	t.Parallel()
+	for signature, want := range map[string]string{"note? payee": "", "recipient": "flow has received the argument payee as recipient"} {
+		plan := state.Plan{Module: "m", Target: "flow", Cron: "@yearly"}
+		r, w := rig.NewScheduleRig(t, plan)
+		registerParameters(r, w, "payee")
+		plan.Cron, plan.Arguments = "*/10 * * * *", []state.Value{{Data: []byte("1")}}
+		r.OK(&schedules.PutSchedule{Workspace: w, Name: "created", Plan: plan, Create: true})
+		registerParameters(r, w, signature)
+		r.AdvanceTo("12:10:00")
+		root := r.Store.View().LatestAttempt(state.StepID{Run: r.Store.View().Schedule(w, "created").Runs[0], Number: 1})
+		if got, _, _ := strings.Cut(strings.Join(root.Warnings, ""), ","); got != want {
+			t.Errorf("with the parameters %s, the warning is %q, want %q", signature, got, want)
+		}
+	}
+}
+
 // registerParameters registers m/flow with parameters, whose names are separated by spaces. Those
 // that end with ? have a default.
 func registerParameters(r *rig.Rig, workspace, names string) {
