@@ -22,7 +22,7 @@ func (e *execution) describeStop(c *replay.Conflict) string {
 	switch c.Kind {
 	case replay.ReplacesCall:
 		recorded, advice := e.readEarlier(c).Recorded, acceptAllAdvice(e.run)
-		if recorded.Target == c.Call.Target {
+		if c.Remedy == replay.ReuseResult {
 			advice = reuseAdvice(e.stepName(c.Earlier.Step), e.run) + "\n" + advice
 		}
 		return e.describeDivergence(recorded, callOf(c.Call.SubmitStep)) + " The new call was not started.\n" + explainHold(c) + advice
@@ -148,7 +148,7 @@ func explainHold(c *replay.Conflict) (lines string) {
 		lines = c.Renewed + " has memo=False, so it has run again, and has returned another result. If that is the difference, call it inside the tasks that need it.\n"
 	}
 	if c.Unshown {
-		lines += "Beside other threads, --reuse applies only to a call that an error has shown with the same arguments. If they vary, correct that first.\n"
+		lines += "Beside other threads, or a map over a generator, --reuse applies only to a call that an error has shown with the same arguments. If they vary, correct that first.\n"
 	}
 	return lines
 }

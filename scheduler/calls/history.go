@@ -70,10 +70,19 @@ type RecordedCall struct {
 	Cleanup bool `codec:"c,omitempty"`
 	// Map is as in state.Step.
 	Map string `codec:"m,omitempty"`
+	// Original is the first step that the same call has had, if a user has reused it since. Otherwise it is 0.
+	Original int `codec:"a,omitempty"`
 }
 
-func recordedCall(s *state.Step) RecordedCall {
-	return RecordedCall{s.Number, s.Target, s.Cleanup, s.Map}
+// Place orders the calls of a function.
+func (c RecordedCall) Place() int { return cmp.Or(c.Original, c.Step) }
+
+func recordedCall(v *state.View, s *state.Step) RecordedCall {
+	call := RecordedCall{Step: s.Number, Target: s.Target, Cleanup: s.Cleanup, Map: s.Map}
+	for ; s != nil && s.Reuses != 0; s = v.Step(state.StepID{Run: s.Run, Number: s.Reuses}) {
+		call.Original = s.Reuses
+	}
+	return call
 }
 
 // HistoryOf returns what an attempt replays, or nil if its run is not durable.
@@ -427,7 +436,7 @@ func (r *replay) history() *History {
 			break // it may have a different result now, which leads to different calls
 		}
 		if core.MatchKey(c.MemoKey).DependsOnlyOnCall() && (c.MemoKey == "" || latest[c.MemoKey] == c.Number) {
-			h.Calls = append(h.Calls, recordedCall(c.Step))
+			h.Calls = append(h.Calls, recordedCall(r.v, c.Step))
 		}
 	}
 	return h

@@ -51,6 +51,8 @@ type ChangedCall struct {
 	// Shown is the core.NewCallHash of the call that an error has shown when a user chose to reuse it,
 	// or "". Unlike with OnlyFor, that call may have other arguments by now.
 	Shown string `codec:"p,omitempty"`
+	// Offered means that the latest error has suggested reusing it, for the call in its own place.
+	Offered bool `codec:"v,omitempty"`
 }
 
 // codeDiffers reports whether two attempts of a step run different code, or the same code with
@@ -248,12 +250,12 @@ func (r *replay) listChanged(h *History, e *state.Execution) {
 			continue
 		}
 		if !takesOnlyStableHandles(v, call.Step, stable) {
-			h.RenewedCalls = append(h.RenewedCalls, recordedCall(call.Step))
+			h.RenewedCalls = append(h.RenewedCalls, recordedCall(r.v, call.Step))
 			continue
 		}
 		isOld, standing := call.at.attempt < c.changedAt, c.standingOf(v, call)
 		if stable[call.ID()] = true; standing == standingWaiting {
-			h.WaitingCalls = append(h.WaitingCalls, recordedCall(call.Step))
+			h.WaitingCalls = append(h.WaitingCalls, recordedCall(r.v, call.Step))
 		}
 		_, isOwed := c.owedSince[call.Number]
 		if exact[call.Number] || standing != standingCompared || !isOld && !isOwed {
@@ -264,9 +266,9 @@ func (r *replay) listChanged(h *History, e *state.Execution) {
 			gone[t] = c.changedAt > 0 && TargetIsGone(v, call.Step, e)
 		}
 		if isOld && !gone[t] {
-			h.LastCall = new(recordedCall(call.Step))
+			h.LastCall = new(recordedCall(r.v, call.Step))
 		}
-		changed := ChangedCall{RecordedCall: recordedCall(call.Step), Owed: isOwed, Items: call.Items, Exclusive: gone[t], Gone: gone[t], Handled: handled[call.Number]}
+		changed := ChangedCall{RecordedCall: recordedCall(r.v, call.Step), Owed: isOwed, Items: call.Items, Exclusive: gone[t], Gone: gone[t], Handled: handled[call.Number]}
 		changed.Skipped = c.skippedIn[call.Number] > c.madeIn[call.Number]
 		hasEffect := changed.addEffects(v, call.Run, steps, isOld)
 		isReleased := changed.Renewable && (omitsRenewable || c.madeIn[call.Number] < c.renewedIn)

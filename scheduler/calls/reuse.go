@@ -14,7 +14,7 @@ func reusableCalls(v *state.View, e *state.Execution) (calls []ChangedCall) {
 		name, hash := core.SplitReuse(entry)
 		id, _ := state.ParseStepID(name)
 		if s := v.Step(id); s != nil && s.Parent != "" && core.ParentOf(v, id).ID().StepID() == e.ID().StepID() {
-			calls = append(calls, ChangedCall{RecordedCall: recordedCall(s), Items: s.Items, OnlyFor: hash})
+			calls = append(calls, ChangedCall{RecordedCall: recordedCall(v, s), Items: s.Items, OnlyFor: hash, Offered: isOffered(v, e, name)})
 		}
 	}
 	if len(calls) == 0 {
@@ -28,6 +28,12 @@ func reusableCalls(v *state.View, e *state.Execution) (calls []ChangedCall) {
 		calls[i].OnlyFor = hash
 	}
 	return slices.Concat(calls[i:i+1], calls[:i], calls[i+1:])
+}
+
+// isOffered reports whether the error of the attempt before e suggests reusing a step.
+func isOffered(v *state.View, e *state.Execution, step string) bool {
+	previous := v.Execution(state.ExecutionID{Run: e.Run, Step: e.Step, Attempt: e.Attempt - 1})
+	return previous != nil && previous.Result != nil && core.OfferedReuse(previous.Result) == step
 }
 
 // stopForReuse returns the stop of the attempt before e. If that has ended in another way, it returns the

@@ -41,19 +41,25 @@ func IsSharedDifferenceID(id string) bool { return sharedID.MatchString(id) }
 
 // StopOf returns the choices in a result. They are empty unless a strict run has stopped with it.
 func StopOf(r *state.Result) Stop {
-	if r.Error == nil || !strings.HasSuffix(r.Error.Type, ErrorNondeterminism) {
+	stop := Stop{Shared: lastAdvice(r, sharedAdvice), Accept: lastAdvice(r, acceptAdvice), Reuse: OfferedReuse(r)}
+	if stop.Shared == "" || stop.Accept == "" {
 		return Stop{}
 	}
-	last := func(pattern *regexp.Regexp) (found string) {
-		for _, match := range pattern.FindAllStringSubmatch(r.Error.Message, -1) {
-			found = match[1]
-		}
-		return found
+	return stop
+}
+
+// OfferedReuse returns the step that the error of a stopped run suggests reusing, or "". Unlike StopOf,
+// it also reads the errors of unchanged code.
+func OfferedReuse(r *state.Result) string { return lastAdvice(r, reuseAdvice) }
+
+func lastAdvice(r *state.Result, pattern *regexp.Regexp) (found string) {
+	if r.Error == nil || !strings.HasSuffix(r.Error.Type, ErrorNondeterminism) {
+		return ""
 	}
-	if stop := (Stop{Shared: last(sharedAdvice), Accept: last(acceptAdvice), Reuse: last(reuseAdvice)}); stop.Shared != "" && stop.Accept != "" {
-		return stop
+	for _, match := range pattern.FindAllStringSubmatch(r.Error.Message, -1) {
+		found = match[1]
 	}
-	return Stop{}
+	return found
 }
 
 // HasReturnedEarly reports whether a result, which may be nil, is the stop of a function that has

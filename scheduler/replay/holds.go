@@ -62,6 +62,10 @@ func (a *Attempt) HeldConflict() *Conflict {
 	c := a.held[0]
 	found := a.conflictOfHeld(c)
 	found.Renewed = c.renewed
+	isUnchanged := found.Kind == ReplacesCall || found.Earlier.Owed
+	if isUnchanged && c.Threaded && !a.isOnlyCandidate(c.Target) {
+		found.Remedy = NoRemedy // its arguments vary, so nothing would identify the call in the next attempt
+	}
 	found.Unshown = len(a.reusable) > 0 && a.reusable[0].OnlyFor == "" && c.Threaded
 	return found
 }
@@ -76,6 +80,8 @@ func (a *Attempt) conflictOfHeld(c *Call) *Conflict {
 	case earlier.Step == 0 || !a.owesBefore(c):
 	case earlier.Owed && IncludesTarget(earlier, c.Target):
 		return a.repetition(c, earlier)
+	case earlier.Target == c.Target:
+		return &Conflict{Kind: ReplacesCall, Call: c, Earlier: earlier, Remedy: ReuseResult}
 	default:
 		return &Conflict{Kind: ReplacesCall, Call: c, Earlier: earlier}
 	}

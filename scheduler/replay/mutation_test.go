@@ -39,6 +39,7 @@ var mutationSuite = mutation.Suite{
 		{"a map hides the other calls of its task", "", "scheduler/replay/rule.go", "n -= a.owed.laterItems[target]", "n -= a.owed.byTarget[target]"},
 		{"a reused call loses its effects when it fails", "ReusedCallThatFails", "scheduler/core/reuse.go", "s.Reuses != 0;", "false;"},
 		{"an orphan repeats a call", "", "scheduler/calls/moved.go", "|| racesWithOrphan(d, c, s, change)", ""},
+		{"a reused result goes to a call before its own", "ReuseWithVaryingArguments", "scheduler/replay/reuse.go", "own.Original != 0 {", "false {"},
 		{"a reused result goes to any held call", "ReuseGoesToShownCall", "scheduler/replay/reuse.go", "cmp.Or(a.reusable[0].OnlyFor, a.reusable[0].Shown)", "cmp.Or(a.reusable[0].OnlyFor)"},
 		{"the exemption outlasts the replay of a call", "ExemptionEnds", "scheduler/calls/history_changes.go", "Owed: isOwed, ", ""},
 		{"a reworded question is asked again", "", "scheduler/replay/operations.go", "(contradicts || replaces)", "replaces"},

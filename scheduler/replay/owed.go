@@ -11,7 +11,7 @@ type callSet map[int]calls.ChangedCall
 // oldest returns the oldest call that satisfies the filter. Its Step is 0 if there is none.
 func (s callSet) oldest(filter func(calls.ChangedCall) bool) (first calls.ChangedCall) {
 	for _, call := range s {
-		if (first.Step == 0 || call.Step < first.Step) && filter(call) {
+		if (first.Step == 0 || call.Place() < first.Place()) && filter(call) {
 			first = call
 		}
 	}

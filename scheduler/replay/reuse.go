@@ -11,11 +11,11 @@ import (
 // CallTimeout handles the expiry of Decision.CallTimer. A held call gets the result of the next reusable
 // call, or the attempt stops.
 func (a *Attempt) CallTimeout() (d Decision) {
-	i := a.reusingCall()
-	if !a.isStalled() || i < 0 || !a.canReuse(a.held[i]) {
+	i, earlier := a.nextReuse()
+	if !a.isStalled() || i < 0 || !a.canReuse(a.held[i], earlier) {
 		return Decision{Stop: a.HeldConflict()}
 	}
-	c, earlier := a.held[i], a.reusable[0]
+	c := a.held[i]
 	earlier.Failed, earlier.KeyRead = a.earlier(earlier.Step).Failed, a.earlier(earlier.Step).KeyRead
 	d.Warning = &Conflict{Kind: ReusesCall, Call: c, Earlier: earlier}
 	a.held, c.Replay.Reuse = slices.Delete(a.held, i, i+1), earlier.Step
@@ -23,24 +23,39 @@ func (a *Attempt) CallTimeout() (d Decision) {
 	return d
 }
 
-// reusingCall returns the index of the held call for which the next reusable call is meant, or -1. That is
-// the call that an error has shown. If its arguments have changed again, only the order identifies it.
-func (a *Attempt) reusingCall() int {
+// nextReuse returns the index of a held call and the earlier call whose result is meant for it, or -1. That
+// is the call that an error has shown. If its arguments have changed again, only the order identifies it.
+func (a *Attempt) nextReuse() (held int, earlier calls.ChangedCall) {
 	if len(a.reusable) == 0 || len(a.held) == 0 {
-		return -1
+		return -1, earlier
 	}
-	next := a.reusable[0]
+	next, first := a.reusable[0], a.held[0]
 	if i := a.shownCall(); i >= 0 || next.OnlyFor != "" {
-		return i
+		return i, next
 	}
-	isOnlyCandidate := next.Shown == "" && len(a.held) == 1 && a.countUnmatched(next.Target) <= 1
-	if a.held[0].Threaded && !isOnlyCandidate {
-		return -1
+	isOnlyCandidate := next.Shown == "" && a.isOnlyCandidate(next.Target)
+	if first.Threaded && !isOnlyCandidate {
+		return -1, earlier
 	}
-	if next.Shown != "" && !a.resembles(a.held[0], next) {
-		return -1
+	if own := a.owedBefore(first); own.Target == first.Target && own.Step != next.Step {
+		if own.Original != 0 { // a user has already reused it, and its arguments vary
+			own.Items = first.Items
+			return 0, own
+		}
+		if next.Offered {
+			return -1, earlier
+		}
 	}
-	return 0
+	if next.Shown != "" && !a.resembles(first, next) {
+		return -1, earlier
+	}
+	return 0, next
+}
+
+// isOnlyCandidate reports whether one call is held, and at most one of a target is unmatched, so that the
+// order of threads does not matter.
+func (a *Attempt) isOnlyCandidate(target string) bool {
+	return len(a.held) == 1 && max(a.owed.byTarget[target], a.exempt.byTarget[target]) <= 1
 }
 
 // resembles reports whether a call may be an earlier one with other arguments, or with a renamed task.
@@ -57,16 +72,13 @@ func (a *Attempt) shownCall() int {
 	return slices.IndexFunc(a.held, func(c *Call) bool { return hash != "" && a.callHash(c) == hash })
 }
 
-func (a *Attempt) countUnmatched(target string) int {
-	return max(a.owed.byTarget[target], a.exempt.byTarget[target])
-}
-
 // canReuseNow reports whether a held call can get a reusable result without waiting for a better match.
 func (a *Attempt) canReuseNow() bool {
-	return a.reusingCall() >= 0 && (a.reusable[0].Shown == "" || a.shownCall() >= 0)
+	i, _ := a.nextReuse()
+	return i >= 0 && (a.reusable[0].Shown == "" || a.shownCall() >= 0)
 }
 
-// canReuse reports whether the next reusable call fits c. A batch needs a result for the same items.
-func (a *Attempt) canReuse(c *Call) bool {
-	return a.reusable[0].Items == c.Items && !hasOtherItems(a.earlier(a.reusable[0].Step), c.Target)
+// canReuse reports whether an earlier call fits c. A batch needs a result for the same items.
+func (a *Attempt) canReuse(c *Call, earlier calls.ChangedCall) bool {
+	return earlier.Items == c.Items && !hasOtherItems(a.earlier(earlier.Step), c.Target)
 }

@@ -155,6 +155,29 @@ func TestReuseGoesToShownCall(t *testing.T) {
 	}
 }
 
+// The arguments of two calls differ in every attempt, as if they contained the time.
+func TestReuseWithVaryingArguments(t *testing.T) {
+	t.Parallel()
+	w := startUnchanged(t, "charge(a0) charge(b0)", "charge(a1) charge(b1)", true)
+	w.checkRerun(core.RerunStep{}, replay.ReplacesCall, "")
+	w.code["flow"] = "charge(a2) charge(b2)"
+	w.checkRerun(core.RerunStep{Reuse: []string{w.run + ":2"}}, replay.ReplacesCall, "")
+	if shown := w.stops[len(w.stops)-1].Earlier.Step; shown != 3 {
+		t.Fatalf("the stop shows step %d", shown)
+	}
+	for _, body := range []string{"charge(a3) charge(b3)", "charge(a4) charge(b4)"} {
+		w.code["flow"] = body
+		w.checkRerun(core.RerunStep{Reuse: []string{w.run + ":3"}}, 0, "")
+		for s := range w.store.View().Steps(w.run) {
+			if reused := core.ReusedStep(w.store.View(), s.ID()); reused != nil {
+				if now, before := formatCall("", s.Arguments), formatCall("", reused.Arguments); now[:2] != before[:2] {
+					t.Errorf("charge%s has the result of charge%s", now, before)
+				}
+			}
+		}
+	}
+}
+
 func TestRenamedMap(t *testing.T) {
 	t.Parallel()
 	w := ruleCase{before: "map:charge(1)", after: "map:bill(1)", tasks: program{"charge": deleted}}.start(t, true)

@@ -272,6 +272,16 @@ def receipts(log):
         list(pool.map(one, ["ann", "bob"]))
     flaky(log)
 
+@task
+def stamped(log, n, at):
+    charge.fn(log, n)
+    return n
+
+@workflow(strict=True)
+def timed_batches(log):
+    numbers = stamped.map([log] * 4, range(4), [time.time()] * 4, chunksize=2); flaky(log)
+    return numbers
+
 @workflow(strict=True)
 def renamed_map(log):
     <bill|invoice>.map([log] * 3, range(3), chunksize=1); flaky(log)
@@ -288,6 +298,16 @@ func TestContinueAfterStrictRule(t *testing.T) {
 		n.ExpectFailure("resume the earlier one", "runs", "rerun", run)
 		followHint(t, n, run, reuseCommand)
 		expectEffects(t, log, "charge 1, ship post")
+	}
+
+	batches, batchesLog := submit("timed_batches")
+	n.AwaitFailure(batches, "AssertionError")
+	n.ExpectFailure("--reuse", "runs", "rerun", batches)
+	n.ExpectFailure("--reuse "+batches+":3 ", "runs", "rerun", "--reuse", batches+":2", batches)
+	followHint(t, n, batches, reuseCommand)
+	n.ExpectResult(batches, "[0,1,2,3]")
+	if effects := e2e.EffectsIn(batchesLog); strings.Count(effects, "charge") != 4 {
+		t.Errorf("the effects are %s", effects)
 	}
 
 	booking, bookingLog := submit("booking")
