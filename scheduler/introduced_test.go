@@ -23,6 +23,7 @@ var ignorableFields = map[string]string{
 	"start_run Signature":    "the arguments are passed by position",
 	"submit_step Signature":  "the arguments are stored without names",
 	"submit_step Replay.Map": "the calls of a map are recognized by their target",
+	"undo_once Generation":   "the API refuses it while a node is older",
 	"call_webhook Signature": "the arguments are stored without names",
 	"claim_once Signature":   "the arguments are compared by position",
 	"claim_once Digests":     "the arguments are compared by position",

@@ -23,7 +23,6 @@ var (
 	FeatureOnceHolds   = introducedFeature("holding calls with once=")
 
 	FeatureOnceGenerations = introducedFeature("a new generation of a once= key")
-	FeatureUndoGeneration  = introducedFeature("--generation")
 
 	// New values of fields that older versions already have.
 	FeatureAliveAlert        = newFeature(2, "an alert on alive")
@@ -53,6 +52,7 @@ var (
 	FeaturePrefetch       = newFeature(6, "withholding prefetched executions")
 	FeatureRenewedCalls   = newFeature(7, "releasing a failed call after a new result with memo=False")
 	FeatureNamedArguments = newFeature(7, "passing stored arguments by name")
+	FeatureUndoGeneration = newFeature(7, "--generation")
 	FeatureSignatures     = newFeature(6, "restoring archived steps that have the names of their arguments")
 )
 

@@ -229,7 +229,6 @@ var Introduced = Formats{
 	{Schema: 6, Release: "0.5.0", Feature: "queue_concurrency", Request: "redefine_code", Field: "Modules.Workflows.QueueLimits"},
 	{Schema: 7, Release: "0.6.0", Feature: "once_window=", Request: "claim_once", Field: "Window"},
 	{Schema: 7, Release: "0.6.0", Feature: "once_window=", Table: TableOnceKeys, Field: "Window"},
-	{Schema: 7, Release: "0.6.0", Feature: "--generation", Request: "undo_once", Field: "Generation"},
 	{Schema: 7, Release: "0.6.0", Feature: "dismissing an unknown outcome", Request: "dismiss_outcome"},
 	{Schema: 7, Release: "0.6.0", Feature: "dismissing an unknown outcome", Table: TableExecutions, Field: "Facts.Dismissed"},
 }

@@ -8,9 +8,11 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/api/bind"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/scheduler/calls"
+	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
 func (s *Server) forgetOnce(w http.ResponseWriter, r *http.Request, req *apitype.ForgetOnceRequest) error {
@@ -34,6 +36,15 @@ func (s *Server) undoOnce(w http.ResponseWriter, r *http.Request, req *apitype.F
 	}
 	if record := requestAuditRecord(r); record != nil {
 		record.About["key"] = req.Key
+	}
+	if req.Generation != 0 {
+		snap, err := s.readWorkspace(w, r, req.WorkspaceID)
+		if err != nil {
+			return nil, err
+		}
+		if err := state.FeatureUndoGeneration.Require(snap.View); err != nil { // an older leader would ignore it
+			return nil, core.UpgradeNeeded(err)
+		}
 	}
 	q := &calls.UndoOnce{RequestID: req.RequestID, Workspace: req.WorkspaceID, Key: req.Key, Generation: req.Generation}
 	reply, err := s.decideInWorkspace(w, r, q.Workspace, q, &q.RequestID)

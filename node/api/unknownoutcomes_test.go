@@ -34,10 +34,11 @@ func TestFailuresListUnknownOutcomes(t *testing.T) {
 
 func TestRemediesNameTheWorkspaceAndGeneration(t *testing.T) {
 	t.Parallel()
-	for schema, flag := range map[int64]string{6: "", 7: "--generation 3 "} {
+	for schema, flag := range map[int]string{6: "", 7: "--generation 3 "} {
 		scratch := state.New().Scratch()
 		if err := scratch.Try(func(tx *state.Tx) error {
-			tx.Put(&state.Setting{Name: state.SettingSchema, Value: schema})
+			tx.Put(&state.Setting{Name: state.SettingSchema, Value: 6})
+			tx.Put(&state.Member{ID: "n1", Name: "n1", Schema: schema})
 			tx.Put(&state.Workspace{ID: "w", Name: "prod"})
 			tx.Put(&state.OnceKey{Workspace: "w", Key: "-it's", Status: state.OnceUnknown, EndedGenerations: 2})
 			return nil

@@ -24,10 +24,10 @@ func (d *Decision) WithGeneration(e *state.Execution, k *state.OnceKey) *state.E
 	return e.WithFacts(func(f *state.Facts) { f.Once = &state.OnceGeneration{Key: k.Key, Number: k.Generation()} })
 }
 
-// UndoCommand returns the arguments of coflux that undo a key. They name its generation if the mesh has
-// that format, because an error or a warning may be read after a later call has had its effect.
+// UndoCommand returns the arguments of coflux that undo a key. They name its generation if every node
+// supports that, because an error or a warning may be read after a later call has had its effect.
 func UndoCommand(v *state.View, k *state.OnceKey) string {
-	if generation := k.UndoableGeneration(); generation > 0 && state.FeatureUndoGeneration.Committed(v) {
+	if generation := k.UndoableGeneration(); generation > 0 && state.FeatureUndoGeneration.Available(v) {
 		return fmt.Sprintf("once forget --undone --generation %d %s", generation, ShellQuote(k.Key))
 	}
 	return "once forget --undone " + ShellQuote(k.Key)
