@@ -9,8 +9,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/core"
 )
 
-// describeSignatureChanges returns a warning for each function whose parameters have moved, while
-// something still passes arguments to it by position.
+// describeSignatureChanges returns a warning for each function whose parameters have moved or have been
+// renamed, while something still passes arguments to it by position.
 func describeSignatureChanges(v *state.View, workspace string, before, now []pyexec.Target) (warnings []string) {
 	type function struct{ module, name string }
 	previous := map[function]pyexec.Target{}
@@ -20,6 +20,9 @@ func describeSignatureChanges(v *state.View, workspace string, before, now []pye
 	for _, t := range now {
 		old := previous[function{t.Module, t.Name}]
 		from, to := state.Signature(old.Signature), state.Signature(t.Signature)
+		if from != to {
+			warnings = append(warnings, describeRenames(v, workspace, t)...)
+		}
 		position := firstMovedParameter(from, to)
 		if position < 0 {
 			continue
@@ -71,13 +74,34 @@ func positionalSources(v *state.View, workspace string, t pyexec.Target) (source
 			break
 		}
 	}
-	for s := range v.Schedules(workspace) {
-		p := s.Plan
-		isPositional := len(p.Arguments) > 0 && p.Signature == "" && !p.BindsByName()
-		hasEnded := s.Removed || p.Each != nil && s.Started >= len(p.Each.Values) && len(s.Waiting) == 0
-		if p.Module == t.Module && p.Target == t.Name && isPositional && !s.Declared && !hasEnded {
+	for _, s := range createdSchedules(v, workspace, t) {
+		if s.Plan.Signature == "" {
 			sources = append(sources, "the schedule or backfill "+s.Name+" has stored its arguments by position: set them again")
 		}
 	}
 	return sources
+}
+
+// describeRenames returns a warning for each schedule that passes an argument to a parameter of another name.
+func describeRenames(v *state.View, workspace string, t pyexec.Target) (warnings []string) {
+	for _, s := range createdSchedules(v, workspace, t) {
+		if oldName, newName := core.RenamedParameter(s.Plan.Arguments, s.Plan.Signature, state.Signature(t.Signature)); oldName != "" {
+			warnings = append(warnings, fmt.Sprintf("the schedule or backfill %s now passes its argument %s to %s/%s as %s: set it again, unless the parameter was only renamed",
+				s.Name, oldName, t.Module, t.Name, newName))
+		}
+	}
+	return warnings
+}
+
+// createdSchedules returns the schedules and backfills of a function whose arguments need no exact names.
+func createdSchedules(v *state.View, workspace string, t pyexec.Target) (schedules []*state.Schedule) {
+	for s := range v.Schedules(workspace) {
+		p := s.Plan
+		isCreated := len(p.Arguments) > 0 && !p.BindsByName() && !s.Declared
+		hasEnded := s.Removed || p.Each != nil && s.Started >= len(p.Each.Values) && len(s.Waiting) == 0
+		if p.Module == t.Module && p.Target == t.Name && isCreated && !hasEnded {
+			schedules = append(schedules, s)
+		}
+	}
+	return schedules
 }

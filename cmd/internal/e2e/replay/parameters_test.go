@@ -197,10 +197,10 @@ func TestArgumentsKeepTheirNames(t *testing.T) {
 func TestArgumentsThatDoNotFit(t *testing.T) {
 	t.Parallel()
 	m, n := startBilling(t)
-	deploy := func(replacements ...string) {
+	deploy := func(warning string, replacements ...string) {
 		writeBilling(m, "")
 		m.Write("billing.py", strings.NewReplacer(replacements...).Replace(m.Read("billing.py")))
-		n.ExpectCLI("", "deploy", m.Code)
+		n.ExpectOutput(0, warning, "deploy", m.Code)
 	}
 	failed, task := e2e.SubmitNoWait(n, "billing/failing", "a", "900"), e2e.SubmitNoWait(n, "billing/calling", "b")
 	waiting, subscription := e2e.SubmitNoWait(n, "billing/waiting", "c", "900"), e2e.SubmitNoWait(n, "billing/subscription", "d")
@@ -212,7 +212,7 @@ func TestArgumentsThatDoNotFit(t *testing.T) {
 	m.Must(os.WriteFile(filepath.Join(m.Dir, "open"), nil, 0o600))
 
 	const problem = "no longer has the parameter cents"
-	deploy("cents: int = 0", "discount=0, amount=0", "ref, cents=0", "ref")
+	deploy(problem, "cents: int = 0", "discount=0, amount=0", "ref, cents=0", "ref")
 	for _, args := range [][]string{{"runs", "rerun", failed}, {"runs", "check", failed}, {"runs", "check", waiting}, {"runs", "move", waiting},
 		{"failures", "retry", failed, "--yes"}, {"runs", "repair", failed, "--arg", "ref=x"}, {"runs", "rerun", task + ":2"}} {
 		n.ExpectFailure(problem, args...)
@@ -222,7 +222,7 @@ func TestArgumentsThatDoNotFit(t *testing.T) {
 	n.AwaitFailure(subscription, problem)
 	n.ExpectOutput(0, "Step 2 succeeded", "runs", "rerun", task+":2", "--same-version")
 
-	deploy("cents", "amount")
+	deploy("yearly now passes its argument cents to billing/failing as amount", "cents", "amount")
 	n.ExpectCLI("", "runs", "rerun", failed)
 	n.ExpectCLI("", "runs", "move", waiting)
 	n.ExpectCLI("", "events", "send", "c", "true")
