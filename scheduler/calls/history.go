@@ -72,6 +72,8 @@ type RecordedCall struct {
 	Map string `codec:"m,omitempty"`
 	// Original is the first step that the same call has had, if a user has reused it since. Otherwise it is 0.
 	Original int `codec:"a,omitempty"`
+	// OriginalItems is the Items of that step.
+	OriginalItems int `codec:"b,omitempty"`
 }
 
 // Place orders the calls of a function.
@@ -80,7 +82,7 @@ func (c RecordedCall) Place() int { return cmp.Or(c.Original, c.Step) }
 func recordedCall(v *state.View, s *state.Step) RecordedCall {
 	call := RecordedCall{Step: s.Number, Target: s.Target, Cleanup: s.Cleanup, Map: s.Map}
 	for ; s != nil && s.Reuses != 0; s = v.Step(state.StepID{Run: s.Run, Number: s.Reuses}) {
-		call.Original = s.Reuses
+		call.Original, call.OriginalItems = s.Reuses, s.Items
 	}
 	return call
 }

@@ -39,7 +39,7 @@ func (a *Attempt) nextReuse() (held int, earlier calls.ChangedCall) {
 	}
 	if own := a.owedBefore(first); own.Target == first.Target && own.Step != next.Step {
 		if own.Original != 0 { // a user has already reused it, and its arguments vary
-			own.Items = first.Items
+			own.Items = own.OriginalItems
 			return 0, own
 		}
 		if next.Offered {
