@@ -265,8 +265,10 @@ func TestDesk(t *testing.T) {
 	page.awaitText("Done", "slip.txt")
 	page.checkNotLeaked(token)
 
+	page.awaitText("Back to the form")
 	n.ExpectCLI("revoked", "tokens", "revoke", created.ID)
-	page.fillAndClick("Back to the form")
+	// The link is gone if a request of the page has already been refused.
+	page.eval(`[...document.links].find((a) => a.innerText === "Back to the form")?.click()`)
 	page.awaitText("This link does not work")
 	page.call("Page.navigate", map[string]any{"url": proxy.URL + "/flows/do"})
 	page.awaitText("Ann", "Your runs", "It did not work")
