@@ -73,6 +73,19 @@ conda_env() {
   echo "$env/bin"
 }
 
+# go_tool PACKAGE@VERSION installs a Go program into the cache, and prints its path. Unlike go run, it
+# contacts the module proxy only the first time, and tries again if that fails.
+go_tool() {
+  local dir name=${1##*/}
+  dir=$cache/programs/$name-$(go env GOVERSION)
+  for _ in 1 2 3; do
+    [ -x "$dir/${name%@*}" ] || GOBIN=$dir go install "$1" >&2 || { sleep 10 && continue; }
+    echo "$dir/${name%@*}"
+    return
+  done
+  return 1
+}
+
 # libraries_env prints the path of the environment with the linters, and with the libraries and
 # clients that the Python package and the examples work with.
 libraries_env() {
