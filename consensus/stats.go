@@ -34,6 +34,12 @@ func (h *Host) Stats() Stats {
 // known, and the number of appends since startup.
 func (h *Host) AppendLatency() (typical time.Duration, count uint64) { return h.store.AppendLatency() }
 
+// WritingFor returns how long the current write to this node's log has taken, or 0 if there is none.
+func (h *Host) WritingFor() time.Duration { return h.store.WritingFor() }
+
+// LogFile returns the path of this node's log.
+func (h *Host) LogFile() string { return h.store.File() }
+
 // SinceContact returns the time since the last contact with the leader: 0 on the leader, and -1 if
 // there has been none.
 func (h *Host) SinceContact() time.Duration {

@@ -57,6 +57,7 @@ func newAPI(n *Node) *api.Server {
 		RegisterStreamReader: n.notifyStreamRead,
 		TriggerPoller:        n.poller,
 		FullDisks:            n.fullDisks,
+		Loads:                nodes{n}.loads,
 		CheckRun:             n.checkRun,
 		Retention:            n.leaderRetention,
 		AttachWorker:         n.attachWorker,

@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/node/code/environment"
+	"github.com/coflux-mesh/coflux/node/code/modules"
+	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/pyexec/confine"
 	"github.com/coflux-mesh/coflux/pyexec/interpreter"
 )
@@ -49,7 +51,20 @@ func TestPackagesAreInstalledAsTaskUser(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	python, err := environment.Prepare(t.Context(), base, user, spec, dir, fetch, nil)
+	scratch := filepath.Join(filepath.Dir(dir), "scratch")
+	if err := os.Mkdir(scratch, 0o755); err != nil {
+		t.Fatal(err)
+	}
+	pool, err := pyexec.New(pyexec.Config{Python: base.Executable, Path: []string{dir}, Scratch: scratch, BootID: "installer", User: user})
+	if err == nil {
+		err = pool.Start(t.Context())
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer pool.Stop(t.Context())
+	installer := modules.Installer(pool)
+	python, err := environment.Prepare(t.Context(), base, installer, spec, dir, fetch, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -57,7 +72,7 @@ func TestPackagesAreInstalledAsTaskUser(t *testing.T) {
 	if err != nil || string(identity) != strconv.Itoa(user.UID)+"\n" {
 		t.Errorf("the installer ran with user and secret %q %v", identity, err)
 	}
-	if err := environment.Sweep(base, user, nil, dir); err != nil {
+	if err := environment.Sweep(base, installer, nil, dir); err != nil {
 		t.Error(err)
 	}
 	if leftovers, err := os.ReadDir(dir); err != nil || len(leftovers) > 0 {

@@ -13,6 +13,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/mesh/members"
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
 	"github.com/coflux-mesh/coflux/node/telemetry/prom"
+	"github.com/coflux-mesh/coflux/node/telemetry/stalls"
 	"github.com/coflux-mesh/coflux/node/telemetry/trace"
 	"github.com/coflux-mesh/coflux/node/worker"
 	"github.com/coflux-mesh/coflux/scheduler/timezones"
@@ -36,6 +37,7 @@ type Node struct {
 
 	handlerStarts chan struct{} // holds a token for each handler that is being started
 	workerReports worker.Reports
+	stalls        *stalls.Monitor
 
 	ports
 	files
@@ -94,6 +96,7 @@ func New(cfg Config, logger hclog.Logger) (_ *Node, err error) {
 	if err := n.openFiles(); err != nil {
 		return nil, err
 	}
+	n.stalls = n.newStallMonitor()
 	n.openLeader()
 	if err := n.openAgent(); err != nil {
 		return nil, err
@@ -130,7 +133,7 @@ func (n *Node) Start(ctx context.Context) error {
 				n.log.Warn("searches will repeatedly reread archive files", "reason", err)
 			}
 		},
-		n.machine.Watch, n.disk.Watch, n.restoreAudit,
+		n.machine.Watch, n.disk.Watch, n.stalls.Run, n.preallocateLog, n.restoreAudit,
 		func(ctx context.Context) { n.logs.EraseDeletedRuns(ctx, n.store) },
 		func(ctx context.Context) { n.metrics.EraseDeletedRuns(ctx, n.store) },
 		func(ctx context.Context) { n.logs.PruneDeletedRuns(ctx, n.router.LinearizableView) },

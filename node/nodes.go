@@ -163,6 +163,15 @@ func describeNode(m gossip.Member, role string, manifest []byte) apitype.Node {
 	return node
 }
 
+// loads returns the IDs and names of the nodes, with what they report of their load.
+func (n nodes) loads(ctx context.Context) (list []apitype.Node) {
+	for _, m := range n.gossip.Members() {
+		list = append(list, apitype.Node{ID: m.ID, Name: m.Name, State: m.State.String(), Self: m.Self})
+	}
+	n.queryLoad(ctx, list)
+	return list
+}
+
 // loadTimeout is how long the list of nodes waits for the load of a node and of its workers.
 const loadTimeout = 500 * time.Millisecond
 
@@ -189,6 +198,7 @@ func (n nodes) queryLoad(ctx context.Context, list []apitype.Node) []apitype.Fau
 			}
 			info.Used, info.Slots, info.DiskFull, info.Divided = &l.Used, &l.Slots, l.Full, l.Divided
 			info.Machine, info.DiskForecast = l.Machine, l.Forecast
+			info.Pressure, info.Stalls = l.Pressure, l.Stalls
 			mu.Lock()
 			defer mu.Unlock()
 			faults[info.ID] = l.Faults

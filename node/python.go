@@ -66,7 +66,7 @@ func (n *Node) openAgent() (err error) {
 	if n.cfg.testClock != nil {
 		return nil // each test has its own agent
 	}
-	pool, err := n.cfg.Pool(n.dir.Path(), n.bootTag(), n.log, func(execution string) { n.trace.Record(execution, "execute_written") })
+	pool, err := n.cfg.Pool(n.dir.Path(), n.disk.Reserve, n.bootTag(), n.log, func(execution string) { n.trace.Record(execution, "execute_written") })
 	if err != nil && len(n.cfg.Repos) == 0 {
 		level := hclog.Info
 		if n.cfg.Python != "" || n.cfg.RunAs != "" || len(n.cfg.Adapter) > 0 { // these settings imply Python
@@ -101,6 +101,9 @@ func (n *Node) openAgent() (err error) {
 		OnCodeRefused:      func() { n.modules.Republish() },
 		Saturated:          new(machine.Saturation).Saturated,
 		LowMemory:          new(confine.MemoryPressure).LowMemory,
+		Pressure:           n.pressure,
+		RecentStall:        n.stalls.DescribeRecent,
+		OnShortage:         n.stalls.RecordStop,
 		Values:             agent.Values{Blobs: n.blobs, Inline: n.cfg.Threshold(), User: n.pool.User()},
 		Lines:              n.logs,
 		Points:             n.metrics,

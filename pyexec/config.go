@@ -38,8 +38,8 @@ type Config struct {
 
 	// Limits apply to every execution and discovery. A target's own limits can only be tighter.
 	Limits confine.Limits
-	// MemoryReserve is as in supervisor.Settings.
-	MemoryReserve int64
+	// Reserves are what executions, imports and commands must leave to this program.
+	Reserves confine.Reserves
 
 	// KillGrace is the grace period between SIGTERM and SIGKILL for an execution that is cancelled
 	// or times out, and for processes that a function leaves running. Zero means SIGKILL

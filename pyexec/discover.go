@@ -191,8 +191,8 @@ func (p *Pool) importModule(ctx context.Context, c *codebase, name string) disco
 	case len(out) >= maxManifest:
 		f.reason = fmt.Sprintf("the definitions of its tasks and workflows exceed %d MiB: split the module, or use smaller default values", maxManifest>>20)
 	case status.Failed():
-		f.reason = fmt.Sprintf("discovery failed (%s)", status)
-		if last := lastLine(errText); last != "" {
+		f.reason = fmt.Sprintf("discovery failed (%s)", status.Explain(p.cfg.Limits))
+		if last := lastLine(errText); last != "" && status.Shortage == nil {
 			f.reason += ": " + last
 		}
 		f.trace = errText
@@ -220,16 +220,6 @@ func (p *Pool) importModule(ctx context.Context, c *codebase, name string) disco
 
 // runDiscover runs the process that imports a module, until it exits or times out.
 func (p *Pool) runDiscover(ctx context.Context, py *python, name string, env []string) (out []byte, errText string, s supervisor.ExitStatus, err error) {
-	p.mu.Lock()
-	sup, state := p.supervisor, p.state
-	if state == stateRunning {
-		p.wg.Add(1)
-		defer p.wg.Done()
-	}
-	p.mu.Unlock()
-	if state != stateRunning {
-		return nil, "", s, ErrStopped
-	}
 	stdout, err := newCapture(maxManifest)
 	if err != nil {
 		return nil, "", s, err
@@ -240,33 +230,11 @@ func (p *Pool) runDiscover(ctx context.Context, py *python, name string, env []s
 		return nil, "", s, err
 	}
 	defer stderr.close()
-	exited := make(chan supervisor.ExitStatus, 1)
-	spec := supervisor.Spec{
-		Argv: append(slices.Clone(py.argv), "discover", name), Env: env, Dir: py.dir,
-		Files: []*os.File{p.null, stdout.w, stderr.w},
-	}
-	proc, err := sup.Spawn(spec, func(s supervisor.ExitStatus) { exited <- s })
-	if err != nil {
-		return nil, "", s, fmt.Errorf("failed to run discovery: %w", err)
-	}
-	stdout.start()
-	stderr.start()
-	timeout := time.NewTimer(p.cfg.DiscoverTimeout)
-	defer timeout.Stop()
-	select {
-	case s = <-exited:
-	case <-timeout.C:
-		err = fmt.Errorf("the import did not finish within %s", p.cfg.DiscoverTimeout)
-	case <-ctx.Done():
-		err = ctx.Err()
-	}
-	if err != nil {
-		proc.Kill()
-		<-exited
+	ctx, cancel := context.WithTimeoutCause(ctx, p.cfg.DiscoverTimeout, fmt.Errorf("the import did not finish within %s", p.cfg.DiscoverTimeout))
+	defer cancel()
+	spec := supervisor.Spec{Argv: append(slices.Clone(py.argv), "discover", name), Env: env, Dir: py.dir}
+	if s, err = p.runProcess(ctx, spec, stdout, stderr); err != nil {
 		return nil, "", s, err
-	}
-	if s.Fenced {
-		return nil, "", s, supervisor.ErrExited
 	}
 	return stdout.bytes(), string(stderr.bytes()), s, nil
 }

@@ -198,6 +198,9 @@ func (x *execution) end(r Result) {
 
 // outcome returns the result of an execution whose process exited without one.
 func (x *execution) outcome(s supervisor.ExitStatus) Result {
+	if s.PauseFailure != "" {
+		x.output(logWarning, "the lease of this attempt expired, and it was killed because "+s.PauseFailure)
+	}
 	if s.Fenced {
 		x.fenced.Store(true)
 		x.killed.Store(true)
@@ -207,5 +210,8 @@ func (x *execution) outcome(s supervisor.ExitStatus) Result {
 	}
 	exitErr := internalError(fmt.Sprintf("EOF: the process ended without a result (%s)", s.Explain(x.limits)))
 	exitErr.Crashed, exitErr.Terminated = true, s.Signal == int(syscall.SIGTERM)
+	if s.Shortage != nil {
+		exitErr.Shortage = s.Shortage.Resource
+	}
 	return Result{Error: exitErr}
 }

@@ -31,16 +31,17 @@ const (
 // process runs an executor. It is a supervisor.Process or a guest.
 type process interface {
 	PID() int
-	Alive() bool
 	Kill()
 	Terminate()
 	Interrupt()
 	KillStrays() error
-	Lease(extra time.Duration)
+	Lease(terms supervisor.Lease)
+	Expire()
+	Resume(until int64)
 	Confine(memory int64, cpus float64) error
 	Measure() supervisor.Usage
 	Base() int64
-	Memory() (int64, bool)
+	Activity() (supervisor.Activity, bool)
 	Resample()
 }
 
@@ -399,10 +400,7 @@ func (e *executor) outputOwner() (x *execution, prefix string) {
 }
 
 func (e *executor) drainOutput() {
-	if e.host != nil {
-		e = e.host.executor
-	}
-	for _, t := range []*tap{e.out, e.err} {
+	for _, t := range []*tap{e.owner().out, e.owner().err} {
 		if t != nil {
 			t.drain()
 			t.flush()
@@ -502,7 +500,7 @@ func (e *executor) releaseDirs(s supervisor.ExitStatus) {
 // imported in the node's environment.
 func (e *executor) spec(serverID uint64, files []*os.File) supervisor.Spec {
 	py := e.server.py
-	s := supervisor.Spec{Argv: py.command("execute"), Env: e.pool.environment(py), Dir: py.dir, Files: files, ForkServerID: serverID, OnChildOOM: e.onChildOOM}
+	s := supervisor.Spec{Argv: py.command("execute"), Env: e.pool.environment(py), Dir: py.dir, Files: files, ForkServerID: serverID, OnChildOOM: e.onChildOOM, OnPause: e.onPause}
 	if py.thirdParty {
 		s.Env = append(slices.Clone(s.Env), "TMPDIR="+e.temp.path)
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
@@ -14,9 +13,9 @@ import (
 // Revive is called.
 var ErrFenced = errors.New("the pool is fenced: every process was killed; call Revive before new work")
 
-// fenceTimeout is how long the supervisor may take to kill executions. After that the supervisor
-// itself is killed, which kills them too.
-const fenceTimeout = time.Second
+// fenceTimeout is how long the supervisor may take to kill or pause executions. After that the
+// supervisor itself is killed, which kills them too. The leader waits three seconds longer than the agent.
+const fenceTimeout = 2 * time.Second
 
 // KillAll fences the pool: every execution is killed and reported Lost, and Run fails until Revive
 // is called.
@@ -131,11 +130,16 @@ func (p *Pool) Revive(ctx context.Context) error {
 	return nil
 }
 
-// KillExpired immediately kills executions whose leases have expired, and reports them as Lost. If
-// the supervisor does not kill them in time, the supervisor itself is killed, along with everything
-// it has started.
-func (p *Pool) KillExpired(executionIDs []string) {
+// KillExpired immediately kills executions whose leases have expired, and reports them as Lost.
+func (p *Pool) KillExpired(executionIDs []string) { p.expire(executionIDs, false) }
+
+// Expire is like KillExpired, but pauses the running executions whose jobs are pausable. It does not
+// wait for the supervisor, which may have done the same already.
+func (p *Pool) Expire(executionIDs []string) { p.expire(executionIDs, true) }
+
+func (p *Pool) expire(executionIDs []string, mayPause bool) {
 	var queued []*execution
+	var pausable []process
 	running := map[*execution]*executor{}
 	p.mu.Lock()
 	sup := p.supervisor
@@ -144,11 +148,16 @@ func (p *Pool) KillExpired(executionIDs []string) {
 		if x == nil {
 			continue
 		}
+		e := p.running[x]
+		if e != nil && mayPause && x.job.Pausable {
+			pausable = append(pausable, e.owner().proc)
+			continue
+		}
 		x.fenced.Store(true)
 		x.killed.Store(true)
 		if p.dequeue(x) {
 			queued = append(queued, x)
-		} else if e := p.running[x]; e != nil {
+		} else if e != nil {
 			running[x] = e
 		}
 	}
@@ -156,18 +165,32 @@ func (p *Pool) KillExpired(executionIDs []string) {
 	p.mu.Unlock()
 	go func() {
 		defer p.wg.Done()
-		var killed []process
+		for _, proc := range pausable {
+			proc.Expire()
+		}
 		for x, e := range running {
-			if e.stop(x, e.kill) {
-				killed = append(killed, e.proc)
-			}
+			e.stop(x, e.kill)
 		}
 		endLost(queued)
-		for deadline := time.Now().Add(fenceTimeout); slices.ContainsFunc(killed, process.Alive); time.Sleep(fenceTimeout / 50) {
-			if time.Now().After(deadline) {
-				sup.Kill()
-				return
-			}
+		if len(pausable)+len(running) > 0 {
+			killUnlessResponsive(sup)
 		}
 	}()
+}
+
+// killUnlessResponsive kills a supervisor, along with everything that it has started, unless it acts
+// on the earlier requests in time. How long the processes take to exit does not matter.
+func killUnlessResponsive(sup *supervisor.Client) {
+	synced := sup.Sync()
+	// The second wait lets this process read the reply after a stall of its own.
+	for _, timeout := range []time.Duration{fenceTimeout, fenceTimeout / 10} {
+		select {
+		case <-synced:
+			return
+		case <-sup.Down():
+			return
+		case <-time.After(timeout):
+		}
+	}
+	sup.Kill()
 }

@@ -2,7 +2,6 @@ package pyexec
 
 import (
 	"encoding/json"
-	"time"
 
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
 )
@@ -51,12 +50,13 @@ func (g *guest) Interrupt() { g.Kill() }
 
 // A guest has no lease, limits or resource usage of its own.
 
-func (*guest) Lease(time.Duration)          {}
-func (*guest) Confine(int64, float64) error { return nil }
-func (*guest) Measure() supervisor.Usage    { return supervisor.Usage{} }
-func (*guest) Base() int64                  { return 0 }
-func (*guest) Memory() (int64, bool)        { return 0, false }
-func (*guest) Resample()                    {}
-func (*guest) KillStrays() error            { return nil }
-func (*guest) Alive() bool                  { return false }
-func (*guest) PID() int                     { return 0 }
+func (*guest) Lease(supervisor.Lease)                {}
+func (*guest) Expire()                               {}
+func (*guest) Resume(int64)                          {}
+func (*guest) Confine(int64, float64) error          { return nil }
+func (*guest) Measure() supervisor.Usage             { return supervisor.Usage{} }
+func (*guest) Base() int64                           { return 0 }
+func (*guest) Activity() (supervisor.Activity, bool) { return supervisor.Activity{}, false }
+func (*guest) Resample()                             {}
+func (*guest) KillStrays() error                     { return nil }
+func (*guest) PID() int                              { return 0 }

@@ -43,6 +43,8 @@ type Job struct {
 	HasSecrets bool
 	// MayShare allows the execution to run in a shared process, if its target has share_process.
 	MayShare bool
+	// Pausable makes the expiry of its lease pause the execution instead of killing it.
+	Pausable bool
 	// Streams holds the call's stream settings, which apply unless the code specifies them:
 	// {"buffer": n or null, "timeout_ms"?: ms}.
 	Streams json.RawMessage

@@ -6,8 +6,8 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
 )
 
-// AliveUntil sets the deadline, in CLOCK_BOOTTIME nanoseconds, at which executions are killed
-// unless it is called again first. The deadline is enforced even if this process hangs. Zero means
+// AliveUntil sets the deadline, in CLOCK_BOOTTIME nanoseconds, at which the leases of executions
+// expire unless it is called again first. The deadline is enforced even if this process hangs. Zero means
 // never.
 func (p *Pool) AliveUntil(boottimeNanos int64) {
 	p.aliveUntil.Store(boottimeNanos)

@@ -41,11 +41,12 @@ type Pool struct {
 	null     *os.File
 
 	groups       confine.Groups // cgroups of executors; set by Start
-	quickTargets sync.Map       // see isQuick
-	aliveUntil   atomic.Int64   // see AliveUntil
-	sigtermTimes atomic.Value   // see SIGTERMTimes
-	buffering    sync.Map       // its keys are the live executors that have had spans, or belong to a process group
-	hashSeed     atomic.Uint32  // see SetHashSeed; written with mu held
+	gauges       confine.Gauges
+	quickTargets sync.Map      // see isQuick
+	aliveUntil   atomic.Int64  // see AliveUntil
+	sigtermTimes atomic.Value  // see SIGTERMTimes
+	buffering    sync.Map      // its keys are the live executors that have had spans, or belong to a process group
+	hashSeed     atomic.Uint32 // see SetHashSeed; written with mu held
 
 	wg    sync.WaitGroup // tracks executors, including those that are starting
 	area  area
@@ -55,29 +56,31 @@ type Pool struct {
 
 	writes writeWatcher // for the directories of deployed code
 
-	mu            sync.Mutex
-	state         int
-	supervisor    *supervisor.Client
-	seq           uint64
-	starting      int
-	plainServers  []*forkServer // one for each interpreter
-	forkServers   map[serverKey]*forkServer
-	envSource     EnvSource        // immutable after Start; may be nil
-	recent        []*forkServer    // forkServers, or their parts, most recently used first
-	reusable      []*executor      // idle after a call, most recently used last
-	shared        []*sharedProcess // those that have calls
-	trimScheduled bool             // see trimReusable
-	warmGroups    map[reuseKey]*warmGroup
-	waiting       []*execution          // waiting for an executor, oldest first
-	executions    map[string]*execution // by execution ID
-	running       map[*execution]*executor
-	deployed      map[string]*codebase // by name
-	warned        map[string]bool
-	paused        bool // after a failed warm start, until resume fires
-	resume        *time.Timer
-	warmDeferred  bool // see DeferWarm
-	plainDeferred bool // see DeferPlainServers
-	peers         []supervisor.DeathReport
+	mu                 sync.Mutex
+	state              int
+	supervisor         *supervisor.Client
+	seq                uint64
+	starting           int
+	plainServers       []*forkServer // one for each interpreter
+	forkServers        map[serverKey]*forkServer
+	envSource          EnvSource        // immutable after Start; may be nil
+	recent             []*forkServer    // forkServers, or their parts, most recently used first
+	reusable           []*executor      // idle after a call, most recently used last
+	shared             []*sharedProcess // those that have calls
+	trimScheduled      bool             // see trimReusable
+	warmGroups         map[reuseKey]*warmGroup
+	waiting            []*execution          // waiting for an executor, oldest first
+	executions         map[string]*execution // by execution ID
+	running            map[*execution]*executor
+	pausedExecutors    map[*executor]bool   // see pause.go
+	deployed           map[string]*codebase // by name
+	warned             map[string]bool
+	paused             bool // after a failed warm start, until resume fires
+	resume             *time.Timer
+	startsFailingSince time.Time // see waitsForProcesses
+	warmDeferred       bool      // see DeferWarm
+	plainDeferred      bool      // see DeferPlainServers
+	peers              []supervisor.DeathReport
 
 	refreshPending atomic.Bool        // Refresh is waiting, so serve modules as soon as they are imported
 	refreshes      chan chan struct{} // refresh requests for Watch; each is closed when a later discovery has ended
@@ -93,6 +96,7 @@ type Pool struct {
 	idleTimeout       time.Duration                     // see idleTimeout
 	excessIdleTimeout time.Duration                     // see excessIdleTimeout
 	stuckTimeout      time.Duration                     // see stuckTimeout
+	pauseLimit        time.Duration                     // see PauseLimit
 	// afterFunc starts the timer of a job's timeout.
 	afterFunc func(time.Duration, func()) (stop func() bool)
 }
@@ -138,6 +142,8 @@ func New(cfg Config) (*Pool, error) {
 		warmGroups:        map[reuseKey]*warmGroup{},
 		executions:        map[string]*execution{},
 		running:           map[*execution]*executor{},
+		pausedExecutors:   map[*executor]bool{},
+		pauseLimit:        PauseLimit,
 		deployed:          map[string]*codebase{},
 		warned:            map[string]bool{},
 		refreshes:         make(chan chan struct{}),
@@ -180,7 +186,7 @@ func (p *Pool) Start(ctx context.Context) error {
 		null.Close()
 		return err
 	}
-	p.groups = p.openGroups()
+	p.groups = p.openGroups().WithReserves(p.cfg.Reserves)
 	sup, err := p.startSupervisor()
 	if err != nil {
 		null.Close()
@@ -211,8 +217,8 @@ func (p *Pool) DeferWarm() (release func()) {
 }
 
 func (p *Pool) startSupervisor() (*supervisor.Client, error) {
-	return supervisor.Start(supervisor.Settings{Boot: p.cfg.BootID, Scratch: p.cfg.Scratch, Limits: p.cfg.Limits, User: p.cfg.User, Groups: p.groups, Grace: p.cfg.KillGrace, MemoryReserve: p.cfg.MemoryReserve,
-		OnSIGTERM: p.noteSIGTERM})
+	return supervisor.Start(supervisor.Settings{Boot: p.cfg.BootID, Scratch: p.cfg.Scratch, Limits: p.cfg.Limits, User: p.cfg.User, Groups: p.groups, Grace: p.cfg.KillGrace, Reserves: p.cfg.Reserves,
+		PauseLimit: p.pauseLimit, OnSIGTERM: p.noteSIGTERM})
 }
 
 // clean removes the files that executors from an earlier boot left in the scratch directory.

@@ -219,7 +219,7 @@ func (p *Pool) startOne(sup *supervisor.Client, seq uint64, fs *forkServer, serv
 	case err == nil && p.state == stateRunning && p.supervisor == sup && !fs.closed && p.hashSeed.Load() == hashSeed &&
 		p.generationOf(fs) == generation:
 		e.serverGeneration, fs.failures = generation, 0
-		fs.idle = append(fs.idle, e)
+		fs.idle, p.startsFailingSince = append(fs.idle, e), time.Time{}
 		p.match()
 		p.trimPlain()
 	case err == nil:
@@ -228,6 +228,10 @@ func (p *Pool) startOne(sup *supervisor.Client, seq uint64, fs *forkServer, serv
 		p.handleForkFailure(sup, fs, serverID)
 	case errors.Is(err, supervisor.ErrExited):
 		lost = p.fenceLocked(sup)
+	case p.waitsForProcesses(err):
+		p.mu.Unlock()
+		time.Sleep(processRetryDelay) // before refill starts another
+		p.mu.Lock()
 	default:
 		if failed = p.dequeueForFailure(fs); failed == nil {
 			p.pause(err)

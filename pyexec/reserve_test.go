@@ -29,7 +29,7 @@ func TestMemoryReserveInCgroup(t *testing.T) {
 	own, _ := os.ReadFile("/proc/self/cgroup")
 	_, ownPath, _ := strings.Cut(strings.TrimSpace(string(own)), "0::")
 	set(container, "cgroup.procs", strconv.Itoa(os.Getpid())) // for the supervisor to inherit
-	e := newEngine(t, func(c *Config) { c.Modules, c.MemoryReserve = []string{"limited"}, 128<<20 },
+	e := newEngine(t, func(c *Config) { c.Modules, c.Reserves.Memory = []string{"limited"}, 128<<20 },
 		func(p *Pool) { p.openGroups = func() confine.Groups { return confine.Groups{Reason: "read-only"} } })
 	set(filepath.Join("/sys/fs/cgroup", ownPath), "cgroup.procs", strconv.Itoa(os.Getpid()))
 

@@ -1,6 +1,10 @@
 package pyexec
 
-import "time"
+import (
+	"time"
+
+	"github.com/coflux-mesh/coflux/pyexec/confine"
+)
 
 // Result is the outcome of an execution: a value (nil means null), an error, or a timeout of its
 // Job.
@@ -36,7 +40,9 @@ type Error struct {
 	Retryable  *bool   `json:"retryable,omitempty"`
 	Crashed    bool    `json:"-"` // the process exited before the target returned or raised
 	Terminated bool    `json:"-"` // the process was ended by SIGTERM
-	Kind       string  `json:"-"` // a state.ErrorKind, or "" if the target has not raised it
+	// Shortage is the resource whose reserve the process was killed to keep, or "".
+	Shortage confine.Resource `json:"-"`
+	Kind     string           `json:"-"` // a state.ErrorKind, or "" if the target has not raised it
 	// RetryAfter is nil unless the target has raised coflux.RetryAfter.
 	RetryAfter *RetryAfter `json:"-"`
 

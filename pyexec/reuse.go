@@ -40,13 +40,13 @@ type reuseKey struct {
 // processHistory records what a process has been used for. The executor's mu guards it, except for
 // kind, which is set on the first call.
 type processHistory struct {
-	kind           reuseKey
-	calls          int
-	firstCallAt    time.Time
-	leased         bool
-	leaseExtension time.Duration // last value sent to the supervisor
-	stopped        bool          // accepts no more calls
-	hasCgroup      bool          // runs in its own cgroup
+	kind        reuseKey
+	calls       int
+	firstCallAt time.Time
+	leased      bool
+	lease       supervisor.Lease // last value sent to the supervisor
+	stopped     bool             // accepts no more calls
+	hasCgroup   bool             // runs in its own cgroup
 	// total is the known resource usage since the process started, and baseline is its value when
 	// the process received its latest execution.
 	total, baseline supervisor.Usage
@@ -188,11 +188,12 @@ func (e *executor) stop(x *execution, terminate func()) bool {
 func (e *executor) lease(x *execution, extra time.Duration) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.execution != x || e.history.leased && e.history.leaseExtension == extra {
+	terms := supervisor.Lease{Extra: extra, Pausable: x.job.Pausable}
+	if e.execution != x || e.history.leased && e.history.lease == terms {
 		return
 	}
-	e.history.leased, e.history.leaseExtension = true, extra
-	e.proc.Lease(extra) // the supervisor gets this message before the process gets a later job
+	e.history.leased, e.history.lease = true, terms
+	e.proc.Lease(terms) // the supervisor gets this message before the process gets a later job
 }
 
 // reuse finishes an execution whose result was delivered and keeps its process for the next one. It

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"maps"
+	"math"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -20,14 +21,14 @@ import (
 // Pool.reusable otherwise. The pool's mu guards its fields.
 type sharedProcess struct {
 	*executor
-	calls   map[string]*sharedCall // by execution ID
-	started int                    // the number of calls that it has received
-	leases  map[time.Duration]int  // the number of calls with each lease extension
-	lease   time.Duration          // the extension that the supervisor has; -1 before the first
-	overdue int                    // calls that have outlasted their grace period
-	served  bool                   // a call has ended in it
-	retired bool                   // it takes no more calls
-	fenced  bool                   // it was killed because the lease of a call has expired
+	calls   map[string]*sharedCall   // by execution ID
+	started int                      // the number of calls that it has received
+	leases  map[supervisor.Lease]int // the number of calls with each lease
+	lease   supervisor.Lease         // the lease that the supervisor has; Extra is -1 before the first
+	overdue int                      // calls that have outlasted their grace period
+	served  bool                     // a call has ended in it
+	retired bool                     // it takes no more calls
+	fenced  bool                     // it was killed because the lease of a call has expired
 	exited  bool
 	// blocker is the first overdue call. isPinged is set while the event loop owes an answer.
 	blocker           string
@@ -69,7 +70,7 @@ func (p *Pool) openShared(e *executor, x *execution) {
 		e.timer.Stop()
 	}
 	if e.guests == nil {
-		e.guests = &sharedProcess{executor: e, calls: map[string]*sharedCall{}, leases: map[time.Duration]int{}, lease: -1, exited: e.dead}
+		e.guests = &sharedProcess{executor: e, calls: map[string]*sharedCall{}, leases: map[supervisor.Lease]int{}, lease: supervisor.Lease{Extra: -1}, exited: e.dead}
 		e.history.kind, e.history.firstCallAt = x.kind, time.Now()
 		e.replies.send([]byte(`{"method":"share","params":{}}` + "\n"))
 		if x.limits.Memory > 0 {
@@ -94,7 +95,8 @@ func (s *sharedProcess) start(x *execution) {
 	e.proc, e.replies.jobSink = c, c.sendJob
 	e.tryReuse = func(*execution, leftovers) bool { return true } // its exit follows its result
 	s.calls[x.job.ExecutionID], p.running[x] = c, e
-	s.countLease(0, 1)
+	c.lease.Pausable = x.job.Pausable
+	s.countLease(c.lease, 1)
 	p.wg.Go(func() {
 		stack.Grow()
 		e.assign(x)
@@ -104,18 +106,22 @@ func (s *sharedProcess) start(x *execution) {
 	})
 }
 
-// countLease changes the number of calls with a lease extension. The process has the shortest lease
-// of its calls, because only killing it stops a call for certain. The pool's mu must be held.
-func (s *sharedProcess) countLease(extension time.Duration, n int) {
-	if s.leases[extension] += n; s.leases[extension] == 0 {
-		delete(s.leases, extension)
+// countLease changes the number of calls with a lease. The process has the strictest terms of its
+// calls, because only stopping it stops a call for certain. The pool's mu must be held.
+func (s *sharedProcess) countLease(terms supervisor.Lease, n int) {
+	if s.leases[terms] += n; s.leases[terms] == 0 {
+		delete(s.leases, terms)
 	}
 	if len(s.leases) == 0 {
 		return
 	}
-	if shortest := slices.Min(slices.Collect(maps.Keys(s.leases))); shortest != s.lease {
-		s.lease = shortest
-		s.proc.Lease(shortest)
+	strictest := supervisor.Lease{Extra: math.MaxInt64, Pausable: true}
+	for l := range s.leases {
+		strictest = supervisor.Lease{Extra: min(strictest.Extra, l.Extra), Pausable: strictest.Pausable && l.Pausable}
+	}
+	if strictest != s.lease {
+		s.lease = strictest
+		s.proc.Lease(strictest)
 	}
 }
 
@@ -148,7 +154,7 @@ func (s *sharedProcess) remove(c *sharedCall, hasRun bool) bool {
 	}
 	delete(s.calls, c.execution.job.ExecutionID)
 	c.isRemoved.Store(true)
-	s.countLease(c.extension, -1)
+	s.countLease(c.lease, -1)
 	if s.served = s.served || hasRun; c.isOverdue {
 		s.overdue--
 	}

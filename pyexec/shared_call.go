@@ -5,6 +5,8 @@ import (
 	"slices"
 	"sync/atomic"
 	"time"
+
+	"github.com/coflux-mesh/coflux/pyexec/supervisor"
 )
 
 // sharedCall is a guest of a sharedProcess.
@@ -15,8 +17,8 @@ type sharedCall struct {
 
 	isSent, isRemoved atomic.Bool // written with the pool's mu held, which guards the remaining fields
 
-	offset     int           // the position of its job in the input of the process
-	extension  time.Duration // of its lease
+	offset     int // the position of its job in the input of the process
+	lease      supervisor.Lease
 	isStopping bool
 	graceTimer *time.Timer
 	isOverdue  bool
@@ -117,17 +119,13 @@ func (c *sharedCall) markOverdue(grace time.Duration) {
 	}
 }
 
-func (c *sharedCall) Lease(extension time.Duration) {
+func (c *sharedCall) Lease(terms supervisor.Lease) {
 	s := c.process
 	s.pool.mu.Lock()
 	defer s.pool.mu.Unlock()
-	if old := c.extension; old != extension && !c.isRemoved.Load() {
-		c.extension = extension
-		s.countLease(extension, 1)
+	if old := c.lease; old != terms && !c.isRemoved.Load() {
+		c.lease = terms
+		s.countLease(terms, 1)
 		s.countLease(old, -1)
 	}
-}
-
-func (c *sharedCall) Alive() bool {
-	return c.isSent.Load() && !c.isRemoved.Load() && c.process.proc.Alive()
 }

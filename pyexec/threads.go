@@ -132,6 +132,12 @@ func (*Threads) AliveUntil(int64) {}
 // Extend does nothing, like AliveUntil.
 func (*Threads) Extend(string, time.Duration) {}
 
+// Expire is KillExpired, because a thread cannot be paused.
+func (ts *Threads) Expire(executionIDs []string) { ts.KillExpired(executionIDs) }
+
+func (*Threads) Paused() []string       { return nil }
+func (*Threads) Resume([]string, int64) {}
+
 // Revive does nothing, because KillAll does not prevent further executions.
 func (*Threads) Revive(context.Context) error { return nil }
 

@@ -129,5 +129,6 @@ func (p *Pool) Memory(executionID string, refresh bool) (int64, bool) {
 	if refresh {
 		e.proc.Resample()
 	}
-	return e.proc.Memory()
+	activity, ok := e.proc.Activity()
+	return activity.Memory, ok
 }

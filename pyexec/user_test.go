@@ -84,7 +84,7 @@ func worldWritableDir(t *testing.T) string {
 			t.Fatal(err)
 		}
 	}
-	for _, name := range []string{"hostile.py", "basic.py"} {
+	for _, name := range []string{"hostile.py", "basic.py", "pausing.py"} {
 		code, err := os.ReadFile(filepath.Join("testdata/mods", name))
 		if err == nil {
 			err = os.WriteFile(filepath.Join(dir, name), code, 0o644)
@@ -125,7 +125,7 @@ func newOtherUserPool(t *testing.T, mode string) otherUserPool {
 		}
 	})
 	return otherUserPool{newEngine(t, func(c *Config) {
-		c.Executor, c.User, c.Scratch, c.Path, c.Modules = mode, u, scratch, []string{dir}, []string{"hostile", "basic"}
+		c.Executor, c.User, c.Scratch, c.Path, c.Modules = mode, u, scratch, []string{dir}, []string{"hostile", "basic", "pausing"}
 		c.Python, c.Limits.Files = python, 500
 	}), u, dir, data}
 }
@@ -139,6 +139,14 @@ func checkOtherUser(t *testing.T, mode string) {
 	t.Run("identity", func(t *testing.T) { checkOtherUserIdentity(t, o) })
 	t.Run("values", func(t *testing.T) { checkOtherUserValues(t, o) })
 	t.Run("isolation", func(t *testing.T) { checkExecutionIsolation(t, o) })
+	t.Run("pause", func(t *testing.T) {
+		b := o.startBeating(t, o.dir)
+		o.pool.Expire([]string{b.id})
+		_, written := b.awaitPause()
+		b.expectSilence(written)
+		b.resume(written)
+		b.expectCompletion()
+	})
 	for _, cause := range []string{"return", "cancel", "supervisor killed"} {
 		t.Run(cause, func(t *testing.T) {
 			file := filepath.Join(o.dir, "pids of "+cause)

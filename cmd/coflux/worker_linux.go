@@ -69,6 +69,7 @@ type workerOptions struct {
 	linger                   time.Duration
 	limits                   []string
 	memoryReserve            string
+	noTaskReserves           bool
 	logLevel                 string
 	logJSON                  bool
 	deployed, fit            bool
@@ -105,7 +106,8 @@ func (o *workerOptions) AddFlags(f *pflag.FlagSet) {
 	f.StringVar(&o.runAs, "run-as", "", "run Python as this `USER`; the worker must be root, or have the capabilities CAP_SETUID, CAP_SETGID and CAP_KILL")
 	f.StringVar(&o.name, "name", "", "display `NAME` of this worker; defaults to the hostname and the process ID")
 	f.StringSliceVar(&o.limits, "limit", nil, "set a resource limit for each process of an execution, `NAME=VALUE`: memory=2G, cpu=60 (seconds of CPU time), files=1024 (repeatable or comma-separated)")
-	f.StringVar(&o.memoryReserve, "memory-reserve", "", "kill the largest execution when less than this `SIZE` of memory is available, such as 256M, before the kernel kills the whole container")
+	f.StringVar(&o.memoryReserve, "memory-reserve", "", "kill the largest execution when less than this `SIZE` of memory is available, such as 256M, before the kernel kills the whole container; defaults to 128M, or a tenth of a small machine's memory")
+	f.BoolVar(&o.noTaskReserves, "no-task-reserves", false, "let tasks use up the memory, processes and CPU time that this worker otherwise keeps for itself; an explicit --memory-reserve still applies")
 	human.DurationVar(f, &o.grace, "kill-grace", 5*time.Second, "interrupt an execution that is cancelled or timed out, send SIGTERM to programs that a function has left running, and kill them after this `DURATION`; 0s kills them immediately")
 	human.DurationVar(f, &o.linger, "linger", 5*time.Minute, "let an execution's threads and exit handlers keep running for this `DURATION` after it has returned a value, at most until its timeout; the execution keeps its slot in the meantime")
 	human.DurationVar(f, &o.drain, "drain-timeout", 2*time.Minute, "when the worker stops, wait up to this `DURATION` for running work; 0s waits indefinitely")
@@ -170,7 +172,7 @@ const deployedDrainTimeout = 20 * time.Second
 func (o *workerOptions) config(a *app, args []string) (worker.Config, error) {
 	cfg := worker.Config{Version: version.String(), DrainTimeout: o.drain, Settings: modules.Settings{Name: o.name, Workspace: a.opts.workspace, Path: o.path, Python: o.python, Executor: o.executor, RunAs: o.runAs,
 		Reload: o.watch || o.dev, Register: o.register || o.dev || o.agentRun,
-		Limits: o.limits, MemoryReserve: o.memoryReserve, KillGrace: o.grace, Linger: o.linger, Resources: o.resources, FitAllocation: o.fit},
+		Limits: o.limits, MemoryReserve: o.memoryReserve, NoTaskReserves: o.noTaskReserves, KillGrace: o.grace, Linger: o.linger, Resources: o.resources, FitAllocation: o.fit},
 		Deployed: o.deployed, IdleTimeout: o.idle, ConnectTimeout: o.connect, TimeLimit: o.timeLimit, StartedAt: time.Now()}
 	cfg.CacheDir = o.cacheDir
 	if l := o.launch; l != nil {

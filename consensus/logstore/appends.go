@@ -52,3 +52,18 @@ func (a *appendLatencies) typical() (median time.Duration, count uint64) {
 // AppendLatency returns the typical latency of an append to the log, or 0 if it is not yet known,
 // and the number of appends since startup.
 func (s *Store) AppendLatency() (typical time.Duration, count uint64) { return s.appends.typical() }
+
+// beginWrite records that a write is in progress until end is called.
+func (s *Store) beginWrite() (end func()) {
+	start := time.Now()
+	s.writingSince.CompareAndSwap(nil, &start)
+	return func() { s.writingSince.CompareAndSwap(&start, nil) }
+}
+
+// WritingFor returns how long the current write has taken, or 0 if there is none.
+func (s *Store) WritingFor() time.Duration {
+	if start := s.writingSince.Load(); start != nil {
+		return time.Since(*start)
+	}
+	return 0
+}

@@ -33,14 +33,15 @@ type Backend interface {
 // also handles failed operations: a full disk fails the write, and any other error halts the node,
 // because the disk's contents are unknown after a failed fsync.
 type Store struct {
-	backend Backend
-	file    string // named in errors
-	close   func() error
-	halt    func(error)
-	damaged atomic.Pointer[DamageError]
-	running atomic.Bool   // false while opening: errors are returned, nothing is halted
-	stopped chan struct{} // closed to abort writes that are waiting for disk space
-	appends appendLatencies
+	backend      Backend
+	file         string // named in errors
+	close        func() error
+	halt         func(error)
+	damaged      atomic.Pointer[DamageError]
+	running      atomic.Bool   // false while opening: errors are returned, nothing is halted
+	stopped      chan struct{} // closed to abort writes that are waiting for disk space
+	appends      appendLatencies
+	writingSince atomic.Pointer[time.Time] // nil unless a write is in progress
 }
 
 var _ Backend = (*Store)(nil)
@@ -138,6 +139,7 @@ func (s *Store) StoreLogs(logs []*raft.Log) error {
 		}
 	}
 	defer func(start time.Time) { s.appends.record(time.Since(start)) }(time.Now())
+	defer s.beginWrite()()
 	return s.guard("store entries", func() error { return s.backend.StoreLogs(logs) })
 }
 
@@ -147,6 +149,7 @@ func (s *Store) DeleteRange(from, to uint64) error {
 
 func (s *Store) Set(key, val []byte) error {
 	return s.retryWhileFull("store "+string(key), func() error {
+		defer s.beginWrite()()
 		return s.backend.Set(key, binary.BigEndian.AppendUint32(append([]byte(nil), val...), crc32.Checksum(val, castagnoli)))
 	})
 }

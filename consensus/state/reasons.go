@@ -27,6 +27,8 @@ const (
 	ReasonOutcomeDeleted
 	// ReasonCancelledByExecution is followed by the ID of the execution that cancelled this one.
 	ReasonCancelledByExecution
+	// ReasonFilledDisk marks an attempt that its node has killed to keep its disk reserve.
+	ReasonFilledDisk
 
 	reasonCodeCount
 )
@@ -50,6 +52,8 @@ func (c ReasonCode) Text() string {
 		return "its outcome is no longer known, because the run that provided it was deleted"
 	case ReasonCancelledByExecution:
 		return "cancelled by execution "
+	case ReasonFilledDisk:
+		return "it was filling its node's disk"
 	default:
 		return ""
 	}

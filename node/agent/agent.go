@@ -20,6 +20,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/telemetry/trace"
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/confine"
 	"github.com/coflux-mesh/coflux/scheduler/core"
 	"github.com/coflux-mesh/coflux/scheduler/deployments"
 	"github.com/hashicorp/go-hclog"
@@ -34,7 +35,12 @@ type Runner interface {
 	KillAll()
 	// KillExpired kills executions whose leases have expired, and reports them as lost.
 	KillExpired(executionIDs []string)
-	// AliveUntil sets the time at which executions are killed unless it is called again. Extend
+	// Expire is like KillExpired, but pauses the executions that it can. Paused lists those, and Resume
+	// lets them continue, unless it is too late for that.
+	Expire(executionIDs []string)
+	Paused() []string
+	Resume(executionIDs []string, untilBoottimeNanos int64)
+	// AliveUntil sets the time at which leases expire unless it is called again. Extend
 	// lets one execution outlive that deadline.
 	AliveUntil(boottimeNanos int64)
 	Extend(executionID string, extension time.Duration)
@@ -105,6 +111,12 @@ type Config struct {
 	Saturated func() bool
 	// LowMemory reports whether the machine is short of memory. May be nil.
 	LowMemory func() bool
+	// Pressure returns the resource of which the machine is short, or "". May be nil.
+	Pressure func() confine.Resource
+	// OnShortage is called when an execution has been killed to keep a reserve. May be nil.
+	OnShortage func(resource confine.Resource, run string)
+	// RecentStall describes a stall of this machine that has just ended, or returns "". May be nil.
+	RecentStall func() string
 	// WorkerReport returns the report for the next lease renewal. It must not block. May be nil.
 	WorkerReport func() *wire.WorkerReport
 	// CheckDisk is called before a failure is reported, so that SetFullDisk precedes the retry. May

@@ -4,8 +4,9 @@
 // Leases: every execution has a lease, which limits how long it may run without contact. It starts
 // with the short lease of its session. After five seconds, the agent requests the extended lease of
 // its task, and relies on it only once the leader has responded. One renewal per second covers all
-// executions. The supervisor (pyexec/supervisor) has the same deadlines and kills the executions in
-// time if the node hangs.
+// executions. The supervisor (pyexec/supervisor) has the same deadlines and enforces them
+// if the node hangs. An execution without lease= is paused at its expiry, and resumes if the leader
+// confirms it (pause.go).
 //
 // Requests stay pending until the leader responds, and are resent in order on each new connection.
 // A result that cannot be delivered for a second is written to disk, and a restarted node delivers

@@ -89,7 +89,7 @@ type execution struct {
 	// extended reports that the agent has requested it.
 	acceptedAt, lease    time.Duration
 	extended             bool
-	leaseExpired         bool                    // killed because its lease expired
+	expiredAt            time.Duration           // the latest expiry of its lease that has been enforced
 	writes               []*streamWriter         // streams, in the order in which they were opened
 	reads                map[int64]*subscription // by subscription ID
 	idleWaits            map[int64]bool          // stream waits during which the execution needs no slot
@@ -156,7 +156,7 @@ const levelWarning = 4
 func (e *execution) start() {
 	job := pyexec.Job{ExecutionID: e.id, Details: e.assign.Details, MayShare: e.assign.SharedCalls > 0, Run: e.run, Streams: json.RawMessage(e.assign.Streams), Code: e.assign.Code,
 		Module: e.assign.Module, Target: e.assign.Target, FromClient: e.assign.Root || e.assign.Edited,
-		Timeout:    e.timeout(),
+		Timeout: e.timeout(), Pausable: e.assign.Pausable,
 		ZoneOffset: zoneOffset(e.assign.Zone, e.assign.ScheduledAt), Environment: e.a.gpuEnvironment(e.assign.GPUs), Cleanup: wire.Millis(e.assign.CleanupMS)}
 	for i, v := range e.assign.Arguments {
 		arg, err := e.loadValue(e.ctx, &v)
@@ -402,6 +402,9 @@ func (e *execution) Result(r pyexec.Result) {
 				e.a.CheckDisk()
 			}
 		}
+		if r.Error != nil && r.Error.Shortage != "" && e.a.OnShortage != nil {
+			e.a.OnShortage(r.Error.Shortage, e.run)
+		}
 		if result.Type == state.ResultTimeout {
 			result.Reason = e.timeoutReason()
 		}
@@ -535,6 +538,9 @@ func (e *execution) end(lostReason string) {
 	if lostReason != "" {
 		reason = core.StreamAbandoned
 		e.report(state.Result{Type: state.ResultAbandoned, Reason: lostReason})
+	}
+	if lostReason != "" || e.obsolete() {
+		e.logRecentStall()
 	}
 	e.series.end()
 	e.cancel()

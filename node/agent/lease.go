@@ -29,12 +29,14 @@ type lease struct {
 	lastContact time.Duration            // when the latest acknowledged renewal was sent
 	soleVoter   bool                     // leases do not expire: this node is the only voter
 	fencedSeq   uint64                   // renewals up to this one predate other voters and cannot set soleVoter
+	outage      time.Duration            // the latest gap between contacts that was longer than a short lease allows
+	confirming  bool                     // the leader is being asked about paused executions
 	// reviving is closed when the runner is back in service after a fence; nil at other times.
 	reviving chan struct{}
 }
 
-// fenceAfter returns the portion of a lease after which the agent kills its executions, so that all
-// processes are dead by the time the leader stops waiting.
+// fenceAfter returns the portion of a lease after which the agent pauses or kills its executions, so
+// that no process runs by the time the leader stops waiting.
 func fenceAfter(lease time.Duration) time.Duration { return lease / 10 * 7 }
 
 // shortExpiry returns when the short leases expire, or 0 before the first contact and while leases
@@ -46,7 +48,7 @@ func (l *lease) shortExpiry() time.Duration {
 	return l.lastContact + fenceAfter(l.short)
 }
 
-// expiry returns when an execution will be killed unless another renewal is acknowledged first.
+// expiry returns when an execution will be paused or killed unless another renewal is acknowledged first.
 func (l *lease) expiry(e *execution) time.Duration {
 	return l.lastContact + fenceAfter(max(e.lease, l.short))
 }
@@ -94,6 +96,7 @@ func (a *Agent) renew(ctx context.Context, conn wire.Conn) {
 			return
 		}
 		renewal := &wire.Renew{Seq: seq, Memory: memory.next()}
+		renewal.UnderPressure = a.Pressure != nil && a.Pressure() != ""
 		if a.WorkerReport != nil {
 			renewal.Worker = a.WorkerReport()
 		}
@@ -114,7 +117,10 @@ func (a *Agent) handleRenewed(seq uint64, soleVoter bool) {
 // confirmLocked records that a renewal sent at the given time has been acknowledged. The caller
 // must hold mu.
 func (a *Agent) confirmLocked(sent time.Duration) {
-	if sent >= a.lease.lastContact {
+	if gap := sent - a.lease.lastContact; gap >= 0 {
+		if gap >= fenceAfter(a.lease.short) {
+			a.lease.outage = gap
+		}
 		a.lease.lastContact, a.lastContact = sent, sent
 		a.Runner.AliveUntil(int64(a.lease.shortExpiry()))
 	}
@@ -142,10 +148,16 @@ func (a *Agent) extendLocked(now time.Duration) {
 	}
 	for _, id := range slices.Sorted(maps.Keys(a.executions)) {
 		if e := a.executions[id]; !e.extended && !e.ended && now-e.acceptedAt >= delay {
-			e.extended = true
-			a.sendRequestLocked(&core.ExtendLease{Session: a.session, Execution: id, AtLeast: a.MinLease.Milliseconds()}, e.extend)
+			e.requestLeaseLocked(e.extend)
 		}
 	}
+}
+
+// requestLeaseLocked requests the extended lease of e. The leader refuses if the attempt is no longer
+// current. The caller must hold mu.
+func (e *execution) requestLeaseLocked(done func(core.Reply)) {
+	e.extended = true
+	e.a.sendRequestLocked(&core.ExtendLease{Session: e.a.session, Execution: e.id, AtLeast: e.a.MinLease.Milliseconds()}, done)
 }
 
 func (e *execution) extend(reply core.Reply) {
@@ -242,8 +254,8 @@ func (a *Agent) signalBusy() {
 	}
 }
 
-// watchLeases kills executions whose leases expire. The supervisor does the same if this process
-// hangs.
+// watchLeases pauses or kills executions whose leases expire, and resumes them. The supervisor
+// enforces the expiry too, in case this process hangs.
 func (a *Agent) watchLeases(ctx context.Context) {
 	for a.waitBusy(ctx) && clock.Sleep(ctx, leaseTick) {
 		a.mu.Lock()
@@ -251,17 +263,18 @@ func (a *Agent) watchLeases(ctx context.Context) {
 		a.persistResultsLocked(a.Clock())
 		if now, until := a.Clock(), a.lease.shortExpiry(); until > 0 && now >= until {
 			for _, e := range a.executions {
-				if !e.leaseExpired && !e.ended && a.lease.expired(e, now) {
-					e.leaseExpired = true
+				if expiry := a.lease.expiry(e); e.expiredAt != expiry && !e.ended && now >= expiry {
+					e.expiredAt = expiry
 					expired = append(expired, e.id)
 				}
 			}
 		}
 		a.mu.Unlock()
 		if len(expired) > 0 {
-			a.Log.Warn("no contact with a quorum for too long: killing executions whose leases have expired", "executions", len(expired))
-			a.Runner.KillExpired(expired)
+			a.Log.Warn("no contact with a quorum for too long: pausing or killing executions whose leases have expired", "executions", len(expired))
+			a.Runner.Expire(expired)
 		}
+		a.confirmPaused()
 	}
 }
 

@@ -315,6 +315,9 @@ func resultToState(r pyexec.Result) state.Result {
 		out.Frames = append(out.Frames, state.Frame(f))
 	}
 	result := state.Result{Type: state.ResultError, Error: truncateError(out)}
+	if r.Error.Shortage == confine.ResourceDisk {
+		result.Reason = state.ReasonFilledDisk.Text()
+	}
 	switch state.ErrorKind(r.Error.Kind) {
 	case state.ErrorEffectUnknown:
 		result.Reason = state.ReasonEffectUnknown.Text()

@@ -52,6 +52,9 @@ func (s *Server) why(w http.ResponseWriter, r *http.Request, params *apitype.Why
 		doc.Causes = append(doc.Causes, s.newCauseDoc(r.Context(), v, c))
 	}
 	doc.Causes = append(doc.Causes, s.blockedLoops(r.Context(), v, causes)...)
+	if !doc.Over {
+		doc.Causes = append(doc.Causes, s.overloadCauses(r.Context(), v, e, causes)...)
+	}
 	return &doc, nil
 }
 

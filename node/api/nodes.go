@@ -49,6 +49,9 @@ func (s *Server) nodes(w http.ResponseWriter, r *http.Request) (*apitype.Nodes, 
 		if n.Project != access.project || !access.principal.CanAccess(n.Project, n.Workspace) {
 			n.Hidden = n.Project != "" // otherwise the node has reported nothing
 			n.Modules, n.Importing, n.Workspace, n.Provides = []apitype.NodeModule{}, nil, "", nil
+			for j := range n.Stalls {
+				n.Stalls[j].RunID = ""
+			}
 		}
 	}
 	doc.Workers = slices.DeleteFunc(doc.Workers, func(n apitype.Node) bool {

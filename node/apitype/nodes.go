@@ -118,6 +118,11 @@ type Node struct {
 	DiskFull bool `json:"diskFull,omitempty"`
 	// DiskForecast is set if the disk will be full within a week at its recent rate.
 	DiskForecast *DiskForecast `json:"diskForecast,omitempty"`
+	// Pressure is the resource of which the node is short: cpu, memory, disk or processes. Meanwhile it
+	// takes work only while it is idle.
+	Pressure string `json:"pressure,omitempty"`
+	// Stalls lists the node's stalls in the last day since it started, newest first, and at most 20.
+	Stalls []Stall `json:"stalls,omitempty"`
 	// Divided indicates that, from this node's point of view, the replicas of the state have
 	// diverged and no majority agrees on one.
 	Divided bool `json:"divided,omitempty"`

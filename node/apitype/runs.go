@@ -420,7 +420,7 @@ type Why struct {
 
 // Cause is one reason why a run or step is waiting.
 type Cause struct {
-	// Kind is quorum, queued, slot, time, question, event, state, held or running.
+	// Kind is quorum, queued, slot, time, question, event, state, held, running or stall.
 	Kind string `json:"kind"`
 	// Sentence is a human-readable description of the cause and of what would resolve it.
 	Sentence    string   `json:"sentence"`

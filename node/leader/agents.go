@@ -55,8 +55,10 @@ type agentConn struct {
 	conn      wire.Conn
 	shared    core.SharedTargets
 	// held contains the executions assigned to the agent whose processes may still be alive.
-	held      map[string]*heldExecution
-	saturated bool // see wire.Terminated
+	held          map[string]*heldExecution
+	saturated     bool          // see wire.Terminated
+	underPressure bool          // see wire.Renew
+	lastHeldAt    time.Duration // the latest heldAt
 	// soft counts the held executions. Its Serves and Memory are replaced, never modified.
 	soft core.SoftSession
 	prefetch
@@ -123,6 +125,7 @@ func (a *agents) softLocked() core.Soft {
 		session := k.soft
 		session.Shared = maps.Clone(session.Shared)
 		k.addTo(&session)
+		session.PressureSlots = k.pressureSlots(session.Running, a.l.Clock())
 		soft.Sessions[id] = session
 	}
 	for range a.l.Store.View().AllTriggers() {
@@ -310,7 +313,7 @@ func (k *agentConn) hold(execution string, root bool, sharing core.Sharing, now 
 	if root {
 		e.roots = 1
 	}
-	k.held[execution] = e
+	k.held[execution], k.lastHeldAt = e, now
 	k.soft.Count(sharing, 1, e.roots)
 }
 

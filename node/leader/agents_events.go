@@ -95,7 +95,7 @@ func AssignFrame(view *state.View, e *state.Execution) *wire.Frame {
 	if s := view.Step(e.ID().StepID()); s != nil {
 		a.Arguments, a.TimeoutMS, a.StepDurable, a.Items, a.Streams = s.Arguments, s.Timeout, s.Durable, s.Items, s.Streams
 		a.Edited, a.Recurrent, a.Sent = s.Edited, s.Recurrent, s.Sent
-		a.Signature = string(s.Signature)
+		a.Signature, a.Pausable = string(s.Signature), s.Lease == 0
 		addTraceDetails(&a.Details, view, s, e)
 		a.Key, a.KeysByIndex = core.IdempotencyKey(view, e), s.Items > 0 && core.CalledByClient(view, s)
 		a.ItemProgress, a.Layouts = string(core.ItemProgressOf(view, s, e)), core.WritesLayouts(view, s, e)

@@ -1,6 +1,7 @@
 package leader
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/coflux-mesh/coflux/node/wire"
@@ -20,6 +21,9 @@ const (
 	// leadership. Checks without a new append in between do not count, and each full second that an
 	// append takes counts as another check.
 	slowChecks = 5
+	// pressureChecks is how many consecutive checks must find the leader under pressure, and another
+	// voter not.
+	pressureChecks = 5
 )
 
 // VoterDisks describes the usage and speed of the voters' disks.
@@ -68,20 +72,36 @@ func (d VoterDisks) BlockingQuorum(self string) (full []string) {
 }
 
 // bestCandidate returns the voter that should lead instead of this node: the one with the fastest
-// appends among those with free disk space, or "" if there is none.
-func (d VoterDisks) bestCandidate() (id string) {
+// appends among those with free disk space, or "" if there is none. One under pressure is the last resort.
+func (d VoterDisks) bestCandidate() string {
+	relaxed := d.fastest(func(l wire.Load) bool { return !l.Full && l.Pressure == "" })
+	return cmp.Or(relaxed, d.fastest(func(l wire.Load) bool { return !l.Full }))
+}
+
+func (d VoterDisks) fastest(isEligible func(wire.Load) bool) (id string) {
 	for other, l := range d.Others {
 		known, fastest := l.Append > 0, d.Others[id].Append
-		if !l.Full && (id == "" || known && (fastest == 0 || l.Append < fastest)) {
+		if isEligible(l) && (id == "" || known && (fastest == 0 || l.Append < fastest)) {
 			id = other
 		}
 	}
 	return id
 }
 
+// worseOff reports whether this node is under pressure, and the best other voter is neither under
+// pressure nor slow.
+func (d VoterDisks) worseOff() bool {
+	other, ok := d.Others[d.bestCandidate()]
+	isSlower := other.Append >= slowAppend && other.Append >= slowFactor*d.Self.Append
+	return d.Self.Pressure != "" && ok && other.Pressure == "" && !isSlower
+}
+
 // slow reports whether the best other voter is clearly faster than this node.
 func (d VoterDisks) slow() bool {
 	other := d.Others[d.bestCandidate()].Append
+	if d.Others[d.bestCandidate()].Pressure != "" { // it would hand the leadership back
+		return false
+	}
 	return d.Self.Append >= slowAppend && other > 0 && d.Self.Append >= slowFactor*other
 }
 
@@ -104,11 +124,13 @@ func (s *slowTracker) observe(d VoterDisks) bool {
 }
 
 // diskMonitor refuses new runs while too few voters have free disk space. It transfers leadership
-// to another voter if this node's disk is full, or if it is slow and the other voter's disk is not.
+// to another voter if this node's disk is full, or if it is slow or under pressure and the other voter
+// is not.
 type diskMonitor struct {
 	*leader
 	lastTransfer time.Time
 	slow         slowTracker
+	worseOff     int // consecutive checks
 }
 
 func (w *diskMonitor) check() {
@@ -121,15 +143,23 @@ func (w *diskMonitor) check() {
 		w.Log.Info("enough voters have free disk space again: accepting new runs")
 	}
 	persistentlySlow, target := w.slow.observe(d), d.bestCandidate()
-	if !d.Self.Full && !persistentlySlow || target == "" || time.Since(w.lastTransfer) < transferRetryDelay {
+	if w.worseOff++; !d.worseOff() {
+		w.worseOff = 0
+	}
+	if target == "" || time.Since(w.lastTransfer) < transferRetryDelay {
+		return
+	}
+	switch {
+	case d.Self.Full:
+		w.Log.Warn("this node's disk is full: transferring leadership to another node", "to", target)
+	case persistentlySlow:
+		w.Log.Warn("this node's disk is slow: transferring leadership to another node", "to", target, "append", d.Self.Append, "append_there", d.Others[target].Append)
+	case w.worseOff >= pressureChecks:
+		w.Log.Warn("this node is under pressure: transferring leadership to another node", "to", target, "resource", d.Self.Pressure)
+	default:
 		return
 	}
 	w.lastTransfer = time.Now()
-	if d.Self.Full {
-		w.Log.Warn("this node's disk is full: transferring leadership to another node", "to", target)
-	} else {
-		w.Log.Warn("this node's disk is slow: transferring leadership to another node", "to", target, "append", d.Self.Append, "append_there", d.Others[target].Append)
-	}
 	if err := w.TransferLeadership(w.ctx, target); err != nil && w.ctx.Err() == nil {
 		w.Log.Warn("leadership transfer failed", "error", err)
 	}

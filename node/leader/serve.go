@@ -149,6 +149,7 @@ func (l *leader) handleFrame(ctx context.Context, session string, conn wire.Conn
 		l.poller.handleProbeResult(session, f.ProbeResult)
 	case f.Renew != nil:
 		l.Agents.recordMemoryReport(session, f.Renew.Memory)
+		l.Agents.recordPressure(session, f.Renew.UnderPressure)
 		receivedAt := l.Uptime()
 		go func() {
 			if l.confirmLease(ctx) == nil && l.Agents.recordRenewal(session, receivedAt) {

@@ -131,6 +131,8 @@ type Renew struct {
 	// Memory replaces the agent's previous report on this connection. It is nil if nothing has
 	// changed. An older leader ignores it and relies on estimates alone.
 	Memory *MemoryReport `codec:"m,omitempty"`
+	// UnderPressure asks for no further work. An older leader ignores it.
+	UnderPressure bool `codec:"p,omitempty"`
 	// Worker is for the node to which a worker is attached, and never reaches the leader.
 	Worker *WorkerReport `codec:"w,omitempty"`
 }
@@ -208,6 +210,9 @@ type Assign struct {
 	EnvExpired bool              `codec:"ex,omitempty"`
 	// Sent is copied from the step. Only an agent that offers to run sent code receives it.
 	Sent *state.SentCode `codec:"sn,omitempty"`
+	// Pausable indicates that the step has no lease of its own, so its expiry only pauses it. It is false
+	// from an older leader.
+	Pausable bool `codec:"pa,omitempty"`
 }
 
 // Secret is an environment variable of one execution.

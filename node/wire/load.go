@@ -20,6 +20,8 @@ type Load struct {
 	Machine     *apitype.MachineUse // nil if unknown
 
 	Forecast *apitype.DiskForecast `json:",omitempty"` // nil unless the disk will soon be full
+	Pressure string                `json:",omitempty"` // see apitype.Node
+	Stalls   []apitype.Stall       `json:",omitempty"`
 }
 
 // WorkerReport is what the list of nodes shows of a worker beyond its session. The field names are

@@ -185,6 +185,7 @@ func TestMessagesWithoutFrames(t *testing.T) {
 type idleRunner struct{ agent.Runner }
 
 func (idleRunner) AliveUntil(int64) {}
+func (idleRunner) Paused() []string { return nil }
 
 func (idleRunner) KillAll() {}
 

@@ -164,7 +164,7 @@ func New(cfg Config, logger hclog.Logger) (_ *Worker, err error) {
 	} else if err != nil {
 		return nil, err
 	}
-	if w.pool, err = cfg.CachedPool(installed, w.temp.Path, w.id+"/"+strconv.Itoa(os.Getpid()), logger, nil); err != nil {
+	if w.pool, err = cfg.CachedPool(installed, w.temp.Path, w.id+"/"+strconv.Itoa(os.Getpid()), logger); err != nil {
 		return nil, err
 	}
 	w.env = &remoteEnv{link: w.link, workspaceName: cfg.Workspace, readVersion: w.readVersion}
@@ -199,6 +199,7 @@ func New(cfg Config, logger hclog.Logger) (_ *Worker, err error) {
 		GPUs:            gpus,
 		Saturated:       new(machine.Saturation).Saturated,
 		LowMemory:       new(confine.MemoryPressure).LowMemory,
+		Pressure:        w.pool.Shortage,
 		Values:          agent.Values{Blobs: blobs, Inline: cfg.Threshold(), User: w.pool.User()},
 		Lines:           w.logs,
 		AwaitLines:      w.logs.Drain,

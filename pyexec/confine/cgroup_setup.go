@@ -17,6 +17,8 @@ const (
 	// nodeGroup is the cgroup that a node moves to, because a cgroup that contains processes cannot
 	// limit its children.
 	nodeGroup = "coflux-node"
+	// sharedGroup is the cgroup of the Python processes that have none of their own.
+	sharedGroup = "coflux-tasks"
 	// groupPrefix is the name prefix of every Group.
 	groupPrefix = "coflux-executor"
 )
@@ -25,6 +27,7 @@ const (
 type Groups struct {
 	Dir    string // "" if cgroups are unavailable
 	Reason string // why they are unavailable
+	Shared string // the directory of sharedGroup; "" if it is not used
 }
 
 // moveMu is held while this process may change its own cgroup.
@@ -51,6 +54,29 @@ func OpenGroups() Groups {
 		setWeight(filepath.Join(dir, nodeGroup), float64(runtime.NumCPU()+2)) // outweighs all executions that fit on the machine
 	}
 	return Groups{Dir: dir}
+}
+
+// WithReserves separates all Python processes from the node's cgroup, and keeps the kernel from
+// reclaiming the node's memory for them.
+func (g Groups) WithReserves(r Reserves) Groups {
+	node, shared := filepath.Join(g.Dir, nodeGroup), filepath.Join(g.Dir, sharedGroup)
+	if own, _ := ownGroup(); !r.Enabled || own != node {
+		return g
+	}
+	if err := os.Mkdir(shared, 0o755); err != nil && !errors.Is(err, fs.ErrExist) {
+		return g
+	}
+	setWeight(shared, float64(runtime.NumCPU()))
+	writeGroupFile(node, "memory.min", strconv.FormatInt(r.Memory, 10))
+	g.Shared = shared
+	return g
+}
+
+// AddShared moves a new process out of the node's cgroup, if possible.
+func (g Groups) AddShared(pid int) {
+	if g.Shared != "" {
+		writeGroupFile(g.Shared, "cgroup.procs", strconv.Itoa(pid))
+	}
 }
 
 // ownGroup returns the directory of this process's cgroup.

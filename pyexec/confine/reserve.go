@@ -3,18 +3,64 @@ package confine
 import (
 	"fmt"
 	"path/filepath"
+	"strconv"
+
+	"golang.org/x/sys/unix"
 )
 
-// ParseReserve parses the amount of memory that executions must leave available. "" is none.
-func ParseReserve(text string) (int64, error) {
-	if text == "" || text == "0" {
-		return 0, nil
+// Resource is something of which Python can leave a node too little.
+type Resource string
+
+// The resources. Their names are part of the HTTP API.
+const (
+	ResourceCPU       Resource = "cpu"
+	ResourceMemory    Resource = "memory"
+	ResourceDisk      Resource = "disk"
+	ResourceProcesses Resource = "processes"
+)
+
+// defaultMemoryReserve keeps a node's program and state in the page cache.
+const defaultMemoryReserve = 128 << 20
+
+// Reserves are what Python processes must leave to the program that runs them. The zero value reserves
+// nothing.
+type Reserves struct {
+	// Enabled turns on the reserves that need no setting.
+	Enabled bool
+	// Memory is in bytes. IsDefaultMemory reports that the user has not chosen it, so that a task is
+	// stopped only on stronger evidence.
+	Memory          int64
+	IsDefaultMemory bool
+	// Disk is the free space, in bytes, on the file system of Dir.
+	Disk int64
+	Dir  string
+}
+
+// ParseReserves returns the reserves for the settings --memory-reserve and --no-task-reserves.
+func ParseReserves(memory string, disabled bool) (Reserves, error) {
+	r := Reserves{Enabled: !disabled}
+	if memory == "" && r.Enabled {
+		r.Memory, r.IsDefaultMemory = min(defaultMemoryReserve, Memory()/10), true
 	}
-	n, err := parseBytes(text)
-	if half := Memory() / 2; n > half {
-		return 0, fmt.Errorf("must be at most %dM, which is half of the memory", half>>20)
+	if memory == "" || memory == "0" {
+		return r, nil
 	}
-	return n, err
+	var err error
+	r.Memory, err = parseBytes(memory)
+	if half := Memory() / 2; r.Memory > half {
+		return Reserves{}, fmt.Errorf("must be at most %dM, which is half of the memory", half>>20)
+	}
+	return r, err
+}
+
+// SpareMemory returns the available bytes beyond the reserve, which may be negative. Only the default
+// reserve counts free swap, because a task that fits in it has never been stopped.
+func (r Reserves) SpareMemory(g MemoryGauge) int64 {
+	spare := g.Available() - r.Memory
+	if r.IsDefaultMemory && spare < r.Memory {
+		spare += g.freeSwap()
+	}
+	return spare
 }
 
 // MemoryGauge measures the memory of the machine, and of the cgroup that limits this process.
@@ -41,4 +87,34 @@ func (g MemoryGauge) Available() int64 {
 		return min(available, machine)
 	}
 	return available
+}
+
+// freeSwap returns the bytes of swap that this process and its descendants may still use.
+func (g MemoryGauge) freeSwap() int64 {
+	var info unix.Sysinfo_t
+	if unix.Sysinfo(&info) != nil {
+		return 0
+	}
+	free := int64(info.Freeswap) * int64(info.Unit)
+	if free == 0 || g.dir == "" {
+		return free
+	}
+	if limit, ok := readNumber(g.dir, "memory.swap.max"); ok {
+		used, _ := readNumber(g.dir, "memory.swap.current")
+		free = min(free, limit-used)
+	}
+	if total, ok := readNumber(g.dir, "memory.memsw.limit_in_bytes"); ok { // v1
+		free = min(free, total-g.limit-ReadStats(filepath.Join(g.dir, "memory.stat"))["total_swap"])
+	}
+	return max(free, 0)
+}
+
+// readNumber reads a kernel file that holds one number. ok is false if it holds "max" or is missing.
+func readNumber(dir, file string) (n int64, ok bool) {
+	fields := readFields(filepath.Join(dir, file))
+	if len(fields) != 1 {
+		return 0, false
+	}
+	n, err := strconv.ParseInt(fields[0], 10, 64)
+	return n, err == nil
 }

@@ -82,3 +82,31 @@ func Environ() []string {
 		return slices.Contains(secretEnvVars, name)
 	})
 }
+
+// WithRealIDs calls f with the user's real IDs on the current thread, which must be locked. That is
+// what ptrace checks. The user can signal the thread meanwhile, so f must return at once.
+func (u *User) WithRealIDs(f func() error) error {
+	uid, gid := os.Getuid(), os.Getgid()
+	defer func() {
+		if err := setRealIDs(uid, gid); err != nil {
+			panic(err) // the thread must not continue as another user
+		}
+	}()
+	if err := setRealIDs(u.UID, u.GID); err != nil {
+		return err
+	}
+	return f()
+}
+
+// setRealIDs makes the system calls itself, because Go's wrappers change all threads.
+func setRealIDs(uid, gid int) error {
+	const unchanged = ^uintptr(0)
+	_, _, e := unix.RawSyscall(unix.SYS_SETRESGID, uintptr(gid), unchanged, unchanged)
+	if e == 0 {
+		_, _, e = unix.RawSyscall(unix.SYS_SETRESUID, uintptr(uid), unchanged, unchanged)
+	}
+	if e != 0 {
+		return e
+	}
+	return nil
+}

@@ -31,8 +31,10 @@ type Settings struct {
 	User    *confine.User  // the user that runs the processes; nil for the current user
 	Groups  confine.Groups // for Process.Confine
 	Grace   time.Duration  // between SIGTERM and SIGKILL, for Process.Terminate and leftover subprocesses; 0 for no SIGTERM
-	// MemoryReserve is the available memory, in bytes, below which the largest executor is killed.
-	MemoryReserve int64
+	// PauseLimit is how long a process may be paused before it is killed.
+	PauseLimit time.Duration
+	// Reserves are what its processes must leave to the node.
+	Reserves confine.Reserves
 
 	// OnSIGTERM, if set, is called when every process of the job has got SIGTERM.
 	OnSIGTERM func() `json:"-"`
@@ -54,7 +56,8 @@ type Client struct {
 	procs  map[uint64]*Process // processes whose exit has not been reported; nil once no more may start
 
 	forkServers map[uint64]func(ForkServerEvent, string)
-	fenced      bool // the supervisor has reported that everything is dead
+	syncs       map[uint64]chan struct{} // the calls of Sync that are waiting
+	fenced      bool                     // the supervisor has reported that everything is dead
 }
 
 // Start re-executes this program as a supervisor. The supervisor outlives this process until it has
@@ -95,6 +98,7 @@ func Start(s Settings) (*Client, error) {
 	c := &Client{
 		conn: conn, cmd: cmd, boot: s.Boot, groups: s.Groups, down: make(chan struct{}), exited: make(chan struct{}),
 		procs: map[uint64]*Process{}, forkServers: map[uint64]func(ForkServerEvent, string){}, onSIGTERM: s.OnSIGTERM,
+		syncs: map[uint64]chan struct{}{},
 	}
 	go c.listen()
 	return c, nil
@@ -114,9 +118,22 @@ func (c *Client) PID() int { return c.cmd.Process.Pid }
 // Kill kills the supervisor itself, and with it everything that it has started.
 func (c *Client) Kill() { c.cmd.Process.Kill() }
 
-// AliveUntil sets the deadline, in nanoseconds of Boottime, at which processes with a lease are
-// killed unless a later call extends the deadline. Zero means no deadline.
+// AliveUntil sets the deadline, in nanoseconds of Boottime, at which the leases of processes
+// expire unless a later call extends the deadline. Zero means no deadline.
 func (c *Client) AliveUntil(boottime int64) { c.send(message{Op: "alive", Until: boottime}, nil) }
+
+// Sync returns a channel that is closed when the supervisor has acted on all earlier requests. The
+// processes that those kill or pause can no longer run, although a system call may delay their exit.
+func (c *Client) Sync() <-chan struct{} {
+	done := make(chan struct{})
+	c.mu.Lock()
+	c.lastID++
+	id := c.lastID
+	c.syncs[id] = done
+	c.mu.Unlock()
+	c.send(message{Op: "sync", ID: id}, nil)
+	return done
+}
 
 // SetPeers replaces the ordered list of peers that may receive the supervisor's death report.
 func (c *Client) SetPeers(peers []DeathReport) { c.send(message{Op: "peers", Peers: peers}, nil) }
@@ -138,7 +155,7 @@ func (c *Client) Busy() bool {
 // Spawn starts a process and returns when it has started. onExit is called once, from another
 // goroutine, when the process has been reaped and none of its descendants is alive.
 func (c *Client) Spawn(spec Spec, onExit func(ExitStatus)) (*Process, error) {
-	p := &Process{client: c, started: make(chan error, 1), done: make(chan message, 1), exited: make(chan struct{}), onExit: onExit, onChildOOM: spec.OnChildOOM}
+	p := &Process{client: c, started: make(chan error, 1), done: make(chan message, 1), exited: make(chan struct{}), onExit: onExit, onChildOOM: spec.OnChildOOM, onPause: spec.OnPause}
 	c.mu.Lock()
 	if c.procs == nil {
 		c.mu.Unlock()
@@ -148,7 +165,7 @@ func (c *Client) Spawn(spec Spec, onExit func(ExitStatus)) (*Process, error) {
 	p.id = c.lastID
 	c.procs[p.id] = p
 	c.mu.Unlock()
-	m := message{Op: "spawn", ID: p.id, Argv: spec.Argv, Env: spec.Env, Dir: spec.Dir}
+	m := message{Op: "spawn", ID: p.id, Argv: spec.Argv, Env: spec.Env, Dir: spec.Dir, HasJob: spec.HasJob, Unlimited: spec.Unlimited}
 	if spec.ForkServerID != 0 {
 		m = message{Op: "fork", ID: p.id, ForkServerID: spec.ForkServerID}
 	}
@@ -258,6 +275,11 @@ func (c *Client) handleMessage(m message) {
 		if onEvent != nil {
 			onEvent(event, m.Text)
 		}
+	case "synced":
+		c.mu.Lock()
+		close(c.syncs[m.ID])
+		delete(c.syncs, m.ID)
+		c.mu.Unlock()
 	case "sigterm":
 		if c.onSIGTERM != nil {
 			go c.onSIGTERM()
@@ -286,14 +308,16 @@ func (c *Client) handleMessage(m message) {
 		}
 		p.live = true
 		p.started <- nil
-	case "memory", "childOOM":
+	case "activity", "childOOM", "paused":
 		c.mu.Lock()
 		p := c.procs[m.ID]
 		c.mu.Unlock()
 		switch {
 		case p == nil:
-		case m.Op == "memory":
-			p.memory.Store(new(m.Memory))
+		case m.Op == "activity":
+			p.activity.Store(new(m.Activity))
+		case m.Op == "paused":
+			p.onPause()
 		case p.onChildOOM != nil:
 			p.onChildOOM(m.Memory)
 		}

@@ -13,7 +13,7 @@
 //   - EOF on the socket means that the node is dead. The supervisor then kills everything that it
 //     has started, verifies that nothing is left, and notifies the first of the node's peers that
 //     responds (DeathReport).
-//   - It kills a process whose lease expires (Client.AliveUntil) while the node hangs.
+//   - It pauses or kills a process whose lease expires (Client.AliveUntil) while the node hangs.
 //   - It never waits for the node: its reports are queued in memory if the node does not read them.
 //     It never waits for a fork server either.
 //   - Only the supervisor reaps processes, and reaping includes killing: a group leader's pid

@@ -109,6 +109,7 @@ func (s *server) execForkServer(m message) error {
 	pid, err := s.exec(forkSrv.id, m.Argv, m.Env, m.Dir, files, confine.Limits{})
 	if err == nil {
 		s.forkServers[forkSrv.id] = forkSrv
+		s.addMeter(forkSrv.id, pid, 0, true)
 	}
 	s.mu.Unlock()
 	if err != nil {
@@ -174,6 +175,9 @@ func (s *server) serveForkServer(forkSrv *forkServer) {
 		switch {
 		case json.Unmarshal(buf[:n], &msg) != nil:
 		case msg.Ready:
+			s.mu.Lock()
+			delete(s.meters, forkSrv.id) // its forks share its memory, so killing it would free none
+			s.mu.Unlock()
 			forkSrv.base = confine.ReadStats(procDir(forkSrv.pid) + "status")["RssAnon"]
 			s.out.put(message{Op: string(ForkServerReady), ID: forkSrv.id, Text: string(msg.Logs)})
 		case msg.Refused != "":
@@ -190,7 +194,7 @@ func (s *server) serveForkServer(forkSrv *forkServer) {
 	s.kill(forkSrv.id)
 	status := <-forkSrv.reaped
 	forkSrv.conn.Close()
-	reason := fmt.Sprintf("it exited (%s)", status)
+	reason := fmt.Sprintf("it exited (%s)", status.Explain(confine.Limits{}))
 	if output := <-forkSrv.outputTail; output != "" {
 		reason += ": " + output[strings.LastIndexByte(output, '\n')+1:]
 	}
@@ -220,6 +224,7 @@ func (s *server) adoptFork(forkSrv *forkServer, id uint64, pid int) {
 		if s.User == nil {     // otherwise the executor does both itself
 			setMark(pid, markOf(s.Boot, id))
 			s.Limits.Apply(pid)
+			s.leaveProcesses(pid)
 		}
 	}
 	s.mu.Unlock()

@@ -52,7 +52,7 @@ func (s gracePeriods) removeAll() {
 // terminate sends SIGTERM to an executor's process group, and SIGKILL after the grace period. A
 // second call does not extend the grace period.
 func (s *server) terminate(id uint64) {
-	if s.Grace <= 0 {
+	if s.Grace <= 0 || s.isPaused(id) {
 		s.kill(id)
 		return
 	}

@@ -30,6 +30,10 @@ func (s *server) interrupt(id uint64) {
 		return
 	}
 	signals := readSignals(pid)
+	if s.isPaused(id) {
+		s.kill(id)
+		return
+	}
 	if !signals.caught.has(sigUnwind) || !signals.caught.has(sigEnded) || s.childList < 0 {
 		s.terminate(id)
 		return
@@ -43,7 +47,7 @@ func (s *server) interrupt(id uint64) {
 	others := s.subprocesses(id, pid)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.procs[pid] != id || s.grace.active(id) || s.fencing.Load() || s.leases[id] == leaseExpired {
+	if s.procs[pid] != id || s.grace.active(id) || s.fencing.Load() || s.leases[id].state == leaseKilled {
 		return
 	}
 	s.grace.timers[id] = time.AfterFunc(s.Grace, func() { s.kill(id) })

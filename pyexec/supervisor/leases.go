@@ -4,29 +4,45 @@ import (
 	"time"
 )
 
-// leases maps each leased executor to the time by which its lease outlasts the Client.AliveUntil
-// deadline. The value is leaseExpired for an executor that was killed because its lease expired.
-// The server's mu guards it.
-type leases map[uint64]time.Duration
-
-const leaseExpired time.Duration = -1
-
-// remove deletes the entry of a process that has exited, and reports whether it was killed because
-// its lease expired.
-func (l leases) remove(id uint64) bool {
-	expired := l[id] == leaseExpired
-	delete(l, id)
-	return expired
+// Lease is how long an executor may run, and what happens afterward.
+type Lease struct {
+	// Extra is the time by which the lease outlasts the Client.AliveUntil deadline.
+	Extra time.Duration `json:"extra,omitempty"`
+	// Pausable makes the expiry pause the executor instead of killing it.
+	Pausable bool `json:"pausable,omitempty"`
 }
 
+type leaseState int
+
+const (
+	leaseValid leaseState = iota
+	leasePaused
+	leaseKilled
+)
+
+// executorLease is the lease of one executor.
+type executorLease struct {
+	Lease
+	state        leaseState
+	pauseFailure string // see ExitStatus.PauseFailure
+}
+
+// leases holds the leases by executor. The server's mu guards it.
+type leases map[uint64]executorLease
+
 // lease starts or updates a lease.
-func (s *server) lease(id uint64, extra time.Duration) {
+func (s *server) lease(id uint64, terms Lease) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, owner := range s.procs {
-		if owner == id && s.leases[id] != leaseExpired {
-			s.leases[id] = extra
-		}
+	l := s.leases[id]
+	if s.meters[id] == nil || l.state == leaseKilled {
+		return
+	}
+	l.Lease = terms
+	s.leases[id], s.meters[id].hasJob = l, true
+	s.wakePollers()
+	if l.state == leasePaused && !terms.Pausable {
+		s.killExpired(id, "")
 	}
 }
 
@@ -37,13 +53,10 @@ const maxLeaseWait = 100 * time.Millisecond
 // nextLeaseCheck returns when the server must check the leases unless a message arrives first, or
 // the zero time if no lease can expire.
 func (s *server) nextLeaseCheck() time.Time {
-	if s.aliveUntil == 0 {
-		return time.Time{}
-	}
 	s.mu.Lock()
-	leased := len(s.leases) > 0
+	canExpire := s.aliveUntil > 0 && len(s.leases) > 0
 	s.mu.Unlock()
-	if !leased {
+	if !canExpire && len(s.pauses) == 0 {
 		return time.Time{}
 	}
 	wait := maxLeaseWait
@@ -53,15 +66,36 @@ func (s *server) nextLeaseCheck() time.Time {
 	return time.Now().Add(wait)
 }
 
-// expireLeases kills the executors whose leases have expired, and their leftover processes, without
-// a grace period.
+// expireLeases expires the leases that have ended by now.
 func (s *server) expireLeases(now int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for id, extra := range s.leases {
-		if extra != leaseExpired && now >= s.aliveUntil+int64(extra) {
-			s.leases[id] = leaseExpired
-			s.killGroupOf(id)
+	for id, l := range s.leases {
+		if now >= s.aliveUntil+int64(l.Extra) {
+			s.expire(id)
 		}
+	}
+}
+
+// expire kills an executor, or marks it for enforcePauses. One that is already ending is killed. The
+// caller must hold mu.
+func (s *server) expire(id uint64) {
+	switch l := s.leases[id]; {
+	case s.meters[id] == nil || l.state != leaseValid:
+	case l.Pausable && !s.grace.active(id):
+		l.state = leasePaused
+		s.leases[id] = l
+		s.beginPause(id)
+	default:
+		s.killExpired(id, "")
+	}
+}
+
+// killExpired kills an executor and its leftover processes without a grace period, and makes its exit
+// count as fenced. The caller must hold mu.
+func (s *server) killExpired(id uint64, pauseFailure string) {
+	if s.meters[id] != nil {
+		s.leases[id] = executorLease{state: leaseKilled, pauseFailure: pauseFailure}
+		s.killGroupOf(id)
 	}
 }

@@ -78,7 +78,7 @@ func run(starts chan<- func()) error {
 	go s.out.run()
 	go s.reapOrphans()
 	go s.sampleAll()
-	go s.keepReserve()
+	s.keepReserves()
 	quit := s.serve()
 	s.fencing.Store(true)
 	allDead := s.killEverything(5 * time.Second)

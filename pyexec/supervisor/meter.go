@@ -19,25 +19,28 @@ const (
 
 // meter collects the resource usage of one executor.
 type meter struct {
-	pid  int
-	base int64 // resident memory that the process inherited at start
+	pid    int
+	base   int64 // resident memory that the process inherited at start
+	hasJob bool  // it has a lease, or is an import or a command; guarded by the server's mu
 
-	mu     sync.Mutex // guards the fields below
-	group  *confine.Group
-	usage  Usage
-	reaped bool // the pid may have been reused
-	pause  time.Duration
-	next   time.Time
-	// current is the memory usage at the last sample, and reported is the value last sent to the
-	// node (-1 if none).
-	current, reported int64
+	mu       sync.Mutex // guards the fields below
+	group    *confine.Group
+	usage    Usage
+	shortage *Shortage // why it was killed to keep a reserve, or nil
+	reaped   bool      // the pid may have been reused
+	pause    time.Duration
+	next     time.Time
+	// current is the activity at the last sample, which was taken at sampledAt, and reported is the value
+	// last sent to the node.
+	current, reported Activity
+	sampledAt         time.Time
 	exitedFaults      int64 // see readTree
 	// childExited reports that a descendant has exited since the last round of sampleAll.
 	childExited bool
 }
 
 func newMeter(pid int, base int64) *meter {
-	return &meter{pid: pid, base: base, usage: Usage{Shared: base}, reported: -1}
+	return &meter{pid: pid, base: base, usage: Usage{Shared: base}, reported: Activity{Memory: -1}, sampledAt: time.Now()}
 }
 
 // sample measures the processes and returns the accumulated usage.
@@ -54,11 +57,15 @@ func (m *meter) sample() Usage {
 	if m.reaped {
 		return m.usage
 	}
-	prevCPU := m.usage.CPU
-	m.usage, m.current = m.usage.Merge(measured), measured.Sampled
+	prev := m.usage
+	m.usage, m.current.Memory = m.usage.Merge(measured), measured.Sampled
 	m.childExited, m.exitedFaults = m.childExited || exitedFaults > m.exitedFaults, exitedFaults
 	m.readCgroup()
-	if m.pause = min(2*m.pause+sampleInterval, maxSampleInterval); m.usage.CPU > prevCPU {
+	if elapsed := start.Sub(m.sampledAt); elapsed >= sampleInterval/2 {
+		m.current.addRates(m.usage.CPU-prev.CPU, m.usage.Written-prev.Written, elapsed)
+		m.sampledAt = start
+	}
+	if m.pause = min(2*m.pause+sampleInterval, maxSampleInterval); m.usage.CPU > prev.CPU {
 		m.pause = 0
 	}
 	m.next = start.Add(max(m.pause, samplePauseFactor*time.Since(start)))
@@ -69,20 +76,20 @@ func (m *meter) sample() Usage {
 func (m *meter) readCgroup() {
 	if m.group != nil {
 		g := m.group.Usage()
-		m.current = g.Unreclaimable
+		m.current.Memory = g.Unreclaimable
 		m.usage = m.usage.Merge(Usage{CPU: g.CPU, Sampled: g.Unreclaimable, Charged: g.Peak, Cached: g.Cached, OOMKilled: g.OOMKilled && !g.LimitExceeded, LimitExceeded: g.LimitExceeded})
 	}
 }
 
 // finish records the usage that the kernel reports when the process is reaped. It is called before
 // the cgroup is removed.
-func (m *meter) finish(r *syscall.Rusage) Usage {
+func (m *meter) finish(r *syscall.Rusage) (Usage, *Shortage) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.reaped = true
 	m.usage = m.usage.Merge(Usage{CPU: (r.Utime.Nano() + r.Stime.Nano()) / 1000, Resident: int64(r.Maxrss) << 10})
 	m.readCgroup()
-	return m.usage
+	return m.usage, m.shortage
 }
 
 func (m *meter) due(now time.Time) bool {
@@ -91,22 +98,22 @@ func (m *meter) due(now time.Time) bool {
 	return !now.Before(m.next)
 }
 
-// takeChanges returns the current memory usage, whether it must be reported to the node, and
+// takeChanges returns the current activity, whether it must be reported to the node, and
 // whether a descendant may have been OOM-killed since the last call.
-func (m *meter) takeChanges() (memory int64, changed, childExited bool) {
+func (m *meter) takeChanges() (activity Activity, changed, childExited bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	memory = m.current &^ (1<<20 - 1)
-	changed, m.reported = memory != m.reported, memory
+	activity = m.current.rounded()
+	changed, m.reported = activity != m.reported, activity
 	childExited, m.childExited = m.childExited, false
 	if m.group != nil { // the cgroup records OOM kills
 		childExited = m.usage.OOMKilled
 	}
-	return memory, changed, childExited && !m.reaped
+	return activity, changed, childExited && !m.reaped
 }
 
-// sampleAll samples the executors that have received a job, and reports changes in their memory
-// usage and OOM kills of their descendants. It never returns. Short executions finish before their
+// sampleAll samples the executors that have received a job, and reports changes in their
+// activity and OOM kills of their descendants. It never returns. Short executions finish before their
 // first sample and cost nothing.
 func (s *server) sampleAll() {
 	for now := range time.Tick(sampleInterval) {
@@ -128,9 +135,9 @@ func (s *server) sampleAll() {
 				continue
 			}
 			m.sample()
-			memory, changed, childExited := m.takeChanges()
+			activity, changed, childExited := m.takeChanges()
 			if changed {
-				s.out.put(message{Op: "memory", ID: id, Memory: memory})
+				s.out.put(message{Op: "activity", ID: id, Activity: activity})
 			}
 			if oom && childExited {
 				s.out.put(message{Op: "childOOM", ID: id, Memory: s.oomWatcher.tmpfsUsageIfLarge()})

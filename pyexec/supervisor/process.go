@@ -6,7 +6,6 @@ import (
 	"os"
 	"sync/atomic"
 	"syscall"
-	"time"
 
 	"github.com/coflux-mesh/coflux/pyexec/confine"
 	"golang.org/x/sys/unix"
@@ -19,6 +18,10 @@ type Spec struct {
 	Dir   string
 	Files []*os.File // its descriptors 0, 1, 2, ...; the caller keeps and closes its own copies
 
+	// HasJob marks a process that is working although it gets no lease. Unlimited exempts it from
+	// Settings.Limits.
+	HasJob, Unlimited bool
+
 	// ForkServerID identifies the fork server that forks the process, in which case only Files is
 	// needed. Zero means that the process is spawned.
 	ForkServerID uint64
@@ -27,6 +30,9 @@ type Spec struct {
 	// be called again for the same kill. Its argument has the same meaning as
 	// ExitStatus.TmpfsBytes. It must not block.
 	OnChildOOM func(tmpfsBytes int64)
+	// OnPause is called when the process is paused. It must be set if the process gets a pausable
+	// lease, and must not block.
+	OnPause func()
 }
 
 // Process is a process started by the supervisor. It leads its own process group.
@@ -43,18 +49,12 @@ type Process struct {
 	onExit  func(ExitStatus)
 
 	onChildOOM func(int64)
-	memory     atomic.Pointer[int64] // the latest sample
+	onPause    func()
+	activity   atomic.Pointer[Activity] // the latest sample
 }
 
 // PID returns the operating system's process ID.
 func (p *Process) PID() int { return p.pid }
-
-// Alive reports whether the process is running, that is, its exit has not been reported yet.
-func (p *Process) Alive() bool {
-	p.client.mu.Lock()
-	defer p.client.mu.Unlock()
-	return p.client.procs[p.id] == p
-}
 
 // Kill sends SIGKILL to the process group.
 func (p *Process) Kill() { p.client.send(message{Op: "kill", ID: p.id}, nil) }
@@ -74,10 +74,19 @@ func (p *Process) ExportSpans(diverged bool) {
 	p.client.send(m, nil)
 }
 
-// Lease starts or updates the process's lease, which expires at the Client.AliveUntil deadline plus
-// extra. A process without a lease is not killed at that deadline.
-func (p *Process) Lease(extra time.Duration) {
-	p.client.send(message{Op: "lease", ID: p.id, Extra: int64(extra)}, nil)
+// Lease starts or updates the process's lease. A process without one outlives the Client.AliveUntil
+// deadline.
+func (p *Process) Lease(terms Lease) {
+	p.client.send(message{Op: "lease", ID: p.id, Lease: terms}, nil)
+}
+
+// Expire ends the process's lease now.
+func (p *Process) Expire() { p.client.send(message{Op: "expire", ID: p.id}, nil) }
+
+// Resume lets a paused process continue. If the supervisor receives the request only after until, in
+// nanoseconds of Boottime, it reports the pause again instead.
+func (p *Process) Resume(until int64) {
+	p.client.send(message{Op: "resume", ID: p.id, Until: until}, nil)
 }
 
 // Confine moves the process and its future descendants into a cgroup, and blocks until that is
@@ -97,16 +106,16 @@ func (p *Process) Measure() Usage {
 	return used
 }
 
-// Memory returns the memory usage of the process and its descendants at the last sample, in bytes,
-// or false if there is no sample yet. The sample of an idle process may be several seconds old.
-func (p *Process) Memory() (int64, bool) {
-	if n := p.memory.Load(); n != nil {
-		return *n, true
+// Activity returns the last sample of the process and its descendants, or false if there is none yet.
+// The sample of an idle process may be several seconds old.
+func (p *Process) Activity() (Activity, bool) {
+	if a := p.activity.Load(); a != nil {
+		return *a, true
 	}
-	return 0, false
+	return Activity{}, false
 }
 
-// Resample updates Memory within about a second.
+// Resample updates Activity within about a second.
 func (p *Process) Resample() { p.client.send(message{Op: "resample", ID: p.id}, nil) }
 
 // Base returns the resident memory, in bytes, that the process inherited when it started.
@@ -141,6 +150,8 @@ type ExitStatus struct {
 	Code   int  `json:"code"`
 	Signal int  `json:"signal,omitempty"`
 	Fenced bool `json:"fenced,omitempty"` // its lease expired, or it was killed when the supervisor exited
+	// PauseFailure is why a process with a pausable lease was fenced, such as "it could not be paused".
+	PauseFailure string `json:"pauseFailure,omitempty"`
 
 	CPU int64 `json:"cpu,omitempty"` // CPU seconds, including children that it waited for
 	OOM bool  `json:"oom,omitempty"` // some process was OOM-killed around that time
@@ -149,6 +160,8 @@ type ExitStatus struct {
 	TmpfsBytes int64 `json:"tmpfsBytes,omitempty"`
 
 	OverLimit bool `json:"overLimit,omitempty"` // killed by the kernel for exceeding the limit set by Confine
+
+	Shortage *Shortage `json:"shortage,omitempty"` // nil unless it was killed to keep a reserve
 
 	Usage Usage `json:"usage,omitzero"`
 
@@ -176,8 +189,8 @@ func (s ExitStatus) Explain(l confine.Limits) string {
 		return fmt.Sprintf("%s: it exceeded its CPU time limit (cpu) of %d s", s, l.CPU)
 	case s.OverLimit:
 		return fmt.Sprintf("%s: together with its subprocesses, it exceeded its memory limit of %d MiB", s, l.Memory>>20)
-	case killed && s.Usage.ReserveReached:
-		return fmt.Sprintf("%s: out of memory: less than --memory-reserve was available, and this execution was using the most%s", s, TmpfsHint(s.TmpfsBytes))
+	case s.Shortage != nil:
+		return fmt.Sprintf("%s: %s%s", s, s.Shortage.Text, TmpfsHint(s.TmpfsBytes))
 	case killed && s.OOM:
 		return fmt.Sprintf("%s: the kernel OOM-killed a process at that time, probably this one%s", s, TmpfsHint(s.TmpfsBytes))
 	}

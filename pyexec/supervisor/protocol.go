@@ -17,9 +17,9 @@ import (
 //
 //	node -> supervisor  spawn (+fds) | fork (+fds, from a fork server) | forkServer (start one)
 //	                    kill | end, interrupt (with a grace period) | lease (start or update) | confine
-//	                    exportSpans | exportDiverged
+//	                    expire | resume | sync | exportSpans | exportDiverged
 //	                    measure | resample | endStrays | killall | alive | peers | quit
-//	supervisor -> node  started | failed | notForked | exited | fenced | memory | childOOM
+//	supervisor -> node  started | failed | notForked | exited | fenced | activity | childOOM | paused | synced
 //	                    done (reply to confine, measure and endStrays)
 //	                    forkServerReady | forkServerRefused | forkServerEnded
 //
@@ -40,13 +40,16 @@ type message struct {
 	Env   []string      `json:"env,omitempty"`
 	Dir   string        `json:"dir,omitempty"`
 	Until int64         `json:"until,omitempty"`
-	Extra int64         `json:"extra,omitempty"` // nanoseconds
+	Lease Lease         `json:"lease,omitzero"`
 	Peers []DeathReport `json:"peers,omitempty"`
 
-	ForkServerID uint64  `json:"forkServerId,omitempty"` // for fork
-	Memory       int64   `json:"memory,omitempty"`       // bytes: a limit, Process.Base or a measurement
-	CPUs         float64 `json:"cpus,omitempty"`
-	Usage        Usage   `json:"usage,omitzero"`
+	ForkServerID uint64   `json:"forkServerId,omitempty"` // for fork
+	Memory       int64    `json:"memory,omitempty"`       // bytes: a limit, Process.Base or a measurement
+	CPUs         float64  `json:"cpus,omitempty"`
+	Activity     Activity `json:"activity,omitzero"`
+	HasJob       bool     `json:"hasJob,omitempty"`
+	Unlimited    bool     `json:"unlimited,omitempty"`
+	Usage        Usage    `json:"usage,omitzero"`
 
 	Pid    int         `json:"pid,omitempty"`
 	Status *ExitStatus `json:"status,omitempty"`

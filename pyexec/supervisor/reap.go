@@ -36,7 +36,7 @@ func (s *server) watch(pid int) {
 func hasExited(pidfd int) bool {
 	var info childInfo
 	err := info.wait(unix.P_PIDFD, pidfd)
-	return err == unix.ECHILD || err == nil && info.pid() != 0
+	return err == unix.ECHILD || err == nil && info.pid() != 0 && info.code() != cldTrapped
 }
 
 // reap reaps all children that have exited and kills what remains of their process groups. A group
@@ -63,6 +63,11 @@ func (s *server) reapOne() bool {
 		return err == unix.EINTR
 	}
 	pid := info.pid()
+	if info.code() == cldTrapped { // a frozen thread has stopped, which waitid reports regardless of its options
+		unix.Waitid(unix.P_PID, pid, nil, unix.WSTOPPED|unix.WNOHANG, nil)
+		s.reaping.Unlock()
+		return true
+	}
 	s.mu.Lock()
 	id, tracked := s.procs[pid]
 	if tracked && !s.grace.active(id) && !s.grantGrace(id, &info) {
@@ -84,7 +89,9 @@ func (s *server) reapOne() bool {
 func (s *server) reportExit(id uint64, pgid int, ws syscall.WaitStatus, rusage *syscall.Rusage) {
 	status := &ExitStatus{Code: ws.ExitStatus()}
 	if m := s.meterOf(id); m != nil {
-		status.Usage = m.finish(rusage)
+		if status.Usage, status.Shortage = m.finish(rusage); !ws.Signaled() {
+			status.Shortage = nil // it had already exited
+		}
 	}
 	if ws.Signaled() {
 		status.Signal, status.CPU = int(ws.Signal()), int64(rusage.Utime.Sec+rusage.Stime.Sec)
@@ -98,7 +105,8 @@ func (s *server) reportExit(id uint64, pgid int, ws syscall.WaitStatus, rusage *
 		s.mu.Lock()
 		s.grace.remove(id)
 		delete(s.meters, id)
-		status.Fenced = s.leases.remove(id) || s.fencing.Load()
+		status.Fenced, status.PauseFailure = s.leases[id].state == leaseKilled || s.fencing.Load(), s.leases[id].pauseFailure
+		delete(s.leases, id)
 		s.mu.Unlock()
 		if !s.recordForkServerExit(id, *status) {
 			s.out.put(message{Op: "exited", ID: id, Status: status})
@@ -173,15 +181,18 @@ func (i *childInfo) pid() int { return int(*(*int32)(unsafe.Pointer(&i[siginfoPi
 
 // killed reports whether the process was killed by SIGKILL. si_status comes two ints after si_pid.
 func (i *childInfo) killed() bool {
-	code, status := *(*int32)(unsafe.Pointer(&i[siginfoCode])), *(*int32)(unsafe.Pointer(&i[siginfoPid+8]))
-	return code == cldKilled && status == int32(unix.SIGKILL)
+	status := *(*int32)(unsafe.Pointer(&i[siginfoPid+8]))
+	return i.code() == cldKilled && status == int32(unix.SIGKILL)
 }
 
-// siginfoCode is the offset of si_code, and cldKilled is its value for a process killed by a signal
-// without a core dump.
+func (i *childInfo) code() int32 { return *(*int32)(unsafe.Pointer(&i[siginfoCode])) }
+
+// siginfoCode is the offset of si_code. cldKilled is its value for a process killed by a signal
+// without a core dump, and cldTrapped for a traced thread that has stopped.
 const (
 	siginfoCode = 8
 	cldKilled   = 2
+	cldTrapped  = 4
 )
 
 // siginfoPid is the offset of si_pid: three ints, then padding to the alignment of a pointer.

@@ -1,6 +1,7 @@
 package supervisor
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -17,32 +18,44 @@ const (
 	// fastestAllocation is the assumed growth of memory usage, in bytes per millisecond. The next
 	// poll comes before that would reach the reserve.
 	fastestAllocation = 16 << 20
-	// shortestReservePoll and longestReservePoll bound the polling interval.
-	shortestReservePoll, longestReservePoll = 5 * time.Millisecond, time.Second
 	// victimTimeout limits how long the other processes wait for a killed executor to exit.
 	victimTimeout = 5 * time.Second
-	// noVictimPause slows the polling while something other than executors is using the reserve.
-	noVictimPause = 100 * time.Millisecond
+	// memoryShare is the inverse of the share of the memory that the executors must use before the default
+	// reserve kills one. Otherwise another program is the cause.
+	memoryShare = 4
 	// smallIdleExecutor is the size, in bytes, below which an executor without a job is not killed.
 	smallIdleExecutor = 16 << 20
 )
 
-// keepReserve kills the largest executor whenever less than MemoryReserve is available. It never
-// returns, unless there is no reserve.
-func (s *server) keepReserve() {
-	var gauge confine.MemoryGauge
-	var gaugeAt time.Time
-	for s.MemoryReserve > 0 {
-		if time.Since(gaugeAt) > longestReservePoll { // a container can be resized
-			gauge, gaugeAt = confine.NewMemoryGauge(), time.Now()
-		}
-		spare := gauge.Available() - s.MemoryReserve
-		if spare < 0 && !s.freeMemory(-spare) {
-			time.Sleep(noVictimPause)
-		}
-		safeMillis := min(spare/fastestAllocation, longestReservePoll.Milliseconds())
-		time.Sleep(max(time.Duration(safeMillis)*time.Millisecond, shortestReservePoll))
+// checkMemory kills the largest executor if less than the reserve is available.
+func (s *server) checkMemory() (next time.Duration) {
+	gauge, _ := s.gauges.Get()
+	spare := s.Reserves.SpareMemory(gauge)
+	if spare >= 0 {
+		return time.Duration(min(spare/fastestAllocation, longestReservePoll.Milliseconds())) * time.Millisecond
 	}
+	deficit := -spare
+	if s.Reserves.IsDefaultMemory {
+		if deficit = max(deficit, confine.Memory()/memoryShare); s.residentMemory() < deficit {
+			return longestReservePoll
+		}
+	}
+	if !s.freeMemory(deficit) {
+		return noVictimPause
+	}
+	return 0
+}
+
+// residentMemory returns an upper bound on the memory of the processes that have a job. It is cheap
+// enough to be measured without pausing them.
+func (s *server) residentMemory() (bytes int64) {
+	for _, m := range s.busyMeters() {
+		for _, pid := range m.liveTree() {
+			status := confine.ReadStats(procDir(pid) + "status")
+			bytes += max(status["RssAnon"]+status["RssShmem"]+status["VmSwap"]-m.base, 0)
+		}
+	}
+	return bytes
 }
 
 // freeMemory kills one executor and waits for its exit. It returns false if there is none. All
@@ -96,11 +109,8 @@ func (s *server) killLargest(deficit int64) (victim uint64, ok bool) {
 	if largest < 0 || deficit > 0 {
 		return 0, false
 	}
-	m := meters[victim]
-	m.mu.Lock()
-	m.usage.ReserveReached = true
-	m.mu.Unlock()
-	s.kill(victim)
+	text := fmt.Sprintf("out of memory: less than --memory-reserve was available, and this execution was using the most (%d MiB, with a reserve of %d MiB)", largest>>20, s.Reserves.Memory>>20)
+	s.killFor(victim, meters[victim], Shortage{confine.ResourceMemory, text})
 	return victim, true
 }
 
@@ -109,8 +119,8 @@ func (m *meter) killableMemory() int64 {
 	m.sample()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.reaped || m.usage.ReserveReached {
+	if m.reaped || m.shortage != nil {
 		return -1
 	}
-	return m.current
+	return m.current.Memory
 }

@@ -32,6 +32,9 @@ type server struct {
 	ruleset    int // isolates executors of another user (confine.NewRuleset); -1 if none
 	oomWatcher *oomMonitor
 
+	gauges  confine.Gauges
+	pollers []chan struct{} // see wakePollers
+
 	childList int // file listing the main thread's children; -1 if none
 
 	mu          sync.Mutex
@@ -49,9 +52,10 @@ type server struct {
 	out     *outbox    // reports to the node
 
 	// These fields are owned by the serve goroutine.
-	aliveUntil   int64         // expiry of unextended leases, in Boottime nanoseconds; 0 = never
-	peers        []DeathReport // possible recipients of the death report
-	readDeadline time.Time     // conn's current deadline; zero if none
+	pauses       map[uint64]*pause // by executor
+	aliveUntil   int64             // expiry of unextended leases, in Boottime nanoseconds; 0 = never
+	peers        []DeathReport     // possible recipients of the death report
+	readDeadline time.Time         // conn's current deadline; zero if none
 }
 
 func newServer(conn *net.UnixConn, settings Settings, starts chan<- func()) (*server, error) {
@@ -65,6 +69,7 @@ func newServer(conn *net.UnixConn, settings Settings, starts chan<- func()) (*se
 		meters:      map[uint64]*meter{},
 		grace:       newGracePeriods(),
 		leases:      leases{},
+		pauses:      map[uint64]*pause{},
 		starts:      starts,
 		out:         newOutbox(conn),
 	}
@@ -84,8 +89,8 @@ func newServer(conn *net.UnixConn, settings Settings, starts chan<- func()) (*se
 	return s, nil
 }
 
-// serve handles the node's messages until the node quits (true) or dies (false), and kills
-// executions whose leases expire. A lease expires only when no message is pending, because that
+// serve handles the node's messages until the node quits (true) or dies (false), and enforces
+// the leases. A lease expires only when no message is pending, because that
 // message might extend it.
 func (s *server) serve() (quit bool) {
 	buf, oob := make([]byte, maxPacket), make([]byte, unix.CmsgSpace(4*maxFiles))
@@ -100,6 +105,7 @@ func (s *server) serve() (quit bool) {
 			if expired {
 				s.expireLeases(now)
 			}
+			s.enforcePauses()
 			expired = s.aliveUntil > 0 && now >= s.aliveUntil
 			continue
 		case err != nil:
@@ -176,7 +182,16 @@ func (s *server) handle(m message, fds []int) {
 	case "exportDiverged":
 		s.signalMainThread(m.ID, sigExportDiverged)
 	case "lease":
-		s.lease(m.ID, time.Duration(m.Extra))
+		s.lease(m.ID, m.Lease)
+	case "expire":
+		s.mu.Lock()
+		s.expire(m.ID)
+		s.mu.Unlock()
+	case "resume":
+		s.resume(m.ID, m.Until)
+	case "sync":
+		s.enforcePauses()
+		s.out.put(message{Op: "synced", ID: m.ID})
 	case "confine":
 		go s.confine(m)
 	case "measure":

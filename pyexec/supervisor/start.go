@@ -17,11 +17,16 @@ func (s *server) spawn(m message, fds []int) {
 	for i, fd := range fds {
 		files[i] = uintptr(fd)
 	}
+	limits := s.Limits
+	if m.Unlimited {
+		limits = confine.Limits{}
+	}
 	s.mu.Lock()
-	pid, err := s.exec(m.ID, m.Argv, m.Env, m.Dir, files, s.Limits)
+	pid, err := s.exec(m.ID, m.Argv, m.Env, m.Dir, files, limits)
 	base := ownPeak()
 	if err == nil {
-		s.meters[m.ID] = newMeter(pid, base)
+		s.addMeter(m.ID, pid, base, m.HasJob)
+		s.leaveProcesses(pid)
 	}
 	s.mu.Unlock()
 	if err != nil {
@@ -59,7 +64,23 @@ func (s *server) exec(id uint64, argv, env []string, dir string, files []uintptr
 func (s *server) afterStart(pid int) {
 	unix.Setpriority(unix.PRIO_PROCESS, pid, s.nice)
 	os.WriteFile(fmt.Sprintf("/proc/%d/oom_score_adj", pid), []byte(strconv.Itoa(s.oomScoreAdj)), 0) // raising it is always allowed
+	s.Groups.AddShared(pid)
 	s.watch(pid)
+}
+
+// addMeter starts to measure a process. The caller must hold mu.
+func (s *server) addMeter(id uint64, pid int, base int64, hasJob bool) {
+	s.meters[id] = newMeter(pid, base)
+	if s.meters[id].hasJob = hasJob; hasJob {
+		s.wakePollers()
+	}
+}
+
+// leaveProcesses keeps an executor from using up the processes of the node's own user.
+func (s *server) leaveProcesses(pid int) {
+	if s.Reserves.Enabled && s.User == nil {
+		confine.LeaveProcesses(pid)
+	}
 }
 
 // readInt returns the number in a file, or 0 if there is none.

@@ -75,3 +75,22 @@ func statFields(dir string) []string {
 	text := string(b)
 	return strings.Fields(text[strings.LastIndexByte(text, ')')+1:])
 }
+
+// threadsOf returns the IDs of the threads of a process.
+func threadsOf(pid int) (tids []int) {
+	entries, _ := os.ReadDir(procDir(pid) + "task") // empty if it has been reaped
+	for _, e := range entries {
+		if tid, err := strconv.Atoi(e.Name()); err == nil {
+			tids = append(tids, tid)
+		}
+	}
+	return tids
+}
+
+// threadState returns the letter that /proc shows for the state of a thread, or "" if it is gone.
+func threadState(tid int) string {
+	if stat := statFields(procDir(tid) + "task/" + strconv.Itoa(tid) + "/"); len(stat) > 0 {
+		return stat[0]
+	}
+	return ""
+}

@@ -51,6 +51,9 @@ type SoftSession struct {
 	Serves map[state.Class]bool
 	// Memory holds the latest measurements, by execution. It is nil if the agent reports none.
 	Memory map[string]MemoryUsage
+	// PressureSlots, unless it is 0, is the number of slots that the session can use while it is short of a
+	// resource. Clean-ups may use all slots.
+	PressureSlots int
 	// Prefetch is the number of executions that may be assigned without a free slot, and Short holds
 	// the untagged classes to which that applies. Running and Roots include prefetched executions.
 	Prefetch int

@@ -89,7 +89,7 @@ func (p *placer) choose(candidates []*candidate, memDemand demand, overcommit bo
 		if !c.canTake(e, sharing) && !p.canPrefetch(c, memDemand, sharing) || best != nil && !c.preferredTo(best, e, avoid, holder) {
 			continue
 		}
-		if p.deadlines.Obstacle(c.session, e) != "" {
+		if p.declines(c, e) {
 			continue
 		}
 		if c.isDraining() {
@@ -142,9 +142,20 @@ func (c *candidate) preferredTo(other *candidate, e *state.Execution, avoid, hol
 	return rendezvousHash(e, c.session.ID) > rendezvousHash(e, other.session.ID)
 }
 
-// lacksTime reports whether an agent with a free slot declines e because of its deadline.
-func (p *placer) lacksTime(candidates []*candidate, e *state.Execution) bool {
-	return slices.ContainsFunc(candidates, func(c *candidate) bool {
-		return c.free() && p.deadlines.Obstacle(c.session, e) != ""
-	})
+// declines reports whether an agent does not take e although it may take other executions: because it
+// is under pressure, because e has filled another node's disk, or because of its deadline.
+func (p *placer) declines(c *candidate, e *state.Execution) bool {
+	isOverloaded := c.soft.PressureSlots > 0 && c.soft.Running >= c.soft.PressureSlots
+	if isOverloaded && !core.IsCleanup(p.view, e) {
+		return true
+	}
+	if filled := core.FilledSession(p.view, e); filled != nil && filled.Node != c.session.Node {
+		return true
+	}
+	return p.deadlines.Obstacle(c.session, e) != ""
+}
+
+// isDeclined reports whether an agent with a free slot declines e.
+func (p *placer) isDeclined(candidates []*candidate, e *state.Execution) bool {
+	return slices.ContainsFunc(candidates, func(c *candidate) bool { return c.free() && p.declines(c, e) })
 }

@@ -98,6 +98,9 @@ func (ex *QueueExplainer) mayAccept(s *state.Session, e *state.Execution) bool {
 		draining := core.DrainingSessionFor(ex.view, e)
 		return draining != nil && draining.ID == s.ID
 	}
+	if filled := core.FilledSession(ex.view, e); filled != nil && filled.Node != s.Node {
+		return false
+	}
 	return s.State == state.SessionOpen && ex.deadlines.Obstacle(s, e) == ""
 }
 

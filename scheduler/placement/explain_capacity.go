@@ -29,6 +29,9 @@ func (ex *QueueExplainer) SlotWaitReason(e *state.Execution) (reason string, hol
 	if len(names) == 0 {
 		return "the nodes that could run it are unreachable: " + strings.Join(unreachable, ", ") + core.SameNodeSuffix(e.Requires), nil, 0
 	}
+	if core.FilledSession(ex.view, e) != nil {
+		return "it will start when a slot is free on " + names[0] + ", the only node that retries it, because it was filling the disk there", ex.running(eligible), ex.countAhead(e, eligible)
+	}
 	slices.Sort(names)
 	return "it will start when a slot is free on " + strings.Join(slices.Compact(names), " or ") + core.SameNodeSuffix(e.Requires) + core.UnfitWorkersSuffix(ex.view, e.Class()), ex.running(eligible), ex.countAhead(e, eligible)
 }

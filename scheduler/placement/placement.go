@@ -313,11 +313,11 @@ func (p *placer) next() (m move, ok bool) {
 				class.lacksMemory, p.unplaced = append(class.lacksMemory, memDemand.demandKind), append(p.unplaced, unplaced{memDemand, class.eligible})
 			}
 		}
-		noTime := a == nil && !closed && p.lacksTime(class.eligible, e)
+		declined := a == nil && !closed && p.isDeclined(class.eligible, e)
 		switch {
 		case class.moved == MaxGatedPerBatch:
 			class.done, p.more = true, true
-		case noMemory || noTime: // a later execution may need less, or have others waiting for it
+		case noMemory || declined: // a later execution may need less, or have others waiting for it
 			if !noMemory {
 				p.reserve(l)
 				awaitRoom(class.eligible, e)

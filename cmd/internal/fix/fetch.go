@@ -279,24 +279,11 @@ func (f *fetcher) fetchPython(ctx context.Context, node client.Node, requested s
 		f.addDifference("the mesh has no packages for this platform and Python version, so the packages of %s are used: install the requirements in %s", base.Executable, packages.From)
 		return nil
 	}
-	f.Python, err = environment.Prepare(ctx, base, currentUser{}, spec, f.metaPath("python"), func(ctx context.Context, key, path string) error {
+	f.Python, err = environment.Prepare(ctx, base, environment.CurrentUser{}, spec, f.metaPath("python"), func(ctx context.Context, key, path string) error {
 		return f.download(ctx, filepath.Dir(path), map[string]client.AssetFile{filepath.Base(path): {BlobKey: key}})
 	}, nil)
 	return err
 }
-
-// currentUser installs packages as the user who runs the command.
-type currentUser struct{}
-
-func (currentUser) Command(ctx context.Context, program string, args ...string) *exec.Cmd {
-	return exec.CommandContext(ctx, program, args...)
-}
-
-func (currentUser) MakeDir(dir string) error { return os.Mkdir(dir, 0o755) }
-
-func (currentUser) Do(f func() error) error { return f() }
-
-func (currentUser) Remove(dir string) error { return os.RemoveAll(dir) }
 
 func (f *fetcher) download(ctx context.Context, dir string, files map[string]client.AssetFile) error {
 	d, err := download.Open(dir, true, f.c)

@@ -96,6 +96,8 @@ var allowedImports = map[string][]string{
 	// Measures machine load.
 	"node/telemetry/machine": {"node/apitype"},
 	"node/telemetry/support": {},
+	// The stalls of a node, and their causes.
+	"node/telemetry/stalls": {"node/apitype", "pyexec/confine"},
 	// Stages of executions, as clients see them.
 	"node/telemetry/trace": {"node/apitype"},
 	// Keeps a panic from crashing the node.

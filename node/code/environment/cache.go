@@ -50,9 +50,8 @@ func (s Spec) cachedTree(ctx context.Context, t Target, base interpreter.Probe, 
 		Kind: "packages", Dir: venv, AsOwner: runAs.Do,
 		Inputs: append([]string{realPath(base.Executable), base.Release(), base.Platform}, wheels...),
 		Finish: func() error {
-			cmd := runAs.Command(ctx, base.Executable, "-S", "-c", compileScript, filepath.Join(venv, "lib"), filepath.Join(venv, compiledMarker), fmt.Sprint(compileBudget.Seconds()))
-			cmd.Env = append(cmd.Environ(), "PYTHONPATH=")
-			if out, err := cmd.CombinedOutput(); err != nil {
+			argv := []string{base.Executable, "-S", "-c", compileScript, filepath.Join(venv, "lib"), filepath.Join(venv, compiledMarker), fmt.Sprint(compileBudget.Seconds())}
+			if out, err := runAs.Run(ctx, "", []string{"PYTHONPATH="}, argv...); err != nil {
 				return fmt.Errorf("compile the packages: %w: %s", err, strings.TrimSpace(string(out)))
 			}
 			return nil

@@ -11,7 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/coflux-mesh/coflux/pyexec/confine"
 	"github.com/coflux-mesh/coflux/pyexec/dircache"
 	"github.com/coflux-mesh/coflux/pyexec/interpreter"
 	"github.com/hashicorp/go-hclog"
@@ -46,7 +45,7 @@ func TestCachedEnvironmentsWithRealTools(t *testing.T) {
 	compileBudget = 0
 	for worker, want := range []int{len(names), 0, 0, 0} {
 		dir, fetched := t.TempDir(), 0
-		python, err := Prepare(t.Context(), base, (*confine.User)(nil), spec, dir, func(_ context.Context, key, path string) error {
+		python, err := Prepare(t.Context(), base, CurrentUser{}, spec, dir, func(_ context.Context, key, path string) error {
 			fetched++
 			return os.Link(filepath.Join(wheels, key), path)
 		}, cache)

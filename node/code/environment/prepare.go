@@ -11,7 +11,6 @@ import (
 	"io"
 	"io/fs"
 	"os"
-	"os/exec"
 	"path"
 	"path/filepath"
 	"slices"
@@ -28,7 +27,8 @@ type Fetch func(ctx context.Context, key, path string) error
 // User is the Unix user that runs Python on a node. A deployment's packages must get no other
 // privileges, so this user also installs them.
 type User interface {
-	Command(ctx context.Context, program string, args ...string) *exec.Cmd
+	// Run runs a program in dir, with additional environment variables, and returns its output.
+	Run(ctx context.Context, dir string, env []string, argv ...string) ([]byte, error)
 	// MakeDir creates a directory owned by the user inside one owned by the node, which becomes
 	// world-readable.
 	MakeDir(dir string) error
@@ -44,6 +44,9 @@ const (
 	completeMarker = "coflux-whole"
 	venvDir        = "venv"
 )
+
+// ErrInterrupted marks an error of User.Run that says nothing about the packages.
+var ErrInterrupted = errors.New("the installation was interrupted")
 
 // InvalidError describes a defect in a Spec or its wheels, which the user who deploys it can fix.
 type InvalidError struct{ Reason string }
@@ -167,9 +170,7 @@ func (s Spec) install(ctx context.Context, t Target, base interpreter.Probe, run
 		install = append(install, wheel)
 	}
 	run := func(args ...string) error {
-		cmd := runAs.Command(ctx, uv, append([]string{"--quiet", "--offline", "--no-config", "--no-python-downloads", "--cache-dir", cache}, args...)...)
-		cmd.Dir = tmp
-		if out, err := cmd.CombinedOutput(); err != nil {
+		if out, err := runAs.Run(ctx, tmp, nil, append([]string{uv, "--quiet", "--offline", "--no-config", "--no-python-downloads", "--cache-dir", cache}, args...)...); err != nil {
 			return fmt.Errorf("uv %s: %w: %s", args[0], err, strings.TrimSpace(string(out)))
 		}
 		return nil
@@ -182,7 +183,7 @@ func (s Spec) install(ctx context.Context, t Target, base interpreter.Probe, run
 		return err
 	}
 	if len(t.Wheels) > 0 {
-		if err := run(install...); err != nil && ctx.Err() == nil {
+		if err := run(install...); err != nil && ctx.Err() == nil && !errors.Is(err, ErrInterrupted) {
 			return invalidErrorf("the packages of the deployment cannot be installed: %v", err)
 		} else if err != nil {
 			return err

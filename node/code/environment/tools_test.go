@@ -13,7 +13,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/coflux-mesh/coflux/pyexec/confine"
 	"github.com/coflux-mesh/coflux/pyexec/interpreter"
 )
 
@@ -192,7 +191,7 @@ func TestEnvironmentsWithRealTools(t *testing.T) {
 		}
 		return fmt.Errorf("blob %s not found", key)
 	}
-	var user *confine.User // nil means the current user
+	user := CurrentUser{}
 	dir := filepath.Join(t.TempDir(), "environments")
 	if _, err := Prepare(t.Context(), base, user, specJSON, dir, fetch, nil); err == nil || !strings.Contains(err.Error(), "fetch alpha-1.0") {
 		t.Errorf("without a blob: %v", err)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 
 	"github.com/coflux-mesh/coflux/pyexec"
@@ -12,14 +13,21 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
+// blockedThreads is the number of threads that are started in advance for blocking system calls.
+const blockedThreads = 24
+
 // Pool finds the interpreters and creates the pool that runs executions, with its files under dir.
-// Nothing runs until the pool is started.
-func (c Settings) Pool(dir, boot string, log hclog.Logger, onJobSent func(execution string)) (*pyexec.Pool, error) {
-	return c.CachedPool(nil, dir, boot, log, onJobSent)
+// Nothing runs until the pool is started. Its processes must leave diskReserve bytes free in dir.
+func (c Settings) Pool(dir string, diskReserve int64, boot string, log hclog.Logger, onJobSent func(execution string)) (*pyexec.Pool, error) {
+	return c.newPool(nil, dir, diskReserve, boot, log, onJobSent)
 }
 
-// CachedPool is like Pool, with a cache for what is installed under dir.
-func (c Settings) CachedPool(cache *dircache.Cache, dir, boot string, log hclog.Logger, onJobSent func(execution string)) (*pyexec.Pool, error) {
+// CachedPool is like Pool, with a cache for what is installed under dir, and no disk reserve.
+func (c Settings) CachedPool(cache *dircache.Cache, dir, boot string, log hclog.Logger) (*pyexec.Pool, error) {
+	return c.newPool(cache, dir, 0, boot, log, nil)
+}
+
+func (c Settings) newPool(cache *dircache.Cache, dir string, diskReserve int64, boot string, log hclog.Logger, onJobSent func(execution string)) (*pyexec.Pool, error) {
 	scratch := filepath.Join(dir, "scratch")
 	if err := os.MkdirAll(scratch, 0o700); err != nil {
 		return nil, fmt.Errorf("create the scratch directory: %w", err)
@@ -28,9 +36,13 @@ func (c Settings) CachedPool(cache *dircache.Cache, dir, boot string, log hclog.
 	if err != nil {
 		return nil, err
 	}
-	reserve, err := confine.ParseReserve(c.MemoryReserve)
+	reserves, err := confine.ParseReserves(c.MemoryReserve, c.NoTaskReserves)
 	if err != nil {
 		return nil, err
+	}
+	if reserves.Enabled {
+		reserves.Disk, reserves.Dir = diskReserve, dir
+		confine.ReserveThreads(runtime.GOMAXPROCS(0) + blockedThreads)
 	}
 	var user *confine.User
 	if c.RunAs != "" {
@@ -53,7 +65,7 @@ func (c Settings) CachedPool(cache *dircache.Cache, dir, boot string, log hclog.
 	}
 	return pyexec.New(pyexec.Config{
 		Adapter: c.Adapter, Python: c.Python, Path: c.Path, Modules: modules, Environments: environments,
-		Warm: min(c.Concurrency, 4), MaxIdle: c.Concurrency, Executor: c.Executor, User: user, Limits: limits, MemoryReserve: reserve, KillGrace: c.KillGrace, Linger: c.Linger,
+		Warm: min(c.Concurrency, 4), MaxIdle: c.Concurrency, Executor: c.Executor, User: user, Limits: limits, Reserves: reserves, KillGrace: c.KillGrace, Linger: c.Linger,
 		Check: recoverCheck(log, CheckTarget), Scratch: scratch, Cache: cache, BootID: boot, Node: c.Name, Logger: log.Named("python"), OnJobSent: onJobSent,
 	})
 }

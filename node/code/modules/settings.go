@@ -39,8 +39,10 @@ type Settings struct {
 	// files=1024.
 	Limits []string
 	// MemoryReserve is a size such as 256M. With less memory available, the largest execution is
-	// killed; empty = only the kernel does that.
+	// killed; empty = the default reserve.
 	MemoryReserve string
+	// NoTaskReserves turns off the reserves that need no setting.
+	NoTaskReserves bool
 	// BlobThreshold is the maximum size, in bytes, of a value stored in the state. Larger values
 	// become blobs. 0 = 4096, or 100 with an Adapter.
 	BlobThreshold int
@@ -108,7 +110,7 @@ func (c Settings) Validate() error {
 	if _, err := confine.ParseLimits(c.Limits); err != nil {
 		return fmt.Errorf("--limit: %w", err)
 	}
-	if _, err := confine.ParseReserve(c.MemoryReserve); err != nil {
+	if _, err := confine.ParseReserves(c.MemoryReserve, c.NoTaskReserves); err != nil {
 		return fmt.Errorf("--memory-reserve: %w", err)
 	}
 	if c.RunAs != "" {

@@ -34,7 +34,7 @@ func TestMissingPath(t *testing.T) {
 	t.Parallel()
 	for _, repos := range [][]string{nil, {"shop"}} {
 		s := Settings{Path: []string{"/no/such"}, Repos: repos, Concurrency: 1}
-		if _, err := s.Pool(t.TempDir(), "", hclog.NewNullLogger(), func(string) {}); (err != nil) != (repos != nil) {
+		if _, err := s.Pool(t.TempDir(), 0, "", hclog.NewNullLogger(), func(string) {}); (err != nil) != (repos != nil) {
 			t.Errorf("with modules %v: %v", repos, err)
 		}
 	}

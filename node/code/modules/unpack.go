@@ -86,7 +86,7 @@ func (l *loader) environment(ctx context.Context, spec []byte) (python string, e
 	defer l.envMu.Unlock()
 	ctx, done := l.Disk.CancelWhenFull(ctx)
 	defer done()
-	python, err = environment.Prepare(ctx, l.Pool.Interpreter(), l.Pool.User(), spec, l.environmentsDir(), l.fetchBlob, l.Pool.Cache())
+	python, err = environment.Prepare(ctx, l.Pool.Interpreter(), Installer(l.Pool), spec, l.environmentsDir(), l.fetchBlob, l.Pool.Cache())
 	if cause := context.Cause(ctx); err != nil && errors.Is(cause, blob.ErrFull) {
 		err = cause
 	}
@@ -122,7 +122,7 @@ func (l *loader) sweep() {
 		}
 	}
 	l.mu.Unlock()
-	if err := environment.Sweep(l.Pool.Interpreter(), l.Pool.User(), used, l.environmentsDir()); err != nil {
+	if err := environment.Sweep(l.Pool.Interpreter(), Installer(l.Pool), used, l.environmentsDir()); err != nil {
 		l.Log.Warn("cannot remove unused Python environments", "error", err)
 	}
 }

@@ -69,8 +69,8 @@ func (ft *FaultTolerance) Current(ctx context.Context) apitype.Standing {
 		tolerance, err = ft.fetchFromLeader(ctx, leader)
 	}
 	if err != nil {
-		full := ft.collectReports(context.WithoutCancel(ctx)).Full
-		tolerance = withoutLeader(Describe(ft.localHealth(full), ft.Name, NodeReports{Full: full}))
+		reports := ft.collectReports(context.WithoutCancel(ctx))
+		tolerance = withoutLeader(Describe(ft.localHealth(reports.Full), ft.Name, NodeReports{Full: reports.Full, Answering: reports.Answering}))
 	}
 	ft.last, ft.computedAt, ft.config = tolerance, time.Now(), servers
 	return tolerance
@@ -125,12 +125,15 @@ type NodeReports struct {
 	Full    map[string]bool // IDs of nodes whose disks are full
 	// Stopping holds the IDs of nodes that are finishing their work before they exit.
 	Stopping map[string]bool
+	// Answering holds the IDs of nodes that have sent their report.
+	Answering map[string]bool
 }
 
 // collectReports fetches the status of all nodes.
 func (ft *FaultTolerance) collectReports(ctx context.Context) NodeReports {
 	self := ft.Load()
-	reports := NodeReports{Copying: self.Copying, Full: map[string]bool{ft.Self: self.Full}, Stopping: map[string]bool{ft.Self: self.Stopping}}
+	reports := NodeReports{Copying: self.Copying, Full: map[string]bool{ft.Self: self.Full}, Stopping: map[string]bool{ft.Self: self.Stopping},
+		Answering: map[string]bool{ft.Self: true}}
 	ctx, cancel := context.WithTimeout(ctx, LeaderTimeout/3) // a hung node must not delay the result
 	defer cancel()
 	var wg sync.WaitGroup
@@ -140,6 +143,7 @@ func (ft *FaultTolerance) collectReports(ctx context.Context) NodeReports {
 			l, err := FetchLoad(ctx, ft.Peers, id)
 			mu.Lock()
 			defer mu.Unlock()
+			reports.Answering[id] = err == nil
 			reports.Copying, reports.Full[id], reports.Stopping[id] = reports.Copying || err == nil && l.Copying, err == nil && l.Full, err == nil && l.Stopping
 		})
 	}
@@ -150,11 +154,14 @@ func (ft *FaultTolerance) collectReports(ctx context.Context) NodeReports {
 // Describe returns how many more node failures the mesh can tolerate, and why. It is the only place
 // where this is computed.
 func Describe(s consensus.Health, name func(id string) string, reports NodeReports) apitype.Standing {
-	voters, online, spare, full := 0, 0, 0, 0
+	voters, online, spare, full, answering := 0, 0, 0, 0, 0
 	var stopping []string
 	var missing []consensus.ServerHealth
 	outOfSpace := lacksSpace(s, reports.Full)
 	for _, srv := range s.Servers {
+		if srv.Voter && reports.Answering[srv.ID] {
+			answering++
+		}
 		switch {
 		case !srv.Voter:
 			if srv.Healthy && !srv.Leaving {
@@ -191,6 +198,8 @@ func Describe(s consensus.Health, name func(id string) string, reports NodeRepor
 		out.Text = "has not started: this node is still looking for the other nodes"
 	case out.Survives < 0 && out.Survives+full >= 0: // nothing is lost, and a recovery could discard changes
 		out.Text = fmt.Sprintf("cannot start runs: %s; %s", count, restoreAdvice(missing, name, reports.Full, " and "))
+	case out.Survives < 0 && answering > voters/2:
+		out.Text = fmt.Sprintf("has no working majority, although %d of %d voters answer; see 'coflux doctor'", answering, voters)
 	case out.Survives < 0:
 		out.Text = fmt.Sprintf("has no majority: %s; %s, or if they are permanently lost, see 'coflux-node recover --help'", count, restoreAdvice(missing, name, reports.Full, " or "))
 	case out.Survives > 0:

@@ -187,6 +187,7 @@ func (c checker) nodes(r *CheckResult) {
 	if r.Summary = fmt.Sprintf("%d nodes", len(c.Mesh.Nodes)); len(c.Mesh.Nodes) == 1 {
 		r.Summary = "1 node"
 	}
+	c.noteStalls(r)
 	for _, n := range c.Mesh.Nodes {
 		name := n.Name
 		if name == "" {
@@ -350,6 +351,7 @@ const (
 func (c checker) disks(r *CheckResult) {
 	defer c.diskLimit(r)
 	defer c.collectionProblems(r)
+	c.hangingDisks(r)
 	if c.Diagnostics != nil {
 		for _, w := range c.Diagnostics.FullWorkers {
 			r.add("free some space, or restart the worker with another TMPDIR", "%s", w.Text)

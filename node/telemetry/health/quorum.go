@@ -11,6 +11,7 @@ import (
 // append to its log.
 type voters struct {
 	total, online int
+	answering     int      // those that are online, or at least answer gossip
 	full          []string // names
 }
 
@@ -21,6 +22,9 @@ func countVoters(mesh apitype.Nodes) (v voters) {
 		}
 		if v.total++; n.Slots != nil {
 			v.online++
+		}
+		if n.Slots != nil || n.State == "alive" {
+			v.answering++
 		}
 		if n.DiskFull {
 			v.full = append(v.full, n.Name)
@@ -43,6 +47,9 @@ func (c checker) quorum(r *CheckResult) {
 	case (!c.Mesh.Quorum || degraded) && BlockedByFullDisks(c.Mesh):
 		r.add("free disk space on "+full+"; the mesh then continues by itself",
 			"a majority of the voters is online, but there is no disk space left on %s", full)
+	case !c.Mesh.Quorum && v.answering > v.total/2:
+		r.add("see the checks 'nodes' and 'disks' for an overloaded machine, and 'network' for a blocked port; the mesh then continues by itself",
+			"a majority of the voters answers, but there is no working leader")
 	case !c.Mesh.Quorum:
 		r.add("start the voters that are offline, or check the network; if a majority is permanently lost, see 'coflux-node recover --help'",
 			"this node cannot reach a majority of the voters")

@@ -108,7 +108,8 @@ func (n *nemesis) checkExecution(e *state.Execution, proc effect) {
 	}
 }
 
-// checkAttempts checks that the attempts of a step never overlap.
+// checkAttempts checks that the attempts of a step never overlap. One that is paused must not resume
+// after the next has started.
 func (n *nemesis) checkAttempts(view *state.View, run string, processes map[string]effect) {
 	for s := range view.Steps(run) {
 		var last effect

@@ -20,6 +20,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/agent"
 	"github.com/coflux-mesh/coflux/node/leader"
 	"github.com/coflux-mesh/coflux/node/storage/streams"
+	"github.com/coflux-mesh/coflux/node/telemetry/journal"
 	"github.com/coflux-mesh/coflux/node/testkit"
 	"github.com/coflux-mesh/coflux/node/testkit/faulttest"
 	"github.com/coflux-mesh/coflux/node/wire"
@@ -192,9 +193,11 @@ func (c *simCluster) start(disk *simDisk, i int) *simNode {
 		c.t.Fatal(err)
 	}
 	n.agent = agent.New(agent.Config{
+		Lines: discardedLines{},
+
 		Results: savedResults, BeforeFirstSession: func(ctx context.Context) { savedResults.Deliver(ctx, nil, n.report) },
 		Open:   core.OpenSession{Project: "p", Workspace: "w", Node: n.id, NodeName: n.name, Boot: boot, Slots: c.slots, Schema: state.Introduced.MaxSchema()},
-		Runner: n.runner, Lines: nil, Log: log.Named("agent"), Clock: c.clock, Dial: n.dial,
+		Runner: n.runner, Log: log.Named("agent"), Clock: c.clock, Dial: n.dial,
 		Streams: streams.Source{Store: n.store, LinearizableView: n.linearizableView},
 	})
 	n.agent.Declare(c.targets(n.name), nil)
@@ -388,3 +391,7 @@ func (c *simCluster) stop() {
 		_ = n.dir.Close()
 	}
 }
+
+type discardedLines struct{}
+
+func (discardedLines) Add(journal.Entry) {}

@@ -107,7 +107,7 @@ func (n *nemesis) fault() {
 	if l := n.leader(); l != nil && n.rng.IntN(3) == 0 {
 		victim = l
 	}
-	kind := n.rng.IntN(9)
+	kind := n.rng.IntN(10)
 	if !slices.Contains(n.live(), victim) {
 		return
 	}
@@ -143,6 +143,13 @@ func (n *nemesis) fault() {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 		_ = victim.host.TransferLeadership(ctx)
 		cancel()
+	case 9:
+		n.log("%v isolate all", n.clock())
+		for _, o := range n.live() { // they return at different times
+			n.markFaulted(o)
+			n.isolate(o, true)
+			n.undoLater(8000, func() { n.log("%v reconnect %s", n.clock(), o.name); n.isolate(o, false) })
+		}
 	}
 }
 

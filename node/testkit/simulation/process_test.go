@@ -28,7 +28,9 @@ type simProcess struct {
 	ended           bool
 	killed          bool
 	fenced          bool
-	resultDelivered bool // a result was delivered
+	resultDelivered bool          // a result was delivered
+	resumed         chan struct{} // nil unless it is paused
+	pauseTimer      *time.Timer
 }
 
 // end terminates the process. The node detects that through the pipe.
@@ -39,8 +41,53 @@ func (p *simProcess) end(killed, fenced bool) {
 		return
 	}
 	p.ended, p.killed, p.fenced = true, killed, fenced
+	if p.resumed != nil {
+		p.pauseTimer.Stop()
+	}
 	p.runner.node.c.effects.finish(p.effect, p.runner.node.c.clock(), killed)
 	close(p.dead)
+}
+
+// expire pauses the process, or kills it if it is not pausable.
+func (p *simProcess) expire() {
+	if !p.job.Pausable {
+		p.kill(true)
+		return
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !p.ended && p.resumed == nil {
+		p.resumed = make(chan struct{})
+		p.runner.node.c.effects.finish(p.effect, p.runner.node.c.clock(), false)
+		p.pauseTimer = time.AfterFunc(pyexec.PauseLimit, func() { p.kill(true) })
+	}
+}
+
+func (p *simProcess) resume() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !p.ended && p.resumed != nil {
+		p.pauseTimer.Stop()
+		close(p.resumed)
+		p.resumed = nil
+		p.runner.node.c.effects.recordResume(p.effect)
+	}
+}
+
+func (p *simProcess) isPaused() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return !p.ended && p.resumed != nil
+}
+
+// awaitResume blocks while the process is paused. It does not return if the process is killed.
+func (p *simProcess) awaitResume() {
+	p.mu.Lock()
+	resumed := p.resumed
+	p.mu.Unlock()
+	if resumed != nil {
+		receive(p, resumed)
+	}
 }
 
 func (p *simProcess) isDead() bool {
@@ -154,6 +201,7 @@ func (p *simProcess) main() {
 func (p *simProcess) sleep(d time.Duration) {
 	select {
 	case <-time.After(d):
+		p.awaitResume()
 	case <-p.dead:
 		runtime.Goexit()
 	}
@@ -163,6 +211,7 @@ func (p *simProcess) sleep(d time.Duration) {
 func receive[T any](p *simProcess, ch <-chan T) T {
 	select {
 	case v := <-ch:
+		p.awaitResume()
 		return v
 	case <-p.dead:
 		runtime.Goexit()

@@ -1,9 +1,11 @@
 package simulation
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math"
+	"slices"
 	"sync"
 	"time"
 
@@ -14,9 +16,11 @@ import (
 // effect records what one process actually did, independently of the engine.
 type effect struct {
 	execution, node string
-	start, end      time.Duration // end is 0 while the process is running
-	killed          bool
-	outcome         string // a value, or "!" and an error
+	// end is when the process last ran. It is 0 while it is running, but not while it is paused.
+	start, end time.Duration
+	resumes    int
+	killed     bool
+	outcome    string // a value, or "!" and an error
 }
 
 // effects records the processes of a cluster in start order.
@@ -40,9 +44,13 @@ func (l *effects) recordStart(execution, node string, at time.Duration) *effect 
 func (l *effects) finish(e *effect, at time.Duration, killed bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if e.end == 0 {
-		e.end, e.killed = at, killed
-	}
+	e.end, e.killed = cmp.Or(e.end, at), killed
+}
+
+func (l *effects) recordResume(e *effect) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	e.end, e.resumes = 0, e.resumes+1
 }
 
 // setOutcome records the outcome that a process reported before it ended.
@@ -72,19 +80,20 @@ func (l *effects) forExecution(execution string) (out []effect) {
 	return out
 }
 
-// simRunner replaces pyexec.Pool. Its processes are Go functions, and a simulated supervisor kills
-// them at the deadline even if the node is frozen.
+// simRunner replaces pyexec.Pool. Its processes are Go functions, and a simulated supervisor pauses
+// or kills them at the deadline even if the node is frozen.
 type simRunner struct {
 	node *simNode
 
-	mu           sync.Mutex // guards the fields below
-	processes    map[string]*simProcess
-	fenced       bool // Run refuses until Revive
-	exited       bool // the node's process has ended
-	unsupervised bool // the supervisor has been removed
-	deadline     time.Duration
-	timer        *time.Timer
-	extensions   map[string]time.Duration // lease extensions beyond deadline, by execution
+	mu            sync.Mutex // guards the fields below
+	processes     map[string]*simProcess
+	fenced        bool // Run refuses until Revive
+	exited        bool // the node's process has ended
+	unsupervised  bool // the supervisor has been removed
+	ignoresAborts bool
+	deadline      time.Duration
+	timer         *time.Timer
+	extensions    map[string]time.Duration // lease extensions beyond deadline, by execution
 }
 
 var _ agent.Runner = (*simRunner)(nil)
@@ -116,11 +125,18 @@ func (r *simRunner) Run(job pyexec.Job, host pyexec.Caller) error {
 // Kill kills one process without a result.
 func (r *simRunner) Kill(execution string) {
 	r.mu.Lock()
-	p := r.processes[execution]
+	p, isIgnored := r.processes[execution], r.ignoresAborts
 	r.mu.Unlock()
-	if p != nil {
+	if p != nil && !isIgnored {
 		p.kill(false)
 	}
+}
+
+// ignoreAborts makes Kill do nothing, as if its signal were delayed.
+func (r *simRunner) ignoreAborts() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.ignoresAborts = true
 }
 
 func (r *simRunner) Interrupt(execution string) { r.Kill(execution) }
@@ -167,14 +183,55 @@ func (r *simRunner) KillExpired(executions []string) {
 	if !r.node.c.simNet.waitThawed(r.node.exited, r.node.name) {
 		return
 	}
-	for _, id := range executions {
-		r.mu.Lock()
-		p := r.processes[id]
-		r.mu.Unlock()
-		if p != nil {
-			p.kill(true)
+	for _, p := range r.find(executions) {
+		p.kill(true)
+	}
+}
+
+// Expire pauses or kills executions whose leases have expired. It blocks while the node is frozen.
+func (r *simRunner) Expire(executions []string) {
+	if r.node.c.simNet.waitThawed(r.node.exited, r.node.name) {
+		for _, p := range r.find(executions) {
+			p.expire()
 		}
 	}
+}
+
+func (r *simRunner) find(executions []string) (found []*simProcess) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, id := range executions {
+		if p := r.processes[id]; p != nil {
+			found = append(found, p)
+		}
+	}
+	return found
+}
+
+// Paused lists the paused executions.
+func (r *simRunner) Paused() (executions []string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for id, p := range r.processes {
+		if p.isPaused() {
+			executions = append(executions, id)
+		}
+	}
+	slices.Sort(executions)
+	return executions
+}
+
+// Resume lets executions continue. It blocks while the node is frozen.
+func (r *simRunner) Resume(executions []string, until int64) {
+	if !r.node.c.simNet.waitThawed(r.node.exited, r.node.name) || r.node.c.clock() >= time.Duration(until) {
+		return
+	}
+	for _, p := range r.find(executions) {
+		p.resume()
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.armLocked()
 }
 
 // armLocked sets the supervisor's timer to the next lease expiry. mu must be held.
@@ -187,7 +244,7 @@ func (r *simRunner) armLocked() {
 	}
 	next := time.Duration(math.MaxInt64)
 	for id, p := range r.processes {
-		if !p.isDead() {
+		if !p.isDead() && !p.isPaused() {
 			next = min(next, r.deadline+r.extensions[id])
 		}
 	}
@@ -206,7 +263,7 @@ func (r *simRunner) disarm() {
 	}
 }
 
-// expireLeases kills the processes whose leases have expired, as the supervisor does.
+// expireLeases pauses or kills the processes whose leases have expired, as the supervisor does.
 func (r *simRunner) expireLeases() {
 	r.mu.Lock()
 	var expired []*simProcess
@@ -217,7 +274,7 @@ func (r *simRunner) expireLeases() {
 	}
 	r.mu.Unlock()
 	for _, p := range expired {
-		p.kill(true)
+		p.expire()
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()

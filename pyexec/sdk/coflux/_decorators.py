@@ -195,8 +195,8 @@ def task(
         that, the outcome is unknown. By default there is no limit, and a repeat after more than a
         day gets a warning.
     lease: how long the task may continue while its node is disconnected, before it is killed and
-        abandoned. 0 means ten seconds if another attempt would follow, otherwise an hour. In its
-        first five seconds, a task always has ten seconds.
+        abandoned. 0 means ten seconds if another attempt would follow, otherwise an hour, and the
+        task is only paused at first. In its first five seconds, a task always has ten seconds.
     secrets: names of secrets to provide to the function in os.environ. 'coflux secrets set' stores
         them in the mesh.
     reuse_process: run consecutive calls in the same process, which is much faster for short calls,

@@ -211,6 +211,12 @@ function Node({ node, isLeader, drain, running }) {
         `
       }
       ${
+        node.pressure &&
+        !node.diskFull &&
+        html`<p class="wait">Under ${node.pressure} pressure: taking little new work.</p>`
+      }
+      <${Stalls} stalls=${node.stalls ?? []} />
+      ${
         node.divided &&
         html`<p class="problem">This node's state has diverged from the other nodes.</p>`
       }
@@ -232,6 +238,39 @@ function Node({ node, isLeader, drain, running }) {
       }
       <footer class="muted"><span>${node.http}</span><span>${node.version}</span></footer>
     </section>
+  `;
+}
+
+const MAX_STALLS = 3; // older ones are collapsed
+
+/**
+ * A node's stalls, and the tasks that it has stopped to prevent one.
+ * @param {Props<{ stalls: API["Stall"][] }>} props
+ */
+function Stalls({ stalls }) {
+  const item = (s) => {
+    const at = new Date(s.at).toLocaleTimeString();
+    const stalled = `Stalled for ${duration(s.durationMs)}${s.ongoing ? ", since" : " at"} ${at}`;
+    return html`
+      <p key=${s.at} class=${s.ongoing ? "problem" : "wait"}>
+        ${s.durationMs > 0 ? stalled : `Stopped a task at ${at}`}: ${s.cause}${
+          s.runId && html`, mostly run <a href=${href("run", [s.runId])}>${s.runId}</a>`
+        }
+      </p>
+    `;
+  };
+  const older = stalls.slice(MAX_STALLS);
+  return html`
+    ${stalls.slice(0, MAX_STALLS).map(item)}
+    ${
+      older.length > 0 &&
+      html`
+        <details>
+          <summary class="muted">${count(older.length, "earlier stall")}</summary>
+          ${older.map(item)}
+        </details>
+      `
+    }
   `;
 }
 

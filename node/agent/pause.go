@@ -1,0 +1,78 @@
+package agent
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/coflux-mesh/coflux/scheduler/core"
+)
+
+// confirmation asks the leader whether paused attempts are still current (node/RULES.md 17). The
+// agent's mu guards it.
+type confirmation struct {
+	// until is when the lease that was valid at the start expires. The leader abandons nothing before.
+	until   time.Duration
+	pending int
+	current []*execution
+}
+
+// confirmPaused starts a confirmation if executions are paused and contact has been restored.
+func (a *Agent) confirmPaused() {
+	paused := a.Runner.Paused()
+	if len(paused) == 0 {
+		return
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	c := &confirmation{until: a.lease.lastContact + fenceAfter(a.lease.short)}
+	if a.lease.confirming || a.Clock() >= c.until {
+		return
+	}
+	for _, id := range paused {
+		if e := a.executions[id]; e != nil && !e.sessionLost {
+			c.pending++
+			e.requestLeaseLocked(func(reply core.Reply) { e.handleConfirmation(c, reply) })
+		}
+	}
+	a.lease.confirming = c.pending > 0
+}
+
+// handleConfirmation kills an attempt that the leader has replaced or cancelled. The others resume
+// together after the last reply, because they may share a process.
+func (e *execution) handleConfirmation(c *confirmation, reply core.Reply) {
+	a := e.a
+	e.extend(reply)
+	if reply.Err != nil {
+		a.Runner.KillExpired([]string{e.id})
+	}
+	a.mu.Lock()
+	if c.pending--; reply.Err == nil {
+		c.current = append(c.current, e)
+	}
+	isLast, outage := c.pending == 0, a.lease.outage
+	a.mu.Unlock()
+	if !isLast {
+		return
+	}
+	var ids []string
+	for _, current := range c.current {
+		ids = append(ids, current.id)
+	}
+	a.Runner.Resume(ids, int64(c.until))
+	a.mu.Lock()
+	a.lease.confirming = false
+	a.mu.Unlock()
+	if len(ids) > 0 && a.Clock() < c.until {
+		a.Log.Info("contact is restored: resuming paused executions", "executions", len(ids))
+		a.wg.Go(func() { a.logPause(c.current, outage) })
+	}
+}
+
+// logPause explains the pause in the logs of the runs. It blocks while their queue is full.
+func (a *Agent) logPause(resumed []*execution, outage time.Duration) {
+	text := fmt.Sprintf("this attempt was paused, and now continues: %s %s had no contact with the mesh for %s", a.kind(), a.Open.NodeName, outage.Round(time.Second))
+	for _, e := range resumed {
+		e.logWarning(text)
+		e.logRecentStall()
+	}
+}

@@ -1,0 +1,50 @@
+package node
+
+import (
+	"context"
+	"time"
+
+	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/telemetry/stalls"
+	"github.com/coflux-mesh/coflux/pyexec/confine"
+)
+
+// This file connects what a node knows about its own overload (RULES.md 18).
+
+func (n *Node) newStallMonitor() *stalls.Monitor {
+	return stalls.New(stalls.Config{Node: n.cfg.Name, WritingFor: n.host.WritingFor, Heaviest: n.heaviestRun, OnStall: n.reportStall})
+}
+
+func (n *Node) heaviestRun(resource confine.Resource) string {
+	if n.pool == nil {
+		return ""
+	}
+	return n.pool.Heaviest(resource)
+}
+
+func (n *Node) reportStall(s apitype.Stall) {
+	n.log.Warn("this node has stalled", "for", time.Duration(s.DurationMs)*time.Millisecond, "cause", s.Cause, "run", s.RunID)
+	if s.RunID != "" && n.lifetimeCtx.Err() == nil {
+		n.agent.WarnRun(s.RunID, s.DescribeUTC(n.cfg.Name))
+	}
+}
+
+// pressure returns the resource of which this node is short, or "".
+func (n *Node) pressure() confine.Resource {
+	switch {
+	case n.cfg.NoTaskReserves || n.pool == nil:
+		return ""
+	case n.disk.CheckSpace(false) != nil:
+		return confine.ResourceDisk
+	case n.stalls.LacksCPU():
+		return confine.ResourceCPU
+	}
+	return n.pool.Shortage()
+}
+
+// preallocateLog keeps space allocated for the Raft log until ctx is done.
+func (n *Node) preallocateLog(ctx context.Context) {
+	if !n.cfg.NoTaskReserves {
+		n.disk.Preallocate(ctx, n.host.LogFile())
+	}
+}

@@ -1,0 +1,80 @@
+package pyexec
+
+import (
+	"slices"
+	"time"
+)
+
+// PauseLimit is how long an execution may be paused before it is killed. It covers an outage of two
+// minutes, and the election after it. A paused process keeps its locks, so the limit must be short.
+const PauseLimit = 150 * time.Second
+
+// owner returns the executor whose process runs e: e itself, unless it is a guest.
+func (e *executor) owner() *executor {
+	if e.host != nil {
+		return e.host.executor
+	}
+	return e
+}
+
+// onPause records that the supervisor has paused the executor.
+func (e *executor) onPause() {
+	go func() {
+		p := e.pool
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.pausedExecutors[e] = true
+		if slices.Contains(p.reusable, e) {
+			p.pausedProcesses()
+		}
+	}()
+}
+
+// pausedProcesses returns the IDs of the executions in each paused process. It kills the processes that
+// have none, because nothing would resume them. p.mu must be held.
+func (p *Pool) pausedProcesses() map[*executor][]string {
+	if len(p.pausedExecutors) == 0 {
+		return nil
+	}
+	executions := map[*executor][]string{}
+	for x, e := range p.running {
+		if p.pausedExecutors[e.owner()] {
+			executions[e.owner()] = append(executions[e.owner()], x.job.ExecutionID)
+		}
+	}
+	for e := range p.pausedExecutors {
+		if executions[e] == nil {
+			delete(p.pausedExecutors, e)
+			p.reusable = slices.DeleteFunc(p.reusable, func(other *executor) bool { return other == e })
+			e.kill()
+		}
+	}
+	return executions
+}
+
+// Paused returns the IDs of the executions that are paused because their leases have expired.
+func (p *Pool) Paused() (executionIDs []string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, ids := range p.pausedProcesses() {
+		executionIDs = append(executionIDs, ids...)
+	}
+	return executionIDs
+}
+
+// Resume lets paused executions continue, if that is possible before until, in CLOCK_BOOTTIME
+// nanoseconds. A shared process continues only if all its executions are listed.
+func (p *Pool) Resume(executionIDs []string, until int64) {
+	listed := map[string]bool{}
+	for _, id := range executionIDs {
+		listed[id] = true
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for e, ids := range p.pausedProcesses() {
+		if !slices.ContainsFunc(ids, func(id string) bool { return !listed[id] }) {
+			delete(p.pausedExecutors, e)
+			e.proc.Resume(until)
+		}
+	}
+}
