@@ -23,7 +23,10 @@ func Main(m *testing.M) {
 	}
 	go launcher()
 	var err error
-	if Bin, err = os.MkdirTemp("", "coflux-e2e-bin-"); err == nil {
+	Bin, err = os.MkdirTemp("", "coflux-e2e-bin-")
+	if built := os.Getenv("COFLUX_TEST_PROGRAMS"); err == nil && built != "" { // where building is too slow
+		err = os.CopyFS(Bin, os.DirFS(built))
+	} else if err == nil {
 		err = buildPrograms(Bin, "current", Source(), nil, "coflux", "coflux-node")
 	}
 	if err != nil {

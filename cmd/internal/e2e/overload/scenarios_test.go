@@ -1,0 +1,197 @@
+//go:build e2e
+
+package overload
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/coflux-mesh/coflux/cmd/internal/e2e"
+)
+
+// The goals that a scenario may be unable to meet. No bystander may ever fail or restart.
+const (
+	noElection = "no election"
+	noRefusal  = "no submission is refused"
+)
+
+type scenario struct {
+	name, task string
+	// fault runs while the task does. If it is nil, the task runs until it ends, or for loadPeriod.
+	fault func(*mesh)
+	// stoppedWith matches the task's error, if the node must stop it.
+	stoppedWith string
+	// misses gives the reason for each goal that it may miss.
+	misses map[string]string
+}
+
+const loadPeriod = 20 * time.Second
+
+var withoutQuorum = map[string]string{noElection: "the leader loses its majority", noRefusal: "nothing can be committed"}
+
+var scenarios = []scenario{
+	{name: "idle", task: "idle"},
+	{name: "oversized export", task: "export", stoppedWith: `out of disk space: it had written at least \d+ MiB`},
+	{name: "full TMPDIR", task: "temporary_file", stoppedWith: `out of disk space`},
+	{name: "slow memory growth", task: "grow_slowly", stoppedWith: `out of memory: .* \(\d+ MiB`},
+	{name: "fast memory growth", task: "grow_fast", stoppedWith: `out of memory|OOM-killed`},
+	{name: "1000 threads", task: "threads", stoppedWith: `too many processes: it had \d+ processes and threads`},
+	{name: "16 processes", task: "pool_16"},
+	{name: "64 processes", task: "pool_64"},
+	{name: "256 processes", task: "pool_256"},
+	{name: "page cache thrashing", task: "thrash_cache"},
+	{name: "SQLite commit loop", task: "commit"},
+	{name: "large files with fsync", task: "save"},
+	{name: "printing 100 MB", task: "print_100_mb"},
+	{name: "result of 100 MB", task: "return_100_mb"},
+	{name: "network outage", task: "idle", fault: func(m *mesh) { m.cutNetwork(12 * time.Second) }, misses: withoutQuorum},
+	{name: "network outage during fsync", task: "save", fault: cutNetworkWhileDisksHang, misses: withoutQuorum},
+	{name: "frozen disks", task: "idle", fault: freezeDisks, misses: withoutQuorum},
+}
+
+func (m *mesh) freezeDisks() (thaw func()) {
+	var thaws []func()
+	for _, machine := range m.machines {
+		thaws = append(thaws, machine.freezeDisk())
+	}
+	return func() {
+		for _, thaw := range thaws {
+			thaw()
+		}
+	}
+}
+
+func cutNetworkWhileDisksHang(m *mesh) {
+	defer m.freezeDisks()()
+	m.cutNetwork(12 * time.Second)
+}
+
+func freezeDisks(m *mesh) {
+	defer m.freezeDisks()()
+	time.Sleep(10 * time.Second)
+	report := m.Nodes[0].CLI("doctor").Stdout
+	if !strings.Contains(report, "its disk did not respond") || strings.Contains(report, "recover") {
+		m.T.Errorf("doctor misdiagnoses the frozen disks:\n%s", report)
+	}
+	time.Sleep(5 * time.Second)
+}
+
+// TestOverload logs a row for each scenario. The scenarios share a core and a network, so they run one
+// at a time.
+func TestOverload(t *testing.T) {
+	for _, s := range scenarios {
+		t.Run(s.name, s.run)
+	}
+}
+
+func (s scenario) run(t *testing.T) {
+	m := startMesh(t)
+	bystanders := slices.Concat(m.startEverywhere("plain"), m.startEverywhere("retried"))
+	e2e.Await(t, e2e.WaitTimeout, func() string {
+		if n := len(m.starts("plain")) + len(m.starts("retried")); n < len(bystanders) {
+			return fmt.Sprintf("%d bystanders have started", n)
+		}
+		return ""
+	})
+	term, stopProbes := m.nodes().Term, m.startProbes()
+	offenders := m.startEverywhere(s.task)
+	s.await(m, offenders)
+	probes := stopProbes()
+	m.Must(os.WriteFile(m.work+"/stop", nil, 0o644))
+
+	for _, run := range bystanders {
+		if text, ok := m.outcome(run); !ok {
+			t.Errorf("a bystander has failed: %s", text)
+		}
+	}
+	if starts := m.starts("retried"); len(starts) != len(m.Nodes) {
+		t.Errorf("bystanders have restarted: %v", starts)
+	}
+	wait, failures := m.awaitProbes(probes)
+	if len(failures) > 0 {
+		t.Errorf("%d other runs have failed, such as: %s", len(failures), failures[0])
+	}
+	stalls := s.checkOffenders(m, offenders)
+	elections := m.nodes().Term - term
+	t.Logf("ROW | %s | %d elections | %d refused | waits up to %.1f s | %d stalls", s.name, elections, len(probes.refused), wait.Seconds(), stalls)
+	if elections > 0 {
+		s.miss(t, noElection, elections)
+	}
+	if len(probes.refused) > 0 {
+		s.miss(t, noRefusal, probes.refused[0])
+	}
+}
+
+// await lets the scenario take its course.
+func (s scenario) await(m *mesh, offenders []string) {
+	switch {
+	case s.fault != nil:
+		time.Sleep(3 * time.Second)
+		s.fault(m)
+		m.Leader()
+	case s.stoppedWith != "":
+		for _, run := range offenders {
+			m.outcome(run)
+		}
+	default:
+		deadline := time.Now().Add(loadPeriod)
+		for _, run := range offenders {
+			_, _ = m.Result(m.Nodes[0], run, time.Until(deadline))
+		}
+	}
+	time.Sleep(3 * time.Second) // the mesh must also accept runs afterward
+}
+
+// checkOffenders checks that the tasks were stopped only if necessary, and that they are named wherever
+// they did harm. It returns the number of stalls.
+func (s scenario) checkOffenders(m *mesh, offenders []string) (stalls int) {
+	for _, run := range offenders {
+		text, ok := m.outcome(run)
+		if ok != (s.stoppedWith == "") || !regexp.MustCompile(s.stoppedWith).MatchString(text) {
+			m.T.Errorf("the task ended with %.600s", text)
+		}
+	}
+	for _, n := range m.nodes().Nodes {
+		for _, stall := range n.Stalls {
+			m.T.Log(stall.DescribeUTC(n.Name))
+			if stall.DurationMs > 0 {
+				stalls++
+			}
+			if s.fault == nil && !slices.Contains(offenders, stall.RunID) {
+				m.T.Errorf("the offending run is not named: %s", stall.DescribeUTC(n.Name))
+			}
+		}
+	}
+	return stalls
+}
+
+func (s scenario) miss(t *testing.T, goal string, evidence any) {
+	if reason, known := s.misses[goal]; known {
+		t.Logf("it misses the goal %q, because %s: %v", goal, reason, evidence)
+	} else {
+		t.Errorf("it misses the goal %q: %v", goal, evidence)
+	}
+}
+
+// The retries of a task that fills a disk stay on that node, and its file stays too.
+func TestRetriesFillOneDisk(t *testing.T) {
+	m := startMesh(t)
+	run := m.start("export", "")
+	m.Nodes[0].AwaitFailure(run, "out of disk space")
+	disks := m.starts("export")
+	if len(disks) != 4 || len(slices.Compact(disks)) != 1 {
+		t.Fatalf("the attempts wrote to %v", m.starts("export"))
+	}
+	if _, err := os.Stat(filepath.Join(filepath.Dir(m.machines[0].disk), disks[0], "export.csv")); err != nil {
+		t.Error(err)
+	}
+	if report := m.Nodes[0].CLI("doctor").Stdout; !strings.Contains(report, "low disk space, mostly run "+run) {
+		t.Errorf("doctor does not name the run:\n%s", report)
+	}
+}
