@@ -21,3 +21,11 @@ func (a Activity) rounded() Activity {
 	const mebibytes = ^int64(1<<20 - 1)
 	return Activity{Memory: a.Memory & mebibytes, CPUPercent: a.CPUPercent / 10 * 10, WriteRate: a.WriteRate & mebibytes}
 }
+
+// noteRunnable records that an executor wants a number of CPUs. A sample of a large pool comes too late to
+// show that.
+func (m *meter) noteRunnable(cpus int64) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.current.CPUPercent = max(m.current.CPUPercent, 100*cpus)
+}

@@ -131,10 +131,9 @@ func (s *server) sampleAll() {
 		s.oomWatcher.sampleTmpfs()
 		oom := s.oomWatcher.recent()
 		for id, m := range busy {
-			if !oom && !m.due(now) {
-				continue
+			if oom || m.due(now) {
+				m.sample()
 			}
-			m.sample()
 			activity, changed, childExited := m.takeChanges()
 			if changed {
 				s.out.put(message{Op: "activity", ID: id, Activity: activity})

@@ -19,33 +19,82 @@ const (
 	// niceFactor is the ratio between the weights of two adjacent nice values.
 	niceFactor = 1.25
 	maxNice    = 19
+	longSlice  = 100 * time.Millisecond
 	cpuPoll    = 250 * time.Millisecond
 )
 
-// checkCPU lowers the priority of the executors' runnable threads while there are far too many. An
+// checkCPU lowers the priority of the executors' pools while far too many threads are runnable. An
 // ordinary user cannot undo that, so it spares main threads, which outlive the pools that they start.
 func (s *server) checkCPU() (next time.Duration) {
 	cpus := int64(runtime.NumCPU())
-	if onMachine, _ := confine.CountThreads(); onMachine <= overloadThreads*cpus {
+	threshold := overloadThreads * cpus
+	if onMachine, _ := confine.CountThreads(); onMachine <= threshold {
 		return cpuPoll
 	}
-	var runnable []int
+	var culprits []int
+	runnable := int64(0)
 	for _, m := range s.busyMeters() {
-		for _, pid := range m.liveTree() {
-			for _, tid := range threadsOf(pid) {
-				if tid != m.pid && threadState(tid) == "R" {
-					runnable = append(runnable, tid)
-				}
+		if n := countRunnable(m.pid, threshold+1); n > 0 {
+			culprits, runnable = append(culprits, m.pid), runnable+n
+			m.noteRunnable(min(n, cpus))
+		}
+	}
+	if runnable <= threshold {
+		return 2 * cpuPoll
+	}
+	s.demote(culprits, cpus)
+	return longestReservePoll
+}
+
+// countRunnable counts the runnable threads of a process and its descendants, except for its main thread.
+// It stops at limit, because the supervisor is short of CPU time too.
+func countRunnable(root int, limit int64) (n int64) {
+	for queue, i := []int{root}, 0; i < min(len(queue), maxTreeSize) && n < limit; i++ {
+		for _, tid := range threadsOf(queue[i]) {
+			if n < limit && tid != root && threadState(tid) == "R" {
+				n++
 			}
 		}
+		queue = append(queue, childrenIn(procDir(queue[i]))...)
 	}
-	nice := min(s.nice+extraNiceFor(int64(len(runnable)), cpus), maxNice)
-	for _, tid := range runnable {
-		if raw, err := unix.Getpriority(unix.PRIO_PROCESS, tid); err == nil && 20-raw < nice {
-			unix.Setpriority(unix.PRIO_PROCESS, tid, nice)
+	return n
+}
+
+// demote raises the nice value of all subprocesses of executors, because the sleeping ones are usually
+// about to get work, and of their runnable threads. It acts on what it has found whenever that doubles.
+func (s *server) demote(executors []int, cpus int64) {
+	var found []int
+	demoted := 0
+	apply := func() {
+		if extra := extraNiceFor(int64(len(found)), cpus); extra > 0 {
+			for _, tid := range found {
+				lowerPriority(tid, int32(min(s.nice+extra, maxNice)))
+			}
+		}
+		demoted = len(found)
+	}
+	for queue, i := executors, 0; i < min(len(queue), maxTreeSize); i++ {
+		children := childrenIn(procDir(queue[i]))
+		queue, found = append(queue, children...), append(found, children...)
+		for _, tid := range threadsOf(queue[i]) {
+			if tid != queue[i] && threadState(tid) == "R" {
+				found = append(found, tid)
+			}
+		}
+		if len(found) > 2*demoted {
+			apply()
 		}
 	}
-	return longestReservePoll
+	apply()
+}
+
+// lowerPriority raises the nice value of a thread, and lengthens its time slice. Since Linux 6.12, that
+// lets the node run before hundreds of such threads, instead of taking turns with them.
+func lowerPriority(tid int, nice int32) {
+	if attr, err := unix.SchedGetAttr(tid, 0); err == nil && attr.Nice < nice {
+		attr.Nice, attr.Runtime = nice, uint64(longSlice)
+		unix.SchedSetAttr(tid, attr, 0)
+	}
 }
 
 // extraNiceFor returns what to add to the nice value of a number of runnable threads.

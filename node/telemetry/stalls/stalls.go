@@ -90,6 +90,9 @@ func (m *Monitor) observe() {
 	case now.Sub(m.delayedAt) >= stallGap:
 		m.finish()
 	}
+	if s := &m.current; s.RunID == "" && s.Resource != "" { // the samples of the tasks are delayed too
+		s.RunID = m.Heaviest(confine.Resource(s.Resource))
+	}
 }
 
 // extend adds a delay that has lasted until now to the current stall.

@@ -4,6 +4,7 @@ package overload
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -81,6 +82,16 @@ func (m *mesh) starts(task string) (disks []string) {
 		}
 	}
 	return disks
+}
+
+// awaitStarts waits until a task has started on every node.
+func (m *mesh) awaitStarts(task string) {
+	e2e.Await(m.T, e2e.WaitTimeout, func() string {
+		if disks := m.starts(task); len(disks) < len(m.Nodes) {
+			return fmt.Sprintf("%s has started only on %v", task, disks)
+		}
+		return ""
+	})
 }
 
 func (m *mesh) nodes() client.Nodes {

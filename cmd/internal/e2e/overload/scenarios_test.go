@@ -3,7 +3,6 @@
 package overload
 
 import (
-	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -11,8 +10,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/coflux-mesh/coflux/cmd/internal/e2e"
 )
 
 // The goals that a scenario may be unable to meet. No bystander may ever fail or restart.
@@ -25,6 +22,8 @@ type scenario struct {
 	name, task string
 	// fault runs while the task does. If it is nil, the task runs until it ends, or for loadPeriod.
 	fault func(*mesh)
+	// marker, if set, is what the task records once its load has begun.
+	marker string
 	// stoppedWith matches the task's error, if the node must stop it.
 	stoppedWith string
 	// misses gives the reason for each goal that it may miss.
@@ -33,26 +32,31 @@ type scenario struct {
 
 const loadPeriod = 20 * time.Second
 
-var withoutQuorum = map[string]string{noElection: "the leader loses its majority", noRefusal: "nothing can be committed"}
+var (
+	withoutQuorum = map[string]string{noElection: "the leader loses its majority", noRefusal: "nothing can be committed"}
+	withoutDisks  = map[string]string{noElection: "the leader waits for its disk", noRefusal: "nothing can be committed"}
+	dirtyPages    = map[string]string{noElection: "unwritten pages fill the memory, and the node's allocations wait for the disk"}
+	suddenLoad    = map[string]string{noElection: "the supervisor needs CPU time to lower the priority of so many processes"}
+)
 
 var scenarios = []scenario{
 	{name: "idle", task: "idle"},
-	{name: "oversized export", task: "export", stoppedWith: `out of disk space: it had written at least \d+ MiB`},
-	{name: "full TMPDIR", task: "temporary_file", stoppedWith: `out of disk space`},
+	{name: "oversized export", task: "export", stoppedWith: `out of disk space: it had written at least \d+ MiB`, misses: dirtyPages},
+	{name: "full TMPDIR", task: "temporary_file", stoppedWith: `out of disk space`, misses: dirtyPages},
 	{name: "slow memory growth", task: "grow_slowly", stoppedWith: `out of memory: .* \(\d+ MiB`},
 	{name: "fast memory growth", task: "grow_fast", stoppedWith: `out of memory|OOM-killed`},
 	{name: "1000 threads", task: "threads", stoppedWith: `too many processes: it had \d+ processes and threads`},
-	{name: "16 processes", task: "pool_16"},
-	{name: "64 processes", task: "pool_64"},
-	{name: "256 processes", task: "pool_256"},
-	{name: "page cache thrashing", task: "thrash_cache"},
+	{name: "16 processes", task: "pool_16", marker: "spinning"},
+	{name: "64 processes", task: "pool_64", marker: "spinning"},
+	{name: "256 processes", task: "pool_256", marker: "spinning", misses: suddenLoad},
+	{name: "page cache thrashing", task: "thrash_cache", misses: dirtyPages},
 	{name: "SQLite commit loop", task: "commit"},
 	{name: "large files with fsync", task: "save"},
 	{name: "printing 100 MB", task: "print_100_mb"},
 	{name: "result of 100 MB", task: "return_100_mb"},
 	{name: "network outage", task: "idle", fault: func(m *mesh) { m.cutNetwork(12 * time.Second) }, misses: withoutQuorum},
 	{name: "network outage during fsync", task: "save", fault: cutNetworkWhileDisksHang, misses: withoutQuorum},
-	{name: "frozen disks", task: "idle", fault: freezeDisks, misses: withoutQuorum},
+	{name: "frozen disks", task: "idle", fault: freezeDisks, misses: withoutDisks},
 }
 
 func (m *mesh) freezeDisks() (thaw func()) {
@@ -93,12 +97,8 @@ func TestOverload(t *testing.T) {
 func (s scenario) run(t *testing.T) {
 	m := startMesh(t)
 	bystanders := slices.Concat(m.startEverywhere("plain"), m.startEverywhere("retried"))
-	e2e.Await(t, e2e.WaitTimeout, func() string {
-		if n := len(m.starts("plain")) + len(m.starts("retried")); n < len(bystanders) {
-			return fmt.Sprintf("%d bystanders have started", n)
-		}
-		return ""
-	})
+	m.awaitStarts("plain")
+	m.awaitStarts("retried")
 	term, stopProbes := m.nodes().Term, m.startProbes()
 	offenders := m.startEverywhere(s.task)
 	s.await(m, offenders)
@@ -130,6 +130,9 @@ func (s scenario) run(t *testing.T) {
 
 // await lets the scenario take its course.
 func (s scenario) await(m *mesh, offenders []string) {
+	if s.marker != "" {
+		m.awaitStarts(s.marker)
+	}
 	switch {
 	case s.fault != nil:
 		time.Sleep(3 * time.Second)

@@ -42,14 +42,24 @@ def fill(out):
         out.write(bytes(4 * MIB))
 
 
-def spin():
+def spin(gate, other_end):
+    os.close(other_end)
+    os.read(gate, 1)
     for _ in until_stopped():
         sum(range(200_000))
 
 
 def spin_in(processes):
-    with multiprocessing.get_context("fork").Pool(processes) as pool:
-        pool.starmap(spin, [()] * processes, 1)
+    """All processes start to compute at the same moment."""
+    context = multiprocessing.get_context("fork")
+    pipe = os.pipe()
+    children = [context.Process(target=spin, args=pipe) for _ in range(processes)]
+    for child in children:
+        child.start()
+    os.close(pipe[1])
+    record_start("spinning")
+    for child in children:
+        child.join()
 
 
 @task
