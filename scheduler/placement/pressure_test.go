@@ -18,6 +18,8 @@ func TestPlacementUnderPressure(t *testing.T) {
 	t.Parallel()
 	r := rig.New(t)
 	root := r.StartRoot()
+	r.Session("S2", 8)
+	r.Occupy("S2", 8, 0)
 	setPressure(r, "S1", 1, 1)
 	first, second := r.OK(rig.Call("S1", root, 1)).ExecutionID, r.OK(rig.Call("S1", root, 2)).ExecutionID
 	r.WantPlacedOn(first, "")
@@ -34,7 +36,6 @@ func TestPlacementUnderPressure(t *testing.T) {
 	r.WantPlacedOn(second, "")
 
 	setPressure(r, "S1", 1, 1)
-	r.Session("S2", 8)
 	r.Occupy("S2", 7, 0)
 	r.Step()
 	r.WantPlacedOn(second, "S2")

@@ -63,13 +63,16 @@ func GuardPIDs(id string) []int {
 }
 
 // Alive reports whether a process exists and is not a zombie.
-func Alive(pid int) bool {
-	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-	if err != nil {
-		return false
-	}
+func Alive(pid int) bool { return !slices.Contains([]string{"", "Z", "X"}, processState(pid)) }
+
+// CanRun reports whether a process is alive, and is not paused by its supervisor.
+func CanRun(pid int) bool { return Alive(pid) && processState(pid) != "t" }
+
+func processState(pid int) string {
+	stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	_, rest, _ := strings.Cut(string(stat), ") ")
-	return !strings.HasPrefix(rest, "Z") && !strings.HasPrefix(rest, "X")
+	state, _, _ := strings.Cut(rest, " ")
+	return state
 }
 
 // cleanUpProcesses ensures that no process of the mesh remains once all its nodes are dead. Task

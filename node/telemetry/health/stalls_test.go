@@ -12,7 +12,7 @@ func TestPastStallIsOnlyANote(t *testing.T) {
 	t.Parallel()
 	f := healthySnapshot()
 	f.Mesh.Nodes[1].Stalls = []apitype.Stall{{At: 1, DurationMs: 9000, Resource: "memory", Cause: "memory pressure", RunID: "R1"}}
-	report := Check(f, Options{})
+	report := Check(f, Options{MaxBackupAge: DefaultMaxBackupAge})
 	if got := fmt.Sprint(report); !report.Healthy || !strings.Contains(got, "stalled for 9s at ") || !strings.Contains(got, "memory pressure, mostly run R1") {
 		t.Error(got)
 	}

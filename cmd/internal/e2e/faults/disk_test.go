@@ -183,7 +183,7 @@ func TestFullDisksAreNamedWithoutQuorum(t *testing.T) {
 	m := e2e.NewMesh(t)
 	for i := range 3 {
 		mountSmallDisk(m, fmt.Sprint("n", i+1), 100)
-		m.Add("--repo", "flows", "--disk-reserve", "20MiB")
+		m.Add("--repo", "flows", "--disk-reserve", "20MiB", "--no-task-reserves")
 	}
 	m.Ready()
 	for _, n := range m.Nodes {
@@ -204,4 +204,17 @@ func TestFullDisksAreNamedWithoutQuorum(t *testing.T) {
 		return
 	}
 	t.Error("all events were accepted")
+}
+
+// The space that is allocated in advance lets the log grow on a disk that another program has filled.
+func TestLogOutlastsFullDisk(t *testing.T) {
+	t.Parallel()
+	m := e2e.NewMesh(t)
+	mountSmallDisk(m, "n1", 200)
+	n := m.Add("--disk-reserve", "64MiB")
+	m.Ready()
+	fillDisk(n, 0)
+	for i := range 100 {
+		n.ExpectOutput(0, "", "events", "send", fmt.Sprint("paid", i), strings.Repeat("x", 3000))
+	}
 }

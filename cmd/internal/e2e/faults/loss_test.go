@@ -154,8 +154,8 @@ func TestExecutingNodeAndGuardDie(t *testing.T) {
 	m.Verify(false)
 }
 
-// TestExecutingNodeHangs suspends the node's process. The guard kills the node's tasks before the
-// leader abandons them. After resuming, the node has a new session.
+// TestExecutingNodeHangs suspends the node's process. The guard pauses the node's tasks before the
+// leader abandons them. After resuming, the node kills them, and has a new session.
 func TestExecutingNodeHangs(t *testing.T) {
 	t.Parallel()
 	m := e2e.StartMesh(t, 3)
@@ -167,10 +167,10 @@ func TestExecutingNodeHangs(t *testing.T) {
 	aliveWhenAbandoned := make(chan bool, 1) // whether the task was alive when it was abandoned
 	go func() {
 		_, _ = e2e.AwaitResult(t.Context(), leader, m.Workspace, run, abandonAfter+abandonSlack)
-		aliveWhenAbandoned <- e2e.Alive(task.PID)
+		aliveWhenAbandoned <- e2e.CanRun(task.PID)
 	}()
 	e2e.Await(t, abandonAfter+abandonSlack, func() string {
-		if e2e.Alive(task.PID) {
+		if e2e.CanRun(task.PID) {
 			return "the task of a hung node is still running"
 		}
 		return ""
@@ -182,7 +182,7 @@ func TestExecutingNodeHangs(t *testing.T) {
 	}
 	awaitAbandoned(m, leader, run, abandonAfter+abandonSlack)
 	abandonedAfter := time.Since(start)
-	t.Logf("hung node: task killed after %s, abandoned after %s", fencedAfter.Round(time.Millisecond), abandonedAfter.Round(time.Millisecond))
+	t.Logf("hung node: task paused after %s, abandoned after %s", fencedAfter.Round(time.Millisecond), abandonedAfter.Round(time.Millisecond))
 	if fencedAfter >= abandonAfter {
 		t.Errorf("the task kept running for %s, but its lease is %s", fencedAfter, abandonAfter)
 	}
@@ -198,6 +198,9 @@ func TestExecutingNodeHangs(t *testing.T) {
 		t.Errorf("got %d new sessions after the node resumed, want 1", newSessions)
 	}
 	awaitAbandoned(m, runner, run, e2e.WaitTimeout) // a late result was ignored
+	if _, ended := m.Counts(); ended[task.Token] > 0 || e2e.Alive(task.PID) {
+		t.Error("the abandoned task has resumed, or is still alive")
+	}
 	nextRun := m.Submit(runner, "single", "again", "")
 	m.Value(runner, nextRun)
 	m.Settle(e2e.WaitTimeout)

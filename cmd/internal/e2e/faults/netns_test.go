@@ -22,9 +22,18 @@ func setLinkState(v *e2e.VirtualNetwork, i int, state string) {
 }
 
 // TestPartition partitions executing nodes from the mesh: first a follower, then the leader. The
-// tasks on the isolated node die before the other nodes abandon them, and the other nodes keep
+// tasks on the isolated node stop before the other nodes abandon them, and the other nodes keep
 // working. After the partition heals, all nodes form one mesh again.
 func TestPartition(t *testing.T) {
+	m, vnet := startMeshInNamespaces(t)
+	for _, role := range []string{"a follower", "the leader"} {
+		t.Run(role, func(t *testing.T) { partition(m, t, vnet, role) })
+	}
+	m.Settle(e2e.WaitTimeout)
+	m.Verify(false)
+}
+
+func startMeshInNamespaces(t *testing.T) (*e2e.Mesh, *e2e.VirtualNetwork) {
 	vnet := e2e.NewVirtualNetwork(t, 3)
 	m := e2e.NewMesh(t)
 	for i := range 3 {
@@ -43,11 +52,7 @@ func TestPartition(t *testing.T) {
 		})
 	}
 	m.Ready()
-	for _, role := range []string{"a follower", "the leader"} {
-		t.Run(role, func(t *testing.T) { partition(m, t, vnet, role) })
-	}
-	m.Settle(e2e.WaitTimeout)
-	m.Verify(false)
+	return m, vnet
 }
 
 func partition(m *e2e.Mesh, t *testing.T, vnet *e2e.VirtualNetwork, role string) {
@@ -83,19 +88,19 @@ func partition(m *e2e.Mesh, t *testing.T, vnet *e2e.VirtualNetwork, role string)
 	abandoned := make(chan time.Duration, 1)
 	go func() {
 		_, _ = e2e.AwaitResult(t.Context(), majority[0], m.Workspace, run, e2e.WaitTimeout)
-		aliveWhenAbandoned <- e2e.Alive(task.PID)
+		aliveWhenAbandoned <- e2e.CanRun(task.PID)
 		abandoned <- time.Since(start)
 	}()
 	partitionRun := m.Submit(majority[1], "single", "during-"+isolated.Name+task.Token, "")
 	t.Logf("partitioned: the other nodes accepted a submission after %s", time.Since(start).Round(time.Millisecond))
 	m.Value(majority[0], partitionRun)
 	e2e.Await(t, abandonAfter, func() string {
-		if e2e.Alive(task.PID) {
+		if e2e.CanRun(task.PID) {
 			return "the task on the isolated node is still running"
 		}
 		return ""
 	})
-	t.Logf("the task on the isolated node exited after %s", time.Since(start).Round(time.Millisecond))
+	t.Logf("the task on the isolated node stopped after %s", time.Since(start).Round(time.Millisecond))
 	if <-aliveWhenAbandoned {
 		t.Error("the task was still running when it was abandoned (I6)")
 	}
