@@ -197,6 +197,11 @@ func openFormat(t *testing.T, number int, archive string) *format {
 	}
 	f.checkUpgradeRequirements()
 	f.queryNode = f.Add(f.flags...)
+	for i, flag := range f.flags {
+		if flag == "--repo" { // on a busy machine, all imports together outlast one timeout
+			f.queryNode.AwaitLog("serving module: module=(" + f.flags[i+1] + ") ")
+		}
+	}
 	f.awaitOutput("manifests inspect", "promise")
 	return f
 }

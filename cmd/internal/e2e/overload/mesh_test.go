@@ -46,7 +46,7 @@ func startMesh(t *testing.T) *mesh {
 	m.Env = []string{"OVERLOAD_WORK=" + m.work, "COFLUX_MESH_SECRET=" + strings.Repeat("5e", 32)}
 	for _, machine := range m.machines {
 		m.Program = machine.program()
-		m.Add(append([]string{"--repo", "jobs", "--data-dir", machine.disk + "/data", "--python", "/usr/bin/python3", "--concurrency", "6"}, strings.Fields(os.Getenv("COFLUX_OVERLOAD_FLAGS"))...)...)
+		m.Add("--repo", "jobs", "--data-dir", machine.disk+"/data", "--python", "/usr/bin/python3", "--concurrency", "6")
 	}
 	m.Ready()
 	return m
