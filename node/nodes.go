@@ -163,13 +163,13 @@ func describeNode(m gossip.Member, role string, manifest []byte) apitype.Node {
 	return node
 }
 
-// loads returns the IDs and names of the nodes, with what they report of their load.
+// loads returns the IDs and names of the nodes and workers, with what they report of their load.
 func (n nodes) loads(ctx context.Context) (list []apitype.Node) {
 	for _, m := range n.gossip.Members() {
 		list = append(list, apitype.Node{ID: m.ID, Name: m.Name, State: m.State.String(), Self: m.Self})
 	}
 	n.queryLoad(ctx, list)
-	return list
+	return append(list, n.listWorkers(ctx, n.store.View())...)
 }
 
 // loadTimeout is how long the list of nodes waits for the load of a node and of its workers.

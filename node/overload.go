@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -36,10 +37,14 @@ func (n *Node) pressure() confine.Resource {
 		return ""
 	case n.disk.CheckSpace(false) != nil:
 		return confine.ResourceDisk
-	case n.stalls.LacksCPU():
-		return confine.ResourceCPU
 	}
-	return n.pool.Shortage()
+	return cmp.Or(n.stalls.Shortage(), n.pool.Shortage())
+}
+
+// isDiskFull measures anew, because a fast writer crosses the reserve between two checks.
+func (n *Node) isDiskFull() bool {
+	free, err := n.disk.Free()
+	return !n.cfg.NoTaskReserves && err == nil && free < n.disk.Reserve
 }
 
 // preallocateLog keeps space allocated for the Raft log until ctx is done.

@@ -104,6 +104,7 @@ func (n *Node) openAgent() (err error) {
 		Pressure:           n.pressure,
 		RecentStall:        n.stalls.DescribeRecent,
 		OnShortage:         n.stalls.RecordStop,
+		IsDiskFull:         n.isDiskFull,
 		Values:             agent.Values{Blobs: n.blobs, Inline: n.cfg.Threshold(), User: n.pool.User()},
 		Lines:              n.logs,
 		Points:             n.metrics,

@@ -28,7 +28,7 @@ func (n *Node) listWorkers(ctx context.Context, v *state.View) (workers []apityp
 		w := describeWorker(v, s)
 		w.Resources, w.BlockingWorkflows = api.SessionResources(s, allocations), blocking[s.ID]
 		if r := reports()[s.ID]; r != nil {
-			w.Version, w.Used, w.Machine = r.Version, &r.Used, r.Machine
+			w.Version, w.Used, w.Machine, w.Pressure = r.Version, &r.Used, r.Machine, r.Pressure
 		}
 		workers = append(workers, w)
 	}

@@ -59,7 +59,10 @@ func (p *Pool) Paused() (executionIDs []string) {
 	for _, ids := range p.pausedProcesses() {
 		executionIDs = append(executionIDs, ids...)
 	}
-	return executionIDs
+	return slices.DeleteFunc(executionIDs, func(id string) bool {
+		x := p.executions[id]
+		return x == nil || x.fenced.Load() // it is dying
+	})
 }
 
 // Resume lets paused executions continue, if that is possible before until, in CLOCK_BOOTTIME

@@ -201,6 +201,28 @@ func TestExecutionThatCannotBePausedIsKilled(t *testing.T) {
 	}
 }
 
+func TestPauseWhileSubprocessStarts(t *testing.T) {
+	t.Parallel()
+	e := newPausingEngine(t, func(*Config) {})
+	fifo := filepath.Join(t.TempDir(), "fifo")
+	if err := unix.Mkfifo(fifo, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	b := beating{t: t, pool: e.pool, testHost: e.start(Job{Module: "pausing", Target: "spawn_slowly", Arguments: values(t, fifo), Pausable: true})}
+	waitUntil(t, "the child exists", func() bool { return b.pid(e.pool) != 0 && len(b.descendants()) == 2 })
+	e.pool.Expire([]string{b.id})
+	time.Sleep(fenceTimeout * 3 / 2)
+	e.pool.Resume([]string{b.id}, math.MaxInt64)
+	writer, err := os.OpenFile(fifo, os.O_RDWR, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer writer.Close()
+	if got := b.wait(t).summary(); got != "terminated 0" {
+		t.Errorf("the execution ended as %s, with the log %q", got, b.printed())
+	}
+}
+
 func TestSharedProcessResumesOnlyWithAllCalls(t *testing.T) {
 	t.Parallel()
 	e := newSharingEngine(t, func(*Config) {})
@@ -213,19 +235,22 @@ func TestSharedProcessResumesOnlyWithAllCalls(t *testing.T) {
 	if e.pool.Resume([]string{first.id}, math.MaxInt64); len(e.pool.Paused()) != 2 {
 		t.Error("the process has resumed with a call that was not confirmed")
 	}
+	late := e.share(Job{Pausable: true}, "hold", path)
+	late.readyPID(t) // in another process
 	e.pool.Resume([]string{first.id, second.id}, math.MaxInt64)
 	release()
+	late.expectHeld(t)
 	first.expectHeld(t)
 	second.expectHeld(t)
 }
 
-// An execution that is slow to die, as in fsync, does not cost the supervisor its life. The test traces
-// the process, so the supervisor cannot reap it until the test has.
+// An execution that is slow to die, as in fsync, does not cost the supervisor its life, and its other
+// sessions do not outlive it. The test traces the process, so the supervisor cannot reap it until the test has.
 func TestSlowDeathSparesNeighbors(t *testing.T) {
 	t.Parallel()
-	e := newEngine(t, nil)
+	e := newPausingEngine(t, func(*Config) {})
 	neighbor, release := e.hold(t)
-	slow, _ := e.hold(t)
+	slow := e.startBeating(t, t.TempDir())
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	pid := slow.pid(e.pool)
@@ -234,7 +259,12 @@ func TestSlowDeathSparesNeighbors(t *testing.T) {
 	}
 	e.pool.KillExpired([]string{slow.id})
 	time.Sleep(fenceTimeout * 3 / 2)
-	unix.Wait4(pid, nil, 0, nil)
+	slow.expectSilence(len(slow.beats()))
+	for status := unix.WaitStatus(0x7f); status.Stopped(); {
+		if _, err := unix.Wait4(pid, &status, 0, nil); err != nil && err != unix.EINTR {
+			t.Fatal(err)
+		}
+	}
 	release()
 	if slow.wait(t).summary() != "lost" || neighbor.wait(t).summary() != "terminated null" {
 		t.Errorf("the slow execution ended as %s, and its neighbor as %s", slow.summary(), neighbor.summary())

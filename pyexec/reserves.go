@@ -33,7 +33,7 @@ func (p *Pool) Heaviest(resource confine.Resource) (run string) {
 	most, amount := int64(0), func(supervisor.Activity) int64 { return 0 }
 	switch resource {
 	case confine.ResourceCPU:
-		amount = func(a supervisor.Activity) int64 { return a.CPUPercent }
+		most, amount = 10, func(a supervisor.Activity) int64 { return a.CPUPercent }
 	case confine.ResourceMemory:
 		most, amount = confine.Memory()/10, func(a supervisor.Activity) int64 { return a.Memory }
 	case confine.ResourceDisk:

@@ -40,7 +40,7 @@ type Error struct {
 	Retryable  *bool   `json:"retryable,omitempty"`
 	Crashed    bool    `json:"-"` // the process exited before the target returned or raised
 	Terminated bool    `json:"-"` // the process was ended by SIGTERM
-	// Shortage is the resource whose reserve the process was killed to keep, or "".
+	// Shortage is the resource whose reserve the process has reached, or "".
 	Shortage confine.Resource `json:"-"`
 	Kind     string           `json:"-"` // a state.ErrorKind, or "" if the target has not raised it
 	// RetryAfter is nil unless the target has raised coflux.RetryAfter.

@@ -53,7 +53,8 @@ const processAddress = "-"
 func (p *Pool) joinShared(x *execution) bool {
 	var fullest *sharedProcess
 	for _, s := range p.shared {
-		if s.history.kind == x.kind && !s.retired && len(s.calls) < x.kind.concurrent && (fullest == nil || len(s.calls) > len(fullest.calls)) {
+		hasRoom := !s.retired && !p.pausedExecutors[s.executor] && len(s.calls) < x.kind.concurrent
+		if s.history.kind == x.kind && hasRoom && (fullest == nil || len(s.calls) > len(fullest.calls)) {
 			fullest = s
 		}
 	}
@@ -192,7 +193,7 @@ func (s *sharedProcess) watchLoop() {
 		switch {
 		case s.exited || s.overdue == 0:
 			s.blocker = ""
-		case s.isPinged:
+		case s.isPinged && !s.pool.pausedExecutors[s.executor]:
 			s.isStuck = true
 			s.kill()
 		default:

@@ -113,8 +113,10 @@ type Config struct {
 	LowMemory func() bool
 	// Pressure returns the resource of which the machine is short, or "". May be nil.
 	Pressure func() confine.Resource
-	// OnShortage is called when an execution has been killed to keep a reserve. May be nil.
+	// OnShortage is called when an execution has exhausted a resource. IsDiskFull reports whether the
+	// node's disk is within its reserve. Both may be nil together.
 	OnShortage func(resource confine.Resource, run string)
+	IsDiskFull func() bool
 	// RecentStall describes a stall of this machine that has just ended, or returns "". May be nil.
 	RecentStall func() string
 	// WorkerReport returns the report for the next lease renewal. It must not block. May be nil.
@@ -146,6 +148,7 @@ type Agent struct {
 	wg             sync.WaitGroup
 	vault          atomic.Pointer[vault.Vault] // encrypts values that contain a secret; set by the first welcome
 	leaderIsOld    atomic.Bool                 // the latest Welcome lacked SupportsHandover
+	underPressure  atomic.Bool                 // see watchPressure
 	filePolls      filePollState
 	mu             sync.Mutex // guards the fields below
 	session        string
@@ -250,6 +253,7 @@ func (a *Agent) Start() {
 	a.Ctx, a.stop = context.WithCancel(context.Background())
 	a.wg.Go(func() { a.run(a.Ctx) })
 	a.wg.Go(func() { a.watchLeases(a.Ctx) })
+	a.wg.Go(func() { a.watchPressure(a.Ctx) })
 }
 
 // Stop stops the agent and waits for it to exit. It does not drain.
@@ -489,7 +493,7 @@ func (a *Agent) useKeys(keys []byte) error {
 func (a *Agent) hello() *wire.Hello {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	h := &wire.Hello{Open: a.Open, Fresh: a.fresh}
+	h := &wire.Hello{Open: a.Open, Fresh: a.fresh, UnderPressure: a.underPressure.Load()}
 	h.Open.Session, h.Open.Targets, h.Open.WorkspaceID = a.session, a.targets, a.workspace
 	if a.fresh && (a.manifests != nil || a.Deadline != 0 || a.fullDisk != nil) {
 		h.Open.Targets = nil // declared once the manifests are registered, and together with the deadline

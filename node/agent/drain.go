@@ -198,8 +198,9 @@ func (a *Agent) evacuate(ctx context.Context) {
 	ticker := time.NewTicker(drainTick)
 	defer ticker.Stop()
 	for n := 0; ; n++ {
+		paused := a.Runner.Paused()
 		a.mu.Lock()
-		running, stuck, computing := a.moveLocked()
+		running, stuck, computing := a.moveLocked(paused)
 		a.mu.Unlock()
 		if !computing && a.leaderless() {
 			if all := append(running, stuck...); len(all) > 0 {
@@ -236,7 +237,7 @@ func (a *Agent) evacuate(ctx context.Context) {
 // descriptions of the executions that await the leader's response (stuck) and of the others
 // (running), and reports whether any running execution can finish without a leader. The caller must
 // hold mu.
-func (a *Agent) moveLocked() (running, stuck []string, computing bool) {
+func (a *Agent) moveLocked(paused []string) (running, stuck []string, computing bool) {
 	for _, id := range slices.Sorted(maps.Keys(a.executions)) {
 		e := a.executions[id]
 		switch {
@@ -244,6 +245,8 @@ func (a *Agent) moveLocked() (running, stuck []string, computing bool) {
 			stuck = append(stuck, e.describeLocked()+" has finished, but the leader has not accepted its result yet")
 		case e.migrating:
 			stuck = append(stuck, e.describeLocked()+" and will continue on another node")
+		case slices.Contains(paused, id):
+			stuck = append(stuck, e.describeLocked()+", but is paused until a leader confirms it")
 		case e.unreadLocked():
 			e.migrating = true
 			stuck = append(stuck, e.describeLocked()+", but the stream has no readers, so the execution is being stopped")

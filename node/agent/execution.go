@@ -385,6 +385,9 @@ func (e *execution) Result(r pyexec.Result) {
 			}
 			return
 		}
+		if r.Error != nil {
+			e.noteShortage(r.Error)
+		}
 		result, err := e.result(r)
 		var next *core.ContinueAsNew
 		if r.NextArguments != nil {
@@ -401,9 +404,6 @@ func (e *execution) Result(r pyexec.Result) {
 			if e.a.CheckDisk != nil {
 				e.a.CheckDisk()
 			}
-		}
-		if r.Error != nil && r.Error.Shortage != "" && e.a.OnShortage != nil {
-			e.a.OnShortage(r.Error.Shortage, e.run)
 		}
 		if result.Type == state.ResultTimeout {
 			result.Reason = e.timeoutReason()

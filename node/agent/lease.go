@@ -95,8 +95,7 @@ func (a *Agent) renew(ctx context.Context, conn wire.Conn) {
 			conn.Close()
 			return
 		}
-		renewal := &wire.Renew{Seq: seq, Memory: memory.next()}
-		renewal.UnderPressure = a.Pressure != nil && a.Pressure() != ""
+		renewal := &wire.Renew{Seq: seq, Memory: memory.next(), UnderPressure: a.underPressure.Load()}
 		if a.WorkerReport != nil {
 			renewal.Worker = a.WorkerReport()
 		}

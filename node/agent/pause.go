@@ -2,6 +2,7 @@ package agent
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/coflux-mesh/coflux/scheduler/core"
@@ -62,9 +63,11 @@ func (e *execution) handleConfirmation(c *confirmation, reply core.Reply) {
 	a.mu.Lock()
 	a.lease.confirming = false
 	a.mu.Unlock()
-	if len(ids) > 0 && a.Clock() < c.until {
-		a.Log.Info("contact is restored: resuming paused executions", "executions", len(ids))
-		a.wg.Go(func() { a.logPause(c.current, outage) })
+	stillPaused := a.Runner.Paused()
+	resumed := slices.DeleteFunc(c.current, func(e *execution) bool { return slices.Contains(stillPaused, e.id) })
+	if len(resumed) > 0 && a.Clock() < c.until {
+		a.Log.Info("contact is restored: resuming paused executions", "executions", len(resumed))
+		a.wg.Go(func() { a.logPause(resumed, outage) })
 	}
 }
 

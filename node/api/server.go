@@ -65,7 +65,7 @@ type Config struct {
 	CheckRun      CheckFunc
 	// FullDisks, if set, returns the names of the voters whose full disks explain a missing quorum.
 	FullDisks func(context.Context) []string
-	// Loads, if set, returns the nodes with only their IDs, names and loads. It is cheaper than Nodes.List.
+	// Loads, if set, returns the nodes and workers with their IDs, names and loads. It is cheaper than Nodes.List.
 	Loads func(context.Context) []apitype.Node
 	// Retention is available only on the leader, like TriggerPoller.
 	Retention func() (Retention, error)

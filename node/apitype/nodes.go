@@ -119,7 +119,7 @@ type Node struct {
 	// DiskForecast is set if the disk will be full within a week at its recent rate.
 	DiskForecast *DiskForecast `json:"diskForecast,omitempty"`
 	// Pressure is the resource of which the node is short: cpu, memory, disk or processes. Meanwhile it
-	// takes work only while it is idle.
+	// takes a task only while it is idle, or once every 30 seconds.
 	Pressure string `json:"pressure,omitempty"`
 	// Stalls lists the node's stalls in the last day since it started, newest first, and at most 20.
 	Stalls []Stall `json:"stalls,omitempty"`

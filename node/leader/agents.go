@@ -210,7 +210,7 @@ func (a *agents) attach(hello *wire.Hello, s wire.Conn, welcome *wire.Welcome) b
 		a.dropLocked(old)
 	}
 	k := &agentConn{session: id, workspace: row.Workspace, conn: s, held: map[string]*heldExecution{}, shared: core.SharedTargetsOf(row)}
-	k.soft.Serves = servedClasses(row)
+	k.soft.Serves, k.underPressure = servedClasses(row), hello.UnderPressure
 	welcome.ValuesKeys = a.l.ValuesKeys()
 	s.Send(&wire.Frame{Welcome: welcome})
 	known := map[string]bool{}

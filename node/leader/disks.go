@@ -24,6 +24,9 @@ const (
 	// pressureChecks is how many consecutive checks must find the leader under pressure, and another
 	// voter not.
 	pressureChecks = 5
+	// settleChecks is how many checks a new leader lets pass before it yields to pressure. A load that
+	// moves between the nodes would otherwise cause one election after another.
+	settleChecks = 60
 )
 
 // VoterDisks describes the usage and speed of the voters' disks.
@@ -131,6 +134,7 @@ type diskMonitor struct {
 	lastTransfer time.Time
 	slow         slowTracker
 	worseOff     int // consecutive checks
+	checks       int
 }
 
 func (w *diskMonitor) check() {
@@ -143,6 +147,7 @@ func (w *diskMonitor) check() {
 		w.Log.Info("enough voters have free disk space again: accepting new runs")
 	}
 	persistentlySlow, target := w.slow.observe(d), d.bestCandidate()
+	w.checks++
 	if w.worseOff++; !d.worseOff() {
 		w.worseOff = 0
 	}
@@ -154,7 +159,7 @@ func (w *diskMonitor) check() {
 		w.Log.Warn("this node's disk is full: transferring leadership to another node", "to", target)
 	case persistentlySlow:
 		w.Log.Warn("this node's disk is slow: transferring leadership to another node", "to", target, "append", d.Self.Append, "append_there", d.Others[target].Append)
-	case w.worseOff >= pressureChecks:
+	case w.worseOff >= pressureChecks && w.checks >= settleChecks:
 		w.Log.Warn("this node is under pressure: transferring leadership to another node", "to", target, "resource", d.Self.Pressure)
 	default:
 		return

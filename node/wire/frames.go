@@ -70,6 +70,8 @@ type Hello struct {
 	Ended []string `codec:"e,omitempty"`
 	// Demand maps each stream to the next item requested by the agent's slowest reader.
 	Demand map[string]int64 `codec:"w,omitempty"`
+	// UnderPressure is as in Renew.
+	UnderPressure bool `codec:"u,omitempty"`
 }
 
 // Request carries a request for the scheduler. ID increases within the session.

@@ -27,7 +27,8 @@ type Load struct {
 // WorkerReport is what the list of nodes shows of a worker beyond its session. The field names are
 // part of the wire format.
 type WorkerReport struct {
-	Version string
-	Used    int                 // slots
-	Machine *apitype.MachineUse // nil if unknown
+	Version  string
+	Used     int                 // slots
+	Machine  *apitype.MachineUse // nil if unknown
+	Pressure string              `json:",omitempty"` // see apitype.Node
 }

@@ -17,7 +17,7 @@ func (w *Worker) startReporting() {
 	w.wg.Go(func() { m.Watch(w.runCtx) })
 	w.every(reportInterval, func() {
 		used, _ := w.agent.SlotUsage()
-		w.report.Store(&wire.WorkerReport{Version: w.cfg.Version, Used: used, Machine: m.Usage()})
+		w.report.Store(&wire.WorkerReport{Version: w.cfg.Version, Used: used, Machine: m.Usage(), Pressure: string(w.pool.Shortage())})
 	})
 }
 

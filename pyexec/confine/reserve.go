@@ -2,8 +2,10 @@ package confine
 
 import (
 	"fmt"
+	"os"
 	"path/filepath"
 	"strconv"
+	"strings"
 
 	"golang.org/x/sys/unix"
 )
@@ -54,11 +56,11 @@ func ParseReserves(memory string, disabled bool) (Reserves, error) {
 }
 
 // SpareMemory returns the available bytes beyond the reserve, which may be negative. Only the default
-// reserve counts free swap, because a task that fits in it has never been stopped.
+// reserve counts free swap and the cache of ZFS, because a task that fits in those has never been stopped.
 func (r Reserves) SpareMemory(g MemoryGauge) int64 {
 	spare := g.Available() - r.Memory
 	if r.IsDefaultMemory && spare < r.Memory {
-		spare += g.freeSwap()
+		spare += g.freeSwap() + g.shrinkableCache("/proc/spl/kstat/zfs/arcstats")
 	}
 	return spare
 }
@@ -107,6 +109,29 @@ func (g MemoryGauge) freeSwap() int64 {
 		free = min(free, total-g.limit-ReadStats(filepath.Join(g.dir, "memory.stat"))["total_swap"])
 	}
 	return max(free, 0)
+}
+
+// shrinkableCache returns the bytes that ZFS would give up, which the kernel does not count as available.
+// They are of no use to a cgroup at its limit.
+func (g MemoryGauge) shrinkableCache(arcstats string) (bytes int64) {
+	if g.dir != "" {
+		return 0
+	}
+	text, _ := os.ReadFile(arcstats) // missing without ZFS
+	for line := range strings.Lines(string(text)) {
+		var name string
+		var kind, value int64
+		if _, err := fmt.Sscan(line, &name, &kind, &value); err != nil {
+			continue
+		}
+		switch name {
+		case "size":
+			bytes += value
+		case "c_min":
+			bytes -= value
+		}
+	}
+	return max(bytes, 0)
 }
 
 // readNumber reads a kernel file that holds one number. ok is false if it holds "max" or is missing.

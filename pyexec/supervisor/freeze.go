@@ -1,6 +1,7 @@
 package supervisor
 
 import (
+	"bytes"
 	"fmt"
 	"maps"
 	"os"
@@ -106,9 +107,20 @@ func isAtRest(tid int) bool {
 		})
 		name, _, _ := strings.Cut(string(text), " ")
 		number, parseErr := strconv.Atoi(name) // "running" if it has woken up
-		return err == nil && parseErr == nil && !slices.Contains(cloneCalls(), number)
+		return err == nil && parseErr == nil && (!slices.Contains(cloneCalls(), number) || isInVfork(tid))
 	}
 	return false
+}
+
+// isInVfork reports whether a thread waits for a child that still shares its memory, as subprocess does
+// until the child has started its program.
+func isInVfork(tid int) bool {
+	sizes, err := os.ReadFile(procDir(tid) + "statm")
+	children, _ := os.ReadFile(procDir(tid) + "task/" + strconv.Itoa(tid) + "/children")
+	return err == nil && slices.ContainsFunc(strings.Fields(string(children)), func(child string) bool {
+		childSizes, _ := os.ReadFile("/proc/" + child + "/statm")
+		return bytes.Equal(childSizes, sizes)
+	})
 }
 
 // cloneCalls returns the system calls that create a thread or a process.

@@ -19,9 +19,11 @@ const (
 
 // meter collects the resource usage of one executor.
 type meter struct {
-	pid    int
-	base   int64 // resident memory that the process inherited at start
-	hasJob bool  // it has a lease, or is an import or a command; guarded by the server's mu
+	pid  int
+	base int64 // resident memory that the process inherited at start
+
+	// The server's mu guards these. hasJob means that it has a lease, or is an import or a command.
+	hasJob, isKilled bool
 
 	mu       sync.Mutex // guards the fields below
 	group    *confine.Group

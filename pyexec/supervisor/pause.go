@@ -1,10 +1,9 @@
 package supervisor
 
 import (
+	"errors"
 	"fmt"
 	"time"
-
-	"golang.org/x/sys/unix"
 )
 
 // This file pauses executors whose leases have expired (../../node/RULES.md 17).
@@ -13,20 +12,42 @@ import (
 // seconds by which the leader's wait outlasts a short lease.
 const stopTimeout = 2 * time.Second
 
+// cleanSearches is how many consecutive searches must find all threads at rest. During the first, a
+// thread may have created another just before it stopped.
+const cleanSearches = 2
+
 // pause is an executor that is paused, or whose threads have not all been released yet.
 type pause struct {
-	since   int64 // in Boottime nanoseconds
-	threads frozenThreads
-	stopped bool // none of its processes can run or create another
+	since    int64 // in Boottime nanoseconds
+	threads  frozenThreads
+	searches int         // the consecutive searches that have found all threads at rest
+	timeout  *time.Timer // for stopTimeout. It runs by itself, because attaching can wait for a disk
 }
+
+// isComplete reports whether none of the processes can run or create another.
+func (p *pause) isComplete() bool { return p.searches >= cleanSearches }
 
 // beginPause keeps the threads of an earlier pause, which may still be frozen.
 func (s *server) beginPause(id uint64) {
 	if s.pauses[id] == nil {
 		s.pauses[id] = &pause{threads: frozenThreads{}}
 	}
-	s.pauses[id].since, s.pauses[id].stopped = Boottime(), false
+	p := s.pauses[id]
+	p.since, p.searches = Boottime(), 0
+	p.timeout = time.AfterFunc(stopTimeout, func() {
+		s.abandonPause(id, fmt.Sprintf("it could not be paused within %s", stopTimeout))
+		s.killDescendants()
+	})
 	s.out.put(message{Op: "paused", ID: id})
+}
+
+// abandonPause kills an executor if it is still paused.
+func (s *server) abandonPause(id uint64, reason string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.leases[id].state == leasePaused {
+		s.killExpired(id, reason)
+	}
 }
 
 func (s *server) isPaused(id uint64) bool {
@@ -39,12 +60,13 @@ func (s *server) isPaused(id uint64) bool {
 func (s *server) resume(id uint64, until int64) {
 	s.mu.Lock()
 	l := s.leases[id]
-	isConfirmed := l.state == leasePaused && Boottime() < until
+	isConfirmed := l.state == leasePaused && !s.meters[id].isKilled && Boottime() < until
 	if isConfirmed {
 		s.leases[id] = executorLease{Lease: l.Lease}
 	}
 	s.mu.Unlock()
 	if isConfirmed {
+		s.pauses[id].timeout.Stop()
 		s.onThread(s.pauses[id].threads.release)
 	} else if l.state == leasePaused {
 		s.out.put(message{Op: "paused", ID: id})
@@ -68,7 +90,7 @@ func (s *server) enforcePauses() {
 			case l.state == leaseValid:
 				p.threads.release()
 			default:
-				if roots == nil && !p.stopped {
+				if roots == nil && !p.isComplete() {
 					roots = s.rootsByExecutor()
 				}
 				s.keepPaused(id, p, roots[id])
@@ -79,52 +101,28 @@ func (s *server) enforcePauses() {
 			}
 		}
 	})
-	s.reap() // only the supervisor can reap a frozen thread that has been killed
+	go s.reap() // only the supervisor can reap a frozen thread that has been killed
 }
 
 // keepPaused stops the processes of an executor. It kills them if that fails, or if the pause has
 // reached its limit.
 func (s *server) keepPaused(id uint64, p *pause, roots []int) {
-	var err error
-	if !p.stopped {
-		p.stopped, err = p.threads.freeze(roots, s.User)
+	if time.Duration(Boottime()-p.since) >= s.PauseLimit {
+		s.abandonPause(id, fmt.Sprintf("it had been paused for %s", s.PauseLimit))
 	}
-	failure := ""
-	switch age := time.Duration(Boottime() - p.since); {
-	case err != nil:
-		failure = fmt.Sprintf("it could not be paused (%v)", err)
-	case !p.stopped && age >= stopTimeout:
-		failure = fmt.Sprintf("it could not be paused within %s", stopTimeout)
-	case age >= s.PauseLimit:
-		failure = fmt.Sprintf("it had been paused for %s", s.PauseLimit)
-	default:
+	if p.isComplete() {
 		return
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.killExpired(id, failure)
-}
-
-// rootsByExecutor returns the supervisor's children by executor: its process and its orphans.
-func (s *server) rootsByExecutor() map[uint64][]int {
-	children, roots := s.children(), map[uint64][]int{}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	byMark := map[uint64]uint64{}
-	for id := range s.leases {
-		byMark[markOf(s.Boot, id)] = id
+	isAtRest, err := p.threads.freeze(roots, s.User)
+	if s.childList < 0 {
+		err = errors.New("this kernel does not list the children of a process")
 	}
-	for _, pid := range children {
-		group, _ := unix.Getpgid(pid)
-		id, ok := s.procs[pid]
-		if !ok {
-			id, ok = s.procs[group]
-		}
-		if !ok {
-			mark, _ := readMark(pid)
-			id = byMark[mark]
-		}
-		roots[id] = append(roots[id], pid)
+	if p.searches++; !isAtRest {
+		p.searches = 0
 	}
-	return roots
+	if err != nil {
+		s.abandonPause(id, fmt.Sprintf("it could not be paused (%v)", err))
+	} else if p.isComplete() {
+		p.timeout.Stop()
+	}
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 	"unsafe"
 
+	"github.com/coflux-mesh/coflux/pyexec/confine"
 	"golang.org/x/sys/unix"
 )
 
@@ -95,7 +96,8 @@ func (s *server) reportExit(id uint64, pgid int, ws syscall.WaitStatus, rusage *
 	}
 	if ws.Signaled() {
 		status.Signal, status.CPU = int(ws.Signal()), int64(rusage.Utime.Sec+rusage.Stime.Sec)
-		status.OOM = ws.Signal() == unix.SIGKILL && (status.Usage.ReserveReached || s.oomWatcher.recent())
+		isAtReserve := status.Shortage != nil && status.Shortage.Resource == confine.ResourceMemory
+		status.OOM = ws.Signal() == unix.SIGKILL && (isAtReserve || s.oomWatcher.recent())
 		status.OverLimit = ws.Signal() == unix.SIGKILL && status.Usage.LimitExceeded
 		if status.OOM {
 			status.TmpfsBytes = s.oomWatcher.tmpfsUsageIfLarge()

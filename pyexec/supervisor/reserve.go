@@ -2,6 +2,7 @@ package supervisor
 
 import (
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/coflux-mesh/coflux/pyexec/confine"
@@ -30,7 +31,7 @@ func (s *server) keepReserves() {
 		go s.poll(check, wake)
 	}
 	if s.Reserves.Memory > 0 {
-		start(s.checkMemory)
+		start((&memoryGuard{server: s}).check)
 	}
 	if s.Reserves.Disk > 0 {
 		start((&diskGuard{server: s}).check)
@@ -86,7 +87,6 @@ func (s *server) busyMeters() map[uint64]*meter {
 func (s *server) killFor(id uint64, m *meter, shortage Shortage) {
 	m.mu.Lock()
 	m.shortage = &shortage
-	m.usage.ReserveReached = shortage.Resource == confine.ResourceMemory
 	m.mu.Unlock()
 	s.kill(id)
 }
@@ -99,9 +99,5 @@ func (m *meter) liveTree() []int {
 	if isEnding {
 		return nil
 	}
-	pids := []int{m.pid}
-	for i := 0; i < min(len(pids), maxTreeSize); i++ {
-		pids = append(pids, childrenIn(procDir(pids[i]))...)
-	}
-	return pids
+	return slices.Collect(treeOf(m.pid))
 }

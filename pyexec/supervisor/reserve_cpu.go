@@ -31,31 +31,42 @@ func (s *server) checkCPU() (next time.Duration) {
 	if onMachine, _ := confine.CountThreads(); onMachine <= threshold {
 		return cpuPoll
 	}
-	var culprits []int
-	runnable := int64(0)
+	counts, runnable := map[int]int64{}, int64(0)
 	for _, m := range s.busyMeters() {
 		if n := countRunnable(m.pid, threshold+1); n > 0 {
-			culprits, runnable = append(culprits, m.pid), runnable+n
+			counts[m.pid], runnable = n, runnable+n
 			m.noteRunnable(min(n, cpus))
 		}
 	}
 	if runnable <= threshold {
 		return 2 * cpuPoll
 	}
-	s.demote(culprits, cpus)
+	s.demote(findCulprits(counts, runnable), cpus)
 	return longestReservePoll
+}
+
+// findCulprits returns the executors that have at least half the average number of runnable threads.
+func findCulprits(counts map[int]int64, total int64) (pids []int) {
+	for pid, n := range counts {
+		if 2*n*int64(len(counts)) >= total {
+			pids = append(pids, pid)
+		}
+	}
+	return pids
 }
 
 // countRunnable counts the runnable threads of a process and its descendants, except for its main thread.
 // It stops at limit, because the supervisor is short of CPU time too.
 func countRunnable(root int, limit int64) (n int64) {
-	for queue, i := []int{root}, 0; i < min(len(queue), maxTreeSize) && n < limit; i++ {
-		for _, tid := range threadsOf(queue[i]) {
-			if n < limit && tid != root && threadState(tid) == "R" {
+	for pid := range treeOf(root) {
+		for _, tid := range threadsOf(pid) {
+			if tid != root && threadState(tid) == "R" {
 				n++
 			}
+			if n == limit {
+				return n
+			}
 		}
-		queue = append(queue, childrenIn(procDir(queue[i]))...)
 	}
 	return n
 }

@@ -12,3 +12,9 @@ func TestExtraNice(t *testing.T) {
 		}
 	}
 }
+
+func TestSmallNeighborKeepsItsPriority(t *testing.T) {
+	if got := findCulprits(map[int]int64{100: 33, 200: 4}, 37); len(got) != 1 || got[0] != 100 {
+		t.Errorf("the culprits are %v", got)
+	}
+}

@@ -12,14 +12,14 @@ import (
 // This file kills an executor that is filling the node's disk. Its files stay.
 
 const (
-	// diskMargin is how far above the reserve a writer is killed, so that the node still accepts runs.
-	diskMargin = 32 << 20
+	// maxDiskReserve is the most that is defended. A larger reserve only makes the node refuse runs earlier.
+	maxDiskReserve = 256 << 20
 	// minDiskUse is the least that an executor must have added to be killed.
 	minDiskUse = 16 << 20
 	// diskStep is by how much the free space must shrink before the writers are sampled again.
 	diskStep = 1 << 20
-	// watchFactor is the multiple of the threshold below which writers are sampled.
-	watchFactor = 3
+	// watchFactor is the multiple of the reserve below which writers are sampled.
+	watchFactor = 4
 	// fastestWrite is the assumed growth of files, in bytes per millisecond.
 	fastestWrite = 4 << 20
 )
@@ -42,9 +42,16 @@ type diskWriter struct {
 
 // fileSample describes the files that processes have open for writing on one file system.
 type fileSample struct {
-	sizes   map[uint64]int64 // by inode
-	written int64            // by the processes, to anything
+	sizes map[uint64]int64 // by inode
+	// stored is what the processes have written to any file system on a disk.
+	stored int64
+	// isAmbiguous reports an open file that can take writes without using space on this file system.
+	isAmbiguous bool
 }
+
+// diskThreshold returns the free space below which a writer is killed. It is above the reserve, so that
+// the node still accepts runs after the writer and its retries.
+func diskThreshold(reserve int64) int64 { return reserve + reserve/4 }
 
 func (g *diskGuard) check() (next time.Duration) {
 	var fs unix.Statfs_t
@@ -52,23 +59,23 @@ func (g *diskGuard) check() (next time.Duration) {
 	if unix.Statfs(g.Reserves.Dir, &fs) != nil || unix.Stat(g.Reserves.Dir, &dir) != nil {
 		return longestReservePoll
 	}
-	free, threshold := int64(fs.Bavail)*int64(fs.Bsize), g.Reserves.Disk+diskMargin
-	next = time.Duration((free-threshold)/fastestWrite) * time.Millisecond
+	free, reserve := int64(fs.Bavail)*int64(fs.Bsize), min(g.Reserves.Disk, maxDiskReserve)
+	next = time.Duration((free-diskThreshold(reserve))/fastestWrite) * time.Millisecond
 	lost := g.free - free
-	if g.free = max(g.free, free); free > watchFactor*threshold {
+	if g.free = max(g.free, free); free > watchFactor*reserve {
 		g.free, g.writers = free, nil
 		return next
 	}
 	if lost < diskStep {
-		return max(next, time.Duration(min(free, diskMargin)/fastestWrite)*time.Millisecond)
+		return max(next, 2*shortestReservePoll)
 	}
 	g.free = free
 	meters, writers := g.busyMeters(), map[uint64]*diskWriter{}
 	for id, m := range meters {
-		writers[id] = g.writers[id].update(sampleFiles(m.liveTree(), uint64(dir.Dev)), free)
+		writers[id] = g.writers[id].update(sampleFiles(m.liveTree(), uint64(dir.Dev)), lost, free)
 	}
 	g.writers = writers
-	if id, ok := findFiller(writers, lost, free, threshold); ok {
+	if id, ok := findFiller(writers, lost, free, reserve); ok {
 		text := fmt.Sprintf("out of disk space: it had written at least %d MiB to the node's disk, which has %d MiB left and reserves %d MiB (--disk-reserve). Files outside its working and temporary directories are still there",
 			writers[id].added>>20, free>>20, g.Reserves.Disk>>20)
 		g.killFor(id, meters[id], Shortage{confine.ResourceDisk, text})
@@ -77,14 +84,9 @@ func (g *diskGuard) check() (next time.Duration) {
 }
 
 // update returns the writer after another sample. w is nil before the first.
-func (w *diskWriter) update(s fileSample, free int64) *diskWriter {
+func (w *diskWriter) update(s fileSample, lost, free int64) *diskWriter {
 	if w == nil {
-		size := int64(0)
-		for _, n := range s.sizes {
-			size += n
-		}
-		added := min(size, s.written)
-		return &diskWriter{fileSample: s, added: added, ceiling: free + added}
+		return &diskWriter{fileSample: s, ceiling: free}
 	}
 	recent, hasNewFile := int64(0), false
 	for inode, size := range s.sizes {
@@ -94,26 +96,28 @@ func (w *diskWriter) update(s fileSample, free int64) *diskWriter {
 			hasNewFile = true
 		}
 	}
-	if hasNewFile { // it may have written and closed any number of others
-		recent = max(recent, s.written-w.written)
+	// It may have written and closed any number of files. Those that replace others use no space.
+	stored := s.stored - w.stored
+	if mayHaveClosedFiles := hasNewFile || !s.isAmbiguous; mayHaveClosedFiles && stored <= 2*lost {
+		recent = max(recent, stored)
 	}
 	ceiling := max(w.ceiling, free)
 	return &diskWriter{fileSample: s, added: min(w.added+recent, ceiling-free), recent: recent, ceiling: ceiling}
 }
 
 // findFiller returns the writer to kill, if the writers explain the space that was lost since the last
-// sample. One that began below the threshold may use half of what it found.
-func findFiller(writers map[uint64]*diskWriter, lost, free, threshold int64) (victim uint64, ok bool) {
+// sample. One that began below the reserve may use half of what it found.
+func findFiller(writers map[uint64]*diskWriter, lost, free, reserve int64) (victim uint64, ok bool) {
 	explained, most := int64(0), int64(0)
 	for id, w := range writers {
 		explained += w.recent
-		isCause := free+w.added >= threshold || w.added >= free
+		isCause := free+w.added >= reserve || w.added >= free
 		if isCause && w.added >= minDiskUse && w.recent > most {
 			victim, most = id, w.recent
 		}
 	}
 	isSignificant := most*int64(len(writers)) >= explained
-	return victim, free < threshold && most > 0 && isSignificant && 2*explained >= lost
+	return victim, free < diskThreshold(reserve) && most > 0 && isSignificant && 2*explained >= lost
 }
 
 // sampleFiles reads the open files of processes on a device.
@@ -122,12 +126,10 @@ func sampleFiles(pids []int, device uint64) fileSample {
 	for _, pid := range pids {
 		dir := procDir(pid)
 		_ = confine.AsOwner(dir+"fd", func() error { // a process that cannot be read counts as zero
-			s.written += confine.ReadStats(dir + "io")["wchar"]
+			s.stored += confine.ReadStats(dir + "io")["write_bytes"]
 			fds, _ := os.ReadDir(dir + "fd")
 			for _, fd := range fds {
-				if file, ok := writableFile(dir + "fd/" + fd.Name()); ok && unix.Mkdev(file.Dev_major, file.Dev_minor) == device {
-					s.sizes[file.Ino] = int64(file.Blocks) * 512
-				}
+				s.addFile(dir+"fd/"+fd.Name(), device)
 			}
 			return nil
 		})
@@ -135,13 +137,22 @@ func sampleFiles(pids []int, device uint64) fileSample {
 	return s
 }
 
-// writableFile describes the regular file behind a link in /proc, if it is open for writing. It does
+// addFile adds the file behind a link in /proc, if it is a regular file that is open for writing. It does
 // not contact the server of a network file system.
-func writableFile(link string) (file unix.Statx_t, ok bool) {
-	var mode unix.Stat_t
-	if unix.Lstat(link, &mode) != nil || mode.Mode&unix.S_IWUSR == 0 {
-		return file, false
+func (s *fileSample) addFile(link string, device uint64) {
+	var access unix.Stat_t
+	if unix.Lstat(link, &access) != nil || access.Mode&unix.S_IWUSR == 0 {
+		return
 	}
+	var file unix.Statx_t
 	err := unix.Statx(unix.AT_FDCWD, link, unix.AT_STATX_DONT_SYNC, unix.STATX_TYPE|unix.STATX_INO|unix.STATX_BLOCKS, &file)
-	return file, err == nil && file.Mode&unix.S_IFMT == unix.S_IFREG
+	if err != nil || file.Mode&unix.S_IFMT != unix.S_IFREG {
+		return
+	}
+	size, isOnDevice := int64(file.Blocks)*512, unix.Mkdev(file.Dev_major, file.Dev_minor) == device
+	if isOnDevice {
+		s.sizes[file.Ino] = size
+	}
+	mayBeRewritten := access.Mode&unix.S_IRUSR != 0
+	s.isAmbiguous = s.isAmbiguous || size >= diskStep && (mayBeRewritten || !isOnDevice)
 }

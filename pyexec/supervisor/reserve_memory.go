@@ -23,27 +23,50 @@ const (
 	// memoryShare is the inverse of the share of the memory that the executors must use before the default
 	// reserve kills one. Otherwise another program is the cause.
 	memoryShare = 4
+	// memorySteps is the number of parts of the default reserve. The executors are measured as each is lost.
+	memorySteps = 16
 	// smallIdleExecutor is the size, in bytes, below which an executor without a job is not killed.
 	smallIdleExecutor = 16 << 20
 )
 
-// checkMemory kills the largest executor if less than the reserve is available.
-func (s *server) checkMemory() (next time.Duration) {
-	gauge, _ := s.gauges.Get()
-	spare := s.Reserves.SpareMemory(gauge)
+// memoryGuard attributes a shortage of memory to executors. Sizes are in bytes.
+type memoryGuard struct {
+	*server
+	last *memorySample // nil while the reserve is intact
+}
+
+type memorySample struct{ spare, resident int64 }
+
+// check kills the largest executor if less than the reserve is available.
+func (g *memoryGuard) check() (next time.Duration) {
+	gauge, _ := g.gauges.Get()
+	spare := g.Reserves.SpareMemory(gauge)
 	if spare >= 0 {
+		g.last = nil
 		return time.Duration(min(spare/fastestAllocation, longestReservePoll.Milliseconds())) * time.Millisecond
 	}
 	deficit := -spare
-	if s.Reserves.IsDefaultMemory {
-		if deficit = max(deficit, confine.Memory()/memoryShare); s.residentMemory() < deficit {
-			return longestReservePoll
+	if g.Reserves.IsDefaultMemory {
+		deficit = max(deficit, confine.Memory()/memoryShare)
+		if !g.executorsAreGrowing(spare, g.residentMemory) || g.last.resident < deficit {
+			return 2 * shortestReservePoll
 		}
 	}
-	if !s.freeMemory(deficit) {
+	if !g.freeMemory(deficit) {
 		return noVictimPause
 	}
 	return 0
+}
+
+// executorsAreGrowing reports whether another part of the reserve has been lost, mostly to executors.
+func (g *memoryGuard) executorsAreGrowing(spare int64, resident func() int64) bool {
+	before := g.last
+	if before != nil && spare > before.spare-g.Reserves.Memory/memorySteps {
+		before.spare = max(before.spare, spare)
+		return false
+	}
+	g.last = &memorySample{spare, resident()}
+	return before != nil && 2*(g.last.resident-before.resident) >= before.spare-spare
 }
 
 // residentMemory returns an upper bound on the memory of the processes that have a job. It is cheap
@@ -96,13 +119,12 @@ func (s *server) pauseDescendants() (resume func()) {
 // none if all of them together could not free the deficit, because then every new task would die too.
 func (s *server) killLargest(deficit int64) (victim uint64, ok bool) {
 	s.mu.Lock()
-	meters, leased := maps.Clone(s.meters), maps.Clone(s.leases)
+	meters := maps.Clone(s.meters)
 	s.mu.Unlock()
-	largest := int64(-1)
+	largest, busy := int64(-1), s.busyMeters()
 	for id, m := range meters {
-		_, hasJob := leased[id]
 		size := m.killableMemory()
-		if deficit -= max(size, 0); size > largest && (hasJob || size >= smallIdleExecutor) {
+		if deficit -= max(size, 0); size > largest && (busy[id] != nil || size >= smallIdleExecutor) {
 			victim, largest = id, size
 		}
 	}

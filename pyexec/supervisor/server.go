@@ -106,6 +106,7 @@ func (s *server) serve() (quit bool) {
 				s.expireLeases(now)
 			}
 			s.enforcePauses()
+			s.killDescendants()
 			expired = s.aliveUntil > 0 && now >= s.aliveUntil
 			continue
 		case err != nil:
@@ -191,6 +192,7 @@ func (s *server) handle(m message, fds []int) {
 		s.resume(m.ID, m.Until)
 	case "sync":
 		s.enforcePauses()
+		s.killDescendants()
 		s.out.put(message{Op: "synced", ID: m.ID})
 	case "confine":
 		go s.confine(m)
@@ -227,9 +229,12 @@ func (s *server) kill(id uint64) {
 }
 
 // killGroupOf sends SIGKILL to a process's group. The caller must hold mu. Descendants outside the
-// group are killed after the process exits (see hasLeftovers).
+// group are killed after the process exits (see hasLeftovers), or by killDescendants.
 func (s *server) killGroupOf(id uint64) {
 	s.grace.remove(id)
+	if m := s.meters[id]; m != nil {
+		m.isKilled = true
+	}
 	if forkSrv := s.forkServers[id]; forkSrv != nil {
 		forkSrv.dead = true
 	}

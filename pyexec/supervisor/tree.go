@@ -1,7 +1,9 @@
 package supervisor
 
 import (
+	"iter"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -42,7 +44,7 @@ func readTree(root int, base int64, sumMemory bool) (u Usage, exitedFaults int64
 			faults, _ = strconv.ParseInt(stat[7], 10, 64)
 			exitedFaults += faults
 		}
-		io := confine.ReadStats(dir + "io")
+		io := readOwnerStats(dir + "io")
 		u.Read, u.Written = u.Read+io["rchar"], u.Written+io["wchar"]
 		status := confine.ReadStats(dir + "status")
 		u.Sampled = max(u.Sampled, status["RssAnon"]-base)
@@ -64,6 +66,25 @@ func readTree(root int, base int64, sumMemory bool) (u Usage, exitedFaults int64
 		u.Sampled = max(u.Sampled, sum)
 	}
 	return u, exitedFaults
+}
+
+// readOwnerStats is confine.ReadStats for a file that only the user of its process may read.
+func readOwnerStats(file string) (stats map[string]int64) {
+	_ = confine.AsOwner(file, func() error { // a process that cannot be read counts as zero
+		stats = confine.ReadStats(file)
+		return nil
+	})
+	return stats
+}
+
+// treeOf yields some processes and their descendants, up to maxTreeSize. It lists the children of a
+// process after yielding it.
+func treeOf(roots ...int) iter.Seq[int] {
+	return func(yield func(int) bool) {
+		for queue, i := slices.Clone(roots), 0; i < min(len(queue), maxTreeSize) && yield(queue[i]); i++ {
+			queue = append(queue, childrenIn(procDir(queue[i]))...)
+		}
+	}
 }
 
 func procDir(pid int) string { return "/proc/" + strconv.Itoa(pid) + "/" }

@@ -24,8 +24,6 @@ type Usage struct {
 	// LimitExceeded reports that the kernel OOM-killed a process because the cgroup exceeded its
 	// limit.
 	LimitExceeded bool `json:"exceeded,omitempty"`
-	// ReserveReached reports that the supervisor killed the process to keep its memory reserve.
-	ReserveReached bool `json:"reserveReached,omitempty"`
 }
 
 // Merge returns the maximum of each field.
@@ -34,7 +32,6 @@ func (u Usage) Merge(o Usage) Usage {
 		CPU: max(u.CPU, o.CPU), Read: max(u.Read, o.Read), Written: max(u.Written, o.Written),
 		Resident: max(u.Resident, o.Resident), Shared: max(u.Shared, o.Shared), Sampled: max(u.Sampled, o.Sampled),
 		Charged: max(u.Charged, o.Charged), Cached: max(u.Cached, o.Cached), OOMKilled: u.OOMKilled || o.OOMKilled, LimitExceeded: u.LimitExceeded || o.LimitExceeded,
-		ReserveReached: u.ReserveReached || o.ReserveReached,
 	}
 }
 

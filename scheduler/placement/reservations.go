@@ -177,7 +177,7 @@ func (p *placer) reserve(l *lane) bool {
 
 // willHaveSlot reports whether an agent can take e now, or will once an execution has ended.
 func (p *placer) willHaveSlot(c *candidate, e *state.Execution) bool {
-	if p.deadlines.Obstacle(c.session, e) != "" {
+	if p.declines(c, e) {
 		return false
 	}
 	if c.free() || c.atRootLimit(e, core.Sharing{}) {

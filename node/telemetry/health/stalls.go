@@ -2,6 +2,7 @@ package health
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/coflux-mesh/coflux/node/apitype"
 )
@@ -11,7 +12,7 @@ const maxStallsShown = 3
 
 // noteStalls lists the pressure and the past stalls of each node.
 func (c checker) noteStalls(r *CheckResult) {
-	for _, n := range c.Mesh.Nodes {
+	for _, n := range slices.Concat(c.Mesh.Nodes, c.Mesh.Workers) {
 		if n.Pressure != "" && !n.DiskFull {
 			r.note(nil, "see what is running there with 'coflux queue'", "%s is under %s pressure, so it takes little new work", n.Name, n.Pressure)
 		}

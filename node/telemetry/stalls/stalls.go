@@ -17,7 +17,7 @@ const (
 	interval, minDelay = 500 * time.Millisecond, 250 * time.Millisecond
 	// minStall is the shortest stall that is recorded. Delays less than stallGap apart are one stall.
 	minStall, stallGap = 2 * time.Second, 5 * time.Second
-	// recentPeriod is how long a stall explains a lost lease, and pressurePeriod how long a CPU stall
+	// recentPeriod is how long a stall explains a lost lease, and pressurePeriod how long a stall
 	// counts as pressure.
 	recentPeriod, pressurePeriod = 30 * time.Second, 10 * time.Second
 	// A node keeps maxStalls, for retention.
@@ -124,7 +124,7 @@ func (m *Monitor) record(s apitype.Stall) {
 	m.past = slices.Insert(m.past[:min(len(m.past), maxStalls-1)], 0, s)
 }
 
-// RecordStop records that an execution of a run was killed to keep a reserve. It replaces the record of
+// RecordStop records that an execution of a run has exhausted a resource. It replaces the record of
 // the run's earlier attempts.
 func (m *Monitor) RecordStop(resource confine.Resource, run string) {
 	m.mu.Lock()
@@ -171,8 +171,10 @@ func (m *Monitor) DescribeRecent() string {
 	return ""
 }
 
-// LacksCPU reports whether the node has just stalled for lack of CPU time.
-func (m *Monitor) LacksCPU() bool {
-	s, ok := m.latest(pressurePeriod)
-	return ok && s.Resource == string(confine.ResourceCPU)
+// Shortage returns the resource, CPU time or memory, for lack of which the node has just stalled, or "".
+func (m *Monitor) Shortage() confine.Resource {
+	if s, _ := m.latest(pressurePeriod); s.Resource != string(confine.ResourceDisk) {
+		return confine.Resource(s.Resource)
+	}
+	return ""
 }

@@ -61,7 +61,7 @@ func TestDelaysAddUpToOneStall(t *testing.T) {
 	f.tick(20, 0, "")
 	const want = "n2 stalled for 9s at 01:13:11 UTC: memory pressure, mostly run RM"
 	f.expect(t, want)
-	if f.DescribeRecent() != want || f.LacksCPU() {
+	if f.DescribeRecent() != want || f.Shortage() != confine.ResourceMemory {
 		t.Errorf("the recent stall is %q", f.DescribeRecent())
 	}
 	f.tick(int(retention/interval), 0, "")

@@ -18,20 +18,21 @@ import (
 // A node that has lost its majority stops promptly. It keeps results that no leader accepts on
 // disk, and waits only for executions that are still running.
 func TestDrainWithoutLeader(t *testing.T) {
-	for name, c := range map[string]struct{ duration, wantMin, wantMax time.Duration }{
-		"a result that no leader accepts": {0, 0, 10 * time.Second},
-		"a process that is still running": {time.Minute, 39 * time.Second, 50 * time.Second},
+	for name, c := range map[string]struct{ lease, duration, wantMin, wantMax time.Duration }{
+		"a result that no leader accepts": {time.Hour, 0, 0, 10 * time.Second},
+		"a process that is still running": {time.Hour, time.Minute, 39 * time.Second, 50 * time.Second},
+		"a process that is paused":        {10 * time.Second, time.Minute, 0, 10 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withStandaloneAgent(t, func(t *testing.T, a *agent.Agent, streams <-chan wire.Conn) {
 				s := <-streams
 				testkit.Next(t, s, wire.IsHello)
-				s.Send(&wire.Frame{Welcome: &wire.Welcome{Term: 1, LeaseMS: 3_600_000}})
+				s.Send(&wire.Frame{Welcome: &wire.Welcome{Term: 1, LeaseMS: c.lease.Milliseconds()}})
 				a.Runner.(*simRunner).node.c.programs["work"] = func(p *simProcess, _ string) (string, error) {
 					p.sleep(c.duration)
 					return "done", nil
 				}
-				s.Send(&wire.Frame{Assign: &wire.Assign{Execution: "R:1:1", Target: "work"}})
+				s.Send(&wire.Frame{Assign: &wire.Assign{Execution: "R:1:1", Target: "work", Pausable: true}})
 				synctest.Wait()
 				s.Close()
 				time.Sleep(20 * time.Second)

@@ -62,3 +62,10 @@ def beat_with_traced_child(file):
         beat(file, "c")
 
     os.waitpid(in_child(traced), 0)
+
+
+@task()
+def spawn_slowly(fifo):
+    """Waits in vfork until something opens the FIFO."""
+    actions = [(os.POSIX_SPAWN_OPEN, 0, fifo, os.O_RDONLY, 0)]
+    return os.waitpid(os.posix_spawn("/bin/true", ["true"], {}, file_actions=actions), 0)[1]

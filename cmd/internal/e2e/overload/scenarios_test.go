@@ -42,6 +42,7 @@ var (
 var scenarios = []scenario{
 	{name: "idle", task: "idle"},
 	{name: "oversized export", task: "export", stoppedWith: `out of disk space: it had written at least \d+ MiB`, misses: dirtyPages},
+	{name: "export in small files", task: "export_parts", stoppedWith: `out of disk space`},
 	{name: "full TMPDIR", task: "temporary_file", stoppedWith: `out of disk space`, misses: dirtyPages},
 	{name: "slow memory growth", task: "grow_slowly", stoppedWith: `out of memory: .* \(\d+ MiB`},
 	{name: "fast memory growth", task: "grow_fast", stoppedWith: `out of memory|OOM-killed`},
@@ -196,5 +197,13 @@ func TestRetriesFillOneDisk(t *testing.T) {
 	}
 	if report := m.Nodes[0].CLI("doctor").Stdout; !strings.Contains(report, "low disk space, mostly run "+run) {
 		t.Errorf("doctor does not name the run:\n%s", report)
+	}
+}
+
+func TestRetriesOfUnnoticedWriterFillOneDisk(t *testing.T) {
+	m := startMesh(t)
+	m.Nodes[0].AwaitFailure(m.start("export_unnoticed", ""), "No space left on device|out of disk space")
+	if disks := m.starts("export_unnoticed"); len(slices.Compact(disks)) != 1 {
+		t.Errorf("the attempts wrote to %v", m.starts("export_unnoticed"))
 	}
 }

@@ -3,6 +3,7 @@
 import multiprocessing
 import os
 import sqlite3
+import subprocess
 import tempfile
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -82,6 +83,31 @@ def export():
     record_start("export")
     with open(own_file("export.csv"), "wb") as out:
         fill(out)
+
+
+@task(retries=3)
+def export_parts():
+    """Each attempt keeps the files of the earlier ones, and has none open for long."""
+    directory = tempfile.mkdtemp(dir=own_file(""))
+    for part in range(1000):
+        with open(os.path.join(directory, str(part)), "wb") as out:
+            out.write(bytes(MIB))
+        time.sleep(0.02)
+
+
+@task(retries=3)
+def export_unnoticed():
+    """Its open database hides from the node where its writes go."""
+    record_start("export_unnoticed")
+    with open(own_file("index.db"), "w+b", buffering=0) as database:
+        database.write(bytes(2 * MIB))
+        directory = tempfile.mkdtemp(dir=own_file(""))
+        for part in range(1000):
+            subprocess.run(["fallocate", "-l", "8M", os.path.join(directory, str(part))], check=False)
+            database.seek(0)
+            database.write(bytes(2 * MIB))
+            with open(os.path.join(directory, f"{part}.txt"), "w") as out:
+                out.write("done")
 
 
 @task

@@ -1,0 +1,27 @@
+package supervisor
+
+import "testing"
+
+// In each case, 1 MiB of a reserve of 128 MiB is lost between two polls.
+func TestExecutorsAreGrowing(t *testing.T) {
+	for name, c := range map[string]struct {
+		resident func(lost int64) int64
+		want     int64 // the loss at which they are blamed, or 0
+	}{
+		"a leak":                       {func(lost int64) int64 { return 5000 + lost }, 9},
+		"another program":              {func(int64) int64 { return 5000 }, 0},
+		"mostly another program":       {func(lost int64) int64 { return 5000 + lost/4 }, 0},
+		"a leak after another program": {func(lost int64) int64 { return 5000 + max(lost-50, 0) }, 57},
+	} {
+		g, got := &memoryGuard{server: &server{}}, int64(0)
+		g.Reserves.Memory = 128 << 20
+		for lost := int64(1); lost <= 128 && got == 0; lost++ {
+			if g.executorsAreGrowing(-lost<<20, func() int64 { return c.resident(lost) << 20 }) {
+				got = lost
+			}
+		}
+		if got != c.want {
+			t.Errorf("%s: the executors were blamed after %d MiB, want %d", name, got, c.want)
+		}
+	}
+}
