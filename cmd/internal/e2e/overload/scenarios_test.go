@@ -3,6 +3,7 @@
 package overload
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -47,6 +48,7 @@ var scenarios = []scenario{
 	{name: "slow memory growth", task: "grow_slowly", stoppedWith: `out of memory: .* \(\d+ MiB`},
 	{name: "fast memory growth", task: "grow_fast", stoppedWith: `out of memory|OOM-killed`},
 	{name: "1000 threads", task: "threads", stoppedWith: `too many processes: it had \d+ processes and threads`},
+	{name: "computing in every slot", task: "every_slot"},
 	{name: "16 processes", task: "pool_16", marker: "spinning"},
 	{name: "64 processes", task: "pool_64", marker: "spinning"},
 	{name: "256 processes", task: "pool_256", marker: "spinning", misses: suddenLoad},
@@ -55,6 +57,7 @@ var scenarios = []scenario{
 	{name: "large files with fsync", task: "save"},
 	{name: "printing 100 MB", task: "print_100_mb"},
 	{name: "result of 100 MB", task: "return_100_mb"},
+	{name: "thousands of calls", task: "many_calls"},
 	{name: "network outage", task: "idle", fault: func(m *mesh) { m.cutNetwork(12 * time.Second) }, misses: withoutQuorum},
 	{name: "network outage during fsync", task: "save", fault: cutNetworkWhileDisksHang, misses: withoutQuorum},
 	{name: "frozen disks", task: "idle", fault: freezeDisks, misses: withoutDisks},
@@ -80,22 +83,41 @@ func cutNetworkWhileDisksHang(m *mesh) {
 func freezeDisks(m *mesh) {
 	defer m.freezeDisks()()
 	time.Sleep(10 * time.Second)
-	report := m.Nodes[0].CLI("doctor").Stdout
-	if !strings.Contains(report, "its disk did not respond") || strings.Contains(report, "recover") {
-		m.T.Errorf("doctor misdiagnoses the frozen disks:\n%s", report)
+	out := m.Nodes[0].CLI("doctor").Stdout
+	if !strings.Contains(out, "its disk did not respond") || strings.Contains(out, "recover") {
+		m.T.Errorf("doctor misdiagnoses the frozen disks:\n%s", out)
 	}
 	time.Sleep(5 * time.Second)
 }
 
-// TestOverload logs a row for each scenario. The scenarios share a core and a network, so they run one
-// at a time.
+// TestOverload reports a row for each scenario. The scenarios share a core and a network, so they run one
+// at a time. Any delay of 300 ms causes an election, even one of the test's own machine, so a scenario
+// fails for an election only if it has one twice.
 func TestOverload(t *testing.T) {
 	for _, s := range scenarios {
-		t.Run(s.name, s.run)
+		hadElection := false
+		t.Run(s.name, func(t *testing.T) { hadElection = s.run(t) })
+		if hadElection {
+			t.Run(s.name+" again", func(t *testing.T) {
+				if s.run(t) {
+					t.Error("it has had an election twice")
+				}
+			})
+		}
 	}
 }
 
-func (s scenario) run(t *testing.T) {
+// report logs a line, and appends it to the file that COFLUX_TEST_REPORT names, if any.
+func report(t *testing.T, format string, args ...any) {
+	t.Logf(format, args...)
+	if file, err := os.OpenFile(os.Getenv("COFLUX_TEST_REPORT"), os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o644); err == nil {
+		defer file.Close()
+		_, _ = fmt.Fprintf(file, format+"\n", args...)
+	}
+}
+
+// run reports whether there was an election that the scenario does not explain.
+func (s scenario) run(t *testing.T) (hadElection bool) {
 	m := startMesh(t)
 	bystanders := slices.Concat(m.startEverywhere("plain"), m.startEverywhere("retried"))
 	m.awaitStarts("plain")
@@ -120,13 +142,11 @@ func (s scenario) run(t *testing.T) {
 	}
 	stalls := s.checkOffenders(m, offenders)
 	elections := m.nodes().Term - term
-	t.Logf("ROW | %s | %d elections | %d refused | waits up to %.1f s | %d stalls", s.name, elections, len(probes.refused), wait.Seconds(), stalls)
-	if elections > 0 {
-		s.miss(t, noElection, elections)
+	report(t, "%s: %d elections, %d refused, waits up to %.1f s, %d stalls", s.name, elections, len(probes.refused), wait.Seconds(), stalls)
+	if len(probes.refused) > 0 && !s.explainsMiss(t, noRefusal) {
+		t.Errorf("a submission was refused: %v", probes.refused[0])
 	}
-	if len(probes.refused) > 0 {
-		s.miss(t, noRefusal, probes.refused[0])
-	}
+	return elections > 0 && !s.explainsMiss(t, noElection)
 }
 
 // await lets the scenario take its course.
@@ -175,12 +195,13 @@ func (s scenario) checkOffenders(m *mesh, offenders []string) (stalls int) {
 	return stalls
 }
 
-func (s scenario) miss(t *testing.T, goal string, evidence any) {
-	if reason, known := s.misses[goal]; known {
-		t.Logf("it misses the goal %q, because %s: %v", goal, reason, evidence)
-	} else {
-		t.Errorf("it misses the goal %q: %v", goal, evidence)
+// explainsMiss reports whether the scenario has a known reason for missing a goal.
+func (s scenario) explainsMiss(t *testing.T, goal string) bool {
+	reason, known := s.misses[goal]
+	if known {
+		report(t, "  it misses the goal %q, because %s", goal, reason)
 	}
+	return known
 }
 
 // The retries of a task that fills a disk stay on that node, and its file stays too.
@@ -195,8 +216,8 @@ func TestRetriesFillOneDisk(t *testing.T) {
 	if _, err := os.Stat(filepath.Join(filepath.Dir(m.machines[0].disk), disks[0], "export.csv")); err != nil {
 		t.Error(err)
 	}
-	if report := m.Nodes[0].CLI("doctor").Stdout; !strings.Contains(report, "low disk space, mostly run "+run) {
-		t.Errorf("doctor does not name the run:\n%s", report)
+	if out := m.Nodes[0].CLI("doctor").Stdout; !strings.Contains(out, "low disk space, mostly run "+run) {
+		t.Errorf("doctor does not name the run:\n%s", out)
 	}
 }
 

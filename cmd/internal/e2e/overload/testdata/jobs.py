@@ -161,6 +161,30 @@ def grow_fast():
 
 
 @task
+def compute():
+    for _ in until_stopped():
+        sum(range(200_000))
+
+
+@task
+def every_slot():
+    for call in [compute.submit() for _ in range(6)]:
+        call.result()
+
+
+@task
+def nothing(number):
+    return number
+
+
+@task
+def many_calls():
+    calls = [nothing.submit(number) for number, _ in zip(range(17_000), until_stopped())]
+    for call in calls:
+        call.cancel()
+
+
+@task
 def pool_16():
     spin_in(16)
 
