@@ -103,7 +103,9 @@ def export_unnoticed():
         database.write(bytes(2 * MIB))
         directory = tempfile.mkdtemp(dir=own_file(""))
         for part in range(1000):
-            subprocess.run(["fallocate", "-l", "8M", os.path.join(directory, str(part))], check=False)
+            subprocess.run(
+                ["fallocate", "-l", "8M", os.path.join(directory, str(part))], check=False
+            )
             database.seek(0)
             database.write(bytes(2 * MIB))
             with open(os.path.join(directory, f"{part}.txt"), "w") as out:
