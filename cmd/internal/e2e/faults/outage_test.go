@@ -69,6 +69,6 @@ func TestWorkerOutlastsRestartOfOnlyNode(t *testing.T) {
 	n.GracefulStop()
 	awaitPause(t, task)
 	n.Start()
-	m.Ready()
+	m.Leader()
 	expectOneAttempt(m, run, "a")
 }
